@@ -9,7 +9,7 @@ import (
 // copies finds machines that have the identity of another node.
 func copies(f Facts) (all []Problem) {
 	for _, n := range f.Nodes {
-		if _, at := object.SplitNodeMessage(n.Status.Message); at != "" {
+		if at := object.RefusedCopy(n.Status); at != "" {
 			all = append(all, New(NodeCopied, name(n), at, n.Status.Addr).WithPart(at).
 				WithHint(fmt.Sprintf("on %s: skep swarm leave  # and join again; the copy of a manager needs --force", at)))
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/labelspec"
+	"skep/store/object"
 )
 
 // maxReasons limits the reasons that are shown for one service.
@@ -101,7 +102,7 @@ func service(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 // unhealthy finds a task that is not replaced although it fails its health check.
 func unhealthy(s swarm.Service, tasks []swarm.Task) []Problem {
 	for _, t := range tasks {
-		if t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning && labelspec.IsUnhealthy(t.Status.Err) {
+		if t.DesiredState == swarm.TaskStateRunning && object.ReasonOf(t.Status) == object.ReasonUnhealthy {
 			return []Problem{New(ServiceUnhealthy, s.Spec.Name).WithDetails(t.Status.Err).
 				WithHint(fmt.Sprintf("skep service logs %[1]s  # to restart it: skep service update --force %[1]s", s.Spec.Name))}
 		}

@@ -18,15 +18,8 @@ const rootNotice = 60 * 24 * time.Hour
 // startNode is the hint for a node that is absent.
 const startNode = "systemctl start skep  # or switch the machine on, or unlock the node"
 
-// Texts by which states are recognized. They come from managers, which may have another version.
-const (
-	// removedText is in the error with which a manager refuses a node that was removed.
-	removedText = "was removed from swarm"
-	// leftText is the status message of a node that has left.
-	leftText = "the node left the swarm"
-	// restoredText is the status message that a restore gives the other managers of its backup.
-	restoredText = "the swarm was restored from a backup without this manager"
-)
+// removedText is in the error with which a manager of any version refuses a node that was removed.
+const removedText = "was removed from swarm"
 
 // removed reports whether this node was removed from its swarm.
 func removed(f Facts) bool {
@@ -138,7 +131,7 @@ func absent(f Facts, n swarm.Node) Problem {
 	switch {
 	case Unconfirmed(n):
 		p.Details = []string{"the states of its tasks are unknown"}
-	case n.Status.State == swarm.NodeStateDown && strings.HasPrefix(n.Status.Message, restoredText):
+	case n.Status.State == swarm.NodeStateDown && object.NodeReasonOf(n.Status) == object.NodeNotRestored:
 		p.Details = []string{
 			"do not start the old managers: a majority of them would run a second copy of every service",
 			`if it does come back, run "skep swarm leave --force" on it, and join it again`,
@@ -159,7 +152,7 @@ func absentHint(f Facts, n swarm.Node) string {
 	if n.ManagerStatus != nil {
 		remove = fmt.Sprintf("skep node demote %s && %s", nodeArgument(f, n), remove)
 	}
-	if n.Status.Message == leftText {
+	if object.NodeReasonOf(n.Status) == object.NodeLeft {
 		return remove + "  # it gets a new ID if it joins again"
 	}
 	return start + "; if it is gone for good, on a manager: " + remove
@@ -168,8 +161,7 @@ func absentHint(f Facts, n swarm.Node) string {
 // Unconfirmed reports whether nobody knows what a node runs. The tasks of a node that is down count
 // as ended, and a keeper vouches for those of a node whose process is away.
 func Unconfirmed(n swarm.Node) bool {
-	message, _ := object.SplitNodeMessage(n.Status.Message)
-	return n.Status.State == swarm.NodeStateUnknown || n.Status.State == swarm.NodeStateDisconnected && message != object.MessageAway
+	return n.Status.State == swarm.NodeStateUnknown || n.Status.State == swarm.NodeStateDisconnected && object.NodeReasonOf(n.Status) != object.NodeAway
 }
 
 func name(n swarm.Node) string {

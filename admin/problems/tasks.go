@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -70,11 +69,8 @@ func crashLoop(s swarm.Service, tasks []swarm.Task, now time.Time) time.Duration
 
 // endedFromOutside reports whether the end of a task says nothing about its program.
 func endedFromOutside(t swarm.Task) bool {
-	lostPower := strings.Contains(t.Status.Err, "exit status lost")
-	// A restored swarm has tasks whose containers are gone, or were on the machine that it replaces.
-	lostContainer := strings.HasPrefix(t.Status.Err, "No such container: ")
-	evicted := t.Status.Err == "assigned node no longer meets constraints"
-	return lostPower || lostContainer || evicted
+	why := object.ReasonOf(t.Status)
+	return why == object.ReasonLost || why == object.ReasonEvicted
 }
 
 func slotOf(t swarm.Task) string {
@@ -143,7 +139,7 @@ func unmet(s swarm.Service, nodes []swarm.Node) (details []string) {
 // it waits for.
 func reason(t swarm.Task) string {
 	switch st := t.Status; {
-	case st.Err != "" && object.IsLastWords(st.Message):
+	case st.Err != "" && object.LastWords(st) != "":
 		return st.Err + "; " + st.Message
 	case st.Err != "":
 		return st.Err

@@ -18,19 +18,20 @@ func heldUpdate(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	}
 	held := slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool {
 		deaf := onItsWay(t) && t.Status.State == swarm.TaskStateStarting && t.Status.Err != ""
-		silent := object.InDoubt(t.Status) && t.Status.Err == object.ErrorSilent
-		return !deaf && !silent || f.Now.Sub(t.CreatedAt).Abs() < startGrace
+		return !deaf && !isSilent(t) || f.Now.Sub(t.CreatedAt).Abs() < startGrace
 	})
 	if len(held) == 0 {
 		return nil
 	}
 	why := reasons(held)[s.ID]
-	if slices.ContainsFunc(held, func(t swarm.Task) bool { return object.InDoubt(t.Status) }) {
-		why = append(why, "running: "+object.ErrorSilent)
+	if i := slices.IndexFunc(held, isSilent); i >= 0 {
+		why = append(why, "running: "+held[i].Status.Err)
 	}
 	hint := "skep service logs " + s.Spec.Name + orRollBack(s)
 	return []Problem{New(UpdateHeld, s.Spec.Name).WithSince(lackingSince(held)).WithDetails(why...).WithHint(hint)}
 }
+
+func isSilent(t swarm.Task) bool { return object.ReasonOf(t.Status) == object.ReasonSilent }
 
 // orRollBack returns the end of a hint for a service whose update waits for its new tasks, and else nothing.
 func orRollBack(s swarm.Service) string {
@@ -43,7 +44,7 @@ func orRollBack(s swarm.Service) string {
 // failedRequests returns why running tasks have failed their update.
 func failedRequests(tasks []swarm.Task) (details []string) {
 	for _, t := range tasks {
-		if t.Status.State == swarm.TaskStateRunning && t.Status.Message == object.MessageFailsRequests && len(details) < maxReasons {
+		if t.Status.State == swarm.TaskStateRunning && object.ReasonOf(t.Status) == object.ReasonFailsRequests && len(details) < maxReasons {
 			details = append(details, fmt.Sprintf("task %.12s still gets requests: %s", t.ID, t.Status.Err))
 		}
 	}

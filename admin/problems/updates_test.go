@@ -29,7 +29,7 @@ func TestFind_NamesAnUpdateThatWaitsForANewTask(t *testing.T) {
 
 func TestFind_AdvisesARollbackOfTasksThatFailTheirRequests(t *testing.T) {
 	f, bad := well(), ran(swarm.TaskStateRunning)
-	bad.Status.Message, bad.Status.Err = object.MessageFailsRequests, "it answered 9 of its last 9"
+	bad.Status.Message, bad.Status.Err = "started, but it fails its requests", "it answered 9 of its last 9"
 	f.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
 	f.Tasks, f.Updated = []swarm.Task{bad}, []string{"id-web"}
 	if found := problems.Find(f); len(found) != 1 || !strings.HasPrefix(found[0].Hint, "skep service rollback web") || !strings.Contains(found[0].Details[0], "9 of") {
@@ -50,7 +50,7 @@ func TestFind_NamesAProxyThatIsOutOfDate(t *testing.T) {
 func TestFind_NamesARollbackAsTheWayOutOfAnUpdateThatWaits(t *testing.T) {
 	deaf, hung := startingFor(time.Minute), startingFor(time.Minute)
 	deaf.Status.Err = "its container listens on 127.0.0.1:80 only"
-	hung.Status.State, hung.Status.Err = swarm.TaskStateRunning, object.ErrorSilent
+	hung.Status.State, hung.Status.Err = swarm.TaskStateRunning, "it has been sent requests, and has answered none"
 	for running, task := range []swarm.Task{deaf, hung} {
 		f := well()
 		f.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}

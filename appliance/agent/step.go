@@ -39,7 +39,7 @@ func step(ctx context.Context, t *object.Task, c Controller) (swarm.TaskStatus, 
 			return keepState(s, err), errAgain
 		}
 		message := "shutdown"
-		if object.LacksPorts(s) {
+		if object.ServingOf(s).LacksPorts() {
 			message = s.Message // the leader asks no more of its successor
 		}
 		return end(ctx, s, swarm.TaskStateShutdown, message, c), nil
@@ -105,11 +105,15 @@ func end(ctx context.Context, s swarm.TaskStatus, state swarm.TaskState, message
 
 // keepState returns the same state, with the error that keeps it from changing.
 func keepState(s swarm.TaskStatus, err error) swarm.TaskStatus {
-	if errors.Is(err, context.Canceled) || s.Err == err.Error() {
+	if errors.Is(err, context.Canceled) {
 		return s
 	}
-	s.Timestamp, s.Err = time.Now(), err.Error()
-	return s
+	next := s
+	next.Timestamp, next.Err = time.Now(), err.Error()
+	if object.SameSentences(s, next) {
+		return s
+	}
+	return next
 }
 
 // fail ends the task in the given state, or has a temporary error retried. The message

@@ -172,7 +172,7 @@ func (w *worker) set(s swarm.TaskStatus) {
 	w.mu.Lock()
 	t, _ := wire.NewTaskStatus(w.assignment.Task.ID, s)
 	s = t.Status
-	same := w.status.State == s.State && w.status.Err == s.Err && w.status.Message == s.Message
+	same := w.status.State == s.State && object.SameSentences(w.status, s)
 	if !same {
 		w.status = s
 	}

@@ -210,9 +210,9 @@ func TestStart_WaitsWithoutALimitForWhatIsNeeded(t *testing.T) {
 		await     *object.Await
 		want      string
 	}{
-		"a port that nothing has served":           {&box{}, closed, nil, nil, object.MessageServesNone},
+		"a port that nothing has served":           {&box{}, closed, nil, nil, object.ServesNoPorts.Message()},
 		"its predecessor has":                      {&box{}, closed, nil, &object.Await{TCP: []uint16{c}}, waits},
-		"it has served another":                    {&box{}, closed, nil, &object.Await{TCP: []uint16{o}}, object.MessageServesNone},
+		"it has served another":                    {&box{}, closed, nil, &object.Await{TCP: []uint16{o}}, object.ServesNoPorts.Message()},
 		"a route":                                  {&box{}, open, []uint16{c}, nil, waits},
 		"a health check vouches for a port":        {healthy, closed, nil, &object.Await{TCP: []uint16{c}}, "<nil>"},
 		"but not for a route that has been served": {healthy, open, []uint16{c}, &object.Await{TCP: []uint16{c}}, waits},

@@ -92,13 +92,13 @@ func meshAddress(a *object.Assignment) netip.Addr {
 	return netip.Addr{}
 }
 
-// message returns the status message of a running task that has these sockets.
-func (d *demands) message(open Sockets) string {
+// serving returns what a running task with these sockets serves.
+func (d *demands) serving(open Sockets) object.Serving {
 	switch {
 	case !slices.ContainsFunc(d.ports, func(p ServedPort) bool { return !open.Serve(p) }):
-		return messageStarted
+		return object.ServesAsAsked
 	case slices.ContainsFunc(d.ports, open.Serve):
-		return object.MessageServesSome
+		return object.ServesSomePorts
 	}
-	return object.MessageServesNone
+	return object.ServesNoPorts
 }

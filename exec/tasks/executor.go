@@ -65,7 +65,7 @@ func (x *Executor) Controller(a *object.Assignment) (*Controller, error) {
 		name:   containerName(a),
 		x:      x,
 		logger: taskLogger(x.Logger, a),
-		heard:  hearing{message: messageOf(a.Task), trouble: troubleOf(a.Task)},
+		heard:  hearingOf(a.Task),
 	}, nil
 }
 

@@ -5,9 +5,7 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/swarm"
 
-	"skep/exec/taskerr"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -21,36 +19,28 @@ func (c *Controller) onlyReportsHealth() bool {
 	return labelspec.ReportsHealth(c.a.Revision.Service.Labels)
 }
 
-// troubleOf returns what the status of a task says of its health.
-func troubleOf(t *object.Task) string {
-	if t.Status.State == swarm.TaskStateRunning && labelspec.LacksHealth(t.Status.Err) {
-		return t.Status.Err
-	}
-	return ""
-}
-
 // reportHealth returns the error by which a running task gets its container's health into its
 // status, or nil if the status has it. Other output of a check that still fails is no news.
 func (c *Controller) reportHealth(ctx context.Context, state container.HealthStatus) error {
-	trouble := ""
+	health, trouble := object.ReasonNone, ""
 	switch state {
 	case container.Starting:
-		trouble = labelspec.Unchecked
+		health, trouble = object.ReasonUnchecked, labelspec.Unchecked
 	case container.Unhealthy:
-		if labelspec.IsUnhealthy(c.heard.trouble) {
-			return nil
-		}
-		trouble = labelspec.Unhealthy
-		if in, err := c.x.Containers.Inspect(ctx, c.name, false); err == nil && healthOutput(in.State) != "" {
-			trouble += "; " + healthOutput(in.State)
-		}
+		health, trouble = object.ReasonUnhealthy, labelspec.Unhealthy
 	case container.Healthy, container.NoHealthcheck:
 	default: // it has ended, and Wait hears how
 		return nil
 	}
-	if trouble == c.heard.trouble {
+	if health == c.heard.health {
 		return nil
 	}
+	if health == object.ReasonUnhealthy {
+		if in, err := c.x.Containers.Inspect(ctx, c.name, false); err == nil && healthOutput(in.State) != "" {
+			trouble += "; " + healthOutput(in.State)
+		}
+	}
+	c.heard.health = health
 	c.heard.trouble = trouble
-	return &taskerr.RunningError{Message: c.heard.message, Trouble: trouble}
+	return c.heard.news()
 }

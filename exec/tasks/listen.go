@@ -27,25 +27,34 @@ const (
 // hang because one is opened late, or never. From then on its status says what it still lacks.
 const listenTimeout = 10 * time.Second
 
-// messageStarted is the status message of a task that serves all of its ports.
-const messageStarted = "started"
-
 // hearing is what a controller knows of its container's ports and health.
 type hearing struct {
 	// began is when it first waited for them.
 	began time.Time
-	// lacks is the error, and message the message, that the task's status was last given.
-	lacks, message string
-	// trouble is what the status of the running task says of its health.
+	// lacks is the error that the status of the starting task was last given.
+	lacks string
+	// serving is what the task's status says of its ports.
+	serving object.Serving
+	// health is what the status of the running task says of its health, and trouble its error for that.
+	health  object.Reason
 	trouble string
 }
 
-// messageOf returns what a task's status says of its ports.
-func messageOf(t *object.Task) string {
-	if object.LacksPorts(t.Status) {
-		return t.Status.Message
+// hearingOf returns what a task's status has recorded.
+func hearingOf(t *object.Task) (h hearing) {
+	if serving := object.ServingOf(t.Status); serving.LacksPorts() {
+		h.serving = serving
 	}
-	return messageStarted
+	if reason := object.ReasonOf(t.Status); reason.LacksHealth() {
+		h.health = reason
+		h.trouble = t.Status.Err
+	}
+	return h
+}
+
+// news returns the error by which a running task gets what was heard into its status.
+func (h *hearing) news() error {
+	return &taskerr.RunningError{Message: h.serving.Message(), Trouble: h.trouble}
 }
 
 // awaitServing returns when the container meets its demands, or has ended. Its error is temporary
@@ -63,15 +72,15 @@ func (c *Controller) awaitServing(ctx context.Context, healthy bool) error {
 		if err != nil {
 			return err
 		}
-		left, message := listenTimeout-time.Since(c.heard.began), d.message(open)
-		if patient := left > 0 && !healthy; message == messageStarted || !patient {
+		left, serving := listenTimeout-time.Since(c.heard.began), d.serving(open)
+		if patient := left > 0 && !healthy; serving == object.ServesAsAsked || !patient {
 			lacks := d.unmet(ctx, ServingContainer{PID: pid, Within: c.x.Within}, open)
 			switch {
 			case lacks == "":
-				return c.announce(message)
+				return c.announce(serving)
 			case left <= 0 && lacks != c.heard.lacks:
 				c.heard.lacks = lacks
-				return errkind.Errorf(taskerr.ErrTemporary, "its container %s", lacks)
+				return errkind.Errorf(taskerr.ErrTemporary, "%s%s", object.NotServing, lacks)
 			case len(d.checks) > 0:
 				wait = checkInterval
 			}
@@ -137,12 +146,12 @@ func (d *demands) unmet(ctx context.Context, box ServingContainer, open Sockets)
 }
 
 // announce returns the error by which a running task gets another message, or nil if it has that.
-func (c *Controller) announce(message string) error {
-	if message == c.heard.message {
+func (c *Controller) announce(serving object.Serving) error {
+	if serving == c.heard.serving {
 		return nil
 	}
-	c.heard.message = message
-	return &taskerr.RunningError{Message: message, Trouble: c.heard.trouble}
+	c.heard.serving = serving
+	return c.heard.news()
 }
 
 // watchPorts looks at a running container that has not been seen to serve all of its ports, so that
@@ -156,7 +165,7 @@ func (c *Controller) watchPorts(ctx context.Context, since time.Time) (again <-c
 	if err != nil {
 		return nil, nil //nolint:nilerr // it has ended, and the caller hears how
 	}
-	if news = c.announce(d.message(open)); news != nil || c.heard.message == messageStarted {
+	if news = c.announce(d.serving(open)); news != nil || c.heard.serving == object.ServesAsAsked {
 		return nil, news
 	}
 	return time.After(min(watchFirst+time.Since(since)/20, watchLast)), nil

@@ -16,7 +16,7 @@ const LateTime = 15 * time.Minute
 // started again, and is still expected. Machines start in any order, and a locked manager
 // waits for a person: for that one there is no limit.
 func Late(s *store.Snapshot, n *object.Node, now time.Time) bool {
-	if message, _ := object.SplitNodeMessage(n.Status.Message); n.Status.State != swarm.NodeStateDown || message != object.MessageLate {
+	if n.Status.State != swarm.NodeStateDown || object.NodeReasonOf(n.Status) != object.NodeLate {
 		return false
 	}
 	if c := s.Cluster(); c != nil && c.Spec.EncryptionConfig.AutoLockManagers && n.Spec.Role == swarm.NodeRoleManager {

@@ -138,7 +138,7 @@ func TestLate_HasNoLimitForAManagerThatMayBeLocked(t *testing.T) {
 		s, c, n := storetest.New(t), &object.Cluster{ID: "c"}, &object.Node{}
 		c.Spec.EncryptionConfig.AutoLockManagers = tt.autolock
 		s.Write(t, func(tx *store.Tx) { tx.Create(c) })
-		n.Spec.Role, n.Status = tt.role, swarm.NodeStatus{State: "down", Message: object.MessageLate}
+		n.Spec.Role, n.Status = tt.role, swarm.NodeStatus{State: "down", Message: string(object.NodeLate)}
 		if !homes.Late(s.Snapshot(), n, time.Unix(60, 0)) || homes.Late(s.Snapshot(), n, time.Unix(86400, 0)) != tt.want {
 			t.Errorf("%+v: not expected after a minute, or not as wanted after a day", tt)
 		}

@@ -92,7 +92,7 @@ func homesOf(s *store.Snapshot, svc *object.Service) (latest []Trace) {
 // canRun reports whether a service's task may be on a node, now or after waiting for it.
 func canRun(svc *object.Service, n *object.Node) bool {
 	lost := n.Status.State == swarm.NodeStateDown || n.Spec.Availability == swarm.NodeAvailabilityDrain
-	if message, _ := object.SplitNodeMessage(n.Status.Message); lost && !Restarting(n) && message != object.MessageLate {
+	if lost && !Restarting(n) && object.NodeReasonOf(n.Status) != object.NodeLate {
 		return false
 	}
 	p := svc.Spec.TaskTemplate.Placement

@@ -1,16 +1,20 @@
 package object
 
-// Two facts have a field since format level 4, and had another form before:
+// Some facts have a field since a format level, and had another form before:
 //
-//	Task.Rebalanced   Task.NotBefore is 1
-//	Node.Homes        node labels, skep.home.SERVICE.SLOT
+//	Task.Rebalanced             4   Task.NotBefore is 1
+//	Node.Homes                  4   node labels, skep.home.SERVICE.SLOT
+//	Task.Reason, Task.Serving   5   the sentences of Task.Status (sentences.go)
 //
 // The labels are still how the API shows a home (home.go). The store calls [Migrate] on each object that
-// it decodes, so all other code sees the fields at every level. Below level 4 it encodes [OlderForm],
+// it decodes, so all other code sees the fields at every level. Below those levels it encodes the older form,
 // so a released version can still be a manager of the swarm, or open its state after a downgrade.
 
-// fieldsFormat is the level from which the fields themselves are stored.
-const fieldsFormat Format = 4
+// The levels from which the fields themselves are stored.
+const (
+	fieldsFormat  Format = 4
+	reasonsFormat Format = 5
+)
 
 // rebalancedNotBefore is a time that no restart delay has. It is long past, so a version without
 // rebalancing reads it as no delay.
@@ -24,6 +28,9 @@ func Migrate(o Object) {
 			o.NotBefore = 0
 			o.Rebalanced = true
 		}
+		if !o.hasReasons() {
+			o.SetStatus(o.Status)
+		}
 	case *Node:
 		o.takeHomesFromLabels()
 	}
@@ -31,6 +38,7 @@ func Migrate(o Object) {
 
 // OlderForm is the inverse of [Migrate]. It returns a shallow copy, or o if that has none of the facts.
 func OlderForm(o Object) Object {
+	o = withoutReasons(o)
 	switch o := o.(type) {
 	case *Task:
 		if o.Rebalanced {
@@ -52,8 +60,25 @@ func OlderForm(o Object) Object {
 
 // StoredForm returns o as a swarm of a level stores it.
 func StoredForm(o Object, level Format) Object {
-	if level < fieldsFormat {
+	switch {
+	case level < fieldsFormat:
 		return OlderForm(o)
+	case level < reasonsFormat:
+		return withoutReasons(o)
+	default:
+		return o
 	}
-	return o
+}
+
+func (t *Task) hasReasons() bool { return t.Reason != ReasonNone || t.Serving != ServesAsAsked }
+
+func withoutReasons(o Object) Object {
+	t, isTask := o.(*Task)
+	if !isTask || !t.hasReasons() {
+		return o
+	}
+	older := *t
+	older.Reason = ReasonNone
+	older.Serving = ServesAsAsked
+	return &older
 }

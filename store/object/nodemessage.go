@@ -1,30 +1,47 @@
 package object
 
-import "strings"
+import (
+	"strings"
 
-// The status messages of a node that has had no session since the whole swarm was without a
-// leader, as after a power cut: while it is unknown, and when it is down.
-const (
-	MessageAwaited = "the swarm has started again, and waits for it"
-	MessageLate    = "it has not come back since the swarm started again"
+	"github.com/moby/moby/api/types/swarm"
 )
 
-// MessageAway is the status message of a node whose keeper answers in place of its process.
-const MessageAway = "its process is stopped, locked or cannot connect; its containers still run and are not replaced"
+// NodeReason says why a node is not ready, if code tells that case from others. Its value is the
+// sentence in the node's status, which released versions compare, so it is a format.
+type NodeReason string
+
+const (
+	// NodeAwaited and NodeLate are those of a node that has had no session since the whole swarm was
+	// without a leader, as after a power cut: while it is unknown, and when it is down.
+	NodeAwaited NodeReason = "the swarm has started again, and waits for it"
+	NodeLate    NodeReason = "it has not come back since the swarm started again"
+	// NodeAway is that of a node whose keeper answers in place of its process.
+	NodeAway NodeReason = "its process is stopped, locked or cannot connect; its containers still run and are not replaced"
+	// NodeLeft is that of a node that has left by itself.
+	NodeLeft NodeReason = "the node left the swarm"
+	// NodeNotRestored is that of the other managers of a backup that was restored.
+	NodeNotRestored NodeReason = "the swarm was restored from a backup without this manager"
+)
 
 const copyNote = "refused a copy of this node at "
 
 // NodeMessage returns a node's status message. copyAt is the address of a second machine with
 // the node's identity, or "".
-func NodeMessage(message, copyAt string) string {
+func NodeMessage(reason NodeReason, copyAt string) string {
 	if copyAt == "" {
-		return message
+		return string(reason)
 	}
-	return strings.TrimPrefix(message+"; "+copyNote+copyAt, "; ")
+	return strings.TrimPrefix(string(reason)+"; "+copyNote+copyAt, "; ")
 }
 
-// SplitNodeMessage is the inverse of [NodeMessage].
-func SplitNodeMessage(whole string) (message, copyAt string) {
-	message, copyAt, _ = strings.Cut(whole, copyNote)
-	return strings.TrimSuffix(message, "; "), copyAt
+// NodeReasonOf returns the reason of a status that [NodeMessage] has made.
+func NodeReasonOf(s swarm.NodeStatus) NodeReason {
+	reason, _, _ := strings.Cut(s.Message, copyNote)
+	return NodeReason(strings.TrimSuffix(reason, "; "))
+}
+
+// RefusedCopy returns the address of the copy in a status that [NodeMessage] has made, or "".
+func RefusedCopy(s swarm.NodeStatus) string {
+	_, copyAt, _ := strings.Cut(s.Message, copyNote)
+	return copyAt
 }

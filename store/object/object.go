@@ -283,6 +283,10 @@ type Task struct {
 	// Rebalanced is set on a task that was made to take over from the running task of its slot, on a
 	// node with fewer tasks.
 	Rebalanced bool `cbor:"18,keyasint,omitempty" format:"4"`
+	// Reason and Serving are what the sentences of Status say. Change them together, with
+	// [Task.SetStatus], [Task.Explain] or [Task.SetServing].
+	Reason  Reason  `cbor:"19,keyasint,omitempty" format:"5"`
+	Serving Serving `cbor:"20,keyasint,omitempty" format:"5"`
 }
 
 // Secret is a secret with its data.

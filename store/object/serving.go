@@ -1,32 +1,39 @@
 package object
 
-import "github.com/moby/moby/api/types/swarm"
+// Serving says what a task was last seen to serve. A task that is shut down keeps it, because its
+// successor has to serve no more than it did.
+type Serving string
 
-// The status messages of a running or stopped task that was not seen to serve all of its routed and
-// published ports.
 const (
-	MessageServesSome = "started, but it does not listen on all of its ports"
-	MessageServesNone = "started, but it listens on none of its ports"
+	// ServesAsAsked is that of a task that is not known to lack a routed or published port.
+	ServesAsAsked Serving = ""
+	// ServesNotYet is that of a starting task that waits only for its ports: its container runs, and
+	// has passed its health check if it has one.
+	ServesNotYet Serving = "not-yet"
+	// ServesSomePorts and ServesNoPorts are those of a task that runs although it lacks ports.
+	ServesSomePorts Serving = "some-ports"
+	ServesNoPorts   Serving = "no-ports"
+	// ServesRequests is that of a task whose first requests give its update no reason to wait.
+	ServesRequests Serving = "requests"
 )
 
-// LacksPorts reports whether a status has one of those messages.
-func LacksPorts(s swarm.TaskStatus) bool {
-	return s.Message == MessageServesSome || s.Message == MessageServesNone
-}
+// LacksPorts reports whether the task has run without serving all of its ports.
+func (s Serving) LacksPorts() bool { return s == ServesSomePorts || s == ServesNoPorts }
 
-// MessageFailsRequests is the status message of a running task that an update counts as failed,
-// because it answers with server errors. Its error has the numbers.
-const MessageFailsRequests = "started, but it fails its requests"
-
-// The errors of a running task for whose next answers its update waits.
-const (
-	ErrorSilent   = "it has been sent requests, and has answered none"
-	ErrorDoubtful = "some of its first requests have failed"
-)
-
-// InDoubt reports whether a task runs, and its update waits for its next answers.
-func InDoubt(s swarm.TaskStatus) bool {
-	return s.State == swarm.TaskStateRunning && (s.Err == ErrorSilent || s.Err == ErrorDoubtful)
+// Message returns the status message of a task that serves s.
+func (s Serving) Message() string {
+	switch s {
+	case ServesNotYet:
+		return messageServesNotYet
+	case ServesSomePorts:
+		return messageServesSome
+	case ServesNoPorts:
+		return messageServesNone
+	case ServesRequests:
+		return messagePassed
+	default:
+		return messageStarted
+	}
 }
 
 // Await is what a task has to serve before it counts as running, because the task that it replaces

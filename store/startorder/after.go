@@ -17,7 +17,7 @@ type Wait struct {
 }
 
 // String returns the words that a waiting task shows.
-func (w Wait) String() string { return "waits for " + w.For + ", which " + w.Why }
+func (w Wait) String() string { return object.WaitsFor + w.For + ", which " + w.Why }
 
 // Dependencies returns the IDs of the services that svc waits for, as far as they exist.
 func Dependencies(snap *store.Snapshot, svc *object.Service) (ids []string) {
@@ -59,7 +59,7 @@ func Held(snap *store.Snapshot, t *object.Task) string {
 		return w.String()
 	}
 	if svc.AwaitsPreDeploy() && svc.ClearedVersion().Index == 0 {
-		return "waits for the pre-deploy command to succeed"
+		return object.WaitsFor + "the pre-deploy command to succeed"
 	}
 	return ""
 }
@@ -78,9 +78,9 @@ func lacksHealth(snap *store.Snapshot, svc *object.Service) (why string) {
 	for t := range snap.Tasks.By(store.ByService, svc.ID) {
 		switch {
 		case t.Status.State != swarm.TaskStateRunning || object.Ended(t.DesiredState) || t.IsPreDeploy():
-		case labelspec.IsUnhealthy(t.Status.Err):
+		case t.Reason == object.ReasonUnhealthy:
 			why = "is unhealthy"
-		case labelspec.LacksHealth(t.Status.Err):
+		case t.Reason == object.ReasonUnchecked:
 			why = "is not healthy yet"
 		default:
 			return ""

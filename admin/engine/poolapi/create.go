@@ -14,7 +14,6 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine/httpapi"
-	"skep/exec/taskerr"
 	"skep/store"
 	"skep/store/ident"
 	"skep/store/object"
@@ -78,7 +77,7 @@ func (p *API) Create(ctx context.Context, v View, s *Spec, pull bool) (*object.N
 		switch {
 		case n == nil:
 			return nil, created, cmp.Or(refused, err)
-		case err == nil || !taskerr.Untrusted(err.Error()):
+		case err == nil || !object.Untrusted(err.Error()):
 			return n, created, err
 		}
 		refused = cmp.Or(refused, err)

@@ -2,7 +2,6 @@ package skepapi
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -14,7 +13,7 @@ import (
 // outdatedFor returns the names of the services whose routes or tasks have changed since a node's
 // process went away. Its proxy serves on with what it last knew.
 func outdatedFor(s *store.Snapshot, n *object.Node) (names []string) {
-	if !strings.HasPrefix(n.Status.Message, object.MessageAway) {
+	if object.NodeReasonOf(n.Status) != object.NodeAway {
 		return nil
 	}
 	for svc := range s.Services.All() {

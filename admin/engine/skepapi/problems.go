@@ -88,7 +88,7 @@ func factsOf(s *store.Snapshot, id string) *serviceFacts {
 	}
 	troubled := map[store.SlotKey]bool{}
 	for t := range s.Tasks.By(store.ByService, id) {
-		servesBadly := t.Status.Message == object.MessageFailsRequests || object.InDoubt(t.Status) || labelspec.IsUnhealthy(t.Status.Err)
+		servesBadly := t.Reason == object.ReasonFailsRequests || t.Reason.InDoubt() || t.Reason == object.ReasonUnhealthy
 		if t.Status.State != swarm.TaskStateRunning || servesBadly {
 			troubled[store.SlotOf(t)] = true
 		}

@@ -12,12 +12,12 @@ import (
 
 func TestFactsOf_HasTheRunningTasksThatAnUpdateWaitsForOrHasFailed(t *testing.T) {
 	for name, c := range map[string]struct {
-		status swarm.TaskStatus
+		reason object.Reason
 		want   int
 	}{
-		"one that serves":             {swarm.TaskStatus{Message: "started"}, 0},
-		"one that answers nothing":    {swarm.TaskStatus{Message: "started", Err: object.ErrorSilent}, 1},
-		"one that fails its requests": {swarm.TaskStatus{Message: object.MessageFailsRequests}, 1},
+		"one that serves":             {object.ReasonNone, 0},
+		"one that answers nothing":    {object.ReasonSilent, 1},
+		"one that fails its requests": {object.ReasonFailsRequests, 1},
 	} {
 		s := storetest.New(t)
 		var spec swarm.ServiceSpec
@@ -31,8 +31,9 @@ func TestFactsOf_HasTheRunningTasksThatAnUpdateWaitsForOrHasFailed(t *testing.T)
 			id = svc.ID
 		})
 		svc, _ := s.Snapshot().Services.Get(id)
-		task := &object.Task{ID: "task", ServiceID: id, SpecVersion: svc.SpecVersion, Slot: 1, DesiredState: swarm.TaskStateRunning, Status: c.status}
+		task := &object.Task{ID: "task", ServiceID: id, SpecVersion: svc.SpecVersion, Slot: 1, DesiredState: swarm.TaskStateRunning}
 		task.Status.State = swarm.TaskStateRunning
+		task.Explain(c.reason, "")
 		s.Write(t, func(tx *store.Tx) { tx.Create(task) })
 		if got := len(factsOf(s.Snapshot(), id).tasks); got != c.want {
 			t.Errorf("%s: the facts have %d tasks, want %d", name, got, c.want)

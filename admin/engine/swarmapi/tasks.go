@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
@@ -18,7 +19,8 @@ import (
 
 func (a *API) taskRoutes() []admin.Route {
 	return []admin.Route{
-		a.Router.Read("GET /tasks", a.listTasks),
+		a.Router.Read("GET /tasks", a.listDockerTasks),
+		a.Router.Read("GET /skep/tasks", a.listTasksWithReasons),
 		a.Router.Read("GET /tasks/{id}", a.inspectTask),
 		a.Router.Read("GET /tasks/{id}/logs", a.taskLogs),
 	}
@@ -26,18 +28,29 @@ func (a *API) taskRoutes() []admin.Route {
 
 // showTask returns a task as the API shows it. Without a leader it adds that the
 // task's state may be old.
-func showTask(ctx context.Context, s *store.Snapshot, t *object.Task) swarm.Task {
-	shown := swarmstate.TaskWithSpec(s, t)
-	if swarmstate.Stale(ctx) && shown.Status.Err == "" {
-		shown.Status.Err = "may be old: " + swarmstate.NoLeader
+func showTask(ctx context.Context, s *store.Snapshot, t *object.Task) api.Task {
+	shown := api.Task{Task: swarmstate.TaskWithSpec(s, t), Reason: t.Reason}
+	if t.Status.Err != "" {
+		return shown
 	}
-	if shown.Status.Err == "" {
-		shown.Status.Err = startorder.Held(s, t) // the only text of a task that docker's progress shows
+	if swarmstate.Stale(ctx) {
+		shown.Status.Err = object.MayBeOld + swarmstate.NoLeader
+	} else if why := startorder.Held(s, t); why != "" {
+		shown.Status.Err = why // the only text of a task that docker's progress shows
+		shown.Reason = object.ReasonHeld
 	}
 	return shown
 }
 
-func (a *API) listTasks(w http.ResponseWriter, r *http.Request) error {
+func (a *API) listDockerTasks(w http.ResponseWriter, r *http.Request) error {
+	return listTasks(a, w, r, func(t api.Task) swarm.Task { return t.Task })
+}
+
+func (a *API) listTasksWithReasons(w http.ResponseWriter, r *http.Request) error {
+	return listTasks(a, w, r, func(t api.Task) api.Task { return t })
+}
+
+func listTasks[T any](a *API, w http.ResponseWriter, r *http.Request, form func(api.Task) T) error {
 	f, err := httpapi.FilterBy(r, "_up-to-date", "desired-state", "id", "label", "name", "node", "runtime", "service")
 	if err != nil {
 		return err
@@ -64,7 +77,7 @@ func (a *API) listTasks(w http.ResponseWriter, r *http.Request) error {
 			f.Exact("desired-state", string(t.ShownDesiredState())) && f.Exact("runtime", string(swarm.RuntimeContainer)) &&
 			(!f.Has("name") || f.Prefix("name", swarmstate.TaskName(s, t))) && taskLabels(s, f, t) &&
 			(!current || swarmstate.UpToDate(s, t, same))
-	}, func(t *object.Task) swarm.Task { return showTask(r.Context(), s, t) }))
+	}, func(t *object.Task) T { return form(showTask(r.Context(), s, t)) }))
 }
 
 // candidates returns the tasks of the services or nodes in the filter, else those with its ID,
@@ -154,5 +167,5 @@ func (a *API) inspectTask(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return httpapi.WriteJSON(w, http.StatusOK, showTask(r.Context(), s, t))
+	return httpapi.WriteJSON(w, http.StatusOK, showTask(r.Context(), s, t).Task)
 }

@@ -84,7 +84,7 @@ func undecided(s *store.Snapshot, v *object.Volume) bool {
 		return false
 	}
 	n, _ := s.Nodes.Get(v.Home)
-	return n.Status.Message != object.MessageAway
+	return object.NodeReasonOf(n.Status) != object.NodeAway
 }
 
 func promotionView(s *store.Snapshot, p volumes.Promotion, f findings) api.Promotion {

@@ -25,17 +25,24 @@ func (r *round) newTasks(svc *object.Service, why string) (waits bool) {
 			spec, of = r.taskSpec(svc, t), t.SpecVersion
 		}
 		var networks []object.TaskNetwork
-		reason := cmp.Or(why, r.awaitsHandover(t))
-		if reason == "" {
-			networks, reason = r.taskNetworks(t, spec, mesh && !t.IsPreDeploy() || r.routed(t))
+		reason, detail := object.ReasonUnplaceable, why
+		if detail == "" {
+			reason, detail = object.ReasonDelayed, r.awaitsHandover(t)
 		}
-		waits = waits || reason != ""
-		if reason != "" && t.Status.Err == reason {
+		if detail == "" {
+			reason = object.ReasonUnplaceable
+			networks, detail = r.taskNetworks(t, spec, mesh && !t.IsPreDeploy() || r.routed(t))
+		}
+		waits = waits || detail != ""
+		if detail == "" {
+			reason = object.ReasonNone
+		} else if t.Says(detail) {
 			continue
 		}
 		t = t.Clone().(*object.Task)
-		t.Status.Timestamp, t.Status.Err = r.now, reason
-		if reason == "" {
+		t.Status.Timestamp = r.now
+		t.Explain(reason, detail)
+		if detail == "" {
 			t.Status.State, t.Status.Message = swarm.TaskStatePending, "pending task scheduling"
 			t.Networks = networks
 			if !t.IsPreDeploy() {

@@ -22,11 +22,11 @@ func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision, node 
 		return t
 	}
 	old := predecessor(snap, t)
-	if old == nil || old.Status.Message == object.MessageServesNone {
+	if old == nil || old.Serving == object.ServesNoPorts {
 		return t
 	}
 	// A port that the update publishes for the first time may be one that nothing ever listens on.
-	await := &object.Await{TCP: slices.Clone(rev.Routed), Any: old.Status.Message == object.MessageServesSome}
+	await := &object.Await{TCP: slices.Clone(rev.Routed), Any: old.Serving == object.ServesSomePorts}
 	for _, p := range old.Ports {
 		if p.Protocol == network.UDP {
 			await.UDP = append(await.UDP, uint16(p.TargetPort))

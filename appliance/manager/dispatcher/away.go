@@ -146,6 +146,6 @@ func (t *term) markAway(node string, c *clock) {
 		s.queue(func(o *outbox) { o.refuse = fmt.Errorf("node %s: %s", node, msgMissed) })
 	}
 	t.cfg.Logger.Warn("a node is away and keeps its tasks", "node", node, "hostname", t.hostname(node))
-	t.reports = append(t.reports, report{node: node, state: swarm.NodeStateDisconnected, message: object.MessageAway})
+	t.reports = append(t.reports, report{node: node, state: swarm.NodeStateDisconnected, message: object.NodeAway})
 	pace.Signal(t.reportsReady)
 }

@@ -27,7 +27,6 @@ const (
 	msgLeader  = `Node moved to "unknown" state due to leadership change in cluster`
 	msgMissed  = "heartbeat failure"
 	msgUnknown = `heartbeat failure for node in "unknown" state`
-	msgGone    = "the node left the swarm"
 	msgLost    = "node is currently trying to find new manager"
 )
 
@@ -126,9 +125,9 @@ func (t *term) start(now time.Time) {
 	snap := t.cfg.Store.Snapshot()
 	period := t.period()
 	t.ran = now
-	message := msgLeader
+	message := object.NodeReason(msgLeader)
 	if t.cfg.Outage != nil && t.cfg.Outage() {
-		message = object.MessageAwaited
+		message = object.NodeAwaited
 	}
 	t.managers.Store(managers(snap))
 	t.nodeAddresses.follow(store.Changes{Snapshot: snap, All: true})
@@ -257,7 +256,7 @@ func (t *term) nodeLeft(s *session) {
 	}
 	delete(t.sessions, s.node)
 	delete(t.clocks, s.node)
-	t.reports = append(t.reports, report{node: s.node, state: swarm.NodeStateDown, message: msgGone})
+	t.reports = append(t.reports, report{node: s.node, state: swarm.NodeStateDown, message: object.NodeLeft})
 	pace.Signal(t.reportsReady)
 }
 
@@ -272,11 +271,11 @@ func (t *term) markDown(node string, now time.Time) {
 		delete(t.sessions, node)
 		s.queue(func(o *outbox) { o.refuse = fmt.Errorf("node %s: %s", node, msgMissed) })
 	}
-	message := msgMissed
+	message := object.NodeReason(msgMissed)
 	if n, ok := t.cfg.Store.Snapshot().Nodes.Get(node); ok && n.Status.State == swarm.NodeStateUnknown {
 		message = msgUnknown
-		if was, _ := object.SplitNodeMessage(n.Status.Message); was == object.MessageAwaited {
-			message = object.MessageLate
+		if object.NodeReasonOf(n.Status) == object.NodeAwaited {
+			message = object.NodeLate
 		}
 	}
 	t.reports = append(t.reports, report{node: node, state: swarm.NodeStateDown, message: message})

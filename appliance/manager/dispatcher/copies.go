@@ -60,7 +60,7 @@ func (t *term) followCopies(now time.Time) {
 
 // recallCopy goes on refusing a copy that an earlier leader found. The caller holds mu.
 func (t *term) recallCopy(n *object.Node, now time.Time) {
-	if _, at := object.SplitNodeMessage(n.Status.Message); at != "" {
+	if at := object.RefusedCopy(n.Status); at != "" {
 		t.copies[n.ID] = &copied{address: at, original: n.Status.Addr, last: now, certain: true}
 	}
 }

@@ -26,7 +26,7 @@ func TestRun_NodeThatMissesTheStartOfTheSwarmIsLateForEveryLeader(t *testing.T) 
 			_ = dispatcher.New(dispatcher.Config{Store: w.store, Logger: slog.New(slog.DiscardHandler), Outage: func() bool { return outage }}).Run(ctx)
 			cancel()
 		}
-		if got, want := w.node("n1").Status, (swarm.NodeStatus{State: swarm.NodeStateDown, Message: object.MessageLate}); got != want {
+		if got, want := w.node("n1").Status, (swarm.NodeStatus{State: swarm.NodeStateDown, Message: string(object.NodeLate)}); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	})

@@ -26,7 +26,7 @@ type report struct {
 	node string
 	// Fields of the node; those that are empty stay as they are in the store.
 	state       swarm.NodeState
-	message     string
+	message     object.NodeReason
 	address     string
 	description *swarm.NodeDescription
 	// replica is the node's own report of its Raft ID and address.
@@ -153,7 +153,7 @@ func merge(snap *store.Snapshot, reports []report, now time.Time) (out []object.
 			if task == nil {
 				continue
 			}
-			task.Status = status
+			task.SetStatus(status)
 			task.AppliedAt = now.UnixNano()
 			if s.Status.State == swarm.TaskStateRunning && task.RunningSince == 0 {
 				task.RunningSince = task.AppliedAt
@@ -200,7 +200,7 @@ func mergeNode(snap *store.Snapshot, next *object.Node, r report, now time.Time)
 		}
 		was, next = n, n.Clone().(*object.Node)
 	}
-	message, copyAt := object.SplitNodeMessage(next.Status.Message)
+	message, copyAt := object.NodeReasonOf(next.Status), object.RefusedCopy(next.Status)
 	if r.copyAt != nil {
 		copyAt = *r.copyAt
 	}

@@ -60,7 +60,7 @@ func Run(ctx context.Context, s store.Proposer, traffic Traffic, logger *slog.Lo
 // logFailures keeps the reasons, which a rollback removes from the tasks.
 func logFailures(ctx context.Context, logger *slog.Logger, tasks []object.Object) {
 	for _, o := range tasks {
-		if t, ok := o.(*object.Task); ok && t.Status.Message == object.MessageFailsRequests {
+		if t, ok := o.(*object.Task); ok && t.Reason == object.ReasonFailsRequests {
 			logger.WarnContext(ctx, "a new task fails its requests", "service", t.ServiceID, "task", t.ID, "why", t.Status.Err)
 		}
 	}

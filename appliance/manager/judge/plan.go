@@ -39,9 +39,9 @@ func trials(s *store.Snapshot, now time.Time) (all []trial) {
 			}
 			tr.known = append(tr.known, address(t))
 			running := t.Status.State == swarm.TaskStateRunning
-			undecided := tr.overtime(t) < 0 || object.InDoubt(t.Status)
+			undecided := tr.overtime(t) < 0 || t.Reason.InDoubt()
 			switch isNew := !t.CreatedAt.Before(began) && t.SpecVersion == svc.SpecVersion; {
-			case isNew && running && undecided && t.Status.Message != object.MessageFailsRequests:
+			case isNew && running && undecided && t.Reason != object.ReasonFailsRequests:
 				tr.monitored = append(tr.monitored, t)
 			case !isNew && (running || t.AppliedAt >= began.UnixNano()):
 				tr.old = append(tr.old, address(t))
@@ -86,36 +86,33 @@ func (tr *trial) verdicts(proxies []api.HTTPTraffic) (changed []object.Object) {
 	unvisited := recent.Sum() < fewestErrors
 	for _, t := range tr.monitored {
 		others := slices.DeleteFunc(slices.Clone(old), func(a netip.Addr) bool { return a == address(t) })
-		message, why := tr.verdict(t, all.compare(address(t), others), unvisited)
-		if message != t.Status.Message || why != t.Status.Err {
-			t = object.Copy(t)
-			t.Status.Message = message
-			t.Status.Err = why
-			changed = append(changed, t)
+		next := object.Copy(t)
+		tr.judge(next, all.compare(address(t), others), unvisited)
+		if next.Reason != t.Reason || next.Serving != t.Serving {
+			changed = append(changed, next)
 		}
 	}
 	return changed
 }
 
-// verdict returns the message and the error that a task's status is to have.
-func (tr *trial) verdict(t *object.Task, f finding, unvisited bool) (message, why string) {
-	message = t.Status.Message
-	// Such a message says which ports it serves, and its successor will need that.
-	namesPorts := object.LacksPorts(t.Status)
+// judge writes a finding into a task.
+func (tr *trial) judge(t *object.Task, f finding, unvisited bool) {
 	switch {
-	case f.fails() && object.InDoubt(t.Status):
+	case f.fails() && t.Reason.InDoubt():
 		// Not at the first look: a fault that all tasks share reaches one of them first.
-		return object.MessageFailsRequests, f.String()
+		t.Explain(object.ReasonFailsRequests, f.String())
+		return
 	case f.silent:
 		// It may be slow to start, or hang. Only the visitors who give up count against it.
-		return message, object.ErrorSilent
+		t.Explain(object.ReasonSilent, "")
+		return
 	case f.worse && tr.overtime(t) < doubtTime:
-		return message, object.ErrorDoubtful
-	case (f.own.requests >= enoughRequests || unvisited) && !namesPorts:
-		message = replace.MessagePassed
+		t.Explain(object.ReasonDoubtful, "")
+		return
+	case (f.own.requests >= enoughRequests || unvisited) && !t.Serving.LacksPorts():
+		t.SetServing(object.ServesRequests)
 	}
-	if object.InDoubt(t.Status) {
-		return message, ""
+	if t.Reason.InDoubt() {
+		t.Explain(object.ReasonNone, "")
 	}
-	return message, t.Status.Err
 }

@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"net/netip"
 	"strings"
 	"testing"
@@ -9,7 +10,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
-	"skep/appliance/manager/replace"
 	"skep/store/object"
 )
 
@@ -62,15 +62,12 @@ func running() *object.Task {
 }
 
 const (
-	fails, passes, waits = object.MessageFailsRequests, replace.MessagePassed, ""
-	doubtful, silent     = object.ErrorDoubtful, object.ErrorSilent
+	fails, passes, waits = string(object.ReasonFailsRequests), string(object.ServesRequests), ""
+	doubtful, silent     = string(object.ReasonDoubtful), string(object.ReasonSilent)
 )
 
 func verdictOn(task *object.Task) string {
-	if object.InDoubt(task.Status) {
-		return task.Status.Err
-	}
-	return task.Status.Message
+	return cmp.Or(string(task.Reason), string(task.Serving))
 }
 
 func TestVerdicts(t *testing.T) {

@@ -26,7 +26,7 @@ func (r *round) handOver(s *slot) (waits bool) {
 	state := object.Rank(next.Status.State)
 	if why := next.Status.Err; why != "" && state < object.Rank(swarm.TaskStateAssigned) {
 		r.desire(next, swarm.TaskStateShutdown) // its node is no longer fit, and it can have no other
-		next.Status.Err = why
+		next.Explain(object.ReasonOther, why)
 		return false
 	}
 	if old == nil || r.dirty(old.Task) || r.dirty(next.Task) {

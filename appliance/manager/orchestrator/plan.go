@@ -142,7 +142,7 @@ func (r *round) removeTask(a *attempt) {
 	// that. If the node returns, it removes the task, because its first, complete set of
 	// assignments does not have it.
 	if r.lost(a.NodeID) {
-		r.orphan(a)
+		r.orphan(a, "")
 	}
 }
 

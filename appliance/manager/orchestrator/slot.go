@@ -149,7 +149,7 @@ func (r *round) desire(a *attempt, state swarm.TaskState) {
 	a.DesiredState = state
 	if object.Rank(state) > object.Rank(swarm.TaskStateRunning) &&
 		object.Rank(a.Status.State) < object.Rank(swarm.TaskStateAssigned) {
-		a.Status = swarm.TaskStatus{Timestamp: r.now, State: swarm.TaskStateShutdown, Message: "shutdown"}
+		a.SetStatus(swarm.TaskStatus{Timestamp: r.now, State: swarm.TaskStateShutdown, Message: "shutdown"})
 	}
 }
 
@@ -162,8 +162,7 @@ func (r *round) orphanLostTasks(s *slot) {
 		}
 		n, ok := r.snap.Nodes.Get(a.NodeID)
 		if !ok {
-			r.orphan(a)
-			a.Status.Message = "Task belonged to a node that has been deleted"
+			r.orphan(a, "Task belonged to a node that has been deleted")
 			continue
 		}
 		if n.Status.State != swarm.NodeStateDown || n.StateSince == 0 {
@@ -173,16 +172,19 @@ func (r *round) orphanLostTasks(s *slot) {
 			s.dueAt(at)
 			continue
 		}
-		r.orphan(a)
-		a.Status.Message = "Task belonged to a node that has been down for " + orphanAfter.String()
+		r.orphan(a, "Task belonged to a node that has been down for "+orphanAfter.String())
 	}
 }
 
-// orphan ends a task of which no agent will report the end.
-func (r *round) orphan(a *attempt) {
+// orphan ends a task of which no agent will report the end. Without a message it keeps its own.
+func (r *round) orphan(a *attempt, message string) {
 	if !object.Ended(a.Status.State) {
 		r.touch(a)
-		a.Status.Timestamp, a.Status.State = r.now, swarm.TaskStateOrphaned
+		status := a.Status
+		status.Timestamp = r.now
+		status.State = swarm.TaskStateOrphaned
+		status.Message = cmp.Or(message, status.Message)
+		a.SetStatus(status)
 	}
 }
 

@@ -54,7 +54,7 @@ func (r *round) rollBack(reason string) {
 func (r *round) describe(s *slot) replace.Slot {
 	u := replace.Slot{Dirty: true, Live: s.running()}
 	for _, a := range s.attempts {
-		if a.wanted() && a.Status.Message == object.MessageFailsRequests {
+		if a.wanted() && a.Reason == object.ReasonFailsRequests {
 			u.Failing = true
 		}
 		if r.dirty(a.Task) {

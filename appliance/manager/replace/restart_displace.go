@@ -6,14 +6,12 @@ import (
 	"skep/store/object"
 )
 
-// msgDisplaced marks a task that was stopped because of a volume of the swarm.
-const msgDisplaced = "stopped because its volume moves or changes"
-
 // Displace marks a task that has to stop because of a volume of the swarm. However it ends, that
 // is no failure: it is replaced at once, whatever the policy says, and is no attempt.
 func Displace(t *object.Task, now time.Time) {
-	t.Status.Timestamp, t.Status.Message = now, msgDisplaced
+	t.Status.Timestamp = now
+	t.Explain(object.ReasonDisplaced, "")
 }
 
 // Displaced reports whether a task was displaced.
-func Displaced(t *object.Task) bool { return t.Status.Message == msgDisplaced }
+func Displaced(t *object.Task) bool { return t.Reason == object.ReasonDisplaced }

@@ -8,26 +8,23 @@ import (
 	"skep/store/object"
 )
 
-// msgEvicted marks a task whose node no longer suits it.
-const msgEvicted = "task rejected by constraint enforcer"
-
 // Evict stops a task whose node no longer suits it. The task becomes rejected only when
 // its node has reported its end: until then it may run, and is not replaced.
 func Evict(t *object.Task, now time.Time) {
 	t.DesiredState = swarm.TaskStateShutdown
-	t.Status.Timestamp, t.Status.Message = now, msgEvicted
-	t.Status.Err = "assigned node no longer meets constraints"
+	t.Status.Timestamp = now
+	t.Explain(object.ReasonEvicted, "")
 	t.AppliedAt = now.UnixNano()
 }
 
 // Evicted reports whether a task was evicted.
-func Evicted(t *object.Task) bool { return t.Status.Message == msgEvicted }
+func Evicted(t *object.Task) bool { return t.Reason == object.ReasonEvicted }
 
 // Reported returns the status to store for a task whose node reported status. An evicted
 // task keeps its message, and ends as rejected. A displaced one keeps its message.
 func Reported(t *object.Task, status swarm.TaskStatus) swarm.TaskStatus {
 	if Displaced(t) {
-		status.Message = msgDisplaced
+		status.Message = t.Status.Message
 	}
 	if !Evicted(t) {
 		return status

@@ -84,7 +84,7 @@ func progressOf(svc *object.Service, slots []Slot, started, now time.Time) progr
 		}
 		p.changed++
 		at, ok := done(t, timeout)
-		if judged && object.InDoubt(t.Status) {
+		if judged && t.Reason.InDoubt() {
 			at, ok = at.Add(timeout), false // like one that is still starting
 		}
 		if ok && at.Sub(now) > Skew {
@@ -98,7 +98,7 @@ func progressOf(svc *object.Service, slots []Slot, started, now time.Time) progr
 		if !ok || failed(t, cfg.Monitor) && !isSetup(svc, t) {
 			p.failures++
 			p.failed = t.ID
-			if t.Status.Message == object.MessageFailsRequests {
+			if t.Reason == object.ReasonFailsRequests {
 				p.failed += ": " + t.Status.Err // its end will replace that
 			}
 		}
@@ -156,7 +156,7 @@ func startTimeout(svc *object.Service) time.Duration {
 // failed reports whether a task ended by itself before it ran, or within the
 // monitor period after that, or has failed its requests.
 func failed(t *object.Task, monitor time.Duration) bool {
-	if t.Status.Message == object.MessageFailsRequests {
+	if t.Reason == object.ReasonFailsRequests {
 		return true
 	}
 	return Died(t) && (t.RunningSince == 0 || t.AppliedAt-t.RunningSince <= int64(monitor))

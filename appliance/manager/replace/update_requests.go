@@ -10,10 +10,6 @@ import (
 	"skep/store/object"
 )
 
-// MessagePassed is the status message of a task whose first requests give an update no reason to
-// wait. Package judge writes it, and [object.MessageFailsRequests].
-const MessagePassed = "started, and the update need not wait for its requests"
-
 // verdictTime is the longest that the next slots wait for a verdict on a task's requests. Without
 // that wait, a bad image could have replaced all tasks before its first answers are counted.
 const verdictTime = 5 * time.Second
@@ -30,7 +26,7 @@ func Judged(svc *object.Service) bool {
 
 // pauseAfter returns how long the next slots wait after a task has begun to run.
 func pauseAfter(t *object.Task, cfg swarm.UpdateConfig, judged bool) time.Duration {
-	hasVerdict := t.Status.Message == MessagePassed || t.Status.Message == object.MessageFailsRequests
+	hasVerdict := t.Serving == object.ServesRequests || t.Reason == object.ReasonFailsRequests
 	if judged && !hasVerdict && t.Status.State == swarm.TaskStateRunning {
 		return max(cfg.Delay, min(cfg.Monitor, verdictTime))
 	}

@@ -236,30 +236,29 @@ func TestPlan_NeverTooMany(t *testing.T) {
 
 func TestPlan_WaitsForAVerdictOnTheRequestsOfASite(t *testing.T) {
 	for _, c := range []struct {
-		message, judge string
-		doubt          bool
-		now            int
-		goesOn         bool
-		rollback       string
+		judge    string
+		reason   object.Reason
+		serving  object.Serving
+		now      int
+		goesOn   bool
+		rollback string
 	}{
-		{message: "started", judge: "true", now: 2},
-		{message: "started", judge: "true", now: 6, goesOn: true},
-		{message: "started", judge: "true", doubt: true, now: 600},
-		{message: "started", judge: "true", doubt: true, now: 4000, rollback: "update rolled back due to failure or early termination of task t"},
-		{message: "started", judge: "false", doubt: true, now: 2, goesOn: true},
-		{message: "started", judge: "false", now: 2, goesOn: true},
-		{message: replace.MessagePassed, judge: "true", now: 2, goesOn: true},
-		{message: object.MessageFailsRequests, judge: "true", now: 2, rollback: "update rolled back due to failure or early termination of task t: 9 of 9"},
+		{judge: "true", now: 2},
+		{judge: "true", now: 6, goesOn: true},
+		{judge: "true", reason: object.ReasonSilent, now: 600},
+		{judge: "true", reason: object.ReasonSilent, now: 4000, rollback: "update rolled back due to failure or early termination of task t"},
+		{judge: "false", reason: object.ReasonSilent, now: 2, goesOn: true},
+		{judge: "false", now: 2, goesOn: true},
+		{serving: object.ServesRequests, judge: "true", now: 2, goesOn: true},
+		{reason: object.ReasonFailsRequests, judge: "true", now: 2, rollback: "update rolled back due to failure or early termination of task t: 9 of 9"},
 	} {
 		svc := &object.Service{}
 		svc.Spec.Labels = map[string]string{"skep.http.host": "shop.example.com", "skep.http.port": "80", "skep.http.judge": c.judge}
 		svc.Spec.UpdateConfig = &swarm.UpdateConfig{Parallelism: 1, Monitor: time.Minute, FailureAction: swarm.UpdateFailureActionRollback}
 		svc.PreviousSpec, svc.UpdateStatus = &swarm.ServiceSpec{}, &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: &updateStart}
 		task := fresh(swarm.TaskStateRunning, 1, 1)
-		task.Status.Message, task.Status.Err = c.message, "9 of 9"
-		if c.doubt {
-			task.Status.Err = object.ErrorSilent
-		}
+		task.SetServing(c.serving)
+		task.Explain(c.reason, "9 of 9")
 		d := replace.PlanUpdate(svc, []replace.Slot{{Live: true, New: []*object.Task{task}}, {Dirty: true, Live: true}}, replace.Counts{}, updateAt(c.now))
 		if (len(d.Replace) == 1) != c.goesOn || d.Rollback != c.rollback {
 			t.Errorf("%+v: %+v", c, d)

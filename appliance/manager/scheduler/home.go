@@ -1,8 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -52,17 +50,16 @@ func (s *Scheduler) placeAtHome(t *object.Task, d *demand, home homes.Trace, now
 		return true
 	}
 	why := s.mirror.awaited(t, d, n, now)
-	if why == "" {
+	if !why.waits() {
 		return false
 	}
-	name, data := cmp.Or(n.node.Description.Hostname, n.node.ID), labelspec.DescribeData(homes.Name(s.mirror.snap, home))
-	r := s.waitFor(t, n, fmt.Sprintf("waiting for node %s, which has %s: %s", name, data, why), now, c)
-	r.stale = r.stale || why == object.MessageLate // that wait ends with time
+	r := s.waitFor(t, n, why.forNode(n.node, labelspec.DescribeData(homes.Name(s.mirror.snap, home))), now, c)
+	r.stale = r.stale || why.timed
 	return true
 }
 
 // waitFor lets a task wait until a node changes.
-func (s *Scheduler) waitFor(t *object.Task, n *candidateNode, why string, now time.Time, c *loop.Changes) *refusal {
+func (s *Scheduler) waitFor(t *object.Task, n *candidateNode, why wait, now time.Time, c *loop.Changes) *refusal {
 	s.refuse(t, groupOf(t), why, now, c)
 	r := s.mirror.stuck[groupOf(t)]
 	if !slices.Contains(r.homes, n.node.ID) {
@@ -71,33 +68,33 @@ func (s *Scheduler) waitFor(t *object.Task, n *candidateNode, why string, now ti
 	return r
 }
 
-// awaited returns why a task waits for its home, which is not fit. It is empty if the task has
+// awaited returns why a task waits for its home, which is not fit. It is zero if the task has
 // to move.
-func (m *mirror) awaited(t *object.Task, d *demand, home *candidateNode, now time.Time) string {
+func (m *mirror) awaited(t *object.Task, d *demand, home *candidateNode, now time.Time) wait {
 	switch n := home.node; {
 	case d.invalid || d.cluster || !object.Match(d.constraints, n) || !d.runsOn(n) || !hasPlugins(n, d.plugins):
-		return ""
+		return wait{}
 	case homes.Restarting(n):
-		return "it is in maintenance"
+		return lasting("it is in maintenance")
 	case homes.Late(m.snap, n, now) && n.Spec.Availability != swarm.NodeAvailabilityDrain:
-		return object.MessageLate
+		return wait{reason: object.ReasonUnplaceable, text: string(object.NodeLate), timed: true}
 	case n.Status.State == swarm.NodeStateDown || n.Spec.Availability == swarm.NodeAvailabilityDrain:
-		return ""
+		return wait{}
 	case n.Status.State != swarm.NodeStateReady:
-		return "it is not connected"
+		return lasting("it is not connected")
 	case n.Spec.Availability != swarm.NodeAvailabilityActive:
-		return "it is paused"
+		return lasting("it is paused")
 	case home.format < d.format:
-		return olderFormat.explain(1)
+		return lasting(olderFormat.explain(1))
 	}
-	why := "" // it lacks room
+	var why wait // it lacks room
 	for o := range m.snap.Tasks.By(store.ByNode, home.node.ID) {
 		switch {
 		case !holds(o):
 		case !wanted(o):
-			return "it has no room until a task has stopped"
+			return passing("it has no room until a task has stopped")
 		case o.ServiceID == t.ServiceID && o.Slot == t.Slot:
-			why = "it has no room for the old and the new task at once, use --update-order stop-first"
+			why = lasting("it has no room for the old and the new task at once, use --update-order stop-first")
 		}
 	}
 	return why

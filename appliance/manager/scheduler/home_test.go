@@ -21,7 +21,7 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 	restarts := label(labelspec.Maintenance, "active")
 	late := func(ago time.Duration) change {
 		return func(n *object.Node) {
-			n.Status, n.StateSince = swarm.NodeStatus{State: "down", Message: object.MessageLate}, time.Now().Add(-ago).UnixNano()
+			n.Status, n.StateSince = swarm.NodeStatus{State: "down", Message: string(object.NodeLate)}, time.Now().Add(-ago).UnixNano()
 		}
 	}
 	small := func(n *object.Node) { n.Description.Resources.NanoCPUs = 1 }
@@ -42,7 +42,7 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 			name: "the earlier task runs on", desired: "running", old: "running",
 			want: waits + "it has no room for the old and the new task at once, use --update-order stop-first",
 		},
-		{name: "late after a power cut", home: []change{late(time.Minute)}, want: waits + object.MessageLate},
+		{name: "late after a power cut", home: []change{late(time.Minute)}, want: waits + string(object.NodeLate)},
 		{name: "too late", home: []change{late(time.Hour)}, want: "web-1 n1"},
 		{name: "late and drained", home: []change{late(0), availability("drain")}, want: "web-1 n1"},
 		{name: "down", home: []change{state("down")}, want: "web-1 n1"},

@@ -3,8 +3,6 @@ package scheduler
 // Services of one task that share a local volume or a directory see the same files only on one node.
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -72,17 +70,16 @@ func (s *Scheduler) meetings(partners []homes.Partner) []meeting {
 
 // withPartner returns the node on which a task joins a partner. If why is set, the task has to wait
 // for that node. It is nil if the task can join none.
-func (s *Scheduler) withPartner(t *object.Task, d *demand, partners []homes.Partner, now time.Time) (n *candidateNode, why string) {
+func (s *Scheduler) withPartner(t *object.Task, d *demand, partners []homes.Partner, now time.Time) (n *candidateNode, why wait) {
 	for _, m := range s.meetings(partners) {
 		if d.check(m.node) == fit {
-			return m.node, ""
+			return m.node, wait{}
 		}
-		if cause := s.mirror.awaited(t, d, m.node, now); cause != "" {
-			return m.node, fmt.Sprintf("waiting for node %s, which has %s of service %s: %s",
-				cmp.Or(m.node.node.Description.Hostname, m.node.node.ID), labelspec.DescribeData(m.partner.Data), m.partner.Service.Spec.Name, cause)
+		if cause := s.mirror.awaited(t, d, m.node, now); cause.waits() {
+			return m.node, cause.forNode(m.node.node, labelspec.DescribeData(m.partner.Data)+" of service "+m.partner.Service.Spec.Name)
 		}
 	}
-	return nil, ""
+	return nil, wait{}
 }
 
 // placeWithPartner assigns a task to the node of a partner, or lets it wait for that. It returns
@@ -92,7 +89,7 @@ func (s *Scheduler) placeWithPartner(t *object.Task, d *demand, partners []homes
 	switch {
 	case n == nil:
 		return false
-	case why == "":
+	case !why.waits():
 		s.assign(t, n, d, msgAssigned, now, c)
 	default:
 		s.waitFor(t, n, why, now, c).stale = true // the wait also ends if the partner goes

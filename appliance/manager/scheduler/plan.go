@@ -149,7 +149,7 @@ func (s *Scheduler) many(g group, tasks []*object.Task, limit int, now time.Time
 		}
 		n := tree.pick(&why, d.checkAgain)
 		if n == nil {
-			s.refuse(t, g, why.explain(), now, c)
+			s.refuse(t, g, lasting(why.explain()), now, c)
 			continue
 		}
 		s.assign(t, n, d, msgAssigned, now, c)
@@ -215,7 +215,7 @@ func (s *Scheduler) confirm(t *object.Task, d *demand, now time.Time, c *loop.Ch
 	if f := d.check(n); f != fit {
 		var why tally
 		why[f]++
-		s.refuse(t, groupOf(t), why.explain(), now, c)
+		s.refuse(t, groupOf(t), lasting(why.explain()), now, c)
 		return
 	}
 	s.assign(t, n, d, msgConfirmed, now, c)
@@ -224,7 +224,7 @@ func (s *Scheduler) confirm(t *object.Task, d *demand, now time.Time, c *loop.Ch
 func (s *Scheduler) assign(t *object.Task, n *candidateNode, d *demand, message string, now time.Time, c *loop.Changes) {
 	next := t.Clone().(*object.Task)
 	next.NodeID = n.node.ID
-	next.Status = swarm.TaskStatus{Timestamp: now, State: swarm.TaskStateAssigned, Message: message}
+	next.SetStatus(swarm.TaskStatus{Timestamp: now, State: swarm.TaskStateAssigned, Message: message})
 	c.Update = append(c.Update, next)
 	if d.local && !t.IsPreDeploy() {
 		s.together.assigned[t.ServiceID] = n.node.ID

@@ -1,6 +1,8 @@
 package scheduler
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -15,6 +17,26 @@ const (
 	// relook is how often a group is checked only to renew its reason.
 	relook = time.Second
 )
+
+// wait says why a task gets no node. The zero value says that it gets one.
+type wait struct {
+	reason object.Reason
+	text   string
+	// timed is set if time alone may end the wait.
+	timed bool
+}
+
+// lasting returns a wait that somebody has to end, and passing one that ends by itself.
+func lasting(text string) wait { return wait{reason: object.ReasonUnplaceable, text: text} }
+func passing(text string) wait { return wait{reason: object.ReasonDelayed, text: text} }
+
+func (w wait) waits() bool { return w.reason != object.ReasonNone }
+
+// forNode returns w as the cause of a wait for a node that has some data.
+func (w wait) forNode(n *object.Node, data string) wait {
+	w.text = fmt.Sprintf("waiting for node %s, which has %s: %s", cmp.Or(n.Description.Hostname, n.ID), data, w.text)
+	return w
+}
 
 // refusal is the state of a group that fits on no node.
 type refusal struct {
@@ -60,7 +82,7 @@ func (m *mirror) due(g group, now time.Time) (ok bool, next time.Time) {
 
 // refuse notes that a task fits on no node, and writes the reason to its status unless that
 // is already there or was written less than retell ago.
-func (s *Scheduler) refuse(t *object.Task, g group, why string, now time.Time, c *loop.Changes) {
+func (s *Scheduler) refuse(t *object.Task, g group, why wait, now time.Time, c *loop.Changes) {
 	r := s.mirror.stuck[g]
 	if r == nil {
 		r = &refusal{}
@@ -68,12 +90,13 @@ func (s *Scheduler) refuse(t *object.Task, g group, why string, now time.Time, c
 	}
 	at := t.Status.Timestamp.Add(retell)
 	switch {
-	case t.Status.Err == why:
-	case t.Status.Err != "" && at.After(now):
+	case t.Says(why.text):
+	case t.Reason != object.ReasonNone && at.After(now):
 		r.stale = true
 	default:
 		next := t.Clone().(*object.Task)
-		next.Status.Timestamp, next.Status.Err = now, why
+		next.Status.Timestamp = now
+		next.Explain(why.reason, why.text)
 		c.Update = append(c.Update, next)
 		s.refused[g] = true
 	}

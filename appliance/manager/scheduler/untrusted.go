@@ -10,7 +10,6 @@ import (
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/exec/taskerr"
 	"skep/store/object"
 )
 
@@ -32,15 +31,17 @@ func imageOf(rev *object.Revision) (image, repository string) {
 // noteTrust records that a task's node has refused its image, or has run it.
 func (m *mirror) noteTrust(t *object.Task, now time.Time) {
 	n, at := m.nodes[t.NodeID], time.Unix(0, t.AppliedAt)
+	refused := t.Reason == object.ReasonUntrustedImage || t.Reason == object.ReasonUntrustedName
 	switch {
 	case n == nil:
-	case failed(t) && taskerr.Untrusted(t.Status.Err) && now.Sub(at) < distrust:
+	case failed(t) && refused && now.Sub(at) < distrust:
 		d := m.demand(groupOf(t))
 		if n.untrusted == nil {
 			n.untrusted = map[string]time.Time{}
 		}
 		maps.DeleteFunc(n.untrusted, func(_ string, at time.Time) bool { return now.Sub(at) >= distrust })
-		if n.untrusted[d.image] = at; taskerr.UntrustedName(t.Status.Err) {
+		n.untrusted[d.image] = at
+		if t.Reason == object.ReasonUntrustedName {
 			n.untrusted[d.repository] = at
 		}
 	case len(n.untrusted) > 0 && t.Status.State == swarm.TaskStateRunning:

@@ -106,14 +106,14 @@ func (s *Scheduler) placeWithVolumes(t *object.Task, d *demand, now time.Time, c
 		need.format = max(need.format, foldersFormat)
 	}
 	n, why := s.nodeFor(t, &need, group, now)
-	if i := slices.IndexFunc(uses, func(u volumes.Use) bool { return volumes.Unfilled(u.Volume) }); i >= 0 && why == "" {
+	if i := slices.IndexFunc(uses, func(u volumes.Use) bool { return volumes.Unfilled(u.Volume) }); i >= 0 && !why.waits() {
 		// The files need a node to go to, and that has to be one that can run the task.
 		if !slices.ContainsFunc(group, func(v *object.Volume) bool { return v.Labels[labelspec.Fill] == labelspec.FillDeclared }) {
 			s.mounting.house(n.node.ID, uses, group)
 		}
 		why = unfilled(uses[i].Name)
 	}
-	if why != "" {
+	if why.waits() {
 		s.refuse(t, groupOf(t), why, now, c)
 		if r := s.mirror.stuck[groupOf(t)]; n != nil && !slices.Contains(r.homes, n.node.ID) {
 			r.homes = append(r.homes, n.node.ID)
@@ -128,7 +128,7 @@ func (s *Scheduler) placeWithVolumes(t *object.Task, d *demand, now time.Time, c
 
 // nodeFor returns the node for a task with a group of volumes, or why it has to wait. In that
 // case n is the node that it waits for, or nil.
-func (s *Scheduler) nodeFor(t *object.Task, d *demand, group []*object.Volume, now time.Time) (n *candidateNode, why string) {
+func (s *Scheduler) nodeFor(t *object.Task, d *demand, group []*object.Volume, now time.Time) (n *candidateNode, why wait) {
 	snap := s.mirror.snap
 	var housed *object.Volume
 	for _, v := range group {
@@ -152,10 +152,10 @@ func (s *Scheduler) nodeFor(t *object.Task, d *demand, group []*object.Volume, n
 
 // firstHome returns the best node for a task whose volumes have no home, or why there is none. It
 // prefers the node with the slot's local volumes, then that of a partner, then those that suit the other users, too.
-func (s *Scheduler) firstHome(t *object.Task, d *demand, group []*object.Volume, now time.Time) (*candidateNode, string) {
+func (s *Scheduler) firstHome(t *object.Task, d *demand, group []*object.Volume, now time.Time) (*candidateNode, wait) {
 	for _, trace := range homes.Of(s.mirror.snap, t) {
 		if n := s.mirror.nodes[trace.Task.NodeID]; n != nil && d.check(n) == fit {
-			return n, ""
+			return n, wait{}
 		}
 	}
 	partners := s.partnersOf(t)
@@ -174,8 +174,8 @@ func (s *Scheduler) firstHome(t *object.Task, d *demand, group []*object.Volume,
 			return fit
 		})
 		if n != nil {
-			return n, ""
+			return n, wait{}
 		}
 	}
-	return nil, why.explain()
+	return nil, lasting(why.explain())
 }

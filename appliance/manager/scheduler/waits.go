@@ -13,44 +13,44 @@ import (
 	"skep/store/volumes"
 )
 
-func noRecord(name string) string {
-	return fmt.Sprintf("the swarm has no volume %s: docker volume create -d %s %[1]s", name, object.VolumeDriver)
+func noRecord(name string) wait {
+	return lasting(fmt.Sprintf("the swarm has no volume %s: docker volume create -d %s %[1]s", name, object.VolumeDriver))
 }
 
-func unfilled(name string) string {
-	return fmt.Sprintf("volume %s waits for the files of its folder: if no skep stack deploy is copying them, run it again", name)
+func unfilled(name string) wait {
+	return passing(fmt.Sprintf("volume %s waits for the files of its folder: if no skep stack deploy is copying them, run it again", name))
 }
 
-func moving(s *store.Snapshot, v *object.Volume) string {
+func moving(s *store.Snapshot, v *object.Volume) wait {
 	if v.Move.Restore != nil {
-		return fmt.Sprintf("volume %s is being restored on %s", v.Name, volumes.NodeName(s, v.Move.To))
+		return passing(fmt.Sprintf("volume %s is being restored on %s", v.Name, volumes.NodeName(s, v.Move.To)))
 	}
-	return fmt.Sprintf("volume %s is moving to %s", v.Name, volumes.NodeName(s, v.Move.To))
+	return passing(fmt.Sprintf("volume %s is moving to %s", v.Name, volumes.NodeName(s, v.Move.To)))
 }
 
-func apart(s *store.Snapshot, a, b *object.Volume) string {
-	return fmt.Sprintf("volume %s is on %s and volume %s is on %s: skep volume move %[3]s %[2]s",
-		a.Name, volumes.NodeName(s, a.Home), b.Name, volumes.NodeName(s, b.Home))
+func apart(s *store.Snapshot, a, b *object.Volume) wait {
+	return lasting(fmt.Sprintf("volume %s is on %s and volume %s is on %s: skep volume move %[3]s %[2]s",
+		a.Name, volumes.NodeName(s, a.Home), b.Name, volumes.NodeName(s, b.Home)))
 }
 
 // unmountable returns why a volume is not [volumes.Mountable].
-func unmountable(s *store.Snapshot, v *object.Volume) string {
+func unmountable(s *store.Snapshot, v *object.Volume) wait {
 	home := volumes.NodeName(s, v.Home)
 	switch {
 	case v.Removing:
-		return fmt.Sprintf("volume %s is being removed", v.Name)
+		return passing(fmt.Sprintf("volume %s is being removed", v.Name))
 	case v.Rival != "":
-		return fmt.Sprintf("volume %s is on both %s and %s: skep volume promote %[1]s --node NODE chooses one", v.Name, home, volumes.NodeName(s, v.Rival))
+		return lasting(fmt.Sprintf("volume %s is on both %s and %s: skep volume promote %[1]s --node NODE chooses one", v.Name, home, volumes.NodeName(s, v.Rival)))
 	case v.Move != nil:
 		return moving(s, v)
 	case v.Error != "" && volumes.Unused(v):
-		return fmt.Sprintf("volume %s is not started empty: %s", v.Name, v.Error)
+		return lasting(fmt.Sprintf("volume %s is not started empty: %s", v.Name, v.Error))
 	case v.Error != "":
-		return fmt.Sprintf("volume %s cannot be used on %s: %s", v.Name, home, v.Error)
+		return lasting(fmt.Sprintf("volume %s cannot be used on %s: %s", v.Name, home, v.Error))
 	case !volumes.Up(s, v.Home):
-		return fmt.Sprintf("volume %s is on %s, which %s", v.Name, home, unavailable(s, v.Home))
+		return lasting(fmt.Sprintf("volume %s is on %s, which %s", v.Name, home, unavailable(s, v.Home)))
 	default:
-		return fmt.Sprintf("volume %s is being opened on %s", v.Name, home)
+		return passing(fmt.Sprintf("volume %s is being opened on %s", v.Name, home))
 	}
 }
 
@@ -79,8 +79,8 @@ func keepsTasksOf(n *object.Node, v *object.Volume) bool {
 	return emptied && n.Status.State == swarm.NodeStateReady && volumes.Stranded(v)
 }
 
-// unfitHome returns why a task cannot be assigned to the home of v now, or "".
-func (m *mirror) unfitHome(t *object.Task, d *demand, v *object.Volume) string {
+// unfitHome returns why a task cannot be assigned to the home of v now.
+func (m *mirror) unfitHome(t *object.Task, d *demand, v *object.Volume) wait {
 	n, f := m.nodes[v.Home], notReady
 	if n != nil && keepsTasksOf(n.node, v) {
 		f = d.checkAvailable(n)
@@ -91,23 +91,23 @@ func (m *mirror) unfitHome(t *object.Task, d *demand, v *object.Volume) string {
 	advice := ": skep volume move " + v.Name + " NODE"
 	switch {
 	case t.NodeID != "" && t.NodeID != v.Home:
-		return where + ", and this task is for " + volumes.NodeName(m.snap, t.NodeID)
+		return lasting(where + ", and this task is for " + volumes.NodeName(m.snap, t.NodeID))
 	case f != fit && v.Move != nil:
 		return moving(m.snap, v)
 	case f == notReady:
-		return where + ", which " + unavailable(m.snap, v.Home)
+		return lasting(where + ", which " + unavailable(m.snap, v.Home))
 	case f == noConstraint:
-		return where + ", which does not satisfy the constraints" + advice
+		return lasting(where + ", which does not satisfy the constraints" + advice)
 	case f == noPlatform:
-		return where + ", which cannot run the image" + advice
+		return lasting(where + ", which cannot run the image" + advice)
 	case f == noResources:
-		return where + ", which has no room for the task's reservations"
+		return lasting(where + ", which has no room for the task's reservations")
 	case f != fit:
-		return where + ": " + f.explain(1)
+		return lasting(where + ": " + f.explain(1))
 	case m.overlaps(t, v):
-		return where + ", where the previous task is still stopping"
+		return passing(where + ", where the previous task is still stopping")
 	default:
-		return ""
+		return wait{}
 	}
 }
 

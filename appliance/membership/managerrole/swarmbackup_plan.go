@@ -59,7 +59,7 @@ func planRestore(snap *store.Snapshot, self *object.Node, index uint64, now time
 		}
 		n = n.Clone().(*object.Node)
 		n.ManagerStatus, n.RaftID, n.MinGeneration = nil, "", index
-		n.Status.State, n.Status.Message = swarm.NodeStateDown, "the swarm was restored from a backup without this manager"
+		n.Status.State, n.Status.Message = swarm.NodeStateDown, string(object.NodeNotRestored)
 		n.StateSince = now.UnixNano()
 		tx.Update(n)
 	}

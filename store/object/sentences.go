@@ -1,0 +1,144 @@
+package object
+
+// Docker's status of a task has only sentences. That is all that nodes report, that a swarm below
+// level 5 stores, and that the API of Docker or of an earlier version shows. This file is the only
+// one that reads them. Released versions compare the same sentences, so they are a format.
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/labelspec"
+)
+
+const (
+	messageStarted       = "started"
+	messageServesNotYet  = "starting: its container runs, and does not serve its ports yet"
+	messageServesSome    = "started, but it does not listen on all of its ports"
+	messageServesNone    = "started, but it listens on none of its ports"
+	messagePassed        = "started, and the update need not wait for its requests"
+	messageFailsRequests = "started, but it fails its requests"
+	messageEvicted       = "task rejected by constraint enforcer"
+	messageDisplaced     = "stopped because its volume moves or changes"
+
+	errorSilent   = "it has been sent requests, and has answered none"
+	errorDoubtful = "some of its first requests have failed"
+	errorEvicted  = "assigned node no longer meets constraints"
+)
+
+// The beginnings of the errors that other packages write.
+const (
+	// NotServing is followed by what the container does in place of serving.
+	NotServing = "its container "
+	// WaitsFor is followed by what holds the task.
+	WaitsFor = "waits for "
+	// MayBeOld is what the API says of any task while the swarm has no leader.
+	MayBeOld = "may be old: "
+)
+
+// The message of a failed task begins with one of these if it says why the container ended. The
+// task's error stays Docker's text, which clients compare.
+const (
+	LastLogLine       = "last line of its log: "
+	HealthCheckOutput = "its health check said: "
+)
+
+// LastWords returns the message of a status if it says why the container ended, and else "".
+func LastWords(s swarm.TaskStatus) string {
+	if strings.HasPrefix(s.Message, LastLogLine) || strings.HasPrefix(s.Message, HealthCheckOutput) {
+		return s.Message
+	}
+	return ""
+}
+
+// ReasonOf returns the reason that the sentences of a status give. For a stored task, use [Task.Reason].
+func ReasonOf(s swarm.TaskStatus) Reason {
+	switch {
+	case s.Message == messageEvicted || s.Err == errorEvicted:
+		return ReasonEvicted
+	case s.Message == messageDisplaced:
+		return ReasonDisplaced
+	case s.Message == messageFailsRequests:
+		return ReasonFailsRequests
+	case s.Err == "" || strings.HasPrefix(s.Err, MayBeOld):
+		return ReasonNone
+	case strings.HasPrefix(s.Err, WaitsFor):
+		return ReasonHeld
+	case Rank(s.State) < Rank(swarm.TaskStateAssigned):
+		return reasonToWait(s.Err)
+	case s.State == swarm.TaskStateStarting && strings.HasPrefix(s.Err, NotServing):
+		return ReasonNotServing
+	case s.State == swarm.TaskStateRunning:
+		return reasonWhileRunning(s.Err)
+	default:
+		return reasonToEnd(s.Err)
+	}
+}
+
+func reasonToWait(err string) Reason {
+	passing := []string{
+		"waiting for the address", " waits for the files ", " is moving ", " is being ", "not confirmed",
+		"until a task has stopped", "the previous task is still stopping",
+	}
+	if slices.ContainsFunc(passing, func(words string) bool { return strings.Contains(err, words) }) {
+		return ReasonDelayed
+	}
+	return ReasonUnplaceable
+}
+
+func reasonWhileRunning(err string) Reason {
+	switch {
+	case err == errorSilent:
+		return ReasonSilent
+	case err == errorDoubtful:
+		return ReasonDoubtful
+	case err == labelspec.Unchecked:
+		return ReasonUnchecked
+	case strings.HasPrefix(err, labelspec.Unhealthy):
+		return ReasonUnhealthy
+	default:
+		return ReasonOther
+	}
+}
+
+func reasonToEnd(err string) Reason {
+	switch {
+	case Untrusted(err) && (strings.Contains(err, "the rule denies it") || strings.Contains(err, "no rule matches")):
+		return ReasonUntrustedName
+	case Untrusted(err):
+		return ReasonUntrustedImage
+	// A restored swarm has tasks whose containers are gone, or were on the machine that it replaces.
+	case strings.Contains(err, "exit status lost") || strings.HasPrefix(err, "No such container: "):
+		return ReasonLost
+	default:
+		return ReasonOther
+	}
+}
+
+// Untrusted reports whether the text of an error is a node's refusal of an image by its trust rules.
+func Untrusted(err string) bool { return strings.Contains(err, "untrusted image ") }
+
+// ServingOf returns what the message of a status says that the task serves. For a stored task, use
+// [Task.Serving].
+func ServingOf(s swarm.TaskStatus) Serving {
+	switch s.Message {
+	case messageServesNotYet:
+		return ServesNotYet
+	case messageServesSome:
+		return ServesSomePorts
+	case messageServesNone:
+		return ServesNoPorts
+	case messagePassed:
+		return ServesRequests
+	default:
+		return ServesAsAsked
+	}
+}
+
+// SameSentences reports whether two statuses read the same.
+func SameSentences(a, b swarm.TaskStatus) bool { return a.Message == b.Message && a.Err == b.Err }
+
+// Says reports whether a task's status already has an error, which then need not be written again.
+func (t *Task) Says(err string) bool { return t.Status.Err == err }
