@@ -9,7 +9,6 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/problems"
-	"skep/store/object"
 )
 
 func TestFind_NamesAnUpdateThatWaitsForANewTask(t *testing.T) {
