@@ -21,6 +21,7 @@ import (
 	"skep/admin/compose"
 	"skep/admin/engine"
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/volumes"
 )
@@ -230,7 +231,7 @@ func TestVolumes_OptionsFollowTheMountsThatChange(t *testing.T) {
 	o, _ := w.m.store.Snapshot().Services.Find("cc")
 	w.do(fmt.Sprintf("POST /services/cc/update?version=%d&rollback=previous", o.Version.Index), o.Spec, "")
 	w.wantOptions("s-1", "copies=2")
-	if level := w.m.store.Snapshot().Cluster().Level(); level != object.CurrentFormat {
+	if level := w.m.store.Snapshot().Cluster().Level(); level != volumes.LineageFormat {
 		t.Errorf("the swarm has level %d", level)
 	}
 }
@@ -400,5 +401,66 @@ func TestVolumes_RestoreResolvesBackupAndNode(t *testing.T) {
 	w.do("POST /skep/volumes/pg/restore", `{}`, "")
 	if m := w.record("pg").Move; m.To != "wrk1id" || m.Restore.Snapshot != "aa22" {
 		t.Fatalf("restore: %+v", m)
+	}
+}
+
+func TestVolumes_KeepOptionsThatNoMountNamed(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.target("offsite", "right", "")
+	change := func(query string, options ...string) string {
+		o, _ := w.m.store.Snapshot().Services.Find("db")
+		return w.do(fmt.Sprintf("POST /services/db/update?version=%d%s", o.Version.Index, query), withMounts("db", 1, swarmMount("pg", options...)), "")
+	}
+	w.put(withMounts("db", 1, swarmMount("pg", "max_pause=10s", "copies=2")), "")
+	w.do("POST /skep/volumes/pg/update", `{"Set":{"backup":"offsite","copies":"3","every":"1m"}}`, "")
+	if reply := change("", "max_pause=20s", "copies=2") + change("&rollback=previous"); strings.Contains(reply, "volume pg") {
+		t.Errorf("nothing has ended, and the replies are %s", reply)
+	}
+	w.put(withMounts("reader", 1, readOnly(swarmMount("pg", "max_pause=10s", "copies=2"))), "")
+	w.do("DELETE /services/reader", "", "")
+	w.wantOptions("pg", "max_pause=10s", "backup=offsite", "copies=3", "every=1m")
+
+	if reply := change(""); !strings.Contains(reply, "copies goes from 3 to 1") {
+		t.Errorf("the copies end, and the reply is %s", reply)
+	}
+	w.wantOptions("pg", "backup=offsite")
+	change("", "backup=offsite")
+	w.do("POST /skep/volumes/pg/update", `{"Set":{"keep":"3"}}`, "")
+	if reply := change("&rollback=previous"); !strings.Contains(reply, "the backups of volume pg end, and with them those of the swarm") {
+		t.Errorf("the backups end, and the reply is %s", reply)
+	}
+	w.wantOptions("pg")
+}
+
+func TestVolumes_AreSharedByTheServicesOfOneFile(t *testing.T) {
+	w := newVolumeSwarm(t)
+	service := func(name, partners string) swarm.ServiceSpec {
+		spec := withMounts(name, 1, mount.Mount{Type: mount.TypeVolume, Source: "pg"})
+		spec.Labels = map[string]string{volumes.StackLabel: "shop"}
+		if partners != "" {
+			spec.Labels[labelspec.SharedWith] = `{"pg":` + partners + "}"
+		}
+		spec.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
+		return spec
+	}
+	// This is what earlier versions deploy.
+	w.do("POST /volumes/create", volume.CreateRequest{Name: "pg", Driver: "skep", DriverOpts: pairsOf([]string{"shared=true"}), Labels: service("db", "").Labels}, "")
+	if reply := w.do("POST /services/create", service("db", ""), ""); !strings.Contains(reply, "is updated stop-first") {
+		t.Errorf("the reply is %s", reply)
+	}
+	w.put(service("renamed", "[]"), "no Compose file gives it to both")
+	w.put(service("db", "[]"), "")
+	w.wantOptions("pg")
+	w.put(service("jobs", `["db"]`), "")
+	w.wantOptions("pg", "shared=true")
+	w.put(service("stranger", ""), "no Compose file gives it to both")
+	w.put(service("renamed", `["jobs"]`), "services db and renamed would both write")
+	w.put(service("db", "wrong"), "is not of the form")
+
+	w.do("POST /skep/volumes/pg/update", `{"Set":{"shared":"true"}}`, "")
+	w.do("DELETE /services/jobs", "", "")
+	w.put(service("db", "[]"), "")
+	if reply := w.do("POST /services/create", service("stranger", ""), ""); strings.Contains(reply, "stop-first") {
+		t.Errorf("the user's word does not count: %s", reply)
 	}
 }

@@ -38,6 +38,10 @@ func amendVolume(ts *testscript.TestScript, v *object.Volume, arg string) {
 		v.Origin = object.VolumeOrigin(value)
 	case "copying", "stopping":
 		v.Move = &object.VolumeMove{ID: "move", To: value, Phase: object.MovePhase(k), Started: time.Now().UnixNano()}
+	case "stack":
+		v.Labels = map[string]string{volumes.StackLabel: value}
+	case "shared":
+		v.Options = map[string]string{k: value}
 	case "error":
 		v.Error = value
 	case "left":

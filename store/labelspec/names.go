@@ -44,6 +44,8 @@ const (
 	// every format level, and follows a rollback. On a container the value is the cause alone, which so
 	// outlasts a restart of the node.
 	UnconfirmedImage = "skep.unconfirmed-image"
+	// SharedWith names the services with which a Compose file lets this one write to volumes: see [Partners].
+	SharedWith = "skep.shared-with"
 	// DNSZone has the zone that a job of a DNS provider changes.
 	DNSZone = "skep.dns.zone"
 )
@@ -77,6 +79,8 @@ const (
 const (
 	// Files lists the targets of the trees of files that travel with the service.
 	Files = "skep.files"
+	// Versions lists the version of the folder that each volume is to have, unless a task has written to it.
+	Versions = "skep.folder-versions"
 	// GenericResources lists the named resources that the container has: kind=name,kind=name.
 	GenericResources = "skep.generic-resources"
 	// BuildStep is on a container that runs a step of a build.
@@ -107,6 +111,10 @@ const (
 	Rotate = "skep.rotate"
 	// Former has the name that a former version had.
 	Former = "skep.former-version-of"
+	// FilesSum is on the last part of a tree of files. It is the same for the same files in another user's checkout.
+	FilesSum = "skep.files.sum"
+	// FilesAsked is "true" on that part if the Compose file has asked for read-only files.
+	FilesAsked = "skep.files.asked"
 	// AdminOnly marks what only an admin may use or change: see package custody.
 	AdminOnly = "skep.admin-only"
 	// AdminOnlyKnown marks a secret whose data somebody below admin has written, or given to a service.
@@ -123,6 +131,8 @@ const (
 	// Fill is on a volume of the swarm until a client has given it its first files. No task starts
 	// with the volume meanwhile.
 	Fill = "skep.fill"
+	// SharedByUser is "true" on a volume of a stack whose option shared a user has set. Deployments leave it alone.
+	SharedByUser = "skep.shared-by-user"
 	// Scratch marks the space in which a backup is tried. It has the name of the volume that it stands for.
 	Scratch = "skep.scratch"
 )

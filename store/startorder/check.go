@@ -108,15 +108,18 @@ func volumeObstacle(snap *store.Snapshot, svc *object.Service) string {
 		}
 	}
 	for _, u := range volumes.UsesIn(snap, svc, 1) {
-		if !u.Mount.ReadOnly && !shared(u) {
+		if !u.Mount.ReadOnly && !shared(svc, u) {
 			return fmt.Sprintf("volume %s allows one writer, and the command would write beside the running task: %s, or set the volume's option shared: true if the programs can share their files", u.Name, instead)
 		}
 	}
 	return ""
 }
 
-// shared prefers the option in the mount, which a deploy writes into the volume's record.
-func shared(u volumes.Use) bool {
+// shared prefers what the service's spec says, which a deploy writes into the volume's record.
+func shared(svc *object.Service, u volumes.Use) bool {
+	if partners, _ := volumes.PartnersOf(svc, u.Name); slices.Contains(partners, svc.Spec.Name) {
+		return true
+	}
 	if volumes.OfDriver(u.Mount) {
 		if is, err := strconv.ParseBool(u.Mount.VolumeOptions.DriverConfig.Options["shared"]); err == nil {
 			return is

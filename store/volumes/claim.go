@@ -117,7 +117,7 @@ func CheckWriters(v *object.Volume, claims []Claim) error {
 			// Any number may write.
 		case n > 1:
 			return invalid("%d tasks of service %s would write to volume %s at a time: give each its own by {{.Task.Slot}} in the name, %s", n, spec.Name, v.Name, mend)
-		case startsFirst(spec.UpdateConfig) || startsFirst(spec.RollbackConfig):
+		case overlapsInSlot(v, c):
 			return invalid("with the order start-first, two tasks of service %s would write to volume %s at a time: use stop-first, %s", spec.Name, v.Name, mend)
 		case first == nil:
 			first = &claims[i]
@@ -150,8 +150,10 @@ func concurrent(c Claim) uint64 {
 	return n
 }
 
-func startsFirst(c *swarm.UpdateConfig) bool {
-	return c != nil && c.Order == swarm.UpdateOrderStartFirst
+// StartsFirst reports whether a service asks for the order start-first, in updates or in rollbacks.
+func StartsFirst(svc *object.Service) bool {
+	does := func(c *swarm.UpdateConfig) bool { return c != nil && c.Order == swarm.UpdateOrderStartFirst }
+	return does(svc.Spec.UpdateConfig) || does(svc.Spec.RollbackConfig)
 }
 
 // checkTogether refuses the volumes of one task if they have different homes.

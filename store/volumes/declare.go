@@ -190,22 +190,24 @@ func (d *declaration) add(c Claim) (err error) {
 	return d.setOptions(e, c)
 }
 
-// setOptions gives a record the options of a mount, and refuses them if another service gives different
+// setOptions changes the options of a record as those of a mount change, and refuses them if another service gives different
 // ones. Services are updated one after the other, so it does allow a service that still has this one's
 // former options, or is in the same stack.
 func (d *declaration) setOptions(e *Edit, c Claim) error {
-	given := d.given(c.Mount)
+	former, given := d.former(c.Mount), d.given(c.Mount)
 	stack := d.svc.Spec.Labels[StackLabel]
 	for _, o := range d.others[c.Name] {
 		theirs := optionsIn(o.Mount)
 		hasOptions := OfDriver(o.Mount) && len(theirs) > 0
 		sameStack := stack != "" && stack == o.Service.Spec.Labels[StackLabel]
 		switch {
+		case hasOptions && e.Old != nil && len(former) == 0 && maps.Equal(theirs, given):
+			return nil // the service joins the other one, which has brought these options before
 		case !hasOptions || maps.Equal(theirs, given):
 			// They agree.
 		case len(given) == 0:
 			return nil // a mount without options leaves those of the other service alone
-		case !maps.Equal(theirs, d.former(c.Mount)) && !sameStack:
+		case !maps.Equal(theirs, former) && !sameStack:
 			return refuse("service %s mounts volume %s with other options: give both the same, or this one none", o.Service.Spec.Name, c.Name)
 		}
 	}
@@ -213,7 +215,10 @@ func (d *declaration) setOptions(e *Edit, c Claim) error {
 		e.Stack = stack
 	}
 	e.Inherited = d.inherits(c.Mount)
-	return e.SetOptions(given)
+	if e.Old == nil {
+		former = nil // the volume of a new slot has none of them yet
+	}
+	return e.SetOptions(merged(e.New.Options, former, given))
 }
 
 // check refuses a service if its claims would give a volume two writers, or a task two homes, or the swarm
@@ -263,6 +268,11 @@ func (d *declaration) checkVolume(e *Edit, mine []Claim) error {
 			return invalid("two mounts of volume %s have different options", name)
 		}
 		given = options
+	}
+	for _, c := range mine {
+		if err := d.share(e, c); err != nil {
+			return err
+		}
 	}
 	return CheckWriters(e.New, slices.Concat(d.others[name], mine))
 }

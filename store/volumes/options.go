@@ -124,7 +124,7 @@ func (o *Options) set(key, value string) (err error) {
 
 // complete reads and checks what depends on more than one option.
 func (o *Options) complete(given map[string]string) (err error) {
-	for _, key := range append([]string{"dump", "keep", "schedule", "zone"}, backupKeys()...) {
+	for _, key := range aboutBackups() {
 		if _, ok := given[key]; ok && o.Backup == "" {
 			return fmt.Errorf("option %q needs the option backup, which names the secret with the target", key)
 		}
@@ -139,6 +139,23 @@ func (o *Options) complete(given map[string]string) (err error) {
 		return fmt.Errorf(`options "schedule" and "zone": %w`, err)
 	}
 	return nil
+}
+
+// aboutBackups returns the names of the options that need the option backup.
+func aboutBackups() []string {
+	return append([]string{"dump", "keep", "schedule", "zone"}, backupKeys()...)
+}
+
+// lackingBase returns the option that has to be set before key has a meaning, or "" if none is lacking.
+func lackingBase(options map[string]string, key string) string {
+	copies, _ := strconv.Atoi(strings.TrimSpace(options["copies"])) // without a number there are none
+	switch {
+	case key == "every" && copies < 2:
+		return "copies"
+	case slices.Contains(aboutBackups(), key) && options["backup"] == "":
+		return "backup"
+	}
+	return ""
 }
 
 // ParseRate reads a number of bytes in a second, such as 20MB or 20MB/s.

@@ -26,6 +26,7 @@ func CheckLabels(old *object.Service, spec swarm.ServiceSpec) error {
 		checkNames(onContainer, containerOf(spec).Labels, containerOf(old.Spec).Labels),
 		checkAddresses(old.Spec, spec),
 		checkAnywhere(old.Spec, spec),
+		checkFolders(spec),
 		checkHealth(old.Spec, spec),
 		checkStarted(old.Spec, spec))
 	if err == nil && LabelsApply(old, spec) {
@@ -43,6 +44,12 @@ func checkAnywhere(was, spec swarm.ServiceSpec) error {
 		return fmt.Errorf("label %s is %w", labelspec.Anywhere, err)
 	}
 	return nil
+}
+
+func checkFolders(spec swarm.ServiceSpec) error {
+	_, badPartners := labelspec.Partners(spec.Labels)
+	_, badVersions := labelspec.FolderVersions(containerOf(spec).Labels)
+	return cmp.Or(badPartners, badVersions)
 }
 
 func checkHealth(was, spec swarm.ServiceSpec) error {

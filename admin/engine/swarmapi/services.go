@@ -174,7 +174,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	// This may change the image in spec, by pinning its tag to a digest.
-	warnings := append(a.pinner(nil, &spec, auth).settle(r), homes.Warnings(s, spec)...)
+	warnings := slices.Concat(a.pinner(nil, &spec, auth).settle(r), homes.Warnings(s, spec), volumeapi.ServiceWarnings(s, nil, spec))
 	var o *object.Service
 	mark := a.Guard.Marks(r.Context(), s, spec)
 	hostaccess.DisownImage(r.Context(), &spec)
@@ -229,6 +229,9 @@ func (a *API) updateService(w http.ResponseWriter, r *http.Request) error {
 	}
 	var warnings []string
 	if rollback == "previous" {
+		if old.PreviousSpec != nil {
+			warnings = volumeapi.ServiceWarnings(s, old, *old.PreviousSpec)
+		}
 		err = a.rollBack(r.Context(), s, old, version)
 	} else {
 		warnings, err = a.replaceSpec(r, s, version, spec, auth)
@@ -306,7 +309,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 			auth = old.PreviousAuth
 		}
 	}
-	warnings = slices.Concat(a.pinner(old, &spec, auth).settle(r), dormantWarnings(old, spec), homes.Warnings(s, spec))
+	warnings = slices.Concat(a.pinner(old, &spec, auth).settle(r), dormantWarnings(old, spec), homes.Warnings(s, spec), volumeapi.ServiceWarnings(s, old, spec))
 	return append(warnings, a.serviceWarnings(spec)...), a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		old, err := swarmstate.FindService(s, ref)
 		if err != nil {

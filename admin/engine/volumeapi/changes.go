@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"net/http"
+	"slices"
 	"time"
 
 	"skep/admin/api"
@@ -153,7 +154,11 @@ func (a *API) update(w http.ResponseWriter, r *http.Request) error {
 			}
 			delete(options, key)
 		}
-		return e, e.SetOptions(withOptions(options, req.Set))
+		refused := e.SetOptions(withOptions(options, req.Set))
+		if _, sets := req.Set["shared"]; sets || slices.Contains(req.Remove, "shared") {
+			e.NoteShared(claimsOn(s, v.Name))
+		}
+		return e, refused
 	})
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"skep/appliance/manager/replace"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 // update takes the next step of the service's rolling update. Package replace chooses the step,
@@ -107,7 +108,7 @@ func (r *round) successor(s *slot) *attempt {
 }
 
 func (r *round) startFirst() bool {
-	return replace.UpdateConfig(r.svc).Order == swarm.UpdateOrderStartFirst
+	return replace.UpdateConfig(r.svc).Order == swarm.UpdateOrderStartFirst && volumes.StopsFirst(r.snap, r.svc) == ""
 }
 
 // replace creates a task of the current revision in a slot. With stop-first it also stops the

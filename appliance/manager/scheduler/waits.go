@@ -114,12 +114,28 @@ func (m *mirror) unfitHome(t *object.Task, d *demand, v *object.Volume) wait {
 // overlaps reports whether a task would start while an earlier one of its slot still has v. The
 // orchestrator does not hold it for a task on a node that is down, and that node may return.
 func (m *mirror) overlaps(t *object.Task, v *object.Volume) bool {
+	shared := volumes.OptionsOf(v).Shared
+	svc, ok := m.snap.Services.Get(t.ServiceID)
+	inferred := shared && ok && volumes.StopsFirst(m.snap, svc) != ""
+	if inferred && m.removedServiceHolds(v) {
+		return true // the task may be its successor under another name, and the node lets both write
+	}
 	if t.DesiredState != swarm.TaskStateRunning {
 		return false
 	}
 	for o := range m.snap.TasksIn(t.ServiceID, store.SlotOf(t)) {
 		if o.NodeID == v.Home && holds(o) && !wanted(o) {
-			return !volumes.OptionsOf(v).Shared
+			return !shared || inferred
+		}
+	}
+	return false
+}
+
+// removedServiceHolds reports whether a task of a service that is being removed still has v.
+func (m *mirror) removedServiceHolds(v *object.Volume) bool {
+	for o := range m.snap.Tasks.By(store.ByNode, v.Home) {
+		if svc, ok := m.snap.Services.Get(o.ServiceID); (!ok || svc.PendingDelete) && holds(o) && volumes.Mounts(o, v.ID) {
+			return true
 		}
 	}
 	return false

@@ -1,0 +1,106 @@
+package volumes
+
+// Under Compose, all services that a file gives a volume write to it. A deployment keeps that without
+// opening the volume to everybody: it lists each service's partners in a label, and the option shared
+// follows those labels. Only a user's own word lets any task write, and two tasks of one slot.
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/moby/moby/api/types/mount"
+
+	"skep/store"
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+// PartnersOf returns the services with which a Compose file lets svc write to a volume, and whether
+// its spec says anything of that.
+func PartnersOf(svc *object.Service, volume string) (partners []string, listed bool) {
+	all, _ := labelspec.Partners(svc.Spec.Labels) // the API has refused a wrong label
+	partners, listed = all[volume]
+	return partners, listed
+}
+
+// Inferred reports whether a deployment, and not a user, decides who shares a volume that svc mounts.
+func Inferred(v *object.Volume, svc *object.Service, m *mount.Mount) bool {
+	if v.Labels[labelspec.SharedByUser] != "" {
+		return false
+	}
+	if partners, listed := PartnersOf(svc, v.Name); listed {
+		return !slices.Contains(partners, labelspec.Anybody)
+	}
+	// Earlier versions list no partners. They make each named volume of a stack shared, and put the
+	// option into the mount of a folder.
+	stack := v.Labels[StackLabel]
+	ofFolder := v.Labels[labelspec.Folder] != "" || v.Labels[labelspec.File] != ""
+	return stack != "" && stack == svc.Spec.Labels[StackLabel] && (ofFolder || optionsIn(m)["shared"] == "")
+}
+
+// StopsFirst returns the name of a volume because of which a service's old task ends before the next
+// one of its slot starts, whatever the order of its updates. It is empty if there is none.
+func StopsFirst(s *store.Snapshot, svc *object.Service) string {
+	for _, use := range UsesIn(s, svc, 1) {
+		if use.Volume != nil && !use.Mount.ReadOnly && Inferred(use.Volume, svc, use.Mount) {
+			return use.Name
+		}
+	}
+	return ""
+}
+
+// overlapsInSlot reports whether an update would run two tasks of one slot with a claim.
+func overlapsInSlot(v *object.Volume, c Claim) bool {
+	_, listed := PartnersOf(c.Service, c.Name)
+	// Whoever names the driver is told of the conflict. Otherwise the orchestrator stops the old task first.
+	overruled := Inferred(v, c.Service, c.Mount) && (listed || !OfDriver(c.Mount))
+	return StartsFirst(c.Service) && !overruled
+}
+
+func writes(c Claim) bool { return !c.Mount.ReadOnly && concurrent(c) > 0 }
+
+// share lets the option shared follow the partners that a service lists. It refuses a new writer that no
+// file gives the volume together with the present ones, such as a renamed service beside its former self.
+func (d *declaration) share(e *Edit, c Claim) error {
+	partners, listed := PartnersOf(c.Service, c.Name)
+	if !writes(c) || e.New.Labels[labelspec.SharedByUser] != "" {
+		return nil
+	}
+	joins := !slices.ContainsFunc(d.before[c.Name], writes)
+	others := slices.DeleteFunc(slices.Clone(d.others[c.Name]), func(o Claim) bool { return !writes(o) })
+	saysShared := slices.Contains(partners, labelspec.Anybody) || !listed && optionsIn(c.Mount)["shared"] != ""
+	for _, o := range others {
+		theirs, theyList := PartnersOf(o.Service, c.Name)
+		// The services of a file are updated one after the other, so the word of one of them is enough.
+		named := slices.Contains(partners, o.Service.Spec.Name) || slices.Contains(theirs, c.Service.Spec.Name) || slices.Contains(theirs, labelspec.Anybody)
+		if joins && (listed || theyList) && !named && !saysShared {
+			return refuse("services %s and %s would both write to volume %s, and no Compose file gives it to both: remove %[1]s, as stack deploy --prune does, "+
+				"or run skep volume update %[3]s -o shared=true if the programs can share their files", o.Service.Spec.Name, c.Service.Spec.Name, c.Name)
+		}
+	}
+	if !listed {
+		return nil
+	}
+	options := maps.Collect(maps.All(e.New.Options))
+	delete(options, "shared")
+	if len(partners)+len(others) > 0 {
+		options["shared"] = "true"
+	}
+	return e.SetOptions(options)
+}
+
+// NoteShared records whether a user has set the option shared of a volume that deployments look after.
+func (e *Edit) NoteShared(claims []Claim) {
+	listed := func(c Claim) bool {
+		_, is := PartnersOf(c.Service, c.Name)
+		return is
+	}
+	labels := maps.Collect(maps.All(e.New.Labels))
+	delete(labels, labelspec.SharedByUser)
+	if OptionsOf(e.New).Shared && (labels[StackLabel] != "" || slices.ContainsFunc(claims, listed)) {
+		labels[labelspec.SharedByUser] = "true"
+	}
+	if !maps.Equal(labels, e.New.Labels) {
+		e.New.Labels = labels
+	}
+}
