@@ -21,6 +21,8 @@ type release struct {
 	prepare []string
 	// reads are the commands that change nothing.
 	reads []string
+	// lastReads show the records that some of those leave. They come last before the upgrade, and first after it.
+	lastReads []string
 }
 
 // releases are in the order of their age.
@@ -63,8 +65,18 @@ func releases() []release {
 				"http ls", "http ls --format json", "http logs --tail 1", "volume backups site_data", "volume inspect site_data",
 				"swarm backup ls", "swarm backup ls offsite", "stack ls", "stack services site", "stack ps site",
 				"stack diff --compose-file {dir}/site.yml site",
-				// Some of the others leave records. So these come last before the upgrade, and first after it.
-				"audit --tail 3", "audit --tail 3 --format json",
+			},
+			lastReads: []string{"audit --tail 3", "audit --tail 3 --format json"},
+		},
+		{
+			commit: "b7c84e69",
+			prepare: []string{
+				"notify rm heartbeat",
+				"volume verify site_data",
+			},
+			reads: []string{
+				"volume ls --wide", "volume backups --wide site_data", "http ls --wide", "http dns ls",
+				"credentials ls", "stack logs site", "service inspect shop site_db site_web", "network inspect fixed",
 			},
 		},
 	}
@@ -96,8 +108,9 @@ func TestReleased_CommandsPrintTheSame(t *testing.T) {
 	binary := nodeBinary(t)
 	var sum release
 	for _, r := range releases() {
-		sum = release{r.commit, slices.Concat(sum.prepare, r.prepare), slices.Concat(sum.reads, r.reads)}
+		sum = release{r.commit, slices.Concat(sum.prepare, r.prepare), slices.Concat(sum.reads, r.reads), slices.Concat(sum.lastReads, r.lastReads)}
 		r = sum
+		r.reads = slices.Concat(r.reads, r.lastReads)
 		t.Run(r.commit, func(t *testing.T) {
 			if r.commit != nodetest.PreviousRelease {
 				needAllReleases(t)
@@ -213,7 +226,7 @@ var passing = []struct {
 	{regexp.MustCompile(`(?i)(\d+|about an?|less than a) (second|minute|hour|day|week|month|year)s?`), "A WHILE"},
 	{regexp.MustCompile(`\b(\d+(\.\d+)?(µs|ms|s|m|h|d))+\b`), "AGE"},
 	{regexp.MustCompile(`\b\d+(\.\d+)?[kMG]?B\b( \(\d+%\))?`), "SIZE"},
-	{regexp.MustCompile(`"(Index|Version|Echo|Size|NGoroutines|NFd)": ?\d+`), `"$1": 0`},
+	{regexp.MustCompile(`"(Index|Version|Echo|Size|NGoroutines|NFd|P50|P95|P99)": ?\d+`), `"$1": 0`},
 	{regexp.MustCompile(`(Git commit: +|"GitCommit":")\w+`), "${1}COMMIT"},
 	{regexp.MustCompile(`"Recent":\[[\d,]*\]`), `"Recent":[]`},
 	{regexp.MustCompile(`(site_web:80 +\d+) +\d+ +\d+`), "$1  REQUESTS  ERRORS"},
