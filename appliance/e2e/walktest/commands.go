@@ -52,14 +52,15 @@ func serviceOf(stack string) string { return stack + "_db" }
 
 func (w *walk) path(name string) string { return filepath.Join(w.Dir, name) }
 
+// writeTarget makes the folder for backups, and the file of the secret that describes it.
+func (w *walk) writeTarget() error {
+	target := fmt.Sprintf("RESTIC_REPOSITORY=%s\nRESTIC_PASSWORD='%s'\n", w.path("backups"), Password)
+	return errors.Join(os.WriteFile(w.path("offsite.env"), []byte(target), 0o600), os.MkdirAll(w.path("backups"), 0o700))
+}
+
 // begin forms the swarm, and deploys the first stack.
 func (w *walk) begin() error {
-	target := fmt.Sprintf("RESTIC_REPOSITORY=%s\nRESTIC_PASSWORD='%s'\n", w.path("backups"), Password)
-	if err := errors.Join(
-		os.WriteFile(w.path("writer.sh"), writerScript, 0o644),
-		os.WriteFile(w.path("offsite.env"), []byte(target), 0o600),
-		os.MkdirAll(w.path("backups"), 0o700),
-	); err != nil {
+	if err := errors.Join(os.WriteFile(w.path("writer.sh"), writerScript, 0o644), w.writeTarget()); err != nil {
 		return err
 	}
 	w.copies[stacks()[0]] = "2"

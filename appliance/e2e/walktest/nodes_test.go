@@ -23,7 +23,7 @@ import (
 	"skep/store/needs"
 )
 
-var onNodes = (&walktest.Suite{Steps: 100, Parallel: true, Machines: machinesOf, Walk: walkOnNodes}).Flags()
+var onNodes = (&walktest.Suite{Steps: 100, ProjectSteps: 100, Parallel: true, Machines: machinesOf, Walk: walkOnNodes}).Flags()
 
 var (
 	withSites    = flag.Bool("sites", true, "take the steps about sites, too")
@@ -31,7 +31,7 @@ var (
 )
 
 func TestWalk_OnRealNodes(t *testing.T) {
-	if onNodes.Seeds == "" && onNodes.Scripts == "" {
+	if onNodes.Seeds == "" && onNodes.ProjectSeeds == "" && onNodes.Scripts == "" {
 		needs.Extra(t, "needs -seeds or -scripts: run make walk")
 	}
 	onNodes.Run(t)
@@ -50,7 +50,7 @@ func walkOnNodes(t *testing.T, p walktest.Plan) *walktest.OracleError {
 	p.Dir = t.TempDir()
 	p.NoSites = !*withSites
 	p.Poll = 150 * time.Millisecond
-	p.Script.Released = p.Script.Released || *withUpgrades && p.Steps > 0
+	p.Script.Released = p.Script.Released || *withUpgrades && p.Steps > 0 && !p.Script.Project
 	w := newNodes(t, p.Dir, p.Script)
 	defer func() {
 		for _, name := range p.Script.Machines {
@@ -125,8 +125,28 @@ func (w *nodes) Run(ctx context.Context, machine string, args ...string) (string
 	return string(out), err
 }
 
+func (w *nodes) Mount(machine, dir, at string) {
+	w.must(w.node(machine).Do(func() error { return unix.Mount(dir, at, "", unix.MS_BIND, "") }))
+}
+
+// Type gives the command a mount namespace of its own, and none of the test's variables: they would
+// take the place of those in .env.
+func (w *nodes) Type(ctx context.Context, c walktest.Command) (string, int) {
+	n := w.node(c.Machine)
+	const enter = `mount --bind "$1" "$2" && cd "$2" && shift 2 && exec "$@"`
+	cmd := exec.CommandContext(ctx, "unshare", "--mount", "sh", "-c", enter, "sh", c.Dir, c.At, cmp.Or(w.outdated[c.Machine], w.binary))
+	cmd.Args = append(cmd.Args, c.Args...)
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + w.files, "DOCKER_HOST=" + n.Host(), "DOCKER_CONFIG=" + n.Path("client")}
+	cmd.Stdin = strings.NewReader(c.Input)
+	out, err := cmd.CombinedOutput()
+	if cmd.ProcessState == nil {
+		return err.Error(), -1
+	}
+	return string(out), cmd.ProcessState.ExitCode()
+}
+
 // Visit comes from a machine that is no node, with a new connection each time.
-func (w *nodes) Visit(machine string, port int, host string) (string, error) {
+func (w *nodes) Visit(machine string, port int, host, path string) (string, error) {
 	dial := func(ctx context.Context, network, addr string) (conn net.Conn, err error) {
 		err = w.outside.DoInNetwork(func() (failed error) {
 			conn, failed = (&net.Dialer{Timeout: visitTimeout}).DialContext(ctx, network, addr)
@@ -135,7 +155,7 @@ func (w *nodes) Visit(machine string, port int, host string) (string, error) {
 		return conn, err
 	}
 	client := http.Client{Timeout: visitTimeout, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
-	req, err := http.NewRequestWithContext(w.t.Context(), http.MethodGet, fmt.Sprintf("http://%s:%d/", w.node(machine).Addr, port), nil)
+	req, err := http.NewRequestWithContext(w.t.Context(), http.MethodGet, fmt.Sprintf("http://%s:%d%s", w.node(machine).Addr, port, path), nil)
 	w.must(err)
 	req.Host = host
 	resp, err := client.Do(req)

@@ -47,6 +47,9 @@ func oracles() []oracle {
 }
 
 func (w *walk) judge(now moment) error {
+	if w.project != nil {
+		return w.judgeProject()
+	}
 	for _, o := range oracles() {
 		subjects := w.stacks()
 		if o.ofSites {

@@ -17,10 +17,12 @@ import (
 // In place of a machine, home:STACK is that of the stack's last writer, and copy:STACK is the other
 // one that has the most of its records. A step that does not apply is left out. The step mend
 // follows the last line. With the line "released" after the machines, they begin with the previous
-// release of Skep, in a world that has [Upgrades].
+// release of Skep, in a world that has [Upgrades]. With the line "project" there, the steps are
+// those of projectsteps.go, and no mend follows.
 type Script struct {
 	Machines []string
 	Released bool
+	Project  bool
 	Lines    []Line
 }
 
@@ -48,6 +50,9 @@ func (s Script) String() string {
 	if s.Released {
 		lines = append(lines, "released")
 	}
+	if s.Project {
+		lines = append(lines, "project")
+	}
 	for _, l := range s.Lines {
 		lines = append(lines, l.String())
 	}
@@ -62,6 +67,8 @@ func ParseScript(text string) (s Script, err error) {
 		case len(words) == 0:
 		case s.Machines != nil && s.Lines == nil && slices.Equal(words, []string{"released"}):
 			s.Released = true
+		case s.Machines != nil && s.Lines == nil && slices.Equal(words, []string{"project"}):
+			s.Project = true
 		case s.Machines != nil:
 			err = s.add(words)
 		case words[0] == "machines" && len(words) > 2 && isManager(words[1]):
@@ -81,9 +88,9 @@ func ParseScript(text string) (s Script, err error) {
 
 func (s *Script) add(words []string) (err error) {
 	l := Line{Step: words[0], Args: words[1:]}
-	st, ok := stepNamed(l.Step)
+	st, ok := s.step(l.Step)
 	if !ok {
-		return fmt.Errorf("there is no step %q: see steps.go", l.Step)
+		return fmt.Errorf("there is no step %q: see steps.go and projectsteps.go", l.Step)
 	}
 	if pause, found := strings.CutPrefix(words[len(words)-1], "+"); found {
 		if l.Pause, err = time.ParseDuration(pause); err != nil {
@@ -108,7 +115,8 @@ func (s *Script) add(words []string) (err error) {
 func Shrink(s Script, tries int, fails func(Script) bool) Script {
 	for size := (len(s.Lines) + 1) / 2; size > 0; size /= 2 {
 		for at := 0; at < len(s.Lines) && tries > 0; tries-- {
-			shorter := Script{s.Machines, s.Released, slices.Delete(slices.Clone(s.Lines), at, min(at+size, len(s.Lines)))}
+			shorter := s
+			shorter.Lines = slices.Delete(slices.Clone(s.Lines), at, min(at+size, len(s.Lines)))
 			if fails(shorter) {
 				s = shorter
 			} else {

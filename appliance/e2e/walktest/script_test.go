@@ -18,12 +18,18 @@ func everyStep() Script {
 }
 
 func TestScript_ReadsWhatItPrints(t *testing.T) {
-	text := everyStep().String()
-	if again, err := ParseScript(text); err != nil || again.String() != text {
-		t.Errorf("%v\n%s\nbecame\n%v", err, text, again)
+	project := Script{Machines: []string{"m1", "w1"}, Project: true}
+	for _, st := range projectSteps() {
+		project.Lines = append(project.Lines, st.draw(rand.New(rand.NewPCG(1, 1)), project.Machines))
+	}
+	for _, text := range []string{everyStep().String(), project.String()} {
+		if again, err := ParseScript(text); err != nil || again.String() != text {
+			t.Errorf("%v\n%s\nbecame\n%v", err, text, again)
+		}
 	}
 	files, _ := filepath.Glob("testdata/*.walk")
-	for _, file := range files {
+	ofProject, _ := filepath.Glob("testdata/project/*.walk")
+	for _, file := range slices.Concat(files, ofProject) {
 		if _, err := readScript(file); err != nil {
 			t.Errorf("%s: %v", file, err)
 		}

@@ -16,7 +16,7 @@ var siteScript []byte
 // Visitors is a [World] whose machines can be visited from outside. Only such a world has sites.
 type Visitors interface {
 	// Visit returns the page that a machine answers with at a port, or why there is no good one.
-	Visit(machine string, port int, host string) (page string, err error)
+	Visit(machine string, port int, host, path string) (page string, err error)
 }
 
 // siteNames are the services with routes. Each also publishes a port.
@@ -113,7 +113,7 @@ func releaseSite(w *walk, args []string) error {
 // visit asks a machine for a site, by its route and at its port. failed is why one of them gave no page.
 func (w *walk) visit(machine, site string) (failed, violation error) {
 	for _, port := range []int{80, portOf(site)} {
-		page, err := w.visitors.Visit(machine, port, site+".test")
+		page, err := w.visitors.Visit(machine, port, site+".test", "/")
 		if err != nil {
 			failed = fmt.Errorf("%s on %s:%d: %w", site, machine, port, err)
 		} else if strings.TrimSpace(page) != "page of "+site {

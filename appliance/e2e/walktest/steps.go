@@ -68,7 +68,18 @@ func steps() []step {
 }
 
 func stepNamed(name string) (step, bool) {
-	all := slices.Concat(steps(), siteSteps(), upgradeSteps())
+	return findStep(slices.Concat(steps(), siteSteps(), upgradeSteps()), name)
+}
+
+// step returns a step of the script's kind of walk.
+func (s Script) step(name string) (step, bool) {
+	if s.Project {
+		return findStep(projectSteps(), name)
+	}
+	return stepNamed(name)
+}
+
+func findStep(all []step, name string) (step, bool) {
 	if i := slices.IndexFunc(all, func(s step) bool { return s.name == name }); i >= 0 {
 		return all[i], true
 	}

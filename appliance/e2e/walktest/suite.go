@@ -15,6 +15,9 @@ type Suite struct {
 	// Seeds is a list such as "1,7,100-199". Scripts is a pattern of files.
 	Seeds, Scripts string
 	Steps          int
+	// ProjectSeeds and ProjectSteps are the same for walks of a project.
+	ProjectSeeds string
+	ProjectSteps int
 	// Shrink is how many replays may be spent on shortening the script of a failure.
 	Shrink int
 	// Parallel runs the walks side by side.
@@ -30,6 +33,8 @@ func (s *Suite) Flags() *Suite {
 	flag.StringVar(&s.Seeds, "seeds", s.Seeds, "the seeds to walk, such as 1,7,100-199")
 	flag.StringVar(&s.Scripts, "scripts", s.Scripts, "the files with scripts to replay, as a pattern")
 	flag.IntVar(&s.Steps, "steps", s.Steps, "the steps of each seed")
+	flag.StringVar(&s.ProjectSeeds, "project-seeds", s.ProjectSeeds, "the seeds for walks of a project")
+	flag.IntVar(&s.ProjectSteps, "project-steps", s.ProjectSteps, "the steps of each of those")
 	flag.IntVar(&s.Shrink, "shrink", s.Shrink, "how many replays may shorten the script of a failure")
 	return s
 }
@@ -41,12 +46,19 @@ func (s *Suite) Run(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	projectSeeds, err := parseSeeds(s.ProjectSeeds)
+	if err != nil {
+		t.Fatal(err)
+	}
 	files, err := filepath.Glob(s.Scripts)
 	if err != nil || s.Scripts != "" && len(files) == 0 {
 		t.Fatalf("no file matches %q", s.Scripts)
 	}
 	for _, seed := range seeds {
 		s.run(t, fmt.Sprint("seed=", seed), Plan{Script: Script{Machines: s.Machines(seed)}, Seed: seed, Steps: s.Steps})
+	}
+	for _, seed := range projectSeeds {
+		s.run(t, fmt.Sprint("project=", seed), Plan{Script: Script{Machines: s.Machines(seed), Project: true}, Seed: seed, Steps: s.ProjectSteps})
 	}
 	for _, file := range files {
 		script, err := readScript(file)

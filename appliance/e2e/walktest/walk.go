@@ -68,6 +68,8 @@ type walk struct {
 	// visitors is nil in a walk without sites. sites are those that were ever created.
 	visitors Visitors
 	sites    []string
+	// project is nil except in the walk of a project.
+	project *project
 	// upgrading is set from the first upgrade of a machine until the format level is raised.
 	upgrading bool
 	// checked counts the backups that were restored to check them.
@@ -121,17 +123,26 @@ func Walk(ctx context.Context, world World, p Plan) *OracleError {
 	if !ok {
 		f = &OracleError{Reason: err.Error()}
 	}
-	f.Script = Script{w.names, p.Script.Released, w.done}
+	f.Script = p.Script
+	f.Script.Lines = w.done
 	f.Journal = w.journal[max(0, len(w.journal)-journalLines):]
 	problems, _ := w.problems()
 	for _, p := range problems {
 		f.Journal = append(f.Journal, "status: "+p.String())
 	}
-	f.Journal = append(f.Journal, w.describeDisks()...)
+	if w.project == nil {
+		f.Journal = append(f.Journal, w.describeDisks()...)
+	} else {
+		tasks, _ := world.Run(ctx, w.names[0], "stack", "ps", "--no-trunc", "--format", "{{.Name}} on {{.Node}}: {{.DesiredState}}, {{.CurrentState}} {{.Error}}", projectName)
+		f.Journal = append(f.Journal, tasks)
+	}
 	return f
 }
 
 func (w *walk) all() error {
+	if w.Script.Project {
+		return w.walkProject()
+	}
 	if err := w.begin(); err != nil {
 		return err
 	}
@@ -225,7 +236,7 @@ var errSkip = errors.New("the step does not apply")
 
 // take takes one step, and asks the oracles that follow each.
 func (w *walk) take(l Line) error {
-	s, _ := stepNamed(l.Step)
+	s, _ := w.Script.step(l.Step)
 	w.listen()
 	args := w.resolve(l.Args)
 	if !s.applies(w, args) {
@@ -269,6 +280,11 @@ func (w *walk) home(stack string) string {
 // listen enters the writers' reports into the ledger.
 func (w *walk) listen() {
 	for _, report := range w.world.Reports() {
+		if w.project != nil {
+			w.note("a task reports: %s", report)
+			w.project.hear(report)
+			continue
+		}
 		x, err := w.ledger.enter(report, time.Now())
 		if x != nil {
 			w.note("writer %s of %s starts on %s after %v", x.id, x.volume, x.machine, x.base)

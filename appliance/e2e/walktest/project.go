@@ -1,0 +1,175 @@
+package walktest
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Workplaces is a [World] in which commands can be typed in a folder. Only such a world can have the
+// walk of a project.
+type Workplaces interface {
+	Visitors
+	// Mount shows a directory at a path on one machine, until that loses power.
+	Mount(machine, dir, at string)
+	// Type runs skep until it exits or ctx ends, and returns what it has printed. The exit code is
+	// negative if it was killed.
+	Type(ctx context.Context, c Command) (out string, exitCode int)
+}
+
+// Command is a command line that talks to the node of Machine. Its working directory has the path
+// At and the files of Dir, so a node has those files only if [Workplaces.Mount] has shown them to it.
+type Command struct {
+	Machine, Dir, At string
+	Args             []string
+	Input            string
+}
+
+const (
+	projectName = "shop"
+	// The places at which the operator types. The node is the first manager, with a checkout of its own.
+	onLaptop = "laptop"
+	onNode   = "node"
+	// releaseLevel is the format level of the first version that has releases.
+	releaseLevel = 5
+)
+
+// project is what the operator knows in the walk of a project.
+type project struct {
+	Workplaces
+	// hasReleases is unset for a version without stack history, rollback and run, and their options.
+	hasReleases bool
+	// edited is the checkout that the next deploy takes.
+	edited checkout
+	// last is the last deploy that was typed.
+	last attempt
+	// worked has the releases that have succeeded, oldest first.
+	worked []release
+	// whole is set while the services are those of the last of these, and of no later deploy.
+	whole bool
+	// repeatable is set if nothing has changed the stack since a deploy succeeded.
+	repeatable bool
+
+	migrations migrations
+	twoWriters bool
+	// touched is a change that a deploy has made without a reason.
+	touched error
+	// rows and walRows are the numbers that the database has last acknowledged for its two volumes.
+	rows, walRows int
+	// protection has the options that protected the database at the last look, and said what commands
+	// have printed since.
+	protection []string
+	said       string
+}
+
+// release is a checkout that has worked. Its number is 0 in a version without releases.
+type release struct {
+	checkout
+	number int
+}
+
+// good returns the last release that has worked. There must be one.
+func (p *project) good() release { return p.worked[len(p.worked)-1] }
+
+// walkProject takes the lines of the script, and then the steps of the seed.
+func (w *walk) walkProject() error {
+	if err := w.beginProject(); err != nil {
+		return err
+	}
+	for _, l := range w.Script.Lines {
+		if err := w.take(l); err != nil && !errors.Is(err, errSkip) {
+			return err
+		}
+	}
+	var bag []step
+	for _, s := range projectSteps() {
+		bag = append(bag, slices.Repeat([]step{s}, s.weight)...)
+	}
+	for n := range uint64(w.Steps) {
+		// Each step has its own source, so that one that does not apply changes no later choice.
+		rng := rand.New(rand.NewPCG(w.Seed, n))
+		err := errSkip
+		for errors.Is(err, errSkip) { // push always applies
+			l := bag[rng.IntN(len(bag))].draw(rng, w.names)
+			l.Pause = 0 // commands wait for their result
+			err = w.take(l)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// beginProject forms the swarm, with the proxy and a backup target.
+func (w *walk) beginProject() error {
+	world, ok := w.world.(Workplaces)
+	if !ok {
+		return errors.New("the walk of a project needs real nodes: run make walk")
+	}
+	w.project = &project{Workplaces: world, migrations: newMigrations(), edited: checkout{
+		Reports: w.Dir,
+		names:   names{FeedService: "feed", ConfigFolder: "config", PublicFolder: "public", DataVolume: "data"},
+	}}
+	for _, place := range []string{onLaptop, onNode} {
+		if err := errors.Join(os.Mkdir(w.filesAt(place), 0o755), os.Mkdir(w.pathAt(place), 0o755)); err != nil {
+			return err
+		}
+	}
+	world.Mount(w.names[0], w.filesAt(onNode), w.pathAt(onNode))
+	if err := errors.Join(w.writeTarget(), w.reunite()); err != nil {
+		return err
+	}
+	for _, args := range [][]string{
+		{"secret", "create", "offsite", w.path("offsite.env")},
+		{"http", "enable", "--directory", "https://127.0.0.1:1/nothing-is-ordered"},
+	} {
+		if out, succeeded := w.run(w.desk, args...); !succeeded {
+			return errors.New(out)
+		}
+	}
+	format, err := get[struct{ Highest int }](w, w.desk, "/skep/format")
+	w.project.hasReleases = format.Highest >= releaseLevel
+	return err
+}
+
+// filesAt returns the directory with the checkout of a place, and pathAt the path that it has there.
+func (w *walk) filesAt(place string) string { return w.path(place + "-files") }
+
+func (w *walk) pathAt(place string) string { return w.path(place) }
+
+// result is what a command has printed, and its exit code.
+type result struct {
+	out  string
+	exit int
+}
+
+func (r result) killed() bool { return r.exit < 0 }
+
+// command returns a command in the checkout of a place.
+func (w *walk) command(place string, args ...string) Command {
+	w.note("%s$ skep %s", place, strings.Join(args, " "))
+	return Command{Machine: w.names[0], Dir: w.filesAt(place), At: w.pathAt(place), Args: args}
+}
+
+// typeCommand runs a command, and kills it after limit.
+func (w *walk) typeCommand(c Command, limit time.Duration) result {
+	ctx, cancel := context.WithTimeout(w.ctx, limit)
+	defer cancel()
+	var r result
+	r.out, r.exit = w.project.Type(ctx, c)
+	w.noteResult(r)
+	return r
+}
+
+// progress matches the lines about the steps of builds and updates, which the journal leaves out.
+var progress = regexp.MustCompile(`(?m)^(Step \d| --->|Successfully |Building image|Sending build|verify: |overall progress|active tasks|\d+/\d+: ).*\n`)
+
+func (w *walk) noteResult(r result) {
+	w.note("  %s(exit code %d)", progress.ReplaceAllString(r.out, ""), r.exit)
+}

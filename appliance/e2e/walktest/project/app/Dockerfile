@@ -1,0 +1,3 @@
+FROM busybox
+COPY . /app
+CMD ["sh", "/app/serve.sh"]

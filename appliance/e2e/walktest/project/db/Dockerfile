@@ -1,0 +1,4 @@
+FROM busybox
+COPY . /db
+VOLUME /var/lib/wal
+CMD ["sh", "/db/serve.sh"]
