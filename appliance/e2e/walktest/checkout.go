@@ -39,13 +39,10 @@ type checkout struct {
 // names are what the operator renames.
 type names struct{ FeedService, ConfigFolder, PublicFolder, DataVolume string }
 
-// The ways in which a checkout is broken.
+// The faults that the walk treats in their own way. The project's scripts know the others.
 const (
-	crashes         = "crash"
-	isDeaf          = "deaf"
-	answersErrors   = "errors"
-	fitsNoNode      = "constraint"
-	failsInDatabase = "migration"
+	answersErrors = "errors"
+	fitsNoNode    = "constraint"
 )
 
 // FaultOf returns the fault that a service's program is to have.

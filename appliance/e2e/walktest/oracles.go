@@ -48,7 +48,7 @@ func oracles() []oracle {
 
 func (w *walk) judge(now moment) error {
 	if w.project != nil {
-		return w.judgeProject()
+		return w.project.askOracles()
 	}
 	for _, o := range oracles() {
 		subjects := w.stacks()

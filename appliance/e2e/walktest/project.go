@@ -41,6 +41,7 @@ const (
 
 // project is what the operator knows in the walk of a project.
 type project struct {
+	*walk
 	Workplaces
 	// hasReleases is unset for a version without stack history, rollback and run, and their options.
 	hasReleases bool
@@ -76,13 +77,25 @@ type release struct {
 // good returns the last release that has worked. There must be one.
 func (p *project) good() release { return p.worked[len(p.worked)-1] }
 
-// walkProject takes the lines of the script, and then the steps of the seed.
 func (w *walk) walkProject() error {
-	if err := w.beginProject(); err != nil {
+	world, ok := w.world.(Workplaces)
+	if !ok {
+		return errors.New("the walk of a project needs real nodes: run make walk")
+	}
+	w.project = &project{walk: w, Workplaces: world, migrations: newMigrations(), edited: checkout{
+		Reports: w.Dir,
+		names:   names{FeedService: "feed", ConfigFolder: "config", PublicFolder: "public", DataVolume: "data"},
+	}}
+	return w.project.takeAll()
+}
+
+// takeAll takes the lines of the script, and then the steps of the seed.
+func (p *project) takeAll() error {
+	if err := p.setUp(); err != nil {
 		return err
 	}
-	for _, l := range w.Script.Lines {
-		if err := w.take(l); err != nil && !errors.Is(err, errSkip) {
+	for _, l := range p.Script.Lines {
+		if err := p.take(l); err != nil && !errors.Is(err, errSkip) {
 			return err
 		}
 	}
@@ -90,14 +103,14 @@ func (w *walk) walkProject() error {
 	for _, s := range projectSteps() {
 		bag = append(bag, slices.Repeat([]step{s}, s.weight)...)
 	}
-	for n := range uint64(w.Steps) {
+	for n := range uint64(p.Steps) {
 		// Each step has its own source, so that one that does not apply changes no later choice.
-		rng := rand.New(rand.NewPCG(w.Seed, n))
+		rng := rand.New(rand.NewPCG(p.Seed, n))
 		err := errSkip
 		for errors.Is(err, errSkip) { // push always applies
-			l := bag[rng.IntN(len(bag))].draw(rng, w.names)
+			l := bag[rng.IntN(len(bag))].draw(rng, p.names)
 			l.Pause = 0 // commands wait for their result
-			err = w.take(l)
+			err = p.take(l)
 		}
 		if err != nil {
 			return err
@@ -106,42 +119,34 @@ func (w *walk) walkProject() error {
 	return nil
 }
 
-// beginProject forms the swarm, with the proxy and a backup target.
-func (w *walk) beginProject() error {
-	world, ok := w.world.(Workplaces)
-	if !ok {
-		return errors.New("the walk of a project needs real nodes: run make walk")
-	}
-	w.project = &project{Workplaces: world, migrations: newMigrations(), edited: checkout{
-		Reports: w.Dir,
-		names:   names{FeedService: "feed", ConfigFolder: "config", PublicFolder: "public", DataVolume: "data"},
-	}}
+// setUp forms the swarm, with the proxy and a backup target.
+func (p *project) setUp() error {
 	for _, place := range []string{onLaptop, onNode} {
-		if err := errors.Join(os.Mkdir(w.filesAt(place), 0o755), os.Mkdir(w.pathAt(place), 0o755)); err != nil {
+		if err := errors.Join(os.Mkdir(p.filesAt(place), 0o755), os.Mkdir(p.pathAt(place), 0o755)); err != nil {
 			return err
 		}
 	}
-	world.Mount(w.names[0], w.filesAt(onNode), w.pathAt(onNode))
-	if err := errors.Join(w.writeTarget(), w.reunite()); err != nil {
+	p.Mount(p.names[0], p.filesAt(onNode), p.pathAt(onNode))
+	if err := errors.Join(p.writeTarget(), p.reunite()); err != nil {
 		return err
 	}
 	for _, args := range [][]string{
-		{"secret", "create", "offsite", w.path("offsite.env")},
+		{"secret", "create", "offsite", p.path("offsite.env")},
 		{"http", "enable", "--directory", "https://127.0.0.1:1/nothing-is-ordered"},
 	} {
-		if out, succeeded := w.run(w.desk, args...); !succeeded {
+		if out, succeeded := p.run(p.desk, args...); !succeeded {
 			return errors.New(out)
 		}
 	}
-	format, err := get[struct{ Highest int }](w, w.desk, "/skep/format")
-	w.project.hasReleases = format.Highest >= releaseLevel
+	format, err := get[struct{ Highest int }](p.walk, p.desk, "/skep/format")
+	p.hasReleases = format.Highest >= releaseLevel
 	return err
 }
 
 // filesAt returns the directory with the checkout of a place, and pathAt the path that it has there.
-func (w *walk) filesAt(place string) string { return w.path(place + "-files") }
+func (p *project) filesAt(place string) string { return p.path(place + "-files") }
 
-func (w *walk) pathAt(place string) string { return w.path(place) }
+func (p *project) pathAt(place string) string { return p.path(place) }
 
 // result is what a command has printed, and its exit code.
 type result struct {
@@ -152,24 +157,24 @@ type result struct {
 func (r result) killed() bool { return r.exit < 0 }
 
 // command returns a command in the checkout of a place.
-func (w *walk) command(place string, args ...string) Command {
-	w.note("%s$ skep %s", place, strings.Join(args, " "))
-	return Command{Machine: w.names[0], Dir: w.filesAt(place), At: w.pathAt(place), Args: args}
+func (p *project) command(place string, args ...string) Command {
+	p.note("%s$ skep %s", place, strings.Join(args, " "))
+	return Command{Machine: p.names[0], Dir: p.filesAt(place), At: p.pathAt(place), Args: args}
 }
 
 // typeCommand runs a command, and kills it after limit.
-func (w *walk) typeCommand(c Command, limit time.Duration) result {
-	ctx, cancel := context.WithTimeout(w.ctx, limit)
+func (p *project) typeCommand(c Command, limit time.Duration) result {
+	ctx, cancel := context.WithTimeout(p.ctx, limit)
 	defer cancel()
 	var r result
-	r.out, r.exit = w.project.Type(ctx, c)
-	w.noteResult(r)
+	r.out, r.exit = p.Type(ctx, c)
+	p.noteResult(r)
 	return r
 }
 
 // progress matches the lines about the steps of builds and updates, which the journal leaves out.
 var progress = regexp.MustCompile(`(?m)^(Step \d| --->|Successfully |Building image|Sending build|verify: |overall progress|active tasks|\d+/\d+: ).*\n`)
 
-func (w *walk) noteResult(r result) {
-	w.note("  %s(exit code %d)", progress.ReplaceAllString(r.out, ""), r.exit)
+func (p *project) noteResult(r result) {
+	p.note("  %s(exit code %d)", progress.ReplaceAllString(r.out, ""), r.exit)
 }

@@ -25,13 +25,13 @@ const (
 // answerTime is how long a site may fail to answer, as while its one task is replaced.
 const answerTime = 30 * time.Second
 
-// judgeProject asks the oracles that follow each step. The worst outcome comes first.
-func (w *walk) judgeProject() error {
-	if w.listen(); !hasWorked(w, nil) {
+// askOracles asks the oracles that follow each step. The worst outcome comes first.
+func (p *project) askOracles() error {
+	if p.listen(); !hasWorked(p, nil) {
 		return nil
 	}
-	for _, check := range []func(*walk) error{checkOneWriter, checkProtection, checkAnswers, checkOrder, checkMigrations, checkTouched} {
-		if err := check(w); err != nil {
+	for _, check := range []func(*project) error{checkOneWriter, checkProtection, checkAnswers, checkOrder, checkMigrations, checkTouched} {
+		if err := check(p); err != nil {
 			return err
 		}
 	}
@@ -52,18 +52,17 @@ func (p *project) hear(report string) {
 	}
 }
 
-func checkOneWriter(w *walk) error {
-	if w.project.twoWriters {
+func checkOneWriter(p *project) error {
+	if p.twoWriters {
 		return violated(oneWriter, "a second server has started on the database's files")
 	}
 	return nil
 }
 
-func checkMigrations(w *walk) error { return w.project.migrations.err }
+func checkMigrations(p *project) error { return p.migrations.err }
 
-func checkProtection(w *walk) error {
-	p := w.project
-	now, err := w.readProtection()
+func checkProtection(p *project) error {
+	now, err := p.readProtection()
 	if err != nil {
 		return violated(keptProtection, "cannot look: %v", err)
 	}
@@ -80,15 +79,14 @@ func checkProtection(w *walk) error {
 }
 
 // checkAnswers wants a page of each site, of whichever version.
-func checkAnswers(w *walk) error {
-	p := w.project
+func checkAnswers(p *project) error {
 	for _, site := range projectSites() {
-		err := w.await(answerTime, func() error {
-			got, err := w.view(w.names[len(w.done)%len(w.names)], site, "/")
+		err := p.await(answerTime, func() error {
+			got, err := p.view(p.names[len(p.done)%len(p.names)], site, "/")
 			if got["service"] != site || err != nil && p.good().FaultOf(site) != answersErrors {
 				return violated(stillAnswers, "%s answers %v (error: %v)", site, got, err)
 			}
-			w.listen()
+			p.listen()
 			if code, _ := strconv.Atoi(got["code"]); site == "web" && !p.migrations.done[code] {
 				p.migrations.fail("web serves the code %d, whose migration has not succeeded", code)
 			}
@@ -101,10 +99,10 @@ func checkAnswers(w *walk) error {
 	return nil
 }
 
-func checkOrder(w *walk) error {
+func checkOrder(p *project) error {
 	var lost error
-	err := w.await(answerTime, func() (err error) {
-		_, err, lost = w.order()
+	err := p.await(answerTime, func() (err error) {
+		_, err, lost = p.order()
 		return err
 	})
 	if err != nil {
@@ -114,9 +112,8 @@ func checkOrder(w *walk) error {
 }
 
 // order has the site store a row. lost is set if the database lacks rows that it has acknowledged.
-func (w *walk) order() (engine string, failed, lost error) {
-	p := w.project
-	got, err := w.view(w.names[0], "web", "/cgi-bin/order")
+func (p *project) order() (engine string, failed, lost error) {
+	got, err := p.view(p.names[0], "web", "/cgi-bin/order")
 	rows, _ := strconv.Atoi(got["rows"])
 	walRows, _ := strconv.Atoi(got["wal"])
 	if rows == 0 {
@@ -131,10 +128,10 @@ func (w *walk) order() (engine string, failed, lost error) {
 }
 
 // checkArrived waits until every machine shows a checkout, and the stack has just its services.
-func (w *walk) checkArrived(promise string, c checkout, limit time.Duration) error {
+func (p *project) checkArrived(promise string, c checkout, limit time.Duration) error {
 	var lost error
-	err := w.await(limit, func() error {
-		state, err := w.readStack()
+	err := p.await(limit, func() error {
+		state, err := p.readStack()
 		if err != nil {
 			return err
 		}
@@ -142,12 +139,12 @@ func (w *walk) checkArrived(promise string, c checkout, limit time.Duration) err
 			return fmt.Errorf("the stack has %d services, and should have five with %s", len(state), c.FeedService)
 		}
 		for _, site := range projectSites() {
-			if err = w.shows(site, c, state[site]); err != nil {
+			if err = p.shows(site, c, state[site]); err != nil {
 				return err
 			}
 		}
 		var engine string
-		if engine, err, lost = w.order(); err == nil && lost == nil && engine != strconv.Itoa(c.engine) {
+		if engine, err, lost = p.order(); err == nil && lost == nil && engine != strconv.Itoa(c.engine) {
 			return fmt.Errorf("the database has the engine %s, and not %d", engine, c.engine)
 		}
 		return err
@@ -159,10 +156,10 @@ func (w *walk) checkArrived(promise string, c checkout, limit time.Duration) err
 }
 
 // shows visits a site on every machine, often enough to meet each of its tasks.
-func (w *walk) shows(site string, c checkout, s stackService) error {
+func (p *project) shows(site string, c checkout, s stackService) error {
 	want := c.page(site)
 	for _, folder := range []string{"config", "public"} {
-		version, bound, err := w.onNode(s, "/"+folder, folder)
+		version, bound, err := p.onNode(s, "/"+folder, folder)
 		if err != nil {
 			return err
 		}
@@ -170,8 +167,8 @@ func (w *walk) shows(site string, c checkout, s stackService) error {
 			want[folder] = version
 		}
 	}
-	for _, machine := range slices.Repeat(w.names, 3) {
-		got, err := w.view(machine, site, "/")
+	for _, machine := range slices.Repeat(p.names, 3) {
+		got, err := p.view(machine, site, "/")
 		if !got.has(want) || (err != nil) != (c.FaultOf(site) == answersErrors) {
 			return errors.Join(fmt.Errorf("%s on %s shows %v, and not %v", site, machine, got, want), err)
 		}
@@ -181,9 +178,9 @@ func (w *walk) shows(site string, c checkout, s stackService) error {
 
 // checkNamedEdits wants a word about each edit that may stay behind: one in a folder that a task has
 // written to, or that a service has from a node.
-func (w *walk) checkNamedEdits(a attempt) error {
-	last := w.project.last
-	state, err := w.readStack()
+func (p *project) checkNamedEdits(a attempt) error {
+	last := p.last
+	state, err := p.readStack()
 	if err != nil {
 		return violated(arrives, "cannot look: %v", err)
 	}
@@ -202,7 +199,7 @@ func (w *walk) checkNamedEdits(a attempt) error {
 		if e.was == e.is {
 			continue
 		}
-		got, failed := w.view(w.names[0], e.site, "/")
+		got, failed := p.view(p.names[0], e.site, "/")
 		if got[e.file] != strconv.Itoa(e.is) && !strings.Contains(a.out, e.word) {
 			return violated(arrives, "%s shows %v (error: %v), and the deploy has not named %s, which was edited", e.site, got, failed, e.word)
 		}
@@ -211,12 +208,11 @@ func (w *walk) checkNamedEdits(a attempt) error {
 }
 
 // checkUntouched compares the services that a successful deploy had no reason to change.
-func (w *walk) checkUntouched(a attempt, before stackState) error {
-	p := w.project
+func (p *project) checkUntouched(a attempt, before stackState) error {
 	if !p.repeatable || a.place != p.last.place {
 		return nil
 	}
-	after, err := w.readStack()
+	after, err := p.readStack()
 	if err != nil {
 		return violated(repeatsIdly, "cannot look: %v", err)
 	}
@@ -235,4 +231,4 @@ func (w *walk) checkUntouched(a attempt, before stackState) error {
 	return nil
 }
 
-func checkTouched(w *walk) error { return w.project.touched }
+func checkTouched(p *project) error { return p.touched }

@@ -6,20 +6,40 @@ import (
 	"strings"
 )
 
-func projectSteps() []step {
+// projectStep is a [step] in the walk of a project.
+type projectStep struct {
+	name    string
+	args    []argument
+	weight  int
+	applies func(p *project, args []string) bool
+	do      func(p *project, args []string) error
+}
+
+func projectSteps() (all []step) {
+	for _, s := range projectTable() {
+		all = append(all, step{
+			name: s.name, args: s.args, weight: s.weight,
+			applies: func(w *walk, args []string) bool { return s.applies(w.project, args) },
+			do:      func(w *walk, args []string) error { return s.do(w.project, args) },
+		})
+	}
+	return all
+}
+
+func projectTable() []projectStep {
 	place := oneOf(onLaptop, onLaptop, onLaptop, onNode)
 	part := oneOf("code", "code", "config", "public", "logo", "env", "engine", "option", "backups", "listener", "order")
 	fault := oneOf("crash:web", "crash:api", "deaf:web", "deaf:api", "errors:web", "errors:api",
 		"migration:migrate", "migration:migrate", "constraint:web", "constraint:api", "constraint:db")
-	return []step{
+	return []projectStep{
 		// Changes of the checkout.
-		{name: "edit", args: []argument{part}, weight: 16, applies: anyTime, do: edit},
+		{name: "edit", args: []argument{part}, weight: 16, applies: always, do: edit},
 		{name: "rename", args: []argument{oneOf("service", "config", "public", "volume")}, weight: 2, applies: hasWorked, do: rename},
 		{name: "break", args: []argument{fault}, weight: 4, applies: hasWorked, do: breakProject},
 		{name: "fix", weight: 10, applies: needsFix, do: fix},
 
 		// Commands that change the stack.
-		{name: "push", args: []argument{place}, weight: 7, applies: anyTime, do: push()},
+		{name: "push", args: []argument{place}, weight: 7, applies: always, do: push()},
 		{name: "push-atomic", args: []argument{place}, weight: 2, applies: hasHistory, do: push("--atomic")},
 		{name: "push-empty", weight: 8, applies: wasToldToAllow, do: pushEmpty},
 		{name: "repeat", weight: 2, applies: wasNotEdited, do: repeat},
@@ -35,37 +55,38 @@ func projectSteps() []step {
 		{name: "diff", weight: 3, applies: isWhole, do: diff},
 		{name: "history", weight: 1, applies: hasHistory, do: showHistory},
 		{name: "run", weight: 2, applies: mayRun, do: runCommand},
-		{name: "watch", applies: hasWorked, do: func(*walk, []string) error { return nil }}, // for its pause
+		{name: "watch", applies: hasWorked, do: func(*project, []string) error { return nil }}, // for its pause
 	}
 }
 
-func hasWorked(w *walk, _ []string) bool { return len(w.project.worked) > 0 }
+func always(*project, []string) bool { return true }
 
-func hasHistory(w *walk, _ []string) bool { return hasWorked(w, nil) && w.project.hasReleases }
+func hasWorked(p *project, _ []string) bool { return len(p.worked) > 0 }
 
-func hasFailed(w *walk, _ []string) bool { return hasHistory(w, nil) && !w.project.whole }
+func hasHistory(p *project, _ []string) bool { return hasWorked(p, nil) && p.hasReleases }
 
-func isWhole(w *walk, _ []string) bool { return w.project.whole }
+func hasFailed(p *project, _ []string) bool { return hasHistory(p, nil) && !p.whole }
 
-func mayRun(w *walk, _ []string) bool { return hasHistory(w, nil) && w.project.whole }
+func isWhole(p *project, _ []string) bool { return p.whole }
 
-func wasEdited(w *walk, _ []string) bool {
-	return hasWorked(w, nil) && w.project.edited != w.project.last.checkout
+func mayRun(p *project, _ []string) bool { return hasHistory(p, nil) && p.whole }
+
+func wasEdited(p *project, _ []string) bool {
+	return hasWorked(p, nil) && p.edited != p.last.checkout
 }
 
-func wasNotEdited(w *walk, _ []string) bool { return hasWorked(w, nil) && !wasEdited(w, nil) }
+func wasNotEdited(p *project, _ []string) bool { return hasWorked(p, nil) && !wasEdited(p, nil) }
 
-func wasToldToAllow(w *walk, _ []string) bool {
-	p := w.project
-	return wasNotEdited(w, nil) && p.last.askedToAllow() && p.edited.fault == "" && !p.edited.StartFirst
+func wasToldToAllow(p *project, _ []string) bool {
+	return wasNotEdited(p, nil) && p.last.askedToAllow() && p.edited.fault == "" && !p.edited.StartFirst
 }
 
-func lacksProtection(w *walk, _ []string) bool {
-	return w.project.whole && len(w.project.protection) < len(protectingOptions())
+func lacksProtection(p *project, _ []string) bool {
+	return p.whole && len(p.protection) < len(protectingOptions())
 }
 
-func edit(w *walk, args []string) error {
-	c := &w.project.edited
+func edit(p *project, args []string) error {
+	c := &p.edited
 	counters := map[string]*int{"code": &c.code, "config": &c.config, "public": &c.public, "logo": &c.logo, "env": &c.greeting, "engine": &c.engine, "option": &c.Option}
 	switches := map[string]*bool{"backups": &c.Backups, "listener": &c.MetricsOff, "order": &c.StartFirst}
 	if counter := counters[args[0]]; counter != nil {
@@ -77,30 +98,28 @@ func edit(w *walk, args []string) error {
 }
 
 // rename takes a name that the project has never had.
-func rename(w *walk, args []string) error {
-	c := &w.project.edited
+func rename(p *project, args []string) error {
+	c := &p.edited
 	name := map[string]*string{"service": &c.FeedService, "config": &c.ConfigFolder, "public": &c.PublicFolder, "volume": &c.DataVolume}[args[0]]
-	*name = fmt.Sprint(strings.TrimRight(*name, "0123456789"), len(w.done))
+	*name = fmt.Sprint(strings.TrimRight(*name, "0123456789"), len(p.done))
 	return nil
 }
 
-func breakProject(w *walk, args []string) error {
-	c := &w.project.edited
+func breakProject(p *project, args []string) error {
+	c := &p.edited
 	c.fault, c.faulty, _ = strings.Cut(args[0], ":")
 	return nil
 }
 
 // needsFix lets the operator fix only what a deploy has met.
-func needsFix(w *walk, _ []string) bool {
-	p := w.project
+func needsFix(p *project, _ []string) bool {
 	metFault := p.edited.fault != "" && p.last.fault == p.edited.fault
 	metOrder := p.edited.StartFirst && p.last.StartFirst
 	return metFault || metOrder || p.last.askedToAllow() && p.edited.names != p.good().names
 }
 
 // fix takes back what is broken or was refused, and keeps the other edits.
-func fix(w *walk, _ []string) error {
-	p := w.project
+func fix(p *project, _ []string) error {
 	p.edited.fault, p.edited.faulty = "", ""
 	p.edited.StartFirst = false
 	if p.last.askedToAllow() {
@@ -109,14 +128,13 @@ func fix(w *walk, _ []string) error {
 	return nil
 }
 
-func protect(w *walk, _ []string) error {
-	p := w.project
+func protect(p *project, _ []string) error {
 	p.repeatable = false
 	volume := projectName + "_" + p.good().DataVolume
-	if out, ok := w.run(w.desk, "volume", "update", volume, "-o", "backup=offsite", "-o", "copies=2"); !ok {
+	if out, ok := p.run(p.desk, "volume", "update", volume, "-o", "backup=offsite", "-o", "copies=2"); !ok {
 		return violated(keptProtection, "it cannot be turned on: %s", out)
 	}
-	if now, err := w.readProtection(); err != nil || !slices.Equal(now, protectingOptions()) {
+	if now, err := p.readProtection(); err != nil || !slices.Equal(now, protectingOptions()) {
 		return violated(keptProtection, "after volume update the database has %v (error: %v)", now, err)
 	}
 	return nil

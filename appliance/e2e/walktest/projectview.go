@@ -36,12 +36,12 @@ func (p page) has(part page) bool {
 func projectSites() []string { return []string{"web", "api", "feed"} }
 
 // view returns a page of a site. It may also have one with an error, if that is a status.
-func (w *walk) view(machine, site, path string) (page, error) {
+func (p *project) view(machine, site, path string) (page, error) {
 	port := 80
 	if site == "feed" {
 		port = 9001
 	}
-	text, err := w.project.Visit(machine, port, site+".test", path)
+	text, err := p.Visit(machine, port, site+".test", path)
 	return parsePage(text), err
 }
 
@@ -58,13 +58,13 @@ type mount struct{ Type, Source, Target string }
 // stackState has the project's services, by their names in the file.
 type stackState map[string]stackService
 
-func (w *walk) readStack() (stackState, error) {
-	services, err := get[[]stackService](w, w.names[0], "/services")
+func (p *project) readStack() (stackState, error) {
+	services, err := get[[]stackService](p.walk, p.names[0], "/services")
 	if err != nil {
 		return nil, err
 	}
 	filter := url.QueryEscape(`{"desired-state":["running"]}`)
-	tasks, err := get[[]struct{ ID, ServiceID string }](w, w.names[0], "/tasks?filters="+filter)
+	tasks, err := get[[]struct{ ID, ServiceID string }](p.walk, p.names[0], "/tasks?filters="+filter)
 	if err != nil {
 		return nil, err
 	}
@@ -109,13 +109,13 @@ func (s stackService) mountAt(target string) mount {
 
 // onNode returns the version of a file in a folder that a service mounts from the node's checkout.
 // Such a folder is the operator's: no deploy from elsewhere and no rollback changes it.
-func (w *walk) onNode(s stackService, target, name string) (version string, bound bool, err error) {
+func (p *project) onNode(s stackService, target, name string) (version string, bound bool, err error) {
 	m := s.mountAt(target)
-	folder, bound := strings.CutPrefix(m.Source, w.pathAt(onNode))
+	folder, bound := strings.CutPrefix(m.Source, p.pathAt(onNode))
 	if m.Type != "bind" || !bound {
 		return "", false, nil
 	}
-	text, err := os.ReadFile(filepath.Join(w.filesAt(onNode), folder, name+".txt"))
+	text, err := os.ReadFile(filepath.Join(p.filesAt(onNode), folder, name+".txt"))
 	return strings.TrimSpace(string(text)), true, err
 }
 
@@ -123,11 +123,11 @@ func (w *walk) onNode(s stackService, target, name string) (version string, boun
 func protectingOptions() []string { return []string{"backup", "copies"} }
 
 // readProtection returns those that the database's volume has.
-func (w *walk) readProtection() (options []string, err error) {
-	state, err := w.readStack()
+func (p *project) readProtection() (options []string, err error) {
+	state, err := p.readStack()
 	if err != nil {
 		return nil, err
 	}
-	v, err := get[struct{ Options map[string]string }](w, w.names[0], "/volumes/"+state["db"].mountAt("/var/lib/db").Source)
+	v, err := get[struct{ Options map[string]string }](p.walk, p.names[0], "/volumes/"+state["db"].mountAt("/var/lib/db").Source)
 	return slices.DeleteFunc(protectingOptions(), func(name string) bool { return v.Options[name] == "" || v.Options[name] == "1" }), err
 }

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// deployLimit is how long a deploy may take. waitLimit is when the operator interrupts one that is
-	// right to wait for ever, as for a task that does not listen.
+	// deployLimit is how long a deploy may take. waitLimit is when the operator interrupts one that
+	// waits for ever, as a version without releases does for a task that does not listen.
 	deployLimit = 4 * time.Minute
 	waitLimit   = 50 * time.Second
 	// settleTime is how long all nodes may take to show what a command has reported as done.
@@ -30,11 +30,11 @@ type attempt struct {
 
 func (a attempt) askedToAllow() bool { return a.exit > 0 && strings.Contains(a.out, allowEmpty) }
 
-// mayWait reports whether a deploy of the edited checkout need not come to an end.
-func (p *project) mayWait() bool {
+// mayFail reports whether the edited checkout is broken, or looks so: a listener of the old task is missing.
+func (p *project) mayFail() bool {
 	c := p.edited
 	endsListener := c.MetricsOff && len(p.worked) > 0 && (!p.whole || !p.good().MetricsOff)
-	return c.fault == isDeaf || c.fault == fitsNoNode || endsListener
+	return c.fault != "" || endsListener
 }
 
 // mayRefuse reports whether a deploy has a reason to refuse the edited checkout, and has named it.
@@ -45,22 +45,21 @@ func (p *project) mayRefuse(a attempt) bool {
 func hasRenamed(p *project) bool { return len(p.worked) > 0 && p.edited.names != p.good().names }
 
 // prepareDeploy saves the edited checkout at a place, and returns the command that deploys it.
-func (w *walk) prepareDeploy(place string, options []string) (Command, error) {
-	p := w.project
-	w.listen()
+func (p *project) prepareDeploy(place string, options []string) (Command, error) {
+	p.listen()
 	p.migrations.expect(p.edited)
 	args := slices.Concat([]string{"stack", "deploy", "--detach=false", "--prune"}, options, []string{projectName})
-	return w.command(place, args...), p.edited.write(w.filesAt(place))
+	return p.command(place, args...), p.edited.write(p.filesAt(place))
 }
 
 // underVisits calls f while visitors come. Without them, errors of a new version would go unseen.
-func (w *walk) underVisits(f func()) {
-	ctx, cancel := context.WithCancel(w.ctx)
+func (p *project) underVisits(f func()) {
+	ctx, cancel := context.WithCancel(p.ctx)
 	var visitors sync.WaitGroup
 	for _, site := range []string{"web", "api"} {
 		visitors.Go(func() {
-			for ; ctx.Err() == nil; time.Sleep(w.Poll) {
-				_, _ = w.view(w.names[len(w.names)-1], site, "/") // the oracles look afterwards
+			for ; ctx.Err() == nil; time.Sleep(p.Poll) {
+				_, _ = p.view(p.names[len(p.names)-1], site, "/") // the oracles look afterwards
 			}
 		})
 	}
@@ -69,88 +68,84 @@ func (w *walk) underVisits(f func()) {
 	visitors.Wait()
 }
 
-func push(options ...string) func(*walk, []string) error {
-	return func(w *walk, args []string) error { return w.push(args[0], options...) }
+func push(options ...string) func(*project, []string) error {
+	return func(p *project, args []string) error { return p.push(args[0], options...) }
 }
 
-func repeat(w *walk, _ []string) error { return w.push(w.project.last.place) }
+func repeat(p *project, _ []string) error { return p.push(p.last.place) }
 
-func pushEmpty(w *walk, _ []string) error { return w.push(w.project.last.place, allowEmpty) }
+func pushEmpty(p *project, _ []string) error { return p.push(p.last.place, allowEmpty) }
 
 // push deploys the edited checkout, and judges the outcome.
-func (w *walk) push(place string, options ...string) error {
-	p := w.project
-	before, err := w.readStack()
+func (p *project) push(place string, options ...string) error {
+	before, err := p.readStack()
 	if err != nil {
 		return err
 	}
-	c, err := w.prepareDeploy(place, options)
+	c, err := p.prepareDeploy(place, options)
 	if err != nil {
 		return err
 	}
 	limit := deployLimit
-	if p.mayWait() {
+	if p.mayFail() && !p.hasReleases {
 		limit = waitLimit
 	}
 	a := attempt{checkout: p.edited, place: place, options: options}
-	w.underVisits(func() { a.result = w.typeCommand(c, limit) })
+	p.underVisits(func() { a.result = p.typeCommand(c, limit) })
 	p.said += a.out
 	if a.exit == 0 {
-		err = w.succeeded(a, before)
+		err = p.succeeded(a, before)
 	} else {
-		err = w.failed(a, before)
+		err = p.failed(a, before)
 	}
 	p.last = a
 	return err
 }
 
 // succeeded judges a deploy with the exit code 0.
-func (w *walk) succeeded(a attempt, before stackState) error {
-	p := w.project
+func (p *project) succeeded(a attempt, before stackState) error {
 	if a.fault != "" && a.fault != answersErrors { // Skep may be in doubt about errors
 		return violated(arrives, "the deploy has succeeded although %s has the fault %q", a.faulty, a.fault)
 	}
 	if slices.Contains(a.options, allowEmpty) && a.DataVolume != p.good().DataVolume {
 		p.rows = 0
 	}
-	if err := cmp.Or(w.checkArrived(arrives, a.checkout, settleTime), w.checkNamedEdits(a), w.checkUntouched(a, before)); err != nil {
+	if err := cmp.Or(p.checkArrived(arrives, a.checkout, settleTime), p.checkNamedEdits(a), p.checkUntouched(a, before)); err != nil {
 		return err
 	}
-	if w.listen(); !p.migrations.done[a.code] {
+	if p.listen(); !p.migrations.done[a.code] {
 		return violated(migratesOnce, "the deploy has succeeded, and its migration has not")
 	}
 	p.repeatable = true
-	return w.noteWorked(a.checkout)
+	return p.noteWorked(a.checkout)
 }
 
 // failed judges a deploy that has another exit code, or was killed at its limit.
-func (w *walk) failed(a attempt, before stackState) error {
-	p := w.project
-	after, err := w.readStack()
+func (p *project) failed(a attempt, before stackState) error {
+	after, err := p.readStack()
 	switch {
 	case err != nil:
 		return err
 	case p.mayRefuse(a) && after.specs() == before.specs():
 		return nil
-	case a.killed() && !p.mayWait():
+	case a.killed() && p.hasReleases:
 		return violated(arrives, "the deploy has not ended within %v", deployLimit)
-	case a.fault == "" && !p.mayWait():
+	case !p.mayFail():
 		return violated(arrives, "the deploy of a good checkout has failed")
 	}
 	p.whole = false
 	p.repeatable = false
-	if a.killed() || !slices.Contains(a.options, "--atomic") {
+	if !slices.Contains(a.options, "--atomic") {
 		return nil
 	}
-	return w.cameBack(p.good().checkout)
+	return p.cameBack(p.good().checkout)
 }
 
 // noteWorked notes that the newest release has a checkout, and that it serves.
-func (w *walk) noteWorked(c checkout) error {
-	p := w.project
+func (p *project) noteWorked(c checkout) error {
 	r := release{checkout: c}
 	if p.hasReleases {
-		numbers, err := w.readHistory()
+		numbers, err := p.readHistory()
 		if err != nil {
 			return err
 		}
@@ -163,18 +158,17 @@ func (w *walk) noteWorked(c checkout) error {
 
 // interrupt kills the client or the leader's process during a deploy, and then deploys again. With
 // "wait", a good release that has begun must first arrive by itself.
-func interrupt(w *walk, args []string) error {
-	p := w.project
+func interrupt(p *project, args []string) error {
 	victim, when, then := args[0], args[1], args[2]
-	before, err := w.readStack()
+	before, err := p.readStack()
 	if err != nil {
 		return err
 	}
-	c, err := w.prepareDeploy(onLaptop, nil)
+	c, err := p.prepareDeploy(onLaptop, nil)
 	if err != nil {
 		return err
 	}
-	ctx, killClient := context.WithTimeout(w.ctx, waitLimit)
+	ctx, killClient := context.WithTimeout(p.ctx, waitLimit)
 	defer killClient()
 	var r result
 	ended := make(chan struct{})
@@ -182,33 +176,33 @@ func interrupt(w *walk, args []string) error {
 		defer close(ended)
 		r.out, r.exit = p.Type(ctx, c)
 	}()
-	begun := w.awaitMoment(when, before, ended)
+	begun := p.awaitMoment(when, before, ended)
 	if victim == "leader" {
-		err = w.restartLeader()
+		err = p.restartLeader()
 	} else {
 		killClient()
 	}
-	w.underVisits(func() { <-ended })
-	w.noteResult(r)
+	p.underVisits(func() { <-ended })
+	p.noteResult(r)
 	p.said += r.out
 	if err != nil {
 		return err
 	}
-	if begun && then == "wait" && p.hasReleases && p.edited.fault == "" && !p.mayWait() {
-		if err = w.checkArrived(arrives, p.edited, deployLimit); err != nil {
+	if begun && then == "wait" && p.hasReleases && !p.mayFail() {
+		if err = p.checkArrived(arrives, p.edited, deployLimit); err != nil {
 			return err
 		}
 	}
 	p.last = attempt{checkout: p.edited, place: onLaptop, result: r}
 	p.repeatable = false
 	if !p.mayRefuse(p.last) {
-		p.whole = p.whole && !begun && p.hasReleases && w.isNewest(p.good())
+		p.whole = p.whole && !begun && p.hasReleases && p.isNewest(p.good())
 	}
-	return w.push(onLaptop)
+	return p.push(onLaptop)
 }
 
 // awaitMoment waits for a moment of a deploy, and reports whether that has changed a service.
-func (w *walk) awaitMoment(when string, before stackState, ended <-chan struct{}) (begun bool) {
+func (p *project) awaitMoment(when string, before stackState, ended <-chan struct{}) (begun bool) {
 	if when == "early" {
 		time.Sleep(500 * time.Millisecond)
 		return false
@@ -217,9 +211,9 @@ func (w *walk) awaitMoment(when string, before stackState, ended <-chan struct{}
 		select {
 		case <-ended:
 			return false
-		case <-time.After(w.Poll):
+		case <-time.After(p.Poll):
 		}
-		now, err := w.readStack()
+		now, err := p.readStack()
 		begun = err == nil && now.specs() != before.specs()
 	}
 	if when == "late" {
@@ -228,23 +222,23 @@ func (w *walk) awaitMoment(when string, before stackState, ended <-chan struct{}
 	return true
 }
 
-func (w *walk) restartLeader() error {
-	nodes, _ := w.findDesk()
+func (p *project) restartLeader() error {
+	nodes, _ := p.findDesk()
 	i := slices.IndexFunc(nodes, func(n node) bool { return n.ManagerStatus != nil && n.ManagerStatus.Leader })
 	if i < 0 {
-		return fmt.Errorf("%s knows no leader", w.desk)
+		return fmt.Errorf("%s knows no leader", p.desk)
 	}
 	leader := nodes[i].Description.Hostname
-	w.note("the process of %s is killed, and starts again", leader)
-	w.world.Kill(leader)
+	p.note("the process of %s is killed, and starts again", leader)
+	p.world.Kill(leader)
 	time.Sleep(2 * time.Second)
-	w.world.Start(leader)
-	return w.await(patience, func() error {
-		nodes, _ = w.findDesk()
-		if i := slices.IndexFunc(w.names, func(name string) bool { return !listsReady(nodes, name) }); i >= 0 {
-			return fmt.Errorf("%s is not ready after the leader's restart", w.names[i])
+	p.world.Start(leader)
+	return p.await(patience, func() error {
+		nodes, _ = p.findDesk()
+		if i := slices.IndexFunc(p.names, func(name string) bool { return !listsReady(nodes, name) }); i >= 0 {
+			return fmt.Errorf("%s is not ready after the leader's restart", p.names[i])
 		}
-		_, err := get[[]node](w, w.names[0], "/nodes")
+		_, err := get[[]node](p.walk, p.names[0], "/nodes")
 		return err
 	})
 }
