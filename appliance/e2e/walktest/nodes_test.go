@@ -50,7 +50,8 @@ func walkOnNodes(t *testing.T, p walktest.Plan) *walktest.OracleError {
 	p.Dir = t.TempDir()
 	p.NoSites = !*withSites
 	p.Poll = 150 * time.Millisecond
-	p.Script.Released = p.Script.Released || *withUpgrades && p.Steps > 0 && !p.Script.Project
+	isNewProject := p.Script.Project && p.Seed%2 == 1
+	p.Script.Released = p.Script.Released || *withUpgrades && p.Steps > 0 && !isNewProject
 	w := newNodes(t, p.Dir, p.Script)
 	defer func() {
 		for _, name := range p.Script.Machines {

@@ -43,8 +43,10 @@ const (
 type project struct {
 	*walk
 	Workplaces
-	// hasReleases is unset for a version without stack history, rollback and run, and their options.
+	// hasReleases is unset for a version or a format level without stack history, rollback and --atomic.
 	hasReleases bool
+	// adopted is set for a stack that the previous release has deployed first.
+	adopted bool
 	// edited is the checkout that the next deploy takes.
 	edited checkout
 	// last is the last deploy that was typed.
@@ -62,6 +64,8 @@ type project struct {
 	touched error
 	// rows and walRows are the numbers that the database has last acknowledged for its two volumes.
 	rows, walRows int
+	// upload is what feed has written to its folder. It is empty if that is unknown, or was given up.
+	upload string
 	// protection has the options that protected the database at the last look, and said what commands
 	// have printed since.
 	protection []string
@@ -82,7 +86,7 @@ func (w *walk) walkProject() error {
 	if !ok {
 		return errors.New("the walk of a project needs real nodes: run make walk")
 	}
-	w.project = &project{walk: w, Workplaces: world, migrations: newMigrations(), edited: checkout{
+	w.project = &project{walk: w, Workplaces: world, adopted: w.Script.Released, migrations: newMigrations(), edited: checkout{
 		Reports: w.Dir,
 		names:   names{FeedService: "feed", ConfigFolder: "config", PublicFolder: "public", DataVolume: "data"},
 	}}
@@ -97,6 +101,13 @@ func (p *project) takeAll() error {
 	for _, l := range p.Script.Lines {
 		if err := p.take(l); err != nil && !errors.Is(err, errSkip) {
 			return err
+		}
+	}
+	if p.Steps > 0 && p.adopted {
+		for _, l := range []Line{{Step: "push", Args: []string{onLaptop}}, {Step: "upgrade"}} {
+			if err := p.take(l); err != nil {
+				return err
+			}
 		}
 	}
 	var bag []step

@@ -35,7 +35,7 @@ func projectTable() []projectStep {
 		// Changes of the checkout.
 		{name: "edit", args: []argument{part}, weight: 16, applies: always, do: edit},
 		{name: "rename", args: []argument{oneOf("service", "config", "public", "volume")}, weight: 2, applies: hasWorked, do: rename},
-		{name: "break", args: []argument{fault}, weight: 4, applies: hasWorked, do: breakProject},
+		{name: "break", args: []argument{fault}, weight: 4, applies: mayBreak, do: breakProject},
 		{name: "fix", weight: 10, applies: needsFix, do: fix},
 
 		// Commands that change the stack.
@@ -51,9 +51,13 @@ func projectTable() []projectStep {
 		{name: "rollback-by", args: []argument{oneOf("1", "2", "3")}, weight: 2, applies: hasEarlier, do: rollBackBy},
 		{name: "protect", weight: 2, applies: lacksProtection, do: protect},
 
+		// The steps of docs/upgrade.md. Between them, the client carries out the deploys.
+		{name: "upgrade", applies: hasOutdated, do: upgradeAll},
+		{name: "raise", weight: 2, applies: mayRaise, do: raiseLevel},
+
 		// Commands that change nothing.
 		{name: "diff", weight: 3, applies: isWhole, do: diff},
-		{name: "history", weight: 1, applies: hasHistory, do: showHistory},
+		{name: "history", weight: 1, applies: hasNumber, do: showHistory},
 		{name: "run", weight: 2, applies: mayRun, do: runCommand},
 		{name: "watch", applies: hasWorked, do: func(*project, []string) error { return nil }}, // for its pause
 	}
@@ -64,6 +68,17 @@ func always(*project, []string) bool { return true }
 func hasWorked(p *project, _ []string) bool { return len(p.worked) > 0 }
 
 func hasHistory(p *project, _ []string) bool { return hasWorked(p, nil) && p.hasReleases }
+
+func hasNumber(p *project, _ []string) bool { return hasWorked(p, nil) && p.good().number > 0 }
+
+// mayBreak spares the one task of api in an adopted stack: only a new service is updated start-first.
+func mayBreak(p *project, args []string) bool {
+	return hasWorked(p, nil) && (!p.adopted || !strings.HasSuffix(args[0], ":api"))
+}
+
+func hasOutdated(p *project, _ []string) bool { return len(p.outdated()) > 0 }
+
+func mayRaise(p *project, _ []string) bool { return p.upgrading && p.whole }
 
 func hasFailed(p *project, _ []string) bool { return hasHistory(p, nil) && !p.whole }
 
@@ -126,6 +141,19 @@ func fix(p *project, _ []string) error {
 		p.edited.names = p.good().names
 	}
 	return nil
+}
+
+func upgradeAll(p *project, _ []string) error {
+	for _, name := range p.outdated() {
+		p.upgrade(name)
+	}
+	p.migrations.expectNone()
+	return p.awaitReady()
+}
+
+func raiseLevel(p *project, _ []string) error {
+	p.hasReleases = true
+	return p.finishUpgrade()
 }
 
 func protect(p *project, _ []string) error {

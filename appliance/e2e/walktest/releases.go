@@ -29,7 +29,10 @@ func (p *project) readHistory() (numbers []int, err error) {
 
 func (p *project) isNewest(r release) bool {
 	numbers, err := p.readHistory()
-	return err == nil && slices.Max(numbers) == r.number
+	if err != nil {
+		return r.number == 0 // a stack from before the upgrade has no history yet
+	}
+	return slices.Max(numbers) == r.number
 }
 
 func showHistory(p *project, _ []string) error {
@@ -39,7 +42,7 @@ func showHistory(p *project, _ []string) error {
 		return err
 	}
 	for _, r := range p.worked {
-		if r.number > slices.Max(numbers)-keptReleases && !slices.Contains(numbers, r.number) {
+		if r.number > max(0, slices.Max(numbers)-keptReleases) && !slices.Contains(numbers, r.number) {
 			return violated(tellsTheTruth, "stack history lacks release %d", r.number)
 		}
 	}
@@ -60,7 +63,7 @@ func (p *project) earlier(steps string) (r release, ok bool) {
 // hasEarlier leaves out a release with another volume, whose rows the operator has given up.
 func hasEarlier(p *project, args []string) bool {
 	r, ok := p.earlier(args[0])
-	if !ok || !p.hasReleases || r.DataVolume != p.good().DataVolume || r.fault != "" {
+	if !ok || r.number == 0 || r.DataVolume != p.good().DataVolume || r.fault != "" {
 		return false
 	}
 	numbers, err := p.readHistory()
@@ -82,6 +85,9 @@ func (p *project) rollBack(to release, number ...string) error {
 	p.said += r.out
 	if r.exit != 0 {
 		return violated(comesBack, "the rollback has failed")
+	}
+	if strings.Contains(r.out, "/uploads") && to.FeedService != p.good().FeedService {
+		p.upload = "" // the earlier service had another folder, and the rollback has said so
 	}
 	return p.cameBack(to.checkout)
 }

@@ -6,6 +6,6 @@ case ${FAULT:-} in
 crash) exit 1 ;;
 deaf) at=127.0.0.1 ;;
 esac
-[ ! -d /uploads ] || echo started >>/uploads/log
+[ ! -d /uploads ] || [ -e /uploads/upload.txt ] || cat /proc/sys/kernel/random/uuid >/uploads/upload.txt
 [ "${METRICS:-}" != true ] || httpd -p 9090 -h /app
 exec httpd -f -p "$at:8080" -h /app
