@@ -20,6 +20,7 @@ type Build struct {
 	Dockerfile string
 	// Secrets has the file of each secret, or its key in [Project.Inline].
 	Secrets map[string]string
+	service string
 }
 
 func (r *reader) addBuild(s *types.ServiceConfig, v any, at keyPath) {
@@ -33,7 +34,7 @@ func (r *reader) addBuild(s *types.ServiceConfig, v any, at keyPath) {
 	if context == "" || !r.out.Specification { // else it is resolved
 		context = top.resolve(cmp.Or(context, "."))
 	}
-	b := Build{Place: r.places.name(at), Image: s.Image, Named: named, Args: []string{"--tag=" + s.Image}, Secrets: map[string]string{}}
+	b := Build{Place: r.places.name(at), Image: s.Image, Named: named, Args: []string{"--tag=" + s.Image}, Secrets: map[string]string{}, service: s.Name}
 	for _, key := range sortedKeys(long) {
 		switch value := long[key]; key {
 		case "context":
@@ -76,7 +77,7 @@ func (r *reader) buildFlags(v any, at keyPath, top scope) (flags []string) {
 }
 
 func (r *reader) buildPairs(v any, at keyPath, top scope) (flags []string) {
-	flag := map[string]string{"args": "--build-arg=", "labels": "--label=", "additional_contexts": "--build-context="}[at.key()]
+	flag := map[string]string{"args": "--build-arg=", "labels": "--label=", "additional_contexts": contextFlag}[at.key()]
 	all, ok := pairs(v)
 	if !ok {
 		r.fail(at, "it must be a mapping, or a list of NAME=VALUE")
@@ -85,10 +86,8 @@ func (r *reader) buildPairs(v any, at keyPath, top scope) (flags []string) {
 		switch value := r.word(all[name], at.to(name)); {
 		case all[name] == nil:
 			flags = append(flags, flag+name)
-		case at.key() != "additional_contexts":
+		case at.key() != "additional_contexts", strings.HasPrefix(value, serviceScheme): // see [reader.orderBuilds]
 			flags = append(flags, flag+name+"="+value)
-		case strings.HasPrefix(value, "service:"):
-			r.refuse(at.to(name), "name the service's image, as docker-image://IMAGE")
 		default:
 			flags = append(flags, flag+name+"="+top.resolve(value))
 		}

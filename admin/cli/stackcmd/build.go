@@ -1,9 +1,12 @@
 package stackcmd
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/docker/cli/cli/command"
@@ -23,13 +26,13 @@ func ReplaceBuild(root *cobra.Command, docker command.Cli) {
 		}
 		parent := old.Parent()
 		parent.RemoveCommand(old)
-		parent.AddCommand(newCommand(docker))
+		parent.AddCommand(newCommand(&buildCli{Cli: docker}))
 	}
 }
 
 // runBuild runs the command build with some arguments.
-func runBuild(ctx context.Context, docker command.Cli, args []string) error {
-	cmd := newCommand(docker)
+func runBuild(ctx context.Context, c *buildCli, args []string) error {
+	cmd := newCommand(c)
 	if err := cmd.ParseFlags(args); err != nil {
 		return err
 	}
@@ -37,8 +40,7 @@ func runBuild(ctx context.Context, docker command.Cli, args []string) error {
 	return cmd.RunE(cmd, cmd.Flags().Args())
 }
 
-func newCommand(docker command.Cli) *cobra.Command {
-	c := &buildCli{Cli: docker}
+func newCommand(c *buildCli) *cobra.Command {
 	cmd := image.NewBuildCommand(c) //nolint:staticcheck // the alternative is to make all of docker's commands twice
 	cmd.Flags().StringArrayVar(&c.secrets, "secret", nil, `Secret for RUN --mount=type=secret ("id=NAME,src=FILE" or "id=NAME,env=VARIABLE")`)
 	cmd.Flags().StringArrayVar(&c.contexts, "build-context", nil, `Context for FROM and --from ("NAME=DIRECTORY", "NAME=docker-image://IMAGE" or "NAME=URL")`)
@@ -49,10 +51,12 @@ func newCommand(docker command.Cli) *cobra.Command {
 type buildCli struct {
 	command.Cli
 	secrets, contexts []string
+	// inline has the data of more secrets by their IDs, which so is written to no disk.
+	inline map[string][]byte
 }
 
 func (c *buildCli) Client() client.APIClient {
-	if len(c.secrets)+len(c.contexts) == 0 {
+	if len(c.secrets)+len(c.contexts)+len(c.inline) == 0 {
 		return c.Cli.Client()
 	}
 	return buildClient{c.Cli.Client(), c}
@@ -68,6 +72,9 @@ func (c buildClient) ImageBuild(ctx context.Context, mainContext io.Reader, o cl
 	if err != nil {
 		closeAll(inputs)
 		return client.ImageBuildResult{}, err
+	}
+	for _, id := range slices.Sorted(maps.Keys(c.flags.inline)) {
+		inputs = append(inputs, buildspec.Input{Kind: buildspec.Secret, Name: id, Data: bytes.NewReader(c.flags.inline[id])})
 	}
 	body, w := io.Pipe()
 	// The transport closes the body, which ends the goroutine.
