@@ -11,6 +11,7 @@ import (
 	"skep/appliance/volumehost"
 	"skep/exec/builder"
 	"skep/exec/containers"
+	"skep/exec/containers/fileaccess"
 	"skep/exec/embedded"
 	"skep/exec/logs"
 	"skep/exec/shim"
@@ -69,6 +70,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Containers: n.containers,
 		Images:     n.pulls.ForTasks(n.images, n.transfers),
 		Logs:       n.containers,
+		Folders:    &fileaccess.Files{Volumes: n.volumes},
 		KeptLog:    n.keptLogs.Read,
 		WasStopped: n.containers.WasStopped,
 		Resources:  n.host.GenericResources(),

@@ -4,6 +4,8 @@ package api
 const (
 	VolumeFilesPath     = "/skep/volume-files"
 	VolumeStatPath      = VolumeFilesPath + "/stat"
+	VolumeComparePath   = VolumeFilesPath + "/compare"
+	VolumeTakePath      = VolumeFilesPath + "/take"
 	HostPathsPath       = "/skep/host-paths"
 	HostDirectoriesPath = "/skep/host-directories"
 )
@@ -26,4 +28,9 @@ type FillRequest struct{ Step string }
 type HostPathsRequest struct{ Paths []string }
 
 // HostPaths is the reply: those of the paths that exist.
-type HostPaths struct{ Existing []string }
+type HostPaths struct {
+	Existing []string
+	// Files are those of them that are no directories, and Empty the directories with nothing in them.
+	// Earlier versions name neither.
+	Files, Empty []string `json:",omitzero"`
+}

@@ -130,6 +130,9 @@ func (c *Controller) Start(ctx context.Context) error {
 		return err
 	}
 	if in.State == nil || in.State.Status == container.StateCreated {
+		if err := c.updateFolders(ctx); err != nil {
+			return c.startFailed(ctx, in, err)
+		}
 		if err := c.x.Containers.StartInTurn(ctx, c.name); err != nil {
 			return c.startFailed(ctx, in, err)
 		}

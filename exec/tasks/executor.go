@@ -26,6 +26,7 @@ type Executor struct {
 	Containers  Containers
 	Images      Images
 	Logs        Logs
+	Folders     Folders
 	Description func(ctx context.Context) (swarm.NodeDescription, error)
 	Logger      *slog.Logger
 	// KeptLog reads the log of a task whose container is gone. It may be nil.

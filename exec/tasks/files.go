@@ -18,6 +18,15 @@ const secretsDir = "/run/secrets"
 
 // files returns the secrets, configs and trees of the task's container.
 func files(a *object.Assignment) ([]containers.File, error) {
+	all, err := payloads(a)
+	if err != nil {
+		return nil, err
+	}
+	return withTrees(all, a.Revision.Spec.ContainerSpec.Labels)
+}
+
+// payloads returns the task's secrets and configs as files.
+func payloads(a *object.Assignment) ([]containers.File, error) {
 	spec := a.Revision.Spec.ContainerSpec
 	t := &templates{a: a, scope: scopeOf(a)}
 	var out []containers.File
@@ -51,7 +60,7 @@ func files(a *object.Assignment) ([]containers.File, error) {
 		f.Data, f.Mode = data, ref.File.Mode
 		out = append(out, f)
 	}
-	return withTrees(out, spec.Labels)
+	return out, nil
 }
 
 func file(dir, name, uid, gid string) (containers.File, error) {

@@ -1,12 +1,14 @@
 package tasks
 
 import (
+	"context"
 	"fmt"
 	"path"
 	"slices"
 
 	"skep/exec/containers"
 	"skep/exec/filetree"
+	"skep/exec/volumes"
 	"skep/store/labelspec"
 )
 
@@ -16,17 +18,17 @@ func withTrees(all []containers.File, labels map[string]string) ([]containers.Fi
 	if err != nil {
 		return nil, fmt.Errorf("label %s is %w", labelspec.Files, err)
 	}
+	versions, err := labelspec.FolderVersions(labels)
+	if err != nil {
+		return nil, err
+	}
+	for volume := range versions { // these go into volumes
+		all, _ = takeParts(all, filetree.VersionTarget(volume))
+	}
 	packed := 0
 	for _, target := range targets {
 		tree := containers.File{Target: path.Clean(target), Tree: true}
-		for part := 0; ; part++ {
-			i := slices.IndexFunc(all, func(f containers.File) bool { return f.Target == filetree.PartTarget(target, part) })
-			if i < 0 {
-				break
-			}
-			tree.Data = append(tree.Data, all[i].Data...)
-			all = slices.Delete(all, i, i+1)
-		}
+		all, tree.Data = takeParts(all, target)
 		if tree.Data == nil {
 			return nil, fmt.Errorf("label %s names %s, but the service has no secret with those files: deploy it with skep stack deploy", labelspec.Files, target)
 		}
@@ -36,4 +38,45 @@ func withTrees(all []containers.File, labels map[string]string) ([]containers.Fi
 		all = append(all, tree)
 	}
 	return all, nil
+}
+
+// takeParts returns the other files, and the joined parts of the tree at a target.
+func takeParts(all []containers.File, target string) (others []containers.File, packed []byte) {
+	for part := 0; ; part++ {
+		i := slices.IndexFunc(all, func(f containers.File) bool { return f.Target == filetree.PartTarget(target, part) })
+		if i < 0 {
+			return all, packed
+		}
+		packed = append(packed, all[i].Data...)
+		all = slices.Delete(all, i, i+1)
+	}
+}
+
+// Folders are the volumes that stand for folders of a project.
+type Folders interface {
+	// Update brings one to a version, unless a task has written to it.
+	Update(ctx context.Context, g volumes.Grant, version string, packed []byte) error
+}
+
+// updateFolders brings the task's volumes to the versions in its spec. It belongs to the start, and not to
+// the preparation: until then the previous task runs, and may still write.
+func (c *Controller) updateFolders(ctx context.Context) error {
+	versions, err := labelspec.FolderVersions(c.a.Revision.Spec.ContainerSpec.Labels)
+	if err != nil || len(versions) == 0 {
+		return err
+	}
+	all, err := payloads(c.a)
+	if err != nil {
+		return err
+	}
+	for _, g := range grants(c.a.Task) {
+		var packed []byte
+		if all, packed = takeParts(all, filetree.VersionTarget(g.Name)); versions[g.Name] == "" {
+			continue
+		}
+		if err = c.x.Folders.Update(ctx, g, versions[g.Name], packed); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -131,6 +131,8 @@ const (
 	// Fill is on a volume of the swarm until a client has given it its first files. No task starts
 	// with the volume meanwhile.
 	Fill = "skep.fill"
+	// From is on a volume whose first files are those of a node. The value is the node's ID, a colon and the path.
+	From = "skep.from"
 	// SharedByUser is "true" on a volume of a stack whose option shared a user has set. Deployments leave it alone.
 	SharedByUser = "skep.shared-by-user"
 	// Scratch marks the space in which a backup is tried. It has the name of the volume that it stands for.

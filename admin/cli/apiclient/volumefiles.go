@@ -72,6 +72,12 @@ func (c VolumeFiles) Fill(ctx context.Context, volume string, archive io.Reader)
 	return !reply.HadData, err
 }
 
+// Take is [VolumeFiles.Fill] from a path of the volume's home.
+func (c VolumeFiles) Take(ctx context.Context, volume, from string) (filled bool, err error) {
+	reply, err := c.put(ctx, c.url(api.VolumeTakePath, volume, "", "from", from), http.NoBody)
+	return !reply.HadData, err
+}
+
 func (c VolumeFiles) put(ctx context.Context, url string, archive io.Reader) (reply api.VolumeWritten, _ error) {
 	resp, err := RequestWith(ctx, c.APIClient, http.MethodPut, url, http.Header{"Content-Type": {"application/x-tar"}}, archive)
 	if err != nil {

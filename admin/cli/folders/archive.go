@@ -20,8 +20,6 @@ type entry struct {
 	exists, dir, empty bool
 	// special is set for a socket or a device, which only the machine that has it can mount.
 	special bool
-	// templates is set for a folder that has a template at its top.
-	templates bool
 }
 
 // hasFiles reports whether an empty directory would be something else.
@@ -44,7 +42,7 @@ func look(source string) (entry, error) {
 	counts := func(e fs.DirEntry) bool {
 		return !slices.Contains([]string{".gitkeep", ".keep", ".gitignore"}, e.Name())
 	}
-	return entry{exists: true, dir: true, empty: err == nil && !slices.ContainsFunc(names, counts), templates: slices.ContainsFunc(names, isTemplate)}, nil
+	return entry{exists: true, dir: true, empty: err == nil && !slices.ContainsFunc(names, counts)}, nil
 }
 
 // ownersCount is set where Docker shows a container the owners and modes of this machine's files.
@@ -63,6 +61,10 @@ type archive struct {
 	skip func(rel string) bool
 	// timeless leaves the times out, so that the same files give the same bytes.
 	timeless bool
+	// belowTop begins the tar with the directory that top is in.
+	belowTop bool
+	// amend changes each entry. It may be nil.
+	amend func(*tar.Header)
 }
 
 // walk calls visit with each entry, and with its path on this machine if it is a regular file.
@@ -127,6 +129,9 @@ func (a archive) complete(h *tar.Header, rel string) *tar.Header {
 			h.Mode |= 0o111
 		}
 	}
+	if a.amend != nil {
+		a.amend(h)
+	}
 	return h
 }
 
@@ -152,6 +157,11 @@ func (a archive) addMissing(seen map[string]bool, visit func(*tar.Header, string
 // write writes the archive as a tar.
 func (a archive) write(to io.Writer) error {
 	w := tar.NewWriter(to)
+	if a.belowTop {
+		if err := w.WriteHeader(&tar.Header{Name: path.Dir(a.top), Typeflag: tar.TypeDir, Mode: 0o755}); err != nil {
+			return err
+		}
+	}
 	err := a.walk(func(h *tar.Header, file string) error {
 		if err := w.WriteHeader(h); err != nil || file == "" {
 			return err

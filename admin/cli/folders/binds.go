@@ -37,7 +37,20 @@ func (p *Plan) probes() (paths []string) {
 	for _, h := range p.hostPaths {
 		paths = append(paths, h.source, compose.OwnSocket)
 	}
-	return slices.Compact(slices.Sorted(slices.Values(paths)))
+	return slices.Compact(slices.Sorted(slices.Values(append(paths, p.changedBinds()...))))
+}
+
+// changedBinds returns the paths of nodes that services write, and that the file does not give them as they are.
+func (p *Plan) changedBinds() (paths []string) {
+	for i := range p.Config.Services {
+		s := &p.Config.Services[i]
+		for _, was := range p.formerMounts(s) {
+			if at := placeOf(was); at.volume == "" && at.path != "" && !was.ReadOnly && at != p.placeAt(s, was.Target) {
+				paths = append(paths, at.path)
+			}
+		}
+	}
+	return paths
 }
 
 // formerPath returns the path on the nodes that the running service has for a mount, or "". The
@@ -45,7 +58,7 @@ func (p *Plan) probes() (paths []string) {
 func (p *Plan) formerPath(m *mount) string {
 	key := p.key(m.source)
 	end := path.Clean("/" + strings.TrimPrefix(key, "~"))
-	for _, was := range p.swarm.container(p.Name, m.service.Name).Mounts {
+	for _, was := range p.formerMounts(m.service) {
 		sameName := end == "/" || strings.HasSuffix(path.Clean(was.Source), end)
 		if was.Type == "bind" && was.Target == m.target && sameName {
 			return was.Source
@@ -121,7 +134,8 @@ func (p *Plan) ties(s *types.ServiceConfig) (list []tie) {
 	always := func(*node) bool { return true }
 	for _, m := range p.mounts {
 		if m.kind == asBind && m.service == s && len(m.nodes) > 0 {
-			list = append(list, tie{m.nodes, p.formerPath(m) == "", always})
+			former := p.formerPath(m)
+			list = append(list, tie{m.nodes, former == "" || !p.runsWith(s.Name, former), always})
 		}
 	}
 	for _, h := range p.hostPaths {

@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
-
-	"github.com/docker/cli/cli/compose/types"
 
 	"skep/admin/compose"
 	"skep/store/labelspec"
@@ -17,7 +14,7 @@ import (
 func (p *Plan) decide() error {
 	for _, v := range p.swarm.volumes {
 		if key := v.key(); key != "" {
-			p.volumes = append(p.volumes, &volume{name: v.name, source: p.sourceOf(key), file: v.labels[labelspec.File] != "", exists: true, filled: v.filled})
+			p.volumes = append(p.volumes, &volume{name: v.name, source: p.sourceOf(key), file: v.labels[labelspec.File] != "", exists: true, filled: v.filled, created: v.created})
 		}
 	}
 	anchors := p.anchors()
@@ -25,6 +22,11 @@ func (p *Plan) decide() error {
 		m.kind = p.choose(m, anchors)
 	}
 	p.addVolumes()
+	for _, v := range p.volumes {
+		if err := p.findOrigin(v); err != nil {
+			return err
+		}
+	}
 	for _, m := range p.mounts {
 		p.joinVolume(m)
 		if place := p.MustExist[m.source]; place != "" && m.isCreated() {
@@ -47,7 +49,7 @@ func (m *mount) isCreated() bool {
 	if m.kind == asBind {
 		return !slices.ContainsFunc(m.nodes, func(n *node) bool { return n.has[m.nodePath] || !n.answered })
 	}
-	return !m.here.exists && (m.volume == nil || !m.volume.exists)
+	return !m.here.exists && (m.volume == nil || !m.volume.exists && m.volume.from == nil)
 }
 
 // choose returns the kind of a mount by itself. The first rule that applies decides.
@@ -57,12 +59,20 @@ func (p *Plan) choose(m *mount, anchors []anchor) kind {
 	switch {
 	case said != "":
 		return said
+	case p.staysFiles(m):
+		return asFiles
 	case p.volumeOf(m.source) != nil, p.travels(m):
 		return m.guess() // it has left the nodes' disks before, and the client may be on a node now
 	case onNodes:
 		return asBind
 	}
 	return m.guess()
+}
+
+// staysFiles reports whether a folder travels as files although the Compose file has not asked for that.
+// Earlier versions guessed so for some, and a guess stays until the user changes it.
+func (p *Plan) staysFiles(m *mount) bool {
+	return p.travels(m) && p.runningLabel(m, labelspec.FilesAsked) == "" && m.here.dir && m.here.hasFiles() && !m.hasMountsBelow()
 }
 
 // volumeOf returns the innermost volume that has a path, or nil.
@@ -93,7 +103,8 @@ func (p *Plan) addVolumes() {
 // joinVolume makes a mount one of the volume that has its path, so that readers see what is written.
 func (p *Plan) joinVolume(m *mount) {
 	v := p.volumeOf(m.source)
-	if v == nil || m.kind == asBind || p.Folders[m.source].As == string(asFiles) {
+	said := kind(p.Folders[m.source].As)
+	if v == nil || said == asFiles || said == asBind || m.kind == asBind && v.from == nil {
 		return
 	}
 	// To mount the whole project says nothing of who writes its settings.
@@ -120,7 +131,7 @@ func (p *Plan) uses(m *mount, v *volume) bool {
 
 func (p *Plan) setOptions(v *volume) error {
 	v.options = map[string]string{}
-	writers, global := map[*types.ServiceConfig]bool{}, ""
+	global := ""
 	for _, m := range p.mounts {
 		if !p.uses(m, v) {
 			continue
@@ -128,26 +139,18 @@ func (p *Plan) setOptions(v *volume) error {
 		if said := p.Folders[m.source]; m.volume == v && m.source != v.source && len(said.Options) > 0 {
 			return fmt.Errorf("%s: this path is in the volume of %s: give the options there", said.Place, p.key(v.source))
 		}
-		if strings.HasPrefix(m.service.Deploy.Mode, "global") {
+		if isGlobal(m.service) {
 			global = m.service.Name
-		}
-		if !m.readOnly && m.kind == asVolume {
-			writers[m.service] = true
 		}
 	}
 	if global != "" {
 		return p.makeLocal(v, global)
 	}
-	if len(writers) > 1 || slices.ContainsFunc(slices.Collect(maps.Keys(writers)), overlaps) {
+	if p.mountSaysShared(v) {
 		v.options["shared"] = "true"
 	}
 	maps.Copy(v.options, p.Folders[v.source].Options)
 	return nil
-}
-
-// overlaps reports whether two containers of a service may run at a time.
-func overlaps(s *types.ServiceConfig) bool {
-	return !compose.HasOneTask(s) || compose.Overlaps(s)
 }
 
 // makeLocal gives each node an empty volume of its own, if that is all that a global service needs.
@@ -155,7 +158,7 @@ func (p *Plan) makeLocal(v *volume, global string) error {
 	needsMore := slices.ContainsFunc(p.mounts, func(m *mount) bool {
 		return m.volume == v && (m.source != v.source || m.here.hasFiles())
 	})
-	if v.exists || needsMore || len(p.Folders[v.source].Options) > 0 {
+	if v.exists || v.from != nil || needsMore || len(p.Folders[v.source].Options) > 0 {
 		return fmt.Errorf("the global service %s runs on all nodes, but the data of %s would be on one: add :ro if nothing writes to it, or give the service one replica",
 			global, p.key(v.source))
 	}

@@ -2,6 +2,7 @@ package folders
 
 import (
 	"archive/tar"
+	"context"
 	"crypto/rand"
 	"os"
 	"path/filepath"
@@ -10,12 +11,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/cli/cli/compose/convert"
 	mounttypes "github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/compose"
 	"skep/exec/filetree"
 	"skep/store/labelspec"
+	"skep/store/object"
 	"skep/store/volumes"
 )
 
@@ -29,6 +32,13 @@ type world struct {
 	running swarm.ContainerSpec
 	// localOnA is the name of a local volume of the node a.
 	localOnA string
+	// secrets has the labels of the stack's secrets.
+	secrets map[string]map[string]string
+	// state is what the home of each volume answers, unless silent is set.
+	state  filetree.State
+	silent error
+	// earlier is set if the nodes have format level 4.
+	earlier, allowEmpty bool
 }
 
 func newFolder(t *testing.T) string {
@@ -70,18 +80,28 @@ func (w world) plan(t *testing.T, text string) (*Plan, error) {
 		}
 		a.has[path] = true
 	}
-	p := &Plan{Project: Project{Project: &project, Dir: w.dir, File: filepath.Join(w.dir, "compose.yaml")}}
+	p := &Plan{Project: Project{Project: &project, Dir: w.dir, File: filepath.Join(w.dir, "compose.yaml"), AllowEmpty: w.allowEmpty}}
+	p.ask = func(context.Context, string, filetree.Question) (filetree.State, error) { return w.state, w.silent }
 	p.swarm = swarmFacts{
+		records: map[string]swarmVolume{}, secrets: map[string]swarm.Secret{}, allHaveVersions: !w.earlier, managersShare: !w.earlier,
 		nodes: []*node{a, {id: "B", name: "b", answered: true}}, volumes: w.volumes,
-		services: map[string]swarm.ServiceSpec{"s_web": {TaskTemplate: swarm.TaskSpec{ContainerSpec: &w.running}}},
+		services: map[string]swarm.ServiceSpec{"s_web": {Annotations: swarm.Annotations{Labels: map[string]string{convert.LabelImage: "web"}}, TaskTemplate: swarm.TaskSpec{ContainerSpec: &w.running}}},
 	}
-	a.member.Description.Hostname = "a"
+	for _, v := range w.volumes {
+		p.swarm.records[v.name] = v
+	}
+	for name, labels := range w.secrets {
+		p.swarm.secrets[name] = swarm.Secret{Spec: swarm.SecretSpec{Annotations: swarm.Annotations{Labels: labels}}}
+	}
+	if a.member.Description.Hostname = "a"; !w.earlier {
+		a.member.Description.Engine.Labels = object.WithFormat(nil)
+	}
 	for _, n := range p.swarm.nodes {
 		n.member.Status.State, n.member.Spec.Availability = swarm.NodeStateReady, swarm.NodeAvailabilityActive
 	}
 	p.swarm.upToDate, p.swarm.local.Nodes = true, map[string][]string{w.localOnA: {"A"}}
 	if err = p.findMounts(); err == nil {
-		err = p.complete()
+		err = p.complete(t.Context())
 	}
 	return p, err
 }
@@ -104,7 +124,7 @@ func (w world) outcome(t *testing.T, text string) string {
 func web(mounts string) string { return "services:\n  web: {image: web, volumes: [" + mounts + "]}\n" }
 
 func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
-	const other = "  other: {image: other, volumes: "
+	const other, copies = "  other: {image: other, volumes: ", "x-skep: {./data: {copies: 2}}"
 	volumeOf := func(key string) []swarmVolume {
 		return []swarmVolume{{name: "old", labels: map[string]string{labelspec.Folder: key}, filled: true}}
 	}
@@ -117,17 +137,14 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 		text, want string
 	}{
 		{text: web("./app.conf:/c"), want: "./app.conf at /c travels with the stack, read-only (1 file, 1B) version"},
-		{text: web("./init:/docker-entrypoint-initdb.d"), want: "travels"},
+		{text: web("./init:/docker-entrypoint-initdb.d"), want: "the new volume s_dir.init"},
 		{text: web("./data:/d:ro"), want: "travels with the stack, read-only (1 file"},
 		{text: web(dir + "/app.conf:/c"), want: "./app.conf at /c travels"},
 		{text: web("./none.conf:/c:ro"), want: "./none.conf does not exist, so web gets an empty folder at /c"},
-		{text: web("./data:/d"), want: "the new volume s_dir.data, which is filled once from here (2 files"},
+		{text: web("./data:/d"), want: "the new volume s_dir.data, which follows your edits until a task writes to it (2 files"},
+		{world: world{earlier: true}, text: web("./data:/d"), want: "the new volume s_dir.data, which is filled once from here (2 files"},
 		{text: web("./none:/d"), want: "is the new, empty volume s_dir.none version"},
 		{text: web("./kept:/etc/conf.d"), want: "the new volume s_dir.kept"},
-		{text: web("./init:/etc/conf.d, vol:/etc/conf.d/v") + "volumes: {vol: }", want: "the new volume s_dir.init"},
-		{text: web("./sites:/etc/nginx/conf.d"), want: "the new volume s_dir.sites"},
-		{text: web("./sites:/etc/nginx"), want: "the new volume s_dir.sites"},
-		{text: web("./sites:/etc/nginx/templates"), want: "travels"},
 		{text: web("./sites:/etc/nginx/conf.d:ro"), want: "travels"},
 		{text: web("./app.db:/app.db"), want: "nocopy: true subpath: app.db"},
 		{text: web("./open.db:/app.db"), want: "open.db-wal has changes that ./open.db lacks"},
@@ -136,7 +153,14 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 
 		// Those who mount the same data see the same data.
 		{text: web("./data:/d") + other + "[./data:/d:ro]}", want: "other: ./data at /d is the new volume s_dir.data"},
-		{text: web("./data:/d") + other + "[./data:/d]}", want: `driver_opts: shared: "true"`},
+		{text: web("./data:/d") + other + "[./data:/d]}", want: `skep.shared-with: '{"s_dir.data":["s_other"]}'`},
+		{text: web("vol:/d") + other + "[vol:/d:ro]}\nvolumes: {vol: }", want: `skep.shared-with: '{"s_vol":[]}'`},
+		{text: web("./data:/d") + "x-skep: {./data: {shared: true}}", want: `skep.shared-with: '{"s_dir.data":["*"]}'`},
+		{world: world{earlier: true}, text: web("./data:/d") + other + "[./data:/d]}", want: `driver_opts: shared: "true"`},
+		{
+			world: world{earlier: true}, text: "services: {web: {image: w, volumes: [vol:/d], deploy: {update_config: {order: start-first}}}}\nvolumes: {vol: }",
+			want: "order: stop-first",
+		},
 		{text: web("./data:/d") + other + "[./data/rows:/r:ro]}", want: "read_only: true volume: nocopy: true subpath: rows"},
 		{text: web("./certs:/c:ro") + other + "[./certs/live:/l]}", want: "source: s_dir.certs.live target: /c/live read_only: true"},
 		{text: web(".:/app, ./app.conf:/c:ro, ./data:/d"), want: "/c travels with the stack, read-only (1 file, 1B) web: ./data at /d is in the new volume s_dir,"},
@@ -149,7 +173,8 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 		{text: web("./data:/d") + "x-skep: {./data: {as: copy}}", want: `refused: line 3: x-skep../data.as: "copy" is not files, volume or bind`},
 		{text: web("./data:/d") + "x-skep: {./data: {as: files, copies: 2}}", want: "it is an option of a volume"},
 		{text: "services: {web: {image: w, volumes: [./none:/d], deploy: {mode: global}}}", want: "the local volume s_dir.none of each node"},
-		{text: "services: {web: {image: w, volumes: [./data:/d], deploy: {mode: global}}}", want: "refused: the global service web"},
+		{text: "services: {web: {image: w, volumes: [./data:/d], deploy: {mode: global}}}", want: "travels"},
+		{text: "services: {web: {image: w, volumes: [./app.db:/d], deploy: {mode: global}}}", want: "refused: the global service web"},
 
 		// What nodes have stays there.
 		{world: world{onA: []string{"data"}}, text: web("./data:/d"), want: "constraints: - node.id!=B"},
@@ -192,12 +217,15 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 		// A running stack keeps its mounts, from whichever machine it is deployed.
 		{world: world{running: bound, onA: []string{"/srv/s/data"}}, text: web("./data:/d"), want: "image: web volumes: - type: bind source: /srv/s/data"},
 		{world: world{running: bound, aIsDown: true}, text: web("./data:/d"), want: "bind mount of /srv/s/data on a"},
+		{world: world{running: bound, onA: []string{"/srv/s/data"}}, text: "services: {renamed: {image: web, volumes: [./data:/d]}}", want: "bind mount of /srv/s/data on a"},
+		{world: world{running: bound, onA: []string{"/srv/s/data"}}, text: web("./data:/d, ./data/x:/x") + copies, want: "/x is in the new volume s_dir.data, which gets the files of /srv/s/data on a"},
+		{world: world{running: bound, onA: []string{"/srv/s/data"}, earlier: true}, text: web("./data:/d") + copies, want: "refused: nothing is deployed"},
+		{world: world{running: bound, onA: []string{"/srv/s/data"}}, text: web("./init:/d"), want: "web has its data at /d in /srv/s/data on a node"},
 		{world: world{running: bound}, text: web("./data:/d"), want: "the new volume"},
-		{world: world{volumes: volumeOf("./data"), onA: []string{"data"}}, text: web("./data:/d:ro"), want: "is the volume old, which is not filled again"},
+		{world: world{volumes: volumeOf("./data"), onA: []string{"data"}}, text: web("./data:/d:ro"), want: "is the volume old, which keeps its own files"},
 		{world: world{volumes: volumeOf("./data")}, text: web("./data/new:/d"), want: "is in the volume old"},
-		{world: world{volumes: volumeOf("./data")}, text: web("./data:/d:ro"), want: "nothing writes to volume old"},
 		{world: world{volumes: volumeOf("./app.conf")}, text: web("./app.conf:/c"), want: "./app.conf is a file now"},
-		{world: world{volumes: volumeOf("../data"), running: moved}, text: web("./data:/d"), want: "web leaves its data at /d behind in volume old"},
+		{world: world{volumes: volumeOf("../data"), running: moved}, text: web("./data:/d"), want: "web has its data at /d in volume old"},
 		{world: world{volumes: volumeOf("./data/db")}, text: web("./data:/d"), want: "source: old target: /d/db"},
 		{world: world{running: swarm.ContainerSpec{Labels: map[string]string{labelspec.Files: "/c"}}, onA: []string{"app.conf"}}, text: web("./app.conf:/c"), want: "travels"},
 	} {

@@ -60,13 +60,17 @@ func (p *Plan) step(ctx context.Context, volume, step string) error {
 }
 
 func (p *Plan) fill(ctx context.Context, v *volume, out command.Streams) error {
+	if v.from != nil {
+		return p.take(ctx, v, out)
+	}
 	here, err := look(v.source)
 	if err != nil {
 		return err
 	}
 	// A new volume is like the folder that dockerd makes. An empty one may still have an owner to copy.
 	asNew := v.size.entries == 1 && !v.file && (!here.exists && !v.exists && ownersCount || p.swarm.restricted)
-	if asNew {
+	// The node puts the version of the first task into an empty volume, which needs no admin.
+	if byNode := p.swarm.restricted && v.comparison == arrives; asNew || byNode {
 		return p.step(ctx, v.name, labelspec.FillDone)
 	}
 	if !slices.ContainsFunc(p.mounts, func(m *mount) bool { return p.uses(m, v) && hasTasks(m) }) {

@@ -3,11 +3,12 @@
 // Each bind mount of one of the project's paths becomes one of three things:
 //
 //   - files, which services only read. They travel in secrets: see package filetree.
-//   - a volume of the swarm, which is filled from this machine once.
+//   - a volume of the swarm, which has this machine's files until a task writes to it.
 //   - a bind mount, if nodes have the path.
 //
 // A wrong guess loses nothing. Files are mounted read-only, so a write to them fails and does not
 // vanish, and a volume keeps all that is written to it. A path that has become a volume stays one.
+// A deployment that would part a service from its data is refused.
 //
 // If the file is read by the Compose Specification, its named volumes and the paths of nodes get what
 // they have under Compose, too: the data is where the tasks are, and a missing folder is created.
@@ -24,14 +25,19 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/client"
 
 	"skep/admin/api"
 	"skep/admin/compose"
+	"skep/exec/filetree"
 	"skep/store/object"
 )
+
+// versionsLevel is the format level of a node that updates the volume of a folder, and knows who shares a volume.
+const versionsLevel = 5
 
 // kind is what a mount becomes. Users write these words after "as".
 type kind string
@@ -69,6 +75,20 @@ type volume struct {
 	options map[string]string
 	// size is that of the files that it is to get.
 	size totals
+	// from is set if it gets those of a node, and not of this machine.
+	from *origin
+	// created is no earlier than its record was.
+	created time.Time
+
+	// here is the folder on this machine, and state what the home has said of the volume. obstacle is why
+	// one of them is not known.
+	here       listing
+	state      filetree.State
+	obstacle   error
+	comparison comparison
+	// carried has the version in each service's spec. sent is set if this deployment changes one.
+	carried map[*types.ServiceConfig]version
+	sent    bool
 }
 
 // Project is a Compose project on this machine.
@@ -78,12 +98,16 @@ type Project struct {
 	Dir, File string
 	// Home is the user's home folder, or empty.
 	Home string
+	// AllowEmpty lets a service start without the data that it has now.
+	AllowEmpty bool
 }
 
 // Plan says what the mounts of a project become.
 type Plan struct {
 	Project
-	client  client.APIClient
+	client client.APIClient
+	// ask asks the home of a volume.
+	ask     func(ctx context.Context, volume string, q filetree.Question) (filetree.State, error)
 	swarm   swarmFacts
 	mounts  []*mount
 	volumes []*volume
@@ -96,26 +120,28 @@ type Plan struct {
 // that cannot take folders.
 func Prepare(ctx context.Context, c client.APIClient, levels object.FormatStatus, project Project) (*Plan, error) {
 	p := &Plan{Project: project, client: c}
+	p.ask = p.askHome
 	if levels.Highest < api.ComposeLevel {
 		for _, source := range slices.Sorted(maps.Keys(p.Folders)) {
 			p.warn("%s: it has no effect: the server is not Skep, or runs an earlier version", p.Folders[source].Place)
 		}
 		return p, nil
 	}
-	if err := p.findMounts(); err != nil || len(p.mounts)+len(p.hostPaths)+len(p.Config.Volumes) == 0 {
-		return p, err
-	}
-	if err := p.survey(ctx, levels); err != nil {
+	if err := p.findMounts(); err != nil {
 		return nil, err
 	}
-	return p, p.complete()
+	if err := p.survey(ctx, levels); err != nil || !p.swarm.asked {
+		return p, err
+	}
+	return p, p.complete(ctx)
 }
 
-// complete is the part of [Prepare] that needs no swarm.
-func (p *Plan) complete() error {
+// complete is the part of [Prepare] that asks the swarm only for the content of volumes.
+func (p *Plan) complete(ctx context.Context) error {
 	if err := cmp.Or(p.decide(), p.decideHostPaths(), p.decideNamed()); err != nil {
 		return err
 	}
+	p.compareFolders(ctx)
 	if err := p.readDisk(); err != nil {
 		return err
 	}
@@ -123,7 +149,10 @@ func (p *Plan) complete() error {
 	if p.swarm.restricted && p.Specification {
 		p.KeepNodePaths(p.swarm.services)
 	}
-	return nil
+	for _, v := range p.volumes {
+		p.warnOfEdits(ctx, v)
+	}
+	return cmp.Or(p.checkData(ctx), ctx.Err())
 }
 
 // findMounts lists the bind mounts of relative paths, and of absolute ones in the project's folder,

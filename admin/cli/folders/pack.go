@@ -1,37 +1,27 @@
 package folders
 
 import (
-	"bytes"
-	"compress/gzip"
-	"errors"
 	"fmt"
 	"path"
 	"path/filepath"
-	"slices"
 
-	"skep/admin/api"
+	"github.com/docker/cli/cli/compose/types"
+
 	"skep/exec/filetree"
+	"skep/store/labelspec"
 )
 
-// tree is a path of this machine, packed to travel.
-type tree struct {
-	size  totals
-	parts []part
-}
-
-// part is a secret. Its name depends on its data, so a change makes another one.
-type part struct {
-	name string
-	data []byte
-}
-
 // readDisk packs the files that travel, and measures those that volumes are to get.
-func (p *Plan) readDisk() (err error) {
-	if err = p.packTrees(); err != nil {
+func (p *Plan) readDisk() error {
+	packed, err := p.packTrees()
+	if err != nil {
 		return err
 	}
 	for _, v := range p.volumes {
-		if v.filled || v.local {
+		if err = p.carry(v, packed); err != nil {
+			return err
+		}
+		if v.filled || v.local || v.from != nil {
 			continue
 		}
 		if v.size, err = p.contentOf(v).measure(); err != nil {
@@ -40,7 +30,7 @@ func (p *Plan) readDisk() (err error) {
 		if log := unmergedLog(v); log != "" {
 			return fmt.Errorf("%s has changes that %s lacks: open and close the database with sqlite3 first, or mount the folder that has both", log, p.key(v.source))
 		}
-		if p.swarm.restricted && v.size.entries > 1 {
+		if p.swarm.restricted && v.size.entries > 1 && v.comparison != arrives {
 			return fmt.Errorf("only an admin may copy %s to its volume, which the first deployment does", p.key(v.source))
 		}
 	}
@@ -55,8 +45,9 @@ func unmergedLog(v *volume) string {
 	return ""
 }
 
-func (p *Plan) packTrees() error {
-	trees, sums, packed := map[string]*tree{}, map[string]*totals{}, map[string]int{}
+// packTrees returns how many bytes travel with each service.
+func (p *Plan) packTrees() (map[*types.ServiceConfig]int, error) {
+	fresh, sums, packed := map[string][]part{}, map[*types.ServiceConfig]*totals{}, map[*types.ServiceConfig]int{}
 	for _, m := range p.mounts {
 		if m.kind != asFiles {
 			continue
@@ -64,48 +55,47 @@ func (p *Plan) packTrees() error {
 		a := archive{source: m.source, top: filetree.Top, hollow: p.hollow(m.source), timeless: true, skip: func(rel string) bool { return path.Base(rel) == ".git" }}
 		size, err := a.measure()
 		if err != nil {
-			return fmt.Errorf("%s cannot travel with the stack: %w", p.key(m.source), err)
+			return nil, fmt.Errorf("%s cannot travel with the stack: %w", p.key(m.source), err)
 		}
-		name := m.service.Name
-		if sums[name] == nil {
-			sums[name] = &totals{}
+		if sums[m.service] == nil {
+			sums[m.service] = &totals{}
 		}
-		if sums[name].add(size); !(filetree.Usage{Size: sums[name].bytes, Entries: sums[name].entries}).Fits() {
-			return p.tooLarge(m, sums[name])
+		sum := sums[m.service]
+		if sum.add(size); !(filetree.Usage{Size: sum.bytes, Entries: sum.entries}).Fits() {
+			return nil, p.tooLarge(m, sum)
 		}
-		if trees[m.source] == nil {
-			trees[m.source] = &tree{size: size}
-			if trees[m.source].parts, err = p.pack(a); err != nil {
-				return fmt.Errorf("%s cannot travel with the stack: %w", p.key(m.source), err)
-			}
+		m.tree = &tree{size: size}
+		if err = p.packTree(m, a, fresh); err != nil {
+			return nil, fmt.Errorf("%s cannot travel with the stack: %w", p.key(m.source), err)
 		}
-		m.tree = trees[m.source]
-		for _, each := range m.tree.parts {
-			packed[name] += len(each.data)
-		}
-		if packed[name] > filetree.MaxPacked {
-			return p.tooLarge(m, sums[name])
+		if packed[m.service] += m.tree.packed(); packed[m.service] > filetree.MaxPacked {
+			return nil, p.tooLarge(m, sum)
 		}
 	}
-	return nil
+	return packed, nil
+}
+
+// packTree gives a mount the parts that its service has, if they have the same files. fresh has the
+// parts of the paths that were packed so far.
+func (p *Plan) packTree(m *mount, a archive, fresh map[string][]part) (err error) {
+	if m.tree.sum, err = a.sum(p.Dir); err != nil {
+		return err
+	}
+	if p.runningLabel(m, labelspec.FilesSum) == m.tree.sum {
+		m.tree.parts = p.runningParts(m.service.Name, plain(m.target))
+		return nil
+	}
+	if fresh[m.source] == nil {
+		fresh[m.source], err = p.pack(a)
+	}
+	m.tree.parts = fresh[m.source]
+	return err
 }
 
 func (p *Plan) tooLarge(m *mount, sum *totals) error {
 	return fmt.Errorf("service %s reads %s, but only %d MiB in %d entries can travel with it, or %d MiB when compressed. The largest are %s. "+
-		"Put them into the image, or have the folder copied once to a volume with x-skep: {%s: {as: volume}}",
+		"Put them into the image, or have the folder copied to a volume with x-skep: {%s: {as: volume}}",
 		m.service.Name, sum.describe(), filetree.MaxSize>>20, filetree.MaxEntries, filetree.MaxPacked>>20, sum.listLargest(), p.key(m.source))
-}
-
-func (p *Plan) pack(a archive) (parts []part, _ error) {
-	var packed bytes.Buffer
-	w := gzip.NewWriter(&packed)
-	if err := errors.Join(a.write(w), w.Close()); err != nil {
-		return nil, err
-	}
-	for data := range slices.Chunk(packed.Bytes(), filetree.PartSize) {
-		parts = append(parts, part{api.PartName(p.Name, data), data})
-	}
-	return parts, nil
 }
 
 // hollow returns the places below a path over which other volumes are mounted.

@@ -1,9 +1,13 @@
 package folders
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+
+	"github.com/docker/cli/cli/compose/types"
 )
 
 func (p *Plan) rewriteWarnings() {
@@ -12,37 +16,43 @@ func (p *Plan) rewriteWarnings() {
 		if m.kind != asBind || len(m.nodes) > 0 {
 			obsolete = append(obsolete, p.Relative[m.source].Warnings...)
 		}
-		if !m.here.exists && (m.kind == asFiles || m.kind == asVolume && !m.volume.exists && m.looksLikeFile()) {
+		if !m.here.exists && (m.kind == asFiles || m.kind == asVolume && !m.volume.exists && m.volume.from == nil && m.looksLikeFile()) {
 			p.warn("%s does not exist, so %s gets an empty folder at %s", p.key(m.source), m.service.Name, plain(m.target))
 		}
 		p.warnOfVolume(m)
 	}
+	p.warnOfProtection()
 	p.Warnings = slices.DeleteFunc(p.Warnings, func(w string) bool { return slices.Contains(obsolete, w) })
 	silent := p.swarm.where(func(n *node) bool { return !n.answered })
-	if i := slices.IndexFunc(p.volumes, func(v *volume) bool { return !v.exists }); i >= 0 && len(silent) > 0 && !p.swarm.restricted {
+	if i := slices.IndexFunc(p.volumes, func(v *volume) bool { return !v.exists && v.from == nil }); i >= 0 && len(silent) > 0 && !p.swarm.restricted {
 		p.warn("%s cannot say which paths it has. If the data of %s is there, write x-skep: {%[2]s: {as: bind}}", names(silent), p.key(p.volumes[i].source))
 	}
 }
 
 // warnOfVolume says where a mount's volume is not what this machine's files would suggest.
 func (p *Plan) warnOfVolume(m *mount) {
-	key, v := p.key(m.source), m.volume
-	for _, was := range p.swarm.container(p.Name, m.service.Name).Mounts {
-		ofFolder := slices.ContainsFunc(p.swarm.volumes, func(o swarmVolume) bool { return o.name == was.Source && o.key() != "" })
-		if was.Target == m.target && ofFolder && (v == nil || v.name != was.Source) {
-			p.warn("%s leaves its data at %s behind in volume %s, which does not stand for %s. A rollback of the service returns to it",
-				m.service.Name, plain(m.target), was.Source, key)
-		}
-	}
+	v := m.volume
 	if v == nil || !v.filled || m.source != v.source || p.Folders[m.source].As != "" {
 		return
 	}
-	written := slices.ContainsFunc(p.mounts, func(o *mount) bool { return o.volume == v && !o.readOnly })
-	switch {
-	case !v.file && m.here.exists && !m.here.dir:
-		p.warn("%s is a file now, but volume %s stands for a folder: remove the stack and that volume, or write x-skep: {%[1]s: {as: files}}", key, v.name)
-	case !written:
-		p.warn("nothing writes to volume %s, and changes to %s do not reach it: x-skep: {%[2]s: {as: files}} sends them", v.name, key)
+	if !v.file && m.here.exists && !m.here.dir {
+		p.warn("%s is a file now, but volume %s stands for a folder: remove the stack and that volume, or write x-skep: {%[1]s: {as: files}}", p.key(m.source), v.name)
+	}
+}
+
+// warnOfProtection names the backups and copies that the file has always asked for, and that a volume
+// lacks. A user has turned them off, or an update has, which was then rolled back by the swarm itself.
+func (p *Plan) warnOfProtection() {
+	for _, key := range slices.Sorted(maps.Keys(p.Config.Volumes)) {
+		config := p.Config.Volumes[key]
+		record, exists := p.swarm.records[cmp.Or(config.Name, p.Name+"_"+key)]
+		for _, option := range []string{"backup", "copies"} {
+			value := config.DriverOpts[option]
+			runsWithIt := slices.ContainsFunc(p.Config.Services, func(s types.ServiceConfig) bool { return p.runningOption(&s, record.name, option) == value })
+			if exists && value != "" && record.options[option] == "" && runsWithIt {
+				p.warn("volume %s lacks the option %s, which the file names: to turn it on again, run skep volume update %[1]s -o %[2]s=%[3]s", record.name, option, value)
+			}
+		}
 	}
 }
 
@@ -57,7 +67,7 @@ func names(nodes []*node) string {
 // Lines returns a line for each mount, with what it becomes.
 func (p *Plan) Lines() (lines []string) {
 	for _, m := range p.mounts {
-		lines = append(lines, fmt.Sprintf("%s: %s at %s %s", m.service.Name, p.key(m.source), plain(m.target), m.outcome()))
+		lines = append(lines, fmt.Sprintf("%s: %s at %s %s", m.service.Name, p.key(m.source), plain(m.target), p.outcome(m)))
 	}
 	for _, h := range p.hostPaths {
 		if h.outcome != "" {
@@ -77,8 +87,10 @@ func (p *Plan) Lines() (lines []string) {
 	return lines
 }
 
-func (m *mount) outcome() string {
+func (p *Plan) outcome(m *mount) string {
 	switch {
+	case m.kind == asFiles && !m.readOnly && p.Folders[m.source].As == "" && m.guess() == asVolume:
+		return "travels with the stack, read-only (" + m.tree.size.describe() + "), as before: x-skep with as: volume makes it writable"
 	case m.kind == asFiles:
 		return "travels with the stack, read-only (" + m.tree.size.describe() + ")"
 	case m.kind == asBind && len(m.nodes) == 0:
@@ -93,10 +105,32 @@ func (m *mount) outcome() string {
 	switch {
 	case v.local:
 		return is + " the local volume " + v.name + " of each node"
+	case v.from != nil:
+		return is + " the new volume " + v.name + ", which gets the files of " + v.from.path + " on " + v.from.node.name
 	case v.filled:
-		return is + " the volume " + v.name + ", which is not filled again"
+		return is + " the volume " + v.name + v.news()
 	case v.size.files == 0:
 		return is + " the new, empty volume " + v.name
+	case v.comparison == arrives:
+		return is + " the new volume " + v.name + ", which follows your edits until a task writes to it (" + v.size.describe() + ")"
 	}
 	return is + " the new volume " + v.name + ", which is filled once from here (" + v.size.describe() + ")"
+}
+
+// news says what becomes of this machine's files for a volume that has its first ones.
+func (v *volume) news() string {
+	switch v.comparison {
+	case arrives:
+		return ", which gets your edits"
+	case unedited:
+		return ", which has been given these files"
+	case notCompared:
+		if v.obstacle != nil {
+			return fmt.Sprintf(", which keeps its files, because those here cannot be read: %v", v.obstacle)
+		}
+	case unknown:
+		return ""
+	case written, tooLarge:
+	}
+	return ", which keeps its own files"
 }

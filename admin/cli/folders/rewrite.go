@@ -2,7 +2,6 @@ package folders
 
 import (
 	"encoding/json"
-	"maps"
 	"path"
 	"path/filepath"
 	"slices"
@@ -18,6 +17,7 @@ import (
 // rewrite puts the plan into the project's services, volumes, secrets and warnings.
 func (p *Plan) rewrite() {
 	c := p.Config
+	sharings := p.sharings()
 	c.Volumes, c.Secrets = orNew(c.Volumes), orNew(c.Secrets)
 	for _, v := range p.volumes {
 		config := types.VolumeConfig{Name: v.name}
@@ -34,6 +34,8 @@ func (p *Plan) rewrite() {
 	}
 	for i := range c.Services {
 		p.rewriteService(&c.Services[i])
+		p.addVersions(&c.Services[i])
+		p.addPartners(&c.Services[i], sharings)
 	}
 	p.rewriteWarnings()
 }
@@ -72,7 +74,7 @@ func (p *Plan) rewriteService(s *types.ServiceConfig) {
 			s.Volumes[i] = m.volume.mount(m.source, m.target, m.readOnly)
 		case asFiles:
 			s.Volumes, targets = slices.Delete(s.Volumes, i, i+1), append(targets, plain(m.target))
-			p.addParts(m)
+			p.addParts(s, plain(m.target), m.tree.parts)
 		}
 		p.addInner(m)
 	}
@@ -104,10 +106,10 @@ func (v *volume) mount(source, target string, readOnly bool) types.ServiceVolume
 	}
 }
 
-func (p *Plan) addParts(m *mount) {
-	for i, each := range m.tree.parts {
+func (p *Plan) addParts(s *types.ServiceConfig, target string, parts []part) {
+	for i, each := range parts {
 		p.Config.Secrets[each.name] = types.SecretConfig{Name: each.name, External: types.External{External: true}}
-		m.service.Secrets = append(m.service.Secrets, types.ServiceSecretConfig{Source: each.name, Target: filetree.PartTarget(plain(m.target), i)})
+		s.Secrets = append(s.Secrets, types.ServiceSecretConfig{Source: each.name, Target: filetree.PartTarget(target, i)})
 	}
 }
 
@@ -119,22 +121,4 @@ func (p *Plan) addInner(m *mount) {
 			m.service.Volumes = append(m.service.Volumes, v.mount(v.source, target, m.readOnly || m.kind == asFiles))
 		}
 	}
-}
-
-// Unsent returns the names of the secrets that the project refers to, and that [Plan.Send] would create.
-func (p *Plan) Unsent() []string { return slices.Sorted(maps.Keys(p.unsent())) }
-
-func (p *Plan) unsent() map[string][]byte {
-	all := map[string][]byte{}
-	for _, m := range p.mounts {
-		if m.kind != asFiles {
-			continue
-		}
-		for _, each := range m.tree.parts {
-			if !p.swarm.secrets[each.name] {
-				all[each.name] = each.data
-			}
-		}
-	}
-	return all
 }

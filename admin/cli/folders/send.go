@@ -15,6 +15,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
+	"skep/exec/filetree"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -30,19 +31,17 @@ func (p *Plan) Send(ctx context.Context) error {
 		if err := p.declare(ctx, v); err != nil {
 			return fmt.Errorf("create the volume of %s: %w", p.key(v.source), err)
 		}
+		if err := p.ready(ctx, v); err != nil {
+			return fmt.Errorf("prepare the volume of %s: %w", p.key(v.source), err)
+		}
 	}
 	for _, v := range p.named {
 		if err := p.declareNamed(ctx, v); err != nil {
 			return fmt.Errorf("create volume %s: %w", v.name, err)
 		}
 	}
-	unsent := p.unsent()
-	for _, name := range slices.Sorted(maps.Keys(unsent)) {
-		spec := swarm.SecretSpec{Data: unsent[name]}
-		spec.Name, spec.Labels = name, map[string]string{api.StackLabel: p.Name}
-		if _, err := p.client.SecretCreate(ctx, client.SecretCreateOptions{Spec: spec}); err != nil && !errdefs.IsConflict(err) {
-			return fmt.Errorf("send the files of the stack: %w", err)
-		}
+	if err := p.sendTrees(ctx); err != nil {
+		return fmt.Errorf("send the files of the stack: %w", err)
 	}
 	for _, m := range p.mounts {
 		if err := cmp.Or(p.createOn(ctx, m.nodes, m.nodePath, m.kind == asBind), p.createInVolume(ctx, m)); err != nil {
@@ -63,6 +62,9 @@ func (p *Plan) declare(ctx context.Context, v *volume) error {
 	}
 	o := client.VolumeCreateOptions{Name: v.name, Driver: object.VolumeDriver, DriverOpts: v.options, Labels: p.labels(v)}
 	o.Labels[api.StackLabel], o.Labels[labelspec.Fill] = p.Name, labelspec.FillDeclared
+	if v.from != nil {
+		o.Labels[labelspec.From] = v.from.node.id + ":" + v.from.path
+	}
 	if _, comesLater := p.Config.Secrets[v.options["backup"]]; comesLater {
 		o.DriverOpts = nil // the services bring them
 	}
@@ -70,12 +72,25 @@ func (p *Plan) declare(ctx context.Context, v *volume) error {
 	return err
 }
 
-// declareNamed lets any number of tasks write to the volume, as they may to a local one.
+// ready puts a volume on the node whose folder it takes, or has its home note which version it has.
+func (p *Plan) ready(ctx context.Context, v *volume) (err error) {
+	switch {
+	case v.from != nil:
+		err = apiclient.Post(ctx, p.client, route(v.name)+"/move", api.MoveRequest{Node: v.from.node.id}, nil)
+	case v.claimable():
+		_, err = p.ask(ctx, v.name, filetree.Question{Version: v.here.version, Since: v.created})
+	}
+	return err
+}
+
 func (p *Plan) declareNamed(ctx context.Context, v *named) error {
 	if v.exists || !v.ofSwarm {
 		return nil
 	}
-	o := client.VolumeCreateOptions{Name: v.name, Driver: object.VolumeDriver, DriverOpts: map[string]string{"shared": "true"}, Labels: orNew(maps.Clone(v.config.Labels))}
+	o := client.VolumeCreateOptions{Name: v.name, Driver: object.VolumeDriver, Labels: orNew(maps.Clone(v.config.Labels))}
+	if !p.swarm.managersShare { // they would refuse a second writer, also one that a later file adds
+		o.DriverOpts = map[string]string{"shared": "true"}
+	}
 	o.Labels[api.StackLabel], o.Labels[labelspec.Fill] = p.Name, labelspec.FillDeclared
 	_, err := p.client.VolumeCreate(ctx, o)
 	return err
@@ -99,19 +114,23 @@ func (p *Plan) createOn(ctx context.Context, nodes []*node, dir string, wanted b
 // volume has the newest data, so what this machine has there may have been deleted on purpose.
 func (p *Plan) createInVolume(ctx context.Context, m *mount) error {
 	v := m.volume
-	if v == nil || !v.filled || m.source == v.source {
+	if v == nil || !v.filled || m.source == v.source || v.comparison == arrives {
 		return nil
 	}
+	mounted := func(was mounttypes.Mount) bool { return placeOf(was) == place{v.name, v.subpath(m.source)} }
+	if slices.ContainsFunc(p.swarm.container(p.Name, m.service.Name).Mounts, mounted) {
+		return nil
+	}
+	return p.createSubpath(ctx, m)
+}
+
+func (p *Plan) createSubpath(ctx context.Context, m *mount) error {
+	v := m.volume
 	subpath, files := v.subpath(m.source), apiclient.VolumeFiles{APIClient: p.client}
-	if slices.ContainsFunc(p.swarm.container(p.Name, m.service.Name).Mounts, func(was mounttypes.Mount) bool {
-		return was.Source == v.name && was.VolumeOptions != nil && was.VolumeOptions.Subpath == subpath
-	}) {
-		return nil
-	}
 	if _, err := files.ContainerStatPath(ctx, v.name, client.ContainerStatPathOptions{Path: subpath}); !errdefs.IsNotFound(err) {
 		return err
 	}
-	if m.here.hasFiles() {
+	if m.here.hasFiles() && v.from == nil { // after a node's folder was taken, the tasks are waiting
 		return fmt.Errorf("volume %s lacks it, and is not filled again: copy it there with skep volume cp %s %[1]s:%[3]s, or remove it here",
 			v.name, p.key(m.source), path.Dir("/"+subpath))
 	}

@@ -7,34 +7,43 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/docker/cli/cli/compose/types"
+	mounttypes "github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
+	volumetypes "github.com/moby/moby/api/types/volume"
 	"github.com/moby/moby/client"
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
+	"skep/exec/filetree"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
 
 // swarmFacts are what the swarm has of a stack.
 type swarmFacts struct {
-	// asked is set unless the project has no such mounts, or the server takes none.
+	// asked is set unless neither the project nor its running services have mounts, or the server takes none.
 	asked    bool
 	nodes    []*node
 	services map[string]swarm.ServiceSpec
-	volumes  []swarmVolume
-	ids      map[string]string // of the services
-	tasks    []swarm.Task
-	secrets  map[string]bool
+	// records has the volumes of the swarm by name. In volumes, their labels name the project's paths and no others.
+	records map[string]swarmVolume
+	volumes []swarmVolume
+	ids     map[string]string // of the services
+	tasks   []swarm.Task
+	secrets map[string]swarm.Secret
 	// local says which nodes have the named volumes as local ones.
 	local api.VolumeHolders
 	// upToDate is set if all nodes run a version that takes folders.
 	upToDate bool
+	// allHaveVersions is set if all nodes have [versionsLevel], and managersShare if all managers do.
+	allHaveVersions, managersShare bool
 	// restricted is set if the user may neither see the nodes' paths nor write to volumes.
 	restricted bool
 }
@@ -42,8 +51,9 @@ type swarmFacts struct {
 type node struct {
 	id, name string
 	answered bool
-	has      map[string]bool
-	member   object.Node
+	// has are the paths that it has. files are those that are no folders, and empty the empty folders.
+	has, files, empty map[string]bool
+	member            object.Node
 }
 
 func (n *node) takesTasks() bool {
@@ -57,10 +67,18 @@ func (n *node) suits(s *types.ServiceConfig) bool {
 }
 
 type swarmVolume struct {
-	name   string
-	labels map[string]string
-	filled bool
+	name            string
+	labels, options map[string]string
+	filled          bool
+	// ofStack is set if a deployment of the stack has made it, and homeless if no node has it yet.
+	ofStack, homeless bool
+	created           time.Time
 }
+
+func (v swarmVolume) sharedByUser() bool { return v.labels[labelspec.SharedByUser] != "" }
+
+// takes reports whether its first files are those of a node.
+func (v swarmVolume) takes() bool { return v.labels[labelspec.From] != "" }
 
 // key returns that of the path that a volume stands for, or "".
 func (v swarmVolume) key() string {
@@ -87,34 +105,72 @@ func (p *Plan) ofStack() client.Filters {
 // survey asks the swarm for the stack's objects, and the nodes for its paths.
 func (p *Plan) survey(ctx context.Context, levels object.FormatStatus) error {
 	services, noServices := p.client.ServiceList(ctx, client.ServiceListOptions{Filters: p.ofStack()})
+	hasMounts := func(s swarm.Service) bool {
+		return len(cmp.Or(s.Spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Mounts) > 0
+	}
+	if noServices != nil || len(p.mounts)+len(p.hostPaths)+len(p.Config.Volumes) == 0 && !slices.ContainsFunc(services.Items, hasMounts) {
+		return noServices
+	}
 	volumes, noVolumes := p.client.VolumeList(ctx, client.VolumeListOptions{Filters: client.Filters{}.Add("driver", object.VolumeDriver)})
 	secrets, noSecrets := p.client.SecretList(ctx, client.SecretListOptions{Filters: p.ofStack()})
 	nodes, noNodes := p.client.NodeList(ctx, client.NodeListOptions{})
 	tasks, noTasks := p.client.TaskList(ctx, client.TaskListOptions{Filters: p.ofStack().Add("desired-state", "running")})
-	if err := cmp.Or(noServices, noVolumes, noSecrets, noNodes, noTasks); err != nil {
+	if err := cmp.Or(noVolumes, noSecrets, noNodes, noTasks); err != nil {
 		return err
 	}
-	p.swarm = swarmFacts{asked: true, services: map[string]swarm.ServiceSpec{}, ids: map[string]string{}, secrets: map[string]bool{}}
+	p.swarm = swarmFacts{asked: true, services: map[string]swarm.ServiceSpec{}, ids: map[string]string{}, secrets: map[string]swarm.Secret{}, records: map[string]swarmVolume{}}
 	for _, s := range services.Items {
 		p.swarm.services[s.Spec.Name] = s.Spec
 		p.swarm.ids[s.Spec.Name] = s.ID
 	}
 	for _, v := range volumes.Items {
-		if v.Labels[api.StackLabel] == p.Name || slices.ContainsFunc(p.named, func(n *named) bool { return n.name == v.Name }) {
-			if v.Labels[api.StackLabel] != p.Name { // its paths are those of another project
-				v.Labels = nil
-			}
-			p.swarm.volumes = append(p.swarm.volumes, swarmVolume{v.Name, v.Labels, v.Labels[labelspec.Fill] == ""})
-		}
+		p.noteVolume(v)
 	}
 	p.swarm.tasks = tasks.Items
 	for _, s := range secrets.Items {
-		p.swarm.secrets[s.Spec.Name] = true
+		p.swarm.secrets[s.Spec.Name] = s
 	}
 	slices.SortFunc(nodes.Items, func(a, b swarm.Node) int { return strings.Compare(a.ID, b.ID) })
 	p.swarm.upToDate = !slices.ContainsFunc(levels.Nodes, func(n object.NodeFormat) bool { return n.Level < api.ComposeLevel })
+	behind := slices.DeleteFunc(slices.Clone(levels.Nodes), func(n object.NodeFormat) bool { return n.Level >= versionsLevel })
+	p.swarm.allHaveVersions = levels.Highest >= versionsLevel && len(behind) == 0
+	p.swarm.managersShare = levels.Highest >= versionsLevel && !slices.ContainsFunc(behind, func(n object.NodeFormat) bool { return n.Role == swarm.NodeRoleManager })
 	p.askNodes(ctx, nodes.Items)
 	return cmp.Or(ctx.Err(), p.askForHolders(ctx))
+}
+
+func (p *Plan) noteVolume(v volumetypes.Volume) {
+	created, _ := time.Parse(time.RFC3339, v.CreatedAt) // without a time, all files look edited
+	record := swarmVolume{
+		name: v.Name, labels: v.Labels, options: v.Options, filled: v.Labels[labelspec.Fill] == "",
+		ofStack: v.Labels[api.StackLabel] == p.Name, homeless: v.Status["Home"] == "", created: created.Add(time.Second),
+	}
+	p.swarm.records[v.Name] = record
+	if record.ofStack && record.key() != "" {
+		p.swarm.volumes = append(p.swarm.volumes, record)
+		return
+	}
+	// Its labels, if any, are the paths of another project. A restore brings none, so its name has to tell.
+	record.labels = nil
+	if i := slices.IndexFunc(p.mounts, func(m *mount) bool { return volumeName(p.Name, p.key(m.source)) == v.Name }); i >= 0 {
+		m := p.mounts[i]
+		mountedAsFile := slices.ContainsFunc(p.formerMounts(m.service), func(was mounttypes.Mount) bool {
+			return placeOf(was) == place{v.Name, filepath.Base(m.source)} && was.Target == m.target
+		})
+		record.labels = p.labels(&volume{source: m.source, file: m.here.exists && !m.here.dir || mountedAsFile})
+	}
+	p.swarm.volumes = append(p.swarm.volumes, record)
+}
+
+func (p *Plan) askHome(ctx context.Context, volume string, q filetree.Question) (state filetree.State, _ error) {
+	if p.swarm.restricted {
+		return state, errors.New("that is for admins")
+	}
+	err := apiclient.Post(ctx, p.client, apiclient.Query(api.VolumeComparePath, "volume", volume), q, &state)
+	if errors.Is(err, apiclient.ErrNoRoute) {
+		err = errors.New("it or the server runs an earlier version")
+	}
+	return state, err
 }
 
 func (p *Plan) askForHolders(ctx context.Context) error {
@@ -131,19 +187,18 @@ func (p *Plan) askForHolders(ctx context.Context) error {
 func (p *Plan) askNodes(ctx context.Context, nodes []swarm.Node) {
 	var asking sync.WaitGroup
 	request, failures := api.HostPathsRequest{Paths: p.probes()}, make([]error, len(nodes))
+	needed := len(p.mounts)+len(p.hostPaths)+len(p.changedBinds()) > 0
 	for i, member := range nodes {
-		n := &node{id: member.ID, name: cmp.Or(member.Description.Hostname, member.ID), has: map[string]bool{}, member: object.Node{Node: member}}
+		n := &node{id: member.ID, name: cmp.Or(member.Description.Hostname, member.ID), member: object.Node{Node: member}}
 		p.swarm.nodes = append(p.swarm.nodes, n)
-		if len(p.mounts)+len(p.hostPaths) == 0 {
+		if !needed {
 			continue
 		}
 		asking.Go(func() {
 			var reply api.HostPaths
 			failures[i] = apiclient.Post(ctx, p.client, apiclient.Query(api.HostPathsPath, "node", n.id), request, &reply)
 			n.answered = failures[i] == nil
-			for _, path := range reply.Existing {
-				n.has[path] = true
-			}
+			n.has, n.files, n.empty = setOf(reply.Existing), setOf(reply.Files), setOf(reply.Empty)
 		})
 	}
 	asking.Wait()
@@ -151,6 +206,14 @@ func (p *Plan) askNodes(ctx context.Context, nodes []swarm.Node) {
 		refused, ok := errors.AsType[*apiclient.ServerError](err)
 		return ok && refused.Status == http.StatusForbidden
 	})
+}
+
+func setOf(items []string) map[string]bool {
+	set := map[string]bool{}
+	for _, item := range items {
+		set[item] = true
+	}
+	return set
 }
 
 func (p *Plan) warn(format string, args ...any) {

@@ -25,11 +25,17 @@ const (
 )
 
 // input has the flags that say what to read, beside docker's own for the files.
-type input struct{ envFiles, profiles []string }
+type input struct {
+	envFiles, profiles []string
+	allowEmpty         bool
+}
 
 func (in *input) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar(&in.envFiles, "env-file", nil, "File with variables, instead of .env")
 	cmd.Flags().StringArrayVar(&in.profiles, "profile", nil, "Include the services of a profile")
+	if cmd.Name() != "config" { // which looks at no mounts
+		cmd.Flags().BoolVar(&in.allowEmpty, "allow-empty", false, "Let a service start without the data that it has now")
+	}
 }
 
 // options reads the Compose files of a command.
@@ -107,6 +113,7 @@ func (in *input) read(cmd *cobra.Command, docker command.Cli, name string) (o co
 		return o, first, s, err
 	}
 	s, err = askServer(cmd.Context(), docker)
+	s.allowEmpty = in.allowEmpty
 	return o, first, s, err
 }
 

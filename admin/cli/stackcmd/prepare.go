@@ -60,7 +60,7 @@ func (s target) prepare(ctx context.Context, o compose.Options, look lookup) (_ 
 	if p.Project, running, err = s.load(ctx, o, look); err != nil {
 		return nil, err
 	}
-	project := folders.Project{Project: &p.Project, Dir: o.Dir, Home: o.Variables["HOME"]}
+	project := folders.Project{Project: &p.Project, Dir: o.Dir, Home: o.Variables["HOME"], AllowEmpty: s.allowEmpty}
 	if name := o.Files[0].Name; name != stdinName {
 		project.File = filepath.Join(o.Dir, filepath.Base(name))
 	}

@@ -26,6 +26,8 @@ type target struct {
 	docker command.Cli
 	// levels are zero if it is not Skep.
 	levels object.FormatStatus
+	// allowEmpty lets its services start without their present data.
+	allowEmpty bool
 }
 
 func askServer(ctx context.Context, docker command.Cli) (target, error) {

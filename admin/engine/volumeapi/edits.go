@@ -9,6 +9,7 @@ import (
 
 	"skep/admin/engine/hostaccess"
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/volumes"
 )
@@ -171,6 +172,11 @@ func (d Draft) complete(ctx context.Context, edits []*volumes.Edit) (err error) 
 		v := e.New
 		if err = checkCommands(ctx, e); err != nil {
 			return err
+		}
+		if e.Old == nil && v.Labels[labelspec.From] != "" { // an admin's deployment would copy that path
+			if err = forAdmins(ctx, "the label "+labelspec.From+" of volume "+v.Name+" names a path of a node, which"); err != nil {
+				return err
+			}
 		}
 		if name := v.Options["backup"]; name != "" && v.Target == "" {
 			if v.Target, err = d.resolve(ctx, name, e.Stack); err == nil {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"path"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
@@ -15,7 +16,9 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
+	"skep/exec/filetree"
 	"skep/store/errkind"
+	"skep/store/labelspec"
 	"skep/store/volumes"
 )
 
@@ -25,6 +28,8 @@ type Files interface {
 	Read(ctx context.Context, volume, path string, begin func(container.PathStat) io.Writer) error
 	Write(ctx context.Context, volume, dir string, archive io.Reader, received func()) error
 	Fill(ctx context.Context, volume string, archive io.Reader, received func()) (wrote bool, err error)
+	Take(ctx context.Context, volume, source string) (wrote bool, err error)
+	Compare(ctx context.Context, volume string, q filetree.Question) (filetree.State, error)
 }
 
 // FolderAPI serves the routes.
@@ -56,19 +61,24 @@ func (a *FolderAPI) PeerRoutes() []admin.Route {
 }
 
 func (a *FolderAPI) routes(wrap, onNode func(httpapi.Handler) httpapi.Handler) []admin.Route {
-	files := func(pattern string, h httpapi.Handler) admin.Route {
+	served := func(h httpapi.Handler) httpapi.Handler {
 		if a.Files == nil {
 			h = func(http.ResponseWriter, *http.Request) error {
 				return errkind.Errorf(errdefs.ErrNotImplemented, "this server does not copy the files of volumes")
 			}
 		}
-		return a.Router.Write(admin.Admin, pattern, wrap(h))
+		return wrap(h)
+	}
+	files := func(pattern string, h httpapi.Handler) admin.Route {
+		return a.Router.Write(admin.Admin, pattern, served(h))
 	}
 	return []admin.Route{
 		files("GET "+api.VolumeStatPath, a.stat),
 		files("GET "+api.VolumeFilesPath, a.read),
 		httpapi.Stream(files("PUT "+api.VolumeFilesPath, a.write)),
+		httpapi.Stream(files("PUT "+api.VolumeTakePath, a.take)),
 		// Every deployment asks, and learns from a refusal that it is an operator's. That is nothing for the audit.
+		{Pattern: "POST " + api.VolumeComparePath, Role: admin.Admin, Handler: a.Router.Serve(served(a.compare))},
 		{Pattern: "POST " + api.HostPathsPath, Role: admin.Admin, Handler: a.Router.Serve(onNode(paths))},
 		a.Router.Write(admin.Admin, "POST "+api.HostDirectoriesPath, onNode(makeDirectories)),
 	}
@@ -92,9 +102,11 @@ func (a *FolderAPI) onHome(h httpapi.Handler) httpapi.Handler {
 			return errkind.Errorf(errdefs.ErrConflict, "volume %s is on no node yet: run skep volume move %[1]s NODE", name)
 		case !volumes.Mountable(v) || v.Origin != "":
 			return errkind.Errorf(errdefs.ErrConflict, "volume %s cannot be used now: see skep volume ls", name)
-		case httpapi.Flag(r, "fill") && !volumes.Unfilled(v):
+		case (httpapi.Flag(r, "fill") || httpapi.Param(r, "from") != "") && !volumes.Unfilled(v):
 			// Tasks may have run on it, and a fill would delete what an interrupted one has left.
 			return errkind.Errorf(errdefs.ErrConflict, "another deployment has filled volume %s meanwhile", name)
+		case httpapi.Param(r, "from") != "" && v.Labels[labelspec.From] != v.Home+":"+httpapi.Param(r, "from"):
+			return errkind.Errorf(errdefs.ErrConflict, "volume %s is on %s, and does not wait for that folder of this node: see docker volume inspect %[1]s", name, volumes.NodeName(s, v.Home))
 		default:
 			r.URL.RawQuery += "&node=" + v.Home
 		}
@@ -144,4 +156,33 @@ func (a *FolderAPI) write(w http.ResponseWriter, r *http.Request) (err error) {
 		begin()
 	}
 	return json.NewEncoder(w).Encode(reply)
+}
+
+// take fills a volume from a folder of its home. The reply begins at once, because the copy takes long.
+func (a *FolderAPI) take(w http.ResponseWriter, r *http.Request) error {
+	from := httpapi.Param(r, "from")
+	if !path.IsAbs(from) {
+		return httpapi.Invalid("%.200q is not an absolute path", from)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(http.StatusOK)
+	_ = http.NewResponseController(w).Flush() // the next write fails, too
+	wrote, err := a.Files.Take(r.Context(), httpapi.Param(r, "volume"), from)
+	reply := api.VolumeWritten{HadData: !wrote}
+	if err != nil {
+		reply.Error = err.Error()
+	}
+	return json.NewEncoder(w).Encode(reply)
+}
+
+func (a *FolderAPI) compare(w http.ResponseWriter, r *http.Request) error {
+	q, err := httpapi.Decode[filetree.Question](r)
+	if err != nil {
+		return err
+	}
+	state, err := a.Files.Compare(r.Context(), httpapi.Param(r, "volume"), q)
+	if err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, state)
 }

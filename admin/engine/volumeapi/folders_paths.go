@@ -1,6 +1,8 @@
 package volumeapi
 
 import (
+	"errors"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -34,9 +36,26 @@ func paths(w http.ResponseWriter, r *http.Request) error {
 	}
 	var reply api.HostPaths
 	for _, path := range req.Paths {
-		if _, err = os.Stat(path); err == nil && filepath.IsAbs(path) {
-			reply.Existing = append(reply.Existing, path)
+		info, missing := os.Stat(path)
+		if missing != nil || !filepath.IsAbs(path) {
+			continue
+		}
+		reply.Existing = append(reply.Existing, path)
+		if !info.IsDir() {
+			reply.Files = append(reply.Files, path)
+		} else if isEmptyDir(path) {
+			reply.Empty = append(reply.Empty, path)
 		}
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, reply)
+}
+
+func isEmptyDir(dir string) bool {
+	f, err := os.Open(dir)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	_, err = f.Readdirnames(1)
+	return errors.Is(err, io.EOF)
 }

@@ -9,9 +9,11 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
@@ -149,6 +151,37 @@ func (v opened) replaceContent(f *os.File, size int64, content io.Reader) error 
 // Fill is [Files.Write] for the first files of a volume, and can be repeated until it has succeeded.
 // It writes nothing to a volume with other data, such as that of a restore, and reports whether it wrote.
 func (f *Files) Fill(ctx context.Context, volume string, archive io.Reader, received func()) (wrote bool, err error) {
+	return f.fill(ctx, volume, archive, received, true)
+}
+
+// Take is [Files.Fill] from a folder or a file of this node, which stays as it is.
+func (f *Files) Take(ctx context.Context, volume, source string) (wrote bool, err error) {
+	resolved, err := filepath.EvalSymlinks(source) // as a bind mount does
+	if err != nil {
+		return false, err
+	}
+	above, err := rootfs.Open(filepath.Dir(resolved))
+	if err != nil {
+		return false, err
+	}
+	defer above.Close()
+	name, as := filepath.Base(resolved), filepath.Base(source)
+	if above.IsDir(name) {
+		as = "."
+	}
+	r, w := io.Pipe()
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	defer r.Close()
+	reading.Go(func() {
+		w.CloseWithError(rootfs.WriteTar(w, func(to rootfs.Sink) error { return above.Read(ctx, name, as, nil, to) }))
+	})
+	return f.fill(ctx, volume, r, func() {}, false)
+}
+
+// fill gives the files a version if they are a project's. Those that tasks have written get none, so that
+// no deployment replaces them.
+func (f *Files) fill(ctx context.Context, volume string, archive io.Reader, received func(), ofProject bool) (wrote bool, err error) {
 	// A second fill would take the files of the first for those of an interrupted one.
 	if _, busy := f.filling.LoadOrStore(volume, true); busy {
 		return false, errkind.Errorf(errdefs.ErrConflict, "another deployment is copying its files to volume %s", volume)
@@ -169,7 +202,14 @@ func (f *Files) Fill(ctx context.Context, volume string, archive io.Reader, rece
 		if failed = v.unpack(ctx, "/", rootfs.WriteOptions{}, archive, received, v.setTop); failed != nil {
 			return failed
 		}
-		return errors.Join(v.Remove(unfinished), v.sync(unix.Fsync))
+		if failed = errors.Join(v.Remove(unfinished), v.sync(unix.Fsync)); failed != nil {
+			return failed
+		}
+		version := ""
+		if ofProject {
+			_, version, failed = survey(ctx, v.Root)
+		}
+		return errors.Join(failed, v.noteGiven(version, time.Now()))
 	})
 	return wrote, err
 }

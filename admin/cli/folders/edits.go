@@ -1,0 +1,165 @@
+package folders
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"skep/exec/filetree"
+)
+
+const (
+	// maxNamed is how many files a warning names.
+	maxNamed = 8
+	// maxAsked is how many files one request to a node asks for.
+	maxAsked = 2000
+)
+
+// warnOfEdits names the edits of a folder that this deployment does not bring to its volume.
+func (p *Plan) warnOfEdits(ctx context.Context, v *volume) {
+	key, why := p.key(v.source), ""
+	switch {
+	case !v.filled, v.comparison == notCompared, v.comparison == unedited, v.comparison == arrives && v.sent:
+		return
+	case v.comparison == arrives:
+		// A job of a failed release may have brought another version, or the tasks are yet to start.
+		p.warn("volume %s gets the files of %s only when a task starts: if none does, run docker service update --force %s_%s", v.name, key, p.Name, p.servicesOf(v)[0].Name)
+		return
+	case v.comparison == unknown && v.sent:
+		p.warn("the edits of %s reach volume %s only if no task has written to it, and its node cannot be asked: %v", key, v.name, v.obstacle)
+		return
+	case v.comparison == unknown && v.carried[p.servicesOf(v)[0]].id == v.here.version && v.here.version != "":
+		return // the services have this version, and it was said then
+	case v.comparison == unknown:
+		why = fmt.Sprintf("its node cannot be asked what it has (%v)", v.obstacle)
+	case v.comparison == tooLarge:
+		why = "the folder is too large to travel with the stack"
+	case v.state.Given == "":
+		why = "tasks may have written to it"
+	default:
+		why = "tasks have written to it"
+	}
+	edited, err := p.edited(ctx, v)
+	if err != nil {
+		p.warn("edits of %s do not reach volume %s, and they cannot be listed: %v", key, v.name, err)
+	}
+	if len(edited) > 0 {
+		p.warn("edits of %s do not reach volume %s, because %s: %s. To overwrite its files with these, run %s", key, v.name, why, some(edited), p.commands(v, edited))
+	}
+	if removed := v.removed(); len(removed) > 0 {
+		p.warn("files that are gone from %s stay in volume %s, because %s: %s. Remove them in a task, with skep exec", key, v.name, why, some(removed))
+	}
+}
+
+// since returns when a deployment last put files into a volume.
+func (v *volume) since() time.Time {
+	if v.state.Since.IsZero() {
+		return v.created
+	}
+	return v.state.Since
+}
+
+// edited returns files that this machine has otherwise than a volume, but for those that only tasks have
+// changed. Of a large folder it returns the first few.
+func (p *Plan) edited(ctx context.Context, v *volume) (paths []string, _ error) {
+	if v.state.Version != "" {
+		return v.differing(v.here.files, v.state.Files), nil
+	}
+	rest := slices.DeleteFunc(slices.Clone(v.here.files), func(f localFile) bool {
+		moved := v.comparison != unknown && f.arrived.After(v.since())
+		return !f.Changed.After(v.since()) && !moved
+	})
+	if v.comparison == unknown {
+		return v.differing(rest, nil), nil
+	}
+	for len(rest) > 0 && len(paths) <= maxNamed {
+		var q filetree.Question
+		for size := int64(0); len(q.Files) < min(len(rest), maxAsked) && size < filetree.MaxSize; {
+			f := rest[len(q.Files)]
+			q.Files = append(q.Files, filetree.File{Path: f.Path, Size: f.Size})
+			size += f.Size
+		}
+		theirs, err := p.ask(ctx, v.name, q)
+		if err != nil {
+			return nil, err
+		}
+		paths = append(paths, v.differing(rest[:len(q.Files)], theirs.Files)...)
+		rest = rest[len(q.Files):]
+	}
+	return paths, nil
+}
+
+func (v *volume) differing(ours []localFile, theirs []filetree.File) (paths []string) {
+	byPath := map[string]filetree.File{}
+	for _, f := range theirs {
+		byPath[f.Path] = f
+	}
+	for _, f := range ours {
+		other, has := byPath[f.Path]
+		changedHere := f.Changed.After(v.since())
+		added := !has && (changedHere || f.arrived.After(v.since()))
+		onlyTasksChanged := !changedHere && other.Changed.After(v.since())
+		if added || has && !onlyTasksChanged && f.differs(other) {
+			paths = append(paths, f.Path)
+		}
+	}
+	return paths
+}
+
+// removed returns the files that a deployment has put into a volume, and that this machine lacks.
+func (v *volume) removed() (paths []string) {
+	here := map[string]bool{}
+	for _, f := range v.here.files {
+		here[f.Path] = true
+	}
+	for _, f := range v.state.Files {
+		if v.state.Given != "" && !here[f.Path] && !f.Changed.After(v.since()) {
+			paths = append(paths, f.Path)
+		}
+	}
+	return paths
+}
+
+func some(paths []string) string {
+	if len(paths) > maxNamed {
+		return strings.Join(paths[:maxNamed], ", ") + " and more"
+	}
+	return strings.Join(paths, ", ")
+}
+
+// commands returns a command line that sends files to a volume.
+func (p *Plan) commands(v *volume, paths []string) string {
+	key := p.key(v.source)
+	switch {
+	case v.file:
+		return "skep volume cp " + quoted(key) + " " + v.name + ":/"
+	case len(paths) > maxNamed:
+		return "skep volume cp " + quoted(key+"/.") + " " + v.name + ":/, which sends the whole folder"
+	}
+	var list []string
+	for _, name := range paths {
+		for v.lacksDir(path.Dir(name)) {
+			name = path.Dir(name)
+		}
+		list = append(list, "skep volume cp "+quoted(key+"/"+name)+" "+quoted(v.name+":"+path.Dir("/"+name)))
+	}
+	return strings.Join(slices.Compact(list), " && ")
+}
+
+// lacksDir reports whether a volume is known to have no files in a directory.
+func (v *volume) lacksDir(dir string) bool {
+	return dir != "." && v.state.Version != "" && !slices.ContainsFunc(v.state.Files, func(f filetree.File) bool { return strings.HasPrefix(f.Path, dir+"/") })
+}
+
+var plainWord = regexp.MustCompile(`^[\w./:~@+-]+$`)
+
+func quoted(word string) string {
+	if plainWord.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}

@@ -1,0 +1,85 @@
+package folders
+
+import (
+	"archive/tar"
+	"io/fs"
+	"os"
+	"path"
+	"strings"
+	"time"
+
+	"skep/exec/filetree"
+)
+
+// listing is the content of a folder of this machine.
+type listing struct {
+	files   []localFile
+	entries int
+	// version is empty, and the files have no sums, if the folder is too large to travel.
+	version string
+}
+
+type localFile struct {
+	filetree.File
+	mode fs.FileMode
+	// onDisk is the path of a regular file, and link the target of a link.
+	onDisk, link string
+	// arrived is when its directory last changed. A file that was moved there has an earlier time itself.
+	arrived time.Time
+}
+
+func (a archive) list() (l listing, _ error) {
+	var size int64
+	dirs := map[string]time.Time{}
+	err := a.walk(func(h *tar.Header, file string) error {
+		l.entries++
+		size += h.Size
+		if h.Typeflag == tar.TypeDir {
+			dirs[h.Name] = h.ModTime
+			return nil
+		}
+		f := filetree.File{Path: h.Name, Size: h.Size, Changed: h.ModTime}
+		l.files = append(l.files, localFile{File: f, mode: h.FileInfo().Mode(), onDisk: file, link: h.Linkname, arrived: dirs[path.Dir(h.Name)]})
+		return nil
+	})
+	if err != nil || !(filetree.Usage{Size: size, Entries: l.entries + 1}).Fits() {
+		return l, err
+	}
+	var files []filetree.File
+	for i := range l.files {
+		f := &l.files[i]
+		if f.Sum, err = f.sum(); err != nil {
+			return l, err
+		}
+		files = append(files, f.File)
+	}
+	l.version = filetree.Version(files)
+	return l, nil
+}
+
+func (f localFile) sum() (string, error) {
+	switch {
+	case f.Sum != "":
+		return f.Sum, nil
+	case f.onDisk == "":
+		return filetree.Sum(f.mode, strings.NewReader(f.link))
+	}
+	content, err := os.Open(f.onDisk)
+	if err != nil {
+		return "", err
+	}
+	defer content.Close()
+	return filetree.Sum(f.mode, content)
+}
+
+// differs reports whether a volume's file is another one.
+func (f localFile) differs(theirs filetree.File) bool {
+	switch {
+	case f.Size != theirs.Size:
+		return true
+	case f.Size > filetree.MaxSize: // nobody reads it for this, and a copy keeps the time to a second
+		return f.Changed.Sub(theirs.Changed).Abs() > time.Second
+	}
+	sum, err := f.sum()
+	return err != nil || sum != theirs.Sum
+}

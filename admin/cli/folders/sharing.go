@@ -1,0 +1,141 @@
+package folders
+
+import (
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/docker/cli/cli/compose/types"
+	mounttypes "github.com/moby/moby/api/types/mount"
+
+	"skep/admin/compose"
+	"skep/store/labelspec"
+)
+
+// sharing is a volume of the swarm, and the services to which the file gives it to write.
+type sharing struct {
+	volume  string
+	writers []*types.ServiceConfig
+	// byAnybody is set if the file itself says that the volume is shared.
+	byAnybody bool
+}
+
+// sharings returns those of the volumes for which no user has set the option shared.
+func (p *Plan) sharings() (list []sharing) {
+	for _, v := range p.volumes {
+		said, isSaid := p.Folders[v.source].Options["shared"]
+		shared, _ := strconv.ParseBool(said) // the swarm refuses another word
+		if !v.local && (shared || !isSaid) && !p.swarm.records[v.name].sharedByUser() {
+			list = append(list, sharing{volume: v.name, writers: p.writersOf(v), byAnybody: shared})
+		}
+	}
+	for _, v := range p.named {
+		record, writers := p.swarm.records[v.name], v.writers()
+		listed := slices.ContainsFunc(writers, func(s *types.ServiceConfig) bool { return p.listsPartners(s, v.name) })
+		// The stack did not make a volume that was adopted or restored, so its option shared is a user's.
+		handedOver := p.Specification && !v.config.External.External && record.options["shared"] == ""
+		if v.ofSwarm && !record.sharedByUser() && (!v.exists || record.ofStack || listed || handedOver) {
+			list = append(list, sharing{volume: v.name, writers: writers})
+		}
+	}
+	return list
+}
+
+func (p *Plan) writersOf(v *volume) (list []*types.ServiceConfig) {
+	for _, m := range p.mounts {
+		if p.uses(m, v) && !m.readOnly && m.kind == asVolume && !slices.Contains(list, m.service) {
+			list = append(list, m.service)
+		}
+	}
+	return list
+}
+
+func (v *named) writers() []*types.ServiceConfig {
+	return slices.DeleteFunc(slices.Clone(v.users), func(s *types.ServiceConfig) bool {
+		return !slices.ContainsFunc(s.Volumes, func(m types.ServiceVolumeConfig) bool { return m.Type == "volume" && m.Source == v.key && !m.ReadOnly })
+	})
+}
+
+// writesBesideItself reports whether the file asks for several containers of a service at a time.
+func writesBesideItself(s *types.ServiceConfig) bool {
+	return !compose.HasOneTask(s) || s.Deploy.Labels[labelspec.PreDeploy] != ""
+}
+
+// listsPartners reports whether the running service says with whom it shares a volume.
+func (p *Plan) listsPartners(s *types.ServiceConfig, volume string) bool {
+	all, _ := labelspec.Partners(p.swarm.services[p.Name+"_"+s.Name].Labels) // the swarm has checked it
+	_, listed := all[volume]
+	return listed
+}
+
+// mountSaysShared reports whether the mount of a folder's volume gets the option shared unasked. That is
+// how earlier managers learn of it, and a running service is not restarted to lose it.
+func (p *Plan) mountSaysShared(v *volume) bool {
+	if writers := p.writersOf(v); !p.swarm.managersShare {
+		return len(writers) > 1 || slices.ContainsFunc(writers, func(s *types.ServiceConfig) bool { return writesBesideItself(s) || compose.Overlaps(s) })
+	}
+	return slices.ContainsFunc(p.servicesOf(v), func(s *types.ServiceConfig) bool { return p.runningOption(s, v.name, "shared") == "true" })
+}
+
+// runningOption returns an option that the running service's mount gives a volume.
+func (p *Plan) runningOption(s *types.ServiceConfig, volume, key string) string {
+	mounts := p.swarm.container(p.Name, s.Name).Mounts
+	i := slices.IndexFunc(mounts, func(m mounttypes.Mount) bool {
+		return m.Source == volume && m.VolumeOptions != nil && m.VolumeOptions.DriverConfig != nil
+	})
+	if i < 0 {
+		return ""
+	}
+	return mounts[i].VolumeOptions.DriverConfig.Options[key]
+}
+
+// addPartners tells the swarm with whom a service shares its volumes.
+func (p *Plan) addPartners(s *types.ServiceConfig, sharings []sharing) {
+	all := map[string][]string{}
+	for _, shared := range sharings {
+		if !slices.Contains(shared.writers, s) {
+			continue
+		}
+		if !shared.byAnybody && !p.swarm.managersShare {
+			p.stopFirst(s, shared.volume)
+		}
+		// A job would run again for the label. Those that it shares the volume with name it.
+		restingJob := strings.HasSuffix(s.Deploy.Mode, "-job") && p.runsWith(s.Name, shared.volume) && !p.listsPartners(s, shared.volume)
+		if p.swarm.managersShare && !restingJob {
+			all[shared.volume] = p.partners(s, shared)
+		}
+	}
+	if len(all) > 0 {
+		value, _ := json.Marshal(all) //nolint:errchkjson // texts cannot fail
+		s.Deploy.Labels = orNew(s.Deploy.Labels)
+		s.Deploy.Labels[labelspec.SharedWith] = string(value)
+	}
+}
+
+func (p *Plan) partners(s *types.ServiceConfig, shared sharing) []string {
+	if shared.byAnybody {
+		return []string{labelspec.Anybody}
+	}
+	names := []string{}
+	for _, other := range shared.writers {
+		if other != s || writesBesideItself(s) {
+			names = append(names, p.Name+"_"+other.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// stopFirst does for earlier managers what the present ones do by themselves.
+func (p *Plan) stopFirst(s *types.ServiceConfig, volume string) {
+	changed := false
+	for _, c := range []*types.UpdateConfig{s.Deploy.UpdateConfig, s.Deploy.RollbackConfig} {
+		if c != nil && c.Order == "start-first" {
+			c.Order, changed = "stop-first", true
+		}
+	}
+	if changed {
+		p.warn("%s is updated stop-first, because with start-first two of its tasks would write to volume %s", s.Name, volume)
+	}
+}

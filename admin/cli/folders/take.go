@@ -1,0 +1,185 @@
+package folders
+
+// A folder that a service writes on a node becomes a volume on that node. The new tasks wait for the
+// volume as for any fill, and the node copies the folder once the old tasks have ended. The folder stays.
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/cli/cli/command"
+	mounttypes "github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"skep/admin/cli/apiclient"
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+// patienceForWriters is how long the update may take to reach the services that write to a node's folder, and to stop them.
+const patienceForWriters = 30 * time.Minute
+
+// origin is the folder of a node from which a volume gets its first files.
+type origin struct {
+	node *node
+	path string
+}
+
+// writtenBy reports whether a container has the folder, or a part of it, as a writable bind mount.
+func (o *origin) writtenBy(c *swarm.ContainerSpec) bool {
+	return c != nil && slices.ContainsFunc(c.Mounts, func(m mounttypes.Mount) bool { return !m.ReadOnly && o.has(m) })
+}
+
+func (o *origin) has(m mounttypes.Mount) bool {
+	return m.Type == mounttypes.TypeBind && strings.HasPrefix(path.Clean(m.Source)+"/", o.path+"/")
+}
+
+// findOrigin notes the folder of a node that a volume without files takes the place of.
+func (p *Plan) findOrigin(v *volume) error {
+	if v.filled {
+		return nil
+	}
+	if v.exists { // the services may have lost their bind mounts in an interrupted deployment
+		return p.recallOrigin(v)
+	}
+	var found []origin
+	for _, m := range p.mounts {
+		o := origin{path: path.Clean(p.formerPath(m))}
+		if m.source != v.source || !o.writtenBy(p.swarm.container(p.Name, m.service.Name)) {
+			continue
+		}
+		for _, o.node = range p.usedNodes(m) {
+			if !slices.Contains(found, o) {
+				found = append(found, o)
+			}
+		}
+	}
+	// Otherwise the service would leave its data behind, which is refused later.
+	if len(found) != 1 || !found[0].node.answered || object.FormatOf(&found[0].node.member.Description) < versionsLevel {
+		return nil
+	}
+	v.from = &found[0]
+	v.file = v.from.node.files[v.from.path]
+	for _, name := range p.strangers() {
+		if v.from.writtenBy(p.swarm.services[name].TaskTemplate.ContainerSpec) {
+			return fmt.Errorf("%s cannot become a volume while service %s writes to it, which the file does not have: remove that service first", p.key(v.source), name)
+		}
+	}
+	return nil
+}
+
+func (p *Plan) recallOrigin(v *volume) error {
+	id, dir, taken := strings.Cut(p.swarm.records[v.name].labels[labelspec.From], ":")
+	if !taken {
+		return nil
+	}
+	nodes := p.swarm.where(func(n *node) bool { return n.id == id && n.answered })
+	if len(nodes) == 0 {
+		return fmt.Errorf("volume %s waits for the files of %s on node %s, which cannot be asked: deploy as an admin while that node is up", v.name, dir, id)
+	}
+	v.from = &origin{nodes[0], dir}
+	return nil
+}
+
+// usedNodes returns the nodes on which a bind mount's service runs. If it runs on none, they are all that may have the path.
+func (p *Plan) usedNodes(m *mount) []*node {
+	used := slices.DeleteFunc(slices.Clone(m.nodes), func(n *node) bool {
+		return !slices.ContainsFunc(p.swarm.tasks, func(t swarm.Task) bool {
+			return t.NodeID == n.id && t.ServiceID == p.swarm.ids[p.Name+"_"+m.service.Name]
+		})
+	})
+	if len(used) == 0 {
+		return m.nodes
+	}
+	return used
+}
+
+// strangers returns the names of the stack's services that the file does not have.
+func (p *Plan) strangers() []string {
+	names := maps.Clone(p.swarm.services)
+	for _, s := range p.Config.Services {
+		delete(names, p.Name+"_"+s.Name)
+	}
+	return slices.Sorted(maps.Keys(names))
+}
+
+// take has the home of a volume copy its folder.
+func (p *Plan) take(ctx context.Context, v *volume, out command.Streams) error {
+	fmt.Fprintln(out.Out(), apiclient.Printable(fmt.Sprintf("Copying %s on %s to volume %s, once the tasks that write to it have ended", v.from.path, v.from.node.name, v.name)))
+	if err := p.awaitWriters(ctx, v); err != nil {
+		return err
+	}
+	if _, err := p.awaitHome(ctx, v); err != nil {
+		return err
+	}
+	if err := p.step(ctx, v.name, labelspec.FillCopying); err != nil {
+		return err
+	}
+	// A volume with data has it from a restore, or from a copy whose client has left before the last step.
+	if _, err := (apiclient.VolumeFiles{APIClient: p.client}).Take(ctx, v.name, v.from.path); err != nil {
+		return err
+	}
+	for _, m := range p.mounts {
+		if m.volume != v || m.source == v.source {
+			continue
+		}
+		if err := p.createSubpath(ctx, m); err != nil {
+			return err
+		}
+	}
+	return p.step(ctx, v.name, labelspec.FillDone)
+}
+
+// awaitWriters returns when no service of a volume writes to the node's folder, or can start to.
+func (p *Plan) awaitWriters(ctx context.Context, v *volume) error {
+	tick := time.NewTicker(poll)
+	defer tick.Stop()
+	for deadline := time.Now().Add(patienceForWriters); ; {
+		writer, err := p.writerOf(ctx, v)
+		switch {
+		case err != nil || writer == "":
+			return err
+		case time.Now().After(deadline):
+			return fmt.Errorf("service %s still writes to it after %v", writer, patienceForWriters)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-tick.C:
+		}
+	}
+}
+
+// writerOf returns the name of a service that writes to the folder for a volume, or "".
+func (p *Plan) writerOf(ctx context.Context, v *volume) (string, error) {
+	// Services come first: one that has lost its bind mount gets no new task with it.
+	services, err := p.client.ServiceList(ctx, client.ServiceListOptions{Filters: p.ofStack()})
+	if err != nil {
+		return "", err
+	}
+	tasks, err := p.client.TaskList(ctx, client.TaskListOptions{Filters: p.ofStack().Add("node", v.from.node.id)})
+	if err != nil {
+		return "", err
+	}
+	for _, s := range services.Items {
+		mounts := slices.ContainsFunc(p.mounts, func(m *mount) bool { return m.volume == v && p.Name+"_"+m.service.Name == s.Spec.Name })
+		runs := slices.ContainsFunc(tasks.Items, func(t swarm.Task) bool {
+			return t.ServiceID == s.ID && !object.Ended(t.Status.State) && v.awaits(t.Spec.ContainerSpec)
+		})
+		if mounts && (runs || v.awaits(s.Spec.TaskTemplate.ContainerSpec)) {
+			return s.Spec.Name, nil
+		}
+	}
+	return "", nil
+}
+
+// awaits reports whether a container writes to the folder for a volume, and does not have the volume yet.
+func (v *volume) awaits(c *swarm.ContainerSpec) bool {
+	return v.from.writtenBy(c) && !slices.ContainsFunc(c.Mounts, func(m mounttypes.Mount) bool { return m.Source == v.name })
+}

@@ -1,0 +1,183 @@
+package fileaccess
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skep/exec/filetree"
+	"skep/exec/rootfs"
+	"skep/exec/volumes"
+)
+
+// Update brings a volume to a version of its folder before a task starts, unless anybody has written
+// to it. packed is the tree of that version, or nil if it has no files.
+func (f *Files) Update(ctx context.Context, g volumes.Grant, version string, packed []byte) error {
+	// An unconfirmed home may be an old disk, which lacks the writes that would forbid this.
+	if err := f.Volumes.Provide(ctx, g); err != nil {
+		return err
+	}
+	return f.with(ctx, g.Name, true, func(v opened) error {
+		if v.given().Given == version {
+			return nil
+		}
+		staging := f.Volumes.Staging(g.Name)
+		lock, err := os.Open(filepath.Dir(staging)) // whoever fills a volume from an image takes it, too
+		if err != nil {
+			return err
+		}
+		defer lock.Close()
+		if err = unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
+			return err
+		}
+		if s, failed := v.state(ctx); failed != nil || !s.Unwritten() {
+			return failed
+		}
+		if err = v.update(ctx, staging, version, packed); err != nil {
+			return fmt.Errorf("bring volume %s to the version of its folder: %w", g.Name, err)
+		}
+		return nil
+	})
+}
+
+// update has all new files on the disk before it touches the volume, so a full disk changes nothing. A crash
+// among the renames leaves a volume that counts as written, and the next deployment names what it lacks.
+func (v opened) update(ctx context.Context, staging, version string, packed []byte) error {
+	defer os.RemoveAll(staging)
+	tree := filepath.Join(staging, filetree.Top)
+	wanted, err := stage(ctx, staging, version, packed)
+	if err != nil {
+		return err
+	}
+	if err = v.sync(unix.Syncfs); err != nil {
+		return err
+	}
+	// Other tasks may run, and the disk may have taken a while.
+	s, err := v.state(ctx)
+	if err != nil || !s.Unwritten() {
+		return err
+	}
+	root, err := os.OpenRoot(v.dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	u := update{root: root, tree: tree, first: s.Since.IsZero() && packed != nil, unchanged: map[string]bool{}}
+	for _, old := range s.Files {
+		sum, stays := wanted[old.Path]
+		if u.unchanged[old.Path] = sum == old.Sum; stays {
+			continue
+		}
+		if err = u.remove(old.Path); err != nil {
+			return err
+		}
+	}
+	if err = fs.WalkDir(os.DirFS(tree), ".", u.place); err != nil {
+		return err
+	}
+	if err = v.sync(unix.Syncfs); err != nil {
+		return err
+	}
+	return v.noteGiven(version, time.Now())
+}
+
+// stage unpacks a version, and returns the sums of its files by their paths.
+func stage(ctx context.Context, staging, version string, packed []byte) (map[string]string, error) {
+	err := errors.Join(os.RemoveAll(staging), os.Mkdir(staging, 0o700))
+	tree := filepath.Join(staging, filetree.Top)
+	if err == nil && packed == nil {
+		err = os.Mkdir(tree, 0o700)
+	} else if err == nil {
+		err = filetree.Unpack(staging, packed, &filetree.Usage{})
+	}
+	if err != nil {
+		return nil, err
+	}
+	root, err := rootfs.Open(tree)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	files, got, err := survey(ctx, root)
+	if err == nil && got != version {
+		err = fmt.Errorf("the service's secrets do not have version %s: deploy it again with skep stack deploy", version)
+	}
+	sums := map[string]string{}
+	for _, f := range files {
+		sums[f.Path] = f.Sum
+	}
+	return sums, err
+}
+
+// update moves the files of a staged tree into a volume.
+type update struct {
+	root *os.Root
+	tree string
+	// first is set if the volume has never had files. It then takes the owners of the tree, as from a fill.
+	first     bool
+	unchanged map[string]bool
+}
+
+// remove removes a file, and the directories that it leaves empty and the tree lacks.
+func (u update) remove(name string) error {
+	if err := u.root.Remove(name); err != nil {
+		return err
+	}
+	for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
+		info, err := os.Lstat(filepath.Join(u.tree, dir))
+		if wanted := err == nil && info.IsDir(); wanted || u.root.Remove(dir) != nil {
+			break
+		}
+	}
+	return nil
+}
+
+func (u update) place(name string, staged fs.DirEntry, err error) error {
+	if err != nil || u.unchanged[name] {
+		return err
+	}
+	info, err := staged.Info()
+	if err != nil {
+		return err
+	}
+	old, missing := u.root.Lstat(name)
+	dir, err := u.root.Open(path.Dir(name))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	// An entrypoint may have given the files to its user, and the tree has the owners of whoever deploys.
+	like := old
+	if u.first {
+		like = info
+	} else if missing != nil {
+		if like, err = dir.Stat(); err != nil {
+			return err
+		}
+	}
+	owner, _ := like.Sys().(*syscall.Stat_t) // on Linux it is nothing else
+	own := func() error { return u.root.Lchown(name, int(owner.Uid), int(owner.Gid)) }
+	switch {
+	case staged.IsDir() && missing == nil && !u.first:
+		return nil
+	case staged.IsDir():
+		return errors.Join(u.root.MkdirAll(name, 0o700), own(), u.root.Chmod(name, info.Mode().Perm()))
+	case missing == nil && old.IsDir(): // it has no files, or they would have been removed
+		if err = u.root.Remove(name); err != nil {
+			return err
+		}
+	}
+	from := filepath.Join(u.tree, name)
+	if err = os.Lchown(from, int(owner.Uid), int(owner.Gid)); err != nil {
+		return err
+	}
+	return unix.Renameat(unix.AT_FDCWD, from, int(dir.Fd()), path.Base(name))
+}

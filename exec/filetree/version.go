@@ -1,0 +1,84 @@
+package filetree
+
+// A folder that services may write is a volume, and its version is in their specs. The version follows
+// from the files alone. It ignores times and owners, which differ between checkouts, and directories,
+// which a container's runtime makes for its mount points.
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"time"
+)
+
+// File describes anything in a folder but a directory.
+type File struct {
+	Path string
+	Size int64
+	// Sum stands for the content and the mode. It is empty if the file was not read.
+	Sum     string    `json:",omitzero"`
+	Changed time.Time `json:",omitzero"`
+}
+
+// Sum returns [File.Sum] for a content, which for a link is its target. Of the permissions it counts whether
+// the file is a program and whether all may read it, because the others follow each user's umask.
+func Sum(mode fs.FileMode, content io.Reader) (string, error) {
+	counted := mode.Type()
+	if mode.IsRegular() {
+		counted = mode & 0o104
+	}
+	h := sha256.New()
+	_, err := io.Copy(h, content)
+	return fmt.Sprintf("%o-%.16x", uint32(counted), h.Sum(nil)), err
+}
+
+// Version returns the version of a folder with these files, in any order.
+func Version(files []File) string {
+	h := sha256.New()
+	for _, f := range slices.SortedFunc(slices.Values(files), func(a, b File) int { return cmp.Compare(a.Path, b.Path) }) {
+		_, _ = fmt.Fprintf(h, "%q %s\n", f.Path, f.Sum) // a hash takes all
+	}
+	return fmt.Sprintf("%.16x", h.Sum(nil))
+}
+
+// VersionTarget returns the target of the tree that has a version of a volume's folder. No container gets it.
+func VersionTarget(volume string) string { return "/.skep-folders/" + volume }
+
+// Question asks the home of a volume how that compares with a folder.
+type Question struct {
+	// Version is the folder's. If the volume was given that one, nothing more is looked at.
+	Version string
+	// Files asks for these files alone, of a volume that is too large to have a version. Those with
+	// the same size are read.
+	Files []File `json:",omitzero"`
+	// Since asks that a volume which earlier versions of Skep have filled counts as given Version,
+	// provided that it has exactly those files, and none has changed after this time.
+	Since time.Time `json:",omitzero"`
+}
+
+// State is the answer to a [Question].
+type State struct {
+	// Given is the version that a deployment has last put into the volume, and Since is when. Given is
+	// empty if the files had no version, and both are if that is not known.
+	Given string
+	Since time.Time `json:",omitzero"`
+	// Version is that of the present files. It is empty if there are too many, or they were not looked at.
+	Version string
+	Files   []File `json:",omitzero"`
+}
+
+// Unwritten reports whether a volume has only what a deployment has put there.
+func (s State) Unwritten() bool {
+	neverGiven := s.Since.IsZero()
+	return s.Version != "" && s.Version == s.Given || neverGiven && s.Version == Version(nil)
+}
+
+// Claimable reports whether a volume that an earlier version of Skep has filled at some time still has
+// what it got then, and that is a certain version.
+func (s State) Claimable(version string, filled time.Time) bool {
+	changed := slices.ContainsFunc(s.Files, func(f File) bool { return f.Changed.After(filled) })
+	return !filled.IsZero() && s.Since.IsZero() && version != "" && s.Version == version && !changed
+}
