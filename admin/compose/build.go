@@ -86,7 +86,7 @@ func (r *reader) buildPairs(v any, at keyPath, top scope) (flags []string) {
 		switch value := r.word(all[name], at.to(name)); {
 		case all[name] == nil:
 			flags = append(flags, flag+name)
-		case at.key() != "additional_contexts", strings.HasPrefix(value, serviceScheme): // see [reader.orderBuilds]
+		case at.key() != "additional_contexts", strings.HasPrefix(value, serviceScheme): // see [builds.order]
 			flags = append(flags, flag+name+"="+value)
 		default:
 			flags = append(flags, flag+name+"="+top.resolve(value))

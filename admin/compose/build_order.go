@@ -14,9 +14,12 @@ const (
 	serviceScheme = "service:"
 )
 
-// orderBuilds puts each build after those whose images it may use: the images that it names as contexts,
+// builds is the part of a reader that relates the builds to each other.
+type builds struct{ *reader }
+
+// order puts each build after those whose images it may use: the images that it names as contexts,
 // and those of the services that its own depends on. It gives contexts that name a service its image.
-func (r *reader) orderBuilds(services map[string]*types.ServiceConfig) {
+func (r builds) order(services map[string]*types.ServiceConfig) {
 	needs := map[string][]string{}
 	for i := range r.out.Builds {
 		b := &r.out.Builds[i]
@@ -63,7 +66,7 @@ func reachesOpen(name string, needs map[string][]string, done, seen map[string]b
 }
 
 // resolveContexts returns the other services whose images a build has as contexts.
-func (r *reader) resolveContexts(b *Build, services map[string]*types.ServiceConfig) (needs []string) {
+func (r builds) resolveContexts(b *Build, services map[string]*types.ServiceConfig) (needs []string) {
 	for i, arg := range b.Args {
 		pair, isContext := strings.CutPrefix(arg, contextFlag)
 		if !isContext {

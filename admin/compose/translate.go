@@ -31,7 +31,7 @@ func (r *reader) translate() {
 		keepName(&c.Services[i], written)
 	}
 	r.translateDependencies(byName)
-	r.orderBuilds(byName)
+	builds{r}.order(byName)
 	if r.out.Specification {
 		r.protectBraces()
 	}

@@ -23,7 +23,7 @@ func (p *Plan) decide() error {
 	}
 	p.addVolumes()
 	for _, v := range p.volumes {
-		if err := p.findOrigin(v); err != nil {
+		if err := (taker{p}).findOrigin(v); err != nil {
 			return err
 		}
 	}
@@ -146,7 +146,7 @@ func (p *Plan) setOptions(v *volume) error {
 	if global != "" {
 		return p.makeLocal(v, global)
 	}
-	if p.mountSaysShared(v) {
+	if (sharer{p}).mountSaysShared(v) {
 		v.options["shared"] = "true"
 	}
 	maps.Copy(v.options, p.Folders[v.source].Options)

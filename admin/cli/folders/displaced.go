@@ -83,8 +83,11 @@ func repository(image string) string {
 	return dir + last
 }
 
+// dataCheck is the part of a plan that finds the data which services would lose sight of.
+type dataCheck struct{ *Plan }
+
 // checkData refuses a deployment after which a service would not find its data where it has it now.
-func (p *Plan) checkData(ctx context.Context) error {
+func (p dataCheck) checkData(ctx context.Context) error {
 	var losses []string
 	for i := range p.Config.Services {
 		s := &p.Config.Services[i]
@@ -109,14 +112,14 @@ func (p *Plan) checkData(ctx context.Context) error {
 }
 
 // isTaken reports whether the files of a node's folder will be in a volume, at the right place.
-func (p *Plan) isTaken(before, now place) bool {
+func (p dataCheck) isTaken(before, now place) bool {
 	return slices.ContainsFunc(p.volumes, func(v *volume) bool {
 		return v.from != nil && v.name == now.volume && before.volume == "" && (v.file || before.path == path.Join(v.from.path, now.path))
 	})
 }
 
 // hasData reports whether tasks may have written to a place. What cannot be looked into may have data.
-func (p *Plan) hasData(ctx context.Context, at place) bool {
+func (p dataCheck) hasData(ctx context.Context, at place) bool {
 	if at.volume == "" {
 		return slices.ContainsFunc(p.swarm.nodes, func(n *node) bool {
 			setting := n.files[at.path] && !isState(path.Base(at.path))
@@ -137,7 +140,7 @@ func (p *Plan) hasData(ctx context.Context, at place) bool {
 }
 
 // instead says what a service would have at a target.
-func (p *Plan) instead(s *types.ServiceConfig, target string, before place) string {
+func (p dataCheck) instead(s *types.ServiceConfig, target string, before place) string {
 	now := p.placeAt(s, target)
 	if i := slices.IndexFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool { return p.placeAt(s, v.Target) == before }); i >= 0 {
 		return "would have it at " + plain(s.Volumes[i].Target)

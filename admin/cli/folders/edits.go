@@ -20,7 +20,7 @@ const (
 )
 
 // warnOfEdits names the edits of a folder that this deployment does not bring to its volume.
-func (p *Plan) warnOfEdits(ctx context.Context, v *volume) {
+func (p versioner) warnOfEdits(ctx context.Context, v *volume) {
 	key, why := p.key(v.source), ""
 	switch {
 	case !v.filled, v.comparison == notCompared, v.comparison == unedited, v.comparison == arrives && v.sent:
@@ -65,7 +65,7 @@ func (v *volume) since() time.Time {
 
 // edited returns files that this machine has otherwise than a volume, but for those that only tasks have
 // changed. Of a large folder it returns the first few.
-func (p *Plan) edited(ctx context.Context, v *volume) (paths []string, _ error) {
+func (p versioner) edited(ctx context.Context, v *volume) (paths []string, _ error) {
 	if v.state.Version != "" {
 		return v.differing(v.here.files, v.state.Files), nil
 	}
@@ -132,7 +132,7 @@ func some(paths []string) string {
 }
 
 // commands returns a command line that sends files to a volume.
-func (p *Plan) commands(v *volume, paths []string) string {
+func (p versioner) commands(v *volume, paths []string) string {
 	key := p.key(v.source)
 	switch {
 	case v.file:

@@ -61,7 +61,7 @@ func (p *Plan) step(ctx context.Context, volume, step string) error {
 
 func (p *Plan) fill(ctx context.Context, v *volume, out command.Streams) error {
 	if v.from != nil {
-		return p.take(ctx, v, out)
+		return taker{p}.take(ctx, v, out)
 	}
 	here, err := look(v.source)
 	if err != nil {

@@ -141,8 +141,8 @@ func (p *Plan) complete(ctx context.Context) error {
 	if err := cmp.Or(p.decide(), p.decideHostPaths(), p.decideNamed()); err != nil {
 		return err
 	}
-	p.compareFolders(ctx)
-	if err := p.readDisk(); err != nil {
+	versioner{p}.compareFolders(ctx)
+	if err := (packer{p}).readDisk(); err != nil {
 		return err
 	}
 	p.rewrite()
@@ -150,9 +150,9 @@ func (p *Plan) complete(ctx context.Context) error {
 		p.KeepNodePaths(p.swarm.services)
 	}
 	for _, v := range p.volumes {
-		p.warnOfEdits(ctx, v)
+		versioner{p}.warnOfEdits(ctx, v)
 	}
-	return cmp.Or(p.checkData(ctx), ctx.Err())
+	return cmp.Or(dataCheck{p}.checkData(ctx), ctx.Err())
 }
 
 // findMounts lists the bind mounts of relative paths, and of absolute ones in the project's folder,

@@ -11,14 +11,17 @@ import (
 	"skep/store/labelspec"
 )
 
+// packer is the part of a plan that reads the files of this machine.
+type packer struct{ *Plan }
+
 // readDisk packs the files that travel, and measures those that volumes are to get.
-func (p *Plan) readDisk() error {
+func (p packer) readDisk() error {
 	packed, err := p.packTrees()
 	if err != nil {
 		return err
 	}
 	for _, v := range p.volumes {
-		if err = p.carry(v, packed); err != nil {
+		if err = (versioner{p.Plan}).carry(v, packed); err != nil {
 			return err
 		}
 		if v.filled || v.local || v.from != nil {
@@ -46,7 +49,7 @@ func unmergedLog(v *volume) string {
 }
 
 // packTrees returns how many bytes travel with each service.
-func (p *Plan) packTrees() (map[*types.ServiceConfig]int, error) {
+func (p packer) packTrees() (map[*types.ServiceConfig]int, error) {
 	fresh, sums, packed := map[string][]part{}, map[*types.ServiceConfig]*totals{}, map[*types.ServiceConfig]int{}
 	for _, m := range p.mounts {
 		if m.kind != asFiles {
@@ -77,7 +80,7 @@ func (p *Plan) packTrees() (map[*types.ServiceConfig]int, error) {
 
 // packTree gives a mount the parts that its service has, if they have the same files. fresh has the
 // parts of the paths that were packed so far.
-func (p *Plan) packTree(m *mount, a archive, fresh map[string][]part) (err error) {
+func (p packer) packTree(m *mount, a archive, fresh map[string][]part) (err error) {
 	if m.tree.sum, err = a.sum(p.Dir); err != nil {
 		return err
 	}
@@ -92,7 +95,7 @@ func (p *Plan) packTree(m *mount, a archive, fresh map[string][]part) (err error
 	return err
 }
 
-func (p *Plan) tooLarge(m *mount, sum *totals) error {
+func (p packer) tooLarge(m *mount, sum *totals) error {
 	return fmt.Errorf("service %s reads %s, but only %d MiB in %d entries can travel with it, or %d MiB when compressed. The largest are %s. "+
 		"Put them into the image, or have the folder copied to a volume with x-skep: {%s: {as: volume}}",
 		m.service.Name, sum.describe(), filetree.MaxSize>>20, filetree.MaxEntries, filetree.MaxPacked>>20, sum.listLargest(), p.key(m.source))

@@ -10,7 +10,10 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 )
 
-func (p *Plan) rewriteWarnings() {
+// reporter is the part of a plan that words it for the user.
+type reporter struct{ *Plan }
+
+func (p reporter) rewriteWarnings() {
 	var obsolete []string
 	for _, m := range p.mounts {
 		if m.kind != asBind || len(m.nodes) > 0 {
@@ -30,7 +33,7 @@ func (p *Plan) rewriteWarnings() {
 }
 
 // warnOfVolume says where a mount's volume is not what this machine's files would suggest.
-func (p *Plan) warnOfVolume(m *mount) {
+func (p reporter) warnOfVolume(m *mount) {
 	v := m.volume
 	if v == nil || !v.filled || m.source != v.source || p.Folders[m.source].As != "" {
 		return
@@ -42,7 +45,7 @@ func (p *Plan) warnOfVolume(m *mount) {
 
 // warnOfProtection names the backups and copies that the file has always asked for, and that a volume
 // lacks. A user has turned them off, or an update has, which was then rolled back by the swarm itself.
-func (p *Plan) warnOfProtection() {
+func (p reporter) warnOfProtection() {
 	for _, key := range slices.Sorted(maps.Keys(p.Config.Volumes)) {
 		config := p.Config.Volumes[key]
 		record, exists := p.swarm.records[cmp.Or(config.Name, p.Name+"_"+key)]
@@ -67,7 +70,7 @@ func names(nodes []*node) string {
 // Lines returns a line for each mount, with what it becomes.
 func (p *Plan) Lines() (lines []string) {
 	for _, m := range p.mounts {
-		lines = append(lines, fmt.Sprintf("%s: %s at %s %s", m.service.Name, p.key(m.source), plain(m.target), p.outcome(m)))
+		lines = append(lines, fmt.Sprintf("%s: %s at %s %s", m.service.Name, p.key(m.source), plain(m.target), reporter{p}.outcome(m)))
 	}
 	for _, h := range p.hostPaths {
 		if h.outcome != "" {
@@ -87,7 +90,7 @@ func (p *Plan) Lines() (lines []string) {
 	return lines
 }
 
-func (p *Plan) outcome(m *mount) string {
+func (p reporter) outcome(m *mount) string {
 	switch {
 	case m.kind == asFiles && !m.readOnly && p.Folders[m.source].As == "" && m.guess() == asVolume:
 		return "travels with the stack, read-only (" + m.tree.size.describe() + "), as before: x-skep with as: volume makes it writable"

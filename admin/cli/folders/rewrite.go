@@ -17,7 +17,7 @@ import (
 // rewrite puts the plan into the project's services, volumes, secrets and warnings.
 func (p *Plan) rewrite() {
 	c := p.Config
-	sharings := p.sharings()
+	sharings := sharer{p}.sharings()
 	c.Volumes, c.Secrets = orNew(c.Volumes), orNew(c.Secrets)
 	for _, v := range p.volumes {
 		config := types.VolumeConfig{Name: v.name}
@@ -34,10 +34,10 @@ func (p *Plan) rewrite() {
 	}
 	for i := range c.Services {
 		p.rewriteService(&c.Services[i])
-		p.addVersions(&c.Services[i])
-		p.addPartners(&c.Services[i], sharings)
+		versioner{p}.addVersions(&c.Services[i])
+		sharer{p}.addPartners(&c.Services[i], sharings)
 	}
-	p.rewriteWarnings()
+	reporter{p}.rewriteWarnings()
 }
 
 func orNew[M ~map[string]V, V any](m M) M {

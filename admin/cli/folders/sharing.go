@@ -21,8 +21,11 @@ type sharing struct {
 	byAnybody bool
 }
 
+// sharer is the part of a plan that says who shares a volume.
+type sharer struct{ *Plan }
+
 // sharings returns those of the volumes for which no user has set the option shared.
-func (p *Plan) sharings() (list []sharing) {
+func (p sharer) sharings() (list []sharing) {
 	for _, v := range p.volumes {
 		said, isSaid := p.Folders[v.source].Options["shared"]
 		shared, _ := strconv.ParseBool(said) // the swarm refuses another word
@@ -42,7 +45,7 @@ func (p *Plan) sharings() (list []sharing) {
 	return list
 }
 
-func (p *Plan) writersOf(v *volume) (list []*types.ServiceConfig) {
+func (p sharer) writersOf(v *volume) (list []*types.ServiceConfig) {
 	for _, m := range p.mounts {
 		if p.uses(m, v) && !m.readOnly && m.kind == asVolume && !slices.Contains(list, m.service) {
 			list = append(list, m.service)
@@ -63,7 +66,7 @@ func writesBesideItself(s *types.ServiceConfig) bool {
 }
 
 // listsPartners reports whether the running service says with whom it shares a volume.
-func (p *Plan) listsPartners(s *types.ServiceConfig, volume string) bool {
+func (p sharer) listsPartners(s *types.ServiceConfig, volume string) bool {
 	all, _ := labelspec.Partners(p.swarm.services[p.Name+"_"+s.Name].Labels) // the swarm has checked it
 	_, listed := all[volume]
 	return listed
@@ -71,7 +74,7 @@ func (p *Plan) listsPartners(s *types.ServiceConfig, volume string) bool {
 
 // mountSaysShared reports whether the mount of a folder's volume gets the option shared unasked. That is
 // how earlier managers learn of it, and a running service is not restarted to lose it.
-func (p *Plan) mountSaysShared(v *volume) bool {
+func (p sharer) mountSaysShared(v *volume) bool {
 	if writers := p.writersOf(v); !p.swarm.managersShare {
 		return len(writers) > 1 || slices.ContainsFunc(writers, func(s *types.ServiceConfig) bool { return writesBesideItself(s) || compose.Overlaps(s) })
 	}
@@ -91,7 +94,7 @@ func (p *Plan) runningOption(s *types.ServiceConfig, volume, key string) string 
 }
 
 // addPartners tells the swarm with whom a service shares its volumes.
-func (p *Plan) addPartners(s *types.ServiceConfig, sharings []sharing) {
+func (p sharer) addPartners(s *types.ServiceConfig, sharings []sharing) {
 	all := map[string][]string{}
 	for _, shared := range sharings {
 		if !slices.Contains(shared.writers, s) {
@@ -113,7 +116,7 @@ func (p *Plan) addPartners(s *types.ServiceConfig, sharings []sharing) {
 	}
 }
 
-func (p *Plan) partners(s *types.ServiceConfig, shared sharing) []string {
+func (p sharer) partners(s *types.ServiceConfig, shared sharing) []string {
 	if shared.byAnybody {
 		return []string{labelspec.Anybody}
 	}
@@ -128,7 +131,7 @@ func (p *Plan) partners(s *types.ServiceConfig, shared sharing) []string {
 }
 
 // stopFirst does for earlier managers what the present ones do by themselves.
-func (p *Plan) stopFirst(s *types.ServiceConfig, volume string) {
+func (p sharer) stopFirst(s *types.ServiceConfig, volume string) {
 	changed := false
 	for _, c := range []*types.UpdateConfig{s.Deploy.UpdateConfig, s.Deploy.RollbackConfig} {
 		if c != nil && c.Order == "start-first" {

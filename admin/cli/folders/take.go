@@ -40,8 +40,11 @@ func (o *origin) has(m mounttypes.Mount) bool {
 	return m.Type == mounttypes.TypeBind && strings.HasPrefix(path.Clean(m.Source)+"/", o.path+"/")
 }
 
+// taker is the part of a plan that makes volumes of the folders of nodes.
+type taker struct{ *Plan }
+
 // findOrigin notes the folder of a node that a volume without files takes the place of.
-func (p *Plan) findOrigin(v *volume) error {
+func (p taker) findOrigin(v *volume) error {
 	if v.filled {
 		return nil
 	}
@@ -74,7 +77,7 @@ func (p *Plan) findOrigin(v *volume) error {
 	return nil
 }
 
-func (p *Plan) recallOrigin(v *volume) error {
+func (p taker) recallOrigin(v *volume) error {
 	id, dir, taken := strings.Cut(p.swarm.records[v.name].labels[labelspec.From], ":")
 	if !taken {
 		return nil
@@ -88,7 +91,7 @@ func (p *Plan) recallOrigin(v *volume) error {
 }
 
 // usedNodes returns the nodes on which a bind mount's service runs. If it runs on none, they are all that may have the path.
-func (p *Plan) usedNodes(m *mount) []*node {
+func (p taker) usedNodes(m *mount) []*node {
 	used := slices.DeleteFunc(slices.Clone(m.nodes), func(n *node) bool {
 		return !slices.ContainsFunc(p.swarm.tasks, func(t swarm.Task) bool {
 			return t.NodeID == n.id && t.ServiceID == p.swarm.ids[p.Name+"_"+m.service.Name]
@@ -110,7 +113,7 @@ func (p *Plan) strangers() []string {
 }
 
 // take has the home of a volume copy its folder.
-func (p *Plan) take(ctx context.Context, v *volume, out command.Streams) error {
+func (p taker) take(ctx context.Context, v *volume, out command.Streams) error {
 	fmt.Fprintln(out.Out(), apiclient.Printable(fmt.Sprintf("Copying %s on %s to volume %s, once the tasks that write to it have ended", v.from.path, v.from.node.name, v.name)))
 	if err := p.awaitWriters(ctx, v); err != nil {
 		return err
@@ -137,7 +140,7 @@ func (p *Plan) take(ctx context.Context, v *volume, out command.Streams) error {
 }
 
 // awaitWriters returns when no service of a volume writes to the node's folder, or can start to.
-func (p *Plan) awaitWriters(ctx context.Context, v *volume) error {
+func (p taker) awaitWriters(ctx context.Context, v *volume) error {
 	tick := time.NewTicker(poll)
 	defer tick.Stop()
 	for deadline := time.Now().Add(patienceForWriters); ; {
@@ -157,7 +160,7 @@ func (p *Plan) awaitWriters(ctx context.Context, v *volume) error {
 }
 
 // writerOf returns the name of a service that writes to the folder for a volume, or "".
-func (p *Plan) writerOf(ctx context.Context, v *volume) (string, error) {
+func (p taker) writerOf(ctx context.Context, v *volume) (string, error) {
 	// Services come first: one that has lost its bind mount gets no new task with it.
 	services, err := p.client.ServiceList(ctx, client.ServiceListOptions{Filters: p.ofStack()})
 	if err != nil {

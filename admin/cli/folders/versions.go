@@ -44,8 +44,11 @@ type version struct {
 	parts []part
 }
 
+// versioner is the part of a plan that brings edits to volumes, or names them.
+type versioner struct{ *Plan }
+
 // compareFolders compares each folder with its volume.
-func (p *Plan) compareFolders(ctx context.Context) {
+func (p versioner) compareFolders(ctx context.Context) {
 	var comparing sync.WaitGroup
 	for _, v := range p.volumes {
 		if !v.local && (v.filled || v.from == nil) {
@@ -55,7 +58,7 @@ func (p *Plan) compareFolders(ctx context.Context) {
 	comparing.Wait()
 }
 
-func (p *Plan) compareFolder(ctx context.Context, v *volume) comparison {
+func (p versioner) compareFolder(ctx context.Context, v *volume) comparison {
 	here, err := look(v.source)
 	if otherKind := v.file == here.dir; err != nil || v.filled && (!here.hasFiles() || otherKind) {
 		return notCompared
@@ -93,13 +96,13 @@ func (p *Plan) stateOf(ctx context.Context, volume, version string) (filetree.St
 }
 
 // runningVersion returns the version that a running service carries for a volume. Its ID may be empty.
-func (p *Plan) runningVersion(s *types.ServiceConfig, v *volume) version {
+func (p versioner) runningVersion(s *types.ServiceConfig, v *volume) version {
 	ids, _ := labelspec.FolderVersions(p.swarm.container(p.Name, s.Name).Labels) // the swarm has checked it
 	return version{ids[v.name], p.runningParts(s.Name, filetree.VersionTarget(v.name))}
 }
 
 // wantsVersion reports whether a service is to carry the version of this machine.
-func (p *Plan) wantsVersion(s *types.ServiceConfig, v *volume) bool {
+func (p versioner) wantsVersion(s *types.ServiceConfig, v *volume) bool {
 	carriesOne := p.runningVersion(s, v).id != ""
 	switch v.comparison {
 	case arrives:
@@ -115,7 +118,7 @@ func (p *Plan) wantsVersion(s *types.ServiceConfig, v *volume) bool {
 
 // carry chooses the version that each service has for a volume. packed has the bytes that travel with
 // each service so far.
-func (p *Plan) carry(v *volume, packed map[*types.ServiceConfig]int) error {
+func (p versioner) carry(v *volume, packed map[*types.ServiceConfig]int) error {
 	v.carried = map[*types.ServiceConfig]version{}
 	var takers []*types.ServiceConfig
 	for _, s := range p.servicesOf(v) {
@@ -148,7 +151,7 @@ func (p *Plan) carry(v *volume, packed map[*types.ServiceConfig]int) error {
 	return nil
 }
 
-func (p *Plan) packVersion(v *volume) ([]part, error) {
+func (p versioner) packVersion(v *volume) ([]part, error) {
 	if v.here.entries == 1 && !v.file {
 		return nil, nil
 	}
@@ -177,7 +180,7 @@ func (p *Plan) servicesOf(v *volume) (list []*types.ServiceConfig) {
 }
 
 // addVersions puts the versions that a service carries into it.
-func (p *Plan) addVersions(s *types.ServiceConfig) {
+func (p versioner) addVersions(s *types.ServiceConfig) {
 	var items []string
 	for _, v := range p.volumes {
 		if carried, ok := v.carried[s]; ok {
