@@ -125,6 +125,7 @@ func (c *Controller) pull(ctx context.Context, ref string) (doubt string, err er
 // Start starts the container, and returns when it has passed its health check, if it has one, and
 // serves its ports.
 func (c *Controller) Start(ctx context.Context) error {
+	defer c.leaveFolders(ctx)
 	in, err := c.x.Containers.Inspect(ctx, c.name, false)
 	if err != nil {
 		return err
@@ -212,6 +213,8 @@ func (c *Controller) unhealthy(ctx context.Context) error {
 // It returns early, with a *taskerr.RunningError, when the container serves other ports than it did,
 // or has another health that is only reported.
 func (c *Controller) Wait(ctx context.Context) error {
+	c.carryFolders()
+	defer c.leaveFolders(ctx)
 	in, err := c.x.Containers.Inspect(ctx, c.name, false)
 	if err != nil {
 		return err
@@ -264,6 +267,7 @@ func (c *Controller) Wait(ctx context.Context) error {
 // Shutdown stops the container: its stop signal, then, after its grace period, a
 // kill.
 func (c *Controller) Shutdown(ctx context.Context) error {
+	defer c.leaveFolders(ctx)
 	in, err := c.x.Containers.Inspect(ctx, c.name, false)
 	if errdefs.IsNotFound(err) {
 		return nil
@@ -284,6 +288,7 @@ func (c *Controller) Shutdown(ctx context.Context) error {
 
 // Remove removes the container and its anonymous volumes.
 func (c *Controller) Remove(ctx context.Context) error {
+	defer c.leaveFolders(ctx)
 	err := c.x.Containers.Remove(ctx, c.name, true, true)
 	if errdefs.IsNotFound(err) {
 		return nil

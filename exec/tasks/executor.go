@@ -44,6 +44,7 @@ type Executor struct {
 	choosing sync.Mutex
 
 	fallbacks fallbacks
+	carriers  carriers
 }
 
 // Logs reads what a container wrote.

@@ -1,14 +1,12 @@
 package tasks
 
 import (
-	"context"
 	"fmt"
 	"path"
 	"slices"
 
 	"skep/exec/containers"
 	"skep/exec/filetree"
-	"skep/exec/volumes"
 	"skep/store/labelspec"
 )
 
@@ -50,33 +48,4 @@ func takeParts(all []containers.File, target string) (others []containers.File, 
 		packed = append(packed, all[i].Data...)
 		all = slices.Delete(all, i, i+1)
 	}
-}
-
-// Folders are the volumes that stand for folders of a project.
-type Folders interface {
-	// Update brings one to a version, unless a task has written to it.
-	Update(ctx context.Context, g volumes.Grant, version string, packed []byte) error
-}
-
-// updateFolders brings the task's volumes to the versions in its spec. It belongs to the start, and not to
-// the preparation: until then the previous task runs, and may still write.
-func (c *Controller) updateFolders(ctx context.Context) error {
-	versions, err := labelspec.FolderVersions(c.a.Revision.Spec.ContainerSpec.Labels)
-	if err != nil || len(versions) == 0 {
-		return err
-	}
-	all, err := payloads(c.a)
-	if err != nil {
-		return err
-	}
-	for _, g := range grants(c.a.Task) {
-		var packed []byte
-		if all, packed = takeParts(all, filetree.VersionTarget(g.Name)); versions[g.Name] == "" {
-			continue
-		}
-		if err = c.x.Folders.Update(ctx, g, versions[g.Name], packed); err != nil {
-			return err
-		}
-	}
-	return nil
 }
