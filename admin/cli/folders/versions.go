@@ -143,6 +143,9 @@ func (p versioner) carry(v *volume, packed map[*types.ServiceConfig]int) error {
 		}
 	}
 	for _, s := range takers {
+		if _, hadOne := v.carried[s]; !hadOne && v.filled && p.runsWith(s.Name, v.name) {
+			p.warn("%s has had no version of %s so far, so a rollback to before this deployment keeps the new files", s.Name, p.key(v.source))
+		}
 		v.carried[s], v.sent = version{v.here.version, t.parts}, true
 	}
 	for s, carried := range v.carried {
