@@ -216,6 +216,9 @@ type Service struct {
 	// RouteOptions is set if a route has a label that the proxy of level 3 lacks, so that no leader of
 	// that level meets one.
 	RouteOptions bool `cbor:",omitempty" format:"4"`
+	// AuthPaths has, by URL of forward authentication, the path of a route that has answered it and was
+	// removed. A route with a shorter path is not asked in its place.
+	AuthPaths map[string]string `cbor:",omitempty" format:"5"`
 }
 
 // Revision is one version of what a service's tasks run. It is written together
@@ -287,6 +290,9 @@ type Task struct {
 	// [Task.SetStatus], [Task.Explain] or [Task.SetServing].
 	Reason  Reason  `cbor:"19,keyasint,omitempty" format:"5"`
 	Serving Serving `cbor:"20,keyasint,omitempty" format:"5"`
+	// OwnsNames is set if the names of the service are to resolve to the task's own addresses inside its
+	// container. Like Await, it is only in the copy that is sent to the task's node.
+	OwnsNames bool `cbor:"21,keyasint,omitempty" format:"5"`
 }
 
 // Secret is a secret with its data.
