@@ -108,3 +108,27 @@ func TestSites_AWildcardIsNoRouteForForwardAuthentication(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestSites_NoOtherRouteStandsInForALoginServiceThatWasRemoved(t *testing.T) {
+	m := updated(t)
+	m.ok(t, "POST", api.HTTPEnablePath, `{"Directory":"https://127.0.0.1/dir"}`, &struct{}{})
+	create := func(name, host, label string) {
+		m.ok(t, "POST", "/services/create", strings.Replace(routedService(name, host, ""), `"80"`, `"80"`+label, 1), &struct{}{})
+	}
+	errorOfWiki := func() string {
+		var s api.HTTPStatus
+		m.ok(t, "GET", api.HTTPStatusPath, "", &s)
+		return s.Routes[slices.IndexFunc(s.Routes, func(r api.HTTPRoute) bool { return r.Service == "wiki" })].Error
+	}
+	create("pages", "a.test", "")
+	create("wiki", "b.test", `,"skep.http.forward-auth":"https://a.test/oauth2/auth"`)
+	create("login", "a.test", `,"skep.http.path":"/oauth2"`)
+	m.call(t, "DELETE", "/services/login", "")
+	if got := errorOfWiki(); !strings.Contains(got, "the route of a.test/oauth2 was removed") {
+		t.Errorf("without it: %q", got)
+	}
+	create("login2", "a.test", `,"skep.http.path":"/oauth2"`)
+	if got := errorOfWiki(); got != "" {
+		t.Errorf("with another: %q", got)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"skep/admin/api"
+	"skep/store/httproute"
 	"skep/store/httpspec"
 	"skep/store/object"
 )
@@ -74,15 +75,20 @@ func (v *httpViewer) noteOlderNodes() {
 // are deployed in any order, so the deploy can't refuse them.
 func (v *httpViewer) noteAuthorizers() {
 	for i, served := range v.routes {
-		if err := v.checkAuthorizer(served.route); err != nil && v.status.Routes[i].Error == "" {
+		if err := v.checkAuthorizer(served.service, served.route); err != nil && v.status.Routes[i].Error == "" {
 			v.status.Routes[i].Error = err.Error()
 		}
 	}
 }
 
-func (v *httpViewer) checkAuthorizer(r *httpspec.Route) error {
+func (v *httpViewer) checkAuthorizer(service string, r *httpspec.Route) error {
 	if r.AuthHost == "" {
 		return nil
+	}
+	if svc, err := v.State.Services.Find(service); err == nil {
+		if gone, lacks := httproute.LacksAuthorizer(v.State, svc, r); lacks {
+			return fmt.Errorf("label %s: the route of %s%s was removed, so nobody is admitted", r.Label("forward-auth"), r.AuthHost, gone)
+		}
 	}
 	path, _, _ := strings.Cut(r.AuthTarget, "?")
 	var best *httpspec.Route

@@ -23,6 +23,7 @@ import (
 	"skep/store/cron"
 	"skep/store/errkind"
 	"skep/store/homes"
+	"skep/store/httproute"
 	"skep/store/ident"
 	"skep/store/object"
 	"skep/store/startorder"
@@ -266,6 +267,9 @@ func (a *API) rollBack(ctx context.Context, seen *store.Snapshot, svc *object.Se
 			return err
 		}
 		o := store.RollbackService(tx, old, false, "manually requested rollback", time.Now())
+		if err := httproute.KeepGuarded(tx, old, o); err != nil {
+			return err
+		}
 		cron.Changed(old, o, false, time.Now())
 		hostaccess.MarkMounted(tx, old.Spec, o.Spec)
 		if changesWork(s, old, o.Spec) && hostaccess.Restricts(ctx, o.Spec) {
@@ -322,6 +326,9 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 			return err
 		}
 		o := store.UpdateService(tx, old, spec, auth)
+		if err := httproute.KeepGuarded(tx, old, o); err != nil {
+			return err
+		}
 		grantOptions(tx, old, o)
 		mark(tx)
 		hostaccess.MarkMounted(tx, old.Spec)
@@ -360,7 +367,7 @@ func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
 		for _, n := range homes.Mark(s, o) {
 			tx.Update(n)
 		}
-		return nil
+		return httproute.KeepGuarded(tx, o, nil)
 	})
 	if err == nil && hasFile {
 		sweepStackFiles(r.Context(), a.State)

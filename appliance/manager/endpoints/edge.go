@@ -1,6 +1,7 @@
 package endpoints
 
 import (
+	"maps"
 	"slices"
 
 	"skep/appliance/wire"
@@ -26,10 +27,12 @@ type edge struct {
 	// settings are those that the facts were derived with; nil while the proxy is not enabled.
 	settings *object.Proxy
 	proxies  map[string]bool // the nodes that are to run it
+	// guarded has the services whose facts depend on the routes of others.
+	guarded map[store.Key]bool
 }
 
 func newEdge() edge {
-	return edge{common: newFeed(), routes: newFeed(), olderRoutes: newFeed(), facts: map[store.Key][]factKey{}, proxies: map[string]bool{}}
+	return edge{common: newFeed(), routes: newFeed(), olderRoutes: newFeed(), facts: map[store.Key][]factKey{}, proxies: map[string]bool{}, guarded: map[store.Key]bool{}}
 }
 
 // followEdge updates the facts that the changed objects give.
@@ -49,7 +52,14 @@ func (r *round) followEdge(keys []store.Key) {
 			r.proxyOn(k.ID)
 		case object.KindSecret:
 			everyService = everyService || r.edge.settings != nil
-		case object.KindService, object.KindProxy, object.KindCertificate, object.KindAddress:
+		case object.KindService:
+			dirty[k] = true
+			delete(r.edge.guarded, k)
+			if svc, ok := r.snap.Services.Get(k.ID); ok && len(svc.AuthPaths) > 0 {
+				r.edge.guarded[k] = true
+			}
+			maps.Copy(dirty, r.edge.guarded)
+		case object.KindProxy, object.KindCertificate, object.KindAddress:
 			dirty[k] = true
 		default:
 		}

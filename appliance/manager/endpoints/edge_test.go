@@ -94,6 +94,28 @@ func TestState_ClosesRoutesWithOptionsForOlderProxies(t *testing.T) {
 	}
 }
 
+func TestState_ClosesARouteWhileItsLoginServiceIsGone(t *testing.T) {
+	w, f := edgeWorld(t), currentFollower("n1")
+	wiki, wikiRevision := site("wiki", "b.test")
+	wiki.Spec.Labels["skep.http.forward-auth"] = "https://a.test/oauth2/auth"
+	wiki.AuthPaths = map[string]string{"a.test/oauth2/auth": "/oauth2"}
+	pages, pagesRevision := site("pages", "a.test")
+	w.put(wiki, wikiRevision, pages, pagesRevision, edgeProxy(true))
+	asks := func() string {
+		w.follow()
+		return f.hear(t, w.state).Edge["service/wiki"].Routes.Routes[0].Spec.AuthHost
+	}
+	if got := asks(); got != "removed.invalid" {
+		t.Errorf("without the login service it asks %q", got)
+	}
+	login, loginRevision := site("login", "a.test")
+	login.Spec.Labels["skep.http.path"] = "/oauth2"
+	w.put(login, loginRevision)
+	if got := asks(); got != "a.test" {
+		t.Errorf("with the login service it asks %q", got)
+	}
+}
+
 // A node that has followed all changes has what a new leader would send it.
 func TestState_FollowsTheEdgeAsItWouldBegin(t *testing.T) {
 	w, rng := edgeWorld(t), rand.New(rand.NewPCG(26, 1))

@@ -10,6 +10,9 @@ import (
 	"skep/store/object"
 )
 
+// noHost has no route, so a proxy of any version that is to ask it admits nobody.
+const noHost = "removed.invalid"
+
 // routeFacts returns the HTTP routes of a service, and the certificates that they have from secrets.
 func routeFacts(snap *store.Snapshot, id string, svc *object.Service) (facts []wire.EdgeFact) {
 	state := httproute.Draft{State: snap}
@@ -17,6 +20,9 @@ func routeFacts(snap *store.Snapshot, id string, svc *object.Service) (facts []w
 	for _, r := range httproute.Routes(snap, svc) {
 		route := wire.Route{Spec: r}
 		route.Users, _ = state.Users(svc.Spec.Annotations, &r) // without users nobody is admitted
+		if _, lacks := httproute.LacksAuthorizer(snap, svc, &r); lacks {
+			route.Spec.AuthHost = noHost
+		}
 		if r.TLS == httpspec.FromSecret {
 			route.Spec.Secret = ""
 			if pair, err := state.KeyPair(svc.Spec.Annotations, &r); err == nil {
