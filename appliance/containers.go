@@ -75,6 +75,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		WasStopped: n.containers.WasStopped,
 		Resources:  n.host.GenericResources(),
 		Within:     link.Within,
+		LeadMesh:   n.network.mesh.LeadTo,
 		Confined:   n.membership.Rehearsal,
 		Description: func(context.Context) (swarm.NodeDescription, error) {
 			return n.host.Describe(n.membership.TLSInfo()), nil

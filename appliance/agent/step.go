@@ -78,6 +78,10 @@ func step(ctx context.Context, t *object.Task, c Controller) (swarm.TaskStatus, 
 // start is the step of a task that is starting.
 func start(ctx context.Context, s swarm.TaskStatus, c Controller) (swarm.TaskStatus, error) {
 	err := c.Start(ctx)
+	if news, starts := errors.AsType[*taskerr.StartingError](err); starts {
+		s.Message = news.Message
+		return addContainerStatus(ctx, s, c), nil
+	}
 	running := move(s, swarm.TaskStateRunning, "started")
 	switch news, runs := errors.AsType[*taskerr.RunningError](err); {
 	case runs:
@@ -123,6 +127,9 @@ func fail(ctx context.Context, s swarm.TaskStatus, state swarm.TaskState, err er
 		return keepState(s, err), errAgain
 	}
 	s.Timestamp, s.State, s.Err = time.Now(), state, err.Error()
+	if object.ServingOf(s) == object.ServesNotYet {
+		s.Message = "starting"
+	}
 	s = addContainerStatus(ctx, s, c)
 	if exit, ok := errors.AsType[*taskerr.ExitError](err); ok {
 		// If Status returned none, the last known status of the container is kept.

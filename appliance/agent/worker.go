@@ -200,7 +200,9 @@ func (w *worker) task() *object.Task {
 	t := *w.assignment.Task
 	t.Status = w.status
 	if object.Rank(t.Status.State) >= object.Rank(swarm.TaskStateRunning) {
-		t.Await = nil // an earlier version could not read the file, and the swarm's level may allow one
+		// An earlier version could not read the file, and the swarm's level may allow one.
+		t.Await = nil
+		t.OwnsNames = false
 	}
 	return &t
 }

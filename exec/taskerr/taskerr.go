@@ -43,3 +43,8 @@ type RunningError struct {
 }
 
 func (r *RunningError) Error() string { return r.Message }
+
+// StartingError is no failure either. It gives a task that is still starting a message.
+type StartingError struct{ Message string }
+
+func (s *StartingError) Error() string { return s.Message }

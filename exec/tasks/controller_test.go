@@ -176,18 +176,31 @@ func TestStart_WaitsUntilTheTaskListens(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := controller(t, tt.box, tt.port)
 				began := time.Now()
-				if err := c.Start(t.Context()); !runs(err) || time.Since(began) != tt.want {
+				if err := start(t, c); !runs(err) || time.Since(began) != tt.want {
 					t.Errorf("after %v: %v; want %v", time.Since(began), err, tt.want)
 				}
 				c = controller(t, tt.box, tt.port)
 				c.a.Task.Ports[0].PublishMode = swarm.PortConfigPublishModeHost
 				began = time.Now()
-				if err := c.Start(t.Context()); !runs(err) || time.Since(began) != tt.want {
+				if err := start(t, c); !runs(err) || time.Since(began) != tt.want {
 					t.Errorf("on its node's port, after %v: %v; want %v", time.Since(began), err, tt.want)
 				}
 			})
 		})
 	}
+}
+
+// start starts a task as the agent does, which goes on after the task has said that it waits for its ports.
+func start(t *testing.T, c *Controller) error {
+	t.Helper()
+	began := time.Now()
+	err := c.Start(t.Context())
+	if _, waits := errors.AsType[*taskerr.StartingError](err); waits != (time.Since(began) >= nameAfter) || time.Since(began) > time.Second {
+		t.Errorf("after %v: %v", time.Since(began), err)
+	} else if waits {
+		return c.Start(t.Context())
+	}
+	return err
 }
 
 func runs(err error) bool {
@@ -220,7 +233,7 @@ func TestStart_WaitsWithoutALimitForWhatIsNeeded(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := controller(t, tt.box, tt.published)
 			c.a.Revision.Routed, c.a.Task.Await = tt.routed, tt.await
-			err := c.Start(t.Context())
+			err := start(t, c)
 			if !strings.Contains(fmt.Sprint(err), tt.want) || errors.Is(err, taskerr.ErrTemporary) != (tt.want == waits) {
 				t.Errorf("%s: %v", name, err)
 			}

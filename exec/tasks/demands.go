@@ -21,6 +21,8 @@ type demands struct {
 	checks []object.Check
 	// address is the task's in the routing mesh, if it has one.
 	address netip.Addr
+	// named is set if the task is on a network with names.
+	named bool
 }
 
 // demandsOf returns the demands on a task. One that has passed a health check has proved itself
@@ -31,6 +33,7 @@ func demandsOf(a *object.Assignment, healthy bool) (d demands) {
 	}
 	host, mesh := splitPorts(a)
 	d.address = meshAddress(a)
+	d.named = len(a.Revision.Spec.Networks) > 0
 	d.ports = slices.Concat(servable(host, netip.Addr{}), servable(mesh, d.address))
 	if d.address.IsValid() {
 		d.checks = a.Revision.Checks

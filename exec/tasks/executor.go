@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -39,6 +40,8 @@ type Executor struct {
 	WasStopped func(name string) bool
 	// Within runs f on a thread in the network namespace at a path.
 	Within func(path string, f func() error) error
+	// LeadMesh leads the routing mesh to a socket of the container in that namespace. It may be nil.
+	LeadMesh func(ctx context.Context, namespace string, udp bool, socket netip.AddrPort) error
 
 	// choosing is held from the choice of a task's resources until its container exists.
 	choosing sync.Mutex

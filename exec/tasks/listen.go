@@ -27,10 +27,18 @@ const (
 // hang because one is opened late, or never. From then on its status says what it still lacks.
 const listenTimeout = 10 * time.Second
 
+// nameAfter is how long a task waits for its ports before it says so. The leader may then give it the
+// name of its service. Most programs listen sooner, and cost the swarm no further status.
+const nameAfter = 500 * time.Millisecond
+
 // hearing is what a controller knows of its container's ports and health.
 type hearing struct {
 	// began is when it first waited for them.
 	began time.Time
+	// saidNotYet is set once the status says that it waits for its ports.
+	saidNotYet bool
+	// led are the sockets that the mesh was led to.
+	led []ServedPort
 	// lacks is the error that the status of the starting task was last given.
 	lacks string
 	// serving is what the task's status says of its ports.
@@ -57,8 +65,8 @@ func (h *hearing) news() error {
 	return &taskerr.RunningError{Message: h.serving.Message(), Trouble: h.trouble}
 }
 
-// awaitServing returns when the container meets its demands, or has ended. Its error is temporary
-// if it only has news of what the container lacks.
+// awaitServing returns when the container meets its demands, or has ended. Its error is temporary,
+// or a *taskerr.StartingError, if it only has news of what the container lacks.
 func (c *Controller) awaitServing(ctx context.Context, healthy bool) error {
 	d := demandsOf(c.a, healthy)
 	if len(d.ports) == 0 || healthy && len(d.needs)+len(d.checks) == 0 {
@@ -85,6 +93,10 @@ func (c *Controller) awaitServing(ctx context.Context, healthy bool) error {
 				wait = checkInterval
 			}
 		}
+		if d.named && !c.heard.saidNotYet && time.Since(c.heard.began) >= nameAfter {
+			c.heard.saidNotYet = true
+			return &taskerr.StartingError{Message: object.ServesNotYet.Message()}
+		}
 		if left > 0 {
 			wait = min(wait, left)
 		}
@@ -104,9 +116,13 @@ func (c *Controller) sockets(ctx context.Context) (pid int, open Sockets, err er
 		return 0, nil, finished(c.exitOf(ctx, in.State))
 	}
 	if open, err = ReadSockets(in.State.Pid); err != nil {
-		err = fmt.Errorf("read sockets: %w", err)
+		return 0, nil, fmt.Errorf("read sockets: %w", err)
 	}
-	return in.State.Pid, open, err
+	if open, err = c.leadMesh(ctx, in.State.Pid, open); err != nil {
+		// The status says which port is not served, and the next look tries again.
+		c.logger.DebugContext(ctx, "could not lead the mesh to a socket", "err", err)
+	}
+	return in.State.Pid, open, nil
 }
 
 // finished returns the error for a container that has ended before it counted as running. Without

@@ -36,6 +36,8 @@ func endpoints(a *object.Assignment) (ports []endpoint.Port, overlays []endpoint
 		o.Options = config.DriverOpts
 		if last := i == len(a.Task.Networks)-1; last && len(mesh) > 0 && !named {
 			o.Ingress, o.Ports = true, mesh
+		} else if a.Task.OwnsNames {
+			o.OwnNames = append([]string{a.Revision.Service.Name}, n.Aliases...)
 		}
 		overlays = append(overlays, o.Clone())
 	}

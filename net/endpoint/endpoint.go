@@ -47,6 +47,8 @@ type Overlay struct {
 	// Addresses are one for each family of the network, with the subnet's length.
 	Addresses []netip.Prefix
 	Aliases   []string `json:",omitempty"`
+	// OwnNames resolve to Addresses inside the container, whatever they mean to others.
+	OwnNames []string `json:",omitempty"`
 	// Interface names the device inside the container; empty means by the order of the
 	// networks.
 	Interface string  `json:",omitempty"`
@@ -151,6 +153,7 @@ func OverlayMAC(addrs []netip.Addr) net.HardwareAddr {
 // Clone is a copy that shares nothing with o.
 func (o Overlay) Clone() Overlay {
 	o.Addresses, o.Aliases, o.Ports = slices.Clone(o.Addresses), slices.Clone(o.Aliases), slices.Clone(o.Ports)
+	o.OwnNames = slices.Clone(o.OwnNames)
 	o.Options = maps.Clone(o.Options)
 	return o
 }

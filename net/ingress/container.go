@@ -52,7 +52,7 @@ func (m *Mesh) Join(ctx context.Context, config Container) error {
 	defer func() { <-c.lock }()
 	c.config = config
 	// The table may be that of another container, which had the same path.
-	c.table = table{wanted: planContainer(config)}
+	c.table = table{}
 	if _, err := c.ensure(c.table.set); err != nil {
 		return fmt.Errorf("join the mesh: %w", err)
 	}
@@ -68,6 +68,11 @@ func (c *attachedContainer) ensure(set func(*nft.Conn) error) (changed bool, err
 				return err
 			}
 		}
+		listeners, err := link.RoutedReplies(routeTable, listenerPriority)
+		if err != nil {
+			return err
+		}
+		c.table.wanted = planContainer(c.config, listeners)
 		if err = set(conn); err != nil {
 			return err
 		}

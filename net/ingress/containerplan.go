@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"golang.org/x/sys/unix"
 
+	"skep/net/link"
 	"skep/net/nft"
 	"skep/net/publish"
 )
@@ -45,19 +46,21 @@ const (
 // A connection to a wire port goes to the port that the container listens on. Two
 // nodes may send it connections from the same client's address and port. The empty nat
 // chain at input makes the kernel change the port of the second one, and only then.
-func planContainer(c Container) nft.Table {
+func planContainer(c Container, listeners []link.Listener) nft.Table {
 	var r nft.Rule
 	self := netip.PrefixFrom(c.Address.Addr(), 32)
 	in := r.IfName(c.Interface)
 	sender := []nft.Part{nft.SourceIPv4, nft.SourcePort, nft.DestPort}
-	return nft.Table{
+	answers := append(fromListeners(listeners),
+		r.Proto(unix.IPPROTO_UDP).NotFrom(self).In("senders", nft.DestIPv4, nft.DestPort, nft.SourcePort).SetSource(self.Addr()))
+	t := nft.Table{
 		Name: meshTable,
 		Maps: []nft.Map{
 			{Name: "targets", Key: "inet_proto . inet_service", Elements: targetsOf(c)},
 			{Name: "senders", Key: "ipv4_addr . inet_service . inet_service", Timeout: udpTimeout},
 		},
 		Chains: []nft.Chain{
-			nft.BaseChain("prerouting", "nat", nft.Prerouting, -100, redirects(c)...),
+			nft.BaseChain("prerouting", "nat", nft.Prerouting, -100, redirects(c, listeners)...),
 			nft.BaseChain("filter", "filter", nft.Input, 0,
 				// The address is reached by the ingress network's device only.
 				r.NotIfName(c.Interface).NotIfName("lo").To(self).Drop(),
@@ -72,25 +75,27 @@ func planContainer(c Container) nft.Table {
 			// that leads to the client.
 			nft.BaseChain("remember", "filter", nft.Input, 110,
 				in.Proto(unix.IPPROTO_UDP).Remember("senders", sender...)),
-			nft.BaseChain("answer", "route", nft.Output, -300,
-				r.Proto(unix.IPPROTO_UDP).NotFrom(self).
-					In("senders", nft.DestIPv4, nft.DestPort, nft.SourcePort).SetSource(self.Addr())),
+			nft.BaseChain("answer", "route", nft.Output, -300, answers...),
 		},
 	}
+	if len(listeners) > 0 { // the node checks the ports from within the container
+		t.Chains = append(t.Chains, nft.BaseChain("output", "nat", nft.Output, -100, toListeners(c, r, listeners)...))
+	}
+	return t
 }
 
 // redirects returns the rules that redirect wire ports to the container's ports. They
 // do not apply to other containers on the network, which must not use wire ports.
-func redirects(c Container) []nft.Rule {
+func redirects(c Container, listeners []link.Listener) []nft.Rule {
 	var out []nft.Rule
 	in := nft.Rule{}.IfName(c.Interface).To(netip.PrefixFrom(c.Address.Addr(), 32)).NotFrom(c.Subnet.Masked())
 	for _, p := range portsOf(c) {
 		if first, ok := WirePort(p.Index, 1); ok {
 			out = append(out, in.Proto(p.nodePort().Number()).Masked(nft.DestPort, indexBits, first&indexBits).
-				Translate([]nft.Target{{Address: c.Address.Addr(), Port: p.Target}}))
+				Translate(destination(c, p, listeners)))
 		}
 	}
-	return out
+	return append(out, toListeners(c, nft.Rule{}.IfName(c.Interface).From(routers()), listeners)...)
 }
 
 func targetsOf(c Container) []nft.Element {

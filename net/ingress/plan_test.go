@@ -75,7 +75,7 @@ func TestMeshPlan_Golden(t *testing.T) {
 			{Protocol: network.TCP, Target: 90, Index: 40},
 			{Protocol: network.SCTP, Target: 91, Index: 2},
 		},
-	}).String())
+	}, nil).String())
 	var b strings.Builder
 	for _, x := range r.services {
 		b.WriteString(string(x.Protocol) + " " + netip.AddrPortFrom(x.Address, x.Port).String() + "\n")
@@ -124,10 +124,10 @@ func TestMeshPlan_KernelAgrees(t *testing.T) {
 		{planRouter(c, s, nil), planRouter(c, boundState(), nil)},
 		{planRouter(c, s, nil), planRouter(c, s, s.route(c.Sandbox).snat)},
 		{planSteering(empty), planSteering(s)},
-		{planContainer(Container{Interface: "eth1", Address: netip.MustParsePrefix("10.0.0.10/24"), Subnet: s.Subnets[0]}), planContainer(Container{
+		{planContainer(Container{Interface: "eth1", Address: netip.MustParsePrefix("10.0.0.10/24"), Subnet: s.Subnets[0]}, nil), planContainer(Container{
 			Interface: "eth1", Address: netip.MustParsePrefix("10.0.0.10/24"), Subnet: s.Subnets[0],
 			Ports: []ContainerPort{{Protocol: network.TCP, Target: 80}, {Protocol: network.UDP, Target: 53, Index: 39}},
-		})},
+		}, nil)},
 	} {
 		one := table{wanted: pair[0]}
 		for _, want := range []nft.Table{pair[0], pair[1], pair[0]} {

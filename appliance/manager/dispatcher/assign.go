@@ -148,7 +148,8 @@ func needsOf(snap *store.Snapshot, node string, format object.Format, held func(
 			continue
 		}
 		// A node keeps its tasks on its disk, where the version of a downgrade has to read them.
-		needed.add(object.OlderForm(withAwait(snap, t, rev, format)), string(t.DesiredState))
+		sent := withNames(snap, withAwait(snap, t, rev, format), rev, format)
+		needed.add(object.OlderForm(sent), string(t.DesiredState))
 		needed.addRevision(snap, rev)
 		// A task that has ended, or is told to, no longer needs its secrets and configs.
 		if !object.Ended(t.Status.State) && !object.Ended(t.DesiredState) {

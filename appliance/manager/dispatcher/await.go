@@ -8,17 +8,19 @@ import (
 
 	"skep/appliance/manager/replace"
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
 // withAwait returns a task as it is sent to a node of a format level. In an update, it has to serve
-// what the task before it did, however long that takes.
+// what the task before it did, however long that takes, while another task serves in its place.
 func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision, node object.Format) *object.Task {
 	starts := object.Rank(t.Status.State) < object.Rank(swarm.TaskStateRunning)
 	if !starts || len(t.Ports)+len(rev.Routed) == 0 || node < awaitFormat {
 		return t
 	}
-	if svc, ok := snap.Services.Get(t.ServiceID); !ok || !replace.UpdateActive(svc.UpdateStatus) {
+	svc, ok := snap.Services.Get(t.ServiceID)
+	if !ok || !replace.UpdateActive(svc.UpdateStatus) {
 		return t
 	}
 	old := predecessor(snap, t)
@@ -26,7 +28,7 @@ func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision, node 
 		return t
 	}
 	// A port that the update publishes for the first time may be one that nothing ever listens on.
-	await := &object.Await{TCP: slices.Clone(rev.Routed), Any: old.Serving == object.ServesSomePorts}
+	await := &object.Await{TCP: slices.Clone(rev.Routed), Any: old.Serving == object.ServesSomePorts || !othersServe(snap, svc, t)}
 	for _, p := range old.Ports {
 		if p.Protocol == network.UDP {
 			await.UDP = append(await.UDP, uint16(p.TargetPort))
@@ -44,6 +46,47 @@ func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision, node 
 	sent.Await = await
 	return &sent
 }
+
+// othersServe reports whether another task of the service goes on running while t starts.
+func othersServe(snap *store.Snapshot, svc *object.Service, t *object.Task) bool {
+	// Of a large service each new task would read all the others. If its tasks do stop all at once,
+	// package endpoints still leads connections to the new ones.
+	const many = 100
+	if running := snap.CountTasks(svc.ID).Running; running == 0 || running > many {
+		return running > many
+	}
+	overlaps := replace.UpdateConfig(svc).Order == swarm.UpdateOrderStartFirst
+	for o := range snap.Tasks.By(store.ByService, svc.ID) {
+		runs := o.Status.State == swarm.TaskStateRunning && o.DesiredState == swarm.TaskStateRunning && !o.IsPreDeploy()
+		if runs && (overlaps || store.SlotOf(o) != store.SlotOf(t)) {
+			return true
+		}
+	}
+	return false
+}
+
+// withNames returns a task as it is sent to a node of a format level. Under Compose, the name of a
+// service is that of its container, and a program may listen at it. A virtual address can't be bound.
+func withNames(snap *store.Snapshot, t *object.Task, rev *object.Revision, node object.Format) *object.Task {
+	starts := object.Rank(t.Status.State) < object.Rank(swarm.TaskStateRunning)
+	if !starts || rev.Service.Labels[labelspec.Stack] == "" || t.IsPreDeploy() || node < namesFormat {
+		return t
+	}
+	svc, ok := snap.Services.Get(t.ServiceID)
+	if !ok {
+		return t
+	}
+	// Replicas may use the name to find each other.
+	if m := svc.Spec.Mode.Replicated; m == nil || m.Replicas != nil && *m.Replicas > 1 {
+		return t
+	}
+	sent := *t
+	sent.OwnsNames = true
+	return &sent
+}
+
+// namesFormat is the level of [object.Task.OwnsNames].
+const namesFormat object.Format = 5
 
 // awaitFormat is the level of the versions that report which ports a task serves, and wait for them.
 const awaitFormat object.Format = 4

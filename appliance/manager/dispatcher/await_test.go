@@ -18,6 +18,7 @@ import (
 type succession struct {
 	service   object.Service
 	old, next object.Task
+	other     object.Task
 	oldNode   object.Node
 	format    object.Format
 }
@@ -29,6 +30,7 @@ func newSuccession() *succession {
 	s.oldNode.ID = "n1"
 	s.oldNode.Description.Engine.Labels = map[string]string{labelspec.Format: "4"}
 	port := swarm.PortConfig{Protocol: network.TCP, TargetPort: 80, PublishedPort: 8080}
+	s.other = object.Task{ID: "other", ServiceID: "web", Slot: 2, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}
 	s.old = object.Task{
 		ID: "old", ServiceID: "web", Slot: 1, NodeID: "n1", SpecVersion: swarm.Version{Index: 1}, RunningSince: 1,
 		Ports: []swarm.PortConfig{port}, Status: swarm.TaskStatus{State: swarm.TaskStateShutdown},
@@ -50,6 +52,7 @@ func TestWithAwait_AsksOfANewTaskWhatTheOldOneServed(t *testing.T) {
 		"a port that is new":      {func(s *succession) { s.next.Ports = append(s.next.Ports, swarm.PortConfig{TargetPort: 81}) }, "&{[80] [] false}"},
 		"a port that is moved":    {func(s *succession) { s.next.Ports[0].TargetPort = 81 }, "&{[80 81] [] true}"},
 		"UDP":                     {func(s *succession) { s.old.Ports[0].Protocol = network.UDP }, "&{[] [80] false}"},
+		"no other task serves":    {func(s *succession) { s.other.DesiredState = swarm.TaskStateShutdown }, "&{[80] [] true}"},
 		"the old one served some": {func(s *succession) { s.old.SetServing(object.ServesSomePorts) }, "&{[80] [] true}"},
 		"the old one served none": {func(s *succession) { s.old.SetServing(object.ServesNoPorts) }, nothing},
 		"the old one never ran":   {func(s *succession) { s.old.RunningSince = 0 }, nothing},
@@ -65,11 +68,34 @@ func TestWithAwait_AsksOfANewTaskWhatTheOldOneServed(t *testing.T) {
 				tx.Create(&s.oldNode)
 				tx.Create(&s.service)
 				tx.Create(&s.old)
+				tx.Create(&s.other)
 			})
 			sent := dispatcher.WithAwait(local.Snapshot(), &s.next, &object.Revision{}, s.format)
 			if got := fmt.Sprint(sent.Await); got != c.want {
 				t.Errorf("got %s, want %s", got, c.want)
 			}
 		})
+	}
+}
+
+func TestWithNames_OnlyTheOneTaskOfAStacksServiceOwnsThem(t *testing.T) {
+	for name, c := range map[string]struct {
+		stack    string
+		replicas uint64
+		node     object.Format
+		want     bool
+	}{
+		"one task":           {"shop", 1, object.CurrentFormat, true},
+		"replicas":           {"shop", 2, object.CurrentFormat, false},
+		"no stack":           {"", 1, object.CurrentFormat, false},
+		"an earlier version": {"shop", 1, 4, false},
+	} {
+		s, local := newSuccession(), storetest.New(t)
+		s.service.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &c.replicas}
+		local.Write(t, func(tx *store.Tx) { tx.Create(&s.service) })
+		rev := &object.Revision{Service: swarm.Annotations{Labels: map[string]string{labelspec.Stack: c.stack}}}
+		if got := dispatcher.WithNames(local.Snapshot(), &s.next, rev, c.node).OwnsNames; got != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
 	}
 }

@@ -16,3 +16,6 @@ func (d *Dispatcher) Paused(pause time.Duration) {
 
 // WithAwait returns a task as it is sent to a node.
 var WithAwait = withAwait
+
+// WithNames returns a task as it is sent to a node.
+var WithNames = withNames

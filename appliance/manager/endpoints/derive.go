@@ -42,8 +42,9 @@ func down(snap *store.Snapshot, node string) bool {
 	return !ok || n.Status.State == swarm.NodeStateDown
 }
 
-// taskEndpoints returns a task's endpoints, one for each of its networks.
-func taskEndpoints(snap *store.Snapshot, t *object.Task) (out []wire.Endpoint) {
+// taskEndpoints returns a task's endpoints, one for each of its networks. unserved is set if its
+// service has no running task.
+func taskEndpoints(snap *store.Snapshot, t *object.Task, unserved bool) (out []wire.Endpoint) {
 	if len(t.Networks) == 0 {
 		return nil
 	}
@@ -56,6 +57,7 @@ func taskEndpoints(snap *store.Snapshot, t *object.Task) (out []wire.Endpoint) {
 		service = rev.Service.Name
 	}
 	names := taskNames(snap, t, rev)
+	standsIn := unserved && waitsForPorts(t)
 	for _, n := range t.Networks {
 		e := wire.Endpoint{
 			Network: n.ID, ID: t.ID, Service: t.ServiceID, Node: t.NodeID, State: s,
@@ -64,9 +66,12 @@ func taskEndpoints(snap *store.Snapshot, t *object.Task) (out []wire.Endpoint) {
 		if t.IsPreDeploy() { // like a container without a name, it gets none of the service's traffic
 			e.Service, e.Names = "", nil
 		}
+		early := standsIn || namedFromStart(t, rev)
 		if isIngress(snap, n.ID) {
 			e.Ports = append(meshPorts(t.Ports), routedPorts(rev)...)
-		} else if s == wire.EndpointPrepared && namedFromStart(t, rev) {
+			early = standsIn && mayServeSome(t, rev)
+		}
+		if s == wire.EndpointPrepared && early {
 			e.State = wire.EndpointActive
 		}
 		out = append(out, e)

@@ -190,14 +190,15 @@ func (r *round) put(network string, k factKey, item *wire.NetworkItem) bool {
 	return false
 }
 
-// updateContainer updates one task or standalone container.
-func (r *round) updateContainer(k store.Key) {
+// updateContainer updates one task or standalone container. It returns the tasks that depend on the change.
+func (r *round) updateContainer(k store.Key) (affected map[store.Key]bool) {
 	var want []wire.Endpoint
-	running, stopping := false, false
+	var running, stopping, waits bool
 	switch k.Kind {
 	case object.KindTask:
 		if t, ok := r.snap.Tasks.Get(k.ID); ok {
-			want = taskEndpoints(r.snap, t)
+			want = taskEndpoints(r.snap, t, r.waiting.running[t.ServiceID] == 0)
+			waits = waitsForPorts(t)
 			running = t.Status.State == swarm.TaskStateRunning
 			stopping = running && stops(t)
 		}
@@ -223,11 +224,14 @@ func (r *round) updateContainer(k store.Key) {
 		now.active = r.version // an earlier leader may have sent it as active
 	}
 	now.stopping = stopping
+	now.serves = running && now.state == wire.EndpointActive && now.service != ""
+	now.waits = waits && now.service != ""
 	if r.attached[k] = now; len(now.networks) == 0 {
 		delete(r.attached, k)
 	} else if stopping && (r.first || !was.stopping && was.active > 0) {
 		r.changed.Stops = append(r.changed.Stops, Stop{Task: k.ID, Node: now.node, Networks: now.networks, Active: now.active, Drained: now.drained})
 	}
+	return r.waiting.note(k, was, now)
 }
 
 // since fills in the versions at which the container became active and began to drain;

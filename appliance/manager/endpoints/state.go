@@ -13,7 +13,7 @@
 // not sent.
 //
 // An endpoint is sent when it has addresses (prepared), becomes active when its task
-// runs, and draining before the task's node receives the stop. Host names of tasks are
+// runs (or earlier: waiting.go), and draining before the task's node receives the stop. Host names of tasks are
 // expanded here, but only from templates that name and compare fields: a loop or printf
 // could block the leader, so other names are known to the container alone.
 package endpoints
@@ -48,6 +48,7 @@ type State struct {
 	// network, and are not among the hosts.
 	unconnected map[string]bool
 	edge        edge
+	waiting     waiting
 }
 
 // counts are numbers of endpoints, by service or node and by network.
@@ -93,6 +94,8 @@ type attachedContainer struct {
 	// drain; 0 if it was not, or does not.
 	active, drained uint64
 	stopping        bool // it is a task that runs and is to stop
+	// serves and waits are set for the tasks that [waiting] counts.
+	serves, waits bool
 }
 
 // Changes is the result of [State.Follow].
@@ -125,7 +128,7 @@ func NewState() *State {
 		hosts: newFeed(), up: map[string]bool{}, infos: map[string]object.NodeInfo{},
 		networks: map[string]*overlay{}, ingress: map[string]bool{}, unconnected: map[string]bool{},
 		attached: map[store.Key]*attachedContainer{}, services: map[string]map[string]bool{}, uses: counts{}, on: counts{},
-		edge: newEdge(),
+		edge: newEdge(), waiting: waiting{running: map[string]int{}, tasks: map[string]map[store.Key]bool{}},
 	}
 }
 
@@ -179,9 +182,7 @@ func (b *State) Follow(ch store.Changes) Changes {
 		default:
 		}
 	}
-	for k := range r.dirtyAttached {
-		r.updateContainer(k)
-	}
+	r.updateContainers()
 	for id := range r.dirtyServices {
 		r.service(id)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 
 	"skep/exec/containers/record"
@@ -52,6 +53,15 @@ func Hosts(r *record.Container, at endpoint.Attachment) []byte {
 	for _, p := range ownAddresses(at) {
 		if p.Addr().Is4() || !r.DisablesIPv6() {
 			fmt.Fprintf(&b, "%s\t%s\n", p.Addr(), ownNames(r))
+		}
+	}
+	for _, o := range at.Overlays {
+		// An alias is any text of a client, and must not begin a line of its own.
+		names := slices.DeleteFunc(slices.Clone(o.OwnNames), func(name string) bool { return strings.ContainsAny(name, " \t\r\n#") })
+		for _, p := range o.Addresses {
+			if len(names) > 0 && (p.Addr().Is4() || !r.DisablesIPv6()) {
+				fmt.Fprintf(&b, "%s\t%s\n", p.Addr(), strings.Join(names, " "))
+			}
 		}
 	}
 	return b.Bytes()

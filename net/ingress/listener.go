@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package ingress
+
+// A program that listens at its host name binds the container's address on another network, while
+// the mesh leads to the address on the ingress network. Such a port is translated once more, and a
+// routing rule sends its replies back into the mesh. That rule is also the only record: it lasts as
+// long as the container, and any process that sets up the namespace finds it.
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"skep/net/link"
+	"skep/net/nft"
+)
+
+// listenerPriority is that of the rules for the replies of such listeners.
+const listenerPriority = rulePriority - 1
+
+// LeadTo leads what arrives for a port of a container to a socket that is bound to another address
+// of that container. namespace is any path of its network namespace. LeadTo is idempotent.
+func (m *Mesh) LeadTo(ctx context.Context, namespace string, udp bool, socket netip.AddrPort) error {
+	l := link.Listener{Protocol: unix.IPPROTO_TCP, AddrPort: socket}
+	if udp {
+		l.Protocol = unix.IPPROTO_UDP
+	}
+	inode, err := inodeOf(namespace)
+	if err == nil {
+		err = link.Within(namespace, func() error { return link.RouteReplies(l, routeTable, listenerPriority) })
+	}
+	if err != nil {
+		return fmt.Errorf("lead the mesh to %s: %w", socket, err)
+	}
+	m.mu.Lock()
+	containers := slices.Collect(maps.Values(m.containers))
+	m.mu.Unlock()
+	for _, c := range containers {
+		if c.inode != inode {
+			continue
+		}
+		if _, _, err := c.repair(ctx); err != nil {
+			return fmt.Errorf("lead the mesh to %s: %w", socket, err)
+		}
+	}
+	return nil
+}
+
+// destination returns where a port's connections go: to its listener, or else to the container's
+// address on the ingress network.
+func destination(c Container, p ContainerPort, listeners []link.Listener) []nft.Target {
+	to := nft.Target{Address: c.Address.Addr(), Port: p.Target}
+	for _, l := range listeners {
+		if l.Protocol == p.nodePort().Number() && l.Port() == p.Target {
+			to.Address = l.Addr()
+		}
+	}
+	return []nft.Target{to}
+}
+
+// toListeners returns the rules that lead to listeners what matches r and comes straight to their ports.
+func toListeners(c Container, r nft.Rule, listeners []link.Listener) (rules []nft.Rule) {
+	r = r.To(netip.PrefixFrom(c.Address.Addr(), 32))
+	for _, l := range listeners {
+		rules = append(rules, r.Proto(l.Protocol).DestinationPort(l.Port()).Translate([]nft.Target{{Address: l.Addr(), Port: l.Port()}}))
+	}
+	return rules
+}
+
+// fromListeners returns the rules that leave the source of their replies to connection tracking.
+func fromListeners(listeners []link.Listener) (rules []nft.Rule) {
+	for _, l := range listeners {
+		rules = append(rules, nft.Rule{}.From(netip.PrefixFrom(l.Addr(), 32)).Proto(l.Protocol).SourcePort(l.Port()).Accept())
+	}
+	return rules
+}
