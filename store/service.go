@@ -35,16 +35,29 @@ func CreateService(tx *Tx, spec swarm.ServiceSpec, auth *registry.AuthConfig) *o
 // does not replace its tasks. If auth is nil, the stored credentials stay.
 func UpdateService(tx *Tx, old *object.Service, spec swarm.ServiceSpec, auth *registry.AuthConfig) *object.Service {
 	s := old.Clone().(*object.Service)
-	s.PreviousSpec = &old.Clone().(*object.Service).Spec
-	s.PreviousAuth, s.PreviousRestricted = old.Auth, old.Restricted
-	s.PreviousOptions = old.Options
 	s.Options = old.Options && maps.Equal(object.OptionLabels(&old.Spec), object.OptionLabels(&spec))
-	s.PreviousOrder = old.Order
 	s.Spec = object.Copy(spec)
 	if auth != nil {
 		s.Auth = auth
 	}
-	s.UpdateStatus = nil
+	var state swarm.UpdateState
+	if old.UpdateStatus != nil {
+		state = old.UpdateStatus.State
+	}
+	goesOn := state == swarm.UpdateStateUpdating && sameRevision(old, s) && !old.AwaitsPreDeploy()
+	if !goesOn {
+		s.UpdateStatus = nil
+	}
+	// A rollback is to lead to a spec that has worked: not to one whose update has failed, and not to
+	// the one that is being rolled out, if that is sent again.
+	failed := state == swarm.UpdateStatePaused
+	repeated := goesOn && sameEncoding(old.Spec, s.Spec)
+	if old.PreviousSpec == nil || !failed && !repeated {
+		s.PreviousSpec = &old.Clone().(*object.Service).Spec
+		s.PreviousAuth, s.PreviousRestricted = old.Auth, old.Restricted
+		s.PreviousOptions = old.Options
+		s.PreviousOrder = old.Order
+	}
 	put(tx, old, s, time.Now())
 	return s
 }
@@ -153,13 +166,17 @@ func revisionOf(s *object.Service) *object.Revision {
 	}
 }
 
-// sameRevision compares encodings, in which nil and empty are equal.
 func sameRevision(a, b *object.Service) bool {
+	return sameEncoding(withoutHosts(revisionOf(a)), withoutHosts(revisionOf(b)))
+}
+
+// sameEncoding compares encodings, in which nil and empty are equal.
+func sameEncoding[T any](a, b T) bool {
 	var enc [2][]byte
-	for i, s := range []*object.Service{a, b} {
+	for i, v := range []T{a, b} {
 		var err error
-		if enc[i], err = object.Encode(withoutHosts(revisionOf(s))); err != nil {
-			panic(fmt.Sprintf("encode revision of %s: %v", s.ID, err)) // these types always encode
+		if enc[i], err = object.Encode(v); err != nil {
+			panic(fmt.Sprintf("encode %T: %v", v, err)) // these types always encode
 		}
 	}
 	return bytes.Equal(enc[0], enc[1])

@@ -55,6 +55,8 @@ func TestScenarios(t *testing.T) {
 		"secret":       (*world).cmdSecret,
 		"service":      (*world).cmdService,
 		"update":       (*world).cmdUpdate,
+		"verdict":      (*world).cmdVerdict,
+		"level":        (*world).cmdLevel,
 		"rebalance":    (*world).cmdRebalance,
 		"delete":       (*world).cmdRemove,
 		"pass":         (*world).cmdPass,

@@ -54,6 +54,24 @@ func (w *world) cmdUpdate(ts *testscript.TestScript, args []string) {
 	synctest.Wait()
 }
 
+// cmdLevel raises the swarm's format level.
+func (w *world) cmdLevel(*testscript.TestScript, []string) { w.raiseLevel() }
+
+// cmdVerdict does the judge's part for the running tasks of the current revision: verdict NAME REASON.
+func (w *world) cmdVerdict(ts *testscript.TestScript, args []string) {
+	s := w.service(ts, args[0])
+	w.store.Write(w.t, func(tx *store.Tx) {
+		for t := range tx.Base().Tasks.By(store.ByService, s.ID) {
+			if t.SpecVersion == s.SpecVersion && t.Status.State == swarm.TaskStateRunning {
+				t = t.Clone().(*object.Task)
+				t.Explain(object.Reason(args[1]), "")
+				tx.Update(t)
+			}
+		}
+	})
+	synctest.Wait()
+}
+
 // cmdRebalance stores the request to rebalance a service: rebalance NAME.
 func (w *world) cmdRebalance(ts *testscript.TestScript, args []string) {
 	w.raiseLevel()

@@ -62,11 +62,9 @@ func (s *slot) wanted() bool {
 	return slices.ContainsFunc(s.attempts, (*attempt).wanted)
 }
 
-func (s *slot) running() bool {
-	return slices.ContainsFunc(s.attempts, func(a *attempt) bool {
-		return a.wanted() && a.Status.State == swarm.TaskStateRunning
-	})
-}
+func (a *attempt) runs() bool { return a.wanted() && a.Status.State == swarm.TaskStateRunning }
+
+func (s *slot) running() bool { return slices.ContainsFunc(s.attempts, (*attempt).runs) }
 
 // newest returns the latest task that counts.
 func (s *slot) newest() *attempt {

@@ -1,6 +1,9 @@
 package orchestrator
 
 import (
+	"slices"
+	"time"
+
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/loop"
@@ -31,6 +34,9 @@ func (r *round) update() {
 		r.rollBack(step.Rollback)
 		return
 	}
+	for _, s := range slots {
+		r.endTrial(s, step.Status)
+	}
 	for _, i := range step.Replace {
 		r.replace(slots[i])
 	}
@@ -54,9 +60,12 @@ func (r *round) rollBack(reason string) {
 // describe returns what the updater needs to know about a slot.
 func (r *round) describe(s *slot) replace.Slot {
 	u := replace.Slot{Dirty: true, Live: s.running()}
-	for _, a := range s.attempts {
+	for i, a := range s.attempts {
 		if a.wanted() && a.Reason == object.ReasonFailsRequests {
 			u.Failing = true
+		}
+		if a.runs() && r.shaky(s, i) {
+			u.Shaky = true
 		}
 		if r.dirty(a.Task) {
 			continue
@@ -72,8 +81,18 @@ func (r *round) describe(s *slot) replace.Slot {
 	return u
 }
 
+// shaky reports whether the slot's i-th task, which runs, is worth less than others that do. One that
+// crashes again and again runs for a moment each time.
+func (r *round) shaky(s *slot, i int) bool {
+	const recently = time.Minute
+	a := s.attempts[i]
+	restarted := i > 0 && replace.Died(s.attempts[i-1].Task) && s.attempts[i-1].SpecVersion == a.SpecVersion
+	young := a.RunningSince > r.svc.UpdatedAt.Add(-recently).UnixNano()
+	return restarted && young || a.Reason == object.ReasonUnhealthy || a.Reason.InDoubt() || a.Serving == object.ServesNoPorts
+}
+
 // stopReplaced stops the other tasks of a slot that has an up-to-date task. With start-first, it
-// waits until that task runs.
+// waits until that task runs and, if its requests are judged, until it has passed.
 func (r *round) stopReplaced(s *slot) {
 	keep := r.successor(s)
 	if keep == nil {
@@ -82,10 +101,48 @@ func (r *round) stopReplaced(s *slot) {
 	if r.held(keep) || r.startFirst() && keep.Status.State != swarm.TaskStateRunning {
 		return
 	}
+	if r.onTrial(s, keep) {
+		return
+	}
+	r.keepOnly(s, keep)
+}
+
+func (r *round) keepOnly(s *slot, keep *attempt) {
 	for _, a := range s.attempts {
 		if a != keep && a.wanted() {
 			r.desire(a, swarm.TaskStateShutdown)
 		}
+	}
+}
+
+// onTrial reports whether next runs beside an old task that may yet be the one to stay.
+func (r *round) onTrial(s *slot, next *attempt) bool {
+	serves := func(a *attempt) bool {
+		return a.runs() && !a.moving && r.dirty(a.Task) && a.Reason != object.ReasonFailsRequests
+	}
+	if !next.runs() || !slices.ContainsFunc(s.attempts, serves) {
+		return false
+	}
+	onTrial, until := replace.OnTrial(r.svc, next.Task, r.now)
+	s.dueAt(until)
+	return onTrial
+}
+
+// endTrial chooses between the old and the new task of a slot, if no verdict is to come. status is
+// the one that the update gets in this round, or nil.
+func (r *round) endTrial(s *slot, status *swarm.UpdateStatus) {
+	next := r.successor(s)
+	if next == nil || !r.onTrial(s, next) {
+		return
+	}
+	// [round.holdBack] makes up a pause that has no start.
+	paused := replace.UpdatePaused(status) || r.paused() && r.svc.UpdateStatus.StartedAt != nil
+	failed := next.Reason == object.ReasonFailsRequests
+	switch {
+	case paused, failed && !replace.UpdateActive(r.svc.UpdateStatus):
+		r.desire(next, swarm.TaskStateShutdown)
+	case failed: // the service's settings let the update go on in spite of it
+		r.keepOnly(s, next)
 	}
 }
 

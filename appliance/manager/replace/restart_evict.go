@@ -21,10 +21,16 @@ func Evict(t *object.Task, now time.Time) {
 func Evicted(t *object.Task) bool { return t.Reason == object.ReasonEvicted }
 
 // Reported returns the status to store for a task whose node reported status. An evicted
-// task keeps its message, and ends as rejected. A displaced one keeps its message.
+// task keeps its message, and ends as rejected. A displaced one keeps its message. One that runs keeps
+// what the judge has found: its node knows nothing of that, and reports again to each new leader.
 func Reported(t *object.Task, status swarm.TaskStatus) swarm.TaskStatus {
-	if Displaced(t) {
+	runsOn := status.State == swarm.TaskStateRunning && status.Err == ""
+	hasVerdict := runsOn && t.Reason == object.ReasonFailsRequests
+	if Displaced(t) || hasVerdict {
 		status.Message = t.Status.Message
+	}
+	if hasVerdict || runsOn && t.Reason.InDoubt() {
+		status.Err = t.Status.Err
 	}
 	if !Evicted(t) {
 		return status

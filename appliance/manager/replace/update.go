@@ -34,6 +34,8 @@ type Slot struct {
 	Live bool
 	// Failing: a task of the slot runs, and has failed its requests.
 	Failing bool
+	// Shaky: the task that runs is unhealthy, serves no port, or has only just been restarted.
+	Shaky bool
 	// New are the slot's tasks of the new revision, ended ones included, the oldest first.
 	New []*object.Task
 }
@@ -46,10 +48,15 @@ func (s Slot) Turn() int64 {
 		return 1
 	case !s.Live:
 		return 2
-	default:
+	case s.Shaky:
 		return 3
+	default:
+		return 4
 	}
 }
+
+// broken reports whether to replace the slot's tasks takes nothing that works.
+func (s Slot) broken() bool { return s.Failing || !s.Live }
 
 // Decision is the next step of an update.
 type Decision struct {
@@ -132,6 +139,9 @@ func PlanUpdate(svc *object.Service, slots []Slot, others Counts, now time.Time)
 	cfg := UpdateConfig(svc)
 	p := progressOf(svc, slots, *status.StartedAt, now)
 	p.Add(others, 1)
+	if p.dirty > 0 && p.broken == 0 {
+		p.failures += p.failedAgain // the next step would take a task that works
+	}
 	if p.failures > 0 && cfg.FailureAction != swarm.UpdateFailureActionContinue &&
 		float32(p.failures)/float32(max(1, p.changed+p.dirty)) > cfg.MaxFailureRatio {
 		if cfg.FailureAction == swarm.UpdateFailureActionRollback && svc.PreviousSpec != nil && !rollingBack(status) {
@@ -143,6 +153,9 @@ func PlanUpdate(svc *object.Service, slots []Slot, others Counts, now time.Time)
 	d.Next = p.next
 	switch {
 	case p.dirty+p.busy > 0:
+		if p.unproven > 0 {
+			dirty = slices.DeleteFunc(dirty, func(i int) bool { return !slots[i].broken() })
+		}
 		d.Replace = dirty[:min(len(dirty), p.Room(svc))]
 	case p.monitored > 0:
 		d.Next = p.monitoredUntil

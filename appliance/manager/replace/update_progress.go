@@ -18,6 +18,9 @@ type Counts struct {
 	busy      int // slots that are being changed, or in the delay after it
 	monitored int // slots in the monitor period after their change
 	failures  int // slots whose change failed
+	broken    int // dirty slots that have nothing to lose
+	// These slots had the new revision before the update: see [retried].
+	unproven, failedAgain int
 }
 
 // Add adds other counts n times.
@@ -27,6 +30,9 @@ func (c *Counts) Add(o Counts, n int) {
 	c.busy += n * o.busy
 	c.monitored += n * o.monitored
 	c.failures += n * o.failures
+	c.broken += n * o.broken
+	c.unproven += n * o.unproven
+	c.failedAgain += n * o.failedAgain
 }
 
 // Room returns how many slots may begin their change beside these.
@@ -44,10 +50,17 @@ func Count(svc *object.Service, s Slot, now time.Time) (c Counts, until time.Tim
 		p := progressOf(svc, []Slot{s}, *u.StartedAt, now)
 		return p.Counts, loop.Earliest(p.next, p.monitoredUntil)
 	}
-	if s.Dirty {
-		c.dirty = 1
-	}
+	c.addDirty(s)
 	return c, until
+}
+
+func (c *Counts) addDirty(s Slot) {
+	if s.Dirty {
+		c.dirty++
+	}
+	if s.Dirty && s.broken() {
+		c.broken++
+	}
 }
 
 // progress is the progress of an update.
@@ -73,46 +86,57 @@ func Deciding(tasks []*object.Task, started time.Time) *object.Task {
 
 func progressOf(svc *object.Service, slots []Slot, started, now time.Time) progress {
 	var p progress
-	cfg, timeout, judged := UpdateConfig(svc), startTimeout(svc), Judged(svc)
+	judged := Judged(svc)
 	for _, s := range slots {
-		if s.Dirty {
-			p.dirty++
+		p.addDirty(s)
+		failures := p.failures
+		if t := Deciding(s.New, started); t != nil {
+			p.addChanged(svc, t, judged, now)
 		}
-		t := Deciding(s.New, started)
-		if t == nil {
-			continue
-		}
-		p.changed++
-		at, ok := done(t, timeout)
-		if judged && t.Reason.InDoubt() {
-			at, ok = at.Add(timeout), false // like one that is still starting
-		}
-		if ok && at.Sub(now) > Skew {
-			at = now.Add(-cfg.Monitor - cfg.Delay) // the clock was set back, and how long ago is not known
-		}
-		if at.IsZero() || at.After(now) {
-			p.busy++
-			p.next = loop.Earliest(p.next, at)
-			continue
-		}
-		if !ok || failed(t, cfg.Monitor) && !isSetup(svc, t) {
-			p.failures++
-			p.failed = t.ID
-			if t.Reason == object.ReasonFailsRequests {
-				p.failed += ": " + t.Status.Err // its end will replace that
-			}
-		}
-		if end := at.Add(cfg.Monitor); end.After(now) {
-			if p.monitored++; end.After(p.monitoredUntil) {
-				p.monitoredUntil = end
-			}
-		}
-		if free := at.Add(pauseAfter(t, cfg, judged)); free.After(now) {
-			p.busy++
-			p.next = loop.Earliest(p.next, free)
+		if t := retried(s.New, started); t != nil && !s.Dirty && p.failures == failures {
+			p.addRetried(svc, t, now)
 		}
 	}
 	return p
+}
+
+// addChanged counts a task that [Deciding] has returned.
+func (p *progress) addChanged(svc *object.Service, t *object.Task, judged bool, now time.Time) {
+	cfg, timeout := UpdateConfig(svc), startTimeout(svc)
+	p.changed++
+	at, ok := done(t, timeout)
+	if judged && t.Reason.InDoubt() {
+		at, ok = at.Add(timeout), false // like one that is still starting
+	}
+	if ok && at.Sub(now) > Skew {
+		at = now.Add(-cfg.Monitor - cfg.Delay) // the clock was set back, and how long ago is not known
+	}
+	if at.IsZero() || at.After(now) {
+		p.busy++
+		p.next = loop.Earliest(p.next, at)
+		return
+	}
+	if !ok || failed(t, cfg.Monitor) && !isSetup(svc, t) {
+		p.failures++
+		p.failed = nameFailure(t)
+	}
+	if end := at.Add(cfg.Monitor); end.After(now) {
+		if p.monitored++; end.After(p.monitoredUntil) {
+			p.monitoredUntil = end
+		}
+	}
+	if free := at.Add(pauseAfter(t, cfg, judged)); free.After(now) {
+		p.busy++
+		p.next = loop.Earliest(p.next, free)
+	}
+}
+
+// nameFailure names a task that has failed, for the message of its update.
+func nameFailure(t *object.Task) string {
+	if t.Reason == object.ReasonFailsRequests {
+		return t.ID + ": " + t.Status.Err // its end will replace that
+	}
+	return t.ID
 }
 
 // isSetup reports whether a task has ended as its service is meant to: that of a Compose file which

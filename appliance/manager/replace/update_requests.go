@@ -20,7 +20,16 @@ func Judged(svc *object.Service) bool {
 	if u := svc.UpdateStatus; u == nil || u.State != swarm.UpdateStateUpdating {
 		return false
 	}
+	return hasJudgedRoutes(svc)
+}
+
+func hasJudgedRoutes(svc *object.Service) bool {
 	routes, _ := httpspec.Parse(svc.Spec.Labels) // wrong labels give no routes
+	return JudgedByRoutes(routes)
+}
+
+// JudgedByRoutes reports whether the updates of a service with these routes are judged.
+func JudgedByRoutes(routes []httpspec.Route) bool {
 	return len(routes) > 0 && !slices.ContainsFunc(routes, func(r httpspec.Route) bool { return r.Unjudged })
 }
 
@@ -31,4 +40,20 @@ func pauseAfter(t *object.Task, cfg swarm.UpdateConfig, judged bool) time.Durati
 		return max(cfg.Delay, min(cfg.Monitor, verdictTime))
 	}
 	return cfg.Delay
+}
+
+// OnTrial reports whether the old task of a slot has to go on beside t, its running successor, so that
+// both answer the same visitors. until is when that ends by itself, or zero.
+func OnTrial(svc *object.Service, t *object.Task, now time.Time) (onTrial bool, until time.Time) {
+	if rollingBack(svc.UpdateStatus) || !hasJudgedRoutes(svc) {
+		return false, until
+	}
+	if t.Reason.InDoubt() || t.Reason == object.ReasonFailsRequests {
+		return true, until
+	}
+	end := time.Unix(0, t.RunningSince).Add(min(UpdateConfig(svc).Monitor, verdictTime))
+	if t.Serving == object.ServesRequests || !end.After(now) || end.Sub(now) > verdictTime+Skew {
+		return false, until
+	}
+	return true, end
 }
