@@ -54,10 +54,17 @@ type RouteTraffic struct {
 // HTTPOutcomes are those of the latest requests that one task has had from one proxy.
 type HTTPOutcomes struct {
 	// Failed has a bit for each request, the latest lowest. It is set for a status of 500 or above, and
-	// if the client has waited in vain.
+	// if the client has waited in vain. It is not set for a task's own 503, which a program sends on
+	// purpose, as for maintenance.
 	Failed uint64
 	// Count is the number of those requests, up to 64.
 	Count int
+	// Ages has the milliseconds since the end of each, and Paths a hash of its path, the latest first.
+	// The proxy of an earlier version has neither, nor Served.
+	Ages  []uint32 `json:",omitempty"`
+	Paths []uint16 `json:",omitempty"`
+	// Served has the bit hash%64 for each path that the task has ever answered without failing.
+	Served uint64 `json:",omitempty"`
 	// Silent is set if it has been sent requests, and has never begun a response.
 	Silent bool `json:",omitempty"`
 }

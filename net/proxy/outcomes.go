@@ -1,6 +1,8 @@
 package proxy
 
 import (
+	"math"
+	"net/http"
 	"net/netip"
 	"time"
 )
@@ -8,10 +10,17 @@ import (
 // Outcomes are those of the latest requests that one task has had, by which the leader judges an update.
 type Outcomes struct {
 	// Failed has a bit for each request, the latest lowest. It is set for a status of 500 or above, and
-	// if the client has waited in vain.
+	// if the client has waited in vain. It is not set for a task's own 503, which a program sends on
+	// purpose, as for maintenance.
 	Failed uint64
 	// Count is the number of those requests, up to 64.
 	Count int
+	// Ages has the milliseconds since the end of each, and Paths a hash of its path, the latest first.
+	// The proxy of an earlier version has neither, nor Served.
+	Ages  []uint32 `json:",omitempty"`
+	Paths []uint16 `json:",omitempty"`
+	// Served has the bit hash%64 for each path that the task has ever answered without failing.
+	Served uint64 `json:",omitempty"`
 	// Silent is set if it has been sent requests, and has never begun a response.
 	Silent bool `json:",omitempty"`
 }
@@ -22,8 +31,17 @@ const outcomesKept = 15 * time.Minute
 // taskOutcomes has the outcomes of one service's tasks, by their addresses.
 type taskOutcomes map[netip.Addr]*outcomesOf
 
+// keptOutcomes is the number of bits in [Outcomes.Failed].
+const keptOutcomes = 64
+
 type outcomesOf struct {
-	Outcomes
+	failed, served uint64
+	// latest is a ring, and total counts all requests. Times are Unix milliseconds.
+	latest [keptOutcomes]struct {
+		time int64
+		path uint16
+	}
+	total uint64
 	// left is when the task was taken out of the routes. It is zero until then.
 	left time.Time
 }
@@ -54,23 +72,43 @@ func (all taskOutcomes) add(r *Request) {
 	if o == nil || r.impatient() {
 		return
 	}
-	o.Failed <<= 1
-	o.Count = min(o.Count+1, 64)
-	if failure(r) != "" {
-		o.Failed |= 1
+	path, slot := hashPath(r.Path), &o.latest[o.total%keptOutcomes]
+	slot.time = r.Time.UnixMilli()
+	slot.path = path
+	o.total++
+	o.failed <<= 1
+	if deliberate := r.Status == http.StatusServiceUnavailable && r.Cause == ""; failure(r) != "" && !deliberate {
+		o.failed |= 1
+	} else {
+		o.served |= 1 << (path % 64)
 	}
 }
 
+// hashPath is FNV-1a, folded. All proxies must have the same.
+func hashPath(path string) uint16 {
+	h := uint32(2166136261)
+	for i := range min(len(path), maxText) {
+		h = (h ^ uint32(path[i])) * 16777619
+	}
+	return uint16(h>>16 ^ h)
+}
+
 // shown returns the outcomes of the tasks that have had requests.
-func (all taskOutcomes) shown() (shown map[netip.Addr]Outcomes) {
+func (all taskOutcomes) shown(now time.Time) (shown map[netip.Addr]Outcomes) {
 	for addr, o := range all {
-		if o.Count == 0 {
+		if o.total == 0 {
 			continue
 		}
 		if shown == nil {
 			shown = map[netip.Addr]Outcomes{}
 		}
-		shown[addr] = o.Outcomes
+		out := Outcomes{Failed: o.failed, Served: o.served, Count: int(min(o.total, keptOutcomes))}
+		for i := range uint64(out.Count) {
+			r := o.latest[(o.total-1-i)%keptOutcomes]
+			out.Ages = append(out.Ages, uint32(min(max(now.UnixMilli()-r.time, 0), math.MaxUint32)))
+			out.Paths = append(out.Paths, r.path)
+		}
+		shown[addr] = out
 	}
 	return shown
 }

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"skep/store/latency"
@@ -58,6 +59,8 @@ const (
 	// of two windows. A window lasts windowTime, and longer until it has minFailures requests.
 	minFailures = 3
 	windowTime  = 15 * time.Second
+	// minErrors is in place of minFailures if the tasks answer.
+	minErrors = 10
 	// settleTime is how long a route has to fail before it is named, and to serve before it no longer is.
 	settleTime = 10 * time.Second
 	// hangTime is the wait from which a client that gives up counts as failed by the task.
@@ -143,13 +146,19 @@ func (h *routeHealth) failing(now time.Time) (f FailingRoute, ok bool) {
 			f.Cause = cause
 		}
 	}
+	// A visitor who reloads a broken page is no outage.
+	if taskAnswers := strings.HasPrefix(f.Cause, causeStatus); taskAnswers && max(f.Failed, h.streak) < minErrors {
+		return FailingRoute{}, false
+	}
 	return f, true
 }
+
+const causeStatus = "the task answered with status "
 
 // failure returns the cause of a request with a server error or a task that hangs, and else "".
 func failure(r *Request) string {
 	if r.Status < 500 && r.Status != StatusGone {
 		return ""
 	}
-	return cmp.Or(r.Cause, "the task answered with status "+strconv.Itoa(r.Status))
+	return cmp.Or(r.Cause, causeStatus+strconv.Itoa(r.Status))
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func TestRouteHealth_NamesWhatFailsMostRequests(t *testing.T) {
-	// A dot is a success, a letter a failure with that cause, and a space a step without a request.
+	// A dot is a success, a letter a failure with that cause, 5 a task's own error, and a space a step without a request.
 	for name, c := range map[string]struct {
 		requests string
 		step     time.Duration
@@ -25,6 +25,8 @@ func TestRouteHealth_NamesWhatFailsMostRequests(t *testing.T) {
 		"down":                    {requests: strings.Repeat(".", 500) + "bbbaaaaaaaaab", step: time.Second, want: "a"},
 		"two thirds fail":         {requests: strings.Repeat(".", 500) + strings.Repeat("aa.", 15), step: time.Second, want: "a"},
 		"a few tries":             {requests: "aaa" + strings.Repeat(" ", 40), step: time.Second, want: "a"},
+		"a page is reloaded":      {requests: "555" + strings.Repeat(" ", 40), step: time.Second},
+		"the task fails all":      {requests: strings.Repeat("5", 12), step: time.Second, want: causeStatus},
 		"a monitor's requests":    {requests: "....aaa", step: time.Minute, want: "a"},
 		"it serves again":         {requests: strings.Repeat("a", 100) + "." + strings.Repeat(" ", 11), step: time.Second},
 		"an error after that":     {requests: strings.Repeat("a", 100) + ".           a           ", step: time.Second},
@@ -34,7 +36,7 @@ func TestRouteHealth_NamesWhatFailsMostRequests(t *testing.T) {
 		now := time.Unix(1, 0)
 		for _, r := range c.requests {
 			if now = now.Add(c.step); r != ' ' {
-				h.add(now, strings.Trim(string(r), "."))
+				h.add(now, strings.NewReplacer(".", "", "5", causeStatus).Replace(string(r)))
 			}
 		}
 		if f, _ := h.failing(now); f.Cause != c.want {
@@ -69,4 +71,19 @@ func FuzzReadSource(f *testing.F) {
 			t.Fatalf("%v, %v, and then %q", source, err, rest)
 		}
 	})
+}
+
+func TestTroubles_DoNotSayThatARouteWithATaskHasNone(t *testing.T) {
+	r := route{Route: &Route{}, own: &routeCounter{}}
+	r.Hosts = []string{"a.test"}
+	for range minFailures {
+		r.own.health.add(time.Now().Add(-2*settleTime), causeNoTask)
+	}
+	if _, fails := r.failing(time.Now()); !fails {
+		t.Error("a route without a task does not fail")
+	}
+	r.Backends = []netip.AddrPort{netip.MustParseAddrPort("10.0.0.5:80")}
+	if f, fails := r.failing(time.Now()); fails {
+		t.Errorf("with a task: %+v", f)
+	}
 }

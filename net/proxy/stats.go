@@ -199,8 +199,8 @@ func (c *counter) add(class int, period int64) {
 	b.counts[class]++
 }
 
-func (c *counter) stats(period int64) ServiceStats {
-	s := ServiceStats{Total: c.total, Tasks: c.tasks.shown()}
+func (c *counter) stats(period int64, now time.Time) ServiceStats {
+	s := ServiceStats{Total: c.total, Tasks: c.tasks.shown(now)}
 	for i := 0; c.recent != nil && i < buckets; i++ {
 		if b := &c.recent[i]; period-b.period < buckets {
 			for class, n := range b.counts {
@@ -216,7 +216,7 @@ func (j *journal) stats(now time.Time) Stats {
 	defer j.mu.Unlock()
 	s := Stats{Started: j.started, Services: map[string]ServiceStats{}, Refused: maps.Clone(j.refused)}
 	for name, c := range j.services {
-		s.Services[name] = c.stats(j.period(now))
+		s.Services[name] = c.stats(j.period(now), now)
 	}
 	for key, c := range j.routes {
 		if c.times != nil {

@@ -64,6 +64,13 @@ func (j *journal) followRoutes(routes []route) {
 	j.routes = next
 }
 
+// failing is [routeHealth.failing], unless the cause is gone. The caller holds the journal's mu.
+func (r *route) failing(now time.Time) (FailingRoute, bool) {
+	f, fails := r.own.health.failing(now)
+	gotTask := f.Cause == causeNoTask && len(r.Backends) > 0
+	return f, fails && !gotTask
+}
+
 // Troubles returns the routes that fail, and the refusals of the last minute.
 func (s *Server) Troubles() (t Troubles) {
 	now, routes := time.Now(), s.state.Load().routes
@@ -71,7 +78,7 @@ func (s *Server) Troubles() (t Troubles) {
 	defer s.journal.mu.Unlock()
 	for i := range routes {
 		r := &routes[i]
-		if f, ok := r.own.health.failing(now); ok {
+		if f, fails := r.failing(now); fails {
 			f.Service, f.Name, f.Site = r.Service, r.Name, r.Hosts[0]+strings.TrimSuffix(r.Path, "/")
 			t.Routes = append(t.Routes, f)
 		}

@@ -18,13 +18,15 @@ type AttemptError struct {
 func (e *AttemptError) Error() string { return e.Backend.String() + ": " + e.err.Error() }
 func (e *AttemptError) Unwrap() error { return e.err }
 
+const causeNoTask = "no task is running"
+
 // Cause says in a few words why a request has failed. It is one of a few constant texts, so it repeats
 // nothing that a backend has sent.
 func Cause(err error) string {
 	unsent := errors.As(err, new(unsentError))
 	switch {
 	case errors.Is(err, ErrNoBackend):
-		return "no task is running"
+		return causeNoTask
 	case errors.Is(err, errHandshake):
 		return "the TLS handshake with the task failed"
 	case errors.Is(err, syscall.ECONNREFUSED):

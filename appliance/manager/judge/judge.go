@@ -3,12 +3,17 @@
 // Each proxy remembers the outcomes of every task's latest requests. While an update of a service with
 // routes has tasks in their monitor period, the leader asks all proxies twice a second, and writes its
 // verdict into the status of those tasks. Package replace acts on that.
+//
+// A wrong verdict takes a good release back, so an error counts only if nothing but the new revision
+// explains it. In doubt the update waits for a while, and then goes on. A verdict is withdrawn when its
+// task answers well again.
 package judge
 
 import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -24,6 +29,8 @@ import (
 const (
 	interval   = 500 * time.Millisecond
 	askTimeout = 2 * time.Second
+	// failedInterval is the interval while no update waits, and only failed tasks are watched.
+	failedInterval = 2 * time.Second
 )
 
 // Traffic asks a node for the counters of its proxy.
@@ -31,15 +38,22 @@ type Traffic func(ctx context.Context, node string) (api.HTTPTraffic, error)
 
 // Run judges until ctx ends or the store fails.
 func Run(ctx context.Context, s store.Proposer, traffic Traffic, logger *slog.Logger) error {
+	var asked time.Time
 	for {
 		ch := s.Since(s.Snapshot().Index)
 		open := trials(ch.Snapshot, time.Now())
-		if len(open) == 0 {
-			if err := rest(ctx, ch.Changed); err != nil {
+		urgent := slices.ContainsFunc(open, func(tr trial) bool { return len(tr.monitored)+len(tr.moot) > 0 })
+		var due time.Time
+		if len(open) > 0 {
+			due = asked.Add(failedInterval)
+		}
+		if len(open) == 0 || !urgent && time.Now().Before(due) {
+			if err := rest(ctx, ch.Changed, due); err != nil {
 				return err
 			}
 			continue
 		}
+		asked = time.Now()
 		proxies := ask(ctx, ch.Snapshot, traffic)
 		var c loop.Changes
 		for _, tr := range open {
@@ -66,9 +80,9 @@ func logFailures(ctx context.Context, logger *slog.Logger, tasks []object.Object
 	}
 }
 
-// rest waits for a change, and lets more gather: each look goes through all services.
-func rest(ctx context.Context, changed <-chan struct{}) error {
-	if err := loop.Wait(ctx, changed, time.Time{}); err != nil {
+// rest waits for a change or a time, and lets more gather: each look goes through all services.
+func rest(ctx context.Context, changed <-chan struct{}, until time.Time) error {
+	if err := loop.Wait(ctx, changed, until); err != nil {
 		return err
 	}
 	return loop.Wait(ctx, nil, time.Now().Add(interval/5))

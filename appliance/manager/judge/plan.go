@@ -10,53 +10,87 @@ import (
 	"skep/admin/api"
 	"skep/appliance/manager/replace"
 	"skep/store"
+	"skep/store/httproute"
 	"skep/store/object"
 )
 
-// doubtTime is how long after its monitor period a task may have too many errors to pass, and too few to fail.
-const doubtTime = 30 * time.Second
+const (
+	// doubtTime is how long after its monitor period a task may have too many errors to pass, and too few to fail.
+	doubtTime = 30 * time.Second
+	// settleTime is how long the rest of the stack must have been quiet before a task fails beside old
+	// tasks that serve. patience is that time if none is left to compare with: a database may count as
+	// running long before it answers. It is also the longest that a verdict is put off.
+	settleTime = 10 * time.Second
+	patience   = 2 * time.Minute
+)
 
-// trial is the update of one service.
+// trial is one service with tasks to judge.
 type trial struct {
 	service *object.Service
 	now     time.Time
-	// monitored are the new tasks that have not failed, and are in their monitor period or in doubt.
-	monitored []*object.Task
-	// old has the addresses of the tasks that ran when the update began, and known those of all tasks.
-	old, known []netip.Addr
+	// tasks are all of the service that have run.
+	tasks []*object.Task
+	// monitored are the new tasks that are in their monitor period or in doubt. failed are those that
+	// run on with a verdict, and moot those whose update no longer waits for the end of their doubt.
+	monitored, failed, moot []*object.Task
+	// quiet is that of [stackQuiet].
+	quiet time.Duration
 }
 
-// trials returns the updates that have tasks to judge.
+// trials returns the services that have tasks to judge.
 func trials(s *store.Snapshot, now time.Time) (all []trial) {
 	for svc := range s.Services.All() {
-		if !replace.Judged(svc) || svc.UpdateStatus.StartedAt == nil {
+		if rev := s.Revision(svc.ID, svc.SpecVersion); rev == nil || len(rev.Routed) == 0 {
 			continue
 		}
-		tr, began := trial{service: svc, now: now}, *svc.UpdateStatus.StartedAt
+		tr := trial{service: svc, now: now}
+		// A change of labels ends an update's status, but the doubt about its last task remains.
+		judged := replace.Judged(svc) || svc.UpdateStatus == nil && replace.JudgedByRoutes(httproute.Routes(s, svc))
 		for t := range s.Tasks.By(store.ByService, svc.ID) {
-			if t.RunningSince == 0 {
-				continue
-			}
-			tr.known = append(tr.known, address(t))
-			running := t.Status.State == swarm.TaskStateRunning
-			undecided := tr.overtime(t) < 0 || t.Reason.InDoubt()
-			switch isNew := !t.CreatedAt.Before(began) && t.SpecVersion == svc.SpecVersion; {
-			case isNew && running && undecided && t.Reason != object.ReasonFailsRequests:
-				tr.monitored = append(tr.monitored, t)
-			case !isNew && (running || t.AppliedAt >= began.UnixNano()):
-				tr.old = append(tr.old, address(t))
-			}
+			tr.add(t, judged)
 		}
 		if len(tr.monitored) > 0 {
+			tr.quiet = stackQuiet(s, svc, now)
+		}
+		if len(tr.monitored)+len(tr.failed)+len(tr.moot) > 0 {
 			all = append(all, tr)
 		}
 	}
 	return all
 }
 
+func (tr *trial) add(t *object.Task, judged bool) {
+	if t.RunningSince == 0 {
+		return
+	}
+	tr.tasks = append(tr.tasks, t)
+	isNew := t.SpecVersion == tr.service.SpecVersion && tr.service.UpdateStatus != nil && t.RunningSince >= tr.began()
+	switch {
+	case t.Status.State != swarm.TaskStateRunning:
+	case t.Reason == object.ReasonFailsRequests:
+		tr.failed = append(tr.failed, t)
+	case judged && (t.Reason.InDoubt() || isNew && tr.overtime(t) < 0):
+		tr.monitored = append(tr.monitored, t)
+	case t.Reason.InDoubt():
+		tr.moot = append(tr.moot, t)
+	}
+}
+
+// began returns when the update began, in Unix nanoseconds.
+func (tr *trial) began() int64 {
+	if u := tr.service.UpdateStatus; u != nil && u.StartedAt != nil {
+		return u.StartedAt.UnixNano()
+	}
+	return tr.now.UnixNano()
+}
+
+func (tr *trial) age(t *object.Task) time.Duration {
+	return tr.now.Sub(time.Unix(0, t.RunningSince)).Abs()
+}
+
 // overtime returns how long ago a task's monitor period has ended. It is negative before that.
 func (tr *trial) overtime(t *object.Task) time.Duration {
-	return tr.now.Sub(time.Unix(0, t.RunningSince)).Abs() - replace.UpdateConfig(tr.service).Monitor
+	return tr.age(t) - replace.UpdateConfig(tr.service).Monitor
 }
 
 // address returns a routed task's address in the routing mesh, whose network is its last.
@@ -67,27 +101,65 @@ func address(t *object.Task) netip.Addr {
 	return netip.Addr{}
 }
 
-// verdicts returns the tasks whose status changes.
-func (tr *trial) verdicts(proxies []api.HTTPTraffic) (changed []object.Object) {
-	var all answers
-	var recent api.HTTPCounts
-	old := slices.Clone(tr.old)
-	for _, p := range proxies {
-		tasks := p.Tasks[tr.service.Spec.Name]
-		all = append(all, tasks)
-		recent.Add(p.Recent[tr.service.Spec.Name])
-		for a := range tasks {
-			// The swarm may keep no history of tasks.
-			if len(tr.old) == 0 && !slices.Contains(tr.known, a) {
-				old = append(old, a)
+// evidenceOn collects what the proxies know about a task.
+func (tr *trial) evidenceOn(t *object.Task, all outcomes) *evidence {
+	var running, ended, revision []netip.Addr
+	for _, o := range tr.tasks {
+		runs := o.Status.State == swarm.TaskStateRunning
+		switch {
+		case o.SpecVersion == t.SpecVersion && (runs || o == t):
+			revision = append(revision, address(o))
+		case o.SpecVersion.Index >= t.SpecVersion.Index || address(o) == address(t):
+		case o.Reason == object.ReasonFailsRequests: // one bad revision does not excuse the next
+		case runs && !object.Ended(o.DesiredState):
+			running = append(running, address(o))
+		case runs || o.AppliedAt >= min(tr.began(), t.CreatedAt.UnixNano()):
+			ended = append(ended, address(o))
+		}
+	}
+	old := running
+	if len(old) == 0 {
+		old = ended
+	}
+	if len(old) == 0 {
+		old = tr.forgotten(all)
+	}
+	e := &evidence{own: all.historyOf(address(t)), allOld: all.historyOf(old...), oldRun: len(running) > 0, revision: all.historyOf(revision...).served}
+	for _, a := range old {
+		e.old = append(e.old, all.historyOf(a))
+	}
+	return e
+}
+
+// forgotten returns the addresses of which only the proxies know: the swarm may keep no history of tasks.
+func (tr *trial) forgotten(all outcomes) (addresses []netip.Addr) {
+	for _, proxy := range all {
+		for a := range proxy {
+			known := slices.ContainsFunc(tr.tasks, func(t *object.Task) bool { return address(t) == a })
+			if !known && !slices.Contains(addresses, a) {
+				addresses = append(addresses, a)
 			}
 		}
 	}
-	unvisited := recent.Sum() < fewestErrors
-	for _, t := range tr.monitored {
-		others := slices.DeleteFunc(slices.Clone(old), func(a netip.Addr) bool { return a == address(t) })
+	return addresses
+}
+
+// verdicts returns the tasks whose status changes.
+func (tr *trial) verdicts(proxies []api.HTTPTraffic) (changed []object.Object) {
+	var all outcomes
+	var recent api.HTTPCounts
+	for _, p := range proxies {
+		all = append(all, p.Tasks[tr.service.Spec.Name])
+		recent.Add(p.Recent[tr.service.Spec.Name])
+	}
+	for _, t := range slices.Concat(tr.monitored, tr.failed, tr.moot) {
 		next := object.Copy(t)
-		tr.judge(next, all.compare(address(t), others), unvisited)
+		switch {
+		case slices.Contains(tr.monitored, t):
+			tr.judge(next, tr.evidenceOn(t, all), recent.Sum() < fewestErrors)
+		case t.Reason.InDoubt() || tr.evidenceOn(t, all).recovered():
+			next.Explain(object.ReasonNone, "")
+		}
 		if next.Reason != t.Reason || next.Serving != t.Serving {
 			changed = append(changed, next)
 		}
@@ -95,24 +167,38 @@ func (tr *trial) verdicts(proxies []api.HTTPTraffic) (changed []object.Object) {
 	return changed
 }
 
-// judge writes a finding into a task.
-func (tr *trial) judge(t *object.Task, f finding, unvisited bool) {
+// judge writes what the evidence says into a monitored task.
+func (tr *trial) judge(t *object.Task, e *evidence, unvisited bool) {
+	age := tr.age(t)
+	whole, calm := e.compare(age), e.compare(min(age, tr.quiet))
+	// If the old tasks have served since the stack was last disturbed, all that they need was back by then.
+	settled := tr.quiet >= patience || tr.quiet >= settleTime && (calm.sideBySide || e.allOld.servedWithin(tr.quiet))
+	f, fails := calm, calm.fails() && settled
+	if !fails && calm.requests < enoughRequests {
+		f = whole
+	}
+	// Old tasks that have served beside it for so long do without whatever is away.
+	fails = fails || f.fails() && f.sideBySide && age >= patience
+	longestDoubt := doubtTime
+	if tr.quiet < age+patience {
+		longestDoubt += patience
+	}
 	switch {
-	case f.fails() && t.Reason.InDoubt():
+	case fails && t.Reason.InDoubt():
 		// Not at the first look: a fault that all tasks share reaches one of them first.
 		t.Explain(object.ReasonFailsRequests, f.String())
-		return
-	case f.silent:
+	case e.silent():
 		// It may be slow to start, or hang. Only the visitors who give up count against it.
 		t.Explain(object.ReasonSilent, "")
-		return
-	case f.worse && tr.overtime(t) < doubtTime:
+	case f.worse && tr.overtime(t) < longestDoubt:
 		t.Explain(object.ReasonDoubtful, "")
-		return
-	case (f.own.requests >= enoughRequests || unvisited) && !t.Serving.LacksPorts():
-		t.SetServing(object.ServesRequests)
-	}
-	if t.Reason.InDoubt() {
-		t.Explain(object.ReasonNone, "")
+	default:
+		if t.Reason.InDoubt() {
+			t.Explain(object.ReasonNone, "")
+		}
+		// A task that lacks ports has to go on saying so, for its successor.
+		if (f.requests >= enoughRequests || unvisited) && !t.Serving.LacksPorts() {
+			t.SetServing(object.ServesRequests)
+		}
 	}
 }

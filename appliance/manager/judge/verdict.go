@@ -2,11 +2,8 @@ package judge
 
 import (
 	"fmt"
-	"math/bits"
-	"net/netip"
 	"slices"
-
-	"skep/admin/api"
+	"time"
 )
 
 const (
@@ -16,75 +13,138 @@ const (
 	margin = 0.1
 	// enoughRequests is how many answers let the update go on to the next tasks.
 	enoughRequests = 10
+	// fewestCompared is how many answers an old task must have given in the same time to be compared with.
+	fewestCompared = 3
 )
 
-// answers are the outcomes of one service's tasks at each proxy.
-type answers []map[netip.Addr]api.HTTPOutcomes
+// evidence is what the proxies know of a new task, and of the tasks around it.
+type evidence struct {
+	own history
+	// old has one history for each old task, and allOld is their sum.
+	old    []history
+	allOld history
+	// oldRun is set if the old tasks still run.
+	oldRun bool
+	// revision has the paths that any task of the new revision has served.
+	revision paths
+}
 
 // tally counts requests, and those that have failed.
 type tally struct{ requests, errors int }
 
 func (t tally) share() float64 { return float64(t.errors) / float64(max(1, t.requests)) }
 
-// of counts the latest requests of a task: at each proxy at most as many as like has had there. Tasks
-// that run side by side get about the same number, so theirs are then of the same time.
-func (all answers) of(task, like netip.Addr) (t tally) {
-	for _, proxy := range all {
-		n := min(proxy[task].Count, proxy[like].Count, 64)
-		if n > 0 {
-			t.requests += n
-			t.errors += bits.OnesCount64(proxy[task].Failed << (64 - n))
-		}
-	}
-	return t
-}
-
-// baseline returns the old task with the most errors. One that was stopped before a database went
-// away has none.
-func (all answers) baseline(task netip.Addr, old []netip.Addr) (worst tally) {
-	for _, o := range old {
-		t := all.of(o, task)
-		if t.requests == 0 {
-			t = all.of(o, o) // the visitors have gone over to other proxies
-		}
-		if t.requests > 0 && t.share() >= worst.share() {
-			worst = t
-		}
-	}
-	return worst
-}
-
-// silent reports whether a task has been sent requests, and no proxy has had a good answer.
-func (all answers) silent(task netip.Addr) bool {
-	own := all.of(task, task)
-	waitedFor := func(proxy map[netip.Addr]api.HTTPOutcomes) bool { return proxy[task].Silent }
-	return own.errors == own.requests && slices.ContainsFunc(all, waitedFor)
-}
-
-// finding is what the requests so far say of a new task.
+// finding is what the requests of some time say of a new task.
 type finding struct {
+	// requests counts all of its answers. own and old leave out the paths that the old tasks fail, too.
+	requests int
 	own, old tally
-	// worse is set if it has markedly more errors than the old tasks. silent is that of [answers.silent].
-	worse, silent bool
+	// sideBySide is set if old is of the same time.
+	sideBySide bool
+	// worse is set if it has markedly more errors than the old tasks.
+	worse bool
+	// proven counts the errors that nothing but the new revision explains.
+	proven int
 }
 
-func (all answers) compare(task netip.Addr, old []netip.Addr) finding {
-	f := finding{own: all.of(task, task), old: all.baseline(task, old)}
-	switch {
-	case len(old) == 0: // nothing has run before that could be better
-	case f.old.requests > 0:
-		f.worse = f.own.share() > 2*f.old.share()+margin
-	default: // the proxy that knew the old tasks may be gone
-		f.worse = 2*f.own.errors > f.own.requests
-	}
-	// Old tasks that hang, too, share the cause, and waiting would keep a mended release from them.
-	f.silent = len(old) > 0 && all.silent(task) && f.old.share() <= 0.5
-	return f
-}
-
-func (f finding) fails() bool { return f.worse && f.own.errors >= fewestErrors }
+func (f finding) fails() bool { return f.worse && f.proven >= fewestErrors }
 
 func (f finding) String() string {
 	return fmt.Sprintf("it answered %d of its last %d requests with a server error or not at all, and the old tasks at most %d of %d",
 		f.own.errors, f.own.requests, f.old.errors, f.old.requests)
+}
+
+// shared reports whether the old tasks fail at a path, too, or fail at everything. While they run,
+// one error may be a stray one. After their end, the last answer is all that there will be.
+func (e *evidence) shared(path uint16) bool {
+	depth := 1
+	if e.oldRun {
+		depth = 2
+	}
+	atPath := slices.DeleteFunc(slices.Clone(e.allOld.answers), func(a answer) bool { return a.path != path })
+	return latestFailed(atPath, depth) || e.oldAreDown()
+}
+
+func (e *evidence) oldAreDown() bool {
+	return len(e.allOld.answers) >= 2 && latestFailed(e.allOld.answers, 2)
+}
+
+// telling returns the answers of the last while that say something about a revision.
+func (e *evidence) telling(h history, while time.Duration) []answer {
+	shared := map[uint16]bool{}
+	return slices.DeleteFunc(slices.Clone(h.within(while)), func(a answer) bool {
+		if _, known := shared[a.path]; !known {
+			shared[a.path] = e.shared(a.path)
+		}
+		return shared[a.path]
+	})
+}
+
+// compare judges the requests of the last while.
+func (e *evidence) compare(while time.Duration) finding {
+	if e.oldRun {
+		while = min(while, e.own.complete, e.allOld.complete)
+	}
+	own := e.telling(e.own, while)
+	f := finding{requests: len(e.own.within(while)), own: count(own)}
+	if len(e.old) == 0 {
+		return f // nothing has run before that could be better
+	}
+	for _, h := range e.old {
+		// The old task with the most errors is the measure.
+		if t := count(e.telling(h, while)); e.oldRun && t.requests >= fewestCompared && t.share() >= f.old.share() {
+			f.old = t
+			f.sideBySide = true
+		}
+	}
+	suspects := slices.DeleteFunc(own, func(a answer) bool { return !a.failed })
+	if !f.sideBySide {
+		f.old = count(e.allOld.answers)
+		// Nothing shows how the old tasks would answer now. If the new revision has ever served a path,
+		// an error there may as well come from a database that has gone away since.
+		suspects = slices.DeleteFunc(suspects, func(a answer) bool { return e.revision.has(a.path) })
+	}
+	switch {
+	case f.sideBySide:
+		f.worse = f.own.share() > 2*f.old.share()+margin
+	case len(e.allOld.answers) == 0: // the proxy that knew the old tasks may be gone
+		f.worse = 2*len(suspects) > f.own.requests
+		f.proven = len(suspects)
+		return f
+	case e.oldRun: // their next answers will tell
+		f.worse = f.own.share() > margin
+	default:
+		f.worse = float64(len(suspects)) > margin*float64(f.own.requests)
+	}
+	// A page that the old tasks have never served may be broken in both revisions.
+	f.proven = len(slices.DeleteFunc(suspects, func(a answer) bool { return !e.allOld.served.has(a.path) }))
+	return f
+}
+
+// silent reports whether the task has been sent requests, and no proxy has had a good answer. Old tasks
+// that hang, too, share the cause, and waiting would keep a mended release from them.
+func (e *evidence) silent() bool {
+	return len(e.old) > 0 && e.own.silent && e.own.served == 0 && !e.oldAreDown()
+}
+
+// recovered reports whether a task that has failed answers well again: its latest requests, and the
+// latest for each path.
+func (e *evidence) recovered() bool {
+	if len(e.own.answers) < enoughRequests {
+		return false
+	}
+	seen := map[uint16]bool{}
+	for i, a := range e.own.answers {
+		if a.failed && (i < enoughRequests || !seen[a.path]) && !e.brokenBefore(a.path) {
+			return false
+		}
+		seen[a.path] = true
+	}
+	return true
+}
+
+// brokenBefore reports whether the old tasks were asked for a path, and have never served it.
+func (e *evidence) brokenBefore(path uint16) bool {
+	asked := slices.ContainsFunc(e.allOld.answers, func(a answer) bool { return a.path == path })
+	return asked && !e.allOld.served.has(path)
 }
