@@ -42,6 +42,7 @@ func (n *node) newAPI() (*engine.API, error) {
 		Memory:           &n.reports.Memory,
 		Readdress:        n.membership.Readdress,
 		ReadCompose:      compose.ReadObjects,
+		Self:             &n.front,
 		Usages:           taskUsages(n.containers),
 		OS:               n.os(),
 		MachineRoutes:    n.featureRoutes(),

@@ -65,6 +65,7 @@ func (n *node) membershipParts() membership.Parts {
 		Committed:   n.recorder.Committed,
 		Scheduled:   n.recorder.Scheduled,
 		Rescheduler: n.pool.Reschedule,
+		Releases:    func(ctx context.Context, s store.Proposer) error { return n.api.CarryOutReleases(ctx, s) },
 		SaveState:   stateSaver(n).Run,
 		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch, n.pool.Run, n.reports.Watch, unlessRehearsal(n, notifierOf(n).Run)},
 	}

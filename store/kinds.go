@@ -25,6 +25,7 @@ type Snapshot struct {
 	Certificates   *Table[*object.Certificate]
 	Addresses      *Table[*object.Address]
 	Stacks         *Table[*object.Stack]
+	Releases       *Table[*object.Release]
 
 	// tallies holds a *[tallies]. Its type is hidden for the reason given at [Table].
 	tallies any
@@ -126,6 +127,11 @@ var kinds = []anyKind{
 		table: func(s *Snapshot) **Table[*object.Stack] { return &s.Stacks },
 		id:    byID(func(s *object.Stack) *string { return &s.ID }),
 		grows: true,
+	}),
+	define(kind[*object.Release]{ // no growth, so that a full disk does not prevent a rollback
+		table:   func(s *Snapshot) **Table[*object.Release] { return &s.Releases },
+		id:      byID(func(r *object.Release) *string { return &r.ID }),
+		indexes: []order[*object.Release]{by(ByStack, func(r *object.Release) *string { return &r.Stack })},
 	}),
 	define(kind[*object.StandaloneAttachment]{
 		table:   func(s *Snapshot) **Table[*object.StandaloneAttachment] { return &s.StandaloneAttachments },

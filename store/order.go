@@ -23,6 +23,8 @@ const (
 	Leaving Index = "leaving"
 	// ByKey orders nodes by their KeyHash.
 	ByKey Index = "key"
+	// ByStack orders releases by their stack.
+	ByStack Index = "stack"
 )
 
 // order groups objects.

@@ -94,6 +94,34 @@ func RollbackService(tx *Tx, old *object.Service, automatic bool, message string
 	return s
 }
 
+// TakeBack makes the change that has returned s a rollback of its stack: the tasks are replaced by the
+// settings for a rollback, and neither a job nor a pre-deploy command runs.
+func TakeBack(s *object.Service, now time.Time) {
+	if s.Order != nil {
+		s.Order = new(*s.Order)
+		s.Order.Run = object.PreDeployRun{}
+	}
+	switch {
+	case s.Cron != nil: // a change does not run it anyway
+	case s.JobStatus != nil:
+		s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted, StartedAt: &now, CompletedAt: &now, Message: "rolled back with its stack, and not run again"}
+	case s.PreviousSpec != nil:
+		s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: &now, Message: "rolled back with its stack"}
+	}
+}
+
+// SetAuth gives a service other credentials for its registry. Unlike an update it keeps the previous
+// spec and the state of an update, and runs no job.
+func SetAuth(tx *Tx, old *object.Service, auth *registry.AuthConfig) {
+	s := old.Clone().(*object.Service)
+	s.Auth = auth
+	if !sameRevision(old, s) {
+		s.SpecVersion = swarm.Version{}
+		tx.Create(revisionOf(s))
+		tx.Update(s)
+	}
+}
+
 // RestrictService sets [object.Revision.Restricted] for a service to which tx gives a new revision.
 // Below the format level of that field it does nothing, so that the level is not raised.
 func RestrictService(tx *Tx, s *object.Service, restricted bool) {

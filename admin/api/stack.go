@@ -1,12 +1,16 @@
 package api
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"strings"
 
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
 )
 
 // StackLabel names the stack of an object.
@@ -23,10 +27,15 @@ type StackRequest struct {
 	Logins RegistryLogins `json:",omitzero"`
 	// Prune removes the stack's services that the file does not have.
 	Prune bool
-	// OnlyCheck asks whether the deployment would be refused. No tag is looked up, and no step is returned.
+	// OnlyCheck asks whether the deployment would be refused. No tag is looked up, and the only steps that are
+	// returned are those that keep a network, a secret or a config.
 	OnlyCheck bool `json:",omitzero"`
 	// Translated says that a client has made the file of a project, and that nothing is to be added.
 	Translated bool `json:",omitzero"`
+	// Unset names variables without a value that the file used before it was translated.
+	Unset []string `json:",omitempty"`
+	// Digest, unless it is empty, must be that of the plan for a deployment to go ahead.
+	Digest string `json:",omitempty"`
 	// Swarm is set by the server, unless the file is translated.
 	Swarm *StackSwarm `json:"-"`
 }
@@ -59,20 +68,35 @@ type StackObjects struct {
 	Secrets  []swarm.SecretSpec
 	Configs  []swarm.ConfigSpec
 	Services []swarm.ServiceSpec
+	// Unset names the variables that the file uses and the request lacks.
+	Unset []string `json:"-"`
 }
 
 // StackPlan is the reply to a request.
 type StackPlan struct {
 	StackNotes
 	Steps []StackStep
+	// Notes say what Skep decides for the user.
+	Notes []string `json:",omitempty"`
+	// Digest is [DigestOf] the steps.
+	Digest string `json:",omitempty"`
+}
+
+// DigestOf returns a text that differs for plans that change other things.
+func DigestOf(steps []StackStep) string {
+	sum := sha256.New()
+	for _, s := range steps {
+		fmt.Fprintf(sum, "%q %q %q %q\n", s.Kind, s.Name, s.Action, s.Changes)
+	}
+	return fmt.Sprintf("%.16x", sum.Sum(nil))
 }
 
 // The actions of steps.
 const (
-	StepCreate = "create"
-	StepUpdate = "update"
-	StepRemove = "remove"
-	StepKeep   = "keep"
+	StepCreate = string(object.StepCreate)
+	StepUpdate = string(object.StepUpdate)
+	StepRemove = string(object.StepRemove)
+	StepKeep   = string(object.StepKeep)
 )
 
 // StackStep is what happens to one object.
@@ -103,5 +127,5 @@ const Unread = "Compose file: "
 
 // IsUnread reports whether an error of the server is about the request for a plan, and not about a step.
 func IsUnread(text string) bool {
-	return strings.HasPrefix(text, Unread) || strings.HasPrefix(text, "request body")
+	return strings.HasPrefix(text, Unread) || strings.HasPrefix(text, "request body") || strings.HasPrefix(text, "spec has at least")
 }

@@ -18,7 +18,7 @@ type group struct {
 func groups() []group {
 	return []group{
 		{"Everyday Commands", []string{
-			"status", "stack deploy", "stack logs", "stack", "service", "stats", "exec", "volume", "secret", "http", "node", "dashboard",
+			"status", "stack deploy", "stack rollback", "stack logs", "stack", "service", "stats", "exec", "volume", "secret", "http", "node", "dashboard",
 		}},
 		{"Operating Commands", []string{
 			"credentials", "context", "audit", "backup", "restore", "notify", "address", "node-file", "os", "network check",

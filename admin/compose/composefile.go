@@ -58,6 +58,9 @@ type Project struct {
 	MustExist map[string]string
 	// dependsOn has, by service, the services that its key of that name lists.
 	dependsOn map[string][]string
+	// Used has the variables that the files refer to and that are set, and Unset names the others.
+	Used  map[string]Variable
+	Unset []string
 	// Notes say what mounts have become.
 	Notes []string
 	// Specification is set if the files were read by the Compose Specification.
@@ -100,7 +103,7 @@ func newReader(o Options, specification bool) *reader {
 		out: Project{
 			Name: o.Stack, Specification: specification, Inline: map[string][]byte{},
 			Relative: map[string]Relative{}, Folders: map[string]Folder{}, MustExist: map[string]string{},
-			dependsOn: map[string][]string{},
+			dependsOn: map[string][]string{}, Used: map[string]Variable{},
 		},
 		extras: map[string]map[string]any{}, addresses: map[string]map[string][]string{}, unset: map[string]bool{},
 		onlyStarted: map[[2]string]bool{}, fixed: map[string]bool{},
@@ -128,6 +131,7 @@ func (r *reader) finish(err error) (Project, error) {
 		return Project{}, err
 	}
 	r.translate()
+	r.out.Unset = sortedKeys(r.unset)
 	slices.Sort(r.out.Warnings)
 	r.out.Warnings = slices.Compact(r.out.Warnings)
 	return r.out, cmp.Or(r.budget.spend(0), r.failed())

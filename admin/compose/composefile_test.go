@@ -42,7 +42,7 @@ func TestLoad_TranslatesOrNames(t *testing.T) {
 		{old + "ports: ['127.0.0.1:53-54:53-54/udp', '[::1]:80:80', '127.0.0.1:80:80', '0.0.0.0:1:1']", "skep.publish-address: 127.0.0.1:53/udp,127.0.0.1:54/udp,127.0.0.1:80,[::1]:80 image"},
 		{web + "ports: [{target: 1, published: '2', host_ip: 10.0.0.1, mode: host}]", "skep.publish-address: 10.0.0.1:2"},
 		{web + "ports: ['127.0.0.1::80']", "refused: c.yml:6: services.web.ports: it cannot be deployed"},
-		{web + "depends_on: {db: {condition: service_completed_successfully}}", "mode: replicated-job image: db web: deploy: labels: skep.after: db"},
+		{web + "depends_on: {db: {condition: service_completed_successfully}}", "mode: replicated-job restart_policy: condition: none image: db web: deploy: labels: skep.after: db"},
 		{web + "depends_on: {no: {condition: service_started, required: false}}", "web: image: web []"},
 		{web + "depends_on: [web]", "refused: c.yml:6: services.web.depends_on.web: it cannot be deployed: web and web would wait"},
 		{old + "depends_on: [no]", "[c.yml:5: services.web.depends_on.no: it has no effect"},

@@ -68,7 +68,7 @@ func (r *objectsReader) load() (*types.Config, error) {
 	if p.Specification && r.req.Swarm != nil {
 		p.KeepNodePaths(r.req.Swarm.Services)
 	}
-	r.inline, r.out.Warnings = p.Inline, p.Warnings
+	r.inline, r.out.Warnings, r.out.Unset = p.Inline, p.Warnings, p.Unset
 	for _, b := range p.Builds {
 		advice := fmt.Sprintf(`images are not built here: in the file's folder, type "skep stack deploy --build -c FILE %s"`, p.Name)
 		if !b.Named {

@@ -35,6 +35,9 @@ func (r *objectsReader) addPayloads(config *types.Config) error {
 	for _, name := range slices.Sorted(maps.Keys(config.Secrets)) {
 		switch o := config.Secrets[name]; {
 		case o.External.External:
+		case o.Driver != "": // only Docker takes it
+			spec := swarm.SecretSpec{Annotations: r.annotations(name, types.FileObjectConfig(o)), Driver: &swarm.Driver{Name: o.Driver, Options: o.DriverOpts}}
+			r.out.Secrets = append(r.out.Secrets, spec)
 		case o.File == "":
 			return fmt.Errorf("secret %s needs a file, or external: true", name)
 		default:
@@ -60,12 +63,16 @@ func (r *objectsReader) payload(name string, o types.FileObjectConfig) swarm.Con
 		data, _ = r.file(o.File, false) // only optional files fail
 	}
 	r.size += len(data)
-	spec := swarm.ConfigSpec{Data: data}
-	spec.Name, spec.Labels = cmp.Or(o.Name, r.namespace.Scope(name)), map[string]string{}
-	maps.Copy(spec.Labels, o.Labels)
-	spec.Labels[api.StackLabel] = r.namespace.Name()
+	spec := swarm.ConfigSpec{Annotations: r.annotations(name, o), Data: data}
 	if o.TemplateDriver != "" {
 		spec.Templating = &swarm.Driver{Name: o.TemplateDriver}
 	}
 	return spec
+}
+
+func (r *objectsReader) annotations(name string, o types.FileObjectConfig) swarm.Annotations {
+	a := swarm.Annotations{Name: cmp.Or(o.Name, r.namespace.Scope(name)), Labels: map[string]string{}}
+	maps.Copy(a.Labels, o.Labels)
+	a.Labels[api.StackLabel] = r.namespace.Name()
+	return a
 }

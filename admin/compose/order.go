@@ -41,6 +41,8 @@ func (r *reader) dependsOn(name string, services map[string]*types.ServiceConfig
 			r.refuse(at.to(other), "the stack has no such service, or its profile is not active")
 		case condition == "service_completed_successfully":
 			s.Deploy.Mode = strings.TrimSuffix(cmp.Or(s.Deploy.Mode, "replicated"), "-job") + "-job"
+			// A swarm would repeat a job that fails, and half a migration must not run twice unasked.
+			s.Deploy.RestartPolicy = cmp.Or(s.Deploy.RestartPolicy, &types.RestartPolicy{Condition: "none"})
 			after = append(after, other)
 		case condition == "service_started", condition == "service_healthy":
 			r.onlyStarted[[2]string{name, other}] = condition == "service_started"

@@ -70,6 +70,25 @@ func (in interpolator) text(s string, at keyPath) (out string, err error) {
 	return out, in.budget.spend(0)
 }
 
+// Variable is a variable that a project uses.
+type Variable struct {
+	Value string
+	// Private is set if a build or a secret gets it. The specs of the services show the others anyway.
+	Private bool
+}
+
+// use notes a variable that has a value. An empty one is as good as none, because a default takes its place.
+func (r *reader) use(name, value string, at keyPath) {
+	if value == "" {
+		r.unset[name] = true
+		return
+	}
+	inService := len(at) > 2 && at[0] == "services" && at[2] != "build"
+	isOpen := inService || len(at) > 0 && (at[0] == "volumes" || at[0] == "networks" || at[0] == "name")
+	was, isKnown := r.out.Used[name]
+	r.out.Used[name] = Variable{Value: value, Private: !isOpen && (!isKnown || was.Private)}
+}
+
 // substitutionCost is for compose-go, which reads the rest of a line again after each default.
 func substitutionCost(s string) (n int) {
 	for line := range strings.Lines(s) {
@@ -85,6 +104,7 @@ func (in interpolator) lookup(name, s string, at keyPath) (string, bool) {
 		return "", true
 	}
 	if ok {
+		in.use(name, value, at)
 		return value, true
 	}
 	in.budget.bytes += len(s)

@@ -28,6 +28,7 @@ import (
 	"skep/admin/problems"
 	"skep/exec/imagetag"
 	"skep/exec/logline"
+	"skep/store"
 )
 
 // Config holds what the API uses. All fields are required unless they say otherwise.
@@ -71,6 +72,8 @@ type Config struct {
 	Readdress func(ctx context.Context, advertise string, managers []string) error
 	// ReadCompose returns the objects of a Compose file. It may be nil.
 	ReadCompose func(ctx context.Context, name string, req api.StackRequest) (api.StackObjects, error)
+	// Self serves the whole API, with roles and audit. Releases send their requests to it. Without it there are none.
+	Self http.Handler
 	// Usages reads the counters of this node's tasks. It may be nil.
 	Usages func() api.Usages
 	// OS is nil unless the machine runs the OS image.
@@ -174,6 +177,11 @@ func (a *API) PoolRoutes() []admin.Route { return a.parts.gate.PoolRoutes(a.Rout
 
 // Versioned handles the API version of requests to next; see [httpapi.Router.Versioned].
 func (a *API) Versioned(next http.Handler) http.Handler { return a.Router.Versioned(next) }
+
+// CarryOutReleases is a loop of the leader; see [stackapi.API.CarryOut].
+func (a *API) CarryOutReleases(ctx context.Context, s store.Proposer) error {
+	return a.parts.stacks.CarryOut(ctx, s)
+}
 
 // Facts returns what the checks for problems need; see [skepapi.MonitorAPI.Facts].
 func (a *API) Facts(ctx context.Context, info swarm.Info) problems.Facts {

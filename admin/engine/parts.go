@@ -12,6 +12,7 @@ import (
 	"skep/admin/engine/networkapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/skepapi"
+	"skep/admin/engine/stackapi"
 	"skep/admin/engine/swarmapi"
 	"skep/admin/engine/volumeapi"
 	"skep/exec/imagetag"
@@ -26,7 +27,7 @@ type parts struct {
 	images     *imageapi.API
 	networks   *networkapi.API
 	cluster    *swarmapi.API
-	stacks     *swarmapi.StackFiles
+	stacks     *stackapi.API
 	own        *skepapi.API
 	machines   *skepapi.MachineAPI
 	monitor    *skepapi.MonitorAPI
@@ -74,13 +75,13 @@ func (a *API) addSwarm(c *Config) {
 		Router: a.Router, Networks: c.Networks, LocalNetworks: c.LocalNetworks, Containers: c.Containers,
 		Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Guard: a.parts.guard, Events: c.Events,
 	}
-	a.parts.stacks = &swarmapi.StackFiles{Router: a.Router, State: a.State}
 	a.parts.cluster = &swarmapi.API{
 		Router: a.Router, Swarm: c.Swarm, State: a.State, Networks: a.parts.networks, Guard: a.parts.guard,
 		TaskLogs: c.TaskLogs, KeptLogs: c.KeptLogs, Containers: c.Containers, Nodes: a.Nodes, Volumes: a.parts.swarmVolumes,
 		ResolveImage: c.resolveImage, TaggedAt: c.TaggedAt, DeclaredVolumes: c.DeclaredVolumes,
 		ReadCompose: c.ReadCompose, Volatile: c.Volatile,
 	}
+	a.parts.stacks = &stackapi.API{Router: a.Router, State: a.State, Services: a.parts.cluster, Self: c.Self}
 }
 
 func (c *Config) resolveImage(ctx context.Context, ref string, auth *registry.AuthConfig) (imagetag.Resolution, error) {

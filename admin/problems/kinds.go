@@ -73,6 +73,7 @@ const (
 	ServiceLacksTasks Kind = "service-lacks-tasks"
 	ServiceUnhealthy  Kind = "service-unhealthy"
 	UpdateHeld        Kind = "update-held"
+	ReleaseFailed     Kind = "release-failed"
 	UpdatePaused      Kind = "update-paused"
 	TasksWait         Kind = "tasks-wait"
 	PreDeployFailed   Kind = "pre-deploy-failed"

@@ -48,6 +48,7 @@ const (
 	OfSwarm     SubjectType = "swarm"
 	OfNode      SubjectType = "node"
 	OfService   SubjectType = "service"
+	OfStack     SubjectType = "stack"
 	OfContainer SubjectType = "container"
 	OfImage     SubjectType = "image"
 	OfNetwork   SubjectType = "network"

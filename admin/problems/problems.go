@@ -58,6 +58,8 @@ type Facts struct {
 	Volumes []api.Volume
 	// FormerUses are the services that a deploy has left with earlier data.
 	FormerUses []FormerUse
+	// FailedReleases are empty on workers.
+	FailedReleases []FailedRelease
 	// HTTP is the state of the proxy; nil on workers.
 	HTTP *api.HTTPStatus
 	// Unmoved are the records of the pool whose last step failed.
@@ -205,6 +207,7 @@ func checks() []check {
 		{find: networks, own: true},
 		{find: unreached, own: true},
 		{find: reported, reported: true},
+		{find: failedReleases},
 		{find: services},
 		{find: httpRoutes},
 		{find: outdatedProxies},

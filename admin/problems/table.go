@@ -82,6 +82,7 @@ func kindsOfMachines() []Definition {
 func kindsOfWorkloads() []Definition {
 	return []Definition{
 		// Services and jobs.
+		{ReleaseFailed, Warning, OfStack, "stack {}: release %d has failed"},
 		{ServiceLacksTasks, Critical, OfService, "service {}: %s"},
 		{ServiceUnhealthy, Warning, OfService, "service {}: its task runs, but fails its health check"},
 		{UpdateHeld, Warning, OfService, "service {}: its update waits for a new task to serve"},

@@ -1,15 +1,12 @@
 package imagehost
 
 import (
-	"iter"
 	"slices"
 	"strings"
 
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/opencontainers/go-digest"
-
-	"skep/store/object"
 )
 
 // GCRequest asks the leader whether a node may remove an image. Its fields are those of images.Unused.
@@ -23,12 +20,11 @@ type GCRequest struct {
 // GCReply is the leader's decision.
 type GCReply struct{ Remove bool }
 
-// DecideGC answers a request. release reports whether another node keeps a copy of a target.
-func DecideGC(req *GCRequest, services iter.Seq[*object.Service], release func(target digest.Digest, tags []string) bool) *GCReply {
-	for s := range services {
-		if req.namedBy(&s.Spec) || req.namedBy(s.PreviousSpec) {
-			return &GCReply{}
-		}
+// DecideGC answers a request. specs are those that run, or that a rollback may need. release reports
+// whether another node keeps a copy of a target.
+func DecideGC(req *GCRequest, specs []*swarm.ServiceSpec, release func(target digest.Digest, tags []string) bool) *GCReply {
+	if slices.ContainsFunc(specs, req.namedBy) {
+		return &GCReply{}
 	}
 	only := func(target digest.Digest) bool { return !release(target, req.Tags) }
 	return &GCReply{Remove: req.Pulled || len(req.Targets) > 0 && !slices.ContainsFunc(req.Targets, only)}

@@ -60,7 +60,7 @@ func (r Releases) answerRelease(ctx context.Context, from pki.Node, req *GCReque
 	if err != nil {
 		return nil, err
 	}
-	return DecideGC(req, s.Snapshot().Services.All(), func(target digest.Digest, tags []string) bool {
+	return DecideGC(req, s.Snapshot().KeptSpecs(), func(target digest.Digest, tags []string) bool {
 		return r.Release(from.ID, target, tags, time.Now())
 	}), nil
 }

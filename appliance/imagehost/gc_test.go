@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -98,7 +97,7 @@ func TestDecide_KeepsWhatServicesNameAndTheLastCopy(t *testing.T) {
 			ID: id, Targets: []digest.Digest{target}, Manifests: []digest.Digest{manifest},
 			Tags: []string{"docker.io/library/app:latest"}, Pulled: !tt.built,
 		}
-		if got := imagehost.DecideGC(req, slices.Values([]*object.Service{s}), func(digest.Digest, []string) bool { return tt.copied }); got.Remove != tt.want {
+		if got := imagehost.DecideGC(req, []*swarm.ServiceSpec{&s.Spec, s.PreviousSpec}, func(digest.Digest, []string) bool { return tt.copied }); got.Remove != tt.want {
 			t.Errorf("%+v: removed: %v", tt, got.Remove)
 		}
 	}

@@ -61,6 +61,8 @@ type Config struct {
 	SaveState func(context.Context, store.Proposer) error
 	// Rescheduler is the loop that replaces the pool's containers.
 	Rescheduler func(context.Context, store.Proposer) error
+	// Releases is the loop that carries out the releases of stacks.
+	Releases func(context.Context, store.Proposer) error
 	// Volumes reaches the nodes that have the swarm's volumes.
 	Volumes volumerpc.Nodes
 }
@@ -120,6 +122,9 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 	if m.cfg.Rescheduler != nil {
 		loops = append(loops, duty{"rescheduler", m.cfg.Rescheduler})
+	}
+	if m.cfg.Releases != nil {
+		loops = append(loops, duty{"releases", m.cfg.Releases})
 	}
 	if m.cfg.Volumes != nil {
 		loops = append(loops, duty{"volumes", func(ctx context.Context, s store.Proposer) error {

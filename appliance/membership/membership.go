@@ -82,8 +82,8 @@ type Parts struct {
 	Committed, Scheduled func(time.Duration)
 	// SaveState is a loop of the leader: see [manager.Config].
 	SaveState func(ctx context.Context, s store.Proposer) error
-	// Rescheduler is a loop of the leader: see [manager.Config].
-	Rescheduler func(ctx context.Context, s store.Proposer) error
+	// Rescheduler and Releases are loops of the leader: see [manager.Config].
+	Rescheduler, Releases func(ctx context.Context, s store.Proposer) error
 	// WithReplica run while the node is a manager.
 	WithReplica []func(ctx context.Context, s store.Proposer) error
 }

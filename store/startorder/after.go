@@ -39,11 +39,38 @@ func Waiting(snap *store.Snapshot, svc *object.Service) (w Wait, waits bool) {
 		if other == nil {
 			return Wait{For: name, Why: "does not exist"}, true
 		}
+		if hasFailed(snap, other) && hasRun(snap, svc) {
+			continue // the job is of a later deploy, whose failure must not keep the present version from restarting
+		}
 		if why := unmet(snap, other, !onlyStarted(svc, name)); why != "" {
 			return Wait{For: other.Spec.Name, Why: why}, true
 		}
 	}
 	return w, false
+}
+
+// hasFailed reports whether a service is a job whose run has failed for good.
+func hasFailed(snap *store.Snapshot, job *object.Service) bool {
+	if job.JobStatus == nil {
+		return false
+	}
+	for t := range snap.Tasks.By(store.ByService, job.ID) {
+		if !t.Superseded(job) && !object.Ended(t.DesiredState) && !object.Ended(t.Status.State) {
+			return false
+		}
+	}
+	_, _, failed := jobSlots(snap, job)
+	return failed > 0
+}
+
+// hasRun reports whether a task has run the present spec of a service that is no job.
+func hasRun(snap *store.Snapshot, svc *object.Service) bool {
+	for t := range snap.Tasks.By(store.ByService, svc.ID) {
+		if t.SpecVersion == svc.SpecVersion && t.RunningSince != 0 {
+			return svc.JobStatus == nil
+		}
+	}
+	return false
 }
 
 // Held returns what a task waits for, or "".
@@ -158,7 +185,7 @@ func scaledToZero(svc *object.Service) bool {
 
 // unmetJob waits for the current run of a job. With a schedule, any run that has succeeded is enough.
 func unmetJob(snap *store.Snapshot, job *object.Service) string {
-	if job.Cron != nil && job.Cron.Succeeded != 0 {
+	if job.Cron != nil && job.Cron.Succeeded != 0 || object.RunSkipped(&job.Service) {
 		return ""
 	}
 	done, open, failed := jobSlots(snap, job)

@@ -1,10 +1,12 @@
 package stackcmd
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
@@ -13,12 +15,9 @@ import (
 	"skep/store/object"
 )
 
-// consequences returns what a deployment does that cannot be taken back, or that gives a service which
-// runs more rights. The file may be one that an earlier version deployed without either.
+// consequences returns the rights that a deployment adds to the services that run. The file may be one
+// that an earlier version deployed without them.
 func (p *prepared) consequences(running map[string]swarm.ServiceSpec) (list []string) {
-	if level := p.neededLevel(); level > p.server.levels.Level && level <= p.server.levels.Highest {
-		list = append(list, fmt.Sprintf("this raises the swarm's format level from %d to %d, after which you cannot downgrade to a version without that level", p.server.levels.Level, level))
-	}
 	for _, s := range p.Config.Services {
 		was := running[p.Name+"_"+s.Name].TaskTemplate.ContainerSpec
 		options := labelspec.Options(s.Labels)
@@ -31,16 +30,32 @@ func (p *prepared) consequences(running map[string]swarm.ServiceSpec) (list []st
 	return list
 }
 
-func (p *prepared) neededLevel() object.Format {
-	hasDriver := false
-	for _, v := range p.Config.Volumes {
-		hasDriver = hasDriver || v.Driver == object.VolumeDriver
+// announceLevel says if a deployment has raised the swarm's format level, which cannot be taken back.
+func (d *deployer) announceLevel(ctx context.Context, before target) {
+	if before.levels.Level == before.levels.Highest {
+		return
 	}
+	if after, err := askServer(ctx, d.docker); err == nil && after.levels.Level > before.levels.Level {
+		fmt.Fprintf(d.docker.Err(), "This has raised the swarm's format level from %d to %d: you cannot downgrade to a version without that level.\n",
+			before.levels.Level, after.levels.Level)
+	}
+}
+
+// mayRaiseLevel returns the warning for a deployment that can raise the swarm's format level, or "".
+func (p *prepared) mayRaiseLevel() string {
+	needed := object.Format(0)
+	hasDriver := slices.ContainsFunc(slices.Collect(maps.Values(p.Config.Volumes)), func(v types.VolumeConfig) bool { return v.Driver == object.VolumeDriver })
 	switch {
+	case p.isNew && !p.server.hasNodeBelow(api.ReleaseLevel):
+		needed = api.ReleaseLevel
 	case hasDriver || p.folders.CreatesVolumes():
-		return min(api.ComposeLevel, p.server.levels.Highest)
+		needed = api.ComposeLevel
 	case p.NeedsLabels && !p.server.ignoresLabels():
-		return labelsLevel
+		needed = labelsLevel
 	}
-	return 0
+	if needed = min(needed, p.server.levels.Highest); needed <= p.server.levels.Level {
+		return ""
+	}
+	return fmt.Sprintf("deploying this may raise the swarm's format level from %d to %d, after which you cannot downgrade to a version without that level",
+		p.server.levels.Level, needed)
 }

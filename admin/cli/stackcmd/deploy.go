@@ -1,38 +1,38 @@
 package stackcmd
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strings"
-	"sync"
 
+	"github.com/distribution/reference"
 	"github.com/docker/cli/cli/command"
-	"github.com/docker/cli/cli/compose/types"
-	"github.com/docker/cli/cli/streams"
+	"github.com/moby/moby/api/pkg/authconfig"
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
+	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/admin/compose"
+	"skep/admin/release"
 )
 
-// deployer runs docker's command on the translated file.
+// deployer reads, builds and uploads a project, and makes a release of it.
 type deployer struct {
 	input
-	docker    command.Cli
-	dockerRun func(*cobra.Command, []string) error
-	build     bool
+	docker command.Cli
+	// dockerRun is docker's own command.
+	dockerRun     func(*cobra.Command, []string) error
+	build, atomic bool
+	// warned has the warnings that were printed. The server repeats those of its first check.
+	warned map[string]bool
 }
 
 func extendDeploy(cmd *cobra.Command, docker command.Cli) {
-	d := &deployer{docker: docker, dockerRun: cmd.RunE}
+	d := &deployer{docker: docker, dockerRun: cmd.RunE, warned: map[string]bool{}}
 	d.addFlags(cmd)
 	cmd.Flags().BoolVar(&d.build, "build", false, "Build the images of services that have build (default true, unless docker stack deploy accepts the file)")
+	cmd.Flags().BoolVar(&d.atomic, "atomic", false, "Roll the stack back if the release fails; waits for the result unless --detach is given")
 	cmd.RunE = d.run
 }
 
@@ -40,8 +40,14 @@ func (d *deployer) run(cmd *cobra.Command, args []string) error {
 	if strings.Trim(args[0], " \t\n\"'") == "" {
 		return d.dockerRun(cmd, args) // which refuses the name
 	}
+	if mode := resolveMode(cmd); mode != api.ResolveAlways && mode != api.ResolveChanged && mode != api.ResolveNever {
+		return fmt.Errorf("invalid option %s for flag --resolve-image", mode)
+	}
 	o, first, s, err := d.read(cmd, d.docker, args[0])
 	if err != nil {
+		return err
+	}
+	if err = s.checkAtomic(d.atomic); err != nil {
 		return err
 	}
 	if !cmd.Flags().Changed("build") {
@@ -51,17 +57,13 @@ func (d *deployer) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	failure, err := d.deploy(cmd, args, p)
-	if err != nil {
-		return err
-	}
-	if why := p.folders.Tidy(cmd.Context()); why != nil {
-		warn(d.docker, "the swarm keeps files of earlier deployments: "+why.Error())
-	}
-	if why := keep(cmd.Context(), d.docker, args[0], o); why != nil {
-		fmt.Fprintln(d.docker.Err(), "The stack is deployed, but does not keep its file for the dashboard:", apiclient.Printable(why.Error()))
-	}
-	return failure
+	defer d.announceLevel(cmd.Context(), s)
+	return d.deploy(cmd, o, p)
+}
+
+func resolveMode(cmd *cobra.Command) string {
+	mode, _ := cmd.Flags().GetString("resolve-image") // docker's command defines it
+	return mode
 }
 
 // prepare does all that can fail without a change to the stack: it plans, checks and builds.
@@ -78,7 +80,8 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	if err != nil {
 		return nil, err
 	}
-	if err = p.check(ctx, isSet(cmd, "prune")); err != nil {
+	checked, err := p.check(ctx, isSet(cmd, "prune"))
+	if err != nil {
 		return nil, err
 	}
 	if err = d.buildAll(ctx, project); err != nil {
@@ -90,7 +93,8 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 		}
 	}
 	p.printMounts()
-	warn(d.docker, p.Warnings...)
+	p.kept = checked.Steps
+	d.warn(slices.Concat(p.Warnings, checked.Warnings)...)
 	return p, nil
 }
 
@@ -100,118 +104,94 @@ func isSet(cmd *cobra.Command, name string) bool {
 	return value
 }
 
-// deploy returns an error if the stack is not deployed, and a failure if it is but does not run.
-func (d *deployer) deploy(cmd *cobra.Command, args []string, p *prepared) (failure, err error) {
-	if len(p.Inline) > 0 { // docker's command takes data only from files
-		dir, noDir := os.MkdirTemp("", "skep-stack-")
-		if noDir != nil {
-			return nil, noDir
+// warn prints the warnings that are new.
+func (d *deployer) warn(warnings ...string) {
+	for _, text := range warnings {
+		if !d.warned[text] {
+			warn(d.docker, text)
 		}
-		defer os.RemoveAll(dir)
-		if err = writeInline(p.Project, dir); err != nil {
-			return nil, err
-		}
+		d.warned[text] = true
 	}
-	text, err := compose.Print(p.Config)
+}
+
+// deploy uploads what the services need, and makes the release.
+func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) error {
+	ctx := cmd.Context()
+	objects, err := p.objects(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if files, ok := cmd.Flag(filesFlag).Value.(pflag.SliceValue); ok {
-		_ = files.Replace([]string{"-"}) // a list of texts takes any
+	file, unfit := fileOf(o, p.Project)
+	req := api.ReleaseRequest{
+		Services: objects.Services, File: file, Unset: p.Unset, Mounts: p.mounts(), ResolveImage: resolveMode(cmd),
+		Prune: isSet(cmd, "prune"), Atomic: d.atomic, AtOnce: p.folders.Pending(),
 	}
-	d.setInput(text)
-	if err = p.folders.Send(cmd.Context()); err != nil {
-		return nil, err
+	if err = d.addImages(&req, p, isSet(cmd, "with-registry-auth")); err != nil {
+		return err
 	}
-	defer hideVariables(p.Config)()
-	if isSet(cmd, "detach") {
-		return nil, d.sendServices(cmd.Context(), cmd, args, p, func() {})
+	if err = p.folders.Send(ctx); err != nil {
+		return err
 	}
-	return d.sendAndWatch(cmd, args, p)
+	created := func(kind, name string) { fmt.Fprintln(d.docker.Out(), "Creating", kind, name) }
+	if err = release.Upload(ctx, d.docker.Client(), p.Name, objects, p.kept, created); err != nil {
+		return fmt.Errorf("no service is changed: %w", err)
+	}
+	reply, err := p.server.submit(ctx, p.Name, req)
+	if err != nil {
+		return fmt.Errorf("no service is changed: %w", err)
+	}
+	f := &follower{
+		docker: d.docker, stack: p.Name, warn: d.warn, quiet: isSet(cmd, "quiet"),
+		detach:   isSet(cmd, "detach") && (!d.atomic || cmd.Flags().Changed("detach")),
+		untilAll: req.AtOnce,
+		allSent:  func() error { return p.folders.Fill(ctx, d.docker) },
+	}
+	failure := f.follow(ctx, reply)
+	if reply.Number == 0 && f.isSent {
+		d.finishUnstored(ctx, p, reply, file, unfit)
+	} else if unfit != nil && reply.Number != 0 {
+		d.warn("the release does not keep its file for the dashboard: " + unfit.Error())
+	}
+	return failure
 }
 
-// sendAndWatch runs docker's command, which waits for the services, and ends that wait if one fails.
-func (d *deployer) sendAndWatch(cmd *cobra.Command, args []string, p *prepared) (failure, err error) {
-	w := &watcher{client: d.docker.Client(), out: d.docker, stack: args[0]}
-	for _, s := range p.Config.Services {
-		w.services = append(w.services, args[0]+"_"+s.Name)
-	}
-	whole := cmd.Context()
-	if err = w.begin(whole); err != nil {
-		return nil, err
-	}
-	ctx, stop := context.WithCancel(whole)
-	defer stop()
-	var outcomes []outcome
-	var unseen error
-	var watching sync.WaitGroup
-	converged := make(chan struct{})
-	err = d.sendServices(ctx, cmd, args, p, func() {
-		watching.Go(func() {
-			defer stop()
-			outcomes, unseen = w.await(ctx, converged)
-		})
-	})
-	if close(converged); err != nil {
-		stop()
-	}
-	watching.Wait()
-	// docker's command fails for a paused update, too, and may notice it first.
-	if outcomes == nil && err != nil && whole.Err() == nil {
-		if all, _ := w.look(whole); slices.ContainsFunc(all, func(o outcome) bool { return o.condition == failed }) {
-			outcomes = all
+// addImages tells a request which images were built, and with login the user's logins for the others.
+func (d *deployer) addImages(req *api.ReleaseRequest, p *prepared, login bool) error {
+	for _, b := range p.Builds {
+		if d.build {
+			req.Built = append(req.Built, b.Image)
 		}
 	}
-	if outcomes == nil {
-		return nil, cmp.Or(err, unseen)
+	if !login {
+		return nil
 	}
-	return w.report(whole, outcomes, isSet(cmd, "quiet")), nil
+	req.Logins = api.RegistryLogins{}
+	for _, spec := range req.Services {
+		image := spec.TaskTemplate.ContainerSpec.Image
+		name, unnamed := reference.ParseNormalizedNamed(image)
+		if unnamed != nil || req.Logins.For(image) != nil {
+			continue // an ID has no registry
+		}
+		token, err := command.RetrieveAuthTokenFromImage(d.docker.ConfigFile(), image)
+		if err != nil {
+			return err
+		}
+		if req.Logins[reference.Domain(name)], err = authconfig.Decode(token); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// sendServices runs docker's command. Before that waits for the tasks, the new volumes are filled
-// and then sent is called.
-func (d *deployer) sendServices(ctx context.Context, cmd *cobra.Command, args []string, p *prepared, sent func()) error {
-	cli, ok := d.docker.(apiclient.Interceptor)
-	if !ok {
-		return d.dockerRun(cmd, args)
+// finishUnstored does what a swarm does by itself for the releases that it stores.
+func (d *deployer) finishUnstored(ctx context.Context, p *prepared, reply api.ReleaseReply, file api.StackFile, unfit error) {
+	if why := p.folders.Tidy(ctx); why != nil {
+		d.warn("the swarm keeps files of earlier deployments: " + why.Error())
 	}
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	defer cmd.SetContext(cmd.Context())
-	cmd.SetContext(ctx)
-	var unfilled error
-	ordered := newInOrder(&untilEnded{APIClient: d.docker.Client(), out: d.docker.Out()}, args[0], p.Config.Services)
-	ordered.warn = func(warnings ...string) { warn(d.docker, warnings...) }
-	ordered.allSent = func() {
-		if unfilled = p.folders.Fill(ctx, d.docker); unfilled != nil {
-			stop()
-			return
-		}
-		sent()
+	if reply.NotStored != "" {
+		fmt.Fprintln(d.docker.Err(), "The swarm keeps no history of this stack:", apiclient.Printable(reply.NotStored))
 	}
-	defer cli.Intercept(ordered)()
-	err := d.dockerRun(cmd, args)
-	return cmp.Or(unfilled, err)
-}
-
-func (d *deployer) setInput(text []byte) {
-	d.docker.SetIn(streams.NewIn(io.NopCloser(bytes.NewReader(text))))
-}
-
-// hideVariables unsets the variables that a service sets to nothing, because docker's loader would give
-// it their values. It returns a function that sets them again.
-func hideVariables(c *types.Config) (restore func()) {
-	hidden := map[string]string{}
-	for _, s := range c.Services {
-		for name, value := range s.Environment {
-			if own := os.Getenv(name); own != "" && value != nil && *value == "" && os.Unsetenv(name) == nil {
-				hidden[name] = own
-			}
-		}
-	}
-	return func() {
-		for name, value := range hidden {
-			_ = os.Setenv(name, value) // it was set before
-		}
+	if why := keep(ctx, d.docker, p.Name, file, unfit); why != nil {
+		fmt.Fprintln(d.docker.Err(), "The stack is deployed, but does not keep its file for the dashboard:", apiclient.Printable(why.Error()))
 	}
 }

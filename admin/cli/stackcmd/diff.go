@@ -41,6 +41,7 @@ func diffCommand(docker command.Cli) *cobra.Command {
 				return err
 			}
 			warn(docker, slices.Compact(slices.Sorted(slices.Values(append(warnings, plan.Warnings...))))...)
+			printLines(docker.Out(), plan.Notes)
 			printSteps(docker.Out(), plan.Steps)
 			return nil
 		},
@@ -62,6 +63,9 @@ func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (r
 		return req, nil, err
 	}
 	p.printMounts()
+	if warning := p.mayRaiseLevel(); warning != "" {
+		p.Warnings = append(p.Warnings, warning)
+	}
 	for _, b := range p.Builds {
 		p.Warnings = append(p.Warnings, b.Place+": nothing is built for the comparison, which takes "+b.Image+" as it is")
 	}
@@ -91,11 +95,23 @@ func printSteps(w io.Writer, steps []api.StackStep) {
 	}
 }
 
-func describe(c api.StackChange) string {
+func printLines(w io.Writer, lines []string) {
+	for _, line := range lines {
+		fmt.Fprintln(w, apiclient.Printable(line))
+	}
+}
+
+// fieldOf returns the name of a changed field, without what nearly all have in common.
+func fieldOf(c api.StackChange) string {
 	field := strings.TrimPrefix(c.Field, "TaskTemplate.")
 	if !strings.HasPrefix(field, "ContainerSpec.Labels") { // the service has labels, too
 		field = strings.TrimPrefix(field, "ContainerSpec.")
 	}
+	return field
+}
+
+func describe(c api.StackChange) string {
+	field := fieldOf(c)
 	switch {
 	case c.From == "":
 		return "+ " + field + ": " + c.To

@@ -17,6 +17,7 @@ import (
 	"skep/admin/cli/apiclient"
 	"skep/admin/cli/folders"
 	"skep/admin/compose"
+	"skep/admin/release"
 )
 
 // prepared is a project as one server is to get it. Nothing has changed in the swarm yet.
@@ -24,6 +25,10 @@ type prepared struct {
 	compose.Project
 	server  target
 	folders *folders.Plan
+	// isNew is set if the server is known to have no service of the stack.
+	isNew bool
+	// kept has the steps for the secrets and configs that the server has found to be as they should.
+	kept []api.StackStep
 }
 
 // lookup says whether the server looks into the images for the volumes that they declare.
@@ -61,6 +66,7 @@ func (s target) prepare(ctx context.Context, o compose.Options, look lookup) (_ 
 		return nil, err
 	}
 	project := folders.Project{Project: &p.Project, Dir: o.Dir, Home: o.Variables["HOME"], AllowEmpty: s.allowEmpty}
+	p.isNew = s.runsAsCompose() && len(running) == 0
 	if name := o.Files[0].Name; name != stdinName {
 		project.File = filepath.Join(o.Dir, filepath.Base(name))
 	}
@@ -71,12 +77,10 @@ func (s target) prepare(ctx context.Context, o compose.Options, look lookup) (_ 
 	return p, nil
 }
 
-// printMounts prints what the mounts become.
-func (p *prepared) printMounts() {
-	for _, line := range slices.Concat(p.folders.Lines(), p.Notes) {
-		fmt.Fprintln(p.server.docker.Out(), apiclient.Printable(line))
-	}
-}
+// mounts says what the mounts become.
+func (p *prepared) mounts() []string { return slices.Concat(p.folders.Lines(), p.Notes) }
+
+func (p *prepared) printMounts() { printLines(p.server.docker.Out(), p.mounts()) }
 
 // request returns the request for a plan. A node reads neither the user's disk nor their environment,
 // so it gets one file in which nothing is left to look up, and only the data that the stack uses.
@@ -86,7 +90,7 @@ func (p *prepared) request() (req api.StackRequest, err error) {
 	for _, secret := range p.folders.Unsent() { // their names stand for their data, which a plan has no room for
 		config.Secrets[secret], inline[secret] = types.SecretConfig{Name: secret, File: secret}, []byte(secret)
 	}
-	req.Files, req.Translated = map[string][]byte{}, p.server.runsAsCompose()
+	req = api.StackRequest{Files: map[string][]byte{}, Translated: p.server.runsAsCompose(), Unset: p.Unset}
 	err = eachPayload(&config, func(_ string, o *types.FileObjectConfig) (unread error) {
 		data, isInline := inline[o.File]
 		if !isInline {
@@ -104,23 +108,44 @@ func (p *prepared) request() (req api.StackRequest, err error) {
 	return req, err
 }
 
+// objects returns what the server is to get, made in the way in which it makes a plan.
+func (p *prepared) objects(ctx context.Context) (api.StackObjects, error) {
+	req, err := p.request()
+	if err != nil {
+		return api.StackObjects{}, err
+	}
+	all, err := compose.ReadObjects(ctx, p.Name, req)
+	if err != nil {
+		return all, err
+	}
+	unsent := p.folders.Unsent()
+	all.Secrets = slices.DeleteFunc(all.Secrets, func(s swarm.SecretSpec) bool { return slices.Contains(unsent, s.Name) })
+	return all, release.CheckPayloads(all)
+}
+
 // check returns the error with which the server would refuse a step of the deployment, after it has
-// taken the earlier ones.
-func (p *prepared) check(ctx context.Context, prune bool) error {
+// taken the earlier ones. The plan is empty if the server cannot tell.
+func (p *prepared) check(ctx context.Context, prune bool) (plan api.StackPlan, _ error) {
+	if _, err := p.objects(ctx); err != nil {
+		return plan, fmt.Errorf("nothing is deployed: %w", err)
+	}
 	if !p.server.runsAsCompose() {
-		return nil
+		return plan, nil
 	}
 	req, err := p.request()
 	if err != nil {
-		return err
+		return plan, err
 	}
 	req.Prune, req.OnlyCheck = prune, true
-	err = apiclient.Post(ctx, p.server.docker.Client(), route(p.Name, "plan"), req, nil)
-	refusal, refused := errors.AsType[*apiclient.ServerError](err)
 	// A server reads less than a client does, and what it cannot read says nothing of the steps.
-	unread := refused && refusal.Status == http.StatusBadRequest && api.IsUnread(refusal.Text)
-	if err == nil || unread {
-		return nil
+	if err = apiclient.Post(ctx, p.server.docker.Client(), route(p.Name, "plan"), req, &plan); err != nil && !isUnread(err) {
+		return plan, fmt.Errorf("nothing is deployed: %w", err)
 	}
-	return fmt.Errorf("nothing is deployed: %w", err)
+	return plan, nil
+}
+
+// isUnread reports whether the server has refused a request for its form or size.
+func isUnread(err error) bool {
+	refusal, refused := errors.AsType[*apiclient.ServerError](err)
+	return refused && refusal.Status == http.StatusBadRequest && api.IsUnread(refusal.Text)
 }

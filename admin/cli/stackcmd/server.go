@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -47,6 +48,15 @@ func (s target) ignoresLabels() bool {
 }
 
 func (s target) runsAsCompose() bool { return s.levels.Highest >= api.ComposeLevel }
+
+// checkAtomic refuses --atomic for a swarm that cannot store the release to go back to.
+func (s target) checkAtomic(atomic bool) error {
+	isBehind := func(n object.NodeFormat) bool { return n.Role == swarm.NodeRoleManager && n.Level < api.ReleaseLevel }
+	if atomic && (s.levels.Highest < api.ReleaseLevel || slices.ContainsFunc(s.levels.Nodes, isBehind)) {
+		return fmt.Errorf("--atomic needs managers that store releases (format level %d): update Skep on them, or leave the option out", api.ReleaseLevel)
+	}
+	return nil
+}
 
 func ofStack(name string) client.Filters {
 	return client.Filters{}.Add("label", api.StackLabel+"="+name)

@@ -175,6 +175,7 @@ func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 			f.Splits = append(f.Splits, problems.Split(split))
 		}
 		f.FormerUses = formerUses(s)
+		f.FailedReleases = failedReleases(s)
 		f.HTTP = new(HTTPView(s, f.Now))
 		f.Unmoved = slices.DeleteFunc(slices.Collect(s.PoolRecords()), func(p *object.PoolContainer) bool { return p.Error == "" })
 	}

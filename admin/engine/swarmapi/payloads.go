@@ -254,6 +254,9 @@ func (p payloads[O, Spec]) checkUnused(s *store.Snapshot, o O) error {
 	for _, service := range custody.UsesIn(s).Services(store.KeyOf(o).ID, custody.Mount, custody.Route) {
 		users = append(users, service.Spec.Name)
 	}
+	if r := s.ReleaseWith(o.Key()); r != nil && len(users) == 0 && api.IsPartName(store.Name(o)) {
+		return httpapi.Invalid("%s '%s' has files of release %d of stack %s, and is removed with that release", p.kind, store.Name(o), r.Number, r.Stack)
+	}
 	plural := ""
 	switch {
 	case len(users) == 0:

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"reflect"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -76,7 +77,9 @@ func checkNewSecret(s *store.Snapshot, spec swarm.SecretSpec) error {
 	return nil
 }
 
-// rotate makes old a former version, and gives its name to a new object, whose ID it returns.
+// rotate makes old a former version, and gives its name to an object with the data of spec, whose ID it
+// returns. A former version with that data gets the name back, so the services that still have it, or
+// have it again after a rollback, need no update.
 func (p payloads[O, Spec]) rotate(ctx context.Context, tx *store.Tx, old O, spec Spec) string {
 	renamed := swarmstate.Clone(old)
 	names := p.common(p.spec(renamed)).Annotations
@@ -84,8 +87,29 @@ func (p payloads[O, Spec]) rotate(ctx context.Context, tx *store.Tx, old O, spec
 	tx.Update(renamed)
 	id, labels := ident.NewID(), &p.common(&spec).Labels
 	*labels = p.writtenBy(ctx, custody.Kept(names.Labels, *labels))
-	tx.Create(p.create(id, spec))
-	return id
+	former, isKnown := p.formerWith(ctx, tx.Base(), spec)
+	if !isKnown {
+		tx.Create(p.create(id, spec))
+		return id
+	}
+	*labels = custody.Kept(p.common(p.spec(former)).Labels, *labels)
+	revived := swarmstate.Clone(former)
+	*p.spec(revived) = spec
+	tx.Update(revived)
+	return revived.Key()
+}
+
+// formerWith returns a former version of a name that has the data of spec, and that the caller may change.
+func (p payloads[O, Spec]) formerWith(ctx context.Context, s *store.Snapshot, spec Spec) (former O, found bool) {
+	now := p.common(&spec)
+	for o := range p.table(s).All() {
+		was := p.common(p.spec(o))
+		isSame := labelspec.FormerOf(*was.Annotations) == now.Name && bytes.Equal(was.data, now.data) && reflect.DeepEqual(was.templating, now.templating)
+		if isSame && p.allowChange(ctx, s, o) == nil {
+			return o, true
+		}
+	}
+	return former, false
 }
 
 // replace gives a name other data, and replies with the ID that has it. It changes no service.

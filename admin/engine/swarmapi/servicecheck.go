@@ -9,7 +9,6 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
-	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/httpapi"
@@ -243,26 +242,4 @@ func pinsForClient(r *http.Request) bool { return httpapi.Minor(r) < 30 }
 func needsPin(old, now swarm.ServiceSpec) bool {
 	o, n := old.TaskTemplate.ContainerSpec, now.TaskTemplate.ContainerSpec
 	return o == nil || n == nil || o.Image != n.Image || old.TaskTemplate.ForceUpdate != now.TaskTemplate.ForceUpdate
-}
-
-// setPlatforms restricts the service to nodes that the image has a variant for.
-func setPlatforms(spec *swarm.ServiceSpec, found registry.DistributionInspect) {
-	var platforms []swarm.Platform
-	for _, p := range found.Platforms {
-		switch {
-		case p.Architecture == "" || p.OS == "":
-			return // unknown: it may run anywhere
-		case p.Architecture != "unknown": // "unknown" is an attestation, not an image
-			platforms = append(platforms, swarm.Platform{Architecture: p.Architecture, OS: p.OS})
-		}
-	}
-	if len(platforms) == 0 {
-		return
-	}
-	p := spec.TaskTemplate.Placement
-	if p == nil {
-		p = &swarm.Placement{}
-		spec.TaskTemplate.Placement = p
-	}
-	p.Platforms = platforms
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
@@ -14,6 +15,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/admin/release"
 	"skep/exec/imagetag"
 	"skep/store/object"
 )
@@ -54,6 +56,8 @@ type pinner struct {
 	running digest.Digest
 	// taken is the lookup whose image the service gets, if any.
 	taken *imagetag.Resolution
+	// isMissing is set if the registry has said that it has no such image.
+	isMissing bool
 }
 
 func (a *API) pinner(old *object.Service, spec *swarm.ServiceSpec, auth *registry.AuthConfig) *pinner {
@@ -76,6 +80,9 @@ func dropsLookup(r *http.Request) bool { return httpapi.Param(r, "rollback") == 
 
 // settle handles the image of a request to create or update a service.
 func (p *pinner) settle(r *http.Request) []string {
+	if ofRelease, _ := release.IsSent(r.Context()); ofRelease {
+		return nil // its plan has done that
+	}
 	warnings := p.choose(r)
 	p.mark(r.Context())
 	return warnings
@@ -109,6 +116,7 @@ func (p *pinner) pin(ctx context.Context) []string {
 	}
 	found, err := p.resolve(ctx)
 	if err != nil {
+		p.isMissing = errdefs.IsNotFound(err)
 		return p.keep(fmt.Sprintf("unable to pin image %s to digest: %v", p.spec.TaskTemplate.ContainerSpec.Image, err))
 	}
 	return p.take(ctx, found)
@@ -179,7 +187,7 @@ func (p *pinner) take(ctx context.Context, found imagetag.Resolution) []string {
 	}
 	if found.Descriptor.Digest != p.name.digest {
 		p.spec.TaskTemplate.ContainerSpec.Image = p.name.tag + "@" + found.Descriptor.Digest.String()
-		setPlatforms(p.spec, found.DistributionInspect)
+		api.SetPlatforms(p.spec, found.DistributionInspect)
 	}
 	return slices.DeleteFunc(warnings, func(w string) bool { return w == "" })
 }

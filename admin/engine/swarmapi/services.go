@@ -19,6 +19,7 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
+	"skep/admin/release"
 	"skep/store"
 	"skep/store/cron"
 	"skep/store/errkind"
@@ -189,6 +190,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 		mark(tx)
 		cron.Created(o, time.Now())
 		startorder.Created(o)
+		takeBack(r.Context(), o)
 		store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))
 		if e := spec.EndpointSpec; e == nil || len(e.Ports) == 0 {
 			// Set the mode as the allocator would. That saves it a write if the service
@@ -334,11 +336,19 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 		hostaccess.MarkMounted(tx, old.Spec)
 		startorder.Changed(old, o, deploys(old, spec))
 		cron.Changed(old, o, spec.TaskTemplate.ForceUpdate > old.Spec.TaskTemplate.ForceUpdate, time.Now())
+		takeBack(r.Context(), o)
 		if changesWork(s, old, spec) {
 			store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))
 		}
 		return volumeapi.WriteService(r.Context(), tx, old, o)
 	})
+}
+
+// takeBack completes a service that the rollback of its stack has written.
+func takeBack(ctx context.Context, o *object.Service) {
+	if _, goesBack := release.IsSent(ctx); goesBack {
+		store.TakeBack(o, time.Now())
+	}
 }
 
 // checkChange refuses to change a service's name or mode.
@@ -360,6 +370,7 @@ func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		_, hasFile = s.Stacks.Get(o.Spec.Labels[api.StackLabel])
+		hasFile = hasFile || s.LastRelease(o.Spec.Labels[api.StackLabel]) != nil
 		tx.Delete(o)
 		hostaccess.MarkMounted(tx, o.Spec)
 		// The service's tasks are the only record of which nodes hold its local volumes. Keep
@@ -370,7 +381,7 @@ func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
 		return httproute.KeepGuarded(tx, o, nil)
 	})
 	if err == nil && hasFile {
-		sweepStackFiles(r.Context(), a.State)
+		SweepStacks(r.Context(), a.State)
 	}
 	return err
 }

@@ -1,35 +1,28 @@
 package swarmapi
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
-	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/networkapi"
 	"skep/admin/engine/volumeapi"
+	"skep/admin/release"
 	"skep/admin/rights"
 	"skep/store"
 	"skep/store/custody"
 	"skep/store/errkind"
-	"skep/store/homes"
-	"skep/store/httproute"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
-
-// maxPins limits how many images of a stack are looked up at once.
-const maxPins = 16
 
 func (a *API) stackRoutes() []admin.Route {
 	return []admin.Route{
@@ -41,64 +34,78 @@ func (a *API) stackRoutes() []admin.Route {
 
 // planStack replies with the steps that would deploy a Compose file. It changes nothing.
 func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
-	ctx, name := r.Context(), r.PathValue("name")
 	req, err := httpapi.Decode[api.StackRequest](r)
 	if err != nil {
 		return err
 	}
+	_, plan, err := a.PlanFile(r.Context(), r.PathValue("name"), req)
+	if err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, plan)
+}
+
+// PlanFile returns the objects of a Compose file, and the steps that would deploy them.
+func (a *API) PlanFile(ctx context.Context, name string, req api.StackRequest) (wanted api.StackObjects, _ api.StackPlan, _ error) {
 	if a.ReadCompose == nil {
-		return errkind.Errorf(errdefs.ErrNotImplemented, "this server reads no Compose files")
+		return wanted, api.StackPlan{}, errkind.Errorf(errdefs.ErrNotImplemented, "this server reads no Compose files")
 	}
 	before, err := a.State.Read(ctx)
 	if err != nil {
-		return err
+		return wanted, api.StackPlan{}, err
 	}
 	if !req.Translated {
 		req.Swarm = a.swarmFor(ctx, before, name, req.Logins)
 	}
-	wanted, err := a.ReadCompose(ctx, name, req)
-	if err != nil {
-		return httpapi.Invalid("%s%v", api.Unread, err)
+	if wanted, err = a.ReadCompose(ctx, name, req); err != nil {
+		return wanted, api.StackPlan{}, httpapi.Invalid("%s%v", api.Unread, err)
 	}
-	p := stackPlanner{api: a, name: name, StackPlan: api.StackPlan{StackNotes: wanted.StackNotes}, freed: map[publishedPort]bool{}, created: map[string]bool{}}
 	if len(wanted.Services) == 0 { // files are missing
-		return httpapi.WriteJSON(w, http.StatusOK, p.StackPlan)
+		return wanted, api.StackPlan{StackNotes: wanted.StackNotes}, nil
 	}
-	if !req.OnlyCheck {
-		p.Warnings = append(p.Warnings, a.pinAll(ctx, before, wanted.Services, req.Logins)...)
-	}
-	if p.state, err = a.State.Read(ctx); err != nil { // registries may have taken long
-		return err
-	}
-	p.Warnings = append(p.Warnings, homes.Warnings(p.state, wanted.Services...)...)
-	p.objects = a.Guard.SwarmObjects(ctx, p.state)
-	p.draft = volumeapi.Draft{State: p.state, Services: map[string]*object.Service{}, Secrets: map[string][]byte{}}
-	p.addOtherServices(wanted.Services, req.Prune)
-	if err = p.addObjects(ctx, wanted); err != nil {
-		return err
-	}
+	images := api.ReleaseRequest{Logins: req.Logins}
 	if req.OnlyCheck {
-		p.Steps = nil
+		images.ResolveImage = api.ResolveNever
 	}
-	return httpapi.WriteJSON(w, http.StatusOK, p.StackPlan)
+	want := release.Wanted{Stack: name, Services: object.Copy(wanted.Services), Prune: req.Prune, Unset: slices.Concat(req.Unset, wanted.Unset)}
+	plan, err := a.PlanStack(ctx, want, wanted, images)
+	if req.OnlyCheck {
+		plan.Steps = slices.DeleteFunc(plan.Steps, func(s api.StackStep) bool { return s.Kind == "service" || s.Action != api.StepKeep })
+	}
+	return wanted, plan.StackPlan, err
 }
 
-func (a *API) pinAll(ctx context.Context, s *store.Snapshot, specs []swarm.ServiceSpec, logins api.RegistryLogins) []string {
-	warnings := make([][]string, len(specs))
-	var g errgroup.Group
-	g.SetLimit(maxPins)
-	for i := range specs {
-		g.Go(func() error {
-			old, exists := exactlyNamed(s.Services, specs[i].Name)
-			if !exists || old.PendingDelete {
-				old = nil
-			}
-			warnings[i] = append(a.pinner(old, &specs[i], logins.For(specs[i].TaskTemplate.ContainerSpec.Image)).pin(ctx), a.serviceWarnings(specs[i])...)
-			return nil
-		})
+// CheckedPlan is a plan whose steps the swarm would take from the caller.
+type CheckedPlan struct {
+	api.StackPlan
+	Release *object.Release
+	// State is what the plan was made from.
+	State *store.Snapshot
+}
+
+// PlanStack plans a release, and returns the error with which the swarm would refuse one of its steps.
+// The networks, secrets and configs of others come before the services. images says how those of the
+// services are looked up. It changes the specs of want.
+func (a *API) PlanStack(ctx context.Context, want release.Wanted, others api.StackObjects, images api.ReleaseRequest) (_ CheckedPlan, err error) {
+	p := stackPlanner{api: a, name: want.Stack, freed: map[publishedPort]bool{}, created: map[string]bool{}, revived: map[string]string{}}
+	p.StackNotes = others.StackNotes
+	if p.state, err = a.State.Read(ctx); err != nil {
+		return CheckedPlan{}, err
 	}
-	_ = g.Wait() // no function returns an error
-	return slices.Concat(warnings...)
+	if err = p.pinAll(ctx, want.Services, images); err != nil {
+		return CheckedPlan{}, err
+	}
+	if p.state, err = a.State.Read(ctx); err != nil { // registries may have taken long
+		return CheckedPlan{}, err
+	}
+	p.objects = a.Guard.SwarmObjects(ctx, p.state)
+	p.draft = volumeapi.Draft{State: p.state, Services: map[string]*object.Service{}, Secrets: map[string][]byte{}}
+	if err = p.addObjects(ctx, others); err != nil {
+		return CheckedPlan{}, err
+	}
+	planned, err := p.addServices(ctx, want)
+	p.Digest = api.DigestOf(p.Steps)
+	return CheckedPlan{StackPlan: p.StackPlan, Release: planned, State: p.state}, err
 }
 
 // stackPlanner compares a stack's objects with the swarm's state.
@@ -115,26 +122,8 @@ type stackPlanner struct {
 	freed map[publishedPort]bool
 	// created are the objects that earlier steps create, as "KIND NAME".
 	created map[string]bool
-}
-
-// addOtherServices handles the stack's services that the file does not have.
-func (p *stackPlanner) addOtherServices(wanted []swarm.ServiceSpec, prune bool) {
-	names := map[string]bool{}
-	for _, spec := range wanted {
-		names[spec.Name] = true
-	}
-	for o := range p.state.Services.All() {
-		switch {
-		case o.PendingDelete || o.Spec.Labels[api.StackLabel] != p.name:
-		case names[o.Spec.Name]:
-		case prune:
-			p.Steps = append(p.Steps, api.StackStep{Kind: "service", Name: o.Spec.Name, Action: api.StepRemove, ID: o.ID})
-			p.free(o.Endpoint.Ports, nil)
-			p.draft.Services[o.Spec.Name] = nil
-		default:
-			p.Warnings = append(p.Warnings, "service "+o.Spec.Name+" is not in the file and keeps running")
-		}
-	}
+	// revived has the IDs of those among them that are former versions.
+	revived map[string]string
 }
 
 func (p *stackPlanner) addObjects(ctx context.Context, wanted api.StackObjects) error {
@@ -161,14 +150,6 @@ func (p *stackPlanner) addObjects(ctx context.Context, wanted api.StackObjects) 
 		if s.Action == api.StepCreate {
 			p.created[s.Kind+" "+s.Name] = true
 		}
-	}
-	for i, spec := range wanted.Services {
-		if err := cmp.Or(checkOwnPorts(spec, wanted.Services[:i]), p.addService(ctx, spec)); err != nil {
-			return fmt.Errorf("service %s: %w", spec.Name, err)
-		}
-	}
-	if err := (httproute.Draft{State: p.state, Services: p.draft.Services, Secrets: p.draft.Secrets}).CheckSecrets(time.Now()); err != nil {
-		return httpapi.Invalid("%v", err)
 	}
 	return nil
 }
@@ -200,6 +181,9 @@ func (p payloads[O, Spec]) plan(ctx context.Context, planner *stackPlanner, spec
 		return err
 	}
 	now := p.common(&spec)
+	if now.driver != nil {
+		return httpapi.Unbuilt("secret drivers are")
+	}
 	step := api.StackStep{Kind: p.kind, Name: now.Name, Action: api.StepCreate, Body: spec}
 	var labels map[string]string
 	if o, ok := exactlyNamed(p.table(planner.state), now.Name); ok {
@@ -214,6 +198,9 @@ func (p payloads[O, Spec]) plan(ctx context.Context, planner *stackPlanner, spec
 			}
 			changes = append(changes, api.StackChange{Field: "Data", To: "new version"})
 			planner.created[p.kind+" "+now.Name] = true
+			if former, isKnown := p.formerWith(ctx, planner.state, spec); isKnown {
+				planner.revived[p.kind+" "+now.Name] = former.Key()
+			}
 		}
 		step = step.Existing(o.Key(), o.Metadata().Version, changes)
 	}

@@ -3,7 +3,9 @@ package swarmapi
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
@@ -12,72 +14,108 @@ import (
 	"skep/admin/api"
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/volumeapi"
+	"skep/admin/release"
 	"skep/admin/rights"
-	"skep/store/cron"
 	"skep/store/errkind"
+	"skep/store/homes"
+	"skep/store/httproute"
 	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/startorder"
 )
 
-// addService adds the step for a service, or returns the error that its request would get.
-func (p *stackPlanner) addService(ctx context.Context, spec swarm.ServiceSpec) error {
-	fillSpec(&spec)
-	if err := p.resolvePayloads(spec.TaskTemplate.ContainerSpec); err != nil {
-		return err
+// addServices plans the services, and checks each step as its request would be.
+func (p *stackPlanner) addServices(ctx context.Context, want release.Wanted) (*object.Release, error) {
+	for i := range want.Services {
+		spec := &want.Services[i]
+		fillSpec(spec)
+		*spec = swarmstate.NameNetworks(p.state, *spec)
+		if err := cmp.Or(checkOwnPorts(*spec, want.Services[:i]), p.resolvePayloads(spec.TaskTemplate.ContainerSpec)); err != nil {
+			return nil, fmt.Errorf("service %s: %w", spec.Name, err)
+		}
 	}
-	old, ok := exactlyNamed(p.state.Services, spec.Name)
-	if ok && !old.PendingDelete {
-		return p.addUpdate(ctx, old, spec)
+	planned := release.Plan(p.state.LastRelease(p.name), want, swarmstate.Stack(p.state, p.name))
+	p.Notes = planned.Notes
+	p.Warnings = slices.Concat(p.Warnings, planned.Warnings, homes.Warnings(p.state, want.Services...))
+	for _, shown := range planned.Steps() {
+		if err := p.addService(ctx, planned.Release.Step(shown.Name), shown); err != nil {
+			return nil, fmt.Errorf("service %s: %w", shown.Name, err)
+		}
 	}
-	if err := CheckLabels(nil, spec); err != nil {
-		return err
+	if err := (httproute.Draft{State: p.state, Services: p.draft.Services, Secrets: p.draft.Secrets}).CheckSecrets(time.Now()); err != nil {
+		return nil, httpapi.Invalid("%v", err)
 	}
-	if err := hostaccess.Allow(ctx, rights.Service, spec, p.objects); err != nil {
-		return err
-	}
-	p.Steps = append(p.Steps, api.StackStep{Kind: "service", Name: spec.Name, Action: api.StepCreate, Body: spec, Changes: api.DiffSpecs(nil, spec)})
-	return p.check(ctx, nil, spec)
+	return planned.Release, nil
 }
 
-func (p *stackPlanner) addUpdate(ctx context.Context, old *object.Service, spec swarm.ServiceSpec) error {
-	if old.Spec.Labels[api.StackLabel] != p.name {
-		return errkind.Errorf(errdefs.ErrAlreadyExists, "it exists and is not part of stack %s", p.name)
+// existing returns the service of a name, or nil.
+func (p *stackPlanner) existing(name string) *object.Service {
+	if old, ok := exactlyNamed(p.state.Services, name); ok && !old.PendingDelete {
+		return old
+	}
+	return nil
+}
+
+// addService adds the step for a service, or returns the error that its request would get.
+func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep, shown api.StackStep) error {
+	old := p.existing(step.Name)
+	if old != nil {
+		if old.Spec.Labels[api.StackLabel] != p.name {
+			return errkind.Errorf(errdefs.ErrAlreadyExists, "it exists and is not part of stack %s", p.name)
+		}
+		p.api.versions.show(old)
+		shown.Version = old.Version.Index
+		step.Restricted = old.Restricted
+	}
+	if step.Action == object.StepRemove {
+		p.Steps = append(p.Steps, shown)
+		p.free(old.Endpoint.Ports, nil)
+		p.draft.Services[step.Name] = nil
+		return nil
+	}
+	spec := object.Copy(*step.Spec)
+	p.Warnings = append(p.Warnings, p.api.serviceWarnings(spec)...)
+	if step.Action == object.StepKeep {
+		p.Steps = append(p.Steps, shown)
+		return nil
+	}
+	if old != nil {
+		spec.TaskTemplate.ForceUpdate = old.Spec.TaskTemplate.ForceUpdate
+		p.free(old.Endpoint.Ports, spec.EndpointSpec)
+	}
+	shown.Body = spec // the dashboard of an earlier version sends it
+	p.Steps = append(p.Steps, shown)
+	p.Warnings = append(p.Warnings, volumeapi.ServiceWarnings(p.state, old, spec)...)
+	return cmp.Or(p.allow(ctx, old, step, spec), p.check(ctx, old, spec))
+}
+
+// allow refuses the changes that a service, or the caller, may not make. old may be nil.
+func (p *stackPlanner) allow(ctx context.Context, old *object.Service, step *object.ReleaseStep, spec swarm.ServiceSpec) error {
+	if old == nil {
+		step.Restricted = hostaccess.Restricts(ctx, spec)
+		return cmp.Or(CheckLabels(nil, spec), hostaccess.Allow(ctx, rights.Service, spec, p.objects))
 	}
 	if err := cmp.Or(checkChange(old, spec), CheckLabels(old, spec)); err != nil {
 		return err
 	}
-	before := object.Copy(old.Spec)
-	was, task := &before.TaskTemplate, &spec.TaskTemplate
-	for i, target := range was.Networks {
-		if n, ok := p.state.Networks.Get(target.Target); ok {
-			was.Networks[i].Target = n.Spec.Name
-		}
+	p.Warnings = append(p.Warnings, dormantWarnings(old, spec)...)
+	named := *old // with its networks as the spec names them
+	named.Spec = swarmstate.NameNetworks(p.state, old.Spec)
+	if !changesWork(p.state, &named, spec) {
+		return nil
 	}
-	task.ForceUpdate = was.ForceUpdate
-	// Clients list the platforms of one image in different ways.
-	if was.ContainerSpec != nil && was.ContainerSpec.Image == task.ContainerSpec.Image && was.Placement != nil && task.Placement != nil {
-		task.Placement.Platforms = was.Placement.Platforms
-	}
-	if len(api.DiffSpecs(was.ContainerSpec, task.ContainerSpec)) > 0 || startorder.SetsCommand(old, &spec, false) {
-		if err := hostaccess.Allow(ctx, rights.Service, EffectiveLabels(spec, LabelsApply(old, spec)), p.objects); err != nil {
-			return err
-		}
-	}
-	p.api.versions.show(old)
-	step := api.StackStep{Kind: "service", Name: spec.Name, Body: spec}
-	changes := api.DiffSpecs(object.WithDefaults(before), object.WithDefaults(spec))
-	if old.JobStatus != nil && !cron.Scheduled(&spec) {
-		changes = append(changes, api.StackChange{Field: "Job", To: "runs again"})
-	}
-	p.Steps = append(p.Steps, step.Existing(old.ID, old.Version, changes))
-	p.free(old.Endpoint.Ports, spec.EndpointSpec)
-	return p.check(ctx, old, spec)
+	step.Restricted = hostaccess.Restricts(ctx, spec)
+	return hostaccess.Allow(ctx, rights.Service, EffectiveLabels(spec, LabelsApply(old, spec)), p.objects)
 }
 
 // resolvePayloads adds the IDs of the secrets and configs that exist and keep their data.
 func (p *stackPlanner) resolvePayloads(c *swarm.ContainerSpec) error {
+	if slices.Contains(c.Secrets, nil) || slices.Contains(c.Configs, nil) {
+		return httpapi.Invalid("malformed reference to a secret or config")
+	}
 	for _, ref := range c.Secrets {
+		ref.SecretID = p.revived["secret "+ref.SecretName]
 		if o, ok := exactlyNamed(p.state.Secrets, ref.SecretName); ok && !p.creates("secret", ref.SecretName) {
 			ref.SecretID = o.ID
 		} else if !p.creates("secret", ref.SecretName) {
@@ -85,6 +123,7 @@ func (p *stackPlanner) resolvePayloads(c *swarm.ContainerSpec) error {
 		}
 	}
 	for _, ref := range c.Configs {
+		ref.ConfigID = p.revived["config "+ref.ConfigName]
 		if o, ok := exactlyNamed(p.state.Configs, ref.ConfigName); ok && !p.creates("config", ref.ConfigName) {
 			ref.ConfigID = o.ID
 		} else if !p.creates("config", ref.ConfigName) {

@@ -14,7 +14,6 @@ import (
 	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/object"
-	"skep/store/startorder"
 )
 
 func (a *API) taskRoutes() []admin.Route {
@@ -29,16 +28,11 @@ func (a *API) taskRoutes() []admin.Route {
 // showTask returns a task as the API shows it. Without a leader it adds that the
 // task's state may be old.
 func showTask(ctx context.Context, s *store.Snapshot, t *object.Task) api.Task {
+	if !swarmstate.Stale(ctx) || t.Status.Err != "" {
+		return swarmstate.TaskWithReason(s, t)
+	}
 	shown := api.Task{Task: swarmstate.TaskWithSpec(s, t), Reason: t.Reason}
-	if t.Status.Err != "" {
-		return shown
-	}
-	if swarmstate.Stale(ctx) {
-		shown.Status.Err = object.MayBeOld + swarmstate.NoLeader
-	} else if why := startorder.Held(s, t); why != "" {
-		shown.Status.Err = why // the only text of a task that docker's progress shows
-		shown.Reason = object.ReasonHeld
-	}
+	shown.Status.Err = object.MayBeOld + swarmstate.NoLeader
 	return shown
 }
 

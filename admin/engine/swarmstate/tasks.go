@@ -9,9 +9,11 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/startorder"
 )
 
 // TaskWithSpec returns a task with the spec that it runs.
@@ -34,6 +36,17 @@ func TaskWithSpec(s *store.Snapshot, t *object.Task) swarm.Task {
 		if object.Rank(t.Status.State) >= object.Rank(swarm.TaskStateAssigned) {
 			shown.GenericResources = object.GenericResources(&rev.Spec)
 		}
+	}
+	return shown
+}
+
+// TaskWithReason is [TaskWithSpec] with the task's reason. That of a task which waits for another
+// service is not stored, and is added here.
+func TaskWithReason(s *store.Snapshot, t *object.Task) api.Task {
+	shown := api.Task{Task: TaskWithSpec(s, t), Reason: t.Reason}
+	if why := startorder.Held(s, t); why != "" && t.Status.Err == "" {
+		shown.Status.Err = why // the only text of a task that docker's progress shows
+		shown.Reason = object.ReasonHeld
 	}
 	return shown
 }

@@ -16,6 +16,9 @@ func (r *round) job() {
 		r.removeEarlierRuns(s)
 		r.finish(s)
 	}
+	if object.RunSkipped(&r.svc.Service) {
+		return
+	}
 	if r.svc.Spec.Mode.GlobalJob != nil {
 		r.global()
 		return

@@ -18,18 +18,19 @@ const taskPause = 2 * time.Second
 // Formers has the former versions of secrets and configs, and what used each at the last look.
 type Formers map[store.Key]user
 
-// user is a service whose specs refer to an object, or else the time of the next look.
+// user is a service or a release whose specs refer to an object, or else the time of the next look.
 type user struct {
 	service string
+	release *object.Release
 	next    time.Time
 }
 
-// Plan is the [loop.Plan] that deletes a former version once no spec, previous spec or task uses it.
+// Plan is the [loop.Plan] that deletes a former version once no spec, previous spec, release or task uses it.
 func (r Formers) Plan(_ *store.Snapshot, ch store.Changes, now time.Time) (c loop.Changes, next time.Time) {
 	snap := ch.Snapshot
 	r.follow(ch)
 	for k, was := range r {
-		if svc, ok := snap.Services.Get(was.service); ok && inSpecs(svc, k.ID) || was.next.After(now) {
+		if was.stillUses(snap, k.ID) || was.next.After(now) {
 			next = loop.Earliest(next, was.next)
 			continue
 		}
@@ -43,6 +44,15 @@ func (r Formers) Plan(_ *store.Snapshot, ch store.Changes, now time.Time) (c loo
 		}
 	}
 	return c, next
+}
+
+func (u user) stillUses(snap *store.Snapshot, id string) bool {
+	if u.release != nil {
+		r, _ := snap.Releases.Get(u.release.ID)
+		return r == u.release
+	}
+	svc, ok := snap.Services.Get(u.service)
+	return ok && inSpecs(svc, id)
 }
 
 // follow notes which objects are former versions.
@@ -86,6 +96,9 @@ func userOf(snap *store.Snapshot, id string, now time.Time) (_ user, used bool) 
 			return user{service: svc.ID}, true
 		}
 	}
+	if r := snap.ReleaseWith(id); r != nil {
+		return user{release: r}, true
+	}
 	for rev := range snap.Revisions.All() {
 		if !refers(rev.Spec.ContainerSpec, id) {
 			continue
@@ -104,6 +117,5 @@ func inSpecs(svc *object.Service, id string) bool {
 }
 
 func refers(c *swarm.ContainerSpec, id string) bool {
-	return c != nil && (slices.ContainsFunc(c.Secrets, func(r *swarm.SecretReference) bool { return r.SecretID == id }) ||
-		slices.ContainsFunc(c.Configs, func(r *swarm.ConfigReference) bool { return r.ConfigID == id }))
+	return slices.Contains(object.PayloadIDs(c), id)
 }

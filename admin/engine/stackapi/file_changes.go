@@ -1,4 +1,4 @@
-package swarmapi
+package stackapi
 
 import (
 	"crypto/sha256"

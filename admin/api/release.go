@@ -1,0 +1,100 @@
+package api
+
+import (
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
+)
+
+// ReleaseLevel is the format level of a swarm that stores releases.
+const ReleaseLevel = 5
+
+// The values of [ReleaseRequest.ResolveImage], which are those of Docker's option.
+const (
+	ResolveAlways  = "always"
+	ResolveChanged = "changed"
+	ResolveNever   = "never"
+)
+
+// ReleaseRequest is the body of POST /skep/stacks/{name}/releases. The swarm must have the networks,
+// secrets and configs that the services name.
+type ReleaseRequest struct {
+	Services []swarm.ServiceSpec
+	// File has the Compose file and its variables, as far as they are to be kept. Unset names the
+	// variables that it uses and that have no value.
+	File  StackFile
+	Unset []string `json:",omitempty"`
+	// Mounts say what has become of each mount.
+	Mounts []string `json:",omitempty"`
+	// Logins are for looking images up, and the services keep them.
+	Logins RegistryLogins `json:",omitzero"`
+	// ResolveImage is empty for [ResolveAlways]. Built names the images that were built for the release.
+	ResolveImage string   `json:",omitempty"`
+	Built        []string `json:",omitempty"`
+	Prune        bool     `json:",omitzero"`
+	// Atomic and AtOnce are the fields of [object.Release].
+	Atomic, AtOnce bool `json:",omitzero"`
+}
+
+// RollbackRequest is the body of POST /skep/stacks/{name}/rollback.
+type RollbackRequest struct {
+	// To is the number of a release, or 0 for the last one that worked before the present one.
+	To uint64
+	// From, unless it is 0, must be the number of the present release.
+	From uint64
+}
+
+// ReleaseReply says what a release changes, and who carries it out.
+type ReleaseReply struct {
+	Steps           []StackStep
+	Notes, Warnings []string
+	// Number is that of the release, which the leader carries out unless Run is set. It is 0 if the
+	// swarm does not store the release, and NotStored then says why.
+	Number    uint64
+	NotStored string `json:",omitempty"`
+	// To is the release that a rollback returns to.
+	To uint64 `json:",omitzero"`
+	// Run is a release that is left to the client: it is not stored, or it changes nothing.
+	Run *object.Release `json:",omitempty"`
+}
+
+// Release is a release of a stack, with the fields of [object.Release] that viewers may see.
+type Release struct {
+	Number        uint64
+	By            string `json:",omitempty"`
+	Created       time.Time
+	Origin        uint64 `json:",omitzero"`
+	Services      []ReleaseService
+	Mounts        []string `json:",omitempty"`
+	Atomic, Begun bool
+	Outcome       object.Outcome
+	Error         string    `json:",omitempty"`
+	Ended         time.Time `json:",omitzero"`
+}
+
+// ReleaseService is an [object.ReleaseStep] without its spec.
+type ReleaseService struct {
+	Name   string
+	Action object.StepAction
+	Image  string `json:",omitempty"`
+	Sent   bool
+	State  string `json:",omitempty"`
+	Fails  bool   `json:",omitzero"`
+	Task   string `json:",omitempty"`
+}
+
+// History is the reply to GET /skep/stacks/{name}/releases.
+type History struct {
+	// Releases has the oldest first.
+	Releases []Release
+	// Version differs after each change of a release. A request with it in the parameter after waits for that.
+	Version uint64
+	// Previous is the release that a rollback returns to by default, or 0.
+	Previous uint64
+	// Since has the services that were created, updated or removed in another way since the last release.
+	Since []StackStep `json:",omitempty"`
+	// NotStored says why the swarm stores no releases.
+	NotStored string `json:",omitempty"`
+}

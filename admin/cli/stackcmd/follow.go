@@ -1,0 +1,243 @@
+package stackcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/docker/cli/cli/command"
+
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+	"skep/admin/release"
+	"skep/store/object"
+	"skep/store/pace"
+)
+
+const (
+	// absence is how long the server may be away, or without a leader, while the client waits for a release.
+	absence    = 2 * time.Minute
+	retryPause = 500 * time.Millisecond
+	// mostFields limits how many changed fields of a service are named.
+	mostFields = 6
+)
+
+// follower shows a release on its way, whoever carries it out.
+type follower struct {
+	docker command.Cli
+	stack  string
+	warn   func(...string)
+	// detach returns once the release has begun, or with untilAll once all its steps are sent.
+	detach, untilAll, quiet bool
+	// allSent is called once when they are. It may be nil.
+	allSent func() error
+
+	steps []api.StackStep
+	// shown is the release as it was printed last, and isSent says whether all its steps are sent.
+	shown  api.Release
+	isSent bool
+}
+
+func isUnsent(s api.ReleaseService) bool { return s.Action != object.StepKeep && !s.Sent }
+
+// follow prints the plan of a release and its progress, and returns an error unless it succeeds or is left to the swarm.
+func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
+	f.steps = reply.Steps
+	f.warn(reply.Warnings...)
+	printLines(f.docker.Out(), reply.Notes)
+	f.printUnchanged()
+	if reply.Run != nil {
+		return f.carryOut(ctx, reply.Run)
+	}
+	r, history, err := f.await(ctx, reply.Number)
+	switch {
+	case err != nil:
+		return err
+	case r.Outcome == object.Deploying:
+		fmt.Fprintf(f.docker.Err(), "The swarm goes on with release %d. skep stack history %s shows its result, and --detach=false waits for that.\n", r.Number, f.stack)
+		return nil
+	case f.detach && r.Outcome == object.Succeeded:
+		return nil
+	}
+	err = f.report(ctx, r)
+	switch {
+	case err == nil && !f.quiet:
+		fmt.Fprintf(f.docker.Out(), "Release %d of %s has succeeded.\n", r.Number, f.stack)
+	case r.Outcome == object.Failed && r.Atomic:
+		return f.followRollback(ctx, r, err)
+	case r.Outcome == object.Failed && history.Previous != 0 && r.Origin == 0:
+		return fmt.Errorf("%w\nTo return to release %d, type: skep stack rollback %s", err, history.Previous, f.stack)
+	}
+	return err
+}
+
+func (f *follower) printUnchanged() {
+	kept := 0
+	for _, step := range f.steps {
+		if step.Action == api.StepKeep {
+			kept++
+		}
+	}
+	switch {
+	case kept == len(f.steps):
+		fmt.Fprintln(f.docker.Out(), "No service changes.")
+	case kept == 1:
+		fmt.Fprintln(f.docker.Out(), "1 service stays as it is.")
+	case kept > 1:
+		fmt.Fprintln(f.docker.Out(), kept, "services stay as they are.")
+	}
+}
+
+// carryOut runs a release that the server has left to the client.
+func (f *follower) carryOut(ctx context.Context, r *object.Release) error {
+	r.AtOnce = r.AtOnce || f.detach // nobody would be there to send the rest
+	remote := newRemoteStack(f.docker.Client(), f.stack)
+	runner := release.Runner{
+		Look: remote.look, Detach: f.detach,
+		Save: func(_ context.Context, r *object.Release) error { return f.show(release.View(r)) },
+		Send: func(ctx context.Context, step *object.ReleaseStep, now release.State) error {
+			warnings, err := remote.send(ctx, step, now)
+			f.warn(warnings...)
+			return err
+		},
+	}
+	if err := runner.Run(ctx, r); err != nil || r.Outcome == object.Deploying {
+		return err
+	}
+	return f.report(ctx, release.View(r))
+}
+
+// await returns a stored release when it has an outcome, or when the client need not wait any longer.
+func (f *follower) await(ctx context.Context, number uint64) (r api.Release, history api.History, err error) {
+	for {
+		if history, err = f.next(ctx, history.Version); err != nil {
+			return r, history, fmt.Errorf("the swarm goes on with release %d, and skep stack history %s shows its result: %w", number, f.stack, err)
+		}
+		i := slices.IndexFunc(history.Releases, func(r api.Release) bool { return r.Number == number })
+		if i < 0 {
+			return r, history, fmt.Errorf("stack %s was removed during release %d", f.stack, number)
+		}
+		r = history.Releases[i]
+		if err = f.show(r); err != nil {
+			return r, history, err
+		}
+		if mayLeave := f.detach && r.Begun && (f.isSent || !f.untilAll); mayLeave || r.Outcome != object.Deploying {
+			return r, history, nil
+		}
+	}
+}
+
+// next returns the stack's history once it is no longer at a version. It outlasts a change of leader.
+func (f *follower) next(ctx context.Context, version uint64) (api.History, error) {
+	path := route(f.stack, "releases")
+	if version != 0 {
+		path = apiclient.Query(path, "after", strconv.FormatUint(version, 10))
+	}
+	var lostSince time.Time
+	for {
+		var history api.History
+		err := apiclient.Get(ctx, f.docker.Client(), path, &history)
+		if err == nil {
+			return history, nil
+		}
+		if lostSince.IsZero() {
+			lostSince = time.Now()
+		}
+		refusal, isRefused := errors.AsType[*apiclient.ServerError](err)
+		if isRefused && refusal.Status < http.StatusInternalServerError || time.Since(lostSince) > absence {
+			return history, err
+		}
+		if err = pace.Pause(ctx, retryPause); err != nil {
+			return history, err
+		}
+	}
+}
+
+// followRollback waits for the rollback with which the swarm answers a failed release. It returns that failure.
+func (f *follower) followRollback(ctx context.Context, failed api.Release, failure error) error {
+	for version := uint64(0); ; {
+		history, err := f.next(ctx, version)
+		if err != nil || len(history.Releases) == 0 {
+			return errors.Join(failure, err)
+		}
+		version = history.Version
+		switch last := history.Releases[len(history.Releases)-1]; {
+		case last.Number == failed.Number && last.Atomic:
+		case last.Number == failed.Number:
+			return fmt.Errorf("%w%s", failure, printableLines(strings.TrimPrefix(last.Error, failed.Error)))
+		case last.Origin == 0:
+			return fmt.Errorf("%w\nIt is not rolled back, because release %d has taken its place", failure, last.Number)
+		default:
+			fmt.Fprintf(f.docker.Out(), "\nRelease %d has failed. %s\n", failed.Number, goingBack(f.stack, last.Origin))
+			back := &follower{docker: f.docker, stack: f.stack, warn: f.warn, quiet: f.quiet}
+			r, _, unseen := back.await(ctx, last.Number)
+			if err = unseen; err == nil {
+				err = back.report(ctx, r)
+			}
+			if err != nil {
+				return fmt.Errorf("%w\nThe rollback has not succeeded: %w", failure, err)
+			}
+			return fmt.Errorf("release %d of stack %s has failed, and is rolled back:\n%s", failed.Number, f.stack, printableLines(failed.Error))
+		}
+	}
+}
+
+// show prints what has happened to a release since the last call.
+func (f *follower) show(r api.Release) error {
+	for i, s := range r.Services {
+		var was api.ReleaseService
+		if i < len(f.shown.Services) {
+			was = f.shown.Services[i]
+		}
+		if s.Sent && !was.Sent {
+			fmt.Fprintln(f.docker.Out(), f.sentLine(s))
+		}
+		isOfInterest := s.Action != object.StepKeep && (!f.detach || isUnsent(s))
+		if s.State != was.State && isOfInterest && !f.quiet {
+			fmt.Fprintln(f.docker.Out(), progressLine(s))
+		}
+	}
+	f.shown = r
+	if f.isSent || slices.ContainsFunc(r.Services, isUnsent) {
+		return nil
+	}
+	f.isSent = true
+	if f.allSent == nil {
+		return nil
+	}
+	return f.allSent()
+}
+
+// sentLine names a step, and the fields that it changes. Their values may be passwords, and the output a CI job's log.
+func (f *follower) sentLine(s api.ReleaseService) string {
+	switch s.Action {
+	case object.StepCreate:
+		return "Creating service " + s.Name
+	case object.StepRemove:
+		return "Removing service " + s.Name
+	default:
+	}
+	i := slices.IndexFunc(f.steps, func(step api.StackStep) bool { return step.Name == s.Name })
+	if i < 0 {
+		return "Updating service " + s.Name
+	}
+	var fields []string
+	for _, c := range f.steps[i].Changes {
+		field, _, _ := strings.Cut(fieldOf(c), "[")
+		if field == "Job" {
+			field = "the job " + c.To
+		}
+		fields = append(fields, field)
+	}
+	if fields = slices.Compact(fields); len(fields) > mostFields {
+		fields = append(fields[:mostFields], "and more")
+	}
+	return apiclient.Printable(strings.TrimSuffix(fmt.Sprintf("Updating service %s (id: %s): %s", s.Name, f.steps[i].ID, strings.Join(fields, ", ")), ": "))
+}
+
+func progressLine(s api.ReleaseService) string { return apiclient.Printable(s.Name + ": " + s.State) }

@@ -1,0 +1,137 @@
+package stackcmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/go-units"
+	"github.com/spf13/cobra"
+
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+	"skep/store/object"
+)
+
+func historyCommand(docker command.Cli) *cobra.Command {
+	var format string
+	cmd := &cobra.Command{
+		Use:                   "history [OPTIONS] STACK [RELEASE]",
+		Short:                 "List the releases of a stack, or show one",
+		Example:               "  skep stack history shop\n  skep stack history shop 7",
+		Args:                  dockercli.RequiresRangeArgs(1, 2),
+		DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			number, err := releaseNumber(args)
+			if err != nil {
+				return err
+			}
+			if format != "table" && format != "json" {
+				return fmt.Errorf("--format: %q is neither table nor json", format)
+			}
+			history, err := historyOf(cmd.Context(), docker, args[0], number)
+			switch {
+			case err != nil:
+				return err
+			case format == "json":
+				return json.NewEncoder(docker.Out()).Encode(history)
+			case number != 0:
+				return printRelease(docker.Out(), history.Releases[0])
+			}
+			return printHistory(docker.Out(), args[0], history, time.Now())
+		},
+	}
+	cmd.Flags().StringVar(&format, "format", "table", `"table" or "json"`)
+	return cmd
+}
+
+// historyOf returns the history of a stack, with only the release of a number unless that is 0.
+func historyOf(ctx context.Context, docker command.Cli, stack string, number uint64) (history api.History, _ error) {
+	if err := apiclient.Get(ctx, docker.Client(), route(stack, "releases"), &history); err != nil {
+		return history, orNoReleases(err)
+	}
+	if len(history.Releases) == 0 {
+		why := cmp.Or(history.NotStored, "skep stack deploy and the dashboard make them, docker stack deploy does not")
+		return history, fmt.Errorf("stack %s has no releases: %s", stack, apiclient.Printable(why))
+	}
+	history.Releases = slices.DeleteFunc(history.Releases, func(r api.Release) bool { return number != 0 && r.Number != number })
+	if len(history.Releases) == 0 {
+		return history, fmt.Errorf("stack %s has no release %d: skep stack history %[1]s shows those that it keeps", stack, number)
+	}
+	return history, nil
+}
+
+func printHistory(w io.Writer, stack string, history api.History, now time.Time) error {
+	table := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
+	fmt.Fprintln(table, "RELEASE\tCREATED\tBY\tOUTCOME\tCHANGES")
+	for _, r := range history.Releases {
+		fmt.Fprintf(table, "%d\t%s ago\t%s\t%s\t%s\n", r.Number, units.HumanDuration(now.Sub(r.Created)),
+			apiclient.Printable(cmp.Or(r.By, "-")), r.Outcome, apiclient.Printable(changesOf(stack, r)))
+	}
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	last := history.Releases[len(history.Releases)-1]
+	if last.Error != "" {
+		fmt.Fprintf(w, "\nRelease %d:\n%s\n", last.Number, printableLines(last.Error))
+	}
+	for _, s := range last.Services {
+		if last.Outcome == object.Deploying && s.Action != object.StepKeep && s.State != "" {
+			fmt.Fprintln(w, progressLine(s))
+		}
+	}
+	for _, change := range history.Since {
+		fmt.Fprintln(w, apiclient.Printable(fmt.Sprintf("Service %s was %sd by hand since release %d.", change.Name, change.Action, last.Number)))
+	}
+	if history.Previous != 0 {
+		fmt.Fprintf(w, "\nskep stack rollback %s returns to release %d.\n", stack, history.Previous)
+	}
+	return nil
+}
+
+// changesOf says in a few words what a release has changed.
+func changesOf(stack string, r api.Release) string {
+	var names []string
+	for _, s := range r.Services {
+		sign, isChange := map[object.StepAction]string{object.StepCreate: "+", object.StepUpdate: "", object.StepRemove: "-"}[s.Action]
+		if isChange {
+			names = append(names, sign+strings.TrimPrefix(s.Name, stack+"_"))
+		}
+	}
+	list := strings.Join(names, ", ")
+	switch {
+	case r.By == "" && r.Number == 1:
+		return "the stack as it was found"
+	case r.By == "":
+		return "changed by hand: " + cmp.Or(list, "a service was added or removed")
+	case r.Origin != 0:
+		return fmt.Sprintf("rollback to %d: %s", r.Origin, cmp.Or(list, "no service"))
+	}
+	return cmp.Or(list, "no service")
+}
+
+func printRelease(w io.Writer, r api.Release) error {
+	fmt.Fprintln(w, apiclient.Printable(fmt.Sprintf("Release %d, %s, by %s: %s", r.Number, r.Created.Local().Format(time.DateTime), cmp.Or(r.By, "hand"), r.Outcome)))
+	if r.Error != "" {
+		fmt.Fprintln(w, printableLines(r.Error))
+	}
+	table := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
+	fmt.Fprintln(table, "\nSERVICE\tACTION\tSTATE\tIMAGE")
+	for _, s := range r.Services {
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", s.Name, s.Action, cmp.Or(brief(s.State), "-"), apiclient.Printable(cmp.Or(s.Image, "-")))
+	}
+	if err := table.Flush(); err != nil || len(r.Mounts) == 0 {
+		return err
+	}
+	fmt.Fprintln(w)
+	printLines(w, r.Mounts)
+	return nil
+}

@@ -1,0 +1,84 @@
+package stackcmd
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"skep/admin/cli/apiclient"
+	"skep/admin/release"
+	"skep/store/object"
+)
+
+// remoteStack is a stack as a client reads and changes it, for a release that the client carries out.
+type remoteStack struct {
+	client client.APIClient
+	name   string
+	// networks has the names of networks by their IDs.
+	networks map[string]string
+}
+
+func newRemoteStack(c client.APIClient, name string) *remoteStack {
+	return &remoteStack{client: c, name: name, networks: map[string]string{}}
+}
+
+// look is a [release.Look].
+func (s *remoteStack) look(ctx context.Context) (now release.State, _ error) {
+	services, err := s.client.ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(s.name)})
+	if err != nil || len(services.Items) == 0 {
+		return now, err
+	}
+	tasks, noTasks := apiclient.Tasks(ctx, s.client, ofStack(s.name))
+	current, noCurrent := s.client.TaskList(ctx, client.TaskListOptions{Filters: ofStack(s.name).Add("_up-to-date", "true")})
+	nodes, noNodes := s.client.NodeList(ctx, client.NodeListOptions{})
+	if err = cmp.Or(noTasks, noCurrent, noNodes); err != nil {
+		return now, err
+	}
+	upToDate := map[string]bool{}
+	for _, t := range current.Items {
+		upToDate[t.ID] = true
+	}
+	for _, t := range tasks {
+		now.Tasks = append(now.Tasks, release.Task{Task: t, UpToDate: upToDate[t.ID]})
+	}
+	now.Services, now.Nodes = services.Items, nodes.Items
+	for i := range now.Services {
+		if now.Services[i].Spec, err = s.nameNetworks(ctx, now.Services[i].Spec); err != nil {
+			return now, err
+		}
+	}
+	return now, nil
+}
+
+func (s *remoteStack) nameNetworks(ctx context.Context, spec swarm.ServiceSpec) (_ swarm.ServiceSpec, err error) {
+	for _, n := range spec.TaskTemplate.Networks {
+		if _, isKnown := s.networks[n.Target]; isKnown || object.Predefined(n.Target) {
+			continue
+		}
+		found, unknown := s.client.NetworkInspect(ctx, n.Target, client.NetworkInspectOptions{})
+		if unknown != nil && !errdefs.IsNotFound(unknown) {
+			return spec, unknown
+		}
+		s.networks[n.Target] = found.Network.Name
+	}
+	return release.NameNetworks(spec, func(id string) string { return s.networks[id] }), nil
+}
+
+// send makes the request of a step, and returns the server's warnings.
+func (s *remoteStack) send(ctx context.Context, step *object.ReleaseStep, now release.State) ([]string, error) {
+	warnings, err := release.Send(ctx, s.client, step, now)
+	if err != nil || step.Spec == nil {
+		return warnings, err
+	}
+	// A server that has not made the plan may store a spec in another form, or keep another image. That
+	// must not look like a change by somebody else.
+	if stored, unread := s.client.ServiceInspect(ctx, step.Name, client.ServiceInspectOptions{}); unread == nil {
+		if spec, unnamed := s.nameNetworks(ctx, stored.Service.Spec); unnamed == nil {
+			step.Spec = &spec
+		}
+	}
+	return warnings, nil
+}

@@ -1,0 +1,146 @@
+package stackcmd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/moby/moby/api/pkg/stdcopy"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+	"skep/admin/release"
+	"skep/store/httpspec"
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+// lastLines is how much of a failing task's log is shown.
+const lastLines = "15"
+
+// report prints how a release has ended, and returns an error unless it has succeeded.
+func (f *follower) report(ctx context.Context, r api.Release) error {
+	services, _ := f.docker.Client().ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(f.stack)}) // then no address is shown
+	named := release.State{Services: services.Items}
+	if !f.quiet {
+		f.printTable(ctx, r, named)
+	}
+	for _, s := range r.Services {
+		if lines := f.logOf(ctx, s.Task, named.Service(s.Name)); lines != "" {
+			fmt.Fprintf(f.docker.Err(), "\nThe last lines of %s:\n", s.Name)
+			for line := range strings.SplitSeq(lines, "\n") {
+				fmt.Fprintln(f.docker.Err(), "  "+apiclient.Printable(strings.ReplaceAll(strings.TrimSuffix(line, "\r"), "\t", "    ")))
+			}
+		}
+	}
+	why := printableLines(r.Error)
+	switch {
+	case r.Outcome == object.Succeeded:
+		return nil
+	case r.Outcome == object.Superseded:
+		return fmt.Errorf("stack %s was changed again before this release had a result:\n%s", f.stack, why)
+	case slices.ContainsFunc(r.Services, isUnsent):
+		return fmt.Errorf("stack %s is only partly deployed, and its other services stay as they were:\n%s", f.stack, why)
+	}
+	return fmt.Errorf("stack %s is deployed, but does not run as it should:\n%s", f.stack, why)
+}
+
+func printableLines(text string) string {
+	lines := strings.Split(text, "\n")
+	for i := range lines {
+		lines[i] = apiclient.Printable(lines[i])
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (f *follower) printTable(ctx context.Context, r api.Release, now release.State) {
+	table := tabwriter.NewWriter(f.docker.Out(), 0, 0, 3, ' ', 0)
+	fmt.Fprintln(table, "\nSERVICE\tSTATE\tADDRESS")
+	hosts := f.hosts(ctx)
+	for _, s := range r.Services {
+		var list []string
+		if live := now.Service(s.Name); live != nil {
+			list = addresses(*live, hosts[live.ID])
+		}
+		if s.Action != object.StepRemove {
+			fmt.Fprintf(table, "%s\t%s\t%s\n", s.Name, brief(s.State), cmp.Or(strings.Join(list, ", "), "-"))
+		}
+	}
+	_ = table.Flush() // the error that follows says the same
+}
+
+// brief returns the state of a service without its details.
+func brief(state string) string {
+	state, _, _ = strings.Cut(state, ": ")
+	return apiclient.Printable(state)
+}
+
+// hosts returns, by the ID of each service, the address of a node that runs one of its tasks.
+func (f *follower) hosts(ctx context.Context) map[string]string {
+	// After an error, ports are shown without an address.
+	nodes, _ := f.docker.Client().NodeList(ctx, client.NodeListOptions{})
+	tasks, _ := f.docker.Client().TaskList(ctx, client.TaskListOptions{Filters: ofStack(f.stack).Add("desired-state", "running")})
+	hosts := map[string]string{}
+	for _, t := range tasks.Items {
+		i := slices.IndexFunc(nodes.Items, func(n swarm.Node) bool { return n.ID == t.NodeID })
+		if i >= 0 && t.Status.State == swarm.TaskStateRunning {
+			hosts[t.ServiceID] = nodes.Items[i].Status.Addr
+		}
+	}
+	return hosts
+}
+
+// logOf returns the end of the log of a task, or "". task may be empty, and its service nil.
+func (f *follower) logOf(ctx context.Context, task string, service *swarm.Service) string {
+	const timeout, limit = 5 * time.Second, 64 << 10
+	if task == "" || service == nil {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	log, err := f.docker.Client().TaskLogs(ctx, task, client.TaskLogsOptions{ShowStdout: true, ShowStderr: true, Tail: lastLines})
+	if err != nil {
+		return ""
+	}
+	defer log.Close()
+	var text bytes.Buffer
+	if c := service.Spec.TaskTemplate.ContainerSpec; c != nil && c.TTY {
+		_, _ = io.Copy(&text, io.LimitReader(log, limit)) // what has arrived is shown
+	} else {
+		_, _ = stdcopy.StdCopy(&text, &text, io.LimitReader(log, limit))
+	}
+	return strings.TrimSpace(text.String())
+}
+
+// addresses returns where a service answers: its routes, and its ports at the address of a node.
+func addresses(s swarm.Service, host string) (list []string) {
+	routes, _ := httpspec.Parse(s.Spec.Labels) // the swarm has taken them
+	for _, r := range routes {
+		scheme := "https://"
+		if r.TLS == httpspec.Off {
+			scheme = "http://"
+		}
+		list = append(list, scheme+r.Hosts[0]+strings.TrimSuffix(r.Path, "/"))
+	}
+	bound, _ := labelspec.Bindings(s.Spec.Labels)
+	for _, p := range s.Endpoint.Ports {
+		at := cmp.Or(host, "*")
+		if only := labelspec.Addresses(bound, p); len(only) > 0 && !only[0].IsUnspecified() {
+			at = only[0].String()
+		}
+		if p.PublishedPort != 0 {
+			list = append(list, strings.TrimSuffix(net.JoinHostPort(at, strconv.Itoa(int(p.PublishedPort)))+"/"+string(p.Protocol), "/tcp"))
+		}
+	}
+	return list
+}

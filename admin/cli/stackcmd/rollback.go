@@ -1,0 +1,70 @@
+package stackcmd
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+)
+
+func rollbackCommand(docker command.Cli) *cobra.Command {
+	f := &follower{docker: docker, warn: func(warnings ...string) { warn(docker, warnings...) }}
+	cmd := &cobra.Command{
+		Use:   "rollback [OPTIONS] STACK [RELEASE]",
+		Short: "Return a stack to an earlier release",
+		Long: "Return all services of a stack to an earlier release, by default to the last one that worked.\n" +
+			"The data in volumes stays as it is, and no job runs again.",
+		Example:               "  skep stack rollback shop\n  skep stack rollback shop 7",
+		Args:                  dockercli.RequiresRangeArgs(1, 2),
+		DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			number, err := releaseNumber(args)
+			if err != nil {
+				return err
+			}
+			f.stack = args[0]
+			var reply api.ReleaseReply
+			if err = apiclient.Post(cmd.Context(), docker.Client(), route(f.stack, "rollback"), api.RollbackRequest{To: number}, &reply); err != nil {
+				return orNoReleases(err)
+			}
+			fmt.Fprintln(docker.Out(), goingBack(f.stack, reply.To))
+			return f.follow(cmd.Context(), reply)
+		},
+	}
+	cmd.Flags().BoolVarP(&f.detach, "detach", "d", false, "Exit without waiting for the result")
+	cmd.Flags().BoolVarP(&f.quiet, "quiet", "q", false, "Suppress progress output")
+	return cmd
+}
+
+func goingBack(stack string, number uint64) string {
+	return fmt.Sprintf("Rolling %s back to release %d. The data in its volumes stays as it is, and no job runs again.", stack, number)
+}
+
+// releaseNumber returns the release that follows the stack in a command's arguments, or 0 if there is none.
+func releaseNumber(args []string) (uint64, error) {
+	if strings.TrimSpace(args[0]) == "" {
+		return 0, fmt.Errorf("invalid stack name: %q", args[0])
+	}
+	if len(args) < 2 {
+		return 0, nil
+	}
+	number, err := strconv.ParseUint(args[1], 10, 64)
+	if err != nil || number == 0 {
+		return 0, fmt.Errorf("%q is not a release: want a number from skep stack history %s", args[1], args[0])
+	}
+	return number, nil
+}
+
+func orNoReleases(err error) error {
+	if errors.Is(err, apiclient.ErrNoRoute) {
+		return errors.New("the server keeps no releases: it is not a Skep node, or an older one. skep service rollback takes one service back")
+	}
+	return err
+}

@@ -1,0 +1,143 @@
+package stackcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/pkg/authconfig"
+	"github.com/moby/moby/api/types/registry"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+	"golang.org/x/sync/errgroup"
+
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+	"skep/admin/problems"
+	"skep/admin/release"
+	"skep/store/object"
+)
+
+// maxLookups limits how many images are looked up at once.
+const maxLookups = 16
+
+// submit has the server plan a release, or plans it here if the server cannot.
+func (s target) submit(ctx context.Context, stack string, req api.ReleaseRequest) (reply api.ReleaseReply, err error) {
+	if s.levels.Highest < api.ReleaseLevel {
+		return s.planHere(ctx, stack, req)
+	}
+	err = apiclient.Post(ctx, s.docker.Client(), route(stack, "releases"), req, &reply)
+	if isUnread(err) && !req.Atomic { // each service alone is small enough
+		reply, err = s.planHere(ctx, stack, req)
+		reply.NotStored = "its services are too large for one release"
+	}
+	return reply, err
+}
+
+// planHere plans a release for Docker, or for a node that does not know releases.
+func (s target) planHere(ctx context.Context, stack string, req api.ReleaseRequest) (reply api.ReleaseReply, _ error) {
+	remote := newRemoteStack(s.docker.Client(), stack)
+	now, err := remote.look(ctx)
+	if err != nil {
+		return reply, err
+	}
+	var file api.StackFile
+	if apiclient.Get(ctx, s.docker.Client(), route(stack, "file"), &file) == nil {
+		now.Variables = &object.StackVariables{Values: file.Variables, Missing: file.Missing}
+	}
+	if err = s.resolvePayloads(ctx, req.Services); err != nil {
+		return reply, err
+	}
+	reply.Warnings = s.pinAll(ctx, req, now)
+	planned := release.Plan(nil, release.Wanted{Stack: stack, Services: req.Services, Prune: req.Prune, Unset: req.Unset}, now)
+	for i := range planned.Release.Steps {
+		step := &planned.Release.Steps[i]
+		if step.Spec == nil {
+			continue
+		}
+		step.Auth = req.Logins.For(step.Spec.TaskTemplate.ContainerSpec.Image)
+		// Such a server takes a login only with an update, which would run a job and end a pause.
+		live := now.Service(step.Name)
+		if step.Auth != nil && step.Action == object.StepKeep && live.JobStatus == nil && !problems.Paused(*live) {
+			step.Action = object.StepUpdate
+		}
+	}
+	planned.Release.AtOnce = req.AtOnce
+	reply.Steps, reply.Notes, reply.Run = planned.Steps(), planned.Notes, planned.Release
+	reply.Warnings = append(reply.Warnings, planned.Warnings...)
+	return reply, nil
+}
+
+// resolvePayloads gives the references to secrets and configs their IDs.
+func (s target) resolvePayloads(ctx context.Context, specs []swarm.ServiceSpec) error {
+	secrets, noSecrets := s.docker.Client().SecretList(ctx, client.SecretListOptions{})
+	configs, noConfigs := s.docker.Client().ConfigList(ctx, client.ConfigListOptions{})
+	if err := cmp.Or(noSecrets, noConfigs); err != nil {
+		return err
+	}
+	for _, spec := range specs {
+		for _, ref := range spec.TaskTemplate.ContainerSpec.Secrets {
+			i := slices.IndexFunc(secrets.Items, func(o swarm.Secret) bool { return o.Spec.Name == ref.SecretName })
+			if i < 0 {
+				return fmt.Errorf("service %s: secret not found: %s", spec.Name, ref.SecretName)
+			}
+			ref.SecretID = secrets.Items[i].ID
+		}
+		for _, ref := range spec.TaskTemplate.ContainerSpec.Configs {
+			i := slices.IndexFunc(configs.Items, func(o swarm.Config) bool { return o.Spec.Name == ref.ConfigName })
+			if i < 0 {
+				return fmt.Errorf("service %s: config not found: %s", spec.Name, ref.ConfigName)
+			}
+			ref.ConfigID = configs.Items[i].ID
+		}
+	}
+	return nil
+}
+
+// pinAll gives each spec of a request the digest of its image, and returns warnings.
+func (s target) pinAll(ctx context.Context, req api.ReleaseRequest, now release.State) []string {
+	warnings := make([]string, len(req.Services))
+	var lookups errgroup.Group
+	lookups.SetLimit(maxLookups)
+	for i := range req.Services {
+		spec := &req.Services[i]
+		var live *swarm.ServiceSpec
+		if service := now.Service(spec.Name); service != nil {
+			live = &service.Spec
+		}
+		if release.KeepsImage(req, live, spec) {
+			continue
+		}
+		lookups.Go(func() error {
+			image := spec.TaskTemplate.ContainerSpec.Image
+			if err := s.pin(ctx, spec, req.Logins.For(image)); err != nil {
+				warnings[i] = fmt.Sprintf("unable to pin image %s to digest: %v", image, err)
+				release.KeepsImage(api.ReleaseRequest{ResolveImage: api.ResolveNever}, live, spec)
+			}
+			return nil
+		})
+	}
+	_ = lookups.Wait() // each has noted its error
+	return slices.DeleteFunc(warnings, func(w string) bool { return w == "" })
+}
+
+// pin looks the image of a spec up. auth may be nil.
+func (s target) pin(ctx context.Context, spec *swarm.ServiceSpec, auth *registry.AuthConfig) error {
+	c := spec.TaskTemplate.ContainerSpec
+	if strings.Contains(c.Image, "sha256:") {
+		return nil
+	}
+	login, err := authconfig.Encode(*cmp.Or(auth, &registry.AuthConfig{}))
+	if err != nil {
+		return err
+	}
+	found, err := s.docker.Client().DistributionInspect(ctx, c.Image, client.DistributionInspectOptions{EncodedRegistryAuth: login})
+	if err != nil {
+		return err
+	}
+	c.Image += "@" + found.Descriptor.Digest.String()
+	api.SetPlatforms(spec, found.DistributionInspect)
+	return nil
+}

@@ -1,0 +1,24 @@
+package skepapi
+
+import (
+	"skep/admin/engine/swarmstate"
+	"skep/admin/problems"
+	"skep/admin/release"
+	"skep/store"
+	"skep/store/object"
+)
+
+// failedReleases returns the last releases of stacks whose failure still matters.
+func failedReleases(s *store.Snapshot) (all []problems.FailedRelease) {
+	for r := range s.Releases.All() {
+		if r.Outcome != object.Failed || s.LastRelease(r.Stack) != r || !release.Lingers(r, swarmstate.Stack(s, r.Stack)) {
+			continue
+		}
+		failed := problems.FailedRelease{Release: r}
+		if previous := release.Previous(s.History(r.Stack)); previous != nil {
+			failed.Previous = previous.Number
+		}
+		all = append(all, failed)
+	}
+	return all
+}

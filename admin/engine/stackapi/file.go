@@ -1,0 +1,127 @@
+package stackapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin"
+	"skep/admin/api"
+	"skep/admin/engine/hostaccess"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmapi"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/release"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/object"
+)
+
+// showFile replies with the file that a stack was last deployed from. Viewers may read it, as they may
+// the variables of services.
+func (a *API) showFile(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	name, role := r.PathValue("name"), admin.Caller(r.Context()).Role
+	file := api.StackFile{NotKept: whyNotKept(s, "")}
+	now := digests(s, name)
+	// A release removes the stack's own record, so one that exists is newer: an earlier client has sent it.
+	if o, ok := s.Stacks.Get(name); ok && len(now) > 0 {
+		file = api.StackFile{Compose: o.Compose, By: o.By, Deployed: o.UpdatedAt, Since: changes(o.Services, now)}
+		file.Variables, file.Missing = variablesFor(o.Variables, role)
+	} else if last := s.LastRelease(name); last != nil {
+		file = api.StackFile{Compose: last.Compose, By: last.By, Deployed: last.CreatedAt, Since: release.ByHand(last, swarmstate.Stack(s, name))}
+		file.Variables, file.Missing = variablesFor(last.Variables, role)
+	}
+	if role < admin.Admin && hasSecretData(file.Compose) {
+		file = api.StackFile{NotKept: "it has the content of a secret, so only admins see it"}
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, file)
+}
+
+// keepFile stores the file of a stack that was deployed without a release. The reply says if it did not.
+func (a *API) keepFile(w http.ResponseWriter, r *http.Request) error {
+	sent, err := httpapi.Decode[api.StackFile](r)
+	if err != nil {
+		return err
+	}
+	if sent.Compose == "" {
+		return httpapi.Invalid("Compose is empty: want the text of the stack's file")
+	}
+	name := r.PathValue("name")
+	admin.NameObject(r.Context(), name)
+	reply, err := a.keep(r.Context(), name, sent)
+	if err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, reply)
+}
+
+func (a *API) keep(ctx context.Context, name string, sent api.StackFile) (reply api.StackFile, err error) {
+	caller := admin.Caller(ctx)
+	err = a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
+		if reply.NotKept = cmp.Or(whyNotKept(s, sent.Compose), whyNotReplaced(s, name, caller.Role)); reply.NotKept != "" {
+			return nil
+		}
+		o := &object.Stack{ID: name, Compose: sent.Compose, By: caller.Name, Services: digests(s, name)}
+		o.Variables, reply.VariablesNotKept = variablesOf(sent, caller.Role)
+		if why := levelTooLow(s, "variables", o); why != "" {
+			o.Variables, reply.VariablesNotKept = nil, why
+		}
+		return put(tx, o)
+	})
+	if err == nil {
+		swarmapi.SweepStacks(ctx, a.State) // the stack may have been removed meanwhile
+	}
+	return reply, err
+}
+
+// whyNotReplaced says why a role may not give a stack another file, or returns "". An admin would deploy
+// that file again in the dashboard.
+func whyNotReplaced(s *store.Snapshot, name string, role admin.Role) string {
+	kept := swarmstate.StackVariables(s, name)
+	hasAdminsValues := kept != nil && kept.AdminOnly
+	if role < admin.Admin && (hasAdminsValues || hostaccess.IsAdminsStack(s, name)) {
+		return "the stack has access to the host or an admin's variables, so only admins replace its file"
+	}
+	return ""
+}
+
+func put(tx *store.Tx, o *object.Stack) error {
+	if len(o.Services) == 0 {
+		return errkind.Errorf(errdefs.ErrNotFound, "stack %.200s has no services: deploy it first", o.ID)
+	}
+	if old, ok := tx.Base().Stacks.Get(o.ID); ok {
+		o.Meta = old.Meta
+		tx.Update(o)
+	} else {
+		tx.Create(o)
+	}
+	return nil
+}
+
+func whyNotKept(s *store.Snapshot, text string) string {
+	return cmp.Or(tooLong(text), levelTooLow(s, "files", &object.Stack{ID: "any"}))
+}
+
+func tooLong(text string) string {
+	if len(text) > api.MaxStackFile {
+		return fmt.Sprintf("it has more than %d KiB", api.MaxStackFile>>10)
+	}
+	return ""
+}
+
+// levelTooLow says why the swarm cannot store an object yet. It is empty if the swarm can.
+func levelTooLow(s *store.Snapshot, what string, o object.Object) string {
+	needs, has := object.Needs(o), s.Cluster().Level()
+	if has >= needs {
+		return ""
+	}
+	return fmt.Sprintf("%s need format level %d, and the swarm has level %d. The level rises when all managers have run this version for a week, "+
+		"or at once with \"skep swarm level --raise\", after which you cannot downgrade", what, needs, has)
+}

@@ -1,0 +1,81 @@
+package stackapi
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"time"
+
+	"skep/admin/api"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/release"
+	"skep/store"
+	"skep/store/object"
+)
+
+// longestWait limits how long a request waits for a change of the releases.
+const longestWait = 20 * time.Second
+
+// showHistory replies with the releases of a stack.
+func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
+	name := r.PathValue("name")
+	if text := httpapi.Param(r, "after"); text != "" {
+		after, err := strconv.ParseUint(text, 10, 64)
+		if err != nil {
+			return httpapi.Invalid("after: %.40q is not a version", text)
+		}
+		if err = a.awaitChange(r.Context(), name, after); err != nil {
+			return err
+		}
+	}
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	releases := s.History(name)
+	history := api.History{Releases: []api.Release{}, Version: versionOf(releases), NotStored: whyNotStored(s)}
+	for _, each := range releases {
+		history.Releases = append(history.Releases, release.View(each))
+	}
+	if previous := release.Previous(releases); previous != nil {
+		history.Previous = previous.Number
+	}
+	if len(releases) > 0 {
+		history.Since = release.ByHand(releases[len(releases)-1], swarmstate.Stack(s, name))
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, history)
+}
+
+func versionOf(releases []*object.Release) (version uint64) {
+	for _, r := range releases {
+		version = max(version, r.Version.Index)
+	}
+	return version
+}
+
+// awaitChange returns when a stack's releases have another version, or after [longestWait].
+func (a *API) awaitChange(ctx context.Context, name string, version uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, longestWait)
+	defer cancel()
+	state, err := a.State.Swarm.Store(ctx)
+	if err != nil {
+		return err
+	}
+	for {
+		ch := state.Since(0)
+		if versionOf(ch.Snapshot.History(name)) != version {
+			return nil
+		}
+		select {
+		case <-ch.Changed:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// whyNotStored says why the swarm's level is too low for releases, or returns "".
+func whyNotStored(s *store.Snapshot) string {
+	return levelTooLow(s, "releases", &object.Release{ID: "any"})
+}

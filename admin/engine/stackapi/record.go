@@ -1,0 +1,215 @@
+package stackapi
+
+import (
+	"cmp"
+	"context"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin"
+	"skep/admin/api"
+	"skep/admin/engine/swarmapi"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/release"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/object"
+)
+
+func numberOf(r *object.Release) uint64 {
+	if r == nil {
+		return 0
+	}
+	return r.Number
+}
+
+func errOvertaken(stack string) error {
+	return errkind.Errorf(errdefs.ErrConflict, "another release of stack %s came first: look at skep stack history %[1]s, and try again", stack)
+}
+
+// record stores a planned release for the leader, or leaves it to the client.
+func (a *API) record(ctx context.Context, plan swarmapi.CheckedPlan) (reply api.ReleaseReply, err error) {
+	planned, caller := plan.Release, admin.Caller(ctx)
+	planned.By, planned.Role = cmp.Or(caller.Name, caller.Role.String()), caller.Role.String()
+	for i := range plan.Steps {
+		plan.Steps[i].Body = nil
+	}
+	err = a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
+		if numberOf(s.LastRelease(planned.Stack)) != numberOf(plan.State.LastRelease(planned.Stack)) {
+			return errOvertaken(planned.Stack)
+		}
+		reply = api.ReleaseReply{Steps: plan.Steps, Notes: plan.Notes, Warnings: plan.Warnings}
+		e := entry{s: s, tx: tx, r: object.Copy(planned), now: swarmstate.Stack(s, planned.Stack), history: s.History(planned.Stack)}
+		e.renewLogins()
+		if reply.NotStored = e.whyNotStored(); reply.NotStored != "" || a.Self == nil {
+			reply.Run = planned
+			return nil
+		}
+		var isWork bool
+		if reply.Number, isWork = e.write(); !isWork {
+			reply.Run = planned
+		}
+		return nil
+	})
+	return reply, err
+}
+
+// entry writes a release into the history of its stack.
+type entry struct {
+	s   *store.Snapshot
+	tx  *store.Tx
+	r   *object.Release
+	now release.State
+	// history has the stack's releases as the transaction leaves them, the oldest first.
+	history []*object.Release
+}
+
+// service returns the service of a step, or nil.
+func (e *entry) service(step *object.ReleaseStep) *object.Service {
+	if live := e.now.Service(step.Name); live != nil {
+		o, _ := e.s.Services.Get(live.ID)
+		return o
+	}
+	return nil
+}
+
+// renewLogins gives the services that get no update the logins that came with the release, because
+// some registries let theirs expire within hours.
+func (e *entry) renewLogins() {
+	for i := range e.r.Steps {
+		step := &e.r.Steps[i]
+		if o := e.service(step); o != nil && step.Action == object.StepKeep && step.Auth != nil {
+			store.SetAuth(e.tx, o, step.Auth)
+		}
+	}
+}
+
+// whyNotStored says why the release is left to the client, or returns "". To store one raises the format level,
+// which ends the time for a downgrade. The daily deploy of a running stack must not do that, but a new
+// stack may if no node is older, and so may a deploy that cannot work without.
+func (e *entry) whyNotStored() string {
+	mayRaise := len(e.now.Services) == 0 && e.s.Cluster() != nil && len(e.s.Behind(api.ReleaseLevel)) == 0 &&
+		!slices.ContainsFunc(e.now.Nodes, func(n swarm.Node) bool { return object.FormatOf(&n.Description) < api.ReleaseLevel })
+	if mayRaise || e.r.Atomic {
+		return ""
+	}
+	return whyNotStored(e.s)
+}
+
+// write stores the release, and returns its number, and whether the leader has anything to do for it.
+func (e *entry) write() (number uint64, isWork bool) {
+	last := e.s.LastRelease(e.r.Stack)
+	found := release.AsFound(e.r.Stack, last, e.now)
+	if o, hasFile := e.s.Stacks.Get(e.r.Stack); hasFile {
+		e.tx.Delete(o)
+	}
+	e.keepLogins(e.r)
+	if found == nil && release.Repeats(last, e.r) {
+		return last.Number, e.repeat(last)
+	}
+	if last != nil && last.Outcome == object.Deploying {
+		e.supersede(last)
+	}
+	if found != nil {
+		found.Compose = fileOf(e.s, e.r.Stack)
+		e.keepLogins(found)
+		for i := range found.Steps {
+			found.Steps[i].Restricted = e.service(&found.Steps[i]).Restricted
+		}
+		e.add(found)
+	}
+	e.add(e.r)
+	e.tidy()
+	return e.r.Number, true
+}
+
+// keepLogins gives the steps without a login that of their service, for a rollback that creates it again.
+func (e *entry) keepLogins(r *object.Release) {
+	for i := range r.Steps {
+		if step, o := &r.Steps[i], e.service(&r.Steps[i]); o != nil && step.Spec != nil && step.Auth == nil {
+			step.Auth = o.Auth
+		}
+	}
+}
+
+// repeat handles a release that is the last one again. It takes no place in the history, so that a
+// command in a loop does not push out the releases that differ.
+func (e *entry) repeat(last *object.Release) (isWork bool) {
+	hasChanges := slices.ContainsFunc(e.r.Steps, func(s object.ReleaseStep) bool { return s.Changes() })
+	next := object.Copy(last)
+	next.Compose, next.Variables = e.r.Compose, e.r.Variables
+	switch {
+	case last.Outcome == object.Deploying: // it goes on
+		next.Atomic = last.Atomic || e.r.Atomic
+		next.AtOnce = last.AtOnce || e.r.AtOnce
+	case last.Outcome != object.Succeeded || hasChanges:
+		next = e.r
+		next.ID, next.Meta, next.Number, next.Retry = last.ID, last.Meta, last.Number, true
+	}
+	if !reflect.DeepEqual(next, last) {
+		e.tx.Update(next)
+	}
+	return next.Outcome == object.Deploying
+}
+
+// supersede ends a release that the next one leaves no time for its verdict.
+func (e *entry) supersede(last *object.Release) {
+	ended := object.Copy(last)
+	ended.Outcome, ended.Atomic, ended.Begun, ended.Ended = object.Superseded, false, true, time.Now()
+	ended.Error = "a later release has taken its place"
+	if release.Works(last, e.now) {
+		ended.Outcome, ended.Error = object.Succeeded, ""
+	}
+	e.tx.Update(ended)
+	e.history[len(e.history)-1] = ended
+}
+
+func (e *entry) add(r *object.Release) {
+	r.Number = 1
+	if len(e.history) > 0 {
+		r.Number += e.history[len(e.history)-1].Number
+	}
+	r.ID = object.ReleaseID(r.Stack, r.Number)
+	e.tx.Create(r)
+	e.history = append(e.history, r)
+}
+
+// tidy removes the releases that have expired, and the stack's files that neither a release nor a
+// service needs, not even for its own rollback. The client can send them again.
+func (e *entry) tidy() {
+	needed := map[string]bool{}
+	need := func(t swarm.TaskSpec) {
+		for _, id := range object.PayloadIDs(t.ContainerSpec) {
+			needed[id] = true
+		}
+	}
+	expired := release.Expired(e.history)
+	for _, r := range e.history {
+		if slices.Contains(expired, r) {
+			e.tx.Delete(r)
+			continue
+		}
+		for _, spec := range r.Specs() {
+			need(spec.TaskTemplate)
+		}
+	}
+	for s := range e.s.Services.All() {
+		need(s.Spec.TaskTemplate)
+		need(cmp.Or(s.PreviousSpec, &s.Spec).TaskTemplate)
+	}
+	for _, t := range e.now.Tasks {
+		if !object.Ended(t.Status.State) {
+			need(t.Spec)
+		}
+	}
+	for o := range e.s.Secrets.All() {
+		if !needed[o.ID] && api.IsPartName(o.Spec.Name) && o.Spec.Labels[api.StackLabel] == e.r.Stack {
+			e.tx.Unused(o)
+			e.tx.Delete(o)
+		}
+	}
+}

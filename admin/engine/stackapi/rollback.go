@@ -1,0 +1,89 @@
+package stackapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+	"github.com/distribution/reference"
+	"github.com/moby/moby/api/types/registry"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/release"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/object"
+)
+
+// rollBack makes a release with the services of an earlier one.
+func (a *API) rollBack(ctx context.Context, stack string, req api.RollbackRequest) (reply api.ReleaseReply, _ error) {
+	s, err := a.State.Read(ctx)
+	if err != nil {
+		return reply, err
+	}
+	back, err := targetOf(s, stack, req)
+	if err != nil {
+		return reply, err
+	}
+	plan, err := a.Services.PlanStack(ctx, release.Wanted{Stack: stack, BackTo: back}, api.StackObjects{}, api.ReleaseRequest{})
+	if err != nil {
+		return reply, fmt.Errorf("nothing is rolled back to release %d: %w", back.Number, err)
+	}
+	if numberOf(plan.State.LastRelease(stack)) != numberOf(s.LastRelease(stack)) {
+		return reply, errOvertaken(stack)
+	}
+	r := plan.Release
+	r.Compose, r.Variables, r.Mounts = back.Compose, back.Variables, back.Mounts
+	for i := range r.Steps {
+		if step, was := &r.Steps[i], back.Step(r.Steps[i].Name); step.Spec != nil && step.Changes() {
+			step.Restricted = step.Restricted || was.Restricted
+			step.Auth = loginFor(plan.State, was)
+		}
+	}
+	reply, err = a.record(ctx, plan)
+	reply.To = back.Number
+	return reply, err
+}
+
+// targetOf returns the release that a rollback returns to.
+func targetOf(s *store.Snapshot, stack string, req api.RollbackRequest) (*object.Release, error) {
+	history := s.History(stack)
+	if len(history) == 0 {
+		why := cmp.Or(whyNotStored(s), "skep stack deploy and the dashboard make them, docker stack deploy does not")
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %.200s has no releases: %s. skep service rollback takes one service back", stack, why)
+	}
+	if req.From != 0 && req.From != history[len(history)-1].Number {
+		return nil, errOvertaken(stack)
+	}
+	if req.To == 0 {
+		if previous := release.Previous(history); previous != nil {
+			return previous, nil
+		}
+		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "stack %s has no earlier release that worked: skep stack history %[1]s shows those that you can name", stack)
+	}
+	if r, ok := s.Releases.Get(object.ReleaseID(stack, req.To)); ok {
+		return r, nil
+	}
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %s has no release %d: skep stack history %[1]s shows those that it keeps", stack, req.To)
+}
+
+// loginFor returns the login that a service needs for the image of an earlier step. It is nil if the service
+// has one for that registry, because the earlier one may have expired.
+func loginFor(s *store.Snapshot, was *object.ReleaseStep) *registry.AuthConfig {
+	live, err := swarmstate.FindService(s, was.Name)
+	if err == nil && live.Auth != nil && registryOf(&live.Spec) == registryOf(was.Spec) {
+		return nil
+	}
+	return was.Auth
+}
+
+func registryOf(spec *swarm.ServiceSpec) string {
+	name, err := reference.ParseNormalizedNamed(cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Image)
+	if err != nil {
+		return ""
+	}
+	return reference.Domain(name)
+}

@@ -1,0 +1,51 @@
+package stackapi
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/client"
+
+	"skep/store/errkind"
+)
+
+// client returns a client of this node's API. Its requests stay in the process, and have the caller of their context.
+func (a *API) client() (client.APIClient, error) {
+	if a.Self == nil {
+		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "this server carries out no releases")
+	}
+	return client.New(client.WithHost("tcp://localhost"), client.WithAPIVersion(client.MaxAPIVersion),
+		client.WithHTTPClient(&http.Client{Transport: inProcess{a.Self}}))
+}
+
+// inProcess passes requests to a handler. It is for short replies, which it holds in memory.
+type inProcess struct{ handler http.Handler }
+
+func (p inProcess) RoundTrip(r *http.Request) (resp *http.Response, err error) {
+	defer func() { // as a server does
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("%s %s: %v", r.Method, r.URL.Path, cause)
+		}
+	}()
+	served := r.Clone(r.Context())
+	served.Host = "localhost"
+	if served.Body == nil {
+		served.Body = http.NoBody
+	}
+	defer served.Body.Close()
+	w := &heldReply{header: http.Header{}, status: http.StatusOK}
+	p.handler.ServeHTTP(w, served)
+	return &http.Response{StatusCode: w.status, Header: w.header, Body: io.NopCloser(&w.Buffer), ContentLength: int64(w.Len()), Request: r}, nil
+}
+
+type heldReply struct {
+	bytes.Buffer
+	header http.Header
+	status int
+}
+
+func (w *heldReply) Header() http.Header    { return w.header }
+func (w *heldReply) WriteHeader(status int) { w.status = status }

@@ -1,0 +1,153 @@
+package stackapi
+
+import (
+	"context"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/client"
+
+	"skep/admin"
+	"skep/admin/api"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/release"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/object"
+)
+
+// submit makes a release of some services.
+func (a *API) submit(ctx context.Context, stack string, req api.ReleaseRequest) (api.ReleaseReply, error) {
+	if err := checkRequest(stack, req); err != nil {
+		return api.ReleaseReply{}, err
+	}
+	want := release.Wanted{Stack: stack, Services: req.Services, Prune: req.Prune, Unset: req.Unset}
+	plan, err := a.Services.PlanStack(ctx, want, api.StackObjects{}, req)
+	if err != nil {
+		return api.ReleaseReply{}, err
+	}
+	r := plan.Release
+	r.Mounts, r.Atomic, r.AtOnce = req.Mounts, req.Atomic, req.AtOnce
+	for i := range r.Steps {
+		if spec := r.Steps[i].Spec; spec != nil {
+			r.Steps[i].Auth = req.Logins.For(spec.TaskTemplate.ContainerSpec.Image)
+		}
+	}
+	notKept := attachFile(plan.State, r, req.File, admin.Caller(ctx).Role)
+	reply, err := a.record(ctx, plan)
+	if reply.Number != 0 {
+		reply.Warnings = append(reply.Warnings, notKept...)
+	}
+	return reply, err
+}
+
+func checkRequest(stack string, req api.ReleaseRequest) error {
+	if !slices.Contains([]string{"", api.ResolveAlways, api.ResolveChanged, api.ResolveNever}, req.ResolveImage) {
+		return httpapi.Invalid("ResolveImage: %.40q is not always, changed or never", req.ResolveImage)
+	}
+	if len(req.Services) == 0 {
+		return httpapi.Invalid("a release needs at least one service")
+	}
+	seen := map[string]bool{}
+	for _, spec := range req.Services {
+		if spec.Labels[api.StackLabel] != stack || seen[spec.Name] {
+			return httpapi.Invalid("service %.200s: want each service once, with the label %s=%.200s", spec.Name, api.StackLabel, stack)
+		}
+		seen[spec.Name] = true
+	}
+	return nil
+}
+
+// attachFile gives a release its file and variables, and returns warnings for what it does not keep.
+func attachFile(s *store.Snapshot, r *object.Release, sent api.StackFile, role admin.Role) (warnings []string) {
+	if why := whyNotReplaced(s, r.Stack, role); why != "" {
+		r.Compose, r.Variables = fileOf(s, r.Stack), swarmstate.StackVariables(s, r.Stack)
+		return []string{"the release keeps the earlier file: " + why}
+	}
+	if why := tooLong(sent.Compose); why != "" {
+		warnings = append(warnings, "the release does not keep its file: "+why)
+	} else {
+		r.Compose = sent.Compose
+	}
+	var why string
+	if r.Variables, why = variablesOf(sent, role); why != "" {
+		warnings = append(warnings, "the release does not keep its variables: "+why)
+	}
+	return warnings
+}
+
+// fileOf returns the text of the file that a stack was last deployed from, or "".
+func fileOf(s *store.Snapshot, stack string) string {
+	if o, ok := s.Stacks.Get(stack); ok {
+		return o.Compose
+	}
+	if last := s.LastRelease(stack); last != nil {
+		return last.Compose
+	}
+	return ""
+}
+
+// deployFile deploys a Compose file for a client that cannot read one, as the command line would.
+func (a *API) deployFile(ctx context.Context, stack string, req api.StackRequest) (reply api.ReleaseReply, _ error) {
+	req.OnlyCheck = false
+	wanted, plan, err := a.Services.PlanFile(ctx, stack, req)
+	switch {
+	case err != nil:
+		return reply, err
+	case len(wanted.Services) == 0:
+		return reply, httpapi.Invalid("the request lacks files that the Compose file refers to")
+	case req.Digest != "" && req.Digest != plan.Digest:
+		return reply, errkind.Errorf(errdefs.ErrConflict, "nothing is deployed: the stack has changed since the preview")
+	}
+	self, err := a.client()
+	if err != nil {
+		return reply, err
+	}
+	ctx = context.WithoutCancel(ctx) // a page that is closed leaves no half of a deployment
+	if err = release.Upload(ctx, self, stack, wanted, plan.Steps, func(string, string) {}); err != nil {
+		return reply, err
+	}
+	file := api.StackFile{Compose: req.Compose, Variables: req.Variables}
+	request := api.ReleaseRequest{Services: wanted.Services, File: file, Logins: req.Logins, Prune: req.Prune}
+	if reply, err = a.submit(ctx, stack, request); err != nil || reply.Number != 0 {
+		reply.Run = nil
+		return reply, err
+	}
+	return a.sendNow(ctx, self, reply, file)
+}
+
+// sendNow carries out a release that the swarm cannot store, and keeps its file.
+func (a *API) sendNow(ctx context.Context, self client.APIClient, reply api.ReleaseReply, file api.StackFile) (api.ReleaseReply, error) {
+	r := reply.Run
+	reply.Run, r.AtOnce = nil, true
+	runner := release.Runner{
+		Detach: true,
+		Look: func(ctx context.Context) (release.State, error) {
+			s, err := a.State.Read(ctx)
+			if err != nil {
+				return release.State{}, err
+			}
+			return swarmstate.Stack(s, r.Stack), nil
+		},
+		Send: func(ctx context.Context, step *object.ReleaseStep, now release.State) error {
+			_, err := release.Send(release.Sending(ctx, r), self, step, now) // the plan has had the warnings
+			return err
+		},
+		Save: func(context.Context, *object.Release) error { return nil },
+	}
+	if err := runner.Run(ctx, r); err != nil {
+		return reply, err
+	}
+	if r.Error != "" {
+		return reply, httpapi.Invalid("%s", r.Error)
+	}
+	kept, err := a.keep(ctx, r.Stack, file)
+	if kept.NotKept != "" {
+		reply.Warnings = append(reply.Warnings, "the stack does not keep its file: "+kept.NotKept)
+	}
+	if kept.VariablesNotKept != "" {
+		reply.Warnings = append(reply.Warnings, "the stack does not keep its variables: "+kept.VariablesNotKept)
+	}
+	return reply, err
+}

@@ -1,0 +1,52 @@
+package swarmstate
+
+import (
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+	"skep/admin/release"
+	"skep/store"
+	"skep/store/object"
+)
+
+// Stack returns what a release is planned from and judged by.
+func Stack(s *store.Snapshot, name string) release.State {
+	state := release.State{Variables: StackVariables(s, name)}
+	known := map[string]bool{}
+	for o := range s.Services.All() {
+		if o.PendingDelete || o.Spec.Labels[api.StackLabel] != name {
+			continue
+		}
+		shown := o.Service
+		shown.Spec = NameNetworks(s, o.Spec)
+		state.Services = append(state.Services, shown)
+		for t := range s.Tasks.By(store.ByService, o.ID) {
+			state.Tasks = append(state.Tasks, release.Task{Task: TaskWithReason(s, t), UpToDate: UpToDate(s, t, known)})
+		}
+	}
+	for n := range s.Nodes.All() {
+		state.Nodes = append(state.Nodes, n.Shown())
+	}
+	return state
+}
+
+// NameNetworks returns a spec whose networks have their names in place of their IDs.
+func NameNetworks(s *store.Snapshot, spec swarm.ServiceSpec) swarm.ServiceSpec {
+	return release.NameNetworks(spec, func(id string) string {
+		if n, ok := s.Networks.Get(id); ok {
+			return n.Spec.Name
+		}
+		return ""
+	})
+}
+
+// StackVariables returns the variables that a stack was last deployed with, or nil.
+func StackVariables(s *store.Snapshot, name string) *object.StackVariables {
+	if o, ok := s.Stacks.Get(name); ok {
+		return o.Variables
+	}
+	if last := s.LastRelease(name); last != nil {
+		return last.Variables
+	}
+	return nil
+}

@@ -1,0 +1,144 @@
+package release
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+	"skep/store/object"
+)
+
+// Kept is how many releases of a stack the swarm keeps.
+const Kept = 10
+
+// changedByHand reports whether a service is neither as a release wants it, nor as a release that did not
+// succeed may have left it. last may be nil.
+func changedByHand(last *object.Release, live *swarm.Service) bool {
+	step := last.Step(live.Spec.Name)
+	switch {
+	case last == nil:
+		return false
+	case step == nil:
+		return true
+	case step.Spec == nil, same(live.Spec, *step.Spec):
+		return false
+	}
+	// A rollback by hand keeps the spec that it gives up. The swarm's own does not.
+	isRolledBackByHand := step.Sent && live.PreviousSpec != nil
+	return last.Outcome == object.Succeeded || isRolledBackByHand || step.Before != digest(live.Spec)
+}
+
+// ByHand returns the services that were created, changed or removed in another way since a release.
+func ByHand(last *object.Release, now State) (changes []api.StackStep) {
+	for i := range now.Services {
+		live := &now.Services[i]
+		change := api.StackStep{Kind: "service", Name: live.Spec.Name, Action: api.StepUpdate}
+		if last.Step(change.Name) == nil {
+			change.Action = api.StepCreate
+		}
+		if changedByHand(last, live) {
+			changes = append(changes, change)
+		}
+	}
+	for _, step := range last.Steps {
+		hadService := step.Spec != nil && (step.Action != object.StepCreate || step.Sent)
+		if hadService && now.Service(step.Name) == nil {
+			changes = append(changes, api.StackStep{Kind: "service", Name: step.Name, Action: api.StepRemove})
+		}
+	}
+	slices.SortFunc(changes, func(a, b api.StackStep) int { return cmp.Compare(a.Name, b.Name) })
+	return changes
+}
+
+// AsFound returns a release that records services which no release has made, so that a rollback can
+// return to them. It is nil if there are none. last may be nil.
+func AsFound(stack string, last *object.Release, now State) *object.Release {
+	if len(now.Services) == 0 || last != nil && len(ByHand(last, now)) == 0 {
+		return nil
+	}
+	found := &object.Release{Stack: stack, Begun: true, Outcome: object.Superseded, Variables: now.Variables}
+	var specs []swarm.ServiceSpec
+	for _, live := range now.Services {
+		if was := last.Step(live.Spec.Name); last != nil && (was == nil || was.Spec == nil) {
+			found.Steps = append(found.Steps, object.ReleaseStep{Name: live.Spec.Name, Action: object.StepLeave})
+		} else {
+			specs = append(specs, live.Spec)
+		}
+	}
+	for _, spec := range inOrder(stack, specs) {
+		step := object.ReleaseStep{Name: spec.Name, Action: object.StepKeep, Spec: &spec, Sent: true}
+		if changedByHand(last, now.Service(spec.Name)) {
+			step.Action = object.StepUpdate
+		}
+		found.Steps = append(found.Steps, step)
+	}
+	for _, t := range now.Tasks {
+		found.Since = max(found.Since, t.Version.Index)
+	}
+	if Works(found, now) {
+		found.Outcome = object.Succeeded
+	}
+	return found
+}
+
+// Repeats reports whether a planned release wants the same services as the last one, which may be nil.
+func Repeats(last, next *object.Release) bool {
+	if last == nil || len(last.Specs()) != len(next.Specs()) {
+		return false
+	}
+	return !slices.ContainsFunc(next.Steps, func(step object.ReleaseStep) bool {
+		was := last.Step(step.Name)
+		if step.Spec == nil {
+			return was == nil || was.Action != step.Action
+		}
+		return was == nil || was.Spec == nil || !same(*was.Spec, *step.Spec)
+	})
+}
+
+// Previous returns the release that a rollback returns to by default: the last one that worked before the
+// present one. It is nil if there is none. history has the oldest first.
+func Previous(history []*object.Release) *object.Release {
+	if len(history) == 0 {
+		return nil
+	}
+	present := history[len(history)-1]
+	before := present.Number
+	// A rollback that has arrived stands for the release that it returned to, so the next goes further back.
+	if present.Origin != 0 && present.Outcome == object.Succeeded {
+		before = present.Origin
+	}
+	for _, r := range slices.Backward(history) {
+		if r.Number < before && r.Outcome == object.Succeeded {
+			return r
+		}
+	}
+	return nil
+}
+
+// Expired returns the releases that are no longer kept. The last one that worked stays, however many
+// have failed since.
+func Expired(history []*object.Release) []*object.Release {
+	way := Previous(history)
+	old := slices.Clone(history[:max(0, len(history)-Kept)])
+	return slices.DeleteFunc(old, func(r *object.Release) bool { return r == way })
+}
+
+// View returns a release as clients see it, without its specs, credentials and variables.
+func View(r *object.Release) api.Release {
+	view := api.Release{
+		Number: r.Number, By: r.By, Created: r.CreatedAt, Origin: r.Origin, Mounts: r.Mounts,
+		Atomic: r.Atomic, Begun: r.Begun, Outcome: r.Outcome, Error: r.Error, Ended: r.Ended,
+	}
+	for _, step := range r.Steps {
+		s := api.ReleaseService{Name: step.Name, Action: step.Action, Sent: step.Sent, State: step.State, Fails: step.Fails, Task: step.Task}
+		if step.Spec != nil {
+			s.Image = imageOf(step.Spec)
+		}
+		if step.Action != object.StepLeave {
+			view.Services = append(view.Services, s)
+		}
+	}
+	return view
+}

@@ -1,0 +1,88 @@
+package release
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
+)
+
+// historyOf returns releases from 1. "ok" has succeeded and "bad" has failed; "ok<2" is a rollback to 2.
+func historyOf(text string) (history []*object.Release) {
+	for i, word := range strings.Fields(text) {
+		outcome, origin, _ := strings.Cut(word, "<")
+		r := &object.Release{Number: uint64(i + 1), Outcome: map[string]object.Outcome{"ok": object.Succeeded, "bad": object.Failed, "new": object.Deploying}[outcome]}
+		_, _ = fmt.Sscan(origin, &r.Origin)
+		history = append(history, r)
+	}
+	return history
+}
+
+func TestPrevious_IsTheLastThatWorkedBeforeThePresent(t *testing.T) {
+	for text, want := range map[string]uint64{
+		"": 0, "ok": 0, "bad bad": 0, "ok ok": 1, "ok ok bad bad": 2, "ok new": 1,
+		"ok ok bad ok<2": 1, "ok bad ok<1": 0, "ok ok bad bad<2": 2, "ok ok ok<1 bad": 3,
+	} {
+		got := uint64(0)
+		if r := Previous(historyOf(text)); r != nil {
+			got = r.Number
+		}
+		if got != want {
+			t.Errorf("%s: got %d, want %d", text, got, want)
+		}
+	}
+}
+
+func TestExpired_SparesTheWayBack(t *testing.T) {
+	got := Expired(historyOf("ok ok bad" + strings.Repeat(" bad", Kept)))
+	if len(got) != 2 || got[0].Number != 1 || got[1].Number != 3 {
+		t.Errorf("%d have expired: %+v", len(got), got)
+	}
+}
+
+func TestByHand_TellsAUsersChangeFromTheSwarmsOwn(t *testing.T) {
+	one, two := specOf("web", "1"), specOf("web", "2")
+	failed := plan(nil, stateOf(one), two).Release
+	failed.Outcome, failed.Steps[0].Sent, failed.Steps[0].Fails = object.Failed, true, true
+	rolledBack := func(previous *swarm.ServiceSpec) State {
+		now := stateOf(one)
+		now.Services[0].PreviousSpec, now.Services[0].UpdateStatus = previous, &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted}
+		return now
+	}
+	for name, tt := range map[string]struct {
+		last    *object.Release
+		now     State
+		want    string
+		lingers bool
+	}{
+		"nothing":                {last: succeeded(1, one), now: stateOf(one)},
+		"an update":              {last: succeeded(1, one), now: stateOf(two), want: "update s_web"},
+		"other services":         {last: succeeded(1, one), now: stateOf(specOf("db", "1")), want: "create s_db, remove s_web"},
+		"the swarm's rollback":   {last: failed, now: rolledBack(nil), lingers: true},
+		"a rollback by hand":     {last: failed, now: rolledBack(&two), want: "update s_web"},
+		"a failure that is over": {last: failed, now: stateOf(two)},
+	} {
+		var got []string
+		for _, change := range ByHand(tt.last, tt.now) {
+			got = append(got, change.Action+" "+change.Name)
+		}
+		found := AsFound("s", tt.last, tt.now)
+		if strings.Join(got, ", ") != tt.want || (found != nil) != (tt.want != "") || Lingers(tt.last, tt.now) != tt.lingers {
+			t.Errorf("%s: got %q, a record %v, lingering %v", name, got, found != nil, Lingers(tt.last, tt.now))
+		}
+	}
+}
+
+func TestAsFound_IsAWayBackOnlyIfItRuns(t *testing.T) {
+	now := stateOf(specOf("web", "1"))
+	if got := AsFound("s", nil, now).Outcome; got != object.Succeeded {
+		t.Errorf("a stack that runs: %s", got)
+	}
+	now.setTasks("s_web", "failed", "ready")
+	if got := AsFound("s", nil, now).Outcome; got == object.Succeeded {
+		t.Errorf("a stack that fails: %s", got)
+	}
+}

@@ -1,0 +1,58 @@
+package release
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
+)
+
+// lacksNode returns why an update would stop tasks whose replacements can run nowhere, or "". It knows only
+// what lasts: a node that is full may get room from the very task that is replaced.
+func (s State) lacksNode(step *object.ReleaseStep) string {
+	live := s.Service(step.Name)
+	if step.Action != object.StepUpdate || live == nil || live.JobStatus != nil || wantsNoTask(step.Spec) || s.fitting(step.Spec) > 0 {
+		return ""
+	}
+	if !slices.ContainsFunc(s.tasksOf(live), func(t Task) bool { return t.runs() }) {
+		return ""
+	}
+	t := normal(*step.Spec).TaskTemplate
+	var needs []string
+	if len(t.Placement.Constraints) > 0 {
+		needs = append(needs, "meets its constraints ("+strings.Join(t.Placement.Constraints, ", ")+")")
+	}
+	if t.Resources.Reservations != nil {
+		needs = append(needs, "is large enough for its reservations")
+	}
+	if len(needs) == 0 {
+		needs = append(needs, "can run its image")
+	}
+	return "no active node " + and(needs)
+}
+
+func wantsNoTask(spec *swarm.ServiceSpec) bool {
+	m := spec.Mode.Replicated
+	return m != nil && m.Replicas != nil && *m.Replicas == 0
+}
+
+// fitting counts the nodes that would take a task of a spec if they had no others.
+func (s State) fitting(spec *swarm.ServiceSpec) (count uint64) {
+	t := normal(*spec).TaskTemplate
+	constraints, _ := object.ParseConstraints(t.Placement.Constraints) // the swarm refuses a wrong one
+	for _, n := range s.Nodes {
+		takesTasks := n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive
+		hasPlatform := len(t.Placement.Platforms) == 0 ||
+			slices.ContainsFunc(t.Placement.Platforms, func(p swarm.Platform) bool { return object.PlatformMatches(p, n.Description.Platform) })
+		reserved, has := t.Resources.Reservations, n.Description.Resources
+		isLargeEnough := reserved == nil || reserved.NanoCPUs <= has.NanoCPUs && reserved.MemoryBytes <= has.MemoryBytes
+		if takesTasks && hasPlatform && isLargeEnough && object.Match(constraints, &object.Node{Node: n}) {
+			count++
+		}
+	}
+	return count
+}
+
+func and(parts []string) string { return strings.Join(parts, " and ") }

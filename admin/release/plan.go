@@ -1,0 +1,215 @@
+package release
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+// Wanted is what a stack is to become.
+type Wanted struct {
+	Stack string
+	// Services have their images pinned, and name their networks by name.
+	Services []swarm.ServiceSpec
+	// Prune removes the stack's other services.
+	Prune bool
+	// Unset are variables that the file uses, and that have no value.
+	Unset []string
+	// BackTo is set for a rollback. It takes the place of Services and Prune.
+	BackTo *object.Release
+}
+
+// Planned is the result of [Plan].
+type Planned struct {
+	// Release has no number, author or file yet.
+	Release *object.Release
+	// Changes has, by service, the fields that its step changes.
+	Changes map[string][]api.StackChange
+	// Notes say what Skep has decided for the user.
+	Notes, Warnings []string
+	// ids has those of the services that exist, by their names.
+	ids map[string]string
+}
+
+// planner holds the arguments of [Plan].
+type planner struct {
+	Planned
+	last *object.Release
+	want Wanted
+	now  State
+}
+
+// Plan returns the steps that give a stack the wanted services. last is its newest release, or nil.
+// A service that is as it should be gets no request, so it keeps its tasks, its pause and its previous spec.
+func Plan(last *object.Release, want Wanted, now State) Planned {
+	p := planner{last: last, want: want, now: now}
+	p.Release = &object.Release{Stack: want.Stack, Outcome: object.Deploying}
+	p.Changes = map[string][]api.StackChange{}
+	p.ids = map[string]string{}
+	for _, live := range now.Services {
+		p.ids[live.Spec.Name] = live.ID
+	}
+	for _, t := range now.Tasks {
+		p.Release.Since = max(p.Release.Since, t.Version.Index)
+	}
+	specs := p.specs()
+	p.addOthers(specs)
+	for _, spec := range inOrder(want.Stack, specs) {
+		p.add(spec)
+	}
+	p.warnOfVariables()
+	return p.Planned
+}
+
+// specs returns copies of the wanted specs, with what Skep adds to them.
+func (p *planner) specs() (specs []swarm.ServiceSpec) {
+	if back := p.want.BackTo; back != nil {
+		p.Release.Origin = cmp.Or(back.Origin, back.Number)
+		p.Release.AtOnce = true // these services have run together before
+		for _, spec := range back.Specs() {
+			specs = append(specs, p.withPresentData(object.Copy(*spec)))
+		}
+		return specs
+	}
+	for _, spec := range p.want.Services {
+		specs = append(specs, p.withSafeUpdates(object.Copy(spec)))
+	}
+	return specs
+}
+
+// addOthers adds the stack's services that are not wanted. Removals come first, because they free ports.
+func (p *planner) addOthers(wanted []swarm.ServiceSpec) {
+	byName := func(a, b swarm.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) }
+	for _, live := range slices.SortedFunc(slices.Values(p.now.Services), byName) {
+		step := object.ReleaseStep{Name: live.Spec.Name, Action: object.StepLeave}
+		switch {
+		case slices.ContainsFunc(wanted, func(s swarm.ServiceSpec) bool { return s.Name == step.Name }):
+			continue
+		case p.want.BackTo == nil && p.want.Prune, p.want.BackTo != nil && p.wasAddedByFile(step.Name):
+			step.Action = object.StepRemove
+		case p.want.BackTo == nil:
+			p.warn("service %s is not in the file and keeps running", step.Name)
+		}
+		p.Release.Steps = append(p.Release.Steps, step)
+	}
+}
+
+// wasAddedByFile reports whether a deploy has made a service since the release that a rollback returns
+// to. One that was made by hand is not the rollback's to remove.
+func (p *planner) wasAddedByFile(name string) bool {
+	latest := p.last.Step(name)
+	return p.want.BackTo.Step(name) == nil && latest != nil && latest.Spec != nil
+}
+
+func (p *planner) add(spec swarm.ServiceSpec) {
+	step := object.ReleaseStep{Name: spec.Name, Action: object.StepCreate, Spec: &spec}
+	changes := api.DiffSpecs(nil, spec)
+	if live := p.now.Service(spec.Name); live != nil {
+		changes = p.changes(live, spec)
+		step.Action = object.StepUpdate
+		step.Before = digest(live.Spec)
+		if live.JobStatus != nil && !isScheduled(&spec) {
+			step.Run = live.JobStatus.JobIteration.Index + 1
+		}
+	}
+	if len(changes) == 0 {
+		step.Action = object.StepKeep
+	}
+	if why := p.now.lacksNode(&step); why != "" {
+		p.warn("service %s: %s. The release waits for a node, and stops no task until then", step.Name, why)
+	}
+	p.Changes[step.Name] = changes
+	p.Release.Steps = append(p.Release.Steps, step)
+}
+
+// changes returns what the step for a service that exists changes.
+func (p *planner) changes(live *swarm.Service, spec swarm.ServiceSpec) []api.StackChange {
+	changes := Differences(live.Spec, spec)
+	goesBack := p.want.BackTo != nil
+	if len(changes) > 0 && !goesBack && changedByHand(p.last, live) {
+		p.warn("service %s was changed in another way since release %d, and now becomes what the file says", spec.Name, p.last.Number)
+	}
+	// A run that has failed is due again with each deploy, and holds back the services that wait for it.
+	needsRun := live.JobStatus != nil && !isScheduled(&spec) && (len(changes) > 0 || p.now.jobHasFailed(live))
+	switch {
+	case needsRun && goesBack:
+		return append(changes, api.StackChange{Field: "Job", To: "does not run again"})
+	case needsRun:
+		return append(changes, api.StackChange{Field: "Job", To: "runs again"})
+	case len(changes) == 0 && goesBack && live.JobStatus == nil && isPaused(live):
+		return []api.StackChange{{Field: "Update", From: "paused", To: "goes on"}}
+	}
+	return changes
+}
+
+// warnOfVariables names the variables that the last release had and this one lacks. The file's default
+// would take the place of each, such as that of a password.
+func (p *planner) warnOfVariables() {
+	kept := p.now.Variables
+	if kept == nil {
+		return
+	}
+	had := slices.Concat(slices.Collect(maps.Keys(kept.Values)), kept.Missing)
+	missing := slices.DeleteFunc(had, func(name string) bool { return !slices.Contains(p.want.Unset, name) })
+	for _, name := range slices.Sorted(slices.Values(missing)) {
+		p.warn("variable %s is not set, but was set for the last deploy: is .env missing?", name)
+	}
+}
+
+func (p *planner) warn(format string, args ...any) {
+	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
+}
+
+// inOrder sorts specs by name, but each after those that it waits for.
+func inOrder(stack string, specs []swarm.ServiceSpec) (sorted []swarm.ServiceSpec) {
+	left := map[string]swarm.ServiceSpec{}
+	for _, spec := range specs {
+		left[spec.Name] = spec
+	}
+	var add func(name string)
+	add = func(name string) {
+		spec, isLeft := left[name]
+		if !isLeft {
+			return
+		}
+		delete(left, name) // so a circle ends here, and the swarm refuses it by name
+		for _, other := range waitsFor(stack, &spec) {
+			add(other)
+		}
+		sorted = append(sorted, spec)
+	}
+	for _, name := range slices.Sorted(maps.Keys(left)) {
+		add(name)
+	}
+	return sorted
+}
+
+// waitsFor returns the full names that the dependencies of a service have, if they are of its stack.
+func waitsFor(stack string, spec *swarm.ServiceSpec) (names []string) {
+	after, _ := labelspec.List(spec.Labels[labelspec.After]) // the swarm refuses a wrong list
+	for _, name := range after {
+		names = append(names, stack+"_"+name)
+		if strings.HasPrefix(name, stack+"_") {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// Steps returns the plan as clients see it.
+func (p Planned) Steps() (steps []api.StackStep) {
+	for _, step := range p.Release.Steps {
+		if step.Action != object.StepLeave {
+			steps = append(steps, api.StackStep{Kind: "service", Name: step.Name, Action: string(step.Action), ID: p.ids[step.Name], Changes: p.Changes[step.Name]})
+		}
+	}
+	return steps
+}

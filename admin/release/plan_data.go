@@ -1,0 +1,33 @@
+package release
+
+import (
+	"slices"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// withPresentData returns the spec of an earlier release for a rollback, which never touches data.
+func (p *planner) withPresentData(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	live := p.now.Service(spec.Name)
+	if live == nil || live.Spec.TaskTemplate.ContainerSpec == nil || spec.TaskTemplate.ContainerSpec == nil {
+		return spec
+	}
+	mounts := spec.TaskTemplate.ContainerSpec.Mounts
+	for _, present := range live.Spec.TaskTemplate.ContainerSpec.Mounts {
+		if !holdsData(present) || present.Source == "" {
+			continue
+		}
+		i := slices.IndexFunc(mounts, func(m mount.Mount) bool { return m.Target == present.Target })
+		switch {
+		case i >= 0 && mounts[i].Source == present.Source:
+		case i >= 0 && mounts[i].Type == mount.TypeBind && present.Type == mount.TypeVolume:
+			// The folder has become that volume, so what is left at its path is older than the data.
+			p.Notes = append(p.Notes, spec.Name+" keeps volume "+present.Source+" at "+present.Target+", which has taken the place of "+mounts[i].Source)
+			mounts[i] = present
+		default:
+			p.warn("service %s no longer mounts %s at %s: what it has written there stays behind", spec.Name, present.Source, present.Target)
+		}
+	}
+	return spec
+}

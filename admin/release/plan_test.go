@@ -1,0 +1,134 @@
+package release
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
+)
+
+func TestPlan_TouchesOnlyWhatDiffers(t *testing.T) {
+	db, migrate, web := specOf("db", "db:1"), specOf("migrate", "app:1", job, after("db")), specOf("a-web", "app:1", after("migrate"))
+	last := succeeded(1, db, migrate, web)
+	for name, tt := range map[string]struct {
+		harm           func(*State)
+		want           Wanted
+		steps, warning string
+	}{
+		"nothing": {steps: "keep db, keep migrate, keep a-web"},
+		"a paused update": {
+			harm: func(s *State) {
+				s.Service("s_a-web").UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+			},
+			steps: "keep db, keep migrate, keep a-web",
+		},
+		"a restart by hand": {harm: func(s *State) { s.Service("s_db").Spec.TaskTemplate.ForceUpdate++ }, steps: "keep db, keep migrate, keep a-web"},
+		"defaults":          {harm: func(s *State) { s.put(object.WithDefaults(db)) }, steps: "keep db, keep migrate, keep a-web"},
+		"one image": {
+			want:  Wanted{Services: []swarm.ServiceSpec{specOf("a-web", "app:2", after("migrate")), migrate, db}},
+			steps: "keep db, keep migrate, update a-web",
+		},
+		"a job that has failed": {harm: func(s *State) { s.setTasks("s_migrate", "failed") }, steps: "keep db, update migrate, keep a-web"},
+		"a job that still runs": {harm: func(s *State) { s.setTasks("s_migrate", "failed", "running") }, steps: "keep db, keep migrate, keep a-web"},
+		"a change by hand": {
+			harm:  func(s *State) { s.put(specOf("db", "db:hotfix")) },
+			steps: "update db, keep migrate, keep a-web", warning: "s_db was changed in another way since release 1",
+		},
+		"a service that the file lacks": {want: Wanted{Services: []swarm.ServiceSpec{db}}, steps: "leave a-web, leave migrate, keep db", warning: "s_a-web is not in the file"},
+		"prune":                         {want: Wanted{Services: []swarm.ServiceSpec{db}, Prune: true}, steps: "remove a-web, remove migrate, keep db"},
+		"a constraint that no node meets": {
+			want:  Wanted{Services: []swarm.ServiceSpec{specOf("db", "db:1", constraint("node.hostname==n9")), migrate, web}},
+			steps: "update db, keep migrate, keep a-web", warning: "no active node meets its constraints (node.hostname==n9)",
+		},
+		"a variable that is gone": {
+			harm: func(s *State) {
+				s.Variables = &object.StackVariables{Values: map[string]string{"PASS": "x", "DROPPED": "y"}}
+			},
+			want:  Wanted{Unset: []string{"PASS", "NEVER"}},
+			steps: "keep db, keep migrate, keep a-web", warning: "variable PASS is not set",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			now := stateOf(db, migrate, web)
+			if tt.harm != nil {
+				tt.harm(&now)
+			}
+			if tt.want.Stack = "s"; tt.want.Services == nil {
+				tt.want.Services = []swarm.ServiceSpec{web, migrate, db}
+			}
+			got := Plan(last, tt.want, now)
+			if actions(got.Release) != tt.steps {
+				t.Errorf("got %s, want %s", actions(got.Release), tt.steps)
+			}
+			warnings := strings.Join(got.Warnings, "\n")
+			if !strings.Contains(warnings, tt.warning) || tt.warning == "" && warnings != "" || strings.Contains(warnings, "DROPPED") || strings.Contains(warnings, "NEVER") {
+				t.Errorf("warnings %q, want %q", warnings, tt.warning)
+			}
+		})
+	}
+}
+
+func route(s *swarm.ServiceSpec) {
+	s.Labels["skep.http.host"], s.Labels["skep.http.port"] = "a.test", "80"
+}
+
+func mounts(m mount.Mount) option {
+	return func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{m} }
+}
+
+func TestPlan_GivesANewSiteSafeUpdates(t *testing.T) {
+	data := mount.Mount{Type: mount.TypeVolume, Source: "data", Target: "/data"}
+	safe := *plan(nil, State{}, specOf("web", "1", route)).Release.Steps[0].Spec
+	for name, tt := range map[string]struct {
+		running []swarm.ServiceSpec
+		options []option
+		want    string
+		isSaid  bool
+	}{
+		"a site":            {options: []option{route}, want: "start-first rollback start-first", isSaid: true},
+		"no route":          {want: "stop-first pause stop-first"},
+		"a writable mount":  {options: []option{route, mounts(data)}, want: "stop-first pause stop-first"},
+		"a read-only mount": {options: []option{route, mounts(mount.Mount{Type: mount.TypeVolume, ReadOnly: true})}, want: "start-first rollback start-first", isSaid: true},
+		"a port of the host": {want: "stop-first pause stop-first", options: []option{route, func(s *swarm.ServiceSpec) {
+			s.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{PublishMode: swarm.PortConfigPublishModeHost}}}
+		}}},
+		"the file's own order": {want: "stop-first rollback stop-first", isSaid: true, options: []option{route, func(s *swarm.ServiceSpec) {
+			s.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStopFirst}
+		}}},
+		"a site that runs without": {running: []swarm.ServiceSpec{specOf("web", "1", route)}, options: []option{route}, want: "stop-first pause stop-first"},
+		"a site that has them":     {running: []swarm.ServiceSpec{safe}, options: []option{route}, want: "start-first rollback start-first"},
+		"a site that gets a mount": {running: []swarm.ServiceSpec{safe}, options: []option{route, mounts(data)}, want: "stop-first pause stop-first"},
+	} {
+		p := plan(nil, stateOf(tt.running...), specOf("web", "2", tt.options...))
+		spec := object.WithDefaults(*p.Release.Steps[0].Spec)
+		got := string(spec.UpdateConfig.Order) + " " + string(spec.UpdateConfig.FailureAction) + " " + string(spec.RollbackConfig.Order)
+		if got != tt.want || tt.isSaid != (len(p.Notes) > 0) || spec.UpdateConfig.Parallelism > 1 {
+			t.Errorf("%s: got %s and %q, want %s", name, got, p.Notes, tt.want)
+		}
+	}
+}
+
+func TestPlan_RollsBackServicesAndNotData(t *testing.T) {
+	folder, volume := mount.Mount{Type: mount.TypeBind, Source: "/srv", Target: "/data"}, mount.Mount{Type: mount.TypeVolume, Source: "s_dir", Target: "/data"}
+	first := succeeded(1, specOf("db", "db:1", mounts(folder)), specOf("migrate", "app:1", job), specOf("gone", "1"), specOf("web", "1"))
+	second := []swarm.ServiceSpec{specOf("db", "db:1", mounts(volume)), specOf("migrate", "app:2", job), specOf("added", "1"), specOf("web", "1")}
+	now := stateOf(append(second, specOf("by-hand", "1"))...)
+	now.Service("s_web").UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackPaused}
+	got := Plan(succeeded(2, second...), Wanted{Stack: "s", BackTo: first}, now)
+	if want := "remove added, leave by-hand, keep db, create gone, update migrate, update web"; actions(got.Release) != want {
+		t.Errorf("got %s, want %s", actions(got.Release), want)
+	}
+	if changes := got.Changes["s_migrate"]; changes[len(changes)-1].To != "does not run again" || got.Release.Origin != 1 {
+		t.Errorf("the job: %v; the origin: %d", changes, got.Release.Origin)
+	}
+	if !slices.ContainsFunc(got.Notes, func(n string) bool { return strings.Contains(n, "keeps volume s_dir") }) {
+		t.Errorf("notes: %q", got.Notes)
+	}
+	if first.Step("s_db").Spec.TaskTemplate.ContainerSpec.Mounts[0] != folder {
+		t.Error("the plan has changed a stored release")
+	}
+}

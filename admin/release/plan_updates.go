@@ -1,0 +1,63 @@
+package release
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/httpspec"
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+// withSafeUpdates lets a new site be updated without a gap, and go back if that fails. The file's own
+// settings stay. A service that has got these settings keeps them, and one that runs without is not changed.
+func (p *planner) withSafeUpdates(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	routes, _ := httpspec.Parse(spec.Labels) // the swarm refuses wrong labels
+	own := cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{Parallelism: 1})
+	if len(routes) == 0 || !canOverlap(&spec) {
+		return spec
+	}
+	live := p.now.Service(spec.Name)
+	had := swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst, FailureAction: swarm.UpdateFailureActionRollback}
+	if live != nil {
+		had = *normal(live.Spec).UpdateConfig
+	}
+	var chosen []string
+	if own.Order == "" && had.Order == swarm.UpdateOrderStartFirst {
+		own.Order = had.Order
+		spec.UpdateConfig = own
+		spec.RollbackConfig = cmp.Or(spec.RollbackConfig, &swarm.UpdateConfig{Parallelism: 1})
+		spec.RollbackConfig.Order = cmp.Or(spec.RollbackConfig.Order, had.Order)
+		chosen = append(chosen, "starts each new task before it stops the old one")
+	}
+	if own.FailureAction == "" && had.FailureAction == swarm.UpdateFailureActionRollback {
+		own.FailureAction = had.FailureAction
+		spec.UpdateConfig = own
+		chosen = append(chosen, "goes back if it fails")
+	}
+	if live == nil && len(chosen) > 0 {
+		p.Notes = append(p.Notes, spec.Name+" has a route and writes to no mount, so an update "+and(chosen)+" (deploy.update_config changes that)")
+	}
+	return spec
+}
+
+// canOverlap reports whether a second task of a slot can run beside the first: a task holds nothing
+// that only one can have.
+func canOverlap(spec *swarm.ServiceSpec) bool {
+	t := &spec.TaskTemplate
+	if object.IsJob(spec.Mode) || t.ContainerSpec == nil {
+		return false
+	}
+	writes := slices.ContainsFunc(t.ContainerSpec.Mounts, holdsData)
+	holdsPort := slices.ContainsFunc(object.PortsOf(spec.EndpointSpec), func(p swarm.PortConfig) bool { return !object.InMesh(p) })
+	holdsAddress := slices.ContainsFunc(t.Networks, func(n swarm.NetworkAttachmentConfig) bool {
+		return n.DriverOpts[labelspec.FixedIPv4]+n.DriverOpts[labelspec.FixedIPv6] != ""
+	})
+	holdsPlace := t.Placement != nil && t.Placement.MaxReplicas > 0 || len(object.GenericResources(t)) > 0
+	return !writes && !holdsPort && !holdsAddress && !holdsPlace
+}
+
+func holdsData(m mount.Mount) bool { return !m.ReadOnly && m.Type != mount.TypeTmpfs }

@@ -1,0 +1,180 @@
+package release
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
+)
+
+// fakeSwarm takes the requests of a runner in simulated time.
+type fakeSwarm struct {
+	State
+	began time.Time
+	sent  []string
+	// after says what becomes of a service's tasks at some time after its request.
+	after func(service string, since time.Duration) []string
+	// refuse returns the error for a request that the swarm has or has not taken.
+	refuse func(service string) (isTaken bool, err error)
+	sentAt map[string]time.Time
+	saved  *object.Release
+}
+
+func (f *fakeSwarm) runner() *Runner {
+	f.began, f.sentAt = time.Now(), map[string]time.Time{}
+	return &Runner{
+		Look: func(context.Context) (State, error) {
+			for service, at := range f.sentAt {
+				if f.after != nil && f.after(service, time.Since(at)) != nil {
+					f.setTasks(service, f.after(service, time.Since(at))...)
+				}
+			}
+			return object.Copy(f.State), nil
+		},
+		Send: func(_ context.Context, step *object.ReleaseStep, _ State) (err error) {
+			isTaken := true
+			if f.refuse != nil {
+				isTaken, err = f.refuse(step.Name)
+			}
+			if isTaken {
+				f.put(*step.Spec)
+				f.sent, f.sentAt[step.Name] = append(f.sent, strings.TrimPrefix(step.Name, "s_")), time.Now()
+			}
+			return err
+		},
+		Save: func(_ context.Context, r *object.Release) error {
+			f.saved = object.Copy(r)
+			return nil
+		},
+	}
+}
+
+func shop(version string, more ...option) []swarm.ServiceSpec {
+	return []swarm.ServiceSpec{specOf("db", "db:"+version, more...), specOf("migrate", version, job, after("db")), specOf("app", version, after("migrate"))}
+}
+
+// only gives one service some tasks for a time, or for ever if that is 0.
+func only(service string, lasting time.Duration, tasks ...string) func(string, time.Duration) []string {
+	return func(s string, since time.Duration) []string {
+		switch {
+		case s != service:
+			return nil
+		case lasting == 0 || since < lasting:
+			return tasks
+		case s == "s_migrate":
+			return []string{"complete"}
+		}
+		return []string{"running"}
+	}
+}
+
+func TestRun_SendsEachStepOnceAndInOrder(t *testing.T) {
+	for name, tt := range map[string]struct {
+		swarm          fakeSwarm
+		more           []option
+		sent, why      string
+		outcome        object.Outcome
+		least, longest time.Duration
+	}{
+		"all is well":      {sent: "db migrate app", outcome: object.Succeeded, least: calm, longest: calm + time.Second},
+		"a long migration": {swarm: fakeSwarm{after: only("s_migrate", time.Hour, "running")}, sent: "db migrate app", outcome: object.Succeeded, least: time.Hour, longest: 2 * time.Hour},
+		"a failed migration": {
+			swarm: fakeSwarm{after: only("s_migrate", 0, "failed")},
+			sent:  "db migrate", outcome: object.Failed, why: "service s_migrate: failed", longest: time.Second,
+		},
+		"a database that keeps failing": {
+			swarm: fakeSwarm{after: only("s_db", 0, "failed", "failed", "failed", "ready")},
+			sent:  "db", outcome: object.Failed, why: "service s_db: keeps failing", least: patience, longest: patience + time.Second,
+		},
+		"a database that fails at first": {
+			swarm: fakeSwarm{after: only("s_db", patience/2, "failed", "failed", "failed", "ready")},
+			sent:  "db migrate app", outcome: object.Succeeded, least: patience / 2, longest: patience,
+		},
+		"a server that never listens": {
+			swarm: fakeSwarm{after: only("s_app", 0, "old running", "starting not-serving")},
+			sent:  "db migrate app", outcome: object.Failed, why: "service s_app: does not serve", least: slowStart, longest: slowStart + time.Second,
+		},
+		"no node for the database": {
+			more:    []option{constraint("node.hostname==n9")},
+			outcome: object.Failed, why: "service s_db: waits for a node", least: patience, longest: patience + time.Second,
+		},
+		"replies that are lost": {
+			swarm: fakeSwarm{refuse: func(string) (bool, error) { return true, errors.New("no leader") }},
+			sent:  "db migrate app", outcome: object.Succeeded, longest: patience,
+		},
+		"a refusal": {
+			swarm: fakeSwarm{refuse: func(s string) (bool, error) {
+				if s == "s_migrate" {
+					return false, errdefs.ErrPermissionDenied
+				}
+				return true, nil
+			}},
+			sent: "db", outcome: object.Failed, why: "service s_migrate: refused: permission denied", longest: refusalTime + time.Second,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := &tt.swarm
+				f.State = stateOf(shop("1")...)
+				if err := f.runner().Run(t.Context(), plan(nil, f.State, shop("2", tt.more...)...).Release); err != nil {
+					t.Fatal(err)
+				}
+				if sent := strings.Join(f.sent, " "); sent != tt.sent || f.saved.Outcome != tt.outcome || !strings.HasPrefix(f.saved.Error, tt.why) {
+					t.Errorf("sent %q, and ended as %s: %s", sent, f.saved.Outcome, f.saved.Error)
+				}
+				if took := time.Since(f.began); took < tt.least || took > tt.longest {
+					t.Errorf("took %v", took)
+				}
+			})
+		})
+	}
+}
+
+// A leader may be lost between a request and the record of it, at any step.
+func TestRun_GoesOnWhereAnotherRunnerWasLost(t *testing.T) {
+	for lostAt := 1; lostAt <= 3; lostAt++ {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fakeSwarm{State: stateOf(shop("1")...)}
+			f.saved = plan(nil, f.State, shop("2")...).Release
+			first, save := f.runner(), f.runner().Save
+			first.Save = func(ctx context.Context, r *object.Release) error {
+				if len(f.sent) == lostAt {
+					return errors.New("not the leader")
+				}
+				return save(ctx, r)
+			}
+			if first.Run(t.Context(), object.Copy(f.saved)) == nil {
+				t.Fatal("the first runner was not lost")
+			}
+			if err := f.runner().Run(t.Context(), object.Copy(f.saved)); err != nil {
+				t.Fatal(err)
+			}
+			if sent := strings.Join(f.sent, " "); sent != "db migrate app" || f.saved.Outcome != object.Succeeded {
+				t.Errorf("lost at step %d: sent %q, and ended as %s", lostAt, sent, f.saved.Outcome)
+			}
+		})
+	}
+}
+
+func TestRun_JudgesAnUnchangedStackAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fakeSwarm{State: stateOf(shop("1")...)}
+		for _, want := range []object.Outcome{object.Succeeded, object.Failed} {
+			if err := f.runner().Run(t.Context(), plan(nil, f.State, shop("1")...).Release); err != nil {
+				t.Fatal(err)
+			}
+			if len(f.sent) > 0 || f.saved.Outcome != want || time.Since(f.began) > 0 {
+				t.Errorf("sent %q, and ended as %s after %v", f.sent, f.saved.Outcome, time.Since(f.began))
+			}
+			f.setTasks("s_app", "old running", "failed")
+			f.Service("s_app").UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+		}
+	})
+}

@@ -1,0 +1,116 @@
+package release
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+// State is what the swarm has of a stack at one moment.
+type State struct {
+	// Services name their networks by name: see [NameNetworks].
+	Services []swarm.Service
+	Tasks    []Task
+	Nodes    []swarm.Node
+	// Variables are those that the stack was last deployed with, or nil.
+	Variables *object.StackVariables
+}
+
+// Task is a task of one of the services.
+type Task struct {
+	api.Task
+	// UpToDate is set if it runs what its service asks for now.
+	UpToDate bool
+}
+
+// Look returns the present state.
+type Look func(context.Context) (State, error)
+
+// Service returns the service of a name, or nil.
+func (s State) Service(name string) *swarm.Service {
+	if i := slices.IndexFunc(s.Services, func(o swarm.Service) bool { return o.Spec.Name == name }); i >= 0 {
+		return &s.Services[i]
+	}
+	return nil
+}
+
+// tasksOf returns the tasks of a service, the newest first.
+func (s State) tasksOf(service *swarm.Service) (tasks []Task) {
+	for _, t := range s.Tasks {
+		if t.ServiceID == service.ID {
+			tasks = append(tasks, t)
+		}
+	}
+	slices.SortFunc(tasks, func(a, b Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
+	return tasks
+}
+
+// NameNetworks returns a spec whose networks have their names in place of their IDs. nameOf returns ""
+// for what is not an ID.
+func NameNetworks(spec swarm.ServiceSpec, nameOf func(id string) string) swarm.ServiceSpec {
+	networks := slices.Clone(spec.TaskTemplate.Networks)
+	for i := range networks {
+		if name := nameOf(networks[i].Target); name != "" {
+			networks[i].Target = name
+		}
+	}
+	spec.TaskTemplate.Networks = networks
+	return spec
+}
+
+// normal returns a spec in the form in which two are compared. It lacks the count of restarts, which no file has.
+func normal(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	spec = object.WithDefaults(spec)
+	spec.TaskTemplate.ForceUpdate = 0
+	if c := spec.TaskTemplate.ContainerSpec; c != nil && c.Isolation == "" {
+		c.Isolation = "default"
+	}
+	return spec
+}
+
+// Differences returns what an update from one spec to another changes.
+func Differences(from, to swarm.ServiceSpec) []api.StackChange {
+	from, to = normal(from), normal(to)
+	// Clients list the platforms of one image in different ways.
+	if imageOf(&from) == imageOf(&to) {
+		to.TaskTemplate.Placement.Platforms = from.TaskTemplate.Placement.Platforms
+	}
+	return api.DiffSpecs(from, to)
+}
+
+// same reports whether two specs are equal in all that a user has chosen.
+func same(a, b swarm.ServiceSpec) bool {
+	return !slices.ContainsFunc(Differences(a, b), func(c api.StackChange) bool { return c.Field != "Labels."+labelspec.UnconfirmedImage })
+}
+
+// digest returns a short text that differs for specs that differ.
+func digest(spec swarm.ServiceSpec) string {
+	return fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendf(nil, "%q", api.DiffSpecs(nil, normal(spec)))))
+}
+
+func imageOf(spec *swarm.ServiceSpec) string {
+	if c := spec.TaskTemplate.ContainerSpec; c != nil {
+		return c.Image
+	}
+	return ""
+}
+
+func isScheduled(spec *swarm.ServiceSpec) bool { return spec.Labels[labelspec.Cron] != "" }
+
+func updateState(s *swarm.Service) swarm.UpdateState {
+	if s.UpdateStatus == nil {
+		return ""
+	}
+	return s.UpdateStatus.State
+}
+
+func isPaused(s *swarm.Service) bool {
+	return updateState(s) == swarm.UpdateStatePaused || updateState(s) == swarm.UpdateStateRollbackPaused
+}
