@@ -168,6 +168,10 @@ func Works(r *object.Release, now State) bool {
 // release's spec or does not run, and nobody has seen to that in another way.
 func Lingers(last *object.Release, now State) bool {
 	return last.Outcome == object.Failed && len(ByHand(last, now)) == 0 && slices.ContainsFunc(last.Steps, func(step object.ReleaseStep) bool {
-		return step.Unsent() || step.Fails && now.standingOf(last, &step).condition != settled
+		if step.Unsent() || !step.Fails {
+			return step.Unsent()
+		}
+		step.Action = object.StepKeep // as a repeated deploy would judge it
+		return now.standingOf(last, &step).condition != settled
 	})
 }
