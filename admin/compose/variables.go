@@ -78,15 +78,15 @@ type Variable struct {
 }
 
 // use notes a variable that has a value. An empty one is as good as none, because a default takes its place.
-func (r *reader) use(name, value string, at keyPath) {
+func (in interpolator) use(name, value string, at keyPath) {
 	if value == "" {
-		r.unset[name] = true
+		in.unset[name] = true
 		return
 	}
 	inService := len(at) > 2 && at[0] == "services" && at[2] != "build"
 	isOpen := inService || len(at) > 0 && (at[0] == "volumes" || at[0] == "networks" || at[0] == "name")
-	was, isKnown := r.out.Used[name]
-	r.out.Used[name] = Variable{Value: value, Private: !isOpen && (!isKnown || was.Private)}
+	was, isKnown := in.out.Used[name]
+	in.out.Used[name] = Variable{Value: value, Private: !isOpen && (!isKnown || was.Private)}
 }
 
 // substitutionCost is for compose-go, which reads the rest of a line again after each default.
