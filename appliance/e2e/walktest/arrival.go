@@ -103,6 +103,8 @@ func (p *project) checkUntouched(a attempt, before stackState) error {
 		unchanged := a.checkout == p.good().checkout || name == "db" && a.ofDatabase() == p.good().ofDatabase()
 		switch is := after[name]; {
 		case !unchanged:
+		case p.isAsAdopted() && (name == "migrate" || slices.Equal(was.tasks, is.tasks)):
+			// This version may translate the same file to another spec. Only tasks that serve must stay.
 		case !slices.Equal(was.tasks, is.tasks):
 			p.touched = violated(repeatsIdly, "%s had the tasks %v, and has %v", name, was.tasks, is.tasks)
 		case !bytes.Equal(was.Spec, is.Spec):

@@ -81,6 +81,9 @@ type release struct {
 // good returns the last release that has worked. There must be one.
 func (p *project) good() release { return p.worked[len(p.worked)-1] }
 
+// isAsAdopted reports whether the last release that has worked is the previous version's.
+func (p *project) isAsAdopted() bool { return p.adopted && len(p.worked) == 1 }
+
 func (w *walk) walkProject() error {
 	world, ok := w.world.(Workplaces)
 	if !ok {

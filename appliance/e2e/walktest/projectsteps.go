@@ -36,18 +36,18 @@ func projectTable() []projectStep {
 		{name: "edit", args: []argument{part}, weight: 16, applies: always, do: edit},
 		{name: "rename", args: []argument{oneOf("service", "config", "public", "volume")}, weight: 2, applies: hasWorked, do: rename},
 		{name: "break", args: []argument{fault}, weight: 4, applies: mayBreak, do: breakProject},
-		{name: "fix", weight: 10, applies: needsFix, do: fix},
+		{name: "fix", weight: 24, applies: needsFix, do: fix},
 
 		// Commands that change the stack.
 		{name: "push", args: []argument{place}, weight: 7, applies: always, do: push()},
 		{name: "push-atomic", args: []argument{place}, weight: 2, applies: hasHistory, do: push("--atomic")},
-		{name: "push-empty", weight: 8, applies: wasToldToAllow, do: pushEmpty},
+		{name: "push-empty", weight: 24, applies: wasToldToAllow, do: pushEmpty},
 		{name: "repeat", weight: 2, applies: wasNotEdited, do: repeat},
 		{
 			name: "interrupt", args: []argument{oneOf("client", "leader"), oneOf("early", "begun", "late"), oneOf("wait", "retry")},
 			weight: 3, applies: wasEdited, do: interrupt,
 		},
-		{name: "rollback", weight: 12, applies: hasFailed, do: rollBack},
+		{name: "rollback", weight: 24, applies: hasFailed, do: rollBack},
 		{name: "rollback-by", args: []argument{oneOf("1", "2", "3")}, weight: 2, applies: hasEarlier, do: rollBackBy},
 		{name: "protect", weight: 2, applies: lacksProtection, do: protect},
 
@@ -73,7 +73,7 @@ func hasNumber(p *project, _ []string) bool { return hasWorked(p, nil) && p.good
 
 // mayBreak spares the one task of api in an adopted stack: only a new service is updated start-first.
 func mayBreak(p *project, args []string) bool {
-	return hasWorked(p, nil) && (!p.adopted || !strings.HasSuffix(args[0], ":api"))
+	return hasWorked(p, nil) && p.edited.fault == "" && (!p.adopted || !strings.HasSuffix(args[0], ":api"))
 }
 
 func hasOutdated(p *project, _ []string) bool { return len(p.outdated()) > 0 }

@@ -63,7 +63,7 @@ func (p *project) earlier(steps string) (r release, ok bool) {
 // hasEarlier leaves out a release with another volume, whose rows the operator has given up.
 func hasEarlier(p *project, args []string) bool {
 	r, ok := p.earlier(args[0])
-	if !ok || r.number == 0 || r.DataVolume != p.good().DataVolume || r.fault != "" {
+	if !ok || r.number == 0 || r.DataVolume != p.good().DataVolume || r.fault != "" || r.checkout == p.good().checkout {
 		return false
 	}
 	numbers, err := p.readHistory()
@@ -110,7 +110,7 @@ func diff(p *project, _ []string) error {
 	}
 	r := p.typeCommand(p.command(onLaptop, "stack", "diff", "--prune", projectName), deployLimit)
 	after, err := p.readStack()
-	unchanged := p.repeatable && p.edited == p.good().checkout && p.last.place == onLaptop
+	unchanged := p.repeatable && p.edited == p.good().checkout && p.last.place == onLaptop && !p.isAsAdopted()
 	switch {
 	case err != nil:
 		return err
