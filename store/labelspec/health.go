@@ -1,7 +1,5 @@
 package labelspec
 
-import "strings"
-
 // The values of [Health].
 const (
 	// HealthEnforce is the default, as in Swarm: a task serves only while it is healthy, and is replaced
@@ -20,9 +18,3 @@ const (
 
 // ReportsHealth reports whether the labels of a service ask for [HealthReport].
 func ReportsHealth(labels map[string]string) bool { return labels[Health] == HealthReport }
-
-// IsUnhealthy reports whether the error of a running task says that it fails its health check.
-func IsUnhealthy(err string) bool { return strings.HasPrefix(err, Unhealthy) }
-
-// LacksHealth is like [IsUnhealthy], but also holds while the check has no result.
-func LacksHealth(err string) bool { return IsUnhealthy(err) || err == Unchecked }
