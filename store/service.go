@@ -48,9 +48,9 @@ func UpdateService(tx *Tx, old *object.Service, spec swarm.ServiceSpec, auth *re
 	if !goesOn {
 		s.UpdateStatus = nil
 	}
-	// A rollback is to lead to a spec that has worked: not to one whose update has failed, and not to
-	// the one that is being rolled out, if that is sent again.
-	failed := state == swarm.UpdateStatePaused
+	// A rollback is to lead to a spec that has worked: not to one whose update has failed or is stuck,
+	// and not to the one that is being rolled out, if that is sent again.
+	failed := state == swarm.UpdateStatePaused || state == swarm.UpdateStateUpdating && isStuck(tx.base, old)
 	repeated := goesOn && sameEncoding(old.Spec, s.Spec)
 	if old.PreviousSpec == nil || !failed && !repeated {
 		s.PreviousSpec = &old.Clone().(*object.Service).Spec
@@ -60,6 +60,17 @@ func UpdateService(tx *Tx, old *object.Service, spec swarm.ServiceSpec, auth *re
 	}
 	put(tx, old, s, time.Now())
 	return s
+}
+
+// isStuck reports whether a service's update waits for a new task that has something wrong with it.
+func isStuck(s *Snapshot, svc *object.Service) bool {
+	for t := range s.Tasks.By(ByService, svc.ID) {
+		wrong := t.Reason == object.ReasonUnplaceable || t.Reason == object.ReasonNotServing || t.Reason.InDoubt()
+		if wrong && t.SpecVersion == svc.SpecVersion && !object.Ended(t.DesiredState) {
+			return true
+		}
+	}
+	return false
 }
 
 // RollbackService returns a service to its previous spec, which must exist. A

@@ -24,6 +24,10 @@ const (
 
 func (r *round) paused() bool { return replace.UpdatePaused(r.svc.UpdateStatus) }
 
+func (r *round) rollsBack() bool {
+	return r.svc.UpdateStatus != nil && r.svc.UpdateStatus.State == swarm.UpdateStateRollbackStarted
+}
+
 // replicated adds or removes slots until their number is that of the spec.
 func (r *round) replicated() {
 	want := 1

@@ -256,9 +256,11 @@ func (r *round) supervise(s *slot) {
 		return
 	}
 	t := r.task(s)
-	if died {
+	switch {
+	case died && r.dirty(ended.Task) && r.rollsBack(): // the delay is for a program that may crash again
+	case died:
 		t.NotBefore = replace.NotBefore(r.policy(), r.now).UnixNano()
-	} else if !replace.Displaced(ended.Task) {
+	case !replace.Displaced(ended.Task):
 		t.NotBefore = ended.NotBefore
 	}
 	r.create(s, t)
