@@ -294,6 +294,8 @@ func newNodeWith(tb testing.TB, change func(*engine.Config)) *node {
 		Builder: echoBuilder{}, TaskLogs: noTaskLogs{}, Host: host{}, Events: eventlog.NewJournal(),
 		Version: "test", Logger: slog.New(slog.NewTextHandler(tb.Output(), nil)),
 	}
+	var versioned http.Handler
+	cfg.Self = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { versioned.ServeHTTP(w, r) })
 	change(&cfg)
 	api, err := engine.New(cfg)
 	if err != nil {
@@ -319,7 +321,7 @@ func newNodeWith(tb testing.TB, change func(*engine.Config)) *node {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	versioned := api.Versioned(mux)
+	versioned = api.Versioned(mux)
 	n.routes = mux.Routes()
 	n.handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		versioned.ServeHTTP(w, r.WithContext(admin.WithPrincipal(r.Context(), admin.Principal{Name: "test", Transport: "unix", Role: n.role})))

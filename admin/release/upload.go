@@ -105,7 +105,8 @@ func KeepsImage(req api.ReleaseRequest, live *swarm.ServiceSpec, spec *swarm.Ser
 	if mode == api.ResolveAlways || slices.Contains(req.Built, spec.Labels[imageLabel]) {
 		return false
 	}
-	if live == nil || imageOf(live) == "" || live.Labels[imageLabel] != spec.Labels[imageLabel] {
+	named := spec.Labels[imageLabel]
+	if live == nil || imageOf(live) == "" || named == "" || live.Labels[imageLabel] != named {
 		return mode == api.ResolveNever
 	}
 	spec.TaskTemplate.ContainerSpec.Image = imageOf(live)

@@ -1,6 +1,7 @@
 package startorder
 
 import (
+	"reflect"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -63,10 +64,11 @@ func hasFailed(snap *store.Snapshot, job *object.Service) bool {
 	return failed > 0
 }
 
-// hasRun reports whether a task has run the present spec of a service that is no job.
+// hasRun reports whether a task has run the present container of a service that is no job.
 func hasRun(snap *store.Snapshot, svc *object.Service) bool {
 	for t := range snap.Tasks.By(store.ByService, svc.ID) {
-		if t.SpecVersion == svc.SpecVersion && t.RunningSince != 0 {
+		rev := snap.Revision(svc.ID, t.SpecVersion)
+		if t.RunningSince != 0 && rev != nil && reflect.DeepEqual(rev.Spec.ContainerSpec, svc.Spec.TaskTemplate.ContainerSpec) {
 			return svc.JobStatus == nil
 		}
 	}

@@ -61,7 +61,10 @@ func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 	case r.Outcome == object.Deploying:
 		fmt.Fprintf(f.docker.Err(), "The swarm goes on with release %d. skep stack history %s shows its result, and --detach=false waits for that.\n", r.Number, f.stack)
 		return nil
-	case f.detach && r.Outcome == object.Succeeded:
+	case f.detach && f.isSent: // the exit code must not depend on how soon the outcome is known
+		if r.Outcome == object.Failed {
+			f.warn(fmt.Sprintf("release %d has failed: %s", r.Number, r.Error))
+		}
 		return nil
 	}
 	err = f.report(ctx, r)

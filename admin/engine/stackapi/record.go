@@ -46,16 +46,23 @@ func (a *API) record(ctx context.Context, plan swarmapi.CheckedPlan) (reply api.
 		e := entry{s: s, tx: tx, r: object.Copy(planned), now: swarmstate.Stack(s, planned.Stack), history: s.History(planned.Stack)}
 		e.renewLogins()
 		if reply.NotStored = e.whyNotStored(); reply.NotStored != "" || a.Self == nil {
-			reply.Run = planned
+			reply.Run = forClient(planned)
 			return nil
 		}
 		var isWork bool
 		if reply.Number, isWork = e.write(); !isWork {
-			reply.Run = planned
+			reply.Run = forClient(planned)
 		}
 		return nil
 	})
 	return reply, err
+}
+
+// forClient returns a release without its file and variables, which may be an admin's.
+func forClient(planned *object.Release) *object.Release {
+	r := *planned
+	r.Compose, r.Variables = "", nil
+	return &r
 }
 
 // entry writes a release into the history of its stack.

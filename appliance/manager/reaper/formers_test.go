@@ -48,9 +48,12 @@ func TestFormers_GoWhenNothingUsesThem(t *testing.T) {
 		store.UpdateService(tx, svc, using("second"), nil)
 	})
 	step("in a task", true, func(tx *store.Tx, svc *object.Service) { store.UpdateService(tx, svc, using("third"), nil) })
-	step("in a task that has ended", false, func(tx *store.Tx, _ *object.Service) {
+	step("in a release", true, func(tx *store.Tx, _ *object.Service) {
+		tx.Create(&object.Cluster{ID: "swarm", Format: object.CurrentFormat})
+		tx.Create(&object.Release{ID: "s/1", Steps: []object.ReleaseStep{{Spec: new(using("old"))}}})
 		task := tx.Base().Get(object.KindTask, "t").Clone().(*object.Task)
 		task.Status.State = swarm.TaskStateShutdown
 		tx.Update(task)
 	})
+	step("in nothing", false, func(tx *store.Tx, _ *object.Service) { tx.Delete(tx.Base().Get(object.KindRelease, "s/1")) })
 }

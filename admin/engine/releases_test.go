@@ -1,0 +1,202 @@
+package engine_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/registry"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin"
+	"skep/admin/api"
+	"skep/admin/release"
+	"skep/store"
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+// releaseSwarm is a leader that carries releases out, and has no other loop.
+type releaseSwarm struct{ *volumeSwarm }
+
+func newReleaseSwarm(t *testing.T) releaseSwarm {
+	t.Helper()
+	w := releaseSwarm{newVolumeSwarm(t)}
+	ctx, stop := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() { ended <- w.api.CarryOutReleases(ctx, w.m.store) }()
+	t.Cleanup(func() { stop(); <-ended })
+	return w
+}
+
+// idle returns a service of the stack s that has no replica, and so runs as it should at once.
+func idle(name, version string) swarm.ServiceSpec {
+	spec := swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "app:" + version}}}
+	spec.Name, spec.Labels = "s_"+name, map[string]string{api.StackLabel: "s"}
+	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(0))}
+	return spec
+}
+
+// request makes a release, and returns when the leader has sent all its steps.
+func (w releaseSwarm) request(verb string, body any) (reply api.ReleaseReply) {
+	w.t.Helper()
+	if err := json.Unmarshal([]byte(w.do("POST /skep/stacks/s/"+verb, body, "")), &reply); err != nil {
+		w.t.Fatal(err)
+	}
+	for reply.Number != 0 {
+		ch := w.m.store.Since(0)
+		if r := ch.Snapshot.LastRelease("s"); r.Outcome != object.Deploying || r.Begun && r.Steps[0].State != "" {
+			break
+		}
+		<-ch.Changed
+	}
+	return reply
+}
+
+func (w releaseSwarm) release(specs ...swarm.ServiceSpec) api.ReleaseReply {
+	w.t.Helper()
+	return w.request("releases", api.ReleaseRequest{Services: specs, ResolveImage: api.ResolveNever})
+}
+
+func (w releaseSwarm) service(name string) *object.Service {
+	w.t.Helper()
+	o, err := w.m.store.Snapshot().Services.Find("s_" + name)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return o
+}
+
+func TestRelease_RaisesTheLevelOnlyForANewStackOrAtomic(t *testing.T) {
+	w := newReleaseSwarm(t)
+	w.put(idle("web", "1"), "")
+	reply := w.release(idle("web", "2"))
+	if level := w.m.store.Snapshot().Cluster().Level(); level != object.BaseFormat || reply.Run == nil || !strings.Contains(reply.NotStored, "level 5") {
+		t.Fatalf("a stack that runs: level %d, %+v", level, reply)
+	}
+	w.do("POST /skep/stacks/s/rollback", api.RollbackRequest{}, "has no releases")
+	reply = w.request("releases", api.ReleaseRequest{Services: []swarm.ServiceSpec{idle("web", "2")}, ResolveImage: api.ResolveNever, Atomic: true})
+	if reply.Number != 2 || reply.Run != nil || w.service("web").Spec.TaskTemplate.ContainerSpec.Image != "app:2" {
+		t.Fatalf("with --atomic: %+v", reply)
+	}
+	if w.request("rollback", api.RollbackRequest{}); w.service("web").Spec.TaskTemplate.ContainerSpec.Image != "app:1" {
+		t.Error("the rollback has not returned to the stack as it was found")
+	}
+}
+
+func TestRelease_HasTheRightsOfItsAuthor(t *testing.T) {
+	w := newReleaseSwarm(t)
+	onHost, withVolume := idle("web", "1"), idle("web", "2")
+	onHost.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/", Target: "/host"}}
+	withVolume.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "later", Target: "/data"}}
+	w.m.store.Write(t, func(tx *store.Tx) { // no other node is asked for its volumes
+		tx.Delete(tx.Base().Get(object.KindNode, "wrk1id"))
+	})
+	w.request("releases", api.ReleaseRequest{
+		Services: []swarm.ServiceSpec{onHost}, ResolveImage: api.ResolveNever,
+		Logins: api.RegistryLogins{"docker.io": &registry.AuthConfig{Password: hush}},
+		File:   api.StackFile{Compose: "secrets: {}", Variables: map[string]string{"KEY": hush}},
+	})
+
+	w.role = admin.Operator
+	w.release(withVolume)
+	if !w.service("web").Restricted {
+		t.Error("the leader has sent an operator's service with more than an operator's rights")
+	}
+	w.do("POST /skep/stacks/s/rollback", api.RollbackRequest{To: 1}, "access denied")
+	w.do("POST /skep/stacks/s/releases", api.ReleaseRequest{Services: []swarm.ServiceSpec{onHost}, ResolveImage: api.ResolveNever}, "access denied")
+	again, _ := json.Marshal(w.release(withVolume))
+	for _, answer := range []string{string(again), w.do("GET /skep/stacks/s/releases", "", ""), w.do("GET /skep/stacks/s/file", "", "")} {
+		if strings.Contains(answer, hush) {
+			t.Errorf("an operator gets %s", answer)
+		}
+	}
+
+	w.role = admin.Admin
+	w.release(idle("web", "3"))
+	if w.request("rollback", api.RollbackRequest{To: 2}); !w.service("web").Restricted {
+		t.Error("an admin's rollback has lifted the restriction of an operator's service")
+	}
+	w.role = admin.Viewer
+	w.do("POST /skep/stacks/s/rollback", api.RollbackRequest{}, "access denied")
+}
+
+func TestRelease_GivesAnUnchangedServiceOnlyItsNewLogin(t *testing.T) {
+	w := newReleaseSwarm(t)
+	w.release(idle("web", "1"))
+	w.release(idle("web", "2"))
+	logins := api.RegistryLogins{"docker.io": &registry.AuthConfig{Password: "new"}}
+	reply := w.request("releases", api.ReleaseRequest{Services: []swarm.ServiceSpec{idle("web", "2")}, ResolveImage: api.ResolveNever, Logins: logins})
+	web := w.service("web")
+	if reply.Number != 2 || web.Auth == nil || web.PreviousSpec.TaskTemplate.ContainerSpec.Image != "app:1" {
+		t.Errorf("release %d, login %v, previous image %s", reply.Number, web.Auth, web.PreviousSpec.TaskTemplate.ContainerSpec.Image)
+	}
+}
+
+func TestRollback_RunsNeitherAJobNorAPreDeployCommand(t *testing.T) {
+	w := newReleaseSwarm(t)
+	stack := func(version string) []swarm.ServiceSpec {
+		job, web := idle("job", version), idle("web", version)
+		job.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}
+		web.Labels[labelspec.PreDeploy] = "migrate"
+		return []swarm.ServiceSpec{job, web}
+	}
+	w.release(stack("1")...)
+	w.release(stack("2")...)
+	if object.RunSkipped(&w.service("job").Service) || !w.service("web").AwaitsPreDeploy() {
+		t.Fatal("a deploy runs nothing")
+	}
+	w.request("rollback", api.RollbackRequest{To: 1})
+	if job, web := w.service("job"), w.service("web"); !object.RunSkipped(&job.Service) || web.AwaitsPreDeploy() || job.Spec.TaskTemplate.ContainerSpec.Image != "app:1" {
+		t.Errorf("the job has %+v, and the command is %+v", job.UpdateStatus, web.Order.Run)
+	}
+}
+
+func TestRelease_KeepsTheFilesOfTheLastTen(t *testing.T) {
+	w := newReleaseSwarm(t)
+	var parts []string
+	for i := range release.Kept + 2 {
+		data := fmt.Append(nil, i)
+		part := swarm.SecretSpec{Data: data, Annotations: swarm.Annotations{Name: api.PartName("s", data), Labels: map[string]string{api.StackLabel: "s"}}}
+		w.do("POST /secrets/create", part, "")
+		web := idle("web", "1")
+		web.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{{SecretName: part.Name, File: &swarm.SecretReferenceFileTarget{Name: "f", UID: "0", GID: "0"}}}
+		w.release(web)
+		parts = append(parts, part.Name)
+	}
+	var left []string
+	for o := range w.m.store.Snapshot().Secrets.All() {
+		left = append(left, o.Spec.Name)
+	}
+	if slices.Sort(left); !slices.Equal(left, slices.Sorted(slices.Values(parts[2:]))) {
+		t.Errorf("%d files are left: %v", len(left), left)
+	}
+	w.do("DELETE /secrets/"+parts[2], "", "has files of release 3 of stack s")
+	w.do("POST /skep/stacks/s/rollback", api.RollbackRequest{To: 2}, "has no release 2")
+	if w.request("rollback", api.RollbackRequest{To: 3}); w.service("web").Spec.TaskTemplate.ContainerSpec.Secrets[0].SecretName != parts[2] {
+		t.Error("the rollback has not brought the file back")
+	}
+	w.do("DELETE /services/s_web", "", "")
+	if n := w.m.store.Snapshot().Releases.Len(); n != 0 {
+		t.Errorf("%d releases outlive their stack", n)
+	}
+}
+
+func TestDeploy_GivesANameItsFormerVersionBack(t *testing.T) {
+	w := newReleaseSwarm(t)
+	deploy := func(data string) api.ReleaseReply {
+		const file = "name: s\nservices: {web: {image: app, secrets: [key], deploy: {replicas: 0}}}\nsecrets: {key: {content: $KEY}}"
+		return w.request("deploy", api.StackRequest{Compose: file, Variables: map[string]string{"KEY": data}})
+	}
+	deploy("one")
+	deploy("two")
+	w.request("rollback", api.RollbackRequest{})
+	if steps := deploy("one").Steps; steps[0].Action != api.StepKeep {
+		t.Errorf("the file of the release that runs changes %+v", steps)
+	}
+	w.do("POST /skep/stacks/s/deploy", api.StackRequest{Compose: "services: {web: {image: app}}", Digest: "of another plan"}, "has changed since the preview")
+}
