@@ -7,6 +7,7 @@ const (
 	VolumeComparePath   = VolumeFilesPath + "/compare"
 	VolumeTakePath      = VolumeFilesPath + "/take"
 	HostPathsPath       = "/skep/host-paths"
+	HostFilesPath       = HostPathsPath + "/compare"
 	HostDirectoriesPath = "/skep/host-directories"
 )
 

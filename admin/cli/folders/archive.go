@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -57,6 +58,8 @@ type archive struct {
 	// dirs are paths below source that become directories if they are missing, and hollow those whose
 	// content stays behind.
 	dirs, hollow []string
+	// points are paths below source that become empty files if they are missing.
+	points []string
 	// skip reports whether a path below source stays behind.
 	skip func(rel string) bool
 	// timeless leaves the times out, so that the same files give the same bytes.
@@ -86,6 +89,7 @@ func (a archive) walk(visit func(h *tar.Header, file string) error) error {
 		skipped := rel != "" && a.skip(rel)
 		if !skipped {
 			seen[rel] = true
+			a.points = slices.DeleteFunc(slices.Clone(a.points), func(point string) bool { return !d.IsDir() && strings.HasPrefix(point, rel+"/") }) // a link leads elsewhere
 			err = a.visitFile(file, rel, d, visit)
 		}
 		if err == nil && d.IsDir() && (skipped || slices.Contains(a.hollow, rel)) {
@@ -135,10 +139,10 @@ func (a archive) complete(h *tar.Header, rel string) *tar.Header {
 	return h
 }
 
-// addMissing visits the directories that dockerd would make for the mounts.
+// addMissing visits the directories and files that dockerd would make for the mounts.
 func (a archive) addMissing(seen map[string]bool, visit func(*tar.Header, string) error) error {
 	missing := []string{""}
-	for _, dir := range slices.Concat(a.dirs, a.hollow) {
+	for _, dir := range slices.Concat(a.dirs, a.hollow, a.points) {
 		for ; dir != "." && dir != ""; dir = path.Dir(dir) {
 			missing = append(missing, dir)
 		}
@@ -147,7 +151,11 @@ func (a archive) addMissing(seen map[string]bool, visit func(*tar.Header, string
 		if seen[dir] {
 			continue
 		}
-		if err := visit(a.complete(&tar.Header{Typeflag: tar.TypeDir, Mode: 0o755, ModTime: time.Now()}, dir), ""); err != nil {
+		h := &tar.Header{Typeflag: tar.TypeDir, Mode: 0o755, ModTime: time.Now()}
+		if slices.Contains(a.points, dir) {
+			h.Typeflag, h.Mode = tar.TypeReg, 0o644
+		}
+		if err := visit(a.complete(h, dir), ""); err != nil {
 			return err
 		}
 	}

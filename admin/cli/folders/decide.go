@@ -37,6 +37,7 @@ func (p *Plan) decide() error {
 		return !slices.ContainsFunc(p.mounts, func(m *mount) bool { return p.uses(m, v) })
 	})
 	for _, v := range p.volumes {
+		v.points = packer{p}.mountPoints(v)
 		if err := p.setOptions(v); err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package folders
 import (
 	"context"
 	"fmt"
+	"iter"
 	"path"
 	"regexp"
 	"slices"
@@ -76,21 +77,39 @@ func (p versioner) edited(ctx context.Context, v *volume) (paths []string, _ err
 	if v.comparison == unknown {
 		return v.differing(rest, nil), nil
 	}
-	for len(rest) > 0 && len(paths) <= maxNamed {
-		var q filetree.Question
-		for size := int64(0); len(q.Files) < min(len(rest), maxAsked) && size < filetree.MaxSize; {
-			f := rest[len(q.Files)]
-			q.Files = append(q.Files, filetree.File{Path: f.Path, Size: f.Size})
-			size += f.Size
-		}
-		theirs, err := p.ask(ctx, v.name, q)
+	for batch := range batches(rest) {
+		theirs, err := p.ask(ctx, v.name, question(batch))
 		if err != nil {
 			return nil, err
 		}
-		paths = append(paths, v.differing(rest[:len(q.Files)], theirs.Files)...)
-		rest = rest[len(q.Files):]
+		if paths = append(paths, v.differing(batch, theirs.Files)...); len(paths) > maxNamed {
+			break
+		}
 	}
 	return paths, nil
+}
+
+// batches divides files so that a node reads those of one request in seconds.
+func batches(files []localFile) iter.Seq[[]localFile] {
+	return func(yield func([]localFile) bool) {
+		for len(files) > 0 {
+			n := 0
+			for size := int64(0); n < min(len(files), maxAsked) && size < filetree.MaxSize; n++ {
+				size += files[n].Size
+			}
+			if !yield(files[:n]) {
+				return
+			}
+			files = files[n:]
+		}
+	}
+}
+
+func question(files []localFile) (q filetree.Question) {
+	for _, f := range files {
+		q.Files = append(q.Files, filetree.File{Path: f.Path, Size: f.Size})
+	}
+	return q
 }
 
 func (v *volume) differing(ours []localFile, theirs []filetree.File) (paths []string) {
@@ -99,6 +118,9 @@ func (v *volume) differing(ours []localFile, theirs []filetree.File) (paths []st
 		byPath[f.Path] = f
 	}
 	for _, f := range ours {
+		if isMountPoint := f.onDisk == "" && f.link == ""; isMountPoint {
+			continue
+		}
 		other, has := byPath[f.Path]
 		changedHere := f.Changed.After(v.since())
 		added := !has && (changedHere || f.arrived.After(v.since()))

@@ -75,6 +75,8 @@ type volume struct {
 	options map[string]string
 	// size is that of the files that it is to get.
 	size totals
+	// points are the files in it over which others are mounted.
+	points []string
 	// from is set if it gets those of a node, and not of this machine.
 	from *origin
 	// created is no earlier than its record was.
@@ -133,7 +135,11 @@ func Prepare(ctx context.Context, c client.APIClient, levels object.FormatStatus
 	if err := p.survey(ctx, levels); err != nil || !p.swarm.asked {
 		return p, err
 	}
-	return p, p.complete(ctx)
+	if err := p.complete(ctx); err != nil {
+		return nil, err
+	}
+	versioner{p}.warnOfBinds(ctx)
+	return p, nil
 }
 
 // complete is the part of [Prepare] that asks the swarm only for the content of volumes.

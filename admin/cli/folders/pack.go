@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/docker/cli/cli/compose/types"
 
@@ -111,7 +113,7 @@ func (p *Plan) hollow(source string) (dirs []string) {
 
 // contentOf returns the first files of a volume. A repository in a folder of data is data, too.
 func (p *Plan) contentOf(v *volume) archive {
-	a := archive{source: v.source, top: ".", hollow: p.hollow(v.source)}
+	a := archive{source: v.source, top: ".", hollow: p.hollow(v.source), points: v.points}
 	a.skip = func(rel string) bool { return filepath.Join(v.source, rel) == filepath.Join(p.Dir, ".git") }
 	if v.file {
 		a.top = filepath.Base(v.source)
@@ -122,4 +124,32 @@ func (p *Plan) contentOf(v *volume) archive {
 		}
 	}
 	return a
+}
+
+// mountPoints returns the places in a folder's volume at which services mount single files. If the folder
+// lacked them, a node would make empty files there, and the volume would count as written.
+func (p packer) mountPoints(v *volume) (points []string) {
+	for _, m := range p.mounts {
+		if m.volume != v || !m.here.dir || m.here.empty {
+			continue
+		}
+		var targets []string
+		for _, o := range p.mounts {
+			if o.service == m.service && o.here.exists && !o.here.dir {
+				targets = append(targets, o.target)
+			}
+		}
+		for _, ref := range m.service.Secrets {
+			targets = append(targets, ref.Target)
+		}
+		for _, ref := range m.service.Configs {
+			targets = append(targets, ref.Target)
+		}
+		for _, target := range targets {
+			if rest, inside := strings.CutPrefix(path.Clean(target), path.Clean(m.target)+"/"); inside {
+				points = append(points, path.Join(v.subpath(m.source), rest))
+			}
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(points)))
 }

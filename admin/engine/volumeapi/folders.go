@@ -30,6 +30,8 @@ type Files interface {
 	Fill(ctx context.Context, volume string, archive io.Reader, received func()) (wrote bool, err error)
 	Take(ctx context.Context, volume, source string) (wrote bool, err error)
 	Compare(ctx context.Context, volume string, q filetree.Question) (filetree.State, error)
+	// OfNode describes files of the node itself.
+	OfNode(asked []filetree.File) ([]filetree.File, error)
 }
 
 // FolderAPI serves the routes.
@@ -79,6 +81,7 @@ func (a *FolderAPI) routes(wrap, onNode func(httpapi.Handler) httpapi.Handler) [
 		httpapi.Stream(files("PUT "+api.VolumeTakePath, a.take)),
 		// Every deployment asks, and learns from a refusal that it is an operator's. That is nothing for the audit.
 		{Pattern: "POST " + api.VolumeComparePath, Role: admin.Admin, Handler: a.Router.Serve(served(a.compare))},
+		{Pattern: "POST " + api.HostFilesPath, Role: admin.Admin, Handler: a.Router.Serve(served(a.compareOnNode))},
 		{Pattern: "POST " + api.HostPathsPath, Role: admin.Admin, Handler: a.Router.Serve(onNode(paths))},
 		a.Router.Write(admin.Admin, "POST "+api.HostDirectoriesPath, onNode(makeDirectories)),
 	}
@@ -185,4 +188,16 @@ func (a *FolderAPI) compare(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, state)
+}
+
+func (a *FolderAPI) compareOnNode(w http.ResponseWriter, r *http.Request) error {
+	asked, err := httpapi.Decode[[]filetree.File](r)
+	if err != nil {
+		return err
+	}
+	files, err := a.Files.OfNode(asked)
+	if err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, httpapi.Listed(files))
 }

@@ -121,7 +121,7 @@ func (f *Files) Compare(ctx context.Context, volume string, q filetree.Question)
 			return nil
 		}
 		if len(q.Files) > 0 {
-			s.Files = v.describe(q.Files)
+			s.Files = describe(v.Root, q.Files)
 			return nil
 		}
 		if s, failed = v.state(ctx); failed != nil {
@@ -135,16 +135,26 @@ func (f *Files) Compare(ctx context.Context, volume string, q filetree.Question)
 	return s, err
 }
 
-// describe returns those of some files that the volume has.
-func (v opened) describe(asked []filetree.File) (files []filetree.File) {
+// OfNode returns those of some files that this node has, by their absolute paths.
+func (*Files) OfNode(asked []filetree.File) ([]filetree.File, error) {
+	root, err := rootfs.Open("/")
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	return describe(root, asked), nil
+}
+
+// describe returns those of some files that are there, and reads those that have the same size.
+func describe(root *rootfs.Root, asked []filetree.File) (files []filetree.File) {
 	for _, theirs := range asked {
-		info, err := v.Lstat(theirs.Path)
+		info, err := root.Lstat(theirs.Path)
 		if err != nil {
 			continue
 		}
 		ours := fileOf(theirs.Path, info)
 		if ours.Size == theirs.Size && ours.Size <= filetree.MaxSize {
-			ours.Sum = sumOf(v.Root, ours.Path)
+			ours.Sum = sumOf(root, ours.Path)
 		}
 		files = append(files, ours)
 	}
