@@ -464,3 +464,16 @@ func TestVolumes_AreSharedByTheServicesOfOneFile(t *testing.T) {
 		t.Errorf("the user's word does not count: %s", reply)
 	}
 }
+
+func TestVolumes_StackPlanWarnsWhenCopiesOfASharedVolumeEnd(t *testing.T) {
+	w := newVolumeSwarm(t)
+	for name, m := range map[string]mount.Mount{"shop_db": swarmMount("shop_pg", "copies=2"), "shop_web": readOnly(swarmMount("shop_pg", "copies=2"))} {
+		spec := withMounts(name, 1, m)
+		spec.Labels = map[string]string{volumes.StackLabel: "shop"}
+		w.put(spec, "")
+	}
+	const file = "services:\n  db: {image: base, volumes: ['pg:/data0']}\n  web: {image: base, volumes: ['pg:/data0:ro']}\nvolumes:\n  pg: {driver: skep}\n"
+	if plan := w.do("POST /skep/stacks/shop/plan", api.StackRequest{Compose: file}, ""); !strings.Contains(plan, "volume shop_pg loses standby copies") {
+		t.Errorf("the plan is %s", plan)
+	}
+}

@@ -152,6 +152,10 @@ func (w *world) amend(ts *testscript.TestScript, spec *swarm.ServiceSpec, arg st
 		t.ContainerSpec.Image = v
 	case "volume":
 		spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: v, Target: "/data"}}
+	case "bind":
+		t.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: v, Target: "/data"}}
+	case "mount-rm":
+		t.ContainerSpec.Mounts = nil
 	case "swarm-volume":
 		options := &mount.VolumeOptions{DriverConfig: &mount.Driver{Name: object.VolumeDriver}}
 		t.ContainerSpec.Mounts = append(t.ContainerSpec.Mounts, mount.Mount{Type: mount.TypeVolume, Source: v, Target: "/" + v, VolumeOptions: options})

@@ -9,6 +9,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/volumes"
 )
@@ -40,6 +41,10 @@ func amendVolume(ts *testscript.TestScript, v *object.Volume, arg string) {
 		v.Move = &object.VolumeMove{ID: "move", To: value, Phase: object.MovePhase(k), Started: time.Now().UnixNano()}
 	case "stack":
 		v.Labels = map[string]string{volumes.StackLabel: value}
+	case "from":
+		v.Labels = map[string]string{labelspec.From: value, labelspec.Fill: labelspec.FillPlaced}
+	case "filled":
+		delete(v.Labels, labelspec.Fill)
 	case "shared":
 		v.Options = map[string]string{k: value}
 	case "error":

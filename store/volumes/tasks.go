@@ -1,11 +1,15 @@
 package volumes
 
 import (
+	"path"
 	"slices"
+	"strings"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -37,4 +41,28 @@ func MustStop(s *store.Snapshot, t *object.Task) bool {
 // AtHome reports whether a task is on the home of a volume that it mounts.
 func AtHome(s *store.Snapshot, t *object.Task) bool {
 	return len(t.Volumes) > 0 || slices.ContainsFunc(adopted(s, t), func(v *object.Volume) bool { return v.Home == t.NodeID })
+}
+
+// BlocksFill reports whether a task writes to a folder of its node, while its service has a volume in that
+// folder's place that waits for its files. They are copied only after the last such task has ended. So the
+// task cannot stay until its successor runs, or until the update reaches its slot.
+func BlocksFill(s *store.Snapshot, svc *object.Service, t *object.Task) bool {
+	rev := s.Revision(t.ServiceID, t.SpecVersion)
+	if rev == nil || rev.Spec.ContainerSpec == nil {
+		return false
+	}
+	return slices.ContainsFunc(rev.Spec.ContainerSpec.Mounts, func(was mount.Mount) bool {
+		if was.Type != mount.TypeBind || was.ReadOnly {
+			return false
+		}
+		return slices.ContainsFunc(mountsOf(svc), func(now mount.Mount) bool {
+			v := Named(s, now.Source)
+			if now.Type != mount.TypeVolume || v == nil || !Unfilled(v) {
+				return false
+			}
+			node, dir, _ := strings.Cut(v.Labels[labelspec.From], ":")
+			inFolder := node != "" && node == t.NodeID && strings.HasPrefix(path.Clean(was.Source)+"/", dir+"/")
+			return inFolder && !slices.ContainsFunc(rev.Spec.ContainerSpec.Mounts, func(m mount.Mount) bool { return m.Source == v.Name })
+		})
+	})
 }

@@ -56,6 +56,24 @@ func (p versioner) warnOfEdits(ctx context.Context, v *volume) {
 	}
 }
 
+// Missed returns warnings for the edits that were sent and have not arrived, because a task has written to
+// their volume during the deployment. The tasks must have been replaced by now.
+func (p *Plan) Missed(ctx context.Context) []string {
+	before := len(p.Warnings)
+	for _, v := range p.volumes {
+		if !v.filled || !v.sent || v.comparison != arrives {
+			continue
+		}
+		if v.state, v.obstacle = p.stateOf(ctx, v.name, v.here.version); v.obstacle != nil {
+			v.comparison = unknown
+		} else if v.state.Given != v.here.version && !v.state.Unwritten() {
+			v.comparison = written
+		}
+		versioner{p}.warnOfEdits(ctx, v)
+	}
+	return p.Warnings[before:]
+}
+
 // since returns when a deployment last put files into a volume.
 func (v *volume) since() time.Time {
 	if v.state.Since.IsZero() {

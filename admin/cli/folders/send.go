@@ -40,7 +40,7 @@ func (p *Plan) Send(ctx context.Context) error {
 			return fmt.Errorf("create volume %s: %w", v.name, err)
 		}
 	}
-	if err := p.sendTrees(ctx); err != nil {
+	if err := (packer{p}).sendTrees(ctx); err != nil {
 		return fmt.Errorf("send the files of the stack: %w", err)
 	}
 	for _, m := range p.mounts {

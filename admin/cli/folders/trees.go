@@ -44,7 +44,7 @@ func (t *tree) packed() int {
 	return (len(t.parts)-1)*filetree.PartSize + len(t.parts[len(t.parts)-1].data)
 }
 
-func (p *Plan) pack(a archive) (parts []part, _ error) {
+func (p packer) pack(a archive) (parts []part, _ error) {
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
 	if err := errors.Join(a.write(w), w.Close()); err != nil {
@@ -149,7 +149,7 @@ func (p *Plan) unsent() map[string][]byte {
 }
 
 // sendTrees creates the secrets that the swarm lacks, and gives the others the labels that they lack.
-func (p *Plan) sendTrees(ctx context.Context) error {
+func (p packer) sendTrees(ctx context.Context) error {
 	unsent, labels := p.unsent(), p.treeLabels()
 	for _, name := range slices.Sorted(maps.Keys(unsent)) {
 		spec := swarm.SecretSpec{Data: unsent[name]}

@@ -1,6 +1,7 @@
 package folders
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -87,6 +88,26 @@ func TestEdits_ArriveOrAreNamed(t *testing.T) {
 		if !strings.Contains(got, tt.want) || restarts != tt.restarts || tt.edited == "" && strings.Contains(got, "not reach") {
 			t.Errorf("%s: restarts is %v, and the outcome %s", name, restarts, got)
 		}
+	}
+}
+
+func TestEdits_AreNamedIfATaskWritesAsItEnds(t *testing.T) {
+	w := world{dir: newFolder(t)}.deployed(t, web("./init:/d"))
+	edit(t, filepath.Join(w.dir, "init/1.sql"))
+	p, err := w.plan(t, web("./init:/d"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.ask = func(_ context.Context, _ string, q filetree.Question) (filetree.State, error) {
+		return filetree.State{Given: q.Version}, nil
+	}
+	if got := p.Missed(t.Context()); len(got) > 0 {
+		t.Errorf("the edit has arrived: %v", got)
+	}
+	w.state.Version = "written"
+	p.ask = func(context.Context, string, filetree.Question) (filetree.State, error) { return w.state, nil }
+	if got := p.Missed(t.Context()); len(got) != 1 || !strings.Contains(got[0], "skep volume cp ./init/1.sql") {
+		t.Errorf("the edit has not arrived: %v", got)
 	}
 }
 

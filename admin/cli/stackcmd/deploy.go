@@ -147,6 +147,9 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 		allSent:  func() error { return p.folders.Fill(ctx, d.docker) },
 	}
 	failure := f.follow(ctx, reply)
+	if failure == nil && !f.detach {
+		d.warn(p.folders.Missed(ctx)...)
+	}
 	if reply.Number == 0 && f.isSent {
 		d.finishUnstored(ctx, p, reply, file, unfit)
 	} else if unfit != nil && reply.Number != 0 {

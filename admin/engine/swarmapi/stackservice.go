@@ -15,7 +15,6 @@ import (
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
-	"skep/admin/engine/volumeapi"
 	"skep/admin/release"
 	"skep/admin/rights"
 	"skep/store/errkind"
@@ -86,7 +85,7 @@ func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep,
 	}
 	shown.Body = spec // the dashboard of an earlier version sends it
 	p.Steps = append(p.Steps, shown)
-	p.Warnings = append(p.Warnings, volumeapi.ServiceWarnings(p.state, old, spec)...)
+	p.Warnings = append(p.Warnings, p.api.Volumes.Warnings(p.state, old, spec)...)
 	return cmp.Or(p.allow(ctx, old, step, spec), p.check(ctx, old, spec))
 }
 

@@ -71,7 +71,7 @@ func decide(snap *store.Snapshot, id string, awake loop.Slots, idle *idleSlots, 
 	r := &round{snap: snap, now: now, awake: awake, idle: idle}
 	svc, exists := snap.Services.Get(id)
 	r.gather(awake.Tasks(snap, id))
-	r.displace()
+	r.displace(svc)
 	switch {
 	case !exists:
 		r.removeAll()

@@ -15,14 +15,17 @@ import (
 )
 
 // displace stops the tasks that may no longer use their volumes. A task that has completed
-// is left to the restart policy.
-func (r *round) displace() {
+// is left to the restart policy. svc is nil if the service is gone.
+func (r *round) displace(svc *object.Service) {
 	if r.snap.Volumes.Len() == 0 {
 		return
 	}
 	for _, s := range r.slots {
 		for _, a := range s.attempts {
-			if a.wanted() && a.Status.State != swarm.TaskStateComplete && volumes.MustStop(r.snap, a.Task) {
+			if !a.wanted() || a.Status.State == swarm.TaskStateComplete {
+				continue
+			}
+			if volumes.MustStop(r.snap, a.Task) || volumes.BlocksFill(r.snap, svc, a.Task) {
 				r.desire(a, swarm.TaskStateShutdown)
 				replace.Displace(a.Task, r.now)
 			}
