@@ -53,6 +53,7 @@ func repeated() []benchmark {
 func single() []benchmark {
 	return []benchmark{
 		{"appliance", "^BenchmarkBuild$/^run$", "5x"},
+		{"appliance", "^BenchmarkDeploy$", "1x"},
 		{"admin/dashboard", "^Benchmark(FirstPicture|Watching)$", "5s"},
 		{"exec/restic", "^BenchmarkMemory$", "1x"},
 		{"packaging/boottest", "^BenchmarkImage$", "1x"},

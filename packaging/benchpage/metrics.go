@@ -14,6 +14,7 @@ const (
 func sections() []section {
 	return []section{
 		{"Containers and services", ofContainers()},
+		{"Deploys", ofDeploys()},
 		{"Failures and updates", ofFailures()},
 		{"Networks", ofNetworks()},
 		{"The HTTP proxy", ofProxy()},

@@ -1,0 +1,19 @@
+package main
+
+func ofDeploys() []metric {
+	const peer, peerValue = "`docker compose up -d --build` on one machine", "Deploy/compose s-edit"
+	return []metric{
+		{
+			name: "an edited line is served by three nodes", method: "`skep stack deploy` builds the image and updates a service of one replica; median of five",
+			value: "Deploy/replicas=1 s-edit", unit: "s", peer: peer, peerValue: peerValue, ratio: atMost(1),
+		},
+		{
+			name: "the same with a replica on each node", method: "they are updated one after the other",
+			value: "Deploy/replicas=3 s-edit", unit: "s", peer: peer, peerValue: peerValue, ratio: atMost(1),
+		},
+		{
+			name: "a deploy that changes nothing", method: "20 services with a volume each, with `--detach=false`; median of five",
+			value: "Deploy/unchanged s-deploy", unit: "s", figure: atMost(1),
+		},
+	}
+}
