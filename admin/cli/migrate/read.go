@@ -114,6 +114,30 @@ func (s *session) readSkep(ctx context.Context, query url.Values) (*plan.Skep, e
 	return k, err
 }
 
+// readFit adds what decides whether Docker's networks and mounts fit into Skep.
+func (s *session) readFit(ctx context.Context, d plan.Docker, k *plan.Skep) error {
+	networks, err := s.skep.NetworkList(ctx, client.NetworkListOptions{Filters: client.Filters{}.Add("scope", "swarm")})
+	if err != nil {
+		return err
+	}
+	for _, n := range networks.Items {
+		k.Networks = append(k.Networks, n.Network)
+	}
+	paths := d.BindSources()
+	if !s.remote() || len(paths) == 0 {
+		return nil
+	}
+	for id, m := range k.Machines {
+		var has api.HostPaths
+		// A node that cannot say is not known to lack any.
+		if apiclient.Post(ctx, s.skep, apiclient.Query(api.HostPathsPath, "node", m.Node.ID), api.HostPathsRequest{Paths: paths}, &has) == nil {
+			m.Lacks = slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return slices.Contains(has.Existing, path) })
+			k.Machines[id] = m
+		}
+	}
+	return nil
+}
+
 // readValues returns the values of secrets and the logins, which stay in memory. Docker's API does not
 // return them, so they are read from the Raft directory of its manager.
 func (s *session) readValues(ctx context.Context, d plan.Docker) (dockerraft.Contents, error) {
@@ -162,6 +186,9 @@ func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error
 	}
 	if withSkep {
 		if st.Skep, err = s.readSkep(ctx, url.Values{"volume": names, "firewall": {"1"}}); err != nil {
+			return nil, fmt.Errorf("read Skep's swarm: %w", err)
+		}
+		if err = s.readFit(ctx, st.Docker, st.Skep); err != nil {
 			return nil, fmt.Errorf("read Skep's swarm: %w", err)
 		}
 	} else {

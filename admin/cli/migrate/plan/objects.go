@@ -146,6 +146,7 @@ func (p *Plan) addNetworks(in Input) {
 			p.note("network %s stays in Docker: %v", n.Name, err)
 			continue
 		}
+		p.checkSubnets(in, n)
 		p.Networks = append(p.Networks, n)
 	}
 }

@@ -66,12 +66,16 @@ type Skep struct {
 	Silent map[string]string
 	// Services and Volumes are the names that are taken.
 	Services, Volumes []string
+	// Networks are those of its swarm.
+	Networks []network.Network
 }
 
 // Machine is a node of Skep, with the survey of the machine that it takes over from.
 type Machine struct {
 	Node swarm.Node
 	api.MigrateSurvey
+	// Lacks has those of [Docker.BindSources] that the node is known not to have.
+	Lacks []string
 }
 
 // Findings are sentences for the user.

@@ -52,6 +52,8 @@ func (g *Group) checkService(in Input, s swarm.Service) {
 		g.note("service %s %s %s, and gets constraints that keep it there", name, service.tie(), in.Docker.hostnames(service.Nodes))
 	}
 	g.checkEngineLabels(in, s.Spec)
+	g.checkPaths(in, s)
+	g.noteConstraints(in, s.Spec)
 }
 
 // checkEngineLabels refuses a service that would be placed differently, because a node file lacks a label.

@@ -2,12 +2,14 @@ package plan
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
@@ -50,6 +52,20 @@ func TestMake_ForOtherMachines(t *testing.T) {
 		{name: "no room", refusal: "need 101B on x", change: onA(api.SurveyedVolume{InDocker: true, Plain: true, Size: 101})},
 		{name: "a bind mount", note: "bind mount of /srv, which does not move", change: func(in *Input) {
 			*pg(in) = mount.Mount{Type: mount.TypeBind, Source: "/srv", Target: "/srv", ReadOnly: true}
+		}},
+		{name: "a path that is missing", note: "bind mount of /srv", refusal: "mounts /srv, which x does not have", change: func(in *Input) {
+			*pg(in) = mount.Mount{Type: mount.TypeBind, Source: "/srv", Target: "/srv", ReadOnly: true}
+			m := in.Skep.Machines["id-a"]
+			m.Lacks = in.Docker.BindSources()
+			in.Skep.Machines["id-a"] = m
+		}},
+		{name: "a host name", note: "constraint node.hostname==x in place of node.hostname == a: change that in its stack file", change: func(in *Input) {
+			db(in).TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname == a"}}
+		}},
+		{name: "a subnet that is taken", refusal: "network net needs 10.0.1.0/24, which network earlier has", change: func(in *Input) {
+			ipam := network.IPAM{Config: []network.IPAMConfig{{Subnet: netip.MustParsePrefix("10.0.1.0/24")}}}
+			in.Docker.Networks = []network.Network{{Name: "net", Driver: "overlay", IPAM: ipam}}
+			in.Skep.Networks = []network.Network{{Name: "earlier", IPAM: ipam}, {Name: "net", IPAM: ipam}}
 		}},
 		{name: "a volume that binds", note: "a local path or disk does not move", change: func(in *Input) {
 			withDriver("local", map[string]string{"type": "none", "o": "bind", "device": "/srv"})(in)
