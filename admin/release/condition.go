@@ -112,6 +112,9 @@ func (s State) byTasks(live *swarm.Service, t tally) standing {
 	wanted := s.wantedTasks(live)
 	current := slices.DeleteFunc(slices.Clone(t.running), func(t Task) bool { return !t.UpToDate })
 	count := fmt.Sprintf("%d/%d running", len(current), max(wanted, uint64(len(current))))
+	if old := len(t.running) - len(current); old > 0 {
+		count = fmt.Sprintf("%d/%d updated, %d as before", len(current), wanted, old)
+	}
 	lacksTasks := uint64(len(current)+len(t.completed)) < wanted
 	lostSlot := lacksTasks && len(t.givenUp) > 0
 	unhealthy := withReason(current, object.ReasonUnhealthy, object.ReasonFailsRequests)

@@ -16,8 +16,8 @@ func TestStandingOf_TellsFailingFromStarting(t *testing.T) {
 		state     string
 	}{
 		{tasks: []string{"running"}, condition: settled, state: "1/1 running"},
-		{tasks: []string{"old running"}, condition: starting, state: "0/1 running"},
-		{tasks: []string{"old running", "running"}, condition: starting, state: "1/1 running"},
+		{tasks: []string{"old running"}, condition: starting, state: "0/1 updated, 1 as before"},
+		{tasks: []string{"old running", "running"}, condition: starting, state: "1/1 updated, 1 as before"},
 		{tasks: []string{"complete"}, condition: settled, state: "completed"},
 		{tasks: []string{"old complete"}, condition: starting, state: "0/1 running"},
 		{tasks: []string{"failed", "failed", "failed", "running"}, condition: settled, state: "1/1 running"},

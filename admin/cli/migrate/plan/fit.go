@@ -22,10 +22,6 @@ func (d Docker) BindSources() (paths []string) {
 	return paths
 }
 
-func mountsOf(spec swarm.ServiceSpec) []mount.Mount {
-	return cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Mounts
-}
-
 func needsPath(m mount.Mount) bool {
 	isCreated := m.BindOptions != nil && m.BindOptions.CreateMountpoint
 	isTemplate := strings.Contains(m.Source, "{{")
