@@ -52,7 +52,8 @@ func (p versioner) warnOfEdits(ctx context.Context, v *volume) {
 		p.warn("edits of %s do not reach volume %s, because %s: %s. To overwrite its files with these, run %s", key, v.name, why, some(edited), p.commands(v, edited))
 	}
 	if removed := v.removed(); len(removed) > 0 {
-		p.warn("files that are gone from %s stay in volume %s, because %s: %s. Remove them in a task, with skep exec", key, v.name, why, some(removed))
+		// A file that was copied to the volume with its time looks the same as one that was deleted here.
+		p.warn("files that %s lacks stay in volume %s, because %s: %s. If you have deleted them, do that in a task too, with skep exec", key, v.name, why, some(removed))
 	}
 }
 
