@@ -73,6 +73,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Folders:    &fileaccess.Files{Volumes: n.volumes},
 		KeptLog:    n.keptLogs.Read,
 		WasStopped: n.containers.WasStopped,
+		IsAwaited:  func(name string) bool { return containers.IsAwaited(n.containers, name) },
 		Resources:  n.host.GenericResources(),
 		Within:     link.Within,
 		LeadMesh:   n.network.mesh.LeadTo,

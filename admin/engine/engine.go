@@ -148,6 +148,7 @@ func (a *API) Routes() []admin.Route {
 		p.networks.Routes(),
 		p.cluster.Routes(),
 		p.stacks.Routes(),
+		p.runs.Routes(),
 		p.own.Routes(),
 		p.machines.Routes(),
 		p.monitor.Routes(),
@@ -162,6 +163,7 @@ func (a *API) PeerRoutes() []admin.Route {
 	p := &a.parts
 	return slices.Concat(
 		p.containers.PeerRoutes(p.gate),
+		p.runs.PeerRoutes(p.gate),
 		p.networks.PeerRoutes(),
 		p.monitor.PeerRoutes(),
 		p.cluster.PeerRoutes(),

@@ -11,6 +11,7 @@ import (
 	"skep/admin/engine/imageapi"
 	"skep/admin/engine/networkapi"
 	"skep/admin/engine/remote"
+	"skep/admin/engine/runapi"
 	"skep/admin/engine/skepapi"
 	"skep/admin/engine/stackapi"
 	"skep/admin/engine/swarmapi"
@@ -28,6 +29,7 @@ type parts struct {
 	networks   *networkapi.API
 	cluster    *swarmapi.API
 	stacks     *stackapi.API
+	runs       *runapi.API
 	own        *skepapi.API
 	machines   *skepapi.MachineAPI
 	monitor    *skepapi.MonitorAPI
@@ -81,6 +83,7 @@ func (a *API) addSwarm(c *Config) {
 		ResolveImage: c.resolveImage, TaggedAt: c.TaggedAt, DeclaredVolumes: c.DeclaredVolumes,
 		ReadCompose: c.ReadCompose, Volatile: c.Volatile,
 	}
+	a.parts.runs = &runapi.API{Router: a.Router, State: a.State, Guard: a.parts.guard, Nodes: a.Nodes, Containers: c.Containers}
 	a.parts.stacks = &stackapi.API{Router: a.Router, State: a.State, Services: a.parts.cluster, Self: c.Self}
 }
 

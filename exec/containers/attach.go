@@ -111,6 +111,17 @@ func (c *instance) dial(ctx context.Context, runDir string, want shim.Want, atta
 	}
 }
 
+// IsAwaited reports whether a client waits for the start of a container.
+func IsAwaited(e *Engine, ref string) bool {
+	c, err := e.index.find(ref)
+	if err != nil {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.waiting) > 0
+}
+
 // maxWaiting is how many clients may wait for a start: a shim takes no more.
 const maxWaiting = 12
 

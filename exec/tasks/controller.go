@@ -131,6 +131,9 @@ func (c *Controller) Start(ctx context.Context) error {
 		return err
 	}
 	if in.State == nil || in.State.Status == container.StateCreated {
+		if err := c.awaitClient(ctx); err != nil {
+			return err
+		}
 		if err := c.updateFolders(ctx); err != nil {
 			return c.startFailed(ctx, in, err)
 		}

@@ -63,6 +63,7 @@ func request(a *object.Assignment) (container.CreateRequest, error) {
 		},
 		HostConfig: host,
 	}
+	adaptToRun(a.Revision, req)
 	return req, addOptions(a.Revision, req)
 }
 

@@ -48,6 +48,9 @@ const (
 	SharedWith = "skep.shared-with"
 	// DNSZone has the zone that a job of a DNS provider changes.
 	DNSZone = "skep.dns.zone"
+	// Run has the service for which a job runs one command, and RunSize the size of its terminal: see [IsRun].
+	Run     = "skep.run"
+	RunSize = "skep.run.size"
 )
 
 // The options of a service on a network, given as driver-opt. They give its task an address.

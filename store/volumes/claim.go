@@ -9,6 +9,7 @@ import (
 
 	"skep/store"
 	"skep/store/errkind"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -23,11 +24,12 @@ type Claim struct {
 // Claims are the claims of services, by the volume's name.
 type Claims map[string][]Claim
 
-// ClaimsOf returns the claims of those services that are not being removed.
+// ClaimsOf returns the claims of those services that are not being removed. A run has none: it
+// writes only on a user's word, and must not change who shares a volume.
 func ClaimsOf(s *store.Snapshot, services []*object.Service) Claims {
 	all := Claims{}
 	for _, svc := range services {
-		if svc.PendingDelete {
+		if svc.PendingDelete || labelspec.IsRun(svc.Spec.Annotations) {
 			continue
 		}
 		for _, c := range claimsIn(svc, Slots(s, svc)) {

@@ -50,11 +50,7 @@ func Request(ctx context.Context, c client.APIClient, method, path string, sent 
 
 // RequestWith is [Request] with headers.
 func RequestWith(ctx context.Context, c client.APIClient, method, path string, header http.Header, sent io.Reader) (*http.Response, error) {
-	host := "localhost"
-	if u, err := client.ParseHostURL(c.DaemonHost()); err == nil && u.Scheme == "tcp" {
-		host = u.Host
-	}
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+host+path, sent)
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+hostOf(c)+path, sent)
 	if err != nil {
 		return nil, err
 	}
@@ -71,14 +67,27 @@ func RequestWith(ctx context.Context, c client.APIClient, method, path string, h
 		return resp, nil
 	}
 	defer func() { _ = resp.Body.Close() }()
+	return nil, refusalOf(resp)
+}
+
+// hostOf returns the name that the server expects in requests.
+func hostOf(c client.APIClient) string {
+	if u, err := client.ParseHostURL(c.DaemonHost()); err == nil && u.Scheme == "tcp" {
+		return u.Host
+	}
+	return "localhost"
+}
+
+// refusalOf returns the error in a reply.
+func refusalOf(resp *http.Response) error {
 	var answer common.ErrorResponse
 	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil || answer.Message == "" {
 		answer.Message = resp.Status
 	}
 	if resp.StatusCode == http.StatusNotFound && answer.Message == "page not found" {
-		return nil, ErrNoRoute
+		return ErrNoRoute
 	}
-	return nil, &ServerError{resp.StatusCode, answer.Message}
+	return &ServerError{resp.StatusCode, answer.Message}
 }
 
 // Printable returns text from another node without control characters, which

@@ -70,10 +70,10 @@ type serviceFacts struct {
 	cron    *object.CronStatus
 }
 
-// factsOf returns nil for a removed service.
+// factsOf returns nil for a removed service, and for a run, whose user sees how it goes.
 func factsOf(s *store.Snapshot, id string) *serviceFacts {
 	o, ok := s.Services.Get(id)
-	if !ok || o.PendingDelete {
+	if !ok || o.PendingDelete || labelspec.IsRun(o.Spec.Annotations) {
 		return nil
 	}
 	f, status := &serviceFacts{service: o.Service, left: homes.Left(s, o), cron: o.Cron}, swarmstate.ServiceStatus(s, o)

@@ -8,8 +8,8 @@
 // show which nodes have a slot's data (see [homes]), even of a slot that was scaled away.
 //
 // It also deletes networks that were removed while tasks were still on them,
-// attachments of standalone containers whose node was removed, and former versions of
-// secrets and configs that nothing uses.
+// attachments of standalone containers whose node was removed, former versions of
+// secrets and configs that nothing uses, and the jobs of "skep stack run" whose manager has gone.
 package reaper
 
 import (
@@ -32,14 +32,16 @@ const defaultLimit = 5
 
 // Run reaps until ctx ends or the store fails.
 func Run(ctx context.Context, s store.Proposer) error {
-	services, unused, formers := New(), Networks{}, Formers{}
+	services, unused, formers, runs := New(), Networks{}, Formers{}, Runs{}
 	return loop.Follow(ctx, s, func(prev *store.Snapshot, ch store.Changes, now time.Time) (loop.Changes, time.Time) {
 		c, next := services(prev, ch, now)
 		networks, _ := unused.Plan(prev, ch, now)
 		c.Add(networks)
 		versions, look := formers.Plan(prev, ch, now)
 		c.Add(versions)
-		return c, loop.Earliest(next, look)
+		abandoned, end := runs.Plan(prev, ch, now)
+		c.Add(abandoned)
+		return c, loop.Earliest(loop.Earliest(next, look), end)
 	})
 }
 

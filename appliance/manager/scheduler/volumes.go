@@ -69,9 +69,13 @@ func (m *mounting) house(node string, uses []volumes.Use, group []*object.Volume
 // give writes the volumes into a task that has just been assigned.
 func (m *mounting) give(t *object.Task, uses []volumes.Use, group []*object.Volume) {
 	m.house(t.NodeID, uses, group)
+	// A run has a writable mount only if its user has asked to write beside the service.
+	isRun := labelspec.IsRun(m.snap.Revision(t.ServiceID, t.SpecVersion).Service)
 	for _, use := range uses {
 		if !volumes.Mounts(t, use.Volume.ID) {
-			t.Volumes = append(t.Volumes, volumes.ForTask(m.current(use.Volume)))
+			given := volumes.ForTask(m.current(use.Volume))
+			given.Shared = given.Shared || isRun && !use.Mount.ReadOnly
+			t.Volumes = append(t.Volumes, given)
 		}
 	}
 }

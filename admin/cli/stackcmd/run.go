@@ -1,0 +1,176 @@
+package stackcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+	"skep/store/pace"
+)
+
+const (
+	// The exit codes of docker run for a command that it could not run, and of a shell after Ctrl-C.
+	exitNotRun      = 125
+	exitInterrupted = 130
+	// sizePoll is the interval of checks of the terminal's size. Windows has no signal for a change.
+	sizePoll = 200 * time.Millisecond
+)
+
+func runCommand(docker command.Cli) *cobra.Command {
+	var req api.RunRequest
+	var env []string
+	var entrypoint string
+	var noTTY, withInit, interactive bool
+	cmd := &cobra.Command{
+		Use:   "run [OPTIONS] STACK SERVICE [COMMAND] [ARG...]",
+		Short: "Run one command in a new container of a stack's service",
+		Long: "Run one command in a new container with the image, variables, secrets and networks of a service.\n" +
+			"The container gets none of the service's traffic, and is removed when the command ends.",
+		Example:               "  skep stack run shop web python manage.py createsuperuser\n  skep stack run shop db pg_dump -h db -U shop > shop.sql",
+		Args:                  dockercli.RequiresMinArgs(2),
+		DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req.Command, req.Env, req.NoInit = args[2:], withValues(env), !withInit
+			if len(req.Command) > 0 && req.Command[0] == "--" {
+				req.Command = req.Command[1:]
+			}
+			if cmd.Flags().Changed("entrypoint") {
+				req.Entrypoint = []string{entrypoint}
+			}
+			if !cmd.Flags().Changed("tty") {
+				req.TTY = docker.In().IsTerminal() && docker.Out().IsTerminal()
+			}
+			req.TTY = req.TTY && !noTTY
+			req.Size[0], req.Size[1] = docker.Out().GetTtySize()
+			code, err := run(cmd.Context(), docker, route(args[0], "services/"+url.PathEscape(args[1])+"/run"), req, interactive)
+			switch {
+			case cmd.Context().Err() != nil:
+				return dockercli.StatusError{StatusCode: exitInterrupted}
+			case err != nil:
+				return dockercli.StatusError{Cause: err, Status: printableLines(err.Error()), StatusCode: exitNotRun}
+			case code != 0:
+				return dockercli.StatusError{StatusCode: code}
+			}
+			return nil
+		},
+	}
+	flags := cmd.Flags()
+	flags.SetInterspersed(false)
+	flags.StringVar(&entrypoint, "entrypoint", "", "Override the entrypoint of the service")
+	flags.StringArrayVarP(&env, "env", "e", nil, "Set environment variables")
+	flags.StringVarP(&req.User, "user", "u", "", "Run as this user (name or UID[:GID])")
+	flags.StringVarP(&req.Dir, "workdir", "w", "", "Working directory inside the container")
+	flags.BoolVarP(&interactive, "interactive", "i", true, "Pass the standard input on")
+	flags.BoolVarP(&req.TTY, "tty", "t", false, "Allocate a terminal (default: if input and output are one)")
+	flags.BoolVarP(&noTTY, "no-tty", "T", false, "Allocate no terminal")
+	flags.BoolVar(&req.Write, "write", false, "Let the command write to the service's volumes, even while the service does")
+	flags.BoolVar(&withInit, "init", true, "Run an init that forwards signals, unless the service says otherwise")
+	return cmd
+}
+
+// withValues gives each variable without a value the one that it has here, or leaves it out.
+func withValues(variables []string) (all []string) {
+	for _, variable := range variables {
+		if strings.Contains(variable, "=") {
+			all = append(all, variable)
+		} else if value, isSet := os.LookupEnv(variable); isSet {
+			all = append(all, variable+"="+value)
+		}
+	}
+	return all
+}
+
+// run returns the exit code of a command. The server stops the command when the connection closes.
+func run(ctx context.Context, docker command.Cli, path string, req api.RunRequest, interactive bool) (int, error) {
+	conn, in, err := apiclient.Upgrade(ctx, docker.Client(), path, req)
+	if errors.Is(err, apiclient.ErrNoRoute) {
+		return 0, errors.New("the server cannot run commands of stacks: it is not a Skep node, or an older one. skep exec runs one in a task of the service")
+	}
+	if err != nil {
+		return 0, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	stream := &api.RunStream{In: in, Out: conn}
+	// None of these is waited for: a read of the standard input cannot be interrupted.
+	go func() { _ = stream.Ping(ctx.Done()) }()
+	go sendInput(stream, docker.In(), interactive)
+	out := &runOutput{docker: docker, makeRaw: req.TTY && interactive}
+	defer docker.In().RestoreTerminal()
+	defer docker.Out().RestoreTerminal()
+	if req.TTY {
+		go sendSizes(ctx, stream, docker, req.Size)
+	}
+	for {
+		_ = conn.SetReadDeadline(time.Now().Add(api.RunSilence)) // a connection through ssh has no deadlines
+		kind, data, lost := stream.Receive()
+		if lost != nil {
+			return 0, fmt.Errorf("the connection to the manager broke off, so the swarm stops the command: %w", lost)
+		}
+		if kind == api.RunEnd {
+			return api.ExitCodeOf(data)
+		}
+		if err = out.show(kind, data); err != nil {
+			return 0, err
+		}
+	}
+}
+
+// runOutput shows what the server sends.
+type runOutput struct {
+	docker command.Cli
+	// makeRaw asks for a raw terminal once the container is there. Until then, Ctrl-C is for this process.
+	makeRaw, isRaw bool
+}
+
+func (o *runOutput) show(kind api.RunFrame, data []byte) (err error) {
+	switch kind {
+	case api.RunAttached:
+		if o.makeRaw {
+			o.isRaw = true
+			return errors.Join(o.docker.In().SetRawTerminal(), o.docker.Out().SetRawTerminal())
+		}
+	case api.RunStdout:
+		_, err = o.docker.Out().Write(data)
+	case api.RunStderr:
+		_, err = o.docker.Err().Write(data)
+	case api.RunNote:
+		end := "\n"
+		if o.isRaw {
+			end = "\r\n"
+		}
+		_, err = io.WriteString(o.docker.Err(), apiclient.Printable(string(data))+end)
+	default:
+	}
+	return err
+}
+
+// sendInput passes the standard input on, and then its end. The receiver of the frames notices a broken connection.
+func sendInput(stream *api.RunStream, in io.Reader, interactive bool) {
+	if interactive {
+		_, _ = io.Copy(stream.Writer(api.RunStdin), in)
+	}
+	_ = stream.Send(api.RunStdin, nil)
+}
+
+// sendSizes passes on each change of the terminal's size.
+func sendSizes(ctx context.Context, stream *api.RunStream, docker command.Cli, sent [2]uint) {
+	for pace.Pause(ctx, sizePoll) == nil {
+		height, width := docker.Out().GetTtySize()
+		if size := [2]uint{height, width}; size != sent && stream.SendJSON(api.RunResize, size) == nil {
+			sent = size
+		}
+	}
+}

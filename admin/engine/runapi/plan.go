@@ -1,0 +1,209 @@
+package runapi
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+	"skep/admin/engine/httpapi"
+	"skep/exec/logconfig"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/homes"
+	"skep/store/ident"
+	"skep/store/labelspec"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// plan returns the spec of a run, and what the user is to be told of it.
+func plan(s *store.Snapshot, svc *object.Service, req api.RunRequest) (spec swarm.ServiceSpec, notes []string, _ error) {
+	spec = swarm.ServiceSpec{
+		Annotations: swarm.Annotations{
+			Name:   fmt.Sprintf("%s%.40s-%.8s", labelspec.RunPrefix, svc.Spec.Name, ident.NewID()),
+			Labels: map[string]string{labelspec.Run: svc.Spec.Name},
+		},
+		TaskTemplate: object.Copy(svc.Spec.TaskTemplate),
+		Mode:         swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}},
+		EndpointSpec: &swarm.EndpointSpec{Mode: swarm.ResolutionModeDNSRR},
+	}
+	object.FillMode(&spec.Mode)
+	if req.TTY {
+		spec.Labels[labelspec.RunSize] = labelspec.FormatSize(req.Size)
+	}
+	task := &spec.TaskTemplate
+	keepApart(task)
+	expandAs(svc, task.ContainerSpec)
+	if err := setCommand(task.ContainerSpec, req); err != nil {
+		return spec, nil, err
+	}
+	if !req.Write {
+		notes = protectData(task.ContainerSpec)
+	}
+	if err := object.ValidateService(spec); err != nil {
+		return spec, nil, err
+	}
+	constraints, err := constraintsFor(s, svc, req.Write)
+	task.Placement.Constraints = append(task.Placement.Constraints, constraints...)
+	return spec, notes, err
+}
+
+// keepApart removes whatever brings traffic, repeats the command, or would not fit beside the service's tasks.
+func keepApart(task *swarm.TaskSpec) {
+	c := task.ContainerSpec
+	c.Healthcheck = &container.HealthConfig{Test: []string{"NONE"}}
+	// Proxies and monitors find a service's containers by the other labels.
+	maps.DeleteFunc(c.Labels, func(name, _ string) bool { return !strings.HasPrefix(name, labelspec.Prefix) })
+	for i := range task.Networks {
+		n := &task.Networks[i]
+		n.Aliases = nil
+		delete(n.DriverOpts, labelspec.FixedIPv4)
+		delete(n.DriverOpts, labelspec.FixedIPv6)
+	}
+	if r := task.Resources; r != nil && r.Reservations != nil {
+		r.Reservations.NanoCPUs, r.Reservations.MemoryBytes = 0, 0
+	}
+	task.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+	// The output may be a dump or a password, and viewers can read logs.
+	task.LogDriver = &swarm.Driver{Name: logconfig.None}
+	task.Placement = cmp.Or(task.Placement, &swarm.Placement{})
+	task.Placement.MaxReplicas = 0
+}
+
+// expandAs gives templates the values of the service's first slot, because the run has another name.
+// Those of the task and its node are left for the node to fill in.
+func expandAs(svc *object.Service, c *swarm.ContainerSpec) {
+	node := object.NodeInfo{
+		ID: "{{.Node.ID}}", Hostname: "{{.Node.Hostname}}",
+		Platform: swarm.Platform{Architecture: "{{.Node.Platform.Architecture}}", OS: "{{.Node.Platform.OS}}"},
+	}
+	first := &object.Task{ID: "{{.Task.ID}}", ServiceID: svc.ID, Slot: 1}
+	if svc.JobStatus != nil {
+		first.JobIteration = &svc.JobStatus.JobIteration
+	}
+	scope := object.NewScope(first, &object.Revision{Service: svc.Spec.Annotations}, node)
+	if object.IsGlobal(svc.Spec.Mode) {
+		scope.Task.Slot = node.ID
+	}
+	texts := []*string{&c.Hostname}
+	for i := range c.Env {
+		texts = append(texts, &c.Env[i])
+	}
+	for i := range c.Mounts {
+		texts = append(texts, &c.Mounts[i].Source, &c.Mounts[i].Target)
+	}
+	for _, text := range texts {
+		if expanded, err := scope.ExpandFields(*text); err == nil { // else it is one that only nodes execute
+			*text = expanded
+		}
+	}
+}
+
+func setCommand(c *swarm.ContainerSpec, req api.RunRequest) error {
+	if len(req.Entrypoint) > 0 {
+		c.Command, c.Args = req.Entrypoint, nil
+	}
+	if len(req.Command) > 0 {
+		c.Args = req.Command
+	}
+	for _, variable := range req.Env {
+		name, _, hasValue := strings.Cut(variable, "=")
+		if name == "" || !hasValue {
+			return httpapi.Invalid("Env: %.100q is not NAME=value", variable)
+		}
+		c.Env = slices.DeleteFunc(c.Env, func(old string) bool { return old == name || strings.HasPrefix(old, name+"=") })
+		c.Env = append(c.Env, strings.ReplaceAll(variable, "{{", `{{"{{"}}`)) // the value is no template
+	}
+	c.User = cmp.Or(req.User, c.User)
+	c.Dir = cmp.Or(req.Dir, c.Dir)
+	c.TTY, c.OpenStdin = req.TTY, true
+	if c.Init == nil && !req.NoInit {
+		c.Init = new(true) // the first process gets no Ctrl-C unless it has a handler
+	}
+	return nil
+}
+
+// protectData makes the mounts read-only that outlast the container. A second database server on
+// the directory of the first would ruin it, and nothing tells which directories are such.
+func protectData(c *swarm.ContainerSpec) (notes []string) {
+	var targets []string
+	for i := range c.Mounts {
+		if m := &c.Mounts[i]; m.Type != mount.TypeTmpfs && m.Source != "" && !m.ReadOnly {
+			m.ReadOnly = true
+			targets = append(targets, m.Target)
+		}
+	}
+	if len(targets) == 0 {
+		return nil
+	}
+	return []string{"Read-only without --write: " + strings.Join(targets, ", ")}
+}
+
+// constraintsFor returns the constraints that keep a run with the service's data, and off the nodes
+// that would start it without its client.
+func constraintsFor(s *store.Snapshot, svc *object.Service, writes bool) (constraints []string, _ error) {
+	home := dataNode(s, svc)
+	if home == "" && writes && s.Nodes.Len() > 1 && hasLocalData(s, svc) {
+		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition,
+			"service %s has not run on any node, so it would not find what the command writes to a node's disk: start it first, or leave --write out", svc.Spec.Name)
+	}
+	for n := range s.Nodes.All() {
+		if object.FormatOf(&n.Description) >= api.RunLevel {
+			continue
+		}
+		// Any manager may be the leader that has to remove the run.
+		if n.ID == home || n.Spec.Role == swarm.NodeRoleManager {
+			return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "node %s runs a version without skep stack run: update Skep on it", volumes.NodeName(s, n.ID))
+		}
+		constraints = append(constraints, "node.id!="+n.ID)
+	}
+	if home != "" {
+		return []string{"node.id==" + home}, nil
+	}
+	return constraints, nil
+}
+
+// hasLocalData reports whether a service mounts a local volume or a directory. The scheduler knows
+// where the volumes of the swarm are.
+func hasLocalData(s *store.Snapshot, svc *object.Service) bool {
+	task := object.Copy(svc.Spec.TaskTemplate)
+	for _, use := range volumes.UsesIn(s, svc, 1) {
+		task.ContainerSpec.Mounts = slices.DeleteFunc(task.ContainerSpec.Mounts, func(m mount.Mount) bool { return m.Target == use.Mount.Target })
+	}
+	return homes.MountsData(&task)
+}
+
+// dataNode returns the node with the local data of a service's first slot, or "".
+func dataNode(s *store.Snapshot, svc *object.Service) string {
+	if !hasLocalData(s, svc) {
+		return ""
+	}
+	var last *object.Task
+	for t := range s.Tasks.By(store.ByService, svc.ID) { // in the order of their slots
+		if _, exists := s.Nodes.Get(t.NodeID); !exists || t.IsPreDeploy() {
+			continue
+		}
+		if t.Status.State == swarm.TaskStateRunning && !object.Ended(t.DesiredState) {
+			return t.NodeID
+		}
+		if homes.Ran(t) && (last == nil || t.CreatedAt.After(last.CreatedAt)) {
+			last = t
+		}
+	}
+	first := &object.Task{ServiceID: svc.ID, SpecVersion: svc.SpecVersion, Slot: 1}
+	if traces := homes.Of(s, first); len(traces) > 0 {
+		return traces[0].Task.NodeID
+	}
+	if last != nil { // jobs and global services leave no traces
+		return last.NodeID
+	}
+	return ""
+}

@@ -1,0 +1,112 @@
+package runapi
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"skep/admin/api"
+	"skep/admin/engine/httpapi"
+)
+
+// session is the connection of one run's client. For the container's node, the client is a manager.
+type session struct {
+	api    *API
+	conn   net.Conn
+	stream *api.RunStream
+	// stdin has the client's input, which is written to input.
+	stdin *io.PipeReader
+	input *io.PipeWriter
+	// sizes has the terminal's newest size, until the container gets it.
+	sizes chan [2]uint
+}
+
+// newSession takes a connection over from HTTP. The caller calls serve.
+func (a *API) newSession(w http.ResponseWriter) (*session, error) {
+	conn, in, err := httpapi.TakeConn(w)
+	if err != nil {
+		return nil, err
+	}
+	// If the client has gone, serve notices.
+	_, _ = io.WriteString(conn, "HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n")
+	s := &session{api: a, conn: conn, stream: &api.RunStream{In: in, Out: conn}, sizes: make(chan [2]uint, 1)}
+	s.stdin, s.input = io.Pipe()
+	return s, nil
+}
+
+// serve calls f, sends its result, and closes the connection. f's context ends if the client goes.
+func (s *session) serve(ctx context.Context, f func(context.Context) (int, error)) {
+	ctx, gone := context.WithCancel(ctx)
+	// Closing the connection also ends a write to a client that reads no more.
+	context.AfterFunc(ctx, func() { _ = s.conn.Close() })
+	var both sync.WaitGroup
+	both.Go(func() {
+		defer gone()
+		s.receive()
+	})
+	both.Go(func() {
+		defer gone()
+		_ = s.stream.Ping(ctx.Done()) // an error says that the client has gone
+	})
+	code, err := f(ctx)
+	_ = s.stdin.Close()
+	result := api.RunResult{ExitCode: code}
+	if err != nil {
+		result.Error = fmt.Sprintf("%.2000s", err)
+	}
+	_ = s.stream.SendJSON(api.RunEnd, result) // the client may have gone
+	// The client closes first: a connection with unread input is reset, which loses output on its way.
+	both.Wait()
+}
+
+// receive reads the client's frames until it has gone or is silent.
+func (s *session) receive() {
+	for {
+		_ = s.conn.SetReadDeadline(time.Now().Add(api.RunSilence)) // a closed connection fails below
+		kind, data, err := s.stream.Receive()
+		var size [2]uint
+		switch {
+		case err != nil:
+			return
+		case kind == api.RunStdin && len(data) == 0:
+			_ = s.input.Close()
+		case kind == api.RunStdin:
+			_, _ = s.input.Write(data) // the command may have ended
+		case kind == api.RunResize && json.Unmarshal(data, &size) == nil:
+			select {
+			case <-s.sizes:
+			default:
+			}
+			s.sizes <- size
+		}
+	}
+}
+
+func (s *session) note(text string) {
+	_ = s.stream.Send(api.RunNote, fmt.Appendf(nil, "%.2000s", text)) // the pings notice if the client has gone
+}
+
+// forSizes calls f with each new size of the terminal, until stop is called.
+func (s *session) forSizes(ctx context.Context, f func(size [2]uint)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var calls sync.WaitGroup
+	calls.Go(func() {
+		for {
+			select {
+			case size := <-s.sizes:
+				f(size)
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	return func() {
+		cancel()
+		calls.Wait()
+	}
+}
