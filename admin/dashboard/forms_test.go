@@ -36,6 +36,7 @@ func TestForms(t *testing.T) {
 		{"a viewer has no buttons", m.viewer},
 		{"remove", m.remove},
 		{"a changed secret is deployed", m.deploysChangedSecret},
+		{"a failed release is rolled back", m.releases},
 	} {
 		if !t.Failed() {
 			b.part(t, part.name, part.run)
@@ -64,6 +65,7 @@ func (b *browser) value(selector, want string) {
 
 func (m *manager) keepsFile(b *browser) {
 	const file = "# <b>mine</b>\nservices:\n  web: {image: 'web:${TAG}'}\n"
+	m.state.Write(b, func(tx *store.Tx) { tx.Create(newNode("older")) }) // so that a new stack does not raise the level
 	b.open("Stacks")
 	b.press("button", "Deploy a stack")
 	b.see(".origin", "does not keep the Compose files of stacks yet")
@@ -81,7 +83,7 @@ func (m *manager) keepsFile(b *browser) {
 	b.see("skep-deploy .origin", "This stack has no Compose file")
 	b.press("button", "Preview")
 	b.press(".primary", "Keep this file")
-	b.see("main > .origin", "Deployed from its Compose file by alice")
+	b.see(".release", "by alice")
 	m.change(b, "shop_web", func(s *swarm.ServiceSpec) { s.Mode.Replicated.Replicas = new(uint64(2)) })
 	b.see(".warning", "shop_web was changed")
 	b.press("summary", "Compose file")
@@ -106,7 +108,7 @@ func (m *manager) keepsFile(b *browser) {
 	b.fill("[name=compose]", "services: {web: {image: 'own.example.com/web:${TAG}'}, open: {image: own/web}}")
 	b.press("button", "Preview")
 	b.press(".primary", "Deploy")
-	b.see("h1", "shop")
+	b.see("td", "shop_open", "own.example.com/web")
 	services := m.state.Snapshot().Services
 	if own, open := must(services.Find("shop_web")).Auth, must(services.Find("shop_open")).Auth; own == nil || own.Password != "sésame" || open != nil {
 		b.Errorf("the services have the logins %v and %v", own, open)

@@ -35,14 +35,15 @@ type Gateway struct {
 	token, key string
 	used       atomic.Bool
 	mux        *http.ServeMux
-	proxy      *httputil.ReverseProxy
+	// Node serves the requests that have the key. It may be replaced before Run.
+	Node http.Handler
 }
 
 // NewGateway returns a gateway to the node that transport connects to. host is the name
 // that the node expects in requests.
 func NewGateway(host string, transport http.RoundTripper) *Gateway {
 	g := &Gateway{token: rand.Text(), key: rand.Text(), mux: http.NewServeMux()}
-	g.proxy = &httputil.ReverseProxy{
+	g.Node = &httputil.ReverseProxy{
 		Transport: transport,
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(&url.URL{Scheme: "http", Host: host})
@@ -113,7 +114,7 @@ func (g *Gateway) forward(w http.ResponseWriter, r *http.Request) {
 	if protocol != "" {
 		w.Header().Set(protocolHeader, protocol) // or the browser closes the websocket
 	}
-	g.proxy.ServeHTTP(w, r)
+	g.Node.ServeHTTP(w, r)
 }
 
 func equal(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -55,12 +56,14 @@ func newManager(tb testing.TB) *manager {
 	m.role.Store(int64(admin.Admin))
 	m.state.Write(tb, func(tx *store.Tx) { tx.Create(storetest.Ingress()) })
 	logger := slog.New(slog.DiscardHandler)
+	var handler http.Handler
 	api := must(engine.New(engine.Config{
+		Self:  http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler.ServeHTTP(w, r) }),
 		Swarm: m, Containers: struct{ hostapi.Containers }{}, Volumes: struct{ hostapi.Volumes }{}, Images: noRegistry{}, Networks: machine{},
 		TaskLogs: machine{}, Host: machine{}, Events: eventlog.NewJournal(), Connect: connect, ReadCompose: compose.ReadObjects, Logger: logger,
 	}))
 	audit := must(admin.OpenAudit(m.auditDir, unsealed{}))
-	handler := api.Versioned(must(admin.NewMux(admin.MuxConfig{Routes: append(api.Routes(), dashboard.Routes()...), Audit: audit, Logger: logger})))
+	handler = api.Versioned(must(admin.NewMux(admin.MuxConfig{Routes: append(api.Routes(), dashboard.Routes()...), Audit: audit, Logger: logger})))
 	m.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if reply := m.sites.Load(); reply != nil && strings.HasSuffix(r.URL.Path, "/skep/http") {
 			fmt.Fprint(w, *reply)
@@ -71,7 +74,9 @@ func newManager(tb testing.TB) *manager {
 	m.Listener = countingListener{m.Listener, &m.sent}
 	m.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)
 	m.StartTLS()
-	tb.Cleanup(func() { m.CloseClientConnections(); m.Close(); audit.Close() })
+	var leader sync.WaitGroup
+	leader.Go(func() { _ = api.CarryOutReleases(tb.Context(), m.state) }) // until the test ends
+	tb.Cleanup(func() { leader.Wait(); m.CloseClientConnections(); m.Close(); audit.Close() })
 	return m
 }
 

@@ -120,7 +120,7 @@ func (m *manager) previewIsBinding(b *browser) {
 		store.UpdateService(tx, must(tx.Base().Services.Find("media_db")), newSpec("media_db", "media"), nil)
 	})
 	b.press(".primary", "Deploy")
-	b.see(".failure", "media_db: it has changed since the preview")
+	b.see(".failure", "the stack has changed since the preview")
 }
 
 func (m *manager) actionIsExact(b *browser) {

@@ -1,6 +1,7 @@
 package dashboard_test
 
 import (
+	"fmt"
 	"path/filepath"
 
 	"github.com/chromedp/chromedp"
@@ -9,7 +10,7 @@ import (
 // deploysChangedSecret deploys a stack twice, with two files for its secret.
 func (m *manager) deploysChangedSecret(b *browser) {
 	var ids []string
-	for _, file := range []string{"key.txt", "compose.yaml"} {
+	for i, file := range []string{"key.txt", "compose.yaml"} {
 		b.do(chromedp.Reload())
 		b.open("Stacks")
 		b.press("button", "Deploy a stack")
@@ -22,7 +23,8 @@ func (m *manager) deploysChangedSecret(b *browser) {
 		b.press("button", "Preview")
 		b.see("skep-deploy", "secret vault_key")
 		b.press(".primary", "Deploy")
-		b.see("h1", "vault")
+		b.see(".release", fmt.Sprint("Release ", i+1))
+		b.see(".release .step", "vault_web")
 		s := m.state.Snapshot()
 		used := must(s.Services.Find("vault_web")).Spec.TaskTemplate.ContainerSpec.Secrets[0].SecretID
 		if ids = append(ids, must(s.Secrets.Find("vault_key")).ID); used != ids[len(ids)-1] {

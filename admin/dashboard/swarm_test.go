@@ -1,7 +1,6 @@
 package dashboard_test
 
 import (
-	"bufio"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -36,13 +35,7 @@ func TestSwarm(t *testing.T) {
 
 	s.skep = s.Node(t, "m1").CLI(t, skep)
 
-	gateway := s.skep.Command("dashboard")
-	out := bufio.NewReader(must(gateway.StdoutPipe()))
-	if err := gateway.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = gateway.Wait() }) // killed with the test's context
-	b := newBrowser(t, strings.TrimSpace(must(out.ReadString('\n'))))
+	b := openDashboard(t, s.skep)
 	b.count(".node .meter[title*='iB in use']", 3)
 	b.until("location.search === ''")
 
@@ -89,6 +82,7 @@ func (s realSwarm) deploy(b *browser) {
 	}
 	b.press(".primary", "Deploy")
 	b.see(".heading", "6/6")
+	b.see(".release", "Release 1 succeeded")
 	b.look("stack")
 }
 

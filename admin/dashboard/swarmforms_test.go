@@ -30,9 +30,8 @@ func (s realSwarm) commandLine(b *browser) {
 		}
 	}
 	run("hi", "create secret cli_key\ncreate service cli_one\n", "diff", "-c", "-", "cli")
-	run("hi", "does not keep its file for the dashboard: files need format level 3", "deploy", "-c", "-", "cli")
-	s.skep.Run("swarm", "level", "--raise")
-	run("hi", "Updating service cli_one", "deploy", "-c", "-", "cli")
+	run("hi", "Creating service cli_one", "deploy", "-c", "-", "cli")
+	run("hi", "No service changes", "deploy", "-c", "-", "cli")
 	run("hi", "Nothing changes", "diff", "-c", "-", "cli")
 	run("ho", "~ Env.A: A=hi -> A=ho\n1 change.", "diff", "-c", "-", "cli")
 	b.open("Stacks", "cli")

@@ -77,4 +77,7 @@ type Payload struct {
 	// Services are the IDs of those that mount it or have it in a route. Swarm names the swarm's own uses.
 	Services []string      `json:",omitempty"`
 	Swarm    []custody.How `json:",omitempty"`
+	// A rollback needs it for the services that Previous names, and for these Releases, by their stack.
+	Previous []string            `json:",omitempty"`
+	Releases map[string][]uint64 `json:",omitempty"`
 }

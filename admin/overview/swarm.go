@@ -2,6 +2,7 @@ package overview
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -46,18 +47,46 @@ func (s Swarm) part(k store.Key, now time.Time) part {
 // Tables returns the records that do not depend on tasks. A [Follower] has the others.
 func (s Swarm) Tables() Tables {
 	t := Tables{"networks": s.networks(), "secrets": {}, "configs": {}}
-	uses := custody.UsesIn(s.Snapshot)
+	uses, kept := custody.UsesIn(s.Snapshot), s.forRollbacks()
 	for o := range s.Secrets.All() {
-		t["secrets"][o.ID] = payload(o.Spec.Annotations, o.CreatedAt, uses[o.ID])
+		t["secrets"][o.ID] = payload(o.Spec.Annotations, o.CreatedAt, uses[o.ID], kept[o.ID])
 	}
 	for o := range s.Configs.All() {
-		t["configs"][o.ID] = payload(o.Spec.Annotations, o.CreatedAt, uses[o.ID])
+		t["configs"][o.ID] = payload(o.Spec.Annotations, o.CreatedAt, uses[o.ID], kept[o.ID])
 	}
 	return t
 }
 
-func payload(a swarm.Annotations, created time.Time, uses []custody.Use) Payload {
-	p := Payload{Name: a.Name, Stack: a.Labels[api.StackLabel], Created: created}
+// forRollbacks returns the fields Previous and Releases of the secrets and configs that have them, by ID.
+func (s Swarm) forRollbacks() map[string]Payload {
+	kept := map[string]Payload{}
+	for o := range s.Services.All() {
+		if o.PreviousSpec == nil || o.PendingDelete {
+			continue
+		}
+		for _, id := range object.PayloadIDs(o.PreviousSpec.TaskTemplate.ContainerSpec) {
+			kept[id] = Payload{Previous: slices.Compact(append(kept[id].Previous, o.Spec.Name))}
+		}
+	}
+	for r := range s.Releases.All() {
+		for _, spec := range r.Specs() {
+			for _, id := range object.PayloadIDs(spec.TaskTemplate.ContainerSpec) {
+				p := kept[id]
+				if p.Releases == nil {
+					p.Releases = map[string][]uint64{}
+				}
+				if at, found := slices.BinarySearch(p.Releases[r.Stack], r.Number); !found {
+					p.Releases[r.Stack] = slices.Insert(p.Releases[r.Stack], at, r.Number)
+				}
+				kept[id] = p
+			}
+		}
+	}
+	return kept
+}
+
+func payload(a swarm.Annotations, created time.Time, uses []custody.Use, kept Payload) Payload {
+	p := Payload{Name: a.Name, Stack: a.Labels[api.StackLabel], Created: created, Previous: kept.Previous, Releases: kept.Releases}
 	for _, u := range uses {
 		if u.Service == nil {
 			p.Swarm = append(p.Swarm, u.How)

@@ -24,7 +24,7 @@ import (
 const (
 	// authoritySecret has the certificate and the key of the swarm's authority for users. In the swarm it
 	// is sealed and on every manager, and nobody who has signed with it takes it along when they leave.
-	authoritySecret = "skep-users-authority" //nolint:gosec // a name
+	authoritySecret = custody.UsersAuthority
 	// custodyLevel is that of the first version that keeps such a secret from operators.
 	custodyLevel = 4
 	maxTries     = 20

@@ -19,7 +19,11 @@ const (
 	Route       How = "route"
 	Backups     How = "backups"
 	Credentials How = "dns"
+	Users       How = "users"
 )
+
+// UsersAuthority is the name of the secret with which the swarm signs the certificates of users.
+const UsersAuthority = "skep-users-authority"
 
 // Use is one use of a secret or config.
 type Use struct {
@@ -55,6 +59,9 @@ func UsesIn(s *store.Snapshot) Uses {
 	for o := range s.Secrets.All() {
 		if volumes.IsTarget(s, o.Spec.Name) {
 			add(o.ID, Use{How: Backups})
+		}
+		if o.Spec.Name == UsersAuthority && IsKept(o) {
+			add(o.ID, Use{How: Users})
 		}
 		if dnsjob.Owns(o.Spec.Annotations) {
 			add(o.ID, Use{How: Credentials})

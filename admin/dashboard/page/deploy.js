@@ -6,10 +6,11 @@ import { h, View } from './dom.js';
 import { count, distinct, quote, skep } from './format.js';
 import { logins } from './logins.js';
 import { command, empty, failure, field, heading } from './parts.js';
-import { carryOut, isChange, stepList } from './plan.js';
+import { isChange, stepList } from './plan.js';
 import { loginButton } from './registry.js';
+import { stackPath } from './releases.js';
 import { go, href } from './route.js';
-import { filePath, origin } from './stackfile.js';
+import { origin } from './stackfile.js';
 
 // What was typed for a stack stays until the page is closed.
 const drafts = new Map();
@@ -46,7 +47,7 @@ customElements.define('skep-deploy', class extends View {
 
   // start shows the file that the stack keeps, unless the user has typed another. An older node has none.
   async start() {
-    const file = await call('GET', filePath(this.stack || '-')).catch(() => null);
+    const file = await call('GET', stackPath(this.stack || '-', 'file')).catch(() => null);
     if (!file || (!this.stack && !file.NotKept)) return;
     this.set({ file });
     const untouched = this.draft.compose === this.draft.kept && this.draft.variables === this.draft.keptVariables && !this.busy;
@@ -91,28 +92,20 @@ customElements.define('skep-deploy', class extends View {
     if (wrong) throw new Error(`Variables: "${wrong}" is not NAME=value.`);
     const missing = this.missing();
     if (missing.length > 0) throw new Error(`Variables: the stack was deployed with ${missing.join(', ')}. Enter each as NAME=value, or as NAME= to leave it empty.`);
-    const request = { Compose: compose, Variables: Object.fromEntries(pairs), Files: files, Prune: prune, Logins: Object.fromEntries(logins) };
-    this.plan = await call('POST', `/skep/stacks/${encodeURIComponent(name)}/plan`, request);
+    this.request = { Compose: compose, Variables: Object.fromEntries(pairs), Files: files, Prune: prune, Logins: Object.fromEntries(logins) };
+    this.plan = await call('POST', stackPath(name, 'plan'), this.request);
     this.paths = Object.keys(this.plan.Files);
   }
 
+  // The node refuses the deployment if its plan no longer has the digest of the preview.
   async deploy() {
-    for (const step of this.plan.Steps.filter(isChange)) {
-      await carryOut(step, this.plan.Steps);
-      this.draw();
-    }
     const { name, compose, variables } = this.draft;
-    const kept = { Compose: compose, Variables: Object.fromEntries(parseVariables(variables).pairs) };
-    const { NotKept, VariablesNotKept } = await call('POST', filePath(name), kept).catch((error) => ({
-      NotKept: error.message === 'page not found' ? 'this node runs an older version' : error.message,
-    }));
-    if (!NotKept) Object.assign(this.draft, { kept: compose, keptVariables: variables });
+    const { Digest, Warnings: previewed } = this.plan;
+    const { Warnings } = await call('POST', stackPath(name, 'deploy'), { ...this.request, Digest });
+    Object.assign(this.draft, { kept: compose, keptVariables: variables });
     for (const [key, draft] of drafts) if (draft === this.draft) drafts.delete(key);
     drafts.set(name, this.draft);
-    // The view of the stack says so itself if the swarm keeps no files.
-    const warnings = NotKept && NotKept !== this.file?.NotKept ? [`The stack is deployed, but does not keep this file: ${NotKept}.`] : [];
-    if (VariablesNotKept) warnings.push(`The stack does not keep its variables: ${VariablesNotKept}.`);
-    if (this.isConnected) go(href('stacks', name), warnings);
+    if (this.isConnected) go(href('stacks', name), Warnings?.filter((text) => !previewed?.includes(text)));
   }
 
   // isNews reports whether the stack would keep this file in place of another, or of none.
@@ -151,12 +144,13 @@ customElements.define('skep-deploy', class extends View {
 
   result() {
     if (!this.plan) return !this.error && empty(this.busy ? 'Comparing…' : 'The preview shows what would change. It changes nothing.');
-    const { Steps, Files, Warnings } = this.plan;
+    const { Steps, Files, Warnings, Notes } = this.plan;
     if (!Steps) return empty(`Choose the files that the Compose file refers to, and preview again: ${this.paths.filter((path) => !Files[path]).join(', ')}`);
     const changes = Steps.filter(isChange).length;
     const onclick = () => this.work(() => this.deploy());
     return [
       Warnings?.map((text) => h('p.warning', text)),
+      Notes?.map((text) => h('p.origin', text)),
       stepList(Steps),
       h('.actions', h('small', changes ? count(changes, 'change') : 'Nothing changes'),
         h('button.primary', { onclick, disabled: Boolean(this.busy || this.error || !(changes || this.isNews())) }, !changes && this.isNews() ? 'Keep this file' : 'Deploy')),

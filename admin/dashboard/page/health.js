@@ -36,8 +36,9 @@ export function summary(nodes, services) {
     meters(ready));
 }
 
-// placeOf returns the address of the service or node that a problem begins with.
-function placeOf({ What }) {
+// placeOf returns the address of the stack that has a problem, or of the service or node that it begins with.
+function placeOf({ What, Subject }) {
+  if (Subject?.Type === 'stack') return href('stacks', Subject.Name);
   const [, word, name] = What.match(/^(service|node|manager) ([^\s:]+)/) ?? [];
   const kind = word === 'service' ? 'service' : 'node';
   const found = [...swarm[`${kind}s`].values()].filter((record) => record.Name === name);

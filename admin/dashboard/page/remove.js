@@ -32,7 +32,7 @@ export const removeService = (s) => button('Remove', () => openDialog('Remove', 
 export const removePayload = (kind, record, users) => button('Remove', () => openDialog('Remove', record.Name, {
   destroys: true,
   body: () => [
-    h('p', `Removes the ${kind} with its data. This cannot be undone, and services cannot roll back to a spec that has it.`),
+    h('p', `Removes the ${kind} with its data. This cannot be undone.`),
     users.length > 0 && h('p.warning', `The node refuses this while services use it: ${users.map((s) => s.Name).join(', ')}.`),
     record.Swarm?.includes('backups') && h('p.warning', 'It is a backup target. Backups stop, and nobody can restore one without its password: keep a copy.'),
   ],
@@ -48,7 +48,7 @@ export const removeStack = (name) => button('Remove', () => {
   openDialog('Remove', name, {
     destroys: true,
     body: () => [
-      h('p', 'Removes these, and the Compose file that the stack keeps. This cannot be undone.'),
+      h('p', 'Removes these, and the releases and the Compose file that the stack keeps. This cannot be undone.'),
       facts(Object.fromEntries(parts.map(({ title, records }) => [title, list(records.map((record) => record.Name))]))),
       h('p', volumesStay),
       parts.some(({ records }) => records.some((record) => record.Swarm?.includes('backups'))) &&

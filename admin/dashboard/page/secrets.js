@@ -6,7 +6,7 @@ import { contains } from './format.js';
 import { heading, list, search, section, serviceLink, stackLink, table, when } from './parts.js';
 import { createPayload, labelPayload, replacePayload } from './payloads.js';
 import { removePayload } from './remove.js';
-import { param } from './route.js';
+import { href, param } from './route.js';
 import { sorted, swarm } from './swarm.js';
 
 export default function secrets() {
@@ -16,18 +16,30 @@ export default function secrets() {
   ];
 }
 
+const swarmUses = { backups: 'as a backup target', dns: 'for DNS', users: 'to sign the certificates of users' };
+const ownUses = (record) => (record.Swarm ?? []).map((how) => `the swarm, ${swarmUses[how] ?? how}`);
+
+// rollbacks names what would bring back a secret or config that no service has now.
+function rollbacks({ Services, Previous = [], Releases = {} }) {
+  if (Services) return [];
+  return [
+    ...Object.entries(Releases).map(([stack, numbers]) => h('a', { href: href('stacks', stack) }, `release${numbers.length > 1 ? 's' : ''} ${numbers.join(', ')} of ${stack}`)),
+    ...Previous.map((name) => `a rollback of ${name}`),
+  ];
+}
+
 export function payloadTables(keep) {
   const services = sorted(swarm.services);
   const users = (record) => services.filter((s) => record.Services?.includes(s.id));
-  const ownUses = (record) => (record.Swarm ?? []).map((how) => (how === 'backups' ? 'the swarm, as a backup target' : 'the swarm, for DNS'));
   return ['Secrets', 'Configs'].map((kind) => section(kind, table(sorted(swarm[kind.toLowerCase()]).filter(keep), {
     Name: (record) => record.Name,
-    'Used by': (record) => list([...users(record).map(serviceLink), ...ownUses(record)]) || h('small', 'no service'),
+    'Used by': (record) => list([...users(record).map(serviceLink), ...ownUses(record), ...rollbacks(record)]) || h('small', 'no service'),
     Stack: (record) => stackLink(record.Stack),
     Created: (record) => when(new Date(record.Created)),
     Actions: (record) => may('operator') && actions(kind.slice(0, -1).toLowerCase(), record, users(record)),
   })));
 }
 
-const actions = (kind, record, users) => h('.buttons', { role: 'group', 'aria-label': record.Name },
-  replacePayload(kind, record), labelPayload(kind, record), removePayload(kind, record, users));
+// Without the authority no user's certificate can be renewed, and a copy of it under another name is of no use.
+const actions = (kind, record, users) => !record.Swarm?.includes('users') && h('.buttons', { role: 'group', 'aria-label': record.Name },
+  replacePayload(kind, record), labelPayload(kind, record), rollbacks(record).length === 0 && removePayload(kind, record, users));

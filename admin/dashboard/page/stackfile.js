@@ -15,8 +15,8 @@ import { when } from './parts.js';
 /** @type {Record<string, string>} */
 const verbs = { create: 'added', update: 'changed', remove: 'removed' };
 
-/** @param {string} name */
-export const filePath = (name) => `/skep/stacks/${encodeURIComponent(name)}/file`;
+/** @param {{Name: string, Action: string}[]} changes */
+export const byHand = (changes) => changes.map(({ Name, Action }) => `${Name} was ${verbs[Action]}`).join(', ');
 
 /** @param {StackFile} [file] */
 export function origin(file) {
@@ -25,7 +25,6 @@ export function origin(file) {
   if (!file.Compose) return h('p.origin', 'This stack has no Compose file. It keeps one when you deploy it here or with "skep stack deploy"; docker sends none.');
   return [
     h('p.origin', `Deployed from its Compose file by ${file.By} `, when(new Date(file.Deployed ?? 0)), '.'),
-    file.Since && h('p.warning', 'The stack was changed in another way since, so its file may be out of date: ',
-      file.Since.map(({ Name, Action }) => `${Name} was ${verbs[Action]}`).join(', '), '.'),
+    file.Since && h('p.warning', `The stack was changed in another way since, so its file may be out of date: ${byHand(file.Since)}.`),
   ];
 }

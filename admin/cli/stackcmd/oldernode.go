@@ -1,0 +1,124 @@
+package stackcmd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/moby/moby/api/types/common"
+
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+	"skep/admin/compose"
+	"skep/admin/release"
+	"skep/store/object"
+)
+
+// maxPageRequest limits the body of a request of the dashboard. The node's own limit is lower.
+const maxPageRequest = 64 << 20
+
+// ForOlderNodes returns node with the dashboard's routes for a deployment, also if it does not know
+// releases. This process then carries the release out, as it does for "stack deploy".
+func ForOlderNodes(docker command.Cli, node http.Handler) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/", node)
+	serve := func(verb string, f func(context.Context, target, string, api.StackRequest) (any, error)) {
+		mux.HandleFunc("POST /{version}/skep/stacks/{name}/"+verb, func(w http.ResponseWriter, r *http.Request) {
+			s, err := askServer(r.Context(), docker)
+			if err != nil || s.levels.Highest >= api.ReleaseLevel {
+				node.ServeHTTP(w, r)
+				return
+			}
+			var req api.StackRequest
+			var reply any
+			if err = json.NewDecoder(io.LimitReader(r.Body, maxPageRequest)).Decode(&req); err == nil {
+				// A page that is closed leaves no half of a deployment.
+				reply, err = f(context.WithoutCancel(r.Context()), s, r.PathValue("name"), req)
+			}
+			answer(w, reply, err)
+		})
+	}
+	serve("plan", func(ctx context.Context, s target, name string, req api.StackRequest) (any, error) {
+		return s.preview(ctx, name, req)
+	})
+	serve("deploy", func(ctx context.Context, s target, name string, req api.StackRequest) (any, error) {
+		return s.deployPreview(ctx, name, req)
+	})
+	return mux
+}
+
+func answer(w http.ResponseWriter, reply any, err error) {
+	status := http.StatusOK
+	if err != nil {
+		status, reply = http.StatusBadRequest, common.ErrorResponse{Message: err.Error()}
+	}
+	if refusal, isRefused := errors.AsType[*apiclient.ServerError](err); isRefused {
+		status, reply = refusal.Status, common.ErrorResponse{Message: refusal.Text}
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(reply) // fails only if the page is gone
+}
+
+// preview returns the plan of an older node, with the digest that it lacks.
+func (s target) preview(ctx context.Context, stack string, req api.StackRequest) (plan api.StackPlan, _ error) {
+	err := apiclient.Post(ctx, s.docker.Client(), route(stack, "plan"), req, &plan)
+	plan.Digest = api.DigestOf(plan.Steps)
+	return plan, err
+}
+
+// deployPreview deploys a file to an older node, unless its plan has changed.
+func (s target) deployPreview(ctx context.Context, stack string, req api.StackRequest) (reply api.ReleaseReply, _ error) {
+	plan, err := s.preview(ctx, stack, req)
+	switch {
+	case err != nil:
+		return reply, err
+	case len(plan.Steps) == 0:
+		return reply, errors.New("the request lacks files that the Compose file refers to")
+	case req.Digest != plan.Digest:
+		return reply, errors.New("nothing is deployed: the stack has changed since the preview")
+	}
+	if req.Swarm, err = s.swarmOf(ctx, stack); err != nil {
+		return reply, err
+	}
+	req.Swarm.ImageVolumes = func(image string) ([]string, error) { return s.imageVolumes(ctx, image, false) }
+	wanted, err := compose.ReadObjects(ctx, stack, req)
+	if err != nil {
+		return reply, err
+	}
+	if err = release.Upload(ctx, s.docker.Client(), stack, wanted, plan.Steps, func(string, string) {}); err != nil {
+		return reply, err
+	}
+	if reply, err = s.planHere(ctx, stack, api.ReleaseRequest{Services: wanted.Services, Logins: req.Logins, Prune: req.Prune, AtOnce: true}); err != nil {
+		return reply, err
+	}
+	if err = s.sendAll(ctx, reply.Run); err != nil {
+		return reply, err
+	}
+	reply.Run = nil // it has the logins
+	reply.Warnings = append(reply.Warnings, reply.Notes...)
+	if why := keep(ctx, s.docker, stack, api.StackFile{Compose: req.Compose, Variables: req.Variables}, nil); why != nil {
+		reply.Warnings = append(reply.Warnings, "the stack does not keep its file: "+why.Error())
+	}
+	return reply, nil
+}
+
+// sendAll makes the requests of a release, and neither prints them nor waits for the result.
+func (s target) sendAll(ctx context.Context, r *object.Release) error {
+	remote := newRemoteStack(s.docker.Client(), r.Stack)
+	runner := release.Runner{
+		Look: remote.look, Detach: true,
+		Save: func(context.Context, *object.Release) error { return nil },
+		Send: func(ctx context.Context, step *object.ReleaseStep, now release.State) error {
+			_, err := remote.send(ctx, step, now) // the preview has had the warnings
+			return err
+		},
+	}
+	if err := runner.Run(ctx, r); err != nil || r.Error == "" {
+		return err
+	}
+	return errors.New(r.Error)
+}

@@ -1,0 +1,126 @@
+// The releases of a stack: how the last one goes, the earlier ones, and the way back to them.
+
+import { button } from './actions.js';
+import { call } from './api.js';
+import { openDialog } from './dialog.js';
+import { h } from './dom.js';
+import { skep } from './format.js';
+import { badge, failure, section, serviceLink, table, when } from './parts.js';
+import { go, href } from './route.js';
+import { byHand } from './stackfile.js';
+import { changed, fetched, sorted, swarm } from './swarm.js';
+
+/**
+ * These are the types of package api.
+ * @typedef {{Name: string, Action: string, Sent: boolean, State?: string, Fails?: boolean}} Step
+ * @typedef {{Number: number, By?: string, Created: string, Origin?: number, Services: Step[] | null, Outcome: string, Error?: string}} Release
+ * @typedef {{Releases: Release[], Previous: number, Since?: {Name: string, Action: string}[], NotStored?: string}} History
+ */
+
+/** @type {Record<string, string>} */
+const tones = { deploying: 'warn', succeeded: 'good', failed: 'bad' };
+/** @type {Record<string, string>} */
+const signs = { create: '+', update: '', remove: '-' };
+
+/** @type {(stack: string, verb: string) => string} */
+export const stackPath = (stack, verb) => `/skep/stacks/${encodeURIComponent(stack)}/${verb}`;
+
+// The history is read with each event of the swarm while it is expected to change.
+let isChanging = false;
+
+/**
+ * historyOf returns the history of a stack, once it has arrived. An older node has none.
+ * @param {string} stack
+ * @param {string} version changes when the history may have
+ * @returns {History | undefined}
+ */
+export function historyOf(stack, version) {
+  const { value } = fetched(stackPath(stack, 'releases'), isChanging ? Number(swarm.seen) : version);
+  isChanging = value?.Releases.at(-1)?.Outcome === 'deploying';
+  return value;
+}
+
+/**
+ * rollBack returns the button that takes a stack back to a release.
+ * @param {string} stack
+ * @param {History} history
+ * @param {number} to
+ */
+export const rollBack = (stack, history, to) => button('Roll back', () => {
+  // The node refuses this if another release has come since.
+  const request = { From: history.Releases.at(-1)?.Number, To: to };
+  openDialog('Roll back', stack, {
+    body: () => [
+      h('p', `Returns all services to release ${to}, with its images, files and secrets.`),
+      h('p.warning', 'The data in volumes stays as it is, and no job runs again. A migration is not undone.'),
+    ],
+    line: () => skep('stack', 'rollback', stack, String(to)),
+    run: async () => {
+      const { Warnings } = await call('POST', stackPath(stack, 'rollback'), request);
+      isChanging = true;
+      go(href('stacks', stack), Warnings);
+      changed();
+    },
+  });
+});
+
+/** @param {Release} r */
+const outcome = (r) => badge(r.Outcome, tones[r.Outcome]);
+
+/** @param {string} name */
+function linkTo(name) {
+  const service = sorted(swarm.services).find((s) => s.Name === name);
+  return service ? serviceLink(service) : h('span', name);
+}
+
+/**
+ * lastRelease shows the progress or the verdict of the last release, and what was changed since.
+ * @param {History} history
+ */
+export function lastRelease({ Releases, Since }) {
+  const r = Releases.at(-1);
+  if (!r) return null;
+  const steps = (r.Services ?? []).filter((step) => r.Outcome === 'deploying' && step.State && (step.Action !== 'keep' || step.Fails));
+  return [
+    h('.card.release', { 'aria-live': 'polite' },
+      h('p', h('b', `Release ${r.Number}`), r.Origin && ` (rollback to ${r.Origin})`, ' ', outcome(r), ' ', h('small', r.By && `by ${r.By}, `, when(new Date(r.Created)))),
+      steps.map((step) => h('p.step', { key: step.Name }, linkTo(step.Name), h(step.Fails ? 'span.reason' : 'span', step.State))),
+      failure(r.Error)),
+    Since && h('p.warning', `Changed by hand since release ${r.Number}: ${byHand(Since)}.`),
+  ];
+}
+
+/**
+ * changesOf says in a few words what a release has changed, as "skep stack history" does.
+ * @param {string} stack
+ * @param {Release} r
+ */
+function changesOf(stack, r) {
+  /** @param {string} name */
+  const short = (name) => (name.startsWith(`${stack}_`) ? name.slice(stack.length + 1) : name);
+  const names = (r.Services ?? []).filter((step) => step.Action in signs).map((step) => signs[step.Action] + short(step.Name)).join(', ');
+  if (!r.By) return r.Number === 1 ? 'the stack as it was found' : `changed by hand: ${names || 'a service was added or removed'}`;
+  return `${r.Origin ? `rollback to ${r.Origin}: ` : ''}${names || 'no service'}`;
+}
+
+/**
+ * @param {string} stack
+ * @param {History} history
+ */
+export function releaseTable(stack, history) {
+  const { Releases, NotStored } = history;
+  const none = NotStored ? `This swarm keeps none yet: ${NotStored}.` : 'None. "skep stack deploy" and the dashboard make them, "docker stack deploy" does not.';
+  /** @type {Record<string, (r: Release) => unknown>} */
+  const columns = {
+    Release: (r) => String(r.Number),
+    Created: (r) => when(new Date(r.Created)),
+    By: (r) => r.By,
+    Outcome: (r) => h('span', { title: r.Error }, outcome(r)),
+    Changes: (r) => changesOf(stack, r),
+    Actions: (r) => {
+      const control = r.Number !== Releases.at(-1)?.Number && r.Outcome === 'succeeded' && rollBack(stack, history, r.Number);
+      return control && h('.buttons', { role: 'group', 'aria-label': `Release ${r.Number}` }, control);
+    },
+  };
+  return section('Releases', table(Releases.map((r) => ({ id: r.Number, ...r })).reverse(), columns, none));
+}

@@ -1,0 +1,118 @@
+package dashboard_test
+
+import (
+	"bufio"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/e2e/nodetest"
+	"skep/store"
+	"skep/store/custody"
+	"skep/store/needs"
+	"skep/store/object"
+)
+
+// deployText deploys a file that refers to no other.
+func (b *browser) deployText(stack, file string) {
+	b.Helper()
+	b.open("Stacks")
+	b.press("button", "Deploy a stack")
+	b.fill("[name=name]", stack)
+	b.fill("[name=compose]", file)
+	b.press("button", "Preview")
+	b.press(".primary", "Deploy")
+	b.see("h1", stack)
+}
+
+// releases goes from the problem of a failed release to the one before.
+func (m *manager) releases(b *browser) {
+	m.state.Write(b, func(tx *store.Tx) {
+		for name, labels := range map[string]map[string]string{"early": nil, "spare": nil, custody.UsersAuthority: custody.KeptLabels()} {
+			spec := swarm.SecretSpec{Annotations: swarm.Annotations{Name: name, Labels: labels}, Data: []byte("x")}
+			tx.Create(&object.Secret{Secret: swarm.Secret{ID: "id-" + name, Spec: spec}})
+		}
+	})
+	b.deployText("app", "services: {web: {image: 'web:1', secrets: [early], deploy: {replicas: 0}}}\nsecrets: {early: {external: true}}")
+	b.see(".release", "Release 1 succeeded")
+	b.count(".heading button", 2) // there is nothing to roll back to
+	b.deployText("app", "services: {web: {image: 'web:2'}}")
+	b.see(".release", "Release 2 deploying")
+	b.see(".release .step", "app_web")
+	b.look("release-deploying")
+
+	m.expect(b, "GET /skep/stacks/app/releases", nil, `"Begun":true,"Outcome":"deploying"`)
+	m.state.Write(b, func(tx *store.Tx) {
+		r := object.Copy(tx.Base().LastRelease("app"))
+		r.Outcome, r.Error = object.Failed, "app_web: task: non-zero exit (1)"
+		tx.Update(r)
+	})
+	b.open("Secrets")
+	b.see("tr", "earlyrelease 1 of appa rollback of app_web", "the swarm, to sign the certificates of users")
+	b.see("[aria-label=spare] button", "Remove")
+	b.until("!%s", element("[aria-label=early] button, [aria-label="+custody.UsersAuthority+"] button", "Remove"))
+	b.look("secrets-kept")
+	b.open("Overview")
+	b.press(".problems a", "stack app: release 2 has failed")
+	b.see(".release .failure", "non-zero exit (1)")
+	b.look("release-failed")
+
+	// The confirmation is for the release that it was opened on.
+	b.press(".heading button", "Roll back")
+	b.see("dialog", "data in volumes stays", "no job runs again", "skep stack rollback app 1")
+	b.look("release-roll-back")
+	m.expect(b, "POST /skep/stacks/app/deploy", map[string]any{"Compose": "services: {web: {image: 'web:3', deploy: {replicas: 0}}}"}, `"Number":3`)
+	b.press("dialog .primary", "")
+	b.see("dialog .failure", "another release of stack app came first")
+	b.press("dialog button", "Cancel")
+	b.see(".release", "Release 3 succeeded")
+	b.press("[aria-label='Release 1'] button", "Roll back")
+	b.confirm()
+	b.see(".release", "Release 4 (rollback to 1) succeeded")
+	if image := must(m.state.Snapshot().Services.Find("app_web")).Spec.TaskTemplate.ContainerSpec.Image; image != "web:1" {
+		b.Errorf("the rollback has brought %s", image)
+	}
+}
+
+// openDashboard runs skep dashboard, and opens its address.
+func openDashboard(t *testing.T, skep *nodetest.CLI) *browser {
+	t.Helper()
+	gateway := skep.Command("dashboard")
+	out := bufio.NewReader(must(gateway.StdoutPipe()))
+	if err := gateway.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = gateway.Wait() }) // killed with the test's context
+	return newBrowser(t, strings.TrimSpace(must(out.ReadString('\n'))))
+}
+
+func TestCommand_DeploysToANodeWithoutReleases(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	needs.Root(t)
+	needs.Program(t, "chromium")
+	n := nodetest.New(t, nodetest.Released(t, "b7c84e69"), "older", nodetest.File)
+	n.Start(t)
+	defer n.Stop(t)
+	skep := n.CLI(t, nodetest.Binary(t))
+	_, _ = skep.Try("swarm", "init") // unless the node file has founded one
+	b := openDashboard(t, skep)
+	const file = "services: {web: {image: skep/hello, configs: [c]}}\nconfigs: {c: {content: text}}"
+	b.deployText("old", file)
+	b.see(".heading", "1/1")
+
+	b.do(chromedp.Reload())
+	b.press("button", "Deploy again")
+	b.fill("[name=compose]", strings.Replace(file, "configs: [c]", "configs: [c], deploy: {replicas: 3}", 1))
+	b.press("button", "Preview")
+	b.see(".change", "1 → 3")
+	skep.Run("service", "scale", "-d", "old_web=2")
+	b.press(".primary", "Deploy")
+	b.see(".failure", "changed since the preview")
+	b.press("button", "Preview")
+	b.see(".change", "2 → 3")
+	b.press(".primary", "Deploy")
+	b.see(".heading", "3/3")
+}
