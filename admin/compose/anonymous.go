@@ -111,12 +111,13 @@ func (r anonymous) nameVolume(s *types.ServiceConfig, target string) {
 		ofSwarm, local = r.Swarm.HasVolume(first)
 	}
 	_, exists := running(r.reader, s)
+	overlaps := r.overlaps(s)
 	switch wasAnonymous := exists && (had == nil || had.Source == ""); {
-	case Overlaps(s) && named:
+	case overlaps && named:
 		r.fail(at, "its data at %s is in volume %s, to which two containers would write with start-first or skep.pre-deploy: "+
 			"define that volume as external and mount it there, or mount a tmpfs there if the data may go", target, first)
 		return
-	case Overlaps(s):
+	case overlaps:
 		r.warn(at, emptied+", because the next container starts beside it", target)
 		return
 	case ofSwarm || local: // it was kept before, and gets that data back
@@ -147,6 +148,20 @@ func (r anonymous) nameVolume(s *types.ServiceConfig, target string) {
 	}
 	s.Volumes[mountAt(s, target)].Source = name
 	r.out.Notes = append(r.out.Notes, fmt.Sprintf("%s: the anonymous volume at %s is kept as %s", s.Name, target, strings.Replace(config.Name, perSlot, ".1", 1)))
+}
+
+// overlaps is [Overlaps], except for a service that is updated stop-first whatever its file says,
+// because it writes to a named volume that two of its tasks must not share.
+func (r anonymous) overlaps(s *types.ServiceConfig) bool {
+	isExclusive := func(v types.ServiceVolumeConfig) bool {
+		config, isNamed := r.out.Config.Volumes[v.Source]
+		isPlain := (config.Driver == "" || config.Driver == "local") && len(config.DriverOpts) == 0 && !config.External.External
+		isOfSwarm := isPlain || config.Driver == object.VolumeDriver && config.DriverOpts["shared"] != "true"
+		isAnonymous := strings.HasPrefix(v.Source, r.anonymousName(s, v.Target))
+		return isNamed && isOfSwarm && !v.ReadOnly && !isAnonymous
+	}
+	stopsFirst := HasOneTask(s) && s.Deploy.Labels[labelspec.PreDeploy] == "" && slices.ContainsFunc(s.Volumes, isExclusive)
+	return Overlaps(s) && !stopsFirst
 }
 
 // runningMount returns the mount that the service has at a path in the swarm, or nil, and whether

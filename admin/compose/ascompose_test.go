@@ -45,6 +45,7 @@ func TestLoad_RunsServicesAsComposeDoes(t *testing.T) {
 		{services: "a: {image: db, tmpfs: /data}", not: "anon"},
 		{services: "a: {image: db, deploy: {mode: replicated-job}}", not: "anon"},
 		{services: "a: {image: db, deploy: {update_config: {order: start-first}}}", want: "because the next container starts beside it", not: "s_a_anon"},
+		{services: "a: {image: db, volumes: ['rows:/rows'], deploy: {update_config: {order: start-first}}}}\nvolumes: {rows: {}", want: "s_a_anon.data", not: "starts beside it"},
 		{services: "a: {image: db}", running: runs("db"), want: "To keep its data", not: "s_a_anon"},
 		{services: "a: {image: db}", running: runs("db:old"), want: "what its present task has at /data is lost"},
 		{services: "local: {image: db}", want: "source: s_local_anon.data", not: "driver"},
