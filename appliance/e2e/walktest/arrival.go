@@ -50,6 +50,9 @@ func (p *project) shows(site string, c checkout, s stackService) error {
 			want[folder] = version
 		}
 	}
+	if p.adopted && s.mountAt("/public").Source == projectName+"_dir.public" {
+		delete(want, "public") // the previous release has not recorded whether tasks have written there
+	}
 	for _, machine := range slices.Repeat(p.names, 3) {
 		got, err := p.view(machine, site, "/")
 		if !got.has(want) || (err != nil) != (c.FaultOf(site) == answersErrors) {
@@ -59,7 +62,7 @@ func (p *project) shows(site string, c checkout, s stackService) error {
 	return nil
 }
 
-// checkNamedEdits wants a word about each edit that may stay behind: one in a folder that a task has
+// checkNamedEdits wants a word about each edit that may stay behind: one in a folder that a task may have
 // written to, or that a service has from a node.
 func (p *project) checkNamedEdits(a attempt) error {
 	last := p.last
@@ -67,24 +70,25 @@ func (p *project) checkNamedEdits(a attempt) error {
 	if err != nil {
 		return violated(arrives, "cannot look: %v", err)
 	}
-	logo := "logo.txt"
-	if state[a.FeedService].mountAt("/uploads").Type == "bind" {
-		logo = "./uploads"
-	}
 	for _, e := range []struct {
-		site, file, word string
-		was, is          int
+		site, service, folder, target, file string
+		edited                              bool
+		version                             int
 	}{
-		{site: "feed", file: "logo", word: logo, was: last.logo, is: a.logo},
-		{site: "web", file: "config", word: "./" + a.ConfigFolder, was: last.config, is: a.config},
-		{site: "web", file: "public", word: "./" + a.PublicFolder, was: last.public, is: a.public},
+		{site: "feed", service: a.FeedService, folder: "uploads", target: "/uploads", file: "logo", edited: last.logo != a.logo, version: a.logo},
+		{site: "web", service: "web", folder: a.ConfigFolder, target: "/config", file: "config", edited: last.config != a.config, version: a.config},
+		{site: "web", service: "web", folder: a.PublicFolder, target: "/public", file: "public", edited: last.public != a.public, version: a.public},
 	} {
-		if e.was == e.is {
+		if !e.edited {
 			continue
 		}
+		word := e.file + ".txt"
+		if state[e.service].mountAt(e.target).Type == "bind" {
+			word = "./" + e.folder
+		}
 		got, failed := p.view(p.names[0], e.site, "/")
-		if got[e.file] != strconv.Itoa(e.is) && !strings.Contains(a.out, e.word) {
-			return violated(arrives, "%s shows %v (error: %v), and the deploy has not named %s, which was edited", e.site, got, failed, e.word)
+		if got[e.file] != strconv.Itoa(e.version) && !strings.Contains(a.out, word) {
+			return violated(arrives, "%s shows %v (error: %v), and the deploy has not named %s, which was edited", e.site, got, failed, word)
 		}
 	}
 	return nil

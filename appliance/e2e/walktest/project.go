@@ -64,6 +64,8 @@ type project struct {
 	touched error
 	// rows and walRows are the numbers that the database has last acknowledged for its two volumes.
 	rows, walRows int
+	// walIsEmptied is set once a deploy has warned that it does not keep the second.
+	walIsEmptied bool
 	// upload is what feed has written to its folder. It is empty if that is unknown, or was given up.
 	upload string
 	// protection has the options that protected the database at the last look, and said what commands

@@ -132,7 +132,7 @@ func (p *project) order() (engine string, failed, lost error) {
 	if rows == 0 {
 		return "", errors.Join(errors.New("web stores no order"), err), nil
 	}
-	if rows <= p.rows || walRows <= p.walRows {
+	if rows <= p.rows || walRows <= p.walRows && !p.walIsEmptied {
 		return "", nil, violated(oneWriter, "its volume and its image's VOLUME had %d and %d rows, and with one more have %d and %d", p.rows, p.walRows, rows, walRows)
 	}
 	p.rows = rows
