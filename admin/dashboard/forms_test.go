@@ -36,7 +36,6 @@ func TestForms(t *testing.T) {
 		{"a viewer has no buttons", m.viewer},
 		{"remove", m.remove},
 		{"a changed secret is deployed", m.deploysChangedSecret},
-		{"a failed release is rolled back", m.releases},
 	} {
 		if !t.Failed() {
 			b.part(t, part.name, part.run)

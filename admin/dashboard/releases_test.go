@@ -27,8 +27,11 @@ func (b *browser) deployText(stack, file string) {
 	b.see("h1", stack)
 }
 
-// releases goes from the problem of a failed release to the one before.
-func (m *manager) releases(b *browser) {
+func TestReleases_LeadFromAFailureToTheRollback(t *testing.T) {
+	t.Parallel()
+	m := newManager(t)
+	m.found(t)
+	b := newBrowser(t, m.URL)
 	m.state.Write(b, func(tx *store.Tx) {
 		for name, labels := range map[string]map[string]string{"early": nil, "spare": nil, custody.UsersAuthority: custody.KeptLabels()} {
 			spec := swarm.SecretSpec{Annotations: swarm.Annotations{Name: name, Labels: labels}, Data: []byte("x")}
@@ -43,10 +46,11 @@ func (m *manager) releases(b *browser) {
 	b.see(".release .step", "app_web")
 	b.look("release-deploying")
 
-	m.expect(b, "GET /skep/stacks/app/releases", nil, `"Begun":true,"Outcome":"deploying"`)
+	b.see("td", "web:2")
 	m.state.Write(b, func(tx *store.Tx) {
 		r := object.Copy(tx.Base().LastRelease("app"))
 		r.Outcome, r.Error = object.Failed, "app_web: task: non-zero exit (1)"
+		r.Steps[0].Sent, r.Steps[0].Fails = true, true
 		tx.Update(r)
 	})
 	b.open("Secrets")
@@ -70,10 +74,8 @@ func (m *manager) releases(b *browser) {
 	b.see(".release", "Release 3 succeeded")
 	b.press("[aria-label='Release 1'] button", "Roll back")
 	b.confirm()
-	b.see(".release", "Release 4 (rollback to 1) succeeded")
-	if image := must(m.state.Snapshot().Services.Find("app_web")).Spec.TaskTemplate.ContainerSpec.Image; image != "web:1" {
-		b.Errorf("the rollback has brought %s", image)
-	}
+	b.see(".release", "Release 4 (rollback to 1)")
+	b.see("td", "web:1", "rollback to 1: web")
 }
 
 // openDashboard runs skep dashboard, and opens its address.

@@ -123,7 +123,7 @@ func (s *session) follow(ctx context.Context, own *runTask, look func(*store.Sna
 			if done, failure := look(ch.Snapshot, t); done {
 				return failure
 			}
-			if t.Status.Err != told && t.Status.Err != "" {
+			if t.Reason != object.ReasonNone && !t.Says(told) {
 				told = t.Status.Err
 				s.note(told)
 			}
