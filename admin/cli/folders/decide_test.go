@@ -2,6 +2,7 @@ package folders
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"os"
@@ -30,6 +31,8 @@ type world struct {
 	aIsDown bool
 	volumes []swarmVolume
 	running swarm.ContainerSpec
+	// image is that of the running service, if it is not web.
+	image string
 	// localOnA is the name of a local volume of the node a.
 	localOnA string
 	// secrets has the labels of the stack's secrets.
@@ -85,7 +88,7 @@ func (w world) plan(t *testing.T, text string) (*Plan, error) {
 	p.swarm = swarmFacts{
 		records: map[string]swarmVolume{}, secrets: map[string]swarm.Secret{}, allHaveVersions: !w.earlier, managersShare: !w.earlier,
 		nodes: []*node{a, {id: "B", name: "b", answered: true}}, volumes: w.volumes,
-		services: map[string]swarm.ServiceSpec{"s_web": {Annotations: swarm.Annotations{Labels: map[string]string{convert.LabelImage: "web"}}, TaskTemplate: swarm.TaskSpec{ContainerSpec: &w.running}}},
+		services: map[string]swarm.ServiceSpec{"s_web": {Annotations: swarm.Annotations{Labels: map[string]string{convert.LabelImage: cmp.Or(w.image, "web")}}, TaskTemplate: swarm.TaskSpec{ContainerSpec: &w.running}}},
 	}
 	for _, v := range w.volumes {
 		p.swarm.records[v.name] = v

@@ -63,7 +63,7 @@ func (p *Plan) formerMounts(s *types.ServiceConfig) (mounts []mounttypes.Mount) 
 	}
 	for _, name := range p.strangers() {
 		spec := p.swarm.services[name]
-		if spec.TaskTemplate.ContainerSpec == nil || repository(spec.Labels[convert.LabelImage]) != repository(s.Image) {
+		if spec.TaskTemplate.ContainerSpec == nil || !p.hasImageOf(s, name) {
 			continue
 		}
 		for _, was := range spec.TaskTemplate.ContainerSpec.Mounts {
@@ -73,6 +73,14 @@ func (p *Plan) formerMounts(s *types.ServiceConfig) (mounts []mounttypes.Mount) 
 		}
 	}
 	return mounts
+}
+
+// hasImageOf reports whether a service of the file has the image of a running one. An image that is built
+// without a name is called STACK-SERVICE, so it is renamed with its service.
+func (p *Plan) hasImageOf(s *types.ServiceConfig, running string) bool {
+	was, is := repository(p.swarm.services[running].Labels[convert.LabelImage]), repository(s.Image)
+	former := strings.TrimPrefix(running, p.Name+"_")
+	return was == is || strings.EqualFold(was, p.Name+"-"+former) && strings.EqualFold(is, p.Name+"-"+s.Name)
 }
 
 // repository returns the name of an image without tag and digest.
@@ -152,5 +160,22 @@ func (p dataCheck) instead(s *types.ServiceConfig, target string, before place) 
 		return fmt.Sprintf("would get %s there (a new volume takes over the folder that it stands for only in an admin's deployment, "+
 			"from a single node that is up and runs this version)", now)
 	}
+	if kept := p.swarm.records[before.volume].protection(); kept != "" && now.volume != before.volume {
+		return fmt.Sprintf("would get %s there, which does not inherit %s", now, kept)
+	}
 	return fmt.Sprintf("would get %s there", now)
+}
+
+// protection names the options that protect a volume's data, or returns "".
+func (v swarmVolume) protection() string {
+	hasBackups, hasCopies := v.options["backup"] != "", cmp.Or(v.options["copies"], "1") != "1"
+	switch {
+	case hasBackups && hasCopies:
+		return "the options backup and copies"
+	case hasBackups:
+		return "the option backup"
+	case hasCopies:
+		return "the option copies"
+	}
+	return ""
 }

@@ -167,3 +167,21 @@ func TestPlan_RefusesToPartAServiceFromItsData(t *testing.T) {
 		}
 	}
 }
+
+func TestPlan_KnowsARenamedServiceWhoseImageIsNamedAfterIt(t *testing.T) {
+	w := world{dir: newFolder(t)}.deployed(t, web("./init:/d"))
+	w.image = "s-web"
+	w.state.Version = "written"
+	if got := w.outcome(t, "services: {renamed: {image: s-renamed, volumes: [./data:/d]}}"); !strings.Contains(got, "renamed has its data at /d") {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestPlan_SaysThatProtectionStaysWithTheFormerVolume(t *testing.T) {
+	w := world{dir: newFolder(t), allowEmpty: true}.deployed(t, web("./init:/d"))
+	w.volumes[0].options = map[string]string{"backup": "offsite", "copies": "2"}
+	w.state.Version = "written"
+	if got := w.outcome(t, web("./data:/d")); !strings.Contains(got, "which does not inherit the options backup and copies") {
+		t.Errorf("got %s", got)
+	}
+}
