@@ -68,6 +68,8 @@ type project struct {
 	walIsEmptied bool
 	// upload is what feed has written to its folder. It is empty if that is unknown, or was given up.
 	upload string
+	// uploads has it for each name that the service has had.
+	uploads map[string]string
 	// protection has the options that protected the database at the last look, and said what commands
 	// have printed since.
 	protection []string
@@ -91,7 +93,7 @@ func (w *walk) walkProject() error {
 	if !ok {
 		return errors.New("the walk of a project needs real nodes: run make walk")
 	}
-	w.project = &project{walk: w, Workplaces: world, adopted: w.Script.Released, migrations: newMigrations(), edited: checkout{
+	w.project = &project{walk: w, Workplaces: world, adopted: w.Script.Released, migrations: newMigrations(), uploads: map[string]string{}, edited: checkout{
 		Reports: w.Dir,
 		names:   names{FeedService: "feed", ConfigFolder: "config", PublicFolder: "public", DataVolume: "data"},
 	}}

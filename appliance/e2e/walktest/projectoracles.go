@@ -109,6 +109,9 @@ func checkUpload(p *project) error {
 		return violated(keptData, "feed had the upload %q, and has %q (error: %v)", p.upload, upload, err)
 	}
 	p.upload = upload
+	if p.whole {
+		p.uploads[p.good().FeedService] = upload
+	}
 	return nil
 }
 

@@ -86,8 +86,8 @@ func (p *project) rollBack(to release, number ...string) error {
 	if r.exit != 0 {
 		return violated(comesBack, "the rollback has failed")
 	}
-	if strings.Contains(r.out, "/uploads") && to.FeedService != p.good().FeedService {
-		p.upload = "" // the earlier service had another folder, and the rollback has said so
+	if to.FeedService != p.good().FeedService {
+		p.upload = p.uploads[to.FeedService] // the service comes back with the data that it had
 	}
 	return p.cameBack(to.checkout)
 }
