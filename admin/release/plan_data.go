@@ -2,6 +2,7 @@ package release
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
@@ -25,9 +26,20 @@ func (p *planner) withPresentData(spec swarm.ServiceSpec) swarm.ServiceSpec {
 			// The folder has become that volume, so what is left at its path is older than the data.
 			p.Notes = append(p.Notes, spec.Name+" keeps volume "+present.Source+" at "+present.Target+", which has taken the place of "+mounts[i].Source)
 			mounts[i] = present
+			dropExclusions(&spec, &live.Spec)
 		default:
 			p.warn("service %s no longer mounts %s at %s: what it has written there stays behind", spec.Name, present.Source, present.Target)
 		}
 	}
 	return spec
+}
+
+// dropExclusions removes the constraints that have held a service on the nodes with its folder. The
+// volume may have moved since.
+func dropExclusions(spec, live *swarm.ServiceSpec) {
+	excludes := func(constraint string) bool { return strings.HasPrefix(constraint, "node.id!=") }
+	present := normal(*live).TaskTemplate.Placement.Constraints
+	if p := spec.TaskTemplate.Placement; p != nil {
+		p.Constraints = slices.DeleteFunc(p.Constraints, func(c string) bool { return excludes(c) && !slices.Contains(present, c) })
+	}
 }

@@ -114,7 +114,7 @@ func TestPlan_GivesANewSiteSafeUpdates(t *testing.T) {
 
 func TestPlan_RollsBackServicesAndNotData(t *testing.T) {
 	folder, volume := mount.Mount{Type: mount.TypeBind, Source: "/srv", Target: "/data"}, mount.Mount{Type: mount.TypeVolume, Source: "s_dir", Target: "/data"}
-	first := succeeded(1, specOf("db", "db:1", mounts(folder)), specOf("migrate", "app:1", job), specOf("gone", "1"), specOf("web", "1"))
+	first := succeeded(1, specOf("db", "db:1", mounts(folder), constraint("node.id!=other")), specOf("migrate", "app:1", job), specOf("gone", "1"), specOf("web", "1"))
 	second := []swarm.ServiceSpec{specOf("db", "db:1", mounts(volume)), specOf("migrate", "app:2", job), specOf("added", "1"), specOf("web", "1")}
 	now := stateOf(append(second, specOf("by-hand", "1"))...)
 	now.Service("s_web").UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackPaused}
