@@ -115,7 +115,7 @@ func TakeBack(s *object.Service, now time.Time) {
 	switch {
 	case s.Cron != nil: // a change does not run it anyway
 	case s.JobStatus != nil:
-		s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted, StartedAt: &now, CompletedAt: &now, Message: "rolled back with its stack, and not run again"}
+		s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted, StartedAt: &now, CompletedAt: &now, Message: "changed with its stack, and not run again"}
 	case s.PreviousSpec != nil:
 		s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: &now, Message: "rolled back with its stack"}
 	}

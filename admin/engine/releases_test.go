@@ -198,5 +198,8 @@ func TestDeploy_GivesANameItsFormerVersionBack(t *testing.T) {
 	if steps := deploy("one").Steps; steps[0].Action != api.StepKeep {
 		t.Errorf("the file of the release that runs changes %+v", steps)
 	}
-	w.do("POST /skep/stacks/s/deploy", api.StackRequest{Compose: "services: {web: {image: app}}", Digest: "of another plan"}, "has changed since the preview")
+	const withData = "services: {web: {image: app, volumes: ['%[1]s:/data'], deploy: {replicas: 0}}}\nvolumes: {%[1]s: {}}"
+	w.request("deploy", api.StackRequest{Compose: fmt.Sprintf(withData, "rows")})
+	w.do("POST /skep/stacks/s/deploy", api.StackRequest{Compose: fmt.Sprintf(withData, "renamed")}, "would start without its data")
+	w.do("POST /skep/stacks/s/deploy", api.StackRequest{Compose: fmt.Sprintf(withData, "rows"), Digest: "of another plan"}, "has changed since the preview")
 }

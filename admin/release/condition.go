@@ -40,6 +40,8 @@ type standing struct {
 	monitored bool
 	// fresh is set if a task runs that has started during the release.
 	fresh bool
+	// works is set while a job runs, and completed when a service has done its work.
+	works, completed bool
 }
 
 func blame(c condition, state string, culprits []Task) standing {
@@ -72,6 +74,7 @@ func (s State) standingOf(r *object.Release, step *object.ReleaseStep) standing 
 		return blame(failed, "its update is paused", whyUpdateFailed(t))
 	}
 	o.monitored = updateState(live) == swarm.UpdateStateUpdating || updateState(live) == swarm.UpdateStateRollbackStarted
+	o.works = live.JobStatus != nil && len(t.running) > 0 && o.condition == starting
 	o.fresh = slices.ContainsFunc(t.running, func(t Task) bool { return t.Version.Index > r.Since })
 	return o
 }
@@ -119,6 +122,7 @@ func (s State) byTasks(live *swarm.Service, t tally) standing {
 	lostSlot := lacksTasks && len(t.givenUp) > 0
 	unhealthy := withReason(current, object.ReasonUnhealthy, object.ReasonFailsRequests)
 	unplaceable := withReason(t.coming, object.ReasonUnplaceable)
+	delayed := withReason(t.coming, object.ReasonDelayed)
 	held := withReason(t.coming, object.ReasonHeld)
 	notServing := slices.Concat(withReason(t.coming, object.ReasonNotServing), withReason(current, object.ReasonNotServing, object.ReasonSilent))
 	isStarting := len(t.coming) > 0 || len(current) < len(t.running) || len(withReason(current, object.ReasonUnchecked)) > 0
@@ -137,10 +141,12 @@ func (s State) byTasks(live *swarm.Service, t tally) standing {
 		return blame(silent, "does not serve", notServing)
 	case len(held) > 0:
 		return standing{condition: waiting, state: held[0].Status.Err}
+	case len(delayed) > 0:
+		return standing{condition: starting, state: "pending: " + delayed[0].Status.Err}
 	case isStarting, lacksTasks, live.JobStatus != nil && len(current) > 0:
 		return standing{condition: starting, state: count}
 	case len(current) == 0 && len(t.completed) > 0:
-		return standing{state: "completed"}
+		return standing{state: "completed", completed: true}
 	}
 	return standing{state: count}
 }
@@ -153,7 +159,7 @@ func Works(r *object.Release, now State) bool {
 		if step.Unsent() {
 			return false
 		}
-		if step.Spec == nil {
+		if step.Spec == nil || step.Bystander {
 			continue
 		}
 		if now.standingOf(r, step).condition != settled {

@@ -29,7 +29,7 @@ func TestStandingOf_TellsFailingFromStarting(t *testing.T) {
 		{tasks: []string{"failed"}, condition: failing, state: "failed: error of t0"},
 		{tasks: []string{"complete", "complete", "complete", "ready"}, condition: failing, state: "keeps failing: its program ends with code 0"},
 		{tasks: []string{"pending unplaceable"}, condition: failing, state: "pending: error of t0"},
-		{tasks: []string{"pending delayed"}, condition: starting, state: "0/1 running"},
+		{tasks: []string{"pending delayed"}, condition: starting, state: "pending: error of t0"},
 		{tasks: []string{"running unhealthy"}, condition: failing, state: "unhealthy: error of t0"},
 		{tasks: []string{"old running", "starting not-serving"}, condition: silent, state: "does not serve: error of t1"},
 		{tasks: []string{"failed", "ready"}, update: swarm.UpdateStatePaused, condition: failed, state: "its update is paused: error of t0"},

@@ -69,9 +69,11 @@ func AsFound(stack string, last *object.Release, now State) *object.Release {
 	}
 	for _, spec := range inOrder(stack, specs) {
 		step := object.ReleaseStep{Name: spec.Name, Action: object.StepKeep, Spec: &spec, Sent: true}
-		if changedByHand(last, now.Service(spec.Name)) {
+		live := now.Service(spec.Name)
+		if changedByHand(last, live) {
 			step.Action = object.StepUpdate
 		}
+		step.Completed = now.standingOf(found, &step).completed
 		found.Steps = append(found.Steps, step)
 	}
 	for _, t := range now.Tasks {
@@ -99,7 +101,7 @@ func Repeats(last, next *object.Release) bool {
 
 // Previous returns the release that a rollback returns to by default: the last one that worked before the
 // present one. It is nil if there is none. history has the oldest first.
-func Previous(history []*object.Release) *object.Release {
+func Previous(history []*object.Release, now State) *object.Release {
 	if len(history) == 0 {
 		return nil
 	}
@@ -109,6 +111,13 @@ func Previous(history []*object.Release) *object.Release {
 	if present.Origin != 0 && present.Outcome == object.Succeeded {
 		before = present.Origin
 	}
+	// What has got another version in another way, as by docker stack deploy, is the present release. A scale is none.
+	if slices.ContainsFunc(now.Services, func(live swarm.Service) bool {
+		step := present.Step(live.Spec.Name)
+		return step != nil && changedByHand(present, &live) && !sameButForScale(live.Spec, *step.Spec)
+	}) {
+		before = present.Number + 1
+	}
 	for _, r := range slices.Backward(history) {
 		if r.Number < before && r.Outcome == object.Succeeded {
 			return r
@@ -117,10 +126,25 @@ func Previous(history []*object.Release) *object.Release {
 	return nil
 }
 
+// Whole returns a release of a history with the specs of the services that its file lacked and that ran
+// on, as far as earlier releases have them.
+func Whole(r *object.Release, history []*object.Release) *object.Release {
+	whole := *r
+	whole.Steps = slices.Clone(r.Steps)
+	for i, step := range r.Steps {
+		for _, earlier := range history {
+			if was := earlier.Step(step.Name); step.Action == object.StepLeave && earlier.Number < r.Number && was != nil && was.Spec != nil {
+				whole.Steps[i] = *was
+			}
+		}
+	}
+	return &whole
+}
+
 // Expired returns the releases that are no longer kept. The last one that worked stays, however many
 // have failed since.
 func Expired(history []*object.Release) []*object.Release {
-	way := Previous(history)
+	way := Previous(history, State{})
 	old := slices.Clone(history[:max(0, len(history)-Kept)])
 	return slices.DeleteFunc(old, func(r *object.Release) bool { return r == way })
 }

@@ -27,7 +27,7 @@ func TestPrevious_IsTheLastThatWorkedBeforeThePresent(t *testing.T) {
 		"ok ok bad ok<2": 1, "ok bad ok<1": 0, "ok ok bad bad<2": 2, "ok ok ok<1 bad": 3,
 	} {
 		got := uint64(0)
-		if r := Previous(historyOf(text)); r != nil {
+		if r := Previous(historyOf(text), State{}); r != nil {
 			got = r.Number
 		}
 		if got != want {
@@ -84,5 +84,23 @@ func TestAsFound_IsAWayBackOnlyIfItRuns(t *testing.T) {
 	now.setTasks("s_web", "failed", "ready")
 	if got := AsFound("s", nil, now).Outcome; got == object.Succeeded {
 		t.Errorf("a stack that fails: %s", got)
+	}
+}
+
+func TestPrevious_IsTheLastReleaseAfterAnotherVersionByHand(t *testing.T) {
+	history := []*object.Release{succeeded(1, specOf("web", "1")), succeeded(2, specOf("web", "2"))}
+	scaled := specOf("web", "2", func(s *swarm.ServiceSpec) { s.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(5))} })
+	if image, scale := Previous(history, stateOf(specOf("web", "3"))), Previous(history, stateOf(scaled)); image.Number != 2 || scale.Number != 1 {
+		t.Errorf("after another image: %d; after a scale: %d", image.Number, scale.Number)
+	}
+}
+
+func TestWhole_HasTheServicesThatRanOn(t *testing.T) {
+	first := succeeded(1, specOf("db", "1"), specOf("web", "1"))
+	second := plan(first, stateOf(specOf("db", "1"), specOf("web", "1")), specOf("db", "1")).Release
+	second.Number = 2
+	whole := Whole(second, []*object.Release{first, second, succeeded(3, specOf("web", "3"))})
+	if imageOf(whole.Step("s_web").Spec) != "1" || second.Step("s_web").Spec != nil {
+		t.Errorf("got %+v", whole.Steps)
 	}
 }

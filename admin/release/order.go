@@ -51,10 +51,11 @@ func holderOf(r *object.Release, step *object.ReleaseStep, all map[string]standi
 	for _, name := range waitsFor(r.Stack, step.Spec) {
 		o, isEarlier := all[name]
 		other := r.Step(name)
-		if !isEarlier || other.Spec == nil || !other.Changes() {
+		// A job that an earlier release has started may still run.
+		if !isEarlier || other.Spec == nil || !other.Changes() && !object.IsJob(other.Spec.Mode) {
 			continue
 		}
-		isOnItsWay := other.Sent || slices.Contains(due, other)
+		isOnItsWay := !other.Unsent() || slices.Contains(due, other)
 		needsItRunning := step.Action == object.StepUpdate && !r.AtOnce
 		if !isOnItsWay || needsItRunning && o.condition != settled {
 			return name

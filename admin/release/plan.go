@@ -74,8 +74,10 @@ func (p *planner) specs() (specs []swarm.ServiceSpec) {
 	if back := p.want.BackTo; back != nil {
 		p.Release.Origin = cmp.Or(back.Origin, back.Number)
 		p.Release.AtOnce = true // these services have run together before
-		for _, spec := range back.Specs() {
-			specs = append(specs, p.withPresentData(object.Copy(*spec)))
+		for i := range back.Steps {
+			if was := &back.Steps[i]; was.Spec != nil {
+				specs = append(specs, p.withPresentData(object.Copy(p.withoutRun(was))))
+			}
 		}
 		return specs
 	}
@@ -113,15 +115,13 @@ func (p *planner) add(spec swarm.ServiceSpec) {
 	step := object.ReleaseStep{Name: spec.Name, Action: object.StepCreate, Spec: &spec}
 	changes := api.DiffSpecs(nil, spec)
 	if live := p.now.Service(spec.Name); live != nil {
-		changes = p.changes(live, spec)
 		step.Action = object.StepUpdate
 		step.Before = digest(live.Spec)
-		if live.JobStatus != nil && !isScheduled(&spec) {
-			step.Run = live.JobStatus.JobIteration.Index + 1
-		}
+		changes = p.changes(&step, live)
 	}
 	if len(changes) == 0 {
 		step.Action = object.StepKeep
+		step.Bystander = p.isBystander(&step)
 	}
 	if why := p.now.lacksNode(&step); why != "" {
 		p.warn("service %s: %s. The release waits for a node, and stops no task until then", step.Name, why)
@@ -131,23 +131,30 @@ func (p *planner) add(spec swarm.ServiceSpec) {
 }
 
 // changes returns what the step for a service that exists changes.
-func (p *planner) changes(live *swarm.Service, spec swarm.ServiceSpec) []api.StackChange {
-	changes := Differences(live.Spec, spec)
+func (p *planner) changes(step *object.ReleaseStep, live *swarm.Service) []api.StackChange {
+	changes := Differences(live.Spec, *step.Spec)
 	goesBack := p.want.BackTo != nil
 	if len(changes) > 0 && !goesBack && changedByHand(p.last, live) {
-		p.warn("service %s was changed in another way since release %d, and now becomes what the file says", spec.Name, p.last.Number)
+		p.warn("service %s was changed in another way since release %d, and now becomes what the file says", step.Name, p.last.Number)
 	}
-	// A run that has failed is due again with each deploy, and holds back the services that wait for it.
-	needsRun := live.JobStatus != nil && !isScheduled(&spec) && (len(changes) > 0 || p.now.jobHasFailed(live))
 	switch {
-	case needsRun && goesBack:
-		return append(changes, api.StackChange{Field: "Job", To: "does not run again"})
-	case needsRun:
-		return append(changes, api.StackChange{Field: "Job", To: "runs again"})
+	case isRunByRelease(live) && !isScheduled(step.Spec):
+		return p.jobChanges(step, live, changes)
 	case len(changes) == 0 && goesBack && live.JobStatus == nil && isPaused(live):
 		return []api.StackChange{{Field: "Update", From: "paused", To: "goes on"}}
 	}
 	return changes
+}
+
+// isBystander reports whether an unchanged service fails already, and not because of the last deploy. Such a
+// service must not make a good release fail, and so be taken back.
+func (p *planner) isBystander(step *object.ReleaseStep) bool {
+	was := p.last.Step(step.Name)
+	isOfFailedDeploy := was != nil && p.last.Outcome != object.Succeeded && !was.Bystander && (was.Changes() || was.Fails)
+	if isOfFailedDeploy && p.want.BackTo == nil {
+		return false
+	}
+	return p.now.standingOf(&object.Release{}, step).condition >= failing
 }
 
 // warnOfVariables names the variables that the last release had and this one lacks. The file's default

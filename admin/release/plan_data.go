@@ -1,11 +1,14 @@
 package release
 
 import (
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/datapath"
 )
 
 // withPresentData returns the spec of an earlier release for a rollback, which never touches data.
@@ -16,18 +19,20 @@ func (p *planner) withPresentData(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	}
 	mounts := spec.TaskTemplate.ContainerSpec.Mounts
 	for _, present := range live.Spec.TaskTemplate.ContainerSpec.Mounts {
-		if !holdsData(present) || present.Source == "" {
+		if present.Type == mount.TypeTmpfs || present.Source == "" {
 			continue
 		}
 		i := slices.IndexFunc(mounts, func(m mount.Mount) bool { return m.Target == present.Target })
 		switch {
 		case i >= 0 && mounts[i].Source == present.Source:
+		case i >= 0 && mounts[i].Type == mount.TypeBind && present.Type == mount.TypeVolume && p.now.Unfilled[present.Source]:
+			// The folder was to become that volume, and still has the data.
 		case i >= 0 && mounts[i].Type == mount.TypeBind && present.Type == mount.TypeVolume:
 			// The folder has become that volume, so what is left at its path is older than the data.
 			p.Notes = append(p.Notes, spec.Name+" keeps volume "+present.Source+" at "+present.Target+", which has taken the place of "+mounts[i].Source)
 			mounts[i] = present
 			dropExclusions(&spec, &live.Spec)
-		default:
+		case holdsData(present):
 			p.warn("service %s no longer mounts %s at %s: what it has written there stays behind", spec.Name, present.Source, present.Target)
 		}
 	}
@@ -42,4 +47,18 @@ func dropExclusions(spec, live *swarm.ServiceSpec) {
 	if p := spec.TaskTemplate.Placement; p != nil {
 		p.Constraints = slices.DeleteFunc(p.Constraints, func(c string) bool { return excludes(c) && !slices.Contains(present, c) })
 	}
+}
+
+// LeftBehind returns the mounts that a service writes its data to, and that a new spec no longer has in their places.
+func LeftBehind(live, spec *swarm.ServiceSpec) []mount.Mount {
+	if live.TaskTemplate.ContainerSpec == nil || spec.TaskTemplate.ContainerSpec == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(live.TaskTemplate.ContainerSpec.Mounts), func(was mount.Mount) bool {
+		hasData := holdsData(was) && was.Source != "" && (was.Type == mount.TypeVolume || datapath.Is(was.Source))
+		stays := slices.ContainsFunc(spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool {
+			return m.Source == was.Source && path.Clean(m.Target) == path.Clean(was.Target)
+		})
+		return !hasData || stays
+	})
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -100,7 +102,10 @@ func TestPlan_GivesANewSiteSafeUpdates(t *testing.T) {
 			s.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStopFirst}
 		}}},
 		"a site that runs without": {running: []swarm.ServiceSpec{specOf("web", "1", route)}, options: []option{route}, want: "stop-first pause stop-first"},
-		"a site that has them":     {running: []swarm.ServiceSpec{safe}, options: []option{route}, want: "start-first rollback start-first"},
+		"a site that has them":     {running: []swarm.ServiceSpec{safe}, options: []option{route}, want: "start-first rollback start-first", isSaid: true},
+		"no room for two": {want: "stop-first pause stop-first", options: []option{route, func(s *swarm.ServiceSpec) {
+			s.TaskTemplate.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{MemoryBytes: 600}}
+		}}},
 		"a site that gets a mount": {running: []swarm.ServiceSpec{safe}, options: []option{route, mounts(data)}, want: "stop-first pause stop-first"},
 	} {
 		p := plan(nil, stateOf(tt.running...), specOf("web", "2", tt.options...))
@@ -130,5 +135,57 @@ func TestPlan_RollsBackServicesAndNotData(t *testing.T) {
 	}
 	if first.Step("s_db").Spec.TaskTemplate.ContainerSpec.Mounts[0] != folder {
 		t.Error("the plan has changed a stored release")
+	}
+}
+
+func TestPlan_RunsAJobOncePerWork(t *testing.T) {
+	bind := mounts(mount.Mount{Type: mount.TypeBind, Source: "/srv/migrations", Target: "/m"})
+	summed := func(s *swarm.ServiceSpec) {
+		s.TaskTemplate.ContainerSpec.Labels = map[string]string{labelspec.JobInputs: "1"}
+	}
+	relabel := func(s *swarm.ServiceSpec) { s.Labels["other"] = "label" }
+	db := func(volume string) swarm.ServiceSpec {
+		return specOf("db", "1", mounts(mount.Mount{Type: mount.TypeVolume, Source: volume, Target: "/data"}))
+	}
+	for name, tt := range map[string]struct {
+		was, is      []option
+		volume, want string
+	}{
+		"unchanged":                {volume: "rows"},
+		"a label of its service":   {volume: "rows", is: []option{relabel}, want: "does not run again"},
+		"a folder of the node":     {volume: "rows", was: []option{bind}, is: []option{bind}, want: "runs again"},
+		"a folder that has a sum":  {volume: "rows", was: []option{bind, summed}, is: []option{bind, summed}},
+		"a database that is empty": {volume: "other", want: "runs again"},
+	} {
+		before := []swarm.ServiceSpec{db("rows"), specOf("job", "1", append(tt.was, job, after("db"))...)}
+		changes := plan(succeeded(1, before...), stateOf(before...), db(tt.volume), specOf("job", "1", append(tt.is, job, after("db"))...)).Changes["s_job"]
+		if got := append([]api.StackChange{{}}, changes...); got[len(changes)].To != tt.want {
+			t.Errorf("%s: got %v, want %q", name, changes, tt.want)
+		}
+	}
+}
+
+func TestPlan_DoesNotRepeatAMigrationAfterItsRollback(t *testing.T) {
+	one, two := specOf("job", "1", job), specOf("job", "2", job)
+	now := stateOf(two)
+	back := Plan(succeeded(2, two), Wanted{Stack: "s", BackTo: succeeded(1, one)}, now).Release
+	now.put(one)
+	now.setTasks("s_job")
+	now.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted}
+	if !plan(back, now, two).Release.Steps[0].Skips || plan(back, now, specOf("job", "3", job)).Release.Steps[0].Skips {
+		t.Error("the migration that has run runs again, or a new one does not")
+	}
+}
+
+func TestPlan_ARollbackNeitherRunsASetupNorTakesAnUnfilledVolume(t *testing.T) {
+	folder, volume := mount.Mount{Type: mount.TypeBind, Source: "/srv", Target: "/data"}, mount.Mount{Type: mount.TypeVolume, Source: "s_dir", Target: "/data"}
+	first := succeeded(1, specOf("db", "1", mounts(folder)), specOf("setup", "1"))
+	first.Step("s_setup").Completed = true
+	second := []swarm.ServiceSpec{specOf("db", "1", mounts(volume)), specOf("setup", "2")}
+	now := stateOf(second...)
+	now.setTasks("s_setup", "complete")
+	now.Unfilled = map[string]bool{"s_dir": true}
+	if got := actions(Plan(succeeded(2, second...), Wanted{Stack: "s", BackTo: first}, now).Release); got != "update db, keep setup" {
+		t.Errorf("got %s", got)
 	}
 }

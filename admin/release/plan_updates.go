@@ -17,7 +17,7 @@ import (
 func (p *planner) withSafeUpdates(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	routes, _ := httpspec.Parse(spec.Labels) // the swarm refuses wrong labels
 	own := cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{Parallelism: 1})
-	if len(routes) == 0 || !canOverlap(&spec) {
+	if len(routes) == 0 || !canOverlap(&spec) || !p.hasRoomForTwo(&spec) {
 		return spec
 	}
 	live := p.now.Service(spec.Name)
@@ -38,10 +38,19 @@ func (p *planner) withSafeUpdates(spec swarm.ServiceSpec) swarm.ServiceSpec {
 		spec.UpdateConfig = own
 		chosen = append(chosen, "goes back if it fails")
 	}
-	if live == nil && len(chosen) > 0 {
+	if len(chosen) > 0 {
 		p.Notes = append(p.Notes, spec.Name+" has a route and writes to no mount, so an update "+and(chosen)+" (deploy.update_config changes that)")
 	}
 	return spec
+}
+
+// hasRoomForTwo reports whether some node is large enough for the reservations of two tasks.
+func (p *planner) hasRoomForTwo(spec *swarm.ServiceSpec) bool {
+	reserved := normal(*spec).TaskTemplate.Resources.Reservations
+	return reserved == nil || slices.ContainsFunc(p.now.Nodes, func(n swarm.Node) bool {
+		has := n.Description.Resources
+		return reserved.NanoCPUs <= has.NanoCPUs/2 && reserved.MemoryBytes <= has.MemoryBytes/2
+	})
 }
 
 // canOverlap reports whether a second task of a slot can run beside the first: a task holds nothing

@@ -40,7 +40,7 @@ func job(s *swarm.ServiceSpec) {
 // stateOf returns a swarm of the node n1 in which each service has a task that runs, or has completed.
 func stateOf(specs ...swarm.ServiceSpec) State {
 	node := swarm.Node{Spec: swarm.NodeSpec{Availability: swarm.NodeAvailabilityActive}, Status: swarm.NodeStatus{State: swarm.NodeStateReady}}
-	node.Description.Hostname = "n1"
+	node.Description.Hostname, node.Description.Resources.MemoryBytes = "n1", 1000
 	s := State{Nodes: []swarm.Node{node}}
 	for _, spec := range specs {
 		s.put(spec)

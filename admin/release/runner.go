@@ -87,7 +87,7 @@ func (u *run) round(ctx context.Context) (hasSent bool, _ error) {
 		return false, nil
 	}
 	all, due := state.standings(r)
-	if len(due) > 0 && !isReplaced(all) {
+	if len(due) > 0 && !isLost(r, all) {
 		return u.sendAll(ctx, due, all, state)
 	}
 	u.troubleSince = time.Time{}
@@ -100,9 +100,10 @@ func (u *run) round(ctx context.Context) (hasSent bool, _ error) {
 	return false, nil
 }
 
-func isReplaced(all map[string]standing) bool {
-	for name := range all {
-		if all[name].condition == replaced {
+// isLost reports whether a release can no longer succeed, so that it should change nothing more.
+func isLost(r *object.Release, all map[string]standing) bool {
+	for name, o := range all {
+		if o.condition == replaced || o.condition == failed && r.Step(name).Changes() {
 			return true
 		}
 	}
@@ -149,6 +150,7 @@ func (u *run) isHopeless(err error) bool {
 func note(r *object.Release, all map[string]standing) {
 	for name, o := range all {
 		r.Step(name).State = o.state
+		r.Step(name).Completed = o.completed
 	}
 }
 
@@ -156,12 +158,14 @@ func note(r *object.Release, all map[string]standing) {
 func end(r *object.Release, outcome object.Outcome, all map[string]standing) {
 	r.Outcome, r.Begun, r.Ended = outcome, true, time.Now()
 	r.Atomic = r.Atomic && outcome == object.Failed
+	onlyWait := !anyOf(all, func(o standing) bool { return o.condition > waiting })
 	var lines []string
 	for i := range r.Steps {
 		step := &r.Steps[i]
 		o := all[step.Name]
+		isToBlame := outcome == object.Failed && (o.condition >= silent || o.condition == waiting && onlyWait)
 		switch {
-		case o.condition == replaced, o.condition >= silent && outcome == object.Failed:
+		case o.condition == replaced, isToBlame, step.Bystander && o.condition >= failing:
 			step.Fails, step.Task = true, o.culprit
 			lines = append(lines, fmt.Sprintf("service %s: %s", step.Name, o.state))
 		case step.Unsent():

@@ -14,6 +14,9 @@ import (
 	"skep/store/object"
 )
 
+// long is longer than all limits of a verdict.
+const long = 2 * slowStart
+
 // fakeSwarm takes the requests of a runner in simulated time.
 type fakeSwarm struct {
 	State
@@ -84,7 +87,7 @@ func TestRun_SendsEachStepOnceAndInOrder(t *testing.T) {
 		least, longest time.Duration
 	}{
 		"all is well":      {sent: "db migrate app", outcome: object.Succeeded, least: calm, longest: calm + time.Second},
-		"a long migration": {swarm: fakeSwarm{after: only("s_migrate", time.Hour, "running")}, sent: "db migrate app", outcome: object.Succeeded, least: time.Hour, longest: 2 * time.Hour},
+		"a long migration": {swarm: fakeSwarm{after: only("s_migrate", long, "running")}, sent: "db migrate app", outcome: object.Succeeded, least: long, longest: 2 * long},
 		"a failed migration": {
 			swarm: fakeSwarm{after: only("s_migrate", 0, "failed")},
 			sent:  "db migrate", outcome: object.Failed, why: "service s_migrate: failed", longest: time.Second,
@@ -100,6 +103,10 @@ func TestRun_SendsEachStepOnceAndInOrder(t *testing.T) {
 		"a server that never listens": {
 			swarm: fakeSwarm{after: only("s_app", 0, "old running", "starting not-serving")},
 			sent:  "db migrate app", outcome: object.Failed, why: "service s_app: does not serve", least: slowStart, longest: slowStart + time.Second,
+		},
+		"a wait for a service that never comes": {
+			swarm: fakeSwarm{after: only("s_app", 0, "old running", "ready held")},
+			sent:  "db migrate app", outcome: object.Failed, why: "service s_app: error of t1", least: slowStart, longest: slowStart + time.Second,
 		},
 		"no node for the database": {
 			more:    []option{constraint("node.hostname==n9")},
@@ -166,15 +173,68 @@ func TestRun_GoesOnWhereAnotherRunnerWasLost(t *testing.T) {
 func TestRun_JudgesAnUnchangedStackAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeSwarm{State: stateOf(shop("1")...)}
+		last := succeeded(1, shop("1")...)
 		for _, want := range []object.Outcome{object.Succeeded, object.Failed} {
-			if err := f.runner().Run(t.Context(), plan(nil, f.State, shop("1")...).Release); err != nil {
-				t.Fatal(err)
-			}
+			f.run(t, plan(last, f.State, shop("1")...))
 			if len(f.sent) > 0 || f.saved.Outcome != want || time.Since(f.began) > 0 {
 				t.Errorf("sent %q, and ended as %s after %v", f.sent, f.saved.Outcome, time.Since(f.began))
 			}
+			last.Outcome = object.Failed
 			f.setTasks("s_app", "old running", "failed")
 			f.Service("s_app").UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+		}
+	})
+}
+
+func (f *fakeSwarm) run(t *testing.T, p Planned) {
+	t.Helper()
+	if err := f.runner().Run(t.Context(), p.Release); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func neverRestarted(s *swarm.ServiceSpec) {
+	s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+}
+
+func TestRun_NamesABystanderAndSucceeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		report := specOf("report", "1", neverRestarted)
+		f := &fakeSwarm{State: stateOf(report, specOf("web", "1"))}
+		f.setTasks("s_report", "failed")
+		f.run(t, plan(succeeded(1, report, specOf("web", "1")), f.State, report, specOf("web", "2")))
+		if f.saved.Outcome != object.Succeeded || !strings.HasPrefix(f.saved.Error, "service s_report: failed") {
+			t.Errorf("ended as %s: %s", f.saved.Outcome, f.saved.Error)
+		}
+	})
+}
+
+func TestRun_LetsAMigrationEndBeforeItFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fakeSwarm{State: stateOf(shop("1")...), after: func(service string, since time.Duration) []string {
+			return append(only("s_migrate", long, "running")(service, since), only("s_side", 0, "failed")(service, since)...)
+		}}
+		f.run(t, plan(nil, f.State, append(shop("2"), specOf("side", "1", neverRestarted))...))
+		if f.saved.Outcome != object.Failed || strings.Join(f.sent, " ") != "db side" {
+			t.Errorf("before the migration: sent %q, and ended as %s", f.sent, f.saved.Outcome)
+		}
+		f.State, f.sent = stateOf(shop("1")...), nil
+		f.run(t, plan(nil, f.State, shop("1")[0], shop("2")[1], shop("2")[2], specOf("side", "1", neverRestarted)))
+		if took := time.Since(f.began); f.saved.Outcome != object.Failed || strings.Join(f.sent, " ") != "migrate side" || took < long {
+			t.Errorf("during it: sent %q, and ended as %s after %v", f.sent, f.saved.Outcome, took)
+		}
+	})
+}
+
+func TestRun_WaitsForTheMigrationOfAnEarlierRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fakeSwarm{State: stateOf(shop("1")...), after: only("s_migrate", 0, "running")}
+		f.setTasks("s_migrate", "running")
+		ctx, cancel := context.WithTimeout(t.Context(), long)
+		defer cancel()
+		err := f.runner().Run(ctx, plan(nil, f.State, shop("1")[0], shop("1")[1], shop("2")[2]).Release)
+		if !errors.Is(err, context.DeadlineExceeded) || len(f.sent) > 0 {
+			t.Errorf("sent %q, and ended with %v", f.sent, err)
 		}
 	})
 }

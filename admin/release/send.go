@@ -41,12 +41,12 @@ type sendingKey struct{}
 
 // Sending marks the context of the requests that the leader makes for a stored release. They stay within
 // its process, so no client can set the mark.
-func Sending(ctx context.Context, r *object.Release) context.Context {
-	return context.WithValue(ctx, sendingKey{}, r.Origin != 0)
+func Sending(ctx context.Context, r *object.Release, step *object.ReleaseStep) context.Context {
+	return context.WithValue(ctx, sendingKey{}, r.Origin != 0 || step.Skips)
 }
 
 // IsSent reports whether a request is one of a stored release, whose images are pinned already, and
-// whether that release is a rollback.
+// whether it is to run no job, as in a rollback.
 func IsSent(ctx context.Context) (ofRelease, goesBack bool) {
 	goesBack, ofRelease = ctx.Value(sendingKey{}).(bool)
 	return ofRelease, goesBack

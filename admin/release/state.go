@@ -19,6 +19,8 @@ type State struct {
 	Services []swarm.Service
 	Tasks    []Task
 	Nodes    []swarm.Node
+	// Unfilled has the names of the volumes that wait for their first files.
+	Unfilled map[string]bool
 	// Variables are those that the stack was last deployed with, or nil.
 	Variables *object.StackVariables
 }

@@ -1,6 +1,7 @@
 package release
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -19,29 +20,33 @@ const (
 
 // verdict decides when a release has its outcome. It has only timers, which a new leader begins anew.
 type verdict struct {
-	// failingSince is by service. A task that keeps crashing runs now and then, so that does not take
-	// the time back. silentSince is taken back by each task that serves.
-	failingSince, silentSince map[string]time.Time
-	// busy is when a service was last seen on its way.
-	busy time.Time
+	// failing is by service. A task that keeps crashing runs now and then, so only a longer time
+	// without a failure ends such a span. silentSince is taken back by each task that serves.
+	failing     map[string]span
+	silentSince map[string]time.Time
+	// busy is when a service was last seen on its way, and moving when one was doing more than to wait.
+	busy, moving time.Time
 }
 
+type span struct{ first, last time.Time }
+
 func newVerdict(now time.Time) *verdict {
-	return &verdict{failingSince: map[string]time.Time{}, silentSince: map[string]time.Time{}, busy: now}
+	return &verdict{failing: map[string]span{}, silentSince: map[string]time.Time{}, busy: now, moving: now}
 }
 
 // outcome returns that of a release whose steps stand as all says, by their names.
 func (v *verdict) outcome(r *object.Release, all map[string]standing, now time.Time) object.Outcome {
+	all = maps.Clone(all)
+	maps.DeleteFunc(all, func(name string, o standing) bool { return r.Step(name).Bystander && o.condition != replaced })
 	some := func(conditions ...condition) bool {
-		for _, o := range all {
-			if slices.Contains(conditions, o.condition) {
-				return true
-			}
-		}
-		return false
+		return anyOf(all, func(o standing) bool { return slices.Contains(conditions, o.condition) })
 	}
-	hasFailed, isMonitored, isFresh := false, false, r.Retry
 	othersStart := some(starting, silent)
+	if othersStart || !some(waiting) {
+		v.moving = now
+	}
+	// What the services wait for is not of this release, or it would be on its way.
+	hasFailed := now.Sub(v.moving) >= slowStart
 	for name, o := range all {
 		step := r.Step(name)
 		// A service that the release has not touched does not cut the changes of the others short.
@@ -49,30 +54,38 @@ func (v *verdict) outcome(r *object.Release, all map[string]standing, now time.T
 		isOverdue := v.hasFailedTooLong(name, o, othersStart, now)
 		isTooSlow := v.isSilentTooLong(step, o, now)
 		hasFailed = hasFailed || isFinal || isOverdue || isTooSlow
-		isMonitored = isMonitored || o.monitored
-		isFresh = isFresh || o.fresh
 	}
+	isFresh := r.Retry || anyOf(all, func(o standing) bool { return o.fresh })
 	switch {
 	case some(replaced):
 		return object.Superseded
+	case hasFailed && anyOf(all, func(o standing) bool { return o.works }): // a rollback would stop a migration halfway
 	case hasFailed:
 		return object.Failed
 	case some(waiting, starting, silent, failing):
 		v.busy = now
-	case !isMonitored && (!isFresh || now.Sub(v.busy) >= calm):
+	case anyOf(all, func(o standing) bool { return o.monitored }):
+	case !isFresh || now.Sub(v.busy) >= calm:
 		return object.Succeeded
 	}
 	return object.Deploying
+}
+
+func anyOf(all map[string]standing, is func(standing) bool) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(all)), is)
 }
 
 func (v *verdict) hasFailedTooLong(name string, o standing, othersStart bool, now time.Time) bool {
 	if o.condition != failing {
 		return false
 	}
-	if _, seen := v.failingSince[name]; !seen || othersStart {
-		v.failingSince[name] = now
+	s, seen := v.failing[name]
+	if hasRecovered := now.Sub(s.last) > 2*calm; !seen || othersStart || hasRecovered {
+		s.first = now
 	}
-	return now.Sub(v.failingSince[name]) >= patience
+	s.last = now
+	v.failing[name] = s
+	return now.Sub(s.first) >= patience
 }
 
 func (v *verdict) isSilentTooLong(step *object.ReleaseStep, o standing, now time.Time) bool {

@@ -84,6 +84,8 @@ const (
 	Files = "skep.files"
 	// Versions lists the version of the folder that each volume is to have, unless a task has written to it.
 	Versions = "skep.folder-versions"
+	// JobInputs is a sum of the project's files that a job mounts from its node, so that it runs again when they change.
+	JobInputs = "skep.job-inputs"
 	// GenericResources lists the named resources that the container has: kind=name,kind=name.
 	GenericResources = "skep.generic-resources"
 	// BuildStep is on a container that runs a step of a build.

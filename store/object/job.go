@@ -71,7 +71,7 @@ func (t *Task) ShownDesiredState() swarm.TaskState {
 	return t.DesiredState
 }
 
-// RunSkipped reports whether a job has got its spec from the rollback of a stack, which runs no job.
+// RunSkipped reports whether a job has got its spec from a release that does not run it, such as a rollback.
 // It has no tasks until its next update, and counts as completed. A job has no other rollback status.
 func RunSkipped(s *swarm.Service) bool {
 	return s.JobStatus != nil && s.UpdateStatus != nil && s.UpdateStatus.State == swarm.UpdateStateRollbackCompleted

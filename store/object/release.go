@@ -43,7 +43,7 @@ type Release struct {
 	// Begun is set once all steps that wait for nothing are sent.
 	Begun   bool
 	Outcome Outcome
-	// Error says why the release has not succeeded.
+	// Error says why the release has not succeeded, or which bystanders still fail.
 	Error string
 	Ended time.Time
 }
@@ -73,7 +73,15 @@ type ReleaseStep struct {
 	// next. With them a new leader knows whether the step has arrived.
 	Before string
 	Run    uint64
-	Sent   bool
+	// Skips changes a job without running it. Done is a digest of the work of its last run before the
+	// release, if that has completed.
+	Skips bool
+	Done  string
+	// Bystander is set for an unchanged service that was failing before, through no fault of a release.
+	Bystander bool
+	Sent      bool
+	// Completed is set if the service has done its work and ended.
+	Completed bool
 	// State says how the service is doing, for people. If Fails is set, Task may name the task
 	// whose log says why.
 	State string

@@ -36,6 +36,9 @@ func (p *Plan) rewrite() {
 		p.rewriteService(&c.Services[i])
 		versioner{p}.addVersions(&c.Services[i])
 		sharer{p}.addPartners(&c.Services[i], sharings)
+		if p.swarm.allHaveVersions {
+			addJobInputs(&c.Services[i], p.mounts)
+		}
 	}
 	reporter{p}.rewriteWarnings()
 }

@@ -45,6 +45,8 @@ func (f *follower) report(ctx context.Context, r api.Release) error {
 	}
 	why := printableLines(r.Error)
 	switch {
+	case r.Outcome == object.Succeeded && why != "":
+		return fmt.Errorf("stack %s is deployed, but does not run as it should. These services are unchanged, and were failing before:\n%s", f.stack, why)
 	case r.Outcome == object.Succeeded:
 		return nil
 	case r.Outcome == object.Superseded:

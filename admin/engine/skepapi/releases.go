@@ -15,7 +15,7 @@ func failedReleases(s *store.Snapshot) (all []problems.FailedRelease) {
 			continue
 		}
 		failed := problems.FailedRelease{Release: r}
-		if previous := release.Previous(s.History(r.Stack)); previous != nil {
+		if previous := release.Previous(s.History(r.Stack), release.State{}); previous != nil {
 			failed.Previous = previous.Number
 		}
 		all = append(all, failed)

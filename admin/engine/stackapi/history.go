@@ -38,11 +38,12 @@ func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 	for _, each := range releases {
 		history.Releases = append(history.Releases, release.View(each))
 	}
-	if previous := release.Previous(releases); previous != nil {
+	now := swarmstate.Stack(s, name)
+	if previous := release.Previous(releases, now); previous != nil {
 		history.Previous = previous.Number
 	}
 	if len(releases) > 0 {
-		history.Since = release.ByHand(releases[len(releases)-1], swarmstate.Stack(s, name))
+		history.Since = release.ByHand(releases[len(releases)-1], now)
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, history)
 }

@@ -136,7 +136,7 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 			if present(s.Snapshot(), r) == nil {
 				return errOver
 			}
-			ctx = asAuthor(release.Sending(ctx, r), r, step.Restricted && r.Origin != 0)
+			ctx = asAuthor(release.Sending(ctx, r, step), r, step.Restricted && r.Origin != 0)
 			_, refused := release.Send(ctx, self, step, now) // the plan has had the warnings
 			return refused
 		},

@@ -28,6 +28,7 @@ func (a *API) rollBack(ctx context.Context, stack string, req api.RollbackReques
 	if err != nil {
 		return reply, err
 	}
+	back = release.Whole(back, s.History(stack))
 	plan, err := a.Services.PlanStack(ctx, release.Wanted{Stack: stack, BackTo: back}, api.StackObjects{}, api.ReleaseRequest{})
 	if err != nil {
 		return reply, fmt.Errorf("nothing is rolled back to release %d: %w", back.Number, err)
@@ -59,7 +60,7 @@ func targetOf(s *store.Snapshot, stack string, req api.RollbackRequest) (*object
 		return nil, errOvertaken(stack)
 	}
 	if req.To == 0 {
-		if previous := release.Previous(history); previous != nil {
+		if previous := release.Previous(history, swarmstate.Stack(s, stack)); previous != nil {
 			return previous, nil
 		}
 		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "stack %s has no earlier release that worked: skep stack history %[1]s shows those that you can name", stack)

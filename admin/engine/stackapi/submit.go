@@ -131,7 +131,7 @@ func (a *API) sendNow(ctx context.Context, self client.APIClient, reply api.Rele
 			return swarmstate.Stack(s, r.Stack), nil
 		},
 		Send: func(ctx context.Context, step *object.ReleaseStep, now release.State) error {
-			_, err := release.Send(release.Sending(ctx, r), self, step, now) // the plan has had the warnings
+			_, err := release.Send(release.Sending(ctx, r, step), self, step, now) // the plan has had the warnings
 			return err
 		},
 		Save: func(context.Context, *object.Release) error { return nil },

@@ -30,7 +30,7 @@ func known() map[string]place {
 	all := map[string]place{
 		labelspec.Maintenance: onNode, labelspec.Files: onContainer, labelspec.Rotate: onPayload,
 		labelspec.Format: bySkep, labelspec.UnconfirmedImage: bySkep, labelspec.GenericResources: bySkep, labelspec.BuildStep: bySkep,
-		labelspec.Former: bySkep, labelspec.SharedWith: onService, labelspec.Versions: onContainer,
+		labelspec.Former: bySkep, labelspec.SharedWith: onService, labelspec.Versions: onContainer, labelspec.JobInputs: onContainer,
 		labelspec.FilesSum: onPayload, labelspec.FilesAsked: onPayload,
 	}
 	for _, label := range []string{

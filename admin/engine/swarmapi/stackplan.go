@@ -63,6 +63,11 @@ func (a *API) PlanFile(ctx context.Context, name string, req api.StackRequest) (
 	if len(wanted.Services) == 0 { // files are missing
 		return wanted, api.StackPlan{StackNotes: wanted.StackNotes}, nil
 	}
+	if !req.Translated { // a client that translates has looked into the mounts
+		if err = checkData(before, wanted.Services); err != nil {
+			return wanted, api.StackPlan{}, err
+		}
+	}
 	images := api.ReleaseRequest{Logins: req.Logins}
 	if req.OnlyCheck {
 		images.ResolveImage = api.ResolveNever

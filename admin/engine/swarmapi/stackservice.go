@@ -17,6 +17,7 @@ import (
 	"skep/admin/engine/swarmstate"
 	"skep/admin/release"
 	"skep/admin/rights"
+	"skep/store"
 	"skep/store/errkind"
 	"skep/store/homes"
 	"skep/store/httproute"
@@ -46,6 +47,21 @@ func (p *stackPlanner) addServices(ctx context.Context, want release.Wanted) (*o
 		return nil, httpapi.Invalid("%v", err)
 	}
 	return planned.Release, nil
+}
+
+// checkData refuses specs with which a service would start without its data.
+func checkData(s *store.Snapshot, specs []swarm.ServiceSpec) error {
+	for _, spec := range specs {
+		old, exists := exactlyNamed(s.Services, spec.Name)
+		if !exists || old.PendingDelete {
+			continue
+		}
+		if left := release.LeftBehind(&old.Spec, &spec); len(left) > 0 {
+			return httpapi.Invalid("service %s would start without its data, which it has at %s in %s: mount that as before, "+
+				"or deploy with skep stack deploy --allow-empty, which leaves the data where it is", spec.Name, left[0].Target, left[0].Source)
+		}
+	}
+	return nil
 }
 
 // existing returns the service of a name, or nil.

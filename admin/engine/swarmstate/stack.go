@@ -7,11 +7,12 @@ import (
 	"skep/admin/release"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 // Stack returns what a release is planned from and judged by.
 func Stack(s *store.Snapshot, name string) release.State {
-	state := release.State{Variables: StackVariables(s, name)}
+	state := release.State{Variables: StackVariables(s, name), Unfilled: map[string]bool{}}
 	known := map[string]bool{}
 	for o := range s.Services.All() {
 		if o.PendingDelete || o.Spec.Labels[api.StackLabel] != name {
@@ -22,6 +23,11 @@ func Stack(s *store.Snapshot, name string) release.State {
 		state.Services = append(state.Services, shown)
 		for t := range s.Tasks.By(store.ByService, o.ID) {
 			state.Tasks = append(state.Tasks, release.Task{Task: TaskWithReason(s, t), UpToDate: UpToDate(s, t, known)})
+		}
+	}
+	for v := range s.Volumes.All() {
+		if volumes.Unfilled(v) {
+			state.Unfilled[v.Name] = true
 		}
 	}
 	for n := range s.Nodes.All() {

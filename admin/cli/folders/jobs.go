@@ -1,0 +1,74 @@
+package folders
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/docker/cli/cli/compose/types"
+
+	"skep/store/labelspec"
+)
+
+const (
+	// Files up to maxSummedFile count by their content, larger ones by size and time.
+	maxSummedFile = 1 << 20
+	maxSummed     = 10000
+)
+
+// addJobInputs gives a job a sum of the project's paths that it mounts from a node. The swarm cannot
+// see into those, and runs a job again only if its spec changes. A job without the sum runs each time.
+func addJobInputs(s *types.ServiceConfig, mounts []*mount) {
+	if !strings.HasSuffix(s.Deploy.Mode, "-job") || s.Deploy.Labels[labelspec.Cron] != "" {
+		return
+	}
+	sum, hasBind := sha256.New(), false
+	for _, m := range mounts {
+		if m.service != s || m.kind != asBind {
+			continue
+		}
+		if hasBind = true; sumFiles(sum, m.source) != nil {
+			return
+		}
+	}
+	if hasBind {
+		s.Labels = orNew(s.Labels)
+		s.Labels[labelspec.JobInputs] = fmt.Sprintf("%.8x", sum.Sum(nil))
+	}
+}
+
+// sumFiles writes the names and contents of the files at a path to w.
+func sumFiles(w io.Writer, source string) error {
+	source, err := filepath.EvalSymlinks(source)
+	if err != nil {
+		return err
+	}
+	count := 0
+	return filepath.WalkDir(source, func(path string, d fs.DirEntry, unread error) error {
+		switch count++; {
+		case unread != nil:
+			return unread
+		case count > maxSummed:
+			return errors.New("too many files")
+		case d.IsDir() && d.Name() == ".git":
+			return filepath.SkipDir
+		case !d.Type().IsRegular():
+			return nil
+		}
+		info, unread := d.Info()
+		if unread != nil {
+			return unread
+		}
+		content := []byte(info.ModTime().UTC().String())
+		if info.Size() <= maxSummedFile {
+			content, unread = os.ReadFile(path)
+		}
+		_, _ = fmt.Fprintf(w, "%q %d %q\n", below(path, source), info.Size(), content) // a hash takes all
+		return unread
+	})
+}

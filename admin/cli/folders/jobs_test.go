@@ -1,0 +1,26 @@
+package folders
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/docker/cli/cli/compose/types"
+
+	"skep/store/labelspec"
+)
+
+func TestAddJobInputs_ChangesWithTheFiles(t *testing.T) {
+	dir := t.TempDir()
+	sumAfter := func(file string) string {
+		if err := os.WriteFile(filepath.Join(dir, file), []byte(file), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		job := &types.ServiceConfig{Deploy: types.DeployConfig{Mode: "replicated-job"}}
+		addJobInputs(job, []*mount{{service: job, source: dir, kind: asBind}})
+		return job.Labels[labelspec.JobInputs]
+	}
+	if first, again, more := sumAfter("001.sql"), sumAfter("001.sql"), sumAfter("002.sql"); first == "" || again != first || more == first {
+		t.Errorf("first %q, again %q, with another file %q", first, again, more)
+	}
+}

@@ -1,0 +1,88 @@
+package release
+
+import (
+	"slices"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+	"skep/store/datapath"
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+// isRunByRelease reports whether a service is a job that runs when it is updated.
+func isRunByRelease(live *swarm.Service) bool {
+	return live.JobStatus != nil && !isScheduled(&live.Spec)
+}
+
+// workOf returns a digest of what a job does, without where it runs and the labels of its service.
+func workOf(spec swarm.ServiceSpec) string {
+	task := spec.TaskTemplate
+	task.Placement = nil
+	return digest(swarm.ServiceSpec{TaskTemplate: task, Mode: spec.Mode})
+}
+
+// lastWork returns [workOf] a job's last run if that has completed, and else "". last may be nil.
+func (s State) lastWork(last *object.Release, job *swarm.Service) string {
+	if was := last.Step(job.Spec.Name); object.RunSkipped(job) && was != nil {
+		return was.Done
+	}
+	if t := tallyOf(job, s.tasksOf(job), 0); len(t.completed) > 0 && uint64(len(t.completed)) >= s.wantedTasks(job) {
+		return workOf(job.Spec)
+	}
+	return ""
+}
+
+// jobChanges decides whether a job runs again, and returns the changes of its spec with that decision.
+func (p *planner) jobChanges(step *object.ReleaseStep, live *swarm.Service, changes []api.StackChange) []api.StackChange {
+	step.Run = live.JobStatus.JobIteration.Index + 1
+	step.Done = p.now.lastWork(p.last, live)
+	goesBack := p.want.BackTo != nil
+	hasOtherInput := !goesBack && (readsUnseenFiles(step.Spec) || p.hasOtherData(step.Spec))
+	// A run that has failed is due again with each deploy, and holds back the services that wait for it.
+	if len(changes) == 0 && !hasOtherInput && !p.now.jobHasFailed(live) {
+		return nil
+	}
+	if slices.ContainsFunc(p.now.tasksOf(live), Task.runs) {
+		p.warn("job %s is still running, and is stopped", step.Name)
+	}
+	// Only the leader can change a job without running it, and it has the releases.
+	isDone := p.last != nil && !hasOtherInput && step.Done == workOf(*step.Spec)
+	if step.Skips = goesBack || isDone; step.Skips {
+		return append(changes, api.StackChange{Field: "Job", To: "does not run again"})
+	}
+	return append(changes, api.StackChange{Field: "Job", To: "runs again"})
+}
+
+// readsUnseenFiles reports whether a job mounts a folder of a node, of which its spec says nothing.
+func readsUnseenFiles(spec *swarm.ServiceSpec) bool {
+	c := spec.TaskTemplate.ContainerSpec
+	return c != nil && c.Labels[labelspec.JobInputs] == "" &&
+		slices.ContainsFunc(c.Mounts, func(m mount.Mount) bool { return m.Type == mount.TypeBind && datapath.Is(m.Source) })
+}
+
+// hasOtherData reports whether a service that a job waits for, such as its database, is new or gets other data.
+func (p *planner) hasOtherData(job *swarm.ServiceSpec) bool {
+	return slices.ContainsFunc(waitsFor(p.want.Stack, job), func(name string) bool {
+		other, live := p.Release.Step(name), p.now.Service(name)
+		return other != nil && other.Spec != nil && (live == nil || len(LeftBehind(&live.Spec, other.Spec)) > 0)
+	})
+}
+
+// withoutRun returns the spec that a rollback gives a service. One that does its work and ends is no job
+// for the swarm, and would do the earlier release's work again if it got that spec. So it keeps its own,
+// unless that keeps failing.
+func (p *planner) withoutRun(was *object.ReleaseStep) swarm.ServiceSpec {
+	live := p.now.Service(was.Name)
+	if live == nil || live.JobStatus != nil || !was.Completed || same(live.Spec, *was.Spec) {
+		return *was.Spec
+	}
+	if t := tallyOf(live, p.now.tasksOf(live), 0); len(t.coming) > 0 || len(t.running) > 0 {
+		p.warn("service %s has not ended, so it runs once more as release %d had it", was.Name, p.want.BackTo.Number)
+		return *was.Spec
+	}
+	p.Notes = append(p.Notes, was.Name+" has run and ended, and stays as it is")
+	return live.Spec
+}
