@@ -53,7 +53,7 @@ func runCommand(docker command.Cli) *cobra.Command {
 			}
 			req.TTY = req.TTY && !noTTY
 			req.Size[0], req.Size[1] = docker.Out().GetTtySize()
-			code, err := run(cmd.Context(), docker, route(args[0], "services/"+url.PathEscape(args[1])+"/run"), req, interactive)
+			code, err := runOnce(cmd.Context(), docker, route(args[0], "services/"+url.PathEscape(args[1])+"/run"), req, interactive)
 			switch {
 			case cmd.Context().Err() != nil:
 				return dockercli.StatusError{StatusCode: exitInterrupted}
@@ -91,8 +91,8 @@ func withValues(variables []string) (all []string) {
 	return all
 }
 
-// run returns the exit code of a command. The server stops the command when the connection closes.
-func run(ctx context.Context, docker command.Cli, path string, req api.RunRequest, interactive bool) (int, error) {
+// runOnce returns the exit code of a command. The server stops the command when the connection closes.
+func runOnce(ctx context.Context, docker command.Cli, path string, req api.RunRequest, interactive bool) (int, error) {
 	conn, in, err := apiclient.Upgrade(ctx, docker.Client(), path, req)
 	if errors.Is(err, apiclient.ErrNoRoute) {
 		return 0, errors.New("the server cannot run commands of stacks: it is not a Skep node, or an older one. skep exec runs one in a task of the service")
