@@ -11,6 +11,9 @@ import (
 // ReleaseLevel is the format level of a swarm that stores releases.
 const ReleaseLevel = 5
 
+// NoReleases says why a swarm that stores releases has none of a stack.
+const NoReleases = "there is no such stack, or neither skep stack deploy nor the dashboard has deployed it"
+
 // The values of [ReleaseRequest.ResolveImage], which are those of Docker's option.
 const (
 	ResolveAlways  = "always"

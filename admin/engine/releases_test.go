@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -202,4 +203,18 @@ func TestDeploy_GivesANameItsFormerVersionBack(t *testing.T) {
 	w.request("deploy", api.StackRequest{Compose: fmt.Sprintf(withData, "rows")})
 	w.do("POST /skep/stacks/s/deploy", api.StackRequest{Compose: fmt.Sprintf(withData, "renamed")}, "would start without its data")
 	w.do("POST /skep/stacks/s/deploy", api.StackRequest{Compose: fmt.Sprintf(withData, "rows"), Digest: "of another plan"}, "has changed since the preview")
+}
+
+func TestRelease_StopsNoTaskForAnImageThatCannotBeFound(t *testing.T) {
+	w := newReleaseSwarm(t)
+	w.release(idle("db", "1"))
+	w.m.store.Write(t, func(tx *store.Tx) {
+		db := w.service("db")
+		running := swarm.TaskStatus{State: swarm.TaskStateRunning}
+		tx.Create(&object.Task{ID: "t", ServiceID: db.ID, SpecVersion: db.SpecVersion, Slot: 1, DesiredState: swarm.TaskStateRunning, Status: running})
+	})
+	status, answer := w.call(t, "POST /skep/stacks/s/releases", `{"Services": [{"Name": "s_db", "Labels": {"`+api.StackLabel+`": "s"}, "TaskTemplate": {"ContainerSpec": {"Image": "app:typo"}}}]}`)
+	if status != http.StatusBadRequest || !strings.Contains(answer, "its tasks would stop for the image app:typo") {
+		t.Errorf("%d %s", status, answer)
+	}
 }

@@ -90,18 +90,24 @@ func takenBack(live *swarm.Service, t tally) standing {
 	case swarm.UpdateStateRollbackStarted:
 		return standing{condition: starting, state: "is being rolled back"}
 	case swarm.UpdateStateRollbackCompleted:
-		return withMessage(blame(failed, "rolled back", whyUpdateFailed(t)), live)
+		return whyRolledBack("rolled back", live, t)
 	case swarm.UpdateStateRollbackPaused:
-		return withMessage(blame(failed, "its rollback is paused", whyUpdateFailed(t)), live)
+		return whyRolledBack("its rollback is paused", live, t)
 	default:
 		return standing{condition: replaced, state: "was changed in another way"}
 	}
 }
 
-// withMessage adds what the update says, if no task is left to say more.
-func withMessage(o standing, live *swarm.Service) standing {
-	if o.culprit == "" {
-		o.state += ": " + live.UpdateStatus.Message
+// whyRolledBack blames the task that has made an update fail.
+func whyRolledBack(state string, live *swarm.Service, t tally) standing {
+	o := blame(failed, state, whyUpdateFailed(t))
+	switch {
+	case o.culprit != "":
+	case live.PreviousSpec != nil: // the swarm's own rollback keeps none
+		o.state += " by hand"
+	case len(t.dropped) > 0: // it has not died, and its end has replaced the numbers in its error
+		o.state += ": its new task has failed requests, or has not answered them"
+		o.culprit = t.dropped[0].ID
 	}
 	return o
 }

@@ -34,6 +34,10 @@ func TestStandingOf_TellsFailingFromStarting(t *testing.T) {
 		{tasks: []string{"old running", "starting not-serving"}, condition: silent, state: "does not serve: error of t1"},
 		{tasks: []string{"failed", "ready"}, update: swarm.UpdateStatePaused, condition: failed, state: "its update is paused: error of t0"},
 		{tasks: []string{"failed", "running"}, image: "1", update: swarm.UpdateStateRollbackCompleted, condition: failed, state: "rolled back: error of t0"},
+		{
+			tasks: []string{"running", "old shutdown"}, image: "1", update: swarm.UpdateStateRollbackCompleted,
+			condition: failed, state: "rolled back: its new task has failed requests, or has not answered them",
+		},
 		{tasks: []string{"running"}, image: "3", condition: replaced, state: "was changed in another way"},
 	} {
 		now := stateOf(specOf("web", "1"))

@@ -169,7 +169,10 @@ func end(r *object.Release, outcome object.Outcome, all map[string]standing) {
 			step.Fails, step.Task = true, o.culprit
 			lines = append(lines, fmt.Sprintf("service %s: %s", step.Name, o.state))
 		case step.Unsent():
-			step.State = "not deployed"
+			step.State = "as before"
+			if step.Action == object.StepCreate {
+				step.State = "not created"
+			}
 		}
 	}
 	r.Error = strings.Join(lines, "\n")

@@ -37,6 +37,8 @@ type tally struct {
 	running, coming, completed []Task
 	// crashed have ended badly during the release, and givenUp have done so and are not replaced.
 	crashed, givenUp []Task
+	// dropped were stopped during the release, and had another spec than the service has now.
+	dropped []Task
 }
 
 // tallyOf sorts tasks. since is that of the release.
@@ -63,6 +65,9 @@ func tallyOf(s *swarm.Service, tasks []Task, since uint64) (t tally) {
 				t.crashed = append(t.crashed, task)
 			}
 		case object.Ended(task.Status.State), task.isStopping():
+			if isNew && !task.UpToDate {
+				t.dropped = append(t.dropped, task)
+			}
 		case task.Status.State == swarm.TaskStateRunning:
 			t.running = append(t.running, task)
 		default:

@@ -43,6 +43,9 @@ func diffCommand(docker command.Cli) *cobra.Command {
 			warn(docker, slices.Compact(slices.Sorted(slices.Values(append(warnings, plan.Warnings...))))...)
 			printLines(docker.Out(), plan.Notes)
 			printSteps(docker.Out(), plan.Steps)
+			if in.hasBuilds {
+				fmt.Fprintln(docker.Out(), "The services with a build change, too, if their images do.")
+			}
 			return nil
 		},
 	}
@@ -66,6 +69,7 @@ func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (r
 	if warning := p.mayRaiseLevel(); warning != "" {
 		p.Warnings = append(p.Warnings, warning)
 	}
+	in.hasBuilds = len(p.Builds) > 0
 	for _, b := range p.Builds {
 		p.Warnings = append(p.Warnings, b.Place+": nothing is built for the comparison, which takes "+b.Image+" as it is")
 	}

@@ -59,7 +59,7 @@ func historyOf(ctx context.Context, docker command.Cli, stack string, number uin
 		return history, orNoReleases(err)
 	}
 	if len(history.Releases) == 0 {
-		why := cmp.Or(history.NotStored, "skep stack deploy and the dashboard make them, docker stack deploy does not")
+		why := cmp.Or(history.NotStored, api.NoReleases)
 		return history, fmt.Errorf("stack %s has no releases: %s", stack, apiclient.Printable(why))
 	}
 	history.Releases = slices.DeleteFunc(history.Releases, func(r api.Release) bool { return number != 0 && r.Number != number })

@@ -28,6 +28,8 @@ const (
 type input struct {
 	envFiles, profiles []string
 	allowEmpty         bool
+	// hasBuilds is set once a comparison has left images unbuilt.
+	hasBuilds bool
 }
 
 func (in *input) addFlags(cmd *cobra.Command) {

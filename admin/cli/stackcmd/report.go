@@ -54,7 +54,7 @@ func (f *follower) report(ctx context.Context, r api.Release) error {
 	case slices.ContainsFunc(r.Services, isUnsent):
 		return fmt.Errorf("stack %s is only partly deployed, and its other services stay as they were:\n%s", f.stack, why)
 	}
-	return fmt.Errorf("stack %s is deployed, but does not run as it should:\n%s", f.stack, why)
+	return fmt.Errorf("the release of stack %s has failed:\n%s", f.stack, why)
 }
 
 func printableLines(text string) string {

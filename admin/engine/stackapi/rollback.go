@@ -46,6 +46,9 @@ func (a *API) rollBack(ctx context.Context, stack string, req api.RollbackReques
 	}
 	reply, err = a.record(ctx, plan)
 	reply.To = back.Number
+	if back.Outcome != object.Succeeded {
+		reply.Warnings = append(reply.Warnings, fmt.Sprintf("release %d has never been seen to work: its outcome is %q", back.Number, back.Outcome))
+	}
 	return reply, err
 }
 
@@ -53,7 +56,7 @@ func (a *API) rollBack(ctx context.Context, stack string, req api.RollbackReques
 func targetOf(s *store.Snapshot, stack string, req api.RollbackRequest) (*object.Release, error) {
 	history := s.History(stack)
 	if len(history) == 0 {
-		why := cmp.Or(whyNotStored(s), "skep stack deploy and the dashboard make them, docker stack deploy does not")
+		why := cmp.Or(whyNotStored(s), api.NoReleases)
 		return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %.200s has no releases: %s. skep service rollback takes one service back", stack, why)
 	}
 	if req.From != 0 && req.From != history[len(history)-1].Number {

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
@@ -56,8 +55,8 @@ type pinner struct {
 	running digest.Digest
 	// taken is the lookup whose image the service gets, if any.
 	taken *imagetag.Resolution
-	// isMissing is set if the registry has said that it has no such image.
-	isMissing bool
+	// isUnknown is set if the image could not be looked up.
+	isUnknown bool
 }
 
 func (a *API) pinner(old *object.Service, spec *swarm.ServiceSpec, auth *registry.AuthConfig) *pinner {
@@ -116,7 +115,7 @@ func (p *pinner) pin(ctx context.Context) []string {
 	}
 	found, err := p.resolve(ctx)
 	if err != nil {
-		p.isMissing = errdefs.IsNotFound(err)
+		p.isUnknown = true
 		return p.keep(fmt.Sprintf("unable to pin image %s to digest: %v", p.spec.TaskTemplate.ContainerSpec.Image, err))
 	}
 	return p.take(ctx, found)

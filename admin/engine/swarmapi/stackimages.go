@@ -2,7 +2,9 @@ package swarmapi
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 	"golang.org/x/sync/errgroup"
@@ -57,11 +59,14 @@ func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, images 
 		p.api.lookups.add(pinner.name.tag, *pinner.taken)
 	}
 	hasOtherImage := old != nil && splitImage(live).tag != pinner.name.tag
-	if pinner.isMissing && hasOtherImage && stopsFirst(spec) && p.state.CountTasks(old.ID).Running > 0 {
-		return nil, httpapi.Invalid("service %s: its tasks would stop for the image %s, which neither the registry nor a node has: "+
-			"correct the name, or push the image first", spec.Name, pinner.name.tag)
+	if !pinner.isUnknown || !hasOtherImage || !stopsFirst(spec) || p.state.CountTasks(old.ID).Running == 0 {
+		return warnings, nil
 	}
-	return warnings, nil
+	why := fmt.Sprintf("service %s: its tasks would stop for the image %s, which no node has and no registry confirms", spec.Name, pinner.name.tag)
+	if isPreview := len(images.Services) == 0; isPreview { // the deploy may build the image, or have a login
+		return append(warnings, why), nil
+	}
+	return nil, httpapi.Invalid("%s (%s): correct the name, push the image, or deploy with --resolve-image never", why, strings.Join(warnings, "; "))
 }
 
 func stopsFirst(spec *swarm.ServiceSpec) bool {
