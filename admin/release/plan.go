@@ -66,6 +66,7 @@ func Plan(last *object.Release, want Wanted, now State) Planned {
 		p.add(spec)
 	}
 	p.warnOfVariables()
+	p.warnOfUnseenFiles()
 	return p.Planned
 }
 

@@ -1,6 +1,7 @@
 package release
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/moby/moby/api/types/mount"
@@ -40,27 +41,38 @@ func (p *planner) jobChanges(step *object.ReleaseStep, live *swarm.Service, chan
 	step.Run = live.JobStatus.JobIteration.Index + 1
 	step.Done = p.now.lastWork(p.last, live)
 	goesBack := p.want.BackTo != nil
-	hasOtherInput := !goesBack && (readsUnseenFiles(step.Spec) || p.hasOtherData(step.Spec))
+	hasOtherData := !goesBack && p.hasOtherData(step.Spec)
 	// A run that has failed is due again with each deploy, and holds back the services that wait for it.
-	if len(changes) == 0 && !hasOtherInput && !p.now.jobHasFailed(live) {
+	if len(changes) == 0 && !hasOtherData && !p.now.jobHasFailed(live) {
 		return nil
 	}
 	if slices.ContainsFunc(p.now.tasksOf(live), Task.runs) {
 		p.warn("job %s is still running, and is stopped", step.Name)
 	}
 	// Only the leader can change a job without running it, and it has the releases.
-	isDone := p.last != nil && !hasOtherInput && step.Done == workOf(*step.Spec)
+	isDone := p.last != nil && !hasOtherData && step.Done == workOf(*step.Spec)
 	if step.Skips = goesBack || isDone; step.Skips {
 		return append(changes, api.StackChange{Field: "Job", To: "does not run again"})
 	}
 	return append(changes, api.StackChange{Field: "Job", To: "runs again"})
 }
 
-// readsUnseenFiles reports whether a job mounts a folder of a node, of which its spec says nothing.
-func readsUnseenFiles(spec *swarm.ServiceSpec) bool {
-	c := spec.TaskTemplate.ContainerSpec
-	return c != nil && c.Labels[labelspec.JobInputs] == "" &&
-		slices.ContainsFunc(c.Mounts, func(m mount.Mount) bool { return m.Type == mount.TypeBind && datapath.Is(m.Source) })
+// warnOfUnseenFiles names the jobs that do not run although a service that waits for them changes, and
+// that mount a folder of a node. New migrations may lie there, of which no spec says anything.
+func (p *planner) warnOfUnseenFiles() {
+	for _, job := range p.Release.Steps {
+		if job.Action != object.StepKeep || !object.IsJob(job.Spec.Mode) || p.want.BackTo != nil {
+			continue
+		}
+		c := cmp.Or(job.Spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{})
+		i := slices.IndexFunc(c.Mounts, func(m mount.Mount) bool { return m.Type == mount.TypeBind && datapath.Is(m.Source) })
+		isNeeded := slices.ContainsFunc(p.Release.Steps, func(s object.ReleaseStep) bool {
+			return s.Spec != nil && s.Changes() && slices.Contains(waitsFor(p.want.Stack, s.Spec), job.Name)
+		})
+		if i >= 0 && isNeeded && c.Labels[labelspec.JobInputs] == "" {
+			p.warn("job %s is unchanged, and does not run. If its files in %s have changed, run it with: skep service update --force %[1]s", job.Name, c.Mounts[i].Source)
+		}
+	}
 }
 
 // hasOtherData reports whether a service that a job waits for, such as its database, is new or gets other data.

@@ -150,15 +150,20 @@ func TestPlan_RunsAJobOncePerWork(t *testing.T) {
 	for name, tt := range map[string]struct {
 		was, is      []option
 		volume, want string
+		warns        bool
 	}{
 		"unchanged":                {volume: "rows"},
 		"a label of its service":   {volume: "rows", is: []option{relabel}, want: "does not run again"},
-		"a folder of the node":     {volume: "rows", was: []option{bind}, is: []option{bind}, want: "runs again"},
+		"a folder of the node":     {volume: "rows", was: []option{bind}, is: []option{bind}, warns: true},
 		"a folder that has a sum":  {volume: "rows", was: []option{bind, summed}, is: []option{bind, summed}},
 		"a database that is empty": {volume: "other", want: "runs again"},
 	} {
 		before := []swarm.ServiceSpec{db("rows"), specOf("job", "1", append(tt.was, job, after("db"))...)}
-		changes := plan(succeeded(1, before...), stateOf(before...), db(tt.volume), specOf("job", "1", append(tt.is, job, after("db"))...)).Changes["s_job"]
+		p := plan(succeeded(1, before...), stateOf(before...), db(tt.volume), specOf("job", "1", append(tt.is, job, after("db"))...), specOf("web", "1", after("job")))
+		if tt.warns != (len(p.Warnings) > 0) {
+			t.Errorf("%s: warnings %q", name, p.Warnings)
+		}
+		changes := p.Changes["s_job"]
 		if got := append([]api.StackChange{{}}, changes...); got[len(changes)].To != tt.want {
 			t.Errorf("%s: got %v, want %q", name, changes, tt.want)
 		}

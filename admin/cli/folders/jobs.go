@@ -22,34 +22,39 @@ const (
 )
 
 // addJobInputs gives a job a sum of the project's paths that it mounts from a node. The swarm cannot
-// see into those, and runs a job again only if its spec changes. A job without the sum runs each time.
+// see into those, and runs a job again only if its spec changes.
 func addJobInputs(s *types.ServiceConfig, mounts []*mount) {
 	if !strings.HasSuffix(s.Deploy.Mode, "-job") || s.Deploy.Labels[labelspec.Cron] != "" {
 		return
 	}
-	sum, hasBind := sha256.New(), false
+	sum, files := sha256.New(), 0
 	for _, m := range mounts {
 		if m.service != s || m.kind != asBind {
 			continue
 		}
-		if hasBind = true; sumFiles(sum, m.source) != nil {
-			return
+		// Where the job may write, its own output must not make it run again. Only scripts count there.
+		isInput := func(path string) bool {
+			return m.readOnly || strings.HasSuffix(path, ".sql") || strings.HasSuffix(path, ".sh")
 		}
+		summed, err := sumFiles(sum, m.source, isInput)
+		if err != nil {
+			return // the plan then warns that it cannot see into the mount
+		}
+		files += summed
 	}
-	if hasBind {
+	if files > 0 {
 		s.Labels = orNew(s.Labels)
 		s.Labels[labelspec.JobInputs] = fmt.Sprintf("%.8x", sum.Sum(nil))
 	}
 }
 
-// sumFiles writes the names and contents of the files at a path to w.
-func sumFiles(w io.Writer, source string) error {
-	source, err := filepath.EvalSymlinks(source)
-	if err != nil {
-		return err
+// sumFiles writes the names and contents of the files at a path to w, and counts them.
+func sumFiles(w io.Writer, source string, isInput func(path string) bool) (files int, err error) {
+	if source, err = filepath.EvalSymlinks(source); err != nil {
+		return 0, err
 	}
 	count := 0
-	return filepath.WalkDir(source, func(path string, d fs.DirEntry, unread error) error {
+	err = filepath.WalkDir(source, func(path string, d fs.DirEntry, unread error) error {
 		switch count++; {
 		case unread != nil:
 			return unread
@@ -57,9 +62,10 @@ func sumFiles(w io.Writer, source string) error {
 			return errors.New("too many files")
 		case d.IsDir() && d.Name() == ".git":
 			return filepath.SkipDir
-		case !d.Type().IsRegular():
+		case !d.Type().IsRegular(), !isInput(path):
 			return nil
 		}
+		files++
 		info, unread := d.Info()
 		if unread != nil {
 			return unread
@@ -71,4 +77,5 @@ func sumFiles(w io.Writer, source string) error {
 		_, _ = fmt.Fprintf(w, "%q %d %q\n", below(path, source), info.Size(), content) // a hash takes all
 		return unread
 	})
+	return files, err
 }

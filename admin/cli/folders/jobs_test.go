@@ -20,7 +20,7 @@ func TestAddJobInputs_ChangesWithTheFiles(t *testing.T) {
 		addJobInputs(job, []*mount{{service: job, source: dir, kind: asBind}})
 		return job.Labels[labelspec.JobInputs]
 	}
-	if first, again, more := sumAfter("001.sql"), sumAfter("001.sql"), sumAfter("002.sql"); first == "" || again != first || more == first {
+	if first, again, more := sumAfter("001.sql"), sumAfter("its.log"), sumAfter("002.sql"); first == "" || again != first || more == first {
 		t.Errorf("first %q, again %q, with another file %q", first, again, more)
 	}
 }
