@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -30,7 +31,11 @@ func newReleaseSwarm(t *testing.T) releaseSwarm {
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- w.api.CarryOutReleases(ctx, w.m.store) }()
-	t.Cleanup(func() { stop(); <-ended })
+	t.Cleanup(func() {
+		if stop(); !errors.Is(<-ended, context.Canceled) {
+			t.Error("the loop has failed")
+		}
+	})
 	return w
 }
 

@@ -11,10 +11,10 @@ import (
 type NodeReason string
 
 const (
-	// NodeAwaited and NodeLate are those of a node that has had no session since the whole swarm was
-	// without a leader, as after a power cut: while it is unknown, and when it is down.
+	// NodeAwaited is that of a node without a session since the swarm had no leader, as after a power cut.
 	NodeAwaited NodeReason = "the swarm has started again, and waits for it"
-	NodeLate    NodeReason = "it has not come back since the swarm started again"
+	// NodeLate takes its place when the node is down.
+	NodeLate NodeReason = "it has not come back since the swarm started again"
 	// NodeAway is that of a node whose keeper answers in place of its process.
 	NodeAway NodeReason = "its process is stopped, locked or cannot connect; its containers still run and are not replaced"
 	// NodeLeft is that of a node that has left by itself.

@@ -6,6 +6,7 @@ import "github.com/moby/moby/api/types/swarm"
 // the task's status are for people. The values are stored, and are part of the API.
 type Reason string
 
+// The reasons.
 const (
 	// ReasonNone is that of a task that nothing is wrong with.
 	ReasonNone Reason = ""

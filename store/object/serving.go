@@ -4,6 +4,7 @@ package object
 // successor has to serve no more than it did.
 type Serving string
 
+// What a task may serve.
 const (
 	// ServesAsAsked is that of a task that is not known to lack a routed or published port.
 	ServesAsAsked Serving = ""

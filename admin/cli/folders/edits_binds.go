@@ -21,7 +21,7 @@ func (p versioner) warnOfBinds(ctx context.Context) {
 			continue
 		}
 		seen[m.source] = true
-		for _, n := range (taker{p.Plan}).usedNodes(m) {
+		for _, n := range taker(p).usedNodes(m) {
 			if edited := p.newerThanOn(ctx, n, m); len(edited) > 0 {
 				p.warn("edits of %s do not reach %s on %s, which %s mounts: %s. Copy them to that node, or have them travel with x-skep: {%[1]s: {as: files}}",
 					p.key(m.source), m.nodePath, n.name, m.service.Name, some(edited))

@@ -23,7 +23,7 @@ func (p packer) readDisk() error {
 		return err
 	}
 	for _, v := range p.volumes {
-		if err = (versioner{p.Plan}).carry(v, packed); err != nil {
+		if err = versioner(p).carry(v, packed); err != nil {
 			return err
 		}
 		if v.filled || v.local || v.from != nil {

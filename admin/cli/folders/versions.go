@@ -160,7 +160,7 @@ func (p versioner) packVersion(v *volume) ([]part, error) {
 	}
 	a := p.contentOf(v)
 	a.top, a.timeless, a.belowTop = path.Join(filetree.Top, a.top), true, v.file
-	parts, err := packer{p.Plan}.pack(a)
+	parts, err := packer(p).pack(a)
 	if err != nil {
 		return nil, err
 	}

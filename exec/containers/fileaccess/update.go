@@ -131,13 +131,18 @@ func (u update) remove(name string) error {
 	if err := u.root.Remove(name); err != nil {
 		return err
 	}
-	for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
-		info, err := os.Lstat(filepath.Join(u.tree, dir))
-		if wanted := err == nil && info.IsDir(); wanted || u.root.Remove(dir) != nil {
-			break
-		}
+	dir := path.Dir(name)
+	for dir != "." && u.removeUnwanted(dir) {
+		dir = path.Dir(dir)
 	}
 	return nil
+}
+
+// removeUnwanted removes a directory if it is empty and the tree lacks it, and reports whether it did.
+func (u update) removeUnwanted(dir string) bool {
+	info, err := os.Lstat(filepath.Join(u.tree, dir))
+	wanted := err == nil && info.IsDir()
+	return !wanted && u.root.Remove(dir) == nil
 }
 
 func (u update) place(name string, staged fs.DirEntry, err error) error {
