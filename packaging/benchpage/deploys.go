@@ -8,7 +8,7 @@ func ofDeploys() []metric {
 			value: "Deploy/replicas=1 s-edit", unit: "s", peer: peer, peerValue: peerValue, ratio: atMost(1),
 		},
 		{
-			name: "the same with a replica on each node", method: "they are updated one after the other",
+			name: "the same with a replica on each node", method: "they are updated one after the other, which adds a stop and a start for each",
 			value: "Deploy/replicas=3 s-edit", unit: "s", peer: peer, peerValue: peerValue, ratio: atMost(1),
 		},
 		{
