@@ -118,8 +118,11 @@ func (s *System) promote(ctx context.Context) error {
 				return nil // a staged update stays staged
 			}
 			s.cfg.Logger.InfoContext(ctx, "the update is healthy and is kept", "version", s.cfg.Version, "slot", running)
-			defer func() { _ = os.Remove(s.networkFile()) }() // a later trial must not be held to it
-			return v.SetState(st.Promote(running))
+			if err := v.SetState(st.Promote(running)); err != nil {
+				return err // the trial goes on, and with it the check of the network cards
+			}
+			_ = os.Remove(s.networkFile()) // a later trial must not be held to it
+			return nil
 		})
 		if err != nil {
 			return err

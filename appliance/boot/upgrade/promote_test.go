@@ -74,3 +74,19 @@ func TestRun_KeepsNoSystemThatHasLostANetworkCard(t *testing.T) {
 		}
 	}
 }
+
+func TestRun_CountsTheCardsAgainAfterAPromotionThatWasNotSaved(t *testing.T) {
+	m := newMachine(t)
+	m.network = upgrade.Network{Connected: 2}
+	if err := m.update(m.runs(a, false), m.bundle("v2")); err != nil {
+		t.Fatal(err)
+	}
+	m.volume = &cutVolume{ESP: m.esp}
+	m.live(b, true, 90*time.Second)
+	m.volume = m.esp
+	m.network = upgrade.Network{Connected: 1}
+	m.live(b, true, 2*time.Minute)
+	if got := m.state().Slot; got != a {
+		t.Errorf("the good slot is %s, which has lost a card", got)
+	}
+}
