@@ -30,8 +30,8 @@ func (p *Plane) Boot() string {
 // setIPsec makes the kernel encrypt the traffic of encrypted networks, before any of
 // them is set up, and notes the result in in.
 //
-// While there are no keys, encrypted networks that exist stay: the kernel has blocked
-// or encrypted their traffic since they were made. This also holds after a restart.
+// While there are no keys, as after a restart, encrypted networks that exist stay if the
+// kernel still blocks or encrypts their traffic. It does not if they were in the tunnel.
 func (p *Plane) setIPsec(ctx context.Context, in *input, last *desired) error {
 	in.existing = map[string]bool{}
 	if p.cfg.Kernel().ESP == nil {
@@ -47,22 +47,29 @@ func (p *Plane) setIPsec(ctx context.Context, in *input, last *desired) error {
 			continue
 		}
 		wanted = true
-		_, exists := p.cfg.Overlay.Namespace(id)
-		wasInTunnel := last.network(id) != nil && !last.network(id).spec.Encrypted // the kernel has no policy for it yet
-		in.existing[id] = exists && !wasInTunnel
+		_, in.existing[id] = p.cfg.Overlay.Namespace(id)
 	}
 	own := in.view.Hosts[in.self.node].Address
 	if !wanted || in.ipsec == nil || !own.IsValid() {
+		p.dropUnguarded(in)
 		return nil
 	}
 	p.encrypting = true
 	s := ipsec.State{Port: dataPort(in.view) + 1, Local: own}
 	s.Peers = in.ipsecPeers(own.Unmap())
 	if err := p.cfg.Kernel().ESP.Set(ctx, s); err != nil {
+		p.dropUnguarded(in)
 		return fmt.Errorf("encrypted networks: %w", err)
 	}
 	in.protected = true
 	return nil
+}
+
+// dropUnguarded gives up the existing encrypted networks if their frames would leave in the clear.
+func (p *Plane) dropUnguarded(in *input) {
+	if len(in.existing) > 0 && !p.cfg.Kernel().ESP.Guards() {
+		clear(in.existing)
+	}
 }
 
 // ipsecPeers returns the nodes that this one can encrypt traffic to. Others are left

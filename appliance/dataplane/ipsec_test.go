@@ -56,6 +56,7 @@ func TestEncryption_AnExistingNetworkWaitsForKeysAfterARestart(t *testing.T) {
 		w := newWorld(t)
 		w.cfg.Kernel = func() Kernel { return Kernel{ESP: espPart{w}} }
 		w.made = map[string]bool{"front": true}
+		w.guarded.Store(true)
 		w.run(t)
 		w.Set(view(2, secret()))
 		want(t, w, "frames front:0", "names front:0")
@@ -97,6 +98,20 @@ func TestEncryption_ANetworkLeavesTheTunnelOnlyWithKeys(t *testing.T) {
 		want(t, w, "frames front:0", "names front:0", "encrypt 0, 0 peers")
 		w.Set(view(2, secret()))
 		want(t, w, "frames front:0", "names", "frames")
+		w.SetIPsecKeys(keys(5))
+		want(t, w, "encrypt 4790, 1 peers", "frames front:0", "names front:0")
+	})
+}
+
+// The swarm has given up WireGuard while the node's process was away, so no plan remembers the tunnel.
+func TestEncryption_ANetworkLeavesTheTunnelOnlyWithKeysAfterARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.cfg.Kernel = func() Kernel { return Kernel{ESP: espPart{w}} }
+		w.made = map[string]bool{"front": true}
+		w.run(t)
+		w.Set(view(2, secret()))
+		want(t, w, "frames", "names")
 		w.SetIPsecKeys(keys(5))
 		want(t, w, "encrypt 4790, 1 peers", "frames front:0", "names front:0")
 	})

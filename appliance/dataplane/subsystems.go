@@ -77,6 +77,8 @@ type Resolver interface {
 type Encryption interface {
 	Set(ctx context.Context, s ipsec.State) error
 	Check(ctx context.Context) (repaired int, err error)
+	// Guards reports whether the kernel keeps encrypted networks from sending in the clear.
+	Guards() bool
 	// Boot returns another value whenever the kernel has lost the keys.
 	Boot() string
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -116,6 +117,7 @@ type world struct {
 	// leaving are the tasks of the last acknowledgement that get no connections.
 	leaving []string
 	made    map[string]bool // networks
+	guarded atomic.Bool     // the kernel has policies of IPsec
 	plugs   map[string][]overlay.Attachment
 	// frames are the networks that were set last, with their peers' addresses.
 	frames map[string][]string
@@ -422,8 +424,13 @@ func (dnsPart) Check(context.Context) (int, error) { return 0, nil }
 type espPart struct{ *world }
 
 func (w espPart) Set(_ context.Context, s ipsec.State) error {
-	return w.note("encrypt %d, %d peers", s.Port, len(s.Peers))
+	err := w.note("encrypt %d, %d peers", s.Port, len(s.Peers))
+	if err == nil {
+		w.guarded.Store(s.Port != 0)
+	}
+	return err
 }
+func (w espPart) Guards() bool                     { return w.guarded.Load() }
 func (espPart) Check(context.Context) (int, error) { return 0, nil }
 
 type balancerPart struct {

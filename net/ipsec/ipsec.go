@@ -136,6 +136,15 @@ func (e *ESP) Set(ctx context.Context, s State) error {
 	return nil
 }
 
+// Guards reports whether the kernel encrypts or blocks the port's packets, by a State of this process or an
+// earlier one. If the kernel cannot be asked, the answer is no.
+func (e *ESP) Guards() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	have, err := e.read()
+	return err == nil && len(have.policies) > 0
+}
+
 // Check compares the kernel with the last State and repairs it. It returns the number
 // of policies and states that differed.
 func (e *ESP) Check(ctx context.Context) (repaired int, err error) {

@@ -210,7 +210,11 @@ func TestKernel_PacketsAreUnreadable(t *testing.T) {
 	if e, c := wire.seen("all is clear"); e != 0 || c != 1 {
 		t.Fatalf("the sniffer saw %d frames in ESP and %d in clear, want 0 and 1", e, c)
 	}
+	before := a.ipsec.Guards()
 	both(a, b, 0x201, 0x102)
+	if after := a.ipsec.Guards(); before || !after {
+		t.Errorf("the port is guarded: %v without a state and %v with one", before, after)
+	}
 	for range 20 {
 		a.passes(b, "nobody is to read this")
 		b.passes(a, "nor the answer: nobody is to read this")
