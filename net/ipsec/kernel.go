@@ -139,7 +139,7 @@ func (p *policy) priority() int {
 
 func (p *policy) kernel() *netlink.XfrmPolicy {
 	out := &netlink.XfrmPolicy{
-		Src: ipNet(p.src), Dst: ipNet(p.dst), Proto: unix.IPPROTO_UDP, DstPort: int(p.port), Dir: p.dir, Priority: p.priority(),
+		Src: link.IPNet(p.src), Dst: link.IPNet(p.dst), Proto: unix.IPPROTO_UDP, DstPort: int(p.port), Dir: p.dir, Priority: p.priority(),
 	}
 	if p.block {
 		out.Action = netlink.XFRM_POLICY_BLOCK
@@ -158,10 +158,6 @@ func (s *state) kernel() *netlink.XfrmState {
 		Spi: int(s.spi), Reqid: s.reqid, ReplayWindow: window, ESN: true,
 		Aead: &netlink.XfrmStateAlgo{Name: algorithm, Key: []byte(s.material), ICVLen: icvBits},
 	}
-}
-
-func ipNet(p netip.Prefix) *net.IPNet {
-	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }
 
 func prefix(n *net.IPNet) netip.Prefix {

@@ -15,7 +15,6 @@ import (
 	"skep/net/link"
 	"skep/net/presence"
 	"skep/store/pace"
-	"skep/store/tunnel"
 )
 
 // Warden renews the leases of a node's homes, and promises for its standby copies. All that it
@@ -124,29 +123,24 @@ func (w *Warden) Run(ctx context.Context, port uint16, t link.Tunnel) error {
 			}
 		})
 	})
-	for _, inTunnel := range []bool{false, true} {
-		g.Go(func() (err error) {
+	g.Go(func() error {
+		return t.BothSides(ctx, func(ctx context.Context, side link.Side) error {
 			var conn *net.UDPConn
-			open := func() (failed error) {
-				conn, failed = net.ListenUDP("udp", nil)
-				return failed
-			}
-			if inTunnel {
-				err = t.Await(ctx, open)
-			} else {
-				err = open()
-			}
+			err := side.Open(func() (err error) {
+				conn, err = net.ListenUDP("udp", nil)
+				return err
+			})
 			if err != nil {
 				return fmt.Errorf("open socket for leases: %w", err)
 			}
 			g.Go(func() error { return w.receive(ctx, conn) })
 			defer conn.Close()
 			for ; err == nil; err = pace.Pause(ctx, Interval) {
-				w.ask(conn, port, inTunnel)
+				w.ask(conn, port, side)
 			}
 			return err
 		})
-	}
+	})
 	return g.Wait()
 }
 
@@ -160,11 +154,11 @@ func (w *Warden) receive(ctx context.Context, conn *net.UDPConn) error {
 	}
 }
 
-// ask sends the questions for the addresses that are in the tunnel, or for the others.
-func (w *Warden) ask(conn *net.UDPConn, port uint16, inTunnel bool) {
+// ask sends the questions for the addresses of one side.
+func (w *Warden) ask(conn *net.UDPConn, port uint16, side link.Side) {
 	for _, q := range w.Questions(time.Now()) {
 		for _, to := range q.To {
-			if tunnel.Has(to) != inTunnel {
+			if !side.Has(to) {
 				continue
 			}
 			// Datagrams for a dead neighbour fill the socket's buffer, and must not hold up the others for long.

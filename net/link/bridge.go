@@ -71,7 +71,7 @@ func (c *Conn) onlyAddress(l netlink.Link, want netip.Prefix) error {
 			}
 		}
 	}
-	if err := c.h.AddrReplace(l, &netlink.Addr{IPNet: ipNet(want)}); err != nil {
+	if err := c.h.AddrReplace(l, &netlink.Addr{IPNet: IPNet(want)}); err != nil {
 		return fmt.Errorf("add address %s: %w", want, err)
 	}
 	return nil

@@ -128,7 +128,7 @@ func (c *Conn) Addresses(d Device) ([]netip.Prefix, error) {
 
 // AddAddress adds an address to a device, without duplicate address detection.
 func (c *Conn) AddAddress(d Device, p netip.Prefix) error {
-	a := &netlink.Addr{IPNet: ipNet(p)}
+	a := &netlink.Addr{IPNet: IPNet(p)}
 	if p.Addr().Is6() {
 		a.Flags = unix.IFA_F_NODAD
 	}
@@ -140,7 +140,7 @@ func (c *Conn) AddAddress(d Device, p netip.Prefix) error {
 
 // RemoveAddress removes an address from a device.
 func (c *Conn) RemoveAddress(d Device, p netip.Prefix) error {
-	err := c.h.AddrDel(d.link(), &netlink.Addr{IPNet: ipNet(p)})
+	err := c.h.AddrDel(d.link(), &netlink.Addr{IPNet: IPNet(p)})
 	if err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
 		return fmt.Errorf("remove address %s: %w", p, err)
 	}

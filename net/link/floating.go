@@ -17,7 +17,7 @@ const FloatingLifetime = 10 * time.Second
 // deprecated, so the kernel does not choose it as a source. It skips duplicate address detection.
 func FloatingAddr(a netip.Addr) *netlink.Addr {
 	addr := &netlink.Addr{
-		IPNet:    ipNet(netip.PrefixFrom(a, a.BitLen())),
+		IPNet:    IPNet(netip.PrefixFrom(a, a.BitLen())),
 		Flags:    unix.IFA_F_NOPREFIXROUTE,
 		ValidLft: int(FloatingLifetime / time.Second),
 	}

@@ -27,7 +27,7 @@ func RouteReplies(l Listener, table, priority int) error {
 	defer h.Close()
 	far := netlink.NewRule()
 	far.Family, far.Table, far.Priority = unix.AF_INET, table, priority
-	far.Src = ipNet(netip.PrefixFrom(l.Addr(), l.Addr().BitLen()))
+	far.Src = IPNet(netip.PrefixFrom(l.Addr(), l.Addr().BitLen()))
 	far.IPProto = int(l.Protocol)
 	far.Sport = netlink.NewRulePortRange(l.Port(), l.Port())
 	near := *far

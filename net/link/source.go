@@ -67,7 +67,7 @@ func (c *Conn) ensureNeighbour(l netlink.Link, s SourceRoute) (changed bool, err
 
 // ensureRoutes also makes the subnet's route, since the main table is not used.
 func (c *Conn) ensureRoutes(l netlink.Link, s SourceRoute) (changed bool, err error) {
-	near := netlink.Route{LinkIndex: l.Attrs().Index, Dst: ipNet(s.Subnet.Masked()), Scope: netlink.SCOPE_LINK, Table: s.Table}
+	near := netlink.Route{LinkIndex: l.Attrs().Index, Dst: IPNet(s.Subnet.Masked()), Scope: netlink.SCOPE_LINK, Table: s.Table}
 	if changed, err = c.ensureRoute(near); err != nil {
 		return changed, err
 	}
@@ -100,7 +100,7 @@ func (c *Conn) ensureRule(_ netlink.Link, s SourceRoute) (changed bool, err erro
 		return changed, nil
 	}
 	r := netlink.NewRule()
-	r.Family, r.Src, r.Table, r.Priority = unix.AF_INET, ipNet(want), s.Table, s.Priority
+	r.Family, r.Src, r.Table, r.Priority = unix.AF_INET, IPNet(want), s.Table, s.Priority
 	if err := c.h.RuleAdd(r); err != nil {
 		return true, fmt.Errorf("add rule from %s: %w", s.Address, err)
 	}

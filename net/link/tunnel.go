@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"skep/store/pace"
 	"skep/store/tunnel"
 )
@@ -26,12 +28,32 @@ func (t Tunnel) For(a netip.Addr, open func() error) error {
 	return Within(string(t), open)
 }
 
-// Await waits until the namespace exists, and calls open in it.
-func (t Tunnel) Await(ctx context.Context, open func() error) error {
-	for !Pinned(string(t)) {
-		if err := pace.Pause(ctx, time.Second); err != nil {
-			return err
-		}
+// Side is the machine's network namespace, or the tunnel's. The zero Side is the machine's.
+type Side struct{ tunnel Tunnel }
+
+// Has reports whether an address is reached from this side.
+func (s Side) Has(a netip.Addr) bool { return tunnel.Has(a) == (s.tunnel != "") }
+
+// Open calls open in the side's namespace.
+func (s Side) Open(open func() error) error {
+	if s.tunnel == "" {
+		return open()
 	}
-	return Within(string(t), open)
+	return Within(string(s.tunnel), open)
+}
+
+// BothSides runs serve for the machine, and for the tunnel as soon as that exists. The first error ends both.
+func (t Tunnel) BothSides(ctx context.Context, serve func(context.Context, Side) error) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return serve(ctx, Side{}) })
+	g.Go(func() error {
+		// Another process makes the namespace, and a mount gives no event.
+		for !Pinned(string(t)) {
+			if err := pace.Pause(ctx, time.Second); err != nil {
+				return err
+			}
+		}
+		return serve(ctx, Side{t})
+	})
+	return g.Wait()
 }

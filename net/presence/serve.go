@@ -39,8 +39,7 @@ func Serve(ctx context.Context, port uint16, t link.Tunnel, states func() map[st
 func Listen(ctx context.Context, port uint16, t link.Tunnel, magic string, take func(data []byte, reply func([]byte))) error {
 	l := listener{port: port, magic: magic, take: take}
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return l.serve4(ctx, func(open func() error) error { return open() }) })
-	g.Go(func() error { return l.serve4(ctx, func(open func() error) error { return t.Await(ctx, open) }) })
+	g.Go(func() error { return t.BothSides(ctx, l.serve4) })
 	g.Go(func() error { return l.serve6(ctx) })
 	return g.Wait()
 }
@@ -51,12 +50,11 @@ type listener struct {
 	take  func(data []byte, reply func([]byte))
 }
 
-// serve4 serves a socket that within opens in its namespace.
-func (l listener) serve4(ctx context.Context, within func(open func() error) error) error {
+func (l listener) serve4(ctx context.Context, side link.Side) error {
 	var raw *net.IPConn
-	err := within(func() (failed error) {
-		raw, failed = net.ListenIP("ip4:17", nil)
-		return failed
+	err := side.Open(func() (err error) {
+		raw, err = net.ListenIP("ip4:17", nil)
+		return err
 	})
 	if err != nil {
 		return fmt.Errorf("open raw socket: %w", err)

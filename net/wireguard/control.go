@@ -11,6 +11,8 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+
+	"skep/net/link"
 )
 
 const (
@@ -108,7 +110,7 @@ func (d device) configure(ctx context.Context, c change) error {
 			p.Endpoint = net.UDPAddrFromAddrPort(e.endpoint)
 		}
 		for _, prefix := range e.allowed {
-			p.AllowedIPs = append(p.AllowedIPs, *ipNet(prefix))
+			p.AllowedIPs = append(p.AllowedIPs, *link.IPNet(prefix))
 		}
 		to.Peers = append(to.Peers, p)
 	}

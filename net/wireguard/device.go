@@ -171,8 +171,8 @@ func (d device) route(slot, mtu int) error {
 		}
 		have, err := link.List(func() ([]netlink.Route, error) { return netlink.RouteList(l, netlink.FAMILY_V4) })
 		for _, want := range []netlink.Route{
-			{Dst: ipNet(tunnel.Subnet()), Src: tunnel.Address(slot).AsSlice(), MTU: mtu},
-			{Dst: ipNet(tunnel.ProbeSubnet()), Src: tunnel.ProbeAddress(slot).AsSlice()},
+			{Dst: link.IPNet(tunnel.Subnet()), Src: tunnel.Address(slot).AsSlice(), MTU: mtu},
+			{Dst: link.IPNet(tunnel.ProbeSubnet()), Src: tunnel.ProbeAddress(slot).AsSlice()},
 		} {
 			want.LinkIndex = l.Attrs().Index
 			if !slices.ContainsFunc(have, func(r netlink.Route) bool { return r.Src.Equal(want.Src) && r.MTU == want.MTU }) {
@@ -183,6 +183,3 @@ func (d device) route(slot, mtu int) error {
 	})
 }
 
-func ipNet(p netip.Prefix) *net.IPNet {
-	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
-}

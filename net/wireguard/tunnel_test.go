@@ -162,7 +162,7 @@ func (s *swarm) await(from, to, want string) {
 func (s *swarm) cut(from, to string, change func(*netlink.Route) error) {
 	s.t.Helper()
 	s.nodes[from].Within(s.t, func() error {
-		return change(&netlink.Route{Type: unix.RTN_BLACKHOLE, Dst: ipNet(netip.PrefixFrom(s.nodes[to].Address, 32))})
+		return change(&netlink.Route{Type: unix.RTN_BLACKHOLE, Dst: link.IPNet(netip.PrefixFrom(s.nodes[to].Address, 32))})
 	})
 }
 
