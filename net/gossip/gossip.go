@@ -157,11 +157,16 @@ func (g *Gossip) lastFailure() (own netip.Addr, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	own = g.want.own()
-	// No other program can have the port in the tunnel, so there gossip only waits for the tunnel.
-	if len(g.want.Keys) == 0 || !own.IsValid() || tunnel.Has(own) {
+	if len(g.want.Keys) == 0 || !own.IsValid() || waitsForTunnel(own, g.failure) {
 		return own, nil
 	}
 	return own, g.failure
+}
+
+// waitsForTunnel reports whether gossip cannot listen only because the tunnel's namespace or address is not
+// there yet. The tunnel reports its own faults.
+func waitsForTunnel(own netip.Addr, err error) bool {
+	return tunnel.Has(own) && (errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.EADDRNOTAVAIL))
 }
 
 // Run follows the wanted state until ctx ends. It logs errors, and the node goes on
@@ -184,7 +189,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 			if err != nil {
 				again = time.Now().Add(listenRetry)
 			}
-			if err != nil && err.Error() != g.Failure() && !tunnel.Has(want.own()) {
+			if err != nil && err.Error() != g.Failure() && !waitsForTunnel(want.own(), err) {
 				g.cfg.Logger.WarnContext(ctx, "could not start gossip", "addr", want.own(), "port", g.cfg.Port, "err", err)
 			}
 			g.running.Store(p)
