@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+
+	"skep/store/tunnel"
 )
 
 // Address is an advertised address that the machine does not have. That is no fault behind a router
@@ -19,13 +21,26 @@ type Address struct {
 	File   string
 }
 
+// isRouters reports whether the address is evidently that of a router, which forwards ports to this machine.
+func (a *Address) isRouters() bool {
+	return a != nil && !a.Had && tunnel.IsPublic(a.Advertised) && !tunnel.IsPublic(a.Instead)
+}
+
+// routerAdvice is for a node that has lost contact. Only its user can find out the router's address.
+func (a *Address) routerAdvice() []string {
+	if !a.isRouters() {
+		return nil
+	}
+	return []string{fmt.Sprintf("if this node's router is no longer at %s, run here: skep swarm readdress --advertise-addr NEW; and on the other nodes: skep swarm readdress --manager NEW", a.Advertised)}
+}
+
 // address finds a node whose address is gone.
 func address(f Facts) []Problem {
 	m, a := f.Machine, f.Machine.Address
 	if a == nil || !a.Had && m.Gossip == "" && m.Alone == 0 {
 		return nil
 	}
-	p := New(AddressGone, "", a.Advertised)
+	p := New(AddressGone, "", a.Advertised).WithDetails(a.routerAdvice()...)
 	switch {
 	case !a.Instead.IsValid():
 		p.Hint = "ip address  # the machine has no address"

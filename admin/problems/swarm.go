@@ -62,6 +62,9 @@ func leader(f Facts) []Problem {
 	if f.Machine.Alone > 0 {
 		details = append(details, fmt.Sprintf("the states of nodes and tasks are unknown; the last ones are at least %s old", f.Machine.Alone.Round(time.Second)))
 	}
+	if len(others) > 0 {
+		details = append(details, "if the other managers have new addresses: skep swarm readdress --manager ADDRESS")
+	}
 	p := New(NoLeader, "").WithDetails(details...)
 	if f.Machine.Alone > 0 {
 		p = p.WithSince(f.Now.Add(-f.Machine.Alone))
@@ -147,6 +150,8 @@ func absent(f Facts, n swarm.Node) Problem {
 			`if it does come back, run "skep swarm leave --force" on it, and join it again`,
 		}
 		p.Hint = "skep node rm " + nodeArgument(f, n)
+	case n.Status.State == swarm.NodeStateDown && object.NodeReasonOf(n.Status) != object.NodeLeft:
+		p.Details = f.Machine.Address.routerAdvice()
 	}
 	return p
 }

@@ -1,6 +1,7 @@
 package problems_test
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -42,5 +43,25 @@ func TestFind_ANodeThatLeftIsNotToBeStarted(t *testing.T) {
 	f.Nodes = append(f.Nodes, swarm.Node{ID: "gone", Status: swarm.NodeStatus{State: swarm.NodeStateDown, Message: "the node left the swarm"}})
 	if got := problems.Find(f); len(got) != 1 || !strings.HasPrefix(got[0].Hint, "skep node rm") {
 		t.Errorf("got %v", got)
+	}
+}
+
+func TestFind_SuspectsNewAddressesBeforeLostManagers(t *testing.T) {
+	for want, lose := range map[string]func(*problems.Facts){
+		"if the other managers have new addresses: skep swarm readdress --manager": func(f *problems.Facts) {
+			f.Stale = true
+			f.Nodes = append(f.Nodes, swarm.Node{ID: "m", ManagerStatus: &swarm.ManagerStatus{}})
+		},
+		"if this node's router is no longer at 203.0.113.7": func(f *problems.Facts) {
+			f.Machine.Address = &problems.Address{Advertised: netip.MustParseAddr("203.0.113.7"), Instead: netip.MustParseAddr("192.168.1.9")}
+			f.Nodes = append(f.Nodes, swarm.Node{ID: "w", Status: swarm.NodeStatus{State: swarm.NodeStateDown}})
+		},
+	} {
+		f := well()
+		lose(&f)
+		found := problems.All(f)
+		if len(found) != 1 || !strings.Contains(strings.Join(found[0].Details, "\n"), want) {
+			t.Errorf("got %+v, want one problem with %q", found, want)
+		}
 	}
 }

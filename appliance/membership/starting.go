@@ -15,7 +15,7 @@ const (
 
 // noQuorum is the state of a manager that has not had a leader since it started.
 const noQuorum = "This manager has found no leader since it started: more than half of the managers must be up. Start and unlock the others. " +
-	`If they are gone for good, "docker swarm init --force-new-cluster" goes on with this one alone.`
+	`If they have new addresses, give those with "skep swarm readdress --manager". If they are gone for good, "docker swarm init --force-new-cluster" goes on with this one alone.`
 
 // starting reports whether the node is a manager whose replica is not open yet, for no known reason.
 func (m *Membership) starting() bool {

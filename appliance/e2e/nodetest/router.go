@@ -79,6 +79,37 @@ func (r *Router) Readdress(tb testing.TB, addr netip.Addr) {
 	}
 }
 
+// Forward sends what arrives at some TCP and UDP ports of the router's present address to a machine behind it.
+// It ends the earlier forwarding, and its connections.
+func (r *Router) Forward(tb testing.TB, to *Node, ports ...uint16) {
+	tb.Helper()
+	err := r.Do(func() error {
+		conn, err := nftables.New()
+		if err != nil {
+			return err
+		}
+		table := conn.AddTable(&nftables.Table{Name: "nat", Family: nftables.TableFamilyIPv4})
+		chain := conn.AddChain(&nftables.Chain{
+			Name: "in", Table: table, Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityNATDest,
+		})
+		conn.FlushChain(chain)
+		for _, port := range ports {
+			conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{
+				&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 16, Len: 4}, // the destination address
+				&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: r.Addr.AsSlice()},
+				&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2}, // the destination port
+				&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binaryutil.BigEndian.PutUint16(port)},
+				&expr.Immediate{Register: 1, Data: to.Addr.AsSlice()},
+				&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1},
+			}})
+		}
+		return errors.Join(conn.Flush(), netlink.ConntrackTableFlush(netlink.ConntrackTable))
+	})
+	if err != nil {
+		tb.Fatal(err)
+	}
+}
+
 // DropUDP makes the router drop, without a word, the UDP packets that are longer than size. A size of 65535 ends that.
 func (r *Router) DropUDP(tb testing.TB, size uint16) {
 	tb.Helper()

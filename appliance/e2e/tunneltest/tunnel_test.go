@@ -191,6 +191,31 @@ func TestHiddenManagers_AreToldWhatToDo(t *testing.T) {
 	r.manager.AwaitWell(t)
 }
 
+func TestForwardedManager_IsFoundAtItsNewAddress(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.DHCP = true // no address in the node files
+	home := r.AddRouter(t, "home", false)
+	r.manager = r.AddBehind(t, "m1", "", home)
+	home.Forward(t, r.manager, 2377, 4789)
+	r.manager.Start(t)
+	r.skep("swarm init --advertise-addr " + home.Addr.String())
+	w1 := r.AddBehind(t, "w1", "", r.AddRouter(t, "office", false)) // so the manager cannot call it
+	w1.Start(t)
+	w1.CLI(t, r.binary).Run("swarm", "join", "--token", strings.TrimSpace(r.skep("swarm join-token -q worker")), home.Addr.String())
+	r.awaitCheck(`w1 +m1 +direct, ` + home.Addr.String())
+	r.manager.AwaitWell(t)
+
+	home.Readdress(t, home.Addr.Next().Next())
+	home.Forward(t, r.manager, 2377, 4789)
+	w1.AwaitNamed(t, "skep swarm readdress --manager ADDRESS")
+	r.manager.AwaitNamed(t, "(?s)w1 is down.*skep swarm readdress --advertise-addr NEW")
+	r.skep("swarm readdress --advertise-addr " + home.Addr.String())
+	w1.CLI(t, r.binary).Run("swarm", "readdress", "--manager", home.Addr.String())
+	r.awaitCheck(`w1 +m1 +direct, ` + home.Addr.String())
+	r.manager.AwaitWell(t)
+}
+
 func TestOlderNodes_AreToldWhatToDo(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
