@@ -104,7 +104,11 @@ func newSwarm(w *walk, _ []string) error {
 	for _, name := range present {
 		w.leave(name)
 	}
-	w.found(w.desk)
+	if w.Script.WireGuard {
+		w.found(w.desk, "--wireguard")
+	} else {
+		w.found(w.desk)
+	}
 	for _, name := range present {
 		if name != w.desk {
 			w.join(name)

@@ -58,6 +58,9 @@ func (w *walk) recover() error {
 	if err := w.mendTunnel(); err != nil {
 		return err
 	}
+	if err := w.mendUsers(); err != nil {
+		return err
+	}
 	if err := w.judge(atMend); err != nil {
 		return err
 	}

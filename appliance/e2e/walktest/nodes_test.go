@@ -133,6 +133,17 @@ func (w *nodes) Run(ctx context.Context, machine string, args ...string) (string
 	return string(out), err
 }
 
+func (w *nodes) RunOutside(ctx context.Context, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, w.binary, args...)
+	cmd.Env = []string{"DOCKER_CONFIG=" + w.outside.Path("client")}
+	var out []byte
+	err := w.outside.DoInNetwork(func() (err error) {
+		out, err = cmd.CombinedOutput()
+		return err
+	})
+	return string(out), err
+}
+
 func (w *nodes) Mount(machine, dir, at string) {
 	w.must(w.node(machine).Do(func() error { return unix.Mount(dir, at, "", unix.MS_BIND, "") }))
 }

@@ -67,6 +67,8 @@ type walk struct {
 	failsOver map[string]bool
 	// spoiled has the files that were beside an emptied volume, by path, and their last records then.
 	spoiled map[string]record
+	// colleagues is the number of users that were ever added.
+	colleagues int
 	// visitors is nil in a walk without sites. sites are those that were ever created.
 	visitors Visitors
 	sites    []string

@@ -1,0 +1,74 @@
+package walktest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+)
+
+// Laptop is a world with a computer that is no node.
+type Laptop interface {
+	// RunOutside runs skep there, and returns what it has printed.
+	RunOutside(ctx context.Context, args ...string) (string, error)
+}
+
+const admitsUsers = "a user's context opens the swarm until the user is revoked"
+
+// mendUsers lets a colleague come and go in a swarm that is whole again. Only walks with WireGuard have users:
+// both raise the format level, which the others leave to their upgrade.
+func (w *walk) mendUsers() error {
+	laptop, ok := w.world.(Laptop)
+	if !ok || !w.Script.WireGuard {
+		return nil
+	}
+	var name string
+	lists := func() error {
+		out, err := w.outside(laptop, "--context", name, "node", "ls")
+		if err != nil {
+			return errors.New(out)
+		}
+		return nil
+	}
+	err := w.await(patience, func() error {
+		w.findDesk()
+		w.colleagues++
+		name = fmt.Sprint("colleague", w.colleagues)
+		file := filepath.Join(w.Dir, name+".dockercontext")
+		if out, ok := w.run(w.desk, "credentials", "add", name, "--role", "operator", "--exec", "--output", file); !ok {
+			return errors.New(out)
+		}
+		_, err := w.outside(laptop, "context", "import", name, file)
+		return err
+	})
+	if err == nil {
+		err = w.await(patience, lists)
+	}
+	if err != nil {
+		return violated(admitsUsers, "%s gets no access: %v", name, err)
+	}
+	err = w.await(patience, func() error {
+		if out, ok := w.run(w.desk, "credentials", "revoke", name); !ok {
+			return errors.New(out)
+		}
+		return nil
+	})
+	if err != nil {
+		return violated(admitsUsers, "%s cannot be revoked: %v", name, err)
+	}
+	if lists() == nil {
+		return violated(admitsUsers, "%s is revoked, and still lists the nodes", name)
+	}
+	w.run(w.desk, "credentials", "ls")
+	return nil
+}
+
+func (w *walk) outside(laptop Laptop, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(w.ctx, commandLimit)
+	defer cancel()
+	w.note("laptop$ skep %s", strings.Join(args, " "))
+	out, err := laptop.RunOutside(ctx, args...)
+	w.note("  %s", strings.TrimSpace(out))
+	return out, err
+}
