@@ -194,3 +194,24 @@ func TestRound_AnEmptyStartClearsItsNodeFirst(t *testing.T) {
 		}
 	}
 }
+
+func TestRoundDue_TheEmptyCopyOfANewVolumeDoesNotWaitTheInterval(t *testing.T) {
+	r := twoVolumes{pg: object.Volume{Options: map[string]string{"copies": "2"}}}.settle(t)
+	for name, c := range map[string]struct {
+		age, tried time.Duration
+		files      int64
+		want       bool
+	}{
+		"empty and new":           {age: 35 * time.Second, tried: 31 * time.Second, want: true},
+		"empty, and just tried":   {age: 35 * time.Second, tried: 5 * time.Second},
+		"empty for a long time":   {age: time.Hour, tried: 4 * time.Minute},
+		"new, but has some files": {age: 35 * time.Second, tried: 31 * time.Second, files: 1},
+	} {
+		v := object.Copy(r.byID["id"])
+		v.CreatedAt = noon.Add(-c.age)
+		standby := &object.VolumeCopy{Epoch: v.Epoch, Taken: ago(c.tried), Tried: ago(c.tried), Measured: true, Files: c.files}
+		if got := (copying{r}).roundDue(v, standby); got != c.want {
+			t.Errorf("%s: a round is due: %v", name, got)
+		}
+	}
+}
