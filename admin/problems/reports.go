@@ -106,7 +106,7 @@ func takesNode(command string) bool {
 
 // needsManager reports whether a hint's command works only on a manager, whichever node has the problem.
 func needsManager(command string) bool {
-	return slices.ContainsFunc([]string{"skep http logs", "skep volume promote", "skep volume ls --all", "skep swarm update", "skep network check  #"},
+	return slices.ContainsFunc([]string{"skep http logs", "skep volume promote", "skep volume ls --all", "skep swarm update", "skep credentials revoke", "skep network check  #"},
 		func(prefix string) bool { return strings.HasPrefix(command, prefix) })
 }
 

@@ -178,7 +178,7 @@ func TestFind_ShowsEachNodesReportWithItsName(t *testing.T) {
 	full := []problems.Problem{{What: "the disk is full", Hint: "skep system df"}}
 	f.Reports.Nodes = []problems.Report{
 		{NodeID: "id1", Problems: full}, // the node's own facts are newer
-		{NodeID: "id2", Problems: []problems.Problem{{What: "service id-web: port 80 is in use"}}},
+		{NodeID: "id2", Problems: []problems.Problem{{What: "service id-web: port 80 is in use"}, {What: "gina", Hint: "skep credentials revoke gina"}}},
 		{NodeID: "id3", Problems: full, Age: time.Minute, Outdated: true, Silent: true},
 	}
 	var got []string
@@ -187,6 +187,7 @@ func TestFind_ShowsEachNodesReportWithItsName(t *testing.T) {
 	}
 	want := []string{
 		"m2|node m2: service web: port 80 is in use|",
+		"m2|node m2: gina|skep credentials revoke gina",
 		"m3|node m3: its problems are unknown: its last report is 1m0s old|on m3: skep status",
 		"m3|node m3: the disk is full (reported 1m0s ago)|on m3: skep system df",
 	}
