@@ -102,6 +102,15 @@ func TestContext_UseCounts(t *testing.T) {
 	}
 }
 
+func TestContext_KeepsItsKeysAtANewAddress(t *testing.T) {
+	_, do := operator(t)
+	restored := newTLSNode(t, "new", do("credentials prod --host %s", deadAddress(t)).out)
+	do("context update prod --docker host=tcp://%s", restored.addr)
+	if got := do("--context prod config ls -q"); got != (result{out: "new\n"}) {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestContext_FailsOverWhereThatIsSafe(t *testing.T) {
 	_, do := operator(t)
 	section := do("credentials prod").out

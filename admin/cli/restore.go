@@ -211,7 +211,8 @@ func describeBackup(s backup.Summary) string {
 func describeRestore(s backup.Summary) string {
 	replaced := apiclient.Printable(s.Restored.Hostname)
 	text := fmt.Sprintf("Swarm restored: this node replaces %s and is the only manager, at %s.\n", replaced, s.Restored.Addr) +
-		"Workers reconnect by themselves. On one that does not, run the command that \"skep swarm join-token worker\" prints.\n"
+		"Workers reconnect by themselves. On one that does not, run the command that \"skep swarm join-token worker\" prints.\n" +
+		"If the address is new, users give it to their contexts: skep context update NAME --docker host=tcp://ADDRESS:2376\n"
 	if s.Rehearsal {
 		text = fmt.Sprintf("Rehearsal: this node plays %s, with the labels of all nodes. It touches nothing outside itself.\n", replaced)
 	}

@@ -69,6 +69,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	root.AddCommand(migrate.Command(docker))
 	refuseSwapUpdates(root)
 	obeyNoResolve(root, docker)
+	keepContextKeys(root, docker)
 	warnOfTakenPorts(root, docker)
 	addWireGuardFlags(root, docker)
 	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker, c.Stdout), oscmd.Command(docker))

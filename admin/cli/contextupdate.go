@@ -1,0 +1,35 @@
+package cli
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/docker/cli/cli/command"
+	dockercontext "github.com/docker/cli/cli/context"
+	"github.com/docker/cli/cli/context/docker"
+	"github.com/spf13/cobra"
+)
+
+// keepContextKeys lets context update give a context another address on TCP. docker's command would delete the
+// context's certificates, of which the user may have no other copy.
+func keepContextKeys(root *cobra.Command, cli command.Cli) {
+	cmd, _, err := root.Find([]string{"context", "update"})
+	if err != nil {
+		return
+	}
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		endpoint, _ := cmd.Flags().GetStringToString("docker") // docker defines it
+		if onlyAddress := len(endpoint) == 1 && strings.HasPrefix(endpoint["host"], "tcp://"); !onlyAddress {
+			return run(cmd, args)
+		}
+		keys, err := dockercontext.LoadTLSData(cli.ContextStore(), args[0], docker.DockerEndpoint)
+		if err != nil {
+			return err
+		}
+		if err = run(cmd, args); keys == nil {
+			return err
+		}
+		return errors.Join(err, cli.ContextStore().ResetEndpointTLSMaterial(args[0], docker.DockerEndpoint, keys.ToStoreTLSData()))
+	}
+}
