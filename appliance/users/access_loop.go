@@ -42,7 +42,11 @@ func (a *Access) look(ctx context.Context, m Membership) time.Duration {
 	swarm := a.followSwarm(ctx, m)
 	state, err := m.Replica()
 	isManager := err == nil && state.Cluster() != nil
-	// A replica may be behind, so it is only a reason to ask.
+	if isManager {
+		// Revocations are never taken back, so those of a replica hold also if no leader confirms them.
+		_ = a.cfg.Revoked.Add(state.Cluster().Revoked) // they are saved with the next look
+	}
+	// A replica may be behind, so its other changes are only a reason to ask.
 	isOutdated := isManager && Stamp(state, m.NodeID()) != a.current().View.Stamp
 	s := a.current()
 	_, reachable := m.Session()
