@@ -147,6 +147,7 @@ func TestProblems_NameARevocationThatARestoreHasLost(t *testing.T) {
 func TestReply_LetsNoWorkerPassForAManager(t *testing.T) {
 	s := newSwarm(t, 3, "m1", "w1")
 	s.share("203.0.113.1", "swarm")
+	s.changeNode("m1", func(n *object.Node) { n.DataPath = "192.168.0.1" })
 	for _, c := range []struct {
 		hostname, address string
 		want              []string
@@ -154,6 +155,7 @@ func TestReply_LetsNoWorkerPassForAManager(t *testing.T) {
 		{hostname: "w1", address: "10.0.0.2", want: []string{"w1", "10.0.0.2"}},
 		{hostname: "M1", address: "::ffff:10.0.0.1"},
 		{hostname: "swarm", address: "203.0.113.1"},
+		{hostname: "w1", address: "192.168.0.1", want: []string{"w1"}},
 		{hostname: "localhost", address: "127.0.0.1"},
 		{hostname: "*.example.com", address: "mgr.example.com"},
 		{hostname: "10.0.0.9"},

@@ -131,7 +131,7 @@ func viewOf(s *store.Snapshot, n *object.Node, now time.Time) View {
 func workerNames(s *store.Snapshot, n *object.Node) (names []string) {
 	taken := append([]string{"localhost"}, s.Cluster().Access.Hosts...)
 	for m := range s.Managers() {
-		taken = append(taken, m.Description.Hostname, m.Status.Addr)
+		taken = append(taken, m.Description.Hostname, m.Status.Addr, m.DataPath)
 		if m.ManagerStatus != nil {
 			host, _, _ := net.SplitHostPort(m.ManagerStatus.Addr)
 			taken = append(taken, host)
