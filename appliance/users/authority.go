@@ -138,7 +138,8 @@ func planUser(tx *store.Tx, req api.NewUser, now time.Time) (made api.IssuedCert
 	if req.Exec {
 		grants = []string{admin.ExecUnit}
 	}
-	if made.Cert, made.Key, err = root.Operator(req.User, req.Role, now, req.Expiry, grants...); err != nil {
+	issued := nextDate(tx.Base().Cluster(), req.User, now)
+	if made.Cert, made.Key, err = root.Operator(req.User, req.Role, issued, req.Expiry-issued.Sub(now), grants...); err != nil {
 		return made, err
 	}
 	if made.Certificate, err = api.ParseUserCertificate(made.Cert); err != nil {

@@ -74,17 +74,16 @@ func (l *Revocations) revoke(w http.ResponseWriter, r *http.Request, s RevokingS
 		return errkind.Errorf(errdefs.ErrConflict, "%s is you: use --force, and then make a new certificate with skep credentials", req.User)
 	}
 	at := time.Now()
-	if req.Time.After(at) && req.Time.Sub(at) < 24*time.Hour {
+	if req.Time.After(at) && req.Time.Sub(at) < maxAhead {
 		at = req.Time
 	}
-	users := map[string]int64{req.User: at.UnixNano()}
 	if s.NodeID() == "" {
-		if err = l.Add(users); err != nil {
+		if err = l.Add(map[string]int64{req.User: at.UnixNano()}); err != nil {
 			return err
 		}
 		return api.Reply(w, api.Revoked{Nodes: 1})
 	}
-	state, err := storeRevoked(ctx, s, users)
+	state, err := storeRevoked(ctx, s, req.User, at)
 	if err != nil {
 		return err
 	}
@@ -96,11 +95,11 @@ func (l *Revocations) revoke(w http.ResponseWriter, r *http.Request, s RevokingS
 	return api.Reply(w, result)
 }
 
-// storeRevoked adds revocations to the swarm's list, and returns the state that has them.
-func storeRevoked(ctx context.Context, s RevokingSwarm, users map[string]int64) (*store.Snapshot, error) {
+// storeRevoked adds a revocation to the swarm's list, and returns the state that has it.
+func storeRevoked(ctx context.Context, s Swarm, user string, at time.Time) (*store.Snapshot, error) {
 	return update(ctx, s, func(tx *store.Tx) error {
 		c := object.Copy(tx.Base().Cluster())
-		c.Revoked = latest(c.Revoked, users)
+		c.Revoked = latest(c.Revoked, map[string]int64{user: nextDate(c, user, at).UnixNano()})
 		if len(c.Revoked) > maxUsers {
 			return errkind.Errorf(errdefs.ErrResourceExhausted, "%d users are revoked, and that is the limit: make new authorities instead", maxUsers)
 		}

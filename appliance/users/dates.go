@@ -1,0 +1,29 @@
+package users
+
+import (
+	"time"
+
+	"skep/store/object"
+)
+
+// maxAhead is how far the clock of a client or of another manager may be ahead.
+const maxAhead = 24 * time.Hour
+
+// nextDate returns the date of a user's next certificate or revocation. A revocation ends the certificates
+// up to its date, and different clocks give those dates. So each is after those that the state has.
+func nextDate(c *object.Cluster, user string, now time.Time) time.Time {
+	earlier := []int64{c.Revoked[user]}
+	for _, u := range c.Users {
+		if u.Name == user {
+			earlier = append(earlier, u.Issued)
+		}
+	}
+	next := now
+	for _, at := range earlier {
+		// A certificate with a date beyond maxAhead would not be valid yet.
+		if after := time.Unix(0, at).Add(time.Nanosecond); after.After(next) && after.Sub(now) < maxAhead {
+			next = after
+		}
+	}
+	return next
+}
