@@ -54,6 +54,15 @@ func TestPartitionName(t *testing.T) {
 	}
 }
 
+func TestRememberName_ShortensWhatTheKernelRefuses(t *testing.T) {
+	file, longest := t.TempDir()+"/name", "db1."+strings.Repeat("x", 60)
+	for _, c := range []struct{ sent, want string }{{longest, longest}, {longest + "x", "db1"}, {"", "db1"}, {strings.Repeat("x", 65), "db1"}} {
+		if got, err := rememberName(file, c.sent); got != c.want || err != nil {
+			t.Errorf("after %q: %q, %v; want %q", c.sent, got, err, c.want)
+		}
+	}
+}
+
 func TestRememberName_KeepsTheLastUntilDHCPSendsAnother(t *testing.T) {
 	file := t.TempDir() + "/name"
 	for _, c := range []struct{ sent, want string }{{"", ""}, {"db1", "db1"}, {"", "db1"}, {"db2", "db2"}, {"", "db2"}} {

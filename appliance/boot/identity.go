@@ -22,6 +22,8 @@ const (
 	machineID = stateDir + "/machine-id"
 	// leasedName has the last host name that DHCP has sent.
 	leasedName = stateDir + "/dhcp-hostname"
+	// maxHostname is the length of the longest name that the kernel takes. DHCP may send one with a long domain.
+	maxHostname = 64
 )
 
 // identify sets the machine's ID, which is the same after each boot, and its hostname.
@@ -67,8 +69,11 @@ func (m *machine) nameLocked() error {
 // rememberName returns the name that DHCP has sent, and keeps it in a file. Without one it returns the
 // last: constraints name the node, and after a power failure the router may start later than the machine.
 func rememberName(file, sent string) (string, error) {
+	if len(sent) > maxHostname {
+		sent, _, _ = strings.Cut(sent, ".")
+	}
 	text, _ := os.ReadFile(file) // then DHCP has never sent one
-	if last := strings.TrimSpace(string(text)); sent == "" || sent == last {
+	if last := strings.TrimSpace(string(text)); sent == "" || sent == last || len(sent) > maxHostname {
 		return last, nil
 	}
 	return sent, durable.ReplaceFile(file, []byte(sent+"\n"), 0o644)
