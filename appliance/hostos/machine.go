@@ -72,7 +72,11 @@ func FollowName(ctx context.Context, name string) error {
 func network(root string) (n upgrade.Network) {
 	devices, _ := filepath.Glob(root + "/class/net/*/device") // the patterns are valid
 	for _, device := range devices {
-		if carrier, _ := os.ReadFile(filepath.Dir(device) + "/carrier"); string(carrier) == "1\n" {
+		card := filepath.Dir(device)
+		if _, err := os.Stat(card + "/master/device"); err == nil {
+			continue // a virtual function, which the hypervisor may take away while the card in front of it works
+		}
+		if carrier, _ := os.ReadFile(card + "/carrier"); string(carrier) == "1\n" {
 			n.Connected++
 		}
 	}

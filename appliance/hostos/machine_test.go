@@ -44,6 +44,8 @@ func TestNetwork_CountsConnectedCards(t *testing.T) {
 	for name, text := range map[string]string{
 		"class/net/eth0/device": "", "class/net/eth0/carrier": "1\n",
 		"class/net/eth1/device": "", "class/net/eth1/carrier": "0\n",
+		// The virtual function behind eth0 comes and goes with the host's maintenance.
+		"class/net/vf/device": "", "class/net/vf/carrier": "1\n", "class/net/vf/master/device": "",
 		"class/net/bridge/carrier": "1\n",
 		"bus/pci/devices/1/class":  "0x020000\n",
 	} {
