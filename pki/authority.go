@@ -66,6 +66,16 @@ func ParseAuthority(text []byte) (*Root, error) {
 	return ParseRoot(cert, key)
 }
 
+// CertificatesIn returns the certificates of a text in PEM, and so leaves its keys out.
+func CertificatesIn[T string | []byte](text T) (all []string) {
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type == "CERTIFICATE" {
+			all = append(all, string(pem.EncodeToMemory(block)))
+		}
+	}
+	return all
+}
+
 // Bundle returns the CA's certificate and its key in one text. It is secret.
 func (r *Root) Bundle() ([]byte, error) {
 	key, err := r.KeyPEM()

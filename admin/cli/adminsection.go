@@ -43,21 +43,11 @@ func newAdminSection(a authorities, addresses []string) (adminSection, error) {
 	s := adminSection{clientCA: string(a.clients.PEM()), serverCert: string(a.servers.PEM()), serverBundle: string(bundle)}
 	for _, at := range addresses {
 		host, port, _ := net.SplitHostPort(at)
-		s.hosts = union(s.hosts, host)
+		s.hosts = config.Union(s.hosts, host)
 		s.port = cmp.Or(s.port, port)
 	}
 	s.port = cmp.Or(s.port, apiPort)
 	return s, err
-}
-
-// union appends those of more that the list does not have.
-func union(list []string, more ...string) []string {
-	for _, s := range more {
-		if !slices.Contains(list, s) {
-			list = append(list, s)
-		}
-	}
-	return list
 }
 
 func (s adminSection) listen() []string {
@@ -136,9 +126,9 @@ func (s adminSection) missingIn(keys adminKeys) (patch string, err error) {
 	case len(has.Listen) == 0:
 		patch = listLine("listen", s.listen())
 	case !slices.ContainsFunc(has.Listen, func(at string) bool { return strings.HasPrefix(at, "tcp://") }):
-		patch = listLine("listen", union(has.Listen, "tcp://:"+s.port))
+		patch = listLine("listen", config.Union(has.Listen, "tcp://:"+s.port))
 	}
-	if hosts := union(has.Hosts, s.hosts...); len(hosts) > len(has.Hosts) {
+	if hosts := config.Union(has.Hosts, s.hosts...); len(hosts) > len(has.Hosts) {
 		patch += listLine("hosts", hosts)
 	}
 	switch tls := has.TLS; {

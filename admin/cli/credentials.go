@@ -221,7 +221,7 @@ func (o credentialsOptions) addresses() (all []string, err error) {
 		if !config.IsHostPort(at) {
 			return nil, fmt.Errorf("--host: %q; want an address or a name such as 10.0.0.1, mgr1.example.com or 10.0.0.1:%s", host, apiPort)
 		}
-		all = union(all, at)
+		all = config.Union(all, at)
 	}
 	return all, nil
 }

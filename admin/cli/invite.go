@@ -20,6 +20,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
+	"skep/admin/config"
 )
 
 func inviteCommand(docker command.Cli) *cobra.Command {
@@ -70,7 +71,7 @@ func (o credentialsOptions) invite(ctx context.Context, docker command.Cli) erro
 	if own, viaTCP := strings.CutPrefix(docker.Client().DaemonHost(), "tcp://"); viaTCP && !isLoopback(own) {
 		addresses = []string{own} // it may be a floating or a public one
 	}
-	addresses = union(addresses, nodes.addresses...)
+	addresses = config.Union(addresses, nodes.addresses...)
 	if len(given) > 0 {
 		addresses = o.withPort(given, nodes.port)
 	}

@@ -18,6 +18,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/admin/cli/nodefilecmd"
+	"skep/admin/config"
 	"skep/pki"
 	"skep/store/object"
 )
@@ -79,9 +80,9 @@ func sectionFor(members []member, given []string) (s adminSection, err error) {
 	s.port = apiPort
 	for _, at := range given {
 		host, _, _ := net.SplitHostPort(at)
-		s.hosts = union(s.hosts, host)
+		s.hosts = config.Union(s.hosts, host)
 	}
-	if i := slices.IndexFunc(members, func(m member) bool { return m.isManager && len(certificatesIn(m.keys.Admin.TLS.ServerCA)) > 0 }); i >= 0 {
+	if i := slices.IndexFunc(members, func(m member) bool { return m.isManager && len(pki.CertificatesIn(m.keys.Admin.TLS.ServerCA)) > 0 }); i >= 0 {
 		return s.like(members[i].keys), nil
 	}
 	servers, err := pki.NewAuthority("nodes of the swarm", x509.ExtKeyUsageServerAuth, time.Now())
@@ -95,7 +96,7 @@ func sectionFor(members []member, given []string) (s adminSection, err error) {
 
 // requestFor offers a section to the swarm. It returns an error if a context could not verify a manager.
 func requestFor(s adminSection, members []member) (api.AccessRequest, error) {
-	req := api.AccessRequest{ServerCA: s.serverBundle, ClientCAs: s.otherCAs, Hosts: union(slices.Clone(s.otherHosts), s.hosts...)}
+	req := api.AccessRequest{ServerCA: s.serverBundle, ClientCAs: s.otherCAs, Hosts: config.Union(slices.Clone(s.otherHosts), s.hosts...)}
 	for _, m := range members {
 		if !m.isManager || m.unread != nil {
 			continue
@@ -107,7 +108,7 @@ func requestFor(s adminSection, members []member) (api.AccessRequest, error) {
 		if req.Port == "" {
 			req.Port = way.port
 		}
-		req.Proofs = union(req.Proofs, certificatesIn(m.keys.Admin.TLS.ServerCA+"\n"+m.keys.Admin.TLS.Cert)...)
+		req.Proofs = config.Union(req.Proofs, pki.CertificatesIn(m.keys.Admin.TLS.ServerCA+"\n"+m.keys.Admin.TLS.Cert)...)
 	}
 	return req, nil
 }
@@ -116,7 +117,7 @@ func requestFor(s adminSection, members []member) (api.AccessRequest, error) {
 func (s adminSection) completed(ctx context.Context, c client.APIClient, reply api.AccessReply) (adminSection, error) {
 	if reply.Shared {
 		s.clientCA, s.otherCAs, s.otherHosts, s.port = reply.Authority, reply.ClientCAs, reply.Hosts, reply.Port
-		s.serverCert, s.serverBundle = strings.Join(certificatesIn(reply.ServerCA), ""), reply.ServerCA
+		s.serverCert, s.serverBundle = strings.Join(pki.CertificatesIn(reply.ServerCA), ""), reply.ServerCA
 		return s, nil
 	}
 	err := apiclient.Post(ctx, c, api.AuthorityPath, nil, &s.clientCA)
@@ -160,10 +161,10 @@ func openWays(ctx context.Context, docker command.Cli, section adminSection, mem
 		}
 		// A worker could show a file with an authority of its own, and then pass for a manager.
 		if m.isManager || !isShared {
-			p.proofs = union(p.proofs, way.proof)
+			p.proofs = config.Union(p.proofs, way.proof)
 		}
 		if m.isManager {
-			p.addresses = union(p.addresses, way.at(m.address))
+			p.addresses = config.Union(p.addresses, way.at(m.address))
 		}
 		if p.port == "" {
 			p.port = way.port

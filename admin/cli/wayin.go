@@ -2,11 +2,13 @@ package cli
 
 import (
 	"cmp"
-	"encoding/pem"
 	"errors"
 	"net"
 	"slices"
 	"strings"
+
+	"skep/admin/config"
+	"skep/pki"
 )
 
 // wayIn is how the holder of a new certificate reaches a running node.
@@ -21,21 +23,11 @@ type wayIn struct {
 
 func (w wayIn) at(address string) string { return net.JoinHostPort(cmp.Or(w.host, address), w.port) }
 
-// certificatesIn returns the certificates of a text, and so leaves its keys out.
-func certificatesIn(text string) (all []string) {
-	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type == "CERTIFICATE" {
-			all = append(all, string(pem.EncodeToMemory(block)))
-		}
-	}
-	return all
-}
-
 // like returns the section with the authorities and names of a node that has a server_ca.
 func (s adminSection) like(keys adminKeys) adminSection {
 	tls := keys.Admin.TLS
-	s.serverCert, s.serverBundle = strings.Join(certificatesIn(tls.ServerCA), ""), strings.TrimSpace(tls.ServerCA)+"\n"
-	s.otherCAs, s.otherHosts = certificatesIn(tls.ClientCA), keys.Admin.Hosts
+	s.serverCert, s.serverBundle = strings.Join(pki.CertificatesIn(tls.ServerCA), ""), strings.TrimSpace(tls.ServerCA)+"\n"
+	s.otherCAs, s.otherHosts = pki.CertificatesIn(tls.ClientCA), keys.Admin.Hosts
 	return s
 }
 
@@ -43,11 +35,11 @@ func (s adminSection) like(keys adminKeys) adminSection {
 // its present certificate, and theirs stay valid.
 func (s adminSection) wayInto(keys adminKeys) (wayIn, error) {
 	has, tls := keys.Admin, keys.Admin.TLS
-	w := wayIn{port: s.port, proof: strings.Join(certificatesIn(tls.ServerCA+"\n"+tls.Cert), "")}
-	trusted := certificatesIn(tls.ClientCA)
+	w := wayIn{port: s.port, proof: strings.Join(pki.CertificatesIn(tls.ServerCA+"\n"+tls.Cert), "")}
+	trusted := pki.CertificatesIn(tls.ClientCA)
 	switch isNew := tls.ClientCA+tls.ServerCA+tls.Cert == ""; {
 	case isNew:
-		s.clientCA, s.hosts = strings.Join(union(slices.Clone(s.otherCAs), s.clientCA), ""), union(slices.Clone(s.otherHosts), s.hosts...)
+		s.clientCA, s.hosts = strings.Join(config.Union(slices.Clone(s.otherCAs), s.clientCA), ""), config.Union(slices.Clone(s.otherHosts), s.hosts...)
 		w.patch, w.proof = s.tls(), s.serverCert
 	case w.proof == "" || len(trusted) == 0:
 		return w, errors.New("admin.tls names files, or leaves the node's certificate to the node. Have the authority of client_ca sign a certificate, " +
@@ -64,9 +56,9 @@ func (s adminSection) wayInto(keys adminKeys) (wayIn, error) {
 	case len(has.Listen) == 0:
 		w.patch += listLine("listen", s.listen())
 	default:
-		w.patch += listLine("listen", union(has.Listen, "tcp://:"+s.port))
+		w.patch += listLine("listen", config.Union(has.Listen, "tcp://:"+s.port))
 	}
-	if hosts := union(has.Hosts, s.hosts...); len(hosts) > len(has.Hosts) {
+	if hosts := config.Union(has.Hosts, s.hosts...); len(hosts) > len(has.Hosts) {
 		w.patch += listLine("hosts", hosts)
 	}
 	if w.patch != "" {

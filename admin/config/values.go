@@ -229,3 +229,13 @@ func mirrorURL(s string) bool {
 	return err == nil && (u.Scheme == "https" || u.Scheme == "http") && registryHost(u.Host) &&
 		u.User == nil && u.RawQuery == "" && u.Fragment == ""
 }
+
+// Union appends those of more that a list, such as that of hosts, does not have.
+func Union(list []string, more ...string) []string {
+	for _, s := range more {
+		if !slices.Contains(list, s) {
+			list = append(list, s)
+		}
+	}
+	return list
+}

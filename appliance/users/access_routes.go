@@ -12,6 +12,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/api"
+	"skep/admin/config"
 	"skep/pki"
 	"skep/store"
 	"skep/store/errkind"
@@ -104,7 +105,7 @@ func withRequest(old *object.Access, secret *object.Secret, req api.AccessReques
 	if wasRemoved := old != nil && old.Authority != "" && old.Authority != secret.ID; old != nil && !wasRemoved {
 		a = old
 	}
-	a.Authority, a.Proofs, a.Hosts = secret.ID, req.Proofs, union(a.Hosts, req.Hosts...)
+	a.Authority, a.Proofs, a.Hosts = secret.ID, req.Proofs, config.Union(a.Hosts, req.Hosts...)
 	if a.Port == "" {
 		a.Port = req.Port
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"skep/admin/problems"
+	"skep/pki"
 	"skep/store"
 )
 
@@ -80,7 +81,7 @@ func (a *Access) refusedUsers(state *store.Snapshot, s accessState, admits func(
 // isKnownToContexts reports whether contexts accept the certificate of a manager with that file.
 func isKnownToContexts(s *store.Snapshot, file section) bool {
 	access := s.Cluster().Access
-	trusted := append(certificatesIn(access.ServerCA), access.Proofs...)
+	trusted := append(pki.CertificatesIn(access.ServerCA), access.Proofs...)
 	usesSwarms := file.Port == "" && len(file.Proof) == 0
 	wasPrepared := slices.Contains(file.ClientCAs, certificateOf(authorityIn(s))) // its proof is in the contexts of that time
 	return usesSwarms || wasPrepared || slices.ContainsFunc(file.Proof, func(proof string) bool { return slices.Contains(trusted, proof) })

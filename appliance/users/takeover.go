@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"skep/admin/api"
+	"skep/admin/config"
 	"skep/pki"
 	"skep/store"
 	"skep/store/object"
@@ -25,7 +26,7 @@ type sectionMark struct {
 }
 
 func (s section) mark() sectionMark {
-	server := certificatesIn(s.ServerCA)
+	server := pki.CertificatesIn(s.ServerCA)
 	return sectionMark{Server: digest(server), Whole: digest(server, s.ClientCAs), HasClientCA: len(s.ClientCAs) > 0}
 }
 
@@ -78,12 +79,12 @@ func withSection(old *object.Access, secret *object.Secret, file section, before
 	}
 	// The copy follows a file only when an admin changes it, and only one that has or had the swarm's
 	// server_ca. So a manager that arrives with another file, or with none, ends nobody's context.
-	shared, is := digest(certificatesIn(a.ServerCA)), file.mark()
+	shared, is := digest(pki.CertificatesIn(a.ServerCA)), file.mark()
 	wasChanged := before != sectionMark{} && before != is
 	if wasChanged && (before.Server == shared || is.Server == shared) {
 		a.ClientCAs = foreignTo(file.ClientCAs)
 		if hasServerCA {
-			a.ServerCA, a.Hosts = file.ServerCA, union(slices.Clone(a.Hosts), file.Hosts...)
+			a.ServerCA, a.Hosts = file.ServerCA, config.Union(slices.Clone(a.Hosts), file.Hosts...)
 		}
 	}
 	if wasPrepared {

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"encoding/pem"
 	"net"
 	"net/netip"
 	"slices"
@@ -162,22 +161,12 @@ func canonical(name string) string {
 	return strings.ToLower(name)
 }
 
-// certificatesIn returns the certificates of a text, and so leaves its keys out.
-func certificatesIn(text []byte) (all []string) {
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type == "CERTIFICATE" {
-			all = append(all, string(pem.EncodeToMemory(block)))
-		}
-	}
-	return all
-}
-
 // certificateOf returns the certificate of the authority in a secret, which may be nil.
 func certificateOf(secret *object.Secret) string {
 	if secret == nil {
 		return ""
 	}
-	return strings.Join(certificatesIn(secret.Spec.Data), "")
+	return strings.Join(pki.CertificatesIn(secret.Spec.Data), "")
 }
 
 func digest(values ...any) string {

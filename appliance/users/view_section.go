@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"skep/admin/config"
+	"skep/pki"
 )
 
 // Extend returns the admin section of a node file with what the view adds to it. What the file has
@@ -16,7 +17,7 @@ func (v View) Extend(a config.Admin) (_ config.Admin, port string) {
 		// Such a node does not trust the managers, who could sign an admin's certificate for themselves.
 		return a, ""
 	}
-	a.Hosts = union(slices.Clone(a.Hosts), v.Hosts...)
+	a.Hosts = config.Union(slices.Clone(a.Hosts), v.Hosts...)
 	trusted := v.Authority
 	if a.TLS.ClientCA == "" {
 		trusted += strings.Join(v.ClientCAs, "")
@@ -53,16 +54,6 @@ func tcpPort(a config.Admin) (port string, listens bool) {
 	return port, true
 }
 
-// union appends those of more that the list does not have.
-func union(list []string, more ...string) []string {
-	for _, s := range more {
-		if !slices.Contains(list, s) {
-			list = append(list, s)
-		}
-	}
-	return list
-}
-
 // section is what the swarm can take over from a manager's node file.
 type section struct {
 	// ServerCA has a certificate and its key. Proof has the certificates by which clients know the node.
@@ -84,8 +75,8 @@ func readSection(a config.Admin) (s section, err error) {
 		return text
 	}
 	s.ServerCA = read(a.TLS.ServerCA)
-	s.Proof = append(certificatesIn(s.ServerCA), certificatesIn(read(a.TLS.Cert))...)
-	s.ClientCAs = certificatesIn(read(a.TLS.ClientCA))
+	s.Proof = append(pki.CertificatesIn(s.ServerCA), pki.CertificatesIn(read(a.TLS.Cert))...)
+	s.ClientCAs = pki.CertificatesIn(read(a.TLS.ClientCA))
 	s.Hosts = a.Hosts
 	s.Port, _ = tcpPort(a)
 	s.Everywhere = slices.ContainsFunc(a.Listen, func(l config.Listener) bool {
