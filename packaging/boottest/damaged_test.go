@@ -32,7 +32,7 @@ func TestImage_WithDamagedDataRepairsItOrWaits(t *testing.T) {
 	m = start(t, dir, "repaired", args...)
 	m.until(node, o.skep("node", "ls", "-q"))
 	m.until("(?s)data: checking.*ref count is 9.*FIXED", o.skep("os", "logs", "kernel"))
-	m.until(`PROBLEMS\s+none`, o.skep("status"))
+	m.well(o.skep("status"))
 	m.powerOff()
 	tool(t, "", "e2fsck", "-fn", data)
 
@@ -46,6 +46,6 @@ func TestImage_WithDamagedDataRepairsItOrWaits(t *testing.T) {
 	}
 	m.once("", o.skep("os", "reset", "--force"))
 	m.until("Ready +Active +Leader", o.skep("node", "ls"))
-	m.until(`PROBLEMS\s+none`, o.skep("status"))
+	m.well(o.skep("status"))
 	m.powerOff()
 }

@@ -58,7 +58,7 @@ func TestImage_KeepsNamelessDisksApart(t *testing.T) {
 	m.until("Ready +Active +Leader", o.skep("node", "ls"))
 	m.once("drive-scsi1 +ext4 +skep-disk +"+volumes, o.skep("os", "disks"))
 	m.once("^a\nb\ndb\n$", o.skep(append(run, "cat /a/f /b/f /db/f")...))
-	m.until(`PROBLEMS\s+none`, o.skep("status"))
+	m.well(o.skep("status"))
 	m.powerOff()
 
 	m = start(t, dir, "missing", with("b")...)

@@ -48,7 +48,7 @@ func TestISO_InstallsFromLateMedia(t *testing.T) {
 			m.until("skep.slot=A", m.console)
 			m.until("metal1 +Ready +Active +Leader", o.skep("node", "ls"))
 			m.once("gpt +system", o.skep("os", "disks"))
-			m.until(`PROBLEMS\s+none`, o.skep("status"))
+			m.well(o.skep("status"))
 			m.powerOff()
 		})
 	}
@@ -75,6 +75,6 @@ func TestImage_RunsOnARM64(t *testing.T) {
 	m.once("", o.skep("os", "reboot"))
 	m.starts(2)
 	m.until("hostname: ", page(web))
-	m.until(`PROBLEMS\s+none`, o.skep("status"))
+	m.well(o.skep("status"))
 	m.powerOff()
 }

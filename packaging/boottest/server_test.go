@@ -118,6 +118,6 @@ func TestISO_InstallsItself(t *testing.T) {
 		"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376", api), "-device", "virtio-net-pci,netdev=u,romfile=")
 	m.until("A +\\S+ +runs", o.skep("os", "status"))
 	m.until("metal1 +Ready +Active +Leader", o.skep("node", "ls"))
-	m.until(`PROBLEMS\s+none`, o.skep("status"))
+	m.well(o.skep("status"))
 	m.powerOff()
 }

@@ -187,7 +187,7 @@ func (r *siteReader) deploy() {
 	r.next("http ls", `shop_web:8080 +2 .* auto, valid until`)
 	r.next("curl", `visit \d`)
 	r.once("", "skep volume backup shop_pg") // as the schedule does at night
-	r.until(`PROBLEMS\s+none`, "skep status")
+	r.machines[r.asked].well(r.on(r.asked, "skep status"))
 }
 
 // update takes the steps of docs/upgrade.md. The site and the backup of the release must outlast them.
@@ -201,7 +201,7 @@ func (r *siteReader) update() {
 	r.once("", "skep swarm level --raise")
 	r.once("", "skep volume verify shop_pg")
 	r.once("", "skep volume backup shop_pg")
-	r.until(`PROBLEMS\s+none`, "skep status")
+	r.machines[r.asked].well(r.on(r.asked, "skep status"))
 }
 
 // pullPlug takes the worst machine: that of the database.

@@ -43,7 +43,7 @@ func TestImage_ThreeMachinesAreASwarm(t *testing.T) {
 
 	vm1.once("SWMKEY", vm1.skep("swarm", "update", "--autolock"))
 	vm1.until("kept the unlock key", vm1.skep("os", "logs"))
-	vm1.until(`PROBLEMS\s+none`, vm1.skep("status"))
+	vm1.well(vm1.skep("status"))
 	updateAll(t, r, vm1.until("SWMKEY", vm1.skep("swarm", "unlock-key", "-q")))
 	vm1.until("3/3", vm1.skep("service", "ls"))
 	placed := strings.Fields(vm1.until("", vm1.skep("service", "ps", "-f", "desired-state=running", "--format", "{{.Node}}", "web")))
@@ -51,7 +51,7 @@ func TestImage_ThreeMachinesAreASwarm(t *testing.T) {
 		t.Errorf("one node has all tasks:\n%s", vm1.until("", vm1.skep("service", "ps", "--no-trunc", "web")))
 	}
 
-	vm1.until(`PROBLEMS\s+none`, vm1.skep("status"))
+	vm1.well(vm1.skep("status"))
 	vm1.cutPower()
 	vm2.until("vm1 +Down", vm2.skep("node", "ls"))
 	vm2.until("node vm1 is down", vm2.skep("status"))
