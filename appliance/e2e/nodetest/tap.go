@@ -73,9 +73,8 @@ func (t *Tap) Read() error {
 
 // Count returns how many frames were read, how many of them are encrypted, and how many contain a text.
 func (t *Tap) Count(text string) (frames, encrypted, legible int) {
-	const protocol = 14 + 9 // in the header of IPv4
 	for _, f := range t.frames {
-		if len(f) > protocol && binary.BigEndian.Uint16(f[12:]) == unix.ETH_P_IP && f[protocol] == unix.IPPROTO_ESP {
+		if isEncrypted(f) {
 			encrypted++
 		}
 		if bytes.Contains(f, []byte(text)) {
@@ -83,4 +82,18 @@ func (t *Tap) Count(text string) (frames, encrypted, legible int) {
 		}
 	}
 	return len(t.frames), encrypted, legible
+}
+
+// isEncrypted reports whether a frame has data of IPsec or of WireGuard.
+func isEncrypted(frame []byte) bool {
+	const (
+		protocol      = 14 + 9      // in the header of IPv4
+		payload       = 14 + 20 + 8 // of UDP
+		wireGuardData = "\x04\x00\x00\x00"
+	)
+	if len(frame) < payload || binary.BigEndian.Uint16(frame[12:]) != unix.ETH_P_IP {
+		return false
+	}
+	return frame[protocol] == unix.IPPROTO_ESP ||
+		frame[protocol] == unix.IPPROTO_UDP && bytes.HasPrefix(frame[payload:], []byte(wireGuardData))
 }
