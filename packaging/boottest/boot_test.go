@@ -20,7 +20,7 @@ import (
 func TestMachine_RunsScripts(t *testing.T) {
 	switch stage := os.Getenv(stageVariable); stage {
 	case "":
-	case "swarm":
+	case "swarm", "wireguard":
 		for _, l := range append(kernel.Prepare(t.Context()), kernel.PrepareSwarm(t.Context())...) { // for the switch
 			t.Error(l)
 		}
@@ -35,16 +35,30 @@ func TestMachine_RunsScripts(t *testing.T) {
 	for _, list := range []string{"bare,service,delegated", "swarm"} {
 		t.Run(list, func(t *testing.T) {
 			t.Parallel() // each has one processor
-			log := vmtest.Boot(t, k, initrd, stageVariable+"=init", stagesVariable+"="+list)
-			for name := range strings.SplitSeq(list, ",") {
-				if !strings.Contains(log, fmt.Sprintf(report, name, 0)) {
-					t.Errorf("stage %s did not pass", name)
-				}
-			}
-			if t.Failed() || testing.Verbose() {
-				t.Log(log)
-			}
+			passStages(t, k, initrd, list)
 		})
+	}
+}
+
+// TestWireGuard_OfTheKernelCarriesASwarm runs the stage wireguard. Other tests of real nodes
+// get wireguard-go if the machine that runs them lacks the module.
+func TestWireGuard_OfTheKernelCarriesASwarm(t *testing.T) {
+	t.Parallel()
+	k := vmtest.FindKernel(t)
+	passStages(t, k, machine(t, k), "wireguard")
+}
+
+// passStages boots a machine that runs the stages of a list, which are separated by commas.
+func passStages(t *testing.T, k vmtest.Kernel, initrd, list string) {
+	t.Helper()
+	log := vmtest.Boot(t, k, initrd, stageVariable+"=init", stagesVariable+"="+list)
+	for name := range strings.SplitSeq(list, ",") {
+		if !strings.Contains(log, fmt.Sprintf(report, name, 0)) {
+			t.Errorf("stage %s did not pass", name)
+		}
+	}
+	if t.Failed() || testing.Verbose() {
+		t.Log(log)
 	}
 }
 
@@ -78,7 +92,7 @@ func machine(t *testing.T, k vmtest.Kernel) string {
 		i.Program(name)
 	}
 	i.Link("bin/sh", "/usr/bin/sh")
-	i.Modules(k, append(kernel.Modules(), "overlay", "ipvlan")...)
+	i.Modules(k, append(kernel.Modules(), "overlay", "ipvlan", "wireguard", "tun")...)
 	for _, s := range stages {
 		i.Copy("scripts/"+s.name+"/"+s.name+".txtar", "testdata/"+s.name+".txtar")
 	}

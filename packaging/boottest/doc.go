@@ -13,6 +13,7 @@
 //	service     in a cgroup below others, as a service manager starts it
 //	delegated   the same with a cgroup namespace, as in a container
 //	swarm       several nodes, each in its own namespaces and cgroups
+//	wireguard   two nodes on the kernel's WireGuard; TestWireGuard_OfTheKernelCarriesASwarm boots it
 //
 // TestSystemd_RestartsTheNodeAndContainersRunOn boots this machine's systemd, with a unit that
 // only says what to start, and restarts the node's service while a container runs. Then it

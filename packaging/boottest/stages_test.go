@@ -38,6 +38,8 @@ var stages = []struct {
 	{"delegated", "delegated", nil},
 	// Several nodes, each in namespaces and cgroups of its own.
 	{"swarm", "swarm", nil},
+	// The same, with a tunnel between them.
+	{"wireguard", "wireguard", nil},
 }
 
 const (
