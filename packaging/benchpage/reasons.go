@@ -30,6 +30,6 @@ const (
 	whyProxyRSS   = "The proxy runs from the node's binary, whose pages are nearly all of its resident set. The node has the same pages, so the machine keeps them once."
 	whyWebsockets = "A websocket takes two files. Where a process may open only 20,000, as on the measured machine, the proxy keeps the last 400 for other sites."
 	whyOverlay    = "The overlay is the kernel's VXLAN, with a bridge and a veth pair at each end."
-	whyTunnel     = "wireguard-go gets a bare TCP stream in batches of 64 kB, but VXLAN packet by packet. The kernel's WireGuard was not measured."
+	whyTunnel     = "wireguard-go gets a bare TCP stream in batches of 64 kB, but VXLAN packet by packet. With the kernel's WireGuard, one run on an emulated machine gave 0.88."
 	whyMesh       = "The routing mesh is in the kernel: a further hop with NAT and, for a remote task, VXLAN. Here all hops share the same cores."
 )
