@@ -152,7 +152,9 @@ func (m *Mux) crossSite(r *http.Request, caller Principal) string {
 		return ""
 	}
 	further, _ := r.Context().Value(hostsKey{}).([]string)
-	if !isOwnName(r.Host, slices.Concat(m.hosts, further)) {
+	// Docker's client names no host for the connections of buildx. No browser can send such a request.
+	isBuildx := r.Host == "" && r.Header.Get("Upgrade") == "h2c"
+	if !isBuildx && !isOwnName(r.Host, slices.Concat(m.hosts, further)) {
 		return fmt.Sprintf("host %q is not this node's", r.Host)
 	}
 	return ForeignPage(r, "https")

@@ -260,6 +260,20 @@ func TestMux_RefusesForeignPagesOverTCP(t *testing.T) {
 	}
 }
 
+func TestMux_AdmitsBuildxWithoutAHost(t *testing.T) {
+	audit, _ := openAudit(t)
+	m := newMux(t, audit, admin.Route{Pattern: "POST /grpc", Role: admin.Operator, Mutates: true, Handler: respond(200, "")})
+	for host, status := range map[string]int{"": 200, "evil.example": 403} {
+		r := httptest.NewRequestWithContext(admin.WithPrincipal(t.Context(), admin.Principal{Transport: "tcp", Role: admin.Operator}), "POST", "/grpc", nil)
+		r.Host = host
+		r.Header.Set("Upgrade", "h2c")
+		w := httptest.NewRecorder()
+		if m.ServeHTTP(w, r); w.Code != status {
+			t.Errorf("host %q: got %d", host, w.Code)
+		}
+	}
+}
+
 func TestMux_RecordsHijackedAndFlushedReplies(t *testing.T) {
 	audit, path := openAudit(t)
 	m := newMux(

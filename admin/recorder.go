@@ -33,6 +33,23 @@ func NameObject(ctx context.Context, name string) {
 	}
 }
 
+// RecordCall writes a further audit record for ctx's request, whose connection has become a protocol with calls of
+// its own. The call must not be carried out if that fails.
+func RecordCall(ctx context.Context, call, object string) error {
+	rec, ok := ctx.Value(recorderKey{}).(*recorder)
+	if !ok {
+		return nil
+	}
+	rec.mu.Lock()
+	line := rec.line
+	rec.mu.Unlock()
+	line.Time, line.Pattern, line.Object = time.Now(), line.Pattern+" "+call, clip(object)
+	if err := rec.mux.audit.Append(line); err != nil {
+		return fmt.Errorf("write audit record: %w", err)
+	}
+	return nil
+}
+
 // recorder writes the audit record when the status is known and before the client
 // gets it, so that every acknowledged change is recorded.
 type recorder struct {

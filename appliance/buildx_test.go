@@ -12,7 +12,8 @@ import (
 )
 
 var (
-	buildx   = flag.String("buildx", "", "path of the program docker-buildx, for TestBuildx")
+	buildx   = flag.String("buildx", "", "paths of the program docker-buildx, newest first, separated by commas")
+	composes = flag.String("build-composes", "", "paths of the program docker-compose, one for each of -buildx")
 	buildkit = flag.String("buildkit", "", "archive of the image moby/buildkit:buildx-stable-1, for TestBuildx")
 )
 
@@ -23,7 +24,7 @@ func TestBuildx(t *testing.T) {
 	}
 	s := nodetest.NewSwarm(t, nodeBinary(t), dockerCLI(t))
 	s.Form(t, "m1")
-	docker, x := s.Node(t, "m1").CLI(t, dockerCLI(t)), s.Node(t, "m1").CLI(t, *buildx)
+	docker, x := s.Node(t, "m1").CLI(t, dockerCLI(t)), s.Node(t, "m1").CLI(t, strings.Split(*buildx, ",")[0])
 	docker.Run("load", "-i", *buildkit)
 	// buildx pulls first, and then takes the image that the node has.
 	docker.Run("tag", "moby/buildkit:buildx-stable-1", "127.0.0.1:1/buildkit")
@@ -52,45 +53,4 @@ func TestBuildx(t *testing.T) {
 	if left := docker.Run("ps", "-aq") + docker.Run("volume", "ls", "-q"); left != "" {
 		t.Errorf("left %s", left)
 	}
-}
-
-// TestBuildx_UsersAreToldWhatToType runs docker build with the plugin, on a node that reaches no
-// registry. It needs no BuildKit.
-func TestBuildx_UsersAreToldWhatToType(t *testing.T) {
-	if *buildx == "" {
-		needs.Extra(t, "it needs -buildx")
-	}
-	s := nodetest.NewSwarm(t, nodeBinary(t), dockerCLI(t))
-	s.Form(t, "m1")
-	n, dir := s.Node(t, "m1"), t.TempDir()
-	// typed runs a line of the shell in the node's network.
-	typed := func(line string) string {
-		cmd := n.Command("sh", "-c", "cd "+dir+" && "+line)
-		cmd.Env = []string{
-			"PATH=" + filepath.Dir(dockerCLI(t)) + ":" + os.Getenv("PATH"), "HOME=" + dir, "DOCKER_HOST=" + n.Host(),
-			"SKEP=" + nodeBinary(t), "BUILDX=" + *buildx,
-		}
-		var out []byte
-		err := n.Do(func() (failed error) {
-			out, failed = cmd.CombinedOutput()
-			return failed
-		})
-		t.Logf("$ %s\n%s(%v)", line, out, err)
-		return string(out)
-	}
-	typed(`mkdir -p app .docker/cli-plugins && ln -s "$BUILDX" .docker/cli-plugins/docker-buildx`)
-	typed(`printf 'FROM scratch\nCOPY Dockerfile /\n' >app/Dockerfile`)
-	typed(`"$SKEP" credentials one --user ann --host ` + n.Addr.String() + ` --node-file ` + n.Path("swarm.yaml"))
-	n.Stop(t)
-	n.Start(t)
-	typed(`"$SKEP" credentials one --user olga --role operator --output olga.tar && docker context import olga olga.tar`)
-	const advice = "export DOCKER_BUILDKIT=0"
-
-	contains(t, typed("docker build -t app app"), advice)
-	contains(t, typed("DOCKER_BUILDKIT=0 docker build -t app app"), "Successfully tagged app:latest")
-
-	// With the image on the node, buildx gets as far as its privileged container.
-	typed("docker tag app moby/buildkit:buildx-stable-1")
-	contains(t, typed("unset DOCKER_HOST; docker --context olga build -t app app"), advice)
-	contains(t, typed("unset DOCKER_HOST; DOCKER_BUILDKIT=0 docker --context olga build -t app app"), "Successfully tagged app:latest")
 }

@@ -187,7 +187,6 @@ func (o credentialsOptions) issue(cli command.Cli, swarm string, all authorities
 	}
 	if err = c.save(swarm, cli.ContextStore()); err == nil {
 		note(cli, "The context %s is %s, %s. %s:\n\n    skep --context %s node ls", swarm, c.host, holderOf(made), given, swarm)
-		note(cli, "\nIf docker has buildx, docker build and Compose reach the node's builder only after\n\n    export DOCKER_BUILDKIT=0")
 	}
 	return err
 }

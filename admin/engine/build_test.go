@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/moby/moby/api/types/build"
-	"github.com/moby/moby/api/types/jsonstream"
 
 	"skep/admin"
 	"skep/exec/buildspec"
@@ -19,10 +18,10 @@ import (
 // echoBuilder answers with the requests that it gets.
 type echoBuilder struct{}
 
-func (echoBuilder) Build(_ context.Context, req buildspec.Build, progress func(jsonstream.Message)) (string, error) {
+func (echoBuilder) Build(_ context.Context, req buildspec.Build, progress func(buildspec.Event)) (string, error) {
 	args, err := json.Marshal(req.Args)
 	req.Context = nil
-	progress(jsonstream.Message{Stream: fmt.Sprintf("%+v %s", req, strings.ReplaceAll(string(args), `"`, ""))})
+	progress(buildspec.Event{Kind: buildspec.Stdout, Text: fmt.Sprintf("%+v %s", req, strings.ReplaceAll(string(args), `"`, ""))})
 	return "sha256:0123456789abcdef", err
 }
 
@@ -71,7 +70,7 @@ func TestBuild_EveryParameterIsPassedOnOrRefused(t *testing.T) {
 		{"/build?memory=much", 400, "invalid memory"},
 		{"/build?labels=[", 400, "invalid labels"},
 		{"/build?squash=1", 501, "squashing layers"},
-		{"/build?version=2", 501, "DOCKER_BUILDKIT=0"},
+		{"/build?version=2", 501, "Use version 1, or buildx"},
 		{`/build?outputs=[{"Type":"local"}]`, 501, "outputs"},
 		{"/build/prune?keep-storage=1&max-used-space=2&min-free-space=3", 200, "Reserved:1 MaxUsed:2 MinFree:3} kept:false"},
 		{`/build/prune?filters={"type":["exec.cachemount"]}`, 200, "kept:true"},
@@ -100,36 +99,6 @@ func TestBuild_TheHostIsForAdmins(t *testing.T) {
 	} {
 		if status, answer := n.call(t, request, ""); status != want {
 			t.Errorf("%s: got %d %s, want %d", request, status, answer, want)
-		}
-	}
-}
-
-func TestCreate_TellsUsersOfBuildxWhatToType(t *testing.T) {
-	n := newNode(t)
-	for _, tt := range []struct {
-		role    admin.Role
-		name    string
-		status  int
-		advised bool
-	}{
-		{role: admin.Admin, name: "buildx_buildkit_default", status: 201},
-		{role: admin.Operator, name: "buildx_buildkit_default", status: 403, advised: true},
-		{role: admin.Operator, name: "other", status: 403},
-	} {
-		n.role = tt.role
-		status, answer := n.call(t, "POST /containers/create?name="+tt.name, `{"Image":"base","HostConfig":{"Privileged":true}}`)
-		if status != tt.status || strings.Contains(answer, "export DOCKER_BUILDKIT=0") != tt.advised {
-			t.Errorf("%+v: got %d %s", tt, status, answer)
-		}
-	}
-}
-
-func TestPull_TellsUsersOfBuildxWhatToType(t *testing.T) {
-	n := newNode(t)
-	for image, advised := range map[string]bool{"moby/buildkit&tag=buildx-stable-1": true, "broken&tag=1": false} {
-		_, answer := n.call(t, "POST /images/create?fromImage="+image, "")
-		if !strings.Contains(answer, "connection reset") || strings.Contains(answer, "export DOCKER_BUILDKIT=0") != advised {
-			t.Errorf("%s: got %s", image, answer)
 		}
 	}
 }

@@ -149,6 +149,7 @@ func (a *API) Routes() []admin.Route {
 		p.swarmVolumes.Routes(),
 		p.folders.Routes(),
 		p.images.Routes(),
+		p.buildkit.Routes(),
 		p.networks.Routes(),
 		p.cluster.Routes(),
 		p.stacks.Routes(),

@@ -6,6 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/registry"
 
+	"skep/admin/engine/buildkitapi"
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/imageapi"
@@ -26,6 +27,7 @@ type parts struct {
 	containers *hostapi.ContainerAPI
 	volumes    *hostapi.VolumeAPI
 	images     *imageapi.API
+	buildkit   *buildkitapi.API
 	networks   *networkapi.API
 	cluster    *swarmapi.API
 	stacks     *stackapi.API
@@ -64,6 +66,7 @@ func (a *API) addHost(c *Config) {
 	}
 	a.parts.folders = &volumeapi.FolderAPI{Router: a.Router, State: a.State, Nodes: a.Nodes, Files: c.VolumeFiles, LocalExecOnly: c.LocalExecOnly}
 	a.parts.images = &imageapi.API{Router: a.Router, Images: c.Images, Builder: c.Builder, Guard: a.parts.guard}
+	a.parts.buildkit = &buildkitapi.API{Router: a.Router, Builder: c.Builder, Guard: a.parts.guard}
 	a.parts.volumes = &hostapi.VolumeAPI{Router: a.Router, Volumes: merged, Containers: c.Containers, NamedVolumes: c.NamedVolumes}
 	a.parts.host = &hostapi.SystemAPI{
 		Router: a.Router, Host: c.Host, Containers: c.Containers, Images: c.Images, Builder: c.Builder,

@@ -66,8 +66,9 @@ type Config struct {
 
 // Builder makes images. It is safe for concurrent use.
 type Builder struct {
-	cfg   Config
-	cache *cache
+	cfg     Config
+	cache   *cache
+	results results
 }
 
 // Open reads the cache and removes the files of builds that were interrupted.

@@ -15,7 +15,6 @@ import (
 	"testing"
 
 	"github.com/google/go-containerregistry/pkg/registry"
-	"github.com/moby/moby/api/types/jsonstream"
 
 	"skep/exec/builder"
 	"skep/exec/buildspec"
@@ -69,9 +68,9 @@ func (b *fixture) build(t *testing.T, files ...string) string {
 		_ = buildspec.WriteInputs(&body, append(b.inputs, buildspec.Input{Kind: buildspec.MainContext, Data: &context}))
 		req.Inputs = buildspec.ReadInputs(&body)
 	}
-	id, err := b.Build(t.Context(), req, func(m jsonstream.Message) {
-		if strings.HasPrefix(m.Stream, "[Warning]") {
-			b.warnings += m.Stream
+	id, err := b.Build(t.Context(), req, func(e buildspec.Event) {
+		if e.Kind == buildspec.Warning {
+			b.warnings += "[Warning] " + e.Text + "\n"
 		}
 	})
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"sync"
@@ -25,8 +26,11 @@ type record struct {
 	Used        time.Time
 	Uses        int
 
-	holder *images.Workspace // keeps the layer in the image store
-	busy   chan struct{}     // of a mount that is in use; closed when that ends
+	// context marks the copy of a client's folder. It is not saved, because a power cut may have left files
+	// with the right size and time, but without their content.
+	context bool
+	holder  *images.Workspace // keeps the layer in the image store
+	busy    chan struct{}     // of a mount that is in use; closed when that ends
 }
 
 // cache has the results of steps, and the directories of RUN --mount=type=cache. It is written
@@ -71,7 +75,9 @@ func (c *cache) load() error {
 
 // save writes the records. The caller holds mu.
 func (c *cache) save() error {
-	data, err := json.Marshal(c.records)
+	kept := maps.Clone(c.records)
+	maps.DeleteFunc(kept, func(_ string, r *record) bool { return r.context })
+	data, err := json.Marshal(kept)
 	if err != nil {
 		return err
 	}

@@ -19,11 +19,24 @@ type cacheMount struct {
 	uid, gid, mode int
 	// seed, which may be nil, makes the files that the mount begins with and returns their path.
 	seed func() (string, error)
+	// folder is set if the directory is the copy of a client's folder of that name.
+	folder string
 }
 
 // key is a format: stored mounts have such names.
 func (m cacheMount) key() string {
+	if m.folder != "" { // no RUN can name it
+		return digest.FromString("context " + m.id).Encoded()
+	}
 	return digest.FromString(fmt.Sprintf("mount{%s %d %d %d}", m.id, m.uid, m.gid, m.mode)).Encoded()
+}
+
+func (m cacheMount) record() *record {
+	r := &record{Result: result{Created: time.Now()}, Mount: true, Description: "cached mount " + m.id}
+	if m.folder != "" {
+		r.context, r.Description = true, "local source for "+m.folder
+	}
+	return r
 }
 
 // make makes the mount's directory.
@@ -48,6 +61,23 @@ func (c *cache) lockMounts(ctx context.Context, mounts []cacheMount) (unlock fun
 			return nil, context.Cause(ctx)
 		}
 	}
+	return c.makeLocked(ctx, mounts, mine)
+}
+
+// lockContext returns the directory for a folder of a client. Builds that use a folder at the same time get one each.
+func (c *cache) lockContext(ctx context.Context, key, folder string) (dir string, unlock func(), err error) {
+	mine := make(chan struct{})
+	for n := 0; ; n++ {
+		m := cacheMount{id: fmt.Sprint(key, " ", n), mode: 0o755, folder: folder}
+		if c.tryLock([]cacheMount{m}, mine) == nil {
+			unlock, err = c.makeLocked(ctx, []cacheMount{m}, mine)
+			return c.mountDir(m.key()), unlock, err
+		}
+	}
+}
+
+// makeLocked makes those of the caller's mounts that are missing.
+func (c *cache) makeLocked(ctx context.Context, mounts []cacheMount, mine chan struct{}) (unlock func(), err error) {
 	for _, m := range mounts {
 		dir := c.mountDir(m.key())
 		if _, missing := os.Stat(dir); missing != nil {
@@ -73,7 +103,7 @@ func (c *cache) tryLock(mounts []cacheMount, mine chan struct{}) <-chan struct{}
 	}
 	for _, m := range mounts {
 		if c.records[m.key()] == nil {
-			c.add(m.key(), &record{Result: result{Created: time.Now()}, Mount: true, Description: "cached mount " + m.id})
+			c.add(m.key(), m.record())
 		}
 		r := c.records[m.key()]
 		r.busy, r.Used, r.Uses = mine, time.Now(), r.Uses+1

@@ -12,11 +12,9 @@ import (
 	"slices"
 
 	"github.com/moby/patternmatcher"
-	"github.com/moby/patternmatcher/ignorefile"
 	"golang.org/x/sys/unix"
 
 	"skep/exec/rootfs"
-	"skep/store/plaintext"
 )
 
 const (
@@ -38,18 +36,32 @@ func (j *job) unpackContext(ctx context.Context, archive io.Reader) error {
 		}
 		fill = remote.read
 	}
-	return j.context.Write("/", rootfs.WriteOptions{Owner: &rootfs.Owner{}, Devices: true}, fill)
+	return j.context.root.Write("/", rootfs.WriteOptions{Owner: &rootfs.Owner{}, Devices: true}, fill)
 }
 
-func (j *job) readDockerfile() ([]byte, error) {
+// readDockerfile reads the Dockerfile from the context, or from a folder of the client.
+func (j *job) readDockerfile(ctx context.Context) (text []byte, err error) {
 	name := cmp.Or(j.req.Dockerfile, defaultDockerfile)
-	if _, err := j.context.Stat(name); err != nil && name == defaultDockerfile {
-		if _, err = j.context.Stat("dockerfile"); err == nil {
+	if j.req.Session == nil || j.req.Session.Dockerfile == "" {
+		return j.readDockerfileIn(j.context.root, name)
+	}
+	err = j.withFetched(ctx, j.req.Session.Dockerfile, []string{name, name + ignoreFile}, func(root *rootfs.Root) error {
+		if text, err = j.readDockerfileIn(root, name); err != nil {
+			return err
+		}
+		return j.context.readIgnored(root, name+ignoreFile) // in place of the context's own
+	})
+	return text, err
+}
+
+func (j *job) readDockerfileIn(root *rootfs.Root, name string) ([]byte, error) {
+	if _, err := root.Stat(name); err != nil && name == defaultDockerfile {
+		if _, err = root.Stat("dockerfile"); err == nil {
 			name = "dockerfile"
 		}
 	}
 	j.req.Dockerfile = name
-	text, err := j.readText(name)
+	text, err := readText(root, name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, invalid("Cannot locate specified Dockerfile: %s", name)
@@ -59,8 +71,8 @@ func (j *job) readDockerfile() ([]byte, error) {
 	return text, err
 }
 
-func (j *job) readText(name string) ([]byte, error) {
-	f, err := j.context.File(name)
+func readText(root *rootfs.Root, name string) ([]byte, error) {
+	f, err := root.File(name)
 	if err != nil {
 		return nil, invalid("%w", err)
 	}
@@ -76,33 +88,37 @@ func (j *job) readText(name string) ([]byte, error) {
 // .dockerignore; or all, if the patterns are in UTF-16 or in NAME.dockerignore, which clients
 // do not read.
 func (j *job) applyIgnoreFile(ctx context.Context) error {
+	root := j.context.root
+	if root == nil {
+		return nil // the client leaves them out
+	}
 	name := j.req.Dockerfile + ignoreFile
-	if _, err := j.context.Stat(name); err != nil {
+	if _, err := root.Stat(name); err != nil {
 		name = ignoreFile
 	}
-	text, err := j.readText(name)
+	text, err := readText(root, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	patterns, unreadable := ignorefile.ReadAll(bytes.NewReader(plaintext.Normalize(text)))
-	ignored, bad := matcher(patterns)
-	if err = errors.Join(err, unreadable, bad); err != nil {
+	patterns, bad := ignorePatterns(text)
+	if err = errors.Join(err, bad); err != nil {
 		return invalid("%s: %w", name, err)
 	}
-	files := []string{ignoreFile, j.req.Dockerfile}
+	ignored, _ := matcher(patterns) // they are checked
+	sent := []string{ignoreFile, j.req.Dockerfile}
 	if name != ignoreFile || bytes.Contains(text, []byte{0}) {
-		files = nil
-		err = j.context.Read(ctx, "/", ".", nil, func(h *tar.Header, _ io.Reader) error {
-			files = append(files, h.Name)
+		sent = nil
+		err = root.Read(ctx, "/", ".", nil, func(h *tar.Header, _ io.Reader) error {
+			sent = append(sent, h.Name)
 			return nil
 		})
 	}
-	for _, file := range slices.Backward(files) {
+	for _, file := range slices.Backward(sent) {
 		if !ignored(file) {
 			continue
 		}
 		// A directory stays if a file in it is not ignored.
-		if kept := j.context.Remove(file); !errors.Is(kept, unix.ENOTEMPTY) {
+		if kept := root.Remove(file); !errors.Is(kept, unix.ENOTEMPTY) {
 			err = errors.Join(err, kept)
 		}
 	}

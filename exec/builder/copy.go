@@ -31,7 +31,7 @@ func (s *stage) copy(ctx context.Context, line string, c *instructions.CopyComma
 	if c.Parents {
 		find = findWithParents
 	}
-	return s.withFiles(ctx, c.From, func(root *rootfs.Root) error {
+	return s.withFiles(ctx, c.From, localSources(c.SourcePaths), func(root *rootfs.Root) error {
 		t := transfer{SourcesAndDest: c.SourcesAndDest, chown: c.Chown, chmod: c.Chmod, exclude: c.ExcludePatterns}
 		t.find = func(name string, excluded func(string) bool) ([]source, error) {
 			if isHTTP(name) {
@@ -45,6 +45,10 @@ func (s *stage) copy(ctx context.Context, line string, c *instructions.CopyComma
 }
 
 func (s *stage) add(ctx context.Context, line string, c *instructions.AddCommand) error {
+	root, err := s.open(ctx, s.context, localSources(c.SourcePaths))
+	if err != nil {
+		return err
+	}
 	t := transfer{SourcesAndDest: c.SourcesAndDest, chown: c.Chown, chmod: c.Chmod, exclude: c.ExcludePatterns}
 	t.find = func(name string, excluded func(string) bool) (found []source, err error) {
 		remote := isHTTP(name) || isGit(name)
@@ -55,7 +59,7 @@ func (s *stage) add(ctx context.Context, line string, c *instructions.AddCommand
 		case c.Checksum != "":
 			err = invalid("--checksum is for URLs, not for %s", name)
 		default:
-			found, err = findSources(ctx, s.context, name, excluded)
+			found, err = findSources(ctx, root, name, excluded)
 			err = notFoundIn("", err)
 		}
 		if unpack := c.Unpack == nil && !remote || c.Unpack != nil && *c.Unpack; unpack && err == nil {
@@ -85,7 +89,7 @@ func (s *stage) transfer(ctx context.Context, line string, t transfer) error {
 		return err
 	}
 	if len(sources) == 0 {
-		s.say("[Warning] no file matches %s", strings.Join(t.SourcePaths, " "))
+		s.warn("no file matches %s", strings.Join(t.SourcePaths, " "))
 	}
 	chmod, err := parseChmod(t.chmod)
 	if err != nil {
@@ -153,7 +157,7 @@ func (j *job) lookupOwner(root *rootfs.Root, text string) *rootfs.Owner {
 	if found, err := root.LookupOwner(user); err == nil {
 		owner = found
 	} else {
-		j.say("[Warning] the files belong to root: %v", err)
+		j.warn("the files belong to root: %v", err)
 	}
 	if _, err := strconv.Atoi(user); err == nil {
 		owner.GID = owner.UID
@@ -164,7 +168,7 @@ func (j *job) lookupOwner(root *rootfs.Root, text string) *rootfs.Owner {
 	if found, err := root.LookupOwner("0:" + group); err == nil {
 		owner.GID = found.GID
 	} else {
-		j.say("[Warning] the files belong to the group %d: %v", owner.GID, err)
+		j.warn("the files belong to the group %d: %v", owner.GID, err)
 	}
 	return owner
 }

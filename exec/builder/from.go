@@ -8,10 +8,12 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
+	"github.com/moby/moby/api/types/jsonstream"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"skep/exec/buildspec"
 	"skep/exec/images"
 	"skep/exec/rootfs"
 )
@@ -37,7 +39,7 @@ func (j *job) openImage(ctx context.Context, ref string) (*images.Draft, error) 
 	}
 	d, err := j.work.Open(ctx, ref)
 	if errdefs.IsNotFound(err) || err == nil && (j.req.Pull || foreign(d)) {
-		if err = j.cfg.Puller.PullForUse(ctx, ref, "", credentials(j.req.Auths, ref), j.progress); err != nil {
+		if err = j.pull(ctx, ref); err != nil {
 			return nil, err
 		}
 		d, err = j.work.Open(ctx, ref)
@@ -50,6 +52,24 @@ func (j *job) openImage(ctx context.Context, ref string) (*images.Draft, error) 
 	}
 	j.opened[ref] = d
 	return d, j.cfg.Puller.Admit(ctx, ref, d.Origin)
+}
+
+func (j *job) pull(ctx context.Context, ref string) error {
+	auth, err := j.login(ctx, ref)
+	if err != nil {
+		return err
+	}
+	return j.cfg.Puller.PullForUse(ctx, ref, "", auth, func(m jsonstream.Message) {
+		j.progress(buildspec.Event{Kind: buildspec.Pulling, Pull: m})
+	})
+}
+
+// login returns the client's credentials for the registry of an image, or nil.
+func (j *job) login(ctx context.Context, ref string) (*registry.AuthConfig, error) {
+	if named, err := reference.ParseNormalizedNamed(ref); err == nil && j.req.Session != nil {
+		return j.req.Session.Client.Login(ctx, reference.Domain(named))
+	}
+	return credentials(j.req.Auths, ref), nil
 }
 
 // credentials returns those for the registry of an image, or nil. Their keys are hosts or URLs.
@@ -71,17 +91,22 @@ func credentials(all map[string]registry.AuthConfig, ref string) *registry.AuthC
 }
 
 // withFiles calls f with the files that --from names: those of a stage, a named context or an
-// image, or of the main context if from is empty.
-func (j *job) withFiles(ctx context.Context, from string, f func(*rootfs.Root) error) (err error) {
+// image, or of the main context if from is empty. f reads only those at the paths.
+func (j *job) withFiles(ctx context.Context, from string, paths []string, f func(*rootfs.Root) error) (err error) {
 	var d *images.Draft
 	named, _ := j.contexts.find(from)
+	if from == "" {
+		named.files = j.context
+	}
 	switch i := j.plan.find(from); {
-	case from == "":
-		return f(j.context)
 	case strings.Contains(from, "$"):
 		return invalid("--from=%s takes no variables: add a stage 'FROM %[1]s AS name', and use its name", from)
 	case named.files != nil:
-		return f(named.files)
+		root, failed := j.open(ctx, named.files, paths)
+		if failed != nil {
+			return failed
+		}
+		return f(root)
 	case i < 0:
 		if d, err = j.openBase(ctx, from); err != nil {
 			return err

@@ -14,8 +14,10 @@ const maxAddress = 8 << 10
 
 // namedContext stands for a stage or an image of the Dockerfile. It has one of its fields.
 type namedContext struct {
-	files *rootfs.Root
+	files *files
 	image string
+	// result is the ID of the image of another session.
+	result string
 }
 
 // namedContexts are by [buildspec.ContextName].
@@ -25,6 +27,45 @@ func (all namedContexts) find(name string) (namedContext, bool) {
 	name, _ = buildspec.ContextName(name) // then it is compared as it is
 	c, ok := all[name]
 	return c, ok
+}
+
+// newName returns the key for a further context.
+func (all namedContexts) newName(given string) (string, error) {
+	name, err := buildspec.ContextName(given)
+	if err != nil {
+		return "", invalid("invalid name of a build context %q: %w", given, err)
+	}
+	if _, twice := all[name]; twice {
+		return "", invalid("the build context %s is given twice", name)
+	}
+	return name, nil
+}
+
+// addSessionContexts adds the contexts that the client of a session keeps until they are used.
+func (j *job) addSessionContexts() error {
+	s := j.req.Session
+	if s == nil {
+		return nil
+	}
+	if s.Context != "" {
+		j.context.close()
+		j.context = clientFolder(s.Context)
+	}
+	kept := map[string]namedContext{}
+	for given, folder := range s.Folders {
+		kept[given] = namedContext{files: clientFolder(folder)}
+	}
+	for given, id := range s.Results {
+		kept[given] = namedContext{result: id}
+	}
+	for given, c := range kept {
+		name, err := j.contexts.newName(given)
+		if err != nil {
+			return err
+		}
+		j.contexts[name] = c
+	}
+	return nil
 }
 
 // readInputs unpacks the contexts, and reads the secrets into memory.
@@ -62,12 +103,9 @@ func readInput(in buildspec.Input, limit int64) ([]byte, error) {
 }
 
 func (j *job) addContext(ctx context.Context, in buildspec.Input) error {
-	name, err := buildspec.ContextName(in.Name)
+	name, err := j.contexts.newName(in.Name)
 	if err != nil {
-		return invalid("invalid name of a build context %q: %w", in.Name, err)
-	}
-	if _, twice := j.contexts[name]; twice {
-		return invalid("the build context %s is given twice", name)
+		return err
 	}
 	if in.Kind == buildspec.FilesContext {
 		return j.addFiles(name, func(to rootfs.Sink) error { return rootfs.ReadTar(ctx, in.Data, to) })
@@ -93,7 +131,7 @@ func (j *job) addFiles(name string, fill func(rootfs.Sink) error) error {
 	if err != nil {
 		return err
 	}
-	j.contexts[name] = namedContext{files: root}
+	j.contexts[name] = namedContext{files: &files{root: root}}
 	return root.Write("/", rootfs.WriteOptions{Owner: &rootfs.Owner{}, Devices: true}, fill)
 }
 
@@ -103,17 +141,23 @@ func (j *job) openBase(ctx context.Context, name string) (*images.Draft, error) 
 	switch {
 	case !named:
 		return j.openImage(ctx, name)
+	case c.result != "":
+		return j.results.open(c.result, j.work)
 	case c.files == nil:
 		return j.openImage(ctx, c.image)
 	}
-	files := source{true, func(to rootfs.Sink) error { return c.files.Read(ctx, "/", ".", nil, to) }}
-	sum, err := fingerprint(files)
+	from, err := j.open(ctx, c.files, []string{"."})
 	if err != nil {
 		return nil, err
 	}
-	s := &stage{job: j, settings: settings{image: scratch()}}
+	tree := source{true, func(to rootfs.Sink) error { return from.Read(ctx, "/", ".", nil, to) }}
+	sum, err := fingerprint(tree)
+	if err != nil {
+		return nil, err
+	}
+	s := &stage{job: j, settings: settings{image: scratch()}, noCache: j.req.NoCache}
 	err = s.changeFiles(ctx, "FROM "+name+sum, func(root *rootfs.Root) error {
-		return root.Write("/", rootfs.WriteOptions{Devices: true}, files.read)
+		return root.Write("/", rootfs.WriteOptions{Devices: true}, tree.read)
 	})
 	return s.image, err
 }

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/moby/moby/api/types/jsonstream"
-
 	"skep/exec/buildspec"
 	"skep/exec/rootfs"
 )
@@ -81,7 +79,7 @@ func TestBuild_RefusesBadInputs(t *testing.T) {
 		"read the inputs":         []byte("no parts"),
 		"EOF":                     whole[:len(whole)-100],
 	} {
-		_, err := b.Build(t.Context(), buildspec.Build{Inputs: buildspec.ReadInputs(bytes.NewReader(sent))}, func(jsonstream.Message) {})
+		_, err := b.Build(t.Context(), buildspec.Build{Inputs: buildspec.ReadInputs(bytes.NewReader(sent))}, func(buildspec.Event) {})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 
 	"github.com/moby/moby/api/types/events"
-	"github.com/moby/moby/api/types/jsonstream"
 
 	"skep/exec/buildspec"
 	"skep/exec/images"
@@ -19,10 +18,10 @@ import (
 type job struct {
 	*Builder
 	req      buildspec.Build
-	progress func(jsonstream.Message)
+	progress func(buildspec.Event)
 	work     *images.Workspace
 	dir      string // removed at the end
-	context  *rootfs.Root
+	context  *files
 	contexts namedContexts
 	secrets  map[string][]byte // by ID; they are never written to the disk unsealed
 	plan     *plan
@@ -37,16 +36,16 @@ type job struct {
 	instruction string
 }
 
-// Build builds an image and returns its ID. It reads the whole context before it reports any
+// Build builds an image and returns its ID. It reads the whole request before it reports any
 // progress. The error of a RUN that failed is a [taskerr.ExitError].
-func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(jsonstream.Message)) (id string, err error) {
+func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(buildspec.Event)) (id string, err error) {
 	if err = checkPlatform(req.Platform); err != nil {
 		return "", err
 	}
 	j := &job{
 		Builder: b, req: req, progress: progress, work: b.cfg.Images.Workspace(),
 		built: map[int]*stage{}, opened: map[string]*images.Draft{}, declared: map[string]bool{},
-		contexts: namedContexts{}, secrets: map[string][]byte{}, used: newUses(),
+		context: &files{}, contexts: namedContexts{}, secrets: map[string][]byte{}, used: newUses(),
 	}
 	defer j.close(ctx)
 	if err = j.prepare(ctx); err != nil {
@@ -63,6 +62,12 @@ func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(
 		return "", invalid("No image was generated. Is your Dockerfile empty?")
 	}
 	j.warnOfUnusedArgs()
+	if req.Session != nil {
+		b.results.add(last.image)
+		if req.Session.Unsaved {
+			return last.image.ID().String(), nil
+		}
+	}
 	return last.image.ID().String(), j.work.Save(ctx, last.image, events.ActionCreate, req.Tags...)
 }
 
@@ -74,18 +79,25 @@ func (j *job) prepare(ctx context.Context) (err error) {
 	if j.dir, err = os.MkdirTemp(j.tmp(), "build-"); err != nil {
 		return fmt.Errorf("begin build: %w", err)
 	}
-	if _, j.context, err = j.newRoot(); err != nil {
+	if _, j.context.root, err = j.newRoot(); err != nil {
 		return err
 	}
 	if err = j.readInputs(ctx); err != nil {
 		return err
 	}
-	text, err := j.readDockerfile()
+	if err = j.addSessionContexts(); err != nil {
+		return err
+	}
+	text, err := j.readDockerfile(ctx)
 	if err != nil {
 		return err
 	}
 	if j.plan, err = newPlan(text, &j.req, j.contexts); err != nil {
 		return err
+	}
+	if j.req.Session != nil {
+		spare, _ := newPlan(text, &j.req, j.contexts) // as above
+		j.expectSources(spare)
 	}
 	if err = j.applyIgnoreFile(ctx); err != nil {
 		return err
@@ -94,19 +106,17 @@ func (j *job) prepare(ctx context.Context) (err error) {
 		if d, missing := j.work.Open(ctx, ref); missing == nil {
 			j.cacheFrom = append(j.cacheFrom, d)
 		} else {
-			j.say("[Warning] --cache-from takes images of this node: %v", missing)
+			j.warn("--cache-from takes images of this node: %v", missing)
 		}
 	}
 	return nil
 }
 
 func (j *job) close(ctx context.Context) {
-	if j.context != nil {
-		_ = j.context.Close()
-	}
+	j.context.close()
 	for _, c := range j.contexts {
 		if c.files != nil {
-			_ = c.files.Close()
+			c.files.close()
 		}
 	}
 	j.work.Close()
@@ -133,12 +143,15 @@ func (j *job) newRoot() (dir string, root *rootfs.Root, err error) {
 	return dir, root, err
 }
 
-// say sends a line to the client.
-func (j *job) say(format string, args ...any) {
-	j.progress(jsonstream.Message{Stream: fmt.Sprintf(format, args...) + "\n"})
+func (j *job) tell(kind buildspec.EventKind, text string) {
+	j.progress(buildspec.Event{Kind: kind, Text: text})
+}
+
+func (j *job) warn(format string, args ...any) {
+	j.tell(buildspec.Warning, fmt.Sprintf(format, args...))
 }
 
 func (j *job) announce(instruction any) {
 	j.step, j.instruction = j.step+1, fmt.Sprint(instruction)
-	j.say("Step %d/%d : %v", j.step, j.plan.steps(), instruction)
+	j.progress(buildspec.Event{Kind: buildspec.StepBegan, Text: j.instruction, Step: j.step, Steps: j.plan.steps()})
 }

@@ -20,12 +20,14 @@ func (s *stage) checkMounts(ctx context.Context, mounts []*instructions.Mount) (
 		switch {
 		case m.Type == instructions.MountTypeSSH && m.Required:
 			err = needsBuildKit("RUN --mount=type=ssh,required")
+		case m.Type == instructions.MountTypeSSH && s.req.Session != nil && s.req.Session.Client.HasAgent(ctx, cmp.Or(m.CacheID, "default")):
+			err = needsBuildKit("--ssh")
 		case m.Type == instructions.MountTypeSSH:
-			s.say("[Warning] RUN --mount=type=ssh: the node's builder forwards no agent")
+			s.warn("RUN --mount=type=ssh: the node's builder forwards no agent")
 		case m.Type == instructions.MountTypeSecret:
 		case s.absolute(m.Target) == "/":
 			err = invalid("RUN --mount needs a target other than /: give it one, or set WORKDIR")
-		case m.Type == instructions.MountTypeBind, m.Type == instructions.MountTypeCache && m.From != "":
+		case mountsFiles(m):
 			err = s.withBound(ctx, m, func(src source) error {
 				sum, unreadable := fingerprint(src)
 				sums.WriteString(sum)
@@ -39,9 +41,13 @@ func (s *stage) checkMounts(ctx context.Context, mounts []*instructions.Mount) (
 	return sums.String(), nil
 }
 
+func mountsFiles(m *instructions.Mount) bool {
+	return m.Type == instructions.MountTypeBind || m.Type == instructions.MountTypeCache && m.From != ""
+}
+
 // withBound calls f with the source of a bind mount, or the files that a cache mount begins with.
 func (s *stage) withBound(ctx context.Context, m *instructions.Mount, f func(source) error) error {
-	return s.withFiles(ctx, m.From, func(root *rootfs.Root) error {
+	return s.withFiles(ctx, m.From, []string{m.Source}, func(root *rootfs.Root) error {
 		found, err := findSources(ctx, root, m.Source, nil)
 		if err != nil {
 			return notFoundIn(m.From, err)

@@ -3,13 +3,12 @@ package builder
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"unicode/utf8"
 
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/jsonstream"
 
+	"skep/exec/buildspec"
 	"skep/exec/stdio"
 )
 
@@ -26,8 +25,8 @@ func (j *job) follow(ctx context.Context, id string) (int, error) {
 	attached, detach := context.WithCancel(ctx)
 	defer detach()
 	err = j.cfg.Containers.Attach(attached, id, stdio.Streams{
-		Stdout: &output{send: j.progress, format: "%s"},
-		Stderr: &output{send: j.progress, format: "\x1b[91m%s\x1b[0m"}, // red, as from Docker
+		Stdout: &output{send: j.progress, kind: buildspec.Stdout},
+		Stderr: &output{send: j.progress, kind: buildspec.Stderr},
 		Attached: func() {
 			starting.Go(func() {
 				if notStarted = j.cfg.Containers.Start(ctx, id); notStarted != nil {
@@ -49,12 +48,12 @@ func (j *job) follow(ctx context.Context, id string) (int, error) {
 	return int(end.StatusCode), err
 }
 
-// output sends what is written to it as messages. JSON cannot carry half a character, so that
+// output sends what is written to it as events. JSON cannot carry half a character, so that
 // waits for the next write.
 type output struct {
-	send   func(jsonstream.Message)
-	format string
-	rest   []byte
+	send func(buildspec.Event)
+	kind buildspec.EventKind
+	rest []byte
 }
 
 func (o *output) Write(p []byte) (int, error) {
@@ -64,7 +63,7 @@ func (o *output) Write(p []byte) (int, error) {
 		whole++
 	}
 	if whole > 0 {
-		o.send(jsonstream.Message{Stream: fmt.Sprintf(o.format, o.rest[:whole])})
+		o.send(buildspec.Event{Kind: o.kind, Text: string(o.rest[:whole])})
 	}
 	o.rest = o.rest[whole:]
 	return len(p), nil

@@ -33,7 +33,7 @@ type plan struct {
 // newPlan reads a Dockerfile. A context replaces the stage of its name.
 func newPlan(text []byte, req *buildspec.Build, contexts namedContexts) (*plan, error) {
 	text = plaintext.Normalize(text)
-	if syntax, _, _, ok := parser.DetectSyntax(text); ok && !strings.Contains("/"+syntax, "/docker/dockerfile") {
+	if syntax, _, _, ok := parser.DetectSyntax(text); ok && !buildspec.IsDockerfileSyntax(syntax) {
 		return nil, needsBuildKit("# syntax=" + syntax)
 	}
 	parsed, err := parser.Parse(bytes.NewReader(text))

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/moby/moby/api/types/build"
-	"github.com/moby/moby/api/types/jsonstream"
 	"github.com/moby/moby/api/types/registry"
 
 	"skep/exec/buildspec"
@@ -68,7 +67,7 @@ func TestCredentials_GoToTheirRegistryOnly(t *testing.T) {
 
 func TestOutput_SendsWholeCharacters(t *testing.T) {
 	var got []string
-	o := output{format: "%s", send: func(m jsonstream.Message) { got = append(got, m.Stream) }}
+	o := output{kind: buildspec.Stdout, send: func(m buildspec.Event) { got = append(got, m.Text) }}
 	for _, b := range []byte("a€b") {
 		_, _ = o.Write([]byte{b})
 	}

@@ -76,6 +76,9 @@ func (c *cache) list() []build.CacheRecord {
 			ID: key, Type: "exec.cachemount", Description: r.Description, InUse: r.busy != nil,
 			Size: r.Size, CreatedAt: r.Result.Created, LastUsedAt: new(r.Used), UsageCount: r.Uses,
 		}
+		if r.context {
+			shown.Type = "source.local"
+		}
 		if !r.Mount {
 			shown.Type, shown.Shared = "regular", r.Result.Layer == nil || inImages[r.Result.Layer.DiffID]
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
+	"skep/exec/buildspec"
 	"skep/exec/taskerr"
 	"skep/store/errkind"
 	"skep/store/labelspec"
@@ -42,7 +43,7 @@ func (s *stage) run(ctx context.Context, line string, c *instructions.RunCommand
 		return invalid("RUN needs a command")
 	}
 	return s.addStep(ctx, line+s.args.comment()+mounted+heredocs(c.Files), func(w io.Writer) error {
-		secrets, missing := s.secretsOf(instructions.GetMounts(c))
+		secrets, missing := s.secretsOf(ctx, instructions.GetMounts(c))
 		if missing != nil {
 			return missing
 		}
@@ -144,9 +145,9 @@ func (s *stage) runContainer(ctx context.Context, cfg *container.Config, host *c
 		return err
 	}
 	for _, warning := range made.Warnings {
-		s.say(" ---> [Warning] %s", warning)
+		s.tell(buildspec.ContainerWarning, warning)
 	}
-	s.say(" ---> Running in %s", made.ID[:12])
+	s.tell(buildspec.ContainerMade, made.ID)
 	code, err := s.follow(ctx, made.ID)
 	if err == nil && code == 0 {
 		var mountPoints []string
@@ -165,6 +166,6 @@ func (s *stage) runContainer(ctx context.Context, cfg *container.Config, host *c
 	if left := s.cfg.Containers.Remove(context.WithoutCancel(ctx), made.ID, true, true); left != nil {
 		return errors.Join(err, left)
 	}
-	s.say(" ---> Removed intermediate container %s", made.ID[:12])
+	s.tell(buildspec.ContainerRemoved, made.ID)
 	return err
 }

@@ -3,11 +3,13 @@ package builder
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"io/fs"
 	"path"
 
 	"github.com/moby/buildkit/frontend/dockerfile/instructions"
 
+	"skep/exec/buildspec"
 	"skep/exec/reexec"
 )
 
@@ -27,15 +29,18 @@ func secretID(m *instructions.Mount) string {
 
 // secretsOf returns the secrets that mounts ask for. For an optional one that the request does
 // not have, there is no file, and its variable is empty.
-func (s *stage) secretsOf(mounts []*instructions.Mount) (all stepSecrets, err error) {
+func (s *stage) secretsOf(ctx context.Context, mounts []*instructions.Mount) (all stepSecrets, err error) {
 	for _, m := range mounts {
 		if m.Type != instructions.MountTypeSecret {
 			continue
 		}
 		id := secretID(m)
+		if err = s.fetchSecret(ctx, id); err != nil {
+			return all, err
+		}
 		data, given := s.secrets[id]
 		if !given && m.Required {
-			return all, invalid("secret %s: not found; give it with 'skep build --secret id=%[1]s,src=FILE'", id)
+			return all, invalid("secret %s: not found; give it with --secret id=%[1]s,src=FILE", id)
 		}
 		all.given = all.given || given
 		if m.Env != nil {
@@ -52,4 +57,17 @@ func (s *stage) secretsOf(mounts []*instructions.Mount) (all stepSecrets, err er
 		}
 	}
 	return all, nil
+}
+
+// fetchSecret adds a secret to those of the job, if the client of a session has it.
+func (j *job) fetchSecret(ctx context.Context, id string) error {
+	if _, known := j.secrets[id]; known || j.req.Session == nil {
+		return nil
+	}
+	data, err := j.req.Session.Client.Secret(ctx, id)
+	if data == nil || err != nil {
+		return err
+	}
+	j.secrets[id], err = readInput(buildspec.Input{Kind: buildspec.Secret, Name: id, Data: bytes.NewReader(data)}, buildspec.MaxSecret)
+	return err
 }

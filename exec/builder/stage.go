@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/moby/buildkit/frontend/dockerfile/instructions"
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 	"github.com/moby/buildkit/frontend/dockerfile/shell"
 
+	"skep/exec/buildspec"
 	"skep/exec/runspec"
 	"skep/exec/taskerr"
 )
@@ -19,6 +21,7 @@ import (
 type stage struct {
 	*job
 	settings
+	noCache bool
 }
 
 // stage returns a stage, and builds it if that has not happened. The plan has no place for one
@@ -41,15 +44,20 @@ func (j *job) stage(ctx context.Context, i int) (*stage, error) {
 func (j *job) buildStage(ctx context.Context, i int) (*stage, error) {
 	from := j.plan.stages[i]
 	s := &stage{job: j, settings: settings{escape: j.plan.escape, args: variables{}}}
+	s.noCache = j.req.NoCache || j.req.Session != nil && slices.ContainsFunc(j.req.Session.NoCacheStages, func(name string) bool {
+		return strings.EqualFold(name, from.Name)
+	})
 	j.announce(from.SourceCode)
 	if err := s.begin(ctx, i); err != nil {
 		return nil, j.locate(from.Location, err)
 	}
+	j.tell(buildspec.StepEnded, s.image.ID().String())
 	for _, c := range from.Commands {
 		j.announce(c)
 		if err := s.execute(ctx, c); err != nil {
 			return nil, j.locate(c.Location(), err)
 		}
+		j.tell(buildspec.StepEnded, s.image.ID().String())
 	}
 	return s, nil
 }
@@ -84,7 +92,7 @@ func (s *stage) begin(ctx context.Context, i int) (err error) {
 	}
 	s.image.Config.OnBuild = nil
 	for _, c := range triggers {
-		s.say("# Executing build trigger: %v", c)
+		s.tell(buildspec.TriggerBegan, fmt.Sprint(c))
 		if err = s.execute(ctx, c); err != nil {
 			return err
 		}

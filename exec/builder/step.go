@@ -12,6 +12,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"skep/exec/buildspec"
 	"skep/exec/images"
 	"skep/exec/reexec"
 	"skep/exec/rootfs"
@@ -30,7 +31,7 @@ func (s *stage) addStep(ctx context.Context, line string, write func(io.Writer) 
 	key := digest.FromString(s.image.ID().String() + line).Encoded()
 	r, found := s.cached(key, line)
 	if found {
-		s.say(" ---> Using cache")
+		s.tell(buildspec.StepCached, "")
 	} else {
 		r = result{}
 		if write != nil {
@@ -48,11 +49,13 @@ func (s *stage) addStep(ctx context.Context, line string, write func(io.Writer) 
 }
 
 func (s *stage) cached(key, line string) (result, bool) {
-	if s.req.NoCache {
+	if s.noCache {
 		return result{}, false
 	}
-	if len(s.req.CacheFrom) == 0 {
-		return s.cache.get(key, s.work)
+	if usesOwn := len(s.req.CacheFrom) == 0 || s.req.Session != nil; usesOwn {
+		if r, ok := s.cache.get(key, s.work); ok {
+			return r, true
+		}
 	}
 	for _, other := range s.cacheFrom {
 		if r, ok := nextStep(s.image, other, line); ok {

@@ -50,11 +50,13 @@ func (u uses) addStage(s instructions.Stage) {
 	}
 }
 
-// withoutVariables replaces a value that has variables by one that is a valid name, number and
-// truth value.
+// unknownValue is a valid name, number and truth value.
+const unknownValue = "0"
+
+// withoutVariables replaces a value that has variables by unknownValue.
 func withoutVariables(value string) (string, error) {
 	if strings.Contains(value, "$") {
-		return "0", nil
+		return unknownValue, nil
 	}
 	return strings.Trim(value, `"'`), nil
 }
@@ -79,6 +81,6 @@ func (j *job) warnOfUnusedArgs() {
 
 func (j *job) warnOfUnused(kind string, names []string, used func(string) bool) {
 	if names = slices.DeleteFunc(names, used); len(names) > 0 {
-		j.say("[Warning] One or more %s %v were not consumed", kind, names)
+		j.warn("One or more %s %v were not consumed", kind, names)
 	}
 }

@@ -1,5 +1,10 @@
 package buildspec
 
+import "strings"
+
 // UseBuildKit tells a user how to get the features that the node's builder does not have.
 const UseBuildKit = "For all of BuildKit, an admin types 'docker buildx create --name skep --driver-opt default-load=true' " +
-	"and 'export BUILDX_BUILDER=skep DOCKER_BUILDKIT=1'"
+	"and 'export BUILDX_BUILDER=skep'"
+
+// IsDockerfileSyntax reports whether the image of a front end is Docker's own, for which the node's builder stands in.
+func IsDockerfileSyntax(image string) bool { return strings.Contains("/"+image, "/docker/dockerfile") }

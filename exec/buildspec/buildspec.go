@@ -36,6 +36,8 @@ type Build struct {
 	Auths map[string]registry.AuthConfig
 	// AllowHost returns an error if the caller may not use the host's network. what names the use.
 	AllowHost func(what string) error
+	// Session is nil if the request has all that the build needs. With one, CacheFrom adds to the node's cache.
+	Session *Session
 }
 
 // Image describes the result of a commit or an import.

@@ -54,6 +54,7 @@ func repeated() []benchmark {
 func single() []benchmark {
 	return []benchmark{
 		{"appliance", "^BenchmarkBuild$/^run$", "5x"},
+		{"appliance", "^BenchmarkRebuild$", "7x"},
 		{"appliance", "^BenchmarkDeploy$", "1x"},
 		{"admin/dashboard", "^Benchmark(FirstPicture|Watching)$", "5s"},
 		{"exec/restic", "^BenchmarkMemory$", "1x"},

@@ -5,7 +5,6 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine/httpapi"
-	"skep/admin/engine/imageapi"
 	"skep/admin/engine/remote"
 )
 
@@ -13,7 +12,7 @@ func (a *ContainerAPI) containerRoutes() []admin.Route {
 	return slices.Concat([]admin.Route{
 		a.Router.Read("GET /containers/json", a.containerList),
 		a.Router.Read("GET /containers/{id}/logs", a.logsOnItsNode),
-		a.Router.Write(admin.Operator, "POST /containers/create", imageapi.WithBuildxAdvice(a.containerCreate)),
+		a.Router.Write(admin.Operator, "POST /containers/create", a.containerCreate),
 		a.Router.Write(admin.Operator, "POST /containers/prune", a.containerPrune),
 		a.Router.Write(admin.Operator, "POST /containers/{id}/start", verb(a.containerStart)),
 		a.Router.Write(admin.Operator, "POST /containers/{id}/stop", verb(a.containerStop)),

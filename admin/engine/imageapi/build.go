@@ -21,9 +21,9 @@ import (
 
 // Builder makes images on this node. Its methods that do so return the image's ID.
 type Builder interface {
-	// Build reads the whole context before it calls progress. The error of a command that
+	// Build reads the whole request before it calls progress. The error of a command that
 	// failed is a [taskerr.ExitError].
-	Build(ctx context.Context, req buildspec.Build, progress func(jsonstream.Message)) (string, error)
+	Build(ctx context.Context, req buildspec.Build, progress func(buildspec.Event)) (string, error)
 	Commit(ctx context.Context, req buildspec.Commit) (string, error)
 	Import(ctx context.Context, req buildspec.Import) (string, error)
 	CacheUsage(ctx context.Context) []build.CacheRecord
@@ -31,18 +31,15 @@ type Builder interface {
 }
 
 func (a *API) buildRoutes() []admin.Route {
-	refuseSession := func(http.ResponseWriter, *http.Request) error { return noBuildKit("a session") }
 	return []admin.Route{
 		httpapi.Stream(a.Router.Write(admin.Operator, "POST /build", a.imageBuild)),
 		a.Router.Write(admin.Operator, "POST /build/prune", a.buildPrune),
 		a.Router.Write(admin.Admin, "POST /commit", a.containerCommit), // an image shows the container's files
-		httpapi.Stream(a.Router.Write(admin.Operator, "POST /session", refuseSession)),
-		httpapi.Stream(a.Router.Write(admin.Operator, "POST /grpc", refuseSession)),
 	}
 }
 
 func noBuildKit(what string) error {
-	return errkind.Errorf(errdefs.ErrNotImplemented, "%s is not supported: the node has no BuildKit. %s", what, buildAdvice)
+	return errkind.Errorf(errdefs.ErrNotImplemented, "%s is not supported by POST /build. Use version 1, or buildx, which reaches the node's builder at /grpc", what)
 }
 
 // maxQuiet is how many of its last messages a quiet build shows when it fails.
@@ -59,7 +56,8 @@ func (a *API) imageBuild(w http.ResponseWriter, r *http.Request) error {
 	admin.NameObject(r.Context(), strings.Join(req.Tags, " "))
 	p, quiet := httpapi.NewProgress(w), httpapi.Flag(r, "q")
 	var unsent []jsonstream.Message
-	id, err := a.Builder.Build(r.Context(), req, func(m jsonstream.Message) {
+	id, err := a.Builder.Build(r.Context(), req, func(e buildspec.Event) {
+		m := classicMessage(e)
 		if quiet {
 			unsent = append(unsent[max(len(unsent)-maxQuiet, 0):], m)
 		} else {
@@ -85,7 +83,7 @@ func (a *API) imageBuild(w http.ResponseWriter, r *http.Request) error {
 // reportBuilt sends the messages in which clients look for the image's ID.
 func reportBuilt(p *httpapi.Progress, id string, tags []string) {
 	p.Send(jsonstream.Message{Aux: new(json.RawMessage(`{"ID":"` + id + `"}`))})
-	p.Send(jsonstream.Message{Stream: "Successfully built " + strings.TrimPrefix(id, "sha256:")[:12] + "\n"})
+	p.Send(jsonstream.Message{Stream: "Successfully built " + shortID(id) + "\n"})
 	for _, tag := range tags {
 		p.Send(jsonstream.Message{Stream: "Successfully tagged " + tag + "\n"})
 	}

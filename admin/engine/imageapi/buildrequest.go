@@ -26,7 +26,7 @@ func buildRequest(r *http.Request) (req buildspec.Build, err error) {
 		req.Context, req.Inputs = nil, buildspec.ReadInputs(r.Body)
 	}
 	for _, tag := range r.URL.Query()["t"] {
-		if tag, err = newTag(tag, ""); err != nil {
+		if tag, err = NewTag(tag, ""); err != nil {
 			return req, err
 		}
 		if tag != "" && !slices.Contains(req.Tags, tag) {
@@ -98,8 +98,8 @@ func integers(r *http.Request, to map[string]*int64) error {
 	return nil
 }
 
-// newTag returns the name for a new image as users write it, empty if repo is.
-func newTag(repo, tag string) (string, error) {
+// NewTag returns the name for a new image as users write it, empty if repo is.
+func NewTag(repo, tag string) (string, error) {
 	if repo == "" {
 		return "", nil
 	}

@@ -67,7 +67,7 @@ func (a *API) imageImport(w http.ResponseWriter, r *http.Request) error {
 
 // newImage reads the parameters that commit and import have in common.
 func newImage(r *http.Request, comment string) (buildspec.Image, error) {
-	tag, err := newTag(httpapi.Param(r, "repo"), httpapi.Param(r, "tag"))
+	tag, err := NewTag(httpapi.Param(r, "repo"), httpapi.Param(r, "tag"))
 	return buildspec.Image{Tag: tag, Author: httpapi.Param(r, "author"), Comment: comment, Changes: r.URL.Query()["changes"]}, err
 }
 

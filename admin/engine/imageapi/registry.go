@@ -56,7 +56,7 @@ func (a *API) imagePull(w http.ResponseWriter, r *http.Request) error {
 	}
 	p := httpapi.NewProgress(w)
 	return p.Each(refs, func(ref string) error {
-		return adviseOnPull(ref, a.Images.Pull(r.Context(), ref, httpapi.Param(r, "platform"), auth, p.Send))
+		return a.Images.Pull(r.Context(), ref, httpapi.Param(r, "platform"), auth, p.Send)
 	})
 }
 

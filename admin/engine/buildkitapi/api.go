@@ -1,0 +1,138 @@
+package buildkitapi
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"runtime/debug"
+	"sync"
+
+	control "github.com/moby/buildkit/api/services/control"
+	gateway "github.com/moby/buildkit/frontend/gateway/pb"
+	"github.com/moby/buildkit/session"
+	"github.com/opencontainers/go-digest"
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"skep/admin"
+	"skep/admin/engine/hostaccess"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/imageapi"
+)
+
+// API serves the routes of buildx.
+type API struct {
+	Router  *httpapi.Router
+	Builder imageapi.Builder
+	Guard   *hostaccess.Guard
+
+	once     sync.Once
+	sessions *session.Manager
+}
+
+// Routes returns the routes for clients.
+func (a *API) Routes() []admin.Route {
+	return []admin.Route{
+		httpapi.Stream(a.Router.Write(admin.Operator, "POST /session", a.serveSession)),
+		httpapi.Stream(a.Router.Write(admin.Operator, "POST /grpc", a.serveCalls)),
+	}
+}
+
+const sessionHeader = "X-Docker-Expose-Session-Uuid"
+
+func (a *API) manager() *session.Manager {
+	a.once.Do(func() { a.sessions, _ = session.NewManager() }) // it never fails
+	return a.sessions
+}
+
+// ofCaller returns a name that no other user has, so that nobody gets at another's session or files.
+func ofCaller(ctx context.Context, name string) string {
+	return digest.FromString(admin.Caller(ctx).Name + "\x00" + name).Encoded()
+}
+
+func (a *API) serveSession(w http.ResponseWriter, r *http.Request) error {
+	if r.Header.Get(sessionHeader) == "" {
+		return httpapi.Invalid("a session needs the header %s", sessionHeader)
+	}
+	return upgrade(w, r, func(ctx context.Context, conn net.Conn) {
+		_ = a.keepSession(ctx, conn, r.Header) // a build that needs the session fails
+	})
+}
+
+// keepSession offers a session to the builds of the caller, until it or ctx ends.
+func (a *API) keepSession(ctx context.Context, conn net.Conn, given map[string][]string) error {
+	header := http.Header{}
+	for name, values := range given {
+		header[http.CanonicalHeaderKey(name)] = values
+	}
+	header.Set(sessionHeader, ofCaller(ctx, header.Get(sessionHeader)))
+	return a.manager().HandleConn(ctx, conn, header)
+}
+
+func (a *API) serveCalls(w http.ResponseWriter, r *http.Request) error {
+	return upgrade(w, r, func(ctx context.Context, conn net.Conn) {
+		server := grpc.NewServer(
+			grpc.UnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, call grpc.UnaryHandler) (reply any, err error) {
+				defer a.survive(ctx, &err)
+				return call(ctx, req)
+			}),
+			grpc.StreamInterceptor(func(service any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, call grpc.StreamHandler) (err error) {
+				defer a.survive(stream.Context(), &err)
+				return call(service, stream)
+			}),
+			grpc.WaitForHandlers(true),
+		)
+		defer server.Stop()
+		c := &connection{API: a, builds: map[string]*build{}}
+		control.RegisterControlServer(server, &controller{connection: c})
+		gateway.RegisterLLBBridgeServer(server, &bridge{connection: c})
+		// Served like this, each call has the values of the request's context: the caller, and the audit log.
+		(&http2.Server{}).ServeConn(conn, &http2.ServeConnOpts{Context: ctx, Handler: server})
+	})
+}
+
+// survive turns a panic into an error, as net/http does. gRPC would let it end the node.
+func (a *API) survive(ctx context.Context, err *error) {
+	if p := recover(); p != nil {
+		a.Router.Logger.ErrorContext(ctx, "failed call of buildx", "panic", p, "stack", string(debug.Stack()))
+		*err = status.Error(codes.Internal, "the node's builder has failed: see its log")
+	}
+}
+
+// upgrade takes the connection over for HTTP/2, and closes it when serve returns or the request is cancelled.
+func upgrade(w http.ResponseWriter, r *http.Request, serve func(context.Context, net.Conn)) error {
+	if r.Header.Get("Upgrade") != "h2c" {
+		return httpapi.Invalid("%s is for buildx, and needs the header Upgrade: h2c", r.URL.Path)
+	}
+	conn, input, err := httpapi.TakeConn(w)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	if _, err = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n"); err == nil {
+		serve(ctx, takenConn{conn, input, cancel})
+	}
+	return nil
+}
+
+// takenConn reads first what came with the request.
+type takenConn struct {
+	net.Conn
+	input *bufio.Reader
+	// end is called when the client has gone. A session would notice that only at its next health check.
+	end func()
+}
+
+func (c takenConn) Read(p []byte) (int, error) {
+	n, err := c.input.Read(p)
+	if err != nil {
+		c.end()
+	}
+	return n, err
+}

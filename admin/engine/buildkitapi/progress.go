@@ -1,0 +1,167 @@
+package buildkitapi
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	control "github.com/moby/buildkit/api/services/control"
+	"github.com/moby/moby/api/types/jsonstream"
+	"github.com/opencontainers/go-digest"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"skep/exec/buildspec"
+)
+
+// transferInterval is the time between two updates of a transfer.
+const transferInterval = 100 * time.Millisecond
+
+// progress shows a build as BuildKit's vertexes: one for each step, each transfer, and the image.
+type progress struct {
+	build *build
+	// gone is closed if nobody waits for the build any more.
+	gone <-chan struct{}
+
+	mu       sync.Mutex
+	vertexes int
+	// step is the vertex of the step that runs, or nil.
+	step *control.Vertex
+	// pulls are the layers that the step pulls, by their IDs.
+	pulls map[string]*control.VertexStatus
+}
+
+func newProgress(b *build, gone <-chan struct{}) *progress {
+	return &progress{build: b, gone: gone, pulls: map[string]*control.VertexStatus{}}
+}
+
+// send copies the update, because its parts change later.
+func (p *progress) send(update *control.StatusResponse) {
+	select {
+	case p.build.updates <- update.CloneVT():
+	case <-p.build.ended:
+	case <-p.gone:
+	}
+}
+
+// begin shows a new vertex. The caller holds mu.
+func (p *progress) begin(name string) *control.Vertex {
+	p.vertexes++
+	v := &control.Vertex{Digest: digest.FromString(fmt.Sprint(p.build.ref, " ", p.vertexes)).String(), Name: valid(name), Started: timestamppb.Now()}
+	p.send(&control.StatusResponse{Vertexes: []*control.Vertex{v}})
+	return v
+}
+
+func (p *progress) end(v *control.Vertex, err error) {
+	v.Completed = timestamppb.Now()
+	if err != nil {
+		v.Error = valid(err.Error())
+	}
+	p.send(&control.StatusResponse{Vertexes: []*control.Vertex{v}})
+}
+
+// valid makes a text fit for protobuf, which refuses all but UTF-8.
+func valid(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
+
+// event shows an event of the builder.
+func (p *progress) event(e buildspec.Event) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch e.Kind {
+	case buildspec.StepBegan:
+		p.closeStep(nil) // ONBUILD can make one stage wait for another
+		p.step = p.begin(fmt.Sprintf("[%d/%d] %s", e.Step, e.Steps, e.Text))
+	case buildspec.StepCached:
+		if p.step != nil {
+			p.step.Cached = true
+		}
+	case buildspec.StepEnded:
+		p.closeStep(nil)
+	case buildspec.Stdout:
+		p.log(1, e.Text)
+	case buildspec.Stderr:
+		p.log(2, e.Text)
+	case buildspec.TriggerBegan:
+		p.log(1, "ONBUILD "+e.Text+"\n")
+	case buildspec.Pulling:
+		p.pull(e.Pull)
+	case buildspec.Warning, buildspec.ContainerWarning:
+		p.send(&control.StatusResponse{Warnings: []*control.VertexWarning{{Vertex: p.step.GetDigest(), Level: 1, Short: []byte(e.Text)}}})
+	case buildspec.ContainerMade, buildspec.ContainerRemoved: // none is kept
+	}
+}
+
+// endStep ends the step that runs, if there is one.
+func (p *progress) endStep(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.closeStep(err)
+}
+
+func (p *progress) closeStep(err error) {
+	if p.step == nil {
+		return
+	}
+	for _, layer := range p.pulls {
+		layer.Completed = timestamppb.Now()
+		p.send(&control.StatusResponse{Statuses: []*control.VertexStatus{layer}})
+	}
+	p.end(p.step, err)
+	p.step = nil
+	clear(p.pulls)
+}
+
+func (p *progress) log(stream int64, text string) {
+	if p.step != nil {
+		p.send(&control.StatusResponse{Logs: []*control.VertexLog{{Vertex: p.step.GetDigest(), Timestamp: timestamppb.Now(), Stream: stream, Msg: []byte(text)}}})
+	}
+}
+
+func (p *progress) pull(m jsonstream.Message) {
+	if p.step == nil || m.ID == "" || m.Progress == nil || m.Progress.Total == 0 {
+		return
+	}
+	if p.pulls[m.ID] == nil {
+		p.pulls[m.ID] = &control.VertexStatus{ID: "pulling " + m.ID, Vertex: p.step.GetDigest(), Started: timestamppb.Now()}
+	}
+	layer := p.pulls[m.ID]
+	layer.Current, layer.Total, layer.Timestamp = m.Progress.Current, m.Progress.Total, timestamppb.Now()
+	p.send(&control.StatusResponse{Statuses: []*control.VertexStatus{layer}})
+}
+
+// transfer shows files that come from the client. count takes the bytes so far, and is not called after end.
+func (p *progress) transfer(f buildspec.Fetch) (count func(bytes int, last bool), end func(error)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	v := p.begin(fmt.Sprintf("[internal] load %.60s from %s", strings.Join(f.Paths, " "), f.Folder))
+	s := &control.VertexStatus{ID: valid("transferring " + f.Folder + ":"), Vertex: v.GetDigest(), Started: v.GetStarted(), Timestamp: v.GetStarted()}
+	count = func(bytes int, last bool) {
+		if !last && time.Since(s.GetTimestamp().AsTime()) < transferInterval {
+			return
+		}
+		s.Current, s.Timestamp = int64(bytes), timestamppb.Now()
+		if last {
+			s.Completed = s.GetTimestamp()
+		}
+		p.send(&control.StatusResponse{Statuses: []*control.VertexStatus{s}})
+	}
+	return count, func(err error) { p.end(v, err) }
+}
+
+// saved shows the image in BuildKit's words, in which scripts look for its ID.
+func (p *progress) saved(id string, tags []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	v := p.begin("exporting to image")
+	lines := []string{"writing image " + id}
+	for _, tag := range tags {
+		lines = append(lines, "naming to "+tag)
+	}
+	update := &control.StatusResponse{}
+	for _, line := range lines {
+		now := timestamppb.Now()
+		update.Statuses = append(update.Statuses, &control.VertexStatus{ID: line, Vertex: v.GetDigest(), Timestamp: now, Started: now, Completed: now})
+	}
+	p.send(update)
+	p.end(v, nil)
+}

@@ -1,0 +1,178 @@
+package builder
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/moby/buildkit/frontend/dockerfile/instructions"
+	"github.com/moby/patternmatcher/ignorefile"
+
+	"skep/exec/buildspec"
+	"skep/exec/rootfs"
+	"skep/store/plaintext"
+)
+
+// files is a context. One that came with the request is complete. One that is a folder of the client has only the
+// paths that the build uses, because the rest may be large or unreadable.
+type files struct {
+	// root is nil until a folder is first used.
+	root *rootfs.Root
+	// fetch has no Folder if the files came with the request. Its Paths are those that root has.
+	fetch buildspec.Fetch
+	// expected are the paths that the Dockerfile shows before it runs. They are fetched together, because
+	// each fetch removes what it does not ask for, and the next build would have to send that again.
+	expected []string
+	// ignoreKnown is set if fetch has its patterns.
+	ignoreKnown bool
+	unlock      func()
+}
+
+func clientFolder(name string) *files { return &files{fetch: buildspec.Fetch{Folder: name}} }
+
+func (f *files) close() {
+	if f.root != nil {
+		_ = f.root.Close()
+	}
+	if f.unlock != nil {
+		f.unlock()
+	}
+}
+
+// open returns the files, of which at least those at the paths are there.
+func (j *job) open(ctx context.Context, f *files, paths []string) (*rootfs.Root, error) {
+	if f.fetch.Folder == "" {
+		return f.root, nil
+	}
+	if f.root == nil {
+		if err := j.attach(ctx, f); err != nil {
+			return nil, err
+		}
+	}
+	paths = fetchPaths(paths)
+	lacks := func(p string) bool { return !slices.Contains(f.fetch.Paths, p) }
+	if !lacks(".") || !slices.ContainsFunc(paths, lacks) {
+		return f.root, nil
+	}
+	f.fetch.Paths = fetchPaths(slices.Concat(f.fetch.Paths, f.expected, paths))
+	return f.root, j.req.Session.Client.Fetch(ctx, f.fetch)
+}
+
+// attach gives a folder the directory of the cache that has its files from the last build.
+func (j *job) attach(ctx context.Context, f *files) error {
+	if !f.ignoreKnown {
+		err := j.withFetched(ctx, f.fetch.Folder, []string{ignoreFile}, func(root *rootfs.Root) error {
+			return f.readIgnored(root, ignoreFile)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	key, err := j.req.Session.Client.Key(ctx, f.fetch.Folder)
+	if err != nil {
+		return err
+	}
+	if f.fetch.Dir, f.unlock, err = j.cache.lockContext(ctx, key, f.fetch.Folder); err != nil {
+		return err
+	}
+	f.root, err = rootfs.Open(f.fetch.Dir)
+	return err
+}
+
+// withFetched calls read with a few small files of a folder, which are not kept.
+func (j *job) withFetched(ctx context.Context, folder string, names []string, read func(*rootfs.Root) error) error {
+	dir, root, err := j.newRoot()
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if err = j.req.Session.Client.Fetch(ctx, buildspec.Fetch{Folder: folder, Paths: fetchPaths(names), Dir: dir}); err != nil {
+		return err
+	}
+	return read(root)
+}
+
+// readIgnored takes the patterns of a file, if that exists.
+func (f *files) readIgnored(root *rootfs.Root, name string) error {
+	text, err := readText(root, name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if f.fetch.Ignored, err = ignorePatterns(text); err != nil {
+		return invalid("%s: %w", name, err)
+	}
+	f.ignoreKnown = true
+	return nil
+}
+
+func ignorePatterns(text []byte) ([]string, error) {
+	patterns, err := ignorefile.ReadAll(bytes.NewReader(plaintext.Normalize(text)))
+	if err != nil {
+		return nil, err
+	}
+	_, err = matcher(patterns)
+	return patterns, err
+}
+
+// fetchPaths turns the sources of instructions into sorted, relative paths. The client reads some characters
+// differently from COPY, so a name with one of those becomes its directory.
+func fetchPaths(sources []string) (paths []string) {
+	for _, source := range sources {
+		names := strings.Split(path.Join("/", source), "/")[1:]
+		if i := slices.IndexFunc(names, isAmbiguous); i >= 0 {
+			names = names[:i]
+		}
+		paths = append(paths, path.Join(".", strings.Join(names, "/")))
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
+func isAmbiguous(name string) bool {
+	return strings.ContainsAny(name, `[\`) || strings.Contains(name, "**") || strings.HasPrefix(name, "!") || name != strings.TrimSpace(name)
+}
+
+// expectSources tells the client's folders which paths a plan uses, as far as they have no variables. It spoils
+// the plan.
+func (j *job) expectSources(p *plan) {
+	expect := func(from string, sources ...string) {
+		f := j.context
+		if from != "" {
+			named, _ := j.contexts.find(from)
+			f = named.files
+		}
+		if f != nil {
+			f.expected = append(f.expected, slices.DeleteFunc(sources, func(s string) bool { return s == unknownValue })...)
+		}
+	}
+	for _, i := range p.order {
+		for _, command := range p.stages[i].Commands {
+			if c, ok := command.(instructions.SupportsSingleWordExpansion); ok {
+				_ = c.Expand(withoutVariables) // the build itself reports what is wrong
+			}
+			switch c := command.(type) {
+			case *instructions.CopyCommand:
+				expect(c.From, c.SourcePaths...)
+			case *instructions.AddCommand:
+				expect("", localSources(c.SourcePaths)...)
+			case *instructions.RunCommand:
+				for _, m := range instructions.GetMounts(c) {
+					if mountsFiles(m) {
+						expect(m.From, m.Source)
+					}
+				}
+			}
+		}
+	}
+}
+
+func localSources(sources []string) []string {
+	return slices.DeleteFunc(slices.Clone(sources), func(name string) bool { return isHTTP(name) || isGit(name) })
+}

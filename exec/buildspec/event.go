@@ -1,0 +1,29 @@
+package buildspec
+
+import "github.com/moby/moby/api/types/jsonstream"
+
+// EventKind says what has happened in a build.
+type EventKind int
+
+// The kinds of events, and what their Text is. All but StepBegan belong to the step that began last, if there is one.
+const (
+	StepBegan        EventKind = iota // the instruction; Step and Steps are set
+	StepCached                        // none
+	StepEnded                         // the ID that the image has so far
+	TriggerBegan                      // an ONBUILD instruction of the base image
+	ContainerMade                     // its ID
+	ContainerWarning                  // a warning of its creation
+	ContainerRemoved                  // its ID
+	Stdout                            // whole characters of the command's output
+	Stderr                            // the same
+	Pulling                           // none; Pull is set
+	Warning                           // the warning
+)
+
+// Event is the progress of a build. Each protocol has its own way to show it.
+type Event struct {
+	Kind        EventKind
+	Text        string
+	Step, Steps int
+	Pull        jsonstream.Message
+}
