@@ -11,13 +11,20 @@ import (
 	"skep/store/object"
 )
 
-// usesRouteOptions reports whether a spec needs [object.Service.RouteOptions]. spec may be nil.
-func usesRouteOptions(spec *swarm.ServiceSpec) bool {
+// routesUse reports whether the routes of a spec, which may be nil, pass a test.
+func routesUse(spec *swarm.ServiceSpec, test func([]httpspec.Route) bool) bool {
 	if spec == nil {
 		return false
 	}
 	routes, _ := httpspec.Parse(spec.Labels) // wrong labels give no routes
-	return httpspec.UsesOptions(routes)
+	return test(routes)
+}
+
+// markRoutes gives s the fields that demand the format level of its routes' labels. A rollback can bring back the
+// previous labels, so those count if they did for old.
+func markRoutes(old, s *object.Service) {
+	s.RouteOptions = routesUse(&s.Spec, httpspec.UsesOptions) || old.RouteOptions && routesUse(s.PreviousSpec, httpspec.UsesOptions)
+	s.RouteDelivery = routesUse(&s.Spec, httpspec.UsesDelivery) || old.RouteDelivery && routesUse(s.PreviousSpec, httpspec.UsesDelivery)
 }
 
 // checksOf returns the checks that routes ask for, sorted and without duplicates.

@@ -23,7 +23,7 @@ func CreateService(tx *Tx, spec swarm.ServiceSpec, auth *registry.AuthConfig) *o
 	s.ID = ident.NewID()
 	s.Spec = object.Copy(spec)
 	s.Auth = auth
-	s.RouteOptions = usesRouteOptions(&s.Spec)
+	markRoutes(&object.Service{}, s)
 	startJob(s, time.Now())
 	tx.Create(s)
 	tx.Create(revisionOf(s))
@@ -89,9 +89,9 @@ func RollbackService(tx *Tx, old *object.Service, automatic bool, message string
 	}
 	s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: &now, Message: message}
 	put(tx, old, s, now)
-	if automatic && object.Needs(object.Service{RouteOptions: s.RouteOptions}) > tx.cluster().Level() {
+	if automatic && object.Needs(object.Service{RouteOptions: s.RouteOptions, RouteDelivery: s.RouteDelivery}) > tx.cluster().Level() {
 		// A version without the proxy has stored these labels, and the leader does not raise the level for them.
-		s.RouteOptions = false
+		s.RouteOptions, s.RouteDelivery = false, false
 		for r := range tx.newRevisions(s) {
 			r.Routed, r.Checks = nil, nil
 		}
@@ -165,8 +165,7 @@ func (tx *Tx) newRevisions(s *object.Service) iter.Seq[*object.Revision] {
 
 func put(tx *Tx, old, s *object.Service, now time.Time) {
 	startJob(s, now)
-	// A rollback can bring back the previous labels.
-	s.RouteOptions = usesRouteOptions(&s.Spec) || old.RouteOptions && usesRouteOptions(s.PreviousSpec)
+	markRoutes(old, s)
 	if !sameRevision(old, s) {
 		s.SpecVersion = swarm.Version{}
 		tx.Create(revisionOf(s))

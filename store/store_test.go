@@ -414,7 +414,7 @@ func TestService_WithRouteOptionsNeedsTheirLevel(t *testing.T) {
 	db := storetest.New(t)
 	db.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "c", Format: object.CurrentFormat}) })
 	plain, checked := spec("web", "one"), spec("web", "one")
-	checked.Labels = map[string]string{"skep.http.host": "*.a.test", "skep.http.port": "80", "skep.http.tls": "internal", "skep.http.check": "/up"}
+	checked.Labels = map[string]string{"skep.http.host": "*.a.test", "skep.http.port": "80", "skep.http.tls": "internal", "skep.http.check": "/up", "skep.http.compress": "true"}
 	var id string
 	db.Write(t, func(tx *store.Tx) { id = store.CreateService(tx, plain, nil).ID })
 	for i, step := range []struct {
@@ -428,7 +428,7 @@ func TestService_WithRouteOptionsNeedsTheirLevel(t *testing.T) {
 		svc, _ := s.Services.Get(id)
 		checks := s.Revision(id, svc.SpecVersion).Checks
 		has := len(checks) == 1 && checks[0] == object.Check{Port: 80, Host: "check.a.test", Path: "/up", Protocol: "http"}
-		if svc.RouteOptions != step.needs || has != step.checks {
+		if svc.RouteOptions != step.needs || svc.RouteDelivery != step.needs || has != step.checks {
 			t.Errorf("step %d: options %t, checks %v", i, svc.RouteOptions, checks)
 		}
 	}

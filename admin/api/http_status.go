@@ -86,6 +86,8 @@ type HTTPRoute struct {
 	Restricted, Auth bool
 	// ForwardAuth is set if another route decides who is admitted.
 	ForwardAuth bool `json:",omitempty"`
+	// Maintenance is set while visitors get a page of the proxy.
+	Maintenance bool `json:",omitempty"`
 	// Backends counts the tasks that take requests.
 	Backends int
 	// Recent counts the requests of the last five minutes to all routes of the service, on all nodes.

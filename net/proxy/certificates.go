@@ -81,5 +81,10 @@ func (st *state) certificateOf(name string) *certificate {
 // covers reports whether a connection that was made for one name may carry requests for a host.
 func (st *state) covers(serverName, host string) bool {
 	c := st.certificateOf(host)
-	return c.usable() && (serverName == host || c == st.certificateOf(serverName) && c.get().Leaf.VerifyHostname(host) == nil)
+	if !c.usable() || serverName == host {
+		return c.usable()
+	}
+	// Hosts that share a wildcard's certificate each have a copy of it.
+	shown := st.certificateOf(serverName)
+	return shown.usable() && c.pair.Equal(shown.pair) && c.get().Leaf.VerifyHostname(host) == nil
 }

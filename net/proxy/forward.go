@@ -17,8 +17,9 @@ func (x *exchange) forward(r *route, path string) {
 	}
 	r.speak(out, x.name)
 	out.Prefer = r.sticky.wanted(x.r)
+	forProxy := x.r.Header["Proxy-Authorization"] // no task gets it, but an authorizer stands in for the proxy
 	x.rewriteHeader(r, out.Host)
-	if r.AuthHost != "" && !x.authorize(r, out, resolveDots(x.log.Path)) {
+	if r.AuthHost != "" && !x.authorize(r, out, resolveDots(x.log.Path), forProxy) {
 		return
 	}
 	setRequestHeaders(out.Header, r.RequestHeaders)
@@ -111,14 +112,19 @@ func (x *exchange) respond(resp *UpstreamResponse, body *upload) error {
 	if x.r.ProtoMajor == 1 && !body.complete() {
 		h.Set("Connection", "close")
 	}
+	x.decorate(h)
+	// With trailers the server must not compute a length, as it does for a body that was never flushed.
+	write := func(b []byte, last bool) error { return x.write(b, !last || len(resp.Trailer) > 0) }
+	if x.compresses(resp, h) {
+		write = gzipped(write)
+	}
 	x.writeHeader(resp.StatusCode)
 	if resp.Streams() {
 		if err := x.write(nil, true); err != nil {
 			return err
 		}
 	}
-	// With trailers the server must not compute a length, as it does for a body that was never flushed.
-	err := Pump(resp.Body, func(b []byte, last bool) error { return x.write(b, !last || len(resp.Trailer) > 0) })
+	err := Pump(resp.Body, write)
 	for name, values := range resp.Trailer {
 		delete(h, name)
 		h[http.TrailerPrefix+name] = values

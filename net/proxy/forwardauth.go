@@ -35,14 +35,17 @@ func (x *exchange) authorizer(r *route) (to *route, target, cause string) {
 }
 
 // authorize answers a request unless the route's authorizer accepts it. out has the header for the
-// backend, and path is the one that was matched.
-func (x *exchange) authorize(r *route, out *UpstreamRequest, path string) bool {
+// backend, path is the one that was matched, and forProxy is the client's Proxy-Authorization.
+func (x *exchange) authorize(r *route, out *UpstreamRequest, path string, forProxy []string) bool {
 	to, target, cause := x.authorizer(r)
 	if to == nil {
 		x.unauthorized(http.StatusServiceUnavailable, cause)
 		return false
 	}
 	question := &UpstreamRequest{Method: http.MethodGet, Host: joinHost(r.AuthHost, ""), Target: target, Header: x.question(out, path)}
+	if forProxy != nil {
+		question.Header["Proxy-Authorization"] = forProxy
+	}
 	to.speak(question, r.AuthHost)
 	setRequestHeaders(question.Header, to.RequestHeaders)
 	ctx, cancel := context.WithTimeout(x.r.Context(), x.server.limits.Authorize)
@@ -91,6 +94,9 @@ func (x *exchange) follow(r *route, resp *UpstreamResponse, h http.Header) bool 
 		x.log.Cause = "forward-auth: the service did not admit the request"
 		x.tried = resp.StatusCode >= http.StatusInternalServerError
 		x.discardBody()
+		if challenge := resp.Header["Proxy-Authenticate"]; challenge != nil {
+			x.w.Header()["Proxy-Authenticate"] = challenge
+		}
 		if x.respond(resp, nil) != nil {
 			panic(http.ErrAbortHandler)
 		}

@@ -33,3 +33,16 @@ func TestForwardAuth_AsksWithCredentialsAndWithoutConditions(t *testing.T) {
 		contains(t, header, got, "Bearer inner|", "!outer", header)
 	}
 }
+
+func TestForwardAuth_GetsWhatIsMeantForTheProxy(t *testing.T) {
+	authorizer := pt.Backend(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Proxy-Authorization") != "Basic sesame" {
+			w.Header().Set("Proxy-Authenticate", "Basic")
+			w.WriteHeader(http.StatusProxyAuthRequired)
+		}
+	})
+	app := labelled(pt.Route("a.test", "/", pt.Backend(t, echoRequest)), "forward-auth=https://auth.test/")
+	serve(t, pt.Config(app, pt.Route("auth.test", "/", authorizer)))
+	contains(t, "without it", fetch(t, "GET", "/"), "407", "Proxy-Authenticate:[Basic]")
+	contains(t, "with it", fetch(t, "GET", "/", "Proxy-Authorization: Basic sesame"), "200", "!sesame")
+}

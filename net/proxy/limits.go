@@ -75,11 +75,17 @@ func newGate(most, each int) *gate {
 	return &gate{most: most, each: each, clients: map[netip.Addr]*client{}}
 }
 
+// clientKey returns the address that stands for all of a client's.
+func clientKey(from netip.Addr) netip.Addr {
+	if from.Is6() {
+		return netip.PrefixFrom(from, 64).Masked().Addr()
+	}
+	return from
+}
+
 // enter returns the client, or nil and the reason for the refusal.
 func (g *gate) enter(from netip.Addr, trusted bool) (*client, string) {
-	if from.Is6() {
-		from = netip.PrefixFrom(from, 64).Masked().Addr()
-	}
+	from = clientKey(from)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	c := g.clients[from]

@@ -25,7 +25,8 @@ func labelled(r proxy.Route, pairs ...string) proxy.Route {
 		key, value, _ := strings.Cut(pair, "=")
 		labels["skep.http."+key] = value
 	}
-	r.Options = pt.Must(httpspec.Parse(labels))[0].Options
+	parsed := pt.Must(httpspec.Parse(labels))[0]
+	r.Options, r.Delivery = parsed.Options, parsed.Delivery
 	return r
 }
 

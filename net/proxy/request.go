@@ -151,6 +151,9 @@ func (x *exchange) serveSite(s *site) {
 		x.explain(http.StatusNotFound, "This site has no such path.")
 	case len(r.Allow) > 0 && !contains(r.Allow, x.log.Client):
 		x.refuse(RefusedAddress, http.StatusForbidden, "Your address may not use this site.")
+	case r.Maintenance != "" && !contains(r.MaintenanceAllow, x.log.Client):
+		x.tellMaintenance(r)
+	case !x.withinRate(r): // before the password, whose guessing it is to slow down
 	case x.state.shared && x.server.exceedsShare(x.counter.running.Load()):
 		x.w.Header().Set("Connection", "close")
 		x.overloaded(RefusedShare, r.Service, http.StatusServiceUnavailable)
@@ -234,12 +237,15 @@ func (x *exchange) explain(status int, text string) {
 }
 
 // reply answers in place of a backend.
-func (x *exchange) reply(status int, body string) {
+func (x *exchange) reply(status int, body string) { x.replyAs("text/plain", status, body) }
+
+func (x *exchange) replyAs(mediaType string, status int, body string) {
 	h := x.w.Header()
-	h.Set("Content-Type", "text/plain; charset=utf-8")
+	h.Set("Content-Type", mediaType+"; charset=utf-8")
 	h.Set("X-Content-Type-Options", "nosniff")
 	x.discardBody()
 	x.limitWrite()
+	x.decorate(h)
 	x.writeHeader(status)
 	n, _ := io.WriteString(x.w, body)
 	x.log.Bytes = int64(n)
@@ -255,7 +261,6 @@ func (x *exchange) discardBody() {
 }
 
 func (x *exchange) writeHeader(status int) {
-	x.decorate(x.w.Header())
 	// In a crowded proxy, the idle connections of one site would take the room of the others.
 	if x.server.retiring.Load() || !x.state.http || x.state.shared && x.server.crowded() {
 		x.w.Header().Set("Connection", "close") // for HTTP/2, the server sends GOAWAY

@@ -96,6 +96,7 @@ func (s *Server) Set(c Config) (broken map[string]string) {
 		certificates: followCertificates(old.certificates, c.Certificates),
 	}
 	st.table, st.routes = newTable(c.Routes)
+	followLimiters(old.routes, st.routes)
 	s.journal.followRoutes(st.routes)
 	s.journal.setSpool(c.LogSize > 0)
 	change := s.backends.Change()

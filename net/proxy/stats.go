@@ -16,6 +16,7 @@ const (
 	RefusedHandshake = "handshake" // a name without a certificate
 	RefusedMalformed = "malformed" // an invalid or ambiguous host or path
 	RefusedAddress   = "address"   // a client that the route does not allow
+	RefusedRate      = "rate"      // too many requests for the route's rate limit
 	RefusedPassword  = "password"  // a wrong password
 	RefusedLogins    = "logins"    // too many passwords to check
 	RefusedNoTask    = "no-task"   // a relay that reaches no task

@@ -34,6 +34,7 @@ type route struct {
 	counter *counter // of its service
 	own     *routeCounter
 	sticky  *sticky       // nil without a cookie
+	limiter *limiter      // nil without a rate limit
 	login   chan struct{} // full while one of its passwords is checked
 }
 

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	keys = "host, port, path, strip, tls, protocol, allow, auth, redirect, check, judge, hsts, sticky, " +
-		"forward-auth, forward-auth-headers, request-header.HEADER or response-header.HEADER"
+	keys = "host, port, path, strip, tls, protocol, allow, auth, redirect, check, judge, hsts, sticky, compress, " +
+		"rate-limit, maintenance, maintenance-allow, forward-auth, forward-auth-headers, request-header.HEADER or response-header.HEADER"
 )
 
 // Ours reports whether a label is meant for the proxy, also if it is misspelt.
@@ -68,6 +68,9 @@ func read(named map[string]*Route, labels map[string]string, label string) error
 	value := strings.TrimSpace(labels[label])
 	if isHeaderKey(key) {
 		return named[name].setHeader(key, value)
+	}
+	if isDeliveryKey(key) {
+		return named[name].setDelivery(key, value)
 	}
 	return named[name].set(key, value)
 }

@@ -3,7 +3,6 @@ package httpspec
 import (
 	"errors"
 	"fmt"
-	"net/netip"
 	"net/url"
 	"reflect"
 	"slices"
@@ -50,10 +49,10 @@ func (r *Route) NeedsOptions() bool {
 // WithoutOptions returns the route for a proxy of level 3. One that needs its options admits nobody,
 // provided that it is given no users. If it were left out, a route with a shorter path would get its requests.
 func (r *Route) WithoutOptions() Route {
-	older := *r
+	older := r.WithoutDelivery()
 	older.Options = Options{}
 	if r.NeedsOptions() {
-		older.Allow = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 32)}
+		older.Allow = nobody()
 		older.Auth = "nobody" // a trusted proxy may claim any address
 	}
 	return older

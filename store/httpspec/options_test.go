@@ -59,10 +59,38 @@ func TestParse_NamesTheWrongOption(t *testing.T) {
 		"forward-auth-headers=Remote-User":      "nothing to copy",
 		"check=health":                          "skep.http.check: \"health\" is not a path",
 		"check=/%zz":                            "is not a path",
+		"compress=gzip":                         "neither true nor false",
+		"rate-limit=100":                        "is not a rate such as 20/s",
+		"rate-limit=0/s":                        "is not a rate",
+		"maintenance=off":                       "is not true, false or a message",
+		"maintenance-allow=office":              "is not an address",
 		"judge=no":                              "neither true nor false",
 	} {
 		if _, err := httpspec.Parse(labels(site + text)); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%q: got %v, want %s", text, err, want)
+		}
+	}
+}
+
+func TestParse_DeliveryNeedsLevel5(t *testing.T) {
+	for text, c := range map[string]struct {
+		want   string
+		closed bool
+	}{
+		"compress=true":             {want: "Compress:true"},
+		"compress=false":            {want: "Compress:false"},
+		"rate-limit=300/m":          {want: "Rate:300 RatePeriod:1m0s"},
+		"maintenance=false":         {want: "Maintenance: "},
+		"maintenance=Back at noon.": {want: "Maintenance:Back at noon.", closed: true},
+	} {
+		routes, err := httpspec.Parse(labels(site + text))
+		if err != nil || !strings.Contains(fmt.Sprintf("%+v", routes[0]), c.want) || !httpspec.UsesDelivery(routes) {
+			t.Fatalf("%s: got %+v, %v", text, routes, err)
+		}
+		for _, older := range []httpspec.Route{routes[0].WithoutDelivery(), routes[0].WithoutOptions()} {
+			if httpspec.UsesDelivery([]httpspec.Route{older}) || (len(older.Allow) > 0) != c.closed {
+				t.Errorf("%s: an older proxy gets %+v", text, older)
+			}
 		}
 	}
 }

@@ -61,6 +61,7 @@ type Route struct {
 	// Auth is the secret that has the route's users; empty if it needs no password.
 	Auth string `cbor:"11,keyasint,omitempty"`
 	Options
+	Delivery
 }
 
 // Names returns all hosts that the route answers for.

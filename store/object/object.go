@@ -246,6 +246,8 @@ type Service struct {
 	// RouteOptions is set if a route has a label that the proxy of level 3 lacks, so that no leader of
 	// that level meets one.
 	RouteOptions bool `cbor:",omitempty" format:"4"`
+	// RouteDelivery is the same for the labels that the proxy of level 4 lacks.
+	RouteDelivery bool `cbor:",omitempty" format:"5"`
 	// AuthPaths has, by URL of forward authentication, the path of a route that has answered it and was
 	// removed. A route with a shorter path is not asked in its place.
 	AuthPaths map[string]string `cbor:",omitempty" format:"5"`

@@ -85,6 +85,9 @@ func urlOf(r api.HTTPRoute, host string) string {
 
 func access(r api.HTTPRoute) string {
 	var limits []string
+	if r.Maintenance {
+		limits = append(limits, "maintenance")
+	}
 	if r.Restricted {
 		limits = append(limits, "ranges")
 	}

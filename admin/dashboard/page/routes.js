@@ -18,6 +18,7 @@ import { fetched, swarm } from './swarm.js';
  * @property {boolean} Restricted
  * @property {boolean} Auth
  * @property {boolean} [ForwardAuth]
+ * @property {boolean} [Maintenance]
  * @property {{P50: number, P95: number}} [Latency] in nanoseconds
  * @property {number} Backends
  * @property {number[]} Recent the requests to the service by the class of their status, from 1xx to 5xx
@@ -71,7 +72,7 @@ function routeColumns({ Enabled, Certificates }) {
     Service: (r) => (swarm.services.has(r.ServiceID) ? serviceLink(swarm.services.get(r.ServiceID)) : r.Service),
     Port: (r) => h('code', r.Port),
     Tasks: (r) => (r.Backends ? String(r.Backends) : badge('none', 'bad')),
-    Access: (r) => list([r.Auth && 'password', r.ForwardAuth && 'forward-auth', r.Restricted && 'some addresses'].filter(Boolean)),
+    Access: (r) => list([r.Auth && 'password', r.ForwardAuth && 'forward-auth', r.Restricted && 'some addresses', r.Maintenance && 'maintenance'].filter(Boolean)),
     Certificate: (r) => (r.TLS === 'off' ? h('small', 'no TLS') : list(states(r))),
     Requests: (r) => Enabled && sum(r.Recent, Number).toLocaleString('en'),
     '4xx': (r) => Enabled && share(r.Recent, 3),

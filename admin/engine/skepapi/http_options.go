@@ -12,10 +12,11 @@ import (
 	"skep/store/object"
 )
 
-// The format levels of the proxy, and of its options.
+// The format levels of the proxy, of its options, and of compression, rate limits and maintenance.
 const (
-	proxyFormat   object.Format = 3
-	optionsFormat object.Format = 4
+	proxyFormat    object.Format = 3
+	optionsFormat  object.Format = 4
+	deliveryFormat object.Format = 5
 )
 
 const (
@@ -44,9 +45,39 @@ func applyOptions(p *object.Proxy, c api.HTTPChange) error {
 	return errors.Join(errs[:]...)
 }
 
-// noteOlderNodes says what the nodes below optionsFormat can't do.
+// noteOlderNodes says what the nodes of earlier versions can't do.
 func (v *httpViewer) noteOlderNodes() {
-	var lacks []string
+	options, delivery := v.lackedOptions(), v.lackedDelivery()
+	for i, shown := range v.status.Nodes {
+		n, ok := v.State.Nodes.Get(shown.ID)
+		if !ok || object.FormatOf(&n.Description) >= deliveryFormat {
+			continue
+		}
+		lacks := delivery
+		if object.FormatOf(&n.Description) < optionsFormat {
+			lacks = slices.Concat(options, delivery)
+		}
+		v.status.Nodes[i].Lacks = lacks[:min(len(lacks), 10)]
+	}
+}
+
+func (v *httpViewer) lackedDelivery() (lacks []string) {
+	for _, served := range v.routes {
+		r := served.route
+		if r.Maintenance != "" {
+			lacks = append(lacks, fmt.Sprintf("it answers 403 in place of the page of %s of service %s", r.Label("maintenance"), served.service))
+		}
+		if r.Rate > 0 {
+			lacks = append(lacks, fmt.Sprintf("it ignores %s of service %s", r.Label("rate-limit"), served.service))
+		}
+		if r.Compress {
+			lacks = append(lacks, fmt.Sprintf("it ignores %s of service %s", r.Label("compress"), served.service))
+		}
+	}
+	return lacks
+}
+
+func (v *httpViewer) lackedOptions() (lacks []string) {
 	for _, served := range v.routes {
 		if r := served.route; r.NeedsOptions() {
 			lacks = append(lacks, fmt.Sprintf("it answers 403 for %s of service %s", r.Hosts[0]+strings.TrimSuffix(r.Path, "/"), served.service))
@@ -64,11 +95,7 @@ func (v *httpViewer) noteOlderNodes() {
 	if s.LogSize > 0 {
 		lacks = append(lacks, "it keeps no access log on disk")
 	}
-	for i, shown := range v.status.Nodes {
-		if n, ok := v.State.Nodes.Get(shown.ID); ok && object.FormatOf(&n.Description) < optionsFormat {
-			v.status.Nodes[i].Lacks = lacks[:min(len(lacks), 10)]
-		}
-	}
+	return lacks
 }
 
 // noteAuthorizers names the routes whose forward authentication leads nowhere. The services of a stack

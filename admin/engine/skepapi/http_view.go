@@ -85,7 +85,7 @@ func (v *httpViewer) addService(svc *object.Service) {
 		shown := api.HTTPRoute{
 			Service: svc.Spec.Name, ServiceID: svc.ID, Name: r.Name, Hosts: r.Hosts, Redirects: append([]string{}, r.Redirects...),
 			Path: r.Path, Port: r.Port, TLS: string(r.TLS), Restricted: len(r.Allow) > 0, Auth: r.Auth != "", Backends: backends,
-			ForwardAuth: r.AuthHost != "",
+			ForwardAuth: r.AuthHost != "", Maintenance: r.Maintenance != "",
 		}
 		_, noUsers := v.Users(svc.Spec.Annotations, &r)
 		if err := cmp.Or(v.serve(svc, &r), noUsers); err != nil {

@@ -49,4 +49,30 @@ func TestSites_FollowTheirOptions(t *testing.T) {
 	r.roots.AppendCertsFromPEM([]byte(r.skep("http ca")))
 	r.awaitPage(r.node("w1").Addr, "https://private.lan/", "200 name=private")
 	r.checkOptions()
+	r.checkDelivery()
+}
+
+// checkDelivery updates a site behind its maintenance page, and then limits and compresses it.
+func (r *rig) checkDelivery() {
+	at := r.node("w1").Addr
+	const update = "service update -d --no-resolve-image private "
+	r.docker(update + "--label-add skep.http.maintenance=true")
+	r.awaitPage(at, "https://private.lan/", "(?s) 503 .*down for maintenance")
+	r.expect("private.lan .* maintenance", r.skep("http ls --wide"))
+	r.docker(update + "--env-add NAME=next --update-failure-action rollback")
+	r.await("^completed", func() string {
+		r.get(at, "https://private.lan/")
+		return r.docker("service inspect -f {{.UpdateStatus.State}} private")
+	})
+	r.manager.AwaitWell(r.tb)
+
+	r.docker(update + "--label-rm skep.http.maintenance --label-add skep.http.compress=true")
+	long := "https://private.lan/" + strings.Repeat("a", 2000)
+	r.awaitPage(at, long, "200 name=next")
+	if got := r.get(at, long, "Accept-Encoding: gzip"); !strings.Contains(got, " 200 \x1f\x8b") || len(got) > 500 {
+		r.tb.Errorf("a long page is not compressed: %q", got)
+	}
+	r.docker(update + "--label-add skep.http.rate-limit=3/h")
+	r.awaitPage(at, "https://private.lan/", " 429 ")
+	r.manager.AwaitWell(r.tb)
 }

@@ -16,12 +16,16 @@ const edgeFormat object.Format = 3
 // optionsFormat is the level of the options of routes, and of the proxy's settings other than Trusted.
 const optionsFormat object.Format = 4
 
+// deliveryFormat is the level of compression, rate limits and maintenance.
+const deliveryFormat object.Format = 5
+
 // edge has the facts about the proxy, the relay and floating addresses.
 type edge struct {
 	// common are the facts for all nodes, and routes those for the nodes that run the proxy.
 	common, routes feed
-	// olderRoutes has the facts of routes for the nodes below optionsFormat.
-	olderRoutes feed
+	// olderRoutes has the facts of routes for the nodes below optionsFormat, and plainRoutes for the
+	// others below deliveryFormat.
+	olderRoutes, plainRoutes feed
 	// facts has the keys of the facts that each object gave.
 	facts map[store.Key][]factKey
 	// settings are those that the facts were derived with; nil while the proxy is not enabled.
@@ -32,7 +36,10 @@ type edge struct {
 }
 
 func newEdge() edge {
-	return edge{common: newFeed(), routes: newFeed(), olderRoutes: newFeed(), facts: map[store.Key][]factKey{}, proxies: map[string]bool{}, guarded: map[store.Key]bool{}}
+	return edge{
+		common: newFeed(), routes: newFeed(), olderRoutes: newFeed(), plainRoutes: newFeed(),
+		facts: map[store.Key][]factKey{}, proxies: map[string]bool{}, guarded: map[store.Key]bool{},
+	}
 }
 
 // followEdge updates the facts that the changed objects give.
@@ -126,6 +133,7 @@ func (r *round) setEdge(of store.Key, facts []wire.EdgeFact) {
 			deletion := gone(wire.NetworkItem{Edge: &wire.EdgeFact{ID: k.id}})
 			r.edge.feedOf(k).drop(k, deletion, r.version)
 			r.edge.olderRoutes.drop(k, deletion, r.version)
+			r.edge.plainRoutes.drop(k, deletion, r.version)
 			r.changed.All = true
 		}
 	}
@@ -136,12 +144,17 @@ func (r *round) setEdge(of store.Key, facts []wire.EdgeFact) {
 
 // setOlder stores a fact for older proxies. item is its encoding, which most facts share with that form.
 func (r *round) setOlder(k factKey, f wire.EdgeFact, item wire.NetworkItem) (err error) {
+	older, plain := item, item
 	if f.Proxy != nil || f.Routes != nil {
-		if item, err = (wire.NetworkItem{Edge: withoutOptions(f)}).Encoded(); err != nil {
+		if older, err = (wire.NetworkItem{Edge: withoutOptions(f)}).Encoded(); err != nil {
+			return err
+		}
+		if plain, err = (wire.NetworkItem{Edge: withoutDelivery(f)}).Encoded(); err != nil {
 			return err
 		}
 	}
-	r.edge.olderRoutes.set(k, item, r.version)
+	r.edge.olderRoutes.set(k, older, r.version)
+	r.edge.plainRoutes.set(k, plain, r.version)
 	return nil
 }
 
@@ -159,6 +172,8 @@ func (b *State) edgeFeeds(node string, c *Cursor) []*feed {
 		return nil
 	case b.edge.proxies[node] && c.Format < optionsFormat:
 		return []*feed{&b.edge.common, &b.edge.olderRoutes}
+	case b.edge.proxies[node] && c.Format < deliveryFormat:
+		return []*feed{&b.edge.common, &b.edge.plainRoutes}
 	case b.edge.proxies[node]:
 		return []*feed{&b.edge.common, &b.edge.routes}
 	case len(b.edge.common.facts) > 0:

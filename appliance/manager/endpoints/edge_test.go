@@ -94,6 +94,23 @@ func TestState_ClosesRoutesWithOptionsForOlderProxies(t *testing.T) {
 	}
 }
 
+func TestState_ClosesARouteInMaintenanceForOlderProxies(t *testing.T) {
+	w := edgeWorld(t)
+	s, r := site("s", "a.test")
+	s.Spec.Labels["skep.http.maintenance"] = "Later."
+	w.put(s, r, edgeProxy(true))
+	w.follow()
+	for level, want := range map[object.Format]string{3: " [0.0.0.0/32]", 4: " [0.0.0.0/32]", 5: "Later. []"} {
+		f := newFollower("n1")
+		f.cursor.Format = level
+		facts := f.hear(t, w.state).Edge
+		route := facts["service/s"].Routes.Routes[0].Spec
+		if got := fmt.Sprint(route.Maintenance, " ", route.Allow); got != want || object.Needs(facts) > level {
+			t.Errorf("level %d: got %q of level %d, want %q", level, got, object.Needs(facts), want)
+		}
+	}
+}
+
 func TestState_ClosesARouteWhileItsLoginServiceIsGone(t *testing.T) {
 	w, f := edgeWorld(t), currentFollower("n1")
 	wiki, wikiRevision := site("wiki", "b.test")

@@ -66,6 +66,19 @@ func withoutOptions(f wire.EdgeFact) *wire.EdgeFact {
 	return &f
 }
 
+// withoutDelivery returns a fact for the proxies of optionsFormat.
+func withoutDelivery(f wire.EdgeFact) *wire.EdgeFact {
+	if f.Routes != nil {
+		all := *f.Routes
+		all.Routes = nil
+		for _, r := range f.Routes.Routes {
+			all.Routes = append(all.Routes, wire.Route{Spec: r.Spec.WithoutDelivery(), Users: r.Users})
+		}
+		f.Routes = &all
+	}
+	return &f
+}
+
 func certificateFacts(id string, c *object.Certificate) (facts []wire.EdgeFact) {
 	if len(c.Chain) > 0 {
 		facts = append(facts, wire.EdgeFact{ID: id, Certificate: &wire.Certificate{Name: c.ID, Chain: c.Chain, Key: c.PrivateKey}})

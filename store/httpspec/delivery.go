@@ -1,0 +1,99 @@
+package httpspec
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+const (
+	maxRate    = 1_000_000
+	maxMessage = 2 << 10
+)
+
+// Delivery has the parts of a route that are new in format level 5.
+type Delivery struct {
+	Compress bool `cbor:"22,keyasint,omitempty" json:",omitempty" format:"5"`
+	// Rate is how many requests a client may make in RatePeriod; 0 for any number.
+	Rate       int           `cbor:"23,keyasint,omitempty" json:",omitempty" format:"5"`
+	RatePeriod time.Duration `cbor:"24,keyasint,omitempty" json:",omitempty" format:"5"`
+	// Maintenance is the text of a page that all clients but those in MaintenanceAllow get in place of the site.
+	Maintenance      string         `cbor:"25,keyasint,omitempty" json:",omitempty" format:"5"`
+	MaintenanceAllow []netip.Prefix `cbor:"26,keyasint,omitempty" json:",omitempty" format:"5"`
+
+	// labelled is set by any of their labels. Level 4 can't read one that has the default value either.
+	labelled bool
+}
+
+// UsesDelivery reports whether routes from [Parse] have a label that format level 4 does not know.
+func UsesDelivery(routes []Route) bool {
+	return slices.ContainsFunc(routes, func(r Route) bool { return r.labelled })
+}
+
+// WithoutDelivery returns the route for a proxy of level 4. One in maintenance admits nobody there, because its
+// tasks may be in no state to serve.
+func (r *Route) WithoutDelivery() Route {
+	older := *r
+	older.Delivery = Delivery{}
+	if r.Maintenance != "" {
+		older.Allow = nobody()
+	}
+	return older
+}
+
+func nobody() []netip.Prefix { return []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 32)} }
+
+func isDeliveryKey(key string) bool {
+	return slices.Contains([]string{"compress", "rate-limit", "maintenance", "maintenance-allow"}, key)
+}
+
+func (d *Delivery) setDelivery(key, value string) (err error) {
+	d.labelled = true
+	switch key {
+	case "compress":
+		d.Compress, err = parseBool(value)
+	case "rate-limit":
+		d.Rate, d.RatePeriod, err = parseRate(value)
+	case "maintenance":
+		d.Maintenance, err = parseMessage(value)
+	case "maintenance-allow":
+		d.MaintenanceAllow, err = ParseRanges(list(value))
+	}
+	return err
+}
+
+func parseRate(value string) (requests int, period time.Duration, err error) {
+	if value == "false" {
+		return 0, 0, nil
+	}
+	number, unit, _ := strings.Cut(value, "/")
+	requests, err = strconv.Atoi(strings.TrimSpace(number))
+	period = map[string]time.Duration{"s": time.Second, "m": time.Minute, "h": time.Hour}[strings.TrimSpace(unit)]
+	if err != nil || requests < 1 || requests > maxRate || period == 0 {
+		return 0, 0, fmt.Errorf("%q is not a rate such as 20/s, 300/m or 1000/h, of up to %d requests", shorten(value), maxRate)
+	}
+	return requests, period, nil
+}
+
+// parseMessage returns "" for false.
+func parseMessage(value string) (string, error) {
+	const standard = "This site is down for maintenance. Please try again later."
+	on, err := strconv.ParseBool(value)
+	switch {
+	case err == nil && on:
+		return standard, nil
+	case err == nil:
+		return "", nil
+	// As a message, one of these words would close a site that was meant to be open.
+	case value == "" || slices.Contains([]string{"no", "off", "yes", "on"}, strings.ToLower(value)):
+		return "", fmt.Errorf("%q is not true, false or a message for visitors", value)
+	case len(value) > maxMessage || !utf8.ValidString(value):
+		return "", errors.New("a message for visitors has up to 2 KiB of UTF-8")
+	}
+	return value, nil
+}
