@@ -91,6 +91,19 @@ func ask(ctx context.Context, server, name string, kind uint16) *dns.Msg {
 	return reply
 }
 
+// Delegated reports whether a name lies in a zone of its own below a zone. If DNS does not answer, it does not.
+func (r Resolver) Delegated(ctx context.Context, name, zone string) bool {
+	for ; strings.HasSuffix(name, "."+zone); _, name, _ = strings.Cut(name, ".") {
+		records, _ := r.lookUp(ctx, name, dns.TypeNS)
+		for _, rr := range records {
+			if ns, ok := rr.(*dns.NS); ok && strings.EqualFold(ns.Hdr.Name, name+".") {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // nameServers returns the addresses of the servers of the closest zone that has a name.
 func (r Resolver) nameServers(ctx context.Context, name string) (servers []string) {
 	for zone := name; zone != ""; _, zone, _ = strings.Cut(zone, ".") {

@@ -17,6 +17,7 @@ import (
 
 	"skep/appliance/manager/certificates/pebbletest"
 	"skep/pki/dns01"
+	"skep/store"
 	"skep/store/object"
 )
 
@@ -121,9 +122,10 @@ func tidied(c *object.Certificate) bool { return len(c.Chain) > 0 && c.Order.Rec
 
 func TestRun_ValidatesByDNS(t *testing.T) {
 	r := newDNSRig(t, "_acme-challenge TXT theirs\n*.apps CNAME balancer.example.net.\n"+
-		"_acme-challenge.shop CNAME shop.acme\n_acme-challenge.away CNAME away.example.net.")
+		"_acme-challenge.shop.eu CNAME shop.acme\n_acme-challenge.away.eu CNAME away.example.net.")
+	const shop, away = "shop.eu.example.com", "away.eu.example.com" // which no wildcard covers
 	hosts := []string{"example.com", "*.example.com", "*.apps.example.com", shop}
-	for _, host := range append(hosts, "away.example.com") {
+	for _, host := range append(hosts, away) {
 		route(t, r.Local, host, "auto")
 	}
 	r.useKey("acme:d3Jvbmc=")
@@ -135,7 +137,7 @@ func TestRun_ValidatesByDNS(t *testing.T) {
 	for _, host := range hosts {
 		verify(t, r.await("auto/"+host, "a certificate for "+host, tidied), strings.Replace(host, "*", "any", 1), r.pebble.Root(t))
 	}
-	r.fails("away.example.com", "DNS does not answer for away.example.net") // Knot is no resolver
+	r.fails(away, "DNS does not answer for away.example.net") // Knot is no resolver
 	if shared, aliased := r.values("_acme-challenge.example.com"), r.values("shop.acme.example.com"); shared != 1 || aliased != 0 {
 		t.Errorf("the records are left with %d and %d values", shared, aliased)
 	}
@@ -164,5 +166,47 @@ func TestRun_NewLeaderEndsAValidationByDNS(t *testing.T) {
 	if n := r.values("_acme-challenge." + shop); n != 0 {
 		t.Errorf("%d values are left", n)
 	}
+	r.wantOrders(1)
+}
+
+func TestRun_NamedHostsShareTheWildcardThatCameByDNS(t *testing.T) {
+	r := newDNSRig(t, "")
+	route(t, r.Local, shop, "auto")
+	route(t, r.Local, "*.example.com", "auto")
+	r.lead(r.Local)
+	first := r.await("auto/"+shop, "a certificate", tidied)
+	verify(t, first, shop, r.pebble.Root(t))
+	r.wantOrders(1)
+
+	r.change(func(s *store.Snapshot) object.Object {
+		wildcard, _ := s.Certificates.Get("auto/*.example.com")
+		wildcard = object.Copy(wildcard)
+		wildcard.Asked = 1
+		return wildcard
+	})
+	second := r.await("auto/"+shop, "the renewed one", func(c *object.Certificate) bool { return !bytes.Equal(c.Chain, first.Chain) })
+	r.wantOrders(2)
+
+	r.Write(t, func(tx *store.Tx) {
+		svc, _ := tx.Base().Services.Find("any-example-com")
+		spec := object.Copy(svc.Spec)
+		spec.Labels = nil
+		store.UpdateService(tx, svc, spec, nil)
+	})
+	r.edit(func(c *object.Certificate) { c.RenewAt = 1 })
+	own := r.await("auto/"+shop, "its own", func(c *object.Certificate) bool { return !bytes.Equal(c.Chain, second.Chain) })
+	verify(t, own, shop, r.pebble.Root(t))
+	r.wantOrders(3)
+}
+
+func TestRun_ANameOfADelegatedZoneIsNotValidatedByDNS(t *testing.T) {
+	const host = "wiki.team.example.com"
+	at := newAddress()
+	r := newDNSRig(t, "wiki A "+at.String())
+	serve(t, at, r.answer)
+	r.pebble.SetAddresses(t, host, at)
+	route(t, r.Local, host, "auto")
+	r.lead(r.Local)
+	verify(t, r.await("auto/"+host, "a certificate", tidied), host, r.pebble.Root(t))
 	r.wantOrders(1)
 }

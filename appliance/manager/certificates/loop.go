@@ -163,6 +163,9 @@ func (k *keeper) write(ctx context.Context, snap *store.Snapshot, p *plan, now t
 			tx.Update(signed)
 		}
 	}
+	for _, c := range p.share[:min(batch, len(p.share))] {
+		tx.Update(c)
+	}
 	for _, n := range p.create[:min(batch, len(p.create))] {
 		tx.Create(&object.Certificate{ID: n.ID, Host: n.Host, Mode: string(n.Mode)})
 	}

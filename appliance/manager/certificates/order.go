@@ -177,10 +177,10 @@ func (j *job) pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// byDNS reports whether the job's host is validated by a DNS record.
+// byDNS reports whether the job's host is validated by a DNS record. The rehearsal has left a token if not.
 func (j *job) byDNS() bool {
-	host := j.record().Host
-	return httpspec.Wildcard(host) || httproute.ByDNS(j.settings, host)
+	c := j.record()
+	return httpspec.Wildcard(c.Host) || httproute.ByDNS(j.settings, c.Host) && c.Order.Token == ""
 }
 
 // accept has the proxies or DNS answer the order's challenge, and then asks the authority to fetch it.

@@ -65,6 +65,7 @@ type plan struct {
 	found  bool // make the swarm's own authority
 	create []httproute.Need
 	sign   []*object.Certificate
+	share  []*object.Certificate // with the certificate of their wildcard
 	remove []*object.Certificate
 	work   []work
 	next   time.Time // zero is never
@@ -84,7 +85,11 @@ func decide(snap *store.Snapshot, needs []httproute.Need, known map[string]*memo
 		case !ok:
 			p.create = append(p.create, n)
 		case n.Mode == httpspec.Auto:
-			p.public(c, settings.Directory, known)
+			if wildcard := wildcardFor(snap, needs, c); wildcard == nil {
+				p.public(c, settings.Directory, known)
+			} else if m := known[c.ID]; m == nil || !m.busy {
+				p.follow(c, wildcard, settings.Directory)
+			}
 		case !p.found && (c.Asked != 0 || now.UnixNano() < c.NotBefore || p.due(at(c.RenewAt))):
 			p.sign = append(p.sign, c)
 		}

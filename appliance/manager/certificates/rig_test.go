@@ -82,17 +82,20 @@ func newRigWith(t *testing.T, cfg pebbletest.Config) *rig {
 	r := &rig{t: t, proxy: newAddress(), pebble: pebbletest.Start(t, cfg)}
 	r.dns.Servers = []string{cfg.Resolver.String()}
 	r.Local = newStore(t, r.pebble.Directory, r.pebble.ServerRoot)
-	serve(t, r.proxy, func(w http.ResponseWriter, req *http.Request) {
-		for c := range r.Snapshot().Certificates.All() {
-			if c.Order.Token == path.Base(req.URL.Path) {
-				_, _ = io.WriteString(w, c.Order.Answer)
-				return
-			}
-		}
-		http.NotFound(w, req)
-	})
+	serve(t, r.proxy, r.answer)
 	r.pebble.SetAddresses(t, shop, r.proxy)
 	return r
+}
+
+// answer is a proxy that has the stored challenges.
+func (r *rig) answer(w http.ResponseWriter, req *http.Request) {
+	for c := range r.Snapshot().Certificates.All() {
+		if c.Order.Token == path.Base(req.URL.Path) {
+			_, _ = io.WriteString(w, c.Order.Answer)
+			return
+		}
+	}
+	http.NotFound(w, req)
 }
 
 func serve(t *testing.T, addr netip.Addr, handler http.HandlerFunc) {

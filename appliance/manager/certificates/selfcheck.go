@@ -25,16 +25,32 @@ const (
 	maxAddresses = 32
 )
 
-// rehearse presents a challenge of our own, before anything is spent at the authority. Its token
-// stays the same from one attempt to the next, so that a repetition writes nothing.
+// rehearse finds the way in which the host can be validated, before anything is spent at the authority.
 func (j *job) rehearse(ctx context.Context) error {
-	if host := j.record().Host; httpspec.Wildcard(host) && !httproute.ByDNS(j.settings, host) {
+	host := j.record().Host
+	isWildcard, hasProvider := httpspec.Wildcard(host), httproute.ByDNS(j.settings, host)
+	switch {
+	case isWildcard && !hasProvider:
 		return &attemptError{local: true, text: "a wildcard needs a DNS provider for its zone: add one with skep http dns add"}
+	case !hasProvider:
+		return j.rehearseRequest(ctx)
 	}
-	if j.byDNS() {
-		_, _, err := j.locate(ctx)
-		return err
+	name, zone, err := j.locate(ctx)
+	// A name may have had its certificate by a request before the provider came, and has to get the next one too.
+	// If that fails, a provider is still tried: a command may be able to write to a zone below its own.
+	isOutOfReach := err != nil || j.keeper.dns.Delegated(ctx, name, zone.Zone)
+	if isOutOfReach && !isWildcard && j.rehearseRequest(ctx) == nil {
+		return nil
 	}
+	if err == nil && j.record().Order.Token != "" {
+		_, err = j.update(ctx, func(c *object.Certificate) { c.Order.Token, c.Order.Answer = "", "" })
+	}
+	return err
+}
+
+// rehearseRequest presents a challenge of our own. Its token stays the same from one attempt to the next, so that
+// a repetition writes nothing.
+func (j *job) rehearseRequest(ctx context.Context) error {
 	if stored := j.record().Order; stored.Token != "" {
 		return j.present(ctx, stored.Token, stored.Answer)
 	}

@@ -38,9 +38,12 @@ zone:
   - domain: %[5]s
     file: %[1]s/zone
     acl: acme
+  - domain: team.%[5]s
+    file: %[1]s/zone
 `
 
 // StartKnot starts the name server Knot at a port of Pebble's address, with a zone and more lines of its file.
+// The zone "team" below it has the same records, and the key cannot change it.
 func (p *Pebble) StartKnot(tb testing.TB, port uint16, zone, records string) {
 	tb.Helper()
 	if _, err := os.Stat(knotd); err != nil {
@@ -49,7 +52,7 @@ func (p *Pebble) StartKnot(tb testing.TB, port uint16, zone, records string) {
 	dir, err := os.MkdirTemp("", "knot") //nolint:usetesting // the path of its control socket must be short
 	check(tb, err)
 	tb.Cleanup(func() { _ = os.RemoveAll(dir) })
-	file := fmt.Sprintf("$ORIGIN %s.\n$TTL 60\n@ SOA ns ops 1 60 60 600 60\n@ NS ns\nns A %s\n%s\n", zone, p.cfg.Address, records)
+	file := fmt.Sprintf("$TTL 60\n@ SOA ns ops 1 60 60 600 60\n@ NS ns\nns A %s\n%s\n", p.cfg.Address, records)
 	check(tb, os.WriteFile(filepath.Join(dir, "zone"), []byte(file), 0o600))
 	config := filepath.Join(dir, "knot.conf")
 	check(tb, os.WriteFile(config, fmt.Appendf(nil, knotConfig, dir, p.cfg.Address, port, knotSecret, zone), 0o600))
