@@ -98,7 +98,7 @@ func (b *Builder) Import(ctx context.Context, req buildspec.Import) (string, err
 	}
 	work := b.cfg.Images.Workspace()
 	defer work.Close()
-	files := source{true, func(to rootfs.Sink) error { return rootfs.ReadTar(ctx, req.Archive, withoutDev(to)) }}
+	files := source{tree: true, read: func(to rootfs.Sink) error { return rootfs.ReadTar(ctx, req.Archive, withoutDev(to)) }}
 	return oneStep{Image: req.Image, action: events.ActionImport}.save(ctx, work, image, func(w io.Writer) error {
 		return rootfs.WriteTar(w, files.edited(func(h *tar.Header) {
 			if h.Format = tar.FormatUnknown; strings.HasPrefix(h.Name, "/") {

@@ -95,19 +95,28 @@ func (s *stage) transfer(ctx context.Context, line string, t transfer) error {
 	if err != nil {
 		return err
 	}
-	sum, err := fingerprint(sources...)
+	hasHardLinks := false
+	watched := make([]source, len(sources))
+	for i, src := range sources {
+		watched[i] = src.edited(func(h *tar.Header) { hasHardLinks = hasHardLinks || h.Typeflag == tar.TypeLink })
+	}
+	sum, err := fingerprint(watched...)
 	if err != nil {
 		return err
 	}
 	dest := s.absolute(t.DestPath)
-	return s.changeFiles(ctx, line+sum, func(root *rootfs.Root) error {
-		owner := s.lookupOwner(root, t.chown)
+	return s.changeOverlay(ctx, line+sum, func(overlay *rootfs.Overlay) (err error) {
+		root := overlay.Merged
+		o := rootfs.WriteOptions{Owner: s.lookupOwner(root, t.chown), KeepKinds: true, Top: t.chmod != "", Devices: true}
+		if len(sources) == 1 && sources[0].whole != nil && !hasHardLinks {
+			overlay.Added, err = placeDirectly(ctx, root, sources[0].whole, dest, o, chmod)
+			return err
+		}
 		intoDir := strings.HasSuffix(t.DestPath, "/") || path.Base(t.DestPath) == "." || root.IsDir(dest)
 		for _, src := range sources {
 			if !intoDir && !src.tree && len(sources) > 1 {
 				return invalid("with more than one source file, the destination must be a directory and end with a /")
 			}
-			o := rootfs.WriteOptions{Owner: owner, KeepKinds: true, Top: t.chmod != "", Devices: true}
 			if failed := place(root, src.edited(chmod), dest, intoDir, o); failed != nil {
 				return failed
 			}
@@ -117,9 +126,11 @@ func (s *stage) transfer(ctx context.Context, line string, t transfer) error {
 }
 
 func (t *transfer) sources() (all []source, err error) {
-	excluded, err := matcher(t.exclude)
-	if err != nil {
-		return nil, invalid("--exclude: %w", err)
+	var excluded func(string) bool
+	if len(t.exclude) > 0 {
+		if excluded, err = matcher(t.exclude); err != nil {
+			return nil, invalid("--exclude: %w", err)
+		}
 	}
 	for _, name := range t.SourcePaths {
 		found, missing := t.find(name, excluded)

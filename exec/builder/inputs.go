@@ -150,7 +150,7 @@ func (j *job) openBase(ctx context.Context, name string) (*images.Draft, error) 
 	if err != nil {
 		return nil, err
 	}
-	tree := source{true, func(to rootfs.Sink) error { return from.Read(ctx, "/", ".", nil, to) }}
+	tree := source{tree: true, read: func(to rootfs.Sink) error { return from.Read(ctx, "/", ".", nil, to) }}
 	sum, err := fingerprint(tree)
 	if err != nil {
 		return nil, err

@@ -21,6 +21,8 @@ type source struct {
 	// tree says that the entries are the content of a directory. Else there is one entry.
 	tree bool
 	read func(rootfs.Sink) error
+	// whole is set if the entries are those of a directory, and none is left out.
+	whole *directory
 }
 
 // findSources returns what a path or pattern matches, without the excluded files. Links are
@@ -46,7 +48,11 @@ func findSources(ctx context.Context, root *rootfs.Root, pattern string, exclude
 		if root.IsDir(at) {
 			as = "."
 		}
-		found = append(found, source{as == ".", func(to rootfs.Sink) error { return root.Read(ctx, at, as, excluded, to) }})
+		src := source{tree: as == ".", read: func(to rootfs.Sink) error { return root.Read(ctx, at, as, excluded, to) }}
+		if src.tree && excluded == nil {
+			src.whole = &directory{root: root, at: at}
+		}
+		found = append(found, src)
 	}
 	return found, nil
 }
@@ -85,7 +91,9 @@ func findWithParents(ctx context.Context, root *rootfs.Root, pattern string, exc
 	if _, err := findSources(ctx, root, pattern, nil); err != nil || bad != nil {
 		return nil, errors.Join(err, bad)
 	}
-	return findSources(ctx, root, top, func(entry string) bool { return below != "" && !included(entry) || excluded(entry) })
+	return findSources(ctx, root, top, func(entry string) bool {
+		return below != "" && !included(entry) || excluded != nil && excluded(entry)
+	})
 }
 
 // textSource returns a file that is written in the Dockerfile.
@@ -98,7 +106,7 @@ func textSource(name, text string, mode int64) source {
 
 // edited returns the source with changed headers.
 func (s source) edited(edit func(*tar.Header)) source {
-	return source{s.tree, func(to rootfs.Sink) error {
+	return source{tree: s.tree, read: func(to rootfs.Sink) error {
 		return s.read(func(h *tar.Header, content io.Reader) error {
 			edit(h)
 			return to(h, content)
@@ -117,7 +125,7 @@ func (s source) unpacked(ctx context.Context) source {
 	}) != nil || !isTar {
 		return s
 	}
-	return source{true, func(to rootfs.Sink) error {
+	return source{tree: true, read: func(to rootfs.Sink) error {
 		return s.read(func(_ *tar.Header, content io.Reader) error { return rootfs.ReadTar(ctx, content, withoutDev(to)) })
 	}}
 }

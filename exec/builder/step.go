@@ -85,6 +85,10 @@ func nextStep(image, other *images.Draft, line string) (result, bool) {
 
 // changeFiles adds a step whose layer is what change does to the image's files.
 func (s *stage) changeFiles(ctx context.Context, line string, change func(*rootfs.Root) error) error {
+	return s.changeOverlay(ctx, line, func(o *rootfs.Overlay) error { return change(o.Merged) })
+}
+
+func (s *stage) changeOverlay(ctx context.Context, line string, change func(*rootfs.Overlay) error) error {
 	return s.addStep(ctx, line, func(w io.Writer) (err error) {
 		dir := filepath.Join(s.dir, "step")
 		defer os.RemoveAll(dir)
@@ -100,7 +104,7 @@ func (s *stage) changeFiles(ctx context.Context, line string, change func(*rootf
 			return err
 		}
 		defer o.Merged.Close()
-		if err = change(o.Merged); err != nil {
+		if err = change(&o); err != nil {
 			return err
 		}
 		return o.WriteLayer(ctx, w)

@@ -30,6 +30,9 @@ type Overlay struct {
 	Empty string
 	// MountPoints are no changes while they are empty: the runtime has made them.
 	MountPoints []string
+	// Added, which may be nil, passes further entries to [Overlay.WriteLayer]. Merged must not have their names,
+	// and the directories above them must be among the changes.
+	Added func(Sink) error
 }
 
 // Changes returns the differences from the image, each directory before what is in it.
@@ -64,7 +67,7 @@ func (o Overlay) WriteLayer(ctx context.Context, w io.Writer) error {
 		for _, c := range changes {
 			switch dir, name := path.Split(c.Path[1:]); {
 			case strings.HasPrefix(name, whiteout):
-				err = invalid("%s cannot be in an image: names that begin with %s mark deleted files", c.Path, whiteout)
+				err = reservedName(c.Path)
 			case c.Kind == container.ChangeDelete:
 				err = to(&tar.Header{Name: dir + whiteout + name, Typeflag: tar.TypeReg, ModTime: time.Unix(0, 0)}, nil)
 			default:
@@ -74,8 +77,24 @@ func (o Overlay) WriteLayer(ctx context.Context, w io.Writer) error {
 				return err
 			}
 		}
-		return nil
+		return o.writeAdded(to)
 	})
+}
+
+func (o Overlay) writeAdded(to Sink) error {
+	if o.Added == nil {
+		return nil
+	}
+	return o.Added(func(h *tar.Header, content io.Reader) error {
+		if strings.HasPrefix(path.Base(h.Name), whiteout) {
+			return reservedName("/" + h.Name)
+		}
+		return to(h, content)
+	})
+}
+
+func reservedName(name string) error {
+	return invalid("%s cannot be in an image: names that begin with %s mark deleted files", name, whiteout)
 }
 
 type comparison struct {

@@ -198,6 +198,16 @@ func (r *Root) MkdirAll(dir string, owner *Owner) error {
 	return f.Close()
 }
 
+// Touch gives a directory the present time.
+func (r *Root) Touch(dir string) error {
+	f, err := r.openStored(dir, unix.O_DIRECTORY)
+	if err != nil {
+		return err
+	}
+	now := time.Now()
+	return errors.Join(os.Chtimes(fdPath(f), now, now), f.Close())
+}
+
 // makeDir is MkdirAll, and opens the directory.
 func (r *Root) makeDir(dir string, owner *Owner) (*os.File, error) {
 	f, err := r.openStored(dir, unix.O_DIRECTORY)
