@@ -36,6 +36,7 @@ func CreateService(tx *Tx, spec swarm.ServiceSpec, auth *registry.AuthConfig) *o
 func UpdateService(tx *Tx, old *object.Service, spec swarm.ServiceSpec, auth *registry.AuthConfig) *object.Service {
 	s := old.Clone().(*object.Service)
 	s.Options = old.Options && maps.Equal(object.OptionLabels(&old.Spec), object.OptionLabels(&spec))
+	s.Devices = old.Devices && s.Options
 	s.Spec = object.Copy(spec)
 	if auth != nil {
 		s.Auth = auth
@@ -55,7 +56,7 @@ func UpdateService(tx *Tx, old *object.Service, spec swarm.ServiceSpec, auth *re
 	if old.PreviousSpec == nil || !failed && !repeated {
 		s.PreviousSpec = &old.Clone().(*object.Service).Spec
 		s.PreviousAuth, s.PreviousRestricted = old.Auth, old.Restricted
-		s.PreviousOptions = old.Options
+		s.PreviousOptions, s.PreviousDevices = old.Options, old.Devices
 		s.PreviousOrder = old.Order
 	}
 	put(tx, old, s, time.Now())
@@ -81,6 +82,7 @@ func RollbackService(tx *Tx, old *object.Service, automatic bool, message string
 	s.Spec, s.Auth, s.Restricted = *s.PreviousSpec, old.PreviousAuth, old.PreviousRestricted
 	s.PreviousSpec, s.PreviousAuth, s.PreviousRestricted = nil, nil, false
 	s.Options, s.PreviousOptions = old.PreviousOptions, old.Options && !automatic
+	s.Devices, s.PreviousDevices = old.PreviousDevices, old.Devices && !automatic
 	s.Order, s.PreviousOrder = old.RolledBackOrder(), nil
 	if !automatic {
 		s.PreviousOrder = old.Order
@@ -152,6 +154,13 @@ func GrantOptions(tx *Tx, s *object.Service) {
 	}
 }
 
+// GrantDevices is [GrantOptions] for [object.Revision.Devices].
+func GrantDevices(tx *Tx, s *object.Service) {
+	for r := range tx.newRevisions(s) {
+		s.Devices, r.Devices = true, true
+	}
+}
+
 // newRevisions returns the revisions that tx creates for a service.
 func (tx *Tx) newRevisions(s *object.Service) iter.Seq[*object.Revision] {
 	return func(yield func(*object.Revision) bool) {
@@ -199,6 +208,7 @@ func revisionOf(s *object.Service) *object.Revision {
 		Restricted: s.Restricted,
 		Routed:     httpspec.Ports(routes),
 		Options:    s.Options,
+		Devices:    s.Devices,
 		Bound:      bound,
 		Checks:     checksOf(routes),
 	}

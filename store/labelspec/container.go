@@ -15,7 +15,7 @@ import (
 // ContainerLabels returns the names of the container's labels.
 func ContainerLabels() []string {
 	return []string{
-		Privileged, Devices, DeviceRules, ShmSize, SecurityOpt, Tmpfs, PID, UTS, IPC, Cgroupns, CgroupParent,
+		Privileged, Devices, GPUs, DeviceRules, ShmSize, SecurityOpt, Tmpfs, PID, UTS, IPC, Cgroupns, CgroupParent,
 		GroupAdd, Domainname, CPUShares, Cpuset,
 	}
 }
@@ -54,7 +54,9 @@ func set(label, value string, c *container.Config, h *container.HostConfig) (err
 	case Privileged:
 		h.Privileged, err = value == "true", oneOf(value, "true", "false")
 	case Devices:
-		h.Devices, err = appendList(h.Devices, value, device)
+		err = addDevices(value, h)
+	case GPUs:
+		err = addGPUs(value, h)
 	case DeviceRules:
 		h.DeviceCgroupRules, err = appendList(h.DeviceCgroupRules, value, deviceRule)
 	case ShmSize:

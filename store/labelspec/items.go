@@ -23,7 +23,7 @@ func device(item string) (container.DeviceMapping, error) {
 		d.PathInContainer = parts[1]
 	}
 	if len(parts) > 2 || !path.IsAbs(d.PathOnHost) || !path.IsAbs(d.PathInContainer) {
-		return d, wrong(item, "HOST[:CONTAINER[:MODE]] with absolute paths, such as /dev/ttyUSB0:/dev/modem:rw")
+		return d, wrong(item, "HOST[:CONTAINER[:MODE]] with absolute paths, such as /dev/ttyUSB0:/dev/modem:rw, or a CDI name such as nvidia.com/gpu=0")
 	}
 	return d, nil
 }

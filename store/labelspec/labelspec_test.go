@@ -29,8 +29,8 @@ func TestList(t *testing.T) {
 
 func TestApply_SetsEveryOption(t *testing.T) {
 	labels := map[string]string{
-		"skep.privileged": "true", "skep.devices": "/dev/a,/dev/b:r,/dev/c:/c:rw", "skep.device-cgroup-rules": "c 188:* rwm",
-		"skep.shm-size": "1m", "skep.security-opt": `["seccomp={\"a\":1,\"b\":2}", "no-new-privileges:true"]`,
+		"skep.privileged": "true", "skep.devices": "/dev/a,/dev/b:r,/dev/c:/c:rw,a.com/b=c", "skep.device-cgroup-rules": "c 188:* rwm",
+		"skep.gpus": "all", "skep.shm-size": "1m", "skep.security-opt": `["seccomp={\"a\":1,\"b\":2}", "no-new-privileges:true"]`,
 		"skep.tmpfs": "/run/:size=1m,exec,/tmp", "skep.pid": "host", "skep.uts": "host", "skep.ipc": "none", "skep.cgroupns": "host",
 		"skep.cgroup-parent": "/p", "skep.group-add": "audio,7", "skep.domainname": "d.test", "skep.cpu-shares": "512", "skep.cpuset": "0-1,3",
 	}
@@ -48,6 +48,7 @@ func TestApply_SetsEveryOption(t *testing.T) {
 		GroupAdd: []string{"own", "audio", "7"},
 		Resources: container.Resources{
 			CgroupParent: "/p", CPUShares: 512, CpusetCpus: "0-1,3", DeviceCgroupRules: []string{"c 188:* rwm"},
+			DeviceRequests: []container.DeviceRequest{{Driver: "cdi", DeviceIDs: []string{"a.com/b=c"}}, {Count: -1}},
 			Devices: []container.DeviceMapping{
 				{PathOnHost: "/dev/a", PathInContainer: "/dev/a", CgroupPermissions: "rwm"},
 				{PathOnHost: "/dev/b", PathInContainer: "/dev/b", CgroupPermissions: "r"},

@@ -63,6 +63,7 @@ const (
 const (
 	Privileged   = "skep.privileged"
 	Devices      = "skep.devices"
+	GPUs         = "skep.gpus"
 	DeviceRules  = "skep.device-cgroup-rules"
 	ShmSize      = "skep.shm-size"
 	SecurityOpt  = "skep.security-opt"

@@ -251,6 +251,8 @@ type Service struct {
 	// AuthPaths has, by URL of forward authentication, the path of a route that has answered it and was
 	// removed. A route with a shorter path is not asked in its place.
 	AuthPaths map[string]string `cbor:",omitempty" format:"5"`
+	// Devices and PreviousDevices are [Revision.Devices] for Spec and PreviousSpec.
+	Devices, PreviousDevices bool `cbor:",omitempty" format:"5"`
 }
 
 // Revision is one version of what a service's tasks run. It is written together
@@ -278,6 +280,9 @@ type Revision struct {
 	PreDeploy bool `cbor:",omitempty" format:"3"`
 	// Checks are those that the routes ask for.
 	Checks []Check `cbor:",omitempty" format:"4"`
+	// Devices is set if Options include CDI devices. It keeps the revision from older nodes, which would
+	// run it without them. An older manager has stored such labels unchecked, so without it they have no effect.
+	Devices bool `cbor:",omitempty" format:"5"`
 }
 
 // Task is one attempt to run a revision of a service. Its spec is that of the
