@@ -97,6 +97,9 @@ func (e *Engine) check(r *record.Container, name string) error {
 	if err := e.nets.CheckNew(r); err != nil {
 		return err
 	}
+	if err := e.jobs.CheckCDI(r); err != nil {
+		return err
+	}
 	return e.jobs.PinNamespaces(h)
 }
 

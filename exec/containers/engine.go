@@ -53,6 +53,8 @@ type Config struct {
 	Volumes               *volumes.Store
 	Sealer                record.Sealer
 	Defaults              Defaults
+	// CDIDirs have the node's CDI files. There may be none.
+	CDIDirs []string
 	// Admit refuses an image that may not run, by its name in the request and its ID. It is
 	// called for every creation and every start; nil admits all.
 	Admit func(ctx context.Context, ref, id string) error
@@ -131,7 +133,7 @@ func newEngine(cfg Config, m runspec.Machine) *Engine {
 		DNS: cfg.Defaults.DNS, Index: e.index, Logger: logger,
 	}
 	e.mounts = &launch.Mounter{Dirs: dirs, Volumes: cfg.Volumes, Index: e.index}
-	e.jobs = &launch.Builder{Dirs: dirs, Machine: m, Exe: cfg.Exe, Index: e.index, Procs: e.procs, Mounts: e.mounts}
+	e.jobs = &launch.Builder{Dirs: dirs, Machine: m, Exe: cfg.Exe, Index: e.index, Procs: e.procs, Mounts: e.mounts, CDIDirs: cfg.CDIDirs}
 	e.layers = &fileaccess.Opener{Dirs: dirs, Images: cfg.Images, Mounts: e.mounts, Jobs: e.jobs}
 	e.shims = &procs.ShimStarter{Exe: cfg.Exe, ExeReady: cfg.ExeReady, Background: e.runner.background, Logger: logger}
 	e.launcher = &launcher{

@@ -66,6 +66,9 @@ func (la *launcher) launch(ctx context.Context, c *instance) (*shim.Process, err
 		return nil, fmt.Errorf("make run directory: %w", err)
 	}
 	j := la.jobs.StartJob(&r, spec, rootfs.Lower, binds)
+	if err = la.jobs.AddCDI(&r, &j); err != nil {
+		return nil, err
+	}
 	mounted, err := la.mounts.PrepareVolumes(ctx, &r, j.Root)
 	defer mounted()
 	if err != nil {

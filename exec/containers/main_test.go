@@ -171,6 +171,7 @@ func (w *world) config(out *slog.Logger) containers.Config {
 	c := containers.Config{
 		Dir: filepath.Join(w.dir, "containers"), RunDir: filepath.Join(w.dir, "run"), Exe: filepath.Join(w.dir, "bin", "skep"),
 		CgroupParent: w.cgroup(), Images: w, Networks: w.nets, Volumes: w.vols, Sealer: &w.sealer,
+		CDIDirs: []string{filepath.Join(w.dir, "cdi")},
 		Publish: func(m events.Message) {
 			if w.onEvent != nil {
 				w.onEvent(m)

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/opencontainers/runc/libcontainer"
 	"github.com/opencontainers/runc/libcontainer/configs"
@@ -31,6 +33,11 @@ func (j *Job) create() (*libcontainer.Container, error) {
 	cfg, err := convert(j.ID, j.Root.Spec)
 	if err != nil {
 		return nil, err
+	}
+	if j.Root.Spec.Hooks != nil {
+		// Hooks look for config.json in the bundle, which the runtime takes to be the working directory.
+		cfg.Labels = slices.DeleteFunc(cfg.Labels, func(l string) bool { return strings.HasPrefix(l, "bundle=") })
+		cfg.Labels = append(cfg.Labels, "bundle="+j.RunDir)
 	}
 	return libcontainer.Create(j.StateRoot, j.ID, cfg)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
+	"skep/store/devicespec"
 	"skep/store/errkind"
 )
 
@@ -31,6 +32,11 @@ func Check(h *container.HostConfig) error {
 	}
 	if err := checkLimits(&h.Resources); err != nil {
 		return err
+	}
+	for _, r := range h.DeviceRequests {
+		if err := devicespec.Check(r); err != nil {
+			return errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
+		}
 	}
 	return checkSecurity(h.SecurityOpt)
 }
@@ -115,7 +121,6 @@ func isOurs(runtime string) bool {
 func refusedResources(r *container.Resources) []refusal {
 	const windows = "it is for Windows"
 	return []refusal{
-		{len(r.DeviceRequests) > 0, "--gpus", "give the container the card's devices by their paths, such as --device /dev/dri"},
 		{r.CPURealtimePeriod != 0, "--cpu-rt-period", ""},
 		{r.CPURealtimeRuntime != 0, "--cpu-rt-runtime", ""},
 		{r.CPUCount != 0, "HostConfig.CpuCount", windows},

@@ -7,6 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"skep/store/devicespec"
 	"skep/store/errkind"
 )
 
@@ -52,6 +53,9 @@ func Generate(in *Input) (_ *specs.Spec, warnings []string, err error) {
 	}
 	if isTrue(in.Host.Init) && !in.Host.PidMode.IsPrivate() {
 		warn("The container gets no init: it uses that of the PID namespace which it joins.")
+	}
+	if slices.ContainsFunc(in.Host.DeviceRequests, devicespec.IsEmpty) {
+		warn("A request for GPUs has the count 0, and gives the container none. For all of them, set the count to all.")
 	}
 	for _, d := range in.Paths.Devices {
 		s.Linux.Devices = append(s.Linux.Devices, d.Node)

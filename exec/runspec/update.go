@@ -74,6 +74,7 @@ func changesFixed(r, u *container.Resources) string {
 	}{
 		{"CgroupParent", u.CgroupParent != "", r.CgroupParent, u.CgroupParent},
 		{"Devices", len(u.Devices) > 0, r.Devices, u.Devices},
+		{"DeviceRequests", len(u.DeviceRequests) > 0, r.DeviceRequests, u.DeviceRequests},
 		{"DeviceCgroupRules", len(u.DeviceCgroupRules) > 0, r.DeviceCgroupRules, u.DeviceCgroupRules},
 		{"Ulimits", len(u.Ulimits) > 0, r.Ulimits, u.Ulimits},
 		{"MemorySwappiness", u.MemorySwappiness != nil && *u.MemorySwappiness != -1, r.MemorySwappiness, u.MemorySwappiness},

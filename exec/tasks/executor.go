@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/exec/logline"
+	"skep/store/devicespec"
 	"skep/store/errkind"
 	"skep/store/object"
 )
@@ -32,8 +33,10 @@ type Executor struct {
 	Logger      *slog.Logger
 	// KeptLog reads the log of a task whose container is gone. It may be nil.
 	KeptLog func(ctx context.Context, task string, q logline.Query) iter.Seq2[logline.Line, error]
-	// Resources are the node's generic resources.
+	// Resources are the generic resources of the node file.
 	Resources Resources
+	// Devices returns the node's CDI devices, which are generic resources too. It may be nil.
+	Devices func() devicespec.Inventory
 	// Confined reports whether tasks must not act on anything outside this machine. It may be nil.
 	Confined func() bool
 	// WasStopped reports whether somebody has asked a container to end. It may be nil.

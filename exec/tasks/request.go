@@ -72,7 +72,11 @@ func addOptions(rev *object.Revision, req container.CreateRequest) error {
 	if !rev.Options {
 		return nil
 	}
-	if err := labelspec.Apply(rev.Spec.ContainerSpec.Labels, req.Config, req.HostConfig); err != nil {
+	options := labelspec.Options(rev.Spec.ContainerSpec.Labels)
+	if !rev.Devices {
+		delete(options, labelspec.GPUs)
+	}
+	if err := labelspec.Apply(options, req.Config, req.HostConfig); err != nil {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
 	return nil

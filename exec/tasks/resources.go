@@ -14,6 +14,7 @@ import (
 
 	"skep/exec/containers"
 	"skep/exec/taskerr"
+	"skep/store/devicespec"
 	"skep/store/errkind"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -52,6 +53,9 @@ func (rs Resources) Describe() (all []swarm.GenericResource) {
 // The error is temporary if the node has enough, but not enough are free.
 func (rs Resources) choose(want []swarm.GenericResource, used map[string]bool) (Resources, error) {
 	if _, missing := rs.match(want, nil); missing != "" {
+		if devicespec.IsKind(missing) {
+			return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "the node's CDI files have too few of %s", missing)
+		}
 		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "swarm.generic_resources in the node file has too few of %s", missing)
 	}
 	chosen, missing := rs.match(want, used)
@@ -95,7 +99,12 @@ func (rs Resources) addTo(req container.CreateRequest) {
 		if r.Name != "" {
 			value, keys = r.Name, append(keys, r.key())
 		}
-		variable := "DOCKER_RESOURCE_" + strings.ToUpper(r.Kind) + "="
+		kind := r.Kind
+		if devicespec.IsKind(kind) {
+			kind = devicespec.Class(kind) // a shell cannot read a variable with the vendor's dots
+			req.HostConfig.DeviceRequests = append(req.HostConfig.DeviceRequests, devicespec.Named(r.key()))
+		}
+		variable := "DOCKER_RESOURCE_" + strings.ToUpper(kind) + "="
 		values[variable] = append(values[variable], value)
 		for _, d := range r.Devices {
 			if !slices.Contains(req.HostConfig.Devices, d) { // several may need one control device
@@ -124,6 +133,19 @@ func usedResources(list []container.Summary) map[string]bool {
 	return used
 }
 
+// allResources returns the resources of the node file, and the CDI devices that the node has now.
+func (x *Executor) allResources() Resources {
+	all := slices.Clip(x.Resources)
+	if x.Devices == nil {
+		return all
+	}
+	for _, unit := range x.Devices().Units {
+		kind, name, _ := strings.Cut(unit, "=")
+		all = append(all, Resource{Kind: kind, Name: name})
+	}
+	return all
+}
+
 // create creates the task's container with the generic resources that it reserves.
 func (c *Controller) create(ctx context.Context, req container.CreateRequest, extra containers.Extra) error {
 	if want := object.GenericResources(&c.a.Revision.Spec); len(want) > 0 {
@@ -133,7 +155,7 @@ func (c *Controller) create(ctx context.Context, req container.CreateRequest, ex
 		if err != nil {
 			return err
 		}
-		chosen, err := c.x.Resources.choose(want, usedResources(list))
+		chosen, err := c.x.allResources().choose(want, usedResources(list))
 		if err != nil {
 			return err
 		}

@@ -81,7 +81,7 @@ func isolate(req container.CreateRequest, scratch Scratch) {
 	h := req.HostConfig
 	h.NetworkMode = network.NetworkNone
 	h.Privileged = false
-	h.Devices, h.DeviceCgroupRules = nil, nil
+	h.Devices, h.DeviceCgroupRules, h.DeviceRequests = nil, nil, nil
 	h.PidMode, h.IpcMode, h.UTSMode, h.CgroupnsMode = "", "", "", ""
 	h.LogConfig = container.LogConfig{Type: "json-file"}
 	// If the node runs short of memory or processors, its tasks come first.

@@ -31,6 +31,8 @@ type Builder struct {
 	Index  record.Index
 	Procs  *procs.Table
 	Mounts *Mounter
+	// CDIDirs have the node's CDI files.
+	CDIDirs []string
 }
 
 // Plan returns what a container's shim is started with, apart from its program and its clients.
@@ -96,9 +98,13 @@ func (b *Builder) ExecJob(r *record.Container, req *container.ExecCreateRequest,
 	if err != nil {
 		return reexec.Job{}, err
 	}
+	added, err := b.addedByCDI(r)
+	if err != nil {
+		return reexec.Job{}, err
+	}
 	p := spec.Process
 	p.Terminal, p.Args, p.ConsoleSize = req.Tty, req.Cmd, nil
-	p.Env = runspec.ExecEnvironment(runspec.Environment(&r.Config, runspec.Hostname(r.ID, &r.Config)), req.Tty, req.Env)
+	p.Env = runspec.ExecEnvironment(runspec.Environment(&r.Config, runspec.Hostname(r.ID, &r.Config)), req.Tty, slices.Concat(added.Env, req.Env))
 	if req.WorkingDir != "" {
 		p.Cwd = req.WorkingDir
 	}
@@ -111,7 +117,7 @@ func (b *Builder) ExecJob(r *record.Container, req *container.ExecCreateRequest,
 	}
 	return reexec.Job{
 		ID: r.ID, RunDir: run, StateRoot: b.Dirs.StateRoot(), Process: p,
-		User: cmp.Or(req.User, r.Config.User), Groups: r.Host.GroupAdd,
+		User: cmp.Or(req.User, r.Config.User), Groups: withGroups(r.Host.GroupAdd, added),
 	}, nil
 }
 
