@@ -145,7 +145,8 @@ func unfit(snap *store.Snapshot, n *object.Node) []*object.Task {
 	for _, t := range tasks {
 		var reserved scheduler.Resources
 		if rev := snap.Revision(t.ServiceID, t.SpecVersion); rev != nil {
-			reserved = scheduler.Reserved(&rev.Spec)
+			// A container keeps its devices while their CDI file is broken or being written anew.
+			reserved = new(scheduler.Reserved(&rev.Spec)).WithoutDevices()
 		}
 		cs, ok := constraints[t.ServiceID]
 		if !ok {

@@ -28,6 +28,7 @@ func TestPlan(t *testing.T) {
 		elsewhere    []state // of the same service, on another node
 		both         bool    // the other node is like the first
 		stopping     bool    // the first task
+		device       bool    // it also reserves a GPU, which the node no longer reports
 		want         string  // which tasks are evicted
 		waits        bool    // for the service
 	}{
@@ -40,6 +41,7 @@ func TestPlan(t *testing.T) {
 		{name: "one that stops makes room", zone: "a", cpu: 1, stopping: true, tasks: []state{running, running}},
 		{name: "paused", zone: "b", cpu: 4, availability: swarm.NodeAvailabilityPause, tasks: []state{running}},
 		{name: "what ended does not matter", zone: "b", cpu: 4, tasks: []state{swarm.TaskStateFailed}},
+		{name: "its CDI file is gone", zone: "a", cpu: 4, device: true, tasks: []state{running}},
 		{name: "global", zone: "b", cpu: 4, global: true, tasks: []state{running}},
 	}
 	for _, tt := range tests {
@@ -53,6 +55,10 @@ func TestPlan(t *testing.T) {
 			}
 			rev := &object.Revision{ServiceID: "s", SpecVersion: svc.SpecVersion}
 			rev.Spec.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{NanoCPUs: 1}}
+			if tt.device {
+				gpu := swarm.GenericResource{DiscreteResourceSpec: &swarm.DiscreteGenericResource{Kind: "nvidia.com/gpu", Value: 1}}
+				rev.Spec.Resources.Reservations.GenericResources = []swarm.GenericResource{gpu}
+			}
 			n := &object.Node{}
 			n.ID, n.Status.State, n.Spec.Availability = "n1", swarm.NodeStateReady, swarm.NodeAvailabilityActive
 			if tt.availability != "" {

@@ -89,6 +89,7 @@ type hostPort struct {
 // demand is what the tasks of a group need of a node.
 type demand struct {
 	reserved    Resources
+	devices     deviceDemand
 	ports       []hostPort
 	constraints []object.Constraint
 	invalid     bool // the constraints cannot be read: no node satisfies them
@@ -115,6 +116,7 @@ func newDemand(rev *object.Revision) *demand {
 		return d
 	}
 	d.reserved = Reserved(&rev.Spec)
+	d.devices = devicesOf(rev)
 	d.format = object.Needs(rev)
 	d.image, d.repository = imageOf(rev)
 	d.local = homes.MountsData(&rev.Spec)

@@ -16,11 +16,14 @@ type filter int
 
 const (
 	notReady filter = iota
+	noDevice
 	noResources
 	noPlugin
 	olderFormat
 	noConstraint
 	noPlatform
+	devicesReserved
+	devicesShared
 	portInUse
 	tooManyReplicas
 	noVolumes
@@ -39,6 +42,8 @@ func (d *demand) check(n *candidateNode) filter {
 // checkAvailable is check for a node that takes tasks.
 func (d *demand) checkAvailable(n *candidateNode) filter {
 	switch {
+	case n.format >= d.format && !d.devices.areOn(n.node): // an older node may have devices that it does not report
+		return noDevice
 	case !n.free.Fits(&d.reserved):
 		return noResources
 	case len(d.plugins) > 0 && !hasPlugins(n.node, d.plugins):
@@ -49,6 +54,9 @@ func (d *demand) checkAvailable(n *candidateNode) filter {
 		return noConstraint
 	case !d.runsOn(n.node):
 		return noPlatform
+	}
+	if f := d.devices.conflict(n); f != fit {
+		return f
 	}
 	if len(d.ports) > 0 || d.maxReplicas > 0 || d.cluster {
 		return d.checkMore(n)
@@ -114,6 +122,12 @@ func (f filter) explain(n int) string {
 	switch f {
 	case notReady:
 		return nodes + " not available for new tasks"
+	case noDevice:
+		return "missing GPU or other CDI device on " + nodes
+	case devicesReserved:
+		return "other tasks have reserved the devices on " + nodes
+	case devicesShared:
+		return "other tasks share the devices on " + nodes
 	case noResources:
 		return "insufficient resources on " + nodes
 	case noPlugin:

@@ -18,6 +18,7 @@ type candidateNode struct {
 	format   object.Format
 	free     Resources
 	ports    map[hostPort]int
+	devices  map[deviceUse]int
 	total    int // tasks that are to run
 	failures map[group][]time.Time
 	// untrusted has, by image or repository, when the node's trust rules last refused it.
@@ -27,6 +28,7 @@ type candidateNode struct {
 // use adds n times what a task needs to what is used of the node.
 func (c *candidateNode) use(d *demand, n int) {
 	c.free.Take(&d.reserved, int64(n))
+	d.devices.countOn(c, n)
 	for _, p := range d.ports {
 		c.ports[p] += n
 	}

@@ -54,7 +54,7 @@ func (s *Scheduler) leaveOut(tasks []*object.Task) (outgoing map[*object.Task]*o
 
 // takesRoom reports whether a task keeps others off its node.
 func (d *demand) takesRoom() bool {
-	return len(d.ports) > 0 || d.reserved.CPU > 0 || d.reserved.Memory > 0 || len(d.reserved.Generic) > 0
+	return len(d.ports) > 0 || d.reserved.CPU > 0 || d.reserved.Memory > 0 || len(d.reserved.Generic) > 0 || len(d.devices.uses) > 0
 }
 
 // placeInstead assigns a task that may have the ports and reservations of old. No other task may: it
