@@ -36,6 +36,8 @@ type Options struct {
 	Specification bool
 	// NoLabels is for a server that would ignore the labels.
 	NoLabels bool
+	// NoDevices is for a server that would ignore the label for GPUs.
+	NoDevices bool
 	// Earlier is for a server below [api.ComposeLevel].
 	Earlier bool
 	// Swarm lets the services of a file that is read by the specification run as under Compose. It is nil

@@ -11,13 +11,14 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/container"
 
+	"skep/store/devicespec"
 	"skep/store/labelspec"
 )
 
 // containerLabel returns the label of the container that stands for a key of a service, or "".
 func containerLabel(key string) string {
 	switch key {
-	case "privileged", "devices", "device_cgroup_rules", "shm_size", "security_opt", "tmpfs", "pid", "uts", "ipc",
+	case "privileged", "devices", "gpus", "device_cgroup_rules", "shm_size", "security_opt", "tmpfs", "pid", "uts", "ipc",
 		"cgroup_parent", "group_add", "domainname", "cpu_shares", "cpuset":
 		return labelspec.Prefix + strings.ReplaceAll(key, "_", "-")
 	case "cgroup", "cgroupns_mode":
@@ -41,6 +42,8 @@ func (r *reader) label(labels *types.Labels, name, value string, at keyPath) {
 		r.refuse(at, "the ports would not be bound to "+value+", but open on all addresses: "+noLabels)
 	case r.NoLabels:
 		r.refuse(at, noLabels)
+	case r.NoDevices && len(labelspec.DeviceRequests(map[string]string{name: value})) > 0:
+		r.refuse(at, "the server has an older version of Skep, which gives tasks no CDI devices")
 	case set && own != value:
 		r.ignore(at, "the label "+name+" is set too")
 	case *labels == nil:
@@ -66,8 +69,12 @@ func joined(list []string) string {
 	if !strings.HasPrefix(plain, "[") && !slices.ContainsFunc(list, func(s string) bool { return strings.Contains(s, ",") }) {
 		return plain
 	}
-	array, _ := json.Marshal(list) // texts cannot fail
-	return string(array)
+	return array(list)
+}
+
+func array(list []string) string {
+	data, _ := json.Marshal(list) // texts cannot fail
+	return string(data)
 }
 
 // labelValue returns the value of the label for a key, or "" if none is needed.
@@ -104,6 +111,9 @@ func (r *reader) labelContainer(s *types.ServiceConfig, v any, at keyPath) {
 func (r *reader) labelItem(item any, at keyPath) string {
 	if long := section(item); long != nil && at.key() == "devices" {
 		source := r.word(long["source"], at)
+		if devicespec.IsName(source) && cmp.Or(text(long["target"]), source) == source && cmp.Or(text(long["permissions"]), "rwm") == "rwm" {
+			return source
+		}
 		return source + ":" + cmp.Or(text(long["target"]), source) + ":" + cmp.Or(text(long["permissions"]), "rwm")
 	}
 	value := r.word(item, at)

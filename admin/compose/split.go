@@ -20,7 +20,6 @@ type gap struct {
 
 func gaps() []gap {
 	return []gap{
-		{patterns: inServices("gpus deploy.resources.reservations.devices"), why: "list the GPU's files under devices, or reserve a generic resource", needed: true},
 		{patterns: inServices("volumes_from volume_driver"), why: "define a volume at the top, and mount it in each service", needed: true},
 		{patterns: inServices("pre_start post_start pre_stop"), why: "services have no hooks: use the entrypoint, or the label skep.pre-deploy", needed: true},
 		{patterns: "models " + inServices("models provider"), why: "it needs a plugin of Compose", needed: true},
@@ -64,6 +63,7 @@ func (r *reader) split(tree map[string]any) {
 	visit(tree, "services.*.env_file", func(service map[string]any, at keyPath) { r.addFiles(service, at, "environment") })
 	visit(tree, "services.*.label_file", func(service map[string]any, at keyPath) { r.addFiles(service, at, "labels") })
 	visit(tree, "services.*.ports", r.takeAddresses)
+	gpus{r}.take(tree)
 	visit(tree, "services.*", r.takeExtras)
 }
 

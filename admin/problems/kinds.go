@@ -50,6 +50,7 @@ const (
 	OutOfMemory          Kind = "out-of-memory"
 	SystemOld            Kind = "os-image-old"
 	NoControlGroups      Kind = "no-cgroups"
+	CDIFileBroken        Kind = "cdi-file-broken"
 	FileDamaged          Kind = "file-damaged"
 	StateLost            Kind = "state-lost"
 	LogUnsent            Kind = "log-unsent"

@@ -115,6 +115,8 @@ type Machine struct {
 	SlowWrite time.Duration
 	// Cgroups is why no container can run, if that is so.
 	Cgroups string
+	// BrokenCDI says what is wrong with CDI files, by their paths.
+	BrokenCDI map[string]string
 	// Damaged are files that were moved away because they could not be read.
 	Damaged []string
 	// Earlier are directories with Raft data that the node has set aside.
@@ -188,6 +190,7 @@ func checks() []check {
 		{find: outOfMemory, brief: true, own: true},
 		{find: oldSystem, own: true},
 		{find: controlGroups, brief: true, own: true},
+		{find: brokenCDI, brief: true, own: true},
 		{find: firewall, brief: true, own: true},
 		{find: dataPort, brief: true, own: true},
 		{find: gossip, brief: true, own: true},

@@ -133,6 +133,7 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 		{"small disk scarce", otherDisk(problems.Disk{Free: 3 << 20, Size: 40 << 20}), "the disk is nearly full: /data/volumes", "skep system df", true},
 		{"disk failed", otherDisk(problems.Disk{Size: gb, Errors: 1, Failure: problems.FailureReadOnly}), "a disk has failed: /data/volumes is read-only", "count as lost", true},
 		{"disk errors", otherDisk(problems.Disk{Errors: 2}), "the file system of /data/volumes has recorded errors: 2", "e2fsck", true},
+		{"a broken CDI file", func(f *problems.Facts) { f.Machine.BrokenCDI = map[string]string{"/etc/cdi/a.yaml": "no kind"} }, "containers cannot get the devices of the CDI file /etc/cdi/a.yaml: no kind", "nvidia-ctk", true},
 		{"no cgroups", func(f *problems.Facts) { f.Machine.Cgroups = "none are mounted" }, "no container can run on this node: none are mounted", "mount -t cgroup2", true},
 		{"firewall", func(f *problems.Facts) { f.Network.Firewall = "ufw drops it: ufw route allow." }, "ufw drops it: ufw route allow", "", true},
 		{"clock behind", func(f *problems.Facts) { f.Machine.Clocks["10.0.0.2:2377"] = time.Minute }, "this machine's clock is 1m0s behind that of the manager 10.0.0.2:2377", "NTP", true},

@@ -133,7 +133,7 @@ func shortfall(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 		return nil
 	case st.RunningTasks+st.CompletedTasks+starting(tasks, f.Now) < st.DesiredTasks:
 		lack = fmt.Sprintf("%d of %d tasks run", st.RunningTasks, st.DesiredTasks)
-		constraints = unmet(s, f.Nodes)
+		constraints = slices.Concat(unmet(s, f.Nodes), missingDevices(s, f.Nodes))
 	case every > 0:
 		lack = fmt.Sprintf("its tasks end and are started again about every %s", every)
 	case s.Spec.Mode.Global != nil && st.DesiredTasks == 0 && slices.ContainsFunc(tasks, func(t swarm.Task) bool { return t.Status.Err != "" }):

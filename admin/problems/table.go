@@ -58,6 +58,7 @@ func kindsOfMachines() []Definition {
 		{OutOfMemory, Warning, OfNode, "the machine ran out of memory, and the kernel killed processes of %s"},
 		{SystemOld, Info, OfNode, "the OS image is more than half a year old: its kernel is from %s"},
 		{NoControlGroups, Critical, OfNode, "no container can run on this node: %s"},
+		{CDIFileBroken, Warning, OfFile, "containers cannot get the devices of the CDI file {}: %s"},
 		{FileDamaged, Warning, OfFile, "a damaged file was put aside, and the node goes on without it: {}"},
 		{StateLost, Warning, OfNode, "%s"},
 		{LogUnsent, Warning, OfContainer, "the log of container {} cannot be sent to %v"},

@@ -159,6 +159,13 @@ func TestFind_GoesToTheCauseOfAService(t *testing.T) {
 			},
 			want: []string{"service web: 0 of 1 tasks run", "pending: no suitable node", "no available node satisfies node.labels.gpu==yes"},
 		},
+		{
+			name: "no node has the device", tasks: []swarm.Task{waiting("web", "no suitable node")},
+			change: func(s *swarm.Service) {
+				s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Labels: map[string]string{"skep.gpus": "all"}}
+			},
+			want: []string{"service web: 0 of 1 tasks run", "pending: no suitable node", "no available node has a GPU in its CDI files"},
+		},
 	} {
 		f := well()
 		f.Nodes[0].Spec.Availability = swarm.NodeAvailabilityActive

@@ -66,7 +66,8 @@ func canOverlap(spec *swarm.ServiceSpec) bool {
 		return n.DriverOpts[labelspec.FixedIPv4]+n.DriverOpts[labelspec.FixedIPv6] != ""
 	})
 	holdsPlace := t.Placement != nil && t.Placement.MaxReplicas > 0 || len(object.GenericResources(t)) > 0
-	return !writes && !holdsPort && !holdsAddress && !holdsPlace
+	holdsDevice := len(object.SharedDevices(t)) > 0 // a GPU's memory seldom has room for two
+	return !writes && !holdsPort && !holdsAddress && !holdsPlace && !holdsDevice
 }
 
 func holdsData(m mount.Mount) bool { return !m.ReadOnly && m.Type != mount.TypeTmpfs }

@@ -45,7 +45,10 @@ func (d *deployer) announceLevel(ctx context.Context, before target) {
 func (p *prepared) mayRaiseLevel() string {
 	needed := object.Format(0)
 	hasDriver := slices.ContainsFunc(slices.Collect(maps.Values(p.Config.Volumes)), func(v types.VolumeConfig) bool { return v.Driver == object.VolumeDriver })
+	hasDevices := slices.ContainsFunc(p.Config.Services, func(s types.ServiceConfig) bool { return len(labelspec.DeviceRequests(s.Labels)) > 0 })
 	switch {
+	case hasDevices:
+		needed = object.DevicesFormat
 	case p.isNew && !p.server.hasNodeBelow(api.ReleaseLevel):
 		needed = api.ReleaseLevel
 	case hasDriver || p.folders.CreatesVolumes():

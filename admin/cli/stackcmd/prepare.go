@@ -18,6 +18,7 @@ import (
 	"skep/admin/cli/folders"
 	"skep/admin/compose"
 	"skep/admin/release"
+	"skep/store/object"
 )
 
 // prepared is a project as one server is to get it. Nothing has changed in the swarm yet.
@@ -51,6 +52,7 @@ const (
 // load reads the files for the server, and returns the services that the stack has there, too.
 func (s target) load(ctx context.Context, o compose.Options, look lookup) (p compose.Project, running map[string]swarm.ServiceSpec, err error) {
 	o.NoLabels, o.Earlier = s.ignoresLabels(), !s.runsAsCompose()
+	o.NoDevices = s.levels.Highest < object.DevicesFormat
 	if s.runsAsCompose() {
 		if o.Swarm, err = s.swarmOf(ctx, o.Stack); err != nil {
 			return p, nil, err

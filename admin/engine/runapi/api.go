@@ -105,6 +105,9 @@ func (a *API) create(ctx context.Context, stack, name string, req api.RunRequest
 		if svc.Options {
 			store.GrantOptions(tx, run)
 		}
+		if svc.Devices {
+			store.GrantDevices(tx, run)
+		}
 		store.RestrictService(tx, run, svc.Restricted || hostaccess.Restricts(ctx, spec))
 		mark(tx)
 		id = run.ID

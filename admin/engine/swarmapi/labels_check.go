@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/exec/runspec"
+	"skep/store/devicespec"
 	"skep/store/errkind"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -30,7 +31,7 @@ func CheckLabels(old *object.Service, spec swarm.ServiceSpec) error {
 		checkHealth(old.Spec, spec),
 		checkStarted(old.Spec, spec))
 	if err == nil && LabelsApply(old, spec) {
-		err = cmp.Or(checkWoken(old, spec), checkOptions(containerOf(spec)))
+		err = cmp.Or(checkWoken(old, spec), checkOptions(containerOf(spec)), checkDevices(&spec.TaskTemplate))
 	}
 	if err != nil {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
@@ -98,6 +99,19 @@ func checkOptions(c *swarm.ContainerSpec) error {
 			if _, twice := h.Tmpfs[path.Clean(m.Target)]; twice {
 				return fmt.Errorf("label %s: the service has another mount at %s", label, m.Target)
 			}
+		}
+	}
+	return nil
+}
+
+// checkDevices refuses a task that both shares and reserves a class of devices: it could share
+// the card that another task has reserved.
+func checkDevices(t *swarm.TaskSpec) error {
+	shared := devicespec.Classes(object.SharedDevices(t))
+	for _, kind := range object.ReservedDeviceKinds(t) {
+		if slices.Contains(shared, devicespec.Class(kind)) {
+			return fmt.Errorf("the service reserves %.80s, and asks to share such devices too: a reservation gives its tasks the devices, "+
+				"so remove them from the labels %s and %s, or from gpus and devices in a Compose file", kind, labelspec.GPUs, labelspec.Devices)
 		}
 	}
 	return nil

@@ -75,3 +75,12 @@ func TestCheck_RefusesToRemoveAPortThatHasAnAddress(t *testing.T) {
 		t.Error("accepted")
 	}
 }
+
+func TestCheck_RefusesToShareAndReserveGPUs(t *testing.T) {
+	spec := specOf("c:skep.gpus=all")
+	generic := []swarm.GenericResource{{DiscreteResourceSpec: &swarm.DiscreteGenericResource{Kind: "nvidia.com/gpu", Value: 1}}}
+	spec.TaskTemplate.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{GenericResources: generic}}
+	if err := swarmapi.CheckLabels(nil, spec); err == nil || !strings.Contains(err.Error(), "reserves nvidia.com/gpu") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -3,6 +3,7 @@ package swarmapi
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -18,6 +19,16 @@ import (
 func LabelsApply(old *object.Service, spec swarm.ServiceSpec) bool {
 	options := object.OptionLabels(&spec)
 	return len(options) > 0 && (old == nil || old.Options || !maps.Equal(options, object.OptionLabels(&old.Spec)))
+}
+
+// devicesApply is [LabelsApply] for the CDI devices among the options. A version that knew the other
+// options has stored skep.gpus unchecked, so that label stays dormant until it is changed.
+func devicesApply(old *object.Service, spec swarm.ServiceSpec) bool {
+	asked := object.SharedDevices(&spec.TaskTemplate)
+	if len(asked) == 0 || !LabelsApply(old, spec) {
+		return false
+	}
+	return old == nil || old.Devices || !reflect.DeepEqual(asked, object.SharedDevices(&old.Spec.TaskTemplate))
 }
 
 // EffectiveLabels returns a spec as rights are decided on it: without the options, unless they apply.
@@ -51,6 +62,8 @@ func DormantLabels(svc *object.Service, rev *object.Revision) string {
 	var labels []string
 	if !svc.Options {
 		labels = slices.Sorted(maps.Keys(object.OptionLabels(&svc.Spec)))
+	} else if !svc.Devices && len(object.SharedDevices(&svc.Spec.TaskTemplate)) > 0 {
+		labels = []string{labelspec.GPUs}
 	}
 	if bindings, err := labelspec.Bindings(svc.Spec.Labels); err != nil || rev != nil && len(rev.Bound) < len(bindings) {
 		labels = append(labels, labelspec.PublishAddress)

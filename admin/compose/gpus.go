@@ -1,0 +1,70 @@
+package compose
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+
+	"skep/store/labelspec"
+)
+
+// gpus is the part of a reader that translates requests for GPUs.
+type gpus struct{ *reader }
+
+// take leaves in each service's key gpus the value of the label [labelspec.GPUs], for that key
+// and for the devices below deploy. Compose shares the latter too, although it calls them reservations.
+func (r gpus) take(tree map[string]any) {
+	requests := map[string][]string{}
+	visit(tree, inServices("gpus deploy.resources.reservations.devices"), func(parent map[string]any, at keyPath) {
+		for _, item := range items(parent[at.key()]) {
+			request := r.request(item, at)
+			if err := labelspec.Apply(map[string]string{labelspec.GPUs: request}, &container.Config{}, &container.HostConfig{}); err != nil {
+				r.refuse(at, err.Error())
+				continue
+			}
+			requests[at[1]] = append(requests[at[1]], request)
+		}
+		delete(parent, at.key())
+	})
+	for name, list := range requests {
+		value := list[0]
+		if len(list) > 1 {
+			value = array(list)
+		}
+		section(section(tree["services"])[name])["gpus"] = value
+	}
+}
+
+// request returns an item of a file as docker run --gpus takes it.
+func (r gpus) request(item any, at keyPath) string {
+	long := section(item)
+	if long == nil {
+		return r.word(item, at)
+	}
+	if key := unknownKey(long, "driver count device_ids capabilities options"); key != "" {
+		r.refuse(at, "the key "+key+" is unknown: want driver, count, device_ids or capabilities")
+	}
+	if options, _ := pairs(long["options"]); len(options) > 0 {
+		r.refuse(at, "a request for devices takes no options: the node's CDI file says what a device comes with")
+	}
+	var fields []string
+	add := func(name string, value any) {
+		var words []string
+		for _, word := range items(value) {
+			words = append(words, r.word(word, at))
+		}
+		if len(words) > 0 {
+			fields = append(fields, name+"="+strings.Join(words, ","))
+		}
+	}
+	add("driver", long["driver"])
+	if len(items(long["device_ids"])) == 0 {
+		add("count", cmp.Or(r.word(long["count"], at), "all")) // Compose's default, while that of --gpus is 1
+	} else {
+		add("count", long["count"])
+	}
+	add("device", long["device_ids"])
+	add("capabilities", long["capabilities"])
+	return strings.Join(fields, ",")
+}
