@@ -11,6 +11,7 @@ import (
 	"skep/appliance/nodefile/apply"
 	"skep/appliance/volumehost"
 	"skep/exec/builder"
+	"skep/exec/cdi"
 	"skep/exec/containers"
 	"skep/exec/containers/fileaccess"
 	"skep/exec/embedded"
@@ -18,6 +19,7 @@ import (
 	"skep/exec/shim"
 	"skep/exec/tasks"
 	"skep/net/link"
+	"skep/store/devicespec"
 )
 
 // install installs the program that starts containers: the small one embedded in this
@@ -59,6 +61,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Volumes:               n.volumes,
 		Sealer:                n.keys.Keyring(),
 		Defaults:              defaults,
+		CDIDirs:               cdi.Dirs(),
 		TakeLog:               n.keptLogs.Take,
 		Publish:               n.journal.Publish,
 		Deadline:              leasesOf(n).Deadline,
@@ -80,6 +83,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		},
 		IsAwaited: func(name string) bool { return containers.IsAwaited(n.containers, name) },
 		Resources: n.host.GenericResources(),
+		Devices:   func() devicespec.Inventory { return cdi.Read(cdi.Dirs()).Inventory },
 		Within:    link.Within,
 		LeadMesh:  n.network.mesh.LeadTo,
 		Confined:  n.membership.Rehearsal,
@@ -88,6 +92,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		},
 		Logger: n.logger.With("part", "tasks"),
 	}
+	n.host.OnNewDevices(func() { describeAgain(n) })
 	n.volumeHost = &volumehost.Host{
 		Volumes: n.volumes, Containers: n.containers, Tasks: n.tasks, Pull: n.tasks.Fetch,
 		Leases: leasesOf(n), NeedsKeeper: n.network.Keeper.MayBeNeeded,

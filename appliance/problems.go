@@ -35,6 +35,7 @@ func (n *node) machine() problems.Machine {
 		Disks:      n.disks.List(),
 		Accepted:   n.reporter.Accepted(),
 		Cgroups:    status.NoCgroups(),
+		BrokenCDI:  n.host.Devices().Broken,
 		Damaged:    files.Damaged,
 		Earlier:    files.Earlier,
 		System:     slices.Concat(n.flaws.Problems(), hostos.Problems(), addresses(n).Problems(), n.network.Proxy.Problems(), files.System),
@@ -82,12 +83,15 @@ func (n *node) watchDisks(ctx context.Context) error {
 		}
 	}
 	n.disks.Logger = n.logger.With("part", "disks")
-	n.disks.Changed = func() {
-		if n.unlocked.Load() {
-			n.membership.Refresh()
-		}
-	}
+	n.disks.Changed = func() { describeAgain(n) }
 	return n.disks.Run(ctx)
+}
+
+// describeAgain sends the managers the node's description, if it has changed.
+func describeAgain(n *node) {
+	if n.unlocked.Load() {
+		n.membership.Refresh()
+	}
 }
 
 func fallbacksOf(x *tasks.Executor) (all []problems.Fallback) {

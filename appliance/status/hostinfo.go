@@ -24,6 +24,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/config"
 	"skep/appliance/nodefile/apply"
+	"skep/exec/cdi"
 	"skep/exec/containers/launch"
 	"skep/exec/logconfig"
 	"skep/exec/tasks"
@@ -47,6 +48,7 @@ type Host struct {
 	osID     string
 	// logDriver is the node file's, or empty.
 	logDriver string
+	devices   devices
 }
 
 // ReadHost describes this machine. id identifies the node, and root is its data directory.
@@ -126,6 +128,7 @@ func (h *Host) Info(context.Context) (system.Info, error) {
 	for _, k := range slices.Sorted(maps.Keys(values)) {
 		labels = append(labels, k+"="+values[k])
 	}
+	files := h.Devices()
 	return system.Info{
 		ID:              h.id,
 		Driver:          "overlay2",
@@ -159,7 +162,9 @@ func (h *Host) Info(context.Context) (system.Info, error) {
 		DefaultRuntime:  "libcontainer",
 		// Containers go on when the daemon stops, as with Docker's live restore.
 		LiveRestoreEnabled: true,
-		GenericResources:   h.generic.Describe(),
+		GenericResources:   append(h.generic.Describe(), files.Resources()...),
+		CDISpecDirs:        cdi.Dirs(),
+		DiscoveredDevices:  discovered(files),
 		InitBinary:         "skep",
 		SecurityOptions:    []string{"name=seccomp,profile=builtin", "name=cgroupns"},
 		RegistryConfig:     &registry.ServiceConfig{IndexConfigs: map[string]*registry.IndexInfo{}},
@@ -181,7 +186,7 @@ func (h *Host) Version(context.Context) (system.VersionResponse, error) {
 
 // Describe returns the node's description for the scheduler.
 func (h *Host) Describe(tls swarm.TLSInfo) swarm.NodeDescription {
-	return swarm.NodeDescription{
+	d := swarm.NodeDescription{
 		Hostname: h.hostname,
 		Platform: swarm.Platform{Architecture: arch(), OS: "linux"},
 		Resources: swarm.Resources{
@@ -201,6 +206,8 @@ func (h *Host) Describe(tls swarm.TLSInfo) swarm.NodeDescription {
 		},
 		TLSInfo: tls,
 	}
+	h.Devices().AddTo(&d)
+	return d
 }
 
 func logPlugins() (list []swarm.PluginDescription) {
