@@ -238,7 +238,7 @@ func TestLogs_PutTimeAndDetailsBeforeALineOnce(t *testing.T) {
 		return out.String(), errs.String()
 	}
 	out, errs := get("stdout=1&stderr=true&timestamps=1")
-	want := "2026-11-20T20:02:47.000000005Z one, two\n2026-11-20T20:02:47.000000007Z three\n"
+	want := "2026-11-20T20:02:47.000000005Z one, 2026-11-20T20:02:47.000000006Z two\n2026-11-20T20:02:47.000000007Z three\n"
 	if out != want || errs != "2026-11-20T20:02:47.000000005Z error, " {
 		t.Errorf("got %q %q", out, errs)
 	}
@@ -251,6 +251,29 @@ func TestLogs_PutTimeAndDetailsBeforeALineOnce(t *testing.T) {
 	for _, query := range []string{"follow=1", "stdout=1&since=yesterday", "stdout=1&until=1.x"} {
 		if _, _, resp := n.hijack(t, "GET /containers/web/logs?plain=1&"+query, ""); resp.StatusCode != http.StatusBadRequest {
 			t.Errorf("%s: got %s", query, resp.Status)
+		}
+	}
+}
+
+func TestLogs_EveryPieceOfALongLineHasItsTimeAndDetails(t *testing.T) {
+	n := newNode(t)
+	p := n.start(t, "web", false, "sleep")
+	at, long := time.Unix(1, 0), strings.Repeat("x", 16<<10)
+	n.mu.Lock()
+	p.logs = []logline.Line{{Time: at, Text: []byte(long)}, {Time: at.Add(1), Text: []byte("end\n")}, {Time: at.Add(2), Text: []byte("next\n")}}
+	n.mu.Unlock()
+	const first, later = "1970-01-01T00:00:01.000000000Z ", "1970-01-01T00:00:01.000000002Z "
+	for query, want := range map[string]string{
+		"":                       "LONGend\nnext\n",
+		"details=1":              " LONG end\n next\n",
+		"timestamps=1":           first + "LONG" + first + "end\n" + later + "next\n",
+		"timestamps=1&details=1": first + " LONG" + first + " end\n" + later + " next\n",
+	} {
+		_, _, resp := n.hijack(t, "GET /containers/web/logs?plain=1&stdout=1&"+query, "")
+		var out bytes.Buffer
+		_, err := stdcopy.StdCopy(&out, io.Discard, resp.Body)
+		if got := strings.ReplaceAll(out.String(), long, "LONG"); got != want || err != nil {
+			t.Errorf("%s: got %q, %v, want %q", query, got, err, want)
 		}
 	}
 }

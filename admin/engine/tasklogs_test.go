@@ -71,7 +71,7 @@ func TestServiceLogs_MergeTasksInOrderOfTime(t *testing.T) {
 		t.Errorf("1.41 gets %s", got)
 	}
 	got = unframe(t, []byte(body+"\n"))
-	want = []string{"1:1970-01-01T00:00:01.000000000Z a\n", "1:1970-01-01T00:00:04.000000000Z half of ", "1:a line\n"}
+	want = []string{"1:1970-01-01T00:00:01.000000000Z a\n", "1:1970-01-01T00:00:04.000000000Z half of ", "1:1970-01-01T00:00:06.000000000Z a line\n"}
 	if strings.Join(got, "|") != strings.Join(want, "|") {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}

@@ -92,7 +92,7 @@ func WriteLog(w http.ResponseWriter, r *http.Request, q LogRequest, tty bool, li
 		}
 	}
 	var text []byte
-	stdout, stderr, unfinished := f.stdout(), f.stderr(), partial{}
+	stdout, stderr, unfinished := f.stdout(), f.stderr(), splitLines{}
 	for {
 		line, err, more := next()
 		switch {
@@ -112,28 +112,35 @@ func WriteLog(w http.ResponseWriter, r *http.Request, q LogRequest, tty bool, li
 		if line.Stderr {
 			out = stderr
 		}
-		text = q.format(text[:0], line, unfinished.continues(line))
+		line.Time = unfinished.timeOf(line)
+		text = q.format(text[:0], line)
 		if _, err := out.Write(text); err != nil {
 			return err
 		}
 	}
 }
 
-// partial holds the sources whose last piece was not the end of a line: their next
-// piece continues it.
-type partial map[string]bool
+// LongLine is the size at which a node's log splits a line.
+const LongLine = 16 << 10
 
-func (p partial) continues(line LogEntry) bool {
-	source := line.Details
-	if line.Stderr {
+// splitLines has the time of the first piece of each line that goes on, by its source.
+type splitLines map[string]time.Time
+
+// timeOf returns the time of the line that a piece belongs to. As in Docker, all pieces show the same.
+func (s splitLines) timeOf(piece LogEntry) time.Time {
+	source := piece.Details
+	if piece.Stderr {
 		source += "\x00"
 	}
-	continues := p[source]
-	delete(p, source)
-	if !bytes.HasSuffix(line.Text, []byte("\n")) {
-		p[source] = true
+	at, continues := s[source]
+	if !continues {
+		at = piece.Time
 	}
-	return continues
+	delete(s, source)
+	if len(piece.Text) >= LongLine && !bytes.HasSuffix(piece.Text, []byte("\n")) {
+		s[source] = at
+	}
+	return at
 }
 
 // flushDelay limits how long a line waits for the next, so that existing lines of a
@@ -185,12 +192,9 @@ func (f *flusher) stop() {
 // timeLayout is RFC 3339 with all nine digits, so that lines align.
 const timeLayout = "2006-01-02T15:04:05.000000000Z07:00"
 
-// format appends a piece of a line to b. The line's first piece begins with its
-// time and details. With details every piece does, as several logs may be merged.
-func (q LogRequest) format(b []byte, line LogEntry, continues bool) []byte {
-	if continues && !q.details {
-		return append(b, line.Text...)
-	}
+// format appends a piece of a line to b. Every piece begins with the time and the details, because
+// clients take them off each frame.
+func (q LogRequest) format(b []byte, line LogEntry) []byte {
 	if q.timestamps {
 		b = append(line.Time.UTC().AppendFormat(b, timeLayout), ' ')
 	}

@@ -4,15 +4,12 @@ import (
 	"bytes"
 	"iter"
 
+	"skep/admin/engine/httpapi"
 	"skep/exec/logline"
 )
 
-const (
-	// longLine is the size at which a node's log splits a line.
-	longLine = 16 << 10
-	// maxLine is the size up to which wholeLines joins the pieces.
-	maxLine = 1 << 20
-)
+// maxLine is the size up to which wholeLines joins the pieces.
+const maxLine = 1 << 20
 
 // wholeLines joins the pieces of long lines. Clients put the task's name in front of every frame
 // of a service's log.
@@ -32,7 +29,7 @@ func wholeLines(lines iter.Seq2[logline.Line, error]) iter.Seq2[logline.Line, er
 			if err != nil && !flush() {
 				return
 			}
-			split := err == nil && len(line.Text) >= longLine && !bytes.HasSuffix(line.Text, []byte("\n"))
+			split := err == nil && len(line.Text) >= httpapi.LongLine && !bytes.HasSuffix(line.Text, []byte("\n"))
 			if first, ok := begun[line.Stderr]; ok {
 				delete(begun, line.Stderr)
 				line.Time, line.Text = first.Time, append(first.Text, line.Text...)
