@@ -6,6 +6,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/engine/swarmstate"
 	"skep/appliance/hostos"
 	"skep/appliance/logstream"
 	"skep/appliance/nodefile/apply"
@@ -65,6 +66,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		TakeLog:               n.keptLogs.Take,
 		Publish:               n.journal.Publish,
 		Deadline:              leasesOf(n).Deadline,
+		ExecIDSuffix:          func() string { return swarmstate.NodeTag(n.membership.NodeID()) },
 		Started:               n.network.Keeper.MayBeNeeded,
 		Logger:                n.logger.With("part", "containers"),
 	})

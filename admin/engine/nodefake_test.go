@@ -32,6 +32,7 @@ type runtime struct {
 	all                []*proc
 	execs              map[string]*proc
 	images             *imageStore
+	execSuffix         string
 }
 
 // proc is a container, or a process that was started in one.
@@ -415,6 +416,7 @@ func (r *runtime) CreateExec(_ context.Context, ref string, req container.ExecCr
 	}
 	p := newProc("")
 	p.exec, p.parent = req, c.id
+	p.id = p.id[len(r.execSuffix):] + r.execSuffix
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.execs[p.id] = p

@@ -25,6 +25,7 @@ import (
 	"skep/admin/engine"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmapi"
+	"skep/admin/engine/swarmstate"
 	"skep/exec/logline"
 	"skep/store"
 	"skep/store/errkind"
@@ -106,6 +107,7 @@ func newPairWith(t *testing.T, change func(*engine.Config), cmd ...string) *pair
 		}
 		change(c)
 	})
+	p.far.execSuffix = swarmstate.NodeTag(worker.ID)
 	peers := p.serve(t, p.far)
 	manage := func(c *engine.Config) {
 		c.Swarm = p.members

@@ -61,6 +61,8 @@ type Config struct {
 	// Deadline returns the file with the deadline of a volume's lease, by the volume's ID: see
 	// [shim.Fence]. It may be nil.
 	Deadline func(volumeID string) string
+	// ExecIDSuffix returns the hexadecimal digits with which the IDs of new execs end. It may be nil.
+	ExecIDSuffix func() string
 	// Started is called after a container has started. It must not block, and may be nil.
 	Started func()
 	// TakeLog may move the log of a container that is being removed. It may be nil.
@@ -145,7 +147,7 @@ func newEngine(cfg Config, m runspec.Machine) *Engine {
 	e.signals = &signaller{dirs: dirs, procs: e.procs, events: e.events, runner: e.runner}
 	e.execs = &execs.Executor{
 		Dirs: dirs, Procs: e.procs, Nets: e.nets, Jobs: e.jobs, Shims: e.shims,
-		Events: e.events, Background: e.runner.background, Logger: logger,
+		Events: e.events, Background: e.runner.background, IDSuffix: cfg.ExecIDSuffix, Logger: logger,
 	}
 	e.files = &fileAccess{index: e.index, procs: e.procs, signals: e.signals, layers: e.layers, volumes: cfg.Volumes}
 	e.logs = &logs.WorkerPool{Background: e.runner.background, Logger: logger}

@@ -99,7 +99,7 @@ func (a *ContainerAPI) containerInspect(w http.ResponseWriter, r *http.Request) 
 	}
 	var execs []string
 	for _, id := range c.ExecIDs {
-		execs = append(execs, a.Locator.ExecName(r.Context(), c.ID, id))
+		execs = append(execs, a.Locator.ExecName(r, c.ID, id))
 	}
 	c.ExecIDs = execs
 	if httpapi.Minor(r) < 45 {

@@ -37,7 +37,7 @@ func (a *ContainerAPI) execCreate(w http.ResponseWriter, r *http.Request) error 
 	if err != nil {
 		return err
 	}
-	id = a.Locator.ExecName(r.Context(), r.PathValue("id"), id)
+	id = a.Locator.ExecName(r, r.PathValue("id"), id)
 	admin.NameObject(r.Context(), id)
 	return httpapi.WriteJSON(w, http.StatusCreated, container.ExecCreateResponse{ID: id})
 }
@@ -113,7 +113,7 @@ func (a *ContainerAPI) execInspect(w http.ResponseWriter, r *http.Request) error
 	if e.DetachKeys, err = detachKeys(string(e.DetachKeys), tty); err != nil {
 		return err
 	}
-	e.ID = a.Locator.ExecName(r.Context(), e.ContainerID, e.ID)
+	e.ID = a.Locator.ExecName(r, e.ContainerID, e.ID)
 	return httpapi.WriteJSON(w, http.StatusOK, e)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
 	"skep/store/errkind"
 )
 
@@ -31,10 +32,14 @@ func (p *API) onContainer(w http.ResponseWriter, r *http.Request) error {
 	return p.cfg.Nodes.ForwardToPool(w, r, c.Node, pathFor(r, c.ID))
 }
 
-// onExec passes a request to the node whose ID is before that of the exec.
+// onExec passes a request to the node that the exec's ID names.
 func (p *API) onExec(w http.ResponseWriter, r *http.Request) error {
-	node, _, ok := strings.Cut(r.PathValue("id"), "-")
-	if !ok || node == "" {
+	s, err := p.cfg.Swarm.Replica()
+	if err != nil {
+		return err
+	}
+	node := remote.NodeOfExec(s, r.PathValue("id"))
+	if node == "" {
 		return errkind.Errorf(errdefs.ErrNotFound, "No such exec instance: %s", r.PathValue("id"))
 	}
 	nodes, err := p.nodes(node)

@@ -178,12 +178,15 @@ func (cl *Client) request(r *http.Request, p containerLocation, body io.Reader) 
 }
 
 // setCaller adds this manager and its client to a request, for the other node's
-// audit log.
+// audit log, and the form of exec IDs that the managers need.
 func (cl *Client) setCaller(ctx context.Context, req *http.Request) {
 	caller := admin.Caller(ctx)
 	req.Header.Set(managerHeader, cl.swarm.Info(ctx).NodeID)
 	req.Header.Set(roleHeader, caller.Role.String())
 	req.Header.Set(callerHeader, strings.Trim(strconv.QuoteToASCII(caller.LogValue().String()+" "+caller.Detail), `" `))
+	if !cl.hasEarlierManager(ctx) {
+		req.Header.Set(plainExecHeader, "1")
+	}
 }
 
 // newTransport makes a connection for each request, because nodes come and go.

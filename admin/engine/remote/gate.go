@@ -26,13 +26,16 @@ func entersContainer(pattern string) bool {
 	return httpapi.BecomesStream(pattern) || strings.HasSuffix(pattern, "/exec") || strings.HasSuffix(pattern, "/resize") || strings.HasSuffix(pattern, "/archive")
 }
 
+// swarmTransport is the transport of a principal whose request a manager has forwarded.
+const swarmTransport = "swarm"
+
 // FromManager returns the principal of a manager's request to this node.
 // The names in the headers are only for the audit log: the connection has already
 // proved that the peer is a manager.
 func FromManager(r *http.Request) admin.Principal {
 	return admin.Principal{
 		Name:      "manager " + r.Header.Get(managerHeader),
-		Transport: "swarm",
+		Transport: swarmTransport,
 		Detail:    r.Header.Get(callerHeader),
 		Role:      admin.Admin,
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
 	"skep/exec/stdio"
@@ -150,35 +149,6 @@ func taskOfContainer(s *store.Snapshot, ref string) (found *object.Task, err err
 		found = t
 	}
 	return found, nil
-}
-
-// ExecName returns the ID of an exec for clients. In a task's container and in
-// the pool it includes the node's ID, so that any manager can find an exec that
-// another one created.
-func (l *Locator) ExecName(ctx context.Context, ref, id string) string {
-	if !l.Nodes.CanConnect() {
-		return id
-	}
-	node := l.Swarm.Info(ctx).NodeID
-	if node == "" || admin.Caller(ctx).Transport != poolTransport && l.CheckTaskContainer(ctx, ref) != nil {
-		return id
-	}
-	return node + "-" + id
-}
-
-func (l *Locator) locateExec(ctx context.Context, name string) (containerLocation, error) {
-	node, id, ok := strings.Cut(name, "-")
-	if !ok {
-		return containerLocation{ref: name}, nil
-	}
-	if node == l.Swarm.Info(ctx).NodeID {
-		return containerLocation{ref: id}, nil
-	}
-	s, err := l.Swarm.Replica()
-	if err != nil {
-		return containerLocation{ref: name}, nil //nolint:nilerr // Only managers can look on other nodes.
-	}
-	return l.Nodes.locationOn(ctx, s, node, name)
 }
 
 // InspectPattern is the route that describes a container.

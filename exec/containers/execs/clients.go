@@ -42,6 +42,10 @@ type execution struct {
 // Create prepares a process to be executed in a container, and returns its ID.
 func (ex *Executor) Create(c Container, req container.ExecCreateRequest) string {
 	x := &execution{id: record.NewID(), inst: c, req: req}
+	if ex.IDSuffix != nil {
+		suffix := ex.IDSuffix()
+		x.id = x.id[len(suffix):] + suffix
+	}
 	ex.add(x)
 	c.AddExec(x.id)
 	ex.Events.Container(c, events.Action(string(events.ActionExecCreate)+": "+strings.Join(req.Cmd, " ")), "execID", x.id)

@@ -46,7 +46,9 @@ type Executor struct {
 	Events Publisher
 	// Background runs a function in a goroutine, with a context that ends when the node stops.
 	Background func(context.Context, func(context.Context)) error
-	Logger     *slog.Logger
+	// IDSuffix returns the last digits of a new ID. It may be nil.
+	IDSuffix func() string
+	Logger   *slog.Logger
 
 	mu   sync.Mutex
 	byID map[string]*execution
