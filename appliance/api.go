@@ -29,6 +29,7 @@ func (n *node) newAPI() (*engine.API, error) {
 		VolumeFiles:      &fileaccess.Files{Volumes: n.volumes},
 		Networks:         n.network.Plane,
 		LocalNetworks:    n.network.Own,
+		Overlays:         n.network.Plane,
 		NetworksPrepared: n.network.Prepared.Load,
 		Machine:          n.machine,
 		Reports:          n.reports.All,

@@ -147,19 +147,20 @@ func (p *netStack) Open(ctx context.Context) (err error) {
 		Balance: func(ctx context.Context, path string) (dataplane.Balancer, error) {
 			return balance.Open(ctx, balance.Config{Namespace: path, Table: "skep-vip", Logger: logger})
 		},
-		Kernel:       p.Kernel,
-		Mode:         balance.Probe,
-		Echo:         echo.Ping,
-		Lookup:       dns.Lookup,
-		MTU:          deviceMTU,
-		Search:       searchDomains,
-		Addresses:    p.setAddresses,
-		PortTaken:    link.UDPPortTaken,
-		Proxy:        p.Proxy.Set,
-		EarlierProxy: p.Proxy.Inherited(),
-		Acked:        p.cfg.Membership.NetworksApplied,
-		HasSession:   p.cfg.Membership.HasSession,
-		Logger:       logger,
+		ContainerName: func(id string) string { return p.cfg.ContainerName(ctx, id) },
+		Kernel:        p.Kernel,
+		Mode:          balance.Probe,
+		Echo:          echo.Ping,
+		Lookup:        dns.Lookup,
+		MTU:           deviceMTU,
+		Search:        searchDomains,
+		Addresses:     p.setAddresses,
+		PortTaken:     link.UDPPortTaken,
+		Proxy:         p.Proxy.Set,
+		EarlierProxy:  p.Proxy.Inherited(),
+		Acked:         p.cfg.Membership.NetworksApplied,
+		HasSession:    p.cfg.Membership.HasSession,
+		Logger:        logger,
 	}
 	p.Plane = dataplane.New(c)
 	return nil

@@ -55,6 +55,8 @@ type Config struct {
 	VolumeFiles volumeapi.Files
 	// LocalNetworks changes those of Networks that are not the swarm's.
 	LocalNetworks networkapi.LocalNetworks
+	// Overlays describes the swarm's networks on a worker. It may be nil.
+	Overlays networkapi.Overlays
 	// KeptLogs returns the ended tasks of a service whose logs this node has. It may be nil.
 	KeptLogs func(service string) []logline.Task
 	// Connect opens a connection to another node, which serves [API.PeerRoutes] on

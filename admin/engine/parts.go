@@ -77,7 +77,7 @@ func (a *API) addHost(c *Config) {
 // addSwarm adds the routes of the swarm and of networks.
 func (a *API) addSwarm(c *Config) {
 	a.parts.networks = &networkapi.API{
-		Router: a.Router, Networks: c.Networks, LocalNetworks: c.LocalNetworks, Containers: c.Containers,
+		Router: a.Router, Networks: c.Networks, LocalNetworks: c.LocalNetworks, Overlays: c.Overlays, Containers: c.Containers,
 		Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Guard: a.parts.guard, Events: c.Events,
 	}
 	a.parts.cluster = &swarmapi.API{

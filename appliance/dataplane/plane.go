@@ -31,6 +31,8 @@ type Config struct {
 	// Balance opens the balancer of the namespace at path. It goes on with what an
 	// earlier process left there.
 	Balance func(ctx context.Context, path string) (Balancer, error)
+	// ContainerName returns the name of a container. The default is none.
+	ContainerName func(id string) string
 	// MTU returns the MTU of the device that has the address. The default is 1500.
 	MTU func(netip.Addr) int
 	// PortTaken reports whether something has a UDP port. It may be nil.
@@ -115,6 +117,9 @@ type Plane struct {
 func New(cfg Config) *Plane {
 	if cfg.MTU == nil {
 		cfg.MTU = func(netip.Addr) int { return 1500 }
+	}
+	if cfg.ContainerName == nil {
+		cfg.ContainerName = func(string) string { return "" }
 	}
 	if cfg.Search == nil {
 		cfg.Search = func() []string { return nil }

@@ -27,6 +27,7 @@ type API struct {
 	Router        *httpapi.Router
 	Networks      Networks
 	LocalNetworks LocalNetworks
+	Overlays      Overlays // may be nil
 	Containers    Containers
 	Swarm         swarmstate.Membership
 	State         *swarmstate.State

@@ -74,7 +74,7 @@ func (a *API) attachable(ctx context.Context, ref string) ([]string, error) {
 	if other, _, failed := a.findLocalFirst(ctx, n.Name); failed == nil && other.ID != n.ID {
 		return []string{n.ID}, nil // its name is another network's ID, or the name of one of this node
 	}
-	if n.swarm == nil {
+	if n.swarm == nil && !n.onWorker {
 		return []string{n.Name}, nil
 	}
 	return []string{n.Name, n.ID}, nil

@@ -11,6 +11,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -33,10 +34,12 @@ func (a *API) networkRoutes() []admin.Route {
 type someNetwork struct {
 	network.Inspect
 	swarm *object.Network
+	// onWorker is set for a network of the swarm that comes from [Overlays]. Then swarm is nil.
+	onWorker bool
 }
 
-// networks returns the swarm's networks that this node has, and the node's own.
-// On a worker the snapshot is nil.
+// networks returns the swarm's networks, and the node's own. A worker, and a manager without a
+// leader, know only those of the swarm that they use. There the snapshot is nil.
 func (a *API) networks(ctx context.Context) (all []someNetwork, s *store.Snapshot, err error) {
 	own, err := a.Networks.List(ctx)
 	if err != nil {
@@ -49,8 +52,12 @@ func (a *API) networks(ctx context.Context) (all []someNetwork, s *store.Snapsho
 	if err == nil {
 		for n := range s.Networks.All() {
 			if !n.PendingDelete {
-				all = append(all, someNetwork{network.Inspect{Network: showNetwork(n)}, n})
+				all = append(all, someNetwork{Inspect: network.Inspect{Network: showNetwork(n)}, swarm: n})
 			}
+		}
+	} else if a.Overlays != nil {
+		for _, n := range a.Overlays.Overlays() {
+			all = append(all, someNetwork{Inspect: n, onWorker: true})
 		}
 	}
 	for _, n := range own {
@@ -104,11 +111,14 @@ func matchNetwork(f httpapi.Filters, n network.Network) bool {
 		f.Exact("scope", n.Scope) && f.Exact("type", kind) && f.Labels("label", n.Labels)
 }
 
-// networkShape replaces nulls that clients do not expect.
+// networkShape replaces nulls that clients do not expect, and gives the names of peers Docker's form.
 func networkShape(n network.Inspect) network.Inspect {
 	n.Labels, n.Options, n.Containers = httpapi.OrEmpty(n.Labels), httpapi.OrEmpty(n.Options), httpapi.OrEmpty(n.Containers)
 	if n.IPAM.Driver == "" {
 		n.IPAM.Driver = "default"
+	}
+	for i, peer := range n.Peers {
+		n.Peers[i].Name = swarmstate.NodeTag(peer.Name)
 	}
 	return n
 }
@@ -123,6 +133,9 @@ func (a *API) networkInspect(w http.ResponseWriter, r *http.Request) error {
 		if httpapi.Flag(r, "verbose") {
 			n.Services = networkServices(s, n.swarm)
 		}
+	}
+	if n.onWorker && httpapi.Flag(r, "verbose") {
+		n.Services = a.Overlays.OverlayServices(n.ID)
 	}
 	if httpapi.Minor(r) >= 52 {
 		n.Status = networkStatus(s, n)
@@ -173,4 +186,12 @@ type Networks interface {
 	// changes nothing and takes a few seconds at most.
 	Check(ctx context.Context, network string) (object.NodeCheck, error)
 	Health(ctx context.Context) object.NetworkHealth
+}
+
+// Overlays is what the node knows of the swarm's networks without a manager's state.
+type Overlays interface {
+	// Overlays returns the ingress network, and the networks of the node's containers. The name of
+	// a peer is its node's ID.
+	Overlays() []network.Inspect
+	OverlayServices(id string) map[string]network.ServiceInfo
 }

@@ -25,7 +25,7 @@ func (a *API) networkRemove(w http.ResponseWriter, r *http.Request) error {
 		return err
 	case n.swarm == nil && object.Predefined(n.Name):
 		return errkind.Errorf(errdefs.ErrPermissionDenied, "%s is a pre-defined network and cannot be removed", n.Name)
-	case n.swarm == nil:
+	case n.swarm == nil && !n.onWorker:
 		err = a.LocalNetworks.RemoveNetwork(r.Context(), n.ID)
 	default:
 		err = a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {

@@ -15,9 +15,6 @@ import (
 	"skep/store/object"
 )
 
-// shortID is the length of a peer's name, which is a prefix of its node ID.
-const shortID = 12
-
 // showNetwork returns a network of the swarm as the API shows it in lists.
 func showNetwork(n *object.Network) network.Network {
 	shown := network.Network{
@@ -58,7 +55,7 @@ func auxiliaryOf(n *object.Network, subnet netip.Prefix) map[string]netip.Addr {
 }
 
 // describeNetwork adds this node's containers on a network, and the nodes that
-// serve it.
+// serve it, by their IDs.
 func describeNetwork(s *store.Snapshot, shown *network.Inspect, n *object.Network, self string) {
 	shown.Containers = map[string]network.EndpointResource{}
 	nodes := map[string]bool{}
@@ -90,7 +87,7 @@ func describeNetwork(s *store.Snapshot, shown *network.Inspect, n *object.Networ
 	}
 	for _, id := range slices.Sorted(maps.Keys(nodes)) {
 		if addr := dataAddr(s, id); addr.IsValid() {
-			shown.Peers = append(shown.Peers, network.PeerInfo{Name: id[:min(shortID, len(id))], IP: addr})
+			shown.Peers = append(shown.Peers, network.PeerInfo{Name: id, IP: addr})
 		}
 	}
 }
