@@ -119,6 +119,27 @@ func TestResolve_KnowsThePulledTagsOfOlderVersions(t *testing.T) {
 	}
 }
 
+func TestResolve_TellsARefusalFromNoAnswer(t *testing.T) {
+	var status atomic.Int32
+	host, n := serve(t, func(h http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if code := int(status.Load()); code != 0 && strings.Contains(r.URL.Path, "/manifests/") {
+				w.WriteHeader(code)
+				return
+			}
+			h.ServeHTTP(w, r)
+		})
+	}), open(t)
+	push(t, host+"/app:1", image(t, runtime.GOARCH, layer(t, file{name: "old"})))
+	succeeds(t, n.Pull(t.Context(), host+"/app:1", "", nil, nil))
+	for code, refuses := range map[int32]bool{http.StatusUnauthorized: true, http.StatusForbidden: true, http.StatusNotImplemented: false} {
+		status.Store(code)
+		if r, err := n.Service.Resolve(t.Context(), host+"/app:1", nil); err != nil || r.Source != imagetag.Stale || (r.Refusal != nil) != refuses {
+			t.Errorf("%d: %+v, %v", code, r, err)
+		}
+	}
+}
+
 func TestPull_DownloadsAManifestOnce(t *testing.T) {
 	var gets atomic.Int32
 	ref, n := serve(t, func(h http.Handler) http.Handler {

@@ -87,6 +87,9 @@ type Resolution struct {
 	Source Source
 	// At is that of the claim, if the source is Made or Stale.
 	At time.Time
+	// Refusal is the error of a registry that has answered, if the source is Stale: it wants
+	// a login, or has no such tag.
+	Refusal error
 	// Warning is for the user, if the registry may have a newer image.
 	Warning string
 }

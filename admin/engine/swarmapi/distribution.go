@@ -27,6 +27,12 @@ func (a *API) distribution(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if found.Refusal != nil {
+		// The client would take a remembered digest for the registry's, and may send it to another
+		// node. Without one it sends the tag, for which the service may have a login.
+		a.lookups.addRefused(name, found)
+		return found.Refusal
+	}
 	a.lookups.add(name, found)
 	return httpapi.WriteJSON(w, http.StatusOK, found.DistributionInspect)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/distribution/reference"
+	"github.com/opencontainers/go-digest"
 
 	"skep/exec/imagetag"
 )
@@ -31,6 +32,13 @@ type lookup struct {
 }
 
 func (l *lookups) add(ref string, found imagetag.Resolution) {
+	l.remember(ref, found.Descriptor.Digest, found)
+}
+
+// addRefused is for a lookup that gave its client no digest.
+func (l *lookups) addRefused(ref string, found imagetag.Resolution) { l.remember(ref, "", found) }
+
+func (l *lookups) remember(ref string, answer digest.Digest, found imagetag.Resolution) {
 	named, err := reference.ParseNormalizedNamed(ref)
 	if err != nil || found.Source == imagetag.Fixed {
 		return
@@ -42,7 +50,7 @@ func (l *lookups) add(ref string, found imagetag.Resolution) {
 		l.list = slices.DeleteFunc(l.list, func(old lookup) bool { return old.name.tag == tag })
 		return
 	}
-	l.list = append(l.list[max(0, len(l.list)+1-maxLookups):], lookup{imageName{tag, found.Descriptor.Digest}, found, time.Now()})
+	l.list = append(l.list[max(0, len(l.list)+1-maxLookups):], lookup{imageName{tag, answer}, found, time.Now()})
 }
 
 // take removes and returns the last lookup that had this result.

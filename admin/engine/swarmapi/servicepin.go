@@ -89,9 +89,13 @@ func (p *pinner) settle(r *http.Request) []string {
 
 func (p *pinner) choose(r *http.Request) []string {
 	ctx := r.Context()
-	switch {
-	case p.name.tag == "":
+	if p.name.tag == "" {
 		return nil
+	}
+	if found, ok := p.api.lookups.take(p.name); ok {
+		return p.followLookup(ctx, found)
+	}
+	switch {
 	case p.name.digest != "":
 		return p.checkPinned(ctx)
 	case pinsForClient(r) && (p.old == nil || needsPin(p.old.Spec, *p.spec)):
@@ -134,16 +138,18 @@ func (p *pinner) unpin(ctx context.Context) []string {
 	return nil
 }
 
+// followLookup handles an image that the client has just looked up, without its registry's answer.
+func (p *pinner) followLookup(ctx context.Context, found imagetag.Resolution) []string {
+	if found.Source == imagetag.Stale && p.auth != nil { // the client may have asked without the service's login
+		if again, err := p.resolve(ctx); err == nil {
+			found = again
+		}
+	}
+	return p.take(ctx, found)
+}
+
 // checkPinned handles a digest that the client has chosen.
 func (p *pinner) checkPinned(ctx context.Context) []string {
-	if found, ok := p.api.lookups.take(p.name); ok {
-		if found.Source == imagetag.Stale && p.auth != nil { // the client may have asked without the service's login
-			if again, err := p.resolve(ctx); err == nil {
-				found = again
-			}
-		}
-		return p.take(ctx, found)
-	}
 	if p.running == p.name.digest && p.old.Spec.TaskTemplate.ForceUpdate != p.spec.TaskTemplate.ForceUpdate {
 		return p.force(ctx)
 	}

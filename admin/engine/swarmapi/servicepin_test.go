@@ -79,3 +79,31 @@ func TestPinner_FollowsTheManual(t *testing.T) {
 		}
 	}
 }
+
+func TestDistribution_PassesOnARefusalAndTheNextRequestIsStillPinned(t *testing.T) {
+	old, pushed := digest.FromString("old"), digest.FromString("pushed")
+	refusal := errors.New("pull access denied")
+	a := &API{ResolveImage: func(_ context.Context, _ string, auth *registry.AuthConfig) (r imagetag.Resolution, _ error) {
+		r.Descriptor.Digest = pushed
+		if auth == nil || auth.Password == "" {
+			r = imagetag.Resolution{Source: imagetag.Stale, Refusal: refusal, Warning: "denied"}
+			r.Descriptor.Digest = old
+		}
+		return r, nil
+	}}
+	for _, tt := range []struct {
+		login *registry.AuthConfig
+		want  digest.Digest
+	}{{login: nil, want: old}, {login: &registry.AuthConfig{Password: "p"}, want: pushed}} {
+		r := httptest.NewRequest(http.MethodGet, "/", nil)
+		r.SetPathValue("name", "app:1/json")
+		if err := a.distribution(httptest.NewRecorder(), r); !errors.Is(err, refusal) {
+			t.Errorf("the lookup returned %v", err)
+		}
+		spec := swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "app:1"}}}
+		a.pinner(nil, &spec, tt.login).settle(httptest.NewRequest(http.MethodPost, "/", nil))
+		if got := spec.TaskTemplate.ContainerSpec.Image; got != "app:1@"+tt.want.String() {
+			t.Errorf("with the login %v: got %s", tt.login, got)
+		}
+	}
+}

@@ -51,7 +51,7 @@ func (s *Service) resolveRemote(ctx context.Context, named reference.Named, auth
 	if err == nil {
 		s.answers.add(catalog.TagKey(named, catalog.TagOf(named)), d)
 	} else if last, ok := s.lastAnswer(ctx, named, since); ok {
-		return imagetag.Resolution{DistributionInspect: last.image, Source: imagetag.Stale, At: last.at, Warning: staleWarning(named, err)}, nil
+		return stale(imagetag.Resolution{DistributionInspect: last.image, At: last.at}, named, err), nil
 	}
 	return imagetag.Resolution{DistributionInspect: d}, err
 }
@@ -87,7 +87,16 @@ func (s *Service) resolveHeld(ctx context.Context, named reference.Named, auth *
 		return newer
 	}
 	if h.claim.Registry {
-		r.Source, r.Warning = imagetag.Stale, staleWarning(named, err)
+		return stale(r, named, err)
+	}
+	return r
+}
+
+// stale marks r as the last that is known of a tag whose lookup has failed with err.
+func stale(r imagetag.Resolution, named reference.Named, err error) imagetag.Resolution {
+	r.Source, r.Warning = imagetag.Stale, staleWarning(named, err)
+	if errdefs.IsNotFound(err) {
+		r.Refusal = err
 	}
 	return r
 }
