@@ -342,8 +342,8 @@ func TestService_OldClientsMeanWhatTheirVersionHad(t *testing.T) {
 		{"v1.39", 1, 0, 0, 0, 0, 0, false},
 		{"v1.40", 1, 2, 0, 0, 1, 0, false},
 		{"v1.43", 1, 2, 5, 0, 1, 1, false},
-		{"v1.45", 0, 2, 5, 0, 1, 1, true},
-		{"v1.51", 0, 2, 5, 3, 1, 1, true},
+		{"v1.45", 1, 2, 5, 0, 1, 1, true},
+		{"v1.51", 1, 2, 5, 3, 1, 1, true},
 	}
 	for i, tt := range tests {
 		name := fmt.Sprintf("s%d", i)
@@ -355,5 +355,16 @@ func TestService_OldClientsMeanWhatTheirVersionHad(t *testing.T) {
 			c.Privileges.NoNewPrivileges != tt.noNew || task.Resources.SwapBytes != nil {
 			t.Errorf("%s: stored %+v, %+v", tt.version, task, c)
 		}
+	}
+}
+
+func TestService_NetworksOutsideTheTaskAreNeverDropped(t *testing.T) {
+	m := initialised(t)
+	const body = `{"Name":"web","Networks":[{"Target":"host"}],"TaskTemplate":{"ContainerSpec":{"Image":"busybox"},"Networks":[%s]}}`
+	m.refused(t, "POST", "/services/create", fmt.Sprintf(body, `{"Target":"bridge"}`), 400, 
+		"Networks and TaskTemplate.Networks differ: list the networks only in TaskTemplate.Networks")
+	m.ok(t, "POST", "/services/create", fmt.Sprintf(body, ""), nil)
+	if got := m.service(t, "web").Spec.TaskTemplate.Networks; len(got) != 1 {
+		t.Errorf("stored %+v", got)
 	}
 }

@@ -99,8 +99,8 @@ func (a *API) inspectService(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, shown)
 }
 
-// serviceRequest adds the networks that clients below 1.44 send outside of the
-// task's spec.
+// serviceRequest adds the networks that older clients send outside of the task's spec.
+// They may do so without an API version.
 type serviceRequest struct {
 	swarm.ServiceSpec
 	Networks []swarm.NetworkAttachmentConfig `json:",omitempty"`
@@ -116,8 +116,14 @@ func decodeService(r *http.Request) (swarm.ServiceSpec, *registry.AuthConfig, er
 		return swarm.ServiceSpec{}, nil, err
 	}
 	spec := req.ServiceSpec
-	if httpapi.Minor(r) < 44 && len(spec.TaskTemplate.Networks) == 0 {
+	if len(spec.TaskTemplate.Networks) == 0 {
 		spec.TaskTemplate.Networks = req.Networks
+	}
+	// Below 1.44 the task's list counts, as in Docker: clients send the other one back as they read it.
+	sameTarget := func(a, b swarm.NetworkAttachmentConfig) bool { return a.Target == b.Target }
+	conflicts := len(req.Networks) > 0 && !slices.EqualFunc(req.Networks, spec.TaskTemplate.Networks, sameTarget)
+	if conflicts && httpapi.Minor(r) >= 44 {
+		return swarm.ServiceSpec{}, nil, httpapi.Invalid("Networks and TaskTemplate.Networks differ: list the networks only in TaskTemplate.Networks")
 	}
 	gateSpec(&spec, httpapi.Minor(r))
 	fillSpec(&spec)
