@@ -309,7 +309,7 @@ func (n *node) openPreUnlock(context.Context) (err error) {
 		n.logger.Warn("started without a damaged file", "lost", lost)
 		n.lost = append(n.lost, lost)
 	}
-	n.host, err = status.ReadHost(status.Build{Version: Version, Commit: Commit}, n.dir.Scope(), n.dir.Path(), n.cfg)
+	n.host, err = status.ReadHost(status.Build{Version: Version, Commit: Commit}, n.dir.Path(), n.cfg)
 	return err
 }
 

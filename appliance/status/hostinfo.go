@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"maps"
 	"os"
@@ -37,7 +38,7 @@ type Build struct{ Version, Commit string }
 // Host describes the machine.
 type Host struct {
 	build    Build
-	id       string // stays the same for a data directory
+	id       string
 	hostname string
 	root     string
 	labels   atomic.Pointer[map[string]string]
@@ -51,9 +52,17 @@ type Host struct {
 	devices   devices
 }
 
-// ReadHost describes this machine. id identifies the node, and root is its data directory.
-func ReadHost(build Build, id, root string, file *config.Config) (*Host, error) {
-	h := &Host{build: build, id: id, hostname: file.Hostname, root: root, generic: apply.GenericResources(file.Swarm.GenericResources), logDriver: file.Containers.Log.Driver}
+// engineID returns the UUID by which tools tell engines apart. Clones of a machine differ in their
+// names, and the nodes of one machine in their directories.
+func engineID(machine, hostname, root string) string {
+	sum := sha256.Sum256([]byte(machine + "\x00" + hostname + "\x00" + root))
+	sum[6], sum[8] = sum[6]&0x0f|0x40, sum[8]&0x3f|0x80 // the version and variant of Docker's
+	return fmt.Sprintf("%x-%x-%x-%x-%x", sum[:4], sum[4:6], sum[6:8], sum[8:10], sum[10:16])
+}
+
+// ReadHost describes this machine. root is the node's data directory.
+func ReadHost(build Build, root string, file *config.Config) (*Host, error) {
+	h := &Host{build: build, hostname: file.Hostname, root: root, generic: apply.GenericResources(file.Swarm.GenericResources), logDriver: file.Containers.Log.Driver}
 	h.labels.Store(&file.Swarm.Labels)
 	var u unix.Utsname
 	if err := unix.Uname(&u); err != nil {
@@ -63,6 +72,8 @@ func ReadHost(build Build, id, root string, file *config.Config) (*Host, error) 
 	if h.hostname == "" {
 		h.hostname = unix.ByteSliceToString(u.Nodename[:])
 	}
+	machine, _ := os.ReadFile("/etc/machine-id") // not every machine has one
+	h.id = engineID(string(machine), h.hostname, root)
 	var si unix.Sysinfo_t
 	if err := unix.Sysinfo(&si); err != nil {
 		return nil, fmt.Errorf("sysinfo: %w", err)
@@ -129,6 +140,7 @@ func (h *Host) Info(context.Context) (system.Info, error) {
 		labels = append(labels, k+"="+values[k])
 	}
 	files := h.Devices()
+	runc := system.RuntimeWithStatus{Runtime: system.Runtime{Path: "runc"}}
 	return system.Info{
 		ID:              h.id,
 		Driver:          "overlay2",
@@ -158,8 +170,9 @@ func (h *Host) Info(context.Context) (system.Info, error) {
 		Name:            h.hostname,
 		Labels:          labels,
 		ServerVersion:   api.DockerVersion,
-		Runtimes:        map[string]system.RuntimeWithStatus{"libcontainer": {Runtime: system.Runtime{Path: "libcontainer"}}},
-		DefaultRuntime:  "libcontainer",
+		// Tools offer these names for new containers. The runtime is runc's library.
+		Runtimes:       map[string]system.RuntimeWithStatus{"runc": runc, "io.containerd.runc.v2": runc},
+		DefaultRuntime: "runc",
 		// Containers go on when the daemon stops, as with Docker's live restore.
 		LiveRestoreEnabled: true,
 		GenericResources:   append(h.generic.Describe(), files.Resources()...),
@@ -167,6 +180,7 @@ func (h *Host) Info(context.Context) (system.Info, error) {
 		DiscoveredDevices:  discovered(files),
 		InitBinary:         "skep",
 		SecurityOptions:    []string{"name=seccomp,profile=builtin", "name=cgroupns"},
+		IndexServerAddress: "https://index.docker.io/v1/", // clients keep the login for Docker Hub under this name
 		RegistryConfig:     &registry.ServiceConfig{IndexConfigs: map[string]*registry.IndexInfo{}},
 		FirewallBackend:    &system.FirewallInfo{Driver: "nftables"},
 	}, nil
@@ -200,7 +214,10 @@ func (h *Host) Describe(tls swarm.TLSInfo) swarm.NodeDescription {
 			Plugins: append(logPlugins(), []swarm.PluginDescription{
 				{Type: "Network", Name: "bridge"},
 				{Type: "Network", Name: "host"},
+				{Type: "Network", Name: "ipvlan"},
+				{Type: "Network", Name: "macvlan"},
 				{Type: "Network", Name: "null"},
+				{Type: "Network", Name: "overlay"},
 				{Type: "Volume", Name: "local"},
 			}...),
 		},
