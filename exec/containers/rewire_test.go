@@ -181,3 +181,25 @@ func TestStandalone_ShowsTheNetworkModeThatWasSent(t *testing.T) {
 	e = w.engine(t)
 	check("after a restart of the node", "back")
 }
+
+// Portainer stops a container and disconnects it before it makes the new one. If that fails, it connects it again.
+func TestHostNetwork_CanBeLeftOnlyByAStoppedContainer(t *testing.T) {
+	e := newWorld(t).engine(t)
+	req := request("deaf")
+	req.HostConfig.NetworkMode = "host"
+	id := create(t, e, req)
+	check := func(when string, err error, networks ...string) {
+		t.Helper()
+		c := inspect(t, e, id)
+		if got := slices.Sorted(maps.Keys(c.NetworkSettings.Networks)); err != nil || c.HostConfig.NetworkMode != "host" || !slices.Equal(got, networks) {
+			t.Errorf("%s: %v; it has the mode %s and is on %v", when, err, c.HostConfig.NetworkMode, got)
+		}
+	}
+	check("disconnected", e.DisconnectNetwork(t.Context(), id, "host"))
+	check("connected", e.ConnectNetwork(t.Context(), id, "host", nil), "host")
+	check("disconnected again", e.DisconnectNetwork(t.Context(), id, "host"))
+	check("started", e.Start(t.Context(), id), "host")
+	if err := e.DisconnectNetwork(t.Context(), id, "host"); !errdefs.IsPermissionDenied(err) {
+		t.Errorf("while it runs: %v", err)
+	}
+}

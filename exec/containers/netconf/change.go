@@ -37,6 +37,9 @@ func (nc *Connector) RenameEndpoints(ctx context.Context, r *record.Container) {
 func (nc *Connector) AddNetwork(c record.Live, r *record.Container, name string, s *network.EndpointSettings) error {
 	mode, running, has := r.Host.NetworkMode, c.Status().Running, nc.refsTo(c, r, name)
 	switch {
+	case mode.IsHost() && name == network.NetworkHost && !running:
+		r.Disconnected = false
+		return nil
 	case mode.IsContainer() || mode.IsHost():
 		return invalid("container sharing network namespace with another container or host cannot be connected to any other network")
 	case name == network.NetworkHost:
@@ -65,9 +68,14 @@ func (nc *Connector) AddNetwork(c record.Live, r *record.Container, name string,
 
 // RemoveNetwork removes a network from r, a copy of the record of c.
 func (nc *Connector) RemoveNetwork(c record.Live, r *record.Container, name string) error {
+	leavesHost := name == network.NetworkHost && r.Host.NetworkMode.IsHost()
 	switch has := nc.refsTo(c, r, name); {
-	case name == network.NetworkHost && r.Host.NetworkMode.IsHost():
+	case leavesHost && c.Status().Running:
 		return errkind.Errorf(errdefs.ErrPermissionDenied, "container cannot be disconnected from host network or connected to host network")
+	case leavesHost && !r.Disconnected:
+		// As in Docker, it keeps its mode, and would start on the host's network again. Tools
+		// disconnect a container from all that it shows before they replace it.
+		r.Disconnected = true
 	case name == network.NetworkNone && r.Host.NetworkMode.IsNone() && !r.Disconnected:
 		r.Disconnect([]string{name})
 	case len(has) == 0:

@@ -64,7 +64,7 @@ func (nc *Connector) endpoint(r *record.Container, standalone []endpoint.Overlay
 	ep := endpoint.Endpoint{ID: r.ID, Network: endpoint.OnlyLocals, Ports: ports, Overlays: slices.Concat(r.Extra.Overlays, standalone)}
 	chosen := nc.networksOf(r)
 	switch {
-	case record.Exclusive(r.Host.NetworkMode) && !r.Disconnected:
+	case r.Host.NetworkMode.IsHost(), r.Host.NetworkMode.IsNone() && !r.Disconnected:
 		ep.Network = string(r.Host.NetworkMode)
 	case len(ep.Overlays) > 0 || slices.ContainsFunc(chosen, chosenNetwork.isDefaultBridge):
 		ep.Network = mobynet.NetworkBridge

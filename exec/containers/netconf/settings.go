@@ -26,7 +26,7 @@ func (nc *Connector) Settings(c record.Live, r *record.Container) *container.Net
 		return s
 	}
 	at, ok := nc.Networks.Attachment(r.ID)
-	if record.Exclusive(mode) && !r.Disconnected {
+	if runsOnHost := mode.IsHost() && ok; runsOnHost || record.Exclusive(mode) && !r.Disconnected {
 		s.Networks[string(mode)] = &network.EndpointSettings{NetworkID: at.NetworkID, EndpointID: at.EndpointID}
 	}
 	for _, n := range nc.networksOf(r) {
@@ -61,6 +61,10 @@ func (nc *Connector) fillOverlays(s *container.NetworkSettings, c record.Live, r
 		if j := slices.IndexFunc(wanted, func(name string) bool { return isNetwork(o.Overlay, name) }); j >= 0 && i >= len(r.Extra.Overlays) {
 			q := r.EndpointSettings(wanted[j]).Copy()
 			ep.IPAMConfig, ep.Links = q.IPAMConfig, q.Links
+		}
+		// As in Docker, the addresses that the managers gave a task count as requested.
+		if ofTask := i < len(r.Extra.Overlays); ofTask && len(o.Addresses) > 0 {
+			ep.IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: ep.IPAddress, IPv6Address: ep.GlobalIPv6Address}
 		}
 		s.Networks[cmp.Or(o.Name, o.Network)] = ep
 	}

@@ -33,7 +33,8 @@ type Container struct {
 	Extra   Extra
 	Mounts  []Mount
 	Devices []runspec.Device `json:",omitempty"`
-	// Disconnected says that the network mode is "none" because the container left its last network.
+	// Disconnected says that the network mode is "none" because the container left its last network. With
+	// the mode "host", it says that the container shows no network while it does not run.
 	Disconnected bool `json:",omitempty"`
 	// PublishesIPv6 opens its ports without an address on IPv6, too. A container of an earlier version
 	// doesn't have it, so that an upgrade opens no port.
