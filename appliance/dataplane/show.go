@@ -55,6 +55,10 @@ func showNetwork(n wire.Network) network.Network {
 	if n.MTU != 0 {
 		shown.Options[object.OptionMTU] = strconv.Itoa(n.MTU)
 	}
+	if s := n.Shown; s != nil {
+		shown.Created, shown.Attachable, shown.Labels = s.Created, s.Attachable, s.Labels
+		maps.Copy(shown.Options, s.Options)
+	}
 	for _, s := range n.Subnets {
 		shown.EnableIPv6 = shown.EnableIPv6 || s.Prefix.Addr().Is6()
 		shown.IPAM.Config = append(shown.IPAM.Config, network.IPAMConfig{Subnet: s.Prefix, Gateway: s.Gateway})

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"net/netip"
+	"time"
 
 	"github.com/moby/moby/api/types/network"
 )
@@ -44,6 +45,16 @@ type Network struct {
 	Internal  bool     `cbor:"6,keyasint,omitempty"`
 	Ingress   bool     `cbor:"7,keyasint,omitempty"`
 	Encrypted bool     `cbor:"8,keyasint,omitempty"`
+	// Shown is nil for a node below level 5, and if the item would be too large with it.
+	Shown *NetworkShown `cbor:"9,keyasint,omitempty" format:"5"`
+}
+
+// NetworkShown is what a worker's API shows of a network, besides what the node needs itself.
+type NetworkShown struct {
+	Created    time.Time         `cbor:"1,keyasint,omitempty"`
+	Attachable bool              `cbor:"2,keyasint,omitempty"`
+	Labels     map[string]string `cbor:"3,keyasint,omitempty"`
+	Options    map[string]string `cbor:"4,keyasint,omitempty"`
 }
 
 // Subnet is a subnet of a network.

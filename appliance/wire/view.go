@@ -39,7 +39,8 @@ type NetworkMembers struct {
 	Endpoints map[string]Endpoint       // by ID
 }
 
-// Parts returns the complete set of messages for the view, without Port.
+// Parts returns the complete set of messages for the view, without Port. They are for the node's file,
+// which the previous release must be able to read, and so lack [Network.Shown].
 func (v *NetworkView) Parts() ([]*Networks, error) {
 	all := &Networks{Complete: true, Version: v.Version}
 	var failed error
@@ -52,7 +53,9 @@ func (v *NetworkView) Parts() ([]*Networks, error) {
 		add(NetworkItem{Host: &h})
 	}
 	for _, m := range sorted(v.Networks) {
-		add(NetworkItem{Network: &m.Network})
+		n := m.Network
+		n.Shown = nil
+		add(NetworkItem{Network: &n})
 		for _, s := range sorted(m.Services) {
 			add(NetworkItem{Service: &s})
 		}

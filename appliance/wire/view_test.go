@@ -338,3 +338,10 @@ func TestView_KeepsNoEarlierView(t *testing.T) {
 	}
 	runtime.KeepAlive(v)
 }
+
+func TestParts_LeaveOutWhatOnlyTheAPIShows(t *testing.T) {
+	v := wire.NetworkView{Networks: map[string]*wire.NetworkMembers{"a": {Network: wire.Network{ID: "a", Shown: &wire.NetworkShown{Attachable: true}}}}}
+	if parts, err := v.Parts(); err != nil || parts[0].Items[0].Network.Shown != nil || v.Networks["a"].Shown == nil {
+		t.Errorf("got %+v, %v", parts, err)
+	}
+}

@@ -31,14 +31,24 @@ func (a *API) createLocalNetwork(ctx context.Context, req network.CreateRequest)
 	if err := hostaccess.Allow(ctx, rights.Network, req, a.Guard.NodeObjects(ctx)); err != nil {
 		return "", err
 	}
-	if s, err := a.Swarm.Replica(); err == nil {
-		for n := range s.Networks.All() {
-			if n.Spec.Name == req.Name && !n.PendingDelete {
-				return "", errkind.Errorf(errdefs.ErrAlreadyExists, "network with name %s already exists", req.Name)
-			}
-		}
+	if a.isSwarmNetwork(req.Name) {
+		return "", errkind.Errorf(errdefs.ErrAlreadyExists, "network with name %s already exists", req.Name)
 	}
 	return a.LocalNetworks.CreateNetwork(ctx, req)
+}
+
+// isSwarmNetwork reports whether this node knows a network of the swarm by a name.
+func (a *API) isSwarmNetwork(name string) bool {
+	s, err := a.Swarm.Replica()
+	if err != nil {
+		return a.Overlays != nil && slices.ContainsFunc(a.Overlays.Overlays(), func(n network.Inspect) bool { return n.Name == name })
+	}
+	for n := range s.Networks.All() {
+		if n.Spec.Name == name && !n.PendingDelete {
+			return true
+		}
+	}
+	return false
 }
 
 // findLocalFirst is findNetwork for changes. A network of this node with exactly this name or

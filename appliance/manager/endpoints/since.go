@@ -60,11 +60,11 @@ func (b *State) Since(node string, c *Cursor) []*wire.Networks {
 	for id, o := range want {
 		networks[id] = o.born
 		if !c.knows(b, id) {
-			set.Items = o.appendAll(append(set.Items, o.item))
+			set.Items = o.appendAll(append(set.Items, o.itemFor(c)))
 			continue
 		}
 		if o.changed > c.version {
-			set.Items = append(set.Items, o.item)
+			set.Items = append(set.Items, o.itemFor(c))
 		}
 		set.Items = slices.AppendSeq(set.Items, o.since(c.version))
 	}
