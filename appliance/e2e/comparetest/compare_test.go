@@ -1,5 +1,6 @@
 // Package comparetest runs the same commands on a node and on dockerd, and compares what programs
-// in containers and clients see. It does the same with Compose projects. make compare runs it.
+// in containers and clients see. It does the same with Compose projects, and with a worker. make
+// compare runs it.
 package comparetest
 
 import (
