@@ -340,7 +340,7 @@ func TestView_KeepsNoEarlierView(t *testing.T) {
 }
 
 func TestParts_LeaveOutWhatOnlyTheAPIShows(t *testing.T) {
-	v := wire.NetworkView{Networks: map[string]*wire.NetworkMembers{"a": {Network: wire.Network{ID: "a", Shown: &wire.NetworkShown{Attachable: true}}}}}
+	v := wire.NetworkView{Networks: map[string]*wire.NetworkMembers{"a": {Network: wire.Network{ID: "a", VNI: 1, Shown: &wire.NetworkShown{Attachable: true}}}}}
 	if parts, err := v.Parts(); err != nil || parts[0].Items[0].Network.Shown != nil || v.Networks["a"].Shown == nil {
 		t.Errorf("got %+v, %v", parts, err)
 	}
