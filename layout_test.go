@@ -27,7 +27,7 @@ func leaves() []string {
 		"store/needs", "store/costtest", "store/schedule", "store/backupspec", "store/httpspec", "store/latency", "store/labelspec",
 		"store/descent", "store/devicespec", "store/datapath", "store/rollout", "store/tunnel",
 		"net/endpoint", "net/modules",
-		"exec/buildspec", "exec/filetree", "exec/imagetag", "exec/logconfig", "exec/logline", "exec/stdio", "exec/syspaths", "exec/taskerr",
+		"exec/buildspec", "exec/dockerpath", "exec/filetree", "exec/imagetag", "exec/logconfig", "exec/logline", "exec/stdio", "exec/syspaths", "exec/taskerr",
 	}
 }
 

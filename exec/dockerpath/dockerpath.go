@@ -1,0 +1,139 @@
+// Package dockerpath decides what a bind mount of one of Docker's paths gets. Tools are deployed with
+// mounts of Docker's socket and of its data directory, which a node without Docker does not have.
+//
+// A path that has something is always mounted as it is. Otherwise the node's socket and its volumes
+// take the place of Docker's, because they have the same form. Nothing else in Docker's directory has a
+// counterpart, and a tool that gets an empty folder finds nothing and reports no error.
+package dockerpath
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+)
+
+const (
+	dataDir       = "/var/lib/docker"
+	volumesDir    = dataDir + "/volumes"
+	containersDir = dataDir + "/containers"
+	// networkDB is in the data directory of every dockerd. A folder would prove nothing: earlier versions have
+	// made empty ones for mounts, and a dockerd with another data directory makes this file's.
+	networkDB = dataDir + "/network/files/local-kv.db"
+	pidFile   = "/run/docker.pid"
+)
+
+// Node has a node's counterparts of Docker's paths. The zero value has none.
+type Node struct {
+	// Socket serves the API. Volumes is the directory with NAME/_data for each volume.
+	Socket, Volumes string
+	// HasVolume reports whether a volume's files are in Volumes. Those of one with mount options are not.
+	HasVolume func(name string) bool
+	// Root is where tests have the machine's files.
+	Root string
+}
+
+// InData reports whether a path is Docker's data directory, or in it.
+func InData(source string) bool { return within(source, dataDir) }
+
+// IsSocket reports whether a path is where programs look for Docker's API.
+func IsSocket(source string) bool {
+	return strings.TrimPrefix(path.Clean(source), "/var") == "/run/docker.sock"
+}
+
+func within(source, dir string) bool { return strings.HasPrefix(path.Clean(source)+"/", dir+"/") }
+
+// Source returns the path to mount for the source of a bind mount. For most that is the source itself.
+func (n Node) Source(source string) string {
+	if own := n.counterpart(source); own != "" && !n.isTaken(source) {
+		return own
+	}
+	return source
+}
+
+// Lacks reports whether a source is in Docker's data directory, and a mount of it would be empty.
+func (n Node) Lacks(source string) bool {
+	return InData(source) && n.counterpart(source) == "" && !n.isTaken(source)
+}
+
+// Misleads reports whether a container that has mounted a path, after [Node.Source], sees neither this
+// node's files nor those of a running Docker.
+func (n Node) Misleads(mounted string) bool {
+	if !InData(mounted) || n.exists(pidFile) || n.isOwn(mounted) {
+		return false
+	}
+	// People keep their own folders on the disk that they once gave to Docker. Those are no problem.
+	isForTools := path.Clean(mounted) == dataDir || within(mounted, volumesDir) || within(mounted, containersDir)
+	return isForTools || !n.hasFiles(mounted)
+}
+
+// counterpart returns the node's own path for one of Docker's, or "".
+func (n Node) counterpart(source string) string {
+	if IsSocket(source) {
+		return n.Socket
+	}
+	if !within(source, volumesDir) || n.Volumes == "" {
+		return ""
+	}
+	if name := volumeOf(source); name != "" && !n.HasVolume(name) {
+		return ""
+	}
+	return n.Volumes + strings.TrimPrefix(path.Clean(source), volumesDir)
+}
+
+// isTaken reports whether a path is Docker's, or has files that somebody would miss.
+func (n Node) isTaken(source string) bool { return n.exists(networkDB) || n.hasFiles(source) }
+
+// isOwn reports whether a link or a mount leads from Docker's path to the node's volumes.
+func (n Node) isOwn(source string) bool {
+	dockers, err := os.Stat(n.Root + volumesDir)
+	if err != nil {
+		return false
+	}
+	own, err := os.Stat(n.Volumes)
+	return err == nil && os.SameFile(dockers, own) && within(source, volumesDir)
+}
+
+func (n Node) exists(name string) bool {
+	_, err := os.Stat(n.Root + name)
+	return err == nil
+}
+
+// hasFiles reports whether a path is, or contains, anything but directories. One that cannot be read may.
+func (n Node) hasFiles(name string) (found bool) {
+	_ = filepath.WalkDir(n.Root+path.Clean(name), func(_ string, entry fs.DirEntry, err error) error { // it returns no error
+		if os.IsNotExist(err) || err == nil && entry.IsDir() {
+			return nil
+		}
+		found = true
+		return fs.SkipAll
+	})
+	return found
+}
+
+// volumeOf returns the name of the volume that a path leads into, or "".
+func volumeOf(source string) string {
+	rest, ok := strings.CutPrefix(path.Clean(source), volumesDir+"/")
+	if !ok {
+		return ""
+	}
+	name, _, _ := strings.Cut(rest, "/")
+	return name
+}
+
+// Advice says what to write in place of a source in Docker's data directory.
+func Advice(source string) string {
+	switch {
+	case volumeOf(source) != "":
+		return fmt.Sprintf("Mount the volume by its name, as in %s:/data", volumeOf(source))
+	case within(source, volumesDir):
+		return "A new container gets Skep's volumes there, if its node is up to date and has no files of Docker. Otherwise mount /var/lib/skep/volumes"
+	case within(source, containersDir):
+		return "Skep's log files have another format. Let the program read logs from /var/run/docker.sock, or use a log driver"
+	case path.Clean(source) == dataDir:
+		return "For the files of volumes, mount " + volumesDir + ". For logs, mount /var/run/docker.sock. In place of cAdvisor, scrape the nodes' /metrics"
+	}
+	return "Keep data in a volume, or in a folder outside " + dataDir + ", such as one in /srv"
+}
