@@ -2,10 +2,12 @@ package appliance
 
 import (
 	"context"
+	"slices"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/config"
 	"skep/admin/engine/swarmstate"
 	"skep/appliance/hostos"
 	"skep/appliance/logstream"
@@ -15,6 +17,7 @@ import (
 	"skep/exec/cdi"
 	"skep/exec/containers"
 	"skep/exec/containers/fileaccess"
+	"skep/exec/dockerpath"
 	"skep/exec/embedded"
 	"skep/exec/logs"
 	"skep/exec/shim"
@@ -63,6 +66,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Sealer:                n.keys.Keyring(),
 		Defaults:              defaults,
 		CDIDirs:               cdi.Dirs(),
+		DockerPaths:           n.dockerPaths(),
 		TakeLog:               n.keptLogs.Take,
 		Publish:               n.journal.Publish,
 		Deadline:              leasesOf(n).Deadline,
@@ -112,4 +116,13 @@ func (n *node) openBuilder(ctx context.Context) error {
 		Logger: n.logger.With("part", "build"),
 	})
 	return nil
+}
+
+// dockerPaths returns what this node mounts in place of Docker's socket and volumes.
+func (n *node) dockerPaths() dockerpath.Node {
+	paths := dockerpath.Node{Volumes: n.dir.Join("volumes"), HasVolume: n.volumes.IsDirectory}
+	if i := slices.IndexFunc(n.cfg.Admin.Listen, func(l config.Listener) bool { return l.Network == "unix" }); i >= 0 {
+		paths.Socket = n.cfg.Admin.Listen[i].Address
+	}
+	return paths
 }

@@ -54,8 +54,9 @@ func (n *node) machine() problems.Machine {
 		DataPort:   n.network.Plane.TakenPort(),
 		Address:    n.lackedAddress(),
 
-		SlowWrite:   n.membership.SlowDisk(),
-		Certificate: certificateOf(n.keys.State()),
+		DockerMounts: files.DockerMounts,
+		SlowWrite:    n.membership.SlowDisk(),
+		Certificate:  certificateOf(n.keys.State()),
 	}
 }
 
@@ -72,7 +73,16 @@ func (n *node) readFiles() problems.Machine {
 		Unsent:   n.containers.LogProblems(),
 		Killed:   n.containers.OutOfMemory(),
 		Pulls:    n.pulls.List(time.Now(), n.images.Complete),
+
+		DockerMounts: dockerMounts(n),
 	}
+}
+
+func dockerMounts(n *node) (all []problems.DockerMount) {
+	for _, m := range n.containers.MisleadingMounts() {
+		all = append(all, problems.DockerMount(m))
+	}
+	return all
 }
 
 // watchDisks watches the file systems with the node's data until ctx ends.
@@ -168,7 +178,7 @@ func (n *node) newReporter() *status.Reporter {
 		},
 		HasVolume: func(ctx context.Context, name string) bool {
 			if filepath.IsAbs(name) {
-				return !directories.Gone(ctx, name)
+				return !directories.Gone(ctx, n.dockerPaths().Source(name))
 			}
 			return !directories.Lacks(ctx, name, func() bool { return !n.hasVolume(ctx, name) })
 		},

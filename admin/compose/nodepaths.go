@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"fmt"
 	slash "path"
 	"slices"
 	"strings"
@@ -8,6 +9,8 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/exec/dockerpath"
 )
 
 const (
@@ -17,19 +20,14 @@ const (
 	NotOnNode = "node.id!="
 )
 
-// IsDockersSocket reports whether a path of a node is where programs look for Docker's API.
-func IsDockersSocket(source string) bool {
-	return strings.TrimPrefix(slash.Clean(source), "/var") == "/run/docker.sock"
-}
-
 // IsZoneFile reports whether a path of a node only says which time zone the node has.
 func IsZoneFile(source string) bool {
 	return slash.Clean(source) == "/etc/localtime" || slash.Clean(source) == "/etc/timezone"
 }
 
 // KeepNodePaths gives services what an earlier deployment has made of the paths of nodes. It is for a
-// deployment that cannot ask the nodes which they have.
-func (p Project) KeepNodePaths(running map[string]swarm.ServiceSpec) {
+// deployment that cannot ask the nodes which they have. The warnings name the mounts that it leaves out.
+func (p Project) KeepNodePaths(running map[string]swarm.ServiceSpec) (warnings []string) {
 	for i := range p.Config.Services {
 		s := &p.Config.Services[i]
 		was := running[p.Name+"_"+s.Name].TaskTemplate
@@ -42,9 +40,15 @@ func (p Project) KeepNodePaths(running map[string]swarm.ServiceSpec) {
 			}
 			return ""
 		}
-		s.Volumes = slices.DeleteFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool { return IsZoneFile(v.Source) && sourceAt(v.Target) == "" })
+		isLeftOut := func(v types.ServiceVolumeConfig) bool { return IsZoneFile(v.Source) && sourceAt(v.Target) == "" }
+		for _, v := range s.Volumes {
+			if isLeftOut(v) {
+				warnings = append(warnings, fmt.Sprintf("service %s runs without %s, and the nodes may lack it, so it is left out: set the variable TZ instead", s.Name, v.Source))
+			}
+		}
+		s.Volumes = slices.DeleteFunc(s.Volumes, isLeftOut)
 		for j, v := range s.Volumes {
-			if IsDockersSocket(v.Source) && sourceAt(v.Target) == OwnSocket {
+			if dockerpath.IsSocket(v.Source) && sourceAt(v.Target) == OwnSocket {
 				s.Volumes[j].Source = OwnSocket
 			}
 		}
@@ -53,4 +57,5 @@ func (p Project) KeepNodePaths(running map[string]swarm.ServiceSpec) {
 			s.Deploy.Placement.Constraints = unique(slices.Concat(s.Deploy.Placement.Constraints, ours))
 		}
 	}
+	return warnings
 }

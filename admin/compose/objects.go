@@ -66,7 +66,7 @@ func (r *objectsReader) load() (*types.Config, error) {
 		return nil, errors.New("it has no services")
 	}
 	if p.Specification && r.req.Swarm != nil {
-		p.KeepNodePaths(r.req.Swarm.Services)
+		p.Warnings = append(p.Warnings, p.KeepNodePaths(r.req.Swarm.Services)...)
 	}
 	r.inline, r.out.Warnings, r.out.Unset = p.Inline, p.Warnings, p.Unset
 	for _, b := range p.Builds {

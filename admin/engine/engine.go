@@ -26,6 +26,7 @@ import (
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
 	"skep/admin/problems"
+	"skep/exec/dockerpath"
 	"skep/exec/imagetag"
 	"skep/exec/logline"
 	"skep/store"
@@ -86,6 +87,8 @@ type Config struct {
 	Proxy skepapi.Proxy
 	// MachineRoutes are the routes about one node that other packages serve.
 	MachineRoutes []api.Route
+	// DockerPaths are what this node mounts in place of Docker's.
+	DockerPaths dockerpath.Node
 	// Volatile reports whether a path of the machine is in memory. It may be nil.
 	Volatile func(path string) bool
 	// ResolveImage is Images.Distribution with the origin of its answer. It may be nil.

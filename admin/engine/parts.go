@@ -64,7 +64,9 @@ func (a *API) addHost(c *Config) {
 		Router: a.Router, Containers: c.Containers, Files: c.Files, Images: c.Images, Guard: a.parts.guard, State: a.State,
 		Locator: a.parts.gate.Locator, Swarm: c.Swarm, TaskLogs: c.TaskLogs, Volatile: c.Volatile, AllowMounts: merged.AllowMounts,
 	}
-	a.parts.folders = &volumeapi.FolderAPI{Router: a.Router, State: a.State, Nodes: a.Nodes, Files: c.VolumeFiles, LocalExecOnly: c.LocalExecOnly}
+	a.parts.folders = &volumeapi.FolderAPI{
+		Router: a.Router, State: a.State, Nodes: a.Nodes, Files: c.VolumeFiles, LocalExecOnly: c.LocalExecOnly, DockerPaths: c.DockerPaths,
+	}
 	a.parts.images = &imageapi.API{Router: a.Router, Images: c.Images, Builder: c.Builder, Guard: a.parts.guard}
 	a.parts.buildkit = &buildkitapi.API{Router: a.Router, Builder: c.Builder, Guard: a.parts.guard}
 	a.parts.volumes = &hostapi.VolumeAPI{Router: a.Router, Volumes: merged, Containers: c.Containers, NamedVolumes: c.NamedVolumes}
@@ -84,7 +86,7 @@ func (a *API) addSwarm(c *Config) {
 		Router: a.Router, Swarm: c.Swarm, State: a.State, Networks: a.parts.networks, Guard: a.parts.guard,
 		TaskLogs: c.TaskLogs, KeptLogs: c.KeptLogs, Containers: c.Containers, Nodes: a.Nodes, Volumes: a.parts.swarmVolumes,
 		ResolveImage: c.resolveImage, TaggedAt: c.TaggedAt, DeclaredVolumes: c.DeclaredVolumes,
-		ReadCompose: c.ReadCompose, Volatile: c.Volatile,
+		ReadCompose: c.ReadCompose, Volatile: c.Volatile, DockerPaths: c.DockerPaths,
 	}
 	a.parts.runs = &runapi.API{Router: a.Router, State: a.State, Guard: a.parts.guard, Nodes: a.Nodes, Containers: c.Containers}
 	a.parts.stacks = &stackapi.API{Router: a.Router, State: a.State, Services: a.parts.cluster, Self: c.Self}

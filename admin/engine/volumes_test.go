@@ -20,6 +20,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/compose"
 	"skep/admin/engine"
+	"skep/exec/dockerpath"
 	"skep/store"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -41,6 +42,7 @@ func newVolumeSwarm(t *testing.T) *volumeSwarm {
 	w.node = newNodeWith(t, func(c *engine.Config) {
 		c.Swarm, c.ReadCompose = w.m, compose.ReadObjects
 		c.Images = &catalogue{}
+		c.DockerPaths = dockerpath.Node{Root: t.TempDir(), Volumes: t.TempDir(), HasVolume: func(string) bool { return false }}
 		c.VolumeBackups = func(_ context.Context, _ string, target []byte, _ string, _ bool) ([]object.Backup, error) {
 			if strings.Contains(string(target), "wrong") {
 				return nil, errors.New("wrong password")

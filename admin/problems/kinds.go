@@ -54,6 +54,8 @@ const (
 	FileDamaged          Kind = "file-damaged"
 	StateLost            Kind = "state-lost"
 	LogUnsent            Kind = "log-unsent"
+	ServiceDockerPath    Kind = "service-docker-path"
+	ContainerDockerPath  Kind = "container-docker-path"
 	RaftSetAside         Kind = "raft-set-aside"
 	NodeFileUnused       Kind = "node-file-unused"
 	NodeFilePartial      Kind = "node-file-partial"

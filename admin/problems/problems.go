@@ -133,6 +133,8 @@ type Machine struct {
 	Lost []string
 	// Unsent has the receiver that a container's log does not reach and why, by the container's name.
 	Unsent map[string]error
+	// DockerMounts are the mounts in Docker's data directory that have none of this node's files.
+	DockerMounts []DockerMount
 	// Certificate is the node's own. It is nil if the node is in no swarm.
 	Certificate *x509.Certificate
 	// Clocks holds, by the address of another manager, how far its clock is ahead
@@ -207,6 +209,7 @@ func checks() []check {
 		{find: system, brief: true, own: true},
 		{find: pulls, brief: true, own: true},
 		{find: fallbacks, own: true},
+		{find: dockerMounts, own: true},
 		{find: nodes},
 		{find: belowLevel},
 		{find: floating},

@@ -62,6 +62,8 @@ func kindsOfMachines() []Definition {
 		{FileDamaged, Warning, OfFile, "a damaged file was put aside, and the node goes on without it: {}"},
 		{StateLost, Warning, OfNode, "%s"},
 		{LogUnsent, Warning, OfContainer, "the log of container {} cannot be sent to %v"},
+		{ServiceDockerPath, Warning, OfService, "service {} mounts %s, which has none of this node's volumes or logs"},
+		{ContainerDockerPath, Warning, OfContainer, "container {} mounts %s, which has none of this node's volumes or logs"},
 		{RaftSetAside, Info, OfFile, "Raft data that this node does not use was put aside: {}"},
 		{NodeFileUnused, Warning, OfNode, "%sis not used: %s"},
 		{NodeFilePartial, Warning, OfNode, "%sis followed only in part: %s"},

@@ -25,6 +25,9 @@ func (e *Engine) Create(ctx context.Context, name string, req container.CreateRe
 	if err := netconf.CheckRequest(req); err != nil {
 		return container.CreateResponse{}, err
 	}
+	if err := checkDockerPaths(e.cfg.DockerPaths, req.HostConfig); err != nil {
+		return container.CreateResponse{}, err
+	}
 	return e.CreateWith(ctx, name, req, Extra{})
 }
 

@@ -17,6 +17,7 @@ import (
 	"skep/exec/containers/netconf"
 	"skep/exec/containers/procs"
 	"skep/exec/containers/record"
+	"skep/exec/dockerpath"
 	"skep/exec/images"
 	"skep/exec/logs"
 	"skep/exec/reexec"
@@ -55,6 +56,8 @@ type Config struct {
 	Defaults              Defaults
 	// CDIDirs have the node's CDI files. There may be none.
 	CDIDirs []string
+	// DockerPaths are mounted in place of Docker's. They are optional.
+	DockerPaths dockerpath.Node
 	// Admit refuses an image that may not run, by its name in the request and its ID. It is
 	// called for every creation and every start; nil admits all.
 	Admit func(ctx context.Context, ref, id string) error
@@ -136,6 +139,8 @@ func newEngine(cfg Config, m runspec.Machine) *Engine {
 	}
 	e.mounts = &launch.Mounter{Dirs: dirs, Volumes: cfg.Volumes, Index: e.index}
 	e.jobs = &launch.Builder{Dirs: dirs, Machine: m, Exe: cfg.Exe, Index: e.index, Procs: e.procs, Mounts: e.mounts, CDIDirs: cfg.CDIDirs}
+	e.mounts = &launch.Mounter{Dirs: dirs, Volumes: cfg.Volumes, Index: e.index, DockerPaths: cfg.DockerPaths}
+	e.jobs = &launch.Builder{Dirs: dirs, Machine: m, Exe: cfg.Exe, Index: e.index, Procs: e.procs, Mounts: e.mounts}
 	e.layers = &fileaccess.Opener{Dirs: dirs, Images: cfg.Images, Mounts: e.mounts, Jobs: e.jobs}
 	e.shims = &procs.ShimStarter{Exe: cfg.Exe, ExeReady: cfg.ExeReady, Background: e.runner.background, Logger: logger}
 	e.launcher = &launcher{

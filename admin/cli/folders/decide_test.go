@@ -195,6 +195,7 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 		{world: world{aIsDown: true}, text: web("/srv:/d"), want: "refused: a did not answer"},
 		{world: world{onA: []string{"/srv"}}, text: "services: {web: {image: w, volumes: [/srv:/d], deploy: {placement: {constraints: [node.hostname!=a]}}}}", want: "is a new, empty folder on b"},
 		{text: web("{type: bind, source: /srv, target: /d, bind: {create_host_path: false}}"), want: "create_host_path: no node has /srv"},
+		{text: web("/var/lib/docker/containers:/d:ro"), want: "refused: service web cannot mount /var/lib/docker/containers"},
 		{text: web("/etc/timezone:/t:ro"), want: "is left out"},
 		{world: world{onA: []string{compose.OwnSocket}}, text: web("/var/run/docker.sock:/s"), want: "source: /run/skep.sock"},
 

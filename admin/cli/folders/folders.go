@@ -153,7 +153,7 @@ func (p *Plan) complete(ctx context.Context) error {
 	}
 	p.rewrite()
 	if p.swarm.restricted && p.Specification {
-		p.KeepNodePaths(p.swarm.services)
+		p.Warnings = append(p.Warnings, p.KeepNodePaths(p.swarm.services)...)
 	}
 	for _, v := range p.volumes {
 		versioner{p}.warnOfEdits(ctx, v)

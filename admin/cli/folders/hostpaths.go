@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/compose"
+	"skep/exec/dockerpath"
 	"skep/store/datapath"
 )
 
@@ -80,7 +81,7 @@ func (p *Plan) decideHostPaths() error {
 		having := func(path string) []*node {
 			return p.swarm.where(func(n *node) bool { return n.has[path] && n.suits(h.service) })
 		}
-		clean, isDockers := path.Clean(h.source), compose.IsDockersSocket(h.source)
+		clean, isDockers := path.Clean(h.source), dockerpath.IsSocket(h.source)
 		switch h.nodes = having(h.source); {
 		case isDockers && p.runsWith(h.service.Name, compose.OwnSocket), isDockers && len(h.nodes) == 0 && len(having(compose.OwnSocket)) > 0:
 			h.outcome = "is the node's socket " + compose.OwnSocket
@@ -90,6 +91,8 @@ func (p *Plan) decideHostPaths() error {
 			h.outcome = "is left out, because no node has it: set the variable TZ instead"
 			h.service.Volumes = slices.Delete(h.service.Volumes, i, i+1)
 		case p.runsWith(h.service.Name, h.source) && len(silent) > 0: // its data may be there
+		case dockerpath.InData(clean) && len(silent) == 0 && !p.runsWith(h.service.Name, h.source):
+			return fmt.Errorf("service %s cannot mount %s: no node has it, so it would be an empty folder. %s", h.service.Name, h.source, dockerpath.Advice(clean))
 		case p.MustExist[h.source] != "":
 			return fmt.Errorf("%s: no node has %s", p.MustExist[h.source], h.source)
 		case path.Ext(clean) == ".sock", strings.HasPrefix(clean, "/dev/"):

@@ -16,6 +16,7 @@ import (
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
+	"skep/exec/dockerpath"
 	"skep/exec/imagetag"
 	"skep/exec/logline"
 )
@@ -47,6 +48,8 @@ type API struct {
 	DeclaredVolumes func(ctx context.Context, ref string, auth *registry.AuthConfig) ([]string, error)
 	// ReadCompose returns the objects of a Compose file. It may be nil.
 	ReadCompose func(ctx context.Context, name string, req api.StackRequest) (api.StackObjects, error)
+	// DockerPaths are what this node mounts in place of Docker's.
+	DockerPaths dockerpath.Node
 	// Volatile reports whether a path of the machine is in memory. It may be nil.
 	Volatile func(path string) bool
 

@@ -178,6 +178,9 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 	if err = a.Guard.AllowService(r.Context(), s, spec); err != nil {
 		return err
 	}
+	if err = a.checkDockerPaths(r.Context(), s, nil, spec); err != nil {
+		return err
+	}
 	if err = a.checkDraft(r.Context(), volumeapi.Draft{State: s}, nil, spec); err != nil {
 		return err
 	}
@@ -305,6 +308,9 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 	mark := func(*store.Tx) {}
 	if changesWork(s, old, spec) {
 		if err := a.Guard.AllowService(r.Context(), s, EffectiveLabels(spec, LabelsApply(old, spec))); err != nil {
+			return nil, err
+		}
+		if err := a.checkDockerPaths(r.Context(), s, old, spec); err != nil {
 			return nil, err
 		}
 		mark = a.Guard.Marks(r.Context(), s, spec)

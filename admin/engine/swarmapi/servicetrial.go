@@ -15,5 +15,8 @@ func (a *API) tryService(_ http.ResponseWriter, r *http.Request) error {
 	if err = a.checkService(r.Context(), s, "", &spec); err != nil {
 		return err
 	}
-	return a.Guard.AllowService(r.Context(), s, spec)
+	if err = a.Guard.AllowService(r.Context(), s, spec); err != nil {
+		return err
+	}
+	return a.checkDockerPaths(r.Context(), s, nil, spec)
 }

@@ -103,7 +103,10 @@ func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep,
 	shown.Body = spec // the dashboard of an earlier version sends it
 	p.Steps = append(p.Steps, shown)
 	p.Warnings = append(p.Warnings, p.api.Volumes.Warnings(p.state, old, spec)...)
-	return cmp.Or(p.allow(ctx, old, step, spec), p.check(ctx, old, spec))
+	if err := cmp.Or(p.allow(ctx, old, step, spec), p.check(ctx, old, spec)); err != nil {
+		return err
+	}
+	return p.api.checkDockerPaths(ctx, p.state, old, spec)
 }
 
 // allow refuses the changes that a service, or the caller, may not make. old may be nil.

@@ -16,6 +16,7 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
+	"skep/exec/dockerpath"
 	"skep/exec/filetree"
 	"skep/store/errkind"
 	"skep/store/labelspec"
@@ -43,6 +44,8 @@ type FolderAPI struct {
 	Files Files
 	// LocalExecOnly refuses the files to other nodes.
 	LocalExecOnly bool
+	// DockerPaths are what this node mounts in place of Docker's.
+	DockerPaths dockerpath.Node
 }
 
 // Routes returns the routes for clients.
@@ -82,7 +85,7 @@ func (a *FolderAPI) routes(wrap, onNode func(httpapi.Handler) httpapi.Handler) [
 		// Every deployment asks, and learns from a refusal that it is an operator's. That is nothing for the audit.
 		{Pattern: "POST " + api.VolumeComparePath, Role: admin.Admin, Handler: a.Router.Serve(served(a.compare))},
 		{Pattern: "POST " + api.HostFilesPath, Role: admin.Admin, Handler: a.Router.Serve(served(a.compareOnNode))},
-		{Pattern: "POST " + api.HostPathsPath, Role: admin.Admin, Handler: a.Router.Serve(onNode(paths))},
+		{Pattern: "POST " + api.HostPathsPath, Role: admin.Admin, Handler: a.Router.Serve(onNode(a.paths))},
 		a.Router.Write(admin.Admin, "POST "+api.HostDirectoriesPath, onNode(makeDirectories)),
 	}
 }

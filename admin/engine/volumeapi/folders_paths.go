@@ -9,6 +9,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/exec/dockerpath"
 )
 
 // makeDirectories makes missing directories as dockerd does for a bind mount.
@@ -29,21 +30,26 @@ func makeDirectories(w http.ResponseWriter, r *http.Request) error {
 }
 
 // paths tells which paths this node has.
-func paths(w http.ResponseWriter, r *http.Request) error {
+func (a *FolderAPI) paths(w http.ResponseWriter, r *http.Request) error {
 	req, err := httpapi.Decode[api.HostPathsRequest](r)
 	if err != nil {
 		return err
 	}
 	var reply api.HostPaths
 	for _, path := range req.Paths {
-		info, missing := os.Stat(path)
-		if missing != nil || !filepath.IsAbs(path) {
+		mounted := path
+		// For Docker's socket the client names the node's own, which works on nodes of earlier versions, too.
+		if dockerpath.InData(path) {
+			mounted = a.DockerPaths.Source(path)
+		}
+		info, err := os.Stat(mounted)
+		if err != nil || !filepath.IsAbs(path) {
 			continue
 		}
 		reply.Existing = append(reply.Existing, path)
 		if !info.IsDir() {
 			reply.Files = append(reply.Files, path)
-		} else if isEmptyDir(path) {
+		} else if isEmptyDir(mounted) {
 			reply.Empty = append(reply.Empty, path)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"skep/exec/containers/record"
+	"skep/exec/dockerpath"
 	"skep/exec/runspec"
 	"skep/exec/volumes"
 	"skep/store/errkind"
@@ -27,6 +28,8 @@ type Mounter struct {
 	Dirs    record.Dirs
 	Volumes *volumes.Store
 	Index   record.Index
+	// DockerPaths are mounted in place of Docker's.
+	DockerPaths dockerpath.Node
 }
 
 // sharedLabel is the mode that Docker shows for a volume that was asked for without one.
@@ -136,6 +139,7 @@ func (mt *Mounter) bind(ctx context.Context, text, driver string) (record.Mount,
 		p.Point.Mode = cmp.Or(mode, sharedLabel)
 		return p, err
 	}
+	source = mt.DockerPaths.Source(source)
 	// A missing directory is created, as by Docker.
 	if err := os.MkdirAll(source, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 		if _, e := os.Stat(source); e != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"skep/exec/containers/record"
+	"skep/exec/dockerpath"
 	"skep/exec/runspec"
 )
 
@@ -46,7 +47,7 @@ func (mt *Mounter) mount(ctx context.Context, m *mount.Mount) (record.Mount, err
 	}
 	switch m.Type {
 	case mount.TypeBind:
-		return bindMount(m, bad)
+		return mt.bindMount(*m, bad)
 	case mount.TypeVolume:
 		return mt.volumeMount(ctx, m, bad)
 	case mount.TypeTmpfs:
@@ -62,13 +63,14 @@ func (mt *Mounter) mount(ctx context.Context, m *mount.Mount) (record.Mount, err
 	}
 }
 
-func bindMount(m *mount.Mount, bad func(string, ...any) (record.Mount, error)) (record.Mount, error) {
+func (mt *Mounter) bindMount(m mount.Mount, bad func(string, ...any) (record.Mount, error)) (record.Mount, error) {
 	if m.Source == "" {
 		return bad("field Source must not be empty")
 	}
 	if !path.IsAbs(m.Source) {
 		return bad("invalid mount path: '%s' mount path must be absolute", m.Source)
 	}
+	m.Source = mt.DockerPaths.Source(m.Source)
 	var opts []string
 	if o := m.BindOptions; o != nil {
 		if o.Propagation != "" {
@@ -87,6 +89,9 @@ func bindMount(m *mount.Mount, bad func(string, ...any) (record.Mount, error)) (
 		}
 	}
 	if _, err := os.Stat(m.Source); err != nil {
+		if mt.DockerPaths.Lacks(m.Source) {
+			return bad("bind source path does not exist: %s. %s", m.Source, dockerpath.Advice(m.Source))
+		}
 		return bad("bind source path does not exist: %s", m.Source)
 	}
 	return bindMountPoint(m.Source, m.Target, m.ReadOnly, opts), nil

@@ -1,0 +1,105 @@
+package swarmapi
+
+import (
+	"context"
+	"net/http"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+	"golang.org/x/sync/errgroup"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
+	"skep/admin/release"
+	"skep/exec/dockerpath"
+	"skep/store"
+	"skep/store/object"
+)
+
+const (
+	// lacksPath is followed by a path in Docker's data directory. A node replies with true if a mount of
+	// that would be empty.
+	lacksPath = "/skep/lacks-docker-path"
+	// lacksTimeout limits how long all nodes together take to answer, and lacksParallel how many are asked at a time.
+	lacksTimeout  = 5 * time.Second
+	lacksParallel = 64
+)
+
+func (a *API) lacksRoute() admin.Route {
+	return a.Router.Read("GET "+lacksPath+"/{path...}", func(w http.ResponseWriter, r *http.Request) error {
+		return httpapi.WriteJSON(w, http.StatusOK, a.DockerPaths.Lacks("/"+r.PathValue("path")))
+	})
+}
+
+// checkDockerPaths refuses a new mount in Docker's data directory that would be an empty folder on every
+// node of the service. old may be nil. The mounts that it has or had stay allowed, so that a service
+// of an earlier version can be updated.
+func (a *API) checkDockerPaths(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) error {
+	if ofRelease, _ := release.IsSent(ctx); ofRelease { // its plan was checked
+		return nil
+	}
+	var accepted []string
+	if old != nil {
+		accepted = append(dockerPaths(&old.Spec), dockerPaths(old.PreviousSpec)...)
+	}
+	for _, source := range dockerPaths(&spec) {
+		if !slices.Contains(accepted, source) && a.allLack(ctx, eligibleNodes(s, spec), source) {
+			return httpapi.Invalid("cannot mount %s: no node of this service has Docker, so it would be an empty folder. %s", source, dockerpath.Advice(source))
+		}
+	}
+	return nil
+}
+
+// dockerPaths returns what a spec mounts of Docker's data directory, without templates. spec may be nil.
+func dockerPaths(spec *swarm.ServiceSpec) (sources []string) {
+	if spec == nil || spec.TaskTemplate.ContainerSpec == nil {
+		return nil
+	}
+	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
+		if m.Type == mount.TypeBind && dockerpath.InData(m.Source) && !strings.Contains(m.Source, "{{") {
+			sources = append(sources, path.Clean(m.Source))
+		}
+	}
+	return sources
+}
+
+// eligibleNodes returns the IDs of the ready nodes that meet a service's constraints.
+func eligibleNodes(s *store.Snapshot, spec swarm.ServiceSpec) (ids []string) {
+	var given []string
+	if p := spec.TaskTemplate.Placement; p != nil {
+		given = p.Constraints
+	}
+	constraints, _ := object.ParseConstraints(given) // the spec is valid
+	for n := range s.Nodes.All() {
+		if n.Status.State == swarm.NodeStateReady && object.Match(constraints, n) {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
+// allLack reports whether there are nodes, and each says that it lacks a path. One that does not answer, as
+// those of earlier versions, may have it.
+func (a *API) allLack(ctx context.Context, nodes []string, source string) bool {
+	ctx, cancel := context.WithTimeout(ctx, lacksTimeout)
+	defer cancel()
+	self, lacks := a.Swarm.Info(ctx).NodeID, make([]bool, len(nodes))
+	var asking errgroup.Group
+	asking.SetLimit(lacksParallel)
+	for i, id := range nodes {
+		if id == self {
+			lacks[i] = a.DockerPaths.Lacks(source)
+			continue
+		}
+		asking.Go(func() (err error) {
+			lacks[i], err = remote.Get[bool](ctx, a.Nodes, id, lacksPath+source, httpapi.MaxJSON)
+			return err
+		})
+	}
+	return asking.Wait() == nil && len(nodes) > 0 && !slices.Contains(lacks, false)
+}
