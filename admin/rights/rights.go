@@ -25,7 +25,6 @@ import (
 
 const (
 	hostNamespace = "a namespace of the host"
-	hostDirectory = "a mount of a host's directory"
 	securityOpt   = "a security option"
 	// logAddress gives access because the node connects to it as root, from its own network.
 	logAddress = "the address of a log driver"
@@ -111,7 +110,7 @@ func privileges(h *container.HostConfig) string {
 	case h.Privileged:
 		return "a privileged container"
 	case len(h.CapAdd) > 0:
-		return "an added capability"
+		return "the added capability " + h.CapAdd[0]
 	case slices.ContainsFunc(h.SecurityOpt, func(o string) bool { return !strings.HasPrefix(o, "no-new-privileges") }):
 		return securityOpt
 	case syspaths.Without(h.MaskedPaths, syspaths.MaskedPaths()) || syspaths.Without(h.ReadonlyPaths, syspaths.ReadonlyPaths()):
@@ -135,14 +134,22 @@ func namespaces(h *container.HostConfig) string {
 }
 
 func mounts(h *container.HostConfig) string {
-	switch {
-	case len(h.VolumesFrom) > 0:
+	if len(h.VolumesFrom) > 0 {
 		return "the mounts of another container"
-	case slices.ContainsFunc(h.Binds, func(b string) bool { return strings.HasPrefix(b, "/") }),
-		slices.ContainsFunc(h.Mounts, func(m mount.Mount) bool { return m.Type == mount.TypeBind }):
-		return hostDirectory
-	case slices.ContainsFunc(h.Mounts, hasOptions):
-		return mountOptions
+	}
+	for _, b := range h.Binds {
+		if _, onlyReadsZone := ZoneFile(b); strings.HasPrefix(b, "/") && !onlyReadsZone {
+			source, _, _ := strings.Cut(b, ":")
+			return hostPath(source)
+		}
+	}
+	for _, m := range h.Mounts {
+		switch {
+		case m.Type == mount.TypeBind && !readsZone(m):
+			return hostPath(m.Source)
+		case hasOptions(m):
+			return mountOptions + ", at " + m.Target + ","
+		}
 	}
 	return ""
 }

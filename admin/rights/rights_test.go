@@ -220,3 +220,27 @@ func TestContainer_AllowsOrdinaryObjectsAndFailsWithoutAnAnswer(t *testing.T) {
 		}
 	}
 }
+
+func TestContainer_MayReadTheTimeZoneAndIsToldWhichMountItMayNot(t *testing.T) {
+	const zone = `{"Mounts":[{"Type":"bind","Source":"/etc/localtime","Target":"/z"`
+	for text, want := range map[string]string{
+		`{"Binds":["/etc/localtime:/z:ro","/etc/timezone:/t:ro","/usr/share/zoneinfo:/i:ro"]}`: "",
+		zone + `,"ReadOnly":true}]}`: "",
+
+		`{"Binds":["/etc/localtime:/z:ro","/srv:/s:ro"]}`:      "mount of /srv",
+		`{"Binds":["/etc/localtime:/z"]}`:                      "/etc/localtime, unless it has ro",
+		`{"Binds":["/etc/localtime:/z:ro,shared"]}`:            "/etc/localtime",
+		`{"Binds":["/usr/share/zoneinfo/../../../etc:/z:ro"]}`: "../etc",
+		zone + `}]}`: "/etc/localtime",
+		zone + `,"ReadOnly":true,"BindOptions":{"CreateMountpoint":true}}]}`: "/etc/localtime",
+		`{"CapAdd":["NET_ADMIN"]}`: "NET_ADMIN",
+	} {
+		var req container.CreateRequest
+		if err := json.Unmarshal([]byte(text), &req.HostConfig); err != nil {
+			t.Fatal(err)
+		}
+		if what, err := rights.Container(req, ofAdmin()); err != nil || (what == "") != (want == "") || !strings.Contains(what, want) {
+			t.Errorf("%s: got %q, %v; want %q", text, what, err, want)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package hostaccess
 
 import (
 	"context"
+	"os"
 	"sync"
 
 	"github.com/containerd/errdefs"
@@ -57,7 +58,21 @@ func Allow[T any](ctx context.Context, decide func(T, rights.Objects) (string, e
 
 // AllowContainer refuses a container with access to the host, unless the caller is an admin.
 func (gd *Guard) AllowContainer(ctx context.Context, req container.CreateRequest) error {
-	return Allow(ctx, rights.Container, req, gd.NodeObjects(ctx))
+	if err := Allow(ctx, rights.Container, req, gd.NodeObjects(ctx)); err != nil || req.HostConfig == nil {
+		return err
+	}
+	for _, b := range req.HostConfig.Binds {
+		// A bind creates a missing source, and a folder in place of these files would break the machine's programs.
+		if source, ok := rights.ZoneFile(b); ok && isMissing(source) {
+			return AllowHost(ctx, "the mount of "+source+", which this node would have to create (set the variable TZ instead),")
+		}
+	}
+	return nil
+}
+
+func isMissing(path string) bool {
+	_, err := os.Stat(path)
+	return err != nil
 }
 
 // AllowService refuses a service with access to the host, unless the caller is an admin.

@@ -1,0 +1,41 @@
+package rights
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/mount"
+)
+
+// Many stack files mount the machine's time zone. Those files tell nothing else, so reading them gives no
+// access to the host. Only the exact paths count.
+
+func isZoneFile(source string) bool {
+	return source == "/etc/localtime" || source == "/etc/timezone" || source == "/usr/share/zoneinfo"
+}
+
+// ZoneFile returns the source of a bind in the form "source:target:options" if it only reads the time zone.
+func ZoneFile(bind string) (source string, ok bool) {
+	parts := strings.Split(bind, ":")
+	if len(parts) != 3 || !isZoneFile(parts[0]) {
+		return "", false
+	}
+	options := strings.Split(parts[2], ",")
+	isOther := func(option string) bool { return option != "ro" && option != "rprivate" }
+	return parts[0], slices.Contains(options, "ro") && !slices.ContainsFunc(options, isOther)
+}
+
+// readsZone is [ZoneFile] for the other form. Options could create the path, or leave mounts below it writable.
+func readsZone(m mount.Mount) bool {
+	o := m.BindOptions
+	isPlain := o == nil || *o == mount.BindOptions{} || *o == mount.BindOptions{Propagation: mount.PropagationRPrivate}
+	return isZoneFile(m.Source) && m.ReadOnly && isPlain
+}
+
+// hostPath names a bind mount.
+func hostPath(source string) string {
+	if isZoneFile(source) {
+		return "the mount of " + source + ", unless it has ro and no other option,"
+	}
+	return "the mount of " + source
+}
