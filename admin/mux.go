@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -130,8 +129,7 @@ func (m *Mux) guard(route Route) http.Handler {
 			if rec, ok := w.(*recorder); ok {
 				rec.line.Decision = "deny"
 			}
-			refuse(w, http.StatusForbidden, fmt.Sprintf("access denied: %s is %s and %s is for %s",
-				cmp.Or(caller.Name, "the caller"), caller.Role, route.Pattern, route.Role))
+			refuse(w, http.StatusForbidden, route.refusal(caller))
 			return
 		}
 		if !route.Stream && r.Body != nil {

@@ -128,13 +128,13 @@ func TestMux_DecidesByRoleAndRecordsEveryMutation(t *testing.T) {
 	}{
 		{"viewer reads", "GET", "/info", admin.Viewer, 200, "info", nil},
 		{"head is get", "HEAD", "/info", admin.Viewer, 200, "", nil},
-		{"nobody reads nothing", "GET", "/info", admin.Nobody, 403, `{"message":"access denied: p is nobody and GET /info is for viewer"}` + "\n", nil},
-		{"operator sees no tokens", "GET", "/swarm", admin.Operator, 403, `{"message":"access denied: p is operator and GET /swarm is for admin"}` + "\n", nil},
+		{"nobody reads nothing", "GET", "/info", admin.Nobody, 403, `{"message":"access denied: p is nobody, and only a viewer, an operator or an admin may view this node and its swarm"}` + "\n", nil},
+		{"operator sees no tokens", "GET", "/swarm", admin.Operator, 403, `{"message":"access denied: p is operator, and only an admin may use GET /swarm"}` + "\n", nil},
 		{"admin sees them", "GET", "/swarm", admin.Admin, 200, "tokens", nil},
 		{"operator changes", "POST", "/services/web/update?version=3", admin.Operator, 202, "", []admin.Record{line("operator", "POST /services/{id}/update", "web", "version=3", "allow", 202)}},
 		{
 			"viewer does not", "POST", "/services/web/update", admin.Viewer, 403,
-			`{"message":"access denied: p is viewer and POST /services/{id}/update is for operator"}` + "\n",
+			`{"message":"access denied: p is viewer, and only an operator or an admin may change services"}` + "\n",
 			[]admin.Record{line("viewer", "POST /services/{id}/update", "web", "", "deny", 403)},
 		},
 		{"silence is 200", "DELETE", "/images/a/b:c", admin.Admin, 200, "", []admin.Record{line("admin", "DELETE /images/{name...}", "a/b:c", "", "allow", 200)}},

@@ -51,6 +51,9 @@ func TestRoutes_AreTheTableInReview(t *testing.T) {
 		if strings.HasPrefix(path, "/dashboard/") && filepath.Ext(path) != "" { // one line for all of its files
 			path, files = "/dashboard/FILE", []string{"admin/dashboard/dashboard.go"}
 		}
+		if r.Action() == "" {
+			t.Errorf("a refusal of %s would name the route: say what it does in admin/refusal.go", r.Pattern)
+		}
 		if len(files) == 0 {
 			t.Errorf("found no definition of %s: write its pattern with literals and constants", r.Pattern)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -64,6 +65,9 @@ func (o credentialsOptions) invite(ctx context.Context, docker command.Cli) erro
 		return err
 	}
 	nodes, err := prepareNodes(ctx, docker, given, true)
+	if refused, ok := errors.AsType[*apiclient.ServerError](err); ok && refused.Status == http.StatusForbidden {
+		return fmt.Errorf("only an admin may add users: %w", err) // the server names the first step, which reads a node file
+	}
 	if err != nil {
 		return err
 	}

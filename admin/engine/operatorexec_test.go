@@ -53,10 +53,10 @@ func TestOperatorExec_RunsInATaskAndMarksItsSecrets(t *testing.T) {
 	if stored, _ := p.members.store.Snapshot().Secrets.Get(secret.ID); !custody.Known(stored) {
 		t.Error("a secret that the operator could read may become a backup target")
 	}
-	wantDenied(t, p.near, "POST /containers/"+p.name+"/attach", "", "is for admin")
-	wantDenied(t, p.near, "GET /containers/"+p.name+"/archive?path=/", "", "is for admin")
+	wantDenied(t, p.near, "POST /containers/"+p.name+"/attach", "", "only an admin may attach")
+	wantDenied(t, p.near, "GET /containers/"+p.name+"/archive?path=/", "", "only an admin may copy files")
 	p.near.mayExec = false
-	wantDenied(t, p.near, "POST /containers/"+p.name+"/exec", execTrue, "is for admin")
+	wantDenied(t, p.near, "POST /containers/"+p.name+"/exec", execTrue, "--role operator --exec")
 }
 
 func TestOperatorExec_IsRefusedInATaskThatReachesTheHost(t *testing.T) {
