@@ -31,7 +31,7 @@ type deployer struct {
 func extendDeploy(cmd *cobra.Command, docker command.Cli) {
 	d := &deployer{docker: docker, dockerRun: cmd.RunE, warned: map[string]bool{}}
 	d.addFlags(cmd)
-	cmd.Flags().BoolVar(&d.build, "build", false, "Build the images of services that have build (default true, unless docker stack deploy accepts the file)")
+	cmd.Flags().BoolVar(&d.build, "build", false, "Build the images of services that have build (default true for a Compose project, false for a plain stack file)")
 	cmd.Flags().BoolVar(&d.atomic, "atomic", false, "Roll the stack back if the release fails; waits for the result unless --detach is given")
 	cmd.RunE = d.run
 }
