@@ -162,7 +162,10 @@ func (c Config) docker(ctx context.Context, args []string) error {
 		return err
 	}
 	defer end()
-	cmd, _, _ := root.Find(rest) // the root, for an unknown command
+	cmd, own, _ := root.Find(rest) // the root, for an unknown command
+	if err = checkPortRanges(cmd, own); err != nil {
+		return err
+	}
 	if err = connection.Open(ctx, cmd, opts, func() error { return top.Initialize(c.output(cmd)) }); err != nil {
 		return err
 	}
