@@ -23,6 +23,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/system"
 
+	"skep/admin/api"
 	"skep/admin/cli"
 	"skep/admin/config"
 	"skep/admin/problems"
@@ -504,5 +505,34 @@ func TestRun_HelpBeginsWithOwnCommands(t *testing.T) {
 	got := run(t, cli.Config{}, "--help").out
 	if names := subcommands(got); len(names) == 0 || names[0] != "status" || strings.Count(got, "\n  backup ") != 1 || !strings.Contains(got, "\n  image write ") {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestRun_JoinTokenPrintsNoCommandWithoutAToken(t *testing.T) {
+	for _, token := range []string{"", api.HiddenToken} {
+		serveAPI(t, map[string]any{"/swarm": swarm.Swarm{JoinTokens: swarm.JoinTokens{Worker: token}}})
+		if got := run(t, cli.Config{}, "swarm", "join-token", "-q", "worker"); got.code != 1 || got.out != "" || !strings.Contains(got.stderr, "only an admin") {
+			t.Errorf("token %q: got %+v", token, got)
+		}
+	}
+}
+
+func TestRun_RefusesAHugeRangeOfPortsAtOnce(t *testing.T) {
+	serveAPI(t, nil)
+	for line, refused := range map[string]bool{
+		"service create -p 1-30000:1-30000 app":              true,
+		"service update app --publish-add=1-3001:1-3001/udp": true,
+		"service create -p 1-10:1-10 app -p 1-30000:1-30000": false, // an argument of the program
+	} {
+		if got := run(t, cli.Config{}, strings.Fields(line)...); strings.Contains(got.stderr, "can publish 3000") != refused {
+			t.Errorf("%s: got %+v", line, got)
+		}
+	}
+}
+
+func TestRun_HelpOfDeployDoesNotCompareItWithItself(t *testing.T) {
+	serveAPI(t, nil)
+	if got := run(t, cli.Config{}, "stack", "deploy", "--help"); strings.Contains(strings.Join(strings.Fields(got.out), " "), "unless skep stack deploy") {
+		t.Error(got.out)
 	}
 }

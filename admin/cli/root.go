@@ -68,6 +68,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	root.AddCommand(dashboardCommand(docker), httpcmd.AddressCommand(docker))
 	root.AddCommand(migrate.Command(docker))
 	refuseSwapUpdates(root)
+	refuseHiddenTokens(root, docker)
 	obeyNoResolve(root, docker)
 	keepContextKeys(root, docker)
 	warnOfTakenPorts(root, docker)

@@ -15,6 +15,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/store"
 	"skep/store/ident"
 	"skep/store/object"
@@ -41,6 +42,14 @@ func TestSwarm_ShowsWhatItIsWithoutItsKey(t *testing.T) {
 	m.role = admin.Viewer
 	if got, err = c.SwarmInspect(t.Context(), client.SwarmInspectOptions{}); err != nil || got.Swarm.JoinTokens != (swarm.JoinTokens{}) {
 		t.Errorf("a viewer sees %+v, %v", got.Swarm.JoinTokens, err)
+	}
+}
+
+func TestSwarm_TellsAnOperatorsDockerWhyItHasNoToken(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.role = admin.Operator
+	if _, text := w.call(t, "GET /swarm", "", "User-Agent", "Docker-Client/29.0.0 (linux)"); strings.Count(text, api.HiddenToken) != 2 {
+		t.Errorf("got %s", text)
 	}
 }
 

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
@@ -45,8 +47,12 @@ func (a *API) inspectSwarm(w http.ResponseWriter, r *http.Request) error {
 	}
 	a.versions.show(c)
 	answer := swarm.Swarm{ClusterInfo: swarmstate.ClusterInfo(c)}
-	if admin.Caller(r.Context()).Role >= admin.Admin {
+	switch {
+	case admin.Caller(r.Context()).Role >= admin.Admin:
 		answer.JoinTokens = c.JoinTokens
+	case strings.HasPrefix(r.UserAgent(), "Docker-Client/"):
+		// Its join-token prints whatever it gets. A refusal would also end its swarm ca, which sends the same request.
+		answer.JoinTokens = swarm.JoinTokens{Worker: api.HiddenToken, Manager: api.HiddenToken}
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, answer)
 }
