@@ -41,7 +41,7 @@ func (n *node) newAPI() (*engine.API, error) {
 		OS:               n.os(),
 		MachineRoutes:    n.featureRoutes(),
 		Proxy:            n.network.Proxy,
-		DockerPaths:      n.dockerPaths(),
+		DockerPaths:      dockerPaths(n),
 		Volatile:         hostos.InMemory,
 		TaskLogs:         n.newLogReader(),
 		KeptLogs:         n.keptLogs.Of,

@@ -66,7 +66,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Sealer:                n.keys.Keyring(),
 		Defaults:              defaults,
 		CDIDirs:               cdi.Dirs(),
-		DockerPaths:           n.dockerPaths(),
+		DockerPaths:           dockerPaths(n),
 		TakeLog:               n.keptLogs.Take,
 		Publish:               n.journal.Publish,
 		Deadline:              leasesOf(n).Deadline,
@@ -118,8 +118,8 @@ func (n *node) openBuilder(ctx context.Context) error {
 	return nil
 }
 
-// dockerPaths returns what this node mounts in place of Docker's socket and volumes.
-func (n *node) dockerPaths() dockerpath.Node {
+// dockerPaths returns what a node mounts in place of Docker's socket and volumes.
+func dockerPaths(n *node) dockerpath.Node {
 	paths := dockerpath.Node{Volumes: n.dir.Join("volumes"), HasVolume: n.volumes.IsDirectory}
 	if i := slices.IndexFunc(n.cfg.Admin.Listen, func(l config.Listener) bool { return l.Network == "unix" }); i >= 0 {
 		paths.Socket = n.cfg.Admin.Listen[i].Address

@@ -17,6 +17,7 @@ import (
 	"skep/appliance/notify"
 	"skep/appliance/status"
 	"skep/appliance/volumehost"
+	"skep/exec/containers"
 	"skep/exec/tasks"
 	"skep/pki/identity"
 )
@@ -79,7 +80,7 @@ func (n *node) readFiles() problems.Machine {
 }
 
 func dockerMounts(n *node) (all []problems.DockerMount) {
-	for _, m := range n.containers.MisleadingMounts() {
+	for _, m := range containers.MisleadingMounts(n.containers) {
 		all = append(all, problems.DockerMount(m))
 	}
 	return all
@@ -178,7 +179,7 @@ func (n *node) newReporter() *status.Reporter {
 		},
 		HasVolume: func(ctx context.Context, name string) bool {
 			if filepath.IsAbs(name) {
-				return !directories.Gone(ctx, n.dockerPaths().Source(name))
+				return !directories.Gone(ctx, dockerPaths(n).Source(name))
 			}
 			return !directories.Lacks(ctx, name, func() bool { return !n.hasVolume(ctx, name) })
 		},
