@@ -97,7 +97,7 @@ func (p *netStack) prepareSwarmKernel(ctx context.Context) (k dataplane.Kernel) 
 		Scope: p.cfg.Dir.Scope(), File: p.cfg.Dir.Join("run", "tunnels"), Lost: p.cfg.Membership.Refresh, Logger: p.cfg.Logger.With("part", "network"),
 	})
 	if k.NoESP != nil {
-		k.Lacks = append(k.Lacks, "encrypted networks need WireGuard: "+k.NoESP.Error())
+		k.Lacks = append(k.Lacks, "there are no encrypted networks: "+k.NoESP.Error())
 		return k
 	}
 	k.ESP = p.ipsec

@@ -54,7 +54,7 @@ func swarmParts() []part {
 		name: "balancer (IPVS, nor all of nftables)", without: "services have no addresses, nor ports that all nodes publish",
 		modules: []string{"ip_vs", "ip_vs_rr", "nft_redir", "nft_numgen"}, try: balancer,
 	}, {
-		name: "encryption (IPsec ESP with AES-GCM)", without: "encrypted networks need WireGuard",
+		name: "encryption (IPsec ESP with AES-GCM)", without: "there are no encrypted networks",
 		modules:  []string{"xfrm_user", "esp4", "gcm", "ctr", "ghash_generic", "sha512_generic", "drbg", "seqiv"},
 		optional: []string{"jitterentropy_rng", "aesni_intel", "ghash_clmulni_intel", "aes_ce_blk", "ghash_ce"},
 		try:      func(context.Context) error { return ipsec.Probe() },
