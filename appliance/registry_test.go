@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/google/go-containerregistry/pkg/registry"
+	"github.com/moby/moby/client"
 
 	"skep/appliance/e2e/nodetest"
 )
@@ -111,6 +112,10 @@ func checkStaleTasks(t *testing.T, n *nodetest.Node, docker *nodetest.CLI, addr,
 	docker.Run("service", "update", "-d", "--with-registry-auth", "--force", "loose")
 	n.AwaitWell(t)
 	docker.Run("service", "rm", "pinned", "loose")
+	// A tool without the login must not take the remembered digest for the registry's.
+	if found, err := n.Engine(t).DistributionInspect(t.Context(), ref, client.DistributionInspectOptions{}); err == nil {
+		t.Errorf("a lookup without the login got %s", found.Descriptor.Digest)
+	}
 }
 
 // serveRegistry serves a registry on the node's loopback and returns its address.

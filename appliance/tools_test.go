@@ -95,8 +95,9 @@ func (s toolSwarm) run(node, line, want string) {
 	}
 }
 
-func (s toolSwarm) refused(node, line, want string) {
+func (s toolSwarm) refused(line, want string) {
 	s.t.Helper()
+	const node = "m1"
 	if out, err := s.docker(node).Try(strings.Fields(line)...); err == nil || !strings.Contains(out, want) {
 		s.t.Errorf("docker %s on %s: %v, %q; want a refusal with %q", line, node, err, out, want)
 	}
@@ -229,12 +230,12 @@ func TestTools_GetNoEmptyFolderInPlaceOfDockersFiles(t *testing.T) {
 	s := newToolSwarm(t, "m1", "w1")
 	const logs = "/var/lib/docker/containers"
 	const ship = "service create -d --name ship --stop-grace-period 0s --constraint node.role==worker --mount type=bind,ro,dst=/l,src=" + logs + " busybox sleep 1000"
-	s.refused("m1", "run --rm -v "+logs+":/l:ro busybox true", "docker.sock")
-	s.refused("m1", "run --rm -v /:/rootfs:ro -v /var/lib/docker/:/var/lib/docker:ro busybox true", "cAdvisor")
-	s.refused("m1", "run --rm --mount type=bind,src=/var/lib/docker/volumes/pg/_data,dst=/d busybox true", "pg:/data")
-	s.refused("m1", ship, "cannot mount "+logs)
+	s.refused("run --rm -v "+logs+":/l:ro busybox true", "docker.sock")
+	s.refused("run --rm -v /:/rootfs:ro -v /var/lib/docker/:/var/lib/docker:ro busybox true", "cAdvisor")
+	s.refused("run --rm --mount type=bind,src=/var/lib/docker/volumes/pg/_data,dst=/d busybox true", "pg:/data")
+	s.refused(ship, "cannot mount "+logs)
 	file := s.stackFile("services: {ship: {image: busybox, restart: always, volumes: ['" + logs + ":/l:ro']}}")
-	s.refused("m1", "stack deploy -c "+file+" s", "cannot mount "+logs)
+	s.refused("stack deploy -c "+file+" s", "cannot mount "+logs)
 	s.shell("m1", "! "+nodeBinary(t)+" -H "+s.Node(t, "m1").Host()+" stack deploy -c "+file+" s; test ! -e /var/lib/docker")
 	s.run("m1", "run --rm -v pg:/d busybox touch /d/table", "")
 	s.run("m1", "run --rm -v /var/lib/docker/volumes/pg/_data:/d:ro busybox ls /d", "table")

@@ -361,7 +361,7 @@ func TestService_OldClientsMeanWhatTheirVersionHad(t *testing.T) {
 func TestService_NetworksOutsideTheTaskAreNeverDropped(t *testing.T) {
 	m := initialised(t)
 	const body = `{"Name":"web","Networks":[{"Target":"host"}],"TaskTemplate":{"ContainerSpec":{"Image":"busybox"},"Networks":[%s]}}`
-	m.refused(t, "POST", "/services/create", fmt.Sprintf(body, `{"Target":"bridge"}`), 400, 
+	m.refused(t, "POST", "/services/create", fmt.Sprintf(body, `{"Target":"bridge"}`), 400,
 		"Networks and TaskTemplate.Networks differ: list the networks only in TaskTemplate.Networks")
 	m.ok(t, "POST", "/services/create", fmt.Sprintf(body, ""), nil)
 	if got := m.service(t, "web").Spec.TaskTemplate.Networks; len(got) != 1 {
