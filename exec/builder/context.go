@@ -63,6 +63,8 @@ func (j *job) readDockerfileIn(root *rootfs.Root, name string) ([]byte, error) {
 	j.req.Dockerfile = name
 	text, err := readText(root, name)
 	switch {
+	case errors.Is(err, fs.ErrNotExist) && isLink(root, name):
+		return nil, invalid("%s is a link to a file outside its folder: name that file with --file", name)
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, invalid("Cannot locate specified Dockerfile: %s", name)
 	case err == nil && len(text) == 0:

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -59,7 +60,29 @@ func (j *job) open(ctx context.Context, f *files, paths []string) (*rootfs.Root,
 		return f.root, nil
 	}
 	f.fetch.Paths = fetchPaths(slices.Concat(f.fetch.Paths, f.expected, paths))
-	return f.root, j.req.Session.Client.Fetch(ctx, f.fetch)
+	err := j.req.Session.Client.Fetch(ctx, f.fetch)
+	// The client follows a link for only one of the paths that lead through it, and none below a wildcard.
+	if err == nil && lacks(".") && slices.ContainsFunc(f.fetch.Paths, f.meetsLink) {
+		f.fetch.Paths = []string{"."}
+		err = j.req.Session.Client.Fetch(ctx, f.fetch)
+	}
+	return f.root, err
+}
+
+// meetsLink reports whether a path, which may have wildcards, or a directory above it is a symbolic link.
+func (f *files) meetsLink(pattern string) bool {
+	for ; pattern != "."; pattern = path.Dir(pattern) {
+		matches, _ := glob(f.root, "/"+pattern) // the instruction reports a wrong pattern
+		if slices.ContainsFunc(matches, func(name string) bool { return isLink(f.root, name) }) {
+			return true
+		}
+	}
+	return false
+}
+
+func isLink(root *rootfs.Root, name string) bool {
+	info, err := root.Lstat(name)
+	return err == nil && info.Mode()&fs.ModeSymlink != 0
 }
 
 // attach gives a folder the directory of the cache that has its files from the last build.
@@ -78,6 +101,12 @@ func (j *job) attach(ctx context.Context, f *files) error {
 	}
 	if f.fetch.Dir, f.unlock, err = j.cache.lockContext(ctx, key, f.fetch.Folder); err != nil {
 		return err
+	}
+	// A file may have changed and kept its size and time. This is the user's way to have it sent.
+	if j.req.NoCache {
+		if err = errors.Join(os.RemoveAll(f.fetch.Dir), os.Mkdir(f.fetch.Dir, 0o700), os.Chmod(f.fetch.Dir, 0o755)); err != nil {
+			return err
+		}
 	}
 	f.root, err = rootfs.Open(f.fetch.Dir)
 	return err
@@ -99,10 +128,12 @@ func (j *job) withFetched(ctx context.Context, folder string, names []string, re
 // readIgnored takes the patterns of a file, if that exists.
 func (f *files) readIgnored(root *rootfs.Root, name string) error {
 	text, err := readText(root, name)
-	if errors.Is(err, fs.ErrNotExist) {
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && isLink(root, name): // the image would get what it is to keep out
+		return invalid("%s is a link to a file outside its folder, which buildx does not send: replace it by a copy", name)
+	case errors.Is(err, fs.ErrNotExist):
 		return nil
-	}
-	if err != nil {
+	case err != nil:
 		return err
 	}
 	if f.fetch.Ignored, err = ignorePatterns(text); err != nil {
@@ -136,7 +167,7 @@ func fetchPaths(sources []string) (paths []string) {
 }
 
 func isAmbiguous(name string) bool {
-	return strings.ContainsAny(name, `[\`) || strings.Contains(name, "**") || strings.HasPrefix(name, "!") || name != strings.TrimSpace(name)
+	return strings.ContainsAny(name, `[^\`) || strings.Contains(name, "**") || strings.HasPrefix(name, "!") || name != strings.TrimSpace(name)
 }
 
 // expectSources tells the client's folders which paths a plan uses, as far as they have no variables. It spoils

@@ -2,6 +2,7 @@ package builder
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -40,7 +41,7 @@ func (j *job) openImage(ctx context.Context, ref string) (*images.Draft, error) 
 	d, err := j.work.Open(ctx, ref)
 	if errdefs.IsNotFound(err) || err == nil && (j.req.Pull || foreign(d)) {
 		if err = j.pull(ctx, ref); err != nil {
-			return nil, err
+			return nil, fmt.Errorf("pull %s, which is no stage or context of the build: %w", ref, err)
 		}
 		d, err = j.work.Open(ctx, ref)
 	}

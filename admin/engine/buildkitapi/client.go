@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/moby/buildkit/session"
@@ -29,6 +30,8 @@ type client struct {
 	// options are those of the front end.
 	options  map[string]string
 	progress *progress
+	// repository is the name of the image without its tag. It may be empty.
+	repository string
 }
 
 func (c *client) session(ctx context.Context, id string) (session.Caller, error) {
@@ -51,7 +54,8 @@ func (c *client) Key(ctx context.Context, folder string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return ofCaller(ctx, folder+"\x00"+cmp.Or(c.options["sharedkey:localdir:"+folder], s.SharedKey())), nil
+	// The client's own key has only the last name of the folder's path, which many projects share.
+	return ofCaller(ctx, strings.Join([]string{c.repository, folder, cmp.Or(c.options["sharedkey:localdir:"+folder], s.SharedKey())}, "\x00")), nil
 }
 
 func (c *client) Secret(ctx context.Context, id string) ([]byte, error) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/url"
 	"os"
 	"slices"
@@ -17,6 +16,8 @@ import (
 
 	"skep/exec/buildspec"
 )
+
+const capabilityAttribute = "security.capability"
 
 // Fetch does not use [filesync.FSSync], which writes by absolute paths. An operator's files must stay in their
 // directory whatever their links are.
@@ -42,15 +43,27 @@ func (c *client) receive(ctx context.Context, f buildspec.Fetch, count func(byte
 	defer root.Close()
 	ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(ctx, selection(f)))
 	defer cancel()
-	stream, err := filesync.NewFileSyncClient(s.Conn()).DiffCopy(ctx)
+	stream, err := filesync.NewFileSyncClient(s.Conn()).DiffCopy(ctx, grpc.ForceCodec(packetCodec{}))
 	if err != nil {
 		return err
 	}
-	err = fsutil.ReceiveRoot(ctx, &checkedStream{ClientStream: stream}, root, fsutil.ReceiveOpt{Filter: asInClassicContext, ProgressCb: count})
+	// The files get the owner and the attributes that they would have in the tar of a context.
+	capabilities := map[string][]byte{}
+	adapt := func(name string, file *fstypes.Stat) bool {
+		if value := file.GetXattrs()[capabilityAttribute]; value != nil {
+			capabilities[name] = value
+		}
+		file.Uid, file.Gid, file.Xattrs = 0, 0, nil
+		return true
+	}
+	err = fsutil.ReceiveRoot(ctx, &checkedStream{ClientStream: stream}, root, fsutil.ReceiveOpt{Filter: adapt, ProgressCb: count})
 	if err != nil {
 		return err
 	}
-	return stream.CloseSend()
+	for name, value := range capabilities { // last, because a write removes them
+		err = errors.Join(err, root.LSetxattr(name, capabilityAttribute, value, 0))
+	}
+	return errors.Join(err, stream.CloseSend())
 }
 
 // selection returns the headers that tell the client which files to send.
@@ -70,12 +83,12 @@ func selection(f buildspec.Fetch) metadata.MD {
 	return headers
 }
 
-// asInClassicContext gives a file the owner and the attributes that it would have in the tar of a context.
-func asInClassicContext(_ string, file *fstypes.Stat) bool {
-	file.Uid, file.Gid = 0, 0
-	maps.DeleteFunc(file.Xattrs, func(name string, _ []byte) bool { return name != "security.capability" })
-	return true
-}
+// packetCodec takes the names of files as bytes. The standard one refuses those that are not UTF-8.
+type packetCodec struct{}
+
+func (packetCodec) Name() string                       { return "proto" }
+func (packetCodec) Marshal(m any) ([]byte, error)      { return m.(*fstypes.Packet).MarshalVT() }
+func (packetCodec) Unmarshal(data []byte, m any) error { return m.(*fstypes.Packet).UnmarshalVT(data) }
 
 // checkedStream refuses a file after the end of the list, on which fsutil panics in a goroutine of its own.
 type checkedStream struct {

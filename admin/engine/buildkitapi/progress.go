@@ -2,6 +2,7 @@ package buildkitapi
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -133,7 +134,7 @@ func (p *progress) pull(m jsonstream.Message) {
 func (p *progress) transfer(f buildspec.Fetch) (count func(bytes int, last bool), end func(error)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	v := p.begin(fmt.Sprintf("[internal] load %.60s from %s", strings.Join(f.Paths, " "), f.Folder))
+	v := p.begin(transferName(f))
 	s := &control.VertexStatus{ID: valid("transferring " + f.Folder + ":"), Vertex: v.GetDigest(), Started: v.GetStarted(), Timestamp: v.GetStarted()}
 	count = func(bytes int, last bool) {
 		if !last && time.Since(s.GetTimestamp().AsTime()) < transferInterval {
@@ -146,6 +147,21 @@ func (p *progress) transfer(f buildspec.Fetch) (count func(bytes int, last bool)
 		p.send(&control.StatusResponse{Statuses: []*control.VertexStatus{s}})
 	}
 	return count, func(err error) { p.end(v, err) }
+}
+
+// transferName uses BuildKit's words.
+func transferName(f buildspec.Fetch) string {
+	name := "[context " + f.Folder + "] load "
+	switch f.Folder {
+	case "dockerfile":
+		return "[internal] load build definition from " + f.Paths[0]
+	case "context":
+		name = "[internal] load "
+	}
+	if slices.Equal(f.Paths, []string{".dockerignore"}) {
+		return name + f.Paths[0]
+	}
+	return name + "build context"
 }
 
 // saved shows the image in BuildKit's words, in which scripts look for its ID.

@@ -229,6 +229,9 @@ func (r *request) warnOfOption(key string) {
 
 // complete adds the parts that need the caller.
 func (r *request) complete(ctx context.Context, from *client) {
+	if len(r.Tags) > 0 {
+		from.repository = r.Tags[0][:strings.LastIndexByte(r.Tags[0], ':')]
+	}
 	r.AllowHost = func(what string) error { return hostaccess.AllowHost(ctx, what) }
 	r.Inputs = func(yield func(buildspec.Input, error) bool) {
 		for _, in := range r.inputs {
