@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"mime"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -16,13 +17,15 @@ const minCompressed = 1024
 
 // compresses decides whether a task's response is sent with gzip, and adapts its header h.
 func (x *exchange) compresses(resp *UpstreamResponse, h http.Header) bool {
-	if !x.ofTask || !x.route.Compress || !isCompressible(resp, h) {
+	if !x.ofTask || !x.route.Compress {
 		return false
 	}
-	if !httpguts.HeaderValuesContainsToken(h["Vary"], "Accept-Encoding") {
+	compressible := isCompressible(resp, h)
+	// A cache replaces the Vary of its page by that of a 304.
+	if mayVary := compressible || resp.StatusCode == http.StatusNotModified; mayVary && !httpguts.HeaderValuesContainsToken(h["Vary"], "Accept-Encoding") {
 		h.Add("Vary", "Accept-Encoding")
 	}
-	if x.r.Method == http.MethodHead || !acceptsGzip(x.r.Header["Accept-Encoding"]) {
+	if !compressible || !acceptsGzip(x.r.Header["Accept-Encoding"]) {
 		return false
 	}
 	h.Set("Content-Encoding", "gzip")
@@ -33,11 +36,11 @@ func (x *exchange) compresses(resp *UpstreamResponse, h http.Header) bool {
 	if tag := h.Get("Etag"); strings.HasPrefix(tag, `"`) {
 		h.Set("Etag", "W/"+tag)
 	}
-	return true
+	return x.r.Method != http.MethodHead
 }
 
 func isCompressible(resp *UpstreamResponse, h http.Header) bool {
-	hasWholeBody := resp.StatusCode != http.StatusNoContent && resp.StatusCode != http.StatusPartialContent && resp.StatusCode != http.StatusNotModified
+	hasWholeBody := !slices.Contains([]int{http.StatusNoContent, http.StatusResetContent, http.StatusPartialContent, http.StatusNotModified}, resp.StatusCode)
 	isSmall := resp.ContentLength >= 0 && resp.ContentLength < minCompressed
 	// Programs mark their streams for nginx with the second.
 	isMeantAsItIs := httpguts.HeaderValuesContainsToken(h["Cache-Control"], "no-transform") || strings.EqualFold(h.Get("X-Accel-Buffering"), "no")

@@ -26,7 +26,7 @@ func fetch(t *testing.T, method, target string, headers ...string) string {
 	resp := pt.Must(pt.Client(t, false).Do(r)) //nolint:bodyclose // the next line does
 	defer resp.Body.Close()
 	body := io.Reader(resp.Body)
-	if resp.Header.Get("Content-Encoding") == "gzip" {
+	if resp.Header.Get("Content-Encoding") == "gzip" && method != http.MethodHead {
 		body = pt.Must(gzip.NewReader(body))
 	}
 	return fmt.Sprintf("%d %v %s", resp.StatusCode, resp.Header, pt.Must(io.ReadAll(body)))
@@ -43,6 +43,8 @@ func TestCompress_OnlyTextThatIsWholeAndPlain(t *testing.T) {
 		switch r.URL.Path {
 		case "/part":
 			w.WriteHeader(http.StatusPartialContent)
+		case "/same":
+			w.WriteHeader(http.StatusNotModified)
 		case "/small":
 			fmt.Fprint(w, "the end")
 			return
@@ -57,7 +59,8 @@ func TestCompress_OnlyTextThatIsWholeAndPlain(t *testing.T) {
 		t.Errorf("%d bytes were sent, and became %d", sent, len(got))
 	}
 	contains(t, "a client without gzip", fetch(t, "GET", "/", "Accept-Encoding: gzip;q=0, br")[:300], "!gzip", "Vary:[Accept-Encoding]", `Etag:["1"]`)
-	contains(t, "HEAD", fetch(t, "HEAD", "/", accepts), "!gzip")
+	contains(t, "HEAD", fetch(t, "HEAD", "/", accepts), "Content-Encoding:[gzip]", "!Content-Length", `Etag:[W/"1"]`)
+	contains(t, "an unchanged page", fetch(t, "GET", "/same", accepts), "304 ", "!gzip", "Vary:[Accept-Encoding]")
 	for _, target := range []string{
 		"/plain", "/small", "/part", "/?Content-Type=image/png", "/?Content-Type=text/event-stream", "/?Content-Type=" + url.QueryEscape("application/grpc+json"),
 		"/?Content-Type=application/x-ndjson", "/?Content-Encoding=br", "/?Cache-Control=no-transform", "/?X-Accel-Buffering=no",
