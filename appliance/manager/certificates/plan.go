@@ -85,7 +85,7 @@ func decide(snap *store.Snapshot, needs []httproute.Need, known map[string]*memo
 		case !ok:
 			p.create = append(p.create, n)
 		case n.Mode == httpspec.Auto:
-			if wildcard := wildcardFor(snap, needs, c); wildcard == nil {
+			if wildcard := p.wildcardFor(snap, needs, c); wildcard == nil {
 				p.public(c, settings.Directory, known)
 			} else if m := known[c.ID]; m == nil || !m.busy {
 				p.follow(c, wildcard, settings.Directory)

@@ -130,3 +130,26 @@ func TestAdvise(t *testing.T) {
 		}
 	}
 }
+
+func TestDecide_AHostLeavesAFailingWildcardOnlyNearItsEnd(t *testing.T) {
+	const ca = "https://ca.example"
+	for name, tc := range map[string]struct {
+		left   time.Duration
+		orders bool
+	}{"a renewal has failed": {left: 29 * day}, "it keeps failing": {left: 17 * day, orders: true}} {
+		host := object.Certificate{
+			ID: "auto/shop.a.test", Host: "shop.a.test", Chain: []byte("chain"), Directory: ca, Order: object.ACMEOrder{Directory: ca},
+			NotBefore: in(tc.left - 90*day), NotAfter: in(tc.left), RenewAt: in(tc.left - 30*day),
+		}
+		wildcard := host
+		wildcard.ID, wildcard.Host, wildcard.Error = "auto/*.a.test", "*.a.test", "DNS does not answer"
+		snap := newStore(t, ca, nil).Write(t, func(tx *store.Tx) {
+			tx.Create(&host)
+			tx.Create(&wildcard)
+		})
+		needs := []httproute.Need{{ID: wildcard.ID, Mode: httpspec.Auto}, {ID: host.ID, Mode: httpspec.Auto}}
+		if p := decide(snap, needs, nil, noon); (len(p.work) == 2) != tc.orders || len(p.share) > 0 {
+			t.Errorf("%s: got the work %+v, and %d copies", name, p.work, len(p.share))
+		}
+	}
+}

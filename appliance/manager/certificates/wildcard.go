@@ -12,16 +12,18 @@ import (
 
 // wildcardFor returns the record of the wildcard whose certificate a named host takes, or nil if the host orders
 // its own. It does that if no route has the wildcard, if that fails, and if a user has asked for a renewal.
-func wildcardFor(snap *store.Snapshot, needs []httproute.Need, c *object.Certificate) *object.Certificate {
+func (p *plan) wildcardFor(snap *store.Snapshot, needs []httproute.Need, c *object.Certificate) *object.Certificate {
 	_, parent, _ := strings.Cut(c.Host, ".")
 	id := string(httpspec.Auto) + "/*." + parent
 	if id == c.ID || !needed(needs, id) || c.Asked != 0 || c.Order.URL != "" {
 		return nil
 	}
-	if w, ok := snap.Certificates.Get(id); ok && w.Error == "" {
-		return w
+	w, ok := snap.Certificates.Get(id)
+	// One failed renewal must not cause an order for each host. They wait until the certificate is about to expire.
+	if !ok || w.Error != "" && p.due(at(w.NotAfter-(w.NotAfter-w.NotBefore)/5)) {
+		return nil
 	}
-	return nil
+	return w
 }
 
 // follow copies a wildcard's certificate into the record of a host. Proxies of any version then serve it, and the
