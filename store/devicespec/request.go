@@ -18,7 +18,7 @@ const (
 
 	gpuClass = "gpu"
 	// capabilities are those that a GPU's CDI file provides: it mounts all libraries of the driver.
-	capabilities = "gpu nvidia amd compute utility graphics video display compat32"
+	capabilities = "gpu nvidia amd compute utility graphics video display compat32 ngx"
 )
 
 // IsName reports whether text is a device's full name, VENDOR/CLASS=NAME.

@@ -19,18 +19,21 @@ import (
 type deviceUse struct {
 	class    string
 	reserved bool
+	// service is empty in the count of all services.
+	service string
 }
 
 // deviceDemand is what a task needs of a node's CDI devices.
 type deviceDemand struct {
 	shared []container.DeviceRequest
 	// kinds are those that it reserves. [Resources] counts them.
-	kinds []string
-	uses  []deviceUse
+	kinds   []string
+	uses    []deviceUse
+	service string
 }
 
 func devicesOf(rev *object.Revision) deviceDemand {
-	d := deviceDemand{shared: rev.DeviceRequests(), kinds: object.ReservedDeviceKinds(&rev.Spec)}
+	d := deviceDemand{service: rev.ServiceID, shared: rev.DeviceRequests(), kinds: object.ReservedDeviceKinds(&rev.Spec)}
 	for _, class := range devicespec.Classes(d.shared) {
 		d.uses = append(d.uses, deviceUse{class: class})
 	}
@@ -53,8 +56,10 @@ func (d *deviceDemand) areOn(n *object.Node) bool {
 // conflict returns the reason for which the tasks on a node keep this one from its devices, or fit.
 func (d *deviceDemand) conflict(n *candidateNode) filter {
 	for _, use := range d.uses {
+		all := deviceUse{class: use.class, reserved: !use.reserved}
+		own := deviceUse{class: use.class, reserved: !use.reserved, service: d.service}
 		switch {
-		case n.devices[deviceUse{class: use.class, reserved: !use.reserved}] == 0:
+		case n.devices[all] == n.devices[own]: // an update from one use to the other would wait for itself
 		case use.reserved:
 			return devicesShared
 		default:
@@ -70,6 +75,8 @@ func (d *deviceDemand) countOn(n *candidateNode, tasks int) {
 		if n.devices == nil {
 			n.devices = map[deviceUse]int{}
 		}
+		n.devices[use] += tasks
+		use.service = d.service
 		n.devices[use] += tasks
 	}
 }

@@ -32,7 +32,9 @@ func TestPlan_PlacesByDevices(t *testing.T) {
 		name string
 		// running is on the only node with cards.
 		running, pending swarm.TaskSpec
-		want             string
+		// updated is set if both are of one service.
+		updated bool
+		want    string
 	}{
 		{name: "shared", running: shares("all"), pending: shares("device=1"), want: "new-1 cards"},
 		{name: "too few", pending: shares("3"), want: "missing GPU or other CDI device on 2 nodes; Skep is too old on 1 node"},
@@ -41,6 +43,7 @@ func TestPlan_PlacesByDevices(t *testing.T) {
 		{name: "all reserved", running: reserves("nvidia.com/gpu", 2), pending: one, want: "insufficient resources on 1 node"},
 		{name: "sharing a reserved one", running: one, pending: shares("1"), want: "other tasks have reserved the devices on 1 node"},
 		{name: "reserving a shared one", running: shares("1"), pending: one, want: "other tasks share the devices on 1 node"},
+		{name: "an update from sharing", running: shares("all"), pending: one, updated: true, want: "cards"},
 	} {
 		s, _ := swarmOf(t, swarm.ServiceSpec{}, node("bare", current), node("cards", current, cards), node("older", older))
 		s.Write(t, func(tx *store.Tx) {
@@ -58,7 +61,17 @@ func TestPlan_PlacesByDevices(t *testing.T) {
 			svc, _ = s.Snapshot().Services.Get(svc.ID)
 			return svc
 		}
-		create(t, s, on(pending(service("old", tt.running), 1), "cards", swarm.TaskStateRunning), pending(service("new", tt.pending), 1))
+		old := service("old", tt.running)
+		create(t, s, on(pending(old, 1), "cards", swarm.TaskStateRunning))
+		if tt.updated {
+			spec := object.Copy(old.Spec)
+			spec.TaskTemplate = tt.pending
+			s.Write(t, func(tx *store.Tx) { store.UpdateService(tx, old, spec, nil) })
+			old, _ = s.Snapshot().Services.Get(old.ID)
+			create(t, s, pending(old, 2))
+		} else {
+			create(t, s, pending(service("new", tt.pending), 1))
+		}
 		if got := strings.Join(once(s, time.Now()), "\n"); !strings.Contains(got, tt.want) {
 			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
 		}
