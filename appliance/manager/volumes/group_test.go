@@ -200,16 +200,18 @@ func TestRoundDue_TheEmptyCopyOfANewVolumeDoesNotWaitTheInterval(t *testing.T) {
 	for name, c := range map[string]struct {
 		age, tried time.Duration
 		files      int64
+		moved      bool
 		want       bool
 	}{
 		"empty and new":           {age: 35 * time.Second, tried: 31 * time.Second, want: true},
+		"new, and left by a move": {age: 35 * time.Second, tried: 31 * time.Second, moved: true, want: true},
 		"empty, and just tried":   {age: 35 * time.Second, tried: 5 * time.Second},
 		"empty for a long time":   {age: time.Hour, tried: 4 * time.Minute},
 		"new, but has some files": {age: 35 * time.Second, tried: 31 * time.Second, files: 1},
 	} {
 		v := object.Copy(r.byID["id"])
 		v.CreatedAt = noon.Add(-c.age)
-		standby := &object.VolumeCopy{Epoch: v.Epoch, Taken: ago(c.tried), Tried: ago(c.tried), Measured: true, Files: c.files}
+		standby := &object.VolumeCopy{Epoch: v.Epoch, Taken: ago(c.tried), Tried: ago(c.tried), Measured: !c.moved, Files: c.files}
 		if got := (copying{r}).roundDue(v, standby); got != c.want {
 			t.Errorf("%s: a round is due: %v", name, got)
 		}

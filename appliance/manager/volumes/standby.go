@@ -161,8 +161,9 @@ func (r copying) roundDue(v *object.Volume, c *object.VolumeCopy) bool {
 		wait = min(wait, copyAgain)
 	} else if c.Epoch != v.Epoch && v.NoFailover != "" {
 		return true // only a copy of the present epoch can take over
-	} else if c.Measured && c.Files == 0 {
-		// The first round often comes before the task's first write. The pause doubles, since a volume may stay empty.
+	} else if c.Files == 0 {
+		// The first round, or a move, often comes before the task's first write. A copy that a move has left is not
+		// measured. The pause doubles with the volume's age, since a volume may stay empty.
 		wait = min(wait, max(copyAgain, time.Unix(0, c.Tried).Sub(v.CreatedAt)))
 	}
 	return r.elapsed(c.Tried, wait)
