@@ -105,6 +105,9 @@ func TestContext_UseCounts(t *testing.T) {
 func TestContext_KeepsItsKeysAtANewAddress(t *testing.T) {
 	_, do := operator(t)
 	restored := newTLSNode(t, "new", do("credentials prod --host %s", deadAddress(t)).out)
+	if got := do("context update prod --docker host=tcp://192.0.2.1"); !strings.Contains(fmt.Sprint(got), "has no port") {
+		t.Errorf("without a port: got %+v", got)
+	}
 	do("context update prod --docker host=tcp://%s", restored.addr)
 	if got := do("--context prod config ls -q"); got != (result{out: "new\n"}) {
 		t.Errorf("got %+v", got)

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"errors"
+	"fmt"
+	"net"
 	"strings"
 
 	"github.com/docker/cli/cli/command"
@@ -27,9 +29,12 @@ func keepContextKeys(root *cobra.Command, cli command.Cli) {
 		if err != nil {
 			return err
 		}
-		if err = run(cmd, args); keys == nil {
-			return err
+		if keys == nil {
+			return run(cmd, args)
 		}
-		return errors.Join(err, cli.ContextStore().ResetEndpointTLSMaterial(args[0], docker.DockerEndpoint, keys.ToStoreTLSData()))
+		if _, _, err = net.SplitHostPort(strings.TrimPrefix(endpoint["host"], "tcp://")); err != nil {
+			return fmt.Errorf("--docker: %s has no port; want tcp://ADDRESS:%s", endpoint["host"], apiPort)
+		}
+		return errors.Join(run(cmd, args), cli.ContextStore().ResetEndpointTLSMaterial(args[0], docker.DockerEndpoint, keys.ToStoreTLSData()))
 	}
 }
