@@ -54,8 +54,10 @@ func buildAsBuildx(t *testing.T, n *node, exporter *control.Exporter, options ma
 		t.Fatal(err)
 	}
 	defer docker.Close()
-	conn, err := grpc.NewClient("passthrough:///node", grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return docker.DialHijack(ctx, "/grpc", "h2c", nil) }))
+	dial := func(ctx context.Context, _ string) (net.Conn, error) {
+		return docker.DialHijack(ctx, "/grpc", "h2c", nil)
+	}
+	conn, err := grpc.NewClient("passthrough:///node", grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(dial))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -49,14 +49,17 @@ func placeDirectly(ctx context.Context, image *rootfs.Root, from *directory, des
 // split returns the names in the directory that dest has too, and the others.
 func (d *directory) split(image *rootfs.Root, dest string) (meeting, apart []string, err error) {
 	names, err := d.root.List(d.at)
+	if err != nil {
+		return nil, nil, err
+	}
 	for _, name := range names {
-		if _, err := image.Lstat(path.Join(dest, name)); errors.Is(err, fs.ErrNotExist) {
+		if _, err = image.Lstat(path.Join(dest, name)); errors.Is(err, fs.ErrNotExist) {
 			apart = append(apart, name)
 		} else {
 			meeting = append(meeting, name)
 		}
 	}
-	return meeting, apart, err
+	return meeting, apart, nil
 }
 
 // part returns some of the directory's entries below a prefix. With the prefix "." it has the directory itself, too.

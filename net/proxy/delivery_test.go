@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -37,9 +38,7 @@ func TestCompress_OnlyTextThatIsWholeAndPlain(t *testing.T) {
 	b := pt.Backend(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		w.Header().Set("Etag", `"1"`)
-		for name, values := range r.URL.Query() {
-			w.Header()[name] = values
-		}
+		maps.Copy(w.Header(), r.URL.Query())
 		switch r.URL.Path {
 		case "/part":
 			w.WriteHeader(http.StatusPartialContent)

@@ -182,4 +182,3 @@ func (d device) route(slot, mtu int) error {
 		return err
 	})
 }
-

@@ -1,9 +1,7 @@
 package buildkitapi
 
 import (
-	"bufio"
 	"context"
-	"io"
 	"net"
 	"net/http"
 	"runtime/debug"
@@ -13,7 +11,6 @@ import (
 	gateway "github.com/moby/buildkit/frontend/gateway/pb"
 	"github.com/moby/buildkit/session"
 	"github.com/opencontainers/go-digest"
-	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -91,7 +88,7 @@ func (a *API) serveCalls(w http.ResponseWriter, r *http.Request) error {
 		control.RegisterControlServer(server, &controller{connection: c})
 		gateway.RegisterLLBBridgeServer(server, &bridge{connection: c})
 		// Served like this, each call has the values of the request's context: the caller, and the audit log.
-		(&http2.Server{}).ServeConn(conn, &http2.ServeConnOpts{Context: ctx, Handler: server})
+		serveHTTP2(ctx, conn, server)
 	})
 }
 
@@ -101,38 +98,4 @@ func (a *API) survive(ctx context.Context, err *error) {
 		a.Router.Logger.ErrorContext(ctx, "failed call of buildx", "panic", p, "stack", string(debug.Stack()))
 		*err = status.Error(codes.Internal, "the node's builder has failed: see its log")
 	}
-}
-
-// upgrade takes the connection over for HTTP/2, and closes it when serve returns or the request is cancelled.
-func upgrade(w http.ResponseWriter, r *http.Request, serve func(context.Context, net.Conn)) error {
-	if r.Header.Get("Upgrade") != "h2c" {
-		return httpapi.Invalid("%s is for buildx, and needs the header Upgrade: h2c", r.URL.Path)
-	}
-	conn, input, err := httpapi.TakeConn(w)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(r.Context())
-	defer cancel()
-	context.AfterFunc(ctx, func() { _ = conn.Close() })
-	if _, err = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n"); err == nil {
-		serve(ctx, takenConn{conn, input, cancel})
-	}
-	return nil
-}
-
-// takenConn reads first what came with the request.
-type takenConn struct {
-	net.Conn
-	input *bufio.Reader
-	// end is called when the client has gone. A session would notice that only at its next health check.
-	end func()
-}
-
-func (c takenConn) Read(p []byte) (int, error) {
-	n, err := c.input.Read(p)
-	if err != nil {
-		c.end()
-	}
-	return n, err
 }
