@@ -2,13 +2,16 @@ package proxy
 
 import (
 	"bytes"
+	"compress/flate"
+	"encoding/binary"
+	"hash/crc32"
 	"mime"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
-	"github.com/klauspost/compress/gzip"
 	"golang.org/x/net/http/httpguts"
 )
 
@@ -24,6 +27,10 @@ func (x *exchange) compresses(resp *UpstreamResponse, h http.Header) bool {
 	// A cache replaces the Vary of its page by that of a 304.
 	if mayVary := compressible || resp.StatusCode == http.StatusNotModified; mayVary && !httpguts.HeaderValuesContainsToken(h["Vary"], "Accept-Encoding") {
 		h.Add("Vary", "Accept-Encoding")
+	}
+	// A 304 has the tag of the page that the client holds, which is weak if that came compressed.
+	if tag := h.Get("Etag"); resp.StatusCode == http.StatusNotModified && strings.HasPrefix(tag, `"`) && strings.Contains(x.r.Header.Get("If-None-Match"), "W/"+tag) {
+		h.Set("Etag", "W/"+tag)
 	}
 	if !compressible || !acceptsGzip(x.r.Header["Accept-Encoding"]) {
 		return false
@@ -71,14 +78,37 @@ func acceptsGzip(lines []string) bool {
 // gzipped returns a function for [Pump] that compresses each piece by itself, and passes it on at once. So
 // a page that arrives slowly is not held up, and a client that waits costs no memory for a dictionary.
 func gzipped(write func(b []byte, last bool) error) func([]byte, bool) error {
-	var out bytes.Buffer
-	z, _ := gzip.NewWriterLevel(&out, gzip.StatelessCompression) // the level is valid
+	var sum, size uint32
+	out := bytes.NewBufferString(gzipHeader)
 	return func(b []byte, last bool) error {
-		out.Reset()
-		_, _ = z.Write(b) // a buffer takes all
+		defer out.Reset()
+		deflate(out, b, last)
+		sum = crc32.Update(sum, crc32.IEEETable, b)
+		size += uint32(len(b)) //nolint:gosec // gzip has the size modulo 2^32
 		if last {
-			_ = z.Close()
+			out.Write(binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(nil, sum), size))
 		}
 		return write(out.Bytes(), last)
+	}
+}
+
+// gzipHeader announces deflate, without a name or a time (RFC 1952).
+const gzipHeader = "\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\xff"
+
+var deflaters = sync.Pool{New: func() any {
+	z, _ := flate.NewWriter(nil, flate.BestSpeed) // the level is valid
+	return z
+}}
+
+// deflate adds blocks that refer to no earlier ones, and end at a whole byte.
+func deflate(out *bytes.Buffer, b []byte, last bool) {
+	z := deflaters.Get().(*flate.Writer)
+	defer deflaters.Put(z)
+	z.Reset(out)
+	_, _ = z.Write(b) // a buffer takes all
+	if last {
+		_ = z.Close()
+	} else {
+		_ = z.Flush()
 	}
 }

@@ -3,9 +3,11 @@ package proxy_test
 import (
 	"bufio"
 	"compress/gzip"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"maps"
+	"math/rand/v2"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -59,7 +61,8 @@ func TestCompress_OnlyTextThatIsWholeAndPlain(t *testing.T) {
 	}
 	contains(t, "a client without gzip", fetch(t, "GET", "/", "Accept-Encoding: gzip;q=0, br")[:300], "!gzip", "Vary:[Accept-Encoding]", `Etag:["1"]`)
 	contains(t, "HEAD", fetch(t, "HEAD", "/", accepts), "Content-Encoding:[gzip]", "!Content-Length", `Etag:[W/"1"]`)
-	contains(t, "an unchanged page", fetch(t, "GET", "/same", accepts), "304 ", "!gzip", "Vary:[Accept-Encoding]")
+	contains(t, "an unchanged page", fetch(t, "GET", "/same", accepts), "304 ", "!gzip", "Vary:[Accept-Encoding]", `Etag:["1"]`)
+	contains(t, "an unchanged page that came compressed", fetch(t, "GET", "/same", accepts, `If-None-Match: "0", W/"1"`), `Etag:[W/"1"]`)
 	for _, target := range []string{
 		"/plain", "/small", "/part", "/?Content-Type=image/png", "/?Content-Type=text/event-stream", "/?Content-Type=" + url.QueryEscape("application/grpc+json"),
 		"/?Content-Type=application/x-ndjson", "/?Content-Encoding=br", "/?Cache-Control=no-transform", "/?X-Accel-Buffering=no",
@@ -67,6 +70,17 @@ func TestCompress_OnlyTextThatIsWholeAndPlain(t *testing.T) {
 		if got = fetch(t, "GET", target, accepts); strings.Contains(got, "gzip") || !strings.HasSuffix(got, "the end") {
 			t.Errorf("%s: got %.300s", target, got)
 		}
+	}
+}
+
+func TestCompress_ShrinksTextWithoutRepetitions(t *testing.T) {
+	noise := make([]byte, 200_000)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+	page := base64.StdEncoding.EncodeToString(noise)
+	s := serve(t, pt.Config(labelled(pt.Route("a.test", "/", pt.Backend(t, pt.Says(page))), "compress=true")))
+	got := fetch(t, "GET", "/", "Accept-Encoding: gzip")
+	if sent := lastRequest(t, s).Bytes; !strings.HasSuffix(got, "] "+page) || sent > int64(len(page))*8/10 {
+		t.Errorf("%d bytes were sent for %d, and became %d", sent, len(page), len(got))
 	}
 }
 
