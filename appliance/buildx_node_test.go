@@ -179,8 +179,12 @@ func TestBuildx_SendsAwkwardContextsWhole(t *testing.T) {
 		w.run("docker build -q -t c c >id; docker run --rm c", "^a.js\nb.css\nc\ne.\nf\nt\n$")
 		w.run("docker cp $(docker create c):/o/t - | grep -ac security.capability", "^1")
 
-		w.fails("echo f >ignored; ln -s ../../ignored a/app/.dockerignore; docker build a/app", ".dockerignore is a link to a file outside")
-		w.fails("mkdir e; ln -s ../c/Dockerfile e; docker build e", "Dockerfile is a link to a file outside")
+		w.write("-- f/Dockerfile --\nFROM busybox\nCOPY . /o/\nCMD ls /o\n")
+		w.run(`cd f; for d in $(seq 40); do mkdir $d; touch $d/a $d/b; done; docker build -q -t f . >../id; rm -r [0-9]*`, "")
+		w.run("docker build -q -t f f >id; docker run --rm f", "^Dockerfile\n$")
+
+		w.fails("echo f >ignored; ln -s ../../ignored a/app/.dockerignore; docker build a/app", ".dockerignore is a link to a missing file or one outside")
+		w.fails("mkdir e; ln -s ../c/Dockerfile e; docker build e", "Dockerfile is a link to a missing file or one outside")
 	})
 }
 

@@ -130,7 +130,7 @@ func (f *files) readIgnored(root *rootfs.Root, name string) error {
 	text, err := readText(root, name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && isLink(root, name): // the image would get what it is to keep out
-		return invalid("%s is a link to a file outside its folder, which buildx does not send: replace it by a copy", name)
+		return invalid("%s is a link to a missing file or one outside its folder, which buildx does not send: replace it by a copy", name)
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:

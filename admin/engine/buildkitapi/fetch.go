@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/moby/buildkit/session/filesync"
@@ -24,10 +26,26 @@ const capabilityAttribute = "security.capability"
 func (c *client) Fetch(ctx context.Context, f buildspec.Fetch) error {
 	count, end := c.progress.transfer(f)
 	err := c.receive(ctx, f, count)
+	// When neighbouring directories are gone, fsutil removes the second and then fails to find its files.
+	// With nothing to remove, it cannot.
+	if errors.Is(err, fs.ErrNotExist) {
+		if err = removeEntries(f.Dir); err == nil {
+			err = c.receive(ctx, f, count)
+		}
+	}
 	if end(err); err != nil {
 		return fmt.Errorf("load %s from the client: %w", f.Folder, err)
 	}
 	return nil
+}
+
+// removeEntries keeps the directory itself, which the builder holds open.
+func removeEntries(dir string) error {
+	entries, err := os.ReadDir(dir)
+	for _, entry := range entries {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, entry.Name())))
+	}
+	return err
 }
 
 func (c *client) receive(ctx context.Context, f buildspec.Fetch, count func(bytes int, last bool)) error {
