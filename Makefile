@@ -5,10 +5,21 @@ export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL SHORT WITH KERNEL
 # With one set of flags all targets share what is compiled. The programs are linked without DWARF anyway.
 export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
 
-.PHONY: build clients image packages install demo check test test-nodes test-race test-image test-clients test-volumes test-sites test-migrate test-projects test-upgrades test-declarative test-tools walk walk-sim compare soak chaos bench lint fuzz
+.PHONY: help ci nightly build clients image packages install demo check test test-nodes test-race test-image test-clients test-volumes test-sites test-migrate test-projects test-upgrades test-declarative test-tools walk walk-sim compare soak chaos bench lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
 	packaging/scripts/build
+
+help: ## this list
+	@echo 'While you work, run make check. Before you commit, make test. Before you merge, make ci.'
+	@echo
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-17s %s\n", $$1, $$2 }' Makefile
+
+ci: ## all that CI runs, in about an hour
+	.ci/run
+
+nightly: ## all that CI leaves out, with fresh seeds, in many hours; PARTS selects some targets
+	.ci/nightly
 
 clients: ## the command line for macOS and Windows in bin/clients
 	packaging/scripts/clients
