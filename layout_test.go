@@ -78,7 +78,7 @@ func may() map[string][]string {
 func top() []string {
 	return []string{
 		"main.go", "appliance", "store", "exec", "net", "pki", "admin", "packaging", "docs",
-		"go.mod", "go.sum", "README.md", "DESIGN.md", "CONTRIBUTING.md", "LICENSE", "Makefile", "testdata", "bin",
+		"go.mod", "go.sum", "README.md", "DESIGN.md", "CONTRIBUTING.md", "SECURITY.md", "LICENSE", "Makefile", "testdata", "bin",
 	}
 }
 
