@@ -20,6 +20,8 @@ const changeHead = "\nThe heartbeats of 10,000 workers use more processor time t
 	"In the next table only the service grows: both sizes alternate in the swarm of 10,000 nodes and 100,000 tasks.\n\n" +
 	"| | a service of 1,000 tasks | of 10,000 tasks | exponent |\n|---|---|---|---|\n"
 
+const unsettledHead = "**The largest swarm did not settle after its leader was lost.**"
+
 // series is one value of a benchmark at sizes that grow tenfold.
 type series struct {
 	name        string
@@ -28,11 +30,11 @@ type series struct {
 	scale       float64
 }
 
-func (all runs) growth() (string, error) {
+func swarmSeries() []series {
 	swarms := []string{smallSwarm + " ", middleSwarm + " ", largeSwarm + " "}
 	plans := []string{smallPlan + " ", middlePlan + " ", largePlan + " "}
 	snapshots := []string{"Snapshot/tasks=10000 ", "Snapshot/tasks=100000 ", "Snapshot/tasks=1000000 "}
-	bySwarm, errSwarm := all.rows([]series{
+	return []series{
 		{"a new service's one task reaches its agent", swarms, "one-task-s", "ms", 1e-3},
 		{"100 tasks on a new overlay network run", swarms, "overlay-s", "s", 1},
 		{"a large service's tasks reach all agents, p99", swarms, "each-p99-s", "s", 1},
@@ -56,8 +58,12 @@ func (all runs) growth() (string, error) {
 		{"its limit: a bare loop copies them", plans, "copy-s", "ms", 1e-3},
 		{"snapshot, save", snapshots, "save-s", "ms", 1e-3},
 		{"snapshot, restore", snapshots, "restore-s", "ms", 1e-3},
-	})
-	services := []string{swarms[1] + "tenth-", swarms[1] + "each-"}
+	}
+}
+
+func (all runs) growth() (string, error) {
+	bySwarm, errSwarm := all.rows(swarmSeries())
+	services := []string{middleSwarm + " tenth-", middleSwarm + " each-"}
 	byChange, errChange := all.rows([]series{
 		{"its tasks reach their agents, p99", services, "p99-s", "s", 1},
 		{"all of them are shown as running", services, "running-s", "s", 1},
@@ -74,7 +80,7 @@ func (all runs) unsettled() string {
 	if errSessions != nil || errDown != nil { // only such a run reports them
 		return ""
 	}
-	return fmt.Sprintf("\n**The largest swarm did not settle after its leader was lost.** Its time for the sessions is when the run gave up: "+
+	return fmt.Sprintf("\n"+unsettledHead+" Its time for the sessions is when the run gave up: "+
 		"%.0f of 10,000 workers had one, and the new leader had declared %.0f nodes down. It sends each worker all its tasks anew, on cores that it shares with all of them.\n",
 		median(sessions), median(down))
 }

@@ -1,4 +1,4 @@
-// Benchpage runs the benchmarks, and writes docs/performance.md and the figures in README.md.
+// Benchpage runs the benchmarks, and writes bin/bench.md, its extract docs/performance.md, and the figures in README.md.
 // `make bench` runs it at the top of the tree.
 package main
 
@@ -36,7 +36,14 @@ func run(ctx context.Context, runs int, again string) error {
 	if err != nil {
 		return err
 	}
-	text, err := all.page(docker)
+	report, err := all.report(docker)
+	if err != nil {
+		return err
+	}
+	if err = os.WriteFile(reportFile, []byte(report), 0o644); err != nil {
+		return err
+	}
+	text, err := manualPage(report)
 	if err != nil {
 		return err
 	}

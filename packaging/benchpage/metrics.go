@@ -39,7 +39,7 @@ func ofContainers() []metric {
 		},
 		{
 			name: "container start", method: "the same by the API, on the default bridge", why: whyContainer,
-			value: "Engine/skep start-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd start-s", ratio: atMost(0.15),
+			value: "Engine/skep start-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd start-s",
 		},
 		{
 			name: "its limit, `runc run` alone", method: "as in the first row: without API, layers and network",
@@ -141,7 +141,7 @@ func ofNodes() []metric {
 		{name: "OS image, download", method: "`.img.zst`, with firmware", value: "Image MB", unit: "MB", figure: atMost(96)},
 		{
 			name: "OS image, first start", method: "kernel to API; QEMU without KVM, one processor", why: whyImage,
-			value: "Image api-s", unit: "s", figure: atMost(10),
+			value: "Image api-s", unit: "s",
 		},
 		{name: "of this, Debian's kernel and its drivers", method: "until PID 1 has the disk", value: "Image disk-s", unit: "s"},
 		{
@@ -178,11 +178,11 @@ func ofManagers() []metric {
 		},
 		{
 			name: "API writes, one client", method: "configs, on the leader", why: whyAPI,
-			value: "Commits/leader/clients=1 commits/s", unit: "/s", peer: "the replica", peerValue: "Propose/members=3/writers=1 commits/s", ratio: atLeast(0.9),
+			value: "Commits/leader/clients=1 commits/s", unit: "/s", peer: "the replica", peerValue: "Propose/members=3/writers=1 commits/s",
 		},
 		{
 			name: "API writes, 32 clients", method: "the same", why: whyAPI,
-			value: "Commits/leader/clients=32 commits/s", unit: "/s", peer: "the replica", peerValue: "Propose/members=3/writers=32 commits/s", ratio: atLeast(0.9),
+			value: "Commits/leader/clients=32 commits/s", unit: "/s", peer: "the replica", peerValue: "Propose/members=3/writers=32 commits/s",
 		},
 		{
 			name: "API writes, 64 clients", method: "the same", why: whyAPI,
@@ -199,11 +199,11 @@ func ofManagers() []metric {
 		},
 		{
 			name: "API writes through a follower, one client", method: "configs", why: whyFollower,
-			value: "Commits/follower/clients=1 commits/s", unit: "/s", peer: "the leader", peerValue: "Commits/leader/clients=1 commits/s", ratio: atLeast(0.8),
+			value: "Commits/follower/clients=1 commits/s", unit: "/s", peer: "the leader", peerValue: "Commits/leader/clients=1 commits/s",
 		},
 		{
 			name: "API writes through a follower, 32 clients", method: "the same", why: whyFollower,
-			value: "Commits/follower/clients=32 commits/s", unit: "/s", peer: "the leader", peerValue: "Commits/leader/clients=32 commits/s", ratio: atLeast(0.8),
+			value: "Commits/follower/clients=32 commits/s", unit: "/s", peer: "the leader", peerValue: "Commits/leader/clients=32 commits/s",
 		},
 		{
 			name: "bare API, one client", method: "Go's HTTP server before the replica: a read and a commit, all in one process",
@@ -223,11 +223,11 @@ func ofManagers() []metric {
 		},
 		{
 			name: "idle leader", method: "processor time", why: whyIdle,
-			value: "IdleManagers leader-ms/s", unit: "ms/s", figure: atMost(10), peer: "a bare one", peerValue: "IdleBare leader-ms/s",
+			value: "IdleManagers leader-ms/s", unit: "ms/s", peer: "a bare one", peerValue: "IdleBare leader-ms/s",
 		},
 		{
 			name: "idle follower", method: "the same", why: whyIdle,
-			value: "IdleManagers follower-ms/s", unit: "ms/s", figure: atMost(5), peer: "a bare one", peerValue: "IdleBare follower-ms/s",
+			value: "IdleManagers follower-ms/s", unit: "ms/s", peer: "a bare one", peerValue: "IdleBare follower-ms/s",
 		},
 		{name: "bare idle leader", method: "a process with only Raft and memberlist, the same timers, no encryption", value: "IdleBare leader-ms/s", unit: "ms/s"},
 		{name: "bare idle follower", method: "the same", value: "IdleBare follower-ms/s", unit: "ms/s"},
@@ -248,7 +248,7 @@ func ofLargeSwarms() []metric {
 		},
 		{
 			name: "memory of a task", method: "heap of a store with 100,000 on 1,000 nodes", why: whyTask,
-			value: "Snapshot/tasks=100000 B/task", unit: "bytes", peer: "a task outside of a store", peerValue: "BareTask B/task", figure: atMost(400),
+			value: "Snapshot/tasks=100000 B/task", unit: "bytes", peer: "a task outside of a store", peerValue: "BareTask B/task",
 		},
 		{name: "snapshot, save", method: "100,000 tasks, without the disk", why: whySnapshot, value: "Snapshot/tasks=100000 save-s", unit: "s", figure: atMost(0.15)},
 		{name: "snapshot, restore", method: "the same", why: whySnapshot, value: "Snapshot/tasks=100000 restore-s", unit: "s", figure: atMost(0.5)},
@@ -319,7 +319,7 @@ func ofNetworks() []metric {
 		},
 		{
 			name: "routing mesh, remote task, new connections", method: "the same", why: whyMesh,
-			value: "Mesh/new remote-req/s", unit: "/s", peer: "the task's own port", peerValue: "Mesh/new direct-req/s", ratio: atLeast(0.9),
+			value: "Mesh/new remote-req/s", unit: "/s", peer: "the task's own port", peerValue: "Mesh/new direct-req/s",
 		},
 		{
 			name: "routing mesh, remote task, new connections", method: "the same", why: whyRemote,

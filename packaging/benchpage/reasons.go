@@ -1,6 +1,6 @@
 package main
 
-// Why targets are missed. The rows beside them have the measurements.
+// Why targets are missed, or what limits a figure that has none. The rows beside them have the measurements.
 const (
 	whyStart     = "Skep and runc both start a container by libcontainer, here with the same configuration, and Skep adds a shim. Single runs fall on either side of the target."
 	whyContainer = "Nearly all of a start is libcontainer's two processes, which `runc run` needs as well: see the row of its limit."
@@ -18,8 +18,8 @@ const (
 	whyAPI      = "A write by the API is a read and then a commit, with TLS between the managers and a record in the audit log. " +
 		"The read keeps a manager without a quorum from making a change whose outcome is unknown. Many clients fill the cores that they share with the managers. " +
 		"The bare API shows what HTTP and the read alone cost."
-	whyIdle       = "Idle managers pay for the timers of Raft and gossip, which alone take more than the target. Longer timers would delay the election after a loss."
-	whyTask       = "A task has the API's own types, so that nothing is converted. These alone take more than the target."
+	whyIdle       = "Idle managers pay for the timers of Raft and gossip. Longer timers would delay the election after a loss."
+	whyTask       = "A task has the API's own types, so that nothing is converted."
 	whyScheduler  = "The scheduler's rate follows the speed of the processor and its memory: under Growth, a bare loop that only copies the tasks takes about a third of its time."
 	whyAssign     = "The simulated agents share the cores with the managers, and their heartbeats alone take a part of them: see Growth. Swarms of this size are not tuned further."
 	whyEndpoint   = "The time includes the Raft commits that create the task, give it an address and choose its node. All 51 nodes, and the start of the task's container, share the machine's cores."

@@ -12,6 +12,8 @@ import (
 )
 
 const (
+	reportFile   = "bin/bench.md"
+	oneRun       = "; *one run*"
 	introduction = "# Performance\n\n" +
 		"`make bench` writes this page. All nodes and clients share one machine with %d cores (%s). %s " +
 		"A ratio compares Skep with a peer or a physical limit in the same run, so it depends less on the machine than a figure does. " +
@@ -20,7 +22,7 @@ const (
 		"`BENCH=Name make bench` runs benchmarks by name, also those without a row, and only prints them.\n"
 )
 
-// section is a table of the page.
+// section is a table of the report.
 type section struct {
 	title   string
 	metrics []metric
@@ -36,7 +38,7 @@ type metric struct {
 	peer, peerValue string
 	// figure and ratio are the targets, if there are any.
 	figure, ratio target
-	// why is shown if a target is missed.
+	// why is shown unless the row meets a target.
 	why string
 }
 
@@ -53,7 +55,8 @@ func (t target) missed(v float64) bool {
 	return t.sign == "≤" && v > t.bound || t.sign == "≥" && v < t.bound
 }
 
-func (all runs) page(docker string) (string, error) {
+// report returns all measurements, with their targets.
+func (all runs) report(docker string) (string, error) {
 	var page strings.Builder
 	method := fmt.Sprintf("Figures and ratios are medians of %d runs, unless a method says *one run*.", len(all))
 	if len(all) == 1 {
@@ -68,7 +71,8 @@ func (all runs) page(docker string) (string, error) {
 				return "", fmt.Errorf("%s: %w", m.name, err)
 			}
 			page.WriteString(row)
-			if missed && m.why != "" && !slices.Contains(reasons, m.why) {
+			hasTarget := m.figure.sign != "" || m.ratio.sign != ""
+			if (missed || !hasTarget) && m.why != "" && !slices.Contains(reasons, m.why) {
 				reasons = append(reasons, m.why)
 			}
 		}
@@ -76,10 +80,9 @@ func (all runs) page(docker string) (string, error) {
 			fmt.Fprintf(&page, "\n- %s\n", strings.Join(reasons, "\n- "))
 		}
 	}
-	first, missing := opening(page.String())
 	growth, err := all.growth()
 	head := fmt.Sprintf(introduction, runtime.NumCPU(), runtime.GOARCH, method, docker)
-	return head + first + page.String() + growth + usage, errors.Join(missing, err)
+	return head + page.String() + growth + usage, err
 }
 
 func (m metric) row(all runs) (row string, missed bool, err error) {
@@ -105,7 +108,7 @@ func (m metric) row(all runs) (row string, missed bool, err error) {
 		met = map[bool]string{false: "yes", true: "**no**"}[missed]
 	}
 	if len(figures) < len(all) {
-		m.method += "; *one run*"
+		m.method += oneRun
 	}
 	return tableRow(m.name, m.method, number(figure)+" "+m.unit, compared, strings.Join(targets, ", "), met), missed, nil
 }
@@ -125,7 +128,7 @@ func (all runs) withHeadline(readme []byte, docker string) ([]byte, error) {
 		return nil, errors.New("README.md has no paragraph that begins with **Speed.**")
 	}
 	return paragraph.ReplaceAllLiteral(readme, fmt.Appendf(nil, "**Speed.** A container starts %s with Docker %s, and a service of 100 tasks %s with its swarm mode. "+
-		"A swarm that loses its leader accepts changes again after %.1f s. [Performance](docs/performance.md) has the methods and the missed targets.",
+		"A swarm that loses its leader accepts changes again after %.1f s. [Performance](docs/performance.md) has the methods and more figures.",
 		spoken(median(start)), docker, spoken(median(tasks)), median(lost))), nil
 }
 

@@ -1,0 +1,84 @@
+package main
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+const (
+	feltHead = "\n## What you notice\n\n| What | Figure | Ratio | Method |\n|---|---|---|---|\n"
+	sizeHead = "\n## Large swarms\n\nSkep is meant for up to fifty machines. " +
+		"These figures are from *one run* with three real managers and simulated workers, which have real connections and share the managers' cores.\n\n" +
+		"| | 1,000 nodes, 10,000 tasks | 10,000 nodes, 100,000 tasks | 10,000 nodes, 1,000,000 tasks |\n|---|---|---|---|\n"
+	manualFoot = "\n`make bench` also writes `" + reportFile + "`, which has all measurements, their targets, and the reasons for those that are missed.\n"
+)
+
+// feltFigure is a row of the manual's page. It takes its figures from the row of the report that begins with prefix.
+type feltFigure struct{ title, prefix, method string }
+
+func felt() []feltFigure {
+	return []feltFigure{
+		{"A container starts", "container start | the same by the API", "From the API's create to the first output, on the default bridge"},
+		{"A service of 100 tasks starts", "100 tasks |", "Until the API shows all running"},
+		{"A rebuild by buildx", "rebuild by buildx |", "One of 10,000 copied files has changed"},
+		{"An edited line is served", "an edited line is served", "`skep stack deploy` builds and updates one replica, on three nodes"},
+		{"A task runs again after its machine is lost", "worker lost |", "From the power cut"},
+		{"Changes are accepted again after the leader is lost", "leader lost, median |", "The median of ten power cuts"},
+		{"A floating address answers again", "floating address, holder lost |", "The longest of three power cuts of its holder"},
+		{"A database fails over", "failover |", "From the power cut of PostgreSQL's home to its next commit"},
+		{"A database pauses while its volume moves", "pause of a move |", "1 GB in 10,000 files, to its standby, with 1 % changed"},
+		{"The first backup", "first backup |", "1 GB in 10,000 files, to a folder"},
+		{"The proxy serves requests over HTTPS", "requests over TLS, kept connections |", "wrk with 64 kept connections; the access log is on"},
+		{"Requests that fail in a rolling update", "failed requests in an update |", "POSTs to three nodes, by HTTP/1.1 and HTTP/2"},
+		{"A TCP stream between two nodes", "overlay |", "Between containers on an overlay network"},
+		{"The same with WireGuard", "overlay with WireGuard |", "By wireguard-go, if the machine's kernel has no WireGuard"},
+		{"Memory of an idle node", "memory of an idle node |", "Proportional set size, most of it the binary in the page cache"},
+	}
+}
+
+// feltGrowth names the rows of the report's table on growth that the manual shows.
+func feltGrowth() []string {
+	return []string{
+		"a new service's one task reaches its agent", "list all services, with their running tasks", "leader's memory",
+		"a manager joins", "leader lost, until the next write", "then, until all agents have a session",
+	}
+}
+
+// manualPage returns docs/performance.md, which is an extract of the report.
+func manualPage(report string) (string, error) {
+	var page strings.Builder
+	head, _, _ := strings.Cut(report, "\n## ")
+	page.WriteString(head + feltHead)
+	for _, f := range felt() {
+		cells, err := findRow(report, f.prefix)
+		if err != nil {
+			return "", err
+		}
+		method, figure, ratio := cells[1], cells[2], cells[3]
+		if strings.HasSuffix(method, oneRun) {
+			f.method += oneRun
+		}
+		page.WriteString(tableRow(f.title, figure, ratio, f.method))
+	}
+	page.WriteString(sizeHead)
+	for _, name := range feltGrowth() {
+		cells, err := findRow(report, name+" |")
+		if err != nil {
+			return "", err
+		}
+		page.WriteString(tableRow(cells[:4]...))
+	}
+	page.WriteString(regexp.MustCompile(`\n` + regexp.QuoteMeta(unsettledHead) + `.*\n`).FindString(report))
+	return page.String() + manualFoot, nil
+}
+
+// findRow returns at least four cells of the first row that begins with prefix.
+func findRow(report, prefix string) ([]string, error) {
+	row := regexp.MustCompile(`(?m)^\| ` + regexp.QuoteMeta(prefix) + `.*$`).FindString(report)
+	cells := strings.Split(strings.TrimPrefix(row, "| "), " | ")
+	if len(cells) < 5 {
+		return nil, fmt.Errorf("no row of the report begins with %q", prefix)
+	}
+	return cells, nil
+}

@@ -1,0 +1,34 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+// A run takes 100 minutes, so a renamed row must show before its end.
+func TestManualPage_FindsItsRowsInTheReport(t *testing.T) {
+	var report strings.Builder
+	report.WriteString("# Performance\n\n## Tables\n")
+	for _, s := range sections() {
+		for _, m := range s.metrics {
+			report.WriteString(tableRow(m.name, m.method+oneRun, "7 "+m.unit, "0.5 of "+m.peer, "≤ 1", "yes"))
+		}
+	}
+	for _, s := range swarmSeries() {
+		report.WriteString(tableRow(s.name, "1", "2", "3", "0.30, 0.18"))
+	}
+	report.WriteString(runs{{largeSwarm + " sessions": 9000, largeSwarm + " down": 5}}.unsettled())
+	page, err := manualPage(report.String())
+	for _, want := range []string{
+		"| The first backup | 7 s | 0.5 of restic | 1 GB in 10,000 files, to a folder; *one run* |\n",
+		"| a manager joins | 1 | 2 | 3 |\n",
+		"9000 of 10,000 workers",
+	} {
+		if !strings.Contains(page, want) {
+			t.Errorf("%v; the page lacks %q:\n%s", err, want, page)
+		}
+	}
+	if _, err = manualPage(strings.Replace(report.String(), "| failover |", "| renamed |", 1)); err == nil {
+		t.Error("a report without a row gives a page")
+	}
+}
