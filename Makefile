@@ -61,7 +61,7 @@ test-clients: ## the command line for macOS and Windows is vetted, and runs unde
 test-volumes: build ## backups against a real S3 server, restic and sshd; PostgreSQL and interrupted moves on real nodes
 	.ci/test-volumes
 
-test-sites: build ## HTTPS on real nodes through renewals and faults; the first site of the manual
+test-sites: build ## HTTPS on real nodes through renewals and faults; the five pages of the guide
 	.ci/test-sites
 
 test-migrate: build ## a swarm of Debian's dockerd moves to real nodes, back, and again

@@ -17,7 +17,7 @@ import (
 	"skep/appliance/e2e/nodetest/pagetest"
 )
 
-// walk is the state of a reader of docs/first-site.md.
+// walk is the state of a reader of the guide.
 type walk struct {
 	*rig
 	*pagetest.Page
@@ -25,30 +25,45 @@ type walk struct {
 	here     *strings.Replacer
 	floating netip.Addr
 	site     string
+	// stack is the reader's shop.yml, and images are the archives that stand in for the registry.
+	stack  string
+	images []string
 
 	mu      sync.Mutex
 	notices string
 }
 
-func TestWalk_LeadsToAFirstSite(t *testing.T) {
+// TestWalk_TypesTheGuide types the five pages in order, on the same machines.
+func TestWalk_TypesTheGuide(t *testing.T) {
 	onlyLong(t)
 	r := newRig(t, 0)
 	w := &walk{rig: r, Page: pagetest.Open(t, "first-site.md", r.outside, r.binary, r.Docker), floating: netip.MustParseAddr("10.77.0.50")}
 	if n := len(w.Left()); n > 15 {
-		t.Errorf("the page has %d commands", n)
+		t.Errorf("the first site takes %d commands", n)
 	}
 	w.prepare()
-	w.formSwarm()
-	w.deploy()
-	w.pullPlug()
+	w.read("install.md", func() { w.Find(w.next("status"), `(mgr1)`) })
+	w.read("first-site.md", w.formSwarm, w.deploy, w.pullPlug)
+	w.read("deploy.md", w.connectLaptop, w.release)
+	w.read("volumes.md", w.moveDatabase, w.maintain, w.replaceMachine, w.restoreSwarm, w.checkWithRestic)
+	w.read("trouble.md", w.lookAround)
+}
+
+// read takes the steps of a page, which must type all its commands.
+func (w *walk) read(page string, steps ...func()) {
+	w.Turn(page)
+	for _, step := range steps {
+		step()
+	}
 	if len(w.Left()) > 0 {
-		t.Errorf("these commands of the page were not typed: %q", w.Left())
+		w.tb.Errorf("these commands of %s were not typed: %q", page, w.Left())
 	}
 }
 
 // prepare makes what the page asks its reader to have, and the files that it shows.
 func (w *walk) prepare() {
 	stack := w.File("shop.yml")
+	w.stack = stack
 	w.site = w.Find(stack, `skep.http.host: ([\w.]+)`)
 	w.pebble.SetAddresses(w.tb, w.site, w.floating)
 	w.CreateBucket("offsite.env")
@@ -62,16 +77,26 @@ func (w *walk) prepare() {
 		"http enable", "http enable "+w.authority(),
 		"curl ", fmt.Sprintf("curl -q --noproxy '*' --cacert roots.pem --resolve %s:443:%s ", w.site, w.floating),
 	)
-	database := pagetest.PostgresArchive(w.tb, w.Find(stack, `image: (postgres\S+)`), "")
-	application := pagetest.PostgresArchive(w.tb, w.Find(stack, `image: (\S+)`), pagetest.Counter)
-	for _, name := range []string{"mgr1", "mgr2", "mgr3"} {
-		n := w.Add(w.tb, name, "")
-		w.connect(n)
-		n.Start(w.tb)
-		n.CLI(w.tb, w.Docker).Run("load", "-q", "-i", database)
-		n.CLI(w.tb, w.Docker).Run("load", "-q", "-i", application)
+	application := w.Find(stack, `image: (\S+):1\n`)
+	w.images = []string{
+		pagetest.PostgresArchive(w.tb, w.Find(stack, `image: (postgres\S+)`), ""),
+		pagetest.PostgresArchive(w.tb, application+":1", pagetest.Counter),
+		pagetest.PostgresArchive(w.tb, application+":2", strings.Replace(pagetest.Counter, "visit %s", "new visit %s", 1)),
 	}
-	w.manager = w.node("mgr1")
+	w.manager = w.machine("mgr1")
+	w.machine("mgr2")
+	w.machine("mgr3")
+}
+
+// machine starts a node that is in no swarm.
+func (w *walk) machine(name string) *nodetest.Node {
+	n := w.Add(w.tb, name, "")
+	w.connect(n)
+	n.Start(w.tb)
+	for _, archive := range w.images {
+		n.CLI(w.tb, w.Docker).Run("load", "-q", "-i", archive)
+	}
+	return n
 }
 
 func (w *walk) notice(_ http.ResponseWriter, r *http.Request) {
@@ -128,24 +153,51 @@ func (w *walk) visit() int {
 	return n
 }
 
-// pullPlug takes the worst machine: that of the database.
-func (w *walk) pullPlug() {
-	before := w.visit()
-	w.skep("volume update shop_pg -o every=2s -o max_loss=2m") // so that the wait for the next copy is short
+// awaitCopy returns the database's home once its standby has all that was written before the call.
+func (w *walk) awaitCopy() *nodetest.Node {
+	w.tb.Helper()
+	w.skep("volume update shop_pg -o every=2s -o max_loss=2m") // so that the wait is short
 	copied := time.Now()
+	var all []api.Volume
 	w.await("true", func() string {
-		var all []api.Volume
 		_, body, _ := strings.Cut(ask(w.manager.API(), http.MethodGet, "http://skep/skep/volumes"), " 200 ")
 		return fmt.Sprint(json.Unmarshal([]byte(body), &all) == nil && all[0].Newest() != nil && all[0].Newest().Taken.After(copied) &&
 			all[0].State == "ready to fail over")
 	})
-	home := w.node(w.Find(w.skep("volume ls"), `shop_pg +(mgr\d)`))
-	home.PowerOff(w.tb)
-	w.survivor(home)
-	w.awaitPage(w.floating, "http://"+w.site+"/", " 30[18] ")
-	w.manager.AwaitNamed(w.tb, "volume shop_pg has failed over from "+home.Name)
-	w.awaitNotice("volume shop_pg has failed over from " + home.Name)
+	return w.node(all[0].Home)
+}
+
+// keepsVisits checks that the site answers after a step, with the rows that it had before.
+func (w *walk) keepsVisits(step func()) {
+	w.tb.Helper()
+	before := w.visit()
+	step()
 	if after := w.visit(); after <= before {
 		w.tb.Errorf("visit %d follows visit %d", after, before)
 	}
+}
+
+// loseHome switches off the worst machine: that of the database.
+func (w *walk) loseHome() (home *nodetest.Node) {
+	w.keepsVisits(func() {
+		home = w.awaitCopy()
+		home.PowerOff(w.tb)
+		w.survivor(home)
+		w.awaitPage(w.floating, "http://"+w.site+"/", " 30[18] ")
+		w.manager.AwaitNamed(w.tb, "volume shop_pg has failed over from "+home.Name)
+	})
+	return home
+}
+
+func (w *walk) pullPlug() {
+	home := w.loseHome()
+	w.awaitNotice("volume shop_pg has failed over from " + home.Name)
+	w.switchOn(home)
+}
+
+func (w *walk) switchOn(n *nodetest.Node) {
+	n.PowerOn(w.tb)
+	w.connect(n)
+	n.Start(w.tb)
+	w.await(n.Name+` +Ready +\w+ +(Reachable|Leader)`, func() string { return w.skep("node ls") })
 }

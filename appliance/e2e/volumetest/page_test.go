@@ -8,15 +8,16 @@ import (
 	"skep/appliance/e2e/nodetest/pagetest"
 )
 
-// page is docs/volumes.md on a rig.
+// page is a page of the manual on a rig.
 type page struct {
 	*rig
 	*pagetest.Page
 }
 
+// openPage begins with the page that describes the bucket.
 func openPage(r *rig) *page {
 	r.tb.Helper()
-	return &page{r, pagetest.Open(r.tb, "volumes.md", r.outside, r.binary, r.Docker)}
+	return &page{r, pagetest.Open(r.tb, "first-site.md", r.outside, r.binary, r.Docker)}
 }
 
 // next types the page's next command. The scheduler chooses other nodes than the page's example, so

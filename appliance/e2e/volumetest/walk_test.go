@@ -12,6 +12,24 @@ import (
 
 const pg = "shop_pg"
 
+// loadedStack is the guide's database with a port for pgbench, and without failover. Its copies are so
+// frequent that every step meets one.
+const loadedStack = `services:
+  db:
+    image: postgres:17
+    environment: {POSTGRES_PASSWORD_FILE: /run/secrets/db_password}
+    secrets: [db_password]
+    ports: ["5432:5432"]
+    volumes: ["pg:/var/lib/postgresql/data"]
+    stop_grace_period: 1m
+secrets:
+  db_password: {file: db_password.txt}
+volumes:
+  pg:
+    driver: skep
+    driver_opts: {copies: 2, every: 3s, backup: offsite}
+`
+
 // walk is the state of a reader of docs/volumes.md.
 type walk struct {
 	*page
@@ -23,8 +41,9 @@ type walk struct {
 // TestWalk_KeepsADatabaseSafe types docs/volumes.md, with PostgreSQL under load.
 func TestWalk_KeepsADatabaseSafe(t *testing.T) {
 	w := &walk{page: openPage(newRig(t))}
-	w.archive = pagetest.PostgresArchive(t, w.Find(w.File("shop.yml"), `image: (\S+)`), "")
+	w.archive = pagetest.PostgresArchive(t, "postgres:17", "")
 	w.CreateBucket("offsite.env")
+	w.Turn("volumes.md")
 	w.deploy()
 	w.move()
 	w.update()
@@ -60,9 +79,9 @@ func (w *walk) machine(name string) *nodetest.Node {
 	return n
 }
 
-// join adds a new machine with the command that docker swarm join-token has printed.
+// join adds a new machine with the command that swarm join-token has printed.
 func (w *walk) join(name, printed string) {
-	w.Shell(w.machine(name), w.Find(printed, `(docker swarm join .*)`))
+	w.Shell(w.machine(name), w.Find(printed, `((?:docker|skep) swarm join .*)`))
 }
 
 // well waits for a standby copy that is newer than the call, and until status reports nothing.
@@ -78,16 +97,13 @@ func (w *walk) deploy() {
 	for _, n := range w.managers() {
 		w.loadImage(n)
 	}
-	w.Save("shop.yml", w.File("shop.yml"))
+	w.Save("shop.yml", loadedStack)
 	w.Save("db_password.txt", dbPassword)
-	w.next("secret create")
-	w.next("stack deploy")
-	w.next("backup enable")
+	w.Shell(w.manager, "docker secret create offsite offsite.env; docker stack deploy --detach=false -c shop.yml shop; skep swarm backup enable offsite")
 	w.db = newDatabase(w.rig, w.managers()...)
 	w.db.query("CREATE TABLE IF NOT EXISTS ledger (n int PRIMARY KEY)")
 	w.db.run("pgbench", "--initialize", "--quiet")
 	w.stopLoad = w.db.load()
-	w.skep().Run("volume", "update", pg, "-o", "every=3s") // so that every step meets rounds of copying
 	w.db.verify(loss{})
 	w.well()
 	w.Find(w.next("volume ls"), `(shop_pg +mgr\d .* shop_db +mgr\d \(\d+s old\))`)
@@ -147,7 +163,7 @@ func (w *walk) loseMachine() {
 	w.manager.AwaitNamed(w.tb, "volume shop_pg is on "+home.Name+", which is down")
 	lost := time.Now()
 	w.Find(w.next("skep status"), `(its newest copy is on mgr\d)`)
-	taken := w.shown(w.next("volume promote"))
+	taken := w.shown(w.Shell(w.manager, "skep volume promote "+pg))
 	if taken.Before(began.Truncate(time.Second)) {
 		w.tb.Errorf("the promoted copy is from %v, although there was one after %v", taken, began)
 	}

@@ -30,19 +30,26 @@ type Page struct {
 // Open reads a page. Its commands run on the machine client, with the given programs.
 func Open(tb testing.TB, name string, client *nodetest.Node, skep, docker string) *Page {
 	tb.Helper()
+	p := &Page{tb: tb, client: client, workDir: tb.TempDir()}
+	p.Turn(name)
+	must(tb, os.Symlink(skep, filepath.Join(p.workDir, "skep")))
+	must(tb, os.Symlink(docker, filepath.Join(p.workDir, "docker")))
+	return p
+}
+
+// Turn goes on to another page. The reader's files stay.
+func (p *Page) Turn(name string) {
+	p.tb.Helper()
 	top, err := needs.Top()
-	must(tb, err)
+	must(p.tb, err)
 	text, err := os.ReadFile(filepath.Join(top, "docs", name))
-	must(tb, err)
-	p := &Page{tb: tb, client: client, text: string(text), workDir: tb.TempDir()}
+	must(p.tb, err)
+	p.text, p.commands = string(text), nil
 	for line := range strings.Lines(p.text) {
 		if command, ok := strings.CutPrefix(line, "$ "); ok {
 			p.commands = append(p.commands, strings.TrimSpace(command))
 		}
 	}
-	must(tb, os.Symlink(skep, filepath.Join(p.workDir, "skep")))
-	must(tb, os.Symlink(docker, filepath.Join(p.workDir, "docker")))
-	return p
 }
 
 // Left returns the commands that were not taken yet.
@@ -86,10 +93,16 @@ func (p *Page) Take(part string) string {
 // Shell runs a command for a node on the clients' machine, in a terminal that answers yes.
 func (p *Page) Shell(n *nodetest.Node, command string) string {
 	p.tb.Helper()
+	return p.Laptop(command, "DOCKER_HOST="+n.Host())
+}
+
+// Laptop is [Page.Shell] for the reader's own context, unless env selects a node.
+func (p *Page) Laptop(command string, env ...string) string {
+	p.tb.Helper()
 	ctx, cancel := context.WithTimeout(p.tb.Context(), 2*nodetest.Timeout)
 	defer cancel()
 	began := time.Now()
-	out, err := p.Try(ctx, command, "DOCKER_HOST="+n.Host())
+	out, err := p.Try(ctx, command, env...)
 	p.tb.Logf("%s $ %s (%.1f s)\n%s", began.Format(time.TimeOnly), command, time.Since(began).Seconds(), out)
 	must(p.tb, err)
 	return out
