@@ -108,9 +108,27 @@ func (r *objectsReader) addServices(ctx context.Context, config *types.Config) e
 		if err = completeContainer(specs[name].TaskTemplate.ContainerSpec); err != nil {
 			return fmt.Errorf("service %s: %w", name, err)
 		}
+		orderFiles(specs[name].TaskTemplate.ContainerSpec)
 		r.out.Services = append(r.out.Services, specs[name])
 	}
 	return nil
+}
+
+// orderFiles gives the targets of one secret or config a fixed order. Docker's conversion sorts only by
+// the source, so the same file could give another spec each time.
+func orderFiles(c *swarm.ContainerSpec) {
+	slices.SortStableFunc(c.Secrets, func(a, b *swarm.SecretReference) int {
+		return cmp.Or(cmp.Compare(a.SecretName, b.SecretName), cmp.Compare(a.File.Name, b.File.Name))
+	})
+	target := func(ref *swarm.ConfigReference) string {
+		if ref.File == nil { // a credential spec
+			return ""
+		}
+		return ref.File.Name
+	}
+	slices.SortStableFunc(c.Configs, func(a, b *swarm.ConfigReference) int {
+		return cmp.Or(cmp.Compare(a.ConfigName, b.ConfigName), cmp.Compare(target(a), target(b)))
+	})
 }
 
 // completeContainer adds the default tag to the image, as docker's client does, and

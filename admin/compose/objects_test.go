@@ -107,3 +107,21 @@ func TestRead_AsksForTheFilesThatItIncludes(t *testing.T) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }
+
+// Another order would be a change of the service, and restart its tasks.
+func TestRead_OrdersTheTargetsOfOneSecret(t *testing.T) {
+	targets := "[" + times(9, "{source: a, target: /#}, ") + "]"
+	text := web + "    secrets: " + targets + "\n    configs: " + targets + "\nsecrets: {a: {external: true}}\nconfigs: {a: {external: true}}"
+	for range 10 {
+		got, err := ReadObjects(t.Context(), "s", api.StackRequest{Compose: text})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := got.Services[0].TaskTemplate.ContainerSpec
+		for i := 1; i < 9; i++ {
+			if c.Secrets[i-1].File.Name > c.Secrets[i].File.Name || c.Configs[i-1].File.Name > c.Configs[i].File.Name {
+				t.Fatalf("secret or config %d is out of order: %s, %s", i, c.Secrets[i].File.Name, c.Configs[i].File.Name)
+			}
+		}
+	}
+}
