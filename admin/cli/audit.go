@@ -47,7 +47,7 @@ func auditCommand(docker command.Cli) *cobra.Command {
 		Use:   "audit [OPTIONS]",
 		Short: "Show who changed what, and verify that record",
 		Long: "Show who changed what, and verify that record.\n\n" +
-			"Each node records the requests that it gets, and the command reads all managers. The whole chain is verified, whatever is shown; if it is broken, the command ends with 1.",
+			"Each node records the requests that it gets, and the command reads all managers. The whole chain is verified, whatever is shown; if it is broken, the command exits with code 1.",
 		Args: dockercli.NoArgs,
 
 		DisableFlagsInUseLine: true,
@@ -61,7 +61,7 @@ func auditCommand(docker command.Cli) *cobra.Command {
 	cmd.Flags().StringVar(&o.node, "node", "", "Read only this node, which may be a worker")
 	cmd.Flags().BoolVar(&o.wide, "wide", false, "Also show the name of each object, and which node recorded the request")
 	cmd.Flags().StringVar(&o.user, "user", "", "Show only the requests of this user")
-	cmd.Flags().DurationVar(&o.since, "since", 0, "Show only the requests of this last time, such as 24h")
+	cmd.Flags().DurationVar(&o.since, "since", 0, "Show only the requests of this recent period, such as 24h")
 	cmd.Flags().IntVarP(&o.tail, "tail", "n", 100, "How many of the last records to show; 0 shows all")
 	cmd.Flags().StringVar(&o.format, "format", "table", `Format of the output: "table", or "json" with a record on each line`)
 	return cmd

@@ -25,8 +25,8 @@ func revokeCommand(docker command.Cli) *cobra.Command {
 	var force, list bool
 	cmd := &cobra.Command{
 		Use:   "revoke [OPTIONS] USER",
-		Short: "Shut a user out of all nodes of the swarm",
-		Long: "Shut a user out of all nodes of the swarm.\n\n" +
+		Short: "Revoke a user's access to all nodes of the swarm",
+		Long: "Revoke a user's access to all nodes of the swarm.\n\n" +
 			"All certificates that were made for USER until now are refused, and their connections are closed. A certificate that is made later works.",
 		Args: dockercli.RequiresMaxArgs(1),
 

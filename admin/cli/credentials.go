@@ -38,7 +38,7 @@ func credentialsCommand(docker command.Cli, stdout io.Writer) *cobra.Command {
 	var o credentialsOptions
 	cmd := &cobra.Command{
 		Use:   "credentials [OPTIONS] SWARM",
-		Short: "Give people access from their computers, list them, and shut them out",
+		Short: "Give people access from their computers, list them, and revoke their access",
 		Long: `Make a certificate for the admin API on tcp, and a context that uses it.
 
 For a swarm that runs already, use skep credentials add. This command prepares

@@ -87,8 +87,8 @@ func (o credentialsOptions) invite(ctx context.Context, docker command.Cli) erro
 func addNodesCommand(docker command.Cli) *cobra.Command {
 	return &cobra.Command{
 		Use:   "add-nodes",
-		Short: "Let nodes take the users' contexts, in a swarm that does not see to that itself",
-		Long: `Let nodes take the users' contexts, in a swarm that does not see to that itself.
+		Short: "Make new nodes accept the users' contexts, below format level 5",
+		Long: `Make new nodes accept the users' contexts, below format level 5.
 
 From format level 5 on, nodes get the users from the swarm, and there is nothing
 to do. Below it, this changes the files of nodes that have joined since.`,

@@ -26,7 +26,7 @@ func networkCheckCommand(docker command.Cli) *cobra.Command {
 		Short: "Check a network of the swarm on all of its nodes",
 		Long: "Check a network of the swarm on all of its nodes.\n\n" +
 			"Every node compares what its kernel and its name servers have with the endpoints of the network, and sends an " +
-			"echo request to each. Nothing is changed or repaired. Ends with code 1 if anything is wrong.\n\n" +
+			"echo request to each. Nothing is changed or repaired. Exits with code 1 if anything is wrong.\n\n" +
 			"If the swarm uses WireGuard, the paths between the nodes are checked too. Without a network, only those are.",
 		Args: dockercli.RequiresMaxArgs(1),
 

@@ -61,7 +61,7 @@ func resetCommand(c Config) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&path, "config", nodeFile, "The node file")
-	cmd.Flags().BoolVarP(&force, "force", "f", false, "Do it")
+	cmd.Flags().BoolVarP(&force, "force", "f", false, "Confirm the reset")
 	cmd.Flags().BoolVar(&keep, "keep-data", false, "Stop the containers and remove the networks, as a shutdown of the machine does; all is there again when the node starts")
 	return cmd
 }
@@ -107,7 +107,7 @@ func ended(ctx context.Context, err error) error {
 func checkCommand(docker command.Cli) *cobra.Command {
 	return &cobra.Command{
 		Use:         "check FILE",
-		Short:       "Check a node file and tell everything that is wrong with it",
+		Short:       "Check a node file and report all its errors",
 		Args:        dockercli.ExactArgs(1),
 		Annotations: map[string]string{apiclient.Local: ""},
 
@@ -126,8 +126,8 @@ func checkCommand(docker command.Cli) *cobra.Command {
 func showCommand(docker command.Cli) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show [FILE]",
-		Short: "Show what a node file comes to, with its defaults and without its secrets",
-		Long: "Show what a node file comes to, with its defaults and without its secrets.\n\n" +
+		Short: "Show a node file with its defaults filled in and its secrets left out",
+		Long: "Show a node file with its defaults filled in and its secrets left out.\n\n" +
 			"The file is " + nodeFile + " unless another is given. The output is a node file, too.",
 		Args:        dockercli.RequiresMaxArgs(1),
 		Annotations: map[string]string{apiclient.Local: ""},

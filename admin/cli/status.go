@@ -60,7 +60,7 @@ func statusCommand(docker command.Cli) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&format, "format", "table", `Format of the output: "table" or "json"`)
-	cmd.Flags().BoolVar(&check, "check", false, "End with code 1 if there is a problem that is not accepted")
+	cmd.Flags().BoolVar(&check, "check", false, "Exit with code 1 if there is a problem that is not accepted")
 	cmd.AddCommand(ackCommand(docker), unackCommand(docker))
 	return cmd
 }

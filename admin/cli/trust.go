@@ -30,7 +30,7 @@ func trustCheckCommand(docker command.Cli) *cobra.Command {
 		Use:   "check [OPTIONS] IMAGE",
 		Short: "Show whether a node runs an image, by which rule, and why",
 		Long: "Show whether a node runs an image, by which rule, and why.\n\n" +
-			"The rules are images.trust of the node file. The image is not pulled. Ends with code 1 if the node refuses it.",
+			"The rules are images.trust of the node file. The image is not pulled. Exits with code 1 if the node refuses it.",
 		Args: dockercli.ExactArgs(1),
 
 		DisableFlagsInUseLine: true,

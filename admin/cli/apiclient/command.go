@@ -21,7 +21,7 @@ const Local = "skep-local"
 
 // NodeFlag adds the flag for the node that a command is for.
 func NodeFlag(cmd *cobra.Command, node *string) {
-	cmd.Flags().StringVar(node, "node", "", "Another node of the swarm, through this manager")
+	cmd.Flags().StringVar(node, "node", "", "Act on another node of the swarm, through this manager")
 }
 
 // Agrees asks a question at the terminal, and reports whether the answer is yes.

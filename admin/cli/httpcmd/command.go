@@ -32,7 +32,7 @@ func Command(docker command.Cli) *cobra.Command {
 		DisableFlagsInUseLine: true,
 	}
 	cmd.AddCommand(enableCommand(docker), listCommand(docker), logsCommand(docker), renewCommand(docker), dnsCommand(docker), &cobra.Command{
-		Use: "disable", Short: "End the proxy on all nodes, and keep its settings and certificates", Args: dockercli.NoArgs,
+		Use: "disable", Short: "Stop the proxy on all nodes, and keep its settings and certificates", Args: dockercli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return disable(c.Context(), docker) },
 	}, &cobra.Command{
 		Use: "ca", Short: "Print the certificate that verifies routes with skep.http.tls=internal", Args: dockercli.NoArgs,

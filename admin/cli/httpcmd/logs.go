@@ -79,7 +79,7 @@ func logsCommand(docker command.Cli) *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "Go on with new requests")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "Keep showing new requests")
 	cmd.Flags().StringVarP(&tail, "tail", "n", "100", "Number of requests to begin with, or all, which is the default with --since")
 	cmd.Flags().StringVar(&since, "since", "", "Only requests since a time (2026-12-27T09:30:00Z), or of the last 10m, 2h or 7d")
 	cmd.Flags().StringVar(&until, "until", "", "Only requests before such a time")

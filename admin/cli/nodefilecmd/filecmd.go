@@ -126,7 +126,7 @@ func confirmCommand(docker command.Cli) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{
 		Use:   "confirm [OPTIONS]",
-		Short: "Keep a change that is on trial, when the node is reached by another way now",
+		Short: "Keep a change that is on trial, if you now reach the node in another way",
 		Args:  dockercli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := apiclient.Post(cmd.Context(), docker.Client(), apiclient.Query(route+"/confirm", "node", node), nil, nil); err != nil {

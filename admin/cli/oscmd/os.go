@@ -32,8 +32,8 @@ func Command(docker command.Cli) *cobra.Command {
 	}
 	cmd.AddCommand(
 		osStatusCommand(docker), osLogsCommand(docker), osUpdateCommand(docker), osRollbackCommand(docker),
-		osPowerCommand(docker, "reboot", "Restart a node; its tasks go elsewhere, or wait if they have a local volume"),
-		osPowerCommand(docker, "poweroff", "Power a node off; its tasks go elsewhere, or wait if they have a local volume"),
+		osPowerCommand(docker, "reboot", "Restart a node; its tasks move to other nodes, or wait if they have a local volume"),
+		osPowerCommand(docker, "poweroff", "Power a node off; its tasks move to other nodes, or wait if they have a local volume"),
 		osInstallCommand(docker), osResetCommand(docker), osKeyCommand(docker), osSignCommand(docker),
 		listCommand(docker, "disks", "List a machine's disks and what is on them", diskRows),
 		listCommand(docker, "network", "Show a machine's network cards, addresses and routes", networkRows),
@@ -102,7 +102,7 @@ func osLogsCommand(docker command.Cli) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{
 		Use:   "logs [OPTIONS] [" + strings.Join(osimage.LogKinds(), "|") + "]",
-		Short: "Show what a node or its kernel said, or what is left of their crashes",
+		Short: "Show the log of a node or its kernel, or the records of their crashes",
 		Args:  dockercli.RequiresMaxArgs(1),
 
 		ValidArgs: osimage.LogKinds(),
@@ -199,7 +199,7 @@ func osResetCommand(docker command.Cli) *cobra.Command {
 			return post(cmd, docker, "/skep/os/reset?force=1")
 		},
 	}
-	cmd.Flags().BoolVarP(&force, "force", "f", false, "Do it")
+	cmd.Flags().BoolVarP(&force, "force", "f", false, "Confirm the reset")
 	return cmd
 }
 

@@ -101,8 +101,8 @@ func osSignCommand(docker command.Cli) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&o.key, "key", "", "The file of the secret key")
 	cmd.Flags().StringVar(&o.passwordFile, "password-file", "", "The file of its password, if it has one")
-	cmd.Flags().StringVar(&o.source.Version, "version", "", "What the update is called")
-	cmd.Flags().StringVar(&o.source.Architecture, "arch", runtime.GOARCH, "Which machines it is for")
+	cmd.Flags().StringVar(&o.source.Version, "version", "", "The version of the update")
+	cmd.Flags().StringVar(&o.source.Architecture, "arch", runtime.GOARCH, "The architecture of the machines that it is for")
 	cmd.Flags().StringVar(&o.file, "file", "", "Sign this file instead of making an update")
 	cmd.Flags().StringVarP(&o.output, "output", "o", "", "The file to write (default skep-VERSION-ARCH.update, or FILE.minisig)")
 	return cmd

@@ -142,7 +142,7 @@ no network. Only this volume gets data that way.`,
 		Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return c.runRestore(cmd.Context(), args[0], req, yes) },
 	}
-	cmd.Flags().StringVar(&req.Snapshot, "snapshot", "", "The ID of the backup (default: the volume's newest without a flaw)")
+	cmd.Flags().StringVar(&req.Snapshot, "snapshot", "", "The ID of the backup (default: the volume's newest without a problem)")
 	cmd.Flags().StringVar(&req.Node, "node", "", "The node that gets the data (default: the home, if it is up)")
 	cmd.Flags().StringVar(&req.As, "as", "", "Restore into a new volume of this name")
 	cmd.Flags().StringVar(&req.From, "from", "", fromUsage)

@@ -23,7 +23,7 @@ func (c commands) extendList(cmd *cobra.Command) {
 	plain := cmd.RunE
 	cmd.Long = "List volumes.\n\nWithout options, a manager also shows the home, size, users, copies, last backup and state\nof each volume of the swarm."
 	var all, wide bool
-	cmd.Flags().BoolVar(&wide, "wide", false, "Also show when a backup of each volume was last proved")
+	cmd.Flags().BoolVar(&wide, "wide", false, "Also show when a backup of each volume was last verified")
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "Show all data of volumes on all nodes: homes, copies, mirrors, and what was set aside or left behind")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if all {

@@ -25,8 +25,8 @@ func (c commands) promote() *cobra.Command {
 	var o promoteOptions
 	cmd := &cobra.Command{
 		Use:   "promote [OPTIONS] VOLUME",
-		Short: "Choose the data with which a volume goes on",
-		Long: `Choose the data with which a volume goes on.
+		Short: "Make a copy or a backup the volume's data",
+		Long: `Make a copy or a backup the volume's data.
 
 Use it when the home is lost or has come back with older data, or when a node has the data of a
 former swarm. The command proposes the newest data, which may be a backup, shows its age and size,

@@ -15,8 +15,8 @@ func (c commands) verify() *cobra.Command {
 	var req api.VerifyRequest
 	cmd := &cobra.Command{
 		Use:   "verify [OPTIONS] VOLUME",
-		Short: "Prove that a backup of a volume can be restored",
-		Long: `Prove that a backup of a volume can be restored.
+		Short: "Verify that a backup of a volume can be restored",
+		Long: `Verify that a backup of a volume can be restored.
 
 The volume's home restores the backup to scratch space, and compares it with what was saved. If the
 volume has the option verify, the service's image then starts on that data, without a network, and
