@@ -314,6 +314,7 @@ func TestRun_ManualIsTheSameForAll(t *testing.T) {
 	}
 	for name, want := range map[string]string{
 		"skep.1": "skep.sock", "skep-boot.1": "/etc/swarm.yaml", "skep-service-create.1": `--replicas`, "skep-network-check.1": "Skep 1.2",
+		"skep-volume-move.1": "skep volume move shop_pg wrk2",
 	} {
 		page, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil || !bytes.Contains(bytes.ReplaceAll(page, []byte(`\-`), []byte("-")), []byte(want)) || bytes.Contains(page, []byte("somebody")) {

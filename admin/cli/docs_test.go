@@ -47,10 +47,7 @@ func TestDocs_CommandsExist(t *testing.T) {
 // unknown says which part of a command line is none.
 func unknown(t *testing.T, line string) string {
 	t.Helper()
-	line, _, _ = strings.Cut(line, " #")
-	line, _, _ = strings.Cut(line, " >")
-	line, _, _ = strings.Cut(line, " | ")
-	args := regexp.MustCompile(`'[^']*'|\S+`).FindAllString(line, -1) // a quoted text is one argument
+	args := arguments(line)
 	if args[0] == "docker" && (args[1] == "buildx" || args[1] == "compose") {
 		return "" // plugins, which are not linked
 	}
@@ -76,4 +73,12 @@ func unknown(t *testing.T, line string) string {
 		return "no command " + left[0]
 	}
 	return ""
+}
+
+// arguments splits a command line, without its comment, redirection or pipe.
+func arguments(line string) []string {
+	line, _, _ = strings.Cut(line, " #")
+	line, _, _ = strings.Cut(line, " >")
+	line, _, _ = strings.Cut(line, " | ")
+	return regexp.MustCompile(`'[^']*'|\S+`).FindAllString(line, -1) // a quoted text is one argument
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skep/admin/api"
+	"skep/admin/cli/examples"
 	"skep/admin/cli/httpcmd"
 	"skep/admin/cli/migrate"
 	"skep/admin/cli/nodefilecmd"
@@ -89,6 +90,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	}
 	root.AddCommand(backupCommand(docker), restoreCommand(docker))
 	takeEverydayTimes(root)
+	examples.Add(root)
 	rename(root)
 	putOwnFirst(root)
 	gate(root, docker)

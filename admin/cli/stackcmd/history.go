@@ -26,7 +26,6 @@ func historyCommand(docker command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:                   "history [OPTIONS] STACK [RELEASE]",
 		Short:                 "List the releases of a stack, or show one",
-		Example:               "  skep stack history shop\n  skep stack history shop 7",
 		Args:                  dockercli.RequiresRangeArgs(1, 2),
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -21,7 +21,6 @@ func rollbackCommand(docker command.Cli) *cobra.Command {
 		Short: "Return a stack to an earlier release",
 		Long: "Return all services of a stack to an earlier release, by default to the last one that worked.\n" +
 			"The data in volumes stays as it is, and no job runs again.",
-		Example:               "  skep stack rollback shop\n  skep stack rollback shop 7",
 		Args:                  dockercli.RequiresRangeArgs(1, 2),
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -37,7 +37,6 @@ func runCommand(docker command.Cli) *cobra.Command {
 		Short: "Run one command in a new container of a stack's service",
 		Long: "Run one command in a new container with the image, variables, secrets and networks of a service.\n" +
 			"The container gets none of the service's traffic, and is removed when the command ends.",
-		Example:               "  skep stack run shop web python manage.py createsuperuser\n  skep stack run shop db pg_dump -h db -U shop > shop.sql",
 		Args:                  dockercli.RequiresMinArgs(2),
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
