@@ -56,7 +56,7 @@ func (f *families) containers(all []Container) {
 			newest[c.key()] = c
 		}
 	}
-	byState(f, "skep_containers", "Containers of this node, by state.", counts,
+	byState(f, "skep_containers", "The number of containers on this node, by `state`.", counts,
 		container.StateCreated, container.StateRunning, container.StatePaused, container.StateRestarting, container.StateExited)
 	for i := range all {
 		if c, k := &all[i], all[i].key(); newest[k] == c {
@@ -68,23 +68,28 @@ func (f *families) containers(all []Container) {
 func (f *families) container(c *Container, l labelSet) {
 	f.gauge("skep_container_start_time_seconds", "When the container last started.", float64(c.Started.Unix()), l)
 	if c.Labels[taskLabel] == "" {
-		f.counter("skep_container_restarts_total", "Restarts of a standalone container by its restart policy.", float64(c.Restarts), l)
+		f.counter("skep_container_restarts_total", "Restarts of a standalone container by its restart policy.",
+			float64(c.Restarts), l)
 	}
 	if c.Health != "" {
-		f.gauge("skep_container_healthy", "Whether the container's health check passes.", is(c.Health == container.Healthy), l)
+		f.gauge("skep_container_healthy", "1 if the health check passes. Reported only if the container has a health check.", is(c.Health == container.Healthy), l)
 	}
 	if !c.Measured {
 		return
 	}
-	f.counter("skep_container_cpu_seconds_total", "Processor time that the container used.", c.CPU.Seconds(), l)
+	f.counter("skep_container_cpu_seconds_total", "CPU time that the container has used.", c.CPU.Seconds(), l)
 	if c.CPULimited {
-		f.counter("skep_container_cpu_throttled_seconds_total", "Time that the container waited because of its CPU limit.", c.Throttled.Seconds(), l)
+		f.counter("skep_container_cpu_throttled_seconds_total", "Time that the container has spent throttled. Reported only if it has a CPU limit.",
+			c.Throttled.Seconds(), l)
 	}
-	f.gauge("skep_container_memory_bytes", "Memory in use without inactive file cache, as in docker stats.", float64(c.Memory), l)
+	f.gauge("skep_container_memory_bytes", "Memory in use without inactive file cache, as in `docker stats`.", float64(c.Memory), l)
 	if c.MemoryLimit > 0 {
-		f.gauge("skep_container_memory_limit_bytes", "The container's memory limit, if it has one.", float64(c.MemoryLimit), l)
+		f.gauge("skep_container_memory_limit_bytes", "The container's memory limit. Reported only if it has one.", float64(c.MemoryLimit), l)
 	}
-	if c.Network != nil {
-		f.traffic("skep_container_network", c.Network, l)
+	if n := c.Network; n != nil {
+		const scope = " on all of the container's networks. Not reported if it uses the host's network or another container's."
+		f.counter("skep_container_network_receive_bytes_total", "Bytes received"+scope, float64(n.RxBytes), l)
+		f.counter("skep_container_network_transmit_bytes_total", "Bytes sent"+scope, float64(n.TxBytes), l)
+		f.counter("skep_container_network_dropped_packets_total", "Packets that were dropped or had errors"+scope, lostPackets(n), l)
 	}
 }

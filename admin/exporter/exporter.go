@@ -8,7 +8,8 @@
 // once. No label holds the ID of a task or a container: a task that replaces another
 // continues its series.
 //
-// docs/metrics.md lists every metric, and a test compares it with the code.
+// The tables in docs/metrics.md are generated from a scrape, so a metric's help text is also its
+// description in the manual.
 package exporter
 
 import (
@@ -49,7 +50,7 @@ func Route(take func(context.Context) (Sample, error), rec *Recorder, logger *sl
 			logger.WarnContext(r.Context(), "could not read all metrics", "err", err)
 		}
 		var f families
-		f.gauge("skep_scrape_complete", "Whether all sources of metrics could be read.", is(err == nil), nil)
+		f.gauge("skep_scrape_complete", "0 if the node could not read some of the values. Its log says which.", is(err == nil), nil)
 		f.node(s)
 		f.host(s.Host)
 		f.containers(s.Containers)

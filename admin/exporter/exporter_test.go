@@ -5,17 +5,12 @@ import (
 	"crypto/x509"
 	"errors"
 	"log/slog"
-	"maps"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
@@ -113,27 +108,6 @@ func TestMetrics_ShowTheSample(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s: got %s, want %s", c.prefix, got, c.want)
-		}
-	}
-}
-
-func TestDocs_NameExactlyTheMetrics(t *testing.T) {
-	names := func(text string) []string {
-		all := map[string]bool{}
-		for _, m := range regexp.MustCompile(`\b(skep_[a-z_]+?)(?:_bucket|_sum|_count)?\b`).FindAllStringSubmatch(text, -1) {
-			all[m[1]] = true
-		}
-		return slices.Sorted(maps.Keys(all))
-	}
-	pages := ""
-	for _, page := range []string{"metrics.md", "monitor.md"} {
-		text, err := os.ReadFile("../../docs/" + page)
-		if err != nil {
-			t.Fatal(err)
-		}
-		pages += string(text)
-		if diff := cmp.Diff(names(scrape(leader(), nil)), names(pages)); diff != "" {
-			t.Errorf("%s (-served +documented):\n%s", page, diff)
 		}
 	}
 }

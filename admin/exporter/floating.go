@@ -6,6 +6,6 @@ func (f *families) floating(addresses []problems.Floating) {
 	for _, a := range addresses {
 		l := labels("address", a.Address)
 		f.gauge("skep_swarm_address_held", "Whether a floating address has a holder that is not down.", is(a.Holder != ""), l)
-		f.counter("skep_swarm_address_moves_total", "Changes of a floating address's holder.", float64(a.Epoch), l)
+		f.counter("skep_swarm_address_moves_total", "How often the holder of a floating address has changed.", float64(a.Epoch), l)
 	}
 }

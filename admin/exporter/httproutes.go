@@ -20,14 +20,15 @@ func (f *families) proxy(t api.HTTPTraffic) {
 	for _, service := range slices.Sorted(maps.Keys(t.Total)) {
 		for class, n := range t.Total[service] {
 			l := labels("service", service, "code", fmt.Sprintf("%dxx", class+1))
-			f.counter("skep_http_requests_total", "Requests that the proxy has answered.", float64(n), l)
+			f.counter("skep_http_requests_total", "Requests that this node's proxy has answered, by `code`, from `1xx` to `5xx`. Requests without a route have no `service`.",
+				float64(n), l)
 		}
 	}
 	for _, r := range t.Routes {
-		f.add("skep_http_response_seconds", "Time until a task's response began.", dto.MetricType_HISTOGRAM,
+		f.add("skep_http_response_seconds", "The time until a task's response began. The route of `skep.http.host` has no name.", dto.MetricType_HISTOGRAM,
 			&dto.Metric{Label: labels("service", r.Service, "route", r.Name), Histogram: histogramOf(r.Total)})
 	}
-	f.counter("skep_http_unlogged_total", "Requests that the access log lacks.", float64(t.Unlogged), nil)
+	f.counter("skep_http_unlogged_total", "Requests that the access log lacks, because the node's process was away for too long.", float64(t.Unlogged), nil)
 	for _, reason := range slices.Sorted(maps.Keys(t.Refused)) {
 		f.counter("skep_http_refused_total", "Connections, requests and datagrams that the proxy has refused.", float64(t.Refused[reason]), labels("reason", reason))
 	}
@@ -53,6 +54,6 @@ func (f *families) siteCertificates(status *api.HTTPStatus) {
 		if !c.NotAfter.IsZero() {
 			expiry = float64(c.NotAfter.Unix())
 		}
-		f.gauge("skep_http_certificate_expiry_timestamp_seconds", "When the certificate of a host expires; 0 if it has none.", expiry, labels("host", c.Host))
+		f.gauge("skep_http_certificate_expiry_timestamp_seconds", "When the certificate of a `host` expires, or 0 if it has none.", expiry, labels("host", c.Host))
 	}
 }

@@ -24,28 +24,33 @@ type Conntrack struct{ Entries, Limit, Dropped uint64 }
 
 func (f *families) networks(n Networks, health *object.NetworkHealth) {
 	for _, o := range n.Overlays {
-		f.traffic("skep_overlay", &o.Traffic, labels("network", o.ID, "network_name", o.Name))
+		f.overlay(&o.Traffic, labels("network", o.ID, "network_name", o.Name))
 	}
 	if c := n.Node; c != nil {
-		f.gauge("skep_node_connections", "Connections that the node's kernel tracks.", float64(c.Entries), nil)
-		f.gauge("skep_node_connections_limit", "The most connections that the kernel tracks: nf_conntrack_max.", float64(c.Limit), nil)
+		f.gauge("skep_node_connections", "Connections that the kernel tracks for the whole machine.", float64(c.Entries), nil)
+		f.gauge("skep_node_connections_limit", "The most connections that the kernel tracks: `nf_conntrack_max`.", float64(c.Limit), nil)
 		f.counter("skep_node_dropped_connections_total", "Connections that the node's kernel could not track.", float64(c.Dropped), nil)
 	}
 	if c := n.Mesh; c != nil {
-		f.gauge("skep_mesh_connections", "Connections in this node's routing mesh, with those that closed lately.", float64(c.Entries), nil)
+		f.gauge("skep_mesh_connections", "Connections in this node's routing mesh. Closed connections are counted for up to two minutes.", float64(c.Entries), nil)
 		f.counter("skep_mesh_dropped_connections_total", "Connections that the routing mesh could not track.", float64(c.Dropped), nil)
 	}
 	if health != nil {
 		f.gauge("skep_mesh_port_conflicts", "Published ports that this node cannot serve or reserve.", float64(len(health.Conflicts)), nil)
 		f.gauge("skep_overlay_missing_networks", "Networks that this node needs and could not set up.", float64(len(health.Missing)), nil)
-		f.counter("skep_network_repairs_total", "Devices, rules and entries that were found changed and set again.", float64(health.Repaired), nil)
+		f.counter("skep_network_repairs_total", "Devices, rules and entries of swarm networks that the node found changed and restored.",
+			float64(health.Repaired), nil)
 	}
 }
 
-// traffic adds the counters of network devices.
-func (f *families) traffic(prefix string, s *container.NetworkStats, l labelSet) {
-	f.counter(prefix+"_receive_bytes_total", "Bytes received.", float64(s.RxBytes), l)
-	f.counter(prefix+"_transmit_bytes_total", "Bytes sent.", float64(s.TxBytes), l)
-	f.counter(prefix+"_dropped_packets_total", "Packets that were dropped or had errors, in both directions.",
-		float64(s.RxDropped+s.TxDropped+s.RxErrors+s.TxErrors), l)
+func (f *families) overlay(s *container.NetworkStats, l labelSet) {
+	f.counter("skep_overlay_receive_bytes_total", "Bytes received from other nodes.", float64(s.RxBytes), l)
+	f.counter("skep_overlay_transmit_bytes_total", "Bytes sent to other nodes.", float64(s.TxBytes), l)
+	f.counter("skep_overlay_dropped_packets_total", "Packets to and from other nodes that were dropped or had errors. "+
+		"They include broadcasts and multicasts, which overlay networks do not carry.", lostPackets(s), l)
+}
+
+// lostPackets counts the packets that were dropped or had errors, in both directions.
+func lostPackets(s *container.NetworkStats) float64 {
+	return float64(s.RxDropped + s.TxDropped + s.RxErrors + s.TxErrors)
 }

@@ -42,23 +42,23 @@ func (f *families) host(h *Host) {
 	if h == nil {
 		return
 	}
-	f.gauge("skep_node_cpus", "Processors of the machine.", float64(h.CPUs), nil)
+	f.gauge("skep_node_cpus", "The number of CPUs.", float64(h.CPUs), nil)
 	cpu := func(mode string, seconds float64) {
-		f.counter("skep_node_cpu_seconds_total", "Time of all processors, by mode.", seconds, labels("mode", mode))
+		f.counter("skep_node_cpu_seconds_total", "The time of all CPUs, by `mode`.", seconds, labels("mode", mode))
 	}
 	cpu("user", h.CPU.User+h.CPU.Nice)
 	cpu("system", h.CPU.System+h.CPU.IRQ+h.CPU.SoftIRQ)
 	cpu("iowait", h.CPU.Iowait)
 	cpu("steal", h.CPU.Steal)
 	cpu("idle", h.CPU.Idle)
-	f.gauge("skep_node_memory_bytes", "Memory of the machine.", float64(h.Memory), nil)
-	f.gauge("skep_node_memory_available_bytes", "Memory that programs can still get.", float64(h.MemoryAvailable), nil)
+	f.gauge("skep_node_memory_bytes", "The machine's total memory.", float64(h.Memory), nil)
+	f.gauge("skep_node_memory_available_bytes", "The machine's available memory.", float64(h.MemoryAvailable), nil)
 }
 
 func (f *families) node(s Sample) {
 	info := s.Facts.Info
 	f.gauge("skep_node_info", "Always 1.", 1, labels("hostname", s.Hostname, "node", info.NodeID, "version", s.Version))
-	byState(f, "skep_node_state", "1 for the node's state in its swarm, as in docker info.", map[swarm.LocalNodeState]int{info.LocalNodeState: 1},
+	byState(f, "skep_node_state", "1 for the node's current `state`: inactive, pending, active, error or locked.", map[swarm.LocalNodeState]int{info.LocalNodeState: 1},
 		swarm.LocalNodeStateInactive, swarm.LocalNodeStatePending, swarm.LocalNodeStateActive, swarm.LocalNodeStateError, swarm.LocalNodeStateLocked)
 	f.problems(s.Facts)
 	for _, d := range s.Facts.Machine.Disks {
@@ -74,24 +74,25 @@ func (f *families) node(s Sample) {
 func (f *families) problems(facts problems.Facts) {
 	withAccepted := problems.All(facts)
 	all, byNode := problems.Open(withAccepted), map[string]int{}
-	f.gauge("skep_accepted_problems", "Problems that a user has accepted, and that the other metrics of problems leave out.", float64(len(withAccepted)-len(all)), nil)
-	f.gauge("skep_node_problems", "Problems that skep status shows on this node.", float64(len(all)), nil)
+	f.gauge("skep_accepted_problems", "The number of accepted problems. The other metrics of problems leave them out.", float64(len(withAccepted)-len(all)), nil)
+	f.gauge("skep_node_problems", "The number of problems that `skep status` shows on this node.", float64(len(all)), nil)
 	for _, p := range all {
 		byNode[p.Node]++
 	}
 	f.kinds(all)
 	for _, n := range facts.Nodes {
 		name := n.Description.Hostname
-		f.gauge("skep_swarm_node_problems", "Problems of a node that skep status shows on this manager.",
+		f.gauge("skep_swarm_node_problems", "The number of problems that `skep status` shows on this manager for each node.",
 			float64(byNode[cmp.Or(name, n.ID)]), labels("hostname", name, "node", n.ID))
 	}
 }
 
 func (f *families) disk(d problems.Disk) {
 	for _, failure := range []problems.DiskFailure{problems.FailureGone, problems.FailureReadOnly, problems.FailureIO, problems.FailureHangs} {
-		f.gauge("skep_disk_failed", "1 if a file system with data of the node has failed in this way.", is(d.Failure == failure), labels("failure", string(failure), "path", d.Path))
+		f.gauge("skep_disk_failed", "1 if the file system at `path` has failed. `failure` is `gone`, `read-only`, `io-error` or `hangs`.",
+			is(d.Failure == failure), labels("failure", string(failure), "path", d.Path))
 	}
-	f.gauge("skep_disk_errors", "Errors that a file system has recorded since it was last checked.", float64(d.Errors), labels("path", d.Path))
+	f.gauge("skep_disk_errors", "Errors that the ext4 file system at `path` has recorded since it was last checked.", float64(d.Errors), labels("path", d.Path))
 	if d.Size == 0 {
 		return
 	}
@@ -99,10 +100,12 @@ func (f *families) disk(d problems.Disk) {
 	if !d.Main {
 		l = labels("path", d.Path)
 	}
-	f.gauge("skep_disk_size_bytes", "Size of a file system with data of the node.", float64(d.Size), l)
-	f.gauge("skep_disk_available_bytes", "Free space of a file system with data of the node.", float64(d.Free), l)
-	f.gauge("skep_disk_inodes", "Inodes of a file system with data of the node.", float64(d.Files), l)
-	f.gauge("skep_disk_available_inodes", "Free inodes of a file system with data of the node.", float64(d.FreeFiles), l)
+	f.gauge("skep_disk_size_bytes", "The size of a file system that holds data of the node. The one with the data directory has no `path`.", float64(d.Size), l)
+	f.gauge("skep_disk_available_bytes", "Free space on a file system that holds data of the node. The one with the data directory has no `path`.",
+		float64(d.Free), l)
+	f.gauge("skep_disk_inodes", "Inodes on a file system that holds data of the node. The one with the data directory has no `path`.", float64(d.Files), l)
+	f.gauge("skep_disk_available_inodes", "Free inodes on a file system that holds data of the node. The one with the data directory has no `path`.",
+		float64(d.FreeFiles), l)
 }
 
 func (f *families) certificate(name string, c *x509.Certificate) {
@@ -110,6 +113,6 @@ func (f *families) certificate(name string, c *x509.Certificate) {
 		return
 	}
 	l := labels("certificate", name)
-	f.gauge("skep_certificate_start_timestamp_seconds", "When the certificate became valid.", float64(c.NotBefore.Unix()), l)
-	f.gauge("skep_certificate_expiry_timestamp_seconds", "When the certificate ends.", float64(c.NotAfter.Unix()), l)
+	f.gauge("skep_certificate_start_timestamp_seconds", "When a `certificate` became valid: node and, on managers, root.", float64(c.NotBefore.Unix()), l)
+	f.gauge("skep_certificate_expiry_timestamp_seconds", "When a `certificate` expires: node and, on managers, root.", float64(c.NotAfter.Unix()), l)
 }

@@ -9,9 +9,10 @@ func (f *families) stateBackups(targets []backup.TargetStatus) {
 		}
 		l := labels("target", b.Target)
 		if b.Last != nil {
-			f.gauge("skep_swarm_backup_timestamp_seconds", "The instant that the last backup of the swarm's state shows.", float64(b.Last.Taken.Unix()), l)
+			f.gauge("skep_swarm_backup_timestamp_seconds", "When the swarm's state was last backed up to a `target`.", float64(b.Last.Taken.Unix()), l)
 		}
-		f.gauge("skep_swarm_backup_failed", "Whether the last attempt failed, or the target's secret is missing.", is(b.Error != "" || b.Missing), l)
+		f.gauge("skep_swarm_backup_failed", "Whether the last attempt to back up the swarm's state failed, or the target's secret is missing.",
+			is(b.Error != "" || b.Missing), l)
 		f.gauge("skep_swarm_backup_overdue", "Whether a backup is more than an hour late.", is(b.Overdue), l)
 	}
 }

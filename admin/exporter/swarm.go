@@ -29,7 +29,7 @@ func (f *families) membership(s Sample, rec *Recorder) {
 		return
 	}
 	f.gauge("skep_session_connected", "Whether the node has a session with the leader.", is(m.Connected), nil)
-	f.counter("skep_sessions_total", "Sessions that the node has begun.", float64(m.Sessions), nil)
+	f.counter("skep_sessions_total", "Sessions with the leader that the node has started.", float64(m.Sessions), nil)
 	if m.Raft == nil {
 		return
 	}
@@ -37,7 +37,7 @@ func (f *families) membership(s Sample, rec *Recorder) {
 	if !m.Raft.Leading {
 		return
 	}
-	f.gauge("skep_swarm_sessions", "Nodes that have a session with the leader.", float64(m.OpenSessions), nil)
+	f.gauge("skep_swarm_sessions", "The number of nodes that have a session with the leader.", float64(m.OpenSessions), nil)
 	f.stateBackups(s.Facts.StateBackups)
 	f.siteCertificates(s.Facts.HTTP)
 	f.nodes(s.Facts.Nodes, m.Raft.Lag)
@@ -54,10 +54,10 @@ func (f *families) membership(s Sample, rec *Recorder) {
 }
 
 func (f *families) raft(r *replica.Stats) {
-	f.gauge("skep_raft_leader", "Whether this manager leads.", is(r.Leading), nil)
-	f.gauge("skep_raft_has_leader", "Whether this manager knows a leader.", is(r.HasLeader), nil)
-	f.gauge("skep_raft_term", "The Raft term. It grows with each election.", float64(r.Term), nil)
-	f.gauge("skep_raft_voters", "Managers that have a vote.", float64(r.Voters), nil)
+	f.gauge("skep_raft_leader", "Whether this manager is the leader.", is(r.Leading), nil)
+	f.gauge("skep_raft_has_leader", "Whether this manager knows of a leader.", is(r.HasLeader), nil)
+	f.gauge("skep_raft_term", "The Raft term, which increases with each election.", float64(r.Term), nil)
+	f.gauge("skep_raft_voters", "The number of voting managers.", float64(r.Voters), nil)
 	f.gauge("skep_raft_commit_index", "The last entry that this manager knows to be committed.", float64(r.Committed), nil)
 	f.gauge("skep_raft_applied_index", "The last entry that this manager has applied.", float64(r.Applied), nil)
 }
@@ -65,13 +65,15 @@ func (f *families) raft(r *replica.Stats) {
 func (f *families) nodes(all []swarm.Node, lag map[string]uint64) {
 	for _, n := range all {
 		l := labels("hostname", n.Description.Hostname, "node", n.ID)
-		f.gauge("skep_swarm_node_ready", "Whether a node is ready.", is(n.Status.State == swarm.NodeStateReady), l)
-		f.gauge("skep_swarm_node_active", "Whether a node is neither drained nor paused.", is(n.Spec.Availability == swarm.NodeAvailabilityActive), l)
+		f.gauge("skep_swarm_node_ready", "Whether a node is ready, as in `docker node ls`.", is(n.Status.State == swarm.NodeStateReady), l)
+		f.gauge("skep_swarm_node_active", "Whether a node is neither drained nor paused, as in `docker node ls`.",
+			is(n.Spec.Availability == swarm.NodeAvailabilityActive), l)
 		if m := n.ManagerStatus; m != nil {
-			f.gauge("skep_swarm_manager_reachable", "Whether the leader reaches a manager.", is(m.Reachability == swarm.ReachabilityReachable), l)
+			f.gauge("skep_swarm_manager_reachable", "Whether the leader reaches a manager, as in `docker node ls`.",
+				is(m.Reachability == swarm.ReachabilityReachable), l)
 		}
 		if entries, ok := lag[n.ID]; ok {
-			f.gauge("skep_raft_follower_lag_entries", "Entries of the leader's log that a manager lacks.", float64(entries), l)
+			f.gauge("skep_raft_follower_lag_entries", "How many entries a manager is behind the leader.", float64(entries), l)
 		}
 	}
 }
@@ -83,20 +85,20 @@ func (f *families) tasks(s *store.Snapshot, now time.Time) {
 			longest = max(longest, now.Sub(t.CreatedAt))
 		}
 	}
-	byState(f, "skep_swarm_tasks", "Tasks by state, with those that are kept as history.", s.CountStates(),
+	byState(f, "skep_swarm_tasks", "Tasks by `state`, including the task history.", s.CountStates(),
 		swarm.TaskStateNew, swarm.TaskStatePending, swarm.TaskStateAssigned, swarm.TaskStateAccepted, swarm.TaskStatePreparing,
 		swarm.TaskStateReady, swarm.TaskStateStarting, swarm.TaskStateRunning, swarm.TaskStateComplete, swarm.TaskStateShutdown,
 		swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateOrphaned)
-	f.gauge("skep_scheduler_longest_wait_seconds", "Age of the oldest task that waits for a node.", longest.Seconds(), nil)
+	f.gauge("skep_scheduler_longest_wait_seconds", "The age of the oldest pending task.", longest.Seconds(), nil)
 }
 
 func (f *families) service(s *swarm.Service, unknown uint64, rec *Recorder) {
 	l := labels("service", s.Spec.Name, "stack", s.Spec.Labels[stackLabel])
-	f.gauge("skep_service_desired_tasks", "Tasks that the service should run, as in docker service ls.", float64(s.ServiceStatus.DesiredTasks), l)
-	f.gauge("skep_service_running_tasks", "Tasks that the service runs.", float64(s.ServiceStatus.RunningTasks), l)
-	f.gauge("skep_service_unknown_tasks", "Those of the running tasks whose node is not heard.", float64(unknown), l)
+	f.gauge("skep_service_desired_tasks", "Tasks that the service should run, as in `docker service ls`.", float64(s.ServiceStatus.DesiredTasks), l)
+	f.gauge("skep_service_running_tasks", "Tasks that the service runs, as in `docker service ls`.", float64(s.ServiceStatus.RunningTasks), l)
+	f.gauge("skep_service_unknown_tasks", "Running tasks whose node is not responding. These tasks may have ended.", float64(unknown), l)
 	if s.Spec.Mode.ReplicatedJob != nil || s.Spec.Mode.GlobalJob != nil {
-		f.gauge("skep_service_completed_tasks", "Tasks of a job that have completed.", float64(s.ServiceStatus.CompletedTasks), l)
+		f.gauge("skep_service_completed_tasks", "Completed tasks. Reported only for jobs.", float64(s.ServiceStatus.CompletedTasks), l)
 	}
 	f.counter("skep_service_task_failures_total", "Tasks of the service that failed or were rejected.", float64(rec.failuresOf(s.ID)), l)
 	var update swarm.UpdateState
@@ -111,7 +113,7 @@ func (f *families) service(s *swarm.Service, unknown uint64, rec *Recorder) {
 
 func (f *families) schedule(s *swarm.Service, all map[string]object.CronStatus) {
 	if c, ok := all[s.ID]; ok {
-		f.gauge("skep_service_last_success_timestamp_seconds", "When a run of a job with a schedule last succeeded; 0 if none has.",
+		f.gauge("skep_service_last_success_timestamp_seconds", "When a run of a job with a schedule last succeeded, or 0 if none has.",
 			time.Duration(c.Succeeded).Seconds(), labels("service", s.Spec.Name, "stack", s.Spec.Labels[stackLabel]))
 	}
 }

@@ -8,16 +8,16 @@ import (
 
 func (f *families) volume(v *api.Volume, now time.Time) {
 	l := labels("volume", v.Name)
-	f.gauge("skep_volume_size_bytes", "Space that a volume of the swarm took when it was last measured.", float64(v.Size), l)
+	f.gauge("skep_volume_size_bytes", "The size of a volume of the swarm when it was last measured.", float64(v.Size), l)
 	f.gauge("skep_volume_available", "Whether the volume's home can provide its data, or it needs none yet.",
 		is((v.Home == "" || v.HomeUp) && v.Error == "" && v.Rival == ""), l)
 	for _, c := range v.Copies {
 		if c.Standby && !c.Taken.IsZero() {
-			f.gauge("skep_volume_copy_age_seconds", "Age of a whole standby copy.", now.Sub(c.Taken).Seconds(), labels("hostname", c.Node, "volume", v.Name))
+			f.gauge("skep_volume_copy_age_seconds", "The age of each complete standby copy.", now.Sub(c.Taken).Seconds(), labels("hostname", c.Node, "volume", v.Name))
 		}
 	}
 	if v.Failover != nil {
-		f.gauge("skep_volume_failover_ready", "Whether the volume would fail over by itself if its home were lost.", is(v.Failover.NotReady == ""), l)
+		f.gauge("skep_volume_failover_ready", "1 if a volume with `failover: auto` would fail over now, if its home were lost.", is(v.Failover.NotReady == ""), l)
 	}
 	if v.LastFailover != nil {
 		f.gauge("skep_volume_failover_timestamp_seconds", "When the volume last failed over by itself.", float64(v.LastFailover.At.Unix()), l)
@@ -27,13 +27,15 @@ func (f *families) volume(v *api.Volume, now time.Time) {
 		return
 	}
 	if b.Restorable() != nil {
-		f.gauge("skep_volume_backup_timestamp_seconds", "The instant that the volume's last backup shows.", float64(b.Last.Taken.Unix()), l)
+		f.gauge("skep_volume_backup_timestamp_seconds", "The instant that the volume's last backup shows. It is missing until a backup has succeeded.",
+			float64(b.Last.Taken.Unix()), l)
 	}
-	f.gauge("skep_volume_backup_failed", "Whether the last attempt failed, or the target's secret is missing.", is(b.Error != "" || b.Missing), l)
+	f.gauge("skep_volume_backup_failed", "Whether the last attempt to back up the volume failed, or the target's secret is missing.",
+		is(b.Error != "" || b.Missing), l)
 	f.gauge("skep_volume_backup_overdue", "Whether a backup is more than an hour late.", is(b.Overdue), l)
 	f.gauge("skep_volume_backup_emptied", "Whether the last backup is empty, or a fraction of an earlier one.", is(b.Emptied), l)
 	f.gauge("skep_volume_backup_lacks_data", "Whether the last backup probably lacks the service's data.", is(b.Last.HasGap()), l)
-	f.gauge("skep_volume_backup_damaged", "Whether damage was found, and no backup has been whole since.", is(b.Damage != ""), l)
+	f.gauge("skep_volume_backup_damaged", "Whether damage was found in the repository, and no backup has been intact since.", is(b.Damage != ""), l)
 	f.gauge("skep_volume_backup_gone", "Whether the target has lost backups, and nobody has accepted that.", is(b.Gone != nil), l)
 	if b.Proved != nil {
 		f.gauge("skep_volume_backup_proved_timestamp_seconds", "When a backup of the volume last passed a verification.", float64(b.Proved.Proved.Unix()), l)
