@@ -121,7 +121,7 @@ type metric struct {
 func served(s Sample) map[string]*metric {
 	all := map[string]*metric{}
 	label := regexp.MustCompile(`[{,](\w+)="`)
-	for _, family := range strings.Split(scrape(s, nil), "# HELP ") {
+	for family := range strings.SplitSeq(scrape(s, nil), "# HELP ") {
 		head, rest, _ := strings.Cut(family, "\n")
 		name, help, _ := strings.Cut(head, " ")
 		if !strings.HasPrefix(name, "skep_") {
