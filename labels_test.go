@@ -24,18 +24,3 @@ func TestLabels_AreNamedInOneTable(t *testing.T) {
 		}
 	}
 }
-
-func TestLabels_AreInTheManual(t *testing.T) {
-	page := sources(t, ".md")["docs/labels.md"]
-	names := labelName.FindAllStringSubmatch(sources(t, ".go")[labelTable], -1)
-	for _, m := range names {
-		isPrefix := strings.HasSuffix(m[1], ".")
-		listed := strings.Contains(page, "`"+m[1]+"`") || isPrefix && strings.Contains(page, "`"+m[1])
-		if !listed {
-			t.Errorf("docs/labels.md lacks %s", m[1])
-		}
-	}
-	if len(names) < 40 {
-		t.Errorf("found only %d labels", len(names))
-	}
-}

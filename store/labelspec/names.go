@@ -1,117 +1,258 @@
 package labelspec
 
-// This file has the name of every label that Skep reads or sets. docs/labels.md explains them to users.
+// This file has the name of every label that Skep reads or sets. The tables in docs/labels.md are
+// generated from its comments by make reference.
+//
+// The first paragraph of a label's comment is its description for users. Later paragraphs are for
+// developers, except for lines that begin with one of these fields. A field in the comment of a
+// block applies to all of its labels.
+//
+//	On:     the kind of object that has the label
+//	Set by: what sets it, unless the user does
+//	Admin:  whether an option of a container needs the admin role
+//	See:    the page of the manual that explains it
 
 // Prefix begins all of them.
 const Prefix = "skep."
 
-// The labels of a service.
+// The labels that users give a service.
+//
+// On: a service
 const (
 	// PublishAddress limits published ports to addresses.
+	// See: docs/networks.md#publish-a-port-at-one-address
 	PublishAddress = "skep.publish-address"
-	// IngressSource chooses how published ports treat the addresses of clients: [SourcePreserve] or [SourceSNAT].
+	// IngressSource chooses whether tasks see their clients' addresses.
+	// See: docs/networks.md#published-ports
+	//
+	// The value is [SourcePreserve] or [SourceSNAT].
 	IngressSource = "skep.ingress.source"
 	// IngressIPv6 chooses whether published ports answer on IPv6. Without it they do while the proxy is enabled.
+	// See: docs/networks.md#published-ports-on-ipv6
 	IngressIPv6 = "skep.ingress.ipv6"
-	// HTTPPrefix begins the labels of HTTP routes, which package httpspec reads.
+	// HTTPPrefix defines routes of the HTTP proxy, as `skep.http.KEY` or `skep.http.NAME.KEY`.
+	// See: docs/http.md#give-a-service-a-route
+	//
+	// Package httpspec reads them.
 	HTTPPrefix = "skep.http."
-	// Health says what the health check decides.
+	// Health chooses whether an unhealthy container is stopped.
+	// See: docs/services.md#health-that-is-only-reported
 	Health = "skep.health"
 	// Anywhere lists local volumes and directories to which the tasks are not tied: all nodes have
 	// the same files there, or a copy for each is intended.
+	// See: docs/local-volumes.md#data-that-every-node-has
 	Anywhere = "skep.data.anywhere"
-	// Rebalance is "true" on a service that is kept balanced, and "false" on one that is never rebalanced.
+	// Rebalance is `true` if tasks move by themselves to spread evenly, and `false` if they are never rebalanced.
+	// See: docs/placement.md#rebalance
 	Rebalance = "skep.rebalance"
+)
 
-	// After lists the services that start first, and AfterStarted those of them that need not be healthy.
-	After        = "skep.after"
+// The order in which services start.
+//
+// On: a service
+// See: docs/start-order.md
+const (
+	// After lists the services that start first.
+	After = "skep.after"
+	// AfterStarted lists those of the services in `skep.after` that need not be healthy.
 	AfterStarted = "skep.after.started"
 	// PreDeploy is a command that has to succeed before a new version starts.
-	PreDeploy        = "skep.pre-deploy"
+	PreDeploy = "skep.pre-deploy"
+	// PreDeployTimeout limits how long that command may take.
 	PreDeployTimeout = "skep.pre-deploy.timeout"
+)
 
+// The schedule of a job.
+//
+// On: a service
+// See: docs/jobs.md#jobs-on-a-schedule
+const (
 	// Cron is the schedule of a job.
-	Cron        = "skep.cron"
-	CronZone    = "skep.cron.zone"
+	Cron = "skep.cron"
+	// CronZone is the time zone of the schedule.
+	CronZone = "skep.cron.zone"
+	// CronOverlap chooses what happens if a run is due while the previous one has not ended.
 	CronOverlap = "skep.cron.overlap"
-	CronWindow  = "skep.cron.window"
+	// CronWindow limits how late a run may start.
+	CronWindow = "skep.cron.window"
+)
 
-	// Compose marks the services of a file that was read by the Compose Specification. The stack's later
-	// files are read that way too, because by Docker's rules its services would lose volumes.
+// The marks of a service.
+//
+// On: a service
+// Set by: `skep stack deploy`
+const (
+	// Compose marks the services of a stack that is read by the Compose Specification.
+	// See: docs/compose.md#files-that-docker-stack-deploy-accepts
+	//
+	// The stack's later files are read that way too, because by Docker's rules its services would lose volumes.
 	Compose = "skep.compose"
-	// UnconfirmedImage marks a service that was pinned to an image while the registry of its tag could
-	// not be asked. The value is that image, a space and the cause. It is a label so that it works at
+	// SharedWith names the services with which a Compose file lets this one write to volumes.
+	// See: docs/folders.md#who-shares-a-volume
+	//
+	// [Partners] reads it.
+	SharedWith = "skep.shared-with"
+	// UnconfirmedImage marks an image that was chosen while the registry could not be asked for its tag.
+	// On: a service or container
+	// Set by: Skep
+	// See: docs/names.md
+	//
+	// On a service the value is that image, a space and the cause. It is a label so that it works at
 	// every format level, and follows a rollback. On a container the value is the cause alone, which so
 	// outlasts a restart of the node.
 	UnconfirmedImage = "skep.unconfirmed-image"
-	// SharedWith names the services with which a Compose file lets this one write to volumes: see [Partners].
-	SharedWith = "skep.shared-with"
-	// DNSZone has the zone that a job of a DNS provider changes.
+)
+
+// The labels of the jobs that Skep creates.
+//
+// On: a job
+// Set by: Skep
+const (
+	// DNSZone is the zone that the job changes for a certificate.
+	// See: docs/certificates.md
 	DNSZone = "skep.dns.zone"
-	// Run has the service for which a job runs one command, and RunSize the size of its terminal: see [IsRun].
-	Run     = "skep.run"
+	// Run is the service for which the job runs one command.
+	// See: docs/services.md#run-one-command
+	//
+	// [IsRun] recognizes such a job.
+	Run = "skep.run"
+	// RunSize is the size of that command's terminal.
+	// See: docs/services.md#run-one-command
 	RunSize = "skep.run.size"
 )
 
-// The options of a service on a network, given as driver-opt. They give its task an address.
+// The options of a service on a network.
+//
+// On: a service's network, as `driver-opt`
+// See: docs/networks.md#fixed-addresses
 const (
+	// FixedIPv4 is the task's fixed IPv4 address.
 	FixedIPv4 = "skep.ipv4-address"
+	// FixedIPv6 is the task's fixed IPv6 address.
 	FixedIPv6 = "skep.ipv6-address"
 )
 
 // The labels of a service's container that stand for the option of docker run with that name.
+//
+// On: a container
 const (
-	Privileged   = "skep.privileged"
-	Devices      = "skep.devices"
-	GPUs         = "skep.gpus"
-	DeviceRules  = "skep.device-cgroup-rules"
-	ShmSize      = "skep.shm-size"
-	SecurityOpt  = "skep.security-opt"
-	Tmpfs        = "skep.tmpfs"
-	PID          = "skep.pid"
-	UTS          = "skep.uts"
-	IPC          = "skep.ipc"
-	Cgroupns     = "skep.cgroupns"
+	// Privileged is `true` or `false`.
+	// Admin: if `true`
+	Privileged = "skep.privileged"
+	// Devices is a list of `HOST[:CONTAINER[:MODE]]` or of CDI names.
+	// Admin: yes
+	Devices = "skep.devices"
+	// GPUs is `all`, a count or `device=ID,ID`, or a JSON array of such requests.
+	// Admin: yes
+	// See: docs/gpus.md
+	GPUs = "skep.gpus"
+	// DeviceRules is a list of rules, such as `c 188:* rwm`.
+	// Admin: yes
+	DeviceRules = "skep.device-cgroup-rules"
+	// ShmSize is a size such as `64m`, or bytes.
+	// Admin: no
+	ShmSize = "skep.shm-size"
+	// SecurityOpt is a list of options. A seccomp profile is given as text, in a JSON array.
+	// Admin: except for `no-new-privileges`
+	SecurityOpt = "skep.security-opt"
+	// Tmpfs is a list of `PATH[:OPTIONS]`.
+	// Admin: no
+	Tmpfs = "skep.tmpfs"
+	// PID is `host`.
+	// Admin: yes
+	PID = "skep.pid"
+	// UTS is `host`.
+	// Admin: yes
+	UTS = "skep.uts"
+	// IPC is `host`, `private`, `shareable` or `none`.
+	// Admin: if `host`
+	IPC = "skep.ipc"
+	// Cgroupns is `host` or `private`.
+	// Admin: if `host`
+	Cgroupns = "skep.cgroupns"
+	// CgroupParent is the path of a cgroup.
+	// Admin: yes
 	CgroupParent = "skep.cgroup-parent"
-	GroupAdd     = "skep.group-add"
-	Domainname   = "skep.domainname"
-	CPUShares    = "skep.cpu-shares"
-	Cpuset       = "skep.cpuset"
+	// GroupAdd is a list of groups.
+	// Admin: no
+	GroupAdd = "skep.group-add"
+	// Domainname is a domain name.
+	// Admin: no
+	Domainname = "skep.domainname"
+	// CPUShares is a weight from 2 to 262144.
+	// Admin: no
+	CPUShares = "skep.cpu-shares"
+	// Cpuset is a set of CPUs, such as `0-2,4`.
+	// Admin: no
+	Cpuset = "skep.cpuset"
 )
 
 // The other labels of a container.
+//
+// On: a container
 const (
-	// Files lists the targets of the trees of files that travel with the service.
+	// Files lists the paths at which the container has files of the project.
+	// Set by: `skep stack deploy`
+	// See: docs/folders.md#files-that-services-read
+	//
+	// They are the targets of the trees of files that travel with the service.
 	Files = "skep.files"
-	// Versions lists the version of the folder that each volume is to have, unless a task has written to it.
+	// Versions lists the version of the folder that each volume gets, unless a task has written to it.
+	// Set by: `skep stack deploy`
+	// See: docs/folders.md#folders-that-services-write
 	Versions = "skep.folder-versions"
-	// JobInputs is a sum of the project's files that a job mounts from its node, so that it runs again when they change.
+	// JobInputs is a sum of the project's files that a job mounts from its node. The job runs again when they change.
+	// Set by: `skep stack deploy`
 	JobInputs = "skep.job-inputs"
-	// GenericResources lists the named resources that the container has: kind=name,kind=name.
+	// GenericResources lists the named resources that a task has received, as `kind=name,kind=name`.
+	// Set by: Skep
+	// See: docs/placement.md#generic-resources-and-devices
 	GenericResources = "skep.generic-resources"
-	// BuildStep is on a container that runs a step of a build.
+	// BuildStep marks a container that runs a step of a build.
+	// Set by: Skep
 	BuildStep = "skep.build"
 )
 
 // The labels of a node.
+//
+// On: a node
 const (
-	// Maintenance marks a node that has no tasks because it restarts. Its value is the availability
-	// that the node gets back afterwards.
+	// Maintenance marks a node that has no tasks because it restarts. Tasks with data wait for it.
+	// See: docs/operate.md#reboot-a-node
+	//
+	// Its value is the availability that the node gets back afterwards.
 	Maintenance = "skep.maintenance"
-	// HomePrefix begins the labels that show where the data of removed services lies: see object.Home.
+	// HomePrefix records that the node has the local volumes of a removed service, as `skep.home.SERVICE.SLOT`.
+	// Set by: Skep
+	// See: docs/local-volumes.md#after-you-remove-a-service
+	//
+	// The details are at object.Home.
 	HomePrefix = "skep.home."
-	// LeftBehindPrefix begins the labels with which a user gives up a slot's volumes on the node.
+	// LeftBehindPrefix gives up the local volumes that a task has left on the node, as
+	// `skep.left-behind.SERVICE.SLOT`. It deletes no data.
+	// See: docs/local-volumes.md#after-a-task-has-moved
 	LeftBehindPrefix = "skep.left-behind."
-	// MissingPrefix begins the labels that a restore of the swarm sets. The rest is the name of a local
-	// volume that the node had, and that the new machine lacks.
+	// MissingPrefix names a local volume that the node had, and that a restore of the swarm did not bring back.
+	// Set by: Skep
+	// See: docs/local-volumes.md#after-a-restore-of-the-swarm
 	MissingPrefix = "skep.missing."
-	// Format is the engine label in which a node reports its format level. It cannot be a field,
-	// because managers that predate levels have to store it, too. Each session replaces a node's
-	// description, so the label disappears when the node returns to such a version.
+)
+
+// The engine labels of a node.
+//
+// On: a node's engine
+// Set by: Skep
+const (
+	// Format is the node's format level.
+	//
+	// It cannot be a field, because managers that predate levels have to store it, too. Each session
+	// replaces a node's description, so the label disappears when the node returns to such a version.
 	Format = "skep.format"
-	// FailedDisk is the engine label of a node with a disk that has failed. Its value says which and how.
+	// FailedDisk says which disk has failed, and how.
+	// See: docs/recover.md#failed-disk
 	FailedDisk = "skep.failed-disk"
-	// FailedVolumes has the names of the volumes on such disks, with spaces between them, or [AllVolumes].
+	// FailedVolumes lists the volumes on such disks, with spaces between them, or is `*` for all.
+	// See: docs/recover.md#failed-disk
 	FailedVolumes = "skep.failed-disk.volumes"
 )
 
@@ -119,38 +260,81 @@ const (
 const AllVolumes = "*"
 
 // The labels of a secret or config.
+//
+// On: a secret or config
 const (
-	// Rotate refuses other data for a name if it is false.
+	// Rotate refuses changed data if it is `false`.
+	// See: docs/secrets.md
 	Rotate = "skep.rotate"
-	// Former has the name that a former version had.
+	// Former marks the data from before a change, and has the name that it had then.
+	// Set by: Skep
+	// See: docs/secrets.md#rotate-a-secret-or-change-a-config
 	Former = "skep.former-version-of"
-	// FilesSum is on the last part of a tree of files. It is the same for the same files in another user's checkout.
+	// FilesSum identifies the files of a project that the secret holds.
+	// On: a secret
+	// Set by: `skep stack deploy`
+	//
+	// It is on the last part of a tree of files. It is the same for the same files in another user's checkout.
 	FilesSum = "skep.files.sum"
-	// FilesAsked is "true" on that part if the Compose file has asked for read-only files.
+	// FilesAsked is `true` if the Compose file has made those files read-only.
+	// On: a secret
+	// Set by: `skep stack deploy`
+	//
+	// It is on the same part as [FilesSum].
 	FilesAsked = "skep.files.asked"
-	// AdminOnly marks what only an admin may use or change: see package custody.
+	// AdminOnly marks what only an admin may use or change.
+	// Set by: Skep
+	// See: docs/security.md
+	//
+	// Package custody has the rules.
 	AdminOnly = "skep.admin-only"
-	// AdminOnlyKnown marks a secret whose data somebody below admin has written, or given to a service.
+	// AdminOnlyKnown marks data that an operator may know, because somebody below admin has written
+	// it, or given it to a service.
+	// Set by: Skep
+	// See: docs/security.md
 	AdminOnlyKnown = "skep.admin-only.known"
 )
 
 // The labels of a volume.
+//
+// On: a volume
 const (
-	// Local keeps a new volume of a stack local if it is "true".
+	// Local keeps a new volume local if it is `true`.
+	// On: a volume of a stack
+	// See: docs/compose.md
 	Local = "skep.local"
-	// Folder and File mark a volume that stands for a folder or a file of a project. The value is its key.
+	// Folder marks a volume that stands for a folder of a project.
+	// Set by: `skep stack deploy`
+	// See: docs/folders.md#folders-that-services-write
+	//
+	// The value is its key.
 	Folder = "skep.folder"
-	File   = "skep.file"
-	// Fill is on a volume of the swarm until a client has given it its first files. No task starts
-	// with the volume meanwhile.
+	// File marks a volume that stands for a file of a project.
+	// Set by: `skep stack deploy`
+	// See: docs/folders.md#folders-that-services-write
+	//
+	// The value is its key.
+	File = "skep.file"
+	// Fill marks a volume that still waits for its first files. No task starts with it meanwhile.
+	// Set by: `skep stack deploy`
 	Fill = "skep.fill"
-	// From is on a volume whose first files are those of a node. The value is the node's ID, a colon and the path.
+	// From marks a volume whose first files came from a node. The value is the node's ID, a colon and the path.
+	// Set by: `skep stack deploy`
 	From = "skep.from"
-	// SharedByUser is "true" on a volume of a stack whose option shared a user has set. Deployments leave it alone.
+	// SharedByUser is `true` if a user has set the volume's option `shared`. Deployments then leave that option alone.
+	// Set by: `skep volume update`
 	SharedByUser = "skep.shared-by-user"
-	// Scratch marks the space in which a backup is tried. It has the name of the volume that it stands for.
+	// Scratch marks the space in which a backup is verified. The value is the name of the backup's volume.
+	// Set by: Skep
+	// See: docs/backups.md
 	Scratch = "skep.scratch"
 )
 
-// Reserved is the label of a network that lists addresses which only [FixedIPv4] and [FixedIPv6] can take.
-const Reserved = "skep.reserved-addresses"
+// The labels of a network.
+//
+// On: a network
+const (
+	// Reserved lists addresses that only `skep.ipv4-address` and `skep.ipv6-address` can take.
+	// See: docs/networks.md#fixed-addresses
+	Reserved = "skep.reserved-addresses"
+)
