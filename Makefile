@@ -5,7 +5,7 @@ export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL SHORT WITH KERNEL
 # With one set of flags all targets share what is compiled. The programs are linked without DWARF anyway.
 export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
 
-.PHONY: help ci nightly build clients image packages install demo check test test-nodes test-race test-image test-clients test-volumes test-sites test-migrate test-projects test-upgrades test-declarative test-tools walk walk-sim compare soak chaos bench lint fuzz
+.PHONY: help ci nightly build clients image packages install demo check test test-nodes test-race test-image test-clients test-volumes test-sites test-migrate test-projects test-upgrades test-declarative test-tools walk walk-sim compare soak chaos bench reference lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
 	packaging/scripts/build
@@ -96,6 +96,9 @@ chaos: build ## ROUNDS (20) of faults on real nodes, and a lock of ten minutes: 
 
 bench: build ## the numbers, beside their peers
 	.ci/bench
+
+reference: ## writes the generated parts of docs/commands.md, docs/labels.md and docs/metrics.md
+	go test -tags "$$(cat packaging/scripts/tags)" ./admin/cli ./admin/exporter ./store/labelspec -run '^TestReference_IsCurrent$$' -update
 
 lint: ## the linters of .golangci.yml, pinned; shellcheck, ESLint and tsc
 	go tool -modfile=.ci/tools.mod golangci-lint run --build-tags "$$(cat packaging/scripts/tags)"
