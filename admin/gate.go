@@ -108,8 +108,8 @@ func (b gatedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	b.gate.mu.Lock()
 	defer b.gate.mu.Unlock()
-	if refused := b.gate.refusal(b.chains); n > 0 && refused != nil {
-		return 0, refused
+	if err := b.gate.refusal(b.chains); n > 0 && err != nil {
+		return 0, err
 	}
 	return n, err
 }

@@ -29,8 +29,8 @@ func (n *node) Check(ctx context.Context, from, to *config.Config) error {
 	if n.unlocked.Load() {
 		m.Addresses = func(s config.Swarm) error { return n.membership.CheckFile(ctx, s) }
 	}
-	_, limits := apply.ContainerDefaults(to)
-	return errors.Join(checkCaller(admin.Caller(ctx), to), limits, apply.CheckFiles(to), apply.CheckLaterFiles(from, to, n.Fresh), m.Check(ctx, from, to))
+	_, limitsErr := apply.ContainerDefaults(to)
+	return errors.Join(checkCaller(admin.Caller(ctx), to), limitsErr, apply.CheckFiles(to), apply.CheckLaterFiles(from, to, n.Fresh), m.Check(ctx, from, to))
 }
 
 // checkCaller refuses a change that its author could not confirm.
@@ -71,14 +71,14 @@ func (n *node) Configure(ctx context.Context, c *config.Config) error {
 	n.host.SetLabels(c.Swarm.Labels)
 	n.access.SetFile(ctx, c.Admin)
 	failed := []error{n.front.SetCertificates(ctx, c.Admin, n.hosts(), n.ownCertificate), hostos.Configure(ctx, c), modules.Load(c.Modules...)}
-	sysctls := n.setSysctls(c.Sysctls)
+	sysctlsErr := n.setSysctls(c.Sysctls)
 	if n.unlocked.Load() { // before that the kernel may lack the modules that have the settings
-		hosts, registries := apply.RegistryHosts(c.Registries)
-		policy, keys := apply.TrustPolicy(c.Images.Trust)
+		hosts, registriesErr := apply.RegistryHosts(c.Registries)
+		policy, keysErr := apply.TrustPolicy(c.Images.Trust)
 		n.transfers.Configure(hosts, policy)
 		n.membership.Refresh()
 		n.unlockKey.Update()
-		failed = append(failed, sysctls, registries, keys)
+		failed = append(failed, sysctlsErr, registriesErr, keysErr)
 	}
 	err := errors.Join(failed...)
 	n.flaws.Note(ctx, "configuration", err)

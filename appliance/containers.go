@@ -48,8 +48,8 @@ func (n *node) installEarly(ctx context.Context) error {
 
 func (n *node) openContainers(ctx context.Context) (err error) {
 	n.standalone = newAttachmentClient(attachmentConfig{Managers: n.membership, Logger: n.logger.With("part", "standalone")})
-	defaults, unmet := apply.ContainerDefaults(n.cfg)
-	n.flaws.Note(ctx, "containers.ulimits", unmet)
+	defaults, defaultsErr := apply.ContainerDefaults(n.cfg)
+	n.flaws.Note(ctx, "containers.ulimits", defaultsErr)
 	n.keptLogs = logs.NewKept(n.dir.Join("task-logs"), n.logger.With("part", "logs"))
 	n.containers, err = containers.Open(ctx, containers.Config{
 		Dir:                   n.dir.Join("containers"),

@@ -64,22 +64,22 @@ func (f *front) Listen(ctx context.Context) error {
 	for gid, name := range f.Config.Groups {
 		c.Groups[gid], _ = admin.ParseRole(name) // the node file has valid ones only
 	}
-	var failed error
+	var listenErr error
 	for _, l := range f.Config.Listen {
 		c.Endpoints = []admin.Endpoint{{Network: l.Network, Address: l.Address}}
 		opened, err := admin.Listen(ctx, c)
-		if failed = errors.Join(failed, err); err == nil {
+		if listenErr = errors.Join(listenErr, err); err == nil {
 			f.listeners, f.listening = append(f.listeners, opened...), append(f.listening, l)
 		}
 	}
 	if f.listeners == nil {
-		return failed
+		return listenErr
 	}
 	var err error
-	if f.poolListeners, err = f.listenForPool(ctx, c); failed == nil {
-		failed = err
+	if f.poolListeners, err = f.listenForPool(ctx, c); listenErr == nil {
+		listenErr = err
 	}
-	f.Flaws.Note(ctx, "admin.listen", failed)
+	f.Flaws.Note(ctx, "admin.listen", listenErr)
 	return nil
 }
 

@@ -12,8 +12,8 @@ import (
 func (p *netStack) Sample(ctx context.Context) (s exporter.Networks, err error) {
 	err = readConntrack(&s.Node)
 	for _, n := range p.Plane.SwarmNetworks() {
-		traffic, failed := p.overlay.Traffic(ctx, n.ID)
-		if err = errors.Join(err, failed); traffic != nil {
+		traffic, trafficErr := p.overlay.Traffic(ctx, n.ID)
+		if err = errors.Join(err, trafficErr); traffic != nil {
 			s.Overlays = append(s.Overlays, exporter.Overlay{ID: n.ID, Name: n.Name, Traffic: *traffic})
 		}
 		if path, ok := p.overlay.Namespace(n.ID); ok && n.Ingress {

@@ -330,8 +330,8 @@ func (n *node) openAudit(name string, seal admin.Sealer) (*admin.Audit, error) {
 		return a, err
 	}
 	aside := fmt.Sprintf("%s.damaged-%d", dir, time.Now().Unix())
-	if moved := os.Rename(dir, aside); moved != nil {
-		return nil, errors.Join(err, moved)
+	if renameErr := os.Rename(dir, aside); renameErr != nil {
+		return nil, errors.Join(err, renameErr)
 	}
 	n.logger.Warn("started a new audit log", "damaged", dir, "err", err, "kept", aside)
 	return admin.OpenAudit(dir, seal)

@@ -35,12 +35,12 @@ func remountSockets(ctx context.Context, all remountable, api config.Admin, logg
 			if m.Type != mount.TypeBind || !listensOn(api, m.Source) {
 				continue
 			}
-			in, failed := all.Inspect(ctx, c.ID, false)
-			if failed == nil && in.State.Pid != 0 {
-				failed = remountSocket(in.State.Pid, m)
+			in, err := all.Inspect(ctx, c.ID, false)
+			if err == nil && in.State.Pid != 0 {
+				err = remountSocket(in.State.Pid, m)
 			}
-			if failed != nil {
-				logger.WarnContext(ctx, "could not mount the API's socket again: restart the container", "container", c.ID, "err", failed)
+			if err != nil {
+				logger.WarnContext(ctx, "could not mount the API's socket again: restart the container", "container", c.ID, "err", err)
 			}
 		}
 	}

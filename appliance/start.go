@@ -61,7 +61,7 @@ func locateNodeFile(path string) (s *nodefile.Store, run string, err error) {
 		return nil, "", err
 	}
 	dir := datadir.NamedIn(path)
-	if _, wrong := config.Load(path); wrong != nil {
+	if _, err := config.Load(path); err != nil {
 		dir = append(datadir.StartedWith(path), dir)[0]
 	}
 	return &nodefile.Store{Path: path, Name: path, History: filepath.Join(dir, "node-file")}, filepath.Join(dir, "run", "trial"), nil

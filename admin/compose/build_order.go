@@ -92,7 +92,7 @@ func (r builds) resolveContexts(b *Build, services map[string]*types.ServiceConf
 }
 
 func sameImage(a, b string) bool {
-	one, badOne := reference.ParseDockerRef(a)
-	other, badOther := reference.ParseDockerRef(b)
-	return badOne == nil && badOther == nil && one.String() == other.String()
+	one, oneErr := reference.ParseDockerRef(a)
+	other, otherErr := reference.ParseDockerRef(b)
+	return oneErr == nil && otherErr == nil && one.String() == other.String()
 }

@@ -127,9 +127,9 @@ func (r *reader) included(entry any, outer scope) (sources []Source, s scope, er
 		if s, err = s.enter(name); err != nil {
 			return nil, s, err
 		}
-		source, unread := r.open(name)
-		if unread != nil {
-			return nil, s, unread
+		source, err := r.open(name)
+		if err != nil {
+			return nil, s, err
 		}
 		sources = append(sources, source)
 	}

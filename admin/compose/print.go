@@ -104,9 +104,9 @@ func Merged(o Options) ([]byte, error) {
 func mergedByDocker(o Options) (config *types.Config, err error) {
 	details := types.ConfigDetails{WorkingDir: o.Dir, Environment: o.Variables}
 	for _, source := range o.Files {
-		d, unread := parser{budget: &budget{}, file: source.Name, goDates: true}.parse(source.Text)
-		if unread != nil {
-			return nil, unread
+		d, err := parser{budget: &budget{}, file: source.Name, goDates: true}.parse(source.Text)
+		if err != nil {
+			return nil, err
 		}
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: source.Name, Config: d.tree})
 	}

@@ -20,8 +20,8 @@ func decode(name string, text []byte) (root *yaml.Node, next int, err error) {
 	if root, next, err = firstDocument(text); err == nil && root.Kind == yaml.MappingNode {
 		return root, next, nil
 	}
-	if problem := config.CheckText(name, text); problem != nil {
-		return nil, 0, errors.New(problem.Error()) // a *config.Error is a node file's
+	if err := config.CheckText(name, text); err != nil {
+		return nil, 0, errors.New(err.Error()) // a *config.Error is a node file's
 	}
 	text = withoutDecoration(text)
 	if root, next, err = firstDocument(text); err != nil {

@@ -30,7 +30,7 @@ func Patch(text, patch []byte) ([]byte, error) {
 		spliced = splice(spliced, changes.Content[i], changes.Content[i+1])
 	}
 	merge(root, changes)
-	if got, failed := mappingIn(spliced, ""); spliced != nil && failed == nil && sameValue(got, root) {
+	if got, err := mappingIn(spliced, ""); spliced != nil && err == nil && sameValue(got, root) {
 		return spliced, nil
 	}
 	return encode(root) // a file such as {a: b}, whose sections have no lines of their own

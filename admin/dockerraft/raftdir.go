@@ -54,9 +54,9 @@ func eachFile(dir fs.FS, pattern string, read func([]byte)) error {
 		return err
 	}
 	for _, name := range names {
-		data, failed := fs.ReadFile(dir, name)
-		if failed != nil && !errors.Is(failed, fs.ErrNotExist) { // the daemon removes old files
-			return failed
+		data, err := fs.ReadFile(dir, name)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the daemon removes old files
+			return err
 		}
 		read(data)
 	}

@@ -58,8 +58,8 @@ func Route(take func(context.Context) (Sample, error), rec *Recorder, logger *sl
 		f.proxy(s.Proxy)
 		f.membership(s, rec)
 		promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
-			recorded, failed := rec.registry.Gather()
-			return append(f.list, recorded...), failed
+			recorded, err := rec.registry.Gather()
+			return append(f.list, recorded...), err
 		}), options).ServeHTTP(w, r)
 	}))}
 }

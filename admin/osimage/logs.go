@@ -33,8 +33,8 @@ func AddLog(dir, line string) error {
 		return err
 	}
 	_, err = f.WriteString(line + "\n")
-	fi, failed := f.Stat()
-	if err = errors.Join(err, failed, f.Close()); err != nil || fi.Size() < fileSize {
+	fi, statErr := f.Stat()
+	if err = errors.Join(err, statErr, f.Close()); err != nil || fi.Size() < fileSize {
 		return err
 	}
 	return os.Rename(path, path+".1")

@@ -77,8 +77,8 @@ func sign(key minisign.PrivateKey, message []byte, version string) []byte {
 func SignFile(key minisign.PrivateKey, name string) (signature []byte, err error) {
 	err = joined([]string{name}, func(f io.Reader, _ int64) error {
 		r := minisign.NewReader(f)
-		if _, failed := io.Copy(io.Discard, r); failed != nil {
-			return failed
+		if _, err := io.Copy(io.Discard, r); err != nil {
+			return err
 		}
 		signature = append(r.SignWithComments(key, "file:"+filepath.Base(name), "signature of a file of skep"), '\n')
 		return nil

@@ -143,8 +143,8 @@ func save(to string, r io.Reader) (string, error) {
 	h := sha256.New()
 	from := &errorReader{r: io.LimitReader(r, maxFile+1)}
 	n, err := io.Copy(io.MultiWriter(f, h), from)
-	if closed := f.Close(); err == nil {
-		err = closed
+	if closeErr := f.Close(); err == nil {
+		err = closeErr
 	}
 	switch {
 	case from.err != nil:
@@ -173,9 +173,9 @@ func (r *errorReader) Read(p []byte) (int, error) {
 
 // Sum returns the SHA-256 of the files, one after the other, in hexadecimal digits.
 func Sum(names ...string) (sum string, err error) {
-	err = joined(names, func(r io.Reader, _ int64) (failed error) {
-		sum, failed = SumOf(r)
-		return failed
+	err = joined(names, func(r io.Reader, _ int64) (err error) {
+		sum, err = SumOf(r)
+		return err
 	})
 	return sum, err
 }

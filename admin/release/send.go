@@ -23,8 +23,8 @@ func Send(ctx context.Context, c client.ServiceAPIClient, step *object.ReleaseSt
 	}
 	switch {
 	case step.Action == object.StepCreate:
-		created, refused := c.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: object.Copy(*step.Spec), EncodedRegistryAuth: auth})
-		return created.Warnings, refused
+		created, err := c.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: object.Copy(*step.Spec), EncodedRegistryAuth: auth})
+		return created.Warnings, err
 	case live == nil:
 		return nil, errkind.Errorf(errdefs.ErrNotFound, "it was removed during the release")
 	case step.Action == object.StepRemove:

@@ -50,8 +50,8 @@ func (a *Agent) load() (items map[item]wire.Item, found bool, err error) {
 	}
 	items = map[item]wire.Item{}
 	for _, i := range c.Items {
-		if _, bad := i.Unpack(); bad != nil {
-			err = errors.Join(err, fmt.Errorf("decode task file: %w", bad))
+		if _, unpackErr := i.Unpack(); unpackErr != nil {
+			err = errors.Join(err, fmt.Errorf("decode task file: %w", unpackErr))
 			continue
 		}
 		items[item{i.Kind, i.Key}] = i

@@ -57,8 +57,8 @@ func (a *Agent) newView() *wire.View {
 // receiveNetworks applies a part of a network update.
 func (s *session) receiveNetworks(ctx context.Context, part *wire.Networks) error {
 	v, err := s.view.Apply(part)
-	if refused := s.view.Refused(); refused != nil {
-		s.agent.cfg.Logger.ErrorContext(ctx, "ignored a part of the network update", "err", refused)
+	if err := s.view.Refused(); err != nil {
+		s.agent.cfg.Logger.ErrorContext(ctx, "ignored a part of the network update", "err", err)
 	}
 	if v != nil {
 		s.agent.setNetworks(v)

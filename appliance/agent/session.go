@@ -199,13 +199,13 @@ func (a *Agent) describe(ctx context.Context) (swarm.NodeDescription, error) {
 	if err != nil {
 		return d, fmt.Errorf("describe node: %w", err)
 	}
-	d, cut := wire.FitDescription(d)
+	d, fitErr := wire.FitDescription(d)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if cut != nil && !a.truncated {
-		a.cfg.Logger.WarnContext(ctx, "shortened the node's description for the managers", "err", cut)
+	if fitErr != nil && !a.truncated {
+		a.cfg.Logger.WarnContext(ctx, "shortened the node's description for the managers", "err", fitErr)
 	}
-	a.truncated = cut != nil
+	a.truncated = fitErr != nil
 	a.node.Hostname, a.node.Platform = d.Hostname, d.Platform
 	return d, nil
 }

@@ -72,7 +72,7 @@ func (m *machine) orMemory(err error) error {
 func (m *machine) openPartition(ctx context.Context, p gpt.Partition) (err error) {
 	d := &m.data
 	device := m.disk.device(p.Number)
-	if err = m.await(ctx, time.Second, func() bool { _, missing := os.Stat(device); return missing == nil }); err != nil {
+	if err = m.await(ctx, time.Second, func() bool { _, err := os.Stat(device); return err == nil }); err != nil {
 		return fmt.Errorf("%s: %w", device, err)
 	}
 	if d.partition, err = os.OpenFile(device, os.O_RDWR, 0); err != nil {

@@ -26,9 +26,9 @@ func (m *machine) mountDisks(ctx context.Context) error {
 	if m.noData {
 		return nil // without its data partition the node enters no swarm, and an unlock repeats this step
 	}
-	disks, unsaved := rememberDisks(stateDir+"/disks", m.cfg.Disks, m.withoutFile)
+	disks, err := rememberDisks(stateDir+"/disks", m.cfg.Disks, m.withoutFile)
 	if len(disks) == 0 {
-		return unsaved
+		return err
 	}
 	if m.loader != nil {
 		_ = m.loader.Load(m.cfg.Modules...) // a disk may need one; the node reports failures
@@ -44,13 +44,13 @@ func (m *machine) mountDisks(ctx context.Context) error {
 			m.problems.set("disk "+d.String(), err.Error())
 		}
 	}
-	return unsaved
+	return err
 }
 
 // rememberDisks returns the disks to mount, and keeps them in a file. A machine that has lost its node
 // file mounts those of its last start: its services would otherwise start with empty volumes.
 func rememberDisks(file string, named []config.Disk, withoutFile bool) (disks []config.Disk, err error) {
-	if text, missing := os.ReadFile(file); missing == nil {
+	if text, err := os.ReadFile(file); err == nil {
 		_ = json.Unmarshal(text, &disks) // then it is written again
 	}
 	if withoutFile || slices.Equal(disks, named) {

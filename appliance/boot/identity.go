@@ -30,7 +30,7 @@ const (
 func (m *machine) identify(context.Context) (err error) {
 	text, _ := os.ReadFile(machineID) // the first boot has none
 	id := strings.TrimSpace(string(text))
-	if _, bad := hex.DecodeString(id); bad != nil || len(id) != 32 {
+	if _, decodeErr := hex.DecodeString(id); decodeErr != nil || len(id) != 32 {
 		id = newID()
 		if err = os.MkdirAll(stateDir, 0o700); err == nil {
 			err = durable.ReplaceFile(machineID, []byte(id+"\n"), 0o444)

@@ -91,9 +91,9 @@ func (d *disk) addData(f medium) (*gpt.Partition, error) {
 		return nil, fmt.Errorf("disk %s has %d MB behind the system; want at least %d MB for data", d.name, length>>20, minDataSize>>20)
 	}
 	if !d.isFresh() {
-		switch found, unread := hasHeader(d.content(f, *p)); {
-		case unread != nil:
-			return nil, fmt.Errorf("disk %s: %w", d.name, unread)
+		switch found, err := hasHeader(d.content(f, *p)); {
+		case err != nil:
+			return nil, fmt.Errorf("disk %s: %w", d.name, err)
 		case found: // only its entry is gone, as when somebody has begun to enlarge it by hand
 			p.Attributes |= wasUsed
 			return p, nil

@@ -29,8 +29,8 @@ func (m *machine) connect(ctx context.Context) error {
 	}
 	err = errors.Join(err, m.follow(m.settingsOfFile()))
 	go func() { // until the machine ends
-		if ended := m.network.Run(ctx); ended != nil && ctx.Err() == nil {
-			m.problems.set("network", ended.Error())
+		if err := m.network.Run(ctx); err != nil && ctx.Err() == nil {
+			m.problems.set("network", err.Error())
 		}
 	}()
 	go m.onNewDevices(ctx, m.network.Rescan) // until the machine ends

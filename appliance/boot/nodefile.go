@@ -30,7 +30,7 @@ const (
 
 // configure reads the node file from the sources that need no network.
 func (m *machine) configure(ctx context.Context) error {
-	mounting := m.mountConfig()
+	mountErr := m.mountConfig()
 	own, name, err := seed.FromDir(os.DirFS(initctl.ConfigDir))
 	if own.Warning != "" {
 		m.problems.set("node file", own.Warning)
@@ -38,7 +38,7 @@ func (m *machine) configure(ctx context.Context) error {
 	m.store = nodefile.OnImage(filepath.Join(initctl.ConfigDir, cmp.Or(name, "swarm.yaml")))
 	m.origin = seed.ReadOrigin(initctl.ConfigDir)
 	// Finish completes a change of the node file that a power cut has interrupted.
-	err = errors.Join(mounting, err, os.Symlink(m.store.Path, nodeFilePath), putBeside(own.Files, true), m.store.Finish())
+	err = errors.Join(mountErr, err, os.Symlink(m.store.Path, nodeFilePath), putBeside(own.Files, true), m.store.Finish())
 	offers := m.localOffers(ctx)
 	err = errors.Join(err, m.migrate(formerGood, offers), m.accept(offers))
 	m.chooseConfig()
@@ -146,7 +146,7 @@ func (m *machine) copyNodeFile(s seed.Seed) error {
 func putBeside(files map[string][]byte, replace bool) (err error) {
 	for name, content := range files {
 		path := filepath.Join(config.FilesDir, name)
-		if _, missing := os.Stat(path); replace || missing != nil {
+		if _, statErr := os.Stat(path); replace || statErr != nil {
 			err = errors.Join(err, writeFile(path, content, 0o600))
 		}
 	}

@@ -51,11 +51,11 @@ func (p *Plane) probe(ctx context.Context, n *localNetwork, by map[string][]back
 	}
 	f.lookups, f.lookupErrs = map[string][]netip.Addr{}, map[string]error{}
 	var mu sync.Mutex
-	var echoing error
+	var err error
 	var g errgroup.Group
 	g.SetLimit(maxLookups)
 	g.Go(func() error {
-		f.echoes, echoing = p.cfg.Echo(ctx, f.source.path, f.source.sources, targets)
+		f.echoes, err = p.cfg.Echo(ctx, f.source.path, f.source.sources, targets)
 		return nil
 	})
 	for name := range names {
@@ -70,8 +70,8 @@ func (p *Plane) probe(ctx context.Context, n *localNetwork, by map[string][]back
 		})
 	}
 	_ = g.Wait()
-	if echoing != nil {
-		f.faults = append(f.faults, echoing.Error())
+	if err != nil {
+		f.faults = append(f.faults, err.Error())
 	}
 }
 

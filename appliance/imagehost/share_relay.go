@@ -142,8 +142,8 @@ func (r *Relay) relay(w http.ResponseWriter, req *http.Request, from string, avo
 		if err == nil {
 			return nil
 		}
-		if gone := context.Cause(req.Context()); gone != nil {
-			return gone
+		if err := context.Cause(req.Context()); err != nil {
+			return err
 		}
 		r.cfg.Logger.InfoContext(req.Context(), "could not get blob from node", "node", node, "blob", d, "err", err)
 	}

@@ -71,16 +71,16 @@ func (l *Link) TakeOver() error {
 		return fmt.Errorf("ask the keeper: %w", err)
 	}
 	r := l.cfg.Resolver()
-	if names, missing := loadNames(l.cfg.RunDir); missing == nil {
+	if names, err := loadNames(l.cfg.RunDir); err == nil {
 		r.Set(dns.State{Networks: names.Swarm})
 	}
 	for {
-		m, ended := receive(conn)
-		if errors.Is(ended, io.EOF) {
+		m, receiveErr := receive(conn)
+		if errors.Is(receiveErr, io.EOF) {
 			return err
 		}
-		if ended != nil {
-			return errors.Join(err, ended)
+		if receiveErr != nil {
+			return errors.Join(err, receiveErr)
 		}
 		err = errors.Join(err, m.adopt(r))
 		m.close()

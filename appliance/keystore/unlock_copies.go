@@ -39,7 +39,7 @@ func Open(dir *datadir.Dir, file *config.Config) (*identity.Keystore, error) {
 		handed, _ = os.ReadFile(keptKey)
 	}
 	if handed != nil {
-		if unlocked, failed := identity.Unlock(dir.Path(), handed); failed == nil {
+		if unlocked, err := identity.Unlock(dir.Path(), handed); err == nil {
 			return unlocked, nil
 		}
 	}

@@ -73,10 +73,10 @@ func (r *Reader) follow(ctx context.Context, task *object.Task, q logline.Query)
 	return func(yield func(logline.Line, error) bool) {
 		warned := false // whether the client got the line that the node does not answer
 		for {
-			var broken error
+			var streamErr error
 			for line, err := range r.read(ctx, task, q) {
 				if err != nil {
-					broken = err
+					streamErr = err
 					break
 				}
 				warned = false
@@ -87,17 +87,17 @@ func (r *Reader) follow(ctx context.Context, task *object.Task, q logline.Query)
 				}
 			}
 			switch {
-			case broken == nil:
+			case streamErr == nil:
 				return
 			case ctx.Err() != nil:
 				yield(logline.Line{}, context.Cause(ctx))
 				return
-			case !errors.Is(broken, errUnavailable):
-				yield(logline.Line{}, broken)
+			case !errors.Is(streamErr, errUnavailable):
+				yield(logline.Line{}, streamErr)
 				return
 			case !warned:
 				warned = true
-				if !yield(logline.Warning(time.Now(), broken), nil) {
+				if !yield(logline.Warning(time.Now(), streamErr), nil) {
 					return
 				}
 			}

@@ -71,8 +71,8 @@ func (s *clusterSession) awaitAnnouncement(ctx context.Context, tried map[netip.
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	for text := make([]byte, 128); ctx.Err() == nil && !s.agent.Connected(); {
 		_ = conn.SetReadDeadline(time.Now().Add(managerrole.AnnouncePeriod))
-		n, from, failed := conn.ReadFromUDPAddrPort(text)
-		if failed != nil {
+		n, from, err := conn.ReadFromUDPAddrPort(text)
+		if err != nil {
 			continue
 		}
 		port, ok := managerrole.AnnouncePort(string(text[:n]), s.cluster, s.currentIdentity().Epoch)

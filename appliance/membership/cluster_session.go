@@ -114,8 +114,8 @@ func (m *Membership) participateOnce(ctx context.Context, pending *call) error {
 		// Nothing of the swarm may run on here. The rest waits for the operator.
 		s.gossip.Node = ""
 		s.updateGossip()
-		if left := m.parts.Executor.Retain(ctx, nil); left != nil {
-			m.cfg.Logger.ErrorContext(ctx, "could not remove the tasks of a swarm that the node was removed from", "err", left)
+		if err := m.parts.Executor.Retain(ctx, nil); err != nil {
+			m.cfg.Logger.ErrorContext(ctx, "could not remove the tasks of a swarm that the node was removed from", "err", err)
 		}
 		m.noNetworks()
 		select {
@@ -149,8 +149,8 @@ func (s *clusterSession) run(ctx context.Context, pending *call) error {
 	g.Go(func() error { return s.awaitAcceptance(gctx, pending) })
 	g.Go(func() error {
 		select {
-		case why := <-s.end:
-			return why
+		case err := <-s.end:
+			return err
 		case <-s.removed:
 			return errRemoved
 		case <-gctx.Done():

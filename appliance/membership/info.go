@@ -244,9 +244,9 @@ func (m *Membership) managerSession() (*clusterSession, *managerrole.Role, error
 		return nil, nil, errkind.Errorf(errdefs.ErrUnavailable, `This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.`)
 	}
 	h := s.role.Load()
-	switch unfit, _ := s.unfit.get(); {
-	case h == nil && managerrole.IsDiskFull(unfit):
-		return nil, nil, errkind.Errorf(errdefs.ErrUnavailable, "%v", unfit)
+	switch err, _ := s.unfit.get(); {
+	case h == nil && managerrole.IsDiskFull(err):
+		return nil, nil, errkind.Errorf(errdefs.ErrUnavailable, "%v", err)
 	case h == nil && !s.isManager():
 		return nil, nil, errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.")
 	case h != nil && !h.IsReady() && h.Member.Leader() == "" && len(h.Member.Members()) > 1:

@@ -132,9 +132,9 @@ func (s *clusterSession) runManagerRoleOnce(ctx context.Context) error {
 	defer end(nil)
 	var ports errgroup.Group
 	ports.Go(func() error {
-		ended := h.Port.Serve(pctx, l)
+		err := h.Port.Serve(pctx, l)
 		if pctx.Err() == nil {
-			end(fmt.Errorf("control port: %w", ended))
+			end(fmt.Errorf("control port: %w", err))
 		}
 		return nil
 	})

@@ -31,9 +31,9 @@ func (m *Membership) LackedAddress() (LackedAddress, bool) {
 		return LackedAddress{}, false
 	}
 	links, err := m.cfg.Links()
-	at, unknown := netip.ParseAddrPort(m.cfg.Keys.State().Advertise)
+	at, parseErr := netip.ParseAddrPort(m.cfg.Keys.State().Advertise)
 	own := at.Addr()
-	if err != nil || unknown != nil || hasAddress(links, own) {
+	if err != nil || parseErr != nil || hasAddress(links, own) {
 		return LackedAddress{}, false
 	}
 	if fixed, _, _ := address.SplitPort(cmp.Or(m.cfg.File.Advertise, m.cfg.Keys.State().AdvertiseAs)); fixed != own.String() && address.Successor(own, links) != own {
@@ -99,7 +99,7 @@ func (s *clusterSession) advertiseAs(ctx context.Context, text string) error {
 	host, _, _ := address.SplitPort(text) // it was resolved
 	err = s.cfg.Keys.Update(func(st *identity.State) error {
 		st.AdvertiseAs, st.Advertise = text, next.String()
-		if at, port, invalid := address.SplitPort(st.ListenAs); invalid == nil && at == old.Advertise.Addr().String() {
+		if at, port, err := address.SplitPort(st.ListenAs); err == nil && at == old.Advertise.Addr().String() {
 			st.ListenAs = net.JoinHostPort(host, strconv.Itoa(int(port)))
 		}
 		if st.DataPathAs == old.Advertise.Addr().String() {

@@ -48,18 +48,18 @@ func callLeader[Req, Resp any](ctx context.Context, m *Membership, path string, 
 	if h := s.role.Load(); h != nil && h.Member.Leading() {
 		return here(h)
 	}
-	var no error
+	var refusal error
 	reply, err := onLeader(ctx, s.peers, func(ctx context.Context, to wire.Peer) (*Resp, error) {
 		reply, err := control.Call[Req, Resp](ctx, s.dialer, to, path, req)
 		if isAnswer(err) {
-			no, err = err, nil // another manager would not say yes
+			refusal, err = err, nil // another manager would not say yes
 		}
 		return reply, err
 	})
 	if err != nil {
 		return nil, errkind.Errorf(errdefs.ErrUnavailable, "no manager of the swarm answers: %v", err)
 	}
-	return reply, errors.Join(err, no)
+	return reply, errors.Join(err, refusal)
 }
 
 // isAnswer reports whether an error is a refusal by the leader.

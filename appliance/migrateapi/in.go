@@ -88,10 +88,10 @@ func (j *job) written(ctx context.Context) (written bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	err = filepath.WalkDir(root, func(path string, _ fs.DirEntry, failed error) error {
+	err = filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
 		var s unix.Stat_t
-		if failed = cmp.Or(failed, ctx.Err(), unix.Lstat(path, &s)); failed != nil {
-			return failed
+		if err = cmp.Or(err, ctx.Err(), unix.Lstat(path, &s)); err != nil {
+			return err
 		}
 		// Programs can set a file's mtime, but not its ctime. The rename itself has changed the ctime of
 		// the root, so there the mtime has to do.
@@ -194,9 +194,9 @@ func transfer(ctx context.Context, from, to string, step api.MigrateStep) (trees
 	near, far := os.NewFile(uintptr(pair[0]), "sender"), os.NewFile(uintptr(pair[1]), "receiver")
 	received := make(chan error)
 	go func() {
-		_, failed := receive(ctx, far, to, step)
+		_, err := receive(ctx, far, to, step)
 		_ = far.Close()
-		received <- failed
+		received <- err
 	}()
 	result, err := send(ctx, near, from, step)
 	_ = near.Close()

@@ -71,8 +71,8 @@ func (a *API) processes(ctx context.Context, request api.MigrateProbe) (map[stri
 	defer d.close()
 	list, err := d.ContainerList(ctx, client.ContainerListOptions{})
 	return processesOf(ctx, services, list.Items, func(ctx context.Context, id string) (container.InspectResponse, error) {
-		found, failed := d.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
-		return found.Container, failed
+		found, err := d.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
+		return found.Container, err
 	}), err
 }
 

@@ -57,9 +57,9 @@ func (a *API) serveCopy(w http.ResponseWriter, r *http.Request) error {
 	output, out := io.Pipe()
 	done := make(chan api.MigrateResult)
 	go func() {
-		result, failed := a.do(r.Context(), step, duplex{in, out})
+		result, err := a.do(r.Context(), step, duplex{in, out})
 		_ = out.Close()
-		done <- withError(result, failed)
+		done <- withError(result, err)
 	}()
 	_, err = io.Copy(frames{w, stdcopy.Stdout}, output)
 	_ = output.Close()

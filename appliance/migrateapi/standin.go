@@ -35,9 +35,9 @@ type standIn struct {
 
 func newStandIn(ctx context.Context) (*standIn, error) {
 	s := &standIn{}
-	err := link.WithinNew(func() (failed error) {
-		s.ns, failed = os.Open("/proc/thread-self/ns/net")
-		return failed
+	err := link.WithinNew(func() (err error) {
+		s.ns, err = os.Open("/proc/thread-self/ns/net")
+		return err
 	})
 	if err != nil {
 		return nil, err

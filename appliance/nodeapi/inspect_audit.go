@@ -23,17 +23,17 @@ func Audit(w io.Writer, logs ...AuditLog) error {
 	out := json.NewEncoder(w)
 	for _, log := range logs {
 		verdict := api.AuditVerdict{Log: filepath.Base(log.Dir)}
-		var unsent error
+		var sendErr error
 		err := admin.ReadAudit(log.Dir, log.Keys, func(r admin.Record) error {
 			if verdict.Last = r.Sequence; verdict.First == 0 {
 				verdict.First = r.Sequence
 			}
-			unsent = out.Encode(api.AuditLine{Record: &r})
-			return unsent
+			sendErr = out.Encode(api.AuditLine{Record: &r})
+			return sendErr
 		})
 		switch {
-		case unsent != nil:
-			return unsent
+		case sendErr != nil:
+			return sendErr
 		case errors.Is(err, fs.ErrNotExist) && verdict.Last == 0:
 			continue
 		case err != nil:

@@ -23,24 +23,24 @@ func (s *Store) Replace(text []byte, files map[string][]byte, by string) error {
 // commit stores a revision: its text as the node file, and its files. If they are stored, an error
 // is about what came after that.
 func (s *Store) commit(r revision) (stored bool, err error) {
-	err = s.write(func() (failed error) {
-		if r.Number, failed = s.keepPresent(); failed != nil {
-			return failed
+	err = s.write(func() (err error) {
+		if r.Number, err = s.keepPresent(); err != nil {
+			return err
 		}
 		r.Name = s.Name
 		r.Time = time.Now()
 		// The former contents go into the revision, for a rollback and to undo a commit that fails.
 		r.Replaced = map[string][]byte{}
 		for path := range r.Files {
-			if former, unread := os.ReadFile(path); unread == nil {
+			if former, err := os.ReadFile(path); err == nil {
 				r.Replaced[path] = former
 			}
 		}
 		// This write is the commit: after a crash, the next start finishes a pending revision.
-		if failed = s.save(pendingName, r); failed == nil {
-			stored, failed = s.finish(r)
+		if err = s.save(pendingName, r); err == nil {
+			stored, err = s.finish(r)
 		}
-		return failed
+		return err
 	})
 	return stored, err
 }
@@ -69,9 +69,9 @@ func (s *Store) Finish() error {
 		return nil //nolint:nilerr // no commit has begun
 	}
 	stored := false
-	err = s.write(func() (failed error) {
-		stored, failed = s.finish(r)
-		return failed
+	err = s.write(func() (err error) {
+		stored, err = s.finish(r)
+		return err
 	})
 	if stored {
 		return nil // only the cleaning up can have failed

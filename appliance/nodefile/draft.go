@@ -89,9 +89,9 @@ func forms(c api.NodeFileChange) (n int) {
 
 // inPatch returns the problems of a patched file with their places in the patch, if that has them all.
 func inPatch(err error, patch, name string) error {
-	_, alone := config.Parse([]byte(patch), name)
+	_, parseErr := config.Parse([]byte(patch), name)
 	whole, ok := errors.AsType[*config.Error](err)
-	own, has := errors.AsType[*config.Error](alone)
+	own, has := errors.AsType[*config.Error](parseErr)
 	if !ok || !has {
 		return err
 	}

@@ -40,8 +40,8 @@ func writable(dir string, do func() error) error {
 		return fmt.Errorf("make %s writable: %w", dir, err)
 	}
 	err := do()
-	if failed := unix.Mount("", dir, "", flags|unix.MS_RDONLY, ""); failed != nil {
-		err = errors.Join(err, fmt.Errorf("make %s read-only: %w", dir, failed))
+	if mountErr := unix.Mount("", dir, "", flags|unix.MS_RDONLY, ""); mountErr != nil {
+		err = errors.Join(err, fmt.Errorf("make %s read-only: %w", dir, mountErr))
 	}
 	return err
 }

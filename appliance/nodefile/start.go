@@ -84,8 +84,8 @@ func (s *Start) fromDisk(refused string, usable func(*config.Config) error) erro
 	flaw := refused
 	if err != nil {
 		flaw = err.Error()
-	} else if unusable := usable(cfg); unusable != nil {
-		flaw = unusable.Error()
+	} else if err := usable(cfg); err != nil {
+		flaw = err.Error()
 	}
 	if flaw != "" {
 		good, hasGood := s.store.LastGood()

@@ -85,9 +85,9 @@ func (p *Pool) apply(ctx context.Context, state *store.Snapshot, rec *poolapi.Re
 		n, _ := state.Nodes.Get(rec.Current.Node)
 		return errors.Join(err, p.nodes.Start(ctx, n, rec.Current.Container))
 	case next.replace && len(next.remove) == 0:
-		v, unknown := all()
-		if unknown != nil {
-			return unknown
+		v, err := all()
+		if err != nil {
+			return err
 		}
 		return p.replace(ctx, v, rec)
 	}
@@ -104,8 +104,8 @@ func (p *Pool) finish(ctx context.Context, s store.Proposer, rec *poolapi.Record
 	if err != nil && rec.Error != before && ctx.Err() == nil {
 		p.cfg.Logger.WarnContext(ctx, "could not reschedule container", "container", rec.Name, "err", err)
 	}
-	if unsaved := rec.Save(ctx, s); unsaved != nil {
-		p.cfg.Logger.DebugContext(ctx, "could not update record of container", "container", rec.Name, "err", unsaved)
+	if err := rec.Save(ctx, s); err != nil {
+		p.cfg.Logger.DebugContext(ctx, "could not update record of container", "container", rec.Name, "err", err)
 	}
 }
 
@@ -128,9 +128,9 @@ func (p *Pool) replacement(ctx context.Context, v poolapi.View, rec *poolapi.Rec
 	}); len(made) > 0 {
 		return at(made[0].Node.ID, made[0].ID), nil
 	}
-	s, refused := poolapi.ParseSpec(rec.Request, rec.ID, rec.Name, rec.Platform)
-	if refused != nil {
-		return object.Instance{}, refused
+	s, firstErr := poolapi.ParseSpec(rec.Request, rec.ID, rec.Name, rec.Platform)
+	if firstErr != nil {
+		return object.Instance{}, firstErr
 	}
 	for range maxAttempts {
 		n, created, err := p.nodes.Create(ctx, v, s, true)
@@ -138,10 +138,10 @@ func (p *Pool) replacement(ctx context.Context, v poolapi.View, rec *poolapi.Rec
 			return at(n.ID, created.ID), nil
 		}
 		// A node that did not answer may have made it.
-		if refused = cmp.Or(refused, err); n == nil || errdefs.IsUnavailable(err) {
+		if firstErr = cmp.Or(firstErr, err); n == nil || errdefs.IsUnavailable(err) {
 			break
 		}
 		s.Exclude(n)
 	}
-	return object.Instance{}, refused
+	return object.Instance{}, firstErr
 }

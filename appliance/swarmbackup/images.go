@@ -153,11 +153,11 @@ func (t term) saveImages(ctx context.Context, target backupspec.Target, set imag
 	defer repo.Close()
 	// After damage the next snapshot mends the repository. Then all images are read again, and what
 	// they have lost is stored anew.
-	damage := repo.CheckPack(ctx)
-	if mendable := errors.Is(damage, restic.ErrDamaged) && len(set.present) > 0; damage != nil && !mendable {
-		return damage
+	checkErr := repo.CheckPack(ctx)
+	if mendable := errors.Is(checkErr, restic.ErrDamaged) && len(set.present) > 0; checkErr != nil && !mendable {
+		return checkErr
 	}
-	if err = t.saveMissing(ctx, repo, set, damage != nil); err != nil {
+	if err = t.saveMissing(ctx, repo, set, checkErr != nil); err != nil {
 		return err
 	}
 	stored, err := repo.Snapshots(ctx)

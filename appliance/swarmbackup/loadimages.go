@@ -26,17 +26,17 @@ func (t Targets) LoadImages(ctx context.Context, data []byte, images []backup.Im
 		return nil
 	}
 	var stored []restic.Snapshot
-	repo, unreadable := openToRead(ctx, data, backupspec.ImageRepository)
-	if unreadable == nil {
+	repo, repoErr := openToRead(ctx, data, backupspec.ImageRepository)
+	if repoErr == nil {
 		defer repo.Close()
-		stored, unreadable = repo.Snapshots(ctx)
+		stored, repoErr = repo.Snapshots(ctx)
 	}
 	for _, image := range images {
 		err := t.Images.Name(ctx, digest.Digest(image.Digest), image.Names)
 		switch s, has := newestOf(stored, image.Digest); {
 		case err == nil: // An earlier attempt has loaded it.
-		case unreadable != nil:
-			err = unreadable
+		case repoErr != nil:
+			err = repoErr
 		case !has:
 			err = errors.New("the backup ended before it was saved")
 		default:

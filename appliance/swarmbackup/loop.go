@@ -135,9 +135,9 @@ func (t term) save(ctx context.Context, snap *store.Snapshot, b *object.StateBac
 		return nil, err
 	}
 	made := &object.Backup{ID: s.ID, Taken: now.UnixNano(), Files: s.Files, Size: s.Size, Added: s.Added}
-	untidy := s.Unmended
-	if untidy == nil {
-		untidy = tidy(limited, repo, b, s.ID)
+	tidyErr := s.Unmended
+	if tidyErr == nil {
+		tidyErr = tidy(limited, repo, b, s.ID)
 	}
 	states, err := repo.Snapshots(limited)
 	if err == nil {
@@ -146,7 +146,7 @@ func (t term) save(ctx context.Context, snap *store.Snapshot, b *object.StateBac
 	if err != nil {
 		err = fmt.Errorf("the state is saved, but not all images: %w", err)
 	}
-	return made, errors.Join(untidy, err)
+	return made, errors.Join(tidyErr, err)
 }
 
 func tidy(ctx context.Context, repo *restic.Repository, b *object.StateBackup, latest string) error {

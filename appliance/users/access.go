@@ -113,7 +113,7 @@ func OpenAccess(ctx context.Context, c AccessConfig) (*Access, error) {
 	}
 	if err == nil {
 		a.isKept = true
-		if text, damage := c.Keys.Open(sealDomain, sealed); damage != nil || json.Unmarshal(text, &a.state.record) != nil {
+		if text, openErr := c.Keys.Open(sealDomain, sealed); openErr != nil || json.Unmarshal(text, &a.state.record) != nil {
 			a.state = accessState{blind: true}
 			_, err = durable.SetAside(c.Path)
 		}

@@ -69,14 +69,14 @@ func (h *Host) Backup(ctx context.Context, req volumerpc.BackupRequest) (made *o
 	err = within(ctx, req.Timeout, func(ctx context.Context) error {
 		return h.onHome(ctx, req.Ref, volumes.Home, inLane, func(ctx context.Context, home volumes.Held) error {
 			return withRepository(ctx, req.Repository, true, func(r *restic.Repository) error {
-				s, failed := h.saveInRoom(ctx, r, home, req, zone)
-				if failed != nil {
-					return failed
+				s, err := h.saveInRoom(ctx, r, home, req, zone)
+				if err != nil {
+					return err
 				}
 				// The home records the time of the backup. If this disk later returns from an older image,
 				// the leader sees that the backup has data which the disk lacks.
-				if _, failed = h.Volumes.HandOut(home.Ref, s.Time.UnixNano()); failed != nil {
-					return fmt.Errorf("note the backup on the home: %w", failed)
+				if _, err = h.Volumes.HandOut(home.Ref, s.Time.UnixNano()); err != nil {
+					return fmt.Errorf("note the backup on the home: %w", err)
 				}
 				made = new(backupOf(s))
 				if s.Unmended != nil {
@@ -120,9 +120,9 @@ func (h *Host) saveInRoom(ctx context.Context, r *restic.Repository, home volume
 	if !errors.Is(err, backend.ErrFull) {
 		return s, err
 	}
-	removed, failed := r.MakeRoom(ctx, home.ID, req.Keep, zone, req.Proved)
-	if failed != nil {
-		return s, fmt.Errorf("%w; and old backups could not be removed: %w", err, failed)
+	removed, roomErr := r.MakeRoom(ctx, home.ID, req.Keep, zone, req.Proved)
+	if roomErr != nil {
+		return s, fmt.Errorf("%w; and old backups could not be removed: %w", err, roomErr)
 	}
 	if removed > 0 {
 		s, err = h.save(ctx, r, home, req)
@@ -171,11 +171,11 @@ func maintain(ctx context.Context, r *restic.Repository, req volumerpc.BackupReq
 // Backups implements [volumerpc.Node].
 func (h *Host) Backups(ctx context.Context, repo volumerpc.Repository) (list []object.Backup, err error) {
 	err = withRepository(ctx, repo, false, func(r *restic.Repository) error {
-		snapshots, failed := r.Snapshots(ctx)
+		snapshots, err := r.Snapshots(ctx)
 		for _, s := range snapshots {
 			list = append(list, backupOf(s))
 		}
-		return failed
+		return err
 	})
 	if errors.Is(err, restic.ErrNoRepository) {
 		err = nil // the first backup creates the repository

@@ -21,9 +21,9 @@ func (h *Host) snapshotGroup(ctx context.Context, r volumerpc.Round) (at int64, 
 	refs := append([]volumerpc.Ref{r.Ref}, r.With...)
 	slices.SortFunc(refs, func(a, b volumerpc.Ref) int { return cmp.Compare(a.ID, b.ID) })
 	refs = slices.CompactFunc(refs, func(a, b volumerpc.Ref) bool { return a.ID == b.ID })
-	err = h.onHomes(ctx, refs, nil, func(ctx context.Context, homes []volumes.Held) (failed error) {
-		at, failed = h.handOutAll(ctx, homes, r.MaxPause)
-		return failed
+	err = h.onHomes(ctx, refs, nil, func(ctx context.Context, homes []volumes.Held) (err error) {
+		at, err = h.handOutAll(ctx, homes, r.MaxPause)
+		return err
 	})
 	return at, err
 }
@@ -66,16 +66,16 @@ func (h *Host) handedOut(home volumes.Held, at int64) (note, bool) {
 // freezeAll freezes the containers of all homes, or none. thaw may be called more than once.
 func (h *Host) freezeAll(ctx context.Context, homes []volumes.Held) (thaw func() error, err error) {
 	var thaws []func() error
-	thaw = sync.OnceValue(func() (failed error) {
+	thaw = sync.OnceValue(func() (err error) {
 		for _, end := range thaws {
-			failed = errors.Join(failed, end())
+			err = errors.Join(err, end())
 		}
-		return failed
+		return err
 	})
 	for _, home := range homes {
-		end, failed := h.Containers.Freeze(ctx, home.Name)
-		if failed != nil {
-			return nil, errors.Join(failed, thaw())
+		end, err := h.Containers.Freeze(ctx, home.Name)
+		if err != nil {
+			return nil, errors.Join(err, thaw())
 		}
 		thaws = append(thaws, end)
 	}

@@ -28,11 +28,11 @@ func (h *Host) Load(ctx context.Context, req volumerpc.Trial, progress volumerpc
 	t := &trial{Host: h, Trial: req, progress: progress}
 	err = h.lanes.run(ctx, req.ID, unpacking, true, func(ctx context.Context) error {
 		return t.open(ctx, func(ctx context.Context) error {
-			return t.twice(ctx, t.roomToLoad, func(ctx context.Context, scratch tasks.Scratch) (failed error) {
-				if failed = t.load(ctx, scratch); failed == nil {
-					res, failed = t.keepLoaded(ctx, h.Volumes.Path(scratch.Name))
+			return t.twice(ctx, t.roomToLoad, func(ctx context.Context, scratch tasks.Scratch) (err error) {
+				if err = t.load(ctx, scratch); err == nil {
+					res, err = t.keepLoaded(ctx, h.Volumes.Path(scratch.Name))
 				}
-				return failed
+				return err
 			})
 		})
 	})

@@ -76,9 +76,9 @@ func (h *Host) snapshotAll(ctx context.Context, homes []volumes.Held, maxPause t
 	h.watchMirrors(ctx)
 	thaw := func() error { return nil }
 	taken, err = treesync.SnapshotAll(ctx, dirs, func(ctx context.Context) (func(), error) {
-		end, failed := h.freezeAll(ctx, homes)
-		if failed != nil {
-			return nil, failed
+		end, err := h.freezeAll(ctx, homes)
+		if err != nil {
+			return nil, err
 		}
 		thaw = end
 		return func() { _ = end() }, nil // its error is read below

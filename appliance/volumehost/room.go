@@ -59,8 +59,8 @@ func (h *Host) giveWay(ctx context.Context, spares []spare, short func() bool) {
 // deletes nothing if all spares together would not be enough.
 func (h *Host) makeRoom(ctx context.Context, id string, need, reserve int64) error {
 	room := treesync.ReplicaRoom{Dir: h.Volumes.Dir(), Reserve: reserve}
-	lack := room.Check(need)
-	if lack == nil {
+	err := room.Check(need)
+	if err == nil {
 		return nil
 	}
 	spares := h.spares(id)
@@ -70,7 +70,7 @@ func (h *Host) makeRoom(ctx context.Context, id string, need, reserve int64) err
 		rest -= size.Size
 	}
 	if room.Check(rest) != nil {
-		return lack
+		return err
 	}
 	h.giveWay(ctx, spares, func() bool { return room.Check(need) != nil })
 	return room.Check(need)

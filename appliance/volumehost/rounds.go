@@ -140,20 +140,20 @@ func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 		return res, err
 	}
 	err = h.lanes.run(ctx, ref.ID, receiving, true, func(ctx context.Context) error {
-		held, failed := h.prepareCopy(ref, r.Mode)
-		if failed != nil {
-			return failed
+		held, err := h.prepareCopy(ref, r.Mode)
+		if err != nil {
+			return err
 		}
 		ready()
-		got, failed := h.receive(ctx, conn, r, held)
+		got, err := h.receive(ctx, conn, r, held)
 		// A round that has failed may have committed all the same, so the metadata follow in any case.
-		failed = errors.Join(failed, h.settle(ref.ID))
-		if failed == nil {
+		err = errors.Join(err, h.settle(ref.ID))
+		if err == nil {
 			held, _ = h.Volumes.Slot(ref.ID, volumes.Copy)
 			res = volumerpc.Result{Taken: held.Taken, Size: got.Size, Files: got.Files}
 			h.tendStates(ctx, held, r.Mode)
 		}
-		return failed
+		return err
 	})
 	return res, err
 }

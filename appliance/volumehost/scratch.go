@@ -53,8 +53,8 @@ func (h *Host) withScratch(ctx context.Context, of string, hasRoom func(context.
 	defer cancel(nil)
 	guard.Go(func() {
 		for pace.Pause(guarded, roomPoll) == nil {
-			if full := hasRoom(guarded); full != nil {
-				cancel(full)
+			if err := hasRoom(guarded); err != nil {
+				cancel(err)
 			}
 		}
 	})

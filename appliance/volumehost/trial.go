@@ -85,8 +85,8 @@ func (t *trial) execute(ctx context.Context, s service, c command) error {
 		return err
 	}
 	// If the service's program has died, that is the cause, and the command's failure only follows from it.
-	if ended := s.Ended(ctx); ended != nil {
-		return ended
+	if err := s.Ended(ctx); err != nil {
+		return err
 	}
 	exited := errors.As(err, new(*exitError))
 	mayBeUnready := !s.listens && time.Since(began) < tooEarly
@@ -116,7 +116,7 @@ func (t *trial) feed(ctx context.Context, s service, c command, mustReadAll bool
 	}()
 	c.stdin = out
 	err := t.execute(feeding, s, c)
-	interrupted := context.Cause(feeding) // the backup could not be read, or ctx has ended
+	feedErr := context.Cause(feeding) // the backup could not be read, or ctx has ended
 	_ = out.Close()
 	if err != nil {
 		cancel(err)
@@ -124,8 +124,8 @@ func (t *trial) feed(ctx context.Context, s service, c command, mustReadAll bool
 	readErr := <-read
 	leftUnread := readErr == nil && input.unread > 0
 	switch {
-	case interrupted != nil:
-		return interrupted // the command's own error only follows from it
+	case feedErr != nil:
+		return feedErr // the command's own error only follows from it
 	case err != nil:
 		return err
 	case mustReadAll && leftUnread:

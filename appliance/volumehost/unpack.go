@@ -35,14 +35,14 @@ func (h *Host) Unpack(ctx context.Context, r volumerpc.Ref, repo volumerpc.Repos
 	}
 	err = h.lanes.run(ctx, ref.ID, unpacking, true, func(ctx context.Context) error {
 		return whenReached(ctx, repo, func(from *restic.Repository) error {
-			s, failed := from.Find(ctx, snapshot)
-			if failed == nil {
-				failed = h.unpack(ctx, ref, from, s, progress)
+			s, err := from.Find(ctx, snapshot)
+			if err == nil {
+				err = h.unpack(ctx, ref, from, s, progress)
 			}
-			if failed == nil {
+			if err == nil {
 				res = volumerpc.Result{Taken: s.Time.UnixNano(), Size: s.Size, Files: s.Files}
 			}
-			return failed
+			return err
 		})
 	})
 	if errors.Is(err, backend.ErrAway) {

@@ -25,10 +25,10 @@ const (
 func (h *Host) Verify(ctx context.Context, req volumerpc.Trial) (proof volumerpc.Proof, err error) {
 	t := &trial{Host: h, Trial: req}
 	err = h.lanes.run(ctx, req.ID, verifying, true, func(ctx context.Context) error {
-		return t.open(ctx, func(ctx context.Context) (failed error) {
-			proof, failed = t.verify(ctx)
-			proof.Backup = t.judge(ctx, failed)
-			return failed
+		return t.open(ctx, func(ctx context.Context) (err error) {
+			proof, err = t.verify(ctx)
+			proof.Backup = t.judge(ctx, err)
+			return err
 		})
 	})
 	return proof, withKind(err)

@@ -75,7 +75,7 @@ func FitDescription(d swarm.NodeDescription) (swarm.NodeDescription, error) {
 	if level, ok := d.Engine.Labels[labelspec.Format]; ok {
 		least.Engine.Labels = map[string]string{labelspec.Format: shorten(level)}
 	}
-	if b, bad := Encode(least); bad != nil || len(b) > maxDescription {
+	if b, err := Encode(least); err != nil || len(b) > maxDescription {
 		least = swarm.NodeDescription{Hostname: least.Hostname, Resources: least.Resources}
 	}
 	return least, fmt.Errorf("labels, plugins and generic resources are left out of the description: %w", err)

@@ -43,10 +43,10 @@ type NetworkMembers struct {
 // which the previous release must be able to read, and so lack [Network.Shown].
 func (v *NetworkView) Parts() ([]*Networks, error) {
 	all := &Networks{Complete: true, Version: v.Version}
-	var failed error
+	var errs error
 	add := func(i NetworkItem) {
 		i, err := i.Encoded()
-		failed = errors.Join(failed, err)
+		errs = errors.Join(errs, err)
 		all.Items = append(all.Items, i)
 	}
 	for _, h := range sorted(v.Hosts) {
@@ -66,7 +66,7 @@ func (v *NetworkView) Parts() ([]*Networks, error) {
 	for _, f := range sorted(v.Edge) {
 		add(NetworkItem{Edge: &f})
 	}
-	return all.Parts(), failed
+	return all.Parts(), errs
 }
 
 // sorted returns the entries of a map in the order of their keys.

@@ -94,8 +94,8 @@ func (b *Builder) Run(ctx context.Context) error {
 		if c.Labels[stepLabel] == "" {
 			continue
 		}
-		image, missing := b.cfg.Images.Rootfs(ctx, c.ImageID)
-		if image.Release(); !errdefs.IsNotFound(missing) {
+		image, rootfsErr := b.cfg.Images.Rootfs(ctx, c.ImageID)
+		if image.Release(); !errdefs.IsNotFound(rootfsErr) {
 			continue
 		}
 		if err = b.cfg.Containers.Remove(ctx, c.ID, true, true); err != nil {

@@ -80,7 +80,7 @@ func (c *cache) lockContext(ctx context.Context, key, folder string) (dir string
 func (c *cache) makeLocked(ctx context.Context, mounts []cacheMount, mine chan struct{}) (unlock func(), err error) {
 	for _, m := range mounts {
 		dir := c.mountDir(m.key())
-		if _, missing := os.Stat(dir); missing != nil {
+		if _, statErr := os.Stat(dir); statErr != nil {
 			err = errors.Join(err, m.make(dir))
 		}
 	}

@@ -62,8 +62,8 @@ func (b *Builder) whilePaused(ctx context.Context, id string, f func() error) er
 		return err
 	}
 	err = f()
-	if stuck := b.cfg.Containers.Unpause(context.WithoutCancel(ctx), id); !errdefs.IsConflict(stuck) && !errdefs.IsInvalidArgument(stuck) {
-		return errors.Join(err, stuck)
+	if unpauseErr := b.cfg.Containers.Unpause(context.WithoutCancel(ctx), id); !errdefs.IsConflict(unpauseErr) && !errdefs.IsInvalidArgument(unpauseErr) {
+		return errors.Join(err, unpauseErr)
 	}
 	return err
 }

@@ -102,8 +102,8 @@ func (j *job) applyIgnoreFile(ctx context.Context) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	patterns, bad := ignorePatterns(text)
-	if err = errors.Join(err, bad); err != nil {
+	patterns, ignoreErr := ignorePatterns(text)
+	if err = errors.Join(err, ignoreErr); err != nil {
 		return invalid("%s: %w", name, err)
 	}
 	ignored, _ := matcher(patterns) // they are checked
@@ -120,8 +120,8 @@ func (j *job) applyIgnoreFile(ctx context.Context) error {
 			continue
 		}
 		// A directory stays if a file in it is not ignored.
-		if kept := root.Remove(file); !errors.Is(kept, unix.ENOTEMPTY) {
-			err = errors.Join(err, kept)
+		if removeErr := root.Remove(file); !errors.Is(removeErr, unix.ENOTEMPTY) {
+			err = errors.Join(err, removeErr)
 		}
 	}
 	return err

@@ -117,8 +117,8 @@ func (s *stage) transfer(ctx context.Context, line string, t transfer) error {
 			if !intoDir && !src.tree && len(sources) > 1 {
 				return invalid("with more than one source file, the destination must be a directory and end with a /")
 			}
-			if failed := place(root, src.edited(chmod), dest, intoDir, o); failed != nil {
-				return failed
+			if err := place(root, src.edited(chmod), dest, intoDir, o); err != nil {
+				return err
 			}
 		}
 		return nil
@@ -133,9 +133,9 @@ func (t *transfer) sources() (all []source, err error) {
 		}
 	}
 	for _, name := range t.SourcePaths {
-		found, missing := t.find(name, excluded)
-		if missing != nil {
-			return nil, missing
+		found, err := t.find(name, excluded)
+		if err != nil {
+			return nil, err
 		}
 		all = append(all, found...)
 	}

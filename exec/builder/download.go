@@ -72,7 +72,7 @@ func (j *job) download(ctx context.Context, url string, checksum digest.Digest) 
 		return source{}, err
 	}
 	h := tar.Header{Name: fileName(resp), Typeflag: tar.TypeReg, Mode: 0o600, ModTime: time.Unix(0, 0)}
-	if t, unknown := http.ParseTime(resp.Header.Get("Last-Modified")); unknown == nil {
+	if t, err := http.ParseTime(resp.Header.Get("Last-Modified")); err == nil {
 		h.ModTime = t
 	}
 	h.Size, err = io.Copy(io.MultiWriter(f, sum.Hash()), http.MaxBytesReader(nil, resp.Body, layers.DefaultLimits().Bytes))
@@ -83,9 +83,9 @@ func (j *job) download(ctx context.Context, url string, checksum digest.Digest) 
 		return source{}, invalid("download %s: its checksum is %s, not %s", h.Name, sum.Digest(), checksum)
 	}
 	return source{read: func(to rootfs.Sink) error {
-		content, missing := os.Open(f.Name())
-		if missing != nil {
-			return missing
+		content, err := os.Open(f.Name())
+		if err != nil {
+			return err
 		}
 		defer content.Close()
 		return to(new(h), content)

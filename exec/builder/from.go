@@ -103,9 +103,9 @@ func (j *job) withFiles(ctx context.Context, from string, paths []string, f func
 	case strings.Contains(from, "$"):
 		return invalid("--from=%s takes no variables: add a stage 'FROM %[1]s AS name', and use its name", from)
 	case named.files != nil:
-		root, failed := j.open(ctx, named.files, paths)
-		if failed != nil {
-			return failed
+		root, err := j.open(ctx, named.files, paths)
+		if err != nil {
+			return err
 		}
 		return f(root)
 	case i < 0:
@@ -113,9 +113,9 @@ func (j *job) withFiles(ctx context.Context, from string, paths []string, f func
 			return err
 		}
 	default:
-		s, failed := j.stage(ctx, i)
-		if failed != nil {
-			return failed
+		s, err := j.stage(ctx, i)
+		if err != nil {
+			return err
 		}
 		d = s.image
 	}

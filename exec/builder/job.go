@@ -103,10 +103,10 @@ func (j *job) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	for _, ref := range j.req.CacheFrom {
-		if d, missing := j.work.Open(ctx, ref); missing == nil {
+		if d, err := j.work.Open(ctx, ref); err == nil {
 			j.cacheFrom = append(j.cacheFrom, d)
 		} else {
-			j.warn("--cache-from takes images of this node: %v", missing)
+			j.warn("--cache-from takes images of this node: %v", err)
 		}
 	}
 	return nil

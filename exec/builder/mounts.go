@@ -29,9 +29,9 @@ func (s *stage) checkMounts(ctx context.Context, mounts []*instructions.Mount) (
 			err = invalid("RUN --mount needs a target other than /: give it one, or set WORKDIR")
 		case mountsFiles(m):
 			err = s.withBound(ctx, m, func(src source) error {
-				sum, unreadable := fingerprint(src)
+				sum, err := fingerprint(src)
 				sums.WriteString(sum)
-				return unreadable
+				return err
 			})
 		}
 		if err != nil {
@@ -75,9 +75,9 @@ func (s *stage) makeMounts(ctx context.Context, mounts []*instructions.Mount, sc
 			c, err = s.cacheMount(ctx, m)
 			next.Source, caches = s.cache.mountDir(c.key()), append(caches, c)
 		default:
-			err = s.withBound(ctx, m, func(src source) (failed error) {
-				next.Source, failed = s.copyForMount(src)
-				return failed
+			err = s.withBound(ctx, m, func(src source) (err error) {
+				next.Source, err = s.copyForMount(src)
+				return err
 			})
 		}
 		if err != nil {
@@ -107,16 +107,16 @@ func (s *stage) cacheMount(ctx context.Context, m *instructions.Mount) (cacheMou
 		return c, nil
 	}
 	c.seed = func() (dir string, err error) {
-		err = s.withBound(ctx, m, func(src source) (failed error) {
-			dir, failed = s.copyForMount(src)
-			return failed
+		err = s.withBound(ctx, m, func(src source) (err error) {
+			dir, err = s.copyForMount(src)
+			return err
 		})
 		return dir, err
 	}
 	err := s.withBound(ctx, m, func(src source) error {
-		sum, unreadable := fingerprint(src)
+		sum, err := fingerprint(src)
 		c.id += sum
-		return unreadable
+		return err
 	})
 	return c, err
 }

@@ -19,8 +19,8 @@ func (j *job) follow(ctx context.Context, id string) (int, error) {
 		return 0, err
 	}
 	var (
-		starting   sync.WaitGroup
-		notStarted error
+		starting sync.WaitGroup
+		startErr error
 	)
 	attached, detach := context.WithCancel(ctx)
 	defer detach()
@@ -29,14 +29,14 @@ func (j *job) follow(ctx context.Context, id string) (int, error) {
 		Stderr: &output{send: j.progress, kind: buildspec.Stderr},
 		Attached: func() {
 			starting.Go(func() {
-				if notStarted = j.cfg.Containers.Start(ctx, id); notStarted != nil {
+				if startErr = j.cfg.Containers.Start(ctx, id); startErr != nil {
 					detach()
 				}
 			})
 		},
 	})
-	if starting.Wait(); notStarted != nil {
-		return 0, notStarted
+	if starting.Wait(); startErr != nil {
+		return 0, startErr
 	}
 	if err != nil {
 		return 0, err

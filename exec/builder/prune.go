@@ -110,7 +110,7 @@ func (c *cache) remove(choose func(list []build.CacheRecord, free int64) []strin
 		r.holder.Close()
 		delete(c.records, key)
 	}
-	freed, unswept := c.images.Sweep()
+	freed, sweepErr := c.images.Sweep()
 	report.SpaceReclaimed += uint64(freed)
-	return report, errors.Join(err, unswept, c.save())
+	return report, errors.Join(err, sweepErr, c.save())
 }

@@ -43,9 +43,9 @@ func (s *stage) run(ctx context.Context, line string, c *instructions.RunCommand
 		return invalid("RUN needs a command")
 	}
 	return s.addStep(ctx, line+s.args.comment()+mounted+heredocs(c.Files), func(w io.Writer) error {
-		secrets, missing := s.secretsOf(ctx, instructions.GetMounts(c))
-		if missing != nil {
-			return missing
+		secrets, secretsErr := s.secretsOf(ctx, instructions.GetMounts(c))
+		if secretsErr != nil {
+			return secretsErr
 		}
 		var release func()
 		if host.Mounts, release, err = s.makeMounts(ctx, instructions.GetMounts(c), script); err != nil {
@@ -163,8 +163,8 @@ func (s *stage) runContainer(ctx context.Context, cfg *container.Config, host *c
 	if keep {
 		return errors.Join(err, s.work.Save(ctx, image, events.ActionCreate))
 	}
-	if left := s.cfg.Containers.Remove(context.WithoutCancel(ctx), made.ID, true, true); left != nil {
-		return errors.Join(err, left)
+	if removeErr := s.cfg.Containers.Remove(context.WithoutCancel(ctx), made.ID, true, true); removeErr != nil {
+		return errors.Join(err, removeErr)
 	}
 	s.tell(buildspec.ContainerRemoved, made.ID)
 	return err

@@ -34,15 +34,15 @@ func findSources(ctx context.Context, root *rootfs.Root, pattern string, exclude
 	}
 	var found []source
 	for _, name := range names {
-		at, failed := root.Resolve(name)
-		if failed == nil {
-			_, failed = root.Stat(at)
+		at, err := root.Resolve(name)
+		if err == nil {
+			_, err = root.Stat(at)
 		}
-		if errors.Is(failed, fs.ErrNotExist) {
+		if errors.Is(err, fs.ErrNotExist) {
 			return nil, invalid("%s: %w", name[1:], fs.ErrNotExist)
 		}
-		if failed != nil {
-			return nil, failed
+		if err != nil {
+			return nil, err
 		}
 		as := path.Base(name)
 		if root.IsDir(at) {
@@ -61,7 +61,7 @@ func hasWildcards(pattern string) bool { return strings.ContainsAny(pattern, "*?
 
 // glob returns the matches of an absolute pattern in order, or itself if it is a plain path.
 func glob(root *rootfs.Root, pattern string) (matches []string, err error) {
-	if _, missing := root.Lstat(pattern); missing == nil || !hasWildcards(pattern) {
+	if _, err := root.Lstat(pattern); err == nil || !hasWildcards(pattern) {
 		return []string{pattern}, nil
 	}
 	if _, err = path.Match(pattern, ""); err != nil {
@@ -87,9 +87,9 @@ func findWithParents(ctx context.Context, root *rootfs.Root, pattern string, exc
 		top, below = "/", pattern
 	}
 	below = path.Join("/", below)[1:]
-	included, bad := matcher([]string{below})
-	if _, err := findSources(ctx, root, pattern, nil); err != nil || bad != nil {
-		return nil, errors.Join(err, bad)
+	included, matcherErr := matcher([]string{below})
+	if _, err := findSources(ctx, root, pattern, nil); err != nil || matcherErr != nil {
+		return nil, errors.Join(err, matcherErr)
 	}
 	return findSources(ctx, root, top, func(entry string) bool {
 		return below != "" && !included(entry) || excluded != nil && excluded(entry)

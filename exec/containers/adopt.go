@@ -168,9 +168,9 @@ func (e *Engine) removeStrays(ctx context.Context) error {
 			if e.index.byID[d.Name()] != nil || len(d.Name()) != record.IDLength {
 				continue
 			}
-			conn, gone := shim.Dial(e.dirs.RunDir(d.Name()))
+			conn, dialErr := shim.Dial(e.dirs.RunDir(d.Name()))
 			err := e.procs.Kill(ctx, d.Name())
-			if gone == nil {
+			if dialErr == nil {
 				awaitShim(conn)
 			}
 			e.clean(ctx, d.Name())

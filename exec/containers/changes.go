@@ -21,9 +21,9 @@ func (e *Engine) Export(ctx context.Context, ref string, w io.Writer) error {
 
 // Changes returns the files of a container that differ from its image.
 func (e *Engine) Changes(ctx context.Context, ref string) (changes []container.FilesystemChange, err error) {
-	err = e.files.withOverlay(ctx, ref, func(_ *instance, o rootfs.Overlay) (failed error) {
-		changes, failed = o.Changes(ctx)
-		return failed
+	err = e.files.withOverlay(ctx, ref, func(_ *instance, o rootfs.Overlay) (err error) {
+		changes, err = o.Changes(ctx)
+		return err
 	})
 	return changes, err
 }

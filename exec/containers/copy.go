@@ -14,9 +14,9 @@ import (
 // StatPath describes a file of a container. A link at the end of the path is followed only if
 // "/" or "/." comes after it.
 func (e *Engine) StatPath(ctx context.Context, ref, name string) (stat container.PathStat, err error) {
-	err = e.files.withFiles(ctx, ref, reading, func(_ *instance, root *rootfs.Root) (failed error) {
-		stat, failed = fileaccess.StatPath(root, ref, name)
-		return failed
+	err = e.files.withFiles(ctx, ref, reading, func(_ *instance, root *rootfs.Root) (err error) {
+		stat, err = fileaccess.StatPath(root, ref, name)
+		return err
 	})
 	return stat, err
 }

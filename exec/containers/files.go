@@ -45,9 +45,9 @@ func (fa *fileAccess) withFiles(ctx context.Context, ref string, access mountAcc
 		return err
 	}
 	if withMounts {
-		leave, refused := visitFiles(ctx, fa.volumes, new(c.Record()), access == writing)
-		if refused != nil {
-			return refused
+		leave, err := visitFiles(ctx, fa.volumes, new(c.Record()), access == writing)
+		if err != nil {
+			return err
 		}
 		defer leave()
 	}
@@ -116,7 +116,7 @@ func (fa *fileAccess) checkUser(ctx context.Context, c *instance, user string) (
 	if user == "" {
 		return nil
 	}
-	if root, failed := fa.runningFiles(ctx, c, true); failed == nil {
+	if root, openErr := fa.runningFiles(ctx, c, true); openErr == nil {
 		defer root.Close()
 		_, err = root.LookupOwner(user)
 	}

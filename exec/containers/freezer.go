@@ -35,12 +35,12 @@ func (e *Engine) Freeze(ctx context.Context, volume string) (thaw func() error, 
 		return nil, err
 	}
 	var thaws []func() error
-	thaw = sync.OnceValue(func() (failed error) {
+	thaw = sync.OnceValue(func() (err error) {
 		defer release()
 		for _, f := range thaws {
-			failed = errors.Join(failed, f())
+			err = errors.Join(err, f())
 		}
-		return failed
+		return err
 	})
 	running, err := awaitStarts(ctx, e.index, volume, visits)
 	for i := 0; err == nil && i < len(running); i++ {

@@ -53,7 +53,7 @@ func (sg *signaller) waitKilled(c *instance) error {
 		return sg.waitEnd(c, func() time.Time { return until })
 	}
 	ended, err := wait()
-	if pids, unknown := sg.procs.List(c.id); err == nil && !ended && unknown == nil && len(pids) == 0 {
+	if pids, listErr := sg.procs.List(c.id); err == nil && !ended && listErr == nil && len(pids) == 0 {
 		c.mu.Lock()
 		if c.conn != nil {
 			c.conn.Close() // the shim has missed the end

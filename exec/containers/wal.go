@@ -52,7 +52,7 @@ func (l *sqliteLogs) mountsWithWAL(r *record.Container) (found []record.Mount) {
 		if err != nil {
 			return nil // it has been removed
 		}
-		if log, missing := layer.Lstat(walName(m)); missing == nil && log.Mode().IsRegular() && log.Size() > 0 {
+		if log, err := layer.Lstat(walName(m)); err == nil && log.Mode().IsRegular() && log.Size() > 0 {
 			found = append(found, m)
 		}
 		layer.Close()

@@ -25,8 +25,8 @@ func (s *Store) UnpackBlob(ctx context.Context, diffID digest.Digest, desc ocisp
 		return content.WithProgress(f, step), nil
 	})
 	if err != nil && ctx.Err() == nil {
-		if damaged := s.blobs.Verify(desc.Digest); damaged != nil {
-			return damaged
+		if err := s.blobs.Verify(desc.Digest); err != nil {
+			return err
 		}
 	}
 	return err

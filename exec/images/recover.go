@@ -21,8 +21,8 @@ func (s *Store) readNames() error {
 		return nil
 	}
 	if err != nil {
-		if _, moved := durable.SetAside(path); moved != nil {
-			return fmt.Errorf("%w; set it aside: %w", err, moved)
+		if _, asideErr := durable.SetAside(path); asideErr != nil {
+			return fmt.Errorf("%w; set it aside: %w", err, asideErr)
 		}
 	}
 	s.state.Store(s.rebuildState())

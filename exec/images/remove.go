@@ -32,9 +32,9 @@ func (s *Store) Tag(_ context.Context, ref, target string) error {
 	var rec catalog.Record
 	err = s.Change(func(st *catalog.Catalog) error {
 		var source string
-		var missing error
-		if rec, source, missing = st.Find(ref); missing != nil {
-			return missing
+		var err error
+		if rec, source, err = st.Find(ref); err != nil {
+			return err
 		}
 		rec.Tagged = time.Now()
 		st.Add(rec, claimOfTag(rec, source, named), catalog.TagKey(named, catalog.TagOf(named)))

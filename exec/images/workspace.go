@@ -81,9 +81,9 @@ func (w *Workspace) Open(ctx context.Context, ref string) (*Draft, error) {
 	}
 	d := &Draft{DockerOCIImage: img.Spec, Origin: fs.ID}
 	for i, diffID := range d.RootFS.DiffIDs {
-		l, missing := w.layer(ctx, diffID, img.Content.Layers[i])
-		if missing != nil {
-			return nil, missing
+		l, err := w.layer(ctx, diffID, img.Content.Layers[i])
+		if err != nil {
+			return nil, err
 		}
 		d.Blobs = append(d.Blobs, l.Blob)
 	}

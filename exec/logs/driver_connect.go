@@ -100,9 +100,9 @@ func tlsConfig(r *logconfig.Receiver) (*tls.Config, error) {
 	if r.Cert == "" {
 		return cfg, nil
 	}
-	cert, noCert := readPEM(r.Cert)
-	key, noKey := readPEM(r.Key)
-	if err := errors.Join(noCert, noKey); err != nil {
+	cert, certErr := readPEM(r.Cert)
+	key, keyErr := readPEM(r.Key)
+	if err := errors.Join(certErr, keyErr); err != nil {
 		return nil, err
 	}
 	pair, err := tls.X509KeyPair(cert, key)

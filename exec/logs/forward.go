@@ -45,10 +45,10 @@ func (w *Forwarder) Run(ctx context.Context, dir string, ended <-chan struct{}, 
 	defer r.close()
 	err = r.resume(c.last)
 	for done := false; err == nil; {
-		_, free := os.Stat(filepath.Join(dir, holdFile))
+		_, statErr := os.Stat(filepath.Join(dir, holdFile))
 		err = cmp.Or(r.drain(ctx, func(l logline.Line, _ error) bool { return send(l) && c.advance(l.Time) }), ctx.Err())
 		c.save()
-		if err == nil && free == nil {
+		if err == nil && statErr == nil {
 			err = os.Remove(filepath.Join(dir, holdFile))
 		}
 		if done || err != nil {

@@ -165,15 +165,15 @@ func (l *Kept) Tidy(now time.Time) error {
 	} else if err != nil {
 		return err
 	}
-	var failed error
+	var lastErr error
 	for _, task := range surplus(l.entries(), int64(disk.Bavail)*disk.Bsize, now) { //nolint:gosec // no disk has 2^63 blocks
 		if err := os.RemoveAll(filepath.Join(l.dir, task)); err != nil {
-			failed = err
+			lastErr = err
 			continue
 		}
 		l.mu.Lock()
 		delete(l.all, task)
 		l.mu.Unlock()
 	}
-	return failed
+	return lastErr
 }

@@ -182,8 +182,8 @@ func (r *reader) readAll(ctx context.Context, in io.Reader, yield func(logline.L
 	for ctx.Err() == nil {
 		n, err := in.Read(r.block)
 		r.buf = append(r.buf, r.block[:n]...)
-		if e := r.records(yield); e != nil {
-			return e
+		if err := r.records(yield); err != nil {
+			return err
 		}
 		if errors.Is(err, io.EOF) {
 			return nil

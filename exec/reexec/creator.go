@@ -91,7 +91,7 @@ func (a accounts) open(path string) io.Reader {
 		return nil
 	}
 	defer at.Close()
-	if st, failed := at.Stat(); failed != nil || !st.Mode().IsRegular() {
+	if st, err := at.Stat(); err != nil || !st.Mode().IsRegular() {
 		return nil
 	}
 	f, err := os.OpenFile("/proc/self/fd/"+strconv.Itoa(int(at.Fd())), os.O_RDONLY|unix.O_NONBLOCK, 0)

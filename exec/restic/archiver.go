@@ -43,9 +43,9 @@ func (a *archiver) saveTreeOf(ctx context.Context, names []string, parent repofi
 	defer old.close()
 	tree := a.index.repo.codec.NewTreeWriter()
 	for _, name := range names {
-		node, failed := entry(name, old.seek(name))
-		if failed != nil {
-			return repofile.ID{}, failed
+		node, entryErr := entry(name, old.seek(name))
+		if entryErr != nil {
+			return repofile.ID{}, entryErr
 		}
 		node.Name = repofile.Name(name)
 		if err = tree.Add(node); err != nil {

@@ -164,12 +164,12 @@ func (r *Repository) saveSnapshot(ctx context.Context, name string, tags []strin
 
 func (x *index) saveTree(ctx context.Context, s *repofile.Snapshot, parent snapshotFile, name string, src source, progress func(done, estimate int64)) (err error) {
 	a := &archiver{index: x, tally: newTally(), progress: progress, estimate: parent.describe().Size}
-	a.Added, err = x.repo.pack(ctx, func(running context.Context, p *packer) (failed error) {
+	a.Added, err = x.repo.pack(ctx, func(running context.Context, p *packer) (err error) {
 		a.packer = p
-		s.Tree, failed = a.saveTreeOf(running, []string{name}, parent.Tree, func(_ string, old *repofile.Node) (*repofile.Node, error) {
+		s.Tree, err = a.saveTreeOf(running, []string{name}, parent.Tree, func(_ string, old *repofile.Node) (*repofile.Node, error) {
 			return src(running, a, old)
 		})
-		return failed
+		return err
 	})
 	s.Parent = parent.id
 	s.Summary = &a.Summary

@@ -27,16 +27,16 @@ func (r *Repository) Compare(ctx context.Context, id, dir string) error {
 		group, running := errgroup.WithContext(held)
 		group.SetLimit(readers)
 		c := &comparison{index: f.index, group: group, buffers: sync.Pool{New: func() any { return new([]byte) }}}
-		var failed error
+		var err error
 		if top.Type == repofile.Dir {
-			failed = c.directory(running, root, ".", top)
+			err = c.directory(running, root, ".", top)
 		} else {
-			failed = c.entry(running, root, string(top.Name), top)
+			err = c.entry(running, root, string(top.Name), top)
 		}
-		if differs := group.Wait(); differs != nil {
-			return differs
+		if err := group.Wait(); err != nil {
+			return err
 		}
-		return failed
+		return err
 	})
 }
 

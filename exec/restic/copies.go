@@ -32,7 +32,7 @@ func interrupted(ctx context.Context, err error) bool {
 // loadSpan reads blobs that are close together in a pack, and verifies them. It may be called concurrently.
 func (x *index) loadSpan(ctx context.Context, span []*wantedBlob, use func(w *wantedBlob, plain []byte)) error {
 	start := span[0].Offset
-	data, unread := x.repo.loadRange(ctx, x.packs[span[0].pack].id, int64(start), span[len(span)-1].end()-int64(start))
+	data, err := x.repo.loadRange(ctx, x.packs[span[0].pack].id, int64(start), span[len(span)-1].end()-int64(start))
 	for _, w := range span {
 		open := func(blob repofile.Blob, sealed []byte) error {
 			plain, err := x.repo.codec.OpenBlob(blob, sealed)
@@ -41,7 +41,7 @@ func (x *index) loadSpan(ctx context.Context, span []*wantedBlob, use func(w *wa
 			}
 			return err
 		}
-		err := unread
+		err := err
 		if err == nil {
 			err = open(w.Blob, data[w.Offset-start:][:w.Length])
 		}

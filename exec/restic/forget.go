@@ -24,9 +24,9 @@ func (r *Repository) Forget(ctx context.Context, keep backupspec.Keep, zone *tim
 		return r.remember(ctx, err)
 	}
 	if len(plan.gone) == 0 {
-		files, failed := r.list(ctx, indexDir)
+		files, err := r.list(ctx, indexDir)
 		if len(slices.DeleteFunc(files, func(f file) bool { return f.Size > smallIndexSize })) < maxSmallIndexes {
-			return failed
+			return err
 		}
 	}
 	return r.remember(ctx, r.locked(ctx, true, func(held context.Context) error {

@@ -127,9 +127,9 @@ func (x *index) openTree(ctx context.Context, id repofile.ID) (*repofile.TreeRea
 		return nil, err
 	}
 	var plain io.ReadCloser
-	open := func(b repofile.Blob, sealed []byte) (failed error) {
-		plain, failed = x.repo.codec.StreamBlob(b, sealed)
-		return failed
+	open := func(b repofile.Blob, sealed []byte) (err error) {
+		plain, err = x.repo.codec.StreamBlob(b, sealed)
+		return err
 	}
 	sealed, err := x.loadWithNeighbours(ctx, pack, blob)
 	if err == nil {
@@ -169,9 +169,9 @@ func (x *index) each(ctx context.Context, id repofile.ID, visit func(*repofile.N
 	}
 	defer tree.Close()
 	for ctx.Err() == nil {
-		node, failed := tree.Next()
+		node, nextErr := tree.Next()
 		if node == nil {
-			return failed
+			return nextErr
 		}
 		if err = visit(node); err != nil {
 			return err

@@ -48,9 +48,9 @@ func (r *Repository) reading(ctx context.Context, work func(context.Context) err
 	l := r.newLock(false)
 	defer func() { r.discard(ctx, l.path) }()
 	limited, cancel := context.WithTimeout(ctx, cleanupTime)
-	unwritable := l.write(limited)
+	err := l.write(limited)
 	cancel()
-	if unwritable != nil {
+	if err != nil {
 		return work(ctx)
 	}
 	renewing, stop := context.WithCancel(ctx)
@@ -158,8 +158,8 @@ func stale(other, ours repofile.Lock) bool {
 // can have the same.
 func pidSpace() string {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	namespace, failed := os.Readlink("/proc/self/ns/pid")
-	if err != nil || failed != nil {
+	namespace, readlinkErr := os.Readlink("/proc/self/ns/pid")
+	if err != nil || readlinkErr != nil {
 		return ""
 	}
 	return strings.TrimSpace(string(boot)) + " " + namespace

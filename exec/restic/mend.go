@@ -64,26 +64,26 @@ func (m *mender) search(ctx context.Context) error {
 		defer cancel()
 	}
 	var mu sync.Mutex
-	var unread error
+	var firstErr error
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(readers)
 	for _, pack := range packs {
 		group.Go(func() error {
-			failed := m.repo.checkPack(running, pack)
-			if errors.Is(failed, ErrDamaged) {
-				failed = m.repo.checkPack(running, pack) // The first transfer may have been at fault.
+			err := m.repo.checkPack(running, pack)
+			if errors.Is(err, ErrDamaged) {
+				err = m.repo.checkPack(running, pack) // The first transfer may have been at fault.
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
-			case failed == nil:
+			case err == nil:
 				m.verified[pack.id] = true
-			case errors.Is(failed, ErrDamaged):
+			case errors.Is(err, ErrDamaged):
 				m.bad[pack.id] = nil
-			case interrupted(running, failed):
-				return failed
+			case interrupted(running, err):
+				return err
 			default:
-				unread = cmp.Or(unread, failed)
+				firstErr = cmp.Or(firstErr, err)
 			}
 			return nil
 		})
@@ -91,7 +91,7 @@ func (m *mender) search(ctx context.Context) error {
 	if err = group.Wait(); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	return unread
+	return firstErr
 }
 
 // unfinished returns the error for a mend that has failed, and keeps what it has found.
@@ -193,7 +193,7 @@ func (m *mender) salvage(ctx context.Context, p *packer, packs []file) error {
 			blobs, _ = m.repo.headerOf(data)
 		}
 		for _, blob := range blobs {
-			if plain, damage := m.repo.codec.OpenBlob(blob, sealedIn(data, blob)); damage == nil && len(plain) > 0 {
+			if plain, openErr := m.repo.codec.OpenBlob(blob, sealedIn(data, blob)); openErr == nil && len(plain) > 0 {
 				err = p.add(ctx, repofile.Blob{ID: blob.ID, Type: blob.Type}, plain)
 			}
 			if err != nil {

@@ -157,9 +157,9 @@ func (d treeDir) Attributes(name string) ([]repofile.Attribute, error) {
 	}
 	var attributes []repofile.Attribute
 	for _, key := range slices.Sorted(strings.SplitSeq(string(list[:len(list)-1]), "\x00")) {
-		value, failed := sized(func(buf []byte) (int, error) { return unix.Lgetxattr(path, key, buf) })
-		if failed != nil {
-			return nil, failed
+		value, err := sized(func(buf []byte) (int, error) { return unix.Lgetxattr(path, key, buf) })
+		if err != nil {
+			return nil, err
 		}
 		attributes = append(attributes, repofile.Attribute{Name: key, RawName: rawUnlessUTF8(key), Value: value})
 	}

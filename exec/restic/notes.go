@@ -136,13 +136,13 @@ func (r *Repository) remember(ctx context.Context, err error) error {
 	if !errors.Is(err, ErrDamaged) {
 		return err
 	}
-	all, unnoted := r.loadNotes(ctx)
-	if unnoted == nil {
-		unnoted = r.noteOnce(ctx, all, "", needsMending)
+	all, noteErr := r.loadNotes(ctx)
+	if noteErr == nil {
+		noteErr = r.noteOnce(ctx, all, "", needsMending)
 	}
-	if unnoted == nil {
+	if noteErr == nil {
 		found, _ := errors.AsType[packError](err)
-		unnoted = r.noteIncomplete(ctx, found.packs)
+		noteErr = r.noteIncomplete(ctx, found.packs)
 	}
-	return errors.Join(err, unnoted)
+	return errors.Join(err, noteErr)
 }

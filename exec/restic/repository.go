@@ -116,15 +116,15 @@ func (r *Repository) explainMissingConfig(ctx context.Context) error {
 func (r *Repository) findKey(ctx context.Context, password repofile.Derive) (*repofile.Key, error) {
 	files, err := r.list(ctx, keysDir)
 	for _, f := range files[:min(len(files), maxKeys)] {
-		data, failed := r.load(ctx, f)
-		if failed == nil {
+		data, keyErr := r.load(ctx, f)
+		if keyErr == nil {
 			var key *repofile.Key
-			if key, failed = repofile.OpenKey(data, password); failed == nil {
+			if key, keyErr = repofile.OpenKey(data, password); keyErr == nil {
 				return key, nil
 			}
 		}
 		if err == nil || errors.Is(err, ErrWrongPassword) {
-			err = failed
+			err = keyErr
 		}
 	}
 	return nil, err
@@ -141,8 +141,8 @@ func (r *Repository) create(ctx context.Context, password repofile.Derive) error
 		return err
 	}
 	config, err := repofile.NewConfig()
-	plain, invalid := json.Marshal(config)
-	if err = cmp.Or(err, invalid); err != nil {
+	plain, marshalErr := json.Marshal(config)
+	if err = cmp.Or(err, marshalErr); err != nil {
 		return err
 	}
 	sealed := key.Seal(nil, plain)

@@ -43,8 +43,8 @@ func (r *Repository) ReadStream(ctx context.Context, id string, w io.Writer) err
 			return fmt.Errorf("the snapshot %.8s holds a directory, not one file", s.ID)
 		}
 		err := f.content(held, top, func(data []byte, _ int64) error {
-			_, failed := w.Write(data)
-			return failed
+			_, err := w.Write(data)
+			return err
 		})
 		if err != nil {
 			return err

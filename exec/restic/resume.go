@@ -37,7 +37,7 @@ func (r *Repository) LeastRoom(ctx context.Context, id string) (least int64, err
 			}
 			for _, content := range node.Content {
 				// A blob that is stored as it is may be zeros, in a repository without compression.
-				if blob, _, missing := f.index.locate(repofile.Data, content); missing == nil && r.codec.Compresses() {
+				if blob, _, err := f.index.locate(repofile.Data, content); err == nil && r.codec.Compresses() {
 					least += int64(max(int(blob.Length)-zeroBlobLength, 0))
 				}
 			}

@@ -21,12 +21,12 @@ func (r *Repository) MakeRoom(ctx context.Context, name string, keep backupspec.
 	}
 	want := retention{keep: keep, zone: zone, latest: earlier.latest().id.String(), spared: spared, ahead: true}
 	forget := func(held context.Context) error {
-		plan, failed := r.planForget(held, want)
-		if failed != nil {
-			return failed
+		plan, err := r.planForget(held, want)
+		if err != nil {
+			return err
 		}
-		if failed = r.prune(held, plan.kept, plan.gone); failed != nil {
-			return failed
+		if err = r.prune(held, plan.kept, plan.gone); err != nil {
+			return err
 		}
 		removed += len(plan.gone)
 		return r.removeNotes(held, plan.void)

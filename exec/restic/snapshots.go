@@ -104,13 +104,13 @@ func (r *Repository) loadSnapshots(ctx context.Context) ([]snapshotFile, error) 
 	group.SetLimit(8)
 	for i, f := range files {
 		group.Go(func() error {
-			switch failed := r.loadDocument(running, f, &all[i].Snapshot); {
-			case failed == nil:
+			switch err := r.loadDocument(running, f, &all[i].Snapshot); {
+			case err == nil:
 				all[i].file = f
-			case errors.Is(failed, ErrDamaged):
-				damage[i] = failed
-			case !errors.Is(failed, fs.ErrNotExist):
-				return failed
+			case errors.Is(err, ErrDamaged):
+				damage[i] = err
+			case !errors.Is(err, fs.ErrNotExist):
+				return err
 			}
 			return nil
 		})
@@ -204,8 +204,8 @@ func (x *index) measure(ctx context.Context, s snapshotFile) (Snapshot, *repofil
 		}
 		t.count(node)
 		for _, id := range node.Content {
-			if _, _, missing := x.locate(repofile.Data, id); missing != nil {
-				return missing
+			if _, _, err := x.locate(repofile.Data, id); err != nil {
+				return err
 			}
 		}
 		return nil
@@ -246,9 +246,9 @@ func (x *index) descend(ctx context.Context, node *repofile.Node, names []string
 			return nil, err
 		}
 		first, err := tree.Next()
-		second, failed := tree.Next()
+		second, nextErr := tree.Next()
 		_ = tree.Close()
-		if err = cmp.Or(err, failed); err != nil || first == nil || second != nil || string(first.Name) != name {
+		if err = cmp.Or(err, nextErr); err != nil || first == nil || second != nil || string(first.Name) != name {
 			return nil, err
 		}
 		node = first

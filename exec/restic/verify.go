@@ -19,14 +19,14 @@ func (r *Repository) ReadBack(ctx context.Context, id string, pace func(bytes in
 		group, running := errgroup.WithContext(held)
 		group.SetLimit(readers)
 		b := &readBack{index: f.index, group: group, pace: pace, seen: map[blobKey]bool{}}
-		failed := b.node(running, top)
-		if failed == nil {
+		err := b.node(running, top)
+		if err == nil {
 			b.flush(running)
 		}
-		if damage := group.Wait(); damage != nil {
-			return damage
+		if err := group.Wait(); err != nil {
+			return err
 		}
-		return failed
+		return err
 	})
 	return read, err
 }

@@ -75,7 +75,7 @@ func (r *Root) mountAt(target string, kind byte, source string, flags uintptr) (
 	if err != nil {
 		return nil, err
 	}
-	if _, missing := r.Stat(target); missing != nil {
+	if _, statErr := r.Stat(target); statErr != nil {
 		h := &tar.Header{Name: target, Typeflag: kind, Mode: 0o755, ModTime: time.Now()}
 		if err = r.Write("/", WriteOptions{}, func(to Sink) error { return to(h, nil) }); err != nil {
 			return nil, err

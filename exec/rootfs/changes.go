@@ -47,7 +47,7 @@ func (o Overlay) Changes(ctx context.Context) (_ []container.FilesystemChange, e
 	}
 	defer c.image.Close()
 	for _, target := range o.MountPoints {
-		for at, bad := o.Merged.Resolve(target); bad == nil && at != "/"; at = path.Dir(at) {
+		for at, err := o.Merged.Resolve(target); err == nil && at != "/"; at = path.Dir(at) {
 			c.forMounts[at] = true
 		}
 	}
@@ -138,8 +138,8 @@ func (c *comparison) file(ctx context.Context, name string, dirInImage, replaced
 	if dirInImage {
 		old, err = c.image.Lstat(name)
 	}
-	now, missing := c.merged.Lstat(name)
-	if err = errors.Join(unlessGone(err), unlessGone(missing)); err != nil || old == nil && now == nil {
+	now, lstatErr := c.merged.Lstat(name)
+	if err = errors.Join(unlessGone(err), unlessGone(lstatErr)); err != nil || old == nil && now == nil {
 		return err
 	}
 	kind := container.ChangeModify
@@ -168,8 +168,8 @@ func (c *comparison) replaces(dir string) bool {
 	}
 	defer f.Close()
 	return slices.ContainsFunc([]string{"trusted.overlay.opaque", "trusted.overlay.redirect"}, func(attr string) bool {
-		_, missing := unix.Getxattr(fdPath(f), attr, nil)
-		return missing == nil
+		_, err := unix.Getxattr(fdPath(f), attr, nil)
+		return err == nil
 	})
 }
 

@@ -157,7 +157,7 @@ func (r *Root) complete(name string, h *tar.Header, content io.Reader) error {
 		return err
 	}
 	defer f.Close()
-	if fi, gone := f.Stat(); gone != nil || fi.Mode().Type() != h.FileInfo().Mode().Type() {
+	if fi, err := f.Stat(); err != nil || fi.Mode().Type() != h.FileInfo().Mode().Type() {
 		return invalid("%s was replaced while it was written", name)
 	}
 	if h.Typeflag == tar.TypeReg {

@@ -54,7 +54,7 @@ func Install(dir, version string, p Program) (exe string, ready func() error, er
 		if done {
 			return nil
 		}
-		if found, unreadable := sumOf(exe); unreadable != nil || !bytes.Equal(found, sum) {
+		if found, err := sumOf(exe); err != nil || !bytes.Equal(found, sum) {
 			if err := copyProgram(p, exe, sum); err != nil {
 				return fmt.Errorf("install in %s: %w", dir, err)
 			}
@@ -122,8 +122,8 @@ func prune(dir, keep string) error {
 		return err
 	}
 	for _, p := range procs {
-		exe, gone := os.Readlink(p)
-		if gone != nil {
+		exe, err := os.Readlink(p)
+		if err != nil {
 			continue // it ended, or is a kernel thread
 		}
 		if rest, ok := strings.CutPrefix(exe, dir+"/"); ok {

@@ -254,8 +254,8 @@ func (c *Controller) Wait(ctx context.Context) error {
 	defer cancel()
 	// The goroutine ends with the container or with waitCtx.
 	go func() {
-		_, failed := await(waitCtx)
-		exits <- failed
+		_, err := await(waitCtx)
+		exits <- err
 	}()
 	tick := time.NewTicker(healthPoll)
 	defer tick.Stop()

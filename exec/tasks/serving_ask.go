@@ -30,9 +30,9 @@ type ServingCheck struct {
 }
 
 func (box ServingContainer) dial(ctx context.Context, to netip.AddrPort) (conn net.Conn, err error) {
-	err = box.Within(fmt.Sprintf("/proc/%d/ns/net", box.PID), func() (failed error) {
-		conn, failed = new(net.Dialer).DialContext(ctx, "tcp", to.String())
-		return failed
+	err = box.Within(fmt.Sprintf("/proc/%d/ns/net", box.PID), func() (err error) {
+		conn, err = new(net.Dialer).DialContext(ctx, "tcp", to.String())
+		return err
 	})
 	return conn, err
 }

@@ -82,8 +82,8 @@ func ReadSockets(pid int) (all Sockets, err error) {
 	}
 	//nolint:staticcheck // netlink, which procfs recommends instead, would have to enter the namespace
 	for _, table := range []func() (procfs.NetTCP, error){proc.NetTCP, proc.NetTCP6} {
-		sockets, failed := table()
-		err = errors.Join(err, unlessMissing(failed))
+		sockets, tableErr := table()
+		err = errors.Join(err, unlessMissing(tableErr))
 		for _, s := range sockets {
 			if s.St == tcpListen {
 				add(s.LocalAddr, s.LocalPort, false)
@@ -91,8 +91,8 @@ func ReadSockets(pid int) (all Sockets, err error) {
 		}
 	}
 	for _, table := range []func() (procfs.NetUDP, error){proc.NetUDP, proc.NetUDP6} {
-		sockets, failed := table()
-		err = errors.Join(err, unlessMissing(failed))
+		sockets, tableErr := table()
+		err = errors.Join(err, unlessMissing(tableErr))
 		for _, s := range sockets {
 			add(s.LocalAddr, s.LocalPort, true)
 		}

@@ -92,8 +92,8 @@ func Bare(dir string) bool {
 	}
 	defer tree.Close()
 	for walker := tree.Walk(); ; {
-		if e, failed := walker.Next(); failed != nil || !temporary(e) {
-			return errors.Is(failed, io.EOF)
+		if e, err := walker.Next(); err != nil || !temporary(e) {
+			return errors.Is(err, io.EOF)
 		}
 	}
 }

@@ -68,12 +68,12 @@ func (d ReplicaDir) chain() (chain []Earlier, stray []string, err error) {
 	for _, entry := range dirs {
 		dir := filepath.Join(d.file(earlierDir), entry.Name())
 		stray = append(stray, dir)
-		x, failed := openIndex(dir)
-		if failed == nil {
+		x, err := openIndex(dir)
+		if err == nil {
 			all = append(all, x.Earlier)
 			x.close()
-		} else if unlessMissing(failed) != nil && !errors.Is(failed, ErrRecordDamaged) {
-			return nil, nil, failed // it may be sound, so it must not pass for a stray
+		} else if unlessMissing(err) != nil && !errors.Is(err, ErrRecordDamaged) {
+			return nil, nil, err // it may be sound, so it must not pass for a stray
 		}
 	}
 	for {
@@ -117,8 +117,8 @@ func (d ReplicaDir) addEarlier(dir string) (added string, err error) {
 		return "", err
 	}
 	err = d.withChain(true, func(chain []Earlier, stray []string) error {
-		if failed := removeEach(stray); failed != nil {
-			return failed
+		if err := removeEach(stray); err != nil {
+			return err
 		}
 		var last uint64
 		if len(chain) > 0 {

@@ -144,10 +144,10 @@ type indexes []*index
 
 func openIndexes(dirs ...string) (xs indexes, err error) {
 	for _, dir := range dirs {
-		x, failed := openIndex(dir)
-		if failed != nil {
+		x, err := openIndex(dir)
+		if err != nil {
 			xs.close()
-			return nil, fmt.Errorf("read the earlier state in %s: %w", dir, failed)
+			return nil, fmt.Errorf("read the earlier state in %s: %w", dir, err)
 		}
 		xs = append(xs, x)
 	}
@@ -176,10 +176,10 @@ func (xs indexes) read(path string) (oldest *former, err error) {
 		if x.ended() || x.ahead.Entry.Path != path {
 			continue
 		}
-		f, failed := x.read()
+		f, err := x.read()
 		switch {
-		case failed != nil:
-			return nil, failed
+		case err != nil:
+			return nil, err
 		case oldest == nil:
 			oldest = f
 		default:

@@ -35,12 +35,12 @@ func absorb(ctx context.Context, older, newer string) (err error) {
 	from := newSources()
 	defer from.close()
 	for path, ok := xs.peek(); ok; path, ok = xs.peek() {
-		f, failed := xs.read(path)
-		if failed == nil {
-			failed = w.adopt(f, from)
+		f, err := xs.read(path)
+		if err == nil {
+			err = w.adopt(f, from)
 		}
-		if failed = errors.Join(failed, context.Cause(ctx)); failed != nil {
-			return failed
+		if err = errors.Join(err, context.Cause(ctx)); err != nil {
+			return err
 		}
 	}
 	if err = errors.Join(w.end(), w.pack.Sync(), w.index.Sync(), durable.SyncDir(older)); err != nil {

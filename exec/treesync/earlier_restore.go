@@ -117,21 +117,21 @@ func (r *restorer) merge(ctx context.Context, xs indexes, walker *fstree.Walker)
 			return err
 		}
 		path, saved := xs.peek()
-		var failed error
+		var putErr error
 		switch {
 		case local == nil && !saved:
 			return nil
 		case !saved || local != nil && fstree.Compare(local.Path, path) < 0:
 			path = local.Path
-			failed = r.putUnchanged(ctx, local)
+			putErr = r.putUnchanged(ctx, local)
 		default:
 			var f *former
-			if f, failed = xs.read(path); failed == nil {
-				failed = r.put(ctx, f)
+			if f, putErr = xs.read(path); putErr == nil {
+				putErr = r.put(ctx, f)
 			}
 		}
-		if failed != nil {
-			return failed
+		if putErr != nil {
+			return putErr
 		}
 		if local != nil && local.Path == path {
 			local, err = walker.Next()

@@ -100,10 +100,10 @@ func (ms mirrorers) finish(ctx context.Context, freeze Freeze, maxPause time.Dur
 	defer context.AfterFunc(ctx, thaw)()
 	instant := time.Now()
 	return instant, ms.frozenPass(ctx, func(passErr error) error {
-		late := context.Cause(ctx)
+		err := context.Cause(ctx)
 		thaw()
-		if late != nil {
-			return late
+		if err != nil {
+			return err
 		}
 		return passErr
 	})

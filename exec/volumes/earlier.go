@@ -37,14 +37,14 @@ func (s *Store) AddEarlier(state Held, beforeLoss bool, fill func(data string) e
 		n := s.asideOf(fresh().as(state.Ref, Copy, state.Taken, state.Lineage))
 		n.Restored = true
 		n.BeforeLoss = beforeLoss
-		if failed := s.write(dir, n); failed != nil {
-			return failed
+		if err := s.write(dir, n); err != nil {
+			return err
 		}
-		failed := s.move(dir, s.placeOf(n))
+		err := s.move(dir, s.placeOf(n))
 		if !exists(dir) {
 			s.enter(n)
 		}
-		return failed
+		return err
 	})
 }
 

@@ -65,9 +65,9 @@ func (s *Store) Found(h Held) bool {
 func (s *Store) HandOut(ref Ref, taken int64) (snapshot descent.Lineage, err error) {
 	bare := s.bare(ref)
 	err = s.change(func() error {
-		h, missing := s.Find(ref, Home)
-		if missing != nil {
-			return missing
+		h, err := s.Find(ref, Home)
+		if err != nil {
+			return err
 		}
 		snapshot = s.branches.next(h)
 		old := s.metadataOf(h)

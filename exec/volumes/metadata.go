@@ -50,8 +50,8 @@ func (s *Store) load(name string) (*metadata, error) {
 // local volume with new metadata. It returns nil if there is no volume.
 func (s *Store) salvage(name string, err error) (*metadata, error) {
 	dir := filepath.Join(s.cfg.Dir, name)
-	if used := unmounted(dir, true); used != nil {
-		return nil, used
+	if err := unmounted(dir, true); err != nil {
+		return nil, err
 	}
 	if beingRemoved(name) {
 		return nil, os.RemoveAll(dir) // its removal was decided, and then interrupted
@@ -73,8 +73,8 @@ func (s *Store) salvage(name string, err error) (*metadata, error) {
 	}
 	if !none {
 		path := filepath.Join(dir, metadataFile)
-		if _, failed := durable.SetAside(path); failed != nil {
-			return nil, failed
+		if _, err := durable.SetAside(path); err != nil {
+			return nil, err
 		}
 	}
 	s.cfg.Logger.Warn("found a volume without its labels", "volume", name, "err", err)

@@ -67,7 +67,7 @@ func (s *Store) removeLocked(name string) error {
 	if err == nil {
 		if hasForeign(dir) {
 			err = removeInPlace(dir) // those files must stay where they are
-		} else if failed := os.Rename(dir, gone); failed != nil {
+		} else if renameErr := os.Rename(dir, gone); renameErr != nil {
 			err = removeInPlace(dir) // a user must be able to free room on a full disk
 		}
 	}

@@ -56,9 +56,9 @@ func (g guest) repairIn(c *nft.Conn, family nft.Family) error {
 	}
 	chain := nft.Chain{Name: g.chain()}
 	if wanted {
-		devices, failed := g.node.link.Names("")
-		if failed != nil {
-			return failed
+		devices, err := g.node.link.Names("")
+		if err != nil {
+			return err
 		}
 		chain.Rules = guestRules(g.bridgePatterns(), devices)
 	}

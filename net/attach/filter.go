@@ -55,8 +55,8 @@ func (a *Attach) publish(ctx context.Context) error {
 			}
 		} else if err = f.conn.Apply(now, next); err != nil {
 			// The difference does not apply if another program has changed the table.
-			if again := f.replace(next); again != nil {
-				return errors.Join(err, again)
+			if replaceErr := f.replace(next); replaceErr != nil {
+				return errors.Join(err, replaceErr)
 			}
 			a.log.WarnContext(ctx, "replaced packet filter table", "err", err)
 		}

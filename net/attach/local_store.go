@@ -37,16 +37,16 @@ func (s LocalStore) Load(log *slog.Logger) ([]*LocalNetwork, error) {
 		if !ok || len(id) != idLength {
 			continue
 		}
-		n, damage := s.read(id)
-		if damage == nil {
+		n, err := s.read(id)
+		if err == nil {
 			list = append(list, n)
 			continue
 		}
-		aside, failed := durable.SetAside(s.path(id))
-		if failed != nil {
-			return nil, fmt.Errorf("load networks: %w", failed)
+		aside, asideErr := durable.SetAside(s.path(id))
+		if asideErr != nil {
+			return nil, fmt.Errorf("load networks: %w", asideErr)
 		}
-		log.Warn("forgot a damaged network", "file", aside, "err", damage)
+		log.Warn("forgot a damaged network", "file", aside, "err", err)
 	}
 	return list, nil
 }

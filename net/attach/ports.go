@@ -62,9 +62,9 @@ func (a *Attach) reservePorts6(old, next *record) (err error) {
 			continue
 		}
 		p.HostIP = netip.IPv6Unspecified().String()
-		taken, failed := a.ports.Take([]endpoint.Port{p})
-		if failed != nil {
-			a.log.Warn("did not publish a port on IPv6", "container", shortID(next.Requested.ID), "err", failed)
+		taken, err := a.ports.Take([]endpoint.Port{p})
+		if err != nil {
+			a.log.Warn("did not publish a port on IPv6", "container", shortID(next.Requested.ID), "err", err)
 		}
 		next.Made.Ports6 = append(next.Made.Ports6, taken...)
 	}

@@ -83,8 +83,8 @@ func (t *nftTable) write(ctx context.Context, next nft.Table) error {
 		return nil
 	}
 	// The difference does not apply if another program has changed the table.
-	if again := t.conn.Replace(next); again != nil {
-		return errors.Join(err, again)
+	if replaceErr := t.conn.Replace(next); replaceErr != nil {
+		return errors.Join(err, replaceErr)
 	}
 	t.config.Logger.WarnContext(ctx, "replaced table that another program had changed", slog.String("table", next.Name), slog.Any("err", err))
 	return nil

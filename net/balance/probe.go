@@ -32,14 +32,14 @@ type probeResult struct {
 
 // probe runs once, since a kernel does not change.
 var probe = sync.OnceValue(func() probeResult { //nolint:gochecknoglobals // a property of the kernel
-	noIPVS := link.WithinNew(tryIPVS)
-	if noIPVS == nil {
+	ipvsErr := link.WithinNew(tryIPVS)
+	if ipvsErr == nil {
 		return probeResult{mode: IPVS}
 	}
 	if err := link.WithinNew(tryNFT); err != nil {
-		return probeResult{err: fmt.Errorf("this kernel cannot balance: %w", errors.Join(noIPVS, err))}
+		return probeResult{err: fmt.Errorf("this kernel cannot balance: %w", errors.Join(ipvsErr, err))}
 	}
-	return probeResult{mode: NFT, reason: noIPVS.Error()}
+	return probeResult{mode: NFT, reason: ipvsErr.Error()}
 })
 
 // tryNFT writes a table with every kind of statement that planNFT uses.

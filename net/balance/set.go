@@ -20,8 +20,8 @@ import (
 // Services that are not valid are left out and named by the error. The others are
 // set all the same.
 func (b *Balancer) Set(ctx context.Context, services []Service) error {
-	next, invalid := validate(b.config.Where, services)
-	return errors.Join(invalid, b.locked(ctx, "balance", func() error { return b.set(ctx, next) }))
+	next, err := validate(b.config.Where, services)
+	return errors.Join(err, b.locked(ctx, "balance", func() error { return b.set(ctx, next) }))
 }
 
 func (b *Balancer) set(ctx context.Context, next []service) error {

@@ -119,8 +119,8 @@ func (s *server) listen(ctx context.Context, path string) (*sockets, error) {
 		}
 		s.resolver.cfg.Logger.WarnContext(ctx, "name server takes port 53 of its container", "container", s.id, "err", err)
 		out.close()
-		if direct := out.listenAt(ctx, portDNS); direct != nil {
-			return errors.Join(err, direct)
+		if listenErr := out.listenAt(ctx, portDNS); listenErr != nil {
+			return errors.Join(err, listenErr)
 		}
 		return nil
 	})

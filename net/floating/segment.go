@@ -109,8 +109,8 @@ func (cards Cards) Probe(ctx context.Context, a netip.Addr) (net.HardwareAddr, e
 		if err = s.probe(); err != nil {
 			return nil, err
 		}
-		if mac, failed := s.awaitClaim(ctx, time.Second/probes); mac != nil || failed != nil {
-			return mac, failed
+		if mac, err := s.awaitClaim(ctx, time.Second/probes); mac != nil || err != nil {
+			return mac, err
 		}
 	}
 	return nil, nil

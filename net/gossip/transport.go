@@ -52,9 +52,9 @@ func listen(ctx context.Context, own netip.AddrPort, peers func() *peers, in lin
 	t.dial = func(addr netip.AddrPort, timeout time.Duration) (net.Conn, error) {
 		d := net.Dialer{Timeout: timeout, LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(own.Addr(), 0))}
 		var conn net.Conn
-		err := in.For(addr.Addr(), func() (failed error) {
-			conn, failed = d.DialContext(ctx, "tcp", addr.String())
-			return failed
+		err := in.For(addr.Addr(), func() (err error) {
+			conn, err = d.DialContext(ctx, "tcp", addr.String())
+			return err
 		})
 		if err != nil {
 			return nil, err

@@ -80,7 +80,7 @@ func (m *Mesh) Inspect(ctx context.Context) (faults []string, err error) {
 	if m.state.Namespace == "" {
 		return nil, nil
 	}
-	if inode, gone := inodeOf(m.state.Namespace); gone != nil || m.router == nil || m.router.inode != inode {
+	if inode, err := inodeOf(m.state.Namespace); err != nil || m.router == nil || m.router.inode != inode {
 		return []string{"the ingress network's namespace was replaced"}, nil
 	}
 	check := func(ok bool, fault string) {

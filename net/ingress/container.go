@@ -109,7 +109,7 @@ func (c *attachedContainer) repair(ctx context.Context) (repaired int, exists bo
 		return 0, true, context.Cause(ctx)
 	}
 	defer func() { <-c.lock }()
-	if inode, gone := inodeOf(c.config.Namespace); gone != nil || inode != c.inode || !link.Pinned(c.config.Namespace) {
+	if inode, err := inodeOf(c.config.Namespace); err != nil || inode != c.inode || !link.Pinned(c.config.Namespace) {
 		return 0, false, nil
 	}
 	replaced := false
@@ -137,7 +137,7 @@ func (c *attachedContainer) matches(ctx context.Context) (bool, error) {
 		return false, context.Cause(ctx)
 	}
 	defer func() { <-c.lock }()
-	if inode, gone := inodeOf(c.config.Namespace); gone != nil || inode != c.inode || !link.Pinned(c.config.Namespace) {
+	if inode, err := inodeOf(c.config.Namespace); err != nil || inode != c.inode || !link.Pinned(c.config.Namespace) {
 		return true, nil
 	}
 	same := false

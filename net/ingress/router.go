@@ -90,7 +90,7 @@ func (m *Mesh) closeRouter(ctx context.Context) error {
 	}
 	router := m.router
 	m.router = nil
-	if inode, gone := inodeOf(router.path); gone != nil || inode != router.inode {
+	if inode, err := inodeOf(router.path); err != nil || inode != router.inode {
 		return router.balancer.Close()
 	}
 	return errors.Join(

@@ -58,8 +58,8 @@ func (t *table) set(c *nft.Conn) error {
 		return nil
 	}
 	// The difference does not apply if another program has changed the table.
-	if again := t.replace(c); again != nil {
-		return errors.Join(err, again)
+	if replaceErr := t.replace(c); replaceErr != nil {
+		return errors.Join(err, replaceErr)
 	}
 	return nil
 }

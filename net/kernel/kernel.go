@@ -47,11 +47,11 @@ func prepare(ctx context.Context, parts []part) []Lack {
 	var lacks []Lack
 	var batch modules.Batch
 	for _, p := range parts {
-		loading := batch.Load(p.modules...)
+		loadErr := batch.Load(p.modules...)
 		// Not every kernel has these.
 		_ = batch.Load(p.optional...)
 		if err := p.try(ctx); err != nil {
-			lacks = append(lacks, Lack{Part: p.name, Without: p.without, Err: errors.Join(err, loading)})
+			lacks = append(lacks, Lack{Part: p.name, Without: p.without, Err: errors.Join(err, loadErr)})
 		}
 	}
 	return lacks

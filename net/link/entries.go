@@ -94,7 +94,7 @@ func (c *Conn) programBatch(index int, verb uint16, entries []Entry) error {
 // readAcks reads the kernel's answers up to that for the last entry. It returns the
 // first refusal.
 func readAcks(s *nl.NetlinkSocket, entries []Entry, first, last uint32, verb uint16) error {
-	var refused error
+	var firstErr error
 	for {
 		msgs, _, err := s.Receive()
 		if err != nil {
@@ -107,11 +107,11 @@ func readAcks(s *nl.NetlinkSocket, entries []Entry, first, last uint32, verb uin
 			}
 			errno := syscall.Errno(-int32(binary.NativeEndian.Uint32(m.Data)))
 			missing := verb == unix.RTM_DELNEIGH && errno == unix.ENOENT
-			if errno != 0 && !missing && refused == nil {
-				refused = fmt.Errorf("program %s: %w", entries[seq-first], errno)
+			if errno != 0 && !missing && firstErr == nil {
+				firstErr = fmt.Errorf("program %s: %w", entries[seq-first], errno)
 			}
 			if seq == last {
-				return refused
+				return firstErr
 			}
 		}
 	}

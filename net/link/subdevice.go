@@ -45,12 +45,12 @@ func (c *Conn) AddSubdevice(s Subdevice) error {
 	return onDevice(temporary, func(inside *Conn, l netlink.Link) error {
 		d := device(l)
 		d.Name = s.Name
-		failed := wrapSet("name", d, inside.h.LinkSetName(l, s.Name))
-		if failed == nil {
-			failed = inside.setUpNew(d, s.Addresses)
+		err := wrapSet("name", d, inside.h.LinkSetName(l, s.Name))
+		if err == nil {
+			err = inside.setUpNew(d, s.Addresses)
 		}
-		if failed != nil {
-			return errors.Join(failed, inside.h.LinkDel(l))
+		if err != nil {
+			return errors.Join(err, inside.h.LinkDel(l))
 		}
 		return nil
 	})

@@ -159,8 +159,8 @@ func (o *Overlay) plug(s *segment, ends []endpoint, e endpoint) error {
 func (s *segment) filter(next nft.Table) error {
 	if err := s.nft.Apply(s.table, next); err != nil {
 		// The difference does not apply if another program has changed the table.
-		if again := s.nft.Replace(next); again != nil {
-			return errors.Join(err, again)
+		if replaceErr := s.nft.Replace(next); replaceErr != nil {
+			return errors.Join(err, replaceErr)
 		}
 	}
 	s.table = next

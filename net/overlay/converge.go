@@ -26,7 +26,7 @@ func (o *Overlay) converge(ctx context.Context, s *segment) (repaired int, words
 	}
 	ends := o.endpointsOf(s.id)
 	want := planLayout(s.net, ends, o.table)
-	wantedFDB, refused := planFDB(s.net, ends)
+	wantedFDB, planErr := planFDB(s.net, ends)
 	have, err := s.observe(o.table, ends)
 	if err != nil {
 		return repaired, words, err
@@ -42,7 +42,7 @@ func (o *Overlay) converge(ctx context.Context, s *segment) (repaired int, words
 	if s.peersKnown {
 		s.fdb = wantedFDB
 	}
-	return repaired + d.size(), append(words, d.faults...), refused
+	return repaired + d.size(), append(words, d.faults...), planErr
 }
 
 // makeNamespace makes the namespace without devices.
@@ -122,9 +122,9 @@ const vniTimeout = 2 * time.Second
 func (o *Overlay) addVxlan(ctx context.Context, s *segment, v link.Vxlan) error {
 	underlay := o.host
 	if tunnel.Has(v.Local) {
-		err := o.tunnel.For(v.Local, func() (failed error) {
-			underlay, failed = link.Open()
-			return failed
+		err := o.tunnel.For(v.Local, func() (err error) {
+			underlay, err = link.Open()
+			return err
 		})
 		if err != nil {
 			return err
@@ -177,8 +177,8 @@ func (o *Overlay) setVxlan(s *segment, want layout) error {
 	}
 	err = link.Within(s.path, func() error {
 		if o.software {
-			if sum := link.SoftwareChecksums(vxlanName); sum != nil {
-				return sum
+			if err := link.SoftwareChecksums(vxlanName); err != nil {
+				return err
 			}
 		}
 		// The device answers neighbour discovery only if it has IPv6.

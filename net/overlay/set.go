@@ -109,20 +109,20 @@ func (o *Overlay) setPeers(s *segment, n *Network) error {
 	k, few := changedPeers(s.net.Peers, n.Peers)
 	s.net, s.dirty = n, true // until it is done
 	if few {
-		next, refused := planFDBSubset(n, ends, k)
+		next, err := planFDBSubset(n, ends, k)
 		if err := s.applyFDB(k, s.fdb.subset(k), next); err != nil {
 			return err
 		}
 		s.dirty = false
-		return refused
+		return err
 	}
-	next, refused := planFDB(n, ends)
+	next, err := planFDB(n, ends)
 	set, drop := s.fdb.diff(next)
 	if err := s.program(set, drop, s.onHost(set), s.onHost(drop)); err != nil {
 		return err
 	}
 	s.fdb, s.dirty = next, false
-	return refused
+	return err
 }
 
 // onHost returns the entries that the bridge gets, too, if the node is a host on the

@@ -78,11 +78,11 @@ func (a Asker) Ask(ctx context.Context, questions []Question) map[string]Answer 
 // refuses reports whether a machine's kernel answers that nothing listens on the port.
 func (a Asker) refuses(ctx context.Context, addr netip.Addr) bool {
 	err := a.Tunnel.For(addr, func() error {
-		conn, failed := new(net.Dialer).DialContext(ctx, "tcp", netip.AddrPortFrom(addr, a.Port).String())
-		if failed == nil {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", netip.AddrPortFrom(addr, a.Port).String())
+		if err == nil {
 			_ = conn.Close()
 		}
-		return failed
+		return err
 	})
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
@@ -95,9 +95,9 @@ func (a Asker) askKeepers(ctx context.Context, questions []Question) map[string]
 		where = questions[i].Addr
 	}
 	var conn *net.UDPConn
-	err := a.Tunnel.For(where, func() (failed error) {
-		conn, failed = net.ListenUDP("udp", nil)
-		return failed
+	err := a.Tunnel.For(where, func() (err error) {
+		conn, err = net.ListenUDP("udp", nil)
+		return err
 	})
 	if err != nil {
 		return answers

@@ -97,8 +97,8 @@ func readBinary(r *bufio.Reader) (source netip.Addr, err error) {
 		return source, errBadHeader
 	}
 	if size := map[byte]int{tcp4: 4, tcp6: 16}[family]; command == proxied && size > 0 {
-		address, failed := r.Peek(size)
-		if failed != nil || length < 2*size+4 { // two addresses and two ports
+		address, err := r.Peek(size)
+		if err != nil || length < 2*size+4 { // two addresses and two ports
 			return source, errBadHeader
 		}
 		source, _ = netip.AddrFromSlice(address)
@@ -115,8 +115,8 @@ func (x *exchange) checksHealth() bool {
 		return false
 	}
 	name, _, _ := splitHost(x.r.Host)
-	_, notAddress := netip.ParseAddr(name)
-	return notAddress == nil || x.state.table.site(name) == nil
+	_, err := netip.ParseAddr(name)
+	return err == nil || x.state.table.site(name) == nil
 }
 
 // tellHealth answers a health check that no limit has refused. Such checks would crowd out the log.

@@ -69,15 +69,15 @@ func (s *Server) listenTCP(ctx context.Context, p Port, f *os.File) (socket, err
 	}
 	go func() {
 		for {
-			c, failed := l.Accept()
-			if failed == nil {
+			c, err := l.Accept()
+			if err == nil {
 				s.admit(ctx, p, c.(*net.TCPConn))
 				continue
 			}
-			if errors.Is(failed, unix.EMFILE) || errors.Is(failed, unix.ENFILE) {
+			if errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) {
 				s.journal.turnAway(RefusedFiles, "")
 			}
-			if errors.Is(failed, net.ErrClosed) || pace.Pause(ctx, 20*time.Millisecond) != nil {
+			if errors.Is(err, net.ErrClosed) || pace.Pause(ctx, 20*time.Millisecond) != nil {
 				return
 			}
 		}

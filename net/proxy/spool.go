@@ -76,9 +76,9 @@ func ParseLine(line string) (r Request, ok bool) {
 	var n [5]int64
 	var err error
 	for i := range n {
-		var failed error
-		n[i], failed = strconv.ParseInt(f[i], 10, 64)
-		err = cmp.Or(err, failed)
+		var parseErr error
+		n[i], parseErr = strconv.ParseInt(f[i], 10, 64)
+		err = cmp.Or(err, parseErr)
 	}
 	r = Request{
 		Time: time.Unix(0, n[0]), Sequence: uint64(n[1]), Duration: time.Duration(n[2]), Status: int(n[3]), Bytes: n[4],

@@ -74,20 +74,20 @@ func (u *udpSocket) close() {
 // receive calls handle for each datagram, until the socket is closed, times out or is refused.
 func receive(c *net.UDPConn, handle func(data, control []byte, from unix.Sockaddr)) {
 	raw, err := c.SyscallConn()
-	var failure error
+	var readErr error
 	one := func(fd uintptr) bool {
 		d, _ := datagrams.Get().(*datagram)
 		if d == nil {
 			d = new(datagram)
 		}
 		defer datagrams.Put(d)
-		n, controlSize, _, from, failed := unix.Recvmsg(int(fd), d.data[:], d.control[:], 0)
-		if failure = failed; failed == nil {
+		n, controlSize, _, from, err := unix.Recvmsg(int(fd), d.data[:], d.control[:], 0)
+		if readErr = err; err == nil {
 			handle(d.data[:n], d.control[:controlSize], from)
 		}
-		return !errors.Is(failed, unix.EAGAIN)
+		return !errors.Is(err, unix.EAGAIN)
 	}
-	for err == nil && !errors.Is(failure, unix.ECONNREFUSED) && !errors.Is(failure, unix.EHOSTUNREACH) {
+	for err == nil && !errors.Is(readErr, unix.ECONNREFUSED) && !errors.Is(readErr, unix.EHOSTUNREACH) {
 		err = raw.Read(one)
 	}
 }
@@ -126,7 +126,7 @@ func (s *session) send(data []byte) error {
 		return err
 	}
 	return raw.Write(func(fd uintptr) bool {
-		if _, failed := syscall.Write(int(fd), data); errors.Is(failed, unix.ECONNREFUSED) {
+		if _, err := syscall.Write(int(fd), data); errors.Is(err, unix.ECONNREFUSED) {
 			_ = s.to.SetReadDeadline(time.Unix(1, 0)) // the reader has missed this error
 		}
 		return true

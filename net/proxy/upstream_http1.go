@@ -38,8 +38,8 @@ func (r *UpstreamResponse) overHTTP1(ctx context.Context, b *Backend, patience t
 		return unsentError{err} // the machine has not acknowledged the request
 	}
 	// The task may have closed the connection for being idle. Then it takes a new one.
-	if again := r.overNew(ctx, b, slowConnect, req); !errors.As(again, new(unsentError)) {
-		return again
+	if err := r.overNew(ctx, b, slowConnect, req); !errors.As(err, new(unsentError)) {
+		return err
 	}
 	return err
 }
@@ -121,7 +121,7 @@ func write(w *bufio.Writer, texts ...string) {
 
 // writeBody closes the connection if the client fails. If the backend stops reading, it may still answer.
 func (c *upstreamConn) writeBody(body io.Reader, chunked bool) error {
-	var refused error
+	var flushErr error
 	err := Pump(body, func(b []byte, last bool) error {
 		if chunked && len(b) > 0 {
 			write(c.writer, strconv.FormatInt(int64(len(b)), 16), "\r\n")
@@ -133,10 +133,10 @@ func (c *upstreamConn) writeBody(body io.Reader, chunked bool) error {
 		if chunked && last {
 			write(c.writer, "0\r\n\r\n")
 		}
-		refused = c.writer.Flush()
-		return refused
+		flushErr = c.writer.Flush()
+		return flushErr
 	})
-	if err != nil && refused == nil {
+	if err != nil && flushErr == nil {
 		_ = c.Close()
 	}
 	return err

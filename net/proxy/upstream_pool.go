@@ -158,9 +158,9 @@ func (p *ConnPool) try(ctx context.Context, prefer netip.AddrPort, attempt func(
 
 // DialTCP connects to a backend. The caller releases it when the connection has ended.
 func (p *ConnPool) DialTCP(ctx context.Context) (c *net.TCPConn, b *Backend, err error) {
-	b, err = p.try(ctx, netip.AddrPort{}, func(to *Backend, patience time.Duration) (failure error) {
-		c, failure = to.dial(ctx, patience)
-		return failure
+	b, err = p.try(ctx, netip.AddrPort{}, func(to *Backend, patience time.Duration) (err error) {
+		c, err = to.dial(ctx, patience)
+		return err
 	})
 	return c, b, err
 }

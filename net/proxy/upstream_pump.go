@@ -37,8 +37,8 @@ func pumpOnce(r io.Reader, write func([]byte, bool) error, pool *sync.Pool, size
 		err = nil
 	}
 	if n > 0 || last {
-		if failed := write((*b)[:n], last); failed != nil {
-			return n, last, failed // a writer of HTTP/2 that has failed may still be using the buffer
+		if err := write((*b)[:n], last); err != nil {
+			return n, last, err // a writer of HTTP/2 that has failed may still be using the buffer
 		}
 	}
 	pool.Put(b)

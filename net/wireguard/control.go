@@ -34,13 +34,13 @@ func control[T any](ctx context.Context, d device, f func(*wgctrl.Client) (T, er
 	go func() { // ends with wireguard-go at the latest
 		var r result
 		r.err = d.inside(func() error {
-			c, failed := wgctrl.New()
-			if failed != nil {
-				return failed
+			c, err := wgctrl.New()
+			if err != nil {
+				return err
 			}
 			defer c.Close()
-			r.value, failed = f(c)
-			return failed
+			r.value, err = f(c)
+			return err
 		})
 		done <- r
 	}()

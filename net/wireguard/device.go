@@ -90,9 +90,9 @@ func (d device) find() (l netlink.Link, err error) {
 	if !link.Pinned(d.namespace) {
 		return nil, nil //nolint:nilnil // that is no error
 	}
-	err = d.inside(func() (failed error) {
-		l, failed = netlink.LinkByName(d.name)
-		return failed
+	err = d.inside(func() (err error) {
+		l, err = netlink.LinkByName(d.name)
+		return err
 	})
 	if _, missing := errors.AsType[netlink.LinkNotFoundError](err); missing {
 		return nil, nil //nolint:nilnil // as above

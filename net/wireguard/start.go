@@ -76,18 +76,18 @@ func (d device) startProcess(port uint16) error {
 func (d device) openTUN() (file *os.File, err error) {
 	_ = modules.Load("tun") // it may be built in
 	err = d.inside(func() error {
-		fd, failed := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC, 0)
-		if failed != nil {
-			return failed
+		fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC, 0)
+		if err != nil {
+			return err
 		}
 		file = os.NewFile(uintptr(fd), "tun")
-		request, failed := unix.NewIfreq(d.name)
-		if failed != nil {
-			return failed
+		request, err := unix.NewIfreq(d.name)
+		if err != nil {
+			return err
 		}
 		request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI | unix.IFF_VNET_HDR) // the last allows batches of segments
-		if failed = unix.IoctlIfreq(fd, unix.TUNSETIFF, request); failed != nil {
-			return failed
+		if err = unix.IoctlIfreq(fd, unix.TUNSETIFF, request); err != nil {
+			return err
 		}
 		return netlink.LinkSetAlias(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: d.name}}, programID())
 	})

@@ -88,10 +88,10 @@ func ServerAddress(text string) (string, error) {
 	if err != nil {
 		host, port = strings.Trim(text, "[]"), "53"
 	}
-	_, notAddress := netip.ParseAddr(host)
-	_, notPort := netip.ParseAddrPort("127.0.0.1:" + port)
+	_, addrErr := netip.ParseAddr(host)
+	_, portErr := netip.ParseAddrPort("127.0.0.1:" + port)
 	odd := func(c rune) bool { return c <= ' ' || c > '~' || strings.ContainsRune("/:@[],", c) }
-	if host == "" || notPort != nil || notAddress != nil && strings.ContainsFunc(host, odd) {
+	if host == "" || portErr != nil || addrErr != nil && strings.ContainsFunc(host, odd) {
 		return "", fmt.Errorf("%.100q is not a name server such as ns1.example.com or 192.0.2.1:53", text)
 	}
 	return net.JoinHostPort(host, port), nil

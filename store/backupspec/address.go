@@ -38,7 +38,7 @@ func parseURL(text string) (*url.URL, error) {
 	if err != nil || u.Hostname() == "" || u.RawQuery != "" || u.Fragment != "" {
 		return nil, errAddress
 	}
-	if port, bad := strconv.ParseUint(cmp.Or(u.Port(), "1"), 10, 16); bad != nil || port == 0 {
+	if port, err := strconv.ParseUint(cmp.Or(u.Port(), "1"), 10, 16); err != nil || port == 0 {
 		return nil, errors.New("the port is not a number from 1 to 65535")
 	}
 	if _, has := u.User.Password(); has {

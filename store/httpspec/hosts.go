@@ -100,11 +100,11 @@ func (r *Route) check() error {
 }
 
 func (r *Route) checkHost(host string) error {
-	_, notAddress := netip.ParseAddr(host)
+	_, err := netip.ParseAddr(host)
 	switch {
 	case slices.Contains(r.Hosts, host) && slices.Contains(r.Redirects, host):
 		return errors.New("is also a host of the route")
-	case notAddress == nil && r.TLS != Off:
+	case err == nil && r.TLS != Off:
 		return fmt.Errorf("is an address, for which there is no certificate: use a name, or set %s to off", r.Label("tls"))
 	}
 	return nil

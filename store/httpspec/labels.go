@@ -166,11 +166,11 @@ func ParseRanges(texts []string) (ranges []netip.Prefix, err error) {
 		return nil, fmt.Errorf("want 1 to %d addresses or ranges such as 192.168.0.0/16", MaxRanges)
 	}
 	for _, text := range texts {
-		p, invalid := netip.ParsePrefix(text)
-		if a, notAddress := netip.ParseAddr(text); notAddress == nil && a.Zone() == "" {
-			p, invalid = netip.PrefixFrom(a, a.BitLen()), nil
+		p, err := netip.ParsePrefix(text)
+		if a, parseErr := netip.ParseAddr(text); parseErr == nil && a.Zone() == "" {
+			p, err = netip.PrefixFrom(a, a.BitLen()), nil
 		}
-		if invalid != nil || p.Addr().Is4In6() {
+		if err != nil || p.Addr().Is4In6() {
 			return nil, fmt.Errorf("%q is not an address, or a range such as 192.168.0.0/16", shorten(text))
 		}
 		ranges = append(ranges, p.Masked())

@@ -61,24 +61,24 @@ func (l *Log) resealFrom(next *uint64) (done bool, err error) {
 		*next = max(*next, l.bounds.First)
 		var batch []*raft.Log
 		for ; *next <= l.bounds.Last && len(batch) < resealBatch; *next++ {
-			e, failed := l.resealed(*next)
-			if failed != nil {
-				return failed
+			e, err := l.resealed(*next)
+			if err != nil {
+				return err
 			}
 			if e != nil {
 				batch = append(batch, e)
 			}
 		}
 		if done = *next > l.bounds.Last; done {
-			switch head, failed := l.resealed(boundsIndex); {
-			case errors.Is(failed, raft.ErrLogNotFound): // nothing was stored yet
-			case failed != nil:
-				return failed
+			switch head, err := l.resealed(boundsIndex); {
+			case errors.Is(err, raft.ErrLogNotFound): // nothing was stored yet
+			case err != nil:
+				return err
 			case head != nil:
 				batch = append(batch, head)
 			}
-			if failed := l.storeStable(l.stable); failed != nil {
-				return failed
+			if err := l.storeStable(l.stable); err != nil {
+				return err
 			}
 		}
 		if len(batch) == 0 {

@@ -248,17 +248,17 @@ func (k *sink) end() {
 // run runs a step of writing the snapshot. A full disk fails only the snapshot, as long as
 // its file has not got its name: the log still has everything.
 func (k *sink) run(what string, do func() error) error {
-	var full error
+	var spaceErr error
 	err := k.store.health.run(what, func() error {
 		err := do()
-		if _, named := os.Stat(k.store.path(k.id)); named == nil || !errors.Is(err, syscall.ENOSPC) {
+		if _, statErr := os.Stat(k.store.path(k.id)); statErr == nil || !errors.Is(err, syscall.ENOSPC) {
 			return err
 		}
-		full = fmt.Errorf("%s: %w", what, err)
+		spaceErr = fmt.Errorf("%s: %w", what, err)
 		_ = os.Remove(k.path) // or the next start does
 		return nil
 	})
-	return cmp.Or(err, full)
+	return cmp.Or(err, spaceErr)
 }
 
 func (k *sink) ID() string { return k.id }

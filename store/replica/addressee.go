@@ -52,8 +52,8 @@ func refuseAnother(id string, rpc raft.RPC) bool {
 	}
 	err := errAnother
 	if rpc.Reader != nil { // or the rest would be taken for the next request
-		if _, unread := io.Copy(io.Discard, rpc.Reader); unread != nil {
-			err = fmt.Errorf("%w: %w", err, unread)
+		if _, copyErr := io.Copy(io.Discard, rpc.Reader); copyErr != nil {
+			err = fmt.Errorf("%w: %w", err, copyErr)
 		}
 	}
 	rpc.RespChan <- raft.RPCResponse{Error: err}

@@ -107,8 +107,8 @@ func (m *Member) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) raft.RP
 	if err == nil && !has {
 		return m.deliver(rpc)
 	}
-	_, unread := io.Copy(io.Discard, rpc.Reader) // or the rest would be taken for the next request
-	return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{Term: term, Success: has}, Error: errors.Join(err, unread)}
+	_, copyErr := io.Copy(io.Discard, rpc.Reader) // or the rest would be taken for the next request
+	return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{Term: term, Success: has}, Error: errors.Join(err, copyErr)}
 }
 
 // errNotFollowing refuses a snapshot until a heartbeat of its sender has arrived.

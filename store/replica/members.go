@@ -116,8 +116,8 @@ func (m *Member) change(ctx context.Context, what string, call func() raft.Index
 	if err == nil {
 		return nil
 	}
-	if why := refused(err); why != nil {
-		return why
+	if refusal := refused(err); refusal != nil {
+		return refusal
 	}
 	// Raft has no error variable for it.
 	if strings.Contains(err.Error(), "at least one voter") {

@@ -204,8 +204,8 @@ func (m *Member) apply(ctx context.Context, command []byte) (uint64, error) {
 	case errors.Is(err, raft.ErrRaftShutdown) && f.Index() != 0: // the command is in the log
 		return 0, fmt.Errorf("propose change: %w: %w", ErrUnknownOutcome, err)
 	default:
-		if why := refused(err); why != nil {
-			return 0, why
+		if refusal := refused(err); refusal != nil {
+			return 0, refusal
 		}
 		return 0, fmt.Errorf("propose change: %w: %w", ErrUnknownOutcome, err)
 	}

@@ -41,13 +41,13 @@ func (m *Member) Run(ctx context.Context, lead func(ctx context.Context) error) 
 		wg     sync.WaitGroup
 		cancel = func(error) {} // of the leadership
 		before = make(chan struct{})
-		failed error
+		err    error
 	)
 	close(before)
-	for failed == nil && ctx.Err() == nil {
+	for err == nil && ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
-		case failed = <-m.failed:
+		case err = <-m.failed:
 		case <-observed:
 			m.observe()
 		case leads := <-notify:
@@ -72,12 +72,12 @@ func (m *Member) Run(ctx context.Context, lead func(ctx context.Context) error) 
 	m.leading.Store(false)
 	ended := make(chan struct{})
 	go func() { wg.Wait(); close(ended) }() // awaited below, unless it hangs in the disk
-	if failed == nil {
+	if err == nil {
 		<-ended
 	} else {
 		within(ended, stopTimeout)
 	}
-	return m.stop(context.WithoutCancel(ctx), failed)
+	return m.stop(context.WithoutCancel(ctx), err)
 }
 
 var (

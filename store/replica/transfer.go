@@ -61,8 +61,8 @@ func (m *Member) transfer(ctx context.Context, nodeID string) error {
 		if errors.Is(err, errNoSuccessor) {
 			break
 		}
-		if ended := pace.Pause(ctx, beginPause); ended != nil { // Raft answers before the transfer is over
-			return ended
+		if err := pace.Pause(ctx, beginPause); err != nil { // Raft answers before the transfer is over
+			return err
 		}
 	}
 	return errkind.Errorf(errdefs.ErrUnavailable, "transfer leadership: %w", err)

@@ -152,15 +152,15 @@ func (m *Member) watchGroup(ctx context.Context) {
 				continue
 			}
 			s, stuck := m.lag.stuck(now, m.raft.CommitIndex(), servers, m.peers.get)
-			why := m.full()
+			err := m.full()
 			if stuck {
-				why = fmt.Errorf("the manager on node %s gets no changes", s.Address)
+				err = fmt.Errorf("the manager on node %s gets no changes", s.Address)
 			}
-			if why == nil || now.Sub(m.lag.handed) < lagPause {
+			if err == nil || now.Sub(m.lag.handed) < lagPause {
 				continue
 			}
 			m.lag.handed = now
-			m.cfg.Logger.WarnContext(ctx, "handing over leadership", "cause", why)
+			m.cfg.Logger.WarnContext(ctx, "handing over leadership", "cause", err)
 			if err := m.Transfer(ctx, ""); err != nil {
 				m.cfg.Logger.WarnContext(ctx, "kept leadership", "err", err)
 			}

@@ -51,9 +51,9 @@ func newNode(at docker.Endpoint, headers map[string]string) (*node, error) {
 		return nil, err
 	}
 	if strings.HasPrefix(at.Host, "ssh://") {
-		dial, failed := sshDialer(at.Host)
-		if failed != nil {
-			return nil, failed
+		dial, err := sshDialer(at.Host)
+		if err != nil {
+			return nil, err
 		}
 		options = append(options, client.WithDialContext(dial))
 	}

@@ -44,8 +44,8 @@ func (p versioner) newerThanOn(ctx context.Context, n *node, m *mount) (paths []
 	}
 	here, _ := archive{source: m.source, top: m.nodePath, skip: func(rel string) bool { return path.Base(rel) == ".git" }}.list() // what cannot be read is no edit
 	for batch := range batches(here.files) {
-		theirs, failed := p.askNode(ctx, n, question(batch).Files)
-		if failed != nil || len(paths) > maxNamed {
+		theirs, err := p.askNode(ctx, n, question(batch).Files)
+		if err != nil || len(paths) > maxNamed {
 			break
 		}
 		for _, f := range batch {

@@ -54,10 +54,10 @@ func sumFiles(w io.Writer, source string, isInput func(path string) bool) (files
 		return 0, err
 	}
 	count := 0
-	err = filepath.WalkDir(source, func(path string, d fs.DirEntry, unread error) error {
+	err = filepath.WalkDir(source, func(path string, d fs.DirEntry, err error) error {
 		switch count++; {
-		case unread != nil:
-			return unread
+		case err != nil:
+			return err
 		case count > maxSummed:
 			return errors.New("too many files")
 		case d.IsDir() && d.Name() == ".git":
@@ -66,16 +66,16 @@ func sumFiles(w io.Writer, source string, isInput func(path string) bool) (files
 			return nil
 		}
 		files++
-		info, unread := d.Info()
-		if unread != nil {
-			return unread
+		info, err := d.Info()
+		if err != nil {
+			return err
 		}
 		content := []byte(info.ModTime().UTC().String())
 		if info.Size() <= maxSummedFile {
-			content, unread = os.ReadFile(path)
+			content, err = os.ReadFile(path)
 		}
 		_, _ = fmt.Fprintf(w, "%q %d %q\n", below(path, source), info.Size(), content) // a hash takes all
-		return unread
+		return err
 	})
 	return files, err
 }

@@ -148,10 +148,10 @@ func (p *Plan) Tidy(ctx context.Context) error {
 	if !p.swarm.asked {
 		return nil
 	}
-	parts, noParts := p.client.SecretList(ctx, client.SecretListOptions{Filters: p.ofStack()})
-	services, noServices := p.client.ServiceList(ctx, client.ServiceListOptions{Filters: p.ofStack()})
-	tasks, noTasks := p.client.TaskList(ctx, client.TaskListOptions{Filters: p.ofStack().Add("desired-state", "running")})
-	if err := cmp.Or(noParts, noServices, noTasks); err != nil {
+	parts, partsErr := p.client.SecretList(ctx, client.SecretListOptions{Filters: p.ofStack()})
+	services, servicesErr := p.client.ServiceList(ctx, client.ServiceListOptions{Filters: p.ofStack()})
+	tasks, tasksErr := p.client.TaskList(ctx, client.TaskListOptions{Filters: p.ofStack().Add("desired-state", "running")})
+	if err := cmp.Or(partsErr, servicesErr, tasksErr); err != nil {
 		return err
 	}
 	needed := map[string]bool{}

@@ -105,18 +105,18 @@ func (p *Plan) ofStack() client.Filters {
 
 // survey asks the swarm for the stack's objects, and the nodes for its paths.
 func (p *Plan) survey(ctx context.Context, levels object.FormatStatus) error {
-	services, noServices := p.client.ServiceList(ctx, client.ServiceListOptions{Filters: p.ofStack()})
+	services, servicesErr := p.client.ServiceList(ctx, client.ServiceListOptions{Filters: p.ofStack()})
 	hasMounts := func(s swarm.Service) bool {
 		return len(cmp.Or(s.Spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Mounts) > 0
 	}
-	if noServices != nil || len(p.mounts)+len(p.hostPaths)+len(p.Config.Volumes) == 0 && !slices.ContainsFunc(services.Items, hasMounts) {
-		return noServices
+	if servicesErr != nil || len(p.mounts)+len(p.hostPaths)+len(p.Config.Volumes) == 0 && !slices.ContainsFunc(services.Items, hasMounts) {
+		return servicesErr
 	}
-	volumes, noVolumes := p.client.VolumeList(ctx, client.VolumeListOptions{Filters: client.Filters{}.Add("driver", object.VolumeDriver)})
-	secrets, noSecrets := p.client.SecretList(ctx, client.SecretListOptions{Filters: p.ofStack()})
-	nodes, noNodes := p.client.NodeList(ctx, client.NodeListOptions{})
-	tasks, noTasks := p.client.TaskList(ctx, client.TaskListOptions{Filters: p.ofStack().Add("desired-state", "running")})
-	if err := cmp.Or(noVolumes, noSecrets, noNodes, noTasks); err != nil {
+	volumes, volumesErr := p.client.VolumeList(ctx, client.VolumeListOptions{Filters: client.Filters{}.Add("driver", object.VolumeDriver)})
+	secrets, secretsErr := p.client.SecretList(ctx, client.SecretListOptions{Filters: p.ofStack()})
+	nodes, nodesErr := p.client.NodeList(ctx, client.NodeListOptions{})
+	tasks, tasksErr := p.client.TaskList(ctx, client.TaskListOptions{Filters: p.ofStack().Add("desired-state", "running")})
+	if err := cmp.Or(volumesErr, secretsErr, nodesErr, tasksErr); err != nil {
 		return err
 	}
 	p.swarm = swarmFacts{asked: true, services: map[string]swarm.ServiceSpec{}, ids: map[string]string{}, secrets: map[string]swarm.Secret{}, records: map[string]swarmVolume{}}

@@ -49,11 +49,11 @@ func renew(ctx context.Context, docker command.Cli, req api.Renewal, timeout tim
 		return err
 	}
 	var failures []error
-	var unread error
+	var err error
 	for deadline := time.Now().Add(timeout); len(asked) > 0; {
 		var status api.HTTPStatus
 		// The attempts outlast a change of leader, so the wait does too.
-		if unread = apiclient.Get(ctx, docker.Client(), api.HTTPStatusPath, &status); unread == nil {
+		if err = apiclient.Get(ctx, docker.Client(), api.HTTPStatusPath, &status); err == nil {
 			asked = slices.DeleteFunc(asked, func(r api.Renewing) bool {
 				done, failure := outcome(docker, r, status)
 				if failure != "" {
@@ -72,7 +72,7 @@ func renew(ctx context.Context, docker command.Cli, req api.Renewal, timeout tim
 	for _, r := range asked {
 		failures = append(failures, errors.New(apiclient.Printable(r.Host)+": the attempt has not ended yet; skep http ls will show its outcome"))
 	}
-	return errors.Join(append(failures, unread)...)
+	return errors.Join(append(failures, err)...)
 }
 
 // outcome reports whether the attempt for a host has ended, and prints a success.

@@ -81,11 +81,11 @@ func (d *FarDocker) Survey(ctx context.Context, s *api.MigrateSurvey) (err error
 		return fmt.Errorf("measure Docker's volumes: %w", err)
 	}
 	for name, v := range s.Volumes {
-		found, failed := d.client.VolumeInspect(ctx, name, client.VolumeInspectOptions{})
-		if failed != nil && !errdefs.IsNotFound(failed) {
-			return failed
+		found, err := d.client.VolumeInspect(ctx, name, client.VolumeInspectOptions{})
+		if err != nil && !errdefs.IsNotFound(err) {
+			return err
 		}
-		v.InDocker = failed == nil
+		v.InDocker = err == nil
 		v.Plain = plain(found.Volume)
 		v.Size = sizes[name]
 		s.Volumes[name] = v

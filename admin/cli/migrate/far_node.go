@@ -53,17 +53,17 @@ func (n FarNode) copy(ctx context.Context, step api.MigrateStep, helper client.H
 	})
 	all.Go(func() error { return n.feed(ctx, name, fed) })
 	all.Go(func() error {
-		if _, failed := hear("the helper", helper.Reader, feed); failed != nil {
-			return failed
+		if _, err := hear("the helper", helper.Reader, feed); err != nil {
+			return err
 		}
 		return feed.Close()
 	})
-	all.Go(func() (failed error) {
-		result, failed = hear("the node", reply.Body, helper.Conn)
-		if failed == nil {
+	all.Go(func() (err error) {
+		result, err = hear("the node", reply.Body, helper.Conn)
+		if err == nil {
 			_ = helper.CloseWrite() // it may have ended
 		}
-		return failed
+		return err
 	})
 	err = all.Wait()
 	return result, err

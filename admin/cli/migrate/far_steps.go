@@ -48,9 +48,9 @@ func (d *FarDocker) copy(ctx context.Context, n FarNode, step api.MigrateStep) (
 			return result, err
 		}
 	}
-	err = d.onVolume(ctx, step, func(helper client.HijackedResponse) (failed error) {
-		result, failed = n.copy(ctx, step, helper)
-		return failed
+	err = d.onVolume(ctx, step, func(helper client.HijackedResponse) (err error) {
+		result, err = n.copy(ctx, step, helper)
+		return err
 	})
 	if err == nil && step.Last {
 		err = d.checkAtRest(ctx, step)
@@ -125,9 +125,9 @@ func (d *FarDocker) Values(ctx context.Context, dir, unlockKey string) (values d
 	errand := api.MigrateErrand{MigrateStep: api.MigrateStep{Action: api.MigrateValues}, Dir: dir}
 	err = d.help(ctx, errand, dir, false, func(helper client.HijackedResponse) error {
 		// The key goes to the helper's input. Docker would store an argument with the container.
-		sent := json.NewEncoder(helper.Conn).Encode(unlockKey)
-		_, failed := hear("the helper", helper.Reader, &text)
-		return errors.Join(failed, sent)
+		sendErr := json.NewEncoder(helper.Conn).Encode(unlockKey)
+		_, hearErr := hear("the helper", helper.Reader, &text)
+		return errors.Join(hearErr, sendErr)
 	})
 	if err == nil {
 		err = json.Unmarshal(text.Bytes(), &values)

@@ -235,9 +235,9 @@ func (s *session) create(ctx context.Context, st *state, e *entry, in engine, sp
 		if login == "" && slices.Contains(e.Logins, spec.Name) {
 			s.say("  Docker no longer has the registry login of %s: set it with service update --with-registry-auth", spec.Name)
 		}
-		created, failed := in.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: spec, EncodedRegistryAuth: login})
-		if failed != nil {
-			return fmt.Errorf("create service %s: %w", spec.Name, failed)
+		created, err := in.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: spec, EncodedRegistryAuth: login})
+		if err != nil {
+			return fmt.Errorf("create service %s: %w", spec.Name, err)
 		}
 		if len(created.Warnings) > 0 {
 			s.say("  %s", strings.Join(created.Warnings, "; "))

@@ -53,15 +53,15 @@ func (s *session) copyPayloads(ctx context.Context, st *state) error {
 	for _, o := range st.Secrets {
 		errs = append(errs, s.copyPayload(secrets, o.ID, o.Spec.Annotations, func(a swarm.Annotations) error {
 			spec := swarm.SecretSpec{Annotations: a, Data: st.values.Secrets[o.ID], Templating: o.Spec.Templating}
-			_, failed := s.skep.SecretCreate(ctx, client.SecretCreateOptions{Spec: spec})
-			return failed
+			_, err := s.skep.SecretCreate(ctx, client.SecretCreateOptions{Spec: spec})
+			return err
 		}))
 	}
 	for _, o := range st.Configs {
 		errs = append(errs, s.copyPayload(configs, o.ID, o.Spec.Annotations, func(a swarm.Annotations) error {
 			spec := swarm.ConfigSpec{Annotations: a, Data: o.Spec.Data, Templating: o.Spec.Templating}
-			_, failed := s.skep.ConfigCreate(ctx, client.ConfigCreateOptions{Spec: spec})
-			return failed
+			_, err := s.skep.ConfigCreate(ctx, client.ConfigCreateOptions{Spec: spec})
+			return err
 		}))
 	}
 	return errors.Join(errs...)

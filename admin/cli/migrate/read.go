@@ -56,7 +56,7 @@ func (s *session) readNetworks(ctx context.Context, d *plan.Docker) error {
 				continue
 			}
 			// The list leaves out the swarm's own host and bridge. The plan refuses a network that stays unknown.
-			if found, failed := s.docker.NetworkInspect(ctx, t.Target, client.NetworkInspectOptions{}); failed == nil {
+			if found, err := s.docker.NetworkInspect(ctx, t.Target, client.NetworkInspectOptions{}); err == nil {
 				found.Network.ID = t.Target
 				d.Networks = append(d.Networks, found.Network.Network)
 			}

@@ -10,8 +10,8 @@ import (
 
 // plan is skep migrate plan. It changes nothing, and works before Skep is installed: it then asks only Docker.
 func (s *session) plan(ctx context.Context, _ []string) error {
-	_, noSkep := s.skep.manager(ctx)
-	st, err := s.read(ctx, noSkep == nil)
+	_, skepErr := s.skep.manager(ctx)
+	st, err := s.read(ctx, skepErr == nil)
 	if err != nil {
 		return err
 	}
@@ -23,8 +23,8 @@ func (s *session) plan(ctx context.Context, _ []string) error {
 		s.showGroup(st, &st.Groups[i])
 		refusals += len(st.Groups[i].Refusals)
 	}
-	if noSkep != nil {
-		s.showNextStep(noSkep)
+	if skepErr != nil {
+		s.showNextStep(skepErr)
 	}
 	if refusals > 0 {
 		return errors.New("not everything can move: see the lines that begin with \"cannot\"")

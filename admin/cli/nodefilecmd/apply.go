@@ -156,8 +156,8 @@ func (c *changing) run(ctx context.Context) error {
 	check := c.change
 	check.DryRun = true
 	for _, n := range nodes {
-		if _, failed := c.propose(ctx, n, check); failed != nil {
-			err = errors.Join(err, fmt.Errorf("%s: %w", apiclient.Printable(n.name), failed))
+		if _, proposeErr := c.propose(ctx, n, check); proposeErr != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", apiclient.Printable(n.name), proposeErr))
 		}
 	}
 	if err != nil {

@@ -81,10 +81,10 @@ func (n node) byID(ctx context.Context, docker command.Cli) node {
 func (s *selection) show(ctx context.Context, docker command.Cli, do func(node) error) error {
 	nodes, err := s.list(ctx, docker)
 	for _, n := range nodes {
-		if failed := explained(do(n)); failed != nil && s.all {
-			err = errors.Join(err, fmt.Errorf("%s: %w", apiclient.Printable(n.name), failed))
-		} else if failed != nil {
-			return failed
+		if nodeErr := explained(do(n)); nodeErr != nil && s.all {
+			err = errors.Join(err, fmt.Errorf("%s: %w", apiclient.Printable(n.name), nodeErr))
+		} else if nodeErr != nil {
+			return nodeErr
 		}
 	}
 	return err

@@ -91,8 +91,8 @@ func osReportCommand(docker command.Cli) *cobra.Command {
 			}
 			defer func() { _ = resp.Body.Close() }()
 			save := func(w io.Writer) error {
-				_, failed := io.Copy(w, resp.Body)
-				return failed
+				_, err := io.Copy(w, resp.Body)
+				return err
 			}
 			if output == "-" {
 				return save(docker.Out())

@@ -118,8 +118,8 @@ func (u *update) roll(ctx context.Context) error {
 			_, _ = fmt.Fprintf(u.docker.Out(), "Job %s keeps the earlier data, because an update would run it again.\n", s.Spec.Name)
 		default:
 			_, _ = fmt.Fprintln(u.docker.Out(), "Updating service", s.Spec.Name)
-			if failed := u.updateService(ctx, s.ID); failed != nil {
-				failures = append(failures, fmt.Errorf("service %s keeps the earlier data: %w", s.Spec.Name, failed))
+			if err := u.updateService(ctx, s.ID); err != nil {
+				failures = append(failures, fmt.Errorf("service %s keeps the earlier data: %w", s.Spec.Name, err))
 			} else if !u.detach && s.JobStatus == nil {
 				rolling = append(rolling, s.ID)
 			}

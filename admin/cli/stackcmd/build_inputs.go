@@ -24,16 +24,16 @@ func parseInputs(secrets, contexts []string, warnings io.Writer) (inputs []build
 		return nil, fmt.Errorf("a build takes at most %d secrets and named contexts", buildspec.MaxInputs)
 	}
 	for _, text := range secrets {
-		in, bad := readSecret(text, warnings)
-		if bad != nil {
-			return inputs, fmt.Errorf("--secret: %w", bad) // not its text, which may be a value by mistake
+		in, err := readSecret(text, warnings)
+		if err != nil {
+			return inputs, fmt.Errorf("--secret: %w", err) // not its text, which may be a value by mistake
 		}
 		inputs = append(inputs, in)
 	}
 	for _, text := range contexts {
-		in, bad := openContext(text)
-		if bad != nil {
-			return inputs, fmt.Errorf("--build-context %s: %w", text, bad)
+		in, err := openContext(text)
+		if err != nil {
+			return inputs, fmt.Errorf("--build-context %s: %w", text, err)
 		}
 		inputs = append(inputs, in)
 	}
@@ -130,7 +130,7 @@ func openDirectory(dir string) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	if fi, failed := os.Stat(dir); failed != nil || !fi.IsDir() {
+	if fi, err := os.Stat(dir); err != nil || !fi.IsDir() {
 		return nil, fmt.Errorf("%s is not a directory", dir)
 	}
 	excludes, err := build.ReadDockerignore(dir)

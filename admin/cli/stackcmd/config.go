@@ -77,8 +77,8 @@ func translated(ctx context.Context, docker command.Cli, o compose.Options, dir 
 func asDeployed(ctx context.Context, docker command.Cli, o compose.Options, p compose.Project) (compose.Project, error) {
 	soon, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	s, absent := askServer(soon, docker)
-	if absent != nil || !s.runsAsCompose() {
+	s, askErr := askServer(soon, docker)
+	if askErr != nil || !s.runsAsCompose() {
 		return p, nil
 	}
 	o.Stack = p.Name

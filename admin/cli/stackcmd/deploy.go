@@ -122,7 +122,7 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 		return err
 	}
 	objects := converted.objects
-	file, unfit := fileOf(o, p.Project)
+	file, fileErr := fileOf(o, p.Project)
 	req := api.ReleaseRequest{
 		Services: objects.Services, File: file, Unset: p.Unset, Mounts: p.mounts(), ResolveImage: resolveMode(cmd),
 		Prune: isSet(cmd, "prune"), Atomic: d.atomic, AtOnce: p.folders.Pending(),
@@ -148,16 +148,16 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 		fills:    p.folders.Awaited(),
 		allSent:  func() error { return p.folders.Fill(ctx, d.docker) },
 	}
-	failure := f.follow(ctx, reply)
-	if failure == nil && !f.detach {
+	followErr := f.follow(ctx, reply)
+	if followErr == nil && !f.detach {
 		d.warn(p.folders.Missed(ctx)...)
 	}
 	if reply.Number == 0 && f.isSent {
-		d.finishUnstored(ctx, p, reply, file, unfit)
-	} else if unfit != nil && reply.Number != 0 {
-		d.warn("the release does not keep its file for the dashboard: " + unfit.Error())
+		d.finishUnstored(ctx, p, reply, file, fileErr)
+	} else if fileErr != nil && reply.Number != 0 {
+		d.warn("the release does not keep its file for the dashboard: " + fileErr.Error())
 	}
-	return failure
+	return followErr
 }
 
 // addImages tells a request which images were built, and with login the user's logins for the others.
@@ -173,8 +173,8 @@ func (d *deployer) addImages(req *api.ReleaseRequest, p *prepared, login bool) e
 	req.Logins = api.RegistryLogins{}
 	for _, spec := range req.Services {
 		image := spec.TaskTemplate.ContainerSpec.Image
-		name, unnamed := reference.ParseNormalizedNamed(image)
-		if unnamed != nil || req.Logins.For(image) != nil {
+		name, parseErr := reference.ParseNormalizedNamed(image)
+		if parseErr != nil || req.Logins.For(image) != nil {
 			continue // an ID has no registry
 		}
 		token, err := command.RetrieveAuthTokenFromImage(d.docker.ConfigFile(), image)
@@ -190,13 +190,13 @@ func (d *deployer) addImages(req *api.ReleaseRequest, p *prepared, login bool) e
 
 // finishUnstored does what a swarm does by itself for the releases that it stores.
 func (d *deployer) finishUnstored(ctx context.Context, p *prepared, reply api.ReleaseReply, file api.StackFile, unfit error) {
-	if why := p.folders.Tidy(ctx); why != nil {
-		d.warn("the swarm keeps files of earlier deployments: " + why.Error())
+	if err := p.folders.Tidy(ctx); err != nil {
+		d.warn("the swarm keeps files of earlier deployments: " + err.Error())
 	}
 	if reply.NotStored != "" {
 		fmt.Fprintln(d.docker.Err(), "The swarm keeps no history of this stack:", apiclient.Printable(reply.NotStored))
 	}
-	if why := keep(ctx, d.docker, p.Name, file, unfit); why != nil {
-		fmt.Fprintln(d.docker.Err(), "The stack is deployed, but does not keep its file for the dashboard:", apiclient.Printable(why.Error()))
+	if err := keep(ctx, d.docker, p.Name, file, unfit); err != nil {
+		fmt.Fprintln(d.docker.Err(), "The stack is deployed, but does not keep its file for the dashboard:", apiclient.Printable(err.Error()))
 	}
 }

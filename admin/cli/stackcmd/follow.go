@@ -181,8 +181,8 @@ func (f *follower) followRollback(ctx context.Context, failed api.Release, failu
 			fmt.Fprintf(f.docker.Out(), "\nRelease %d has failed. %s\n", failed.Number, goingBack(f.stack, last.Origin))
 			f.warn(last.Warnings...)
 			back := &follower{docker: f.docker, stack: f.stack, warn: f.warn, quiet: f.quiet}
-			r, _, unseen := back.await(ctx, last.Number)
-			if err = unseen; err == nil {
+			r, _, awaitErr := back.await(ctx, last.Number)
+			if err = awaitErr; err == nil {
 				err = back.report(ctx, r)
 			}
 			if err != nil && r.Outcome == object.Succeeded {

@@ -100,8 +100,8 @@ func (s target) deployPreview(ctx context.Context, stack string, req api.StackRe
 	}
 	reply.Run = nil // it has the logins
 	reply.Warnings = append(reply.Warnings, reply.Notes...)
-	if why := keep(ctx, s.docker, stack, api.StackFile{Compose: req.Compose, Variables: req.Variables}, nil); why != nil {
-		reply.Warnings = append(reply.Warnings, "the stack does not keep its file: "+why.Error())
+	if err := keep(ctx, s.docker, stack, api.StackFile{Compose: req.Compose, Variables: req.Variables}, nil); err != nil {
+		reply.Warnings = append(reply.Warnings, "the stack does not keep its file: "+err.Error())
 	}
 	return reply, nil
 }

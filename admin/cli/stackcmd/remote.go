@@ -31,10 +31,10 @@ func (s *remoteStack) look(ctx context.Context) (now release.State, _ error) {
 	if err != nil || len(services.Items) == 0 {
 		return now, err
 	}
-	tasks, noTasks := apiclient.Tasks(ctx, s.client, ofStack(s.name))
-	current, noCurrent := s.client.TaskList(ctx, client.TaskListOptions{Filters: ofStack(s.name).Add("_up-to-date", "true")})
-	nodes, noNodes := s.client.NodeList(ctx, client.NodeListOptions{})
-	if err = cmp.Or(noTasks, noCurrent, noNodes); err != nil {
+	tasks, tasksErr := apiclient.Tasks(ctx, s.client, ofStack(s.name))
+	current, currentErr := s.client.TaskList(ctx, client.TaskListOptions{Filters: ofStack(s.name).Add("_up-to-date", "true")})
+	nodes, nodesErr := s.client.NodeList(ctx, client.NodeListOptions{})
+	if err = cmp.Or(tasksErr, currentErr, nodesErr); err != nil {
 		return now, err
 	}
 	upToDate := map[string]bool{}
@@ -58,9 +58,9 @@ func (s *remoteStack) nameNetworks(ctx context.Context, spec swarm.ServiceSpec) 
 		if _, isKnown := s.networks[n.Target]; isKnown || object.Predefined(n.Target) {
 			continue
 		}
-		found, unknown := s.client.NetworkInspect(ctx, n.Target, client.NetworkInspectOptions{})
-		if unknown != nil && !errdefs.IsNotFound(unknown) {
-			return spec, unknown
+		found, err := s.client.NetworkInspect(ctx, n.Target, client.NetworkInspectOptions{})
+		if err != nil && !errdefs.IsNotFound(err) {
+			return spec, err
 		}
 		s.networks[n.Target] = found.Network.Name
 	}
@@ -75,8 +75,8 @@ func (s *remoteStack) send(ctx context.Context, step *object.ReleaseStep, now re
 	}
 	// A server that has not made the plan may store a spec in another form, or keep another image. That
 	// must not look like a change by somebody else.
-	if stored, unread := s.client.ServiceInspect(ctx, step.Name, client.ServiceInspectOptions{}); unread == nil {
-		if spec, unnamed := s.nameNetworks(ctx, stored.Service.Spec); unnamed == nil {
+	if stored, err := s.client.ServiceInspect(ctx, step.Name, client.ServiceInspectOptions{}); err == nil {
+		if spec, err := s.nameNetworks(ctx, stored.Service.Spec); err == nil {
 			step.Spec = &spec
 		}
 	}

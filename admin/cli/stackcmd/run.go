@@ -114,9 +114,9 @@ func runOnce(ctx context.Context, docker command.Cli, path string, req api.RunRe
 	}
 	for {
 		_ = conn.SetReadDeadline(time.Now().Add(api.RunSilence)) // a connection through ssh has no deadlines
-		kind, data, lost := stream.Receive()
-		if lost != nil {
-			return 0, fmt.Errorf("the connection to the manager broke off, so the swarm stops the command: %w", lost)
+		kind, data, receiveErr := stream.Receive()
+		if receiveErr != nil {
+			return 0, fmt.Errorf("the connection to the manager broke off, so the swarm stops the command: %w", receiveErr)
 		}
 		if kind == api.RunEnd {
 			return api.ExitCodeOf(data)

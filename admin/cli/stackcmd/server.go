@@ -81,9 +81,9 @@ func (s target) swarmOf(ctx context.Context, name string) (*api.StackSwarm, erro
 func (s target) imageVolumes(ctx context.Context, image string, login bool) (paths []string, err error) {
 	header := http.Header{}
 	if login {
-		token, unread := command.RetrieveAuthTokenFromImage(s.docker.ConfigFile(), image)
-		if unread != nil {
-			return nil, unread
+		token, err := command.RetrieveAuthTokenFromImage(s.docker.ConfigFile(), image)
+		if err != nil {
+			return nil, err
 		}
 		header.Set(registry.AuthHeader, token)
 	}

@@ -72,9 +72,9 @@ func (s target) planHere(ctx context.Context, stack string, req api.ReleaseReque
 
 // resolvePayloads gives the references to secrets and configs their IDs.
 func (s target) resolvePayloads(ctx context.Context, specs []swarm.ServiceSpec) error {
-	secrets, noSecrets := s.docker.Client().SecretList(ctx, client.SecretListOptions{})
-	configs, noConfigs := s.docker.Client().ConfigList(ctx, client.ConfigListOptions{})
-	if err := cmp.Or(noSecrets, noConfigs); err != nil {
+	secrets, secretsErr := s.docker.Client().SecretList(ctx, client.SecretListOptions{})
+	configs, configsErr := s.docker.Client().ConfigList(ctx, client.ConfigListOptions{})
+	if err := cmp.Or(secretsErr, configsErr); err != nil {
 		return err
 	}
 	for _, spec := range specs {

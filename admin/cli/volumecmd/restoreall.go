@@ -140,12 +140,12 @@ func (c commands) settled(ctx context.Context, name string, began time.Time) (v 
 		if err = c.get(ctx, path(name, ""), &v); err != nil {
 			return v, err
 		}
-		n, unknown := c.docker.Client().NodeInspect(ctx, v.HomeID, client.NodeInspectOptions{})
+		n, inspectErr := c.docker.Client().NodeInspect(ctx, v.HomeID, client.NodeInspectOptions{})
 		state := n.Node.Status.State
 		if state != swarm.NodeStateReady || !v.HomeUp {
 			upSince = time.Now()
 		}
-		lost := errdefs.IsNotFound(unknown) || state == swarm.NodeStateDown || v.Error != ""
+		lost := errdefs.IsNotFound(inspectErr) || state == swarm.NodeStateDown || v.Error != ""
 		known := lost || time.Since(cmp.Or(upSince, began)) > surveyWait
 		switch {
 		case lost && time.Since(began) < homeWait && c.expectsNodes(ctx):

@@ -43,8 +43,8 @@ func awaitServices(ctx context.Context, docker command.Cli) []backup.Outcome {
 	tries := map[string]map[string]bool{}
 	for busy := began; ; {
 		services, err := docker.Client().ServiceList(ctx, client.ServiceListOptions{Status: true})
-		tasks, failed := docker.Client().TaskList(ctx, client.TaskListOptions{})
-		if err = cmp.Or(err, failed); err != nil {
+		tasks, listErr := docker.Client().TaskList(ctx, client.TaskListOptions{})
+		if err = cmp.Or(err, listErr); err != nil {
 			return []backup.Outcome{{Kind: "services", Failed: true, Detail: "their state is unknown: " + err.Error(), Command: "skep status"}}
 		}
 		if anyStarting(tasks.Items, tries) {

@@ -30,7 +30,7 @@ func Extend(root *cobra.Command, docker command.Cli) {
 		}
 	}
 	own := []*cobra.Command{c.adopt(), c.move(), c.promote(), c.discard(), c.backup(), c.backups(), c.verify(), c.restore()}
-	if cp, _, missing := root.Find([]string{"container", "cp"}); missing == nil {
+	if cp, _, err := root.Find([]string{"container", "cp"}); err == nil {
 		own = append(own, c.cp(cp))
 	}
 	for _, sub := range own {

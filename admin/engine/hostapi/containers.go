@@ -158,7 +158,7 @@ func (a *ContainerAPI) unlessImageMissing(ctx context.Context, ref string, err e
 	if !errors.Is(err, errdefs.ErrNotFound) {
 		return err
 	}
-	if _, missing := a.Images.Inspect(ctx, ref); missing != nil {
+	if _, inspectErr := a.Images.Inspect(ctx, ref); inspectErr != nil {
 		return err
 	}
 	return httpapi.Invalid("%v", err)

@@ -38,13 +38,13 @@ func (a *ContainerAPI) containerUpdate(w http.ResponseWriter, r *http.Request) e
 // allowUpdate accepts what the container has already, because clients send back what they have
 // read. The runtime refuses to change these settings.
 func (a *ContainerAPI) allowUpdate(ctx context.Context, ref string, u *container.UpdateConfig) error {
-	denied := hostaccess.AllowHost(ctx, rights.Resources(&u.Resources))
-	if denied == nil {
+	allowErr := hostaccess.AllowHost(ctx, rights.Resources(&u.Resources))
+	if allowErr == nil {
 		return nil
 	}
 	c, err := a.Containers.Inspect(ctx, ref, false)
 	if err != nil || c.HostConfig != nil && rights.Resources(&c.HostConfig.Resources) != "" {
 		return err
 	}
-	return denied
+	return allowErr
 }

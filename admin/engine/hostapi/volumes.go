@@ -96,17 +96,17 @@ func (a *VolumeAPI) freeOfServices(ctx context.Context, volumes []volume.Volume)
 	for _, v := range volumes {
 		names = append(names, v.Name)
 	}
-	var unknown error
+	var namedErr error
 	if a.NamedVolumes != nil {
-		named, unknown = a.NamedVolumes(ctx, names)
+		named, namedErr = a.NamedVolumes(ctx, names)
 	}
 	free = map[string]bool{}
 	for _, v := range volumes {
-		if _, anonymous := v.Labels["com.docker.volume.anonymous"]; anonymous || unknown == nil {
+		if _, anonymous := v.Labels["com.docker.volume.anonymous"]; anonymous || namedErr == nil {
 			free[v.Name] = true
 		} else {
 			err = errkind.Errorf(errdefs.ErrUnavailable,
-				`cannot tell which volumes services need, so none was removed; "docker volume rm" removes one by its name: %v`, unknown)
+				`cannot tell which volumes services need, so none was removed; "docker volume rm" removes one by its name: %v`, namedErr)
 		}
 	}
 	for _, name := range named {

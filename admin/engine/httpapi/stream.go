@@ -84,11 +84,11 @@ func ServerSentEvents(w http.ResponseWriter, r *http.Request) (send func(event a
 	flush, err := Flushed(w, "text/event-stream")
 	out = Flushing(out, flush)
 	return func(event any) error {
-		text, failed := json.Marshal(event)
-		if failed == nil {
-			_, failed = fmt.Fprintf(out, "data: %s\n\n", text)
+		text, err := json.Marshal(event)
+		if err == nil {
+			_, err = fmt.Fprintf(out, "data: %s\n\n", text)
 		}
-		return failed
+		return err
 	}, err
 }
 

@@ -101,11 +101,11 @@ func (a *API) imageCreate(w http.ResponseWriter, r *http.Request) error {
 func withTag(name, tag string) (string, error) {
 	// "docker pull --all-tags" may leave a colon behind.
 	named, err := reference.ParseNormalizedNamed(strings.TrimSuffix(name, ":"))
-	switch d, notDigest := digest.Parse(tag); {
+	switch d, parseErr := digest.Parse(tag); {
 	case err != nil:
 	case tag == "":
 		named = reference.TagNameOnly(named)
-	case notDigest == nil:
+	case parseErr == nil:
 		named, err = reference.WithDigest(reference.TrimNamed(named), d)
 	default:
 		named, err = reference.WithTag(reference.TrimNamed(named), tag)

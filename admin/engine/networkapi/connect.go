@@ -44,12 +44,12 @@ func (a *API) networkDisconnect(w http.ResponseWriter, r *http.Request) error {
 	}
 	for _, name := range names {
 		// The container may have been created by any of the names.
-		failed := a.Containers.DisconnectNetwork(r.Context(), req.Container, name)
-		if !errdefs.IsNotFound(failed) {
-			err = failed
+		disconnectErr := a.Containers.DisconnectNetwork(r.Context(), req.Container, name)
+		if !errdefs.IsNotFound(disconnectErr) {
+			err = disconnectErr
 			break
 		}
-		err = cmp.Or(err, failed)
+		err = cmp.Or(err, disconnectErr)
 	}
 	if err != nil {
 		return err
@@ -71,7 +71,7 @@ func (a *API) attachable(ctx context.Context, ref string) ([]string, error) {
 	case n.swarm != nil && !n.Attachable:
 		return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "network %s not manually attachable", n.Name)
 	}
-	if other, _, failed := a.findLocalFirst(ctx, n.Name); failed == nil && other.ID != n.ID {
+	if other, _, err := a.findLocalFirst(ctx, n.Name); err == nil && other.ID != n.ID {
 		return []string{n.ID}, nil // its name is another network's ID, or the name of one of this node
 	}
 	if n.swarm == nil && !n.onWorker {

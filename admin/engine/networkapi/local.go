@@ -59,7 +59,7 @@ func (a *API) findLocalFirst(ctx context.Context, ref string) (someNetwork, *sto
 		return someNetwork{}, nil, err
 	}
 	i := slices.IndexFunc(own, func(n network.Inspect) bool { return n.ID == ref })
-	if s, unknown := a.Swarm.Replica(); i < 0 && (unknown != nil || s.Get(object.KindNetwork, ref) == nil) { // an ID goes before a name
+	if s, err := a.Swarm.Replica(); i < 0 && (err != nil || s.Get(object.KindNetwork, ref) == nil) { // an ID goes before a name
 		i = slices.IndexFunc(own, func(n network.Inspect) bool { return n.Name == ref })
 	}
 	if i >= 0 {

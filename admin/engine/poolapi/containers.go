@@ -100,9 +100,9 @@ func publishAt(in document, addr string) {
 func (p *API) changeContainer(w http.ResponseWriter, r *http.Request) error {
 	c, err := p.callContainer(r, nil)
 	if (err == nil || errdefs.IsNotModified(err)) && c.Labels[rescheduleLabel] != "" {
-		if failed := p.refreshRecord(context.WithoutCancel(r.Context()), c); failed != nil {
+		if err := p.refreshRecord(context.WithoutCancel(r.Context()), c); err != nil {
 			// The leader's next round makes up for it.
-			p.cfg.Logger.WarnContext(r.Context(), "could not update record of container", "container", c.Name, "err", failed)
+			p.cfg.Logger.WarnContext(r.Context(), "could not update record of container", "container", c.Name, "err", err)
 		}
 	}
 	if err == nil && r.Method == http.MethodDelete {

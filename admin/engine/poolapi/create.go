@@ -71,16 +71,16 @@ func (p *API) Start(ctx context.Context, n *object.Node, id string) error {
 // A node whose trust rules refuse the image is left out, and the next one is tried. If none is left,
 // the error is the first refusal.
 func (p *API) Create(ctx context.Context, v View, s *Spec, pull bool) (*object.Node, container.CreateResponse, error) {
-	var refused error
+	var firstErr error
 	for {
 		n, created, err := p.createOnBest(ctx, v, s, pull)
 		switch {
 		case n == nil:
-			return nil, created, cmp.Or(refused, err)
+			return nil, created, cmp.Or(firstErr, err)
 		case err == nil || !object.Untrusted(err.Error()):
 			return n, created, err
 		}
-		refused = cmp.Or(refused, err)
+		firstErr = cmp.Or(firstErr, err)
 		s.Exclude(n)
 		// A client's container must not get an empty volume because the node with its data refuses.
 		s.needsVolumes = !pull
@@ -99,8 +99,8 @@ func (p *API) createOnBest(ctx context.Context, v View, s *Spec, pull bool) (_ *
 	q := request{method: http.MethodPost, path: "/containers/create", query: url.Values{"name": {s.Name}, "platform": {s.platform}}, body: s.Body}
 	err = p.call(ctx, n, q, &created)
 	if errdefs.IsNotFound(err) && (pull || hasImage(v.Hosts(), s.Image)) {
-		if failed := p.fetchImage(ctx, n, s.Image, s.platform); failed != nil {
-			return n, created, onNode(n, failed)
+		if err := p.fetchImage(ctx, n, s.Image, s.platform); err != nil {
+			return n, created, onNode(n, err)
 		}
 		err = p.call(ctx, n, q, &created)
 	}

@@ -118,7 +118,7 @@ func (p *API) ownContainers(ctx context.Context, query url.Values) (all []Contai
 			continue
 		}
 		// It may have been removed meanwhile.
-		if in, gone := p.cfg.Containers.Inspect(ctx, c.ID, false); gone == nil {
+		if in, err := p.cfg.Containers.Inspect(ctx, c.ID, false); err == nil {
 			use := UseOf(in.HostConfig)
 			for _, port := range c.Ports { // with those that the node chose
 				use.Ports = append(use.Ports, swarm.PortConfig{Protocol: network.IPProtocol(port.Type), PublishedPort: uint32(port.PublicPort)})

@@ -38,9 +38,9 @@ func (p *API) takeFilter(ctx context.Context, q request) (f listFilter, err erro
 	delete(args, "node")
 	for key, bound := range map[string]*time.Time{"since": &f.since, "before": &f.before} {
 		for _, ref := range args.Values(key) {
-			c, unknown := p.locate(ctx, ref)
-			if unknown != nil {
-				return f, unknown
+			c, err := p.locate(ctx, ref)
+			if err != nil {
+				return f, err
 			}
 			*bound = p.createdAt(ctx, c.Node, c.ID, c.Created)
 		}

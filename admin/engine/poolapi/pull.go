@@ -32,11 +32,11 @@ func (p *API) pullImage(local http.Handler) handler {
 		}
 		out := &stream{w: w}
 		results := each(nodes, func(n *object.Node) (any, error) {
-			last, failed := p.pull(r.Context(), n, like(r), func() { out.send(jsonstream.Message{ID: nameOf(n), Status: "Pulling"}) })
-			if failed == nil {
+			last, err := p.pull(r.Context(), n, like(r), func() { out.send(jsonstream.Message{ID: nameOf(n), Status: "Pulling"}) })
+			if err == nil {
 				out.send(jsonstream.Message{ID: nameOf(n), Status: last})
 			}
-			return nil, failed
+			return nil, err
 		})
 		return reportPull(out, results)
 	}

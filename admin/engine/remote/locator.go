@@ -98,9 +98,9 @@ func (l *Locator) locateByContainer(ctx context.Context, ref string) (containerL
 // Full IDs come before names, and names before prefixes of IDs, which a service called db would match.
 func (l *Locator) findContainer(ctx context.Context, ref string, wide bool) (containerLocation, error) {
 	here := containerLocation{ref: ref}
-	c, local := l.Containers.Inspect(ctx, ref, false)
+	c, inspectErr := l.Containers.Inspect(ctx, ref, false)
 	fullID := len(ref) == containerIDLength
-	if local == nil && (c.ID == ref || !fullID && (!strings.HasPrefix(c.ID, ref) || c.Name == "/"+ref)) {
+	if inspectErr == nil && (c.ID == ref || !fullID && (!strings.HasPrefix(c.ID, ref) || c.Name == "/"+ref)) {
 		return here, nil
 	}
 	s, err := l.Swarm.Replica()
@@ -108,7 +108,7 @@ func (l *Locator) findContainer(ctx context.Context, ref string, wide bool) (con
 		return here, nil //nolint:nilerr // Only managers can look on other nodes.
 	}
 	t, err := taskByName(s, ref, wide)
-	if t == nil && !fullID && !errdefs.IsNotFound(local) {
+	if t == nil && !fullID && !errdefs.IsNotFound(inspectErr) {
 		return here, nil
 	}
 	byName := t != nil
@@ -123,7 +123,7 @@ func (l *Locator) findContainer(ctx context.Context, ref string, wide bool) (con
 		name = c.ContainerID
 	}
 	if byName && t.Status.State != swarm.TaskStateRunning && t.NodeID == l.Swarm.Info(ctx).NodeID {
-		if _, gone := l.Containers.Inspect(ctx, name, false); errdefs.IsNotFound(gone) {
+		if _, err := l.Containers.Inspect(ctx, name, false); errdefs.IsNotFound(err) {
 			return here, errkind.Errorf(errdefs.ErrNotFound, "No such container: %s has no running task, and the container of its last one is gone; see docker service ps", ref)
 		}
 	}

@@ -76,15 +76,15 @@ func (s *session) attachThere(ctx context.Context, t runTask) (int, error) {
 	// If they fail, so does the receiver.
 	senders.Go(func() { _ = node.Ping(ctx.Done()) })
 	senders.Go(func() {
-		if _, broken := io.Copy(node.Writer(api.RunStdin), s.stdin); broken == nil {
+		if _, err := io.Copy(node.Writer(api.RunStdin), s.stdin); err == nil {
 			_ = node.Send(api.RunStdin, nil)
 		}
 	})
 	for {
-		kind, data, lost := node.Receive()
+		kind, data, receiveErr := node.Receive()
 		switch {
-		case lost != nil:
-			return 0, fmt.Errorf("the connection to node %s broke off, so the command is stopped: %w", t.node, lost)
+		case receiveErr != nil:
+			return 0, fmt.Errorf("the connection to node %s broke off, so the command is stopped: %w", t.node, receiveErr)
 		case kind == api.RunEnd:
 			return api.ExitCodeOf(data)
 		case kind != api.RunPing:

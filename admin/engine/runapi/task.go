@@ -33,8 +33,8 @@ func (s *session) execute(ctx context.Context, run string) (code int, err error)
 	defer cancel(nil)
 	guard := func(f func() error) {
 		guards.Go(func() {
-			if failure := f(); failure != nil {
-				cancel(failure)
+			if err := f(); err != nil {
+				cancel(err)
 			}
 		})
 	}
@@ -120,8 +120,8 @@ func (s *session) follow(ctx context.Context, own *runTask, look func(*store.Sna
 			return errors.New("the command is stopped, because its job was removed")
 		}
 		if hasTask {
-			if done, failure := look(ch.Snapshot, t); done {
-				return failure
+			if done, err := look(ch.Snapshot, t); done {
+				return err
 			}
 			if t.Reason != object.ReasonNone && !t.Says(told) {
 				told = t.Status.Err

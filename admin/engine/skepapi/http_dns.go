@@ -127,16 +127,16 @@ func (a *HTTPAPI) try(ctx context.Context, zone object.DNSProvider, timeout time
 	}
 	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	unseen := a.DNS.Await(waiting, name, value, zone.Options[dns01.OptionNameServers])
-	if unseen != nil {
-		unseen = fmt.Errorf("%w; for a provider that takes more than %v, give a longer --timeout", unseen, timeout)
+	awaitErr := a.DNS.Await(waiting, name, value, zone.Options[dns01.OptionNameServers])
+	if awaitErr != nil {
+		awaitErr = fmt.Errorf("%w; for a provider that takes more than %v, give a longer --timeout", awaitErr, timeout)
 	}
 	removing, stop := context.WithTimeout(context.WithoutCancel(ctx), removalTime)
 	defer stop()
 	if err = provider.Remove(removing, name, value); err != nil {
 		err = fmt.Errorf("remove the TXT record %s: %w", name, err)
 	}
-	return cmp.Or(unseen, err)
+	return cmp.Or(awaitErr, err)
 }
 
 func (a *HTTPAPI) provider(ctx context.Context, zone object.DNSProvider) (dns01.Provider, error) {
@@ -223,7 +223,7 @@ func parseName(text string) (host string, ok bool) {
 
 func parseDomain(text string) (string, error) {
 	name, ok := parseName(text)
-	if _, notAddress := netip.ParseAddr(name); !ok || notAddress == nil || httpspec.Wildcard(name) {
+	if _, err := netip.ParseAddr(name); !ok || err == nil || httpspec.Wildcard(name) {
 		return "", fmt.Errorf("%.100q is not a domain such as example.com", text)
 	}
 	return name, nil

@@ -47,11 +47,11 @@ func (a *HTTPAPI) enable(w http.ResponseWriter, r *http.Request) error {
 		if exists {
 			p = swarmstate.Clone(old)
 		}
-		if invalid := apply(p, change); invalid != nil {
-			return httpapi.Invalid("%v", invalid)
+		if err := apply(p, change); err != nil {
+			return httpapi.Invalid("%v", err)
 		}
-		if refused := changeAuthority(s, p, change); refused != nil {
-			return refused
+		if err := changeAuthority(s, p, change); err != nil {
+			return err
 		}
 		if account != nil {
 			p.Account = *account

@@ -87,8 +87,8 @@ func (v *httpViewer) addService(svc *object.Service) {
 			Path: r.Path, Port: r.Port, TLS: string(r.TLS), Restricted: len(r.Allow) > 0, Auth: r.Auth != "", Backends: backends,
 			ForwardAuth: r.AuthHost != "", Maintenance: r.Maintenance != "",
 		}
-		_, noUsers := v.Users(svc.Spec.Annotations, &r)
-		if err := cmp.Or(v.serve(svc, &r), noUsers); err != nil {
+		_, usersErr := v.Users(svc.Spec.Annotations, &r)
+		if err := cmp.Or(v.serve(svc, &r), usersErr); err != nil {
 			shown.Error = err.Error()
 		}
 		v.status.Routes = append(v.status.Routes, shown)

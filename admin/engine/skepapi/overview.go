@@ -82,12 +82,12 @@ func (v *viewer) changes(ctx context.Context, status *overview.Status) store.Cha
 	ctx, cancel := context.WithTimeout(ctx, swarmstate.ReadTimeout)
 	defer cancel()
 	p, err := v.api.Swarm.Store(ctx)
-	s, unavailable := v.api.Swarm.Replica()
+	s, replicaErr := v.api.Swarm.Replica()
 	last := v.source
 	v.source = nil
 	switch {
-	case unavailable != nil:
-		status.Unavailable = unavailable.Error()
+	case replicaErr != nil:
+		status.Unavailable = replicaErr.Error()
 		return store.New().Since(0)
 	case err != nil:
 		status.Stale = true

@@ -137,8 +137,8 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 				return errOver
 			}
 			ctx = asAuthor(release.Sending(ctx, r, step), r, step.Restricted && r.Origin != 0)
-			_, refused := release.Send(ctx, self, step, now) // the plan has had the warnings
-			return refused
+			_, err := release.Send(ctx, self, step, now) // the plan has had the warnings
+			return err
 		},
 		Save: func(ctx context.Context, r *object.Release) error {
 			return change(ctx, s, r, func(stored *object.Release) {

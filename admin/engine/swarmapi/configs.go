@@ -68,7 +68,7 @@ func findConfig(s *store.Snapshot, ref string) (*object.Config, error) {
 	if strings.HasPrefix(ref, object.PoolPrefix) {
 		id = ref[strings.LastIndexByte(ref, '.')+1:]
 	}
-	if p, missing := s.PoolContainers.Find(id); missing == nil && (id == ref || p.ConfigName() == ref) {
+	if p, err := s.PoolContainers.Find(id); err == nil && (id == ref || p.ConfigName() == ref) {
 		return p.Config(), nil
 	}
 	return nil, err

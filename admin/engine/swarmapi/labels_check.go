@@ -48,9 +48,9 @@ func checkAnywhere(was, spec swarm.ServiceSpec) error {
 }
 
 func checkFolders(spec swarm.ServiceSpec) error {
-	_, badPartners := labelspec.Partners(spec.Labels)
-	_, badVersions := labelspec.FolderVersions(containerOf(spec).Labels)
-	return cmp.Or(badPartners, badVersions)
+	_, partnersErr := labelspec.Partners(spec.Labels)
+	_, versionsErr := labelspec.FolderVersions(containerOf(spec).Labels)
+	return cmp.Or(partnersErr, versionsErr)
 }
 
 func checkHealth(was, spec swarm.ServiceSpec) error {

@@ -128,8 +128,8 @@ func (p payloads[O, Spec]) add(w http.ResponseWriter, r *http.Request) error {
 	o := p.create(id, spec)
 	err = p.api.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		tx.Create(o)
-		if refused := p.allow(r.Context(), s, common.Name); refused != nil || p.checkNew == nil {
-			return refused
+		if err := p.allow(r.Context(), s, common.Name); err != nil || p.checkNew == nil {
+			return err
 		}
 		return p.checkNew(s, spec)
 	})

@@ -120,15 +120,15 @@ func (p payloads[O, Spec]) replace(w http.ResponseWriter, r *http.Request) error
 	}
 	var id string
 	err = p.api.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
-		old, missing := p.find(s, r.PathValue("id"))
-		if missing != nil {
-			return missing
+		old, err := p.find(s, r.PathValue("id"))
+		if err != nil {
+			return err
 		}
 		spec := object.Copy(*p.spec(old))
 		p.setData(&spec, req.Data)
 		// First, so that a refused request does not tell whether it had the right data.
-		if refused := cmp.Or(p.checkSuccessor(s, old, spec, ""), p.allowChange(r.Context(), s, old)); refused != nil {
-			return refused
+		if err := cmp.Or(p.checkSuccessor(s, old, spec, ""), p.allowChange(r.Context(), s, old)); err != nil {
+			return err
 		}
 		if id = old.Key(); !bytes.Equal(p.common(p.spec(old)).data, req.Data) {
 			id = p.rotate(r.Context(), tx, old, spec)

@@ -7,9 +7,9 @@ import (
 
 // tryService refuses a spec as createService would, apart from its name and volumes, and changes nothing.
 func (a *API) tryService(_ http.ResponseWriter, r *http.Request) error {
-	spec, _, invalid := decodeService(r)
+	spec, _, decodeErr := decodeService(r)
 	s, err := a.State.Read(r.Context())
-	if err = cmp.Or(invalid, err); err != nil {
+	if err = cmp.Or(decodeErr, err); err != nil {
 		return err
 	}
 	if err = a.checkService(r.Context(), s, "", &spec); err != nil {

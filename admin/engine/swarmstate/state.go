@@ -68,8 +68,8 @@ func (st *State) Read(ctx context.Context) (*store.Snapshot, error) {
 	if err == nil {
 		return s.Snapshot(), nil
 	}
-	old, none := st.Swarm.Replica()
-	if none != nil {
+	old, replicaErr := st.Swarm.Replica()
+	if replicaErr != nil {
 		return nil, err
 	}
 	st.Logger.WarnContext(ctx, "reply from a state that may be old: no leader", "err", err)

@@ -30,8 +30,8 @@ func (a *API) adopt(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	plan := func(s *store.Snapshot) (*volumes.Edit, error) { return adoption(s, name, n.ID, req.Options) }
-	_, refused := plan(s)
-	if err = cmp.Or(refused, a.checkLocal(ctx, s, n, name)); err != nil {
+	_, planErr := plan(s)
+	if err = cmp.Or(planErr, a.checkLocal(ctx, s, n, name)); err != nil {
 		// What the node has under the name may be no local volume, but the data of an earlier one.
 		if plan = a.takeover(ctx, s, name, n.ID, req.Options); plan == nil {
 			return err
@@ -143,9 +143,9 @@ func (a *API) update(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	err = a.edit(r.Context(), func(s *store.Snapshot) (*volumes.Edit, error) {
-		v, missing := find(s, r.PathValue("name"))
-		if missing != nil {
-			return nil, missing
+		v, err := find(s, r.PathValue("name"))
+		if err != nil {
+			return nil, err
 		}
 		e, options := volumes.NewEdit(v), maps.Clone(v.Options)
 		for _, key := range req.Remove {
@@ -154,11 +154,11 @@ func (a *API) update(w http.ResponseWriter, r *http.Request) error {
 			}
 			delete(options, key)
 		}
-		refused := e.SetOptions(withOptions(options, req.Set))
+		setErr := e.SetOptions(withOptions(options, req.Set))
 		if _, sets := req.Set["shared"]; sets || slices.Contains(req.Remove, "shared") {
 			e.NoteShared(claimsOn(s, v.Name))
 		}
-		return e, refused
+		return e, setErr
 	})
 	if err != nil {
 		return err

@@ -95,7 +95,7 @@ func (a *FolderAPI) onHome(h httpapi.Handler) httpapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		name := httpapi.Param(r, "volume")
 		admin.NameObject(r.Context(), name)
-		if _, worker := a.State.Swarm.Replica(); worker != nil || httpapi.Param(r, "node") != "" {
+		if _, err := a.State.Swarm.Replica(); err != nil || httpapi.Param(r, "node") != "" {
 			return h(w, r)
 		}
 		s, err := a.State.Read(r.Context())

@@ -31,9 +31,9 @@ func (a *API) proposePromotions(w http.ResponseWriter, r *http.Request) error {
 		want.Data, want.Replace = map[string]string{name: data}, true
 	}
 	if node := httpapi.Param(r, "node"); node != "" {
-		n, missing := s.Nodes.Find(node)
-		if missing != nil {
-			return missing
+		n, err := s.Nodes.Find(node)
+		if err != nil {
+			return err
 		}
 		want.Node = n.ID
 	}

@@ -37,7 +37,7 @@ func CheckNotTaken(all []Device, want config.Disk, entries []config.Disk) error 
 		if other == want || noClaim {
 			continue
 		}
-		if theirs, missing := Find(all, other); missing == nil && theirs.Name == d.Name {
+		if theirs, err := Find(all, other); err == nil && theirs.Name == d.Name {
 			return fmt.Errorf("%s is the disk of %s now; skep os disks lists this machine's disks", d.Name, other.Mount)
 		}
 	}

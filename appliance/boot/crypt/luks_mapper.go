@@ -27,8 +27,8 @@ func Map(name, partition string, size int64, volumeKey []byte) (string, error) {
 		_, err = command(control, unix.DM_DEV_SUSPEND, name, nil) // without its flag it resumes
 	}
 	if err != nil {
-		_, removal := command(control, unix.DM_DEV_REMOVE, name, nil)
-		return "", errors.Join(fmt.Errorf("decrypt %s: %w", partition, err), removal)
+		_, removeErr := command(control, unix.DM_DEV_REMOVE, name, nil)
+		return "", errors.Join(fmt.Errorf("decrypt %s: %w", partition, err), removeErr)
 	}
 	return fmt.Sprintf("/dev/dm-%d", unix.Minor(created.Dev)), nil
 }

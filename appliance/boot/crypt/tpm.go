@@ -76,18 +76,18 @@ func (t TPM) Seal(secret []byte, anyState bool) ([]byte, error) {
 	}
 	s := sealed{AnyState: anyState}
 	err = t.withParent(func(p parent) error {
-		created, failed := tpm2.Create{
+		created, err := tpm2.Create{
 			ParentHandle: tpm2.AuthHandle{Handle: p.Handle, Name: p.Name, Auth: tpm2.HMAC(tpm2.TPMAlgSHA256, 16, p.salt, tpm2.AESEncryption(128, tpm2.EncryptIn))},
 			InSensitive: tpm2.TPM2BSensitiveCreate{Sensitive: &tpm2.TPMSSensitiveCreate{
 				Data: tpm2.NewTPMUSensitiveCreate(&tpm2.TPM2BSensitiveData{Buffer: secret}),
 			}},
 			InPublic: tpm2.New2B(public),
 		}.Execute(t)
-		if failed == nil {
+		if err == nil {
 			s.Public = created.OutPublic.Bytes()
 			s.Private = created.OutPrivate.Buffer
 		}
-		return failed
+		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("seal a key: %w", err)
@@ -131,11 +131,11 @@ func (t TPM) Unseal(blob []byte) (secret []byte, anyState bool, err error) {
 		return nil, false, fmt.Errorf("read the sealed key: %w", err)
 	}
 	err = t.withParent(func(p parent) error {
-		loaded, failed := tpm2.Load{
+		loaded, err := tpm2.Load{
 			ParentHandle: p.NamedHandle, InPrivate: tpm2.TPM2BPrivate{Buffer: s.Private}, InPublic: tpm2.BytesAs2B[tpm2.TPMTPublic](s.Public),
 		}.Execute(t)
-		if failed != nil {
-			return fmt.Errorf("the TPM is another one, or was cleared: %w", failed)
+		if err != nil {
+			return fmt.Errorf("the TPM is another one, or was cleared: %w", err)
 		}
 		defer t.flush(loaded.ObjectHandle)
 		encrypt := tpm2.AESEncryption(128, tpm2.EncryptOut)
@@ -143,14 +143,14 @@ func (t TPM) Unseal(blob []byte) (secret []byte, anyState bool, err error) {
 		if s.AnyState {
 			auth = tpm2.HMAC(tpm2.TPMAlgSHA256, 16, p.salt, encrypt)
 		}
-		opened, failed := tpm2.Unseal{ItemHandle: tpm2.AuthHandle{Handle: loaded.ObjectHandle, Name: loaded.Name, Auth: auth}}.Execute(t)
-		if errors.Is(failed, tpm2.TPMRCPolicyFail) {
+		opened, err := tpm2.Unseal{ItemHandle: tpm2.AuthHandle{Handle: loaded.ObjectHandle, Name: loaded.Name, Auth: auth}}.Execute(t)
+		if errors.Is(err, tpm2.TPMRCPolicyFail) {
 			return errors.New("the Secure Boot state has changed")
 		}
-		if failed == nil {
+		if err == nil {
 			secret = opened.OutData.Buffer
 		}
-		return failed
+		return err
 	})
 	return secret, s.AnyState, err
 }

@@ -48,13 +48,13 @@ func (c client) open6(ctx context.Context) (s session6, err error) {
 func listenAt(ctx context.Context, index int, network, address string) (net.PacketConn, error) {
 	lc := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
 		var err error
-		failed := raw.Control(func(fd uintptr) {
+		controlErr := raw.Control(func(fd uintptr) {
 			err = errors.Join(
 				unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_BINDTOIFINDEX, index),
 				unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEADDR, 1),
 			)
 		})
-		return errors.Join(failed, err)
+		return errors.Join(controlErr, err)
 	}}
 	return lc.ListenPacket(ctx, network, address)
 }

@@ -15,7 +15,7 @@ func FromFirmware() (Seed, error) { return fromItems("/sys/firmware/qemu_fw_cfg/
 
 func fromItems(dir string) (Seed, error) {
 	s, _, err := FromDir(fwCfg{os.DirFS(dir)})
-	if _, missing := os.Stat(dir); errors.Is(missing, fs.ErrNotExist) {
+	if _, statErr := os.Stat(dir); errors.Is(statErr, fs.ErrNotExist) {
 		err = nil
 	}
 	s.Source = FirmwareSource
@@ -38,7 +38,7 @@ func (i fwCfg) Open(name string) (fs.File, error) {
 func (i fwCfg) ReadDir(name string) ([]fs.DirEntry, error) {
 	entries, err := fs.ReadDir(i.sysfs, name)
 	for n, e := range entries {
-		if fi, missing := fs.Stat(i.sysfs, path.Join(name, e.Name(), "raw")); missing == nil {
+		if fi, err := fs.Stat(i.sysfs, path.Join(name, e.Name(), "raw")); err == nil {
 			entries[n] = fs.FileInfoToDirEntry(fwCfgItem{fi, e.Name()})
 		}
 	}

@@ -34,20 +34,20 @@ func (s *Seed) addParts(text []byte) error {
 	parts := multipart.NewReader(message.Body, params["boundary"])
 	found := false
 	for range maxParts {
-		part, end := parts.NextPart()
-		if end != nil {
+		part, nextErr := parts.NextPart()
+		if nextErr != nil {
 			break
 		}
-		body, unread := io.ReadAll(part)
-		if unread == nil {
-			body, unread = unwrap(body)
+		body, readErr := io.ReadAll(part)
+		if readErr == nil {
+			body, readErr = unwrap(body)
 		}
 		kind, _, _ := mime.ParseMediaType(part.Header.Get("Content-Type")) // then its first line tells
 		first, _, _ := strings.Cut(string(body), "\n")
 		// A template would have to be rendered by cloud-init, so it is left out.
 		byType := kind == "text/cloud-config" && !strings.HasPrefix(first, "## template:")
 		byFirstLine := strings.TrimSpace(first) == "#cloud-config"
-		if unread == nil && (byType || byFirstLine) {
+		if readErr == nil && (byType || byFirstLine) {
 			found = true
 			err = errors.Join(err, s.addCloudConfig(body))
 		}

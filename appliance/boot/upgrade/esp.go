@@ -145,8 +145,8 @@ func mountedAs(kind string, flags uintptr, options, device, at string, do func()
 		return fmt.Errorf("mount %s: %w", device, err)
 	}
 	defer func() {
-		if e := unix.Unmount(at, 0); e != nil {
-			err = errors.Join(err, fmt.Errorf("unmount %s: %w", device, e))
+		if unmountErr := unix.Unmount(at, 0); unmountErr != nil {
+			err = errors.Join(err, fmt.Errorf("unmount %s: %w", device, unmountErr))
 		}
 	}()
 	return do()

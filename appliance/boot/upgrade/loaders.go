@@ -109,8 +109,8 @@ func (s *System) updateLoaders(ctx context.Context) error {
 	due := false
 	err = s.with(ctx, func(v Volume, _ Slots) error {
 		for i := range all {
-			if failed := all[i].inspect(v); failed != nil {
-				return failed
+			if err := all[i].inspect(v); err != nil {
+				return err
 			}
 			due = due || all[i].due()
 		}

@@ -120,8 +120,8 @@ func (s *System) Update(ctx context.Context, r io.Reader, keys []minisign.Public
 		staged = system(running.Other(), m)
 		err = s.with(ctx, func(v Volume, st Slots) error {
 			// The ESP was not locked while the bundle was read, so its state is checked again.
-			if changed := s.checkPromoted(v, st); changed != nil {
-				return changed
+			if err := s.checkPromoted(v, st); err != nil {
+				return err
 			}
 			return stage(v, st, running, dir, m)
 		})

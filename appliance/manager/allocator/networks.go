@@ -195,9 +195,9 @@ func (l *land) subnets(n *object.Network) (out []swarm.IPAMConfig, err error) {
 		pools = append(pools, []ipam.Range{l.v6})
 	}
 	for _, pool := range pools {
-		free, none := ipam.FirstFree(pool, l.taken)
-		if none != nil {
-			return nil, none
+		free, err := ipam.FirstFree(pool, l.taken)
+		if err != nil {
+			return nil, err
 		}
 		out = append(out, swarm.IPAMConfig{Subnet: free})
 	}

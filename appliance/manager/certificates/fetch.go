@@ -107,8 +107,8 @@ func get(ctx context.Context, transport *http.Transport, at *url.URL) (status in
 }
 
 func followed(u *url.URL) bool {
-	_, notAddress := netip.ParseAddr(u.Hostname())
-	return (u.Scheme == "http" || u.Scheme == "https") && notAddress != nil && slices.Contains([]string{"", "80", "443"}, u.Port())
+	_, err := netip.ParseAddr(u.Hostname())
+	return (u.Scheme == "http" || u.Scheme == "https") && err != nil && slices.Contains([]string{"", "80", "443"}, u.Port())
 }
 
 // origin leaves out the path and the query, which may differ from attempt to attempt.

@@ -102,9 +102,9 @@ func (j *job) askRenewal(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	info, asked := j.client.GetRenewalInfo(ctx, leaf)
+	info, infoErr := j.client.GetRenewalInfo(ctx, leaf)
 	_, err = j.update(ctx, func(c *object.Certificate) { advise(c, &info, time.Now()) })
-	return errors.Join(asked, err)
+	return errors.Join(infoErr, err)
 }
 
 // replaces returns the name of c's certificate for an order that renews it, or "" if the authority

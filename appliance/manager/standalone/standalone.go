@@ -60,8 +60,8 @@ func (g *Attachments) Attach(ctx context.Context, node string, r *wire.Attachmen
 	}
 	addressed, err := g.await(ctx, r.ID)
 	if err != nil {
-		if gone := g.Release(context.WithoutCancel(ctx), node, &wire.AttachmentRelease{IDs: []string{r.ID}}); gone != nil {
-			g.log.WarnContext(ctx, "could not remove an attachment without addresses", "node", node, "network", n.ID, "err", gone)
+		if err := g.Release(context.WithoutCancel(ctx), node, &wire.AttachmentRelease{IDs: []string{r.ID}}); err != nil {
+			g.log.WarnContext(ctx, "could not remove an attachment without addresses", "node", node, "network", n.ID, "err", err)
 		}
 		return nil, err
 	}

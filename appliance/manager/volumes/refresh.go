@@ -146,16 +146,16 @@ func (j *job) sendBatch(ctx context.Context) (outcomes map[string]outcome, err e
 		round.Ref = refOf(v)
 		round.Rate = cmp.Or(rules.OptionsOf(v).Rate, rate)
 		round.MayShrink = rules.OptionsOf(v).MayShrink
-		sent, failed := j.nodes.Copy(ctx, round, j.progress)
-		outcomes[v.ID] = outcome{Result: sent, err: failed}
-		if failed != nil && i == 0 {
+		sent, copyErr := j.nodes.Copy(ctx, round, j.progress)
+		outcomes[v.ID] = outcome{Result: sent, err: copyErr}
+		if copyErr != nil && i == 0 {
 			// The others have no snapshot to send, and keep the instant that they share with this one.
 			for _, m := range batch[1:] {
-				outcomes[m.ID] = outcome{err: fmt.Errorf("volume %s: %w", v.Name, failed)}
+				outcomes[m.ID] = outcome{err: fmt.Errorf("volume %s: %w", v.Name, copyErr)}
 			}
-			return outcomes, failed
+			return outcomes, copyErr
 		}
-		err = cmp.Or(err, failed)
+		err = cmp.Or(err, copyErr)
 		round.At = outcomes[batch[0].ID].Taken
 		round.With = nil
 	}

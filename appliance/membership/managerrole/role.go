@@ -107,8 +107,8 @@ func Open(ctx context.Context, c Config) (h *Role, err error) {
 	mc.Reads = h.Port.Reads()
 	mc.Logger = c.Logger
 	mc.Leads = func(ctx context.Context) error {
-		_, notLeader := h.Member.ReadIndex(ctx)
-		return notLeader
+		_, err := h.Member.ReadIndex(ctx)
+		return err
 	}
 	h.Manager = manager.New(mc)
 	h.Standalone = standalone.New(h.Member, c.Logger.With("part", "guests"))

@@ -134,7 +134,7 @@ func CheckGone(ctx context.Context, id identity.State, managers []backup.Manager
 	var g errgroup.Group
 	for _, p := range managers {
 		g.Go(func() error {
-			if _, gone := self.Identify(ctx, p.Addr); gone == nil {
+			if _, err := self.Identify(ctx, p.Addr); err == nil {
 				return errkind.Errorf(errdefs.ErrConflict, `a manager of this swarm still runs at %s: let this node join it, `+
 					`after "docker swarm init --force-new-cluster" there if it has no quorum. To go back to the backup, stop all managers first. To practise, use --rehearse`, p.Addr)
 			}

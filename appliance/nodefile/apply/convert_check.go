@@ -14,11 +14,11 @@ import (
 
 // CheckFiles returns an error for each file that a configuration needs and that is missing or wrong.
 func CheckFiles(c *config.Config) error {
-	_, registries := RegistryHosts(c.Registries)
-	_, keys := TrustPolicy(c.Images.Trust)
-	_, authorities := Authorities(c.Authorities)
-	_, certificates := ServerTLS(c.Admin, nil, func() (tls.Certificate, error) { return tls.Certificate{}, nil })
-	return errors.Join(registries, keys, authorities, certificates)
+	_, registriesErr := RegistryHosts(c.Registries)
+	_, keysErr := TrustPolicy(c.Images.Trust)
+	_, authoritiesErr := Authorities(c.Authorities)
+	_, certificatesErr := ServerTLS(c.Admin, nil, func() (tls.Certificate, error) { return tls.Certificate{}, nil })
+	return errors.Join(registriesErr, keysErr, authoritiesErr, certificatesErr)
 }
 
 // CheckLaterFiles checks the files that the node reads only when it needs them, if their keys change.
@@ -32,20 +32,20 @@ func CheckLaterFiles(from, to *config.Config, fresh func() bool) (err error) {
 	// The token is read only by a node that has never been in a swarm.
 	joins := to.Swarm.Join != nil && fresh()
 	if joins && !reflect.DeepEqual(from.Swarm.Join, to.Swarm.Join) {
-		_, failed := to.Swarm.Join.Token.Token()
-		note("swarm.join", failed)
+		_, err := to.Swarm.Join.Token.Token()
+		note("swarm.join", err)
 	}
 	if to.OS.UpdateKey != "" && to.OS != from.OS {
-		key, failed := to.OS.Key()
-		if failed == nil {
-			_, failed = osimage.ParseKey(key)
+		key, err := to.OS.Key()
+		if err == nil {
+			_, err = osimage.ParseKey(key)
 		}
-		note("os.update_key", failed)
+		note("os.update_key", err)
 	}
 	for _, path := range to.Images.Preload {
 		if !slices.Contains(from.Images.Preload, path) {
-			_, failed := os.Stat(path)
-			note("images.preload", failed)
+			_, err := os.Stat(path)
+			note("images.preload", err)
 		}
 	}
 	return err

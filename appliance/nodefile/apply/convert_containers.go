@@ -49,9 +49,9 @@ func ContainerDefaults(file *config.Config) (d containers.Defaults, unmet error)
 // checkOpenFiles refuses more open files than the kernel gives a process.
 func checkOpenFiles(limit int64, sysctls map[string]string) error {
 	now, _ := os.ReadFile("/proc/sys/fs/nr_open") // without it nothing is known
-	most, unknown := strconv.ParseInt(cmp.Or(sysctls["fs.nr_open"], strings.TrimSpace(string(now))), 10, 64)
+	most, err := strconv.ParseInt(cmp.Or(sysctls["fs.nr_open"], strings.TrimSpace(string(now))), 10, 64)
 	tooMany := limit < 0 || limit > most // a negative limit means unlimited
-	if unknown == nil && tooMany {
+	if err == nil && tooMany {
 		return fmt.Errorf("the kernel allows at most %d (the sysctl fs.nr_open)", most)
 	}
 	return nil

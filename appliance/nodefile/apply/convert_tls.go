@@ -21,9 +21,9 @@ func ServerTLS(a config.Admin, hosts []string, own func() (tls.Certificate, erro
 		return nil, fmt.Errorf("admin.tls.client_ca: %w", err)
 	}
 	if a.TLS.ServerCA != "" {
-		authority, failed := serverAuthority(a.TLS.ServerCA)
-		if failed != nil {
-			return nil, fmt.Errorf("admin.tls.server_ca: %w", failed)
+		authority, err := serverAuthority(a.TLS.ServerCA)
+		if err != nil {
+			return nil, fmt.Errorf("admin.tls.server_ca: %w", err)
 		}
 		return admin.IssuingTLS(authority, hosts, clientCA)
 	}

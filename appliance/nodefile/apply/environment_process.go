@@ -27,10 +27,10 @@ func SetProxy(p config.Proxy) (err error) {
 // Authorities returns the certificates of all authorities that can be read, in PEM.
 func Authorities(all []config.Material) (pem []byte, err error) {
 	for i, m := range all {
-		certs, failed := m.Certificates()
+		certs, certificatesErr := m.Certificates()
 		pem = append(pem, certs...)
-		if failed != nil {
-			err = errors.Join(err, fmt.Errorf("authorities[%d]: %w", i, failed))
+		if certificatesErr != nil {
+			err = errors.Join(err, fmt.Errorf("authorities[%d]: %w", i, certificatesErr))
 		}
 	}
 	return pem, err
@@ -39,14 +39,14 @@ func Authorities(all []config.Material) (pem []byte, err error) {
 // Trust adds authorities to the process's system roots, by way of a file in dir. Go reads the roots
 // once, so this has to come before the first certificate is checked.
 func Trust(all []config.Material, dir string) error {
-	pem, unread := Authorities(all)
+	pem, err := Authorities(all)
 	if len(pem) == 0 {
-		return unread
+		return err
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	const variable, usual = "SSL_CERT_DIR", "/etc/ssl/certs:/etc/pki/tls/certs"
-	return errors.Join(unread, durable.ReplaceFile(filepath.Join(dir, "node-file.pem"), pem, 0o600),
+	return errors.Join(err, durable.ReplaceFile(filepath.Join(dir, "node-file.pem"), pem, 0o600),
 		os.Setenv(variable, cmp.Or(os.Getenv(variable), usual)+":"+dir))
 }

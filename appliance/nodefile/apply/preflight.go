@@ -134,8 +134,8 @@ func (m Preflight) swarm(ctx context.Context, from, to config.Swarm) (err error)
 		{key: "swarm.advertise", from: from.Advertise, to: to.Advertise},
 		{key: "swarm.data_path.address", from: from.DataPath.Address, to: to.DataPath.Address},
 	} {
-		_, notAddress := netip.ParseAddr(k.to)
-		namesCard := k.to != "" && notAddress != nil
+		_, parseErr := netip.ParseAddr(k.to)
+		namesCard := k.to != "" && parseErr != nil
 		hasCard := slices.ContainsFunc(m.Interfaces, func(i api.Interface) bool { return i.Name == k.to })
 		if k.to != k.from && namesCard && !hasCard {
 			err = errors.Join(err, fmt.Errorf("%s: this machine has no card %s; it has %s", k.key, k.to, m.cardNames()))
@@ -144,19 +144,19 @@ func (m Preflight) swarm(ctx context.Context, from, to config.Swarm) (err error)
 	if err != nil {
 		return err
 	}
-	_, notAddress := netip.ParseAddr(listenHost)
-	isAddress := notAddress == nil || listenHost == ""
+	_, parseErr := netip.ParseAddr(listenHost)
+	isAddress := parseErr == nil || listenHost == ""
 	if isAddress && to.Listen != from.Listen {
 		if listenPort == formerPort {
 			listenPort = "0" // the node itself has the port, so only the address is tried
 		}
-		if failed := canListen(ctx, admin.Endpoint{Network: "tcp", Address: net.JoinHostPort(listenHost, listenPort)}); failed != nil {
-			return fmt.Errorf("swarm.listen: %w", failed)
+		if err := canListen(ctx, admin.Endpoint{Network: "tcp", Address: net.JoinHostPort(listenHost, listenPort)}); err != nil {
+			return fmt.Errorf("swarm.listen: %w", err)
 		}
 	}
 	if m.Addresses != nil && !reflect.DeepEqual(from, to) {
-		if failed := m.Addresses(to); failed != nil {
-			return fmt.Errorf("swarm: %w", failed)
+		if err := m.Addresses(to); err != nil {
+			return fmt.Errorf("swarm: %w", err)
 		}
 	}
 	return nil
@@ -169,13 +169,13 @@ func (m Preflight) listeners(ctx context.Context, all []config.Listener) (err er
 			continue
 		}
 		e := admin.Endpoint{Network: l.Network, Address: l.Address}
-		host, port, malformed := net.SplitHostPort(l.Address)
-		isTCP := malformed == nil && l.Network == "tcp"
+		host, port, splitErr := net.SplitHostPort(l.Address)
+		isTCP := splitErr == nil && l.Network == "tcp"
 		if isTCP && m.hasPort(port) {
 			e.Address = net.JoinHostPort(host, "0") // the node itself has the port, so only the address is tried
 		}
-		if failed := canListen(ctx, e); failed != nil {
-			err = errors.Join(err, fmt.Errorf("admin.listen: %w", failed))
+		if listenErr := canListen(ctx, e); listenErr != nil {
+			err = errors.Join(err, fmt.Errorf("admin.listen: %w", listenErr))
 		}
 	}
 	return err
@@ -205,7 +205,7 @@ func kernel(from, to *config.Config, sameNetwork bool) (err error) {
 		return err // a new module or interface may bring a setting that does not exist yet
 	}
 	for _, name := range slices.Sorted(maps.Keys(to.Sysctls)) {
-		if info, missing := os.Stat(SysctlPath(name)); missing != nil || info.IsDir() {
+		if info, statErr := os.Stat(SysctlPath(name)); statErr != nil || info.IsDir() {
 			err = errors.Join(err, fmt.Errorf("sysctls: this machine's kernel has no setting %s", name))
 		}
 	}
@@ -221,8 +221,8 @@ func (m Preflight) disks(from, to *config.Config) (err error) {
 		if slices.Contains(from.Disks, d) {
 			continue
 		}
-		if _, failed := blockdev.ToMount(blockdev.List(), d, m.Disk); failed != nil {
-			err = errors.Join(err, fmt.Errorf("disks[%d]: %w", i, failed))
+		if _, diskErr := blockdev.ToMount(blockdev.List(), d, m.Disk); diskErr != nil {
+			err = errors.Join(err, fmt.Errorf("disks[%d]: %w", i, diskErr))
 		}
 		// If the mount point has a disk now, the files are that disk's, and go away with it.
 		replaces := slices.ContainsFunc(from.Disks, func(o config.Disk) bool { return o.MountPoint() == d.MountPoint() })
@@ -233,8 +233,8 @@ func (m Preflight) disks(from, to *config.Config) (err error) {
 	newTarget := to.Install.Disk != "" && to.Install != from.Install
 	runsFromMemory := m.Disk == "" // only such a machine installs itself
 	if newTarget && runsFromMemory {
-		if _, failed := blockdev.FindWhole(blockdev.List(), to.Install.Disk); failed != nil {
-			err = errors.Join(err, fmt.Errorf("install.disk: %w", failed))
+		if _, findErr := blockdev.FindWhole(blockdev.List(), to.Install.Disk); findErr != nil {
+			err = errors.Join(err, fmt.Errorf("install.disk: %w", findErr))
 		}
 	}
 	return err

@@ -43,8 +43,8 @@ func (l *link) explain(err error) error {
 		return err
 	}
 	_ = l.SetReadDeadline(time.Now()) // it may be closed
-	if _, alert := l.above.Read(make([]byte, 1)); Rejected(alert) {
-		return fmt.Errorf("%w: %w", alert, err)
+	if _, readErr := l.above.Read(make([]byte, 1)); Rejected(readErr) {
+		return fmt.Errorf("%w: %w", readErr, err)
 	}
 	return err
 }

@@ -90,8 +90,8 @@ func (s *served) Read(b []byte) (int, error) {
 		return 0, err
 	}
 	n, err := s.body.Read(b)
-	if late := s.reading.leave(); err != nil && !errors.Is(err, io.EOF) && late != nil {
-		err = late
+	if leaveErr := s.reading.leave(); err != nil && !errors.Is(err, io.EOF) && leaveErr != nil {
+		err = leaveErr
 	}
 	return n, err
 }
@@ -109,8 +109,8 @@ func (s *served) Write(b []byte) (int, error) {
 	if err == nil {
 		err = s.rc.Flush()
 	}
-	if late := s.writing.leave(); err != nil && late != nil {
-		err = late
+	if leaveErr := s.writing.leave(); err != nil && leaveErr != nil {
+		err = leaveErr
 	}
 	return n, err
 }

@@ -45,8 +45,8 @@ func (c *Client) begin(ctx context.Context, node string, req request, progress P
 	begun := sync.OnceFunc(func() { close(k.begun) })
 	k.link = newLink(conn, r, c.patience, func(b []byte) error {
 		var got reply
-		if invalid := json.Unmarshal(b, &got); invalid != nil {
-			return invalid
+		if err := json.Unmarshal(b, &got); err != nil {
+			return err
 		}
 		if got.Last {
 			k.last = got

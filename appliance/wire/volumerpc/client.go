@@ -117,9 +117,9 @@ func (c *Client) Copy(ctx context.Context, r Round, progress Progress) (Result, 
 		return Result{}, err
 	}
 	var arrived reply
-	both.Go(func() (failed error) {
-		arrived, failed = to.wait(ctx)
-		return failed
+	both.Go(func() (err error) {
+		arrived, err = to.wait(ctx)
+		return err
 	})
 	both.Go(func() error {
 		select {
@@ -127,14 +127,14 @@ func (c *Client) Copy(ctx context.Context, r Round, progress Progress) (Result, 
 		case <-to.stopped:
 			return nil
 		}
-		from, failed := c.begin(ctx, r.From, request{Op: opSend, Round: r}, progress)
-		if failed != nil {
-			return failed
+		from, err := c.begin(ctx, r.From, request{Op: opSend, Round: r}, progress)
+		if err != nil {
+			return err
 		}
 		pipes.Go(func() { pipe(to, from) })
 		pipes.Go(func() { pipe(from, to) })
-		_, failed = from.wait(ctx)
-		return failed
+		_, err = from.wait(ctx)
+		return err
 	})
 	if err = both.Wait(); err == nil && r.Mode != Live && r.Mode != Dry && arrived.Result.Taken == 0 {
 		err = errkind.Errorf(errdefs.ErrDataLoss, "the copy of volume %s is not whole", r.Name)

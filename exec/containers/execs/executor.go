@@ -161,7 +161,7 @@ func (ex *Executor) superviseExec(ctx context.Context, x *execution, proc *shim.
 		return
 	}
 	code := procs.LostCode
-	if exit, lost := shim.ReadExit(run); lost == nil {
+	if exit, err := shim.ReadExit(run); err == nil {
 		code = exit.Code
 	}
 	ex.finishExec(x, code)

@@ -33,8 +33,8 @@ func (ex *Executor) Probe(ctx context.Context, c Container, cmd []string, timeou
 		if output != "" {
 			res.Output += ": " + output
 		}
-		if left := ex.Procs.Signal(c.Record().ID, pid, unix.SIGKILL); left != nil && !errors.Is(left, os.ErrProcessDone) {
-			ex.Logger.WarnContext(ctx, "killed no health check", "container", c.Record().ID[:12], "pid", pid, "err", left)
+		if err := ex.Procs.Signal(c.Record().ID, pid, unix.SIGKILL); err != nil && !errors.Is(err, os.ErrProcessDone) {
+			ex.Logger.WarnContext(ctx, "killed no health check", "container", c.Record().ID[:12], "pid", pid, "err", err)
 		}
 	case code != nil:
 		res.ExitCode = *code

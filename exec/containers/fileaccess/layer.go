@@ -71,12 +71,12 @@ func (op *Opener) MountStopped(ctx context.Context, r *record.Container, withMou
 	return rootfs.Mount(ctx, spec.Root.Path, func() error {
 		if len(binds) > 0 { // their mount points are not to stay in the run directory
 			run := op.Dirs.RunDir(r.ID)
-			if failed := errors.Join(os.MkdirAll(run, 0o711), unix.Mount("tmpfs", run, "tmpfs", 0, "")); failed != nil {
-				return fmt.Errorf("prepare subpaths: %w", failed)
+			if err := errors.Join(os.MkdirAll(run, 0o711), unix.Mount("tmpfs", run, "tmpfs", 0, "")); err != nil {
+				return fmt.Errorf("prepare subpaths: %w", err)
 			}
 		}
-		if failed := job.Mount(spec.Root.Path); failed != nil {
-			return failed
+		if err := job.Mount(spec.Root.Path); err != nil {
+			return err
 		}
 		return rootfs.AddMounts(spec)
 	})

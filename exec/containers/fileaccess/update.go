@@ -38,8 +38,8 @@ func (f *Files) Update(ctx context.Context, g volumes.Grant, version string, pac
 		if err = unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
 			return err
 		}
-		if s, failed := v.state(ctx); failed != nil || !s.Unwritten() {
-			return failed
+		if s, err := v.state(ctx); err != nil || !s.Unwritten() {
+			return err
 		}
 		if err = v.update(ctx, staging, version, packed); err != nil {
 			return fmt.Errorf("bring volume %s to the version of its folder: %w", g.Name, err)
@@ -153,7 +153,7 @@ func (u update) place(name string, staged fs.DirEntry, err error) error {
 	if err != nil {
 		return err
 	}
-	old, missing := u.root.Lstat(name)
+	old, lstatErr := u.root.Lstat(name)
 	dir, err := u.root.Open(path.Dir(name))
 	if err != nil {
 		return err
@@ -163,7 +163,7 @@ func (u update) place(name string, staged fs.DirEntry, err error) error {
 	like := old
 	if u.first {
 		like = info
-	} else if missing != nil {
+	} else if lstatErr != nil {
 		if like, err = dir.Stat(); err != nil {
 			return err
 		}
@@ -171,11 +171,11 @@ func (u update) place(name string, staged fs.DirEntry, err error) error {
 	owner, _ := like.Sys().(*syscall.Stat_t) // on Linux it is nothing else
 	own := func() error { return u.root.Lchown(name, int(owner.Uid), int(owner.Gid)) }
 	switch {
-	case staged.IsDir() && missing == nil && !u.first:
+	case staged.IsDir() && lstatErr == nil && !u.first:
 		return nil
 	case staged.IsDir():
 		return errors.Join(u.root.MkdirAll(name, 0o700), own(), u.root.Chmod(name, info.Mode().Perm()))
-	case missing == nil && old.IsDir(): // it has no files, or they would have been removed
+	case lstatErr == nil && old.IsDir(): // it has no files, or they would have been removed
 		if err = u.root.Remove(name); err != nil {
 			return err
 		}

@@ -116,7 +116,7 @@ func sumOf(root *rootfs.Root, name string) string {
 
 // Compare answers a question about a volume that stands for a folder.
 func (f *Files) Compare(ctx context.Context, volume string, q filetree.Question) (s filetree.State, err error) {
-	err = f.with(ctx, volume, !q.Since.IsZero(), func(v opened) (failed error) {
+	err = f.with(ctx, volume, !q.Since.IsZero(), func(v opened) (err error) {
 		if s = v.given(); q.Version != "" && s.Given == q.Version {
 			return nil
 		}
@@ -124,8 +124,8 @@ func (f *Files) Compare(ctx context.Context, volume string, q filetree.Question)
 			s.Files = describe(v.Root, q.Files)
 			return nil
 		}
-		if s, failed = v.state(ctx); failed != nil {
-			return failed
+		if s, err = v.state(ctx); err != nil {
+			return err
 		}
 		if s.Claimable(q.Version, q.Since) {
 			return v.noteGiven(q.Version, q.Since)

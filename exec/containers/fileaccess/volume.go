@@ -68,9 +68,9 @@ func (v opened) stat(name string) (container.PathStat, error) {
 
 // Stat describes a file of a volume.
 func (f *Files) Stat(ctx context.Context, volume, name string) (stat container.PathStat, err error) {
-	err = f.with(ctx, volume, false, func(v opened) (failed error) {
-		stat, failed = v.stat(name)
-		return failed
+	err = f.with(ctx, volume, false, func(v opened) (err error) {
+		stat, err = v.stat(name)
+		return err
 	})
 	return stat, err
 }
@@ -122,7 +122,7 @@ func (v opened) ownerAbove(name string) rootfs.Owner {
 // overwrite writes to a file that exists, and reports whether it did. A container may have mounted
 // that very file, and would go on with the old one if it were replaced.
 func (v opened) overwrite(name string, h *tar.Header, content io.Reader) (bool, error) {
-	if info, missing := v.Lstat(name); missing != nil || !info.Mode().IsRegular() || h.Typeflag != tar.TypeReg {
+	if info, err := v.Lstat(name); err != nil || !info.Mode().IsRegular() || h.Typeflag != tar.TypeReg {
 		return false, nil
 	}
 	old, err := v.File(name)
@@ -203,28 +203,28 @@ func (f *Files) fill(ctx context.Context, volume string, archive io.Reader, rece
 	}
 	defer f.filling.Delete(volume)
 	err = f.with(ctx, volume, true, func(v opened) error {
-		names, failed := v.List("/")
-		if failed != nil {
-			return failed
+		names, err := v.List("/")
+		if err != nil {
+			return err
 		}
 		if wrote = len(names) == 0 || slices.Contains(names, unfinished); !wrote {
-			_, failed = io.Copy(io.Discard, archive)
-			return failed
+			_, err = io.Copy(io.Discard, archive)
+			return err
 		}
-		if failed = v.begin(names); failed != nil {
-			return failed
+		if err = v.begin(names); err != nil {
+			return err
 		}
-		if failed = v.unpack(ctx, "/", rootfs.WriteOptions{}, archive, received, v.setTop); failed != nil {
-			return failed
+		if err = v.unpack(ctx, "/", rootfs.WriteOptions{}, archive, received, v.setTop); err != nil {
+			return err
 		}
-		if failed = errors.Join(v.Remove(unfinished), v.sync(unix.Fsync)); failed != nil {
-			return failed
+		if err = errors.Join(v.Remove(unfinished), v.sync(unix.Fsync)); err != nil {
+			return err
 		}
 		version := ""
 		if ofProject {
-			_, version, failed = survey(ctx, v.Root)
+			_, version, err = survey(ctx, v.Root)
 		}
-		return errors.Join(failed, v.noteGiven(version, time.Now()))
+		return errors.Join(err, v.noteGiven(version, time.Now()))
 	})
 	return wrote, err
 }

@@ -142,7 +142,7 @@ func (mt *Mounter) bind(ctx context.Context, text, driver string) (record.Mount,
 	source = mt.DockerPaths.Source(source)
 	// A missing directory is created, as by Docker.
 	if err := os.MkdirAll(source, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
-		if _, e := os.Stat(source); e != nil {
+		if _, statErr := os.Stat(source); statErr != nil {
 			return record.Mount{}, fmt.Errorf("error while creating mount source path '%s': %w", source, err)
 		}
 	}

@@ -52,7 +52,7 @@ func (mt *Mounter) followingHost(p record.Mount) record.Mount {
 	if p.Point.Type != mount.TypeBind || chosen || err != nil || !filepath.IsLocal(way) {
 		return p
 	}
-	if m, unknown := mountOf(p.Mount.Source); unknown == nil && propagates(m) {
+	if m, err := mountOf(p.Mount.Source); err == nil && propagates(m) {
 		p.Point.Propagation = mount.PropagationRSlave
 		p.Mount.Options = append(slices.Clip(p.Mount.Options), string(mount.PropagationRSlave))
 	}

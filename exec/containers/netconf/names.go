@@ -58,9 +58,9 @@ func (nc *Connector) resolver(r *record.Container, at endpoint.Attachment) ([]by
 // rewriteNames updates hosts and resolv.conf of a running container. It changes only what
 // depends on networks: the container may have changed the rest.
 func (nc *Connector) rewriteNames(r *record.Container, before, after endpoint.Attachment) error {
-	old, failed := nc.resolver(r, before)
+	old, resolverErr := nc.resolver(r, before)
 	resolv, err := nc.resolver(r, after)
-	if err = errors.Join(failed, err); err != nil {
+	if err = errors.Join(resolverErr, err); err != nil {
 		return err
 	}
 	dir := nc.Dirs.Dir(r.ID)

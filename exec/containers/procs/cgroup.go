@@ -35,7 +35,7 @@ func (t *Table) Cgroup(id string) string {
 	var parent string
 	if c, err := t.Index.Find(id); err == nil {
 		parent = c.Record().Host.CgroupParent
-	} else if b, unread := os.ReadFile(filepath.Join(t.Dirs.RunDir(id), cgroupParentFile)); unread == nil {
+	} else if b, err := os.ReadFile(filepath.Join(t.Dirs.RunDir(id), cgroupParentFile)); err == nil {
 		parent = string(b)
 	}
 	return path.Join("/", cmp.Or(parent, t.CgroupParent), id)

@@ -39,7 +39,7 @@ type Damaged struct {
 // Note adds a container whose record could not be read because of err.
 func (d *Damaged) Note(st *Store, id string, err error) {
 	d.Why[id] = err
-	if b, unread := os.ReadFile(filepath.Join(st.Dirs.Dir(id), recordFile)); unread == nil && len(b) > 0 && !st.Sealer.Current(b) {
+	if b, err := os.ReadFile(filepath.Join(st.Dirs.Dir(id), recordFile)); err == nil && len(b) > 0 && !st.Sealer.Current(b) {
 		d.otherKey++
 	}
 }
@@ -64,8 +64,8 @@ func (st *Store) LoadState(ctx context.Context, r *Container) Status {
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		return s // it was never started, or the machine lost power when it had just been
 	}
-	aside, failed := durable.SetAside(filepath.Join(st.Dirs.Dir(r.ID), stateFile))
-	st.Logger.WarnContext(ctx, "lost the state of a container", "container", r.ID[:12], "err", err, "kept", aside, "kept_err", failed)
+	aside, asideErr := durable.SetAside(filepath.Join(st.Dirs.Dir(r.ID), stateFile))
+	st.Logger.WarnContext(ctx, "lost the state of a container", "container", r.ID[:12], "err", err, "kept", aside, "kept_err", asideErr)
 	return Status{Running: true, StartedAt: r.Created}
 }
 

@@ -59,8 +59,8 @@ func Discard(dir string) error {
 	entries, err := os.ReadDir(dir)
 	for _, d := range entries {
 		for _, file := range []string{recordFile, stateFile} {
-			if gone := os.Remove(filepath.Join(dir, d.Name(), file)); !errors.Is(gone, fs.ErrNotExist) {
-				err = errors.Join(err, gone)
+			if removeErr := os.Remove(filepath.Join(dir, d.Name(), file)); !errors.Is(removeErr, fs.ErrNotExist) {
+				err = errors.Join(err, removeErr)
 			}
 		}
 	}

@@ -28,7 +28,7 @@ func readProc(pid int) (p proc, ok bool) {
 	if p.stat, err = dir.Stat(); err != nil {
 		return p, false
 	}
-	if st, gone := os.Stat("/proc/" + strconv.Itoa(pid)); gone == nil {
+	if st, err := os.Stat("/proc/" + strconv.Itoa(pid)); err == nil {
 		if sys, ok := st.Sys().(*syscall.Stat_t); ok {
 			p.uid = int(sys.Uid)
 		}

@@ -21,8 +21,8 @@ func (s *Service) DeclaredVolumes(ctx context.Context, ref string, auth *apiregi
 	defer p.lease.Release()
 	best, held := s.bestHolder(ctx, named)
 	if rec, _, here := s.store.Catalog().Named(named); here && (best.here || !held || best.Descriptor.Digest == rec.Target.Digest) {
-		img, unread := s.store.Read(rec)
-		return slices.Sorted(maps.Keys(img.Spec.Config.Volumes)), unread
+		img, err := s.store.Read(rec)
+		return slices.Sorted(maps.Keys(img.Spec.Config.Volumes)), err
 	}
 	if p.want, err = catalog.ParsePlatform(""); err != nil {
 		return nil, err

@@ -59,9 +59,9 @@ func (p *puller) fetchOnce(ctx context.Context, d digest.Digest, read func(origi
 	if err == nil {
 		return body, nil
 	}
-	err = p.each(ctx, d, func(o origin) (failed error) {
-		body, failed = read(o)
-		return failed
+	err = p.each(ctx, d, func(o origin) (err error) {
+		body, err = read(o)
+		return err
 	})
 	if err != nil {
 		return nil, err

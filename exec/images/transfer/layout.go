@@ -69,9 +69,9 @@ func (l *loader) layoutImage(ctx context.Context, desc ocispec.Descriptor, docke
 	if target.MediaType == "" {
 		target.MediaType = catalog.MediaTypeOf(body)
 	}
-	if m, other := catalog.DecodeManifest(body); other == nil && trust.IsArtifact(m) {
+	if m, err := catalog.DecodeManifest(body); err == nil && trust.IsArtifact(m) {
 		return l.readArtifact(ctx, m)
-	} else if other == nil && catalog.IsArtifact(m) {
+	} else if err == nil && catalog.IsArtifact(m) {
 		return nil
 	}
 	chosen := catalog.IndexEntry{Descriptor: target}
@@ -146,8 +146,8 @@ func (l *loader) manifestsOf(ctx context.Context, body []byte) ([]catalog.IndexE
 		return nil, err
 	}
 	read := func(d ocispec.Descriptor) ([]byte, error) {
-		if missing := l.bundle.blob(ctx, d.Digest); missing != nil {
-			return nil, missing
+		if err := l.bundle.blob(ctx, d.Digest); err != nil {
+			return nil, err
 		}
 		return l.s.blobs.Bytes(d.Digest, catalog.MaxDocument)
 	}

@@ -31,8 +31,8 @@ func (s *Service) Resolve(ctx context.Context, ref string, auth *apiregistry.Aut
 		return imagetag.Resolution{}, err
 	}
 	if catalog.DigestOf(named) != "" || s.store.IsHello(named) {
-		d, failed := s.resolveFixed(ctx, named, auth)
-		return imagetag.Resolution{DistributionInspect: d, Source: imagetag.Fixed}, failed
+		d, err := s.resolveFixed(ctx, named, auth)
+		return imagetag.Resolution{DistributionInspect: d, Source: imagetag.Fixed}, err
 	}
 	best, ok := s.bestHolder(ctx, named)
 	if ok {

@@ -62,8 +62,8 @@ func (s *Service) CheckTrust(ctx context.Context, ref string, auth *apiregistry.
 	if err == nil {
 		return s.decide(ctx, ref, rec.Config, auth), nil
 	}
-	named, invalid := catalog.ParseName(ref)
-	if _, isID := catalog.AsID(ref); isID || invalid != nil {
+	named, parseErr := catalog.ParseName(ref)
+	if _, isID := catalog.AsID(ref); isID || parseErr != nil {
 		return trust.Decision{}, err
 	}
 	img := trust.Image{Repository: named.Name()}

@@ -63,7 +63,7 @@ func (f files) mkdirAll(dir string) error {
 		return err
 	}
 	if err := f.mkdir(dir); err != nil {
-		if _, missing := f.stat(dir); missing != nil { // Otherwise another call has made it.
+		if _, statErr := f.stat(dir); statErr != nil { // Otherwise another call has made it.
 			return err
 		}
 	}
@@ -97,11 +97,11 @@ func (f files) List(_ context.Context, dir string) ([]File, error) {
 	group.SetLimit(16)
 	for _, subdir := range subdirs {
 		group.Go(func() error {
-			more, _, failed := f.entries(subdir)
+			more, _, err := f.entries(subdir)
 			mu.Lock()
 			defer mu.Unlock()
 			found = append(found, more...)
-			return failed
+			return err
 		})
 	}
 	err = group.Wait()

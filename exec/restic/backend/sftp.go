@@ -119,7 +119,7 @@ func (s server) explain(name string, size int, err error) error {
 	if _, refused := errors.AsType[*sftp.StatusError](err); !refused {
 		return err
 	}
-	if disk, unknown := s.client.StatVFS(path.Dir(name)); unknown == nil && disk.Bavail*disk.Frsize < uint64(size) {
+	if disk, err := s.client.StatVFS(path.Dir(name)); err == nil && disk.Bavail*disk.Frsize < uint64(size) {
 		return errkind.Errorf(ErrFull, "no space left on the server")
 	}
 	return err

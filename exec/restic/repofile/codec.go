@@ -119,7 +119,7 @@ func (c *Codec) StreamBlob(blob Blob, sealed []byte) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	if id, bad := hashStream(io.LimitReader(stream, int64(blob.Uncompressed)+1)); bad != nil || id != blob.ID {
+	if id, err := hashStream(io.LimitReader(stream, int64(blob.Uncompressed)+1)); err != nil || id != blob.ID {
 		stream.Close()
 		return nil, blob.damaged()
 	}

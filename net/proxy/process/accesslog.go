@@ -42,7 +42,7 @@ func NewRequestLog(dir string) *RequestLog {
 	entries, _ := os.ReadDir(dir) // it is missing if there never was a log
 	for _, e := range entries {
 		number, err := strconv.ParseInt(strings.TrimSuffix(e.Name(), ".log"), 10, 64)
-		if info, failed := e.Info(); err == nil && failed == nil {
+		if info, infoErr := e.Info(); err == nil && infoErr == nil {
 			l.segments = append(l.segments, segment{number, info.Size()})
 		}
 	}

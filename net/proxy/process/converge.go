@@ -96,11 +96,11 @@ func (s *Supervisor) serve(ctx context.Context) (err error) {
 		}
 	}
 	// An outdated proxy goes on if its successor does not start.
-	failed := s.update(ctx, in, setTimeout)
-	if !errors.Is(failed, errEnded) && !errors.Is(failed, errHangs) {
-		return errors.Join(err, failed)
+	updateErr := s.update(ctx, in, setTimeout)
+	if !errors.Is(updateErr, errEnded) && !errors.Is(updateErr, errHangs) {
+		return errors.Join(err, updateErr)
 	}
-	s.bury(ctx, failed)
+	s.bury(ctx, updateErr)
 	return s.replace(ctx, id)
 }
 

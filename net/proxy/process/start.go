@@ -79,8 +79,8 @@ func (s *Supervisor) spawn(in *instance, control *os.File) error {
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true, PidFD: &in.pidfd},
 	}
 	begin := func() error {
-		if failed := restrictThread(); failed != nil {
-			return fmt.Errorf("drop capabilities: %w", failed)
+		if err := restrictThread(); err != nil {
+			return fmt.Errorf("drop capabilities: %w", err)
 		}
 		return cmd.Start()
 	}
@@ -138,8 +138,8 @@ func peer(conn *net.UnixConn) (pidfd int, err error) {
 		return -1, err
 	}
 	var who *unix.Ucred
-	failed := raw.Control(func(fd uintptr) { who, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
-	if failed != nil || err != nil || who.Uid != User {
+	controlErr := raw.Control(func(fd uintptr) { who, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
+	if controlErr != nil || err != nil || who.Uid != User {
 		return -1, errors.New("not a proxy")
 	}
 	return unix.PidfdOpen(int(who.Pid), 0)
@@ -156,23 +156,23 @@ func atSocket(path string, f func(*net.UnixAddr) error) error {
 }
 
 func dial(path string) (conn *net.UnixConn, err error) {
-	err = atSocket(path, func(a *net.UnixAddr) (failed error) {
-		conn, failed = net.DialUnix(a.Net, nil, a)
-		return failed
+	err = atSocket(path, func(a *net.UnixAddr) (err error) {
+		conn, err = net.DialUnix(a.Net, nil, a)
+		return err
 	})
 	return conn, err
 }
 
 func listen(path string) (file *os.File, err error) {
 	err = atSocket(path, func(a *net.UnixAddr) error {
-		l, failed := net.ListenUnix(a.Net, a)
-		if failed != nil {
-			return failed
+		l, err := net.ListenUnix(a.Net, a)
+		if err != nil {
+			return err
 		}
 		defer l.Close()
 		l.SetUnlinkOnClose(false)
-		file, failed = l.File()
-		return failed
+		file, err = l.File()
+		return err
 	})
 	return file, err
 }

@@ -92,21 +92,21 @@ func (p *Provider) run(ctx context.Context, args ...string) error {
 	if _, err := p.store.Propose(ctx, tx); err != nil {
 		return fmt.Errorf("create the job: %w", err)
 	}
-	ended, failure := p.await(ctx, job)
+	ended, err := p.await(ctx, job)
 	// If the command has failed, its job takes the place of the zone's earlier failures. Else the job goes:
 	// it is done, or must not change the record later.
 	remove := func(_ *store.Snapshot, svc *object.Service) bool { return svc.ID == job.ID }
-	if ended && failure != nil {
+	if ended && err != nil {
 		remove = func(s *store.Snapshot, svc *object.Service) bool {
 			_, cause := outcome(s, svc.ID)
 			return svc.ID != job.ID && svc.Spec.Labels[labelspec.DNSZone] == job.Spec.Labels[labelspec.DNSZone] && errors.Is(cause, errFailed)
 		}
-		failure = fmt.Errorf("%w (see docker service logs %s)", failure, job.Spec.Name)
+		err = fmt.Errorf("%w (see docker service logs %s)", err, job.Spec.Name)
 	}
 	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
 	_ = removeJobs(ctx, p.store, remove) // Sweep removes what is left
-	return failure
+	return err
 }
 
 func (p *Provider) create(tx *store.Tx, args []string) *object.Service {
