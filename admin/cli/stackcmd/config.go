@@ -82,7 +82,7 @@ func asDeployed(ctx context.Context, docker command.Cli, o compose.Options, p co
 		return p, nil
 	}
 	o.Stack = p.Name
-	p, _, err := s.load(ctx, o, images)
+	p, _, err := s.load(ctx, o, inspectImages)
 	return p, err
 }
 

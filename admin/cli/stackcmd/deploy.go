@@ -68,13 +68,14 @@ func resolveMode(cmd *cobra.Command) string {
 
 // prepare does all that can fail without a change to the stack: it plans, checks and builds.
 func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, project compose.Project) (*prepared, error) {
-	ctx, look := cmd.Context(), images
+	ctx := cmd.Context()
+	look := inspectImages
 	if isSet(cmd, "with-registry-auth") {
-		look = imagesWithLogin
+		look = inspectImagesWithLogin
 	}
 	first := look
 	if d.build && len(project.Builds) > 0 {
-		first = noImages // some of them do not exist yet
+		first = skipImages // some of them do not exist yet
 	}
 	p, err := s.prepare(ctx, o, first)
 	if err != nil {
@@ -93,7 +94,7 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 		}
 	}
 	p.printMounts()
-	p.kept = checked.Steps
+	p.checkedSteps = checked.Steps
 	d.warn(slices.Concat(p.Warnings, checked.Warnings)...)
 	return p, nil
 }
@@ -134,7 +135,7 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 		return err
 	}
 	created := func(kind, name string) { fmt.Fprintln(d.docker.Out(), "Creating", kind, name) }
-	if err = release.Upload(ctx, d.docker.Client(), p.Name, objects, p.kept, created); err != nil {
+	if err = release.Upload(ctx, d.docker.Client(), p.Name, objects, p.checkedSteps, created); err != nil {
 		return fmt.Errorf("no service is changed: %w", err)
 	}
 	reply, err := p.server.submit(ctx, p.Name, req)

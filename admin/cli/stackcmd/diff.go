@@ -61,7 +61,7 @@ func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (r
 	if err != nil {
 		return req, nil, err
 	}
-	p, err := s.prepare(cmd.Context(), o, images)
+	p, err := s.prepare(cmd.Context(), o, inspectImages)
 	if err != nil {
 		return req, nil, err
 	}

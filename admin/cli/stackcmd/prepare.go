@@ -21,96 +21,141 @@ import (
 	"skep/store/object"
 )
 
-// prepared is a project as one server is to get it. Nothing has changed in the swarm yet.
+// A deploy should fail before it changes the swarm, if it fails at all. It therefore begins with three
+// steps that change nothing: prepare reads the Compose files, convert turns them into Docker's objects,
+// and check asks the server whether it would accept those.
+
+// prepared is a Compose project that has been read and adapted for one server.
 type prepared struct {
 	compose.Project
-	server  target
+	server target
+	// folders says which local files and folders become secrets or volumes, since the nodes cannot
+	// read the user's disk.
 	folders *folders.Plan
 	// isNew is set if the server is known to have no service of the stack.
 	isNew bool
-	// kept has the steps for the secrets and configs that the server has found to be as they should.
-	kept []api.StackStep
-	// converted is nil until [prepared.convert] has succeeded.
+	// checkedSteps is the plan that [prepared.check] returned. The upload skips the secrets and configs
+	// that this plan leaves unchanged.
+	checkedSteps []api.StackStep
+	// converted caches the result of [prepared.convert]. It is nil until that has succeeded.
 	converted *conversion
 }
 
-// conversion has the request for a plan, and the objects that the server is to get.
+// conversion is a project in the two forms that the server needs.
 type conversion struct {
+	// request asks the server for a plan.
 	request api.StackRequest
+	// objects are the Docker objects that the deploy creates or updates.
 	objects api.StackObjects
 }
 
-// lookup says whether the server looks into the images for the volumes that they declare.
-type lookup int
+// imageLookup says whether the server is asked which volumes the images declare with VOLUME.
+type imageLookup int
 
 const (
-	noImages lookup = iota
-	images
-	imagesWithLogin
+	// skipImages does not ask, for example because the images have not been built yet.
+	skipImages imageLookup = iota
+	// inspectImages asks without sending credentials.
+	inspectImages
+	// inspectImagesWithLogin also sends the user's login for each image's registry.
+	inspectImagesWithLogin
 )
 
-// load reads the files for the server, and returns the services that the stack has there, too.
-func (s target) load(ctx context.Context, o compose.Options, look lookup) (p compose.Project, running map[string]swarm.ServiceSpec, err error) {
-	o.NoLabels, o.Earlier = s.ignoresLabels(), !s.runsAsCompose()
+// load reads the Compose files, using only the features that the server supports. It also returns the
+// stack's current services by name. These are nil for Docker and for a node below [api.ComposeLevel].
+func (s target) load(ctx context.Context, o compose.Options, lookup imageLookup) (project compose.Project, running map[string]swarm.ServiceSpec, err error) {
+	o.NoLabels = s.ignoresLabels()
 	o.NoDevices = s.levels.Highest < object.DevicesFormat
+	o.Earlier = !s.runsAsCompose()
 	if s.runsAsCompose() {
-		if o.Swarm, err = s.swarmOf(ctx, o.Stack); err != nil {
-			return p, nil, err
+		o.Swarm, err = s.swarmOf(ctx, o.Stack)
+		if err != nil {
+			return project, nil, err
 		}
 		running = o.Swarm.Services
-		if look != noImages {
-			o.Swarm.ImageVolumes = func(image string) ([]string, error) { return s.imageVolumes(ctx, image, look == imagesWithLogin) }
+		if lookup != skipImages {
+			withLogin := lookup == inspectImagesWithLogin
+			o.Swarm.ImageVolumes = func(image string) ([]string, error) { return s.imageVolumes(ctx, image, withLogin) }
 		}
 	}
-	if p, err = compose.Load(o); err == nil && p.Specification && o.Swarm != nil {
-		keepExecutable(&p, running)
+	project, err = compose.Load(o)
+	if err != nil {
+		return project, running, err
 	}
-	return p, running, err
+	if project.Specification && o.Swarm != nil {
+		keepExecutable(&project, running)
+	}
+	return project, running, nil
 }
 
-// prepare reads the files for the server, and rewrites the project for nodes that lack its folder.
-func (s target) prepare(ctx context.Context, o compose.Options, look lookup) (_ *prepared, err error) {
-	p := &prepared{server: s}
-	var running map[string]swarm.ServiceSpec
-	if p.Project, running, err = s.load(ctx, o, look); err != nil {
+// prepare loads the project, and rewrites its mounts of local paths so that they work on nodes that do
+// not have the project's folder.
+func (s target) prepare(ctx context.Context, o compose.Options, lookup imageLookup) (*prepared, error) {
+	project, running, err := s.load(ctx, o, lookup)
+	if err != nil {
 		return nil, err
 	}
-	project := folders.Project{Project: &p.Project, Dir: o.Dir, Home: o.Variables["HOME"], AllowEmpty: s.allowEmpty}
-	p.isNew = s.runsAsCompose() && len(running) == 0
-	if name := o.Files[0].Name; name != stdinName {
-		project.File = filepath.Join(o.Dir, filepath.Base(name))
+	p := &prepared{
+		Project: project,
+		server:  s,
+		isNew:   s.runsAsCompose() && len(running) == 0,
 	}
-	if p.folders, err = folders.Prepare(ctx, s.docker.Client(), s.levels, project); err != nil {
+	local := folders.Project{
+		Project:    &p.Project, // folders.Prepare changes it in place
+		Dir:        o.Dir,
+		Home:       o.Variables["HOME"],
+		AllowEmpty: s.allowEmpty,
+	}
+	if name := o.Files[0].Name; name != stdinName {
+		local.File = filepath.Join(o.Dir, filepath.Base(name))
+	}
+	p.folders, err = folders.Prepare(ctx, s.docker.Client(), s.levels, local)
+	if err != nil {
 		return nil, err
 	}
 	p.Warnings = append(p.Warnings, p.consequences(running)...)
 	return p, nil
 }
 
-// mounts says what the mounts become.
+// mounts returns lines that tell the user how each mount is deployed.
 func (p *prepared) mounts() []string { return slices.Concat(p.folders.Lines(), p.Notes) }
 
 func (p *prepared) printMounts() { printLines(p.server.docker.Out(), p.mounts()) }
 
-// request returns the request for a plan. A node reads neither the user's disk nor their environment,
-// so it gets one file in which nothing is left to look up, and only the data that the stack uses.
-func (p *prepared) request() (req api.StackRequest, err error) {
-	config, inline := *p.Config, maps.Clone(p.Inline)
-	config.Secrets, config.Configs = maps.Clone(config.Secrets), maps.Clone(config.Configs)
-	for _, secret := range p.folders.Unsent() { // their names stand for their data, which a plan has no room for
-		config.Secrets[secret], inline[secret] = types.SecretConfig{Name: secret, File: secret}, []byte(secret)
+// request builds the request for a plan. A node can read neither the user's disk nor their environment.
+// The request therefore has a single Compose file with all variables resolved, and the contents of the
+// secrets and configs that this file refers to.
+func (p *prepared) request() (api.StackRequest, error) {
+	// The code below changes secrets and configs, so it works on copies.
+	config := *p.Config
+	config.Secrets = maps.Clone(config.Secrets)
+	config.Configs = maps.Clone(config.Configs)
+	inline := maps.Clone(p.Inline)
+
+	// The secrets that carry the project's folders are too large for a plan. Their names already identify
+	// their contents, so each gets its name as a placeholder for its data.
+	for _, name := range p.folders.Unsent() {
+		config.Secrets[name] = types.SecretConfig{Name: name, File: name}
+		inline[name] = []byte(name)
 	}
-	req = api.StackRequest{Files: map[string][]byte{}, Translated: p.server.runsAsCompose(), Unset: p.Unset}
-	err = eachPayload(&config, func(_ string, o *types.FileObjectConfig) (unread error) {
-		data, isInline := inline[o.File]
+
+	req := api.StackRequest{
+		Files:      map[string][]byte{},
+		Translated: p.server.runsAsCompose(),
+		Unset:      p.Unset,
+	}
+	// attach adds the data of a secret or config to the request, and replaces its local path with the
+	// name that the data has there.
+	attach := func(_ string, payload *types.FileObjectConfig) (err error) {
+		data, isInline := inline[payload.File]
 		if !isInline {
-			data, unread = os.ReadFile(o.File)
+			data, err = os.ReadFile(payload.File)
 		}
-		o.File = fmt.Sprint("file", len(req.Files))
-		req.Files[o.File] = data
-		return unread
-	})
-	if err != nil {
+		payload.File = fmt.Sprint("file", len(req.Files))
+		req.Files[payload.File] = data
+		return err
+	}
+	if err := eachPayload(&config, attach); err != nil {
 		return req, err
 	}
 	text, err := compose.Print(&config)
@@ -118,8 +163,8 @@ func (p *prepared) request() (req api.StackRequest, err error) {
 	return req, err
 }
 
-// convert makes the objects in the way in which the server makes a plan. It does that once, so what is
-// deployed is what was checked.
+// convert turns the project into Docker's objects, with the code that the server uses for its plan. The
+// result is cached, so a file that changes after the check does not change what is deployed.
 func (p *prepared) convert(ctx context.Context) (*conversion, error) {
 	if p.converted != nil {
 		return p.converted, nil
@@ -128,22 +173,26 @@ func (p *prepared) convert(ctx context.Context) (*conversion, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := compose.ReadObjects(ctx, p.Name, req)
+	objects, err := compose.ReadObjects(ctx, p.Name, req)
 	if err != nil {
 		return nil, err
 	}
-	unsent := p.folders.Unsent()
-	all.Secrets = slices.DeleteFunc(all.Secrets, func(s swarm.SecretSpec) bool { return slices.Contains(unsent, s.Name) })
-	if err = release.CheckPayloads(all); err != nil {
+	// The placeholders must not be created. [folders.Plan.Send] creates these secrets with their real data.
+	placeholders := p.folders.Unsent()
+	isPlaceholder := func(s swarm.SecretSpec) bool { return slices.Contains(placeholders, s.Name) }
+	objects.Secrets = slices.DeleteFunc(objects.Secrets, isPlaceholder)
+	if err := release.CheckPayloads(objects); err != nil {
 		return nil, err
 	}
-	p.converted = &conversion{request: req, objects: all}
+	p.converted = &conversion{request: req, objects: objects}
 	return p.converted, nil
 }
 
-// check returns the error with which the server would refuse a step of the deployment, after it has
-// taken the earlier ones. The plan is empty if the server cannot tell.
-func (p *prepared) check(ctx context.Context, prune bool) (plan api.StackPlan, _ error) {
+// check asks the server for a dry run, so that a deploy is not refused halfway through. It returns the
+// server's plan, or the error that one of the steps would cause. The plan is empty if the server cannot
+// do a dry run.
+func (p *prepared) check(ctx context.Context, prune bool) (api.StackPlan, error) {
+	var plan api.StackPlan
 	converted, err := p.convert(ctx)
 	if err != nil {
 		return plan, fmt.Errorf("nothing is deployed: %w", err)
@@ -152,16 +201,20 @@ func (p *prepared) check(ctx context.Context, prune bool) (plan api.StackPlan, _
 		return plan, nil
 	}
 	req := converted.request
-	req.Prune, req.OnlyCheck = prune, true
-	// A server reads less than a client does, and what it cannot read says nothing of the steps.
-	if err = apiclient.Post(ctx, p.server.docker.Client(), route(p.Name, "plan"), req, &plan); err != nil && !isUnread(err) {
+	req.Prune = prune
+	req.OnlyCheck = true
+	err = apiclient.Post(ctx, p.server.docker.Client(), route(p.Name, "plan"), req, &plan)
+	// A server has stricter limits on a Compose file than the client has. If it cannot read the request,
+	// the steps may still be valid, so the deploy continues without the check.
+	if err != nil && !isUnreadableRequest(err) {
 		return plan, fmt.Errorf("nothing is deployed: %w", err)
 	}
 	return plan, nil
 }
 
-// isUnread reports whether the server has refused a request for its form or size.
-func isUnread(err error) bool {
-	refusal, refused := errors.AsType[*apiclient.ServerError](err)
-	return refused && refusal.Status == http.StatusBadRequest && api.IsUnread(refusal.Text)
+// isUnreadableRequest reports whether the server has refused a request because of its syntax or size,
+// rather than because of what it asks for.
+func isUnreadableRequest(err error) bool {
+	serverErr, ok := errors.AsType[*apiclient.ServerError](err)
+	return ok && serverErr.Status == http.StatusBadRequest && api.IsUnread(serverErr.Text)
 }

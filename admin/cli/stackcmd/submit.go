@@ -29,7 +29,7 @@ func (s target) submit(ctx context.Context, stack string, req api.ReleaseRequest
 		return s.planHere(ctx, stack, req)
 	}
 	err = apiclient.Post(ctx, s.docker.Client(), route(stack, "releases"), req, &reply)
-	if isUnread(err) && !req.Atomic { // each service alone is small enough
+	if isUnreadableRequest(err) && !req.Atomic { // each service alone is small enough
 		reply, err = s.planHere(ctx, stack, req)
 		reply.NotStored = "its services are too large for one release"
 	}
