@@ -11,14 +11,17 @@ import (
 	"skep/store/object"
 )
 
-// Role is what a directory is to a volume.
+// Several nodes can have data of one volume: its home, standby copies, and directories left over from
+// earlier failures. This file describes these directories, and ranks them when one has to be promoted.
+
+// Role is the purpose that a directory has for a volume.
 type Role string
 
 // The roles. A node has at most one of Home, Closed and Copy for a volume.
 const (
-	// Home may be mounted.
+	// Home is the directory that tasks mount.
 	Home Role = "home"
-	// Closed was the home, and may not be mounted.
+	// Closed is a home that was closed for a move. Tasks cannot mount it.
 	Closed Role = "closed"
 	// Copy is a standby copy, the target of a move, or the home that a move has left.
 	Copy Role = "copy"
@@ -26,7 +29,7 @@ const (
 	Unpacked Role = "unpacked"
 	// Mirror is the last snapshot of a home.
 	Mirror Role = "mirror"
-	// Earlier is a state that a copy once had. Its epoch, instant and lineage are those of the copy then.
+	// Earlier is an older state of a copy, with the epoch, time and lineage that the copy had then.
 	Earlier Role = "earlier"
 	// Aside is a local volume with data that was set aside.
 	Aside Role = "aside"
@@ -34,55 +37,67 @@ const (
 	Local Role = "local"
 )
 
-// Piece is a directory with data on a node, as that node describes it.
+// Piece is one directory with volume data on one node, as that node reports it. It is a row of
+// "skep volume ls --all", and a candidate for a promotion. Nodes exchange it as JSON, so the names of its
+// fields are a format.
 type Piece struct {
-	// Node is the node's ID. Key identifies the directory there, and is empty if the node has not
-	// given one.
+	// Node is the ID of the node that has the directory.
 	Node string `json:"-"`
+	// Key identifies the directory on that node. It is empty if the node has not reported one.
 	Key  string
 	Role Role
-	// ID, Name and Epoch are those of the volume that it belongs or belonged to. ID is empty if the
-	// disk does not say.
+	// ID, Name and Epoch identify the volume that the directory belongs to, or last belonged to. ID is
+	// empty if the disk does not record it.
 	ID, Name string
 	Epoch    uint64
-	Lineage  descent.Lineage
-	// Volume is the name under which a container on the node can mount it, if any.
+	// Lineage is the history of the data; see package descent. It is empty if an earlier version of Skep
+	// wrote the directory.
+	Lineage descent.Lineage
+	// Volume is the name under which a container on the node can mount the directory, if any.
 	Volume string
-	// Whole is set if it is of one instant, or is in use. Taken is that instant, if it is known.
+	// Whole is set if the data is consistent: the directory is a complete snapshot, or is in use. An
+	// interrupted copy is not whole.
 	Whole bool
+	// Taken is the time of that snapshot in Unix nanoseconds, or 0 if it is unknown.
 	Taken int64
+	// Empty is set if the directory has no files.
 	Empty bool
-	// BeforeLoss is set for an earlier state that was set aside, because the volume lost most of its data.
+	// BeforeLoss is set for an earlier state that was set aside because the volume lost most of its data.
 	BeforeLoss bool `json:",omitzero"`
-	// Shrinks is that of [object.VolumeCopy].
+	// Shrinks is set for a copy that is not being updated, because the update would delete most of its files.
 	Shrinks bool
-	// Size and Files are -1 unless it was measured. Written is then its last modification.
+	// Size and Files are -1 unless the directory was measured. If it was, Written is the time of its last
+	// modification.
 	Size, Files, Written int64
 }
 
-// Handle returns the ID by which users name a piece.
+// Handle returns the short ID by which users refer to a piece.
 func (p *Piece) Handle() string {
-	sum := sha256.Sum256([]byte(p.Node + " " + cmp.Or(p.Key, p.ID+" "+string(p.Role))))
+	key := cmp.Or(p.Key, p.ID+" "+string(p.Role))
+	sum := sha256.Sum256([]byte(p.Node + " " + key))
 	return hex.EncodeToString(sum[:4])
 }
 
-// Serves reports whether the swarm uses a piece for a volume, as its home or as a copy.
+// Serves reports whether the swarm currently uses p for v, as its home or as a copy.
 func (p *Piece) Serves(v *object.Volume) bool {
 	return p.ID == v.ID && (p.Role == Home || p.Role == Closed || p.Role == Copy)
 }
 
-// isHomeOf reports whether a piece is the directory in which the record has a volume's tasks write.
+// isHomeOf reports whether p is the home of v, according to v's record.
 func (p *Piece) isHomeOf(v *object.Volume) bool {
 	return p.Serves(v) && p.Node == v.Home && p.Role != Copy
 }
 
-// continues reports whether p has writes that o has missed, and has not lost most of its files.
-func (p *Piece) continues(o Piece) bool {
-	lostFiles := p.Files >= 0 && LosesMost(o.Files, p.Files, p.Files)
-	return descent.Misses(o.Lineage, p.Lineage) && !lostFiles
+// continues reports whether p has writes that other has missed. It is false if p has lost most of
+// other's files, because those writes may then be an accidental deletion.
+func (p *Piece) continues(other Piece) bool {
+	measured := p.Files >= 0
+	lostFiles := measured && LosesMost(other.Files, p.Files, p.Files)
+	return descent.Misses(other.Lineage, p.Lineage) && !lostFiles
 }
 
-// Recorded returns the pieces that the records place on a node. They stand in for its own answer.
+// Recorded returns the pieces that a node should have according to the volumes' records. Callers use it
+// for a node that cannot be asked.
 func Recorded(s *store.Snapshot, node string) (pieces []Piece) {
 	for v := range s.Volumes.All() {
 		p := Piece{Node: node, ID: v.ID, Name: v.Name, Size: -1, Files: -1}
@@ -106,86 +121,113 @@ func Recorded(s *store.Snapshot, node string) (pieces []Piece) {
 	return pieces
 }
 
-// LosesMost reports whether a directory loses most of its files when it goes from one number of
-// them to another, and kept are there both times. One or two may always go if others stay, since a
-// database such as SQLite removes two of its three when it stops.
+// LosesMost reports whether a change removes most of a directory's files. before and after are the
+// numbers of files, and kept is how many exist both before and after.
 func LosesMost(before, after, kept int64) bool {
+	// Losing one or two files is normal as long as others stay: SQLite removes two of its three when it stops.
 	const few = 2
 	halved := after*2 < before && before-after > few
 	replaced := kept == 0 && after < before
 	return halved || replaced
 }
 
-// newest returns the one of pieces, which must not be empty, that a user most probably wants for v. It
-// leaves out those that have lost their files, then those of which another is a descendant, and takes the
-// best of the rest by [preference]. others are all pieces of the volume, on any node.
-func newest(v *object.Volume, pieces, others []Piece) Piece {
-	// A home that has lost its files is a descendant of its copy all the same.
-	shrunk := slices.ContainsFunc(others, func(p Piece) bool { return p.Serves(v) && p.Shrinks })
-	sound := func(p Piece) bool {
-		lostFiles := shrunk && p.isHomeOf(v)
-		return !p.Empty && !lostFiles
-	}
-	if slices.ContainsFunc(pieces, sound) {
-		pieces = slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool { return !sound(p) })
-	}
-	latest := slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool {
-		return slices.ContainsFunc(pieces, func(o Piece) bool {
-			// A home that has returned with an older disk, and has run since, is no ancestor of o. But o has
-			// the writes that it lacks, which is why the user is asked at all. The epochs do not help: a
-			// home that joins again gets a new one.
-			asideWitness := p.Serves(v) && coversAside(v, o, others)
-			copyWitness := p.isHomeOf(v) && o.Serves(v)
-			witness := asideWitness || copyWitness
-			overlooked := v.Doubt == object.DoubtBehind && witness && o.continues(p)
-			return overlooked || descent.Compare(p.Lineage, o.Lineage) == descent.Ancestor
-		})
+// newest returns the candidate that a user most probably wants as the data of v. candidates must not be
+// empty. all has the volume's pieces on every node, including those that are not candidates.
+func newest(v *object.Volume, candidates, all []Piece) Piece {
+	candidates = preferIntact(v, candidates, all)
+	latest := slices.DeleteFunc(slices.Clone(candidates), func(p Piece) bool {
+		return slices.ContainsFunc(candidates, func(other Piece) bool { return supersedes(v, other, p, all) })
 	})
-	if len(latest) == 0 { // only damaged lineages can be each other's ancestors
-		latest = pieces
+	if len(latest) == 0 {
+		// Every candidate is superseded by another, which takes damaged lineages.
+		latest = candidates
 	}
 	return slices.MaxFunc(latest, func(a, b Piece) int { return preference(v, &a, &b) })
 }
 
-// coversAside reports whether p, one of all pieces, was set aside from a volume of v's name, or has gone
-// on from such data under another record.
+// preferIntact returns the candidates that still have their files, or all candidates if none has.
+// Lineages cannot decide this: a deletion is a write, so a home that has lost its files counts as newer
+// than the copy that still has them.
+func preferIntact(v *object.Volume, candidates, all []Piece) []Piece {
+	// A copy that refuses to shrink shows that the home has lost most of its files.
+	homeLostFiles := slices.ContainsFunc(all, func(p Piece) bool { return p.Serves(v) && p.Shrinks })
+	intact := slices.DeleteFunc(slices.Clone(candidates), func(p Piece) bool {
+		return p.Empty || (homeLostFiles && p.isHomeOf(v))
+	})
+	if len(intact) == 0 {
+		return candidates
+	}
+	return intact
+}
+
+// supersedes reports whether newer has later data of v than older, so that older should not be proposed.
+func supersedes(v *object.Volume, newer, older Piece, all []Piece) bool {
+	if descent.Compare(older.Lineage, newer.Lineage) == descent.Ancestor {
+		return true
+	}
+	if v.Doubt != object.DoubtBehind {
+		return false
+	}
+	// The home has come back with an older disk. If tasks have run on it since, it has diverged from the
+	// piece with the lost writes, and is not its ancestor. That piece still wins, because those writes are
+	// the reason why the user is asked. Epochs do not help: a home that joins again gets a new one.
+	copyAgainstHome := older.isHomeOf(v) && newer.Serves(v)
+	asideAgainstCurrent := older.Serves(v) && coversAside(v, newer, all)
+	return (copyAgainstHome || asideAgainstCurrent) && newer.continues(older)
+}
+
+// coversAside reports whether p contains data that was set aside from v, or from another volume of v's
+// name. Either p is that data itself, or it has continued from that data under another record.
 func coversAside(v *object.Volume, p Piece, all []Piece) bool {
-	return !p.Serves(v) && slices.ContainsFunc(all, func(a Piece) bool {
-		return a.Role == Aside && (a.ID == v.ID || a.Name == v.Name) && descent.Covers(p.Lineage, a.Lineage)
+	if p.Serves(v) {
+		return false
+	}
+	return slices.ContainsFunc(all, func(aside Piece) bool {
+		sameVolume := aside.ID == v.ID || aside.Name == v.Name
+		return aside.Role == Aside && sameVolume && descent.Covers(p.Lineage, aside.Lineage)
 	})
 }
 
-// preference orders pieces of which neither descends from the other. The greater is the better.
+// preference compares two pieces of which neither supersedes the other. It is positive if a is the better
+// data for v. The first criterion that tells them apart decides.
 func preference(v *object.Volume, a, b *Piece) int {
-	var byChoice, byEpoch, byDoubt int
-	if a.ID == b.ID {
-		// The piece that a user has chosen later wins.
+	sameVolume := a.ID == b.ID
+	haveLineages := a.Lineage != "" && b.Lineage != "" // an earlier version of Skep writes none
+
+	// The piece that a user has chosen more recently wins.
+	var byChoice int
+	if sameVolume && haveLineages {
 		byChoice = cmp.Compare(descent.Choice(a.Lineage, b.Lineage), descent.Choice(b.Lineage, a.Lineage))
-		// A home that has returned with an older disk may get a new epoch, as when a move fails. So epochs count
-		// only where the lineages do not show that each has writes which the other lacks.
-		if parted := descent.Misses(a.Lineage, b.Lineage) && descent.Misses(b.Lineage, a.Lineage); !parted {
-			byEpoch = cmp.Compare(a.Epoch, b.Epoch)
-		}
 	}
-	if a.Lineage == "" || b.Lineage == "" {
-		byChoice = 0 // a directory of an earlier version tells of no choice
-	} else if v.Error != "" && a.Lineage != b.Lineage {
-		// The home has gone back in time, so its last write says nothing of what it has.
-		byDoubt = order(!a.isHomeOf(v), !b.isHomeOf(v))
+
+	// The higher epoch wins, unless each piece has writes that the other lacks. A home that has come back
+	// with an older disk can get a new epoch, for example when a move fails.
+	var byEpoch int
+	diverged := descent.Misses(a.Lineage, b.Lineage) && descent.Misses(b.Lineage, a.Lineage)
+	if sameVolume && !diverged {
+		byEpoch = cmp.Compare(a.Epoch, b.Epoch)
 	}
+
+	// If the volume has an error, its home loses. The home's disk may have gone back in time, so a recent
+	// write does not show that it has the newest data.
+	var byDoubt int
+	if v.Error != "" && haveLineages && a.Lineage != b.Lineage {
+		byDoubt = compareBool(!a.isHomeOf(v), !b.isHomeOf(v))
+	}
+
 	return cmp.Or(
 		byChoice,
-		order(a.Serves(v), b.Serves(v)),
+		compareBool(a.Serves(v), b.Serves(v)), // data in use beats leftovers
 		byEpoch,
 		byDoubt,
 		cmp.Compare(a.Written, b.Written),
-		order(a.Role != Copy, b.Role != Copy), // a home has all that it has sent
+		compareBool(a.Role != Copy, b.Role != Copy), // a home has everything that it has sent to a copy
 		cmp.Compare(a.Taken, b.Taken),
 	)
 }
 
-// order counts true as the greater.
-func order(a, b bool) int {
+// compareBool is [cmp.Compare] for booleans, with true greater than false.
+func compareBool(a, b bool) int {
 	switch {
 	case a == b:
 		return 0

@@ -12,13 +12,14 @@ import (
 // A task needs all of its volumes, so a user's promotion gives data to each lost volume of a group: the
 // newest piece, or its backup if that is newer, or else an empty directory.
 
-// Recovery is the plan with which a group of volumes goes on.
+// Recovery is the plan that gives data to the lost volumes of a group.
 type Recovery struct {
 	// Node is the ID of the node where its tasks will run.
 	Node string
-	// Promotions are of pieces. Those on other nodes move to Node afterwards.
+	// Promotions are the volumes that get an existing directory. Those on other nodes move to Node afterwards.
 	Promotions []Promotion
-	Restores   []Restoration
+	// Restores are the volumes that get their backup.
+	Restores []Restoration
 	// Empty are the volumes that start without data.
 	Empty []*object.Volume
 }
@@ -29,17 +30,20 @@ type Restoration struct {
 	Backup object.Backup
 }
 
-// Fallback is what a volume's backup target has of it.
+// Fallback is the result of looking for a backup of a volume.
 type Fallback struct {
-	// Backup is its best one, or nil. Err is set if the target could not be read.
+	// Backup is the best backup, or nil if there is none.
 	Backup *object.Backup
-	Err    error
+	// Err is set if the backup target could not be read.
+	Err error
 }
 
 // noDataError is the refusal of a promotion for which no node has a piece.
 type noDataError struct{ error }
 
 func (e noDataError) Unwrap() error { return e.error }
+
+func isNoData(err error) bool { return errors.As(err, new(noDataError)) }
 
 // Recover plans the promotion of v's group. backups has the fallbacks of the lost volumes, by ID. The
 // volume v itself starts empty only if the user asks for that.
@@ -54,15 +58,15 @@ func Recover(s *store.Snapshot, v *object.Volume, pieces []Piece, backups map[st
 	if want.Empty {
 		r.pieces = slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool { return p.Name == v.Name })
 	}
-	if err := r.takePieces(); err != nil {
+	if err := r.choosePieces(); err != nil {
 		return nil, err
 	}
 	for _, m := range r.lost() {
-		if err := r.complete(m); err != nil {
+		if err := r.chooseSource(m); err != nil {
 			return nil, err
 		}
 	}
-	if err := r.place(); err != nil {
+	if err := r.chooseNode(); err != nil {
 		return nil, err
 	}
 	return &r.Recovery, nil
@@ -71,15 +75,20 @@ func Recover(s *store.Snapshot, v *object.Volume, pieces []Piece, backups map[st
 // recovering is a recovery that is being planned.
 type recovering struct {
 	Recovery
-	snap    *store.Snapshot
-	usage   *Usage
+	snap  *store.Snapshot
+	usage *Usage
+	// named is the volume that the user has asked to promote.
 	named   *object.Volume
 	pieces  []Piece
 	backups map[string]Fallback
 	want    Choice
-	// lacksPiece is why the named volume has none.
-	lacksPiece error
+	// noPieceErr says why no piece was found for the named volume. It is reported only if no backup
+	// takes the piece's place.
+	noPieceErr error
 }
+
+// userChoseSource reports whether the user has named a node or particular data.
+func (r *recovering) userChoseSource() bool { return r.want.Node != "" || len(r.want.Data) > 0 }
 
 // lost returns the volumes of the group that need data, and are not getting any already.
 func (r *recovering) lost() []*object.Volume {
@@ -89,129 +98,147 @@ func (r *recovering) lost() []*object.Volume {
 	})
 }
 
-// takePieces chooses the node by the pieces of the named volume, or else by those of another lost one.
-func (r *recovering) takePieces() (err error) {
-	r.Promotions, err = Promotions(r.snap, r.named, r.pieces, r.want)
+// choosePieces picks the pieces to promote, and with them a provisional node. It starts from the named
+// volume. If that has no piece, it starts from the first other lost volume that has one.
+func (r *recovering) choosePieces() error {
+	promotions, err := Promotions(r.snap, r.named, r.pieces, r.want)
 	_, dataIsNamed := r.want.Data[r.named.Name]
-	if lacks := errors.As(err, new(noDataError)); lacks && !dataIsNamed && Lost(r.snap, r.named) {
-		r.lacksPiece = err
-		err = nil
-		for _, m := range r.lost()[1:] {
-			if len(r.Promotions) == 0 {
-				r.Promotions, _ = Promotions(r.snap, m, r.pieces, r.want) // if it has none, complete sees to it
+	mayUseBackup := isNoData(err) && !dataIsNamed && Lost(r.snap, r.named)
+	switch {
+	case mayUseBackup:
+		r.noPieceErr = err
+		for _, m := range r.lost()[1:] { // the first is the named volume
+			// The error is ignored, because chooseSource handles each volume that gets no piece here.
+			promotions, _ = Promotions(r.snap, m, r.pieces, r.want)
+			if len(promotions) > 0 {
+				break
 			}
 		}
+	case err != nil:
+		return err
 	}
-	if len(r.Promotions) > 0 {
-		r.Node = r.Promotions[0].Node
+	r.Promotions = promotions
+	if len(promotions) > 0 {
+		r.Node = promotions[0].Node
 	}
-	return err
+	return nil
 }
 
-// complete decides on the data of a lost volume, with its backup in view.
-func (r *recovering) complete(m *object.Volume) error {
-	if r.want.Empty && m == r.named {
+// chooseSource decides whether the lost volume m gets a piece, its backup, or an empty directory.
+func (r *recovering) chooseSource(m *object.Volume) error {
+	isNamed := m == r.named
+	if isNamed && r.want.Empty {
 		r.Empty = append(r.Empty, m)
 		return nil
 	}
 	i := slices.IndexFunc(r.Promotions, func(p Promotion) bool { return p.Volume.ID == m.ID })
-	if i < 0 && m != r.named {
-		// Its copy is on another node than the others, as before an upgrade or while they change their node.
-		ps, err := Promotions(r.snap, m, r.pieces, Choice{})
-		if err != nil && !errors.As(err, new(noDataError)) {
-			return err
-		}
+	if i < 0 && !isNamed {
+		// Its copy may be on another node than the group's other copies. That happens with copies made
+		// before an upgrade, and while the standbys move to another node.
+		elsewhere, err := Promotions(r.snap, m, r.pieces, Choice{})
 		if err == nil {
 			i = len(r.Promotions)
-			r.Promotions = append(r.Promotions, ps[0])
+			r.Promotions = append(r.Promotions, elsewhere[0])
+		} else if !isNoData(err) {
+			return err
 		}
 	}
-	fallback := r.backups[m.ID]
-	b := fallback.Backup
-	switch {
-	case i >= 0 && (b == nil || !r.outdoes(b, &r.Promotions[i])):
-		return nil
-	case i >= 0:
-		r.Promotions = slices.Delete(r.Promotions, i, i+1)
-	case m == r.named && r.want.Node != "" && r.hasPieceElsewhere():
-		return r.lacksPiece // the user means a copy, and has named the wrong node
-	case fallback.Err != nil:
-		return refuse("%v. No node that is up has a copy of it. To go on without its data: skep volume promote %s --empty", fallback.Err, m.Name)
-	case b != nil && b.Dump && !r.loads(m):
-		return refuse("volume %s has only a dump, and no way to load it: see skep volume restore %[1]s, or go on without its data by skep volume promote %[1]s --empty", m.Name)
-	case b == nil && m == r.named:
-		return refuse("%v. To go on without its data: skep volume promote %s --empty", r.lacksPiece, m.Name)
-	case b == nil:
-		r.Empty = append(r.Empty, m)
-		return nil
+	if i < 0 {
+		return r.chooseWithoutPiece(m)
 	}
-	r.Restores = append(r.Restores, Restoration{Volume: m, Backup: *b})
+	if backup := r.backups[m.ID].Backup; backup != nil && r.prefersBackup(backup, &r.Promotions[i]) {
+		r.Promotions = slices.Delete(r.Promotions, i, i+1)
+		r.Restores = append(r.Restores, Restoration{Volume: m, Backup: *backup})
+	}
 	return nil
 }
 
+// chooseWithoutPiece is chooseSource for a volume for which no piece was found.
+func (r *recovering) chooseWithoutPiece(m *object.Volume) error {
+	isNamed := m == r.named
+	fallback := r.backups[m.ID]
+	backup := fallback.Backup
+	switch {
+	case isNamed && r.want.Node != "" && r.hasPieceElsewhere():
+		// The user wants a copy but has named the wrong node. A restore would be a surprise.
+		return r.noPieceErr
+	case fallback.Err != nil:
+		// The unreadable target may have a backup, so only the user may give the data up.
+		return refuse("%v. No node that is up has a copy of it. To go on without its data: skep volume promote %s --empty", fallback.Err, m.Name)
+	case backup != nil && backup.Dump && !r.canLoadDump(m):
+		return refuse("volume %s has only a dump, and no way to load it: see skep volume restore %[1]s, or go on without its data by skep volume promote %[1]s --empty", m.Name)
+	case backup != nil:
+		r.Restores = append(r.Restores, Restoration{Volume: m, Backup: *backup})
+	case isNamed:
+		return refuse("%v. To go on without its data: skep volume promote %s --empty", r.noPieceErr, m.Name)
+	default:
+		// No data of this volume is within reach, and the tasks cannot start without a directory for it.
+		r.Empty = append(r.Empty, m)
+	}
+	return nil
+}
+
+// hasPieceElsewhere reports whether the named volume could be promoted if the user had named no node.
 func (r *recovering) hasPieceElsewhere() bool {
 	_, err := Promotions(r.snap, r.named, r.pieces, Choice{})
 	return err == nil
 }
 
-// outdoes reports whether a backup is taken in place of a piece: it is newer, and the user has named no
-// node and no data.
-func (r *recovering) outdoes(b *object.Backup, p *Promotion) bool {
+// prefersBackup reports whether a volume should get its backup instead of the piece p. The backup must be
+// usable and newer, and never overrides a node or data that the user has named.
+func (r *recovering) prefersBackup(backup *object.Backup, p *Promotion) bool {
 	v := p.Volume
-	userHasChosen := r.want.Node != "" || len(r.want.Data) > 0
-	if userHasChosen || b.Flaw != "" || idle(r.snap, v) != nil {
+	busy := idle(r.snap, v) != nil
+	if r.userChoseSource() || backup.Flaw != "" || busy {
 		return false
 	}
-	if b.Dump {
-		// A load keeps nothing of what it writes to the service's other volumes.
+	if backup.Dump {
+		if !r.canLoadDump(v) {
+			return false
+		}
+		// Loading a dump discards whatever the load writes to the service's other volumes. If there are
+		// such volumes, a piece with files is the safer choice.
 		user, _ := TrialUser(r.snap, v)
-		if !r.loads(v) || !p.Empty && len(AlsoWritten(r.snap, v, user)) > 0 {
+		if !p.Empty && len(AlsoWritten(r.snap, v, user)) > 0 {
 			return false
 		}
 	}
-	// Such a backup is only an earlier state of the home, which has lost against the piece.
-	wentOn := func(home Piece) bool { return home.isHomeOf(v) && !home.Empty && home.Written > b.Taken }
-	switch {
-	case !p.isHomeOf(v) && v.Doubt == object.DoubtBehind && slices.ContainsFunc(r.pieces, wentOn):
-		return false
-	case p.isHomeOf(v):
-		// A home is of no one instant. It is older than its backup only if the leader has found that.
-		return v.Doubt == object.DoubtBackup || p.Empty && b.Size > 0
-	case p.Taken != 0:
-		return b.Taken > p.Taken
+	if p.isHomeOf(v) {
+		// A home has no snapshot time to compare. The backup wins only if the leader has found the home to
+		// be behind it, or if the home is empty and the backup is not.
+		return v.Doubt == object.DoubtBackup || (p.Empty && backup.Size > 0)
 	}
-	return p.Written != 0 && b.Taken > p.Written
+	homeWrittenSince := slices.ContainsFunc(r.pieces, func(home Piece) bool {
+		return home.isHomeOf(v) && !home.Empty && home.Written > backup.Taken
+	})
+	if v.Doubt == object.DoubtBehind && homeWrittenSince {
+		// The backup is only an earlier state of the home, and p has already been preferred to the home.
+		return false
+	}
+	pieceTime := cmp.Or(p.Taken, p.Written)
+	return pieceTime != 0 && backup.Taken > pieceTime
 }
 
-// loads reports whether a service can read a dump into v.
-func (r *recovering) loads(v *object.Volume) bool {
+// canLoadDump reports whether v has a restore command, and a service in which to run it.
+func (r *recovering) canLoadDump(v *object.Volume) bool {
 	return OptionsOf(v).Restore != "" && len(r.usage.Users(v)) > 0
 }
 
-// place chooses the node for the tasks. That of the pieces is good unless it cannot run them.
-func (r *recovering) place() error {
+// chooseNode settles the node for the group's tasks. It keeps the node of the promoted pieces unless that
+// node cannot run the tasks.
+func (r *recovering) chooseNode() error {
 	r.Node = cmp.Or(r.Node, r.want.Node)
-	lost := r.lost()
-	takes := func(node string) error {
-		n, ok := r.snap.Nodes.Get(node)
-		if !ok {
-			return noTaker(r.snap, r.usage, r.named)
-		}
-		var err error
-		for _, m := range lost {
-			err = cmp.Or(err, receives(r.snap, r.usage, m, n))
-		}
-		return err
-	}
 	hasPieces := len(r.Promotions) > 0
 	staysOnHome := hasPieces && r.Promotions[0].Volume.Home == r.Node
 	switch {
-	case hasPieces && (r.want.Node != "" || len(r.want.Data) > 0 || staysOnHome):
-		return nil
+	case hasPieces && (r.userChoseSource() || staysOnHome):
+		return nil // the data stays where the user has chosen it, or where the tasks ran before
 	case r.want.Node != "":
-		return takes(r.Node)
+		return r.checkNode(r.Node)
 	}
-	// The volumes that work, or are being restored, should not have to move.
+
+	// Try the node of the pieces first, then the nodes of the volumes that work or are being restored, so
+	// that those need not move. The old home and the node with the fewest volumes come last.
 	preferred := []string{r.Node}
 	for _, m := range r.usage.Group(r.named) {
 		if m.Move != nil || !Lost(r.snap, m) {
@@ -225,12 +252,29 @@ func (r *recovering) place() error {
 	if err == nil {
 		preferred = append(preferred, n.ID)
 	}
-	if i := slices.IndexFunc(preferred, func(node string) bool { return takes(node) == nil }); i >= 0 {
-		r.Node = preferred[i]
-		return nil
+	for _, node := range preferred {
+		if r.checkNode(node) == nil {
+			r.Node = node
+			return nil
+		}
 	}
 	if hasPieces {
-		return nil // the data is safe there, and the tasks say what they wait for
+		// No node can run the tasks now. The data is safe where it is, and the pending tasks show the reason.
+		return nil
 	}
-	return cmp.Or(err, takes(preferred[len(preferred)-1]))
+	return cmp.Or(err, r.checkNode(preferred[len(preferred)-1]))
+}
+
+// checkNode returns an error if a node cannot become the home of all lost volumes.
+func (r *recovering) checkNode(node string) error {
+	n, ok := r.snap.Nodes.Get(node)
+	if !ok {
+		return noTaker(r.snap, r.usage, r.named)
+	}
+	for _, m := range r.lost() {
+		if err := receives(r.snap, r.usage, m, n); err != nil {
+			return err
+		}
+	}
+	return nil
 }
