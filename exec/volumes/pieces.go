@@ -16,7 +16,7 @@ import (
 	"skep/store/durable"
 )
 
-// The further roles of a [Piece].
+// The roles that only a [Piece] can have, in addition to those of a [Held].
 const (
 	// Mirror is the last snapshot of a home.
 	Mirror Role = "mirror"
@@ -26,61 +26,74 @@ const (
 	Local Role = "local"
 )
 
-// Piece is a directory with data of a volume, whether the swarm uses it or not. Its Ref and its
-// lineage are those that it had last, and Work may be empty.
+// Piece is any directory on this node with data of a volume, whether or not the swarm still uses it. For
+// a directory that is no longer used, Ref and Lineage have their last values, and Work may be empty.
 type Piece struct {
 	Held
 	// Key identifies the directory on this node, also after it is renamed.
 	Key string
 	// Volume is the name under which a container can mount it, if it has one.
 	Volume string
-	// BeforeLoss is set for a volume that was set aside because the swarm's had lost most of its data.
+	// BeforeLoss is set for a volume that was set aside because the swarm's volume had lost most of its data.
 	BeforeLoss bool
 }
 
 // catalog describes all directories of a store. It changes nothing.
 type catalog struct{ store *Store }
 
-// Pieces returns all directories with data.
+// Pieces returns all directories with volume data, sorted by path.
 func (c catalog) Pieces() (all []Piece) {
 	for _, h := range c.store.Held() {
 		p := Piece{Held: h}
 		if !h.Role.hidden() {
+			// A home, open or closed, is visible under the volume's name, and may have a mirror.
 			p.Volume = h.Name
-			all = append(all, Piece{Held: Held{Ref: h.Ref, Role: Mirror, Data: c.store.MirrorData(h.ID)}})
+			mirror := Held{Ref: h.Ref, Role: Mirror, Data: c.store.MirrorData(h.ID)}
+			all = append(all, Piece{Held: mirror})
 		}
 		all = append(all, p)
 	}
 	all = append(all, c.localPieces()...)
 	for i := range all {
-		if key := keyOf(all[i].Data); key == "" || all[i].Key == "" {
-			all[i].Key = key
+		p := &all[i]
+		switch key := keyOf(p.Data); {
+		case key == "":
+			p.Key = "" // the directory does not exist, so it is dropped below
+		case p.Key == "": // a restored earlier state already has its key
+			p.Key = key
 		}
 	}
 	slices.SortFunc(all, func(a, b Piece) int { return cmp.Compare(a.Data, b.Data) })
-	return slices.DeleteFunc(all, func(p Piece) bool { return p.Key == "" }) // it does not exist
+	return slices.DeleteFunc(all, func(p Piece) bool { return p.Key == "" })
 }
 
+// localPieces returns the local volumes that could be promoted: those that were set aside, and ordinary
+// named ones. It sets Key only for a restored earlier state.
 func (c catalog) localPieces() (all []Piece) {
 	c.store.mu.Lock()
 	defer c.store.mu.Unlock()
 	for name, v := range c.store.vols {
-		n := v.metadata
-		_, anonymous := n.Labels[Anonymous]
+		meta := v.metadata
+		_, anonymous := meta.Labels[Anonymous]
 		h := Held{Ref: Ref{Name: name}, Role: Local, Data: c.store.Path(name)}
-		switch was := n.lastClaim(); {
-		case n.DivergedFrom != "":
-			h.Ref = Ref{ID: was.ID, Name: n.DivergedFrom, Epoch: was.Epoch}
+		switch {
+		case meta.DivergedFrom != "":
+			// It was set aside, and is reported under the identity that it had in the swarm.
+			former := meta.lastClaim()
+			h.Ref = Ref{ID: former.ID, Name: meta.DivergedFrom, Epoch: former.Epoch}
 			h.Role = Aside
-			h.Taken = was.Taken
-			h.Lineage = was.Lineage
-		case n.Swarm != nil, anonymous, len(n.Options) > 0:
-			// Pieces lists the swarm's own. The others have no name to match, or no files here.
-			continue
+			h.Taken = former.Taken
+			h.Lineage = former.Lineage
+		case meta.Swarm != nil:
+			continue // the swarm uses it, so Pieces gets it from Store.Held
+		case anonymous:
+			continue // it has no name that could match a volume of the swarm
+		case len(meta.Options) > 0:
+			continue // its files are mounted from elsewhere
 		}
-		p := Piece{Held: h, Volume: name, BeforeLoss: n.BeforeLoss}
-		if n.Restored {
-			p.Key = c.keyOfAside(n)
+		p := Piece{Held: h, Volume: name, BeforeLoss: meta.BeforeLoss}
+		if meta.Restored {
+			p.Key = c.keyOfAside(meta)
 		}
 		all = append(all, p)
 	}
@@ -90,7 +103,7 @@ func (c catalog) localPieces() (all []Piece) {
 // Asides returns the volumes that were set aside.
 func (c catalog) Asides() (all []Held) {
 	if len(c.store.Diverged()) == 0 {
-		return nil // without waiting for the lock
+		return nil // the usual case, which need not wait for the lock
 	}
 	for _, p := range c.localPieces() {
 		if p.Role == Aside {
@@ -100,18 +113,18 @@ func (c catalog) Asides() (all []Held) {
 	return all
 }
 
-// BeforeLoss returns the states before a large loss, the oldest first.
+// BeforeLoss returns the states that were set aside because a volume lost most of its data, the oldest first.
 func (c catalog) BeforeLoss() []Piece {
 	if len(c.store.Diverged()) == 0 {
-		return nil // without waiting for the lock
+		return nil // the usual case, which need not wait for the lock
 	}
 	all := slices.DeleteFunc(c.localPieces(), func(p Piece) bool { return !p.BeforeLoss })
 	slices.SortFunc(all, func(a, b Piece) int { return cmp.Compare(a.Taken, b.Taken) })
 	return all
 }
 
-// keyOf returns the key of a directory, or nothing if there is none. An inode's number may be used
-// again, but not with the same time of birth.
+// keyOf returns a key that identifies a directory across renames, or "" if the directory cannot be found.
+// File systems reuse inode numbers, so the key also includes the time of creation.
 func keyOf(dir string) string {
 	var st unix.Statx_t
 	if unix.Statx(unix.AT_FDCWD, dir, 0, unix.STATX_INO|unix.STATX_BTIME, &st) != nil {
@@ -139,7 +152,8 @@ func (c catalog) AsideLineages() (byID, byName map[string][]descent.Lineage) {
 			continue
 		}
 		if byID == nil {
-			byID, byName = map[string][]descent.Lineage{}, map[string][]descent.Lineage{}
+			byID = map[string][]descent.Lineage{}
+			byName = map[string][]descent.Lineage{}
 		}
 		byID[p.ID] = append(byID[p.ID], p.Lineage)
 		byName[p.Name] = append(byName[p.Name], p.Lineage)
@@ -150,9 +164,10 @@ func (c catalog) AsideLineages() (byID, byName map[string][]descent.Lineage) {
 // MirrorData returns the directory with the files of a volume's mirror.
 func (d *disk) MirrorData(id string) string { return filepath.Join(d.Mirror(id), "data") }
 
-// SetMirrorAside turns the mirror of a home, which must be synced, into a local volume.
+// SetMirrorAside turns the mirror of a home into a local volume. The mirror must already be synced to disk.
 func (s *Store) SetMirrorAside(home Ref) error {
 	return s.change(func() error {
+		// Create an empty volume that looks like a copy that was set aside, and then move the files into it.
 		n := fresh()
 		n.Name = home.Name
 		n.Swarm = &claim{ID: home.ID, Epoch: home.Epoch, Role: Copy}
@@ -168,8 +183,8 @@ func (s *Store) SetMirrorAside(home Ref) error {
 	})
 }
 
-// hiddenUsage describes the directories that take room but are no volumes of the node. They count
-// as used, because pruning does not remove them.
+// hiddenUsage describes the directories that use disk space but that no container can mount, such as
+// copies and mirrors. They are reported as in use, because pruning does not remove them.
 func (c catalog) hiddenUsage(ctx context.Context) (list []volume.Volume, err error) {
 	for _, p := range c.Pieces() {
 		if p.Volume != "" {
@@ -180,8 +195,12 @@ func (c catalog) hiddenUsage(ctx context.Context) (list []volume.Volume, err err
 			return nil, fmt.Errorf("measure the %s of volume %s: %w", p.Role, p.Name, err)
 		}
 		list = append(list, volume.Volume{
-			Name: fmt.Sprintf("%s (%s)", p.Name, p.Role), Driver: SwarmDriver, Scope: "global", Mountpoint: p.Data,
-			CreatedAt: time.Now().UTC().Format(time.RFC3339), UsageData: &volume.UsageData{RefCount: 1, Size: size},
+			Name:       fmt.Sprintf("%s (%s)", p.Name, p.Role),
+			Driver:     SwarmDriver,
+			Scope:      "global",
+			Mountpoint: p.Data,
+			CreatedAt:  time.Now().UTC().Format(time.RFC3339),
+			UsageData:  &volume.UsageData{RefCount: 1, Size: size},
 		})
 	}
 	return list, nil
