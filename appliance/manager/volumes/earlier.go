@@ -22,25 +22,26 @@ func (r *round) checkUnused(v *object.Volume) {
 		v.EarlierOn = node
 		return
 	}
-	// With a home, the activation clears the error, which may also be its own.
+	// If the volume has a home, the error may come from a failed activation, so the activation clears it.
 	if v.Home == "" && r.mayCreate(v) {
 		rules.Trust(v)
 	}
 }
 
-// earlierData returns a node that has files under the name of a new volume, unless a user has
-// declined them.
+// earlierData returns a node that has files under the name of the new volume v. It returns "" if there is
+// none, or if a user has declined those files.
 func (r *round) earlierData(v *object.Volume) string {
 	if rules.Chosen(r.snap, v) {
 		return ""
 	}
-	all := maps.Clone(r.disks.unsure) // a disk that has become read-only still has the database
+	// Unreliable inventories count, too: a disk that has become read-only still has the data.
+	all := maps.Clone(r.disks.unsure)
 	maps.Copy(all, r.disks.surveys)
 	for _, node := range slices.Sorted(maps.Keys(all)) {
 		s := all[node]
 		earlier := func(h volumerpc.Held) bool {
-			own := h.ID == v.ID && node == v.Home
-			return isNamesake(v, &h) && !own
+			isOwnHome := h.ID == v.ID && node == v.Home
+			return isNamesake(v, &h) && !isOwnHome
 		}
 		if slices.ContainsFunc(s.Held, earlier) || slices.Contains(s.Aside, v.Name) {
 			return node
@@ -54,37 +55,46 @@ func (r *round) lateData(v *object.Volume) bool {
 	return slices.ContainsFunc(r.unrecorded, func(d dir) bool { return r.passedOver(v, &d) })
 }
 
-// passedOver reports whether v has begun without the data of a directory that has no record, although no
-// user has declined that data. Its node was down then, or had not joined yet.
+// passedOver reports whether v was started without the data in d, although no user has declined that data.
+// d belongs to no record. This happens if its node was down or had not joined when v was created. Such a
+// directory stays in place until a user chooses between the two.
 func (r *round) passedOver(v *object.Volume, d *dir) bool {
 	if !isNamesake(v, &d.Held) || rules.Unused(v) {
 		return false
 	}
-	home, chosen := r.openHome(v), rules.Chosen(r.snap, v)
+	home := r.openHome(v)
+	chosen := rules.Chosen(r.snap, v)
 	switch {
 	case home != nil && descent.Misses(home.Lineage, d.Lineage):
-		return true // the record may be from the past, and its choice with it
+		// d continues the home's data. Even a recorded choice does not count, since the record may have been
+		// restored from before those writes.
+		return true
 	case r.snap.Cluster().Level() < rules.LineageFormat:
-		return false // a lower level cannot record the doubt
+		return false // this format level cannot record the doubt
 	case home == nil:
-		// It cannot be told now. But data that a user has just chosen may need the place of this directory.
-		return !chosen || v.Origin == "" && v.Move == nil
+		// The two cannot be compared now, so d stays. The exception is data that a user has chosen and that
+		// is still arriving, because it may need the place that d occupies.
+		arriving := v.Origin != "" || v.Move != nil
+		return !chosen || !arriving
 	case chosen:
-		return false
+		return false // a user has chosen the volume's present data
 	}
-	return !descent.Covers(home.Lineage, d.Lineage) && descent.Choice(home.Lineage, d.Lineage) == 0
+	homeHasItAll := descent.Covers(home.Lineage, d.Lineage)
+	declined := descent.Choice(home.Lineage, d.Lineage) != 0
+	return !homeHasItAll && !declined
 }
 
-// isNamesake reports whether a directory has whole data under the name of v.
+// isNamesake reports whether d has v's name and a complete set of files, and is not a restore in progress.
 func isNamesake(v *object.Volume, d *volumerpc.Held) bool {
 	return d.Name == v.Name && d.Whole() && !d.Empty && d.Role != volumerpc.Unpacked
 }
 
-// wentOnElsewhere returns a node on which the data of v's home has gone on under another record, or nothing.
+// wentOnElsewhere returns a node whose directory continues the data of v's home under another volume ID,
+// or "" if there is none.
 func (r *round) wentOnElsewhere(v *object.Volume, home *dir) (node string) {
 	for _, d := range r.unrecorded {
 		if isNamesake(v, &d.Held) && descent.Misses(home.Lineage, d.Lineage) {
-			node = max(node, d.node) // the same in every round
+			node = max(node, d.node) // max makes every round name the same node
 		}
 	}
 	return node
@@ -92,13 +102,14 @@ func (r *round) wentOnElsewhere(v *object.Volume, home *dir) (node string) {
 
 // mayCreate reports whether a new volume may get an empty directory.
 func (r *round) mayCreate(v *object.Volume) bool {
-	unrefuted := v.Doubt == object.DoubtEarlier && !r.canRefute(v)
+	// Missing evidence does not end a doubt while the node with the earlier data may be absent.
+	stillInDoubt := v.Doubt == object.DoubtEarlier && !r.canRefute(v)
 	for n := range r.snap.Nodes.All() {
 		if r.disks.owesUnsure(n) {
 			return false
 		}
 	}
-	return !unrefuted && r.earlierData(v) == "" && r.allHeard()
+	return !stillInDoubt && r.earlierData(v) == "" && r.allHeard()
 }
 
 // canRefute reports whether the inventories could show that the earlier data, for which v waits, is gone.

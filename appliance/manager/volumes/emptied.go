@@ -10,11 +10,11 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A home without files is new, or its tasks have left it so, or it has lost its data. A database would
-// start on the last as if it were new. So an empty home that nobody has left so waits while another node
-// has files of the volume, or may have.
+// A home can be empty for three reasons: it is new, its tasks have deleted their files, or it has lost its
+// data. In the last case a database would initialise itself again, and hide the loss. So if nothing explains
+// why a home is empty, its tasks wait as long as another node has, or may have, files of the volume.
 
-// emptied returns why no task is to start on a home without files, or nothing.
+// emptied returns the reason why tasks must not start on an empty home, or "" if they may.
 func (r *round) emptied(v *object.Volume, home *dir) string {
 	if !r.unexplained(v, home) {
 		return ""
@@ -27,7 +27,8 @@ func (r *round) emptied(v *object.Volume, home *dir) string {
 			return fmt.Sprintf("its directory on %s is empty, and what %s has set aside is not", r.name(v.Home), r.name(n.ID))
 		}
 	}
-	// The node of its copy may have been removed, and be about to join again.
+	// The volume should have a copy, and had data when it was last measured. The node with the copy may
+	// have been removed from the swarm, and may join again with the files.
 	copyIsMissing := rules.OptionsOf(v).Copies > 1 && !slices.ContainsFunc(v.Copies, rules.Usable)
 	if copyIsMissing && v.Size > 0 {
 		return fmt.Sprintf("its directory on %s is empty, and was not when it was last measured", r.name(v.Home))
@@ -35,36 +36,51 @@ func (r *round) emptied(v *object.Volume, home *dir) string {
 	return ""
 }
 
-// unexplained reports whether a home has turned up empty, and neither its tasks nor a user have made it so.
+// unexplained reports whether a home is empty although neither its tasks nor a user have emptied it.
 func (r *round) unexplained(v *object.Volume, home *dir) bool {
-	// A copy that the user's choice has not overtaken shows that the chosen data had files.
-	justChosen := rules.Chosen(r.snap, v) && !home.Found &&
-		!slices.ContainsFunc(v.Copies, func(c object.VolumeCopy) bool { return rules.Usable(c) && r.hasCopyWithFiles(v, c.Node) })
-	// An earlier version does not say how a task has left its home, so a move believes the one that it has just stopped.
-	leftEmpty := home.LeftEmpty || v.Move != nil && v.Move.Served && !home.Found
-	return home.Empty && home.Unconfirmed && !leftEmpty && !justChosen && !rules.OptionsOf(v).MayShrink
+	// A user may choose empty data. But if a copy that the choice has left usable has files, then the
+	// chosen data had files, too.
+	usableWithFiles := func(c object.VolumeCopy) bool { return rules.Usable(c) && r.hasCopyWithFiles(v, c.Node) }
+	justChosen := rules.Chosen(r.snap, v) && !home.Found
+	chosenEmpty := justChosen && !slices.ContainsFunc(v.Copies, usableWithFiles)
+
+	// An earlier version of Skep does not report LeftEmpty. If a move has just stopped a running task, and
+	// the node has not restarted, we assume that this task left the home empty.
+	stoppedByMove := v.Move != nil && v.Move.Served && !home.Found
+	emptiedByTask := home.LeftEmpty || stoppedByMove
+
+	explained := emptiedByTask || chosenEmpty || rules.OptionsOf(v).MayShrink
+	return home.Empty && home.Unconfirmed && !explained
 }
 
-// hasCopyWithFiles also reports true for a whole copy on a node that cannot be asked.
+// hasCopyWithFiles reports whether a node has a copy of v that is not empty. If the node cannot be asked,
+// a complete copy in the record is assumed to have files.
 func (r *round) hasCopyWithFiles(v *object.Volume, node string) bool {
-	c := rules.CopyOn(v, node)
-	if c != nil && c.Ahead {
-		return false // a user has gone on without it
+	recorded := rules.CopyOn(v, node)
+	if recorded != nil && recorded.Ahead {
+		return false // a user has chosen to continue without this copy
 	}
 	if d := r.dirOn(v, node); d != nil {
 		return d.Role == volumerpc.Copy && !d.Empty
 	}
-	// While an answer is due, the home is not confirmed anyway.
+	// The record counts only once the leader has stopped waiting for the node's inventory. Until then the
+	// home is not confirmed anyway.
+	complete := recorded != nil && recorded.Taken != 0
 	answers := r.serves(node) && !r.disks.surveys[node].failed
-	return c != nil && c.Taken != 0 && !answers && r.heard(node)
+	return complete && !answers && r.heard(node)
 }
 
-// hasSetFilesAside reports whether a node has set files aside that the home once had.
+// hasSetFilesAside reports whether a node that is up has set aside files that the home once had.
 func (r *round) hasSetFilesAside(v *object.Volume, home *dir, node string) bool {
-	s := r.disks.surveys[node]
-	hadThem := func(aside descent.Lineage) bool {
-		return descent.Covers(home.Lineage, aside) && descent.Choice(home.Lineage, aside) == 0
+	if !r.up(node) {
+		return false
 	}
-	hadSome := v.Size > 0 && slices.Contains(s.Aside, v.Name)
-	return r.up(node) && (hadSome || slices.ContainsFunc(s.AsideLineages[v.ID], hadThem))
+	survey := r.disks.surveys[node]
+	// The volume had data when it was last measured, and the node has set files aside under its name.
+	matchesByName := v.Size > 0 && slices.Contains(survey.Aside, v.Name)
+	// The home descends from the data that was set aside, and no user has chosen other data since.
+	matchesByLineage := slices.ContainsFunc(survey.AsideLineages[v.ID], func(aside descent.Lineage) bool {
+		return descent.Covers(home.Lineage, aside) && descent.Choice(home.Lineage, aside) == 0
+	})
+	return matchesByName || matchesByLineage
 }
