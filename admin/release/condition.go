@@ -14,37 +14,45 @@ import (
 // crashes is how many of its new tasks a service loses before it counts as failing.
 const crashes = 3
 
-// condition is how far a service has come in a release.
+// condition is how far a service has come in a release. The order matters: callers compare conditions with
+// < and >, and a later one is worse.
 type condition int
 
 const (
-	// settled services run as the release wants them.
+	// settled means that the service runs as the release specifies, or has completed its work.
 	settled condition = iota
-	// waiting services are held by others, and starting ones may be what others fail for.
+	// waiting means that the service cannot start until another one is ready.
 	waiting
+	// starting means that its tasks are being started. Services that need it may fail meanwhile.
 	starting
-	// silent services have a task that runs and does not serve yet.
+	// silent means that a task runs but does not serve yet.
 	silent
-	// failing services may still recover, and failed ones don't.
+	// failing means that its tasks crash, are unhealthy or fit no node, but that it may still recover.
 	failing
+	// failed means that it will not recover by itself.
 	failed
-	// replaced services have got another spec from somebody else.
+	// replaced means that somebody else has changed or removed the service during the release.
 	replaced
 )
 
 // standing is the state of one service in a release.
 type standing struct {
 	condition condition
-	// state is for the user. culprit is the task whose log says why the service fails, if it has one.
-	state, culprit string
-	// monitored is set while the service's update may still judge its tasks.
+	// state describes the condition to the user.
+	state string
+	// culprit is the ID of a task whose log shows why the service fails, or "".
+	culprit string
+	// monitored is set while the swarm is still updating the service or rolling it back.
 	monitored bool
-	// fresh is set if a task runs that has started during the release.
-	fresh bool
-	// works is set while a job runs, and completed when a service has done its work.
-	works, completed bool
+	// hasNewTask is set if a running task has started during the release.
+	hasNewTask bool
+	// jobRunning is set while the service is a job with a running task.
+	jobRunning bool
+	// completed is set if the service's tasks have done their work and ended.
+	completed bool
 }
 
+// blame returns a standing that adds the error of the first culprit, if there is one, to state.
 func blame(c condition, state string, culprits []Task) standing {
 	if len(culprits) == 0 {
 		return standing{condition: c, state: state}
@@ -56,7 +64,8 @@ func blame(c condition, state string, culprits []Task) standing {
 	return standing{condition: c, state: state + ": " + why, culprit: culprits[0].ID}
 }
 
-// standingOf judges the service of a step that has a spec, and needs no request.
+// standingOf returns the state of a step's service. The step must have a spec, and must either have been
+// sent or need no request.
 func (s State) standingOf(r *object.Release, step *object.ReleaseStep) standing {
 	live := s.Service(step.Name)
 	if live == nil {
@@ -64,7 +73,7 @@ func (s State) standingOf(r *object.Release, step *object.ReleaseStep) standing 
 	}
 	t := tallyOf(live, s.tasksOf(live), r.Since)
 	if !sameButForScale(live.Spec, *step.Spec) {
-		return takenBack(live, t)
+		return withOtherSpec(live, t)
 	}
 	switch {
 	case isScheduled(&live.Spec): // a release does not run it
@@ -73,14 +82,15 @@ func (s State) standingOf(r *object.Release, step *object.ReleaseStep) standing 
 		return standing{state: "not run again"}
 	}
 	o := s.byTasks(live, t)
-	// A pause of an earlier release is of no account once all tasks run the spec after all.
+	// An earlier release may have left the update paused. That is no failure if this release does not change
+	// the service, and all tasks run its spec by now.
 	isMended := step.Action == object.StepKeep && o.condition == settled
 	if rollout.Paused(live.UpdateStatus) && !isMended {
 		return blame(failed, "its update is paused", whyUpdateFailed(t))
 	}
 	o.monitored = updateState(live) == swarm.UpdateStateUpdating || updateState(live) == swarm.UpdateStateRollbackStarted
-	o.works = live.JobStatus != nil && len(t.running) > 0 && o.condition == starting
-	o.fresh = slices.ContainsFunc(t.running, func(t Task) bool { return t.Version.Index > r.Since })
+	o.jobRunning = live.JobStatus != nil && len(t.running) > 0 && o.condition == starting
+	o.hasNewTask = slices.ContainsFunc(t.running, func(t Task) bool { return t.Version.Index > r.Since })
 	return o
 }
 
@@ -89,8 +99,9 @@ func sameButForScale(live, wanted swarm.ServiceSpec) bool {
 	return same(live, wanted)
 }
 
-// takenBack judges a service that no longer has the spec of its step.
-func takenBack(live *swarm.Service, t tally) standing {
+// withOtherSpec returns the state of a service that no longer has the spec of its step. It has been rolled
+// back, or somebody else has updated it.
+func withOtherSpec(live *swarm.Service, t tally) standing {
 	switch updateState(live) {
 	case swarm.UpdateStateRollbackStarted:
 		return standing{condition: starting, state: "is being rolled back"}
@@ -108,20 +119,26 @@ func whyRolledBack(state string, live *swarm.Service, t tally) standing {
 	o := blame(failed, state, whyUpdateFailed(t))
 	switch {
 	case o.culprit != "":
-	case live.PreviousSpec != nil: // the swarm's own rollback keeps none
+		// A task has failed, and blame has added its error.
+	case live.PreviousSpec != nil:
+		// An automatic rollback clears PreviousSpec, so a user has asked for this one.
 		o.state += " by hand"
-	case len(t.dropped) > 0: // it has not died, and its end has replaced the numbers in its error
+	case len(t.dropped) > 0:
+		// The new task did not crash, but was stopped. Stopping it has overwritten the error that counted
+		// its failed requests, so only a general reason can be given.
 		o.state += ": its new task has failed requests, or has not answered them"
 		o.culprit = t.dropped[0].ID
 	}
 	return o
 }
 
+// whyUpdateFailed returns the tasks that may have made an update fail, the most likely first.
 func whyUpdateFailed(t tally) []Task {
 	return slices.Concat(withReason(t.running, object.ReasonFailsRequests), t.crashed, t.givenUp)
 }
 
-// byTasks judges a service by its tasks alone.
+// byTasks returns the state of a service according to its tasks, ignoring the status of its update. The
+// worst finding decides.
 func (s State) byTasks(live *swarm.Service, t tally) standing {
 	wanted := s.wantedTasks(live)
 	current := slices.DeleteFunc(slices.Clone(t.running), func(t Task) bool { return !t.UpToDate })
@@ -136,13 +153,18 @@ func (s State) byTasks(live *swarm.Service, t tally) standing {
 	delayed := withReason(t.coming, object.ReasonDelayed)
 	held := withReason(t.coming, object.ReasonHeld)
 	notServing := slices.Concat(withReason(t.coming, object.ReasonNotServing), withReason(current, object.ReasonNotServing, object.ReasonSilent))
-	isStarting := len(t.coming) > 0 || len(current) < len(t.running) || len(withReason(current, object.ReasonUnchecked)) > 0
+	hasOldTasks := len(current) < len(t.running)
+	awaitsCheck := len(withReason(current, object.ReasonUnchecked)) > 0
+	isStarting := len(t.coming) > 0 || hasOldTasks || awaitsCheck
+	jobRunning := live.JobStatus != nil && len(current) > 0
+	unfinished := lacksTasks || jobRunning
 	switch {
 	case lostSlot && t.givenUp[0].isNeverRestarted():
 		return blame(failed, "failed", t.givenUp)
-	case len(t.crashed) >= crashes && (lacksTasks || live.JobStatus != nil && len(current) > 0):
+	case len(t.crashed) >= crashes && unfinished:
 		return blame(failing, "keeps failing", t.crashed)
-	case lostSlot: // or its successor is about to be made
+	case lostSlot:
+		// This is not final, because the swarm may be about to replace the task.
 		return blame(failing, "failed", t.givenUp)
 	case len(unhealthy) > 0:
 		return blame(failing, "unhealthy", unhealthy)
@@ -154,7 +176,7 @@ func (s State) byTasks(live *swarm.Service, t tally) standing {
 		return standing{condition: waiting, state: held[0].Status.Err}
 	case len(delayed) > 0:
 		return standing{condition: starting, state: "pending: " + delayed[0].Status.Err}
-	case isStarting, lacksTasks, live.JobStatus != nil && len(current) > 0:
+	case isStarting || unfinished:
 		return standing{condition: starting, state: count}
 	case len(current) == 0 && len(t.completed) > 0:
 		return standing{state: "completed", completed: true}
@@ -162,8 +184,8 @@ func (s State) byTasks(live *swarm.Service, t tally) standing {
 	return standing{state: count}
 }
 
-// Works reports whether all of a release has arrived, and its services run at this moment without one
-// having failed. It takes the place of a verdict for a release that the next one leaves no time for that.
+// Works reports whether every step of a release has been sent, and its services run now without repeated
+// crashes. It replaces the verdict for a release that is superseded before its timers have run out.
 func Works(r *object.Release, now State) bool {
 	for i := range r.Steps {
 		step := &r.Steps[i]
@@ -184,14 +206,24 @@ func Works(r *object.Release, now State) bool {
 	return true
 }
 
-// Lingers reports whether the failure of a stack's last release still matters: a service lacks the
-// release's spec or does not run, and nobody has seen to that in another way.
+// Lingers reports whether the failure of a stack's last release still matters, because a step was never
+// sent or a service that failed still does not run. It is false once a user has changed a service by hand.
 func Lingers(last *object.Release, now State) bool {
-	return last.Outcome == object.Failed && len(ByHand(last, now)) == 0 && slices.ContainsFunc(last.Steps, func(step object.ReleaseStep) bool {
-		if step.Unsent() || !step.Fails {
-			return step.Unsent()
+	if last.Outcome != object.Failed || len(ByHand(last, now)) > 0 {
+		return false
+	}
+	for _, step := range last.Steps {
+		if step.Unsent() {
+			return true
 		}
-		step.Action = object.StepKeep // as a repeated deploy would judge it
-		return now.standingOf(last, &step).condition != settled
-	})
+		if !step.Fails {
+			continue
+		}
+		// Judge the service as a repeated deploy would, which leaves it unchanged. step is a copy.
+		step.Action = object.StepKeep
+		if now.standingOf(last, &step).condition != settled {
+			return true
+		}
+	}
+	return false
 }

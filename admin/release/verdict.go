@@ -18,76 +18,110 @@ const (
 	calm = 10 * time.Second
 )
 
-// verdict decides when a release has its outcome. It has only timers, which a new leader begins anew.
+// verdict decides when a release has succeeded or failed. One look at the services cannot tell, because
+// they often fail briefly while others start, and a task that runs now may crash a second later. A verdict
+// therefore measures how long each condition lasts. It is not stored, so a new leader restarts its timers.
 type verdict struct {
-	// failing is by service. A task that keeps crashing runs now and then, so only a longer time
-	// without a failure ends such a span. silentSince is taken back by each task that serves.
-	failing     map[string]span
+	// failing has the period during which each service has been failing, by name. A task that keeps
+	// crashing runs now and then, so only a longer time without a failure ends the period.
+	failing map[string]span
+	// silentSince is when each service was first seen with a task that runs but does not serve, by name.
+	// The entry is deleted as soon as the service is in any other condition.
 	silentSince map[string]time.Time
-	// busy is when a service was last seen on its way, and moving when one was doing more than to wait.
-	busy, moving time.Time
+	// lastUnsettled is when a service was last seen waiting, starting, silent or failing.
+	lastUnsettled time.Time
+	// lastProgress is when the release was last seen not to be stuck. It is stuck while some services
+	// wait and none is starting.
+	lastProgress time.Time
 }
 
 type span struct{ first, last time.Time }
 
 func newVerdict(now time.Time) *verdict {
-	return &verdict{failing: map[string]span{}, silentSince: map[string]time.Time{}, busy: now, moving: now}
+	return &verdict{
+		failing:       map[string]span{},
+		silentSince:   map[string]time.Time{},
+		lastUnsettled: now,
+		lastProgress:  now,
+	}
 }
 
-// outcome returns that of a release whose steps stand as all says, by their names.
+// outcome updates the timers, and returns the outcome of a release, or Deploying if it is still open. all
+// has the state of each service, by name.
 func (v *verdict) outcome(r *object.Release, all map[string]standing, now time.Time) object.Outcome {
+	// A bystander was failing before the release, so it counts only if somebody else has changed it.
 	all = maps.Clone(all)
 	maps.DeleteFunc(all, func(name string, o standing) bool { return r.Step(name).Bystander && o.condition != replaced })
-	some := func(conditions ...condition) bool {
-		return anyOf(all, func(o standing) bool { return slices.Contains(conditions, o.condition) })
+
+	hasFailed := v.hasFailed(r, all, now)
+	jobIsRunning := anyOf(all, func(o standing) bool { return o.jobRunning })
+	isMonitored := anyOf(all, func(o standing) bool { return o.monitored })
+	mustStayUp := r.Retry || anyOf(all, func(o standing) bool { return o.hasNewTask })
+	switch {
+	case anyIn(all, replaced):
+		return object.Superseded
+	case hasFailed && jobIsRunning:
+		return object.Deploying // the rollback after a failure would stop a migration halfway
+	case hasFailed:
+		return object.Failed
+	case anyIn(all, waiting, starting, silent, failing):
+		v.lastUnsettled = now
+		return object.Deploying
+	case isMonitored:
+		return object.Deploying // the swarm may still pause an update, or roll it back
+	case mustStayUp && now.Sub(v.lastUnsettled) < calm:
+		return object.Deploying // the tasks may yet crash
 	}
-	othersStart := some(starting, silent)
-	if othersStart || !some(waiting) {
-		v.moving = now
+	return object.Succeeded
+}
+
+// hasFailed updates the timers for failures, and reports whether the release is stuck or a service has failed.
+func (v *verdict) hasFailed(r *object.Release, all map[string]standing, now time.Time) bool {
+	someStart := anyIn(all, starting, silent)
+	// If services wait while none is starting, they wait for something that this release will not provide.
+	isStuck := anyIn(all, waiting) && !someStart
+	if !isStuck {
+		v.lastProgress = now
 	}
-	// What the services wait for is not of this release, or it would be on its way.
-	hasFailed := now.Sub(v.moving) >= slowStart
+	hasFailed := now.Sub(v.lastProgress) >= slowStart
+	// The loop does not stop at the first failure, because it has to update the timers of every service.
 	for name, o := range all {
 		step := r.Step(name)
-		// A service that the release has not touched does not cut the changes of the others short.
-		isFinal := o.condition == failed && (step.Changes() || !othersStart)
-		isOverdue := v.hasFailedTooLong(name, o, othersStart, now)
+		// The failure of a service that the release does not change counts only once the others have started.
+		isFinal := o.condition == failed && (step.Changes() || !someStart)
+		isOverdue := v.hasFailedTooLong(name, o, someStart, now)
 		isTooSlow := v.isSilentTooLong(step, o, now)
 		hasFailed = hasFailed || isFinal || isOverdue || isTooSlow
 	}
-	isFresh := r.Retry || anyOf(all, func(o standing) bool { return o.fresh })
-	switch {
-	case some(replaced):
-		return object.Superseded
-	case hasFailed && anyOf(all, func(o standing) bool { return o.works }): // a rollback would stop a migration halfway
-	case hasFailed:
-		return object.Failed
-	case some(waiting, starting, silent, failing):
-		v.busy = now
-	case anyOf(all, func(o standing) bool { return o.monitored }):
-	case !isFresh || now.Sub(v.busy) >= calm:
-		return object.Succeeded
-	}
-	return object.Deploying
+	return hasFailed
+}
+
+// anyIn reports whether a service is in one of the conditions.
+func anyIn(all map[string]standing, conditions ...condition) bool {
+	return anyOf(all, func(o standing) bool { return slices.Contains(conditions, o.condition) })
 }
 
 func anyOf(all map[string]standing, is func(standing) bool) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(all)), is)
 }
 
+// hasFailedTooLong updates a service's timer, and reports whether the service has been failing for longer
+// than [patience]. The timer restarts while other services start, since this one may need them.
 func (v *verdict) hasFailedTooLong(name string, o standing, othersStart bool, now time.Time) bool {
 	if o.condition != failing {
 		return false
 	}
-	s, seen := v.failing[name]
-	if hasRecovered := now.Sub(s.last) > 2*calm; !seen || othersStart || hasRecovered {
-		s.first = now
+	period, seen := v.failing[name]
+	hadRecovered := now.Sub(period.last) > 2*calm
+	if !seen || othersStart || hadRecovered {
+		period.first = now
 	}
-	s.last = now
-	v.failing[name] = s
-	return now.Sub(s.first) >= patience
+	period.last = now
+	v.failing[name] = period
+	return now.Sub(period.first) >= patience
 }
 
+// isSilentTooLong updates a service's timer, and reports whether its task has run too long without serving.
 func (v *verdict) isSilentTooLong(step *object.ReleaseStep, o standing, now time.Time) bool {
 	if o.condition != silent {
 		delete(v.silentSince, step.Name)
