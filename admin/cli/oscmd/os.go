@@ -32,8 +32,8 @@ func Command(docker command.Cli) *cobra.Command {
 	}
 	cmd.AddCommand(
 		osStatusCommand(docker), osLogsCommand(docker), osUpdateCommand(docker), osRollbackCommand(docker),
-		osPowerCommand(docker, "reboot", "Restart a node; its tasks move to other nodes, or wait if they have a local volume"),
-		osPowerCommand(docker, "poweroff", "Power a node off; its tasks move to other nodes, or wait if they have a local volume"),
+		osPowerCommand(docker, "reboot", "Restart a node; its tasks move to other nodes, or wait if they have a volume"),
+		osPowerCommand(docker, "poweroff", "Power a node off; its tasks move to other nodes, or wait if they have a volume"),
 		osInstallCommand(docker), osResetCommand(docker), osKeyCommand(docker), osSignCommand(docker),
 		listCommand(docker, "disks", "List a machine's disks and what is on them", diskRows),
 		listCommand(docker, "network", "Show a machine's network cards, addresses and routes", networkRows),
