@@ -253,9 +253,9 @@ func TestServer_GivesUpOnSlowClients(t *testing.T) {
 		return wrap(t, pt.Must(tls.Dial("tcp", "[::1]:443", &tls.Config{ServerName: "a.test", InsecureSkipVerify: true})))
 	}
 	pt.Equal(t, "long header", secure().ask("GET /", "Host: a.test", "A: "+strings.Repeat("a", 40<<10)), "431")
-	silent, body, reader := dial(t, "::1", "[::1]:443"), secure(), secure()
+	silent, body := dial(t, "::1", "[::1]:443"), secure()
 	fmt.Fprint(body, "POST / HTTP/1.1\r\nHost: a.test\r\nContent-Length: 2\r\n\r\nx")
-	fmt.Fprint(reader, "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n")
+	fmt.Fprint(secure(), "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n")
 	resp := pt.Must(pt.Client(t, true).Get("https://a.test/")) //nolint:bodyclose // the next line does
 	defer resp.Body.Close()
 	pt.Equal(t, "no handshake", silent.answer(), "closed")

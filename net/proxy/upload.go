@@ -24,6 +24,8 @@ type upload struct {
 	begun   bool  // guarded by mu
 	stopped bool  // guarded by mu
 	err     error // guarded by mu; io.EOF if all was read
+	// deadline is that of the Read that is under way, or zero. It is guarded by mu.
+	deadline time.Time
 }
 
 func (x *exchange) newUpload(r *route) *upload {
@@ -45,7 +47,7 @@ func (u *upload) Read(b []byte) (int, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if !u.stopped {
-		u.err = err
+		u.err, u.deadline = err, time.Time{}
 		if u.stall > 0 { // the backend may take its time with these bytes
 			_ = u.x.control.SetReadDeadline(time.Time{})
 		}
@@ -64,7 +66,8 @@ func (u *upload) begin() error {
 	}
 	u.begun = true
 	if u.stall > 0 {
-		_ = u.x.control.SetReadDeadline(time.Now().Add(u.stall))
+		u.deadline = time.Now().Add(u.stall)
+		_ = u.x.control.SetReadDeadline(u.deadline)
 	}
 	return nil
 }
@@ -85,7 +88,17 @@ func (u *upload) interrupt() {
 	if !u.stopped && u.err == nil {
 		_ = u.x.control.SetReadDeadline(time.Unix(1, 0))
 	}
-	u.stopped = true
+	if u.overdue() {
+		u.err = os.ErrDeadlineExceeded
+	}
+	u.stopped, u.deadline = true, time.Time{}
+}
+
+// overdue reports whether the Read that is under way has timed out. The server cancels the request
+// before that Read returns, so its error comes too late to tell a stalled client from one that has left.
+// It needs mu.
+func (u *upload) overdue() bool {
+	return !u.deadline.IsZero() && !time.Now().Before(u.deadline)
 }
 
 // stop returns when nothing uses the request any more.
@@ -109,6 +122,9 @@ func (u *upload) result() error {
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	if u.overdue() {
+		return os.ErrDeadlineExceeded
+	}
 	return u.err
 }
 
