@@ -1,6 +1,6 @@
 # The front door. Every target is one script or one go command.
-VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
-COMMIT ?= $(shell git rev-parse --short HEAD 2>/dev/null || echo unknown)
+VERSION ?= 1.0.0
+COMMIT ?= $(shell git describe --always --dirty --exclude='*' 2>/dev/null || echo unknown)
 export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL SHORT WITH KERNEL
 # With one set of flags all targets share what is compiled. The programs are linked without DWARF anyway.
 export GOFLAGS += -trimpath -gcflags=all=-dwarf=false

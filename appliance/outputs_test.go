@@ -231,7 +231,7 @@ var passing = []struct {
 	{regexp.MustCompile(`\b(\d+(\.\d+)?(µs|ms|s|m|h|d))+\b`), "AGE"},
 	{regexp.MustCompile(`\b\d+(\.\d+)?[kMG]?B\b( \(\d+%\))?`), "SIZE"},
 	{regexp.MustCompile(`"(Index|Version|Echo|Size|NGoroutines|NFd|P50|P95|P99)": ?\d+`), `"$1": 0`},
-	{regexp.MustCompile(`(Git commit: +|"GitCommit":")\w+`), "${1}COMMIT"},
+	{regexp.MustCompile(`(Git commit: +|"GitCommit":")[\w-]+`), "${1}COMMIT"},
 	{regexp.MustCompile(`"Recent":\[[\d,]*\]`), `"Recent":[]`},
 	{regexp.MustCompile(`(site_web:80 +\d+) +\d+ +\d+`), "$1  REQUESTS  ERRORS"},
 	{regexp.MustCompile(`(GET \S+ 200) \d+`), "$1 BYTES"},

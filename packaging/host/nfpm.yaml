@@ -2,6 +2,7 @@
 name: skep
 arch: ${PACKAGE_ARCH}
 version: ${PACKAGE_VERSION}
+release: ${PACKAGE_REVISION}
 version_schema: none
 section: admin
 priority: optional
