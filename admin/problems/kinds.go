@@ -4,7 +4,7 @@ package problems
 // name and its meaning.
 type Kind string
 
-// The kinds, in the order of [Kinds].
+// The names of the kinds. [Kinds] defines them.
 const (
 	// The swarm and its managers.
 	NoLeader        Kind = "no-leader"

@@ -6,11 +6,11 @@
 //
 // To add a problem:
 //
-//  1. Add its [Kind] to kinds.go, and a row with its severity, subject and sentence to [Kinds].
+//  1. Add its [Kind] to kinds.go, and its [Definition] to a group in one of the files table_*.go.
 //  2. Return New(kind, name, arguments of the sentence...) from a check. A new check gets a line in the list.
 //  3. If the facts say when it began, add [Problem.WithSince]. If one subject can have the
 //     problem several times, add [Problem.WithPart].
-//  4. Add a row to docs/problems.md, and one to the table of the check's test.
+//  4. Run make reference, and add a row to the table of the check's test.
 package problems
 
 import (

@@ -1,7 +1,6 @@
 package problems_test
 
 import (
-	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -46,12 +45,4 @@ func TestKinds_HasOneRowForEachConstant(t *testing.T) {
 		kinds = append(kinds, string(d.Kind))
 	}
 	wantSame(t, "kinds.go", matches(t, "kinds.go", `Kind = "([a-z-]+)"`), kinds)
-}
-
-func TestKinds_AreInTheManual(t *testing.T) {
-	var rows []string
-	for _, d := range problems.Kinds() {
-		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s |", d.Kind, d.Severity, d.Subject))
-	}
-	wantSame(t, "docs/problems.md", matches(t, "../../docs/problems.md", "(?m)^(\\| `[a-z-]+` \\| \\w+ \\| \\w+ \\|) \\S"), rows)
 }

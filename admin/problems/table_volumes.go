@@ -1,0 +1,197 @@
+package problems
+
+var volumeGroups = []group{
+	{title: "Local volumes and bind mounts", kinds: []Definition{
+		{
+			Kind: VolumeLeftBehind, Severity: Warning, Subject: OfService,
+			Sentence: "service {}: volume %s was left behind on %s; %s now runs on %s with another volume of that name",
+			Meaning:  "A task has moved away from its local volume.",
+		},
+		{
+			Kind: DirectoryLeftBehind, Severity: Warning, Subject: OfService,
+			Sentence: "service {}: directory %s was left behind on %s; %s now runs on %s with another directory of that path",
+			Meaning:  "A task has moved away from the directory of a writable bind mount.",
+		},
+		{
+			Kind: DataSplit, Severity: Warning, Subject: OfVolume,
+			Sentence: "%s {} is split, and each node has its own copy: %s",
+			Meaning:  "Services that share a local volume or a directory run on different nodes. The subject's name may be a path.",
+		},
+		{
+			Kind: VolumeMissing, Severity: Warning, Subject: OfVolume,
+			Sentence: "volume {} of service %s was not restored with the swarm: on %s, its task starts with an empty one",
+			Meaning:  "The swarm was restored on a machine that lacks a local volume.",
+		},
+		{
+			Kind: StrayFiles, Severity: Warning, Subject: OfFile,
+			Sentence: "{} has files that are in no volume, so no container sees them",
+			Meaning:  "A directory among the volumes has files that no container sees.",
+		},
+	}},
+	{title: "Volumes of the swarm", kinds: []Definition{
+		{
+			Kind: VolumeNotRemoved, Severity: Warning, Subject: OfVolume,
+			Sentence: "volume {} is not removed yet",
+			Meaning:  "The data of a removed volume is not deleted yet.",
+		},
+		{
+			Kind: VolumeRival, Severity: Critical, Subject: OfVolume,
+			Sentence: "volume {} is on both %s and %s",
+			Meaning:  "Two nodes have the volume.",
+		},
+		{
+			Kind: VolumeHomeLost, Severity: Critical, Subject: OfVolume,
+			Sentence: "volume {} has lost its home: that node was removed from the swarm",
+			Meaning:  "The volume's home was removed from the swarm.",
+		},
+		{
+			Kind: VolumeHomeDown, Severity: Critical, Subject: OfVolume,
+			Sentence: "volume {} is on %s, which is down",
+			Meaning:  "The volume's home is down.",
+		},
+		{
+			Kind: VolumeUnusable, Severity: Critical, Subject: OfVolume,
+			Sentence: "volume {} cannot be used on %s: %s",
+			Meaning:  "The volume's home cannot use it.",
+		},
+		{
+			Kind: VolumeBehind, Severity: Critical, Subject: OfVolume,
+			Sentence: "volume {} on %s is not its newest data: %s",
+			Meaning:  "Another node has writes that the volume's home lacks.",
+		},
+		{
+			Kind: VolumeEmptied, Severity: Critical, Subject: OfVolume,
+			Sentence: "volume {} has lost its files: %s",
+			Meaning:  "The volume's home is empty, and a copy is not.",
+		},
+		{
+			Kind: VolumeHasEarlier, Severity: Critical, Subject: OfVolume,
+			Sentence: "volume {} is not started empty: %s",
+			Meaning:  "A new volume waits, because a node has earlier data of its name.",
+		},
+		{
+			Kind: VolumeBesideEarlier, Severity: Critical, Subject: OfVolume,
+			Sentence: "volume {} has started empty, and a node has since come with the data of an earlier volume of that name",
+			Meaning:  "Earlier data of its name has turned up after the volume started empty.",
+		},
+		{
+			Kind: VolumeShrinks, Severity: Critical, Subject: OfVolume,
+			Sentence: "volume {} has lost most of its files %s, and %s still has them",
+			Meaning:  "The volume has [lost most of its files or bytes](volume-options.md#files-that-vanish), and a node still has them.",
+		},
+		{
+			Kind: VolumeTwoWriters, Severity: Warning, Subject: OfVolume,
+			Sentence: "volume {} is now on %s, but its former task may still run on %s, which is not connected",
+			Meaning:  "After a promotion, the former home may still run the task.",
+		},
+		{
+			Kind: VolumeNotRestored, Severity: Critical, Subject: OfVolume,
+			Sentence: "volume {} was not restored: %s",
+			Meaning:  "The restore of a new volume has failed.",
+		},
+		{
+			Kind: VolumeBlocksDrain, Severity: Warning, Subject: OfVolume,
+			Sentence: "volume {} cannot leave the drained node %s: %s",
+			Meaning:  "The volume cannot leave a drained node.",
+		},
+		{
+			Kind: VolumeMoveFailed, Severity: Warning, Subject: OfVolume,
+			Sentence: "the last move or restore of volume {} failed: %s",
+			Meaning:  "The last move or restore has failed.",
+		},
+		{
+			Kind: VolumeLacksCopies, Severity: Warning, Subject: OfVolume,
+			Sentence: "volume {} has %d of %d standby copies up to date",
+			Meaning:  "Standby copies are missing or old.",
+		},
+		{
+			Kind: VolumeCannotFailOver, Severity: Warning, Subject: OfVolume,
+			Sentence: "volume {} cannot fail over: %s",
+			Meaning:  "For five minutes, it [would not have failed over](failover.md#when-it-does-not-fail-over).",
+		},
+		{
+			Kind: VolumeFailedOver, Severity: Warning, Subject: OfVolume,
+			Sentence: "volume {} has failed over from %s, and lacks what was written between %s and %s",
+			Meaning:  "It has failed over in the last 24 hours, and lacks some writes.",
+		},
+		{
+			Kind: VolumeSetAside, Severity: Warning, Subject: OfVolume,
+			Sentence: "volume {} was set aside: it may have data that volume %s lacks",
+			Meaning:  "A node keeps data that the volume may lack.",
+		},
+		{
+			Kind: VolumeReplaced, Severity: Info, Subject: OfVolume,
+			Sentence: "volume {} was set aside: it has the data that volume %s had before a restore or promotion",
+			Meaning:  "A node keeps the data that a user's restore or promotion has replaced.",
+		},
+	}},
+	{title: "Backups of volumes", kinds: []Definition{
+		{
+			Kind: BackupTargetMissing, Severity: Warning, Subject: OfVolume,
+			Sentence: "volume {} is not backed up: the secret %s, which describes its target, is missing",
+			Meaning:  "The secret that describes the volume's target is missing.",
+		},
+		{
+			Kind: BackupFailed, Severity: Warning, Subject: OfVolume,
+			Sentence: "the backup of volume {} failed: %s",
+			Meaning:  "The last backup has failed.",
+		},
+		{
+			Kind: BackupOverdue, Severity: Warning, Subject: OfVolume,
+			Sentence: "the backup of volume {} is overdue by %s",
+			Meaning:  "A backup is late.",
+		},
+		{
+			Kind: BackupEmpty, Severity: Warning, Subject: OfVolume,
+			Sentence: "the last backup of volume {} is empty",
+			Meaning:  "The last backup is an empty dump, or is empty although an earlier one was not.",
+		},
+		{
+			Kind: BackupShrunk, Severity: Warning, Subject: OfVolume,
+			Sentence: "the last backup of volume {} is a fraction of an earlier one: it has %s in %d files",
+			Meaning:  "The last backup holds [a fraction of an earlier one](backups.md#a-backup-that-shrinks).",
+		},
+		{
+			Kind: BackupLacksData, Severity: Warning, Subject: OfVolume,
+			Sentence: "the last backup of volume {} may lack the service's data: %s",
+			Meaning:  "The last backup [probably lacks the service's data](backups.md#a-backup-without-the-data).",
+		},
+		{
+			Kind: BackupDamaged, Severity: Warning, Subject: OfVolume,
+			Sentence: "backups of volume {} cannot be restored: %s",
+			Meaning:  "The repository is [damaged](backups.md#damage), and no backup has been intact since, or it could not be repaired.",
+		},
+		{
+			Kind: BackupsGone, Severity: Warning, Subject: OfVolume,
+			Sentence: "earlier backups of volume {} are gone: its target %s no longer has backup %.8s, which was the newest",
+			Meaning:  "The target [has lost backups](backups.md#backups-that-are-gone), and nobody has accepted that.",
+		},
+		{
+			Kind: BackupUnproved, Severity: Warning, Subject: OfVolume,
+			Sentence: "the verification of volume {} failed for backup %.8s: %s",
+			Meaning:  "The last [verification](backups.md#verify-a-backup) of the newest backup has failed.",
+		},
+	}},
+	{title: "Backups of the swarm", kinds: []Definition{
+		{
+			Kind: Rehearsal, Severity: Info, Subject: OfSwarm,
+			Sentence: "this swarm is a rehearsal of a restore, and not the real one",
+			Meaning:  "The swarm is a [rehearsal](swarm-backups.md#rehearse-the-restore), and not the real one.",
+		},
+		{
+			Kind: SwarmTargetMissing, Severity: Warning, Subject: OfTarget,
+			Sentence: "the swarm is not backed up: the secret {}, which describes its target, is missing",
+			Meaning:  "The secret that describes the target is missing.",
+		},
+		{
+			Kind: SwarmBackupFailed, Severity: Warning, Subject: OfTarget,
+			Sentence: "the backup of the swarm to {} failed: %s",
+			Meaning:  "The last backup of the swarm has failed.",
+		},
+		{
+			Kind: SwarmBackupOverdue, Severity: Warning, Subject: OfTarget,
+			Sentence: "the backup of the swarm to {} is overdue",
+			Meaning:  "A backup of the swarm is late.",
+		},
+	}},
+}
