@@ -5,6 +5,9 @@
 // values that are valid. A node can try to start with every file that Parse accepts. Parse
 // rejects hostile files (too large, with aliases, nested deeply) quickly.
 //
+// Each key is declared once, as a [field]: how it is read and shown, when a change of it takes
+// effect, and its row in the manual.
+//
 // The package does not examine the machine. Whether a path or an interface exists is found
 // out when the node starts.
 package config

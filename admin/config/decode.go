@@ -63,7 +63,7 @@ func Parse(b []byte, name string) (*Config, error) {
 	if len(b) > MaxSize {
 		d.problems = append(d.problems, Problem{1, 1, "", fmt.Sprintf("is larger than %d bytes", MaxSize)})
 	} else if root := d.document(plaintext.Normalize(b)); root != nil {
-		d.config(root, c)
+		d.config(c).read(root, "")
 		d.check(c)
 	}
 	if len(d.problems) == 0 {
@@ -164,12 +164,6 @@ func (d *decoder) plain(n *yaml.Node, depth int) bool {
 	return true
 }
 
-// field is a key of a mapping, with the function that reads its value.
-type field struct {
-	name string
-	read func(n *yaml.Node, key string)
-}
-
 func join(key, name string) string {
 	if key == "" {
 		return name
@@ -177,8 +171,8 @@ func join(key, name string) string {
 	return key + "." + name
 }
 
-// mapping reads a mapping that has the given keys and no others.
-func (d *decoder) mapping(n *yaml.Node, key string, fields ...field) {
+// readMapping reads a mapping that has the given keys and no others.
+func (d *decoder) readMapping(n *yaml.Node, key string, fields []field) {
 	d.pairs(n, key, func(k, v *yaml.Node) {
 		at := join(key, k.Value)
 		i := slices.IndexFunc(fields, func(f field) bool { return f.name == k.Value })
@@ -191,7 +185,7 @@ func (d *decoder) mapping(n *yaml.Node, key string, fields ...field) {
 			return
 		}
 		d.nodes[at] = v
-		fields[i].read(v, at)
+		fields[i].value.read(v, at)
 	})
 }
 

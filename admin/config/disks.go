@@ -12,12 +12,12 @@ import (
 
 // Disk is a further disk of the OS image. Exactly one of Serial, Label and Path is set.
 type Disk struct {
-	Serial string `yaml:"serial,omitempty"`
-	Label  string `yaml:"label,omitempty"`
-	Path   string `yaml:"path,omitempty"`
-	Mount  string `yaml:"mount"`
+	Serial string
+	Label  string
+	Path   string
+	Mount  string
 	// Blank is what the disk reads as before it is written: zeros, if it is empty, or [BlankRandom].
-	Blank string `json:",omitempty" yaml:"blank,omitempty"`
+	Blank string `json:",omitempty"`
 }
 
 // BlankRandom says that a disk reads as random bytes where it was never written.
@@ -47,10 +47,9 @@ func (d Disk) MountPoint() string {
 
 func within(p, dir string) bool { return p == dir || strings.HasPrefix(p, dir+"/") }
 
-func (d *decoder) disks(all *[]Disk) field {
-	return field{"disks", func(n *yaml.Node, key string) {
-		d.items(n, key, func(n *yaml.Node, key string) {
-			disk := d.disk(n, key)
+func (d *decoder) disks(all *[]Disk) value {
+	return list(d, all, Disk{}, func(disk *Disk) value {
+		return d.disk(disk).then(func(n *yaml.Node, key string) {
 			for _, before := range *all {
 				switch {
 				case disk.Mount != "" && before.Mount != "" && within(before.MountPoint(), disk.MountPoint()):
@@ -59,32 +58,50 @@ func (d *decoder) disks(all *[]Disk) field {
 					d.add(n, key, "%s is listed twice", clip(disk.String()))
 				}
 			}
-			*all = append(*all, disk)
 		})
-	}}
+	})
 }
 
-func (d *decoder) disk(n *yaml.Node, key string) (disk Disk) {
-	problems := len(d.problems)
-	d.mapping(
-		n, key,
-		d.word("serial", "a serial number as skep os disks shows it", &disk.Serial),
-		d.word("label", "the label of a file system", &disk.Label),
-		d.str("path", "a device such as /dev/sdb", &disk.Path, func(s string) bool { return absolute(s) && strings.HasPrefix(s, "/dev/") }),
-		d.str("mount", "an absolute path", &disk.Mount, absolute),
-		d.oneOf("blank", &disk.Blank, "zeros", BlankRandom),
-	)
-	given := disk.Serial + disk.Label + disk.Path
-	switch {
-	case len(d.problems) > problems:
-	case given == "" || given != cmp.Or(disk.Serial, disk.Label, disk.Path):
-		d.add(n, key, "want exactly one of serial, label and path")
-	case disk.Mount == "":
-		d.add(n, key, "mount is missing; want a directory such as /mnt/data")
-	default:
-		disk.Mount = path.Clean(disk.Mount)
-	}
-	return disk
+func (d *decoder) disk(disk *Disk) value {
+	isDevice := func(s string) bool { return absolute(s) && strings.HasPrefix(s, "/dev/") }
+	keys := d.mapping([]field{
+		{
+			name: "serial", form: "text",
+			help:  "Selects a disk by its serial number, as shown by `skep os disks`.",
+			value: d.word("a serial number as skep os disks shows it", &disk.Serial),
+		},
+		{
+			name: "label", form: "text",
+			help:  "Selects a file system by its label.",
+			value: d.word("the label of a file system", &disk.Label),
+		},
+		{
+			name: "path", form: "path",
+			help:  "Selects a disk by its [device path](disks.md#name-a-disk). Prefer `serial`.",
+			value: d.str("a device such as /dev/sdb", &disk.Path, isDevice),
+		},
+		{
+			name: "mount", form: "path",
+			help:  "The mount point: `/var/lib/skep/volumes`, or a directory under `/srv`, `/opt`, `/mnt`, `/home` or `/data`.",
+			value: d.str("an absolute path", &disk.Mount, absolute),
+		},
+		{
+			name:  "blank",
+			help:  "What the disk contains when it is new: `zeros`, which is assumed without this key, or `random` for a volume that its provider [encrypts](disks.md#add-a-disk).",
+			value: d.oneOf(&disk.Blank, "zeros", BlankRandom),
+		},
+	})
+	return d.ifValid(keys, func(n *yaml.Node, key string) {
+		given := disk.Serial + disk.Label + disk.Path
+		switch {
+		case given == "" || given != cmp.Or(disk.Serial, disk.Label, disk.Path):
+			d.add(n, key, "want exactly one of serial, label and path")
+		case disk.Mount == "":
+			d.add(n, key, "mount is missing; want a directory such as /mnt/data")
+		default:
+			disk.Mount = path.Clean(disk.Mount)
+		}
+	})
 }
 
 // checkDisks refuses mount points that would hide the node's own files, or are not writable.

@@ -11,91 +11,145 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-func (d *decoder) network(n *yaml.Node, key string, out *Network) {
-	d.mapping(
-		n, key,
-		field{"interfaces", func(n *yaml.Node, key string) {
-			d.items(n, key, func(n *yaml.Node, key string) {
-				out.Interfaces = append(out.Interfaces, d.iface(n, key))
-			})
-		}},
-		d.strs("ntp", "a host name or an address", &out.NTP, func(s string) bool { return hostname(s) || address(s) }),
-	)
+func (d *decoder) network(out *Network) value {
+	return d.mapping([]field{
+		// The node chooses its addresses when it starts.
+		{name: "interfaces", effect: AtRestart, value: list(d, &out.Interfaces, Interface{}, d.iface)},
+		{
+			name: "ntp", effect: AtOnce, form: "[name or address]", byDefault: "from DHCP",
+			help:  "NTP servers.",
+			value: d.strs("a host name or an address", &out.NTP, hostOrAddress),
+		},
+	})
 }
 
-func (d *decoder) iface(n *yaml.Node, key string) Interface {
-	var i Interface
-	var addresses, dns []string
-	d.mapping(
-		n, key,
-		field{"match", func(n *yaml.Node, key string) {
-			d.mapping(
-				n, key,
-				d.str("name", "the name of an interface", &i.Name, iface),
-				d.str("mac", "a MAC address", &i.MAC, mac),
-			)
-		}},
-		field{"vlan", func(n *yaml.Node, key string) { i.VLAN = d.vlan(n, key, &i.Name) }},
-		field{"bond", func(n *yaml.Node, key string) { i.Bond = d.bond(n, key, &i.Name) }},
-		d.boolean("dhcp", &i.DHCP),
-		d.boolean("dhcp6", &i.DHCP6),
-		d.strs("addresses", "an address with its prefix such as 10.0.0.1/24", &addresses, func(s string) bool {
-			p, err := netip.ParsePrefix(s)
-			return err == nil && !p.Addr().Is4In6() && !p.Addr().IsUnspecified()
-		}),
-		field{"gateway", func(n *yaml.Node, key string) { d.gateways(n, key, &i) }},
-		field{"routes", func(n *yaml.Node, key string) {
-			d.items(n, key, func(n *yaml.Node, key string) { i.Routes = append(i.Routes, d.route(n, key)) })
-		}},
-		d.strs("dns", "an address", &dns, address),
-		d.strs("search", "a domain such as example.com", &i.Search, hostname),
-		d.integer("mtu", 1280, 65535, func(v int) { i.MTU = v }),
-	)
-	for _, s := range addresses {
-		i.Addresses = append(i.Addresses, netip.MustParsePrefix(s))
-	}
-	for _, s := range dns {
-		i.DNS = append(i.DNS, netip.MustParseAddr(s))
-	}
-	i.MAC = strings.ToLower(i.MAC)
-	return i
+func (d *decoder) iface(i *Interface) value {
+	return d.mapping([]field{
+		{name: "match", value: d.match(i)},
+		{name: "vlan", value: optional(&i.VLAN, VLAN{}, func(v *VLAN) value { return d.vlan(v, &i.Name) })},
+		{name: "bond", value: optional(&i.Bond, Bond{Mode: "active-backup"}, func(b *Bond) value { return d.bond(b, &i.Name) })},
+		{
+			name:  "dhcp",
+			help:  "Request an IPv4 address over DHCP, in addition to `addresses`.",
+			value: d.boolean(&i.DHCP),
+		},
+		{
+			name:  "dhcp6",
+			help:  "Request an address over DHCPv6, even if no router advertisement calls for it.",
+			value: d.boolean(&i.DHCP6),
+		},
+		{
+			name: "addresses", form: "[address/prefix]", byDefault: "none",
+			help:  "The interface's static addresses.",
+			value: parsedList(d, "an address with its prefix such as 10.0.0.1/24", &i.Addresses, parseOwnAddress),
+		},
+		{
+			name: "gateway", form: "address or [address]", byDefault: "from DHCP",
+			help:  "The default gateway: one for IPv4 and one for IPv6. It can be outside the subnet.",
+			value: d.gateways(i),
+		},
+		{name: "routes", value: list(d, &i.Routes, Route{}, d.route)},
+		{
+			name: "dns", form: "[address]", byDefault: "from DHCP",
+			help:  "DNS servers.",
+			value: parsedList(d, "an address", &i.DNS, parseAddress),
+		},
+		{
+			name: "search", form: "[domain]", byDefault: "from DHCP",
+			help:  "Search domains for short names.",
+			value: d.strs("a domain such as example.com", &i.Search, hostname),
+		},
+		{
+			name: "mtu", byDefault: "the card's MTU",
+			help:  "The maximum packet size.",
+			value: integer(d, 1280, 65535, &i.MTU),
+		},
+	}).then(func(*yaml.Node, string) { i.MAC = strings.ToLower(i.MAC) })
 }
 
-func (d *decoder) vlan(n *yaml.Node, key string, name *string) *VLAN {
-	var v VLAN
-	d.mapping(
-		n, key,
-		d.str("name", "the name of an interface", name, iface),
-		d.integer("id", 1, 4094, func(id int) { v.ID = id }),
-		d.str("on", "the name or the MAC address of an interface", &v.On, func(s string) bool { return iface(s) || mac(s) }),
-	)
-	if mac(v.On) {
-		v.On = strings.ToLower(v.On)
-	}
-	if *name == "" && v.ID != 0 {
-		*name = fmt.Sprintf("vlan%d", v.ID)
-	}
-	return &v
+// parseOwnAddress parses an address of an interface, with its prefix.
+func parseOwnAddress(s string) (netip.Prefix, bool) {
+	p, err := netip.ParsePrefix(s)
+	return p, err == nil && !p.Addr().Is4In6() && !p.Addr().IsUnspecified()
+}
+
+func (d *decoder) match(i *Interface) value {
+	keys := d.mapping([]field{
+		{
+			name: "name", form: "name",
+			help:  "Selects a card by its name.",
+			value: d.str("the name of an interface", &i.Name, iface),
+		},
+		{
+			name: "mac", form: "MAC address",
+			help:  "Selects a card by its MAC address.",
+			value: d.str("a MAC address", &i.MAC, mac),
+		},
+	})
+	return keys.shownAs(func() any {
+		if i.VLAN != nil || i.Bond != nil {
+			return nil // the name is shown in their section
+		}
+		return keys.show()
+	})
+}
+
+func (d *decoder) vlan(v *VLAN, name *string) value {
+	return d.mapping([]field{
+		{
+			name: "name", alwaysShown: true, form: "name", byDefault: "\"vlan\" followed by the ID",
+			help:  "The name of the VLAN interface.",
+			value: d.str("the name of an interface", name, iface),
+		},
+		{
+			name: "id", alwaysShown: true,
+			help:  "The VLAN ID.",
+			value: integer(d, 1, 4094, &v.ID),
+		},
+		{
+			name: "on", alwaysShown: true, form: "name or MAC address",
+			help:  "The parent interface.",
+			value: d.str("the name or the MAC address of an interface", &v.On, ifaceOrMAC),
+		},
+	}).then(func(*yaml.Node, string) {
+		if mac(v.On) {
+			v.On = strings.ToLower(v.On)
+		}
+		if *name == "" && v.ID != 0 {
+			*name = fmt.Sprintf("vlan%d", v.ID)
+		}
+	})
 }
 
 // bondModes are the kernel's names of the modes of a bond.
 var bondModes = []string{"balance-rr", "active-backup", "balance-xor", "broadcast", "802.3ad", "balance-tlb", "balance-alb"}
 
-func (d *decoder) bond(n *yaml.Node, key string, name *string) *Bond {
-	b := Bond{Mode: "active-backup"}
-	d.mapping(
-		n, key,
-		d.str("name", "the name of an interface", name, iface),
-		d.strs("of", "the name or the MAC address of an interface", &b.Of, func(s string) bool { return iface(s) || mac(s) }),
-		d.str("mode", "one of "+strings.Join(bondModes, ", "), &b.Mode, func(s string) bool { return slices.Contains(bondModes, s) }),
-	)
-	*name = cmp.Or(*name, "bond0")
-	for i, s := range b.Of {
-		if mac(s) {
-			b.Of[i] = strings.ToLower(s)
+func (d *decoder) bond(b *Bond, name *string) value {
+	isMode := func(s string) bool { return slices.Contains(bondModes, s) }
+	return d.mapping([]field{
+		{
+			name: "name", alwaysShown: true, form: "name", byDefault: "`bond0`",
+			help:  "The name of the bond.",
+			value: d.str("the name of an interface", name, iface),
+		},
+		{
+			name: "of", alwaysShown: true, form: "[name or MAC address]",
+			help:  "The cards in the bond.",
+			value: d.strs("the name or the MAC address of an interface", &b.Of, ifaceOrMAC),
+		},
+		{
+			name: "mode", alwaysShown: true, form: "word",
+			help:  "One of the kernel's bonding modes: `balance-rr`, `active-backup`, `balance-xor`, `broadcast`, `802.3ad`, `balance-tlb` or `balance-alb`.",
+			value: d.str("one of "+strings.Join(bondModes, ", "), &b.Mode, isMode),
+		},
+	}).then(func(*yaml.Node, string) {
+		*name = cmp.Or(*name, "bond0")
+		for i, s := range b.Of {
+			if mac(s) {
+				b.Of[i] = strings.ToLower(s)
+			}
 		}
-	}
-	return &b
+	})
 }
 
 func (d *decoder) checkInterfaces(all []Interface) {

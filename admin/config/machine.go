@@ -16,44 +16,100 @@ const (
 // Machine has the settings of the machine below the node. Its keys are at the top of the file.
 type Machine struct {
 	// Sysctls has the values of the kernel's settings by their names, such as vm.swappiness.
-	Sysctls map[string]string `yaml:"sysctls,omitempty"`
-	Modules []string          `yaml:"modules,omitempty"`
-	Disks   []Disk            `yaml:"disks,omitempty"`
+	Sysctls map[string]string
+	Modules []string
+	Disks   []Disk
 	// Encryption is [ByTPM], [ByKey] or empty. It acts when the data partition is formatted.
-	Encryption string `yaml:"encryption,omitempty"`
+	Encryption string
 	// Unlock is [ByTPM] if a manager keeps its swarm's unlock key on the encrypted partition.
-	Unlock   string   `yaml:"unlock,omitempty"`
-	Install  Install  `yaml:"install,omitempty"`
-	Metadata Metadata `yaml:"metadata,omitempty"`
+	Unlock   string
+	Install  Install
+	Metadata Metadata
 }
 
 // Install names the disk on which a system that runs from memory installs itself.
 type Install struct {
 	// Disk is a name such as sda, a path or a serial number.
-	Disk string `yaml:"disk,omitempty"`
+	Disk string
 	// Image is the URL of a disk image. Without it the system comes from the ISO.
-	Image  string `yaml:"image,omitempty"`
-	SHA256 string `yaml:"sha256,omitempty"`
+	Image  string
+	SHA256 string
 }
 
 // Metadata has the settings for a cloud's metadata service.
 type Metadata struct {
 	// Containers lets containers reach the service although it has the node file.
-	Containers bool `yaml:"containers"`
+	Containers bool
 }
 
 func (d *decoder) machine(m *Machine) []field {
-	return []field{
-		{"sysctls", func(n *yaml.Node, key string) { m.Sysctls = d.sysctls(n, key) }},
-		d.strs("modules", "the name of a kernel module", &m.Modules, func(s string) bool {
-			return len(s) < 56 && strings.Trim(strings.ToLower(s), "abcdefghijklmnopqrstuvwxyz0123456789_-") == ""
-		}),
-		d.disks(&m.Disks),
-		d.oneOf("encryption", &m.Encryption, ByTPM, ByKey),
-		d.oneOf("unlock", &m.Unlock, ByTPM),
-		{"install", func(n *yaml.Node, key string) { d.install(n, key, &m.Install) }},
-		{"metadata", func(n *yaml.Node, key string) { d.mapping(n, key, d.boolean("containers", &m.Metadata.Containers)) }},
+	isModule := func(s string) bool {
+		return len(s) < 56 && strings.Trim(strings.ToLower(s), "abcdefghijklmnopqrstuvwxyz0123456789_-") == ""
 	}
+	return []field{
+		{
+			name: "sysctls", effect: AtOnce, form: "name: value", byDefault: "none",
+			help:  "Kernel parameters. If you remove one from the file, it returns to its previous value.",
+			value: readBy(&m.Sysctls, d.sysctls),
+		},
+		{
+			name: "modules", effect: AtOnce, form: "[name]", byDefault: "none",
+			help:  "Kernel modules to load at startup. If you remove one from the file, it stays loaded until the next reboot.",
+			value: d.strs("the name of a kernel module", &m.Modules, isModule),
+		},
+		{name: "disks", effect: AtReboot, value: d.disks(&m.Disks)},
+		{
+			name: "encryption", effect: AtReset, byDefault: "none",
+			help:  "How the [encrypted data partition](disks.md#encrypt-the-data-partition) is unlocked: `tpm` or `key`.",
+			value: d.oneOf(&m.Encryption, ByTPM, ByKey),
+		},
+		{
+			name: "unlock", effect: AtOnce, byDefault: "none",
+			help:  "With `tpm`, a manager with autolock unlocks itself. Requires `encryption: tpm`.",
+			value: d.oneOf(&m.Unlock, ByTPM),
+		},
+		{name: "install", effect: AtRestart, value: d.install(&m.Install)},
+		{name: "metadata", effect: AtOnce, value: d.metadata(&m.Metadata)},
+	}
+}
+
+func (d *decoder) install(i *Install) value {
+	isURL := func(s string) bool { return strings.HasPrefix(s, "http://") || strings.HasPrefix(s, "https://") }
+	isSum := func(s string) bool { return len(s) == 64 && strings.Trim(strings.ToLower(s), "0123456789abcdef") == "" }
+	return d.mapping([]field{
+		{
+			name: "disk", form: "path or serial number",
+			help:  "The empty disk to install to when the system is running from memory.",
+			value: d.word("a disk such as /dev/sda, or its serial number", &i.Disk),
+		},
+		{
+			name: "image", form: "URL", byDefault: "the system on the ISO",
+			help:  "The disk image to install. Required after a PXE boot.",
+			value: d.str("the http or https URL of an .img.zst", &i.Image, isURL),
+		},
+		{
+			name: "sha256", form: "text", byDefault: "none",
+			help:  "The expected SHA-256 checksum of that image.",
+			value: d.str("64 hexadecimal digits", &i.SHA256, isSum),
+		},
+	}).then(func(n *yaml.Node, key string) {
+		if i.Disk == "" && (!d.has(key+".disk") || null(d.nodes[key+".disk"])) {
+			d.add(n, key, "disk is missing; want one such as /dev/sda")
+		}
+		if i.SHA256 != "" && !d.has(key+".image") {
+			d.add(d.nodes[key+".sha256"], key+".sha256", "given without image; want both, or neither for the system of the ISO")
+		}
+	})
+}
+
+func (d *decoder) metadata(m *Metadata) value {
+	return d.mapping([]field{
+		{
+			name:  "containers",
+			help:  "Lets containers reach the cloud's metadata service even if the node file came from that service.",
+			value: d.boolean(&m.Containers),
+		},
+	})
 }
 
 func (d *decoder) sysctls(n *yaml.Node, key string) map[string]string {
@@ -77,34 +133,15 @@ func (d *decoder) sysctls(n *yaml.Node, key string) map[string]string {
 	return all
 }
 
-func (d *decoder) install(n *yaml.Node, key string, i *Install) {
-	d.mapping(
-		n, key,
-		d.word("disk", "a disk such as /dev/sda, or its serial number", &i.Disk),
-		d.str("image", "the http or https URL of an .img.zst", &i.Image, func(s string) bool {
-			return strings.HasPrefix(s, "http://") || strings.HasPrefix(s, "https://")
-		}),
-		d.str("sha256", "64 hexadecimal digits", &i.SHA256, func(s string) bool {
-			return len(s) == 64 && strings.Trim(strings.ToLower(s), "0123456789abcdef") == ""
-		}),
-	)
-	if i.Disk == "" && (!d.has(key+".disk") || null(d.nodes[key+".disk"])) {
-		d.add(n, key, "disk is missing; want one such as /dev/sda")
-	}
-	if i.SHA256 != "" && !d.has(key+".image") {
-		d.add(d.nodes[key+".sha256"], key+".sha256", "given without image; want both, or neither for the system of the ISO")
-	}
-}
-
-// word returns a field with a text that may look like a number, as serial numbers do.
-func (d *decoder) word(name, want string, out *string) field {
-	return field{name, func(n *yaml.Node, key string) {
+// word returns a value with a text that may look like a number, as serial numbers do.
+func (d *decoder) word(want string, out *string) value {
+	return bind(out, "", func(n *yaml.Node, key string) {
 		if n.Kind == yaml.ScalarNode && (n.ShortTag() == "!!int" || n.ShortTag() == "!!float") {
 			*out = n.Value
 			return
 		}
 		d.text(n, key, want, out, func(s string) bool { return absolute("/" + s) })
-	}}
+	})
 }
 
 func (d *decoder) checkMachine(m *Machine) {

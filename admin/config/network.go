@@ -1,7 +1,6 @@
 package config
 
 import (
-	"fmt"
 	"net/netip"
 )
 
@@ -59,74 +58,4 @@ type VLAN struct {
 type Bond struct {
 	Of   []string // names or MAC addresses
 	Mode string   // the kernel's name for it
-}
-
-// The types of an interface as [Config.YAML] writes it.
-type (
-	shownMatch struct {
-		Name string `yaml:"name,omitempty"`
-		MAC  string `yaml:"mac,omitempty"`
-	}
-	shownVLAN struct {
-		Name string `yaml:"name"`
-		ID   int    `yaml:"id"`
-		On   string `yaml:"on"`
-	}
-	shownBond struct {
-		Name string   `yaml:"name"`
-		Of   []string `yaml:"of"`
-		Mode string   `yaml:"mode"`
-	}
-	shownRoute struct {
-		To     string `yaml:"to"`
-		Via    string `yaml:"via,omitempty"`
-		Metric int    `yaml:"metric,omitempty"`
-	}
-	shownInterface struct {
-		Match     *shownMatch  `yaml:"match,omitempty"`
-		VLAN      *shownVLAN   `yaml:"vlan,omitempty"`
-		Bond      *shownBond   `yaml:"bond,omitempty"`
-		DHCP      bool         `yaml:"dhcp,omitempty"`
-		DHCP6     bool         `yaml:"dhcp6,omitempty"`
-		Addresses []string     `yaml:"addresses,omitempty"`
-		Gateway   any          `yaml:"gateway,omitempty"` // an address, or a list of two
-		Routes    []shownRoute `yaml:"routes,omitempty"`
-		DNS       []string     `yaml:"dns,omitempty"`
-		Search    []string     `yaml:"search,omitempty"`
-		MTU       int          `yaml:"mtu,omitempty"`
-	}
-)
-
-func showInterface(i Interface) shownInterface {
-	out := shownInterface{DHCP: i.DHCP, DHCP6: i.DHCP6, Addresses: texts(i.Addresses), DNS: texts(i.DNS), Search: i.Search, MTU: i.MTU}
-	switch {
-	case i.VLAN != nil:
-		out.VLAN = &shownVLAN{i.Name, i.VLAN.ID, i.VLAN.On}
-	case i.Bond != nil:
-		out.Bond = &shownBond{i.Name, i.Bond.Of, i.Bond.Mode}
-	default:
-		out.Match = &shownMatch{i.Name, i.MAC}
-	}
-	switch all := texts(i.Gateways()); len(all) {
-	case 1:
-		out.Gateway = all[0]
-	case 2:
-		out.Gateway = all
-	}
-	for _, r := range i.Routes {
-		route := shownRoute{To: r.To.String(), Metric: r.Metric}
-		if r.Via.IsValid() {
-			route.Via = r.Via.String()
-		}
-		out.Routes = append(out.Routes, route)
-	}
-	return out
-}
-
-func texts[T netip.Addr | netip.Prefix](values []T) []string {
-	var out []string
-	for _, v := range values {
-		out = append(out, fmt.Sprint(v))
-	}
-	return out
 }

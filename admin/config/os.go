@@ -3,8 +3,6 @@ package config
 import (
 	"encoding/base64"
 	"path"
-
-	"gopkg.in/yaml.v3"
 )
 
 // ImageVariable is the environment variable that the first process of the OS image
@@ -27,9 +25,16 @@ func (o OS) Key() (string, error) {
 	return string(b), err
 }
 
-func (d *decoder) os(n *yaml.Node, key string, o *OS) {
-	d.mapping(n, key, d.str("update_key", "the public key of minisign, RW…, or the absolute path of its file", &o.UpdateKey, func(s string) bool {
+func (d *decoder) os(o *OS) value {
+	isKeyOrPath := func(s string) bool {
 		b, err := base64.StdEncoding.DecodeString(s)
 		return absolute(s) || err == nil && len(b) == 42 && string(b[:2]) == "Ed"
-	}))
+	}
+	return d.mapping([]field{
+		{
+			name: "update_key", form: "key or path", byDefault: "the key built into the binary",
+			help:  "A second key that [updates](os-update.md#build-and-sign-your-own-images) can be signed with.",
+			value: d.str("the public key of minisign, RW…, or the absolute path of its file", &o.UpdateKey, isKeyOrPath),
+		},
+	})
 }

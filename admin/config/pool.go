@@ -3,22 +3,29 @@ package config
 import (
 	"slices"
 	"strings"
-
-	"gopkg.in/yaml.v3"
 )
 
 // NodePool has the settings of the pool, which shows all nodes as one Docker host.
 type NodePool struct {
 	// Strategy is spread, binpack or random.
-	Strategy string `yaml:"strategy"`
+	Strategy string
 	// Exclude keeps this node's containers, images and volumes out of the pool.
-	Exclude bool `yaml:"exclude"`
+	Exclude bool
 }
 
-func (d *decoder) pool(p *NodePool) field {
-	return field{"pool", func(n *yaml.Node, key string) {
-		d.mapping(n, key, d.oneOf("strategy", &p.Strategy, "spread", "binpack", "random"), d.boolean("exclude", &p.Exclude))
-	}}
+func (d *decoder) pool(p *NodePool) value {
+	return d.mapping([]field{
+		{
+			name:  "strategy",
+			help:  "How this manager chooses a node: `spread`, `binpack` or `random`.",
+			value: d.oneOf(&p.Strategy, "spread", "binpack", "random"),
+		},
+		{
+			name: "exclude", alwaysShown: true,
+			help:  "Keep this node's containers, images and volumes out of the pool.",
+			value: d.boolean(&p.Exclude),
+		},
+	})
 }
 
 // PoolSocket returns the socket of the pool, which is beside the first unix socket of the API:

@@ -4,6 +4,7 @@ import (
 	"math"
 	"regexp"
 	"strings"
+	"sync"
 
 	"gopkg.in/yaml.v3"
 )
@@ -13,12 +14,12 @@ const maxResources = 256
 
 // GenericResource is one named resource of a kind, or a number of equal ones.
 type GenericResource struct {
-	Kind string `yaml:"kind"`
+	Kind string
 	// Either Name or Count is set.
-	Name  string `yaml:"name,omitempty"`
-	Count int    `yaml:"count,omitempty"`
+	Name  string
+	Count int
 	// Devices are given to each task that has the resource. [ParseDevice] reads them.
-	Devices []string `yaml:"devices,omitempty"`
+	Devices []string
 }
 
 // Device is a device node of the machine, or a directory of them, as a container gets it.
@@ -38,32 +39,56 @@ func ParseDevice(s string) (d Device, ok bool) {
 	return d, len(parts) <= 2 && absolute(d.Host) && absolute(d.Container)
 }
 
-func (d *decoder) genericResources(n *yaml.Node, key string) (all []GenericResource) {
-	if len(n.Content) > maxResources {
-		d.add(n, key, "has %d items; want at most %d", len(n.Content), maxResources)
-		return nil
-	}
-	const want = "up to 64 letters, digits and _ . : / -"
-	word := regexp.MustCompile(`^[\w.:/-]{1,64}$`).MatchString
-	d.items(n, key, func(n *yaml.Node, key string) {
-		var r GenericResource
-		before := len(d.problems)
-		d.mapping(
-			n, key,
-			d.str("kind", want, &r.Kind, word),
-			d.str("name", want, &r.Name, word),
-			d.integer("count", 1, math.MaxInt32, func(v int) { r.Count = v }),
-			d.strs("devices", "/dev/NAME, then optionally :/PATH in the container and :rwm", &r.Devices, func(s string) bool {
-				_, ok := ParseDevice(s)
-				return ok
-			}),
-		)
-		if len(d.problems) == before {
-			d.checkResource(n, key, r, all)
-			all = append(all, r)
-		}
+func (d *decoder) genericResources(all *[]GenericResource) value {
+	var wellFormed []GenericResource
+	v := list(d, all, GenericResource{}, func(r *GenericResource) value {
+		return d.ifValid(d.genericResource(r), func(n *yaml.Node, key string) {
+			d.checkResource(n, key, *r, wellFormed)
+			wellFormed = append(wellFormed, *r)
+		})
 	})
-	return all
+	readItems := v.read
+	v.read = func(n *yaml.Node, key string) {
+		if len(n.Content) > maxResources {
+			d.add(n, key, "has %d items; want at most %d", len(n.Content), maxResources)
+			return
+		}
+		readItems(n, key)
+	}
+	return v
+}
+
+var validResourceWord = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[\w.:/-]{1,64}$`) })
+
+func (d *decoder) genericResource(r *GenericResource) value {
+	const want = "up to 64 letters, digits and _ . : / -"
+	isWord := func(s string) bool { return validResourceWord().MatchString(s) }
+	isDevice := func(s string) bool {
+		_, ok := ParseDevice(s)
+		return ok
+	}
+	return d.mapping([]field{
+		{
+			name: "kind", form: "word",
+			help:  "The kind of resource. Services [reserve](placement.md#generic-resources-and-devices) it with `--generic-resource KIND=N`.",
+			value: d.str(want, &r.Kind, isWord),
+		},
+		{
+			name: "name", form: "word",
+			help:  "The name of one resource of this kind. Only one task can hold it at a time.",
+			value: d.str(want, &r.Name, isWord),
+		},
+		{
+			name: "count", form: "number",
+			help:  "The number of unnamed resources of this kind. Set either this key or `name`.",
+			value: integer(d, 1, math.MaxInt32, &r.Count),
+		},
+		{
+			name: "devices", form: "[text]", byDefault: "none",
+			help:  "Devices that a task receives with the resource, in the format of `docker run --device`.",
+			value: d.strs("/dev/NAME, then optionally :/PATH in the container and :rwm", &r.Devices, isDevice),
+		},
+	})
 }
 
 // checkResource reports a resource that is incomplete, or contradicts an earlier one.

@@ -22,53 +22,76 @@ func family(a netip.Addr) string {
 	return "IPv6"
 }
 
-// gateways reads an address, or a list with one address for each family.
-func (d *decoder) gateways(n *yaml.Node, key string, i *Interface) {
-	read := func(n *yaml.Node, key string) {
-		var text string
-		d.str("gateway", "the address of a router", &text, router).read(n, key)
-		a, err := netip.ParseAddr(text)
-		if err != nil {
-			return
+// routerAddress returns a value with the address of a router, without its zone.
+func (d *decoder) routerAddress(out *netip.Addr) value {
+	return bind(out, "", func(n *yaml.Node, key string) {
+		var s string
+		d.text(n, key, "the address of a router", &s, router)
+		if s != "" {
+			*out = netip.MustParseAddr(s).WithZone("")
 		}
-		slot := &i.Gateway6
-		if a.Is4() {
-			slot = &i.Gateway
-		}
-		if slot.IsValid() {
-			d.add(n, key, "is a second gateway for %s; want one for each family, and others under routes", family(a))
-		}
-		*slot = a.WithZone("")
-	}
-	if n.Kind == yaml.SequenceNode {
-		d.items(n, key, read)
-	} else {
-		read(n, key)
-	}
+	})
 }
 
-func (d *decoder) route(n *yaml.Node, key string) Route {
-	var r Route
-	var to, via string
-	d.mapping(
-		n, key,
-		d.str("to", "a range such as 10.1.0.0/16", &to, func(s string) bool {
-			p, err := netip.ParsePrefix(s)
-			return err == nil && !p.Addr().Is4In6() && p == p.Masked()
-		}),
-		d.str("via", "the address of a router", &via, router),
-		d.integer("metric", 1, math.MaxInt32, func(v int) { r.Metric = v }),
-	)
-	r.To, _ = netip.ParsePrefix(to)
-	r.Via, _ = netip.ParseAddr(via)
-	r.Via = r.Via.WithZone("")
-	switch {
-	case !d.has(key+".to") || null(d.nodes[key+".to"]):
-		d.add(n, key, "to is missing; want a range such as 10.1.0.0/16")
-	case r.To.IsValid() && r.Via.IsValid() && r.To.Addr().Is4() != r.Via.Is4():
-		d.add(d.nodes[key+".via"], key+".via", "%s cannot lead to %s; want an %s address", r.Via, r.To, family(r.To.Addr()))
+// gateways declares an address, or a list with one address for each family.
+func (d *decoder) gateways(i *Interface) value {
+	return bind(i, "", func(n *yaml.Node, key string) {
+		if n.Kind == yaml.SequenceNode {
+			d.items(n, key, func(n *yaml.Node, key string) { d.readGateway(n, key, i) })
+		} else {
+			d.readGateway(n, key, i)
+		}
+	}).shownAs(func() any {
+		all := texts(i.Gateways())
+		if len(all) == 1 {
+			return all[0]
+		}
+		return all
+	})
+}
+
+func (d *decoder) readGateway(n *yaml.Node, key string, i *Interface) {
+	var a netip.Addr
+	d.routerAddress(&a).read(n, key)
+	if !a.IsValid() {
+		return
 	}
-	return r
+	slot := &i.Gateway6
+	if a.Is4() {
+		slot = &i.Gateway
+	}
+	if slot.IsValid() {
+		d.add(n, key, "is a second gateway for %s; want one for each family, and others under routes", family(a))
+	}
+	*slot = a
+}
+
+func (d *decoder) route(r *Route) value {
+	isRange := func(p netip.Prefix) bool { return !p.Addr().Is4In6() && p == p.Masked() }
+	return d.mapping([]field{
+		{
+			name: "to", alwaysShown: true, form: "range",
+			help:  "The destination of an additional route.",
+			value: d.prefix("a range such as 10.1.0.0/16", &r.To, isRange),
+		},
+		{
+			name: "via", form: "address", byDefault: "none",
+			help:  "The route's gateway. If you leave it out, the destination is on-link.",
+			value: d.routerAddress(&r.Via),
+		},
+		{
+			name: "metric", form: "number", byDefault: "100 plus the interface index",
+			help:  "If two routes have the same destination, the one with the lower metric is used.",
+			value: integer(d, 1, math.MaxInt32, &r.Metric),
+		},
+	}).then(func(n *yaml.Node, key string) {
+		switch {
+		case !d.has(key+".to") || null(d.nodes[key+".to"]):
+			d.add(n, key, "to is missing; want a range such as 10.1.0.0/16")
+		case r.To.IsValid() && r.Via.IsValid() && r.To.Addr().Is4() != r.Via.Is4():
+			d.add(d.nodes[key+".via"], key+".via", "%s cannot lead to %s; want an %s address", r.Via, r.To, family(r.To.Addr()))
+		}
+	})
 }
 
 // checkRouters checks that an interface has an address from which it can reach each of its

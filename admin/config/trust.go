@@ -11,28 +11,25 @@ import (
 
 // TrustRule says which images of some repositories the node runs.
 type TrustRule struct {
-	Match        string     `yaml:"match"`
-	Keys         []Material `yaml:"keys,omitempty"`
-	Digests      []string   `yaml:"digests,omitempty"`
-	FromRegistry bool       `yaml:"from_registry,omitempty"`
-	Allow        bool       `yaml:"allow,omitempty"`
-	Deny         bool       `yaml:"deny,omitempty"`
+	Match        string
+	Keys         []Material
+	Digests      []string
+	FromRegistry bool
+	Allow        bool
+	Deny         bool
 }
 
-// trust returns the field with the rules.
-func (d *decoder) trust(rules *[]TrustRule) field {
-	return field{"trust", func(n *yaml.Node, key string) {
-		first := map[string]int{} // the rules so far, by their patterns
-		d.items(n, key, func(n *yaml.Node, key string) {
-			r := d.trustRule(n, key)
+func (d *decoder) trust(rules *[]TrustRule) value {
+	first := map[string]int{} // the rules so far, by their patterns
+	return list(d, rules, TrustRule{}, func(r *TrustRule) value {
+		return d.trustRule(r).then(func(n *yaml.Node, key string) {
 			if i, ok := shadowedBy(first, r.Match); ok {
 				d.add(n, key, "is never used: rule %d (%s) matches first; want the narrower rule before it", i, (*rules)[i].Match)
 			} else {
 				first[r.Match] = len(*rules)
 			}
-			*rules = append(*rules, r)
 		})
-	}}
+	})
 }
 
 // shadowedBy returns the first rule that has the same pattern, or a prefix of it and then **.
@@ -62,38 +59,68 @@ var (
 	validDigest = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^sha256:[0-9a-f]{64}$`) })
 )
 
-func (d *decoder) trustRule(n *yaml.Node, key string) (r TrustRule) {
+func (d *decoder) trustRule(r *TrustRule) value {
+	isPattern := func(s string) bool { return validMatch().MatchString(s) }
+	isDigest := func(s string) bool { return validDigest().MatchString(s) }
+	keys := d.mapping([]field{
+		{
+			name: "match", form: "pattern",
+			help:  "The repositories that the rule applies to. `*` matches any text without a slash, and `**` matches any text.",
+			value: d.str("repositories without a tag, such as registry.example/team/**", &r.Match, isPattern),
+		},
+		{
+			name: "keys", form: "[key or path]", byDefault: "none",
+			help:  "Cosign public keys. A plain file name refers to a file in `/etc/skep`.",
+			value: readBy(&r.Keys, d.publicKeys),
+		},
+		{
+			name: "digests", form: "[digest]", byDefault: "none",
+			help:  "Digests or IDs of images that need no signature.",
+			value: d.strs("sha256: and 64 digits", &r.Digests, isDigest),
+		},
+		{
+			name:  "from_registry",
+			help:  "Accept the images that the registry has in that repository.",
+			value: d.boolean(&r.FromRegistry),
+		},
+		{
+			name:  "allow",
+			help:  "Accept the image without checking it.",
+			value: d.boolean(&r.Allow),
+		},
+		{
+			name:  "deny",
+			help:  "Refuse the image.",
+			value: d.boolean(&r.Deny),
+		},
+	})
+	return d.ifValid(keys, func(n *yaml.Node, key string) {
+		checks := len(r.Keys)+len(r.Digests) > 0 || r.FromRegistry
+		switch {
+		case r.Match == "":
+			d.add(n, key, "match is missing")
+		case !checks && !r.Allow && !r.Deny:
+			d.add(n, key, "decides nothing; want keys, digests, from_registry, allow or deny")
+		case r.Allow && r.Deny, checks && (r.Allow || r.Deny):
+			d.add(n, key, "has allow or deny together with another decision; want one of them")
+		}
+	})
+}
+
+func (d *decoder) publicKeys(n *yaml.Node, key string) (all []Material) {
+	isKey := func(s string) bool {
+		if Material(s).inline() {
+			return strings.Contains(s, pemBegin+"PUBLIC KEY") && !strings.Contains(s, "PRIVATE KEY")
+		}
+		return absolute(s) || s != "" && !strings.Contains(s, "/")
+	}
 	var keys []string
-	problems := len(d.problems)
-	d.mapping(
-		n, key,
-		d.str("match", "repositories without a tag, such as registry.example/team/**", &r.Match, validMatch().MatchString),
-		d.strs("keys", "the PEM public key, its absolute path, or the name of its file in "+FilesDir, &keys, func(s string) bool {
-			if Material(s).inline() {
-				return strings.Contains(s, pemBegin+"PUBLIC KEY") && !strings.Contains(s, "PRIVATE KEY")
-			}
-			return absolute(s) || s != "" && !strings.Contains(s, "/")
-		}),
-		d.strs("digests", "sha256: and 64 digits", &r.Digests, validDigest().MatchString),
-		d.boolean("from_registry", &r.FromRegistry),
-		d.boolean("allow", &r.Allow),
-		d.boolean("deny", &r.Deny),
-	)
+	d.strs("the PEM public key, its absolute path, or the name of its file in "+FilesDir, &keys, isKey).read(n, key)
 	for _, k := range keys {
 		if !Material(k).inline() && !path.IsAbs(k) {
 			k = path.Join(FilesDir, k)
 		}
-		r.Keys = append(r.Keys, Material(k))
+		all = append(all, Material(k))
 	}
-	checks := len(r.Keys)+len(r.Digests) > 0 || r.FromRegistry
-	switch {
-	case len(d.problems) > problems:
-	case r.Match == "":
-		d.add(n, key, "match is missing")
-	case !checks && !r.Allow && !r.Deny:
-		d.add(n, key, "decides nothing; want keys, digests, from_registry, allow or deny")
-	case r.Allow && r.Deny, checks && (r.Allow || r.Deny):
-		d.add(n, key, "has allow or deny together with another decision; want one of them")
-	}
-	return r
+	return all
 }

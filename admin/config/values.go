@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"net/url"
@@ -29,14 +30,14 @@ func (d *decoder) text(n *yaml.Node, key, want string, out *string, valid func(s
 	}
 }
 
-// str returns a field with a string.
-func (d *decoder) str(name, want string, out *string, valid func(string) bool) field {
-	return field{name, func(n *yaml.Node, key string) { d.text(n, key, want, out, valid) }}
+// str returns a value with a string.
+func (d *decoder) str(want string, out *string, valid func(string) bool) value {
+	return bind(out, "", func(n *yaml.Node, key string) { d.text(n, key, want, out, valid) })
 }
 
-// strs returns a field with a list of different strings.
-func (d *decoder) strs(name, want string, out *[]string, valid func(string) bool) field {
-	return field{name, func(n *yaml.Node, key string) {
+// strs returns a value with a list of different strings.
+func (d *decoder) strs(want string, out *[]string, valid func(string) bool) value {
+	return bind(out, "", func(n *yaml.Node, key string) {
 		*out = nil
 		d.items(n, key, func(n *yaml.Node, key string) {
 			var s string
@@ -53,21 +54,37 @@ func (d *decoder) strs(name, want string, out *[]string, valid func(string) bool
 				*out = append(*out, s)
 			}
 		})
-	}}
+	})
 }
 
-// oneOf returns a field with one of the given words, in upper or lower case.
-func (d *decoder) oneOf(name string, out *string, words ...string) field {
-	read := d.str(name, strings.Join(words, ", "), out, func(s string) bool { return slices.Contains(words, strings.ToLower(s)) }).read
-	return field{name, func(n *yaml.Node, key string) {
-		read(n, key)
+// parsedList returns a list of different strings, each of which parse converts.
+func parsedList[T fmt.Stringer](d *decoder, want string, out *[]T, parse func(string) (T, bool)) value {
+	var given []string
+	strs := d.strs(want, &given, func(s string) bool {
+		_, ok := parse(s)
+		return ok
+	})
+	return bind(out, "", func(n *yaml.Node, key string) {
+		strs.read(n, key)
+		*out = nil
+		for _, s := range given {
+			item, _ := parse(s)
+			*out = append(*out, item)
+		}
+	}).shownAs(func() any { return texts(*out) })
+}
+
+// oneOf returns a value with one of the given words, in upper or lower case.
+func (d *decoder) oneOf(out *string, words ...string) value {
+	return bind(out, "word", func(n *yaml.Node, key string) {
+		d.text(n, key, strings.Join(words, ", "), out, func(s string) bool { return slices.Contains(words, strings.ToLower(s)) })
 		*out = strings.ToLower(*out)
-	}}
+	})
 }
 
-// material returns a field with a [Material].
-func (d *decoder) material(name, what string, out *Material) field {
-	return field{name, func(n *yaml.Node, key string) {
+// material returns a value with a [Material].
+func (d *decoder) material(what string, out *Material) value {
+	return bind(out, "material", func(n *yaml.Node, key string) {
 		if n.Kind == yaml.ScalarNode && n.ShortTag() == "!!str" && Material(n.Value).inline() {
 			*out = Material(n.Value)
 			return
@@ -75,33 +92,33 @@ func (d *decoder) material(name, what string, out *Material) field {
 		var s string
 		d.text(n, key, "the path of "+what+", or "+what+" itself", &s, absolute)
 		*out = Material(s)
-	}}
+	}).shownAs(func() any { return out.String() })
 }
 
-func (d *decoder) boolean(name string, out *bool) field {
-	return field{name, func(n *yaml.Node, key string) {
+func (d *decoder) boolean(out *bool) value {
+	return bind(out, "boolean", func(n *yaml.Node, key string) {
 		if null(n) {
 			return
 		}
 		if n.Kind != yaml.ScalarNode || n.ShortTag() != "!!bool" || n.Decode(out) != nil {
 			d.add(n, key, "is %s; want true or false", kind(n))
 		}
-	}}
+	})
 }
 
-// optionalBoolean returns a field that leaves out nil unless it is given.
-func (d *decoder) optionalBoolean(name string, out **bool) field {
-	return field{name, func(n *yaml.Node, key string) {
+// optionalBoolean returns a value that leaves out nil unless it is given.
+func (d *decoder) optionalBoolean(out **bool) value {
+	return bind(out, "", func(n *yaml.Node, key string) {
 		if !null(n) {
 			*out = new(bool)
-			d.boolean(name, *out).read(n, key)
+			d.boolean(*out).read(n, key)
 		}
-	}}
+	})
 }
 
-// integer returns a field with a number from least to most.
-func (d *decoder) integer(name string, least, most int, out func(int)) field {
-	return field{name, func(n *yaml.Node, key string) {
+// integer returns a value with a number from least to most.
+func integer[T int | uint16](d *decoder, least, most int, out *T) value {
+	return bind(out, fmt.Sprintf("%d to %d", least, most), func(n *yaml.Node, key string) {
 		if null(n) {
 			return
 		}
@@ -114,13 +131,13 @@ func (d *decoder) integer(name string, least, most int, out func(int)) field {
 			d.add(n, key, "%d; want a number from %d to %d", v, least, most)
 			return
 		}
-		out(v)
-	}}
+		*out = T(v)
+	})
 }
 
-// duration returns a field with a duration such as 720h.
-func (d *decoder) duration(name string, least time.Duration, out *time.Duration) field {
-	return field{name, func(n *yaml.Node, key string) {
+// duration returns a value with a duration such as 720h.
+func (d *decoder) duration(least time.Duration, out *time.Duration) value {
+	return bind(out, "duration", func(n *yaml.Node, key string) {
 		var s string
 		d.text(n, key, "a duration such as 720h", &s, func(s string) bool {
 			_, err := time.ParseDuration(s)
@@ -135,30 +152,35 @@ func (d *decoder) duration(name string, least time.Duration, out *time.Duration)
 			return
 		}
 		*out = v
-	}}
+	})
 }
 
-// prefix returns a field with an address range such as 10.0.0.0/16.
-func (d *decoder) prefix(name, want string, out *netip.Prefix, valid func(netip.Prefix) bool) field {
-	var s string
-	read := d.str(name, want, &s, func(s string) bool {
-		p, err := netip.ParsePrefix(s)
-		return err == nil && valid(p)
-	}).read
-	return field{name, func(n *yaml.Node, key string) {
-		if read(n, key); s != "" {
+// prefix returns a value with an address range such as 10.0.0.0/16.
+func (d *decoder) prefix(want string, out *netip.Prefix, valid func(netip.Prefix) bool) value {
+	return bind(out, "", func(n *yaml.Node, key string) {
+		var s string
+		d.text(n, key, want, &s, func(s string) bool {
+			p, err := netip.ParsePrefix(s)
+			return err == nil && valid(p)
+		})
+		if s != "" {
 			*out = netip.MustParsePrefix(s)
 		}
-	}}
+	})
 }
 
 func absolute(s string) bool {
 	return path.IsAbs(s) && !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f })
 }
 
-func address(s string) bool {
+func parseAddress(s string) (netip.Addr, bool) {
 	a, err := netip.ParseAddr(s)
-	return err == nil && !a.Is4In6()
+	return a, err == nil && !a.Is4In6()
+}
+
+func address(s string) bool {
+	_, ok := parseAddress(s)
+	return ok
 }
 
 // iface reports whether s can be the name of a network interface.
@@ -171,6 +193,10 @@ func mac(s string) bool {
 	m, err := net.ParseMAC(s)
 	return err == nil && len(m) == 6
 }
+
+func ifaceOrMAC(s string) bool { return iface(s) || mac(s) }
+
+func hostOrAddress(s string) bool { return hostname(s) || address(s) }
 
 func addressOrIface(s string) bool { return address(s) || iface(s) && !numeric(s) }
 

@@ -9,7 +9,7 @@ import (
 	"skep/admin/config"
 )
 
-// A field that keysOf lacks would be stored, and never take effect.
+// A field whose key has no effect would be stored, and never take effect.
 func TestChanges_NoticesEveryField(t *testing.T) {
 	changed := new(config.Config)
 	var walk func(name string, v reflect.Value)
@@ -39,7 +39,7 @@ func TestChanges_NoticesEveryField(t *testing.T) {
 			v.Set(reflect.ValueOf(1).Convert(v.Type()))
 		}
 		if got := Changes(new(config.Config), changed, true); len(got) != 1 {
-			t.Errorf("%s changes the keys %v; want one: add it to keysOf", name, got)
+			t.Errorf("%s changes the keys %v; want one: declare its key, with an effect, in admin/config", name, got)
 		}
 		v.SetZero()
 	}
