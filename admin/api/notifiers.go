@@ -3,6 +3,7 @@ package api
 import (
 	"errors"
 	"regexp"
+	"sync"
 	"time"
 )
 
@@ -38,11 +39,13 @@ type NotifierAnswer struct {
 	Status, Body string
 }
 
-var notifierName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$`)
+var notifierName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$`)
+})
 
 // CheckNotifierName refuses an invalid name. The error does not repeat it, because it may be a URL.
 func CheckNotifierName(name string) error {
-	if !notifierName.MatchString(name) {
+	if !notifierName().MatchString(name) {
 		return errors.New("invalid name of a notifier: want up to 63 letters, digits, dots, dashes and underscores, beginning with a letter or digit")
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode"
 	"unicode/utf8"
 
@@ -100,7 +101,9 @@ func guessFormat(u *url.URL) string {
 	return formatJSON
 }
 
-var headerName = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,128}$`)
+var headerName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[A-Za-z0-9_.-]{1,128}$`)
+})
 
 func headersOf(given map[string]string) (map[string]string, error) {
 	if len(given) > maxHeaders {
@@ -111,7 +114,7 @@ func headersOf(given map[string]string) (map[string]string, error) {
 		name, value = http.CanonicalHeaderKey(name), strings.TrimSpace(value)
 		_, twice := headers[name]
 		switch {
-		case !headerName.MatchString(name):
+		case !headerName().MatchString(name):
 			return nil, errors.New("invalid name of a header: want letters, digits and dashes, as in Authorization=VALUE")
 		case twice:
 			return nil, errors.New("a header is given twice")

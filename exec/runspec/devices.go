@@ -3,6 +3,7 @@ package runspec
 import (
 	"regexp"
 	"strconv"
+	"sync"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/blkiodev"
@@ -11,7 +12,9 @@ import (
 	"skep/store/errkind"
 )
 
-var deviceRule = regexp.MustCompile(`^([acb]) (\d{1,9}|\*):(\d{1,9}|\*) ([rwm]{1,3})$`)
+var deviceRule = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^([acb]) (\d{1,9}|\*):(\d{1,9}|\*) ([rwm]{1,3})$`)
+})
 
 // deviceRules returns the devices that the container may use, beside the runtime's defaults.
 func (in *Input) deviceRules() ([]specs.LinuxDeviceCgroup, error) {
@@ -22,7 +25,7 @@ func (in *Input) deviceRules() ([]specs.LinuxDeviceCgroup, error) {
 		})
 	}
 	for _, text := range in.Host.DeviceCgroupRules {
-		m := deviceRule.FindStringSubmatch(text)
+		m := deviceRule().FindStringSubmatch(text)
 		if m == nil {
 			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid device cgroup rule format: '%s': want one like 'c 188:* rwm'", text)
 		}

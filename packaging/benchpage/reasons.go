@@ -11,7 +11,7 @@ const (
 	whyRemote = "The way to a remote task has VXLAN and two more bridges, which the further hop lacks: the plain overlay shows what they cost without any NAT. " +
 		"In a profile by `perf`, all nftables rules on that way took 5 % of the processor time."
 	whyMemory   = "Most of an idle node's memory is the binary in the page cache. The kernel maps more of it than is used, and can take it back."
-	whyVersion  = "docker/cli's JSON Schema library compiles its own schemas at every start of the binary."
+	whyVersion  = "Go initialises every linked library at each start. In a profile by `perf`, that took about 40 % of the processor time, nearly half of it in docker/cli's JSON Schema library, which compiles its own schemas. Garbage collection took 11 %, building the tree of commands 9 %, and the command itself 2 %."
 	whyImage    = "On an emulated processor the image spends most of its start in Debian's kernel, and in loading the signed modules for disks and networks."
 	whyOwnStart = "Skep's part has the formatting of the data partition, and loading the signed modules for bridges and nftables."
 	whyReplica  = "The replica also seals each entry and applies it to three stores, on the same cores. Bare Raft does neither."

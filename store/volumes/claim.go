@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"regexp"
+	"sync"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/mount"
@@ -69,11 +70,13 @@ func scopeOf(svc *object.Service, slot int, filler string) object.Scope {
 	return object.NewScope(t, &object.Revision{Service: svc.Spec.Annotations}, node)
 }
 
-var validName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,199}$`)
+var validName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,199}$`)
+})
 
 // CheckName refuses a name that a new volume cannot have.
 func CheckName(name string) error {
-	if !validName.MatchString(name) {
+	if !validName().MatchString(name) {
 		return invalid("%q is no name for a volume of the swarm: use 2 to 200 letters, digits and _.-, and begin with a letter or digit", name)
 	}
 	return nil

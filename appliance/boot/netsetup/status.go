@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"skep/store/durable"
 )
@@ -20,7 +21,9 @@ const (
 	maxDomains = 6
 )
 
-var domainName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,252}$`)
+var domainName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,252}$`)
+})
 
 // sorted returns the devices in the order of their names. The caller holds mu.
 func (n *Network) sorted() []*device {
@@ -32,7 +35,7 @@ func (n *Network) Hostname() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, d := range n.sorted() {
-		if l := d.leases[dhcp4]; l != nil && domainName.MatchString(l.hostname) {
+		if l := d.leases[dhcp4]; l != nil && domainName().MatchString(l.hostname) {
 			return l.hostname
 		}
 	}
@@ -132,7 +135,7 @@ func resolvConf(servers []netip.Addr, domains []string) []byte {
 	}
 	var valid []string
 	for _, name := range domains {
-		if domainName.MatchString(name) {
+		if domainName().MatchString(name) {
 			valid = append(valid, strings.TrimSuffix(name, "."))
 		}
 	}
