@@ -97,8 +97,8 @@ chaos: build ## ROUNDS (20) of faults on real nodes, and a lock of ten minutes: 
 bench: build ## the numbers, beside their peers
 	.ci/bench
 
-reference: ## writes the generated parts of docs/commands.md, docs/labels.md and docs/metrics.md
-	go test -tags "$$(cat packaging/scripts/tags)" ./admin/cli ./admin/exporter ./store/labelspec -run '^TestReference_IsCurrent$$' -update
+reference: ## writes the generated parts of the manual
+	go test -tags "$$(cat packaging/scripts/tags)" ./admin/cli ./admin/config ./admin/exporter ./admin/problems ./store/labelspec -run '^TestReference_IsCurrent$$' -update
 
 lint: ## the linters of .golangci.yml, pinned; shellcheck, ESLint and tsc
 	go tool -modfile=.ci/tools.mod golangci-lint run --build-tags "$$(cat packaging/scripts/tags)"
