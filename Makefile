@@ -98,7 +98,7 @@ bench: build ## the numbers, beside their peers
 	.ci/bench
 
 reference: ## writes the generated parts of the manual
-	go test -tags "$$(cat packaging/scripts/tags)" ./admin/cli ./admin/config ./admin/exporter ./admin/problems ./store/labelspec -run '^TestReference_IsCurrent$$' -update
+	go test -tags "$$(cat packaging/scripts/tags)" ./admin/api/openapitest ./admin/cli ./admin/config ./admin/exporter ./admin/problems ./store/labelspec -run '^TestReference_IsCurrent$$' -update
 
 lint: ## the linters of .golangci.yml, pinned; shellcheck, ESLint and tsc
 	go tool -modfile=.ci/tools.mod golangci-lint run --build-tags "$$(cat packaging/scripts/tags)"
