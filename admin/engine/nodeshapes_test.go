@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"skep/admin"
+	"skep/admin/api/openapitest"
 	"skep/exec/syspaths"
 )
 
@@ -41,6 +42,7 @@ func (n *node) call(tb testing.TB, methodPath, body string, header ...string) (i
 	if err != nil {
 		tb.Fatal(err)
 	}
+	openapitest.Check(tb, req, openapitest.Response{Status: resp.StatusCode, Header: resp.Header, Body: data})
 	return resp.StatusCode, strings.TrimSpace(string(data))
 }
 

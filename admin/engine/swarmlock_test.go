@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/api/openapitest"
 	"skep/admin/engine"
 	"skep/admin/engine/skepapi"
 	"skep/pki/identity"
@@ -101,6 +102,7 @@ func TestForceNewCluster_AppliesTheSettingsThatItNames(t *testing.T) {
 
 // lockedNode is the API of a locked node, and what it was asked to do.
 type lockedNode struct {
+	t       *testing.T
 	handler http.Handler
 	state   swarm.LocalNodeState
 	tried   []seal.Secret
@@ -141,6 +143,7 @@ func newLocked(t *testing.T, system ...skepapi.OS) *lockedNode {
 		t.Fatal(err)
 	}
 	n.handler = l.Versioned(mux)
+	n.t = t
 	return n
 }
 
@@ -149,6 +152,7 @@ func (n *lockedNode) do(role admin.Role, method, path, body string) *httptest.Re
 	r := httptest.NewRequest(method, path, strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/json")
 	n.handler.ServeHTTP(w, r.WithContext(admin.WithPrincipal(r.Context(), admin.Principal{Name: "x", Transport: "unix", Role: role})))
+	openapitest.Check(n.t, r, openapitest.Response{Status: w.Code, Header: w.Header(), Body: w.Body.Bytes()})
 	return w
 }
 
