@@ -29,12 +29,7 @@ var updateRoutes = flag.Bool("update-routes", false, "rewrite ../testdata/routes
 // The table is kept as text so that a change of who may do what shows in review, and so that a
 // reader finds the handler of a route.
 func TestRoutes_AreTheTableInReview(t *testing.T) {
-	n := newNode(&config.Config{}, io.Discard)
-	n.dir, n.host, n.reports = new(datadir.Dir), new(status.Host), new(status.Exchange)
-	var err error
-	if n.api, err = n.newAPI(); err != nil {
-		t.Fatal(err)
-	}
+	n := nodeWithRoutes(t)
 	definedIn := routeDefinitions(t)
 	var lines []string
 	for _, r := range n.routes(monitor{Recorder: n.recorder, Logger: n.logger}) {
@@ -78,11 +73,41 @@ func TestRoutes_AreTheTableInReview(t *testing.T) {
 	}
 }
 
+// nodeWithRoutes returns a node with just the parts that it needs to list its routes.
+func nodeWithRoutes(t *testing.T) *node {
+	t.Helper()
+	n := newNode(&config.Config{}, io.Discard)
+	n.dir, n.host, n.reports = new(datadir.Dir), new(status.Host), new(status.Exchange)
+	var err error
+	if n.api, err = n.newAPI(); err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
 // routeDefinitions returns the files that name a pattern, by pattern. A pattern is a sum of
 // literals and of names, which are looked up in all files: a name may have several values.
 func routeDefinitions(t *testing.T) map[string][]string {
 	t.Helper()
 	sources := serverSources(t)
+	named := namedValues(sources)
+	// These name routes too: to call them, to pass them on, or to serve them in a pool, to managers, while locked or for repairs.
+	others := regexp.MustCompile(`^admin/(cli|mux|engine/(poolapi|remote|locked))|^appliance/(wire|logstream|membership|locked|users/access_admit)`)
+	files := map[string][]string{}
+	for _, path := range slices.Sorted(maps.Keys(sources)) {
+		for node := range ast.Preorder(sources[path]) {
+			if expr, ok := node.(ast.Expr); ok && mayBePattern(expr) && !others.MatchString(path) {
+				for _, pattern := range stringValues(expr, named, 3) {
+					files[pattern] = slices.Compact(append(files[pattern], path))
+				}
+			}
+		}
+	}
+	return files
+}
+
+// namedValues returns the values of all constants and variables, by name.
+func namedValues(sources map[string]*ast.File) map[string][]ast.Expr {
 	named := map[string][]ast.Expr{}
 	for path, file := range sources {
 		for node := range ast.Preorder(file) {
@@ -98,19 +123,7 @@ func routeDefinitions(t *testing.T) map[string][]string {
 			}
 		}
 	}
-	// These name routes too: to call them, to pass them on, or to serve them in a pool, to managers, while locked or for repairs.
-	others := regexp.MustCompile(`^admin/(cli|mux|engine/(poolapi|remote|locked))|^appliance/(wire|logstream|membership|locked|users/access_admit)`)
-	files := map[string][]string{}
-	for _, path := range slices.Sorted(maps.Keys(sources)) {
-		for node := range ast.Preorder(sources[path]) {
-			if expr, ok := node.(ast.Expr); ok && mayBePattern(expr) && !others.MatchString(path) {
-				for _, pattern := range stringValues(expr, named, 3) {
-					files[pattern] = slices.Compact(append(files[pattern], path))
-				}
-			}
-		}
-	}
-	return files
+	return named
 }
 
 // mayBePattern is false for most names: a variable has nothing to do with a constant of that name elsewhere.
