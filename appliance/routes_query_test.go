@@ -25,7 +25,7 @@ func TestRoutes_ReadOnlyDescribedQueryParameters(t *testing.T) {
 				rows++
 				for _, name := range source.parameters(row, filepath.Dir(path), map[ast.Node]bool{}) {
 					if !slices.Contains(description.Query(route), name) {
-						t.Errorf("%s reads the parameter %q: describe it in admin/api/openapitest/routes_test.go", route, name)
+						t.Errorf("%s reads the parameter %q: describe it in admin/api/openapitest/routes_*_test.go", route, name)
 					}
 				}
 			}

@@ -2,7 +2,7 @@
 // of the routes below /skep/. Only tests import it.
 //
 // Its own tests generate that file. They take the routes and their roles from testdata/routes.txt, what
-// each route takes and returns from routes_test.go, and the schemas from the Go types and their comments.
+// each route takes and returns from routes_*_test.go, and the schemas from the Go types and their comments.
 //
 // The file allows fields that it does not declare, because a later version may add some. The checks
 // refuse them.

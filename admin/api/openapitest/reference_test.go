@@ -77,7 +77,7 @@ func generate(t *testing.T) document {
 		r := described[pattern]
 		delete(described, pattern)
 		if r.summary == "" {
-			t.Errorf("describe %s in admin/api/openapitest/routes_test.go", pattern)
+			t.Errorf("describe %s in admin/api/openapitest/routes_*_test.go", pattern)
 		}
 		op := newOperation(served, r)
 		op.RequestBody = requests[pattern]

@@ -1,0 +1,206 @@
+package openapitest
+
+import (
+	"slices"
+
+	"github.com/moby/moby/api/types/container"
+
+	"skep/admin/api"
+	"skep/exec/filetree"
+	"skep/pki/backup"
+	"skep/store/object"
+)
+
+func dataRoutes() map[string]route {
+	return map[string]route{
+		// Volumes
+		"GET /skep/volumes": {
+			summary: "List the swarm's volumes",
+			returns: jsonOf[[]api.Volume](),
+		},
+		"GET /skep/volumes/{name}": {
+			summary: "Show a volume of the swarm",
+			returns: jsonOf[api.Volume](),
+		},
+		"POST /skep/volumes/{name}/adopt": {
+			summary: "Make a local volume a volume of the swarm",
+			takes:   jsonOf[api.AdoptRequest](),
+			returns: jsonOf[api.Volume](),
+		},
+		"POST /skep/volumes/{name}/update": {
+			summary: "Change a volume's options",
+			takes:   jsonOf[api.VolumeUpdateRequest](),
+			returns: jsonOf[api.Volume](),
+		},
+		"POST /skep/volumes/{name}/fill": {
+			summary: "Record how far the copy of a volume's first files has come",
+			takes:   jsonOf[api.FillRequest](),
+			returns: jsonOf[api.Volume](),
+		},
+		"POST /skep/volumes/{name}/move": {
+			summary: "Begin to move a volume to another node",
+			takes:   jsonOf[api.MoveRequest](),
+			returns: jsonOf[api.Volume](),
+		},
+		"POST /skep/volumes/{name}/cancel": {
+			summary: "Cancel a volume's move or restore",
+			returns: jsonOf[api.Volume](),
+		},
+		"GET /skep/volumes/{name}/promotions": {
+			summary: "Propose which copy or backup becomes a volume's data",
+			params: params{
+				text("node", "The node that is to have the volume."),
+				text("data", "The ID of the data that is to replace the volume's."),
+				text("empty", "With any value, propose to start without data."),
+				text("group", "With any value, plan for the volume's whole group, and consider backups."),
+			},
+			returns: jsonOf[api.Promotions](),
+		},
+		"POST /skep/volumes/{name}/promote": {
+			summary: "Carry out a proposed promotion",
+			takes:   jsonOf[api.Promotions](),
+			returns: jsonOf[api.Volume](),
+		},
+		"POST /skep/volumes/{name}/data/{id}/discard": {
+			summary: "Delete data that a node has set aside",
+			returns: jsonOf[api.Piece](),
+		},
+		"POST /skep/volumes/{name}/backup": {
+			summary: "Begin a backup of a volume",
+			takes:   optional(jsonOf[api.BackupRequest]()),
+			returns: jsonOf[api.Volume](),
+		},
+		"GET /skep/volumes/{name}/backups": {
+			summary: "List a volume's backups",
+			params:  params{text("from", "The secret of another target than the volume's.")},
+			returns: jsonOf[[]api.VolumeBackup](),
+		},
+		"POST /skep/volumes/{name}/verify": {
+			summary: "Begin to verify a volume's backup",
+			takes:   jsonOf[api.VerifyRequest](),
+			returns: jsonOf[api.Volume](),
+		},
+		"POST /skep/volumes/{name}/restore": {
+			summary: "Begin to restore a volume from a backup",
+			takes:   jsonOf[api.RestoreRequest](),
+			returns: jsonOf[api.VolumeRestore](),
+		},
+		"GET /skep/volume-data": {
+			summary: "List the data of volumes on all nodes",
+			returns: jsonOf[api.Pieces](),
+		},
+		"GET /skep/volume-holders": {
+			summary: "List the nodes that have local volumes of some names",
+			params:  params{list("name", "The names of the volumes.")},
+			returns: jsonOf[api.VolumeHolders](),
+		},
+
+		// Files of volumes and nodes
+		"GET /skep/volume-files": {
+			summary: "Read files from a volume",
+			details: "As with Docker's archives, the header X-Docker-Container-Path-Stat describes the path.",
+			params:  params{home, volume, filePath},
+			returns: tarArchive,
+		},
+		"PUT /skep/volume-files": {
+			summary: "Write files to a volume",
+			details: lateError,
+			params:  params{home, volume, filePath, boolean("fill", "Store a project's folder as the volume's first files, and ignore path.")},
+			takes:   tarArchive,
+			returns: jsonOf[api.VolumeWritten](),
+		},
+		"GET /skep/volume-files/stat": {
+			summary: "Describe a file in a volume",
+			params:  params{home, volume, filePath},
+			returns: jsonOf[container.PathStat](),
+		},
+		"PUT /skep/volume-files/take": {
+			summary: "Fill a volume from a folder of its node",
+			details: lateError,
+			params:  params{home, volume, required(text("from", "The folder's absolute path."))},
+			returns: jsonOf[api.VolumeWritten](),
+		},
+		"POST /skep/volume-files/compare": {
+			summary: "Compare a volume with a project's folder",
+			params:  params{home, volume},
+			takes:   jsonOf[filetree.Question](),
+			returns: jsonOf[filetree.State](),
+		},
+		"POST /skep/host-paths": {
+			summary: "Check which paths a node has",
+			params:  params{node},
+			takes:   jsonOf[api.HostPathsRequest](),
+			returns: jsonOf[api.HostPaths](),
+		},
+		"POST /skep/host-paths/compare": {
+			summary: "Describe a node's files, to compare them with the client's",
+			params:  params{node},
+			takes:   jsonOf[[]filetree.File](),
+			returns: jsonOf[[]filetree.File](),
+		},
+		"POST /skep/host-directories": {
+			summary: "Create missing directories on a node",
+			params:  params{node},
+			takes:   jsonOf[api.HostPathsRequest](),
+			returns: jsonOf[api.HostPaths](),
+		},
+
+		// The swarm and its backups
+		"GET /skep/format": {
+			summary: "Show the format levels of the swarm and its nodes",
+			returns: jsonOf[object.FormatStatus](),
+		},
+		"POST /skep/format/raise": {summary: "Raise the swarm's format level to this manager's"},
+		"POST /skep/readdress": {
+			summary: "Tell this node its new address, or those of its managers",
+			params:  params{text("advertise", "The address or interface to advertise."), list("manager", "The addresses of managers.")},
+		},
+		"POST /skep/backup": {
+			summary: "Download an encrypted backup of the swarm's state",
+			params:  params{passphrase},
+			returns: binary,
+		},
+		"GET /skep/backups": {
+			summary: "List the targets of the swarm's backups",
+			returns: jsonOf[[]backup.TargetStatus](),
+		},
+		"GET /skep/backups/{name}": {
+			summary: "List the swarm's backups in a target",
+			returns: jsonOf[[]backup.Stored](),
+		},
+		"POST /skep/backups/{name}/enable": {
+			summary: "Back up the swarm to a target on a schedule",
+			takes:   jsonOf[backup.Plan](),
+			returns: jsonOf[[]backup.TargetStatus](),
+		},
+		"POST /skep/backups/{name}/disable": {
+			summary: "Stop the swarm's backups to a target",
+			returns: jsonOf[[]backup.TargetStatus](),
+		},
+		"POST /skep/backups/{name}/now": {
+			summary: "Begin a backup of the swarm to a target",
+			returns: jsonOf[[]backup.TargetStatus](),
+		},
+		"POST /skep/restore": {
+			summary: "Restore a swarm from a file",
+			params:  append(params{passphrase}, restoreOptions...),
+			takes:   binary,
+			returns: jsonOf[backup.Summary](),
+		},
+		"POST /skep/restore/target": {
+			summary: "Restore a swarm from a target",
+			params:  slices.Concat(fromTarget, restoreOptions, params{targetSecret}),
+			returns: streamOf[backup.Step](jsonType),
+		},
+		"POST /skep/restore/rehearsal": {
+			summary: "Rehearse a restore from a target on this node",
+			params:  slices.Concat(fromTarget, restoreOptions, params{targetSecret}),
+			returns: streamOf[backup.Step](jsonType),
+		},
+		"POST /skep/restore/images": {
+			summary: "Load the images of a backup into this node",
+			params:  fromTarget,
+			returns: streamOf[backup.Step](jsonType),
+		},
+	}
+}

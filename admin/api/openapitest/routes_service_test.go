@@ -1,0 +1,238 @@
+package openapitest
+
+import (
+	"net/http"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+	"skep/admin/engine/skepapi"
+	"skep/admin/overview"
+	"skep/admin/problems"
+	"skep/store/object"
+)
+
+func serviceRoutes() map[string]route {
+	return map[string]route{
+		// Monitoring
+		"GET /skep/health": {
+			summary: "Check that the node is ready",
+			details: "The status is 503 if it is not.",
+			returns: plainText,
+		},
+		"GET /skep/problems": {
+			summary: "List the problems that nobody has accepted",
+			returns: jsonOf[[]problems.Problem](),
+		},
+		"GET /skep/problems/accepted": {
+			summary: "List the accepted problems",
+			returns: jsonOf[[]problems.Accepted](),
+		},
+		"POST /skep/problems/accepted": {
+			summary: "Accept a warning",
+			takes:   jsonOf[problems.AcceptRequest](),
+			returns: jsonOf[problems.Accepted](),
+		},
+		"DELETE /skep/problems/accepted/{problem}": {
+			summary: "End the acceptance of a problem",
+			returns: jsonOf[problems.Accepted](),
+		},
+		"GET /skep/overview": {
+			summary: "Follow the records that the dashboard shows",
+			details: "The first event has all records by table and ID, and later ones the changes.",
+			returns: streamOf[overview.Tables](eventsType),
+		},
+		"GET /skep/load": {
+			summary: "Show this machine's CPU and memory usage",
+			returns: jsonOf[overview.Load](),
+		},
+		"GET /skep/nodes/{id}/usage": {
+			summary: "Show the counters of a node's running tasks, by task ID",
+			returns: jsonOf[api.Usages](),
+		},
+		"GET /skep/notifiers": {
+			summary: "List the notifiers",
+			returns: jsonOf[[]api.Notifier](),
+		},
+		"POST /skep/notifiers": {
+			summary: "Add a notifier",
+			takes:   jsonOf[api.NewNotifier](),
+			returns: jsonOf[api.Notifier](),
+		},
+		"DELETE /skep/notifiers/{name}": {summary: "Remove a notifier"},
+		"POST /skep/notifiers/{name}/test": {
+			summary: "Send a test message",
+			returns: jsonOf[api.NotifierAnswer](),
+		},
+
+		// Services and stacks
+		"GET /skep/tasks": {
+			summary: "List tasks with the reasons for their states",
+			params:  params{text("filters", "Filters in JSON, as for Docker's GET /tasks.")},
+			returns: jsonOf[[]api.Task](),
+		},
+		"POST /skep/services/check": {
+			summary: "Check a service's spec without creating it",
+			details: "Its name and its volumes are not checked.",
+			takes:   jsonOf[swarm.ServiceSpec](),
+		},
+		"GET /skep/services/{id}/history": {
+			summary: "Show a service's tasks that have ended, by task ID",
+			returns: jsonOf[map[string]overview.Task](),
+		},
+		"GET /skep/services/{id}/usage": {
+			summary: "Show the counters of a service's running tasks, by task ID",
+			returns: jsonOf[api.Usages](),
+		},
+		"POST /skep/services/{id}/rebalance": {
+			summary: "Begin one move that spreads a service's tasks",
+			params:  params{boolean("detach", "Let the leader make all moves.")},
+			returns: jsonOf[api.Rebalancing](),
+		},
+		"POST /skep/configs/{id}/replace": {
+			summary: "Give a config's name other data",
+			details: "No service is changed.",
+			takes:   jsonOf[struct{ Data []byte }](),
+			returns: jsonOf[swarm.ConfigCreateResponse](),
+		},
+		"POST /skep/secrets/{id}/replace": {
+			summary: "Give a secret's name other data",
+			details: "No service is changed.",
+			takes:   jsonOf[struct{ Data []byte }](),
+			returns: jsonOf[swarm.SecretCreateResponse](),
+		},
+		"GET /skep/exec/{id}/terminal": {
+			summary: "Start an exec, and connect its terminal to a WebSocket",
+			details: "Messages are binary. An error is text in the output.",
+			params:  params{required(header("Upgrade", "websocket"))},
+			status:  http.StatusSwitchingProtocols,
+		},
+		"GET /skep/image-volumes": {
+			summary: "List the paths that an image declares with VOLUME",
+			params:  params{image, login},
+			returns: jsonOf[[]string](),
+		},
+		"GET /skep/trust": {
+			summary: "Check whether a node trusts an image",
+			params:  params{node, image, login},
+			returns: jsonOf[skepapi.TrustDecision](),
+		},
+		"POST /skep/stacks/{name}/plan": {
+			summary: "Show what a Compose file would change",
+			takes:   jsonOf[api.StackRequest](),
+			returns: jsonOf[api.StackPlan](),
+		},
+		"POST /skep/stacks/{name}/deploy": {
+			summary: "Begin a release from a Compose file",
+			takes:   jsonOf[api.StackRequest](),
+			returns: jsonOf[api.ReleaseReply](),
+		},
+		"GET /skep/stacks/{name}/releases": {
+			summary: "List a stack's releases",
+			params:  params{integer("after", "The Version of an earlier response. The request waits a while for another.")},
+			returns: jsonOf[api.History](),
+		},
+		"POST /skep/stacks/{name}/releases": {
+			summary: "Begin a release from the specs of services",
+			takes:   jsonOf[api.ReleaseRequest](),
+			returns: jsonOf[api.ReleaseReply](),
+		},
+		"POST /skep/stacks/{name}/rollback": {
+			summary: "Return to an earlier release",
+			takes:   jsonOf[api.RollbackRequest](),
+			returns: jsonOf[api.ReleaseReply](),
+		},
+		"GET /skep/stacks/{name}/file": {
+			summary: "Show the file that a stack was last deployed from",
+			returns: jsonOf[api.StackFile](),
+		},
+		"POST /skep/stacks/{name}/file": {
+			summary: "Store the file of a stack that was deployed without a release",
+			takes:   jsonOf[api.StackFile](),
+			returns: jsonOf[api.StackFile](),
+		},
+		"POST /skep/stacks/{name}/services/{service}/run": {
+			summary: "Run a command in a new container of a service",
+			details: "The connection then carries frames in both directions, as RunStream in admin/api/run.go defines them.",
+			params:  params{required(header("Connection", "Upgrade")), required(header("Upgrade", "tcp"))},
+			takes:   jsonOf[api.RunRequest](),
+			status:  http.StatusSwitchingProtocols,
+		},
+
+		// Sites and networks
+		"GET /skep/http": {
+			summary: "Show the HTTP proxy's settings, routes and certificates",
+			returns: jsonOf[api.HTTPStatus](),
+		},
+		"GET /skep/http/ca": {
+			summary: "Show the root certificate of the swarm's own authority for sites",
+			returns: jsonOf[api.HTTPRoot](),
+		},
+		"POST /skep/http/enable": {
+			summary: "Enable the HTTP proxy, or change its settings",
+			takes:   jsonOf[api.HTTPChange](),
+			returns: jsonOf[api.HTTPStatus](),
+		},
+		"POST /skep/http/disable": {
+			summary: "Disable the HTTP proxy",
+			returns: jsonOf[struct{}](),
+		},
+		"POST /skep/http/renew": {
+			summary: "Begin to renew certificates",
+			takes:   jsonOf[api.Renewal](),
+			returns: jsonOf[[]api.Renewing](),
+		},
+		"POST /skep/http/dns/add": {
+			summary: "Try a DNS provider, and store it",
+			takes:   jsonOf[api.NewDNSProvider](),
+			returns: jsonOf[api.DNSProvider](),
+		},
+		"POST /skep/http/dns/remove": {
+			summary: "Remove the DNS provider of a zone",
+			takes:   jsonOf[api.DNSProvider](),
+			returns: jsonOf[struct{}](),
+		},
+		"GET /skep/http/traffic": {
+			summary: "Show the counters of a node's proxy",
+			params:  params{node},
+			returns: jsonOf[api.HTTPTraffic](),
+		},
+		"GET /skep/http/requests": {
+			summary: "List requests that a node's proxy has served",
+			params: params{
+				node,
+				integer("after", "Without tail: only requests after this sequence number."),
+				integer("tail", "Return up to this many of the newest requests from the access log."),
+				text("service", "With tail: only requests to this service."),
+				text("status", "With tail: only these codes or classes, such as 404,5xx."),
+				text("slow", "With tail: only requests that took this long, such as 500ms."),
+				text("since", "With tail: the earliest time, in RFC 3339."),
+				text("until", "With tail: the latest time, in RFC 3339."),
+			},
+			returns: jsonOf[[]api.HTTPRequest](),
+		},
+		"GET /skep/addresses": {
+			summary: "List the floating addresses",
+			returns: jsonOf[[]api.Address](),
+		},
+		"POST /skep/addresses": {
+			summary: "Add a floating address",
+			takes:   jsonOf[api.NewAddress](),
+			returns: jsonOf[api.Address](),
+		},
+		"DELETE /skep/addresses/{address}": {summary: "Remove a floating address"},
+		"GET /skep/networks": {
+			summary: "Show the state of this node's part of the swarm's networks",
+			returns: jsonOf[object.NetworkHealth](),
+		},
+		"GET /skep/networks/{id}/check": {
+			summary: "Check a network on every node that has it",
+			details: "A worker reports only for itself.",
+			returns: jsonOf[object.NetworkCheck](),
+		},
+		"POST /skep/wireguard": {
+			summary: "Turn WireGuard between the nodes on or off",
+			takes:   jsonOf[api.WireGuardRequest](),
+		},
+	}
+}
