@@ -104,5 +104,5 @@ lint: ## the linters of .golangci.yml, pinned; shellcheck, ESLint and tsc
 	go tool -modfile=.ci/tools.mod golangci-lint run --build-tags "$$(cat packaging/scripts/tags)"
 	.ci/lint-scripts
 
-fuzz: ## every fuzz target for FUZZTIME (10s); SHORT=1 is a second of each, without guidance
-	$(if $(SHORT),FUZZTIME=1s .ci/fuzz plain,.ci/fuzz)
+fuzz: ## every fuzz target for FUZZTIME (10s)
+	.ci/fuzz
