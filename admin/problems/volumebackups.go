@@ -24,18 +24,27 @@ func backups(f Facts, v *api.Volume) (all []Problem) {
 	if b == nil || b.Missing {
 		return nil
 	}
-	last := "it has no backup yet"
-	if b.Restorable() != nil {
-		last = fmt.Sprintf("its last backup is %s old", api.Age(f.Now, b.Last.Taken))
-	}
+	last := describeLastBackup(f, b)
 	again := fmt.Sprintf("skep volume backup %s  # tries now", v.Name)
+	// A backup that fails on a damaged repository records its error in both fields, and flaws reports that.
+	failedByDamage := b.Error == b.Damage
 	switch {
-	case b.Error != "" && b.Error != b.Damage:
+	case b.Error != "" && !failedByDamage:
 		all = append(all, New(BackupFailed, v.Name, b.Error).WithDetails(last).WithHint(again))
 	case b.Overdue:
 		all = append(all, New(BackupOverdue, v.Name, api.Age(f.Now, b.Due)).WithSince(b.Due).WithDetails(last).WithHint(again))
 	}
 	return append(all, flaws(f, v)...)
+}
+
+func describeLastBackup(f Facts, b *api.BackupStatus) string {
+	switch {
+	case b.Last == nil:
+		return "it has no backup yet"
+	case b.Restorable() == nil:
+		return "the target has lost its last backup" // it may still have older ones
+	}
+	return fmt.Sprintf("its last backup is %s old", api.Age(f.Now, b.Last.Taken))
 }
 
 // flaws finds backups that were made, and cannot be relied on.
@@ -56,14 +65,15 @@ func flaws(f Facts, v *api.Volume) (all []Problem) {
 			WithDetails("the next backup looks for all damage, and stores that data anew; no backup is removed until then").
 			WithHint(fmt.Sprintf("skep volume backup %s  # mends it now", v.Name)))
 	}
-	if b.Emptied {
+	if b.Emptied { // the last backup is empty, or much smaller than earlier ones
 		all = append(all, emptied(v).
 			WithDetails("check that the service still has its data, and that a dump command prints it",
 				"no older backup is removed meanwhile; if it is right, run skep volume backup --accept "+v.Name).
 			WithHint("skep volume backups "+v.Name))
 	}
-	// An empty backup after an emptied one is reported above.
-	if why, remedy := b.Last.Gap(); why != "" && (!b.Emptied || b.Last.Flaw != object.FlawEmpty) {
+	// A backup can also lack data without having shrunk, for example if it has always been empty.
+	reportedAsEmptied := b.Emptied && b.Last != nil && b.Last.Flaw == object.FlawEmpty
+	if why, remedy := b.Last.Gap(); why != "" && !reportedAsEmptied {
 		all = append(all, New(BackupLacksData, v.Name, why).WithDetails(remedy, api.AcceptGap(v.Name)).
 			WithHint("skep volume backups --wide "+v.Name))
 	}
