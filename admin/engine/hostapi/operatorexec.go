@@ -24,7 +24,7 @@ func (a *ContainerAPI) execRoute(pattern string, h, forAdmins httpapi.Handler) a
 		if admin.Caller(r.Context()).Role >= admin.Admin {
 			return forAdmins(w, r)
 		}
-		if !httpapi.IsExec(pattern) {
+		if createsExec := !httpapi.HasExecID(pattern); createsExec {
 			if err := refusePrivileged(r); err != nil {
 				return err
 			}
@@ -54,7 +54,8 @@ func (a *ContainerAPI) allowExec(ctx context.Context, s *store.Snapshot, t *obje
 	if err := a.Guard.AllowService(ctx, s, spec); err != nil {
 		return err
 	}
-	// The operator can read the task's secrets now, so they must never become backup targets.
+	// A backup target is a secret with the password of the backups, which only admins may know. The
+	// operator can read the task's secrets now, so they are marked and can never become targets.
 	mark := a.Guard.Marks(ctx, s, spec)
 	return a.State.Change(ctx, func(_ *store.Snapshot, tx *store.Tx) error {
 		mark(tx)

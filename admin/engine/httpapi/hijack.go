@@ -49,7 +49,7 @@ func Hijack(w http.ResponseWriter, r *http.Request, mediaType string) (*Hijacked
 	in, out := io.Pipe()
 	x := &HijackedConn{conn: conn, head: streamHead(r, mediaType), stdin: in, drained: make(chan struct{})}
 	go func() { // ends with the connection; close waits for it
-		if !IsExec(r.Pattern) {
+		if !HasExecID(r.Pattern) {
 			dropBody(from, r.ContentLength)
 		}
 		x.receive(from, out)

@@ -109,8 +109,8 @@ func (p *immediateWriter) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// IsExec reports whether a route is about an exec.
-func IsExec(pattern string) bool { return strings.Contains(pattern, " /exec/{id}/") }
+// HasExecID reports whether the ID in a route's path is that of an exec, and not of a container.
+func HasExecID(pattern string) bool { return strings.Contains(pattern, " /exec/{id}/") }
 
 // BecomesStream reports whether a route takes its connection over from HTTP.
 func BecomesStream(pattern string) bool {

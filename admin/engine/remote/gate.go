@@ -61,7 +61,7 @@ func (g *Gate) ForTasks(pattern string, h httpapi.Handler) httpapi.Handler {
 // name by its ID on this node.
 func (g *Gate) admit(r *http.Request, pattern string) error {
 	ctx, ref := r.Context(), r.PathValue("id")
-	if httpapi.IsExec(pattern) {
+	if httpapi.HasExecID(pattern) {
 		p, err := g.Locator.locateExec(ctx, ref)
 		if err != nil {
 			return err

@@ -20,7 +20,7 @@ import (
 // So the task must be on the node to which the request goes, and the request names the full ID.
 func (l *Locator) InTask(pattern string, h httpapi.Handler, allow func(context.Context, *store.Snapshot, *object.Task) error) httpapi.Handler {
 	locate, forward := l.pinContainer, l.Nodes.forward
-	if httpapi.IsExec(pattern) {
+	if httpapi.HasExecID(pattern) {
 		locate = l.pinExec
 	}
 	if httpapi.BecomesStream(pattern) {

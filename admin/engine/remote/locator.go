@@ -39,7 +39,7 @@ const TaskLabel = "com.docker.swarm.task.id"
 func (l *Locator) OnItsNode(pattern string, h httpapi.Handler) httpapi.Handler {
 	locate := l.locateContainer
 	switch {
-	case httpapi.IsExec(pattern):
+	case httpapi.HasExecID(pattern):
 		locate = l.locateExec
 	case pattern == InspectPattern:
 		return func(w http.ResponseWriter, r *http.Request) error {

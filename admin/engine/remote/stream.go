@@ -70,7 +70,7 @@ func (cl *Client) forwardStream(w http.ResponseWriter, r *http.Request, p contai
 // streamBody returns the body of a request that becomes a stream. An attach has
 // none.
 func streamBody(r *http.Request) ([]byte, error) {
-	if !httpapi.IsExec(r.Pattern) {
+	if !httpapi.HasExecID(r.Pattern) {
 		return nil, nil
 	}
 	body, err := io.ReadAll(io.LimitReader(r.Body, httpapi.MaxJSON+1))

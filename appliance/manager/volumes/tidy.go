@@ -9,7 +9,8 @@ import (
 	rules "skep/store/volumes"
 )
 
-// This file has every decision to delete a directory or to set one aside.
+// This file decides which directories are deleted or set aside. A copy that is about to lose most of
+// its files is set aside by its job instead: see carry.go.
 
 // tidy returns what to do with a directory, if anything. v is nil if it has no record.
 func (r *round) tidy(v *object.Volume, d *dir) action {
@@ -17,7 +18,7 @@ func (r *round) tidy(v *object.Volume, d *dir) action {
 	case v == nil && (d.Role == volumerpc.Unpacked || !d.Whole()):
 		return drop // it is a backup that its target still has, or half of a copy
 	case v == nil && slices.ContainsFunc(r.drafts, func(o *object.Volume) bool { return r.passedOver(o, d) }):
-		return "" // a user is asked which of the two is to go on
+		return "" // a volume of its name was started without it, and a user has to choose between their data
 	case v == nil:
 		return setAside // it is of a former swarm, or of a volume that was removed without this node
 	case v.Removing && !r.inUse(v):
@@ -32,7 +33,8 @@ func (r *round) tidy(v *object.Volume, d *dir) action {
 		}
 		return drop // its restore was given up
 	case d.node == v.Home && r.formerDir(v) != nil:
-		// The volume starts empty on this node. Only half of a copy is of no use to anybody.
+		// A user has chosen to start the volume empty on this node, and d is its earlier data there.
+		// That is kept, unless it is only half of a copy.
 		if !d.Whole() {
 			return drop
 		}
@@ -55,6 +57,7 @@ func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action
 	isTarget := v.Move != nil && v.Move.To == d.node
 	isStandby := c != nil && c.Standby()
 	inService := isTarget || isStandby
+	// The record marks a copy as ahead once the volume has gone on without the copy's last writes.
 	givenUp := c != nil && c.Ahead
 	switch {
 	case !d.Whole() && d.Shrinks:
@@ -71,7 +74,7 @@ func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action
 	case standing == abandoned || givenUp:
 		return setAside // a user has gone on without its writes, and may still want them
 	case standing == ahead:
-		return "" // checkHome stops the volume
+		return "" // it has writes that the home lacks, and nobody has given them up: checkHome stops the volume
 	case d.Role != volumerpc.Copy && !formerHome(c, d):
 		return setAside // it was closed for a move that the record does not vouch for
 	case !inService && c != nil && r.expired(c):
@@ -98,10 +101,11 @@ func retire(v *object.Volume, home, d *dir) action {
 	if d.Lineage == "" {
 		return drop // an earlier version counts no files in a copy, so they cannot be compared
 	}
+	kept := home.Files // only the numbers are known, so all files of the home count as files of the copy
 	switch {
 	case home.Files < 0 || d.Files < 0:
 		return "" // the next inventory has the numbers
-	case home.Empty || rules.LosesMost(d.Files, home.Files, home.Files):
+	case home.Empty || rules.LosesMost(d.Files, home.Files, kept):
 		return setAside // the deletion may have been a mistake
 	}
 	return drop
