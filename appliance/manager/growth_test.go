@@ -155,3 +155,21 @@ func TestGrowth_MovesOfOneTaskAtATime(t *testing.T) {
 		return m
 	})
 }
+
+// After an election all nodes are unknown, and they return one by one.
+func TestGrowth_NodesReturnToANewLeader(t *testing.T) {
+	needs.Long(t)
+	checkGrowth(t, 100, func(t *testing.T, size int) *metered {
+		t.Helper()
+		m := newMetered(t, size)
+		m.do("create", size, service(0, size, 0, "v1"))
+		for _, state := range []swarm.NodeState{swarm.NodeStateUnknown, swarm.NodeStateReady} {
+			for n := range m.Snapshot().Nodes.All() {
+				n = object.Copy(n)
+				n.Status.State = state
+				m.do(string(state), size, func(tx *store.Tx) { tx.Update(n) })
+			}
+		}
+		return m
+	})
+}

@@ -53,6 +53,7 @@ type withheld struct {
 func (w *withheld) resume(snap *store.Snapshot, now time.Time) {
 	if w.addresses == nil {
 		w.addresses, w.awaited = map[string]map[netip.Addr]*object.WithheldAddress{}, map[string]bool{}
+		w.absent = map[string]time.Time{}
 	}
 	for n := range snap.Networks.All() {
 		for _, e := range n.Withheld {
@@ -61,7 +62,7 @@ func (w *withheld) resume(snap *store.Snapshot, now time.Time) {
 			}
 		}
 	}
-	w.seeNodes(snap)
+	w.seeAllNodes(snap)
 	hasRecords := stores(snap)
 	for t := range snap.Tasks.All() {
 		// Where the records tell, only the last minute is missing from them.
@@ -87,8 +88,11 @@ func (w *withheld) follow(before *store.Snapshot, ch store.Changes, now time.Tim
 	w.unstored = w.unstored || changedKinds[object.KindCluster]
 	if ch.All {
 		w.resume(ch.Snapshot, now)
-	} else if changedKinds[object.KindNode] {
-		w.seeNodes(ch.Snapshot)
+	} else {
+		// Thousands of nodes return one by one after an election, so a round must not read them all.
+		for _, id := range changed(ch, object.KindNode) {
+			w.seeNode(ch.Snapshot, id)
+		}
 	}
 	w.changed = len(w.absent) != absent
 	if before != nil {
@@ -112,24 +116,31 @@ func (w *withheld) follow(before *store.Snapshot, ch store.Changes, now time.Tim
 	return freed, next
 }
 
-// seeNodes notes which nodes are absent. One that is found so now has been for a while.
-func (w *withheld) seeNodes(snap *store.Snapshot) {
-	before := w.absent
-	w.absent = map[string]time.Time{}
-	for n := range snap.Nodes.All() {
-		if n.Status.State == swarm.NodeStateReady {
-			continue
-		}
-		since, known := before[n.ID]
-		if !known {
-			since = time.Unix(0, n.StateSince)
-			for _, r := range w.recent {
-				w.missed(r, n.ID, since)
-			}
-		}
-		w.absent[n.ID] = since
-		w.unstored = w.unstored || w.awaited[n.ID]
+// seeAllNodes calls seeNode for the nodes that the swarm has, and for absent ones that it may have lost.
+func (w *withheld) seeAllNodes(snap *store.Snapshot) {
+	for id := range w.absent {
+		w.seeNode(snap, id)
 	}
+	for n := range snap.Nodes.All() {
+		w.seeNode(snap, n.ID)
+	}
+}
+
+// seeNode notes whether a node is absent. One that is found so now has been for a while.
+func (w *withheld) seeNode(snap *store.Snapshot, id string) {
+	n, member := snap.Nodes.Get(id)
+	if !member || n.Status.State == swarm.NodeStateReady {
+		delete(w.absent, id)
+		return
+	}
+	if _, known := w.absent[id]; !known {
+		since := time.Unix(0, n.StateSince)
+		w.absent[id] = since
+		for _, r := range w.recent {
+			w.missed(r, id, since)
+		}
+	}
+	w.unstored = w.unstored || w.awaited[id]
 }
 
 func (w *withheld) release(t *object.Task, at time.Time) {
@@ -176,7 +187,9 @@ func (w *withheld) forget(node string) {
 	w.unstored = true
 	for network, entries := range w.addresses {
 		maps.DeleteFunc(entries, func(_ netip.Addr, e *object.WithheldAddress) bool {
-			e.Nodes = slices.DeleteFunc(e.Nodes, func(id string) bool { return id == node })
+			if i, has := slices.BinarySearch(e.Nodes, node); has {
+				e.Nodes = slices.Delete(e.Nodes, i, i+1)
+			}
 			return len(e.Nodes) == 0
 		})
 		if len(entries) == 0 {

@@ -109,8 +109,8 @@ func (a *assigner) diff(needed needs) ([]wire.Item, error) {
 			continue
 		}
 		// The scheduler gives a node nothing that it cannot decode, but the node may have
-		// been downgraded since.
-		if object.Needs(n.object) > a.format {
+		// been downgraded since. The check is slow, so nodes of this version are spared it.
+		if a.format < object.CurrentFormat && object.Needs(n.object) > a.format {
 			continue
 		}
 		item, err := wire.Pack(n.object)
