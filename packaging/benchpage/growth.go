@@ -20,8 +20,6 @@ const changeHead = "\nThe heartbeats of 10,000 workers use more processor time t
 	"In the next table only the service grows: both sizes alternate in the swarm of 10,000 nodes and 100,000 tasks.\n\n" +
 	"| | a service of 1,000 tasks | of 10,000 tasks | exponent |\n|---|---|---|---|\n"
 
-const unsettledHead = "**The largest swarm did not settle after its leader was lost.**"
-
 // series is one value of a benchmark at sizes that grow tenfold.
 type series struct {
 	name        string
@@ -70,19 +68,7 @@ func (all runs) growth() (string, error) {
 		{"leader's processor time for that, less the heartbeats", services, "leader-s", "s", 1},
 		{"its removal, until its tasks are gone", services, "remove-s", "s", 1},
 	})
-	return growthHead + bySwarm + all.unsettled() + changeHead + byChange, errors.Join(errSwarm, errChange)
-}
-
-// unsettled returns a paragraph if the new leader of the largest swarm did not get all its workers back.
-func (all runs) unsettled() string {
-	sessions, errSessions := all.of(largeSwarm+" sessions", "")
-	down, errDown := all.of(largeSwarm+" down", "")
-	if errSessions != nil || errDown != nil { // only such a run reports them
-		return ""
-	}
-	return fmt.Sprintf("\n"+unsettledHead+" Its time for the sessions is when the run gave up: "+
-		"%.0f of 10,000 workers had one, and the new leader had declared %.0f nodes down. It sends each worker all its tasks anew, on cores that it shares with all of them.\n",
-		median(sessions), median(down))
+	return growthHead + bySwarm + changeHead + byChange, errors.Join(errSwarm, errChange)
 }
 
 func (all runs) rows(list []series) (string, error) {

@@ -69,7 +69,6 @@ func manualPage(report string) (string, error) {
 		}
 		page.WriteString(tableRow(cells[:4]...))
 	}
-	page.WriteString(regexp.MustCompile(`\n` + regexp.QuoteMeta(unsettledHead) + `.*\n`).FindString(report))
 	return page.String() + manualFoot, nil
 }
 

@@ -17,12 +17,10 @@ func TestManualPage_FindsItsRowsInTheReport(t *testing.T) {
 	for _, s := range swarmSeries() {
 		report.WriteString(tableRow(s.name, "1", "2", "3", "0.30, 0.18"))
 	}
-	report.WriteString(runs{{largeSwarm + " sessions": 9000, largeSwarm + " down": 5}}.unsettled())
 	page, err := manualPage(report.String())
 	for _, want := range []string{
 		"| The first backup | 7 s | 0.5 of restic | 1 GB in 10,000 files, to a folder; *one run* |\n",
 		"| a manager joins | 1 | 2 | 3 |\n",
-		"9000 of 10,000 workers",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("%v; the page lacks %q:\n%s", err, want, page)

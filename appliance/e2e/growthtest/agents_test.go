@@ -168,6 +168,9 @@ func (s *session) start(set *wire.Assignments) {
 		case object.Ended(t.DesiredState):
 			status.State = swarm.TaskStateShutdown
 			statuses = append(statuses, wire.TaskStatus{ID: t.ID, Status: status})
+		case t.DesiredState == swarm.TaskStateReady && t.Status.State != t.DesiredState:
+			status.State = swarm.TaskStateReady // an update stops the old task only then
+			statuses = append(statuses, wire.TaskStatus{ID: t.ID, Status: status})
 		case t.DesiredState == status.State && t.Status.State != status.State:
 			statuses = append(statuses, wire.TaskStatus{ID: t.ID, Status: status})
 			if !s.started[t.ID] {

@@ -35,13 +35,7 @@ func BenchmarkGrowth(b *testing.B) {
 			s.measureIdle()
 			s.dropArrivals() // of further steps of the update
 			s.measureLargeServices(size.tasks == 100_000)
-			if settled := s.measureLeaderChange(); !settled {
-				// The largest swarm is at the limit of two cores, and the page says on which side.
-				if size.tasks < 1_000_000 {
-					b.Errorf("not in time, with %d sessions", s.agents.ready.Load())
-				}
-				return
-			}
+			s.measureLeaderChange()
 			if n := len(s.agents.assigned); n > 0 {
 				b.Errorf("%d tasks were replaced", n)
 			}
@@ -90,10 +84,7 @@ func newLargeSwarm(b *testing.B, nodes, tasks int) *largeSwarm {
 	}
 	s.until(func() bool { return strings.Count(s.leader.Log(), "step=promote") >= 2 })
 	s.leader.CLI(b, s.machines.Docker).Run("swarm", "update", "--dispatcher-heartbeat", heartbeatPeriod.String())
-	s.time("first-sessions", func() {
-		s.connect(rate.NewLimiter(300, 100), false)
-		s.until(s.allConnected)
-	})
+	s.time("first-sessions", func() { s.connect(rate.NewLimiter(300, 100), false) })
 	return s
 }
 
@@ -102,24 +93,16 @@ func (s *largeSwarm) use(m *nodetest.Node) { s.leader, s.api = m, m.Engine(s.b) 
 func (s *largeSwarm) connect(attempts *rate.Limiter, again bool) {
 	s.agents.attempts, s.agents.reportAll = attempts, again
 	s.agents.connect(s.b, s.leader, s.workers, s.ids)
+	s.until(func() bool { return int(s.agents.ready.Load()) == len(s.workers) })
 }
-
-func (s *largeSwarm) allConnected() bool { return int(s.agents.ready.Load()) == len(s.workers) }
 
 func (s *largeSwarm) until(ok func() bool) {
 	s.b.Helper()
-	if !inTime(ok) {
-		s.b.Fatalf("not in time, with %d sessions", s.agents.ready.Load())
-	}
-}
-
-func inTime(ok func() bool) bool {
 	for end := time.Now().Add(3 * timeout); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			return false
+			s.b.Fatalf("not in time, with %d sessions", s.agents.ready.Load())
 		}
 	}
-	return true
 }
 
 func (s *largeSwarm) time(name string, f func()) { s.median(name, 1, func(int) { f() }) }

@@ -10,8 +10,7 @@ import (
 	"skep/store/ident"
 )
 
-// measureLeaderChange reports whether all workers came to have a session with the new leader.
-func (s *largeSwarm) measureLeaderChange() (settled bool) {
+func (s *largeSwarm) measureLeaderChange() {
 	s.leader.Freeze(s.b) // at once, which the end of a large process is not
 	s.use(s.machines.Node(s.b, "m2"))
 	s.time("next-write", func() {
@@ -29,16 +28,9 @@ func (s *largeSwarm) measureLeaderChange() (settled bool) {
 		// More than a leader can take. Without any limit, the workers' part of the refused
 		// handshakes would fill the cores.
 		s.connect(rate.NewLimiter(400, 1000), true)
-		settled = inTime(s.allConnected)
 	})
-	if !settled {
-		s.b.ReportMetric(float64(s.agents.ready.Load()), "sessions")
-		s.b.ReportMetric(float64(strings.Count(s.leader.Log(), "declared a node down")), "down")
-		return false
-	}
 	s.create(spec("last", 1), 1)
 	if strings.Contains(s.leader.Log(), "stepping down") {
 		s.b.Error("the new leader lost its lease")
 	}
-	return true
 }
