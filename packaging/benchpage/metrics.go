@@ -75,8 +75,8 @@ func ofContainers() []metric {
 			value: "Engine/skep list-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd list-s",
 		},
 		{
-			name: "pull", method: "the sources of Go's tools, from a registry on the machine",
-			value: "Engine/skep pull-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd pull-s",
+			name: "pull", method: "the sources of Go's tools, from a registry on the machine", why: whyPull,
+			value: "Engine/skep pull-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd pull-s", ratio: atMost(0.33),
 		},
 		{
 			name: "`docker run --rm` on a user-defined network", method: "a program that ends at once",

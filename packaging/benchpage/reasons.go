@@ -6,6 +6,8 @@ const (
 	whyContainer = "Nearly all of a start is libcontainer's two processes, which `runc run` needs as well: see the row of its limit."
 	whyTasks     = "The start of many tasks keeps all cores busy, and the node's process has the smaller part of that. The rest is libcontainer's two processes for each container, " +
 		"with their mounts, cgroups and namespaces in the kernel."
+	whyPull = "In a profile by `perf`, containerd's unpacker took 60 % of the node's processor time, mostly in system calls for each file, and decompression with hashing 31 % beside it. " +
+		"Skep then waits until the layer is on the disk. Timed alone, `tar -xz` and `sync` of the same files take 0.8 of Skep's time, and 0.33 of dockerd's."
 	whyFollower = "A follower asks the leader twice for a write, once to read and once to commit, and then waits to hear of the commit. " +
 		"The rows of a read show what one such request costs, over HTTP/2 and TLS. Here all three managers share the same cores."
 	whyRemote = "The way to a remote task has VXLAN and two more bridges, which the further hop lacks: the plain overlay shows what they cost without any NAT. " +
