@@ -17,8 +17,9 @@ func heldUpdate(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 		return nil
 	}
 	held := slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool {
-		deaf := onItsWay(t) && t.Status.State == swarm.TaskStateStarting && t.Status.Err != ""
-		return !deaf && !isSilent(t) || f.Now.Sub(t.CreatedAt).Abs() < startGrace
+		startsWithError := onItsWay(t) && t.Status.State == swarm.TaskStateStarting && t.Status.Err != ""
+		notServing := startsWithError || isSilent(t)
+		return !notServing || f.Now.Sub(t.CreatedAt).Abs() < startGrace
 	})
 	if len(held) == 0 {
 		return nil

@@ -1,7 +1,7 @@
 package release
 
-// The data that services would lose sight of. A deploy from the command line and one from the dashboard
-// are refused by the same rule. The command line can also look whether a place is empty.
+// This file finds the mounts whose data a service would no longer see after a deploy. The command line and
+// the dashboard refuse such a deploy by the same rule. The command line can also check whether a place is empty.
 
 import (
 	"cmp"
@@ -67,8 +67,9 @@ type Succession struct {
 	Wanted  []swarm.ServiceSpec
 }
 
-// FormerMounts returns the mounts that a wanted service runs with. A new one may be a service under another
-// name: it has those of the services with its image that the file has lost, at the targets that it has, too.
+// FormerMounts returns the mounts that a wanted service has before the deploy. A new service may be a renamed
+// one. For it, the result has the mounts of the running services that have the same image and are no longer
+// in the file, but only at targets that the new service mounts, too.
 func (s Succession) FormerMounts(spec *swarm.ServiceSpec) (mounts []mount.Mount) {
 	if live, runs := s.Running[spec.Name]; runs {
 		return mountsOf(&live)
@@ -127,7 +128,7 @@ func (s Succession) Losses() (losses []Loss) {
 func lossesOf(stack string, former []mount.Mount, spec *swarm.ServiceSpec) (losses []Loss) {
 	for _, was := range former {
 		l := Loss{Service: strings.TrimPrefix(spec.Name, stack+"_"), Target: was.Target, ReadOnly: was.ReadOnly, Before: PlaceOf(was), Now: PlaceAt(spec, was.Target)}
-		// A service may stop reading a volume, and what it reads of a node is not its data.
+		// A read-only mount is a loss only if it is a volume, and other data takes its place.
 		onlyRead := was.ReadOnly && (l.Before.Volume == "" || l.Now == Place{})
 		if l.Before == (Place{}) || l.Before == l.Now || onlyRead {
 			continue

@@ -13,8 +13,8 @@ import (
 // Kept is how many releases of a stack the swarm keeps.
 const Kept = 10
 
-// changedByHand reports whether a service is neither as a release wants it, nor as a release that did not
-// succeed may have left it. last may be nil.
+// changedByHand reports whether a service was created or changed outside the last release, which may be nil.
+// If that release did not succeed, the service may also have its former spec, unless a user rolled it back.
 func changedByHand(last *object.Release, live *swarm.Service) bool {
 	step := last.Step(live.Spec.Name)
 	switch {
@@ -25,7 +25,7 @@ func changedByHand(last *object.Release, live *swarm.Service) bool {
 	case step.Spec == nil, same(live.Spec, *step.Spec):
 		return false
 	}
-	// A rollback by hand keeps the spec that it gives up. The swarm's own does not.
+	// An automatic rollback clears PreviousSpec, and a user's rollback does not.
 	isRolledBackByHand := step.Sent && live.PreviousSpec != nil
 	return last.Outcome == object.Succeeded || isRolledBackByHand || step.Before != digest(live.Spec)
 }
@@ -107,15 +107,17 @@ func Previous(history []*object.Release, now State) *object.Release {
 	}
 	present := history[len(history)-1]
 	before := present.Number
-	// A rollback that has arrived stands for the release that it returned to, so the next goes further back.
+	// A successful rollback counts as the release that it returned to, so the next one goes further back.
 	if present.Origin != 0 && present.Outcome == object.Succeeded {
 		before = present.Origin
 	}
-	// What has got another version in another way, as by docker stack deploy, is the present release. A scale is none.
-	if slices.ContainsFunc(now.Services, func(live swarm.Service) bool {
+	// If a service was updated outside a release, as by docker stack deploy, the rollback undoes that update,
+	// so the newest release is a candidate, too. Scaling does not count as an update.
+	updatedByHand := func(live swarm.Service) bool {
 		step := present.Step(live.Spec.Name)
 		return step != nil && changedByHand(present, &live) && !sameButForScale(live.Spec, *step.Spec)
-	}) {
+	}
+	if slices.ContainsFunc(now.Services, updatedByHand) {
 		before = present.Number + 1
 	}
 	for _, r := range slices.Backward(history) {
@@ -126,8 +128,8 @@ func Previous(history []*object.Release, now State) *object.Release {
 	return nil
 }
 
-// Whole returns a release of a history with the specs of the services that its file lacked and that ran
-// on, as far as earlier releases have them.
+// Whole returns a copy of r with specs for the services that r left running although its file lacked them.
+// Each gets its step from the newest earlier release that has a spec for it, if there is one.
 func Whole(r *object.Release, history []*object.Release) *object.Release {
 	whole := *r
 	whole.Steps = slices.Clone(r.Steps)
@@ -145,17 +147,17 @@ func Whole(r *object.Release, history []*object.Release) *object.Release {
 // have failed since. Further attempts that have failed go first, so that a command in a loop does not
 // push out the releases that differ.
 func Expired(history []*object.Release) []*object.Release {
-	way := Previous(history, State{})
-	var inVain, others []*object.Release
+	rollbackTarget := Previous(history, State{})
+	var failedRetries, others []*object.Release
 	for i, r := range history {
 		if r.Retry && r.Outcome == object.Failed && i < len(history)-1 {
-			inVain = append(inVain, r)
+			failedRetries = append(failedRetries, r)
 		} else {
 			others = append(others, r)
 		}
 	}
-	old := slices.Concat(inVain, others)[:max(0, len(history)-Kept)]
-	return slices.DeleteFunc(old, func(r *object.Release) bool { return r == way })
+	old := slices.Concat(failedRetries, others)[:max(0, len(history)-Kept)]
+	return slices.DeleteFunc(old, func(r *object.Release) bool { return r == rollbackTarget })
 }
 
 // View returns a release as clients see it, without its specs, credentials and variables.

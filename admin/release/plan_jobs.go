@@ -86,9 +86,9 @@ func (p *planner) hasOtherData(job *swarm.ServiceSpec) bool {
 	})
 }
 
-// withoutRun returns the spec that a rollback gives a service. One that does its work and ends is no job
-// for the swarm, and would do the earlier release's work again if it got that spec. So it keeps its own,
-// unless that keeps failing.
+// withoutRun returns the spec that a rollback gives a service, normally that of the earlier release. The
+// exception is a service that runs once and exits, but is not declared as a job: the earlier spec would make
+// it repeat the earlier work. It keeps its present spec, unless it still has tasks that start or run.
 func (p *planner) withoutRun(was *object.ReleaseStep) swarm.ServiceSpec {
 	live := p.now.Service(was.Name)
 	if live == nil || live.JobStatus != nil || !was.Completed || same(live.Spec, *was.Spec) {

@@ -12,8 +12,9 @@ import (
 	"skep/store/object"
 )
 
-// withSafeUpdates lets a new site be updated without a gap, and go back if that fails. The file's own
-// settings stay. A service that has got these settings keeps them, and one that runs without is not changed.
+// withSafeUpdates gives a service with HTTP routes two defaults, if two of its tasks can run side by side:
+// updates start the new task first, and roll back on failure. Settings in the file take precedence. An
+// existing service gets each default only if it already runs with that setting.
 func (p *planner) withSafeUpdates(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	routes, _ := httpspec.Parse(spec.Labels) // the swarm refuses wrong labels
 	own := cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{Parallelism: 1})
@@ -21,20 +22,20 @@ func (p *planner) withSafeUpdates(spec swarm.ServiceSpec) swarm.ServiceSpec {
 		return spec
 	}
 	live := p.now.Service(spec.Name)
-	had := swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst, FailureAction: swarm.UpdateFailureActionRollback}
+	defaults := swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst, FailureAction: swarm.UpdateFailureActionRollback}
 	if live != nil {
-		had = *normal(live.Spec).UpdateConfig
+		defaults = *normal(live.Spec).UpdateConfig
 	}
 	var chosen []string
-	if own.Order == "" && had.Order == swarm.UpdateOrderStartFirst {
-		own.Order = had.Order
+	if own.Order == "" && defaults.Order == swarm.UpdateOrderStartFirst {
+		own.Order = defaults.Order
 		spec.UpdateConfig = own
 		spec.RollbackConfig = cmp.Or(spec.RollbackConfig, &swarm.UpdateConfig{Parallelism: 1})
-		spec.RollbackConfig.Order = cmp.Or(spec.RollbackConfig.Order, had.Order)
+		spec.RollbackConfig.Order = cmp.Or(spec.RollbackConfig.Order, defaults.Order)
 		chosen = append(chosen, "starts each new task before it stops the old one")
 	}
-	if own.FailureAction == "" && had.FailureAction == swarm.UpdateFailureActionRollback {
-		own.FailureAction = had.FailureAction
+	if own.FailureAction == "" && defaults.FailureAction == swarm.UpdateFailureActionRollback {
+		own.FailureAction = defaults.FailureAction
 		spec.UpdateConfig = own
 		chosen = append(chosen, "goes back if it fails")
 	}

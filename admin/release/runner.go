@@ -140,7 +140,8 @@ func (u *run) isHopeless(err error) bool {
 		u.troubleSince = time.Now()
 	}
 	limit := patience
-	if errdefs.IsInvalidArgument(err) || errdefs.IsPermissionDenied(err) || errdefs.IsNotFound(err) || errdefs.IsConflict(err) || errdefs.IsNotImplemented(err) {
+	refused := errdefs.IsInvalidArgument(err) || errdefs.IsPermissionDenied(err) || errdefs.IsNotFound(err) || errdefs.IsConflict(err) || errdefs.IsNotImplemented(err)
+	if refused {
 		limit = refusalTime
 	}
 	return time.Since(u.troubleSince) >= limit
@@ -158,6 +159,7 @@ func note(r *object.Release, all map[string]standing) {
 func end(r *object.Release, outcome object.Outcome, all map[string]standing) {
 	r.Outcome, r.Begun, r.Ended = outcome, true, time.Now()
 	r.Atomic = r.Atomic && outcome == object.Failed
+	// A service that waits is blamed only if no other is in a worse condition.
 	onlyWait := !anyOf(all, func(o standing) bool { return o.condition > waiting })
 	var lines []string
 	for i := range r.Steps {

@@ -77,10 +77,10 @@ func (sh shelf) missing(prefix string) error {
 	return errkind.Errorf(errdefs.ErrNotFound, "the target has no %s of volume %s: see skep volume backups %[2]s", strings.TrimSpace("backup "+prefix), sh.name)
 }
 
-// candidates returns the backups among which a restore chooses if the user names none: the
-// volume's own. Without any, those of one other volume will do, provided that no data is replaced
-// or the user has named the target.
-func (sh shelf) candidates(replaces, told bool) ([]object.Backup, error) {
+// candidates returns the backups among which a restore chooses if the user names none: the volume's own.
+// If it has none, the others will do, provided that they all come from one volume. Backups from outside
+// this swarm replace existing data only if the user has named the target.
+func (sh shelf) candidates(replacesData, targetNamed bool) ([]object.Backup, error) {
 	if own := sh.only(sh.own); len(own) > 0 {
 		return own, nil
 	}
@@ -91,9 +91,9 @@ func (sh shelf) candidates(replaces, told bool) ([]object.Backup, error) {
 	others := sh.only(func(b object.Backup) bool { return b.Series == sh.backups[0].Series })
 	ambiguous := len(others) < len(sh.backups)
 	ofThisSwarm := !slices.ContainsFunc(others, func(b object.Backup) bool { return b.Swarm == "" || b.Swarm != sh.swarm })
-	// If the node cannot tell the origins, the user is shown that, and decides as before.
+	// A node of an earlier version lists no series. Such backups are shown as "unknown", and are not refused.
 	foreign := others[0].Series != "" && !ofThisSwarm
-	if ambiguous || replaces && foreign && !told {
+	if ambiguous || replacesData && foreign && !targetNamed {
 		return nil, conflict("volume %s has no backup of its own, and the newest in the target is of %s: see skep volume backups --wide %[1]s, and choose one, for example with --snapshot %[3]s",
 			sh.name, newest.Origin, newest.ShortID())
 	}

@@ -57,7 +57,8 @@ func (a *API) proposePromotions(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, reply)
 }
 
-// onlyHeldBack reports whether v is new, and waits at most for a user's word on earlier data of its name.
+// onlyHeldBack reports whether v has never been used, and its home, if it has one, is up. At most it waits
+// for a user to take or decline the data of an earlier volume of its name.
 func onlyHeldBack(s *store.Snapshot, v *object.Volume) bool {
 	return volumes.Unused(v) && (v.Home == "" || volumes.Up(s, v.Home))
 }
@@ -74,8 +75,8 @@ func measuredFor(s *store.Snapshot, v *object.Volume) Measured {
 // planner is [volumes.Recover].
 type planner func(*store.Snapshot, *object.Volume, []volumes.Piece, map[string]volumes.Fallback, volumes.Choice) (*volumes.Recovery, error)
 
-// planFor returns the planner for a client. An earlier version shows only promotions of pieces, so its user
-// can agree to nothing else.
+// planFor returns the planner for a client. A client of an earlier version does not set group. It cannot
+// show restores or empty volumes for its user to confirm, so its plan only promotes data that nodes have.
 func planFor(group bool) planner {
 	if group {
 		return volumes.Recover
@@ -116,6 +117,7 @@ func (a *API) awaitVerdict(ctx context.Context, name string) (*store.Snapshot, e
 	return s, nil
 }
 
+// undecided reports whether v's home is neither up nor down, and is not marked as away either. v may be nil.
 func undecided(s *store.Snapshot, v *object.Volume) bool {
 	if v == nil || !volumes.Away(s, v.Home) {
 		return false
@@ -169,7 +171,7 @@ func startEmpty(tx *store.Tx, v *object.Volume) error {
 	return nil
 }
 
-// choiceOf returns the choice that leads to a proposal again.
+// choiceOf rebuilds the user's choice from a confirmed proposal, so that the plan can be computed again.
 func choiceOf(name string, req api.Promotions) volumes.Choice {
 	want := volumes.Choice{Node: req.Asked, Data: map[string]string{}, Replace: req.Replace, Empty: req.Empty}
 	if !req.Group && len(req.Copies) > 0 {
@@ -198,7 +200,8 @@ func promote(tx *store.Tx, name string, pieces []volumes.Piece, backups map[stri
 		return conflict("the copy of volume %s is not the one that was shown: run skep volume promote %s again", other, name)
 	}
 	for _, v := range plan.Records(s, pieces, time.Now()) {
-		if v.ID != e.New.ID || e.Old != nil {
+		hasRecord := v.ID != e.New.ID || e.Old != nil
+		if hasRecord {
 			tx.Update(v)
 			continue
 		}
@@ -245,8 +248,10 @@ func covers(seen api.Promotion, p volumes.Promotion) bool {
 		return false
 	}
 	if !p.Serves(p.Volume) {
+		// The data is neither the home nor a current copy, so the request must name it, not just its node.
 		return seen.Data != nil
 	}
+	// The copy may have been refreshed since it was shown, but must not be older.
 	sameKind := seen.Taken.IsZero() == (p.Taken == 0)
 	return sameKind && !instant(p.Taken).Before(seen.Taken)
 }
