@@ -9,14 +9,14 @@ import (
 	"skep/store/object"
 )
 
-// scarce is the number of free addresses below which a network spares them: its tasks then inherit
-// the addresses of their service's earlier tasks, which other services might not be given.
+// scarce is the number of free addresses below which a network is short of them. New tasks then reuse the
+// addresses of their service's earlier tasks, which may have to be withheld from other services.
 const scarce = 16
 
 // legacy returns the addresses that a service's tasks have had in a network, and that its next task
 // is to take first.
 func (r *round) legacy(s *space, service string) []netip.Addr {
-	// What an absent node still sends there then reaches the service again.
+	// If the service reuses its withheld addresses, traffic that an absent node still sends there reaches it.
 	own := r.withheld.of(s.ID, service)
 	if service == "" || !s.Spec.Ingress || !r.isScarce(s) {
 		return own
@@ -43,13 +43,13 @@ func (r *round) awaitsHandover(t *object.Task) string {
 	if !ok || object.Over(old) || !object.Ended(old.DesiredState) {
 		return ""
 	}
-	if _, endIsUnheard := r.withheld.absent[old.NodeID]; endIsUnheard {
-		return ""
+	if _, onAbsentNode := r.withheld.absent[old.NodeID]; onAbsentNode {
+		return "" // that node cannot report the end of the old task
 	}
-	known := slices.ContainsFunc(slices.Collect(maps.Values(r.withheld.absent)), func(since time.Time) bool { return !old.CreatedAt.After(since) })
+	knownToAbsentNode := slices.ContainsFunc(slices.Collect(maps.Values(r.withheld.absent)), func(since time.Time) bool { return !old.CreatedAt.After(since) })
 	for _, n := range old.Networks {
 		s, why := r.space(n.ID)
-		if why == "" && (known || s.Spec.Ingress) && r.isScarce(s) {
+		if why == "" && (knownToAbsentNode || s.Spec.Ingress) && r.isScarce(s) {
 			return "waiting for the address of the task that it replaces, because few are free in network " + s.Spec.Name
 		}
 	}

@@ -65,7 +65,7 @@ func (w *withheld) resume(snap *store.Snapshot, now time.Time) {
 	w.seeAllNodes(snap)
 	hasRecords := stores(snap)
 	for t := range snap.Tasks.All() {
-		// Where the records tell, only the last minute is missing from them.
+		// If the networks store their withheld addresses, only tasks that ended in the last minute can be missing.
 		recorded := hasRecords && now.Sub(t.UpdatedAt) > ipam.Quarantine
 		if object.Over(t) && !recorded {
 			w.release(t, t.UpdatedAt)
@@ -74,7 +74,7 @@ func (w *withheld) resume(snap *store.Snapshot, now time.Time) {
 	slices.SortStableFunc(w.recent, func(a, b release) int { return a.ends.Compare(b.ends) })
 }
 
-// stores reports whether the swarm's format level has the records.
+// stores reports whether the swarm's format level allows networks to store their withheld addresses.
 func stores(snap *store.Snapshot) bool {
 	return snap.Cluster().Level() >= object.Needs(object.Network{Withheld: []object.WithheldAddress{{}}})
 }
@@ -106,6 +106,7 @@ func (w *withheld) follow(before *store.Snapshot, ch store.Changes, now time.Tim
 		n, member := ch.Snapshot.Nodes.Get(id)
 		switch {
 		case member && n.Status.State != swarm.NodeStateReady:
+			// The node is still absent, so its addresses stay withheld.
 		case member && now.Sub(time.Unix(0, n.StateSince)).Abs() < catchUp:
 			next = loop.Earliest(next, time.Unix(0, n.StateSince).Add(catchUp))
 		default:
@@ -126,7 +127,8 @@ func (w *withheld) seeAllNodes(snap *store.Snapshot) {
 	}
 }
 
-// seeNode notes whether a node is absent. One that is found so now has been for a while.
+// seeNode notes whether a node is absent. An absence is noticed late, so a newly absent node is assumed
+// to have missed the recent releases, too.
 func (w *withheld) seeNode(snap *store.Snapshot, id string) {
 	n, member := snap.Nodes.Get(id)
 	if !member || n.Status.State == swarm.NodeStateReady {
@@ -247,10 +249,13 @@ func (r *round) storeWithheld() {
 	w.unstored = false
 	for n := range r.snap.Networks.All() {
 		want := w.record(n.ID)
-		if len(n.Withheld) == 0 && !lasting || len(n.Withheld)+len(want) == 0 || reflect.DeepEqual(n.Withheld, want) {
+		notWorthWriting := len(n.Withheld) == 0 && !lasting
+		bothEmpty := len(n.Withheld)+len(want) == 0
+		if notWorthWriting || bothEmpty || reflect.DeepEqual(n.Withheld, want) {
 			continue
 		}
 		w.unstored = true // until the write is seen
+		// A network that this round has already changed is left to a later round.
 		if r.networks[n.ID] == nil {
 			n = object.Copy(n)
 			n.Withheld = want

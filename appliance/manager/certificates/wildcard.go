@@ -10,8 +10,9 @@ import (
 	"skep/store/object"
 )
 
-// wildcardFor returns the record of the wildcard whose certificate a named host takes, or nil if the host orders
-// its own. It does that if no route has the wildcard, if that fails, and if a user has asked for a renewal.
+// wildcardFor returns the record of the wildcard whose certificate a host shares, or nil if the host orders
+// its own. A host orders its own if no route has the wildcard, if a user has asked for a renewal, if its own
+// order has begun, or if the wildcard has an error and less than a fifth of its lifetime left.
 func (p *plan) wildcardFor(snap *store.Snapshot, needs []httproute.Need, c *object.Certificate) *object.Certificate {
 	_, parent, _ := strings.Cut(c.Host, ".")
 	id := string(httpspec.Auto) + "/*." + parent
@@ -30,7 +31,10 @@ func (p *plan) wildcardFor(snap *store.Snapshot, needs []httproute.Need, c *obje
 // host renews it by itself once the wildcard's route is gone.
 func (p *plan) follow(c, wildcard *object.Certificate, directory string) {
 	isUsable := len(wildcard.Chain) > 0 && wildcard.Directory == directory && wildcard.NotAfter > p.now.UnixNano()
-	if !isUsable || bytes.Equal(c.Chain, wildcard.Chain) && c.RenewAt == wildcard.RenewAt && c.Error == "" {
+	if !isUsable {
+		return
+	}
+	if upToDate := bytes.Equal(c.Chain, wildcard.Chain) && c.RenewAt == wildcard.RenewAt && c.Error == ""; upToDate {
 		return
 	}
 	if keepsOwn := c.Directory == directory && c.NotBefore > wildcard.NotBefore && c.Error == "" && !p.due(at(c.RenewAt)); keepsOwn {

@@ -12,8 +12,9 @@ import (
 	"skep/store/object"
 )
 
-// withAwait returns a task as it is sent to a node of a format level. In an update, it has to serve
-// what the task before it did, however long that takes, while another task serves in its place.
+// withAwait returns a task as it is sent to a node of a format level. During an update, it adds the ports
+// that a starting task has to serve before it counts as running: those of its routes and of its predecessor.
+// It has to serve them all only if the predecessor did, no port moves, and another task serves meanwhile.
 func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision, node object.Format) *object.Task {
 	starts := object.Rank(t.Status.State) < object.Rank(swarm.TaskStateRunning)
 	if !starts || len(t.Ports)+len(rev.Routed) == 0 || node < awaitFormat {
@@ -49,8 +50,8 @@ func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision, node 
 
 // othersServe reports whether another task of the service goes on running while t starts.
 func othersServe(snap *store.Snapshot, svc *object.Service, t *object.Task) bool {
-	// Of a large service each new task would read all the others. If its tasks do stop all at once,
-	// package endpoints still leads connections to the new ones.
+	// In a large service it costs too much to read all tasks for each new one, so we assume that some go on.
+	// If they do all stop at once, package endpoints still sends connections to the new ones.
 	const many = 100
 	if running := snap.CountTasks(svc.ID).Running; running == 0 || running > many {
 		return running > many
@@ -100,8 +101,8 @@ func movesPort(old, t *object.Task) bool {
 	})
 }
 
-// predecessor returns the newest task of another revision in t's slot whose message says which
-// ports it served, or nil. A task that has failed has its last words there.
+// predecessor returns the newest task of another revision in t's slot that runs, or has run and was shut
+// down. It returns nil if there is none, or if that task's node is gone or too old to report served ports.
 func predecessor(snap *store.Snapshot, t *object.Task) (newest *object.Task) {
 	for o := range snap.TasksIn(t.ServiceID, store.SlotOf(t)) {
 		served := o.RunningSince != 0 && (o.Status.State == swarm.TaskStateRunning || o.Status.State == swarm.TaskStateShutdown)

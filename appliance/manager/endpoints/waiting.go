@@ -18,8 +18,9 @@ func waitsForPorts(t *object.Task) bool {
 	return waits && t.Status.State == swarm.TaskStateStarting
 }
 
-// mayServeSome reports whether connections from outside could be of use to a task that waits for its
-// ports. They are not if it has only the port that it lacks. A route's check is the user's own wish.
+// mayServeSome reports whether a task that waits for its ports might already serve connections from outside.
+// That takes several ports, since at least one is not served. If the user has given a route a check, the
+// task gets no connections early.
 func mayServeSome(t *object.Task, rev *object.Revision) bool {
 	return t.Reason == object.ReasonNotServing && rev != nil && len(rev.Checks) == 0 && len(t.Ports)+len(rev.Routed) > 1
 }
@@ -39,8 +40,11 @@ func (w *waiting) note(k store.Key, was, now *attachedContainer) (affected map[s
 	}
 	if now.waits {
 		w.tasks[service][k] = true
-	} else if delete(w.tasks[service], k); len(w.tasks[service]) == 0 {
-		delete(w.tasks, service)
+	} else {
+		delete(w.tasks[service], k)
+		if len(w.tasks[service]) == 0 {
+			delete(w.tasks, service)
+		}
 	}
 	switch {
 	case now.serves && !was.serves:

@@ -33,7 +33,7 @@ type trial struct {
 	// monitored are the new tasks that are in their monitor period or in doubt. failed are those that
 	// run on with a verdict, and moot those whose update no longer waits for the end of their doubt.
 	monitored, failed, moot []*object.Task
-	// quiet is that of [stackQuiet].
+	// quiet is how long the other services of the stack have run undisturbed; see [stackQuiet].
 	quiet time.Duration
 }
 
@@ -117,6 +117,8 @@ func (tr *trial) evidenceOn(t *object.Task, all outcomes) *evidence {
 			ended = append(ended, address(o))
 		}
 	}
+	// Compare with the old tasks that still run, or else with those that were stopped during the update,
+	// or else with those that only the proxies remember.
 	old := running
 	if len(old) == 0 {
 		old = ended
@@ -167,17 +169,20 @@ func (tr *trial) verdicts(proxies []api.HTTPTraffic) (changed []object.Object) {
 	return changed
 }
 
-// judge writes what the evidence says into a monitored task.
+// judge writes the verdict into a monitored task. unvisited is set if the service has had almost no recent
+// requests, so that the update does not wait for the task to answer enough of them.
 func (tr *trial) judge(t *object.Task, e *evidence, unvisited bool) {
 	age := tr.age(t)
-	whole, calm := e.compare(age), e.compare(min(age, tr.quiet))
+	// Errors from a time when another service of the stack was disturbed may not be this task's fault. So the
+	// requests since then decide, and all since the task's start are used only if those are too few.
+	sinceStart, sinceQuiet := e.compare(age), e.compare(min(age, tr.quiet))
 	// If the old tasks have served since the stack was last disturbed, all that they need was back by then.
-	settled := tr.quiet >= patience || tr.quiet >= settleTime && (calm.sideBySide || e.allOld.servedWithin(tr.quiet))
-	f, fails := calm, calm.fails() && settled
-	if !fails && calm.requests < enoughRequests {
-		f = whole
+	settled := tr.quiet >= patience || tr.quiet >= settleTime && (sinceQuiet.sideBySide || e.allOld.servedWithin(tr.quiet))
+	f, fails := sinceQuiet, sinceQuiet.fails() && settled
+	if !fails && sinceQuiet.requests < enoughRequests {
+		f = sinceStart
 	}
-	// Old tasks that have served beside it for so long do without whatever is away.
+	// If old tasks have done better beside it for this long, the disturbed service does not explain its errors.
 	fails = fails || f.fails() && f.sideBySide && age >= patience
 	longestDoubt := doubtTime
 	if tr.quiet < age+patience {
@@ -196,7 +201,7 @@ func (tr *trial) judge(t *object.Task, e *evidence, unvisited bool) {
 		if t.Reason.InDoubt() {
 			t.Explain(object.ReasonNone, "")
 		}
-		// A task that lacks ports has to go on saying so, for its successor.
+		// Serving must go on showing that ports are missing: it decides which ports the task's successor waits for.
 		if (f.requests >= enoughRequests || unvisited) && !t.Serving.LacksPorts() {
 			t.SetServing(object.ServesRequests)
 		}

@@ -54,8 +54,8 @@ func (f finding) String() string {
 		f.own.errors, f.own.requests, f.old.errors, f.old.requests)
 }
 
-// shared reports whether the old tasks fail at a path, too, or fail at everything. While they run,
-// one error may be a stray one. After their end, the last answer is all that there will be.
+// shared reports whether the old tasks fail at a path, too, or fail at everything. While they run, that takes
+// two errors in a row, since one may be a stray. Once they have ended, their last answer decides.
 func (e *evidence) shared(path uint16) bool {
 	depth := 1
 	if e.oldRun {
@@ -69,10 +69,10 @@ func (e *evidence) oldAreDown() bool {
 	return len(e.allOld.answers) >= 2 && latestFailed(e.allOld.answers, 2)
 }
 
-// telling returns the answers of the last while that say something about a revision.
-func (e *evidence) telling(h history, while time.Duration) []answer {
+// telling returns the answers within a window, without those for paths at which the old tasks fail, too.
+func (e *evidence) telling(h history, window time.Duration) []answer {
 	shared := map[uint16]bool{}
-	return slices.DeleteFunc(slices.Clone(h.within(while)), func(a answer) bool {
+	return slices.DeleteFunc(slices.Clone(h.within(window)), func(a answer) bool {
 		if _, known := shared[a.path]; !known {
 			shared[a.path] = e.shared(a.path)
 		}
@@ -80,19 +80,20 @@ func (e *evidence) telling(h history, while time.Duration) []answer {
 	})
 }
 
-// compare judges the requests of the last while.
-func (e *evidence) compare(while time.Duration) finding {
+// compare compares the new task's answers within a window, which ends now, with those of the old tasks.
+func (e *evidence) compare(window time.Duration) finding {
 	if e.oldRun {
-		while = min(while, e.own.complete, e.allOld.complete)
+		// The proxies remember only the latest answers. Use a time for which both histories are complete.
+		window = min(window, e.own.complete, e.allOld.complete)
 	}
-	own := e.telling(e.own, while)
-	f := finding{requests: len(e.own.within(while)), own: count(own)}
+	own := e.telling(e.own, window)
+	f := finding{requests: len(e.own.within(window)), own: count(own)}
 	if len(e.old) == 0 {
 		return f // nothing has run before that could be better
 	}
 	for _, h := range e.old {
 		// The old task with the most errors is the measure.
-		if t := count(e.telling(h, while)); e.oldRun && t.requests >= fewestCompared && t.share() >= f.old.share() {
+		if t := count(e.telling(h, window)); e.oldRun && t.requests >= fewestCompared && t.share() >= f.old.share() {
 			f.old = t
 			f.sideBySide = true
 		}
@@ -121,8 +122,8 @@ func (e *evidence) compare(while time.Duration) finding {
 	return f
 }
 
-// silent reports whether the task has been sent requests, and no proxy has had a good answer. Old tasks
-// that hang, too, share the cause, and waiting would keep a mended release from them.
+// silent reports whether the task has been sent requests, and no proxy has had a good answer. It is false
+// if the old tasks fail, too: the cause is then shared, and waiting could hold up a release that fixes it.
 func (e *evidence) silent() bool {
 	return len(e.old) > 0 && e.own.silent && e.own.served == 0 && !e.oldAreDown()
 }

@@ -32,18 +32,22 @@ func retried(tasks []*object.Task, started time.Time) *object.Task {
 // addRetried counts a task that [retried] has returned.
 func (p *progress) addRetried(svc *object.Service, t *object.Task, now time.Time) {
 	monitor := UpdateConfig(svc).Monitor
+	// If the task is still starting, at is its deadline. Otherwise at becomes the end of its monitor period,
+	// or stays zero if the task is held back or waits for a node.
 	at, ran := done(t, startTimeout(svc))
 	if ran && !at.IsZero() {
 		at = at.Add(monitor)
 	}
+	startTimedOut := !ran && !at.After(now)
 	clockWentBack := ran && at.Sub(now) > monitor+Skew
 	switch {
-	case failed(t, monitor) && !isSetup(svc, t), !ran && !at.After(now):
+	case failed(t, monitor) && !isSetup(svc, t), startTimedOut:
 		p.failedAgain++
 		if p.failed == "" {
 			p.failed = nameFailure(t)
 		}
 	case Died(t):
+		// It ended after its monitor period, or was meant to end. Neither counts against the revision.
 	case t.Reason.InDoubt() && t.Status.State == swarm.TaskStateRunning, at.IsZero():
 		p.unproven++
 	case at.After(now) && !clockWentBack:

@@ -90,11 +90,12 @@ func progressOf(svc *object.Service, slots []Slot, started, now time.Time) progr
 	judged := Judged(svc)
 	for _, s := range slots {
 		p.addDirty(s)
-		failures := p.failures
+		failuresBefore := p.failures
 		if t := Deciding(s.New, started); t != nil {
 			p.addChanged(svc, t, judged, now)
 		}
-		if t := retried(s.New, started); t != nil && !s.Dirty && p.failures == failures {
+		countedAsFailed := p.failures != failuresBefore
+		if t := retried(s.New, started); t != nil && !s.Dirty && !countedAsFailed {
 			p.addRetried(svc, t, now)
 		}
 	}
@@ -122,7 +123,8 @@ func (p *progress) addChanged(svc *object.Service, t *object.Task, judged bool, 
 		p.failed = nameFailure(t)
 	}
 	if end := at.Add(cfg.Monitor); end.After(now) {
-		if p.monitored++; end.After(p.monitoredUntil) {
+		p.monitored++
+		if end.After(p.monitoredUntil) {
 			p.monitoredUntil = end
 		}
 	}
@@ -135,13 +137,13 @@ func (p *progress) addChanged(svc *object.Service, t *object.Task, judged bool, 
 // nameFailure names a task that has failed, for the message of its update.
 func nameFailure(t *object.Task) string {
 	if t.Reason == object.ReasonFailsRequests {
-		return t.ID + ": " + t.Status.Err // its end will replace that
+		return t.ID + ": " + t.Status.Err // stopping the task will overwrite this error
 	}
 	return t.ID
 }
 
-// isSetup reports whether a task has ended as its service is meant to: that of a Compose file which
-// succeeds and is not restarted.
+// isSetup reports whether a task was meant to end: its service is from a Compose file, it has exited
+// successfully, and its restart policy does not start it again.
 func isSetup(svc *object.Service, t *object.Task) bool {
 	policy := svc.Spec.TaskTemplate.RestartPolicy
 	stays := policy != nil && (policy.Condition == swarm.RestartPolicyConditionNone || policy.Condition == swarm.RestartPolicyConditionOnFailure)

@@ -60,8 +60,9 @@ func (g *guardian) takeovers() (all []errand) {
 	return all
 }
 
-// over reports whether the lease of a volume has certainly lapsed: the leader's silence covers all of
-// the time for which the standby has reported its own.
+// over reports whether the lease of a volume has certainly lapsed. Neither the standby nor the leader may
+// have renewed it during the same period of [lease.Wait]. The standby's period ends at its last report, so
+// the leader must have been silent for that long plus the age of the report.
 func (g *guardian) over(v *object.Volume) bool {
 	state, _ := g.leaseOn(v, v.Lease.Standby)
 	sinceReport := g.now.Sub(g.disks.surveys[v.Lease.Standby].asked)

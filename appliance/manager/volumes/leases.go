@@ -16,7 +16,8 @@ import (
 // A volume has a lease only while it could fail over, because a lease can stop its tasks. net/lease has the
 // argument for the rules of this file.
 
-// unheard is how long a home that answers over its session may ask in vain, before it gets a new term.
+// unheard is how long a home's requests to renew its lease may fail to arrive, although the home answers
+// over its session, before it gets a new term.
 const unheard = 8 * time.Second
 
 // guardian is the part of a round that decides about leases and failovers. It does no I/O either.
@@ -62,11 +63,14 @@ func (g *guardian) guard(v *object.Volume) {
 	g.noteUnready(v, why)
 }
 
-// noteUnready records why a volume would not fail over, and since when. A time of readiness only makes up for
-// as much time without, or a volume whose rounds are too slow would never be reported. While it is ready, the
-// record has the instant at which that is done.
+// noteUnready records why a volume would not fail over, and since when.
+//
+// A volume whose copies are too slow alternates between ready and not ready. If each ready moment reset the
+// time, it would never be reported. So time spent ready only cancels an equal time spent not ready. While
+// the volume is ready, NoFailoverSince is the instant at which all of that time will have been cancelled.
 func (g *guardian) noteUnready(v *object.Volume, why string) {
-	const most = int64(5 * time.Minute) // no more than it takes to be reported, so one slow round after a mend is not
+	// This equals readyGrace in admin/problems. With more, one slow copy after a repair would be reported.
+	const most = int64(5 * time.Minute)
 	switch now := g.now.UnixNano(); {
 	case why == "" && v.NoFailover != "":
 		v.NoFailoverSince = now + min(max(now-v.NoFailoverSince, 0), most)
@@ -76,7 +80,8 @@ func (g *guardian) noteUnready(v *object.Volume, why string) {
 	v.NoFailover = why
 }
 
-// keepLease makes the lease of a volume whose home is up name a standby, or ends it if that is empty.
+// keepLease gives a volume whose home is up a lease with the given standby, or none if standby is "". A lease
+// that is spent or names another standby has to end first.
 func (g *guardian) keepLease(v *object.Volume, standby string) {
 	if l := v.Lease; l != nil && (l.Ending || l.Standby != standby || g.spent(v)) {
 		g.endLease(v)
@@ -197,8 +202,9 @@ func (g *guardian) mayTake(v *object.Volume, node string, has lease.State) bool 
 // keepsAlive reports whether a home may still depend on a standby's promises for a term that the record
 // lacks, as after a restore of the swarm. v may be nil.
 func (g *guardian) keepsAlive(v *object.Volume, has lease.State) bool {
-	if asks := has.Hearing.Heard != 0 && has.Hearing.Silence < lease.Length; !asks || v == nil {
-		return asks
+	homeStillAsks := has.Hearing.Heard != 0 && has.Hearing.Silence < lease.Length
+	if !homeStillAsks || v == nil {
+		return homeStillAsks
 	}
 	home, asked := g.disks.surveys[v.Home]
 	return !asked || home.failed || stateIn(home, v.ID).Term == has.Term

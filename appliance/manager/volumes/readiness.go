@@ -38,7 +38,7 @@ func (g *guardian) successor(group []*object.Volume) (node, why string) {
 			nodes = append(nodes, v.Lease.Standby)
 		}
 	}
-	chosen := len(nodes)
+	leased := len(nodes) // the standbys of present leases come first
 	for _, c := range group[0].Copies {
 		if c.Standby() {
 			nodes = append(nodes, c.Node)
@@ -46,7 +46,8 @@ func (g *guardian) successor(group []*object.Volume) (node, why string) {
 	}
 	for i, candidate := range nodes {
 		// A new leader has not asked for the images yet, and that is no reason to end a lease.
-		reason := cmp.Or(g.cannotTakeOver(group, candidate), g.longBehind(group, candidate), g.lacksImage(group, candidate, i >= chosen))
+		mustHaveImages := i >= leased
+		reason := cmp.Or(g.cannotTakeOver(group, candidate), g.longBehind(group, candidate), g.lacksImage(group, candidate, mustHaveImages))
 		if reason == "" {
 			return candidate, ""
 		}
@@ -84,9 +85,9 @@ func (g *guardian) staysPut(group []*object.Volume) string {
 	return g.leftBehind(group)
 }
 
-// lacksQuorum returns why no leader would be left without a node, or nothing. The node with is counted
-// whatever its state.
-func (g *guardian) lacksQuorum(without, with string) string {
+// lacksQuorum returns why the managers would have no quorum after losing the node lost, or "". If assumedUp
+// is a manager, its vote counts whatever its state.
+func (g *guardian) lacksQuorum(lost, assumedUp string) string {
 	var all, left int
 	for n := range g.snap.Nodes.All() {
 		if n.ManagerStatus == nil {
@@ -95,7 +96,7 @@ func (g *guardian) lacksQuorum(without, with string) string {
 		all++
 		// A manager that is stopped or locked is not down while its containers run, but it has no vote.
 		silent := object.NodeReasonOf(n.Status) == object.NodeAway || n.ManagerStatus.Reachability == swarm.ReachabilityUnreachable
-		if votes := !g.gone(n.ID) && !silent; n.ID != without && (votes || n.ID == with) {
+		if votes := !g.gone(n.ID) && !silent; n.ID != lost && (votes || n.ID == assumedUp) {
 			left++
 		}
 	}
@@ -103,7 +104,7 @@ func (g *guardian) lacksQuorum(without, with string) string {
 	case all < leastManagers:
 		return "the swarm has fewer than three managers"
 	case 2*left <= all:
-		return "too many managers are down to keep a quorum without " + g.name(without)
+		return "too many managers are down to keep a quorum without " + g.name(lost)
 	}
 	return ""
 }
@@ -133,7 +134,7 @@ func (g *guardian) cannotTakeOver(group []*object.Volume, node string) string {
 	if why := scheduler.Unfit(g.snap, n, g.tasksAhead(group, node), g.wantedTasks(group)); why != "" {
 		return name + " is refused because " + why
 	}
-	// The loss of that one node would leave the home without any promise, and stop its tasks.
+	// If losing the standby also cost the quorum, nothing would renew the home's lease, and its tasks would stop.
 	if home := group[0].Home; g.up(home) {
 		return g.lacksQuorum(node, home)
 	}

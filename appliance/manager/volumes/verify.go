@@ -43,7 +43,8 @@ func (r *round) verifyDue(v *object.Volume) bool {
 	case last == nil:
 		return r.elapsed(b.Since, min(every, firstVerify))
 	case last.Error == "" && (last.Flaw == "" || b.Last.Flaw != ""):
-		// A flawed backup that has passed is not proved. That is made up for once a good one follows.
+		// The last verification passed, so the usual interval applies. But if it was of a flawed backup and a
+		// good one has followed, the next case verifies that one sooner.
 		return r.elapsed(last.Ended, every)
 	case last.Snapshot != b.Last.ID:
 		return r.elapsed(last.Ended, min(every, verifyNewer))
