@@ -105,7 +105,10 @@ func (h *diskHealth) judge(s sight) {
 		return
 	}
 	confirmed := h.suspect || h.failure != ""
-	if ofMount := !s.unmounted || r.removed; ofMount && (r.failure == "" || confirmed) {
+	// Once the disk is unmounted, a probe sees the directory beneath the mount point. Its result then counts
+	// only if it says that the volume was removed.
+	applies := !s.unmounted || r.removed
+	if applies && (r.failure == "" || confirmed) {
 		h.failure = r.failure
 		h.cause = r.cause
 	}

@@ -76,7 +76,7 @@ type Access struct {
 	unsaved, unenforced bool
 	// enforced is the view that the listeners were last given.
 	enforced View
-	// isKept is set once there is a file. A swarm below the level needs none.
+	// isKept is set once the record has a file. A swarm below [object.AccessFormat] needs none.
 	isKept bool
 
 	mu    sync.Mutex
@@ -94,9 +94,10 @@ type accessState struct {
 	// confirmed is when the last question began that the leader has answered, and failing when the
 	// first one began that it has not answered since.
 	confirmed, failing time.Time
-	// wanted is the time after which somebody wants a question asked, and awaited until when they wait.
+	// Waiting requests need the answer to a question that began after wanted. awaited is their latest deadline.
 	wanted, awaited time.Time
-	// tried is one more than the count of the last session in which a request waited below the level.
+	// tried limits requests to one wait for the leader per session, while the swarm is below
+	// [object.AccessFormat]. It is the session count at the last such wait plus one, so zero means never.
 	tried uint64
 }
 
@@ -161,7 +162,8 @@ func (a *Access) set(change func(*accessState)) {
 	change(&a.state)
 }
 
-// change edits the record, and repeats what has failed before. A view holds also if it cannot be saved.
+// change edits the record, enforces its view and saves it, retrying either step if it failed before. The view
+// takes effect even if it cannot be saved. settled is false while a step remains to be retried.
 func (a *Access) change(ctx context.Context, edit func(*record)) (settled bool) {
 	a.changing.Lock()
 	defer a.changing.Unlock()
@@ -170,8 +172,8 @@ func (a *Access) change(ctx context.Context, edit func(*record)) (settled bool) 
 	edit(&next)
 	view := next.View
 	if next.File.HasClientCA && a.cfg.OnTrial() {
-		// These may have come from this node's file, and end once the change is kept. An admin whom they
-		// admit must not confirm it.
+		// The swarm's client CAs may have come from this node's file, and would go once the file on trial is kept.
+		// They are left out now, so that an admin who is about to lose access cannot confirm that file.
 		view.ClientCAs = nil
 	}
 	if a.unenforced || !reflect.DeepEqual(a.enforced, view) {

@@ -35,6 +35,7 @@ func (a *Access) Admit(r *http.Request, caller admin.Principal) error {
 	// The API of a locked node has only repairs, and answers other requests with the way to unlock it.
 	isLocked := a.member.Load() == nil
 	if caller.Role == admin.Admin && (isLocked || repairs(route)) {
+		// The request passes either way. Asking lets the gate see the latest revocations if a leader answers.
 		a.knows(r.Context(), shortPatience)
 		return nil
 	}
@@ -55,21 +56,22 @@ func (a *Access) knows(ctx context.Context, wait time.Duration) bool {
 	}
 	s, recently := a.current(), time.Now().Add(-lease)
 	sessions, reachable := (*member).Session()
+	cutOff := !reachable && !s.failing.IsZero()
 	switch {
 	case s.View.Sole:
 		return true
 	case !s.mustAsk():
-		// Below the level nobody is refused. One question in each session brings what the node has
-		// missed while it was away, which may be that the level was raised.
+		// Below [object.AccessFormat] no request is refused. The node still asks once in each session,
+		// because the format level may have been raised while it was away.
 		if s.tried != sessions+1 {
 			a.await(ctx, recently, shortPatience)
 			a.set(func(s *accessState) { s.tried = sessions + 1 })
 		}
 		return true
-	case !reachable && !s.failing.IsZero() && time.Since(s.failing) > shortPatience && wait == shortPatience:
-		wait = 0 // a repair takes many requests
-	case !reachable && !s.failing.IsZero() && time.Since(s.failing) > patience:
-		wait = 0 // this is no election
+	case cutOff && time.Since(s.failing) > shortPatience && wait == shortPatience:
+		wait = 0 // a repair takes many requests, and each would wait in vain
+	case cutOff && time.Since(s.failing) > patience:
+		wait = 0 // the leader has been out of reach for longer than an election takes
 	}
 	return a.await(ctx, recently, wait)
 }

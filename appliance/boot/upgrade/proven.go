@@ -25,7 +25,8 @@ func recorded(v Volume) Slot {
 // record notes that the running system is healthy.
 func (s *System) record(v Volume) {
 	running, last := s.cfg.Booted.Slot, recorded(v)
-	if running == last || running == SlotA && last == "" {
+	upToDate := running == last || running == SlotA && last == "" // slot A needs no file until B is promoted
+	if upToDate {
 		return
 	}
 	if err := v.Replace(provenFile, []byte(running)); err != nil {
@@ -52,6 +53,7 @@ func (s *System) proven(v Volume) Slot {
 // state returns the volume's state. It replaces a damaged one by a state with the proven slot.
 func (s *System) state(v Volume) (Slots, error) {
 	st, err := v.State()
+	// A block without a slot normally means slot A. If B is the proven slot, the block has lost its content.
 	emptied := err == nil && st.Slot == "" && recorded(v) == SlotB
 	if errors.Is(err, ErrSlotsDamaged) || errors.Is(err, fs.ErrNotExist) || emptied {
 		st = Slots{Slot: s.proven(v)}
