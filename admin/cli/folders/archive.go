@@ -23,7 +23,7 @@ type entry struct {
 	special bool
 }
 
-// hasFiles reports whether an empty directory would be something else.
+// hasFiles reports whether the entry is a file, or a directory that is not empty.
 func (e entry) hasFiles() bool { return e.exists && (!e.dir || !e.empty) }
 
 func look(source string) (entry, error) {
@@ -89,7 +89,9 @@ func (a archive) walk(visit func(h *tar.Header, file string) error) error {
 		skipped := rel != "" && a.skip(rel)
 		if !skipped {
 			seen[rel] = true
-			a.points = slices.DeleteFunc(slices.Clone(a.points), func(point string) bool { return !d.IsDir() && strings.HasPrefix(point, rel+"/") }) // a link leads elsewhere
+			// A mount point below a link is really at the link's target, so it is not created here.
+			belowNonDir := func(point string) bool { return !d.IsDir() && strings.HasPrefix(point, rel+"/") }
+			a.points = slices.DeleteFunc(slices.Clone(a.points), belowNonDir)
 			err = a.visitFile(file, rel, d, visit)
 		}
 		if err == nil && d.IsDir() && (skipped || slices.Contains(a.hollow, rel)) {

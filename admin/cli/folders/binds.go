@@ -84,8 +84,9 @@ func (p *Plan) anchors() (list []anchor) {
 			list = append(list, anchor{m.source, former, nodes, true})
 		}
 	}
-	add := func(source, witness string) {
-		if nodes := p.swarm.where(func(n *node) bool { return n.has[witness] }); len(nodes) > 0 {
+	// add anchors source on the nodes that have the path marker.
+	add := func(source, marker string) {
+		if nodes := p.swarm.where(func(n *node) bool { return n.has[marker] }); len(nodes) > 0 {
 			list = append(list, anchor{source, filepath.ToSlash(source), nodes, false})
 		}
 	}
@@ -120,12 +121,12 @@ func (p *Plan) findOnNodes(m *mount, anchors []anchor) bool {
 	return true
 }
 
-// tie is something that a service finds only on some nodes.
+// tie is a path or a local volume that a service mounts, and that only some nodes have.
 type tie struct {
 	nodes []*node
-	// isNew is set unless the service runs with it.
+	// isNew is set if the running service does not mount it yet.
 	isNew bool
-	// asked reports whether a node that is not among them counts as lacking it.
+	// asked reports whether a node may be excluded because it is missing from nodes.
 	asked func(*node) bool
 }
 
@@ -154,12 +155,13 @@ func (p *Plan) ties(s *types.ServiceConfig) (list []tie) {
 	return list
 }
 
-// constraints returns those that keep a service's tasks from the nodes that lack what it mounts.
+// constraints returns the placement constraints that keep a service off the nodes that lack one of its
+// mounts. A node that was excluded before stays excluded while it does not answer.
 func (p *Plan) constraints(s *types.ServiceConfig) (list []string) {
 	ties, before := p.ties(s), p.swarm.constraints(p.Name, s.Name)
 	hasOurs := slices.ContainsFunc(before, func(c string) bool { return strings.HasPrefix(c, compose.NotOnNode) })
 	if !hasOurs && !slices.ContainsFunc(ties, func(t tie) bool { return t.isNew }) {
-		return nil // it runs as it is
+		return nil // no tie is new, and the service has run without such constraints so far
 	}
 	for _, n := range p.swarm.nodes {
 		lacks := slices.ContainsFunc(ties, func(t tie) bool { return t.excludes(n) })

@@ -50,7 +50,8 @@ func (m *mount) isCreated() bool {
 	if m.kind == asBind {
 		return !slices.ContainsFunc(m.nodes, func(n *node) bool { return n.has[m.nodePath] || !n.answered })
 	}
-	return !m.here.exists && (m.volume == nil || !m.volume.exists && m.volume.from == nil)
+	volumeMayHaveIt := m.volume != nil && (m.volume.exists || m.volume.from != nil)
+	return !m.here.exists && !volumeMayHaveIt
 }
 
 // choose returns the kind of a mount by itself. The first rule that applies decides.
@@ -63,7 +64,9 @@ func (p *Plan) choose(m *mount, anchors []anchor) kind {
 	case p.staysFiles(m):
 		return asFiles
 	case p.volumeOf(m.source) != nil, p.travels(m):
-		return m.guess() // it has left the nodes' disks before, and the client may be on a node now
+		// An earlier deployment made the path a volume or files. It does not turn into a bind mount
+		// just because a node has the path, as happens when the client runs on that node.
+		return m.guess()
 	case onNodes:
 		return asBind
 	}
@@ -105,10 +108,15 @@ func (p *Plan) addVolumes() {
 func (p *Plan) joinVolume(m *mount) {
 	v := p.volumeOf(m.source)
 	said := kind(p.Folders[m.source].As)
-	if v == nil || said == asFiles || said == asBind || m.kind == asBind && v.from == nil {
+	if v == nil || said == asFiles || said == asBind {
 		return
 	}
-	// To mount the whole project says nothing of who writes its settings.
+	// A bind mount has its data on a node, so it joins only a volume that copies a node's folder.
+	if m.kind == asBind && v.from == nil {
+		return
+	}
+	// A volume for the whole project contains every path of it. That does not mean that a service
+	// writes to the configuration files in it, so their mounts stay read-only files.
 	settingsOfProject := m.kind == asFiles && m.here.exists && within(p.Dir, v.source) && m.source != v.source
 	if !settingsOfProject {
 		m.kind, m.volume = asVolume, v

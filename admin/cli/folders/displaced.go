@@ -81,21 +81,26 @@ func (p dataCheck) isTaken(before, now release.Place) bool {
 func (p dataCheck) hasData(ctx context.Context, at release.Place) bool {
 	if at.Volume == "" {
 		return slices.ContainsFunc(p.swarm.nodes, func(n *node) bool {
-			setting := n.files[at.Path] && !isState(path.Base(at.Path))
-			return !n.answered || n.has[at.Path] && !n.empty[at.Path] && !setting
+			isConfigFile := n.files[at.Path] && !isState(path.Base(at.Path))
+			hasContent := n.has[at.Path] && !n.empty[at.Path]
+			return !n.answered || hasContent && !isConfigFile
 		})
 	}
 	record, ofSwarm := p.swarm.records[at.Volume]
 	switch {
-	case !ofSwarm:
+	case !ofSwarm: // only a volume of the swarm has a home to ask
 		return true
-	case !record.filled:
+	case !record.filled: // its tasks still wait, so the only data is in a node's folder that it is to copy
 		return record.takes()
 	case record.homeless:
 		return false
 	}
 	state, err := p.stateOf(ctx, at.Volume, "")
-	return err != nil || !state.Unwritten() && state.Version != filetree.Version(nil)
+	if err != nil {
+		return true
+	}
+	emptyVersion := filetree.Version(nil)
+	return !state.Unwritten() && state.Version != emptyVersion
 }
 
 // remark returns what the command line can add to the description of a loss.

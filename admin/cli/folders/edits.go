@@ -34,7 +34,7 @@ func (p versioner) warnOfEdits(ctx context.Context, v *volume) {
 		p.warn("the edits of %s reach volume %s only if no task has written to it, and its node cannot be asked: %v", key, v.name, v.obstacle)
 		return
 	case v.comparison == unknown && v.carried[p.servicesOf(v)[0]].id == v.here.version && v.here.version != "":
-		return // the services have this version, and it was said then
+		return // an earlier deployment has sent this version, so there is no new edit to warn of
 	case v.comparison == unknown:
 		why = fmt.Sprintf("its node cannot be asked what it has (%v)", v.obstacle)
 	case v.comparison == tooLarge:
@@ -83,8 +83,11 @@ func (v *volume) since() time.Time {
 	return v.state.Since
 }
 
-// edited returns files that this machine has otherwise than a volume, but for those that only tasks have
-// changed. Of a large folder it returns the first few.
+// edited returns the local files that differ from the volume's, except those that only tasks have changed.
+//
+// If the home has not listed the volume's files, edited considers only the local files that were changed
+// or moved since the volume last got files. It asks the home for those, if it can, and stops once it has
+// enough for a warning.
 func (p versioner) edited(ctx context.Context, v *volume) (paths []string, _ error) {
 	if v.state.Version != "" {
 		return v.differing(v.here.files, v.state.Files), nil

@@ -67,10 +67,14 @@ func (p *Plan) fill(ctx context.Context, v *volume, out command.Streams) error {
 	if err != nil {
 		return err
 	}
-	// A new volume is like the folder that dockerd makes. An empty one may still have an owner to copy.
-	asNew := v.size.entries == 1 && !v.file && (!here.exists && !v.exists && ownersCount || p.swarm.restricted)
+	// Even an empty folder is copied, for its owner and mode. That is skipped if the folder is missing and
+	// the new volume is already like the one that dockerd would create, or if the user may not write to volumes.
+	emptyFolder := v.size.entries == 1 && !v.file
+	defaultsFit := !here.exists && !v.exists && ownersCount
+	nothingToCopy := emptyFolder && (defaultsFit || p.swarm.restricted)
 	// The node puts the version of the first task into an empty volume, which needs no admin.
-	if byNode := p.swarm.restricted && v.comparison == arrives; asNew || byNode {
+	filledByNode := p.swarm.restricted && v.comparison == arrives
+	if nothingToCopy || filledByNode {
 		return p.step(ctx, v.name, labelspec.FillDone)
 	}
 	if !slices.ContainsFunc(p.mounts, func(m *mount) bool { return p.uses(m, v) && hasTasks(m) }) {
@@ -134,7 +138,7 @@ func (p *Plan) whyWaiting(ctx context.Context, v *volume) (why string) {
 			continue
 		}
 		filter := client.Filters{}.Add("service", p.Name+"_"+m.service.Name)
-		tasks, _ := p.client.TaskList(ctx, client.TaskListOptions{Filters: filter}) // then status is named
+		tasks, _ := p.client.TaskList(ctx, client.TaskListOptions{Filters: filter}) // after an error, the result points to skep status
 		for _, t := range tasks.Items {
 			if t.NodeID == "" {
 				why = cmp.Or(why, t.Status.Err)

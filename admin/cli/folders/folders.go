@@ -77,9 +77,9 @@ type volume struct {
 	size totals
 	// points are the files in it over which others are mounted.
 	points []string
-	// from is set if it gets those of a node, and not of this machine.
+	// from is set if its first files come from a node's folder, and not from this machine.
 	from *origin
-	// created is no earlier than its record was.
+	// created is when the swarm created it, rounded up to the next second.
 	created time.Time
 
 	// here is the folder on this machine, and state what the home has said of the volume. obstacle is why
@@ -171,8 +171,10 @@ func (p *Plan) findMounts() error {
 			_, relative := p.Relative[v.Source]
 			_, named := p.Folders[v.Source]
 			inProject := within(v.Source, p.Dir) && filepath.Dir(p.Dir) != p.Dir
-			if v.Type != "bind" || !relative && !named && !inProject || strings.Contains(v.Source, "{{") {
-				continue // a template names another path for each task
+			ofProject := relative || named || inProject
+			isTemplate := strings.Contains(v.Source, "{{") // it names another path for each task
+			if v.Type != "bind" || !ofProject || isTemplate {
+				continue
 			}
 			here, err := look(v.Source)
 			if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 )
 
-// guess says whether a service only reads a mount. In doubt it is a volume: that takes writes, and
-// edits for as long as there are none.
+// guess returns asFiles if the service probably only reads the mount, and else asVolume. A volume is the
+// safe default: tasks can write to it, and until one does, deployments still bring it the user's edits.
 func (m *mount) guess() kind {
 	switch {
 	case m.readOnly:
@@ -19,8 +19,10 @@ func (m *mount) guess() kind {
 		return asVolume // there is nothing to read
 	case !m.here.dir && isState(filepath.Base(m.source)):
 		return asVolume
-	case !m.here.dir, isGlobal(m.service) && !m.hasMountsBelow(): // a volume is on one node
+	case !m.here.dir:
 		return asFiles
+	case isGlobal(m.service) && !m.hasMountsBelow():
+		return asFiles // the service runs on all nodes, but a volume is on only one
 	}
 	return asVolume
 }

@@ -37,21 +37,27 @@ func (p *Plan) findHostPaths() {
 	}
 }
 
-// creators returns the nodes that get a missing path. Data is on one node, which its services then stay
-// on: on any other they would start with an empty folder. That is a node on which the stack runs
-// already, if one suits all services with the path.
+// creators returns the nodes on which to create a path that no node of the service has.
+//
+// A path for data is created on one node, and its services then stay there: on any other node they would
+// start with an empty folder. We prefer a node that runs this service, then one that runs any task of the
+// stack. The path is created on all nodes of the service if it cannot hold data, if a service with several
+// tasks mounts it, or if no single node suits all services that mount it.
 func (p *Plan) creators(h *hostPath) []*node {
 	nodes := p.swarm.where(func(n *node) bool { return n.answered && n.suits(h.service) })
 	common := slices.Clone(nodes)
 	for _, o := range p.hostPaths {
-		if o.source == h.source && !compose.HasOneTask(o.service) || !datapath.Is(h.source) {
+		samePath, sameService := o.source == h.source, o.service == h.service
+		usedBySeveralTasks := samePath && !compose.HasOneTask(o.service)
+		if usedBySeveralTasks || !datapath.Is(h.source) {
 			return nodes
 		}
-		hasOthers := func(n *node) bool {
-			return n.has[o.source] || !slices.ContainsFunc(nodes, func(n *node) bool { return n.has[o.source] })
+		// The node must also have the service's other paths, except those that are missing everywhere.
+		lacksExistingPath := func(n *node) bool {
+			return !n.has[o.source] && slices.ContainsFunc(nodes, func(n *node) bool { return n.has[o.source] })
 		}
 		common = slices.DeleteFunc(common, func(n *node) bool {
-			return !n.takesTasks() || o.source == h.source && !n.suits(o.service) || o.service == h.service && !hasOthers(n)
+			return !n.takesTasks() || samePath && !n.suits(o.service) || sameService && lacksExistingPath(n)
 		})
 	}
 	if len(common) == 0 {
@@ -81,16 +87,19 @@ func (p *Plan) decideHostPaths() error {
 		having := func(path string) []*node {
 			return p.swarm.where(func(n *node) bool { return n.has[path] && n.suits(h.service) })
 		}
-		clean, isDockers := path.Clean(h.source), dockerpath.IsSocket(h.source)
-		switch h.nodes = having(h.source); {
-		case isDockers && p.runsWith(h.service.Name, compose.OwnSocket), isDockers && len(h.nodes) == 0 && len(having(compose.OwnSocket)) > 0:
+		clean := path.Clean(h.source)
+		isDockerSocket := dockerpath.IsSocket(h.source)
+		h.nodes = having(h.source)
+		switch {
+		case isDockerSocket && p.runsWith(h.service.Name, compose.OwnSocket), // the service has Skep's socket already
+			isDockerSocket && len(h.nodes) == 0 && len(having(compose.OwnSocket)) > 0: // its nodes have only Skep's
 			h.outcome = "is the node's socket " + compose.OwnSocket
 			h.source, h.service.Volumes[i].Source, h.nodes = compose.OwnSocket, compose.OwnSocket, having(compose.OwnSocket)
-		case len(h.nodes) > 0:
+		case len(h.nodes) > 0: // the mount stays as it is; all cases below are for a path that was not found
 		case compose.IsZoneFile(clean):
 			h.outcome = "is left out, because no node has it: set the variable TZ instead"
 			h.service.Volumes = slices.Delete(h.service.Volumes, i, i+1)
-		case p.runsWith(h.service.Name, h.source) && len(silent) > 0: // its data may be there
+		case p.runsWith(h.service.Name, h.source) && len(silent) > 0: // a silent node may have the data, so nothing is created
 		case dockerpath.InData(clean) && len(silent) == 0 && !p.runsWith(h.service.Name, h.source):
 			return fmt.Errorf("service %s cannot mount %s: no node has it, so it would be an empty folder. %s", h.service.Name, h.source, dockerpath.Advice(clean))
 		case p.MustExist[h.source] != "":

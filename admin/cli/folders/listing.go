@@ -72,12 +72,12 @@ func (f localFile) sum() (string, error) {
 	return filetree.Sum(f.mode, content)
 }
 
-// differs reports whether a volume's file is another one.
+// differs reports whether f differs from a node's copy of it. A file that cannot be read differs.
 func (f localFile) differs(theirs filetree.File) bool {
 	switch {
 	case f.Size != theirs.Size:
 		return true
-	case f.Size > filetree.MaxSize: // nobody reads it for this, and a copy keeps the time to a second
+	case f.Size > filetree.MaxSize: // too large to hash, so compare the times, which a copy keeps to within a second
 		return f.Changed.Sub(theirs.Changed).Abs() > time.Second
 	}
 	sum, err := f.sum()

@@ -50,16 +50,19 @@ func (p *Plan) findNamed() {
 	}
 }
 
-// decideNamed says what each becomes. It does no I/O.
+// decideNamed decides which named volumes are volumes of the swarm. The others stay local. It does no I/O.
 func (p *Plan) decideNamed() error {
 	for _, v := range p.named {
 		v.holders = p.swarm.where(func(n *node) bool { return slices.Contains(p.swarm.local.Nodes[v.name], n.id) })
 		i := slices.IndexFunc(p.swarm.volumes, func(o swarmVolume) bool { return o.name == v.name })
 		switch {
 		case i >= 0:
-			v.ofSwarm, v.exists, v.unfinished = true, true, !p.swarm.volumes[i].filled && p.swarm.volumes[i].key() == ""
+			record := p.swarm.volumes[i]
+			v.ofSwarm, v.exists = true, true
+			// The volume of a project's path, which has a key, waits for its files instead.
+			v.unfinished = !record.filled && record.key() == ""
 		case !p.Specification:
-		case len(v.holders) > 0, p.mountsAlready(v): // it may have data
+		case len(v.holders) > 0, p.mountsAlready(v): // a local volume may have data, which a new one would hide
 		case v.config.External.External:
 			return p.noExternal(v)
 		case v.config.Labels[labelspec.Local] == "true":
@@ -67,6 +70,8 @@ func (p *Plan) decideNamed() error {
 			v.ofSwarm = p.swarm.upToDate && v.belongsOnOneNode()
 		}
 	}
+	// A volume of the swarm is on one node, so a new one stays local if its services cannot share a node.
+	// All are checked before any is changed, because the check reads ofSwarm of the other volumes.
 	var apart []*named
 	for _, v := range p.named {
 		if v.ofSwarm && !v.exists && !p.fitOneNode(p.linked(v)) {

@@ -19,8 +19,12 @@ func (p reporter) rewriteWarnings() {
 		if m.kind != asBind || len(m.nodes) > 0 {
 			obsolete = append(obsolete, p.Relative[m.source].Warnings...)
 		}
-		if !m.here.exists && (m.kind == asFiles || m.kind == asVolume && !m.volume.exists && m.volume.from == nil && m.looksLikeFile()) {
-			p.warn("%s does not exist, so %s gets an empty folder at %s", p.key(m.source), m.service.Name, plain(m.target))
+		if !m.here.exists {
+			inNewVolume := m.kind == asVolume && !m.volume.exists && m.volume.from == nil
+			expectsContent := m.kind == asFiles || inNewVolume && m.looksLikeFile()
+			if expectsContent {
+				p.warn("%s does not exist, so %s gets an empty folder at %s", p.key(m.source), m.service.Name, plain(m.target))
+			}
 		}
 		p.warnOfVolume(m)
 	}

@@ -38,7 +38,8 @@ func (p sharer) sharings() (list []sharing) {
 		listed := slices.ContainsFunc(writers, func(s *types.ServiceConfig) bool { return p.listsPartners(s, v.name) })
 		// The stack did not make a volume that was adopted or restored, so its option shared is a user's.
 		handedOver := p.Specification && !v.config.External.External && record.options["shared"] == ""
-		if v.ofSwarm && !record.sharedByUser() && (!v.exists || record.ofStack || listed || handedOver) {
+		stackDecides := !v.exists || record.ofStack || listed || handedOver
+		if v.ofSwarm && !record.sharedByUser() && stackDecides {
 			list = append(list, sharing{volume: v.name, writers: writers})
 		}
 	}
@@ -103,7 +104,8 @@ func (p sharer) addPartners(s *types.ServiceConfig, sharings []sharing) {
 		if !shared.byAnybody && !p.swarm.managersShare {
 			p.stopFirst(s, shared.volume)
 		}
-		// A job would run again for the label. Those that it shares the volume with name it.
+		// Adding the label to an existing job would run the job again. It can do without, because the
+		// labels of the other writers name it.
 		restingJob := strings.HasSuffix(s.Deploy.Mode, "-job") && p.runsWith(s.Name, shared.volume) && !p.listsPartners(s, shared.volume)
 		if p.swarm.managersShare && !restingJob {
 			all[shared.volume] = p.partners(s, shared)
@@ -130,7 +132,8 @@ func (p sharer) partners(s *types.ServiceConfig, shared sharing) []string {
 	return names
 }
 
-// stopFirst does for earlier managers what the present ones do by themselves.
+// stopFirst changes start-first to stop-first, so that an old and a new task never write to the volume
+// together. Managers from [versionsLevel] on do that themselves.
 func (p sharer) stopFirst(s *types.ServiceConfig, volume string) {
 	changed := false
 	for _, c := range []*types.UpdateConfig{s.Deploy.UpdateConfig, s.Deploy.RollbackConfig} {

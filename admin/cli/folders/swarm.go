@@ -109,7 +109,8 @@ func (p *Plan) survey(ctx context.Context, levels object.FormatStatus) error {
 	hasMounts := func(s swarm.Service) bool {
 		return len(cmp.Or(s.Spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Mounts) > 0
 	}
-	if servicesErr != nil || len(p.mounts)+len(p.hostPaths)+len(p.Config.Volumes) == 0 && !slices.ContainsFunc(services.Items, hasMounts) {
+	fileHasMounts := len(p.mounts)+len(p.hostPaths)+len(p.Config.Volumes) > 0
+	if servicesErr != nil || !fileHasMounts && !slices.ContainsFunc(services.Items, hasMounts) {
 		return servicesErr
 	}
 	volumes, volumesErr := p.client.VolumeList(ctx, client.VolumeListOptions{Filters: client.Filters{}.Add("driver", object.VolumeDriver)})
@@ -151,7 +152,8 @@ func (p *Plan) noteVolume(v volumetypes.Volume) {
 		p.swarm.volumes = append(p.swarm.volumes, record)
 		return
 	}
-	// Its labels, if any, are the paths of another project. A restore brings none, so its name has to tell.
+	// Any path in the labels belongs to another project, so they are dropped. A restored volume has no
+	// labels, yet may stand for a path of this project: we recognise it by its name, and rebuild them.
 	record.labels = nil
 	if i := slices.IndexFunc(p.mounts, func(m *mount) bool { return volumeName(p.Name, p.key(m.source)) == v.Name }); i >= 0 {
 		m := p.mounts[i]

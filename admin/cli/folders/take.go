@@ -63,8 +63,10 @@ func (p taker) findOrigin(v *volume) error {
 			}
 		}
 	}
-	// Otherwise the service would leave its data behind, which is refused later.
-	if len(found) != 1 || !found[0].node.answered || object.FormatOf(&found[0].node.member.Description) < versionsLevel {
+	// If the folder cannot be copied, the volume gets no origin. Should the service lose data by that,
+	// [dataCheck.checkData] reports it.
+	canCopy := len(found) == 1 && found[0].node.answered && object.FormatOf(&found[0].node.member.Description) >= versionsLevel
+	if !canCopy {
 		return nil
 	}
 	v.from = &found[0]

@@ -60,7 +60,9 @@ func (p versioner) compareFolders(ctx context.Context) {
 
 func (p versioner) compareFolder(ctx context.Context, v *volume) comparison {
 	here, err := look(v.source)
-	if otherKind := v.file == here.dir; err != nil || v.filled && (!here.hasFiles() || otherKind) {
+	otherKind := v.file == here.dir // a file has become a folder, or the reverse
+	nothingToCompare := v.filled && (!here.hasFiles() || otherKind)
+	if err != nil || nothingToCompare {
 		return notCompared
 	}
 	if v.here, v.obstacle = p.contentOf(v).list(); v.obstacle != nil {
@@ -138,7 +140,9 @@ func (p versioner) carry(v *volume, packed map[*types.ServiceConfig]int) error {
 		}
 	}
 	if slices.ContainsFunc(takers, func(s *types.ServiceConfig) bool { return packed[s]+t.packed() > filetree.MaxPacked }) {
-		if takers = nil; v.comparison == arrives {
+		// If the new version is too large for one service, all keep the version that they have.
+		takers = nil
+		if v.comparison == arrives {
 			v.comparison = tooLarge
 		}
 	}
