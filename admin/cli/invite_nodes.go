@@ -65,7 +65,7 @@ func prepareNodes(ctx context.Context, docker command.Cli, given []string, creat
 	} else if isLost {
 		note(docker, "WARNING: %s. Each user needs a new context.", orphanedContexts)
 	}
-	if reply.Shared && reply.Authority == "" { // the swarm has signed nobody
+	if reply.Shared && reply.Authority == "" { // the swarm has not issued a certificate to any user
 		return prepared{isShared: true}, nil
 	}
 	if section, err = section.completed(ctx, docker.Client(), reply); err != nil {
@@ -142,7 +142,7 @@ func openWays(ctx context.Context, docker command.Cli, section adminSection, mem
 			continue
 		}
 		p.checked++
-		section.vsock = m.isImage // which listens there for as long as its file names no address
+		section.vsock = m.isImage // the OS image listens on vsock while its file names no address, so the new list must include it
 		way, err := section.wayInto(m.keys)
 		// Any worker can claim to need its file, and with the key of server_ca it could pass for a manager.
 		getsKey := strings.Contains(way.patch, indented(section.serverBundle))

@@ -82,6 +82,7 @@ func keep(ctx context.Context, docker command.Cli, name string, file api.StackFi
 	var reply api.StackFile
 	var err error
 	if unfit != nil {
+		// The file must not be sent. The request finds out whether the server keeps files at all.
 		err = apiclient.Get(ctx, docker.Client(), route(name, "file"), &reply)
 	} else {
 		err = apiclient.Post(ctx, docker.Client(), route(name, "file"), file, &reply)

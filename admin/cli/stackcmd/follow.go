@@ -154,7 +154,8 @@ func (f *follower) next(ctx context.Context, version uint64) (api.History, error
 			lostSince = time.Now()
 		}
 		refusal, isRefused := errors.AsType[*apiclient.ServerError](err)
-		if isRefused && refusal.Status < http.StatusInternalServerError || time.Since(lostSince) > absence {
+		isPermanent := isRefused && refusal.Status < http.StatusInternalServerError
+		if isPermanent || time.Since(lostSince) > absence {
 			return history, err
 		}
 		if err = pace.Pause(ctx, retryPause); err != nil {
@@ -173,9 +174,11 @@ func (f *follower) followRollback(ctx context.Context, failed api.Release, failu
 		version = history.Version
 		switch last := history.Releases[len(history.Releases)-1]; {
 		case last.Number == failed.Number && last.Atomic:
+			// The leader has yet to begin the rollback.
 		case last.Number == failed.Number:
+			// The leader could not roll back: it has cleared Atomic, and appended the reason to Error.
 			return fmt.Errorf("%w%s", failure, printableLines(strings.TrimPrefix(last.Error, failed.Error)))
-		case last.Origin == 0:
+		case last.Origin == 0: // the newer release is not a rollback
 			return fmt.Errorf("%w\nIt is not rolled back, because release %d has taken its place", failure, last.Number)
 		default:
 			fmt.Fprintf(f.docker.Out(), "\nRelease %d has failed. %s\n", failed.Number, goingBack(f.stack, last.Origin))

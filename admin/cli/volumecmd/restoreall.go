@@ -133,7 +133,9 @@ func (c commands) expectsNodes(ctx context.Context) bool {
 	})
 }
 
-// settled returns a volume once it is known whether its home has the data.
+// settled returns a volume once it is known whether its home has the data. The data counts as lost if the
+// home is removed or down, or the volume has an error. It counts as present once the home has been up for
+// surveyWait without such an error.
 func (c commands) settled(ctx context.Context, name string, began time.Time) (v api.Volume, err error) {
 	var upSince time.Time
 	for {
@@ -149,7 +151,7 @@ func (c commands) settled(ctx context.Context, name string, began time.Time) (v 
 		known := lost || time.Since(cmp.Or(upSince, began)) > surveyWait
 		switch {
 		case lost && time.Since(began) < homeWait && c.expectsNodes(ctx):
-			// One of them may have become the home after the swarm's backup.
+			// Keep waiting: a node that has yet to connect may have become the home after the swarm's backup.
 		case known:
 			return v, nil
 		case time.Since(began) > homeWait+surveyWait && state != swarm.NodeStateReady:
