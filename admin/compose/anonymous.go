@@ -71,7 +71,7 @@ func (r anonymous) anonymousTargets(s *types.ServiceConfig, image *declared) (ta
 	paths := image.paths
 	switch {
 	case image.known:
-	case exists: // it keeps those that it has
+	case exists: // the image's volumes are unknown, so the service keeps those that were named before
 		for _, m := range was.ContainerSpec.Mounts {
 			if strings.HasPrefix(m.Source, r.anonymousName(s, m.Target)) {
 				paths = append(paths, m.Target)
@@ -112,7 +112,8 @@ func (r anonymous) nameVolume(s *types.ServiceConfig, target string) {
 	}
 	_, exists := running(r.reader, s)
 	overlaps := r.overlaps(s)
-	switch wasAnonymous := exists && (had == nil || had.Source == ""); {
+	wasAnonymous := exists && (had == nil || had.Source == "")
+	switch {
 	case overlaps && named:
 		r.fail(at, "its data at %s is in volume %s, to which two containers would write with start-first or skep.pre-deploy: "+
 			"define that volume as external and mount it there, or mount a tmpfs there if the data may go", target, first)
@@ -120,8 +121,8 @@ func (r anonymous) nameVolume(s *types.ServiceConfig, target string) {
 	case overlaps:
 		r.warn(at, emptied+", because the next container starts beside it", target)
 		return
-	case ofSwarm || local: // it was kept before, and gets that data back
-	case wasAnonymous && r.keepsTask(s, target, had): // the change itself would empty it
+	case ofSwarm || local: // a volume of that name exists already, and the service gets its data back
+	case wasAnonymous && r.keepsTask(s, target, had): // naming the volume would replace the task, and lose its data
 		r.warn(at, emptied+". To keep its data, mount a named volume there, and copy the files to it", target)
 		return
 	case wasAnonymous:
@@ -136,7 +137,9 @@ func (r anonymous) nameVolume(s *types.ServiceConfig, target string) {
 		}
 	case strings.HasPrefix(s.Deploy.Mode, "global"):
 		config.Name = name
-	case ofSwarm, HasOneTask(s) && r.Swarm.UpToDate && !local: // replicas are meant to move when their node is lost
+	case ofSwarm, HasOneTask(s) && r.Swarm.UpToDate && !local:
+		// A volume of the swarm holds its task on one node. Replicas get local volumes instead, so that
+		// they can start elsewhere when their node is lost.
 		config.Driver = object.VolumeDriver
 	}
 	if r.out.Config.Volumes == nil {
@@ -165,7 +168,7 @@ func (r anonymous) overlaps(s *types.ServiceConfig) bool {
 }
 
 // runningMount returns the mount that the service has at a path in the swarm, or nil, and whether
-// that has got its name here.
+// an earlier deployment has named its volume with [anonymous.nameVolume].
 func (r anonymous) runningMount(s *types.ServiceConfig, target string) (_ *mount.Mount, named bool) {
 	if was, exists := running(r.reader, s); exists {
 		for _, m := range was.ContainerSpec.Mounts {

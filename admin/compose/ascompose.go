@@ -21,13 +21,16 @@ func (r asCompose) run(services map[string]*types.ServiceConfig) {
 		if writtenForSwarm(s) {
 			continue
 		}
-		// One that the swarm has been replacing when it is unhealthy goes on that way.
+		// Compose only reports an unhealthy container, whereas a swarm replaces it. A new service gets
+		// Compose's behaviour, and an existing one keeps the behaviour that it has.
 		was, exists := r.Swarm.Services[r.out.Name+"_"+s.Name]
 		if _, chosen := s.Deploy.Labels[labelspec.Health]; !chosen && (!exists || labelspec.ReportsHealth(was.Labels)) {
 			setLabel(&s.Deploy.Labels, labelspec.Health, labelspec.HealthReport)
 		}
 		r.endWithWork(s)
 	}
+	// A service need not wait until a dependency is healthy if the file only asks for it to be started,
+	// and its health is only reported. This reads the labels that the loop above has set.
 	for name, s := range services {
 		after, _ := labelspec.List(s.Deploy.Labels[labelspec.After]) // the swarm refuses a wrong list
 		started := slices.DeleteFunc(after, func(other string) bool {

@@ -26,7 +26,8 @@ func (r builds) order(services map[string]*types.ServiceConfig) {
 		needs[b.service] = r.resolveContexts(b, services)
 	}
 	var ordered []Build
-	// A service has false while those that it needs are looked at.
+	// This is a depth-first search. done has no entry for a service before its visit, false during it,
+	// and true afterwards. So an entry that is still false when visit returns means a cycle.
 	done := map[string]bool{}
 	var visit func(name string)
 	visit = func(name string) {
@@ -35,11 +36,12 @@ func (r builds) order(services map[string]*types.ServiceConfig) {
 		}
 		done[name] = false
 		for _, other := range needs[name] {
-			if visit(other); !done[other] {
+			visit(other)
+			if !done[other] {
 				r.refuse(keyPath{"services", name, "build"}, "the images of "+name+" and "+other+" would be built from each other")
 			}
 		}
-		// depends_on is about the start, so it yields to a context that says the opposite.
+		// depends_on orders starts, not builds, so it is skipped where it would form a cycle with the contexts.
 		for _, other := range r.out.dependsOn[name] {
 			if !reachesOpen(other, needs, done, map[string]bool{}) {
 				visit(other)
