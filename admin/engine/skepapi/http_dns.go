@@ -54,6 +54,7 @@ func (a *HTTPAPI) addDNS(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	// The trial can take hours, so first check the change in a transaction that is never proposed.
 	draft := store.Begin(s)
 	if err = add(s, draft); err != nil {
 		return err
@@ -151,7 +152,8 @@ func (a *HTTPAPI) provider(ctx context.Context, zone object.DNSProvider) (dns01.
 	return dnsjob.New(s, zone.Zone, zone.Options, credentials)
 }
 
-// trialRecord returns a record that the leader would set, for a key may be limited to those.
+// trialRecord returns the name of the TXT record for the trial. It is named like those that the leader
+// sets, because the provider's credentials may allow no others.
 func (a *HTTPAPI) trialRecord(ctx context.Context, zone object.DNSProvider) (string, error) {
 	domain, _, _ := strings.Cut(zone.Options[httproute.OptionFor], ",")
 	name, err := a.DNS.Follow(ctx, dns01.RecordOf(cmp.Or(domain, zone.Zone)))

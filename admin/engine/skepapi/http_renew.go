@@ -74,9 +74,10 @@ func choose(status api.HTTPStatus, req api.Renewal) (chosen []api.HTTPCertificat
 		}
 	}
 	for _, c := range status.Certificates {
-		ours := !strings.HasPrefix(c.Source, string(httpspec.FromSecret))
-		wanting := len(req.Names) == 0 && (c.State != api.CertificateValid || c.Error != "")
-		if named[c.Host] || wanting || req.All && ours {
+		renewable := !strings.HasPrefix(c.Source, string(httpspec.FromSecret))
+		hasProblem := c.State != api.CertificateValid || c.Error != ""
+		byDefault := len(req.Names) == 0 && hasProblem
+		if named[c.Host] || byDefault || req.All && renewable {
 			chosen = append(chosen, c)
 		}
 	}
@@ -115,6 +116,7 @@ func ask(s *store.Snapshot, tx *store.Tx, shown api.HTTPCertificate, now time.Ti
 			return refused
 		}
 	}
+	// A user may skip our own backoff, but not a wait that the authority or one of its limits imposes.
 	if httproute.OrderHeld(c, now).IsZero() {
 		c.NotUntil = 0
 	}

@@ -112,7 +112,7 @@ func (a *API) work(ctx context.Context, s store.Proposer, r *object.Release) {
 
 // asAuthor returns the context for the requests of a release. With restricted, the role is an operator's at most.
 func asAuthor(ctx context.Context, r *object.Release, restricted bool) context.Context {
-	role, _ := admin.ParseRole(r.Role) // no role may do nothing
+	role, _ := admin.ParseRole(r.Role) // an unknown role has no rights
 	if restricted {
 		role = min(role, admin.Operator)
 	}
@@ -136,7 +136,9 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 			if present(s.Snapshot(), r) == nil {
 				return errOver
 			}
-			ctx = asAuthor(release.Sending(ctx, r, step), r, step.Restricted && r.Origin != 0)
+			// An admin's rollback must not give an admin's rights to a spec that was written without them.
+			isRollback := r.Origin != 0
+			ctx = asAuthor(release.Sending(ctx, r, step), r, step.Restricted && isRollback)
 			_, err := release.Send(ctx, self, step, now) // the plan has had the warnings
 			return err
 		},
@@ -144,7 +146,8 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 			return change(ctx, s, r, func(stored *object.Release) {
 				stored.Steps, stored.Begun = object.Copy(r.Steps), r.Begun
 				stored.Outcome, stored.Error, stored.Ended = r.Outcome, r.Error, r.Ended
-				stored.Atomic = stored.Atomic && (r.Outcome == object.Deploying || r.Outcome == object.Failed)
+				mayNeedRollback := r.Outcome == object.Deploying || r.Outcome == object.Failed
+				stored.Atomic = stored.Atomic && mayNeedRollback
 			})
 		},
 	}

@@ -97,7 +97,7 @@ func (e *entry) renewLogins() {
 
 // whyNotStored says why the release is left to the client, or returns "". To store one raises the format level,
 // which ends the time for a downgrade. The daily deploy of a running stack must not do that, but a new
-// stack may if no node is older, and so may a deploy that cannot work without.
+// stack may if no node is older. So may an atomic deploy, whose rollback needs stored releases.
 func (e *entry) whyNotStored() string {
 	mayRaise := len(e.now.Services) == 0 && e.s.Cluster() != nil && len(e.s.Behind(api.ReleaseLevel)) == 0 &&
 		!slices.ContainsFunc(e.now.Nodes, func(n swarm.Node) bool { return object.FormatOf(&n.Description) < api.ReleaseLevel })
@@ -110,6 +110,8 @@ func (e *entry) whyNotStored() string {
 // write stores the release, and returns its number, and whether the leader has anything to do for it.
 func (e *entry) write() (number uint64, isWork bool) {
 	last := e.s.LastRelease(e.r.Stack)
+	// found records the services that were created or changed outside of a release, and is nil if there are
+	// none. It enters the history before the new release, so that a rollback can return to them.
 	found := release.AsFound(e.r.Stack, last, e.now)
 	if o, hasFile := e.s.Stacks.Get(e.r.Stack); hasFile {
 		e.tx.Delete(o)
@@ -117,10 +119,11 @@ func (e *entry) write() (number uint64, isWork bool) {
 	e.keepLogins(e.r)
 	if found == nil && release.Repeats(last, e.r) {
 		hasChanges := slices.ContainsFunc(e.r.Steps, func(s object.ReleaseStep) bool { return s.Changes() })
-		if last.Outcome == object.Deploying || last.Outcome == object.Succeeded && !hasChanges {
+		alreadyDone := last.Outcome == object.Succeeded && !hasChanges
+		if last.Outcome == object.Deploying || alreadyDone {
 			return last.Number, e.repeat(last)
 		}
-		e.r.Retry = true // it gets an outcome of its own, and the last one keeps its
+		e.r.Retry = true // a new attempt is a new release, so that the history keeps both outcomes
 	}
 	if last != nil && last.Outcome == object.Deploying {
 		e.supersede(last)
@@ -162,7 +165,8 @@ func (e *entry) repeat(last *object.Release) (isWork bool) {
 	return next.Outcome == object.Deploying
 }
 
-// supersede ends a release that the next one leaves no time for its verdict.
+// supersede ends a release that is still deploying when the next one arrives. It counts as succeeded if
+// all its steps are sent and its services run.
 func (e *entry) supersede(last *object.Release) {
 	ended := object.Copy(last)
 	ended.Outcome, ended.Atomic, ended.Begun, ended.Ended = object.Superseded, false, true, time.Now()

@@ -52,6 +52,7 @@ func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, images 
 		live = &old.Spec
 	}
 	if release.KeepsImage(images, live, spec) {
+		// There is no lookup, so the image is marked as unconfirmed only if the service runs it with that mark.
 		delete(spec.Labels, labelspec.UnconfirmedImage)
 		if live != nil && splitImage(live) == splitImage(spec) && live.Labels[labelspec.UnconfirmedImage] != "" {
 			spec.Labels[labelspec.UnconfirmedImage] = live.Labels[labelspec.UnconfirmedImage]
@@ -66,7 +67,9 @@ func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, images 
 		p.api.lookups.add(pinner.name.tag, *pinner.taken)
 	}
 	hasOtherImage := old != nil && splitImage(live).tag != pinner.name.tag
-	if !pinner.isUnknown || !hasOtherImage || !stopsFirst(spec) || p.state.CountTasks(old.ID).Running == 0 {
+	// An image that cannot be looked up is only a warning, unless running tasks would be stopped for it.
+	risksOutage := pinner.isUnknown && hasOtherImage && stopsFirst(spec) && p.state.CountTasks(old.ID).Running != 0
+	if !risksOutage {
 		return warnings, nil
 	}
 	why := fmt.Sprintf("service %s: its tasks would stop for the image %s, which no node has and no registry confirms", spec.Name, pinner.name.tag)
