@@ -37,7 +37,8 @@ func (a *Access) Run(ctx context.Context) error {
 	}
 }
 
-// look returns the time until the next look, or 0 if none is needed.
+// look is one pass of Run. It asks the leader for the view if that is needed, and on a manager stores the
+// local settings and users in the swarm. It returns the time until the next pass, or 0 if no timer is needed.
 func (a *Access) look(ctx context.Context, m Membership) time.Duration {
 	swarm := a.followSwarm(ctx, m)
 	state, err := m.Replica()
@@ -52,6 +53,7 @@ func (a *Access) look(ctx context.Context, m Membership) time.Duration {
 	_, reachable := m.Session()
 	isWanted := swarm != "" && s.wanted.After(s.confirmed)
 	isAwaited := isWanted && time.Now().Before(s.awaited)
+	// While a request waits for the answer, we ask even without a session. Other questions wait for one.
 	if isAwaited || reachable && (isWanted || isOutdated) {
 		if err = a.ask(ctx, m, swarm); err != nil && isAwaited {
 			return retryInterval
@@ -61,6 +63,7 @@ func (a *Access) look(ctx context.Context, m Membership) time.Duration {
 	if isManager && reachable && s.View.Stamp != "" {
 		a.offer(ctx, m, state)
 	}
+	// An empty edit retries a record that could not be enforced or saved.
 	settled := a.change(ctx, func(*record) {})
 	if s.View.Stamp != "" || isOutdated || !settled {
 		return lookInterval
@@ -144,7 +147,8 @@ func (a *Access) Expect(stamp string) {
 	}
 }
 
-// Watch runs on a manager until ctx ends, and lets [Access.Run] know when the swarm has the level.
+// Watch runs on a manager until ctx ends. It wakes [Access.Run] when the swarm reaches
+// [object.AccessFormat], because Run has no timer below that level.
 func (a *Access) Watch(ctx context.Context, p store.Proposer) error {
 	for {
 		changes := p.Since(p.Snapshot().Index)

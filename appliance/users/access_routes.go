@@ -101,8 +101,10 @@ func allNodesHave(s *store.Snapshot, level object.Format) bool {
 // withRequest returns the swarm's access for an authority. old may be nil.
 func withRequest(old *object.Access, secret *object.Secret, req api.AccessRequest) (*object.Access, error) {
 	a := &object.Access{ServerCA: []byte(req.ServerCA), ClientCAs: foreignTo(req.ClientCAs)}
-	// An admin removes the secret to begin anew, because keys were lost.
-	if wasRemoved := old != nil && old.Authority != "" && old.Authority != secret.ID; old != nil && !wasRemoved {
+	// The stored settings are kept, unless they belong to another secret. An admin has then removed the
+	// authority to start again after keys were lost, so only the request counts.
+	wasRemoved := old != nil && old.Authority != "" && old.Authority != secret.ID
+	if old != nil && !wasRemoved {
 		a = old
 	}
 	a.Authority, a.Proofs, a.Hosts = secret.ID, req.Proofs, config.Union(a.Hosts, req.Hosts...)

@@ -29,8 +29,8 @@ func (a *Access) Problems(admits func(authority *x509.Certificate) bool) (all []
 	return all
 }
 
-// lostRevocations reports those that the swarm had before it was restored. They are not taken back
-// from a node, which could shut every admin out that way: an admin repeats them.
+// lostRevocations reports the revocations that this node remembers and the swarm has lost in a restore.
+// An admin has to repeat them: if the swarm accepted them from a node, that node could revoke every admin.
 func lostRevocations(r record) (all []problems.Problem) {
 	for _, user := range slices.Sorted(maps.Keys(r.Told)) {
 		if r.View.Revoked[user] < r.Told[user] {

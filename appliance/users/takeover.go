@@ -59,7 +59,9 @@ func takeOver(s *store.Snapshot, h holdings, now time.Time) *object.Cluster {
 	return c
 }
 
-// withSection returns the swarm's access as a manager's file leaves it. old and secret may be nil.
+// withSection merges the admin section of a manager's node file into the swarm's access settings, old.
+// It returns nil if the swarm has none yet and this file cannot supply them. before describes the file at
+// the last takeover. old and secret may be nil.
 func withSection(old *object.Access, secret *object.Secret, file section, before sectionMark) *object.Access {
 	_, err := pki.ParseAuthority(file.ServerCA)
 	hasServerCA := err == nil
@@ -77,11 +79,14 @@ func withSection(old *object.Access, secret *object.Secret, file section, before
 	default:
 		a = object.Access{ServerCA: file.ServerCA, ClientCAs: foreignTo(file.ClientCAs), Hosts: file.Hosts}
 	}
-	// The copy follows a file only when an admin changes it, and only one that has or had the swarm's
-	// server_ca. So a manager that arrives with another file, or with none, ends nobody's context.
-	shared, is := digest(pki.CertificatesIn(a.ServerCA)), file.mark()
-	wasChanged := before != sectionMark{} && before != is
-	if wasChanged && (before.Server == shared || is.Server == shared) {
+	// The swarm's settings follow a file only when an admin changes it, and only if it has or had the swarm's
+	// server_ca. So a manager that joins with another file, or with none, invalidates no user's context.
+	swarmCA := digest(pki.CertificatesIn(a.ServerCA))
+	current := file.mark()
+	hadSwarmCA := before.Server == swarmCA
+	hasSwarmCA := current.Server == swarmCA
+	wasChanged := before != sectionMark{} && before != current
+	if wasChanged && (hadSwarmCA || hasSwarmCA) {
 		a.ClientCAs = foreignTo(file.ClientCAs)
 		if hasServerCA {
 			a.ServerCA, a.Hosts = file.ServerCA, config.Union(slices.Clone(a.Hosts), file.Hosts...)
@@ -91,7 +96,7 @@ func withSection(old *object.Access, secret *object.Secret, file section, before
 		a.Authority = secret.ID
 	}
 	// An API that an admin has confined to one address is not opened on the other managers.
-	if a.Port == "" && (wasPrepared || file.Everywhere && is.Server == shared) {
+	if a.Port == "" && (wasPrepared || file.Everywhere && hasSwarmCA) {
 		a.Port = file.Port
 	}
 	return &a

@@ -15,11 +15,11 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A copy follows its home whatever the tasks have deleted, and keeps earlier states as the way back.
-// treesync stores them as differences from the copy, retention.go chooses which stay, and loss.go rescues
-// the one before a large loss.
+// A standby copy repeats every change of its home, including accidental deletions, so it keeps earlier
+// states to which a user can return. treesync stores them as differences from the copy, retention.go chooses
+// which are kept, and loss.go preserves the state before a large loss.
 
-// earlier is an earlier state, and the copy or the volume set aside that it leads back from.
+// earlier is an earlier state. It is stored as differences from of, which is a copy or a volume that was set aside.
 type earlier struct {
 	treesync.Earlier
 	note
@@ -78,8 +78,8 @@ func (h *Host) earlierPieces(listed []rules.Piece) []rules.Piece {
 	return listed
 }
 
-// A user who has listed the states needs time to choose one, and the next round would thin the newest away.
-// mostWhileChoosing is the limit for a list that is read again and again, as by the dashboard.
+// A user who has listed the states needs time to choose one, so thin deletes none for timeToChoose after a
+// listing. The dashboard lists them again and again, so thin still deletes those beyond mostWhileChoosing.
 const (
 	timeToChoose      = 10 * time.Minute
 	mostWhileChoosing = 100
@@ -177,8 +177,8 @@ func (h *Host) dropOldestState(ctx context.Context) bool {
 	return false
 }
 
-// setStateAside turns an earlier state into a local volume, unless it is one. Other data that can be made
-// again gives way to it. No round may run on the directory that the state leads back from.
+// setStateAside turns an earlier state into a local volume, unless it is one already. If the disk is full,
+// it deletes other earlier states to make room. No round may run on e.of meanwhile.
 func (h *Host) setStateAside(ctx context.Context, e earlier, beforeLoss bool) error {
 	if _, done := h.asideWith(e.key()); done {
 		return nil
@@ -193,6 +193,8 @@ func (h *Host) setStateAside(ctx context.Context, e earlier, beforeLoss bool) er
 	}
 	err := restore()
 	if errors.Is(err, treesync.ErrNoRoom) && len(statesOf(e.of)) > 1 {
+		// Deleting the states of other directories was not enough. This directory is unlocked now, so we
+		// delete its other states too, except a pinned one, and try once more.
 		err = dropStates(ctx, e.of, func(states []earlier) (others []int64) {
 			for _, other := range states {
 				if other.Taken != e.Taken {

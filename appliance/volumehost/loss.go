@@ -14,8 +14,9 @@ import (
 	rules "skep/store/volumes"
 )
 
-// The state before a large loss must outlive the copy that it leads back from. It is therefore pinned before the
-// round with the loss commits, and becomes a local volume afterwards. Only a user removes that.
+// An earlier state is stored as differences from its copy, but the state before a large loss must outlive that
+// copy. It is therefore pinned before the round with the loss commits, and becomes a local volume afterwards.
+// Only a user removes that volume.
 
 const (
 	// lossFile lies beside treesync's files.
@@ -49,23 +50,27 @@ func writeLoss(dir volumes.Held, l loss) error {
 	return durable.ReplaceFile(lossPath(dir), text, 0o600)
 }
 
-// judge is called before a round commits the state next to a copy. It pins the state before a large loss,
-// unless mayShrink is set, and reports whether one is pinned.
+// judge is called before a round changes a copy from the state present to the state next. If next has lost
+// most of the data, it pins the state before the loss, unless mayShrink is set. It reports whether a state is pinned.
 func (h *Host) judge(held volumes.Held, present, next moment, mayShrink bool) (pinned bool, err error) {
 	last := readLoss(held)
-	if pinned = last.Pinned != 0; pinned || mayShrink {
+	pinned = last.Pinned != 0
+	if pinned || mayShrink {
 		return pinned, nil
 	}
-	others := slices.DeleteFunc(h.Volumes.BeforeLoss(), func(p volumes.Piece) bool { return p.ID != held.ID })
-	if goesOn := last.At == present.taken && exceeds(present.lasting, next.lasting); goesOn && len(others) > 0 {
+	rescued := slices.DeleteFunc(h.Volumes.BeforeLoss(), func(p volumes.Piece) bool { return p.ID != held.ID })
+	stillShrinking := last.At == present.taken && exceeds(present.lasting, next.lasting)
+	if stillShrinking && len(rescued) > 0 {
 		return false, writeLoss(held, loss{At: next.taken}) // it is the same deletion, and its beginning is kept
 	}
 	states := append(moments(statesOf(held)), present)
-	if last.At <= present.taken { // else its round has failed, or the clock was set back
+	// States from before the last loss are left out, or the same loss would be found again. If last.At is
+	// ahead of the copy, its round has failed or the clock was set back, and all states are compared.
+	if last.At <= present.taken {
 		states = slices.DeleteFunc(states, func(s moment) bool { return s.taken < last.At })
 	}
 	before, found := beforeLoss(states, next)
-	if !found || len(others) >= maxLosses {
+	if !found || len(rescued) >= maxLosses {
 		return false, nil
 	}
 	return true, writeLoss(held, loss{At: next.taken, Pinned: before.taken})

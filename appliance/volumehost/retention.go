@@ -36,7 +36,7 @@ var lookBack = []time.Duration{0, 5 * time.Minute, time.Hour, 24 * time.Hour}
 func surplus(states []moment, present int64) (instants []int64) {
 	var fullest []moment
 	for _, span := range lookBack {
-		fullest = append(fullest, peaks(states, present, span)...) // a loss that is under way began there
+		fullest = append(fullest, peaks(states, present, span)...) // beforeLoss may need these in a later round
 	}
 	for i, s := range states {
 		age := time.Duration(present - s.taken)
@@ -55,8 +55,8 @@ func surplus(states []moment, present int64) (instants []int64) {
 	return instants
 }
 
-// peaks returns the state with the most files, and the one with the most bytes, of the last state and those
-// within a span. Of states that are about as large, it takes the latest.
+// peaks returns two states: the one with the most files, and the one with the most bytes. It considers the
+// states within span before present, and always the last one. Of those within 1% of the maximum, the latest wins.
 func peaks(states []moment, present int64, span time.Duration) []moment {
 	if len(states) == 0 {
 		return nil
@@ -68,7 +68,8 @@ func peaks(states []moment, present int64, span time.Duration) []moment {
 	peak := func(measure func(moment) int64) (latest moment) {
 		var most int64
 		for _, s := range states[first:] {
-			if most = max(most, measure(s)); measure(s) >= most-most/100 {
+			most = max(most, measure(s))
+			if measure(s) >= most-most/100 {
 				latest = s
 			}
 		}
@@ -84,7 +85,8 @@ func beforeLoss(states []moment, present moment) (before moment, found bool) {
 			if !losesMost(peak.lasting, present.lasting) {
 				continue
 			}
-			// A deletion takes time, and an earlier round may have carried the beginning of it.
+			// A deletion can span several rounds, so peak may already lack some of the data. A recent state
+			// that is larger is then the better one to keep.
 			recent := peaks(states, present.taken, max(span, lookBack[1]))
 			fuller := func(p moment) bool { return losesMost(p.lasting, present.lasting) && exceeds(p.lasting, peak.lasting) }
 			if i := slices.IndexFunc(recent, fuller); i >= 0 {
