@@ -56,12 +56,14 @@ func (j *job) open(ctx context.Context, f *files, paths []string) (*rootfs.Root,
 	}
 	paths = fetchPaths(paths)
 	lacks := func(p string) bool { return !slices.Contains(f.fetch.Paths, p) }
-	if !lacks(".") || !slices.ContainsFunc(paths, lacks) {
+	hasWholeFolder := !lacks(".")
+	if hasWholeFolder || !slices.ContainsFunc(paths, lacks) {
 		return f.root, nil
 	}
 	f.fetch.Paths = fetchPaths(slices.Concat(f.fetch.Paths, f.expected, paths))
 	err := j.req.Session.Client.Fetch(ctx, f.fetch)
 	// The client follows a link for only one of the paths that lead through it, and none below a wildcard.
+	// Files may then be missing, so we fetch the whole folder if any path has a link.
 	if err == nil && lacks(".") && slices.ContainsFunc(f.fetch.Paths, f.meetsLink) {
 		f.fetch.Paths = []string{"."}
 		err = j.req.Session.Client.Fetch(ctx, f.fetch)
@@ -170,8 +172,8 @@ func isAmbiguous(name string) bool {
 	return strings.ContainsAny(name, `[^\`) || strings.Contains(name, "**") || strings.HasPrefix(name, "!") || name != strings.TrimSpace(name)
 }
 
-// expectSources tells the client's folders which paths a plan uses, as far as they have no variables. It spoils
-// the plan.
+// expectSources adds the source paths of a plan to the expected paths of each folder, except those with
+// variables. It expands the plan's commands in place, so the plan cannot be used for the build afterwards.
 func (j *job) expectSources(p *plan) {
 	expect := func(from string, sources ...string) {
 		f := j.context

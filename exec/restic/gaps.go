@@ -8,8 +8,8 @@ import (
 )
 
 // gapTag marks a snapshot that probably lacks the service's data, and acceptedTag names a gap that a user
-// has accepted. Each snapshot takes the latter over from the one before, so that a user's word outlasts
-// retention, and the swarm. Both are followed by a [backupspec.Gap].
+// has accepted. Each new snapshot repeats the accepted gaps, so they survive the removal of old snapshots
+// and the loss of the swarm. Both tags are followed by a [backupspec.Gap].
 const (
 	gapTag      = "gap="
 	acceptedTag = "accepted="
@@ -41,8 +41,8 @@ func (all series) latest() snapshotFile { return all.last(func(snapshotFile) boo
 
 // judge returns the tags that say how far the next snapshot, which holds content, can be relied on.
 func (all series) judge(content backupspec.Content, opts Options) (tags []string) {
-	right := all.last(func(s snapshotFile) bool { return !s.shrunk() })
-	if !opts.Accept && content.Shrunk(right.content()) {
+	baseline := all.last(func(s snapshotFile) bool { return !s.shrunk() })
+	if !opts.Accept && content.Shrunk(baseline.content()) {
 		tags = append(tags, shrunkTag)
 	}
 	// A node of an earlier version may have made the latest snapshot, and carries nothing over.
@@ -62,8 +62,9 @@ func (all series) judge(content backupspec.Content, opts Options) (tags []string
 	return tags
 }
 
-// gapsOf returns the gaps of the next snapshot. While no task runs there is nothing to compare it with,
-// so the gaps of the latest stay, unless data has arrived since.
+// gapsOf returns the gaps of the next snapshot. src is nil while no task runs, and the snapshot then inherits
+// the gaps of the latest one. If it has data, it inherits only the partial gaps, which are about data
+// outside the volume.
 func (all series) gapsOf(content backupspec.Content, src *backupspec.Source) []backupspec.Gap {
 	if src != nil {
 		return content.Gaps(*src)

@@ -18,8 +18,8 @@ func (r *Repository) Resume(ctx context.Context, id, dir string, progress func(d
 	return r.restore(ctx, id, dir, true, progress)
 }
 
-// LeastRoom returns the bytes that a snapshot takes at least when it is restored: its data as it is
-// compressed. Its size says little, because holes count in that.
+// LeastRoom returns a lower bound for the disk space that a restored snapshot needs: the compressed size of
+// its data. The snapshot's own size is no such bound, because it includes the holes of sparse files.
 func (r *Repository) LeastRoom(ctx context.Context, id string) (least int64, err error) {
 	err = r.read(ctx, id, func(held context.Context, f *fetcher, _ Snapshot, top *repofile.Node) error {
 		linked := map[inode]bool{}
@@ -36,7 +36,8 @@ func (r *Repository) LeastRoom(ctx context.Context, id string) (least int64, err
 				linked[key] = true
 			}
 			for _, content := range node.Content {
-				// A blob that is stored as it is may be zeros, in a repository without compression.
+				// Zeros may be restored as a hole. Without compression, a blob's length does not show whether
+				// it has only zeros, so nothing is counted.
 				if blob, _, err := f.index.locate(repofile.Data, content); err == nil && r.codec.Compresses() {
 					least += int64(max(int(blob.Length)-zeroBlobLength, 0))
 				}

@@ -25,8 +25,8 @@ type demands struct {
 	named bool
 }
 
-// demandsOf returns the demands on a task. One that has passed a health check has proved itself
-// to its author, so only its routes are in doubt, and only where its predecessor served them.
+// demandsOf returns the demands on a task. healthy is set if it has passed a health check. We trust that
+// check, so the only ports that such a task needs are routed ones that its predecessor served.
 func demandsOf(a *object.Assignment, healthy bool) (d demands) {
 	if networkMode(a) != network.NetworkBridge {
 		return d // on the host's network other processes listen, too

@@ -14,12 +14,14 @@ import (
 // But a program that has started, and has no clients, does nothing. So all signs are used together.
 const (
 	readyPoll = 100 * time.Millisecond
-	// restListening is how long a program that listens must rest. One that does not may only be
-	// sleeping between two steps, and gets restSilent, or restExpected if it should listen.
+	// These say how long a program must be idle to count as started. restListening applies if it listens.
+	// Otherwise it may only be sleeping between two steps, so we wait longer: restExpected if it is
+	// expected to listen, and restSilent if not.
 	restListening = time.Second
 	restSilent    = 2 * time.Second
 	restExpected  = 15 * time.Second
-	// unrest is what one busy moment takes from the rest. So a timer's short work does not end it.
+	// unrest is subtracted from the idle time by each poll that finds the program busy. The time is not
+	// reset, so a program with a little periodic work still becomes ready.
 	unrest = 5 * readyPoll
 	// Some programs never rest, and some health checks need the network.
 	waitForHealth = 2 * time.Minute
@@ -95,6 +97,6 @@ func busy(pid int) bool {
 
 // serves reports whether a TCP socket listens beyond loopback in the network namespace of a process.
 func serves(pid int) bool {
-	open, _ := ReadSockets(pid) // then it has not been seen to
+	open, _ := ReadSockets(pid) // sockets that cannot be read count as not listening
 	return slices.ContainsFunc(open, func(s ServedPort) bool { return !s.UDP && !s.Address.IsLoopback() })
 }

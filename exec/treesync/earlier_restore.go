@@ -42,8 +42,8 @@ func (d ReplicaDir) Restore(ctx context.Context, note []byte, to string, o Resto
 	return err
 }
 
-// HandOver deletes the state with a note, which has been restored as to. The older states lead back from
-// that one, so they become those of to.
+// HandOver deletes the state with a note, after it has been restored in the directory to. The older states
+// are stored as differences from that state, so they move to that directory.
 func (d ReplicaDir) HandOver(note []byte, to ReplicaDir) error {
 	return d.withChain(true, func(chain []Earlier, _ []string) error {
 		i := slices.IndexFunc(chain, func(e Earlier) bool { return bytes.Equal(e.Note, note) })
@@ -110,18 +110,21 @@ func (r *restorer) run(ctx context.Context, d ReplicaDir, chain []Earlier) error
 	return errors.Join(r.applier.Finish(), r.applier.tree.Sync())
 }
 
+// merge restores each path of the copy and of the indexes, which are both in the order of a walk. A path
+// that an index has is restored as the index describes it. Any other is unchanged, and comes from the copy.
 func (r *restorer) merge(ctx context.Context, xs indexes, walker *fstree.Walker) error {
 	local, err := walker.Next()
 	for ctx.Err() == nil {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
-		path, saved := xs.peek()
+		path, moreSaved := xs.peek()
+		onlyInCopy := local != nil && (!moreSaved || fstree.Compare(local.Path, path) < 0)
 		var putErr error
 		switch {
-		case local == nil && !saved:
+		case local == nil && !moreSaved:
 			return nil
-		case !saved || local != nil && fstree.Compare(local.Path, path) < 0:
+		case onlyInCopy:
 			path = local.Path
 			putErr = r.putUnchanged(ctx, local)
 		default:
@@ -179,8 +182,8 @@ func (r *restorer) put(ctx context.Context, f *former) error {
 	return r.putParts(ctx, f.parts)
 }
 
-// take links a file that the state has whole into the new tree, if that is allowed and works. Files of
-// later states stay with those, which must not change when the tree does.
+// take hard-links a file that the restored state has whole into the new tree, and reports whether it did.
+// It never links a file of a later state, because a write to the tree would then change that state.
 func (r *restorer) take(f *former) bool {
 	if !r.Take || len(f.parts) != 1 {
 		return false

@@ -7,7 +7,7 @@ import (
 	"skep/store/descent"
 )
 
-// A node cannot know that its disk has returned from the past: the image has the right ID and epoch.
+// A node cannot detect that its disk was restored from an older image, which has the right ID and epoch.
 // Only the leader can tell, by comparing the home with the volume's copies. So no task starts on a
 // home until the leader has confirmed it to this process. Running tasks are not affected.
 
@@ -27,6 +27,7 @@ func (s *Store) allows(h Held) bool {
 	if s.clearance.trusting {
 		return true
 	}
+	// An empty home is no loss if it was recorded as empty, or if a running container may have emptied it.
 	return s.clearance.confirmed[h.ID] && (h.LeftEmpty || !h.Empty() || s.written(h))
 }
 

@@ -14,13 +14,14 @@ import (
 	"skep/store/errkind"
 )
 
-// The earlier states of a volume that was set aside are differences from its files, so a write ends them.
-// But most containers that may write only look, because their user has not typed :ro. The states are
-// therefore parked meanwhile, and come back if no file has changed.
+// The earlier states of a volume that was set aside are differences from its files, so a write invalidates
+// them. But most containers with a writable mount only read: their user has just not typed :ro. The states
+// are therefore parked in another directory meanwhile, and are moved back if no file has changed.
 
 // parked is the directory Work of a volume that containers may write to.
 type parked struct {
-	// dir has the name of trash, so that the next start deletes it: nobody knows then what was written.
+	// dir is named like trash, so a restart of the node deletes it. The stamp is only in memory, and the
+	// next process could not tell whether the files have changed.
 	dir string
 	// before is the stamp of the files. The first call takes it, before any container gets them.
 	before  func() string
@@ -30,8 +31,8 @@ type parked struct {
 // parking parks the earlier states of a store's volumes for its visits.
 type parking struct{ store *Store }
 
-// mayPark refuses a writer of a volume on whose files the state before a large loss depends. A write or a
-// restart of the node would end that state, which only a user's word may do.
+// mayPark refuses a writable mount of a volume if the state before a large loss depends on its files. A write
+// or a restart of the node would delete that state, and only a user may decide to do so.
 func (k parking) mayPark(v *Visit) error {
 	s := k.store
 	if s.cfg.Pinned == nil {

@@ -60,7 +60,7 @@ func (v opened) update(ctx context.Context, staging, version string, packed []by
 	if err = v.sync(unix.Syncfs); err != nil {
 		return err
 	}
-	// Other tasks may run, and the disk may have taken a while.
+	// Check again: a running task may have written to the volume while we unpacked and synced.
 	s, err := v.state(ctx)
 	if err != nil || !s.Unwritten() {
 		return err
@@ -73,7 +73,8 @@ func (v opened) update(ctx context.Context, staging, version string, packed []by
 	u := update{root: root, tree: tree, first: s.Since.IsZero() && packed != nil, unchanged: map[string]bool{}}
 	for _, old := range s.Files {
 		sum, stays := wanted[old.Path]
-		if u.unchanged[old.Path] = sum == old.Sum; stays {
+		u.unchanged[old.Path] = sum == old.Sum
+		if stays {
 			continue
 		}
 		if err = u.remove(old.Path); err != nil {
@@ -159,16 +160,18 @@ func (u update) place(name string, staged fs.DirEntry, err error) error {
 		return err
 	}
 	defer dir.Close()
-	// An entrypoint may have given the files to its user, and the tree has the owners of whoever deploys.
-	like := old
+	// The staged tree has the owners from the deploying machine, but an entrypoint may have changed those in
+	// the volume. So an existing entry keeps its owner, and a new one gets the owner of its directory. Only
+	// the volume's first files keep the staged owners.
+	ownerFrom := old
 	if u.first {
-		like = info
+		ownerFrom = info
 	} else if lstatErr != nil {
-		if like, err = dir.Stat(); err != nil {
+		if ownerFrom, err = dir.Stat(); err != nil {
 			return err
 		}
 	}
-	owner, _ := like.Sys().(*syscall.Stat_t) // on Linux it is nothing else
+	owner, _ := ownerFrom.Sys().(*syscall.Stat_t) // on Linux it is nothing else
 	own := func() error { return u.root.Lchown(name, int(owner.Uid), int(owner.Gid)) }
 	switch {
 	case staged.IsDir() && lstatErr == nil && !u.first:

@@ -24,7 +24,7 @@ import (
 	"skep/store/errkind"
 )
 
-// unfinished is in a volume from before its first file until all of them are on the disk.
+// unfinished is a marker file. A fill creates it first, and removes it once all files are on the disk.
 const unfinished = ".skep-filling"
 
 // Files are the files of the volumes in a store.
@@ -194,8 +194,9 @@ func (f *Files) Take(ctx context.Context, volume, source string) (wrote bool, er
 	return f.fill(ctx, volume, r, func() {}, false)
 }
 
-// fill gives the files a version if they are a project's. Those that tasks have written get none, so that
-// no deployment replaces them.
+// fill unpacks an archive into a volume that is empty, or whose last fill was interrupted. It records the
+// files' version only with ofProject. Other files may have been written by tasks, and without a version no
+// deployment replaces them.
 func (f *Files) fill(ctx context.Context, volume string, archive io.Reader, received func(), ofProject bool) (wrote bool, err error) {
 	// A second fill would take the files of the first for those of an interrupted one.
 	if _, busy := f.filling.LoadOrStore(volume, true); busy {
@@ -207,7 +208,9 @@ func (f *Files) fill(ctx context.Context, volume string, archive io.Reader, rece
 		if err != nil {
 			return err
 		}
-		if wrote = len(names) == 0 || slices.Contains(names, unfinished); !wrote {
+		wasInterrupted := slices.Contains(names, unfinished)
+		wrote = len(names) == 0 || wasInterrupted
+		if !wrote {
 			_, err = io.Copy(io.Discard, archive)
 			return err
 		}
@@ -229,7 +232,7 @@ func (f *Files) fill(ctx context.Context, volume string, archive io.Reader, rece
 	return wrote, err
 }
 
-// begin leaves a volume with nothing but its mark. names are what an interrupted fill has left.
+// begin deletes names, which an interrupted fill has left, and creates the marker file unfinished.
 func (v opened) begin(names []string) error {
 	for _, name := range slices.DeleteFunc(names, func(name string) bool { return name == unfinished }) {
 		if err := os.RemoveAll(path.Join(v.dir, name)); err != nil {
