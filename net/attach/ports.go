@@ -39,7 +39,8 @@ func (a *Attach) reservePorts(old, next *record) (err error) {
 func (a *Attach) reservePorts6(old, next *record) (err error) {
 	required := slices.DeleteFunc(slices.Clone(next.Requested.Ports), func(p endpoint.Port) bool { return !p.AtIPv6() })
 	n := a.networks[next.publisher6().Network]
-	starts, hasIPv4 := old.Requested.ID == "", next.publisher().Network != ""
+	starts := old.Requested.ID == ""
+	hasIPv4 := next.publisher().Network != ""
 	switch {
 	case n == nil && starts && hasIPv4 && len(required) > 0:
 		return errkind.Errorf(errdefs.ErrNotImplemented,
@@ -71,7 +72,7 @@ func (a *Attach) reservePorts6(old, next *record) (err error) {
 	return nil
 }
 
-// atOneAddress reports whether a port with this address is kept from the node's other addresses.
+// atOneAddress reports whether host is a specific IP address, and not a wildcard such as 0.0.0.0.
 func atOneAddress(host string) bool {
 	a, err := netip.ParseAddr(host)
 	return err == nil && !a.IsUnspecified()

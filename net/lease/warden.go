@@ -56,7 +56,8 @@ func (w *Warden) Questions(day time.Time) (all []Question) {
 	return all
 }
 
-// Renew moves a deadline by a promise, if that is what a datagram is.
+// Renew extends a lease if a datagram is a valid promise for it. A term begins only with a promise from the
+// leader, after one from the standby. From then on a promise from either extends it.
 func (w *Warden) Renew(data []byte) {
 	m, ok := decode(data, promiseMagic)
 	if !ok || m.Asker != w.id {
@@ -73,13 +74,15 @@ func (w *Warden) Renew(data []byte) {
 	switch now, next := w.dir.Now(), m.Asked+Length; {
 	case !signedWith(data, t.Key):
 	case !begun && !m.ByLeader:
-		_ = t.write(secondedFile, true) // only a leader knows that this term is the present one
+		// Record the standby's answer. It cannot begin the term: only the leader knows that the term is current.
+		_ = t.write(secondedFile, true)
 	case !begun && t.read(secondedFile, new(bool)) != nil:
-		// The standby may be out of reach, and the tasks must not depend on the leader alone.
+		// The leader has answered, but the standby has not yet, and may be unreachable. The term does not
+		// begin, because the tasks must not depend on the leader alone.
 	case begun && deadline <= now:
 		// A lapse is final, because the leader may have counted on it.
 	case next > max(deadline, now):
-		_ = t.write(deadlineFile, next) // else the next promise does it
+		_ = t.write(deadlineFile, next) // after a failure, the next promise tries again
 	}
 }
 

@@ -38,7 +38,9 @@ func (s *Server) admitBalanced(ctx context.Context, c *conn) {
 	if errors.Is(err, errBadHeader) || c.headless && c.secure {
 		s.journal.turnAway(RefusedBalancer, c.peer.String())
 	}
-	if err != nil && (!c.headless || c.secure) { // also a health check that only connects
+	// Plain HTTP without the header goes on to serve, which answers an ACME challenge or explains the refusal.
+	plainWithoutHeader := c.headless && !c.secure
+	if err != nil && !plainWithoutHeader { // also a health check that only connects
 		_ = c.Close()
 		return
 	}
@@ -109,7 +111,8 @@ func readBinary(r *bufio.Reader) (source netip.Addr, err error) {
 	return source.Unmap(), nil
 }
 
-// checksHealth reports whether a request is a balancer's health check. Sites keep the path for themselves.
+// checksHealth reports whether a request is a balancer's health check: it asks for the health path at an IP
+// address, or at a host that has no site. At a site's host name, that path is routed like any other.
 func (x *exchange) checksHealth() bool {
 	if x.log.Path != x.state.healthPath {
 		return false

@@ -29,8 +29,10 @@ func (x *exchange) compresses(resp *UpstreamResponse, h http.Header) bool {
 		h.Add("Vary", "Accept-Encoding")
 	}
 	// A 304 has the tag of the page that the client holds, which is weak if that came compressed.
-	if tag := h.Get("Etag"); resp.StatusCode == http.StatusNotModified && strings.HasPrefix(tag, `"`) && strings.Contains(x.r.Header.Get("If-None-Match"), "W/"+tag) {
-		h.Set("Etag", "W/"+tag)
+	etag := h.Get("Etag")
+	confirmsStrongTag := resp.StatusCode == http.StatusNotModified && strings.HasPrefix(etag, `"`)
+	if confirmsStrongTag && strings.Contains(x.r.Header.Get("If-None-Match"), "W/"+etag) {
+		h.Set("Etag", "W/"+etag)
 	}
 	if !compressible || !acceptsGzip(x.r.Header["Accept-Encoding"]) {
 		return false
@@ -49,7 +51,7 @@ func (x *exchange) compresses(resp *UpstreamResponse, h http.Header) bool {
 func isCompressible(resp *UpstreamResponse, h http.Header) bool {
 	hasWholeBody := !slices.Contains([]int{http.StatusNoContent, http.StatusResetContent, http.StatusPartialContent, http.StatusNotModified}, resp.StatusCode)
 	isSmall := resp.ContentLength >= 0 && resp.ContentLength < minCompressed
-	// Programs mark their streams for nginx with the second.
+	// X-Accel-Buffering: no is how programs tell nginx that a response is a stream.
 	isMeantAsItIs := httpguts.HeaderValuesContainsToken(h["Cache-Control"], "no-transform") || strings.EqualFold(h.Get("X-Accel-Buffering"), "no")
 	return hasWholeBody && !isSmall && !isMeantAsItIs && h.Get("Content-Encoding") == "" && isText(h.Get("Content-Type"))
 }

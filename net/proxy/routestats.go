@@ -55,13 +55,14 @@ func (t *routeTimes) recent(minute int64) (sum latency.Histogram) {
 }
 
 const (
-	// A route fails if at least minFailures of its requests have, and those are its latest ones or most
-	// of two windows. A window lasts windowTime, and longer until it has minFailures requests.
+	// A route counts as failing if its last minFailures requests have failed. It also does if more than half
+	// of the requests in the last two windows have failed, and at least minFailures. A window lasts
+	// windowTime, and longer until it has minFailures requests.
 	minFailures = 3
 	windowTime  = 15 * time.Second
-	// minErrors is in place of minFailures if the tasks answer.
+	// minErrors replaces minFailures if the most frequent cause is an error status from the tasks themselves.
 	minErrors = 10
-	// settleTime is how long a route has to fail before it is named, and to serve before it no longer is.
+	// settleTime is how long a route has to fail before it is reported, and to work before the report ends.
 	settleTime = 10 * time.Second
 	// hangTime is the wait from which a client that gives up counts as failed by the task.
 	hangTime = 3 * time.Second
@@ -104,13 +105,16 @@ func (h *routeHealth) add(now time.Time, cause string) {
 		h.earlier, *w = *w, window{began: now}
 	}
 	w.all++
-	if h.hopeful = cause == ""; h.hopeful {
+	succeeded := cause == ""
+	h.hopeful = succeeded
+	if succeeded {
 		h.streak = 0
 	} else {
 		h.fail(now, cause)
 	}
 	failed := h.earlier.failed + w.failed
-	if failed < minFailures || 2*failed <= h.earlier.all+w.all {
+	mostFailed := failed >= minFailures && 2*failed > h.earlier.all+w.all
+	if !mostFailed {
 		h.mostSince = time.Time{}
 	} else if h.mostSince.IsZero() {
 		h.mostSince = now
@@ -118,7 +122,8 @@ func (h *routeHealth) add(now time.Time, cause string) {
 }
 
 func (h *routeHealth) fail(now time.Time, cause string) {
-	if h.streak++; h.streak == 1 {
+	h.streak++
+	if h.streak == 1 {
 		h.streakSince = now
 	}
 	if h.current.causes == nil {

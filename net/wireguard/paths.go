@@ -36,7 +36,8 @@ type path struct {
 
 // answers are those of one peer to a round of probes.
 type answers struct {
-	// direct and large are at its probe address, and reached is at its address.
+	// direct and large are set if a small and a full-size ping to the peer's probe address were answered.
+	// That address is never relayed. reached is set if its ordinary address answered, possibly through a relay.
 	direct, large, reached bool
 	// askedLarge is set if the round had probes of full size.
 	askedLarge bool
@@ -53,8 +54,8 @@ func (p path) after(a answers, now time.Time) path {
 		p.misses++
 		p.largeMisses = 0
 		p.direct = p.direct && p.misses < lostAfter
-		// A new peer may have had the first handshake before it knew this node's key, and WireGuard
-		// would wait five seconds.
+		// A new peer may have received our first handshake before it knew this node's key. WireGuard would
+		// repeat it only after five seconds, so we retry after each of the first misses.
 		eager := !p.settled && p.misses < lostAfter
 		p.retry = eager || p.misses%lostAfter == 0
 		return p

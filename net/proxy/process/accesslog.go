@@ -152,7 +152,7 @@ func (l *RequestLog) Read(ctx context.Context, q RequestQuery, recent []proxy.Re
 			break
 		}
 		text, err := os.ReadFile(l.path(s))
-		if err = cmp.Or(ctx.Err(), err); err != nil && !errors.Is(err, fs.ErrNotExist) { // else it was trimmed meanwhile
+		if err = cmp.Or(ctx.Err(), err); err != nil && !errors.Is(err, fs.ErrNotExist) { // a missing segment was trimmed meanwhile
 			return nil, fmt.Errorf("read the access log: %w", err)
 		}
 		found = newest(q.appendMatches(found, string(text)), q.Most)
@@ -164,7 +164,9 @@ func (q *RequestQuery) appendMatches(found []proxy.Request, text string) []proxy
 	for ended := range strings.Lines(text) {
 		line, whole := strings.CutSuffix(ended, "\n")
 		first, _, _ := strings.Cut(line, " ")
-		if nanos, _ := strconv.ParseInt(first, 10, 64); !whole || !q.Until.IsZero() && time.Unix(0, nanos).After(q.Until) {
+		nanos, _ := strconv.ParseInt(first, 10, 64)
+		tooNew := !q.Until.IsZero() && time.Unix(0, nanos).After(q.Until)
+		if !whole || tooNew {
 			continue
 		}
 		if r, ok := proxy.ParseLine(line); ok && q.Match(&r) {

@@ -82,7 +82,8 @@ func (s *Supervisor) logging() (size int64, known bool, all []*instance) {
 	return s.config.LogSize, s.config.HTTP, all
 }
 
-// collect confirms each batch with its next question, so lines are forgotten only when they are written.
+// collect fetches a proxy's log lines in batches. Each call acknowledges the previous batch, and the proxy
+// keeps its lines until then. The last call only acknowledges: its lines are fetched again next time.
 func (in *instance) collect(ctx context.Context, to AccessLog) {
 	const caughtUp = 64 << 10
 	var written uint64
