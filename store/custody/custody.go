@@ -19,11 +19,13 @@ import (
 	"skep/store/volumes"
 )
 
-// Its values.
+// The values of the label [labelspec.AdminOnly].
 const (
-	// toChange is for what a service with access to the host has mounted: its data may be a program.
+	// toChange means that only admins may change the object. A service with access to the host has
+	// mounted it, and its data may be a program.
 	toChange = "change"
-	// toUse is for a backup target, whose password opens the swarm's keys.
+	// toUse means that only admins may mount the secret. It marks Skep's own secrets, and backup targets,
+	// whose password opens the swarm's keys.
 	toUse = "use"
 )
 
@@ -50,7 +52,7 @@ func WrittenBy(labels map[string]string, isAdmin bool) map[string]string {
 // KeptLabels returns the labels of a secret that Skep makes for itself, and [IsKept] recognises them.
 func KeptLabels() map[string]string { return map[string]string{labelspec.AdminOnly: toUse} }
 
-// IsKept reports whether no operator has ever had a hand in a secret, and none can.
+// IsKept reports whether only admins may use a secret, and no operator may know its data.
 func IsKept(o *object.Secret) bool { return o.Spec.Labels[labelspec.AdminOnly] == toUse && !Known(o) }
 
 // Shown returns labels without the marks.

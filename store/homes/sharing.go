@@ -165,7 +165,8 @@ func (sh *Sharing) Splits() (all []Split) {
 		if !sh.written(name) {
 			continue
 		}
-		split, placed := Split{Data: name, Services: map[string][]string{}}, 0
+		split := Split{Data: name, Services: map[string][]string{}}
+		placed := 0 // the services that use the data on some node
 		for _, u := range sh.users[name] {
 			nodes := sh.usedOn(u.service, name)
 			for _, node := range nodes {
@@ -176,7 +177,9 @@ func (sh *Sharing) Splits() (all []Split) {
 			}
 			placed += min(len(nodes), 1)
 		}
-		if placed > 1 && len(split.Services) > 1 && split.Home != "" {
+		onSeveralNodes := len(split.Services) > 1
+		hasWriter := split.Home != ""
+		if placed > 1 && onSeveralNodes && hasWriter {
 			all = append(all, split)
 		}
 	}

@@ -41,7 +41,9 @@ func IsFixedInPlace(spec *swarm.ServiceSpec) string {
 	}
 	if c := spec.TaskTemplate.ContainerSpec; c != nil {
 		for _, m := range c.Mounts {
-			if m.Type == "volume" || m.Type == "cluster" || (m.Type == "bind" || m.Type == "") && !m.ReadOnly {
+			isVolume := m.Type == "volume" || m.Type == "cluster"
+			isWritableBind := (m.Type == "bind" || m.Type == "") && !m.ReadOnly
+			if isVolume || isWritableBind {
 				return "the tasks are not moved, because they would leave the data in " + m.Target + " behind"
 			}
 		}

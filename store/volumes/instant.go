@@ -35,7 +35,7 @@ func (u *Usage) Limits(v *object.Volume) (maxPause time.Duration, rate int64) {
 // CopiedWith returns the volume of v's group because of which v has more copies than it asks for, or nil.
 func (u *Usage) CopiedWith(v *object.Volume) *object.Volume {
 	most := slices.MaxFunc(u.Group(v), func(a, b *object.Volume) int { return cmp.Compare(OptionsOf(a).Copies, OptionsOf(b).Copies) })
-	if most == v { // which is the first
+	if most == v { // v is the first of its group, so it wins a tie
 		return nil
 	}
 	return most
@@ -43,8 +43,8 @@ func (u *Usage) CopiedWith(v *object.Volume) *object.Volume {
 
 // isStateOf reports whether a piece is a whole copy of v, or an earlier state of one.
 func (p *Piece) isStateOf(v *object.Volume) bool {
-	other := slices.Contains([]Role{Mirror, Unpacked, Aside, Local}, p.Role)
-	return p.ID == v.ID && p.Whole && p.Taken != 0 && (!other || p.BeforeLoss)
+	isOtherRole := slices.Contains([]Role{Mirror, Unpacked, Aside, Local}, p.Role)
+	return p.ID == v.ID && p.Whole && p.Taken != 0 && (!isOtherRole || p.BeforeLoss)
 }
 
 // statesBefore returns the states that led to the piece of a promotion on its node, and that piece.
@@ -98,8 +98,8 @@ func align(ps []Promotion, pieces []Piece, want Choice) {
 	}
 }
 
-// takenWith returns promotions for the volumes of a group that work, if a user takes one of them back to a
-// state that was copied or set aside together with theirs.
+// takenWith returns promotions for others, the working volumes of a group, when a user takes one volume back
+// to older data. Each goes back to the piece that was copied or set aside together with that data, if it has one.
 func takenWith(named Promotion, others []*object.Volume, pieces []Piece) (ps []Promotion) {
 	for _, m := range others {
 		fitting := slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool { return !named.fits(m, &p) })
@@ -118,7 +118,7 @@ func (p *Promotion) fits(m *object.Volume, o *Piece) bool {
 	if o.Node != p.Node || !isKept(&p.Piece, p.Volume) || !isKept(o, m) {
 		return false
 	}
-	// A former home is of no instant. But the volumes of a group begin their epochs together, so those that
-	// one promotion has replaced are equally many epochs old.
+	// The caller compares the times of snapshots, but a former home has none: its Taken is 0. The volumes of a
+	// group begin their epochs together, so the homes that one promotion has replaced are equally many epochs old.
 	return p.Taken != 0 || m.Epoch-o.Epoch == p.Volume.Epoch-p.Epoch
 }

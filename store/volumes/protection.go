@@ -21,12 +21,13 @@ func merged(record, former, given map[string]string) map[string]string {
 			continue
 		}
 		options[key] = value
-		// The user may have turned off by hand what this option is about.
+		// An option can depend on another, as failover does on copies. If a user has turned that base option
+		// off by hand, the mount's value for it applies again.
 		if base := lackingBase(options, key); given[base] != "" {
 			options[base] = given[base]
 		}
 	}
-	// What a user has added to backups or copies ends with them.
+	// An option that a user has added by hand is dropped when its base option, such as backup, is gone.
 	for key := range options {
 		if _, named := given[key]; !named && lackingBase(options, key) != "" {
 			delete(options, key)

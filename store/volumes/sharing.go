@@ -1,8 +1,9 @@
 package volumes
 
-// Under Compose, all services that a file gives a volume write to it. A deployment keeps that without
-// opening the volume to everybody: it lists each service's partners in a label, and the option shared
-// follows those labels. Only a user's own word lets any task write, and two tasks of one slot.
+// Under Compose, all services that mount a volume in one file may write to it. A deployment allows the same
+// without opening the volume to other services: it lists each service's partners in a label, and the option
+// shared is derived from those labels. Only if a user sets shared explicitly may any task write, including
+// two tasks of one slot.
 
 import (
 	"maps"
@@ -52,28 +53,29 @@ func StopsFirst(s *store.Snapshot, svc *object.Service) string {
 // overlapsInSlot reports whether an update would run two tasks of one slot with a claim.
 func overlapsInSlot(v *object.Volume, c Claim) bool {
 	_, listed := PartnersOf(c.Service, c.Name)
-	// Whoever names the driver is told of the conflict. Otherwise the orchestrator stops the old task first.
+	// If sharing is inferred, the orchestrator stops the old task first despite start-first (see StopsFirst).
+	// A mount that names the driver and lists no partners still counts as overlapping, so the user sees the conflict.
 	overruled := Inferred(v, c.Service, c.Mount) && (listed || !OfDriver(c.Mount))
 	return StartsFirst(c.Service) && !overruled
 }
 
 func writes(c Claim) bool { return !c.Mount.ReadOnly && concurrent(c) > 0 }
 
-// share lets the option shared follow the partners that a service lists. It refuses a new writer that no
-// file gives the volume together with the present ones, such as a renamed service beside its former self.
+// share derives the option shared from the partners that a service lists. It refuses a new writer that is not
+// a partner of the current writers, such as a renamed service while the one with the old name still exists.
 func (d *declaration) share(e *Edit, c Claim) error {
 	partners, listed := PartnersOf(c.Service, c.Name)
 	if !writes(c) || e.New.Labels[labelspec.SharedByUser] != "" {
 		return nil
 	}
-	joins := !slices.ContainsFunc(d.before[c.Name], writes)
+	isNewWriter := !slices.ContainsFunc(d.before[c.Name], writes)
 	others := slices.DeleteFunc(slices.Clone(d.others[c.Name]), func(o Claim) bool { return !writes(o) })
 	saysShared := slices.Contains(partners, labelspec.Anybody) || !listed && optionsIn(c.Mount)["shared"] != ""
 	for _, o := range others {
 		theirs, theyList := PartnersOf(o.Service, c.Name)
-		// The services of a file are updated one after the other, so the word of one of them is enough.
-		named := slices.Contains(partners, o.Service.Spec.Name) || slices.Contains(theirs, c.Service.Spec.Name) || slices.Contains(theirs, labelspec.Anybody)
-		if joins && (listed || theyList) && !named && !saysShared {
+		// The services of a file are updated one after the other, so it is enough that either lists the other.
+		arePartners := slices.Contains(partners, o.Service.Spec.Name) || slices.Contains(theirs, c.Service.Spec.Name) || slices.Contains(theirs, labelspec.Anybody)
+		if isNewWriter && (listed || theyList) && !arePartners && !saysShared {
 			return refuse("services %s and %s would both write to volume %s, and no Compose file gives it to both: remove %[1]s, as stack deploy --prune does, "+
 				"or run skep volume update %[3]s -o shared=true if the programs can share their files", o.Service.Spec.Name, c.Service.Spec.Name, c.Name)
 		}

@@ -33,7 +33,7 @@ const (
 	prefix = "skep-dns-"
 	// timeout bounds a job, with the pull of its image.
 	timeout = 90 * time.Second
-	// keep is how long a job stays that has failed, or whose manager has.
+	// keep is the age at which Sweep removes a job. A job is left over if its command or its manager has failed.
 	keep = 15 * time.Minute
 )
 
@@ -93,8 +93,8 @@ func (p *Provider) run(ctx context.Context, args ...string) error {
 		return fmt.Errorf("create the job: %w", err)
 	}
 	ended, err := p.await(ctx, job)
-	// If the command has failed, its job takes the place of the zone's earlier failures. Else the job goes:
-	// it is done, or must not change the record later.
+	// If the command has failed, we keep its job for the log, and remove the zone's other failed jobs.
+	// Otherwise we remove this job: it has succeeded, or is unfinished and must not change the record later.
 	remove := func(_ *store.Snapshot, svc *object.Service) bool { return svc.ID == job.ID }
 	if ended && err != nil {
 		remove = func(s *store.Snapshot, svc *object.Service) bool {
