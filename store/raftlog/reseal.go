@@ -195,6 +195,9 @@ func (s *Snapshots) resealOne(ctx context.Context, id string) error {
 	}
 	part := s.path(id) + partSuffix
 	if err := s.copyTo(ctx, id, part); err != nil {
+		if s.wasReplaced(id, err) {
+			return nil
+		}
 		if ctx.Err() != nil {
 			return errors.Join(ctx.Err(), os.Remove(part))
 		}

@@ -39,6 +39,7 @@ type Snapshots struct {
 	log    *Log     // records the newest snapshot, so that its loss is noticed
 	bad    []string // names of files that are not whole snapshots
 
+	// mu is also held while files are listed or deleted, so that a listed file can be opened.
 	mu    sync.Mutex
 	sinks map[*sink]bool // snapshots that are being written; guarded by mu
 }
@@ -89,6 +90,13 @@ func (s *Snapshots) domain(id string) string {
 
 // List implements raft.SnapshotStore. The newest snapshot is the first.
 func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.list()
+}
+
+// list needs mu.
+func (s *Snapshots) list() ([]*raft.SnapshotMeta, error) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
 		return nil, s.health.fail(fmt.Errorf("list snapshots: %w", err))
@@ -120,13 +128,30 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		return nil, nil, err
 	}
 	if err := s.verify(id); err != nil {
-		return nil, nil, s.health.fail(fmt.Errorf("open snapshot: %w", err))
+		return nil, nil, s.openError(id, err)
 	}
 	meta, r, err := s.open(id)
 	if err != nil {
-		return nil, nil, s.health.fail(fmt.Errorf("open snapshot: %w", err))
+		return nil, nil, s.openError(id, err)
 	}
 	return meta, r, nil
+}
+
+// openError records a failure of the disk, unless the snapshot was replaced. Raft then lists them again.
+func (s *Snapshots) openError(id string, err error) error {
+	err = fmt.Errorf("open snapshot: %w", err)
+	if s.wasReplaced(id, err) {
+		return err
+	}
+	return s.health.fail(err)
+}
+
+// wasReplaced reports whether err says that a snapshot is gone, and there is a newer one. That happens if
+// reap has run since the snapshot was listed.
+func (s *Snapshots) wasReplaced(id string, err error) bool {
+	var term, index uint64
+	_, _ = fmt.Sscanf(id, "%d-%d-", &term, &index) // Create gives each ID this form
+	return errors.Is(err, os.ErrNotExist) && index < s.newest()
 }
 
 type reader struct {
@@ -318,7 +343,7 @@ func (k *sink) Close() error {
 func (s *Snapshots) reap() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	metas, err := s.List()
+	metas, err := s.list()
 	if err != nil {
 		return err
 	}
