@@ -110,6 +110,11 @@ func OpenAccess(ctx context.Context, c AccessConfig) (*Access, error) {
 	a.state.blind = c.Blind
 	sealed, err := os.ReadFile(c.Path)
 	if errors.Is(err, fs.ErrNotExist) {
+		// A record that an earlier start has set aside stays lost until the leader sends a new one.
+		if _, err := os.Stat(c.Path + durable.DamagedSuffix); err == nil {
+			a.state.blind = true
+			a.isKept = true
+		}
 		return a, nil
 	}
 	if err == nil {

@@ -26,6 +26,11 @@ func TestAdmit_OnlyRepairsWhileTheNodeCannotKnow(t *testing.T) {
 			must(t, os.WriteFile(filepath.Join(n.dir, "access"), []byte("garbage"), 0o600))
 			n.restart()
 		},
+		"restarted twice with a damaged record": func(n *testNode) {
+			must(t, os.WriteFile(filepath.Join(n.dir, "access"), []byte("garbage"), 0o600))
+			n.restart()
+			n.restart()
+		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSwarm(t, 3, "m1", "m2")
