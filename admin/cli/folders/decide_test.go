@@ -85,6 +85,9 @@ func (w world) plan(t *testing.T, text string) (*Plan, error) {
 	}
 	p := &Plan{Project: Project{Project: &project, Dir: w.dir, File: filepath.Join(w.dir, "compose.yaml"), AllowEmpty: w.allowEmpty}}
 	p.ask = func(context.Context, string, filetree.Question) (filetree.State, error) { return w.state, w.silent }
+	if err = p.findMounts(); err != nil { // before anything is known of the swarm, as in Prepare
+		return p, err
+	}
 	p.swarm = swarmFacts{
 		records: map[string]swarmVolume{}, secrets: map[string]swarm.Secret{}, allHaveVersions: !w.earlier, managersShare: !w.earlier,
 		nodes: []*node{a, {id: "B", name: "b", answered: true}}, volumes: w.volumes,
@@ -103,10 +106,7 @@ func (w world) plan(t *testing.T, text string) (*Plan, error) {
 		n.member.Status.State, n.member.Spec.Availability = swarm.NodeStateReady, swarm.NodeAvailabilityActive
 	}
 	p.swarm.upToDate, p.swarm.local.Nodes = true, map[string][]string{w.localOnA: {"A"}}
-	if err = p.findMounts(); err == nil {
-		err = p.complete(t.Context())
-	}
-	return p, err
+	return p, p.complete(t.Context())
 }
 
 // outcome returns the lines, the warnings and the rewritten file, each without its indentation.
@@ -205,7 +205,8 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 		{text: web("vol:/d") + "volumes: {vol: }", want: "web: s_vol is a new volume of the swarm"},
 		{text: web("vol:/d") + "volumes: {vol: {driver: local}}", want: "volumes: vol: {}"},
 		{text: web("vol:/d") + "volumes: {vol: {labels: [skep.local=true]}}", want: "s_vol is a local volume"},
-		{world: world{running: local, volumes: []swarmVolume{{name: "s_vol"}}}, text: web("vol:/d") + "volumes: {vol: {driver: local}}", want: "driver: local"},
+		{world: world{running: local, volumes: []swarmVolume{{name: "s_vol"}}}, text: web("vol:/d") + "volumes: {vol: {driver: local}}", want: "s_vol is a volume of the swarm"},
+		{world: world{running: local}, text: web("vol:/d") + "volumes: {vol: {driver: local}}", want: "driver: local"},
 		{text: "services: {web: {image: w, volumes: [vol:/d], scale: 2}}\nvolumes: {vol: }", want: "s_vol is a local volume of each node"},
 		{text: web("vol:/d") + "  jobs: {image: w, volumes: [vol:/d], scale: 2}\nvolumes: {vol: }", want: "so all replicas run on its node and share its files"},
 		{text: web("vol:/d") + "  agent: {image: w, volumes: [vol:/d], deploy: {mode: global}}\nvolumes: {vol: }", want: "s_vol is a local volume of each node"},

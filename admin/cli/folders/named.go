@@ -43,7 +43,7 @@ func (p *Plan) findNamed() {
 			}
 		}
 		// Many projects spell the default out, and mean nothing by it.
-		byDefault := c.Driver == "" || c.Driver == "local" && p.Specification && !p.mountsLocally(v)
+		byDefault := c.Driver == "" || c.Driver == "local" && p.Specification
 		if byDefault && len(c.DriverOpts) == 0 && len(v.users) > 0 && !strings.Contains(v.name, "{{") {
 			p.named = append(p.named, v)
 		}
@@ -113,16 +113,6 @@ func (p *Plan) noExternal(v *named) error {
 // mountsAlready reports whether a service of the stack runs with a volume of that name.
 func (p *Plan) mountsAlready(v *named) bool {
 	return slices.ContainsFunc(v.users, func(s *types.ServiceConfig) bool { return p.runsWith(s.Name, v.name) })
-}
-
-// mountsLocally reports whether a service of the stack runs with the volume, and names the local driver.
-func (p *Plan) mountsLocally(v *named) bool {
-	return slices.ContainsFunc(v.users, func(s *types.ServiceConfig) bool {
-		return slices.ContainsFunc(p.swarm.container(p.Name, s.Name).Mounts, func(m mounttypes.Mount) bool {
-			o := m.VolumeOptions
-			return m.Source == v.name && o != nil && o.DriverConfig != nil && o.DriverConfig.Name == "local"
-		})
-	})
 }
 
 // runsWith reports whether a service has a mount of a volume or a path in the swarm.
