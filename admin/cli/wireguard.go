@@ -1,9 +1,9 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -29,8 +29,8 @@ func addWireGuardFlags(root *cobra.Command, docker command.Cli) {
 				return run(cmd, args)
 			}
 			if name == "init" || hasOtherFlags(cmd) {
-				if failed := run(cmd, args); failed != nil {
-					return failed
+				if err := run(cmd, args); err != nil {
+					return err
 				}
 			}
 			return setWireGuard(cmd, docker, *enabled)
@@ -46,7 +46,7 @@ func hasOtherFlags(cmd *cobra.Command) (has bool) {
 func setWireGuard(cmd *cobra.Command, docker command.Cli, enabled bool) error {
 	err := apiclient.Post(cmd.Context(), docker.Client(), "/skep/wireguard", api.WireGuardRequest{Enabled: &enabled}, nil)
 	switch {
-	case errdefs.IsNotFound(err):
+	case errors.Is(err, apiclient.ErrNoRoute):
 		return fmt.Errorf("this node's version of Skep has no WireGuard, so the swarm is without it: update the nodes first: %w", err)
 	case err != nil:
 		return fmt.Errorf("change WireGuard: %w", err)
