@@ -100,8 +100,9 @@ bench: build ## the numbers, beside their peers
 reference: ## writes the generated parts of the manual
 	go test -tags "$$(cat packaging/scripts/tags)" ./admin/api/openapitest ./admin/cli ./admin/config ./admin/exporter ./admin/problems ./store/labelspec -run '^TestReference_IsCurrent$$' -update
 
+# Unlike go tool, go run follows GOFLAGS, so it does not compile the standard library again.
 lint: ## the linters of .golangci.yml, pinned; shellcheck, ESLint and tsc
-	go tool -modfile=.ci/tools.mod golangci-lint run --build-tags "$$(cat packaging/scripts/tags)"
+	go run -modfile=.ci/tools.mod github.com/golangci/golangci-lint/v2/cmd/golangci-lint run --build-tags "$$(cat packaging/scripts/tags)"
 	.ci/lint-scripts
 
 fuzz: ## every fuzz target for FUZZTIME (10s)
