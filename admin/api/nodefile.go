@@ -31,7 +31,7 @@ type NodeFileChange struct {
 	Base string `json:",omitempty"`
 	// Files are files that the node file names, by the last element of their paths.
 	Files map[string][]byte `json:",omitempty"`
-	// Trial is how long the node waits for the confirmation; 0 means [MaxTrial].
+	// Trial is how long the node waits for the confirmation; 0 means 90 seconds, which is also the limit.
 	Trial  time.Duration `json:",omitempty"`
 	DryRun bool          `json:",omitempty"`
 }

@@ -5,7 +5,7 @@ var machineGroups = []group{
 		{
 			Kind: NoLeader, Severity: Critical, Subject: OfSwarm,
 			Sentence: "the swarm has no leader: nothing can be changed, and what this manager tells may be old",
-			Meaning:  "This manager finds no leader, so nothing can be changed.",
+			Meaning:  "This manager finds no leader, so nothing can be changed. See [Lost quorum](recover.md#lost-quorum).",
 		},
 		{
 			Kind: LeaderUnknown, Severity: Critical, Subject: OfNode,
@@ -15,7 +15,7 @@ var machineGroups = []group{
 		{
 			Kind: QuorumAtRisk, Severity: Warning, Subject: OfSwarm,
 			Sentence: "%d of %d managers are reachable: if one more fails, the swarm cannot be changed",
-			Meaning:  "The swarm loses its quorum if one more manager fails.",
+			Meaning:  "The swarm loses its quorum if one more manager fails. See [Lost node](recover.md#lost-node).",
 		},
 		{
 			Kind: EvenManagers, Severity: Info, Subject: OfSwarm,
@@ -57,7 +57,7 @@ var machineGroups = []group{
 		{
 			Kind: NodeAbsent, Severity: Critical, Subject: OfNode,
 			Sentence: "%s {} is %s",
-			Meaning:  "A node is not ready, or the other managers do not reach a manager.",
+			Meaning:  "A node is down or not ready, or the other managers do not reach a manager. See [Lost node](recover.md#lost-node).",
 		},
 		{
 			Kind: NodeCopied, Severity: Warning, Subject: OfNode,

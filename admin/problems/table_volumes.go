@@ -47,7 +47,7 @@ var volumeGroups = []group{
 		{
 			Kind: VolumeHomeDown, Severity: Critical, Subject: OfVolume,
 			Sentence: "volume {} is on %s, which is down",
-			Meaning:  "The volume's home is down.",
+			Meaning:  "The volume's home is down. See [Keep a database safe](volumes.md).",
 		},
 		{
 			Kind: VolumeUnusable, Severity: Critical, Subject: OfVolume,

@@ -51,6 +51,7 @@ func nodeRoutes() map[string]route {
 		},
 		"POST /skep/node-file": {
 			summary: "Change a node file",
+			details: "The change is on trial: the node goes back to its former file unless `POST /skep/node-file/confirm` follows in time.",
 			params:  params{node},
 			takes:   jsonOf[api.NodeFileChange](),
 			returns: jsonOf[api.NodeFilePlan](),

@@ -9,6 +9,7 @@ import (
 	"go/token"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -145,8 +146,16 @@ func (g *schemas) comment(t reflect.Type, name string) string {
 	if g.comments[dir] == nil {
 		g.comments[dir] = readComments(g.t, top+dir)
 	}
-	return strings.Join(strings.Fields(g.comments[dir][name]), " ")
+	text := strings.Join(strings.Fields(g.comments[dir][name]), " ")
+	sentences := slices.DeleteFunc(strings.SplitAfter(text, ". "), pointerToCode.MatchString)
+	return docLink.ReplaceAllString(strings.TrimSpace(strings.Join(sentences, "")), "`$1`")
 }
+
+// A reader of the description cannot follow links to Go code.
+var (
+	pointerToCode = regexp.MustCompile(`(See|Make one with) \[|\[object\.`)
+	docLink       = regexp.MustCompile(`\[(?:[a-z]+\.)?([A-Z][\w.]*)\]`)
+)
 
 // readComments returns the comments of a package's structs and their fields.
 func readComments(t *testing.T, dir string) map[string]string {
