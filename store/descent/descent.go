@@ -1,6 +1,7 @@
 // Package descent tells which of two directories of a volume has the newer data.
 //
-// Epochs cannot tell that. A disk may return from an image with the right epoch and last month's
+// A volume's home is the directory that its tasks write to, and its epoch rises with each new home.
+// Epochs cannot tell which data is newer. A disk may return from an image with the right epoch and last month's
 // files, and a swarm may be restored with last month's records. So each directory keeps its own
 // [Lineage] on its own disk, and nothing but two lineages is needed to compare two directories.
 //
@@ -33,8 +34,8 @@ const maxBranches = 64
 type branch struct {
 	name  string
 	steps uint64
-	// chosen is when a user chose the data with which the branch begins, in Unix nanoseconds. It is
-	// 0 if the branch merely continues the one before.
+	// chosen is when a user chose the data with which the branch begins, as by a promotion, in Unix
+	// nanoseconds. It is 0 if the branch merely continues the one before.
 	chosen int64
 }
 
@@ -97,11 +98,19 @@ func Choice(a, b Lineage) (chosen int64) {
 // Misses reports whether b has gone on from a state that a comes from, with steps that a lacks and
 // that no user has chosen to go without.
 func Misses(a, b Lineage) bool {
+	return related(a, b) && !Covers(a, b) && Choice(a, b) == 0
+}
+
+// MayHaveForgotten reports whether a may descend from b although they have no branch in common, because
+// a has dropped its oldest ones. [Choice] then cannot tell where the two parted.
+func MayHaveForgotten(a, b Lineage) bool { return len(a.branches()) == maxBranches && !related(a, b) }
+
+// related reports whether two lineages have a branch in common.
+func related(a, b Lineage) bool {
 	theirs := b.branches()
-	related := slices.ContainsFunc(a.branches(), func(ours branch) bool {
+	return slices.ContainsFunc(a.branches(), func(ours branch) bool {
 		return slices.ContainsFunc(theirs, func(t branch) bool { return t.name == ours.name })
 	})
-	return related && !Covers(a, b) && Choice(a, b) == 0
 }
 
 // Branch returns l with a new branch. The name must be random, of letters and digits. chosen is when

@@ -39,7 +39,8 @@ func (e *evidence) standingOf(v *object.Volume, home, d *dir) standing {
 	// since the two parted, and has not chosen the other later.
 	ours := descent.Choice(home.Lineage, d.Lineage)
 	theirs := descent.Choice(d.Lineage, home.Lineage)
-	chosenLater := ours > theirs
+	// A home from a very old image may have a choice that the directory shares, and no longer remembers.
+	chosenLater := ours > theirs && !descent.MayHaveForgotten(d.Lineage, home.Lineage)
 	// Clocks may differ, but a promotion always has a higher epoch than the data that it has seen.
 	chosenAbove := ours != 0 && d.Epoch < home.Epoch
 	if chosenLater || chosenAbove {
