@@ -29,7 +29,7 @@ type ReleaseRequest struct {
 	// variables that it uses and that have no value.
 	File  StackFile
 	Unset []string `json:",omitempty"`
-	// Mounts say what has become of each mount.
+	// Mounts has a sentence for each mount, which the stack's history prints.
 	Mounts []string `json:",omitempty"`
 	// Logins are for looking images up, and the services keep them.
 	Logins RegistryLogins `json:",omitzero"`
