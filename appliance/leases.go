@@ -6,10 +6,12 @@ import (
 	"skep/net/lease"
 )
 
-// leasesOf returns the leases of volumes in which a node takes part.
+// leasesOf returns the directory with the node's leases. A volume that can fail over has a lease, which stops its
+// tasks when their node is cut off from the swarm (net/lease).
 func leasesOf(n *node) lease.Dir { return lease.In(n.dir.Join("run")) }
 
-// leaverOf returns what takes a node's containers and volumes out of the swarm that it leaves.
+// leaverOf returns the function that is called when the node leaves its swarm. It takes the containers out of the
+// swarm, and ends the node's leases, which belong to that swarm.
 func leaverOf(n *node) func(context.Context) {
 	return func(ctx context.Context) {
 		n.containers.LeaveSwarm(ctx)

@@ -18,7 +18,8 @@ const withPipefail = `if (set -o pipefail) 2>/dev/null; then exec sh -o pipefail
 if command -v bash >/dev/null; then exec bash -o pipefail -c "$1"; fi
 exec sh -c "$1"`
 
-// command is the shell command in an option of a volume.
+// command is a shell command from a volume's options, which dumps a database, loads a dump, or verifies restored
+// data. It runs in a container of the volume's service, as with docker exec.
 type command struct {
 	// what names the command in errors, and text is the command itself.
 	what, text string

@@ -15,9 +15,12 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A standby copy repeats every change of its home, including accidental deletions, so it keeps earlier
-// states to which a user can return. treesync stores them as differences from the copy, retention.go chooses
-// which are kept, and loss.go preserves the state before a large loss.
+// A standby copy repeats every change of the volume, including accidental deletions, so it keeps earlier states to
+// which a user can return. Each round of copying adds one. A state is identified by its instant, the time of its
+// snapshot in Unix nanoseconds (Taken). treesync stores the states as differences from the copy, retention.go chooses
+// which are kept, and loss.go pins the state before a large loss, so that nothing here deletes it.
+//
+// This file lists the states, deletes them when they age or the disk fills up, and turns one into a local volume.
 
 // earlier is an earlier state. It is stored as differences from of, which is a copy or a volume that was set aside.
 type earlier struct {
@@ -63,8 +66,8 @@ func (h *Host) allStates() (all []earlier) {
 	return all
 }
 
-// earlierPieces describes the earlier states that are not among some pieces already.
-func (h *Host) earlierPieces(listed []rules.Piece) []rules.Piece {
+// appendEarlierStates appends the earlier states to a list of the node's data, unless they are in it already.
+func (h *Host) appendEarlierStates(listed []rules.Piece) []rules.Piece {
 	for _, e := range h.allStates() {
 		if slices.ContainsFunc(listed, func(p rules.Piece) bool { return p.Key == e.key() }) {
 			continue
@@ -85,11 +88,11 @@ const (
 	mostWhileChoosing = 100
 )
 
-// thin deletes the states of a copy that need not stay.
+// thin deletes the earlier states of a copy that the rules of retention.go no longer keep.
 func (h *Host) thin(ctx context.Context, held volumes.Held) error {
 	listed := h.listed.Load()
 	isChoosing := listed != nil && time.Since(*listed) < timeToChoose
-	wanted := h.wantedBeside(held)
+	wanted := h.keptByOtherVolumes(held)
 	return dropStates(ctx, held, func(states []earlier) []int64 {
 		instants := slices.DeleteFunc(surplus(moments(states), held.Taken), func(taken int64) bool { return wanted[taken] })
 		if isChoosing {
@@ -99,9 +102,9 @@ func (h *Host) thin(ctx context.Context, held volumes.Held) error {
 	})
 }
 
-// wantedBeside returns the instants of which other volumes keep a state. Volumes that were frozen together
-// have the same instants, and a database that spreads over them can only go back to one that all still have.
-func (h *Host) wantedBeside(held volumes.Held) map[int64]bool {
+// keptByOtherVolumes returns the instants at which other volumes keep a state. Volumes that were frozen together have
+// the same instants, and a database that spreads over them can only go back to one that all still have.
+func (h *Host) keptByOtherVolumes(held volumes.Held) map[int64]bool {
 	wanted := map[int64]bool{}
 	for _, p := range h.Volumes.BeforeLoss() {
 		wanted[p.Taken] = wanted[p.Taken] || p.ID != held.ID
@@ -114,9 +117,10 @@ func (h *Host) wantedBeside(held volumes.Held) map[int64]bool {
 		if inGroup := other.Role == volumes.Copy && other.ID != held.ID && own[other.Taken]; !inGroup {
 			continue
 		}
-		wanted[other.Taken] = true // its rounds may fail for a while
+		wanted[other.Taken] = true // that copy stays at this instant for as long as its rounds fail
 		states := statesOf(other)
-		spare, pinned := surplus(moments(states), other.Taken), readLoss(other).Pinned
+		spare := surplus(moments(states), other.Taken)
+		pinned := readLoss(other).Pinned
 		for _, e := range states {
 			wanted[e.Taken] = wanted[e.Taken] || e.Taken == pinned || !slices.Contains(spare, e.Taken)
 		}
@@ -146,13 +150,13 @@ func dropStates(ctx context.Context, dir volumes.Held, choose func([]earlier) []
 	})
 }
 
-// spareStates returns the earlier states in the order in which they give way, the oldest first. With
-// sparesLast it leaves out the last state of each copy, which the promotion of a group may need.
-func (h *Host) spareStates(sparesLast bool) (all []spare) {
+// spareStates returns the earlier states that may be deleted to free space, the oldest first. With keepLatest it
+// leaves out the latest state of each copy, which the promotion of a group of volumes may need for a common instant.
+func (h *Host) spareStates(keepLatest bool) (all []spare) {
 	var states []earlier
 	for _, dir := range h.histories() {
 		own := statesOf(dir)
-		if sparesLast && dir.Role == volumes.Copy && len(own) > 0 {
+		if keepLatest && dir.Role == volumes.Copy && len(own) > 0 {
 			own = own[:len(own)-1]
 		}
 		pinned := readLoss(dir).Pinned
@@ -185,7 +189,7 @@ func (h *Host) setStateAside(ctx context.Context, e earlier, beforeLoss bool) er
 	}
 	state := volumes.Held{Ref: volumes.Ref{ID: e.of.ID, Name: e.of.Name, Epoch: e.Epoch}, Taken: e.Taken, Lineage: e.Lineage}
 	restore := func() error {
-		// The states of this directory are locked meanwhile, so only those of others give way.
+		// The states of this directory are locked meanwhile, so only those of others can be deleted for space.
 		room := treesync.ReplicaRoom{Dir: h.Volumes.Dir(), GiveWay: func() bool { return h.dropOldestState(ctx) }}
 		return h.Volumes.AddEarlier(state, beforeLoss, func(data string) error {
 			return treesync.ReplicaDir(e.of.Data).Restore(ctx, e.Note, data, treesync.RestoreOptions{Room: room, Take: beforeLoss})
@@ -213,6 +217,7 @@ func (h *Host) setStateAside(ctx context.Context, e earlier, beforeLoss bool) er
 	return nil
 }
 
+// asideWith returns the directory on this node that has the given key, if there is one.
 func (h *Host) asideWith(key string) (volumes.Piece, bool) {
 	for _, p := range h.Volumes.Pieces() {
 		if p.Key == key {

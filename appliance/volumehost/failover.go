@@ -13,10 +13,17 @@ import (
 	"skep/store/pace"
 )
 
+// A volume that can fail over has a lease (net/lease). Its home, the node that runs its tasks, asks the leader and a
+// standby node for renewals, called promises, and kills the tasks if it gets none. The leader can then safely start
+// them on the standby. The node's keeper, a second process that outlives this one, exchanges those messages.
+//
+// This file has the two requests by which the leader prepares a node for a failover.
+
 // firstPromise is how long a home waits for the leader's first promise.
 const firstPromise = 5 * lease.Interval
 
-// SetLease implements [volumerpc.Node].
+// SetLease implements [volumerpc.Node]. It stores or ends this node's part in a lease. On the home it returns only
+// when the lease is enforced, because the leader relies on that for a failover.
 func (h *Host) SetLease(ctx context.Context, c volumerpc.LeaseChange) error {
 	h.leasing.Lock()
 	err := h.Leases.Replace(c.ID, c.Was, c.Terms)
@@ -25,12 +32,14 @@ func (h *Host) SetLease(ctx context.Context, c volumerpc.LeaseChange) error {
 		return err
 	}
 	h.NeedsKeeper()
+	// Only the home has addresses to ask. A standby just answers, so it is done.
 	if onStandby := len(c.Terms.Ask) == 0; onStandby {
 		return nil
 	}
 	if err = h.awaitPromise(ctx, c.ID); err != nil {
 		return err
 	}
+	// The lease has a deadline now. Wait until every container that writes to the volume watches it.
 	if err = h.Fence(ctx, c.Name); err != nil {
 		return err
 	}
@@ -49,7 +58,7 @@ func (h *Host) awaitPromise(ctx context.Context, id string) error {
 	return nil
 }
 
-// Fetch implements [volumerpc.Node].
+// Fetch implements [volumerpc.Node]. It pulls an image, so that the volume's tasks could start here at once.
 func (h *Host) Fetch(ctx context.Context, rev *object.Revision) error {
 	if rev == nil {
 		return errors.New("the request names no image")

@@ -12,8 +12,10 @@ import (
 	"skep/exec/volumes"
 )
 
-// A database may keep its log on a second volume, so the copies of a task's volumes must show one instant.
-// The first round of a group takes the snapshots of all its volumes, and the other rounds send theirs.
+// A database may keep its log on a second volume, so the copies of a task's volumes, a group, must show one instant.
+// The leader copies the volumes one at a time, each in a round of its own. In the first round this node, their home,
+// freezes the tasks once and brings the mirrors of all volumes up to date (mirrors.go). The other rounds name that
+// instant, and send their mirror as it is.
 
 // snapshotGroup takes the snapshots for a round and for those that follow it, and returns their instant.
 func (h *Host) snapshotGroup(ctx context.Context, r volumerpc.Round) (at int64, err error) {
@@ -22,13 +24,14 @@ func (h *Host) snapshotGroup(ctx context.Context, r volumerpc.Round) (at int64, 
 	slices.SortFunc(refs, func(a, b volumerpc.Ref) int { return cmp.Compare(a.ID, b.ID) })
 	refs = slices.CompactFunc(refs, func(a, b volumerpc.Ref) bool { return a.ID == b.ID })
 	err = h.onHomes(ctx, refs, nil, func(ctx context.Context, homes []volumes.Held) (err error) {
-		at, err = h.handOutAll(ctx, homes, r.MaxPause)
+		at, err = h.snapshotForCopies(ctx, homes, r.MaxPause)
 		return err
 	})
 	return at, err
 }
 
-// onHomes is [Host.onHome] for the lanes mirroring of several volumes. held are the homes found so far.
+// onHomes calls work while it holds the lane mirroring, the lock on the mirror, of every volume in refs. It takes one
+// lane in each recursive call, and collects the volumes' directories in held.
 func (h *Host) onHomes(ctx context.Context, refs []volumerpc.Ref, held []volumes.Held, work func(context.Context, []volumes.Held) error) error {
 	if len(refs) == 0 {
 		return work(ctx, held)
@@ -38,8 +41,9 @@ func (h *Host) onHomes(ctx context.Context, refs []volumerpc.Ref, held []volumes
 	})
 }
 
-// handOutAll takes the snapshots of homes for their copies, and keeps their notes.
-func (h *Host) handOutAll(ctx context.Context, homes []volumes.Held, maxPause time.Duration) (at int64, err error) {
+// snapshotForCopies takes one snapshot of all homes. For each it remembers the note that goes to the copy with the
+// data: the epoch, the instant, and the lineage that records the data's history.
+func (h *Host) snapshotForCopies(ctx context.Context, homes []volumes.Held, maxPause time.Duration) (at int64, err error) {
 	taken, err := h.snapshotAll(ctx, homes, maxPause)
 	if err != nil {
 		return 0, err
@@ -54,9 +58,9 @@ func (h *Host) handOutAll(ctx context.Context, homes []volumes.Held, maxPause ti
 	return taken.UnixNano(), nil
 }
 
-// handedOut returns the note of a home's mirror if that still shows the instant at. A backup may have taken
-// another snapshot since, or the mirror may have given way to tasks. The caller holds the lane mirroring.
-func (h *Host) handedOut(home volumes.Held, at int64) (note, bool) {
+// groupSnapshotAt returns the note of a home's mirror if the mirror still shows the instant at. A backup may have
+// taken another snapshot since, or the mirror may have been deleted for space. The caller holds the lane mirroring.
+func (h *Host) groupSnapshotAt(home volumes.Held, at int64) (note, bool) {
 	stored, _ := h.mirrors.notes.Load(home.ID)
 	n, ok := stored.(note)
 	asked := ok && n.Taken == at && n.Epoch == home.Epoch

@@ -93,7 +93,7 @@ func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, from volumerpc.Sou
 			source.LeftEmpty = h.copyIsBare(ref.ID)
 		}
 		if from.Origin == object.OriginKept {
-			if err = h.release(ctx, ref, from.Key); err != nil {
+			if err = h.prepareForPromotion(ctx, ref, from.Key); err != nil {
 				return err
 			}
 		}

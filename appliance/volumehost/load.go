@@ -14,8 +14,8 @@ import (
 	"skep/store/durable"
 )
 
-// loadReserve is the space that a dump's load leaves free. A database that has filled most of its disk
-// must come back on a disk of the same size.
+// loadReserve is the disk space that must stay free while a dump is loaded. It is small, because a database that has
+// filled most of its disk must be restorable on a disk of the same size.
 const loadReserve = 64 << 20
 
 // Load implements [volumerpc.Node]. It restores a dump by feeding it to a separate container of the
@@ -26,20 +26,21 @@ func (h *Host) Load(ctx context.Context, req volumerpc.Trial, progress volumerpc
 		return res, err
 	}
 	t := &trial{Host: h, Trial: req, progress: progress}
-	err = h.lanes.run(ctx, req.ID, unpacking, true, func(ctx context.Context) error {
-		return t.open(ctx, func(ctx context.Context) error {
-			return t.twice(ctx, t.roomToLoad, func(ctx context.Context, scratch tasks.Scratch) (err error) {
-				if err = t.load(ctx, scratch); err == nil {
-					res, err = t.keepLoaded(ctx, h.Volumes.Path(scratch.Name))
-				}
-				return err
-			})
-		})
+	attempt := func(ctx context.Context, scratch tasks.Scratch) (err error) {
+		if err = t.load(ctx, scratch); err == nil {
+			res, err = t.keepLoaded(ctx, h.Volumes.Path(scratch.Name))
+		}
+		return err
+	}
+	const preempt = true // this request cancels an earlier restore of the volume
+	err = h.lanes.run(ctx, req.ID, unpacking, preempt, func(ctx context.Context) error {
+		return t.open(ctx, func(ctx context.Context) error { return t.tryWithRetry(ctx, t.roomToLoad, attempt) })
 	})
 	return res, withKind(err)
 }
 
-// roomToLoad deletes spares while there is still twice the reserve: the database goes on writing meanwhile.
+// roomToLoad is called regularly during a load, and returns an error if the reserve is used up. The database goes on
+// writing while spare data is deleted (room.go), so the deletion begins early, at twice the reserve.
 func (t *trial) roomToLoad(ctx context.Context) error {
 	if t.makeRoom(ctx, t.ID, loadReserve, loadReserve) == nil {
 		return nil
@@ -68,7 +69,8 @@ func (t *trial) load(ctx context.Context, scratch tasks.Scratch) error {
 	return t.Containers.Remove(ctx, s.ID, true, true)
 }
 
-// keepLoaded makes the files in dir the unpacked backup of the volume.
+// keepLoaded moves dir, the scratch space with the loaded database, into the volume's directory for an unpacked
+// backup. The leader then activates that directory in place of the volume's data.
 func (t *trial) keepLoaded(ctx context.Context, dir string) (volumerpc.Result, error) {
 	ref := volumes.Ref(t.Ref)
 	taken := t.snapshot.Time.UnixNano()

@@ -14,23 +14,28 @@ import (
 	rules "skep/store/volumes"
 )
 
-// An earlier state is stored as differences from its copy, but the state before a large loss must outlive that
-// copy. It is therefore pinned before the round with the loss commits, and becomes a local volume afterwards.
-// Only a user removes that volume.
+// If most of a volume's data is deleted by mistake, the next round of copying repeats that on the standby. The
+// standby keeps earlier states (earlier.go), but those age, and are stored as differences from the copy, so they go
+// with it. The state before a large loss must last until a user removes it. It is therefore saved in two steps:
+//
+//   - Before the round with the loss commits, pinBeforeLoss pins the state, so that it is not deleted.
+//   - Afterwards, rescue turns the state into a local volume of its own, and removes the pin.
+//
+// A state is identified by its instant, the time of its snapshot in Unix nanoseconds.
 
 const (
 	// lossFile lies beside treesync's files.
 	lossFile = "loss"
-	// maxLosses bounds the states before a loss that a node keeps of one volume. They never give way, so
-	// a queue that fills and drains would otherwise fill the disk.
+	// maxLosses limits how many states before a loss a node keeps of one volume. They are never deleted for space, so a
+	// queue that fills and drains would otherwise fill the disk.
 	maxLosses = 3
 )
 
 // loss is what a copy remembers of its last large loss.
 type loss struct {
-	// At is the instant of the first state after it. Older states are not compared again.
+	// At is the instant of the first state after the loss. Older states are not compared again.
 	At int64
-	// Pinned is the instant of the state before it, until that is a local volume.
+	// Pinned is the instant of the state before the loss, until that state has become a local volume.
 	Pinned int64 `json:",omitempty"`
 }
 
@@ -50,9 +55,9 @@ func writeLoss(dir volumes.Held, l loss) error {
 	return durable.ReplaceFile(lossPath(dir), text, 0o600)
 }
 
-// judge is called before a round changes a copy from the state present to the state next. If next has lost
+// pinBeforeLoss is called before a round changes a copy from the state present to the state next. If next has lost
 // most of the data, it pins the state before the loss, unless mayShrink is set. It reports whether a state is pinned.
-func (h *Host) judge(held volumes.Held, present, next moment, mayShrink bool) (pinned bool, err error) {
+func (h *Host) pinBeforeLoss(held volumes.Held, present, next moment, mayShrink bool) (pinned bool, err error) {
 	last := readLoss(held)
 	pinned = last.Pinned != 0
 	if pinned || mayShrink {
@@ -61,7 +66,7 @@ func (h *Host) judge(held volumes.Held, present, next moment, mayShrink bool) (p
 	rescued := slices.DeleteFunc(h.Volumes.BeforeLoss(), func(p volumes.Piece) bool { return p.ID != held.ID })
 	stillShrinking := last.At == present.taken && exceeds(present.lasting, next.lasting)
 	if stillShrinking && len(rescued) > 0 {
-		return false, writeLoss(held, loss{At: next.taken}) // it is the same deletion, and its beginning is kept
+		return false, writeLoss(held, loss{At: next.taken}) // the last deletion goes on, and the state before it is saved
 	}
 	states := append(moments(statesOf(held)), present)
 	// States from before the last loss are left out, or the same loss would be found again. If last.At is
@@ -76,7 +81,7 @@ func (h *Host) judge(held volumes.Held, present, next moment, mayShrink bool) (p
 	return true, writeLoss(held, loss{At: next.taken, Pinned: before.taken})
 }
 
-// pinnedState returns the state before a large loss, while it still depends on a copy.
+// pinnedState returns the pinned state of a copy, if it has one and the round with the loss has committed.
 func pinnedState(held volumes.Held) (earlier, bool) {
 	l := readLoss(held)
 	if l.Pinned == 0 {
@@ -97,8 +102,8 @@ func Pinned(dir volumes.Held) bool {
 	return pinned
 }
 
-// rescue makes the pinned state of a volume's copy a local volume. The caller holds the lane receiving, and
-// has settled the copy.
+// rescue makes the pinned state of a volume's copy a local volume, and removes the pin. The caller holds the lane
+// receiving, so no round writes the copy, and has called [Host.settle].
 func (h *Host) rescue(ctx context.Context, id string) error {
 	held, ok := h.Volumes.Slot(id, volumes.Copy)
 	if !ok || held.Role != volumes.Copy {
@@ -112,6 +117,7 @@ func (h *Host) rescue(ctx context.Context, id string) error {
 		if err := h.setStateAside(ctx, e, true); err != nil {
 			return err
 		}
+		// The older states are stored as differences from this one, so they move to the new volume.
 		if kept, exists := h.asideWith(e.key()); exists {
 			if err := treesync.ReplicaDir(held.Data).HandOver(e.Note, treesync.ReplicaDir(kept.Data)); err != nil {
 				return err
@@ -127,10 +133,10 @@ type Loss struct {
 	Volume string
 	// Local is the local volume that has it. It is empty while the disk lacks the room for one.
 	Local string
-	// Key is that of its piece.
+	// Key identifies the state in the node's list of data: see [rules.Piece].
 	Key   string
 	Taken time.Time
-	// ID returns the ID by which users name that piece, given the ID of its node.
+	// ID returns the ID by which users name the state, given the ID of its node.
 	ID func(node string) string
 }
 

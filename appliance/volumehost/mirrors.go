@@ -16,6 +16,13 @@ import (
 	"skep/store/errkind"
 )
 
+// A backup or a copy must show a volume at one instant, but the tasks cannot be frozen for as long as a transfer
+// takes. So the volume's home, the directory that the tasks use, has a mirror: a second directory on the same disk. A
+// snapshot freezes the tasks only to bring the mirror up to date, and the transfer then reads the mirror.
+//
+// A mirror can always be made again, so it is deleted when the disk fills up or it goes unused. Each volume has a
+// lock for its mirror, the lane mirroring (lanes.go).
+
 const (
 	// mirrorLife is how long an unused mirror is kept. A monthly backup still finds it.
 	mirrorLife = 35 * 24 * time.Hour
@@ -74,7 +81,7 @@ func (h *Host) snapshotAll(ctx context.Context, homes []volumes.Held, maxPause t
 		dirs = append(dirs, treesync.Mirrored{Dir: home.Data, Mirror: h.Volumes.MirrorData(home.ID)})
 	}
 	h.watchMirrors(ctx)
-	thaw := func() error { return nil }
+	thaw := func() error { return nil } // until the freeze has begun
 	taken, err = treesync.SnapshotAll(ctx, dirs, func(ctx context.Context) (func(), error) {
 		end, err := h.freezeAll(ctx, homes)
 		if err != nil {
@@ -95,7 +102,8 @@ func (h *Host) snapshotAll(ctx context.Context, homes []volumes.Held, maxPause t
 		}
 	}
 	if errors.Is(err, treesync.ErrNoRoom) {
-		h.giveWay(ctx, h.spareStates(false), func() bool { return true }) // then the next one may fit
+		// Delete the earlier states of the copies on this node, so that the next snapshot may fit.
+		h.giveWay(ctx, h.spareStates(false), func() bool { return true })
 	}
 	return taken, err
 }
@@ -137,13 +145,15 @@ func (h *Host) watchMirrors(ctx context.Context) {
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	h.mirrors.endWatch = cancel
-	go func() { // ends with the last of those, or with Stop
+	go func() { // ends when no mirror or earlier state is left, or with Stop
 		defer cancel()
 		tick := time.NewTicker(watchEvery)
 		defer tick.Stop()
 		full := func() bool { return treesync.Full(h.Volumes.Dir()) }
 		tight := func() bool { return treesync.Tight(h.Volumes.Dir()) }
-		for h.keepsWatch(ctx) {
+		for h.watchNeeded(ctx) {
+			// When space gets tight, only earlier states go, and each copy keeps its latest. On a full disk, the
+			// remaining states and the mirrors go, too.
 			if tight() {
 				h.giveWay(ctx, h.spareStates(true), tight)
 			}
@@ -158,9 +168,9 @@ func (h *Host) watchMirrors(ctx context.Context) {
 	}()
 }
 
-// keepsWatch reports whether the watch is still needed. If not, it records the end under the same lock,
+// watchNeeded reports whether the watch is still needed. If not, it records the end under the same lock,
 // so that the next mirror starts a new watch.
-func (h *Host) keepsWatch(ctx context.Context) bool {
+func (h *Host) watchNeeded(ctx context.Context) bool {
 	h.mirrors.mu.Lock()
 	defer h.mirrors.mu.Unlock()
 	hasMirrors := slices.ContainsFunc(h.Volumes.Held(), func(held volumes.Held) bool { return h.hasMirror(held.ID) })

@@ -15,6 +15,11 @@ import (
 	rules "skep/store/volumes"
 )
 
+// After a failure, a user may have to choose the data with which a volume continues. A piece ([rules.Piece]) is any
+// candidate on a node, one row of "skep volume ls --all": the volume's own directory, a copy, a mirror, an earlier
+// state of a copy, or a directory that was set aside, which means renamed to a local volume. This file lists the
+// pieces, prepares the one that a user has promoted, and deletes one that a user discards.
+
 // measureFor is how long one request measures pieces. The rest stay unmeasured.
 const measureFor = 15 * time.Second
 
@@ -24,7 +29,7 @@ func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Pie
 	ctx, cancel := context.WithTimeout(ctx, measureFor)
 	defer cancel()
 	if m.All {
-		h.listed.Store(new(time.Now()))
+		h.listed.Store(new(time.Now())) // see timeToChoose
 	}
 	if err := h.Volumes.EndRehearsal(); err != nil {
 		h.Logger.WarnContext(ctx, "could not set the volumes of a rehearsal aside", "err", err)
@@ -48,19 +53,20 @@ func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Pie
 		}
 		all = append(all, out)
 	}
-	return h.earlierPieces(all)
+	return h.appendEarlierStates(all)
 }
 
-// release prepares the piece that a user has promoted. The store activates such data only from a volume
-// that is set aside, so release sets it aside first. If the node ends before the piece is the home, the
-// user finds it there. The caller holds the lanes of ref.
-func (h *Host) release(ctx context.Context, ref volumes.Ref, key string) error {
+// prepareForPromotion sets aside the piece with the given key, because the store can make such data the volume's home
+// only from a local volume. If the node crashes before the activation, the user finds the data in that local volume.
+// The caller holds the lanes of ref, so no other request works on that volume.
+func (h *Host) prepareForPromotion(ctx context.Context, ref volumes.Ref, key string) error {
 	pieces := h.Volumes.Pieces()
 	i := slices.IndexFunc(pieces, func(p volumes.Piece) bool { return p.Key == key })
-	if i < 0 {
+	if i < 0 { // no directory has the key, so it may be that of an earlier state
 		for _, e := range h.allStates() {
 			// A copy of another volume may be receiving a round, and we do not hold its lane.
-			if isStill := e.of.ID == ref.ID || e.of.Role == volumes.Aside; isStill && e.key() == key {
+			safeToRead := e.of.ID == ref.ID || e.of.Role == volumes.Aside
+			if safeToRead && e.key() == key {
 				return h.setStateAside(ctx, e, false)
 			}
 		}
@@ -94,7 +100,7 @@ func (h *Host) release(ctx context.Context, ref volumes.Ref, key string) error {
 func (h *Host) Discard(ctx context.Context, key string) error {
 	for _, held := range h.histories() {
 		if e, pinned := pinnedState(held); pinned && e.key() == key {
-			// It becomes an ordinary earlier state, which gives way like the others.
+			// Remove the pin. The state becomes an ordinary earlier state, which is deleted in time like the others.
 			err := h.lanes.run(ctx, held.ID, receiving, false, func(context.Context) error { return writeLoss(held, loss{At: readLoss(held).At}) })
 			if err != nil {
 				return err

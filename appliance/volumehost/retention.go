@@ -7,13 +7,18 @@ import (
 	"skep/exec/treesync"
 )
 
-// This file decides which earlier states of a copy stay, and which one is the state before a large loss. It
-// does no I/O, and reads no clock: ages count from the copy's own instant, so the volumes of a group agree.
+// Each round of copying leaves the standby an earlier state of the volume, to which a user can return. This file
+// decides which states stay: many recent ones, fewer old ones, and the largest ones, which are needed to notice that
+// most of the data was deleted. It also decides which state is the one before such a loss.
+//
+// It does no I/O, and reads no clock: ages count from the time of the copy's latest snapshot, so volumes that are
+// copied together keep the same instants.
 
 // moment is a state of a copy, as far as these decisions need it.
 type moment struct {
+	// taken is the time of the state's snapshot, in Unix nanoseconds.
 	taken int64
-	// lasting is [treesync.Contents.Lasting].
+	// lasting counts its files and bytes, without those that programs routinely make and remove.
 	lasting treesync.Totals
 }
 
@@ -43,8 +48,9 @@ func surplus(states []moment, present int64) (instants []int64) {
 		t := slices.IndexFunc(tiers, func(t tier) bool { return age <= t.upTo })
 		if t >= 0 && age >= 0 { // a state from the future was timed by a wrong clock, and would never age
 			interval := int64(tiers[t].interval)
-			if isFirst := i == 0 || states[i-1].taken/interval != s.taken/interval; isFirst {
-				continue
+			firstOfInterval := i == 0 || states[i-1].taken/interval != s.taken/interval
+			if firstOfInterval {
+				continue // its tier keeps it
 			}
 		}
 		// The last state is always among the peaks: the promotion of a group may need it for a common instant.
@@ -101,9 +107,13 @@ func beforeLoss(states []moment, present moment) (before moment, found bool) {
 // exceeds reports whether a is at least as large as b in both measures, and not equal.
 func exceeds(a, b treesync.Totals) bool { return a != b && a.Files >= b.Files && a.Size >= b.Size }
 
+// losesMost reports whether a volume has lost more than half of its bytes or files between two states.
 func losesMost(before, after treesync.Totals) bool {
-	// Below these, an ordinary change would halve a small volume.
-	const notable, few = 64 << 10, 2
+	// An ordinary change can halve a small volume, so small losses do not count.
+	const (
+		notable = 64 << 10 // bytes
+		few     = 2        // files
+	)
 	bytesHalved := after.Size*2 < before.Size && before.Size-after.Size >= notable
 	// Files may be created again, but empty.
 	allBytesGone := after.Size == 0 && before.Size > 0 && (after.Files == 0 || before.Files > few)

@@ -8,7 +8,9 @@ import (
 	"skep/exec/volumes"
 )
 
-// spare is data that the node keeps of its own accord, and gives up when tasks or a restore need the room.
+// spare is data that the node can do without, and deletes when tasks or a restore need the disk space. There are two
+// kinds: mirrors, the second directories from which snapshots are read (mirrors.go), and earlier states of standby
+// copies (earlier.go).
 type spare struct {
 	// what names its kind in the log, and volume the volume that it is of.
 	what, volume string
@@ -18,8 +20,8 @@ type spare struct {
 	drop func(context.Context) error
 }
 
-// spares returns what can give way, in the order in which it does. favoured is the ID of the volume
-// that needs the room, or empty.
+// spares returns all spare data, in the order in which it is to be deleted. favoured is the ID of the volume that
+// needs the space, or empty.
 func (h *Host) spares(favoured string) (all []spare) {
 	for _, held := range h.Volumes.Held() {
 		switch {
@@ -31,13 +33,13 @@ func (h *Host) spares(favoured string) (all []spare) {
 			all = append(all, h.spareMirror(held))
 		}
 	}
-	// Rounds and backups need their mirrors, and nobody may ever ask for an earlier state.
+	// Earlier states go first: they may never be used, whereas copies and backups need the mirrors.
 	return append(h.spareStates(false), all...)
 }
 
 func (h *Host) spareMirror(home volumes.Held) spare {
 	return spare{what: "mirror", volume: home.Name, dir: h.Volumes.MirrorData(home.ID), drop: func(ctx context.Context) error {
-		// alone would cancel the work too, but the user should read that the disk is the cause.
+		// lanes.alone cancels the work that reads the mirror too, but with an error that does not name the full disk.
 		h.lanes.cancel(home.ID, mirroring, errDiskFull)
 		return h.lanes.alone(ctx, home.ID, []lane{mirroring}, func() error { return h.Volumes.DropMirror(home.ID) })
 	}}
@@ -64,12 +66,12 @@ func (h *Host) makeRoom(ctx context.Context, id string, need, reserve int64) err
 		return nil
 	}
 	spares := h.spares(id)
-	rest := need
+	needAfterSpares := need
 	for _, s := range spares {
 		size, _ := treesync.Measure(ctx, s.dir) // One that has vanished frees nothing.
-		rest -= size.Size
+		needAfterSpares -= size.Size
 	}
-	if room.Check(rest) != nil {
+	if room.Check(needAfterSpares) != nil {
 		return err
 	}
 	h.giveWay(ctx, spares, func() bool { return room.Check(need) != nil })

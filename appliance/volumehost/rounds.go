@@ -85,13 +85,13 @@ func (h *Host) Send(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, 
 // handOut returns the directory and the note of the snapshot that a round sends. It takes one unless that
 // of the round's group is still there.
 func (h *Host) handOut(ctx context.Context, home volumes.Held, r volumerpc.Round) (dir string, encoded []byte, err error) {
-	n, ok := h.handedOut(home, r.At)
+	n, ok := h.groupSnapshotAt(home, r.At)
 	if !ok {
 		var at int64
-		if at, err = h.handOutAll(ctx, []volumes.Held{home}, r.MaxPause); err != nil {
+		if at, err = h.snapshotForCopies(ctx, []volumes.Held{home}, r.MaxPause); err != nil {
 			return "", nil, err
 		}
-		if n, ok = h.handedOut(home, at); !ok {
+		if n, ok = h.groupSnapshotAt(home, at); !ok {
 			return "", nil, errDiskFull // only that takes a mirror away while its lane is held
 		}
 	}
@@ -190,7 +190,7 @@ func (h *Host) receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 	o.Keep = &treesync.Keeping{
 		GiveWay: func() bool { return h.dropOldestState(ctx) },
 		Needed: func(before, after treesync.Contents) (bool, error) {
-			return h.judge(held, moment{held.Taken, before.Lasting}, moment{sent.Taken, after.Lasting}, r.MayShrink)
+			return h.pinBeforeLoss(held, moment{held.Taken, before.Lasting}, moment{sent.Taken, after.Lasting}, r.MayShrink)
 		},
 	}
 	return treesync.Receive(ctx, conn, held.Data, o)

@@ -11,8 +11,9 @@ import (
 	"skep/store/backupspec"
 )
 
-// sourceOf looks at the running tasks of a volume, so that a backup can be compared with the data that
-// they really have. It returns nil if there are none.
+// sourceOf collects the facts that show whether a backup of a volume is incomplete, from the tasks that run on it. A
+// backup can succeed and still miss the data in two ways: the task writes to a path that is not in the volume
+// (Outside), or a dump is far smaller than the volume (Size). It returns nil if no task runs.
 func (h *Host) sourceOf(ctx context.Context, home volumes.Held, req volumerpc.BackupRequest) (*backupspec.Source, error) {
 	tasks := slices.DeleteFunc(h.Volumes.Visits(home.Name), func(v *volumes.Visit) bool { return !v.Runs || !v.Task })
 	if len(tasks) == 0 {
@@ -20,12 +21,14 @@ func (h *Host) sourceOf(ctx context.Context, home volumes.Held, req volumerpc.Ba
 	}
 	src := &backupspec.Source{}
 	for _, task := range tasks {
+		// An image's VOLUME below the mount point is another volume, whose files this backup does not have.
 		for path, other := range task.Below[home.Name] {
 			if !slices.Contains(req.BackedUp, other) && hasBytes(ctx, h.Volumes.Path(other)) {
 				src.Outside = append(src.Outside, path)
 			}
 		}
-		if req.Dump == "" { // A dump reads the database with its log.
+		// If only the file of an SQLite database is mounted, its log is outside the volume. A dump includes the log.
+		if req.Dump == "" {
 			src.Outside = append(src.Outside, h.Containers.UnmergedLogs(task.Container, home.Name)...)
 		}
 	}
@@ -41,7 +44,7 @@ func (h *Host) sourceOf(ctx context.Context, home volumes.Held, req volumerpc.Ba
 	return src, nil
 }
 
-// hasBytes reports whether a directory has a file with content. One that has gone with its container has none.
+// hasBytes reports whether a directory has a file with content. It reports false if the directory no longer exists.
 func hasBytes(ctx context.Context, dir string) bool {
 	size, _ := treesync.Measure(ctx, dir)
 	return size.Size > 0

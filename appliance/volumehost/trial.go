@@ -14,7 +14,8 @@ import (
 	"skep/store/pace"
 )
 
-// tooEarly is the time within which a command that fails may just have come before the service was ready.
+// tooEarly is a limit on the run time of a command. If the command fails sooner, and nothing showed that the service
+// was ready, the service may just have been still starting.
 const tooEarly = 5 * time.Second
 
 // earlyError is the error of such a command.
@@ -29,6 +30,7 @@ func cameEarly(err error) bool { return errors.As(err, new(earlyError)) }
 type trial struct {
 	*Host
 	volumerpc.Trial
+	// from is the repository, and snapshot the backup in it. open sets both.
 	from     *restic.Repository
 	snapshot restic.Snapshot
 	progress volumerpc.Progress
@@ -36,9 +38,9 @@ type trial struct {
 	patient bool
 }
 
-// twice repeats an attempt, with more patience, if a command in it has failed too early. The first
-// may have changed the data, so each attempt has its own scratch space.
-func (t *trial) twice(ctx context.Context, hasRoom func(context.Context) error, attempt func(context.Context, tasks.Scratch) error) error {
+// tryWithRetry runs attempt, and repeats it once, with a longer wait for the service, if a command in it has failed
+// too early. The first attempt may have changed the data, so each has its own scratch space.
+func (t *trial) tryWithRetry(ctx context.Context, hasRoom func(context.Context) error, attempt func(context.Context, tasks.Scratch) error) error {
 	err := t.withScratch(ctx, t.Name, hasRoom, attempt)
 	if cameEarly(err) {
 		t.patient = true
@@ -150,7 +152,8 @@ func (i *input) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// paced returns a function that takes the bytes done so far, and waits while they exceed the rate.
+// paced returns a function that reports the bytes done so far as progress, and sleeps as needed to keep to the rate
+// limit.
 func (t *trial) paced(ctx context.Context) func(done int64) {
 	began := time.Now()
 	return func(done int64) {

@@ -70,9 +70,9 @@ func whenReached(ctx context.Context, repo volumerpc.Repository, use func(*resti
 // unpack restores a snapshot. If it is interrupted, the files stay for the next attempt; the leader
 // deletes them if there is none. After any other failure nothing is left.
 func (h *Host) unpack(ctx context.Context, ref volumes.Ref, from *restic.Repository, s restic.Snapshot, progress volumerpc.Progress) (err error) {
-	held, begun := h.begun(ref, s.ID)
+	held, resumable := h.begun(ref, s.ID)
 	restore := from.Resume
-	if !begun {
+	if !resumable {
 		// Receive deletes what a restore of another snapshot has left. No task has had those files.
 		restore = from.Restore
 		if held, err = h.Volumes.Receive(ref, volumes.Unpacked); err != nil {
@@ -101,7 +101,8 @@ func (h *Host) unpack(ctx context.Context, ref volumes.Ref, from *restic.Reposit
 	return errors.Join(err, h.Volumes.Drop(ref, volumes.Unpacked))
 }
 
-// begunPath returns the file that has the ID of the snapshot while a restore is not whole.
+// begunPath returns the marker of an unfinished restore. It has the ID of the snapshot, so that only a restore of the
+// same snapshot resumes in that directory.
 func begunPath(held volumes.Held) string {
 	return filepath.Join(filepath.Dir(held.Data), volumes.RestoringFile)
 }
@@ -130,9 +131,10 @@ func (h *Host) roomFor(ctx context.Context, id string, from *restic.Repository, 
 	return h.makeRoom(ctx, id, least, restoreReserve)
 }
 
-// guardRoom returns a context for a restore, and the function to which it reports its progress. The
-// context ends when the disk has less than restoreReserve left and no spare to delete, unless the restore
-// is complete.
+// guardRoom keeps a restore from filling the disk. It returns a context for the restore, and the function to which
+// the restore reports its progress. When less than restoreReserve is left, that function deletes spare data
+// (room.go), and cancels the context if that is not enough. A restore that has written its last byte is not
+// cancelled.
 func (h *Host) guardRoom(ctx context.Context, id string, progress volumerpc.Progress) (guarded context.Context, report func(done, total int64), stop func()) {
 	guarded, cancel := context.WithCancelCause(ctx)
 	room := treesync.ReplicaRoom{Dir: h.Volumes.Dir(), Reserve: restoreReserve}

@@ -18,8 +18,9 @@ const (
 	lockSize = 512
 )
 
-// Vacant reports whether a directory has no data: only a few folders, sockets, pipes, and the lock files
-// that programs put beside sockets. It reports false if it cannot tell.
+// Vacant reports whether a directory has no data: only a few folders, sockets, pipes, and the lock files that
+// programs put beside sockets. If this node is lost, the leader may start such a volume empty on another node, so
+// Vacant reports false whenever it cannot tell.
 func Vacant(dir string) bool {
 	budget := vacantEntries
 	for dirs := []string{dir}; len(dirs) > 0; dirs = dirs[1:] {

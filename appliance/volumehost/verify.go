@@ -21,7 +21,8 @@ const (
 	killed        = 137
 )
 
-// Verify implements [volumerpc.Node].
+// Verify implements [volumerpc.Node]. It tests whether a backup could be restored, without touching the volume, and
+// records the verdict in the backup's repository.
 func (h *Host) Verify(ctx context.Context, req volumerpc.Trial) (proof volumerpc.Proof, err error) {
 	t := &trial{Host: h, Trial: req}
 	err = h.lanes.run(ctx, req.ID, verifying, true, func(ctx context.Context) error {
@@ -34,8 +35,9 @@ func (h *Host) Verify(ctx context.Context, req volumerpc.Trial) (proof volumerpc
 	return proof, withKind(err)
 }
 
-// judge decides what the outcome of a verification says about the backup: it is proved, damaged or
-// rejected, or nothing is known. It records a verdict in the repository, and returns the backup with it.
+// judge decides what the outcome of a verification says about the backup. The backup is proved if all went well,
+// damaged if its data cannot be read, and rejected if the user's command or the service failed on that data. judge
+// records such a verdict in the repository, and returns the backup with it.
 func (t *trial) judge(ctx context.Context, outcome error) object.Backup {
 	s := t.snapshot
 	exit, exited := errors.AsType[*exitError](outcome)
@@ -67,6 +69,7 @@ func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
 	loadsDump := t.snapshot.Dump && t.Restore != ""
 	hasCommands := t.Trial.Verify != "" || loadsDump
 	wantsRestore := hasCommands || t.Scratch
+	// obstacle is why the backup cannot be restored here, or nil.
 	obstacle := treesync.CheckRoom(t.Volumes.Dir(), t.room())
 	if hasCommands && t.Service == nil {
 		obstacle = fmt.Errorf("no service mounts volume %s, so there is no image for its commands", t.Name)
@@ -83,8 +86,8 @@ func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
 	if t.snapshot.Dump && hasCommands {
 		attempt = t.tryDump
 	}
-	// A verification can wait for another day, so nothing gives way to it.
-	err := t.twice(ctx, func(context.Context) error { return treesync.CheckRoom(t.Volumes.Dir(), 1) }, attempt)
+	// A verification can wait for another day, so unlike a restore it deletes nothing to get disk space.
+	err := t.tryWithRetry(ctx, func(context.Context) error { return treesync.CheckRoom(t.Volumes.Dir(), 1) }, attempt)
 	return volumerpc.Proof{Restored: err == nil, Checked: err == nil && t.Trial.Verify != ""}, err
 }
 

@@ -12,7 +12,12 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A move has succeeded when its tasks run on the new home. Until then it can be undone.
+// A move takes a volume to a new home, the node that has its data and runs its tasks. The move has succeeded only
+// when the tasks run there, so the leader watches their start. Meanwhile the record names the old home in Left, and
+// the time of the change in Arrived.
+//
+// There are two ways back. If the new home never opens the volume, the old home's closed directory is reopened. If
+// the new home opens it but the tasks do not start, a second move copies the data back.
 
 const (
 	// maxRefusals is how many tasks the new home may fail to start. The first may be bad luck.
@@ -23,7 +28,8 @@ const (
 	startWithin = 10 * time.Minute
 )
 
-// followArrival takes a volume back to the home that a move has left, if the new one does not serve.
+// followArrival watches a volume after a move, and takes it back to the old home if the new one does not work. Like
+// all methods of a round, it changes only the draft v of the record.
 func (r *round) followArrival(v *object.Volume) {
 	// While no task has run there, going back loses nothing, and needs no answer from the new home.
 	if old := r.closedHome(v); old != "" {
@@ -52,8 +58,8 @@ func (r *round) followArrival(v *object.Volume) {
 	rules.EndArrival(v)
 }
 
-// closedHome returns the node that a move has left, while the new home has not confirmed its epoch.
-// No task has been assigned since, so that node still has every write.
+// closedHome returns the old home of a move while the new home has not yet opened the volume, and otherwise "". No
+// task has been assigned since the old home was closed, so that node still has every write.
 func (r *round) closedHome(v *object.Volume) string {
 	if v.Origin != object.OriginCopy || rules.Chosen(r.snap, v) {
 		return ""
@@ -78,10 +84,10 @@ func (r *round) reopen(v *object.Volume, old string) {
 	rules.NoteFailure(v, why, r.now)
 }
 
-// outcome reports whether the tasks of a volume have started since its move, or why they cannot.
-// Both are empty while that is open.
+// outcome reports whether the tasks of a volume have started since its move, or why they cannot. It returns false and
+// "" while it is too early to say.
 func (r *round) outcome(v *object.Volume) (started bool, why string) {
-	given := func(t *object.Task) bool {
+	onNewHome := func(t *object.Task) bool {
 		return slices.ContainsFunc(t.Volumes, func(tv object.TaskVolume) bool { return tv.ID == v.ID && tv.Epoch == v.Epoch })
 	}
 	tasks := r.tasksOf(v)
@@ -89,7 +95,7 @@ func (r *round) outcome(v *object.Volume) (started bool, why string) {
 	for _, t := range tasks {
 		// An exit code says nothing: a container that cannot be started has one, too.
 		cameUp := t.RunningSince != 0 || t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateComplete
-		if given(t) && cameUp {
+		if onNewHome(t) && cameUp {
 			ran[t.ServiceID] = true
 		}
 	}
@@ -100,7 +106,7 @@ func (r *round) outcome(v *object.Volume) (started bool, why string) {
 		switch {
 		case ran[t.ServiceID]:
 			// Whatever fails after that is not the fault of the move.
-		case given(t) && refused:
+		case onNewHome(t) && refused:
 			refusals++
 			why = t.Status.Err
 		case wanted(t) && unplaced && r.elapsed(v.Arrived, placeWithin):

@@ -13,15 +13,20 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A node's disk can go back in time, as when a virtual machine is restored from a snapshot, or can lose its
-// files. Tasks that started on it would make the loss permanent. This file looks for evidence of that, and
+// A node's disk can go back in time, as when a virtual machine is restored from a snapshot, or can lose its files. If
+// that happens to a volume's home, the node that runs its tasks, new tasks would make the loss permanent. This file
+// looks for evidence of it in the nodes' inventories (their lists of directories), and records it as a doubt, which
 // holds the tasks back until the cause is gone or a user has chosen the data.
+//
+// Two kinds of evidence are on the home's own disk. Its lineage is the history of the data, and shows whether another
+// directory has writes that the home lacks (package descent). Sent is the time of the latest snapshot that it gave to
+// a copy or a backup. A home is Unconfirmed, and starts no task, until the leader has made these checks.
 
-// hearing is how long a task waits for the inventory of a node that is neither up nor down, or that does
+// inventoryWait is how long a task waits for the inventory of a node that is neither up nor down, or that does
 // not answer. Such a node may stay so for weeks.
-const hearing = 30 * time.Second
+const inventoryWait = 30 * time.Second
 
-// checkHome sets the error of a record from the disk of its home, and from those of the others.
+// checkHome compares the home's directory with all other evidence, and sets or clears the doubt in v.
 func (r *round) checkHome(v *object.Volume) {
 	d := r.dirOn(v, v.Home)
 	if d == nil {
@@ -71,13 +76,14 @@ func (r *round) behind(v *object.Volume, home *dir) string {
 	case home.Role == volumerpc.Closed && !rules.Halted(v):
 		return "it was closed on " + name + " for a move that the swarm has no record of"
 	}
-	if node := cmp.Or(r.nodeAhead(v, home), r.wentOnElsewhere(v, home)); node != "" {
+	if node := cmp.Or(r.nodeAhead(v, home), r.continuedUnderOtherID(v, home)); node != "" {
 		return fmt.Sprintf("%s has data that %s lacks, so %[2]s may have come back with an older disk", r.name(node), name)
 	}
 	return ""
 }
 
-// nodeAhead returns a node that has writes which the home lacks, or nothing.
+// nodeAhead returns a node that has writes which the home lacks, or "". It looks at the other directories of the
+// volume, then at data that was set aside (renamed and kept for the user), and last at the record.
 func (r *round) nodeAhead(v *object.Volume, home *dir) string {
 	for _, d := range r.dirs[v.ID] {
 		c := rules.CopyOn(v, d.node)
@@ -104,14 +110,15 @@ func (r *round) nodeAhead(v *object.Volume, home *dir) string {
 			return node
 		}
 	}
-	// Of a node that cannot be asked, the record knows when its copy was taken.
+	// If a node cannot be asked, the record still has the epoch and the time of its copy.
 	for _, c := range v.Copies {
 		if !rules.Usable(c) || r.disks.known(place{v.ID, c.Node}) {
 			continue
 		}
-		// A home notes each instant before it sends it. One that has no note of this copy is an older disk.
-		keepsNotes := home.Unconfirmed && home.Lineage != ""
-		neverSent := keepsNotes && c.Epoch == v.Epoch && c.Taken > home.Sent
+		// A home stores the time of each snapshot before it sends it. If the copy is later than that time, the home's disk
+		// is from before the copy was made.
+		tracksSent := home.Unconfirmed && home.Lineage != ""
+		neverSent := tracksSent && c.Epoch == v.Epoch && c.Taken > home.Sent
 		if c.Epoch > v.Epoch || neverSent {
 			return c.Node
 		}
@@ -127,8 +134,8 @@ func (r *round) behindBackup(v *object.Volume, home *dir) string {
 	if last == nil || !home.Unconfirmed {
 		return "" // there is no backup, or the home has been confirmed already
 	}
-	// The times can be compared only if this node made the backup, and notes what it hands out. A backup
-	// from the future was timed by a clock that has been set right since.
+	// The times can be compared only if this node made the backup, and has a lineage and therefore keeps Sent. A backup
+	// from the future was timed by a clock that has been corrected since.
 	sameClock := last.Node == name && home.Lineage != "" && last.Taken <= r.now.UnixNano()
 	if sameClock && last.Taken > home.Sent {
 		return fmt.Sprintf("its last backup has data that %s lacks, so %[1]s may have come back with an older disk", name)
@@ -142,7 +149,7 @@ func (r *round) behindBackup(v *object.Volume, home *dir) string {
 	return ""
 }
 
-// compared reports whether the inventories are complete enough to confirm a home.
+// compared reports whether the leader has enough current inventories to confirm a home.
 func (r *round) compared(v *object.Volume, home *dir) bool {
 	for _, node := range nodesOf(v) {
 		answers := r.serves(node) && !r.disks.surveys[node].failed
@@ -151,13 +158,14 @@ func (r *round) compared(v *object.Volume, home *dir) bool {
 			return false
 		}
 	}
-	// After a restart the record, too, may be from the past, and not name the node with the newest data.
+	// Found means that the node has restarted. The record may then be from the past, too, and not name the node with the
+	// newest data. So for such a home, and for an empty one, all nodes of the swarm count.
 	suspect := home.Found || home.Empty
 	return !suspect || r.allHeard()
 }
 
-// seen returns the confirmation of a home. If the home is empty and no user has agreed to that, it begins a
-// new lineage, so that it never overwrites a copy with the files that turns up later.
+// seen returns the request that confirms a home. If the home is empty for no known reason, the request makes it begin
+// a new lineage. The empty directory then never overwrites a copy with files that turns up later.
 func (r *round) seen(v *object.Volume, home *dir) volumerpc.Seen {
 	return volumerpc.Seen{Lineage: home.Lineage, Empty: home.Empty, Anew: r.unexplained(v, home)}
 }
@@ -180,11 +188,11 @@ func (r *round) heard(node string) bool {
 		return true
 	case !r.up(node):
 		// A node that has just joined has no description yet, so its version says nothing.
-		return r.elapsed(max(n.StateSince, n.CreatedAt.UnixNano(), r.disks.began.UnixNano()), hearing)
+		return r.elapsed(max(n.StateSince, n.CreatedAt.UnixNano(), r.disks.began.UnixNano()), inventoryWait)
 	case !serves(n):
 		return true // its version has no volumes of the swarm, or its disk has failed
 	case asked && s.failed:
-		return r.elapsed(s.failing.UnixNano(), hearing)
+		return r.elapsed(s.failing.UnixNano(), inventoryWait)
 	}
 	return asked
 }

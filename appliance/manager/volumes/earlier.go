@@ -11,8 +11,12 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A stack that is deployed to a new or restored swarm creates its volumes again, under new IDs. The nodes
-// may still have the data under the old ones. This file keeps such a volume from starting empty unnoticed.
+// A stack that is deployed to a new or restored swarm creates its volumes again, under new IDs. The nodes may still
+// have the data under the old ones. This file keeps such a volume from starting empty unnoticed: it searches the
+// nodes' inventories for directories of the same name, and records a doubt that a user has to resolve.
+//
+// A directory's lineage is the history of its data (package descent). It shows whether the volume's home, the
+// directory that its tasks use, has all writes of the old directory, or whether a user has chosen to go without them.
 
 // checkUnused holds a new volume back while a node has data of an earlier volume of its name.
 func (r *round) checkUnused(v *object.Volume) {
@@ -52,13 +56,13 @@ func (r *round) earlierData(v *object.Volume) string {
 
 // lateData reports whether data of an earlier volume of v's name has turned up after v began.
 func (r *round) lateData(v *object.Volume) bool {
-	return slices.ContainsFunc(r.unrecorded, func(d dir) bool { return r.passedOver(v, &d) })
+	return slices.ContainsFunc(r.unrecorded, func(d dir) bool { return r.startedWithout(v, &d) })
 }
 
-// passedOver reports whether v was started without the data in d, although no user has declined that data.
-// d belongs to no record. This happens if its node was down or had not joined when v was created. Such a
-// directory stays in place until a user chooses between the two.
-func (r *round) passedOver(v *object.Volume, d *dir) bool {
+// startedWithout reports whether v was started without the data in d, although no user has declined that data. d
+// belongs to no record. This happens if its node was down or had not joined when v was created. Such a directory
+// stays in place until a user chooses between the two.
+func (r *round) startedWithout(v *object.Volume, d *dir) bool {
 	if !isNamesake(v, &d.Held) || rules.Unused(v) {
 		return false
 	}
@@ -89,9 +93,9 @@ func isNamesake(v *object.Volume, d *volumerpc.Held) bool {
 	return d.Name == v.Name && d.Whole() && !d.Empty && d.Role != volumerpc.Unpacked
 }
 
-// wentOnElsewhere returns a node whose directory continues the data of v's home under another volume ID,
-// or "" if there is none.
-func (r *round) wentOnElsewhere(v *object.Volume, home *dir) (node string) {
+// continuedUnderOtherID returns a node whose directory continues the data of v's home under another volume ID, or ""
+// if there is none.
+func (r *round) continuedUnderOtherID(v *object.Volume, home *dir) (node string) {
 	for _, d := range r.unrecorded {
 		if isNamesake(v, &d.Held) && descent.Misses(home.Lineage, d.Lineage) {
 			node = max(node, d.node) // max makes every round name the same node
@@ -106,7 +110,7 @@ func (r *round) mayCreate(v *object.Volume) bool {
 	stillInDoubt := v.Doubt == object.DoubtEarlier && !r.canRefute(v)
 	for n := range r.snap.Nodes.All() {
 		if r.disks.owesUnsure(n) {
-			return false
+			return false // this node's disk has failed, and it has not yet listed what it can still read
 		}
 	}
 	return !stillInDoubt && r.earlierData(v) == "" && r.allHeard()

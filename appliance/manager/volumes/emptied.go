@@ -10,9 +10,10 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A home can be empty for three reasons: it is new, its tasks have deleted their files, or it has lost its
-// data. In the last case a database would initialise itself again, and hide the loss. So if nothing explains
-// why a home is empty, its tasks wait as long as another node has, or may have, files of the volume.
+// A volume's home, the directory that its tasks use, can be empty for three reasons: it is new, its tasks have
+// deleted their files, or it has lost its data. In the last case a database would initialise itself again, and hide
+// the loss. So if nothing explains why a home is empty, its tasks wait as long as another node has, or may have,
+// files of the volume: in a copy, or in a directory that was set aside (renamed and kept for the user).
 
 // emptied returns the reason why tasks must not start on an empty home, or "" if they may.
 func (r *round) emptied(v *object.Volume, home *dir) string {
@@ -38,8 +39,8 @@ func (r *round) emptied(v *object.Volume, home *dir) string {
 
 // unexplained reports whether a home is empty although neither its tasks nor a user have emptied it.
 func (r *round) unexplained(v *object.Volume, home *dir) bool {
-	// A user may choose empty data. But if a copy that the choice has left usable has files, then the
-	// chosen data had files, too.
+	// A user may choose empty data. That explanation does not hold if the node has restarted since (Found), or if a
+	// usable copy has files: such a copy is of the chosen data, so that data was not empty.
 	usableWithFiles := func(c object.VolumeCopy) bool { return rules.Usable(c) && r.hasCopyWithFiles(v, c.Node) }
 	justChosen := rules.Chosen(r.snap, v) && !home.Found
 	chosenEmpty := justChosen && !slices.ContainsFunc(v.Copies, usableWithFiles)

@@ -12,8 +12,12 @@ import (
 	"skep/store/pace"
 )
 
-// An errand is a request that changes no directory, so it waits for no step. Errands get nodes ready
-// for a failover, and carry it out.
+// The loop makes two kinds of requests to nodes. Steps change directories, so they must not overlap. Errands, which
+// this file runs, change none and wait for no step. They prepare a failover, by giving nodes their part in a volume's
+// lease (leases.go) and having standbys pull images (images.go), and they carry the failover out (failover.go).
+//
+// Each round of the loop computes anew which errands are needed. The loop keeps only the last result of each, to pace
+// the retries and to explain why a volume cannot fail over.
 
 // purpose is what an errand is for.
 type purpose string
@@ -35,7 +39,7 @@ type errand struct {
 	errandKey
 	// again is the pause after a success, if the errand is still due then.
 	again time.Duration
-	// The field of its purpose is set.
+	// Exactly one of these is set: change for setLease, revision for fetchImage, takeover for failOver.
 	change   volumerpc.LeaseChange
 	revision *object.Revision
 	takeover *takeover
@@ -53,12 +57,14 @@ const (
 	// The pause after a failure doubles from errandPause up to lastErrandPause.
 	errandPause     = time.Second
 	lastErrandPause = time.Minute
-	// errandTimeout limits all errands but the pull of an image, and pullTimeout that.
+	// pullTimeout limits the pull of an image, and errandTimeout all other errands.
 	errandTimeout = 15 * time.Second
 	pullTimeout   = time.Hour
-	maxErrands    = 32
+	// maxErrands is the number of running errands at which no further pull begins.
+	maxErrands = 32
 )
 
+// next returns when e may run again after this result.
 func (res result) next(e *errand) time.Time {
 	if res.failures == 0 {
 		return res.at.Add(e.again)
@@ -78,8 +84,9 @@ func (k *keeper) runErrands(ctx context.Context, g *guardian) {
 	for _, e := range due {
 		needed[e.errandKey] = true
 		res, ran := k.results[e.errandKey]
-		// A failover must not wait for pulls.
-		busy := k.running[e.errandKey] || e.purpose == fetchImage && len(k.running) >= maxErrands
+		// Only pulls are limited, so that leases and failovers never wait for them.
+		overLimit := e.purpose == fetchImage && len(k.running) >= maxErrands
+		busy := k.running[e.errandKey] || overLimit
 		if !busy && (!ran || g.reached(res.next(&e))) {
 			k.beginErrand(ctx, g.snap, &e)
 		}
@@ -87,6 +94,7 @@ func (k *keeper) runErrands(ctx context.Context, g *guardian) {
 	maps.DeleteFunc(k.results, func(key errandKey, _ result) bool { return !needed[key] })
 }
 
+// beginErrand runs e in a goroutine. The function that this returns runs in the loop, and records the result.
 func (k *keeper) beginErrand(ctx context.Context, s *store.Snapshot, e *errand) {
 	k.running[e.errandKey] = true
 	k.spawn(ctx, func() func() error {
@@ -102,7 +110,7 @@ func (k *keeper) beginErrand(ctx context.Context, s *store.Snapshot, e *errand) 
 			}
 			k.results[e.errandKey] = res
 			if e.purpose == setLease {
-				k.disks.doubt(e.node)
+				k.disks.doubt(e.node) // the node's leases are in its inventory, so ask for a new one
 			}
 			return nil
 		}
@@ -122,7 +130,7 @@ func (k *keeper) perform(ctx context.Context, s *store.Snapshot, e *errand) erro
 	case failOver:
 		return k.failOver(ctx, s, e.takeover)
 	default:
-		// A manager that only believes that it leads could lift a lease on which the next one relies.
+		// Have a quorum confirm the leadership: a deposed leader could end a lease on which its successor relies.
 		if err := k.Leads(ctx); err != nil {
 			return err
 		}
@@ -130,7 +138,8 @@ func (k *keeper) perform(ctx context.Context, s *store.Snapshot, e *errand) erro
 	}
 }
 
-// grant makes the leader's promises from the first lease on, and forgets those of terms that have ended.
+// grant starts the grantor, which answers the homes' requests to renew their leases, once any volume has a lease. It
+// also makes the grantor forget the terms that no record has any more.
 func (k *keeper) grant(ctx context.Context, s *store.Snapshot) {
 	present := map[string]bool{}
 	for v := range s.Volumes.All() {

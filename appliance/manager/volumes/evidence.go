@@ -11,16 +11,21 @@ import (
 	rules "skep/store/volumes"
 )
 
-// evidence is the input of a round: one snapshot of the store, and the inventories of the nodes. dirs has
-// the directories in those, by the volume's ID. Its methods change nothing.
+// evidence is the input of one round of the leader's loop. It has the desired state, which is the volumes' records in
+// a snapshot of the store, and the actual state, which is the directories that the nodes have listed in their
+// inventories. Its methods are the queries that all decisions share, and change nothing.
 type evidence struct {
-	snap  *store.Snapshot
+	snap *store.Snapshot
+	// usage says which services mount which volumes.
 	usage *rules.Usage
+	// disks has the last inventory of each node, and knows whether it is still current.
 	disks *disks
-	dirs  map[string][]dir
+	// dirs has the directories of those inventories, by the volume's ID.
+	dirs map[string][]dir
 }
 
-// nodesOf returns the nodes that a record names.
+// nodesOf returns the nodes that a record names: the home, on which the tasks run, a rival that also claims to be the
+// home, the target of a move, and the nodes with copies.
 func nodesOf(v *object.Volume) []string {
 	nodes := []string{v.Home, v.Rival}
 	if v.Move != nil {
@@ -63,8 +68,8 @@ func (e *evidence) dirOn(v *object.Volume, node string) *dir {
 
 func (e *evidence) up(node string) bool { return rules.Up(e.snap, node) }
 
-// serves reports whether a node is up, has a version that knows of these volumes, and can say what it has.
-// What is on a failed disk is unknown, like what is on a node that is down.
+// serves reports whether a node can be asked for its inventory: it is up, its version supports the swarm's volumes,
+// and its disk for volumes has not failed. The content of a failed disk is unknown, like that of a node that is down.
 func (e *evidence) serves(node string) bool {
 	n, ok := e.snap.Nodes.Get(node)
 	return ok && serves(n)
@@ -113,7 +118,7 @@ func (e *evidence) inUse(v *object.Volume) bool {
 	return false
 }
 
-// tasksOf returns the tasks of the services that mount a volume, as far as they mount it.
+// tasksOf returns the tasks that mount a volume, in any state.
 func (e *evidence) tasksOf(v *object.Volume) (tasks []*object.Task) {
 	for _, user := range e.usage.Users(v) {
 		for t := range e.snap.Tasks.By(store.ByService, user.Service.ID) {

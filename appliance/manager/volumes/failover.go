@@ -14,19 +14,25 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A failover is the promotion that a user would make, once the lease of the lost home is known to be over.
+// When a volume's home, the node that runs its tasks, is lost, the leader can make the copy on a standby node the new
+// home. That is a failover: the same promotion that a user could ask for. A home that is only cut off would go on
+// writing, so it runs its tasks under a lease that the leader and the standby renew, and kills them when that lapses
+// (net/lease). The leader promotes only when both have renewed nothing for [lease.Wait].
+//
+// The volumes that a task mounts together are a group, and fail over together or not at all.
 
-// takeover is a group of volumes whose leases are over.
+// takeover is a group of volumes whose leases have lapsed, and that is to fail over.
 type takeover struct {
 	// group has the records in the snapshot of the decision.
 	group []*object.Volume
 	// heard is when the home was last heard, by its own clock.
-	heard   int64
+	heard int64
+	// maxLoss is the option max_loss: a copy may be at most this much older than heard.
 	maxLoss time.Duration
 }
 
-// heldUp returns why a group that was ready does not fail over, although its home is down, or nothing.
-func (g *guardian) heldUp(group []*object.Volume) string {
+// whyFailoverWaits returns why a group that was ready does not fail over, although its home is down, or nothing.
+func (g *guardian) whyFailoverWaits(group []*object.Volume) string {
 	first := group[0]
 	state, answered := g.leaseOn(first, first.Lease.Standby)
 	leaderWaitsNoMore := g.hearing(first).Silence >= lease.Wait
@@ -43,10 +49,12 @@ func (g *guardian) takeovers() (all []errand) {
 			continue
 		}
 		group := g.housed(v)
-		if node, _ := g.successor(group); v != group[0] || node != v.Lease.Standby || g.unready(group) != "" {
+		node, _ := g.successor(group)
+		isFirst := v == group[0] // a group gets one errand, under the ID of its first volume
+		if !isFirst || node != v.Lease.Standby || g.unready(group) != "" {
 			continue
 		}
-		if slices.ContainsFunc(group, func(m *object.Volume) bool { return !g.over(m) }) {
+		if slices.ContainsFunc(group, func(m *object.Volume) bool { return !g.leaseLapsed(m) }) {
 			continue
 		}
 		t := &takeover{maxLoss: g.usage.Protection(v).MaxLoss}
@@ -60,10 +68,10 @@ func (g *guardian) takeovers() (all []errand) {
 	return all
 }
 
-// over reports whether the lease of a volume has certainly lapsed. Neither the standby nor the leader may
-// have renewed it during the same period of [lease.Wait]. The standby's period ends at its last report, so
-// the leader must have been silent for that long plus the age of the report.
-func (g *guardian) over(v *object.Volume) bool {
+// leaseLapsed reports whether the lease of a volume has certainly lapsed. Neither the standby nor the leader may have
+// renewed it during the same period of [lease.Wait]. The standby's period ends at its last report, so the leader must
+// have been silent for that long plus the age of the report.
+func (g *guardian) leaseLapsed(v *object.Volume) bool {
 	state, _ := g.leaseOn(v, v.Lease.Standby)
 	sinceReport := g.now.Sub(g.disks.surveys[v.Lease.Standby].asked)
 	standbySilent := state.Hearing.Heard != 0 && state.Hearing.Silence >= lease.Wait
@@ -72,7 +80,8 @@ func (g *guardian) over(v *object.Volume) bool {
 
 // failOver promotes the standby's copies. It changes nothing if a record has changed since s.
 func (k *keeper) failOver(ctx context.Context, s *store.Snapshot, t *takeover) error {
-	first, usage := t.group[0], rules.NewUsage(s)
+	first := t.group[0]
+	usage := rules.NewUsage(s)
 	node := first.Lease.Standby
 	for _, v := range t.group {
 		for _, rev := range revisionsOf(s, usage, v) {
@@ -90,7 +99,7 @@ func (k *keeper) failOver(ctx context.Context, s *store.Snapshot, t *takeover) e
 		return err
 	}
 	if _, err = k.Store.Propose(ctx, tx); errors.Is(err, store.ErrSequence) {
-		return nil // it is decided anew
+		return nil // a record or the home's node has changed, so the next round decides again
 	}
 	if err == nil {
 		k.Logger.WarnContext(ctx, "failed a volume over", "volume", first.Name, "from", rules.NodeName(s, first.Home), "to", rules.NodeName(s, node))
@@ -98,36 +107,37 @@ func (k *keeper) failOver(ctx context.Context, s *store.Snapshot, t *takeover) e
 	return err
 }
 
-// promote returns the transaction of a failover, given all data that the standby has.
+// promote returns the transaction of a failover. pieces are all directories and earlier states that the standby has.
 func (t *takeover) promote(s *store.Snapshot, pieces []rules.Piece, now time.Time) (*store.Tx, error) {
 	first := t.group[0]
 	// Data that was set aside, or is of a former swarm, is only for a user to choose.
 	own := slices.DeleteFunc(slices.Clone(pieces), func(p rules.Piece) bool {
 		return p.Role == rules.Aside || !slices.ContainsFunc(t.group, func(v *object.Volume) bool { return p.ID == v.ID && p.Epoch == v.Epoch })
 	})
-	ps, err := rules.Promotions(s, first, own, rules.Choice{Node: first.Lease.Standby})
+	promotions, err := rules.Promotions(s, first, own, rules.Choice{Node: first.Lease.Standby})
 	if err != nil {
 		return nil, err
 	}
 	tx := store.Begin(s)
 	for _, v := range t.group {
-		i := slices.IndexFunc(ps, func(p rules.Promotion) bool { return p.Volume.ID == v.ID })
-		if i < 0 || ps[i].Taken == 0 || time.Duration(t.heard-ps[i].Taken) > t.maxLoss {
+		i := slices.IndexFunc(promotions, func(p rules.Promotion) bool { return p.Volume.ID == v.ID })
+		if i < 0 || promotions[i].Taken == 0 || time.Duration(t.heard-promotions[i].Taken) > t.maxLoss {
 			return nil, fmt.Errorf("%s has no copy of volume %s that max_loss allows", rules.NodeName(s, first.Lease.Standby), v.Name)
 		}
 		// A database might not recover from a log that is older than its data.
-		if ps[i].Taken != ps[0].Taken {
+		if promotions[i].Taken != promotions[0].Taken {
 			return nil, fmt.Errorf("%s has no copies of the volumes %s and %s that show one instant", rules.NodeName(s, first.Lease.Standby), first.Name, v.Name)
 		}
-		promoted := rules.Promoted(s, ps[i], own)
-		heard := max(t.heard, ps[i].Taken)
+		promoted := rules.Promoted(s, promotions[i], own)
+		heard := max(t.heard, promotions[i].Taken)
 		promoted.FailedOver = &object.Failover{
-			From: v.Home, Epoch: promoted.Epoch, Taken: ps[i].Taken, Heard: heard, Fenced: heard + int64(lease.Length), At: now.UnixNano(),
+			From: v.Home, Epoch: promoted.Epoch, Taken: promotions[i].Taken, Heard: heard, Fenced: heard + int64(lease.Length), At: now.UnixNano(),
 		}
 		tx.Update(promoted)
 	}
 	// A home that has come back meanwhile has more than the copy.
 	home, _ := s.Nodes.Get(first.Home)
+	// Fail the transaction if the home's node has changed: a home that is back has newer data than the copy.
 	tx.There(home)
 	return tx, nil
 }

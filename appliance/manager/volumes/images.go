@@ -13,8 +13,12 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A node that is to take a volume over gets the images of its services beforehand. Afterwards the registry
-// may be out of reach, and an image that was built or loaded on the home would be lost with it.
+// A node that may become a volume's home, because it has a standby copy or is the target of a move, pulls the images
+// of the volume's services in advance. Later the registry may be out of reach, and an image that was built or loaded
+// on the present home would be lost with it.
+//
+// For standbys the pulls are errands, which the loop repeats in the background (errands.go). A move pulls as part of
+// its job.
 
 // fetchAgain is how often a standby is asked whether it still has an image. A user may have pruned it.
 const fetchAgain = 5 * time.Minute
@@ -46,16 +50,16 @@ func (g *guardian) imageErrands() (all []errand) {
 	return all
 }
 
-// lacksImage returns why a node has not got an image that a group needs, or nothing. A pull that has not
-// ended counts only if sure is set.
-func (g *guardian) lacksImage(group []*object.Volume, node string, sure bool) string {
+// lacksImage returns why a node lacks an image that a group of volumes needs, or "". A failed pull is always a
+// reason. A pull that has not ended yet is one only if mustHavePulled is set.
+func (g *guardian) lacksImage(group []*object.Volume, node string, mustHavePulled bool) string {
 	for _, v := range group {
 		for _, rev := range revisionsOf(g.snap, g.usage, v) {
 			res, ended := g.results[errandKey{fetchImage, node, rev.Key()}]
 			switch {
 			case res.err != "":
 				return fmt.Sprintf("%s cannot get the image of service %s: %s", g.name(node), rev.Service.Name, res.err)
-			case !ended && sure:
+			case !ended && mustHavePulled:
 				return fmt.Sprintf("%s is still pulling the image of service %s", g.name(node), rev.Service.Name)
 			}
 		}

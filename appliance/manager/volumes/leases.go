@@ -13,31 +13,38 @@ import (
 	rules "skep/store/volumes"
 )
 
-// A volume has a lease only while it could fail over, because a lease can stop its tasks. net/lease has the
-// argument for the rules of this file.
+// Before the leader promotes a standby's copy of a volume, it must know that the tasks on the lost home have stopped.
+// The home therefore runs them under a lease. Once a second it asks the leader and the standby for a renewal, called
+// a promise, and it kills the tasks if it gets none for [lease.Length]. A term is one lease, identified by a random
+// key; a term that has lapsed is never renewed. net/lease/DESIGN.md has the argument why this is safe.
+//
+// A lease can stop healthy tasks, so a volume has one only while it could fail over. This file begins and ends the
+// terms in the volumes' records (guard), and makes the nodes follow the records (leaseErrands).
 
-// unheard is how long a home's requests to renew its lease may fail to arrive, although the home answers
-// over its session, before it gets a new term.
+// unheard is how long a home's requests to renew its lease may fail to arrive, although the home answers over its
+// session, before it gets a new term.
 const unheard = 8 * time.Second
 
 // guardian is the part of a round that decides about leases and failovers. It does no I/O either.
 type guardian struct {
 	*round
-	// results are those of errands, promises are this leader's, and newKey returns the key for a new
-	// term of a lease.
-	results  map[errandKey]result
+	// results has the last result of each errand.
+	results map[errandKey]result
+	// promises says when this leader last renewed a term.
 	promises interface {
 		Hearing(term string, now time.Time) lease.Hearing
 	}
+	// newKey returns the key for a new term.
 	newKey func() []byte
 }
 
-// guard keeps the lease of a volume, and records why it would not fail over.
+// guard begins, keeps or ends the lease in the draft record v, and records why the volume would not fail over.
 func (g *guardian) guard(v *object.Volume) {
 	p := g.usage.Protection(v)
 	if !p.Failover || v.Home == "" {
 		g.endLease(v)
-		v.NoFailover, v.NoFailoverSince = "", 0
+		v.NoFailover = ""
+		v.NoFailoverSince = 0
 		return
 	}
 	group := g.housed(v)
@@ -48,17 +55,17 @@ func (g *guardian) guard(v *object.Volume) {
 	case g.up(v.Home) && asked && !home.failed:
 		g.keepLease(v, node)
 	case v.Lease == nil || v.Lease.Ending:
-		why = cmp.Or(v.NoFailover, why) // it was not ready when its home was lost, and that is what counts
+		why = cmp.Or(v.NoFailover, why) // keep the reason that the volume had when its home was lost
 	}
 	if v.Lease != nil {
 		g.noteAge(v, p.MaxLoss)
-		g.reached(g.now.Add(lease.Interval)) // silences grow without any change of the store
+		g.reached(g.now.Add(lease.Interval)) // decide again soon: a lease lapses without any change of the store
 	}
 	if why == "" {
 		why = g.unready(group)
 	}
 	if why == "" && g.gone(v.Home) {
-		why = g.heldUp(group)
+		why = g.whyFailoverWaits(group)
 	}
 	g.noteUnready(v, why)
 }
@@ -80,10 +87,10 @@ func (g *guardian) noteUnready(v *object.Volume, why string) {
 	v.NoFailover = why
 }
 
-// keepLease gives a volume whose home is up a lease with the given standby, or none if standby is "". A lease
-// that is spent or names another standby has to end first.
+// keepLease gives a volume whose home is up a lease with the given standby, or none if standby is "". A lease that
+// needs a new term or names another standby has to end first.
 func (g *guardian) keepLease(v *object.Volume, standby string) {
-	if l := v.Lease; l != nil && (l.Ending || l.Standby != standby || g.spent(v)) {
+	if l := v.Lease; l != nil && (l.Ending || l.Standby != standby || g.needsNewTerm(v)) {
 		g.endLease(v)
 	}
 	if v.Lease == nil && standby != "" {
@@ -95,20 +102,24 @@ func (g *guardian) keepLease(v *object.Volume, standby string) {
 	}
 }
 
-// endLease gives up the failover at once. The promises go on until the home has let go of the lease,
-// because its process may be away for days, and its tasks would stop without them.
+// endLease rules out a failover at once, but keeps the lease in the record until the home reports that it has dropped
+// it. The home's process may be away for days, and its tasks would stop if the renewals ended before that.
 func (g *guardian) endLease(v *object.Volume) {
 	if v.Lease == nil {
 		return
 	}
-	v.Lease.Held, v.Lease.Ending = false, true
-	if home, answered := g.leaseOn(v, v.Home); answered && home.Term == "" && !g.disks.surveys[v.Home].stale {
+	v.Lease.Held = false
+	v.Lease.Ending = true
+	home, answered := g.leaseOn(v, v.Home)
+	homeHasDropped := answered && home.Term == "" && !g.disks.surveys[v.Home].stale
+	if homeHasDropped {
 		v.Lease = nil
 	}
 }
 
-// spent reports whether a home that is up needs a new term to go on.
-func (g *guardian) spent(v *object.Volume) bool {
+// needsNewTerm reports whether the lease of a home that is up must be replaced: the home has rebooted, the term has
+// lapsed, or the home's requests do not reach the standby or the leader.
+func (g *guardian) needsNewTerm(v *object.Volume) bool {
 	home, answered := g.leaseOn(v, v.Home)
 	forgotten := answered && v.Lease.Held && !home.Enforced // it has rebooted
 	if forgotten || home.Lapsed {
@@ -122,14 +133,15 @@ func (g *guardian) spent(v *object.Volume) bool {
 	if !home.Begun || silence < unheard {
 		return false
 	}
-	// A home that has just lost power is still up. Only an answer from after the silence shows that it lives.
+	// The leader gets no requests. A home that has just lost power is still marked as up, and must keep its lease
+	// for the failover. So the term ends only if the home has sent an inventory well after its last request.
 	answerIsLater := g.now.Sub(g.disks.surveys[v.Home].asked) <= silence-unheard
 	g.recheck[v.Home] = g.recheck[v.Home] || !answerIsLater
 	return answerIsLater
 }
 
-// noteAge records whether the standby's copy was too old when the home was last heard. It is in the record
-// for the next leader, who will not have heard that home.
+// noteAge records whether the standby's copy was too old when the home was last heard. It is stored because a new
+// leader has never heard a lost home, and could not work it out. Such a leader may set the flag, but not clear it.
 func (g *guardian) noteAge(v *object.Volume, maxLoss time.Duration) {
 	c := rules.CopyOn(v, v.Lease.Standby)
 	tooOld := c == nil || time.Duration(g.lastHeard(v)-c.Taken) > maxLoss
@@ -144,11 +156,13 @@ func (g *guardian) lastHeard(v *object.Volume) int64 {
 	return max(g.hearing(v).Heard, state.Hearing.Heard)
 }
 
+// hearing returns when this leader last renewed the present term of v's lease.
 func (g *guardian) hearing(v *object.Volume) lease.Hearing {
 	return g.promises.Hearing(lease.TermOf(v.Lease.Key), g.now)
 }
 
-// leaseOn returns what a node has of the present term of a volume's lease, and whether the node has said.
+// leaseOn returns a node's state in the present term of v's lease, from its inventory. The state is zero if the node
+// has another term or none. answered is false if there is no inventory.
 func (g *guardian) leaseOn(v *object.Volume, node string) (state lease.State, answered bool) {
 	s, asked := g.disks.surveys[node]
 	if state = stateIn(s, v.ID); state.Term != lease.TermOf(v.Lease.Key) {
@@ -169,61 +183,64 @@ func (g *guardian) leaseErrands() (all []errand) {
 	add := func(node string, change volumerpc.LeaseChange) {
 		all = append(all, errand{errandKey: errandKey{setLease, node, change.ID}, again: lease.Interval, change: change})
 	}
+	// Send the terms to each home and standby that lacks them.
 	for _, v := range g.drafts {
 		for node, terms := range g.termsOf(v) {
 			s, asked := g.disks.surveys[node]
-			has := stateIn(s, v.ID)
-			done := has.Has(terms) && (node != v.Home || has.Enforced)
-			if asked && !s.failed && !done && g.mayTake(v, node, has) {
-				add(node, volumerpc.LeaseChange{ID: v.ID, Name: v.Name, Was: has.Term, Terms: &terms})
+			current := stateIn(s, v.ID)
+			done := current.Has(terms) && (node != v.Home || current.Enforced)
+			if asked && !s.failed && !done && g.maySendTerms(v, node, current) {
+				add(node, volumerpc.LeaseChange{ID: v.ID, Name: v.Name, Was: current.Term, Terms: &terms})
 			}
 		}
 	}
+	// End the leases that nodes have and no longer need. A change without Terms does that.
 	for _, node := range slices.Sorted(maps.Keys(g.disks.surveys)) {
-		for _, has := range g.disks.surveys[node].Leases {
-			if g.mayEnd(g.byID[has.Volume], node, has) {
-				add(node, volumerpc.LeaseChange{ID: has.Volume, Was: has.Term})
+		for _, current := range g.disks.surveys[node].Leases {
+			if g.mayEnd(g.byID[current.Volume], node, current) {
+				add(node, volumerpc.LeaseChange{ID: current.Volume, Was: current.Term})
 			}
 		}
 	}
 	return all
 }
 
-// mayTake reports whether a node is to be given its terms. The standby gets them first, because the lease
-// begins only when it has promised, too.
-func (g *guardian) mayTake(v *object.Volume, node string, has lease.State) bool {
+// maySendTerms reports whether a node, whose lease is in the state current, may get the record's terms now. The
+// standby gets them first, because the lease begins only when it has promised, too.
+func (g *guardian) maySendTerms(v *object.Volume, node string, current lease.State) bool {
 	if node != v.Home {
-		return has.Term == lease.TermOf(v.Lease.Key) || !g.keepsAlive(v, has)
+		return current.Term == lease.TermOf(v.Lease.Key) || !g.homeDependsOn(v, current)
 	}
 	standby, _ := g.leaseOn(v, v.Lease.Standby)
-	return !v.Lease.Ending && (standby.Term != "" || has.Term == lease.TermOf(v.Lease.Key))
+	return !v.Lease.Ending && (standby.Term != "" || current.Term == lease.TermOf(v.Lease.Key))
 }
 
-// keepsAlive reports whether a home may still depend on a standby's promises for a term that the record
-// lacks, as after a restore of the swarm. v may be nil.
-func (g *guardian) keepsAlive(v *object.Volume, has lease.State) bool {
-	homeStillAsks := has.Hearing.Heard != 0 && has.Hearing.Silence < lease.Length
+// homeDependsOn reports whether a home may still need a standby's promises for a term that the record lacks, as after
+// a restore of the swarm. current is the standby's state in that term. v may be nil.
+func (g *guardian) homeDependsOn(v *object.Volume, current lease.State) bool {
+	homeStillAsks := current.Hearing.Heard != 0 && current.Hearing.Silence < lease.Length
 	if !homeStillAsks || v == nil {
 		return homeStillAsks
 	}
 	home, asked := g.disks.surveys[v.Home]
-	return !asked || home.failed || stateIn(home, v.ID).Term == has.Term
+	return !asked || home.failed || stateIn(home, v.ID).Term == current.Term
 }
 
-// mayEnd reports whether a node is to forget a lease. v may be nil.
-func (g *guardian) mayEnd(v *object.Volume, node string, has lease.State) bool {
+// mayEnd reports whether a node is to forget its lease, which is in the state current. v is nil if the volume has no
+// record.
+func (g *guardian) mayEnd(v *object.Volume, node string, current lease.State) bool {
 	switch {
 	case v == nil:
-		return !g.keepsAlive(nil, has)
+		return !g.homeDependsOn(nil, current)
 	case node == v.Home:
-		return v.Lease == nil || v.Lease.Ending || has.Term != lease.TermOf(v.Lease.Key)
-	case has.Begun:
+		return v.Lease == nil || v.Lease.Ending || current.Term != lease.TermOf(v.Lease.Key)
+	case current.Begun:
 		// It is a former home. Its deadline keeps containers off its data until that has been set aside.
 		d := g.dirOn(v, node)
 		return g.disks.known(place{v.ID, node}) && (d == nil || d.Role != volumerpc.Home)
 	}
 	isStandby := v.Lease != nil && v.Lease.Standby == node
-	return !isStandby && !g.keepsAlive(v, has)
+	return !isStandby && !g.homeDependsOn(v, current)
 }
 
 // termsOf returns the terms of a volume's lease for its home and its standby, if it has one.

@@ -14,8 +14,13 @@ import (
 	rules "skep/store/volumes"
 )
 
-// This file says whether a group of volumes could fail over, and to which node. The same reasons are shown
-// while all is well, and hold a failover back when the home is lost.
+// A failover moves a group of volumes, those that a task mounts together, from their lost home node to a standby node
+// that has copies of them. This file says whether a group could fail over, and to which node. The same reasons warn
+// the user while the home is up, and hold the failover back once it is lost.
+//
+// There are three checks: whether the group may fail over at all (cannotFailOver), whether a standby could run its
+// tasks (cannotTakeOver, longBehind, lacksImage), and whether the lease that stops the old home's tasks is in force
+// (unready; see leases.go). Each returns its reason as text for the user, or "" if there is no obstacle.
 
 // leastManagers is the size of the smallest swarm that keeps its quorum without any one node.
 const leastManagers = 3
@@ -27,9 +32,10 @@ func (g *guardian) housed(v *object.Volume) []*object.Volume {
 	return group
 }
 
-// successor returns the standby that may take a group over, or why there is none. It keeps the present one.
+// successor returns the standby that may take a group over, or why there is none. It prefers the standby of the
+// present lease, because a change of standby ends the lease.
 func (g *guardian) successor(group []*object.Volume) (node, why string) {
-	if why = g.staysPut(group); why != "" {
+	if why = g.cannotFailOver(group); why != "" {
 		return "", why
 	}
 	var nodes []string
@@ -56,8 +62,8 @@ func (g *guardian) successor(group []*object.Volume) (node, why string) {
 	return "", cmp.Or(why, "no other node has a standby copy")
 }
 
-// staysPut returns why a group fails over to no node, or nothing.
-func (g *guardian) staysPut(group []*object.Volume) string {
+// cannotFailOver returns why a group cannot fail over to any node, or "".
+func (g *guardian) cannotFailOver(group []*object.Volume) string {
 	home, member := g.snap.Nodes.Get(group[0].Home)
 	if !member {
 		return "its home has left the swarm"
@@ -96,7 +102,8 @@ func (g *guardian) lacksQuorum(lost, assumedUp string) string {
 		all++
 		// A manager that is stopped or locked is not down while its containers run, but it has no vote.
 		silent := object.NodeReasonOf(n.Status) == object.NodeAway || n.ManagerStatus.Reachability == swarm.ReachabilityUnreachable
-		if votes := !g.gone(n.ID) && !silent; n.ID != lost && (votes || n.ID == assumedUp) {
+		votes := !g.gone(n.ID) && !silent
+		if n.ID != lost && (votes || n.ID == assumedUp) {
 			left++
 		}
 	}
@@ -152,7 +159,8 @@ func (g *guardian) tasksAhead(group []*object.Volume, node string) []*object.Tas
 	return slices.DeleteFunc(g.wantedTasks(ahead), func(t *object.Task) bool { return t.NodeID == node })
 }
 
-// longBehind returns why a node's copies are so old that a lease would only endanger the tasks, or nothing.
+// longBehind returns a reason if a node's copies are far older than max_loss allows, and otherwise "". No failover
+// could use them, so a lease would only risk stopping the tasks.
 func (g *guardian) longBehind(group []*object.Volume, node string) string {
 	const margin = 5 * time.Minute // for a slow round, and for a clock of the home that differs
 	limit := g.usage.Protection(group[0]).MaxLoss + margin
@@ -193,13 +201,15 @@ func (g *guardian) unready(group []*object.Volume) string {
 			// Once the home is lost, the standby's earlier states may still have a common instant, and are tried.
 			return fmt.Sprintf("the copies of the volumes %s and %s on %s do not show one instant yet", group[0].Name, v.Name, name)
 		case answered && state.Hearing.Heard == 0:
-			// The home may have run on its promises for hours, while there was no leader to make copies.
+			// The age of the copy is then unknown. Before it restarted, the standby may have renewed the lease for
+			// hours while there was no leader to make copies.
 			return fmt.Sprintf("%s has not heard from %s since it started or became the standby: they need gossip's UDP port", name, home)
 		}
 	}
 	return ""
 }
 
+// takenOn returns the time of the snapshot that a node's copy of v shows, or 0 if it has no complete one.
 func takenOn(v *object.Volume, node string) int64 {
 	if c := rules.CopyOn(v, node); c != nil {
 		return c.Taken

@@ -13,10 +13,15 @@ import (
 	rules "skep/store/volumes"
 )
 
-// One step brings a node's standby copies of a whole group up to date, so that they show one instant: the
-// home takes all snapshots in the first round, and a round for each of the other volumes follows.
+// A standby copy is a copy of a volume on a node other than its home, which the leader refreshes at intervals. One
+// transfer of one volume is a round ([volumerpc.Round]). A database may spread over several volumes, a group, so
+// their copies must show the same instant. One step of the loop therefore refreshes a batch of volumes on one
+// standby: the first round has the home freeze the tasks and take all snapshots, and the other rounds send theirs.
+//
+// The methods of copying decide which steps are due, and those of job carry a step out.
 
-// refreshSteps returns the due steps that begin with v, first that of the standby which has waited longest.
+// refreshSteps returns the steps that are due for v's standbys, the standby that has waited longest first. A batch
+// gets one step, which is returned only for its first volume.
 func (r copying) refreshSteps(v *object.Volume) (steps []step) {
 	copies := slices.Clone(v.Copies)
 	slices.SortStableFunc(copies, func(a, b object.VolumeCopy) int { return cmp.Compare(a.Tried, b.Tried) })
@@ -28,11 +33,11 @@ func (r copying) refreshSteps(v *object.Volume) (steps []step) {
 		if batch[0] != v || !r.batchDue(batch, c.Node) {
 			continue
 		}
-		var with []string
+		var otherIDs []string
 		for _, m := range batch[1:] {
-			with = append(with, m.ID)
+			otherIDs = append(otherIDs, m.ID)
 		}
-		steps = append(steps, step{action: refresh, ref: refOf(v), node: c.Node, with: strings.Join(with, " ")})
+		steps = append(steps, step{action: refresh, ref: refOf(v), node: c.Node, with: strings.Join(otherIDs, " ")})
 	}
 	return steps
 }
@@ -43,17 +48,19 @@ func (r copying) refreshable(v *object.Volume, node string) bool {
 	return c != nil && c.Standby() && r.up(node) && r.confirmed(v) && r.takesCopy(v, node)
 }
 
-// batch returns the volumes whose copies on a node are refreshed with that of v, and v.
+// batch returns the volumes, including v, whose copies on a node are refreshed in one step.
 //
-// A first copy may take hours, and a failing one may never succeed. Neither is to keep the others from
-// being protected, so first copies go apart from whole ones, and a copy that has failed for long goes alone.
+// A first copy may take hours, and a failing one may never succeed. Neither must delay the others, so first copies
+// are not batched with complete ones, and a copy that has been failing for long is refreshed alone.
 func (r copying) batch(v *object.Volume, node string) []*object.Volume {
 	every := r.usage.Protection(v).Every
 	lags := func(m *object.Volume) bool {
 		c := rules.CopyOn(m, node)
 		return c.Error != "" && r.elapsed(c.Taken, max(2*every, time.Minute)) // one round fails whenever a task restarts
 	}
-	if home, _ := r.snap.Nodes.Get(v.Home); object.FormatOf(&home.Description) < rules.GroupFormat || lags(v) {
+	home, _ := r.snap.Nodes.Get(v.Home)
+	homeLacksGroups := object.FormatOf(&home.Description) < rules.GroupFormat
+	if homeLacksGroups || lags(v) {
 		return []*object.Volume{v}
 	}
 	return slices.DeleteFunc(r.peers(v), func(m *object.Volume) bool {
@@ -83,7 +90,8 @@ func (r copying) volumesOf(s step) (all []*object.Volume) {
 	return all
 }
 
-// refreshObsolete reports whether a volume of a step no longer wants its round.
+// refreshObsolete reports whether a step is no longer needed, because one of its volumes is removed or moves, or
+// because the node is no longer its standby.
 func (r copying) refreshObsolete(s step) bool {
 	return slices.ContainsFunc(r.volumesOf(s), func(v *object.Volume) bool {
 		if v == nil || v.Removing || v.Move != nil {
@@ -100,7 +108,8 @@ type outcome struct {
 	err error
 }
 
-// refresh brings a node's standby copies up to date with snapshots of the home.
+// refresh brings a node's standby copies up to date with snapshots of the home. The effect that it returns writes the
+// outcome for one volume of the batch into that volume's record.
 func (j *job) refresh(ctx context.Context) (effect, error) {
 	began := time.Now()
 	outcomes, err := j.sendBatch(ctx)
@@ -156,6 +165,7 @@ func (j *job) sendBatch(ctx context.Context) (outcomes map[string]outcome, err e
 			return outcomes, copyErr
 		}
 		err = cmp.Or(err, copyErr)
+		// The further rounds take no snapshot, but ask for the one that the first round took.
 		round.At = outcomes[batch[0].ID].Taken
 		round.With = nil
 	}

@@ -8,6 +8,12 @@ import (
 	rules "skep/store/volumes"
 )
 
+// Besides a volume's home, the directory that its tasks use, other nodes may have directories of it: copies, and
+// former homes. Before one is overwritten or deleted, the leader must know whether it has writes that the home lacks.
+// Two things on the disks tell. The lineage is the history of a directory's data, including the points at which a
+// user chose that data (package descent). The epoch counts the changes of home, and decides only if a lineage is
+// missing.
+
 // standing is the relation of a directory on another node to a volume's home. It decides whether that
 // directory may be replaced. DESIGN.md has the table.
 type standing int
@@ -16,14 +22,14 @@ const (
 	// covered data has nothing that the home lacks. It may be brought up to date, or deleted.
 	covered standing = iota
 	// abandoned data may have writes that the home lacks, but the volume goes on with the home all the
-	// same. It is set aside.
+	// same. It is set aside: renamed, and kept for the user.
 	abandoned
 	// ahead data has writes that the home lacks, and nobody has agreed to lose them. It stays as it
 	// is, and the volume waits for a user.
 	ahead
 )
 
-// standingOf compares a whole directory with the directory of the home.
+// standingOf compares d, a complete directory on another node, with the directory of the home.
 func (e *evidence) standingOf(v *object.Volume, home, d *dir) standing {
 	if home.Lineage == "" || d.Lineage == "" {
 		return e.standingByEpoch(v, home, d)
@@ -37,27 +43,31 @@ func (e *evidence) standingOf(v *object.Volume, home, d *dir) standing {
 	}
 	// The directory has writes that the home lacks. It is given up only if a user has chosen the home
 	// since the two parted, and has not chosen the other later.
-	ours := descent.Choice(home.Lineage, d.Lineage)
-	theirs := descent.Choice(d.Lineage, home.Lineage)
-	// A home from a very old image may have a choice that the directory shares, and no longer remembers.
-	chosenLater := ours > theirs && !descent.MayHaveForgotten(d.Lineage, home.Lineage)
+	homeChosenAt := descent.Choice(home.Lineage, d.Lineage)
+	otherChosenAt := descent.Choice(d.Lineage, home.Lineage)
+	// A lineage keeps only its latest branches. If the home is from a very old disk image, d may descend from the home's
+	// choice and have dropped it since. That choice then says nothing against d.
+	chosenLater := homeChosenAt > otherChosenAt && !descent.MayHaveForgotten(d.Lineage, home.Lineage)
 	// Clocks may differ, but a promotion always has a higher epoch than the data that it has seen.
-	chosenAbove := ours != 0 && d.Epoch < home.Epoch
+	chosenAbove := homeChosenAt != 0 && d.Epoch < home.Epoch
 	if chosenLater || chosenAbove {
 		return abandoned
 	}
 	return ahead
 }
 
-// standingByEpoch is standingOf if an earlier version has written one of the two directories.
+// standingByEpoch is standingOf if an earlier version of Skep has written one of the two directories, which then has
+// no lineage.
 func (e *evidence) standingByEpoch(v *object.Volume, home, d *dir) standing {
 	claimsHome := d.Role == volumerpc.Home && d.Epoch == home.Epoch
-	// Only this home can have given the copy a lineage, so its disk is from before it did.
+	// d has a lineage and the home has none. Only this home can have given it to d, so the home's disk is from before it
+	// did.
 	homeForgot := d.Lineage != "" && d.Epoch == home.Epoch && keepsLineage(e.snap, home.node)
-	// A copy on an earlier version has only its instant, which this home must have handed out.
-	keepsNotes := home.Lineage != "" && home.Role == volumerpc.Home
+	// The home stores in Sent the time of the latest snapshot that it has sent. A copy with a later time shows that the
+	// home's disk has gone back in time.
+	tracksSent := home.Lineage != "" && home.Role == volumerpc.Home
 	isOwnCopy := d.Role == volumerpc.Copy && d.Epoch == home.Epoch
-	neverSent := keepsNotes && isOwnCopy && d.Taken > home.Sent
+	neverSent := tracksSent && isOwnCopy && d.Taken > home.Sent
 	switch contradicts := d.Epoch > home.Epoch || claimsHome; {
 	case contradicts && rules.Chosen(e.snap, v):
 		return abandoned

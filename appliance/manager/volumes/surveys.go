@@ -132,7 +132,7 @@ func (r *round) awaited(node string) bool {
 func interval(s survey, named bool) time.Duration {
 	measuring := slices.ContainsFunc(s.Held, func(h volumerpc.Held) bool { return h.Role == volumerpc.Home && h.Size < 0 })
 	switch {
-	case s.failed && s.at.Sub(s.failing) < hearing:
+	case s.failed && s.at.Sub(s.failing) < inventoryWait:
 		return watchAwaited
 	case measuring || s.failed && named:
 		return watchTroubled

@@ -9,15 +9,20 @@ import (
 	rules "skep/store/volumes"
 )
 
-// This file decides which directories are deleted or set aside. A copy that is about to lose most of
-// its files is set aside by its job instead: see carry.go.
+// Moves, restores and failures leave directories of a volume on nodes that no longer need them. This file decides
+// what becomes of each. It is dropped (deleted) only if it is incomplete, if a user has removed the volume, or if the
+// home, the directory that the tasks use, has its data. Otherwise it stays, or is set aside: renamed to a local
+// volume, which only a user removes.
+//
+// A copy that is about to lose most of its files is set aside by its job instead: see carry.go.
 
-// tidy returns what to do with a directory, if anything. v is nil if it has no record.
+// tidy returns what to do with the directory d of the volume v, or "" to leave it as it is. v is nil if the swarm has
+// no record of the volume.
 func (r *round) tidy(v *object.Volume, d *dir) action {
 	switch {
 	case v == nil && (d.Role == volumerpc.Unpacked || !d.Whole()):
-		return drop // it is a backup that its target still has, or half of a copy
-	case v == nil && slices.ContainsFunc(r.drafts, func(o *object.Volume) bool { return r.passedOver(o, d) }):
+		return drop // it is an unpacked backup, which the backup target still has, or an incomplete copy
+	case v == nil && slices.ContainsFunc(r.drafts, func(o *object.Volume) bool { return r.startedWithout(o, d) }):
 		return "" // a volume of its name was started without it, and a user has to choose between their data
 	case v == nil:
 		return setAside // it is of a former swarm, or of a volume that was removed without this node
@@ -52,7 +57,7 @@ func (r *round) tidy(v *object.Volume, d *dir) action {
 	return r.tidyOther(v, d, rules.CopyOn(v, d.node))
 }
 
-// tidyOther is tidy for a directory on another node than the home. c may be nil.
+// tidyOther is tidy for a directory on another node than the home. c is the record's entry for that node, or nil.
 func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action {
 	isTarget := v.Move != nil && v.Move.To == d.node
 	isStandby := c != nil && c.Standby()
@@ -65,7 +70,7 @@ func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action
 	case !d.Whole() && inService:
 		return "" // the next round finishes it
 	case !d.Whole():
-		return drop // it is of no one instant, and nothing will finish it
+		return drop // it is an inconsistent mix of old and new files, and no round will finish it
 	case !r.confirmed(v):
 		return "" // until the home is known to work, any whole directory may be the volume
 	}
@@ -76,7 +81,7 @@ func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action
 	case standing == ahead:
 		return "" // it has writes that the home lacks, and nobody has given them up: checkHome stops the volume
 	case d.Role != volumerpc.Copy && !formerHome(c, d):
-		return setAside // it was closed for a move that the record does not vouch for
+		return setAside // it was closed for a move, but the record does not show that the move sent all its data
 	case !inService && c != nil && r.expired(c):
 		// It is a spare copy whose writes the home has, and its time is up or its disk is full.
 		return retire(v, home, d)
@@ -86,8 +91,7 @@ func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action
 	return ""
 }
 
-// expired reports whether a copy that is no standby has been kept long enough. It gives way earlier
-// to the tasks on its node.
+// expired reports whether a copy that is no standby has been kept long enough, or its node needs the space.
 func (r *round) expired(c *object.VolumeCopy) bool {
 	return r.disks.surveys[c.Node].Full || r.reached(time.Unix(0, c.Until))
 }
@@ -111,7 +115,8 @@ func retire(v *object.Volume, home, d *dir) action {
 	return drop
 }
 
-// needsMirror reports whether snapshots of a volume are taken.
+// needsMirror reports whether copies, backups or a move need snapshots of a volume. They read those from its mirror,
+// a second directory on the home's disk.
 func needsMirror(v *object.Volume) bool {
 	o := rules.OptionsOf(v)
 	backsUpFiles := o.Backup != "" && o.Dump == ""

@@ -12,10 +12,13 @@ import (
 	rules "skep/store/volumes"
 )
 
-// Many volumes never hold data: an image declares one that its program does not use, or two services share
-// a socket. Their tasks do not wait for a lost machine. A database that has yet to write its first file must
-// not be mistaken for such a task, so a volume is vacant only while recent inventories say so of tasks that
-// have run for a while.
+// If a volume's home, the node with its data, is lost, its tasks normally wait. But many volumes never hold data: an
+// image declares one that its program does not use, or two services share a socket. We call such a volume vacant, and
+// start it empty on another node instead.
+//
+// A database that has yet to write its first file must not be mistaken for this. So while the home is up, the leader
+// records a volume as vacant only if the home reports no data after the tasks have run for a while (noteVacancy).
+// When the home is lost, only a recent note counts (leaveVacant).
 
 const (
 	// settling is how long a task must have run without writing a file.
@@ -48,50 +51,50 @@ func (r *round) noteVacancy(v *object.Volume) {
 	if !r.up(v.Home) || !r.disks.known(place{v.ID, v.Home}) {
 		return
 	}
-	seen := r.disks.surveys[v.Home].at
+	inventoryTime := r.disks.surveys[v.Home].at
 	unsettled := func(t *object.Task) bool {
-		return t.Status.State != swarm.TaskStateRunning || seen.Sub(time.Unix(0, t.RunningSince)) < settling
+		return t.Status.State != swarm.TaskStateRunning || inventoryTime.Sub(time.Unix(0, t.RunningSince)) < settling
 	}
-	v.Vacant = 0
+	v.Vacant = 0 // unless it is set again below
 	if !r.confirmed(v) || !r.groupMayBeVacant(v) {
 		return
 	}
 	if tasks := r.wantedTasks([]*object.Volume{v}); len(tasks) > 0 && !slices.ContainsFunc(tasks, unsettled) {
-		v.Vacant = seen.Truncate(vacantStep).UnixNano()
+		v.Vacant = inventoryTime.Truncate(vacantStep).UnixNano() // truncated, so that the record changes only once in a step
 	}
 }
 
-// leaveVacant starts the volumes of v's group empty on another node, if all were vacant when their home
-// went down. Like other tasks, theirs wait for a node that restarts.
+// leaveVacant starts the volumes of v's group, those that its tasks mount together, empty on another node. It does so
+// only if all were vacant when their home went down, and not while that node is restarting.
 func (r *round) leaveVacant(v *object.Volume) {
 	if v.Vacant == 0 || !r.gone(v.Home) {
 		return
 	}
-	lost := r.now
+	lostAt := r.now
 	if n, member := r.snap.Nodes.Get(v.Home); member {
 		if homes.Restarting(n) || object.NodeReasonOf(n.Status) == object.NodeLate {
 			return
 		}
-		lost = time.Unix(0, n.StateSince)
+		lostAt = time.Unix(0, n.StateSince)
 	}
 	group := r.group(v)
 	mayHaveData := func(m *object.Volume) bool {
-		recent := m.Vacant != 0 && lost.Sub(time.Unix(0, m.Vacant)).Abs() < vacantLife
+		recent := m.Vacant != 0 && lostAt.Sub(time.Unix(0, m.Vacant)).Abs() < vacantLife
 		changes := m.Move != nil || m.Removing || m.Error != "" || m.Rival != ""
 		return !recent || changes || m.Home != v.Home || m.Target != "" || rules.OptionsOf(m).Copies > 1
 	}
 	if slices.ContainsFunc(group, mayHaveData) || len(r.wantedTasks(group)) == 0 {
 		return
 	}
-	cs, _ := r.candidates(group, func(n *object.Node) string { return cmp.Or(r.refuses(group, n), r.unfit(group, n.ID)) })
-	if node := best(cs); node != "" {
+	candidates, _ := r.candidates(group, func(n *object.Node) string { return cmp.Or(r.refuses(group, n), r.unfit(group, n.ID)) })
+	if node := best(candidates); node != "" {
 		for _, m := range group {
 			rules.StartAnew(r.snap, m, node)
 		}
 	}
 }
 
-// formerDir returns what the home of a volume that starts empty still has of its earlier epochs, or nil.
+// formerDir returns the old directory on the home of a volume that is about to start empty there, or nil.
 func (e *evidence) formerDir(v *object.Volume) *dir {
 	if d := e.dirOn(v, v.Home); rules.Anew(v) && rules.Chosen(e.snap, v) && d != nil && d.Epoch < v.Epoch {
 		return d

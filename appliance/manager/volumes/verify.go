@@ -9,6 +9,11 @@ import (
 	rules "skep/store/volumes"
 )
 
+// A backup is of use only if it can be restored. The leader therefore has a volume's home, the node with its data,
+// verify a backup at intervals and when a user asks. The node reads the backup back, or restores it into scratch
+// space and runs the user's commands on it (package volumehost). This file decides when that is due, and writes the
+// outcome into the volume's record.
+
 const (
 	// firstVerify is how long after backups were turned on the first one is verified. A week would
 	// hide a mistake in the options for too long.
@@ -25,6 +30,7 @@ func (r *round) canVerify(v *object.Volume) bool {
 	return v.Target != "" && v.Move == nil && supported
 }
 
+// verifyAsked reports whether a user's request for a verification is open, and can be carried out now.
 func (r *round) verifyAsked(v *object.Volume) bool {
 	return v.Backup.VerifyAsked != v.Backup.VerifyAnswered && r.canVerify(v)
 }
@@ -39,7 +45,7 @@ func (r *round) verifyDue(v *object.Volume) bool {
 	case !hasBackup || !allowed || !r.canVerify(v):
 		return false
 	case b.Damage != "":
-		return false // The next backup mends it, and reads itself back.
+		return false // the next backup repairs the repository, and is read back in any case
 	case last == nil:
 		return r.elapsed(b.Since, min(every, firstVerify))
 	case last.Error == "" && (last.Flaw == "" || b.Last.Flaw != ""):
@@ -53,7 +59,7 @@ func (r *round) verifyDue(v *object.Volume) bool {
 	}
 }
 
-// verify tries a backup out, and returns how the record changes.
+// verify has the home verify a backup, and returns the change of the record that stores the outcome.
 func (j *job) verify(ctx context.Context) (effect, error) {
 	before := j.v.Backup
 	o := rules.OptionsOf(j.v)
@@ -76,10 +82,11 @@ func (j *job) verify(ctx context.Context) (effect, error) {
 		proof, err = j.nodes.Verify(ctx, j.node, req)
 	}
 	if j.passing(err) {
-		return nil, err
+		return nil, err // the error is temporary, so the step is repeated and nothing is recorded
 	}
+	// After a failure, list the target's backups: this one may be gone, or others may share its damage.
 	noteTarget := noChange
-	if err != nil { // The backup may be gone, or others may share its damage.
+	if err != nil {
 		noteTarget, _ = j.lookAtTarget(ctx, req.Repository, before)
 	}
 	return func(v *object.Volume, now time.Time) {
@@ -104,7 +111,8 @@ func (j *job) verify(ctx context.Context) (effect, error) {
 	}, err
 }
 
-// unpackOn brings the backup of a restore to its node. A dump with a command is loaded by the service.
+// unpackOn restores a backup into a new directory on the job's node. If the backup is a database dump with a restore
+// command, a container of the service loads it.
 func (j *job) unpackOn(ctx context.Context, repo volumerpc.Repository, from *object.VolumeRestore) (volumerpc.Result, error) {
 	if from.Command == "" {
 		return j.nodes.Unpack(ctx, j.node, j.ref, repo, from.Snapshot, j.progress)

@@ -9,11 +9,15 @@ import (
 	"skep/store/object"
 )
 
+// These requests prepare the failover of a volume to a standby node. The lease makes the volume's present node stop
+// its tasks when it is cut off (net/lease), and the standby pulls the tasks' images in advance.
+
 // LeaseChange is a request to change a node's part in the lease of a volume.
 type LeaseChange struct {
 	// ID and Name are the volume's.
 	ID, Name string
-	// Was is the term that the node had in its last inventory, or empty.
+	// Was is the term of the lease that the node had in its last inventory, or empty. It guards against a late request:
+	// the node takes new terms only in place of this one.
 	Was string
 	// Terms is nil to end the lease.
 	Terms *lease.Terms `json:",omitzero"`
@@ -31,7 +35,8 @@ func (c *Client) Fetch(ctx context.Context, node string, rev *object.Revision) e
 	return err
 }
 
-// imageOf returns what a pull needs of a revision. Its variables are for the nodes that run its tasks.
+// imageOf returns a revision with only the fields that a pull needs. The others, such as environment variables, may
+// be secret, and are sent only to nodes that run the service's tasks.
 func imageOf(rev *object.Revision) *object.Revision {
 	image := &object.Revision{Auth: rev.Auth}
 	image.Service.Name = rev.Service.Name

@@ -1,11 +1,15 @@
-// Package volumerpc is what the leader asks of nodes about the swarm's volumes, and how.
+// Package volumerpc has the leader's requests to nodes about the swarm's volumes, and their transport.
 //
-// The leader decides, and nodes carry out. Each request names the ID and the epoch that it was
-// decided on, and a node refuses one that its disk contradicts, so a request of a former leader
-// that arrives late does no harm. Every request can be repeated. One that is interrupted leaves
-// the disk as it was before or as it is after, except for a copy that was not whole anyway.
-// An error of the kind errdefs.ErrUnavailable means that the node was not reached, that the
-// connection broke, or that the node has restarted and its home is not confirmed yet.
+// A volume's data is on one node, its home. Its epoch grows whenever it gets another home or other data. Other nodes
+// may have a copy, which is brought up to date in rounds, and is whole when it shows the volume at one instant. A
+// directory's lineage is the history of its data (package descent). A mirror is a second directory on the home that
+// holds a snapshot.
+//
+// The leader decides, and nodes carry out. Each request names the ID and the epoch that it was decided on, and a node
+// refuses one that its disk contradicts, so a request of a former leader that arrives late does no harm. Every
+// request can be repeated. One that is interrupted leaves the disk as it was before or as it is after, except for a
+// copy that was not whole anyway. An error of the kind errdefs.ErrUnavailable means that the node was not reached,
+// that the connection broke, or that the node has restarted and its home is not confirmed yet.
 package volumerpc
 
 import (
@@ -36,7 +40,7 @@ const (
 	Unpacked = volumes.Unpacked
 )
 
-// Held is a directory of a volume on a node. An earlier version reports nothing after Files.
+// Held describes one directory of a volume on a node. An earlier version of Skep reports only the fields up to Files.
 type Held struct {
 	Ref
 	Role Role
@@ -51,8 +55,8 @@ type Held struct {
 	// round because it would have lost most of its files.
 	Shrinks bool `json:",omitzero"`
 
-	// The rest is of a home. Sent is the latest instant that it has handed to a copy or a backup,
-	// or when its epoch began.
+	// The remaining fields are set only for a home. Sent is the time of the latest snapshot that it has given to a copy
+	// or a backup, or when its epoch began.
 	Sent int64 `json:",omitzero"`
 	// Unconfirmed is set while tasks wait for [Nodes.Confirm]. Found is set if the node's process
 	// found the home on its disk, and did not make it the home itself.
@@ -95,15 +99,15 @@ type Source struct {
 	Continues bool
 }
 
-// Seen is a home as the leader has compared it with its copies.
+// Seen is the state of a home at the time when the leader compared it with its copies: see [Nodes.Confirm].
 type Seen struct {
 	Lineage descent.Lineage
 	Empty   bool
-	// Anew has an empty home begin a lineage of its own.
+	// Anew makes an empty home begin a new lineage, so that it cannot overwrite a copy that has files.
 	Anew bool
 }
 
-// Measure says of which pieces a node is to find the size and the last write.
+// Measure selects the volumes for which [Nodes.Pieces] measures the size and the last write, which is slow.
 type Measure struct {
 	All bool
 	// Name is that of a volume, or empty.
@@ -184,13 +188,13 @@ type BackupRequest struct {
 	Accept bool
 	// Mend asks for a search for damage, and for its repair, before the backup is made.
 	Mend bool
-	// Proved is the ID of a backup that is not to be removed, or empty.
+	// Proved is the ID of a verified backup that must not be removed, or empty.
 	Proved string
 	// BackedUp are the names of the home's volumes that have backups of their own.
 	BackedUp []string `json:",omitzero"`
 }
 
-// Progress takes the bytes that are done, of how many.
+// Progress is called with the number of bytes that are done, and the total.
 type Progress func(done, total int64)
 
 // Nodes reaches the nodes of the swarm by their IDs.
@@ -240,6 +244,6 @@ type Nodes interface {
 	// Load is Unpack for a dump: the directory gets the files that the service makes of it.
 	Load(ctx context.Context, node string, req Trial, progress Progress) (Result, error)
 	// Verify tries a backup out, and changes no volume. The error is errdefs.ErrDataLoss if the
-	// repository is damaged. With an error, the proof's backup has a flaw if the fault is its own.
+	// repository is damaged. With an error, Proof.Backup has a flaw if the backup itself is the cause.
 	Verify(ctx context.Context, node string, req Trial) (Proof, error)
 }

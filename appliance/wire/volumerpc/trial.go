@@ -7,7 +7,8 @@ import (
 	"skep/store/object"
 )
 
-// Trial is a request to bring a backup to life apart from the volume and its tasks.
+// Trial is a request to restore a backup into scratch space, without touching the volume or its tasks. [Nodes.Verify]
+// uses it to test a backup, and [Nodes.Load] to turn a database dump back into files.
 type Trial struct {
 	Ref
 	Repository Repository
@@ -21,14 +22,15 @@ type Trial struct {
 	Scratch bool
 	// Rate is the most bytes to read in a second; 0 is no limit.
 	Rate int64
-	// Timeout limits the request, beside the time that Rate makes it wait.
+	// Timeout limits the request. The time that the limit of Rate takes is added to it.
 	Timeout time.Duration
 }
 
 // Proof is what a verification has found.
 type Proof struct {
+	// Backup is the backup with the verdict on it.
 	Backup object.Backup
-	// Restored and Checked are those of [object.Verification].
+	// Restored is set if the backup was restored, and not only read. Checked is set if the verify command has passed.
 	Restored, Checked bool
 }
 

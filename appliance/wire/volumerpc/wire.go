@@ -10,6 +10,10 @@ import (
 	"skep/store/volumes"
 )
 
+// This file has the format of the messages. The caller sends one request as JSON, and the node answers with replies
+// that report progress, and a last one with the outcome. Nodes of different versions exchange them, so the names of
+// fields and operations must not change.
+
 const (
 	path     = "/swarm-volumes"
 	protocol = "skep-volumes/1"
@@ -41,7 +45,8 @@ const (
 	opFetch      = "fetch"
 )
 
-// request has the arguments of all operations.
+// request has the arguments of all operations. Op says which operation it is, and the fields that it does not use are
+// left out. [Nodes] describes the operations and their arguments.
 type request struct {
 	Op        string
 	Ref       Ref                 `json:",omitzero"`
@@ -82,14 +87,15 @@ type reply struct {
 	Error, Kind string `json:",omitzero"`
 }
 
-// kindEnding is the kind of a request that ended because the node does. Only that and
-// [ErrUnconfirmed] are [errdefs.ErrUnavailable], which is kept for what passes with a restart.
+// kindEnding is the kind of error for a request that was cut short because the node is shutting down. Only this kind
+// and [ErrUnconfirmed] become [errdefs.ErrUnavailable], which tells the leader to try again after the restart.
 const kindEnding = "ending"
 
 // ErrUnconfirmed is the kind of a request that a home refuses until [Nodes.Confirm] has succeeded.
 var ErrUnconfirmed = errkind.Errorf(errdefs.ErrUnavailable, "the home is not confirmed")
 
-// kinds are the kinds of errors that cross a link, in the order in which they are tried.
+// kinds are the kinds of errors that survive the transfer, so that the caller can test for them with errors.Is. An
+// error gets the first kind that it matches.
 var kinds = []struct {
 	name string
 	err  error
