@@ -6,10 +6,8 @@
 // examines the whole store when it starts, and so completes what a former leader
 // left unfinished.
 //
-// The file level.go raises the swarm's format level long after its managers were updated.
-//
-// A raised level ends the way back to the earlier version. A feature that needs the level raises it
-// at once ([store.Tx.Require]). Without one, the leader waits until it has seen every manager at the
-// new level for a week. It does not store that time, since the old format has no place for it: a new
-// leader waits anew.
+// The file level.go raises the swarm's format level, the version of the objects that the store may
+// contain. Once the level is raised, the managers cannot be downgraded. So the leader waits until every
+// manager has supported the new level for a week, unless a user turns on a feature that needs it sooner
+// ([store.Tx.Require]). The old format has no field for the start of that week, so a new leader waits anew.
 package manager

@@ -10,8 +10,12 @@ import (
 	"skep/store/object"
 )
 
-// reservations returns the addresses that an object keeps from being given in turn: those that a
-// network reserves, or that a service's spec asks for.
+// Normally a task gets the next free address of its network. A service may instead ask for a fixed address (package
+// fixedip), and a network may reserve addresses by a label. This file keeps such addresses out of the automatic
+// allocation, and gives a task its fixed ones.
+
+// reservations returns the addresses that must not be allocated automatically because of o: those that a network
+// reserves, or that a service's spec asks for.
 func reservations(o object.Object) (out []claim) {
 	switch o := o.(type) {
 	case *object.Network:
@@ -29,8 +33,8 @@ func reservations(o object.Object) (out []claim) {
 	return out
 }
 
-// takeForTask allocates one address of each family, or returns why one cannot be had. fixed are
-// those that the service asks for.
+// takeForTask allocates a task's addresses in the network s, one for each IP family, or returns why it cannot. fixed
+// are the addresses that the service asks for. A family without one gets a free address.
 func (r *round) takeForTask(s *space, service string, fixed []netip.Addr, noIPv6 bool) (out []netip.Prefix, why string) {
 	for _, a := range fixed {
 		if why = fixedip.Obstacle(r.snap, service, s.Network, a); why != "" {
@@ -39,6 +43,7 @@ func (r *round) takeForTask(s *space, service string, fixed []netip.Addr, noIPv6
 	}
 	for _, f := range s.familiesFor(noIPv6) {
 		if i := slices.IndexFunc(fixed, f.has); i >= 0 {
+			// Mark the address as used in the network, and note that this round has allocated it.
 			s.book.Hold(fixed[i])
 			r.ledger.gave(claim{s.ID, fixed[i]})
 			out = append(out, f.prefix(fixed[i]))

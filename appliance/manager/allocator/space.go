@@ -84,7 +84,7 @@ func (f *family) prefix(a netip.Addr) netip.Prefix {
 
 // take allocates one address of a family. service is that of a task, and else empty.
 func (r *round) take(s *space, f *family, service string) (netip.Prefix, string) {
-	for _, a := range r.legacy(s, service) {
+	for _, a := range r.reusable(s, service) {
 		if f.has(a) && !s.book.Held(a) {
 			s.book.Hold(a)
 			r.ledger.gave(claim{s.ID, a})

@@ -15,18 +15,22 @@ import (
 	"skep/store/object"
 )
 
-// A node that is not in touch with the leader goes on sending to the addresses that it last knew,
-// from its proxy and from its kernel. So the address of a task that such a node may know is given
-// to no other service until the node is back or removed.
+// A node that is out of touch with the leader goes on sending to the task addresses that it last knew, from its proxy
+// and from its kernel. If such an address went to another service, that service would get the wrong requests. So when
+// a task ends that an absent node may know, its address is withheld: no other service gets it until the node is back
+// or removed.
+//
+// The leader tracks this in memory, and stores the list in each network's record for the next leader.
 
 const (
-	// catchUp is how long a node is ready before it is taken to have the present addresses.
+	// catchUp is how long a node must have been ready again before we assume that it has the current addresses.
 	catchUp = 10 * time.Second
 	// maxStored limits what is stored for one network. A new leader finds more in ended tasks.
 	maxStored = 1024
 )
 
-// release is the end of a task's hold of an address.
+// release says that a task of service has given up an address. began is when the task was created, and ends when it
+// ended.
 type release struct {
 	claim
 	service     string
@@ -37,11 +41,13 @@ type release struct {
 type withheld struct {
 	// absent has the nodes that are not ready, and since when.
 	absent map[string]time.Time
-	// recent are the releases that a node has missed if it is found absent now, the oldest first.
+	// recent are the releases of the last [ipam.Quarantine], the oldest first. An absence is noticed late, so a node
+	// that is found absent now may have missed them.
 	recent []release
-	// addresses are by network. An entry without a service is withheld from all.
+	// addresses has the withheld addresses, by network ID. Each entry names the nodes that it waits for, and the one
+	// service that may reuse it. An entry without a service is withheld from all.
 	addresses map[string]map[netip.Addr]*object.WithheldAddress
-	// awaited are the nodes that the entries name.
+	// awaited has the nodes that any entry waits for.
 	awaited map[string]bool
 	// changed is set for the round in which the number of absent nodes has changed.
 	changed bool
@@ -49,7 +55,8 @@ type withheld struct {
 	unstored bool
 }
 
-// resume begins with what an earlier leader has left.
+// resume rebuilds the state from a whole snapshot, as a new leader must: from the networks' records, and from ended
+// tasks.
 func (w *withheld) resume(snap *store.Snapshot, now time.Time) {
 	if w.addresses == nil {
 		w.addresses, w.awaited = map[string]map[netip.Addr]*object.WithheldAddress{}, map[string]bool{}
@@ -79,13 +86,15 @@ func stores(snap *store.Snapshot) bool {
 	return snap.Cluster().Level() >= object.Needs(object.Network{Withheld: []object.WithheldAddress{{}}})
 }
 
-// follow takes changes in. It returns whether addresses have become free, and when more may.
+// follow updates the state from the changes of the store since the snapshot before, which may be nil. It reports
+// whether addresses have become free, and returns the time at which more may.
 func (w *withheld) follow(before *store.Snapshot, ch store.Changes, now time.Time) (freed bool, next time.Time) {
 	for len(w.recent) > 0 && now.Sub(w.recent[0].ends).Abs() > ipam.Quarantine {
 		w.recent = w.recent[1:]
 	}
-	changedKinds, absent := kinds(ch), len(w.absent)
-	w.unstored = w.unstored || changedKinds[object.KindCluster]
+	changedKinds := kinds(ch)
+	absentBefore := len(w.absent)
+	w.unstored = w.unstored || changedKinds[object.KindCluster] // the format level may allow the records now
 	if ch.All {
 		w.resume(ch.Snapshot, now)
 	} else {
@@ -94,11 +103,11 @@ func (w *withheld) follow(before *store.Snapshot, ch store.Changes, now time.Tim
 			w.seeNode(ch.Snapshot, id)
 		}
 	}
-	w.changed = len(w.absent) != absent
+	w.changed = len(w.absent) != absentBefore
 	if before != nil {
-		for was, is := range ch.Tasks(before) {
-			if was != nil && !object.Over(was) && (is == nil || object.Over(is)) {
-				w.release(was, now)
+		for old, current := range ch.Tasks(before) {
+			if old != nil && !object.Over(old) && (current == nil || object.Over(current)) {
+				w.release(old, now)
 			}
 		}
 	}
@@ -109,7 +118,7 @@ func (w *withheld) follow(before *store.Snapshot, ch store.Changes, now time.Tim
 			// The node is still absent, so its addresses stay withheld.
 		case member && now.Sub(time.Unix(0, n.StateSince)).Abs() < catchUp:
 			next = loop.Earliest(next, time.Unix(0, n.StateSince).Add(catchUp))
-		default:
+		default: // the node was removed, or has caught up
 			w.forget(id)
 			freed = true
 		}
@@ -145,6 +154,7 @@ func (w *withheld) seeNode(snap *store.Snapshot, id string) {
 	w.unstored = w.unstored || w.awaited[id]
 }
 
+// release notes that a task has ended at the given time, and withholds its addresses for the nodes that are absent.
 func (w *withheld) release(t *object.Task, at time.Time) {
 	for _, n := range t.Networks {
 		for _, c := range appendClaims(nil, n) {
@@ -157,13 +167,15 @@ func (w *withheld) release(t *object.Task, at time.Time) {
 	}
 }
 
-// missed withholds an address unless its task began after the node had gone.
+// missed withholds a released address for a node that has been absent since the given time. If the task was created
+// later, the node has never learned of it, and the address stays free.
 func (w *withheld) missed(r release, node string, since time.Time) {
 	if !r.began.After(since) {
 		w.add(r.claim, r.service, node)
 	}
 }
 
+// add withholds an address of a service until a node is back.
 func (w *withheld) add(c claim, service, node string) {
 	if w.addresses[c.network] == nil {
 		w.addresses[c.network] = map[netip.Addr]*object.WithheldAddress{}
@@ -174,7 +186,7 @@ func (w *withheld) add(c claim, service, node string) {
 		e = &object.WithheldAddress{Address: c.address, Service: service}
 		w.addresses[c.network][c.address] = e
 	case e.Service != service:
-		e.Service = "" // nodes may know it as that of either
+		e.Service = "" // absent nodes may know it as an address of either service, so neither may have it
 	}
 	if i, has := slices.BinarySearch(e.Nodes, node); !has {
 		e.Nodes = slices.Insert(e.Nodes, i, node)
@@ -183,7 +195,7 @@ func (w *withheld) add(c claim, service, node string) {
 	w.unstored = true
 }
 
-// forget ends the wait for a node.
+// forget ends the wait for a node, and frees the addresses that wait for no other.
 func (w *withheld) forget(node string) {
 	delete(w.awaited, node)
 	w.unstored = true
@@ -240,7 +252,8 @@ func (r *round) storeWithheld() {
 	if !w.unstored || !stores(r.snap) {
 		return
 	}
-	// After an election all nodes are unknown for a moment, which is not worth a write.
+	// After an election all nodes are unknown for a moment, which is not worth a write. lasting is set if an awaited
+	// node is really down or disconnected.
 	lasting := false
 	for id := range w.awaited {
 		n, ok := r.snap.Nodes.Get(id)

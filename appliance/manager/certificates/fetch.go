@@ -17,6 +17,10 @@ import (
 	"skep/store/httpspec"
 )
 
+// An ACME authority validates a host name by fetching a challenge from it over HTTP, and limits how often that may
+// fail. Before the leader places an order, it therefore fetches a test challenge itself, from each address of the
+// name. This file makes that request as the authority would, and classifies the result for the message to the user.
+
 // maxRedirects is the limit of Let's Encrypt.
 const maxRedirects = 10
 
@@ -28,7 +32,7 @@ const (
 	wrong         // another server answered
 	astray        // a redirect did not lead to the answer
 	silent        // nothing answered
-	noRoute       // this node cannot tell
+	noRoute       // this node has no route to the address, so it cannot tell
 )
 
 // fetch requests a challenge from one address, and follows redirects as an authority does (RFC 8555, 8.3): to
@@ -99,19 +103,20 @@ func get(ctx context.Context, transport *http.Transport, at *url.URL) (status in
 		return 0, "", nil, err
 	}
 	defer resp.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // a part of the answer is wrong
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // after a read error, the text fails the comparison
 	if location := resp.Header.Get("Location"); resp.StatusCode/100 == 3 && location != "" {
 		next, _ = at.Parse(location) // nil after an error
 	}
 	return resp.StatusCode, strings.TrimSpace(string(text)), next, nil
 }
 
+// followed reports whether an authority follows a redirect to u.
 func followed(u *url.URL) bool {
 	_, err := netip.ParseAddr(u.Hostname())
 	return (u.Scheme == "http" || u.Scheme == "https") && err != nil && slices.Contains([]string{"", "80", "443"}, u.Port())
 }
 
-// origin leaves out the path and the query, which may differ from attempt to attempt.
+// origin returns the scheme and host of u for a message. The path and the query may differ from attempt to attempt.
 func origin(u *url.URL) string {
 	return fmt.Sprintf("%.100s", &url.URL{Scheme: u.Scheme, Host: u.Host})
 }

@@ -11,6 +11,12 @@ import (
 	"skep/store/object"
 )
 
+// To validate a host name by DNS (ACME's dns-01), the leader sets a TXT record through the user's DNS provider, waits
+// until the name servers have it, and removes it afterwards. The name and value are saved in the certificate's order
+// before the TXT record is set, and cleared only after its removal, so a new leader can clean up.
+//
+// A job is one attempt for one certificate. j.record() is that certificate in the store, not a DNS record.
+
 const (
 	// propagation is how long one attempt waits for the name servers. The next one goes on waiting.
 	propagation = time.Minute
@@ -18,7 +24,8 @@ const (
 	maxRemovals = 10
 )
 
-// locate returns the name of the record that validates the job's host, and the provider that has it.
+// locate returns the name at which the TXT record for the job's host belongs, after following CNAME records, and the
+// provider of that zone.
 func (j *job) locate(ctx context.Context) (string, *object.DNSProvider, error) {
 	first := dns01.RecordOf(j.record().Host)
 	name, err := j.keeper.dns.Follow(ctx, first)
@@ -43,8 +50,7 @@ func (j *job) provider(zone *object.DNSProvider) (dns01.Provider, error) {
 	return dns01.New(zone.Kind, zone.Zone, zone.Options[dns01.OptionServer], credentials)
 }
 
-// presentRecord sets the record of a challenge, and returns when the authority could read it. The record is
-// stored first, so that a new leader removes it.
+// presentRecord sets the TXT record of a challenge to value, and returns when the authority could read it.
 func (j *job) presentRecord(ctx context.Context, value string) error {
 	name, zone, err := j.locate(ctx)
 	if err != nil {
@@ -56,7 +62,7 @@ func (j *job) presentRecord(ctx context.Context, value string) error {
 			return err
 		}
 	}
-	if j.memory.added != value {
+	if j.memory.added != value { // otherwise an earlier attempt has set it, and only the wait goes on
 		var provider dns01.Provider
 		if provider, err = j.provider(zone); err == nil {
 			err = provider.Add(ctx, name, value)
@@ -70,20 +76,22 @@ func (j *job) presentRecord(ctx context.Context, value string) error {
 	ctx, cancel := context.WithTimeout(ctx, j.keeper.propagation)
 	defer cancel()
 	if err = j.keeper.dns.Await(ctx, name, value, zone.Options[dns01.OptionNameServers]); err != nil {
-		j.memory.added = "" // somebody may have removed it
+		j.memory.added = "" // the record may have been removed, so the next attempt sets it again
 		return &attemptError{text: err.Error()}
 	}
 	return nil
 }
 
-// removeEarlierRecord does not let a record that cannot be removed hold up a certificate.
+// removeEarlierRecord removes the TXT record of an earlier challenge. It only logs a failure, which must not hold up
+// the certificate.
 func (j *job) removeEarlierRecord(ctx context.Context) {
 	if err := j.removeRecord(ctx); err != nil && ctx.Err() == nil {
 		j.keeper.Logger.WarnContext(ctx, "cannot remove a DNS record", "for", j.id, "error", err)
 	}
 }
 
-// removeRecord removes the record of the last challenge, if there is one.
+// removeRecord removes the TXT record of the last challenge, if there is one, and clears it in the order. It gives
+// the TXT record up if its provider is gone, or after maxRemovals failures.
 func (j *job) removeRecord(ctx context.Context) error {
 	stored := j.record().Order
 	if stored.Record == "" {
@@ -105,7 +113,7 @@ func (j *job) removeRecord(ctx context.Context) error {
 	return err
 }
 
-// endOrder forgets an order, but for the DNS record that is still to be removed.
+// endOrder clears a certificate's order, except for the TXT record that is still to be removed.
 func endOrder(c *object.Certificate, directory string) {
 	c.Order = object.ACMEOrder{Directory: directory, Record: c.Order.Record, Value: c.Order.Value}
 }

@@ -12,12 +12,21 @@ import (
 	"skep/store/object"
 )
 
-// withAwait returns a task as it is sent to a node of a format level. During an update, it adds the ports
-// that a starting task has to serve before it counts as running: those of its routes and of its predecessor.
-// It has to serve them all only if the predecessor did, no port moves, and another task serves meanwhile.
-func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision, node object.Format) *object.Task {
+// Two instructions for a starting task depend on the rest of its service, which only the leader sees. The dispatcher
+// adds them to the copy of the task that it sends to the node, and they are never stored: the ports that the task
+// must listen on before it counts as running (withAwait), and whether the service's name resolves to the task itself
+// (withNames). A node gets each only if its format level, the version of the messages that it can decode, is high
+// enough.
+
+// withAwait returns t with the ports that it has to serve before it counts as running. Without this, an update would
+// stop the next old task while the new one still refuses connections. The ports are those of its HTTP routes and
+// those that its predecessor published.
+//
+// The task has to serve all of them only if the predecessor did, no port moves, and another task serves meanwhile.
+// Otherwise any one of them is enough.
+func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision, nodeLevel object.Format) *object.Task {
 	starts := object.Rank(t.Status.State) < object.Rank(swarm.TaskStateRunning)
-	if !starts || len(t.Ports)+len(rev.Routed) == 0 || node < awaitFormat {
+	if !starts || len(t.Ports)+len(rev.Routed) == 0 || nodeLevel < awaitFormat {
 		return t
 	}
 	svc, ok := snap.Services.Get(t.ServiceID)
@@ -66,11 +75,12 @@ func othersServe(snap *store.Snapshot, svc *object.Service, t *object.Task) bool
 	return false
 }
 
-// withNames returns a task as it is sent to a node of a format level. Under Compose, the name of a
-// service is that of its container, and a program may listen at it. A virtual address can't be bound.
-func withNames(snap *store.Snapshot, t *object.Task, rev *object.Revision, node object.Format) *object.Task {
+// withNames returns t with OwnsNames set if it is the only task of a stack's service. Under Compose, the name of a
+// service resolves to its container, and a program may listen at that name. In a swarm it would resolve to a virtual
+// address, which can't be bound.
+func withNames(snap *store.Snapshot, t *object.Task, rev *object.Revision, nodeLevel object.Format) *object.Task {
 	starts := object.Rank(t.Status.State) < object.Rank(swarm.TaskStateRunning)
-	if !starts || rev.Service.Labels[labelspec.Stack] == "" || t.IsPreDeploy() || node < namesFormat {
+	if !starts || rev.Service.Labels[labelspec.Stack] == "" || t.IsPreDeploy() || nodeLevel < namesFormat {
 		return t
 	}
 	svc, ok := snap.Services.Get(t.ServiceID)
@@ -94,9 +104,9 @@ const awaitFormat object.Format = 4
 
 // movesPort reports whether an update leads a published port to another port of the container.
 func movesPort(old, t *object.Task) bool {
-	return slices.ContainsFunc(old.Ports, func(was swarm.PortConfig) bool {
-		return slices.ContainsFunc(t.Ports, func(is swarm.PortConfig) bool {
-			return was.PublishedPort != 0 && is.PublishedPort == was.PublishedPort && is.Protocol == was.Protocol && is.TargetPort != was.TargetPort
+	return slices.ContainsFunc(old.Ports, func(before swarm.PortConfig) bool {
+		return slices.ContainsFunc(t.Ports, func(after swarm.PortConfig) bool {
+			return before.PublishedPort != 0 && after.PublishedPort == before.PublishedPort && after.Protocol == before.Protocol && after.TargetPort != before.TargetPort
 		})
 	})
 }

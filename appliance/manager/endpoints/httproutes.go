@@ -10,7 +10,13 @@ import (
 	"skep/store/object"
 )
 
-// noHost has no route, so a proxy of any version that is to ask it admits nobody.
+// An HTTP route sends the requests for a host name and a path to a service. The nodes' proxies learn of routes,
+// certificates and ACME challenges as edge facts ([wire.EdgeFact]): items with an ID in the view of the networks that
+// the leader sends to each node. This file derives those facts from the store, and reduces them for nodes that run
+// earlier versions.
+
+// noHost replaces the host of a route's authentication service if that service is missing. No route leads to it, so a
+// proxy of any version then admits nobody.
 const noHost = "removed.invalid"
 
 // routeFacts returns the HTTP routes of a service, and the certificates that they have from secrets.
@@ -19,11 +25,12 @@ func routeFacts(snap *store.Snapshot, id string, svc *object.Service) (facts []w
 	all := &wire.ServiceRoutes{Service: svc.ID, Name: svc.Spec.Name, Created: svc.CreatedAt.UnixNano()}
 	for _, r := range httproute.Routes(snap, svc) {
 		route := wire.Route{Spec: r}
-		route.Users, _ = state.Users(svc.Spec.Annotations, &r) // without users nobody is admitted
+		route.Users, _ = state.Users(svc.Spec.Annotations, &r) // after an error there are no users, so nobody is admitted
 		if _, lacks := httproute.LacksAuthorizer(snap, svc, &r); lacks {
 			route.Spec.AuthHost = noHost
 		}
 		if r.TLS == httpspec.FromSecret {
+			// The proxy finds the certificate by the secret's ID, not its name. It gets none if the secret is unusable.
 			route.Spec.Secret = ""
 			if pair, err := state.KeyPair(svc.Spec.Annotations, &r); err == nil {
 				route.Spec.Secret = pair.SecretID
@@ -47,7 +54,8 @@ func withCertificate(facts []wire.EdgeFact, id string, c *wire.Certificate) []wi
 	return append(facts, wire.EdgeFact{ID: id, Certificate: c})
 }
 
-// withoutOptions returns a fact for the proxies of a level below optionsFormat.
+// withoutOptions returns a fact without the options of routes, for a node below optionsFormat. A route that depends
+// on such an option also loses its users, so that it admits nobody.
 func withoutOptions(f wire.EdgeFact) *wire.EdgeFact {
 	if f.Proxy != nil {
 		f.Proxy = &wire.Proxy{Trusted: f.Proxy.Trusted}
@@ -66,7 +74,7 @@ func withoutOptions(f wire.EdgeFact) *wire.EdgeFact {
 	return &f
 }
 
-// withoutDelivery returns a fact for the proxies of optionsFormat.
+// withoutDelivery returns a fact without compression, rate limits and maintenance, for a node of optionsFormat.
 func withoutDelivery(f wire.EdgeFact) *wire.EdgeFact {
 	if f.Routes != nil {
 		all := *f.Routes
@@ -79,6 +87,8 @@ func withoutDelivery(f wire.EdgeFact) *wire.EdgeFact {
 	return &f
 }
 
+// certificateFacts returns the facts for a certificate that the leader manages: the certificate once it has been
+// issued, and the challenge of an open order.
 func certificateFacts(id string, c *object.Certificate) (facts []wire.EdgeFact) {
 	if len(c.Chain) > 0 {
 		facts = append(facts, wire.EdgeFact{ID: id, Certificate: &wire.Certificate{Name: c.ID, Chain: c.Chain, Key: c.PrivateKey}})

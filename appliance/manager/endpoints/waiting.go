@@ -1,16 +1,19 @@
 package endpoints
 
-// A node reports a task as running only when it serves its ports. That is a guess at what the user
-// wants, so it must not take anything away: while a service has no running task, those that wait for
-// their ports get its name and its connections. Some programs listen only after they have reached
-// themselves by that name, and a new version may have turned one of two listeners off.
-
 import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
 	"skep/store/object"
 )
+
+// During an update, a node reports a new task as running only when it listens on its ports, and normally only running
+// tasks get their service's DNS name and connections. That wait could cause an outage: some programs listen only
+// after they have reached themselves by that name, and a new version may have turned one of two listeners off. So
+// while a service has no running task, the tasks that wait for their ports get its name and its connections.
+//
+// The endpoint of such a task thus depends on the other tasks of its service, and this file tracks when it has to be
+// derived again.
 
 // waitsForPorts reports whether a task would be running, if its node did not wait for its ports.
 func waitsForPorts(t *object.Task) bool {
@@ -32,13 +35,14 @@ type waiting struct {
 	tasks   map[string]map[store.Key]bool
 }
 
-// note moves a container from one state to another. It returns the tasks to derive again.
-func (w *waiting) note(k store.Key, was, now *attachedContainer) (affected map[store.Key]bool) {
-	service := max(was.service, now.service) // either may be empty
-	if now.waits && w.tasks[service] == nil {
+// note updates the counts for the container k, whose state changes from before to after. If its service thereby gets
+// its first running task or loses its last, note returns the service's waiting tasks, whose endpoints change.
+func (w *waiting) note(k store.Key, before, after *attachedContainer) (affected map[store.Key]bool) {
+	service := max(before.service, after.service) // either may be empty
+	if after.waits && w.tasks[service] == nil {
 		w.tasks[service] = map[store.Key]bool{}
 	}
-	if now.waits {
+	if after.waits {
 		w.tasks[service][k] = true
 	} else {
 		delete(w.tasks[service], k)
@@ -47,12 +51,12 @@ func (w *waiting) note(k store.Key, was, now *attachedContainer) (affected map[s
 		}
 	}
 	switch {
-	case now.serves && !was.serves:
+	case after.serves && !before.serves:
 		w.running[service]++
 		if w.running[service] == 1 {
 			return w.tasks[service]
 		}
-	case was.serves && !now.serves:
+	case before.serves && !after.serves:
 		w.running[service]--
 		if w.running[service] == 0 {
 			delete(w.running, service)
@@ -62,8 +66,8 @@ func (w *waiting) note(k store.Key, was, now *attachedContainer) (affected map[s
 	return nil
 }
 
-// updateContainers derives the containers that have changed. Tasks that wait for their ports come last,
-// when the others of their service are counted.
+// updateContainers derives the endpoints of the containers that have changed. Tasks that wait for their ports come
+// last, when the running tasks of their service have been counted.
 func (r *round) updateContainers() {
 	last := map[store.Key]bool{}
 	for k := range r.dirtyAttached {

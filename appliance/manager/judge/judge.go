@@ -1,12 +1,13 @@
-// Package judge compares the answers of an update's new tasks with those of the old ones.
+// Package judge fails a rolling update whose new tasks run, but answer HTTP requests with errors. It compares their
+// answers with those of the old tasks.
 //
-// Each proxy remembers the outcomes of every task's latest requests. While an update of a service with
-// routes has tasks in their monitor period, the leader asks all proxies twice a second, and writes its
-// verdict into the status of those tasks. Package replace acts on that.
+// Each node's proxy remembers the outcomes of every task's latest requests. While an update of a service with HTTP
+// routes has tasks in their monitor period, the leader asks all proxies twice a second, and writes its verdict into
+// the status of those tasks. Package replace then pauses the update or rolls it back.
 //
-// A wrong verdict takes a good release back, so an error counts only if nothing but the new revision
-// explains it. In doubt the update waits for a while, and then goes on. A verdict is withdrawn when its
-// task answers well again.
+// A wrong verdict would roll back a good release, so an error counts only if nothing but the new revision explains
+// it. In doubt the update waits for a while, and then goes on. A verdict is withdrawn when its task answers well
+// again.
 package judge
 
 import (
@@ -38,31 +39,32 @@ type Traffic func(ctx context.Context, node string) (api.HTTPTraffic, error)
 
 // Run judges until ctx ends or the store fails.
 func Run(ctx context.Context, s store.Proposer, traffic Traffic, logger *slog.Logger) error {
-	var asked time.Time
+	var lastAsked time.Time
 	for {
 		ch := s.Since(s.Snapshot().Index)
-		open := trials(ch.Snapshot, time.Now())
-		urgent := slices.ContainsFunc(open, func(tr trial) bool { return len(tr.monitored)+len(tr.moot) > 0 })
+		services := trials(ch.Snapshot, time.Now())
+		// An update waits for the verdict on these tasks. Tasks that have failed already are checked less often.
+		urgent := slices.ContainsFunc(services, func(tr trial) bool { return len(tr.monitored)+len(tr.moot) > 0 })
 		var due time.Time
-		if len(open) > 0 {
-			due = asked.Add(failedInterval)
+		if len(services) > 0 {
+			due = lastAsked.Add(failedInterval)
 		}
-		if len(open) == 0 || !urgent && time.Now().Before(due) {
-			if err := rest(ctx, ch.Changed, due); err != nil {
+		if len(services) == 0 || !urgent && time.Now().Before(due) {
+			if err := awaitChange(ctx, ch.Changed, due); err != nil {
 				return err
 			}
 			continue
 		}
-		asked = time.Now()
+		lastAsked = time.Now()
 		proxies := ask(ctx, ch.Snapshot, traffic)
 		var c loop.Changes
-		for _, tr := range open {
+		for _, tr := range services {
 			c.Update = append(c.Update, tr.verdicts(proxies)...)
 		}
 		switch err := loop.Write(ctx, s, ch.Snapshot, c, loop.UnitLimit); {
 		case err == nil:
 			logFailures(ctx, logger, c.Update)
-		case !errors.Is(err, store.ErrSequence): // after a conflict the next look decides anew
+		case !errors.Is(err, store.ErrSequence): // after a conflict, the next pass decides again
 			return err
 		}
 		if err := loop.Wait(ctx, nil, time.Now().Add(interval)); err != nil {
@@ -71,7 +73,7 @@ func Run(ctx context.Context, s store.Proposer, traffic Traffic, logger *slog.Lo
 	}
 }
 
-// logFailures keeps the reasons, which a rollback removes from the tasks.
+// logFailures logs the verdicts, because a rollback removes them from the tasks.
 func logFailures(ctx context.Context, logger *slog.Logger, tasks []object.Object) {
 	for _, o := range tasks {
 		if t, ok := o.(*object.Task); ok && t.Reason == object.ReasonFailsRequests {
@@ -80,8 +82,9 @@ func logFailures(ctx context.Context, logger *slog.Logger, tasks []object.Object
 	}
 }
 
-// rest waits for a change or a time, and lets more gather: each look goes through all services.
-func rest(ctx context.Context, changed <-chan struct{}, until time.Time) error {
+// awaitChange waits until the store changes, or until the given time if that is not zero. It then pauses briefly to
+// batch further changes, because each pass reads all services.
+func awaitChange(ctx context.Context, changed <-chan struct{}, until time.Time) error {
 	if err := loop.Wait(ctx, changed, until); err != nil {
 		return err
 	}

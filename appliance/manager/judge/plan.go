@@ -14,14 +14,22 @@ import (
 	"skep/store/object"
 )
 
+// This file selects the tasks of a rolling update that need a verdict, and turns the comparison of their HTTP errors
+// with those of the old tasks (verdict.go) into their status. A new task can pass, be in doubt, which makes the
+// update wait, or fail, which it does only after having been in doubt.
+//
+// A task also answers with errors while another service of its stack, such as its database, is restarting. So the
+// verdict depends on how long the rest of the stack has been quiet (stack.go).
+
 const (
 	// doubtTime is how long after its monitor period a task may have too many errors to pass, and too few to fail.
 	doubtTime = 30 * time.Second
-	// settleTime is how long the rest of the stack must have been quiet before a task fails beside old
-	// tasks that serve. patience is that time if none is left to compare with: a database may count as
-	// running long before it answers. It is also the longest that a verdict is put off.
+	// settleTime is how long the rest of the stack must have been quiet before a task can fail, if old tasks
+	// have served meanwhile and so show that the stack works.
 	settleTime = 10 * time.Second
-	patience   = 2 * time.Minute
+	// patience replaces settleTime if no old task shows that: a database may count as running long before it
+	// answers. It is also the longest that a verdict is put off.
+	patience = 2 * time.Minute
 )
 
 // trial is one service with tasks to judge.
@@ -30,9 +38,12 @@ type trial struct {
 	now     time.Time
 	// tasks are all of the service that have run.
 	tasks []*object.Task
-	// monitored are the new tasks that are in their monitor period or in doubt. failed are those that
-	// run on with a verdict, and moot those whose update no longer waits for the end of their doubt.
-	monitored, failed, moot []*object.Task
+	// monitored are the new tasks that are in their monitor period or in doubt.
+	monitored []*object.Task
+	// failed are the tasks that have failed their requests and still run. They may recover.
+	failed []*object.Task
+	// moot are the tasks that are still in doubt although their update is no longer judged. The doubt is cleared.
+	moot []*object.Task
 	// quiet is how long the other services of the stack have run undisturbed; see [stackQuiet].
 	quiet time.Duration
 }
@@ -59,6 +70,7 @@ func trials(s *store.Snapshot, now time.Time) (all []trial) {
 	return all
 }
 
+// add sorts a task of the service into the lists. judged says whether the service's update is judged by requests.
 func (tr *trial) add(t *object.Task, judged bool) {
 	if t.RunningSince == 0 {
 		return
@@ -67,6 +79,7 @@ func (tr *trial) add(t *object.Task, judged bool) {
 	isNew := t.SpecVersion == tr.service.SpecVersion && tr.service.UpdateStatus != nil && t.RunningSince >= tr.began()
 	switch {
 	case t.Status.State != swarm.TaskStateRunning:
+		// It needs no verdict, but its answers may serve for a comparison.
 	case t.Reason == object.ReasonFailsRequests:
 		tr.failed = append(tr.failed, t)
 	case judged && (t.Reason.InDoubt() || isNew && tr.overtime(t) < 0):
@@ -101,7 +114,7 @@ func address(t *object.Task) netip.Addr {
 	return netip.Addr{}
 }
 
-// evidenceOn collects what the proxies know about a task.
+// evidenceOn collects the answers of the task t, and of the old tasks that it is compared with.
 func (tr *trial) evidenceOn(t *object.Task, all outcomes) *evidence {
 	var running, ended, revision []netip.Addr
 	for _, o := range tr.tasks {
@@ -110,6 +123,7 @@ func (tr *trial) evidenceOn(t *object.Task, all outcomes) *evidence {
 		case o.SpecVersion == t.SpecVersion && (runs || o == t):
 			revision = append(revision, address(o))
 		case o.SpecVersion.Index >= t.SpecVersion.Index || address(o) == address(t):
+			// It is not of an older revision, or t has its address now, under which the proxies keep the answers.
 		case o.Reason == object.ReasonFailsRequests: // one bad revision does not excuse the next
 		case runs && !object.Ended(o.DesiredState):
 			running = append(running, address(o))
@@ -133,7 +147,8 @@ func (tr *trial) evidenceOn(t *object.Task, all outcomes) *evidence {
 	return e
 }
 
-// forgotten returns the addresses of which only the proxies know: the swarm may keep no history of tasks.
+// forgotten returns the addresses that the proxies have answers for, but that no task in the store has. They are of
+// old tasks that were deleted, since a swarm may keep no history of tasks.
 func (tr *trial) forgotten(all outcomes) (addresses []netip.Addr) {
 	for _, proxy := range all {
 		for a := range proxy {
@@ -178,31 +193,32 @@ func (tr *trial) judge(t *object.Task, e *evidence, unvisited bool) {
 	sinceStart, sinceQuiet := e.compare(age), e.compare(min(age, tr.quiet))
 	// If the old tasks have served since the stack was last disturbed, all that they need was back by then.
 	settled := tr.quiet >= patience || tr.quiet >= settleTime && (sinceQuiet.sideBySide || e.allOld.servedWithin(tr.quiet))
-	f, fails := sinceQuiet, sinceQuiet.fails() && settled
+	result, fails := sinceQuiet, sinceQuiet.fails() && settled
 	if !fails && sinceQuiet.requests < enoughRequests {
-		f = sinceStart
+		result = sinceStart
 	}
 	// If old tasks have done better beside it for this long, the disturbed service does not explain its errors.
-	fails = fails || f.fails() && f.sideBySide && age >= patience
+	fails = fails || result.fails() && result.sideBySide && age >= patience
+	// If the stack was disturbed during or shortly before the task's life, a doubt may last longer.
 	longestDoubt := doubtTime
 	if tr.quiet < age+patience {
 		longestDoubt += patience
 	}
 	switch {
 	case fails && t.Reason.InDoubt():
-		// Not at the first look: a fault that all tasks share reaches one of them first.
-		t.Explain(object.ReasonFailsRequests, f.String())
+		// A task fails only if it was in doubt in an earlier pass: a fault that all tasks share reaches one first.
+		t.Explain(object.ReasonFailsRequests, result.String())
 	case e.silent():
 		// It may be slow to start, or hang. Only the visitors who give up count against it.
 		t.Explain(object.ReasonSilent, "")
-	case f.worse && tr.overtime(t) < longestDoubt:
+	case result.worse && tr.overtime(t) < longestDoubt:
 		t.Explain(object.ReasonDoubtful, "")
 	default:
 		if t.Reason.InDoubt() {
 			t.Explain(object.ReasonNone, "")
 		}
 		// Serving must go on showing that ports are missing: it decides which ports the task's successor waits for.
-		if (f.requests >= enoughRequests || unvisited) && !t.Serving.LacksPorts() {
+		if (result.requests >= enoughRequests || unvisited) && !t.Serving.LacksPorts() {
 			t.SetServing(object.ServesRequests)
 		}
 	}

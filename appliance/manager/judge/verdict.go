@@ -6,6 +6,11 @@ import (
 	"time"
 )
 
+// This file compares the HTTP answers of a new task in a rolling update with those of the old tasks. A wrong verdict
+// rolls a good release back, so the task fails only if two things hold. It must be worse: its share of errors is
+// markedly higher than that of the old tasks. And enough of its errors must be proven: they are at paths that the old
+// tasks have served and do not fail at now.
+
 const (
 	// fewestErrors keeps a stray error from failing an update.
 	fewestErrors = 5
@@ -19,6 +24,7 @@ const (
 
 // evidence is what the proxies know of a new task, and of the tasks around it.
 type evidence struct {
+	// own has the answers of the new task.
 	own history
 	// old has one history for each old task, and allOld is their sum.
 	old    []history
@@ -34,12 +40,13 @@ type tally struct{ requests, errors int }
 
 func (t tally) share() float64 { return float64(t.errors) / float64(max(1, t.requests)) }
 
-// finding is what the requests of some time say of a new task.
+// finding is the result of comparing a new task with the old ones over a window of time.
 type finding struct {
 	// requests counts all of its answers. own and old leave out the paths that the old tasks fail, too.
 	requests int
 	own, old tally
-	// sideBySide is set if old is of the same time.
+	// sideBySide is set if old counts the answers of a running old task in the same window. Otherwise old has all that
+	// the proxies remember of the old tasks, which is weaker evidence.
 	sideBySide bool
 	// worse is set if it has markedly more errors than the old tasks.
 	worse bool
@@ -54,8 +61,8 @@ func (f finding) String() string {
 		f.own.errors, f.own.requests, f.old.errors, f.old.requests)
 }
 
-// shared reports whether the old tasks fail at a path, too, or fail at everything. While they run, that takes
-// two errors in a row, since one may be a stray. Once they have ended, their last answer decides.
+// shared reports whether the old tasks fail at a path, too, or fail at everything. While they run, that takes two
+// errors in a row, since one may be an accident. Once they have ended, their last answer decides.
 func (e *evidence) shared(path uint16) bool {
 	depth := 1
 	if e.oldRun {
@@ -69,8 +76,8 @@ func (e *evidence) oldAreDown() bool {
 	return len(e.allOld.answers) >= 2 && latestFailed(e.allOld.answers, 2)
 }
 
-// telling returns the answers within a window, without those for paths at which the old tasks fail, too.
-func (e *evidence) telling(h history, window time.Duration) []answer {
+// withoutSharedFailures returns the answers within a window, except those for paths at which the old tasks fail, too.
+func (e *evidence) withoutSharedFailures(h history, window time.Duration) []answer {
 	shared := map[uint16]bool{}
 	return slices.DeleteFunc(slices.Clone(h.within(window)), func(a answer) bool {
 		if _, known := shared[a.path]; !known {
@@ -86,18 +93,21 @@ func (e *evidence) compare(window time.Duration) finding {
 		// The proxies remember only the latest answers. Use a time for which both histories are complete.
 		window = min(window, e.own.complete, e.allOld.complete)
 	}
-	own := e.telling(e.own, window)
+	own := e.withoutSharedFailures(e.own, window)
 	f := finding{requests: len(e.own.within(window)), own: count(own)}
 	if len(e.old) == 0 {
-		return f // nothing has run before that could be better
+		return f // there is no old task to compare with
 	}
 	for _, h := range e.old {
 		// The old task with the most errors is the measure.
-		if t := count(e.telling(h, window)); e.oldRun && t.requests >= fewestCompared && t.share() >= f.old.share() {
+		t := count(e.withoutSharedFailures(h, window))
+		canCompare := e.oldRun && t.requests >= fewestCompared
+		if canCompare && t.share() >= f.old.share() {
 			f.old = t
 			f.sideBySide = true
 		}
 	}
+	// suspects are the errors that the new revision may have caused.
 	suspects := slices.DeleteFunc(own, func(a answer) bool { return !a.failed })
 	if !f.sideBySide {
 		f.old = count(e.allOld.answers)
@@ -108,13 +118,15 @@ func (e *evidence) compare(window time.Duration) finding {
 	switch {
 	case f.sideBySide:
 		f.worse = f.own.share() > 2*f.old.share()+margin
-	case len(e.allOld.answers) == 0: // the proxy that knew the old tasks may be gone
+	case len(e.allOld.answers) == 0:
+		// Nothing is known of the old tasks, perhaps because their proxy is gone. Most requests must then fail.
 		f.worse = 2*len(suspects) > f.own.requests
 		f.proven = len(suspects)
 		return f
-	case e.oldRun: // their next answers will tell
+	case e.oldRun:
+		// The old tasks have too few answers in the window. Any notable share of errors raises a doubt until they do.
 		f.worse = f.own.share() > margin
-	default:
+	default: // the old tasks have ended
 		f.worse = float64(len(suspects)) > margin*float64(f.own.requests)
 	}
 	// A page that the old tasks have never served may be broken in both revisions.
@@ -128,8 +140,8 @@ func (e *evidence) silent() bool {
 	return len(e.old) > 0 && e.own.silent && e.own.served == 0 && !e.oldAreDown()
 }
 
-// recovered reports whether a task that has failed answers well again: its latest requests, and the
-// latest for each path.
+// recovered reports whether a task that has failed answers well again: its latest enoughRequests requests have
+// succeeded, and so has the latest for each path. Paths that the old tasks could not serve either do not count.
 func (e *evidence) recovered() bool {
 	if len(e.own.answers) < enoughRequests {
 		return false

@@ -14,9 +14,11 @@
 // The dispatcher sends the keys to the nodes in their sessions.
 //
 // Rotations happen every six hours by the stored time. The transaction that removes or
-// demotes a node counts it (Tx.Depart), so a leader's crash does not lose that. The
-// removed node has no session and never gets the new key. Nodes keep the keys in memory
-// only.
+// demotes a node also records the departure (Tx.Depart), so the rotation happens even if
+// the leader crashes. The removed node has no session and never gets the new key. Nodes
+// keep the keys in memory only.
+//
+// # IPsec
 //
 // The file ipsec.go derives the IPsec keys for the traffic between nodes on encrypted networks.
 //
@@ -25,6 +27,6 @@
 // pairs, so it can neither read nor forge traffic between others. Package dispatcher
 // chooses the pairs, package keys rotates the managers' key.
 //
-// The boots of both nodes enter into a key, too. A node gets keys while it is on an
+// A key also changes when either node reboots. A node gets keys while it is on an
 // encrypted network, and keeps them only in the kernel.
 package keys

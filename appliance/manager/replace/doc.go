@@ -1,18 +1,13 @@
-// Package replace decides when the task of a slot is replaced: after it has ended, and in an update.
+// Package replace decides when the task of a slot, which is one replica of a service, is replaced: after the task has
+// ended, and in a rolling update. It only decides; the orchestrator creates and stops the tasks.
 //
-// The part in restart*.go decides whether and when a task that ended is replaced, and when its
-// replacement may start.
+// The files restart*.go decide whether and when a task that ended is replaced, and when its replacement may start.
+// Earlier attempts are counted from the tasks in the store, which the reaper keeps for as long as they count.
 //
-// It keeps no state: earlier attempts are counted from the tasks in the store, which
-// the reaper keeps for as long as they count. So a new leader decides exactly as the
-// old one would have.
+// The files update*.go decide which slots of a service are updated to its new revision next, and compute the status
+// of the update. Its progress is read from the tasks that it created. A failed update pauses or is rolled back, as
+// the service is configured; a failed rollback always pauses. A task that stays in one state for an hour before it
+// runs counts as failed.
 //
-// The part in update*.go decides which slots of a service are updated to its new revision next, and
-// computes the status of the update.
-//
-// It keeps no state: the progress of an update is read from the tasks that it created,
-// so a new leader continues where the old one stopped. The orchestrator replaces the
-// slots that the updater returns. A failed update pauses or is rolled back, as the service
-// is configured; a failed rollback always pauses. A task that stays in one state for an
-// hour before it runs counts as failed.
+// The package keeps no state of its own, so a new leader decides exactly as the old one would have.
 package replace

@@ -1,9 +1,5 @@
 package replace
 
-// An update may find slots that already have its revision, as when a deploy that has failed is sent
-// again. It does not change them, but their tasks show whether the revision works. It takes no task
-// that runs while one of those has yet to pass its monitor period.
-
 import (
 	"time"
 
@@ -13,15 +9,21 @@ import (
 	"skep/store/object"
 )
 
-// retried returns the task with which a slot goes on trying a revision that it had before the update
-// began, or nil. tasks are the slot's of that revision, the oldest first.
+// An update may find slots (replicas) that already have its revision, as when a user repeats a deploy that has
+// failed. It has nothing to change there, but if it simply went on with the next slots, each repetition would break
+// more of them. So the tasks of such slots count as a test of the revision: while one is unproven, because it has yet
+// to pass its monitor period, the update stops no task that runs.
+
+// retried returns the task that tests the revision in a slot which had that revision before the update began at
+// started. It returns nil for other slots. tasks are the slot's tasks of that revision, the oldest first.
 func retried(tasks []*object.Task, started time.Time) *object.Task {
 	triedBefore := false
 	for i, t := range tasks {
 		triedBefore = triedBefore || t.CreatedAt.Before(started)
+		// Skip a task that the managers have stopped, and one that died before this update and has a successor.
 		stopped := object.Ended(t.DesiredState) && !Died(t)
 		restarted := Died(t) && t.AppliedAt < started.UnixNano() && i < len(tasks)-1
-		// The first task of a slot is there because of the number of replicas, and may wait for a node for ever.
+		// Also skip a task that replaces none. Scaling has created it, and it may wait for a node for ever.
 		if triedBefore && t.Replaces != "" && !stopped && !restarted {
 			return t
 		}
@@ -29,7 +31,7 @@ func retried(tasks []*object.Task, started time.Time) *object.Task {
 	return nil
 }
 
-// addRetried counts a task that [retried] has returned.
+// addRetried counts a task that [retried] has returned: as failed again, as unproven, or not at all if it has passed.
 func (p *progress) addRetried(svc *object.Service, t *object.Task, now time.Time) {
 	monitor := UpdateConfig(svc).Monitor
 	// If the task is still starting, at is its deadline. Otherwise at becomes the end of its monitor period,
@@ -49,8 +51,8 @@ func (p *progress) addRetried(svc *object.Service, t *object.Task, now time.Time
 	case Died(t):
 		// It ended after its monitor period, or was meant to end. Neither counts against the revision.
 	case t.Reason.InDoubt() && t.Status.State == swarm.TaskStateRunning, at.IsZero():
-		p.unproven++
-	case at.After(now) && !clockWentBack:
+		p.unproven++ // it waits for a verdict on its requests, or has not begun to start
+	case at.After(now) && !clockWentBack: // it is starting, or in its monitor period
 		p.unproven++
 		p.next = loop.Earliest(p.next, at)
 	}

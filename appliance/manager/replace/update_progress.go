@@ -12,19 +12,27 @@ import (
 	"skep/store/rollout"
 )
 
+// A rolling update stores no progress of its own. This file derives it from the tasks, so that a new leader continues
+// where the old one stopped. Each slot (replica) of the service adds to [Counts], from which the updater decides
+// whether to change more slots, to finish, or to fail.
+//
+// A slot is dirty until it has a task of the new revision. It is then busy, and counts against the update's
+// parallelism, until that task runs and the update's delay has passed. A task that dies within the monitor period is
+// a failure.
+
 // Counts sums up slots for an update.
 type Counts struct {
-	dirty     int
+	dirty     int // slots that still need the new revision
 	changed   int // slots with a task of this update
 	busy      int // slots that are being changed, or in the delay after it
 	monitored int // slots in the monitor period after their change
 	failures  int // slots whose change failed
-	broken    int // dirty slots that have nothing to lose
+	broken    int // dirty slots without a working task
 	// These slots had the new revision before the update: see [retried].
 	unproven, failedAgain int
 }
 
-// Add adds other counts n times.
+// Add adds o to c n times. A negative n subtracts.
 func (c *Counts) Add(o Counts, n int) {
 	c.dirty += n * o.dirty
 	c.changed += n * o.changed
@@ -36,9 +44,9 @@ func (c *Counts) Add(o Counts, n int) {
 	c.failedAgain += n * o.failedAgain
 }
 
-// Room returns how many slots may begin their change beside these.
+// Room returns how many more slots may begin their change, within the update's parallelism.
 func (c *Counts) Room(svc *object.Service) int {
-	const all = 1 << 30
+	const all = 1 << 30 // stands for a parallelism of 0, which is no limit
 	if rollout.Paused(svc.UpdateStatus) {
 		return 0
 	}
@@ -67,7 +75,10 @@ func (c *Counts) addDirty(s Slot) {
 // progress is the progress of an update.
 type progress struct {
 	Counts
-	failed               string // the task of the last slot that failed
+	// failed names the task of the last slot that failed.
+	failed string
+	// monitoredUntil is the end of the last monitor period. next is the earliest time at which a slot stops
+	// being busy or unproven without any change of its tasks.
 	monitoredUntil, next time.Time
 }
 
@@ -104,21 +115,23 @@ func progressOf(svc *object.Service, slots []Slot, started, now time.Time) progr
 
 // addChanged counts a task that [Deciding] has returned.
 func (p *progress) addChanged(svc *object.Service, t *object.Task, judged bool, now time.Time) {
-	cfg, timeout := UpdateConfig(svc), startTimeout(svc)
+	cfg := UpdateConfig(svc)
+	timeout := startTimeout(svc)
 	p.changed++
+	// If ok is set, at is when the task began to run or ended. Otherwise at is the deadline for its start.
 	at, ok := done(t, timeout)
 	if judged && t.Reason.InDoubt() {
-		at, ok = at.Add(timeout), false // like one that is still starting
+		at, ok = at.Add(timeout), false // until package judge has a verdict, it counts as still starting
 	}
 	if ok && at.Sub(now) > Skew {
 		at = now.Add(-cfg.Monitor - cfg.Delay) // the clock was set back, and how long ago is not known
 	}
-	if at.IsZero() || at.After(now) {
+	if stillStarting := at.IsZero() || at.After(now); stillStarting {
 		p.busy++
 		p.next = loop.Earliest(p.next, at)
 		return
 	}
-	if !ok || failed(t, cfg.Monitor) && !isSetup(svc, t) {
+	if timedOut := !ok; timedOut || failed(t, cfg.Monitor) && !isSetup(svc, t) {
 		p.failures++
 		p.failed = nameFailure(t)
 	}
@@ -150,9 +163,9 @@ func isSetup(svc *object.Service, t *object.Task) bool {
 	return stays && t.Status.State == swarm.TaskStateComplete && labelspec.ReportsHealth(svc.Spec.Labels)
 }
 
-// done returns when a task began to run or ended. For a task that is still starting it
-// returns when that will have taken too long, and ok is false. The time is zero for a task
-// that is prepared and held back, or waits for a node.
+// done returns when a task's start was over, because it began to run or ended, and true. For a task that is still
+// starting, it returns the time at which that will have taken longer than stuck, and false. For a task that cannot
+// start yet, because it is held back or waits for a node, it returns the zero time and true.
 func done(t *object.Task, stuck time.Duration) (at time.Time, ok bool) {
 	rank := object.Rank(t.Status.State)
 	applied := t.Status.Timestamp // when it was assigned

@@ -10,6 +10,11 @@ import (
 	"skep/store/object"
 )
 
+// A new task can run and still answer every request with an error. For a service with HTTP routes, package judge
+// therefore compares the answers of new and old tasks, and writes a verdict into the new task's status: it serves
+// requests, is in doubt, or fails them. This file makes a rolling update wait for that verdict, before it changes the
+// next slot and before it stops the old task.
+
 // verdictTime is the longest that the next slots wait for a verdict on a task's requests. Without
 // that wait, a bad image could have replaced all tasks before its first answers are counted.
 const verdictTime = 5 * time.Second
@@ -42,8 +47,8 @@ func pauseAfter(t *object.Task, cfg swarm.UpdateConfig, judged bool) time.Durati
 	return cfg.Delay
 }
 
-// OnTrial reports whether the old task of a slot has to go on beside t, its running successor, so that
-// both answer the same visitors. until is when that ends by itself, or zero.
+// OnTrial reports whether the old task of a slot has to keep running beside t, its running successor, so that their
+// answers can be compared. until is when that ends without a verdict, or zero if it lasts until the verdict changes.
 func OnTrial(svc *object.Service, t *object.Task, now time.Time) (onTrial bool, until time.Time) {
 	if rollingBack(svc.UpdateStatus) || !hasJudgedRoutes(svc) {
 		return false, until
@@ -52,7 +57,9 @@ func OnTrial(svc *object.Service, t *object.Task, now time.Time) (onTrial bool, 
 		return true, until
 	}
 	end := time.Unix(0, t.RunningSince).Add(min(UpdateConfig(svc).Monitor, verdictTime))
-	if t.Serving == object.ServesRequests || !end.After(now) || end.Sub(now) > verdictTime+Skew {
+	passed := t.Serving == object.ServesRequests
+	clockWentBack := end.Sub(now) > verdictTime+Skew
+	if passed || !end.After(now) || clockWentBack {
 		return false, until
 	}
 	return true, end

@@ -11,11 +11,13 @@ import (
 	"skep/store/object"
 )
 
-// A task shares the CDI devices that its labels ask for, and has those to itself that it reserves as
-// generic resources. Only the node knows which card a reservation got. To keep other tasks from that
-// card, the tasks that share a class of devices and those that reserve it get different nodes.
+// A task gets devices such as GPUs, which the node describes in CDI (Container Device Interface) files, in two ways.
+// It shares the devices that its labels ask for, and has those to itself that it reserves as generic resources. Only
+// the node knows which card a reservation got, so a task that shares could end up on a reserved card. To prevent
+// that, tasks that share a class of devices and tasks that reserve it are placed on different nodes.
 
-// deviceUse is a way in which tasks use a class of devices.
+// deviceUse is a way in which tasks use a class of devices. It is the key under which a node counts those tasks, once
+// for each service and once for all services together.
 type deviceUse struct {
 	class    string
 	reserved bool
@@ -26,7 +28,7 @@ type deviceUse struct {
 // deviceDemand is what a task needs of a node's CDI devices.
 type deviceDemand struct {
 	shared []container.DeviceRequest
-	// kinds are those that it reserves. [Resources] counts them.
+	// kinds are the kinds of devices that it reserves. [Resources] checks whether enough of them are free.
 	kinds   []string
 	uses    []deviceUse
 	service string
@@ -53,13 +55,16 @@ func (d *deviceDemand) areOn(n *object.Node) bool {
 	return missing == "" && !slices.ContainsFunc(d.kinds, func(kind string) bool { return len(inventory.OfKind(kind)) == 0 })
 }
 
-// conflict returns the reason for which the tasks on a node keep this one from its devices, or fit.
+// conflict returns fit, unless tasks of another service on the node use one of the task's classes in the opposite
+// way. It then returns the reason.
 func (d *deviceDemand) conflict(n *candidateNode) filter {
 	for _, use := range d.uses {
 		all := deviceUse{class: use.class, reserved: !use.reserved}
 		own := deviceUse{class: use.class, reserved: !use.reserved, service: d.service}
 		switch {
-		case n.devices[all] == n.devices[own]: // an update from one use to the other would wait for itself
+		case n.devices[all] == n.devices[own]:
+			// No other service conflicts. The service's own tasks do not count, or an update from sharing to
+			// reserving would be blocked by the tasks that it replaces.
 		case use.reserved:
 			return devicesShared
 		default:
@@ -69,7 +74,7 @@ func (d *deviceDemand) conflict(n *candidateNode) filter {
 	return fit
 }
 
-// countOn adds tasks to the users of a node's devices.
+// countOn adds a number of tasks with this demand to a node's counts. The number may be negative.
 func (d *deviceDemand) countOn(n *candidateNode, tasks int) {
 	for _, use := range d.uses {
 		if n.devices == nil {

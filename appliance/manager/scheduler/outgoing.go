@@ -1,8 +1,5 @@
 package scheduler
 
-// A stop-first update keeps the old task of a slot until the new one is prepared on its node. The two
-// never run together, so the new one is placed as if the old one were gone.
-
 import (
 	"time"
 
@@ -14,7 +11,16 @@ import (
 	"skep/store/object"
 )
 
-// outgoing returns the task that will stop before t starts, and is still to run, or nil.
+// A stop-first update keeps the old task of a slot running until the new one has a node and is prepared there. The
+// old task is then outgoing. It still occupies its node, and could keep the new task off it through a host port, a
+// reservation, or the spread of replicas. But the two never run together, so the new one is placed as if the old one
+// were gone.
+//
+// The scheduler keeps its counts for each node in a mirror of the store. This file takes outgoing tasks out of those
+// counts while their successors are placed.
+
+// outgoing returns the task that t replaces in a stop-first update, if that task has not been told to stop yet, or
+// nil.
 func (m *mirror) outgoing(t *object.Task) *object.Task {
 	if t.DesiredState != swarm.TaskStateReady || t.Rebalanced {
 		return nil
@@ -30,8 +36,8 @@ func (m *mirror) outgoing(t *object.Task) *object.Task {
 	return nil
 }
 
-// leaveOut stops counting the outgoing tasks among those that are to run, until restore is called. It
-// returns them by their successors.
+// leaveOut subtracts the outgoing tasks of the given tasks from their nodes' numbers of tasks, until restore is
+// called. The map has the outgoing task for each successor.
 func (s *Scheduler) leaveOut(tasks []*object.Task) (outgoing map[*object.Task]*object.Task, restore func()) {
 	outgoing = map[*object.Task]*object.Task{}
 	for _, t := range tasks {
@@ -40,7 +46,7 @@ func (s *Scheduler) leaveOut(tasks []*object.Task) (outgoing map[*object.Task]*o
 		}
 		if old := s.mirror.outgoing(t); old != nil {
 			outgoing[t] = old
-			s.idlest.items = nil // its numbers may only grow
+			s.idlest.items = nil // this heap of nodes assumes that their numbers of tasks only grow, so discard it
 		}
 	}
 	count := func(by int) {
@@ -52,17 +58,19 @@ func (s *Scheduler) leaveOut(tasks []*object.Task) (outgoing map[*object.Task]*o
 	return outgoing, func() { count(1) }
 }
 
-// takesRoom reports whether a task keeps others off its node.
+// takesRoom reports whether a task needs ports, resources or devices, and so can keep other tasks off its node.
 func (d *demand) takesRoom() bool {
 	return len(d.ports) > 0 || d.reserved.CPU > 0 || d.reserved.Memory > 0 || len(d.reserved.Generic) > 0 || len(d.devices.uses) > 0
 }
 
-// placeInstead assigns a task that may have the ports and reservations of old. No other task may: it
-// could start while old still runs.
+// placeInstead assigns t as if old had already released its ports and reservations. They are released only for this
+// call: any other task could start while old still runs.
 func (s *Scheduler) placeInstead(t, old *object.Task, d *demand, now time.Time, c *loop.Changes) {
-	n, had := s.mirror.nodes[old.NodeID], s.mirror.demand(groupOf(old))
-	n.use(had, -1)
-	defer n.use(had, 1)
+	n := s.mirror.nodes[old.NodeID]
+	oldDemand := s.mirror.demand(groupOf(old))
+	n.use(oldDemand, -1)
+	defer n.use(oldDemand, 1)
+	// Unless its data binds t to a node, choose among all nodes, with a limit of one more change.
 	if !s.placeBound(t, d, now, c) {
 		s.many(groupOf(t), []*object.Task{t}, len(c.Update)+1, now, c)
 	}

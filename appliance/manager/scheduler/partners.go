@@ -1,7 +1,5 @@
 package scheduler
 
-// Services of one task that share a local volume or a directory see the same files only on one node.
-
 import (
 	"slices"
 	"time"
@@ -12,6 +10,13 @@ import (
 	"skep/store/object"
 	"skep/store/volumes"
 )
+
+// In a Compose file, services often share a local volume or a host directory. They see the same files only if they
+// run on the same node. Services that share such data and have one task each are partners (package homes), and the
+// scheduler keeps them together. The first one goes to a node that suits them all (placeFirst), and the others join
+// it there (placeWithPartner).
+//
+// A demand is what a task needs of a node, and a filter is the reason why a node does not meet it, or fit.
 
 // stackPause is how long the services of a stack must have stopped arriving before the first of them
 // that may have partners is placed. A client creates them one after another.
@@ -68,8 +73,8 @@ func (s *Scheduler) meetings(partners []homes.Partner) []meeting {
 	return slices.Concat(running, bound, last)
 }
 
-// withPartner returns the node on which a task joins a partner. If why is set, the task has to wait
-// for that node. It is nil if the task can join none.
+// withPartner returns the node on which a task joins a partner, or nil if it can join none. If why.waits() is true,
+// the node cannot take the task now, and the task has to wait for it.
 func (s *Scheduler) withPartner(t *object.Task, d *demand, partners []homes.Partner, now time.Time) (n *candidateNode, why wait) {
 	for _, m := range s.meetings(partners) {
 		if d.check(m.node) == fit {
@@ -92,13 +97,13 @@ func (s *Scheduler) placeWithPartner(t *object.Task, d *demand, partners []homes
 	case !why.waits():
 		s.assign(t, n, d, msgAssigned, now, c)
 	default:
-		s.waitFor(t, n, why, now, c).stale = true // the wait also ends if the partner goes
+		s.waitFor(t, n, why, now, c).stale = true // check again later: the wait also ends if the partner goes
 	}
 	return true
 }
 
-// awaitStack lets the first task of a new service wait while more services of its stack arrive. One
-// of them may share its data, and be fit for other nodes only.
+// awaitStack reports whether the first task of a new service has to wait, because more services of its stack are
+// still being created. One of them may be a partner that cannot run on the node that we would choose now.
 func (s *Scheduler) awaitStack(t *object.Task, now time.Time) bool {
 	snap := s.mirror.snap
 	svc, ok := snap.Services.Get(t.ServiceID)
@@ -136,7 +141,7 @@ func (s *Scheduler) placeFirst(t *object.Task, d *demand, partners []homes.Partn
 // suitsAll returns the filter for a node that can take a task and all its partners.
 func (s *Scheduler) suitsAll(d *demand, partners []homes.Partner) func(*candidateNode) filter {
 	var reserved Resources
-	reserved.Take(&d.reserved, -1)
+	reserved.Take(&d.reserved, -1) // taking -1 times adds, so this becomes the sum of all reservations
 	var others []*demand
 	for _, p := range partners {
 		other := newDemand(s.mirror.snap.Revision(p.Service.ID, p.Service.SpecVersion))

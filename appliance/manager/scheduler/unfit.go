@@ -8,9 +8,13 @@ import (
 	"skep/store/object"
 )
 
-// Unfit returns why the scheduler would not assign successors of all these tasks to a node, whatever
-// its state and availability are now. It is empty if it would. ahead are tasks that get there first.
+// Unfit returns why the scheduler would not assign successors of all these tasks to a node, or "" if it would. The
+// loop for volumes asks this before it moves a volume or counts on a failover, because the tasks must follow their
+// data. The node's present state and availability are ignored.
+//
+// ahead are tasks that get to the node first. They use its resources, but are not checked themselves.
 func Unfit(s *store.Snapshot, node *object.Node, ahead, tasks []*object.Task) string {
+	// Simulate the placement in a mirror, the scheduler's summary of the store, that has only this node and its tasks.
 	m := &mirror{snap: s, nodes: map[string]*candidateNode{}, services: map[string]*service{}}
 	m.addNode(node, 0)
 	n := m.nodes[node.ID]
@@ -25,7 +29,8 @@ func Unfit(s *store.Snapshot, node *object.Node, ahead, tasks []*object.Task) st
 			continue
 		}
 		d := m.demand(group{svc.ID, svc.SpecVersion.Index})
-		if f := d.checkAvailable(n); f != fit && i >= len(ahead) {
+		isAhead := i < len(ahead)
+		if f := d.checkAvailable(n); f != fit && !isAhead {
 			return fmt.Sprintf("service %s cannot run there (%s)", svc.Spec.Name, f.explain(1))
 		}
 		n.use(d, 1)

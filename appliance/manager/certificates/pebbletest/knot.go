@@ -42,8 +42,10 @@ zone:
     file: %[1]s/zone
 `
 
-// StartKnot starts the name server Knot at a port of Pebble's address, with a zone and more lines of its file.
-// The zone "team" below it has the same records, and the key cannot change it.
+// StartKnot starts the name server Knot, for tests of certificates that are validated by DNS. It listens at a port of
+// Pebble's address, and serves zone, whose TXT records can be changed with [KnotKey]. records are further lines for
+// the zone file. The subzone "team" stands for a delegated zone: it has the same records, but the key cannot change
+// it.
 func (p *Pebble) StartKnot(tb testing.TB, port uint16, zone, records string) {
 	tb.Helper()
 	if _, err := os.Stat(knotd); err != nil {
