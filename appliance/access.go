@@ -11,7 +11,13 @@ import (
 	"skep/pki/identity"
 )
 
-// openUsers opens what the node knows of the swarm's users. A locked node needs that, too.
+// Users reach the API over TCP with client certificates. Package users decides whom to admit: each node asks the
+// leader for a view of the swarm's users, and keeps it on its disk. This file connects that package to the node's
+// files, to its listeners (front), and to the control port on which nodes talk to the leader.
+
+// openUsers opens the node's three files about users, and hooks them into the gate that checks each request: the
+// certificates that it has seen, the revoked users, and the leader's last view. A locked node needs them too, to
+// admit the admin who unlocks it, so the view is sealed with a key that is available before the unlock.
 func (n *node) openUsers(ctx context.Context) error {
 	n.users = users.Open(n.dir.Join("admin-users"), n.logger)
 	n.front.Gate().OnUse(n.users.Used)
@@ -47,6 +53,7 @@ func (m usersMembership) Session() (count uint64, reachable bool) {
 	return s.Sessions, s.Connected || s.Raft != nil && s.Raft.HasLeader
 }
 
+// Ask sends a question to the leader, or answers it here if this node leads.
 func (m usersMembership) Ask(ctx context.Context, q *users.Question) (*users.Answer, error) {
 	return membership.CallLeader(ctx, m.Membership, users.ViewPath, q, func() (*users.Answer, error) { return users.Reply(ctx, m, m.NodeID(), q) })
 }

@@ -17,10 +17,16 @@ import (
 	"skep/appliance/users"
 )
 
-// frontTLS has the two sources of what the node serves on tcp: its node file, and its swarm.
+// front has the listeners of the node's API, and its gate checks each request. Two sources say how the API is served
+// on TCP: the admin section of the node file, and the view of the swarm's users that the leader sends ([users.View]).
+// The view can add trusted authorities and host names, and ask for a TCP listener on a node whose file has none.
+// Either source can change while the node runs. This file merges the two, and opens and closes that extra listener.
+
+// frontTLS has the latest input from both sources, and the extra listener.
 type frontTLS struct {
 	mu sync.Mutex
-	// file is nil until the node file has been applied. hosts and own are as for [apply.ServerTLS].
+	// file is nil until the node file has been applied. hosts are the names for the node's certificate, and own
+	// returns the certificate that the node makes for itself: see [apply.ServerTLS].
 	file  *config.Admin
 	hosts []string
 	own   func() (tls.Certificate, error)
@@ -32,32 +38,34 @@ type frontTLS struct {
 	opened chan net.Listener
 }
 
-// SetCertificates takes the arguments of [apply.ServerTLS].
-// It keeps the former certificates if the new ones cannot be read.
+// SetCertificates applies the admin section of the node file. It keeps the former certificates if the new ones cannot
+// be read.
 func (f *front) SetCertificates(ctx context.Context, a config.Admin, hosts []string, own func() (tls.Certificate, error)) error {
 	f.tcp.mu.Lock()
 	defer f.tcp.mu.Unlock()
-	a.Listen = f.Config.Listen                                           // those of a changed file are for the next process
-	f.tcp.file, f.tcp.hosts, f.tcp.own = &a, hosts, sync.OnceValues(own) // clients pin it, so no view may renew it
+	a.Listen = f.Config.Listen // changed listeners take effect only in the next process
+	f.tcp.file = &a
+	f.tcp.hosts = hosts
+	f.tcp.own = sync.OnceValues(own) // clients pin this certificate, so a new view must not cause another
 	port, err := f.setTLS()
 	if err == nil {
-		_ = f.listenForUsers(ctx, port) // no flaw of the file: [front.SetUsers] reports it
+		_ = f.listenForUsers(ctx, port) // an error is not the file's fault, and [front.SetUsers] reports it
 	}
 	return err
 }
 
-// SetUsers makes the node serve the users of its swarm.
+// SetUsers applies the leader's view of the swarm's users.
 func (f *front) SetUsers(ctx context.Context, v users.View) error {
 	f.tcp.mu.Lock()
 	defer f.tcp.mu.Unlock()
-	isWithdrawn := f.tcp.view.Authority != "" && f.tcp.view.Authority != v.Authority
+	authorityWithdrawn := f.tcp.view.Authority != "" && f.tcp.view.Authority != v.Authority
 	f.tcp.view = v
 	if f.tcp.file == nil {
 		return errors.New("the node file is not applied yet")
 	}
 	port, err := f.setTLS()
 	if err != nil {
-		if isWithdrawn { // the former certificates would still admit its users
+		if authorityWithdrawn { // the former TLS settings still trust that authority, so admit nobody
 			f.gate.SetTLS(nil)
 		}
 		return err
@@ -65,7 +73,7 @@ func (f *front) SetUsers(ctx context.Context, v users.View) error {
 	return f.listenForUsers(ctx, port)
 }
 
-// setTLS configures the gate, and returns the port that the swarm asks for.
+// setTLS configures the gate from both sources. It returns the port of the extra listener, or "" if none is needed.
 func (f *front) setTLS() (port string, err error) {
 	t := &f.tcp
 	section, port := t.view.Extend(*t.file)
@@ -90,7 +98,7 @@ func (f *front) listenForUsers(ctx context.Context, port string) error {
 		t.listener, t.port = nil, ""
 	}
 	select {
-	case <-t.opened: // it was never served
+	case <-t.opened: // ServeUsers has not taken the former listener; make room for the next one
 	default:
 	}
 	if port == "" {
@@ -128,8 +136,9 @@ func (f *front) ServeUsers(ctx context.Context, answered func()) error {
 	}
 }
 
-// lingering is a listener whose end does not stop its server, so that the admin who makes the node
-// leave its swarm still gets the reply. The gate refuses further requests.
+// lingering is a listener that can be closed without stopping its server: Accept then blocks until stopped is closed.
+// The extra listener is closed when the node leaves its swarm, and the admin who asked for that must still get the
+// reply. The gate refuses further requests.
 type lingering struct {
 	net.Listener
 	stopped <-chan struct{}

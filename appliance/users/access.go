@@ -19,6 +19,14 @@ import (
 	"skep/store/durable"
 )
 
+// Every node checks the client certificates of the users who call its API, and must refuse a revoked user even if it
+// was away when that happened. The leader therefore sends each node a [View]: the authorities to trust, and the
+// revocations. The node enforces the view on its listeners, and saves it in a record on its disk, so that it can
+// admit an admin while it is locked or has no leader.
+//
+// This file has that state. access_loop.go keeps it current, and access_admit.go decides on each request. A node that
+// has lost its record, or cannot read it, is blind, and admits only repairs until the leader has answered.
+
 // sealDomain is the sealing domain of a node's record.
 const sealDomain = "users/access"
 
@@ -56,23 +64,27 @@ type Membership interface {
 type record struct {
 	// Swarm is the ID of the swarm that the other fields are about.
 	Swarm string
-	View  View
+	// View is the leader's last view.
+	View View
 	// Told has every revocation that this swarm has ever had. It outlasts leaving, because a restore
 	// on this machine may bring an earlier state of the same swarm.
 	Told map[string]int64
+	// File describes the node file as it was when this manager last stored its settings in the swarm.
 	File sectionMark
 }
 
 // Access is a node's knowledge of the swarm's users.
 type Access struct {
-	cfg    AccessConfig
+	cfg AccessConfig
+	// member is nil while the node is locked.
 	member atomic.Pointer[Membership]
 	// file is nil while the node file's section cannot be read.
 	file atomic.Pointer[section]
 	wake chan struct{}
 
 	// changing is held while a record is enforced and saved, and guards the next four fields.
-	changing            sync.Mutex
+	changing sync.Mutex
+	// unsaved and unenforced are set while that step has failed, and is to be retried.
 	unsaved, unenforced bool
 	// enforced is the view that the listeners were last given.
 	enforced View
@@ -91,17 +103,22 @@ type accessState struct {
 	blind bool
 	// refusal is why the listeners do not follow the view.
 	refusal error
-	// confirmed is when the last question began that the leader has answered, and failing when the
-	// first one began that it has not answered since.
-	confirmed, failing time.Time
-	// Waiting requests need the answer to a question that began after wanted. awaited is their latest deadline.
-	wanted, awaited time.Time
+	// confirmed is when the node sent the last question that the leader has answered. The view has all
+	// revocations up to that time.
+	confirmed time.Time
+	// failing is when the questions began to fail, or zero if the last one was answered.
+	failing time.Time
+	// wanted asks the loop for a new question: an answer is needed to one that is sent after this time.
+	wanted time.Time
+	// awaited is the latest deadline of the requests that wait for that answer.
+	awaited time.Time
 	// tried limits requests to one wait for the leader per session, while the swarm is below
 	// [object.AccessFormat]. It is the session count at the last such wait plus one, so zero means never.
 	tried uint64
 }
 
-// mustAsk reports whether the node admits users only after it has asked the leader.
+// mustAsk reports whether the node admits users only after it has asked the leader. It need not ask in a swarm whose
+// format level has no views, or as the only manager.
 func (s accessState) mustAsk() bool { return s.blind || s.View.Stamp != "" && !s.View.Sole }
 
 // OpenAccess reads the node's record, and enforces it. A damaged file is renamed.
@@ -128,7 +145,7 @@ func OpenAccess(ctx context.Context, c AccessConfig) (*Access, error) {
 		return nil, fmt.Errorf("read the swarm's users: %w", err)
 	}
 	a.unenforced = true
-	a.change(ctx, func(*record) {})
+	a.change(ctx, func(*record) {}) // an empty edit enforces the record as it is
 	return a, nil
 }
 
@@ -138,18 +155,18 @@ func (a *Access) Attach(m Membership) { a.member.Store(&m) }
 // SetFile passes the section of the node file that is in effect.
 func (a *Access) SetFile(ctx context.Context, file config.Admin) {
 	if s, err := readSection(file); err != nil {
-		a.file.Store(nil) // the node reports that as a flaw
+		a.file.Store(nil) // the node reports that as a problem of its file
 	} else {
 		a.file.Store(&s)
 	}
 	a.change(ctx, func(*record) {})
 }
 
-// keptFile returns the section of the node file, or nil while that is on trial. A mistake in it must not reach
-// the other managers.
+// keptFile returns the section of the node file, or nil while that file is on trial and may be rolled back. A mistake
+// in it must not reach the other managers.
 func (a *Access) keptFile() *section {
 	file := a.file.Load()
-	if a.cfg.OnTrial() || a.file.Load() != file {
+	if a.cfg.OnTrial() || a.file.Load() != file { // the second load notices a file that was replaced meanwhile
 		return nil
 	}
 	return file
@@ -200,19 +217,20 @@ func (a *Access) change(ctx context.Context, edit func(*record)) (settled bool) 
 	return !a.unsaved && !a.unenforced
 }
 
-// take makes a view of a swarm the node's.
+// take enforces and saves a view that the leader of swarm has sent.
 func (a *Access) take(ctx context.Context, swarm string, v View) {
-	_ = a.cfg.Revoked.Add(v.Revoked) // they hold, and are saved with the next receipt
+	_ = a.cfg.Revoked.Add(v.Revoked) // they are in effect even if they cannot be saved now
 	a.change(ctx, func(r *record) {
 		if r.Swarm != swarm {
 			*r = record{Swarm: swarm}
 		}
-		r.View, r.Told = v, latest(r.Told, v.Revoked)
+		r.View = v
+		r.Told = latest(r.Told, v.Revoked)
 	})
 }
 
-// followSwarm drops the view of a swarm that the node has left, so that its users end with it. It
-// returns the node's swarm.
+// followSwarm drops the view of a swarm that the node has left, so that the users of that swarm lose their access. It
+// returns the ID of the node's present swarm, or "".
 func (a *Access) followSwarm(ctx context.Context, m Membership) string {
 	swarm, s := m.SwarmID(), a.current()
 	if swarm == "" && s.blind {
@@ -222,7 +240,7 @@ func (a *Access) followSwarm(ctx context.Context, m Membership) string {
 		return swarm
 	}
 	a.change(ctx, func(r *record) {
-		if r.Swarm != m.SwarmID() { // again: the node may have joined, and asked, meanwhile
+		if r.Swarm != m.SwarmID() { // check again: the node may have joined and got a new view meanwhile
 			r.View, r.File = View{}, sectionMark{}
 		}
 	})
@@ -233,7 +251,7 @@ func (a *Access) followSwarm(ctx context.Context, m Membership) string {
 	return swarm
 }
 
-// latest returns the revocations of both lists.
+// latest merges two sets of revocations, with the later time for each user.
 func latest(some, others map[string]int64) map[string]int64 {
 	all := map[string]int64{}
 	maps.Copy(all, some)

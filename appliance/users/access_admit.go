@@ -12,13 +12,18 @@ import (
 	"skep/admin"
 )
 
+// A revoked user must be refused on every node, including one that missed the revocation. So a node admits a request
+// on TCP only if the leader has confirmed its view of the users within the last lease, and otherwise asks the leader
+// first. If no leader answers, the request is refused. The exceptions are health checks, and the routes that an admin
+// needs to repair such a node.
+
 const (
 	// lease is how long an answer of the leader admits requests. A revocation waits that long for the
 	// nodes that it could not reach.
 	lease = 2 * time.Second
 	// patience is how long a request waits for the leader's answer: longer than an election takes.
 	patience = 10 * time.Second
-	// shortPatience is that of a request which is admitted also without an answer.
+	// shortPatience is how long a request waits if it will be admitted even without an answer.
 	shortPatience = 2 * time.Second
 )
 
@@ -36,17 +41,19 @@ func (a *Access) Admit(r *http.Request, caller admin.Principal) error {
 	isLocked := a.member.Load() == nil
 	if caller.Role == admin.Admin && (isLocked || repairs(route)) {
 		// The request passes either way. Asking lets the gate see the latest revocations if a leader answers.
-		a.knows(r.Context(), shortPatience)
+		a.hasCurrentRevocations(r.Context(), shortPatience)
 		return nil
 	}
-	if !a.knows(r.Context(), patience) {
+	if !a.hasCurrentRevocations(r.Context(), patience) {
 		return errCannotKnow
 	}
 	return nil
 }
 
-// knows reports whether the node has all revocations that are older than a lease, or need not care.
-func (a *Access) knows(ctx context.Context, wait time.Duration) bool {
+// hasCurrentRevocations reports whether the node has all revocations that are older than lease. If necessary it asks
+// the leader, and waits up to wait for the answer. It also reports true if the node cannot miss a revocation, or is
+// in no swarm.
+func (a *Access) hasCurrentRevocations(ctx context.Context, wait time.Duration) bool {
 	member := a.member.Load()
 	if member == nil { // the node is locked
 		return !a.current().mustAsk()
@@ -54,11 +61,12 @@ func (a *Access) knows(ctx context.Context, wait time.Duration) bool {
 	if a.followSwarm(ctx, *member) == "" {
 		return true
 	}
-	s, recently := a.current(), time.Now().Add(-lease)
+	s := a.current()
+	recently := time.Now().Add(-lease)
 	sessions, reachable := (*member).Session()
 	cutOff := !reachable && !s.failing.IsZero()
 	switch {
-	case s.View.Sole:
+	case s.View.Sole: // the only manager makes all revocations itself
 		return true
 	case !s.mustAsk():
 		// Below [object.AccessFormat] no request is refused. The node still asks once in each session,

@@ -11,6 +11,13 @@ import (
 	"skep/store/pace"
 )
 
+// This file keeps a node's view of the swarm's users current. One goroutine, Run, sends all questions to the leader.
+// A request that needs a fresh answer notes that in the shared state, wakes Run, and waits (await), so concurrent
+// requests share one question. The node also asks when it learns that the view's stamp, a hash of its content, has
+// changed.
+//
+// On a manager, the loop also copies the users and settings that only this node has into the swarm's state (offer).
+
 const (
 	// askTimeout limits one question to the leader, and one takeover.
 	askTimeout = 3 * time.Second
@@ -44,8 +51,8 @@ func (a *Access) look(ctx context.Context, m Membership) time.Duration {
 	state, err := m.Replica()
 	isManager := err == nil && state.Cluster() != nil
 	if isManager {
-		// Revocations are never taken back, so those of a replica hold also if no leader confirms them.
-		_ = a.cfg.Revoked.Add(state.Cluster().Revoked) // they are saved with the next look
+		// Revocations are never taken back, so those in the local replica are valid even without a leader.
+		_ = a.cfg.Revoked.Add(state.Cluster().Revoked) // if they cannot be saved, the next pass tries again
 	}
 	// A replica may be behind, so its other changes are only a reason to ask.
 	isOutdated := isManager && Stamp(state, m.NodeID()) != a.current().View.Stamp
@@ -77,14 +84,16 @@ func (a *Access) ask(ctx context.Context, m Membership, swarm string) error {
 	limited, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	answer, err := m.Ask(limited, &Question{Stamp: a.current().View.Stamp})
-	if errdefs.IsNotFound(err) { // an earlier version leads, and sends the revocations with its receipts
+	if errdefs.IsNotFound(err) {
+		// The leader runs an earlier version, which has no views, so the view is empty. Such a leader sends the
+		// revocations in its replies to the node's reports of problems.
 		answer, err = &Answer{View: &View{}}, nil
 		if s := a.current(); s.Swarm == swarm {
-			answer.View.Revoked = s.Told // it does not say which of them it has
+			answer.View.Revoked = s.Told // assume that it has all of them, so that none is reported as lost
 		}
 	}
 	if err == nil && m.SwarmID() != swarm {
-		err = errdefs.ErrAborted
+		err = errdefs.ErrAborted // the node has left that swarm meanwhile
 	}
 	if err != nil {
 		a.cfg.Logger.DebugContext(ctx, "could not ask for the swarm's users", "err", err)
@@ -99,14 +108,17 @@ func (a *Access) ask(ctx context.Context, m Membership, swarm string) error {
 		a.take(ctx, swarm, *answer.View)
 	}
 	a.set(func(s *accessState) {
-		s.confirmed, s.failing, s.blind = began, time.Time{}, false
+		s.confirmed = began
+		s.failing = time.Time{}
+		s.blind = false
 		close(a.answered)
 		a.answered = make(chan struct{})
 	})
 	return nil
 }
 
-// await reports whether the leader answers, within patience, a question that began after a time.
+// await waits until the leader has answered a question that was sent later than after, and has Run send one if
+// necessary. It reports false if that takes longer than patience.
 func (a *Access) await(ctx context.Context, after time.Time, patience time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -139,7 +151,8 @@ func (a *Access) await(ctx context.Context, after time.Time, patience time.Durat
 // Refresh returns when the node has the current view, or after a few seconds. It then keeps trying.
 func (a *Access) Refresh(ctx context.Context) { a.await(ctx, time.Now(), askTimeout) }
 
-// Expect passes the stamp in the leader's receipt for a report.
+// Expect is called with the stamp that the leader sends in its reply to each report of problems. If that is not the
+// stamp of the node's view, the node asks for the view.
 func (a *Access) Expect(stamp string) {
 	if s := a.current(); stamp != s.View.Stamp || s.blind {
 		a.set(func(s *accessState) { s.wanted = time.Now() })
@@ -166,7 +179,8 @@ func (a *Access) Watch(ctx context.Context, p store.Proposer) error {
 	}
 }
 
-// offer brings this manager's holdings into the swarm's state. replica may be behind.
+// offer stores this manager's settings and users in the swarm's state, unless that has them: see takeover.go. replica
+// may be behind, and serves only to skip needless transactions.
 func (a *Access) offer(ctx context.Context, m Membership, replica *store.Snapshot) {
 	h := holdings{file: a.keptFile(), before: a.current().File, listed: a.cfg.List.listed()}
 	isNewFile := h.file != nil && h.file.mark() != h.before

@@ -19,6 +19,13 @@ import (
 	"skep/store/object"
 )
 
+// Before a user's certificate is of any use, the nodes must trust the authority that signed it, listen on TCP, and
+// have certificates that the user's client trusts. These settings are the swarm's access ([object.Access]). "skep
+// credentials" sets them through the routes in this file, and the leader passes them on to the nodes.
+//
+// Below [object.AccessFormat] the swarm cannot store them. The client then gets the authority's certificate, and
+// writes it into each node's file instead.
+
 // maxAccessList limits each list of the swarm's access.
 const maxAccessList = 256
 
@@ -56,10 +63,13 @@ func (a *Access) share(w http.ResponseWriter, r *http.Request, s RevokingSwarm) 
 	return api.Reply(w, reply)
 }
 
-// planAccess adds the changes for a request to a transaction.
+// planAccess adds the changes for a request to a transaction, and returns the swarm's access. Without req.Create it
+// only reads. reply.Shared is false if the swarm does not pass the access on to its nodes.
 func planAccess(tx *store.Tx, req api.AccessRequest) (reply api.AccessReply, err error) {
 	s := tx.Base()
-	c, secret := object.Copy(s.Cluster()), authorityIn(s)
+	c := object.Copy(s.Cluster())
+	secret := authorityIn(s)
+	// The swarm has signed users, but the settings that their clients rely on are only in node files.
 	reply.Orphaned = secret != nil && c.Access == nil
 	reply.Raised = req.Create && c.Level() < object.AccessFormat && allNodesHave(s, object.AccessFormat)
 	isPossible := (c.Level() >= object.AccessFormat || reply.Raised) && !s.Rehearsal()
@@ -79,7 +89,7 @@ func planAccess(tx *store.Tx, req api.AccessRequest) (reply api.AccessReply, err
 		return reply, nil
 	case c.Access == nil: // there are no users yet
 		return api.AccessReply{Shared: true}, nil
-	default:
+	default: // the access exists, and is only read
 		secret = sharedAuthority(s)
 	}
 	reply.Shared = true
@@ -98,7 +108,8 @@ func allNodesHave(s *store.Snapshot, level object.Format) bool {
 	return len(s.Behind(level)) == 0
 }
 
-// withRequest returns the swarm's access for an authority. old may be nil.
+// withRequest merges a request into old, the swarm's stored access, and validates the result. secret has the
+// authority that signs users. old may be nil.
 func withRequest(old *object.Access, secret *object.Secret, req api.AccessRequest) (*object.Access, error) {
 	a := &object.Access{ServerCA: []byte(req.ServerCA), ClientCAs: foreignTo(req.ClientCAs)}
 	// The stored settings are kept, unless they belong to another secret. An admin has then removed the
@@ -107,7 +118,9 @@ func withRequest(old *object.Access, secret *object.Secret, req api.AccessReques
 	if old != nil && !wasRemoved {
 		a = old
 	}
-	a.Authority, a.Proofs, a.Hosts = secret.ID, req.Proofs, config.Union(a.Hosts, req.Hosts...)
+	a.Authority = secret.ID
+	a.Proofs = req.Proofs
+	a.Hosts = config.Union(a.Hosts, req.Hosts...)
 	if a.Port == "" {
 		a.Port = req.Port
 	}

@@ -21,13 +21,18 @@ import (
 	"skep/store/volumes"
 )
 
+// Users reach the API with client certificates that the swarm signs. The authority that signs them is created with
+// the first user, and is stored as a secret that Skep keeps for itself (package custody). This file creates that
+// authority and issues the certificates.
+
 const (
-	// authoritySecret has the certificate and the key of the swarm's authority for users. In the swarm it
-	// is sealed and on every manager, and nobody who has signed with it takes it along when they leave.
+	// authoritySecret is the name of the secret with the authority's certificate and key. As a secret it is encrypted
+	// and on every manager, and an admin can issue certificates without holding the key.
 	authoritySecret = custody.UsersAuthority
-	// custodyLevel is that of the first version that keeps such a secret from operators.
+	// custodyLevel is the format level of the first version that denies operators access to such a secret.
 	custodyLevel = 4
-	maxTries     = 20
+	// maxTries limits the attempts of update.
+	maxTries = 20
 )
 
 // Swarm is the node's membership.
@@ -64,7 +69,8 @@ func authorityIn(s *store.Snapshot) *object.Secret {
 	return nil
 }
 
-// sharedAuthority is [authorityIn] if nodes trust that authority without their node files, and else nil.
+// sharedAuthority is like [authorityIn], but returns nil unless the swarm tells its nodes to trust that authority.
+// Otherwise only those trust it whose node files name it.
 func sharedAuthority(s *store.Snapshot) *object.Secret {
 	if o, access := authorityIn(s), s.Cluster().Access; o != nil && access != nil && access.Authority == o.ID {
 		return o
@@ -124,7 +130,7 @@ func (l *List) issue(w http.ResponseWriter, r *http.Request, s Swarm) error {
 	return api.Reply(w, made)
 }
 
-// planUser signs a certificate, and lists it in the swarm's state if that has the level.
+// planUser signs a certificate, and adds it to the list in the swarm's state if the format level allows that.
 func planUser(tx *store.Tx, req api.NewUser, now time.Time) (made api.IssuedCertificate, err error) {
 	secret, err := ensureAuthority(tx)
 	if err != nil {

@@ -12,6 +12,9 @@ import (
 	"skep/store"
 )
 
+// This file finds two problems for "skep status": a revocation that the swarm has lost, which lets a revoked user
+// back in, and a manager that would refuse valid users.
+
 // Problems returns this node's problems with the swarm's users. admits reports whether the holder of a
 // certificate from an authority gets in over the network.
 func (a *Access) Problems(admits func(authority *x509.Certificate) bool) (all []problems.Problem) {
@@ -29,8 +32,9 @@ func (a *Access) Problems(admits func(authority *x509.Certificate) bool) (all []
 	return all
 }
 
-// lostRevocations reports the revocations that this node remembers and the swarm has lost in a restore.
-// An admin has to repeat them: if the swarm accepted them from a node, that node could revoke every admin.
+// lostRevocations reports the revocations that this node remembers (Told) and that the swarm's view lacks, as after a
+// restore from a backup. An admin has to repeat them: if the swarm accepted them from a node, that node could revoke
+// every admin.
 func lostRevocations(r record) (all []problems.Problem) {
 	for _, user := range slices.Sorted(maps.Keys(r.Told)) {
 		if r.View.Revoked[user] < r.Told[user] {
@@ -56,10 +60,11 @@ func (a *Access) refusedUsers(state *store.Snapshot, s accessState, admits func(
 	file := a.file.Load()
 	secret := authorityIn(state)
 	authority := parseCertificate(certificateOf(secret))
+	// If the authority is shared, the leader sends it to the nodes. Otherwise each node's file has to name it.
 	isShared := sharedAuthority(state) != nil
 	isStillAsking := isShared && s.View.Authority == ""
 	if authority == nil || isStillAsking {
-		return nil
+		return nil // there are no users, or the leader's view has not arrived yet
 	}
 	p := problems.New(problems.UsersRefused, "")
 	switch {
@@ -78,11 +83,14 @@ func (a *Access) refusedUsers(state *store.Snapshot, s accessState, admits func(
 	return []problems.Problem{p}
 }
 
-// isKnownToContexts reports whether contexts accept the certificate of a manager with that file.
+// isKnownToContexts reports whether the users' Docker contexts accept the server certificate of a manager with the
+// given node file. A proof is a certificate by which clients recognise a node.
 func isKnownToContexts(s *store.Snapshot, file section) bool {
 	access := s.Cluster().Access
 	trusted := append(pki.CertificatesIn(access.ServerCA), access.Proofs...)
+	// The file configures no listener and no certificate, so the node uses those of the swarm.
 	usesSwarms := file.Port == "" && len(file.Proof) == 0
-	wasPrepared := slices.Contains(file.ClientCAs, certificateOf(authorityIn(s))) // its proof is in the contexts of that time
+	// The swarm's authority was written into this file, and the contexts made at that time got the node's proof.
+	wasPrepared := slices.Contains(file.ClientCAs, certificateOf(authorityIn(s)))
 	return usesSwarms || wasPrepared || slices.ContainsFunc(file.Proof, func(proof string) bool { return slices.Contains(trusted, proof) })
 }

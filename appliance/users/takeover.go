@@ -15,7 +15,15 @@ import (
 	"skep/store/object"
 )
 
-// useEvery is how far the last use in the swarm's state may be behind.
+// Earlier versions of Skep kept the settings for remote users only in each node's file, and the list of users on the
+// node that had seen them. If that manager was lost, so was the access. Each manager therefore copies them into the
+// swarm's state, from which all nodes get them: the takeover. It goes on afterwards, so that an admin's change of the
+// file, and the last use of a certificate, reach the swarm, too.
+//
+// Two authorities are involved. server_ca signs the nodes' certificates, and the users' Docker contexts trust it. The
+// client CAs sign the users' certificates.
+
+// useEvery is how far a certificate's last use in the swarm's state may lag, so that requests do not cause writes.
 const useEvery = 24 * time.Hour
 
 // sectionMark is what a manager remembers of its node file, to notice that an admin has changed it.
@@ -30,8 +38,8 @@ func (s section) mark() sectionMark {
 	return sectionMark{Server: digest(server), Whole: digest(server, s.ClientCAs), HasClientCA: len(s.ClientCAs) > 0}
 }
 
-// holdings is what one manager has outside the swarm's state. Workers are not asked: they could
-// name an authority of their own.
+// holdings are the settings and users that one manager has outside the swarm's state. Workers contribute none: a
+// worker could name an authority of its own, and so gain access to the managers.
 type holdings struct {
 	// file is nil if it cannot be read, or is on trial.
 	file *section
@@ -40,7 +48,7 @@ type holdings struct {
 	listed []api.UserCertificate
 }
 
-// takeOver returns the swarm's object with a manager's holdings, or nil if it has them already.
+// takeOver returns a copy of the cluster object with a manager's holdings merged in, or nil if nothing changes.
 func takeOver(s *store.Snapshot, h holdings, now time.Time) *object.Cluster {
 	c := s.Cluster()
 	if c.Level() < object.AccessFormat || s.Rehearsal() {
@@ -76,7 +84,7 @@ func withSection(old *object.Access, secret *object.Secret, file section, before
 	case secret != nil && !wasPrepared:
 		// The swarm was restored on a machine with another file, whose authority no context trusts.
 		return nil
-	default:
+	default: // this file supplies the swarm's first settings
 		a = object.Access{ServerCA: file.ServerCA, ClientCAs: foreignTo(file.ClientCAs), Hosts: file.Hosts}
 	}
 	// The swarm's settings follow a file only when an admin changes it, and only if it has or had the swarm's
@@ -89,7 +97,8 @@ func withSection(old *object.Access, secret *object.Secret, file section, before
 	if wasChanged && (hadSwarmCA || hasSwarmCA) {
 		a.ClientCAs = foreignTo(file.ClientCAs)
 		if hasServerCA {
-			a.ServerCA, a.Hosts = file.ServerCA, config.Union(slices.Clone(a.Hosts), file.Hosts...)
+			a.ServerCA = file.ServerCA
+			a.Hosts = config.Union(slices.Clone(a.Hosts), file.Hosts...)
 		}
 	}
 	if wasPrepared {
@@ -119,7 +128,7 @@ func parseCertificate(text string) *x509.Certificate {
 	if block == nil {
 		return nil
 	}
-	cert, _ := x509.ParseCertificate(block.Bytes) // then it is nil
+	cert, _ := x509.ParseCertificate(block.Bytes) // cert is nil after an error
 	return cert
 }
 
@@ -129,13 +138,14 @@ func withUsers(old []object.User, more []api.UserCertificate, now time.Time) []o
 		name, role string
 		issued     int64
 	}
-	all, place := slices.Clone(old), map[key]int{}
+	all := slices.Clone(old)
+	indexOf := map[key]int{}
 	for i, u := range all {
-		place[key{u.Name, u.Role, u.Issued}] = i
+		indexOf[key{u.Name, u.Role, u.Issued}] = i
 	}
 	for _, c := range more {
 		u := object.User{Name: c.User, Role: c.Role, Exec: c.Exec, Issued: nanoseconds(c.Issued), Expires: nanoseconds(c.Expires), LastUse: nanoseconds(c.LastUse)}
-		if i, known := place[key{u.Name, u.Role, u.Issued}]; !known {
+		if i, known := indexOf[key{u.Name, u.Role, u.Issued}]; !known {
 			all = append(all, u)
 		} else if u.LastUse-all[i].LastUse > int64(useEvery) {
 			all[i].LastUse = u.LastUse

@@ -17,15 +17,16 @@ import (
 )
 
 const (
-	// saveEvery is how old the last use in the file may be.
+	// saveEvery is how often the file is written if only times of last use have changed.
 	saveEvery = 10 * time.Minute
 	// keepEnded is how long a certificate is listed after its end.
 	keepEnded = 30 * 24 * time.Hour
-	// maxListed makes the certificate that ends first give way.
+	// maxListed limits the list. Beyond it, the certificates that expire first are dropped.
 	maxListed = 2048
 )
 
-// List has the certificates that a node has made or seen, with their exact last use.
+// List has the users' certificates that this node has issued or seen in a request, with the time of their last use,
+// for "skep credentials ls". It grants no access, so losing it does no harm.
 type List struct {
 	path   string
 	logger *slog.Logger
@@ -35,7 +36,7 @@ type List struct {
 	saved time.Time
 }
 
-// Open reads the list in a file. One that cannot be read fills again as users come.
+// Open reads the list from a file. If the file cannot be read, the list is empty, and fills again as users connect.
 func Open(path string, logger *slog.Logger) *List {
 	l := &List{path: path, logger: logger}
 	if text, err := os.ReadFile(path); err == nil && json.Unmarshal(text, &l.all) != nil {
@@ -58,12 +59,14 @@ func (l *List) add(c api.UserCertificate, now time.Time) error {
 	defer l.mu.Unlock()
 	i := slices.IndexFunc(l.all, c.Same)
 	isFirstUse := i < 0 || l.all[i].LastUse.IsZero()
-	if l.all = api.WithCertificate(l.all, c); !isFirstUse && now.Sub(l.saved).Abs() < saveEvery {
-		return nil
+	l.all = api.WithCertificate(l.all, c)
+	if !isFirstUse && now.Sub(l.saved).Abs() < saveEvery {
+		return nil // not every request is worth a write
 	}
 	l.all = slices.DeleteFunc(l.all, func(c api.UserCertificate) bool { return now.Sub(c.Expires) > keepEnded })
 	slices.SortFunc(l.all, func(a, b api.UserCertificate) int { return b.Expires.Compare(a.Expires) })
-	l.all, l.saved = l.all[:min(len(l.all), maxListed)], now
+	l.all = l.all[:min(len(l.all), maxListed)]
+	l.saved = now
 	text, _ := json.Marshal(l.all) //nolint:errchkjson // its times were read from certificates or JSON
 	return durable.ReplaceFile(l.path, text, 0o600)
 }
@@ -85,7 +88,7 @@ func (l *List) forget(ctx context.Context) {
 	}
 }
 
-// withSwarms returns the node's list, and on a manager the swarm's, too.
+// withSwarms returns the node's list. On a manager it is merged with the list in the swarm's state.
 func (l *List) withSwarms(r Swarm) []api.UserCertificate {
 	all := l.listed()
 	if s, err := r.Replica(); err == nil && s.Cluster() != nil {

@@ -20,6 +20,11 @@ import (
 	"skep/store/object"
 )
 
+// Every node serves the API to the swarm's users, so it needs the authorities to trust, the revocations, and a server
+// certificate that the users' clients accept. The leader derives these from the swarm's state as a view, which
+// differs from node to node. A node asks with the stamp, a hash, of the view that it has, and gets a new view only if
+// that differs. This file is the leader's side.
+
 const (
 	// ViewPath is the leader's route for a [Question].
 	ViewPath = "/users/view"
@@ -52,8 +57,8 @@ type View struct {
 	// ClientCAs, Hosts and Port are those of [object.Access].
 	ClientCAs, Hosts []string
 	Port             string
-	// ServerCA is given to managers. With its key a worker could pass for one of them, so a worker
-	// gets Cert and Key, which are valid only for its Names.
+	// ServerCA, the authority that signs server certificates, with its key, is given only to managers. With it a worker
+	// could pass for a manager, so a worker gets Cert and Key, which are valid only for its Names.
 	ServerCA, Cert, Key string
 	Names               []string
 }
@@ -79,6 +84,7 @@ func Reply(ctx context.Context, s Swarm, node string, q *Question) (*Answer, err
 	return &Answer{View: &v}, err
 }
 
+// certify gives a worker's view a new server certificate for its names.
 func (v *View) certify(serverCA []byte, now time.Time) error {
 	root, err := pki.ParseAuthority(serverCA)
 	if err != nil {
@@ -89,7 +95,7 @@ func (v *View) certify(serverCA []byte, now time.Time) error {
 	return err
 }
 
-// Stamp returns that of a node's view. It is empty for a version that has no views.
+// Stamp returns the stamp of a node's view. It is empty if the node's version has no views.
 func Stamp(s *store.Snapshot, node string) string {
 	n, ok := s.Nodes.Get(node)
 	if !ok || s.Cluster() == nil || object.FormatOf(&n.Description) < object.AccessFormat {
@@ -107,12 +113,16 @@ func viewOf(s *store.Snapshot, n *object.Node, now time.Time) View {
 	}
 	isManager := n.Spec.Role == swarm.NodeRoleManager
 	v.Sole = isManager && len(slices.Collect(s.Managers())) == 1
+	// A worker's certificate differs each time it is signed, so it cannot be part of the stamp. Its authority and the
+	// period of renewal are instead: when one changes, so does the stamp, and the worker gets a new certificate.
 	var signedFor struct {
 		Authority []byte
 		Period    int64
 	}
 	switch secret := sharedAuthority(s); {
-	case c.Access == nil, s.Rehearsal(): // a rehearsal would never learn of the real swarm's revocations
+	case c.Access == nil, s.Rehearsal():
+		// No users are admitted. A rehearsal, a swarm restored for practice, would never learn of the real swarm's
+		// revocations.
 	case isManager:
 		v.Authority, v.ClientCAs, v.Port = certificateOf(secret), c.Access.ClientCAs, c.Access.Port
 		v.ServerCA, v.Hosts = string(c.Access.ServerCA), c.Access.Hosts
@@ -125,8 +135,8 @@ func viewOf(s *store.Snapshot, n *object.Node, now time.Time) View {
 	return v
 }
 
-// workerNames returns the names for a worker's certificate. The worker has chosen them itself, so
-// it gets none by which a user may mean a manager.
+// workerNames returns the names for a worker's certificate: its address and its host name. A worker chooses these
+// itself, so any that could also mean a manager is left out.
 func workerNames(s *store.Snapshot, n *object.Node) (names []string) {
 	taken := append([]string{"localhost"}, s.Cluster().Access.Hosts...)
 	for m := range s.Managers() {

@@ -9,9 +9,12 @@ import (
 	"skep/pki"
 )
 
-// Extend returns the admin section of a node file with what the view adds to it. What the file has
-// stays, because contexts that exist rely on it. The port is that of a listener which the file lacks,
-// or empty.
+// The admin section of a node's file says where its API listens, and with which certificates. The swarm has such
+// settings, too, and sends them to the node as a [View]. This file converts in both directions: Extend adds a view to
+// the section, and readSection extracts from a manager's section the settings that the swarm can adopt.
+
+// Extend returns the admin section of a node file with the view's settings added. The file's own settings take
+// precedence, because existing Docker contexts rely on them. If the view adds a TCP listener, port is its port.
 func (v View) Extend(a config.Admin) (_ config.Admin, port string) {
 	if a.LocalExecOnly {
 		// Such a node does not trust the managers, who could sign an admin's certificate for themselves.
@@ -26,7 +29,7 @@ func (v View) Extend(a config.Admin) (_ config.Admin, port string) {
 	// A file with certificates and no listener is that of an admin who has closed the port.
 	mayOpen := v.Port != "" && a.TLS == config.Admin{}.TLS
 	if trusted == "" || !listens && !mayOpen {
-		return a, ""
+		return a, "" // there is no authority to add, or no listener to use it
 	}
 	if a.TLS.ClientCA != "" {
 		own, err := a.TLS.ClientCA.Certificates()
@@ -39,6 +42,7 @@ func (v View) Extend(a config.Admin) (_ config.Admin, port string) {
 	if listens {
 		return a, ""
 	}
+	// The file has neither a listener nor certificates, so the swarm supplies both.
 	a.Listen = append(slices.Clone(a.Listen), config.Listener{Network: "tcp", Address: ":" + v.Port})
 	a.TLS.ServerCA, a.TLS.Cert, a.TLS.Key = config.Material(v.ServerCA), config.Material(v.Cert), config.Material(v.Key)
 	return a, v.Port
@@ -56,9 +60,11 @@ func tcpPort(a config.Admin) (port string, listens bool) {
 
 // section is what the swarm can take over from a manager's node file.
 type section struct {
-	// ServerCA has a certificate and its key. Proof has the certificates by which clients know the node.
-	ServerCA         []byte
-	Proof            []string
+	// ServerCA is the authority that signs the node's certificate, with its key.
+	ServerCA []byte
+	// Proof has the certificates by which clients recognise the node: that authority's, and the node's own.
+	Proof []string
+	// ClientCAs sign the certificates of users. Hosts are further names for the node's certificate.
 	ClientCAs, Hosts []string
 	// Port is empty if the file has no listener on TCP.
 	Port string
