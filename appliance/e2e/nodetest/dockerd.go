@@ -13,8 +13,8 @@ mount -t tmpfs tmpfs /opt
 echo '{"deprecated-key-path": "'$1/key.json'"}' >"$1/daemon.json"
 PATH=$SKEP_DOCKERD_PATH exec dockerd --config-file "$1/daemon.json" --data-root "$1/docker" -H "$2"`
 
-// StartDockerd runs dockerd instead of the node on a machine of a [Swarm], and makes it a
-// swarm of one. make bench unpacks it.
+// StartDockerd runs Docker's own daemon instead of Skep on a machine of a [Swarm], and makes it a swarm of one, for
+// tests that compare the two. SKEP_DOCKERD_PATH must name its programs, which make bench unpacks.
 func (n *Node) StartDockerd(tb testing.TB) {
 	tb.Helper()
 	n.launchDockerd(tb, func() error {

@@ -15,8 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Router is a home's NAT. It is plugged into the swarm's switch, and has a switch of its own for the machines
-// behind it. All homes have the same subnet.
+// Router simulates a home router with NAT, for tests of nodes that have no public address. It is a network namespace
+// that is plugged into the test swarm's switch, and has a switch of its own for the machines behind it. All such
+// networks have the subnet 192.168.1.0/24.
 type Router struct {
 	// Addr is the address on the swarm's switch.
 	Addr netip.Addr
@@ -25,7 +26,8 @@ type Router struct {
 
 func homeAddress(number int) netip.Addr { return netip.AddrFrom4([4]byte{192, 168, 1, byte(number)}) }
 
-// AddRouter adds a router at a port of that name. With randomPorts it changes the port of each connection.
+// AddRouter adds a router, whose port on the swarm's switch has the given name. With randomPorts its NAT picks a
+// random source port for each connection.
 func (s *Swarm) AddRouter(tb testing.TB, name string, randomPorts bool) *Router {
 	tb.Helper()
 	lan, err := newSwitch()
@@ -48,6 +50,7 @@ func (s *Swarm) AddRouter(tb testing.TB, name string, randomPorts bool) *Router 
 	return r
 }
 
+// translate turns on forwarding and masquerading. It must run in the router's namespace.
 func (r *Router) translate(randomPorts bool) error {
 	conn, err := nftables.New()
 	if err != nil {
@@ -110,13 +113,13 @@ func (r *Router) Forward(tb testing.TB, to *Node, ports ...uint16) {
 	}
 }
 
-// DropUDP makes the router drop, without a word, the UDP packets that are longer than size. A size of 65535 ends that.
+// DropUDP makes the router silently drop the UDP packets that are longer than size. A size of 65535 ends that.
 func (r *Router) DropUDP(tb testing.TB, size uint16) {
 	tb.Helper()
 	err := r.Do(func() error {
-		conn, failed := nftables.New()
-		if failed != nil {
-			return failed
+		conn, err := nftables.New()
+		if err != nil {
+			return err
 		}
 		table := conn.AddTable(&nftables.Table{Name: "drops", Family: nftables.TableFamilyIPv4})
 		conn.FlushTable(table)

@@ -19,6 +19,11 @@ import (
 	"skep/appliance/e2e/projecttest/standin"
 )
 
+// This file checks that a deployed Compose project got what its files ask for. Every container runs the stand-in
+// program, which reports its arguments, variables, user and files, and writes on request (package standin). To find
+// lost data, each visit of a container writes a unique mark into each of its volumes and folders, and expects all
+// earlier marks there.
+
 // checked is a project whose containers are compared with what its files ask for.
 type checked struct {
 	*run
@@ -41,7 +46,8 @@ func (c *checked) fail(service, format string, args ...any) {
 	c.problems = append(c.problems, service+": "+fmt.Sprintf(format, args...))
 }
 
-// check looks at all running containers, and writes to their mounts. It returns the problems of the step.
+// check visits all running containers, and then checks their networks and ports. It returns the problems that were
+// found since the last call.
 func (c *checked) check(tb testing.TB) error {
 	tb.Helper()
 	answers := map[string][]standin.Answer{}
@@ -71,13 +77,15 @@ func (c *checked) eventually(check func()) {
 	nodetest.Eventually(func() bool {
 		c.problems = c.problems[:before]
 		check()
-		return len(c.problems) == before || before > 0 // a step that has failed is worth no waiting
+		return len(c.problems) == before || before > 0 // do not wait if the step has failed already
 	})
 }
 
 // store names the data behind a mount. An anonymous volume belongs to its service.
 func store(service string, m mount) string { return cmp.Or(m.Source, service+":"+m.Target) }
 
+// visit checks the process, the mounts, the secrets and the configs of the container id of the service name, and
+// writes a new mark.
 func (c *checked) visit(ctx context.Context, name, id string) standin.Answer {
 	s := c.Services[name]
 	c.marks++
@@ -106,7 +114,7 @@ func (c *checked) visit(ctx context.Context, name, id string) standin.Answer {
 		}
 	}
 	for target, file := range c.payloads(s) {
-		// Their modes and owners are Swarm's.
+		// Compare only the last field, the hash of the content: Swarm sets its own modes and owners.
 		got, want := strings.Fields(a.Trees[target].Entries["."]), strings.Fields(standin.ReadTree(c.local(file)).Entries["."])
 		if len(got) == 0 || c.local(file) != "" && len(want) > 0 && got[len(got)-1] != want[len(want)-1] {
 			c.fail(name, "%s is %q, and %s is %q", target, got, file, want)
@@ -119,8 +127,8 @@ func (c *checked) checkProcess(name string, a standin.Answer) {
 	s := c.Services[name]
 	// For a mounted script, the kernel puts its interpreter and its whole path first.
 	want := s.args()
-	script := len(a.Args) > len(want) && path.Base(a.Args[len(a.Args)-len(want)]) == path.Base(want[0])
-	if script && !slices.Equal(a.Args[len(a.Args)-len(want)+1:], want[1:]) || !script && !slices.Equal(a.Args, want) {
+	isScript := len(a.Args) > len(want) && path.Base(a.Args[len(a.Args)-len(want)]) == path.Base(want[0])
+	if isScript && !slices.Equal(a.Args[len(a.Args)-len(want)+1:], want[1:]) || !isScript && !slices.Equal(a.Args, want) {
 		c.fail(name, "the arguments are %q, not %q", a.Args, want)
 	}
 	env := map[string]string{}
@@ -158,18 +166,20 @@ func (c *checked) checkFiles(name string, m mount, got standin.Tree) {
 	}
 	for rel, entry := range want {
 		at := path.Join(m.Target, rel)
+		// Another mount hides this path.
 		covered := slices.ContainsFunc(c.Services[name].Volumes, func(o mount) bool {
 			return len(o.Target) > len(m.Target) && strings.HasPrefix(at+"/", o.Target+"/")
 		})
 		// A file that the user may not read is right if its mode and its owner are.
-		right := strings.HasPrefix(entry, strings.TrimSuffix(got.Entries[rel], standin.Unreadable)) && strings.HasSuffix(got.Entries[rel], standin.Unreadable)
-		if got.Entries[rel] != entry && !right && !covered && !slices.Contains(strings.Split(rel, "/"), ".git") {
+		unreadableButRight := strings.HasPrefix(entry, strings.TrimSuffix(got.Entries[rel], standin.Unreadable)) && strings.HasSuffix(got.Entries[rel], standin.Unreadable)
+		if got.Entries[rel] != entry && !unreadableButRight && !covered && !slices.Contains(strings.Split(rel, "/"), ".git") {
 			c.fail(name, "%s is %q, not %q", at, got.Entries[rel], entry)
 		}
 	}
 }
 
-// checkData looks for all that any container has written to a mount's volume or folder, and at the new write.
+// checkData checks that the write of mark to a mount was allowed or refused as the file says, and that the mount has
+// all marks that any container has written to its volume or folder.
 func (c *checked) checkData(name string, m mount, a standin.Answer, mark string) {
 	key := store(name, m)
 	switch refused := a.Refused[m.Target]; {
@@ -177,7 +187,7 @@ func (c *checked) checkData(name string, m mount, a standin.Answer, mark string)
 		c.fail(name, "%s can be written despite :ro", m.Target)
 	case refused == 0:
 		c.written[key] = append(c.written[key], mark)
-	case m.ReadOnly:
+	case m.ReadOnly: // refused, as it should be
 	case refused == syscall.EROFS && strings.Contains(c.output, " at "+m.Target+" travels with the stack"):
 		c.notes[fmt.Sprintf("%s: %s is read-only although the file has no :ro", name, m.Target)] = true
 	case refused == syscall.EACCES && m.Type == "bind":

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// config is the part of the output of `docker compose config` that is checked.
+// config is the part of the output of `docker compose config` that the tests check. It is the reference for what a
+// project's containers must get, so the methods here derive the expectations from it, by Compose's rules.
 type config struct {
 	Services         map[string]*service
 	Secrets, Configs map[string]struct{ File string }
@@ -68,7 +69,7 @@ func (s *service) args() []string {
 	return []string{imageEntrypoint, imageCommand}
 }
 
-// programs returns the paths at which the image needs a program.
+// programs returns the paths of the service's command and health check, at which its stand-in image needs a program.
 func (s *service) programs() (paths []string) {
 	names := s.args()[:min(1, len(s.args()))]
 	if test := s.Healthcheck.Test; len(test) > 1 && test[0] == "CMD" {
@@ -110,7 +111,8 @@ func (s *service) extraHosts() (names []string) {
 	return names
 }
 
-// payloads returns the file on the client for the path of each secret and config, or "" if it has none.
+// payloads maps the path of each secret and config in a service's containers to its source file on the client, or to
+// "" if it does not come from a file.
 func (c config) payloads(s *service) map[string]string {
 	all := map[string]string{}
 	place := func(dir, target string) string {

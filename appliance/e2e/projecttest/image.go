@@ -26,6 +26,10 @@ import (
 	"skep/appliance/e2e/projecttest/standin"
 )
 
+// The tests deploy real Compose projects without a registry. Each image that a project names is therefore replaced by
+// a stand-in: an image of that name with one small program (package standin), which is linked at every path that a
+// service would execute. This file builds those images, and loads them into the engines.
+
 const (
 	// baseImage is the name of the stand-in for Dockerfiles.
 	baseImage       = "standin"
@@ -74,6 +78,8 @@ func LoadImages(tb testing.TB, program []byte, projects []*Project, engines ...*
 	}
 }
 
+// imageArchive returns an archive for "docker load". All its images share one layer, and differ only in their name
+// and in the ports that the stand-in listens at.
 func imageArchive(program []byte, services []*service) ([]byte, error) {
 	files := imageFiles(program, services)
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files)), nil })
@@ -86,9 +92,9 @@ func imageArchive(program []byte, services []*service) ([]byte, error) {
 		if s.Build != nil {
 			image = baseImage
 		}
-		tag, invalid := name.NewTag(image)
-		if invalid != nil {
-			return nil, invalid
+		tag, tagErr := name.NewTag(image)
+		if tagErr != nil {
+			return nil, tagErr
 		}
 		list := ports[tag]
 		for _, p := range s.Ports {
@@ -123,6 +129,7 @@ func imageOf(layer v1.Layer, ports []string) (v1.Image, error) {
 func imageFiles(program []byte, services []*service) []byte {
 	var layer bytes.Buffer
 	w, seen := tar.NewWriter(&layer), map[string]bool{"/": true}
+	// add writes an entry once, after its parent directories.
 	var add func(h tar.Header, data []byte)
 	add = func(h tar.Header, data []byte) {
 		if h.Name = path.Clean(h.Name); seen[h.Name] {
@@ -155,7 +162,7 @@ func imageFiles(program []byte, services []*service) []byte {
 	}
 	add(tar.Header{Name: "/etc/passwd", Mode: 0o644}, []byte(users))
 	add(tar.Header{Name: "/etc/group", Mode: 0o644}, []byte(groups))
-	for _, file := range programs { // a mount over a symbolic link would cover the program itself
+	for _, file := range programs { // hard links: a mount over a symbolic link would cover the program itself
 		add(tar.Header{Typeflag: tar.TypeLink, Name: file, Linkname: imageEntrypoint[1:], Mode: 0o755}, nil)
 	}
 	_ = w.Close()

@@ -10,6 +10,9 @@ import (
 	"skep/appliance/e2e/nodetest"
 )
 
+// The nodes of these tests are namespaces on the machine that runs the test, and the projects are other people's
+// Compose files. This file keeps a project from reaching outside: to a registry, or to the real file system.
+
 // resolveNothing makes a machine its own name server, so that it never looks for an image's registry elsewhere.
 func resolveNothing(tb testing.TB, n *nodetest.Node) {
 	tb.Helper()
@@ -19,8 +22,9 @@ func resolveNothing(tb testing.TB, n *nodetest.Node) {
 	mountOn(tb, n, "--bind", n.Path("resolv.conf"), "/etc/resolv.conf")
 }
 
-// coverMissingPaths keeps what a node creates for a bind mount off the disk of the test's own machine,
-// which all nodes share.
+// coverMissingPaths protects the test's own machine, whose file system all nodes share. A node creates the source of
+// a bind mount if it is missing. So each top-level directory with such a source gets an overlay mount in the node's
+// namespace, which takes those writes.
 func coverMissingPaths(tb testing.TB, n *nodetest.Node, projects []*Project) {
 	tb.Helper()
 	tops := map[string]bool{}

@@ -11,8 +11,12 @@ import (
 	"skep/appliance/e2e/projecttest/standin"
 )
 
-// Observe deploys a project, changes it, and deploys it again. It returns what the containers found
-// each time, as lines of the form "PROJECT: first|again SERVICE KIND TEXT".
+// Observe deploys a project, changes it, and deploys it again. It returns what the containers found each time, as
+// lines of the form "PROJECT: first|again SERVICE KIND TEXT". It judges nothing: the caller runs it on Skep and on
+// Docker Compose, and compares the lines.
+//
+// In each round every container writes a mark, its service and the round, into its mounts. The marks that it then
+// reads show which data is shared between services, and which survives a deployment.
 func Observe(tb testing.TB, runner Runner, p *Project) (lines []string) {
 	tb.Helper()
 	r := newRun(p, runner)
@@ -33,7 +37,7 @@ func Observe(tb testing.TB, runner Runner, p *Project) (lines []string) {
 			tb.Errorf("%s: %v", p.Name, err)
 			return lines
 		}
-		// All write before any reads, so that their order does not matter.
+		// All containers write before any of them reads, so that their order does not matter.
 		for name, ids := range r.running {
 			for _, id := range ids {
 				visit(tb.Context(), name, id, standin.Request{Write: r.marksFor(name, round)})
@@ -53,7 +57,8 @@ func Observe(tb testing.TB, runner Runner, p *Project) (lines []string) {
 	return lines
 }
 
-// paths returns those of a service's mounts, and those that its variable WATCH names.
+// paths returns the paths to observe in a service's containers: its secrets, configs and mounts, and any that the
+// project lists in the service's variable WATCH.
 func (r *run) paths(name string) []string {
 	s := r.Services[name]
 	paths := slices.Collect(maps.Keys(r.payloads(s)))
@@ -95,6 +100,7 @@ func (r *run) allNames() (names []string) {
 	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), func(name string) bool { return name == "" })
 }
 
+// facts turns a container's answer into lines of the form "KIND TEXT".
 func facts(a standin.Answer, request standin.Request) []string {
 	all := []string{
 		fmt.Sprintf("args %q", a.Args), "dir " + a.Dir, "hostname " + a.Hostname,

@@ -25,7 +25,8 @@ import (
 	"skep/store/needs"
 )
 
-// laptop is where the client has the project and its home folder. No node has them there.
+// laptop is the path at which the client sees the project and its home folder. The client runs in a mount namespace
+// of its own, so the nodes do not have those files, just as if the user deployed from a laptop.
 const laptop = "/mnt"
 
 // Project is a copy of a project's folder.
@@ -127,7 +128,8 @@ func (p *Project) replaceDockerfiles() error {
 	return nil
 }
 
-// local returns where the test has a path of the client, or "" for one that is not the project's.
+// local translates a path that the client sees into the path of the same file in the test's process. It returns ""
+// for a path outside the project and the home folder.
 func (p *Project) local(path string) string {
 	if rest, ok := strings.CutPrefix(path, laptop+"/"); ok {
 		return filepath.Join(p.root, rest)
@@ -163,6 +165,7 @@ func (p *Project) composeConfig(ctx context.Context, args ...string) ([]byte, er
 	return out, nil
 }
 
+// resolve reads the project's configuration, as docker compose config prints it.
 func (p *Project) resolve(ctx context.Context) error {
 	out, err := p.composeConfig(ctx, "--format", "json")
 	if err != nil {
@@ -176,7 +179,8 @@ func (p *Project) resolve(ctx context.Context) error {
 // changed is the variable that [Project.change] adds.
 const changed = "STANDIN_CHANGED=yes"
 
-// change gives each service one more variable, and each file that is mounted with :ro one more line.
+// change edits the project so that the next deployment must replace every container. It adds a Compose file that
+// gives each service one more variable, and appends a line to each file that is mounted with :ro.
 func (p *Project) change(ctx context.Context) error {
 	const file = "standin-change.yaml"
 	text, edited := "services:\n", map[string]bool{}

@@ -17,13 +17,15 @@ import (
 	"skep/appliance/e2e/projecttest/standin"
 )
 
-// run is a project on a runner.
+// run is one Compose project that is deployed with a runner, Skep or Docker Compose. It tracks the project's
+// containers across deployments, and talks to the stand-in program in them. A job is a service whose end another
+// service waits for; its stand-in runs until the test has inspected it and tells it to exit.
 type run struct {
 	*Project
 	runner Runner
 	// running has the containers of the services that are no jobs.
 	running map[string][]string
-	// former has the containers that a deployment must replace, and the jobs' that were visited.
+	// former has the containers to ignore: those of the previous deployment, and those of jobs that were visited.
 	former map[string]bool
 	// visitJob looks at the container of a job before that is told to end.
 	visitJob func(ctx context.Context, service, id string)
@@ -73,6 +75,7 @@ func (r *run) deploy(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	// The command may wait for jobs, which only settle ends, so the two run side by side.
 	ended, settled := make(chan struct{}), make(chan error)
 	go func() { settled <- r.settle(ctx, ended) }()
 	done := make(chan error)
@@ -83,7 +86,7 @@ func (r *run) deploy(ctx context.Context) error {
 	}()
 	var err error
 	select {
-	case err = <-settled: // it has given up, and the command still waits
+	case err = <-settled: // settle has given up, and the command still waits
 		cancel()
 		<-done //nolint:errcheck // the cancellation is its error
 	case err = <-done:
@@ -104,7 +107,8 @@ func (r *run) deploy(ctx context.Context) error {
 
 var errStuck = errors.New("nothing changes any more")
 
-// settle waits until every service runs, and the command has ended unless ended is nil. Meanwhile it ends the jobs.
+// settle polls until every service runs and, unless ended is nil, until that is closed because the command has ended.
+// Meanwhile it ends the jobs. It fails if tasks keep failing, if nothing changes for too long, or at the time limit.
 func (r *run) settle(ctx context.Context, ended <-chan struct{}) error {
 	const (
 		pause = time.Second
@@ -113,21 +117,21 @@ func (r *run) settle(ctx context.Context, ended <-chan struct{}) error {
 		crashLoop      = 3
 	)
 	before, err := r.runner.state(ctx, r.Project)
-	start, since := time.Now(), time.Now()
+	start, lastChange := time.Now(), time.Now()
 	for last := before; err == nil; time.Sleep(pause) {
 		var now state
 		if now, err = r.runner.state(ctx, r.Project); err != nil {
 			break
 		}
 		if now.text != last.text || now.starting {
-			last, since = now, time.Now()
+			last, lastChange = now, time.Now()
 		}
 		switch complete := r.take(ctx, now); {
 		case complete && (ended == nil || isClosed(ended)):
 			return nil
 		case now.failures >= before.failures+crashLoop:
 			return fmt.Errorf("tasks keep failing:\n%s", now.text)
-		case !complete && time.Since(since) > quiet:
+		case !complete && time.Since(lastChange) > quiet:
 			return fmt.Errorf("%w:\n%s", errStuck, now.text)
 		case time.Since(start) > longest:
 			return fmt.Errorf("it does not come to rest:\n%s", now.text)
@@ -145,7 +149,8 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// take notes the running containers, and reports whether no service lacks any.
+// take notes the new containers that run, visits and ends those of jobs, and reports whether every other service has
+// all its replicas.
 func (r *run) take(ctx context.Context, now state) bool {
 	r.running = map[string][]string{}
 	complete := true

@@ -16,15 +16,18 @@ import (
 	"skep/appliance/e2e/nodetest"
 )
 
-// Runner runs projects: it is a [Swarm], or [Compose].
+// Runner deploys Compose projects. It is a [Swarm] of Skep, or [Compose] on Docker, so that a test can compare the
+// two.
 type Runner interface {
 	// Engine reaches every container.
 	Engine() *client.Client
+	// up returns the command that deploys a project.
 	up(ctx context.Context, p *Project) *exec.Cmd
+	// state lists the project's containers.
 	state(ctx context.Context, p *Project) (state, error)
 }
 
-// state is what there is of a project.
+// state is a snapshot of a project's containers.
 type state struct {
 	// running has the IDs of the containers that are to stay, by service.
 	running map[string][]string

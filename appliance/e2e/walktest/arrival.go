@@ -10,9 +10,14 @@ import (
 	"time"
 )
 
-// checkArrived waits until every machine shows a checkout, and the stack has just its services.
+// These checks follow a deploy or a rollback of the test's Compose project. A checkout is one version of the
+// project's files, in which each part has a version number that the project's web pages show. A checkout has arrived
+// when the pages on all machines show its numbers. A check that fails returns the promise of Skep that was violated.
+
+// checkArrived waits until every machine serves the checkout c, and the stack has exactly its five services. It also
+// has the database store a row, and fails if earlier rows are missing.
 func (p *project) checkArrived(promise string, c checkout, limit time.Duration) error {
-	var lost error
+	var rowsLost error
 	err := p.await(limit, func() error {
 		state, err := p.readStack()
 		if err != nil {
@@ -27,7 +32,7 @@ func (p *project) checkArrived(promise string, c checkout, limit time.Duration) 
 			}
 		}
 		var engine string
-		if engine, err, lost = p.order(); err == nil && lost == nil && engine != strconv.Itoa(c.engine) {
+		if engine, err, rowsLost = p.order(); err == nil && rowsLost == nil && engine != strconv.Itoa(c.engine) {
 			return fmt.Errorf("the database has the engine %s, and not %d", engine, c.engine)
 		}
 		return err
@@ -35,12 +40,13 @@ func (p *project) checkArrived(promise string, c checkout, limit time.Duration) 
 	if err != nil {
 		return violated(promise, "%v", err)
 	}
-	return lost
+	return rowsLost
 }
 
 // shows visits a site on every machine, often enough to meet each of its tasks.
 func (p *project) shows(site string, c checkout, s stackService) error {
 	want := c.page(site)
+	// A folder that is mounted from the node's own checkout shows the files that are there, whatever was deployed.
 	for _, folder := range []string{"config", "public"} {
 		version, bound, err := p.onNode(s, "/"+folder, folder)
 		if err != nil {
@@ -62,8 +68,8 @@ func (p *project) shows(site string, c checkout, s stackService) error {
 	return nil
 }
 
-// checkNamedEdits wants a word about each edit that may stay behind: one in a folder that a task may have
-// written to, or that a service has from a node.
+// checkNamedEdits checks that a deploy has warned of each edit that did not arrive. An edit may stay behind if a task
+// may have written to its folder, or if the service mounts that folder from a node.
 func (p *project) checkNamedEdits(a attempt) error {
 	last := p.last
 	state, err := p.readStack()
@@ -82,19 +88,20 @@ func (p *project) checkNamedEdits(a attempt) error {
 		if !e.edited {
 			continue
 		}
-		word := e.file + ".txt"
+		wantInOutput := e.file + ".txt"
 		if state[e.service].mountAt(e.target).Type == "bind" {
-			word = "./" + e.folder
+			wantInOutput = "./" + e.folder
 		}
-		got, failed := p.view(p.names[0], e.site, "/")
-		if got[e.file] != strconv.Itoa(e.version) && !strings.Contains(a.out, word) {
-			return violated(arrives, "%s shows %v (error: %v), and the deploy has not named %s, which was edited", e.site, got, failed, word)
+		got, viewErr := p.view(p.names[0], e.site, "/")
+		if got[e.file] != strconv.Itoa(e.version) && !strings.Contains(a.out, wantInOutput) {
+			return violated(arrives, "%s shows %v (error: %v), and the deploy has not named %s, which was edited", e.site, got, viewErr, wantInOutput)
 		}
 	}
 	return nil
 }
 
-// checkUntouched compares the services that a successful deploy had no reason to change.
+// checkUntouched checks that a successful deploy has left alone the services whose files did not change. It stores a
+// violation in p.touched, which checkTouched reports after the more serious oracles have run.
 func (p *project) checkUntouched(a attempt, before stackState) error {
 	if !p.repeatable || a.place != p.last.place {
 		return nil
@@ -103,17 +110,17 @@ func (p *project) checkUntouched(a attempt, before stackState) error {
 	if err != nil {
 		return violated(repeatsIdly, "cannot look: %v", err)
 	}
-	for name, was := range before {
+	for name, old := range before {
 		unchanged := a.checkout == p.good().checkout || name == "db" && a.ofDatabase() == p.good().ofDatabase()
-		switch is := after[name]; {
+		switch current := after[name]; {
 		case !unchanged:
-		case p.isAsAdopted() && (name == "migrate" || slices.Equal(was.tasks, is.tasks)):
+		case p.isAsAdopted() && (name == "migrate" || slices.Equal(old.tasks, current.tasks)):
 			// This version may translate the same file to another spec. Only tasks that serve must stay.
-		case !slices.Equal(was.tasks, is.tasks):
-			p.touched = violated(repeatsIdly, "%s had the tasks %v, and has %v", name, was.tasks, is.tasks)
-		case !bytes.Equal(was.Spec, is.Spec):
-			p.touched = violated(repeatsIdly, "%s had the spec\n%s\nand has\n%s", name, was.Spec, is.Spec)
-		case !bytes.Equal(was.PreviousSpec, is.PreviousSpec):
+		case !slices.Equal(old.tasks, current.tasks):
+			p.touched = violated(repeatsIdly, "%s had the tasks %v, and has %v", name, old.tasks, current.tasks)
+		case !bytes.Equal(old.Spec, current.Spec):
+			p.touched = violated(repeatsIdly, "%s had the spec\n%s\nand has\n%s", name, old.Spec, current.Spec)
+		case !bytes.Equal(old.PreviousSpec, current.PreviousSpec):
 			p.touched = violated(repeatsIdly, "%s has another previous spec", name)
 		}
 	}

@@ -10,10 +10,16 @@ import (
 	"strings"
 )
 
+// These steps of the random test make and damage backups of volumes, and checkBackups tests the promise that a backup
+// which Skep shows as good can be restored. A volume has one file of numbered records, so a restored backup is right
+// if that file is intact and has the last record from before the backup. w.desk is the manager at which commands are
+// typed.
+
 // backup is one that a command has reported as made.
 type backup struct {
 	id, volume string
-	// has is a record that it must have. It is the root if the volume's writer was in doubt.
+	// has is the last record that was acknowledged before the backup began. It is the zero record, which every backup
+	// has, if the test could not be sure which task was writing the volume.
 	has record
 }
 
@@ -37,8 +43,8 @@ func backUp(w *walk, args []string) error {
 	return nil
 }
 
-// damageBackup makes a backup, damages a file of it, and has it verified. If it passes for good, it
-// must restore. If the damage is found, the next backup must.
+// damageBackup makes a backup, damages a file of it, and has it verified. If the verification passes, the backup
+// stays among those that must restore. If the damage is found, a new backup takes its place.
 func damageBackup(w *walk, args []string) error {
 	packs := func() []string {
 		list, _ := filepath.Glob(filepath.Join(repositoryOf(w.Dir, args[0]), "data", "*", "*"))
@@ -62,7 +68,7 @@ func damageBackup(w *walk, args []string) error {
 		w.episode.backups = w.episode.backups[:made]
 		return backUp(w, args)
 	}
-	return flipBit(added[0]) // nothing has read the backup, so nothing can know of the damage
+	return flipBit(added[0]) // the verification did not run, so Skep cannot know of the damage: undo it
 }
 
 func flipBit(path string) error {
@@ -74,7 +80,7 @@ func flipBit(path string) error {
 	return os.WriteFile(path, data, 0o600)
 }
 
-// checkBackups restores the last backup of the episode into a new volume, if it is still listed.
+// checkBackups restores the stack's last backup since the machines were last repaired, if Skep still lists it.
 func checkBackups(w *walk, stack string) error {
 	for _, b := range slices.Backward(w.episode.backups) {
 		if b.volume != volumeOf(stack) {
@@ -88,6 +94,7 @@ func checkBackups(w *walk, stack string) error {
 	return nil
 }
 
+// checkBackup restores b into a new volume, checks its records, and removes that volume.
 func (w *walk) checkBackup(b backup) error {
 	w.checked++
 	name := fmt.Sprint("check", w.checked)
@@ -126,7 +133,7 @@ func (w *walk) checkBackup(b backup) error {
 	})
 }
 
-// filesOf returns the file of records in the homes of a volume.
+// filesOf returns the paths of a volume's file of records on the machines that have one.
 func (w *walk) filesOf(volume string) (paths []string) {
 	for _, m := range w.names {
 		found, _ := filepath.Glob(filepath.Join(w.directory(m, volume), recordsFile))

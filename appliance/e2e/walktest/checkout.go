@@ -15,15 +15,17 @@ import (
 //go:embed project
 var projectFiles embed.FS
 
-// checkout is one state of the project's folder. The exported names are for project/compose.yaml.
+// checkout is one version of the Compose project that the test edits and deploys. Each part of the project has a
+// counter of its edits, which is written into its files and shown on its web pages, so a page tells which version
+// serves it. The exported names are for the template project/compose.yaml.
 type checkout struct {
 	// Reports is the directory with the pipe to which tasks report.
 	Reports string
 
-	// These count the edits of the application's code, of the files in a folder with :ro, in one
-	// without, and in one that a task writes to, and of two variables in .env.
+	// These count edits: code of the application, config of a folder that is mounted with :ro, public of one
+	// without :ro, logo of one that a task writes to, and greeting and engine of two variables in .env.
 	code, config, public, logo, greeting, engine int
-	// Option counts the edits of an option of the database's volume. Backups is another.
+	// Option counts the edits of an option of the database's volume. Backups turns its backups on.
 	Option  int
 	Backups bool
 	// MetricsOff turns a listener off, and leaves its port published.
@@ -53,7 +55,7 @@ func (c checkout) FaultOf(service string) string {
 	return c.fault
 }
 
-// Constraints returns those of a service, as YAML.
+// Constraints returns the placement constraints of a service, as YAML.
 func (c checkout) Constraints(service string) string {
 	if c.faulty == service && c.fault == fitsNoNode {
 		return "[node.labels.disk==none]"

@@ -12,6 +12,13 @@ import (
 	"time"
 )
 
+// These are the steps of the random test in which the operator types a command about a stack or a volume; steps.go
+// has the table. Each stack has one task, a writer, which appends records to its volume. A command may fail without
+// failing the test: the oracles judge the outcome afterwards.
+//
+// w.desk is the manager at which commands are typed, and a stack's home is the machine of its last writer. A step
+// that may stop a writer deletes its volume from w.episode.serving, so that no oracle expects it to be running.
+
 //go:embed writer.sh
 var writerScript []byte
 
@@ -78,8 +85,8 @@ func (w *walk) begin() error {
 	return nil
 }
 
-// deploy also creates the backup target, which a new swarm lacks. If the deploy is refused with a
-// command to run, the operator runs that and tries again.
+// deploy deploys a stack, and creates the backup target, which a new swarm lacks. If the deploy is refused with a
+// command to run, the operator runs that and tries again. advised is as for [walk.confirm].
 func (w *walk) deploy(stack string, advised bool) error {
 	file := w.path(stack + ".yml")
 	options := "copies: " + w.copies[stack]
@@ -146,7 +153,7 @@ func cancelMove(w *walk, args []string) error {
 	return nil
 }
 
-// read starts a plain container that has a volume mounted, until the episode ends.
+// read starts a standalone container that mounts a stack's volume, until the machines are next repaired.
 func read(w *walk, args []string) error {
 	home := w.home(args[0])
 	if !slices.Contains(w.episode.readers, home) {
@@ -156,8 +163,8 @@ func read(w *walk, args []string) error {
 	return nil
 }
 
-// hinderDrain drains a home just after something has happened that the swarm does not know of yet: a
-// container has the volume, or the likely target has a fault. Chance alone rarely meets that moment.
+// hinderDrain drains a home just after something has happened that the swarm does not know of yet: a container has
+// mounted the volume, or the likely target of the move has a fault. Random steps rarely hit that moment.
 func hinderDrain(w *walk, args []string) error {
 	home := w.home(args[0])
 	hindrance, _ := stepNamed(args[1])
@@ -198,8 +205,9 @@ func restore(w *walk, args []string) error {
 
 var betterCommand = regexp.MustCompile(`To take that instead: skep (.+)`)
 
-// confirm types a command about a volume, and answers yes if it asks. If status has advised the
-// command and its prompt knows a better one, that is typed instead.
+// confirm types a command about a volume. If the command prompts because data may be lost, confirm records the prompt
+// as a consent to that loss, and repeats the command with --yes. advised is set if Skep itself has suggested the
+// command; if the prompt then names a better one, that is typed instead.
 func (w *walk) confirm(volume, machine string, args []string, advised bool) (ok bool) {
 	out, ok := w.run(machine, args...)
 	if ok || !strings.Contains(out, "--yes") {
@@ -209,7 +217,7 @@ func (w *walk) confirm(volume, machine string, args []string, advised bool) (ok 
 		return w.confirm(volume, machine, strings.Fields(m[1]), advised)
 	}
 	delete(w.episode.serving, volume)
-	w.listen() // a writer that has started by now is no heir
+	w.listen() // enter the writers that have started by now, so that the consent does not apply to them
 	c := &consent{volume: volume, advised: advised}
 	c.said(out)
 	w.ledger.consents = append(w.ledger.consents, c)

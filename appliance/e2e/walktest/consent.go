@@ -7,8 +7,13 @@ import (
 	"time"
 )
 
-// consent is a prompt that the operator has answered with yes. It allows one writer, its heir, to
-// start without some records. It ends with its episode.
+// The test fails if a task starts on a volume that lacks acknowledged records. But some commands, such as the
+// promotion of an old copy, lose records on purpose, after a prompt. This file records those prompts, and checks that
+// no more is lost than they announced. A writer is one run of a task, and its base is the last record that it found
+// (ledger.go).
+
+// consent is a prompt that the operator has answered with yes. It allows one new writer, its heir, to start without
+// some records. It expires when the machines are next repaired.
 type consent struct {
 	volume, prompt string
 	// asOf is the earliest time in the prompt: the chosen data is not older. It may be zero.
@@ -24,10 +29,11 @@ const promptSlack = 2 * time.Second
 
 var promptTime = regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d`)
 
-// said notes the text of the prompt.
+// said notes the text of the prompt, and the times in it.
 func (c *consent) said(prompt string) {
 	c.prompt = prompt
-	// A round that has reached only one of a task's volumes is of no use, though a disk has its records.
+	// A task's two volumes must be from one instant. If a standby has newer records but not the matching second volume,
+	// the spool, the prompt is right to choose an older state, so advised must not forbid that.
 	c.advised = c.advised && !strings.Contains(prompt, "go on from one instant") && !passesHalfAStandby(prompt)
 	for _, text := range promptTime.FindAllString(prompt, -1) {
 		if t, err := time.ParseInLocation(time.DateTime, text, time.Local); err == nil && (c.asOf.IsZero() || t.Before(c.asOf)) {
@@ -47,8 +53,8 @@ func passesHalfAStandby(prompt string) bool {
 	})
 }
 
-// covers reports whether a writer may lack r. A writer that is cut off goes on after the prompt, so
-// that is every record but those that were written on the chosen data.
+// covers reports whether the consent allows the loss of r. The former writer may be cut off and go on writing after
+// the prompt, so that is every record of the volume except those that the heir has written.
 func (c *consent) covers(r record) bool {
 	return c.volume == r.by.volume && (c.heir == nil || r.path()[c.heir] == 0)
 }
@@ -58,8 +64,8 @@ func (c *consent) announced(r record) bool {
 	return c.covers(r) && !r.ackedAt().Before(c.asOf.Add(-promptSlack))
 }
 
-// inherit makes a new writer the heir of the oldest unused consent, if it needs one. It fails if the
-// writer lacks more than the unused consents allow.
+// inherit makes the new writer x the heir of the oldest unused consent, if it lacks records. It fails if x lacks more
+// than the unused consents announced. If there is no consent at all, the oracles report the loss later.
 func (l *ledger) inherit(x *writer) error {
 	var unused []*consent
 	lacks := l.lacking(x.volume, x.base.path())
@@ -70,6 +76,7 @@ func (l *ledger) inherit(x *writer) error {
 			unused = append(unused, c)
 		}
 	}
+	// An automatic failover has no prompt. The volume's option stands in for one.
 	if len(lacks) > 0 && len(unused) == 0 && l.standing != nil {
 		if c := l.standing(x); c != nil {
 			l.consents, unused = append(l.consents, c), []*consent{c}

@@ -8,11 +8,16 @@ import (
 	"strings"
 )
 
+// To find out whether data was lost, the test does not ask Skep, but reads the machines' disks. Each volume has one
+// file, to which its tasks, the writers, append numbered records (ledger.go). This file finds every such file, in
+// copies and kept directories too, and returns the records in them as a holding: the number of the last record of
+// each writer.
+
 // recordsFile is the name of the file that a writer appends to.
 const recordsFile = "records"
 
-// filesOn returns the paths of all files of records on a machine's disk, whatever Skep keeps them
-// for. The machine may be off. A directory that is renamed meanwhile may be missed.
+// filesOn returns the paths of all files of records on a machine's disk. The machine may be off. A directory that is
+// renamed meanwhile may be missed.
 func (w *walk) filesOn(machine string) (paths []string) {
 	_ = filepath.WalkDir(w.world.Volumes(machine), func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Name() == recordsFile {
@@ -52,7 +57,9 @@ func (w *walk) heldBy(machines ...string) holding {
 
 func (w *walk) heldAnywhere() holding { return w.heldBy(w.names...) }
 
-// intact returns the records that must outlive the destruction of a disk.
+// intact returns the records that are still usable after a disk was damaged, and that Skep must therefore not lose.
+// It leaves out incomplete copies, and the files that the step empty has marked as spoiled, unless they have changed
+// since.
 func (w *walk) intact() holding {
 	h := holding{}
 	for _, machine := range w.names {
@@ -66,8 +73,8 @@ func (w *walk) intact() holding {
 	return h
 }
 
-// unfinished reports whether a file is in a first copy that is not complete, which is of no one
-// instant and which the manual promises nothing of. Only the directory's own note can tell.
+// unfinished reports whether a file is in a first copy or a restore that is not complete. Such data is inconsistent,
+// and Skep promises nothing about it. Only the directory's volume.json tells.
 func unfinished(path string) bool {
 	var note struct {
 		Swarm *struct {
@@ -95,7 +102,7 @@ func (h holding) highest(volume string) (n int) {
 	return n
 }
 
-// fullest returns the machine with the most records of a volume, but for one machine.
+// fullest returns the machine, other than except, that has the most records of a volume.
 func (w *walk) fullest(volume, except string) (name string) {
 	most := -1
 	for _, m := range w.names {

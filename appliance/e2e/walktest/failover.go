@@ -6,8 +6,12 @@ import (
 	"time"
 )
 
-// The promises of a volume that fails over by itself. A failover from a machine that was never off or cut
-// off has no consent, so its writer lacks records, and one that loses too much is older than its consent.
+// These steps of the random test turn on the automatic failover of a volume, and take away its home, the machine on
+// which its task writes. A failover may lose the latest records. The test accepts a loss only with a consent
+// (consent.go), so standingConsent makes one from the option max_loss. A failover from a machine that was never off
+// or cut off gets none, and fails the test, as does one that loses more than max_loss.
+
+// The promises for a volume that fails over by itself.
 const (
 	oneHome    = "no two homes acknowledge writes at one time"
 	readyMeans = "a volume that is ready to fail over does so"
@@ -28,7 +32,8 @@ func failOver(w *walk, args []string) error {
 	return nil
 }
 
-// pullPlug switches or cuts off a home that is ready to fail over, and types nothing.
+// pullPlug repairs all machines, waits until the volume is ready to fail over, and then switches its home off or cuts
+// it off. The task must start elsewhere without any command.
 func pullPlug(w *walk, args []string) error {
 	if err := errors.Join(mend(w, nil), failOver(w, args)); err != nil {
 		return err
@@ -37,7 +42,7 @@ func pullPlug(w *walk, args []string) error {
 	err := w.await(patience, func() error {
 		state := w.statusOf(volume).State
 		if state == "in doubt" { // a machine that has just joined again has brought other data, and that needs a choice
-			_ = r.act() // the wait judges the outcome
+			_ = r.act() // follow the hints of status; the next pass shows whether that has helped
 		}
 		if state != "ready to fail over" {
 			return violated(readyMeans, "all is well, and %s is %s", volume, state)
@@ -68,20 +73,21 @@ type absence struct {
 	since   time.Time
 }
 
-// standingConsent returns what the option failover allows a new writer to lack, or nil.
+// standingConsent returns the consent for the records that the new writer x may lack because of a failover, or nil if
+// no failover can explain its start.
 func (w *walk) standingConsent(x *writer) *consent {
-	before := w.ledger.latest(x.volume)
-	if !w.failsOver[x.volume] || before == nil || before.machine == x.machine {
+	previous := w.ledger.latest(x.volume)
+	if !w.failsOver[x.volume] || previous == nil || previous.machine == x.machine {
 		return nil
 	}
-	i := slices.IndexFunc(w.episode.absences, func(a absence) bool { return a.machine == before.machine })
+	i := slices.IndexFunc(w.episode.absences, func(a absence) bool { return a.machine == previous.machine })
 	if i < 0 {
 		return nil
 	}
 	c := &consent{volume: x.volume, prompt: "max_loss: " + maxLoss.String()}
 	if !w.episode.wentBack { // an older disk loses more by itself
 		c.asOf = w.episode.absences[i].since.Add(-maxLoss)
-		before.deposedBy = x
+		previous.deposedBy = x
 	}
 	return c
 }

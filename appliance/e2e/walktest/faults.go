@@ -7,6 +7,11 @@ import (
 	"slices"
 )
 
+// These are the steps of the random test that harm a machine, or end the harm: power cuts, killed processes, network
+// partitions, and disks that fill up, break, or are replaced. steps.go has the table. Each step acts on the [World],
+// and notes the fault, so that the oracles know what Skep can still be expected to do. w.episode.serving has the
+// volumes whose task must still be running.
+
 // reachable reports whether a machine's node runs, and is not cut off.
 func (w *walk) reachable(name string) bool {
 	m := w.machines[name]
@@ -96,16 +101,17 @@ func (w *walk) saveDisk(name string) {
 	w.world.SaveDisk(name)
 }
 
+// image saves an image of a machine's disk, which olderDisk can put back later.
 func image(w *walk, args []string) error {
 	w.saveDisk(args[0])
 	return nil
 }
 
-// destroy switches a machine off, destroys data on its disk, and starts it again. The records that
-// are not intact then are no longer owed.
+// destroy switches a machine off, calls damage to destroy data on its disk, and starts it again. Records that no disk
+// has any more are then written off, since their loss is not Skep's fault.
 func (w *walk) destroy(name string, damage func(name string)) error {
 	w.powerOff(name)
-	if err := w.judge(afterStep); err != nil { // what Skep has lost by now is not excused
+	if err := w.judge(afterStep); err != nil { // check first, so that no earlier loss is written off
 		return err
 	}
 	if w.machines[name].full {
@@ -121,7 +127,7 @@ func (w *walk) destroy(name string, damage func(name string)) error {
 
 func olderDisk(w *walk, args []string) error {
 	if !slices.Contains(w.episode.readers, args[0]) {
-		w.episode.readers = append(w.episode.readers, args[0]) // the image may have one
+		w.episode.readers = append(w.episode.readers, args[0]) // the image may have a container of the step read
 	}
 	w.episode.wentBack = true
 	return w.destroy(args[0], w.world.RestoreDisk)
@@ -141,14 +147,15 @@ func hasDirectory(w *walk, args []string) bool {
 	return err == nil
 }
 
-// empty removes the files of a volume on its home. For that volume, the disk counts as destroyed:
-// what is left there was not synced before the machine lost power, or is older.
-func empty(w *walk, args []string) (failed error) {
+// empty removes the files of a volume on its home, the machine of its last task. The volume's other files on that
+// disk are marked as spoiled, so Skep need not recover from them: they were not synced before the machine lost power,
+// or are older.
+func empty(w *walk, args []string) (removeErr error) {
 	home, volume := w.home(args[0]), volumeOf(args[0])
 	removeFiles := func(string) {
 		files, _ := filepath.Glob(filepath.Join(w.directory(home, volume), "*"))
 		for _, file := range files {
-			failed = errors.Join(failed, os.Remove(file))
+			removeErr = errors.Join(removeErr, os.Remove(file))
 		}
 		for _, path := range w.filesOn(home) {
 			if last, _ := w.ledger.read(path, holding{}); last.by != nil && last.by.volume == volume {
@@ -157,5 +164,5 @@ func empty(w *walk, args []string) (failed error) {
 		}
 	}
 	err := w.destroy(home, removeFiles)
-	return errors.Join(err, failed)
+	return errors.Join(err, removeErr)
 }

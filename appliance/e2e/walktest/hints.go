@@ -7,10 +7,14 @@ import (
 	"strings"
 )
 
-// problems returns what skep status shows at the desk.
+// Each problem that "skep status" shows has a hint, a command that should solve it. The test's operator follows these
+// hints blindly, which checks that they work and lose no data. This file reads the problems, and types the hints.
+// w.desk is the manager at which commands are typed.
+
+// problems returns the problems that skep status shows.
 func (w *walk) problems() ([]problem, error) { return get[[]problem](w, w.desk, "/skep/problems") }
 
-// naming returns the problems that have a name in their text.
+// naming returns the problems whose text has one of the names, except for two kinds that are no present fault.
 func (w *walk) naming(names ...string) []problem {
 	all, _ := w.problems() // a status that does not answer names nothing
 	return slices.DeleteFunc(all, func(p problem) bool {
@@ -20,10 +24,10 @@ func (w *walk) naming(names ...string) []problem {
 	})
 }
 
-// awaitNews gives status the time to notice that the home of a stack is absent.
+// awaitNews gives the swarm time to notice that the machine of a stack's task is unreachable.
 func (w *walk) awaitNews(stack string) {
 	home := w.home(stack)
-	_ = w.await(returnTime/2, func() error { // the oracles tell whether it must
+	_ = w.await(returnTime/2, func() error { // a timeout is no failure here; the oracles decide that
 		if nodes, _ := w.findDesk(); !w.reachable(home) && listsReady(nodes, home) {
 			return errors.New("no news")
 		}
@@ -57,8 +61,8 @@ var (
 	separator = regexp.MustCompile(`; | && `)
 )
 
-// follow types the commands of a hint about a volume, and reports whether one has succeeded. It
-// leaves out prose, and programs other than skep and docker.
+// follow types the commands of a hint about a volume, and reports whether one has succeeded. It leaves out prose, and
+// programs other than skep and docker. advised is as for [walk.confirm].
 func (w *walk) follow(volume, hint string, advised bool) (succeeded bool) {
 	hint, _, _ = strings.Cut(hint, "  #")
 	machine := w.desk

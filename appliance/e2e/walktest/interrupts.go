@@ -7,8 +7,10 @@ import (
 	"time"
 )
 
-// interrupt kills the client or the leader's process during a deploy, and then deploys again. With
-// "wait", a good release that has begun must first arrive by itself.
+// interrupt is a step in the random test of a Compose project. It begins a deploy, kills a process during it, and
+// deploys again, which must work. Its arguments are the victim ("client" or "leader"), the moment (see awaitMoment),
+// and what follows. With "retry" the second deploy follows at once. With "wait", a good deploy that has begun must
+// first complete by itself, since the leader carries it out.
 func interrupt(p *project, args []string) error {
 	victim, when, then := args[0], args[1], args[2]
 	before, err := p.readStack()
@@ -35,7 +37,7 @@ func interrupt(p *project, args []string) error {
 	}
 	p.underVisits(func() { <-ended })
 	p.noteResult(r)
-	p.said += r.out
+	p.said += r.out // the oracles search the output for warnings
 	if err != nil {
 		return err
 	}
@@ -46,13 +48,15 @@ func interrupt(p *project, args []string) error {
 	}
 	p.last = attempt{checkout: p.edited, place: onLaptop, result: r}
 	p.repeatable = false
+	// The stack is still at its last good release only if the interrupted deploy has left no trace.
 	if !p.mayRefuse(p.last) {
 		p.whole = p.whole && !begun && p.hasReleases && p.isNewest(p.good())
 	}
 	return p.push(onLaptop)
 }
 
-// awaitMoment waits for a moment of a deploy, and reports whether that has changed a service.
+// awaitMoment waits for a moment of a running deploy: "early" is soon after its start, "begun" is when it has changed
+// the first service, and "late" is two seconds after that. It reports whether it has seen a service change.
 func (p *project) awaitMoment(when string, before stackState, ended <-chan struct{}) (begun bool) {
 	if when == "early" {
 		time.Sleep(500 * time.Millisecond)

@@ -9,8 +9,13 @@ import (
 	"time"
 )
 
-// A writer is one run of a task. It continues the records that it finds, so the records of a volume
-// form a tree, and each copy of the volume has one path from the root.
+// The ledger is the test's own account of the data that must exist. Each task runs writer.sh, which appends numbered
+// lines, the records, to a file in its volume. It reports to the test what it found at its start ("open"), and each
+// record once that is on the disk ("ack"). An acknowledged record is owed: Skep must not lose it, unless the test has
+// destroyed its last disk or the operator has agreed to the loss (consent.go).
+
+// writer is one run of a task. It continues the records that it finds. Two writers may continue from the same
+// record, so the records of a volume form a tree, and each copy of the volume has one path from the root.
 type writer struct {
 	id, volume, machine, task string
 	// base is the last record that it found.
@@ -45,7 +50,7 @@ func (x *writer) last() record {
 	return record{x, x.base.n + len(x.acked)}
 }
 
-// ackedAt returns when an acknowledged record was that.
+// ackedAt returns the time at which r was acknowledged.
 func (r record) ackedAt() time.Time { return r.by.acked[min(r.n-r.by.base.n, len(r.by.acked))-1] }
 
 // holding is a set of records: for each writer, the number of the last one.
@@ -168,14 +173,15 @@ func (l *ledger) missed(x *writer) []record {
 	})
 }
 
-// destroyed forgets the records that a destroyed disk has taken with it.
+// destroyed writes off the records that were lost with a disk. left has those that remain on any disk.
 func (l *ledger) destroyed(left holding) {
 	for _, x := range l.writers {
 		x.owed = min(x.owed, left[x])
 	}
 }
 
-// settle ends an episode for a volume: from now on, exactly the records of its writer are owed.
+// settle is called when a volume works again after faults, with its one writer. From now on exactly the records in
+// that writer's file are owed, and earlier consents no longer count.
 func (l *ledger) settle(serving *writer) {
 	path := serving.last().path()
 	for _, x := range l.writers {

@@ -8,6 +8,11 @@ import (
 	"time"
 )
 
+// This file has the steps of the random test that change the swarm's membership, and reunite, which puts the swarm
+// together again afterwards by following the manual. A machine's name gives the role that it should have. w.desk is
+// the manager at which the operator types commands, and moves to another when that one fails. Steps that may stop
+// tasks clear w.episode.serving, so that no oracle expects them to be running.
+
 // returnTime is how long the operator waits for a node to reconnect, or for an election, before
 // turning to docs/recover.md.
 const returnTime = 20 * time.Second
@@ -21,7 +26,8 @@ func roleOf(name string) string {
 	return "worker"
 }
 
-// findDesk looks for a manager that has a leader, and returns the nodes that it lists.
+// findDesk sets w.desk to a manager that has a leader, and returns the nodes that it lists. It returns false if there
+// is none.
 func (w *walk) findDesk() ([]node, bool) {
 	others := slices.DeleteFunc(aManager(w.names), func(name string) bool { return name == w.desk })
 	for _, name := range append([]string{w.desk}, others...) {
@@ -57,6 +63,7 @@ func (w *walk) join(name string) {
 	}
 }
 
+// found runs swarm init on a machine, and makes it the manager at which commands are typed.
 func (w *walk) found(name string, args ...string) {
 	clear(w.episode.serving)
 	w.desk = name
@@ -144,7 +151,8 @@ func (w *walk) reunite() error {
 	return err
 }
 
-// regainLeader always returns an error: the next look tells whether it has helped.
+// regainLeader takes one action towards a leader. If no manager is left, it creates a new swarm. Otherwise it waits,
+// and forces a new cluster once the election is overdue. It always returns an error, so that the caller checks again.
 func (w *walk) regainLeader(overdue bool) error {
 	var survivors []string
 	for _, name := range aManager(w.names) {
@@ -170,8 +178,10 @@ func (w *walk) regainLeader(overdue bool) error {
 	return errors.New("no manager has a leader")
 }
 
-// gather returns nil if the nodes are those of all machines, and well. Otherwise it acts.
-func (w *walk) gather(nodes []node, overdue bool) (unwell error) {
+// gather returns nil if nodes, the swarm's list, has exactly the test's machines, ready, active and in their roles.
+// Otherwise it corrects what it can, and returns one of the faults. An absent node is removed and joined again only
+// when it is overdue.
+func (w *walk) gather(nodes []node, overdue bool) (fault error) {
 	own := map[string]membership{}
 	for _, name := range w.names {
 		m, err := w.membershipOf(name)
@@ -186,13 +196,13 @@ func (w *walk) gather(nodes []node, overdue bool) (unwell error) {
 		absent := !n.ready() || n.Spec.Role == "manager" && (n.ManagerStatus == nil || n.ManagerStatus.Reachability != "reachable")
 		if i < 0 || absent && overdue && w.names[i] != w.desk {
 			w.forget(n)
-			unwell = fmt.Errorf("node %s is still listed", n.ID)
+			fault = fmt.Errorf("node %s is still listed", n.ID)
 			continue
 		}
 		name := w.names[i]
 		members[name] = true
 		switch {
-		case absent:
+		case absent: // wait for it
 		case n.Spec.Labels[maintenanceLabel] != "":
 			w.run(w.desk, "node", "update", "--label-rm", maintenanceLabel, n.ID)
 		case n.Spec.Role != roleOf(name) || n.Spec.Availability != "active":
@@ -200,7 +210,7 @@ func (w *walk) gather(nodes []node, overdue bool) (unwell error) {
 		default:
 			continue
 		}
-		unwell = fmt.Errorf("%s is a %s that is %s and %s", name, n.Spec.Role, n.Status.State, n.Spec.Availability)
+		fault = fmt.Errorf("%s is a %s that is %s and %s", name, n.Spec.Role, n.Status.State, n.Spec.Availability)
 	}
 	for _, name := range w.names {
 		if members[name] {
@@ -210,7 +220,7 @@ func (w *walk) gather(nodes []node, overdue bool) (unwell error) {
 			w.leave(name)
 		}
 		w.join(name)
-		unwell = fmt.Errorf("%s does not join", name)
+		fault = fmt.Errorf("%s does not join", name)
 	}
-	return unwell
+	return fault
 }

@@ -7,6 +7,11 @@ import (
 	"time"
 )
 
+// The random test runs in episodes: a series of commands and faults, and then the step mend. That repairs all
+// machines, puts the swarm together again, and has the operator follow the hints of "skep status" until each stack's
+// task, the writer, runs again on the newest data. This file has that step, and the operator's strategy for one stack
+// (rescue). The oracle checkHints drives the latter.
+
 const (
 	// readingTime is how long a hint has to stand before the operator follows it. Status needs a
 	// moment to take in the nodes that have just returned.
@@ -20,9 +25,10 @@ func (w *walk) stacks() []string {
 	return slices.DeleteFunc(stacks(), func(stack string) bool { return w.copies[stack] == "" })
 }
 
+// look is the step that runs the oracles while the faults are still in place.
 func look(w *walk, _ []string) error { return w.judge(atLook) }
 
-// mend ends an episode.
+// mend ends an episode. It runs the oracles once more with the faults in place, ends all faults, and recovers.
 func mend(w *walk, _ []string) error {
 	for _, name := range w.outdated() {
 		w.upgrade(name) // the oracles hold this version to its promises, and not the previous one
@@ -141,7 +147,7 @@ func (r *rescue) inTurn(all []problem) []problem {
 	return all
 }
 
-// lost reports whether the faults have destroyed every record that was owed.
+// lost reports whether the faults have destroyed every record of the volume, so that there is no data left to rescue.
 func (r *rescue) lost() bool { return len(r.ledger.lacking(r.volume, nil)) == 0 }
 
 // startOver restores a volume that no disk has. Without a backup it removes the volume, and the
@@ -162,8 +168,7 @@ func (r *rescue) startOver() {
 	delete(r.tried, "deploy")
 }
 
-// atRest reports whether the swarm means a writer to go on: no move, restore or promotion that was
-// asked for is still to stop it.
+// atRest reports whether a writer is meant to keep running: no move, restore or promotion is about to stop it.
 func (w *walk) atRest(x *writer) bool {
 	type volume struct {
 		Home string

@@ -2,15 +2,20 @@ package walktest
 
 import "cmp"
 
-// migrations counts the runs of the project's migration against the deploys that have asked for one.
+// migrations checks that the test project's database migration, a command that runs before a deploy starts new tasks,
+// runs only when it should: at most once for each deploy that needs it, and never for a rollback. The test calls
+// expect or expectNone before each command, and began and succeeded when a migration reports. A migration is
+// identified by code, the version of the application that it belongs to.
 type migrations struct {
-	// last has what the migration of the last deploy was made from. If settled, that has succeeded.
-	last    checkout
+	// last has the parts of the last deploy's files that determine its migration.
+	last checkout
+	// settled is set once that migration has succeeded.
 	settled bool
-	// allowed has the runs that deploys have asked for, and done those that have succeeded, by code.
+	// allowed is the number of runs that may still begin, by code.
 	allowed map[int]int
-	done    map[int]bool
-	// err is the first run that nobody has asked for.
+	// done has the codes whose migration has succeeded.
+	done map[int]bool
+	// err is the first violation.
 	err error
 }
 

@@ -5,6 +5,11 @@ import (
 	"time"
 )
 
+// An oracle checks one promise of Skep during the random test. Those here are about volumes. Each stack has one task,
+// a writer, which appends numbered records to its volume, and the ledger knows which records were acknowledged
+// (ledger.go). The oracles compare that with the machines' disks, with the writers that are active, and with what
+// "skep status" says. The step mend repairs all faults, and ends an episode of the test.
+
 // moment is when an oracle is asked.
 type moment int
 
@@ -46,6 +51,7 @@ func oracles() []oracle {
 	}
 }
 
+// judge runs the oracles of a moment for every stack or site, and returns the first violation.
 func (w *walk) judge(now moment) error {
 	if w.project != nil {
 		return w.project.askOracles()
@@ -80,8 +86,9 @@ func checkKept(w *walk, stack string) error {
 	})
 }
 
-// checkServed does not blame the swarm for machines that it cannot reach: neither for their
-// writers, nor for their records. Those count at the next mend.
+// checkServed checks that a stack has a writer with all records, or else that status names its volume. It does not
+// blame the swarm for machines that it cannot reach: neither for their writers, nor for their records. Those count at
+// the next mend.
 func checkServed(w *walk, stack string) error {
 	volume, since := volumeOf(stack), w.ledger.mark()
 	verdict := violated(servedOrNamed, "%s has no writer, and status does not say so", volume)
@@ -114,8 +121,9 @@ func checkServed(w *walk, stack string) error {
 	})
 }
 
-// checkMoved wants a writer, without any hint, if nothing but drains and moves can have stopped it.
-// The target of a move may have failed, unless it had all records: then it may be the home already.
+// checkMoved checks that a stack has a writer, without help from the operator, if nothing but drains and moves can
+// have stopped it. A fault of a move's target is no excuse, unless the target had all records: then the volume may
+// have moved there already.
 func checkMoved(w *walk, stack string) error {
 	volume, since := volumeOf(stack), w.ledger.mark()
 	if !w.episode.serving[volume] || slices.ContainsFunc(w.episode.harmed, isManager) {
@@ -130,7 +138,7 @@ func checkMoved(w *walk, stack string) error {
 	})
 }
 
-// checkHints follows the hints about a volume for as long as it is not served.
+// checkHints follows the hints of status about a volume until it has exactly one writer, on the newest data.
 func checkHints(w *walk, stack string) error {
 	volume, since, r := volumeOf(stack), w.ledger.mark(), w.newRescue(stack)
 	verdict := violated(hintsLead, "%s has no writer", volume)

@@ -11,6 +11,11 @@ import (
 	"time"
 )
 
+// The walk of a project is the second kind of random test. The operator edits the Compose project in the folder
+// project, deploys it from a laptop or from a node, breaks it and rolls it back. This file has the state of that
+// walk, its main loop, and the typing of commands. A checkout is one version of the project's files, and a release is
+// a deploy that Skep has recorded in the stack's history.
+
 // Workplaces is a [World] in which commands can be typed in a folder. Only such a world can have the
 // walk of a project.
 type Workplaces interface {
@@ -53,27 +58,31 @@ type project struct {
 	last attempt
 	// worked has the releases that have succeeded, oldest first.
 	worked []release
-	// whole is set while the services are those of the last of these, and of no later deploy.
+	// whole is set while the stack runs the last release in worked, and no later deploy has changed it in part.
 	whole bool
-	// repeatable is set if nothing has changed the stack since a deploy succeeded.
+	// repeatable is set if nothing has changed the stack since a deploy succeeded, so that the same deploy must change
+	// nothing.
 	repeatable bool
 
 	migrations migrations
+	// twoWriters is set once two database servers have run on the same files.
 	twoWriters bool
-	// touched is a change that a deploy has made without a reason.
+	// touched is the violation if a deploy has changed a service whose files had not changed.
 	touched error
-	// rows and walRows are the numbers that the database has last acknowledged for its two volumes.
+	// rows and walRows are the numbers of rows that the database has last acknowledged in its named volume, and in the
+	// anonymous one of its image.
 	rows, walRows int
-	// walIsEmptied is set once a deploy has warned that it does not keep the second.
+	// walIsEmptied is set once a deploy has warned that it does not keep the anonymous volume.
 	walIsEmptied bool
-	// upload is what feed has written to its folder. It is empty if that is unknown, or was given up.
+	// upload is the text that the service feed has written to its folder. It is empty if that is unknown, or if the
+	// operator has given it up.
 	upload string
 	// uploads has it for each name that the service has had.
 	uploads map[string]string
-	// protection has the options that protected the database at the last look, and said what commands
-	// have printed since.
+	// protection has the options, backup and copies, that the database's volume had at the last check.
 	protection []string
-	said       string
+	// said is the output of the commands since then, in which a lost option must be announced.
+	said string
 }
 
 // release is a checkout that has worked. Its number is 0 in a version without releases.
@@ -117,12 +126,13 @@ func (p *project) takeAll() error {
 			}
 		}
 	}
+	// Each step is in the bag as often as its weight says.
 	var bag []step
 	for _, s := range projectSteps() {
 		bag = append(bag, slices.Repeat([]step{s}, s.weight)...)
 	}
 	for n := range uint64(p.Steps) {
-		// Each step has its own source, so that one that does not apply changes no later choice.
+		// Each step has its own random source, so that one that does not apply changes no later choice.
 		rng := rand.New(rand.NewPCG(p.Seed, n))
 		err := errSkip
 		for errors.Is(err, errSkip) { // push always applies

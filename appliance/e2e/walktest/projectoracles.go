@@ -8,7 +8,11 @@ import (
 	"time"
 )
 
-// The promises for a project. An oracle that cannot look fails.
+// These oracles check Skep's promises after each step of the random test that deploys a Compose project. The project
+// is a shop with the sites web, api and feed, a database, and a migration. The oracles visit the sites as a customer
+// would, and compare the pages with what the test has seen before, which is kept in [project].
+
+// The promises for a project. An oracle also fails if it cannot read the state that it checks.
 const (
 	arrives        = "a good deploy succeeds, and after a success visitors get the new version with all edits"
 	stillAnswers   = "after a failure a site still answers"
@@ -24,7 +28,8 @@ const (
 // answerTime is how long a site may fail to answer, as while its one task is replaced.
 const answerTime = 30 * time.Second
 
-// askOracles asks the oracles that follow each step. The worst outcome comes first.
+// askOracles runs the oracles that follow each step, once a deploy has succeeded. The most serious violations are
+// checked first.
 func (p *project) askOracles() error {
 	if p.listen(); !hasWorked(p, nil) {
 		return nil
@@ -60,6 +65,8 @@ func checkOneWriter(p *project) error {
 
 func checkMigrations(p *project) error { return p.migrations.err }
 
+// checkProtection checks that the database's volume has lost neither its backups nor its copies, unless the output of
+// a command has named that option.
 func checkProtection(p *project) error {
 	now, err := p.readProtection()
 	if err != nil {
@@ -77,7 +84,8 @@ func checkProtection(p *project) error {
 	return nil
 }
 
-// checkAnswers wants a page of each site, of whichever version.
+// checkAnswers checks that each site serves a page, of whichever version, and that web serves no version whose
+// migration has not succeeded.
 func checkAnswers(p *project) error {
 	for _, site := range projectSites() {
 		err := p.await(answerTime, func() error {
@@ -98,6 +106,7 @@ func checkAnswers(p *project) error {
 	return nil
 }
 
+// checkUpload checks that feed still has the file that it wrote to its folder.
 func checkUpload(p *project) error {
 	var upload string
 	err := p.await(answerTime, func() error {
@@ -115,20 +124,22 @@ func checkUpload(p *project) error {
 	return nil
 }
 
+// checkOrder checks that the shop can store an order, and that the database has kept the earlier ones.
 func checkOrder(p *project) error {
-	var lost error
+	var rowsLost error
 	err := p.await(answerTime, func() (err error) {
-		_, err, lost = p.order()
+		_, err, rowsLost = p.order()
 		return err
 	})
 	if err != nil {
 		return violated(stillAnswers, "%v", err)
 	}
-	return lost
+	return rowsLost
 }
 
-// order has the site store a row. lost is set if the database lacks rows that it has acknowledged.
-func (p *project) order() (engine string, failed, lost error) {
+// order has the site web store a row, and returns the version of the database's engine. requestErr is set if no row
+// was stored, which may be temporary. rowsLost is set if the database lacks rows that it has acknowledged.
+func (p *project) order() (engine string, requestErr, rowsLost error) {
 	got, err := p.view(p.names[0], "web", "/cgi-bin/order")
 	rows, _ := strconv.Atoi(got["rows"])
 	walRows, _ := strconv.Atoi(got["wal"])

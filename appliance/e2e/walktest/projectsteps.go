@@ -6,6 +6,13 @@ import (
 	"strings"
 )
 
+// This file has the table of steps for the random test that edits and deploys a Compose project. The test draws a
+// step by its weight, and takes it if its function applies says that it makes sense now. The steps that react to a
+// failure have high weights, so that they soon follow one.
+//
+// p.edited is the version of the project's files that the next deploy takes, p.last is the last deploy, and p.good()
+// is the last one that worked. p.whole is set while the stack runs exactly that one. To push is to deploy.
+
 // projectStep is a [step] in the walk of a project.
 type projectStep struct {
 	name    string
@@ -71,7 +78,8 @@ func hasHistory(p *project, _ []string) bool { return hasWorked(p, nil) && p.has
 
 func hasNumber(p *project, _ []string) bool { return hasWorked(p, nil) && p.good().number > 0 }
 
-// mayBreak spares the one task of api in an adopted stack: only a new service is updated start-first.
+// mayBreak reports whether a fault may be put into the project. It spares api in a stack that the previous release of
+// Skep has created: only a new service is updated start-first, so its one task would be gone.
 func mayBreak(p *project, args []string) bool {
 	return hasWorked(p, nil) && p.edited.fault == "" && (!p.adopted || !strings.HasSuffix(args[0], ":api"))
 }
@@ -92,6 +100,7 @@ func wasEdited(p *project, _ []string) bool {
 
 func wasNotEdited(p *project, _ []string) bool { return hasWorked(p, nil) && !wasEdited(p, nil) }
 
+// wasToldToAllow reports whether the last deploy was refused only for the lack of --allow-empty.
 func wasToldToAllow(p *project, _ []string) bool {
 	return wasNotEdited(p, nil) && p.last.askedToAllow() && p.edited.fault == "" && !p.edited.StartFirst
 }
@@ -100,6 +109,7 @@ func lacksProtection(p *project, _ []string) bool {
 	return p.whole && len(p.protection) < len(protectingOptions())
 }
 
+// edit changes one part of the project: it counts its version up, or toggles it.
 func edit(p *project, args []string) error {
 	c := &p.edited
 	counters := map[string]*int{"code": &c.code, "config": &c.config, "public": &c.public, "logo": &c.logo, "env": &c.greeting, "engine": &c.engine, "option": &c.Option}
@@ -126,7 +136,8 @@ func breakProject(p *project, args []string) error {
 	return nil
 }
 
-// needsFix lets the operator fix only what a deploy has met.
+// needsFix reports whether the files have a fault or a refused change that a deploy has already run into. A fix
+// before that would leave it untested.
 func needsFix(p *project, _ []string) bool {
 	metFault := p.edited.fault != "" && p.last.fault == p.edited.fault
 	metOrder := p.edited.StartFirst && p.last.StartFirst
@@ -156,6 +167,8 @@ func raiseLevel(p *project, _ []string) error {
 	return p.finishUpgrade()
 }
 
+// protect turns backups and copies on for the database's volume, outside the Compose file. Later deploys must not
+// turn them off silently.
 func protect(p *project, _ []string) error {
 	p.repeatable = false
 	volume := projectName + "_" + p.good().DataVolume

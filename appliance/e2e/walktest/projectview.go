@@ -10,7 +10,11 @@ import (
 	"strings"
 )
 
-// page is what a site of the project shows, as NAME=VALUE.
+// This file reads the state of the Compose project that the random test deploys: the pages of its sites, as a visitor
+// gets them, and its services and volumes, from the API. The oracles compare these with what was deployed.
+
+// page is the content of a site's page, which consists of words NAME=VALUE. Most values are the version of one part
+// of the project.
 type page map[string]string
 
 func parsePage(text string) page {
@@ -35,7 +39,8 @@ func (p page) has(part page) bool {
 // projectSites are the services that answer visitors: two by a route, and one at a published port.
 func projectSites() []string { return []string{"web", "api", "feed"} }
 
-// view returns a page of a site. It may also have one with an error, if that is a status.
+// view requests a page of a site from a machine. If the site answers with an error status, view may return both the
+// page and an error.
 func (p *project) view(machine, site, path string) (page, error) {
 	port := 80
 	if site == "feed" {
@@ -107,8 +112,9 @@ func (s stackService) mountAt(target string) mount {
 	return mount{}
 }
 
-// onNode returns the version of a file in a folder that a service mounts from the node's checkout.
-// Such a folder is the operator's: no deploy from elsewhere and no rollback changes it.
+// onNode reports whether a service mounts target from the project's folder on the node, as after a deploy that was
+// typed there. If so, it returns the version in the file name.txt of that folder. No deploy from elsewhere and no
+// rollback changes such a folder.
 func (p *project) onNode(s stackService, target, name string) (version string, bound bool, err error) {
 	m := s.mountAt(target)
 	folder, bound := strings.CutPrefix(m.Source, p.pathAt(onNode))
@@ -122,7 +128,8 @@ func (p *project) onNode(s stackService, target, name string) (version string, b
 // protectingOptions are the options of a volume that protect its data.
 func protectingOptions() []string { return []string{"backup", "copies"} }
 
-// readProtection returns those that the database's volume has.
+// readProtection returns the protecting options that are in effect for the database's volume. "copies=1" is no
+// protection.
 func (p *project) readProtection() (options []string, err error) {
 	state, err := p.readStack()
 	if err != nil {

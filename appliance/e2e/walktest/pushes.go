@@ -9,6 +9,10 @@ import (
 	"time"
 )
 
+// A push is the step of the random test that deploys the current version of the Compose project's files, a checkout.
+// This file types the command, and judges its outcome: a good checkout must be deployed completely, a broken one must
+// fail, and a refusal must have a reason. p.edited is the checkout to deploy, and p.good() the last one that worked.
+
 const (
 	// deployLimit is how long a deploy may take. waitLimit is when the operator interrupts one that
 	// waits for ever, as a version without releases does for a task that does not listen.
@@ -29,7 +33,8 @@ type attempt struct {
 
 func (a attempt) askedToAllow() bool { return a.exit > 0 && strings.Contains(a.out, allowEmpty) }
 
-// mayFail reports whether the edited checkout is broken, or looks so: a listener of the old task is missing.
+// mayFail reports whether the deploy of the edited checkout is allowed to fail: it is broken, or it turns off a
+// listener that the old task has, which Skep cannot tell from a fault.
 func (p *project) mayFail() bool {
 	c := p.edited
 	endsListener := c.MetricsOff && len(p.worked) > 0 && (!p.whole || !p.good().MetricsOff)
@@ -51,7 +56,8 @@ func (p *project) prepareDeploy(place string, options []string) (Command, error)
 	return p.command(place, args...), p.edited.write(p.filesAt(place))
 }
 
-// underVisits calls f while visitors come. Without them, errors of a new version would go unseen.
+// underVisits calls f while it keeps requesting the sites' pages. Skep judges a new version by its answers, so
+// without visitors its errors would go unseen.
 func (p *project) underVisits(f func()) {
 	ctx, cancel := context.WithCancel(p.ctx)
 	var visitors sync.WaitGroup
@@ -103,7 +109,7 @@ func (p *project) push(place string, options ...string) error {
 
 // succeeded judges a deploy with the exit code 0.
 func (p *project) succeeded(a attempt, before stackState) error {
-	if a.fault != "" && a.fault != answersErrors { // Skep may be in doubt about errors
+	if a.fault != "" && a.fault != answersErrors { // Skep need not be sure enough of HTTP errors to fail
 		return violated(arrives, "the deploy has succeeded although %s has the fault %q", a.faulty, a.fault)
 	}
 	if a.StartFirst && strings.Contains(a.out, "/var/lib/wal is an anonymous volume, which is emptied") {
@@ -122,7 +128,7 @@ func (p *project) succeeded(a attempt, before stackState) error {
 	return p.noteWorked(a.checkout)
 }
 
-// giveUpData forgets the data that the operator has allowed to stay behind under its former name.
+// giveUpData stops expecting the data of a renamed volume or service, which --allow-empty has allowed to start empty.
 func (p *project) giveUpData(now names) {
 	if now.DataVolume != p.good().DataVolume {
 		p.rows = 0
@@ -153,7 +159,7 @@ func (p *project) failed(a attempt, before stackState) error {
 	return p.cameBack(p.good().checkout)
 }
 
-// noteWorked notes that the newest release has a checkout, and that it serves.
+// noteWorked records c as the last good checkout, with the number of its release in the stack's history.
 func (p *project) noteWorked(c checkout) error {
 	r := release{checkout: c}
 	if p.hasReleases {

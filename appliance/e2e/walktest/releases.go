@@ -9,6 +9,10 @@ import (
 	"strings"
 )
 
+// Skep records each deploy of a stack as a numbered release. These steps of the random test use the commands around
+// that: stack history, rollback, diff and run. They compare the results with the test's own list of the releases that
+// have worked, each with its checkout, the version of the project's files. p.good() is the last of them.
+
 // keptReleases is how many releases can be rolled back to.
 const keptReleases = 10
 
@@ -51,7 +55,7 @@ func showHistory(p *project, _ []string) error {
 
 func rollBack(p *project, _ []string) error { return p.rollBack(p.good()) }
 
-// earlier returns the release that has worked a number of times before the last one that did.
+// earlier returns the good release that is a number of steps before the last good one.
 func (p *project) earlier(steps string) (r release, ok bool) {
 	n, _ := strconv.Atoi(steps) // one of the step's choices
 	if n >= len(p.worked) {
@@ -60,7 +64,9 @@ func (p *project) earlier(steps string) (r release, ok bool) {
 	return p.worked[len(p.worked)-1-n], true
 }
 
-// hasEarlier leaves out a release with another volume, whose rows the operator has given up.
+// hasEarlier reports whether there is such a release to roll back to. It must be in the history, have no fault,
+// differ from the present one, and use the same volume for the database, since the rows in a former volume were given
+// up.
 func hasEarlier(p *project, args []string) bool {
 	r, ok := p.earlier(args[0])
 	if !ok || r.number == 0 || r.DataVolume != p.good().DataVolume || r.fault != "" || r.checkout == p.good().checkout {
@@ -92,7 +98,7 @@ func (p *project) rollBack(to release, number ...string) error {
 	return p.cameBack(to.checkout)
 }
 
-// cameBack judges a rollback to a checkout.
+// cameBack checks that the stack serves a checkout again after a rollback.
 func (p *project) cameBack(to checkout) error {
 	p.listen()
 	p.migrations.expectNone()
@@ -102,7 +108,8 @@ func (p *project) cameBack(to checkout) error {
 	return p.noteWorked(to)
 }
 
-// diff must change nothing, show an edited variable, and show nothing after a deploy of the same files.
+// diff runs stack diff, which must change nothing, show an edited variable, and show no change after a deploy of the
+// same files.
 func diff(p *project, _ []string) error {
 	before, err := p.readStack()
 	if err = cmp.Or(err, p.edited.write(p.filesAt(onLaptop))); err != nil {
@@ -117,6 +124,7 @@ func diff(p *project, _ []string) error {
 	case after.specs() != before.specs():
 		return violated(tellsTheTruth, "stack diff has changed a service")
 	case p.mayRefuse(attempt{checkout: p.edited, result: r}):
+		// A deploy would be refused for a good reason, so the diff may be, too.
 	case r.exit != 0:
 		return violated(tellsTheTruth, "stack diff has failed")
 	case unchanged && !strings.Contains(r.out, "Nothing changes"):
@@ -127,7 +135,8 @@ func diff(p *project, _ []string) error {
 	return nil
 }
 
-// runCommand wants the image, variables and network of the release that serves, a pipe, and the exit code.
+// runCommand checks stack run. The command must get the image, variables and network of the release that serves, read
+// its standard input, and pass its exit code on.
 func runCommand(p *project, _ []string) error {
 	const exit = 7
 	script := fmt.Sprintf(`read -r word; echo "input=$word env=$GREETING code=$(cat /app/code.txt)"; wget -qO- http://db:5432/cgi-bin/insert; exit %d`, exit)

@@ -7,19 +7,21 @@ import (
 	"time"
 )
 
-// Script is a walk that can be replayed. Its text has the machines in the first line, and then a
-// step in each line, with the pause after it:
+// Script is the list of steps of one run of the random test, a walk. A walk that fails prints its
+// script, so that it can be replayed. The text has the machines in the first line, and then a step
+// in each line, with the pause after it:
 //
 //	machines m1 w1 w2
 //	deploy shop 2 +1.5s
 //	off home:shop  # w1
 //
-// In place of a machine, home:STACK is that of the stack's last writer, and copy:STACK is the other
-// one that has the most of its records. A step that does not apply is left out. The step mend
-// follows the last line. With the line "released" after the machines, they begin with the previous
-// release of Skep, in a world that has [Upgrades]. With the line "project" there, the steps are
-// those of projectsteps.go, and no mend follows. With the line "wireguard" there, the machines have
-// public addresses and so WireGuard, but the last one is behind NAT.
+// In place of a machine, home:STACK is the one on which the stack's task last ran, and copy:STACK is
+// the other one that has the most of its data. A step that does not apply is left out. The step
+// mend, which repairs all faults, follows the last line. These lines may follow the machines:
+//
+//   - released: the machines begin with the previous release of Skep, in a world that has [Upgrades].
+//   - project: the steps are those of projectsteps.go, and no mend follows.
+//   - wireguard: the machines have public addresses and so WireGuard, but the last one is behind NAT.
 type Script struct {
 	Machines  []string
 	Released  bool

@@ -10,6 +10,11 @@ import (
 	"time"
 )
 
+// These checks of the random test are about sites: services with an HTTP route and a published port, each of which
+// serves a page with its own name (sites.go). A visit can go wrong in two ways. It can fail, which faults may excuse.
+// Or it can return another site's page, which is a violation at once: an address was reused while some node still
+// sent to it.
+
 // The promises for sites.
 const (
 	ownAnswers   = "no visitor gets the answer of another service"
@@ -17,10 +22,11 @@ const (
 	namedSites   = "status names a site that has failed for a minute"
 )
 
-// checkOwnAnswers visits every machine that has power, whatever state its node is in.
+// checkOwnAnswers checks that no machine answers with the page of another site. It visits every machine that is on
+// and connected, whatever state its node is in.
 func checkOwnAnswers(w *walk, site string) error {
 	if w.episode.wentBack {
-		return nil // no leader can know which addresses a disk from the past remembers, or has forgotten
+		return nil // a machine has started from an older disk, and no leader can know which addresses that has
 	}
 	for _, name := range w.names {
 		if m := w.machines[name]; m.off || m.cut {
@@ -33,7 +39,7 @@ func checkOwnAnswers(w *walk, site string) error {
 	return nil
 }
 
-// checkNamed visits the machines that the swarm takes for well, until they answer or status says why not.
+// checkNamed checks that each ready node serves a site within a minute, or that status names the site or the node.
 func checkNamed(w *walk, site string) error {
 	var violation error
 	err := w.await(time.Minute, func() (verdict error) {
@@ -45,12 +51,12 @@ func checkNamed(w *walk, site string) error {
 			if !w.reachable(name) || !listsReady(nodes, name) {
 				continue
 			}
-			var failed error
-			if failed, violation = w.visit(name, site); violation != nil {
+			var visitErr error
+			if visitErr, violation = w.visit(name, site); violation != nil {
 				return nil //nolint:nilerr // no waiting undoes it, and it is returned below
 			}
-			if failed != nil && len(w.naming(site, name)) == 0 {
-				verdict = violated(namedSites, "%v", failed)
+			if visitErr != nil && len(w.naming(site, name)) == 0 {
+				verdict = violated(namedSites, "%v", visitErr)
 			}
 		}
 		return verdict
@@ -87,8 +93,10 @@ func (w *walk) visitAll(site string) (failed error) {
 	return failed
 }
 
-// watchRelease visits a site from the beginning of an update to its end. The operator rolls back
-// one that status reports as waiting, unless the release is known to be slow.
+// watchRelease updates a site to a good, slow or broken version, and visits it until the update has ended. A broken
+// version must be rolled back, and no visit may fail, except while a version that answers with errors is being
+// judged. A "deaf" version listens only on loopback, so its update waits; the operator rolls it back once status says
+// so.
 func watchRelease(w *walk, args []string) error {
 	site, release := args[0], args[1]
 	_ = releaseSite(w, args)
@@ -96,11 +104,11 @@ func watchRelease(w *walk, args []string) error {
 	if release == "good" || release == "slow" {
 		want = "completed"
 	}
-	var failed error
+	var visitErr error
 	began := false
 	err := w.await(patience, func() error {
 		// A release that answers with errors shows itself to nobody but visitors.
-		if failed = w.visitAll(site); failed != nil && release != "failing" {
+		if visitErr = w.visitAll(site); visitErr != nil && release != "failing" {
 			return nil
 		}
 		s, _ := w.site(site)
@@ -109,15 +117,15 @@ func watchRelease(w *walk, args []string) error {
 			w.run(w.desk, "service", "rollback", "--detach", site)
 		}
 		if began && s.updateState() == want {
-			failed = w.visitAll(site)
+			visitErr = w.visitAll(site)
 			return nil
 		}
 		return violated(safeReleases, "the update of %s to a %s release is %q, and not %s", site, release, s.updateState(), want)
 	})
-	if _, isViolation := errors.AsType[*OracleError](failed); err == nil && failed != nil && !isViolation {
-		return violated(safeReleases, "in the update to a %s release: %v", release, failed)
+	if _, isViolation := errors.AsType[*OracleError](visitErr); err == nil && visitErr != nil && !isViolation {
+		return violated(safeReleases, "in the update to a %s release: %v", release, visitErr)
 	}
-	return cmp.Or(err, failed)
+	return cmp.Or(err, visitErr)
 }
 
 func saysLoopback(p problem) bool { return strings.Contains(p.String(), "127.0.0.1:8080 only") }

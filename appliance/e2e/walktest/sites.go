@@ -10,6 +10,11 @@ import (
 	"strings"
 )
 
+// Besides volumes, the random test has sites: web services with two replicas, an HTTP route and a published port,
+// each of which serves a page with its own name. These steps create, update and remove them while machines fail, and
+// siteoracles.go checks what visitors get. A release is a version of a site, which may be broken in one of the ways
+// that site.sh knows. w.desk is the manager at which commands are typed.
+
 //go:embed site.sh
 var siteScript []byte
 
@@ -82,13 +87,14 @@ func createSite(w *walk, args []string) error {
 	return nil
 }
 
-// narrowMesh gives the routing mesh so few addresses that they are soon used again.
+// narrowMesh replaces the ingress network by one with so few addresses that they are soon reused. A node that still
+// sends to an old address then reaches another site, which the test notices.
 func (w *walk) narrowMesh() {
 	req, err := http.NewRequestWithContext(w.ctx, http.MethodDelete, "http://skep/networks/ingress", nil)
 	if err != nil {
 		return
 	}
-	if resp, failed := w.world.API(w.desk).Do(req); failed == nil { // the command would ask at a terminal
+	if resp, deleteErr := w.world.API(w.desk).Do(req); deleteErr == nil { // the command would ask at a terminal
 		_ = resp.Body.Close()
 	}
 	_ = w.await(returnTime, func() error { // the old one takes a moment to go
@@ -110,15 +116,16 @@ func releaseSite(w *walk, args []string) error {
 	return nil
 }
 
-// visit asks a machine for a site, by its route and at its port. failed is why one of them gave no page.
-func (w *walk) visit(machine, site string) (failed, violation error) {
+// visit requests a site from a machine, by its route and at its published port. visitErr says why one of them gave no
+// page. violation is set if one gave the page of another site.
+func (w *walk) visit(machine, site string) (visitErr, violation error) {
 	for _, port := range []int{80, portOf(site)} {
 		page, err := w.visitors.Visit(machine, port, site+".test", "/")
 		if err != nil {
-			failed = fmt.Errorf("%s on %s:%d: %w", site, machine, port, err)
+			visitErr = fmt.Errorf("%s on %s:%d: %w", site, machine, port, err)
 		} else if strings.TrimSpace(page) != "page of "+site {
 			return nil, violated(ownAnswers, "a visitor of %s at %s:%d has got %q", site, machine, port, page)
 		}
 	}
-	return failed, nil
+	return visitErr, nil
 }

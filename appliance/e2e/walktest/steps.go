@@ -6,6 +6,13 @@ import (
 	"time"
 )
 
+// This file has the table from which the random test draws its steps, and the conditions under which each applies.
+// The test runs in episodes, each with a few kinds of steps, and ends each with the step mend, which repairs all
+// faults.
+//
+// A stack's home is the machine on which its task last ran. The desk is the manager at which the operator types
+// commands, so atDesk means that some manager is reachable and has a leader.
+
 // step is something that the operator does, or that happens to a machine.
 type step struct {
 	name string

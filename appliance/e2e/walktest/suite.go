@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// Suite runs walks as subtests, in either world.
+// Suite runs walks, the runs of the random test, as subtests: one for each seed, and one for each saved script. The
+// tests on real nodes and those on simulated ones each supply a Suite with their own Walk.
 type Suite struct {
 	// Seeds is a list such as "1,7,100-199". Scripts is a pattern of files.
 	Seeds, Scripts string
@@ -86,20 +87,21 @@ func (s *Suite) run(t *testing.T, name string, p Plan) {
 		if testing.Verbose() {
 			p.Log = func(line string) { fmt.Fprintln(t.Output(), name, line) }
 		}
-		f := s.Walk(t, p)
-		if f == nil {
+		failure := s.Walk(t, p)
+		if failure == nil {
 			return
 		}
-		Shrink(f.Script, s.Shrink, func(shorter Script) bool {
+		// Keep the shortest script that still violates the same promise.
+		Shrink(failure.Script, s.Shrink, func(shorter Script) bool {
 			again := s.Walk(t, Plan{Script: shorter})
-			if again == nil || again.Oracle != f.Oracle {
+			if again == nil || again.Oracle != failure.Oracle {
 				return false
 			}
-			f = again
+			failure = again
 			return true
 		})
 		t.Errorf("\n%s\n\nFAILED: %v\n\nTo replay it, save these lines, and give the file as SCRIPT to make walk or make walk-sim:\n\n%v",
-			strings.Join(f.Journal, "\n"), f, f.Script)
+			strings.Join(failure.Journal, "\n"), failure, failure.Script)
 	})
 }
 
@@ -109,9 +111,9 @@ func parseSeeds(list string) (seeds []uint64, err error) {
 		if !isRange {
 			to = from
 		}
-		first, badFirst := strconv.ParseUint(from, 10, 32)
-		last, badLast := strconv.ParseUint(to, 10, 32)
-		if badFirst != nil || badLast != nil || last < first {
+		first, firstErr := strconv.ParseUint(from, 10, 32)
+		last, lastErr := strconv.ParseUint(to, 10, 32)
+		if firstErr != nil || lastErr != nil || last < first {
 			return nil, fmt.Errorf("%q is no seed: want a number, or a range such as 100-199", part)
 		}
 		for seed := first; seed <= last; seed++ {

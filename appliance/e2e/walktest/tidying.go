@@ -5,7 +5,10 @@ import (
 	"slices"
 )
 
-// The steps of this file answer what status still shows of a swarm that is well again.
+// After faults, "skep status" may go on showing warnings although the swarm works again, for example about data that
+// Skep has kept for the user. These steps of the random test clear them as an operator would: they discard such data,
+// or accept the warning. Each first calls mend, which repairs all faults. w.desk is the manager at which commands are
+// typed.
 
 const (
 	discardedIsGone = "discarded data is gone, and nothing else"
@@ -20,8 +23,9 @@ func (w *walk) pieces() ([]piece, error) {
 	return reply.Pieces, err
 }
 
-// discard deletes one directory that was kept of a stack's volumes. After a mend the writer has all records
-// that are owed, so the ledger excuses nothing.
+// discard deletes one directory that Skep has kept of a stack's volumes. After mend the running task has all records
+// that must not be lost, so the test records no consent to a loss: if the command deletes any of them, the oracles
+// fail.
 func discard(w *walk, args []string) error {
 	if err := mend(w, nil); err != nil {
 		return err
@@ -47,7 +51,7 @@ func discard(w *walk, args []string) error {
 	})
 }
 
-// mayAccept is false in the simulation, which has no acceptances.
+// mayAccept is false in the simulated world, whose API cannot accept problems.
 func mayAccept(w *walk, _ []string) bool {
 	if !atDesk(w, nil) || len(w.outdated()) > 0 {
 		return false
@@ -71,11 +75,11 @@ func accept(w *walk, _ []string) error {
 		return nil
 	}
 	err := w.await(returnTime, func() error {
-		now, failed := w.problems()
+		now, listErr := w.problems()
 		if slices.ContainsFunc(now, func(p problem) bool { return p.ID == id }) {
 			return violated(acceptedIsQuiet, "status still has %v", all[i])
 		}
-		return failed
+		return listErr
 	})
 	return errors.Join(err, w.await(returnTime, func() error {
 		if out, ok := w.run(w.desk, "status", "unack", id); !ok {

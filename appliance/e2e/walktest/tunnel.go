@@ -7,13 +7,17 @@ import (
 	"time"
 )
 
+// In a random test whose script says "wireguard", the nodes talk through WireGuard, and the last machine is behind
+// NAT, so it depends on that. The step here turns WireGuard off and on between the other steps, and mendTunnel checks
+// that all nodes reach each other once the faults are repaired. w.desk is the manager at which commands are typed.
+
 func tunnelSteps() []step {
 	return []step{{name: "change-mode", applies: hasTunnel, do: changeMode}}
 }
 
 func hasTunnel(w *walk, _ []string) bool { return w.Script.WireGuard && atDesk(w, nil) }
 
-// changeMode turns WireGuard off, and on again before the hidden worker's leases end.
+// changeMode turns WireGuard off, and on again after a second, before the leases of the worker behind NAT can lapse.
 func changeMode(w *walk, _ []string) error {
 	w.run(w.desk, "swarm", "update", "--wireguard=false")
 	time.Sleep(time.Second)
@@ -22,8 +26,8 @@ func changeMode(w *walk, _ []string) error {
 	return nil
 }
 
-// tendTunnel changes the mode now and then. It has its own source, so that a seed has the same other steps
-// without WireGuard.
+// tendTunnel takes the step changeMode now and then. It has its own random source, so that a seed has the same other
+// steps without WireGuard.
 func (w *walk) tendTunnel(rng *rand.Rand) error {
 	if rng.IntN(25) > 0 {
 		return nil
@@ -34,8 +38,9 @@ func (w *walk) tendTunnel(rng *rand.Rand) error {
 	return nil
 }
 
-// mendTunnel turns WireGuard on in a swarm that is whole again, and waits until all its nodes reach each other. A
-// fault may have come between the commands of changeMode, or a disk may be from then.
+// mendTunnel turns WireGuard on after all machines were repaired, and waits until the nodes reach each other. It may
+// be off because a fault came between the commands of changeMode, or because a disk image from that moment was
+// restored.
 func (w *walk) mendTunnel() error {
 	if !w.Script.WireGuard {
 		return nil

@@ -7,6 +7,10 @@ import (
 	"slices"
 )
 
+// A run of the random test can begin with the previous release of Skep on all machines. Its first episode, a series
+// of steps that ends with the repair of all faults (mend), is then the upgrade: the machines get the program under
+// test one by one, between commands and faults. At the end the swarm's format level is raised.
+
 // Upgrades is a [World] whose machines can begin with the previous release.
 type Upgrades interface {
 	// Upgrade installs the program under test as a package does: a node that runs is restarted, and
@@ -18,8 +22,8 @@ func upgradeSteps() []step {
 	return []step{{name: "upgrade", args: []argument{aMachine}, weight: 6, applies: isOutdated, do: upgrade}}
 }
 
-// besideUpgrade names the steps that are drawn while a machine has the previous release. That loses
-// data with some of the others, such as older-disk, and cannot be mended any more.
+// besideUpgrade names the steps that are drawn while a machine has the previous release. The others are left out:
+// with some of them, such as older-disk, that release loses data, and it can no longer be fixed.
 func besideUpgrade() []string {
 	return []string{"deploy", "update", "move", "backup", "site", "kill", "off", "on", "cut", "reconnect"}
 }
@@ -50,6 +54,7 @@ func upgrade(w *walk, args []string) error {
 // wanderThroughUpgrade takes an episode of at most limit steps, and returns their number. It begins
 // with a site and a backup of the previous release. Its mend upgrades the machines that are left.
 func (w *walk) wanderThroughUpgrade(rng *rand.Rand, limit int) (int, error) {
+	// Each step is in the bag as often as its weight says.
 	bag := slices.Repeat(upgradeSteps(), upgradeSteps()[0].weight)
 	for _, name := range besideUpgrade() {
 		s, _ := stepNamed(name)

@@ -7,8 +7,12 @@ import (
 	"time"
 )
 
-// The steps of this file begin with a swarm that is well, so that only one thing stands between a volume
-// and its writer.
+// These steps of the random test are an operator's routine work: draining a node, giving up a dead machine,
+// maintenance, restarting a container, and restoring the swarm. drainHome and bury first repair all faults (mend), so
+// that they can demand a definite outcome.
+//
+// A writer is a stack's task, which reports each record that it writes, and the stack's home is the machine on which
+// it last ran. w.desk is the manager at which commands are typed.
 
 const (
 	drainsEnd     = "a drain empties its node"
@@ -29,13 +33,14 @@ func (w *walk) statusOf(volume string) volumeStatus {
 	return v
 }
 
-// writesElsewhere reports whether a volume has a writer since a mark, on another machine than one.
+// writesElsewhere reports whether a task on another machine than the given one has written to a volume since a mark.
 func (w *walk) writesElsewhere(volume, machine string, since mark) bool {
 	return slices.ContainsFunc(w.ledger.active(volume, since, 1), func(x *writer) bool { return x.machine != machine })
 }
 
 func upToDate(w *walk, args []string) bool { return deployed(w, args) && len(w.outdated()) == 0 }
 
+// drainHome drains the machine of a stack's task, which must then run elsewhere.
 func drainHome(w *walk, args []string) error {
 	if err := mend(w, nil); err != nil {
 		return err
@@ -57,7 +62,8 @@ func mayBury(w *walk, args []string) bool {
 	return upToDate(w, args) && w.copies[args[0]] != "1" && w.survives(w.home(args[0]))
 }
 
-// bury switches a home off once it has a copy, and follows the hints without switching it on again.
+// bury switches a stack's home off once its volume has a copy, and leaves it off. Following the hints of skep status
+// must bring the task back elsewhere.
 func bury(w *walk, args []string) error {
 	if err := mend(w, nil); err != nil {
 		return err
@@ -102,7 +108,7 @@ func maintain(w *walk, args []string) error {
 
 const maintenanceLabel = "skep.maintenance"
 
-// restart presses the button that every tool has for a container.
+// restart runs "docker restart" on the container of a stack's task, as tools for containers let a user do.
 func restart(w *walk, args []string) error {
 	x := w.ledger.latest(volumeOf(args[0]))
 	w.run(x.machine, "restart", "--timeout", "2", strings.Join([]string{serviceOf(args[0]), "1", x.task}, "."))

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Laptop is a world with a computer that is no node.
+// Laptop is a [World] that also has a computer which is no node, from which a user can connect to the swarm.
 type Laptop interface {
 	// RunOutside runs skep there, and returns what it has printed.
 	RunOutside(ctx context.Context, args ...string) (string, error)
@@ -16,15 +16,18 @@ type Laptop interface {
 
 const admitsUsers = "a user's context opens the swarm until the user is revoked"
 
-// mendUsers lets a colleague come and go in a swarm that is whole again. Only walks with WireGuard have users:
-// both raise the format level, which the others leave to their upgrade.
+// mendUsers checks the access of remote users, each time the random test has repaired all faults. It adds a user, who
+// must be able to list the nodes from the laptop, and revokes that user, who must then be refused.
+//
+// Only runs with WireGuard do this. Users raise the swarm's format level, as WireGuard does anyway, and the other
+// runs leave that to their upgrade.
 func (w *walk) mendUsers() error {
 	laptop, ok := w.world.(Laptop)
 	if !ok || !w.Script.WireGuard {
 		return nil
 	}
 	var name string
-	lists := func() error {
+	listNodes := func() error {
 		out, err := w.outside(laptop, "--context", name, "node", "ls")
 		if err != nil {
 			return errors.New(out)
@@ -43,7 +46,7 @@ func (w *walk) mendUsers() error {
 		return err
 	})
 	if err == nil {
-		err = w.await(patience, lists)
+		err = w.await(patience, listNodes)
 	}
 	if err != nil {
 		return violated(admitsUsers, "%s gets no access: %v", name, err)
@@ -57,7 +60,7 @@ func (w *walk) mendUsers() error {
 	if err != nil {
 		return violated(admitsUsers, "%s cannot be revoked: %v", name, err)
 	}
-	if lists() == nil {
+	if listNodes() == nil {
 		return violated(admitsUsers, "%s is revoked, and still lists the nodes", name)
 	}
 	w.run(w.desk, "credentials", "ls")

@@ -12,6 +12,11 @@ import (
 	"time"
 )
 
+// This file is the main loop of the random test. A walk is one run: a simulated operator takes steps, which are
+// commands and faults from the table in steps.go, and after each the oracles check Skep's promises (oracles.go). The
+// steps come in episodes, each of which ends with the step mend, which repairs all faults. The tasks are writers:
+// they report each record that they write to their volume, and the ledger keeps track of those (ledger.go).
+
 // Plan says which walk to take.
 type Plan struct {
 	// Script has the machines, and the first steps. Steps more are drawn from Seed.
@@ -61,11 +66,11 @@ type walk struct {
 	episode  episode
 	// desk is the manager at which the operator has last typed.
 	desk string
-	// copies has the option of each stack that was ever deployed.
+	// copies has the volume option "copies" of each stack that was ever deployed.
 	copies map[string]string
 	// failsOver has the volumes that were ever given the option failover.
 	failsOver map[string]bool
-	// spoiled has the files that were beside an emptied volume, by path, and their last records then.
+	// spoiled has the files that the step empty has declared unusable, by path, with their last record at that time.
 	spoiled map[string]record
 	// colleagues is the number of users that were ever added.
 	colleagues int
@@ -79,12 +84,13 @@ type walk struct {
 	// checked counts the backups that were restored to check them.
 	checked int
 	// broken is the first fault in the writers' reports.
-	broken  error
+	broken error
+	// done has the steps that were taken, and journal the commands and their output.
 	done    []Line
 	journal []string
 }
 
-// machine is what the operator has done to one.
+// machine has the faults that a machine is under now. imaged is set once an image of its disk was saved.
 type machine struct {
 	off, killed, cut, full, broken, imaged bool
 	// outdated is set while it has the previous release.
@@ -146,6 +152,7 @@ func Walk(ctx context.Context, world World, p Plan) *OracleError {
 	return f
 }
 
+// all takes the lines of the script, and then draws episodes until the plan's number of steps is reached.
 func (w *walk) all() error {
 	if w.Script.Project {
 		return w.walkProject()
@@ -222,8 +229,9 @@ func (w *walk) wander(rng *rand.Rand, limit int) (int, error) {
 	return length, w.take(Line{Step: "mend"})
 }
 
-// tendSites takes steps about sites between the others, so that a seed has the same others in a
-// world without visitors. The beginning of an episode has more of them: all is well then.
+// tendSites takes steps about sites, the test's web services, between the other steps. They have their own random
+// source, so that a seed has the same other steps in a world without sites. There are more at the beginning of an
+// episode, when there are no faults yet.
 func (w *walk) tendSites(rng *rand.Rand, beginning bool) error {
 	var bag []step
 	for _, s := range siteSteps() {

@@ -9,6 +9,10 @@ import (
 	"time"
 )
 
+// This file is the boundary between the random test's simulated operator and the system under test. The operator acts
+// only through a World, and learns only what a user could: the output of commands, replies of the API, and files on
+// the disks.
+
 // World is a set of machines, which begin with a running node that is in no swarm. Those whose
 // names begin with an m become managers. A method that fails ends the test.
 type World interface {
@@ -16,7 +20,8 @@ type World interface {
 	Run(ctx context.Context, machine string, args ...string) (string, error)
 	// API returns a client of a machine's socket.
 	API(machine string) *http.Client
-	// Reports returns the lines that writers have sent since the last call: see writer.sh.
+	// Reports returns the lines that the test's tasks have sent since the last call, about the data that they have found
+	// and written: see writer.sh.
 	Reports() []string
 
 	// Start gives a machine power, and starts its node if that does not run.

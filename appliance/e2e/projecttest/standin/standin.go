@@ -1,7 +1,11 @@
-// Package standin takes the place of every program of a project's images.
+// Package standin is the program that replaces every program in the images of a Compose project under test, so that
+// package projecttest can see a container from the inside. It never runs its arguments, so a project's commands and
+// scripts do nothing. It has three roles:
 //
-// As the main process of a container it tells a test what it finds there, and writes what it is told to.
-// It never runs its arguments, so a project's commands and scripts do nothing. As a health check it succeeds.
+//   - As a container's main process, it serves each [Request] on a Unix socket: it describes itself, writes marks
+//     into its mounts, reads them, and connects to other containers.
+//   - As [Relay], which the test starts with exec, it passes one request to that socket and prints the [Answer].
+//   - As a health check, it succeeds at once.
 package standin
 
 import (
@@ -75,11 +79,11 @@ func Run() error {
 		return relay(socket, os.Args[1])
 	}
 	if parentIsOutside := os.Getppid() == 0 && os.Getpid() != 1; parentIsOutside {
-		return nil // a health check
+		return nil // it was started by exec, so it is a health check
 	}
 	requests, err := net.Listen("unix", socket)
 	if err != nil {
-		return nil // a health check in a container with the node's processes
+		return nil // the main process has the socket, so this is a health check in the host's PID namespace
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT)
 	defer stop()
@@ -144,14 +148,14 @@ func describe() Answer {
 	return a
 }
 
-// listen returns the port that it got, or 0.
+// listen answers every connection at a TCP port with id. It returns the port that it got, or 0.
 func listen(port int, id string) int {
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{Port: port})
 	if err != nil {
 		return 0
 	}
 	go func() {
-		for c, failed := l.Accept(); failed == nil; c, failed = l.Accept() {
+		for c, acceptErr := l.Accept(); acceptErr == nil; c, acceptErr = l.Accept() {
 			_, _ = io.WriteString(c, id)
 			_ = c.Close()
 		}

@@ -11,6 +11,10 @@ import (
 	"syscall"
 )
 
+// A test compares the files that a container sees with those of the project, and writes marks to find out whether
+// data is shared and kept. A mark is a short text: a file of its own in a mounted folder, or a last line in a mounted
+// file. This file writes the marks, and describes a tree so that they do not disturb the comparison.
+
 // markPrefix begins the name of a mark in a folder, and the line of one in a file.
 const markPrefix = ".standin-"
 
@@ -44,6 +48,7 @@ func ReadTree(top string) Tree {
 		switch {
 		case info.Mode().IsRegular():
 			text, err := os.ReadFile(path)
+			// The first part is the original content, and the others are marks.
 			parts := strings.Split(string(text), "\n"+markPrefix)
 			if content = fmt.Sprintf("%.6x", sha256.Sum256([]byte(parts[0]))); err != nil {
 				content = Unreadable
@@ -61,7 +66,7 @@ func ReadTree(top string) Tree {
 	return t
 }
 
-// write puts a mark into a folder, or at the end of a file.
+// write puts a mark into a folder, or at the end of a file. It returns the reason if that fails, and otherwise 0.
 func write(path, mark string) (reason syscall.Errno) {
 	text, flags := "\n"+markPrefix+mark, os.O_APPEND
 	if info, err := os.Stat(path); err == nil && info.IsDir() {

@@ -1,4 +1,5 @@
-// Program is the one program of a stand-in image: see package standin.
+// Program is the only executable in the images with which package projecttest replaces the real images of Compose
+// projects. It reports to the test what it finds in its container: see package standin.
 package main
 
 import (
