@@ -11,7 +11,8 @@ import (
 	"skep/exec/containers/fileaccess"
 )
 
-// newAPI connects Docker's API to the parts of the node.
+// newAPI connects the handlers of Docker's API to the parts of the node. Package admin may not import exec or net, so
+// it declares interfaces, and they are all filled in here.
 func (n *node) newAPI() (*engine.API, error) {
 	return engine.New(engine.Config{
 		Swarm:            hostos.GuardSwarm(n.membership),
@@ -58,6 +59,8 @@ func (n *node) newAPI() (*engine.API, error) {
 	})
 }
 
+// openAPI makes an unlocked node serve its full API. It builds the handlers and the audit log, applies the node file,
+// and only then passes the handler to the listeners.
 func (n *node) openAPI(ctx context.Context) (err error) {
 	if n.api, err = n.newAPI(); err != nil {
 		return err
@@ -65,13 +68,13 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 	if n.audit, err = n.openAudit("audit", n.keys.Keyring()); err != nil {
 		return err
 	}
-	observed := monitor{
+	mon := monitor{
 		Version: Version, Hostname: n.host.Name(), Disks: n.disks.List, Recorder: n.recorder, Logger: n.logger,
 		Membership: n.membership, Reporter: n.reporter, Containers: n.containers, Networks: n.network.Sample, Facts: n.api.Facts,
 		Proxy: n.network.Proxy.Traffic,
 	}
 	n.mux, err = admin.NewMux(admin.MuxConfig{
-		Routes: n.routes(observed),
+		Routes: n.routes(mon),
 		Audit:  n.audit,
 		Hosts:  n.hosts(),
 		Logger: n.logger.With("part", "admin"),
@@ -90,7 +93,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		return err
 	}
 	n.unlocked.Store(true)
-	_ = n.Configure(ctx, n.file.Config()) // a failure is a flaw
+	_ = n.Configure(ctx, n.file.Config()) // a failure is shown as a problem: the API must come up to correct the file
 	n.front.SetHandler(handler)
 	return n.front.Listen(ctx)
 }

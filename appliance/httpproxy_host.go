@@ -14,7 +14,8 @@ import (
 	"skep/net/proxy/process"
 )
 
-// proxyHost is the node's side of its proxy.
+// proxyHost is the node's side of its HTTP proxy, which is a separate process. It supervises that process, writes the
+// access log, and converts the proxy's counters, requests and faults into the types of the API.
 type proxyHost struct {
 	*process.Supervisor
 	log *process.RequestLog
@@ -59,7 +60,7 @@ func (h *proxyHost) Traffic(ctx context.Context) (api.HTTPTraffic, error) {
 	return t, err
 }
 
-// Requests returns those of the latest requests whose sequence number is above after.
+// Requests returns the requests in the proxy's memory whose sequence number is above after.
 func (h *proxyHost) Requests(ctx context.Context, after uint64) ([]api.HTTPRequest, error) {
 	requests, err := h.Supervisor.Requests(ctx, after)
 	return show(requests), err
@@ -67,7 +68,7 @@ func (h *proxyHost) Requests(ctx context.Context, after uint64) ([]api.HTTPReque
 
 // Logged returns the newest requests that a filter selects, from the disk and from the proxy's memory.
 func (h *proxyHost) Logged(ctx context.Context, f api.HTTPFilter, most int) ([]api.HTTPRequest, error) {
-	recent, _ := h.Supervisor.Requests(ctx, 0) // the disk matters most when the proxy has failed
+	recent, _ := h.Supervisor.Requests(ctx, 0) // if the proxy has failed, the log on the disk is still read
 	requests, err := h.log.Read(ctx, process.RequestQuery{
 		Since: f.Since, Until: f.Until, Most: most,
 		Match: func(r *proxy.Request) bool { return f.Match(r.Service, r.Time, r.Status, r.Duration) },
@@ -87,7 +88,7 @@ func show(requests []proxy.Request) []api.HTTPRequest {
 	return shown
 }
 
-// Problems returns what keeps the proxy from serving. h may be nil.
+// Problems returns the problems of the proxy for "skep status". h may be nil.
 func (h *proxyHost) Problems() (all []problems.Problem) {
 	if h == nil {
 		return nil
@@ -106,7 +107,8 @@ func (h *proxyHost) Problems() (all []problems.Problem) {
 	return append(all, troubles(h.Troubles())...)
 }
 
-// NoSites returns the fault that keeps the proxy from serving all sites, or "". h may be nil.
+// NoSites returns a fault that affects all sites, as opposed to one certificate or one relayed port, or "" if there
+// is none. h may be nil.
 func (h *proxyHost) NoSites() string {
 	if h == nil {
 		return ""
@@ -121,7 +123,8 @@ func (h *proxyHost) NoSites() string {
 	return ""
 }
 
-// partOf tells a fault from the others that a proxy can have at the same time.
+// partOf returns the port or certificate that a fault is about, which distinguishes it from other faults of the
+// proxy.
 func partOf(f process.Fault) string {
 	if f.Kind == process.FaultPort {
 		return f.Port.String()

@@ -8,12 +8,12 @@ import (
 	"skep/net/proxy"
 )
 
-// troubles returns what visitors suffer as problems.
+// troubles converts the HTTP proxy's report of failing routes and refused clients into problems for "skep status".
 func troubles(t proxy.Troubles) (all []problems.Problem) {
 	for _, r := range t.Routes {
 		status := "5xx"
 		if r.Cause == proxy.CauseHung {
-			status = strconv.Itoa(proxy.StatusGone)
+			status = strconv.Itoa(proxy.StatusGone) // the clients gave up, so the log has no 5xx for them
 		}
 		all = append(all, problems.New(problems.RouteFailing, r.Service, r.Site, r.Cause).
 			WithPart(r.Name).
@@ -30,6 +30,7 @@ func troubles(t proxy.Troubles) (all []problems.Problem) {
 	return all
 }
 
+// explain returns the kind of problem, the cause and the remedy for one reason for which the proxy refuses clients.
 func explain(r proxy.Refusal) (kind problems.Kind, why, advice string) {
 	const spread = "spread the visitors over more nodes"
 	switch r.Reason {

@@ -12,13 +12,13 @@ import (
 	"skep/appliance/nodeapi"
 )
 
-// routes returns every route that an unlocked node serves to its clients. ../testdata/routes.txt lists
-// them with their roles, and with the files that define them.
-func (n *node) routes(observed monitor) []admin.Route {
+// routes returns every route that an unlocked node serves to its clients. mon supplies the health check and the
+// metrics. ../testdata/routes.txt lists the routes with their roles, and with the files that define them.
+func (n *node) routes(mon monitor) []admin.Route {
 	return slices.Concat(
 		n.api.Routes(), // Docker's, Skep's own about the swarm, and featureRoutes
 		dashboard.Routes(),
-		[]admin.Route{admin.Health(observed.Healthy), observed.Metrics()},
+		[]admin.Route{admin.Health(mon.Healthy), mon.Metrics()},
 	)
 }
 

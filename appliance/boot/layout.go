@@ -9,10 +9,15 @@ import (
 	"skep/appliance/boot/crypt"
 )
 
-// The data partition must be formatted at the first start, and never again, although a damaged one can look
-// empty. Two attributes in the partition table tell the cases apart. [gpt.Fresh], on SWARM-CONFIG, says that
-// the room behind the system has been given up, by a new image or a reset. wasUsed, on the data partition,
-// says that it has had a file system. It is formatted only with the first and without the second.
+// The OS image has no data partition; the first boot adds one in the free space behind the system. That partition
+// must be formatted once, and never again, although a damaged one can look empty. Two attributes in the partition
+// table tell the cases apart:
+//
+//   - [gpt.Fresh], on the partition SWARM-CONFIG, says that the space behind the system may be overwritten. A new
+//     image has it, and a reset sets it.
+//   - wasUsed, on the data partition, says that the partition has had a file system.
+//
+// The data partition is formatted only if Fresh is set and wasUsed is not.
 
 // medium is a whole disk.
 type medium interface {
@@ -20,8 +25,8 @@ type medium interface {
 	io.WriterAt
 }
 
-// findData returns the data partition, and enters it into the table if it is missing there. It sets
-// [gpt.Fresh] where the bytes show that nothing can be lost. The caller writes the table.
+// findData returns the data partition, and adds it to the table if it is missing there. It sets [gpt.Fresh] if the
+// partition's content shows that formatting it loses nothing. The caller writes the table.
 func (d *disk) findData(f medium) (p *gpt.Partition, added bool, err error) {
 	if p = d.table.Find(dataPartition); p == nil {
 		p = d.unnamedData(f)
@@ -34,7 +39,7 @@ func (d *disk) findData(f medium) (p *gpt.Partition, added bool, err error) {
 	// where no header is, so it counts as unused only if samples from all over it are blank.
 	if p.Attributes&wasUsed == 0 && !d.isFresh() {
 		content := d.content(f, *p)
-		blank, _ := blockdev.IsBlank(content, content.Size()) // what cannot be read is not blank
+		blank, _ := blockdev.IsBlank(content, content.Size()) // after a read error, it does not count as blank
 		if blank || blockdev.Ext4Unfinished(content) {
 			d.table.Find(configPartition).Attributes |= gpt.Fresh
 		}
@@ -42,7 +47,7 @@ func (d *disk) findData(f medium) (p *gpt.Partition, added bool, err error) {
 	return p, false, nil
 }
 
-// isFresh reports whether the room behind the system has been given up, and not been used since.
+// isFresh reports whether the space behind the system may be overwritten.
 func (d *disk) isFresh() bool { return d.table.Find(configPartition).Attributes&gpt.Fresh != 0 }
 
 // isUnused reports whether the table allows the data partition to be formatted.
@@ -64,8 +69,9 @@ func (d *disk) content(f io.ReaderAt, p gpt.Partition) *io.SectionReader {
 	return io.NewSectionReader(f, start, length)
 }
 
-// unnamedData gives its name back to a data partition that was entered into the table anew without it,
-// as fdisk does. It returns nil if there is none.
+// unnamedData finds a data partition that has lost its name in the table, as when a user recreates the entry with
+// fdisk. It recognises the partition by the label of its content, and restores the name. It returns nil if there is
+// none.
 func (d *disk) unnamedData(f io.ReaderAt) *gpt.Partition {
 	for i := range d.table.Partitions {
 		p := &d.table.Partitions[i]
@@ -94,16 +100,16 @@ func (d *disk) addData(f medium) (*gpt.Partition, error) {
 		switch found, err := hasHeader(d.content(f, *p)); {
 		case err != nil:
 			return nil, fmt.Errorf("disk %s: %w", d.name, err)
-		case found: // only its entry is gone, as when somebody has begun to enlarge it by hand
+		case found: // the data is still there, and only the entry was deleted, as when a user resizes it by hand
 			p.Attributes |= wasUsed
 			return p, nil
 		}
 	}
-	// The room was given up, or has no header, so the partition is a new one.
+	// The space may be overwritten, or has no file system, so the partition is a new one.
 	d.table.Find(configPartition).Attributes |= gpt.Fresh
 	d.table.Renew()
-	// An earlier partition may have been encrypted. Without its keys nobody can read it any more. Its
-	// superblocks go too: otherwise the old file system would be mounted again.
+	// An earlier installation may have left a partition here. If it was encrypted, erasing its keys makes it unreadable.
+	// If not, its superblocks must go, or the old file system would be mounted again.
 	if _, err := f.WriteAt(make([]byte, keysSize), start); err != nil {
 		return nil, fmt.Errorf("erase the old keys: %w", err)
 	}

@@ -9,6 +9,11 @@ import (
 	"skep/net/proxy"
 )
 
+// An HTTP route sends the requests for a host name and a path to a service. The leader tells a node about routes,
+// certificates and the proxy's settings as a list of edge facts, which is part of the node's view of the networks.
+// This file turns those facts into the configuration of the node's proxy. The backends of a route are the service's
+// tasks, at their addresses on the ingress network (the routing mesh).
+
 // proxies reports whether the node runs the HTTP proxy.
 func (in *input) proxies() bool {
 	for _, f := range in.view.Edge {
@@ -31,8 +36,11 @@ func (d *desired) proxy() (c proxy.Config) {
 	for _, f := range facts {
 		switch {
 		case f.Proxy != nil:
-			c.HTTP, c.Trusted = true, f.Proxy.Trusted
-			c.Balancers, c.HealthPath, c.LogSize = f.Proxy.Balancers, f.Proxy.HealthPath, f.Proxy.LogSize
+			c.HTTP = true
+			c.Trusted = f.Proxy.Trusted
+			c.Balancers = f.Proxy.Balancers
+			c.HealthPath = f.Proxy.HealthPath
+			c.LogSize = f.Proxy.LogSize
 		case f.Routes != nil:
 			services = append(services, f.Routes)
 		case f.Certificate != nil:
@@ -43,17 +51,17 @@ func (d *desired) proxy() (c proxy.Config) {
 			relayed[f.Relay.Service] = true
 		}
 	}
-	var by map[string][]backendRecord
+	var endpointsOf map[string][]backendRecord
 	if mesh := d.network(d.meshID); mesh != nil {
-		by = d.input.endpointsByService(mesh.spec)
+		endpointsOf = d.input.endpointsByService(mesh.spec)
 		c.Relays = relays(mesh, relayed)
 	}
 	slices.SortStableFunc(services, func(a, b *wire.ServiceRoutes) int { return cmp.Compare(a.Created, b.Created) })
 	for _, s := range services {
-		tasks := taskIDs(by[s.Service])
+		tasks := taskIDs(endpointsOf[s.Service])
 		for _, r := range s.Routes {
 			c.Routes = append(c.Routes, proxy.Route{
-				Route: r.Spec, Service: s.Name, Users: r.Users, Backends: routeBackends(s, r.Spec.Port, by[s.Service]), Tasks: tasks,
+				Route: r.Spec, Service: s.Name, Users: r.Users, Backends: routeBackends(s, r.Spec.Port, endpointsOf[s.Service]), Tasks: tasks,
 			})
 		}
 	}
@@ -79,6 +87,7 @@ func routeBackends(s *wire.ServiceRoutes, port uint16, endpoints []backendRecord
 		if !ok || e.backend != active {
 			continue
 		}
+		// A task's ports without a published number are those that its own revision has routes to.
 		var routed []uint16
 		for _, p := range e.Ports {
 			if p.Published == 0 {

@@ -12,6 +12,10 @@ import (
 	"skep/store/object"
 )
 
+// Docker's API shows the overlay networks that a node takes part in, also on a worker, which has no copy of the
+// swarm's state. This file builds those answers from the node's view: the networks, endpoints and hosts that the
+// leader has sent it.
+
 // Overlays returns the swarm's networks that this node knows, in the form of the API: the ingress
 // network, and those of its containers. The name of a peer is its node's ID.
 func (p *Plane) Overlays() []network.Inspect {

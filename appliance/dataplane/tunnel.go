@@ -12,8 +12,13 @@ import (
 	"skep/store/object"
 )
 
-// silentAfter is how long a peer may be silent before that is a problem. By then the managers have noticed a
-// machine that is off, and a pair that has lost its path has found the next.
+// A swarm can send the traffic between its nodes through WireGuard, here called the tunnel. The leader sends each
+// node a view of the networks, which lists every host with its key, its addresses, and its slot, a number that
+// identifies the host in the tunnel. This file turns the view into the configuration of net/wireguard, and reports
+// the tunnel's state in the node's health and in a check of the network.
+
+// silentAfter is how long a peer may be silent before that is reported as a problem. By then the managers have marked
+// a machine that is off as down, and two nodes that have lost their path have found another.
 const silentAfter = 25 * time.Second
 
 // tunneled reports whether the view has a node's traffic go through WireGuard.
@@ -38,21 +43,24 @@ func (in *input) tunnel() wireguard.State {
 	return s
 }
 
-// confined returns a network that only this node still has. If the swarm has got WireGuard since, the network
-// loses its peers and gives up the tunnel's port.
+// confined adapts a network that the node keeps only because local containers still use it. The leader no longer
+// updates such a network. If the swarm has turned WireGuard on since, the network's VXLAN device must release the UDP
+// port that the tunnel needs. So the result has the node's address in the tunnel, and no peers.
 func (in *input) confined(n *localNetwork) *localNetwork {
 	own := in.view.Hosts[in.self.node]
 	if !own.Tunneled() || !own.Address.IsValid() || n.overlay.Local == own.Address {
 		return n
 	}
-	inside, frames := *n, *n.overlay
-	frames.Local = own.Address
-	frames.Peers = nil
-	inside.overlay = &frames
-	return &inside
+	vxlan := *n.overlay
+	vxlan.Local = own.Address
+	vxlan.Peers = nil
+	changed := *n
+	changed.overlay = &vxlan
+	return &changed
 }
 
-// setTunnel comes before the overlays: they need the tunnel's namespace, or its port back.
+// setTunnel configures WireGuard. It must run before the overlay networks are set up: with a tunnel they need its
+// network namespace, and without one they need the UDP port that it releases.
 func (p *Plane) setTunnel(ctx context.Context, in *input) error {
 	if p.cfg.Tunnel == nil {
 		return nil
@@ -62,12 +70,13 @@ func (p *Plane) setTunnel(ctx context.Context, in *input) error {
 
 // addTunnel adds the state of the tunnel to the node's health.
 func (p *Plane) addTunnel(h *object.NetworkHealth, v *wire.NetworkView) {
-	if h.WireGuard = tunneled(v, p.cfg.NodeID()); !h.WireGuard {
+	h.WireGuard = tunneled(v, p.cfg.NodeID())
+	if !h.WireGuard {
 		return
 	}
 	if err := p.cfg.Tunnel.Fault(); err != nil {
 		h.Fault = cmp.Or(h.Fault, oneLine(err.Error()))
-		return // that is why all peers are silent
+		return // the fault explains why the peers are silent, so they are not listed
 	}
 	for _, path := range p.cfg.Tunnel.Paths() {
 		if shown := describePath(v, path); path.Silent >= silentAfter && !shown.Down {
@@ -78,7 +87,8 @@ func (p *Plane) addTunnel(h *object.NetworkHealth, v *wire.NetworkView) {
 
 // checkTunnel pings the other nodes through the tunnel, if there is one.
 func (p *Plane) checkTunnel(ctx context.Context, v *wire.NetworkView, c *object.NodeCheck) {
-	if c.WireGuard = tunneled(v, c.Node); !c.WireGuard {
+	c.WireGuard = tunneled(v, c.Node)
+	if !c.WireGuard {
 		return
 	}
 	if err := p.cfg.Tunnel.Fault(); err != nil {

@@ -17,6 +17,9 @@ import (
 	"skep/store/pace"
 )
 
+// On the OS image, Skep is responsible for the whole machine. This file has the node's small queries about it: the
+// age of the kernel, whether the clock is set, changes of the host name, and the network cards.
+
 const (
 	// clockTimeout is how long a new swarm waits for a time server that does not answer.
 	clockTimeout = 20 * time.Second
@@ -37,7 +40,7 @@ func KernelDate() time.Time {
 var datePattern = regexp.MustCompile(`\d{4}-\d\d-\d\d`)
 
 func dateIn(version string) time.Time {
-	date, _ := time.Parse(time.DateOnly, datePattern.FindString(version)) // then it is unknown
+	date, _ := time.Parse(time.DateOnly, datePattern.FindString(version)) // without a date, the result is zero
 	return date
 }
 
@@ -57,8 +60,9 @@ func AwaitClock(ctx context.Context) {
 	}
 }
 
-// FollowName returns [nodefile.ErrRestart] when the machine no longer has the name that the node has
-// read at its start, as after DHCP has answered late. Containers run on, and the node stays unlocked.
+// FollowName watches the machine's host name, which can change when DHCP answers late. Once it differs from name,
+// which the node read at its start, FollowName returns [nodefile.ErrRestart], so that the node's process restarts
+// with the new name. Containers run on, and the node stays unlocked.
 func FollowName(ctx context.Context, name string) error {
 	for pace.Pause(ctx, nameInterval) == nil {
 		if now, err := os.Hostname(); err == nil && now != name {
@@ -68,7 +72,8 @@ func FollowName(ctx context.Context, name string) error {
 	return nil
 }
 
-// network counts the machine's network cards. root is where sysfs is mounted.
+// network counts the machine's network cards, so that an update that loses a driver is rolled back. root is where
+// sysfs is mounted.
 func network(root string) (n upgrade.Network) {
 	devices, _ := filepath.Glob(root + "/class/net/*/device") // the patterns are valid
 	for _, device := range devices {
@@ -80,6 +85,7 @@ func network(root string) (n upgrade.Network) {
 			n.Connected++
 		}
 	}
+	// The PCI class shows an Ethernet card even if it has no driver.
 	const ethernet = "0x0200"
 	classes, _ := filepath.Glob(root + "/bus/pci/devices/*/class")
 	for _, file := range classes {

@@ -23,6 +23,10 @@ import (
 	"skep/net/link"
 )
 
+// "skep migrate" moves services from Docker Swarm to Skep, and checks whether their ports and networks work. The
+// command runs elsewhere, so it asks a node to open the test connections: that is a probe. This file opens them from
+// the right network namespace, and lists the peers that a service is connected to.
+
 const (
 	// dialTimeout lets the kernel repeat the first packet once, which it does after a second.
 	dialTimeout = 1500 * time.Millisecond
@@ -76,6 +80,8 @@ func (a *API) processes(ctx context.Context, request api.MigrateProbe) (map[stri
 	}), err
 }
 
+// processesOf returns the PID of one of the listed containers for each of the services. The PID leads to the
+// container's network namespace.
 func processesOf(ctx context.Context, services []string, list []container.Summary, inspect func(context.Context, string) (container.InspectResponse, error)) map[string]int {
 	pids := map[string]int{}
 	for _, c := range list {
@@ -90,7 +96,7 @@ func processesOf(ctx context.Context, services []string, list []container.Summar
 	return pids
 }
 
-// probe makes the dials. pids has a process of each service.
+// probe opens the connections that a request asks for, in parallel. pids has a process of each service.
 func probe(ctx context.Context, request api.MigrateProbe, pids map[string]int) api.MigrateProbed {
 	result := api.MigrateProbed{Outcomes: make([]api.DialOutcome, len(request.Dials)), Peers: map[string][]netip.AddrPort{}}
 	for _, service := range request.Peers {
@@ -100,7 +106,8 @@ func probe(ctx context.Context, request api.MigrateProbe, pids map[string]int) a
 	}
 	p := prober{pids: pids}
 	if slices.ContainsFunc(request.Dials, func(d api.MigrateDial) bool { return d.StandIn }) {
-		if p.standIn, p.noStandIn = newStandIn(ctx); p.noStandIn == nil {
+		p.standIn, p.standInErr = newStandIn(ctx)
+		if p.standInErr == nil {
 			defer p.standIn.close()
 		}
 	}
@@ -118,9 +125,10 @@ func probe(ctx context.Context, request api.MigrateProbe, pids map[string]int) a
 
 type prober struct {
 	pids map[string]int
-	// standIn is nil if no dial needs it, or if it could not be made. noStandIn is then the error.
-	standIn   *standIn
-	noStandIn error
+	// standIn is a network namespace that acts as another machine. It is nil if no dial needs it, or if it could
+	// not be made, in which case standInErr says why.
+	standIn    *standIn
+	standInErr error
 }
 
 // dial opens one connection. It goes from a service's container to an address or to the stand-in, from the
@@ -129,8 +137,8 @@ func (p prober) dial(ctx context.Context, d api.MigrateDial) error {
 	to := d.To.String()
 	namespace := fmt.Sprintf("/proc/%d/ns/net", p.pids[d.Service])
 	switch {
-	case d.StandIn && p.noStandIn != nil:
-		return p.noStandIn
+	case d.StandIn && p.standInErr != nil:
+		return p.standInErr
 	case d.Service != "" && p.pids[d.Service] == 0:
 		return errors.New("no container of the service runs there")
 	case d.Service != "" && d.StandIn:

@@ -15,9 +15,11 @@ import (
 	"skep/net/link"
 )
 
-// A connection from a machine to itself passes neither the rules that translate published ports for
-// others nor the chain FORWARD, where firewalls drop the traffic of containers. The stand-in is a
-// network namespace on a link of its own, whose packets pass both.
+// A migration from Docker checks whether other machines can reach a published port, and whether containers can reach
+// other machines. A connection from the machine to itself would not show that: it passes neither the rules that
+// translate published ports for others, nor the chain FORWARD, where firewalls drop the traffic of containers. So the
+// check uses a stand-in for another machine: a temporary network namespace behind a veth pair, whose packets pass
+// both.
 
 // The link has link-local addresses, which no router forwards.
 const (
@@ -42,7 +44,7 @@ func newStandIn(ctx context.Context) (*standIn, error) {
 	if err != nil {
 		return nil, err
 	}
-	removeStandInLink()
+	removeStandInLink() // one of an earlier probe may still exist
 	err = netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: standInDevice}, PeerName: "eth0", PeerNamespace: netlink.NsFd(s.ns.Fd())})
 	if err == nil {
 		err = errors.Join(raise(standInDevice, machineOnLink), link.Within(s.path(), func() error { return s.listen(ctx) }))
@@ -65,6 +67,7 @@ func (s *standIn) listen(ctx context.Context) (err error) {
 	return err
 }
 
+// raise gives a device an address in a /30 subnet, and sets it up.
 func raise(name, address string) error {
 	device, err := netlink.LinkByName(name)
 	if err != nil {
@@ -84,9 +87,9 @@ func (s *standIn) close() {
 	_ = s.ns.Close()
 }
 
-// removeStandInLink does not wait for the kernel, which takes its time to remove a namespace.
+// removeStandInLink deletes the veth pair now. The kernel would delete it with the namespace, but only after a delay.
 func removeStandInLink() {
 	if device, err := netlink.LinkByName(standInDevice); err == nil {
-		_ = netlink.LinkDel(device) // the kernel may be faster
+		_ = netlink.LinkDel(device) // the kernel may have removed it meanwhile
 	}
 }

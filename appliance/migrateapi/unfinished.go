@@ -12,12 +12,16 @@ import (
 	"skep/store/durable"
 )
 
-// The journal is where the command runs, and no node can read it there. So the command tells one
-// node which groups are on their way, and that node reports them as its problems.
+// "skep migrate" moves groups of services from Docker to Skep. If it is interrupted, a group may be left halfway, and
+// "skep status" should say so. But the command's journal is on the machine where the command runs, where no node can
+// read it. So the command sends the list of unfinished moves to one node, which stores it and reports each as a
+// problem.
 
-// unfinishedFile has a name that no volume can have, because it lies among the copies.
+// unfinishedFile has the list. It is in the directory with the copies of Docker's volumes, so it has a name that no
+// volume can have.
 const unfinishedFile = ".unfinished"
 
+// report replaces the stored list of unfinished moves.
 func (a *API) report(moves []api.UnfinishedMove) error {
 	text, err := json.Marshal(moves)
 	if err == nil {

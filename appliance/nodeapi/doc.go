@@ -1,11 +1,12 @@
-// Package nodeapi has routes of the admin API that need parts of the node: floating addresses,
-// rebalancing, and the views of a machine without a shell.
+// Package nodeapi has routes of the admin API whose handlers need parts of the node that package admin may not
+// import. It has three independent parts.
 //
-// The part in address*.go has the routes below /skep/addresses, and the survey by which managers ask a
-// node about its network cards. Package manager/addresses chooses the holders, and net/floating holds.
+// address*.go serve the routes below /skep/addresses. A floating address is an IP address that one node holds at a
+// time, and that moves when that node fails. These files also have the survey by which managers ask a node about its
+// network cards. Package manager/addresses chooses the node, and net/floating puts the address on its card.
 //
-// The file rebalance.go serves the route with which a client rebalances a service.
+// rebalance.go serves the route with which a client spreads a service's tasks evenly over the nodes again.
 //
-// The part in inspect*.go shows an operator what a machine without a shell has: its disks, its
-// network, its audit log, and all of that in one archive.
+// inspect*.go show an operator the disks, the network and the audit log of a machine that has no shell, and pack all
+// of that into one archive.
 package nodeapi

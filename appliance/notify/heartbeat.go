@@ -11,16 +11,22 @@ import (
 	"skep/store/object"
 )
 
+// A swarm that is completely down cannot post a problem. A heartbeat covers that case: the leader pings an outside
+// monitor at intervals for as long as the swarm has no problem, and the monitor raises an alarm when the pings stop.
+// This file decides whether a ping may be sent, and sends it.
+
 const (
 	// The default of the time between two pings, and its limits.
-	defaultBeat, minBeat, maxBeat = time.Minute, 10 * time.Second, 24 * time.Hour
+	defaultBeat = time.Minute
+	minBeat     = 10 * time.Second
+	maxBeat     = 24 * time.Hour
 	// settling is how long a new leader waits before its first ping. It starts without the reports
 	// of the other nodes.
 	settling = 10 * time.Second
 )
 
-// holdsPings reports whether a problem keeps heartbeats from being sent. The failure of a heartbeat
-// does not, because only a ping can end it.
+// holdsPings reports whether a problem stops the pings. One that a user has accepted does not. Neither does the
+// failure of a heartbeat itself, because only a successful ping can end that.
 func holdsPings(p problems.Problem, snap *store.Snapshot) bool {
 	if p.Accepted != nil {
 		return false
@@ -32,16 +38,16 @@ func holdsPings(p problems.Problem, snap *store.Snapshot) bool {
 	return p.Severity != problems.Info
 }
 
-// well reports whether a heartbeat may be sent. A problem holds it back from its first look on: a
-// short one only delays a ping. One that comes and goes does so in its gaps, too.
+// well reports whether a ping may be sent. A problem stops the pings as soon as it is seen, since a short one only
+// delays a ping. A problem that comes and goes also stops them in its gaps.
 func (h *history) well(snap *store.Snapshot) bool {
 	if h.now.Sub(h.began) < settling {
 		return false
 	}
 	for _, s := range h.seen {
-		there := s.last.Equal(h.now)
+		present := s.last.Equal(h.now)
 		expectedBack := s.visits > 1 && s.lasted() && h.now.Sub(s.last) < s.rest()
-		if (there || expectedBack) && holdsPings(s.problem, snap) {
+		if (present || expectedBack) && holdsPings(s.problem, snap) {
 			return false
 		}
 	}

@@ -10,11 +10,19 @@ import (
 	"skep/store/object"
 )
 
+// The notifier looks at the swarm's problems every few seconds, but should not post each change: a problem that lasts
+// a moment is noise, and one that comes and goes would flood the channel. This file keeps the history of each
+// problem, and decides when it has lasted long enough to be posted, and has been absent long enough to count as over.
+//
+// A notice is the stored record of a posted problem. It has the problem's key, which is made from its kind, subject
+// and node. Earlier versions of Skep have no kinds, and use a hash of the problem's text, the words key. Both must be
+// recognised during an upgrade.
+
 const (
 	// lasting is how long a problem must be there before it is posted, and be absent before its end is.
 	lasting = time.Minute
-	// A problem that returns within returnWindow goes on from what was seen of it. It is posted
-	// when it has been there for a minute in all, or has come manyVisits times.
+	// A problem that returns within returnWindow continues its earlier sighting. It is posted
+	// when it has been there for a minute in all, or has appeared manyVisits times.
 	returnWindow, manyVisits = 10 * time.Minute, 3
 	// A problem that returns within flapWindow of its end must be absent for flapRest before it ends again.
 	flapWindow, flapRest = time.Hour, 15 * time.Minute
@@ -24,12 +32,13 @@ const (
 type sighting struct {
 	problem     problems.Problem
 	first, last time.Time
-	// present is the time without the gaps, visits the number of stretches between them, and gap the longest.
+	// present is the time for which it was there, and gap the longest time for which it was not.
 	present, gap time.Duration
-	visits       int
+	// visits is how often it has appeared.
+	visits int
 	// flaps is set if it has come back after its end.
 	flaps bool
-	// wordsKeys are the keys of all its sentences; see [problems.Problem.WordsKey].
+	// wordsKeys are the words keys of the texts that it has had; see [problems.Problem.WordsKey].
 	wordsKeys []string
 }
 
@@ -50,15 +59,15 @@ func (s sighting) rest() time.Duration {
 // again returns the sighting after a look at now has found the problem. previous is the look before.
 func (s sighting) again(previous, now time.Time) sighting {
 	switch gap := now.Sub(s.last); {
-	case s.visits == 0:
+	case s.visits == 0: // it is new
 		s = sighting{first: now, visits: 1}
-	case s.last.Equal(previous):
+	case s.last.Equal(previous): // it has been there without a gap
 		s.present += gap
-	case s.lasted() && gap > s.rest(): // its end was due to be posted
+	case s.lasted() && gap > s.rest(): // it is back after its end was due to be posted
 		s = sighting{first: now, visits: 1, flaps: true}
-	case !s.lasted() && gap > returnWindow:
+	case !s.lasted() && gap > returnWindow: // it was brief and long ago, so start again
 		s = sighting{first: now, visits: 1, flaps: s.flaps}
-	default:
+	default: // it is back after a short gap
 		s.visits++
 		s.gap = max(s.gap, gap)
 	}
@@ -72,12 +81,12 @@ type history struct {
 	seen       map[string]sighting // by key
 	// unheard has the last time at which a node's report was missing, by the node's name.
 	unheard map[string]time.Time
-	// byWords is set while a manager's version has no kinds. Should it become the leader, it would
-	// take a notice with any other key than its own for a problem that has ended.
+	// byWords is set while a manager runs a version without kinds. If that manager became the leader, it would conclude
+	// from a notice without a words key that the problem has ended.
 	byWords bool
 }
 
-// observe adds the problems that exist at now.
+// observe adds the problems that exist at now. unheard has the names of the nodes whose reports are missing.
 func (h *history) observe(all []problems.Problem, unheard map[string]bool, now time.Time) {
 	if h.seen == nil {
 		h.began = now
@@ -112,8 +121,8 @@ func (h *history) observe(all []problems.Problem, unheard map[string]bool, now t
 // node changes its version, its problem is seen with a kind and without one.
 func (h *history) keysOf(n object.Notice) (keys []string) {
 	if !problems.IsWordsKey(n.Key) {
-		without := problems.Problem{What: n.What, Node: n.Node}.WordsKey()
-		return slices.DeleteFunc([]string{n.Key, without}, func(key string) bool { return h.seen[key].visits == 0 })
+		wordsKey := problems.Problem{What: n.What, Node: n.Node}.WordsKey()
+		return slices.DeleteFunc([]string{n.Key, wordsKey}, func(key string) bool { return h.seen[key].visits == 0 })
 	}
 	for key, s := range h.seen {
 		// A key of words can be the same for two subjects, such as the volumes 1db and 2db.
@@ -128,9 +137,9 @@ func (h *history) keysOf(n object.Notice) (keys []string) {
 // ended reports whether a problem that was posted is known to be over. keys are from [history.keysOf].
 func (h *history) ended(n object.Notice, keys []string) bool {
 	if _, ok := h.unheard[n.Node]; ok && problems.Reported(n.What, n.Node) {
-		return false
+		return false // the node that found the problem is not reporting, so the absence says nothing
 	}
-	if len(keys) == 0 {
+	if len(keys) == 0 { // this manager has never seen it, which counts once it has watched long enough
 		return h.now.Sub(h.began) >= lasting
 	}
 	return !slices.ContainsFunc(keys, func(key string) bool {

@@ -17,6 +17,11 @@ import (
 	"skep/store/pace"
 )
 
+// A disk that fails, hangs or turns read-only must be reported, and the leader must stop relying on the volumes on
+// it. This file has the loop that watches the node's disks. Each pass, a look, finds the mounts with the node's data
+// (disks_mounts.go), lets each one's diskHealth judge the last probe (disks_health.go), and starts the next
+// (disks_probe.go). Failures reach the managers as engine labels in the node's description.
+
 // diskInterval is the time between two looks at the disks.
 const diskInterval = 3 * time.Second
 
@@ -67,11 +72,11 @@ func (w *Disks) look(ctx context.Context, dirs []dataDir) {
 	w.mu.Lock()
 	w.follow(mountsOf(dirs, mounts), mounts)
 	for _, d := range w.watched {
-		was := d.health.failure
+		before := d.health.failure
 		w.examine(d)
-		if now := d.health.failure; now != "" && was == "" {
-			w.Logger.ErrorContext(ctx, "a disk has failed", "path", d.disk.Path, "failure", string(now), "cause", d.health.cause)
-		} else if now == "" && was != "" {
+		if after := d.health.failure; after != "" && before == "" {
+			w.Logger.ErrorContext(ctx, "a disk has failed", "path", d.disk.Path, "failure", string(after), "cause", d.health.cause)
+		} else if after == "" && before != "" {
 			w.Logger.InfoContext(ctx, "a disk works again", "path", d.disk.Path)
 		}
 	}
@@ -84,8 +89,9 @@ func (w *Disks) look(ctx context.Context, dirs []dataDir) {
 	}
 }
 
-// follow makes the list of disks agree with the mounts. A disk that is no longer mounted stays in it: the
-// directory that it has hidden would otherwise pass for a sound one.
+// follow updates the list of watched disks. found are the mounts with the node's data, and all are all mounts of the
+// machine. A disk that is no longer mounted stays in the list: otherwise the empty directory beneath its mount point
+// would pass for a healthy disk.
 func (w *Disks) follow(found []mounted, all []*mountinfo.Info) {
 	var next []*watchedDisk
 	for _, m := range found {
@@ -94,8 +100,8 @@ func (w *Disks) follow(found []mounted, all []*mountinfo.Info) {
 			d = w.watched[i]
 		}
 		if d.id != m.id || d.device != m.device {
-			// It is another mount, so what still waits for the former one is of no interest. A failure
-			// lasts until a probe ends it.
+			// It is a new mount, so drop the probes and readings that may still hang on the former one. A
+			// failure is kept until a probe of the new mount succeeds.
 			d.health = &diskHealth{failure: d.health.failure, cause: d.health.cause}
 			d.room = new(LastKnown[problems.Disk])
 		}
@@ -138,7 +144,7 @@ func (w *Disks) examine(d *watchedDisk) {
 // The kernel changes only the file system's own option when it gives up writing.
 func (d *watchedDisk) onlyRead() bool { return d.disk.Volume != "" && !d.writable }
 
-// states returns the disks without their room. The caller holds the mutex.
+// states returns the disks without their sizes and free space. The caller holds the mutex.
 func (w *Disks) states() (all []problems.Disk) {
 	for _, d := range w.watched {
 		s := d.disk
@@ -151,7 +157,7 @@ func (w *Disks) states() (all []problems.Disk) {
 	return all
 }
 
-// List returns the disks, with the room that they have now. It does not wait for one that hangs.
+// List returns the disks with their current free space. It does not wait for one that hangs.
 func (w *Disks) List() []problems.Disk {
 	w.mu.Lock()
 	all := w.states()
@@ -195,6 +201,7 @@ func (w *Disks) Describe(d swarm.NodeDescription) swarm.NodeDescription {
 	return d
 }
 
+// labelsOf returns the engine labels that name the failed disks, and the volumes on them.
 func labelsOf(disks []problems.Disk) map[string]string {
 	const maxNamed = 3
 	var failures, volumes []string

@@ -6,7 +6,11 @@ import (
 	"skep/admin/problems"
 )
 
-// Times are counted in looks. A clock would also count the time for which the machine was suspended or starved.
+// The node looks at each of its disks every diskInterval. A look reads only the kernel's counters, which gives a
+// sight, and may start a probe, which accesses the disk in a goroutine and can hang. This file is the state machine
+// that turns sights and the results of probes into a verdict.
+
+// Times are counted in looks. A clock would also count the time for which the machine was suspended or overloaded.
 const (
 	// hangLooks is how long a probe may wait while its device completes no write. A disk that is only
 	// slow completes some.
@@ -64,14 +68,15 @@ type diskHealth struct {
 	tested, hadDevice bool
 }
 
-// look takes in a sight, and says whether a probe is to begin, and whether that is to write.
+// look takes in a sight. It returns whether to begin a probe, and whether that probe is to include a test write.
 func (h *diskHealth) look(s sight) (begin, write bool) {
 	h.sinceWrite++
 	h.hadDevice = h.hadDevice || s.device.present
 	h.judge(s)
 	unplugged := h.hadDevice && s.device.absent
 	switch {
-	case s.unmounted && h.last.unmounted && !h.removed: // the probe in between has looked for its volume
+	case s.unmounted && h.last.unmounted && !h.removed:
+		// This takes two looks, so that a probe in between can find out whether a user has removed the volume.
 		h.failure = problems.FailureGone
 		h.cause = "it is no longer mounted"
 	case unplugged && !s.unmounted:
@@ -81,7 +86,7 @@ func (h *diskHealth) look(s sight) (begin, write bool) {
 	begin = !h.probing
 	write = begin && !s.unmounted && !s.onlyRead && h.writeDue(s)
 	h.last = s
-	h.probing = true
+	h.probing = true // one is still running, or begins now
 	if write {
 		h.written = s
 		h.sinceWrite = 0
@@ -96,7 +101,7 @@ func (h *diskHealth) judge(s sight) {
 	if r == nil {
 		h.stalled++
 		if !h.probing || s.device.writes != h.last.device.writes {
-			h.stalled = 0
+			h.stalled = 0 // no probe is waiting, or the device is only slow
 		}
 		if h.stalled >= hangLooks {
 			h.failure = problems.FailureHangs
@@ -104,7 +109,7 @@ func (h *diskHealth) judge(s sight) {
 		}
 		return
 	}
-	confirmed := h.suspect || h.failure != ""
+	confirmed := h.suspect || h.failure != "" // a failed probe counts only if it is not the first
 	// Once the disk is unmounted, a probe sees the directory beneath the mount point. Its result then counts
 	// only if it says that the volume was removed.
 	applies := !s.unmounted || r.removed

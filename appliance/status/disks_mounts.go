@@ -11,6 +11,10 @@ import (
 	"skep/admin/problems"
 )
 
+// A node's data can be spread over several file systems: the data directory, its subdirectories, and single volumes
+// may each be a mount. The node watches each of them for failure, and must know what a failure affects. This file
+// maps the directories to the mounts that hold them.
+
 // dataDir is a directory with data of the node, which may be on a file system of its own.
 type dataDir struct {
 	disk problems.Disk
@@ -36,7 +40,7 @@ func dataDirs(root string, further []string) (dirs []dataDir) {
 	return dirs
 }
 
-// realPath resolves the links in a path, as far as the disks let it.
+// realPath resolves the symbolic links in a path. It returns the path unchanged if that fails.
 func realPath(path string) string {
 	if resolved, err := filepath.EvalSymlinks(path); err == nil {
 		return resolved
@@ -68,7 +72,7 @@ func mountsOf(dirs []dataDir, mounts []*mountinfo.Info) (found []mounted) {
 			continue
 		}
 		if i := slices.IndexFunc(found, func(o mounted) bool { return o.point == m.Mountpoint }); i >= 0 {
-			d := &found[i].disk
+			d := &found[i].disk // an earlier directory is on the same mount, which so holds both
 			d.Volumes = d.Volumes || dir.disk.Volumes
 			d.Raft = d.Raft || dir.disk.Raft
 			continue
@@ -86,10 +90,10 @@ func mountsOf(dirs []dataDir, mounts []*mountinfo.Info) (found []mounted) {
 func volumeMounts(dirs []dataDir, mounts []*mountinfo.Info) (own []dataDir) {
 	i := slices.IndexFunc(dirs, func(d dataDir) bool { return d.disk.Volumes })
 	for _, m := range mounts {
-		rest, below := strings.CutPrefix(m.Mountpoint, dirs[i].real+"/")
-		name, inside, _ := strings.Cut(rest, "/")
+		relative, below := strings.CutPrefix(m.Mountpoint, dirs[i].real+"/")
+		name, inside, _ := strings.Cut(relative, "/")
 		if below && (inside == "" || inside == "_data") {
-			own = append(own, dataDir{disk: problems.Disk{Path: filepath.Join(dirs[i].disk.Path, rest), Volume: name}, real: m.Mountpoint})
+			own = append(own, dataDir{disk: problems.Disk{Path: filepath.Join(dirs[i].disk.Path, relative), Volume: name}, real: m.Mountpoint})
 		}
 	}
 	return own

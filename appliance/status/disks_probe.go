@@ -16,10 +16,15 @@ import (
 	"skep/admin/problems"
 )
 
+// This file has the I/O for watching a node's disks. probe tests a file system with system calls that may hang, so it
+// runs in a goroutine of its own. The other functions read only the kernel's counters in /sys.
+
 // absentName is the name of a directory and of an attribute that do not exist.
 const absentName = "skep-probe-of-nothing"
 
-// probe asks the file system of a directory whether it works. It may never return.
+// probe tests whether the file system of a directory works, in steps that each find more kinds of failure. With
+// onlyRead it stops before those that need write access. Only with write does it put data on the disk. It may never
+// return.
 func probe(dir string, write, onlyRead bool) probeResult {
 	var info unix.Stat_t
 	if err := unix.Stat(dir, &info); errors.Is(err, unix.ENOENT) {

@@ -10,11 +10,13 @@ import (
 	"skep/store/devicespec"
 )
 
-// devices is what a [Host] knows of its CDI files. Nothing watches them: they are read for each
-// description and report that the node makes anyway.
+// devices tracks the node's CDI (Container Device Interface) files, which declare devices such as GPUs that
+// containers can ask for. The files are not watched: they are read again whenever the node describes itself or
+// reports its problems.
 type devices struct {
+	// files has the last reading, in case the disk hangs.
 	files LastKnown[cdi.Files]
-	// names are those of the last reading. Only the one reading that is under way uses them.
+	// names are the devices of the last reading. They need no lock, because files runs one reading at a time.
 	names   []string
 	changed atomic.Pointer[func()]
 }
@@ -34,6 +36,7 @@ func (d *devices) read() cdi.Files {
 	return files
 }
 
+// discovered returns the devices in the form of "docker info".
 func discovered(files cdi.Files) (all []system.DeviceInfo) {
 	for _, name := range files.Names {
 		all = append(all, system.DeviceInfo{Source: devicespec.Driver, ID: name})

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/singleflight"
 )
 
-// HostPaths looks at paths that users have chosen. One may be on a file system that hangs, such as NFS
-// without its server. The zero value is ready to use.
+// HostPaths checks whether paths that users have chosen exist, without blocking its caller. Such a path may be on a
+// file system that hangs, such as NFS without its server. The zero value is ready to use.
 type HostPaths struct {
 	looks singleflight.Group
 }
@@ -25,7 +25,8 @@ func (p *HostPaths) Gone(ctx context.Context, path string) bool {
 	})
 }
 
-// Lacks is like Gone for anything else on a disk. absent looks for it.
+// Lacks runs absent, which reports whether something is missing on a disk, and returns its result. It returns false
+// if that takes too long. Calls with the same name share one run of absent.
 func (p *HostPaths) Lacks(ctx context.Context, name string, absent func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()

@@ -16,22 +16,30 @@ import (
 	"skep/store/pace"
 )
 
+// "skep status" on any manager shows the problems of all nodes. Each node therefore sends a report of its own
+// problems to the leader, which keeps the reports in memory, on a board, and the other managers fetch them from
+// there. All managers must show the same start time for a problem, so the leader also assigns those for the problems
+// of the swarm.
+//
+// Each request has two routes. The one that ends in /kinds carries structured problems. The other carries only their
+// text, for earlier versions of Skep.
+
 const (
 	// reportsTimeout limits how long a manager waits for the leader's list of reports.
 	reportsTimeout = 3 * time.Second
-	// dateInterval is the time between two looks that give new problems of the swarm their start.
+	// dateInterval is how often the leader checks for new problems of the swarm, to record their start times.
 	dateInterval = 10 * time.Second
 )
 
 // Exchange carries reports to the leader, and has those of all nodes while this node leads.
 type Exchange struct {
 	Membership *membership.Membership
-	// Facts returns the facts that are in this manager's copy of the state.
+	// Facts returns the input for the checks of the swarm, from this manager's copy of the state.
 	Facts func(context.Context) problems.Facts
 	// UsersStamp returns [Receipt.Users] for a node.
 	UsersStamp func(s *store.Snapshot, node string) string
 	Logger     *slog.Logger
-	// Memory has the starts of this node's problems and of the swarm's.
+	// Memory has the start times of this node's problems and of the swarm's.
 	Memory problems.Memory
 
 	board Board
@@ -49,10 +57,10 @@ func (e *Exchange) Routes() []control.Route {
 
 // Send sends this node's report to the leader.
 func (e *Exchange) Send(ctx context.Context, r *Report) (*Receipt, error) {
-	here := func() (*Receipt, error) { return e.takeReport(ctx, pki.Node{ID: e.Membership.NodeID()}, r) }
-	receipt, err := membership.CallLeader(ctx, e.Membership, "/report/kinds", r, here)
-	if errdefs.IsNotFound(err) {
-		return membership.CallLeader(ctx, e.Membership, "/report", &Report{Problems: problems.Worded(r.Problems), Gone: r.Gone}, here)
+	ifLeader := func() (*Receipt, error) { return e.takeReport(ctx, pki.Node{ID: e.Membership.NodeID()}, r) }
+	receipt, err := membership.CallLeader(ctx, e.Membership, "/report/kinds", r, ifLeader)
+	if errdefs.IsNotFound(err) { // the leader runs an earlier version
+		return membership.CallLeader(ctx, e.Membership, "/report", &Report{Problems: problems.Worded(r.Problems), Gone: r.Gone}, ifLeader)
 	}
 	return receipt, err
 }
@@ -64,7 +72,7 @@ func (e *Exchange) takeReport(ctx context.Context, from pki.Node, r *Report) (*R
 		return nil, err
 	}
 	if err := e.forgetVolumes(ctx, from.ID, r.Gone); err != nil {
-		// The receipt names them again.
+		// The receipt still lists those volumes, so the node reports them as gone again.
 		e.Logger.DebugContext(ctx, "could not remove the marks of removed volumes", "node", from.ID, "err", err)
 	}
 	receipt := e.board.Put(s, from.ID, r, time.Now())
@@ -72,14 +80,16 @@ func (e *Exchange) takeReport(ctx context.Context, from pki.Node, r *Report) (*R
 	return receipt, nil
 }
 
-// listReports returns the nodes' reports and the starts of the swarm's problems while this node
-// leads. It looks first, so that the caller finds no problem to which it must give a start itself.
+// listReports returns the nodes' reports and the start times of the swarm's problems while this node leads.
 func (e *Exchange) listReports(ctx context.Context, _ pki.Node, _ *struct{}) (*ReportList, error) {
 	s, err := e.leaderState()
 	if err != nil {
 		return nil, err
 	}
-	list, f := e.board.List(s, time.Now()), e.Facts(ctx)
+	list := e.board.List(s, time.Now())
+	// Run the swarm's checks only for their side effect, which gives each new problem a start time in Memory.
+	// Otherwise the caller could find a problem that has none, and choose its own.
+	f := e.Facts(ctx)
 	f.Reports = problems.Reports{Nodes: list.Nodes, More: list.More}
 	problems.Shared(f)
 	list.Starts = e.Memory.Shared()
@@ -95,12 +105,12 @@ func (e *Exchange) listWorded(context.Context, pki.Node, *struct{}) (*ReportList
 	return e.board.List(s, time.Now()).Worded(), nil
 }
 
-// Watch runs on every manager, so that a problem has its start before a user asks. The leader
-// looks at the swarm, and the others fetch its starts.
+// Watch runs on every manager, so that a problem has its start time before a user asks. The leader assigns the times,
+// and the others fetch them.
 func (e *Exchange) Watch(ctx context.Context, _ store.Proposer) error {
 	for pace.Pause(ctx, dateInterval) == nil {
 		if _, err := e.listReports(ctx, pki.Node{}, nil); err != nil { // another manager leads
-			e.All(ctx)
+			e.All(ctx) // adopts the leader's start times
 		}
 	}
 	return ctx.Err()
@@ -121,18 +131,18 @@ func (e *Exchange) All(ctx context.Context) problems.Reports {
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportsTimeout)
 	defer cancel()
-	here := func() (*ReportList, error) {
+	ifLeader := func() (*ReportList, error) {
 		s, err := e.leaderState()
 		if err != nil {
 			return nil, err
 		}
 		return e.board.List(s, time.Now()), nil
 	}
-	list, err := membership.CallLeader(ctx, e.Membership, "/reports/kinds", &struct{}{}, here)
+	list, err := membership.CallLeader(ctx, e.Membership, "/reports/kinds", &struct{}{}, ifLeader)
 	switch {
 	case errdefs.IsNotFound(err):
-		list, err = membership.CallLeader(ctx, e.Membership, "/reports", &struct{}{}, here)
-	case err == nil && e.Membership.Leading() != nil:
+		list, err = membership.CallLeader(ctx, e.Membership, "/reports", &struct{}{}, ifLeader)
+	case err == nil && e.Membership.Leading() != nil: // another manager leads
 		e.Memory.Adopt(list.Starts)
 	}
 	switch {
@@ -144,7 +154,8 @@ func (e *Exchange) All(ctx context.Context) problems.Reports {
 	return problems.Reports{Nodes: list.Nodes, More: list.More}
 }
 
-// forgetVolumes removes the labels that say that a node has these volumes.
+// forgetVolumes removes the node's labels that record that it has the given local volumes, which it has reported as
+// gone.
 func (e *Exchange) forgetVolumes(ctx context.Context, node string, gone []string) error {
 	if len(gone) == 0 {
 		return nil

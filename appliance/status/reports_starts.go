@@ -12,8 +12,8 @@ import (
 	"skep/store/pace"
 )
 
-// StartsFile keeps the starts of problems across a restart of the node. Without it they begin anew,
-// so a file that cannot be read or written is no reason to stop, and no problem of its own.
+// StartsFile saves the time at which each problem began, which "skep status" shows, across a restart of the node.
+// Without the file those times are merely reset, so a failure to read or write it is ignored.
 type StartsFile struct {
 	Path   string
 	Memory *problems.Memory
@@ -30,7 +30,7 @@ func (f StartsFile) Load() {
 // Run writes the file when a problem has begun or ended, until ctx ends.
 func (f StartsFile) Run(ctx context.Context) error {
 	saved, _ := json.Marshal(f.Memory) // it has only strings and numbers
-	for running := true; running; {
+	for running := true; running; {    // one last pass follows the end of ctx
 		running = pace.Pause(ctx, lookInterval) == nil
 		text, _ := json.Marshal(f.Memory)
 		if bytes.Equal(text, saved) {

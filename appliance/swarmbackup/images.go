@@ -23,9 +23,14 @@ import (
 	"skep/store/pace"
 )
 
-// Each image is a snapshot of its own, with one archive in it, so it is sent only once. The
-// snapshot's tags have its digest and its names. A snapshot of the state has the digests of its
-// images as tags, and an image is kept for as long as one of those names it.
+// An image that was built or loaded on a node is in no registry, so a restored swarm could not run its services
+// without it. Each backup of the swarm's state therefore also saves such images, in a second restic repository of the
+// same target.
+//
+// Each image is a restic snapshot of its own, with one archive in it, so it is sent only once. The snapshot's tags
+// have its digest and its names. A snapshot of the state has the digests of its images as tags, and an image is kept
+// for as long as one of those lists it. A term is the backup loop while this manager leads.
+
 const (
 	imageFile = "image.tar"
 	imageTag  = "image="
@@ -38,7 +43,9 @@ const (
 
 // ImageIndex knows the images of all nodes.
 type ImageIndex interface {
+	// Complete reports whether all nodes have listed their images, or are no longer waited for.
 	Complete() bool
+	// Made returns the images that could not be pulled from a registry.
 	Made(used []string) []wire.Image
 }
 
@@ -70,6 +77,7 @@ func builtIn(ref string) bool {
 	return err == nil && named.Name() == images.HelloName
 }
 
+// findImages returns the images that belong to a backup of the state snap.
 func (t term) findImages(ctx context.Context, snap *store.Snapshot, target backupspec.Target) imageSet {
 	set := imageSet{swarm: snap.Cluster().ID}
 	if t.Images == nil {
@@ -118,6 +126,7 @@ func listImages(present []wire.Image, used []string, stored []restic.Snapshot) (
 			if !earlier.Is(ref) {
 				continue
 			}
+			// A name that has moved to another image since stays with that one.
 			earlier.Names = slices.DeleteFunc(earlier.Names, func(name string) bool {
 				return slices.ContainsFunc(listed, func(i backup.Image) bool { return slices.Contains(i.Names, name) })
 			})
@@ -141,7 +150,7 @@ func (t term) saveImages(ctx context.Context, target backupspec.Target, set imag
 	defer cancel()
 	open := restic.OpenOrInit
 	if len(set.present) == 0 {
-		open = restic.Open
+		open = restic.Open // there is nothing to save, so create no repository
 	}
 	repo, err := open(ctx, target, backupspec.ImageRepository)
 	if errors.Is(err, restic.ErrNoRepository) {
@@ -151,13 +160,14 @@ func (t term) saveImages(ctx context.Context, target backupspec.Target, set imag
 		return err
 	}
 	defer repo.Close()
-	// After damage the next snapshot mends the repository. Then all images are read again, and what
-	// they have lost is stored anew.
+	// Read a part of the repository back. If it is damaged, the next snapshot repairs the repository, so all
+	// images are saved again, which restores the data that they have lost.
 	checkErr := repo.CheckPack(ctx)
-	if mendable := errors.Is(checkErr, restic.ErrDamaged) && len(set.present) > 0; checkErr != nil && !mendable {
+	repairable := errors.Is(checkErr, restic.ErrDamaged) && len(set.present) > 0
+	if checkErr != nil && !repairable {
 		return checkErr
 	}
-	if err = t.saveMissing(ctx, repo, set, checkErr != nil); err != nil {
+	if err = t.saveMissing(ctx, repo, set, repairable); err != nil {
 		return err
 	}
 	stored, err := repo.Snapshots(ctx)
@@ -165,13 +175,14 @@ func (t term) saveImages(ctx context.Context, target backupspec.Target, set imag
 		err = repo.Remove(ctx, unlisted(ofSwarm(stored, set.swarm), ofSwarm(states, set.swarm)))
 	}
 	if errors.Is(err, restic.ErrLocked) {
-		return nil
+		return nil // the images are saved, and the next backup removes the old ones
 	}
 	return err
 }
 
-// saveMissing goes on after an image that fails, and returns all errors.
-func (t term) saveMissing(ctx context.Context, repo *restic.Repository, set imageSet, anew bool) error {
+// saveMissing saves the images that the repository lacks, or with saveAll every image. It goes on after an image that
+// fails, and returns all errors.
+func (t term) saveMissing(ctx context.Context, repo *restic.Repository, set imageSet, saveAll bool) error {
 	stored, err := repo.Snapshots(ctx)
 	if err != nil && !errors.Is(err, restic.ErrDamaged) {
 		return err
@@ -180,7 +191,7 @@ func (t term) saveMissing(ctx context.Context, repo *restic.Repository, set imag
 	var failures []error
 	for _, i := range set.present {
 		image := backup.Image{Digest: i.Descriptor.Digest.String(), Names: i.Names}
-		if s, has := newestOf(stored, image.Digest); has && !s.Damaged && !anew {
+		if s, has := newestOf(stored, image.Digest); has && !s.Damaged && !saveAll {
 			continue
 		}
 		if err = t.saveImage(ctx, repo, set.swarm, i); err != nil {

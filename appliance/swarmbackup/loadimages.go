@@ -13,14 +13,16 @@ import (
 	"skep/store/backupspec"
 )
 
-// ImageStore is the images of this node.
+// ImageStore is the store of this node's images.
 type ImageStore interface {
-	// Name fails if the node does not have the image.
+	// Name gives an image its names. It fails if the node does not have the image.
 	Name(ctx context.Context, image digest.Digest, names []string) error
 	Import(ctx context.Context, archive io.Reader, image digest.Digest, names []string) error
 }
 
-// LoadImages loads images from a target into this node, and says of each whether it is there now.
+// LoadImages is the part of a restore that brings back the images which were saved with the swarm's state, because no
+// registry has them. data describes the backup target. A failure for one image does not stop the others; the result
+// says of each whether this node has it now.
 func (t Targets) LoadImages(ctx context.Context, data []byte, images []backup.Image, progress func(backup.Step)) (outcomes []backup.Outcome) {
 	if len(images) == 0 {
 		return nil
@@ -67,7 +69,7 @@ func (t Targets) loadImage(ctx context.Context, repo *restic.Repository, s resti
 	return err
 }
 
-// meter reports the bytes that are written.
+// meter passes writes on, and reports their total as the progress of a restore.
 type meter struct {
 	to     io.Writer
 	step   backup.Step

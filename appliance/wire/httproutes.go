@@ -6,10 +6,16 @@ import (
 	"skep/store/httpspec"
 )
 
+// These messages configure a node's HTTP proxy, which passes the requests for a host name and a path to a service.
+// The leader sends each as an [EdgeFact] in the node's view of the networks. A tag format:"4" marks a field that only
+// nodes of that format level can decode.
+
 // Proxy tells a node to run the proxy.
 type Proxy struct {
+	// Trusted are the proxies in front of this one whose forwarding headers are believed.
 	Trusted []netip.Prefix `cbor:"1,keyasint,omitempty"`
-	// The others are those of the stored settings. A node below format level 4 is not sent them.
+	// Balancers send the PROXY protocol. HealthPath is where they can check the proxy. LogSize limits the access
+	// log. A node below format level 4 is not sent these.
 	Balancers  []netip.Prefix `cbor:"2,keyasint,omitempty" format:"4"`
 	HealthPath string         `cbor:"3,keyasint,omitempty" format:"4"`
 	LogSize    int64          `cbor:"4,keyasint,omitempty" format:"4"`
@@ -23,21 +29,22 @@ type ServiceRoutes struct {
 	Routes  []Route `cbor:"4,keyasint,omitempty"`
 }
 
-// Route is a route in which the secret of the certificate is named by its ID.
+// Route is one HTTP route. If its certificate comes from a secret, Spec names that secret by its ID.
 type Route struct {
 	Spec httpspec.Route `cbor:"1,keyasint,omitempty"`
 	// Users are bcrypt hashes by name.
 	Users map[string]string `cbor:"2,keyasint,omitempty"`
 }
 
-// Certificate is a chain and its key, in PEM. Secret. Name is that of [httpspec.Route.Certificate].
+// Certificate is a chain and its private key, in PEM, so it must not be logged. Name is the result of
+// [httpspec.Route.Certificate] for the routes that use it.
 type Certificate struct {
 	Name  string `cbor:"1,keyasint,omitempty"`
 	Chain []byte `cbor:"2,keyasint,omitempty"`
 	Key   []byte `cbor:"3,keyasint,omitempty"`
 }
 
-// Challenge is the answer to a question of an ACME authority.
+// Challenge is an ACME challenge (http-01): the proxy replies with Answer when the authority requests Token.
 type Challenge struct {
 	Token  string `cbor:"1,keyasint,omitempty"`
 	Answer string `cbor:"2,keyasint,omitempty"`

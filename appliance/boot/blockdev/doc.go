@@ -1,6 +1,6 @@
-// Package blockdev lists the machine's disks and partitions, and finds out what is on them,
-// without udev.
+// Package blockdev lists the machine's disks and partitions, finds out what is on them, and formats them. The OS
+// image has neither udev nor mkfs.ext4, so the package does their work itself.
 //
-// The part in ext4*.go creates ext4 file systems without mkfs.ext4. It writes a small file system from
-// a template that mkfs.ext4 made, and the kernel enlarges it after it is mounted.
+// The files ext4*.go create ext4 file systems. They write a small file system from a template that mkfs.ext4 made,
+// and the kernel enlarges it after it is mounted.
 package blockdev

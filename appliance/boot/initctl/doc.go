@@ -1,6 +1,8 @@
-// Package initctl carries the node's requests to the first process of the OS image: one request
-// and one reply for each connection to a socket that only root can open.
+// Package initctl connects the node's process with the first process (PID 1) of the OS image, which is package boot.
 //
-// The file findings.go passes what the first process of the OS image knows of the machine to the node,
-// in a file that ends with the machine's run.
+// The node sends requests, such as changed settings or keys, over a Unix socket that only root can open. Each
+// connection carries one request and one reply.
+//
+// In the other direction, the first process writes its findings about the machine into a file, which the node reads
+// (findings.go). That file does not survive a reboot.
 package initctl

@@ -19,8 +19,9 @@ func isMIME(line string) bool {
 	return strings.HasPrefix(line, "content-type:") || strings.HasPrefix(line, "mime-version:") || strings.HasPrefix(line, "from nobody")
 }
 
-// addParts takes the cloud-configs among the parts of a message. Terraform writes user-data that way,
-// and providers their vendor-data.
+// addParts reads cloud-init data that is a MIME multipart message, and adds each part that is a cloud-config to s.
+// Terraform writes user-data that way, and providers their vendor-data. Other parts, such as scripts, are skipped.
+// The error wraps errForeign if there is no cloud-config.
 func (s *Seed) addParts(text []byte) error {
 	text = bytes.TrimSpace(text)
 	if bytes.HasPrefix(text, []byte("From ")) { // as in a mailbox
@@ -30,7 +31,7 @@ func (s *Seed) addParts(text []byte) error {
 	if err != nil {
 		return fmt.Errorf("it is no MIME message; %w", errForeign)
 	}
-	_, params, _ := mime.ParseMediaType(message.Header.Get("Content-Type")) // then there are no parts
+	_, params, _ := mime.ParseMediaType(message.Header.Get("Content-Type")) // after an error, no part is found
 	parts := multipart.NewReader(message.Body, params["boundary"])
 	found := false
 	for range maxParts {
@@ -42,7 +43,7 @@ func (s *Seed) addParts(text []byte) error {
 		if readErr == nil {
 			body, readErr = unwrap(body)
 		}
-		kind, _, _ := mime.ParseMediaType(part.Header.Get("Content-Type")) // then its first line tells
+		kind, _, _ := mime.ParseMediaType(part.Header.Get("Content-Type")) // without a type, the first line decides
 		first, _, _ := strings.Cut(string(body), "\n")
 		// A template would have to be rendered by cloud-init, so it is left out.
 		byType := kind == "text/cloud-config" && !strings.HasPrefix(first, "## template:")

@@ -1,6 +1,7 @@
-// Package upgrade updates the system of the OS image. It writes an update to the slot that
-// does not run, reads it back, and puts it on trial: the new system has three starts to
-// become healthy. Otherwise GRUB starts the old one again.
+// Package upgrade updates the system of the OS image. The disk has room for two systems, called
+// slots, on its EFI system partition (ESP). The package writes an update to the slot that does
+// not run, reads it back, and puts it on trial: the new system has three starts to become
+// healthy, and is then promoted. Otherwise GRUB starts the old one again.
 //
 // Invariant: a power cut at any moment leaves a slot that starts. The package never writes
 // to the running slot. It does not write to the other slot either while the running one is
@@ -18,7 +19,9 @@
 // which restarts the machine after five minutes without the report. Then the system
 // replaces GRUB and shim for UEFI, if it carries newer ones.
 //
-// The part in slots*.go decides which of the disk's two systems starts. Each has its kernel and its
+// # Slots
+//
+// The files slots*.go decide which of the disk's two systems starts. Each has its kernel and its
 // initramfs in a directory of the ESP, slotA or slotB. GRUB's environment block (grubenv) says which
 // slot GRUB loads, and GRUB counts the starts of a system on trial down in that block.
 //

@@ -1,9 +1,5 @@
 package upgrade
 
-// A system without the driver of a network card looks healthy to a node that needs no other: a
-// single manager, or a locked node. But nobody could reach it to go back. So a trial also needs as
-// many connected cards as the system before it had.
-
 import (
 	"fmt"
 	"os"
@@ -12,6 +8,11 @@ import (
 
 	"skep/store/durable"
 )
+
+// After an update, the new system is on trial: unless it becomes healthy, the machine returns to the old one. A new
+// kernel may lack the driver of a network card. A single manager or a locked node needs no other node, and would look
+// healthy all the same, but no operator could reach it to roll back. So a trial also needs as many connected cards as
+// the old system had.
 
 // Network describes a machine's network cards.
 type Network struct {

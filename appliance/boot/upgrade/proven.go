@@ -1,21 +1,22 @@
 package upgrade
 
-// GRUB starts slot A if it cannot read its environment block, whatever that slot has: an update
-// that is staged, one that has failed, or the system before the last update. So that a damaged
-// block makes none of these the good system, a second file says which one was last found healthy.
-
 import (
 	"errors"
 	"io/fs"
 	"os"
 )
 
+// The disk has two systems, in the slots A and B, and GRUB's environment block says which one to start. If GRUB
+// cannot read that block, it starts slot A, whatever is there: an untested update, one that has failed, or the system
+// before the last update. None of these may become the permanent system by accident. So a second file records the
+// proven slot, the one that was last found healthy, and a damaged block is rebuilt from it.
+
 // provenFile is on the ESP. It is missing until slot B is first promoted.
 const provenFile = "grub/proven"
 
 // recorded returns the slot that provenFile names, or "".
 func recorded(v Volume) Slot {
-	text, _ := v.ReadFile(provenFile) // then there is no record
+	text, _ := v.ReadFile(provenFile) // an unreadable file counts as no record
 	if slot := Slot(text); slot.Valid() {
 		return slot
 	}
@@ -34,15 +35,15 @@ func (s *System) record(v Volume) {
 	}
 }
 
-// proven returns the slot that is known to work, without GRUB's state.
+// proven returns the slot that is known to work, without relying on GRUB's block.
 func (s *System) proven(v Volume) Slot {
 	_, err := os.Stat(s.cfg.Marker)
-	promoted := err == nil
+	promoted := err == nil // the running system has been found healthy since this boot
 	switch booted, last := s.cfg.Booted, recorded(v); {
 	case promoted:
 		return booted.Slot
 	case booted.Trial:
-		return booted.Slot.Other()
+		return booted.Slot.Other() // the running system is an update that has yet to prove itself
 	case last != "":
 		return last
 	default:
@@ -50,7 +51,8 @@ func (s *System) proven(v Volume) Slot {
 	}
 }
 
-// state returns the volume's state. It replaces a damaged one by a state with the proven slot.
+// state returns the content of GRUB's block on v, the EFI system partition. It replaces a damaged block by one that
+// starts the proven slot.
 func (s *System) state(v Volume) (Slots, error) {
 	st, err := v.State()
 	// A block without a slot normally means slot A. If B is the proven slot, the block has lost its content.
@@ -61,6 +63,7 @@ func (s *System) state(v Volume) (Slots, error) {
 		if err = v.SetState(st); err != nil {
 			return st, err
 		}
+		// If that is not the running slot, GRUB has started the wrong system because of the damage.
 		s.strayed = !s.cfg.Booted.Trial && st.Slot != s.cfg.Booted.Slot
 		return st, nil
 	}

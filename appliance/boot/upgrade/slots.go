@@ -2,6 +2,11 @@ package upgrade
 
 import "strconv"
 
+// The OS image keeps two systems on its disk, so that a bad update can be undone. An update is written to the slot
+// that does not run, and is put on trial: GRUB starts it a limited number of times, and returns to the other slot
+// unless the update was found healthy and promoted. GRUB keeps this state in its environment block. This file has the
+// state and its transitions, without I/O.
+
 // Slot is one of the two places for a system, "A" or "B".
 type Slot string
 

@@ -20,7 +20,12 @@ import (
 	"skep/store/volumes"
 )
 
-// survey finds what the state of a backup says about the things that are not in it.
+// A backup of the swarm has its state, but not the machines and the data that the state refers to: local volumes,
+// bind mounts, other nodes. A restore therefore gives the user a list of outcomes, each of which says whether
+// something comes back, and what to do if it does not. This file builds that list. In a rehearsal, which is a restore
+// for practice that must not affect the real swarm, the list also says what is turned off.
+
+// survey collects the outcomes for the state in a backup.
 type survey struct {
 	// snap is the state as it was saved, and self the restored node as it will describe itself.
 	snap      *store.Snapshot
@@ -31,6 +36,7 @@ type survey struct {
 
 func (s *survey) add(o backup.Outcome) { s.outcomes = append(s.outcomes, o) }
 
+// all returns the outcomes. replaced are the backup targets that the restore points at the place it has read from.
 func (s *survey) all(replaced []targetSecret) []backup.Outcome {
 	s.targets(replaced)
 	services := slices.SortedFunc(s.snap.Services.All(), func(a, b *object.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
@@ -38,26 +44,26 @@ func (s *survey) all(replaced []targetSecret) []backup.Outcome {
 		s.mounts(svc)
 		s.constraints(svc)
 		if cron.Scheduled(&svc.Spec) {
-			s.resting("scheduled job", svc.Spec.Name, "it does not run")
+			s.addOffInRehearsal("scheduled job", svc.Spec.Name, "it does not run")
 		}
 	}
 	for n := range s.snap.Nodes.All() {
 		s.node(n)
 	}
 	for a := range s.snap.Addresses.All() {
-		s.resting("floating address", a.ID, "no node holds it")
+		s.addOffInRehearsal("floating address", a.ID, "no node holds it")
 	}
 	for n := range s.snap.Notifiers.All() {
-		s.resting("notifier", n.Name, "nothing is posted")
+		s.addOffInRehearsal("notifier", n.Name, "nothing is posted")
 	}
 	for c := range s.snap.PoolContainers.All() {
-		s.resting("container of the pool", c.Name, "it is not started")
+		s.addOffInRehearsal("container of the pool", c.Name, "it is not started")
 	}
 	s.users()
 	return s.outcomes
 }
 
-// users says whether the contexts that the swarm has signed work on the restored node.
+// users says whether the users' Docker contexts, whose certificates the swarm has signed, work on the restored node.
 func (s *survey) users() {
 	if volumes.SecretNamed(s.snap, custody.UsersAuthority) == nil {
 		return
@@ -76,8 +82,9 @@ func (s *survey) users() {
 	s.add(o)
 }
 
-// resting adds something that comes back with the state, and that a rehearsal keeps from working.
-func (s *survey) resting(kind, name, effect string) {
+// addOffInRehearsal adds something that comes back with the state, but that is turned off in a rehearsal, with the
+// given effect.
+func (s *survey) addOffInRehearsal(kind, name, effect string) {
 	o := backup.Outcome{Kind: kind, Name: name, Back: true}
 	if s.rehearsal {
 		o.Detail = effect + " in a rehearsal"
@@ -85,6 +92,7 @@ func (s *survey) resting(kind, name, effect string) {
 	s.add(o)
 }
 
+// targets adds the backup targets that the swarm writes to.
 func (s *survey) targets(replaced []targetSecret) {
 	for _, t := range targetSecrets(s.snap) {
 		o := backup.Outcome{Kind: "backup target", Name: t.Spec.Name, Back: true}
@@ -102,7 +110,7 @@ func (s *survey) targets(replaced []targetSecret) {
 	}
 }
 
-// mounts adds the data of a service that only its nodes have.
+// mounts adds the mounts of a service whose data is in no backup.
 func (s *survey) mounts(svc *object.Service) {
 	spec := svc.Spec.TaskTemplate.ContainerSpec
 	if spec == nil {
@@ -115,6 +123,7 @@ func (s *survey) mounts(svc *object.Service) {
 		case m.Type == mount.TypeBind && !strings.HasSuffix(m.Source, ".sock"):
 			s.add(backup.Outcome{Kind: "bind mount", Name: m.Source, Detail: where})
 		case m.Type != mount.TypeVolume || m.Source == "" || s.ofSwarm(m):
+			// It is a socket, no named volume, or one of the swarm's volumes, which have backups of their own.
 		case local:
 			s.add(backup.Outcome{Kind: "local volume", Name: m.Source, Detail: where})
 		case hasOptions(m) && m.VolumeOptions.DriverConfig.Options["type"] != "tmpfs":
@@ -142,7 +151,7 @@ func (s *survey) nodesOf(svc *object.Service) string {
 	return cmp.Or(strings.Join(slices.Sorted(maps.Keys(names)), ", "), "no node yet")
 }
 
-// constraints adds those of a service that the restored node does not meet.
+// constraints adds the placement constraints of a service that the restored node does not meet.
 func (s *survey) constraints(svc *object.Service) {
 	if svc.Spec.TaskTemplate.Placement == nil {
 		return
@@ -164,7 +173,7 @@ func (s *survey) constraints(svc *object.Service) {
 	}
 }
 
-// node adds a node with its labels. Those of the replaced manager come back.
+// node adds a node with its labels. Only the manager that the restored node replaces comes back.
 func (s *survey) node(n *object.Node) {
 	labels := usersLabels(n)
 	var pairs, flags []string

@@ -12,15 +12,19 @@ import (
 	"skep/store/object"
 )
 
+// A rehearsal restores a backup of the swarm on a spare machine, to test that the backup works. The restored swarm
+// has the real one's secrets and node addresses, and the real one may be running on the same network. This file
+// changes the restored state so that the two cannot affect each other.
+
 // RehearsalAddress is where the only node of a rehearsal listens. No other machine reaches it there.
 const RehearsalAddress = "127.0.0.1"
 
-// planRehearsal returns the changes that cut the state of a backup off from the real swarm, which
-// may be running on the same network. They come before those of any restore.
+// planRehearsal returns the transaction that isolates a restored state. It is applied before the changes that every
+// restore makes. self is the ID of the restored node.
 //
-// The root CA is new, so neither swarm accepts a node of the other, and no external CA is asked. The
-// other nodes lose their addresses, so nothing is sent to them. The leader's loops read the mark in
-// the cluster.
+// The root CA is new, so neither swarm accepts a node of the other, and no external CA is asked. The other nodes lose
+// their addresses, so nothing is sent to them. No node holds a floating address. The cluster is marked as a
+// rehearsal, which turns off the leader's loops that act outside the swarm.
 func planRehearsal(snap *store.Snapshot, self string, now time.Time) (*store.Tx, error) {
 	root, err := pki.NewRoot(now)
 	if err != nil {
@@ -48,7 +52,7 @@ func planRehearsal(snap *store.Snapshot, self string, now time.Time) (*store.Tx,
 		tx.Update(a)
 	}
 	for s := range snap.Services.All() {
-		if cron.Running(s) { // It would begin again on this node.
+		if cron.Running(s) { // a scheduled job that was running would otherwise start again on this node
 			s = object.Copy(s)
 			s.Cron.Started = 0
 			tx.Update(s)
@@ -68,7 +72,8 @@ func unreachable(n *object.Node, now time.Time) *object.Node {
 	return n
 }
 
-// standIn lets the node of a rehearsal take the tasks of all nodes, as far as labels decide that.
+// standIn gives the rehearsal's only node the labels of all nodes, so that it meets their tasks' constraints on
+// labels. Its own labels take precedence.
 func standIn(snap *store.Snapshot, self *object.Node) {
 	labels := map[string]string{}
 	for n := range snap.Nodes.All() {

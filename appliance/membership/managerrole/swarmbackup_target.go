@@ -11,6 +11,11 @@ import (
 	"skep/store/volumes"
 )
 
+// A backup target, such as a bucket, is described by a secret with its address and its keys. That secret is part of
+// the swarm's state, so a restore brings back its old content. But the user may be restoring from a copy of the
+// target, or with new keys, and the swarm must then go on with those. This file finds the secrets that stand for the
+// target which the restore reads, and replaces their content.
+
 // targetSecret is a secret of the state that describes a backup target.
 type targetSecret struct {
 	*object.Secret
@@ -28,34 +33,36 @@ func targetSecrets(snap *store.Snapshot) (all []targetSecret) {
 	return all
 }
 
-// replacedTargets returns the secrets that get the text of the target from which the backup was
-// read. That target may be a copy, or have new keys, so the swarm must not go on with the old text.
+// replacedTargets returns the secrets that are to get text, the description of the target from which the backup was
+// read.
 //
-// name is the secret to which the backup was made. Backups of earlier versions do not say that.
-// Their secret is the one with the same password, and of several the one with the same address.
+// name is the secret to which the backup was made. Backups of earlier versions do not record it. The secret is then
+// the one with the same password, or among several, the one with the same address. It is an error if no secret
+// matches, or if the matches are for different places.
 func replacedTargets(snap *store.Snapshot, name string, text []byte) ([]targetSecret, error) {
 	from, err := backupspec.ParseTarget(text)
 	if err != nil {
 		return nil, err
 	}
 	all := targetSecrets(snap)
-	only := func(list []targetSecret, is func(targetSecret) bool) []targetSecret {
+	filter := func(list []targetSecret, is func(targetSecret) bool) []targetSecret {
 		return slices.DeleteFunc(slices.Clone(list), func(s targetSecret) bool { return !is(s) })
 	}
-	at := func(t backupspec.Target) func(targetSecret) bool {
+	sameAddress := func(t backupspec.Target) func(targetSecret) bool {
 		return func(s targetSecret) bool { return s.target.String() == t.String() }
 	}
-	candidates := only(all, func(s targetSecret) bool { return s.target.Password == from.Password })
+	candidates := filter(all, func(s targetSecret) bool { return s.target.Password == from.Password })
 	if name != "" {
-		candidates = only(all, func(s targetSecret) bool { return s.Spec.Name == name })
-	} else if unmoved := only(candidates, at(from)); len(unmoved) > 0 {
+		candidates = filter(all, func(s targetSecret) bool { return s.Spec.Name == name })
+	} else if unmoved := filter(candidates, sameAddress(from)); len(unmoved) > 0 {
 		candidates = unmoved
 	}
-	if len(candidates) == 0 || len(only(candidates, at(candidates[0].target))) < len(candidates) {
+	isUnique := len(candidates) > 0 && len(filter(candidates, sameAddress(candidates[0].target))) == len(candidates)
+	if !isUnique {
 		return nil, fmt.Errorf("say with --secret which of the swarm's targets this one stands for: %s", strings.Join(namesOf(all), ", "))
 	}
 	// Several stacks may each have a secret for the same place.
-	return only(all, at(candidates[0].target)), nil
+	return filter(all, sameAddress(candidates[0].target)), nil
 }
 
 func namesOf(secrets []targetSecret) (names []string) {
@@ -74,7 +81,7 @@ func retarget(tx *store.Tx, secrets []targetSecret, text []byte) {
 	}
 }
 
-// isSaved reports whether the swarm makes backups to a target.
+// isSaved reports whether the swarm makes backups, of its state or of volumes, to the target in the secret name.
 func isSaved(snap *store.Snapshot, name string) bool {
 	b, ok := snap.StateBackups.Get(name)
 	return ok && b.Schedule != volumes.SwarmBackupOff || volumes.VolumeTargets(snap)[name]

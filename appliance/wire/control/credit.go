@@ -6,26 +6,28 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// Go's HTTP/2 server keeps the frames of a stream in one queue. So the credit for what the caller
-// sends (WINDOW_UPDATE) waits behind data for which the caller has no room, and a caller that
-// writes before it reads on, as cat does, waits for ever. The order of frames is the server's
-// own matter, so changing it helps callers of every version.
+// Nodes pass streams such as that of "docker exec -i" to each other over HTTP/2, and Go's server can deadlock on
+// them. It keeps all frames of a stream in one queue. If the caller is not reading, the response's data waits there
+// for flow control, and behind it waits the WINDOW_UPDATE, the credit that the caller needs to send more. A caller
+// that finishes a write before it reads again, as cat does, then waits for ever. So we send credit first. That
+// changes only the server's order of frames, and helps callers of every version.
 //
-// Only x/net lets a program choose that order, and has deprecated it: from Go 1.27 on it takes the
-// build tag http2legacy. TestStream_DirectionsAreIndependent fails if the order has no effect.
+// Only x/net lets a program choose that order, and has deprecated it: from Go 1.27 on it takes the build tag
+// http2legacy. TestStream_DirectionsAreIndependent fails if the order has no effect.
 
 // sendCreditFirst makes s serve HTTP/2 with [creditFirst]. The timeouts of s must be set already.
 //
 //nolint:staticcheck // deprecated, and net/http has nothing in its place
 func sendCreditFirst(s *http.Server) {
-	// It only refuses the cipher suites of a TLSConfig, and s has none.
+	// ConfigureServer fails only for unsuitable cipher suites in a TLSConfig, and s has none.
 	_ = http2.ConfigureServer(s, &http2.Server{NewWriteScheduler: func() http2.WriteScheduler {
 		return creditFirst{free: http2.NewRandomWriteScheduler(), data: http2.NewRandomWriteScheduler()}
 	}})
 }
 
-// creditFirst sends the frames that flow control does not hold back before those that it may.
-// The end of a response cannot overtake its data: a handler waits until each write is sent.
+// creditFirst is a write scheduler with two queues: data has the frames with a payload, which flow control may block,
+// and free has all others, which are sent first. The end of a response cannot overtake its data, because a handler
+// waits until each write is sent.
 //
 //nolint:staticcheck // see sendCreditFirst
 type creditFirst struct{ free, data http2.WriteScheduler }
