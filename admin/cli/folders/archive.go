@@ -16,7 +16,11 @@ import (
 	"time"
 )
 
-// entry is what this machine has at a path.
+// Local files reach the swarm as tar archives. A container should find in them what a bind mount would have shown it
+// under Compose, including the mount points that dockerd would have created. This file walks a local path to produce
+// such an archive.
+
+// entry describes the file or directory at a path of this machine.
 type entry struct {
 	exists, dir, empty bool
 	// special is set for a socket or a device, which only the machine that has it can mount.
@@ -26,28 +30,29 @@ type entry struct {
 // hasFiles reports whether the entry is a file, or a directory that is not empty.
 func (e entry) hasFiles() bool { return e.exists && (!e.dir || !e.empty) }
 
+// look describes a local path. A path that does not exist is not an error.
 func look(source string) (entry, error) {
 	info, err := os.Stat(source)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		return entry{}, nil
 	case errors.Is(err, fs.ErrPermission):
-		return entry{exists: true, dir: true}, nil // that matters only if it has to be read
+		return entry{exists: true, dir: true}, nil // reported later, if the path has to be read
 	case err != nil:
 		return entry{}, err
 	case !info.IsDir():
 		return entry{exists: true, empty: info.Size() == 0, special: !info.Mode().IsRegular()}, nil
 	}
 	names, err := os.ReadDir(source)
-	// Such a file only makes git keep an empty folder.
-	counts := func(e fs.DirEntry) bool {
+	// Files such as .gitkeep only make git keep an empty folder, so they do not count as content.
+	isContent := func(e fs.DirEntry) bool {
 		return !slices.Contains([]string{".gitkeep", ".keep", ".gitignore"}, e.Name())
 	}
-	return entry{exists: true, dir: true, empty: err == nil && !slices.ContainsFunc(names, counts)}, nil
+	return entry{exists: true, dir: true, empty: err == nil && !slices.ContainsFunc(names, isContent)}, nil
 }
 
-// ownersCount is set where Docker shows a container the owners and modes of this machine's files.
-// Elsewhere, it lets every user of the container in.
+// ownersCount is set on Linux, where a bind mount shows a container the owners and modes of the local files. On
+// macOS and Windows, Docker lets every user of the container read and write them.
 const ownersCount = runtime.GOOS == "linux"
 
 // archive is a file or a folder of this machine as the entries of a tar.
@@ -55,16 +60,16 @@ type archive struct {
 	source string
 	// top is the name of the first entry.
 	top string
-	// dirs are paths below source that become directories if they are missing, and hollow those whose
-	// content stays behind.
+	// dirs are paths below source that are added as directories if they are missing. hollow are directories that are
+	// archived without their content, because other volumes are mounted over them.
 	dirs, hollow []string
-	// points are paths below source that become empty files if they are missing.
+	// points are mount points of single files below source. They are added as empty files if they are missing.
 	points []string
-	// skip reports whether a path below source stays behind.
+	// skip reports whether a path below source is left out.
 	skip func(rel string) bool
 	// timeless leaves the times out, so that the same files give the same bytes.
 	timeless bool
-	// belowTop begins the tar with the directory that top is in.
+	// belowTop adds a first entry for the parent directory of top.
 	belowTop bool
 	// amend changes each entry. It may be nil.
 	amend func(*tar.Header)
@@ -82,8 +87,8 @@ func (a archive) walk(visit func(h *tar.Header, file string) error) error {
 	}
 	err = filepath.WalkDir(root, func(file string, d fs.DirEntry, err error) error {
 		rel := below(file, root)
-		copied := d != nil && (d.IsDir() || d.Type().IsRegular() || d.Type() == fs.ModeSymlink)
-		if err != nil || !copied {
+		supportedType := d != nil && (d.IsDir() || d.Type().IsRegular() || d.Type() == fs.ModeSymlink)
+		if err != nil || !supportedType {
 			return err
 		}
 		skipped := rel != "" && a.skip(rel)
@@ -124,6 +129,7 @@ func (a archive) visitFile(file, rel string, d fs.DirEntry, visit func(*tar.Head
 	return visit(a.complete(h, rel), file)
 }
 
+// complete gives a header its name in the archive, and adjusts its time, owner and mode.
 func (a archive) complete(h *tar.Header, rel string) *tar.Header {
 	h.Name, h.Uname, h.Gname = path.Join(a.top, rel), "", ""
 	if a.timeless {
@@ -131,7 +137,9 @@ func (a archive) complete(h *tar.Header, rel string) *tar.Header {
 	}
 	if !ownersCount {
 		h.Uid, h.Gid = 0, 0
-		if h.Mode |= 0o666; h.Typeflag == tar.TypeDir || h.Mode&0o100 != 0 || runtime.GOOS == "windows" {
+		h.Mode |= 0o666
+		executable := h.Mode&0o100 != 0 || runtime.GOOS == "windows" // Windows has no bit for it
+		if h.Typeflag == tar.TypeDir || executable {
 			h.Mode |= 0o111
 		}
 	}

@@ -10,8 +10,14 @@ import (
 	"skep/store/labelspec"
 )
 
-// decide gives each mount its kind. It does no I/O.
+// This file decides what each bind mount of a project's path becomes: read-only files, a volume of the swarm, or a
+// bind mount on the nodes. Mounts can be nested, such as ./data and ./data/db, and under Compose they then see the
+// same files. So each mount is first judged alone, and is then joined to the volume that contains its path, if there
+// is one.
+
+// decide gives each mount its kind, and lists the volumes that the mounts need. It does no I/O.
 func (p *Plan) decide() error {
+	// Start with the volumes that earlier deployments have made for the project's paths.
 	for _, v := range p.swarm.volumes {
 		if key := v.key(); key != "" {
 			p.volumes = append(p.volumes, &volume{name: v.name, source: p.sourceOf(key), file: v.labels[labelspec.File] != "", exists: true, filled: v.filled, created: v.created})
@@ -33,6 +39,7 @@ func (p *Plan) decide() error {
 			return fmt.Errorf("%s: %s does not exist", place, p.key(m.source))
 		}
 	}
+	// Volumes that no mount uses drop out of the plan. They stay in the swarm, with their data.
 	p.volumes = slices.DeleteFunc(slices.Clone(p.volumes), func(v *volume) bool {
 		return !slices.ContainsFunc(p.mounts, func(m *mount) bool { return p.uses(m, v) })
 	})
@@ -45,7 +52,7 @@ func (p *Plan) decide() error {
 	return nil
 }
 
-// isCreated reports whether a mount would show a folder that is made for it.
+// isCreated reports whether a mount's source exists nowhere yet, so that an empty folder would be created for it.
 func (m *mount) isCreated() bool {
 	if m.kind == asBind {
 		return !slices.ContainsFunc(m.nodes, func(n *node) bool { return n.has[m.nodePath] || !n.answered })
@@ -54,13 +61,13 @@ func (m *mount) isCreated() bool {
 	return !m.here.exists && !volumeMayHaveIt
 }
 
-// choose returns the kind of a mount by itself. The first rule that applies decides.
+// choose returns the kind of a mount, without regard to nested mounts. The first rule that applies decides.
 func (p *Plan) choose(m *mount, anchors []anchor) kind {
-	said := kind(p.Folders[m.source].As)
+	userChoice := kind(p.Folders[m.source].As)
 	onNodes := p.findOnNodes(m, anchors)
 	switch {
-	case said != "":
-		return said
+	case userChoice != "":
+		return userChoice
 	case p.staysFiles(m):
 		return asFiles
 	case p.volumeOf(m.source) != nil, p.travels(m):
@@ -89,14 +96,16 @@ func (p *Plan) volumeOf(source string) (inner *volume) {
 	return inner
 }
 
-// addVolumes adds a volume for each written path that is in no other, or that a user has named.
+// addVolumes adds a volume for each asVolume mount whose path is not within another volume. A path that the user has
+// named under x-skep gets its own volume even then, unless the outer volume already exists.
 func (p *Plan) addVolumes() {
 	outerFirst := func(a, b *mount) int { return cmp.Compare(a.source, b.source) }
 	for _, m := range slices.SortedStableFunc(slices.Values(p.mounts), outerFirst) {
 		outer := p.volumeOf(m.source)
 		_, named := p.Folders[m.source]
-		// The data of a path in a volume that exists must not be replaced by a new one.
-		wantsOwn := outer == nil || named && outer.source != m.source && !outer.exists
+		// An outer volume that exists may have data at this path, which a new volume would hide.
+		splitsOff := outer != nil && named && outer.source != m.source && !outer.exists
+		wantsOwn := outer == nil || splitsOff
 		if m.kind == asVolume && wantsOwn {
 			file := m.here.exists && !m.here.dir
 			p.volumes = append(p.volumes, &volume{name: volumeName(p.Name, p.key(m.source)), source: m.source, file: file})
@@ -104,11 +113,12 @@ func (p *Plan) addVolumes() {
 	}
 }
 
-// joinVolume makes a mount one of the volume that has its path, so that readers see what is written.
+// joinVolume attaches a mount to the volume that contains its path, so that a service which only reads the path sees
+// what other services write there.
 func (p *Plan) joinVolume(m *mount) {
 	v := p.volumeOf(m.source)
-	said := kind(p.Folders[m.source].As)
-	if v == nil || said == asFiles || said == asBind {
+	userChoice := kind(p.Folders[m.source].As)
+	if v == nil || userChoice == asFiles || userChoice == asBind {
 		return
 	}
 	// A bind mount has its data on a node, so it joins only a volume that copies a node's folder.
@@ -138,6 +148,8 @@ func (p *Plan) uses(m *mount, v *volume) bool {
 	return m.volume == v || m.kind != asBind && slices.Contains(p.inner(m.source), v)
 }
 
+// setOptions sets the driver options of a volume from x-skep, or makes the volume local if a global service mounts
+// it.
 func (p *Plan) setOptions(v *volume) error {
 	v.options = map[string]string{}
 	global := ""
@@ -145,8 +157,8 @@ func (p *Plan) setOptions(v *volume) error {
 		if !p.uses(m, v) {
 			continue
 		}
-		if said := p.Folders[m.source]; m.volume == v && m.source != v.source && len(said.Options) > 0 {
-			return fmt.Errorf("%s: this path is in the volume of %s: give the options there", said.Place, p.key(v.source))
+		if settings := p.Folders[m.source]; m.volume == v && m.source != v.source && len(settings.Options) > 0 {
+			return fmt.Errorf("%s: this path is in the volume of %s: give the options there", settings.Place, p.key(v.source))
 		}
 		if isGlobal(m.service) {
 			global = m.service.Name
@@ -162,7 +174,8 @@ func (p *Plan) setOptions(v *volume) error {
 	return nil
 }
 
-// makeLocal gives each node an empty volume of its own, if that is all that a global service needs.
+// makeLocal handles a volume that a global service mounts. A volume of the swarm is on one node, so each node gets
+// an empty local volume instead. That is refused if the volume has or needs files, or has options.
 func (p *Plan) makeLocal(v *volume, global string) error {
 	needsMore := slices.ContainsFunc(p.mounts, func(m *mount) bool {
 		return m.volume == v && (m.source != v.source || m.here.hasFiles())
@@ -175,5 +188,5 @@ func (p *Plan) makeLocal(v *volume, global string) error {
 	return nil
 }
 
-// volumeName returns the name of the volume for a key.
+// volumeName returns the name of the volume for a path, given the path's [Plan.key].
 func volumeName(stack, key string) string { return compose.VolumeName(stack+"_dir", key) }

@@ -15,7 +15,12 @@ import (
 	"skep/exec/filetree"
 )
 
-// outline returns the name, the image and the mounts that a service of the file has at this moment.
+// A small change to a Compose file, such as renaming a folder or a volume, can make a service start with an empty
+// directory while its data lies unused elsewhere. This file refuses such a deployment. Package release finds the
+// mounts whose place changes (a "loss"), and the code here works out whether the former place really has data.
+
+// outline returns a spec with only the name, the image and the mounts of a service, which is all that
+// [release.Succession] compares. It reflects the project's current state, before or after [Plan.rewrite].
 func (p Project) outline(s *types.ServiceConfig) *swarm.ServiceSpec {
 	c := &swarm.ContainerSpec{}
 	for _, v := range s.Volumes {
@@ -32,6 +37,7 @@ func (p Project) outline(s *types.ServiceConfig) *swarm.ServiceSpec {
 	}
 }
 
+// succession pairs the deployed services with those of the file.
 func (p *Plan) succession() release.Succession {
 	change := release.Succession{Stack: p.Name, Running: p.swarm.services}
 	for i := range p.Config.Services {
@@ -45,12 +51,12 @@ func (p *Plan) placeAt(s *types.ServiceConfig, target string) release.Place {
 	return release.PlaceAt(p.outline(s), target)
 }
 
-// formerMounts returns the mounts that a service runs with, also if that is under another name.
+// formerMounts returns the mounts of the deployed service, even if the file has renamed that service.
 func (p *Plan) formerMounts(s *types.ServiceConfig) []mounttypes.Mount {
 	return p.succession().FormerMounts(p.outline(s))
 }
 
-// dataCheck is the part of a plan that finds the data which services would lose sight of.
+// dataCheck groups the methods of a plan that look for data which services would no longer find.
 type dataCheck struct{ *Plan }
 
 // checkData refuses a deployment after which a service would not find its data where it has it now.
@@ -70,14 +76,16 @@ func (p dataCheck) checkData(ctx context.Context) error {
 	return nil
 }
 
-// isTaken reports whether the files of a node's folder will be in a volume, at the right place.
+// isTaken reports whether the node's folder at before will be copied into the volume at now, so that the service
+// keeps its files (see take.go).
 func (p dataCheck) isTaken(before, now release.Place) bool {
 	return slices.ContainsFunc(p.volumes, func(v *volume) bool {
-		return v.from != nil && v.name == now.Volume && before.Volume == "" && (v.file || before.Path == path.Join(v.from.path, now.Path))
+		copiesFromNode := v.from != nil && v.name == now.Volume && before.Volume == ""
+		return copiesFromNode && (v.file || before.Path == path.Join(v.from.path, now.Path))
 	})
 }
 
-// hasData reports whether tasks may have written to a place. What cannot be looked into may have data.
+// hasData reports whether tasks may have written to a place. A place that cannot be inspected counts as having data.
 func (p dataCheck) hasData(ctx context.Context, at release.Place) bool {
 	if at.Volume == "" {
 		return slices.ContainsFunc(p.swarm.nodes, func(n *node) bool {
@@ -92,7 +100,7 @@ func (p dataCheck) hasData(ctx context.Context, at release.Place) bool {
 		return true
 	case !record.filled: // its tasks still wait, so the only data is in a node's folder that it is to copy
 		return record.takes()
-	case record.homeless:
+	case record.homeless: // no node has it yet, so no task has written to it
 		return false
 	}
 	state, err := p.stateOf(ctx, at.Volume, "")
@@ -103,15 +111,15 @@ func (p dataCheck) hasData(ctx context.Context, at release.Place) bool {
 	return !state.Unwritten() && state.Version != emptyVersion
 }
 
-// remark returns what the command line can add to the description of a loss.
+// remark returns a hint to append to the description of a loss, or "".
 func (p dataCheck) remark(l release.Loss) string {
-	kept := p.swarm.records[l.Before.Volume].protection()
+	protection := p.swarm.records[l.Before.Volume].protection()
 	switch {
-	case l.MovedTo != "", l.Now == release.Place{}:
+	case l.MovedTo != "", l.Now == release.Place{}: // the mount was moved or dropped, which the description says
 	case l.Before.Volume == "" && l.Now.Volume != "":
 		return " (a new volume takes over the folder that it stands for only in an admin's deployment, from a single node that is up and runs this version)"
-	case kept != "" && l.Now.Volume != l.Before.Volume:
-		return ", which does not inherit " + kept
+	case protection != "" && l.Now.Volume != l.Before.Volume:
+		return ", which does not inherit " + protection
 	}
 	return ""
 }

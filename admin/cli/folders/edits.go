@@ -13,6 +13,11 @@ import (
 	"skep/exec/filetree"
 )
 
+// A deployment brings local edits to a folder's volume only until a task has written to that volume (see
+// versions.go). After that, a user who edits a file and deploys would see no effect and no reason. This file lists
+// the edits that stay behind, and suggests the skep volume cp command that sends them. The volume's "home" is the
+// node that has its data.
+
 const (
 	// maxNamed is how many files a warning names.
 	maxNamed = 8
@@ -20,14 +25,16 @@ const (
 	maxAsked = 2000
 )
 
-// warnOfEdits names the edits of a folder that this deployment does not bring to its volume.
+// warnOfEdits warns of the local edits of a folder that this deployment does not bring to its volume.
 func (p versioner) warnOfEdits(ctx context.Context, v *volume) {
-	key, why := p.key(v.source), ""
+	key := p.key(v.source)
+	var why string
 	switch {
 	case !v.filled, v.comparison == notCompared, v.comparison == unedited, v.comparison == arrives && v.sent:
-		return
+		return // there are no edits, or they are on their way
 	case v.comparison == arrives:
-		// A job of a failed release may have brought another version, or the tasks are yet to start.
+		// The services already carry this version, so no task is replaced, but the volume lacks it. A job of
+		// a failed release may have brought another version, or the tasks are yet to start.
 		p.warn("volume %s gets the files of %s only when a task starts: if none does, run docker service update --force %s_%s", v.name, key, p.Name, p.servicesOf(v)[0].Name)
 		return
 	case v.comparison == unknown && v.sent:
@@ -92,14 +99,14 @@ func (p versioner) edited(ctx context.Context, v *volume) (paths []string, _ err
 	if v.state.Version != "" {
 		return v.differing(v.here.files, v.state.Files), nil
 	}
-	rest := slices.DeleteFunc(slices.Clone(v.here.files), func(f localFile) bool {
+	candidates := slices.DeleteFunc(slices.Clone(v.here.files), func(f localFile) bool {
 		moved := v.comparison != unknown && f.arrived.After(v.since())
 		return !f.Changed.After(v.since()) && !moved
 	})
 	if v.comparison == unknown {
-		return v.differing(rest, nil), nil
+		return v.differing(candidates, nil), nil
 	}
-	for batch := range batches(rest) {
+	for batch := range batches(candidates) {
 		theirs, err := p.ask(ctx, v.name, question(batch))
 		if err != nil {
 			return nil, err
@@ -111,7 +118,7 @@ func (p versioner) edited(ctx context.Context, v *volume) (paths []string, _ err
 	return paths, nil
 }
 
-// batches divides files so that a node reads those of one request in seconds.
+// batches divides files into groups that are small enough for a node to hash within seconds.
 func batches(files []localFile) iter.Seq[[]localFile] {
 	return func(yield func([]localFile) bool) {
 		for len(files) > 0 {
@@ -127,6 +134,7 @@ func batches(files []localFile) iter.Seq[[]localFile] {
 	}
 }
 
+// question asks a node for its copies of the files. It hashes only those that have the same size.
 func question(files []localFile) (q filetree.Question) {
 	for _, f := range files {
 		q.Files = append(q.Files, filetree.File{Path: f.Path, Size: f.Size})
@@ -134,6 +142,8 @@ func question(files []localFile) (q filetree.Question) {
 	return q
 }
 
+// differing returns the paths of the local files that count as edits: those that were added since the volume last
+// got files, and those that differ from the volume's copy, unless only that copy has changed.
 func (v *volume) differing(ours []localFile, theirs []filetree.File) (paths []string) {
 	byPath := map[string]filetree.File{}
 	for _, f := range theirs {
@@ -143,11 +153,11 @@ func (v *volume) differing(ours []localFile, theirs []filetree.File) (paths []st
 		if isMountPoint := f.onDisk == "" && f.link == ""; isMountPoint {
 			continue
 		}
-		other, has := byPath[f.Path]
+		other, inVolume := byPath[f.Path]
 		changedHere := f.Changed.After(v.since())
-		added := !has && (changedHere || f.arrived.After(v.since()))
+		added := !inVolume && (changedHere || f.arrived.After(v.since()))
 		onlyTasksChanged := !changedHere && other.Changed.After(v.since())
-		if added || has && !onlyTasksChanged && f.differs(other) {
+		if added || (inVolume && !onlyTasksChanged && f.differs(other)) {
 			paths = append(paths, f.Path)
 		}
 	}
@@ -168,6 +178,7 @@ func (v *volume) removed() (paths []string) {
 	return paths
 }
 
+// some joins the first maxNamed paths for a message.
 func some(paths []string) string {
 	if len(paths) > maxNamed {
 		return strings.Join(paths[:maxNamed], ", ") + " and more"
@@ -186,6 +197,7 @@ func (p versioner) commands(v *volume, paths []string) string {
 	}
 	var list []string
 	for _, name := range paths {
+		// The target directory must exist, so a file in a new directory is sent by copying that directory.
 		for v.lacksDir(path.Dir(name)) {
 			name = path.Dir(name)
 		}
@@ -201,6 +213,7 @@ func (v *volume) lacksDir(dir string) bool {
 
 var plainWord = regexp.MustCompile(`^[\w./:~@+-]+$`)
 
+// quoted quotes a word for the shell, if it needs that.
 func quoted(word string) string {
 	if plainWord.MatchString(word) {
 		return word

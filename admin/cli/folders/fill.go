@@ -17,8 +17,20 @@ import (
 	"skep/store/labelspec"
 )
 
+// A new volume must get its first files before any task mounts it. The files go to the volume's home, the node that
+// keeps its data, and the swarm can choose that node only when it knows all services that mount the volume. The
+// client therefore takes a new volume through these steps, and its tasks wait until the last:
+//
+//   - declared: [Plan.Send] has created the volume. It gets no home yet.
+//   - placed: all services are deployed, so the swarm chooses the home.
+//   - copying: the volume may have a part of its files.
+//   - done: tasks may start.
+//
+// If the command is interrupted, the next deployment takes the steps again.
+
 const (
-	// patience is how long a volume may take to get its home. A node that is away is waited for 30 s.
+	// patience is how long a volume may take to get its home. It exceeds the 30 s that the swarm waits for an absent
+	// node.
 	patience = 45 * time.Second
 	poll     = 200 * time.Millisecond
 )
@@ -32,6 +44,7 @@ func (p *Plan) Fill(ctx context.Context, out command.Streams) error {
 			return p.unfinished(v, err)
 		}
 	}
+	// A named volume starts empty. It has only waited for all of its services to be deployed.
 	for _, v := range p.named {
 		if !v.unfinished {
 			continue
@@ -55,10 +68,12 @@ func (p *Plan) unfinished(v *volume, err error) error {
 
 func route(volume string) string { return "/skep/volumes/" + url.PathEscape(volume) }
 
+// step tells the swarm that a volume has reached a step of its fill.
 func (p *Plan) step(ctx context.Context, volume, step string) error {
 	return apiclient.Post(ctx, p.client, route(volume)+"/fill", api.FillRequest{Step: step}, nil)
 }
 
+// fill copies the first files into one volume, from this machine or from a node's folder, and lets its tasks start.
 func (p *Plan) fill(ctx context.Context, v *volume, out command.Streams) error {
 	if v.from != nil {
 		return taker{p}.take(ctx, v, out)
@@ -77,6 +92,7 @@ func (p *Plan) fill(ctx context.Context, v *volume, out command.Streams) error {
 	if nothingToCopy || filledByNode {
 		return p.step(ctx, v.name, labelspec.FillDone)
 	}
+	// Without a task the volume gets no home, so there is nowhere to copy the files to.
 	if !slices.ContainsFunc(p.mounts, func(m *mount) bool { return p.uses(m, v) && hasTasks(m) }) {
 		fmt.Fprintf(out.Err(), "Warning: volume %s is filled when a service with replicas mounts it: deploy the stack again then\n", v.name)
 		return nil
@@ -91,10 +107,12 @@ func (p *Plan) fill(ctx context.Context, v *volume, out command.Streams) error {
 	if v.size.files > 0 {
 		fmt.Fprintln(out.Out(), apiclient.Printable(fmt.Sprintf("Copying %s to volume %s on %s", p.key(v.source), v.name, home)))
 	}
-	content, progress := p.contentOf(v).reader(), apiclient.NewProgress(out, "Sent", v.size.bytes)
+	content := p.contentOf(v).reader()
+	progress := apiclient.NewProgress(out, "Sent", v.size.bytes)
 	defer content.Close()
 	filled, err := apiclient.VolumeFiles{APIClient: p.client}.Fill(ctx, v.name, progress.Reader(content))
-	if progress.End(); err != nil {
+	progress.End()
+	if err != nil {
 		return err
 	}
 	if !filled {
@@ -107,7 +125,7 @@ func hasTasks(m *mount) bool {
 	return m.service.Deploy.Replicas == nil || *m.service.Deploy.Replicas > 0
 }
 
-// awaitHome returns the name of a volume's home, once that has its directory.
+// awaitHome waits until a volume has a home that is up and has made its directory, and returns that node's name.
 func (p *Plan) awaitHome(ctx context.Context, v *volume) (string, error) {
 	tick := time.NewTicker(poll)
 	defer tick.Stop()
@@ -132,6 +150,7 @@ func (p *Plan) awaitHome(ctx context.Context, v *volume) (string, error) {
 	}
 }
 
+// whyWaiting returns the scheduler's reason for not placing a task that mounts the volume.
 func (p *Plan) whyWaiting(ctx context.Context, v *volume) (why string) {
 	for _, m := range p.mounts {
 		if m.volume != v {

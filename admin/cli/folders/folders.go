@@ -1,20 +1,23 @@
-// Package folders brings the folder of a Compose project along to a swarm that does not have it.
+// Package folders deploys the local files of a Compose project to a swarm, whose nodes cannot read the user's disk.
 //
-// Each bind mount of one of the project's paths becomes one of three things:
+// Each bind mount of one of the project's paths, such as ./data, becomes one of three things:
 //
-//   - files, which services only read. They travel in secrets: see package filetree.
-//   - a volume of the swarm, which has this machine's files until a task writes to it.
+//   - read-only files, which "travel" with the stack: they are packed into secrets, and each node unpacks them for
+//     its tasks (see package filetree).
+//   - a volume of the swarm, which follows the local folder until a task writes to it. Its data is on one node, the
+//     volume's "home".
 //   - a bind mount, if nodes have the path.
 //
-// A wrong guess loses nothing. Files are mounted read-only, so a write to them fails and does not
-// vanish, and a volume keeps all that is written to it. A path that has become a volume stays one.
-// A deployment that would part a service from its data is refused.
+// A wrong guess loses nothing. Files are mounted read-only, so a write to them fails and does not vanish, and a
+// volume keeps all that is written to it. A path that has become a volume stays one. A deployment after which a
+// service would no longer find its data is refused.
 //
-// If the file is read by the Compose Specification, its named volumes and the paths of nodes get what
-// they have under Compose, too: the data is where the tasks are, and a missing folder is created.
+// If the file is read by the Compose Specification, its named volumes and the paths of nodes also behave as under
+// Compose: the data is where the tasks are, and a missing folder is created.
 //
-// [Prepare] only reads. It makes a plan from the project, this machine's disk and the swarm, and
-// rewrites the project by it. [Plan.Send] comes before the services, and [Plan.Fill] after them.
+// [Prepare] only reads. It makes a plan from the project, this machine's disk and the swarm, and rewrites the
+// project to match. [Plan.Send] is called before the services are deployed, and [Plan.Fill] afterwards. In field
+// names, "here" means the machine that runs the command.
 package folders
 
 import (
@@ -36,7 +39,8 @@ import (
 	"skep/store/object"
 )
 
-// versionsLevel is the format level of a node that updates the volume of a folder, and knows who shares a volume.
+// versionsLevel is the format level from which nodes apply a folder's edits to its volume (versions.go), and
+// managers know which services share a volume (sharing.go).
 const versionsLevel = 5
 
 // kind is what a mount becomes. Users write these words after "as".
@@ -51,13 +55,14 @@ const (
 // mount is a bind mount of one of the project's paths.
 type mount struct {
 	service *types.ServiceConfig
-	// source is the path on this machine, and here what is there.
+	// source is the path on this machine, and target the path in the container. here describes the file at source.
 	source, target string
 	here           entry
 	readOnly       bool
 
 	kind kind
-	// tree is set for files, volume for a volume, and the others for a bind mount.
+	// tree is set for asFiles, and volume for asVolume. For asBind, nodePath is the path on the nodes, and nodes are
+	// the nodes that have it or are to get it.
 	tree     *tree
 	volume   *volume
 	nodePath string
@@ -68,12 +73,12 @@ type mount struct {
 type volume struct {
 	name, source string
 	file         bool
-	// exists is set if the swarm has it, and filled if it waits for no files.
+	// exists is set if the swarm has the volume, and filled if the volume has also received its first files.
 	exists, filled bool
-	// local is set if each node has its own.
+	// local is set if each node has its own volume of this name, rather than the swarm having one.
 	local   bool
 	options map[string]string
-	// size is that of the files that it is to get.
+	// size measures the first files, for a volume that has yet to get them.
 	size totals
 	// points are the files in it over which others are mounted.
 	points []string
@@ -82,13 +87,14 @@ type volume struct {
 	// created is when the swarm created it, rounded up to the next second.
 	created time.Time
 
-	// here is the folder on this machine, and state what the home has said of the volume. obstacle is why
-	// one of them is not known.
+	// here lists the folder on this machine, and state is the home's description of the volume. obstacle is the
+	// error that prevented reading one of them.
 	here       listing
 	state      filetree.State
 	obstacle   error
 	comparison comparison
-	// carried has the version in each service's spec. sent is set if this deployment changes one.
+	// carried has the version of the folder that goes into each service's spec. sent is set if this deployment gives
+	// a service a new version.
 	carried map[*types.ServiceConfig]version
 	sent    bool
 }
@@ -108,7 +114,7 @@ type Project struct {
 type Plan struct {
 	Project
 	client client.APIClient
-	// ask asks the home of a volume.
+	// ask asks the node that has a volume how its files compare with a local folder.
 	ask     func(ctx context.Context, volume string, q filetree.Question) (filetree.State, error)
 	swarm   swarmFacts
 	mounts  []*mount
@@ -142,7 +148,8 @@ func Prepare(ctx context.Context, c client.APIClient, levels object.FormatStatus
 	return p, nil
 }
 
-// complete is the part of [Prepare] that asks the swarm only for the content of volumes.
+// complete is the part of [Prepare] after the survey of the swarm: it decides, packs the files, rewrites the
+// project, and checks that no data is left behind. Its only requests ask for the content of volumes.
 func (p *Plan) complete(ctx context.Context) error {
 	if err := cmp.Or(p.decide(), p.decideHostPaths(), p.decideNamed()); err != nil {
 		return err
@@ -161,8 +168,8 @@ func (p *Plan) complete(ctx context.Context) error {
 	return cmp.Or(dataCheck{p}.checkData(ctx), ctx.Err())
 }
 
-// findMounts lists the bind mounts of relative paths, and of absolute ones in the project's folder,
-// and then the other mounts.
+// findMounts lists the bind mounts of the project's paths: relative paths, paths named under x-skep, and absolute
+// paths in the project's folder. It then lists the named volumes, and the paths that belong to the nodes.
 func (p *Plan) findMounts() error {
 	mounted := map[string]bool{}
 	for i := range p.Config.Services {
@@ -170,7 +177,8 @@ func (p *Plan) findMounts() error {
 		for _, v := range s.Volumes {
 			_, relative := p.Relative[v.Source]
 			_, named := p.Folders[v.Source]
-			inProject := within(v.Source, p.Dir) && filepath.Dir(p.Dir) != p.Dir
+			projectIsRoot := filepath.Dir(p.Dir) == p.Dir // every absolute path would be within it
+			inProject := within(v.Source, p.Dir) && !projectIsRoot
 			ofProject := relative || named || inProject
 			isTemplate := strings.Contains(v.Source, "{{") // it names another path for each task
 			if v.Type != "bind" || !ofProject || isTemplate {
@@ -202,7 +210,7 @@ func within(path, dir string) bool {
 	return err == nil && filepath.IsLocal(rel)
 }
 
-// below returns the way from dir to a path within it, with slashes. It is empty for dir itself.
+// below returns path relative to dir, with slashes. It is empty for dir itself.
 func below(path, dir string) string {
 	rel, _ := filepath.Rel(dir, path)
 	if rel == "." {
@@ -211,7 +219,8 @@ func below(path, dir string) string {
 	return filepath.ToSlash(rel)
 }
 
-// key returns the name of a source that is the same on each machine with the project.
+// key returns a name for a local path that does not depend on where the project is checked out, such as ./data or
+// ~/data. Messages show it, and a volume's name and labels are made from it.
 func (p *Plan) key(source string) string {
 	if p.Relative[source].FromHome && p.Home != "" && within(source, p.Home) {
 		return "~/" + below(source, p.Home)

@@ -13,29 +13,39 @@ import (
 	"skep/admin/cli/apiclient"
 )
 
-// followConstraints moves the volumes whose homes the services may no longer run on. The file may name
-// none of them, and their tasks would wait for ever. A move that the swarm refuses is only reported.
+// followConstraints moves volumes of the swarm after a change of their services' placement constraints.
+//
+// A task can only run on its volume's home, the node that has the data. If the constraints now rule that node
+// out, the task would wait for ever, and the user may not even know of the volume, since the file need not
+// name it. So the volume moves to the first node that suits all of its services. A move that the swarm refuses
+// is only reported.
 func (p *Plan) followConstraints(ctx context.Context, out command.Streams) {
-	var all []api.Volume
-	if !p.Specification || !p.swarm.asked || apiclient.Get(ctx, p.client, "/skep/volumes", &all) != nil {
+	if !p.Specification || !p.swarm.asked {
 		return
 	}
-	moving := map[*types.ServiceConfig]bool{} // their other volumes go along
-	for _, v := range all {
+	var volumes []api.Volume
+	if err := apiclient.Get(ctx, p.client, "/skep/volumes", &volumes); err != nil {
+		return
+	}
+	// The swarm moves all volumes of a service together, so one request for each service is enough.
+	moving := map[*types.ServiceConfig]bool{}
+	for _, v := range volumes {
 		users := p.usersOf(v)
 		suitsAll := func(n *node) bool {
 			return !slices.ContainsFunc(users, func(s *types.ServiceConfig) bool { return !n.suits(s) })
 		}
-		stranded := p.swarm.where(func(n *node) bool { return n.id == v.HomeID && !suitsAll(n) })
-		takers := p.swarm.where(func(n *node) bool { return suitsAll(n) && n.takesTasks() })
-		if len(stranded) == 0 || len(takers) == 0 || v.Move != nil || slices.ContainsFunc(users, func(s *types.ServiceConfig) bool { return moving[s] }) {
+		homeRuledOut := slices.ContainsFunc(p.swarm.nodes, func(n *node) bool { return n.id == v.HomeID && !suitsAll(n) })
+		candidates := p.swarm.where(func(n *node) bool { return suitsAll(n) && n.takesTasks() })
+		alreadyMoving := v.Move != nil || slices.ContainsFunc(users, func(s *types.ServiceConfig) bool { return moving[s] })
+		if !homeRuledOut || len(candidates) == 0 || alreadyMoving {
 			continue
 		}
-		if err := apiclient.Post(ctx, p.client, route(v.Name)+"/move", api.MoveRequest{Node: takers[0].id}, nil); err != nil {
+		to := candidates[0]
+		if err := apiclient.Post(ctx, p.client, route(v.Name)+"/move", api.MoveRequest{Node: to.id}, nil); err != nil {
 			fmt.Fprintln(out.Err(), apiclient.Printable(fmt.Sprintf("Warning: volume %s stays on %s, where its service may not run: %v", v.Name, v.Home, err)))
 			continue
 		}
-		fmt.Fprintln(out.Out(), apiclient.Printable(fmt.Sprintf("Moving volume %s to %s, where its service is to run", v.Name, takers[0].name)))
+		fmt.Fprintln(out.Out(), apiclient.Printable(fmt.Sprintf("Moving volume %s to %s, where its service is to run", v.Name, to.name)))
 		for _, s := range users {
 			moving[s] = true
 		}
@@ -46,7 +56,9 @@ func (p *Plan) followConstraints(ctx context.Context, out command.Streams) {
 func (p *Plan) usersOf(v api.Volume) (list []*types.ServiceConfig) {
 	for i := range p.Config.Services {
 		s := &p.Config.Services[i]
-		if name := p.Name + "_" + s.Name; slices.ContainsFunc(v.Users, func(user string) bool { return user == name || strings.HasPrefix(user, name+".") }) {
+		name := p.Name + "_" + s.Name
+		isServiceOrItsTask := func(user string) bool { return user == name || strings.HasPrefix(user, name+".") }
+		if slices.ContainsFunc(v.Users, isServiceOrItsTask) {
 			list = append(list, s)
 		}
 	}

@@ -9,6 +9,10 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 )
 
+// A Compose file rarely says whether a service writes to a bind mount such as ./data. Without a choice under x-skep,
+// the heuristics in this file decide between read-only files, which every node gets, and a writable volume, which is
+// on one node.
+
 // guess returns asFiles if the service probably only reads the mount, and else asVolume. A volume is the
 // safe default: tasks can write to it, and until one does, deployments still bring it the user's edits.
 func (m *mount) guess() kind {
@@ -34,13 +38,15 @@ func isState(name string) bool {
 	return name == "acme.json" || slices.Contains(strings.Fields(".db .sqlite .sqlite3 .bolt .rdb .aof .log"), strings.ToLower(filepath.Ext(name)))
 }
 
-// looksLikeFile reports whether both ends of a mount are named like a file of one type.
+// looksLikeFile reports whether a mount's source and target have the same file extension. Names such as conf.d are
+// directories.
 func (m *mount) looksLikeFile() bool {
 	ext := path.Ext(m.target)
 	return ext != "" && ext != ".d" && ext == filepath.Ext(m.source)
 }
 
-// hasMountsBelow reports whether mount points have to be made in a mount, which files do not allow.
+// hasMountsBelow reports whether the service has other mounts inside this one. Their mount points could not be
+// created in read-only files.
 func (m *mount) hasMountsBelow() bool {
 	return slices.ContainsFunc(m.service.Volumes, func(v types.ServiceVolumeConfig) bool {
 		return strings.HasPrefix(path.Clean(v.Target), path.Clean(m.target)+"/")

@@ -14,23 +14,29 @@ import (
 	"skep/store/datapath"
 )
 
+// Compose creates the source of a bind mount if it is missing, whereas a swarm fails the task. This file handles the
+// absolute paths that belong to the nodes rather than to the project, such as /srv/data or Docker's socket. It finds
+// the nodes that have each path. If none does, the path is created, replaced, left out or refused.
+
 // hostPath is a bind mount of a path that is the node's, and not the project's.
 type hostPath struct {
 	service        *types.ServiceConfig
 	source, target string
-	// nodes are those that have the path, or will have it. outcome is for the user, and may be empty.
+	// nodes are the nodes that have the path or, if create is set, those on which [Plan.Send] creates it. outcome
+	// tells the user what becomes of the mount, and may be empty.
 	nodes   []*node
 	create  bool
 	outcome string
 }
 
-// findHostPaths lists those mounts, if the file is to run as under Compose.
+// findHostPaths lists the bind mounts of the nodes' paths, if the file is read by the Compose Specification.
 func (p *Plan) findHostPaths() {
 	for i := range p.Config.Services {
 		s := &p.Config.Services[i]
 		for _, v := range s.Volumes {
 			ofProject := slices.ContainsFunc(p.mounts, func(m *mount) bool { return m.service == s && m.target == v.Target })
-			if p.Specification && v.Type == "bind" && !ofProject && path.IsAbs(v.Source) && !strings.Contains(v.Source, "{{") {
+			isFixedPath := path.IsAbs(v.Source) && !strings.Contains(v.Source, "{{") // a template differs for each task
+			if p.Specification && v.Type == "bind" && !ofProject && isFixedPath {
 				p.hostPaths = append(p.hostPaths, &hostPath{service: s, source: v.Source, target: v.Target})
 			}
 		}
@@ -47,7 +53,8 @@ func (p *Plan) creators(h *hostPath) []*node {
 	nodes := p.swarm.where(func(n *node) bool { return n.answered && n.suits(h.service) })
 	common := slices.Clone(nodes)
 	for _, o := range p.hostPaths {
-		samePath, sameService := o.source == h.source, o.service == h.service
+		samePath := o.source == h.source
+		sameService := o.service == h.service
 		usedBySeveralTasks := samePath && !compose.HasOneTask(o.service)
 		if usedBySeveralTasks || !datapath.Is(h.source) {
 			return nodes
@@ -76,12 +83,13 @@ func (p *Plan) creators(h *hostPath) []*node {
 	return common[:1]
 }
 
-// decideHostPaths says what becomes of the paths that some nodes lack. It does no I/O.
+// decideHostPaths decides what becomes of each path of the nodes. It does no I/O.
 func (p *Plan) decideHostPaths() error {
-	if p.swarm.restricted { // the swarm refuses the mounts that are new
+	// A user who is no admin cannot see which paths the nodes have, and the swarm refuses their new mounts anyway.
+	if p.swarm.restricted {
 		p.hostPaths = nil
 	}
-	silent := p.swarm.where(func(n *node) bool { return !n.answered })
+	unanswered := p.swarm.where(func(n *node) bool { return !n.answered })
 	for _, h := range p.hostPaths {
 		i := slices.IndexFunc(h.service.Volumes, func(v types.ServiceVolumeConfig) bool { return v.Target == h.target })
 		having := func(path string) []*node {
@@ -94,22 +102,26 @@ func (p *Plan) decideHostPaths() error {
 		case isDockerSocket && p.runsWith(h.service.Name, compose.OwnSocket), // the service has Skep's socket already
 			isDockerSocket && len(h.nodes) == 0 && len(having(compose.OwnSocket)) > 0: // its nodes have only Skep's
 			h.outcome = "is the node's socket " + compose.OwnSocket
-			h.source, h.service.Volumes[i].Source, h.nodes = compose.OwnSocket, compose.OwnSocket, having(compose.OwnSocket)
+			h.source = compose.OwnSocket
+			h.service.Volumes[i].Source = compose.OwnSocket
+			h.nodes = having(compose.OwnSocket)
 		case len(h.nodes) > 0: // the mount stays as it is; all cases below are for a path that was not found
 		case compose.IsZoneFile(clean):
 			h.outcome = "is left out, because no node has it: set the variable TZ instead"
 			h.service.Volumes = slices.Delete(h.service.Volumes, i, i+1)
-		case p.runsWith(h.service.Name, h.source) && len(silent) > 0: // a silent node may have the data, so nothing is created
-		case dockerpath.InData(clean) && len(silent) == 0 && !p.runsWith(h.service.Name, h.source):
+		case p.runsWith(h.service.Name, h.source) && len(unanswered) > 0: // such a node may have the data: create nothing
+		case dockerpath.InData(clean) && len(unanswered) == 0 && !p.runsWith(h.service.Name, h.source):
 			return fmt.Errorf("service %s cannot mount %s: no node has it, so it would be an empty folder. %s", h.service.Name, h.source, dockerpath.Advice(clean))
 		case p.MustExist[h.source] != "":
 			return fmt.Errorf("%s: no node has %s", p.MustExist[h.source], h.source)
 		case path.Ext(clean) == ".sock", strings.HasPrefix(clean, "/dev/"):
+			// An empty folder cannot stand in for a socket or a device.
 			h.outcome = "is on no node, so the service cannot start until one has it"
-		case datapath.Is(clean) && len(silent) > 0:
-			return fmt.Errorf("%s did not answer and may have the data of %s: bring it back, or create that folder on a node", names(silent), h.source)
+		case datapath.Is(clean) && len(unanswered) > 0:
+			return fmt.Errorf("%s did not answer and may have the data of %s: bring it back, or create that folder on a node", names(unanswered), h.source)
 		default:
-			h.nodes, h.create = p.creators(h), true
+			h.nodes = p.creators(h)
+			h.create = true
 			h.outcome = "is a new, empty folder on " + names(h.nodes)
 		}
 	}

@@ -18,11 +18,15 @@ import (
 const (
 	// Files up to maxSummedFile count by their content, larger ones by size and time.
 	maxSummedFile = 1 << 20
-	maxSummed     = 10000
+	// maxSummed limits how many files and directories of one mount are visited.
+	maxSummed = 10000
 )
 
-// addJobInputs gives a job a sum of the project's paths that it mounts from a node. The swarm cannot
-// see into those, and runs a job again only if its spec changes.
+// addJobInputs makes a job run again when its input files change, such as the scripts of a database migration.
+//
+// The swarm runs a job again only if its spec changes, and the content of a bind mount is not in the spec. So the
+// job gets a label with a hash of the local copies of the project's paths that it mounts from a node. A job with a
+// schedule needs none.
 func addJobInputs(s *types.ServiceConfig, mounts []*mount) {
 	if !strings.HasSuffix(s.Deploy.Mode, "-job") || s.Deploy.Labels[labelspec.Cron] != "" {
 		return
@@ -48,14 +52,15 @@ func addJobInputs(s *types.ServiceConfig, mounts []*mount) {
 	}
 }
 
-// sumFiles writes the names and contents of the files at a path to w, and counts them.
+// sumFiles writes the names and contents of the input files at or below source to w, and returns their number.
 func sumFiles(w io.Writer, source string, isInput func(path string) bool) (files int, err error) {
 	if source, err = filepath.EvalSymlinks(source); err != nil {
 		return 0, err
 	}
 	count := 0
 	err = filepath.WalkDir(source, func(path string, d fs.DirEntry, err error) error {
-		switch count++; {
+		count++
+		switch {
 		case err != nil:
 			return err
 		case count > maxSummed:
@@ -74,7 +79,7 @@ func sumFiles(w io.Writer, source string, isInput func(path string) bool) (files
 		if info.Size() <= maxSummedFile {
 			content, err = os.ReadFile(path)
 		}
-		_, _ = fmt.Fprintf(w, "%q %d %q\n", below(path, source), info.Size(), content) // a hash takes all
+		_, _ = fmt.Fprintf(w, "%q %d %q\n", below(path, source), info.Size(), content) // writing to a hash cannot fail
 		return err
 	})
 	return files, err

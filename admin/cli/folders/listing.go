@@ -11,23 +11,28 @@ import (
 	"skep/exec/filetree"
 )
 
-// listing is the content of a folder of this machine.
+// listing describes the files of a local folder, so that they can be compared with a volume's or a node's copy.
 type listing struct {
-	files   []localFile
+	files []localFile
+	// entries counts the files and the directories.
 	entries int
-	// version is empty, and the files have no sums, if the folder is too large to travel.
+	// version is a hash of all files. If the folder is too large to be sent in secrets, version is empty, and the
+	// files are not hashed in advance.
 	version string
 }
 
+// localFile is a regular file or a symbolic link in a listing.
 type localFile struct {
 	filetree.File
 	mode fs.FileMode
 	// onDisk is the path of a regular file, and link the target of a link.
 	onDisk, link string
-	// arrived is when its directory last changed. A file that was moved there has an earlier time itself.
+	// arrived is when the file's directory last changed. Moving a file keeps its own time, so only this shows that
+	// the file may be new in the folder.
 	arrived time.Time
 }
 
+// list returns the listing of the files that the archive would have.
 func (a archive) list() (l listing, _ error) {
 	var size int64
 	dirs := map[string]time.Time{}
@@ -57,6 +62,7 @@ func (a archive) list() (l listing, _ error) {
 	return l, nil
 }
 
+// sum returns the hash of the file's mode and its content, or of its target if it is a link.
 func (f localFile) sum() (string, error) {
 	switch {
 	case f.Sum != "":

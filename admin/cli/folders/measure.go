@@ -11,7 +11,8 @@ import (
 	"github.com/docker/go-units"
 )
 
-// totals is how much an archive has.
+// totals summarises an archive, for the checks of its size and for messages. files counts the regular files, and
+// entries everything, including directories and links. largest has the largest few files, in descending order.
 type totals struct {
 	bytes          int64
 	files, entries int
@@ -23,10 +24,12 @@ type sizedFile struct {
 	size int64
 }
 
-// measure fails for a file that cannot be read, so that this is known before anything is deployed.
+// measure returns the totals of the archive. It also opens each file, so that an unreadable one is reported before
+// anything is deployed.
 func (a archive) measure() (t totals, _ error) {
 	err := a.walk(func(h *tar.Header, file string) error {
-		if t.entries++; file == "" {
+		t.entries++
+		if file == "" {
 			return nil
 		}
 		t.add(totals{bytes: h.Size, files: 1, largest: []sizedFile{{file, h.Size}}})
@@ -40,11 +43,13 @@ func (a archive) measure() (t totals, _ error) {
 }
 
 func (t *totals) add(o totals) {
-	const named = 5
-	t.bytes, t.files, t.entries = t.bytes+o.bytes, t.files+o.files, t.entries+o.entries
+	const maxLargest = 5
+	t.bytes += o.bytes
+	t.files += o.files
+	t.entries += o.entries
 	t.largest = append(t.largest, o.largest...)
 	slices.SortStableFunc(t.largest, func(a, b sizedFile) int { return cmp.Compare(b.size, a.size) })
-	t.largest = t.largest[:min(len(t.largest), named)]
+	t.largest = t.largest[:min(len(t.largest), maxLargest)]
 }
 
 func (t *totals) describe() string {

@@ -20,18 +20,20 @@ import (
 // and a task that leaves its node starts with an empty one. So a new volume is created as one of the
 // swarm before the services are: its name then means that volume, and their specs need no change.
 type named struct {
-	// key is what the file calls it.
+	// key is the volume's key in the Compose file, and name its name in the swarm.
 	key, name string
 	config    types.VolumeConfig
 	users     []*types.ServiceConfig
-	// ofSwarm is set if it is a volume of the swarm after the deployment. Else holders have it already.
+	// ofSwarm is set if it is a volume of the swarm after the deployment. Otherwise it is local, and holders are the
+	// nodes that already have a local volume of that name.
 	ofSwarm bool
 	holders []*node
-	// unfinished is set if its tasks wait until all services are there, which decide its home.
+	// exists is set if the swarm already has the volume. unfinished is set if its tasks wait for [Plan.Fill],
+	// because the volume's node can be chosen only when all services are deployed.
 	exists, unfinished bool
 }
 
-// findNamed lists those volumes.
+// findNamed lists the named volumes that services mount, and that have neither a driver nor options.
 func (p *Plan) findNamed() {
 	for _, key := range slices.Sorted(maps.Keys(p.Config.Volumes)) {
 		c := p.Config.Volumes[key]
@@ -42,7 +44,7 @@ func (p *Plan) findNamed() {
 				v.users = append(v.users, s)
 			}
 		}
-		// Many projects spell the default out, and mean nothing by it.
+		// Many projects write "driver: local" without meaning to ask for anything.
 		byDefault := c.Driver == "" || c.Driver == "local" && p.Specification
 		if byDefault && len(c.DriverOpts) == 0 && len(v.users) > 0 && !strings.Contains(v.name, "{{") {
 			p.named = append(p.named, v)
@@ -61,11 +63,11 @@ func (p *Plan) decideNamed() error {
 			v.ofSwarm, v.exists = true, true
 			// The volume of a project's path, which has a key, waits for its files instead.
 			v.unfinished = !record.filled && record.key() == ""
-		case !p.Specification:
+		case !p.Specification: // a plain stack file keeps Docker's behaviour
 		case len(v.holders) > 0, p.mountsAlready(v): // a local volume may have data, which a new one would hide
 		case v.config.External.External:
 			return p.noExternal(v)
-		case v.config.Labels[labelspec.Local] == "true":
+		case v.config.Labels[labelspec.Local] == "true": // the user wants it local
 		default:
 			v.ofSwarm = p.swarm.upToDate && v.belongsOnOneNode()
 		}
@@ -102,6 +104,7 @@ func (v *named) belongsOnOneNode() bool {
 	return !slices.ContainsFunc(v.users, spreads)
 }
 
+// noExternal returns the error for an external volume that was not found.
 func (p *Plan) noExternal(v *named) error {
 	err := fmt.Errorf("the external volume %s does not exist: create it with skep volume create -d skep %[1]s", v.name)
 	if silent := p.swarm.where(func(n *node) bool { return slices.Contains(p.swarm.local.Unheard, n.id) }); len(silent) > 0 {
@@ -115,7 +118,7 @@ func (p *Plan) mountsAlready(v *named) bool {
 	return slices.ContainsFunc(v.users, func(s *types.ServiceConfig) bool { return p.runsWith(s.Name, v.name) })
 }
 
-// runsWith reports whether a service has a mount of a volume or a path in the swarm.
+// runsWith reports whether the deployed service mounts source, which is a volume's name or a path.
 func (p *Plan) runsWith(service, source string) bool {
 	return slices.ContainsFunc(p.swarm.container(p.Name, service).Mounts, func(m mounttypes.Mount) bool { return m.Source == source })
 }
@@ -134,8 +137,8 @@ func (p *Plan) linked(v *named) []*types.ServiceConfig {
 	return services
 }
 
-// fitOneNode reports whether some node is not ruled out for any of the services. A single service that
-// fits none is not at odds with another.
+// fitOneNode reports whether there is a node on which all the services may run. It is true for a single service,
+// which cannot conflict with another.
 func (p *Plan) fitOneNode(services []*types.ServiceConfig) bool {
 	return len(services) == 1 || slices.ContainsFunc(p.swarm.nodes, func(n *node) bool {
 		return !slices.ContainsFunc(services, func(s *types.ServiceConfig) bool {
@@ -144,14 +147,15 @@ func (p *Plan) fitOneNode(services []*types.ServiceConfig) bool {
 	})
 }
 
-// needsHolder reports whether a service would miss the data of a local volume on other nodes. The
-// replicas of a service are meant to have one each, unless the volume is external.
+// needsHolder reports whether a service must run on a node that already has the local volume, because it would miss
+// its data elsewhere. The replicas of a service are meant to have one volume each, unless it is external.
 func (v *named) needsHolder(s *types.ServiceConfig) bool {
 	// A service whose own constraints rule out the data is meant to start without it.
 	reachable := slices.ContainsFunc(v.holders, func(n *node) bool { return n.suits(s) })
 	return !v.ofSwarm && reachable && slices.Contains(v.users, s) && (v.config.External.External || compose.HasOneTask(s))
 }
 
+// outcome tells the user what the volume becomes.
 func (v *named) outcome() string {
 	switch {
 	case v.ofSwarm && slices.ContainsFunc(v.users, func(s *types.ServiceConfig) bool { return !compose.HasOneTask(s) }):

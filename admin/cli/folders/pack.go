@@ -13,7 +13,12 @@ import (
 	"skep/store/labelspec"
 )
 
-// packer is the part of a plan that reads the files of this machine.
+// This file reads the local files that a deployment sends. Read-only files "travel" with a service: they are packed
+// into secrets, within a size limit for each service (see trees.go). The first files of a new volume are only
+// measured here, and are copied by [Plan.Fill]. Both happen before the swarm is changed, so an unreadable or
+// oversized folder fails the deployment early.
+
+// packer groups the methods of a plan that read and pack the files of this machine.
 type packer struct{ *Plan }
 
 // readDisk packs the files that travel, and measures those that volumes are to get.
@@ -26,6 +31,7 @@ func (p packer) readDisk() error {
 		if err = versioner(p).carry(v, packed); err != nil {
 			return err
 		}
+		// The remaining checks are for volumes that get their first files from this machine.
 		if v.filled || v.local || v.from != nil {
 			continue
 		}
@@ -42,7 +48,8 @@ func (p packer) readDisk() error {
 	return nil
 }
 
-// unmergedLog returns the log of SQLite beside the file of a volume, if that is not empty.
+// unmergedLog returns the path of SQLite's write-ahead log beside a volume's single file, or "" if there is none or
+// it is empty. A copy of the database without that log would lack its latest transactions.
 func unmergedLog(v *volume) string {
 	if log, _ := look(v.source + "-wal"); v.file && log.hasFiles() && !log.empty {
 		return v.source + "-wal"
@@ -50,9 +57,11 @@ func unmergedLog(v *volume) string {
 	return ""
 }
 
-// packTrees returns how many bytes travel with each service.
+// packTrees packs the mounts that become read-only files. It returns the compressed size for each service.
 func (p packer) packTrees() (map[*types.ServiceConfig]int, error) {
-	fresh, sums, packed := map[string][]part{}, map[*types.ServiceConfig]*totals{}, map[*types.ServiceConfig]int{}
+	fresh := map[string][]part{}               // by source, so that a path is packed only once
+	sums := map[*types.ServiceConfig]*totals{} // before compression
+	packed := map[*types.ServiceConfig]int{}
 	for _, m := range p.mounts {
 		if m.kind != asFiles {
 			continue
@@ -66,22 +75,24 @@ func (p packer) packTrees() (map[*types.ServiceConfig]int, error) {
 			sums[m.service] = &totals{}
 		}
 		sum := sums[m.service]
-		if sum.add(size); !(filetree.Usage{Size: sum.bytes, Entries: sum.entries}).Fits() {
+		sum.add(size)
+		if !(filetree.Usage{Size: sum.bytes, Entries: sum.entries}).Fits() {
 			return nil, p.tooLarge(m, sum)
 		}
 		m.tree = &tree{size: size}
 		if err = p.packTree(m, a, fresh); err != nil {
 			return nil, fmt.Errorf("%s cannot travel with the stack: %w", p.key(m.source), err)
 		}
-		if packed[m.service] += m.tree.packed(); packed[m.service] > filetree.MaxPacked {
+		packed[m.service] += m.tree.packed()
+		if packed[m.service] > filetree.MaxPacked {
 			return nil, p.tooLarge(m, sum)
 		}
 	}
 	return packed, nil
 }
 
-// packTree gives a mount the parts that its service has, if they have the same files. fresh has the
-// parts of the paths that were packed so far.
+// packTree sets the secrets of a mount. If the deployed service already has the same files, it keeps its secrets,
+// and so is not restarted. fresh has the parts of the paths that were packed so far.
 func (p packer) packTree(m *mount, a archive, fresh map[string][]part) (err error) {
 	if m.tree.sum, err = a.sum(p.Dir); err != nil {
 		return err
@@ -111,7 +122,8 @@ func (p *Plan) hollow(source string) (dirs []string) {
 	return dirs
 }
 
-// contentOf returns the first files of a volume. A repository in a folder of data is data, too.
+// contentOf returns the archive with a volume's files. It leaves out only the project's own .git: a repository
+// inside a folder of data belongs to the data.
 func (p *Plan) contentOf(v *volume) archive {
 	a := archive{source: v.source, top: ".", hollow: p.hollow(v.source), points: v.points}
 	a.skip = func(rel string) bool { return filepath.Join(v.source, rel) == filepath.Join(p.Dir, ".git") }

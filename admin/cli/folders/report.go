@@ -10,9 +10,14 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 )
 
-// reporter is the part of a plan that words it for the user.
+// This file tells the user what the plan does: one line for each mount, which says whether it becomes read-only
+// files, a volume or a bind mount, and warnings where the result may be a surprise.
+
+// reporter groups the methods of a plan that describe it to the user.
 type reporter struct{ *Plan }
 
+// rewriteWarnings adds the plan's warnings to the project. It also removes the warnings that package compose gave
+// about relative paths, for the mounts that the plan has taken care of.
 func (p reporter) rewriteWarnings() {
 	var obsolete []string
 	for _, m := range p.mounts {
@@ -30,13 +35,15 @@ func (p reporter) rewriteWarnings() {
 	}
 	p.warnOfProtection()
 	p.Warnings = slices.DeleteFunc(p.Warnings, func(w string) bool { return slices.Contains(obsolete, w) })
+	// A path may have become a new volume only because the node with its data did not answer.
 	silent := p.swarm.where(func(n *node) bool { return !n.answered })
-	if i := slices.IndexFunc(p.volumes, func(v *volume) bool { return !v.exists && v.from == nil }); i >= 0 && len(silent) > 0 && !p.swarm.restricted {
+	i := slices.IndexFunc(p.volumes, func(v *volume) bool { return !v.exists && v.from == nil })
+	if i >= 0 && len(silent) > 0 && !p.swarm.restricted {
 		p.warn("%s cannot say which paths it has. If the data of %s is there, write x-skep: {%[2]s: {as: bind}}", names(silent), p.key(p.volumes[i].source))
 	}
 }
 
-// warnOfVolume says where a mount's volume is not what this machine's files would suggest.
+// warnOfVolume warns if a local path has become a file although its volume was made for a folder.
 func (p reporter) warnOfVolume(m *mount) {
 	v := m.volume
 	if v == nil || !v.filled || m.source != v.source || p.Folders[m.source].As != "" {
@@ -47,8 +54,9 @@ func (p reporter) warnOfVolume(m *mount) {
 	}
 }
 
-// warnOfProtection names the backups and copies that the file has always asked for, and that a volume
-// lacks. A user has turned them off, or an update has, which was then rolled back by the swarm itself.
+// warnOfProtection warns of a volume that lacks the option backup or copies, although both the file and the deployed
+// service have it. Either a user has turned the option off, or an update did so and was then rolled back by the
+// swarm.
 func (p reporter) warnOfProtection() {
 	for _, key := range slices.Sorted(maps.Keys(p.Config.Volumes)) {
 		config := p.Config.Volumes[key]
@@ -94,6 +102,7 @@ func (p *Plan) Lines() (lines []string) {
 	return lines
 }
 
+// outcome returns the end of a mount's line.
 func (p reporter) outcome(m *mount) string {
 	switch {
 	case m.kind == asFiles && !m.readOnly && p.Folders[m.source].As == "" && m.guess() == asVolume:
@@ -105,7 +114,8 @@ func (p reporter) outcome(m *mount) string {
 	case m.kind == asBind:
 		return "is a bind mount of " + m.nodePath + " on " + names(m.nodes)
 	}
-	v, is := m.volume, "is"
+	v := m.volume
+	is := "is"
 	if m.source != v.source {
 		is = "is in"
 	}
@@ -124,7 +134,7 @@ func (p reporter) outcome(m *mount) string {
 	return is + " the new volume " + v.name + ", which is filled once from here (" + v.size.describe() + ")"
 }
 
-// news says what becomes of this machine's files for a volume that has its first ones.
+// news says whether the local files reach a volume that was filled by an earlier deployment.
 func (v *volume) news() string {
 	switch v.comparison {
 	case arrives:

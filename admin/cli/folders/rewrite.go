@@ -14,6 +14,10 @@ import (
 	"skep/store/object"
 )
 
+// Once the plan is decided, the Compose project is changed in place, so that the rest of the deployment sees an
+// ordinary stack file. A bind mount of a local path becomes a mount of a volume, a set of secrets with the packed
+// files (its "parts"), or a bind mount of the path on the nodes.
+
 // rewrite puts the plan into the project's services, volumes, secrets and warnings.
 func (p *Plan) rewrite() {
 	c := p.Config
@@ -50,6 +54,7 @@ func orNew[M ~map[string]V, V any](m M) M {
 	return m
 }
 
+// labels returns the label that records which of the project's paths a volume stands for.
 func (p *Plan) labels(v *volume) map[string]string {
 	if v.file {
 		return map[string]string{labelspec.File: p.key(v.source)}
@@ -57,11 +62,14 @@ func (p *Plan) labels(v *volume) map[string]string {
 	return map[string]string{labelspec.Folder: p.key(v.source)}
 }
 
-// plain undoes the quoting of braces: the target of a secret is no template, as that of a mount is.
+// plain returns a mount's target without the escaping of "{{". The swarm expands the target of a mount as a
+// template, so package compose escapes it, but it does not expand the target of a secret.
 func plain(target string) string { return strings.ReplaceAll(target, `{{"{{"}}`, "{{") }
 
+// rewriteService replaces the bind mounts of one service, and adds the constraints that keep it on the nodes with
+// its data.
 func (p *Plan) rewriteService(s *types.ServiceConfig) {
-	var targets []string
+	var fileTargets []string
 	for _, m := range p.mounts {
 		if m.service != s {
 			continue
@@ -76,13 +84,14 @@ func (p *Plan) rewriteService(s *types.ServiceConfig) {
 		case asVolume:
 			s.Volumes[i] = m.volume.mount(m.source, m.target, m.readOnly)
 		case asFiles:
-			s.Volumes, targets = slices.Delete(s.Volumes, i, i+1), append(targets, plain(m.target))
+			s.Volumes = slices.Delete(s.Volumes, i, i+1)
+			fileTargets = append(fileTargets, plain(m.target))
 			p.addParts(s, plain(m.target), m.tree.parts)
 		}
 		p.addInner(m)
 	}
-	if len(targets) > 0 {
-		list, _ := json.Marshal(targets) //nolint:errchkjson // texts cannot fail
+	if len(fileTargets) > 0 {
+		list, _ := json.Marshal(fileTargets) //nolint:errchkjson // texts cannot fail
 		s.Labels = orNew(s.Labels)
 		s.Labels[labelspec.Files] = string(list)
 	}
@@ -93,7 +102,7 @@ func (p *Plan) rewriteService(s *types.ServiceConfig) {
 	}
 }
 
-// subpath returns where a volume has a path of this machine.
+// subpath returns the path within the volume that corresponds to a local path.
 func (v *volume) subpath(source string) string {
 	if v.file {
 		return filepath.Base(v.source)
@@ -101,7 +110,8 @@ func (v *volume) subpath(source string) string {
 	return below(source, v.source)
 }
 
-// mount hides what the image has at the target, as a bind mount does.
+// mount returns the mount of the volume, or of a part of it, that replaces a bind mount of source. It sets NoCopy
+// because a bind mount does not get the image's files at the target either.
 func (v *volume) mount(source, target string, readOnly bool) types.ServiceVolumeConfig {
 	return types.ServiceVolumeConfig{
 		Type: "volume", Source: v.name, Target: target, ReadOnly: readOnly,
@@ -109,6 +119,8 @@ func (v *volume) mount(source, target string, readOnly bool) types.ServiceVolume
 	}
 }
 
+// addParts gives a service the secrets with the packed files for a target. They are declared as external, because
+// [Plan.Send] creates them.
 func (p *Plan) addParts(s *types.ServiceConfig, target string, parts []part) {
 	for i, each := range parts {
 		p.Config.Secrets[each.name] = types.SecretConfig{Name: each.name, External: types.External{External: true}}
@@ -116,7 +128,8 @@ func (p *Plan) addParts(s *types.ServiceConfig, target string, parts []part) {
 	}
 }
 
-// addInner mounts the volumes that stand for paths within a mount.
+// addInner mounts the volumes that stand for paths within a mount, so that the service sees their present data
+// there.
 func (p *Plan) addInner(m *mount) {
 	for _, v := range p.inner(m.source) {
 		target := path.Join(m.target, below(v.source, m.source))

@@ -21,7 +21,11 @@ import (
 	"skep/store/object"
 )
 
-// Send creates what the services need. Their tasks wait for the new volumes until [Plan.Fill].
+// This file makes the changes to the swarm that must precede the services: folders on nodes, volumes, and the
+// secrets that hold packed files. Each step skips what already exists, so a failed deployment can be repeated.
+
+// Send creates the folders, volumes and secrets that the services need. Tasks that mount a new volume wait until
+// [Plan.Fill] has run.
 func (p *Plan) Send(ctx context.Context) error {
 	for _, h := range p.hostPaths { // first, because nodes refuse paths that they cannot write to
 		if err := p.createOn(ctx, h.nodes, h.source, h.create); err != nil {
@@ -57,6 +61,7 @@ func (p *Plan) CreatesVolumes() bool {
 	return slices.ContainsFunc(p.named, func(v *named) bool { return v.ofSwarm && !v.exists })
 }
 
+// declare creates the volume for one of the project's paths, marked as waiting for its first files (see fill.go).
 func (p *Plan) declare(ctx context.Context, v *volume) error {
 	if v.exists || v.local {
 		return nil
@@ -66,14 +71,18 @@ func (p *Plan) declare(ctx context.Context, v *volume) error {
 	if v.from != nil {
 		o.Labels[labelspec.From] = v.from.node.id + ":" + v.from.path
 	}
+	// The backup target may be a secret of this stack, which is created only later. The volume then gets its
+	// options from the services' mounts.
 	if _, comesLater := p.Config.Secrets[v.options["backup"]]; comesLater {
-		o.DriverOpts = nil // the services bring them
+		o.DriverOpts = nil
 	}
 	_, err := p.client.VolumeCreate(ctx, o)
 	return err
 }
 
-// ready puts a volume on the node whose folder it takes, or has its home note which version it has.
+// ready prepares a volume in two special cases. A volume that copies a node's folder is placed on that node. A
+// volume that an earlier version of Skep filled, and that still equals the local folder, has its node record the
+// folder's version, so that later edits can reach it.
 func (p *Plan) ready(ctx context.Context, v *volume) (err error) {
 	switch {
 	case v.from != nil:
@@ -84,12 +93,14 @@ func (p *Plan) ready(ctx context.Context, v *volume) (err error) {
 	return err
 }
 
+// declareNamed creates a named volume of the file as a volume of the swarm.
 func (p *Plan) declareNamed(ctx context.Context, v *named) error {
 	if v.exists || !v.ofSwarm {
 		return nil
 	}
 	o := client.VolumeCreateOptions{Name: v.name, Driver: object.VolumeDriver, Labels: orNew(maps.Clone(v.config.Labels))}
-	if !p.swarm.managersShare { // they would refuse a second writer, also one that a later file adds
+	// Managers below versionsLevel would refuse a second writing service, even one that a later file adds.
+	if !p.swarm.managersShare {
 		o.DriverOpts = map[string]string{"shared": "true"}
 	}
 	o.Labels[api.StackLabel], o.Labels[labelspec.Fill] = p.Name, labelspec.FillDeclared
@@ -97,7 +108,8 @@ func (p *Plan) declareNamed(ctx context.Context, v *named) error {
 	return err
 }
 
-// createOn makes the missing folder of a bind mount if that is wanted, as Compose does.
+// createOn creates the folder of a bind mount on the nodes that lack it, as Compose does. It does nothing unless
+// wanted is set.
 func (p *Plan) createOn(ctx context.Context, nodes []*node, dir string, wanted bool) error {
 	for _, n := range nodes {
 		if !wanted || !n.answered || n.has[dir] {
@@ -111,15 +123,15 @@ func (p *Plan) createOn(ctx context.Context, nodes []*node, dir string, wanted b
 	return nil
 }
 
-// createInVolume makes a folder that is mounted for the first time in a volume that lacks it. The
-// volume has the newest data, so what this machine has there may have been deleted on purpose.
+// createInVolume handles a new mount of a path inside a volume that is already filled. The volume must have that
+// path for the task to start.
 func (p *Plan) createInVolume(ctx context.Context, m *mount) error {
 	v := m.volume
 	if v == nil || !v.filled || m.source == v.source || v.comparison == arrives {
 		return nil
 	}
-	mounted := func(was mounttypes.Mount) bool {
-		return release.PlaceOf(was) == release.Place{Volume: v.name, Path: v.subpath(m.source)}
+	mounted := func(deployed mounttypes.Mount) bool {
+		return release.PlaceOf(deployed) == release.Place{Volume: v.name, Path: v.subpath(m.source)}
 	}
 	if slices.ContainsFunc(p.swarm.container(p.Name, m.service.Name).Mounts, mounted) {
 		return nil
@@ -127,13 +139,17 @@ func (p *Plan) createInVolume(ctx context.Context, m *mount) error {
 	return p.createSubpath(ctx, m)
 }
 
+// createSubpath creates a mount's path in its volume, without the files below it, if the volume lacks the path.
 func (p *Plan) createSubpath(ctx context.Context, m *mount) error {
 	v := m.volume
-	subpath, files := v.subpath(m.source), apiclient.VolumeFiles{APIClient: p.client}
+	subpath := v.subpath(m.source)
+	files := apiclient.VolumeFiles{APIClient: p.client}
 	if _, err := files.ContainerStatPath(ctx, v.name, client.ContainerStatPathOptions{Path: subpath}); !errdefs.IsNotFound(err) {
 		return err
 	}
-	if m.here.hasFiles() && v.from == nil { // after a node's folder was taken, the tasks are waiting
+	// The volume has the newest data, and a task may have deleted these files on purpose, so the user must decide.
+	// After a copy from a node's folder there is no such error, because the tasks are already waiting.
+	if m.here.hasFiles() && v.from == nil {
 		return fmt.Errorf("volume %s lacks it, and is not filled again: copy it there with skep volume cp %s %[1]s:%[3]s, or remove it here",
 			v.name, p.key(m.source), path.Dir("/"+subpath))
 	}
@@ -143,15 +159,16 @@ func (p *Plan) createSubpath(ctx context.Context, m *mount) error {
 	return err
 }
 
-// Tidy removes the files that no service of the stack needs, not even for a rollback.
+// Tidy removes the stack's secrets with packed files that are no longer used by a service, by the spec that it would
+// roll back to, or by a task that is meant to run. Other secrets are never removed.
 func (p *Plan) Tidy(ctx context.Context) error {
 	if !p.swarm.asked {
 		return nil
 	}
-	parts, partsErr := p.client.SecretList(ctx, client.SecretListOptions{Filters: p.ofStack()})
+	secrets, secretsErr := p.client.SecretList(ctx, client.SecretListOptions{Filters: p.ofStack()})
 	services, servicesErr := p.client.ServiceList(ctx, client.ServiceListOptions{Filters: p.ofStack()})
 	tasks, tasksErr := p.client.TaskList(ctx, client.TaskListOptions{Filters: p.ofStack().Add("desired-state", "running")})
-	if err := cmp.Or(partsErr, servicesErr, tasksErr); err != nil {
+	if err := cmp.Or(secretsErr, servicesErr, tasksErr); err != nil {
 		return err
 	}
 	needed := map[string]bool{}
@@ -167,7 +184,7 @@ func (p *Plan) Tidy(ctx context.Context) error {
 	for _, t := range tasks.Items {
 		need(t.Spec)
 	}
-	for _, s := range parts.Items {
+	for _, s := range secrets.Items {
 		if needed[s.ID] || !api.IsPartName(s.Spec.Name) {
 			continue
 		}

@@ -13,7 +13,12 @@ import (
 	"skep/store/labelspec"
 )
 
-// sharing is a volume of the swarm, and the services to which the file gives it to write.
+// The swarm protects a volume from a second writer, unless the volume has the option shared. In a Compose project,
+// however, several services may mount one folder on purpose. This file tells the swarm which services those are:
+// each writer gets a label that lists its "partners", the services that may write to the volume at the same time.
+// Managers below [versionsLevel] do not know that label, and get the option shared instead.
+
+// sharing is a volume of the swarm, with the services that mount it writable in the file.
 type sharing struct {
 	volume  string
 	writers []*types.ServiceConfig
@@ -21,22 +26,25 @@ type sharing struct {
 	byAnybody bool
 }
 
-// sharer is the part of a plan that says who shares a volume.
+// sharer groups the methods of a plan that declare which services share a volume.
 type sharer struct{ *Plan }
 
-// sharings returns those of the volumes for which no user has set the option shared.
+// sharings returns the volumes whose writers the file determines. It leaves out those for which a user has set the
+// option shared with skep volume update, or has turned it off under x-skep.
 func (p sharer) sharings() (list []sharing) {
 	for _, v := range p.volumes {
-		said, isSaid := p.Folders[v.source].Options["shared"]
-		shared, _ := strconv.ParseBool(said) // the swarm refuses another word
-		if !v.local && (shared || !isSaid) && !p.swarm.records[v.name].sharedByUser() {
+		option, hasOption := p.Folders[v.source].Options["shared"]
+		shared, _ := strconv.ParseBool(option) // the swarm refuses another word
+		if !v.local && (shared || !hasOption) && !p.swarm.records[v.name].sharedByUser() {
 			list = append(list, sharing{volume: v.name, writers: p.writersOf(v), byAnybody: shared})
 		}
 	}
 	for _, v := range p.named {
-		record, writers := p.swarm.records[v.name], v.writers()
+		record := p.swarm.records[v.name]
+		writers := v.writers()
 		listed := slices.ContainsFunc(writers, func(s *types.ServiceConfig) bool { return p.listsPartners(s, v.name) })
-		// The stack did not make a volume that was adopted or restored, so its option shared is a user's.
+		// A volume that was adopted or restored was not made by the stack. If it has the option shared, a
+		// user has set that, and the stack leaves it alone.
 		handedOver := p.Specification && !v.config.External.External && record.options["shared"] == ""
 		stackDecides := !v.exists || record.ofStack || listed || handedOver
 		if v.ofSwarm && !record.sharedByUser() && stackDecides {
@@ -61,20 +69,22 @@ func (v *named) writers() []*types.ServiceConfig {
 	})
 }
 
-// writesBesideItself reports whether the file asks for several containers of a service at a time.
+// writesBesideItself reports whether a service runs several containers at a time: replicas, or a pre-deploy command
+// beside its task. It is then its own partner.
 func writesBesideItself(s *types.ServiceConfig) bool {
 	return !compose.HasOneTask(s) || s.Deploy.Labels[labelspec.PreDeploy] != ""
 }
 
-// listsPartners reports whether the running service says with whom it shares a volume.
+// listsPartners reports whether the deployed service's label lists partners for a volume.
 func (p sharer) listsPartners(s *types.ServiceConfig, volume string) bool {
 	all, _ := labelspec.Partners(p.swarm.services[p.Name+"_"+s.Name].Labels) // the swarm has checked it
 	_, listed := all[volume]
 	return listed
 }
 
-// mountSaysShared reports whether the mount of a folder's volume gets the option shared unasked. That is
-// how earlier managers learn of it, and a running service is not restarted to lose it.
+// mountSaysShared reports whether the mounts of a folder's volume get the option shared although the user has not
+// asked for it. Managers below [versionsLevel] need it to allow several writers. With later managers, a service that
+// already has the option keeps it, because removing it would restart the service.
 func (p sharer) mountSaysShared(v *volume) bool {
 	if writers := p.writersOf(v); !p.swarm.managersShare {
 		return len(writers) > 1 || slices.ContainsFunc(writers, func(s *types.ServiceConfig) bool { return writesBesideItself(s) || compose.Overlaps(s) })
@@ -94,7 +104,7 @@ func (p *Plan) runningOption(s *types.ServiceConfig, volume, key string) string 
 	return mounts[i].VolumeOptions.DriverConfig.Options[key]
 }
 
-// addPartners tells the swarm with whom a service shares its volumes.
+// addPartners gives a service the label that lists its partners for each volume that it writes to.
 func (p sharer) addPartners(s *types.ServiceConfig, sharings []sharing) {
 	all := map[string][]string{}
 	for _, shared := range sharings {
@@ -118,6 +128,7 @@ func (p sharer) addPartners(s *types.ServiceConfig, sharings []sharing) {
 	}
 }
 
+// partners returns the full names of the services that may write to a volume while s does.
 func (p sharer) partners(s *types.ServiceConfig, shared sharing) []string {
 	if shared.byAnybody {
 		return []string{labelspec.Anybody}
@@ -138,7 +149,8 @@ func (p sharer) stopFirst(s *types.ServiceConfig, volume string) {
 	changed := false
 	for _, c := range []*types.UpdateConfig{s.Deploy.UpdateConfig, s.Deploy.RollbackConfig} {
 		if c != nil && c.Order == "start-first" {
-			c.Order, changed = "stop-first", true
+			c.Order = "stop-first"
+			changed = true
 		}
 	}
 	if changed {

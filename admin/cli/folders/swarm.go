@@ -27,13 +27,18 @@ import (
 	"skep/store/object"
 )
 
-// swarmFacts are what the swarm has of a stack.
+// The decisions of a plan do no I/O. This file collects what they need to know in advance: the stack's services,
+// volumes and secrets in the swarm, and which of the mounted paths and local volumes each node has.
+
+// swarmFacts is a snapshot of a stack in the swarm, taken before the deployment.
 type swarmFacts struct {
-	// asked is set unless neither the project nor its running services have mounts, or the server takes none.
+	// asked is set if the snapshot was taken. It is skipped if neither the file nor the deployed services have
+	// mounts, or if the server is too old to take folders.
 	asked    bool
 	nodes    []*node
 	services map[string]swarm.ServiceSpec
-	// records has the volumes of the swarm by name. In volumes, their labels name the project's paths and no others.
+	// records has all volumes of the swarm by name. volumes has the same ones, but with labels that name a path only
+	// if it is a path of this project: see [Plan.noteVolume].
 	records map[string]swarmVolume
 	volumes []swarmVolume
 	ids     map[string]string // of the services
@@ -49,10 +54,12 @@ type swarmFacts struct {
 	restricted bool
 }
 
+// node is a node of the swarm. answered is set if it has said which of the requested paths it has.
 type node struct {
 	id, name string
 	answered bool
-	// has are the paths that it has. files are those that are no folders, and empty the empty folders.
+	// has are the requested paths that exist on the node. Of these, files are not directories, and empty are empty
+	// directories.
 	has, files, empty map[string]bool
 	member            object.Node
 }
@@ -67,6 +74,7 @@ func (n *node) suits(s *types.ServiceConfig) bool {
 	return err == nil && object.Match(constraints, &n.member)
 }
 
+// swarmVolume is a volume of the swarm. filled is set unless it still waits for its first files (see fill.go).
 type swarmVolume struct {
 	name            string
 	labels, options map[string]string
@@ -78,14 +86,15 @@ type swarmVolume struct {
 
 func (v swarmVolume) sharedByUser() bool { return v.labels[labelspec.SharedByUser] != "" }
 
-// takes reports whether its first files are those of a node.
+// takes reports whether the volume's first files are copied from a node's folder (see take.go).
 func (v swarmVolume) takes() bool { return v.labels[labelspec.From] != "" }
 
-// key returns that of the path that a volume stands for, or "".
+// key returns the [Plan.key] of the path that the volume stands for, such as ./data, or "".
 func (v swarmVolume) key() string {
 	return cmp.Or(v.labels[labelspec.Folder], v.labels[labelspec.File])
 }
 
+// where returns the nodes that meet a condition.
 func (s *swarmFacts) where(is func(*node) bool) []*node {
 	return slices.DeleteFunc(slices.Clone(s.nodes), func(n *node) bool { return !is(n) })
 }
@@ -103,7 +112,7 @@ func (p *Plan) ofStack() client.Filters {
 	return client.Filters{}.Add("label", api.StackLabel+"="+p.Name)
 }
 
-// survey asks the swarm for the stack's objects, and the nodes for its paths.
+// survey fills p.swarm. It asks the manager for the stack's objects, and the nodes for the paths that they have.
 func (p *Plan) survey(ctx context.Context, levels object.FormatStatus) error {
 	services, servicesErr := p.client.ServiceList(ctx, client.ServiceListOptions{Filters: p.ofStack()})
 	hasMounts := func(s swarm.Service) bool {
@@ -141,6 +150,7 @@ func (p *Plan) survey(ctx context.Context, levels object.FormatStatus) error {
 	return cmp.Or(ctx.Err(), p.askForHolders(ctx))
 }
 
+// noteVolume adds a volume to the snapshot, and works out which of the project's paths it stands for, if any.
 func (p *Plan) noteVolume(v volumetypes.Volume) {
 	created, _ := time.Parse(time.RFC3339, v.CreatedAt) // without a time, all files look edited
 	record := swarmVolume{
@@ -157,14 +167,16 @@ func (p *Plan) noteVolume(v volumetypes.Volume) {
 	record.labels = nil
 	if i := slices.IndexFunc(p.mounts, func(m *mount) bool { return volumeName(p.Name, p.key(m.source)) == v.Name }); i >= 0 {
 		m := p.mounts[i]
-		mountedAsFile := slices.ContainsFunc(p.formerMounts(m.service), func(was mounttypes.Mount) bool {
-			return release.PlaceOf(was) == release.Place{Volume: v.Name, Path: filepath.Base(m.source)} && was.Target == m.target
+		mountedAsFile := slices.ContainsFunc(p.formerMounts(m.service), func(deployed mounttypes.Mount) bool {
+			return release.PlaceOf(deployed) == release.Place{Volume: v.Name, Path: filepath.Base(m.source)} && deployed.Target == m.target
 		})
-		record.labels = p.labels(&volume{source: m.source, file: m.here.exists && !m.here.dir || mountedAsFile})
+		isLocalFile := m.here.exists && !m.here.dir
+		record.labels = p.labels(&volume{source: m.source, file: isLocalFile || mountedAsFile})
 	}
 	p.swarm.volumes = append(p.swarm.volumes, record)
 }
 
+// askHome asks a volume's home, the node that has its data, to compare the volume with a local folder.
 func (p *Plan) askHome(ctx context.Context, volume string, q filetree.Question) (state filetree.State, _ error) {
 	if p.swarm.restricted {
 		return state, errors.New("that is for admins")
@@ -176,6 +188,7 @@ func (p *Plan) askHome(ctx context.Context, volume string, q filetree.Question) 
 	return state, err
 }
 
+// askForHolders finds the nodes that have a local volume with the name of one of the file's named volumes.
 func (p *Plan) askForHolders(ctx context.Context) error {
 	query := url.Values{}
 	for _, v := range p.named {
@@ -187,9 +200,12 @@ func (p *Plan) askForHolders(ctx context.Context) error {
 	return apiclient.Get(ctx, p.client, api.VolumeHoldersPath+"?"+query.Encode(), &p.swarm.local)
 }
 
+// askNodes asks all nodes at once which of the mounted paths they have. A node that does not answer is only marked
+// as such. If a request is forbidden, the user is not an admin, and the plan is restricted.
 func (p *Plan) askNodes(ctx context.Context, nodes []swarm.Node) {
 	var asking sync.WaitGroup
-	request, failures := api.HostPathsRequest{Paths: p.probes()}, make([]error, len(nodes))
+	request := api.HostPathsRequest{Paths: p.probes()}
+	failures := make([]error, len(nodes))
 	needed := len(p.mounts)+len(p.hostPaths)+len(p.changedBinds()) > 0
 	for i, member := range nodes {
 		n := &node{id: member.ID, name: cmp.Or(member.Description.Hostname, member.ID), member: object.Node{Node: member}}

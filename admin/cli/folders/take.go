@@ -1,8 +1,5 @@
 package folders
 
-// A folder that a service writes on a node becomes a volume on that node. The new tasks wait for the
-// volume as for any fill, and the node copies the folder once the old tasks have ended. The folder stays.
-
 import (
 	"context"
 	"fmt"
@@ -22,6 +19,11 @@ import (
 	"skep/store/object"
 )
 
+// A user can turn a bind mount into a volume of the swarm, with x-skep. If the service has been writing to that
+// folder on a node, the newest data is there, and not on this machine. The new volume is therefore placed on that
+// node, and "takes" its first files from the folder. The node copies them once the old tasks have ended, so that no
+// write is missed, and the new tasks wait until then (see fill.go). The folder itself is left as it is.
+
 // patienceForWriters is how long the update may take to reach the services that write to a node's folder, and to stop them.
 const patienceForWriters = 30 * time.Minute
 
@@ -36,14 +38,15 @@ func (o *origin) writtenBy(c *swarm.ContainerSpec) bool {
 	return c != nil && slices.ContainsFunc(c.Mounts, func(m mounttypes.Mount) bool { return !m.ReadOnly && o.has(m) })
 }
 
+// has reports whether m is a bind mount of the folder, or of a path within it.
 func (o *origin) has(m mounttypes.Mount) bool {
 	return m.Type == mounttypes.TypeBind && strings.HasPrefix(path.Clean(m.Source)+"/", o.path+"/")
 }
 
-// taker is the part of a plan that makes volumes of the folders of nodes.
+// taker groups the methods of a plan that turn the folders of nodes into volumes.
 type taker struct{ *Plan }
 
-// findOrigin notes the folder of a node that a volume without files takes the place of.
+// findOrigin sets v.from if a volume that has no files yet replaces a folder that a service writes to on a node.
 func (p taker) findOrigin(v *volume) error {
 	if v.filled {
 		return nil
@@ -71,6 +74,7 @@ func (p taker) findOrigin(v *volume) error {
 	}
 	v.from = &found[0]
 	v.file = v.from.node.files[v.from.path]
+	// The deployment does not stop a service that is not in the file, and the copy would miss its later writes.
 	for _, name := range p.strangers() {
 		if v.from.writtenBy(p.swarm.services[name].TaskTemplate.ContainerSpec) {
 			return fmt.Errorf("%s cannot become a volume while service %s writes to it, which the file does not have: remove that service first", p.key(v.source), name)
@@ -79,6 +83,7 @@ func (p taker) findOrigin(v *volume) error {
 	return nil
 }
 
+// recallOrigin reads the origin from the label that an earlier deployment gave the volume.
 func (p taker) recallOrigin(v *volume) error {
 	id, dir, taken := strings.Cut(p.swarm.records[v.name].labels[labelspec.From], ":")
 	if !taken {
@@ -92,7 +97,8 @@ func (p taker) recallOrigin(v *volume) error {
 	return nil
 }
 
-// usedNodes returns the nodes on which a bind mount's service runs. If it runs on none, they are all that may have the path.
+// usedNodes returns the nodes that may have a bind mount's path and run a task of its service. If there are none, it
+// returns all nodes that may have the path.
 func (p taker) usedNodes(m *mount) []*node {
 	used := slices.DeleteFunc(slices.Clone(m.nodes), func(n *node) bool {
 		return !slices.ContainsFunc(p.swarm.tasks, func(t swarm.Task) bool {
@@ -114,7 +120,7 @@ func (p *Plan) strangers() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// take has the home of a volume copy its folder.
+// take has the node copy its folder into the volume, and then lets the volume's tasks start.
 func (p taker) take(ctx context.Context, v *volume, out command.Streams) error {
 	fmt.Fprintln(out.Out(), apiclient.Printable(fmt.Sprintf("Copying %s on %s to volume %s, once the tasks that write to it have ended", v.from.path, v.from.node.name, v.name)))
 	if err := p.awaitWriters(ctx, v); err != nil {
@@ -126,7 +132,8 @@ func (p taker) take(ctx context.Context, v *volume, out command.Streams) error {
 	if err := p.step(ctx, v.name, labelspec.FillCopying); err != nil {
 		return err
 	}
-	// A volume with data has it from a restore, or from a copy whose client has left before the last step.
+	// Take copies nothing if the volume has data, and that needs no warning: the data is from a restore, or from a
+	// complete copy whose client ended before the last step.
 	if _, err := (apiclient.VolumeFiles{APIClient: p.client}).Take(ctx, v.name, v.from.path); err != nil {
 		return err
 	}
@@ -141,7 +148,7 @@ func (p taker) take(ctx context.Context, v *volume, out command.Streams) error {
 	return p.step(ctx, v.name, labelspec.FillDone)
 }
 
-// awaitWriters returns when no service of a volume writes to the node's folder, or can start to.
+// awaitWriters waits until none of the volume's services writes to the node's folder, or can start a task that does.
 func (p taker) awaitWriters(ctx context.Context, v *volume) error {
 	tick := time.NewTicker(poll)
 	defer tick.Stop()
@@ -161,9 +168,11 @@ func (p taker) awaitWriters(ctx context.Context, v *volume) error {
 	}
 }
 
-// writerOf returns the name of a service that writes to the folder for a volume, or "".
+// writerOf returns the name of a service that still has the volume's origin as a bind mount, in its spec or in a
+// task that has not ended. It returns "" if there is none.
 func (p taker) writerOf(ctx context.Context, v *volume) (string, error) {
-	// Services come first: one that has lost its bind mount gets no new task with it.
+	// The services are read before the tasks. A service that no longer has the bind mount starts no new task with
+	// it, so the list of tasks cannot miss a writer.
 	services, err := p.client.ServiceList(ctx, client.ServiceListOptions{Filters: p.ofStack()})
 	if err != nil {
 		return "", err
@@ -173,18 +182,19 @@ func (p taker) writerOf(ctx context.Context, v *volume) (string, error) {
 		return "", err
 	}
 	for _, s := range services.Items {
-		mounts := slices.ContainsFunc(p.mounts, func(m *mount) bool { return m.volume == v && p.Name+"_"+m.service.Name == s.Spec.Name })
-		runs := slices.ContainsFunc(tasks.Items, func(t swarm.Task) bool {
+		getsVolume := slices.ContainsFunc(p.mounts, func(m *mount) bool { return m.volume == v && p.Name+"_"+m.service.Name == s.Spec.Name })
+		taskWrites := slices.ContainsFunc(tasks.Items, func(t swarm.Task) bool {
 			return t.ServiceID == s.ID && !object.Ended(t.Status.State) && v.awaits(t.Spec.ContainerSpec)
 		})
-		if mounts && (runs || v.awaits(s.Spec.TaskTemplate.ContainerSpec)) {
+		if getsVolume && (taskWrites || v.awaits(s.Spec.TaskTemplate.ContainerSpec)) {
 			return s.Spec.Name, nil
 		}
 	}
 	return "", nil
 }
 
-// awaits reports whether a container writes to the folder for a volume, and does not have the volume yet.
+// awaits reports whether the copy must wait for a container: it writes to the volume's origin, and does not have the
+// volume yet.
 func (v *volume) awaits(c *swarm.ContainerSpec) bool {
 	return v.from.writtenBy(c) && !slices.ContainsFunc(c.Mounts, func(m mounttypes.Mount) bool { return m.Source == v.name })
 }

@@ -21,7 +21,12 @@ import (
 	"skep/store/labelspec"
 )
 
-// tree is a path of this machine, packed to travel.
+// Local files reach the nodes inside secrets, which the swarm already stores and sends to the tasks that need them.
+// A path is packed as a compressed tar, a "tree", and cut into "parts" that each fit into one secret. A part is
+// named after a hash of its data. An edit therefore changes the service's spec and updates its tasks, and a rollback
+// brings the earlier files back.
+
+// tree is a local path, packed into secrets.
 type tree struct {
 	size  totals
 	parts []part
@@ -29,14 +34,14 @@ type tree struct {
 	sum string
 }
 
-// part is a secret. Its name depends on its data, so a change makes another one. data is nil for one
-// that a running service has.
+// part is one secret of a tree. data is nil if the part was taken over from the deployed service.
 type part struct {
 	name string
 	data []byte
 }
 
-// packed returns the size of a tree in the swarm. Of one that is there already, the last part is not known.
+// packed returns the compressed size of a tree. For parts that were taken over from the deployed service, the size
+// of the last one is unknown, and counts as 0.
 func (t *tree) packed() int {
 	if len(t.parts) == 0 {
 		return 0
@@ -44,6 +49,7 @@ func (t *tree) packed() int {
 	return (len(t.parts)-1)*filetree.PartSize + len(t.parts[len(t.parts)-1].data)
 }
 
+// pack compresses an archive and cuts it into parts.
 func (p packer) pack(a archive) (parts []part, _ error) {
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
@@ -56,8 +62,9 @@ func (p packer) pack(a archive) (parts []part, _ error) {
 	return parts, nil
 }
 
-// sum returns a hash of read-only files that is the same in another user's checkout. An owner counts only
-// where it decides who may read, and is not that of the project's folder.
+// sum returns a hash of read-only files that is the same in another user's checkout, so that a deployment by a
+// colleague restarts nothing. A file's owner or group is hashed only if it decides who may read the file, and
+// differs from that of the project's folder.
 func (a archive) sum(project string) (string, error) {
 	info, err := os.Stat(project)
 	if err != nil {
@@ -68,9 +75,9 @@ func (a archive) sum(project string) (string, error) {
 		return "", err
 	}
 	a.amend = func(h *tar.Header) {
-		ofOwner := (h.Mode >> 6) & 0o5 // to read, and to run or enter
-		forAll := h.Mode&ofOwner == ofOwner
-		const nobody = 1<<21 - 1
+		ofOwner := (h.Mode >> 6) & 0o5      // the owner's bits r and x
+		forAll := h.Mode&ofOwner == ofOwner // all other users have them too
+		const nobody = 1<<21 - 1            // replaces an ID that does not count
 		if forAll || h.Uid == checkout.Uid {
 			h.Uid = nobody
 		}
@@ -106,7 +113,9 @@ func (p *Plan) runningLabel(m *mount, label string) string {
 	return p.swarm.secrets[parts[len(parts)-1].name].Spec.Labels[label]
 }
 
-// treeLabels returns those labels, by the name of the secret.
+// treeLabels returns the labels for the last secret of each tree of read-only files, by the secret's name. FilesSum
+// is the tree's [archive.sum]. FilesAsked says that the user has asked for read-only files, with :ro or under
+// x-skep, so that the kind was not a guess.
 func (p *Plan) treeLabels() map[string]map[string]string {
 	all := map[string]map[string]string{}
 	for _, m := range p.mounts {
@@ -127,6 +136,7 @@ func (p *Plan) treeLabels() map[string]map[string]string {
 // Unsent returns the names of the secrets that the project refers to, and that [Plan.Send] would create.
 func (p *Plan) Unsent() []string { return slices.Sorted(maps.Keys(p.unsent())) }
 
+// unsent returns the data of the parts that the swarm lacks, by their names.
 func (p *Plan) unsent() map[string][]byte {
 	var parts []part
 	for _, m := range p.mounts {
@@ -148,13 +158,15 @@ func (p *Plan) unsent() map[string][]byte {
 	return all
 }
 
-// sendTrees creates the secrets that the swarm lacks, and gives the others the labels that they lack.
+// sendTrees creates the secrets that the swarm lacks, and adds missing labels to the existing ones.
 func (p packer) sendTrees(ctx context.Context) error {
-	unsent, labels := p.unsent(), p.treeLabels()
+	unsent := p.unsent()
+	labels := p.treeLabels()
 	for _, name := range slices.Sorted(maps.Keys(unsent)) {
 		spec := swarm.SecretSpec{Data: unsent[name]}
 		spec.Name, spec.Labels = name, map[string]string{api.StackLabel: p.Name}
 		maps.Copy(spec.Labels, labels[name])
+		// A conflict is harmless: a secret with the same name has the same data.
 		if _, err := p.client.SecretCreate(ctx, client.SecretCreateOptions{Spec: spec}); err != nil && !errdefs.IsConflict(err) {
 			return err
 		}
@@ -163,9 +175,11 @@ func (p packer) sendTrees(ctx context.Context) error {
 		secret, sent := p.swarm.secrets[name]
 		spec := secret.Spec
 		spec.Labels = orNew(maps.Clone(spec.Labels))
-		if maps.Copy(spec.Labels, labels[name]); !sent || maps.Equal(spec.Labels, secret.Spec.Labels) {
+		maps.Copy(spec.Labels, labels[name])
+		if !sent || maps.Equal(spec.Labels, secret.Spec.Labels) {
 			continue
 		}
+		// An operator may not relabel a secret that is reserved for admins. The tasks do not need the labels.
 		if _, err := p.client.SecretUpdate(ctx, secret.ID, client.SecretUpdateOptions{Version: secret.Version, Spec: spec}); err != nil && !errdefs.IsPermissionDenied(err) {
 			return err
 		}

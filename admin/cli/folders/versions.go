@@ -1,10 +1,5 @@
 package folders
 
-// The version of a folder is in the spec of each service that mounts its volume, and the files are in
-// secrets. So an edit replaces the tasks, whose node brings the volume up to date first, and a rollback
-// needs no client. The node does that only while nobody has written to the volume. The client asks for
-// that, too, so that an edit which cannot arrive restarts nothing.
-
 import (
 	"context"
 	"fmt"
@@ -19,6 +14,15 @@ import (
 	"skep/store/labelspec"
 )
 
+// A folder such as ./site becomes a volume, but its user still expects local edits to arrive with the next
+// deployment. They do so as long as no task has written to the volume.
+//
+// A folder's "version" is a hash of its files. Each service that mounts the volume "carries" a version: its spec has
+// the hash in a label, and the packed files in secrets. An edit therefore replaces the tasks, and a rollback needs
+// no client. Before a task starts, the volume's home (the node with its data) updates the volume to the task's
+// version, unless the volume has been written to. The client asks the home about that beforehand, so that an edit
+// which cannot arrive restarts nothing.
+
 // comparison is how a folder of this machine compares with its volume.
 type comparison int
 
@@ -26,25 +30,25 @@ const (
 	// notCompared is for a folder that is missing, empty or unreadable here. It says nothing of the volume:
 	// a checkout lacks the folders that git ignores.
 	notCompared comparison = iota
-	// unedited is for a folder that has the files which the volume was last given.
+	// unedited means that the folder has the files which the volume was last given.
 	unedited
-	// arrives is for other files, if the volume is new or unwritten.
+	// arrives means that the folder's files will reach the volume, because it is new or no task has written to it.
 	arrives
-	// written is for other files, if the volume is not known to be unwritten.
+	// written means that the folder has changed, but tasks may have written to the volume, which keeps its files.
 	written
-	// tooLarge is for a folder that cannot travel.
+	// tooLarge means that the folder exceeds the limits for files in secrets.
 	tooLarge
-	// unknown is for a volume whose home cannot be asked.
+	// unknown means that the volume's home cannot be asked.
 	unknown
 )
 
-// version is one of a folder, as a service carries it. It has no parts if the folder is empty.
+// version is a version of a folder: its hash, and the secrets with its files. An empty folder has no parts.
 type version struct {
 	id    string
 	parts []part
 }
 
-// versioner is the part of a plan that brings edits to volumes, or names them.
+// versioner groups the methods of a plan that bring local edits to volumes, or warn of those that stay behind.
 type versioner struct{ *Plan }
 
 // compareFolders compares each folder with its volume.
@@ -58,6 +62,7 @@ func (p versioner) compareFolders(ctx context.Context) {
 	comparing.Wait()
 }
 
+// compareFolder compares one folder with its volume. It also sets v.here, v.state and v.obstacle.
 func (p versioner) compareFolder(ctx context.Context, v *volume) comparison {
 	here, err := look(v.source)
 	otherKind := v.file == here.dir // a file has become a folder, or the reverse
@@ -86,10 +91,12 @@ func (p versioner) compareFolder(ctx context.Context, v *volume) comparison {
 	return written
 }
 
-// claimable reports whether an earlier version of Skep has filled a volume with the very files of this machine.
+// claimable reports whether a volume has no recorded version, because an earlier version of Skep filled it, and
+// still has exactly the files of the local folder.
 func (v *volume) claimable() bool { return v.state.Claimable(v.here.version, v.created) }
 
-// stateOf asks the home of a volume what it has.
+// stateOf asks the home of a volume which version the volume was given, and which it has now. A volume without a
+// home is empty.
 func (p *Plan) stateOf(ctx context.Context, volume, version string) (filetree.State, error) {
 	if p.swarm.records[volume].homeless && p.swarm.allHaveVersions {
 		return filetree.State{Version: filetree.Version(nil)}, nil
@@ -118,39 +125,40 @@ func (p versioner) wantsVersion(s *types.ServiceConfig, v *volume) bool {
 	return false
 }
 
-// carry chooses the version that each service has for a volume. packed has the bytes that travel with
-// each service so far.
+// carry chooses the version that each service carries for a volume. packed has the compressed size of each service's
+// files so far, and is updated.
 func (p versioner) carry(v *volume, packed map[*types.ServiceConfig]int) error {
 	v.carried = map[*types.ServiceConfig]version{}
-	var takers []*types.ServiceConfig
+	var updated []*types.ServiceConfig
 	for _, s := range p.servicesOf(v) {
 		running := p.runningVersion(s, v)
 		if running.id != "" {
 			v.carried[s] = running
 		}
 		if p.wantsVersion(s, v) && running.id != v.here.version {
-			takers = append(takers, s)
+			updated = append(updated, s)
 		}
 	}
 	t := &tree{}
-	if len(takers) > 0 {
+	if len(updated) > 0 {
 		var err error
 		if t.parts, err = p.packVersion(v); err != nil {
 			return fmt.Errorf("%s cannot travel with the stack: %w", p.key(v.source), err)
 		}
 	}
-	if slices.ContainsFunc(takers, func(s *types.ServiceConfig) bool { return packed[s]+t.packed() > filetree.MaxPacked }) {
+	if slices.ContainsFunc(updated, func(s *types.ServiceConfig) bool { return packed[s]+t.packed() > filetree.MaxPacked }) {
 		// If the new version is too large for one service, all keep the version that they have.
-		takers = nil
+		updated = nil
 		if v.comparison == arrives {
 			v.comparison = tooLarge
 		}
 	}
-	for _, s := range takers {
+	for _, s := range updated {
 		if _, hadOne := v.carried[s]; !hadOne && v.filled && p.runsWith(s.Name, v.name) {
 			p.warn("%s has had no version of %s so far, so a rollback to before this deployment keeps the new files", s.Name, p.key(v.source))
 		}
-		v.carried[s], v.sent = version{v.here.version, t.parts}, true
+		v.carried[s] = version{id: v.here.version, parts: t.parts}
+		v.sent = true
 	}
 	for s, carried := range v.carried {
 		packed[s] += (&tree{parts: carried.parts}).packed()
@@ -158,17 +166,20 @@ func (p versioner) carry(v *volume, packed map[*types.ServiceConfig]int) error {
 	return nil
 }
 
+// packVersion packs the local folder of a volume into secrets.
 func (p versioner) packVersion(v *volume) ([]part, error) {
-	if v.here.entries == 1 && !v.file {
+	if isEmptyFolder := v.here.entries == 1 && !v.file; isEmptyFolder {
 		return nil, nil
 	}
 	a := p.contentOf(v)
-	a.top, a.timeless, a.belowTop = path.Join(filetree.Top, a.top), true, v.file
+	a.top = path.Join(filetree.Top, a.top)
+	a.timeless = true
+	a.belowTop = v.file
 	parts, err := packer(p).pack(a)
 	if err != nil {
 		return nil, err
 	}
-	// A node refuses a tree that does not have its version.
+	// A node refuses files that do not match their version, so check that none has changed since they were hashed.
 	again, err := p.contentOf(v).list()
 	if err == nil && again.version != v.here.version {
 		err = fmt.Errorf("%s has changed while it was read: stop the program that writes it", v.source)
@@ -186,7 +197,7 @@ func (p *Plan) servicesOf(v *volume) (list []*types.ServiceConfig) {
 	return list
 }
 
-// addVersions puts the versions that a service carries into it.
+// addVersions adds the label and the secrets for the versions that a service carries.
 func (p versioner) addVersions(s *types.ServiceConfig) {
 	var items []string
 	for _, v := range p.volumes {
