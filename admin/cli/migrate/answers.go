@@ -13,16 +13,22 @@ import (
 	"skep/admin/cli/migrate/plan"
 )
 
+// Tasks that run do not prove that a move has worked: a firewall may block their ports or their traffic. So before a
+// group of services moves, the command records which checks pass in Docker (its "answers"), and afterwards it waits
+// until the same checks pass in Skep. This file has those two steps, and the shorter check after a move back. The
+// files proof*.go choose the checks, and probes.go runs them.
+
 const (
-	// settle is how long the same tasks must run. A program that fails at its start runs for a moment, too.
+	// settle is how long a task must have run before it counts. A program that crashes at startup also runs for a
+	// moment.
 	settle = 3 * time.Second
-	// patience is how long connections may be blocked. A program may take minutes to listen, but what a
-	// firewall drops stays dropped, and the clients are waiting.
+	// patience is how long connections may be dropped before the move fails. A program may take minutes to listen,
+	// but a firewall will not open by itself, and the service's clients are waiting.
 	patience = 30 * time.Second
 )
 
-// noteAnswers tries ports, traffic and health while Docker still runs a group, and returns the checks that
-// pass. Only those must pass in Skep: what is broken already must not fail the move.
+// noteAnswers tests ports, traffic and health while Docker still runs a group, and returns the checks that pass.
+// Only these must pass in Skep, so that a fault which existed before does not fail the move.
 func (s *session) noteAnswers(ctx context.Context, d plan.Docker, g *plan.Group) ([]Check, error) {
 	checked := plan.Group{Services: g.Checked(s.unchecked)}
 	if len(checked.Services) == 0 {
@@ -47,7 +53,8 @@ func (s *session) noteAnswers(ctx context.Context, d plan.Docker, g *plan.Group)
 		passed[i] = len(v.failures) == 0 && !v.untried
 	}
 	answering, silent := SortChecks(candidates, passed)
-	// A network that Docker has on one machine was not tried. It must work if Skep spreads its tasks.
+	// A network whose tasks are all on one machine passes without any connection, so it is not shown as answering.
+	// Its check is still returned, because it must work if Skep spreads the tasks over several machines.
 	tried := slices.DeleteFunc(slices.Clone(answering), func(c Check) bool {
 		dials, _ := side.Dials(c)
 		return c.Kind == NetworkCheck && len(dials) == 0
@@ -64,7 +71,8 @@ func (s *session) noteAnswers(ctx context.Context, d plan.Docker, g *plan.Group)
 	return answering, nil
 }
 
-// prove waits until the tasks of a group have settled in Skep, and all checks pass that passed in Docker.
+// prove waits until the tasks of a group have settled in Skep, and all checks pass that passed in Docker. It skips
+// the services that the user has exempted with --unchecked.
 func (s *session) prove(ctx context.Context, d plan.Docker, e *entry) error {
 	checked := plan.Group{Services: e.Checked(s.unchecked)}
 	if len(checked.Services) == 0 {
@@ -75,7 +83,7 @@ func (s *session) prove(ctx context.Context, d plan.Docker, e *entry) error {
 	})
 	s.say("Checking that the same answers in Skep")
 	firstSeen := map[string]time.Time{}
-	told := false
+	failureShown := false
 	var blockedSince time.Time
 	return awaitFor(ctx, s.timeout+settle, func(ctx context.Context) (string, error) {
 		side, err := s.side(ctx, d, s.skep)
@@ -89,9 +97,9 @@ func (s *session) prove(ctx context.Context, d plan.Docker, e *entry) error {
 		if err != nil {
 			return "", err
 		}
-		if len(v.failures) > 0 && !told {
+		if len(v.failures) > 0 && !failureShown {
 			s.say("  not yet:  %s", v.failures[0])
-			told = true
+			failureShown = true
 		}
 		// A refused connection may be a program that still starts, and gets the whole timeout. One that
 		// is dropped ends the wait sooner.
@@ -107,7 +115,7 @@ func (s *session) prove(ctx context.Context, d plan.Docker, e *entry) error {
 	})
 }
 
-// unsettled names a service of which too few tasks have run for long enough, if there is one.
+// unsettled describes a service of which too few tasks have run for the time settle, or returns "" if there is none.
 // firstSeen has the time at which each task was first seen running, and is updated.
 func unsettled(g *plan.Group, side ProofSide, firstSeen map[string]time.Time, now time.Time) (text string) {
 	for _, t := range side.Tasks {
@@ -124,7 +132,8 @@ func unsettled(g *plan.Group, side ProofSide, firstSeen map[string]time.Time, no
 	return text
 }
 
-// proveReturn waits until the ports answer in Docker again. The other checks may be weeks old.
+// proveReturn waits until the published ports answer in Docker again, after a move back. It skips the other checks,
+// which may have been recorded weeks ago.
 func (s *session) proveReturn(ctx context.Context, e *entry) error {
 	ports := slices.DeleteFunc(slices.Clone(e.Answers), func(c Check) bool { return c.Kind != PortCheck && c.Kind != NearPortCheck })
 	if len(ports) == 0 {

@@ -1,14 +1,13 @@
-// Package migrate has skep migrate, which moves the services of a Docker Swarm to a swarm of Skep on
-// the same machines or on others, and back. DESIGN.md has the phases and the invariants.
+// Package migrate implements skep migrate, which moves the services of a Docker Swarm to a Skep swarm on the same
+// machines or on others, and back. Services that share networks or volumes move together, as a group. A journal on
+// disk records the phase of each group, so an interrupted command can be repeated. Package plan computes the groups,
+// and DESIGN.md has the phases and the invariants.
 //
-// The part in far*.go works on a machine of Docker's that has no node of Skep, through Docker's API
-// alone.
+// The files far*.go are for a move to other machines. Docker's machines then have no Skep node, so the command
+// reaches them only through Docker's API. For work on their files it starts a helper: this program, in a container
+// there. The data of a volume flows between the helper and a Skep node, relayed by the command.
 //
-// What needs the machine's files is done by a helper: this program, in a container there. A copy
-// runs between the helper and a node, through the command.
-//
-// The part in proof*.go decides, without I/O, what is tried before a move and must work again after it.
-//
-// A [Check] names something that answers, in terms that hold in both swarms. The connections that
-// try it depend on where the tasks run, so they are derived anew for each [ProofSide].
+// The files proof*.go decide, without I/O, what is tested before a move and must work again after it. A [Check]
+// names such a thing, for example a published port, in terms that apply to both swarms. The connections that test it
+// depend on where the tasks run, so they are derived anew for each swarm ([ProofSide]).
 package migrate

@@ -15,7 +15,11 @@ import (
 	"skep/admin/dockerraft"
 )
 
-// Step does both halves of a step: this machine's, and that of the node which takes over from it.
+// In a move to other machines, no Skep node runs on Docker's machine, so the command does that machine's half of
+// each step through Docker's API. For work on files it starts the helper: this program, in a container that mounts
+// the volume's directory. The Skep node that replaces the machine does the other half.
+
+// Step does both halves of a step: that of Docker's machine, and that of the Skep node n.
 func (d *FarDocker) Step(ctx context.Context, n FarNode, step api.MigrateStep) (result api.MigrateResult, err error) {
 	step.Remote = true
 	// A context can be changed at any time, so each step checks that it still leads to this machine.
@@ -28,6 +32,7 @@ func (d *FarDocker) Step(ctx context.Context, n FarNode, step api.MigrateStep) (
 	case api.MigrateSwap:
 		return result, d.swap(ctx, n, step)
 	case api.MigratePlace:
+		// The node turns the copy into its volume, which would be outdated if Docker were writing again.
 		err = d.checkAtRest(ctx, step)
 	case api.MigrateDrop:
 		// The node deletes its volume, so the helper must first confirm that Docker has the returned data.
@@ -40,8 +45,9 @@ func (d *FarDocker) Step(ctx context.Context, n FarNode, step api.MigrateStep) (
 	return n.Step(ctx, step)
 }
 
-// copy makes one round. The last one counts only if no container has the volume before and after it:
-// otherwise the copy could lack writes.
+// copy copies a volume once, in either direction. A volume is first copied while its service runs, and a last time
+// after the service has stopped. That last copy counts only if no container has the volume before and after it:
+// otherwise it could lack writes.
 func (d *FarDocker) copy(ctx context.Context, n FarNode, step api.MigrateStep) (result api.MigrateResult, err error) {
 	if step.Last {
 		if err = d.checkAtRest(ctx, step); err != nil {
@@ -58,8 +64,8 @@ func (d *FarDocker) copy(ctx context.Context, n FarNode, step api.MigrateStep) (
 	return result, err
 }
 
-// swap has the helper exchange Docker's volume with the returned copy. The node's half only checks that
-// none of Skep's containers has the volume.
+// swap is the step of a move back in which the helper exchanges Docker's volume with the copy from Skep. The node's
+// half only checks that none of Skep's containers has the volume.
 func (d *FarDocker) swap(ctx context.Context, n FarNode, step api.MigrateStep) error {
 	_, err := n.Step(ctx, step)
 	if err = errors.Join(err, d.checkAtRest(ctx, step)); err != nil {
@@ -68,12 +74,14 @@ func (d *FarDocker) swap(ctx context.Context, n FarNode, step api.MigrateStep) e
 	return d.onVolume(ctx, step, awaitResult)
 }
 
+// awaitResult waits for a helper that sends no data, and returns its error.
 func awaitResult(helper client.HijackedResponse) error {
 	_, err := hear("the helper", helper.Reader, io.Discard)
 	return err
 }
 
-// checkAtRest fails if a container of Docker has the step's volume, or the one that keeps its former data.
+// checkAtRest fails if a Docker container uses the step's volume, or its kept volume. During a move back, the kept
+// volume receives the copy, and after the exchange it holds Docker's former data.
 func (d *FarDocker) checkAtRest(ctx context.Context, step api.MigrateStep) error {
 	list, err := d.containers(ctx)
 	if err != nil {
@@ -82,16 +90,18 @@ func (d *FarDocker) checkAtRest(ctx context.Context, step api.MigrateStep) error
 	return api.CheckUnused("Docker", list, step.Volume, api.KeptVolume(step.Volume, step.Round))
 }
 
-// onVolume runs the helper of a step. On the way to Skep it can only read.
+// onVolume runs the helper for a step, and calls talk with its streams. The helper gets write access only for a move
+// back.
 func (d *FarDocker) onVolume(ctx context.Context, step api.MigrateStep, talk func(client.HijackedResponse) error) (err error) {
 	errand := api.MigrateErrand{MigrateStep: step}
-	// A return creates the volume that takes the copy, and Docker's own if that was removed since the move.
+	// A move back creates the kept volume, and also Docker's own volume if that was removed since the move.
 	create := step.Action == api.MigrateCopyOut
 	if errand.Dir, err = d.dir(ctx, step.Volume, create); err != nil {
 		return err
 	}
 	if step.Action == api.MigrateCopyIn {
-		return d.help(ctx, errand, errand.Dir, false, talk)
+		const writes = false // a move to Skep never changes Docker's volume
+		return d.help(ctx, errand, errand.Dir, writes, talk)
 	}
 	if errand.Kept, err = d.dir(ctx, api.KeptVolume(step.Volume, step.Round), create); err != nil {
 		return err
@@ -116,7 +126,8 @@ func (d *FarDocker) dir(ctx context.Context, name string, create bool) (string, 
 	return found.Volume.Mountpoint, err
 }
 
-// Values returns the secrets and logins in the directory of a manager.
+// Values reads the secrets and registry logins from the Raft directory of a Docker manager, since Docker's API does
+// not return them.
 func (d *FarDocker) Values(ctx context.Context, dir, unlockKey string) (values dockerraft.Contents, err error) {
 	if err = d.Check(ctx); err != nil {
 		return values, fmt.Errorf("read the secrets and logins on %s: %w", d.Host, err)

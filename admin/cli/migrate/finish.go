@@ -13,8 +13,9 @@ import (
 	"skep/admin/cli/migrate/plan"
 )
 
-// finish is skep migrate finish. Once every group has moved, it removes what the commands have left behind:
-// unused copies, and the helpers. It deletes nothing of Docker's, and tells the user how to do that.
+// finish implements skep migrate finish. Once every group of services has moved, it removes what the migration has
+// left behind: copies of volumes that were never used, and the helper that was installed on Docker's machines for a
+// move to other machines. It deletes nothing of Docker's, and tells the user how to do that.
 func (s *session) finish(ctx context.Context, _ []string) error {
 	var groups []plan.Group
 	for _, e := range s.journal.Moves {
@@ -34,7 +35,8 @@ func (s *session) finish(ctx context.Context, _ []string) error {
 	if len(f.Refusals) > 0 {
 		return errors.New("nothing was deleted, because:\n  " + strings.Join(f.Refusals, "\n  "))
 	}
-	// Of each of these, either only records are left, or Docker still has the original: see [plan.MakeFinish].
+	// These copies are safe to delete. Either the copy has become a volume and only its records are left, or Docker
+	// still has the original: see [plan.MakeFinish].
 	for _, v := range f.Discard {
 		if _, err = s.step(ctx, st, api.MigrateStep{Action: api.MigrateDiscard, DockerNode: v.Node, Volume: v.Name, Round: "finish"}); err != nil {
 			return err
@@ -54,13 +56,15 @@ func (s *session) finish(ctx context.Context, _ []string) error {
 	return nil
 }
 
-// readForFinish returns both swarms, with what the machines have of the groups' volumes and of the copies.
+// readForFinish returns the state of both swarms, including what each machine has of the groups' volumes and of the
+// copies.
 func (s *session) readForFinish(ctx context.Context, groups []plan.Group) (st *state, err error) {
 	st = &state{Input: plan.Input{Targets: s.targets}}
 	if st.Docker, err = s.readDocker(ctx); err != nil {
 		return nil, err
 	}
-	// A survey describes only the volumes that it is asked for. The first one finds the names of the copies.
+	// A survey asks every node what its machine has, but gives details only for the volumes that it names. So a
+	// first survey finds the names of the copies, and readSkep makes a second one.
 	first, err := s.survey(ctx, nil)
 	if err != nil {
 		return nil, err

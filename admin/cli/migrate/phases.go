@@ -8,6 +8,13 @@ import (
 	"slices"
 )
 
+// A command can be killed at any moment, and must neither leave a service running in both swarms nor lose the newest
+// data. A group of services therefore moves in phases, which the journal records on disk:
+//
+//   - move: stopping, placing, starting, moved.
+//   - back: returning, swapping, restarting, and then Docker runs the group again.
+//   - back, if Skep has never run the group: abandoning.
+
 // phase says how far a group has got. Its values are in the journals of released versions.
 type phase string
 
@@ -20,7 +27,7 @@ const (
 	swapping   phase = "swapping"
 	restarting phase = "restarting"
 	abandoning phase = "abandoning"
-	// home is a group that Docker runs. It has no entry in the journal.
+	// home means that Docker runs the group, which then has no entry in the journal.
 	home phase = ""
 )
 
@@ -107,12 +114,12 @@ func (e *entry) stage() stage {
 	return stage{}
 }
 
-// walk does the work of one phase after the other, until the group has moved or is home.
+// walk does the work of one phase after the other, until the group has moved or is back in Docker.
 func (s *session) walk(ctx context.Context, e *entry) error {
 	st, err := s.reread(ctx)
-	for now := e.stage(); err == nil && now.work != nil; now = e.stage() {
-		if err = now.work(s, ctx, st, e); err == nil {
-			err = s.enter(ctx, e, now.next)
+	for current := e.stage(); err == nil && current.work != nil; current = e.stage() {
+		if err = current.work(s, ctx, st, e); err == nil {
+			err = s.enter(ctx, e, current.next)
 		}
 	}
 	return err
@@ -130,6 +137,7 @@ func (s *session) enter(ctx context.Context, e *entry, p phase) error {
 	return s.report(ctx)
 }
 
+// unfinished returns the error for a group that an interrupted command has left in the middle of a move.
 func (s *session) unfinished(e *entry) error {
 	return fmt.Errorf("an earlier command was interrupted: first run %s", s.command(e.stage().verb, e))
 }

@@ -21,26 +21,32 @@ import (
 	"skep/admin/cli/migrate/plan"
 )
 
-// side returns the services, tasks and machines of an engine as they are now.
-func (s *session) side(ctx context.Context, d plan.Docker, of engine) (ProofSide, error) {
-	services, servicesErr := of.services(ctx)
-	tasks, tasksErr := of.TaskList(ctx, client.TaskListOptions{})
+// A move is verified by checks, such as "this published port accepts connections", which must pass in Skep if they
+// passed in Docker. This file runs them. It takes a snapshot of one of the two swarms (a "side"), has
+// [ProofSide.Dials] turn each check into TCP connections ("dials"), and asks Skep's nodes to open those. The nodes
+// do so for Docker's side too.
+
+// side returns a snapshot of the services, tasks and machines of one swarm. It fails if one of Docker's machines
+// does not answer.
+func (s *session) side(ctx context.Context, d plan.Docker, eng engine) (ProofSide, error) {
+	services, servicesErr := eng.services(ctx)
+	tasks, tasksErr := eng.TaskList(ctx, client.TaskListOptions{})
 	answers, err := s.survey(ctx, nil)
 	if err = errors.Join(servicesErr, tasksErr, err); err != nil {
 		return ProofSide{}, err
 	}
-	if silent := inDocker(d, answers, &plan.Group{}); silent != "" {
-		return ProofSide{}, errors.New(silent)
+	if why := inDocker(d, answers, &plan.Group{}); why != "" {
+		return ProofSide{}, errors.New(why)
 	}
-	side := ProofSide{Services: services, Tasks: tasks.Items, Far: s.remote() && of.name == nameOfDocker}
+	side := ProofSide{Services: services, Tasks: tasks.Items, Far: s.remote() && eng.name == nameOfDocker}
 	for _, a := range answers {
 		m := ProofMachine{ID: a.DockerNode, Node: a.Node.ID, Prober: a.Node.ID, Host: a.Node.Description.Hostname, Addr: addressOf(a.Node), Containers: a.Skep}
 		i := slices.IndexFunc(d.Nodes, func(n swarm.Node) bool { return n.ID == a.DockerNode })
 		onlyInSkep := i < 0
-		if a.err != nil || of.name == nameOfDocker && onlyInSkep {
+		if a.err != nil || (eng.name == nameOfDocker && onlyInSkep) {
 			continue
 		}
-		if of.name == nameOfDocker {
+		if eng.name == nameOfDocker {
 			m.Node = a.DockerNode
 			m.Host = d.Hostname(a.DockerNode)
 			m.Containers = a.Docker
@@ -50,7 +56,7 @@ func (s *session) side(ctx context.Context, d plan.Docker, of engine) (ProofSide
 		}
 		side.Machines = append(side.Machines, m)
 	}
-	// Each machine is tried from the next, which must be the same one on both sides.
+	// A machine's ports are tested from the next machine in this list, so the order must be the same on both sides.
 	slices.SortFunc(side.Machines, func(a, b ProofMachine) int {
 		return cmp.Or(cmp.Compare(d.Hostname(a.ID), d.Hostname(b.ID)), cmp.Compare(a.ID, b.ID), cmp.Compare(a.Node, b.Node))
 	})
@@ -68,13 +74,14 @@ func addressOf(n swarm.Node) netip.Addr {
 	return addr
 }
 
-// probers are the nodes of Skep, which open the connections for both sides.
+// probers sends probes to Skep's nodes, through a manager.
 type probers struct{ manager engine }
 
 // maxFailures is how many failed checks an error names.
 const maxFailures = 12
 
-// probe sends requests to nodes, by their IDs. The results leave out the nodes that are too old for that.
+// probe sends each node its request, and returns the results. Both maps are by node ID. A node whose version has no
+// probes is missing from the results.
 func (p probers) probe(ctx context.Context, requests map[string]api.MigrateProbe) (map[string]api.MigrateProbed, error) {
 	results := map[string]api.MigrateProbed{}
 	var mu sync.Mutex
@@ -101,7 +108,8 @@ func (p probers) probe(ctx context.Context, requests map[string]api.MigrateProbe
 	return results, err
 }
 
-// peers returns the far ends of the connections that Docker's containers have opened, by their services.
+// peers returns, for each service of a group, the remote addresses of the connections that its containers in Docker
+// have open. It finds none if Docker is on other machines, where no node can look into the containers.
 func (p probers) peers(ctx context.Context, side ProofSide, g *plan.Group) (map[string][]netip.AddrPort, error) {
 	request := api.MigrateProbe{InDocker: true}
 	requests := map[string]api.MigrateProbe{}
@@ -135,14 +143,14 @@ type verdict struct {
 	blocked bool
 }
 
-// try makes the dials of checks, and returns a verdict for each.
-func (p probers) try(ctx context.Context, in engine, side ProofSide, checks []Check) ([]verdict, error) {
-	type asked struct {
+// try opens the connections for the checks, with one request to each node, and returns a verdict for each check.
+func (p probers) try(ctx context.Context, eng engine, side ProofSide, checks []Check) ([]verdict, error) {
+	type sentDial struct {
 		ProofDial
 		// check is the index in checks, and place is the index among the dials of the node's request.
 		check, place int
 	}
-	var all []asked
+	var all []sentDial
 	verdicts := make([]verdict, len(checks))
 	requests := map[string]api.MigrateProbe{}
 	for i, c := range checks {
@@ -152,8 +160,8 @@ func (p probers) try(ctx context.Context, in engine, side ProofSide, checks []Ch
 		}
 		for _, d := range dials {
 			before := requests[d.Prober].Dials
-			all = append(all, asked{ProofDial: d, check: i, place: len(before)})
-			requests[d.Prober] = api.MigrateProbe{InDocker: in.name == nameOfDocker, Dials: append(before, d.MigrateDial)}
+			all = append(all, sentDial{ProofDial: d, check: i, place: len(before)})
+			requests[d.Prober] = api.MigrateProbe{InDocker: eng.name == nameOfDocker, Dials: append(before, d.MigrateDial)}
 		}
 	}
 	results, err := p.probe(ctx, requests)
@@ -171,8 +179,8 @@ func (p probers) try(ctx context.Context, in engine, side ProofSide, checks []Ch
 }
 
 // failures returns one verdict for all checks.
-func (p probers) failures(ctx context.Context, in engine, side ProofSide, checks []Check) (all verdict, err error) {
-	verdicts, err := p.try(ctx, in, side, checks)
+func (p probers) failures(ctx context.Context, eng engine, side ProofSide, checks []Check) (all verdict, err error) {
+	verdicts, err := p.try(ctx, eng, side, checks)
 	for _, v := range verdicts {
 		all.failures = append(all.failures, v.failures...)
 		all.blocked = all.blocked || v.blocked

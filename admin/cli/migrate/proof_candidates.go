@@ -14,13 +14,20 @@ import (
 	"skep/admin/cli/migrate/plan"
 )
 
+// Everything that worked in Docker must also work after the move, but the specs do not say what worked. This file
+// lists the checks that might pass (the candidates), and, once they have been tried in Docker, picks those that must
+// pass in Skep too.
+//
+// Some checks use the "stand-in": a network namespace on a machine, whose packets the firewall treats like those of
+// another machine.
+
 // maxPeers is how many of a service's connections are tried.
 const maxPeers = 8
 
-// ProofCandidates returns the checks to try while a group runs in Docker. peers has the far ends of the
+// ProofCandidates returns the checks to try while a group runs in Docker. peers has the remote addresses of the
 // connections that each service has open.
 func ProofCandidates(d plan.Docker, g *plan.Group, side ProofSide, peers map[string][]netip.AddrPort) (all []Check) {
-	users := map[string][]string{}
+	users := map[string][]string{} // the services on each overlay network
 	for _, s := range g.Services {
 		name := s.Spec.Name
 		if len(side.hosts(name)) == 0 {
@@ -49,8 +56,8 @@ func ProofCandidates(d plan.Docker, g *plan.Group, side ProofSide, peers map[str
 	return all
 }
 
-// ports returns the checks of a service's published TCP ports: from another machine and from the stand-in,
-// as far as the side has those.
+// ports returns the checks of a service's published TCP ports. Each port is tried from another machine, if there is
+// one, and from the stand-in, unless the side's machines have no Skep nodes.
 func (s ProofSide) ports(spec swarm.ServiceSpec) (all []Check) {
 	if spec.EndpointSpec == nil {
 		return nil
@@ -64,7 +71,7 @@ func (s ProofSide) ports(spec swarm.ServiceSpec) (all []Check) {
 		switch {
 		case onHost(p) && changesAddress:
 			// Clients cannot rely on the present address, so the port is tried wherever the tasks run.
-			machines = []ProofMachine{{}}
+			machines = []ProofMachine{{}} // one check, with an empty Machine
 		case onHost(p):
 			machines = s.hosts(spec.Name)
 		}
@@ -84,6 +91,8 @@ func isTCP(p swarm.PortConfig) bool { return p.Protocol == "" || p.Protocol == n
 
 func onHost(p swarm.PortConfig) bool { return p.PublishMode == swarm.PortConfigPublishModeHost }
 
+// outbound returns the checks of the connections that a service opens: to the stand-in, to another machine, and to
+// its peers.
 func (s ProofSide) outbound(service string, peers []netip.AddrPort) []Check {
 	all := []Check{{Kind: OutboundCheck, Service: service}}
 	// Outbound traffic is never tried at a public address, not even at one of the swarm's.
@@ -96,8 +105,8 @@ func (s ProofSide) outbound(service string, peers []netip.AddrPort) []Check {
 	return all
 }
 
-// outside returns the private addresses among peers that are in no network of the swarm, where
-// every task gets a new one.
+// outside returns up to maxPeers of the peers that have private addresses outside the swarm's networks. An address
+// in such a network is useless for a check, because every task gets a new one in the move.
 func outside(d plan.Docker, peers []netip.AddrPort) (list []netip.AddrPort) {
 	for _, peer := range peers {
 		inSwarm := slices.ContainsFunc(d.Networks, func(n network.Network) bool {
@@ -112,7 +121,8 @@ func outside(d plan.Docker, peers []netip.AddrPort) (list []netip.AddrPort) {
 	return list
 }
 
-// SortChecks divides candidates by whether they have passed. A port counts once, by the best way that reaches it.
+// SortChecks divides the candidates into those that have passed (answering) and the others (silent). A port that was
+// tried in two ways counts once: as reached from another machine if it was, and else as reached from the stand-in.
 func SortChecks(candidates []Check, passed []bool) (answering, silent []Check) {
 	type way struct {
 		kind             CheckKind
@@ -139,7 +149,7 @@ func SortChecks(candidates []Check, passed []bool) (answering, silent []Check) {
 	return answering, silent
 }
 
-// DescribeChecks returns a line for each thing that checks name, with its machines.
+// DescribeChecks returns lines for the user. Checks that differ only in their machine share a line.
 func DescribeChecks(d plan.Docker, checks []Check) (lines []string) {
 	seen := map[string]int{}
 	for _, c := range checks {

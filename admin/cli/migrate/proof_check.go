@@ -11,6 +11,13 @@ import (
 	"skep/admin/api"
 )
 
+// A move is verified by checks: whatever answered in Docker must also answer in Skep. A [Check] says what must work,
+// in terms that apply to both swarms. A [ProofSide] is a snapshot of one swarm, from which the TCP connections that
+// test the check are derived ([ProofDial]).
+//
+// Some checks use the "stand-in": a network namespace on a machine, whose packets the firewall treats like those of
+// another machine.
+
 // CheckKind is the kind of a [Check]. The values are in the journal.
 type CheckKind string
 
@@ -18,8 +25,8 @@ type CheckKind string
 const (
 	// PortCheck is a published TCP port that accepts a connection from another machine.
 	PortCheck CheckKind = "port"
-	// NearPortCheck is one that accepts a connection from the stand-in of its own machine. It is for swarms
-	// of one machine, and for firewalls that admit the clients but not the other machines.
+	// NearPortCheck is a published TCP port that accepts a connection from the stand-in of its own machine. It is
+	// for swarms of one machine, and for firewalls that admit the clients but not the other machines.
 	NearPortCheck CheckKind = "near-port"
 	// OutboundCheck is a service whose containers reach the stand-in.
 	OutboundCheck CheckKind = "outbound"
@@ -33,10 +40,10 @@ const (
 	HealthCheck CheckKind = "health"
 )
 
-// Check is something that answers. It is stored in the journal.
+// Check is something that works in Docker, and must work in Skep too. It is stored in the journal.
 type Check struct {
 	Kind CheckKind
-	// Service is empty for a Network.
+	// Service is empty for a NetworkCheck.
 	Service string `json:",omitempty"`
 	// Port is as in the spec, so it has no published port if the swarm chooses one.
 	Port swarm.PortConfig `json:",omitzero"`
@@ -73,20 +80,21 @@ func (c Check) String() string {
 	return string(c.Kind)
 }
 
-// ProofSide is one of the swarms at one time.
+// ProofSide is a snapshot of one of the two swarms.
 type ProofSide struct {
 	// Services are by their names.
 	Services map[string]swarm.Service
 	Tasks    []swarm.Task
 	Machines []ProofMachine
-	// Far is set for a swarm of Docker on other machines than Skep's. No node can enter its containers.
+	// Far is set for Docker's swarm in a move to other machines. No Skep node runs there, so no connection can be
+	// opened from its containers.
 	Far bool
 }
 
 // ProofMachine is a machine of a [ProofSide].
 type ProofMachine struct {
-	// ID is that of the machine, or of the one that it takes over from, in Docker's swarm. Node is its
-	// ID in the side's own swarm.
+	// ID identifies the machine on both sides: it is the node ID in Docker's swarm of this machine, or of the
+	// machine that it replaces. Node is its node ID in this side's swarm.
 	ID, Node string
 	// Prober is the ID of the node of Skep that opens connections for it.
 	Prober     string

@@ -13,10 +13,18 @@ import (
 	"skep/admin/api"
 )
 
+// A [Check] says what must work, but not between which addresses: those depend on where the tasks run, and change
+// with the move. This file derives the TCP connections ("dials") that test a check in one swarm. The machines form a
+// ring, in which each is paired with the next, so the number of dials grows only linearly.
+//
+// The "stand-in" is a network namespace on a machine, whose packets the firewall treats like those of another
+// machine.
+
 const (
 	// gossipPort is open between the machines of every swarm of Docker's, and dockerd listens there.
 	gossipPort = 7946
-	// closedPort is one at which a task is not expected to listen.
+	// closedPort is a port at which no task is expected to listen. A refusal from it shows that packets cross the
+	// network in both directions.
 	closedPort = 1
 )
 
@@ -55,6 +63,7 @@ func (s ProofSide) hosts(service string) []ProofMachine {
 	return slices.DeleteFunc(slices.Clone(s.Machines), func(m ProofMachine) bool { return len(s.running(service, m)) == 0 })
 }
 
+// healthy counts the containers of a service that pass their health check.
 func (s ProofSide) healthy(service string) (n int) {
 	for _, m := range s.Machines {
 		for _, c := range m.Containers {
@@ -72,9 +81,12 @@ func (s ProofSide) next(m ProofMachine) ProofMachine {
 	return s.Machines[(i+1)%len(s.Machines)]
 }
 
+// toPort returns the dials to a published port: on the check's machine, or else on each machine that runs the
+// service.
 func (s ProofSide) toPort(c Check) (dials []ProofDial, err error) {
 	machines := s.hosts(c.Service)
-	if c.Machine != "" { // a machine that has left the swarm since has no clients
+	if c.Machine != "" {
+		// If that machine has left the swarm, there are no dials, and the check passes.
 		machines = slices.DeleteFunc(slices.Clone(s.Machines), func(m ProofMachine) bool { return m.ID != c.Machine })
 	}
 	for _, m := range machines {
@@ -84,7 +96,7 @@ func (s ProofSide) toPort(c Check) (dials []ProofDial, err error) {
 		}
 		d := ProofDial{MigrateDial: api.MigrateDial{To: netip.AddrPortFrom(m.Addr, uint16(port))}, Prober: m.Prober, Where: "on " + m.Host}
 		switch from := s.next(m); {
-		case s.Far: // the machine's prober is another machine
+		case s.Far: // the prober already is another machine: the Skep node that replaces this one
 		case c.Kind == NearPortCheck || from.Node == m.Node:
 			// No other machine can try the port, so the machine's stand-in does.
 			d.StandIn = true
@@ -98,7 +110,8 @@ func (s ProofSide) toPort(c Check) (dials []ProofDial, err error) {
 	return dials, nil
 }
 
-// published returns the number that a port has on a machine, or 0.
+// published returns the number under which a check's port is published on a machine, or 0. If the spec names no
+// number, the swarm has chosen one: for the service, or in host mode for each task.
 func (s ProofSide) published(c Check, m ProofMachine) uint32 {
 	if c.Port.PublishedPort != 0 {
 		return c.Port.PublishedPort
@@ -117,6 +130,7 @@ func (s ProofSide) published(c Check, m ProofMachine) uint32 {
 	return 0
 }
 
+// fromService returns the dials that a service's containers open, one on each of its machines.
 func (s ProofSide) fromService(c Check) (dials []ProofDial) {
 	for _, m := range s.hosts(c.Service) {
 		d := ProofDial{MigrateDial: api.MigrateDial{Service: c.Service, To: c.Peer, StandIn: c.Kind == OutboundCheck}, Prober: m.Prober, Where: "on " + m.Host}
@@ -164,6 +178,7 @@ func (s ProofSide) overNetwork(c Check) (dials []ProofDial) {
 	return dials
 }
 
+// addressOn returns the address of one of the tasks on a network, or the zero address.
 func addressOn(network string, tasks []swarm.Task) netip.Addr {
 	for _, t := range tasks {
 		for _, a := range t.NetworksAttachments {

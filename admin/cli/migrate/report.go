@@ -12,7 +12,7 @@ import (
 	"skep/admin/api"
 )
 
-// command returns the command line that does something with a group in this session's swarms.
+// command returns the command line that a user would type to apply verb, such as "move" or "back", to a group.
 func (s *session) command(verb string, e *entry, options ...string) string {
 	words := []string{"skep migrate", verb}
 	if s.from != defaultFrom {
@@ -24,6 +24,7 @@ func (s *session) command(verb string, e *entry, options ...string) string {
 	return strings.Join(append(append(words, options...), title(&e.Group)), " ")
 }
 
+// quoted quotes a word for the shell, if it needs that.
 func quoted(word string) string {
 	if !strings.ContainsAny(word, " \t'\"\\$&;|<>()*?#`") {
 		return word
@@ -31,15 +32,18 @@ func quoted(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-// report tells a node which groups are on their way, for skep status. A node that cannot be told
-// holds nothing up, because the services may be waiting. Only the journal's errors are returned.
+// report makes skep status show the groups that are in the middle of a move, whose services may be down. Nodes
+// cannot read the journal, so the command sends the list to one node, which the journal remembers as Reporter.
+//
+// A failure to reach that node is ignored, because it must not hold up a move while services are stopped. Only an
+// error in saving the journal is returned.
 func (s *session) report(ctx context.Context) error {
 	host, _ := os.Hostname()
 	step := api.MigrateStep{Action: api.MigrateReport}
 	for _, e := range s.journal.Moves {
-		if now := e.stage(); now.work != nil {
-			m := api.UnfinishedMove{Group: title(&e.Group), State: now.state, Newest: now.newest, Next: s.command(now.verb, e), Host: host}
-			if now.verb != "back" {
+		if current := e.stage(); current.work != nil { // the group has not fully moved
+			m := api.UnfinishedMove{Group: title(&e.Group), State: current.state, Newest: current.newest, Next: s.command(current.verb, e), Host: host}
+			if current.verb != "back" {
 				m.Back = s.command("back", e)
 			}
 			step.Unfinished = append(step.Unfinished, m)

@@ -13,22 +13,25 @@ import (
 // unprovenError says why a group does not run or answer in Skep as it did in Docker.
 type unprovenError struct{ error }
 
-// retreat ends a move that has failed in Skep. It goes back by itself only if Skep has written nothing:
-// whether new data is worth more than the services' return is the user's decision. The way back is the
-// ordinary one, which carries all data, so a write that comes after this check is not lost.
+// retreat handles a group that has started in Skep but failed its checks there, and always returns an error.
+//
+// If Skep has written no data, retreat moves the group back to Docker. Otherwise it leaves the group in Skep, and
+// lists the user's options: only the user can weigh a second interruption against the failure. The move back is the
+// ordinary one, which copies all data, so a write that comes after the test for writes is not lost.
 func (s *session) retreat(ctx context.Context, e *entry, failed unprovenError) error {
-	what := fmt.Errorf("%s does not work in Skep as it did in Docker: %w", title(&e.Group), failed.error)
+	failure := fmt.Errorf("%s does not work in Skep as it did in Docker: %w", title(&e.Group), failed.error)
 	if why := s.written(ctx, e); why != "" {
 		return fmt.Errorf("%w\n%s, so Skep has the newest data, and keeps the services. Docker's volumes are as they were before the move.\n"+
 			"  to check again once that is mended:  %s\n  to accept it as it is:               %s\n  to return with the newest data:      %s",
-			what, why, s.command("move", e), s.command("move", e, "--unchecked", strings.Join(e.Names, ",")), s.command("back", e))
+			failure, why, s.command("move", e), s.command("move", e, "--unchecked", strings.Join(e.Names, ",")), s.command("back", e))
 	}
 	s.say("Going back, because it does not work in Skep, and Skep has written to no volume")
-	s.timeout = max(s.timeout, defaultTimeout) // the user's may have been meant to find the failure soon
+	// The user may have chosen a short timeout to notice a failure soon. It must not cut the move back short.
+	s.timeout = max(s.timeout, defaultTimeout)
 	if err := s.goBack(ctx, e); err != nil {
-		return fmt.Errorf("%w\nThe way back has failed, too: %w", what, err)
+		return fmt.Errorf("%w\nThe way back has failed, too: %w", failure, err)
 	}
-	return fmt.Errorf("%w\nIt runs in Docker again, with its data. Mend that and move again, or accept it with --unchecked", what)
+	return fmt.Errorf("%w\nIt runs in Docker again, with its data. Mend that and move again, or accept it with --unchecked", failure)
 }
 
 // written says why Skep may have data of a group that Docker lacks, or returns "" if it has none. A volume

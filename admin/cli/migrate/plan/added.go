@@ -13,7 +13,11 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// Present is what Skep has when a group returns.
+// skep migrate back recreates a group's services in Docker from the specs that they had before the move. Whatever
+// the user has changed or added in Skep since then does not return. This file finds those differences, so that the
+// command can list them.
+
+// Present is the state of Skep's swarm when a group is about to move back.
 type Present struct {
 	// Services are by their names.
 	Services map[string]swarm.Service
@@ -23,17 +27,16 @@ type Present struct {
 	Created map[string]time.Time
 }
 
-// Since returns a sentence for each thing that has changed in Skep since the move, and does not
-// return. Services return with the specs that they had in Docker.
+// Since returns a sentence for each change in Skep since the move that a move back would not take along.
 func (g *Group) Since(now Present) (lines []string) {
-	for _, was := range g.Services {
-		name := was.Spec.Name
-		s, there := now.Services[name]
-		if !there {
+	for _, moved := range g.Services {
+		name := moved.Spec.Name
+		s, exists := now.Services[name]
+		if !exists {
 			lines = append(lines, "service "+name+" is not in Skep, and returns all the same")
 			continue
 		}
-		if parts := changes(was, s, now); len(parts) > 0 {
+		if parts := changes(moved, s, now); len(parts) > 0 {
 			lines = append(lines, "service "+name+" returns without the changes to its "+strings.Join(parts, ", "))
 		}
 		for _, m := range namedVolumes(s.Spec) {
@@ -59,6 +62,7 @@ func (p Present) networksOf(spec swarm.ServiceSpec) []string {
 	return each(spec.TaskTemplate.Networks, func(t swarm.NetworkAttachmentConfig) string { return cmp.Or(p.Networks[t.Target], t.Target) })
 }
 
+// volumesOf names the volumes of a service as a part of a sentence, or returns "".
 func volumesOf(spec swarm.ServiceSpec) string {
 	if names := each(namedVolumes(spec), func(m mount.Mount) string { return m.Source }); len(names) > 0 {
 		return " with the data in " + strings.Join(names, ", ")
@@ -66,20 +70,21 @@ func volumesOf(spec swarm.ServiceSpec) string {
 	return ""
 }
 
-// changes names the parts in which a service differs from the one that was moved. It leaves out
-// the fields that a move rewrites, and those for which a deployment fills in defaults.
-func changes(was Service, s swarm.Service, now Present) (parts []string) {
-	before, after := now.partsOf(was.Spec), now.partsOf(s.Spec)
+// changes names the parts in which the service s in Skep differs from the one that was moved. It leaves out the
+// fields that a move rewrites, and those for which a deployment fills in defaults.
+func changes(moved Service, s swarm.Service, now Present) (parts []string) {
+	before, after := now.partsOf(moved.Spec), now.partsOf(s.Spec)
 	for _, part := range sortedKeys(before) {
 		if !slices.Equal(before[part], after[part]) {
 			parts = append(parts, part)
 		}
 	}
 	c := s.Spec.TaskTemplate.ContainerSpec
-	if c.Image != was.Image && c.Image != was.Spec.TaskTemplate.ContainerSpec.Image {
+	// The move itself may have given the service another reference to its image, so both count as unchanged.
+	if c.Image != moved.Image && c.Image != moved.Spec.TaskTemplate.ContainerSpec.Image {
 		parts = append(parts, "image")
 	}
-	// Secrets and configs were copied before the service was created. New data makes a new object.
+	// The move copied secrets and configs before it created the service, so a younger one has been given new data.
 	for _, ref := range c.Secrets {
 		if now.Created[ref.SecretID].After(s.CreatedAt) {
 			parts = with(parts, "secrets")
@@ -94,6 +99,7 @@ func changes(was Service, s swarm.Service, now Present) (parts []string) {
 	return parts
 }
 
+// partsOf returns the comparable parts of a spec as lists of strings, by the name that the user sees.
 func (p Present) partsOf(spec swarm.ServiceSpec) map[string][]string {
 	c := cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{})
 	replicas := cmp.Or(cmp.Or(spec.Mode.Replicated, &swarm.ReplicatedService{}).Replicas, new(uint64))
@@ -118,7 +124,7 @@ func (p Present) partsOf(spec swarm.ServiceSpec) map[string][]string {
 	}
 }
 
-// each returns the text of each item, sorted.
+// each returns the texts of the items, sorted and without duplicates.
 func each[T any](items []T, text func(T) string) (list []string) {
 	for _, item := range items {
 		list = append(list, text(item))

@@ -13,6 +13,9 @@ import (
 	"skep/admin/api"
 )
 
+// Before a move, the user must be able to see what happens to all data. This file writes one sentence for each mount
+// of each service, which says whether its data is copied, stays where it is, or is lost.
+
 // data adds a sentence about the mount at target of a service or a container.
 func (f *Findings) data(owner, target, format string, args ...any) {
 	f.Data = with(f.Data, owner+":"+path.Clean(target)+" "+fmt.Sprintf(format, args...))
@@ -42,6 +45,7 @@ func mountsOf(spec swarm.ServiceSpec) []mount.Mount {
 	return nil
 }
 
+// addMounts adds a sentence for each mount in a spec. copies are the volumes that the move copies.
 func (f *Findings) addMounts(in Input, spec swarm.ServiceSpec, copies []Volume) {
 	for _, m := range mountsOf(spec) {
 		f.data(spec.Name, m.Target, "%s", fate(in, m, copies))
@@ -73,6 +77,8 @@ func fate(in Input, m mount.Mount, copies []Volume) string {
 	return "is volume " + m.Source + ", " + fateOfVolume(in, m.Source, copies)
 }
 
+// fateOfVolume says from which machines a plain named volume is copied, or why it is not. Docker's volumes are
+// local, so several machines may have different data under one name.
 func fateOfVolume(in Input, name string, copies []Volume) string {
 	var from []string
 	for _, v := range copies {
@@ -97,8 +103,8 @@ func fateOfVolume(in Input, name string, copies []Volume) string {
 	return "which is copied from " + in.Docker.hostnames(from)
 }
 
-// ranWith reports whether Docker remembers a task that mounted a volume. If not, only a survey of the
-// machines can find the volume.
+// ranWith reports whether Docker remembers a task that mounted a volume. If not, the volume can only be found by
+// asking the machines, which needs Skep's nodes on them.
 func (in Input) ranWith(volume string) bool {
 	return slices.ContainsFunc(in.Docker.Services, func(s swarm.Service) bool {
 		return slices.ContainsFunc(namedVolumes(s.Spec), func(m mount.Mount) bool { return m.Source == volume }) && len(in.Docker.nodesOf(s.ID, false)) > 0

@@ -8,16 +8,21 @@ import (
 	"skep/admin/api"
 )
 
-// Finish is what is left to do and to know when all groups have moved.
+// A migration copies Docker's volumes to Skep's nodes in advance, and a move then "places" a copy: it renames it
+// into a volume. Copies that were never placed still use disk space. This file decides which of them skep migrate
+// finish may delete, and what the user should know before removing Docker. It works from a survey: each node's
+// report of the volumes and copies on its machine.
+
+// Finish is the plan of skep migrate finish.
 type Finish struct {
 	Findings
-	// Discard has the copies that can go, each with Docker's ID of its machine.
+	// Discard has the copies to delete. Each names its machine by the node ID in Docker's swarm.
 	Discard []Volume
 }
 
-// MakeFinish decides which copies are deleted. A copy that never became a volume is worthless only as long
-// as Docker has the original, so it goes only if a survey shows the original. The nodes' surveys must
-// include the volumes of the copies and of the groups.
+// MakeFinish decides which copies are deleted. A copy that never became a volume is redundant only while Docker has
+// the original, so it is deleted only if the survey shows that original. The survey must include the volumes of the
+// copies and of the groups.
 func MakeFinish(in Input, moved []Group) (f Finish) {
 	for _, n := range in.Docker.Nodes {
 		if _, ok := in.Skep.machine(n.ID); !ok {
@@ -32,6 +37,7 @@ func MakeFinish(in Input, moved []Group) (f Finish) {
 	for i := range moved {
 		f.checkMoved(in, &moved[i])
 	}
+	// List the jobs, ended services and plain containers that are still in Docker, with their data.
 	staying := Plan{}
 	staying.addStaying(in)
 	staying.addContainers(in)
@@ -68,7 +74,8 @@ func (f *Finish) addCopy(in Input, m Machine, c api.SurveyedCopy) {
 	f.Discard = append(f.Discard, Volume{Name: c.Name, Node: m.DockerNode})
 }
 
-// checkMoved notes where a group is not as the move has left it, before the user deletes Docker's side.
+// checkMoved adds a note for each service or volume of a moved group that has since disappeared from Skep or from
+// Docker. The user should know that before deleting Docker's data.
 func (f *Finish) checkMoved(in Input, g *Group) {
 	if err := g.CheckReferences(in.Docker); err != nil {
 		f.note("there is no way back: %v", err)

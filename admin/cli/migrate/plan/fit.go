@@ -10,7 +10,11 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// BindSources returns the paths of machines that services mount, and that must exist there.
+// A service that runs in Docker may not fit into Skep's swarm as it is: a new machine may lack a path that it
+// mounts, its constraints may name Docker's nodes, or its subnet may be taken. This file finds such cases while the
+// plan is made, before any service is stopped.
+
+// BindSources returns the sources of the services' bind mounts that must exist on a machine for a task to start.
 func (d Docker) BindSources() (paths []string) {
 	for _, s := range d.Services {
 		for _, m := range mountsOf(s.Spec) {
@@ -22,13 +26,14 @@ func (d Docker) BindSources() (paths []string) {
 	return paths
 }
 
+// needsPath reports whether m is a bind mount whose source must exist, and can be checked in advance.
 func needsPath(m mount.Mount) bool {
 	isCreated := m.BindOptions != nil && m.BindOptions.CreateMountpoint
 	isTemplate := strings.Contains(m.Source, "{{")
 	return m.Type == mount.TypeBind && !isDockerSocket(m) && !isCreated && !isTemplate
 }
 
-// checkPaths refuses a service whose tasks could not start on the machines that take over from theirs.
+// checkPaths refuses a service if a machine that takes over one of its running tasks lacks a path that it mounts.
 func (g *Group) checkPaths(in Input, s swarm.Service) {
 	for _, node := range in.Docker.nodesOf(s.ID, true) {
 		machine, _ := in.Skep.machine(node)
@@ -40,7 +45,8 @@ func (g *Group) checkPaths(in Input, s swarm.Service) {
 	}
 }
 
-// noteConstraints names the constraints that the move rewrites. The stack file has them as they were.
+// noteConstraints adds a note for each placement constraint that the move rewrites for Skep's nodes. The user's
+// stack file still has the former one, and the next deployment would bring it back.
 func (g *Group) noteConstraints(in Input, spec swarm.ServiceSpec) {
 	if in.Skep == nil {
 		return
@@ -49,14 +55,14 @@ func (g *Group) noteConstraints(in Input, spec swarm.ServiceSpec) {
 	for id, m := range in.Skep.Machines {
 		nodes[id] = m.Node
 	}
-	for _, was := range cmp.Or(spec.TaskTemplate.Placement, &swarm.Placement{}).Constraints {
-		if now := rewritten(in.Docker, was, nodes); now != was {
-			g.note("service %s gets the constraint %s in place of %s: change that in its stack file, too", spec.Name, now, was)
+	for _, original := range cmp.Or(spec.TaskTemplate.Placement, &swarm.Placement{}).Constraints {
+		if changed := rewritten(in.Docker, original, nodes); changed != original {
+			g.note("service %s gets the constraint %s in place of %s: change that in its stack file, too", spec.Name, changed, original)
 		}
 	}
 }
 
-// checkSubnets refuses a network whose addresses another network of Skep has.
+// checkSubnets refuses a network of Docker whose subnet overlaps that of a differently named network in Skep.
 func (p *Plan) checkSubnets(in Input, n network.Network) {
 	if in.Skep == nil {
 		return

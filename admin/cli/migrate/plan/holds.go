@@ -22,7 +22,7 @@ func hostPath(m mount.Mount) string {
 	if m.Type == mount.TypeBind {
 		return path.Clean(m.Source)
 	}
-	if device := optionsOf(m)["device"]; strings.HasPrefix(device, "/") && !strings.HasPrefix(device, "//") { // a share names its host first
+	if device := optionsOf(m)["device"]; strings.HasPrefix(device, "/") && !strings.HasPrefix(device, "//") { // "//host/share" is on the network
 		return path.Clean(device)
 	}
 	return ""
@@ -41,7 +41,8 @@ func below(file, dir string) bool { return strings.HasPrefix(file+"/", dir+"/") 
 // owns reports whether a mount leads into Docker's data directory.
 func (d Docker) owns(m mount.Mount) bool { return d.Root != "" && below(hostPath(m), d.Root) }
 
-// writesToMachine reports whether a mount may have data that is in no volume's directory.
+// writesToMachine reports whether a mount may write data to a path of the machine, which the move does not copy.
+// System paths such as /dev hold no data.
 func writesToMachine(m mount.Mount) bool {
 	ofSystem := func(dir string) bool { return m.Type == mount.TypeBind && below(hostPath(m), dir) }
 	systemPaths := strings.Fields("/dev /proc /sys /run /var/run /etc/localtime /etc/timezone")
@@ -49,7 +50,8 @@ func writesToMachine(m mount.Mount) bool {
 	return writablePath && !slices.ContainsFunc(systemPaths, ofSystem)
 }
 
-// tie says what ties the tasks of a service to their machines, as a part of a sentence, or returns "".
+// tie returns the reason why the tasks of a service depend on their machines, or "" if they do not. The text is a
+// part of a sentence, which continues with the machines.
 func (s Service) tie() string {
 	c := s.Spec.TaskTemplate.ContainerSpec
 	e := s.Spec.EndpointSpec
@@ -67,21 +69,21 @@ func (s Service) tie() string {
 	return ""
 }
 
-// holds returns the constraints that keep a tied service on its present machines. It returns none if the
-// service's own constraints allow no others.
+// holds returns the constraints that keep a service on its present machines, if it depends on them. It returns none
+// if the service's own constraints already allow no others.
 func (s Service) holds(d Docker) (constraints []string) {
-	homes := distinct(s.Nodes, nil)
-	if len(homes) == 0 || s.tie() == "" {
+	present := distinct(s.Nodes, nil)
+	if len(present) == 0 || s.tie() == "" {
 		return nil
 	}
 	// Constraints have no "or", so the only way to allow several machines is to exclude all others.
 	for _, node := range d.allowed(s.Spec) {
-		if !slices.Contains(homes, node) {
+		if !slices.Contains(present, node) {
 			constraints = append(constraints, "node.id!="+node)
 		}
 	}
-	if len(homes) == 1 && len(constraints) > 0 {
-		return []string{"node.id==" + homes[0]}
+	if len(present) == 1 && len(constraints) > 0 {
+		return []string{"node.id==" + present[0]}
 	}
 	return constraints
 }

@@ -10,8 +10,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// This file has what a move does not take along: data outside of named volumes, and services that have
-// ended, such as jobs.
+// A move does not take everything along. Data outside of named volumes is not copied. Jobs, and services whose tasks
+// have all ended, stay in Docker, because creating them in Skep would run them again. This file finds these cases,
+// and checks the options by which the user accepts such exceptions.
 
 // leaves handles data at a service's path that does not move. It refuses the group, unless the user has
 // accepted that with --leave. what describes the data, and instead says how to keep it.
@@ -24,12 +25,14 @@ func (g *Group) leaves(in Input, service, target, what, instead string) {
 	}
 }
 
+// leavesAnonymous is [Group.leaves] for an anonymous volume.
 func (g *Group) leavesAnonymous(in Input, service, target string) {
 	g.leaves(in, service, target, "an anonymous volume at "+target+", which is not copied, and which Docker deletes with the task",
 		"Copy its files to a named volume and mount that there")
 }
 
-// takesAlong reports whether a volume is copied for the sake of a service that stays in Docker.
+// takesAlong reports whether a volume of a service that stays in Docker is copied all the same. It is, so that the
+// service finds its data when it is next deployed in Skep, unless the volume moves anyway or the user has declined.
 func (in Input) takesAlong(spec swarm.ServiceSpec, m mount.Mount) bool {
 	// A volume that a moving service mounts goes with that service's group, or has gone with it.
 	ofAnother := slices.ContainsFunc(in.Docker.Services, func(s swarm.Service) bool {
@@ -45,7 +48,8 @@ func (g *Group) Staying(d Docker) []swarm.Service {
 	return slices.DeleteFunc(slices.Clone(d.Services), func(s swarm.Service) bool { return !slices.Contains(g.Names, unit(s.Spec)) || !d.stays(s) })
 }
 
-// ended counts the slots of a service whose last task has run and is not restarted, and the others.
+// ended counts the slots of a service whose last task has ended and is not restarted, and the other slots. A slot is
+// the position of one replica, which a series of tasks fills.
 func (d Docker) ended(s swarm.Service) (ended, others int) {
 	type slot struct {
 		number int
@@ -84,7 +88,8 @@ func isFinal(t swarm.Task, p *swarm.RestartPolicy) bool {
 	case p.Condition == swarm.RestartPolicyConditionOnFailure && complete:
 		return true
 	}
-	// Docker makes the successor in the transaction that shuts a task down, unless the attempts are used up.
+	// Docker creates the replacement in the same transaction that shuts a task down. So if a slot's last task is
+	// shut down, its restart attempts are used up.
 	limited := p.MaxAttempts != nil && *p.MaxAttempts > 0
 	return limited && exited && t.DesiredState == swarm.TaskStateShutdown
 }
@@ -96,6 +101,7 @@ func (d Docker) stays(s swarm.Service) bool {
 	return isJob(s.Spec) || allEnded
 }
 
+// addStaying tells the user of each service that stays in Docker, and what becomes of its mounts.
 func (p *Plan) addStaying(in Input) {
 	for _, s := range in.Docker.Services {
 		switch {
@@ -115,7 +121,8 @@ func (p *Plan) addStaying(in Input) {
 	}
 }
 
-// checkOptions refuses options that name nothing, because the user would believe that they apply.
+// checkOptions refuses a --start, --unchecked or --leave that matches nothing, because the user would believe that
+// it applies.
 func (p *Plan) checkOptions(in Input) {
 	var known []string
 	for _, s := range in.Docker.Services {
@@ -130,7 +137,8 @@ func (p *Plan) checkOptions(in Input) {
 		}
 	}
 	for _, name := range in.Unchecked {
-		if !slices.ContainsFunc(known, func(service string) bool { return service == name || strings.HasPrefix(service, name+"_") }) && !in.Docker.hasStack(name) {
+		matches := func(service string) bool { return service == name || strings.HasPrefix(service, name+"_") }
+		if !slices.ContainsFunc(known, matches) && !in.Docker.hasStack(name) {
 			p.refuse("--unchecked %s: Docker has no such stack or service", name)
 		}
 	}

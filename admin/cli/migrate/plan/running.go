@@ -13,13 +13,17 @@ import (
 	"skep/admin/api"
 )
 
-// A move creates services from their specs. This file compares the specs with what really runs.
+// A move creates services from their specs, but a spec does not always match what runs in Docker: an update may be
+// unfinished, or tasks may be paused or have ended. Plain containers, which belong to no service, do not move at
+// all. This file tells the user what runs now and what will run in Skep, and refuses a group of services if the
+// difference could do harm.
 
+// run adds a sentence about a service or a plain container.
 func (f *Findings) run(format string, args ...any) {
 	f.Runs = with(f.Runs, fmt.Sprintf(format, args...))
 }
 
-// containers returns what Docker runs on a machine, and whether that is known.
+// containers returns Docker's containers on a machine. The second result is false if the machine could not be asked.
 func (in Input) containers(node string) ([]api.SurveyedContainer, bool) {
 	if m, ok := in.Skep.machine(node); ok {
 		return m.Docker, true
@@ -38,7 +42,7 @@ func (in Input) eachContainer(f func(n swarm.Node, c api.SurveyedContainer)) {
 	}
 }
 
-// hasPlain reports whether Docker runs a container of a name that belongs to no service.
+// hasPlain reports whether Docker runs a plain container with this name.
 func (in Input) hasPlain(name string) (found bool) {
 	in.eachContainer(func(_ swarm.Node, c api.SurveyedContainer) {
 		if c.Service == "" && c.Name == name {
@@ -76,8 +80,8 @@ func (g *Group) addRunning(in Input, s swarm.Service) {
 	g.checkAvailability(in, Service{Spec: s.Spec, Nodes: nodes})
 }
 
-// starts handles something that Skep would run although Docker does not. It refuses the group, unless
-// the user has accepted that with --start.
+// starts handles something that Skep would run although Docker does not. It refuses the group, unless the user has
+// accepted that with --start. what describes the case, and instead says how to avoid it.
 func (g *Group) starts(in Input, service, what, instead string) {
 	if slices.Contains(in.Start, service) {
 		g.note("%s", what)
@@ -153,6 +157,8 @@ func (g *Group) checkContainers(in Input) {
 	})
 }
 
+// losesServices handles a plain container on one of the group's networks, which cannot reach the services once they
+// have moved. It refuses the group, unless the user has accepted that with --leave.
 func (g *Group) losesServices(in Input, container, host, network string) {
 	what := fmt.Sprintf("container %s on %s stays in Docker, and loses the services on network %s", container, host, network)
 	if slices.Contains(in.Leave, container) {
@@ -169,7 +175,7 @@ func (g *Group) uses(d Docker, network string) bool {
 	})
 }
 
-// addContainers names the containers that are of no service, and the machines that may have more.
+// addContainers tells the user of the plain containers, which stay in Docker with their volumes.
 func (p *Plan) addContainers(in Input) {
 	in.eachContainer(func(n swarm.Node, c api.SurveyedContainer) {
 		if c.Service != "" {
@@ -180,7 +186,7 @@ func (p *Plan) addContainers(in Input) {
 			p.data(c.Name, target, "is volume %s, which stays in Docker", c.Volumes[target])
 		}
 	})
-	// On a machine without a survey, a plain container shows only as the task that attaches it to a network.
+	// If a machine's containers are not known, a plain one shows only as the task that attaches it to a network.
 	for _, t := range in.Docker.Tasks {
 		_, surveyed := in.containers(t.NodeID)
 		isAttachment := t.ServiceID == "" && t.Status.State == swarm.TaskStateRunning
