@@ -10,10 +10,14 @@ import (
 	"skep/store/labelspec"
 )
 
-// addresses is the part of a reader that handles fixed addresses.
+// Compose can give a container a fixed address, with ipv4_address or ipv6_address, but docker stack deploy drops
+// those keys. This file turns each into a driver option of the service's network attachment, which Skep obeys. It
+// also lists the address in a label of the network, so that no other service is given it first.
+
+// addresses groups the methods of a reader that handle fixed addresses.
 type addresses struct{ *reader }
 
-// fixAddresses turns the addresses of a service into its options on each network.
+// fixAddresses translates the fixed addresses of a service on all its networks.
 func (r addresses) fixAddresses(s *types.ServiceConfig) {
 	for _, name := range sortedKeys(s.Networks) {
 		n, at := s.Networks[name], keyPath{"services", s.Name, "networks", name}
@@ -26,6 +30,8 @@ func (r addresses) fixAddresses(s *types.ServiceConfig) {
 	}
 }
 
+// fixAddress sets the driver option for one address, or reports why that is not possible. at is the key's position
+// in the file, for messages.
 func (r addresses) fixAddress(s *types.ServiceConfig, network, option, value string, at keyPath) {
 	if value == "" {
 		return
@@ -38,7 +44,7 @@ func (r addresses) fixAddress(s *types.ServiceConfig, network, option, value str
 		r.ignore(at, howToSwitch)
 	case err != nil:
 		r.fail(at, "%.100q is not such an address", value)
-	case r.Earlier:
+	case r.Earlier: // the server would ignore the option
 		r.refuse(at, noLabels+instead)
 	case !HasOneTask(s) || startsFirst(s):
 		r.refuse(at, "the service has more than one task at a time"+instead)
@@ -49,7 +55,8 @@ func (r addresses) fixAddress(s *types.ServiceConfig, network, option, value str
 	}
 }
 
-// reserve keeps a network from giving an address to a service that is created earlier.
+// reserve checks an address against the network's subnets, and adds it to the network's label of reserved addresses.
+// Otherwise a service that is created earlier could be given it.
 func (r addresses) reserve(name string, a netip.Addr, at keyPath) {
 	n := r.out.Config.Networks[name]
 	if n.External.External {

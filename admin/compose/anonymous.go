@@ -18,27 +18,33 @@ import (
 	"skep/store/object"
 )
 
-// Compose hands the anonymous volumes of a container on to the next one. A swarm gives each task new
-// ones. So they get names here, which depend only on the service, the path and the slot.
+// An anonymous volume is a mount without a source, or a path that the image declares with VOLUME. Compose hands it
+// on to the container that replaces the present one, whereas a swarm gives each task a new, empty one. A database
+// that relies on such a volume would lose its data at each update. This file therefore gives these volumes names,
+// which depend only on the service, the path and the replica's slot.
 
 const (
+	// perSlot ends a volume's name, so that each replica gets its own volume.
 	perSlot = ".{{.Task.Slot}}"
 	// maxLookups limits how many images are looked into at a time.
 	maxLookups = 8
 )
 
-// anonymous is the part of a reader that gives those names.
+// anonymous groups the methods of a reader that name anonymous volumes.
 type anonymous struct{ *reader }
 
-// declared is what is known of the volumes that an image declares.
+// declared is the result of looking up the VOLUME paths of an image. known is false if the lookup failed or was
+// skipped.
 type declared struct {
 	paths []string
 	known bool
 	err   error
 }
 
+// nameAll looks up the images of all services, and then names their anonymous volumes.
 func (r anonymous) nameAll() {
-	services, images := r.out.Config.Services, map[string]*declared{}
+	services := r.out.Config.Services
+	images := map[string]*declared{}
 	var lookups errgroup.Group
 	lookups.SetLimit(maxLookups)
 	for _, s := range services {
@@ -46,7 +52,8 @@ func (r anonymous) nameAll() {
 			continue
 		}
 		d := &declared{}
-		if images[s.Image] = d; r.Swarm.ImageVolumes != nil {
+		images[s.Image] = d
+		if r.Swarm.ImageVolumes != nil {
 			lookups.Go(func() error {
 				d.paths, d.err = r.Swarm.ImageVolumes(s.Image)
 				d.known = d.err == nil
@@ -56,7 +63,7 @@ func (r anonymous) nameAll() {
 	}
 	_ = lookups.Wait() // each has noted its error
 	for i := range services {
-		// Each run of a job begins anew.
+		// A job is meant to start with empty volumes on each run.
 		if s := &services[i]; !isJob(s) {
 			for _, target := range r.anonymousTargets(s, images[s.Image]) {
 				r.nameVolume(s, target)
@@ -67,12 +74,12 @@ func (r anonymous) nameAll() {
 
 // anonymousTargets returns the paths at which a service's container would get an anonymous volume.
 func (r anonymous) anonymousTargets(s *types.ServiceConfig, image *declared) (targets []string) {
-	was, exists := running(r.reader, s)
+	deployed, exists := running(r.reader, s)
 	paths := image.paths
 	switch {
 	case image.known:
 	case exists: // the image's volumes are unknown, so the service keeps those that were named before
-		for _, m := range was.ContainerSpec.Mounts {
+		for _, m := range deployed.ContainerSpec.Mounts {
 			if strings.HasPrefix(m.Source, r.anonymousName(s, m.Target)) {
 				paths = append(paths, m.Target)
 			}
@@ -96,25 +103,29 @@ func (r anonymous) anonymousTargets(s *types.ServiceConfig, image *declared) (ta
 	return unique(targets)
 }
 
+// mountAt returns the index of the service's mount at target, or -1.
 func mountAt(s *types.ServiceConfig, target string) int {
 	return slices.IndexFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool { return slash.Clean(v.Target) == target })
 }
 
-// nameVolume gives the anonymous volume at a path its name, unless that would do harm.
+// nameVolume names the anonymous volume at a path. The volume stays anonymous if two containers would write to it
+// during an update, or if the change alone would replace a task that has data in it.
 func (r anonymous) nameVolume(s *types.ServiceConfig, target string) {
-	at, name := keyPath{"services", s.Name}, r.anonymousName(s, target)
+	at := keyPath{"services", s.Name}
+	name := r.anonymousName(s, target)
 	const emptied = "%s is an anonymous volume, which is emptied whenever the task is replaced"
-	had, named := r.runningMount(s, target)
-	first := name + ".1"
+	deployedMount, alreadyNamed := r.runningMount(s, target)
+	first := name + ".1" // the volume of the first replica
+	// A volume of that name may be left from an earlier deployment, as a volume of the swarm or as a local one.
 	ofSwarm, local := false, false
-	if !named && r.Swarm.HasVolume != nil {
+	if !alreadyNamed && r.Swarm.HasVolume != nil {
 		ofSwarm, local = r.Swarm.HasVolume(first)
 	}
 	_, exists := running(r.reader, s)
 	overlaps := r.overlaps(s)
-	wasAnonymous := exists && (had == nil || had.Source == "")
+	wasAnonymous := exists && (deployedMount == nil || deployedMount.Source == "")
 	switch {
-	case overlaps && named:
+	case overlaps && alreadyNamed:
 		r.fail(at, "its data at %s is in volume %s, to which two containers would write with start-first or skep.pre-deploy: "+
 			"define that volume as external and mount it there, or mount a tmpfs there if the data may go", target, first)
 		return
@@ -122,7 +133,7 @@ func (r anonymous) nameVolume(s *types.ServiceConfig, target string) {
 		r.warn(at, emptied+", because the next container starts beside it", target)
 		return
 	case ofSwarm || local: // a volume of that name exists already, and the service gets its data back
-	case wasAnonymous && r.keepsTask(s, target, had): // naming the volume would replace the task, and lose its data
+	case wasAnonymous && r.keepsTask(s, target, deployedMount): // naming the volume would replace the task, and lose its data
 		r.warn(at, emptied+". To keep its data, mount a named volume there, and copy the files to it", target)
 		return
 	case wasAnonymous:
@@ -130,12 +141,12 @@ func (r anonymous) nameVolume(s *types.ServiceConfig, target string) {
 	}
 	config := types.VolumeConfig{Name: name + perSlot}
 	switch {
-	case named: // its data stays under that name and driver
-		config.Name = had.Source
-		if o := had.VolumeOptions; o != nil && o.DriverConfig != nil {
+	case alreadyNamed: // its data stays under that name and driver
+		config.Name = deployedMount.Source
+		if o := deployedMount.VolumeOptions; o != nil && o.DriverConfig != nil {
 			config.Driver = o.DriverConfig.Name
 		}
-	case strings.HasPrefix(s.Deploy.Mode, "global"):
+	case strings.HasPrefix(s.Deploy.Mode, "global"): // it has no slots, and one local volume on each node
 		config.Name = name
 	case ofSwarm, HasOneTask(s) && r.Swarm.UpToDate && !local:
 		// A volume of the swarm holds its task on one node. Replicas get local volumes instead, so that
@@ -180,12 +191,14 @@ func (r anonymous) runningMount(s *types.ServiceConfig, target string) (_ *mount
 	return nil, false
 }
 
-// keepsTask reports whether a service runs with an anonymous volume at a path, and may go on with its
-// task after this deployment. had is its mount there, or nil.
+// keepsTask reports whether a deployed service has an anonymous volume at a path, and has the same image and the
+// same mount there in the file. This deployment may then leave its task running. had is its deployed mount, or nil.
 func (r anonymous) keepsTask(s *types.ServiceConfig, target string, had *mount.Mount) bool {
 	spec, exists := r.Swarm.Services[r.out.Name+"_"+s.Name]
 	inFile := mountAt(s, target) >= 0
-	sameMount := had == nil && !inFile || had != nil && had.Source == "" && inFile
+	onlyFromImage := had == nil && !inFile
+	anonymousInBoth := had != nil && had.Source == "" && inFile
+	sameMount := onlyFromImage || anonymousInBoth
 	return exists && sameMount && spec.Labels[convert.LabelImage] == s.Image
 }
 
@@ -198,8 +211,8 @@ var (
 	notPlain = regexp.MustCompile(`[^\w-]+`)
 )
 
-// VolumeName returns the name of the volume that stands for a path, such as ./data. No two paths
-// have the same.
+// VolumeName returns the name of the volume that stands for a path: prefix.data.db for ./data/db. If that form would
+// be ambiguous or too long, the name also has a hash of the path, so that different paths get different names.
 func VolumeName(prefix, key string) string {
 	const longest = 100
 	words := strings.TrimRight("."+strings.Trim(notPlain.ReplaceAllString(key, "."), "."), ".")

@@ -10,11 +10,15 @@ import (
 	"skep/store/labelspec"
 )
 
-// asCompose is the part of a reader that follows Compose where a file is silent.
+// Compose and a swarm have different defaults. A swarm replaces an unhealthy container, restarts one that has exited
+// successfully, and empties anonymous volumes with each task; Compose does none of that. This file gives the
+// services of a Compose project the defaults that they were written for.
+
+// asCompose groups the methods of a reader that apply Compose's defaults.
 type asCompose struct{ *reader }
 
-// run gives the services what Compose does unasked and a swarm does not. None of it replaces
-// the tasks of a service that runs.
+// run applies Compose's defaults to the services, which are given by name. A deployed service keeps its health and
+// restart behaviour, so that these defaults do not replace its tasks.
 func (r asCompose) run(services map[string]*types.ServiceConfig) {
 	for _, s := range services {
 		setLabel(&s.Deploy.Labels, labelspec.Compose, "true")
@@ -23,8 +27,10 @@ func (r asCompose) run(services map[string]*types.ServiceConfig) {
 		}
 		// Compose only reports an unhealthy container, whereas a swarm replaces it. A new service gets
 		// Compose's behaviour, and an existing one keeps the behaviour that it has.
-		was, exists := r.Swarm.Services[r.out.Name+"_"+s.Name]
-		if _, chosen := s.Deploy.Labels[labelspec.Health]; !chosen && (!exists || labelspec.ReportsHealth(was.Labels)) {
+		deployed, exists := r.Swarm.Services[r.out.Name+"_"+s.Name]
+		_, chosen := s.Deploy.Labels[labelspec.Health]
+		onlyReports := !exists || labelspec.ReportsHealth(deployed.Labels)
+		if !chosen && onlyReports {
 			setLabel(&s.Deploy.Labels, labelspec.Health, labelspec.HealthReport)
 		}
 		r.endWithWork(s)
@@ -50,8 +56,8 @@ func setLabel(labels *types.Labels, name, value string) {
 	(*labels)[name] = value
 }
 
-// writtenForSwarm reports whether a service uses something that relies on the swarm's way with health
-// and restarts: other tasks take over from a bad one, or a bad update is taken back.
+// writtenForSwarm reports whether a service uses a feature of the swarm, such as replicas, HTTP routes or an update
+// config. It then keeps the swarm's defaults for health and restarts, on which those features rely.
 func writtenForSwarm(s *types.ServiceConfig) bool {
 	for label := range s.Deploy.Labels {
 		if strings.HasPrefix(label, labelspec.HTTPPrefix) || label == labelspec.PreDeploy {
@@ -78,17 +84,18 @@ func startsFirst(s *types.ServiceConfig) bool {
 
 func isJob(s *types.ServiceConfig) bool { return strings.HasSuffix(s.Deploy.Mode, "-job") }
 
-// running returns the spec that a service has in the swarm.
+// running returns the task spec of the deployed service, and whether the service is deployed.
 func running(r *reader, s *types.ServiceConfig) (swarm.TaskSpec, bool) {
 	spec, exists := r.Swarm.Services[r.out.Name+"_"+s.Name]
 	return spec.TaskTemplate, exists && spec.TaskTemplate.ContainerSpec != nil
 }
 
-// endWithWork lets a service without restart stay ended after it has succeeded, so that a setup does
-// not run in a loop. Unlike under Compose it returns after a failure, such as the loss of its node.
+// endWithWork gives a service without a restart policy the condition on-failure, so that a one-time setup does not
+// run in a loop. Unlike under Compose, it is still restarted after a failure, such as the loss of its node. A
+// deployed service that is always restarted stays so.
 func (r asCompose) endWithWork(s *types.ServiceConfig) {
-	was, exists := running(r.reader, s)
-	alwaysRestarted := was.RestartPolicy == nil || was.RestartPolicy.Condition == swarm.RestartPolicyConditionAny
+	deployed, exists := running(r.reader, s)
+	alwaysRestarted := deployed.RestartPolicy == nil || deployed.RestartPolicy.Condition == swarm.RestartPolicyConditionAny
 	if s.Deploy.RestartPolicy == nil && (!exists || !alwaysRestarted) {
 		s.Deploy.RestartPolicy = &types.RestartPolicy{Condition: string(swarm.RestartPolicyConditionOnFailure)}
 	}

@@ -11,15 +11,19 @@ import (
 	"skep/store/object"
 )
 
+// A swarm expands environment variables, host names and mounts as Go templates, as in {{.Task.Slot}}. Compose does
+// not, so a Compose file may have braces that are meant for the application, such as a log format. The swarm would
+// refuse or change such a value. This file escapes the braces in every value that is not a valid template of the
+// swarm.
+
 var (
-	// swarmField matches what a template of the swarm can name.
+	// swarmField matches the fields that a template of the swarm can use.
 	swarmField = regexp.MustCompile(`\.(Service|Node|Task)\b(\.\w+)*`)
-	// quotedBraces matches a template that writes braces itself.
+	// quotedBraces matches a template that has already escaped its braces, as in {{"{{"}}.
 	quotedBraces = regexp.MustCompile("{{-?\\s*[\"`][^\"`]*{")
 )
 
-// protectBraces makes braces reach the container as they are written. The swarm reads some fields
-// as templates, and Compose does not. A value that is a template of the swarm stays one.
+// protectBraces escapes the braces in all fields that the swarm expands.
 func (r *reader) protectBraces() {
 	c := r.out.Config
 	volumeLabels := map[string]string{} // of all services, because any may mount a volume
@@ -35,7 +39,8 @@ func (r *reader) protectBraces() {
 		s.Hostname = literal(s.Hostname, scope)
 		for j := range s.Volumes {
 			m := &s.Volumes[j]
-			if m.Target = literal(m.Target, scope); m.Type == "bind" {
+			m.Target = literal(m.Target, scope)
+			if m.Type == "bind" {
 				m.Source = literal(m.Source, scope)
 			}
 		}
@@ -50,7 +55,8 @@ func (r *reader) protectBraces() {
 	}
 }
 
-// sampleScope returns values like those of a task whose service has these labels.
+// sampleScope returns made-up values for the fields of a task whose service has these labels. Templates are tried on
+// them.
 func sampleScope(labels types.Labels) (s object.Scope) {
 	long := strings.Repeat("x", 64) // a template may cut a part out of a value
 	s.Service.ID, s.Service.Name, s.Node.ID, s.Node.Hostname = long, long, long, long
@@ -61,7 +67,7 @@ func sampleScope(labels types.Labels) (s object.Scope) {
 	return s
 }
 
-// literal returns a template that gives value, unless value is a template of the swarm.
+// literal returns a template that expands to value. If value is a template of the swarm, it is returned unchanged.
 func literal(value string, scope object.Scope) string {
 	if !strings.Contains(value, "{{") || isSwarmTemplate(value, scope) {
 		return value
@@ -69,6 +75,8 @@ func literal(value string, scope object.Scope) string {
 	return strings.ReplaceAll(value, "{{", `{{"{{"}}`)
 }
 
+// isSwarmTemplate reports whether value is meant for the swarm: it uses the swarm's fields or escaped braces, and
+// can be expanded.
 func isSwarmTemplate(value string, scope object.Scope) bool {
 	fields := swarmField.FindAllString(value, -1)
 	if len(fields) == 0 && !quotedBraces.MatchString(value) {
@@ -78,7 +86,8 @@ func isSwarmTemplate(value string, scope object.Scope) bool {
 	if err == nil || !strings.Contains(err.Error(), "does more than name fields") {
 		return err == nil
 	}
-	// It has loops or functions, which a manager must not run. So its fields decide.
+	// The template has loops or functions. This code also runs on managers, which must not execute those, so the
+	// template counts as the swarm's if each of its fields exists.
 	for _, field := range fields {
 		if _, err = scope.ExpandFields("{{" + field + "}}"); err != nil {
 			return false

@@ -8,19 +8,22 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 )
 
+// The build of one service can use the image of another, through additional_contexts or simply in FROM. That image
+// must be built first. This file sorts a project's builds accordingly.
+
 const (
 	contextFlag   = "--build-context="
 	imageScheme   = "docker-image://"
 	serviceScheme = "service:"
 )
 
-// builds is the part of a reader that relates the builds to each other.
+// builds groups the methods of a reader that order the builds.
 type builds struct{ *reader }
 
-// order puts each build after those whose images it may use: the images that it names as contexts,
-// and those of the services that its own depends on. It gives contexts that name a service its image.
+// order sorts r.out.Builds. A build must come after the builds that it names as contexts, and a cycle among those is
+// refused. Where possible, it also comes after the services in its depends_on, whose images it may use in FROM.
 func (r builds) order(services map[string]*types.ServiceConfig) {
-	needs := map[string][]string{}
+	needs := map[string][]string{} // by service, the services whose images its build has as contexts
 	for i := range r.out.Builds {
 		b := &r.out.Builds[i]
 		needs[b.service] = r.resolveContexts(b, services)
@@ -58,7 +61,9 @@ func (r builds) order(services map[string]*types.ServiceConfig) {
 	r.out.Builds = ordered
 }
 
-// reachesOpen reports whether the contexts of a service's build lead to a service that is being looked at.
+// reachesOpen reports whether following the build contexts from a service leads to one whose visit is still in
+// progress. Visiting the service now would then look like a cycle. seen has the services that this search has
+// passed.
 func reachesOpen(name string, needs map[string][]string, done, seen map[string]bool) bool {
 	if finished, begun := done[name]; begun || seen[name] {
 		return begun && !finished
@@ -67,7 +72,8 @@ func reachesOpen(name string, needs map[string][]string, done, seen map[string]b
 	return slices.ContainsFunc(needs[name], func(other string) bool { return reachesOpen(other, needs, done, seen) })
 }
 
-// resolveContexts returns the other services whose images a build has as contexts.
+// resolveContexts returns the other services whose images a build has as contexts. It also rewrites each context
+// "service:NAME" in b.Args to that service's image.
 func (r builds) resolveContexts(b *Build, services map[string]*types.ServiceConfig) (needs []string) {
 	for i, arg := range b.Args {
 		pair, isContext := strings.CutPrefix(arg, contextFlag)
@@ -84,8 +90,9 @@ func (r builds) resolveContexts(b *Build, services map[string]*types.ServiceConf
 			b.Args[i] = contextFlag + name + "=" + imageScheme + services[other].Image
 			needs = append(needs, other)
 		case namesImage:
-			// A build may begin with the last image of its own name.
-			if j := slices.IndexFunc(r.out.Builds, func(o Build) bool { return sameImage(o.Image, image) }); j >= 0 && !sameImage(b.Image, image) {
+			j := slices.IndexFunc(r.out.Builds, func(o Build) bool { return sameImage(o.Image, image) })
+			isOwnImage := sameImage(b.Image, image) // a build may use its own previous image, which is no cycle
+			if j >= 0 && !isOwnImage {
 				needs = append(needs, r.out.Builds[j].service)
 			}
 		}

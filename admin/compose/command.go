@@ -7,8 +7,10 @@ import (
 	"github.com/mattn/go-shellwords"
 )
 
-// splitCommands makes a list of each command and entrypoint that is one text, with Compose's parser.
-// Docker's loader has another one, which reads # as a comment and backslashes differently.
+// splitCommands splits each command and entrypoint that is written as one string into a list, with the parser that
+// Compose uses. Docker's loader would otherwise split it with its own parser, which reads # as the start of a
+// comment and treats backslashes differently. tree is the parsed YAML of a file that is read by the Compose
+// Specification.
 func (r *reader) splitCommands(tree map[string]any) {
 	visit(tree, inServices("entrypoint command"), func(service map[string]any, at keyPath) {
 		line, ok := service[at.key()].(string)
@@ -21,7 +23,7 @@ func (r *reader) splitCommands(tree map[string]any) {
 			r.fail(at, "it cannot be split into arguments: close its quotes, put brackets in quotes, or write it as a list")
 			return
 		}
-		if parser.Position >= 0 {
+		if parser.Position >= 0 { // the parser has stopped at a shell operator
 			r.warn(at, "no shell reads it, so it ends at the first ; & | < or > outside of quotes, as under Compose: to run all of it, write sh -c '...'")
 		}
 		list := make([]any, len(words))
@@ -32,7 +34,8 @@ func (r *reader) splitCommands(tree map[string]any) {
 	})
 }
 
-// warnOfComments names the commands of which docker's loader drops a part.
+// warnOfComments is for files that are read by Docker's rules. It warns of each command of which Docker's loader
+// drops a part as a comment. It finds them by splitting the command twice, once with every # replaced.
 func (r *reader) warnOfComments(tree map[string]any) {
 	visit(tree, inServices("entrypoint command"), func(service map[string]any, at keyPath) {
 		line, _ := service[at.key()].(string)

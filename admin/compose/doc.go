@@ -1,17 +1,15 @@
-// Package compose turns Compose files into one file of the format of docker stack deploy. What that
-// format lacks becomes a label that a node obeys, or is named with its file and line.
+// Package compose translates Compose files into a single file in the format of docker stack deploy. A key that this
+// format lacks becomes a label that Skep's nodes obey, or else is reported with its file and line.
 //
-// Files that docker stack deploy accepts are read by its rules, so that they give the specs that they
-// give there. All others are read by the Compose Specification.
+// Files that docker stack deploy accepts are read by its rules, so that they give the same specs as with Docker. All
+// other files are read by the Compose Specification.
 //
-// The package reads neither the disk nor the environment. That is why it follows include and extends
-// itself, and takes only the rules for variables, env files and merging from compose-go.
+// The files objects*.go then turn the translated file into the swarm's services, networks, secrets and configs, with
+// the converter of docker stack deploy.
 //
-// The part in objects*.go makes the objects of a stack from a Compose file, with the converter of
-// docker stack deploy.
+// The package also runs on managers, whose disk and environment are not the user's. It therefore reads neither, and
+// gets all files and variables from its caller. That is also why it follows include and extends itself, and takes
+// only the rules for variables, env files and merging from compose-go.
 //
-// The disk and the environment here are the node's and not the user's. So this package
-// takes files and variables from the request only.
-//
-// It links much of docker/cli: only the node's assembly and the command line import it.
+// It links much of docker/cli, so only the code that assembles a node and the command line import it.
 package compose

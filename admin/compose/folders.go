@@ -5,6 +5,10 @@ import (
 	"slices"
 )
 
+// The nodes of a swarm lack a project's local paths, such as ./data, so skep stack deploy turns each into read-only
+// files, a volume or a bind mount (see package cli/folders). This file reads what the Compose files say about that:
+// the section x-skep, as in "./data: {as: volume, copies: 2}", and create_host_path.
+
 // foldersKey is the section that says what the paths of a project become.
 const foldersKey = "x-skep"
 
@@ -12,27 +16,32 @@ const foldersKey = "x-skep"
 type Relative struct {
 	// FromHome is set if it begins with ~.
 	FromHome bool
-	// Warnings are those of the project's that hold only while it is a bind mount.
+	// Warnings are the entries of [Project.Warnings] that apply only if the path remains a bind mount.
 	Warnings []string
 }
 
-// Folder is what a user has said of a path.
+// Folder is the entry for one path in the section x-skep.
 type Folder struct {
 	// As is "files", "volume" or "bind".
 	As string
 	// Options are those of the volume.
 	Options map[string]string
-	Place   string
+	// Place is the entry's position in the files, for messages.
+	Place string
 }
 
-// takeFolders reads and removes that section. What a later file says of a path is added.
+// takeFolders reads the section x-skep into r.out.Folders, and removes it from the parsed file. The settings of a
+// later file are merged into those of earlier ones.
 func (r *reader) takeFolders(tree map[string]any) {
-	all, at := tree[foldersKey], keyPath{foldersKey}
-	if delete(tree, foldersKey); all != nil && section(all) == nil {
+	at := keyPath{foldersKey}
+	all := tree[foldersKey]
+	delete(tree, foldersKey)
+	if all != nil && section(all) == nil {
 		r.fail(at, "it must map paths to their settings, as in ./data: {copies: 2}")
 	}
 	for _, name := range sortedKeys(section(all)) {
 		source := scope{dir: r.Dir, variables: r.Variables}.resolve(name)
+		// Start from the settings of earlier files. "as" is merged like an option, and taken out below.
 		options := map[string]string{"as": r.out.Folders[source].As}
 		maps.Copy(options, r.out.Folders[source].Options)
 		settings := section(section(all)[name])
@@ -43,7 +52,8 @@ func (r *reader) takeFolders(tree map[string]any) {
 			options[key] = r.word(value, at.to(name, key))
 		}
 		f := Folder{As: options["as"], Options: options, Place: r.places.name(at.to(name))}
-		if delete(options, "as"); f.As == "" {
+		delete(options, "as")
+		if f.As == "" {
 			f.As = "volume"
 		}
 		if !slices.Contains([]string{"files", "volume", "bind"}, f.As) {
@@ -55,7 +65,9 @@ func (r *reader) takeFolders(tree map[string]any) {
 	}
 }
 
-// takeRequiredPaths reads and removes create_host_path.
+// takeRequiredPaths removes create_host_path, which Docker's loader does not know, from the bind mounts. A source
+// with the value false is recorded in r.out.MustExist. The value true gets a warning where missing paths are not
+// created.
 func (r *reader) takeRequiredPaths(tree map[string]any) {
 	const key = "create_host_path"
 	visit(tree, "services.*.volumes.*.bind", func(mount map[string]any, at keyPath) {

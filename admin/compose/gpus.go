@@ -9,21 +9,27 @@ import (
 	"skep/store/labelspec"
 )
 
-// gpus is the part of a reader that translates requests for GPUs.
+// Compose has two ways to request GPUs: the key gpus, and deploy.resources.reservations.devices. A stack file has
+// neither. This file converts both into the syntax of docker run --gpus, which Skep's nodes read from a label.
+
+// gpus groups the methods of a reader that translate requests for GPUs.
 type gpus struct{ *reader }
 
-// take leaves in each service's key gpus the value of the label [labelspec.GPUs], for that key
-// and for the devices below deploy. Compose shares the latter too, although it calls them reservations.
+// take replaces both keys of each service with a single key gpus, which has the value for the label
+// [labelspec.GPUs]. The two are treated alike: despite the word "reservations", Compose does not reserve a device
+// for one container either.
 func (r gpus) take(tree map[string]any) {
 	requests := map[string][]string{}
 	visit(tree, inServices("gpus deploy.resources.reservations.devices"), func(parent map[string]any, at keyPath) {
 		for _, item := range items(parent[at.key()]) {
 			request := r.request(item, at)
+			// Apply only serves to validate the request here.
 			if err := labelspec.Apply(map[string]string{labelspec.GPUs: request}, &container.Config{}, &container.HostConfig{}); err != nil {
 				r.refuse(at, err.Error())
 				continue
 			}
-			requests[at[1]] = append(requests[at[1]], request)
+			service := at[1] // the path is services.NAME...
+			requests[service] = append(requests[service], request)
 		}
 		delete(parent, at.key())
 	})
@@ -36,7 +42,8 @@ func (r gpus) take(tree map[string]any) {
 	}
 }
 
-// request returns an item of a file as docker run --gpus takes it.
+// request returns one request in the syntax of docker run --gpus. item is either a word, such as "all", or a
+// mapping.
 func (r gpus) request(item any, at keyPath) string {
 	long := section(item)
 	if long == nil {

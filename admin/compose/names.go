@@ -10,10 +10,14 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 )
 
+// Compose accepts names of services and networks that a swarm refuses. In a swarm, the name with the stack's prefix
+// must be one DNS label: no dots, and at most 63 characters. This file renames such services and networks, with a
+// warning, and updates the references to them.
+
 var notInLabel = regexp.MustCompile(`[^\w-]`)
 
-// fitted returns a name that a swarm takes for a service or a network after a prefix: one label of DNS.
-// Compose takes dots and any length. A name that fits stays as it is.
+// fitted returns name in a form that makes prefix+name a valid DNS label. Other characters become hyphens, and a
+// name that is too long is cut and gets a hash. A valid name is returned unchanged.
 func fitted(prefix, name string) string {
 	const longest, hashed = 63, len("-01234567")
 	fit := strings.TrimRight(notInLabel.ReplaceAllString(name, "-"), "-_")
@@ -28,7 +32,7 @@ const (
 	collidesText = "it would be called %s, as another one is, because a swarm takes no dots in a name: rename one of them"
 )
 
-// fitNetworks gives another name to each network of the stack's own that a swarm would refuse.
+// fitNetworks renames the networks that a swarm would refuse. External networks keep their names.
 func (r *reader) fitNetworks() {
 	networks, prefix := r.out.Config.Networks, r.out.Name+"_"
 	taken := map[string]bool{}
@@ -47,31 +51,42 @@ func (r *reader) fitNetworks() {
 			r.fail(at, collidesText, fit)
 		default:
 			r.warn(at, renamedText, fit)
-			n.Name, taken[fit] = fit, true
+			taken[fit] = true
+			n.Name = fit
 			networks[key] = n
 		}
 	}
 }
 
-// fitServices renames the services that a swarm would refuse, before they are translated. It returns
-// the file's name for each new one.
+// fitServices renames the services that a swarm would refuse, before they are translated. It returns a map from
+// each new name to the name in the file.
 func (r *reader) fitServices() (written map[string]string) {
-	written, prefix := map[string]string{}, r.out.Name+"_"
-	services, taken, renamed := r.out.Config.Services, map[string]bool{}, map[string]string{}
+	prefix := r.out.Name + "_"
+	services := r.out.Config.Services
+	written = map[string]string{}
+	renamed := map[string]string{} // the reverse of written
+	taken := map[string]bool{}
 	for _, s := range services {
 		taken[s.Name] = true
 	}
 	for i := range services {
 		s := &services[i]
-		switch fit, at := fitted(prefix, s.Name), (keyPath{"services", s.Name}); {
+		fit := fitted(prefix, s.Name)
+		at := keyPath{"services", s.Name}
+		switch {
 		case fit == s.Name:
 		case taken[fit]:
 			r.fail(at, collidesText, prefix+fit)
 		default:
 			r.warn(at, renamedText, prefix+fit)
+			// The reader looks up a service's position in the file, its extra keys and the addresses of its
+			// ports by name, so they are entered under the new name too.
 			r.places.find(at[:1]).add(fit, r.places.find(at))
-			r.extras[fit], r.addresses[fit] = r.extras[s.Name], r.addresses[s.Name]
-			taken[fit], renamed[s.Name], written[fit] = true, fit, s.Name
+			r.extras[fit] = r.extras[s.Name]
+			r.addresses[fit] = r.addresses[s.Name]
+			taken[fit] = true
+			renamed[s.Name] = fit
+			written[fit] = s.Name
 			s.Name = fit
 		}
 	}
@@ -83,6 +98,8 @@ func (r *reader) fitServices() (written map[string]string) {
 	return written
 }
 
+// renameDependencies puts the new names into the keys depends_on and links of one service. A link keeps the former
+// name as its alias.
 func renameDependencies(extras map[string]any, renamed map[string]string) {
 	if all, ok := pairs(extras["depends_on"]); ok && len(all) > 0 {
 		after := map[string]any{}
@@ -103,7 +120,7 @@ func renameDependencies(extras map[string]any, renamed map[string]string) {
 	}
 }
 
-// keepName lets the other services find a renamed one by its name in the file.
+// keepName gives a renamed service its name in the file as a network alias, so that other services still find it.
 func keepName(s *types.ServiceConfig, written map[string]string) {
 	if name := written[s.Name]; name != "" {
 		addAlias(s, name)

@@ -16,7 +16,7 @@ import (
 const (
 	// OwnSocket is where a node on a package install serves Docker's API.
 	OwnSocket = "/run/skep.sock"
-	// NotOnNode begins the constraints that keep tasks from the nodes without what they mount.
+	// NotOnNode is the prefix of the placement constraints that keep a service off the nodes that lack its data.
 	NotOnNode = "node.id!="
 )
 
@@ -25,18 +25,22 @@ func IsZoneFile(source string) bool {
 	return slash.Clean(source) == "/etc/localtime" || slash.Clean(source) == "/etc/timezone"
 }
 
-// KeepNodePaths gives services what an earlier deployment has made of the paths of nodes. It is for a
-// deployment that cannot ask the nodes which they have. The warnings name the mounts that it leaves out.
+// KeepNodePaths repeats the adjustments that an earlier deployment made to the services' bind mounts.
+//
+// An admin's deployment asks the nodes which paths they have. It then drops a missing time zone file, replaces
+// Docker's socket with Skep's, and excludes the nodes that lack a path. A deployment that cannot ask the nodes, such
+// as an operator's, would undo all that. So these three adjustments are copied from running, which has the deployed
+// specs by name. The warnings name the mounts that are dropped.
 func (p Project) KeepNodePaths(running map[string]swarm.ServiceSpec) (warnings []string) {
 	for i := range p.Config.Services {
 		s := &p.Config.Services[i]
-		was := running[p.Name+"_"+s.Name].TaskTemplate
-		if was.ContainerSpec == nil || len(s.Volumes) == 0 {
+		deployed := running[p.Name+"_"+s.Name].TaskTemplate
+		if deployed.ContainerSpec == nil || len(s.Volumes) == 0 {
 			continue
 		}
 		sourceAt := func(target string) string {
-			if j := slices.IndexFunc(was.ContainerSpec.Mounts, func(m mount.Mount) bool { return m.Target == target }); j >= 0 {
-				return was.ContainerSpec.Mounts[j].Source
+			if j := slices.IndexFunc(deployed.ContainerSpec.Mounts, func(m mount.Mount) bool { return m.Target == target }); j >= 0 {
+				return deployed.ContainerSpec.Mounts[j].Source
 			}
 			return ""
 		}
@@ -52,9 +56,9 @@ func (p Project) KeepNodePaths(running map[string]swarm.ServiceSpec) (warnings [
 				s.Volumes[j].Source = OwnSocket
 			}
 		}
-		if was.Placement != nil {
-			ours := slices.DeleteFunc(slices.Clone(was.Placement.Constraints), func(c string) bool { return !strings.HasPrefix(c, NotOnNode) })
-			s.Deploy.Placement.Constraints = unique(slices.Concat(s.Deploy.Placement.Constraints, ours))
+		if deployed.Placement != nil {
+			exclusions := slices.DeleteFunc(slices.Clone(deployed.Placement.Constraints), func(c string) bool { return !strings.HasPrefix(c, NotOnNode) })
+			s.Deploy.Placement.Constraints = unique(slices.Concat(s.Deploy.Placement.Constraints, exclusions))
 		}
 	}
 	return warnings

@@ -8,11 +8,15 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 )
 
-// mendMerged merges again the lists that docker's loader merges wrongly. It keeps one port for each
-// published number, so 443/udp replaces 443/tcp. It keeps one use of each secret and config, even
-// among those of one file. And it appends a health check's command to the earlier one.
+// mendMerged corrects the result of Docker's loader for a service that is defined in several files. The loader makes
+// three mistakes when it merges them:
 //
-// The order stays the loader's, so a service that had lost nothing keeps its spec.
+//   - It keeps one port for each published number, so 443/udp replaces 443/tcp.
+//   - It keeps one use of each secret and config, even if one file mounts it at several targets.
+//   - It appends a later health check command to the earlier one.
+//
+// These lists are therefore merged again from the files. They are sorted as the loader sorts them, so a service that
+// was not affected keeps its spec, and is not restarted.
 func (r *reader) mendMerged(files []types.ConfigFile) error {
 	for i := range r.out.Config.Services {
 		s := &r.out.Config.Services[i]
@@ -28,7 +32,8 @@ func (r *reader) mendMerged(files []types.ConfigFile) error {
 		var configs []types.ServiceConfigObjConfig
 		for _, layer := range layers {
 			ports = append(ports, layer.Ports...)
-			secrets, configs = overrideFiles(secrets, layer.Secrets), overrideFiles(configs, layer.Configs)
+			secrets = overrideFiles(secrets, layer.Secrets)
+			configs = overrideFiles(configs, layer.Configs)
 			if layer.HealthCheck != nil && len(layer.HealthCheck.Test) > 0 {
 				s.HealthCheck.Test = layer.HealthCheck.Test
 			}
@@ -38,7 +43,8 @@ func (r *reader) mendMerged(files []types.ConfigFile) error {
 	return nil
 }
 
-// layersOf returns those lists of a service from each file that has it.
+// layersOf returns a service's ports, secrets, configs and health check as each file defines them, in the order of
+// the files.
 func layersOf(name string, files []types.ConfigFile) (layers []types.ServiceConfig, _ error) {
 	for _, file := range files {
 		service, has := section(file.Config["services"])[name]
@@ -60,7 +66,8 @@ func layersOf(name string, files []types.ConfigFile) (layers []types.ServiceConf
 	return layers, nil
 }
 
-// lastPorts keeps the last entry for each published port. Those without a number differ by their targets.
+// lastPorts keeps the last entry for each published port and protocol. Entries without a published number are told
+// apart by their targets.
 func lastPorts(ports []types.ServicePortConfig) []types.ServicePortConfig {
 	compare := func(a, b types.ServicePortConfig) int {
 		order := cmp.Or(cmp.Compare(a.Published, b.Published), cmp.Compare(portKey(0, a.Protocol), portKey(0, b.Protocol)))
@@ -69,6 +76,7 @@ func lastPorts(ports []types.ServicePortConfig) []types.ServicePortConfig {
 		}
 		return order
 	}
+	// CompactFunc keeps the first of equal entries, so the later ones must come first.
 	slices.Reverse(ports)
 	slices.SortStableFunc(ports, compare)
 	return slices.CompactFunc(ports, func(a, b types.ServicePortConfig) bool { return compare(a, b) == 0 })

@@ -9,6 +9,8 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
+// admin declares the node file's section admin, which configures the node's API: where it listens, and whom it
+// admits. Parsing, printing, diffs and the manual are all derived from these declarations: see [field].
 func (d *decoder) admin(a *Admin) value {
 	return d.mapping([]field{
 		{
@@ -37,6 +39,7 @@ func (d *decoder) admin(a *Admin) value {
 	})
 }
 
+// tls declares the section admin.tls.
 func (d *decoder) tls(t *TLS) value {
 	return d.mapping([]field{
 		{
@@ -72,7 +75,7 @@ func listener(s string) (Listener, bool) {
 	case "vsock":
 		p, colon := strings.CutPrefix(rest, ":")
 		n, err := strconv.ParseUint(p, 10, 32)
-		// The last number means "any port" to the kernel.
+		// The highest number, 1<<32-1, means "any port" to the kernel.
 		return Listener{network, p}, ok && colon && err == nil && n > 0 && n < 1<<32-1
 	case "tcp":
 		h, p, err := net.SplitHostPort(rest)
@@ -89,6 +92,7 @@ func (l Listener) String() string {
 	return l.Network + "://" + l.Address
 }
 
+// groups reads admin.groups, a mapping from Unix group IDs to roles.
 func (d *decoder) groups(n *yaml.Node, key string) map[uint32]string {
 	groups := map[uint32]string{}
 	d.pairs(n, key, func(k, v *yaml.Node) {

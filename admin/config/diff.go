@@ -4,7 +4,7 @@ import (
 	"reflect"
 )
 
-// Effect says when a change of a key takes effect on a running node.
+// Effect says when a change to a key of the node file takes effect on a running node.
 type Effect int
 
 // The effects.
@@ -27,11 +27,13 @@ type Change struct {
 // section are reported as that section.
 func Diff(from, to *Config) []Change { return diff("", from.fields(), to.fields()) }
 
+// diff compares the keys of one section. from and to come from the same declarations, so they have the same keys in
+// the same order.
 func diff(section string, from, to []field) (all []Change) {
 	for i, f := range from {
 		key := join(section, f.name)
 		switch {
-		case f.effect == 0:
+		case f.effect == 0: // a section whose keys each declare their own effect
 			all = append(all, diff(key, f.value.fields, to[i].value.fields)...)
 		case !reflect.DeepEqual(f.value.variable, to[i].value.variable):
 			all = append(all, Change{Key: key, Effect: f.effect})

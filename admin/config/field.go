@@ -9,8 +9,8 @@ import (
 type field struct {
 	name  string
 	value value
-	// effect is set on exactly one key of each path from the top of the file, and not inside a list
-	// or an optional section. It also holds for the keys below.
+	// effect says when a change to this key, or to any key below it, takes effect. Every setting has exactly one: on
+	// its own key, or on a section above it. Keys inside a list or an optional section have none.
 	effect Effect
 	// alwaysShown makes [Config.YAML] write the key even if it is false or empty.
 	alwaysShown bool
@@ -91,8 +91,11 @@ func (d *decoder) mapping(fields []field) value {
 	}
 }
 
-// list returns a list whose items begin as initial. The items are declared only once: each passes
-// through the variable that declare gets. While one is read, out has those before it.
+// list returns the value for a YAML list, which is stored in out. Each item starts from the defaults in initial.
+//
+// A value is bound to one variable, but a list has any number of items. So declare is called once, for a scratch
+// variable, and each item passes through that variable when it is read or shown. While an item is being read, out
+// has the items before it.
 func list[T any](d *decoder, out *[]T, initial T, declare func(*T) value) value {
 	current := initial
 	item := declare(&current)
@@ -113,7 +116,8 @@ func list[T any](d *decoder, out *[]T, initial T, declare func(*T) value) value 
 	return value{read: read, show: show, variable: out, fields: item.fields, isList: true}
 }
 
-// optional returns a section that begins as initial. It leaves out nil unless the file has its key.
+// optional returns the value for a section that may be absent, in which case *out stays nil. Otherwise the section
+// starts from the defaults in initial. Like [list], it works through a scratch variable.
 func optional[T any](out **T, initial T, declare func(*T) value) value {
 	current := initial
 	section := declare(&current)

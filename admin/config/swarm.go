@@ -10,7 +10,10 @@ import (
 
 const wantAddressOrIface = "an address or the name of an interface"
 
+// swarm declares the node file's section swarm: the node's addresses and labels, and whether it creates a swarm or
+// joins one. Parsing, printing, diffs and the manual are all derived from these declarations: see [field].
 func (d *decoder) swarm(s *Swarm) value {
+	// Other nodes connect to the advertised address, so it cannot be 0.0.0.0 or ::.
 	reachable := func(s string) bool {
 		a, err := netip.ParseAddr(s)
 		return addressOrIface(s) && (err != nil || !a.IsUnspecified())
@@ -82,6 +85,7 @@ func (d *decoder) labels(n *yaml.Node, key string) map[string]string {
 	return labels
 }
 
+// newSwarm declares the section swarm.init.
 func (d *decoder) newSwarm(in *Init) value {
 	return d.mapping([]field{
 		{
@@ -114,6 +118,8 @@ func (d *decoder) overlayPool(p *Pool) value {
 	})
 }
 
+// join declares the section swarm.join. The path in token_file is stored in Token, since a [Material] is either the
+// text itself or the path of a file with it.
 func (d *decoder) join(j *Join) value {
 	var file string
 	return d.mapping([]field{
