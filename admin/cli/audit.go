@@ -23,6 +23,7 @@ import (
 	"skep/admin/cli/apiclient"
 )
 
+// options are the flags of skep audit, and the state of one run.
 type options struct {
 	node, user, format string
 	since              time.Duration
@@ -34,7 +35,7 @@ type options struct {
 	forPerson bool
 }
 
-// record is one of some node's audit log.
+// record is an entry of a node's audit log, with that node's name.
 type record struct {
 	api.AuditRecord
 	Node string `json:"node,omitempty"`
@@ -79,10 +80,11 @@ func (o options) run(ctx context.Context, docker command.Cli) error {
 	if o.wide || o.forPerson {
 		o.names = objectNames(ctx, docker.Client())
 	}
-	return errors.Join(o.print(docker.Out(), records), judge(docker.Err(), verdicts))
+	return errors.Join(o.print(docker.Out(), records), reportVerdicts(docker.Err(), verdicts))
 }
 
-// collect reads the chosen node, or else the server and the other managers. Only the first must answer.
+// collect reads the log of --node, or else those of all managers, of which only the server must answer. Each log is a chain of
+// sealed records, and its node sends a verdict that says whether the chain is intact.
 func (o options) collect(ctx context.Context, c client.APIClient, notes io.Writer) (records []record, verdicts []api.AuditVerdict, err error) {
 	nodes := []node{{ref: o.node, name: o.node}}
 	if o.node == "" {
@@ -111,8 +113,8 @@ func (o options) collect(ctx context.Context, c client.APIClient, notes io.Write
 	return o.last(records), verdicts, nil
 }
 
-// withoutForwarded drops the second record of a request that one manager has passed to another. It
-// stays if the first manager's log was not read.
+// withoutForwarded drops the second record of a request that one manager has forwarded to another, provided that the first
+// manager's log was read. read has the IDs of the nodes whose logs were.
 func withoutForwarded(records []record, read map[string]bool) []record {
 	return slices.DeleteFunc(records, func(r record) bool {
 		manager, isManager := strings.CutPrefix(r.Principal, "manager ")
@@ -145,15 +147,16 @@ func (o options) readNode(ctx context.Context, c client.APIClient, n node) (reco
 		case line.Verdict != nil:
 			verdicts = append(verdicts, *line.Verdict)
 		case line.Record != nil && o.shows(line.Record):
-			if records = append(records, record{*line.Record, n.name}); o.tail > 0 && len(records)/2 > o.tail {
-				records = o.last(records)
+			records = append(records, record{*line.Record, n.name})
+			if o.tail > 0 && len(records)/2 > o.tail {
+				records = o.last(records) // bounds the memory for a long log
 			}
 		}
 	}
 }
 
 func (o options) shows(r *api.AuditRecord) bool {
-	forwarded := r.Transport == "swarm" && strings.Contains(r.Detail, " "+o.user+" (")
+	forwarded := r.Transport == "swarm" && strings.Contains(r.Detail, " "+o.user+" (") // the principal is then a manager
 	return (o.user == "" || r.Principal == o.user || forwarded) && (o.since == 0 || time.Since(r.Time) <= o.since)
 }
 
@@ -187,7 +190,7 @@ func (o options) print(out io.Writer, records []record) error {
 	return w.Flush()
 }
 
-func judge(notes io.Writer, verdicts []api.AuditVerdict) (err error) {
+func reportVerdicts(notes io.Writer, verdicts []api.AuditVerdict) (err error) {
 	for _, v := range verdicts {
 		switch log := apiclient.Printable(v.Log); {
 		case v.Damage != "":

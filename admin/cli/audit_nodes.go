@@ -14,14 +14,14 @@ import (
 	"skep/admin/cli/apiclient"
 )
 
-// listTimeout limits the question for the nodes, which a manager without a leader answers late.
+// listTimeout limits requests for lists of objects, which a manager without a leader answers only after a long wait.
 const listTimeout = 5 * time.Second
 
-// node is one to ask. Its ref is empty for the server itself.
+// node is a node whose audit log or list of users is read. ref is the parameter ?node=, and is empty for the server itself.
 type node struct{ ref, id, name string }
 
-// nodesOf returns the server, and then the wanted ones among the other nodes. A server that is
-// locked, or no manager, stands alone.
+// nodesOf returns the server, followed by the other nodes that wanted accepts. A server that is locked or is not a manager
+// cannot list the nodes, so the result then has only that server.
 func nodesOf(ctx context.Context, c client.APIClient, wanted func(swarm.Node) bool) []node {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
@@ -44,7 +44,7 @@ func (n node) missed(notes io.Writer, what string, err error) {
 	_, _ = fmt.Fprintln(notes, apiclient.Printable(fmt.Sprintf("WARNING: the %s of %s are missing: %v", what, n.name, err)))
 }
 
-// objectNames returns the names of those objects that exist, and that the server lists in time.
+// objectNames maps the IDs in audit records to names, for the objects that still exist and that the server lists in time.
 func objectNames(ctx context.Context, c client.APIClient) map[string]string {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
@@ -55,7 +55,7 @@ func objectNames(ctx context.Context, c client.APIClient) map[string]string {
 			Spec        struct{ Name string }
 			Description struct{ Hostname string }
 		}
-		_ = apiclient.Get(ctx, c, "/"+kind, &list) // then they keep their IDs
+		_ = apiclient.Get(ctx, c, "/"+kind, &list) // after an error, the table shows IDs
 		for _, o := range list {
 			names[o.ID] = cmp.Or(o.Description.Hostname, o.Spec.Name)
 		}

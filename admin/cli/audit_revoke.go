@@ -38,7 +38,7 @@ func revokeCommand(docker command.Cli) *cobra.Command {
 			if list {
 				return listRevoked(cmd.Context(), docker)
 			}
-			seen := isKnown(cmd.Context(), docker, args[0]) // first: the caller may lose the right to ask
+			seen := isKnown(cmd.Context(), docker, args[0]) // first, because callers may revoke themselves
 			var result api.Revoked
 			if err := apiclient.Post(cmd.Context(), docker.Client(), revocations, api.Revoke{User: args[0], Time: time.Now(), Force: force}, &result); err != nil {
 				return err
@@ -63,9 +63,9 @@ func revokeCommand(docker command.Cli) *cobra.Command {
 	return cmd
 }
 
-// isKnown reports whether a node has seen a certificate of a user, or recorded a request.
+// isKnown reports whether any node knows a certificate of the user, or a manager has recorded a request by them.
 func isKnown(ctx context.Context, docker command.Cli, user string) bool {
-	seen, _ := certificates(ctx, docker.Client(), io.Discard, nil) // then there are none
+	seen, _ := certificates(ctx, docker.Client(), io.Discard, nil) // after an error, the audit log decides
 	if slices.ContainsFunc(seen, func(c api.UserCertificate) bool { return c.User == user }) {
 		return true
 	}

@@ -22,7 +22,7 @@ import (
 	"skep/admin/cli/apiclient"
 )
 
-// access is a certificate, and whether it still lets its user in.
+// access is a row of skep credentials ls: a user's certificate, with the State "valid", "revoked" or "expired".
 type access struct {
 	api.UserCertificate
 	State string
@@ -58,7 +58,8 @@ func usersCommand(docker command.Cli, madeHere func() []api.UserCertificate) *co
 	return cmd
 }
 
-// certificates adds those that any node knows.
+// certificates asks all nodes for the users' certificates that they know, and merges them into all. A node that does not answer
+// causes a warning on notes. The only error is a server that keeps no such list.
 func certificates(ctx context.Context, c client.APIClient, notes io.Writer, all []api.UserCertificate) (_ []api.UserCertificate, failed error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*listTimeout)
 	defer cancel()
@@ -88,7 +89,7 @@ func certificates(ctx context.Context, c client.APIClient, notes io.Writer, all 
 func accessOf(all []api.UserCertificate, revoked api.Revocations, now time.Time) (list []access) {
 	for _, c := range all {
 		state := "valid"
-		if until, ok := revoked[c.User]; ok && !c.Issued.After(until) {
+		if until, ok := revoked[c.User]; ok && !c.Issued.After(until) { // a certificate issued after the revocation works
 			state = "revoked"
 		} else if now.After(c.Expires) {
 			state = "expired"

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// keepContextKeys lets context update give a context another address on TCP. docker's command would delete the
-// context's certificates, of which the user may have no other copy.
+// keepContextKeys wraps "context update" so that changing only a context's TCP address keeps its certificates. docker's command
+// would delete them, and the user may have no other copy. They are read before it runs, and written back afterwards.
 func keepContextKeys(root *cobra.Command, cli command.Cli) {
 	cmd, _, err := root.Find([]string{"context", "update"})
 	if err != nil {

@@ -59,6 +59,8 @@ context works after a restore. Other certificates keep working.`,
 	return cmd
 }
 
+// invite implements skep credentials add. It makes the nodes accept the certificates that the swarm signs (invite_nodes.go),
+// and then writes a Docker context file with the managers' addresses and a new certificate for the user.
 func (o credentialsOptions) invite(ctx context.Context, docker command.Cli) error {
 	given, err := o.addresses()
 	if err = errors.Join(o.check(), err, canCreate(o.output)); err != nil {
@@ -66,21 +68,21 @@ func (o credentialsOptions) invite(ctx context.Context, docker command.Cli) erro
 	}
 	nodes, err := prepareNodes(ctx, docker, given, true)
 	if refused, ok := errors.AsType[*apiclient.ServerError](err); ok && refused.Status == http.StatusForbidden {
-		return fmt.Errorf("only an admin may add users: %w", err) // the server names the first step, which reads a node file
+		return fmt.Errorf("only an admin may add users: %w", err) // the server's own error is about reading a node file
 	}
 	if err != nil {
 		return err
 	}
 	var addresses []string
 	if own, viaTCP := strings.CutPrefix(docker.Client().DaemonHost(), "tcp://"); viaTCP && !isLoopback(own) {
-		addresses = []string{own} // it may be a floating or a public one
+		addresses = []string{own} // the address in use comes first: it may be a floating or public one
 	}
 	addresses = config.Union(addresses, nodes.addresses...)
 	if len(given) > 0 {
 		addresses = o.withPort(given, nodes.port)
 	}
 	c := credentialsFor(addresses)
-	c.tls = dockercontext.TLSData{CA: []byte(strings.Join(nodes.proofs, ""))}
+	c.tls = dockercontext.TLSData{CA: []byte(strings.Join(nodes.serverCerts, ""))}
 	return o.handOver(ctx, docker, c)
 }
 
@@ -109,6 +111,7 @@ to do. Below it, this changes the files of nodes that have joined since.`,
 	}
 }
 
+// canCreate checks that the output file can be created, before the swarm is changed.
 func canCreate(path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -122,7 +125,7 @@ func isLoopback(at string) bool {
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
-// withPort gives those of the addresses that were typed without a port the one that the managers use.
+// withPort sets the managers' port in each address that the user typed without one.
 func (o credentialsOptions) withPort(addresses []string, port string) (all []string) {
 	for _, at := range addresses {
 		if host, _, _ := net.SplitHostPort(at); !slices.ContainsFunc(o.hosts, func(typed string) bool { return strings.HasSuffix(typed, at) }) {
@@ -133,8 +136,9 @@ func (o credentialsOptions) withPort(addresses []string, port string) (all []str
 	return all
 }
 
+// handOver has the swarm sign the user's certificate, writes the context file, and prints how to import it.
 func (o credentialsOptions) handOver(ctx context.Context, docker command.Cli, c credentials) error {
-	// Another manager may have signed an earlier one. A node that does not answer is no reason to stop.
+	// The user's earlier certificates stay valid, which may need a warning. Errors only make this list incomplete.
 	known, _ := certificates(ctx, docker.Client(), io.Discard, nil)
 	known = slices.DeleteFunc(known, func(c api.UserCertificate) bool { return c.User != o.user })
 	var made api.IssuedCertificate
@@ -149,16 +153,16 @@ func (o credentialsOptions) handOver(ctx context.Context, docker command.Cli, c 
 		return err
 	}
 	var revoked api.Revocations
-	_ = apiclient.Get(ctx, docker.Client(), revocations, &revoked) // without the list, it warns once too often
+	_ = apiclient.Get(ctx, docker.Client(), revocations, &revoked) // an error can only cause a needless warning
 	earlier := accessOf(known, revoked, time.Now())
 	if i := slices.IndexFunc(earlier, func(a access) bool { return a.Rights() != made.Certificate.Rights() && a.State == "valid" }); i >= 0 {
 		note(docker, "WARNING: this does not end an earlier certificate %s. To change a role, run skep credentials revoke first.", apiclient.Printable(holderOf(earlier[i].UserCertificate)))
 	}
-	first := ""
+	removeOld := ""
 	if len(known) > 0 {
-		first = "    skep context rm --force my-swarm\n"
+		removeOld = "    skep context rm --force my-swarm\n"
 	}
 	_, err := fmt.Fprintf(docker.Out(), "%s is secret. It opens %s %s. On their computer:\n\n%s    skep context import my-swarm %s\n    skep context use my-swarm\n",
-		o.output, c.host, holderOf(made.Certificate), first, filepath.Base(o.output))
+		o.output, c.host, holderOf(made.Certificate), removeOld, filepath.Base(o.output))
 	return err
 }

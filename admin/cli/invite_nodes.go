@@ -23,12 +23,15 @@ import (
 	"skep/store/object"
 )
 
-// prepared is how a context reaches the nodes.
+// A new user's context works only if the nodes listen on TCP and trust the CA that signs users, and if the context trusts the
+// nodes' certificates. Those settings are the "section" admin of a node file. From format level 5 on, the swarm distributes
+// them ("shared"). Below that level, and for a few nodes (see member.needsFile), this command patches the node files.
+
+// prepared is the result of prepareNodes: what a context needs in order to reach the nodes.
 type prepared struct {
-	// addresses are those of the managers, and port is that of the server.
-	addresses []string
-	port      string
-	proofs    []string
+	addresses   []string // of the managers
+	port        string   // of the server
+	serverCerts []string // the certificates by which a client verifies the nodes
 	// isShared is set if nodes get the users from the swarm.
 	isShared bool
 	// checked and changed count node files.
@@ -37,8 +40,8 @@ type prepared struct {
 
 const orphanedContexts = "the contexts that exist trust an authority that was only in the node files, and no manager that answers has it, as after a restore"
 
-// prepareNodes lets all nodes take the certificates that the swarm signs, also under the given addresses.
-// With create the swarm may raise its format level, and begin with a new authority for its nodes.
+// prepareNodes makes all nodes accept the certificates that the swarm signs. given are further addresses at which clients reach
+// the managers. With create, the swarm may raise its format level, and store a new CA for its nodes' certificates.
 func prepareNodes(ctx context.Context, docker command.Cli, given []string, create bool) (p prepared, err error) {
 	members, err := readMembers(ctx, docker.Client())
 	if err != nil {
@@ -71,11 +74,11 @@ func prepareNodes(ctx context.Context, docker command.Cli, given []string, creat
 	if section, err = section.completed(ctx, docker.Client(), reply); err != nil {
 		return p, err
 	}
-	return openWays(ctx, docker, section, members, reply.Shared)
+	return patchNodeFiles(ctx, docker, section, members, reply.Shared)
 }
 
-// sectionFor returns what the nodes need, apart from the swarm's authority. A node without a section
-// gets that of the others, so that the contexts which exist work there too.
+// sectionFor returns the admin section that the nodes need, still without the swarm's CA for users. It takes the CA for nodes
+// (server_ca) from a manager's file, so that existing contexts keep working, and makes a new one only if there is none.
 func sectionFor(members []member, given []string) (s adminSection, err error) {
 	s.port = apiPort
 	for _, at := range given {
@@ -113,7 +116,7 @@ func requestFor(s adminSection, members []member) (api.AccessRequest, error) {
 	return req, nil
 }
 
-// completed returns the section with what the swarm has.
+// completed adds the swarm's CA for users to the section. If the settings are shared, the swarm's replace the proposed ones.
 func (s adminSection) completed(ctx context.Context, c client.APIClient, reply api.AccessReply) (adminSection, error) {
 	if reply.Shared {
 		s.clientCA, s.otherCAs, s.otherHosts, s.port = reply.Authority, reply.ClientCAs, reply.Hosts, reply.Port
@@ -127,11 +130,12 @@ func (s adminSection) completed(ctx context.Context, c client.APIClient, reply a
 	return s, err
 }
 
-// openWays changes the files of the nodes that do not get the section from the swarm.
-func openWays(ctx context.Context, docker command.Cli, section adminSection, members []member, isShared bool) (prepared, error) {
+// patchNodeFiles adds the section to the files of the nodes that do not get it from the swarm, and collects what a context
+// needs. A failure is an error for a manager whose file was read, and only a warning for other nodes.
+func patchNodeFiles(ctx context.Context, docker command.Cli, section adminSection, members []member, isShared bool) (prepared, error) {
 	p := prepared{isShared: isShared}
 	if isShared {
-		p.proofs = []string{section.serverCert}
+		p.serverCerts = []string{section.serverCert}
 	}
 	for _, m := range members {
 		needsFile := !isShared || m.needsFile()
@@ -144,7 +148,7 @@ func openWays(ctx context.Context, docker command.Cli, section adminSection, mem
 		p.checked++
 		section.vsock = m.isImage // the OS image listens on vsock while its file names no address, so the new list must include it
 		way, err := section.wayInto(m.keys)
-		// Any worker can claim to need its file, and with the key of server_ca it could pass for a manager.
+		// A worker never gets the key of server_ca here: any worker can claim to need it, and could then pose as a manager.
 		getsKey := strings.Contains(way.patch, indented(section.serverBundle))
 		if isShared && needsFile && getsKey && !m.isManager {
 			err = errors.New("it needs an admin section in its node file, as skep credentials SWARM makes it. Then run skep credentials add-nodes")
@@ -159,9 +163,9 @@ func openWays(ctx context.Context, docker command.Cli, section adminSection, mem
 		} else if err != nil {
 			m.leftOut(docker, err)
 		}
-		// A worker could show a file with an authority of its own, and then pass for a manager.
+		// The context does not trust a CA from a worker's file if it can avoid that: the worker could pose as a manager.
 		if m.isManager || !isShared {
-			p.proofs = config.Union(p.proofs, way.proof)
+			p.serverCerts = config.Union(p.serverCerts, way.proof)
 		}
 		if m.isManager {
 			p.addresses = config.Union(p.addresses, way.at(m.address))
@@ -173,12 +177,12 @@ func openWays(ctx context.Context, docker command.Cli, section adminSection, mem
 	return p, nil
 }
 
-// member is a node of the swarm.
+// member is a node of the swarm. isImage is set if it runs the OS image, and its file has no admin.listen.
 type member struct {
 	id, name, address          string
 	isManager, isImage, isDown bool
 	level                      object.Format
-	// keys are those of its node file, unless unread says why it has not shown it.
+	// keys are the settings in its node file. unread is the error if that file could not be read.
 	keys   adminKeys
 	unread error
 }
@@ -196,7 +200,7 @@ func (m member) leftOut(docker command.Cli, why error) {
 	note(docker, "WARNING: %s is left out, and may refuse the certificate: %v", m.name, why)
 }
 
-// readMembers returns the nodes, the server first.
+// readMembers returns the nodes with their node files. The server comes first, and only its file must be readable.
 func readMembers(ctx context.Context, c client.APIClient) (all []member, err error) {
 	list, err := c.NodeList(ctx, client.NodeListOptions{})
 	if err != nil {

@@ -15,10 +15,11 @@ import (
 	"skep/admin/api"
 )
 
-// issuedFile lists, beside the authorities, what they have signed: one certificate on each line.
+// issuedFile lists the certificates that were signed on this computer, one JSON object per line. It lies in the directory of
+// the CAs, and lets skep credentials ls show a certificate that no node has seen yet.
 const issuedFile = "issued.jsonl"
 
-// certify gives the credentials a new certificate, and notes it beside the authorities.
+// certify signs a new certificate for the user with the local CA, stores it in c, and appends it to issuedFile.
 func (o credentialsOptions) certify(all authorities, c *credentials) (made api.UserCertificate, err error) {
 	if c.tls.Cert, c.tls.Key, err = all.clients.Operator(o.user, o.role, time.Now(), o.expiry); err != nil {
 		return made, err
@@ -27,8 +28,8 @@ func (o credentialsOptions) certify(all authorities, c *credentials) (made api.U
 		return made, err
 	}
 	c.description = "Skep, " + holderOf(made)
-	// The authorities may be on a medium that is only read. Nodes list the certificate after its first use.
-	if f, failed := os.OpenFile(filepath.Join(all.dir, issuedFile), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); failed == nil {
+	// The directory may be read-only, which is no error: the nodes list the certificate after its first use.
+	if f, openErr := os.OpenFile(filepath.Join(all.dir, issuedFile), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); openErr == nil {
 		err = errors.Join(json.NewEncoder(f).Encode(made), f.Close())
 	}
 	return made, err
@@ -38,9 +39,9 @@ func holderOf(c api.UserCertificate) string {
 	return fmt.Sprintf("as %s (%s) until %s", c.User, c.Rights(), c.Expires.Local().Format(time.DateOnly))
 }
 
-// issuedHere returns the certificates of the authorities that have the name of the context.
+// issuedHere reads the issuedFile of the CAs that are named like the current context.
 func issuedHere(docker command.Cli) (all []api.UserCertificate) {
-	text, _ := os.ReadFile(filepath.Join(dockerconfig.Dir(), "skep", docker.CurrentContext(), issuedFile)) // then there are none
+	text, _ := os.ReadFile(filepath.Join(dockerconfig.Dir(), "skep", docker.CurrentContext(), issuedFile)) // a missing file lists none
 	for line := range strings.Lines(string(text)) {
 		var c api.UserCertificate
 		if json.Unmarshal([]byte(line), &c) == nil {

@@ -11,7 +11,7 @@ import (
 	"skep/store/object"
 )
 
-// printTunnel prints the result of a check that has no network.
+// printTunnel prints the result of skep network check without a network, which tests WireGuard between the nodes.
 func printTunnel(w io.Writer, c object.NetworkCheck, problems bool) {
 	for _, n := range c.Nodes {
 		for _, fault := range n.Faults {
@@ -27,7 +27,8 @@ func printTunnel(w io.Writer, c object.NetworkCheck, problems bool) {
 	printPaths(w, c, "", problems)
 }
 
-// printPaths prints the way through WireGuard from each node to each other one. gap comes before the table.
+// printPaths prints a table of the WireGuard paths from each node to each other one, with the results of a small and a
+// full-size echo. With problems it has only the paths that fail. gap and the heading are printed only if there is a row.
 func printPaths(w io.Writer, c object.NetworkCheck, gap string, problems bool) {
 	head := gap + "FROM\tTO\tPATH\tHANDSHAKE\tECHO\tFULL SIZE\tRESULT\n"
 	for _, n := range c.Nodes {

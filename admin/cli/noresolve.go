@@ -10,8 +10,9 @@ import (
 	"skep/admin/cli/apiclient"
 )
 
-// obeyNoResolve lets service update --no-resolve-image leave a tag unpinned. docker's command never
-// looks the tag up, so the server does that for each request that it can tell is from that command.
+// obeyNoResolve makes "service update --no-resolve-image" leave a tag unpinned. docker's command never resolves the tag to a
+// digest, so Skep's server does that for it. The server recognises the command by the parameter rollback=none, which no other
+// client sends. To turn the lookup off, we therefore remove that parameter, which has no other effect.
 func obeyNoResolve(root *cobra.Command, docker command.Cli) {
 	cmd, _, err := root.Find([]string{"service", "update"})
 	cli, intercepts := docker.(apiclient.Interceptor)
@@ -27,7 +28,7 @@ func obeyNoResolve(root *cobra.Command, docker command.Cli) {
 	}
 }
 
-// unresolved sends updates as the clients do that have decided on the lookup themselves.
+// unresolved is a client that sends service updates without rollback=none.
 type unresolved struct{ client.APIClient }
 
 func (u unresolved) ServiceUpdate(ctx context.Context, id string, o client.ServiceUpdateOptions) (client.ServiceUpdateResult, error) {

@@ -19,7 +19,7 @@ func checkPortRanges(cmd *cobra.Command, args []string) error {
 		return nil
 	}
 	var tooLong error
-	// ParseAll sets no flag. The command reports what else is wrong with them.
+	// ParseAll only visits the flags, without setting them. The command's own parsing reports any other mistake.
 	_ = cmd.Flags().ParseAll(args, func(flag *pflag.Flag, value string) error {
 		if !strings.HasPrefix(flag.Name, "publish") {
 			return nil

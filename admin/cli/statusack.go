@@ -20,7 +20,7 @@ import (
 
 const acceptedRoute = "/skep/problems/accepted"
 
-// ackCommand returns skep status ack.
+// ackCommand returns skep status ack. An accepted warning causes no alert until it changes, or until --for has passed.
 func ackCommand(docker command.Cli) *cobra.Command {
 	var period string
 	var listOnly bool

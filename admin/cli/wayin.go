@@ -11,11 +11,11 @@ import (
 	"skep/pki"
 )
 
-// wayIn is how the holder of a new certificate reaches a running node.
+// wayIn is how a user with a new certificate reaches one running node, and what the node's file must gain for that.
 type wayIn struct {
-	// patch is what its node file lacks for that, if anything.
+	// patch is the YAML to merge into the node file. It is empty if the file lacks nothing.
 	patch string
-	// proof has the certificates by which a client knows the node.
+	// proof has the certificates, in PEM, by which a client verifies the node.
 	proof string
 	// host is empty if the node listens on all of its addresses.
 	host, port string
@@ -23,7 +23,7 @@ type wayIn struct {
 
 func (w wayIn) at(address string) string { return net.JoinHostPort(cmp.Or(w.host, address), w.port) }
 
-// like returns the section with the authorities and names of a node that has a server_ca.
+// like returns s with the CAs and host names from the file of a node that has a server_ca.
 func (s adminSection) like(keys adminKeys) adminSection {
 	tls := keys.Admin.TLS
 	s.serverCert, s.serverBundle = strings.Join(pki.CertificatesIn(tls.ServerCA), ""), strings.TrimSpace(tls.ServerCA)+"\n"
@@ -31,34 +31,35 @@ func (s adminSection) like(keys adminKeys) adminSection {
 	return s
 }
 
-// wayInto adds the section to what a node has. It takes nothing away: the node's clients know it by
-// its present certificate, and theirs stay valid.
+// wayInto works out the patch that adds the admin section s to a node file with the settings keys. The patch only adds:
+// existing clients know the node by its present certificate, and their own certificates must stay valid.
 func (s adminSection) wayInto(keys adminKeys) (wayIn, error) {
-	has, tls := keys.Admin, keys.Admin.TLS
+	present, tls := keys.Admin, keys.Admin.TLS
 	w := wayIn{port: s.port, proof: strings.Join(pki.CertificatesIn(tls.ServerCA+"\n"+tls.Cert), "")}
 	trusted := pki.CertificatesIn(tls.ClientCA)
 	switch isNew := tls.ClientCA+tls.ServerCA+tls.Cert == ""; {
-	case isNew:
-		s.clientCA, s.hosts = strings.Join(config.Union(slices.Clone(s.otherCAs), s.clientCA), ""), config.Union(slices.Clone(s.otherHosts), s.hosts...)
+	case isNew: // the file has no admin.tls, so it gets all of it, including what the other nodes have
+		s.clientCA = strings.Join(config.Union(slices.Clone(s.otherCAs), s.clientCA), "")
+		s.hosts = config.Union(slices.Clone(s.otherHosts), s.hosts...)
 		w.patch, w.proof = s.tls(), s.serverCert
 	case w.proof == "" || len(trusted) == 0:
 		return w, errors.New("admin.tls names files, or leaves the node's certificate to the node. Have the authority of client_ca sign a certificate, " +
 			"or put the text of client_ca and of server_ca or cert into the node file")
-	case !slices.Contains(trusted, s.clientCA):
+	case !slices.Contains(trusted, s.clientCA): // only the CA for users is missing
 		w.patch = "  tls:\n    client_ca: |\n" + indented(strings.Join(trusted, "")+s.clientCA)
 	}
-	switch i := slices.IndexFunc(has.Listen, func(at string) bool { return strings.HasPrefix(at, "tcp://") }); {
-	case i >= 0:
-		w.host, w.port, _ = net.SplitHostPort(strings.TrimPrefix(has.Listen[i], "tcp://"))
+	switch i := slices.IndexFunc(present.Listen, func(at string) bool { return strings.HasPrefix(at, "tcp://") }); {
+	case i >= 0: // the node already listens on TCP
+		w.host, w.port, _ = net.SplitHostPort(strings.TrimPrefix(present.Listen[i], "tcp://"))
 		if net.ParseIP(w.host).IsUnspecified() {
 			w.host = ""
 		}
-	case len(has.Listen) == 0:
+	case len(present.Listen) == 0: // a list replaces the default listeners, so it must include them
 		w.patch += listLine("listen", s.listen())
 	default:
-		w.patch += listLine("listen", config.Union(has.Listen, "tcp://:"+s.port))
+		w.patch += listLine("listen", config.Union(present.Listen, "tcp://:"+s.port))
 	}
-	if hosts := config.Union(has.Hosts, s.hosts...); len(hosts) > len(has.Hosts) {
+	if hosts := config.Union(present.Hosts, s.hosts...); len(hosts) > len(present.Hosts) {
 		w.patch += listLine("hosts", hosts)
 	}
 	if w.patch != "" {

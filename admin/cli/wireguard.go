@@ -12,8 +12,8 @@ import (
 	"skep/admin/cli/apiclient"
 )
 
-// addWireGuardFlags gives swarm init and swarm update the option --wireguard. Docker's requests have no field for
-// it, so a request of its own follows them. A new swarm has no other node yet that could be sent anything.
+// addWireGuardFlags adds --wireguard to swarm init and swarm update. Docker's requests have no field for it, so a second
+// request follows theirs. The gap after swarm init exposes no traffic, because the new swarm has no other node yet.
 func addWireGuardFlags(root *cobra.Command, docker command.Cli) {
 	for name, usage := range map[string]string{
 		"init":   "Send the traffic between nodes through WireGuard (default: if this node's address is public)",
@@ -28,7 +28,7 @@ func addWireGuardFlags(root *cobra.Command, docker command.Cli) {
 			if !cmd.Flags().Changed("wireguard") {
 				return run(cmd, args)
 			}
-			if name == "init" || hasOtherFlags(cmd) {
+			if name == "init" || hasOtherFlags(cmd) { // otherwise docker's update has nothing to do
 				if err := run(cmd, args); err != nil {
 					return err
 				}

@@ -1,5 +1,4 @@
-// Package apiclient holds what Skep's own commands share: requests to the routes below /skep, common
-// flags and prompts. It knows no command.
-//
-// The file volumefiles.go is the client of the routes for the files of volumes.
+// Package apiclient has the code that Skep's own commands share. Docker's client has no methods for the routes below
+// /skep, so this package sends those requests over that client's connection. It also has common flags, prompts and
+// progress output. It defines no commands.
 package apiclient

@@ -13,8 +13,9 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// Upgrade posts a value to a route whose connection becomes a stream. It returns the connection,
-// which the caller closes, and its input.
+// Upgrade posts sent as JSON to a route that takes the connection over from HTTP, as Docker's attach does. It
+// returns the connection, which the caller writes to and closes, and a reader for it. The caller must read from that
+// reader, which may have buffered the first bytes of the stream. ctx covers only the handshake.
 func Upgrade(ctx context.Context, c client.APIClient, path string, sent any) (net.Conn, io.Reader, error) {
 	body, err := json.Marshal(sent)
 	if err != nil {
@@ -29,7 +30,8 @@ func Upgrade(ctx context.Context, c client.APIClient, path string, sent any) (ne
 	if err != nil {
 		return nil, nil, fmt.Errorf("request to %s: %w", c.DaemonHost(), err)
 	}
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	defer stop()
 	in := bufio.NewReader(conn)
 	if err = upgrade(conn, in, req); err != nil {
 		_ = conn.Close()
@@ -38,6 +40,7 @@ func Upgrade(ctx context.Context, c client.APIClient, path string, sent any) (ne
 	return conn, in, nil
 }
 
+// upgrade sends the request, and returns the server's error unless it switches protocols.
 func upgrade(conn net.Conn, in *bufio.Reader, req *http.Request) error {
 	if err := req.Write(conn); err != nil {
 		return fmt.Errorf("send request: %w", err)

@@ -16,10 +16,12 @@ import (
 	"skep/store/errkind"
 )
 
-// VolumeFiles takes the name of a volume wherever docker's cp gives it that of a container.
+// VolumeFiles is a client for the files in volumes. It overrides the three methods that docker's cp command calls,
+// and treats their container name as the name of a volume. That command therefore works on volumes unchanged.
 type VolumeFiles struct {
 	client.APIClient
-	// Node has the volume. Without it, that is the home or the server.
+	// Node is the node that has the volume. If it is empty, the request goes to the node with the data for a volume
+	// of the swarm, and to the server itself for a local volume.
 	Node string
 }
 
@@ -27,6 +29,8 @@ func (c VolumeFiles) url(route, volume, path string, more ...string) string {
 	return Query(route, append(more, "volume", volume, "path", path, "node", c.Node)...)
 }
 
+// explain rewords the error for a missing route, and marks a 404 so that [errdefs.IsNotFound] recognises it, as it
+// does for Docker's own client.
 func explain(err error) error {
 	if errors.Is(err, ErrNoRoute) {
 		return errors.New("the server or the volume's node cannot copy the files of volumes: it is not a Skep node, or runs an earlier version")
@@ -72,12 +76,13 @@ func (c VolumeFiles) Fill(ctx context.Context, volume string, archive io.Reader)
 	return !reply.HadData, err
 }
 
-// Take is [VolumeFiles.Fill] from a path of the volume's home.
+// Take is like [VolumeFiles.Fill], but the node that has the volume copies the files from its own path from.
 func (c VolumeFiles) Take(ctx context.Context, volume, from string) (filled bool, err error) {
 	reply, err := c.put(ctx, c.url(api.VolumeTakePath, volume, "", "from", from), http.NoBody)
 	return !reply.HadData, err
 }
 
+// put sends a tar to a route that writes to a volume. The write has succeeded only if the reply's body says so.
 func (c VolumeFiles) put(ctx context.Context, url string, archive io.Reader) (reply api.VolumeWritten, _ error) {
 	resp, err := RequestWith(ctx, c.APIClient, http.MethodPut, url, http.Header{"Content-Type": {"application/x-tar"}}, archive)
 	if err != nil {

@@ -15,6 +15,10 @@ import (
 	"skep/store/plaintext"
 )
 
+// The HTTP proxy gets its certificates from an ACME authority, such as Let's Encrypt. This file has the parts of
+// skep http enable that concern that authority: the key that some authorities require for an account (external
+// account binding, EAB), and the confirmation before a change of authority replaces valid certificates.
+
 const maxCredentials = 1 << 20
 
 // authorityFlags adds the options of skep http enable that [withAuthority] reads.
@@ -24,7 +28,7 @@ func authorityFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolP("yes", "y", false, "Do not ask before another --directory replaces valid certificates")
 }
 
-// withAuthority returns a change with those options.
+// withAuthority adds the values of the flags from [authorityFlags] to a change of the proxy's settings.
 func withAuthority(cmd *cobra.Command, docker command.Cli, change api.HTTPChange) (_ api.HTTPChange, err error) {
 	flags := cmd.Flags()
 	id, file := flags.Lookup("eab-kid").Value.String(), flags.Lookup("eab-hmac-file").Value.String()
@@ -41,8 +45,8 @@ func withAuthority(cmd *cobra.Command, docker command.Cli, change api.HTTPChange
 	return change, err
 }
 
-// readCredentials reads a file, or standard input for "-". Its errors leave out the file's name, in whose place
-// a user may have given the secret.
+// readCredentials reads a file, or standard input for "-". Its errors leave out the file's name, because a user may
+// have typed the secret itself in its place.
 func readCredentials(docker command.Cli, flag, file string) (string, error) {
 	switch {
 	case file == "":
@@ -60,7 +64,8 @@ func readCredentials(docker command.Cli, flag, file string) (string, error) {
 	return text, nil
 }
 
-// postChange sends a change of the settings, and asks the user if the server wants it confirmed.
+// postChange sends a change of the proxy's settings, and stores the result in status. If the server refuses it for
+// lack of a confirmation, postChange asks the user and sends it again.
 func postChange(ctx context.Context, docker command.Cli, change api.HTTPChange, status *api.HTTPStatus) error {
 	err := apiclient.Post(ctx, docker.Client(), api.HTTPEnablePath, change, status)
 	if refusal, ok := errors.AsType[*apiclient.ServerError](err); ok && strings.HasSuffix(refusal.Text, api.HTTPUnconfirmed) {
@@ -80,8 +85,8 @@ func postChange(ctx context.Context, docker command.Cli, change api.HTTPChange, 
 	return err
 }
 
-// ignored returns the options of a change that the resulting settings lack. A server skips the fields that it
-// does not know.
+// ignored returns the flags of a change that the resulting settings do not reflect. An older server silently skips
+// the fields that it does not know.
 func ignored(c api.HTTPChange, s api.HTTPSettings) (options []string) {
 	note := func(option string, lacking bool) {
 		if lacking {

@@ -18,6 +18,9 @@ import (
 	"skep/admin/cli/apiclient"
 )
 
+// dnsCommand returns skep http dns. A certificate authority normally validates a name by connecting to it, which
+// works neither for wildcards nor in a private network. For such names the swarm publishes a TXT record instead
+// (ACME's DNS-01 challenge), through the DNS provider that these commands set for a zone.
 func dnsCommand(docker command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "dns", Short: "Get certificates by DNS records, for wildcards and private networks",
@@ -83,6 +86,7 @@ func addDNSCommand(docker command.Cli) *cobra.Command {
 	return cmd
 }
 
+// addDNS sends a provider to the server, which tests it with a TXT record before it stores it.
 func addDNS(ctx context.Context, docker command.Cli, req api.NewDNSProvider) error {
 	_, _ = fmt.Fprintln(docker.Err(), "Trying the provider with a TXT record. This can take a few minutes.")
 	var added api.DNSProvider

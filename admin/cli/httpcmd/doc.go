@@ -1,4 +1,7 @@
-// Package httpcmd has skep http, which manages the swarm's HTTP proxy.
+// Package httpcmd has the commands for reaching services from outside the swarm.
 //
-// The file address.go has skep address, which manages floating addresses.
+// skep http manages the swarm's HTTP proxy: its settings, its routes and access log, and the certificates that it
+// gets from an ACME authority such as Let's Encrypt.
+//
+// skep address (address.go) manages floating addresses: IP addresses that the swarm keeps on one working node.
 package httpcmd

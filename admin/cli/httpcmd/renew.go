@@ -39,22 +39,25 @@ func renewCommand(docker command.Cli) *cobra.Command {
 	return cmd
 }
 
+// renew asks the swarm to renew certificates of the HTTP proxy, and polls the proxy's status until the attempt for
+// each host has ended or the timeout has passed. It returns an error for each host that has no new certificate.
 func renew(ctx context.Context, docker command.Cli, req api.Renewal, timeout time.Duration) error {
-	var asked []api.Renewing
-	if err := post(ctx, docker, api.HTTPRenewPath, req, &asked); err != nil {
+	var pending []api.Renewing
+	if err := post(ctx, docker, api.HTTPRenewPath, req, &pending); err != nil {
 		return err
 	}
-	if len(asked) == 0 {
+	if len(pending) == 0 {
 		_, err := fmt.Fprintln(docker.Out(), "No certificate is missing, failing or about to expire. To renew a valid one, name its host.")
 		return err
 	}
 	var failures []error
 	var err error
-	for deadline := time.Now().Add(timeout); len(asked) > 0; {
+	for deadline := time.Now().Add(timeout); len(pending) > 0; {
 		var status api.HTTPStatus
-		// The attempts outlast a change of leader, so the wait does too.
+		// The attempts continue after a change of leader, so a failed poll does not end the wait. Its error is
+		// reported only if it was the last one.
 		if err = apiclient.Get(ctx, docker.Client(), api.HTTPStatusPath, &status); err == nil {
-			asked = slices.DeleteFunc(asked, func(r api.Renewing) bool {
+			pending = slices.DeleteFunc(pending, func(r api.Renewing) bool {
 				done, failure := outcome(docker, r, status)
 				if failure != "" {
 					failures = append(failures, errors.New(apiclient.Printable(r.Host+": "+failure)))
@@ -62,20 +65,20 @@ func renew(ctx context.Context, docker command.Cli, req api.Renewal, timeout tim
 				return done
 			})
 		}
-		if len(asked) == 0 || time.Now().After(deadline) {
+		if len(pending) == 0 || time.Now().After(deadline) {
 			break
 		}
 		if err := pace.Pause(ctx, 500*time.Millisecond); err != nil {
 			return err
 		}
 	}
-	for _, r := range asked {
+	for _, r := range pending {
 		failures = append(failures, errors.New(apiclient.Printable(r.Host)+": the attempt has not ended yet; skep http ls will show its outcome"))
 	}
 	return errors.Join(append(failures, err)...)
 }
 
-// outcome reports whether the attempt for a host has ended, and prints a success.
+// outcome reports whether the attempt for a host has ended and, if it has failed, why. It prints a success itself.
 func outcome(docker command.Cli, r api.Renewing, status api.HTTPStatus) (done bool, failure string) {
 	if r.Refused != "" {
 		return true, r.Refused

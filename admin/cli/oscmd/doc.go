@@ -1,9 +1,8 @@
-// Package oscmd is skep os: the commands that update, restart and install the OS
-// image. The nodes do the work; the commands send requests and show the replies.
+// Package oscmd implements skep os: the commands that install, update, restart and inspect machines that run Skep's
+// OS image. The nodes do the work; the commands send requests and show the replies.
 //
-// The file rolling.go decides which node of a swarm gets an update of its operating system next. It is
-// a pure function of the nodes' states, so an update can be interrupted and started again at any time:
-// nodes that are done are skipped.
-//
-// The order is workers, managers, the leader; one node at a time. A node is done when it runs the update, keeps it, and has its tasks again.
+// An update of a whole swarm takes one node at a time: the workers, then the managers, and the leader last. A node
+// is done when it runs the new version, will not fall back to the old one, and has its tasks again. rolling.go
+// chooses the next node as a pure function of the nodes' states, so an interrupted update can be started again at
+// any time: it skips the nodes that are done.
 package oscmd

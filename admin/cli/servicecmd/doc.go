@@ -1,10 +1,9 @@
-// Package servicecmd has Skep's own commands about running services: skep stats, skep service
-// rebalance, and the updates of secrets and configs.
+// Package servicecmd has the commands about running services that Docker lacks.
 //
-// The file payload_update.go has skep secret update and skep config update.
+// payload_update.go has skep secret update and skep config update, which give a secret or config new data.
 //
-// The file rebalance.go is skep service rebalance. The managers choose and carry out each move; the
-// command asks for one after another, and stops at the first that fails.
+// rebalance.go has skep service rebalance, which spreads tasks evenly over the nodes. The managers choose and carry
+// out each move; the command asks for one after another, and stops at the first that fails.
 //
-// The part in stats*.go makes "stats" show the whole swarm, by service.
+// stats*.go extend Docker's "stats", which shows the containers of one node, to show the whole swarm by service.
 package servicecmd

@@ -22,7 +22,9 @@ import (
 // interval is the time between two readings.
 const interval = 2 * time.Second
 
-// ExtendStats changes root's command "stats". Scripts read Docker's columns, so without a terminal it takes a flag.
+// ExtendStats lets Docker's "stats" command show the services of the whole swarm, rather than the containers of one
+// node. In a terminal that is the default, if the server has services. Scripts rely on Docker's columns, so without
+// a terminal it needs --services.
 func ExtendStats(root *cobra.Command, docker command.Cli) {
 	cmd, _, err := root.Find([]string{"stats"})
 	if err != nil {
@@ -57,6 +59,8 @@ func hasServices(ctx context.Context, c client.APIClient) bool {
 	return err == nil && len(list.Items) > 0
 }
 
+// show prints the usage of the named services, or of all, until it is interrupted. With once it prints a single
+// table. The load on the CPUs is the difference between two readings, so the first table comes after a short wait.
 func show(ctx context.Context, docker command.Cli, names []string, asJSON, once bool) error {
 	before, err := read(ctx, docker.Client(), names)
 	for wait := interval / 2; err == nil; wait = interval {
@@ -68,9 +72,10 @@ func show(ctx context.Context, docker command.Cli, names []string, asJSON, once 
 			break
 		}
 		if !once && !asJSON && docker.Out().IsTerminal() {
-			_, _ = io.WriteString(docker.Out(), "\033[H\033[2J")
+			_, _ = io.WriteString(docker.Out(), "\033[H\033[2J") // clears the screen
 		}
-		if err = printRows(docker.Out(), rowsOf(before, now), asJSON); once {
+		err = printRows(docker.Out(), rowsOf(before, now), asJSON)
+		if once {
 			break
 		}
 		before = now

@@ -18,7 +18,8 @@ import (
 // parallel limits how many nodes are asked at once.
 const parallel = 32
 
-// reading is the swarm at one time.
+// reading is one sample for skep stats: the services and tasks, and the counters of each task's container. CPU time
+// is a running total, so a row of the table is computed from two readings.
 type reading struct {
 	services []swarm.Service
 	tasks    []swarm.Task
@@ -40,7 +41,9 @@ func read(ctx context.Context, c client.APIClient, names []string) (r reading, e
 	if err != nil {
 		return r, err
 	}
-	r.tasks, r.hosts, r.usages = tasks.Items, map[string]string{}, api.Usages{}
+	r.tasks = tasks.Items
+	r.hosts = map[string]string{}
+	r.usages = api.Usages{}
 	replies := make([]api.Usages, len(nodes.Items))
 	var asking errgroup.Group
 	asking.SetLimit(parallel)
@@ -84,6 +87,7 @@ type row struct {
 	BusiestPercent float64
 }
 
+// nears records that a task uses percent of a limit, if no task has come closer to one so far.
 func (r *row) nears(limit string, percent float64) {
 	if percent > r.LimitPercent {
 		r.Limit, r.LimitPercent = limit, percent
@@ -92,9 +96,11 @@ func (r *row) nears(limit string, percent float64) {
 
 // rowsOf returns a row for each service, the busiest first.
 func rowsOf(before, now reading) []row {
-	rows, byID := make([]row, len(now.services)), map[string]*row{}
+	rows := make([]row, len(now.services))
+	byID := map[string]*row{}
 	for i, s := range now.services {
-		rows[i].Service, byID[s.ID] = s.Spec.Name, &rows[i]
+		rows[i].Service = s.Spec.Name
+		byID[s.ID] = &rows[i]
 	}
 	for _, t := range now.tasks {
 		r := byID[t.ServiceID]
@@ -102,16 +108,17 @@ func rowsOf(before, now reading) []row {
 			continue
 		}
 		r.Running++
-		was, is := before.usages[t.ID], now.usages[t.ID]
-		if was.At == 0 || is.At <= was.At {
-			continue
+		first, second := before.usages[t.ID], now.usages[t.ID]
+		if first.At == 0 || second.At <= first.At {
+			continue // one of the readings lacks the task
 		}
-		cpu := 100 * max(0, is.CPUSeconds-was.CPUSeconds) / (float64(is.At-was.At) / 1000)
+		elapsedSeconds := float64(second.At-first.At) / 1000
+		cpu := 100 * max(0, second.CPUSeconds-first.CPUSeconds) / elapsedSeconds
 		r.Measured++
 		r.CPUPercent += cpu
-		r.MemoryBytes += is.MemoryBytes
-		if is.MemoryLimit > 0 {
-			r.nears("memory", 100*float64(is.MemoryBytes)/float64(is.MemoryLimit))
+		r.MemoryBytes += second.MemoryBytes
+		if second.MemoryLimit > 0 {
+			r.nears("memory", 100*float64(second.MemoryBytes)/float64(second.MemoryLimit))
 		}
 		if asked := t.Spec.Resources; asked != nil && asked.Limits != nil && asked.Limits.NanoCPUs > 0 {
 			r.nears("CPU", cpu/(float64(asked.Limits.NanoCPUs)/1e9))

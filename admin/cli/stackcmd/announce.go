@@ -15,22 +15,29 @@ import (
 	"skep/store/object"
 )
 
-// consequences returns the rights that a deployment adds to the services that run. The file may be one
-// that an earlier version deployed without them.
+// A deployment can have two effects that the user may not expect from the file. It can give a running service access
+// to the host. And it can raise the swarm's format level, the version of the swarm's stored state, after which older
+// versions of Skep cannot be used. This file has the warnings for both.
+
+// consequences returns a warning for each label that gives a deployed service access to the host that it has not
+// had. The file need not have changed: an earlier version of Skep may have deployed it without those labels.
 func (p *prepared) consequences(running map[string]swarm.ServiceSpec) (list []string) {
 	for _, s := range p.Config.Services {
-		was := running[p.Name+"_"+s.Name].TaskTemplate.ContainerSpec
+		deployed := running[p.Name+"_"+s.Name].TaskTemplate.ContainerSpec
 		options := labelspec.Options(s.Labels)
 		for _, label := range slices.Sorted(maps.Keys(options)) {
-			if what := rights.Labels(map[string]string{label: options[label]}); was != nil && what != "" && was.Labels[label] != options[label] {
-				list = append(list, fmt.Sprintf("service %s gets access to the host that it has not had so far: %s (%s)", s.Name, what, label))
+			access := rights.Labels(map[string]string{label: options[label]})
+			isNew := deployed != nil && deployed.Labels[label] != options[label]
+			if access != "" && isNew {
+				list = append(list, fmt.Sprintf("service %s gets access to the host that it has not had so far: %s (%s)", s.Name, access, label))
 			}
 		}
 	}
 	return list
 }
 
-// announceLevel says if a deployment has raised the swarm's format level, which cannot be taken back.
+// announceLevel tells the user if a deployment has raised the swarm's format level, which cannot be undone. before
+// is the server as it was before the deployment.
 func (d *deployer) announceLevel(ctx context.Context, before target) {
 	if before.levels.Level == before.levels.Highest {
 		return
@@ -46,7 +53,7 @@ func (p *prepared) mayRaiseLevel() string {
 	needed := object.Format(0)
 	hasDriver := slices.ContainsFunc(slices.Collect(maps.Values(p.Config.Volumes)), func(v types.VolumeConfig) bool { return v.Driver == object.VolumeDriver })
 	hasDevices := slices.ContainsFunc(p.Config.Services, func(s types.ServiceConfig) bool { return len(labelspec.DeviceRequests(s.Labels)) > 0 })
-	switch {
+	switch { // from the highest level to the lowest
 	case hasDevices:
 		needed = object.DevicesFormat
 	case p.isNew && !p.server.hasNodeBelow(api.ReleaseLevel):
@@ -56,7 +63,8 @@ func (p *prepared) mayRaiseLevel() string {
 	case p.NeedsLabels && !p.server.ignoresLabels():
 		needed = labelsLevel
 	}
-	if needed = min(needed, p.server.levels.Highest); needed <= p.server.levels.Level {
+	needed = min(needed, p.server.levels.Highest)
+	if needed <= p.server.levels.Level {
 		return ""
 	}
 	return fmt.Sprintf("deploying this may raise the swarm's format level from %d to %d, after which you cannot downgrade to a version without that level",

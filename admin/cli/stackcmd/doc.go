@@ -1,6 +1,11 @@
-// Package stackcmd makes Docker's "stack deploy" and "stack config" read the Compose Specification,
-// and adds "stack diff" and "stack logs". A deployment is still made by Docker's command, from the translated file.
+// Package stackcmd implements skep stack. It extends Docker's "stack deploy" and "stack config" to read the Compose
+// Specification, and adds diff, history, rollback, logs and run.
 //
-// The part in build*.go adds --secret and --build-context to docker's build command for the classic
+// A deployment reads and checks the project (prepare.go), builds its images, and uploads its networks, secrets and
+// configs. It then submits the services as a release: a numbered change of the whole stack, which the swarm's leader
+// carries out (submit.go). The command only shows the progress (follow.go). If the server is Docker or an earlier
+// version of Skep, the command carries the release out itself (remote.go).
+//
+// The files build.go and build_inputs.go add --secret and --build-context to docker's build command for the classic
 // builder. The flags have the forms of buildx. A build without them sends Docker's own request.
 package stackcmd

@@ -18,13 +18,20 @@ import (
 	"skep/store/plaintext"
 )
 
-// fileOf returns what the swarm is to keep of a project's files. With an error it has only the names of
-// the variables. The value of one that a build or a secret gets stays on this computer.
-func fileOf(o compose.Options, p compose.Project) (file api.StackFile, unfit error) {
+// The swarm keeps the Compose file of a stack, with the values of its variables, so that the dashboard can show it
+// and deploy it again. Users with the role viewer can read that file, so it must not reveal secrets. This file
+// decides what is sent.
+
+// fileOf returns the file that the swarm is to keep for a project. Several Compose files are merged into one.
+// The value of a variable that goes into a build or a secret stays on this computer, and its name is listed as
+// missing. An error says why the file must not be kept; the result then has only the names of the variables.
+func fileOf(o compose.Options, p compose.Project) (file api.StackFile, err error) {
 	text := plaintext.Normalize(o.Files[0].Text)
-	if unfit = unfitToKeep(o.Files); unfit == nil && len(o.Files) > 1 {
-		text, unfit = compose.Merged(o)
+	err = unfitToKeep(o.Files)
+	if err == nil && len(o.Files) > 1 {
+		text, err = compose.Merged(o)
 	}
+	mayKeep := err == nil
 	set, _ := compose.Variables(o) // a .env that cannot be read has set none
 	names := slices.Collect(maps.Keys(p.Used))
 	for _, source := range o.Files {
@@ -35,25 +42,26 @@ func fileOf(o compose.Options, p compose.Project) (file api.StackFile, unfit err
 	}
 	file.Variables = map[string]string{}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		if v, isUsed := p.Used[name]; isUsed && !v.Private && unfit == nil {
+		if v, isUsed := p.Used[name]; isUsed && !v.Private && mayKeep {
 			file.Variables[name] = v.Value
 		} else {
 			file.Missing = append(file.Missing, name)
 		}
 	}
-	if unfit == nil {
+	if mayKeep {
 		file.Compose = string(text)
 	}
-	return file, unfit
+	return file, err
 }
 
+// ofProfiles is the variable that selects Compose's profiles.
 const ofProfiles = "COMPOSE_PROFILES"
 
 // variableUse matches an escaped dollar, $NAME, or a name that stands alone and so takes its value
 // from the environment.
 var variableUse = regexp.MustCompile(`(?m)\$\$|\$\{?(\w+)|\b(\w+)["']?:?[ \t]*(?:$|[,\]}#])`)
 
-// namedVariables returns the names of the set variables that a file has.
+// namedVariables returns the variables that text appears to refer to, and that have a value in set.
 func namedVariables(text string, set map[string]string) (names []string) {
 	for _, use := range variableUse.FindAllStringSubmatch(text, -1) {
 		if name := use[1] + use[2]; set[name] != "" {
@@ -63,7 +71,8 @@ func namedVariables(text string, set map[string]string) (names []string) {
 	return names
 }
 
-// unfitToKeep says why some files are not for viewers to read. A pipe may have decrypted values.
+// unfitToKeep returns an error if one of the files is a pipe, other than the standard input given as "-". A pipe may
+// be the output of a program that has decrypted secrets into the text.
 func unfitToKeep(files []compose.Source) error {
 	for _, source := range files {
 		name := source.Name
@@ -76,8 +85,9 @@ func unfitToKeep(files []compose.Source) error {
 	return nil
 }
 
-// keep sends the file of a stack that has no release, and returns why it is not kept. It returns nil
-// for Docker and for older nodes, which are not expected to keep files.
+// keep sends the file separately, for a deployment that the swarm has not stored as a release. unfit is the error of
+// [fileOf]. The result says why the file is not kept. It is nil for Docker and for older nodes, which are not
+// expected to keep files.
 func keep(ctx context.Context, docker command.Cli, name string, file api.StackFile, unfit error) error {
 	var reply api.StackFile
 	var err error

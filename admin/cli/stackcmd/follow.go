@@ -19,6 +19,10 @@ import (
 	"skep/store/pace"
 )
 
+// A deployment or rollback is a release: a list of steps, one for each service, which are "sent" to the swarm in
+// order. Normally the swarm's leader sends them, and the command only polls the stack's history and prints what
+// changes. If the server has not stored the release, the command sends the steps itself. The output is the same.
+
 const (
 	// absence is how long the server may be away, or without a leader, while the client waits for a release.
 	absence    = 2 * time.Minute
@@ -27,18 +31,20 @@ const (
 	mostFields = 6
 )
 
-// follower shows a release on its way, whoever carries it out.
+// follower prints the progress of one release, and decides when the command may end.
 type follower struct {
 	docker command.Cli
 	stack  string
 	warn   func(...string)
-	// detach returns once the release has begun, or with untilAll once all its steps are sent.
+	// detach ends the command as soon as the release has begun. With untilAll it also waits until all steps
+	// are sent. quiet suppresses the progress.
 	detach, untilAll, quiet bool
-	// allSent is called once when they are. It may be nil.
+	// allSent is called once, when all steps are sent. It may be nil.
 	allSent func() error
-	// fills has the volumes that allSent gives their files.
+	// fills has the names of the new volumes to which allSent copies their first files.
 	fills []string
 
+	// steps is the plan of the release.
 	steps []api.StackStep
 	// shown is the release as it was printed last, and isSent says whether all its steps are sent.
 	shown  api.Release
@@ -100,7 +106,7 @@ func (f *follower) printUnchanged() {
 
 // carryOut runs a release that the server has left to the client.
 func (f *follower) carryOut(ctx context.Context, r *object.Release) error {
-	r.AtOnce = r.AtOnce || f.detach // nobody would be there to send the rest
+	r.AtOnce = r.AtOnce || f.detach // a client that detaches cannot send steps later
 	remote := newRemoteStack(f.docker.Client(), f.stack)
 	runner := release.Runner{
 		Look: remote.look, Detach: f.detach,
@@ -131,13 +137,15 @@ func (f *follower) await(ctx context.Context, number uint64) (r api.Release, his
 		if err = f.show(r); err != nil {
 			return r, history, err
 		}
-		if mayLeave := f.detach && r.Begun && (f.isSent || !f.untilAll); mayLeave || r.Outcome != object.Deploying {
+		mayLeave := f.detach && r.Begun && (f.isSent || !f.untilAll)
+		if mayLeave || r.Outcome != object.Deploying {
 			return r, history, nil
 		}
 	}
 }
 
-// next returns the stack's history once it is no longer at a version. It outlasts a change of leader.
+// next waits until the stack's history differs from the given version, and returns it. With version 0 it does not
+// wait. It retries after errors that a change of leader can cause.
 func (f *follower) next(ctx context.Context, version uint64) (api.History, error) {
 	path := route(f.stack, "releases")
 	if version != 0 {
@@ -164,7 +172,8 @@ func (f *follower) next(ctx context.Context, version uint64) (api.History, error
 	}
 }
 
-// followRollback waits for the rollback with which the swarm answers a failed release. It returns that failure.
+// followRollback waits for the rollback that the swarm starts when a release with --atomic fails. It always returns
+// an error, which describes the failure and the outcome of the rollback.
 func (f *follower) followRollback(ctx context.Context, failed api.Release, failure error) error {
 	for version := uint64(0); ; {
 		history, err := f.next(ctx, version)
@@ -184,8 +193,8 @@ func (f *follower) followRollback(ctx context.Context, failed api.Release, failu
 			fmt.Fprintf(f.docker.Out(), "\nRelease %d has failed. %s\n", failed.Number, goingBack(f.stack, last.Origin))
 			f.warn(last.Warnings...)
 			back := &follower{docker: f.docker, stack: f.stack, warn: f.warn, quiet: f.quiet}
-			r, _, awaitErr := back.await(ctx, last.Number)
-			if err = awaitErr; err == nil {
+			r, _, err := back.await(ctx, last.Number)
+			if err == nil {
 				err = back.report(ctx, r)
 			}
 			if err != nil && r.Outcome == object.Succeeded {
@@ -199,18 +208,19 @@ func (f *follower) followRollback(ctx context.Context, failed api.Release, failu
 	}
 }
 
-// show prints what has happened to a release since the last call.
+// show prints what has happened to a release since the last call. It calls allSent when it first sees that all steps
+// are sent.
 func (f *follower) show(r api.Release) error {
 	for i, s := range r.Services {
-		var was api.ReleaseService
+		var before api.ReleaseService
 		if i < len(f.shown.Services) {
-			was = f.shown.Services[i]
+			before = f.shown.Services[i]
 		}
-		if s.Sent && !was.Sent {
+		if s.Sent && !before.Sent {
 			fmt.Fprintln(f.docker.Out(), f.sentLine(s))
 		}
 		isOfInterest := s.Action != object.StepKeep && (!f.detach || isUnsent(s)) && !f.waitsForUs(s)
-		if s.State != was.State && isOfInterest && !f.quiet {
+		if s.State != before.State && isOfInterest && !f.quiet {
 			fmt.Fprintln(f.docker.Out(), progressLine(s))
 		}
 	}
@@ -225,12 +235,14 @@ func (f *follower) show(r api.Release) error {
 	return f.allSent()
 }
 
-// waitsForUs reports whether a service waits for files that this command sends. Its state would ask for another deploy.
+// waitsForUs reports whether a service waits for files that this command is about to copy. That state is not
+// printed, because its text tells the user to deploy again.
 func (f *follower) waitsForUs(s api.ReleaseService) bool {
 	return slices.ContainsFunc(f.fills, func(volume string) bool { return strings.Contains(s.State, "volume "+volume+" waits for the files") })
 }
 
-// sentLine names a step, and the fields that it changes. Their values may be passwords, and the output a CI job's log.
+// sentLine describes a step that was sent, and names the fields that it changes. It leaves out their values, which
+// may be passwords, since the output may end up in the log of a CI job.
 func (f *follower) sentLine(s api.ReleaseService) string {
 	switch s.Action {
 	case object.StepCreate:

@@ -21,6 +21,8 @@ import (
 	"skep/store/object"
 )
 
+// historyCommand returns skep stack history. Each deployment or rollback of a stack is a numbered release, and the
+// swarm keeps the latest ones.
 func historyCommand(docker command.Cli) *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
@@ -52,7 +54,7 @@ func historyCommand(docker command.Cli) *cobra.Command {
 	return cmd
 }
 
-// historyOf returns the history of a stack, with only the release of a number unless that is 0.
+// historyOf returns the history of a stack. If number is not 0, the result has only that release.
 func historyOf(ctx context.Context, docker command.Cli, stack string, number uint64) (history api.History, _ error) {
 	if err := apiclient.Get(ctx, docker.Client(), route(stack, "releases"), &history); err != nil {
 		return history, orNoReleases(err)
@@ -68,6 +70,7 @@ func historyOf(ctx context.Context, docker command.Cli, stack string, number uin
 	return history, nil
 }
 
+// printHistory prints a table of the releases, followed by the state of the last one and the changes made since.
 func printHistory(w io.Writer, stack string, history api.History, now time.Time) error {
 	table := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(table, "RELEASE\tCREATED\tBY\tOUTCOME\tCHANGES")
@@ -107,6 +110,7 @@ func changesOf(stack string, r api.Release) string {
 	}
 	list := strings.Join(names, ", ")
 	switch {
+	// A release without an author was recorded by the swarm, for services that were changed without a deployment.
 	case r.By == "" && r.Number == 1:
 		return "the stack as it was found"
 	case r.By == "":

@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	dockercli "github.com/docker/cli/cli"
@@ -23,6 +24,10 @@ import (
 
 	"skep/admin/api"
 )
+
+// The API has a log for each service, but none for a stack. skep stack logs therefore opens the logs of all the
+// stack's services, and merges their lines. It always asks for timestamps, to order the lines, and for details,
+// which name the task that wrote each line.
 
 func logsCommand(docker command.Cli) *cobra.Command {
 	o := client.ServiceLogsOptions{ShowStdout: true, ShowStderr: true, Timestamps: true, Details: true}
@@ -86,7 +91,8 @@ type logLine struct {
 	service, stamp, details, text string
 }
 
-// readLogs shows the lines of services: as they come if it follows, and else ordered by time.
+// readLogs calls show for each line of the services' logs, never concurrently. With o.Follow the lines come as they
+// arrive, since waiting for a quiet service would hold up the others. Otherwise they are ordered by time.
 func readLogs(ctx context.Context, c client.APIClient, services []swarm.Service, o client.ServiceLogsOptions, show func(logLine) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -109,12 +115,12 @@ func readLogs(ctx context.Context, c client.APIClient, services []swarm.Service,
 		readers.Go(func() error { return showInOrder(logs, show) })
 		return readers.Wait()
 	}
-	turn := make(chan struct{}, 1)
+	var showing sync.Mutex
 	for i := range logs {
 		readers.Go(func() error {
 			return showInOrder(logs[i:i+1], func(l logLine) error {
-				turn <- struct{}{}
-				defer func() { <-turn }()
+				showing.Lock()
+				defer showing.Unlock()
 				return show(l)
 			})
 		})
@@ -122,6 +128,7 @@ func readLogs(ctx context.Context, c client.APIClient, services []swarm.Service,
 	return readers.Wait()
 }
 
+// showInOrder merges logs by time: it repeatedly shows the earliest of their next lines.
 func showInOrder(logs []chan logLine, show func(logLine) error) error {
 	heads := map[chan logLine]logLine{}
 	advance := func(log chan logLine) {
@@ -148,8 +155,9 @@ func showInOrder(logs []chan logLine, show func(logLine) error) error {
 	return nil
 }
 
-// openLog returns the log of a service. One that has an end is read whole, into a file: a node sends
-// only so many logs at a time, and they stay open while their lines wait for those of other services.
+// openLog returns the log of a service. Unless it is followed, the log is first read whole into a temporary file. A
+// node sends only a limited number of logs at a time, so logs that stayed open during the merge could keep the
+// remaining ones from ever starting.
 func openLog(ctx context.Context, c client.APIClient, s swarm.Service, o client.ServiceLogsOptions) (io.ReadCloser, error) {
 	body, err := c.ServiceLogs(ctx, s.ID, o)
 	if err != nil || o.Follow {
@@ -160,7 +168,7 @@ func openLog(ctx context.Context, c client.APIClient, s swarm.Service, o client.
 	if err != nil {
 		return nil, err
 	}
-	_ = os.Remove(f.Name()) // Windows can only once it is closed
+	_ = os.Remove(f.Name()) // fails on Windows, where spool.Close removes the file
 	if _, err = io.Copy(f, body); err == nil {
 		_, err = f.Seek(0, io.SeekStart)
 	}
@@ -170,7 +178,7 @@ func openLog(ctx context.Context, c client.APIClient, s swarm.Service, o client.
 	return spool{f}, nil
 }
 
-// spool is a file that goes when it is closed.
+// spool is a temporary file that is removed when it is closed.
 type spool struct{ *os.File }
 
 func (s spool) Close() error {
@@ -178,9 +186,10 @@ func (s spool) Close() error {
 	return s.File.Close()
 }
 
+// readLog parses the log of a service, and sends its lines to a channel.
 func readLog(ctx context.Context, body io.Reader, s swarm.Service, to chan<- logLine) error {
 	from := body
-	if spec := s.Spec.TaskTemplate.ContainerSpec; spec == nil || !spec.TTY { // the stream has frames
+	if spec := s.Spec.TaskTemplate.ContainerSpec; spec == nil || !spec.TTY { // stdout and stderr are multiplexed
 		r, w := io.Pipe()
 		defer func() { _ = r.Close() }()
 		go func() { // ends when either side is closed
@@ -217,7 +226,8 @@ func parseLine(service, text string) logLine {
 	return logLine{service: service, text: text}
 }
 
-// taskNames gives lines the names that service logs gives them.
+// taskNames finds the prefix of a line, SERVICE.SLOT.TASK@NODE, as in docker service logs. known caches the prefixes
+// by the lines' details.
 type taskNames struct {
 	client client.APIClient
 	known  map[string]string

@@ -13,12 +13,14 @@ import (
 // executable is the mode of a config or secret whose file is a program.
 const executable = 0o555
 
-// keepExecutable lets containers run the configs and secrets whose files can be run here, because
-// Compose mounts those very files. A service that has them with another mode is not restarted for it.
+// keepExecutable gives configs and secrets an executable mode if their local files are executable. Compose mounts
+// the files themselves, so a script works there, whereas a swarm's default mode is 0444.
+//
+// A deployed service that has no executable config or secret is left alone, because the change would restart it.
 func keepExecutable(p *compose.Project, running map[string]swarm.ServiceSpec) {
 	for _, s := range p.Config.Services {
-		was, exists := running[p.Name+"_"+s.Name]
-		if c := was.TaskTemplate.ContainerSpec; exists && (c == nil || !hasExecutable(c)) {
+		deployed, exists := running[p.Name+"_"+s.Name]
+		if c := deployed.TaskTemplate.ContainerSpec; exists && (c == nil || !hasExecutable(c)) {
 			continue
 		}
 		for i, ref := range s.Configs {
@@ -35,6 +37,7 @@ func hasExecutable(c *swarm.ContainerSpec) bool {
 		slices.ContainsFunc(c.Secrets, func(r *swarm.SecretReference) bool { return r.File != nil && r.File.Mode == executable })
 }
 
+// setMode makes a config or secret executable if its file is, unless the Compose file gives it a mode.
 func setMode(ref *types.FileReferenceConfig, file string) {
 	if info, err := os.Stat(file); ref.Mode == nil && err == nil && info.Mode()&0o100 != 0 {
 		ref.Mode = new(uint32(executable))

@@ -17,11 +17,16 @@ import (
 	"skep/store/object"
 )
 
+// skep dashboard serves the web page from this program, and forwards the page's requests to a node. The page deploys
+// a stack as a release: an ordered change of all its services, which the swarm carries out. A node below
+// [api.ReleaseLevel] does not know releases, so for such a node this process handles the page's requests to plan and
+// to deploy.
+
 // maxPageRequest limits the body of a request of the dashboard. The node's own limit is lower.
 const maxPageRequest = 64 << 20
 
-// ForOlderNodes returns node with the dashboard's routes for a deployment, also if it does not know
-// releases. This process then carries the release out, as it does for "stack deploy".
+// ForOlderNodes wraps the handler that forwards the dashboard's requests to a node. If that node does not know
+// releases, this process carries a deployment out, as it does for "stack deploy".
 func ForOlderNodes(docker command.Cli, node http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", node)
@@ -35,7 +40,7 @@ func ForOlderNodes(docker command.Cli, node http.Handler) http.Handler {
 			var req api.StackRequest
 			var reply any
 			if err = json.NewDecoder(io.LimitReader(r.Body, maxPageRequest)).Decode(&req); err == nil {
-				// A page that is closed leaves no half of a deployment.
+				// Closing the page must not stop a deployment halfway.
 				reply, err = f(context.WithoutCancel(r.Context()), s, r.PathValue("name"), req)
 			}
 			answer(w, reply, err)
@@ -50,6 +55,7 @@ func ForOlderNodes(docker command.Cli, node http.Handler) http.Handler {
 	return mux
 }
 
+// answer writes reply as JSON, or err in the form of the API's errors.
 func answer(w http.ResponseWriter, reply any, err error) {
 	status := http.StatusOK
 	if err != nil {
@@ -63,14 +69,15 @@ func answer(w http.ResponseWriter, reply any, err error) {
 	_ = json.NewEncoder(w).Encode(reply) // fails only if the page is gone
 }
 
-// preview returns the plan of an older node, with the digest that it lacks.
+// preview asks an older node for its plan, and adds the digest of the steps, which such a node does not compute.
 func (s target) preview(ctx context.Context, stack string, req api.StackRequest) (plan api.StackPlan, _ error) {
 	err := apiclient.Post(ctx, s.docker.Client(), route(stack, "plan"), req, &plan)
 	plan.Digest = api.DigestOf(plan.Steps)
 	return plan, err
 }
 
-// deployPreview deploys a file to an older node, unless its plan has changed.
+// deployPreview deploys a file to an older node. The request has the digest of the plan that the user has seen, and
+// is refused if the plan is different now.
 func (s target) deployPreview(ctx context.Context, stack string, req api.StackRequest) (reply api.ReleaseReply, _ error) {
 	plan, err := s.preview(ctx, stack, req)
 	switch {
@@ -98,7 +105,7 @@ func (s target) deployPreview(ctx context.Context, stack string, req api.StackRe
 	if err = s.sendAll(ctx, reply.Run); err != nil {
 		return reply, err
 	}
-	reply.Run = nil // it has the logins
+	reply.Run = nil // it contains registry logins, which must not reach the page
 	reply.Warnings = append(reply.Warnings, reply.Notes...)
 	if err := keep(ctx, s.docker, stack, api.StackFile{Compose: req.Compose, Variables: req.Variables}, nil); err != nil {
 		reply.Warnings = append(reply.Warnings, "the stack does not keep its file: "+err.Error())
@@ -113,7 +120,7 @@ func (s target) sendAll(ctx context.Context, r *object.Release) error {
 		Look: remote.look, Detach: true,
 		Save: func(context.Context, *object.Release) error { return nil },
 		Send: func(ctx context.Context, step *object.ReleaseStep, now release.State) error {
-			_, err := remote.send(ctx, step, now) // the preview has had the warnings
+			_, err := remote.send(ctx, step, now) // the preview has already shown the warnings
 			return err
 		},
 	}

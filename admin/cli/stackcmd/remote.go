@@ -13,11 +13,15 @@ import (
 	"skep/store/object"
 )
 
-// remoteStack is a stack as a client reads and changes it, for a release that the client carries out.
+// A release, the ordered change of a stack's services, is normally carried out by the swarm's leader. With Docker,
+// or a swarm that does not store the release, the client runs the same [release.Runner] itself. This file gives the
+// runner its two operations, through the Engine API: reading the stack, and sending one step.
+
+// remoteStack reads and changes a stack through the API.
 type remoteStack struct {
 	client client.APIClient
 	name   string
-	// networks has the names of networks by their IDs.
+	// networks caches the names of networks by their IDs.
 	networks map[string]string
 }
 
@@ -25,7 +29,7 @@ func newRemoteStack(c client.APIClient, name string) *remoteStack {
 	return &remoteStack{client: c, name: name, networks: map[string]string{}}
 }
 
-// look is a [release.Look].
+// look returns the stack's services and tasks, and the swarm's nodes. It is a [release.Look].
 func (s *remoteStack) look(ctx context.Context) (now release.State, _ error) {
 	services, err := s.client.ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(s.name)})
 	if err != nil || len(services.Items) == 0 {
@@ -53,6 +57,8 @@ func (s *remoteStack) look(ctx context.Context) (now release.State, _ error) {
 	return now, nil
 }
 
+// nameNetworks replaces the network IDs in a spec with names. The server stores IDs, but the specs from a Compose
+// file, with which this one is compared, have names.
 func (s *remoteStack) nameNetworks(ctx context.Context, spec swarm.ServiceSpec) (_ swarm.ServiceSpec, err error) {
 	for _, n := range spec.TaskTemplate.Networks {
 		if _, isKnown := s.networks[n.Target]; isKnown || object.Predefined(n.Target) {
@@ -73,8 +79,8 @@ func (s *remoteStack) send(ctx context.Context, step *object.ReleaseStep, now re
 	if err != nil || step.Spec == nil {
 		return warnings, err
 	}
-	// A server that has not made the plan may store a spec in another form, or keep another image. That
-	// must not look like a change by somebody else.
+	// The server has not made the plan, and may store the spec in another form, or keep another image. The runner
+	// would take the difference for a change by somebody else, so the step gets the spec as it was stored.
 	if stored, err := s.client.ServiceInspect(ctx, step.Name, client.ServiceInspectOptions{}); err == nil {
 		if spec, err := s.nameNetworks(ctx, stored.Service.Spec); err == nil {
 			step.Spec = &spec

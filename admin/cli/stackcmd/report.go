@@ -28,15 +28,17 @@ import (
 // lastLines is how much of a failing task's log is shown.
 const lastLines = "15"
 
-// report prints how a release has ended, and returns an error unless it has succeeded.
+// report prints the result of a release: a table of the services with their addresses, and the end of the log of
+// each task that the release names as failing. It returns an error unless the release has succeeded and all services
+// run.
 func (f *follower) report(ctx context.Context, r api.Release) error {
-	services, _ := f.docker.Client().ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(f.stack)}) // then no address is shown
-	named := release.State{Services: services.Items}
+	services, _ := f.docker.Client().ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(f.stack)}) // after an error, no address or log is shown
+	live := release.State{Services: services.Items}
 	if !f.quiet {
-		f.printTable(ctx, r, named)
+		f.printTable(ctx, r, live)
 	}
 	for _, s := range r.Services {
-		if lines := f.logOf(ctx, s.Task, named.Service(s.Name)); lines != "" {
+		if lines := f.logOf(ctx, s.Task, live.Service(s.Name)); lines != "" {
 			fmt.Fprintf(f.docker.Err(), "\nThe last lines of %s:\n", s.Name)
 			for line := range strings.SplitSeq(lines, "\n") {
 				fmt.Fprintln(f.docker.Err(), "  "+apiclient.Printable(strings.ReplaceAll(strings.TrimSuffix(line, "\r"), "\t", "    ")))
@@ -57,6 +59,7 @@ func (f *follower) report(ctx context.Context, r api.Release) error {
 	return fmt.Errorf("the release of stack %s has failed:\n%s", f.stack, why)
 }
 
+// printableLines is [apiclient.Printable] for a text whose line breaks are to stay.
 func printableLines(text string) string {
 	lines := strings.Split(text, "\n")
 	for i := range lines {
@@ -74,11 +77,11 @@ func (f *follower) printTable(ctx context.Context, r api.Release, now release.St
 		if live := now.Service(s.Name); live != nil {
 			list = addresses(*live, hosts[live.ID])
 		}
-		if s.Action != object.StepRemove || !s.Sent {
+		if removed := s.Action == object.StepRemove && s.Sent; !removed {
 			fmt.Fprintf(table, "%s\t%s\t%s\n", s.Name, brief(s.State), cmp.Or(strings.Join(list, ", "), "-"))
 		}
 	}
-	_ = table.Flush() // the error that follows says the same
+	_ = table.Flush() // the returned error has the outcome, too
 }
 
 // brief returns the state of a service without its details.
@@ -124,9 +127,10 @@ func (f *follower) logOf(ctx context.Context, task string, service *swarm.Servic
 	return strings.TrimSpace(text.String())
 }
 
-// addresses returns where a service answers: its routes, and its ports at the address of a node.
+// addresses returns where clients reach a service: the URLs of its HTTP routes, and its published ports. A port is
+// shown at host, unless a label binds it to one address.
 func addresses(s swarm.Service, host string) (list []string) {
-	routes, _ := httpspec.Parse(s.Spec.Labels) // the swarm has taken them
+	routes, _ := httpspec.Parse(s.Spec.Labels) // the swarm has validated the labels
 	for _, r := range routes {
 		scheme := "https://"
 		if r.TLS == httpspec.Off {

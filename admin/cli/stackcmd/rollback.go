@@ -14,6 +14,8 @@ import (
 	"skep/admin/cli/apiclient"
 )
 
+// rollbackCommand returns skep stack rollback. The swarm keeps a stack's latest deployments as numbered releases. A
+// rollback is a new release with the specs of an earlier one, so its progress is shown like that of a deployment.
 func rollbackCommand(docker command.Cli) *cobra.Command {
 	f := &follower{docker: docker, warn: func(warnings ...string) { warn(docker, warnings...) }}
 	cmd := &cobra.Command{
@@ -61,6 +63,7 @@ func releaseNumber(args []string) (uint64, error) {
 	return number, nil
 }
 
+// orNoReleases replaces the error for an unknown route with one that tells the user what to do.
 func orNoReleases(err error) error {
 	if errors.Is(err, apiclient.ErrNoRoute) {
 		return errors.New("the server keeps no releases: it is not a Skep node, or an older one. skep service rollback takes one service back")

@@ -19,6 +19,11 @@ import (
 	"skep/store/pace"
 )
 
+// skep stack run runs one command in a new container that is set up like a service's, on whichever node the swarm
+// chooses. A single request does it all: the manager creates a job for the command, the connection becomes a stream
+// of frames ([api.RunStream]) for input, output and the exit code, and the manager removes the job when the
+// connection closes.
+
 const (
 	// The exit codes of docker run for a command that it could not run, and of a shell after Ctrl-C.
 	exitNotRun      = 125
@@ -78,7 +83,7 @@ func runCommand(docker command.Cli) *cobra.Command {
 	return cmd
 }
 
-// withValues gives each variable without a value the one that it has here, or leaves it out.
+// withValues completes each -e NAME with the value from this process's environment, and drops it if that has none.
 func withValues(variables []string) (all []string) {
 	for _, variable := range variables {
 		if strings.Contains(variable, "=") {
@@ -113,7 +118,7 @@ func runOnce(ctx context.Context, docker command.Cli, path string, req api.RunRe
 		go sendSizes(ctx, stream, docker, req.Size)
 	}
 	for {
-		_ = conn.SetReadDeadline(time.Now().Add(api.RunSilence)) // a connection through ssh has no deadlines
+		_ = conn.SetReadDeadline(time.Now().Add(api.RunSilence)) // fails over ssh, which has no deadlines
 		kind, data, receiveErr := stream.Receive()
 		if receiveErr != nil {
 			return 0, fmt.Errorf("the connection to the manager broke off, so the swarm stops the command: %w", receiveErr)
@@ -156,7 +161,8 @@ func (o *runOutput) show(kind api.RunFrame, data []byte) (err error) {
 	return err
 }
 
-// sendInput passes the standard input on, and then its end. The receiver of the frames notices a broken connection.
+// sendInput sends the standard input, and then an empty frame for its end. It ignores errors, because the loop in
+// runOnce notices a broken connection.
 func sendInput(stream *api.RunStream, in io.Reader, interactive bool) {
 	if interactive {
 		_, _ = io.Copy(stream.Writer(api.RunStdin), in)

@@ -19,7 +19,13 @@ import (
 	"skep/store/object"
 )
 
-// labelsLevel is the format level of the nodes that obey the labels of package compose.
+// The stack commands work with Docker and with every version of Skep, so they first find out what the server
+// supports. Skep expresses that in format levels: Highest is the level that the server's version supports, Level is
+// the one that the swarm uses now, and each node reports its own highest. The swarm raises its level when a feature
+// needs that and the nodes support it.
+
+// labelsLevel is the format level from which nodes obey the labels into which package compose translates the keys
+// that a stack file lacks.
 const labelsLevel = 3
 
 // target is the server that a command talks to.
@@ -27,10 +33,11 @@ type target struct {
 	docker command.Cli
 	// levels are zero if it is not Skep.
 	levels object.FormatStatus
-	// allowEmpty lets its services start without their present data.
+	// allowEmpty is --allow-empty: services may be deployed although they would no longer find their present data.
 	allowEmpty bool
 }
 
+// askServer asks the server for its format levels. Docker lacks the route, which is not an error.
 func askServer(ctx context.Context, docker command.Cli) (target, error) {
 	s := target{docker: docker}
 	if err := apiclient.Get(ctx, docker.Client(), "/skep/format", &s.levels); !errors.Is(err, apiclient.ErrNoRoute) {
@@ -43,10 +50,14 @@ func (s target) hasNodeBelow(level object.Format) bool {
 	return slices.ContainsFunc(s.levels.Nodes, func(n object.NodeFormat) bool { return n.Level < level })
 }
 
+// ignoresLabels reports whether the swarm would ignore those labels: the server is too old, or the swarm is below
+// labelsLevel and cannot rise because of an older node.
 func (s target) ignoresLabels() bool {
-	return s.levels.Highest < labelsLevel || s.levels.Level < labelsLevel && s.hasNodeBelow(labelsLevel)
+	heldBack := s.levels.Level < labelsLevel && s.hasNodeBelow(labelsLevel)
+	return s.levels.Highest < labelsLevel || heldBack
 }
 
+// runsAsCompose reports whether the server can give services the behaviour that they have under Compose.
 func (s target) runsAsCompose() bool { return s.levels.Highest >= api.ComposeLevel }
 
 // checkAtomic refuses --atomic for a swarm that cannot store the release to go back to.
@@ -62,14 +73,17 @@ func ofStack(name string) client.Filters {
 	return client.Filters{}.Add("label", api.StackLabel+"="+name)
 }
 
-// swarmOf returns what the reader of a stack's files has to know.
+// swarmOf returns the facts about the swarm that package compose needs to translate a stack: the stack's deployed
+// services, and a function that looks volumes up.
 func (s target) swarmOf(ctx context.Context, name string) (*api.StackSwarm, error) {
 	list, err := s.docker.Client().ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(name)})
 	known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{}, UpToDate: !s.hasNodeBelow(api.ComposeLevel)}
 	known.HasVolume = func(name string) (ofSwarm, local bool) {
 		var holders api.VolumeHolders
 		_ = apiclient.Get(ctx, s.docker.Client(), apiclient.Query(api.VolumeHoldersPath, "name", name), &holders) // the swarm refuses a wrong guess
-		return apiclient.Get(ctx, s.docker.Client(), "/skep/volumes/"+url.PathEscape(name), new(api.Volume)) == nil, len(holders.Nodes[name]) > 0
+		ofSwarm = apiclient.Get(ctx, s.docker.Client(), "/skep/volumes/"+url.PathEscape(name), new(api.Volume)) == nil
+		local = len(holders.Nodes[name]) > 0
+		return ofSwarm, local
 	}
 	for _, service := range list.Items {
 		known.Services[service.Spec.Name] = service.Spec
@@ -77,7 +91,8 @@ func (s target) swarmOf(ctx context.Context, name string) (*api.StackSwarm, erro
 	return known, err
 }
 
-// imageVolumes returns the paths that an image declares. With login, the server gets the user's for its registry.
+// imageVolumes returns the paths that an image declares with VOLUME. If login is set, the request includes the
+// user's credentials for the image's registry.
 func (s target) imageVolumes(ctx context.Context, image string, login bool) (paths []string, err error) {
 	header := http.Header{}
 	if login {

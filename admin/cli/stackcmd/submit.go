@@ -20,6 +20,11 @@ import (
 	"skep/store/rollout"
 )
 
+// A deployment changes a stack's services as one release: a list of steps that create, update, keep or remove a
+// service. A current manager plans and stores the release itself. For Docker and older versions of Skep, the client
+// has to do the manager's part: look up the IDs of secrets and configs, pin the images to digests, and plan. The
+// reply then has the release in Run, for the client to carry out.
+
 // maxLookups limits how many images are looked up at once.
 const maxLookups = 16
 
@@ -29,7 +34,9 @@ func (s target) submit(ctx context.Context, stack string, req api.ReleaseRequest
 		return s.planHere(ctx, stack, req)
 	}
 	err = apiclient.Post(ctx, s.docker.Client(), route(stack, "releases"), req, &reply)
-	if isUnreadableRequest(err) && !req.Atomic { // each service alone is small enough
+	// If the request is too large for the server, the client can still send the services one by one. That is no
+	// option with --atomic, which needs a stored release.
+	if isUnreadableRequest(err) && !req.Atomic {
 		reply, err = s.planHere(ctx, stack, req)
 		reply.NotStored = "its services are too large for one release"
 	}
@@ -58,7 +65,8 @@ func (s target) planHere(ctx context.Context, stack string, req api.ReleaseReque
 			continue
 		}
 		step.Auth = req.Logins.For(step.Spec.TaskTemplate.ContainerSpec.Image)
-		// Such a server takes a login only with an update, which would run a job and end a pause.
+		// Such a server stores a registry login only as part of an update, so an unchanged service is updated too.
+		// A job or a service with a paused update is not: the job would run again, and the update would resume.
 		live := now.Service(step.Name)
 		if step.Auth != nil && step.Action == object.StepKeep && live.JobStatus == nil && !rollout.Paused(live.UpdateStatus) {
 			step.Action = object.StepUpdate
@@ -114,6 +122,7 @@ func (s target) pinAll(ctx context.Context, req api.ReleaseRequest, now release.
 			image := spec.TaskTemplate.ContainerSpec.Image
 			if err := s.pin(ctx, spec, req.Logins.For(image)); err != nil {
 				warnings[i] = fmt.Sprintf("unable to pin image %s to digest: %v", image, err)
+				// This call is for its side effect: the spec gets the image that the service already runs, if any.
 				release.KeepsImage(api.ReleaseRequest{ResolveImage: api.ResolveNever}, live, spec)
 			}
 			return nil
@@ -123,7 +132,7 @@ func (s target) pinAll(ctx context.Context, req api.ReleaseRequest, now release.
 	return slices.DeleteFunc(warnings, func(w string) bool { return w == "" })
 }
 
-// pin looks the image of a spec up. auth may be nil.
+// pin appends the digest to the image of a spec, and sets the platforms that the image supports. auth may be nil.
 func (s target) pin(ctx context.Context, spec *swarm.ServiceSpec, auth *registry.AuthConfig) error {
 	c := spec.TaskTemplate.ContainerSpec
 	if strings.Contains(c.Image, "sha256:") {

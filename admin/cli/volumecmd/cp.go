@@ -16,8 +16,9 @@ import (
 	"skep/admin/cli/apiclient"
 )
 
-// cp lets docker's cp do the work, so that both follow the same rules for paths.
-func (c commands) cp(dockers *cobra.Command) *cobra.Command {
+// cp returns skep volume cp. It runs docker's own cp command, so that both follow the same rules for paths. For that
+// it replaces the API client with [apiclient.VolumeFiles], which treats the container's name as a volume's.
+func (c commands) cp(dockerCp *cobra.Command) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{
 		Use:   "cp [OPTIONS] VOLUME:SRC_PATH DEST_PATH|-\n  skep volume cp [OPTIONS] SRC_PATH|- VOLUME:DEST_PATH",
@@ -36,17 +37,18 @@ func (c commands) cp(dockers *cobra.Command) *cobra.Command {
 				return err
 			}
 			defer cli.Intercept(files)()
-			return dockers.RunE(cmd, args)
+			return dockerCp.RunE(cmd, args)
 		},
 	}
-	cmd.Flags().AddFlag(dockers.Flag("follow-link"))
-	cmd.Flags().AddFlag(dockers.Flag("quiet"))
+	cmd.Flags().AddFlag(dockerCp.Flag("follow-link"))
+	cmd.Flags().AddFlag(dockerCp.Flag("quiet"))
 	cmd.Flags().StringVar(&node, "node", "", "The node that has the volume, for a local one")
 	return cmd
 }
 
-// checkPlace names a volume or a directory that is missing, which docker's cp does not. It writes
-// the top of a volume as that command wants it.
+// checkPlace returns an error if the volume is missing, or the directory in it that is to receive the files.
+// docker's cp would not say which of them is missing. It also changes the argument "VOLUME:" to "VOLUME:/",
+// because docker's cp needs a path.
 func checkPlace(ctx context.Context, files apiclient.VolumeFiles, args []string) error {
 	i := slices.IndexFunc(args, inVolume)
 	volume, name, _ := strings.Cut(args[i], ":")
@@ -54,16 +56,19 @@ func checkPlace(ctx context.Context, files apiclient.VolumeFiles, args []string)
 		args[i] += "/"
 	}
 	dir := "/"
-	if isTarget := i == 1; isTarget {
+	if toVolume := i == 1; toVolume {
 		dir = slashed.Dir("/" + name)
-	}
-	if source, err := os.Stat(args[0]); i == 1 && err == nil && source.IsDir() {
-		dir = slashed.Dir(slashed.Clean("/" + name)) // a directory is created under that name
+		// A directory is created under the target's name, even if that ends with a slash. Only its parent must exist.
+		if source, err := os.Stat(args[0]); err == nil && source.IsDir() {
+			dir = slashed.Dir(slashed.Clean("/" + name))
+		}
 	}
 	_, err := files.ContainerStatPath(ctx, volume, client.ContainerStatPathOptions{Path: dir})
 	return err
 }
 
+// inVolume reports whether an argument has the form VOLUME:PATH. As in docker cp, a local path with a colon must be
+// absolute or begin with a dot.
 func inVolume(arg string) bool {
 	return !filepath.IsAbs(arg) && !strings.HasPrefix(arg, ".") && strings.Contains(arg, ":")
 }

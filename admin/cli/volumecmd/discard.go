@@ -14,6 +14,8 @@ import (
 	"skep/admin/cli/apiclient"
 )
 
+// discard returns skep volume discard. When a volume's data is replaced, or most of it suddenly disappears, nodes
+// keep the earlier data in a separate directory. This command deletes one such directory, an [api.Piece].
 func (c commands) discard() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
@@ -31,11 +33,14 @@ skep volume ls --all shows the IDs. The volume and its copies are not changed.`,
 	return cmd
 }
 
+// runDiscard shows the user which data the ID names, and deletes it once they agree. The server decides whether that
+// data may be deleted.
 func (c commands) runDiscard(ctx context.Context, name, id string, yes bool) error {
 	var all api.Pieces
 	if err := c.get(ctx, "/skep/volume-data", &all); err != nil {
 		return err
 	}
+	// A piece that is only Recorded is on a node that has not answered, so it cannot be deleted now.
 	i := slices.IndexFunc(all.Pieces, func(p api.Piece) bool { return p.Volume == name && !p.Recorded && strings.EqualFold(p.ID, id) })
 	if i < 0 {
 		return fmt.Errorf("no node that is up has data of volume %s with the ID %s: see skep volume ls --all", name, id)

@@ -1,11 +1,12 @@
-// Package volumecmd adds the commands for the swarm's volumes to Docker's "volume" commands.
+// Package volumecmd adds the commands for the swarm's volumes to Docker's "volume" commands. Such a volume has its
+// data on one node, its home, and may have copies on other nodes and backups outside the swarm.
 //
-// A command asks a manager to change a volume's record, and then watches the record. The swarm
-// carries on if the command is interrupted.
+// A command asks a manager to change the volume's record in the store, and then polls that record until the change
+// has been carried out. The swarm carries on if the command is interrupted.
 //
-// The part in swarmrestore*.go finishes the command skep restore. It waits for the restored swarm,
-// restores its volumes, and lists what came back and what did not.
+// The files swarmrestore*.go and restoreall.go finish the command skep restore. They wait for the restored swarm,
+// restore its volumes, and list what came back and what did not.
 //
-// The part in swarmbackup*.go has the commands below "swarm backup", which manage the backups of the
-// swarm's state in backup targets.
+// The files swarmbackup*.go have the commands below "swarm backup", which manage the scheduled backups of the
+// swarm's own state.
 package volumecmd

@@ -14,9 +14,12 @@ import (
 	"skep/admin/cli/apiclient"
 )
 
-// listAll prints every piece of data on every node.
+// listAll implements skep volume ls --all. It lists every directory with data of a volume, on every node: the data
+// in use, its copies, and older data that was kept. The API calls such a directory a piece. Its ID is the argument
+// for skep volume promote --data and skep volume discard.
 func (c commands) listAll(ctx context.Context, cmd *cobra.Command) error {
 	format, _ := cmd.Flags().GetString("format") // it is one of Docker's flags
+	// --all itself counts as a flag.
 	allowed := 1
 	if format == "json" {
 		allowed++
@@ -41,7 +44,7 @@ func (c commands) listAll(ctx context.Context, cmd *cobra.Command) error {
 	return c.table(rows)
 }
 
-// printLines prints an object in each line, as Docker's lists do.
+// printLines prints one JSON object per line, as Docker's lists do.
 func (c commands) printLines(pieces []api.Piece) error {
 	out := json.NewEncoder(c.docker.Out())
 	for _, p := range pieces {
@@ -52,6 +55,7 @@ func (c commands) printLines(pieces []api.Piece) error {
 	return nil
 }
 
+// pieceRow returns the cells of the table for one piece. Unknown values are left empty.
 func pieceRow(now time.Time, p api.Piece) []string {
 	var bytes, files, written, note string
 	id := p.ID
@@ -63,8 +67,10 @@ func pieceRow(now time.Time, p api.Piece) []string {
 	}
 	switch {
 	case p.Recorded:
-		id, note = "", "as last recorded"
-	case !p.Whole:
+		// Its node has not answered, so no command could use the ID.
+		id = ""
+		note = "as last recorded"
+	case !p.Whole: // it cannot be used
 		note = "not whole"
 	case p.Kind == api.PieceEarlier || p.Kind == api.PieceBeforeLoss:
 		// A user looks for the state before a mistake, and an age such as 3h is too coarse for that.

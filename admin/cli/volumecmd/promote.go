@@ -16,6 +16,14 @@ import (
 	"skep/store/object"
 )
 
+// A volume's data is on one node, its home. If that node is lost, the volume can continue from a copy on another
+// node or from a backup, but the latest writes may be missing. skep volume promote lets the user make that decision.
+// It asks the manager for a proposal ([api.Promotions]), explains it, and sends the same proposal back as the user's
+// consent.
+//
+// A proposal covers all volumes that a task mounts together. Copies are the volumes for which a node has data. Fills
+// have no such data, and get a backup or start empty. Followers keep their data, and move to the same node.
+
 type promoteOptions struct {
 	node, data string
 	empty, yes bool
@@ -50,6 +58,7 @@ or starts empty.`,
 	return cmd
 }
 
+// startEmpty lets a new volume start empty, which needs no proposal.
 func (c commands) startEmpty(ctx context.Context, name string, yes bool) error {
 	c.say("If volume %s is new, it will start empty. The data of earlier volumes of that name is kept.", name)
 	if err := c.confirm("Start empty?", yes); err != nil {
@@ -59,15 +68,17 @@ func (c commands) startEmpty(ctx context.Context, name string, yes bool) error {
 	return err
 }
 
+// runPromote gets a proposal, asks the user, and waits until the promotion is complete.
 func (c commands) runPromote(ctx context.Context, name string, o promoteOptions) error {
 	empty := ""
 	if o.empty {
 		empty = "1"
 	}
-	var ps api.Promotions
-	err := c.get(ctx, apiclient.Query(path(name, "promotions"), "node", o.node, "data", o.data, "empty", empty, "group", "1"), &ps)
-	// There is no proposal for a new volume to start empty, and an earlier version makes none for any.
-	unproposed := o.empty && len(ps.Fills) == 0 && (err == nil || c.isNew(ctx, name))
+	var proposal api.Promotions
+	err := c.get(ctx, apiclient.Query(path(name, "promotions"), "node", o.node, "data", o.data, "empty", empty, "group", "1"), &proposal)
+	// A proposal to start empty is listed in Fills. A manager makes none for a new volume, and a manager of an
+	// earlier version makes none at all.
+	unproposed := o.empty && len(proposal.Fills) == 0 && (err == nil || c.isNew(ctx, name))
 	switch {
 	case unproposed && o.node != "":
 		return errors.New("--node is for a lost volume: a new one starts on the node of its first task")
@@ -75,18 +86,18 @@ func (c commands) runPromote(ctx context.Context, name string, o promoteOptions)
 		return c.startEmpty(ctx, name, o.yes)
 	case err != nil:
 		return err
-	case o.data != "" && !ps.Replace:
+	case o.data != "" && !proposal.Replace:
 		return errors.New("this manager runs an earlier version, which has no --data: update it, or ask another")
 	}
-	c.explainProposal(ps)
+	c.explainProposal(proposal)
 	if err = c.confirm("Promote?", o.yes); err != nil {
 		return err
 	}
-	v, err := c.post(ctx, name, "promote", ps)
+	v, err := c.post(ctx, name, "promote", proposal)
 	if err != nil {
 		return err
 	}
-	return c.awaitGroup(ctx, ps, cmp.Or(ps.NodeID, v.HomeID))
+	return c.awaitGroup(ctx, proposal, cmp.Or(proposal.NodeID, v.HomeID))
 }
 
 // isNew reports whether a volume has never had data.
@@ -96,14 +107,16 @@ func (c commands) isNew(ctx context.Context, name string) bool {
 }
 
 // awaitGroup waits until a node is the home of all volumes of a proposal.
-func (c commands) awaitGroup(ctx context.Context, ps api.Promotions, node string) error {
-	for _, p := range ps.Copies {
+func (c commands) awaitGroup(ctx context.Context, proposal api.Promotions, node string) error {
+	for _, p := range proposal.Copies {
 		if err := c.awaitHome(ctx, p.Volume, node, 0); err != nil {
 			return err
 		}
 	}
-	for _, f := range ps.Fills {
+	for _, f := range proposal.Fills {
+		// The node may already be the home. The epoch rises when the volume's data is replaced.
 		err := c.awaitHome(ctx, f.Volume, node, f.Epoch)
+		// If the backup cannot be restored, older data on a node that answers may still help.
 		i := slices.IndexFunc(f.Others, func(o api.Piece) bool { return !o.Recorded })
 		if err != nil && f.Backup != nil && i >= 0 {
 			return fmt.Errorf("%w. To go on with its older data: skep volume promote %s --node %s", err, f.Volume, apiclient.Printable(f.Others[i].Node))
@@ -112,7 +125,7 @@ func (c commands) awaitGroup(ctx context.Context, ps api.Promotions, node string
 			return err
 		}
 	}
-	for _, name := range ps.Followers {
+	for _, name := range proposal.Followers {
 		if err := c.awaitHome(ctx, name, node, 0); err != nil {
 			return err
 		}
@@ -121,20 +134,20 @@ func (c commands) awaitGroup(ctx context.Context, ps api.Promotions, node string
 }
 
 // explainProposal says what each volume gets, and what the user gives up.
-func (c commands) explainProposal(ps api.Promotions) {
+func (c commands) explainProposal(proposal api.Promotions) {
 	var unreached string
-	for _, p := range ps.Copies {
-		c.explainPromotion(ps.Now, p)
-		if ps.NodeID != "" && p.NodeID != ps.NodeID {
-			c.say("  It then moves to %s, where the tasks can run.", ps.Node)
+	for _, p := range proposal.Copies {
+		c.explainPromotion(proposal.Now, p)
+		if proposal.NodeID != "" && p.NodeID != proposal.NodeID {
+			c.say("  It then moves to %s, where the tasks can run.", proposal.Node)
 		}
 		unreached = cmp.Or(unreached, p.Unreached)
 	}
-	for _, f := range ps.Fills {
-		c.explainFill(ps, f)
+	for _, f := range proposal.Fills {
+		c.explainFill(proposal, f)
 		unreached = cmp.Or(unreached, f.Unreached)
 	}
-	for _, note := range ps.Notes {
+	for _, note := range proposal.Notes {
 		c.say("%s", note)
 	}
 	if unreached != "" {
@@ -142,6 +155,7 @@ func (c commands) explainProposal(ps api.Promotions) {
 	}
 }
 
+// explainFill describes a volume that gets a backup or starts empty.
 func (c commands) explainFill(ps api.Promotions, f api.Fill) {
 	if b := f.Backup; b != nil {
 		c.say("Volume %s gets its backup %s on %s, which is %s old (%s) and has %d files and %s. What was written since then is not in it.",
@@ -161,7 +175,7 @@ func (c commands) explainFill(ps api.Promotions, f api.Fill) {
 	c.explainOthers(ps.Now, f.Others)
 }
 
-// explainPromotion says what a volume gets, and what it does not.
+// explainPromotion describes the data that a volume continues with, and the writes that it will lack.
 func (c commands) explainPromotion(now time.Time, p api.Promotion) {
 	switch {
 	case p.Stays:
@@ -183,6 +197,7 @@ func (c commands) explainPromotion(now time.Time, p api.Promotion) {
 	c.explainOthers(now, p.Others)
 }
 
+// explainOthers lists the data on other nodes that the proposal passes over.
 func (c commands) explainOthers(now time.Time, others []api.Piece) {
 	for _, o := range others {
 		if !o.Recorded {
@@ -193,6 +208,7 @@ func (c commands) explainOthers(now time.Time, others []api.Piece) {
 	}
 }
 
+// summary describes a directory with data of a volume in a few words.
 func summary(now time.Time, p api.Piece) string {
 	if p.LastWrite.IsZero() {
 		return string(p.Kind)

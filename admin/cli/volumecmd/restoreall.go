@@ -19,6 +19,12 @@ import (
 	"skep/store/pace"
 )
 
+// skep restore --volumes restores each volume from its backup, without asking. That must not replace data which has
+// survived on a node and is newer. So the command first waits for the nodes to reconnect, and restores a volume only
+// if neither its home (the node that had its data) nor any other node still has it.
+//
+// In a rehearsal, the swarm is restored on one separate node as a test, so there is no surviving data to wait for.
+
 const (
 	// homeWait bounds the wait until a restored swarm knows whether a worker is still there.
 	homeWait = 2 * time.Minute
@@ -29,11 +35,13 @@ const (
 	formerWait = 30 * time.Second
 )
 
-// RestoreAll restores the volumes of a swarm that has just been restored, one after the other, and
-// says of each how it went. It leaves those alone whose data has survived, which is newer than any backup.
+// RestoreAll restores the volumes of a swarm that has just been restored, one after the other, and returns an
+// outcome for each. It skips the volumes whose data has survived on a node.
 func RestoreAll(ctx context.Context, docker command.Cli, s backup.Summary) (outcomes []backup.Outcome) {
-	c, began := commands{docker}, time.Now()
-	if !s.Rehearsal && len(s.Volumes) > 0 && slices.ContainsFunc(s.Managers, func(m backup.Manager) bool { return m.ID != s.Restored.ID }) {
+	c := commands{docker}
+	began := time.Now()
+	hadOtherManagers := slices.ContainsFunc(s.Managers, func(m backup.Manager) bool { return m.ID != s.Restored.ID })
+	if !s.Rehearsal && len(s.Volumes) > 0 && hadOtherManagers {
 		c.say("Waiting %v for the other former managers, which may have newer data. To bring one back, let it leave and join again.", formerWait)
 		_ = pace.Pause(ctx, formerWait) // the requests that follow fail with ctx
 	}
@@ -49,6 +57,7 @@ func RestoreAll(ctx context.Context, docker command.Cli, s backup.Summary) (outc
 	return outcomes
 }
 
+// bringBack restores one volume from its backup, unless a node still has data that may be newer.
 func (c commands) bringBack(ctx context.Context, name string, rehearsal bool, began time.Time) (backup.Outcome, error) {
 	if !rehearsal {
 		v, err := c.settled(ctx, name, began)
@@ -86,7 +95,8 @@ func (c commands) bringBack(ctx context.Context, name string, rehearsal bool, be
 	return restoredFrom(name, plan), err
 }
 
-// restoredFrom describes a restore that has succeeded. Nobody was asked, so it says what a prompt would.
+// restoredFrom describes a restore that has succeeded. The user was not asked, so it includes the warnings that the
+// prompt would have shown.
 func restoredFrom(name string, plan api.VolumeRestore) backup.Outcome {
 	b := plan.Backup
 	o := backup.Outcome{Back: true, Detail: fmt.Sprintf("from backup %s, %s old, %s", b.ShortID(), api.Age(plan.Now, b.Taken), size(b.Size))}
@@ -101,7 +111,8 @@ func restoredFrom(name string, plan api.VolumeRestore) backup.Outcome {
 	return o
 }
 
-// restoreAside tries the backup of a volume that the one node of a rehearsal cannot take.
+// restoreAside tests a volume's backup in a rehearsal, if the volume itself cannot be restored on the rehearsal's
+// one node. It restores the backup under another name. refusal is the error of the first attempt.
 func (c commands) restoreAside(ctx context.Context, name string, refusal error) (backup.Outcome, error) {
 	aside := name + "-rehearsal"
 	if c.runRestore(ctx, name, api.RestoreRequest{As: aside}, true) != nil {
@@ -110,7 +121,8 @@ func (c commands) restoreAside(ctx context.Context, name string, refusal error) 
 	return backup.Outcome{Detail: fmt.Sprintf("its backup is whole, and was restored as %s, but: %v", aside, refusal)}, nil
 }
 
-// survivor returns a node that has files of a volume as its home or as a copy, or nothing.
+// survivor returns a node that answers and has usable files of a volume: as its home, as a standby (a copy that is
+// kept up to date), or left behind by a move. It returns "" if there is none.
 func (c commands) survivor(ctx context.Context, name string) (node string, err error) {
 	var all api.Pieces
 	if err = c.get(ctx, "/skep/volume-data", &all); err != nil {

@@ -12,11 +12,13 @@ import (
 	"skep/pki/backup"
 )
 
-// ReadRestoreReply shows the progress in the reply to a restore, and returns its summary.
+// ReadRestoreReply reads the reply to a request that restores a swarm from a backup. The reply is a stream of JSON
+// values: progress reports while the node loads the backup's images, and then a summary or an error. It shows a
+// progress line for each image, and returns the summary.
 func ReadRestoreReply(docker command.Streams, reply io.Reader) (backup.Summary, error) {
 	var last backup.Step
 	progress := apiclient.NewProgress(docker, "", 0)
-	defer func() { progress.End() }()
+	defer func() { progress.End() }() // progress is replaced for each image
 	for lines := json.NewDecoder(reply); ; {
 		var step backup.Step
 		switch err := lines.Decode(&step); {
@@ -31,7 +33,7 @@ func ReadRestoreReply(docker command.Streams, reply io.Reader) (backup.Summary, 
 			progress = apiclient.NewProgress(docker, "Loading image "+apiclient.Printable(step.Image), step.Total)
 			last.Done = 0
 		}
-		progress.Add(step.Done - last.Done)
+		progress.Add(step.Done - last.Done) // Done is the total so far for this image
 		last = step
 	}
 }

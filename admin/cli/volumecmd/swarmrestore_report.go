@@ -15,9 +15,9 @@ import (
 	"skep/pki/backup"
 )
 
-// FinishRestore does what is left after the state was restored, and prints the list. Without volumes it does
-// not wait for services, since their tasks may wait for data. It fails if something that is in the
-// backups did not come back.
+// FinishRestore is the end of skep restore, after a node has restored the swarm's state. If volumes is set, it
+// restores the volumes and waits for the services. Otherwise it does neither, since tasks may be waiting for their
+// data. It then prints what came back and what did not, and fails if something in the backups could not be restored.
 func FinishRestore(ctx context.Context, docker command.Cli, s backup.Summary, volumes bool) error {
 	if volumes {
 		awaitLeader(ctx, docker, s.Restored.ID)
@@ -30,6 +30,8 @@ func FinishRestore(ctx context.Context, docker command.Cli, s backup.Summary, vo
 	return ListSwarmBackups(docker.Out(), slices.Concat([]backup.Outcome{state}, outcomes, s.Outcomes), s.Rehearsal)
 }
 
+// volumeOutcomes returns an outcome for each volume of the swarm. If restore is set, it first restores those that
+// have backups.
 func volumeOutcomes(ctx context.Context, docker command.Cli, s backup.Summary, restore bool) (outcomes []backup.Outcome) {
 	if restore {
 		outcomes = RestoreAll(ctx, docker, s)
@@ -46,7 +48,8 @@ func volumeOutcomes(ctx context.Context, docker command.Cli, s backup.Summary, r
 	return outcomes
 }
 
-// ListSwarmBackups prints outcomes, and returns an error that names those which have failed.
+// ListSwarmBackups prints the outcomes of a restore in two tables: what came back, and what did not. It returns an
+// error that names the outcomes marked as Failed. Something that was never in a backup is listed, but is no failure.
 func ListSwarmBackups(w io.Writer, outcomes []backup.Outcome, rehearsal bool) error {
 	missing := "NOT BACK"
 	if rehearsal {
@@ -66,6 +69,7 @@ func ListSwarmBackups(w io.Writer, outcomes []backup.Outcome, rehearsal bool) er
 	return nil
 }
 
+// section prints one table. An outcome's command, which tells the user what to do next, gets a line of its own.
 func section(w io.Writer, title string, outcomes []backup.Outcome) {
 	if len(outcomes) == 0 {
 		return

@@ -15,11 +15,14 @@ import (
 	"skep/store/pace"
 )
 
+// After a restore, skep restore reports which services run again. Some may never start, for example because their
+// node or their data is lost, so the command cannot simply wait for all. It waits until no more tasks are starting.
+
 const (
 	restorePollInterval = 500 * time.Millisecond
 	leaderWait          = time.Minute
-	// quietTime is how long no task must have been on its way before the services count as settled. It
-	// is longer than the default delay of a restart.
+	// quietTime is how long no task may have been starting before the services count as settled. It is longer than
+	// the default delay of a restart.
 	quietTime = 8 * time.Second
 	// servicesWait bounds the wait, for services that fail again and again or pull a large image.
 	servicesWait = 3 * time.Minute
@@ -37,30 +40,39 @@ func awaitLeader(ctx context.Context, docker command.Cli, id string) {
 	}
 }
 
-// awaitServices waits until all services run or nothing changes any more, and says which run.
+// awaitServices waits until all services run or nothing changes any more, and returns an outcome for each.
 func awaitServices(ctx context.Context, docker command.Cli) []backup.Outcome {
 	began := time.Now()
+	lastStarting := began
 	tries := map[string]map[string]bool{}
-	for busy := began; ; {
+	for {
 		services, err := docker.Client().ServiceList(ctx, client.ServiceListOptions{Status: true})
 		tasks, listErr := docker.Client().TaskList(ctx, client.TaskListOptions{})
 		if err = cmp.Or(err, listErr); err != nil {
 			return []backup.Outcome{{Kind: "services", Failed: true, Detail: "their state is unknown: " + err.Error(), Command: "skep status"}}
 		}
 		if anyStarting(tasks.Items, tries) {
-			busy = time.Now()
+			lastStarting = time.Now()
 		}
 		outcomes := serviceOutcomes(services.Items, tasks.Items)
-		// The tasks in the backup count as running until their nodes have said otherwise.
-		allRun := !slices.ContainsFunc(outcomes, func(o backup.Outcome) bool { return !o.Back }) && time.Since(busy) > 4*restorePollInterval
-		if allRun || time.Since(busy) > quietTime || time.Since(began) > servicesWait || pace.Pause(ctx, restorePollInterval) != nil {
+		quietFor := time.Since(lastStarting)
+		allBack := !slices.ContainsFunc(outcomes, func(o backup.Outcome) bool { return !o.Back })
+		// The tasks in the backup count as running until their nodes report otherwise, so allBack is believed
+		// only after a few polls.
+		allRun := allBack && quietFor > 4*restorePollInterval
+		givenUp := quietFor > quietTime || time.Since(began) > servicesWait
+		if allRun || givenUp {
+			return outcomes
+		}
+		if pace.Pause(ctx, restorePollInterval) != nil {
 			return outcomes
 		}
 	}
 }
 
-// anyStarting reports whether a task is on its way whose slot has not failed twice already. It notes
-// in tries the tasks that each slot was seen to start.
+// anyStarting reports whether a task is starting. It ignores a replica after its second attempt, so that a service
+// which keeps crashing does not prolong the wait. tries has the IDs of the tasks that were seen starting, by service
+// and slot, and is updated.
 func anyStarting(tasks []swarm.Task, tries map[string]map[string]bool) (starting bool) {
 	const enough = 2
 	onTheWay := []swarm.TaskState{swarm.TaskStateAssigned, swarm.TaskStateAccepted, swarm.TaskStatePreparing, swarm.TaskStateReady, swarm.TaskStateStarting}
@@ -78,6 +90,7 @@ func anyStarting(tasks []swarm.Task, tries map[string]map[string]bool) (starting
 	return starting
 }
 
+// serviceOutcomes says for each service, except jobs, whether all its tasks run.
 func serviceOutcomes(services []swarm.Service, tasks []swarm.Task) (outcomes []backup.Outcome) {
 	slices.SortFunc(services, func(a, b swarm.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
 	for _, s := range services {

@@ -11,6 +11,8 @@ import (
 	"skep/store/object"
 )
 
+// verify returns skep volume verify. The request only raises a counter in the volume's record. The volume's home,
+// the node that has its data, does the work, and the command polls the record for the result.
 func (c commands) verify() *cobra.Command {
 	var req api.VerifyRequest
 	cmd := &cobra.Command{
@@ -35,7 +37,9 @@ its tasks are not touched.`,
 	return cmd
 }
 
-// verified reports whether the verification has ended that was asked for in the state asked.
+// verified reports whether the verification has ended, and prints a success or returns the failure. asked is the
+// volume as it was just after the request, and v is its present state. The request is pending until the counter
+// VerifyAnswered reaches the value that VerifyAsked had then.
 func (c commands) verified(asked, v api.Volume) (bool, error) {
 	b := v.Backup
 	if b == nil || asked.Backup == nil || b.Target != asked.Backup.Target {
@@ -80,12 +84,13 @@ func lacking(v api.Volume, r *api.Verification) string {
 	return apiclient.Printable(why) + "; " + api.AcceptGap(v.Name)
 }
 
-// lastProof says when a backup of a volume was last proved.
+// lastProof says when a backup of a volume was last verified successfully. It is empty for a volume without backups.
 func lastProof(v api.Volume) string {
-	b, text := v.Backup, "never"
+	b := v.Backup
 	if b == nil {
 		return ""
 	}
+	text := "never"
 	if b.Proved != nil {
 		text = api.Age(v.Now, b.Proved.Proved) + " ago"
 	}
