@@ -6,6 +6,10 @@ import (
 	"skep/store/object"
 )
 
+// A table keeps its objects in a B-tree by ID, and in one more B-tree for each index (tree.go). This file defines how
+// those trees are sorted. An index sorts objects into groups with the same key, such as the tasks of one node. A lookup
+// seeks to the beginning of a group, and reads until the key changes.
+
 // Index names an additional order of a table.
 type Index string
 
@@ -19,7 +23,7 @@ const (
 	Unsettled Index = "unsettled"
 	// ByNode orders tasks by node.
 	ByNode Index = "node"
-	// Leaving is ByNode for the tasks that are marked so and have not ended.
+	// Leaving is ByNode for the tasks that have Task.Leaving set and have not ended.
 	Leaving Index = "leaving"
 	// ByKey orders nodes by their KeyHash.
 	ByKey Index = "key"
@@ -27,13 +31,15 @@ const (
 	ByStack Index = "stack"
 )
 
-// order groups objects.
+// order defines an index of the objects of type T.
 type order[T object.Object] struct {
-	by    Index
+	by Index
+	// group compares the keys of two objects. It returns 0 if they are in the same group.
 	group func(a, b T) int
 	// within, if not nil, orders the objects of a group before their IDs do.
 	within func(a, b T) int
-	// search puts an object at the beginning of the group of a key.
+	// search writes key into the blank object t, which then sorts at the beginning of that key's group. A B-tree can
+	// only be searched with an object.
 	search func(t T, key string)
 	// key returns the key of an object's group. Keys are ordered as the groups are.
 	key func(t T) string
@@ -41,9 +47,10 @@ type order[T object.Object] struct {
 	only func(t T) bool
 }
 
-// where returns the same order for some of the objects.
+// where returns the same order as a new index ix, which has only the objects that only selects.
 func (o order[T]) where(ix Index, only func(T) bool) order[T] {
-	o.by, o.only = ix, only
+	o.by = ix
+	o.only = only
 	return o
 }
 
@@ -63,12 +70,12 @@ func byName[T object.Object](field func(T) *string) order[T] {
 	return byDerived(ByName, func(t T) string { return strings.ToLower(*field(t)) }, func(t T, key string) { *field(t) = key })
 }
 
-// byDerived returns an order by a key that is no field.
+// byDerived returns an order by a key that is computed from the object.
 func byDerived[T object.Object](ix Index, key func(T) string, search func(T, string)) order[T] {
 	return order[T]{by: ix, group: func(a, b T) int { return strings.Compare(key(a), key(b)) }, search: search, key: key}
 }
 
-// anyOrder is an [order] for objects that are held as any.
+// anyOrder is an [order] without its type parameter, so that the tables of all kinds can share one implementation.
 type anyOrder struct {
 	by Index
 	// compare is the whole order: by group, within the group, and by ID.
@@ -80,7 +87,7 @@ type anyOrder struct {
 	has         func(o any) bool
 }
 
-// untyped returns o for objects whose IDs have the order id.
+// untyped converts o to an anyOrder. id is the order by ID, which breaks ties.
 func (o order[T]) untyped(id order[T]) anyOrder {
 	return anyOrder{
 		by:    o.by,

@@ -9,6 +9,9 @@ import (
 	"skep/store/object"
 )
 
+// A release is one deploy of a stack ([object.Release]). The swarm keeps past releases for rollbacks, so the secrets,
+// configs and images that they name are still needed although no service may use them now.
+
 // History returns the releases of a stack, the oldest first.
 func (s *Snapshot) History(stack string) []*object.Release {
 	return slices.SortedFunc(s.Releases.By(ByStack, stack), func(a, b *object.Release) int { return cmp.Compare(a.Number, b.Number) })
@@ -24,7 +27,7 @@ func (s *Snapshot) LastRelease(stack string) (last *object.Release) {
 	return last
 }
 
-// ReleaseWith returns a release that needs a secret or a config, or nil.
+// ReleaseWith returns a release with a service that mounts the secret or config with an ID, or nil.
 func (s *Snapshot) ReleaseWith(payloadID string) *object.Release {
 	for r := range s.Releases.All() {
 		for _, spec := range r.Specs() {
@@ -39,7 +42,8 @@ func (s *Snapshot) ReleaseWith(payloadID string) *object.Release {
 // KeptSpecs returns the specs that services have, and those that a rollback of a service or a stack can return to.
 func (s *Snapshot) KeptSpecs() (specs []*swarm.ServiceSpec) {
 	for o := range s.Services.All() {
-		if specs = append(specs, &o.Spec); o.PreviousSpec != nil {
+		specs = append(specs, &o.Spec)
+		if o.PreviousSpec != nil {
 			specs = append(specs, o.PreviousSpec)
 		}
 	}

@@ -11,6 +11,9 @@ import (
 	"skep/store/object"
 )
 
+// A service's HTTP routes are written as labels (package httpspec). This file derives the fields that the store keeps
+// beside those labels: flags for the format level that they need, and the checks that new tasks must pass.
+
 // routesUse reports whether the routes of a spec, which may be nil, pass a test.
 func routesUse(spec *swarm.ServiceSpec, test func([]httpspec.Route) bool) bool {
 	if spec == nil {
@@ -20,18 +23,24 @@ func routesUse(spec *swarm.ServiceSpec, test func([]httpspec.Route) bool) bool {
 	return test(routes)
 }
 
-// markRoutes gives s the fields that demand the format level of its routes' labels. A rollback can bring back the
-// previous labels, so those count if they did for old.
+// markRoutes sets RouteOptions and RouteDelivery of s, which is the new version of old.
+//
+// A manager of an earlier version cannot parse the newer labels of routes. Labels have no format level, but these flags
+// do, so setting one keeps such a manager from reading the service. A rollback can bring back the previous spec, so a
+// flag that old had stays set while the previous spec needs it.
 func markRoutes(old, s *object.Service) {
-	s.RouteOptions = routesUse(&s.Spec, httpspec.UsesOptions) || old.RouteOptions && routesUse(s.PreviousSpec, httpspec.UsesOptions)
-	s.RouteDelivery = routesUse(&s.Spec, httpspec.UsesDelivery) || old.RouteDelivery && routesUse(s.PreviousSpec, httpspec.UsesDelivery)
+	needsFlag := func(wasSet bool, uses func([]httpspec.Route) bool) bool {
+		return routesUse(&s.Spec, uses) || (wasSet && routesUse(s.PreviousSpec, uses))
+	}
+	s.RouteOptions = needsFlag(old.RouteOptions, httpspec.UsesOptions)
+	s.RouteDelivery = needsFlag(old.RouteDelivery, httpspec.UsesDelivery)
 }
 
 // checksOf returns the checks that routes ask for, sorted and without duplicates.
 func checksOf(routes []httpspec.Route) (checks []object.Check) {
 	for i := range routes {
 		if r := &routes[i]; r.Check != "" {
-			host := strings.Replace(r.Hosts[0], "*", "check", 1)
+			host := strings.Replace(r.Hosts[0], "*", "check", 1) // a request cannot name a wildcard
 			checks = append(checks, object.Check{Port: r.Port, Host: host, Path: r.Check, Protocol: r.Protocol()})
 		}
 	}
@@ -41,7 +50,8 @@ func checksOf(routes []httpspec.Route) (checks []object.Check) {
 	return slices.Compact(checks)
 }
 
-// withoutHosts removes the hosts from a new revision's checks, because other hosts replace no task.
+// withoutHosts clears the hosts in the checks of r, in place, before two revisions are compared. A change of a route's
+// host name alone must not replace the tasks.
 func withoutHosts(r *object.Revision) *object.Revision {
 	for i := range r.Checks {
 		r.Checks[i].Host = ""

@@ -11,15 +11,16 @@ import (
 	"skep/store/object"
 )
 
-// tree holds the objects of a [Table] in B-trees that are copied on write.
+// tree holds the objects of a [Table]: one B-tree sorted by ID, and one for each index. The B-trees are copied on write,
+// so a snapshot never changes, and the next one shares all unchanged nodes with it.
 type tree struct {
 	schema *schema
 	rows   *btree.BTreeG[row]
-	orders []*btree.BTreeG[any] // as schema.orders
+	orders []*btree.BTreeG[any] // the indexes, parallel to schema.orders
 }
 
-// row is an object with the first bytes of its ID. They decide most comparisons, which
-// would else miss the processor's cache twice: for the object and for its ID.
+// row is an object with the first 8 bytes of its ID. The prefix decides most comparisons. Without it, each would miss
+// the processor's cache twice: for the object and for its ID.
 type row struct {
 	prefix uint64
 	object any
@@ -71,7 +72,7 @@ func (t *tree) draft() *tree {
 	return d
 }
 
-// put returns the object that o replaces, or nil.
+// put inserts or replaces an object, and updates the indexes. It returns the object that o replaces, or nil.
 func (t *tree) put(o any) (old any) {
 	replaced, had := t.rows.Set(t.schema.row(o))
 	for i, objects := range t.orders {
@@ -80,6 +81,7 @@ func (t *tree) put(o any) (old any) {
 		if order.has(o) {
 			_, inPlace = objects.Set(o)
 		}
+		// If the object's key has changed, or the index no longer selects it, its old entry is still there.
 		if had && !inPlace && order.has(replaced.object) {
 			objects.Delete(replaced.object)
 		}
@@ -96,8 +98,8 @@ func (t *tree) drop(o any) {
 	}
 }
 
-// fillIndexes adds all rows to the empty indexes. It sorts them into their groups first
-// and then only appends: a search in an index would miss the cache at each comparison.
+// fillIndexes adds all rows to the empty indexes, in parallel. It sorts the objects first and then only appends them,
+// because inserting each by a search would miss the processor's cache at every comparison.
 func (t *tree) fillIndexes() {
 	var all sync.WaitGroup
 	for i, order := range t.schema.orders {

@@ -16,7 +16,7 @@ import (
 // WireGuard reports whether the traffic between the swarm's nodes goes through WireGuard.
 func (s *Snapshot) WireGuard() bool { return s != nil && s.Cluster() != nil && s.Cluster().WireGuard }
 
-// GossipAddr returns the address at which a node takes gossip and the questions of leases. It is invalid
+// GossipAddr returns the address at which a node receives gossip and the requests to renew volume leases. It is invalid
 // if there is none.
 func (s *Snapshot) GossipAddr(n *object.Node) netip.Addr {
 	if s.WireGuard() {
@@ -50,7 +50,8 @@ func (s *Snapshot) AdmitsVersion(level object.Format) error {
 	return nil
 }
 
-// SetWireGuard turns WireGuard on or off.
+// SetWireGuard turns WireGuard on or off for the whole swarm. It refuses if a node could not follow the change, and
+// would be cut off from the others.
 func (tx *Tx) SetWireGuard(on bool) error {
 	if tx.cluster() == nil {
 		return errkind.Errorf(errdefs.ErrUnavailable, "the swarm is not founded yet")
@@ -59,7 +60,8 @@ func (tx *Tx) SetWireGuard(on bool) error {
 		return nil
 	}
 	for n := range tx.base.Nodes.All() {
-		// Its containers would go on in the old mode: in the clear, or without the promises for their leases.
+		// The node's containers run, but Skep does not, so it would stay in the old mode. Their traffic would be sent in
+		// the clear, or their volume leases could no longer be renewed.
 		if n.Away() {
 			return errkind.Errorf(errdefs.ErrFailedPrecondition,
 				"Skep is stopped or locked on %s, whose containers would be cut off: start or unlock it first", cmp.Or(n.Description.Hostname, n.ID))

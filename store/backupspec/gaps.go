@@ -6,17 +6,21 @@ import (
 	"strings"
 )
 
+// A backup can be intact and still lack the service's data: the volume is mounted at the wrong path, or the dump command
+// exports an empty database. Nobody would notice before a restore. This file detects such cases, called gaps, so that
+// the user is warned and can correct or accept them.
+
 const (
-	// freshSize is about what a database has before its first row: PostgreSQL begins with 39 to 47 MiB.
-	// Beyond that, a volume with more than maxRatio times the bytes of its dump is suspect.
+	// freshSize is about the size of a database without rows: PostgreSQL begins with 39 to 47 MiB. A dump is suspect if
+	// the volume's bytes beyond freshSize are more than maxRatio times the dump's.
 	freshSize = 50 << 20
 	maxRatio  = 1000
-	// tolerance is how many times the accepted ratio a dump may reach. A log that grows stays below it,
-	// and a database that fills up beside the dumped one does not.
+	// tolerance is the factor by which the ratio may exceed one that a user has accepted before the gap is reported
+	// again. A growing log stays within it, but a second database that the dump omits does not.
 	tolerance = 10
 )
 
-// Gap is a reason to believe that the service's data is not in a backup, although that is intact.
+// Gap is a reason to believe that an intact backup lacks the service's data.
 type Gap struct {
 	Kind GapKind
 	// Path is where the service has the data, for [Partial].
@@ -30,7 +34,7 @@ type GapKind string
 
 // The kinds.
 const (
-	// Partial is for a service that keeps data where the volume's mount suggests, but not in the volume.
+	// Partial is for a service that keeps data near the volume's mount point, but outside the volume.
 	Partial GapKind = "partial"
 	// Empty is for a backup without a byte.
 	Empty GapKind = "empty"
@@ -38,11 +42,11 @@ const (
 	Tiny GapKind = "tiny"
 )
 
-// Source is what the home sees of the service that a backup is for.
+// Source describes the volume and the service that are backed up, as seen by the node that has the volume.
 type Source struct {
 	// Size is the bytes in the volume. It is needed only for a dump.
 	Size int64
-	// Outside are the paths of the gaps of kind [Partial].
+	// Outside are the paths in the container that have data outside the volume. Each is a gap of kind [Partial].
 	Outside []string
 }
 
@@ -60,9 +64,13 @@ func (c Content) Gaps(src Source) (all []Gap) {
 	return all
 }
 
-// Among reports whether a user who has accepted some gaps has accepted this one.
+// Among reports whether g is one of the gaps that a user has accepted.
 func (g Gap) Among(accepted []Gap) bool {
-	return slices.ContainsFunc(accepted, func(a Gap) bool { return a.Kind == g.Kind && a.Path == g.Path && g.Ratio/tolerance <= a.Ratio })
+	return slices.ContainsFunc(accepted, func(a Gap) bool {
+		sameGap := a.Kind == g.Kind && a.Path == g.Path
+		withinTolerance := g.Ratio/tolerance <= a.Ratio
+		return sameGap && withinTolerance
+	})
 }
 
 // String returns the form in which repositories store a gap: its kind, and its path or ratio.
@@ -73,7 +81,7 @@ func (g Gap) String() string {
 	return strings.TrimSuffix(string(g.Kind)+":"+g.Path, ":")
 }
 
-// ParseGap reads what [Gap.String] returns.
+// ParseGap is the inverse of [Gap.String].
 func ParseGap(text string) Gap {
 	kind, rest, _ := strings.Cut(text, ":")
 	if ratio, err := strconv.ParseInt(rest, 10, 64); err == nil {

@@ -1,10 +1,13 @@
-// Package custody knows who uses a secret or a config, and which of them are an admin's for good.
+// Package custody finds the users of a secret or a config, and marks the objects that are reserved for admins.
 //
-// Whether an object is an admin's cannot follow from its present uses alone, because an operator may
-// end a use first: take the target off a volume, or remove a service. So the first such use leaves a
-// mark, which stays until an admin removes the object. The mark is a label and no field, because it
-// has to hold at every format level, and nodes of earlier versions are sent such objects. The API
-// neither shows it nor takes it.
+// The role operator ranks below admin, and must not gain access to a host or to the swarm's keys. An operator could do
+// so by replacing a config that a privileged service runs, or by mounting the secret with the password of the backups.
+// Checking an object's present uses is not enough, because the operator could end the use first, for example by removing
+// the service. So the first such use leaves a mark, which stays until an admin removes the object.
+//
+// There are two marks. [labelspec.AdminOnly] restricts the object to admins. [labelspec.AdminOnlyKnown] records that an
+// operator may have seen a secret's data. They are labels and not fields, because they have to work at every format
+// level, and nodes of earlier versions are sent such objects. The API neither shows nor accepts them.
 package custody
 
 import (
@@ -29,35 +32,37 @@ const (
 	toUse = "use"
 )
 
-// OnlyAdminsUse reports whether others must not mount a secret.
+// OnlyAdminsUse reports whether only admins may mount a secret: it is marked so, describes a backup target, or has the
+// credentials of a DNS provider.
 func OnlyAdminsUse(s *store.Snapshot, o *object.Secret) bool {
 	return o.Spec.Labels[labelspec.AdminOnly] == toUse || volumes.IsTarget(s, o.Spec.Name) || dnsjob.Owns(o.Spec.Annotations)
 }
 
-// Marked reports whether an object with these labels has ever been an admin's.
+// Marked reports whether an object with these labels is reserved for admins.
 func Marked(labels map[string]string) bool { return labels[labelspec.AdminOnly] != "" }
 
 // Known reports whether an operator may know a secret's data.
 func Known(o *object.Secret) bool { return o.Spec.Labels[labelspec.AdminOnlyKnown] != "" }
 
-// WrittenBy returns the labels of a secret that has new data.
+// WrittenBy returns the labels for a secret whose data a user has just written. The data counts as known to an operator
+// unless that user is an admin.
 func WrittenBy(labels map[string]string, isAdmin bool) map[string]string {
-	labels = with(labels, labelspec.AdminOnlyKnown, "true")
+	labels = withLabel(labels, labelspec.AdminOnlyKnown, "true")
 	if isAdmin {
 		delete(labels, labelspec.AdminOnlyKnown)
 	}
 	return labels
 }
 
-// KeptLabels returns the labels of a secret that Skep makes for itself, and [IsKept] recognises them.
+// KeptLabels returns the labels for a secret that Skep creates for its own use. [IsKept] recognises them.
 func KeptLabels() map[string]string { return map[string]string{labelspec.AdminOnly: toUse} }
 
 // IsKept reports whether only admins may use a secret, and no operator may know its data.
 func IsKept(o *object.Secret) bool { return o.Spec.Labels[labelspec.AdminOnly] == toUse && !Known(o) }
 
-// Shown returns labels without the marks.
+// Shown returns labels as the API shows them, without the marks.
 func Shown(labels map[string]string) map[string]string {
-	if labels[labelspec.AdminOnly]+labels[labelspec.AdminOnlyKnown] == "" {
+	if labels[labelspec.AdminOnly] == "" && labels[labelspec.AdminOnlyKnown] == "" {
 		return labels
 	}
 	labels = maps.Clone(labels)
@@ -66,33 +71,35 @@ func Shown(labels map[string]string) map[string]string {
 	return labels
 }
 
-// Kept returns the labels that a user has given an object, with the marks that it had.
+// Kept returns the labels given in an update, plus the marks among the old labels, so that no update removes a mark.
 func Kept(old, given map[string]string) map[string]string {
 	for _, label := range []string{labelspec.AdminOnly, labelspec.AdminOnlyKnown} {
 		if old[label] != "" {
-			given = with(given, label, old[label])
+			given = withLabel(given, label, old[label])
 		}
 	}
 	return given
 }
 
-func with(labels map[string]string, label, value string) map[string]string {
+// withLabel returns a copy of labels in which label has a value.
+func withLabel(labels map[string]string, label, value string) map[string]string {
 	marked := map[string]string{}
 	maps.Copy(marked, labels)
 	marked[label] = value
 	return marked
 }
 
-func mark(tx *store.Tx, o *object.Secret, label, value string) {
+// markSecret adds an update to tx that sets a label of o, unless the label has that value already.
+func markSecret(tx *store.Tx, o *object.Secret, label, value string) {
 	if o.Spec.Labels[label] != value {
 		o = object.Copy(o)
-		o.Spec.Labels = with(o.Spec.Labels, label, value)
+		o.Spec.Labels = withLabel(o.Spec.Labels, label, value)
 		tx.Update(o)
 	}
 }
 
-// MarkTarget marks the secret of a name, if there is one, as a backup target. Its former versions may
-// have the same password.
+// MarkTarget reserves the secret with a name for admins, because it describes a backup target. It also marks the
+// secret's former versions, which may have the same password. It does nothing if there is no such secret.
 func MarkTarget(tx *store.Tx, name string) {
 	target := volumes.SecretNamed(tx.Base(), name)
 	if target == nil || target.Spec.Labels[labelspec.AdminOnly] == toUse {
@@ -100,37 +107,39 @@ func MarkTarget(tx *store.Tx, name string) {
 	}
 	for o := range tx.Base().Secrets.All() {
 		if o.ID == target.ID || labelspec.FormerOf(o.Spec.Annotations) == name {
-			mark(tx, o, labelspec.AdminOnly, toUse)
+			markSecret(tx, o, labelspec.AdminOnly, toUse)
 		}
 	}
 }
 
-// MarkKnown marks the secrets of a container whose program an operator has chosen. c may be nil.
+// MarkKnown marks the secrets of a container as known to an operator. It is for a container whose program an operator
+// has chosen, and which can therefore reveal them. c may be nil.
 func MarkKnown(tx *store.Tx, c *swarm.ContainerSpec) {
 	if c == nil {
 		return
 	}
 	for _, ref := range c.Secrets {
 		if o, ok := tx.Base().Secrets.Get(ref.SecretID); ok {
-			mark(tx, o, labelspec.AdminOnlyKnown, "true")
+			markSecret(tx, o, labelspec.AdminOnlyKnown, "true")
 		}
 	}
 }
 
-// MarkMounted marks the secrets and configs of a container that has access to the host. c may be nil.
+// MarkMounted lets only admins change the secrets and configs of a container that has access to the host. An object that
+// is marked already keeps its mark, which may be the stricter one. c may be nil.
 func MarkMounted(tx *store.Tx, c *swarm.ContainerSpec) {
 	if c == nil {
 		return
 	}
 	for _, ref := range c.Secrets {
 		if o, ok := tx.Base().Secrets.Get(ref.SecretID); ok && !Marked(o.Spec.Labels) {
-			mark(tx, o, labelspec.AdminOnly, toChange)
+			markSecret(tx, o, labelspec.AdminOnly, toChange)
 		}
 	}
 	for _, ref := range c.Configs {
 		if o, ok := tx.Base().Configs.Get(ref.ConfigID); ok && !Marked(o.Spec.Labels) {
 			o = object.Copy(o)
-			o.Spec.Labels = with(o.Spec.Labels, labelspec.AdminOnly, toChange)
+			o.Spec.Labels = withLabel(o.Spec.Labels, labelspec.AdminOnly, toChange)
 			tx.Update(o)
 		}
 	}

@@ -10,16 +10,16 @@ import (
 	"skep/store/volumes"
 )
 
-// How is the way in which something is used.
+// How is the way in which a secret or a config is used.
 type How string
 
 // The ways.
 const (
-	Mount       How = "mount"
-	Route       How = "route"
-	Backups     How = "backups"
-	Credentials How = "dns"
-	Users       How = "users"
+	Mount       How = "mount"   // a service's containers mount it
+	Route       How = "route"   // a service's HTTP route has its certificate or its passwords from it
+	Backups     How = "backups" // it describes a backup target
+	Credentials How = "dns"     // it has the credentials for a job that changes DNS records
+	Users       How = "users"   // it is [UsersAuthority]
 )
 
 // UsersAuthority is the name of the secret with which the swarm signs the certificates of users.
@@ -32,7 +32,7 @@ type Use struct {
 	Service *object.Service
 }
 
-// Uses has the uses of secrets and configs by their IDs, which no two objects share.
+// Uses maps the ID of a secret or a config to its uses. One map serves both kinds, because IDs are unique across them.
 type Uses map[string][]Use
 
 // UsesIn returns all uses in a snapshot.
@@ -70,7 +70,7 @@ func UsesIn(s *store.Snapshot) Uses {
 	return all
 }
 
-// Services returns those that use an object in one of some ways.
+// Services returns the services that use the object with an ID in any of the given ways, each once.
 func (all Uses) Services(id string, ways ...How) (list []*object.Service) {
 	for _, u := range all[id] {
 		if u.Service != nil && slices.Contains(ways, u.How) && !slices.Contains(list, u.Service) {

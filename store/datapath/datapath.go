@@ -1,4 +1,7 @@
-// Package datapath tells the paths of a machine that may hold data from those that every machine has.
+// Package datapath decides whether a path on a host may hold a service's data.
+//
+// A task that writes to a bind mount has to stay on the node with that data. A mount of a system path, such as
+// /etc/localtime, must not tie the task to a node in this way.
 package datapath
 
 import (

@@ -22,13 +22,12 @@ import (
 	"strings"
 )
 
-// Lineage says what a directory descends from, and how far it has come. It is a format: words
-// NAME:STEPS or NAME:STEPS:CHOSEN, separated by spaces. It is empty for a directory of a version that
-// kept none.
+// Lineage is the history of a directory's data. It is stored and sent as words NAME:STEPS or NAME:STEPS:CHOSEN, one for
+// each branch, separated by spaces. It is empty if an earlier version of Skep wrote the directory.
 type Lineage string
 
-// maxBranches is how many branches a lineage remembers. One of 64 fits into a note of package
-// treesync. Directories without a common branch count as diverged, so forgetting one loses no data.
+// maxBranches is how many branches a lineage remembers. With 64, it still fits into the note that package treesync
+// stores beside a copy. Directories without a common branch count as diverged, so forgetting one loses no data.
 const maxBranches = 64
 
 type branch struct {
@@ -39,7 +38,7 @@ type branch struct {
 	chosen int64
 }
 
-// Relation is how one lineage stands to another.
+// Relation is the result of comparing two lineages.
 type Relation string
 
 // The relations.
@@ -54,7 +53,8 @@ const (
 	Diverged Relation = "diverged"
 )
 
-// Compare returns what a is to b. A lineage that is empty or cannot be read has diverged from all.
+// Compare returns the relation of a to b: Ancestor means that a is an ancestor of b. A lineage that is empty or cannot
+// be parsed has diverged from every other.
 func Compare(a, b Lineage) Relation {
 	ours, theirs := a.branches(), b.branches()
 	behind, ahead := contains(theirs, ours), contains(ours, theirs)
@@ -83,7 +83,8 @@ func contains(whole, part []branch) bool {
 	return slices.ContainsFunc(whole, func(b branch) bool { return b.name == last.name && b.steps >= last.steps })
 }
 
-// Choice returns when a user last chose a's data since a and b parted, or 0 if nobody has.
+// Choice returns when a user last chose a's data, as by a promotion, after the last branch that a shares with b. The
+// time is in Unix nanoseconds, and is 0 if there was no such choice.
 func Choice(a, b Lineage) (chosen int64) {
 	theirs := b.branches()
 	for _, ours := range slices.Backward(a.branches()) {
@@ -95,8 +96,8 @@ func Choice(a, b Lineage) (chosen int64) {
 	return chosen
 }
 
-// Misses reports whether b has gone on from a state that a comes from, with steps that a lacks and
-// that no user has chosen to go without.
+// Misses reports whether a lacks writes that b has, although the two have a common history. It is false if a user has
+// chosen a's data since they parted, because that user has given those writes up.
 func Misses(a, b Lineage) bool {
 	return related(a, b) && !Covers(a, b) && Choice(a, b) == 0
 }

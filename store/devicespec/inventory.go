@@ -10,13 +10,14 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// pluginType marks the names of devices among the plugins of a node's engine.
+// pluginType is the type of the plugin entries in a node's description that carry device names. Docker's description has
+// no field for devices.
 const pluginType = "CDI"
 
-// Inventory has the full names of a node's devices.
+// Inventory lists a node's CDI devices by their full names, such as nvidia.com/gpu=0. The part before "=" is the
+// device's kind.
 type Inventory struct {
-	// Names are all that a container can ask for. One card usually has several: its index, its
-	// UUID, and [All].
+	// Names are all names that a container can ask for. One card usually has several: its index, its UUID, and [All].
 	Names []string
 	// Units have one name for each card. They are what is counted and reserved, in this order.
 	Units []string
@@ -59,8 +60,8 @@ func (inv Inventory) OfKind(kind string) []string {
 	return slices.DeleteFunc(slices.Clone(inv.Units), func(unit string) bool { return !strings.HasPrefix(unit, kind+"=") })
 }
 
-// Resolve returns the full names of the devices that requests get, each once. If the inventory lacks
-// some, missing names the first of them in words.
+// Resolve returns the full names of the devices that satisfy the requests, each once. If a request cannot be satisfied,
+// missing describes the lacking device for an error message, as in "a GPU".
 func (inv Inventory) Resolve(requests []container.DeviceRequest) (names []string, missing string) {
 	for _, r := range requests {
 		found, missing := inv.resolve(r)
@@ -76,6 +77,8 @@ func (inv Inventory) Resolve(requests []container.DeviceRequest) (names []string
 	return names, ""
 }
 
+// resolve is [Inventory.Resolve] for one request. A request has either a count of GPUs, where a negative count means
+// all, or a list of devices. A listed device may have a short name such as "0", which means a GPU.
 func (inv Inventory) resolve(r container.DeviceRequest) (names []string, missing string) {
 	kind := inv.gpuKind(vendorOf(r))
 	units := inv.OfKind(kind)
@@ -106,7 +109,7 @@ func (inv Inventory) resolve(r container.DeviceRequest) (names []string, missing
 	return names, ""
 }
 
-// gpuKind returns the kind of a vendor's GPUs. Without a vendor it is one that the node has, or "".
+// gpuKind returns the kind of a vendor's GPUs. Without a vendor it returns a kind of GPU that the node has, or "".
 // NVIDIA and AMD come first, because a machine with such a card often has an integrated GPU, too.
 func (inv Inventory) gpuKind(vendor string) (kind string) {
 	if vendor != "" {
@@ -118,8 +121,8 @@ func (inv Inventory) gpuKind(vendor string) (kind string) {
 		}
 	}
 	for _, unit := range inv.Units {
-		if own, _, _ := strings.Cut(unit, "="); Class(own) == gpuClass {
-			kind = cmp.Or(kind, own)
+		if unitKind, _, _ := strings.Cut(unit, "="); Class(unitKind) == gpuClass {
+			kind = cmp.Or(kind, unitKind)
 		}
 	}
 	return kind

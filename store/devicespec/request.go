@@ -10,6 +10,10 @@ import (
 	"tags.cncf.io/container-device-interface/pkg/parser"
 )
 
+// Docker describes both --gpus and --device NAME by a container.DeviceRequest. This file validates such requests and
+// parses the names in them. In the full name nvidia.com/gpu=0, the vendor is nvidia.com, the class is gpu, and the two
+// together are the kind.
+
 const (
 	// Driver is the driver of a request that has full names.
 	Driver = "cdi"
@@ -84,11 +88,13 @@ func Check(r container.DeviceRequest) error {
 	return nil
 }
 
+// areProvided reports whether a GPU has all of the wanted capabilities. A request lists alternative sets of them.
 func areProvided(wanted []string) bool {
 	return !slices.ContainsFunc(wanted, func(c string) bool { return !slices.Contains(strings.Fields(capabilities), c) })
 }
 
-// vendorOf returns the vendor that a request for GPUs insists on, or "".
+// vendorOf returns the vendor that a request for GPUs asks for, such as nvidia.com, or "" if any will do. The request
+// can name it as its driver, or among its capabilities.
 func vendorOf(r container.DeviceRequest) string {
 	name := r.Driver
 	if i := slices.IndexFunc(r.Capabilities, areProvided); name == "" && i >= 0 {

@@ -1,8 +1,8 @@
-// Package fixedip decides whether the task of a service can have the address that its spec asks for.
+// Package fixedip decides whether a service's task can have the fixed IP address that its spec asks for.
 //
-// All tasks of such a service have the same address, so it has one at a time. The next task gets the
-// address before the last has ended, because that one may be on a node that never answers again.
-// Nodes send to the task in the most active state.
+// All tasks of such a service have the same address, so the service may run only one task at a time. A new task gets the
+// address without waiting for the old one to end, because the old one may be on a node that never answers again. While
+// both have it, nodes send to the task in the most active state.
 package fixedip
 
 import (
@@ -17,7 +17,7 @@ import (
 	"skep/store/object"
 )
 
-// On returns the addresses that a spec asks for on a network. [Check] has refused wrong ones.
+// On returns the addresses that a spec asks for on the network with an ID. [Check] has refused invalid ones.
 func On(spec *swarm.TaskSpec, network string) []netip.Addr {
 	for _, n := range spec.Networks {
 		if n.Target == network {
@@ -28,8 +28,8 @@ func On(spec *swarm.TaskSpec, network string) []netip.Addr {
 	return nil
 }
 
-// Check refuses a spec whose task could not have its addresses. Its networks are resolved, and id is
-// empty for a new service.
+// Check returns an error if the task of a service could not have its fixed addresses. The spec must name its networks by
+// ID. id is the service's ID, and is empty for a new service.
 func Check(snap *store.Snapshot, id string, spec *swarm.ServiceSpec) error {
 	for _, target := range spec.TaskTemplate.Networks {
 		wanted, err := labelspec.FixedAddresses(target.DriverOpts)
@@ -50,12 +50,15 @@ func Check(snap *store.Snapshot, id string, spec *swarm.ServiceSpec) error {
 	return nil
 }
 
-// Crowded returns why two tasks of a service could run at a time, or "".
+// Crowded returns the reason why a service could run two tasks at a time, or "" if it cannot.
 func Crowded(spec *swarm.ServiceSpec) string {
 	several := func(n *uint64) bool { return n != nil && *n > 1 }
 	startsFirst := func(c *swarm.UpdateConfig) bool { return c != nil && c.Order == swarm.UpdateOrderStartFirst }
-	switch mode := spec.Mode; {
-	case object.IsGlobal(mode), mode.Replicated != nil && several(mode.Replicated.Replicas), mode.ReplicatedJob != nil && several(mode.ReplicatedJob.MaxConcurrent):
+	mode := spec.Mode
+	severalReplicas := mode.Replicated != nil && several(mode.Replicated.Replicas)
+	concurrentJob := mode.ReplicatedJob != nil && several(mode.ReplicatedJob.MaxConcurrent)
+	switch {
+	case object.IsGlobal(mode), severalReplicas, concurrentJob:
 		return "it has more than one task at a time"
 	case startsFirst(spec.UpdateConfig), startsFirst(spec.RollbackConfig):
 		return "the order start-first would run two tasks with it"
@@ -63,17 +66,20 @@ func Crowded(spec *swarm.ServiceSpec) string {
 	return ""
 }
 
-// Obstacle returns why the task of a service cannot have an address of a network, or "".
+// Obstacle returns the reason why the task of a service cannot have an address of a network now, or "". Unlike [Check],
+// it also counts the tasks of other services that are still stopping.
 func Obstacle(snap *store.Snapshot, service string, n *object.Network, a netip.Addr) string {
 	return obstacle(snap, service, n, a, func(t *object.Task) bool { return !object.Over(t) })
 }
 
-// stays reports whether a task keeps its addresses. A new service can wait for one that is on its way out.
+// stays reports whether a task will keep its addresses. A task that is being stopped will not, so [Check] accepts a
+// service that asks for its address, and that service waits.
 func stays(snap *store.Snapshot, t *object.Task) bool {
 	s, exists := snap.Services.Get(t.ServiceID)
 	return exists && !s.PendingDelete && !object.Over(t) && !object.Ended(t.DesiredState)
 }
 
+// obstacle implements [Obstacle]. holds reports whether a task counts as occupying its addresses.
 func obstacle(snap *store.Snapshot, service string, n *object.Network, a netip.Addr, holds func(*object.Task) bool) string {
 	ipam := n.IPAMOptions
 	if ipam == nil {
@@ -91,19 +97,22 @@ func obstacle(snap *store.Snapshot, service string, n *object.Network, a netip.A
 	return ""
 }
 
+// isHost reports whether a is in subnet, and is neither its network address nor its broadcast address.
 func isHost(subnet netip.Prefix, a netip.Addr) bool {
 	broadcast := a.Is4() && !subnet.Contains(a.Next())
 	return subnet.Contains(a) && a != subnet.Addr() && !broadcast
 }
 
-// holderOf names what has an address, other than the tasks of one service.
+// holderOf names the service, task or container that has an address, or returns "". It ignores the tasks and the fixed
+// addresses of the given service.
 func holderOf(snap *store.Snapshot, service, network string, a netip.Addr, holds func(*object.Task) bool) string {
 	has := func(n object.TaskNetwork) bool {
 		return n.ID == network && slices.ContainsFunc(n.Addresses, func(p netip.Prefix) bool { return p.Addr() == a })
 	}
 	for s := range snap.Services.All() {
 		isVIP := slices.ContainsFunc(s.Endpoint.VirtualIPs, func(v swarm.EndpointVirtualIP) bool { return v.NetworkID == network && v.Addr.Addr() == a })
-		if isVIP || s.ID != service && slices.Contains(On(&s.Spec.TaskTemplate, network), a) {
+		isFixedForOther := s.ID != service && slices.Contains(On(&s.Spec.TaskTemplate, network), a)
+		if isVIP || isFixedForOther {
 			return "service " + s.Spec.Name
 		}
 	}

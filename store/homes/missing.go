@@ -9,9 +9,11 @@ import (
 	swarmvolumes "skep/store/volumes"
 )
 
-// MarkMissing labels a node whose identity a restore gives to another machine, with the local volumes
-// that its tasks had and that the machine lacks. The traces still lead to the node, so nothing else
-// shows that these tasks start empty. A task whose directory is missing does not start at all.
+// MarkMissing adds a label to n for each local volume that a restore of the swarm did not bring back.
+//
+// A restore can give the identity of node n to another machine. The task history then still says that n has the local
+// volumes of its tasks, so the tasks would start there with empty volumes, and only these labels show the loss. has
+// reports whether the machine has a volume.
 func MarkMissing(s *store.Snapshot, n *object.Node, has func(volume string) bool) {
 	for t := range s.Tasks.By(store.ByNode, n.ID) {
 		svc, ok := s.Services.Get(t.ServiceID)
@@ -20,7 +22,10 @@ func MarkMissing(s *store.Snapshot, n *object.Node, has func(volume string) bool
 		}
 		for _, v := range followed(svc, &svc.Spec.TaskTemplate) {
 			name := Name(s, Trace{t, v})
-			if path.IsAbs(name) || field.MatchString(name) || swarmvolumes.Named(s, name) != nil || has(name) {
+			isDirectory := path.IsAbs(name) // a task whose directory is missing does not start, which shows the loss
+			isTemplate := field.MatchString(name)
+			isSwarmVolume := swarmvolumes.Named(s, name) != nil
+			if isDirectory || isTemplate || isSwarmVolume || has(name) {
 				continue
 			}
 			if n.Spec.Labels == nil {

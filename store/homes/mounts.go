@@ -13,8 +13,11 @@ import (
 	"skep/store/object"
 )
 
-// Volumes returns what keeps the data of a spec on the node from one task to the next: the names of
-// local volumes, and the paths of writable bind mounts. Templates are not expanded.
+// A task that keeps data on its node must be placed on that node again, or its successor starts without the data. This
+// file decides which mounts tie a task to its node in this way.
+
+// Volumes returns the data that a spec keeps on its node from one task to the next: the names of local volumes, and the
+// paths of writable bind mounts. Templates are not expanded.
 func Volumes(spec *swarm.TaskSpec) (names []string) {
 	for _, m := range mountsOf(spec) {
 		name := dataOf(m)
@@ -26,7 +29,7 @@ func Volumes(spec *swarm.TaskSpec) (names []string) {
 	return names
 }
 
-// MountsData reports whether a spec mounts data of its node, also if it only reads a directory.
+// MountsData reports whether a spec mounts data of its node. Unlike [Volumes], it also counts read-only bind mounts.
 func MountsData(spec *swarm.TaskSpec) bool {
 	return slices.ContainsFunc(mountsOf(spec), func(m mount.Mount) bool { return dataOf(m) != "" })
 }
@@ -38,7 +41,8 @@ func mountsOf(spec *swarm.TaskSpec) []mount.Mount {
 	return spec.ContainerSpec.Mounts
 }
 
-// dataOf returns the name or the path under which a node keeps the data of a mount, or "".
+// dataOf returns the volume name or the path under which a node keeps the data of a mount. It returns "" if the data is
+// not on the node, or if each task gets a new volume or path.
 func dataOf(m mount.Mount) string {
 	perTask := strings.Contains(m.Source, "{{") && (strings.Contains(m.Source, ".Task.ID") || strings.Contains(m.Source, ".Task.Name"))
 	switch {
@@ -52,7 +56,7 @@ func dataOf(m mount.Mount) string {
 	return ""
 }
 
-// local reports whether a volume with these options is on a disk of its node.
+// local reports whether a volume with these options is on a disk of its node, and not in memory or on a network share.
 func local(o *mount.VolumeOptions) bool {
 	if o == nil || o.DriverConfig == nil {
 		return true
@@ -69,15 +73,16 @@ func local(o *mount.VolumeOptions) bool {
 	}
 }
 
-// followed returns those [Volumes] of one of a service's specs that its tasks stay with.
+// followed returns the [Volumes] of a spec of svc that tie its tasks to their nodes. It leaves out those that the label
+// [labelspec.Anywhere] lists.
 //
-// Replicas that mount one directory usually expect it to be the same on all nodes, as with NFS. So
-// only a service of one task stays with a directory, unless each slot has its own.
+// Replicas that mount one directory usually expect it to be the same on all nodes, as with NFS. So a directory ties only
+// a service with one task, unless each slot has a directory of its own.
 func followed(svc *object.Service, spec *swarm.TaskSpec) []string {
 	anywhere := labelspec.DataAnywhere(svc.Spec.Labels)
 	return slices.DeleteFunc(Volumes(spec), func(name string) bool {
-		common := path.IsAbs(name) && !single(svc) && !strings.Contains(name, ".Task.Slot")
-		return common || anywhere(name)
+		sharedByReplicas := path.IsAbs(name) && !single(svc) && !strings.Contains(name, ".Task.Slot")
+		return sharedByReplicas || anywhere(name)
 	})
 }
 

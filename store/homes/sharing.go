@@ -20,19 +20,20 @@ import (
 // services are left out, because they are meant to have a copy on each node.
 type Sharing struct {
 	snap *store.Snapshot
-	// users has the services of each volume or path, the oldest first. uses is the reverse, by
-	// the service's name.
+	// users maps a volume name or a path to the services that mount it, the oldest first. uses maps the name of a
+	// service to its volumes and paths.
 	users map[string][]user
 	uses  map[string][]string
 }
 
+// user is a service that mounts a volume or a path.
 type user struct {
 	service *object.Service
 	writes  bool
 }
 
-// NewSharing reads the services of a snapshot. Each draft takes the place of the service of its
-// name, or is a new one.
+// NewSharing indexes the services of a snapshot. drafts are services as a deploy would leave them: each replaces the
+// stored service of its name, or is added.
 func NewSharing(s *store.Snapshot, drafts ...*object.Service) *Sharing {
 	sh := &Sharing{snap: s, users: map[string][]user{}, uses: map[string][]string{}}
 	var all []*object.Service
@@ -66,7 +67,8 @@ func (sh *Sharing) add(svc *object.Service) {
 	}
 }
 
-// shared returns the name under which other services can mount the data of a mount, or "".
+// shared returns the volume name or path under which other services can mount the data of a mount, or "" if the mount
+// does not count as shared local data.
 func (sh *Sharing) shared(svc *object.Service, m mount.Mount) string {
 	name, o := dataOf(m), m.VolumeOptions
 	hasOptions := o != nil && o.DriverConfig != nil && len(o.DriverConfig.Options) > 0
@@ -76,7 +78,8 @@ func (sh *Sharing) shared(svc *object.Service, m mount.Mount) string {
 	case m.Type == mount.TypeBind && !single(svc): // see [followed]
 		return ""
 	}
-	// What is left of a template differs from slot to slot, or from node to node.
+	// A field that is left after this expansion differs from slot to slot, or from node to node. A volume of the swarm
+	// is not local data.
 	name = expand(name, map[string]string{".Service.Name": svc.Spec.Name, ".Service.ID": svc.ID})
 	if field.MatchString(name) || swarmvolumes.Named(sh.snap, name) != nil {
 		return ""
@@ -89,27 +92,28 @@ func (sh *Sharing) written(name string) bool {
 	return len(sh.users[name]) > 1 && slices.ContainsFunc(sh.users[name], func(u user) bool { return u.writes })
 }
 
-// Partner is a service of one task that must run on the same node as another.
+// Partner is a service with one task that must run on the same node as another service, because they share data.
 type Partner struct {
 	Service *object.Service
-	// Data is the volume or path that it shares, with that service or with an earlier partner.
+	// Data is the volume or path that it shares with the other service, or with a partner earlier in the list.
 	Data string
 }
 
-// Partners returns the services of one task that belong on one node with svc, the closest first.
-// It is empty unless svc has one task itself.
+// Partners returns the services with one task that must run on the same node as svc. Sharing is transitive, so this is a
+// breadth-first search, and direct partners come first. It is empty unless svc has one task itself.
 func (sh *Sharing) Partners(svc *object.Service) []Partner {
 	if !single(svc) {
 		return nil
 	}
 	group := []Partner{{Service: svc}}
-	joined, followed := map[string]bool{svc.Spec.Name: true}, map[string]bool{}
+	joined := map[string]bool{svc.Spec.Name: true}
+	visitedData := map[string]bool{}
 	for i := 0; i < len(group); i++ {
 		for _, name := range sh.uses[group[i].Service.Spec.Name] {
-			if followed[name] || !sh.written(name) {
+			if visitedData[name] || !sh.written(name) {
 				continue
 			}
-			followed[name] = true
+			visitedData[name] = true
 			for _, u := range sh.users[name] {
 				if single(u.service) && !joined[u.service.Spec.Name] {
 					joined[u.service.Spec.Name] = true
@@ -131,16 +135,17 @@ func Running(s *store.Snapshot, svc *object.Service) (nodes []string) {
 	return nodes
 }
 
-// Last returns the node on which the partner last had the data that it shares, or "".
+// Last returns the ID of the node on which the partner last ran with the shared data, or "".
 func (p Partner) Last(s *store.Snapshot) string {
 	sh := Sharing{snap: s}
-	had := func(t *object.Task) bool {
+	ranWithData := func(t *object.Task) bool {
 		rev := s.Revision(t.ServiceID, t.SpecVersion)
-		return rev != nil && Ran(t) && slices.ContainsFunc(mountsOf(&rev.Spec), func(m mount.Mount) bool { return sh.shared(p.Service, m) == p.Data })
+		isData := func(m mount.Mount) bool { return sh.shared(p.Service, m) == p.Data }
+		return rev != nil && Ran(t) && slices.ContainsFunc(mountsOf(&rev.Spec), isData)
 	}
 	var last *object.Task
 	for t := range s.Tasks.By(store.ByService, p.Service.ID) {
-		if had(t) && (last == nil || t.CreatedAt.After(last.CreatedAt)) {
+		if ranWithData(t) && (last == nil || t.CreatedAt.After(last.CreatedAt)) {
 			last = t
 		}
 	}
@@ -150,10 +155,10 @@ func (p Partner) Last(s *store.Snapshot) string {
 	return last.NodeID
 }
 
-// Split is a volume or a directory of which the services that share it use different copies.
+// Split is a shared volume or directory whose services run on different nodes, and so see different files.
 type Split struct {
 	Data string
-	// Services has the names of the services on each node, by its ID.
+	// Services maps the ID of a node to the names of the services that use the data there.
 	Services map[string][]string
 	// Home is the node of the oldest service that writes, whose copy is the most likely to be wanted.
 	Home string
@@ -175,7 +180,9 @@ func (sh *Sharing) Splits() (all []Split) {
 			if len(nodes) > 0 && u.writes {
 				split.Home = cmp.Or(split.Home, nodes[0])
 			}
-			placed += min(len(nodes), 1)
+			if len(nodes) > 0 {
+				placed++
+			}
 		}
 		onSeveralNodes := len(split.Services) > 1
 		hasWriter := split.Home != ""
@@ -186,8 +193,8 @@ func (sh *Sharing) Splits() (all []Split) {
 	return all
 }
 
-// usedOn returns the nodes that are up and on which a service uses some data. A job's run may be over
-// before anybody looks, so its last one counts until the next.
+// usedOn returns the nodes that are not down and on which a service uses the named data. A scheduled job runs only
+// briefly, so between its runs the node of the last run counts.
 func (sh *Sharing) usedOn(svc *object.Service, name string) []string {
 	nodes := Running(sh.snap, svc)
 	if len(nodes) == 0 && svc.Cron != nil {
@@ -199,8 +206,8 @@ func (sh *Sharing) usedOn(svc *object.Service, name string) []string {
 	})
 }
 
-// Tie returns the local volume or directory that the task of a service's slot would leave behind or
-// lose sight of if it left a node, as in "volume uploads". It is empty if there is none.
+// Tie describes the local data that ties the task of a slot to a node, as in "volume uploads", or returns "". That is
+// either the task's own data there, or data that it shares with a partner which runs there.
 func Tie(s *store.Snapshot, svc *object.Service, slot int, node string) string {
 	t := &object.Task{ServiceID: svc.ID, SpecVersion: svc.SpecVersion, Slot: max(slot, 1)}
 	for _, tr := range Of(s, t) {

@@ -14,8 +14,12 @@ import (
 	swarmvolumes "skep/store/volumes"
 )
 
-// Warnings returns what a deploy of some services will split or leave behind, as far as the state
-// shows it. It knows of constraints and of where data is, but not of the room on the nodes.
+// A deploy can separate a task from its local data in two ways. The service may be unable to run on the node that has
+// the data, or services that share data may land on different nodes. Both succeed without an error, so this file
+// predicts them. A draft is a service as the deploy would leave it.
+
+// Warnings returns a warning for each local volume or directory that deploying specs would leave behind or split. It
+// considers placement constraints and where the data is, but not the free resources of the nodes.
 func Warnings(s *store.Snapshot, specs ...swarm.ServiceSpec) (all []string) {
 	hasData := func(spec swarm.ServiceSpec) bool { return MountsData(&spec.TaskTemplate) }
 	if s.Nodes.Len() < 2 || !slices.ContainsFunc(specs, hasData) {
@@ -37,7 +41,7 @@ func Warnings(s *store.Snapshot, specs ...swarm.ServiceSpec) (all []string) {
 	return all
 }
 
-// draftOf returns the service of a spec's name with that spec, or a new one without an ID.
+// draftOf returns a copy of the stored service with its spec replaced, or a new service without an ID.
 func draftOf(s *store.Snapshot, spec swarm.ServiceSpec) *object.Service {
 	var draft object.Service
 	for old := range s.Services.By(store.ByName, spec.Name) {
@@ -49,7 +53,7 @@ func draftOf(s *store.Snapshot, spec swarm.ServiceSpec) *object.Service {
 	return &draft
 }
 
-// leaving warns of the data that a service has on a node on which it cannot run.
+// leaving returns a warning for each volume or directory that svc has on a node on which it cannot run.
 func leaving(s *store.Snapshot, svc *object.Service) (all []string) {
 	if svc.Spec.Mode.Replicated == nil {
 		return nil
@@ -67,11 +71,12 @@ func leaving(s *store.Snapshot, svc *object.Service) (all []string) {
 	return all
 }
 
-// homesOf returns the latest trace of each volume in each slot of a draft.
+// homesOf returns where the data of a draft is: for each slot and volume, the last task that used it ([Trace]).
 func homesOf(s *store.Snapshot, svc *object.Service) (latest []Trace) {
-	volumes, slots := followed(svc, &svc.Spec.TaskTemplate), slotsOf(s, svc)
+	volumes := followed(svc, &svc.Spec.TaskTemplate)
+	slots := slotsOf(s, svc)
 	if len(slots) == 0 {
-		slots[1] = nil // it may have the marks of a removed service
+		slots[1] = nil // a new service may inherit the data of a removed one (object.Home)
 	}
 	for slot, tasks := range slots {
 		if len(tasks) > 0 && scaledAway(tasks) && !single(svc) {
@@ -91,8 +96,9 @@ func homesOf(s *store.Snapshot, svc *object.Service) (latest []Trace) {
 
 // canRun reports whether a service's task may be on a node, now or after waiting for it.
 func canRun(svc *object.Service, n *object.Node) bool {
-	lost := n.Status.State == swarm.NodeStateDown || n.Spec.Availability == swarm.NodeAvailabilityDrain
-	if lost && !Restarting(n) && object.NodeReasonOf(n.Status) != object.NodeLate {
+	unavailable := n.Status.State == swarm.NodeStateDown || n.Spec.Availability == swarm.NodeAvailabilityDrain
+	expectedBack := Restarting(n) || object.NodeReasonOf(n.Status) == object.NodeLate
+	if unavailable && !expectedBack {
 		return false
 	}
 	p := svc.Spec.TaskTemplate.Placement
@@ -103,12 +109,14 @@ func canRun(svc *object.Service, n *object.Node) bool {
 	return err == nil && object.Match(constraints, n)
 }
 
-// splitting warns if the users of a volume or directory will not all be on one node.
+// splitting returns a warning if the services that share the named volume or directory will not all be on one node, and
+// otherwise "".
 func (sh *Sharing) splitting(svc *object.Service, name string) string {
 	if !sh.written(name) {
 		return ""
 	}
-	var names, common []string
+	var names []string  // the services that will run
+	var common []string // the nodes on which all of them can run
 	for _, u := range sh.users[name] {
 		nodes := sh.destinations(u.service)
 		if len(nodes) == 0 {
@@ -132,8 +140,8 @@ func (sh *Sharing) splitting(svc *object.Service, name string) string {
 		labelspec.DescribeData(name), strings.Join(names, ", "))
 }
 
-// destinations returns the nodes on which the tasks of a service may be after a deploy: the one that
-// it stays on, or else all that it can run on.
+// destinations returns the nodes on which the tasks of a service may be after a deploy. A single task stays with its
+// volume of the swarm, or else with its local data. Other tasks may be on any node that they can run on.
 func (sh *Sharing) destinations(svc *object.Service) (nodes []string) {
 	if r := svc.Spec.Mode.Replicated; r != nil && r.Replicas != nil && *r.Replicas == 0 {
 		return nil

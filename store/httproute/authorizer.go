@@ -1,8 +1,12 @@
 package httproute
 
-// The URL of forward authentication belongs to the route with the longest path that matches it. If that
-// route goes, the URL falls to another route of the host, such as a public site that answers every path
-// with 200, and everybody would be admitted. The guarded service therefore records the path that has gone.
+// With forward authentication, the proxy asks a URL, the authorizer, whether to admit each request of a guarded route.
+// That URL is served by another route of the swarm: the one with the longest matching path.
+//
+// Suppose that example.com/auth is the authorizer, and its route is removed. The URL would then match the route for
+// example.com/, a public site that may answer every path with 200, and everybody would be admitted. So the guarded
+// service records the removed path in [object.Service.AuthPaths], and admits nobody until a route with a path at least
+// as long serves the URL again.
 
 import (
 	"slices"
@@ -19,12 +23,13 @@ import (
 // authURL returns the key of [object.Service.AuthPaths] for a route.
 func authURL(r *httpspec.Route) string { return r.AuthHost + r.AuthTarget }
 
-// authPath returns the longest path among routes that has r's URL of forward authentication.
+// authPath returns the path of the route among routes that would serve r's authorizer URL.
 func authPath(r *httpspec.Route, routes []httpspec.Route) (longest string, found bool) {
 	target, _, _ := strings.Cut(r.AuthTarget, "?")
 	for i := range routes {
 		path := strings.TrimSuffix(routes[i].Path, "/")
-		if slices.Contains(routes[i].Hosts, r.AuthHost) && strings.HasPrefix(target+"/", path+"/") && len(path) >= len(longest) {
+		matches := slices.Contains(routes[i].Hosts, r.AuthHost) && strings.HasPrefix(target+"/", path+"/")
+		if matches && len(path) >= len(longest) {
 			longest, found = path, true
 		}
 	}
@@ -41,24 +46,25 @@ func routesBeside(s *store.Snapshot, id string) (all []httpspec.Route) {
 	return all
 }
 
-// LacksAuthorizer returns the path of the route that has answered r's forward authentication, if that
-// route is gone and has not come back. Nobody may be admitted then.
+// LacksAuthorizer reports whether the route that served r's authorizer was removed and has not come back, and returns
+// the path of that route. r must then admit nobody.
 func LacksAuthorizer(s *store.Snapshot, svc *object.Service, r *httpspec.Route) (path string, lacks bool) {
 	path = svc.AuthPaths[authURL(r)]
 	if path == "" {
 		return "", false
 	}
-	now, _ := authPath(r, routesBeside(s, ""))
-	return path, len(now) < len(path)
+	current, _ := authPath(r, routesBeside(s, ""))
+	return path, len(current) < len(path)
 }
 
-// KeepGuarded adds to a transaction that changes a service what keeps other services guarded. next is
-// nil if the service is removed.
+// KeepGuarded is called for a transaction that changes the service old into next, or removes it if next is nil. If that
+// takes the authorizer's route away from any service, it records the lost path in that service. It refuses the change if
+// a manager is too old to store the record.
 func KeepGuarded(tx *store.Tx, old, next *object.Service) error {
 	s := tx.Base()
 	before := Routes(s, old)
 	if !slices.ContainsFunc(before, func(r httpspec.Route) bool { return strings.Trim(r.Path, "/") != "" }) {
-		return nil // only a route with a path has another to fall to
+		return nil // a route for a whole host has no shorter route that could take its place
 	}
 	after := routesBeside(s, old.ID)
 	if next != nil {
@@ -67,7 +73,8 @@ func KeepGuarded(tx *store.Tx, old, next *object.Service) error {
 	}
 	for svc := range s.Services.All() {
 		lost := lostPaths(Routes(s, svc), before, after)
-		if len(lost) == 0 || svc.ID == old.ID && next == nil {
+		isRemoved := svc.ID == old.ID && next == nil
+		if len(lost) == 0 || isRemoved {
 			continue
 		}
 		if behind := s.Behind(authPathsFormat); s.Cluster().Level() < authPathsFormat && len(behind) > 0 {
@@ -75,11 +82,13 @@ func KeepGuarded(tx *store.Tx, old, next *object.Service) error {
 				"service %s asks a route of %s who is admitted, and without it would ask another route of that host. Change or remove %[1]s first",
 				svc.Spec.Name, old.Spec.Name)
 		}
+		// The changed service may be guarded by its own route. The caller writes next in that case.
 		guarded := next
 		if svc.ID != old.ID {
 			guarded = svc.Clone().(*object.Service)
 			tx.Update(guarded)
 		}
+		// Keep the paths that were lost earlier, unless this change loses a longer one.
 		for url, path := range svc.AuthPaths {
 			if len(path) > len(lost[url]) {
 				lost[url] = path
@@ -93,13 +102,15 @@ func KeepGuarded(tx *store.Tx, old, next *object.Service) error {
 // authPathsFormat is the level of [object.Service.AuthPaths].
 const authPathsFormat object.Format = 5
 
-// lostPaths returns, by URL, the paths of the routes in before whose guarded routes would ask a shorter one.
+// lostPaths finds the guarded routes whose authorizer would be served by a route with a shorter path after a change. It
+// maps their authorizer URLs to the paths that served them before.
 func lostPaths(guarded, before, after []httpspec.Route) map[string]string {
 	lost := map[string]string{}
 	for i := range guarded {
-		was, _ := authPath(&guarded[i], before)
-		if now, falls := authPath(&guarded[i], after); falls && len(now) < len(was) {
-			lost[authURL(&guarded[i])] = was
+		oldPath, _ := authPath(&guarded[i], before)
+		newPath, stillServed := authPath(&guarded[i], after)
+		if stillServed && len(newPath) < len(oldPath) {
+			lost[authURL(&guarded[i])] = oldPath
 		}
 	}
 	return lost

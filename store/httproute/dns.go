@@ -9,14 +9,17 @@ import (
 	"skep/store/object"
 )
 
-// OptionFor is the option of a DNS provider that lists, with commas, the domains whose challenges are
-// aliases of names in its zone.
+// An ACME authority, such as Let's Encrypt, validates a host either by an HTTP request or by a TXT record (DNS-01). A
+// wildcard needs the record. This file finds out which hosts the configured DNS providers can set records for.
+
+// OptionFor is the option of a DNS provider that lists further domains, separated by commas. Their challenge records are
+// aliases (CNAME) of names in the provider's zone, so the provider validates them too.
 const OptionFor = "for"
 
 // Within reports whether a name is a domain, or lies below it.
 func Within(name, domain string) bool { return name == domain || strings.HasSuffix(name, "."+domain) }
 
-// Provider returns the provider of the closest zone that has a name, or nil.
+// Provider returns the DNS provider with the longest zone that contains a name, or nil.
 func Provider(p *object.Proxy, name string) (closest *object.DNSProvider) {
 	for i := range p.DNS {
 		if Within(name, p.DNS[i].Zone) && (closest == nil || len(p.DNS[i].Zone) > len(closest.Zone)) {

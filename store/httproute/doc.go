@@ -1,6 +1,6 @@
-// Package httproute answers what the swarm's state says about the HTTP proxy: which routes there are,
-// which certificates they need, and whether a service may have the routes that it asks for.
+// Package httproute derives the configuration of the HTTP proxy from the swarm's state: the routes in the labels of
+// services, and the certificates that they need. It also checks whether a service may have the routes that it asks for.
 //
-// The file quota.go counts the orders, failures and certificates that an ACME authority limits, and
-// says when it allows the next attempt.
+// It also counts the orders, failures and certificates that an ACME authority limits, and says when the next attempt is
+// allowed (quota.go).
 package httproute

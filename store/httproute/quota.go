@@ -9,6 +9,11 @@ import (
 	"skep/store/object"
 )
 
+// An ACME authority limits failed validations, certificates for one name, and orders. A swarm that exceeds a limit gets
+// no certificates for hours or days, so the leader stays within the limits by itself. Each [object.Certificate] records
+// the times of its recent failures and certificates, in Unix nanoseconds, and this file derives from them when the next
+// order may be placed.
+
 const (
 	day  = 24 * time.Hour
 	week = 7 * day
@@ -17,35 +22,35 @@ const (
 // ParallelOrders is how many orders the leader works on at a time.
 const ParallelOrders = 8
 
-// OrderLimit is why no order may be placed until some time.
+// OrderLimit is a limit that forbids new orders until some time. Cause is a text for the user.
 type OrderLimit struct {
 	Cause string
 	Until time.Time
 }
 
-// These are the limits of Let's Encrypt. They are kept with every authority.
+// These are the limits of Let's Encrypt. We observe them with every authority.
 const (
 	FailuresPerHour = 5
 	IssuedPerWeek   = 5
-	// ordersPerWindow leaves room for the jobs that look at the count at the same time.
+	// ordersPerWindow is below the limit of 300, because orders that begin in parallel all see the same count.
 	ordersPerWindow = 300 - ParallelOrders
 	OrderWindow     = 3 * time.Hour
 )
 
-// Plausible returns a stored time to wait for. One that is further ahead than any wait was written
-// under a wrong clock, and is over.
+// Plausible converts the stored end of a wait into a time. An end that is further ahead than the longest wait was
+// written under a wrong clock, so it returns now instead.
 func Plausible(t int64, now time.Time) time.Time {
-	if at(t).After(now.Add(week + day)) {
+	if unixNanos(t).After(now.Add(week + day)) {
 		return now
 	}
-	return at(t)
+	return unixNanos(t)
 }
 
 // RecentOrders returns the times that lie within a period before now, in order. The clock of an earlier
 // leader may have been ahead by up to an hour.
 func RecentOrders(times []int64, period time.Duration, now time.Time) (within []int64) {
 	for _, t := range times {
-		if at(t).After(now.Add(-period)) && at(t).Before(now.Add(time.Hour)) {
+		if unixNanos(t).After(now.Add(-period)) && unixNanos(t).Before(now.Add(time.Hour)) {
 			within = append(within, t)
 		}
 	}
@@ -53,10 +58,11 @@ func RecentOrders(times []int64, period time.Duration, now time.Time) (within []
 	return within
 }
 
-// roomAt returns when fewer than limit of the times lie within the period; zero if that is so now.
+// roomAt returns when fewer than limit of the times will lie within the last period, so that another event is allowed.
+// It returns the zero time if that is so already.
 func roomAt(times []int64, limit int, period time.Duration, now time.Time) time.Time {
 	if times = RecentOrders(times, period, now); len(times) >= limit {
-		return at(times[len(times)-limit]).Add(period)
+		return unixNanos(times[len(times)-limit]).Add(period)
 	}
 	return time.Time{}
 }
@@ -80,15 +86,17 @@ func Limited(snap *store.Snapshot, c *object.Certificate, now time.Time) *OrderL
 	return nil
 }
 
-// issuableAt returns when the weekly limit allows another certificate. A certificate may always be
-// renewed after a third of its life: an authority that issues them for a day has no such limit.
+// issuableAt returns when the weekly limit allows another certificate. A certificate may always be renewed after a third
+// of its lifetime. Otherwise one that is valid for only a day would expire, although an authority that issues those has
+// no such limit.
 func issuableAt(c *object.Certificate, now time.Time) time.Time {
 	until := roomAt(c.Issued, IssuedPerWeek, week, now)
 	if until.IsZero() || len(c.Chain) == 0 {
 		return until
 	}
 	last := slices.Max(RecentOrders(c.Issued, week, now))
-	return at(min(until.UnixNano(), last+(c.NotAfter-c.NotBefore)/3))
+	lifetime := c.NotAfter - c.NotBefore
+	return unixNanos(min(until.UnixNano(), last+lifetime/3))
 }
 
 // orders returns the times of the swarm's orders with an authority. Each has failed, has succeeded or is in progress.
@@ -98,7 +106,7 @@ func orders(snap *store.Snapshot, directory string) (times []int64) {
 			continue
 		}
 		times = append(append(times, c.Failed...), c.Issued...)
-		if len(c.Order.PrivateKey) > 0 {
+		if len(c.Order.PrivateKey) > 0 { // an order is in progress
 			times = append(times, c.UpdatedAt.UnixNano())
 		}
 	}
@@ -117,8 +125,8 @@ func OrderBackoff(c *object.Certificate) time.Duration {
 	return wait
 }
 
-// KeepUntil returns when a record that no route needs is of no more use: its certificate has
-// expired, and nothing in it counts towards a limit.
+// KeepUntil returns when the record of a certificate that no route needs may be deleted: once the certificate has
+// expired, its wait has ended, and none of its orders counts towards a limit any more.
 func KeepUntil(c *object.Certificate, now time.Time) time.Time {
 	until := max(c.NotAfter, Plausible(c.NotUntil, now).UnixNano())
 	for _, t := range RecentOrders(c.Failed, OrderWindow, now) {
@@ -130,18 +138,18 @@ func KeepUntil(c *object.Certificate, now time.Time) time.Time {
 	if len(c.Order.PrivateKey) > 0 {
 		until = max(until, c.UpdatedAt.Add(OrderWindow).UnixNano())
 	}
-	return at(until)
+	return unixNanos(until)
 }
 
-// OrderHeld returns until when the authority or a limit has put off the next attempt. It is zero if the wait is
-// only our own [OrderBackoff], which a user may cut short.
+// OrderHeld returns until when the authority or one of its limits forbids the next attempt. It returns the zero time if
+// there is no wait, or if the wait is only our own [OrderBackoff], which a user may cut short.
 func OrderHeld(c *object.Certificate, now time.Time) time.Time {
 	until := Plausible(c.NotUntil, now)
-	ours := len(c.Failed) > 0 && !until.After(at(slices.Max(c.Failed)).Add(OrderBackoff(c)))
-	if ours || !until.After(now) {
+	onlyBackoff := len(c.Failed) > 0 && !until.After(unixNanos(slices.Max(c.Failed)).Add(OrderBackoff(c)))
+	if onlyBackoff || !until.After(now) {
 		return time.Time{}
 	}
 	return until
 }
 
-func at(nanoseconds int64) time.Time { return time.Unix(0, nanoseconds) }
+func unixNanos(nanoseconds int64) time.Time { return time.Unix(0, nanoseconds) }

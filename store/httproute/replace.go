@@ -12,9 +12,13 @@ import (
 	"skep/store/object"
 )
 
-// CheckSecret refuses data for the secret of a name if a route would get it and could not use it. deploy is
-// the stack whose deploy brings the data, or "". The hosts of its services are not checked, since the same
-// deploy may change them.
+// Routes take certificates and passwords from secrets, and new data in such a secret applies at once. Invalid data would
+// break a site without any change to its service, so this file checks the data before it is stored. It also finds the
+// certificates that a change of the ACME authority would replace.
+
+// CheckSecret returns an error if a route uses the named secret, and could not use the new data. deploy is the name of
+// the stack whose deploy brings the data, or "". The hosts of that stack's routes are not compared with a new
+// certificate, because the same deploy may change them.
 func CheckSecret(s *store.Snapshot, name string, data []byte, deploy string, now time.Time) error {
 	d := Draft{State: s, Secrets: map[string][]byte{name: data}}
 	for svc := range s.Services.All() {
@@ -35,11 +39,13 @@ func CheckSecret(s *store.Snapshot, name string, data []byte, deploy string, now
 func (d Draft) CheckSecrets(now time.Time) error {
 	for svc := range d.State.Services.All() {
 		service, routes := svc.Spec.Annotations, Routes(d.State, svc)
-		if next, drafted := d.Services[svc.Spec.Name]; drafted && next == nil {
-			continue
-		} else if drafted {
+		next, drafted := d.Services[svc.Spec.Name]
+		if drafted && next == nil {
+			continue // the deploy removes the service
+		}
+		if drafted {
 			service = next.Spec.Annotations
-			routes, _ = httpspec.Parse(service.Labels) // Check has seen them
+			routes, _ = httpspec.Parse(service.Labels) // Draft.Check reports wrong labels
 		}
 		if err := d.checkDrafted(service, routes, now); err != nil {
 			return err
@@ -48,7 +54,8 @@ func (d Draft) CheckSecrets(now time.Time) error {
 	return nil
 }
 
-// checkDrafted checks the routes whose secrets get other data from the draft.
+// checkDrafted validates each secret of a service's routes whose data the draft changes: the list of users for basic
+// authentication, and the certificate with its key.
 func (d Draft) checkDrafted(service swarm.Annotations, routes []httpspec.Route, now time.Time) (err error) {
 	changes := func(name string) bool {
 		_, before, _ := Draft{State: d.State}.secret(service, name)
@@ -70,7 +77,8 @@ func (d Draft) checkDrafted(service swarm.Annotations, routes []httpspec.Route, 
 	return nil
 }
 
-// Replaced returns the hosts whose valid certificates the leader would replace with those of a directory.
+// Replaced returns the hosts whose valid certificates the leader would replace if the swarm changed to the ACME
+// authority with a directory URL.
 func Replaced(s *store.Snapshot, directory string, now time.Time) (hosts []string) {
 	live := func(c *object.Certificate) bool { return len(c.Chain) > 0 && c.NotAfter > now.UnixNano() }
 	for _, n := range Wanted(s) {

@@ -11,12 +11,16 @@ import (
 	"unicode/utf8"
 )
 
+// Compression, rate limits and the maintenance page were added to routes in format level 5. During an upgrade, some
+// proxies are of level 4 and do not know them. These settings are therefore grouped in [Delivery], so that they can be
+// detected and removed together.
+
 const (
 	maxRate    = 1_000_000
 	maxMessage = 2 << 10
 )
 
-// Delivery has the parts of a route that are new in format level 5.
+// Delivery has the settings of a route that need format level 5.
 type Delivery struct {
 	Compress bool `cbor:"22,keyasint,omitempty" json:",omitempty" format:"5"`
 	// Rate is how many requests a client may make in RatePeriod; 0 for any number.
@@ -26,7 +30,8 @@ type Delivery struct {
 	Maintenance      string         `cbor:"25,keyasint,omitempty" json:",omitempty" format:"5"`
 	MaintenanceAllow []netip.Prefix `cbor:"26,keyasint,omitempty" json:",omitempty" format:"5"`
 
-	// labelled is set by any of their labels. Level 4 can't read one that has the default value either.
+	// labelled is set if the route has a label for any of these fields, even one with the default value. A manager of
+	// level 4 would refuse that label as unknown.
 	labelled bool
 }
 
@@ -35,8 +40,8 @@ func UsesDelivery(routes []Route) bool {
 	return slices.ContainsFunc(routes, func(r Route) bool { return r.labelled })
 }
 
-// WithoutDelivery returns the route for a proxy of level 4. One in maintenance admits nobody there, because its
-// tasks may be in no state to serve.
+// WithoutDelivery returns the route as a proxy of level 4 gets it. That proxy cannot show the maintenance page, so a
+// route in maintenance admits nobody there: its tasks may be unable to serve.
 func (r *Route) WithoutDelivery() Route {
 	older := *r
 	older.Delivery = Delivery{}
@@ -46,6 +51,7 @@ func (r *Route) WithoutDelivery() Route {
 	return older
 }
 
+// nobody returns an allow list that matches no client. An empty list would admit everybody.
 func nobody() []netip.Prefix { return []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 32)} }
 
 func isDeliveryKey(key string) bool {
@@ -80,7 +86,7 @@ func parseRate(value string) (requests int, period time.Duration, err error) {
 	return requests, period, nil
 }
 
-// parseMessage returns "" for false.
+// parseMessage returns the text of the maintenance page for a label's value, or "" for false.
 func parseMessage(value string) (string, error) {
 	const standard = "This site is down for maintenance. Please try again later."
 	on, err := strconv.ParseBool(value)

@@ -12,6 +12,9 @@ import (
 	"skep/store/labelspec"
 )
 
+// A route can set or remove HTTP headers, by labels such as skep.http.request-header.X-Name=value, or
+// skep.http.ROUTE.response-header.X-Name=value for a named route. This file parses those labels.
+
 // The keys that are followed by a dot and the name of a header.
 const (
 	requestHeader  = "request-header"
@@ -30,14 +33,15 @@ type Header struct {
 	Value string `cbor:"2,keyasint,omitempty"`
 }
 
-// splitLabel returns the route and the key of a label without its prefix. The key of a header includes
-// the header's name.
-func splitLabel(labels map[string]string, rest string) (name, key string, hasName bool) {
-	name, key, hasName = strings.Cut(rest, ".")
-	// A route may have the name of one of those keys. Then it has a host and a port, as no list of headers does.
+// splitLabel splits a label without its prefix, KEY or ROUTE.KEY, into the name of the route and the key. The key of a
+// header has a dot of its own, as in request-header.X-Name.
+func splitLabel(labels map[string]string, label string) (name, key string, hasName bool) {
+	name, key, hasName = strings.Cut(label, ".")
+	// A route may itself be called request-header. We recognize it by its labels for the host and the port.
 	isRoute := labels[labelspec.HTTPPrefix+name+".host"] != "" && labels[labelspec.HTTPPrefix+name+".port"] != ""
-	if !hasName || isHeaderKey(rest) && !isRoute {
-		return "", rest, false
+	isUnnamedHeader := isHeaderKey(label) && !isRoute
+	if !hasName || isUnnamedHeader {
+		return "", label, false
 	}
 	return name, key, true
 }
@@ -46,7 +50,7 @@ func isHeaderKey(key string) bool {
 	return strings.HasPrefix(key, requestHeader+".") || strings.HasPrefix(key, responseHeader+".")
 }
 
-// setHeader does not repeat a wrong value, which may be a password.
+// setHeader adds the header that a label's key names. Its errors do not quote the value, which may be a password.
 func (o *Options) setHeader(key, value string) error {
 	o.given = true
 	kind, text, _ := strings.Cut(key, ".")

@@ -9,7 +9,11 @@ import (
 	"strings"
 )
 
-// Options are the parts of a route that are new in format level 4.
+// The settings in [Options] were added to routes in format level 4. During an upgrade, some proxies are of level 3 and
+// do not know them. Ignoring a setting such as forward authentication would expose a site, so such a proxy gets the
+// route in a form that admits nobody. This file parses the settings, and derives that form.
+
+// Options are the settings of a route that need format level 4.
 type Options struct {
 	// HTTPS is set if the tasks speak TLS.
 	HTTPS bool `cbor:"12,keyasint,omitempty" json:",omitempty" format:"4"`
@@ -20,17 +24,18 @@ type Options struct {
 	HSTS string `cbor:"15,keyasint,omitempty" json:",omitempty" format:"4"`
 	// Sticky is the SameSite attribute of the cookie that keeps a client with its task; empty for no cookie.
 	Sticky string `cbor:"16,keyasint,omitempty" json:",omitempty" format:"4"`
-	// AuthHost and AuthTarget say which route is asked about each request. The target is a path, and may
-	// have a query. AuthHeaders are copied from the answer to the request.
+	// AuthHost and AuthTarget are the URL of forward authentication, which the proxy asks whether to admit each request.
+	// The target is a path, and may have a query. AuthHeaders are copied from the answer to the request.
 	AuthHost    string   `cbor:"17,keyasint,omitempty" json:",omitempty" format:"4"`
 	AuthTarget  string   `cbor:"18,keyasint,omitempty" json:",omitempty" format:"4"`
 	AuthHeaders []string `cbor:"19,keyasint,omitempty" json:",omitempty" format:"4"`
-	// Check is a path that a new task has to answer well, and may have a query. Unjudged keeps the route's
-	// requests from failing an update. The proxy ignores both.
+	// Check is a path, possibly with a query, that a new task must answer with a status below 400 before it gets
+	// traffic. Unjudged keeps errors on this route from failing an update. The proxy ignores both.
 	Check    string `cbor:"20,keyasint,omitempty" json:",omitempty" format:"4"`
 	Unjudged bool   `cbor:"21,keyasint,omitempty" json:",omitempty" format:"4"`
 
-	// given is set by any label of an option. Level 3 can't read one that has the default value either.
+	// given is set if the route has a label for any of these fields, even one with the default value. A manager of level
+	// 3 would refuse that label as unknown.
 	given bool
 }
 
@@ -39,15 +44,16 @@ func UsesOptions(routes []Route) bool {
 	return slices.ContainsFunc(routes, func(r Route) bool { return r.given })
 }
 
-// NeedsOptions reports whether a proxy that lacks the options must not serve the route. Without a
-// sticky cookie it is served less well, but as safely.
+// NeedsOptions reports whether a proxy that does not know the options must not serve the route. That is so unless the
+// route sets only those which are safe to ignore: the sticky cookie, and the two that concern updates.
 func (r *Route) NeedsOptions() bool {
 	harmless := Options{Sticky: r.Sticky, Check: r.Check, Unjudged: r.Unjudged, given: r.given}
 	return !reflect.DeepEqual(r.Options, harmless)
 }
 
-// WithoutOptions returns the route for a proxy of level 3. One that needs its options admits nobody,
-// provided that it is given no users. If it were left out, a route with a shorter path would get its requests.
+// WithoutOptions returns the route as a proxy of level 3 gets it. A route that needs its options is closed: it allows no
+// address, and demands a password for which the caller must supply no users. It cannot be left out, because a route with
+// a shorter path would then get its requests.
 func (r *Route) WithoutOptions() Route {
 	older := r.WithoutDelivery()
 	older.Options = Options{}
@@ -107,7 +113,8 @@ func (o *Options) setOption(key, value string) (err error) {
 	return err
 }
 
-// parseWord returns the meaning of a word, and "" for false.
+// parseWord looks a label's value up in meanings. Any spelling of true counts as "true", and false gives "". want lists
+// the valid values for the error.
 func parseWord(value, want string, meanings map[string]string) (string, error) {
 	if on, err := parseBool(value); err == nil && !on {
 		return "", nil
@@ -130,7 +137,7 @@ func ParseTarget(value string) (string, error) {
 	return value, nil
 }
 
-// parseAuthURL does not repeat a wrong value, which may have a password.
+// parseAuthURL splits the URL of forward authentication. Its error does not quote the URL, which may have a password.
 func parseAuthURL(value string) (host, target string, err error) {
 	scheme, rest, _ := strings.Cut(value, "://")
 	name, path, _ := strings.Cut(rest, "/")

@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// DataAnywhere returns a function that reports whether [Anywhere] lists a volume or a path. A
-// directory stands for all below it, and a stack's volume may be named as in its file.
+// DataAnywhere parses the label [Anywhere] of a service, which lists the local data that does not tie its tasks to a
+// node. The returned function reports whether the list covers a volume name or a path. A listed directory covers
+// everything below it, and a stack's volume may be listed without the stack's prefix, as in the Compose file.
 func DataAnywhere(labels map[string]string) func(name string) bool {
 	items, _ := List(labels[Anywhere]) // the API refuses a wrong list
 	stack := labels["com.docker.stack.namespace"]

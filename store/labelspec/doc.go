@@ -1,15 +1,10 @@
-// Package labelspec parses the labels that carry what the Engine API has no field for: the options of a
-// service's container, and the addresses of its published ports.
+// Package labelspec names and parses Skep's labels. They carry the settings that Docker's Engine API has no field for,
+// such as the options of a service's container and the addresses of its published ports. names.go lists them all.
 //
-// An error names the label and says what would be right. The package decides neither who may use a
-// label nor whether a stored one applies.
+// An error names the label and says which values are valid. The package decides neither who may use a label nor whether
+// a stored one applies.
 //
-// The file former.go marks the earlier versions of secrets and configs.
-//
-// Their data never changes. To give a name other data, one transaction renames the object and creates
-// another, so the specs and tasks that refer to the first by its ID keep what they had. The mark is a
-// label and no field, because nodes of earlier versions are still sent such an object.
-//
-// The file mesh.go has the options and limits of the routing mesh. The store checks them and the
-// network implements them.
+// Two files have more than a parser. former.go renames and marks the earlier versions of a secret or config whose data
+// was replaced. mesh.go has the options and limits of the routing mesh, which the store checks and the network
+// implements.
 package labelspec

@@ -1,12 +1,15 @@
 package labelspec
 
-// The steps of a fill. The first three are values of the label.
+// A deploy copies a folder of the project into a new volume before any task may mount that volume. This copy is
+// called a fill. The client reports each step to the API, which records it in the volume's label [Fill].
 const (
-	// FillDeclared gets no home, because services that are yet to come may need it beside others.
+	// FillDeclared means that the volume was just created. It gets no node yet, because the deploy may still add
+	// services that need it on the same node as other volumes.
 	FillDeclared = "declared"
-	// FillPlaced gets the home that its tasks would give it.
+	// FillPlaced means that the volume may now get a node, which is chosen as for its tasks.
 	FillPlaced = "placed"
-	// FillCopying may have a part of its files.
+	// FillCopying means that the copy has begun, so the volume may have only some of its files.
 	FillCopying = "copying"
-	FillDone    = "done"
+	// FillDone ends the fill. It is never stored: the API removes the label instead.
+	FillDone = "done"
 )

@@ -5,18 +5,23 @@ import (
 	"net/netip"
 )
 
-// FixedAddresses returns the addresses that a service's options on a network ask for.
+// FixedAddresses returns the fixed IP addresses in the driver options that a service has for one network: at most one of
+// IPv4, and one of IPv6.
 func FixedAddresses(options map[string]string) (list []netip.Addr, _ error) {
-	for _, option := range []struct {
+	families := []struct {
 		key, example string
-		is           func(netip.Addr) bool
-	}{{FixedIPv4, "172.28.0.5", netip.Addr.Is4}, {FixedIPv6, "fd00::5", netip.Addr.Is6}} {
+		inFamily     func(netip.Addr) bool
+	}{
+		{key: FixedIPv4, example: "172.28.0.5", inFamily: netip.Addr.Is4},
+		{key: FixedIPv6, example: "fd00::5", inFamily: netip.Addr.Is6},
+	}
+	for _, option := range families {
 		value, given := options[option.key]
 		if !given {
 			continue
 		}
 		a, err := netip.ParseAddr(value)
-		if err != nil || !option.is(a) || a.Is4In6() || a.Zone() != "" {
+		if err != nil || !option.inFamily(a) || a.Is4In6() || a.Zone() != "" {
 			return nil, fmt.Errorf("%s: %w", option.key, wrong(value, "an address such as "+option.example))
 		}
 		list = append(list, a)

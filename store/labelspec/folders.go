@@ -6,7 +6,12 @@ import (
 	"strings"
 )
 
-// Anybody stands among the [Partners] for all tasks, if the Compose file itself says that a volume is shared.
+// A deploy turns each writable folder of a Compose project into a volume of the swarm. It records two facts about such
+// volumes in labels: which services may write to a volume together, and which version of the folder's files each volume
+// should have. This file parses those labels.
+
+// Anybody in a list of [Partners] means that any task may write to the volume. A deploy sets it if the Compose file
+// declares the volume as shared.
 const Anybody = "*"
 
 // Partners reads the label [SharedWith]. For each volume it returns the other services that may write

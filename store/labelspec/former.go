@@ -10,6 +10,11 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
+// The data of a secret or config never changes. To give a name new data, one transaction renames the object to
+// NAME.vINDEX and creates another under the old name. Specs and tasks refer to the renamed object by its ID, and so keep
+// their data. That object is called a former version, and has the label [Former]. This is a label and not a field,
+// because nodes of earlier versions are still sent such objects.
+
 const (
 	// Stack has the name of an object's stack.
 	Stack = "com.docker.stack.namespace"
@@ -17,8 +22,9 @@ const (
 	maxName = 64
 )
 
-// RenameFormer returns the name and labels of an object as a former version. index is unique to this change.
-// It leaves its stack, whose removal would otherwise race with that of unused versions.
+// RenameFormer returns the name and labels that an object gets when it becomes a former version. index is unique to this
+// change. The object leaves its stack, because the removal of the stack would otherwise race with the removal of unused
+// versions.
 func RenameFormer(a swarm.Annotations, index uint64) swarm.Annotations {
 	suffix := ".v" + strconv.FormatUint(index, 10)
 	labels := map[string]string{}
@@ -28,9 +34,11 @@ func RenameFormer(a swarm.Annotations, index uint64) swarm.Annotations {
 	return swarm.Annotations{Name: a.Name[:min(len(a.Name), maxName-len(suffix))] + suffix, Labels: labels}
 }
 
-// FormerOf returns the name that an object is a former version of, or "".
+// FormerOf returns the name of which an object is a former version, or "". The label counts only if the object's name
+// has the form that [RenameFormer] gives it.
 func FormerOf(a swarm.Annotations) string {
-	name, i := a.Labels[Former], strings.LastIndex(a.Name, ".v")
+	name := a.Labels[Former]
+	i := strings.LastIndex(a.Name, ".v")
 	if i <= 0 || !strings.HasPrefix(name, a.Name[:i]) {
 		return ""
 	}
@@ -40,21 +48,26 @@ func FormerOf(a swarm.Annotations) string {
 	return name
 }
 
-// Rotates reports whether the labels of an object allow other data for its name.
+// Rotates reports whether the labels of a secret or config allow its data to be replaced. That is the default.
 func Rotates(labels map[string]string) bool {
 	value, set := labels[Rotate]
 	allowed, _ := strconv.ParseBool(value)
 	return allowed || !set
 }
 
-// CheckPayloadLabels refuses the skep labels that a user gives an object, unless it has them already.
-func CheckPayloadLabels(old, now map[string]string) error {
-	for label, value := range now {
-		if was, had := old[label]; had && was == value || !strings.HasPrefix(strings.ToLower(label), Prefix) {
+// CheckPayloadLabels validates the labels that a user gives a secret or config. Of Skep's own labels, a user may set
+// only [Rotate]. Labels that are unchanged from old always pass.
+func CheckPayloadLabels(old, given map[string]string) error {
+	for label, value := range given {
+		oldValue, had := old[label]
+		unchanged := had && oldValue == value
+		lower := strings.ToLower(label)
+		if unchanged || !strings.HasPrefix(lower, Prefix) {
 			continue
 		}
-		// Earlier versions took any label, so one that is unlike Skep's own may be the user's.
-		likeOurs := slices.ContainsFunc([]string{Prefix + "rot", Prefix + "former", AdminOnly}, func(start string) bool { return strings.HasPrefix(strings.ToLower(label), start) })
+		// Earlier versions accepted any label, so we refuse only Skep's own labels and their likely misspellings.
+		reserved := []string{Prefix + "rot", Prefix + "former", AdminOnly}
+		likeOurs := slices.ContainsFunc(reserved, func(start string) bool { return strings.HasPrefix(lower, start) })
 		if !likeOurs {
 			continue
 		}

@@ -10,6 +10,10 @@ import (
 	"skep/store/devicespec"
 )
 
+// A service's spec has no fields for docker run --device and --gpus, so the labels [Devices] and [GPUs] carry them. This
+// file parses both into a HostConfig. CDI is the Container Device Interface, in which devices have names such as
+// nvidia.com/gpu=0.
+
 // DeviceRequests returns the CDI devices that a container's labels ask for. Wrong labels ask for none.
 func DeviceRequests(labels map[string]string) []container.DeviceRequest {
 	if labels[Devices] == "" && labels[GPUs] == "" {
@@ -22,7 +26,7 @@ func DeviceRequests(labels map[string]string) []container.DeviceRequest {
 	return h.DeviceRequests
 }
 
-// addDevices adds a list of paths and of CDI names.
+// addDevices adds the value of the label [Devices] to h. Each item is a device's path or a CDI name.
 func addDevices(value string, h *container.HostConfig) error {
 	items, err := List(value)
 	if err != nil {
@@ -42,7 +46,8 @@ func addDevices(value string, h *container.HostConfig) error {
 	return nil
 }
 
-// addGPUs adds one request, or a JSON array of them. A request has commas of its own.
+// addGPUs adds the value of the label [GPUs] to h. That is one request, or a JSON array of them. Unlike other lists it
+// is not split at commas, because a request has commas of its own.
 func addGPUs(value string, h *container.HostConfig) (err error) {
 	items := []string{value}
 	if isArray(value) {
@@ -65,13 +70,15 @@ func addGPUs(value string, h *container.HostConfig) (err error) {
 // gpus parses the value of docker run --gpus. The quotes that docker needs around a list may be left out.
 func gpus(item string) (r container.DeviceRequest, err error) {
 	const want = "all, a count, or device=ID[,ID], and optionally driver=NAME and capabilities=NAME[,NAME]"
-	fields, last := map[string][]string{}, "count"
+	// A field without a key continues the list of the last key, as in device=0,1. At the start it is a count.
+	fields := map[string][]string{}
+	lastKey := "count"
 	for field := range strings.SplitSeq(strings.ReplaceAll(item, `"`, ""), ",") {
 		field = strings.TrimSpace(field)
 		if key, value, found := strings.Cut(field, "="); found && !devicespec.IsName(field) {
-			last, field = key, value
+			lastKey, field = key, value
 		}
-		fields[last] = append(fields[last], field)
+		fields[lastKey] = append(fields[lastKey], field)
 	}
 	for key, values := range fields {
 		switch {

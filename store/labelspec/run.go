@@ -14,11 +14,12 @@ import (
 // RunPrefix begins the name of a run.
 const RunPrefix = "skep-run-"
 
-// RunLease is how long a run may go without a write. The manager that serves its client writes it
-// more often, so the leader removes only a run whose manager has gone.
+// RunLease is how long the leader keeps a run whose service is not updated. The manager that serves the run's client
+// updates it more often as a heartbeat, so the leader removes only a run whose manager is gone.
 const RunLease = time.Minute
 
-// IsRun reports whether a service is a run. The label alone may be one that an early version has stored unchecked.
+// IsRun reports whether a service is a run. It also checks the name, because an early version of Skep let users set the
+// label on any service.
 func IsRun(a swarm.Annotations) bool {
 	return strings.HasPrefix(a.Name, RunPrefix) && a.Labels[Run] != ""
 }

@@ -1,4 +1,5 @@
-// Package latency has a histogram of the times of requests, which the histograms of other nodes can be added to.
+// Package latency has a histogram of request durations. All nodes use the same fixed buckets, so their histograms can be
+// added up.
 package latency
 
 import "time"
@@ -6,7 +7,8 @@ import "time"
 // Buckets is the number of buckets. The last one has no upper bound.
 const Buckets = 16
 
-// Bound returns the upper bound of a bucket other than the last. The bounds are a format.
+// Bound returns the upper bound of a bucket other than the last. The bounds must never change, because nodes of
+// different versions exchange histograms.
 func Bound(bucket int) time.Duration {
 	micros := [Buckets - 1]int64{500, 1e3, 2500, 5e3, 10e3, 25e3, 50e3, 100e3, 250e3, 500e3, 1e6, 2500e3, 5e6, 10e6, 30e6}
 	return time.Duration(micros[bucket]) * time.Microsecond
@@ -44,8 +46,8 @@ func (h *Histogram) Count() (all uint64) {
 	return all
 }
 
-// Quantile estimates the duration that a share of all does not exceed, as Prometheus does. It is 0 if
-// there are none, and at most the highest bound.
+// Quantile estimates a quantile, such as the median for a share of 0.5. Like Prometheus, it interpolates linearly within
+// a bucket. The result is 0 for an empty histogram, and at most the highest bound.
 func (h *Histogram) Quantile(share float64) time.Duration {
 	rank := share * float64(h.Count())
 	if rank == 0 {

@@ -1,12 +1,13 @@
 package object
 
-// Acceptance is a user's word that a problem may stay. Package admin/problems says which problem
-// it covers. All times are Unix nanoseconds.
+// Acceptance records that a user has acknowledged a problem that "skep status" reports, and wants to leave it as it is.
+// Package admin/problems decides whether an acceptance still covers a problem. All times are Unix nanoseconds.
 type Acceptance struct {
-	// Key identifies the problem. Kind, What and Node describe it as it was.
+	// Key identifies the problem. Kind, What and Node are its kind, its text and its node when it was accepted.
 	Key              string
 	Kind, What, Node string
-	// Since is when the problem began, and Statement a sum of its sentence without the numbers.
+	// Since is when the problem began, and Statement is a hash of its text without the numbers. They show whether the
+	// problem has ended and returned, or has changed.
 	Since     int64
 	Statement string
 	// By is the user, and At when the user accepted it.

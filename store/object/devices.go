@@ -8,7 +8,10 @@ import (
 	"skep/store/labelspec"
 )
 
-// DevicesFormat is the format level of the nodes that give tasks the CDI devices of their labels.
+// A task can get devices of the Container Device Interface (CDI), such as GPUs, in two ways. Labels of its container ask
+// for devices that it shares with other tasks. Generic resources reserve devices for the task alone.
+
+// DevicesFormat is the format level from which nodes give a task the CDI devices that its labels ask for.
 const DevicesFormat Format = 5
 
 // SharedDevices returns the CDI devices that the labels of a task's container ask for.
@@ -19,7 +22,8 @@ func SharedDevices(t *swarm.TaskSpec) []container.DeviceRequest {
 	return labelspec.DeviceRequests(t.ContainerSpec.Labels)
 }
 
-// DeviceRequests returns the CDI devices that the revision's tasks get by their labels.
+// DeviceRequests returns the [SharedDevices] of the revision's tasks. It returns none if an older manager has stored the
+// labels without checking them; see [Revision.Devices].
 func (r *Revision) DeviceRequests() []container.DeviceRequest {
 	if !r.Devices {
 		return nil

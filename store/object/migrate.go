@@ -1,14 +1,16 @@
 package object
 
-// Some facts have a field since a format level, and had another form before:
+// Old and new managers must work together during an upgrade, so a swarm stores no field above its format level. The
+// fields below hold information that earlier versions stored in another form:
 //
-//	Task.Rebalanced             4   Task.NotBefore is 1
-//	Node.Homes                  4   node labels, skep.home.SERVICE.SLOT
-//	Task.Reason, Task.Serving   5   the sentences of Task.Status (sentences.go)
+//	field                       from level   older form
+//	Task.Rebalanced             4            Task.NotBefore is 1
+//	Node.Homes                  4            node labels, skep.home.SERVICE.SLOT (home.go)
+//	Task.Reason, Task.Serving   5            the texts in Task.Status (sentences.go)
 //
-// The labels are still how the API shows a home (home.go). The store calls [Migrate] on each object that
-// it decodes, so all other code sees the fields at every level. Below those levels it encodes the older form,
-// so a released version can still be a manager of the swarm, or open its state after a downgrade.
+// The store calls [Migrate] on each object that it decodes, so all other code sees only the fields. Below a field's
+// level it encodes the older form ([StoredForm]), so a released version can still be a manager of the swarm, or open its
+// state after a downgrade.
 
 // The levels from which the fields themselves are stored.
 const (
@@ -16,11 +18,11 @@ const (
 	reasonsFormat Format = 5
 )
 
-// rebalancedNotBefore is a time that no restart delay has. It is long past, so a version without
-// rebalancing reads it as no delay.
+// rebalancedNotBefore is the value of Task.NotBefore that stands for Task.Rebalanced in the older form. No real restart
+// delay ends at that time. It is long past, so a version without rebalancing reads it as no delay.
 const rebalancedNotBefore = 1
 
-// Migrate moves facts in an older form into their fields. Nothing else may use o yet.
+// Migrate converts a decoded object from the older form, in place. The object must not be shared yet.
 func Migrate(o Object) {
 	switch o := o.(type) {
 	case *Task:
@@ -36,7 +38,7 @@ func Migrate(o Object) {
 	}
 }
 
-// OlderForm is the inverse of [Migrate]. It returns a shallow copy, or o if that has none of the facts.
+// OlderForm is the inverse of [Migrate]. It returns a shallow copy, or o itself if none of the fields is set.
 func OlderForm(o Object) Object {
 	o = withoutReasons(o)
 	switch o := o.(type) {
@@ -44,7 +46,7 @@ func OlderForm(o Object) Object {
 		if o.Rebalanced {
 			older := *o
 			older.Rebalanced = false
-			older.NotBefore = rebalancedNotBefore // a move has no delay that this could hide
+			older.NotBefore = rebalancedNotBefore // a rebalanced task has no restart delay to overwrite
 			return &older
 		}
 	case *Node:
@@ -72,6 +74,8 @@ func StoredForm(o Object, level Format) Object {
 
 func (t *Task) hasReasons() bool { return t.Reason != ReasonNone || t.Serving != ServesAsAsked }
 
+// withoutReasons returns a task without Reason and Serving, which [Migrate] derives from its status again. It returns
+// any other object as it is.
 func withoutReasons(o Object) Object {
 	t, isTask := o.(*Task)
 	if !isTask || !t.hasReasons() {

@@ -2,47 +2,48 @@ package object
 
 import "github.com/moby/moby/api/types/swarm"
 
-// Reason says why a task waits, serves badly or has ended. Code branches on it, and the sentences in
-// the task's status are for people. The values are stored, and are part of the API.
+// Reason says why a task waits, serves badly or has ended. Docker's task status has only two texts, Message and Err,
+// which are for people. Code branches on the Reason instead, so that rewording a text cannot change what the swarm does.
+// The values are stored, and are part of the API.
 type Reason string
 
 // The reasons.
 const (
-	// ReasonNone is that of a task that nothing is wrong with.
+	// ReasonNone means that nothing is wrong with the task.
 	ReasonNone Reason = ""
-	// ReasonOther is that of an error that no code tells from others, such as a program's exit code.
+	// ReasonOther is any error that needs no special handling, such as a program's exit code.
 	ReasonOther Reason = "other"
 
-	// ReasonUnplaceable is that of a task that gets no node or address until something is changed.
+	// ReasonUnplaceable means that the task gets no node or address until something is changed.
 	ReasonUnplaceable Reason = "unplaceable"
-	// ReasonDelayed is that of a task whose wait for a node or an address ends by itself.
+	// ReasonDelayed means that the task waits for a node or an address, and that the wait ends by itself.
 	ReasonDelayed Reason = "delayed"
-	// ReasonHeld is that of a task that waits for another service, or for the pre-deploy command. It
-	// follows from the state of those, so only the API shows it.
+	// ReasonHeld means that the task waits for another service, or for the pre-deploy command. It is not stored: the API
+	// derives it from their state.
 	ReasonHeld Reason = "held"
-	// ReasonNotServing is that of a starting task whose container has run for some seconds, and does
-	// not serve a port or answer a route's check.
+	// ReasonNotServing means that the container of a starting task has run for some seconds, but does not listen on a
+	// port or answer a route's check.
 	ReasonNotServing Reason = "not-serving"
 
-	// ReasonUnchecked and ReasonUnhealthy are those of a running task whose health is only reported.
+	// ReasonUnchecked and ReasonUnhealthy mean that a running task has not passed its health check yet, or fails it.
+	// They occur only if the service's health is reported and not enforced.
 	ReasonUnchecked Reason = "unchecked"
 	ReasonUnhealthy Reason = "unhealthy"
-	// ReasonSilent and ReasonDoubtful are those of a running task whose update waits for its next
-	// answers: it has given none, or some with errors.
+	// ReasonSilent and ReasonDoubtful mean that an update waits for more HTTP responses from a new task. The task has
+	// answered no request so far, or some with errors.
 	ReasonSilent   Reason = "silent"
 	ReasonDoubtful Reason = "doubtful"
-	// ReasonFailsRequests is that of a running task that its update counts as failed, because it
-	// answers with server errors.
+	// ReasonFailsRequests means that an update counts a running task as failed, because it answers with server errors.
 	ReasonFailsRequests Reason = "fails-requests"
 
-	// ReasonEvicted is that of a task that is stopped because its node no longer suits it.
+	// ReasonEvicted means that the task is stopped because its node no longer meets its constraints.
 	ReasonEvicted Reason = "evicted"
-	// ReasonDisplaced is that of a task that is stopped because of a volume of the swarm.
+	// ReasonDisplaced means that the task is stopped because one of its volumes moves or gets other data.
 	ReasonDisplaced Reason = "displaced"
-	// ReasonLost is that of a task whose container has gone with its machine or its shim.
+	// ReasonLost means that the task's container has disappeared with its machine or its shim.
 	ReasonLost Reason = "lost"
-	// ReasonUntrustedImage is that of a task whose node refuses its image by the trust rules. With
-	// ReasonUntrustedName the node refuses every image of that repository.
+	// ReasonUntrustedImage means that the trust rules of the task's node refuse its image. With ReasonUntrustedName they
+	// refuse every image of that repository.
 	ReasonUntrustedImage Reason = "untrusted-image"
 	ReasonUntrustedName  Reason = "untrusted-name"
 )
@@ -53,18 +54,18 @@ func (r Reason) InDoubt() bool { return r == ReasonSilent || r == ReasonDoubtful
 // LacksHealth reports whether the task runs without having passed its health check.
 func (r Reason) LacksHealth() bool { return r == ReasonUnchecked || r == ReasonUnhealthy }
 
-// SetStatus gives a task a status that consists of sentences only, as a node reports it.
+// SetStatus stores a status as a node reports it, and derives Reason and Serving from its texts.
 func (t *Task) SetStatus(s swarm.TaskStatus) {
 	t.Status = s
 	t.Reason = ReasonOf(s)
 	t.Serving = ServingOf(s)
 }
 
-// Explain gives a task a reason, and its status the sentences for that. detail is the error, for
-// the reasons that have no fixed one.
+// Explain sets a task's reason, and writes the matching texts into its status. detail is appended to the reason's fixed
+// error text, if it has one.
 func (t *Task) Explain(r Reason, detail string) {
 	if t.Reason == ReasonFailsRequests {
-		t.Status.Message = t.Serving.Message()
+		t.Status.Message = t.Serving.Message() // remove the message of the previous reason
 	}
 	t.Reason = r
 	message, fixed := sentencesOf(r)
@@ -81,7 +82,8 @@ func (t *Task) SetServing(s Serving) {
 	t.Status.Message = s.Message()
 }
 
-// sentencesOf returns the message of a reason and the beginning of its error, as far as they are fixed.
+// sentencesOf returns the fixed texts of a reason: its status message, and the beginning of its error. Either may be
+// empty.
 func sentencesOf(r Reason) (message, err string) {
 	switch r {
 	case ReasonSilent:

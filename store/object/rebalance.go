@@ -10,7 +10,11 @@ import (
 	"skep/store/labelspec"
 )
 
-// CheckRebalance refuses a wrong or misplaced label.
+// Rebalancing moves running tasks so that a service is spread evenly over the nodes again, for example after a node has
+// returned. This file decides which services can be rebalanced.
+
+// CheckRebalance validates the label [labelspec.Rebalance] of a service. It refuses "true" for a service whose tasks
+// cannot be moved.
 func CheckRebalance(spec *swarm.ServiceSpec) error {
 	var inContainer bool
 	if c := spec.TaskTemplate.ContainerSpec; c != nil {
@@ -31,7 +35,7 @@ func CheckRebalance(spec *swarm.ServiceSpec) error {
 	return nil
 }
 
-// IsFixedInPlace returns why the tasks of a service are never moved, or "".
+// IsFixedInPlace returns the reason why rebalancing never moves the tasks of a service, or "" if it may move them.
 func IsFixedInPlace(spec *swarm.ServiceSpec) string {
 	if IsJob(spec.Mode) || IsGlobal(spec.Mode) {
 		return "only replicated services are rebalanced"

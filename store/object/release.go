@@ -8,6 +8,14 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
+// A deploy of a stack changes several services in order, and must finish even if the client disconnects or the leader
+// changes. It is therefore stored as a [Release], with one step for each service. The leader sends each step to the API
+// as an ordinary request to create, update or remove that service, and records the progress here. Finished releases stay
+// as the stack's history, and a rollback is a new release with the specs of an earlier one.
+//
+// A bystander is a service that the release does not change, and that was already failing. It does not make the release
+// fail. Package admin/release plans and runs releases.
+
 // KindRelease is the kind of [Release].
 const KindRelease Kind = "release"
 
@@ -94,7 +102,8 @@ type ReleaseStep struct {
 // StepAction is what happens to an object of a stack.
 type StepAction string
 
-// The actions. StepLeave is for a service of the stack that the file does not have.
+// The actions. StepKeep is for a service that is unchanged. StepLeave is for a service of the stack that the Compose
+// file no longer has, and that is not removed.
 const (
 	StepCreate StepAction = "create"
 	StepUpdate StepAction = "update"
@@ -103,10 +112,10 @@ const (
 	StepLeave  StepAction = "leave"
 )
 
-// Changes reports whether the step makes a request.
+// Changes reports whether the step creates, updates or removes its service.
 func (s *ReleaseStep) Changes() bool { return s.Action != StepKeep && s.Action != StepLeave }
 
-// Unsent reports whether the step has a request that the swarm has not taken yet.
+// Unsent reports whether the step has a change that the API has not accepted yet.
 func (s *ReleaseStep) Unsent() bool { return s.Changes() && !s.Sent }
 
 // ReleaseID returns the ID of a stack's release.

@@ -1,8 +1,9 @@
 package object
 
-// Docker's status of a task has only sentences. That is all that nodes report, that a swarm below
-// level 5 stores, and that the API of Docker or of an earlier version shows. This file is the only
-// one that reads them. Released versions compare the same sentences, so they are a format.
+// Docker's task status has only two texts, Message and Err, called sentences here. Nodes report nothing else, a swarm
+// below format level 5 stores nothing else, and Docker's API shows nothing else. This file derives a [Reason] and a
+// [Serving] from the sentences, and is the only code that may compare them. Released versions compare the same
+// sentences, so their wording must not change.
 
 import (
 	"slices"
@@ -30,11 +31,11 @@ const (
 
 // The beginnings of the errors that other packages write.
 const (
-	// NotServing is followed by what the container does in place of serving.
+	// NotServing is followed by a description such as "does not listen on port 80 yet".
 	NotServing = "its container "
-	// WaitsFor is followed by what holds the task.
+	// WaitsFor is followed by the service or command that the task waits for.
 	WaitsFor = "waits for "
-	// MayBeOld is what the API says of any task while the swarm has no leader.
+	// MayBeOld begins the error that the API shows for any task while the swarm has no leader.
 	MayBeOld = "may be old: "
 )
 
@@ -77,12 +78,13 @@ func ReasonOf(s swarm.TaskStatus) Reason {
 	}
 }
 
+// reasonToWait classifies the error of a task that has no node yet, by whether its wait ends by itself.
 func reasonToWait(err string) Reason {
-	passing := []string{
+	temporary := []string{
 		"waiting for the address", " waits for the files ", " is moving ", " is being ", "not confirmed",
 		"until a task has stopped", "the previous task is still stopping",
 	}
-	if slices.ContainsFunc(passing, func(words string) bool { return strings.Contains(err, words) }) {
+	if slices.ContainsFunc(temporary, func(words string) bool { return strings.Contains(err, words) }) {
 		return ReasonDelayed
 	}
 	return ReasonUnplaceable
@@ -140,5 +142,5 @@ func ServingOf(s swarm.TaskStatus) Serving {
 // SameSentences reports whether two statuses read the same.
 func SameSentences(a, b swarm.TaskStatus) bool { return a.Message == b.Message && a.Err == b.Err }
 
-// Says reports whether a task's status already has an error, which then need not be written again.
+// Says reports whether a task's status already has this error text, so that the caller can skip a write.
 func (t *Task) Says(err string) bool { return t.Status.Err == err }

@@ -1,20 +1,21 @@
 package object
 
-// Serving says what a task was last seen to serve. A task that is shut down keeps it, because its
-// successor has to serve no more than it did.
+// Serving says whether a task was last seen to listen on its published and routed ports. An update waits until a new
+// task serves as much as the task that it replaces, so a task keeps the value after it is shut down.
 type Serving string
 
-// What a task may serve.
+// The values of Serving.
 const (
-	// ServesAsAsked is that of a task that is not known to lack a routed or published port.
+	// ServesAsAsked means that the task is not known to lack a routed or published port.
 	ServesAsAsked Serving = ""
-	// ServesNotYet is that of a starting task that waits only for its ports: its container runs, and
-	// has passed its health check if it has one.
+	// ServesNotYet means that a starting task waits only for its ports: its container runs, and has passed its health
+	// check if it has one.
 	ServesNotYet Serving = "not-yet"
-	// ServesSomePorts and ServesNoPorts are those of a task that runs although it lacks ports.
+	// ServesSomePorts and ServesNoPorts mean that the task counts as running, although it listens on only some of its
+	// ports, or on none.
 	ServesSomePorts Serving = "some-ports"
 	ServesNoPorts   Serving = "no-ports"
-	// ServesRequests is that of a task whose first requests give its update no reason to wait.
+	// ServesRequests means that the task's first HTTP requests give its update no reason to wait.
 	ServesRequests Serving = "requests"
 )
 
@@ -37,7 +38,7 @@ func (s Serving) Message() string {
 	}
 }
 
-// Await is what a task has to serve before it counts as running, because the task that it replaces
+// Await lists the ports on which a new task must listen before it counts as running, because the task that it replaces
 // in an update did.
 type Await struct {
 	TCP, UDP []uint16 `cbor:",omitempty"`
@@ -45,7 +46,7 @@ type Await struct {
 	Any bool `cbor:",omitempty"`
 }
 
-// Check is a request that a task has to answer well before it counts as running.
+// Check is an HTTP request that a task must answer with a status below 400 before it counts as running.
 type Check struct {
 	Port uint16
 	// Host is that of the request, and Path may have a query.

@@ -15,6 +15,6 @@ func ParseDuration(text string) (time.Duration, bool) {
 		return d, err == nil
 	}
 	days, err := strconv.ParseUint(number, 10, 16)
-	more, parseErr := time.ParseDuration("+" + cmp.Or(rest, "0")) // It has no sign of its own.
+	more, parseErr := time.ParseDuration("+" + cmp.Or(rest, "0")) // the "+" makes a sign after the days an error
 	return time.Duration(days)*24*time.Hour + more, err == nil && parseErr == nil
 }

@@ -1,5 +1,6 @@
-// Package tunnel has what managers and nodes must agree on about WireGuard between the nodes: the addresses
-// inside the tunnel, the size of its packets, and how a node's key is made. All of that is a format.
+// Package tunnel defines the parameters of the WireGuard tunnel between the nodes: the addresses inside the tunnel, the
+// size of its packets, and how a node's key is derived. Managers and nodes of all versions must agree on them, so they
+// must not change.
 package tunnel
 
 import (
@@ -21,15 +22,16 @@ const MTU = 1330
 // Subnet has the addresses of the nodes.
 func Subnet() netip.Prefix { return netip.PrefixFrom(Address(0), 22) }
 
-// ProbeSubnet has a second address for each node, which is never reached through a relay.
+// ProbeSubnet has a second address for each node. Packets to it are never relayed by another node, so a ping shows
+// whether the direct path works.
 func ProbeSubnet() netip.Prefix { return netip.PrefixFrom(ProbeAddress(0), 22) }
 
-// Address returns the address of the node that has a slot in the routing mesh.
+// Address returns a node's address inside the tunnel. slot is the node's number in the routing mesh, from 1 to 1023.
 func Address(slot int) netip.Addr {
 	return netip.AddrFrom4([4]byte{254, 83, byte(slot >> 8), byte(slot)})
 }
 
-// ProbeAddress returns its address in [ProbeSubnet].
+// ProbeAddress returns a node's address in [ProbeSubnet].
 func ProbeAddress(slot int) netip.Addr { return Address(1<<10 + slot) }
 
 // Has reports whether an address is that of a node inside the tunnel.
@@ -42,16 +44,17 @@ func IsPublic(a netip.Addr) bool {
 	return a.IsGlobalUnicast() && !a.IsPrivate() && !shared.Contains(a)
 }
 
-// Hidden reports whether a node that advertises an address for its control port cannot be reached there by those
-// who see it at another one: it is behind NAT, or at least on a network of its own.
+// Hidden reports whether a node appears to be behind NAT: it advertises a private address, but its connections come from
+// a public one. Other nodes then cannot reach it at the advertised address. advertised is IP:PORT, and seen is an IP
+// address.
 func Hidden(advertised, seen string) bool {
 	own, _ := netip.ParseAddrPort(advertised) // an invalid address is neither private nor public
 	outer, _ := netip.ParseAddr(seen)
 	return own.IsValid() && !IsPublic(own.Addr()) && IsPublic(outer)
 }
 
-// PrivateKey derives a node's key from that of its certificate. So it is stored nowhere, and changes with the
-// certificate.
+// PrivateKey derives a node's WireGuard key from the private key of its certificate. The WireGuard key therefore needs
+// no storage, and is rotated with the certificate.
 func PrivateKey(certificateKey []byte) (key [32]byte) {
 	mac := hmac.New(sha256.New, certificateKey)
 	mac.Write([]byte("skep wireguard"))
@@ -64,7 +67,7 @@ func PrivateKey(certificateKey []byte) (key [32]byte) {
 
 // PublicKey returns the public half of a key in base64, as the command wg prints it.
 func PublicKey(private [32]byte) string {
-	key, _ := ecdh.X25519().NewPrivateKey(private[:]) // any 32 bytes are one
+	key, _ := ecdh.X25519().NewPrivateKey(private[:]) // any 32 bytes are a valid key
 	return base64.StdEncoding.EncodeToString(key.PublicKey().Bytes())
 }
 

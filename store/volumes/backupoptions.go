@@ -9,9 +9,10 @@ import (
 
 const day = 24 * time.Hour
 
-// BackupOptions are the options that limit backups and prove them, with their defaults.
+// BackupOptions are the options of a volume that say how its backups are verified, and how long they may take. A dump is
+// a backup that has the output of a command, such as pg_dump, in place of the volume's files.
 type BackupOptions struct {
-	// Restore is a shell command that reads a dump, and Verify one that judges restored data.
+	// Restore is a shell command that loads a dump, and Verify one that checks restored data.
 	Restore, Verify string
 	// VerifyEvery is the interval at which the newest backup is verified; 0 is never. VerifyRate is
 	// the most bytes to read in a second for that.
@@ -34,7 +35,8 @@ func backupKeys() []string {
 // CommandKeys returns the names of the options that are shell commands.
 func CommandKeys() []string { return []string{"dump", "restore", "verify"} }
 
-// NeedsTrials reports whether options have one that a manager below [LineageFormat] cannot read.
+// NeedsTrials reports whether a volume's options need managers of at least [LineageFormat], the level that introduced
+// the verification of backups. Older managers know neither the [BackupOptions] nor durations in days.
 func NeedsTrials(options map[string]string) bool {
 	hasDays := strings.Contains(options["every"]+options["max_pause"], "d")
 	return hasDays || slices.ContainsFunc(backupKeys(), func(key string) bool { return options[key] != "" })

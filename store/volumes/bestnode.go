@@ -8,13 +8,14 @@ import (
 	"skep/store/object"
 )
 
-// The volumes of a group are mounted together, so they must be promoted on the same node. But one node may
-// have the newest data while another has more of the volumes. This file chooses between such nodes.
+// A promotion gives a volume a new home, on a node that has a piece of it: a directory with a copy or with older data.
+// The volumes of a group are mounted together, so they must be promoted on the same node. But one node may have the
+// newest data while another has more of the volumes. This file chooses between such nodes.
 
 // bestNode chooses the node on which a group continues, and returns the promotions there. The first one is
 // for group[0]. It returns nil if no node that is up and allowed by want has data for group[0].
 func bestNode(s *store.Snapshot, group []*object.Volume, pieces []Piece, want Choice) []Promotion {
-	lead := largest(group, pieces)
+	lead := largest(group, pieces) // the volume whose data decides
 	byNode := map[string][]Promotion{}
 	mostVolumes := 1 // the highest number of the group's volumes that one node has
 	for n := range s.Nodes.All() {

@@ -6,12 +6,15 @@ import (
 	"skep/store/object"
 )
 
-// Protection is how a group of volumes is copied. A task needs all of its volumes to run, so each of
-// them gets the most that any one asks for.
+// Protection says how a group of volumes is protected against the loss of its node. A group is a set of volumes that
+// tasks mount together. A task needs all of them to run, so the whole group gets the strongest setting that any of its
+// volumes asks for.
 type Protection struct {
-	// The fields are those of [Options].
-	Copies   int
-	Every    time.Duration
+	// Copies is the number of nodes that have the data, including the one on which the tasks run.
+	Copies int
+	// Every is the interval at which the standby copies are updated.
+	Every time.Duration
+	// Failover lets a standby take over by itself, if that loses at most MaxLoss of writes.
 	Failover bool
 	MaxLoss  time.Duration
 }
@@ -21,12 +24,15 @@ func (u *Usage) Protection(v *object.Volume) Protection {
 	p := Protection{Copies: 1, Every: OptionsOf(v).Every}
 	for _, m := range u.Group(v) {
 		o := OptionsOf(m)
-		if o.Copies > 1 && (p.Copies == 1 || o.Every < p.Every) {
+		// The shortest interval wins, but only among the volumes that ask for standby copies.
+		noneAskedYet := p.Copies == 1
+		if o.Copies > 1 && (noneAskedYet || o.Every < p.Every) {
 			p.Every = o.Every
 		}
 		p.Copies = max(p.Copies, o.Copies)
 		if o.Failover && (!p.Failover || o.MaxLoss < p.MaxLoss) {
-			p.Failover, p.MaxLoss = true, o.MaxLoss
+			p.Failover = true
+			p.MaxLoss = o.MaxLoss
 		}
 	}
 	return p

@@ -9,16 +9,19 @@ import (
 	"skep/store/object"
 )
 
-// The volumes of a group are copied at one instant, but sent one after the other. If the home is lost in
-// between, a node's copies show different instants, and a database whose log is on a second volume would
-// not recover from them. The node still has the earlier state of the copies that are ahead.
+// The volumes of a group, which tasks mount together, are snapshotted at one instant, but sent to a standby one after
+// the other. If their node is lost in between, the standby's copies show different instants, and a database whose log is
+// on a second volume would not recover from them.
+//
+// A standby also keeps earlier states of each copy. This file uses them to choose, for a promotion, directories
+// ([Piece]) that all show the same instant. Piece.Taken is that instant.
 
-// GroupFormat is the format level of a node that takes the snapshots of a group in one freeze. A swarm at
-// this level records the sizes of copies, and vacant volumes.
+// GroupFormat is the format level of a node that snapshots all volumes of a group while their containers are frozen
+// once. A swarm at this level also records the sizes of copies, and Volume.Vacant.
 const GroupFormat object.Format = 5
 
-// Limits returns the options max_pause and rate for the rounds of v's group: the lowest that a user has
-// set for any of its volumes, or else the defaults.
+// Limits returns the options max_pause and rate for copying v's group: the lowest that a user has set for any of its
+// volumes, or else the defaults.
 func (u *Usage) Limits(v *object.Volume) (maxPause time.Duration, rate int64) {
 	for _, m := range u.Group(v) {
 		o := OptionsOf(m)
@@ -32,7 +35,8 @@ func (u *Usage) Limits(v *object.Volume) (maxPause time.Duration, rate int64) {
 	return cmp.Or(maxPause, OptionsOf(v).MaxPause), rate
 }
 
-// CopiedWith returns the volume of v's group because of which v has more copies than it asks for, or nil.
+// CopiedWith returns the volume of v's group that asks for the most copies, if that is more than v asks for, and
+// otherwise nil. v gets that many copies, too.
 func (u *Usage) CopiedWith(v *object.Volume) *object.Volume {
 	most := slices.MaxFunc(u.Group(v), func(a, b *object.Volume) int { return cmp.Compare(OptionsOf(a).Copies, OptionsOf(b).Copies) })
 	if most == v { // v is the first of its group, so it wins a tie
@@ -41,21 +45,24 @@ func (u *Usage) CopiedWith(v *object.Volume) *object.Volume {
 	return most
 }
 
-// isStateOf reports whether a piece is a whole copy of v, or an earlier state of one.
+// isStateOf reports whether p is a complete snapshot of v at a known instant: a copy, or an earlier state of one. Of the
+// data that was set aside, only a state from before a large loss counts.
 func (p *Piece) isStateOf(v *object.Volume) bool {
 	isOtherRole := slices.Contains([]Role{Mirror, Unpacked, Aside, Local}, p.Role)
 	return p.ID == v.ID && p.Whole && p.Taken != 0 && (!isOtherRole || p.BeforeLoss)
 }
 
-// statesBefore returns the states that led to the piece of a promotion on its node, and that piece.
+// statesBefore returns the pieces to which a promotion could go back: the chosen piece itself, and the older states of
+// the same data on its node.
 func (p *Promotion) statesBefore(pieces []Piece) []Piece {
 	return slices.DeleteFunc(slices.Clone(pieces), func(o Piece) bool {
 		diverged := o.Lineage != "" && p.Lineage != "" && !descent.Covers(p.Lineage, o.Lineage)
-		return o.Node != p.Node || !o.isStateOf(p.Volume) || o.Epoch != p.Epoch || o.Taken > p.Taken || diverged
+		ofSameCopy := o.Node == p.Node && o.isStateOf(p.Volume) && o.Epoch == p.Epoch
+		return !ofSameCopy || o.Taken > p.Taken || diverged
 	})
 }
 
-// stateAt returns the one of states that shows an instant. It prefers the copy itself.
+// stateAt returns the piece among states that shows the instant taken. If there are several, it prefers the copy itself.
 func stateAt(states []Piece, taken int64) (found Piece, ok bool) {
 	for _, p := range states {
 		if p.Taken == taken && (!ok || p.Role == Copy) {
@@ -65,10 +72,10 @@ func stateAt(states []Piece, taken int64) (found Piece, ok bool) {
 	return found, ok
 }
 
-// align takes the copies in ps back to the newest instant that their node has of all of them. Without
-// one, it changes nothing. A piece that a user has named stays, and so decides the instant.
+// align replaces the copies in ps with their states at the newest instant that all of them have. If there is no common
+// instant, it changes nothing. A piece that a user has named is never replaced, and so decides the instant.
 func align(ps []Promotion, pieces []Piece, want Choice) {
-	states := map[int][]Piece{}
+	states := map[int][]Piece{} // the candidates for each promotion, by its index in ps
 	var instants []int64
 	for i, p := range ps {
 		if !p.isStateOf(p.Volume) {
@@ -82,6 +89,7 @@ func align(ps []Promotion, pieces []Piece, want Choice) {
 			instants = append(instants, state.Taken)
 		}
 	}
+	// Keep only the instants for which every volume has a state.
 	instants = slices.DeleteFunc(instants, func(taken int64) bool {
 		for _, own := range states {
 			if _, ok := stateAt(own, taken); !ok {
@@ -98,8 +106,9 @@ func align(ps []Promotion, pieces []Piece, want Choice) {
 	}
 }
 
-// takenWith returns promotions for others, the working volumes of a group, when a user takes one volume back
-// to older data. Each goes back to the piece that was copied or set aside together with that data, if it has one.
+// takenWith is for a user who takes one volume back to older data, by the promotion named. It returns promotions that
+// take the group's other, intact volumes back to the same instant. A volume is left out if it has no piece of that
+// instant, or is being moved or removed.
 func takenWith(named Promotion, others []*object.Volume, pieces []Piece) (ps []Promotion) {
 	for _, m := range others {
 		fitting := slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool { return !named.fits(m, &p) })
@@ -110,7 +119,7 @@ func takenWith(named Promotion, others []*object.Volume, pieces []Piece) (ps []P
 	return ps
 }
 
-// fits reports whether a piece of the volume m can be of the same instant as the promoted one.
+// fits reports whether o, a piece of the volume m, can be of the same instant as the piece that p promotes.
 func (p *Promotion) fits(m *object.Volume, o *Piece) bool {
 	isKept := func(piece *Piece, v *object.Volume) bool {
 		return piece.isStateOf(v) || piece.Role == Aside && piece.ID == v.ID && piece.Whole

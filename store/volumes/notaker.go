@@ -15,8 +15,8 @@ import (
 // maxReasons bounds the nodes that a refusal lists.
 const maxReasons = 10
 
-// noTaker says why each node that is up cannot take a volume. After a disaster the usual cause is a
-// label that only the lost node had.
+// noTaker returns the error for a volume that no node can become the home of. The error lists the reason for each node
+// that is up. After a disaster, the usual one is a placement constraint on a label that only the lost node had.
 func noTaker(s *store.Snapshot, usage *Usage, v *object.Volume) error {
 	var reasons []string
 	for n := range s.Nodes.All() {

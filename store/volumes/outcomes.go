@@ -7,16 +7,20 @@ import (
 	"skep/store/object"
 )
 
-// FrozeTooLong reports whether a failure is treesync.ErrPause. A record has only the text of an error.
+// The leader asks nodes to make and to verify backups. This file interprets their results for the volume's record. A
+// backup that has passed a verification is called proved, and a flaw is a known defect of a backup.
+
+// FrozeTooLong reports whether a backup failed because its snapshot would have frozen the containers for too long
+// (treesync.ErrPause). It matches the text, because a record stores only the text of an error.
 func FrozeTooLong(failure string) bool {
 	return strings.Contains(failure, "the snapshot took too long")
 }
 
-// Unmended reports, also by its text, whether a failure is that of a backup which is whole, but could not
-// mend its repository.
+// Unmended reports whether the text of an error says that the new backup is complete, but that older damage in its
+// repository could not be repaired.
 func Unmended(failure string) bool { return strings.Contains(failure, "could not be mended") }
 
-// LastIsGone reports whether the target was found without the last backup.
+// LastIsGone reports whether the last backup was found to be missing from its target.
 func LastIsGone(b *object.BackupStatus) bool { return b.Last != nil && b.Last.Flaw == object.FlawGone }
 
 // Shrunk reports whether a new backup holds so much less than the last that the volume may have lost its data.
@@ -27,21 +31,23 @@ func Shrunk(made *object.Backup, b *object.BackupStatus) bool {
 		}
 		return backupspec.Content{Files: b.Files, Size: b.Size, Dump: b.Dump}
 	}
-	now := content(made)
+	current := content(made)
 	last := content(b.Last)
 	if made.Series != "" {
-		// The node has compared it with the repository, in which earlier versions marked nothing.
+		// Only a current node reports the series. It has compared the backup with those in the repository, and set
+		// the flaw. Earlier versions marked no backups there, so a volume that is still empty keeps its mark.
 		stillEmpty := b.Emptied && made.Size == 0
 		return made.Flaw == object.FlawShrunk || stillEmpty
 	}
 	// A node of an earlier version has compared nothing, so the record's last backup is the measure. The
 	// mark stays until the data has grown back: otherwise the second small backup would clear it.
-	grownBack := now.Size > 0 && last.Shrunk(now)
+	grownBack := current.Size > 0 && last.Shrunk(current)
 	stillEmptied := b.Emptied && !grownBack
-	return now.Shrunk(last) || stillEmptied
+	return current.Shrunk(last) || stillEmptied
 }
 
-// NoteProof changes what a record says of the backup that a verification has tried.
+// NoteProof records the outcome of a verification in v's backup status. tried is the backup that was verified, with its
+// flaw and its time of proof as the node reports them.
 func NoteProof(v *object.Volume, tried object.Backup, outcome object.Verification) {
 	b := &v.Backup
 	passed := outcome.Error == ""
@@ -49,7 +55,7 @@ func NoteProof(v *object.Volume, tried object.Backup, outcome object.Verificatio
 		return // the attempt has failed, which says nothing about the backup
 	}
 	if tried.Proved != 0 {
-		tried.Proved = outcome.Ended // by the clock that its age is counted on
+		tried.Proved = outcome.Ended // replace the node's time, because the age of a proof is counted on the leader's clock
 	}
 	if b.Last != nil && b.Last.ID == outcome.Snapshot {
 		b.Last.Flaw = tried.Flaw
@@ -57,7 +63,8 @@ func NoteProof(v *object.Volume, tried object.Backup, outcome object.Verificatio
 		// Damage that could not be mended stays, although this backup is whole.
 		clearsDamage := passed && b.Damage != "" && !Unmended(b.Damage)
 		if clearsDamage {
-			// The newest backup is whole. The repository has its own note, and is still mended.
+			// The newest backup is whole, so the warning ends. The repository has its own record of the damage,
+			// so the next backup still repairs it.
 			if b.Error == b.Damage {
 				b.Error = ""
 			}
@@ -65,13 +72,13 @@ func NoteProof(v *object.Volume, tried object.Backup, outcome object.Verificatio
 			b.DamageFound = 0
 		}
 	}
-	provesOwn := tried.Proved != 0 && tried.Series == v.ID
+	provedForThisVolume := tried.Proved != 0 && tried.Series == v.ID
 	isNewest := b.Proved == nil || tried.Taken >= b.Proved.Taken
-	wasTheProved := b.Proved != nil && b.Proved.ID == outcome.Snapshot
+	wasRecordedAsProved := b.Proved != nil && b.Proved.ID == outcome.Snapshot
 	switch {
-	case provesOwn && isNewest:
+	case provedForThisVolume && isNewest:
 		b.Proved = &tried
-	case !passed && wasTheProved:
+	case !passed && wasRecordedAsProved:
 		b.Proved = nil
 	}
 }

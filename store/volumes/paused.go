@@ -9,8 +9,9 @@ import (
 	"skep/store/object"
 )
 
-// PausedUser returns a service that is scaled to 0, and the slot in which it would mount a volume. No record
-// says how many replicas it had, and it is likely to get them back, so all its slots count.
+// PausedUser finds a service that is scaled to 0 and would mount v if it were scaled up again, and the slot that would
+// do so. It looks only at services with a volume for each slot, such as data-{{.Task.Slot}}. Nothing records how many
+// replicas the service had, so every possible slot is tried.
 func PausedUser(s *store.Snapshot, v *object.Volume) (User, bool) {
 	for svc := range s.Services.All() {
 		mode := svc.Spec.Mode.Replicated

@@ -7,8 +7,13 @@ import (
 	"skep/store"
 )
 
-// merged returns the options of a record after those of its mount have changed from former to given.
-// An option that is the same in both, or in neither, stays as skep volume update has left it.
+// A volume's options, such as copies and backup, come from two sources: the mounts in services' specs, and "skep volume
+// update". This file merges a changed mount into the stored options, and warns if the change leaves the data less
+// protected.
+
+// merged is a three-way merge. It returns a volume's stored options, record, after the options of its mount have changed
+// from former to given. An option that the mount has not changed keeps its stored value, which a user may have set by
+// hand.
 func merged(record, former, given map[string]string) map[string]string {
 	options := maps.Collect(maps.All(record))
 	for key := range former {
@@ -17,7 +22,7 @@ func merged(record, former, given map[string]string) map[string]string {
 		}
 	}
 	for key, value := range given {
-		if was, had := former[key]; had && was == value {
+		if formerValue, had := former[key]; had && formerValue == value {
 			continue
 		}
 		options[key] = value
@@ -36,13 +41,15 @@ func merged(record, former, given map[string]string) map[string]string {
 	return options
 }
 
-// EndedProtection returns a warning for each volume to which edits leave no backups or fewer copies.
+// EndedProtection returns a warning for each volume that the edits leave without backups, with fewer copies, or without
+// automatic failover.
 func EndedProtection(s *store.Snapshot, edits []*Edit) (warnings []string) {
 	for _, e := range edits {
 		if e.Old == nil {
 			continue
 		}
-		name, before, after := e.Old.Name, OptionsOf(e.Old), OptionsOf(e.New)
+		name := e.Old.Name
+		before, after := OptionsOf(e.Old), OptionsOf(e.New)
 		if before.Backup != "" && after.Backup == "" {
 			warnings = append(warnings, fmt.Sprintf("the backups of volume %s end%s, because its mount no longer has the option backup: "+
 				"to keep them, run skep volume update %[1]s -o backup=%[3]s", name, withSwarmBackups(s, edits, e.Old.Target), before.Backup))
@@ -58,7 +65,8 @@ func EndedProtection(s *store.Snapshot, edits []*Edit) (warnings []string) {
 	return warnings
 }
 
-// withSwarmBackups returns the words to add if the swarm's own backups to a target end with the edits.
+// withSwarmBackups returns a clause for the warning if the edits also end the backups of the swarm's own state to a
+// target, and otherwise "". Those go on while any volume has the target, or if a user has asked for them.
 func withSwarmBackups(s *store.Snapshot, edits []*Edit, target string) string {
 	targets := map[string]string{}
 	for v := range s.Volumes.All() {

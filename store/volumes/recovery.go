@@ -9,8 +9,10 @@ import (
 	"skep/store/object"
 )
 
-// A task needs all of its volumes, so a user's promotion gives data to each lost volume of a group: the
-// newest piece, or its backup if that is newer, or else an empty directory.
+// When the node with a volume's data, its home, is lost, a user runs "skep volume promote". A task needs all of its
+// volumes, so this must give data to each lost volume of the group that tasks mount together. Each gets its newest piece
+// (a directory on some node, such as a standby copy), or its backup if that is newer, or else an empty directory. This
+// file makes that plan, and recovered.go turns it into records.
 
 // Recovery is the plan that gives data to the lost volumes of a group.
 type Recovery struct {

@@ -1,9 +1,11 @@
 package volumes
 
-// Under Compose, all services that mount a volume in one file may write to it. A deployment allows the same
-// without opening the volume to other services: it lists each service's partners in a label, and the option
-// shared is derived from those labels. Only if a user sets shared explicitly may any task write, including
-// two tasks of one slot.
+// Two programs that write to one volume can corrupt it, so a volume of the swarm allows one writer unless it has the
+// option shared. Under Compose, however, all services that mount a volume in one file may write to it.
+//
+// A deploy allows the same without opening the volume to other services. It lists each service's fellow writers, its
+// partners, in a label, and this file infers the option shared from those labels. Only if a user sets shared explicitly
+// may any task write, including two tasks of one slot. A [Claim] is one service's mount of a volume.
 
 import (
 	"maps"
@@ -16,15 +18,15 @@ import (
 	"skep/store/object"
 )
 
-// PartnersOf returns the services with which a Compose file lets svc write to a volume, and whether
-// its spec says anything of that.
+// PartnersOf returns the services that may write to a volume together with svc. listed is false if the labels of svc
+// have no entry for the volume, as when it was not deployed from a Compose file.
 func PartnersOf(svc *object.Service, volume string) (partners []string, listed bool) {
 	all, _ := labelspec.Partners(svc.Spec.Labels) // the API has refused a wrong label
 	partners, listed = all[volume]
 	return partners, listed
 }
 
-// Inferred reports whether a deployment, and not a user, decides who shares a volume that svc mounts.
+// Inferred reports whether the sharing of v, which svc mounts by m, was inferred by a deploy and not chosen by a user.
 func Inferred(v *object.Volume, svc *object.Service, m *mount.Mount) bool {
 	if v.Labels[labelspec.SharedByUser] != "" {
 		return false
@@ -36,11 +38,12 @@ func Inferred(v *object.Volume, svc *object.Service, m *mount.Mount) bool {
 	// option into the mount of a folder.
 	stack := v.Labels[StackLabel]
 	ofFolder := v.Labels[labelspec.Folder] != "" || v.Labels[labelspec.File] != ""
-	return stack != "" && stack == svc.Spec.Labels[StackLabel] && (ofFolder || optionsIn(m)["shared"] == "")
+	sameStack := stack != "" && stack == svc.Spec.Labels[StackLabel]
+	return sameStack && (ofFolder || optionsIn(m)["shared"] == "")
 }
 
-// StopsFirst returns the name of a volume because of which a service's old task ends before the next
-// one of its slot starts, whatever the order of its updates. It is empty if there is none.
+// StopsFirst returns the name of a volume that forces svc to be updated in the order stop-first, or "". Inferred sharing
+// allows other services to write, but not the old and the new task of one slot.
 func StopsFirst(s *store.Snapshot, svc *object.Service) string {
 	for _, use := range UsesIn(s, svc, 1) {
 		if use.Volume != nil && !use.Mount.ReadOnly && Inferred(use.Volume, svc, use.Mount) {
@@ -50,7 +53,7 @@ func StopsFirst(s *store.Snapshot, svc *object.Service) string {
 	return ""
 }
 
-// overlapsInSlot reports whether an update would run two tasks of one slot with a claim.
+// overlapsInSlot reports whether an update would run the old and the new task of a slot on v at the same time.
 func overlapsInSlot(v *object.Volume, c Claim) bool {
 	_, listed := PartnersOf(c.Service, c.Name)
 	// If sharing is inferred, the orchestrator stops the old task first despite start-first (see StopsFirst).
@@ -70,12 +73,15 @@ func (d *declaration) share(e *Edit, c Claim) error {
 	}
 	isNewWriter := !slices.ContainsFunc(d.before[c.Name], writes)
 	others := slices.DeleteFunc(slices.Clone(d.others[c.Name]), func(o Claim) bool { return !writes(o) })
-	saysShared := slices.Contains(partners, labelspec.Anybody) || !listed && optionsIn(c.Mount)["shared"] != ""
+	sharedByMount := !listed && optionsIn(c.Mount)["shared"] != ""
+	saysShared := slices.Contains(partners, labelspec.Anybody) || sharedByMount
 	for _, o := range others {
 		theirs, theyList := PartnersOf(o.Service, c.Name)
 		// The services of a file are updated one after the other, so it is enough that either lists the other.
-		arePartners := slices.Contains(partners, o.Service.Spec.Name) || slices.Contains(theirs, c.Service.Spec.Name) || slices.Contains(theirs, labelspec.Anybody)
-		if isNewWriter && (listed || theyList) && !arePartners && !saysShared {
+		weAllow := saysShared || slices.Contains(partners, o.Service.Spec.Name)
+		theyAllow := slices.Contains(theirs, c.Service.Spec.Name) || slices.Contains(theirs, labelspec.Anybody)
+		usesPartners := listed || theyList
+		if isNewWriter && usesPartners && !weAllow && !theyAllow {
 			return refuse("services %s and %s would both write to volume %s, and no Compose file gives it to both: remove %[1]s, as stack deploy --prune does, "+
 				"or run skep volume update %[3]s -o shared=true if the programs can share their files", o.Service.Spec.Name, c.Service.Spec.Name, c.Name)
 		}
@@ -91,7 +97,8 @@ func (d *declaration) share(e *Edit, c Claim) error {
 	return e.SetOptions(options)
 }
 
-// NoteShared records whether a user has set the option shared of a volume that deployments look after.
+// NoteShared is called after a user has set or removed the option shared by hand. If the volume is now shared and
+// deploys manage it, it gets the label [labelspec.SharedByUser], so that the next deploy leaves the option alone.
 func (e *Edit) NoteShared(claims []Claim) {
 	listed := func(c Claim) bool {
 		_, is := PartnersOf(c.Service, c.Name)

@@ -11,17 +11,21 @@ import (
 	"skep/store/schedule"
 )
 
+// Backups of volumes are of little use after a disaster without the services and secrets that go with them. So the
+// swarm's own state is backed up to every target that a volume uses, and to those that a user has chosen. Each such
+// target has a record, [object.StateBackup]. This file decides which records exist, and when their next backup is due.
+
 const (
-	// DefaultSwarmBackupSchedule follows the default schedule of volumes.
+	// DefaultSwarmBackupSchedule runs after the default schedule of volumes.
 	DefaultSwarmBackupSchedule = "0 4 * * *"
 	// DefaultSwarmBackupKeep keeps more than that of volumes, because the state is small and is saved more often.
 	DefaultSwarmBackupKeep = "5,24h,7d,4w,6m"
-	// SwarmBackupOff is the schedule of a record for a volume's target that is to get no backups of the state.
+	// SwarmBackupOff is the schedule of a record that turns the backups of the state off for a target that a volume uses.
 	SwarmBackupOff = "off"
 
-	// pause is the least time from an attempt to its repetition, or to a backup that follows a volume's.
+	// pause is the least time after an attempt until a retry, or until a backup that a volume's backup has caused.
 	pause = 5 * time.Minute
-	// shortPause is that time for a volume that has its first home.
+	// shortPause replaces pause when a volume has got data for the first time.
 	shortPause = 5 * time.Second
 )
 
@@ -108,11 +112,11 @@ func SwarmBackupScheduled(b *object.StateBackup) time.Time {
 	return o.Schedule.Next(time.Unix(0, max(b.Status.Since, b.Status.Last.Taken)))
 }
 
-// SwarmBackupDue returns when the next attempt begins, or the zero time if none does. saved is the result of
-// Homed for the state in the last backup, or nil if that is not known.
+// SwarmBackupDue returns when the next attempt to back up the state to a target begins, or the zero time if none does.
+// saved is the result of [Homed] for the state in the last backup, or nil if that is not known.
 //
-// A volume that the backup has without a home would be created empty in a restored swarm. Its
-// first home is therefore saved at once.
+// If the last backup shows a volume as having no data, a restored swarm would create that volume empty. The state is
+// therefore saved within seconds after a volume first gets data.
 func SwarmBackupDue(s *store.Snapshot, b *object.StateBackup, saved map[string]bool, now time.Time) time.Time {
 	status := b.Status
 	tried := time.Unix(0, status.Tried)

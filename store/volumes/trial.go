@@ -8,15 +8,19 @@ import (
 	"skep/store/object"
 )
 
-// TrialUser returns the service in whose image the backups of a volume are tried out: one that
-// writes to it and keeps running, if there is such a one. It reports whether any mounts the volume.
+// A backup is verified, and a dump is loaded, in a trial: an isolated container with the image and the secrets of a
+// service that uses the volume, and with a scratch volume in place of the real one. This file chooses that service, and
+// describes the container. Package exec/tasks runs it.
+
+// TrialUser returns the service to use for the trials of a volume. It prefers a long-running service that writes to the
+// volume, such as the database itself. It returns false if no service mounts the volume.
 func TrialUser(s *store.Snapshot, v *object.Volume) (User, bool) {
 	users := NewUsage(s).Users(v)
 	if len(users) == 0 {
 		return User{}, false
 	}
-	// The lower the better. Being no job counts most, then writing, then having replicas.
-	distance := func(u User) (d int) {
+	// The lowest penalty wins. Being a job weighs most, then mounting read-only, then being scaled to 0.
+	penalty := func(u User) (d int) {
 		if object.IsJob(u.Service.Spec.Mode) {
 			d += 4
 		}
@@ -28,7 +32,7 @@ func TrialUser(s *store.Snapshot, v *object.Volume) (User, bool) {
 		}
 		return d
 	}
-	return slices.MinFunc(users, func(a, b User) int { return distance(a) - distance(b) }), true
+	return slices.MinFunc(users, func(a, b User) int { return penalty(a) - penalty(b) }), true
 }
 
 // AlsoWritten returns the names of the swarm's other volumes that a user of v can write to. A trial
@@ -43,7 +47,8 @@ func AlsoWritten(s *store.Snapshot, v *object.Volume, user User) (names []string
 	return slices.Compact(names)
 }
 
-// TrialTask returns a task of [TrialUser] as a node would be assigned it, or nil. It is never stored.
+// TrialTask returns a task of [TrialUser] with its secrets and configs, in the form in which a node gets its tasks. It
+// returns nil if there is no such service or node. The task is never stored.
 func TrialTask(s *store.Snapshot, v *object.Volume, node string) *object.Assignment {
 	user, used := TrialUser(s, v)
 	n, exists := s.Nodes.Get(node)

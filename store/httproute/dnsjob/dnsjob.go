@@ -1,7 +1,9 @@
-// Package dnsjob changes DNS records by a user's command, which it runs as a job of the swarm.
+// Package dnsjob is the DNS provider for zones that Skep has no built-in client for. It sets the TXT records of ACME
+// challenges by a user's command, which it runs as a job of the swarm. The command gets the arguments "present" or
+// "cleanup", the record's name and its value.
 //
-// A job and the secret with its credentials have the same name, and are made and removed together. One that
-// has failed stays for a while, so that its log can be read.
+// A job and the secret with its credentials have the same name, and are created and removed together. A job that has
+// failed stays for a while, so that its log can be read.
 package dnsjob
 
 import (
@@ -69,21 +71,22 @@ func New(s store.Proposer, zone string, options map[string]string, credentials s
 	return &Provider{store: s, template: spec, credentials: credentials}, object.ValidateService(spec)
 }
 
-// Owns reports whether a service or a secret is that of such a job.
+// Owns reports whether a service or a secret was created by this package.
 func Owns(a swarm.Annotations) bool {
 	return strings.HasPrefix(a.Name, prefix) && a.Labels[labelspec.DNSZone] != ""
 }
 
-// Add makes a TXT record have a value.
+// Add adds a value to a TXT record.
 func (p *Provider) Add(ctx context.Context, name, value string) error {
 	return p.run(ctx, "present", name+".", value)
 }
 
-// Remove makes a TXT record lack a value.
+// Remove removes a value from a TXT record.
 func (p *Provider) Remove(ctx context.Context, name, value string) error {
 	return p.run(ctx, "cleanup", name+".", value)
 }
 
+// run runs the command with further arguments as a job, waits for its end, and cleans up.
 func (p *Provider) run(ctx context.Context, args ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -99,7 +102,8 @@ func (p *Provider) run(ctx context.Context, args ...string) error {
 	if ended && err != nil {
 		remove = func(s *store.Snapshot, svc *object.Service) bool {
 			_, cause := outcome(s, svc.ID)
-			return svc.ID != job.ID && svc.Spec.Labels[labelspec.DNSZone] == job.Spec.Labels[labelspec.DNSZone] && errors.Is(cause, errFailed)
+			sameZone := svc.Spec.Labels[labelspec.DNSZone] == job.Spec.Labels[labelspec.DNSZone]
+			return svc.ID != job.ID && sameZone && errors.Is(cause, errFailed)
 		}
 		err = fmt.Errorf("%w (see docker service logs %s)", err, job.Spec.Name)
 	}
@@ -109,6 +113,7 @@ func (p *Provider) run(ctx context.Context, args ...string) error {
 	return err
 }
 
+// create adds a job to tx, with a secret for the credentials if there are any.
 func (p *Provider) create(tx *store.Tx, args []string) *object.Service {
 	spec := object.Copy(p.template)
 	spec.Name = prefix + ident.NewID()[:8]
@@ -129,25 +134,27 @@ func (p *Provider) create(tx *store.Tx, args []string) *object.Service {
 
 var errFailed = errors.New("the command has failed")
 
-// await waits for the end of a job. If ended is false, failure says what it was waiting for.
-func (p *Provider) await(ctx context.Context, job *object.Service) (ended bool, failure error) {
+// await waits for the end of a job. If ctx ends first or the job is removed, ended is false and err says why.
+func (p *Provider) await(ctx context.Context, job *object.Service) (ended bool, err error) {
 	for {
 		ch := p.store.Since(0)
 		if _, exists := ch.Snapshot.Services.Get(job.ID); !exists {
 			return false, errors.New("the job of the command was removed")
 		}
-		if ended, failure = outcome(ch.Snapshot, job.ID); ended {
-			return true, failure
+		if ended, err = outcome(ch.Snapshot, job.ID); ended {
+			return true, err
 		}
 		select {
 		case <-ch.Changed:
 		case <-ctx.Done():
-			return false, failure
+			return false, err
 		}
 	}
 }
 
-func outcome(s *store.Snapshot, job string) (ended bool, cause error) {
+// outcome reports whether a job has ended. err is nil only if it has succeeded. For an unfinished job, err is the error
+// to report if the caller stops waiting now.
+func outcome(s *store.Snapshot, job string) (ended bool, err error) {
 	state := "it has no task"
 	for t := range s.Tasks.By(store.ByService, job) {
 		state = strings.TrimSuffix(fmt.Sprintf("its task is %s: %s", t.Status.State, t.Status.Err), ": ")
@@ -161,12 +168,13 @@ func outcome(s *store.Snapshot, job string) (ended bool, cause error) {
 	return false, fmt.Errorf("the command has not ended in time: %s", state)
 }
 
-// Sweep removes the jobs that have stayed long enough.
+// Sweep removes the jobs that are older than keep, with their secrets.
 func Sweep(ctx context.Context, s store.Proposer, now time.Time) error {
 	return removeJobs(ctx, s, func(_ *store.Snapshot, svc *object.Service) bool { return now.Sub(svc.CreatedAt) > keep })
 }
 
-// removeJobs removes the chosen jobs, and the secrets that no job has.
+// removeJobs removes the chosen ones among this package's jobs, and its secrets that are left without a job. It tries
+// again if the state has changed meanwhile.
 func removeJobs(ctx context.Context, s store.Proposer, chosen func(*store.Snapshot, *object.Service) bool) error {
 	for {
 		snap := s.Snapshot()
