@@ -1,7 +1,10 @@
 package builder
 
-// COPY writes its files to an overlay, from which the layer is read. That resolves whatever they meet in the
-// image, but it is most of the time of a large COPY. Files that meet nothing go straight into the layer.
+// COPY normally writes its files to an overlay mount of the image, and the new layer is then read from that overlay.
+// This handles every collision with the image's files, but it takes most of the time of a large COPY.
+//
+// This file is the fast path for copying a whole directory. Only the top-level entries whose names already exist at the
+// destination go through the overlay. The others cannot collide, and are streamed straight into the layer.
 
 import (
 	"archive/tar"
@@ -14,28 +17,29 @@ import (
 	"skep/exec/rootfs"
 )
 
-// directory is a source that is a whole directory of some files.
+// directory is the source of a COPY that copies a whole directory: the one at the path at, below root.
 type directory struct {
 	root *rootfs.Root
 	at   string
 }
 
-// placeDirectly is [place] for a directory without hard links, which could join an entry of the overlay to one
-// outside. It returns the entries that it has not written, by their names in the layer.
+// placeDirectly is the fast path of [place]. It writes the colliding entries to image, and returns a function that
+// yields the other entries under their names in the layer, or nil if there are none. The directory must have no hard
+// links, because one could join an entry in the overlay to one outside. edit applies --chmod.
 func placeDirectly(ctx context.Context, image *rootfs.Root, from *directory, dest string, o rootfs.WriteOptions, edit func(*tar.Header)) (func(rootfs.Sink) error, error) {
 	dest, err := image.Resolve(dest)
 	if err != nil {
 		return nil, err
 	}
-	meeting, apart, err := from.split(image, dest)
+	colliding, fresh, err := from.split(image, dest)
 	if err != nil {
 		return nil, err
 	}
-	top := from.part(ctx, ".", meeting)
-	if err = place(image, top.edited(edit), dest, true, o); err != nil || len(apart) == 0 {
+	top := from.part(ctx, ".", colliding)
+	if err = place(image, top.edited(edit), dest, true, o); err != nil || len(fresh) == 0 {
 		return nil, err
 	}
-	rest := from.part(ctx, dest[1:], apart).edited(func(h *tar.Header) {
+	direct := from.part(ctx, dest[1:], fresh).edited(func(h *tar.Header) {
 		if h.Typeflag != tar.TypeSymlink { // the mode of a link is always the same
 			edit(h)
 		}
@@ -43,26 +47,27 @@ func placeDirectly(ctx context.Context, image *rootfs.Root, from *directory, des
 			h.Uid, h.Gid = o.Owner.UID, o.Owner.GID
 		}
 	})
-	return rest.read, image.Touch(dest) // so the layer has the directories above the entries
+	return direct.read, image.Touch(dest) // so the layer has the directories above the entries
 }
 
-// split returns the names in the directory that dest has too, and the others.
-func (d *directory) split(image *rootfs.Root, dest string) (meeting, apart []string, err error) {
+// split divides the names in the directory into those that exist in the image's directory dest, and the others.
+func (d *directory) split(image *rootfs.Root, dest string) (colliding, fresh []string, err error) {
 	names, err := d.root.List(d.at)
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, name := range names {
 		if _, err = image.Lstat(path.Join(dest, name)); errors.Is(err, fs.ErrNotExist) {
-			apart = append(apart, name)
+			fresh = append(fresh, name)
 		} else {
-			meeting = append(meeting, name)
+			colliding = append(colliding, name)
 		}
 	}
-	return meeting, apart, nil
+	return colliding, fresh, nil
 }
 
-// part returns some of the directory's entries below a prefix. With the prefix "." it has the directory itself, too.
+// part returns the named entries of the directory, with their contents, as a source whose paths begin with prefix. With
+// the prefix "." it includes the directory's own entry.
 func (d *directory) part(ctx context.Context, prefix string, names []string) source {
 	return source{tree: true, read: func(to rootfs.Sink) error {
 		if prefix == "." {
@@ -79,7 +84,7 @@ func (d *directory) part(ctx context.Context, prefix string, names []string) sou
 	}}
 }
 
-// readTop passes on the directory's own entry, which is the first.
+// readTop passes only the directory's own entry to the sink. That entry is read first, so it stops after it.
 func (d *directory) readTop(ctx context.Context, to rootfs.Sink) error {
 	err := d.root.Read(ctx, d.at, ".", nil, func(h *tar.Header, content io.Reader) error {
 		if err := to(h, content); err != nil {

@@ -18,19 +18,25 @@ import (
 	"skep/store/plaintext"
 )
 
-// files is a context. One that came with the request is complete. One that is a folder of the client has only the
-// paths that the build uses, because the rest may be large or unreadable.
+// The classic build API sends the whole context as one archive. buildx instead keeps a session open, and the node
+// fetches the paths that it needs from the client's folders, because the rest may be large or unreadable. Fetched files
+// stay in a cache directory, so that the next build transfers only changes. This file hides that difference.
+
+// files is a build context: either a complete one that came with the request, or a client's folder that is fetched on
+// demand.
 type files struct {
-	// root is nil until a folder is first used.
+	// root has the files on this node. For a client's folder it is nil until the first use.
 	root *rootfs.Root
-	// fetch has no Folder if the files came with the request. Its Paths are those that root has.
+	// fetch is the last request to the client, so its Paths are those in root. Its Folder is empty if the
+	// files came with the request.
 	fetch buildspec.Fetch
-	// expected are the paths that the Dockerfile shows before it runs. They are fetched together, because
-	// each fetch removes what it does not ask for, and the next build would have to send that again.
+	// expected are the paths that the Dockerfile is known to use before it runs. They are fetched together: each fetch
+	// removes the cached files that it does not ask for, and the client would have to send those again.
 	expected []string
-	// ignoreKnown is set if fetch has its patterns.
+	// ignoreKnown is set once fetch.Ignored has the patterns of an ignore file.
 	ignoreKnown bool
-	unlock      func()
+	// unlock releases the cache directory.
+	unlock func()
 }
 
 func clientFolder(name string) *files { return &files{fetch: buildspec.Fetch{Folder: name}} }
@@ -44,7 +50,7 @@ func (f *files) close() {
 	}
 }
 
-// open returns the files, of which at least those at the paths are there.
+// open returns the root of a context. It first fetches those of the given paths that are not there yet.
 func (j *job) open(ctx context.Context, f *files, paths []string) (*rootfs.Root, error) {
 	if f.fetch.Folder == "" {
 		return f.root, nil
@@ -87,7 +93,8 @@ func isLink(root *rootfs.Root, name string) bool {
 	return err == nil && info.Mode()&fs.ModeSymlink != 0
 }
 
-// attach gives a folder the directory of the cache that has its files from the last build.
+// attach prepares a client's folder for its first fetch. It reads the folder's .dockerignore, and locks and opens the
+// cache directory with its files from the last build.
 func (j *job) attach(ctx context.Context, f *files) error {
 	if !f.ignoreKnown {
 		err := j.withFetched(ctx, f.fetch.Folder, []string{ignoreFile}, func(root *rootfs.Root) error {
@@ -104,7 +111,7 @@ func (j *job) attach(ctx context.Context, f *files) error {
 	if f.fetch.Dir, f.unlock, err = j.cache.lockContext(ctx, key, f.fetch.Folder); err != nil {
 		return err
 	}
-	// A file may have changed and kept its size and time. This is the user's way to have it sent.
+	// A file may have changed and kept its size and time. With --no-cache the user has all files sent again.
 	if j.req.NoCache {
 		if err = errors.Join(os.RemoveAll(f.fetch.Dir), os.Mkdir(f.fetch.Dir, 0o700), os.Chmod(f.fetch.Dir, 0o755)); err != nil {
 			return err
@@ -114,7 +121,7 @@ func (j *job) attach(ctx context.Context, f *files) error {
 	return err
 }
 
-// withFetched calls read with a few small files of a folder, which are not kept.
+// withFetched fetches a few small files of a folder into a temporary directory, and calls read with that.
 func (j *job) withFetched(ctx context.Context, folder string, names []string, read func(*rootfs.Root) error) error {
 	dir, root, err := j.newRoot()
 	if err != nil {
@@ -127,11 +134,11 @@ func (j *job) withFetched(ctx context.Context, folder string, names []string, re
 	return read(root)
 }
 
-// readIgnored takes the patterns of a file, if that exists.
+// readIgnored reads the patterns of an ignore file, such as .dockerignore, if it exists.
 func (f *files) readIgnored(root *rootfs.Root, name string) error {
 	text, err := readText(root, name)
 	switch {
-	case errors.Is(err, fs.ErrNotExist) && isLink(root, name): // the image would get what it is to keep out
+	case errors.Is(err, fs.ErrNotExist) && isLink(root, name): // without its patterns, the image would get excluded files
 		return invalid("%s is a link to a missing file or one outside its folder, which buildx does not send: replace it by a copy", name)
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
@@ -168,6 +175,7 @@ func fetchPaths(sources []string) (paths []string) {
 	return slices.Compact(paths)
 }
 
+// isAmbiguous reports whether the client could read a part of a path as another pattern than COPY does.
 func isAmbiguous(name string) bool {
 	return strings.ContainsAny(name, `[^\`) || strings.Contains(name, "**") || strings.HasPrefix(name, "!") || name != strings.TrimSpace(name)
 }

@@ -10,20 +10,23 @@ import (
 // maxResults is more than the builds of one Compose project.
 const maxResults = 200
 
-// results remembers the last images of sessions, so that one target of buildx bake can use another, even if that is
-// not saved. It holds no layers: the cache and the base images do.
+// results remembers the images of the most recent buildx builds. With buildx bake, one target can use the result of
+// another as its base, even if that result was never saved as an image. This list does not protect their layers from
+// pruning: only the build cache and the base images do.
 type results struct {
 	mu     sync.Mutex
 	drafts []*images.Draft
 }
 
+// add appends a result, and drops the oldest beyond maxResults.
 func (r *results) add(d *images.Draft) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.drafts = append(r.drafts[max(len(r.drafts)+1-maxResults, 0):], d)
 }
 
-// open returns the image of an ID, and adds its layers to a workspace.
+// open returns the result with an image ID, and holds its layers in a workspace, so that they are not pruned during the
+// build.
 func (r *results) open(id string, w *images.Workspace) (*images.Draft, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -35,6 +38,7 @@ func (r *results) open(id string, w *images.Workspace) (*images.Draft, error) {
 	return nil, invalid("the result of another build has been pruned meanwhile: build again")
 }
 
+// holdLayers holds all layers of d in w. It returns false if one has been removed.
 func holdLayers(w *images.Workspace, d *images.Draft) bool {
 	for i, diffID := range d.RootFS.DiffIDs {
 		if !w.Hold(images.Layer{DiffID: diffID, Blob: d.Blobs[i]}) {

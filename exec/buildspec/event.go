@@ -5,7 +5,8 @@ import "github.com/moby/moby/api/types/jsonstream"
 // EventKind says what has happened in a build.
 type EventKind int
 
-// The kinds of events, and what their Text is. All but StepBegan belong to the step that began last, if there is one.
+// The kinds of events. The comment beside each says what [Event.Text] contains. Every event but StepBegan belongs to the
+// step that began last, if there is one.
 const (
 	StepBegan        EventKind = iota // the instruction; Step and Steps are set
 	StepCached                        // none
@@ -20,7 +21,7 @@ const (
 	Warning                           // the warning
 )
 
-// Event is the progress of a build. Each protocol has its own way to show it.
+// Event reports the progress of a build. The API translates it for the classic build protocol, or for that of BuildKit.
 type Event struct {
 	Kind        EventKind
 	Text        string

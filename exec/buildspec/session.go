@@ -6,15 +6,17 @@ import (
 	"github.com/moby/moby/api/types/registry"
 )
 
-// Session is the part of a build whose client stays connected, as buildx does, and sends only what it is asked for.
+// Session describes a build by a client such as buildx. That client does not send everything with its request. It stays
+// connected, and the builder asks it for files, secrets and logins as it needs them. The client offers directories,
+// called folders here, under names of its choice.
 type Session struct {
 	Client Client
-	// Context and Dockerfile are the client's folders with the main context and with the Dockerfile. Without the
-	// first the context is among the build's inputs, and without the second the Dockerfile is in the context.
+	// Context and Dockerfile name the client's folders with the main context and with the Dockerfile. If Context is
+	// empty, the context is among the build's inputs. If Dockerfile is empty, the Dockerfile is in the context.
 	Context, Dockerfile string
-	// Folders has the client's folders that are named contexts, by the name of the context.
+	// Folders maps the name of a further context (--build-context) to the client's folder with its files.
 	Folders map[string]string
-	// Results has the named contexts that are the results of other sessions, as the IDs of their images.
+	// Results maps the name of a context to the ID of an image that another session has built.
 	Results map[string]string
 	// NoCacheStages are the stages whose steps all run again.
 	NoCacheStages []string
@@ -24,7 +26,8 @@ type Session struct {
 
 // Client is the program that has asked for a build.
 type Client interface {
-	// Key returns a name for one of its folders that is the same in its next build, and is no other user's.
+	// Key returns the key under which the node caches a folder's files. It is the same in the client's next
+	// build, and differs between users.
 	Key(ctx context.Context, folder string) (string, error)
 	// Fetch makes a directory of the node equal to a part of a folder.
 	Fetch(ctx context.Context, f Fetch) error
@@ -43,7 +46,7 @@ type Fetch struct {
 	Paths []string
 	// Ignored are patterns like those of .dockerignore.
 	Ignored []string
-	// Dir gets the files, which belong to root. Those that it has with the same size and time are not sent
-	// again, and all others are removed from it.
+	// Dir is the node's directory that gets the files, owned by root. Files that it already has with the same size and
+	// time are not sent again. Files that were not asked for are removed from it.
 	Dir string
 }

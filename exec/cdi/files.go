@@ -1,8 +1,9 @@
-// Package cdi reads the node's files of the Container Device Interface, and adds their devices to
-// the specification of a container.
+// Package cdi implements the Container Device Interface. A vendor's tool writes files that say which device nodes,
+// libraries and hooks a container needs for a device such as a GPU. This package reads those files, and adds the devices
+// to a container's OCI specification.
 //
-// Nothing is kept or watched. Each caller reads the files anew, which costs a node without them two
-// system calls. Package devicespec decides which devices a request means.
+// Nothing is cached or watched. Each caller reads the files again, which costs two system calls on a node without any.
+// Package devicespec decides which devices a request means.
 package cdi
 
 import (
@@ -70,12 +71,14 @@ func cause(path string, err error) string {
 	return fmt.Sprintf("%.300s", strings.Join(strings.Fields(text), " "))
 }
 
-// units returns one name for each card. Names of a kind with the same device nodes mean the same card.
+// units returns one name for each physical card, so that cards can be counted. A file lists a card under several names,
+// such as its index and its UUID. Names of one kind with the same device nodes mean the same card.
 func (f Files) units() (units []string) {
-	// An index comes before a UUID, and 2 before 10.
+	// The first name of a card is used. Sorting by length puts an index before a UUID, and 2 before 10.
 	names := slices.SortedFunc(slices.Values(f.Names), func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) })
-	seen, hasUnit := map[string]bool{}, map[string]bool{}
-	var wholeKinds []string
+	seen := map[string]bool{}    // by card
+	hasUnit := map[string]bool{} // by kind
+	var wholeKinds []string      // the kinds that have a device "all"
 	for _, full := range names {
 		kind, name, _ := strings.Cut(full, "=")
 		if name == devicespec.All {
@@ -83,7 +86,8 @@ func (f Files) units() (units []string) {
 			continue
 		}
 		if card := kind + " " + cmp.Or(f.nodesOf(full), name); !seen[card] {
-			seen[card], hasUnit[kind] = true, true
+			seen[card] = true
+			hasUnit[kind] = true
 			units = append(units, full)
 		}
 	}

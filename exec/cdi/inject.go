@@ -13,7 +13,8 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 )
 
-// Find returns the full names of the devices that requests get. Its error says what the node has instead.
+// Find returns the full names of the devices that satisfy the requests. If one is missing, the error lists the devices
+// that the node has, and any broken files.
 func (f Files) Find(requests []container.DeviceRequest) ([]string, error) {
 	const mostNames = 12
 	names, missing := f.Resolve(requests)
@@ -50,8 +51,9 @@ func (f Files) Inject(spec *specs.Spec, names []string) error {
 	return nil
 }
 
-// checkPaths finds a file that is out of date, as it is after each update of the driver. The runtime
-// would name only the path.
+// checkPaths returns an error if a device node or a mount of a device does not exist on the host. That happens after
+// each update of the driver, until the CDI file is generated again. The runtime would fail too, but its error would not
+// say what to do.
 func (f Files) checkPaths(name string) error {
 	device := f.cache.GetDevice(name)
 	file := device.GetSpec()

@@ -9,6 +9,10 @@ import (
 	"skep/exec/dockerpath"
 )
 
+// Tools that are written for Docker, such as log collectors, often mount paths below /var/lib/docker. On a node without
+// Docker they would see an empty or stale folder, and fail silently. This file refuses such mounts for new containers,
+// and finds them in running ones. Package dockerpath has the rules.
+
 // checkDockerPaths refuses a mount that would be an empty folder in place of Docker's files. Tasks are not
 // checked here, because an earlier version may have accepted their service. The managers check new services.
 func checkDockerPaths(node dockerpath.Node, h *container.HostConfig) error {

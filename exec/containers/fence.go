@@ -11,12 +11,17 @@ import (
 	"skep/exec/volumes"
 )
 
+// A volume can fail over to another node while this one is cut off but still running. Both nodes would then write to it.
+// To prevent that, this node may write only while it holds a lease (package net/lease), whose deadline is kept in a
+// file. A container is fenced if its shim watches that file, and kills the container when the deadline passes.
+
 // fencedText is the error of a container that its shim has killed at the end of a lease.
 const fencedText = "its node could reach neither the leader nor the standby of its volume, which may have failed over"
 
-// deadlinesOf returns the files with the deadlines of the swarm's volumes that a container writes to.
+// deadlinesOf returns the paths of the deadline files for the swarm's volumes that a container writes to. fileOf returns
+// the path for one volume, and may be nil.
 func deadlinesOf(r *record.Container, fileOf func(volumeID string) string) (files []string) {
-	v := visitOf(r, true)
+	v := visitOf(r, true) // the volumes that it mounts when it runs
 	if v == nil || fileOf == nil {
 		return nil
 	}
@@ -28,8 +33,8 @@ func deadlinesOf(r *record.Container, fileOf func(volumeID string) string) (file
 	return files
 }
 
-// Fence returns once every container that writes to a volume will be killed at the end of its lease.
-// The deadline must exist already, so that containers which start later find it by themselves.
+// Fence fences all running containers that write to a volume, and returns once their shims have confirmed it. The
+// deadline file must exist already, so that the shims of containers which start later find it by themselves.
 func Fence(ctx context.Context, e *Engine, volume string) error {
 	running, err := awaitStarts(ctx, e.index, volume, runs(e.cfg.Volumes.Visits(volume), volume))
 	if err != nil {
@@ -37,7 +42,9 @@ func Fence(ctx context.Context, e *Engine, volume string) error {
 	}
 	for _, c := range running {
 		err = shim.Watch(ctx, e.dirs.RunDir(c.id))
-		if errors.Is(err, shim.ErrNoFence) || err == nil && !hasGrant(c, volume) {
+		// A shim was given only the deadline files of those volumes that were the swarm's when its container was made.
+		lacksDeadline := err == nil && !hasGrant(c, volume)
+		if errors.Is(err, shim.ErrNoFence) || lacksDeadline {
 			return fmt.Errorf("container %.12s was started by an earlier version of Skep, or before the volume was adopted: restart it once, as with docker service update --force", c.id)
 		}
 		if err != nil {
@@ -47,11 +54,12 @@ func Fence(ctx context.Context, e *Engine, volume string) error {
 	return nil
 }
 
-// runs returns the visits of the containers that run and write to a volume.
+// runs filters a volume's current uses down to those by running containers that may write to it.
 func runs(visits []*volumes.Visit, volume string) []*volumes.Visit {
 	return slices.DeleteFunc(visits, func(v *volumes.Visit) bool { return !v.Runs || !v.Writes[volume] })
 }
 
+// hasGrant reports whether a container mounts the named volume as a volume of the swarm, and not as a local one.
 func hasGrant(c *instance, volume string) bool {
 	return slices.ContainsFunc(c.Record().Extra.Volumes, func(g volumes.Grant) bool { return g.Name == volume })
 }

@@ -11,11 +11,11 @@ import (
 	"skep/store/errkind"
 )
 
-// A task ends with its container, and the swarm then starts another on the same data. So a user may stop,
-// kill, pause or restart a task's container, but nothing may bring one back that has ended, or hide
-// one from its task.
+// The containers of swarm tasks are visible to commands such as docker start. But a task ends with its container, and
+// the swarm then starts another on the same data, so reviving the old container would run both. A user may therefore
+// stop, kill, pause or restart a task's container, but may not start one that has ended, or hide one from its task.
 
-// labelServiceName has the service of a task's container.
+// labelServiceName is the label with the name of the service that a task's container belongs to.
 const labelServiceName = "com.docker.swarm.service.name"
 
 // ofTask reports whether a container is a task's. The label alone does not say so: an image that was
@@ -33,7 +33,7 @@ func refuseForTask(r *record.Container, why string) error {
 	return errkind.Errorf(errdefs.ErrConflict, "container %s belongs to a task of service %s, %s", r.Name, r.Config.Labels[labelServiceName], why)
 }
 
-// mayUserStart refuses a task's container that does not run. The caller holds op.
+// mayUserStart returns an error if a user tries to start a task's container that has ended. The caller holds c.op.
 func mayUserStart(c *instance) error {
 	if c.Status().Running {
 		return nil
@@ -43,8 +43,8 @@ func mayUserStart(c *instance) error {
 		r.Config.Labels[labelServiceName]+" starts new ones")
 }
 
-// InspectAtRest is [Engine.Inspect] at a moment at which the container is not being started, stopped or
-// restarted. A task's container that has ended by then stays so.
+// InspectAtRest is like [Engine.Inspect], but waits until no start, stop or restart of the container is in progress. A
+// task therefore does not mistake the middle of a restart for the end of its container.
 func InspectAtRest(ctx context.Context, e *Engine, ref string) (container.InspectResponse, error) {
 	c, err := e.index.find(ref)
 	if err == nil {

@@ -8,25 +8,25 @@ import (
 	"skep/exec/containers/procs"
 )
 
-// shortageTime is how long a container is named after it has lost a process.
+// shortageTime is how long a container is reported after the kernel has killed one of its processes.
 const shortageTime = time.Hour
 
-// shortage remembers the containers that lost processes because the machine's memory ran out. Most
-// of them run on, as a server does without one of its workers, so nothing else shows the loss.
+// shortage remembers the containers in which the kernel's OOM killer has killed a process because the whole machine ran
+// out of memory. Most of them keep running, as a server does without one of its workers, so nothing else shows the loss.
 type shortage struct {
 	index *index
 	procs *procs.Table
 
 	mu sync.Mutex // guards what follows
-	// machine is the kernel's count of kills at the last look. The cgroups are read only if it has changed.
+	// machine is the machine's total of OOM kills at the last check. The cgroups are read only if it has changed.
 	machine int
-	// counts has the kills of running containers that were noted, by ID.
+	// counts has the last known number of kills in each running container, by its ID.
 	counts map[string]int
 	// lost has the time of the last kill, by the container's name.
 	lost map[string]time.Time
 }
 
-// note takes a container's count of kills.
+// note records a container's total of kills. If that has risen, the container has lost a process now.
 func (s *shortage) note(id, name string, count int, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -47,7 +47,7 @@ func (s *shortage) forgetKills(id string) {
 	delete(s.counts, id)
 }
 
-// changed takes the kernel's count, and reports whether it is another than before.
+// changed stores the machine's total of kills, and reports whether it differs from the previous one.
 func (s *shortage) changed(machine int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,6 +56,7 @@ func (s *shortage) changed(machine int) bool {
 	return machine != before
 }
 
+// recent forgets the kills that are older than shortageTime, and returns a copy of the others.
 func (s *shortage) recent(now time.Time) map[string]time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,9 +64,11 @@ func (s *shortage) recent(now time.Time) map[string]time.Time {
 	return maps.Clone(s.lost)
 }
 
+// noteKills reads a container's total of kills from its cgroup, and records it.
 func (s *shortage) noteKills(c *instance) {
 	r := c.Record()
-	s.note(c.id, r.Name, s.procs.KilledForMachine(c.id, r.Host.Memory > 0), time.Now())
+	hasLimit := r.Host.Memory > 0
+	s.note(c.id, r.Name, s.procs.KilledForMachine(c.id, hasLimit), time.Now())
 }
 
 // OutOfMemory returns, by name, when containers last lost a process because the machine's memory ran

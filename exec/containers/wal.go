@@ -20,9 +20,11 @@ import (
 // SQLite keeps its newest transactions in a log beside the database. If only the database's file is
 // mounted, that log is in the container's own layer, and the next task does not have it. Many programs end
 // without closing their database, so the node merges the log when a task ends.
+
 const (
 	walSuffix = "-wal"
-	// checkpointTime is how long after its last write to the log a program may still write the database.
+	// checkpointTime is how much newer than its log a database may be for the log to be merged. A program that is killed
+	// during a checkpoint has written the database shortly after the log.
 	checkpointTime = 5 * time.Second
 )
 
@@ -74,14 +76,16 @@ func (l *sqliteLogs) UnmergedLogs(id, volume string) (paths []string) {
 	return paths
 }
 
-// mergeLogs is for a task whose processes have just ended, and which has not given up its volumes yet.
+// mergeLogs merges the logs of a task's container into their databases. It must be called after the container's
+// processes have ended, and before the container releases its volumes.
 func (l *sqliteLogs) mergeLogs(ctx context.Context, c *instance) {
 	r := c.Record()
 	if r.Config.Labels[labelTaskID] == "" {
 		return // Any other container is started again with its layer, as in Docker.
 	}
 	for _, m := range l.mountsWithWAL(&r) {
-		// After a power cut the task holds no volume, and other data may have got the name meanwhile.
+		// After a power cut the container holds no volume, so a promotion or a restore may have replaced the volume's
+		// data meanwhile. The log belongs to the old database, and would corrupt the new one.
 		replaced := slices.ContainsFunc(r.Extra.Volumes, func(g volumes.Grant) bool {
 			if g.Name != m.Volume {
 				return false
@@ -92,7 +96,7 @@ func (l *sqliteLogs) mergeLogs(ctx context.Context, c *instance) {
 		if replaced {
 			continue
 		}
-		allowSnapshots := c.melt(l.procs)
+		allowSnapshots := c.melt(l.procs) // a snapshot during the merge would have a half-written database
 		err := l.mergeLog(r.ID, m)
 		allowSnapshots()
 		if err != nil {
@@ -101,6 +105,7 @@ func (l *sqliteLogs) mergeLogs(ctx context.Context, c *instance) {
 	}
 }
 
+// mergeLog merges the log of one mount, and empties it.
 func (l *sqliteLogs) mergeLog(id string, m record.Mount) error {
 	layer, err := l.openLayer(id)
 	if err != nil {
@@ -143,7 +148,8 @@ func (l *sqliteLogs) mergeLog(id string, m record.Mount) error {
 	return logFile.Truncate(0)
 }
 
-// ownerMayWrite reports whether the user who made a log could have written the database.
+// ownerMayWrite reports whether the owner of a log could have written the database. The node merges as root, so without
+// this check any user in the container could change the database by planting a log.
 func ownerMayWrite(log, db fs.FileInfo) bool {
 	l, okLog := log.Sys().(*syscall.Stat_t)
 	d, okDB := db.Sys().(*syscall.Stat_t)

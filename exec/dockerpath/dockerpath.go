@@ -1,9 +1,9 @@
-// Package dockerpath decides what a bind mount of one of Docker's paths gets. Tools are deployed with
-// mounts of Docker's socket and of its data directory, which a node without Docker does not have.
+// Package dockerpath decides how to treat a bind mount of one of Docker's paths. Many tools mount Docker's socket or its
+// data directory, /var/lib/docker, and a node without Docker has neither.
 //
-// A path that has something is always mounted as it is. Otherwise the node's socket and its volumes
-// take the place of Docker's, because they have the same form. Nothing else in Docker's directory has a
-// counterpart, and a tool that gets an empty folder finds nothing and reports no error.
+// If the path has files, or Docker is installed, it is mounted as it is. Otherwise the node's own socket and its
+// directory of volumes replace Docker's, because they have the same form. Nothing else in Docker's data directory has a
+// counterpart. Such a mount is refused, because the tool would get an empty folder, find nothing, and report no error.
 package dockerpath
 
 import (
@@ -19,8 +19,9 @@ const (
 	dataDir       = "/var/lib/docker"
 	volumesDir    = dataDir + "/volumes"
 	containersDir = dataDir + "/containers"
-	// networkDB is in the data directory of every dockerd. A folder would prove nothing: earlier versions have
-	// made empty ones for mounts, and a dockerd with another data directory makes this file's.
+	// networkDB is a file that dockerd keeps in its data directory, and shows that the directory is Docker's. A folder
+	// would prove nothing: earlier versions of Skep have made empty ones for mounts, and even a dockerd with another
+	// data directory makes the folder of this file.
 	networkDB = dataDir + "/network/files/local-kv.db"
 	pidFile   = "/run/docker.pid"
 )
@@ -31,7 +32,7 @@ type Node struct {
 	Socket, Volumes string
 	// HasVolume reports whether a volume's files are in Volumes. Those of one with mount options are not.
 	HasVolume func(name string) bool
-	// Root is where tests have the machine's files.
+	// Root is prepended to the machine's paths. It is empty except in tests.
 	Root string
 }
 
@@ -58,8 +59,8 @@ func (n Node) Lacks(source string) bool {
 	return InData(source) && n.counterpart(source) == "" && !n.isTaken(source)
 }
 
-// Misleads reports whether a container that has mounted a path, after [Node.Source], sees neither this
-// node's files nor those of a running Docker.
+// Misleads reports whether a mount of a path in Docker's data directory shows stale or no data: neither this node's
+// files nor those of a running Docker. mounted is the result of [Node.Source].
 func (n Node) Misleads(mounted string) bool {
 	if !InData(mounted) || n.exists(pidFile) || n.isOwn(mounted) {
 		return false
@@ -83,10 +84,10 @@ func (n Node) counterpart(source string) string {
 	return n.Volumes + strings.TrimPrefix(path.Clean(source), volumesDir)
 }
 
-// isTaken reports whether a path is Docker's, or has files that somebody would miss.
+// isTaken reports whether a path must be mounted as it is, because Docker has used this machine or the path has files.
 func (n Node) isTaken(source string) bool { return n.exists(networkDB) || n.hasFiles(source) }
 
-// isOwn reports whether a link or a mount leads from Docker's path to the node's volumes.
+// isOwn reports whether a path is in Docker's directory of volumes, and a link or a mount makes that the node's own.
 func (n Node) isOwn(source string) bool {
 	dockers, err := os.Stat(n.Root + volumesDir)
 	if err != nil {
@@ -101,7 +102,7 @@ func (n Node) exists(name string) bool {
 	return err == nil
 }
 
-// hasFiles reports whether a path is, or contains, anything but directories. One that cannot be read may.
+// hasFiles reports whether a path is, or contains, anything but directories. An unreadable path counts as having files.
 func (n Node) hasFiles(name string) (found bool) {
 	_ = filepath.WalkDir(n.Root+path.Clean(name), func(_ string, entry fs.DirEntry, err error) error { // it returns no error
 		if os.IsNotExist(err) || err == nil && entry.IsDir() {

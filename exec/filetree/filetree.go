@@ -1,8 +1,9 @@
-// Package filetree is the format in which files of a project travel with a service.
+// Package filetree is the format in which the files of a Compose project reach the nodes.
 //
-// A tree is a gzipped tar whose first entry is a file or a directory called [Top]. It is cut into
-// parts, and each is a secret of the service. So it is replicated, sealed and backed up with the
-// swarm's state, and a rollback brings back the tree that the earlier spec names.
+// Compose bind-mounts a project's files from the user's machine, but a swarm's tasks run elsewhere. A deploy therefore
+// packs each mounted file or folder as a tree: a gzipped tar whose first entry is called [Top]. The tree is cut into
+// parts, and each part is a secret of the service. So it is replicated, encrypted and backed up with the swarm's state,
+// and a rollback brings back the tree that the earlier spec names.
 package filetree
 
 import (
@@ -34,7 +35,8 @@ const (
 	MaxEntries = 50_000
 )
 
-// PartTarget returns the target of the secret with a part of a tree. Parts count from 0.
+// PartTarget returns the target path, in a service's spec, of the secret with one part of the tree that is mounted at
+// target. Parts count from 0.
 func PartTarget(target string, part int) string {
 	return path.Join(target, ".skep-part-"+strconv.Itoa(part))
 }
@@ -45,11 +47,12 @@ type Usage struct {
 	Entries int
 }
 
-// Fits reports whether one service may have that much.
+// Fits reports whether u is within the limits for one service.
 func (u Usage) Fits() bool { return u.Size <= MaxSize && u.Entries <= MaxEntries }
 
-// Unpack writes a tree to [Top] in an empty directory that nobody else writes to, and adds it to
-// used. The tree is untrusted: it has only files, directories and links, and nothing is setuid.
+// Unpack extracts a tree to the name [Top] in dir, and adds its size to used. dir must be empty, and nobody else may
+// write to it. The tree is untrusted, so only files, directories and symbolic links are accepted, and setuid bits are
+// dropped.
 func Unpack(dir string, packed []byte, used *Usage) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -60,7 +63,8 @@ func Unpack(dir string, packed []byte, used *Usage) error {
 	if err != nil {
 		return fmt.Errorf("read the archive: %w", err)
 	}
-	for entries, first := tar.NewReader(plain), true; ; first = false {
+	entries := tar.NewReader(plain)
+	for first := true; ; first = false {
 		h, err := entries.Next()
 		if errors.Is(err, io.EOF) && !first {
 			return nil
@@ -69,7 +73,8 @@ func Unpack(dir string, packed []byte, used *Usage) error {
 			return fmt.Errorf("read the archive: %w", err)
 		}
 		used.Entries++
-		if used.Size += min(h.Size, MaxSize+1); !used.Fits() {
+		used.Size += min(h.Size, MaxSize+1) // a forged size must not overflow the sum
+		if !used.Fits() {
 			return fmt.Errorf("a service's files are limited to %d MiB in %d entries", MaxSize>>20, MaxEntries)
 		}
 		if err = write(root, h, entries, first); err != nil {
@@ -81,7 +86,7 @@ func Unpack(dir string, packed []byte, used *Usage) error {
 func write(root *os.Root, h *tar.Header, content io.Reader, first bool) (err error) {
 	name := path.Clean(h.Name)
 	switch {
-	// The top is mounted, and a mount follows a link: that would be a path of the node.
+	// The first entry is bind-mounted. If it were a link, the mount would follow it to a path of the node.
 	case first && (name != Top || h.Typeflag == tar.TypeSymlink):
 		return fmt.Errorf("the archive begins with %.100q, not with a file or a directory called %s", h.Name, Top)
 	case !first && !strings.HasPrefix(name, Top+"/"):

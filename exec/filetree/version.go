@@ -1,8 +1,11 @@
 package filetree
 
-// A folder that services may write is a volume, and its version is in their specs. The version follows
-// from the files alone. It ignores times and owners, which differ between checkouts, and directories,
-// which a container's runtime makes for its mount points.
+// A project's folder that services write to becomes a volume. A later deploy may replace the volume's files only if no
+// task has changed them. To detect changes, a folder has a version: a hash of its files. The version ignores times and
+// owners, which differ between checkouts, and directories, which a container's runtime makes for mount points.
+//
+// A deploy sends a [Question] to the node that has the volume, its home, and gets a [State] back. "Given" always means
+// put into the volume by a deploy.
 
 import (
 	"cmp"
@@ -23,8 +26,8 @@ type File struct {
 	Changed time.Time `json:",omitzero"`
 }
 
-// Sum returns [File.Sum] for a content, which for a link is its target. Of the permissions it counts whether
-// the file is a program and whether all may read it, because the others follow each user's umask.
+// Sum returns [File.Sum] for a file's mode and content. The content of a link is its target. Only two permission bits
+// count, executable by the owner and readable by all, because the others depend on each user's umask.
 func Sum(mode fs.FileMode, content io.Reader) (string, error) {
 	counted := mode.Type()
 	if mode.IsRegular() {
@@ -39,12 +42,13 @@ func Sum(mode fs.FileMode, content io.Reader) (string, error) {
 func Version(files []File) string {
 	h := sha256.New()
 	for _, f := range slices.SortedFunc(slices.Values(files), func(a, b File) int { return cmp.Compare(a.Path, b.Path) }) {
-		_, _ = fmt.Fprintf(h, "%q %s\n", f.Path, f.Sum) // a hash takes all
+		_, _ = fmt.Fprintf(h, "%q %s\n", f.Path, f.Sum) // writing to a hash cannot fail
 	}
 	return fmt.Sprintf("%.16x", h.Sum(nil))
 }
 
-// VersionTarget returns the target of the tree that has a version of a volume's folder. No container gets it.
+// VersionTarget returns the target path under which a service's secrets carry the files for a volume. The node unpacks
+// them into the volume, so no container has this path.
 func VersionTarget(volume string) string { return "/.skep-folders/" + volume }
 
 // Question asks the home of a volume how that compares with a folder.
@@ -73,12 +77,17 @@ type State struct {
 // Unwritten reports whether a volume has only what a deployment has put there.
 func (s State) Unwritten() bool {
 	neverGiven := s.Since.IsZero()
-	return s.Version != "" && s.Version == s.Given || neverGiven && s.Version == Version(nil)
+	asGiven := s.Version != "" && s.Version == s.Given
+	isEmpty := s.Version == Version(nil)
+	return asGiven || (neverGiven && isEmpty)
 }
 
-// Claimable reports whether a volume that an earlier version of Skep has filled at some time still has
-// what it got then, and that is a certain version.
+// Claimable reports whether a volume may be recorded as having been given version. It is for a volume that an earlier
+// version of Skep filled at the time filled, without recording anything. The volume must have exactly the files of that
+// version, and none of them may have changed since.
 func (s State) Claimable(version string, filled time.Time) bool {
 	changed := slices.ContainsFunc(s.Files, func(f File) bool { return f.Changed.After(filled) })
-	return !filled.IsZero() && s.Since.IsZero() && version != "" && s.Version == version && !changed
+	unrecorded := s.Since.IsZero()
+	hasVersion := version != "" && s.Version == version
+	return !filled.IsZero() && unrecorded && hasVersion && !changed
 }

@@ -2,7 +2,8 @@ package logline
 
 import "time"
 
-// Task describes a task whose log a node has kept. No line is older than Started or newer than Ended.
+// Task describes an ended task whose log a node has kept after removing its container. ID and Service are the IDs of the
+// task and of its service. All lines of the log lie between Started and Ended.
 type Task struct {
 	ID, Service    string
 	Slot           int `json:",omitempty"`

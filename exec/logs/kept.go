@@ -21,13 +21,19 @@ import (
 	"skep/exec/logline"
 )
 
+// The swarm removes the containers of old tasks, and their logs would go with them, often including the one that
+// explains a crash. So the node moves a task's log directory here before it removes the container. kept_limits.go
+// decides how long it stays.
+
 const (
+	// taskFile, in the directory of each kept log, has its [entry].
 	taskFile = "task.json"
-	// tidyEvery is how often the limits are applied if no log comes, and tidyPause the least time between two rounds.
+	// tidyEvery is how often the limits are applied if no log is added, and tidyPause is the least time between two
+	// passes.
 	tidyEvery, tidyPause = 10 * time.Minute, time.Second
 )
 
-// Kept are the kept logs of a node.
+// Kept stores the logs of removed tasks, in one directory for each task.
 type Kept struct {
 	dir    string
 	logger *slog.Logger
@@ -38,6 +44,7 @@ type Kept struct {
 	all map[string]entry
 }
 
+// entry describes a kept log. Size is its use of the disk.
 type entry struct {
 	logline.Task
 	Size int64
@@ -48,14 +55,15 @@ func NewKept(dir string, logger *slog.Logger) *Kept {
 	return &Kept{dir: dir, logger: logger, added: make(chan struct{}, 1)}
 }
 
-// Take moves the log in dir here, if the labels are those of a task's container and it has output.
+// Take moves the log directory of a container that is being removed into l. It does nothing if the labels are not those
+// of a task, or if the log is empty.
 func (l *Kept) Take(dir string, labels map[string]string, started, ended time.Time) error {
 	e := entry{Size: sizeOf(dir), Task: logline.Task{
 		ID: labels["com.docker.swarm.task.id"], Service: labels["com.docker.swarm.service.id"], Started: started, Ended: ended,
 	}}
-	// Anybody may give a container these labels.
-	isName := e.ID != "" && !strings.ContainsAny(e.ID, "/.")
-	if !isName || e.Size == 0 {
+	// Anybody may give a container these labels, and the ID becomes the name of a directory.
+	validID := e.ID != "" && !strings.ContainsAny(e.ID, "/.")
+	if !validID || e.Size == 0 {
 		return nil
 	}
 	name := strings.TrimSuffix(labels["com.docker.swarm.task.name"], "."+e.ID)
@@ -89,7 +97,8 @@ func sizeOf(dir string) (size int64) {
 	return size
 }
 
-// load reads the directory once. A log without a description counts as the oldest, and so goes first.
+// load reads the directory, unless it has done so before. A log whose taskFile is unreadable counts as the oldest, and
+// so is removed first. The caller holds mu.
 func (l *Kept) load() {
 	if l.all != nil {
 		return

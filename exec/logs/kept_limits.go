@@ -6,12 +6,15 @@ import (
 	"time"
 )
 
+// The logs of removed tasks (kept.go) must not fill the disk. This file chooses which of them to delete, by their age,
+// their number for each service, and their total size.
+
 const (
 	maxAge  = 14 * 24 * time.Hour
 	maxSize = 512 << 20
 	// freeShare keeps the logs to a tenth of the space that would be free without them.
 	freeShare = 10
-	// maxPerService bounds the list that a manager asks for.
+	// maxPerService bounds the logs of one service, and so the list that a manager fetches from each node.
 	maxPerService = 1000
 	// overhead is what a log takes on a disk besides its lines.
 	overhead = 12 << 10
@@ -19,13 +22,16 @@ const (
 	briefRun = time.Minute
 )
 
-// surplus returns the IDs of the tasks whose logs have to go.
-func surplus(all []entry, free int64, now time.Time) (gone []string) {
+// surplus returns the IDs of the tasks whose logs must be deleted. free is the free space of the disk in bytes.
+func surplus(all []entry, free int64, now time.Time) (remove []string) {
 	slices.SortFunc(all, firstToGo)
-	queues, sizes, total := map[string][]entry{}, map[string]int64{}, int64(0)
+	queues := map[string][]entry{} // each service's logs, in the order of deletion
+	sizes := map[string]int64{}    // by service
+	var total int64
 	for _, e := range all {
 		if now.Sub(e.Ended) > maxAge {
-			gone, free = append(gone, e.ID), free+e.Size
+			remove = append(remove, e.ID)
+			free += e.Size
 			continue
 		}
 		queues[e.Service] = append(queues[e.Service], e)
@@ -38,21 +44,22 @@ func surplus(all []entry, free int64, now time.Time) (gone []string) {
 		queues[service] = queues[service][1:]
 		sizes[service] -= e.Size
 		total -= e.Size
-		gone = append(gone, e.ID)
+		remove = append(remove, e.ID)
 	}
 	for service := range queues {
 		for len(queues[service]) > maxPerService {
 			dropFirst(service)
 		}
 	}
-	// The largest service pays, so that one that writes much does not displace the others' logs.
+	// Delete from the service with the most bytes, so that it cannot displace the logs of the others.
 	for total > room {
 		dropFirst(largest(sizes))
 	}
-	return gone
+	return remove
 }
 
-// firstToGo puts the rounds of a crash loop before the long run whose end began it.
+// firstToGo orders logs for deletion: brief runs before long ones, and then the oldest first. The many logs of a crash
+// loop therefore do not push out the long run whose crash began it.
 func firstToGo(a, b entry) int {
 	worth := func(e entry) int {
 		if e.Ended.Sub(e.Started) <= briefRun {
@@ -63,6 +70,7 @@ func firstToGo(a, b entry) int {
 	return cmp.Or(worth(a)-worth(b), a.Ended.Compare(b.Ended))
 }
 
+// largest returns the service with the most bytes of logs.
 func largest(sizes map[string]int64) (service string) {
 	var most int64
 	for s, size := range sizes {

@@ -9,8 +9,13 @@ import (
 	"skep/exec/restic/repofile"
 )
 
-// noteIncomplete notes which snapshots need a blob that is missing, or that has changed in one of the
-// packs bad. If the repository needs no mending, the index is right, and the others lose that note.
+// In a restic repository, a snapshot is a tree of directories whose files consist of blobs, and blobs are stored in pack
+// files. Snapshots share blobs, so one damaged pack can spoil many of them. This file finds those snapshots, and marks
+// each with a note (notes.go), so that a restore can choose another.
+
+// noteIncomplete marks the snapshots that need a blob which is missing from the index, or is corrupt in one of the packs
+// bad. It also removes that mark from complete snapshots, but only if the repository awaits no repair: until then the
+// index may still list lost blobs.
 func (r *Repository) noteIncomplete(ctx context.Context, bad []repofile.ID) error {
 	known, err := r.loadNotes(ctx)
 	if err != nil {
@@ -27,9 +32,9 @@ func (r *Repository) noteIncomplete(ctx context.Context, bad []repofile.ID) erro
 	defer x.free()
 	c := census{index: x, lost: map[place]bool{}, whole: map[repofile.ID]bool{}}
 	// A file that cannot be read must not keep the other snapshots from being marked.
-	var first error
+	var firstErr error
 	for _, pack := range bad {
-		first = cmp.Or(first, c.examine(ctx, pack))
+		firstErr = cmp.Or(firstErr, c.examine(ctx, pack))
 	}
 	for _, s := range all {
 		switch err = c.tree(ctx, s.Tree); {
@@ -41,25 +46,28 @@ func (r *Repository) noteIncomplete(ctx context.Context, bad []repofile.ID) erro
 		if interrupted(ctx, err) {
 			return err
 		}
-		first = cmp.Or(first, err)
+		firstErr = cmp.Or(firstErr, err)
 	}
-	return first
+	return firstErr
 }
 
-// census finds out whether the blobs of trees are there. It reads no data but that of damaged packs.
+// census checks whether all blobs of a tree are available. Apart from the trees themselves, it reads only damaged packs.
 type census struct {
 	*index
-	lost  map[place]bool
+	// lost has the stored copies of blobs that are corrupt.
+	lost map[place]bool
+	// whole has the trees that were found complete. Snapshots share most of their trees.
 	whole map[repofile.ID]bool
 }
 
-// examine finds the blobs that a pack has lost. Snapshots that need only its others can be restored.
+// examine reads a damaged pack, and records which of its blobs are corrupt. Snapshots that need only its other blobs can
+// still be restored.
 func (c census) examine(ctx context.Context, id repofile.ID) error {
-	n, exists := c.numbers[id]
+	number, exists := c.numbers[id]
 	if !exists {
 		return nil
 	}
-	data, err := c.repo.loadPack(ctx, c.packs[n])
+	data, err := c.repo.loadPack(ctx, c.packs[number])
 	if err != nil && !errors.Is(err, ErrDamaged) {
 		return err
 	}
@@ -73,13 +81,14 @@ func (c census) examine(ctx context.Context, id repofile.ID) error {
 		}
 		for _, pack := range slices.DeleteFunc(document.Packs, func(p repofile.Pack) bool { return p.ID != id }) {
 			for _, blob := range pack.Blobs {
-				c.lost[placeOf(blob, n)] = c.repo.checkBlob(data, blob) != nil
+				c.lost[placeOf(blob, number)] = c.repo.checkBlob(data, blob) != nil
 			}
 		}
 	}
 	return nil
 }
 
+// tree returns [ErrDamaged] if a file anywhere below a tree lacks a blob.
 func (c census) tree(ctx context.Context, id repofile.ID) error {
 	if c.whole[id] {
 		return nil
@@ -97,6 +106,7 @@ func (c census) tree(ctx context.Context, id repofile.ID) error {
 	return err
 }
 
+// lacks reports whether the repository has no intact copy of a data blob.
 func (c census) lacks(id repofile.ID) bool {
 	for p := range c.places(keyOf(repofile.Data, id)) {
 		if !c.lost[p] {

@@ -15,8 +15,9 @@ import (
 	"skep/exec/restic/repofile"
 )
 
-// Compare fails unless a directory has exactly the files of a snapshot, with their contents and
-// metadata. It compares with the hashes in the snapshot, and so loads no data.
+// Compare returns an error unless a directory has exactly the files of a snapshot, with the same contents and metadata.
+// A snapshot names each chunk (blob) of a file by its hash, so Compare hashes the local files and downloads no file
+// data.
 func (r *Repository) Compare(ctx context.Context, id, dir string) error {
 	root, err := openTreeDir(dir)
 	if err != nil {
@@ -33,13 +34,16 @@ func (r *Repository) Compare(ctx context.Context, id, dir string) error {
 		} else {
 			err = c.entry(running, root, string(top.Name), top)
 		}
-		if err := group.Wait(); err != nil {
-			return err
+		// A failed comparison of contents cancels the walk, so its error comes first.
+		if contentErr := group.Wait(); contentErr != nil {
+			return contentErr
 		}
 		return err
 	})
 }
 
+// comparison walks a snapshot and a directory together, while group compares the contents of files in parallel. In its
+// methods, where is the path to name in errors.
 type comparison struct {
 	*index
 	group   *errgroup.Group
@@ -118,7 +122,8 @@ func compareMetadata(dir treeDir, name string, saved *repofile.Node) error {
 	return nil
 }
 
-// content only looks blobs up in the index, which is safe beside the walk.
+// content compares a file with the hashes of its saved blobs. It runs concurrently with the walk, which is safe because
+// it only looks up the lengths of blobs in the index.
 func (c *comparison) content(ctx context.Context, src io.Reader, saved []repofile.ID) error {
 	buffer := c.buffers.Get().(*[]byte)
 	defer c.buffers.Put(buffer)

@@ -8,6 +8,10 @@ import (
 	"skep/exec/restic/repofile"
 )
 
+// File data is stored as blobs, many of them in one pack file. If a pack is damaged and cannot be taken out of the
+// index, a later backup stores its blobs a second time. A reader must then try each copy of a blob. This file does that,
+// and reports which packs have failed.
+
 // packError is an [ErrDamaged] with the packs in which it was found.
 type packError struct {
 	error
@@ -24,15 +28,17 @@ func inPacks(err error, packs ...repofile.ID) error {
 	return packError{error: err, packs: packs}
 }
 
-// interrupted reports whether an error would meet every other call to the target, too.
+// interrupted reports whether err is a cancellation or an outage of the target. Every further call would fail too, so
+// there is no point in trying another file.
 func interrupted(ctx context.Context, err error) bool {
 	return err != nil && (ctx.Err() != nil || errors.Is(err, backend.ErrAway))
 }
 
-// loadSpan reads blobs that are close together in a pack, and verifies them. It may be called concurrently.
+// loadSpan reads blobs that are close together in one pack with a single request, and passes each to use after
+// decrypting and verifying it. It may be called concurrently.
 func (x *index) loadSpan(ctx context.Context, span []*wantedBlob, use func(w *wantedBlob, plain []byte)) error {
 	start := span[0].Offset
-	data, err := x.repo.loadRange(ctx, x.packs[span[0].pack].id, int64(start), span[len(span)-1].end()-int64(start))
+	data, loadErr := x.repo.loadRange(ctx, x.packs[span[0].pack].id, int64(start), span[len(span)-1].end()-int64(start))
 	for _, w := range span {
 		open := func(blob repofile.Blob, sealed []byte) error {
 			plain, err := x.repo.codec.OpenBlob(blob, sealed)
@@ -41,7 +47,7 @@ func (x *index) loadSpan(ctx context.Context, span []*wantedBlob, use func(w *wa
 			}
 			return err
 		}
-		err := err
+		err := loadErr // if the whole read has failed, each blob may still have another copy
 		if err == nil {
 			err = open(w.Blob, data[w.Offset-start:][:w.Length])
 		}
@@ -52,8 +58,8 @@ func (x *index) loadSpan(ctx context.Context, span []*wantedBlob, use func(w *wa
 	return nil
 }
 
-// tryOthers opens another copy of a blob, if the one in a pack has failed. There are such copies
-// while a damaged pack cannot be taken out of the index.
+// tryOthers is given the result of reading a blob from a pack, as failure. If that is an error, it calls open for the
+// blob's copies in other packs until one works. If none does, it returns failure with the packs that it tried.
 func (x *index) tryOthers(ctx context.Context, blob repofile.Blob, pack uint32, failure error, open func(repofile.Blob, []byte) error) error {
 	if failure == nil || interrupted(ctx, failure) {
 		return failure

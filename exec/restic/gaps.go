@@ -7,6 +7,10 @@ import (
 	"skep/store/backupspec"
 )
 
+// A backup can be intact and still be useless: it is much smaller than the previous one (shrunk), or the service keeps
+// its data elsewhere (a gap). Package backupspec has those rules. This file applies them to a new snapshot, and stores
+// the result as tags of that snapshot.
+
 // gapTag marks a snapshot that probably lacks the service's data, and acceptedTag names a gap that a user
 // has accepted. Each new snapshot repeats the accepted gaps, so they survive the removal of old snapshots
 // and the loss of the swarm. Both tags are followed by a [backupspec.Gap].
@@ -15,6 +19,8 @@ const (
 	acceptedTag = "accepted="
 )
 
+// gaps returns the gaps in the snapshot's tags with a prefix, which is gapTag or acceptedTag. It ignores snapshots that
+// Skep did not make.
 func (s snapshotFile) gaps(prefix string) (all []backupspec.Gap) {
 	for _, tag := range s.Tags {
 		if text, ok := strings.CutPrefix(tag, prefix); ok && s.ours() {
@@ -24,7 +30,7 @@ func (s snapshotFile) gaps(prefix string) (all []backupspec.Gap) {
 	return all
 }
 
-// series is the snapshots of one series, the oldest first.
+// series is the snapshots of one volume, the oldest first.
 type series []snapshotFile
 
 // last returns the last snapshot that matches, or the zero value.
@@ -39,17 +45,18 @@ func (all series) last(matches func(snapshotFile) bool) snapshotFile {
 
 func (all series) latest() snapshotFile { return all.last(func(snapshotFile) bool { return true }) }
 
-// judge returns the tags that say how far the next snapshot, which holds content, can be relied on.
+// judge returns the tags for the next snapshot, which has content. With opts.Accept, a user has declared this snapshot
+// to be right: it is not tagged as shrunk, and its gaps become accepted ones.
 func (all series) judge(content backupspec.Content, opts Options) (tags []string) {
 	baseline := all.last(func(s snapshotFile) bool { return !s.shrunk() })
 	if !opts.Accept && content.Shrunk(baseline.content()) {
 		tags = append(tags, shrunkTag)
 	}
-	// A node of an earlier version may have made the latest snapshot, and carries nothing over.
+	// Search backwards, because an earlier version of Skep does not repeat the accepted gaps in its snapshots.
 	accepted := all.last(func(s snapshotFile) bool { return len(s.gaps(acceptedTag)) > 0 }).gaps(acceptedTag)
 	for _, g := range all.gapsOf(content, opts.Source) {
 		switch {
-		case g.Among(accepted):
+		case g.Among(accepted): // its tag is repeated below
 		case opts.Accept:
 			accepted = append(accepted, g)
 		default:

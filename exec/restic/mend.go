@@ -17,27 +17,34 @@ import (
 	"skep/exec/restic/repofile"
 )
 
+// A backup does not upload the blobs that the repository's index already lists. If a pack file with such blobs is
+// damaged, every later backup would inherit the damage. Mending repairs the index, so that the next backup uploads the
+// lost blobs again. That also completes the earlier snapshots that have the same data.
+//
+// It has two phases. search reads all packs to find the damaged ones. repair saves their intact blobs, rewrites the
+// index without them, and moves them to asideDir. No damaged file is deleted without such a copy.
+
 // asideDir has the damaged files that were taken out of use. restic ignores it.
 const asideDir = "damaged"
 
 var errSlowSearch = errors.New("reading all of it takes more than half of the time that a backup may take")
 
-// mend makes the index name exactly the blobs that can be read. A backup trusts the index, so the
-// next one stores anew what was lost. That also completes the earlier snapshots that have the same data.
+// mend makes the index list exactly the blobs that can be read. It reads all packs, because damage is seldom limited to
+// one. That takes long, so only the repair runs under the exclusive lock.
 //
-// It reads all packs, because damage is seldom alone. That takes long, so it needs no exclusive lock.
-//
-// The mender is returned with an error, too, and has what was found until then.
+// It returns the mender even with an error, so that the caller can use the findings so far.
 func (r *Repository) mend(ctx context.Context) (*mender, error) {
 	m := &mender{
 		repo: r, bad: map[repofile.ID][]repofile.Blob{}, verified: map[repofile.ID]bool{}, good: map[repofile.ID]bool{}, indexed: map[repofile.ID]bool{},
 	}
-	if err := r.locked(ctx, false, m.search); err != nil {
+	const shared, exclusive = false, true
+	if err := r.locked(ctx, shared, m.search); err != nil {
 		return m, err
 	}
-	return m, r.locked(ctx, true, m.repair)
+	return m, r.locked(ctx, exclusive, m.repair)
 }
 
+// mender has the findings of one mend.
 type mender struct {
 	repo *Repository
 	// bad has the damaged packs, with the blobs that the index lists for them.
@@ -52,7 +59,8 @@ type mender struct {
 	broken []file
 }
 
-// search goes on after a pack that cannot be read, and leaves half of the time to the backup.
+// search reads and verifies every pack. It continues after a pack that cannot be read. It uses at most half of the time
+// until the deadline of ctx, so that the backup itself can still be made.
 func (m *mender) search(ctx context.Context) error {
 	packs, err := m.repo.list(ctx, dataDir)
 	if err != nil {
@@ -94,19 +102,21 @@ func (m *mender) search(ctx context.Context) error {
 	return firstErr
 }
 
-// unfinished returns the error for a mend that has failed, and keeps what it has found.
+// unfinished returns the error for a mend that has failed. It also records the damage in the repository, so that the
+// next backup tries again.
 func (m *mender) unfinished(ctx context.Context, cause error) error {
 	packs := slices.SortedFunc(maps.Keys(m.bad), func(a, b repofile.ID) int { return bytes.Compare(a[:], b[:]) })
-	var left string
+	var details string
 	if len(packs) > 0 {
-		left = fmt.Sprintf("; damaged packs: %d, the first is %s", len(packs), packPath(packs[0]))
+		details = fmt.Sprintf("; damaged packs: %d, the first is %s", len(packs), packPath(packs[0]))
 	}
-	err := inPacks(repofile.Damaged("the new backup is whole, but the rest could not be mended: %v%s", cause, left), packs...)
-	_ = m.repo.remember(ctx, err) // What stops the mend may stop that, too.
+	err := inPacks(repofile.Damaged("the new backup is whole, but the rest could not be mended: %v%s", cause, details), packs...)
+	_ = m.repo.remember(ctx, err) // The cause of the failure may also prevent this write.
 	return err
 }
 
-// repair adds before it removes, so an interruption loses nothing, and the next attempt goes on.
+// repair rewrites the index without the damaged packs. It adds files before it removes any, so an interruption loses
+// nothing, and the next attempt continues the work.
 func (m *mender) repair(ctx context.Context) error {
 	packs, err := m.repo.list(ctx, dataDir)
 	if err != nil {
@@ -128,6 +138,7 @@ func (m *mender) repair(ctx context.Context) error {
 	if err = m.indexStrays(ctx, packs); err != nil {
 		return err
 	}
+	// Replace each stale index file with one that lists only its good packs.
 	written := map[repofile.ID]bool{}
 	for _, f := range m.stale {
 		if err = m.repo.mergeIndexes(ctx, []file{f}, m.good, written); err != nil {
@@ -137,6 +148,7 @@ func (m *mender) repair(ctx context.Context) error {
 	return m.setAside(ctx)
 }
 
+// readIndex reads the index files, and finds those that are stale or damaged.
 func (m *mender) readIndex(ctx context.Context) error {
 	return eachDocument(ctx, m, indexDir, func(f file, document repofile.Index) {
 		for _, pack := range document.Packs {
@@ -151,6 +163,7 @@ func (m *mender) readIndex(ctx context.Context) error {
 	})
 }
 
+// readSnapshots reads the snapshot files only to find the damaged ones.
 func (m *mender) readSnapshots(ctx context.Context) error {
 	return eachDocument(ctx, m, snapshotsDir, func(file, repofile.Snapshot) {})
 }
@@ -164,7 +177,7 @@ func eachDocument[T any](ctx context.Context, m *mender, dir string, visit func(
 	for _, f := range files {
 		var document T
 		if err = m.repo.loadDocument(ctx, f, &document); errors.Is(err, ErrDamaged) {
-			err = m.repo.loadDocument(ctx, f, &document)
+			err = m.repo.loadDocument(ctx, f, &document) // The first transfer may have been at fault.
 		}
 		switch {
 		case err == nil:
@@ -189,7 +202,7 @@ func (m *mender) salvage(ctx context.Context, p *packer, packs []file) error {
 		if err != nil {
 			return err
 		}
-		if blobs == nil {
+		if blobs == nil { // no index lists the pack, so we try its own header
 			blobs, _ = m.repo.headerOf(data)
 		}
 		for _, blob := range blobs {
@@ -204,7 +217,7 @@ func (m *mender) salvage(ctx context.Context, p *packer, packs []file) error {
 	return nil
 }
 
-// indexStrays indexes the packs whose index file is lost, or that somebody has put back.
+// indexStrays adds the good packs that no index file lists. Their index file was lost, or a user has put them back.
 func (m *mender) indexStrays(ctx context.Context, packs []file) error {
 	p := &packer{repo: m.repo}
 	for _, pack := range packs {
@@ -222,6 +235,7 @@ func (m *mender) indexStrays(ctx context.Context, packs []file) error {
 	return p.writeIndex(ctx)
 }
 
+// setAside moves the damaged files to asideDir. A backend cannot rename, so each is copied and then removed.
 func (m *mender) setAside(ctx context.Context) (err error) {
 	for _, f := range m.broken {
 		var data []byte
@@ -241,8 +255,8 @@ func (m *mender) setAside(ctx context.Context) (err error) {
 	return nil
 }
 
-// confirmMended ends the need for mending, once the snapshot that was made afterwards is known to be
-// whole. It notes which of the others have lost data for good.
+// confirmMended removes the notes that ask for a mend, once the snapshot that was made after the mend is known to be
+// complete. It then marks the older snapshots that have lost data for good.
 func (r *Repository) confirmMended(ctx context.Context, before notes) error {
 	return r.locked(ctx, false, func(held context.Context) error {
 		if err := r.removeNotes(held, before.about("", needsMending)); err != nil {

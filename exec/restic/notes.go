@@ -10,15 +10,18 @@ import (
 	"skep/exec/restic/backend"
 )
 
-// What is found out about a snapshot cannot be added to it, because its ID is its hash. It goes
-// into a directory that restic ignores. So it outlives the swarm, and binds every writer.
+// We learn things about a snapshot after it is made: it has passed or failed a verification, or needs data that is
+// damaged. A snapshot cannot be changed, because its ID is its hash, so each such fact is a small file, a note, in
+// notesDir. restic ignores that directory. Notes are in the repository and not in the swarm's state, so they survive the
+// loss of the swarm, and every node that writes to the repository sees them.
 const notesDir = "notes"
 
 // finding is what a note says.
 type finding string
 
 const (
-	// needsMending is about the repository. The next backup mends it, and nothing is removed before.
+	// needsMending is about the whole repository. The next backup repairs it (mend.go), and until then
+	// nothing is removed.
 	needsMending finding = "needs mending"
 	// incomplete is a snapshot that needs data which is damaged or missing.
 	incomplete finding = "incomplete"
@@ -38,7 +41,7 @@ type note struct {
 // notes are sorted by time.
 type notes []note
 
-// loadNotes leaves out damaged ones: what they said is found again.
+// loadNotes reads all notes. It skips damaged ones, because a later verification finds the same facts again.
 func (r *Repository) loadNotes(ctx context.Context) (all notes, err error) {
 	files, err := r.list(ctx, notesDir)
 	if err != nil {
@@ -57,14 +60,14 @@ func (r *Repository) loadNotes(ctx context.Context) (all notes, err error) {
 	return all, nil
 }
 
-// about returns the notes with some findings about a snapshot, or about the repository if that is empty.
+// about returns the notes on a snapshot that have one of the findings. An empty snapshot means the whole repository.
 func (all notes) about(snapshot string, findings ...finding) notes {
 	return slices.DeleteFunc(slices.Clone(all), func(n note) bool { return n.Snapshot != snapshot || !slices.Contains(findings, n.Finding) })
 }
 
 func (all notes) needMending() bool { return len(all.about("", needsMending)) > 0 }
 
-// standing is what the notes say about a snapshot.
+// standing summarises the notes about one snapshot.
 type standing struct {
 	// Damaged is set if data of it is lost, and Rejected if its last verification has failed.
 	Damaged, Rejected bool
@@ -88,7 +91,7 @@ func (all notes) standingOf(snapshot string) (s standing) {
 
 func (r *Repository) addNote(ctx context.Context, snapshot string, f finding) error {
 	_, err := r.saveDocument(ctx, notesDir, note{Time: time.Now().UTC(), Finding: f, Snapshot: snapshot})
-	if errors.Is(err, backend.ErrReadOnly) { // A rehearsal keeps its findings to itself.
+	if errors.Is(err, backend.ErrReadOnly) { // A swarm that was restored for practice must not change the target.
 		return nil
 	}
 	return err
@@ -103,8 +106,8 @@ func (r *Repository) removeNotes(ctx context.Context, old notes) error {
 	return nil
 }
 
-// Record notes the outcome of a snapshot's verification, which is nil if it has passed. id is a
-// whole ID. [ErrDamaged] makes the next backup mend the repository.
+// Record stores the outcome of a snapshot's verification, which is nil if it has passed. id must not be abbreviated. An
+// outcome of [ErrDamaged] makes the next backup mend the repository.
 func (r *Repository) Record(ctx context.Context, id string, outcome error) error {
 	all, err := r.loadNotes(ctx)
 	if err != nil {
@@ -120,9 +123,11 @@ func (r *Repository) Record(ctx context.Context, id string, outcome error) error
 	if err = r.addNote(ctx, id, f); err != nil {
 		return err
 	}
+	// The new note supersedes the older ones. The snapshot could be read, so it is not incomplete either.
 	return r.removeNotes(ctx, all.about(id, proved, rejected, incomplete))
 }
 
+// noteOnce adds a note, unless all has the same one.
 func (r *Repository) noteOnce(ctx context.Context, all notes, snapshot string, f finding) error {
 	if len(all.about(snapshot, f)) > 0 {
 		return nil
@@ -130,8 +135,8 @@ func (r *Repository) noteOnce(ctx context.Context, all notes, snapshot string, f
 	return r.addNote(ctx, snapshot, f)
 }
 
-// remember returns err. If that is [ErrDamaged], the next backup mends the repository, and all
-// snapshots that need the lost data are marked.
+// remember records damage in the repository if err is [ErrDamaged]: it asks the next backup to mend it, and marks all
+// snapshots that need the lost data. It returns err, joined with any failure to do so.
 func (r *Repository) remember(ctx context.Context, err error) error {
 	if !errors.Is(err, ErrDamaged) {
 		return err

@@ -8,11 +8,13 @@ import (
 	"skep/store/backupspec"
 )
 
-// probeFile has one name, so that a target which cannot delete is left with one such file.
+// probeFile is written and deleted to test a target. Its name is fixed, so that a target which cannot delete is left
+// with only one such file.
 const probeFile = "probe"
 
-// CheckRemoval fails if a target lets us write to the repository name, but not delete. Each lock would
-// stay there, and no old backup could go. A target that takes no writes passes: it still serves a restore.
+// CheckRemoval returns an error if a target allows writing to the named repository, but not deleting. Locks and old
+// backups could never be removed there. A target that allows no writes at all passes, because it can still serve a
+// restore.
 func CheckRemoval(ctx context.Context, target backupspec.Target, name string) error {
 	store, err := backend.Open(ctx, target, name)
 	if err != nil {
@@ -28,7 +30,7 @@ func (r *Repository) CheckRemoval(ctx context.Context) error {
 	_, err := r.store.Size(ctx, probeFile)
 	exists := err == nil || r.store.Save(ctx, probeFile, []byte("Skep checks that it can delete this file.\n")) == nil
 	if !exists {
-		return nil
+		return nil // the target is read-only
 	}
 	if err = r.store.Remove(ctx, probeFile); err != nil {
 		return fmt.Errorf("the target must allow deleting, for locks and old backups: %w", err)

@@ -11,9 +11,9 @@ import (
 	"skep/exec/restic/repofile"
 )
 
-// Resume is [Repository.Restore] for a directory in which a restore of the same snapshot has broken
-// off. It downloads only what is missing. What is there is compared with the snapshot's hashes,
-// because the machine may have lost power.
+// Resume is [Repository.Restore] for a directory in which a restore of the same snapshot was interrupted. It downloads
+// only the missing data. The existing files are first compared with the snapshot's hashes, because the machine may have
+// lost power before they were on the disk.
 func (r *Repository) Resume(ctx context.Context, id, dir string, progress func(done, total int64)) (Snapshot, error) {
 	return r.restore(ctx, id, dir, true, progress)
 }
@@ -30,7 +30,7 @@ func (r *Repository) LeastRoom(ctx context.Context, id string) (least int64, err
 			}
 			key := inode{node.DeviceID, node.Inode}
 			if node.Links > 1 && linked[key] {
-				return nil
+				return nil // another hard link to a file that is counted already
 			}
 			if node.Links > 1 {
 				linked[key] = true
@@ -49,10 +49,10 @@ func (r *Repository) LeastRoom(ctx context.Context, id string) (least int64, err
 	return least, err
 }
 
-// zeroBlobLength is more than a compressed and sealed blob of zeros takes.
+// zeroBlobLength is an upper bound for the stored size of a blob of zeros, after compression and encryption.
 const zeroBlobLength = 512
 
-// made returns the error of making an entry, unless the earlier restore has made it.
+// made filters the error from creating an entry. In a resumed restore, it is no error that the entry exists already.
 func (u *unpacker) made(dir treeDir, node *repofile.Node, err error) error {
 	if u.resuming && errors.Is(err, fs.ErrExist) && dir.Has(node) {
 		return nil
@@ -60,7 +60,8 @@ func (u *unpacker) made(dir treeDir, node *repofile.Node, err error) error {
 	return err
 }
 
-// begin opens a file, and returns the part of its node that is still to be written.
+// begin creates a file, or reopens it in a resumed restore. It returns a node that has only the blobs which are still to
+// be written.
 func (u *unpacker) begin(ctx context.Context, dir treeDir, node *repofile.Node) (*os.File, *repofile.Node, error) {
 	if !u.resuming || !dir.Has(node) {
 		f, err := dir.Create(string(node.Name))
@@ -71,14 +72,15 @@ func (u *unpacker) begin(ctx context.Context, dir treeDir, node *repofile.Node) 
 		return nil, nil, err
 	}
 	rest := u.missingPart(ctx, f, *node)
-	// The rest must read as zeros, because its holes are not written.
+	// Cut off everything after the verified part. The restore skips runs of zeros, so stale bytes would stay there.
 	if err = f.Truncate(node.Size - rest.Size); err != nil {
 		return nil, nil, errors.Join(err, f.Close())
 	}
 	return f, rest, nil
 }
 
-// missingPart drops the blobs from the start of rest that the file has.
+// missingPart reads f from its start for as long as it matches the blobs of the node rest, and returns the node without
+// those blobs.
 func (u *unpacker) missingPart(ctx context.Context, f *os.File, rest repofile.Node) *repofile.Node {
 	var data []byte
 	for len(rest.Content) > 0 && ctx.Err() == nil {

@@ -11,9 +11,12 @@ import (
 	"skep/store/backupspec"
 )
 
-// MakeRoom is Forget for a target that is too full for the next snapshot of a series. It removes now what
-// that snapshot would displace, and the packs that failed backups have left. The latest snapshot stays,
-// and so does all that Forget spares. It returns the number of snapshots that it has removed.
+// Old snapshots are normally removed after a new one is made ([Repository.Forget]). On a full target that never happens,
+// because the new snapshot does not fit. This file breaks that deadlock by applying the retention rules ahead of time.
+
+// MakeRoom removes the snapshots of a series that the retention rules would remove after the next backup, and the packs
+// that failed backups have left. The latest snapshot stays, and so does every snapshot that Forget spares. It returns
+// the number of snapshots that it has removed.
 func (r *Repository) MakeRoom(ctx context.Context, name string, keep backupspec.Keep, zone *time.Location, spared ...string) (removed int, err error) {
 	earlier, err := r.loadSeries(ctx, name)
 	if err != nil || len(earlier) == 0 {
@@ -32,7 +35,7 @@ func (r *Repository) MakeRoom(ctx context.Context, name string, keep backupspec.
 		return r.removeNotes(held, plan.void)
 	}
 	if err = r.locked(ctx, true, forget); errors.Is(err, backend.ErrFull) {
-		// Not even the lock fits. The files of the snapshots make room for it.
+		// Not even the lock file fits. Removing the snapshots' own small files makes room for it.
 		var unlocked int
 		if unlocked, err = r.forgetUnlocked(ctx, want); err == nil {
 			removed += unlocked
@@ -55,18 +58,18 @@ func (r *Repository) forgetUnlocked(ctx context.Context, want retention) (int, e
 	}
 	defer x.free()
 	if _, err = x.usedBy(ctx, plan.kept); err != nil {
-		return 0, err // One that is to stay is not whole, so the others may be needed.
+		return 0, err // A snapshot that would stay is incomplete, so the others may still be needed.
 	}
 	return len(plan.gone), r.removeSnapshots(ctx, plan.gone)
 }
 
-// retainAhead is retain as it will be after a good snapshot at the time now. That snapshot may never
-// come, so it stands in for neither the latest, nor the last with data, nor the last that was proved.
+// retainAhead returns what [retain] would decide after a good snapshot at the time now. That snapshot may never be made,
+// so the latest one, the last one with data, and the last verified one are kept regardless.
 func retainAhead(all []snapshotFile, latest snapshotFile, want retention, now time.Time) (kept, gone []snapshotFile) {
 	if latest.shrunk() || !now.After(latest.Time) {
 		return retain(all, latest, want.keep, want.zone, want.spared...)
 	}
-	// With an empty summary it counts for the rules alone.
+	// next takes a place in the retention rules. Its summary is empty, so it does not count as having data.
 	next := snapshotFile{Snapshot: repofile.Snapshot{Time: now, Hostname: latest.Hostname, Tags: []string{ownTag}, Summary: &repofile.Summary{}}}
 	spared := append(slices.Clone(want.spared), latest.id.String())
 	kept, gone = retain(append(slices.Clone(all), next), next, want.keep, want.zone, spared...)

@@ -11,8 +11,9 @@ import (
 // readers is how many packs or files are verified at a time.
 const readers = 4
 
-// ReadBack reads all that a restore of a snapshot would, verifies it, and writes nothing. id is as
-// for Find. pace may be nil. It is called before each read with its bytes, and may wait.
+// ReadBack verifies a snapshot by downloading and checking all data that a restore would need, without writing any
+// files. id is as for Find. pace, which may be nil, limits the rate: it is called with the size of each read before that
+// read, and may block.
 func (r *Repository) ReadBack(ctx context.Context, id string, pace func(bytes int64)) (read Snapshot, err error) {
 	err = r.read(ctx, id, func(held context.Context, f *fetcher, s Snapshot, top *repofile.Node) error {
 		read = s
@@ -23,22 +24,24 @@ func (r *Repository) ReadBack(ctx context.Context, id string, pace func(bytes in
 		if err == nil {
 			b.flush(running)
 		}
-		if err := group.Wait(); err != nil {
-			return err
+		// A failed read cancels the walk, so its error comes first.
+		if readErr := group.Wait(); readErr != nil {
+			return readErr
 		}
 		return err
 	})
 	return read, err
 }
 
-// readBack walks a tree, and has its blobs read in batches meanwhile.
+// readBack walks a snapshot's tree, and collects the blobs (chunks of files) that it refers to. It reads them in
+// batches, so that neighbours in a pack file need only one request.
 type readBack struct {
 	*index
 	group *errgroup.Group
 	pace  func(bytes int64)
-	seen  map[blobKey]bool
+	seen  map[blobKey]bool // files share blobs, and each is read once
 	batch []*wantedBlob
-	bytes int64
+	bytes int64 // the stored size of batch
 }
 
 func (b *readBack) node(ctx context.Context, node *repofile.Node) error {
@@ -65,6 +68,7 @@ func (b *readBack) node(ctx context.Context, node *repofile.Node) error {
 	return nil
 }
 
+// plainLength returns the length of a blob after decryption and decompression.
 func plainLength(blob repofile.Blob) int64 {
 	if blob.Uncompressed > 0 {
 		return int64(blob.Uncompressed)
@@ -72,6 +76,7 @@ func plainLength(blob repofile.Blob) int64 {
 	return int64(blob.Length) - repofile.Overhead
 }
 
+// want adds a blob to the batch, and flushes a batch that is full.
 func (b *readBack) want(ctx context.Context, w *wantedBlob) {
 	key := keyOf(repofile.Data, w.ID)
 	if b.seen[key] {
@@ -79,11 +84,13 @@ func (b *readBack) want(ctx context.Context, w *wantedBlob) {
 	}
 	b.seen[key] = true
 	b.batch = append(b.batch, w)
-	if b.bytes += int64(w.Length); b.bytes >= 4*packSize || len(b.batch) >= indexBlobs {
+	b.bytes += int64(w.Length)
+	if b.bytes >= 4*packSize || len(b.batch) >= indexBlobs {
 		b.flush(ctx)
 	}
 }
 
+// flush starts the reads of the batch. Reading a blob verifies it, so the data itself is discarded.
 func (b *readBack) flush(ctx context.Context) {
 	for _, span := range spans(b.batch) {
 		if b.pace != nil {

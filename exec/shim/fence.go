@@ -14,12 +14,17 @@ import (
 	"strings"
 )
 
+// A node that is cut off must stop writing to a volume before another node takes it over, even if the node's own process
+// is not running. So each container's shim kills its container when the volume's lease ends (package net/lease). That is
+// called fencing. The node and the shim communicate through two files in the container's run directory: "fence" lists
+// the files with the deadlines, and the shim creates "fenced" when it kills the container.
+
 // ErrNoFence is the error for a shim that does not say that it watches its deadlines.
 var ErrNoFence = errors.New("the shim does not watch deadlines")
 
-// Fence has the shim that is about to start in a run directory kill its process at a deadline. Each of
-// the files has one while it exists: a time of CLOCK_BOOTTIME in nanoseconds, as a decimal number.
-// If none exists at the start, the shim looks at them only after [Watch].
+// Fence tells the shim that is about to start in a run directory which deadline files to watch. Each file, while it
+// exists, has a time of CLOCK_BOOTTIME in nanoseconds, as a decimal number. If none exists at the start, the shim looks
+// at them only after [Watch].
 func Fence(runDir string, files []string) error {
 	var lines strings.Builder
 	for _, file := range files {
@@ -36,7 +41,8 @@ func Fence(runDir string, files []string) error {
 	return os.WriteFile(filepath.Join(runDir, "fence"), []byte(lines.String()), 0o600)
 }
 
-// Watch returns when the shim of a run directory watches the files of [Fence], or its process has ended.
+// Watch asks a running shim to begin watching the files of [Fence]. It returns when the shim has confirmed that, or its
+// container has ended.
 func Watch(ctx context.Context, runDir string) error {
 	conn, err := Dial(runDir)
 	if err != nil {

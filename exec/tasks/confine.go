@@ -13,8 +13,11 @@ import (
 	"skep/store/errkind"
 )
 
-// confine closes the ways out of the machine that do not pass a bridge, whose packet filter closes
-// the rest. The task of a rehearsal has the credentials of the real one.
+// confine changes the configuration of a task's container in a rehearsal, which is a swarm that was restored from a
+// backup for practice. The task has the credentials of the real one, and must not reach real systems.
+//
+// A packet filter blocks the traffic that leaves a bridge. confine closes the other ways out: the host's network, log
+// drivers that send to a server, and mounts that may lead to shared storage.
 func confine(h *container.HostConfig) error {
 	if h.NetworkMode.IsHost() {
 		h.NetworkMode = network.NetworkBridge

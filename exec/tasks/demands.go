@@ -10,18 +10,23 @@ import (
 	"skep/store/object"
 )
 
-// demands is what a task has to serve before it gets connections.
+// A container that has started may not be listening yet, and connections that reach it too early would fail. A task
+// therefore counts as running only once it serves its ports. This file decides which ports and HTTP checks that means,
+// and listen.go waits for them.
+
+// demands are the conditions that a task must meet before it gets connections.
 type demands struct {
-	// ports are all that it publishes or has routes to. It is given listenTimeout for them.
+	// ports are all ports that it publishes or has HTTP routes to. We wait for them for at most listenTimeout.
 	ports []ServedPort
 	// routed are those of them that the HTTP proxy uses.
 	routed []ServedPort
-	// needs are waited for without a limit: of each group, one port has to be served.
-	needs  [][]ServedPort
+	// needs are groups of ports. One port of each group must be served, however long that takes.
+	needs [][]ServedPort
+	// checks are HTTP requests that it must answer.
 	checks []object.Check
-	// address is the task's in the routing mesh, if it has one.
+	// address is the task's address in the routing mesh, if it has one.
 	address netip.Addr
-	// named is set if the task is on a network with names.
+	// named is set if the task is on a network on which other tasks can look it up by DNS.
 	named bool
 }
 
@@ -29,7 +34,7 @@ type demands struct {
 // check, so the only ports that such a task needs are routed ones that its predecessor served.
 func demandsOf(a *object.Assignment, healthy bool) (d demands) {
 	if networkMode(a) != network.NetworkBridge {
-		return d // on the host's network other processes listen, too
+		return d // on the host's network we cannot tell the task's sockets from others
 	}
 	host, mesh := splitPorts(a)
 	d.address = meshAddress(a)
@@ -47,6 +52,7 @@ func demandsOf(a *object.Assignment, healthy bool) (d demands) {
 		// One is enough, so that a route with a wrong port does not keep the others down.
 		d.need(d.routed)
 	}
+	// In an update, Await has the ports that the replaced task served. The new task must serve them, too.
 	await := a.Task.Await
 	if await == nil {
 		return d
@@ -68,13 +74,14 @@ func demandsOf(a *object.Assignment, healthy bool) (d demands) {
 	return d
 }
 
+// need adds a group of ports, of which one must be served.
 func (d *demands) need(oneOf []ServedPort) {
 	if len(oneOf) > 0 {
 		d.needs = append(d.needs, oneOf)
 	}
 }
 
-// servable returns the ports of which the kernel lists the listeners.
+// servable returns the TCP and UDP ports among ports, at an address. We can check only those for a listener.
 func servable(ports []endpoint.Port, at netip.Addr) (out []ServedPort) {
 	for _, p := range ports {
 		if p.Protocol == network.TCP || p.Protocol == network.UDP {

@@ -1,7 +1,11 @@
 package tasks
 
-// The volume of a project's folder has the version of the last task that has started and not yet ended.
-// So a migration sees the new files, and if it fails, the tasks that still serve get theirs back.
+// A deploy turns a writable folder of a Compose project into a volume, and puts the version of the folder's files into
+// the specs of its services. During an update, old and new tasks share that volume but want different versions.
+//
+// The rule is that the volume has the version of the most recently started task that has not ended. So a database
+// migration sees the new files, and if it fails, the old tasks that still serve get their files back. A volume that a
+// task has written to is never changed.
 
 import (
 	"context"
@@ -15,24 +19,26 @@ import (
 	"skep/store/labelspec"
 )
 
-// Folders are the volumes that stand for folders of a project.
+// Folders updates the volumes that stand for folders of a project.
 type Folders interface {
-	// Update brings one to a version, unless a task has written to it.
+	// Update replaces a volume's files with the version in packed, unless a task has written to it.
 	Update(ctx context.Context, g volumes.Grant, version string, packed []byte) error
 }
 
-// carriers are the tasks of this node that have versions of folders, in the order of their starts. After a
-// restart of the node's process, those that run are in any order.
+// carriers lists this node's unfinished tasks whose specs have versions of folders, in the order of their starts. After
+// a restart of the node's process, the running ones are in any order.
 type carriers struct {
 	mu   sync.Mutex
 	list []*Controller
 }
 
+// versions returns the version that the task wants for each volume, by the volume's name.
 func (c *Controller) versions() map[string]string {
 	versions, _ := labelspec.FolderVersions(c.a.Revision.Spec.ContainerSpec.Labels) // a wrong label has failed the preparation
 	return versions
 }
 
+// carryFolders adds the task to the carriers, if it has versions of folders and is not listed yet.
 func (c *Controller) carryFolders() {
 	if len(c.versions()) == 0 {
 		return
@@ -71,22 +77,25 @@ func (c *Controller) updateFolder(ctx context.Context, volume string) error {
 	return c.x.Folders.Update(ctx, granted[i], c.versions()[volume], packed)
 }
 
-// leaveFolders hands the volumes of a task that has ended back to the tasks that have not.
+// leaveFolders removes a task that has ended from the carriers, and returns each of its volumes to the version of the
+// last remaining task that uses it. It does nothing while the task's container runs.
 func (c *Controller) leaveFolders(ctx context.Context) {
 	if len(c.versions()) == 0 {
 		return
 	}
-	// One that has never started is here because its start has failed, and notes itself again if that is repeated.
+	// A container that has never started counts as ended, because its start has failed. A retry adds the task again.
 	in, err := c.x.Containers.Inspect(ctx, c.name, false)
-	if ended := errdefs.IsNotFound(err) || err == nil && in.State != nil && !in.State.Running; !ended {
+	stopped := err == nil && in.State != nil && !in.State.Running
+	if !stopped && !errdefs.IsNotFound(err) {
 		return
 	}
 	all := &c.x.carriers
-	all.mu.Lock() // a task that starts meanwhile comes after this, and so has the last word
+	all.mu.Lock() // a task that starts meanwhile waits for us, so its version is applied last
 	defer all.mu.Unlock()
 	before := len(all.list)
-	if all.list = slices.DeleteFunc(all.list, func(o *Controller) bool { return o.name == c.name }); len(all.list) == before {
-		return
+	all.list = slices.DeleteFunc(all.list, func(o *Controller) bool { return o.name == c.name })
+	if len(all.list) == before {
+		return // it has left before, or has never started
 	}
 	for volume, version := range c.versions() {
 		for _, other := range slices.Backward(all.list) {

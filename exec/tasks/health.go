@@ -10,6 +10,9 @@ import (
 	"skep/store/object"
 )
 
+// In Swarm, an unhealthy task is stopped and replaced. Under Compose the container keeps running, and a service can ask
+// for that by the label skep.health=report. The health then only appears in the task's status, which this file arranges.
+
 // reportGrace is how long a task whose health is only reported has to pass its check before it
 // counts as running all the same. The check may need a service that waits for this one.
 const reportGrace = 30 * time.Second
@@ -19,17 +22,19 @@ func (c *Controller) onlyReportsHealth() bool {
 	return labelspec.ReportsHealth(c.a.Revision.Service.Labels)
 }
 
-// reportHealth returns the error by which a running task gets its container's health into its
-// status, or nil if the status has it. Other output of a check that still fails is no news.
+// reportHealth reports a change in the health of a running task's container. A controller can change a task's status
+// only by returning, so the new health is returned as a taskerr.RunningError, which does not end the task. It returns
+// nil if the health is unchanged, even if a failing check has printed other output.
 func (c *Controller) reportHealth(ctx context.Context, state container.HealthStatus) error {
-	health, trouble := object.ReasonNone, ""
+	health := object.ReasonNone
+	var problem string // the error text for the status
 	switch state {
 	case container.Starting:
-		health, trouble = object.ReasonUnchecked, labelspec.Unchecked
+		health, problem = object.ReasonUnchecked, labelspec.Unchecked
 	case container.Unhealthy:
-		health, trouble = object.ReasonUnhealthy, labelspec.Unhealthy
+		health, problem = object.ReasonUnhealthy, labelspec.Unhealthy
 	case container.Healthy, container.NoHealthcheck:
-	default: // it has ended, and Wait hears how
+	default: // the container has ended, which Wait reports
 		return nil
 	}
 	if health == c.heard.health {
@@ -37,10 +42,10 @@ func (c *Controller) reportHealth(ctx context.Context, state container.HealthSta
 	}
 	if health == object.ReasonUnhealthy {
 		if in, err := c.x.Containers.Inspect(ctx, c.name, false); err == nil && healthOutput(in.State) != "" {
-			trouble += "; " + healthOutput(in.State)
+			problem += "; " + healthOutput(in.State)
 		}
 	}
 	c.heard.health = health
-	c.heard.trouble = trouble
+	c.heard.trouble = problem
 	return c.heard.news()
 }

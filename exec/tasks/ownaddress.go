@@ -10,19 +10,25 @@ import (
 	"skep/store/object"
 )
 
-// leadMesh leads the routing mesh to the sockets that are bound to the container's address on another
-// network, as those of a program that listens at its host name. Under Compose a container has that one
-// address, and its published ports lead there. The result has these sockets at the mesh's address, too.
+// The routing mesh delivers a published port to a task's address on the ingress network. Some programs do not listen on
+// 0.0.0.0, but only on the address of their host name, which is on another network. That works under Compose, where a
+// container has one address, but here the port would refuse all connections. This file detects such sockets, and
+// redirects the port to them (net/ingress/listener.go).
+
+// leadMesh redirects each port of the mesh that the container serves only at another of its addresses. open are the
+// container's sockets. The result also has the redirected ports at the mesh's address, so that they count as served.
 func (c *Controller) leadMesh(ctx context.Context, pid int, open Sockets) (Sockets, error) {
 	_, mesh := splitPorts(c.a)
 	for _, p := range servable(mesh, meshAddress(c.a)) {
 		i := slices.IndexFunc(open, func(s ServedPort) bool {
 			return s.Number == p.Number && s.UDP == p.UDP && s.Address.Is4() && !s.Address.IsLoopback()
 		})
-		if c.x.LeadMesh == nil || !p.Address.IsValid() || open.Serve(p) || i < 0 || servesOnNode(c.a, open[i]) {
+		canRedirect := c.x.LeadMesh != nil && p.Address.IsValid()
+		boundElsewhere := i >= 0 && !open.Serve(p)
+		if !canRedirect || !boundElsewhere || servesOnNode(c.a, open[i]) {
 			continue
 		}
-		if socket := open[i]; !slices.Contains(c.heard.led, socket) {
+		if socket := open[i]; !slices.Contains(c.heard.led, socket) { // not redirected by an earlier call
 			err := c.x.LeadMesh(ctx, fmt.Sprintf("/proc/%d/ns/net", pid), p.UDP, netip.AddrPortFrom(socket.Address, p.Number))
 			if err != nil {
 				return open, err
@@ -34,7 +40,8 @@ func (c *Controller) leadMesh(ctx context.Context, pid int, open Sockets) (Socke
 	return open, nil
 }
 
-// servesOnNode reports whether a socket serves a port in host mode, whose replies must not go into the mesh.
+// servesOnNode reports whether a socket serves a port that is published in host mode. Such a socket is not redirected,
+// because all of its replies would then be routed into the mesh.
 func servesOnNode(a *object.Assignment, s ServedPort) bool {
 	host, _ := splitPorts(a)
 	onOverlay := slices.ContainsFunc(a.Task.Networks, func(n object.TaskNetwork) bool {

@@ -11,7 +11,11 @@ import (
 	"skep/store/pace"
 )
 
-// clientPoll is the interval of checks whether the client of a run has come.
+// "skep stack run" runs one command with a service's configuration, as "docker compose run" does. Such a run is a job
+// with a single task, to whose container the user's client attaches. This file has the two ways in which that task
+// differs from others.
+
+// clientPoll is how often we check whether the client of a run has attached.
 const clientPoll = 10 * time.Millisecond
 
 // adaptToRun makes the container of "skep stack run" like one of "docker run -i".

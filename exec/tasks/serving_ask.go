@@ -13,10 +13,13 @@ import (
 	"time"
 )
 
+// Before a task gets traffic, the node checks that it accepts connections and answers the HTTP checks of its routes.
+// This file sends those probes, from inside the container's network namespace.
+
 // answerTimeout limits one connection or request.
 const answerTimeout = 5 * time.Second
 
-// ServingContainer is a container that is asked from within its own network namespace.
+// ServingContainer probes the container whose main process has the ID PID.
 type ServingContainer struct {
 	PID int
 	// Within runs f on a thread in the network namespace at a path.
@@ -37,8 +40,9 @@ func (box ServingContainer) dial(ctx context.Context, to netip.AddrPort) (conn n
 	return conn, err
 }
 
-// Connect returns what a container does in place of accepting a connection, or nothing.
-func (box ServingContainer) Connect(ctx context.Context, to netip.AddrPort) (instead string) {
+// Connect opens a TCP connection to the container. It returns "" on success. Otherwise it describes the problem, in
+// words that continue "its container " in the task's status.
+func (box ServingContainer) Connect(ctx context.Context, to netip.AddrPort) (problem string) {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	conn, err := box.dial(ctx, to)
@@ -49,8 +53,8 @@ func (box ServingContainer) Connect(ctx context.Context, to netip.AddrPort) (ins
 	return ""
 }
 
-// Ask returns what a container does in place of passing a check, or nothing.
-func (box ServingContainer) Ask(ctx context.Context, at netip.Addr, c ServingCheck) (instead string) {
+// Ask sends the request of a check to the container's address at. Its result is like that of [ServingContainer.Connect].
+func (box ServingContainer) Ask(ctx context.Context, at netip.Addr, c ServingCheck) (problem string) {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	to, scheme := netip.AddrPortFrom(at, c.Port), "http"
@@ -88,7 +92,8 @@ func (box ServingContainer) Ask(ctx context.Context, at netip.Addr, c ServingChe
 	return ""
 }
 
-// cause leaves out the addresses of an error. They differ each time, and each new text is stored.
+// cause describes an error without its addresses. The source port differs in each attempt, and each new text in a task's
+// status is a write to the swarm's store.
 func cause(err error) string {
 	if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		return errno.Error()

@@ -14,11 +14,16 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// ServedPort is a port of a container.
+// A task gets traffic only once it listens on its ports. This file finds that out from the kernel's socket tables in
+// /proc, which needs no connection and also works for UDP. It also explains the usual mistakes, such as listening on
+// 127.0.0.1.
+
+// ServedPort is either a port that a container should serve, or a socket that it has.
 type ServedPort struct {
 	Number uint16
 	UDP    bool
-	// Address is where connections arrive. If it is not valid, they arrive at any but loopback.
+	// Address is the address to which a socket is bound, or at which a port's connections arrive. For a port it may be
+	// invalid, which means any address but loopback.
 	Address netip.Addr
 }
 
@@ -32,7 +37,7 @@ func (p ServedPort) String() string {
 // Sockets are the listening TCP sockets and all UDP sockets of a network namespace, with their addresses.
 type Sockets []ServedPort
 
-// Serve reports whether a socket takes what arrives for a port.
+// Serve reports whether one of the sockets receives the traffic for a port.
 func (all Sockets) Serve(p ServedPort) bool {
 	return slices.ContainsFunc(all, func(s ServedPort) bool {
 		anyOwn := !p.Address.IsValid() && !s.Address.IsLoopback()
@@ -40,7 +45,7 @@ func (all Sockets) Serve(p ServedPort) bool {
 	})
 }
 
-// Instead says what a container does in place of serving a port.
+// Instead explains why a port is not served, in words that continue "its container " in the task's status.
 func (all Sockets) Instead(p ServedPort) string {
 	const most = 5
 	var samePort, others []string

@@ -10,7 +10,11 @@ import (
 	"skep/store/labelspec"
 )
 
-// withTrees returns a container's files with the parts of each of its trees joined into one archive.
+// The files of a Compose project reach a node as secrets of the service. Each mounted file or folder is packed as an
+// archive, a tree, which is cut into parts that fit into a secret (package filetree). This file joins the parts again.
+
+// withTrees takes a container's secrets and configs, and replaces the parts of each tree with one file that has the
+// whole archive. The container's labels list the trees.
 func withTrees(all []containers.File, labels map[string]string) ([]containers.File, error) {
 	targets, err := labelspec.List(labels[labelspec.Files])
 	if err != nil {
@@ -20,7 +24,7 @@ func withTrees(all []containers.File, labels map[string]string) ([]containers.Fi
 	if err != nil {
 		return nil, err
 	}
-	for volume := range versions { // these go into volumes
+	for volume := range versions { // these trees are unpacked into volumes (folders.go), and not mounted
 		all, _ = takeParts(all, filetree.VersionTarget(volume))
 	}
 	packed := 0
@@ -38,7 +42,8 @@ func withTrees(all []containers.File, labels map[string]string) ([]containers.Fi
 	return all, nil
 }
 
-// takeParts returns the other files, and the joined parts of the tree at a target.
+// takeParts removes the parts of the tree at a target from all, and returns the remaining files and the joined archive.
+// The archive is nil if there are no parts.
 func takeParts(all []containers.File, target string) (others []containers.File, packed []byte) {
 	for part := 0; ; part++ {
 		i := slices.IndexFunc(all, func(f containers.File) bool { return f.Target == filetree.PartTarget(target, part) })

@@ -15,8 +15,11 @@ import (
 	"skep/store/object"
 )
 
-// Trial is the container of a service, run on restored data. It has the service's image, command,
-// variables, secrets and configs, and reaches nothing that the service's tasks use.
+// A backup is known to be good only once the service's own program has started on it. A trial is a container for that
+// test, and also for loading a database dump. It must not affect the real service, so it has no network and no access to
+// the service's data.
+
+// Trial is a container with a service's image, command, variables, secrets and configs, which runs on restored data.
 type Trial struct {
 	// ID is that of the container.
 	ID string
@@ -27,7 +30,8 @@ type Trial struct {
 
 // Scratch is the local volume that a trial mounts in place of a volume of the swarm.
 type Scratch struct {
-	// Name is also the container's name, and Labels are its labels.
+	// Name is the name of the scratch volume, and also of the container. Replaces is the name of the real volume.
+	// Labels are the container's labels.
 	Name, Replaces string
 	Labels         map[string]string
 }
@@ -73,7 +77,7 @@ func isolate(req container.CreateRequest, scratch Scratch) {
 	if req.Healthcheck != nil {
 		health = *req.Healthcheck
 	}
-	// Soon enough not to delay the trial, and seldom enough to let the container rest.
+	// Check often enough not to delay the trial, but leave idle periods for AwaitReady to see.
 	health.Interval = 3 * time.Second
 	health.StartInterval = health.Interval
 	req.Healthcheck = &health
@@ -92,7 +96,8 @@ func isolate(req container.CreateRequest, scratch Scratch) {
 	}
 }
 
-// standIn returns the mount that a trial has in place of a task's.
+// standIn returns the mount that a trial has in place of a task's mount m. The tested volume becomes the scratch volume,
+// other volumes become empty anonymous ones, and no bind mount stays writable.
 func standIn(m mount.Mount, scratch Scratch) mount.Mount {
 	empty := mount.Mount{Type: mount.TypeVolume, Target: m.Target}
 	switch {
@@ -128,7 +133,8 @@ var ErrTrialEnded = errors.New("the service's program ended")
 // Start starts the container.
 func (t *Trial) Start(ctx context.Context) error { return t.c.x.Containers.StartInTurn(ctx, t.ID) }
 
-// Ended returns nil while the container runs, and else [ErrTrialEnded] with its last words.
+// Ended returns nil while the container runs. Otherwise it says how the program has ended, usually as [ErrTrialEnded]
+// with the exit code and the last line of its log.
 func (t *Trial) Ended(ctx context.Context) error {
 	in, err := t.c.x.Containers.Inspect(ctx, t.ID, false)
 	switch {

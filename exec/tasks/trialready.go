@@ -9,9 +9,11 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// Nothing tells in general when a program has started. A database listens while it still replays its
-// log, and an image's script may run a server for a moment to set it up, which passes a health check.
-// But a program that has started, and has no clients, does nothing. So all signs are used together.
+// A trial (trial.go) runs a service's program on restored data, and must wait until that program has started. No single
+// sign shows this for every program. A database listens while it still replays its log, and an image's script may run a
+// temporary server that passes the health check. But a program that has started and has no clients is idle. So we
+// combine three signs: health, listening, and idleness ("rest").
+
 const (
 	readyPoll = 100 * time.Millisecond
 	// These say how long a program must be idle to count as started. restListening applies if it listens.
@@ -23,13 +25,15 @@ const (
 	// unrest is subtracted from the idle time by each poll that finds the program busy. The time is not
 	// reset, so a program with a little periodic work still becomes ready.
 	unrest = 5 * readyPoll
-	// Some programs never rest, and some health checks need the network.
+	// These limit the waits: some health checks need the network, which a trial lacks, and some programs are
+	// never idle.
 	waitForHealth = 2 * time.Minute
 	waitForRest   = 10 * time.Minute
 )
 
-// signs is what can be seen of a program's start.
+// signs are the observations from which we conclude that a program has started.
 type signs struct {
+	// waited is the time since the wait began, and rested the idle time that the program has accumulated.
 	waited, rested time.Duration
 	// listens is set if it listens on an address for other machines, and expected if it should.
 	listens, expected bool
@@ -51,8 +55,8 @@ func (s signs) ready() bool {
 	return s.rested >= restSilent
 }
 
-// AwaitReady returns when the container's program seems to have started, and reports whether it
-// listens. With patient it waits longer for that. processes lists those of the container.
+// AwaitReady returns when the container's program seems to have started, and reports whether it listens. The program is
+// expected to listen if patient is set or the container exposes a port. processes lists the PIDs in a container.
 func (t *Trial) AwaitReady(ctx context.Context, patient bool, processes func(id string) ([]int, error)) (listening bool, err error) {
 	tick := time.NewTicker(readyPoll)
 	defer tick.Stop()

@@ -11,10 +11,14 @@ import (
 	"skep/exec/fstree"
 )
 
+// A user is warned if an update of a standby copy loses most of a volume's data. But programs create and delete
+// temporary files and recycle their logs all the time, which would cause false alarms or hide a real loss. This file
+// measures a tree with and without such files, which it recognizes by their names.
+
 // Contents describes a tree, so that two states of it can be compared.
 type Contents struct {
 	Totals
-	// Lasting leaves out what programs make and remove in the ordinary course of their work.
+	// Lasting counts only regular files and links that are neither temporary nor recycled logs.
 	Lasting Totals
 	// Written is the latest modification, in Unix nanoseconds.
 	Written int64
@@ -28,15 +32,17 @@ func (c *Contents) add(e *fstree.Entry, r *routine) {
 	}
 }
 
-// routine finds the files that are temporary or recycled. A round asks about each file twice, and about those of a
-// directory in a row, so it remembers its last answers.
+// routine recognizes the files that programs routinely create and remove. It is asked about each file twice, and about
+// the files of a directory in a row, so it caches its last answers for a directory and for a name.
 type routine struct{ dir, name answer }
 
+// answer is a cache of one entry: whether path matches scratchNames or recycled.
 type answer struct {
 	path    string
 	matches bool
 }
 
+// has reports whether the file at a path is temporary or a recycled log.
 func (r *routine) has(path string) bool {
 	dir, name := fstree.Split(path)
 	return r.dir.about(dir) || r.name.about(name)

@@ -1,15 +1,11 @@
-// Package treesync copies the directory tree of a volume: to another node (Send, Receive), or into
-// a mirror that shows one instant (Snapshot). DESIGN.md has the protocol and the invariants.
+// Package treesync copies the directory tree of a volume: to another node (Send, Receive), or into a mirror, which is a
+// directory on the same node that shows the volume at one instant (Snapshot). Each update of a copy is called a round,
+// and transfers only the changes. DESIGN.md has the protocol and the invariants.
 //
-// What a receiver or a mirror keeps about dir lies in StateDir(dir), on the same file system.
-// Rename or delete the two together. The caller lets only one call at a time write to a dir.
+// A copy in dir has its bookkeeping in StateDir(dir), on the same file system: a note that marks the copy as complete, a
+// manifest by which unchanged files are skipped, and a journal of pending changes. Rename or delete the two directories
+// together. The caller must let only one call at a time write to a dir.
 //
-// The part in record*.go is the format of the streams that a copy of a tree is made with: the
-// connection, the plan, the journal and the manifest.
-//
-// A record is its length, its body and a CRC-32C of all bodies so far, so a reader notices a
-// record that is damaged, missing or out of order.
-//
-// The part in replica*.go is the side of a copy that is written: it plans which files need work,
-// applies the changes, and keeps the manifest, the journal and the note beside the data.
+// replica*.go is the receiving side, which plans a round and applies it. earlier*.go keeps the states that rounds
+// replace. record*.go is the format of both the connection and the bookkeeping files: a stream of checksummed records.
 package treesync

@@ -15,13 +15,17 @@ import (
 	"skep/store/durable"
 )
 
-// A round changes a copy in place, so neither hard links nor, on ext4, clones can keep what the copy was.
-// Instead the round saves what it is about to overwrite or remove. That is an earlier state: the
-// difference that leads back from the next state, or from the copy itself, to the one before.
+// A standby copy faithfully repeats an accidental deletion, so it keeps earlier states to go back to. A round, which is
+// one update of the copy, changes files in place, so neither hard links nor, on ext4, clones can preserve the old tree.
+// Instead the round saves the data that it is about to overwrite or remove. An earlier state is therefore a reverse
+// difference from the next state:
 //
-// Each state names its own note and that of the next, so the states form a chain that ends at the copy's
-// note. Whatever is not on that chain is ignored: the state of a round that has not committed, the
-// remains of a merge, or all of them after a round that has saved nothing.
+//	oldest state <- ... <- newest state <- the copy itself
+//
+// A note is an opaque value that identifies one version of the copy. Each state records its own note and that of the
+// next, so the states form a chain that ends at the copy's present note. A directory that is not on that chain is a
+// stray, and is ignored: the state of a round that has not committed, the remains of a merge, or all states after a
+// round that has saved none.
 
 // earlierDir, in the state directory, has a numbered directory for each earlier state.
 const earlierDir = "earlier"
@@ -38,7 +42,7 @@ type Earlier struct {
 	dir string
 }
 
-// Dir returns the directory with all that the state takes of the disk.
+// Dir returns the directory with the state's files, so that the caller can measure its use of the disk.
 func (e Earlier) Dir() string { return e.dir }
 
 // KeepsEarlier reports whether a copy has earlier states, or has had some. It is cheap.
@@ -73,11 +77,12 @@ func (d ReplicaDir) chain() (chain []Earlier, stray []string, err error) {
 			all = append(all, x.Earlier)
 			x.close()
 		} else if unlessMissing(err) != nil && !errors.Is(err, ErrRecordDamaged) {
-			return nil, nil, err // it may be sound, so it must not pass for a stray
+			return nil, nil, err // the state may be intact, and a stray would be deleted
 		}
 	}
 	for {
-		// If two lead back from one state, the older has absorbed the other.
+		// Follow the notes backwards from the copy. If two states have the same Next, a merge was interrupted
+		// before it deleted the newer one. all is sorted by age, so we find the older, which has the data of both.
 		i := slices.IndexFunc(all, func(e Earlier) bool { return bytes.Equal(e.Next, note) })
 		if i < 0 {
 			return chain, stray, nil
@@ -90,7 +95,8 @@ func (d ReplicaDir) chain() (chain []Earlier, stray []string, err error) {
 	}
 }
 
-// withChain calls use while nobody else changes the chain. It calls nothing if the copy never had a state.
+// withChain locks the earlier states against other changes, and calls use with them. Without wait it fails if they are
+// locked. It calls nothing if the copy never had a state.
 func (d ReplicaDir) withChain(wait bool, use func(chain []Earlier, stray []string) error) error {
 	lock, err := os.Open(d.file(earlierDir))
 	if err != nil {
@@ -111,7 +117,8 @@ func (d ReplicaDir) withChain(wait bool, use func(chain []Earlier, stray []strin
 	return use(chain, stray)
 }
 
-// addEarlier appends the state in dir, which counts once its round has committed, and deletes the strays.
+// addEarlier moves the new state in dir to the end of the numbered directories. It joins the chain when its round
+// commits. The strays are deleted first: no note leads to them, so they cannot be restored.
 func (d ReplicaDir) addEarlier(dir string) (added string, err error) {
 	if err = os.MkdirAll(d.file(earlierDir), 0o700); err != nil {
 		return "", err
@@ -140,12 +147,12 @@ func (d ReplicaDir) forgetEarlier() error {
 	})
 }
 
-// Thin deletes the states whose notes choose returns. Their differences are merged into the older states
-// that stay. It fails at once if somebody else is working on the states.
+// Thin deletes the states whose notes choose returns. An older state that stays depends on their data, so they are first
+// merged into it. Thin fails at once if the states are locked.
 func (d ReplicaDir) Thin(ctx context.Context, choose func([]Earlier) (notes [][]byte)) error {
 	return d.withChain(false, func(chain []Earlier, _ []string) error {
 		notes := choose(chain)
-		var older *Earlier
+		var older *Earlier // the newest state so far that stays
 		for i, e := range chain {
 			if !slices.ContainsFunc(notes, func(note []byte) bool { return bytes.Equal(note, e.Note) }) {
 				older = &chain[i]

@@ -13,6 +13,10 @@ import (
 	"skep/exec/fstree"
 )
 
+// An earlier state of a copy is stored as its difference from the next newer state (earlier.go). This file reads the
+// index of such a state, which lists each path that differs and where its old bytes are. It also combines the indexes of
+// several successive states into one difference.
+
 // The directory of an earlier state has an index, and the files that the index refers to: packs of
 // overwritten blocks, and whole files that the round has removed, which are kept by a hard link.
 const (
@@ -22,10 +26,10 @@ const (
 	wholePrefix  = "file-"
 )
 
-// former is what a path was in an earlier state. An index has one for each path that differs from the next
+// former describes a path as it was in an earlier state. An index has one for each path that differs from the next
 // state, in the order of a walk.
 type former struct {
-	// entry has only a path and a type if the path did not exist.
+	// absent is set if the path did not exist. entry then has only a path and a type.
 	entry  *fstree.Entry
 	absent bool
 	// parts are the ranges of a regular file that differ from the next state, in ascending order.
@@ -44,7 +48,7 @@ func (p part) end() int64 { return p.offset + p.length }
 
 func (p part) isWholeFile() bool { return strings.HasPrefix(filepath.Base(p.source), wholePrefix) }
 
-// gaps returns the ranges that a file has in common with the next state.
+// gaps returns the ranges of a file that its parts do not cover. Their bytes are the same as in the next state.
 func (f *former) gaps() (gaps []part) {
 	if f.absent || f.entry.Link != "" {
 		return nil
@@ -62,7 +66,8 @@ func (f *former) gaps() (gaps []part) {
 	return gaps
 }
 
-// inherit fills the gaps of a file with what a later state has saved of them.
+// inherit fills the gaps of f with the parts that a later state has saved for those ranges. The bytes did not change
+// between the two states, so they are f's too.
 func (f *former) inherit(later *former) {
 	theirs := later.parts
 	for _, gap := range f.gaps() {
@@ -122,7 +127,8 @@ func (x *index) close() { _ = x.file.Close() } // it was only read
 
 func (x *index) ended() bool { return x.ahead.Kind == KindEnd }
 
-// read returns the next path. The index must not have ended.
+// read returns the next path: a record with an entry, and the records for its parts that follow. The index must not have
+// ended.
 func (x *index) read() (f *former, err error) {
 	f = &former{entry: x.ahead.Entry, absent: x.ahead.Kind == KindRemove}
 	for {
@@ -131,6 +137,7 @@ func (x *index) read() (f *former, err error) {
 		}
 		p := part{offset: x.ahead.Offset, length: x.ahead.Length}
 		if x.ahead.Kind == KindData {
+			// Data is the offset in the source file, followed by that file's name.
 			at, n := binary.Varint(x.ahead.Data)
 			p.at = at
 			p.source = filepath.Join(x.dir, filepath.Base(string(x.ahead.Data[max(n, 0):])))
@@ -139,7 +146,8 @@ func (x *index) read() (f *former, err error) {
 	}
 }
 
-// indexes reads successive states, the oldest first, as one that leads back to the oldest.
+// indexes are the indexes of successive states, the oldest first. Read together, they are the difference that leads from
+// the state after the last one back to the oldest.
 type indexes []*index
 
 func openIndexes(dirs ...string) (xs indexes, err error) {
@@ -170,7 +178,8 @@ func (xs indexes) peek() (path string, ok bool) {
 	return path, ok
 }
 
-// read returns what the path from peek was. The oldest state that mentions a path, or a byte, has it.
+// read consumes the path that peek has returned, and describes it as it was in the oldest state. For its metadata and
+// for each byte, the oldest index that mentions it is right.
 func (xs indexes) read(path string) (oldest *former, err error) {
 	for _, x := range xs {
 		if x.ended() || x.ahead.Entry.Path != path {

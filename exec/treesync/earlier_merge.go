@@ -12,8 +12,13 @@ import (
 	"skep/store/durable"
 )
 
-// absorb makes the state in older independent of the next one, in newer. It copies only the blocks that
-// older lacks, and commits by the rename of a new index.
+// Each earlier state of a copy is stored as its difference from the next newer one (earlier.go). So a state in the
+// middle of the chain cannot simply be deleted: the state before it must first take over the data that it depends on.
+// This file does that merge.
+
+// absorb merges the state in the directory newer into its predecessor in older, after which newer can be deleted. It
+// copies only the blocks that older lacks. It commits by renaming a new index into place, so a crash before that leaves
+// both states valid.
 func absorb(ctx context.Context, older, newer string) (err error) {
 	xs, err := openIndexes(older, newer)
 	if err != nil {
@@ -25,7 +30,7 @@ func absorb(ctx context.Context, older, newer string) (err error) {
 		return err
 	}
 	merged := Earlier{Note: xs[0].Note, Contents: xs[0].Contents, Next: xs[1].Next, NextContents: xs[1].NextContents}
-	// A merge frees at least what it takes, so it may use the reserve meanwhile.
+	// Deleting newer frees at least as much as the merge writes, so it may use the disk's reserved space.
 	w, err := newStateWriter(older, next, merged, (&ReplicaRoom{Dir: older, Reserve: -1}).Spend)
 	if err != nil {
 		return err
@@ -53,14 +58,15 @@ func absorb(ctx context.Context, older, newer string) (err error) {
 	return durable.SyncDir(older)
 }
 
-// adopt writes a path, and brings its parts from other states into this one.
+// adopt adds a path to the index that w writes. Parts whose bytes are in another state's directory are brought into this
+// one: a whole file by a hard link, and blocks by copying them.
 func (w *stateWriter) adopt(f *former, from *sources) error {
 	err := w.entry(f.entry, f.absent)
 	for _, p := range f.parts {
 		switch {
 		case err != nil:
 			return err
-		case p.source == "" || filepath.Dir(p.source) == w.dir:
+		case p.source == "" || filepath.Dir(p.source) == w.dir: // a hole, or already in this state
 			err = w.part(p)
 		case p.isWholeFile():
 			if err = os.Link(p.source, filepath.Join(w.dir, filepath.Base(p.source))); err == nil || errors.Is(err, os.ErrExist) {
@@ -88,7 +94,7 @@ func (s *sources) close() {
 	}
 }
 
-// read visits a part that lies in a pack. Such a part is never longer than a span.
+// read passes the bytes of a part in a pack file to visit. Such a part is never longer than [fstree.SpanSize].
 func (s *sources) read(p part, visit func(offset int64, data []byte) error) (err error) {
 	if s.file == nil || s.file.Name() != p.source {
 		s.close()

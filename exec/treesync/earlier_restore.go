@@ -14,22 +14,28 @@ import (
 	"skep/store/durable"
 )
 
+// Each earlier state of a copy is stored as its difference from the next newer one, and is identified by its note
+// (earlier.go). This file builds such a state as a complete tree, from the copy's present files and the differences that
+// lead back to it.
+
 // RestoreOptions are the options of [ReplicaDir.Restore].
 type RestoreOptions struct {
-	// Room guards the disk.
+	// Room keeps the restore from filling the disk.
 	Room ReplicaRoom
-	// Take lets the new tree have the state's own files, where it would get copies. That needs less room,
-	// but the caller must call [ReplicaDir.HandOver] before anything writes to the tree.
+	// Take hard-links the files that the state has saved whole into the new tree, instead of copying them. That needs
+	// less room, but a write to the tree would change the state. The caller must therefore call [ReplicaDir.HandOver]
+	// before anything writes to the tree.
 	Take bool
 }
 
-// Restore builds the earlier state with a note in the empty directory to, and syncs it. The copy must have
-// been recovered, and no round may run. It does not change.
+// Restore builds the earlier state with a note in the empty directory to, and syncs it. The copy itself is not changed.
+// It must have been recovered from any interrupted update, and no update may be running.
 func (d ReplicaDir) Restore(ctx context.Context, note []byte, to string, o RestoreOptions) error {
 	found := false
 	err := d.withChain(true, func(chain []Earlier, _ []string) error {
 		i := slices.IndexFunc(chain, func(e Earlier) bool { return bytes.Equal(e.Note, note) })
-		if found = i >= 0; !found {
+		found = i >= 0
+		if !found {
 			return nil
 		}
 		r := &restorer{RestoreOptions: o, to: to, state: chain[i], packs: newSources(), buf: make([]byte, fstree.SpanSize)}
@@ -70,12 +76,12 @@ type restorer struct {
 	RestoreOptions
 
 	to      string
-	state   Earlier
-	present *fstree.Root
-	applier *Applier
+	state   Earlier      // the state to restore
+	present *fstree.Root // the copy as it is now
+	applier *Applier     // writes the new tree
 	packs   *sources
 	buf     []byte
-	files   int64
+	files   int64 // counts the restored files, to check the result
 }
 
 func (r *restorer) run(ctx context.Context, d ReplicaDir, chain []Earlier) error {
@@ -157,6 +163,7 @@ func (r *restorer) putUnchanged(ctx context.Context, e *fstree.Entry) error {
 	return r.put(ctx, &former{entry: node.Entry})
 }
 
+// put creates one path in the new tree. A file gets its saved parts from the states, and its other bytes from the copy.
 func (r *restorer) put(ctx context.Context, f *former) error {
 	e := f.entry
 	if f.absent {
@@ -168,7 +175,7 @@ func (r *restorer) put(ctx context.Context, f *former) error {
 	switch {
 	case e.Link != "":
 		return r.applier.Put(&Record{Kind: KindLink, Entry: e})
-	case e.Path == "" || r.take(f):
+	case e.Path == "" || r.take(f): // the root, or a file that take has just linked, needs only its metadata
 		return r.applier.Put(&Record{Kind: KindUpdate, Entry: e})
 	}
 	if err := r.applier.Put(&Record{Kind: KindCreate, Entry: e}); err != nil {
@@ -193,6 +200,7 @@ func (r *restorer) take(f *former) bool {
 	return isOwn && p.length == f.entry.Size && os.Link(p.source, filepath.Join(r.to, f.entry.Path)) == nil
 }
 
+// putParts writes the saved ranges of the file that was created last.
 func (r *restorer) putParts(ctx context.Context, parts []part) (err error) {
 	for _, p := range parts {
 		switch {

@@ -13,6 +13,10 @@ import (
 	"skep/exec/fstree"
 )
 
+// An update (round) of a copy first collects its changes in a journal. Before the journal is applied, this file saves
+// the data that it will overwrite or remove, as an earlier state (earlier.go). A state is a directory with an index of
+// the changed paths, a pack file with the overwritten blocks, and a hard link to each removed file.
+
 // stateWriter writes an index, and a pack for the blocks that it refers to.
 type stateWriter struct {
 	dir   string
@@ -49,7 +53,7 @@ func (w *stateWriter) close(published bool) {
 	w.index.Close()
 	_ = w.pack.Close() // a sync reports failures
 	if !published || w.packed == 0 {
-		_ = os.Remove(w.pack.Name()) // else it goes with its state
+		_ = os.Remove(w.pack.Name()) // if this fails, it is deleted with its state
 	}
 }
 
@@ -92,7 +96,8 @@ type saver struct {
 	ahead *Record
 }
 
-// saveEarlier adds the present state of the copy to the earlier ones, and returns its directory. It syncs nothing.
+// saveEarlier saves the present state of the copy before the journal j is applied, and returns the state's directory.
+// next is the note that the copy will have afterwards. It syncs nothing.
 func (r *Round) saveEarlier(ctx context.Context, j *journal, next []byte) (string, error) {
 	note, err := r.dir.Note()
 	if err != nil {
@@ -115,16 +120,20 @@ func (r *Round) saveEarlier(ctx context.Context, j *journal, next []byte) (strin
 	if err == nil {
 		err = s.end()
 	}
-	if s.close(err == nil); err != nil {
+	s.close(err == nil)
+	if err != nil {
 		return "", errors.Join(err, removeAll(dir))
 	}
 	return r.dir.addEarlier(dir)
 }
 
-// save takes a record of [Round.touched].
+// save saves one path of [Round.touched]. The record's kind says what the round does to the path: it creates it, updates
+// it in place, or removes it.
 func (s *saver) save(old *Record) error {
 	if old.Kind == KindCreate || old.Entry.Link != "" {
-		return s.entry(old.Entry, old.Kind == KindCreate)
+		// There is no data to save: the path does not exist yet, or is a hard link to an earlier path.
+		absent := old.Kind == KindCreate
+		return s.entry(old.Entry, absent)
 	}
 	node, err := s.tree.Open(old.Entry.Path)
 	if err != nil {
@@ -140,29 +149,31 @@ func (s *saver) save(old *Record) error {
 	if old.Kind == KindUpdate {
 		return s.saveOverwritten(node)
 	}
-	// The round removes this name and replaces all others, so nothing writes to the file any more.
+	// A hard link preserves the file without copying it. The round removes this name and replaces all its
+	// other names, so nothing writes to it any more.
 	whole := filepath.Join(s.dir, wholePrefix+rand.Text())
 	if node.LinkTo(whole) != nil {
-		return s.saveRange(node, 0, node.Size) // the file may have as many names as it can have
+		return s.saveRange(node, 0, node.Size) // it may be at the file system's limit of links
 	}
 	return s.part(part{length: node.Size, source: whole})
 }
 
 // saveOverwritten saves the ranges of a file that the journal writes to or cuts off.
 func (s *saver) saveOverwritten(node *fstree.Node) (err error) {
+	// Skip to the file's entry in the journal. The records after it are the ranges that will be written.
 	for s.ahead.Entry == nil || s.ahead.Entry.Path != node.Path {
 		if s.ahead, err = s.journal.Next(); err != nil {
 			return err
 		}
 	}
-	size := s.ahead.Entry.Size
+	newSize := s.ahead.Entry.Size
 	for {
 		if s.ahead, err = s.journal.Next(); err != nil {
 			return err
 		}
 		length, isPart := extent(s.ahead)
 		if !isPart {
-			return s.saveRange(node, size, node.Size)
+			return s.saveRange(node, newSize, node.Size) // the tail, if the file shrinks
 		}
 		if err = s.saveRange(node, s.ahead.Offset, min(s.ahead.Offset+length, node.Size)); err != nil {
 			return err

@@ -11,6 +11,10 @@ import (
 	"skep/exec/fstree"
 )
 
+// The connection between a sender and a receiver, and the files beside a copy (plan, journal, manifest), all have one
+// format: a stream of records. A record is a 4-byte length, a body, and a CRC-32C of all bodies so far. The running
+// checksum reveals a record that is damaged, missing or out of order.
+
 // Kind says what a record means. The values are stored and sent.
 type Kind byte
 
@@ -22,9 +26,10 @@ const (
 	KindEnd Kind = 2
 	// KindFail ends a connection, with a message in Data. Flag says that room was lacking.
 	KindFail Kind = 3
-	// KindKeep is an Entry that needs no change. In a manifest, Local is the stamp of its copy.
+	// KindKeep is an Entry that needs no change. In a manifest, Local is the inode and ctime of its copy.
 	KindKeep Kind = 4
-	// KindCreate is an Entry that replaces whatever has its path. Flag says that its stamp is settled.
+	// KindCreate is an Entry that replaces whatever has its path. Flag says that its stamp (inode and ctime) was old
+	// enough to show any later change, so that the next transfer may rely on it.
 	KindCreate Kind = 5
 	// KindUpdate is an Entry whose path has a file of the same type. Flag is as for Create.
 	KindUpdate Kind = 6
@@ -44,10 +49,10 @@ const (
 	KindPlanned Kind = 13
 )
 
-// maxBody bounds what a peer can make a reader hold.
+// maxBody bounds the memory that a peer can make a reader allocate.
 const maxBody = 1 << 20
 
-// ErrRecordDamaged is wrapped by the errors for a stream that no RecordWriter has written like that.
+// ErrRecordDamaged is wrapped by the errors for a stream that is corrupt, cut short or malformed.
 var ErrRecordDamaged = errors.New("damaged data")
 
 // Record is an element of a stream.
@@ -86,6 +91,7 @@ func NewRecordWriter(to io.Writer) *RecordWriter {
 
 // Put writes a record.
 func (w *RecordWriter) Put(r *Record) error {
+	// head gets the length, the body without Data, and the checksum. Data may be large, and is not copied.
 	w.head = append(w.head[:0], 0, 0, 0, 0)
 	w.head.record(r)
 	length := len(w.head) - 4 + len(r.Data)
@@ -120,8 +126,8 @@ func NewRecordReader(from io.Reader) *RecordReader {
 	return &RecordReader{from: from, table: crc32.MakeTable(crc32.Castagnoli)}
 }
 
-// Next returns the next record, whose fields are in their ranges. Streams say where they end, so
-// the end of the input is damage.
+// Next returns the next record, after validating its fields. Every stream ends with an explicit record, so the end of
+// the input is reported as damage.
 func (r *RecordReader) Next() (*Record, error) {
 	if err := r.read(4); err != nil {
 		return nil, err

@@ -10,15 +10,16 @@ import (
 
 const fileBuffer = 64 << 10
 
-// RecordFile is a stream on disk that is being written.
+// RecordFile is a stream of records (record.go) that is written to a file, such as the plan or the journal of a
+// transfer. These lists grow with the tree, so they are not kept in memory.
 type RecordFile struct {
 	file   *os.File
 	buf    *bufio.Writer
 	writer *RecordWriter
 }
 
-// CreateRecordFile begins a stream in a file that does not exist. Each write is announced to spend,
-// which can refuse it.
+// CreateRecordFile begins a stream in a new file. spend is called with the size of each write before it, and can refuse
+// it, as when the disk is nearly full.
 func CreateRecordFile(path string, spend func(bytes int64) error) (*RecordFile, error) {
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -28,6 +29,7 @@ func CreateRecordFile(path string, spend func(bytes int64) error) (*RecordFile, 
 	return &RecordFile{file, buf, NewRecordWriter(buf)}, nil
 }
 
+// metered is a writer that asks spend before each write.
 type metered struct {
 	to    io.Writer
 	spend func(int64) error
@@ -55,7 +57,7 @@ func (f *RecordFile) Read() *RecordReader { return ReadRecordFile(f.file) }
 // Close closes the file.
 func (f *RecordFile) Close() { _ = f.file.Close() }
 
-// ReadRecordFile returns a reader from the start of a file, which does not disturb others.
+// ReadRecordFile returns a reader from the start of a file. It has its own offset, so several can be used at once.
 func ReadRecordFile(file *os.File) *RecordReader {
 	return NewRecordReader(bufio.NewReaderSize(io.NewSectionReader(file, 0, math.MaxInt64), fileBuffer))
 }

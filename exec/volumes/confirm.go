@@ -7,22 +7,26 @@ import (
 	"skep/store/descent"
 )
 
-// A node cannot detect that its disk was restored from an older image, which has the right ID and epoch.
-// Only the leader can tell, by comparing the home with the volume's copies. So no task starts on a
-// home until the leader has confirmed it to this process. Running tasks are not affected.
+// A volume's home is the directory that its tasks write to. A node cannot detect that its disk was restored from an
+// older image, on which the home has the right ID and epoch but old files. Only the leader can tell, by comparing the
+// home with the volume's copies. So no task starts on a home until the leader has confirmed it to this process. Running
+// tasks are not affected.
+//
+// A home that is found empty may have lost its files, or a task may have deleted them. To tell the two apart, the node
+// records in [Held.LeftEmpty] when it sees a home become empty in normal use.
 
-// clearance has the homes that tasks may start on. It is guarded by Store.mu.
+// clearance records which homes the leader has confirmed. It is only in memory, and is guarded by Store.mu.
 type clearance struct {
 	// confirmed has the IDs of the volumes whose homes the leader has confirmed.
 	confirmed map[string]bool
-	// trusting is set while the leader is of a version that confirms nothing.
+	// trusting is set while the leader has an earlier version, which sends no confirmations.
 	trusting bool
 	// changed is closed at the next change. It is nil while nobody waits.
 	changed chan struct{}
 }
 
-// allows reports whether tasks may start on a home, and whether it may be copied. One that has lost all its
-// files while no task had it needs a new confirmation. The caller holds mu.
+// allows reports whether tasks may start on a home, and whether it may be copied. A home that has lost all its files
+// while no task had it mounted needs a new confirmation. The caller holds mu.
 func (s *Store) allows(h Held) bool {
 	if s.clearance.trusting {
 		return true
@@ -31,7 +35,8 @@ func (s *Store) allows(h Held) bool {
 	return s.clearance.confirmed[h.ID] && (h.LeftEmpty || !h.Empty() || s.written(h))
 }
 
-// written reports whether a running container may write to a home. What it deletes is a write like any other.
+// written reports whether a running container may write to a home, and so may have deleted its files on purpose. A
+// container cannot have removed the directory itself.
 func (s *Store) written(h Held) bool {
 	writes := func(v *Visit) bool { return v.Runs && v.Writes[h.Name] }
 	return slices.ContainsFunc(s.visitsLocked(h.Name), writes) && !vanished(h.Data)
@@ -45,7 +50,7 @@ func (x *index) bare(ref Ref) bool {
 
 // stillBare brings the result of [index.bare] up to date once the caller holds mu. A task may have emptied the home
 // and left in between, and the older result would make that look like a loss.
-func stillBare(h Held, was bool) bool { return was || h.Empty() }
+func stillBare(h Held, wasBare bool) bool { return wasBare || h.Empty() }
 
 // noteEmpty records whether a home is left empty, if that has changed. The caller holds mu.
 func (s *Store) noteEmpty(h Held, leftEmpty bool) error {
@@ -53,10 +58,10 @@ func (s *Store) noteEmpty(h Held, leftEmpty bool) error {
 		return nil
 	}
 	old := s.metadataOf(h)
-	n := old
-	n.Swarm = new(*old.Swarm)
-	n.Swarm.LeftEmpty = leftEmpty
-	return s.recast(old, n)
+	updated := old
+	updated.Swarm = new(*old.Swarm)
+	updated.Swarm.LeftEmpty = leftEmpty
+	return s.recast(old, updated)
 }
 
 // Observe brings [Held.LeftEmpty] of a confirmed home up to date, before its files go elsewhere.
@@ -89,7 +94,7 @@ func (c *clearance) wake() {
 	}
 }
 
-// pending returns the obstacle of a task that waits for the confirmation of a volume.
+// pending returns the reason to wait for a task whose volume is not confirmed yet.
 func (c *clearance) pending(name string) *obstacle {
 	if c.changed == nil {
 		c.changed = make(chan struct{})
@@ -102,7 +107,7 @@ func (c *clearance) pending(name string) *obstacle {
 
 // unconfirmedLocked returns the obstacle for a task whose home is not confirmed, or nil.
 func (s *Store) unconfirmedLocked(g Grant) *obstacle {
-	forTask := g.Epoch != 0
+	forTask := g.Epoch != 0 // other containers mount the home in any epoch
 	if h, ok := s.Slot(g.ID, Home); ok && forTask && !s.allows(h) {
 		return s.clearance.pending(g.Name)
 	}
@@ -116,15 +121,15 @@ func (s *Store) Confirmed(h Held) bool {
 	return s.allows(h)
 }
 
-// Seen is a home as the leader has compared it with its copies.
+// Seen describes a home as it was when the leader compared it with its copies.
 type Seen struct {
 	Lineage descent.Lineage
 	Empty   bool
-	// Anew has an empty home begin a lineage of its own.
+	// Anew asks an empty home to begin a new lineage (package descent), unrelated to its old one.
 	Anew bool
 }
 
-// Confirm lets tasks start on a home that is still as the leader has seen it.
+// Confirm lets tasks start on a home, unless it has changed since the leader saw it.
 func (s *Store) Confirm(ref Ref, seen Seen) error {
 	return s.change(func() error {
 		h, err := s.Find(ref, Home)
@@ -134,14 +139,14 @@ func (s *Store) Confirm(ref Ref, seen Seen) error {
 		if h.Lineage != seen.Lineage {
 			return refuse("volume %s has changed on this node since the leader saw it", ref.Name)
 		}
-		// Its files may have been lost, and not deleted by a task. What tasks write from now on must not
-		// pass for a descendant of a copy that turns up later.
+		// The home's files may have been lost, and not deleted by a task. If it kept its lineage, its new data would
+		// count as newer than a copy with the lost files that turns up later, and would overwrite it.
 		if seen.Anew && h.Empty() {
 			old := s.metadataOf(h)
-			n := old.as(ref, Home, 0, s.branches.begin(ref.ID, "", false))
-			n.Swarm.Sent = h.Sent
-			n.Swarm.LeftEmpty = true
-			err = s.recast(old, n)
+			updated := old.as(ref, Home, 0, s.branches.begin(ref.ID, "", false))
+			updated.Swarm.Sent = h.Sent
+			updated.Swarm.LeftEmpty = true
+			err = s.recast(old, updated)
 		} else if seen.Empty {
 			err = s.noteEmpty(h, true)
 		}
@@ -152,7 +157,7 @@ func (s *Store) Confirm(ref Ref, seen Seen) error {
 	})
 }
 
-// Trust says whether the leader is of a version that confirms nothing. Tasks then start without.
+// Trust sets whether tasks start without a confirmation, because the leader has an earlier version that sends none.
 func (s *Store) Trust(trusting bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -6,9 +6,12 @@ import (
 	"skep/store/descent"
 )
 
-// The lineage of a directory lists the branches and steps that have led to its data (package descent). The
-// leader compares lineages to find the newest data. That fails if two disks take the same step with different
-// data, as a disk and its image could. A process therefore continues only branches that it has begun itself.
+// The leader finds the newest data of a volume by comparing the lineages of its directories (package descent). A lineage
+// is a list of branches, each with a random name and a counter of steps. The home, which is the directory that tasks
+// write to, takes a step whenever it is copied.
+//
+// The comparison fails if two disks take the same step with different data, as a disk and a restored image of it could.
+// A process therefore continues only branches that it has begun itself, and otherwise begins a new one.
 
 // maxDrift is by how much the wall clock may move against the monotonic one during a branch.
 const maxDrift = 5 * time.Second
@@ -30,7 +33,8 @@ func (b ownBranch) interrupted(now time.Time) bool {
 // ownBranches has such a branch for each home, by the volume's ID.
 type ownBranches map[string]ownBranch
 
-// begin returns a lineage with a new branch for the home of a volume. The caller holds mu.
+// begin returns the lineage from with a new branch, for the home of a volume. chosen says that a user has chosen this
+// data. The caller holds mu.
 func (all ownBranches) begin(id string, from descent.Lineage, chosen bool) descent.Lineage {
 	b := ownBranch{name: randomName()[:16], began: time.Now()}
 	all[id] = b
@@ -50,8 +54,8 @@ func (all ownBranches) next(h Held) descent.Lineage {
 	return all.begin(h.ID, h.Lineage, false)
 }
 
-// Found reports whether this process has added nothing to the lineage of a home. Its disk may then
-// be of any age.
+// Found reports whether a home is still as this process found it on the disk, with no branch of its own. The disk may
+// then be an image of any age.
 func (s *Store) Found(h Held) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,9 +63,9 @@ func (s *Store) Found(h Held) bool {
 	return !begun
 }
 
-// HandOut returns the lineage for a snapshot of a home that was just taken. The home goes one step
-// beyond it, on its disk, before any copy can have it. So an image of the disk from before this
-// call is an ancestor of the snapshot, and one from after it has all that the snapshot has.
+// HandOut returns the lineage for a snapshot of a home that was taken at the time taken. The home itself advances one
+// step further, and that is on its disk before any copy can have the snapshot. So an image of the disk from before this
+// call is an ancestor of the snapshot, and one from after it has all of the snapshot's data.
 func (s *Store) HandOut(ref Ref, taken int64) (snapshot descent.Lineage, err error) {
 	bare := s.bare(ref)
 	err = s.change(func() error {
@@ -71,10 +75,10 @@ func (s *Store) HandOut(ref Ref, taken int64) (snapshot descent.Lineage, err err
 		}
 		snapshot = s.branches.next(h)
 		old := s.metadataOf(h)
-		n := old.as(ref, Home, 0, snapshot.Step())
-		n.Swarm.Sent = max(h.Sent, taken) // the clock may have been set back
-		n.Swarm.LeftEmpty = stillBare(h, bare) && s.allows(h)
-		return s.recast(old, n)
+		updated := old.as(ref, Home, 0, snapshot.Step())
+		updated.Swarm.Sent = max(h.Sent, taken) // the clock may have been set back
+		updated.Swarm.LeftEmpty = stillBare(h, bare) && s.allows(h)
+		return s.recast(old, updated)
 	})
 	return snapshot, err
 }

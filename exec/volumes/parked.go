@@ -14,25 +14,30 @@ import (
 	"skep/store/errkind"
 )
 
-// The earlier states of a volume that was set aside are differences from its files, so a write invalidates
-// them. But most containers with a writable mount only read: their user has just not typed :ro. The states
-// are therefore parked in another directory meanwhile, and are moved back if no file has changed.
+// A standby copy that is set aside becomes an ordinary local volume, and keeps its earlier states. Those are stored as
+// differences from its files, so a write to the volume invalidates them. But most containers with a writable mount only
+// read: their user has just not typed :ro.
+//
+// While such a mount (a [Visit]) exists, the states are therefore parked in another directory. Afterwards they are moved
+// back if no file has changed, and deleted otherwise.
 
-// parked is the directory Work of a volume that containers may write to.
+// parked is the directory with the earlier states of a volume, while containers may write to that volume.
 type parked struct {
 	// dir is named like trash, so a restart of the node deletes it. The stamp is only in memory, and the
 	// next process could not tell whether the files have changed.
 	dir string
-	// before is the stamp of the files. The first call takes it, before any container gets them.
-	before  func() string
+	// before returns the [stampOf] the files from before any container got them. The first call computes it.
+	before func() string
+	// written is set once the files are found to differ from that stamp.
 	written bool
 }
 
-// parking parks the earlier states of a store's volumes for its visits.
+// parking groups the methods of a store that park earlier states.
 type parking struct{ store *Store }
 
-// mayPark refuses a writable mount of a volume if the state before a large loss depends on its files. A write
-// or a restart of the node would delete that state, and only a user may decide to do so.
+// mayPark refuses a writable mount of a volume that has an earlier state from before a large loss of data. That state
+// may be the only copy of the lost files. A write or a restart of the node would delete it, and only a user may decide
+// to do so.
 func (k parking) mayPark(v *Visit) error {
 	s := k.store
 	if s.cfg.Pinned == nil {
@@ -63,7 +68,7 @@ func (k parking) parkLocked(v *entry) error {
 	return err
 }
 
-// parkedBy returns what is parked of the volumes that a present visit may write to, by their names.
+// parkedBy returns the parked states of the volumes that an active visit may write to, by the names of the volumes.
 func (k parking) parkedBy(v *Visit) map[string]*parked {
 	s := k.store
 	s.mu.Lock()
@@ -77,7 +82,7 @@ func (k parking) parkedBy(v *Visit) map[string]*parked {
 	return all
 }
 
-// noteWrites finds out whether a visit that is ending has changed such a volume. It reads every inode, and
+// noteWrites records whether a visit that is ending has changed a volume with parked states. It reads every inode, and
 // so runs without the lock.
 func (k parking) noteWrites(v *Visit) {
 	s := k.store
@@ -103,11 +108,11 @@ func (k parking) unparkLocked(name string) {
 		}
 	}
 	p := v.parked
-	home := filepath.Join(s.placeOf(v.metadata), workDir)
+	work := filepath.Join(s.placeOf(v.metadata), workDir)
 	if p.written {
 		s.cfg.Logger.Warn("the earlier states of a volume that was set aside end, because a container may have changed it", "volume", name)
 		go func() { _ = os.RemoveAll(p.dir) }()
-	} else if err := s.move(p.dir, home); err != nil && exists(p.dir) {
+	} else if err := s.move(p.dir, work); err != nil && exists(p.dir) {
 		// They are still good, so they stay parked, and the end of the next visit tries again.
 		s.cfg.Logger.Warn("could not bring back the earlier states of a volume that was set aside", "volume", name, "err", err)
 		return
@@ -115,7 +120,7 @@ func (k parking) unparkLocked(name string) {
 	v.parked = nil
 }
 
-// stampOf returns a text that changes with every change to a tree, or "" if that cannot be read.
+// stampOf returns a hash of the names, inodes, sizes and ctimes in a tree, or "" if the tree cannot be read.
 func stampOf(dir string) string {
 	sum := sha256.New()
 	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {

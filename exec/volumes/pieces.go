@@ -16,6 +16,10 @@ import (
 	"skep/store/durable"
 )
 
+// After a failure, a user or the leader has to choose which data a volume continues with. The candidates are all
+// directories that any node still has: the home that tasks write to, standby copies, snapshots, and data that was set
+// aside as a local volume under another name. This file lists those directories of one node.
+
 // The roles that only a [Piece] can have, in addition to those of a [Held].
 const (
 	// Mirror is the last snapshot of a home.
@@ -168,18 +172,18 @@ func (d *disk) MirrorData(id string) string { return filepath.Join(d.Mirror(id),
 func (s *Store) SetMirrorAside(home Ref) error {
 	return s.change(func() error {
 		// Create an empty volume that looks like a copy that was set aside, and then move the files into it.
-		n := fresh()
-		n.Name = home.Name
-		n.Swarm = &claim{ID: home.ID, Epoch: home.Epoch, Role: Copy}
-		n = s.asideOf(n)
-		if err := s.write(s.placeOf(n), n); err != nil {
+		meta := fresh()
+		meta.Name = home.Name
+		meta.Swarm = &claim{ID: home.ID, Epoch: home.Epoch, Role: Copy}
+		meta = s.asideOf(meta)
+		if err := s.write(s.placeOf(meta), meta); err != nil {
 			return err
 		}
-		s.enter(n)
-		if err := unix.Rename(s.MirrorData(home.ID), s.Path(n.Name)); err != nil { // it replaces the empty directory
+		s.enter(meta)
+		if err := unix.Rename(s.MirrorData(home.ID), s.Path(meta.Name)); err != nil { // it replaces the empty directory
 			return fmt.Errorf("set the mirror of volume %s aside: %w", home.Name, err)
 		}
-		return errors.Join(durable.SyncDir(s.placeOf(n)), s.discard(s.Mirror(home.ID)))
+		return errors.Join(durable.SyncDir(s.placeOf(meta)), s.discard(s.Mirror(home.ID)))
 	})
 }
 

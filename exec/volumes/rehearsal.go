@@ -1,33 +1,34 @@
 package volumes
 
-// A rehearsal restores backups under the IDs and names of the real volumes, and people then try
-// things out on them. The spare machine is also the first one at hand in a real disaster, where
-// such a directory would pass for a home that has survived.
+// A rehearsal is a swarm that was restored from a backup for practice. It restores volumes under the IDs and names of
+// the real ones, and people then experiment with them. The same spare machine is likely to be used in a real disaster,
+// where such a directory would be mistaken for surviving data of the real volume.
 
 func (s *Store) rehearses() bool { return s.cfg.Rehearsal != nil && s.cfg.Rehearsal() }
 
-// EndRehearsal sets aside what a rehearsal has restored, unless the node is still in one. The data
-// gets another name and no lineage, so that it is never proposed for the real volume.
+// EndRehearsal turns the volumes that a rehearsal has restored into ordinary local volumes, unless the node is still in
+// the rehearsal. No data is deleted. Each gets another name and loses its identity in the swarm, so that it is never
+// proposed as data for the real volume.
 func (s *Store) EndRehearsal() error {
 	if s.rehearses() {
 		return nil
 	}
 	return s.change(func() error {
-		var left []metadata
+		var restored []metadata
 		for _, v := range s.vols {
 			if v.metadata.Practice {
-				left = append(left, v.metadata)
+				restored = append(restored, v.metadata)
 			}
 		}
-		for _, n := range left {
-			if err := s.vacate(n); err != nil {
+		for _, meta := range restored {
+			if err := s.vacate(meta); err != nil { // fails while a container has it mounted
 				return err
 			}
-			renamed := n
-			renamed.Name = n.Name + "-rehearsal"
+			renamed := meta
+			renamed.Name = meta.Name + "-rehearsal"
 			renamed.Swarm = nil
 			renamed.Practice = false
-			if err := s.recast(n, s.asideOf(renamed)); err != nil {
+			if err := s.recast(meta, s.asideOf(renamed)); err != nil {
 				return err
 			}
 		}

@@ -1,7 +1,10 @@
-// Package fileaccess reads and writes the files of containers and volumes from outside.
+// Package fileaccess reads and writes the files of containers and volumes from the node, without running a process in a
+// container.
 //
-// The part in layer*.go works on a container's root file system from outside: it makes the container's
-// own layers, mounts them while the container is stopped, measures them, and copies files in and out.
+// For containers (layer*.go), it makes a container's own layers, mounts them while the container is stopped, measures
+// them, and copies files in and out.
 //
-// The file volume.go reads and writes the files of a node's volumes without a container.
+// For volumes, it copies files in and out, and fills a new volume with a folder of a Compose project (volume.go). It
+// records which version of that folder the volume got (version.go), and applies a later version if nothing has written
+// to the volume since (update.go).
 package fileaccess

@@ -18,10 +18,15 @@ import (
 	"skep/exec/volumes"
 )
 
-// Update brings a volume to a version of its folder before a task starts, unless anybody has written
-// to it. packed is the tree of that version, or nil if it has no files.
+// A deploy turns a writable folder of a Compose project into a volume. If the user edits the folder and deploys again,
+// the volume should get the new files, but data that a task has written must never be overwritten. So a volume is
+// updated only while it has exactly the files that a deploy last gave it. A version is a hash of a folder's files
+// (version.go).
+
+// Update replaces the files of a volume with a version of its folder, before a task starts. It does nothing if the
+// volume has been written to. packed is the archive of that version (package filetree), or nil if it has no files.
 func (f *Files) Update(ctx context.Context, g volumes.Grant, version string, packed []byte) error {
-	// An unconfirmed home may be an old disk, which lacks the writes that would forbid this.
+	// Wait until the leader has confirmed that this node has the newest data. An old disk would look unwritten.
 	if err := f.Volumes.Provide(ctx, g); err != nil {
 		return err
 	}
@@ -30,7 +35,7 @@ func (f *Files) Update(ctx context.Context, g volumes.Grant, version string, pac
 			return nil
 		}
 		staging := f.Volumes.Staging(g.Name)
-		lock, err := os.Open(filepath.Dir(staging)) // whoever fills a volume from an image takes it, too
+		lock, err := os.Open(filepath.Dir(staging)) // the copy of an image's files into a new volume takes this lock, too
 		if err != nil {
 			return err
 		}
@@ -48,8 +53,9 @@ func (f *Files) Update(ctx context.Context, g volumes.Grant, version string, pac
 	})
 }
 
-// update has all new files on the disk before it touches the volume, so a full disk changes nothing. A crash
-// among the renames leaves a volume that counts as written, and the next deployment names what it lacks.
+// update unpacks the new version into the directory staging, and then renames its files into the volume. All new files
+// are on the disk before the volume is touched, so a full disk changes nothing. A crash among the renames leaves a
+// volume that counts as written, and the next deploy lists the files that differ.
 func (v opened) update(ctx context.Context, staging, version string, packed []byte) error {
 	defer os.RemoveAll(staging)
 	tree := filepath.Join(staging, filetree.Top)
@@ -77,6 +83,7 @@ func (v opened) update(ctx context.Context, staging, version string, packed []by
 		if stays {
 			continue
 		}
+		// The new version lacks this file. Removing it loses nothing, because it is as a deploy has put it there.
 		if err = u.remove(old.Path); err != nil {
 			return err
 		}
@@ -120,10 +127,11 @@ func stage(ctx context.Context, staging, version string, packed []byte) (map[str
 
 // update moves the files of a staged tree into a volume.
 type update struct {
-	root *os.Root
-	tree string
+	root *os.Root // the volume
+	tree string   // the directory with the new version
 	// first is set if the volume has never had files. It then takes the owners of the tree, as from a fill.
-	first     bool
+	first bool
+	// unchanged has the paths of the files that are the same in both versions.
 	unchanged map[string]bool
 }
 
@@ -146,6 +154,7 @@ func (u update) removeUnwanted(dir string) bool {
 	return !wanted && u.root.Remove(dir) == nil
 }
 
+// place moves one entry of the staged tree into the volume. It is an [fs.WalkDirFunc].
 func (u update) place(name string, staged fs.DirEntry, err error) error {
 	if err != nil || u.unchanged[name] {
 		return err
@@ -172,12 +181,12 @@ func (u update) place(name string, staged fs.DirEntry, err error) error {
 		}
 	}
 	owner, _ := ownerFrom.Sys().(*syscall.Stat_t) // on Linux it is nothing else
-	own := func() error { return u.root.Lchown(name, int(owner.Uid), int(owner.Gid)) }
+	chown := func() error { return u.root.Lchown(name, int(owner.Uid), int(owner.Gid)) }
 	switch {
 	case staged.IsDir() && lstatErr == nil && !u.first:
 		return nil
 	case staged.IsDir():
-		return errors.Join(u.root.MkdirAll(name, 0o700), own(), u.root.Chmod(name, info.Mode().Perm()))
+		return errors.Join(u.root.MkdirAll(name, 0o700), chown(), u.root.Chmod(name, info.Mode().Perm()))
 	case lstatErr == nil && old.IsDir(): // it has no files, or they would have been removed
 		if err = u.root.Remove(name); err != nil {
 			return err

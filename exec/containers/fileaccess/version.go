@@ -16,11 +16,16 @@ import (
 	"skep/exec/rootfs"
 )
 
+// A deploy may replace the files of a volume that stands for a project's folder only if nothing else has written to it.
+// To find that out, each deploy records the version that it gave the volume, which is a hash of the files (package
+// filetree). The volume is unwritten as long as its present files still have that version.
+
 // givenAttr is the extended attribute of a volume's directory that says when a deployment last put files
 // there, and their version. It is kept with the data, so that copies, moves and backups carry it along.
 const givenAttr = "user.skep.folder"
 
-// given reads that attribute. A volume without it counts as written, unless it is empty.
+// given reads givenAttr. It returns the zero State for a volume without the attribute, which counts as written unless it
+// is empty.
 func (v opened) given() (s filetree.State) {
 	value := make([]byte, 128)
 	n, err := unix.Getxattr(v.dir, givenAttr, value)
@@ -32,10 +37,11 @@ func (v opened) given() (s filetree.State) {
 	return filetree.State{Given: version, Since: time.Unix(0, nanoseconds)}
 }
 
+// noteGiven records durably that the volume got a version at some time.
 func (v opened) noteGiven(version string, since time.Time) error {
 	err := unix.Setxattr(v.dir, givenAttr, fmt.Appendf(nil, "%d %s", since.UnixNano(), version), 0)
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		return nil // on such a file system edits are named, and not applied
+		return nil // without attributes the volume counts as written, so deploys only report their edits
 	}
 	if err != nil {
 		return fmt.Errorf("note the version of volume %s: %w", v.name, err)
@@ -43,14 +49,15 @@ func (v opened) noteGiven(version string, since time.Time) error {
 	return v.sync(unix.Fsync)
 }
 
-// state returns what a volume was given, and what it has.
+// state returns the version that a volume was given, with its present files and their version.
 func (v opened) state(ctx context.Context) (s filetree.State, err error) {
 	s = v.given()
 	s.Files, s.Version, err = survey(ctx, v.Root)
 	return s, err
 }
 
-// survey returns the files of a directory and their version, or neither if there are too many to travel.
+// survey lists and hashes all files below root, and returns them with their version. It returns neither if they exceed
+// the limits of package filetree, because no deploy can have sent so much.
 func survey(ctx context.Context, root *rootfs.Root) (files []filetree.File, version string, _ error) {
 	var used filetree.Usage
 	for dirs := []string{"."}; len(dirs) > 0; dirs = dirs[1:] {
@@ -70,7 +77,8 @@ func survey(ctx context.Context, root *rootfs.Root) (files []filetree.File, vers
 				files = append(files, fileOf(name, info))
 				used.Size += files[len(files)-1].Size
 			}
-			if used.Entries++; !used.Fits() {
+			used.Entries++
+			if !used.Fits() {
 				return nil, "", nil
 			}
 		}
@@ -92,7 +100,8 @@ func fileOf(name string, info fs.FileInfo) filetree.File {
 	return f
 }
 
-// sumOf returns "" for what cannot be read, such as a socket. No folder has that sum, so it counts as written.
+// sumOf returns the hash of a file or a link, or "" if it cannot be read, as with a socket. No file of a project has
+// that hash, so the volume then counts as written.
 func sumOf(root *rootfs.Root, name string) string {
 	if target, err := root.Readlink(name); err == nil {
 		sum, _ := filetree.Sum(fs.ModeSymlink, strings.NewReader(target)) // a text cannot fail
@@ -114,11 +123,14 @@ func sumOf(root *rootfs.Root, name string) string {
 	return sum
 }
 
-// Compare answers a question about a volume that stands for a folder.
+// Compare tells a deploy how a volume differs from the project's folder that q describes. It may write: a volume that an
+// earlier version of Skep has filled has no givenAttr, and gets one if q asks for that and its files are unchanged.
 func (f *Files) Compare(ctx context.Context, volume string, q filetree.Question) (s filetree.State, err error) {
-	err = f.with(ctx, volume, !q.Since.IsZero(), func(v opened) (err error) {
-		if s = v.given(); q.Version != "" && s.Given == q.Version {
-			return nil
+	mayWrite := !q.Since.IsZero()
+	err = f.with(ctx, volume, mayWrite, func(v opened) (err error) {
+		s = v.given()
+		if q.Version != "" && s.Given == q.Version {
+			return nil // the folder has not changed since the volume got it
 		}
 		if len(q.Files) > 0 {
 			s.Files = describe(v.Root, q.Files)
@@ -135,7 +147,7 @@ func (f *Files) Compare(ctx context.Context, volume string, q filetree.Question)
 	return s, err
 }
 
-// OfNode returns those of some files that this node has, by their absolute paths.
+// OfNode describes those of the asked files that exist on this node's own file system. Their paths are absolute.
 func (*Files) OfNode(asked []filetree.File) ([]filetree.File, error) {
 	root, err := rootfs.Open("/")
 	if err != nil {
@@ -145,7 +157,8 @@ func (*Files) OfNode(asked []filetree.File) ([]filetree.File, error) {
 	return describe(root, asked), nil
 }
 
-// describe returns those of some files that are there, and reads those that have the same size.
+// describe returns those of the asked files that exist below root. It hashes a file only if it has the asked size,
+// because otherwise it is known to differ.
 func describe(root *rootfs.Root, asked []filetree.File) (files []filetree.File) {
 	for _, theirs := range asked {
 		info, err := root.Lstat(theirs.Path)

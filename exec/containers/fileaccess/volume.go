@@ -24,22 +24,27 @@ import (
 	"skep/store/errkind"
 )
 
+// This file implements "skep volume cp", and the fill: the copy of a new volume's first files, which a deploy makes
+// before any task mounts the volume.
+
 // unfinished is a marker file. A fill creates it first, and removes it once all files are on the disk.
 const unfinished = ".skep-filling"
 
-// Files are the files of the volumes in a store.
+// Files reads and writes the files of the volumes in a store.
 type Files struct {
 	Volumes *volumes.Store
 	// filling has the names of the volumes that are being filled.
 	filling sync.Map
 }
 
-// opened is a volume that can be neither moved nor removed.
+// opened is the directory of a volume, which can be neither moved nor removed while it is open.
 type opened struct {
 	*rootfs.Root
 	name, dir string
 }
 
+// with opens a volume and calls use. The store counts the call like a container's mount, and as a writable one if writes
+// is set.
 func (f *Files) with(ctx context.Context, name string, writes bool, use func(opened) error) error {
 	visit := &volumes.Visit{Container: "volume cp", Writes: map[string]bool{name: writes}}
 	if err := f.Volumes.Enter(ctx, visit); err != nil {
@@ -100,7 +105,7 @@ func (f *Files) Write(ctx context.Context, volume, dir string, archive io.Reader
 			if h.Typeflag == tar.TypeDir && v.IsDir(name) {
 				return true, nil
 			}
-			*o.Owner = v.ownerAbove(name) // The writer reads it for each entry.
+			*o.Owner = v.ownerAbove(name) // v.unpack reads the owner again for each entry
 			return v.overwrite(name, h, content)
 		})
 	})
@@ -119,8 +124,8 @@ func (v opened) ownerAbove(name string) rootfs.Owner {
 	return rootfs.Owner{}
 }
 
-// overwrite writes to a file that exists, and reports whether it did. A container may have mounted
-// that very file, and would go on with the old one if it were replaced.
+// overwrite writes to an existing regular file in place, and reports whether it did. A container may have mounted that
+// single file, and would keep seeing the old content if the file were replaced.
 func (v opened) overwrite(name string, h *tar.Header, content io.Reader) (bool, error) {
 	if info, err := v.Lstat(name); err != nil || !info.Mode().IsRegular() || h.Typeflag != tar.TypeReg {
 		return false, nil
@@ -130,6 +135,7 @@ func (v opened) overwrite(name string, h *tar.Header, content io.Reader) (bool, 
 		return false, err
 	}
 	defer old.Close()
+	// Reopen it for writing by its descriptor. A task could have replaced the path with a link meanwhile.
 	f, err := os.OpenFile(fmt.Sprint("/proc/self/fd/", old.Fd()), os.O_WRONLY, 0)
 	if errors.Is(err, unix.ETXTBSY) {
 		return false, nil // a running program can only be replaced
@@ -140,8 +146,8 @@ func (v opened) overwrite(name string, h *tar.Header, content io.Reader) (bool, 
 	return true, errors.Join(v.replaceContent(f, h.Size, content), f.Close())
 }
 
-// replaceContent leaves a file as it is until all of its new content has arrived, and the disk has
-// room for it.
+// replaceContent overwrites f. It first receives the content into a temporary file and reserves the disk space, so that
+// a broken connection or a full disk leaves f unchanged.
 func (v opened) replaceContent(f *os.File, size int64, content io.Reader) error {
 	if size == 0 {
 		return f.Truncate(0)
@@ -169,34 +175,34 @@ func (f *Files) Fill(ctx context.Context, volume string, archive io.Reader, rece
 	return f.fill(ctx, volume, archive, received, true)
 }
 
-// Take is [Files.Fill] from a folder or a file of this node, which stays as it is.
+// Take is like [Files.Fill], but copies a folder or a file of this node. The source is not changed.
 func (f *Files) Take(ctx context.Context, volume, source string) (wrote bool, err error) {
 	resolved, err := filepath.EvalSymlinks(source) // as a bind mount does
 	if err != nil {
 		return false, err
 	}
-	above, err := rootfs.Open(filepath.Dir(resolved))
+	parent, err := rootfs.Open(filepath.Dir(resolved))
 	if err != nil {
 		return false, err
 	}
-	defer above.Close()
-	name, as := filepath.Base(resolved), filepath.Base(source)
-	if above.IsDir(name) {
-		as = "."
+	defer parent.Close()
+	name, nameInVolume := filepath.Base(resolved), filepath.Base(source)
+	if parent.IsDir(name) {
+		nameInVolume = "."
 	}
 	r, w := io.Pipe()
 	var reading sync.WaitGroup
 	defer reading.Wait()
 	defer r.Close()
 	reading.Go(func() {
-		w.CloseWithError(rootfs.WriteTar(w, func(to rootfs.Sink) error { return above.Read(ctx, name, as, nil, to) }))
+		w.CloseWithError(rootfs.WriteTar(w, func(to rootfs.Sink) error { return parent.Read(ctx, name, nameInVolume, nil, to) }))
 	})
 	return f.fill(ctx, volume, r, func() {}, false)
 }
 
-// fill unpacks an archive into a volume that is empty, or whose last fill was interrupted. It records the
-// files' version only with ofProject. Other files may have been written by tasks, and without a version no
-// deployment replaces them.
+// fill unpacks an archive into a volume that is empty, or whose last fill was interrupted. ofProject says that the files
+// come from a project's folder, and their version is then recorded. Files from a node may be a task's data, so they get
+// no version, and no deploy will replace them.
 func (f *Files) fill(ctx context.Context, volume string, archive io.Reader, received func(), ofProject bool) (wrote bool, err error) {
 	// A second fill would take the files of the first for those of an interrupted one.
 	if _, busy := f.filling.LoadOrStore(volume, true); busy {
@@ -232,7 +238,8 @@ func (f *Files) fill(ctx context.Context, volume string, archive io.Reader, rece
 	return wrote, err
 }
 
-// begin deletes names, which an interrupted fill has left, and creates the marker file unfinished.
+// begin starts a fill by creating the marker file. It first deletes names, which an interrupted fill has left. That is
+// safe, because no task starts with a volume until its fill has finished.
 func (v opened) begin(names []string) error {
 	for _, name := range slices.DeleteFunc(names, func(name string) bool { return name == unfinished }) {
 		if err := os.RemoveAll(path.Join(v.dir, name)); err != nil {
@@ -245,7 +252,8 @@ func (v opened) begin(names []string) error {
 	return errors.Join(v.Write("/", rootfs.WriteOptions{}, mark), v.sync(unix.Fsync))
 }
 
-// setTop takes the entry for the volume's own directory, which a root leaves alone.
+// setTop applies the owner and mode of the archive's entry "." to the volume's directory, which [rootfs.Root] would
+// leave unchanged. It reports whether h is that entry.
 func (v opened) setTop(h *tar.Header, _ io.Reader) (bool, error) {
 	if path.Clean(h.Name) != "." || h.Typeflag != tar.TypeDir {
 		return false, nil
@@ -253,11 +261,12 @@ func (v opened) setTop(h *tar.Header, _ io.Reader) (bool, error) {
 	return true, errors.Join(os.Chown(v.dir, h.Uid, h.Gid), os.Chmod(v.dir, h.FileInfo().Mode()))
 }
 
-// unpack writes the entries of an archive, but for those that take has written itself.
-func (v opened) unpack(ctx context.Context, dir string, o rootfs.WriteOptions, archive io.Reader, received func(), take func(*tar.Header, io.Reader) (bool, error)) error {
+// unpack writes an archive to a directory of the volume, and syncs it. Each entry is first offered to intercept, which
+// returns true if it has handled the entry itself. received is called before the sync.
+func (v opened) unpack(ctx context.Context, dir string, o rootfs.WriteOptions, archive io.Reader, received func(), intercept func(*tar.Header, io.Reader) (bool, error)) error {
 	read := func(to rootfs.Sink) error {
 		return rootfs.ReadTar(ctx, archive, func(h *tar.Header, content io.Reader) error {
-			if taken, err := take(h, content); taken || err != nil {
+			if handled, err := intercept(h, content); handled || err != nil {
 				return err
 			}
 			return to(h, content)

@@ -19,9 +19,12 @@ import (
 	"skep/store/errkind"
 )
 
-// bundleFile is in the run directory of a container with CDI devices. Hooks find the container's root
-// in it, as OCI prescribes. Its process has only the variables and groups that the devices add: the
-// container's own may be secret, and an exec needs just these, also once the CDI files have changed.
+// A device of the Container Device Interface (CDI), such as a GPU, adds device nodes, mounts, variables, groups and
+// hooks to a container. This file adds them to the job, which is the input of the process that creates the container.
+
+// bundleFile is written to the run directory of a container with CDI devices, for two readers. The devices' hooks find
+// the container's root in it, as OCI prescribes. And an exec takes the devices' variables and groups from it, even if
+// the CDI files have changed since the start. It leaves out the container's own variables, which may be secret.
 const bundleFile = "config.json"
 
 // CheckCDI refuses a new container that asks for devices which the node lacks.
@@ -49,14 +52,14 @@ func (b *Builder) AddCDI(r *record.Container, j *reexec.Job) error {
 	if len(names) == 0 {
 		return nil
 	}
-	own := slices.Clone(j.Process.Env)
+	ownEnv := slices.Clone(j.Process.Env)
 	if err = files.Inject(j.Root.Spec, names); err != nil {
 		return invalid("%w", err)
 	}
 	bundle := *j.Root.Spec
 	bundle.Process = &specs.Process{
 		User: j.Process.User,
-		Env:  slices.DeleteFunc(slices.Clone(j.Process.Env), func(v string) bool { return slices.Contains(own, v) }),
+		Env:  slices.DeleteFunc(slices.Clone(j.Process.Env), func(v string) bool { return slices.Contains(ownEnv, v) }),
 	}
 	j.Groups = withGroups(j.Groups, bundle.Process)
 	data, err := json.Marshal(bundle)
@@ -69,7 +72,7 @@ func (b *Builder) AddCDI(r *record.Container, j *reexec.Job) error {
 	return nil
 }
 
-// addedByCDI returns the variables and groups that its devices gave a running container.
+// addedByCDI returns the variables and groups that a running container got from its devices.
 func (b *Builder) addedByCDI(r *record.Container) (*specs.Process, error) {
 	bundle := specs.Spec{Process: &specs.Process{}}
 	if len(r.Host.DeviceRequests) == 0 {

@@ -12,8 +12,8 @@ import (
 // sessionRounds bounds the search for processes that were forked while others were killed.
 const sessionRounds = 50
 
-// KillSession kills the processes of a container that are in the session of leader. Each process
-// that is executed in a container leads a session, which its children inherit.
+// KillSession kills a process that was executed in a container, together with its descendants. Each such process leads a
+// Unix session, which its children inherit, so we kill the container's processes in the session of the PID leader.
 func (t *Table) KillSession(id string, leader int) error {
 	for range sessionRounds {
 		pids, err := t.List(id)

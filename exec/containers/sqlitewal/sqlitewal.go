@@ -34,14 +34,14 @@ type committed struct {
 	offsets map[int64]int64
 }
 
-// Merge writes the finished transactions of a log to db, and syncs it. It changes nothing if log is no such
-// file. After an interruption it can be called again.
+// Merge writes the committed transactions of a log to db, and syncs it. It changes nothing if log is not a valid
+// write-ahead log. After an interruption it can be called again.
 func Merge(db *os.File, log io.ReaderAt) error {
 	c, err := read(bufio.NewReader(io.NewSectionReader(log, 0, 1<<62)))
 	if err != nil || c.pages == 0 {
 		return err
 	}
-	// A disk that fills up halfway would leave a database of two instants.
+	// Reserve the space first. A disk that fills up halfway would leave a mix of old and new pages.
 	size := c.pages * c.pageSize
 	if err = unix.Fallocate(int(db.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, size); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
 		return fmt.Errorf("make room in the database: %w", err)
@@ -61,12 +61,14 @@ func Merge(db *os.File, log io.ReaderAt) error {
 	return errors.Join(db.Truncate(size), db.Sync())
 }
 
-// read stops at the first frame that is torn, or is left from before the log was last begun anew.
+// read parses a log, which is a header followed by frames of one page each. It stops at the first frame that is
+// incomplete, or is left over from before SQLite last restarted the log.
 func read(log io.Reader) (committed, error) {
 	header := make([]byte, headerSize)
 	if _, err := io.ReadFull(log, header); err != nil {
 		return committed{}, unlessEnd(err)
 	}
+	// The header has 8 words: magic, version, page size, a sequence number, two salts and two checksums.
 	word := binary.BigEndian.Uint32
 	c := committed{pageSize: int64(word(header[8:])), offsets: map[int64]int64{}}
 	sum := checksum{order: binary.LittleEndian}
@@ -84,6 +86,7 @@ func read(log io.Reader) (committed, error) {
 		if _, err := io.ReadFull(log, frame); err != nil {
 			return c, unlessEnd(err)
 		}
+		// A frame's header has 6 words: page number, size of the database, two salts and two checksums.
 		sum.add(frame[:8])
 		sum.add(frame[frameHeaderSize:])
 		number := int64(word(frame))

@@ -18,11 +18,14 @@ import (
 	"skep/exec/images/catalog"
 )
 
-// maxIndexDepth bounds the indexes in an index.
+// An image that was built or loaded in the swarm is in no registry, so a backup of the swarm has to include it. This
+// file writes one image to an archive in the OCI layout, and loads it again in a restore.
+
+// maxIndexDepth bounds how deeply indexes may be nested.
 const maxIndexDepth = 4
 
-// Export writes an image that any node of the swarm has as an archive for [Service.Import], which
-// docker load reads, too. It stores nothing on this node, and verifies every blob.
+// Export writes an image as an archive that [Service.Import] and docker load can read. Blobs that this node lacks are
+// streamed from other nodes, and not stored here. Every blob is verified.
 func (s *Service) Export(ctx context.Context, image ocispec.Descriptor, names []string, w io.Writer) error {
 	e := exporter{saver{ctx: ctx, s: s, tar: tar.NewWriter(w), written: map[digest.Digest]bool{}}, image.Digest}
 	if err := e.tree(image, maxIndexDepth); err != nil {
@@ -42,12 +45,13 @@ func (s *Service) Export(ctx context.Context, image ocispec.Descriptor, names []
 	return e.finish()
 }
 
-// exporter is an archive of one image.
+// exporter writes the archive of the image whose manifest or index has the digest target.
 type exporter struct {
 	saver
 	target digest.Digest
 }
 
+// open returns a blob from this node's store, or else from another node.
 func (e *exporter) open(d digest.Digest) (io.ReadCloser, error) {
 	if err := d.Validate(); err != nil {
 		return nil, err
@@ -92,7 +96,8 @@ func (e *exporter) tree(desc ocispec.Descriptor, depth int) error {
 	return e.document(desc.Digest, body)
 }
 
-// platforms writes the images of an index that are in the swarm. Nodes have only those that they can run.
+// platforms writes the images of an index that some node has. The others are skipped, because nodes pull only their own
+// platform.
 func (e *exporter) platforms(body []byte, depth int) error {
 	index, err := catalog.DecodeIndex(body)
 	if err != nil {
@@ -114,6 +119,7 @@ func (e *exporter) platforms(body []byte, depth int) error {
 	return nil
 }
 
+// layers writes the config and the layers of the manifest in body.
 func (e *exporter) layers(body []byte) error {
 	m, err := catalog.DecodeManifest(body)
 	if err != nil {
@@ -127,6 +133,7 @@ func (e *exporter) layers(body []byte) error {
 	return nil
 }
 
+// copy writes a blob, unless the archive has it already.
 func (e *exporter) copy(desc ocispec.Descriptor) error {
 	if e.written[desc.Digest] {
 		return nil
@@ -159,8 +166,9 @@ func (e *exporter) signatureList() error {
 	return e.file(signaturesFile, list)
 }
 
-// Import loads the image with a digest from an archive of [Service.Export], and gives it these
-// names. It takes no other image and no name from the archive: workers can write to backup targets.
+// Import loads the image with a digest from an archive of [Service.Export], and gives it these names. It ignores all
+// other images and all names in the archive. Workers can write to backup targets, so a compromised one could otherwise
+// plant an image under any name.
 func (s *Service) Import(ctx context.Context, archive io.Reader, image digest.Digest, names []string) error {
 	r, w := io.Pipe()
 	filtered := make(chan error, 1)

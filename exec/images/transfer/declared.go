@@ -10,8 +10,8 @@ import (
 	"skep/exec/images/catalog"
 )
 
-// DeclaredVolumes returns the paths that an image declares with VOLUME, and fetches none of its
-// layers. It asks the registry only for an image that no node has.
+// DeclaredVolumes returns the paths that an image declares with VOLUME. It reads only the image's manifest and config,
+// and no layers. It prefers this node's store, then another node's, and then the registry.
 func (s *Service) DeclaredVolumes(ctx context.Context, ref string, auth *apiregistry.AuthConfig) ([]string, error) {
 	named, err := catalog.ParseName(ref)
 	if err != nil || s.store.IsHello(named) {
@@ -19,8 +19,10 @@ func (s *Service) DeclaredVolumes(ctx context.Context, ref string, auth *apiregi
 	}
 	p := puller{s: s, report: newReporter(nil), lease: s.blobs.Lease(), named: named}
 	defer p.lease.Release()
-	best, held := s.bestHolder(ctx, named)
-	if rec, _, here := s.store.Catalog().Named(named); here && (best.here || !held || best.Descriptor.Digest == rec.Target.Digest) {
+	best, held := s.bestHolder(ctx, named) // held is false if no node has the image
+	rec, _, here := s.store.Catalog().Named(named)
+	// The name may mean a newer image on another node. Otherwise this node's image answers the question.
+	if here && (best.here || !held || best.Descriptor.Digest == rec.Target.Digest) {
 		img, err := s.store.Read(rec)
 		return slices.Sorted(maps.Keys(img.Spec.Config.Volumes)), err
 	}

@@ -8,7 +8,8 @@ import (
 // ErrReadOnly reports a write to a target that was opened only for reading.
 var ErrReadOnly = errors.New("it is open only for reading, as in a rehearsal")
 
-// readOnly refuses writes before anything is sent.
+// readOnly wraps a backend, and refuses all writes before anything is sent. A swarm that was restored for practice (a
+// rehearsal) uses it, so that it cannot change the real swarm's backups.
 type readOnly struct{ Backend }
 
 func (readOnly) Save(_ context.Context, path string, _ []byte) error {

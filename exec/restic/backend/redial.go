@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// redialing is a repository on an SFTP server. It connects when a call finds no connection, and
-// drops a connection that has broken or hangs.
+// redialing is the [Backend] for a repository on an SFTP server. All calls share one connection. It is dropped when it
+// breaks or hangs, and the next call dials again. redialing does not repeat the failed call: [retrying] does.
 type redialing struct {
 	dial func(context.Context) (*server, error)
 	root string
@@ -41,19 +41,21 @@ func (r *redialing) drop(s *server) {
 	}
 }
 
+// onServer runs call on the shared connection. If the connection turns out to be lost, it returns an [outage].
 func onServer[T any](ctx context.Context, r *redialing, call func(files) (T, error)) (result T, err error) {
 	s, err := r.connect(ctx)
 	if err != nil {
 		return result, err
 	}
-	// The protocol cannot cancel a request. Only a call that hangs costs the others their connection.
+	// SFTP cannot cancel a request, except by closing the connection that other calls share. We do that only
+	// if the call has hung (ErrAway), and not if its caller has merely given up.
 	defer context.AfterFunc(ctx, func() {
 		if errors.Is(context.Cause(ctx), ErrAway) {
 			r.drop(s)
 		}
 	})()
 	result, err = call(files{s, r.root})
-	// The library reports a lost connection in many ways, one of which is the end of the file.
+	// The library reports a lost connection in many ways, even as io.EOF, so we ask whether the server still answers.
 	if err == nil || errors.Is(err, fs.ErrNotExist) || s.answers() {
 		return result, err
 	}

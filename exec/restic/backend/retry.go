@@ -8,12 +8,15 @@ import (
 	"time"
 )
 
-// How long a call is repeated while the target is away.
+// A backup can take hours, and should survive a short outage of its target. This file repeats calls that fail because
+// the server is unreachable or busy, with exponential backoff.
+
+// How long a call is repeated during an outage.
 const (
-	// LongOutage applies once the target has worked: the work so far is worth waiting for.
+	// LongOutage applies once the target has answered a call, because giving up would waste the work so far.
 	LongOutage = 10 * time.Minute
-	// The first call gives up sooner, because the address may be wrong and a user may be waiting.
-	// A server that says that it is busy is at least there.
+	// Before that we give up sooner, because the address may be wrong and a user may be waiting. A server that replies
+	// that it is busy does exist, and gets more time.
 	firstOutage     = 3 * time.Second
 	firstBusyOutage = 30 * time.Second
 
@@ -21,7 +24,7 @@ const (
 	maxBackoff   = 10 * time.Second
 )
 
-// ErrAway marks the errors of a target that may work again without anyone's help.
+// ErrAway matches the errors of a temporary outage, after which the target may work again by itself.
 var ErrAway = errors.New("the target is away")
 
 // outage is an error for which a call is repeated.
@@ -33,7 +36,8 @@ type outage struct {
 
 func (o *outage) Error() string { return o.cause.Error() }
 
-// Is does not look at the cause: a connection that ends is not a file that ends.
+// Is matches only [ErrAway]. There is no Unwrap, so that the io.EOF of a lost connection is not mistaken for the end of
+// a file.
 func (*outage) Is(target error) bool { return target == ErrAway }
 
 // retrying repeats the calls to a server. All of them are idempotent.
@@ -53,6 +57,7 @@ func (r *retrying) limit(o *outage) time.Duration {
 	return firstOutage
 }
 
+// repeat calls call until its error is no [outage], the outage has lasted too long, or ctx ends.
 func repeat[T any](ctx context.Context, r *retrying, call func() (T, error)) (T, error) {
 	var since time.Time
 	for pause := firstBackoff; ; pause = min(2*pause, maxBackoff) {
