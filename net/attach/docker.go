@@ -25,7 +25,7 @@ const dockersChain = "DOCKER-USER"
 // is gone, because ufw sets the same policy, and the ports would close at the next boot.
 const besideDockerFile = "beside-docker"
 
-// guest is the node in iptables.
+// guest manages the node's one chain in the tables of iptables, which belong to other programs.
 type guest struct{ node *Attach }
 
 func (g guest) chain() string { return "SKEP-" + g.node.scope }
@@ -65,6 +65,8 @@ func (g guest) repairIn(c *nft.Conn, family nft.Family) error {
 	return c.SetGuest(t, chain)
 }
 
+// wantsChain reports whether the node needs its chain: FORWARD drops by default, and Docker is the cause. The first time
+// that it finds so, it creates besideDockerFile.
 func (g guest) wantsChain(c *nft.Conn, t nft.Iptables) (bool, error) {
 	if !t.Drops {
 		return false, nil
@@ -73,7 +75,7 @@ func (g guest) wantsChain(c *nft.Conn, t nft.Iptables) (bool, error) {
 		return true, nil
 	}
 	if !t.Has(dockersChain) {
-		return false, nil // the policy is the administrator's
+		return false, nil // without Docker, the administrator has set the policy on purpose
 	}
 	// An administrator who has written rules for the node's bridges may rely on the policy for the rest.
 	if ruled, err := c.Mentions(t, g.node.bridge.Name); ruled || err != nil {
@@ -96,8 +98,9 @@ func (g guest) bridgePatterns() []string {
 
 var dockersBridge = regexp.MustCompile(`^(docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
 
-// guestRules lets the node's bridges pass, but not into Docker's: only the policy protects the ports
-// that Docker's containers do not publish.
+// guestRules returns the rules of the node's chain. They accept traffic from and to the bridges that match the patterns
+// own. Traffic into Docker's bridges among devices is left to the policy, which is the only protection of the ports that
+// Docker's containers do not publish.
 func guestRules(own, devices []string) (rules []nft.Rule) {
 	var r nft.Rule
 	for _, name := range slices.Sorted(slices.Values(devices)) {
@@ -111,8 +114,8 @@ func guestRules(own, devices []string) (rules []nft.Rule) {
 	return rules
 }
 
-// FirewallNow is [Attach.Firewall] without an earlier result, for a user who has just changed the
-// rules. Nothing tells when those of iptables-legacy change.
+// FirewallNow is like [Attach.Firewall], but discards the cached result. It is for a user who has just changed the
+// rules, because changes in iptables-legacy cannot be detected.
 func (a *Attach) FirewallNow(ctx context.Context) (problem string, err error) {
 	a.probing.Lock()
 	a.lastProbe = probeResult{}

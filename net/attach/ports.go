@@ -13,13 +13,17 @@ import (
 	"skep/store/errkind"
 )
 
-// reservePorts sets the ports of next on IPv4. They stay the same for as long as the container
-// has a device that publishes. The caller holds mu.
+// When a container starts, or joins or leaves a network, its record changes from old to next. This file reserves the
+// host ports for next. A record's Requested has the ports that the user asked for, and its Made has those that were
+// reserved. Published ports lead to one of the container's bridge devices, its publisher.
+
+// reservePorts reserves the ports of next on IPv4. They stay the same for as long as the container has a publisher. The
+// caller holds mu.
 func (a *Attach) reservePorts(old, next *record) (err error) {
 	n := a.networks[next.publisher().Network]
 	switch {
 	case n == nil:
-		return nil
+		return nil // no network of the container can publish ports
 	case len(old.Made.Ports) > 0:
 		next.Made.Ports = old.Made.Ports
 		return nil
@@ -34,8 +38,9 @@ func (a *Attach) reservePorts(old, next *record) (err error) {
 	return err
 }
 
-// reservePorts6 does the same on IPv6, after reservePorts. A port at an address of IPv6 must be
-// published. Others are left out if that is not possible: they answer on IPv4 all the same.
+// reservePorts6 does the same on IPv6, after reservePorts. A port for which the user named an IPv6 address is required,
+// and a failure is an error. Other ports are optional, and are skipped if they are taken, because they still answer on
+// IPv4.
 func (a *Attach) reservePorts6(old, next *record) (err error) {
 	required := slices.DeleteFunc(slices.Clone(next.Requested.Ports), func(p endpoint.Port) bool { return !p.AtIPv6() })
 	n := a.networks[next.publisher6().Network]
@@ -51,12 +56,15 @@ func (a *Attach) reservePorts6(old, next *record) (err error) {
 		next.Made.Ports6 = old.Made.Ports6
 		return nil
 	}
-	if next.Made.Ports6, err = a.ports.Take(required); err != nil || atOneAddress(n.Settings.HostBinding.String()) {
+	if next.Made.Ports6, err = a.ports.Take(required); err != nil {
 		return err
+	}
+	if atOneAddress(n.Settings.HostBinding.String()) {
+		return nil // the network binds ports to one address by default, so they must not open on all of IPv6
 	}
 	optional := next.Requested.Ports
 	if hasIPv4 {
-		optional = next.Made.Ports // with the numbers that the node chose, and its network's address
+		optional = next.Made.Ports // so that a port which the node has chosen has the same number on both
 	}
 	for _, p := range optional {
 		if !p.AlsoIPv6 || atOneAddress(p.HostIP) {

@@ -14,13 +14,13 @@ import (
 	"skep/net/link"
 )
 
-// provokeResets makes the clients of cut TCP connections get a reset.
+// provokeResets makes clients see a reset on TCP connections whose backend was removed.
 //
-// A client that waits for an answer sends nothing, so it would never learn of the cut. We cannot
-// send the reset ourselves, because it needs a sequence number that we do not know. But a client
-// answers a stray SYN-ACK with an ACK (RFC 5961, section 4). That reaches a host without the
-// connection, which resets it. Unlike a stray ACK, a SYN-ACK also passes the connection tracking
-// on the way to the client, whatever its numbers are.
+// A client that waits for an answer sends nothing, so it would never learn that its connection is gone. We cannot send
+// the reset ourselves, because it needs a sequence number that we do not know. But a client answers a stray SYN-ACK with
+// an ACK (RFC 5961, section 4). That ACK reaches a host that does not know the connection, and that host replies with a
+// valid reset. Unlike a stray ACK, a SYN-ACK also passes the connection tracking on the way to the client, whatever its
+// numbers are.
 func provokeResets(flows []link.Flow) error {
 	var v4, v6 []link.Flow
 	for _, f := range flows {
@@ -56,12 +56,16 @@ func sendSynAcks(family int, flows []link.Flow) error {
 
 // synAck returns an IP packet with a SYN-ACK from a flow's destination to its client.
 func synAck(f link.Flow) []byte {
-	const size, hops, flags = 20, 64, 0x12
+	const (
+		size  = 20   // of a TCP header without options
+		hops  = 64   // the time to live
+		flags = 0x12 // SYN and ACK
+	)
 	addresses := slices.Concat(f.Destination.Addr().AsSlice(), f.Client.Addr().AsSlice())
 	tcp := make([]byte, size)
 	binary.BigEndian.PutUint16(tcp, f.Destination.Port())
 	binary.BigEndian.PutUint16(tcp[2:], f.Client.Port())
-	tcp[12] = size / 4 << 4
+	tcp[12] = size / 4 << 4 // the header's length in words
 	tcp[13] = flags
 	binary.BigEndian.PutUint16(tcp[16:], checksum(slices.Concat(addresses, []byte{0, unix.IPPROTO_TCP, 0, size}, tcp)))
 	if f.Client.Addr().Is6() {

@@ -2,10 +2,13 @@
 
 package ingress
 
-// A program that listens at its host name binds the container's address on another network, while
-// the mesh leads to the address on the ingress network. Such a port is translated once more, and a
-// routing rule sends its replies back into the mesh. That rule is also the only record: it lasts as
-// long as the container, and any process that sets up the namespace finds it.
+// The routing mesh delivers a published port to a container's address on the ingress network. A program that listens
+// only at the address of its host name, which is on another network, would refuse those connections. Such a socket is
+// called a listener here.
+//
+// For a listener, the port is translated once more inside the container, and a policy routing rule sends its replies
+// back into the mesh. That rule is also the only record of the listener: it lasts as long as the container's namespace,
+// and any process that repairs the namespace finds it.
 
 import (
 	"context"
@@ -20,11 +23,11 @@ import (
 	"skep/net/nft"
 )
 
-// listenerPriority is that of the rules for the replies of such listeners.
+// listenerPriority is the priority of the routing rules for the replies of listeners.
 const listenerPriority = rulePriority - 1
 
-// LeadTo leads what arrives for a port of a container to a socket that is bound to another address
-// of that container. namespace is any path of its network namespace. LeadTo is idempotent.
+// LeadTo redirects a container's port in the mesh to a socket that is bound to another address of that container.
+// namespace is any path of its network namespace. LeadTo is idempotent.
 func (m *Mesh) LeadTo(ctx context.Context, namespace string, udp bool, socket netip.AddrPort) error {
 	l := link.Listener{Protocol: unix.IPPROTO_TCP, AddrPort: socket}
 	if udp {
@@ -37,6 +40,7 @@ func (m *Mesh) LeadTo(ctx context.Context, namespace string, udp bool, socket ne
 	if err != nil {
 		return fmt.Errorf("lead the mesh to %s: %w", socket, err)
 	}
+	// A repair of the container reads the new routing rule, and adds the translation for it.
 	m.mu.Lock()
 	containers := slices.Collect(maps.Values(m.containers))
 	m.mu.Unlock()
@@ -63,7 +67,8 @@ func destination(c Container, p ContainerPort, listeners []link.Listener) []nft.
 	return []nft.Target{to}
 }
 
-// toListeners returns the rules that lead to listeners what matches r and comes straight to their ports.
+// toListeners returns the rules that translate packets to the listeners' addresses, if they match r and are sent to a
+// listener's own port at the container's ingress address.
 func toListeners(c Container, r nft.Rule, listeners []link.Listener) (rules []nft.Rule) {
 	r = r.To(netip.PrefixFrom(c.Address.Addr(), 32))
 	for _, l := range listeners {
@@ -72,7 +77,8 @@ func toListeners(c Container, r nft.Rule, listeners []link.Listener) (rules []nf
 	return rules
 }
 
-// fromListeners returns the rules that leave the source of their replies to connection tracking.
+// fromListeners returns the rules that exempt the listeners' replies from the rewriting of source addresses that follows
+// in their chain. Connection tracking already reverses their translation.
 func fromListeners(listeners []link.Listener) (rules []nft.Rule) {
 	for _, l := range listeners {
 		rules = append(rules, nft.Rule{}.From(netip.PrefixFrom(l.Addr(), 32)).Proto(l.Protocol).SourcePort(l.Port()).Accept())

@@ -12,12 +12,19 @@ import (
 	"time"
 )
 
+// A lease is shared by three kinds of processes on a node: the node's own process sets its terms, a helper process (the
+// keeper) renews it, and the containers' shims enforce its deadline. Any of them may restart, so they communicate only
+// through files, which are replaced atomically. The package comment explains leases, homes, standbys and promises.
+
 // The files of one lease. The node's process writes termsFile and enforcedFile, and its keeper the others.
 const (
-	termsFile    = "terms"
+	// termsFile has the [Terms].
+	termsFile = "terms"
+	// enforcedFile says that the shims of all containers that write to the volume watch the deadline.
 	enforcedFile = "enforced"
 	// deadlineFile has a [Boottime] in nanoseconds, as a decimal number. Shims read it.
 	deadlineFile = "deadline"
+	// promisedFile has a standby's last promise.
 	promisedFile = "promised"
 	// secondedFile says that the standby has answered before the term began.
 	secondedFile = "seconded"
@@ -36,8 +43,9 @@ func In(runDir string) Dir { return Dir{Path: filepath.Join(runDir, "leases"), N
 
 // promised is the content of promisedFile.
 type promised struct {
+	// At is this node's [Boottime] when it last made a promise.
 	At time.Duration
-	// Asked and Heard are the two times of the latest question.
+	// Asked and Heard are the home's Boottime and its time of day in the latest question.
 	Asked time.Duration
 	Heard int64
 }
@@ -76,7 +84,8 @@ func (d Dir) State(volume string) State {
 		return s
 	}
 	defer t.close()
-	s.Term, s.Ask = TermOf(t.Key), t.Ask
+	s.Term = TermOf(t.Key)
+	s.Ask = t.Ask
 	// The clock is read first, so that a renewal in between does not look like the end, or a longer silence.
 	now := d.Now()
 	var deadline time.Duration
@@ -94,18 +103,19 @@ func (d Dir) State(volume string) State {
 // Lapsed reports whether a volume has a lease here that is over.
 func (d Dir) Lapsed(volume string) bool { return d.State(volume).Lapsed }
 
-// Replace gives a volume's lease new terms, or ends it if they are nil. It fails unless the present term
-// is was, so that a request which arrives late changes nothing. Another term has no deadline until its
-// first promise.
-func (d Dir) Replace(volume, was string, terms *Terms) error {
+// Replace gives a volume's lease new terms, or ends it if they are nil. It is a compare-and-swap: it fails unless the
+// present term is the expected one, or already the new one, so a request that arrives late changes nothing. A new term
+// has no deadline until its first promise.
+func (d Dir) Replace(volume, expected string, terms *Terms) error {
 	if !validID(volume) {
 		return fmt.Errorf("invalid ID of a volume %q", volume)
 	}
-	present, next := d.State(volume).Term, ""
+	present := d.State(volume).Term
+	var next string
 	if terms != nil {
 		next = TermOf(terms.Key)
 	}
-	if present != was && present != next {
+	if present != expected && present != next {
 		return errors.New("the lease has changed on this node since the leader saw it")
 	}
 	if present != next {
@@ -128,7 +138,8 @@ func (d Dir) Replace(volume, was string, terms *Terms) error {
 	return term{dir: root}.write(termsFile, terms)
 }
 
-// remove takes a lease away in one step. A keeper that still has its directory open then writes to nothing.
+// remove ends a lease atomically, by renaming its directory first. A keeper that still has the directory open cannot
+// write into the files of the next term.
 func (d Dir) remove(volume string) error {
 	ended := filepath.Join(d.Path, volume+".ended")
 	if err := os.RemoveAll(ended); err != nil {
@@ -143,7 +154,8 @@ func (d Dir) remove(volume string) error {
 // Clear ends all leases.
 func (d Dir) Clear() error { return os.RemoveAll(d.Path) }
 
-// NoteEnforced records that all containers of a volume end with a term of its lease.
+// NoteEnforced records that all containers that write to a volume will be killed when its lease lapses. It fails unless
+// the present term has the given name.
 func (d Dir) NoteEnforced(volume, name string) error {
 	t, err := d.open(volume)
 	if err != nil {
@@ -177,9 +189,10 @@ func (d Dir) open(volume string) (t term, err error) {
 
 func (t term) close() { _ = t.dir.Close() } // nothing is written through it
 
+// deadline returns the term's deadline. begun is false if it has none yet.
 func (t term) deadline() (at time.Duration, begun bool) {
 	err := t.read(deadlineFile, &at)
-	return at, !errors.Is(err, fs.ErrNotExist) // one that cannot be read is over
+	return at, !errors.Is(err, fs.ErrNotExist) // an unreadable deadline is 0, and so has passed
 }
 
 func (t term) read(name string, v any) error {

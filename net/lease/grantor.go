@@ -10,7 +10,9 @@ import (
 // maxPending is how many questions may wait for the confirmation of the leadership.
 const maxPending = 4096
 
-// Grantor makes the promises of a leader, during one term of its leadership.
+// Grantor is the leader's side of the leases. Each volume's home node keeps sending it questions, and it answers with a
+// promise not to fail the volume over for [Length]. It remembers its last promises, so that the leader can tell when a
+// lease has run out. A Grantor serves for one period of leadership.
 type Grantor struct {
 	keyOf func(volume string) []byte
 	leads func(context.Context) error
@@ -23,7 +25,7 @@ type Grantor struct {
 
 type lastPromise struct {
 	at time.Time
-	// asked and heard are the two times of the latest question.
+	// asked and heard are the home's Boottime and its time of day in the latest question.
 	asked time.Duration
 	heard int64
 }
@@ -58,8 +60,9 @@ func (g *Grantor) Run(ctx context.Context, listen Listener) error {
 	})
 }
 
-// promise answers only if this manager still led after the question was asked. The next leader then
-// begins to count later than the home does.
+// promise returns the answer to a question, or nil. It answers only if a quorum confirms that this manager still leads,
+// after the question has arrived. Any later leader then starts its wait after the home has started the lease, so it
+// cannot fail over too early.
 func (g *Grantor) promise(ctx context.Context, m message, question []byte) []byte {
 	if g.leads(ctx) != nil {
 		return nil
@@ -81,8 +84,8 @@ func (g *Grantor) promise(ctx context.Context, m message, question []byte) []byt
 	return m.sign(promiseMagic, key)
 }
 
-// Hearing returns when the last promise of a term was made. If this leader has made none, the silence
-// counts from when it began to lead: an earlier leader may have made one just before.
+// Hearing returns how long ago this leader last made a promise for a term. If it has made none, the silence counts from
+// when it began to lead, because an earlier leader may have made one just before.
 func (g *Grantor) Hearing(term string, now time.Time) Hearing {
 	g.mu.Lock()
 	defer g.mu.Unlock()

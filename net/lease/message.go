@@ -8,8 +8,11 @@ import (
 	"time"
 )
 
-// A message is a datagram: its magic, the fields of [header], the volume's ID, and an HMAC of all that.
-// A promise repeats its question, and is no longer. This is a format.
+// A lease is renewed by two UDP datagrams: a question from the volume's home node, and a promise from the leader or the
+// standby. Both consist of a [header], the volume's ID, and an HMAC of those under the key of the lease's term. A
+// promise repeats its question and has the same size. Nodes of different versions exchange these messages, so the layout
+// must not change.
+
 const (
 	// QuestionMagic begins a question.
 	QuestionMagic = "skl?"
@@ -20,7 +23,8 @@ const (
 
 type header struct {
 	Magic [4]byte
-	// Asker is a random number of the home's keeper. Asked means nothing to a keeper of another boot.
+	// Asker is a random number that identifies the asking process. It ignores promises with another number, whose Asked
+	// may be a time of an earlier boot.
 	Asker uint64
 	// Asked is the home's [Boottime], and Day its time of day in Unix nanoseconds.
 	Asked time.Duration
@@ -29,8 +33,8 @@ type header struct {
 	ByLeader bool
 }
 
-// follows reports whether a question is later than the one with these two times. Either of them may go back:
-// the time of day if somebody sets it, and the other with a reboot.
+// follows reports whether h is of a later question than the one with these two times. Either clock may go back, the time
+// of day if somebody sets it and Boottime with a reboot, so it is enough that one has advanced.
 func (h header) follows(asked time.Duration, day int64) bool { return h.Asked > asked || h.Day > day }
 
 type message struct {
@@ -51,7 +55,8 @@ func sum(key, b []byte) []byte {
 	return mac.Sum(nil)
 }
 
-// decode reads a message, of which nothing may be believed unless [signedWith] agrees.
+// decode parses a message without authenticating it. The caller needs the volume's ID to find the key, and must then
+// call [signedWith].
 func decode(b []byte, magic string) (m message, ok bool) {
 	size, err := binary.Decode(b, binary.BigEndian, &m.header)
 	if err != nil || string(m.Magic[:]) != magic || len(b) <= size+sha256.Size {
@@ -61,7 +66,7 @@ func decode(b []byte, magic string) (m message, ok bool) {
 	return m, true
 }
 
-// signedWith reports whether a message that [decode] accepts is of the term with a key.
+// signedWith reports whether the HMAC of a message that [decode] has accepted is valid for a key.
 func signedWith(b, key []byte) bool {
 	text := len(b) - sha256.Size
 	return len(key) > 0 && hmac.Equal(b[text:], sum(key, slices.Clip(b[:text])))

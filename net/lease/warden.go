@@ -17,8 +17,9 @@ import (
 	"skep/store/pace"
 )
 
-// Warden renews the leases of a node's homes, and promises for its standby copies. All that it
-// remembers is in its [Dir], so another one can take its place at any time.
+// Warden is a node's side of the leases. For each volume whose home is this node, it sends questions and extends the
+// deadline when a promise comes back. For each volume whose standby is this node, it answers with a promise not to take
+// over for [Length]. All of its state is in its [Dir], so another process can take its place at any time.
 type Warden struct {
 	dir Dir
 	id  uint64
@@ -37,7 +38,7 @@ type Question struct {
 	Data []byte
 }
 
-// Questions returns what the node's homes have to ask now. day is the time of day.
+// Questions returns a question for each lease that this node has to renew. day is the time of day.
 func (w *Warden) Questions(day time.Time) (all []Question) {
 	for _, volume := range w.dir.Volumes() {
 		t, err := w.dir.open(volume)
@@ -46,7 +47,7 @@ func (w *Warden) Questions(day time.Time) (all []Question) {
 		}
 		now := w.dir.Now()
 		deadline, begun := t.deadline()
-		// After a lapse no task runs, and to ask on would keep the standby from taking over.
+		// After a lapse no task runs here, and further questions would only keep the standby from taking over.
 		if lapsed := begun && deadline <= now; len(t.Ask) > 0 && !lapsed {
 			m := message{header{Asker: w.id, Asked: now, Day: day.UnixNano()}, volume}
 			all = append(all, Question{To: t.Ask, Data: m.sign(QuestionMagic, t.Key)})
@@ -71,8 +72,11 @@ func (w *Warden) Renew(data []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	deadline, begun := t.deadline()
-	switch now, next := w.dir.Now(), m.Asked+Length; {
+	now := w.dir.Now()
+	next := m.Asked + Length
+	switch {
 	case !signedWith(data, t.Key):
+		// The promise is forged, or is for another term.
 	case !begun && !m.ByLeader:
 		// Record the standby's answer. It cannot begin the term: only the leader knows that the term is current.
 		_ = t.write(secondedFile, true)
@@ -116,7 +120,8 @@ func (w *Warden) Promise(data []byte) []byte {
 	return m.sign(promiseMagic, t.Key)
 }
 
-// Run asks and promises on gossip's port until ctx ends, both outside the tunnel and in it.
+// Run sends questions and answers those of other nodes until ctx ends. Questions go to the port of gossip. It works both
+// in the machine's network namespace and in that of the WireGuard tunnel.
 func (w *Warden) Run(ctx context.Context, port uint16, t link.Tunnel) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
@@ -157,7 +162,7 @@ func (w *Warden) receive(ctx context.Context, conn *net.UDPConn) error {
 	}
 }
 
-// ask sends the questions for the addresses of one side.
+// ask sends the current questions to those of their addresses that are reached from one network namespace.
 func (w *Warden) ask(conn *net.UDPConn, port uint16, side link.Side) {
 	for _, q := range w.Questions(time.Now()) {
 		for _, to := range q.To {

@@ -11,14 +11,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// A container can get a connection through the routing mesh on a socket that is bound to its address on another network.
+// The replies would follow the default route, and miss the mesh. This file adds policy routing rules, as "ip rule" does,
+// that route the replies of that one socket differently.
+
 // Listener is a socket of IPv4 that is bound to one address.
 type Listener struct {
 	Protocol uint8
 	netip.AddrPort
 }
 
-// RouteReplies makes what a listener sends use a table in place of the default route, in the thread's
-// namespace. Neighbours are still reached directly. The rules have the priority and the one before it.
+// RouteReplies makes the packets from a listener use a routing table in place of the default route, in the calling
+// thread's network namespace. It adds two rules, with the given priority and the one before it.
 func RouteReplies(l Listener, table, priority int) error {
 	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
@@ -26,12 +30,18 @@ func RouteReplies(l Listener, table, priority int) error {
 	}
 	defer h.Close()
 	far := netlink.NewRule()
-	far.Family, far.Table, far.Priority = unix.AF_INET, table, priority
+	far.Family = unix.AF_INET
+	far.Table = table
+	far.Priority = priority
 	far.Src = IPNet(netip.PrefixFrom(l.Addr(), l.Addr().BitLen()))
 	far.IPProto = int(l.Protocol)
 	far.Sport = netlink.NewRulePortRange(l.Port(), l.Port())
+	// This rule comes first, and uses the main table without its default route. So hosts on the container's own
+	// networks are still reached directly.
 	near := *far
-	near.Table, near.Priority, near.SuppressPrefixlen = unix.RT_TABLE_MAIN, priority-1, 0
+	near.Table = unix.RT_TABLE_MAIN
+	near.Priority = priority - 1
+	near.SuppressPrefixlen = 0
 	for _, r := range []*netlink.Rule{&near, far} {
 		if err := h.RuleAdd(r); err != nil && !errors.Is(err, unix.EEXIST) {
 			return fmt.Errorf("add rule from %s: %w", l.AddrPort, err)

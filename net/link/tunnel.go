@@ -12,6 +12,9 @@ import (
 	"skep/store/tunnel"
 )
 
+// With WireGuard, the tunnel between the nodes is in a network namespace of its own, and a socket can use it only if it
+// was opened there. This file opens sockets in the right namespace: the tunnel's or the machine's.
+
 // Tunnel is the path of the network namespace that has a node's end of WireGuard. The namespace is made when
 // the swarm first uses WireGuard, and stays until the machine restarts, so a socket in it never has to
 // be opened again. The empty Tunnel never exists.
@@ -28,7 +31,7 @@ func (t Tunnel) For(a netip.Addr, open func() error) error {
 	return Within(string(t), open)
 }
 
-// Side is the machine's network namespace, or the tunnel's. The zero Side is the machine's.
+// Side is one of the two network namespaces. The zero Side is the machine's.
 type Side struct{ tunnel Tunnel }
 
 // Has reports whether an address is reached from this side.

@@ -12,14 +12,18 @@ import (
 	"github.com/google/nftables/expr"
 )
 
+// A packet that the chain FORWARD of iptables drops cannot be accepted by a rule in Skep's own nftables table. Docker
+// sets that chain's policy to DROP, so on a machine with Docker, Skep must add rules to iptables itself. iptables-nft
+// stores its rules in nftables, and this file reads and changes them there. net/attach/docker.go decides when to do so.
+
 // The table and the chain in which iptables-nft filters forwarded packets.
 const (
 	iptablesFilter  = "filter"
 	iptablesForward = "FORWARD"
 )
 
-// Iptables is the table filter of iptables-nft, for one family. Skep is a guest there: it may
-// have one chain, and one rule at the end of FORWARD that jumps to it.
+// Iptables is the table "filter" of iptables-nft, for one address family. The table is not Skep's, so Skep adds only one
+// chain of its own, the guest chain, and one rule at the end of FORWARD that jumps to it.
 type Iptables struct {
 	// Drops is set if the policy of FORWARD is to drop.
 	Drops bool
@@ -79,8 +83,8 @@ func (c *Conn) Mentions(t Iptables, prefix string) (bool, error) {
 	return false, nil
 }
 
-// SetGuest gives the table the chain, and the jump to it. It writes nothing if both are there. A
-// chain without rules is removed.
+// SetGuest makes the table have the guest chain with exactly its rules, and one jump to it, in one transaction. It
+// writes nothing if that is so already. A guest chain without rules is removed, with its jump.
 func (c *Conn) SetGuest(t Iptables, guest Chain) error {
 	if len(guest.Rules) == 0 && !t.Has(guest.Name) {
 		return nil
@@ -95,7 +99,8 @@ func (c *Conn) SetGuest(t Iptables, guest Chain) error {
 	}
 	jump := Rule{}.Jump(guest.Name)
 	jumps := slices.DeleteFunc(forward, func(r *nftables.Rule) bool { return !sameRule(r, jump) })
-	if len(guest.Rules) > 0 && len(jumps) == 1 && slices.EqualFunc(have, guest.Rules, sameRule) {
+	upToDate := len(guest.Rules) > 0 && len(jumps) == 1 && slices.EqualFunc(have, guest.Rules, sameRule)
+	if upToDate {
 		return nil
 	}
 	for _, r := range jumps {

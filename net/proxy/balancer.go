@@ -13,6 +13,10 @@ import (
 	"time"
 )
 
+// Behind an external load balancer, all connections come from the balancer's address. With the PROXY protocol, the
+// balancer sends the real client's address in a header before the first byte, as text (version 1) or in binary (version
+// 2). This file reads that header, and answers the balancer's health checks.
+
 // The beginnings of the two versions of the PROXY protocol's header.
 const (
 	textSignature   = "PROXY "
@@ -25,17 +29,19 @@ var (
 	errBadHeader = errors.New("invalid header of the PROXY protocol")
 )
 
-// admitBalanced passes a balancer's connection on as that of the client which its header names.
+// admitBalanced reads the PROXY header of a connection from a balancer, and then serves the connection as one from the
+// client that the header names.
 func (s *Server) admitBalanced(ctx context.Context, c *conn) {
 	defer context.AfterFunc(ctx, func() { _ = c.TCPConn.Close() })()
 	_ = c.SetReadDeadline(time.Now().Add(s.limits.Header))
 	r := bufio.NewReaderSize(c.TCPConn, 256)
 	source, err := readSource(r)
 	_ = c.SetReadDeadline(time.Time{})
-	c.early, _ = r.Peek(r.Buffered())
+	c.early, _ = r.Peek(r.Buffered()) // bytes that were read beyond the header
 	c.headless = errors.Is(err, errNoHeader)
 	c.ofBalancer = !source.IsValid()
-	if errors.Is(err, errBadHeader) || c.headless && c.secure {
+	tlsWithoutHeader := c.headless && c.secure
+	if errors.Is(err, errBadHeader) || tlsWithoutHeader {
 		s.journal.turnAway(RefusedBalancer, c.peer.String())
 	}
 	// Plain HTTP without the header goes on to serve, which answers an ACME challenge or explains the refusal.
@@ -45,6 +51,7 @@ func (s *Server) admitBalanced(ctx context.Context, c *conn) {
 		return
 	}
 	if source.IsValid() {
+		// The connection now counts against the client's limit, and no longer against the balancer's.
 		s.conns.leave(c.client)
 		c.peer = source
 		if !s.count(c) {
@@ -69,6 +76,7 @@ func readSource(r *bufio.Reader) (netip.Addr, error) {
 	return netip.Addr{}, errNoHeader
 }
 
+// readText reads a header of version 1: "PROXY TCP4 SOURCE DESTINATION SOURCE-PORT DESTINATION-PORT\r\n".
 func readText(r *bufio.Reader) (none netip.Addr, err error) {
 	line, err := r.ReadSlice('\n')
 	if err != nil || len(line) > maxTextHeader || !bytes.HasSuffix(line, []byte("\r\n")) {
@@ -82,14 +90,18 @@ func readText(r *bufio.Reader) (none netip.Addr, err error) {
 		return none, errBadHeader
 	}
 	source, err := netip.ParseAddr(fields[2])
-	if fits := fields[1] == "TCP4" && source.Is4() || fields[1] == "TCP6"; err != nil || !fits || source.Zone() != "" {
+	fitsFamily := (fields[1] == "TCP4" && source.Is4()) || fields[1] == "TCP6"
+	if err != nil || !fitsFamily || source.Zone() != "" {
 		return none, errBadHeader
 	}
 	return source.Unmap(), nil
 }
 
+// readBinary reads a header of version 2. It has 12 bytes of signature, a command, an address family, and the length of
+// the rest, which begins with the client's address.
 func readBinary(r *bufio.Reader) (source netip.Addr, err error) {
-	const local, proxied, tcp4, tcp6 = 0x20, 0x21, 0x11, 0x21
+	const local, proxied = 0x20, 0x21 // commands: the balancer's own connection, or a client's
+	const tcp4, tcp6 = 0x11, 0x21     // families
 	var head [16]byte
 	if _, err = io.ReadFull(r, head[:]); err != nil || string(head[:12]) != binarySignature {
 		return source, errBadHeader
@@ -122,7 +134,7 @@ func (x *exchange) checksHealth() bool {
 	return err == nil || x.state.table.site(name) == nil
 }
 
-// tellHealth answers a health check that no limit has refused. Such checks would crowd out the log.
+// tellHealth answers a balancer's health check. It is not logged, because such checks would crowd out the real requests.
 func (x *exchange) tellHealth() {
 	x.unlogged = true
 	x.w.Header().Set("Cache-Control", "no-store")

@@ -18,17 +18,18 @@ import (
 // minCompressed is the size below which a body fits into one packet anyway.
 const minCompressed = 1024
 
-// compresses decides whether a task's response is sent with gzip, and adapts its header h.
+// compresses reports whether the body of a response must be compressed with gzip. It also adapts the response's header h
+// to that decision, even for a HEAD request or a 304, which have no body.
 func (x *exchange) compresses(resp *UpstreamResponse, h http.Header) bool {
 	if !x.ofTask || !x.route.Compress {
 		return false
 	}
 	compressible := isCompressible(resp, h)
-	// A cache replaces the Vary of its page by that of a 304.
+	// A 304 needs Vary too, because a cache replaces the header of its stored page with that of the 304.
 	if mayVary := compressible || resp.StatusCode == http.StatusNotModified; mayVary && !httpguts.HeaderValuesContainsToken(h["Vary"], "Accept-Encoding") {
 		h.Add("Vary", "Accept-Encoding")
 	}
-	// A 304 has the tag of the page that the client holds, which is weak if that came compressed.
+	// We weaken the ETag of a compressed page (below). A 304 for such a page must repeat that weak tag.
 	etag := h.Get("Etag")
 	confirmsStrongTag := resp.StatusCode == http.StatusNotModified && strings.HasPrefix(etag, `"`)
 	if confirmsStrongTag && strings.Contains(x.r.Header.Get("If-None-Match"), "W/"+etag) {
@@ -77,8 +78,9 @@ func acceptsGzip(lines []string) bool {
 	return false
 }
 
-// gzipped returns a function for [Pump] that compresses each piece by itself, and passes it on at once. So
-// a page that arrives slowly is not held up, and a client that waits costs no memory for a dictionary.
+// gzipped wraps write for [Pump], so that it writes a gzip stream. Each chunk of the body is compressed independently
+// and sent at once. So a page that arrives slowly is not held up, and no compressor's memory is tied to a waiting
+// response. gzip.Writer cannot do that, so we write the header and the trailer ourselves.
 func gzipped(write func(b []byte, last bool) error) func([]byte, bool) error {
 	var sum, size uint32
 	out := bytes.NewBufferString(gzipHeader)
@@ -102,12 +104,13 @@ var deflaters = sync.Pool{New: func() any {
 	return z
 }}
 
-// deflate adds blocks that refer to no earlier ones, and end at a whole byte.
+// deflate appends b to out as deflate blocks that refer to no earlier data and end at a byte boundary, so that the
+// results of several calls form one stream.
 func deflate(out *bytes.Buffer, b []byte, last bool) {
 	z := deflaters.Get().(*flate.Writer)
 	defer deflaters.Put(z)
 	z.Reset(out)
-	_, _ = z.Write(b) // a buffer takes all
+	_, _ = z.Write(b) // writing to a buffer cannot fail
 	if last {
 		_ = z.Close()
 	} else {

@@ -7,16 +7,22 @@ import (
 	"strings"
 )
 
+// With forward authentication, the proxy asks another service, the authorizer, about each request before it forwards it.
+// The question is a GET with the client's headers. A status below 300 admits the request. Any other answer, such as a
+// redirect to a login page, goes to the client instead.
+
 // maxVerdict is how much of the body of a positive answer is read, so that its connection can be kept.
 const maxVerdict = 64 << 10
 
-// authorizer returns the route that is asked about r's requests, and the target there. Else it says why not.
+// authorizer returns the route that serves r's authorizer URL, and the path and query to request there. If there is no
+// usable route, it returns nil and the cause.
 //
-// The question is a request that the client could make itself: it goes to a route of the table that is
-// open to that client. A label therefore leads neither out of the swarm nor past another route's guard.
+// The question must be a request that the client could make itself: it goes to a route of this proxy that is open to
+// that client. So a service's label can neither make the proxy connect outside the swarm, nor bypass the access rules of
+// another route.
 func (x *exchange) authorizer(r *route) (to *route, target, cause string) {
 	path, query, hasQuery := strings.Cut(r.AuthTarget, "?")
-	// A wildcard would stand in for a route that is missing, and any page of its site would admit the client.
+	// Only an exact host counts. If the authorizer's route were missing, a wildcard site could answer 200 instead.
 	if s := x.state.table.exact[r.AuthHost]; s != nil {
 		to, target, _ = s.match(path)
 	}
@@ -34,8 +40,9 @@ func (x *exchange) authorizer(r *route) (to *route, target, cause string) {
 	return to, target, ""
 }
 
-// authorize answers a request unless the route's authorizer accepts it. out has the header for the
-// backend, path is the one that was matched, and forProxy is the client's Proxy-Authorization.
+// authorize asks the route's authorizer, and reports whether the request may be forwarded. If not, it has answered the
+// client. out is the request for the backend, path is the one that was matched, and forProxy is the client's
+// Proxy-Authorization.
 func (x *exchange) authorize(r *route, out *UpstreamRequest, path string, forProxy []string) bool {
 	to, target, cause := x.authorizer(r)
 	if to == nil {
@@ -66,8 +73,8 @@ func (x *exchange) authorize(r *route, out *UpstreamRequest, path string, forPro
 	return false
 }
 
-// question returns the header for the authorizer. What describes the request is never taken from a
-// trusted proxy, which may pass on its client's claims.
+// question returns the header for the authorizer. The headers that describe the original request are always set by us.
+// Even a trusted proxy in front may have passed on values that its client has forged.
 func (x *exchange) question(out *UpstreamRequest, path string) http.Header {
 	h := out.Header.Clone()
 	for _, name := range []string{"Forwarded", "X-Forwarded-Prefix", "X-Original-Url", "X-Original-Uri", "X-Original-Method", "Te"} {
@@ -88,11 +95,12 @@ func (x *exchange) question(out *UpstreamRequest, path string) http.Header {
 	return h
 }
 
-// follow copies the identity from a positive answer, and passes any other on to the client.
+// follow acts on the authorizer's answer, and reports whether it admits the request. If so, it copies the headers with
+// the user's identity to h, the header for the backend. Otherwise it sends the answer to the client.
 func (x *exchange) follow(r *route, resp *UpstreamResponse, h http.Header) bool {
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		x.log.Cause = "forward-auth: the service did not admit the request"
-		x.tried = resp.StatusCode >= http.StatusInternalServerError
+		x.tried = resp.StatusCode >= http.StatusInternalServerError // a mere refusal is no failure of the route
 		x.discardBody()
 		if challenge := resp.Header["Proxy-Authenticate"]; challenge != nil {
 			x.w.Header()["Proxy-Authenticate"] = challenge
@@ -104,7 +112,8 @@ func (x *exchange) follow(r *route, resp *UpstreamResponse, h http.Header) bool 
 	}
 	_, _ = io.CopyN(io.Discard, resp.Body, maxVerdict) // the status was the answer
 	for _, name := range r.AuthHeaders {
-		removeHeader(h, name) // not earlier: the authorizer may need the client's value, as of Authorization
+		// The client must not forge these. They stayed until now, because the authorizer may need one, such as Authorization.
+		removeHeader(h, name)
 	}
 	for _, name := range r.AuthHeaders {
 		if values := resp.Header[name]; len(values) > 0 {
@@ -115,6 +124,7 @@ func (x *exchange) follow(r *route, resp *UpstreamResponse, h http.Header) bool 
 	return true
 }
 
+// unauthorized answers a request for which the authorizer could not be asked. That counts as a failure of the route.
 func (x *exchange) unauthorized(status int, cause string) {
 	x.log.Cause = "forward-auth: " + cause
 	x.tried = true

@@ -13,8 +13,8 @@ const maintenancePage = `<!DOCTYPE html>
 </html>
 `
 
-// tellMaintenance answers in place of the tasks. None of them is asked, so the answer counts neither against an
-// update nor as a failure of the route.
+// tellMaintenance answers a request to a route that a user has put into maintenance, with a page that has the user's
+// message. No task gets the request, so this 503 counts neither against an update nor as a failure of the route.
 func (x *exchange) tellMaintenance(r *route) {
 	x.log.Cause = "the site is in maintenance"
 	x.w.Header().Set("Retry-After", "60")

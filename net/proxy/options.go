@@ -10,8 +10,11 @@ import (
 	"skep/store/httpspec"
 )
 
-// sameHeader reports whether a backend could take one name for the other. CGI and its heirs don't tell
-// dashes from other punctuation.
+// This file implements the options of a route that change headers: setting and removing headers of requests and
+// responses, HSTS, and the cookie for sticky sessions.
+
+// sameHeader reports whether a backend could confuse two header names. CGI and similar interfaces map X-User and X_User
+// to the same variable, so a client could use one spelling to forge the other.
 func sameHeader(a, b string) bool {
 	return len(a) == len(b) && strings.EqualFold(dashed(a), dashed(b))
 }
@@ -50,8 +53,9 @@ func setHeader(h http.Header, set httpspec.Header) {
 	}
 }
 
-// onlyForTasks reports whether a label's header would spoil an answer of the proxy or of an authorizer. A cache
-// would keep a 502 or a redirect to a login page for as long as the site's own pages.
+// onlyForTasks reports whether a route's response header applies only to the responses of its tasks, and not to those of
+// the proxy itself or of forward authentication. For example, a cache would otherwise keep a 502 or a redirect to a
+// login page for as long as the site's own pages.
 func onlyForTasks(name string) bool {
 	switch name {
 	case "Expires", "Surrogate-Control", "Content-Type", "Content-Encoding", "Content-Disposition", "Location", "Set-Cookie", "Www-Authenticate":
@@ -60,7 +64,8 @@ func onlyForTasks(name string) bool {
 	return strings.HasSuffix(name, "Cache-Control") // also those for a CDN
 }
 
-// decorate adds what the labels ask for to a response of the route, whoever has made it.
+// decorate adds the route's response headers, HSTS and pending cookies to a response, whether a task or the proxy has
+// made it.
 func (x *exchange) decorate(h http.Header) {
 	r := x.route
 	if r == nil {
@@ -79,7 +84,8 @@ func (x *exchange) decorate(h http.Header) {
 	}
 }
 
-// sticky has the cookie of a route. Name and values are derived, so that all nodes agree on them.
+// sticky is the cookie that keeps a client with one backend of a route. Its name and values are hashes of the route and
+// the backends' addresses, so the proxies of all nodes agree on them without sharing state.
 type sticky struct {
 	name     string
 	backends map[string]netip.AddrPort // by value

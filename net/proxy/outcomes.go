@@ -7,6 +7,10 @@ import (
 	"time"
 )
 
+// A new version of a service may pass its health check and still fail real requests. So the proxy records the results of
+// each task's last 64 requests. During an update, the leader compares those of the new tasks with those of the old ones,
+// and can stop the update. [Outcomes] is the form in which they are reported.
+
 // Outcomes are those of the latest requests that one task has had, by which the leader judges an update.
 type Outcomes struct {
 	// Failed has a bit for each request, the latest lowest. It is set for a status of 500 or above, and
@@ -34,9 +38,12 @@ type taskOutcomes map[netip.Addr]*outcomesOf
 // keptOutcomes is the number of bits in [Outcomes.Failed].
 const keptOutcomes = 64
 
+// outcomesOf records the latest requests of one task.
 type outcomesOf struct {
+	// failed and served are as in [Outcomes].
 	failed, served uint64
-	// latest is a ring, and total counts all requests. Times are Unix milliseconds.
+	// latest is a ring buffer, whose next position follows from total, the number of all requests. Times are
+	// Unix milliseconds.
 	latest [keptOutcomes]struct {
 		time int64
 		path uint16
@@ -46,16 +53,16 @@ type outcomesOf struct {
 	left time.Time
 }
 
-// follow returns the outcomes for a service whose routes now lead to these addresses.
+// follow returns the outcomes to keep after the service's backends have changed to the addresses in serving.
 func (all taskOutcomes) follow(serving map[netip.Addr]bool, now time.Time) taskOutcomes {
 	next := taskOutcomes{}
 	for addr, o := range all {
 		switch {
 		case o.left.IsZero() && !serving[addr]:
 			o.left = now
-		case o.left.IsZero():
+		case o.left.IsZero(): // it is still a backend
 		case serving[addr] || now.Sub(o.left) > outcomesKept:
-			continue // an address that returns is another task's
+			continue // it has expired, or a new task has got the address and starts afresh
 		}
 		next[addr] = o
 	}
@@ -67,24 +74,28 @@ func (all taskOutcomes) follow(serving map[netip.Addr]bool, now time.Time) taskO
 	return next
 }
 
+// add records a finished request. One whose client gave up quickly says nothing about the task, and is ignored.
 func (all taskOutcomes) add(r *Request) {
 	o := all[r.Backend.Addr()]
 	if o == nil || r.impatient() {
 		return
 	}
-	path, slot := hashPath(r.Path), &o.latest[o.total%keptOutcomes]
+	path := hashPath(r.Path)
+	slot := &o.latest[o.total%keptOutcomes]
 	slot.time = r.Time.UnixMilli()
 	slot.path = path
 	o.total++
 	o.failed <<= 1
-	if deliberate := r.Status == http.StatusServiceUnavailable && r.Cause == ""; failure(r) != "" && !deliberate {
+	deliberate := r.Status == http.StatusServiceUnavailable && r.Cause == "" // the task's own 503
+	if failure(r) != "" && !deliberate {
 		o.failed |= 1
 	} else {
 		o.served |= 1 << (path % 64)
 	}
 }
 
-// hashPath is FNV-1a, folded. All proxies must have the same.
+// hashPath is FNV-1a, folded to 16 bits. It must not change, because the leader compares the hashes of different
+// proxies.
 func hashPath(path string) uint16 {
 	h := uint32(2166136261)
 	for i := range min(len(path), maxText) {

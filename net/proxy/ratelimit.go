@@ -11,7 +11,8 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// maxLimited is the number of clients from which a route forgets the earlier ones. Twice that take about 4 MB.
+// maxLimited bounds the clients in each of a limiter's two maps. Both together take about 4 MB. Beyond that, clients are
+// forgotten early, and get a full bucket again.
 const maxLimited = 10000
 
 // limiter has a token bucket for each client of a route.
@@ -20,13 +21,15 @@ type limiter struct {
 	period   time.Duration
 
 	mu sync.Mutex
-	// recent has the clients since began, and earlier those before. A bucket that was unused for a period is
-	// full, so it need not be kept.
+	// recent has the clients that were seen since began, and earlier those of the generation before. Once a period,
+	// earlier is dropped and recent takes its place. That forgets only buckets which were unused for a whole period, and
+	// so are full anyway.
 	recent, earlier map[netip.Addr]*rate.Limiter
 	began           time.Time
 }
 
-// followLimiters gives each route with a rate limit its limiter, which stays as long as the limit does.
+// followLimiters gives each route of a new configuration its limiter. A route whose limit is unchanged keeps the one
+// that it had in old, so that a change of the configuration does not refill the buckets.
 func followLimiters(old, routes []route) {
 	kept := map[routeKey]*limiter{}
 	for i := range old {
@@ -68,7 +71,7 @@ func (l *limiter) take(from netip.Addr, now time.Time) time.Duration {
 	return wait
 }
 
-// withinRate answers the request if its client has made too many.
+// withinRate reports whether a request is within the route's rate limit. If not, it answers with status 429.
 func (x *exchange) withinRate(r *route) bool {
 	if r.limiter == nil {
 		return true

@@ -12,6 +12,10 @@ import (
 	"skep/store/latency"
 )
 
+// The proxy keeps two statistics for each route: a histogram of its response times, and whether it is failing. "skep
+// status" reports a failing route. A few errors must not cause that report, and it must not flap, hence the thresholds
+// and delays below.
+
 // RouteStats has the times that a route's tasks took to begin their responses.
 type RouteStats struct {
 	Service, Name string
@@ -20,7 +24,7 @@ type RouteStats struct {
 
 type routeKey struct{ service, name string }
 
-// routeCounter belongs to one route. It is guarded by the journal's mu.
+// routeCounter has the statistics of one route, and survives changes of the configuration. It is guarded by journal.mu.
 type routeCounter struct {
 	backends []netip.AddrPort
 	times    *routeTimes // nil until the first response
@@ -72,27 +76,30 @@ const (
 
 // routeHealth decides whether a route fails most of its requests.
 type routeHealth struct {
+	// earlier and current are the last two windows of requests.
 	earlier, current window
 	// streak is the number of failures since the last success, of which the first was at streakSince.
 	streak      int
 	streakSince time.Time
-	// mostSince is since when most requests of the windows have failed; zero if they have not.
+	// mostSince is when the failures became the majority in the two windows. It is zero while they are not.
 	mostSince   time.Time
 	lastFailure time.Time
-	// hopeful is set if a success or a new task has followed the last failure.
+	// hopeful is set if the route may have recovered: a success or a new task has followed the last failure.
 	hopeful bool
 }
 
+// window counts the requests of a period, and the failures among them by their cause.
 type window struct {
 	began       time.Time
 	all, failed int
 	causes      map[string]int
 }
 
-// over reports whether the failures so far say nothing about the route any more.
+// over reports whether the recorded failures are out of date. That is so after settleTime without a failure if the route
+// may have recovered, and after [RecentTime] in any case.
 func (h *routeHealth) over(now time.Time) bool {
 	quiet := now.Sub(h.lastFailure)
-	return h.hopeful && quiet > settleTime || quiet > RecentTime
+	return (h.hopeful && quiet > settleTime) || quiet > RecentTime
 }
 
 // add counts a request. cause is empty if it has not failed.
@@ -101,8 +108,10 @@ func (h *routeHealth) add(now time.Time, cause string) {
 		*h = routeHealth{}
 	}
 	w := &h.current
-	if w.all == 0 || now.Sub(w.began) > windowTime && w.all >= minFailures {
-		h.earlier, *w = *w, window{began: now}
+	windowIsComplete := now.Sub(w.began) > windowTime && w.all >= minFailures
+	if w.all == 0 || windowIsComplete {
+		h.earlier = *w
+		*w = window{began: now}
 	}
 	w.all++
 	succeeded := cause == ""
@@ -134,7 +143,8 @@ func (h *routeHealth) fail(now time.Time, cause string) {
 	h.lastFailure = now
 }
 
-// failing returns the route's failures, without its names, if they are to be reported.
+// failing reports whether the route counts as failing. If so, f has the counts and the most frequent cause, and the
+// caller fills in the route's names.
 func (h *routeHealth) failing(now time.Time) (f FailingRoute, ok bool) {
 	inARow := h.streak >= minFailures && now.Sub(h.streakSince) >= settleTime
 	most := !h.mostSince.IsZero() && now.Sub(h.mostSince) >= settleTime

@@ -10,6 +10,10 @@ import (
 	"time"
 )
 
+// The proxy's process cannot write files. It therefore buffers the lines of the access log in a spool, from which the
+// node's process fetches them. A position is an offset in the stream of all lines so far. The node acknowledges a
+// position once it has written the lines before it, and only then are they dropped.
+
 const (
 	// maxSpool bounds the lines that wait for the node, which fetches up to maxBatch bytes at a time.
 	maxSpool = 16 << 20
@@ -24,8 +28,8 @@ type spool struct {
 	start uint64
 }
 
-// Spooled forgets the lines of the access log before the position written, and returns some of the next
-// ones with the position of their end.
+// Spooled drops the lines before the acknowledged position written. It returns the next batch of whole lines, and the
+// position of its end.
 func (s *Server) Spooled(written uint64) (lines []byte, end uint64) {
 	s.journal.mu.Lock()
 	defer s.journal.mu.Unlock()
@@ -36,17 +40,19 @@ func (s *Server) Spooled(written uint64) (lines []byte, end uint64) {
 		sp.lines = sp.lines[done:]
 	}
 	if len(sp.lines) == 0 {
-		sp.lines = nil
+		sp.lines = nil // free the buffer
 	}
 	lines = sp.lines[:min(len(sp.lines), maxBatch)]
 	lines = lines[:bytes.LastIndexByte(lines, '\n')+1] // appending never changes these bytes
 	return lines, sp.start + uint64(len(lines))
 }
 
+// setSpool turns the access log on or off. Turning it off drops the buffered lines.
 func (j *journal) setSpool(on bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.spool.on = on; !on {
+	j.spool.on = on
+	if !on {
 		j.spool = spool{start: j.spool.start + uint64(len(j.spool.lines))}
 	}
 }
@@ -90,6 +96,8 @@ func ParseLine(line string) (r Request, ok bool) {
 	return r, err == nil
 }
 
+// appendPrintable appends text with spaces and unprintable bytes escaped as %XX, so that a client cannot forge fields or
+// lines.
 func appendPrintable(b []byte, text string) []byte {
 	const digits = "0123456789ABCDEF"
 	for i := range len(text) {

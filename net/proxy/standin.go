@@ -14,15 +14,19 @@ import (
 	"skep/store/httpspec"
 )
 
-// awaitsAuthority reports whether an authority may come to a name for a challenge. It comes over TLS if a
-// balancer in front redirects port 80, and then verifies no certificate (RFC 8555, 8.3).
+// An ACME authority validates a host by fetching a challenge over plain HTTP. If a load balancer in front redirects port
+// 80 to HTTPS, the authority follows, and the handshake would fail because the host has no certificate yet. The
+// authority verifies no certificate in that request (RFC 8555, 8.3), so a self-signed one is enough.
+
+// awaitsAuthority reports whether an authority may be about to fetch a challenge from a host name: its site gets
+// certificates by ACME, and some challenge is pending.
 func (st *state) awaitsAuthority(name string) bool {
 	s := st.table.site(name)
 	return s != nil && len(st.challenges) > 0 && strings.HasPrefix(s.certificate, string(httpspec.Auto)+"/")
 }
 
-// standIn lets a handshake succeed for a name that has no certificate yet. No client trusts it, and its
-// connections get nothing but challenges.
+// standIn returns the self-signed certificate for such handshakes. No client trusts it, and its connections are served
+// nothing but challenges.
 var standIn = sync.OnceValues(func() (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

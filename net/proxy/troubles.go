@@ -8,6 +8,10 @@ import (
 	"time"
 )
 
+// The proxy reports two kinds of problems for "skep status": routes that fail most of their requests (routestats.go
+// decides that), and visitors that it has had to refuse, for example because a limit was reached. The journal is the
+// proxy's set of counters.
+
 // Troubles are what visitors suffer now.
 type Troubles struct {
 	Routes   []FailingRoute `json:",omitempty"`
@@ -34,7 +38,8 @@ type Refusal struct {
 	last time.Time
 }
 
-// turnAway counts a refusal that visitors have not brought upon themselves.
+// turnAway counts a refusal that is not the visitor's fault, so that it is reported as a problem. who is the client,
+// balancer or service that it applied to.
 func (j *journal) turnAway(reason, who string) {
 	now := time.Now()
 	j.mu.Lock()
@@ -47,7 +52,7 @@ func (j *journal) turnAway(reason, who string) {
 	j.refusals[reason] = Refusal{Reason: reason, Count: r.Count + 1, Who: who, last: now}
 }
 
-// followRoutes gives routes their counters.
+// followRoutes gives the routes of a new configuration their counters. A route that existed before keeps its own.
 func (j *journal) followRoutes(routes []route) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -57,14 +62,16 @@ func (j *journal) followRoutes(routes []route) {
 		key := routeKey{r.Service, r.Name}
 		r.own = cmp.Or(next[key], j.routes[key], &routeCounter{})
 		if slices.ContainsFunc(r.Backends, func(b netip.AddrPort) bool { return !slices.Contains(r.own.backends, b) }) {
-			r.own.health.hopeful = true
+			r.own.health.hopeful = true // a new task may end the route's failures
 		}
-		r.own.backends, next[key] = r.Backends, r.own
+		r.own.backends = r.Backends
+		next[key] = r.own
 	}
 	j.routes = next
 }
 
-// failing is [routeHealth.failing], unless the cause is gone. The caller holds the journal's mu.
+// failing is [routeHealth.failing], except that a route which failed for lack of tasks stops failing as soon as it has
+// one. The caller holds journal.mu.
 func (r *route) failing(now time.Time) (FailingRoute, bool) {
 	f, fails := r.own.health.failing(now)
 	gotTask := f.Cause == causeNoTask && len(r.Backends) > 0

@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// tunnel joins the client and the backend after they have switched protocols. The tunnel outlives the
-// handler, whose stack, buffers and headers would take more memory than the tunnel itself.
+// tunnel handles a response with status 101, as for a WebSocket: it takes over both connections, and copies bytes
+// between them. The copying runs in a new goroutine and the HTTP handler returns, because the handler's stack, buffers
+// and headers would take more memory than a long-lived tunnel itself.
 func (x *exchange) tunnel(resp *UpstreamResponse) {
 	x.log.Status = resp.StatusCode
 	backend := resp.Hijack()
@@ -28,15 +29,17 @@ func (x *exchange) tunnel(resp *UpstreamResponse) {
 		_ = client.Close()
 		return
 	}
+	// Either side may have sent bytes that were read along with its header. They must be passed on first.
 	early, _ := buffered.Peek(buffered.Reader.Buffered())
 	ofClient := side{reader: after(early, client), conn: client.(halfCloser), tcp: x.conn.TCPConn, stall: x.server.limits.Stall}
 	ofBackend := side{reader: after(backend.Early, backend.Stream), conn: backend.Stream, tcp: backend.TCP}
 	backend.Early = nil
 
+	// The goroutine ends the log entry. It keeps only that entry, whose texts must not refer to the request's memory.
 	x.detached = true
 	e := x.entry
 	e.log.Method, e.log.Host, e.log.Path = clip(e.log.Method), clip(e.log.Host), clip(e.log.Path)
-	// The request's context ends with the handler.
+	// The request's context ends with the handler, so the tunnel is tied to the server's context instead.
 	stop := context.AfterFunc(x.server.web.BaseContext(nil), func() { _ = e.conn.Close() })
 	go func() {
 		defer e.end()
@@ -55,5 +58,5 @@ func after(early []byte, r io.Reader) io.Reader {
 	return io.MultiReader(bytes.NewReader(bytes.Clone(early)), r)
 }
 
-// clip returns as much of a text as the log has, in memory of its own.
+// clip returns a copy of text, cut to the length that the log keeps.
 func clip(text string) string { return strings.Clone(text[:min(len(text), maxText)]) }

@@ -20,10 +20,10 @@ func (e *AttemptError) Unwrap() error { return e.err }
 
 const causeNoTask = "no task is running"
 
-// Cause says in a few words why a request has failed. It is one of a few constant texts, so it repeats
-// nothing that a backend has sent.
+// Cause describes why a request to a backend has failed, for the access log and for "skep status". The result is one of
+// a few constant texts, so failures can be counted by cause, and it repeats nothing that a backend has sent.
 func Cause(err error) string {
-	unsent := errors.As(err, new(unsentError))
+	unsent := errors.As(err, new(unsentError)) // the backend cannot have acted on the request
 	switch {
 	case errors.Is(err, ErrNoBackend):
 		return causeNoTask

@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// This file is the interface of the proxy's own HTTP client, which it uses in place of http.Transport (see the package
+// comment). A backend is one port of a task, and a [ConnPool] has the backends of one route.
+
 // UpstreamRequest is a request for a backend. The caller has checked that its texts are valid in HTTP.
 type UpstreamRequest struct {
 	Method, Host string
@@ -22,16 +25,18 @@ type UpstreamRequest struct {
 	Body   io.ReadCloser
 	// Upgrade is a protocol to switch to, or "".
 	Upgrade string
-	H2C     bool
+	// H2C is set if the backend speaks HTTP/2 without TLS.
+	H2C bool
 	// ServerName is set if the backend speaks TLS.
 	ServerName string
-	// Prefer is the backend to take while it can be reached.
+	// Prefer is the backend of a sticky session. It is used as long as it can be reached.
 	Prefer netip.AddrPort
 	// Interim, if it is set, gets the responses of HTTP/1.1 that come before the final one.
 	Interim func(status int, header http.Header)
 }
 
-// repeatable follows the rule of [http.Transport].
+// repeatable reports whether the request may be sent again although the backend may have got it. The rule is that of
+// [http.Transport].
 func (r *UpstreamRequest) repeatable() bool {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
@@ -47,18 +52,21 @@ type UpstreamResponse struct {
 
 	backend *Backend
 	// The rest is for HTTP/1.1.
-	conn     *upstreamConn
-	body     tracked
-	detach   func() bool // from the request's context
-	sent     chan error  // the end of the request's body; nil without one
-	repeated bool
-	hijacked bool
+	conn *upstreamConn
+	body tracked
+	// detach keeps the end of the request's context from closing conn. It returns false if that has happened.
+	detach func() bool
+	// sent gets the result of sending the request's body. It is nil without a body.
+	sent chan error
+	// repeated is set once the request has been sent again, and hijacked once a [Tunnel] owns conn.
+	repeated, hijacked bool
 }
 
 // Do sends a request to one of the pool's backends. Its error is [ErrNoBackend] or an [AttemptError].
 func (p *ConnPool) Do(ctx context.Context, r *UpstreamRequest) (*UpstreamResponse, error) {
 	resp := &UpstreamResponse{}
 	b, err := p.try(ctx, r.Prefer, func(to *Backend, patience time.Duration) error {
+		// Count the requests to a backend that has never answered, for [ConnPool.Silent].
 		if !to.answered.Load() {
 			to.unanswered.Add(1)
 			to.waiting.Add(1)
@@ -72,14 +80,15 @@ func (p *ConnPool) Do(ctx context.Context, r *UpstreamRequest) (*UpstreamRespons
 	if err != nil {
 		return nil, err
 	}
-	if !b.answered.Load() { // a store for each request would make the processors share that memory
+	if !b.answered.Load() { // a store on every request would make the processors contend for the cache line
 		b.answered.Store(true)
 	}
 	resp.backend, resp.Backend = b, b.Address
 	return resp, nil
 }
 
-// Streams reports whether the body may be long in coming, so that the header should not wait for it.
+// Streams reports whether the body may be slow to arrive, so that the header should be sent to the client without
+// waiting for it.
 func (r *UpstreamResponse) Streams() bool {
 	return r.ContentLength < 0 && r.Body != http.NoBody && (r.conn == nil || r.conn.reader.Buffered() == 0)
 }

@@ -6,9 +6,11 @@ import (
 	"skep/net/nft"
 )
 
-// confinement returns the chains that let the endpoints of a confined node begin connections only
-// within their bridge. They still answer those that come to their published ports. A packet must pass
-// every base chain, so no rule of another chain undoes this.
+// confinement returns the nftables chains for a confined node, or nil for any other. A node is confined in a swarm that
+// was restored from a backup for practice, whose containers have real credentials and must not reach real systems.
+//
+// The chains let containers open connections only within their own bridge. Containers can still answer connections to
+// their published ports. A packet must pass every base chain, so no rule in another chain can undo this.
 func confinement(n Network, subnets []Subnet) []nft.Chain {
 	if !n.Confined {
 		return nil
@@ -21,7 +23,7 @@ func confinement(n Network, subnets []Subnet) []nft.Chain {
 		if s.Prefix.Addr().Is6() { // Neighbour discovery needs it.
 			local = append(local, from.Proto(unix.IPPROTO_ICMPV6).Accept())
 		}
-		// A program of the machine, such as a mail relay, could pass a request on.
+		// Block the machine itself too, because a program on it, such as a mail relay, could pass a request on.
 		local = append(local, from.Drop())
 	}
 	return []nft.Chain{

@@ -15,8 +15,13 @@ import (
 	"skep/net/link"
 )
 
+// This file reads and changes the keys and peers of the WireGuard device, with the library wgctrl. The device is the
+// kernel's, or else a TUN device that a wireguard-go process serves. That process can hang or be left over from before
+// an upgrade.
+
 const (
-	// keepalive holds a NAT's mapping open while the node's process, and so its probes, are away.
+	// keepalive makes WireGuard keep a NAT's mapping open even while the node's process is not running and sends no
+	// probes.
 	keepalive = 20 * time.Second
 	// controlTimeout is how long wireguard-go may take to answer. The library has no limit.
 	controlTimeout = 10 * time.Second
@@ -24,7 +29,7 @@ const (
 
 var errNoAnswer = errors.New("wireguard-go does not answer")
 
-// control returns what f gets from the device, which may be the kernel's or that of wireguard-go.
+// control calls f with a wgctrl client in the tunnel's network namespace. It gives up after controlTimeout.
 func control[T any](ctx context.Context, d device, f func(*wgctrl.Client) (T, error)) (none T, err error) {
 	type result struct {
 		value T
@@ -54,8 +59,8 @@ func control[T any](ctx context.Context, d device, f func(*wgctrl.Client) (T, er
 	}
 }
 
-// read returns the device's settings. usable is false if a new device is needed: there is none, or its process
-// cannot be reached or is of another program than the node's.
+// read returns the device's settings. usable is false if a new device is needed: there is none, or its wireguard-go does
+// not answer or runs another version of Skep.
 func (d device) read(ctx context.Context) (s settings, usable bool, err error) {
 	l, err := d.find()
 	if l == nil || err != nil {

@@ -19,6 +19,10 @@ import (
 	"skep/store/tunnel"
 )
 
+// This file creates and removes the WireGuard device, and gives it addresses and routes. The device is in a network
+// namespace of its own, the inside, while its UDP socket is in the machine's, the outside. A node's addresses in the
+// tunnel follow from its slot, which is its number in the swarm (package store/tunnel).
+
 // portTimeout is how long the port may stay taken after the device that had it was removed.
 const portTimeout = time.Second
 
@@ -61,6 +65,7 @@ func (d device) prepareNamespace(slot int) error {
 	})
 }
 
+// setAddresses makes the loopback device of the current namespace have exactly these addresses, besides its own.
 func setAddresses(want ...netip.Addr) error {
 	c, err := link.Open()
 	if err != nil {
@@ -73,7 +78,7 @@ func setAddresses(want ...netip.Addr) error {
 	}
 	have, err := c.Addresses(lo)
 	for _, p := range have {
-		if !p.Addr().IsLoopback() && !slices.Contains(want, p.Addr()) { // of the node's last swarm
+		if !p.Addr().IsLoopback() && !slices.Contains(want, p.Addr()) { // left from an earlier swarm
 			err = errors.Join(err, c.RemoveAddress(lo, p))
 		}
 	}
@@ -156,8 +161,8 @@ func (d device) awaitPort(ctx context.Context, port uint16) error {
 	}
 }
 
-// route sets the device up, and leads the addresses of the other nodes to it. mtu is the largest packet for them.
-// Probes are always sent whole.
+// route brings the device up, and routes the tunnel's subnets to it. mtu limits the packets to other nodes. The route
+// for probe addresses has no such limit, because probes test whether full-size packets get through.
 func (d device) route(slot, mtu int) error {
 	return d.inside(func() error {
 		l, err := netlink.LinkByName(d.name)

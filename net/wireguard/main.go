@@ -15,17 +15,22 @@ import (
 	"skep/store/tunnel"
 )
 
+// If the kernel has no WireGuard, the node starts its own program again to run wireguard-go, the implementation in user
+// space (start.go). This file is that child process.
+
 const (
 	// portVariable marks the process of wireguard-go, and has its UDP port.
 	portVariable = "_SKEP_WIREGUARD"
-	// The files that it inherits. It writes ready or an error to the last, and closes it.
+	// The file descriptors that the process inherits: the TUN device, the control socket, and a pipe. It writes ready or
+	// an error to the pipe, and closes it.
 	tunFile, controlFile, reportFile = 3, 4, 5
 	ready                            = "ready"
 	// user is its user and group ID, which is next to that of the proxy.
 	user = 65520
 )
 
-// Main runs wireguard-go until its device is deleted, if the process was started for that. Then taken is true.
+// Main runs wireguard-go until its device is deleted, and returns the exit code. If the process was not started for
+// that, it returns at once with taken false.
 func Main() (code int, taken bool) {
 	port := os.Getenv(portVariable)
 	if port == "" {
@@ -41,8 +46,8 @@ func Main() (code int, taken bool) {
 	_ = report.Close()
 	go func() { // all goroutines end with the process
 		for {
-			c, failed := control.Accept()
-			if failed != nil {
+			c, err := control.Accept()
+			if err != nil {
 				dev.Close() // the node starts another
 				return
 			}
@@ -56,18 +61,20 @@ func Main() (code int, taken bool) {
 // tunDevice is the TUN device as wireguard-go gets it.
 type tunDevice struct{ tun.Device }
 
-// MTU answers for the device, which is in another namespace than the process.
+// MTU returns the fixed MTU. The library cannot look it up, because the device is in another namespace than the process.
 func (tunDevice) MTU() (int, error) { return tunnel.MTU, nil }
 
-// Read returns all packets that are waiting. The kernel hands over a TCP stream in batches, but VXLAN one packet
-// at a time, and each result of Read costs a round through the workers and a system call to send it.
+// Read returns all packets that are waiting, and not only the first. The kernel hands over a TCP stream in batches, but
+// VXLAN one packet at a time, and each result of Read costs a pass through wireguard-go's workers and a system call to
+// send it.
 func (d tunDevice) Read(buffers [][]byte, sizes []int, offset int) (n int, err error) {
 	waiting := []unix.PollFd{{Fd: tunFile, Events: unix.POLLIN}}
 	for {
-		more, failed := d.Device.Read(buffers[n:], sizes[n:], offset)
+		more, readErr := d.Device.Read(buffers[n:], sizes[n:], offset)
 		n += more
-		if hasRoom := n < len(buffers)/2; failed != nil || !hasRoom { // the next may be a batch of 52
-			return n, failed
+		hasRoom := n < len(buffers)/2 // the next read may return a batch of 52 packets
+		if readErr != nil || !hasRoom {
+			return n, readErr
 		}
 		if count, _ := unix.Poll(waiting, 0); count != 1 {
 			return n, nil
@@ -75,8 +82,9 @@ func (d tunDevice) Read(buffers [][]byte, sizes []int, offset int) (n int, err e
 	}
 }
 
-// open binds the port as root, who alone may give it large buffers, and then gives that up. The device has no key
-// yet, so it has dropped all that has come meanwhile.
+// open starts wireguard-go on the inherited files, and then drops the process's privileges. The port is bound as root,
+// because only root may give the socket large buffers. The device has no key yet, so it drops every packet that arrives
+// while the process is still root.
 func open(port string) (*wg.Device, net.Listener, error) {
 	file := os.NewFile(controlFile, "control")
 	defer file.Close()
@@ -95,11 +103,12 @@ func open(port string) (*wg.Device, net.Listener, error) {
 	if err = dropPrivileges(); err != nil {
 		return nil, nil, fmt.Errorf("drop privileges: %w", err)
 	}
-	// Whoever connects learns from the kernel which process has listened last.
+	// Listen again, because SO_PEERCRED names the last process that did. killListener finds this process that way.
 	return dev, control, unix.Listen(controlFile, 16)
 }
 
-// dropPrivileges leaves the process without root, capabilities and files: it may not even enter its root.
+// dropPrivileges gives up root and all capabilities. It also makes a deleted, empty directory the process's root, so
+// that it can open no file.
 func dropPrivileges() error {
 	root, err := os.MkdirTemp(socketDir, "empty")
 	if err != nil {

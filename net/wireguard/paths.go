@@ -8,11 +8,17 @@ import (
 	"skep/store/tunnel"
 )
 
+// A node reaches each peer either directly or through a manager that relays. It pings all peers every few seconds
+// (probe.go), and this file turns the answers into decisions: whether a peer is direct, when to try its next endpoint,
+// and which manager relays. It does no I/O. A peer's probe address is never relayed, so an answer from there proves the
+// direct path.
+
 const (
-	// lostAfter is how many probes in a row a direct path may miss. It is also the number between two
-	// attempts to find one.
+	// lostAfter is how many probes in a row a peer must miss before its direct path counts as lost. It is also the
+	// number of probes between two attempts to find a new one.
 	lostAfter = 3
-	// narrowAfter is how many probes of full size it may miss while small ones are answered.
+	// narrowAfter is how many full-size probes a path must miss, while small ones are answered, before it
+	// counts as narrow, and this node sends smaller packets.
 	narrowAfter = 2
 )
 
@@ -20,7 +26,7 @@ const (
 type path struct {
 	// key is the peer's public key for which the counts hold.
 	key string
-	// direct is set while the peer answers at its probe address. settled is set once it has with this key.
+	// direct is set while the peer answers at its probe address. settled is set once it has ever done so with this key.
 	direct, settled bool
 	// misses counts the probes in a row without an answer, and largeMisses those of full size.
 	misses, largeMisses int
@@ -60,8 +66,11 @@ func (p path) after(a answers, now time.Time) path {
 		p.retry = eager || p.misses%lostAfter == 0
 		return p
 	}
-	p.direct, p.settled, p.retry = true, true, false
-	p.misses, p.attempts = 0, 0
+	p.direct = true
+	p.settled = true
+	p.retry = false
+	p.misses = 0
+	p.attempts = 0
 	if a.large {
 		p.largeMisses = 0
 	} else if a.askedLarge {
@@ -70,7 +79,7 @@ func (p path) after(a answers, now time.Time) path {
 	return p
 }
 
-// seen returns the path after a look at the device, which has e for this peer.
+// seen returns the path updated with e, the device's present entry for the peer.
 func (p path) seen(e entry) path {
 	if !e.handshake.IsZero() && !e.handshake.Equal(p.handshake) {
 		p.retry = false // the other end has just got through, and a retry would end that session
@@ -103,11 +112,12 @@ func (p path) nextEndpoint(peer Peer, port uint16) netip.AddrPort {
 // paths are by the IDs of the peers.
 type paths map[string]path
 
-// relay returns the peer through which those without a direct path are reached, or nil. peers are in the
-// order of their slots, so all nodes that reach the same managers choose the same.
+// relay returns the peer that relays for all peers without a direct path, or nil. It is the first one that may relay and
+// is reached directly. peers are in the same order on all nodes, so nodes that reach the same managers choose the same
+// relay.
 func (ps paths) relay(peers []Peer) (chosen *Peer) {
 	for i, peer := range peers {
-		// One that is away may not know all nodes, so it is the last choice.
+		// A manager whose process is not running may not know all nodes, so it is the last choice.
 		isBetter := chosen == nil || chosen.Away && !peer.Away
 		if peer.Relays && ps[peer.Node].direct && isBetter {
 			chosen = &peers[i]
@@ -126,8 +136,8 @@ func (ps paths) isNarrow() bool {
 	return false
 }
 
-// allowed returns the addresses that are reached through a peer, in order. The longest prefix wins, so the
-// relay gets those of all nodes that are not reached directly.
+// allowed returns a peer's allowed IPs in WireGuard, sorted. The relay gets the whole subnet. The longest prefix wins,
+// so that covers exactly the nodes that have no entry for their own address, because they are not reached directly.
 func (ps paths) allowed(peer Peer, relay *Peer) (all []netip.Prefix) {
 	if relay != nil && relay.Node == peer.Node {
 		all = append(all, tunnel.Subnet())

@@ -8,6 +8,9 @@ import (
 	"skep/store/tunnel"
 )
 
+// This file compares the wanted [State] with the settings that the WireGuard device has, and computes the change between
+// them. It does no I/O. A path is this node's knowledge of how one peer is reached (paths.go).
+
 // entry is a peer as the device has it.
 type entry struct {
 	key       string
@@ -31,7 +34,7 @@ type change struct {
 	private [32]byte
 	port    uint16
 	remove  []string
-	// set are entries to add or to change. One without an endpoint keeps that which it has.
+	// set are entries to add or to change. If one has no endpoint, the device keeps the present one.
 	set []entry
 }
 
@@ -39,8 +42,9 @@ func (c change) empty() bool {
 	return c.private == [32]byte{} && c.port == 0 && len(c.remove)+len(c.set) == 0
 }
 
-// observe returns the paths to the peers of s, given the last ones and what the device has.
+// observe returns the paths to the peers of s: the last ones, updated with the device's handshakes and endpoints.
 func observe(last paths, s State, have settings) paths {
+	// A peer's key can change, so we find its entry by its probe address, which follows from its slot.
 	bySlot := map[netip.Prefix]entry{}
 	for _, e := range have.entries {
 		for _, prefix := range e.allowed {
@@ -51,14 +55,15 @@ func observe(last paths, s State, have settings) paths {
 	for _, peer := range s.Peers {
 		e := bySlot[netip.PrefixFrom(tunnel.ProbeAddress(peer.Slot), 32)]
 		p, known := last[peer.Node]
-		if !known { // go on where an earlier process has stopped
+		if !known { // continue from the state in which an earlier process has left the device
 			p = path{key: e.key, direct: e.allows(tunnel.Address(peer.Slot)) && !e.handshake.IsZero()}
 			p.settled = p.direct
 		}
-		if p = p.seen(e); p.key != peer.Key {
+		p = p.seen(e)
+		if p.key != peer.Key { // a new key needs a new handshake, so the counters start again
 			p = path{key: peer.Key, direct: p.direct, endpoint: p.endpoint, silentSince: p.silentSince}
 		}
-		if peer.Down { // its silence counts from its return
+		if peer.Down { // silence is expected, and is counted only from its return
 			p.silentSince = time.Time{}
 		}
 		next[peer.Node] = p
@@ -66,8 +71,9 @@ func observe(last paths, s State, have settings) paths {
 	return next
 }
 
-// chooseKey returns the private key to use. After a new certificate, the peers know the device's key until the
-// managers have told them the new one. They tell this node at the same moment, so all change together.
+// chooseKey returns the private key that the device should use. A new certificate gives the node a new key, newest, but
+// the peers know only the public key that the managers have announced. So the device keeps the key inUse until the
+// managers announce the new one. They tell this node and its peers at the same time, so all change together.
 func chooseKey(announced string, newest, inUse [32]byte) [32]byte {
 	if inUse != newest && inUse != [32]byte{} && tunnel.PublicKey(inUse) == announced {
 		return inUse
@@ -75,7 +81,7 @@ func chooseKey(announced string, newest, inUse [32]byte) [32]byte {
 	return newest
 }
 
-// plan returns the change that the device needs, and notes in ps which endpoints it tries.
+// plan returns the change that the device needs. It also updates ps for each peer whose next endpoint it tries.
 func plan(ps paths, s State, private [32]byte, have settings) (c change) {
 	if have.private != private {
 		c.private = private
@@ -83,6 +89,7 @@ func plan(ps paths, s State, private [32]byte, have settings) (c change) {
 	if have.port != s.Port {
 		c.port = s.Port
 	}
+	// Every entry is removed, unless the loop below keeps it.
 	unwanted := map[string]entry{}
 	for _, e := range have.entries {
 		unwanted[e.key] = e
@@ -92,7 +99,8 @@ func plan(ps paths, s State, private [32]byte, have settings) (c change) {
 		if peer.Key == "" {
 			continue
 		}
-		p, want := ps[peer.Node], entry{key: peer.Key, allowed: ps.allowed(peer, relay)}
+		p := ps[peer.Node]
+		want := entry{key: peer.Key, allowed: ps.allowed(peer, relay)}
 		if e, there := unwanted[peer.Key]; there && !p.retry {
 			delete(unwanted, peer.Key)
 			if !slices.Equal(e.allowed, want.allowed) {
@@ -100,6 +108,8 @@ func plan(ps paths, s State, private [32]byte, have settings) (c change) {
 			}
 			continue
 		}
+		// The peer is new, or is due for a retry. In a retry its entry stays in unwanted, so it is removed and added
+		// again, which starts a handshake at once.
 		want.endpoint = p.nextEndpoint(peer, s.Port)
 		c.set = append(c.set, want)
 		p.attempts++

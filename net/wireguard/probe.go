@@ -11,11 +11,15 @@ import (
 	"skep/store/tunnel"
 )
 
+// WireGuard does not report whether a peer is reachable, so the node pings each peer through the tunnel. A ping to the
+// peer's probe address is never relayed, and tests the direct path. One to its ordinary address tests the path in use.
+// An occasional full-size ping finds paths that drop large packets. paths.go acts on the answers.
+
 const (
 	// probeInterval is the time from one round of probes to the next, and probeTimeout how long they may take.
 	probeInterval = 2 * time.Second
 	probeTimeout  = 1500 * time.Millisecond
-	// largeEvery is how many rounds there are for one with packets of full size.
+	// Every largeEvery-th round also sends packets of full size.
 	largeEvery = 5
 	// narrowMTU takes the place of [tunnel.MTU] while a path drops full packets. It makes packets of at most
 	// 1280 bytes between machines.
@@ -41,10 +45,13 @@ func (t *Tunnel) keepProbing(ctx context.Context) {
 	}
 }
 
+// probe pings all peers once, and updates their paths.
 func (t *Tunnel) probe(ctx context.Context, s State, isLargeRound bool) {
 	t.mu.Lock()
 	for _, p := range t.paths {
-		isLargeRound = isLargeRound || p.largeMisses > 0 && p.largeMisses < narrowAfter
+		// Repeat a missed full-size probe in the next round, to decide soon whether the path is narrow.
+		undecided := p.largeMisses > 0 && p.largeMisses < narrowAfter
+		isLargeRound = isLargeRound || undecided
 	}
 	t.mu.Unlock()
 	var direct, large, reached map[int]time.Duration
@@ -73,7 +80,7 @@ func (t *Tunnel) ping(ctx context.Context, s State, address func(slot int) netip
 	for _, peer := range s.Peers {
 		targets = append(targets, address(peer.Slot))
 	}
-	took, _ := echo.PingWithSize(ctx, string(t.cfg.Namespace), address(s.Slot), targets, size) // what cannot be sent is not answered
+	took, _ := echo.PingWithSize(ctx, string(t.cfg.Namespace), address(s.Slot), targets, size) // a ping that cannot be sent counts as unanswered
 	bySlot := map[int]time.Duration{}
 	for _, peer := range s.Peers {
 		bySlot[peer.Slot] = took[address(peer.Slot)]
@@ -107,9 +114,11 @@ func (t *Tunnel) pathsTo(s State) (all []Path) {
 	relay := t.paths.relay(s.Peers)
 	for _, peer := range s.Peers {
 		own := t.paths[peer.Node]
-		shown, hop := Path{Node: peer.Node, Endpoint: own.endpoint}, own
+		shown := Path{Node: peer.Node, Endpoint: own.endpoint}
+		hop := own // the path to the first hop
 		if !own.direct && relay != nil {
-			shown, hop = Path{Node: peer.Node, Relay: relay.Node}, t.paths[relay.Node]
+			shown = Path{Node: peer.Node, Relay: relay.Node}
+			hop = t.paths[relay.Node]
 		}
 		shown.Handshake = hop.handshake
 		shown.Narrow = hop.largeMisses >= narrowAfter

@@ -19,6 +19,10 @@ import (
 	"skep/store/pace"
 )
 
+// If the kernel has no WireGuard, the node runs wireguard-go, the implementation in user space, as a child process of
+// its own program (main.go). This file starts and stops that process. The process outlives the node's, so that traffic
+// keeps flowing during a restart, and is therefore found by its control socket and not by a PID.
+
 const (
 	program = "/proc/self/exe"
 	// socketDir is where wgctrl and the command wg look for wireguard-go.
@@ -27,7 +31,8 @@ const (
 
 func socketPath(device string) string { return filepath.Join(socketDir, device+".sock") }
 
-// programID tells the node's program from the one before an upgrade. It is the alias of the TUN device.
+// programID identifies the file of the running program. It is stored as the alias of the TUN device, so that the node
+// can recognize a wireguard-go from before an upgrade.
 func programID() string {
 	var st unix.Stat_t
 	_ = unix.Stat(program, &st) // without it no process starts
@@ -61,13 +66,13 @@ func (d device) startProcess(port uint16) error {
 	}
 	go func() { _ = cmd.Wait() }() // ends with the process, which may outlive this one
 	if d.detach != nil {
-		_ = d.detach(cmd.Process.Pid) // else it ends with the node's service, whose next start brings it back
+		_ = d.detach(cmd.Process.Pid) // if this fails, it ends with the node's service, and the next start replaces it
 	}
 	_ = report.SetReadDeadline(time.Now().Add(controlTimeout))
-	said, err := io.ReadAll(io.LimitReader(report, 1<<10))
-	if string(said) != ready {
+	reply, err := io.ReadAll(io.LimitReader(report, 1<<10))
+	if string(reply) != ready {
 		_ = cmd.Process.Kill()
-		return errors.Join(fmt.Errorf("start wireguard-go: %s", said), err)
+		return errors.Join(fmt.Errorf("start wireguard-go: %s", reply), err)
 	}
 	return nil
 }
@@ -97,7 +102,7 @@ func (d device) openTUN() (file *os.File, err error) {
 	return file, err
 }
 
-// listen returns a socket for root alone, in place of the one that a former process has left.
+// listen creates the control socket at path, which only root can use. It replaces one that an earlier process has left.
 func listen(path string) (*os.File, error) {
 	if err := os.MkdirAll(socketDir, 0o700); err != nil {
 		return nil, err
@@ -117,8 +122,8 @@ func listen(path string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// endProcess kills the wireguard-go that listens at a socket, which may hang, and removes the socket. It waits a
-// moment for the end, with which the port is free.
+// endProcess kills the wireguard-go that listens at a socket, and removes the socket. It waits briefly for the process
+// to end, because only then is its UDP port free.
 func endProcess(ctx context.Context, socket string) {
 	ctx, cancel := context.WithTimeout(ctx, portTimeout)
 	defer cancel()

@@ -33,7 +33,7 @@ type Config struct {
 type State struct {
 	// Port is the UDP port of all nodes.
 	Port uint16
-	// Slot gives this node its addresses. Key is the public key that the others have of it.
+	// Slot is this node's number, from which its addresses follow. Key is its public key as the other nodes know it.
 	Slot int
 	Key  string
 	// Peers are the other nodes, in the order of their slots.
@@ -50,11 +50,14 @@ type Peer struct {
 	Endpoints []netip.Addr
 	// Relays is set if it may forward, and so read, the traffic of others.
 	Relays bool
-	// Away is set while it runs without its process, and so learns no new keys. Down is set if it is known to be gone.
+	// Away is set while its containers run but Skep does not, so that it learns no new keys. Down is set if it
+	// is known to be gone.
 	Away, Down bool
 }
 
-// Tunnel is this node's end of the tunnel. Its methods may be called from any goroutine.
+// Tunnel is this node's end of the WireGuard tunnel. [Tunnel.Set] stores the wanted state. [Tunnel.Run] has two loops
+// that wake each other: one configures the device, and one pings the peers to find out which are reached directly. Its
+// methods may be called from any goroutine.
 type Tunnel struct {
 	cfg    Config
 	device device
@@ -126,7 +129,7 @@ func (t *Tunnel) Run(ctx context.Context) error {
 	}
 }
 
-// converge makes the device follow the wanted state and the paths.
+// converge reads the device, replaces it if it is missing or unusable, and gives it the wanted keys, peers and routes.
 func (t *Tunnel) converge(ctx context.Context) error {
 	s := t.state()
 	if len(s.Peers) == 0 { // a node that is alone needs no port and no process
@@ -151,7 +154,8 @@ func (t *Tunnel) converge(ctx context.Context) error {
 		have = settings{port: s.Port}
 	}
 	t.mu.Lock()
-	c, narrow := plan(t.paths, s, private, have), t.paths.isNarrow()
+	c := plan(t.paths, s, private, have)
+	narrow := t.paths.isNarrow() // some path drops packets of full size
 	t.mu.Unlock()
 	if !c.empty() {
 		if err = t.device.configure(ctx, c); err != nil {
@@ -174,8 +178,9 @@ func (t *Tunnel) state() State {
 	return *t.want
 }
 
-// PublicKey returns the key that the managers are to announce. A new one waits while a peer is away: that peer
-// would be cut off from this node, and its containers might lose their leases.
+// PublicKey returns the public key that the managers should announce for this node. It holds a new key back while a peer
+// is away. That peer could not learn the key and would be cut off from this node, so the leases of its volumes might
+// lapse and stop its containers.
 func (t *Tunnel) PublicKey() string {
 	s := t.state()
 	t.mu.Lock()

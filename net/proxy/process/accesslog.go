@@ -18,12 +18,16 @@ import (
 )
 
 const (
-	// A segment has a part of the limit, and is small enough to be read at once.
+	// A segment has at most 1/minSegments of the limit, so that removing one loses little. It is also small
+	// enough to be read into memory.
 	minSegments = 8
 	maxSegment  = 4 << 20
 )
 
-// RequestLog may be used by several goroutines.
+// RequestLog is the proxy's access log on disk, within a limit of size. It may be used by several goroutines.
+//
+// The log is a directory of numbered files, called segments, with lines of [proxy.Request.AppendLine]. Only the newest
+// segment grows, and the oldest are removed. Nothing is synced, so a reader skips lines that it cannot parse.
 type RequestLog struct {
 	dir string
 
@@ -63,16 +67,17 @@ func (l *RequestLog) Limit(size int64) {
 	}
 }
 
-// trim makes room for some more bytes. The user has chosen the limit, and with it how much is forgotten.
+// trim removes the oldest segments until the log, with more further bytes, is within the limit that the user has set.
 func (l *RequestLog) trim(more int64) error {
+	total := more
 	for _, s := range l.segments {
-		more += s.size
+		total += s.size
 	}
-	for len(l.segments) > 0 && more > l.limit {
+	for len(l.segments) > 0 && total > l.limit {
 		if err := os.Remove(l.path(l.segments[0])); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		more -= l.segments[0].size
+		total -= l.segments[0].size
 		l.segments = l.segments[1:]
 	}
 	return nil
@@ -82,13 +87,13 @@ func (l *RequestLog) trim(more int64) error {
 func (l *RequestLog) Append(lines []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	most := min(l.limit/minSegments, maxSegment)
-	for len(lines) > 0 && most > 0 {
-		n := min(len(lines), int(most))
+	segmentSize := min(l.limit/minSegments, maxSegment)
+	for len(lines) > 0 && segmentSize > 0 {
+		n := min(len(lines), int(segmentSize))
 		for n < len(lines) && lines[n-1] != '\n' {
 			n++
 		}
-		if l.err = l.write(lines[:n], most); l.err != nil {
+		if l.err = l.write(lines[:n], segmentSize); l.err != nil {
 			l.torn = true
 			return
 		}
@@ -96,9 +101,10 @@ func (l *RequestLog) Append(lines []byte) {
 	}
 }
 
-func (l *RequestLog) write(lines []byte, most int64) error {
+// write appends lines to the newest segment, or to a new one if they would exceed segmentSize.
+func (l *RequestLog) write(lines []byte, segmentSize int64) error {
 	if l.torn {
-		lines = append([]byte{'\n'}, lines...)
+		lines = append([]byte{'\n'}, lines...) // end the partial line that a crash or a failed write may have left
 	}
 	var last segment
 	if len(l.segments) > 0 {
@@ -107,7 +113,8 @@ func (l *RequestLog) write(lines []byte, most int64) error {
 	if err := errors.Join(l.trim(int64(len(lines))), os.MkdirAll(l.dir, 0o700)); err != nil {
 		return err
 	}
-	if len(l.segments) == 0 || last.size > 0 && last.size+int64(len(lines)) > most {
+	lastIsFull := last.size > 0 && last.size+int64(len(lines)) > segmentSize
+	if len(l.segments) == 0 || lastIsFull {
 		l.segments = append(l.segments, segment{number: last.number + 1})
 	}
 	newest := &l.segments[len(l.segments)-1]
@@ -136,7 +143,8 @@ type RequestQuery struct {
 	Match        func(*proxy.Request) bool
 }
 
-// Read returns the requests that q selects from the log and from recent, the oldest first and each once.
+// Read returns the requests that q selects, the oldest first and each once. recent are the requests that the proxy still
+// has in memory, which may be in the log, too.
 func (l *RequestLog) Read(ctx context.Context, q RequestQuery, recent []proxy.Request) ([]proxy.Request, error) {
 	l.mu.Lock()
 	segments := slices.Clone(l.segments)
@@ -144,7 +152,7 @@ func (l *RequestLog) Read(ctx context.Context, q RequestQuery, recent []proxy.Re
 	found := newest(slices.DeleteFunc(recent, func(r proxy.Request) bool { return !q.Match(&r) }), q.Most)
 	for _, s := range slices.Backward(segments) {
 		if len(found) == q.Most && q.Most > 0 {
-			q.Since = found[0].Time
+			q.Since = found[0].Time // we have enough, so only newer requests can still matter
 		}
 		// No line is newer than its file, but the times of files are coarse.
 		info, err := os.Stat(l.path(s))
@@ -177,6 +185,7 @@ func (q *RequestQuery) appendMatches(found []proxy.Request, text string) []proxy
 	return found
 }
 
+// newest sorts requests by time, removes duplicates, and returns at most the last most of them.
 func newest(all []proxy.Request, most int) []proxy.Request {
 	order := func(a, b proxy.Request) int {
 		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Sequence, b.Sequence))

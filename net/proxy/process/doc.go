@@ -1,16 +1,13 @@
-// Package process runs a node's proxy (net/proxy) as a process of its own, so that sites stay up while
-// the node restarts, and no parser of the internet's bytes shares memory with the swarm's keys.
+// Package process runs a node's HTTP proxy (net/proxy) as a process of its own. Sites then stay up while the node
+// restarts, and the code that parses requests from the internet shares no memory with the swarm's keys.
 //
-// The node binds the ports in the machine's namespace, and starts its own program in the namespace from
-// which the tasks are reached ([Main]). That process gives up root and all files before it gets the
-// sockets. Both keep them, so whichever ends, they stay open: the next proxy gets them from the node,
-// and the next node fetches them from the proxy, which it finds by a socket in the run directory.
+// The node binds the ports in the machine's network namespace, and starts its own program as the proxy ([Main]) in the
+// namespace from which the tasks are reached. That process gives up root and all access to files before it gets the
+// listening sockets. Both processes hold those sockets, so they stay open if either ends. A new proxy gets them from the
+// node. A new node process fetches them from the proxy, which it finds by a Unix socket in the run directory.
 //
-// A proxy whose program or namespace is outdated is retired once its successor serves the same sockets.
-// It finishes its requests and then ends.
+// A proxy whose program or namespace is outdated is retired once its successor serves the same sockets. It finishes its
+// requests and then ends.
 //
-// The file accesslog.go keeps the requests of a node's proxy on disk, within a limit.
-//
-// The log is a directory of numbered segments, each with lines of [proxy.Request.AppendLine]. Only the
-// newest grows, and the oldest are removed. Nothing is synced, and a line that can't be read is skipped.
+// The proxy cannot write files, so the node fetches the lines of the access log from it, and stores them (accesslog.go).
 package process

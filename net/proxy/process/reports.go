@@ -8,6 +8,10 @@ import (
 	"skep/net/proxy"
 )
 
+// The proxy is a separate process that cannot write files, and that the node does not trust. This file has the node's
+// side of two reports from it: the current problems, and the lines of the access log. Several proxies can run at once,
+// because a replaced (retired) one first finishes its requests.
+
 const (
 	logInterval = 250 * time.Millisecond
 	// lastFetches is the number of intervals that a retired proxy waits for its last lines to be fetched.
@@ -17,7 +21,8 @@ const (
 	maxTroubles = 100
 )
 
-// Troubles returns what the proxy's visitors suffer, as of a few seconds ago. It does not block.
+// Troubles returns the failing routes and the refused connections that the proxy reported a few seconds ago. It does not
+// block.
 func (s *Supervisor) Troubles() proxy.Troubles {
 	if t := s.troubles.Load(); t != nil && s.current.Load() != nil {
 		return *t
@@ -25,7 +30,7 @@ func (s *Supervisor) Troubles() proxy.Troubles {
 	return proxy.Troubles{}
 }
 
-// checked bounds what a proxy has said, and makes it printable.
+// checked limits the size of a proxy's report, and makes its texts printable.
 func checked(t proxy.Troubles) *proxy.Troubles {
 	t.Routes = t.Routes[:min(len(t.Routes), maxTroubles)]
 	t.Refusals = t.Refusals[:min(len(t.Refusals), maxTroubles)]
@@ -47,8 +52,8 @@ type AccessLog interface {
 	Append(lines []byte)
 }
 
-// Collect moves the lines of the access log from the proxies to a log, until ctx ends. They wait in the
-// proxies while no process of the node does that.
+// Collect moves the lines of the access log from the proxies to a log, until ctx ends. While the node's process is not
+// running, the proxies buffer them.
 func (s *Supervisor) Collect(ctx context.Context, to AccessLog) error {
 	for {
 		size, known, all := s.logging()
@@ -71,7 +76,8 @@ func (s *Supervisor) Collect(ctx context.Context, to AccessLog) error {
 	}
 }
 
-// logging returns the size of the log, which only a node that serves HTTP is told, and the proxies.
+// logging returns the configured size of the log, and all running proxies. known is false if the node does not serve
+// HTTP. It is then not told the size, and must not trim the log.
 func (s *Supervisor) logging() (size int64, known bool, all []*instance) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,9 +91,10 @@ func (s *Supervisor) logging() (size int64, known bool, all []*instance) {
 // collect fetches a proxy's log lines in batches. Each call acknowledges the previous batch, and the proxy
 // keeps its lines until then. The last call only acknowledges: its lines are fetched again next time.
 func (in *instance) collect(ctx context.Context, to AccessLog) {
-	const caughtUp = 64 << 10
+	const caughtUp = 64 << 10 // a smaller batch shows that the proxy has little left
 	var written uint64
-	for i, last := 0, false; !in.older; i++ {
+	last := false
+	for i := 0; !in.older; i++ { // a proxy of an older version has no access log
 		reply, err := in.call(context.WithoutCancel(ctx), &message{Kind: kindLog, After: written}, setTimeout)
 		if err != nil || len(reply.Lines) == 0 || last { // Run deals with a proxy that fails
 			return
