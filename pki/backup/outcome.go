@@ -7,6 +7,10 @@ import (
 	"github.com/distribution/reference"
 )
 
+// A backup of the swarm in a backup target has more than the swarm's state: it also lists the images that exist in no
+// registry. This file has the types that describe those, and the types in which a restore reports its progress and which
+// things it has brought back.
+
 // Origin is what a backup in a target says of itself, beside the state.
 type Origin struct {
 	// Target is the name of the secret that describes the target.
@@ -34,7 +38,8 @@ func (i Image) String() string {
 	return strings.Join(names, ", ")
 }
 
-// Is reports whether the reference of a service means this image.
+// Is reports whether an image reference, as in a service's spec, means this image. A digest in the reference decides
+// alone.
 func (i Image) Is(ref string) bool {
 	named, err := reference.ParseNormalizedNamed(ref)
 	if pinned, ok := named.(reference.Digested); ok {

@@ -15,6 +15,7 @@ import (
 // cloudflareURL is the one that package cloudflare sends its requests to.
 const cloudflareURL = "https://api.cloudflare.com/client/v4"
 
+// cloudflareZone is the [Provider] for a zone at Cloudflare.
 type cloudflareZone struct {
 	zone string
 	api  *cloudflare.Provider
@@ -44,6 +45,7 @@ func (c *cloudflareZone) records(name, value string) []libdns.Record {
 	return []libdns.Record{libdns.TXT{Name: relative(name, c.zone), TTL: ttl * time.Second, Text: value}}
 }
 
+// explain adds the likely remedy to an error, and removes the token from its text.
 func (c *cloudflareZone) explain(err error) error {
 	if err == nil {
 		return nil

@@ -19,7 +19,8 @@ const (
 	hetznerTries = 20
 )
 
-// hetznerZone is a zone of Hetzner's Cloud API.
+// hetznerZone is the [Provider] for a zone in Hetzner's Cloud API. That API groups the values of a name into an RRSet. A
+// change is an asynchronous action that has to be polled, and is refused while another one runs in the zone.
 type hetznerZone struct{ zone, server, token string }
 
 type hetznerRecord struct {
@@ -57,14 +58,15 @@ func (h *hetznerZone) Remove(ctx context.Context, name, value string) error {
 	return without(h.token, h.ensure(ctx, name, value, false))
 }
 
-// ensure makes a record have a value, or lack it.
+// ensure adds a value to a TXT record if wanted is set, and otherwise removes it. It does nothing if the record is
+// already so.
 func (h *hetznerZone) ensure(ctx context.Context, name, value string, wanted bool) error {
 	path := "/zones/" + h.zone + "/rrsets/" + relative(name, h.zone) + "/TXT"
 	change := hetznerChange{Records: []hetznerRecord{{Value: strconv.Quote(value)}}}
 	found, err := h.request(ctx, http.MethodGet, path, nil)
 	switch {
 	case found.status == http.StatusNotFound:
-		change.TTL = ttl // a record that exists has its own, and another is refused
+		change.TTL = ttl // only for a new record: the API refuses a TTL that differs from an existing one
 	case err != nil:
 		return err
 	}
@@ -82,7 +84,8 @@ func (h *hetznerZone) ensure(ctx context.Context, name, value string, wanted boo
 	return h.act(ctx, path+action, body)
 }
 
-// act starts an action, and waits for its end.
+// act starts an action, and polls it until it has ended. While the zone is busy with another action, it tries the start
+// again.
 func (h *hetznerZone) act(ctx context.Context, path string, body []byte) error {
 	reply, err := h.request(ctx, http.MethodPost, path, body)
 	for try := range hetznerTries {

@@ -14,6 +14,10 @@ import (
 	"github.com/miekg/dns"
 )
 
+// Setting a TXT record is not enough for an ACME challenge. The record's name may be an alias (CNAME) into another zone,
+// and the record takes time to reach all name servers. A validation that fails for either reason counts against the
+// authority's limits. This file follows the aliases, and waits for the name servers.
+
 const (
 	queryTimeout = 3 * time.Second
 	maxAliases   = 8
@@ -36,7 +40,8 @@ func (r Resolver) Follow(ctx context.Context, name string) (string, error) {
 		if err != nil || target == "" {
 			return name, err
 		}
-		// If a name that cannot exist has the same alias, that is a wildcard's, which our record will hide.
+		// The alias may come from a wildcard record, which a random name then matches too. Our TXT record will hide such
+		// an alias, so we do not follow it.
 		_, parent, _ := strings.Cut(name, ".")
 		if other, _ := r.alias(ctx, "_"+strings.ToLower(rand.Text())+"."+parent); other == target {
 			return name, nil
@@ -76,7 +81,8 @@ func (r Resolver) lookUp(ctx context.Context, name string, kind uint16) ([]dns.R
 	return nil, fmt.Errorf("DNS does not answer for %s: check the domain's name servers, and those of the managers", name)
 }
 
-// ask returns nil if the server does not say whether there is such a record.
+// ask sends one query to a server. It returns nil unless the server gives an answer, which may be that there is no such
+// name.
 func ask(ctx context.Context, server, name string, kind uint16) *dns.Msg {
 	question := new(dns.Msg).SetQuestion(dns.Fqdn(name), kind)
 	client := dns.Client{Timeout: queryTimeout}
@@ -85,13 +91,14 @@ func ask(ctx context.Context, server, name string, kind uint16) *dns.Msg {
 		client.Net = "tcp"
 		reply, _, err = client.ExchangeContext(ctx, question, server)
 	}
-	if err != nil || reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError {
+	if err != nil || (reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError) {
 		return nil
 	}
 	return reply
 }
 
-// Delegated reports whether a name lies in a zone of its own below a zone. If DNS does not answer, it does not.
+// Delegated reports whether a name lies in a separate zone that is delegated below zone. It returns false if DNS does
+// not answer.
 func (r Resolver) Delegated(ctx context.Context, name, zone string) bool {
 	for ; strings.HasSuffix(name, "."+zone); _, name, _ = strings.Cut(name, ".") {
 		records, _ := r.lookUp(ctx, name, dns.TypeNS)
@@ -136,18 +143,19 @@ func (r Resolver) addresses(ctx context.Context, host string) (all []string) {
 	return all
 }
 
-// Await returns when the name servers of a record have a value. They are given, with commas, or else found by
-// the NS records. It asks no resolver for the record, which would remember that it is missing.
+// Await returns when the authoritative name servers have a value in a TXT record. given lists those servers, separated
+// by commas. If it is empty, they are found by the NS records. Await never asks a recursive resolver for the record,
+// because that would cache its absence.
 //
-// A server that is silent does not count if another has the value: the authority cannot ask it either.
+// A server that does not answer is ignored if another has the value, because the authority cannot ask it either.
 func (r Resolver) Await(ctx context.Context, name, value, given string) error {
 	servers := strings.FieldsFunc(given, func(c rune) bool { return c == ',' })
 	if len(servers) == 0 {
 		servers = r.nameServers(ctx, name)
 	}
-	const other = "name others with the option --name-servers of skep http dns add"
+	const advice = "name others with the option --name-servers of skep http dns add"
 	if len(servers) == 0 {
-		return fmt.Errorf("DNS has no name servers for %s: check the zone's NS records, or %s", name, other)
+		return fmt.Errorf("DNS has no name servers for %s: check the zone's NS records, or %s", name, advice)
 	}
 	cause := errors.New("the name servers of " + name + " were not asked in time")
 	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 3*time.Second) {
@@ -158,9 +166,9 @@ func (r Resolver) Await(ctx context.Context, name, value, given string) error {
 			return cause
 		case len(lack) > 0:
 			cause = fmt.Errorf("the TXT record %s is set, but has not reached the name server %s: check that it follows the zone's changes, or %s",
-				name, strings.Join(lack, ", "), other)
+				name, strings.Join(lack, ", "), advice)
 		case len(have) == 0:
-			cause = fmt.Errorf("no name server of %s answers (%s): let the managers reach them, or %s", name, strings.Join(servers, ", "), other)
+			cause = fmt.Errorf("no name server of %s answers (%s): let the managers reach them, or %s", name, strings.Join(servers, ", "), advice)
 		default:
 			return nil
 		}

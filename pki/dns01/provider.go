@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// The kinds of providers. This package has all but Command.
+// The kinds of providers. Package store/httproute/dnsjob implements Command, and this package the others.
 const (
 	RFC2136    = "rfc2136"
 	Cloudflare = "cloudflare"
@@ -68,7 +68,7 @@ func New(kind, zone, server, credentials string) (Provider, error) {
 	return newHetzner(zone, server, token), nil
 }
 
-// checkURL refuses a URL to which a token would go in clear.
+// checkURL refuses an API URL to which the token would be sent unencrypted. Plain HTTP is allowed only on loopback.
 func checkURL(text string) error {
 	if text == "" {
 		return nil
@@ -91,7 +91,8 @@ func ServerAddress(text string) (string, error) {
 	_, addrErr := netip.ParseAddr(host)
 	_, portErr := netip.ParseAddrPort("127.0.0.1:" + port)
 	odd := func(c rune) bool { return c <= ' ' || c > '~' || strings.ContainsRune("/:@[],", c) }
-	if host == "" || portErr != nil || addrErr != nil && strings.ContainsFunc(host, odd) {
+	badName := addrErr != nil && strings.ContainsFunc(host, odd)
+	if host == "" || portErr != nil || badName {
 		return "", fmt.Errorf("%.100q is not a name server such as ns1.example.com or 192.0.2.1:53", text)
 	}
 	return net.JoinHostPort(host, port), nil
@@ -105,7 +106,7 @@ func relative(name, zone string) string {
 	return strings.TrimSuffix(name, "."+zone)
 }
 
-// without returns an error whose text lacks a token, which an API may have repeated.
+// without returns err with the token removed from its text, because an API may repeat the token in an error.
 func without(token string, err error) error {
 	if err == nil {
 		return nil

@@ -88,7 +88,7 @@ func (u *updater) send(ctx context.Context, name, value string, change func(*dns
 	m.SetTsig(u.key.name, u.key.algorithm, fudge, time.Now().Unix())
 	client := dns.Client{Net: "tcp", Timeout: requestTimeout / 3, TsigSecret: map[string]string{u.key.name: u.key.secret}}
 	reply, _, err := client.ExchangeContext(ctx, m, u.server)
-	// A server does not sign its refusal of a key, so that comes with an error.
+	// A server does not sign its refusal of a key, so err may be set too. The reply says more, and comes first.
 	if reply != nil && reply.Rcode != dns.RcodeSuccess {
 		return fmt.Errorf("%s answers %s: %s", u.server, dns.RcodeToString[reply.Rcode], u.advice(reply))
 	}
