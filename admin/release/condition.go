@@ -11,8 +11,11 @@ import (
 	"skep/store/rollout"
 )
 
-// crashes is how many of its new tasks a service loses before it counts as failing.
-const crashes = 3
+// This file derives the status of one service in a release from the service's spec, its update status and its tasks.
+// It looks at a single moment. The timers that turn these statuses into the outcome of the release are in verdict.go.
+
+// crashLimit is the number of tasks that must crash during a release before their service counts as failing.
+const crashLimit = 3
 
 // condition is how far a service has come in a release. The order matters: callers compare conditions with
 // < and >, and a later one is worse.
@@ -35,8 +38,8 @@ const (
 	replaced
 )
 
-// standing is the state of one service in a release.
-type standing struct {
+// serviceStatus is the status of one service in a release. The zero value is settled.
+type serviceStatus struct {
 	condition condition
 	// state describes the condition to the user.
 	state string
@@ -52,24 +55,24 @@ type standing struct {
 	completed bool
 }
 
-// blame returns a standing that adds the error of the first culprit, if there is one, to state.
-func blame(c condition, state string, culprits []Task) standing {
+// blame returns a status whose text is state, followed by the error of the first culprit if there is one.
+func blame(c condition, state string, culprits []Task) serviceStatus {
 	if len(culprits) == 0 {
-		return standing{condition: c, state: state}
+		return serviceStatus{condition: c, state: state}
 	}
 	why := cmp.Or(culprits[0].Status.Err, culprits[0].Status.Message)
 	if culprits[0].Reason == object.ReasonLost {
 		why = "its task was cut off, as by a restart of its node, and may have done only a part of its work"
 	}
-	return standing{condition: c, state: state + ": " + why, culprit: culprits[0].ID}
+	return serviceStatus{condition: c, state: state + ": " + why, culprit: culprits[0].ID}
 }
 
-// standingOf returns the state of a step's service. The step must have a spec, and must either have been
-// sent or need no request.
-func (s State) standingOf(r *object.Release, step *object.ReleaseStep) standing {
+// statusOf returns the status of a step's service. The step must have a spec, and must either have been sent or need
+// no request.
+func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStatus {
 	live := s.Service(step.Name)
 	if live == nil {
-		return standing{condition: replaced, state: "was removed"}
+		return serviceStatus{condition: replaced, state: "was removed"}
 	}
 	t := tallyOf(live, s.tasksOf(live), r.Since)
 	if !sameButForScale(live.Spec, *step.Spec) {
@@ -77,23 +80,24 @@ func (s State) standingOf(r *object.Release, step *object.ReleaseStep) standing 
 	}
 	switch {
 	case isScheduled(&live.Spec): // a release does not run it
-		return standing{state: "scheduled"}
+		return serviceStatus{state: "scheduled"}
 	case object.RunSkipped(live):
-		return standing{state: "not run again"}
+		return serviceStatus{state: "not run again"}
 	}
-	o := s.byTasks(live, t)
+	status := s.byTasks(live, t)
 	// An earlier release may have left the update paused. That is no failure if this release does not change
 	// the service, and all tasks run its spec by now.
-	isMended := step.Action == object.StepKeep && o.condition == settled
-	if rollout.Paused(live.UpdateStatus) && !isMended {
+	pauseIsObsolete := step.Action == object.StepKeep && status.condition == settled
+	if rollout.Paused(live.UpdateStatus) && !pauseIsObsolete {
 		return blame(failed, "its update is paused", whyUpdateFailed(t))
 	}
-	o.monitored = updateState(live) == swarm.UpdateStateUpdating || updateState(live) == swarm.UpdateStateRollbackStarted
-	o.jobRunning = live.JobStatus != nil && len(t.running) > 0 && o.condition == starting
-	o.hasNewTask = slices.ContainsFunc(t.running, func(t Task) bool { return t.Version.Index > r.Since })
-	return o
+	status.monitored = updateState(live) == swarm.UpdateStateUpdating || updateState(live) == swarm.UpdateStateRollbackStarted
+	status.jobRunning = live.JobStatus != nil && len(t.running) > 0 && status.condition == starting
+	status.hasNewTask = slices.ContainsFunc(t.running, func(t Task) bool { return t.Version.Index > r.Since })
+	return status
 }
 
+// sameButForScale reports whether two specs are the same apart from their mode, which holds the number of replicas.
 func sameButForScale(live, wanted swarm.ServiceSpec) bool {
 	live.Mode = wanted.Mode
 	return same(live, wanted)
@@ -101,35 +105,35 @@ func sameButForScale(live, wanted swarm.ServiceSpec) bool {
 
 // withOtherSpec returns the state of a service that no longer has the spec of its step. It has been rolled
 // back, or somebody else has updated it.
-func withOtherSpec(live *swarm.Service, t tally) standing {
+func withOtherSpec(live *swarm.Service, t tally) serviceStatus {
 	switch updateState(live) {
 	case swarm.UpdateStateRollbackStarted:
-		return standing{condition: starting, state: "is being rolled back"}
+		return serviceStatus{condition: starting, state: "is being rolled back"}
 	case swarm.UpdateStateRollbackCompleted:
 		return whyRolledBack("rolled back", live, t)
 	case swarm.UpdateStateRollbackPaused:
 		return whyRolledBack("its rollback is paused", live, t)
 	default:
-		return standing{condition: replaced, state: "was changed in another way"}
+		return serviceStatus{condition: replaced, state: "was changed in another way"}
 	}
 }
 
 // whyRolledBack blames the task that has made an update fail.
-func whyRolledBack(state string, live *swarm.Service, t tally) standing {
-	o := blame(failed, state, whyUpdateFailed(t))
+func whyRolledBack(state string, live *swarm.Service, t tally) serviceStatus {
+	status := blame(failed, state, whyUpdateFailed(t))
 	switch {
-	case o.culprit != "":
+	case status.culprit != "":
 		// A task has failed, and blame has added its error.
 	case live.PreviousSpec != nil:
 		// An automatic rollback clears PreviousSpec, so a user has asked for this one.
-		o.state += " by hand"
+		status.state += " by hand"
 	case len(t.dropped) > 0:
 		// The new task did not crash, but was stopped. Stopping it has overwritten the error that counted
 		// its failed requests, so only a general reason can be given.
-		o.state += ": its new task has failed requests, or has not answered them"
-		o.culprit = t.dropped[0].ID
+		status.state += ": its new task has failed requests, or has not answered them"
+		status.culprit = t.dropped[0].ID
 	}
-	return o
+	return status
 }
 
 // whyUpdateFailed returns the tasks that may have made an update fail, the most likely first.
@@ -137,9 +141,10 @@ func whyUpdateFailed(t tally) []Task {
 	return slices.Concat(withReason(t.running, object.ReasonFailsRequests), t.crashed, t.givenUp)
 }
 
-// byTasks returns the state of a service according to its tasks, ignoring the status of its update. The
-// worst finding decides.
-func (s State) byTasks(live *swarm.Service, t tally) standing {
+// byTasks returns the status of a service according to its tasks, ignoring the status of its update. The cases are
+// ordered from the worst condition to the best, and the first that applies decides.
+func (s State) byTasks(live *swarm.Service, t tally) serviceStatus {
+	// current are the running tasks that have the service's present spec.
 	wanted := s.wantedTasks(live)
 	current := slices.DeleteFunc(slices.Clone(t.running), func(t Task) bool { return !t.UpToDate })
 	count := fmt.Sprintf("%d/%d running", len(current), max(wanted, uint64(len(current))))
@@ -147,21 +152,21 @@ func (s State) byTasks(live *swarm.Service, t tally) standing {
 		count = fmt.Sprintf("%d/%d updated, %d as before", len(current), wanted, old)
 	}
 	lacksTasks := uint64(len(current)+len(t.completed)) < wanted
-	lostSlot := lacksTasks && len(t.givenUp) > 0
+	lostSlot := lacksTasks && len(t.givenUp) > 0 // a task has died, and has no replacement
 	unhealthy := withReason(current, object.ReasonUnhealthy, object.ReasonFailsRequests)
-	unplaceable := withReason(t.coming, object.ReasonUnplaceable)
-	delayed := withReason(t.coming, object.ReasonDelayed)
-	held := withReason(t.coming, object.ReasonHeld)
-	notServing := slices.Concat(withReason(t.coming, object.ReasonNotServing), withReason(current, object.ReasonNotServing, object.ReasonSilent))
+	unplaceable := withReason(t.pending, object.ReasonUnplaceable)
+	delayed := withReason(t.pending, object.ReasonDelayed)
+	held := withReason(t.pending, object.ReasonHeld)
+	notServing := slices.Concat(withReason(t.pending, object.ReasonNotServing), withReason(current, object.ReasonNotServing, object.ReasonSilent))
 	hasOldTasks := len(current) < len(t.running)
 	awaitsCheck := len(withReason(current, object.ReasonUnchecked)) > 0
-	isStarting := len(t.coming) > 0 || hasOldTasks || awaitsCheck
+	isStarting := len(t.pending) > 0 || hasOldTasks || awaitsCheck
 	jobRunning := live.JobStatus != nil && len(current) > 0
 	unfinished := lacksTasks || jobRunning
 	switch {
 	case lostSlot && t.givenUp[0].isNeverRestarted():
 		return blame(failed, "failed", t.givenUp)
-	case len(t.crashed) >= crashes && unfinished:
+	case len(t.crashed) >= crashLimit && unfinished:
 		return blame(failing, "keeps failing", t.crashed)
 	case lostSlot:
 		// This is not final, because the swarm may be about to replace the task.
@@ -169,19 +174,19 @@ func (s State) byTasks(live *swarm.Service, t tally) standing {
 	case len(unhealthy) > 0:
 		return blame(failing, "unhealthy", unhealthy)
 	case len(unplaceable) > 0:
-		return standing{condition: failing, state: "pending: " + unplaceable[0].Status.Err}
+		return serviceStatus{condition: failing, state: "pending: " + unplaceable[0].Status.Err}
 	case len(notServing) > 0:
 		return blame(silent, "does not serve", notServing)
 	case len(held) > 0:
-		return standing{condition: waiting, state: held[0].Status.Err}
+		return serviceStatus{condition: waiting, state: held[0].Status.Err}
 	case len(delayed) > 0:
-		return standing{condition: starting, state: "pending: " + delayed[0].Status.Err}
+		return serviceStatus{condition: starting, state: "pending: " + delayed[0].Status.Err}
 	case isStarting || unfinished:
-		return standing{condition: starting, state: count}
+		return serviceStatus{condition: starting, state: count}
 	case len(current) == 0 && len(t.completed) > 0:
-		return standing{state: "completed", completed: true}
+		return serviceStatus{state: "completed", completed: true}
 	}
-	return standing{state: count}
+	return serviceStatus{state: count}
 }
 
 // Works reports whether every step of a release has been sent, and its services run now without repeated
@@ -195,11 +200,11 @@ func Works(r *object.Release, now State) bool {
 		if step.Spec == nil || step.Bystander {
 			continue
 		}
-		if now.standingOf(r, step).condition != settled {
+		if now.statusOf(r, step).condition != settled {
 			return false
 		}
 		live := now.Service(step.Name)
-		if len(tallyOf(live, now.tasksOf(live), r.Since).crashed) >= crashes {
+		if len(tallyOf(live, now.tasksOf(live), r.Since).crashed) >= crashLimit {
 			return false
 		}
 	}
@@ -221,7 +226,7 @@ func Lingers(last *object.Release, now State) bool {
 		}
 		// Judge the service as a repeated deploy would, which leaves it unchanged. step is a copy.
 		step.Action = object.StepKeep
-		if now.standingOf(last, &step).condition != settled {
+		if now.statusOf(last, &step).condition != settled {
 			return true
 		}
 	}

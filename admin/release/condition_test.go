@@ -51,7 +51,7 @@ func TestStandingOf_TellsFailingFromStarting(t *testing.T) {
 		if tt.isEarlier {
 			r.Since = now.Tasks[0].Version.Index
 		}
-		if o := now.standingOf(r, &r.Steps[0]); o.condition != tt.condition || o.state != tt.state {
+		if o := now.statusOf(r, &r.Steps[0]); o.condition != tt.condition || o.state != tt.state {
 			t.Errorf("%q: got %d, %q, want %d, %q", tt.tasks, o.condition, o.state, tt.condition, tt.state)
 		}
 	}

@@ -1,7 +1,8 @@
 package release
 
-// This file finds the mounts whose data a service would no longer see after a deploy. The command line and
-// the dashboard refuse such a deploy by the same rule. The command line can also check whether a place is empty.
+// A small edit of a Compose file, such as a renamed volume, can make a database start on an empty directory. This
+// file compares the mounts of a stack before and after a deploy, and finds those whose data a service would no longer
+// see. The command line and the dashboard both refuse such a deploy, unless the user allows it with --allow-empty.
 
 import (
 	"cmp"
@@ -17,7 +18,7 @@ import (
 	"skep/store/datapath"
 )
 
-// Place is where a mount has its data: a volume and the path in it, or a path of nodes.
+// Place is where a mount has its data: a volume and a path inside it or, if Volume is empty, a path on the node.
 type Place struct{ Volume, Path string }
 
 func (at Place) String() string {
@@ -30,7 +31,7 @@ func (at Place) String() string {
 	return at.Path + " in volume " + at.Volume
 }
 
-// PlaceOf returns the place of a mount. It is zero for one that keeps no data.
+// PlaceOf returns the place of a mount. It is zero for a mount that keeps no data, such as a tmpfs or a socket.
 func PlaceOf(m mount.Mount) Place {
 	switch {
 	case m.Type == mount.TypeBind && datapath.Is(m.Source):
@@ -46,7 +47,7 @@ func PlaceAt(spec *swarm.ServiceSpec, target string) Place {
 	for _, m := range mountsOf(spec) {
 		switch {
 		case path.Clean(m.Target) != path.Clean(target):
-		case m.Type == mount.TypeBind: // also one that keeps no data takes the place of the data
+		case m.Type == mount.TypeBind: // unlike in PlaceOf, any bind mount counts, because it hides the former data
 			return Place{Path: path.Clean(m.Source)}
 		default:
 			return PlaceOf(m)
@@ -80,9 +81,9 @@ func (s Succession) FormerMounts(spec *swarm.ServiceSpec) (mounts []mount.Mount)
 		if isWanted || !s.isSameProgram(name, spec) {
 			continue
 		}
-		for _, was := range mountsOf(&live) {
-			if slices.ContainsFunc(mountsOf(spec), func(m mount.Mount) bool { return m.Target == was.Target }) {
-				mounts = append(mounts, was)
+		for _, old := range mountsOf(&live) {
+			if slices.ContainsFunc(mountsOf(spec), func(m mount.Mount) bool { return m.Target == old.Target }) {
+				mounts = append(mounts, old)
 			}
 		}
 	}
@@ -92,9 +93,10 @@ func (s Succession) FormerMounts(spec *swarm.ServiceSpec) (mounts []mount.Mount)
 // isSameProgram reports whether a running service has the image of a wanted one. An image that is built
 // without a name is called STACK-SERVICE, so it is renamed with its service.
 func (s Succession) isSameProgram(running string, spec *swarm.ServiceSpec) bool {
-	was, is := repository(s.Running[running].Labels[imageLabel]), repository(spec.Labels[imageLabel])
+	oldImage, newImage := repository(s.Running[running].Labels[imageLabel]), repository(spec.Labels[imageLabel])
 	built := func(service string) string { return s.Stack + "-" + strings.TrimPrefix(service, s.Stack+"_") }
-	return was == is || strings.EqualFold(was, built(running)) && strings.EqualFold(is, built(spec.Name))
+	bothBuilt := strings.EqualFold(oldImage, built(running)) && strings.EqualFold(newImage, built(spec.Name))
+	return oldImage == newImage || bothBuilt
 }
 
 // repository returns the name of an image without tag and digest.
@@ -107,16 +109,16 @@ func repository(image string) string {
 
 // Loss is a mount whose data a service would no longer find at its target.
 type Loss struct {
-	// Service lacks the name of the stack.
+	// Service is the service's name without the stack's prefix. Target is the path in the container.
 	Service, Target string
 	ReadOnly        bool
-	// Now is zero if the service would have no data at the target.
+	// Before and Now are the places mounted at Target before and after the deploy. Now is zero if there is none.
 	Before, Now Place
 	// MovedTo is the target at which it would have the data, if there is one.
 	MovedTo string
 }
 
-// Losses returns those of all wanted services.
+// Losses returns the mounts, of all wanted services, whose data the deploy would take out of reach.
 func (s Succession) Losses() (losses []Loss) {
 	for i := range s.Wanted {
 		spec := &s.Wanted[i]
@@ -125,12 +127,17 @@ func (s Succession) Losses() (losses []Loss) {
 	return losses
 }
 
+// lossesOf compares the former mounts of one service with those of its new spec.
 func lossesOf(stack string, former []mount.Mount, spec *swarm.ServiceSpec) (losses []Loss) {
-	for _, was := range former {
-		l := Loss{Service: strings.TrimPrefix(spec.Name, stack+"_"), Target: was.Target, ReadOnly: was.ReadOnly, Before: PlaceOf(was), Now: PlaceAt(spec, was.Target)}
+	for _, old := range former {
+		l := Loss{
+			Service: strings.TrimPrefix(spec.Name, stack+"_"), Target: old.Target, ReadOnly: old.ReadOnly,
+			Before: PlaceOf(old), Now: PlaceAt(spec, old.Target),
+		}
 		// A read-only mount is a loss only if it is a volume, and other data takes its place.
-		onlyRead := was.ReadOnly && (l.Before.Volume == "" || l.Now == Place{})
-		if l.Before == (Place{}) || l.Before == l.Now || onlyRead {
+		onlyRead := old.ReadOnly && (l.Before.Volume == "" || l.Now == Place{})
+		hadNoData := l.Before == Place{}
+		if hadNoData || l.Before == l.Now || onlyRead {
 			continue
 		}
 		if i := slices.IndexFunc(mountsOf(spec), func(m mount.Mount) bool { return PlaceOf(m) == l.Before }); i >= 0 {

@@ -10,11 +10,14 @@ import (
 	"skep/store/object"
 )
 
+// The swarm keeps the last releases of each stack, so that a user can roll back. Services can also change outside of
+// any release ("by hand"), as with docker service update or docker stack deploy. This file detects such changes,
+// chooses the target of a rollback, and decides which releases expire. Every history has its oldest release first.
+
 // Kept is how many releases of a stack the swarm keeps.
 const Kept = 10
 
 // changedByHand reports whether a service was created or changed outside the last release, which may be nil.
-// If that release did not succeed, the service may also have its former spec, unless a user rolled it back.
 func changedByHand(last *object.Release, live *swarm.Service) bool {
 	step := last.Step(live.Spec.Name)
 	switch {
@@ -25,12 +28,14 @@ func changedByHand(last *object.Release, live *swarm.Service) bool {
 	case step.Spec == nil, same(live.Spec, *step.Spec):
 		return false
 	}
-	// An automatic rollback clears PreviousSpec, and a user's rollback does not.
+	// The service does not have the spec of its step. If the release did not succeed and the service has its former
+	// spec, that is no change by hand: the step was never sent, or the swarm has rolled the update back. The exception
+	// is a rollback by a user, which leaves PreviousSpec set, while an automatic one clears it.
 	isRolledBackByHand := step.Sent && live.PreviousSpec != nil
 	return last.Outcome == object.Succeeded || isRolledBackByHand || step.Before != digest(live.Spec)
 }
 
-// ByHand returns the services that were created, changed or removed in another way since a release.
+// ByHand returns the services that were created, changed or removed by hand since the release last.
 func ByHand(last *object.Release, now State) (changes []api.StackStep) {
 	for i := range now.Services {
 		live := &now.Services[i]
@@ -52,8 +57,9 @@ func ByHand(last *object.Release, now State) (changes []api.StackStep) {
 	return changes
 }
 
-// AsFound returns a release that records services which no release has made, so that a rollback can
-// return to them. It is nil if there are none. last may be nil.
+// AsFound returns a release that records the stack as it runs now, so that a later rollback can return to services
+// that were created or changed by hand. It returns nil if the stack has no services, or if last still describes them.
+// last may be nil.
 func AsFound(stack string, last *object.Release, now State) *object.Release {
 	if len(now.Services) == 0 || last != nil && len(ByHand(last, now)) == 0 {
 		return nil
@@ -61,7 +67,9 @@ func AsFound(stack string, last *object.Release, now State) *object.Release {
 	found := &object.Release{Stack: stack, Begun: true, Outcome: object.Superseded, Variables: now.Variables}
 	var specs []swarm.ServiceSpec
 	for _, live := range now.Services {
-		if was := last.Step(live.Spec.Name); last != nil && (was == nil || was.Spec == nil) {
+		lastStep := last.Step(live.Spec.Name)
+		notInLastFile := last != nil && (lastStep == nil || lastStep.Spec == nil)
+		if notInLastFile {
 			found.Steps = append(found.Steps, object.ReleaseStep{Name: live.Spec.Name, Action: object.StepLeave})
 		} else {
 			specs = append(specs, live.Spec)
@@ -73,7 +81,7 @@ func AsFound(stack string, last *object.Release, now State) *object.Release {
 		if changedByHand(last, live) {
 			step.Action = object.StepUpdate
 		}
-		step.Completed = now.standingOf(found, &step).completed
+		step.Completed = now.statusOf(found, &step).completed
 		found.Steps = append(found.Steps, step)
 	}
 	for _, t := range now.Tasks {
@@ -91,11 +99,11 @@ func Repeats(last, next *object.Release) bool {
 		return false
 	}
 	return !slices.ContainsFunc(next.Steps, func(step object.ReleaseStep) bool {
-		was := last.Step(step.Name)
+		lastStep := last.Step(step.Name)
 		if step.Spec == nil {
-			return was == nil || was.Action != step.Action
+			return lastStep == nil || lastStep.Action != step.Action
 		}
-		return was == nil || was.Spec == nil || !same(*was.Spec, *step.Spec)
+		return lastStep == nil || lastStep.Spec == nil || !same(*lastStep.Spec, *step.Spec)
 	})
 }
 
@@ -135,17 +143,19 @@ func Whole(r *object.Release, history []*object.Release) *object.Release {
 	whole.Steps = slices.Clone(r.Steps)
 	for i, step := range r.Steps {
 		for _, earlier := range history {
-			if was := earlier.Step(step.Name); step.Action == object.StepLeave && earlier.Number < r.Number && was != nil && was.Spec != nil {
-				whole.Steps[i] = *was
+			old := earlier.Step(step.Name)
+			hasSpec := old != nil && old.Spec != nil
+			if step.Action == object.StepLeave && earlier.Number < r.Number && hasSpec {
+				whole.Steps[i] = *old
 			}
 		}
 	}
 	return &whole
 }
 
-// Expired returns the releases that are no longer kept. The last one that worked stays, however many
-// have failed since. Further attempts that have failed go first, so that a command in a loop does not
-// push out the releases that differ.
+// Expired returns the releases to delete so that [Kept] remain. Failed retries go first, so that a deploy that is
+// repeated in a loop does not push out the releases that differ. Then the oldest go. The default target of a rollback
+// never expires, however many releases have failed since.
 func Expired(history []*object.Release) []*object.Release {
 	rollbackTarget := Previous(history, State{})
 	var failedRetries, others []*object.Release

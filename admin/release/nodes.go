@@ -9,11 +9,16 @@ import (
 	"skep/store/object"
 )
 
-// lacksNode returns why an update would stop tasks whose replacements can run nowhere, or "". It knows only
-// what lasts: a node that is full may get room from the very task that is replaced.
+// An update that asks for a node which does not exist would stop the running tasks and start no new ones. This file
+// recognises such an update before it is sent, so that the release can wait instead.
+
+// lacksNode returns why no node can run the new tasks of an update. It returns "" if a node can, or if the step would
+// stop no running task. The present load of the nodes is ignored: a full node may get room from the very task that is
+// replaced.
 func (s State) lacksNode(step *object.ReleaseStep) string {
 	live := s.Service(step.Name)
-	if step.Action != object.StepUpdate || live == nil || live.JobStatus != nil || wantsNoTask(step.Spec) || s.fitting(step.Spec) > 0 {
+	updatesService := step.Action == object.StepUpdate && live != nil && live.JobStatus == nil
+	if !updatesService || wantsNoTask(step.Spec) || s.fitting(step.Spec) > 0 {
 		return ""
 	}
 	if !slices.ContainsFunc(s.tasksOf(live), func(t Task) bool { return t.runs() }) {
@@ -41,13 +46,13 @@ func wantsNoTask(spec *swarm.ServiceSpec) bool {
 // fitting counts the nodes that would take a task of a spec if they had no others.
 func (s State) fitting(spec *swarm.ServiceSpec) (count uint64) {
 	t := normal(*spec).TaskTemplate
-	constraints, _ := object.ParseConstraints(t.Placement.Constraints) // the swarm refuses a wrong one
+	constraints, _ := object.ParseConstraints(t.Placement.Constraints) // invalid constraints are refused elsewhere
 	for _, n := range s.Nodes {
 		takesTasks := n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive
 		hasPlatform := len(t.Placement.Platforms) == 0 ||
 			slices.ContainsFunc(t.Placement.Platforms, func(p swarm.Platform) bool { return object.PlatformMatches(p, n.Description.Platform) })
-		reserved, has := t.Resources.Reservations, n.Description.Resources
-		isLargeEnough := reserved == nil || reserved.NanoCPUs <= has.NanoCPUs && reserved.MemoryBytes <= has.MemoryBytes
+		reserved, capacity := t.Resources.Reservations, n.Description.Resources
+		isLargeEnough := reserved == nil || reserved.NanoCPUs <= capacity.NanoCPUs && reserved.MemoryBytes <= capacity.MemoryBytes
 		if takesTasks && hasPlatform && isLargeEnough && object.Match(constraints, &object.Node{Node: n}) {
 			count++
 		}

@@ -9,9 +9,13 @@ import (
 	"skep/store/object"
 )
 
-// standings returns the state of each service of a release, by name, and the steps to send now, in order.
-func (s State) standings(r *object.Release) (all map[string]standing, due []*object.ReleaseStep) {
-	all = map[string]standing{}
+// The steps of a release cannot all be sent at once: an application must not be updated before its migration has run.
+// This file decides, from one look at the stack, which steps can be sent now (are "due"), and which service each
+// other step waits for. The steps are sorted with dependencies first, so a single pass is enough.
+
+// evaluate returns the status of each service of a release, by name, and the steps to send now, in order.
+func (s State) evaluate(r *object.Release) (statuses map[string]serviceStatus, due []*object.ReleaseStep) {
+	statuses = map[string]serviceStatus{}
 	// If the new tasks of one service fit no node, no step is sent. Otherwise the stack would be left with
 	// only a part of the release.
 	unplaceable := ""
@@ -19,65 +23,67 @@ func (s State) standings(r *object.Release) (all map[string]standing, due []*obj
 		if step := &r.Steps[i]; step.Unsent() && !s.hasArrived(step) {
 			if why := s.lacksNode(step); why != "" {
 				unplaceable = step.Name
-				all[step.Name] = standing{condition: failing, state: "waits for a node: " + why}
+				statuses[step.Name] = serviceStatus{condition: failing, state: "waits for a node: " + why}
 			}
 		}
 	}
 	for i := range r.Steps {
 		step := &r.Steps[i]
-		_, isJudged := all[step.Name]
-		switch holder := s.holderOf(r, step, all, due); {
+		_, isJudged := statuses[step.Name]
+		switch blocker := s.blockerOf(r, step, statuses, due); {
 		case isJudged:
 			// The loop above has found no node for it.
 		case step.Action == object.StepLeave:
 			// The service is not a part of the release.
 		case step.Action == object.StepRemove && step.Sent:
-			all[step.Name] = standing{state: "removed"}
+			statuses[step.Name] = serviceStatus{state: "removed"}
 		case !step.Unsent():
-			all[step.Name] = s.standingOf(r, step)
+			statuses[step.Name] = s.statusOf(r, step)
 		case unplaceable != "":
-			all[step.Name] = standing{condition: waiting, state: "waits for " + unplaceable}
-		case holder != "":
-			all[step.Name] = standing{condition: waiting, state: "waits for " + holder}
+			statuses[step.Name] = serviceStatus{condition: waiting, state: "waits for " + unplaceable}
+		case blocker != "":
+			statuses[step.Name] = serviceStatus{condition: waiting, state: "waits for " + blocker}
 		default:
-			all[step.Name] = standing{condition: starting, state: "is being sent"}
+			statuses[step.Name] = serviceStatus{condition: starting, state: "is being sent"}
 			due = append(due, step)
 		}
 	}
-	return all, due
+	return statuses, due
 }
 
-// holderOf returns the service that a step has to wait for, or "". all and due cover the earlier steps.
+// blockerOf returns the service that a step has to wait for, or "". statuses and due cover the earlier steps.
 //
-// An update waits until the changed services that it depends on run. If one of them fails, its own service
-// then still has the old spec. A new service has nothing to lose, and the swarm holds its tasks back, so it
-// waits only until those changes are sent. Any sooner, it would mistake a job's previous run for the new one.
-func (s State) holderOf(r *object.Release, step *object.ReleaseStep, all map[string]standing, due []*object.ReleaseStep) string {
+// An update waits until its changed dependencies run, so that the service keeps its old spec if one of them fails. A
+// new service has nothing to lose, and the swarm itself holds its tasks back until their dependencies run. It
+// therefore waits only until the dependencies' steps are sent. If it were created sooner, it would mistake a job's
+// previous run for the new one.
+func (s State) blockerOf(r *object.Release, step *object.ReleaseStep, statuses map[string]serviceStatus, due []*object.ReleaseStep) string {
 	switch {
 	case !step.Unsent():
 		return ""
 	case step.Action == object.StepRemove:
-		return s.holderOfRemoval(r, step, all, due)
+		return s.blockerOfRemoval(r, step, statuses, due)
 	}
 	for i := range r.Steps {
 		other := &r.Steps[i]
-		_, isEarlier := all[other.Name]
+		_, isEarlier := statuses[other.Name]
 		removalWaits := other.Action == object.StepRemove && isEarlier && other.Unsent() && !slices.Contains(due, other)
 		if removalWaits && s.needsRemoval(step, other.Name) {
 			// The step needs something, such as a port, that the other service still has. If the removal
 			// waits for a dependency of this step, that dependency tells the user more.
-			return cmp.Or(awaited(r, step.Spec, true, all, due), other.Name)
+			const mustRun = true
+			return cmp.Or(awaited(r, step.Spec, mustRun, statuses, due), other.Name)
 		}
 	}
 	mustRun := step.Action == object.StepUpdate && !r.AtOnce
-	return awaited(r, step.Spec, mustRun, all, due)
+	return awaited(r, step.Spec, mustRun, statuses, due)
 }
 
 // awaited returns the first dependency of a spec that is not ready, or "". A dependency is ready once its
 // step is sent or due. With mustRun, it must also have settled.
-func awaited(r *object.Release, spec *swarm.ServiceSpec, mustRun bool, all map[string]standing, due []*object.ReleaseStep) string {
+func awaited(r *object.Release, spec *swarm.ServiceSpec, mustRun bool, statuses map[string]serviceStatus, due []*object.ReleaseStep) string {
 	for _, name := range waitsFor(r.Stack, spec) {
-		o, isEarlier := all[name]
+		status, isEarlier := statuses[name]
 		dependency := r.Step(name)
 		if !isEarlier || dependency.Spec == nil {
 			continue
@@ -88,7 +94,7 @@ func awaited(r *object.Release, spec *swarm.ServiceSpec, mustRun bool, all map[s
 			continue
 		}
 		sentOrDue := !dependency.Unsent() || slices.Contains(due, dependency)
-		if !sentOrDue || (mustRun && o.condition != settled) {
+		if !sentOrDue || (mustRun && status.condition != settled) {
 			return name
 		}
 	}
@@ -105,6 +111,7 @@ func (s State) hasArrived(step *object.ReleaseStep) bool {
 	case live == nil, !same(live.Spec, *step.Spec):
 		return false
 	case step.Run != 0 && live.JobStatus != nil:
+		// A job may be run again with an unchanged spec, so only its iteration shows the request.
 		return live.JobStatus.JobIteration.Index >= step.Run
 	}
 	return digest(live.Spec) != step.Before

@@ -15,7 +15,11 @@ import (
 	"skep/store/rollout"
 )
 
-// Wanted is what a stack is to become.
+// Planning compares the wanted services of a stack with those that run, and gives each service one step: create,
+// update, keep (it is unchanged), remove, or leave (it is not in the file, but stays). The plan has no side effects;
+// a [Runner] sends the steps. A rollback is planned in the same way, with the specs of an earlier release.
+
+// Wanted describes the services that a stack should have.
 type Wanted struct {
 	Stack string
 	// Services have their images pinned, and name their networks by name.
@@ -34,9 +38,9 @@ type Planned struct {
 	Release *object.Release
 	// Changes has, by service, the fields that its step changes.
 	Changes map[string][]api.StackChange
-	// Notes say what Skep has decided for the user.
+	// Notes tell the user about choices that Skep has made, and Warnings about possible mistakes.
 	Notes, Warnings []string
-	// ids has those of the services that exist, by their names.
+	// ids has the IDs of the existing services, by name.
 	ids map[string]string
 }
 
@@ -48,8 +52,8 @@ type planner struct {
 	now  State
 }
 
-// Plan returns the steps that give a stack the wanted services. last is its newest release, or nil.
-// A service that is as it should be gets no request, so it keeps its tasks, its pause and its previous spec.
+// Plan returns the steps that give a stack the wanted services. last is its newest release, or nil. An unchanged
+// service gets no request, so it keeps its tasks, a paused update and its previous spec.
 func Plan(last *object.Release, want Wanted, now State) Planned {
 	p := planner{last: last, want: want, now: now}
 	p.Release = &object.Release{Stack: want.Stack, Outcome: object.Deploying}
@@ -74,14 +78,15 @@ func Plan(last *object.Release, want Wanted, now State) Planned {
 	return p.Planned
 }
 
-// specs returns copies of the wanted specs, with what Skep adds to them.
+// specs returns copies of the wanted specs. A deploy adds defaults for safe updates to them. A rollback adjusts the
+// earlier specs, so that it neither repeats finished work nor returns to outdated data.
 func (p *planner) specs() (specs []swarm.ServiceSpec) {
 	if back := p.want.BackTo; back != nil {
 		p.Release.Origin = cmp.Or(back.Origin, back.Number)
 		p.Release.AtOnce = true // these services have run together before
 		for i := range back.Steps {
-			if was := &back.Steps[i]; was.Spec != nil {
-				specs = append(specs, p.withPresentData(object.Copy(p.withoutRun(was))))
+			if old := &back.Steps[i]; old.Spec != nil {
+				specs = append(specs, p.withPresentData(object.Copy(p.withoutRun(old))))
 			}
 		}
 		return specs
@@ -92,18 +97,20 @@ func (p *planner) specs() (specs []swarm.ServiceSpec) {
 	return specs
 }
 
-// addOthers adds the stack's services that are not wanted and stay, and returns the names of those that go.
+// addOthers handles the stack's services that are not among the wanted ones. It adds a step for each that stays, and
+// returns the names of those to remove.
 func (p *planner) addOthers(wanted []swarm.ServiceSpec) (removed []string) {
 	byName := func(a, b swarm.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) }
+	isRollback := p.want.BackTo != nil
 	for _, live := range slices.SortedFunc(slices.Values(p.now.Services), byName) {
 		step := object.ReleaseStep{Name: live.Spec.Name, Action: object.StepLeave}
 		switch {
 		case slices.ContainsFunc(wanted, func(s swarm.ServiceSpec) bool { return s.Name == step.Name }):
 			continue
-		case p.want.BackTo == nil && p.want.Prune, p.want.BackTo != nil && p.wasAddedByFile(step.Name):
+		case !isRollback && p.want.Prune, isRollback && p.wasAddedByFile(step.Name):
 			removed = append(removed, step.Name)
 			continue
-		case p.want.BackTo == nil:
+		case !isRollback:
 			p.warn("service %s is not in the file and keeps running", step.Name)
 		}
 		p.Release.Steps = append(p.Release.Steps, step)
@@ -111,14 +118,16 @@ func (p *planner) addOthers(wanted []swarm.ServiceSpec) (removed []string) {
 	return removed
 }
 
-// wasAddedByFile reports whether a deploy has made a service since the release that a rollback returns
-// to. One that was made by hand is not the rollback's to remove, unless the last deploy was about to.
+// wasAddedByFile reports whether a deploy has added a service since the target of the rollback, which must then
+// remove it. A service that was created by hand stays, unless the last release was about to remove it.
 func (p *planner) wasAddedByFile(name string) bool {
-	latest, then := p.last.Step(name), p.want.BackTo.Step(name)
-	wasAbsent := then == nil || then.Action == object.StepRemove
+	latest := p.last.Step(name)
+	inTarget := p.want.BackTo.Step(name)
+	wasAbsent := inTarget == nil || inTarget.Action == object.StepRemove
 	return wasAbsent && latest != nil && (latest.Spec != nil || latest.Unsent())
 }
 
+// add appends the step that creates, updates or keeps a wanted service.
 func (p *planner) add(spec swarm.ServiceSpec) {
 	step := object.ReleaseStep{Name: spec.Name, Action: object.StepCreate, Spec: &spec}
 	changes := api.DiffSpecs(nil, spec)
@@ -138,35 +147,37 @@ func (p *planner) add(spec swarm.ServiceSpec) {
 	p.Release.Steps = append(p.Release.Steps, step)
 }
 
-// changes returns what the step for a service that exists changes.
+// changes returns the fields that a step changes in an existing service. With none, the step needs no request.
 func (p *planner) changes(step *object.ReleaseStep, live *swarm.Service) []api.StackChange {
 	changes := Differences(live.Spec, *step.Spec)
-	goesBack := p.want.BackTo != nil
-	if len(changes) > 0 && !goesBack && changedByHand(p.last, live) {
+	isRollback := p.want.BackTo != nil
+	if len(changes) > 0 && !isRollback && changedByHand(p.last, live) {
 		p.warn("service %s was changed in another way since release %d, and now becomes what the file says", step.Name, p.last.Number)
 	}
 	switch {
 	case isRunByRelease(live) && !isScheduled(step.Spec):
 		return p.jobChanges(step, live, changes)
-	case len(changes) == 0 && goesBack && live.JobStatus == nil && rollout.Paused(live.UpdateStatus):
+	case len(changes) == 0 && isRollback && live.JobStatus == nil && rollout.Paused(live.UpdateStatus):
+		// The spec is right, but its update is paused. The rollback sends the spec again, which resumes the update.
 		return []api.StackChange{{Field: "Update", From: "paused", To: "goes on"}}
 	}
 	return changes
 }
 
-// isBystander reports whether an unchanged service fails already, and not because of the last deploy. Such a
-// service must not make a good release fail, and so be taken back.
+// isBystander reports whether an unchanged service is already failing. Such a service is left out of the verdict, so
+// that it does not make a good release fail and be rolled back. A service that the last, unsuccessful release changed
+// or failed on is no bystander for a deploy: otherwise repeating a failed deploy would report success.
 func (p *planner) isBystander(step *object.ReleaseStep) bool {
-	was := p.last.Step(step.Name)
-	isOfFailedDeploy := was != nil && p.last.Outcome != object.Succeeded && !was.Bystander && (was.Changes() || was.Fails)
+	lastStep := p.last.Step(step.Name)
+	isOfFailedDeploy := lastStep != nil && p.last.Outcome != object.Succeeded && !lastStep.Bystander && (lastStep.Changes() || lastStep.Fails)
 	if isOfFailedDeploy && p.want.BackTo == nil {
 		return false
 	}
-	return p.now.standingOf(&object.Release{}, step).condition >= failing
+	return p.now.statusOf(&object.Release{}, step).condition >= failing
 }
 
-// warnOfVariables names the variables that the last release had and this one lacks. The file's default
-// would take the place of each, such as that of a password.
+// warnOfVariables warns of variables that the last deploy had and this one lacks. The file's default would silently
+// replace such a value, which may be a password.
 func (p *planner) warnOfVariables() {
 	kept := p.now.Variables
 	if kept == nil {
@@ -183,31 +194,32 @@ func (p *planner) warn(format string, args ...any) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
 }
 
-// inOrder sorts specs by name, but each after those that it waits for.
+// inOrder sorts specs by name, but puts each after its dependencies.
 func inOrder(stack string, specs []swarm.ServiceSpec) (sorted []swarm.ServiceSpec) {
-	left := map[string]swarm.ServiceSpec{}
+	unsorted := map[string]swarm.ServiceSpec{}
 	for _, spec := range specs {
-		left[spec.Name] = spec
+		unsorted[spec.Name] = spec
 	}
 	var add func(name string)
 	add = func(name string) {
-		spec, isLeft := left[name]
-		if !isLeft {
+		spec, ok := unsorted[name]
+		if !ok {
 			return
 		}
-		delete(left, name) // so a circle ends here, and the swarm refuses it by name
+		delete(unsorted, name) // this ends the recursion in a cycle, which the swarm refuses later
 		for _, other := range waitsFor(stack, &spec) {
 			add(other)
 		}
 		sorted = append(sorted, spec)
 	}
-	for _, name := range slices.Sorted(maps.Keys(left)) {
+	for _, name := range slices.Sorted(maps.Keys(unsorted)) {
 		add(name)
 	}
 	return sorted
 }
 
-// waitsFor returns the full names that the dependencies of a service have, if they are of its stack.
+// waitsFor returns the names that a service's dependencies may have in its stack. The label may give a name with or
+// without the stack's prefix, so both readings are returned.
 func waitsFor(stack string, spec *swarm.ServiceSpec) (names []string) {
 	after, _ := labelspec.List(spec.Labels[labelspec.After]) // the swarm refuses a wrong list
 	for _, name := range after {

@@ -8,7 +8,11 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// withPresentData returns the spec of an earlier release for a rollback, which never touches data.
+// withPresentData adjusts the spec of an earlier release for a rollback. A rollback restores specs and never data, so
+// the mounts of the earlier spec may point to data that is out of date.
+//
+// That happens if a later deploy has copied a bind-mounted folder into a volume. The service then keeps the volume.
+// For any other writable mount that the rollback replaces or drops, the user gets a warning.
 func (p *planner) withPresentData(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	live := p.now.Service(spec.Name)
 	if live == nil || live.Spec.TaskTemplate.ContainerSpec == nil || spec.TaskTemplate.ContainerSpec == nil {
@@ -20,12 +24,15 @@ func (p *planner) withPresentData(spec swarm.ServiceSpec) swarm.ServiceSpec {
 			continue
 		}
 		i := slices.IndexFunc(mounts, func(m mount.Mount) bool { return m.Target == present.Target })
+		sameSource := i >= 0 && mounts[i].Source == present.Source
+		folderBecameVolume := i >= 0 && mounts[i].Type == mount.TypeBind && present.Type == mount.TypeVolume
 		switch {
-		case i >= 0 && mounts[i].Source == present.Source:
-		case i >= 0 && mounts[i].Type == mount.TypeBind && present.Type == mount.TypeVolume && p.now.Unfilled[present.Source]:
-			// The folder was to become that volume, and still has the data.
-		case i >= 0 && mounts[i].Type == mount.TypeBind && present.Type == mount.TypeVolume:
-			// The folder has become that volume, so what is left at its path is older than the data.
+		case sameSource:
+			// Both specs mount the same data.
+		case folderBecameVolume && p.now.Unfilled[present.Source]:
+			// The copy into the volume has not finished, so the folder still has the newest data. Return to it.
+		case folderBecameVolume:
+			// The service has used the volume since the copy, so the folder is out of date. Keep the volume.
 			p.Notes = append(p.Notes, spec.Name+" keeps volume "+present.Source+" at "+present.Target+", which has taken the place of "+mounts[i].Source)
 			mounts[i] = present
 			dropExclusions(&spec, &live.Spec)
@@ -36,8 +43,8 @@ func (p *planner) withPresentData(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	return spec
 }
 
-// dropExclusions removes the constraints that have held a service on the nodes with its folder. The
-// volume may have moved since.
+// dropExclusions removes from spec the constraints "node.id!=" that the live service no longer has. They kept the
+// service off the nodes that lacked its folder, but the volume may have moved to one of those nodes since.
 func dropExclusions(spec, live *swarm.ServiceSpec) {
 	excludes := func(constraint string) bool { return strings.HasPrefix(constraint, "node.id!=") }
 	present := normal(*live).TaskTemplate.Placement.Constraints

@@ -13,22 +13,28 @@ import (
 	"skep/store/object"
 )
 
+// Updating a job runs it again, which is not always wanted: a database migration should run for a new image, but not
+// for a new label or in a rollback. This file decides whether a release runs a job. For that it compares the job's
+// "work", a digest of the parts of its spec that affect what it does, with the work of its last completed run.
+
 // isRunByRelease reports whether a service is a job that runs when it is updated.
 func isRunByRelease(live *swarm.Service) bool {
 	return live.JobStatus != nil && !isScheduled(&live.Spec)
 }
 
-// workOf returns a digest of what a job does, without where it runs and the labels of its service.
+// workOf returns a digest of a job's task template and mode. The placement and the service's labels are left out.
 func workOf(spec swarm.ServiceSpec) string {
 	task := spec.TaskTemplate
 	task.Placement = nil
 	return digest(swarm.ServiceSpec{TaskTemplate: task, Mode: spec.Mode})
 }
 
-// lastWork returns [workOf] a job's last run if that has completed, and else "". last may be nil.
+// lastWork returns the [workOf] digest of a job's last run, or "" if that run has not completed. If a release has
+// changed the job without running it, there are no tasks to look at, and the digest comes from last, which may be
+// nil.
 func (s State) lastWork(last *object.Release, job *swarm.Service) string {
-	if was := last.Step(job.Spec.Name); object.RunSkipped(job) && was != nil {
-		return was.Done
+	if lastStep := last.Step(job.Spec.Name); object.RunSkipped(job) && lastStep != nil {
+		return lastStep.Done
 	}
 	if t := tallyOf(job, s.tasksOf(job), 0); len(t.completed) > 0 && uint64(len(t.completed)) >= s.wantedTasks(job) {
 		return workOf(job.Spec)
@@ -36,29 +42,34 @@ func (s State) lastWork(last *object.Release, job *swarm.Service) string {
 	return ""
 }
 
-// jobChanges decides whether a job runs again, and returns the changes of its spec with that decision.
+// jobChanges decides whether a job runs again, and records that in step. It returns changes with an entry for the
+// decision, or nil if the job needs no request.
 func (p *planner) jobChanges(step *object.ReleaseStep, live *swarm.Service, changes []api.StackChange) []api.StackChange {
 	step.Run = live.JobStatus.JobIteration.Index + 1
 	step.Done = p.now.lastWork(p.last, live)
-	goesBack := p.want.BackTo != nil
-	hasOtherData := !goesBack && p.hasOtherData(step.Spec)
-	// A run that has failed is due again with each deploy, and holds back the services that wait for it.
+	isRollback := p.want.BackTo != nil
+	hasOtherData := !isRollback && p.hasOtherData(step.Spec)
+	// An unchanged job still needs a request if its database has other data now, or if its last run has failed. A
+	// failed run holds back the services that depend on the job, so each deploy repeats it.
 	if len(changes) == 0 && !hasOtherData && !p.now.jobHasFailed(live) {
 		return nil
 	}
 	if slices.ContainsFunc(p.now.tasksOf(live), Task.runs) {
 		p.warn("job %s is still running, and is stopped", step.Name)
 	}
-	// Only the leader can change a job without running it, and it has the releases.
+	// Only the leader can update a job without running it. An earlier release shows that the swarm stores releases,
+	// and so that the leader sends this one.
 	isDone := p.last != nil && !hasOtherData && step.Done == workOf(*step.Spec)
-	if step.Skips = goesBack || isDone; step.Skips {
+	step.Skips = isRollback || isDone
+	if step.Skips {
 		return append(changes, api.StackChange{Field: "Job", To: "does not run again"})
 	}
 	return append(changes, api.StackChange{Field: "Job", To: "runs again"})
 }
 
-// warnOfUnseenFiles names the jobs that do not run although a service that waits for them changes, and
-// that mount a folder of a node. New migrations may lie there, of which no spec says anything.
+// warnOfUnseenFiles warns of each unchanged job that mounts a folder of a node, if a service that depends on the job
+// changes. The folder may hold new migrations, which the spec does not show. A job with the label JobInputs needs no
+// warning, because that label is a checksum of those files.
 func (p *planner) warnOfUnseenFiles() {
 	for _, job := range p.Release.Steps {
 		if job.Action != object.StepKeep || !object.IsJob(job.Spec.Mode) || p.want.BackTo != nil {
@@ -89,15 +100,15 @@ func (p *planner) hasOtherData(job *swarm.ServiceSpec) bool {
 // withoutRun returns the spec that a rollback gives a service, normally that of the earlier release. The
 // exception is a service that runs once and exits, but is not declared as a job: the earlier spec would make
 // it repeat the earlier work. It keeps its present spec, unless it still has tasks that start or run.
-func (p *planner) withoutRun(was *object.ReleaseStep) swarm.ServiceSpec {
-	live := p.now.Service(was.Name)
-	if live == nil || live.JobStatus != nil || !was.Completed || same(live.Spec, *was.Spec) {
-		return *was.Spec
+func (p *planner) withoutRun(old *object.ReleaseStep) swarm.ServiceSpec {
+	live := p.now.Service(old.Name)
+	if live == nil || live.JobStatus != nil || !old.Completed || same(live.Spec, *old.Spec) {
+		return *old.Spec
 	}
-	if t := tallyOf(live, p.now.tasksOf(live), 0); len(t.coming) > 0 || len(t.running) > 0 {
-		p.warn("service %s has not ended, so it runs once more as release %d had it", was.Name, p.want.BackTo.Number)
-		return *was.Spec
+	if t := tallyOf(live, p.now.tasksOf(live), 0); len(t.pending) > 0 || len(t.running) > 0 {
+		p.warn("service %s has not ended, so it runs once more as release %d had it", old.Name, p.want.BackTo.Number)
+		return *old.Spec
 	}
-	p.Notes = append(p.Notes, was.Name+" has run and ended, and stays as it is")
+	p.Notes = append(p.Notes, old.Name+" has run and ended, and stays as it is")
 	return live.Spec
 }

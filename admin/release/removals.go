@@ -1,7 +1,8 @@
 package release
 
-// When a release removes a service. It may be the application under its former name, so it stays for as
-// long as it is in nobody's way: a migration that fails must leave it running.
+// This file decides when a release removes a service that is no longer in the file. That service may be the
+// application under its former name, and a failed migration must leave it running. It is therefore removed last,
+// unless another step needs something that it holds, such as a port. Then it is removed just before that step.
 
 import (
 	"cmp"
@@ -28,7 +29,8 @@ func (p *planner) addRemoval(name string) {
 	p.Release.Steps = slices.Insert(steps, i, object.ReleaseStep{Name: name, Action: object.StepRemove})
 }
 
-// needsRemoval reports whether a step gives its service something that another service has to give up.
+// needsRemoval reports whether a step can work only after the service called other is removed, because the step's
+// spec asks for a resource that other holds. Resources that the two services share already do not count.
 func (s State) needsRemoval(step *object.ReleaseStep, other string) bool {
 	removed := s.Service(other)
 	if removed == nil || step.Spec == nil {
@@ -38,16 +40,17 @@ func (s State) needsRemoval(step *object.ReleaseStep, other string) bool {
 	if live := s.Service(step.Name); live != nil {
 		sharedAlready = contested(&live.Spec, removed)
 	}
-	return slices.ContainsFunc(contested(step.Spec, removed), func(what string) bool { return !slices.Contains(sharedAlready, what) })
+	return slices.ContainsFunc(contested(step.Spec, removed), func(resource string) bool { return !slices.Contains(sharedAlready, resource) })
 }
 
-// contested names what a spec asks for and a service holds, if two services may be unable to have it at once.
+// contested returns the resources that spec asks for and holder has, and that two services may be unable to have at
+// once: ports, addresses, HTTP routes, writable data and reserved capacity. The names serve only for comparison.
 func contested(spec *swarm.ServiceSpec, holder *swarm.Service) (names []string) {
 	held := exclusives(&holder.Spec, holder.Endpoint.Ports)
-	names = slices.DeleteFunc(exclusives(spec, nil), func(what string) bool { return !slices.Contains(held, what) })
+	names = slices.DeleteFunc(exclusives(spec, nil), func(resource string) bool { return !slices.Contains(held, resource) })
 	routes, _ := httpspec.Parse(spec.Labels) // the swarm refuses wrong labels
 	theirs, _ := httpspec.Parse(holder.Spec.Labels)
-	for _, own := range routes {
+	for _, own := range routes { // Beside returns an error if two routes cannot both be served
 		if slices.ContainsFunc(theirs, func(other httpspec.Route) bool { return own.Beside(&other, "") != nil }) {
 			names = append(names, "route "+own.Name)
 		}
@@ -57,8 +60,11 @@ func contested(spec *swarm.ServiceSpec, holder *swarm.Service) (names []string) 
 			names = append(names, "mount "+own.Source)
 		}
 	}
-	if t := &spec.TaskTemplate; reserves(spec) && reserves(&holder.Spec) { // more tasks, or larger ones, need other room
-		names = append(names, "room "+digest(swarm.ServiceSpec{Mode: spec.Mode, TaskTemplate: swarm.TaskSpec{Resources: t.Resources, Placement: t.Placement}}))
+	if reserves(spec) && reserves(&holder.Spec) {
+		// The name has a digest of the demand, so that a change of scale, size or placement counts as a new conflict.
+		t := &spec.TaskTemplate
+		demand := swarm.ServiceSpec{Mode: spec.Mode, TaskTemplate: swarm.TaskSpec{Resources: t.Resources, Placement: t.Placement}}
+		names = append(names, "room "+digest(demand))
 	}
 	return names
 }
@@ -94,18 +100,19 @@ func shareWrites(a, b mount.Mount) bool {
 	return isSame && PlaceOf(a) != Place{} && (holdsData(a) || holdsData(b))
 }
 
-// holderOfRemoval returns the service that a removal has to wait for, or "". all has the earlier steps.
+// blockerOfRemoval returns the service that a removal has to wait for, or "". statuses and due cover the earlier
+// steps.
 //
-// If a step needs the removal, it waits as an update of that service would. It must not wait for others,
-// which may fail until that service runs. Any other removal waits until the whole release runs.
-func (s State) holderOfRemoval(r *object.Release, removal *object.ReleaseStep, all map[string]standing, due []*object.ReleaseStep) string {
+// If a step needs the removal, the removal waits only for that step's dependencies. It must not wait for other
+// services, because they may fail until the new service runs. Any other removal waits until the whole release runs.
+func (s State) blockerOfRemoval(r *object.Release, removal *object.ReleaseStep, statuses map[string]serviceStatus, due []*object.ReleaseStep) string {
 	for i := range r.Steps {
 		if next := &r.Steps[i]; next.Unsent() && s.needsRemoval(next, removal.Name) {
-			return awaited(r, next.Spec, !r.AtOnce, all, due)
+			return awaited(r, next.Spec, !r.AtOnce, statuses, due)
 		}
 	}
 	for _, step := range r.Steps {
-		if step.Spec != nil && !step.Bystander && !r.AtOnce && all[step.Name].condition != settled {
+		if step.Spec != nil && !step.Bystander && !r.AtOnce && statuses[step.Name].condition != settled {
 			return step.Name
 		}
 	}

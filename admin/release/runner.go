@@ -14,15 +14,18 @@ import (
 )
 
 const (
-	// pause is the time between two looks at a stack.
-	pause = 250 * time.Millisecond
-	// refusalTime is how long a refused request is repeated. A port that an earlier step has given up
-	// is free a moment later. Other errors are repeated for the time of patience.
+	// pollInterval is the time between two looks at a stack.
+	pollInterval = 250 * time.Millisecond
+	// refusalTime is how long a refused request is repeated: a port that an earlier step has given up is free a
+	// moment later. Requests with other errors are repeated for [failureGrace].
 	refusalTime = 3 * time.Second
 )
 
-// Runner carries releases out. Look, Send and Save are required.
+// Runner carries out a planned release. It polls the stack, sends each step when its dependencies are ready, and
+// watches the services until the release has an outcome. All progress is recorded in the release itself, so another
+// runner can take over. Look, Send and Save are required.
 type Runner struct {
+	// Look reads the present state of the stack.
 	Look Look
 	// Send makes the request of a step; see [Send].
 	Send func(ctx context.Context, step *object.ReleaseStep, now State) error
@@ -37,16 +40,16 @@ type run struct {
 	*Runner
 	release *object.Release
 	verdict *verdict
-	// troubleSince is when looks or requests began to fail, and zero while they succeed.
-	troubleSince time.Time
+	// failingSince is when Look or Send began to fail, and zero while they succeed.
+	failingSince time.Time
 }
 
-// Run takes a release to its outcome, and changes it on the way. It may be one that another runner has begun.
+// Run carries out r until it has an outcome, and records the progress in r. Another runner may have begun r.
 func (rn *Runner) Run(ctx context.Context, r *object.Release) error {
-	u := &run{Runner: rn, release: r, verdict: newVerdict(time.Now())}
+	cur := &run{Runner: rn, release: r, verdict: newVerdict(time.Now())}
 	for {
 		before := object.Copy(r)
-		hasSent, err := u.round(ctx)
+		hasSent, err := cur.round(ctx)
 		if err != nil {
 			return err
 		}
@@ -55,13 +58,14 @@ func (rn *Runner) Run(ctx context.Context, r *object.Release) error {
 				return err
 			}
 		}
-		if r.Outcome != object.Deploying || rn.Detach && r.Begun && allSent(r) {
+		canDetach := rn.Detach && r.Begun && allSent(r)
+		if r.Outcome != object.Deploying || canDetach {
 			return nil
 		}
 		if hasSent {
 			continue
 		}
-		if err = pace.Pause(ctx, pause); err != nil {
+		if err = pace.Pause(ctx, pollInterval); err != nil {
 			return err
 		}
 	}
@@ -77,99 +81,108 @@ func allSent(r *object.Release) bool {
 }
 
 // round looks at the stack once, and either sends the steps that are due or judges the services.
-func (u *run) round(ctx context.Context) (hasSent bool, _ error) {
-	r := u.release
-	state, err := u.Look(ctx)
+func (cur *run) round(ctx context.Context) (hasSent bool, _ error) {
+	r := cur.release
+	state, err := cur.Look(ctx)
 	if err != nil {
-		if ctx.Err() != nil || u.isHopeless(err) {
+		if ctx.Err() != nil || cur.retriesExhausted(err) {
 			return false, err
 		}
-		return false, nil
+		return false, nil // the next round tries again
 	}
-	all, due := state.standings(r)
-	if len(due) > 0 && !isLost(r, all) {
-		return u.sendAll(ctx, due, all, state)
+	statuses, due := state.evaluate(r)
+	if len(due) > 0 && !cannotSucceed(r, statuses) {
+		return cur.sendAll(ctx, due, statuses, state)
 	}
-	u.troubleSince = time.Time{}
+	cur.failingSince = time.Time{}
 	r.Begun = true
-	note(r, all)
-	needsVerdict := !u.Detach || !allSent(r)
-	if outcome := u.verdict.outcome(r, all, time.Now()); outcome != object.Deploying && needsVerdict {
-		end(r, outcome, all)
+	recordStatuses(r, statuses)
+	needsVerdict := !cur.Detach || !allSent(r)
+	outcome := cur.verdict.outcome(r, statuses, time.Now())
+	if outcome != object.Deploying && needsVerdict {
+		end(r, outcome, statuses)
 	}
 	return false, nil
 }
 
-// isLost reports whether a release can no longer succeed, so that it should change nothing more.
-func isLost(r *object.Release, all map[string]standing) bool {
-	for name, o := range all {
-		if o.condition == replaced || o.condition == failed && r.Step(name).Changes() {
+// cannotSucceed reports whether somebody else has changed a service, or a service that the release changes has failed
+// for good. No more steps are sent then.
+func cannotSucceed(r *object.Release, statuses map[string]serviceStatus) bool {
+	for name, status := range statuses {
+		if status.condition == replaced || status.condition == failed && r.Step(name).Changes() {
 			return true
 		}
 	}
 	return false
 }
 
-func (u *run) sendAll(ctx context.Context, due []*object.ReleaseStep, all map[string]standing, state State) (hasSent bool, _ error) {
+// sendAll sends the due steps in order, and stops at the first error. The next round repeats that step, until the
+// errors have lasted too long and the release fails. hasSent is set only if all steps were sent.
+func (cur *run) sendAll(ctx context.Context, due []*object.ReleaseStep, statuses map[string]serviceStatus, state State) (hasSent bool, _ error) {
 	for _, step := range due {
 		var err error
 		if !state.hasArrived(step) {
-			err = u.Send(ctx, step, state)
+			err = cur.Send(ctx, step, state)
 		}
 		switch {
 		case err == nil:
 			step.Sent = true
-			u.troubleSince = time.Time{}
+			cur.failingSince = time.Time{}
 			continue
 		case ctx.Err() != nil:
 			return false, ctx.Err()
-		case u.isHopeless(err):
-			all[step.Name] = standing{condition: failed, state: "refused: " + strings.TrimPrefix(err.Error(), "Error response from daemon: ")}
-			note(u.release, all)
-			end(u.release, object.Failed, all)
+		case cur.retriesExhausted(err):
+			statuses[step.Name] = serviceStatus{condition: failed, state: "refused: " + strings.TrimPrefix(err.Error(), "Error response from daemon: ")}
+			recordStatuses(cur.release, statuses)
+			end(cur.release, object.Failed, statuses)
 		}
 		return false, nil // the later steps may depend on this one
 	}
-	u.release.Begun = u.release.Begun || allSent(u.release)
+	cur.release.Begun = cur.release.Begun || allSent(cur.release)
 	return true, nil
 }
 
-// isHopeless notes an error, and reports whether errors have lasted too long.
-func (u *run) isHopeless(err error) bool {
-	if u.troubleSince.IsZero() {
-		u.troubleSince = time.Now()
+// retriesExhausted records an error, and reports whether errors have lasted too long to try again.
+func (cur *run) retriesExhausted(err error) bool {
+	if cur.failingSince.IsZero() {
+		cur.failingSince = time.Now()
 	}
-	limit := patience
+	limit := failureGrace
 	refused := errdefs.IsInvalidArgument(err) || errdefs.IsPermissionDenied(err) || errdefs.IsNotFound(err) || errdefs.IsConflict(err) || errdefs.IsNotImplemented(err)
 	if refused {
 		limit = refusalTime
 	}
-	return time.Since(u.troubleSince) >= limit
+	return time.Since(cur.failingSince) >= limit
 }
 
-// note writes into a release how its services stand.
-func note(r *object.Release, all map[string]standing) {
-	for name, o := range all {
-		r.Step(name).State = o.state
-		r.Step(name).Completed = o.completed
+// recordStatuses copies the status of each service into its step, where clients read it.
+func recordStatuses(r *object.Release, statuses map[string]serviceStatus) {
+	for name, status := range statuses {
+		r.Step(name).State = status.state
+		r.Step(name).Completed = status.completed
 	}
 }
 
 // end gives a release its outcome, and names the services that are to blame.
-func end(r *object.Release, outcome object.Outcome, all map[string]standing) {
-	r.Outcome, r.Begun, r.Ended = outcome, true, time.Now()
-	r.Atomic = r.Atomic && outcome == object.Failed
+func end(r *object.Release, outcome object.Outcome, statuses map[string]serviceStatus) {
+	r.Outcome = outcome
+	r.Begun = true
+	r.Ended = time.Now()
+	r.Atomic = r.Atomic && outcome == object.Failed // the leader rolls back a release that keeps this flag
 	// A service that waits is blamed only if no other is in a worse condition.
-	onlyWait := !anyOf(all, func(o standing) bool { return o.condition > waiting })
+	onlyWait := !anyOf(statuses, func(status serviceStatus) bool { return status.condition > waiting })
 	var lines []string
 	for i := range r.Steps {
 		step := &r.Steps[i]
-		o := all[step.Name]
-		isToBlame := outcome == object.Failed && (o.condition >= silent || o.condition == waiting && onlyWait)
+		status := statuses[step.Name]
+		isToBlame := outcome == object.Failed && (status.condition >= silent || status.condition == waiting && onlyWait)
+		// A bystander, which was failing before the release, is reported even if the release has succeeded.
+		isFailingBystander := step.Bystander && status.condition >= failing
 		switch {
-		case o.condition == replaced, isToBlame, step.Bystander && o.condition >= failing:
-			step.Fails, step.Task = true, o.culprit
-			lines = append(lines, fmt.Sprintf("service %s: %s", step.Name, o.state))
+		case status.condition == replaced, isToBlame, isFailingBystander:
+			step.Fails = true
+			step.Task = status.culprit
+			lines = append(lines, fmt.Sprintf("service %s: %s", step.Name, status.state))
 		case step.Unsent():
 			step.State = "as before"
 			if step.Action == object.StepCreate {

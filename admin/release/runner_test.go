@@ -90,7 +90,7 @@ func TestRun_SendsEachStepOnceAndInOrder(t *testing.T) {
 		outcome        object.Outcome
 		least, longest time.Duration
 	}{
-		"all is well":      {sent: "db migrate app", outcome: object.Succeeded, least: calm, longest: calm + time.Second},
+		"all is well":      {sent: "db migrate app", outcome: object.Succeeded, least: stableTime, longest: stableTime + time.Second},
 		"a long migration": {swarm: fakeSwarm{after: only("s_migrate", long, "running")}, sent: "db migrate app", outcome: object.Succeeded, least: long, longest: 2 * long},
 		"a failed migration": {
 			swarm: fakeSwarm{after: only("s_migrate", 0, "failed")},
@@ -98,11 +98,11 @@ func TestRun_SendsEachStepOnceAndInOrder(t *testing.T) {
 		},
 		"a database that keeps failing": {
 			swarm: fakeSwarm{after: only("s_db", 0, "failed", "failed", "failed", "ready")},
-			sent:  "db", outcome: object.Failed, why: "service s_db: keeps failing", least: patience, longest: patience + time.Second,
+			sent:  "db", outcome: object.Failed, why: "service s_db: keeps failing", least: failureGrace, longest: failureGrace + time.Second,
 		},
 		"a database that fails at first": {
-			swarm: fakeSwarm{after: only("s_db", patience/2, "failed", "failed", "failed", "ready")},
-			sent:  "db migrate app", outcome: object.Succeeded, least: patience / 2, longest: patience,
+			swarm: fakeSwarm{after: only("s_db", failureGrace/2, "failed", "failed", "failed", "ready")},
+			sent:  "db migrate app", outcome: object.Succeeded, least: failureGrace / 2, longest: failureGrace,
 		},
 		"a server that never listens": {
 			swarm: fakeSwarm{after: only("s_app", 0, "old running", "starting not-serving")},
@@ -114,11 +114,11 @@ func TestRun_SendsEachStepOnceAndInOrder(t *testing.T) {
 		},
 		"no node for the database": {
 			more:    []option{constraint("node.hostname==n9")},
-			outcome: object.Failed, why: "service s_db: waits for a node", least: patience, longest: patience + time.Second,
+			outcome: object.Failed, why: "service s_db: waits for a node", least: failureGrace, longest: failureGrace + time.Second,
 		},
 		"replies that are lost": {
 			swarm: fakeSwarm{refuse: func(string) (bool, error) { return true, errors.New("no leader") }},
-			sent:  "db migrate app", outcome: object.Succeeded, longest: patience,
+			sent:  "db migrate app", outcome: object.Succeeded, longest: failureGrace,
 		},
 		"a refusal": {
 			swarm: fakeSwarm{refuse: func(s string) (bool, error) {

@@ -12,7 +12,8 @@ import (
 	"skep/store/object"
 )
 
-// Send makes the request of a step, and returns the server's warnings.
+// Send makes the request of Docker's API that creates, updates or removes the service of a step, and returns the
+// server's warnings. now is the state in which the step was found due.
 func Send(ctx context.Context, c client.ServiceAPIClient, step *object.ReleaseStep, now State) (warnings []string, err error) {
 	live := now.Service(step.Name)
 	var auth string
@@ -32,21 +33,24 @@ func Send(ctx context.Context, c client.ServiceAPIClient, step *object.ReleaseSt
 		return nil, err
 	}
 	spec := object.Copy(*step.Spec)
+	// No Compose file has this counter of forced updates. Resetting it would restart the tasks.
 	spec.TaskTemplate.ForceUpdate = live.Spec.TaskTemplate.ForceUpdate
 	updated, err := c.ServiceUpdate(ctx, live.ID, client.ServiceUpdateOptions{Version: live.Version, Spec: spec, EncodedRegistryAuth: auth})
 	return updated.Warnings, err
 }
 
+// sendingKey is the context key that marks a release's requests. Its value says whether jobs must not run.
 type sendingKey struct{}
 
-// Sending marks the context of the requests that the leader makes for a stored release. They stay within
-// its process, so no client can set the mark.
+// Sending marks the context of a request that a manager makes to its own API for a step. The handlers read the mark
+// with [IsSent]. Such requests stay within the process, so no client can set the mark.
 func Sending(ctx context.Context, r *object.Release, step *object.ReleaseStep) context.Context {
-	return context.WithValue(ctx, sendingKey{}, r.Origin != 0 || step.Skips)
+	isRollback := r.Origin != 0
+	return context.WithValue(ctx, sendingKey{}, isRollback || step.Skips)
 }
 
-// IsSent reports whether a request is one of a stored release, whose images are pinned already, and
-// whether it is to run no job, as in a rollback.
+// IsSent reads the mark of [Sending]. ofRelease is set if the request belongs to a release, whose plan has already
+// pinned the images. goesBack is set if the request must run no job or pre-deploy command, as in a rollback.
 func IsSent(ctx context.Context) (ofRelease, goesBack bool) {
 	goesBack, ofRelease = ctx.Value(sendingKey{}).(bool)
 	return ofRelease, goesBack

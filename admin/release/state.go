@@ -13,13 +13,14 @@ import (
 	"skep/store/object"
 )
 
-// State is what the swarm has of a stack at one moment.
+// State is a snapshot of one stack: its services and tasks, and the nodes of the swarm. A release is planned from a
+// State, and its progress is judged by later ones.
 type State struct {
 	// Services name their networks by name: see [NameNetworks].
 	Services []swarm.Service
 	Tasks    []Task
 	Nodes    []swarm.Node
-	// Unfilled has the names of the volumes that wait for their first files.
+	// Unfilled has the names of the new volumes whose initial files a client has not finished copying.
 	Unfilled map[string]bool
 	// Variables are those that the stack was last deployed with, or nil.
 	Variables *object.StackVariables
@@ -28,7 +29,7 @@ type State struct {
 // Task is a task of one of the services.
 type Task struct {
 	api.Task
-	// UpToDate is set if it runs what its service asks for now.
+	// UpToDate is set if the task runs the present spec of its service.
 	UpToDate bool
 }
 
@@ -67,7 +68,8 @@ func NameNetworks(spec swarm.ServiceSpec, nameOf func(id string) string) swarm.S
 	return spec
 }
 
-// normal returns a spec in the form in which two are compared. It lacks the count of restarts, which no file has.
+// normal returns a copy of a spec in the form in which specs are compared: with all defaults filled in, and without
+// the counter of forced updates, which no Compose file has.
 func normal(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	spec = object.WithDefaults(spec)
 	spec.TaskTemplate.ForceUpdate = 0
@@ -87,7 +89,7 @@ func Differences(from, to swarm.ServiceSpec) []api.StackChange {
 	return api.DiffSpecs(from, to)
 }
 
-// same reports whether two specs are equal in all that a user has chosen.
+// same reports whether two specs are equal, apart from the label that Skep sets if it could not look an image up.
 func same(a, b swarm.ServiceSpec) bool {
 	return !slices.ContainsFunc(Differences(a, b), func(c api.StackChange) bool { return c.Field != "Labels."+labelspec.UnconfirmedImage })
 }

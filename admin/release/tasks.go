@@ -8,11 +8,15 @@ import (
 	"skep/store/object"
 )
 
+// The swarm keeps the ended tasks of a service beside the live ones. This file sorts them into the groups by which a
+// release judges the service, and tells the crashes during the release from older ones.
+
 func (t Task) runs() bool {
 	return t.Status.State == swarm.TaskStateRunning && !t.isStopping()
 }
 
-// isStopping is not [object.Ended], because the API shows that a job's task is to complete.
+// isStopping reports whether the swarm wants the task to stop. It cannot use [object.Ended] on the desired state,
+// because the API shows "complete" there for every task of a job.
 func (t Task) isStopping() bool {
 	return object.Rank(t.DesiredState) >= object.Rank(swarm.TaskStateShutdown)
 }
@@ -25,27 +29,34 @@ func (t Task) isNeverRestarted() bool {
 	return t.Spec.RestartPolicy != nil && t.Spec.RestartPolicy.Condition == swarm.RestartPolicyConditionNone
 }
 
+// hasSuccessor reports whether the swarm has created a replacement for t.
 func hasSuccessor(all []Task, t Task) bool {
-	return slices.ContainsFunc(all, func(o Task) bool {
-		sameSlot := o.Slot == t.Slot && (t.Slot > 0 || o.NodeID == t.NodeID || t.JobIteration != nil && o.NodeID == "")
-		return sameSlot && o.CreatedAt.After(t.CreatedAt)
+	return slices.ContainsFunc(all, func(other Task) bool {
+		// Tasks without a slot number are told apart by their node. A job's new task may have no node yet.
+		sameNode := other.NodeID == t.NodeID || t.JobIteration != nil && other.NodeID == ""
+		sameSlot := other.Slot == t.Slot && (t.Slot > 0 || sameNode)
+		return sameSlot && other.CreatedAt.After(t.CreatedAt)
 	})
 }
 
-// tally sorts the tasks of a service, each list with the newest first.
+// tally has the tasks of a service by their fate, each list with the newest first.
 type tally struct {
-	running, coming, completed []Task
-	// crashed have ended badly during the release, and givenUp have done so and are not replaced.
+	// pending have not started yet. completed have the present spec, have exited with code 0, and are not restarted.
+	running, pending, completed []Task
+	// crashed have died during the release. givenUp have the present spec, have died at any time, and have no
+	// replacement. A task can be in both lists.
 	crashed, givenUp []Task
 	// dropped were stopped during the release, and had another spec than the service has now.
 	dropped []Task
 }
 
-// tallyOf sorts tasks. since is that of the release.
+// tallyOf sorts the tasks of a service. since is [object.Release.Since]: a task with a higher version has changed
+// during the release. With 0, all tasks count as changed.
 func tallyOf(s *swarm.Service, tasks []Task, since uint64) (t tally) {
 	tasks = slices.DeleteFunc(slices.Clone(tasks), func(task Task) bool {
 		ofEarlierRun := s.JobStatus != nil && task.JobIteration != nil && *task.JobIteration != s.JobStatus.JobIteration
-		return ofEarlierRun || task.DesiredState == swarm.TaskStateRemove && !task.died()
+		isBeingRemoved := task.DesiredState == swarm.TaskStateRemove && !task.died()
+		return ofEarlierRun || isBeingRemoved
 	})
 	for _, task := range tasks {
 		isNew := task.Version.Index > since
@@ -60,7 +71,7 @@ func tallyOf(s *swarm.Service, tasks []Task, since uint64) (t tally) {
 		case task.Status.State == swarm.TaskStateComplete && task.UpToDate:
 			if task.JobIteration != nil || !hasSuccessor(tasks, task) {
 				t.completed = append(t.completed, task)
-			} else if isNew { // it is restarted, so it was meant to go on
+			} else if isNew { // the swarm has restarted it, so it was meant to keep running
 				task.Status.Err = "its program ends with code 0"
 				t.crashed = append(t.crashed, task)
 			}
@@ -71,7 +82,7 @@ func tallyOf(s *swarm.Service, tasks []Task, since uint64) (t tally) {
 		case task.Status.State == swarm.TaskStateRunning:
 			t.running = append(t.running, task)
 		default:
-			t.coming = append(t.coming, task)
+			t.pending = append(t.pending, task)
 		}
 	}
 	return t
@@ -80,7 +91,7 @@ func tallyOf(s *swarm.Service, tasks []Task, since uint64) (t tally) {
 // jobHasFailed reports whether the present run of a job has ended without success.
 func (s State) jobHasFailed(job *swarm.Service) bool {
 	t := tallyOf(job, s.tasksOf(job), 0)
-	isOver := len(t.running)+len(t.coming) == 0
+	isOver := len(t.running)+len(t.pending) == 0
 	return isOver && len(t.crashed) > 0 && uint64(len(t.completed)) < s.wantedTasks(job)
 }
 

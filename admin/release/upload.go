@@ -14,9 +14,10 @@ import (
 	"skep/store/object"
 )
 
-// Upload gives the swarm the networks, secrets and configs of a stack. That changes no service: other
-// data for a name makes a new object, and the services keep the former one. plan may have steps that say
-// which objects are as they should be. created is called for each object that did not exist.
+// Upload creates or updates the networks, secrets and configs of a stack, before its release is planned. That changes
+// no service: new data under an existing name becomes a new version of the object, and services keep the version that
+// they have. Secrets and configs for which plan has the action "keep" are skipped. created is called before each
+// object that does not exist is created.
 func Upload(ctx context.Context, c client.APIClient, stack string, all api.StackObjects, plan []api.StackStep, created func(kind, name string)) error {
 	isKept := func(kind, name string) bool {
 		return slices.ContainsFunc(plan, func(s api.StackStep) bool { return s.Kind == kind && s.Name == name && s.Action == api.StepKeep })
@@ -29,7 +30,8 @@ func Upload(ctx context.Context, c client.APIClient, stack string, all api.Stack
 			continue
 		}
 		old, err := c.SecretInspect(ctx, spec.Name, client.SecretInspectOptions{})
-		if errdefs.IsNotFound(err) || err == nil && old.Secret.Spec.Name != spec.Name {
+		foundOther := err == nil && old.Secret.Spec.Name != spec.Name // inspect also matches the prefix of an ID
+		if errdefs.IsNotFound(err) || foundOther {
 			created("secret", spec.Name)
 			_, err = c.SecretCreate(ctx, client.SecretCreateOptions{Spec: spec})
 		} else if err == nil {
@@ -44,7 +46,8 @@ func Upload(ctx context.Context, c client.APIClient, stack string, all api.Stack
 			continue
 		}
 		old, err := c.ConfigInspect(ctx, spec.Name, client.ConfigInspectOptions{})
-		if errdefs.IsNotFound(err) || err == nil && old.Config.Spec.Name != spec.Name {
+		foundOther := err == nil && old.Config.Spec.Name != spec.Name
+		if errdefs.IsNotFound(err) || foundOther {
 			created("config", spec.Name)
 			_, err = c.ConfigCreate(ctx, client.ConfigCreateOptions{Spec: spec})
 		} else if err == nil {
@@ -79,7 +82,8 @@ func uploadNetworks(ctx context.Context, c client.APIClient, stack string, all a
 	return nil
 }
 
-// CheckPayloads refuses the secrets and configs that no swarm takes, so that none of a stack is uploaded.
+// CheckPayloads validates the secrets and configs of a stack. Call it before [Upload], so that an invalid one does
+// not leave the stack half uploaded.
 func CheckPayloads(all api.StackObjects) error {
 	for _, spec := range all.Secrets {
 		if err := object.ValidateSecret(spec); err != nil && spec.Driver == nil {
@@ -94,24 +98,26 @@ func CheckPayloads(all api.StackObjects) error {
 	return nil
 }
 
-// imageLabel has the image of a stack's service as its file names it.
+// imageLabel is the label in which a stack's service has its image as the Compose file names it, before pinning.
 const imageLabel = "com.docker.stack.image"
 
-// KeepsImage reports whether the image of a spec is not to be looked up, by the option --resolve-image.
-// The spec then gets the image that its service runs under that name, if any. live may be nil. An image
-// that was just built is always looked up, or its service would not get it.
+// KeepsImage implements the option --resolve-image: it reports whether the lookup of spec's image is to be skipped.
+// If it is, and the live service was deployed with the same image name, KeepsImage also copies that service's pinned
+// image into spec. live may be nil. An image that was just built is always looked up, or its service would keep the
+// previous build.
 func KeepsImage(req api.ReleaseRequest, live *swarm.ServiceSpec, spec *swarm.ServiceSpec) bool {
 	mode := cmp.Or(req.ResolveImage, api.ResolveAlways)
 	if mode == api.ResolveAlways || slices.Contains(req.Built, spec.Labels[imageLabel]) {
 		return false
 	}
 	named := spec.Labels[imageLabel]
-	if live == nil || imageOf(live) == "" || named == "" || live.Labels[imageLabel] != named {
+	sameName := live != nil && imageOf(live) != "" && named != "" && live.Labels[imageLabel] == named
+	if !sameName {
 		return mode == api.ResolveNever
 	}
 	spec.TaskTemplate.ContainerSpec.Image = imageOf(live)
-	if was := live.TaskTemplate.Placement; was != nil && spec.TaskTemplate.Placement != nil {
-		spec.TaskTemplate.Placement.Platforms = was.Platforms
+	if placement := live.TaskTemplate.Placement; placement != nil && spec.TaskTemplate.Placement != nil {
+		spec.TaskTemplate.Placement.Platforms = placement.Platforms
 	}
 	return true
 }

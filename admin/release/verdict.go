@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// patience is how long a service may fail while no other is starting. Programs often fail until
-	// the database that they need has set itself up.
-	patience = 30 * time.Second
+	// failureGrace is how long a service may fail while no other is starting. Programs often fail until the database
+	// that they need has set itself up.
+	failureGrace = 30 * time.Second
 	// slowStart is how long a task may run without serving, unless its update monitors it for longer.
 	slowStart = 90 * time.Second
-	// calm is how long all services must have run for a release to succeed.
-	calm = 10 * time.Second
+	// stableTime is how long all services must have run for a release to succeed.
+	stableTime = 10 * time.Second
 )
 
 // verdict decides when a release has succeeded or failed. One look at the services cannot tell, because
@@ -46,84 +46,87 @@ func newVerdict(now time.Time) *verdict {
 	}
 }
 
-// outcome updates the timers, and returns the outcome of a release, or Deploying if it is still open. all
-// has the state of each service, by name.
-func (v *verdict) outcome(r *object.Release, all map[string]standing, now time.Time) object.Outcome {
-	// A bystander was failing before the release, so it counts only if somebody else has changed it.
-	all = maps.Clone(all)
-	maps.DeleteFunc(all, func(name string, o standing) bool { return r.Step(name).Bystander && o.condition != replaced })
+// outcome updates the timers, and returns the outcome of a release, or Deploying if it is still open. statuses has
+// the status of each service, by name.
+func (v *verdict) outcome(r *object.Release, statuses map[string]serviceStatus, now time.Time) object.Outcome {
+	// A bystander is an unchanged service that was failing before the release. It is ignored, unless somebody else
+	// has changed it since.
+	statuses = maps.Clone(statuses)
+	maps.DeleteFunc(statuses, func(name string, status serviceStatus) bool {
+		return r.Step(name).Bystander && status.condition != replaced
+	})
 
-	hasFailed := v.hasFailed(r, all, now)
-	jobIsRunning := anyOf(all, func(o standing) bool { return o.jobRunning })
-	isMonitored := anyOf(all, func(o standing) bool { return o.monitored })
-	mustStayUp := r.Retry || anyOf(all, func(o standing) bool { return o.hasNewTask })
+	hasFailed := v.hasFailed(r, statuses, now)
+	jobIsRunning := anyOf(statuses, func(status serviceStatus) bool { return status.jobRunning })
+	isMonitored := anyOf(statuses, func(status serviceStatus) bool { return status.monitored })
+	mustStayUp := r.Retry || anyOf(statuses, func(status serviceStatus) bool { return status.hasNewTask })
 	switch {
-	case anyIn(all, replaced):
+	case anyIn(statuses, replaced):
 		return object.Superseded
 	case hasFailed && jobIsRunning:
 		return object.Deploying // the rollback after a failure would stop a migration halfway
 	case hasFailed:
 		return object.Failed
-	case anyIn(all, waiting, starting, silent, failing):
+	case anyIn(statuses, waiting, starting, silent, failing):
 		v.lastUnsettled = now
 		return object.Deploying
 	case isMonitored:
 		return object.Deploying // the swarm may still pause an update, or roll it back
-	case mustStayUp && now.Sub(v.lastUnsettled) < calm:
+	case mustStayUp && now.Sub(v.lastUnsettled) < stableTime:
 		return object.Deploying // the tasks may yet crash
 	}
 	return object.Succeeded
 }
 
 // hasFailed updates the timers for failures, and reports whether the release is stuck or a service has failed.
-func (v *verdict) hasFailed(r *object.Release, all map[string]standing, now time.Time) bool {
-	someStart := anyIn(all, starting, silent)
+func (v *verdict) hasFailed(r *object.Release, statuses map[string]serviceStatus, now time.Time) bool {
+	someStart := anyIn(statuses, starting, silent)
 	// If services wait while none is starting, they wait for something that this release will not provide.
-	isStuck := anyIn(all, waiting) && !someStart
+	isStuck := anyIn(statuses, waiting) && !someStart
 	if !isStuck {
 		v.lastProgress = now
 	}
 	hasFailed := now.Sub(v.lastProgress) >= slowStart
 	// The loop does not stop at the first failure, because it has to update the timers of every service.
-	for name, o := range all {
+	for name, status := range statuses {
 		step := r.Step(name)
 		// The failure of a service that the release does not change counts only once the others have started.
-		isFinal := o.condition == failed && (step.Changes() || !someStart)
-		isOverdue := v.hasFailedTooLong(name, o, someStart, now)
-		isTooSlow := v.isSilentTooLong(step, o, now)
+		isFinal := status.condition == failed && (step.Changes() || !someStart)
+		isOverdue := v.hasFailedTooLong(name, status, someStart, now)
+		isTooSlow := v.isSilentTooLong(step, status, now)
 		hasFailed = hasFailed || isFinal || isOverdue || isTooSlow
 	}
 	return hasFailed
 }
 
 // anyIn reports whether a service is in one of the conditions.
-func anyIn(all map[string]standing, conditions ...condition) bool {
-	return anyOf(all, func(o standing) bool { return slices.Contains(conditions, o.condition) })
+func anyIn(statuses map[string]serviceStatus, conditions ...condition) bool {
+	return anyOf(statuses, func(status serviceStatus) bool { return slices.Contains(conditions, status.condition) })
 }
 
-func anyOf(all map[string]standing, is func(standing) bool) bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(all)), is)
+func anyOf(statuses map[string]serviceStatus, is func(serviceStatus) bool) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(statuses)), is)
 }
 
 // hasFailedTooLong updates a service's timer, and reports whether the service has been failing for longer
-// than [patience]. The timer restarts while other services start, since this one may need them.
-func (v *verdict) hasFailedTooLong(name string, o standing, othersStart bool, now time.Time) bool {
-	if o.condition != failing {
+// than [failureGrace]. The timer restarts while other services start, since this one may need them.
+func (v *verdict) hasFailedTooLong(name string, status serviceStatus, othersStart bool, now time.Time) bool {
+	if status.condition != failing {
 		return false
 	}
 	period, seen := v.failing[name]
-	hadRecovered := now.Sub(period.last) > 2*calm
+	hadRecovered := now.Sub(period.last) > 2*stableTime
 	if !seen || othersStart || hadRecovered {
 		period.first = now
 	}
 	period.last = now
 	v.failing[name] = period
-	return now.Sub(period.first) >= patience
+	return now.Sub(period.first) >= failureGrace
 }
 
 // isSilentTooLong updates a service's timer, and reports whether its task has run too long without serving.
-func (v *verdict) isSilentTooLong(step *object.ReleaseStep, o standing, now time.Time) bool {
-	if o.condition != silent {
+func (v *verdict) isSilentTooLong(step *object.ReleaseStep, status serviceStatus, now time.Time) bool {
+	if status.condition != silent {
 		delete(v.silentSince, step.Name)
 		return false
 	}
