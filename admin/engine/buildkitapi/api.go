@@ -21,7 +21,9 @@ import (
 	"skep/admin/engine/imageapi"
 )
 
-// API serves the routes of buildx.
+// API serves the two routes by which buildx talks to a BuildKit daemon. Both upgrade their connection to HTTP/2. On
+// /grpc the client calls the node to run builds. On /session the roles are reversed: the node calls the client, to
+// fetch files, secrets and registry logins.
 type API struct {
 	Router  *httpapi.Router
 	Builder imageapi.Builder
@@ -39,6 +41,7 @@ func (a *API) Routes() []admin.Route {
 	}
 }
 
+// sessionHeader has the ID that the client has chosen for its session. Its builds refer to the session by that ID.
 const sessionHeader = "X-Docker-Expose-Session-Uuid"
 
 func (a *API) manager() *session.Manager {
@@ -46,7 +49,8 @@ func (a *API) manager() *session.Manager {
 	return a.sessions
 }
 
-// ofCaller returns a name that no other user has, so that nobody gets at another's session or files.
+// ofCaller turns a name that a client has chosen into one that is private to the calling user. Otherwise a user could
+// reach another's session or uploaded files by choosing the same name.
 func ofCaller(ctx context.Context, name string) string {
 	return digest.FromString(admin.Caller(ctx).Name + "\x00" + name).Encoded()
 }
@@ -60,7 +64,7 @@ func (a *API) serveSession(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// keepSession offers a session to the builds of the caller, until it or ctx ends.
+// keepSession makes a session available to the caller's builds, and blocks until the session or ctx ends.
 func (a *API) keepSession(ctx context.Context, conn net.Conn, given map[string][]string) error {
 	header := http.Header{}
 	for name, values := range given {
@@ -70,15 +74,17 @@ func (a *API) keepSession(ctx context.Context, conn net.Conn, given map[string][
 	return a.manager().HandleConn(ctx, conn, header)
 }
 
+// serveCalls serves BuildKit's gRPC services on one connection. Each connection gets a server of its own, so that its
+// builds are invisible to other clients.
 func (a *API) serveCalls(w http.ResponseWriter, r *http.Request) error {
 	return upgrade(w, r, func(ctx context.Context, conn net.Conn) {
 		server := grpc.NewServer(
 			grpc.UnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, call grpc.UnaryHandler) (reply any, err error) {
-				defer a.survive(ctx, &err)
+				defer a.recoverPanic(ctx, &err)
 				return call(ctx, req)
 			}),
 			grpc.StreamInterceptor(func(service any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, call grpc.StreamHandler) (err error) {
-				defer a.survive(stream.Context(), &err)
+				defer a.recoverPanic(stream.Context(), &err)
 				return call(service, stream)
 			}),
 			grpc.WaitForHandlers(true),
@@ -92,8 +98,9 @@ func (a *API) serveCalls(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// survive turns a panic into an error, as net/http does. gRPC would let it end the node.
-func (a *API) survive(ctx context.Context, err *error) {
+// recoverPanic turns a handler's panic into an error, as net/http does. gRPC would let it end the node's process. It
+// must be deferred.
+func (a *API) recoverPanic(ctx context.Context, err *error) {
 	if p := recover(); p != nil {
 		a.Router.Logger.ErrorContext(ctx, "failed call of buildx", "panic", p, "stack", string(debug.Stack()))
 		*err = status.Error(codes.Internal, "the node's builder has failed: see its log")

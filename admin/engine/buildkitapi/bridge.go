@@ -19,7 +19,9 @@ import (
 	"skep/store/errkind"
 )
 
-// bridge is BuildKit's service LLBBridge.
+// bridge implements BuildKit's service LLBBridge, by which buildx drives a build: Ping asks for the capabilities,
+// Solve runs the Dockerfile, and Return hands the result to the Control.Solve call that began the build. The node's
+// builder is not BuildKit, and has no solver for build graphs (LLB), so only requests for a Dockerfile are accepted.
 type bridge struct {
 	gateway.UnimplementedLLBBridgeServer
 	*connection
@@ -36,8 +38,8 @@ func enabled(ids ...apicaps.CapID) (caps []*apicaps.PBCap) {
 	return caps
 }
 
-// disabled returns the capabilities with which buildx would look into a remote context by itself. It shows the
-// reason in its error.
+// disabled returns the LLB capabilities that buildx needs to inspect a remote context by itself, marked as disabled.
+// buildx shows the given reason in its error, so the user learns what is unsupported.
 func disabled() (caps []*apicaps.PBCap) {
 	reason := unsupported("a context that is a URL or a Git repository").Error()
 	for _, c := range pb.Caps.All() {
@@ -59,19 +61,20 @@ func (*bridge) Ping(context.Context, *gateway.PingRequest) (*gateway.PongRespons
 	}, nil
 }
 
-// Solve builds. BuildKit would only plan here, and save the image after Return.
+// Solve runs the whole build and saves the image. In BuildKit it only plans, and the image is exported after Return.
 func (g *bridge) Solve(ctx context.Context, call *gateway.SolveRequest) (*gateway.SolveResponse, error) {
 	b, err := g.buildOf(ctx)
 	if err != nil {
 		return nil, err
 	}
 	report := newProgress(b, ctx.Done())
-	from := &client{sessions: g.manager(), id: b.request.GetSession(), options: call.GetFrontendOpt(), progress: report}
-	req, err := newRequest(b.request, call, from)
+	buildx := &client{sessions: g.manager(), id: b.request.GetSession(), options: call.GetFrontendOpt(), progress: report}
+	req, err := newRequest(b.request, call, buildx)
 	if err != nil {
 		return nil, err
 	}
-	req.complete(ctx, from)
+	req.complete(ctx, buildx)
+	// The steps of RUN are containers, so their options need the same rights.
 	if err = g.Guard.AllowContainer(ctx, container.CreateRequest{HostConfig: &req.Host}); err != nil {
 		return nil, err
 	}
@@ -82,7 +85,8 @@ func (g *bridge) Solve(ctx context.Context, call *gateway.SolveRequest) (*gatewa
 		report.event(buildspec.Event{Kind: buildspec.Warning, Text: text})
 	}
 	id, err := g.Builder.Build(ctx, req.Build, report.event)
-	if report.endStep(err); err != nil {
+	report.endStep(err)
+	if err != nil {
 		return nil, err
 	}
 	if !req.Session.Unsaved {
@@ -97,6 +101,7 @@ func (*bridge) Evaluate(context.Context, *gateway.EvaluateRequest) (*gateway.Eva
 	return &gateway.EvaluateResponse{}, nil
 }
 
+// Return passes the client's result or error to the waiting Control.Solve, which ends the build.
 func (g *bridge) Return(ctx context.Context, call *gateway.ReturnRequest) (*gateway.ReturnResponse, error) {
 	b, err := g.buildOf(ctx)
 	if err != nil {
@@ -113,12 +118,14 @@ func (g *bridge) Return(ctx context.Context, call *gateway.ReturnRequest) (*gate
 // resultScheme marks the source that stands for the result of a build.
 const resultScheme = "skep-result://"
 
-// definitionOf returns a graph of one source. buildx bake passes it on to the targets that use this one as a context.
+// definitionOf returns a placeholder LLB graph, whose only source names the built image. buildx bake passes a
+// target's graph on to the targets that use it as a context, and [resultIn] then recovers the image's ID.
 func definitionOf(id string) (*pb.Definition, error) {
 	source, err := (&pb.Op{Op: &pb.Op_Source{Source: &pb.SourceOp{Identifier: resultScheme + id}}}).MarshalVT()
 	if err != nil {
 		return nil, err
 	}
+	// By LLB's convention, the last operation only points to the result.
 	end, err := (&pb.Op{Inputs: []*pb.Input{{Digest: digest.FromBytes(source).String()}}}).MarshalVT()
 	metadata := map[string]*pb.OpMetadata{digest.FromBytes(source).String(): {}} // a graph without any counts as empty
 	return &pb.Definition{Def: [][]byte{source, end}, Metadata: metadata}, err

@@ -10,6 +10,10 @@ import (
 	"google.golang.org/grpc/status"
 )
 
+// buildx runs one build with several concurrent gRPC calls: Control.Solve has the request, Control.Status streams the
+// progress, and the calls of LLBBridge do the work. They arrive in any order, and name the build by a reference that
+// the client has chosen. This file has the state through which they meet.
+
 const (
 	// maxBuilds limits the builds of one connection. buildx bake makes one for each target.
 	maxBuilds = 1000
@@ -22,22 +26,25 @@ type connection struct {
 	*API
 
 	mu sync.Mutex
-	// builds are by the reference that the client has chosen. They stay, because Status may come after the end.
+	// builds has the builds by their references. They are never removed, because Status may arrive after a build has
+	// ended.
 	builds map[string]*build
 }
 
-// build is what the calls of one build share.
+// build is the state that the calls of one build share.
 type build struct {
 	ref string
 	// begun is closed when request is set, and ended when Control.Solve has returned.
 	begun, ended chan struct{}
 	request      *control.SolveRequest
-	updates      chan *control.StatusResponse
-	// returned gets the client's verdict.
+	// updates has the progress that Control.Status has yet to send.
+	updates chan *control.StatusResponse
+	// returned passes the result from LLBBridge.Return to Control.Solve.
 	returned chan outcome
 }
 
-// outcome has the ID of the image, which is empty if the client has only asked what the builder can do.
+// outcome is the result of a build. id is that of the image, and is empty if the client has only asked for the
+// capabilities.
 type outcome struct {
 	id  string
 	err error

@@ -17,6 +17,9 @@ import (
 	"skep/exec/buildspec"
 )
 
+// This file serves "docker buildx du" and "docker builder prune" through BuildKit's service Control. It translates
+// between BuildKit's requests and records, and the build cache of the node's own builder.
+
 // DiskUsage answers buildx du.
 func (c *controller) DiskUsage(ctx context.Context, req *control.DiskUsageRequest) (*control.DiskUsageResponse, error) {
 	selects, err := selector(req.GetFilter(), time.Duration(req.GetAgeLimit()))
@@ -32,7 +35,7 @@ func (c *controller) DiskUsage(ctx context.Context, req *control.DiskUsageReques
 	return reply, nil
 }
 
-// Prune answers builder prune.
+// Prune removes the selected records from the build cache, and streams those that were removed.
 func (c *controller) Prune(req *control.PruneRequest, stream grpc.ServerStreamingServer[control.UsageRecord]) error {
 	ctx := stream.Context()
 	selects, err := selector(req.GetFilter(), time.Duration(req.GetKeepDuration()))
@@ -42,6 +45,7 @@ func (c *controller) Prune(req *control.PruneRequest, stream grpc.ServerStreamin
 	if err = admin.RecordCall(ctx, "prune", ""); err != nil {
 		return err
 	}
+	// The builder reports only the IDs that it has removed, and the client wants the whole records.
 	before := c.Builder.CacheUsage(ctx)
 	report, err := c.Builder.PruneCache(ctx, buildspec.Prune{
 		All: req.GetAll(), Keep: func(r buildtypes.CacheRecord) bool { return !selects(r) },
@@ -55,13 +59,14 @@ func (c *controller) Prune(req *control.PruneRequest, stream grpc.ServerStreamin
 	return err
 }
 
-// selector returns a test for the records that match the filters, and have been unused for a time.
+// selector returns a predicate for the records that match the filters, which have containerd's syntax, and that have
+// not been used for the duration unused.
 func selector(texts []string, unused time.Duration) (func(buildtypes.CacheRecord) bool, error) {
 	filter, err := filters.ParseAll(texts...)
 	if err != nil {
 		return nil, httpapi.Invalid("invalid filter: %v", err)
 	}
-	// A filter shows its keys only by asking for them.
+	// Refuse unknown keys. A parsed filter cannot list its keys, so match it against a dummy that sees each lookup.
 	filter.Match(filters.AdapterFunc(func(key []string) (string, bool) {
 		if _, known := fieldsOf(buildtypes.CacheRecord{})[key[0]]; !known {
 			err = httpapi.Invalid("invalid filter %q: want until, id, type, description, inuse, shared or private", key[0])
@@ -72,11 +77,14 @@ func selector(texts []string, unused time.Duration) (func(buildtypes.CacheRecord
 	return func(r buildtypes.CacheRecord) bool {
 		fields := fieldsOf(r)
 		return now.Sub(*r.LastUsedAt) >= unused && filter.Match(filters.AdapterFunc(func(key []string) (string, bool) {
-			return fields[key[0]], fields[key[0]] != "" && fields[key[0]] != "false"
+			// A filter without a value, such as "inuse", tests for presence, so a false flag counts as absent.
+			value := fields[key[0]]
+			return value, value != "" && value != "false"
 		}))
 	}, err
 }
 
+// fieldsOf returns the fields of a record that a filter can test.
 func fieldsOf(r buildtypes.CacheRecord) map[string]string {
 	return map[string]string{
 		"id": r.ID, "type": r.Type, "description": r.Description,

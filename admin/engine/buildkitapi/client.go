@@ -20,20 +20,23 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// sessionWait is how long after its build a session may connect. Over ssh that is a login of its own.
+// sessionWait is how long a build waits for the client's session to connect. Over ssh that needs a login of its own.
 const sessionWait = time.Minute
 
-// client calls buildx through the session of a build.
+// client implements [buildspec.Client]: it gets the files, secrets and registry logins of a build from buildx on the
+// user's machine. It calls buildx through a session, a second connection on which buildx is the gRPC server.
 type client struct {
 	sessions *session.Manager
-	id       string
-	// options are those of the front end.
+	// id names the build's session.
+	id string
+	// options are the build's options for the Dockerfile front end.
 	options  map[string]string
 	progress *progress
 	// repository is the name of the image without its tag. It may be empty.
 	repository string
 }
 
+// session waits for the caller's session with the given ID.
 func (c *client) session(ctx context.Context, id string) (session.Caller, error) {
 	waiting, cancel := context.WithTimeout(ctx, sessionWait)
 	defer cancel()
@@ -44,20 +47,25 @@ func (c *client) session(ctx context.Context, id string) (session.Caller, error)
 	return s, nil
 }
 
-// sessionWith returns the session that has a folder. Targets that share a folder have one more for it.
+// sessionWith returns the session that serves a folder. That is the build's own, unless several targets of buildx
+// bake share the folder through a separate session.
 func (c *client) sessionWith(ctx context.Context, folder string) (session.Caller, error) {
 	return c.session(ctx, cmp.Or(c.options["local-sessionid:"+folder], c.id))
 }
 
+// Key identifies a folder of the client across builds, so that the builder can reuse its copy and fetch only the
+// changes.
 func (c *client) Key(ctx context.Context, folder string) (string, error) {
 	s, err := c.sessionWith(ctx, folder)
 	if err != nil {
 		return "", err
 	}
-	// The client's own key has only the last name of the folder's path, which many projects share.
+	// The key from buildx has only the last element of the folder's path, which many projects share. So add the
+	// image's name.
 	return ofCaller(ctx, strings.Join([]string{c.repository, folder, cmp.Or(c.options["sharedkey:localdir:"+folder], s.SharedKey())}, "\x00")), nil
 }
 
+// Secret returns the data of a build secret, or nil if the client has none with that ID.
 func (c *client) Secret(ctx context.Context, id string) ([]byte, error) {
 	s, err := c.session(ctx, c.id)
 	if err != nil {
@@ -70,9 +78,10 @@ func (c *client) Secret(ctx context.Context, id string) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("get the secret %s: %w", id, err)
 	}
-	return append([]byte{}, data...), nil // an empty secret is one
+	return append([]byte{}, data...), nil // not nil, because an empty secret exists
 }
 
+// Login returns the user's credentials for a registry, or nil if there are none.
 func (c *client) Login(ctx context.Context, domain string) (*registry.AuthConfig, error) {
 	s, err := c.session(ctx, c.id)
 	if err != nil {
@@ -94,12 +103,13 @@ func (c *client) Login(ctx context.Context, domain string) (*registry.AuthConfig
 	return &registry.AuthConfig{ServerAddress: domain, Username: got.GetUsername(), Password: got.GetSecret()}, nil
 }
 
+// HasAgent reports whether the client forwards an SSH agent with the given ID.
 func (c *client) HasAgent(ctx context.Context, id string) bool {
 	s, err := c.session(ctx, c.id)
 	return err == nil && sshforward.CheckSSHID(ctx, s, id) == nil
 }
 
-// download returns what the client offers at a URL of its session.
+// download streams a file that the client offers at a URL of its session, such as a context from its standard input.
 func (c *client) download(ctx context.Context, address string) io.ReadCloser {
 	r, w := io.Pipe()
 	go func() { w.CloseWithError(c.copyUpload(ctx, address, w)) }() // ends with the reader, or with ctx

@@ -11,6 +11,9 @@ import (
 	"skep/admin/engine/httpapi"
 )
 
+// buildx speaks gRPC, which needs HTTP/2, but reaches the node through Docker's HTTP/1.1 API. It therefore upgrades a
+// request's connection to unencrypted HTTP/2 (h2c). This file takes such a connection over, and serves HTTP/2 on it.
+
 // upgrade takes the connection over for HTTP/2, and closes it when serve returns or the request is cancelled.
 func upgrade(w http.ResponseWriter, r *http.Request, serve func(context.Context, net.Conn)) error {
 	if r.Header.Get("Upgrade") != "h2c" {
@@ -24,16 +27,17 @@ func upgrade(w http.ResponseWriter, r *http.Request, serve func(context.Context,
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
 	if _, err = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n"); err == nil {
-		serve(ctx, takenConn{conn, input, cancel})
+		serve(ctx, takenConn{Conn: conn, input: input, end: cancel})
 	}
 	return nil
 }
 
-// takenConn reads first what came with the request.
+// takenConn is a hijacked connection. It reads through the buffer that may hold bytes sent along with the request.
 type takenConn struct {
 	net.Conn
 	input *bufio.Reader
-	// end is called when the client has gone. A session would notice that only at its next health check.
+	// end cancels the connection's context when a read fails or the connection is closed. Without it, a BuildKit
+	// session would notice a lost client only at its next health check.
 	end func()
 }
 
@@ -57,13 +61,14 @@ func serveHTTP2(ctx context.Context, conn net.Conn, h http.Handler) {
 	server := &http.Server{
 		Handler: h, Protocols: &protocols, ReadHeaderTimeout: sessionWait,
 		BaseContext: func(net.Listener) context.Context { return ctx },
-		ErrorLog:    log.New(io.Discard, "", 0), // buildx opens a connection only to see whether it can
+		ErrorLog:    log.New(io.Discard, "", 0), // buildx probes with connections that it drops at once
 	}
 	defer server.Close()
-	_ = server.Serve(&oneConn{conn: conn, ended: ctx.Done()}) // the error is that of oneConn
+	_ = server.Serve(&oneConn{conn: conn, ended: ctx.Done()}) // it always ends with the listener's net.ErrClosed
 }
 
-// oneConn is a listener that has one connection.
+// oneConn is a listener for a single connection, because [http.Server] serves only listeners. The second Accept
+// blocks until ended is closed, which keeps Serve running.
 type oneConn struct {
 	conn     net.Conn
 	accepted bool

@@ -12,7 +12,9 @@ import (
 	"google.golang.org/grpc"
 )
 
-// controller is BuildKit's service Control. It has no history of builds, which buildx finds out by itself.
+// controller implements BuildKit's service Control, by which buildx inspects a builder, begins a build and follows
+// its progress. The build itself runs in the calls of [bridge]. The methods for the history of builds are left
+// unimplemented, which buildx tolerates.
 type controller struct {
 	control.UnimplementedControlServer
 	*connection
@@ -26,8 +28,8 @@ func (c *controller) Info(context.Context, *control.InfoRequest) (*control.InfoR
 	return &control.InfoResponse{BuildkitVersion: c.version()}, nil
 }
 
-// ListWorkers has no label for a snapshotter. So buildx asks for one platform and no attestations, and pushes by
-// Docker's API.
+// ListWorkers describes the node as a single worker. It leaves out the label for a snapshotter on purpose: buildx
+// then builds for one platform, asks for no attestations, and pushes through Docker's API.
 func (c *controller) ListWorkers(context.Context, *control.ListWorkersRequest) (*control.ListWorkersResponse, error) {
 	return &control.ListWorkersResponse{Record: []*apitypes.WorkerRecord{{
 		ID: "skep", BuildkitVersion: c.version(), Platforms: []*pb.Platform{{OS: "linux", Architecture: runtime.GOARCH}},
@@ -35,7 +37,8 @@ func (c *controller) ListWorkers(context.Context, *control.ListWorkersRequest) (
 	}}}, nil
 }
 
-// Solve lasts as long as its build, which the client drives by calls of the bridge.
+// Solve begins a build, and blocks until the client ends it with LLBBridge.Return. It replies with the image's ID and
+// tags.
 func (c *controller) Solve(ctx context.Context, req *control.SolveRequest) (*control.SolveResponse, error) {
 	b, err := c.begin(req)
 	if err != nil {
@@ -48,18 +51,20 @@ func (c *controller) Solve(ctx context.Context, req *control.SolveRequest) (*con
 	select {
 	case <-ctx.Done():
 		return nil, ctx.Err()
-	case end := <-b.returned:
-		if end.err != nil || end.id == "" || len(req.GetExporters()) == 0 {
-			return &control.SolveResponse{}, end.err
+	case result := <-b.returned:
+		savedNoImage := result.id == "" || len(req.GetExporters()) == 0
+		if result.err != nil || savedNoImage {
+			return &control.SolveResponse{}, result.err
 		}
 		tags, err := exportedTags(req)
 		return &control.SolveResponse{ExporterResponse: map[string]string{
-			"containerimage.digest": end.id, "containerimage.config.digest": end.id, "image.name": strings.Join(tags, ","),
+			"containerimage.digest": result.id, "containerimage.config.digest": result.id, "image.name": strings.Join(tags, ","),
 		}}, err
 	}
 }
 
-// Session is /session within a call. buildx bake uses it for a folder that several targets share.
+// Session serves a session, like the route /session, but tunnelled through a gRPC stream. buildx bake uses it for a
+// folder that several targets share.
 func (c *controller) Session(stream control.Control_SessionServer) error {
 	conn, closed, header := grpchijack.Hijack(stream)
 	defer conn.Close()
@@ -80,7 +85,7 @@ func (c *controller) Status(req *control.StatusRequest, stream grpc.ServerStream
 		case update := <-b.updates:
 			err = stream.Send(update)
 		case <-b.ended:
-			if len(b.updates) == 0 {
+			if len(b.updates) == 0 { // otherwise send the remaining updates first
 				return nil
 			}
 		case <-stream.Context().Done():

@@ -19,27 +19,32 @@ import (
 	"skep/exec/buildspec"
 )
 
+// The builder keeps a copy of each folder that a client has sent as a build context. This file brings that copy up to
+// date with BuildKit's file sync protocol (package fsutil), which transfers only the files that have changed.
+
+// capabilityAttribute is the extended attribute with a file's capabilities. It is the only one that is kept.
 const capabilityAttribute = "security.capability"
 
-// Fetch does not use [filesync.FSSync], which writes by absolute paths. An operator's files must stay in their
-// directory whatever their links are.
+// Fetch updates the directory f.Dir from the client's folder. It does not use [filesync.FSSync], which writes by
+// absolute paths: a symbolic link among an operator's files must not lead a write out of the directory.
 func (c *client) Fetch(ctx context.Context, f buildspec.Fetch) error {
 	count, end := c.progress.transfer(f)
 	err := c.receive(ctx, f, count)
-	// When neighbouring directories are gone, fsutil removes the second and then fails to find its files.
-	// With nothing to remove, it cannot.
+	// fsutil has a bug if the client has deleted two adjacent directories: it removes the second, and then fails to
+	// find its files. Start again from an empty directory. That loses nothing, because the client sends all files again.
 	if errors.Is(err, fs.ErrNotExist) {
 		if err = removeEntries(f.Dir); err == nil {
 			err = c.receive(ctx, f, count)
 		}
 	}
-	if end(err); err != nil {
+	end(err)
+	if err != nil {
 		return fmt.Errorf("load %s from the client: %w", f.Folder, err)
 	}
 	return nil
 }
 
-// removeEntries keeps the directory itself, which the builder holds open.
+// removeEntries empties a directory. It keeps the directory itself, which the builder holds open.
 func removeEntries(dir string) error {
 	entries, err := os.ReadDir(dir)
 	for _, entry := range entries {
@@ -48,6 +53,7 @@ func removeEntries(dir string) error {
 	return err
 }
 
+// receive runs one transfer into f.Dir. count is called with the number of bytes so far.
 func (c *client) receive(ctx context.Context, f buildspec.Fetch, count func(bytes int, last bool)) error {
 	s, err := c.sessionWith(ctx, f.Folder)
 	if err != nil {
@@ -65,7 +71,7 @@ func (c *client) receive(ctx context.Context, f buildspec.Fetch, count func(byte
 	if err != nil {
 		return err
 	}
-	// The files get the owner and the attributes that they would have in the tar of a context.
+	// As in the tar archive of a classic build, the files belong to root, and keep no attributes but their capabilities.
 	capabilities := map[string][]byte{}
 	adapt := func(name string, file *fstypes.Stat) bool {
 		if value := file.GetXattrs()[capabilityAttribute]; value != nil {
@@ -101,16 +107,18 @@ func selection(f buildspec.Fetch) metadata.MD {
 	return headers
 }
 
-// packetCodec takes the names of files as bytes. The standard one refuses those that are not UTF-8.
+// packetCodec is a gRPC codec that allows any bytes in file names. The standard one refuses names that are not UTF-8.
 type packetCodec struct{}
 
 func (packetCodec) Name() string                       { return "proto" }
 func (packetCodec) Marshal(m any) ([]byte, error)      { return m.(*fstypes.Packet).MarshalVT() }
 func (packetCodec) Unmarshal(data []byte, m any) error { return m.(*fstypes.Packet).UnmarshalVT(data) }
 
-// checkedStream refuses a file after the end of the list, on which fsutil panics in a goroutine of its own.
+// checkedStream guards against a faulty client. The client lists its files in STAT packets, and ends the list with an
+// empty one. A further STAT packet would make fsutil panic in a goroutine of its own, which nothing could recover.
 type checkedStream struct {
 	grpc.ClientStream
+	// listed is set once the list has ended.
 	listed bool
 }
 

@@ -18,13 +18,16 @@ import (
 // transferInterval is the time between two updates of a transfer.
 const transferInterval = 100 * time.Millisecond
 
-// progress shows a build as BuildKit's vertexes: one for each step, each transfer, and the image.
+// progress translates the events of the node's builder into BuildKit's status updates, which buildx displays.
+// BuildKit shows a build as "vertexes", each a heading with its log and progress bars. progress makes one for each
+// step of the Dockerfile, one for each transfer of files, and one for saving the image.
 type progress struct {
 	build *build
 	// gone is closed if nobody waits for the build any more.
 	gone <-chan struct{}
 
-	mu       sync.Mutex
+	mu sync.Mutex
+	// vertexes counts the vertexes so far, to give each a unique digest.
 	vertexes int
 	// step is the vertex of the step that runs, or nil.
 	step *control.Vertex
@@ -36,7 +39,8 @@ func newProgress(b *build, gone <-chan struct{}) *progress {
 	return &progress{build: b, gone: gone, pulls: map[string]*control.VertexStatus{}}
 }
 
-// send copies the update, because its parts change later.
+// send queues an update for the client, and blocks while the queue is full. It copies the update, because the
+// vertexes in it are changed later.
 func (p *progress) send(update *control.StatusResponse) {
 	select {
 	case p.build.updates <- update.CloneVT():
@@ -61,7 +65,7 @@ func (p *progress) end(v *control.Vertex, err error) {
 	p.send(&control.StatusResponse{Vertexes: []*control.Vertex{v}})
 }
 
-// valid makes a text fit for protobuf, which refuses all but UTF-8.
+// valid replaces the bytes that are not UTF-8, which protobuf refuses in a string.
 func valid(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
 
 // event shows an event of the builder.
@@ -88,7 +92,7 @@ func (p *progress) event(e buildspec.Event) {
 		p.pull(e.Pull)
 	case buildspec.Warning, buildspec.ContainerWarning:
 		p.send(&control.StatusResponse{Warnings: []*control.VertexWarning{{Vertex: p.step.GetDigest(), Level: 1, Short: []byte(e.Text)}}})
-	case buildspec.ContainerMade, buildspec.ContainerRemoved: // none is kept
+	case buildspec.ContainerMade, buildspec.ContainerRemoved: // buildx does not show the containers of steps
 	}
 }
 
@@ -99,6 +103,7 @@ func (p *progress) endStep(err error) {
 	p.closeStep(err)
 }
 
+// closeStep is endStep for a caller that holds mu.
 func (p *progress) closeStep(err error) {
 	if p.step == nil {
 		return
@@ -112,12 +117,14 @@ func (p *progress) closeStep(err error) {
 	clear(p.pulls)
 }
 
+// log adds output to the running step. stream is 1 for stdout, and 2 for stderr.
 func (p *progress) log(stream int64, text string) {
 	if p.step != nil {
 		p.send(&control.StatusResponse{Logs: []*control.VertexLog{{Vertex: p.step.GetDigest(), Timestamp: timestamppb.Now(), Stream: stream, Msg: []byte(text)}}})
 	}
 }
 
+// pull shows the download of a layer as a progress bar of the running step.
 func (p *progress) pull(m jsonstream.Message) {
 	if p.step == nil || m.ID == "" || m.Progress == nil || m.Progress.Total == 0 {
 		return
@@ -149,7 +156,7 @@ func (p *progress) transfer(f buildspec.Fetch) (count func(bytes int, last bool)
 	return count, func(err error) { p.end(v, err) }
 }
 
-// transferName uses BuildKit's words.
+// transferName returns the heading that BuildKit gives to the same transfer.
 func transferName(f buildspec.Fetch) string {
 	name := "[context " + f.Folder + "] load "
 	switch f.Folder {
@@ -164,7 +171,7 @@ func transferName(f buildspec.Fetch) string {
 	return name + "build context"
 }
 
-// saved shows the image in BuildKit's words, in which scripts look for its ID.
+// saved shows that the image was saved. It uses BuildKit's wording, because scripts search that for the image's ID.
 func (p *progress) saved(id string, tags []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -20,8 +20,13 @@ import (
 	"skep/exec/buildspec"
 )
 
-// gatewayPlaceholder is what buildx makes of host-gateway. It wants an address before the build, but the gateway
-// depends on the network. No host has this one (RFC 6666).
+// buildx passes the flags of "docker build" as a map of strings, the options of BuildKit's Dockerfile front end: for
+// example "target", "build-arg:NAME" and "context:NAME". This file translates them into a [buildspec.Build] for the
+// node's own builder, and refuses or warns of those that the builder does not support.
+
+// gatewayPlaceholder stands for host-gateway in --add-host. buildx replaces that word with an address that the worker
+// announces, but the real gateway depends on the build's network. The node therefore announces this address, which no
+// host has (RFC 6666), and turns it back into host-gateway.
 const gatewayPlaceholder = "100::1"
 
 // uploadPrefix begins the URL of a context that the client reads from its standard input.
@@ -36,6 +41,8 @@ type request struct {
 	warnings []string
 }
 
+// newRequest translates the two calls of a build: solve (Control.Solve) has the outputs and caches, and call
+// (LLBBridge.Solve) has the options.
 func newRequest(solve *control.SolveRequest, call *gateway.SolveRequest, from buildspec.Client) (*request, error) {
 	options := call.GetFrontendOpt()
 	r := &request{Build: buildspec.Build{
@@ -61,12 +68,13 @@ func newRequest(solve *control.SolveRequest, call *gateway.SolveRequest, from bu
 		}
 	}
 	if options["context"] != "" && options["dockerfilekey"] == "" {
-		r.Session.Dockerfile = ""
+		r.Session.Dockerfile = "" // the context is an archive or a URL, and the Dockerfile is inside it
 	}
 	r.importCaches(solve.GetCache().GetImports())
 	return r, nil
 }
 
+// checkFrontend refuses a call that is not a plain build of a Dockerfile.
 func checkFrontend(call *gateway.SolveRequest) error {
 	switch source := call.GetFrontendOpt()["source"]; {
 	case call.GetFrontendOpt()["requestid"] != "":
@@ -74,6 +82,7 @@ func checkFrontend(call *gateway.SolveRequest) error {
 	case call.GetFrontendInputs()["context"] != nil:
 		return unsupported("a context that is a Git repository or another target")
 	case call.GetFrontend() == "dockerfile.v0":
+		// BuildKit's built-in Dockerfile front end is the usual case.
 	case call.GetFrontend() == "":
 		return unsupported("a build without a local Dockerfile")
 	case !buildspec.IsDockerfileSyntax(source):
@@ -82,8 +91,9 @@ func checkFrontend(call *gateway.SolveRequest) error {
 	return nil
 }
 
-// set takes an option. BuildKit skips those that it does not know, and newer clients count on that: if one
-// matters, they demand a capability for it. So an unknown option is a warning, and an unknown capability an error.
+// set applies one option. BuildKit ignores options that it does not know, and newer clients rely on that: if an
+// option matters, they also demand a capability for it. So an unknown option is a warning, and an unknown capability
+// an error.
 func (r *request) set(key, value string) error {
 	switch key {
 	case "filename":
@@ -95,7 +105,7 @@ func (r *request) set(key, value string) error {
 	case "image-resolve-mode":
 		r.Pull = value == pb.AttrImageResolveModeForcePull
 	case "no-cache":
-		r.NoCache = value == ""
+		r.NoCache = value == "" // otherwise the value lists the stages
 		r.Session.NoCacheStages = strings.Split(value, ",")
 	case "context":
 		r.Session.Context = ""
@@ -181,14 +191,16 @@ func (r *request) setNamed(kind, name, value string, results map[string]*pb.Defi
 		if byDefault := name == "provenance" && strings.Contains(value, "inline-only=true"); !byDefault {
 			return unsupported("an attestation of the type " + name)
 		}
-	case "local-sessionid", "sharedkey": // for [client]
-	case "vcs", "input", "input-metadata": // for provenance, and what the builder knows of its own results
+	case "local-sessionid", "sharedkey": // read by the type client
+	case "vcs", "input", "input-metadata": // metadata that the builder does not need
 	default:
 		r.warnOfOption(kind + ":" + name)
 	}
 	return nil
 }
 
+// addContext adds a named context (--build-context). It is a folder of the client, an image, the result of another
+// target of buildx bake, or a URL.
 func (r *request) addContext(name, value string, results map[string]*pb.Definition) error {
 	switch scheme, rest, _ := strings.Cut(value, ":"); scheme {
 	case "local":
@@ -227,7 +239,8 @@ func (r *request) warnOfOption(key string) {
 	r.warnings = append(r.warnings, fmt.Sprintf("the option %.80q of buildx has no effect on the node's builder", key))
 }
 
-// complete adds the parts that need the caller.
+// complete adds the parts that depend on the caller: the check of its rights, and the contexts that are read from it.
+// It also gives the client the name of the image, which is a part of [client.Key].
 func (r *request) complete(ctx context.Context, from *client) {
 	if len(r.Tags) > 0 {
 		from.repository = r.Tags[0][:strings.LastIndexByte(r.Tags[0], ':')]

@@ -22,20 +22,23 @@ import (
 
 // An operator must not reach the host through a secret or a config either. There are two ways: to replace
 // one that an admin's service with access to the host will mount, and to learn the password of a backup
-// target. So secrets and configs carry marks (package custody), which this file sets and checks.
+// target. An operator could first end the use that protects the object, so its present uses are not enough to decide.
+// Secrets and configs therefore carry two lasting marks, hidden labels of package custody, which this file sets and
+// checks: "only admins may change it", and "an operator may know its data".
 
-// reachesHost reports whether only an admin can have written a spec, as far as the state shows.
+// reachesHost reports whether a spec gives access to the host, so that only an admin can have written it. It uses
+// only the snapshot, and asks no node for its networks or volumes.
 func reachesHost(s *store.Snapshot, spec swarm.ServiceSpec) bool {
 	o := withSecrets(rights.Objects{
 		Networks: func() ([]network.Inspect, error) { return nil, nil },
 		Volumes:  func() ([]rights.VolumeName, error) { return rights.OfServices(s.Services.All()), nil },
 	}, s)
-	what, _ := rights.Service(spec, o) // those functions do not fail
-	return what != ""
+	access, _ := rights.Service(spec, o) // those functions do not fail
+	return access != ""
 }
 
-// MarkMounted marks the secrets and configs of those specs that reach the host as an admin's. Pass the
-// spec that the transaction replaces or removes, too: an earlier version has left no marks.
+// MarkMounted reserves for admins the secrets and configs of each spec that has access to the host. Pass the spec
+// that the transaction replaces or removes, too, because an earlier version of Skep may have stored it without marks.
 func MarkMounted(tx *store.Tx, specs ...swarm.ServiceSpec) {
 	for _, spec := range specs {
 		c := spec.TaskTemplate.ContainerSpec
@@ -49,8 +52,9 @@ func mountsPayloads(c *swarm.ContainerSpec) bool {
 	return c != nil && len(c.Secrets)+len(c.Configs) > 0
 }
 
-// Marks returns the function that marks the secrets and configs of a spec which the caller has written. It
-// may ask the nodes for their volumes, so call it before the transaction.
+// Marks returns a function that marks the secrets and configs of a spec which the caller has written: as known to an
+// operator if the caller is one, or else as reserved for admins if the spec has access to the host. Marks may ask the
+// nodes for their volumes, so call it before the transaction, and its result inside.
 func (gd *Guard) Marks(ctx context.Context, s *store.Snapshot, spec swarm.ServiceSpec) func(*store.Tx) {
 	c := spec.TaskTemplate.ContainerSpec
 	switch {
@@ -62,9 +66,9 @@ func (gd *Guard) Marks(ctx context.Context, s *store.Snapshot, spec swarm.Servic
 	}
 	// The error is ignored: a node that does not answer must not stop an admin. Nor is it a reason to mark,
 	// which would take an ordinary config away from the operators.
-	what, _ := rights.Service(spec, gd.SwarmObjects(ctx, s))
+	access, _ := rights.Service(spec, gd.SwarmObjects(ctx, s))
 	return func(tx *store.Tx) {
-		if what != "" {
+		if access != "" {
 			custody.MarkMounted(tx, c)
 		}
 	}
@@ -80,9 +84,10 @@ func IsAdminsStack(s *store.Snapshot, name string) bool {
 	return false
 }
 
-// DisownImage removes the label in which a stack's service has the image of its stack file, if a caller
-// below admin gives the service another image. Docker's client keeps the running image while that label
-// matches the file. An admin's next deployment could thus give the operator's image a mount of the host.
+// DisownImage removes the label com.docker.stack.image from spec if a caller below admin gives the service an image
+// that differs from it. The label has the image as the stack's file names it, and Docker's client keeps the running
+// image while the label matches the file. An admin's next deploy could otherwise give the operator's image a mount of
+// the host.
 func DisownImage(ctx context.Context, spec *swarm.ServiceSpec) {
 	const label = "com.docker.stack.image"
 	c := spec.TaskTemplate.ContainerSpec
@@ -94,7 +99,7 @@ func DisownImage(ctx context.Context, spec *swarm.ServiceSpec) {
 	}
 }
 
-// isImageOf reports whether an image is what a name has become, perhaps by being pinned to a digest.
+// isImageOf reports whether image is the reference name, possibly pinned to a digest.
 func isImageOf(name, image string) bool {
 	normal := func(ref string) string {
 		if named, err := reference.ParseNormalizedNamed(ref); err == nil {
@@ -106,8 +111,8 @@ func isImageOf(name, image string) bool {
 	return normal(name) == normal(image) || normal(name) == normal(unpinned)
 }
 
-// AllowChange refuses callers below admin to replace or remove a secret or config that is an admin's.
-// The admin's next deployment would give whatever has its name access to the host.
+// AllowChange returns an error if a caller below admin wants to replace or remove a secret or config that is reserved
+// for admins. The admin's next deploy would mount any object of that name in a service with access to the host.
 func AllowChange(ctx context.Context, s *store.Snapshot, kind, id string, a swarm.Annotations) error {
 	if admin.Caller(ctx).Role >= admin.Admin {
 		return nil

@@ -16,8 +16,9 @@ import (
 	"skep/store/object"
 )
 
-// execRoute returns a route of exec. It is open to operators whom an admin has granted exec, for the
-// tasks that have no access to the host. forAdmins is h on the container's node.
+// execRoute returns one of the routes for exec. They are for admins, but an admin can grant exec to an operator, who
+// may then enter the containers of tasks that have no access to the host. h handles a request on this node. forAdmins
+// is h with forwarding to the container's node, and without those checks.
 func (a *ContainerAPI) execRoute(pattern string, h, forAdmins httpapi.Handler) admin.Route {
 	inTask := a.Locator.InTask(pattern, h, a.allowExec)
 	route := a.Router.Write(admin.Admin, pattern, func(w http.ResponseWriter, r *http.Request) error {
@@ -44,7 +45,8 @@ func refusePrivileged(r *http.Request) error {
 	return hostaccess.AllowHost(r.Context(), "a privileged process")
 }
 
-// allowExec decides on what a task runs. Its service may have changed since.
+// allowExec returns an error unless the caller could have written the spec that the task runs. It checks the task's
+// own revision of the spec, because the service may have changed since the task was created.
 func (a *ContainerAPI) allowExec(ctx context.Context, s *store.Snapshot, t *object.Task) error {
 	revision := s.Revision(t.ServiceID, t.SpecVersion)
 	if revision == nil {

@@ -9,7 +9,8 @@ import (
 	"skep/exec/buildspec"
 )
 
-// classicMessage returns an event in the words of Docker's classic builder, which tools parse.
+// classicMessage turns an event of the node's builder into a line of the reply to POST /build. It uses the exact
+// wording of Docker's classic builder, because tools parse it.
 func classicMessage(e buildspec.Event) jsonstream.Message {
 	var line string
 	switch e.Kind {

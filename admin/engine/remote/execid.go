@@ -13,29 +13,37 @@ import (
 
 // A client may create an exec through one manager and start it through another, so the ID has to
 // name the node. It must also have Docker's form, which tools check. It therefore ends with
-// [swarmstate.NodeTag]. Versions below plainExecFormat know only the form <node>-<id>.
+// [swarmstate.NodeTag], a hash of the node's ID; this is the "plain" form. Managers below the format level
+// plainExecFormat know only the form <node>-<id>, so clients get that while the swarm has such a manager.
 const (
 	plainExecFormat object.Format = 5
 	// plainExecHeader tells a node that all managers can find an exec by its plain ID.
 	plainExecHeader = "Skep-Plain-Exec-Ids"
 )
 
-// ExecName returns the ID of an exec in the container ref, for the client of r.
+// ExecName returns the ID to give to the client of r for the new exec id in the container ref: id itself, or
+// <node>-<id> if another manager may need that form to find the exec.
 func (l *Locator) ExecName(r *http.Request, ref, id string) string {
 	if !l.Nodes.CanConnect() {
 		return id
 	}
 	ctx := r.Context()
 	node := l.Swarm.Info(ctx).NodeID
-	if node == "" || strings.HasSuffix(id, swarmstate.NodeTag(node)) && l.managersFindPlainExecs(r) {
+	if node == "" { // this node is in no swarm
 		return id
 	}
+	if strings.HasSuffix(id, swarmstate.NodeTag(node)) && l.managersFindPlainExecs(r) {
+		return id
+	}
+	// Other managers reach only the containers of tasks, except through the pool. No other exec needs the prefix.
 	if reachable := ViaPool(ctx) || l.CheckTaskContainer(ctx, ref) == nil; !reachable {
 		return id
 	}
 	return node + "-" + id
 }
 
+// managersFindPlainExecs reports whether all managers understand the plain form. For a forwarded request, the manager
+// that sent it says so in a header. Otherwise this node looks at its own replica of the store.
 func (l *Locator) managersFindPlainExecs(r *http.Request) bool {
 	if ctx := r.Context(); ViaPool(ctx) || admin.Caller(ctx).Transport == swarmTransport {
 		return r.Header.Get(plainExecHeader) != ""
@@ -73,7 +81,8 @@ func NodeOfExec(s *store.Snapshot, name string) string {
 
 // locateExec finds an exec. If its ID names no other node, the location is this node, which may reply 404.
 func (l *Locator) locateExec(ctx context.Context, name string) (containerLocation, error) {
-	self, here := l.Swarm.Info(ctx).NodeID, containerLocation{ref: name}
+	self := l.Swarm.Info(ctx).NodeID
+	here := containerLocation{ref: name}
 	if id, ok := strings.CutPrefix(name, self+"-"); ok {
 		return containerLocation{ref: id}, nil
 	}

@@ -13,16 +13,19 @@ import (
 	"skep/store/object"
 )
 
-// InTask is like [Locator.OnItsNode] for a caller who may enter only the containers of some tasks.
-// The other node takes every forwarded request for an admin's, so allow decides here.
+// InTask wraps the handler of an exec route for an operator, who may enter only the containers of some tasks. Like
+// [Locator.OnItsNode], it runs h here or forwards the request to the container's node. That node treats every
+// forwarded request as an admin's, so the decision is made here, by calling allow with the container's task.
 //
-// A container's labels are its creator's, and a node may report any container as that of its task.
-// So the task must be on the node to which the request goes, and the request names the full ID.
+// The container must really belong to that task. Its labels prove nothing, because its creator chose them, and a node
+// can report any container ID for its own tasks. InTask therefore requires that the task is on the node to which the
+// request goes, and passes the container on by its full ID.
 func (l *Locator) InTask(pattern string, h httpapi.Handler, allow func(context.Context, *store.Snapshot, *object.Task) error) httpapi.Handler {
-	locate, forward := l.pinContainer, l.Nodes.forward
+	locate := l.pinContainer
 	if httpapi.HasExecID(pattern) {
 		locate = l.pinExec
 	}
+	forward := l.Nodes.forward
 	if httpapi.BecomesStream(pattern) {
 		forward = l.Nodes.forwardStream
 	}
@@ -32,13 +35,13 @@ func (l *Locator) InTask(pattern string, h httpapi.Handler, allow func(context.C
 		if err != nil {
 			return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: only a manager can check your right to exec, so connect to one")
 		}
-		p, id, err := locate(ctx, r.PathValue("id"))
+		location, id, err := locate(ctx, r.PathValue("id"))
 		if err != nil {
 			return err
 		}
 		node := l.Swarm.Info(ctx).NodeID
-		if p.node != nil {
-			node = p.node.ID
+		if location.node != nil {
+			node = location.node.ID
 		}
 		task := taskOn(s, node, id)
 		if task == nil {
@@ -47,11 +50,11 @@ func (l *Locator) InTask(pattern string, h httpapi.Handler, allow func(context.C
 		if err = allow(ctx, s, task); err != nil {
 			return err
 		}
-		r.SetPathValue("id", p.ref)
-		if p.node == nil {
+		r.SetPathValue("id", location.ref)
+		if location.node == nil {
 			return h(w, r)
 		}
-		return forward(w, r, p)
+		return forward(w, r, location)
 	}
 }
 
@@ -68,32 +71,32 @@ func taskOn(s *store.Snapshot, node, id string) *object.Task {
 	return nil
 }
 
-// pinContainer returns where a container is, and its ID.
+// pinContainer returns where a container is, and its full ID. In the location, node is nil for this node.
 func (l *Locator) pinContainer(ctx context.Context, ref string) (containerLocation, string, error) {
-	p, err := l.locateContainer(ctx, ref)
-	if err != nil || p.node != nil {
-		return p, p.ref, err
+	location, err := l.locateContainer(ctx, ref)
+	if err != nil || location.node != nil {
+		return location, location.ref, err
 	}
-	c, err := l.Containers.Inspect(ctx, p.ref, false)
-	p.ref = c.ID // a name may be another container's when the handler runs
-	return p, c.ID, err
+	c, err := l.Containers.Inspect(ctx, location.ref, false)
+	location.ref = c.ID // by the time the handler runs, a name could belong to another container
+	return location, c.ID, err
 }
 
-// pinExec returns where an exec is, and the ID of its container. Anyone can read the IDs of execs, so
-// it refuses one that an admin has made privileged.
+// pinExec returns where an exec is, and the ID of its container. It refuses a privileged exec: anyone can read the
+// IDs of execs, so an operator could otherwise start one that an admin has created.
 func (l *Locator) pinExec(ctx context.Context, name string) (containerLocation, string, error) {
-	p, err := l.locateExec(ctx, name)
+	location, err := l.locateExec(ctx, name)
 	if err != nil {
-		return p, "", err
+		return location, "", err
 	}
 	var e container.ExecInspectResponse
-	if p.node == nil {
-		e, err = l.Containers.InspectExec(ctx, p.ref)
-	} else if e, err = Get[container.ExecInspectResponse](ctx, l.Nodes, p.node.ID, "/exec/"+p.ref+"/json", httpapi.MaxJSON); err != nil {
-		err = notAvailable(p.node, err)
+	if location.node == nil {
+		e, err = l.Containers.InspectExec(ctx, location.ref)
+	} else if e, err = Get[container.ExecInspectResponse](ctx, l.Nodes, location.node.ID, "/exec/"+location.ref+"/json", httpapi.MaxJSON); err != nil {
+		err = notAvailable(location.node, err)
 	}
 	if c := e.ProcessConfig; err == nil && c != nil && c.Privileged != nil && *c.Privileged {
 		err = errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: a privileged process gives access to the host and is for admin")
 	}
-	return p, e.ContainerID, err
+	return location, e.ContainerID, err
 }

@@ -3,7 +3,8 @@
 // The command gets a job of its own, called a run, so that the service does not change and the
 // container is placed, connected and given its secrets like any task. One request does all: it
 // creates the run, carries the streams, and removes the run when the command or the client has
-// gone. If this manager goes first, the leader removes the run: see [labelspec.RunLease].
+// gone. While it lasts, the manager renews a lease on the run. If the manager fails, the lease ends, and the leader
+// removes the run: see [labelspec.RunLease].
 package runapi
 
 import (
@@ -54,6 +55,7 @@ func (a *API) Routes() []admin.Route {
 	return []admin.Route{a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/services/{service}/run", a.run)}
 }
 
+// run creates the job, turns the connection into a stream, and serves that until the command or the client ends.
 func (a *API) run(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	req, err := httpapi.Decode[api.RunRequest](r)
@@ -67,17 +69,17 @@ func (a *API) run(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	s, err := a.newSession(w)
+	sess, err := a.newSession(w)
 	if err != nil {
 		a.remove(ctx, id)
 		return err
 	}
-	s.serve(ctx, func(ctx context.Context) (int, error) {
+	sess.serve(ctx, func(ctx context.Context) (int, error) {
 		defer a.remove(ctx, id)
 		for _, note := range notes {
-			s.note(note)
+			sess.note(note)
 		}
-		return s.execute(ctx, id)
+		return sess.execute(ctx, id)
 	})
 	return nil
 }
@@ -99,9 +101,12 @@ func (a *API) create(ctx context.Context, stack, name string, req api.RunRequest
 	if err = a.Guard.AllowService(ctx, s, swarmapi.EffectiveLabels(spec, svc.Options)); err != nil {
 		return "", nil, err
 	}
+	// The command can read the service's secrets and configs, so they are marked as for any service of this caller.
 	mark := a.Guard.Marks(ctx, s, spec)
 	err = a.State.Change(ctx, func(_ *store.Snapshot, tx *store.Tx) error {
 		run := store.CreateService(tx, spec, svc.Auth)
+		// The run inherits the service's grants, without which the labels for options of docker run and for devices
+		// have no effect.
 		if svc.Options {
 			store.GrantOptions(tx, run)
 		}
@@ -138,8 +143,8 @@ func serviceOf(s *store.Snapshot, stack, name string) (*object.Service, error) {
 	return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %s has no service %.200s: it has %s", stack, name, strings.Join(names, ", "))
 }
 
-// renew writes a run as it is, again and again, which tells the leader that it still has a client.
-// It returns an error if the lease is over, and nil when ctx ends.
+// renew keeps the lease of a run by rewriting the run unchanged, which tells the leader that it still has a client.
+// It returns an error if no write has succeeded for the length of the lease, and nil when ctx ends.
 func (a *API) renew(ctx context.Context, id string) error {
 	for renewed := time.Now(); pace.Pause(ctx, labelspec.RunLease/4) == nil; {
 		err := a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
@@ -157,7 +162,8 @@ func (a *API) renew(ctx context.Context, id string) error {
 	return nil
 }
 
-// remove deletes a run, also if the request has ended. It outlasts an election.
+// remove deletes a run, even if the request was cancelled. It retries for long enough to outlast an election. If it
+// still fails, the leader deletes the run when its lease ends.
 func (a *API) remove(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), labelspec.RunLease/4)
 	defer cancel()

@@ -24,7 +24,11 @@ import (
 	"skep/store/volumes"
 )
 
-// plan returns the spec of a run, and what the user is to be told of it.
+// "skep stack run" executes one command in a container like those of a service. This file derives the spec of the job
+// for that command, called a run, from the service's spec. The run must see the service's data and networks, but must
+// not get its traffic or disturb its tasks.
+
+// plan returns the spec of a run, and notes for the user.
 func plan(s *store.Snapshot, svc *object.Service, req api.RunRequest) (spec swarm.ServiceSpec, notes []string, _ error) {
 	spec = swarm.ServiceSpec{
 		Annotations: swarm.Annotations{
@@ -56,11 +60,12 @@ func plan(s *store.Snapshot, svc *object.Service, req api.RunRequest) (spec swar
 	return spec, notes, err
 }
 
-// keepApart removes whatever brings traffic, repeats the command, or would not fit beside the service's tasks.
+// keepApart removes the settings that would send the service's traffic to the run, repeat the command, or keep the
+// run from being scheduled beside the service's tasks.
 func keepApart(task *swarm.TaskSpec) {
 	c := task.ContainerSpec
 	c.Healthcheck = &container.HealthConfig{Test: []string{"NONE"}}
-	// Proxies and monitors find a service's containers by the other labels.
+	// Keep only Skep's own labels. Third-party proxies and monitors find a service's containers by the others.
 	maps.DeleteFunc(c.Labels, func(name, _ string) bool { return !strings.HasPrefix(name, labelspec.Prefix) })
 	for i := range task.Networks {
 		n := &task.Networks[i]
@@ -78,8 +83,9 @@ func keepApart(task *swarm.TaskSpec) {
 	task.Placement.MaxReplicas = 0
 }
 
-// expandAs gives templates the values of the service's first slot, because the run has another name.
-// Those of the task and its node are left for the node to fill in.
+// expandAs expands the templates in c as they would be for the first slot of svc. The run has another name, so a
+// mount such as "{{.Service.Name}}-data" would otherwise name another volume. The fields of the task and its node are
+// not known yet: they expand to their own placeholders, which the node fills in later.
 func expandAs(svc *object.Service, c *swarm.ContainerSpec) {
 	node := object.NodeInfo{
 		ID: "{{.Node.ID}}", Hostname: "{{.Node.Hostname}}",
@@ -101,12 +107,13 @@ func expandAs(svc *object.Service, c *swarm.ContainerSpec) {
 		texts = append(texts, &c.Mounts[i].Source, &c.Mounts[i].Target)
 	}
 	for _, text := range texts {
-		if expanded, err := scope.ExpandFields(*text); err == nil { // else it is one that only nodes execute
+		if expanded, err := scope.ExpandFields(*text); err == nil { // other templates are left to the node
 			*text = expanded
 		}
 	}
 }
 
+// setCommand applies the request's command, environment, user and terminal to the container's spec.
 func setCommand(c *swarm.ContainerSpec, req api.RunRequest) error {
 	if len(req.Entrypoint) > 0 {
 		c.Command, c.Args = req.Entrypoint, nil
@@ -147,11 +154,11 @@ func protectData(c *swarm.ContainerSpec) (notes []string) {
 	return []string{"Read-only without --write: " + strings.Join(targets, ", ")}
 }
 
-// constraintsFor returns the constraints that keep a run with the service's data, and off the nodes
-// that would start it without its client.
+// constraintsFor returns the constraints that keep a run on the node with the service's local data, and off the nodes
+// whose version of Skep is too old: they would start the command without waiting for its client.
 func constraintsFor(s *store.Snapshot, svc *object.Service, writes bool) (constraints []string, _ error) {
-	home := dataNode(s, svc)
-	if home == "" && writes && s.Nodes.Len() > 1 && hasLocalData(s, svc) {
+	dataNodeID := dataNode(s, svc)
+	if dataNodeID == "" && writes && s.Nodes.Len() > 1 && hasLocalData(s, svc) {
 		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition,
 			"service %s has not run on any node, so it would not find what the command writes to a node's disk: start it first, or leave --write out", svc.Spec.Name)
 	}
@@ -160,19 +167,19 @@ func constraintsFor(s *store.Snapshot, svc *object.Service, writes bool) (constr
 			continue
 		}
 		// Any manager may be the leader that has to remove the run.
-		if n.ID == home || n.Spec.Role == swarm.NodeRoleManager {
+		if n.ID == dataNodeID || n.Spec.Role == swarm.NodeRoleManager {
 			return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "node %s runs a version without skep stack run: update Skep on it", volumes.NodeName(s, n.ID))
 		}
 		constraints = append(constraints, "node.id!="+n.ID)
 	}
-	if home != "" {
-		return []string{"node.id==" + home}, nil
+	if dataNodeID != "" {
+		return []string{"node.id==" + dataNodeID}, nil
 	}
 	return constraints, nil
 }
 
-// hasLocalData reports whether a service mounts a local volume or a directory. The scheduler knows
-// where the volumes of the swarm are.
+// hasLocalData reports whether a service mounts a local volume or a directory of a node. Volumes of the swarm do not
+// count, because the scheduler itself places a task with them.
 func hasLocalData(s *store.Snapshot, svc *object.Service) bool {
 	task := object.Copy(svc.Spec.TaskTemplate)
 	for _, use := range volumes.UsesIn(s, svc, 1) {
@@ -181,7 +188,9 @@ func hasLocalData(s *store.Snapshot, svc *object.Service) bool {
 	return homes.MountsData(&task)
 }
 
-// dataNode returns the node with the local data of a service's first slot, or "".
+// dataNode returns the ID of the node with a service's local data, or "". It prefers the node of the running task
+// with the lowest slot, then the node that is recorded for the data of slot 1, and then that of the last task that
+// ran.
 func dataNode(s *store.Snapshot, svc *object.Service) string {
 	if !hasLocalData(s, svc) {
 		return ""
@@ -202,7 +211,7 @@ func dataNode(s *store.Snapshot, svc *object.Service) string {
 	if traces := homes.Of(s, first); len(traces) > 0 {
 		return traces[0].Task.NodeID
 	}
-	if last != nil { // jobs and global services leave no traces
+	if last != nil { // homes.Of has no record for jobs and global services
 		return last.NodeID
 	}
 	return ""

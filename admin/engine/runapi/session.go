@@ -14,12 +14,15 @@ import (
 	"skep/admin/engine/httpapi"
 )
 
-// session is the connection of one run's client. For the container's node, the client is a manager.
+// session is the connection of a client of "skep stack run". It carries the command's input and output, terminal
+// sizes and pings as frames of an [api.RunStream]. If the container is on another node, that node has a session too,
+// whose client is the manager.
 type session struct {
 	api    *API
 	conn   net.Conn
 	stream *api.RunStream
-	// stdin has the client's input, which is written to input.
+	// stdin and input are the ends of a pipe: receive writes the client's input to input, and the container reads it
+	// from stdin.
 	stdin *io.PipeReader
 	input *io.PipeWriter
 	// sizes has the terminal's newest size, until the container gets it.
@@ -39,18 +42,19 @@ func (a *API) newSession(w http.ResponseWriter) (*session, error) {
 	return s, nil
 }
 
-// serve calls f, sends its result, and closes the connection. f's context ends if the client goes.
+// serve calls f, sends its exit code or error to the client, and closes the connection. The context of f is cancelled
+// if the client disconnects.
 func (s *session) serve(ctx context.Context, f func(context.Context) (int, error)) {
-	ctx, gone := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(ctx)
 	// Closing the connection also ends a write to a client that reads no more.
 	context.AfterFunc(ctx, func() { _ = s.conn.Close() })
-	var both sync.WaitGroup
-	both.Go(func() {
-		defer gone()
+	var loops sync.WaitGroup
+	loops.Go(func() {
+		defer cancel()
 		s.receive()
 	})
-	both.Go(func() {
-		defer gone()
+	loops.Go(func() {
+		defer cancel()
 		_ = s.stream.Ping(ctx.Done()) // an error says that the client has gone
 	})
 	code, err := f(ctx)
@@ -60,8 +64,9 @@ func (s *session) serve(ctx context.Context, f func(context.Context) (int, error
 		result.Error = fmt.Sprintf("%.2000s", err)
 	}
 	_ = s.stream.SendJSON(api.RunEnd, result) // the client may have gone
-	// The client closes first: a connection with unread input is reset, which loses output on its way.
-	both.Wait()
+	// Wait for the client to close first. Closing a connection with unread input resets it, which would lose the
+	// output that is still on its way.
+	loops.Wait()
 }
 
 // receive reads the client's frames until it has gone or is silent.
@@ -78,6 +83,7 @@ func (s *session) receive() {
 		case kind == api.RunStdin:
 			_, _ = s.input.Write(data) // the command may have ended
 		case kind == api.RunResize && json.Unmarshal(data, &size) == nil:
+			// Only the newest size matters, so drop one that is still waiting.
 			select {
 			case <-s.sizes:
 			default:
@@ -87,6 +93,7 @@ func (s *session) receive() {
 	}
 }
 
+// note sends a sentence for the user.
 func (s *session) note(text string) {
 	_ = s.stream.Send(api.RunNote, fmt.Appendf(nil, "%.2000s", text)) // the pings notice if the client has gone
 }

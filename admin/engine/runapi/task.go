@@ -16,6 +16,10 @@ import (
 	"skep/store/volumes"
 )
 
+// "skep stack run" executes a command in a job of its own, called a run. This file follows the run's task in the
+// store: it waits until the task has a container to attach to, and it notices when the task fails in a way that would
+// leave the client waiting for output forever.
+
 // runTask is the one task of a run that is ever started.
 type runTask struct {
 	// run is the ID of its service. id is empty until there is a task.
@@ -31,6 +35,7 @@ func (s *session) execute(ctx context.Context, run string) (code int, err error)
 	var guards sync.WaitGroup
 	defer guards.Wait()
 	defer cancel(nil)
+	// guard runs f in the background. An error of f ends the session, and becomes its result.
 	guard := func(f func() error) {
 		guards.Go(func() {
 			if err := f(); err != nil {
@@ -56,7 +61,7 @@ func (s *session) execute(ctx context.Context, run string) (code int, err error)
 	return code, err
 }
 
-// awaitContainer fills own in, when the run's task has a container.
+// awaitContainer waits until the run's task has a container, and then records in own where that is.
 func (s *session) awaitContainer(ctx context.Context, own *runTask) error {
 	return s.follow(ctx, own, func(snap *store.Snapshot, t *object.Task) (bool, error) {
 		switch {
@@ -76,8 +81,9 @@ func notStarted(t *object.Task) error {
 	return errors.New("the command has not started: " + cmp.Or(t.Status.Err, "its task was stopped"))
 }
 
-// awaitFailure returns an error when the end of the container's output may never come. It returns
-// nil if the command has ended by itself.
+// awaitFailure watches the task while the client is attached. It returns an error if the container's output may never
+// end, because the swarm has stopped the task or the container never started. It returns nil if the command has ended
+// by itself, since the attached stream then delivers the exit code.
 func (s *session) awaitFailure(ctx context.Context, own runTask) error {
 	return s.follow(ctx, &own, func(_ *store.Snapshot, t *object.Task) (bool, error) {
 		endedItself := t.Status.State == swarm.TaskStateComplete || t.Status.State == swarm.TaskStateFailed || t.Status.State == swarm.TaskStateRejected
@@ -90,7 +96,8 @@ func (s *session) awaitFailure(ctx context.Context, own runTask) error {
 		if t.RunningSince != 0 || t.Status.State == swarm.TaskStateComplete {
 			return true, nil
 		}
-		// A command that fails at once looks like a start that has failed, after which no output ends.
+		// The task has failed without being seen to run. Either the command exited at once, or the container never
+		// started, and then the stream would never end. Only the container's state tells which.
 		c, err := s.api.inspect(ctx, own)
 		if err != nil {
 			return true, fmt.Errorf("the task has failed (%s), and node %s does not say more: %w", t.Status.Err, own.node, err)
@@ -102,30 +109,31 @@ func (s *session) awaitFailure(ctx context.Context, own runTask) error {
 	})
 }
 
-// follow calls look with a task of the run after each change, until that says it is done. If own has
-// no ID, it gets that of the first task. The user is told why the task waits.
+// follow calls look with the run's task after each change of the store, until look reports that it is done. If own
+// has no task ID yet, follow sets it. Meanwhile it tells the user each new reason why the task is waiting.
 func (s *session) follow(ctx context.Context, own *runTask, look func(*store.Snapshot, *object.Task) (done bool, _ error)) error {
 	state, err := s.api.State.Swarm.Store(ctx)
 	if err != nil {
 		return err
 	}
-	for told := ""; ; {
+	for lastNote := ""; ; {
 		ch := state.Since(0)
 		for t := range ch.Snapshot.Tasks.By(store.ByService, own.run) {
 			own.id = cmp.Or(own.id, t.ID)
 		}
 		_, exists := ch.Snapshot.Services.Get(own.run)
 		t, hasTask := ch.Snapshot.Tasks.Get(own.id)
-		if !exists || !hasTask && own.id != "" {
+		taskRemoved := !hasTask && own.id != ""
+		if !exists || taskRemoved {
 			return errors.New("the command is stopped, because its job was removed")
 		}
 		if hasTask {
 			if done, err := look(ch.Snapshot, t); done {
 				return err
 			}
-			if t.Reason != object.ReasonNone && !t.Says(told) {
-				told = t.Status.Err
-				s.note(told)
+			if t.Reason != object.ReasonNone && !t.Says(lastNote) {
+				lastNote = t.Status.Err
+				s.note(lastNote)
 			}
 		}
 		select {

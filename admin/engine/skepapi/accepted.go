@@ -11,6 +11,10 @@ import (
 	"skep/store/object"
 )
 
+// These handlers serve "skep status ack" and "unack". A user can accept a warning of "skep status" that they know of,
+// so that it no longer alerts. The acceptances are stored in the swarm's cluster object. Package problems has the
+// rules.
+
 // listAccepted replies with the acceptances that are in force.
 func (a *MonitorAPI) listAccepted(w http.ResponseWriter, r *http.Request) error {
 	f := a.Facts(r.Context(), a.State.Info(r.Context()))
@@ -39,6 +43,8 @@ func (a *MonitorAPI) unaccept(w http.ResponseWriter, r *http.Request) error {
 // acceptedChange returns the swarm's next acceptances, and the one that it has added or removed.
 type acceptedChange func(f problems.Facts, stored []object.Acceptance) ([]object.Acceptance, problems.Accepted, error)
 
+// changeAccepted applies change to the stored acceptances, and replies with the one that was added or removed. name
+// is the problem as the user has named it.
 func (a *MonitorAPI) changeAccepted(w http.ResponseWriter, r *http.Request, name string, change acceptedChange) error {
 	ctx := r.Context()
 	admin.NameObject(ctx, name)
@@ -46,17 +52,17 @@ func (a *MonitorAPI) changeAccepted(w http.ResponseWriter, r *http.Request, name
 	if _, err := a.State.Read(ctx); err != nil {
 		return err
 	}
-	f := a.Facts(ctx, a.State.Info(ctx))
+	facts := a.Facts(ctx, a.State.Info(ctx))
 	var changed problems.Accepted
 	err := a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) (err error) {
-		c := swarmstate.Clone(s.Cluster())
-		if c.Accepted, changed, err = change(f, c.Accepted); err != nil {
+		cluster := swarmstate.Clone(s.Cluster())
+		if cluster.Accepted, changed, err = change(facts, cluster.Accepted); err != nil {
 			return err
 		}
-		if len(c.Accepted) == 0 {
-			c.Accepted = nil
+		if len(cluster.Accepted) == 0 {
+			cluster.Accepted = nil // an empty list is stored as no list
 		}
-		tx.Update(c)
+		tx.Update(cluster)
 		return nil
 	})
 	if err != nil {

@@ -22,13 +22,14 @@ import (
 )
 
 const (
-	// askTimeout limits the wait for the counters of all nodes, of which maxAsks are asked at a time.
+	// askTimeout limits the wait for the counters of all nodes, of which maxAsks are asked at a time. maxTraffic
+	// limits one node's reply, in bytes.
 	askTimeout = 2 * time.Second
 	maxAsks    = 32
 	maxTraffic = 8 << 20
 )
 
-// Proxy is this node's proxy.
+// Proxy is this node's HTTP proxy, which passes the requests for a host name and a path (an HTTP route) to a service.
 type Proxy interface {
 	Traffic(ctx context.Context) (api.HTTPTraffic, error)
 	// Requests returns those of the latest requests whose sequence number is above after.
@@ -37,7 +38,8 @@ type Proxy interface {
 	Logged(ctx context.Context, f api.HTTPFilter, most int) ([]api.HTTPRequest, error)
 }
 
-// HTTPAPI serves the routes.
+// HTTPAPI serves /skep/http, the API behind "skep http": the settings of the swarm's HTTP proxy, its routes and
+// certificates, and the requests that it has served.
 type HTTPAPI struct {
 	State *swarmstate.State
 	Nodes *remote.Client
@@ -60,6 +62,8 @@ func (a *HTTPAPI) Routes() []api.Route {
 	}
 }
 
+// status replies with the proxy's settings, routes and certificates from the store, and adds the recent traffic of
+// each route, which only the nodes' proxies know.
 func (a *HTTPAPI) status(w http.ResponseWriter, r *http.Request) error {
 	s, err := a.State.Read(r.Context())
 	if err != nil {
@@ -78,8 +82,8 @@ func (a *HTTPAPI) status(w http.ResponseWriter, r *http.Request) error {
 
 type routeKey struct{ service, name string }
 
-// gather sums the recent requests of nodes by service, and their times by route. It notes in nodes which
-// did not answer.
+// gather asks the nodes for their recent traffic. It returns the counts of requests by service, and the response
+// times by route. It sets Error in the entry of each node that does not answer.
 func (a *HTTPAPI) gather(ctx context.Context, nodes []api.HTTPNode) (map[string]api.HTTPCounts, map[routeKey]latency.Histogram) {
 	self := a.State.Info(ctx).NodeID
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
@@ -123,6 +127,7 @@ func (a *HTTPAPI) trafficOf(ctx context.Context, node, self string) (api.HTTPTra
 	return remote.Get[api.HTTPTraffic](ctx, a.Nodes, node, api.HTTPTrafficPath, maxTraffic)
 }
 
+// traffic replies with the counters of this node's proxy.
 func (a *HTTPAPI) traffic(w http.ResponseWriter, r *http.Request) error {
 	t, err := a.Proxy.Traffic(r.Context())
 	if err != nil {
@@ -131,7 +136,8 @@ func (a *HTTPAPI) traffic(w http.ResponseWriter, r *http.Request) error {
 	return api.Reply(w, t)
 }
 
-// logged replies with the newest requests that the parameters select, as many as tail says.
+// logged replies with the newest requests that match the filter in the query, at most as many as the parameter tail
+// says.
 func (a *HTTPAPI) logged(w http.ResponseWriter, r *http.Request) error {
 	most, err := strconv.Atoi(httpapi.Param(r, "tail"))
 	if err != nil || most < 1 || most > api.MaxHTTPRequests {
@@ -148,6 +154,8 @@ func (a *HTTPAPI) logged(w http.ResponseWriter, r *http.Request) error {
 	return api.Reply(w, all)
 }
 
+// requests replies with entries of this node's access log. With the parameter tail it searches the log. Otherwise it
+// returns the requests after a sequence number, with which a client follows the log.
 func (a *HTTPAPI) requests(w http.ResponseWriter, r *http.Request) error {
 	if httpapi.Param(r, "tail") != "" {
 		return a.logged(w, r)
@@ -164,6 +172,8 @@ func (a *HTTPAPI) requests(w http.ResponseWriter, r *http.Request) error {
 	return api.Reply(w, all)
 }
 
+// root replies with the certificate of the swarm's own CA, which signs the certificates of routes whose tls is
+// "internal".
 func (a *HTTPAPI) root(w http.ResponseWriter, r *http.Request) error {
 	s, err := a.State.Read(r.Context())
 	if err != nil {

@@ -28,13 +28,18 @@ import (
 	"skep/store/object"
 )
 
+// The HTTP proxy gets its certificates from an ACME authority, which is named by the URL of its directory. Some
+// authorities accept only accounts that are tied to a customer by a key ID and an HMAC key (an external account
+// binding, RFC 8555, section 7.3.4). This file handles the options of "skep http enable" that change the authority or
+// the binding.
+
 const registerTimeout = 30 * time.Second
 
-// changeAuthority completes p, to which the rest of a change has been applied. It refuses to replace valid
-// certificates without the user's word.
+// changeAuthority applies the binding of c to p, which already has the rest of c. If c changes the directory, valid
+// certificates would be replaced, and changeAuthority refuses that unless the user has confirmed it.
 func changeAuthority(s *store.Snapshot, p *object.Proxy, c api.HTTPChange) error {
 	if old, ok := s.Proxies.Get(object.ProxyID); ok && old.Directory != p.Directory {
-		p.External = nil // it is of the other authority
+		p.External = nil // the binding belongs to the former authority
 		if hosts := httproute.Replaced(s, p.Directory, time.Now()); len(hosts) > 0 && !c.Replace {
 			return errkind.Errorf(errdefs.ErrConflict, "the valid certificates of %s would be replaced at once with those of %s, "+
 				"which browsers refuse if that is a staging or private authority: %s", some(hosts), p.Directory, api.HTTPUnconfirmed)
@@ -50,6 +55,7 @@ func changeAuthority(s *store.Snapshot, p *object.Proxy, c api.HTTPChange) error
 	return nil
 }
 
+// some lists the first few names, and counts the rest.
 func some(names []string) string {
 	const most = 5
 	if len(names) > most {
@@ -73,8 +79,9 @@ func parseBinding(b api.ACMEBinding) (*object.ExternalAccount, error) {
 	return &object.ExternalAccount{KeyID: b.KeyID, MAC: mac}, nil
 }
 
-// bind makes the account for a binding that a change brings; nil if it brings none. Some keys work only
-// once, so trying one means using it.
+// bind registers an ACME account with the binding in c. It returns nil if c has no binding, or if the swarm already
+// has an account with it. Some HMAC keys work only once, so a key cannot be tested without using it: bind first
+// checks the change on a copy of the settings, and the caller must store the account.
 func (a *HTTPAPI) bind(ctx context.Context, c api.HTTPChange) (*object.ACMEAccount, error) {
 	if c.Binding == nil {
 		return nil, nil
@@ -98,7 +105,7 @@ func (a *HTTPAPI) bind(ctx context.Context, c api.HTTPChange) (*object.ACMEAccou
 	if p.External == nil || bound {
 		return nil, nil
 	}
-	// Whatever else would refuse the change does so before the key is spent.
+	// Run the remaining checks now, so that a change that would be refused does not use up the key.
 	if err = checkSwarm(s, p, c.Constraints != nil); err != nil {
 		return nil, err
 	}
@@ -114,6 +121,7 @@ func (a *HTTPAPI) bind(ctx context.Context, c api.HTTPChange) (*object.ACMEAccou
 	return account, nil
 }
 
+// register creates an account with a new key at the authority of p, bound by p.External.
 func register(ctx context.Context, p *object.Proxy) (*object.ACMEAccount, error) {
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
@@ -143,7 +151,7 @@ func register(ctx context.Context, p *object.Proxy) (*object.ACMEAccount, error)
 	return &object.ACMEAccount{Directory: p.Directory, Email: p.Email, URL: account.Location, Key: keyPEM}, nil
 }
 
-// addAuthority shows the binding and the DNS providers, without their secrets.
+// addAuthority adds the binding and the DNS providers to the proxy's status, without their secrets.
 func (v *httpViewer) addAuthority(p *object.Proxy) {
 	if p.External != nil {
 		v.status.Settings.KeyID = p.External.KeyID

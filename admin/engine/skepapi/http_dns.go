@@ -27,6 +27,11 @@ import (
 	"skep/store/object"
 )
 
+// A certificate for a wildcard, or for a host that the Internet cannot reach, is validated by a TXT record in DNS
+// (ACME's challenge dns-01). To set such records, the leader needs a "provider" for the zone: the credentials of its
+// DNS service, or a command. This file serves "skep http dns add" and "rm". Wrong credentials would otherwise show
+// only at the next renewal, so a new provider first has to pass a trial.
+
 const (
 	maxProviders = 32
 	// maxProvider is the most bytes of a provider's options and credentials.
@@ -36,20 +41,20 @@ const (
 	removalTime = 2 * time.Minute
 )
 
-// addDNS stores a provider, after it has set a record that the zone's name servers then had.
+// addDNS stores a provider, if a test record that is set through it appears on the zone's name servers.
 func (a *HTTPAPI) addDNS(w http.ResponseWriter, r *http.Request) error {
 	req, err := api.Decode[api.NewDNSProvider](r)
 	if err != nil {
 		return err
 	}
-	zone, err := parseProvider(req)
+	provider, err := parseProvider(req)
 	if err != nil {
 		return httpapi.Invalid("%v", err)
 	}
 	if req.Timeout < 0 || req.Timeout > maxTrial {
 		return httpapi.Invalid("timeout: want a duration of up to 2h, such as 30m")
 	}
-	add := func(s *store.Snapshot, tx *store.Tx) error { return replaceProvider(s, tx, zone.Zone, &zone) }
+	add := func(s *store.Snapshot, tx *store.Tx) error { return replaceProvider(s, tx, provider.Zone, &provider) }
 	s, err := a.State.Read(r.Context())
 	if err != nil {
 		return err
@@ -62,13 +67,13 @@ func (a *HTTPAPI) addDNS(w http.ResponseWriter, r *http.Request) error {
 	if err = draft.Require(draft.Needs()); err != nil {
 		return err
 	}
-	if err = a.try(r.Context(), zone, cmp.Or(req.Timeout, api.DNSTrialTime)); err != nil {
+	if err = a.try(r.Context(), provider, cmp.Or(req.Timeout, api.DNSTrialTime)); err != nil {
 		return httpapi.Invalid("the DNS provider was not stored: %.1000v", err)
 	}
 	if err = a.State.Change(r.Context(), add); err != nil {
 		return err
 	}
-	return api.Reply(w, api.DNSProvider{Zone: zone.Zone, Kind: zone.Kind, Options: zone.Options})
+	return api.Reply(w, api.DNSProvider{Zone: provider.Zone, Kind: provider.Kind, Options: provider.Options})
 }
 
 func (a *HTTPAPI) removeDNS(w http.ResponseWriter, r *http.Request) error {
@@ -76,14 +81,15 @@ func (a *HTTPAPI) removeDNS(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	zone, _ := parseName(req.Zone) // no provider has a wrong one
+	zone, _ := parseName(req.Zone) // an invalid name matches no provider, and is reported as not found
 	if err = a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error { return replaceProvider(s, tx, zone, nil) }); err != nil {
 		return err
 	}
 	return api.Reply(w, struct{}{})
 }
 
-// replaceProvider gives a zone a provider, or none. It leaves no wildcard without one.
+// replaceProvider sets the provider of a zone, or removes it if next is nil. It refuses a change that would leave a
+// wildcard certificate without a provider, because that could no longer be renewed.
 func replaceProvider(s *store.Snapshot, tx *store.Tx, zone string, next *object.DNSProvider) error {
 	old, ok := s.Proxies.Get(object.ProxyID)
 	if !ok {
@@ -100,10 +106,11 @@ func replaceProvider(s *store.Snapshot, tx *store.Tx, zone string, next *object.
 		p.DNS = append(p.DNS, *next)
 		slices.SortFunc(p.DNS, func(a, b object.DNSProvider) int { return cmp.Compare(a.Zone, b.Zone) })
 	case len(p.DNS) == 0:
-		p.DNS = nil // which needs no format level
+		p.DNS = nil // unlike an empty list, nil does not require the format level of this field
 	}
 	for _, n := range httproute.Wanted(s) {
-		if n.Mode == httpspec.Auto && httpspec.Wildcard(n.Host) && httproute.ByDNS(old, n.Host) && !httproute.ByDNS(p, n.Host) {
+		needsProvider := n.Mode == httpspec.Auto && httpspec.Wildcard(n.Host)
+		if needsProvider && httproute.ByDNS(old, n.Host) && !httproute.ByDNS(p, n.Host) {
 			return errkind.Errorf(errdefs.ErrConflict, "the certificate of %s could no longer be renewed: "+
 				"remove its route first, or set its label skep.http.tls to secret:NAME or internal", n.Host)
 		}
@@ -112,7 +119,8 @@ func replaceProvider(s *store.Snapshot, tx *store.Tx, zone string, next *object.
 	return nil
 }
 
-// try sets a record as the leader would, and removes it again.
+// try runs the trial of a provider: it sets a TXT record as the leader would, waits until the name servers have it,
+// and removes it again, even if the wait fails.
 func (a *HTTPAPI) try(ctx context.Context, zone object.DNSProvider, timeout time.Duration) error {
 	provider, err := a.provider(ctx, zone)
 	if err != nil {
@@ -140,6 +148,8 @@ func (a *HTTPAPI) try(ctx context.Context, zone object.DNSProvider, timeout time
 	return cmp.Or(awaitErr, err)
 }
 
+// provider returns the client for a provider's DNS service. A provider of the kind Command runs as a job of the
+// swarm.
 func (a *HTTPAPI) provider(ctx context.Context, zone object.DNSProvider) (dns01.Provider, error) {
 	credentials := zone.Credentials[dns01.CredentialFile]
 	if zone.Kind != dns01.Command {
@@ -152,8 +162,9 @@ func (a *HTTPAPI) provider(ctx context.Context, zone object.DNSProvider) (dns01.
 	return dnsjob.New(s, zone.Zone, zone.Options, credentials)
 }
 
-// trialRecord returns the name of the TXT record for the trial. It is named like those that the leader
-// sets, because the provider's credentials may allow no others.
+// trialRecord returns the name of the TXT record for the trial. It is named like those that the leader sets, because
+// the provider's credentials may allow no others. With the option "for", a provider also validates domains outside
+// its zone, whose challenge records are aliases (CNAMEs) into the zone. The trial then follows the first such domain.
 func (a *HTTPAPI) trialRecord(ctx context.Context, zone object.DNSProvider) (string, error) {
 	domain, _, _ := strings.Cut(zone.Options[httproute.OptionFor], ",")
 	name, err := a.DNS.Follow(ctx, dns01.RecordOf(cmp.Or(domain, zone.Zone)))
@@ -161,20 +172,21 @@ func (a *HTTPAPI) trialRecord(ctx context.Context, zone object.DNSProvider) (str
 	case err != nil || httproute.Within(name, zone.Zone):
 		return name, err
 	case domain == "":
-		return dns01.RecordOf("skep-trial." + zone.Zone), nil // the zone's own record is an alias
+		return dns01.RecordOf("skep-trial." + zone.Zone), nil // the zone's own challenge record is an alias out of the zone
 	}
-	// The aliases may be those of names below the domain.
+	// The domain's own record is no alias into the zone, but those of its subdomains may be. Use the zone's record.
 	return dns01.RecordOf(zone.Zone), nil
 }
 
+// parseProvider validates a request, and returns the provider in its stored form.
 func parseProvider(req api.NewDNSProvider) (p object.DNSProvider, err error) {
 	p = object.DNSProvider{Kind: req.Kind, Options: map[string]string{}}
 	if p.Zone, err = parseDomain(req.Zone); err != nil {
 		return p, fmt.Errorf("zone: %w", err)
 	}
-	own := []string{dns01.OptionServer}
+	optionsOfKind := []string{dns01.OptionServer}
 	if req.Kind == dns01.Command {
-		own = []string{dnsjob.OptionImage, dnsjob.OptionCommand, dnsjob.OptionConstraint}
+		optionsOfKind = []string{dnsjob.OptionImage, dnsjob.OptionCommand, dnsjob.OptionConstraint}
 	}
 	size := len(req.Credentials)
 	for _, key := range slices.Sorted(maps.Keys(req.Options)) {
@@ -186,7 +198,7 @@ func parseProvider(req api.NewDNSProvider) (p object.DNSProvider, err error) {
 			value, err = parseList(value, parseDomain)
 		case key == dns01.OptionNameServers:
 			value, err = parseList(value, dns01.ServerAddress)
-		case !slices.Contains(own, key):
+		case !slices.Contains(optionsOfKind, key):
 			err = fmt.Errorf("the provider %.40q has no such option", req.Kind)
 		}
 		if err != nil {
@@ -214,7 +226,8 @@ func parseList(text string, parse func(string) (string, error)) (_ string, err e
 	return strings.Join(items, ","), nil
 }
 
-// parseName spells a name as routes do.
+// parseName validates a host name, and normalises it as for an HTTP route. It does so by parsing the labels of a
+// made-up route, so that both always follow the same rules.
 func parseName(text string) (host string, ok bool) {
 	routes, err := httpspec.Parse(map[string]string{labelspec.HTTPPrefix + "host": text, labelspec.HTTPPrefix + "port": "1", labelspec.HTTPPrefix + "tls": "off"})
 	if err != nil || len(routes[0].Hosts) != 1 {

@@ -12,10 +12,17 @@ import (
 	"skep/store/object"
 )
 
-// The format levels of the proxy, of its options, and of compression, rate limits and maintenance.
+// This file has three parts of "skep http": it validates the proxy's settings for load balancers and the access log,
+// and it adds two kinds of warnings to the proxy's status. One is for nodes whose version of Skep is too old for a
+// setting or a label. The other is for routes whose forward authentication cannot work.
+
+// The format levels from which a node supports the features of the proxy.
 const (
-	proxyFormat    object.Format = 3
-	optionsFormat  object.Format = 4
+	// proxyFormat has the proxy itself.
+	proxyFormat object.Format = 3
+	// optionsFormat has the features in [httpViewer.lackedOptions], such as sticky sessions and the access log.
+	optionsFormat object.Format = 4
+	// deliveryFormat has compression, rate limits and maintenance pages.
 	deliveryFormat object.Format = 5
 )
 
@@ -45,7 +52,8 @@ func applyOptions(p *object.Proxy, c api.HTTPChange) error {
 	return errors.Join(errs[:]...)
 }
 
-// noteOlderNodes says what the nodes of earlier versions can't do.
+// noteOlderNodes lists, for each node of an earlier version, up to ten of the features in use that it does not
+// support.
 func (v *httpViewer) noteOlderNodes() {
 	options, delivery := v.lackedOptions(), v.lackedDelivery()
 	for i, shown := range v.status.Nodes {
@@ -61,6 +69,7 @@ func (v *httpViewer) noteOlderNodes() {
 	}
 }
 
+// lackedDelivery describes what a node below deliveryFormat does with the routes that need that level.
 func (v *httpViewer) lackedDelivery() (lacks []string) {
 	for _, served := range v.routes {
 		r := served.route
@@ -77,6 +86,7 @@ func (v *httpViewer) lackedDelivery() (lacks []string) {
 	return lacks
 }
 
+// lackedOptions describes what a node below optionsFormat does with the routes and settings that need that level.
 func (v *httpViewer) lackedOptions() (lacks []string) {
 	for _, served := range v.routes {
 		if r := served.route; r.NeedsOptions() {
@@ -98,8 +108,9 @@ func (v *httpViewer) lackedOptions() (lacks []string) {
 	return lacks
 }
 
-// noteAuthorizers names the routes whose forward authentication leads nowhere. The services of a stack
-// are deployed in any order, so the deploy can't refuse them.
+// noteAuthorizers sets the error of each route whose forward authentication cannot work. With that feature the proxy
+// asks another route, the authorizer, whether to admit a request. The services of a stack are deployed in any order,
+// so a deploy cannot refuse a route whose authorizer is missing.
 func (v *httpViewer) noteAuthorizers() {
 	for i, served := range v.routes {
 		if err := v.checkAuthorizer(served.service, served.route); err != nil && v.status.Routes[i].Error == "" {
@@ -108,20 +119,22 @@ func (v *httpViewer) noteAuthorizers() {
 	}
 }
 
+// checkAuthorizer returns an error if the authorizer of r was removed, does not exist, or needs authentication
+// itself.
 func (v *httpViewer) checkAuthorizer(service string, r *httpspec.Route) error {
 	if r.AuthHost == "" {
 		return nil
 	}
 	if svc, err := v.State.Services.Find(service); err == nil {
-		if gone, lacks := httproute.LacksAuthorizer(v.State, svc, r); lacks {
-			return fmt.Errorf("label %s: the route of %s%s was removed, so nobody is admitted", r.Label("forward-auth"), r.AuthHost, gone)
+		if formerPath, lacks := httproute.LacksAuthorizer(v.State, svc, r); lacks {
+			return fmt.Errorf("label %s: the route of %s%s was removed, so nobody is admitted", r.Label("forward-auth"), r.AuthHost, formerPath)
 		}
 	}
 	path, _, _ := strings.Cut(r.AuthTarget, "?")
-	var best *httpspec.Route
+	var best *httpspec.Route                 // the matching route with the longest path
 	for _, c := range v.served[r.AuthHost] { // as in the proxy, a wildcard does not count
-		has := strings.HasPrefix(path+"/", strings.TrimSuffix(c.route.Path, "/")+"/") && !slices.Contains(c.route.Redirects, r.AuthHost)
-		if has && (best == nil || len(c.route.Path) > len(best.Path)) {
+		matches := strings.HasPrefix(path+"/", strings.TrimSuffix(c.route.Path, "/")+"/") && !slices.Contains(c.route.Redirects, r.AuthHost)
+		if matches && (best == nil || len(c.route.Path) > len(best.Path)) {
 			best = c.route
 		}
 	}

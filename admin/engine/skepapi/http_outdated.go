@@ -10,8 +10,10 @@ import (
 	"skep/store/object"
 )
 
-// outdatedFor returns the names of the services whose routes or tasks have changed since a node's
-// process went away. Its proxy serves on with what it last knew.
+// outdatedFor returns the services that a node's HTTP proxy may route wrongly. The proxy is a process of its own.
+// While the node's main process is away (stopped, locked or disconnected), the proxy keeps serving with the routes
+// and tasks that it last knew. A service with routes is listed if it was updated since then, or if one of its tasks
+// has started or ended.
 func outdatedFor(s *store.Snapshot, n *object.Node) (names []string) {
 	if object.NodeReasonOf(n.Status) != object.NodeAway {
 		return nil
@@ -20,6 +22,7 @@ func outdatedFor(s *store.Snapshot, n *object.Node) (names []string) {
 		if len(httproute.Routes(s, svc)) == 0 {
 			continue
 		}
+		// n.StateSince is when the process went away. All these times are Unix nanoseconds.
 		changed := svc.UpdatedAt.UnixNano() > n.StateSince
 		for t := range s.Tasks.By(store.ByService, svc.ID) {
 			began := t.RunningSince > n.StateSince

@@ -17,8 +17,12 @@ import (
 	"skep/store/object"
 )
 
+// The leader renews the certificates of the HTTP proxy by itself, and backs off after a failure. With "skep http
+// renew" a user who has fixed the cause can ask for an attempt at once. The request only marks the certificates'
+// records. It is refused for a certificate if the attempt would break a rate limit of the ACME authority.
+
 const (
-	// shortHold is the longest wait for the authority that does not refuse a renewal.
+	// shortHold is how long the authority's limits may delay an attempt before the request for it is refused.
 	shortHold = 30 * time.Second
 	// renewBatch is the most records that one transaction writes.
 	renewBatch = 64
@@ -26,21 +30,21 @@ const (
 
 var errDisabled = errkind.Errorf(errdefs.ErrFailedPrecondition, "the proxy is not enabled: run skep http enable --email ADDRESS")
 
-// renew asks the leader for attempts, and replies without waiting for them.
+// renew marks the chosen certificates for renewal, and replies without waiting for the leader's attempts.
 func (a *HTTPAPI) renew(w http.ResponseWriter, r *http.Request) error {
 	req, err := api.Decode[api.Renewal](r)
 	if err != nil {
 		return err
 	}
-	seen, err := a.State.Read(r.Context())
+	snap, err := a.State.Read(r.Context())
 	if err != nil {
 		return err
 	}
-	if httproute.Proxy(seen) == nil {
+	if httproute.Proxy(snap) == nil {
 		return errDisabled
 	}
 	now := time.Now()
-	chosen, err := choose(HTTPView(seen, now), req)
+	chosen, err := choose(HTTPView(snap, now), req)
 	if err != nil {
 		return err
 	}
@@ -61,7 +65,8 @@ func (a *HTTPAPI) renew(w http.ResponseWriter, r *http.Request) error {
 	return api.Reply(w, reply)
 }
 
-// choose returns the certificates that a request means.
+// choose returns the certificates that a request selects: those of the named hosts and services, with All every one
+// that is not from a user's secret, and without names those that have a problem.
 func choose(status api.HTTPStatus, req api.Renewal) (chosen []api.HTTPCertificate, _ error) {
 	named := map[string]bool{}
 	for _, name := range req.Names {
@@ -84,9 +89,10 @@ func choose(status api.HTTPStatus, req api.Renewal) (chosen []api.HTTPCertificat
 	return chosen, nil
 }
 
-// hostsOf returns the host that serves a name, or else the hosts of the service with that name.
+// hostsOf returns the host, possibly a wildcard, whose certificate covers name. If there is none, it returns the
+// hosts of the service with that name.
 func hostsOf(status api.HTTPStatus, name string) (hosts []string) {
-	host, _ := parseName(name) // a service's name need not be valid
+	host, _ := parseName(name) // name may be that of a service, and no valid host
 	_, parent, _ := strings.Cut(host, ".")
 	for _, serving := range []string{host, "*." + parent} {
 		if slices.ContainsFunc(status.Certificates, func(c api.HTTPCertificate) bool { return c.Host == serving }) {
@@ -121,14 +127,17 @@ func ask(s *store.Snapshot, tx *store.Tx, shown api.HTTPCertificate, now time.Ti
 		c.NotUntil = 0
 	}
 	c.Asked = now.UnixNano()
-	c.RenewAt = min(c.RenewAt, c.NotBefore) // it stays due if the attempt fails
+	c.RenewAt = min(c.RenewAt, c.NotBefore) // a time in the past, so that it stays due if the attempt fails
 	tx.Update(c)
 	return ""
 }
 
+// beyondLimits returns why the authority's rate limits allow no attempt for c within [shortHold], or "".
 func beyondLimits(s *store.Snapshot, c *object.Certificate, now time.Time) string {
 	limit := httproute.Limited(s, c, now)
-	if limit == nil || c.Order.URL != "" { // an order that is placed is counted already
+	// The limits on new orders do not apply to an order that is placed already. Then, or if no limit is reached,
+	// only a wait that was imposed on the last attempt remains.
+	if limit == nil || c.Order.URL != "" {
 		limit = &httproute.OrderLimit{Cause: c.Error, Until: httproute.OrderHeld(c, now)}
 	}
 	if limit.Until.Sub(now) <= shortHold {

@@ -8,7 +8,9 @@ import (
 	"skep/store/object"
 )
 
-// failedReleases returns the last releases of stacks whose failure still matters.
+// failedReleases returns the failed deploys that "skep status" reports. A release, which is one deploy of a stack, is
+// reported if it is the stack's last, has failed, and the stack has not recovered since (see [release.Lingers]). Each
+// comes with the release that a rollback would return to.
 func failedReleases(s *store.Snapshot) (all []problems.FailedRelease) {
 	for r := range s.Releases.All() {
 		if r.Outcome != object.Failed || s.LastRelease(r.Stack) != r || !release.Lingers(r, swarmstate.Stack(s, r.Stack)) {

@@ -11,11 +11,16 @@ import (
 	"skep/pki/backup"
 )
 
+// These routes restore a swarm from a backup target, the remote storage to which its backups are written. The client
+// sends the target's description, which includes its password, and the node fetches the backup itself. A backup may
+// also hold images. Loading them takes long, so the reply can report progress before its summary.
+
 // stepInterval is the least time between two lines of progress.
 const stepInterval = 200 * time.Millisecond
 
-// restoreRoutes take a target's text in place of a key. A rehearsal has a route of its own: an earlier
-// version would ignore a parameter, and restore the swarm in earnest.
+// restoreRoutes returns the routes. They take the target's description in the header that otherwise has the key of a
+// backup file. A rehearsal, which restores an isolated copy of the swarm as a test, has a route of its own: an
+// earlier version would ignore a parameter, and do a real restore.
 func (a *API) restoreRoutes() []admin.Route {
 	route := func(pattern string, h httpapi.Handler) admin.Route {
 		return httpapi.Stream(a.Router.Write(admin.Admin, pattern, h))
@@ -33,7 +38,7 @@ func (a *API) restoreRoutes() []admin.Route {
 	}
 }
 
-// fetch completes the options with the target and the key, and returns the backup.
+// fetch downloads the backup from the request's target. It sets the target and the backup's passphrase in o.
 func (a *API) fetch(r *http.Request, o *backup.RestoreOptions) (file *bytes.Reader, err error) {
 	if o.Target, err = backupKey(r); err != nil {
 		return nil, err
@@ -51,7 +56,7 @@ func (a *API) restoreFromTarget(w http.ResponseWriter, r *http.Request, o backup
 	if err != nil {
 		return err
 	}
-	reply := &steps{w: w, wanted: httpapi.Flag(r, "progress")}
+	reply := &progressReply{w: w, wanted: httpapi.Flag(r, "progress")}
 	o.Secret = httpapi.Param(r, "secret")
 	o.LoadImages = func(images []backup.Image) []backup.Outcome {
 		return a.Targets.LoadImages(r.Context(), o.Target, images, reply.report)
@@ -63,7 +68,7 @@ func (a *API) restoreFromTarget(w http.ResponseWriter, r *http.Request, o backup
 
 // restoreImages loads the images of a backup into this node, whatever swarm it is in.
 func (a *API) restoreImages(w http.ResponseWriter, r *http.Request) error {
-	o := backup.RestoreOptions{DryRun: true}
+	o := backup.RestoreOptions{DryRun: true} // only opens the backup, to list its images
 	file, err := a.fetch(r, &o)
 	if err != nil {
 		return err
@@ -73,13 +78,13 @@ func (a *API) restoreImages(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	admin.NameObject(r.Context(), summary.Swarm)
-	reply := &steps{w: w, wanted: httpapi.Flag(r, "progress")}
+	reply := &progressReply{w: w, wanted: httpapi.Flag(r, "progress")}
 	summary.Outcomes = a.Targets.LoadImages(r.Context(), o.Target, summary.Images, reply.report)
 	return reply.end(summary, nil)
 }
 
-// steps is a reply whose summary may follow lines of progress.
-type steps struct {
+// progressReply writes the reply to a restore: lines of progress if the client wants them, and then the summary.
+type progressReply struct {
 	w      http.ResponseWriter
 	wanted bool
 	// flush is nil until the reply has begun.
@@ -87,12 +92,13 @@ type steps struct {
 	last  time.Time
 }
 
-func (s *steps) report(step backup.Step) {
+// report sends a line of progress, unless the last one was sent less than stepInterval ago.
+func (s *progressReply) report(step backup.Step) {
 	if !s.wanted || time.Since(s.last) < stepInterval {
 		return
 	}
 	s.last = time.Now()
-	// A client that has gone cancels the request.
+	// Errors are ignored: if the client has gone, the request's context is cancelled.
 	if s.flush == nil {
 		s.flush, _ = httpapi.Flushed(s.w, "application/json")
 	}
@@ -100,14 +106,16 @@ func (s *steps) report(step backup.Step) {
 	_ = s.flush()
 }
 
-func (s *steps) end(summary backup.Summary, failure error) error {
+// end sends the summary or the error. Once progress was sent, the status cannot change, so the error becomes the last
+// line.
+func (s *progressReply) end(summary backup.Summary, err error) error {
 	switch begun := s.flush != nil; {
-	case begun && failure != nil:
-		return json.NewEncoder(s.w).Encode(backup.Step{Error: failure.Error()})
+	case begun && err != nil:
+		return json.NewEncoder(s.w).Encode(backup.Step{Error: err.Error()})
 	case begun:
 		return json.NewEncoder(s.w).Encode(summary)
-	case failure != nil:
-		return failure
+	case err != nil:
+		return err
 	}
 	return httpapi.WriteJSON(s.w, http.StatusOK, summary)
 }

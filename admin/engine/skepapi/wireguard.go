@@ -23,7 +23,8 @@ func (a *API) setWireGuard(_ http.ResponseWriter, r *http.Request) error {
 	return a.State.Change(r.Context(), func(_ *store.Snapshot, tx *store.Tx) error { return tx.SetWireGuard(*req.Enabled) })
 }
 
-// exposedNodes names the nodes to which others send containers' traffic in the clear, at a public address.
+// exposedNodes returns the names of the nodes that receive the traffic of containers unencrypted at a public address.
+// "skep status" warns of them. There are none with WireGuard, or in a swarm of one node.
 func exposedNodes(s *store.Snapshot) (names []string) {
 	if s.WireGuard() || s.Nodes.Len() < 2 {
 		return nil

@@ -1,4 +1,5 @@
-// Package stackapi serves the releases and files of stacks, and has the leader's loop that carries releases out.
+// Package stackapi serves the releases and files of stacks, and has the leader's loop that carries releases out. A
+// release is one deploy or rollback of a stack, stored in the swarm so that it does not depend on its client.
 //
 // A request only plans a release, checks it with the caller's rights, and stores it. The leader then
 // makes the release's requests to its own API, in the name and with the role of its author. Package
@@ -21,7 +22,8 @@ type API struct {
 	Router   *httpapi.Router
 	State    *swarmstate.State
 	Services *swarmapi.API
-	// Self serves the node's whole API. It may be nil.
+	// Self serves the node's whole API, to which the steps of releases are sent. If it is nil, releases are left to
+	// the client.
 	Self http.Handler
 }
 
@@ -37,7 +39,8 @@ func (a *API) Routes() []admin.Route {
 	}
 }
 
-// replying returns the handler of a request that makes a release.
+// replying turns f into a handler: it decodes the request, names the stack in the audit record, and encodes the
+// reply.
 func replying[Request any](f func(ctx context.Context, stack string, req Request) (api.ReleaseReply, error)) httpapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		req, err := httpapi.Decode[Request](r)

@@ -20,6 +20,12 @@ import (
 	"skep/store/object"
 )
 
+// The swarm keeps the Compose file that each stack was last deployed from, so that users can see it and deploy it
+// again. The file is normally a part of the stack's last release. If the stack was deployed without a stored release,
+// by an older client or below the format level for releases, the file is sent afterwards and kept in an
+// [object.Stack]. Nothing that runs depends on the file, so a reason for not keeping it is a field of the reply, and
+// no error.
+
 // showFile replies with the file that a stack was last deployed from. Viewers may read it, as they may
 // the variables of services.
 func (a *API) showFile(w http.ResponseWriter, r *http.Request) error {
@@ -27,12 +33,13 @@ func (a *API) showFile(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	name, role := r.PathValue("name"), admin.Caller(r.Context()).Role
+	name := r.PathValue("name")
+	role := admin.Caller(r.Context()).Role
 	file := api.StackFile{NotKept: whyNotKept(s, "")}
-	now := digests(s, name)
-	// A release removes the stack's own record, so one that exists is newer: an earlier client has sent it.
-	if o, ok := s.Stacks.Get(name); ok && len(now) > 0 {
-		file = api.StackFile{Compose: o.Compose, By: o.By, Deployed: o.UpdatedAt, Since: changes(o.Services, now)}
+	current := digests(s, name)
+	// Storing a release deletes the object.Stack, so if that exists, it is newer than the last release.
+	if o, ok := s.Stacks.Get(name); ok && len(current) > 0 {
+		file = api.StackFile{Compose: o.Compose, By: o.By, Deployed: o.UpdatedAt, Since: changes(o.Services, current)}
 		file.Variables, file.Missing = variablesFor(o.Variables, role)
 	} else if last := s.LastRelease(name); last != nil {
 		file = api.StackFile{Compose: last.Compose, By: last.By, Deployed: last.CreatedAt, Since: release.ByHand(last, swarmstate.Stack(s, name))}
@@ -62,16 +69,20 @@ func (a *API) keepFile(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, reply)
 }
 
+// keep stores a file and its variables in the stack's [object.Stack]. The reply says which of them were not kept, and
+// why.
 func (a *API) keep(ctx context.Context, name string, sent api.StackFile) (reply api.StackFile, err error) {
 	caller := admin.Caller(ctx)
 	err = a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
-		if reply.NotKept = cmp.Or(whyNotKept(s, sent.Compose), whyNotReplaced(s, name, caller.Role)); reply.NotKept != "" {
+		reply.NotKept = cmp.Or(whyNotKept(s, sent.Compose), whyNotReplaced(s, name, caller.Role))
+		if reply.NotKept != "" {
 			return nil
 		}
 		o := &object.Stack{ID: name, Compose: sent.Compose, By: caller.Name, Services: digests(s, name)}
 		o.Variables, reply.VariablesNotKept = variablesOf(sent, caller.Role)
 		if why := levelTooLow(s, "variables", o); why != "" {
-			o.Variables, reply.VariablesNotKept = nil, why
+			o.Variables = nil
+			reply.VariablesNotKept = why
 		}
 		return put(tx, o)
 	})
@@ -81,8 +92,8 @@ func (a *API) keep(ctx context.Context, name string, sent api.StackFile) (reply 
 	return reply, err
 }
 
-// whyNotReplaced says why a role may not give a stack another file, or returns "". An admin would deploy
-// that file again in the dashboard.
+// whyNotReplaced says why a role may not replace the kept file of a stack, or returns "". An admin may deploy the
+// kept file again from the dashboard, which would run an operator's edits with an admin's rights.
 func whyNotReplaced(s *store.Snapshot, name string, role admin.Role) string {
 	kept := swarmstate.StackVariables(s, name)
 	hasAdminsValues := kept != nil && kept.AdminOnly
@@ -92,6 +103,7 @@ func whyNotReplaced(s *store.Snapshot, name string, role admin.Role) string {
 	return ""
 }
 
+// put creates or replaces the record of a stack's file.
 func put(tx *store.Tx, o *object.Stack) error {
 	if len(o.Services) == 0 {
 		return errkind.Errorf(errdefs.ErrNotFound, "stack %.200s has no services: deploy it first", o.ID)
@@ -105,6 +117,7 @@ func put(tx *store.Tx, o *object.Stack) error {
 	return nil
 }
 
+// whyNotKept says why the swarm cannot keep a file with this text, or returns "".
 func whyNotKept(s *store.Snapshot, text string) string {
 	return cmp.Or(tooLong(text), levelTooLow(s, "files", &object.Stack{ID: "any"}))
 }

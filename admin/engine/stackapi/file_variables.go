@@ -10,7 +10,12 @@ import (
 	"skep/store/object"
 )
 
-// variablesOf returns the variables that were sent as they are kept, or why they are not.
+// A stack keeps the values of the variables that its Compose file was deployed with, so that the file can be deployed
+// again without the user's environment. The values may be passwords. Viewers therefore see only the names, and
+// operators see the values unless an admin may have made secrets of them.
+
+// variablesOf returns the variables of a sent file in their stored form, or the reason why they cannot be kept. by is
+// the role of the sender.
 func variablesOf(sent api.StackFile, by admin.Role) (_ *object.StackVariables, notKept string) {
 	if len(sent.Variables)+len(sent.Missing) == 0 {
 		return nil, ""
@@ -22,8 +27,9 @@ func variablesOf(sent api.StackFile, by admin.Role) (_ *object.StackVariables, n
 	if size > api.MaxStackFile || len(sent.Variables)+len(sent.Missing) > api.MaxStackVariables {
 		return nil, "there are too many, or they are too long"
 	}
-	// Values in the specs of services are open to viewers anyway. But a file may make a secret of one
-	// that only admins may read, such as the password of the backups.
+	// A value that ends up in a service's spec is visible to everybody anyway. But the file, or one that it includes,
+	// may turn a value into a secret that only admins may know, such as the password of the backups. Searching the
+	// text for these words errs on the safe side.
 	mayMakeSecrets := strings.Contains(sent.Compose, "secrets") || strings.Contains(sent.Compose, "include")
 	return &object.StackVariables{Values: sent.Variables, Missing: sent.Missing, AdminOnly: by >= admin.Admin && mayMakeSecrets}, ""
 }

@@ -17,7 +17,9 @@ import (
 // longestWait limits how long a request waits for a change of the releases.
 const longestWait = 20 * time.Second
 
-// showHistory replies with the releases of a stack.
+// showHistory replies with the releases of a stack, which are its stored deploys and rollbacks. A client follows a
+// release by long polling: it passes the version of the last reply as the parameter after, and the request then waits
+// for a change.
 func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 	name := r.PathValue("name")
 	if text := httpapi.Param(r, "after"); text != "" {
@@ -48,6 +50,7 @@ func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, history)
 }
 
+// versionOf returns the highest version among releases, which grows whenever one of them is stored or changed.
 func versionOf(releases []*object.Release) (version uint64) {
 	for _, r := range releases {
 		version = max(version, r.Version.Index)

@@ -18,36 +18,42 @@ import (
 	"skep/store/pace"
 )
 
-// retryPause is the time after which the work for a release begins again if it has ended with an error.
+// A deploy must finish even if its client disconnects or the leader changes. The API therefore only stores a release,
+// and the loop in this file carries it out on the leader, with one goroutine for each stack. Progress is saved in the
+// release, so the next leader continues where this one has stopped.
+
+// retryPause is the delay before a worker that has failed is started again.
 const retryPause = time.Second
 
-// errOver ends the work for a release that has been superseded or removed.
+// errOver stops a worker whose release has been superseded or removed.
 var errOver = errors.New("the release is over")
 
-// worker is the goroutine that works for one stack.
+// worker is the goroutine that carries out, or rolls back, the last release of one stack.
 type worker struct {
 	release *object.Release
 	stop    context.CancelFunc
 	done    chan struct{}
 }
 
-// CarryOut takes the last release of each stack to its outcome, and takes back those that are to go
-// back when they fail. It returns when ctx ends.
+// CarryOut runs the last release of each stack until it has an outcome, and rolls back the failed releases that are
+// atomic. It returns when ctx ends.
 func (a *API) CarryOut(ctx context.Context, s store.Proposer) error {
 	workers := map[string]*worker{}
-	var all sync.WaitGroup
-	defer all.Wait()
+	var running sync.WaitGroup
+	defer running.Wait()
 	ended := make(chan struct{}, 1)
 	var after uint64
-	for isDue := true; ; {
+	// The releases are scanned at the start, after a worker has ended, and whenever one of them has changed.
+	for mustScan := true; ; {
 		ch := s.Since(after)
 		after = ch.Snapshot.Index
-		if isDue || ch.All || slices.ContainsFunc(ch.Keys, func(k store.Key) bool { return k.Kind == object.KindRelease }) {
-			for _, r := range unattended(ch.Snapshot, workers) {
+		releasesChanged := ch.All || slices.ContainsFunc(ch.Keys, func(k store.Key) bool { return k.Kind == object.KindRelease })
+		if mustScan || releasesChanged {
+			for _, r := range reconcileWorkers(ch.Snapshot, workers) {
 				workCtx, stop := context.WithCancel(ctx)
 				w := &worker{release: r, stop: stop, done: make(chan struct{})}
 				workers[r.Stack] = w
-				all.Go(func() {
+				running.Go(func() {
 					defer pace.Signal(ended)
 					defer close(w.done)
 					defer stop()
@@ -59,50 +65,52 @@ func (a *API) CarryOut(ctx context.Context, s store.Proposer) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-ch.Changed:
-			isDue = false
+			mustScan = false
 		case <-ended:
-			isDue = true
+			mustScan = true
 		}
 	}
 }
 
-// unattended stops the workers whose releases are over, and returns the releases that need one. A stack's
-// next worker begins when its last has ended, so that their requests do not mix.
-func unattended(s *store.Snapshot, workers map[string]*worker) (due []*object.Release) {
+// reconcileWorkers forgets the workers that have ended, stops those whose releases were superseded or removed, and
+// returns the releases that need a new worker. A stack gets one only after its previous worker has ended, so that the
+// requests of two releases do not interleave.
+func reconcileWorkers(s *store.Snapshot, workers map[string]*worker) (due []*object.Release) {
 	for stack, w := range workers {
 		select {
 		case <-w.done:
 			delete(workers, stack)
 		default:
-			if present(s, w.release) == nil {
+			if currentVersion(s, w.release) == nil {
 				w.stop()
 			}
 		}
 	}
 	for r := range s.Releases.All() {
 		hasWork := r.Outcome == object.Deploying || r.Outcome == object.Failed && r.Atomic
-		if hasWork && workers[r.Stack] == nil && present(s, r) != nil {
+		if hasWork && workers[r.Stack] == nil && currentVersion(s, r) != nil {
 			due = append(due, r)
 		}
 	}
 	return due
 }
 
-// present returns the stored form of a release if that is the last of its stack, and else nil. A stack
-// that was removed and made again has other releases of the same numbers.
-func present(s *store.Snapshot, r *object.Release) *object.Release {
+// currentVersion returns r as it is stored now, or nil if r is no longer the last release of its stack. It also
+// compares the time of creation, because a stack that was removed and deployed again reuses the IDs of releases.
+func currentVersion(s *store.Snapshot, r *object.Release) *object.Release {
 	if last := s.LastRelease(r.Stack); last != nil && last.ID == r.ID && last.CreatedAt.Equal(r.CreatedAt) {
 		return last
 	}
 	return nil
 }
 
+// work is the body of a worker. After an error it pauses and returns, and [API.CarryOut] starts another worker.
 func (a *API) work(ctx context.Context, s store.Proposer, r *object.Release) {
 	var err error
 	if r.Outcome == object.Deploying {
 		err = a.run(ctx, s, object.Copy(r))
 	} else {
-		err = a.takeBack(ctx, s, r)
+		err = a.undo(ctx, s, r)
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, errOver) {
 		a.State.Logger.WarnContext(ctx, "interrupted a release", "stack", r.Stack, "release", r.Number, "err", err)
@@ -110,7 +118,8 @@ func (a *API) work(ctx context.Context, s store.Proposer, r *object.Release) {
 	}
 }
 
-// asAuthor returns the context for the requests of a release. With restricted, the role is an operator's at most.
+// asAuthor returns a context in which requests have the name and role of the user who made the release.
+// With restricted, the role is lowered to that of an operator.
 func asAuthor(ctx context.Context, r *object.Release, restricted bool) context.Context {
 	role, _ := admin.ParseRole(r.Role) // an unknown role has no rights
 	if restricted {
@@ -119,6 +128,7 @@ func asAuthor(ctx context.Context, r *object.Release, restricted bool) context.C
 	return admin.WithPrincipal(ctx, admin.Principal{Name: r.By, Transport: "release", Detail: r.ID, Role: role})
 }
 
+// run carries out a release through this node's own API, and saves its progress in the store. It changes r.
 func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) error {
 	self, err := a.client()
 	if err != nil {
@@ -127,23 +137,23 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 	runner := release.Runner{
 		Look: func(context.Context) (release.State, error) {
 			snap := s.Snapshot()
-			if stored := present(snap, r); stored != nil { // a repeated deploy may ask for it
+			if stored := currentVersion(snap, r); stored != nil { // a repeated deploy may have set AtOnce meanwhile
 				r.AtOnce = stored.AtOnce
 			}
 			return swarmstate.Stack(snap, r.Stack), nil
 		},
 		Send: func(ctx context.Context, step *object.ReleaseStep, now release.State) error {
-			if present(s.Snapshot(), r) == nil {
+			if currentVersion(s.Snapshot(), r) == nil {
 				return errOver
 			}
 			// An admin's rollback must not give an admin's rights to a spec that was written without them.
 			isRollback := r.Origin != 0
 			ctx = asAuthor(release.Sending(ctx, r, step), r, step.Restricted && isRollback)
-			_, err := release.Send(ctx, self, step, now) // the plan has had the warnings
+			_, err := release.Send(ctx, self, step, now) // the user got the warnings with the plan
 			return err
 		},
 		Save: func(ctx context.Context, r *object.Release) error {
-			return change(ctx, s, r, func(stored *object.Release) {
+			return updateRelease(ctx, s, r, func(stored *object.Release) {
 				stored.Steps, stored.Begun = object.Copy(r.Steps), r.Begun
 				stored.Outcome, stored.Error, stored.Ended = r.Outcome, r.Error, r.Ended
 				mayNeedRollback := r.Outcome == object.Deploying || r.Outcome == object.Failed
@@ -154,23 +164,25 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 	return runner.Run(ctx, r)
 }
 
-// takeBack rolls a stack back after its release has failed, or notes why that is not possible.
-func (a *API) takeBack(ctx context.Context, s store.Proposer, r *object.Release) error {
+// undo rolls a stack back after its atomic release has failed. If the rollback is refused, undo adds the reason to
+// the release and clears Atomic, so that it is not tried again. A passing error is returned, and leads to a retry.
+func (a *API) undo(ctx context.Context, s store.Proposer, r *object.Release) error {
 	_, err := a.rollBack(asAuthor(ctx, r, false), r.Stack, api.RollbackRequest{From: r.Number})
 	if err == nil || ctx.Err() != nil || errdefs.IsUnavailable(err) {
 		return err
 	}
-	return change(ctx, s, r, func(stored *object.Release) {
+	return updateRelease(ctx, s, r, func(stored *object.Release) {
 		stored.Atomic = false
 		stored.Error += "\nIt is not rolled back: " + err.Error()
 	})
 }
 
-// change lets f change the stored form of a release.
-func change(ctx context.Context, s store.Proposer, r *object.Release, f func(stored *object.Release)) error {
+// updateRelease applies f to the stored form of a release, and repeats that after a conflicting write. It returns
+// errOver if the release is no longer the last of its stack.
+func updateRelease(ctx context.Context, s store.Proposer, r *object.Release, f func(stored *object.Release)) error {
 	for {
 		snap := s.Snapshot()
-		stored := object.Copy(present(snap, r))
+		stored := object.Copy(currentVersion(snap, r))
 		if stored == nil {
 			return errOver
 		}

@@ -20,6 +20,10 @@ import (
 	"skep/store/object"
 )
 
+// This file stores a planned release in the history of its stack, where the leader finds it and carries it out. One
+// transaction adds the release, ends the previous one if that is still deploying, and deletes expired releases.
+
+// numberOf returns the number of a release, or 0 for nil.
 func numberOf(r *object.Release) uint64 {
 	if r == nil {
 		return 0
@@ -31,26 +35,29 @@ func errOvertaken(stack string) error {
 	return errkind.Errorf(errdefs.ErrConflict, "another release of stack %s came first: look at skep stack history %[1]s, and try again", stack)
 }
 
-// record stores a planned release for the leader, or leaves it to the client.
+// record stores a planned release for the leader. If the swarm cannot store it, or the leader would have nothing to
+// do, the reply has the release in Run, and the client runs it.
 func (a *API) record(ctx context.Context, plan swarmapi.CheckedPlan) (reply api.ReleaseReply, err error) {
 	planned, caller := plan.Release, admin.Caller(ctx)
 	planned.By, planned.Role = cmp.Or(caller.Name, caller.Role.String()), caller.Role.String()
 	for i := range plan.Steps {
-		plan.Steps[i].Body = nil
+		plan.Steps[i].Body = nil // only the previews of older dashboards need the specs in the reply
 	}
 	err = a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
 		if numberOf(s.LastRelease(planned.Stack)) != numberOf(plan.State.LastRelease(planned.Stack)) {
-			return errOvertaken(planned.Stack)
+			return errOvertaken(planned.Stack) // another release was stored since the plan was made
 		}
 		reply = api.ReleaseReply{Steps: plan.Steps, Notes: plan.Notes, Warnings: plan.Warnings}
 		e := entry{s: s, tx: tx, r: object.Copy(planned), now: swarmstate.Stack(s, planned.Stack), history: s.History(planned.Stack)}
 		e.renewLogins()
-		if reply.NotStored = e.whyNotStored(); reply.NotStored != "" || a.Self == nil {
+		reply.NotStored = e.whyNotStored()
+		if reply.NotStored != "" || a.Self == nil {
 			reply.Run = forClient(planned)
 			return nil
 		}
-		var isWork bool
-		if reply.Number, isWork = e.write(); !isWork {
+		var leaderHasWork bool
+		reply.Number, leaderHasWork = e.write()
+		if !leaderHasWork {
 			reply.Run = forClient(planned)
 		}
 		return nil
@@ -67,8 +74,9 @@ func forClient(planned *object.Release) *object.Release {
 
 // entry writes a release into the history of its stack.
 type entry struct {
-	s   *store.Snapshot
-	tx  *store.Tx
+	s  *store.Snapshot
+	tx *store.Tx
+	// r is the new release, and now the state of its stack in s.
 	r   *object.Release
 	now release.State
 	// history has the stack's releases as the transaction leaves them, the oldest first.
@@ -84,8 +92,8 @@ func (e *entry) service(step *object.ReleaseStep) *object.Service {
 	return nil
 }
 
-// renewLogins gives the services that get no update the logins that came with the release, because
-// some registries let theirs expire within hours.
+// renewLogins stores the release's registry logins in the unchanged services, which get no request that would carry
+// them. Some registries let a login expire within hours.
 func (e *entry) renewLogins() {
 	for i := range e.r.Steps {
 		step := &e.r.Steps[i]
@@ -95,12 +103,14 @@ func (e *entry) renewLogins() {
 	}
 }
 
-// whyNotStored says why the release is left to the client, or returns "". To store one raises the format level,
-// which ends the time for a downgrade. The daily deploy of a running stack must not do that, but a new
-// stack may if no node is older. So may an atomic deploy, whose rollback needs stored releases.
+// whyNotStored says why the release is left to the client, or returns "". Storing the first release raises the
+// swarm's format level, after which Skep cannot be downgraded. A routine deploy of a running stack must not do that.
+// The deploy of a new stack may, if all nodes support the level. So may an atomic deploy, because its rollback needs
+// stored releases.
 func (e *entry) whyNotStored() string {
-	mayRaise := len(e.now.Services) == 0 && e.s.Cluster() != nil && len(e.s.Behind(api.ReleaseLevel)) == 0 &&
-		!slices.ContainsFunc(e.now.Nodes, func(n swarm.Node) bool { return object.FormatOf(&n.Description) < api.ReleaseLevel })
+	isNewStack := len(e.now.Services) == 0
+	isTooOld := func(n swarm.Node) bool { return object.FormatOf(&n.Description) < api.ReleaseLevel }
+	mayRaise := isNewStack && e.s.Cluster() != nil && len(e.s.Behind(api.ReleaseLevel)) == 0 && !slices.ContainsFunc(e.now.Nodes, isTooOld)
 	if mayRaise || e.r.Atomic {
 		return ""
 	}
@@ -108,11 +118,12 @@ func (e *entry) whyNotStored() string {
 }
 
 // write stores the release, and returns its number, and whether the leader has anything to do for it.
-func (e *entry) write() (number uint64, isWork bool) {
+func (e *entry) write() (number uint64, leaderHasWork bool) {
 	last := e.s.LastRelease(e.r.Stack)
 	// found records the services that were created or changed outside of a release, and is nil if there are
 	// none. It enters the history before the new release, so that a rollback can return to them.
 	found := release.AsFound(e.r.Stack, last, e.now)
+	// From now on the release has the stack's Compose file, so a file that was kept separately is out of date.
 	if o, hasFile := e.s.Stacks.Get(e.r.Stack); hasFile {
 		e.tx.Delete(o)
 	}
@@ -141,7 +152,8 @@ func (e *entry) write() (number uint64, isWork bool) {
 	return e.r.Number, true
 }
 
-// keepLogins gives the steps without a login that of their service, for a rollback that creates it again.
+// keepLogins copies each service's registry login into its step, unless the step has one. A later rollback needs the
+// login if it has to create the service again.
 func (e *entry) keepLogins(r *object.Release) {
 	for i := range r.Steps {
 		if step, o := &r.Steps[i], e.service(&r.Steps[i]); o != nil && step.Spec != nil && step.Auth == nil {
@@ -150,12 +162,12 @@ func (e *entry) keepLogins(r *object.Release) {
 	}
 }
 
-// repeat handles a release that is the last one again, and asks for no new attempt. It takes no
-// place in the history, so that a command in a loop does not push out the releases that differ.
-func (e *entry) repeat(last *object.Release) (isWork bool) {
+// repeat merges a deploy into the last release, which has the same specs and is still deploying or has succeeded. The
+// deploy gets no entry in the history, so that a command in a loop does not push out the releases that differ.
+func (e *entry) repeat(last *object.Release) (leaderHasWork bool) {
 	next := object.Copy(last)
 	next.Compose, next.Variables = e.r.Compose, e.r.Variables
-	if last.Outcome == object.Deploying { // it goes on
+	if last.Outcome == object.Deploying {
 		next.Atomic = last.Atomic || e.r.Atomic
 		next.AtOnce = last.AtOnce || e.r.AtOnce
 	}
@@ -169,7 +181,10 @@ func (e *entry) repeat(last *object.Release) (isWork bool) {
 // all its steps are sent and its services run.
 func (e *entry) supersede(last *object.Release) {
 	ended := object.Copy(last)
-	ended.Outcome, ended.Atomic, ended.Begun, ended.Ended = object.Superseded, false, true, time.Now()
+	ended.Outcome = object.Superseded
+	ended.Atomic = false
+	ended.Begun = true
+	ended.Ended = time.Now()
 	ended.Error = "a later release has taken its place"
 	if release.Works(last, e.now) {
 		ended.Outcome, ended.Error = object.Succeeded, ""
@@ -178,6 +193,7 @@ func (e *entry) supersede(last *object.Release) {
 	e.history[len(e.history)-1] = ended
 }
 
+// add gives r the next number, and appends it to the history.
 func (e *entry) add(r *object.Release) {
 	r.Number = 1
 	if len(e.history) > 0 {
@@ -188,8 +204,9 @@ func (e *entry) add(r *object.Release) {
 	e.history = append(e.history, r)
 }
 
-// tidy removes the releases that have expired, and the stack's files that neither a release nor a
-// service needs, not even for its own rollback. The client can send them again.
+// tidy deletes the expired releases, and the unused secrets in which a client has uploaded files of the project (see
+// [api.PartName]). Such a secret stays while a kept release, the present or previous spec of a service, or a live
+// task refers to it. Deleting the others loses nothing, because the next deploy uploads the files that it needs.
 func (e *entry) tidy() {
 	needed := map[string]bool{}
 	need := func(t swarm.TaskSpec) {
@@ -218,7 +235,7 @@ func (e *entry) tidy() {
 	}
 	for o := range e.s.Secrets.All() {
 		if !needed[o.ID] && api.IsPartName(o.Spec.Name) && o.Spec.Labels[api.StackLabel] == e.r.Stack {
-			e.tx.Unused(o)
+			e.tx.Unused(o) // the transaction fails if a service has begun to use it meanwhile
 			e.tx.Delete(o)
 		}
 	}

@@ -18,40 +18,46 @@ import (
 	"skep/store/object"
 )
 
-// rollBack makes a release with the services of an earlier one.
+// rollBack returns a stack to an earlier release. A rollback is itself a new release, with the specs and the file of
+// the earlier one, so it is planned, checked and carried out like a deploy.
 func (a *API) rollBack(ctx context.Context, stack string, req api.RollbackRequest) (reply api.ReleaseReply, _ error) {
 	s, err := a.State.Read(ctx)
 	if err != nil {
 		return reply, err
 	}
-	back, err := targetOf(s, stack, req)
+	target, err := targetOf(s, stack, req)
 	if err != nil {
 		return reply, err
 	}
-	back = release.Whole(back, s.History(stack))
-	plan, err := a.Services.PlanStack(ctx, release.Wanted{Stack: stack, BackTo: back}, api.StackObjects{}, api.ReleaseRequest{})
+	// Add the specs of the services that ran at the time, but were not in that release's file.
+	target = release.Whole(target, s.History(stack))
+	plan, err := a.Services.PlanStack(ctx, release.Wanted{Stack: stack, BackTo: target}, api.StackObjects{}, api.ReleaseRequest{})
 	if err != nil {
-		return reply, fmt.Errorf("nothing is rolled back to release %d: %w", back.Number, err)
+		return reply, fmt.Errorf("nothing is rolled back to release %d: %w", target.Number, err)
 	}
 	if numberOf(plan.State.LastRelease(stack)) != numberOf(s.LastRelease(stack)) {
-		return reply, errOvertaken(stack)
+		return reply, errOvertaken(stack) // the target was chosen from a history that has changed since
 	}
 	r := plan.Release
-	r.Compose, r.Variables, r.Mounts = back.Compose, back.Variables, back.Mounts
+	r.Compose, r.Variables, r.Mounts = target.Compose, target.Variables, target.Mounts
 	r.Warnings = plan.Warnings
 	for i := range r.Steps {
-		if step, was := &r.Steps[i], back.Step(r.Steps[i].Name); step.Spec != nil && step.Changes() {
-			step.Restricted = step.Restricted || was.Restricted
-			step.Auth = loginFor(plan.State, was)
+		step := &r.Steps[i]
+		if step.Spec != nil && step.Changes() {
+			old := target.Step(step.Name)
+			// A spec that was written without an admin's rights stays restricted, even if an admin rolls back.
+			step.Restricted = step.Restricted || old.Restricted
+			step.Auth = loginFor(plan.State, old)
 		}
 	}
+	// The earlier images may have been deleted since. Find that out before any task is stopped.
 	if err = a.Services.FindImages(ctx, plan); err != nil {
-		return reply, fmt.Errorf("nothing is rolled back to release %d: %w", back.Number, err)
+		return reply, fmt.Errorf("nothing is rolled back to release %d: %w", target.Number, err)
 	}
 	reply, err = a.record(ctx, plan)
-	reply.To = back.Number
-	if back.Outcome != object.Succeeded {
-		reply.Warnings = append(reply.Warnings, fmt.Sprintf("release %d has never been seen to work: its outcome is %q", back.Number, back.Outcome))
+	reply.To = target.Number
+	if target.Outcome != object.Succeeded {
+		reply.Warnings = append(reply.Warnings, fmt.Sprintf("release %d has never been seen to work: its outcome is %q", target.Number, target.Outcome))
 	}
 	return reply, err
 }
@@ -82,14 +88,14 @@ func targetOf(s *store.Snapshot, stack string, req api.RollbackRequest) (*object
 	return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %s has no release %d: skep stack history %[1]s shows those that it keeps", stack, req.To)
 }
 
-// loginFor returns the login that a service needs for the image of an earlier step. It is nil if the service
-// has one for that registry, because the earlier one may have expired.
-func loginFor(s *store.Snapshot, was *object.ReleaseStep) *registry.AuthConfig {
-	live, err := swarmstate.FindService(s, was.Name)
-	if err == nil && live.Auth != nil && registryOf(&live.Spec) == registryOf(was.Spec) {
+// loginFor returns the registry login to send with the spec of an earlier step. If the service has a login for the
+// same registry now, it returns nil, which keeps that login: the earlier one may have expired.
+func loginFor(s *store.Snapshot, old *object.ReleaseStep) *registry.AuthConfig {
+	live, err := swarmstate.FindService(s, old.Name)
+	if err == nil && live.Auth != nil && registryOf(&live.Spec) == registryOf(old.Spec) {
 		return nil
 	}
-	return was.Auth
+	return old.Auth
 }
 
 func registryOf(spec *swarm.ServiceSpec) string {

@@ -12,7 +12,9 @@ import (
 	"skep/store/errkind"
 )
 
-// client returns a client of this node's API. Its requests stay in the process, and have the caller of their context.
+// client returns a Docker client for this node's own API. Releases are sent through it, so that each step passes the
+// same checks and is audited like a user's request. The requests never leave the process, and their caller is the
+// principal in their context.
 func (a *API) client() (client.APIClient, error) {
 	if a.Self == nil {
 		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "this server carries out no releases")
@@ -25,7 +27,7 @@ func (a *API) client() (client.APIClient, error) {
 type inProcess struct{ handler http.Handler }
 
 func (p inProcess) RoundTrip(r *http.Request) (resp *http.Response, err error) {
-	defer func() { // as a server does
+	defer func() { // like net/http's server, do not let a handler's panic end the process
 		if cause := recover(); cause != nil {
 			err = fmt.Errorf("%s %s: %v", r.Method, r.URL.Path, cause)
 		}
@@ -41,6 +43,7 @@ func (p inProcess) RoundTrip(r *http.Request) (resp *http.Response, err error) {
 	return &http.Response{StatusCode: w.status, Header: w.header, Body: io.NopCloser(&w.Buffer), ContentLength: int64(w.Len()), Request: r}, nil
 }
 
+// heldReply is an [http.ResponseWriter] that keeps the reply in memory.
 type heldReply struct {
 	bytes.Buffer
 	header http.Header

@@ -17,7 +17,11 @@ import (
 	"skep/store/object"
 )
 
-// submit makes a release of some services.
+// A deploy reaches a manager in one of two forms. The command line translates the Compose file itself, and sends the
+// specs of the services (submit). The dashboard sends the file, and the manager translates it (deployFile). Both end
+// in a release, the stored plan of the deploy, which the leader carries out.
+
+// submit plans a release of the given services, checks it with the caller's rights, and stores it.
 func (a *API) submit(ctx context.Context, stack string, req api.ReleaseRequest) (api.ReleaseReply, error) {
 	if err := checkRequest(stack, req); err != nil {
 		return api.ReleaseReply{}, err
@@ -36,7 +40,7 @@ func (a *API) submit(ctx context.Context, stack string, req api.ReleaseRequest) 
 	}
 	notKept := attachFile(plan.State, r, req.File, admin.Caller(ctx).Role)
 	reply, err := a.record(ctx, plan)
-	if reply.Number != 0 {
+	if isStored := reply.Number != 0; isStored {
 		reply.Warnings = append(reply.Warnings, notKept...)
 	}
 	return reply, err
@@ -104,23 +108,27 @@ func (a *API) deployFile(ctx context.Context, stack string, req api.StackRequest
 	if err != nil {
 		return reply, err
 	}
-	ctx = context.WithoutCancel(ctx) // a page that is closed leaves no half of a deployment
+	ctx = context.WithoutCancel(ctx) // closing the browser's page must not leave the stack half deployed
 	if err = release.Upload(ctx, self, stack, wanted, plan.Steps, func(string, string) {}); err != nil {
 		return reply, err
 	}
 	file := api.StackFile{Compose: req.Compose, Variables: req.Variables}
 	request := api.ReleaseRequest{Services: wanted.Services, File: file, Logins: req.Logins, Prune: req.Prune}
-	if reply, err = a.submit(ctx, stack, request); err != nil || reply.Number != 0 {
-		reply.Run = nil
+	reply, err = a.submit(ctx, stack, request)
+	isStored := reply.Number != 0
+	if err != nil || isStored {
+		reply.Run = nil // the dashboard cannot run a release
 		return reply, err
 	}
 	return a.sendNow(ctx, self, reply, file)
 }
 
-// sendNow carries out a release that the swarm cannot store, and keeps its file.
+// sendNow sends the steps of a release that the swarm cannot store, within the dashboard's request, and then keeps
+// the file. Nobody could continue the release later, so it sends all steps at once and does not wait for the outcome.
 func (a *API) sendNow(ctx context.Context, self client.APIClient, reply api.ReleaseReply, file api.StackFile) (api.ReleaseReply, error) {
 	r := reply.Run
-	reply.Run, r.AtOnce = nil, true
+	reply.Run = nil
+	r.AtOnce = true
 	runner := release.Runner{
 		Detach: true,
 		Look: func(ctx context.Context) (release.State, error) {
@@ -131,7 +139,7 @@ func (a *API) sendNow(ctx context.Context, self client.APIClient, reply api.Rele
 			return swarmstate.Stack(s, r.Stack), nil
 		},
 		Send: func(ctx context.Context, step *object.ReleaseStep, now release.State) error {
-			_, err := release.Send(release.Sending(ctx, r, step), self, step, now) // the plan has had the warnings
+			_, err := release.Send(release.Sending(ctx, r, step), self, step, now) // the user got the warnings with the plan
 			return err
 		},
 		Save: func(context.Context, *object.Release) error { return nil },

@@ -5,16 +5,14 @@
 // change names the object's version that it is based on, so that no client overwrites another's
 // change unseen.
 //
-// The part in labels*.go checks the skep.* labels of a service and of its container at a deploy.
+// The files labels*.go check the skep.* labels of a service and of its container. They refuse misspelled or
+// misplaced names, and invalid values. Labels that a service already has are not checked again, so a stored service
+// can always be scaled and deployed.
 //
-// It refuses names that are misspelled or misplaced, and wrong values of the labels of package labelspec.
-// What a service already has is not checked again, so a stored service can always be scaled and deployed.
+// Some labels set options of docker run, and earlier versions of Skep stored them without checking their values or
+// the caller's rights. Such labels are dormant: they have no effect until a request changes them and passes the
+// checks, even if an admin updates another part of the service.
 //
-// Earlier versions stored labels without a check of values or rights. The options among those are
-// dormant: they have no effect until a request changes them, whoever else updates the service.
-//
-// The part in stackfiles*.go serves the Compose files that stacks were deployed from.
-//
-// A file is a note beside a stack: nothing that runs depends on it. So keeping one never raises the
-// swarm's format level, and a client sends it only after it has deployed the stack.
+// The files stack*.go plan the deploy of a stack: they pin its images, and check each step as if it were a request.
+// Package stackapi stores the plan and carries it out.
 package swarmapi

@@ -21,9 +21,13 @@ import (
 	"skep/store/object"
 )
 
+// Monitoring tools often mount a path below Docker's data directory, /var/lib/docker. On a node without Docker such a
+// mount may be an empty folder, and the tool would silently see nothing. This file asks the nodes, and refuses a
+// service for which that is so everywhere.
+
 const (
-	// lacksPath is followed by a path in Docker's data directory. A node replies with true if a mount of
-	// that would be empty.
+	// lacksPath is the route at which a node says whether a mount would be empty. The mount's source is appended to
+	// it.
 	lacksPath = "/skep/lacks-docker-path"
 	// lacksTimeout limits how long all nodes together take to answer, and lacksParallel how many are asked at a time.
 	lacksTimeout  = 5 * time.Second
@@ -36,11 +40,11 @@ func (a *API) lacksRoute() admin.Route {
 	})
 }
 
-// checkDockerPaths refuses a new mount in Docker's data directory that would be an empty folder on every
-// node of the service. old may be nil. The mounts that it has or had stay allowed, so that a service
-// of an earlier version can be updated.
+// checkDockerPaths refuses a new mount in Docker's data directory that would be an empty folder on every node that
+// can run the service. old may be nil. Mounts in its present or previous spec stay allowed, so that an existing
+// service can always be updated and rolled back.
 func (a *API) checkDockerPaths(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) error {
-	if ofRelease, _ := release.IsSent(ctx); ofRelease { // its plan was checked
+	if ofRelease, _ := release.IsSent(ctx); ofRelease { // this check ran when the release was planned
 		return nil
 	}
 	var accepted []string
@@ -83,12 +87,13 @@ func eligibleNodes(s *store.Snapshot, spec swarm.ServiceSpec) (ids []string) {
 	return ids
 }
 
-// allLack reports whether there are nodes, and each says that it lacks a path. One that does not answer, as
-// those of earlier versions, may have it.
+// allLack reports whether there is at least one node, and each says that a mount of source would be empty. A node
+// that does not answer, such as one of an earlier version, counts as having the path.
 func (a *API) allLack(ctx context.Context, nodes []string, source string) bool {
 	ctx, cancel := context.WithTimeout(ctx, lacksTimeout)
 	defer cancel()
-	self, lacks := a.Swarm.Info(ctx).NodeID, make([]bool, len(nodes))
+	self := a.Swarm.Info(ctx).NodeID
+	lacks := make([]bool, len(nodes))
 	var asking errgroup.Group
 	asking.SetLimit(lacksParallel)
 	for i, id := range nodes {

@@ -16,6 +16,10 @@ import (
 	"skep/store/volumes"
 )
 
+// An image can declare paths with VOLUME, where its program keeps data. Docker Compose preserves that data across
+// updates, so the translation of a Compose file has to know these paths. The command line asks for them at a route;
+// when the manager translates a file itself, it gets them through swarmFor.
+
 // imageVolumes replies with the paths that an image declares with VOLUME.
 func (a *API) imageVolumes(w http.ResponseWriter, r *http.Request) error {
 	auth, err := httpapi.RegistryAuth(r)
@@ -38,11 +42,12 @@ func (a *API) declaredVolumes(ctx context.Context, image string, auth *registry.
 	return a.DeclaredVolumes(ctx, image, auth)
 }
 
-// swarmFor returns what the reader of a stack's file has to know of the swarm.
+// swarmFor returns the facts about the swarm that the translation of the Compose file of the stack name depends on.
+// It asks no node for its local volumes, so HasVolume knows only the volumes of the swarm.
 func (a *API) swarmFor(ctx context.Context, s *store.Snapshot, name string, logins api.RegistryLogins) *api.StackSwarm {
 	known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{}, UpToDate: true}
 	known.ImageVolumes = func(image string) ([]string, error) { return a.declaredVolumes(ctx, image, logins.For(image)) }
-	known.HasVolume = func(name string) (bool, bool) { return volumes.Named(s, name) != nil, false }
+	known.HasVolume = func(volume string) (ofSwarm, local bool) { return volumes.Named(s, volume) != nil, false }
 	for o := range s.Services.All() {
 		if !o.PendingDelete && o.Spec.Labels[api.StackLabel] == name {
 			known.Services[o.Spec.Name] = o.Spec

@@ -21,8 +21,12 @@ import (
 	"skep/store/object"
 )
 
+// The store keeps only the last few tasks of a service, but nodes keep the logs of older ones ("kept logs"). This
+// file lets "service logs --since" include them: the manager asks every node which ended tasks it has logs of, and
+// merges those logs by time.
+
 const (
-	// maxKeptOpen limits how many kept logs are read at once. More that overlap come out of order.
+	// maxKeptOpen limits how many kept logs are read at once. If more overlap in time, their lines come out of order.
 	maxKeptOpen = 16
 	// maxKeptReply limits a node's list, in bytes.
 	maxKeptReply = 1 << 20
@@ -49,10 +53,12 @@ type endedTask struct {
 	tty  bool
 }
 
+// object returns enough of a stored task to read the log.
 func (t endedTask) object() *object.Task {
 	return &object.Task{ID: t.ID, ServiceID: t.Service, NodeID: t.node}
 }
 
+// shown returns the reply to a client that inspects the task.
 func (t endedTask) shown() swarm.Task {
 	return swarm.Task{
 		ID: t.ID, ServiceID: t.Service, NodeID: t.node, Slot: t.Slot, Meta: swarm.Meta{CreatedAt: t.Started, UpdatedAt: t.Ended},
@@ -61,11 +67,11 @@ func (t endedTask) shown() swarm.Task {
 	}
 }
 
-// endedTasks are those whose logs this manager has lately sent. Docker's client inspects the task of
-// each line, and gives up if there is none.
+// endedTasks remembers the tasks whose logs this manager has sent lately. Docker's client inspects the task of each
+// log line, and gives up if it is not found, so the manager must answer for tasks that have left the store.
 type endedTasks struct {
 	mu sync.Mutex
-	// When recent is full it becomes earlier.
+	// Two generations bound the memory: when recent is full, it replaces earlier.
 	recent, earlier map[string]endedTask
 }
 
@@ -79,7 +85,7 @@ func (e *endedTasks) add(t endedTask) {
 	e.recent[t.ID] = t
 }
 
-// expect adds a task of the store. In a crash loop it is gone before the client asks for it.
+// expect remembers a task that is still in the store. In a crash loop it may be gone before the client inspects it.
 func (e *endedTasks) expect(s *store.Snapshot, t *object.Task) {
 	e.add(endedTask{Task: logline.Task{ID: t.ID, Service: t.ServiceID, Slot: t.Slot, Started: t.CreatedAt}, node: t.NodeID, tty: swarmstate.HasTTY(s, t)})
 }
@@ -98,7 +104,8 @@ func (e *endedTasks) find(id string) (t endedTask, ok bool) {
 func (a *API) keptOf(ctx context.Context, s *store.Snapshot, o *object.Service, q logline.Query) (all []endedTask, missed []httpapi.LogEntry) {
 	ctx, cancel := context.WithTimeout(ctx, remote.ConnectTimeout)
 	defer cancel()
-	self, c := a.Swarm.Info(ctx).NodeID, o.Spec.TaskTemplate.ContainerSpec
+	self := a.Swarm.Info(ctx).NodeID
+	c := o.Spec.TaskTemplate.ContainerSpec
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for n := range s.Nodes.All() {
@@ -107,16 +114,17 @@ func (a *API) keptOf(ctx context.Context, s *store.Snapshot, o *object.Service, 
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				// Each line needs a task.
-				none := endedTask{Task: logline.Task{ID: "on-" + n.ID, Service: o.ID}, node: n.ID}
-				a.ended.add(none)
+				// The warning is a log line, and Docker's client inspects its task, so make one up.
+				placeholder := endedTask{Task: logline.Task{ID: "on-" + n.ID, Service: o.ID}, node: n.ID}
+				a.ended.add(placeholder)
 				err = fmt.Errorf("node %s may have logs of ended tasks: %w", n.Description.Hostname, err)
-				missed = append(missed, httpapi.LogEntry{Line: logline.Warning(q.Since, err), Details: detailsOf(none.object())})
+				missed = append(missed, httpapi.LogEntry{Line: logline.Warning(q.Since, err), Details: detailsOf(placeholder.object())})
 			}
 			for _, t := range tasks {
 				_, inStore := s.Tasks.Get(t.ID) // then it is read with the others
 				inTime := !t.Ended.Before(q.Since) && (q.Until.IsZero() || !t.Started.After(q.Until))
-				if t.Service = o.ID; inTime && !inStore {
+				t.Service = o.ID
+				if inTime && !inStore {
 					all = append(all, endedTask{Task: t, node: n.ID, tty: c != nil && c.TTY})
 				}
 			}
@@ -127,6 +135,7 @@ func (a *API) keptOf(ctx context.Context, s *store.Snapshot, o *object.Service, 
 	return all, missed
 }
 
+// keptOn returns the ended tasks of a service whose logs one node has.
 func (a *API) keptOn(ctx context.Context, n *object.Node, isSelf bool, service string) ([]logline.Task, error) {
 	switch {
 	case isSelf:
@@ -137,14 +146,14 @@ func (a *API) keptOn(ctx context.Context, n *object.Node, isSelf bool, service s
 		return nil, nil
 	}
 	tasks, err := remote.Get[[]logline.Task](ctx, a.Nodes, n.ID, "/skep/kept-logs/"+service, maxKeptReply)
-	if err != nil && err.Error() == "page not found" { // its version keeps none
+	if err != nil && err.Error() == "page not found" { // an earlier version lacks the route, and keeps no such logs
 		return nil, nil
 	}
 	return tasks, err
 }
 
-// keptLogs returns the lines of a service's ended tasks, ordered by time. Only a query with a
-// start reads them. A crash loop leaves thousands, so each is opened when its time has come.
+// keptLogs returns the lines of a service's ended tasks, ordered by time. Only a query with --since reads them. A
+// crash loop leaves thousands of logs, so each is opened only when the merge reaches the start of its task.
 func (a *API) keptLogs(ctx context.Context, s *store.Snapshot, o *object.Service, q logline.Query) iter.Seq[httpapi.LogEntry] {
 	return func(yield func(httpapi.LogEntry) bool) {
 		if q.Since.IsZero() || q.Tail == 0 {
@@ -159,6 +168,7 @@ func (a *API) keptLogs(ctx context.Context, s *store.Snapshot, o *object.Service
 		}
 		var open logSources
 		defer func() { open.stop() }()
+		// A log is due if its task started no later than the next line to be sent, and there is room to open it.
 		isDue := func(started time.Time) bool {
 			return len(open) == 0 || len(open) < maxKeptOpen && !started.After(open[open.first()].head.Time)
 		}

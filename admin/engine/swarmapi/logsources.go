@@ -8,12 +8,17 @@ import (
 	"skep/admin/engine/httpapi"
 )
 
+// The log of a service is a merge of the logs of its tasks, each of which is ordered by time. The types in this file
+// do that merge. A long line may come in several entries, which must not be interleaved with those of other tasks.
+
 // logSource is one of the logs that are merged.
 type logSource struct {
 	next func() (httpapi.LogEntry, bool)
 	stop func()
+	// head is the next entry, which has been read but not passed on.
 	head httpapi.LogEntry
-	// inLine is set while the last piece that was passed on lacks the end of its line.
+	// inLine is set while the last entry that was passed on lacks the end of its line. ended is set when there are no
+	// more entries.
 	inLine, ended bool
 }
 
@@ -22,12 +27,13 @@ func newLogSource(lines iter.Seq[httpapi.LogEntry]) *logSource {
 	return &logSource{next: next, stop: stop}
 }
 
+// advance reads the next entry into head.
 func (s *logSource) advance() {
 	head, ok := s.next()
 	s.head, s.ended = head, !ok
 }
 
-// logSources are logs that each have a head.
+// logSources are the logs that have not ended. Each has a valid head.
 type logSources []*logSource
 
 // first returns the index of the log whose head comes next.
@@ -41,7 +47,7 @@ func (all logSources) first() (i int) {
 	return i
 }
 
-// yieldFirst passes the next line on, and returns what yield does.
+// yieldFirst passes the next entry to yield, and drops its log if that has ended. It returns the result of yield.
 func (all *logSources) yieldFirst(yield func(httpapi.LogEntry) bool) bool {
 	i := all.first()
 	src := (*all)[i]

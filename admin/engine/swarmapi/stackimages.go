@@ -19,6 +19,10 @@ import (
 	"skep/store/labelspec"
 )
 
+// A tag can move, but all tasks of a service must run the same image. The plan of a stack therefore resolves each tag
+// to a digest ("pins" it). This file does that, and refuses a deploy or a rollback that would stop running tasks for
+// an image that cannot be found.
+
 // maxPins limits how many images of a stack are looked up at once.
 const maxPins = 16
 
@@ -26,13 +30,13 @@ const maxPins = 16
 const findTimeout = time.Minute
 
 // pinAll gives each spec the digest of its image.
-func (p *stackPlanner) pinAll(ctx context.Context, specs []swarm.ServiceSpec, images api.ReleaseRequest) error {
+func (p *stackPlanner) pinAll(ctx context.Context, specs []swarm.ServiceSpec, req api.ReleaseRequest) error {
 	warnings := make([][]string, len(specs))
 	var g errgroup.Group
 	g.SetLimit(maxPins)
 	for i := range specs {
 		g.Go(func() (err error) {
-			warnings[i], err = p.pin(ctx, &specs[i], images)
+			warnings[i], err = p.pin(ctx, &specs[i], req)
 			return err
 		})
 	}
@@ -41,7 +45,9 @@ func (p *stackPlanner) pinAll(ctx context.Context, specs []swarm.ServiceSpec, im
 	return err
 }
 
-func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, images api.ReleaseRequest) (warnings []string, _ error) {
+// pin gives one spec the digest of its image, unless --resolve-image says to skip the lookup. The label
+// [labelspec.UnconfirmedImage] records that the registry could not confirm the digest.
+func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api.ReleaseRequest) (warnings []string, _ error) {
 	c := spec.TaskTemplate.ContainerSpec
 	if c == nil {
 		return nil, httpapi.Invalid("service %.200s: it has no container", spec.Name)
@@ -51,7 +57,7 @@ func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, images 
 	if old != nil {
 		live = &old.Spec
 	}
-	if release.KeepsImage(images, live, spec) {
+	if release.KeepsImage(req, live, spec) {
 		// There is no lookup, so the image is marked as unconfirmed only if the service runs it with that mark.
 		delete(spec.Labels, labelspec.UnconfirmedImage)
 		if live != nil && splitImage(live) == splitImage(spec) && live.Labels[labelspec.UnconfirmedImage] != "" {
@@ -60,10 +66,11 @@ func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, images 
 		return nil, nil
 	}
 	fillSpec(spec)
-	pinner := p.api.pinner(old, spec, images.Logins.For(c.Image))
+	pinner := p.api.pinner(old, spec, req.Logins.For(c.Image))
 	warnings = pinner.pin(ctx)
 	pinner.mark(ctx)
-	if pinner.taken != nil { // for the request of a client that carries the release out
+	// If the client sends the steps itself, the handler of its request needs the result of this lookup.
+	if pinner.taken != nil {
 		p.api.lookups.add(pinner.name.tag, *pinner.taken)
 	}
 	hasOtherImage := old != nil && splitImage(live).tag != pinner.name.tag
@@ -73,14 +80,15 @@ func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, images 
 		return warnings, nil
 	}
 	why := fmt.Sprintf("service %s: its tasks would stop for the image %s, which no node has and no registry confirms", spec.Name, pinner.name.tag)
-	if isPreview := len(images.Services) == 0; isPreview { // the deploy may build the image, or have a login
+	// A preview only warns, because the real deploy may build the image first, or bring a login for its registry.
+	if isPreview := len(req.Services) == 0; isPreview {
 		return append(warnings, why), nil
 	}
 	return nil, httpapi.Invalid("%s (%s): correct the name, push the image, or deploy with --resolve-image never", why, strings.Join(warnings, "; "))
 }
 
-// FindImages returns an error if a plan would give a service a pinned image that neither a node nor its
-// registry has. It is for specs that were pinned long ago.
+// FindImages returns an error if a plan would give a service a pinned image that neither a node nor its registry has.
+// A rollback calls it, because its specs were pinned long ago, and their images may have been deleted since.
 func (a *API) FindImages(ctx context.Context, plan CheckedPlan) error {
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
@@ -93,7 +101,7 @@ func (a *API) FindImages(ctx context.Context, plan CheckedPlan) error {
 		auth, image := step.Auth, step.Spec.TaskTemplate.ContainerSpec.Image
 		if live, ok := exactlyNamed(plan.State.Services, step.Name); ok {
 			if splitImage(&live.Spec).digest == splitImage(step.Spec).digest {
-				continue
+				continue // the service has this image already
 			}
 			auth = cmp.Or(auth, live.Auth)
 		}

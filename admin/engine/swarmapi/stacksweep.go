@@ -10,9 +10,11 @@ import (
 	"skep/store/object"
 )
 
-// SweepStacks removes the files and releases of stacks that have no services. Call it after a service was removed: in the
-// same transaction, two clients that remove the last two services would each see the other's. If it
-// fails, the next call removes them.
+// SweepStacks deletes the kept Compose file and the history of releases of each stack that has no services left.
+// Docker's API has no request that removes a stack: a stack is gone when its last service is.
+//
+// Call it after a service was removed, and not in the same transaction. There, two clients that remove the last two
+// services at once would each still see the other's. An error is only logged, because the next call catches up.
 func SweepStacks(ctx context.Context, state *swarmstate.State) {
 	err := state.Change(context.WithoutCancel(ctx), func(s *store.Snapshot, tx *store.Tx) error {
 		used := map[string]bool{}
@@ -38,8 +40,8 @@ func SweepStacks(ctx context.Context, state *swarmstate.State) {
 	}
 }
 
-// bringsServices reports whether a release is about to create services. Its stack is new, or the
-// release has removed all services to make others.
+// bringsServices reports whether a release is about to create services, so that its stack must keep its history
+// although it has none now. Either the stack is new, or the release has removed all services to make room for others.
 func bringsServices(r *object.Release) bool {
 	return r.Outcome == object.Deploying && !r.Begun &&
 		slices.ContainsFunc(r.Steps, func(s object.ReleaseStep) bool { return s.Action == object.StepCreate && !s.Sent })

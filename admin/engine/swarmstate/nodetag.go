@@ -5,8 +5,9 @@ import (
 	"encoding/hex"
 )
 
-// NodeTag returns 12 hexadecimal digits that stand for a node where Docker's API has such digits: as
-// the name of a network's peer, and at the end of an exec's ID. It is empty if node is.
+// NodeTag returns a hash of a node's ID as 12 hexadecimal digits, or "" for an empty ID. Node IDs are not
+// hexadecimal, so the tag identifies a node where Docker's clients expect such digits: as the name of a network's
+// peer, and at the end of an exec's ID.
 func NodeTag(node string) string {
 	if node == "" {
 		return ""

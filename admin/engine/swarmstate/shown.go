@@ -8,9 +8,10 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// ShownSpec returns a spec as Docker reads it back. Docker stores each choice as a number, so in the
-// sections that a spec has, a choice that was left out comes back as the word for 0. Clients count on
-// that. The spec's own sections are not changed.
+// ShownSpec returns a spec as Docker's API would return it. Docker stores enumerations as numbers, so a field that
+// the client left empty comes back with the name of the value 0, such as "stop-first". Clients rely on that. Skep
+// stores specs as they were sent, so it fills in those names here, in the sections that the spec has. The argument is
+// not modified.
 func ShownSpec(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	if spec.Labels == nil {
 		spec.Labels = map[string]string{}

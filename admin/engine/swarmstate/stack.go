@@ -10,10 +10,11 @@ import (
 	"skep/store/volumes"
 )
 
-// Stack returns what a release is planned from and judged by.
+// Stack returns the services and tasks of a stack, and the nodes, in the form from which package release plans a
+// deploy and judges its progress.
 func Stack(s *store.Snapshot, name string) release.State {
 	state := release.State{Variables: StackVariables(s, name), Unfilled: map[string]bool{}}
-	known := map[string]bool{}
+	known := map[string]bool{} // the cache of UpToDate
 	for o := range s.Services.All() {
 		if o.PendingDelete || o.Spec.Labels[api.StackLabel] != name {
 			continue
@@ -46,7 +47,8 @@ func NameNetworks(s *store.Snapshot, spec swarm.ServiceSpec) swarm.ServiceSpec {
 	})
 }
 
-// StackVariables returns the variables that a stack was last deployed with, or nil.
+// StackVariables returns the variables that a stack was last deployed with, or nil. Storing a release deletes the
+// stack's own record, so if that record exists, it is newer than the last release.
 func StackVariables(s *store.Snapshot, name string) *object.StackVariables {
 	if o, ok := s.Stacks.Get(name); ok {
 		return o.Variables

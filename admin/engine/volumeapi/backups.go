@@ -85,9 +85,9 @@ func (a *API) listBackups(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	reply := []api.VolumeBackup{}
-	sh := newShelf(s, name, list)
+	repo := newBackupList(s, name, list)
 	for _, b := range list {
-		reply = append(reply, sh.view(b))
+		reply = append(reply, repo.view(b))
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, reply)
 }
@@ -120,16 +120,16 @@ func (q restoration) place(s *store.Snapshot) (e *volumes.Edit, n *object.Node, 
 }
 
 // choose returns the backup that the request names or implies, and newer ones that have a flaw.
-func (q restoration) choose(sh shelf, into *object.Volume) (b object.Backup, passedOver []object.Backup, err error) {
+func (q restoration) choose(repo backupList, into *object.Volume) (b object.Backup, passedOver []object.Backup, err error) {
 	if q.Snapshot != "" {
-		b, err = sh.named(q.Snapshot)
+		b, err = repo.named(q.Snapshot)
 		return b, nil, err
 	}
-	list, err := sh.candidates(into.Home != "", q.From != "")
+	list, err := repo.candidates(into.Home != "", q.From != "")
 	if err != nil {
 		return b, nil, err
 	}
-	return sh.newestGood(list)
+	return repo.newestGood(list)
 }
 
 // loader returns the command that reads a dump into the volume of e on a node. Without one, the
@@ -199,21 +199,21 @@ func (a *API) resolveRestore(ctx context.Context, q restoration) (reply api.Volu
 	if err != nil {
 		return reply, from, err
 	}
-	sh := newShelf(s, q.source, list)
-	b, passedOver, err := q.choose(sh, e.New)
+	repo := newBackupList(s, q.source, list)
+	b, passedOver, err := q.choose(repo, e.New)
 	from = object.VolumeRestore{Target: target, Volume: q.source, Snapshot: b.ID}
 	if err == nil && b.Dump {
 		from.Command, err = q.loader(s, e, n.ID)
 	}
 	reply = api.VolumeRestore{
-		Now: time.Now(), Backup: sh.view(b), Node: volumes.NodeName(s, n.ID), NodeID: n.ID, Volume: e.New.Name, Replaces: e.New.Home != "", Epoch: e.New.Epoch,
+		Now: time.Now(), Backup: repo.view(b), Node: volumes.NodeName(s, n.ID), NodeID: n.ID, Volume: e.New.Name, Replaces: e.New.Home != "", Epoch: e.New.Epoch,
 		Command: from.Command,
 	}
 	if reply.Replaces && !b.Dump { // a dump has a rule of its own for the other volumes
-		reply.Notes = stayInThePresent(volumes.Untouched(s, e.New))
+		reply.Notes = untouchedNotes(volumes.Untouched(s, e.New))
 	}
 	for _, flawed := range passedOver {
-		reply.PassedOver = append(reply.PassedOver, sh.view(flawed))
+		reply.PassedOver = append(reply.PassedOver, repo.view(flawed))
 	}
 	return reply, from, err
 }

@@ -14,18 +14,25 @@ import (
 	"skep/store/volumes"
 )
 
-// DiscardPiece deletes a piece of a node by its key.
+// DiscardPiece has a node delete one directory with volume data (a [volumes.Piece]), named by its key on that node.
 type DiscardPiece func(ctx context.Context, node, key string) error
 
-// discard deletes data of a volume that a node keeps only for a user.
+// discard serves "skep volume discard". Nodes keep two kinds of directories in case a user needs their data: those
+// that were set aside, for example when a promotion replaced them, and the state of a volume before it lost most of
+// its files. discard deletes one of these, by the ID that "skep volume ls --all" shows. It refuses all other kinds,
+// such as the volume's live data and its standby copies.
 func (a *API) discard(w http.ResponseWriter, r *http.Request) error {
-	ctx, name, id := r.Context(), r.PathValue("name"), r.PathValue("id")
+	ctx := r.Context()
+	name, id := r.PathValue("name"), r.PathValue("id")
 	s, err := a.State.Read(ctx)
 	if err != nil {
 		return err
 	}
 	pieces := a.survey(ctx, s, Measured{}).pieces
-	i := slices.IndexFunc(pieces, func(p volumes.Piece) bool { return p.Name == name && p.Key != "" && strings.EqualFold(p.Handle(), id) })
+	i := slices.IndexFunc(pieces, func(p volumes.Piece) bool {
+		reportedByNode := p.Key != "" // otherwise it is known only from the records, and cannot be deleted
+		return p.Name == name && reportedByNode && strings.EqualFold(p.Handle(), id)
+	})
 	if i < 0 {
 		return errkind.Errorf(errdefs.ErrNotFound, "no node that is up has data of volume %s with the ID %s: see skep volume ls --all", name, id)
 	}
@@ -33,6 +40,7 @@ func (a *API) discard(w http.ResponseWriter, r *http.Request) error {
 	if p.Role != volumes.Aside && !p.BeforeLoss {
 		return conflict("the data %s of volume %s is of the kind %q: only data that was set aside, or kept before a loss, can be discarded", id, name, kindOf(s, &p))
 	}
+	// A promotion may have chosen this directory as a volume's data, and the node may not have acted on that yet.
 	for v := range s.Volumes.All() {
 		if v.Home == p.Node && v.Source == p.Key {
 			return conflict("the data %s has been promoted, and is about to become volume %s", id, v.Name)

@@ -1,10 +1,10 @@
-// Package volumeapi is the API of the swarm's volumes: their part in Docker's routes, and the
-// routes below /skep/volumes.
+// Package volumeapi is the API of the swarm's volumes: their part in Docker's routes, and the routes below
+// /skep/volumes. Such a volume has a record in the store, and its data on one node, its home. Other nodes may have
+// standby copies, and a backup target may have backups.
 //
-// A request only changes records, by the rules of package store/volumes, and the leader acts on
-// them. Nodes are asked nothing but which data they have, and which backups a target has.
+// Most requests only change records, by the rules of package store/volumes, and the leader then moves or copies the
+// data. The handlers ask nodes directly which data they have, which backups a target has, and to discard old data.
 //
-// The part in folders*.go is what a client needs to bring a project's folder along: the files of
-// volumes, and which paths a node has. All of it reaches data without a container, so it is for
-// admins.
+// The files folders*.go let a client copy a project's folder into a volume: they serve the files of volumes, and say
+// which paths a node has. These routes reach data without a container, so they are for admins.
 package volumeapi

@@ -9,7 +9,12 @@ import (
 	"skep/store/volumes"
 )
 
-// failoverStatus returns nil for a volume that is promoted only by hand.
+// A volume's data is on one node, its home. If that node is lost, a standby copy on another node must take over. With
+// the option failover the leader does that by itself. Two nodes must never write at once, so the home runs its tasks
+// under a lease, and stops them when the lease ends. This file only shows that state to users.
+
+// failoverStatus says whether a volume would fail over now, and to which node. It returns nil for a volume without
+// the option failover.
 func failoverStatus(s *store.Snapshot, usage *volumes.Usage, v *object.Volume) *api.FailoverStatus {
 	p := usage.Protection(v)
 	if !p.Failover {
@@ -22,12 +27,16 @@ func failoverStatus(s *store.Snapshot, usage *volumes.Usage, v *object.Volume) *
 	if v.Lease != nil {
 		out.To = volumes.NodeName(s, v.Lease.Standby)
 	}
-	if leaderHasNotLooked := out.NotReady == "" && (v.Lease == nil || !v.Lease.Held); leaderHasNotLooked {
+	// The leader has recorded no obstacle, but the volume is ready only once its home holds the lease.
+	leaseHeld := v.Lease != nil && v.Lease.Held
+	if out.NotReady == "" && !leaseHeld {
 		out.NotReady, out.NotReadySince = "its lease has not begun yet", v.UpdatedAt
 	}
 	return out
 }
 
+// lastFailover describes a volume's last failover, or returns nil. The writes between the snapshot of the promoted
+// copy and the last contact with the former home are missing from the volume.
 func lastFailover(s *store.Snapshot, v *object.Volume) *api.Failover {
 	f := v.FailedOver
 	if f == nil {
@@ -36,7 +45,7 @@ func lastFailover(s *store.Snapshot, v *object.Volume) *api.Failover {
 	return &api.Failover{At: instant(f.At), From: volumes.NodeName(s, f.From), LostFrom: instant(f.Taken), LostUntil: instant(f.Heard), Fenced: instant(f.Fenced)}
 }
 
-// withReadiness adds to the state of a volume that is ready whether it would fail over.
+// withReadiness extends the states "ready" and "home down" of a volume by whether it would fail over. f may be nil.
 func withReadiness(state string, f *api.FailoverStatus) string {
 	switch {
 	case f == nil || state != "ready" && state != "home down":
@@ -50,7 +59,8 @@ func withReadiness(state string, f *api.FailoverStatus) string {
 	}
 }
 
-// fenced reports whether a task is known to have ended with the lease of a former home.
+// fenced reports whether a task is known to have stopped, although its node cannot be asked: it ran on the former
+// home, with the volume as it was before the failover (an earlier epoch), so it ended with that home's lease.
 func fenced(v *object.Volume, t *object.Task) bool {
 	return v.FailedOver != nil && v.FailedOver.From == t.NodeID &&
 		slices.ContainsFunc(t.Volumes, func(tv object.TaskVolume) bool { return tv.ID == v.ID && tv.Epoch < v.FailedOver.Epoch })

@@ -14,7 +14,10 @@ import (
 	"skep/store/volumes"
 )
 
-// fill notes how far a client has come with a volume's first files. It never makes a volume wait again.
+// fill records the progress of a client that copies a project's folder into a new volume. No task may start on
+// partial data, so the volume has the label [labelspec.Fill] until the copy is complete. The label's value goes from
+// "declared" to "placed" (the volume may get a node) and "copying", and the step "done" removes it. fill never sets
+// the label on a volume that lacks it, because tasks may be using that volume.
 func (a *API) fill(w http.ResponseWriter, r *http.Request) error {
 	req, err := httpapi.Decode[api.FillRequest](r)
 	if err != nil {
@@ -24,17 +27,19 @@ func (a *API) fill(w http.ResponseWriter, r *http.Request) error {
 		return httpapi.Invalid("the step %.40q is not %s, %s or %s", req.Step, labelspec.FillPlaced, labelspec.FillCopying, labelspec.FillDone)
 	}
 	return a.change(w, r, func(tx *store.Tx, v *object.Volume) error {
-		begun := v.Labels[labelspec.Fill] == labelspec.FillCopying
+		isCopying := v.Labels[labelspec.Fill] == labelspec.FillCopying
 		switch {
-		case !volumes.Unfilled(v), begun && req.Step == labelspec.FillPlaced:
+		case !volumes.Unfilled(v), isCopying && req.Step == labelspec.FillPlaced:
+			// The request comes from a repeated or concurrent deploy, and the volume is past this step.
 			return nil
-		case begun && req.Step == labelspec.FillDone && admin.Caller(r.Context()).Role < admin.Admin:
-			// Only an admin can have sent the rest, and the tasks must not start on a part.
+		case isCopying && req.Step == labelspec.FillDone && admin.Caller(r.Context()).Role < admin.Admin:
+			// Only admins can copy files, so this caller cannot have completed the interrupted copy.
 			return conflict("an admin's copy to volume %s was interrupted: that admin has to deploy the stack again", v.Name)
 		}
 		v = object.Copy(v)
 		v.Labels = maps.Clone(v.Labels)
-		if v.Labels[labelspec.Fill] = req.Step; req.Step == labelspec.FillDone {
+		v.Labels[labelspec.Fill] = req.Step
+		if req.Step == labelspec.FillDone {
 			delete(v.Labels, labelspec.Fill)
 		}
 		tx.Update(v)

@@ -23,11 +23,18 @@ import (
 	"skep/store/volumes"
 )
 
-// Files are the files of this node's volumes. received is called when an archive has been read.
+// The routes in this file read and write the files of a volume without a container. "skep volume cp" uses them, and
+// so does a deploy that gives a new volume its initial files ("fills" it) from a folder of the project. The client
+// talks to a manager, which forwards the request to the node that has the volume's data, its home.
+
+// Files gives access to the files of this node's volumes. Archives are in tar format. Write and Fill call received
+// when they have read the whole archive, before its files are on the disk.
 type Files interface {
 	Stat(ctx context.Context, volume, path string) (container.PathStat, error)
 	Read(ctx context.Context, volume, path string, begin func(container.PathStat) io.Writer) error
 	Write(ctx context.Context, volume, dir string, archive io.Reader, received func()) error
+	// Fill gives a volume its initial files from an archive, and Take from a folder of this node. wrote is false if
+	// the volume had data, which is then left alone.
 	Fill(ctx context.Context, volume string, archive io.Reader, received func()) (wrote bool, err error)
 	Take(ctx context.Context, volume, source string) (wrote bool, err error)
 	Compare(ctx context.Context, volume string, q filetree.Question) (filetree.State, error)
@@ -35,7 +42,7 @@ type Files interface {
 	OfNode(asked []filetree.File) ([]filetree.File, error)
 }
 
-// FolderAPI serves the routes.
+// FolderAPI serves the files of volumes, and says which paths a node has.
 type FolderAPI struct {
 	Router *httpapi.Router
 	State  *swarmstate.State
@@ -48,31 +55,35 @@ type FolderAPI struct {
 	DockerPaths dockerpath.Node
 }
 
-// Routes returns the routes for clients.
+// Routes returns the routes for clients. They forward a request to the node that it concerns.
 func (a *FolderAPI) Routes() []admin.Route {
-	return a.routes(func(h httpapi.Handler) httpapi.Handler { return a.onHome(a.Nodes.OnNode(h)) }, a.Nodes.OnNode)
+	toHome := func(h httpapi.Handler) httpapi.Handler { return a.onHome(a.Nodes.OnNode(h)) }
+	return a.routes(toHome, a.Nodes.OnNode)
 }
 
-// PeerRoutes returns the routes for managers.
+// PeerRoutes returns the routes at which this node serves the requests that managers forward.
 func (a *FolderAPI) PeerRoutes() []admin.Route {
-	return a.routes(func(h httpapi.Handler) httpapi.Handler {
+	unlessRefused := func(h httpapi.Handler) httpapi.Handler {
 		if !a.LocalExecOnly {
 			return h
 		}
 		return func(_ http.ResponseWriter, r *http.Request) error {
 			return errkind.Errorf(errdefs.ErrPermissionDenied, "the node of volume %s allows no cp from other nodes (admin.local_exec_only)", httpapi.Param(r, "volume"))
 		}
-	}, func(h httpapi.Handler) httpapi.Handler { return h })
+	}
+	unchanged := func(h httpapi.Handler) httpapi.Handler { return h }
+	return a.routes(unlessRefused, unchanged)
 }
 
-func (a *FolderAPI) routes(wrap, onNode func(httpapi.Handler) httpapi.Handler) []admin.Route {
+// routes returns the routes. wrapFiles wraps the handlers that use a.Files, and wrapPaths the others.
+func (a *FolderAPI) routes(wrapFiles, wrapPaths func(httpapi.Handler) httpapi.Handler) []admin.Route {
 	served := func(h httpapi.Handler) httpapi.Handler {
 		if a.Files == nil {
 			h = func(http.ResponseWriter, *http.Request) error {
 				return errkind.Errorf(errdefs.ErrNotImplemented, "this server does not copy the files of volumes")
 			}
 		}
-		return wrap(h)
+		return wrapFiles(h)
 	}
 	files := func(pattern string, h httpapi.Handler) admin.Route {
 		return a.Router.Write(admin.Admin, pattern, served(h))
@@ -82,15 +93,17 @@ func (a *FolderAPI) routes(wrap, onNode func(httpapi.Handler) httpapi.Handler) [
 		files("GET "+api.VolumeFilesPath, a.read),
 		httpapi.Stream(files("PUT "+api.VolumeFilesPath, a.write)),
 		httpapi.Stream(files("PUT "+api.VolumeTakePath, a.take)),
-		// Every deployment asks, and learns from a refusal that it is an operator's. That is nothing for the audit.
+		// These three change nothing, and are not audited. Every deploy calls them, and is refused if its user is an
+		// operator, which would fill the audit log with refusals.
 		{Pattern: "POST " + api.VolumeComparePath, Role: admin.Admin, Handler: a.Router.Serve(served(a.compare))},
 		{Pattern: "POST " + api.HostFilesPath, Role: admin.Admin, Handler: a.Router.Serve(served(a.compareOnNode))},
-		{Pattern: "POST " + api.HostPathsPath, Role: admin.Admin, Handler: a.Router.Serve(onNode(a.paths))},
-		a.Router.Write(admin.Admin, "POST "+api.HostDirectoriesPath, onNode(makeDirectories)),
+		{Pattern: "POST " + api.HostPathsPath, Role: admin.Admin, Handler: a.Router.Serve(wrapPaths(a.paths))},
+		a.Router.Write(admin.Admin, "POST "+api.HostDirectoriesPath, wrapPaths(makeDirectories)),
 	}
 }
 
-// onHome names the home as the node of a request for a volume of the swarm, unless it names another.
+// onHome directs a request for a volume of the swarm to the volume's home, by adding the parameter node. It leaves
+// the request alone if that names a node already, or if this node is no manager.
 func (a *FolderAPI) onHome(h httpapi.Handler) httpapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		name := httpapi.Param(r, "volume")
@@ -102,16 +115,19 @@ func (a *FolderAPI) onHome(h httpapi.Handler) httpapi.Handler {
 		if err != nil {
 			return err
 		}
+		from := httpapi.Param(r, "from") // the folder on the node from which take fills the volume
+		fills := httpapi.Flag(r, "fill") || from != ""
 		switch v := volumes.Named(s, name); {
 		case v == nil:
+			// It is no volume of the swarm, so the request means a local volume of this node.
 		case v.Home == "":
 			return errkind.Errorf(errdefs.ErrConflict, "volume %s is on no node yet: run skep volume move %[1]s NODE", name)
 		case !volumes.Mountable(v) || v.Origin != "":
 			return errkind.Errorf(errdefs.ErrConflict, "volume %s cannot be used now: see skep volume ls", name)
-		case (httpapi.Flag(r, "fill") || httpapi.Param(r, "from") != "") && !volumes.Unfilled(v):
-			// Tasks may have run on it, and a fill would delete what an interrupted one has left.
+		case fills && !volumes.Unfilled(v):
+			// A fill deletes the remains of an interrupted fill. That is no longer safe once tasks may have run.
 			return errkind.Errorf(errdefs.ErrConflict, "another deployment has filled volume %s meanwhile", name)
-		case httpapi.Param(r, "from") != "" && v.Labels[labelspec.From] != v.Home+":"+httpapi.Param(r, "from"):
+		case from != "" && v.Labels[labelspec.From] != v.Home+":"+from:
 			return errkind.Errorf(errdefs.ErrConflict, "volume %s is on %s, and does not wait for that folder of this node: see docker volume inspect %[1]s", name, volumes.NodeName(s, v.Home))
 		default:
 			r.URL.RawQuery += "&node=" + v.Home
@@ -130,7 +146,7 @@ func (a *FolderAPI) stat(w http.ResponseWriter, r *http.Request) error {
 
 func (a *FolderAPI) read(w http.ResponseWriter, r *http.Request) error {
 	return a.Files.Read(r.Context(), httpapi.Param(r, "volume"), httpapi.Param(r, "path"), func(stat container.PathStat) io.Writer {
-		if data, err := json.Marshal(stat); err == nil { // else its year has five digits
+		if data, err := json.Marshal(stat); err == nil { // it fails only for a time after the year 9999
 			w.Header().Set(api.StatHeader, base64.StdEncoding.EncodeToString(data))
 		}
 		w.Header().Set("Content-Type", "application/x-tar")
@@ -138,9 +154,11 @@ func (a *FolderAPI) read(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// write begins its reply before the disk has the files: a manager does not wait long for that.
+// write unpacks an archive into a volume. The reply begins as soon as the archive is read, because a forwarding
+// manager does not wait long for the status. An error after that is reported in the body.
 func (a *FolderAPI) write(w http.ResponseWriter, r *http.Request) (err error) {
-	begun, wrote := false, true
+	begun := false
+	wrote := true
 	begin := func() {
 		begun = true
 		w.Header().Set("Content-Type", "application/json")

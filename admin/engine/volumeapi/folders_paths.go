@@ -12,6 +12,9 @@ import (
 	"skep/exec/dockerpath"
 )
 
+// A bind mount works only on the nodes that have its source. With these routes a client finds out, before it deploys
+// a stack, which of the paths a node has, and creates the missing directories.
+
 // makeDirectories makes missing directories as dockerd does for a bind mount.
 func makeDirectories(w http.ResponseWriter, r *http.Request) error {
 	req, err := httpapi.Decode[api.HostPathsRequest](r)
@@ -29,7 +32,7 @@ func makeDirectories(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, api.HostPaths{Existing: req.Paths})
 }
 
-// paths tells which paths this node has.
+// paths replies with those of the given paths that exist on this node, and says which are files or empty directories.
 func (a *FolderAPI) paths(w http.ResponseWriter, r *http.Request) error {
 	req, err := httpapi.Decode[api.HostPathsRequest](r)
 	if err != nil {
@@ -38,7 +41,8 @@ func (a *FolderAPI) paths(w http.ResponseWriter, r *http.Request) error {
 	var reply api.HostPaths
 	for _, path := range req.Paths {
 		mounted := path
-		// For Docker's socket the client names the node's own, which works on nodes of earlier versions, too.
+		// A mount of a path in Docker's data directory gets another source on this node, so look there. Docker's socket
+		// needs no such translation, because the client asks for the node's own socket instead.
 		if dockerpath.InData(path) {
 			mounted = a.DockerPaths.Source(path)
 		}

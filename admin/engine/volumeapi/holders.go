@@ -13,8 +13,9 @@ import (
 	"skep/store/volumes"
 )
 
-// listHolders replies with the nodes that have local volumes of some names. Of a node that does not
-// answer it knows only what removed services have left there.
+// listHolders replies with the nodes that have a local volume of each name in the query. It asks every node. A node
+// that is down, too old or does not answer is listed as unheard. For such a node the reply has only the volumes that
+// removed services are recorded to have left there.
 func (a *API) listHolders(w http.ResponseWriter, r *http.Request) error {
 	s, err := a.State.Read(r.Context())
 	if err != nil {
@@ -26,9 +27,9 @@ func (a *API) listHolders(w http.ResponseWriter, r *http.Request) error {
 	g.SetLimit(parallel)
 	for n := range s.Nodes.All() {
 		g.Go(func() error {
-			var local map[string]localVolume
+			var local map[string]localVolume // stays nil if the node does not answer
 			if volumes.Up(s, n.ID) && hasVolumes(n) {
-				local, _ = a.localOn(r.Context(), s, n.ID) // then it is unheard
+				local, _ = a.localOn(r.Context(), s, n.ID) // an error leaves local nil
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -36,7 +37,9 @@ func (a *API) listHolders(w http.ResponseWriter, r *http.Request) error {
 				reply.Unheard = append(reply.Unheard, n.ID)
 			}
 			for _, name := range r.URL.Query()["name"] {
-				if _, has := local[name]; has || local == nil && slices.Contains(homes.Marked(n), name) {
+				_, reported := local[name]
+				recorded := local == nil && slices.Contains(homes.Marked(n), name)
+				if reported || recorded {
 					reply.Nodes[name] = append(reply.Nodes[name], n.ID)
 				}
 			}

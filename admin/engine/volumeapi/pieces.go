@@ -18,10 +18,14 @@ import (
 	"skep/store/volumes"
 )
 
+// Over time a volume leaves data on several nodes: the live directory on its home, standby copies, and directories
+// that were set aside or left behind. Each such directory is a "piece". Only the nodes know all of theirs, so this
+// file asks them. "skep volume ls --all" shows the result, and a promotion chooses from it.
+
 // piecesTimeout limits how long one node takes to list and measure its pieces.
 const piecesTimeout = 25 * time.Second
 
-// Measured says of which pieces a node is to find the size and the last write.
+// Measured selects the volumes for whose pieces a node also finds the size and the last write.
 type Measured struct {
 	All bool
 	// Name is that of a volume, or empty.
@@ -33,19 +37,20 @@ type Measured struct {
 // ListPieces returns all data of volumes that a node has.
 type ListPieces func(ctx context.Context, node string, m Measured) ([]volumes.Piece, error)
 
-// findings are the pieces of all nodes.
-type findings struct {
+// inventory has the pieces of all nodes.
+type inventory struct {
 	pieces []volumes.Piece
-	// unheard has why a node has not answered, by its ID. The records stand in for such a node.
+	// unheard has the reason why a node has not answered, by node ID. The pieces of such a node are taken from the
+	// volumes' records.
 	unheard map[string]string
 }
 
 // survey asks all nodes for their pieces.
-func (a *API) survey(ctx context.Context, s *store.Snapshot, m Measured) findings {
+func (a *API) survey(ctx context.Context, s *store.Snapshot, m Measured) inventory {
 	var mu sync.Mutex
 	var g errgroup.Group
 	g.SetLimit(parallel)
-	f := findings{unheard: map[string]string{}}
+	f := inventory{unheard: map[string]string{}}
 	for n := range s.Nodes.All() {
 		g.Go(func() error {
 			pieces, why := a.piecesOn(ctx, s, n, m)
@@ -63,6 +68,7 @@ func (a *API) survey(ctx context.Context, s *store.Snapshot, m Measured) finding
 	return f
 }
 
+// piecesOn returns the pieces of one node. If the node cannot be asked, unheard says why.
 func (a *API) piecesOn(ctx context.Context, s *store.Snapshot, n *object.Node, m Measured) (pieces []volumes.Piece, unheard string) {
 	switch {
 	case !volumes.Up(s, n.ID):
@@ -81,7 +87,7 @@ func (a *API) piecesOn(ctx context.Context, s *store.Snapshot, n *object.Node, m
 	return pieces, ""
 }
 
-func (f findings) unheardNodes(s *store.Snapshot) (list []api.Unheard) {
+func (f inventory) unheardNodes(s *store.Snapshot) (list []api.Unheard) {
 	for node, why := range f.unheard {
 		list = append(list, api.Unheard{Node: volumes.NodeName(s, node), Why: why})
 	}
@@ -89,6 +95,7 @@ func (f findings) unheardNodes(s *store.Snapshot) (list []api.Unheard) {
 	return list
 }
 
+// listPieces serves "skep volume ls --all".
 func (a *API) listPieces(w http.ResponseWriter, r *http.Request) error {
 	s, err := a.State.Read(r.Context())
 	if err != nil {
@@ -118,6 +125,8 @@ func pieceView(s *store.Snapshot, p *volumes.Piece) api.Piece {
 	}
 }
 
+// kindOf returns the kind that users see for a piece. The node knows only the directory's role on its own disk. The
+// volume's record adds whether the swarm still uses the directory, and for what.
 func kindOf(s *store.Snapshot, p *volumes.Piece) api.PieceKind {
 	v, hasRecord := s.Volumes.Get(p.ID)
 	switch {
@@ -135,7 +144,7 @@ func kindOf(s *store.Snapshot, p *volumes.Piece) api.PieceKind {
 		return api.PieceSetAside
 	case p.Role == volumes.Unpacked:
 		return api.PieceUnpacked
-	case p.Role != volumes.Copy && (p.Node == v.Home || p.Node == v.Rival):
+	case p.Role != volumes.Copy && (p.Node == v.Home || p.Node == v.Rival): // a rival also claims to be the home
 		return api.PieceHome
 	case v.Move != nil && v.Move.To == p.Node:
 		return api.PieceArriving
@@ -146,8 +155,8 @@ func kindOf(s *store.Snapshot, p *volumes.Piece) api.PieceKind {
 	return api.PieceLeftBehind
 }
 
-// leftBehind returns a function that reports whether a local volume is one that tasks had, while
-// they now get other data under its name.
+// leftBehind returns a function that reports whether a local volume is no longer the one that tasks get under its
+// name. Either their slot has moved to another node, or a volume of the swarm has taken the name.
 func leftBehind(s *store.Snapshot) func(*volumes.Piece) bool {
 	type at struct{ node, name string }
 	left := map[at]bool{}

@@ -13,16 +13,26 @@ import (
 	"skep/store/volumes"
 )
 
-// verdictTimeout is how long a promotion waits for the leader to find a silent home up, away or down.
-const verdictTimeout = 30 * time.Second
+// A volume's data is on one node, its home. If that node is lost, "skep volume promote" makes other data the
+// volume's: a directory on some node (a "piece"), a backup, or nothing at all. Volumes that tasks mount together (a
+// "group") must be on one node, so they are promoted together.
+//
+// A promotion can lose writes, so it takes two requests. proposePromotions returns a plan, which the client shows to
+// the user. The client sends the confirmed plan to promote, which plans again, and refuses if the result is not the
+// data that the user has seen.
 
+// homeStateTimeout is how long a proposal waits for the leader to decide whether an unresponsive home is up, down or
+// away.
+const homeStateTimeout = 30 * time.Second
+
+// proposePromotions replies with the plan of a promotion. It changes nothing.
 func (a *API) proposePromotions(w http.ResponseWriter, r *http.Request) error {
 	ctx, name := r.Context(), r.PathValue("name")
-	s, err := a.awaitVerdict(ctx, name)
+	s, err := a.awaitHomeState(ctx, name)
 	if err != nil {
 		return err
 	}
-	e, err := editOrCreate(s, name)
+	edit, err := editOrCreate(s, name)
 	if err != nil {
 		return err
 	}
@@ -38,22 +48,23 @@ func (a *API) proposePromotions(w http.ResponseWriter, r *http.Request) error {
 		want.Node = n.ID
 	}
 	reply := api.Promotions{Now: time.Now(), Replace: want.Replace, Empty: want.Empty, Asked: want.Node, Group: httpapi.Param(r, "group") != ""}
-	if want.Empty && onlyHeldBack(s, e.New) {
+	if want.Empty && onlyHeldBack(s, edit.New) { // the volume has no data to lose, so there is nothing to confirm
 		return httpapi.WriteJSON(w, http.StatusOK, reply)
 	}
-	f := a.survey(ctx, s, measuredFor(s, e.New))
+	found := a.survey(ctx, s, measuredFor(s, edit.New))
 	var backups map[string]volumes.Fallback
 	if reply.Group {
-		backups = a.fallbacks(ctx, s, e.New, f.pieces, want)
+		backups = a.fallbacks(ctx, s, edit.New, found.pieces, want)
 	}
-	plan, err := planFor(reply.Group)(s, e.New, f.pieces, backups, want)
-	if err != nil && e.Old == nil && !want.Replace {
-		_, err = find(s, name) // no node has data of that name, either
+	plan, err := planFor(reply.Group)(s, edit.New, found.pieces, backups, want)
+	if err != nil && edit.Old == nil && !want.Replace {
+		// The volume has no record, and the planner found no data to create one from. "Not found" is the clearer error.
+		_, err = find(s, name)
 	}
 	if err != nil {
 		return err
 	}
-	describeRecovery(&reply, s, e.New, plan, f, backups)
+	describeRecovery(&reply, s, edit.New, plan, found, backups)
 	return httpapi.WriteJSON(w, http.StatusOK, reply)
 }
 
@@ -63,7 +74,7 @@ func onlyHeldBack(s *store.Snapshot, v *object.Volume) bool {
 	return volumes.Unused(v) && (v.Home == "" || volumes.Up(s, v.Home))
 }
 
-// measuredFor returns which pieces a prompt about v shows.
+// measuredFor selects the volumes whose sizes the proposal shows: v and the rest of its group.
 func measuredFor(s *store.Snapshot, v *object.Volume) Measured {
 	m := Measured{Name: v.Name}
 	for _, other := range volumes.NewUsage(s).Group(v)[1:] {
@@ -90,9 +101,10 @@ func planFor(group bool) planner {
 	}
 }
 
-// awaitVerdict returns the state once the home of a volume is up, or known to be down or away. A
-// promotion in the seconds before that could leave a task that nothing stops.
-func (a *API) awaitVerdict(ctx context.Context, name string) (*store.Snapshot, error) {
+// awaitHomeState returns a snapshot in which the home of a volume is up, down, or away (its process is gone, but its
+// containers run). A promotion in the seconds before the leader has decided that could leave a task running on the
+// former home.
+func (a *API) awaitHomeState(ctx context.Context, name string) (*store.Snapshot, error) {
 	s, err := a.State.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -101,11 +113,12 @@ func (a *API) awaitVerdict(ctx context.Context, name string) (*store.Snapshot, e
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, verdictTimeout)
+	ctx, cancel := context.WithTimeout(ctx, homeStateTimeout)
 	defer cancel()
 	for undecided(s, volumes.Named(s, name)) {
 		ch := p.Since(p.Snapshot().Index)
-		if s = ch.Snapshot; !undecided(s, volumes.Named(s, name)) {
+		s = ch.Snapshot
+		if !undecided(s, volumes.Named(s, name)) {
 			break
 		}
 		select {
@@ -126,14 +139,15 @@ func undecided(s *store.Snapshot, v *object.Volume) bool {
 	return object.NodeReasonOf(n.Status) != object.NodeAway
 }
 
-// promote promotes only data that the user has seen, or newer data in the same directory.
+// promote carries out a proposal that the user has confirmed. It promotes only data that the user has seen, or newer
+// data in the same directory.
 func (a *API) promote(w http.ResponseWriter, r *http.Request) error {
 	ctx, name := r.Context(), r.PathValue("name")
 	req, err := httpapi.Decode[api.Promotions](r)
 	switch {
 	case err != nil:
 		return err
-	case req.Empty && len(req.Fills) == 0:
+	case req.Empty && len(req.Fills) == 0: // no loss was confirmed, so only an unused volume may start empty
 		return a.change(w, r, startEmpty)
 	case len(req.Copies)+len(req.Fills) == 0:
 		return httpapi.Invalid("the request names no copy")
@@ -142,27 +156,28 @@ func (a *API) promote(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	e, err := editOrCreate(s, name)
+	edit, err := editOrCreate(s, name)
 	if err != nil {
 		return err
 	}
 	// The pieces are measured as for the proposal, because their last writes take part in the choice.
 	var measured Measured
 	if req.Group {
-		measured = measuredFor(s, e.New)
+		measured = measuredFor(s, edit.New)
 	}
 	pieces := a.survey(ctx, s, measured).pieces
 	var backups map[string]volumes.Fallback
 	if req.Group {
-		backups = a.fallbacks(ctx, s, e.New, pieces, choiceOf(name, req))
+		backups = a.fallbacks(ctx, s, edit.New, pieces, choiceOf(name, req))
 	}
-	err = a.State.Change(ctx, func(_ *store.Snapshot, tx *store.Tx) error { return promote(tx, name, pieces, backups, req) })
+	err = a.State.Change(ctx, func(_ *store.Snapshot, tx *store.Tx) error { return applyPromotion(tx, name, pieces, backups, req) })
 	if err != nil {
 		return err
 	}
 	return a.inspect(w, r)
 }
 
+// startEmpty lets a new volume start empty, although a node has data of an earlier volume of its name.
 func startEmpty(tx *store.Tx, v *object.Volume) error {
 	if !volumes.Unused(v) {
 		return conflict("volume %s has been in use: if it is lost, skep volume promote %[1]s --empty of this version shows what is given up, and asks", v.Name)
@@ -186,27 +201,29 @@ func choiceOf(name string, req api.Promotions) volumes.Choice {
 	return want
 }
 
-func promote(tx *store.Tx, name string, pieces []volumes.Piece, backups map[string]volumes.Fallback, req api.Promotions) error {
+// applyPromotion plans the promotion again on the transaction's snapshot, checks the plan against the confirmed
+// proposal req, and writes the records. A volume of which only data is left gets a new record.
+func applyPromotion(tx *store.Tx, name string, pieces []volumes.Piece, backups map[string]volumes.Fallback, req api.Promotions) error {
 	s := tx.Base()
-	e, err := editOrCreate(s, name)
+	edit, err := editOrCreate(s, name)
 	if err != nil {
 		return err
 	}
-	plan, err := planFor(req.Group)(s, e.New, pieces, backups, choiceOf(name, req))
+	plan, err := planFor(req.Group)(s, edit.New, pieces, backups, choiceOf(name, req))
 	if err != nil {
 		return err
 	}
-	if other := unseen(plan, req); other != "" {
+	if other := unconfirmed(plan, req); other != "" {
 		return conflict("the copy of volume %s is not the one that was shown: run skep volume promote %s again", other, name)
 	}
 	for _, v := range plan.Records(s, pieces, time.Now()) {
-		hasRecord := v.ID != e.New.ID || e.Old != nil
+		hasRecord := v.ID != edit.New.ID || edit.Old != nil
 		if hasRecord {
 			tx.Update(v)
 			continue
 		}
-		e.New = v
-		if err = checkEdit(s, e); err != nil {
+		edit.New = v
+		if err = checkEdit(s, edit); err != nil {
 			return err
 		}
 		tx.Create(v)
@@ -214,8 +231,8 @@ func promote(tx *store.Tx, name string, pieces []volumes.Piece, backups map[stri
 	return nil
 }
 
-// unseen returns a volume to which a plan gives other data than the user has agreed to, or nothing.
-func unseen(plan *volumes.Recovery, req api.Promotions) string {
+// unconfirmed returns the name of a volume to which plan gives other data than the user has agreed to in req, or "".
+func unconfirmed(plan *volumes.Recovery, req api.Promotions) string {
 	for _, p := range plan.Promotions {
 		if !slices.ContainsFunc(req.Copies, func(seen api.Promotion) bool { return covers(seen, p) }) {
 			return p.Volume.Name
@@ -230,7 +247,7 @@ func unseen(plan *volumes.Recovery, req api.Promotions) string {
 		}
 	}
 	for _, v := range plan.Empty {
-		// The epoch keeps a repeated request from emptying a volume that has gone on since.
+		// The epoch grows with each promotion. Comparing it keeps a repeated request from emptying the volume again.
 		shown := func(seen api.Fill) bool { return seen.Volume == v.Name && seen.Backup == nil && seen.Epoch == v.Epoch }
 		if !slices.ContainsFunc(req.Fills, shown) {
 			return v.Name
@@ -239,7 +256,7 @@ func unseen(plan *volumes.Recovery, req api.Promotions) string {
 	return ""
 }
 
-// covers reports whether the user has agreed to a promotion.
+// covers reports whether seen, an entry of the confirmed proposal, describes the planned promotion p.
 func covers(seen api.Promotion, p volumes.Promotion) bool {
 	if seen.Volume != p.Volume.Name || seen.NodeID != p.Node {
 		return false

@@ -20,26 +20,35 @@ import (
 	"skep/store/volumes"
 )
 
-// fallbacks reads the backup targets of the lost volumes of v's group. It leaves out those whose copies are
-// known to be newer, so that a target which cannot be reached does not delay the usual promotion.
+// When the node with a volume's data (its home) is lost, "skep volume promote" replaces that data with a copy, a
+// backup or nothing. Package store/volumes plans this for the volume's whole group, which is the volumes that tasks
+// mount together. This file finds the backups that the plan may use, and turns the plan into the proposal that the
+// user confirms, with a note on everything that could surprise them. A "piece" is a directory with volume data on a
+// node.
+
+// fallbacks returns the best backup of each lost volume of v's group, by volume ID. It skips a volume whose copies
+// are all at least as new as its last backup, so that an unreachable backup target does not delay the usual
+// promotion.
 func (a *API) fallbacks(ctx context.Context, s *store.Snapshot, v *object.Volume, pieces []volumes.Piece, want volumes.Choice) map[string]volumes.Fallback {
 	all := map[string]volumes.Fallback{}
-	for _, m := range volumes.NewUsage(s).Group(v) {
+	for _, member := range volumes.NewUsage(s).Group(v) {
 		copies := slices.DeleteFunc(slices.Clone(pieces), func(p volumes.Piece) bool {
-			reachable := volumes.Up(s, p.Node) && volumes.OnFailedDisk(s, p.Node, m.Name) == ""
-			return !p.Serves(m) || p.Taken == 0 || p.Node == m.Home || !reachable
+			reachable := volumes.Up(s, p.Node) && volumes.OnFailedDisk(s, p.Node, member.Name) == ""
+			isCompleteCopy := p.Serves(member) && p.Taken != 0 && p.Node != member.Home
+			return !isCompleteCopy || !reachable
 		})
-		older := func(p volumes.Piece) bool { return m.Backup.Last != nil && p.Taken < m.Backup.Last.Taken }
-		mayBeNewest := len(copies) == 0 || slices.ContainsFunc(copies, older)
-		givenUp := want.Empty && m == v
-		if m.Target != "" && volumes.Lost(s, m) && mayBeNewest && !givenUp {
-			all[m.ID] = a.fallback(ctx, s, m)
+		older := func(p volumes.Piece) bool { return member.Backup.Last != nil && p.Taken < member.Backup.Last.Taken }
+		backupMayBeNewest := len(copies) == 0 || slices.ContainsFunc(copies, older)
+		givenUp := want.Empty && member == v
+		if member.Target != "" && volumes.Lost(s, member) && backupMayBeNewest && !givenUp {
+			all[member.ID] = a.fallback(ctx, s, member)
 		}
 	}
 	return all
 }
 
-// fallback returns the best of a volume's own backups. A restore of any other is for admins.
+// fallback returns the best backup that v itself has made. The target may also have backups of other volumes of the
+// same name, but only admins may restore those.
 func (a *API) fallback(ctx context.Context, s *store.Snapshot, v *object.Volume) volumes.Fallback {
 	if err := checkHasBackups(s, v); err != nil {
 		return volumes.Fallback{Err: err}
@@ -48,72 +57,74 @@ func (a *API) fallback(ctx context.Context, s *store.Snapshot, v *object.Volume)
 	if err != nil {
 		return volumes.Fallback{Err: err}
 	}
-	sh := newShelf(s, v.Name, list)
-	own := sh.only(sh.own)
+	repo := newBackupList(s, v.Name, list)
+	own := repo.only(repo.own)
 	if len(own) == 0 {
 		if v.Backup.Last != nil {
-			return volumes.Fallback{Err: sh.missing("")}
+			return volumes.Fallback{Err: repo.missing("")} // the record knows of a backup that the target has lost
 		}
 		return volumes.Fallback{}
 	}
-	b, _, err := sh.newestGood(own)
+	b, _, err := repo.newestGood(own)
 	if err != nil {
 		return volumes.Fallback{Err: err}
 	}
 	return volumes.Fallback{Backup: &b}
 }
 
-// describeRecovery writes a plan for the group of v into a proposal.
-func describeRecovery(to *api.Promotions, s *store.Snapshot, v *object.Volume, plan *volumes.Recovery, f findings, backups map[string]volumes.Fallback) {
-	to.Node = volumes.NodeName(s, plan.Node)
-	to.NodeID = plan.Node
+// describeRecovery fills in the proposal from the plan for v's group.
+func describeRecovery(proposal *api.Promotions, s *store.Snapshot, v *object.Volume, plan *volumes.Recovery, f inventory, backups map[string]volumes.Fallback) {
+	proposal.Node = volumes.NodeName(s, plan.Node)
+	proposal.NodeID = plan.Node
 	for _, p := range plan.Promotions {
-		to.Copies = append(to.Copies, promotionView(s, p, f))
-		to.Notes = append(to.Notes, passedBackup(to.Now, p, backups[p.Volume.ID])...)
+		proposal.Copies = append(proposal.Copies, promotionView(s, p, f))
+		proposal.Notes = append(proposal.Notes, newerBackupNote(proposal.Now, p, backups[p.Volume.ID])...)
 	}
-	fill := func(m *object.Volume, b *api.VolumeBackup) {
-		to.Fills = append(to.Fills, api.Fill{
-			Volume: m.Name, Backup: b, Size: m.Size, Files: m.Files, Epoch: m.Epoch, Others: others(s, m, "", f), Unreached: unreached(s, m),
+	addFill := func(member *object.Volume, b *api.VolumeBackup) {
+		proposal.Fills = append(proposal.Fills, api.Fill{
+			Volume: member.Name, Backup: b, Size: member.Size, Files: member.Files, Epoch: member.Epoch, Others: otherPieces(s, member, "", f), Unreached: unreached(s, member),
 		})
 	}
 	for _, r := range plan.Restores {
-		fill(r.Volume, new(backupView(r.Backup)))
+		addFill(r.Volume, new(backupView(r.Backup)))
 	}
-	for _, m := range plan.Empty {
-		fill(m, nil)
-		if b := m.Backup.Last; b != nil && m.Target != "" {
-			to.Notes = append(to.Notes, fmt.Sprintf("The last backup of volume %s is not used (%s).", m.Name, backupSummary(to.Now, b)))
+	for _, member := range plan.Empty {
+		addFill(member, nil)
+		if b := member.Backup.Last; b != nil && member.Target != "" {
+			proposal.Notes = append(proposal.Notes, fmt.Sprintf("The last backup of volume %s is not used (%s).", member.Name, backupSummary(proposal.Now, b)))
 		}
-		if m.Labels[labelspec.Folder]+m.Labels[labelspec.File] != "" {
-			to.Notes = append(to.Notes, fmt.Sprintf("Volume %s got its first files from a project. skep volume cp copies them in again.", m.Name))
+		if member.Labels[labelspec.Folder]+member.Labels[labelspec.File] != "" {
+			proposal.Notes = append(proposal.Notes, fmt.Sprintf("Volume %s got its first files from a project. skep volume cp copies them in again.", member.Name))
 		}
 	}
 	if why := volumes.OnFailedDisk(s, v.Home, v.Name); why != "" {
-		to.Notes = append(to.Notes, fmt.Sprintf("The present data of volume %s is passed over, however new it is, because %s. Nothing is lost if you wait until that disk works again.", v.Name, why))
+		proposal.Notes = append(proposal.Notes, fmt.Sprintf("The present data of volume %s is passed over, however new it is, because %s. Nothing is lost if you wait until that disk works again.", v.Name, why))
 	}
 	var untouched []*object.Volume
-	if goesBack := len(plan.Promotions) == 0 || !plan.Promotions[0].Stays(s); goesBack {
+	keepsPresentData := len(plan.Promotions) > 0 && plan.Promotions[0].Stays(s)
+	if !keepsPresentData {
 		untouched = volumes.Untouched(s, append(plan.Changed(), v)...)
 	}
-	for _, m := range plan.Followers(s) {
-		to.Followers = append(to.Followers, m.Name)
+	for _, member := range plan.Followers(s) {
+		proposal.Followers = append(proposal.Followers, member.Name)
 	}
-	to.Notes = slices.Concat(to.Notes, commonInstant(plan), mixedInstants(plan), stayInThePresent(untouched), obstacles(s, v, plan.Node))
+	proposal.Notes = slices.Concat(proposal.Notes, commonInstantNote(plan), mixedInstantsNote(plan), untouchedNotes(untouched), obstacles(s, v, plan.Node))
 }
 
-// stayInThePresent warns of the volumes that keep their data, while another of their tasks gets older data.
-func stayInThePresent(untouched []*object.Volume) (notes []string) {
+// untouchedNotes warns of the volumes that keep their present data, while another volume of the same tasks gets older
+// data.
+func untouchedNotes(untouched []*object.Volume) (notes []string) {
 	for _, m := range untouched {
 		notes = append(notes, fmt.Sprintf("Volume %s of the same tasks keeps its present data. A database that spreads over both may be inconsistent, or repeat from its log what you want to undo.", m.Name))
 	}
 	return notes
 }
 
-func promotionView(s *store.Snapshot, p volumes.Promotion, f findings) api.Promotion {
+func promotionView(s *store.Snapshot, p volumes.Promotion, f inventory) api.Promotion {
 	v := p.Volume
 	out := api.Promotion{
 		Volume: v.Name, Node: volumes.NodeName(s, p.Node), NodeID: p.Node, Data: new(pieceView(s, &p.Piece)), Stays: p.Stays(s),
-		Others: others(s, v, p.Handle(), f), Unreached: unreached(s, v),
+		Others: otherPieces(s, v, p.Handle(), f), Unreached: unreached(s, v),
 	}
 	if p.Serves(v) {
 		out.Taken = instant(p.Taken)
@@ -129,10 +140,11 @@ func unreached(s *store.Snapshot, v *object.Volume) string {
 	return ""
 }
 
-// others returns the pieces of v that could have been chosen, beside the one with a handle.
-func others(s *store.Snapshot, v *object.Volume, chosen string, f findings) (list []api.Piece) {
+// otherPieces returns the usable pieces of v that the user could choose instead of the one with the handle chosen.
+func otherPieces(s *store.Snapshot, v *object.Volume, chosen string, f inventory) (list []api.Piece) {
 	for _, o := range f.pieces {
-		if o.Name == v.Name && o.Whole && o.Role != volumes.Mirror && o.Role != volumes.Earlier && o.Handle() != chosen {
+		isCandidate := o.Whole && o.Role != volumes.Mirror && o.Role != volumes.Earlier
+		if o.Name == v.Name && isCandidate && o.Handle() != chosen {
 			view := pieceView(s, &o)
 			_, view.Recorded = f.unheard[o.Node]
 			list = append(list, view)
@@ -141,8 +153,8 @@ func others(s *store.Snapshot, v *object.Volume, chosen string, f findings) (lis
 	return list
 }
 
-// passedBackup says that a backup is not taken although it is newer than a copy, and why.
-func passedBackup(now time.Time, p volumes.Promotion, fallback volumes.Fallback) []string {
+// newerBackupNote returns a note if the volume has a backup that is newer than the promoted copy.
+func newerBackupNote(now time.Time, p volumes.Promotion, fallback volumes.Fallback) []string {
 	b := cmp.Or(fallback.Backup, p.Volume.Backup.Last)
 	if b == nil || p.Taken == 0 || b.Taken <= p.Taken {
 		return nil
@@ -162,8 +174,9 @@ func backupSummary(now time.Time, b *object.Backup) string {
 	return text
 }
 
-// commonInstant says why a plan takes an earlier state of one volume, while another keeps its newest.
-func commonInstant(plan *volumes.Recovery) []string {
+// commonInstantNote returns a note if the plan takes an older snapshot of a volume, so that all promoted volumes have
+// data of the same point in time.
+func commonInstantNote(plan *volumes.Recovery) []string {
 	ps := plan.Promotions
 	i := slices.IndexFunc(ps, func(p volumes.Promotion) bool { return p.Role == volumes.Earlier })
 	if i < 0 || len(ps) < 2 || slices.ContainsFunc(ps, func(p volumes.Promotion) bool { return p.Taken != ps[i].Taken }) {
@@ -172,8 +185,8 @@ func commonInstant(plan *volumes.Recovery) []string {
 	return []string{"These volumes go on from one instant, so that they fit together. Newer copies of single ones are set aside."}
 }
 
-// mixedInstants warns if the volumes of a plan do not show the same instant.
-func mixedInstants(plan *volumes.Recovery) []string {
+// mixedInstantsNote warns if the volumes of a plan get data of different points in time.
+func mixedInstantsNote(plan *volumes.Recovery) []string {
 	var names []string
 	instants := map[int64]bool{}
 	for _, p := range plan.Promotions {
@@ -192,7 +205,8 @@ func mixedInstants(plan *volumes.Recovery) []string {
 	return []string{"Volumes " + strings.Join(names, " and ") + " show different instants. A database that spreads over them may be inconsistent."}
 }
 
-// obstacles says what the tasks of v's group lack on a node: a place to run, or local data of their home.
+// obstacles returns notes on the problems that the tasks of v's group will have on their new node: they may be unable
+// to run there, and their local data stays on the former home.
 func obstacles(s *store.Snapshot, v *object.Volume, node string) (notes []string) {
 	n, ok := s.Nodes.Get(node)
 	if !ok || v.Home == "" || v.Home == node {
@@ -208,7 +222,7 @@ func obstacles(s *store.Snapshot, v *object.Volume, node string) (notes []string
 		}
 		for _, user := range usage.Users(m) {
 			for _, data := range homes.Volumes(&user.Service.Spec.TaskTemplate) {
-				notes = append(notes, localData(s, user, data, volumes.NodeName(s, v.Home), name)...)
+				notes = append(notes, localDataNote(s, user, data, volumes.NodeName(s, v.Home), name)...)
 			}
 		}
 	}
@@ -216,8 +230,10 @@ func obstacles(s *store.Snapshot, v *object.Volume, node string) (notes []string
 	return slices.Compact(notes)
 }
 
-// localData says what becomes of a local volume or a directory that a service writes to.
-func localData(s *store.Snapshot, user volumes.User, data, from, to string) []string {
+// localDataNote warns that data, a local volume or a directory that a service writes to, stays on the node from when
+// the service moves to the node to. It returns nothing for a volume of the swarm, or for data that a label allows on
+// any node.
+func localDataNote(s *store.Snapshot, user volumes.User, data, from, to string) []string {
 	ofSwarm := slices.ContainsFunc(volumes.UsesIn(s, user.Service, max(user.Slot, 1)), func(u volumes.Use) bool { return u.Mount.Source == data })
 	switch service := user.Service.Spec.Name; {
 	case ofSwarm, labelspec.DataAnywhere(user.Service.Spec.Labels)(data):

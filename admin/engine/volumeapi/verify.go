@@ -11,6 +11,9 @@ import (
 	"skep/store/volumes"
 )
 
+// verify serves "skep volume verify", which tests whether a backup can be restored. The node with the volume's data,
+// its home, does the work. This handler only records the request, by raising a counter in the volume's record, and
+// does not wait for the result.
 func (a *API) verify(w http.ResponseWriter, r *http.Request) error {
 	req, err := httpapi.Decode[api.VerifyRequest](r)
 	if err != nil {
@@ -32,12 +35,14 @@ func (a *API) verify(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
+// checkVerifiable returns an error unless the volume has a backup target, and a working home that can verify backups.
 func checkVerifiable(s *store.Snapshot, v *object.Volume) error {
 	if err := checkHasBackups(s, v); err != nil {
 		return err
 	}
+	hasSettledHome := v.Home != "" && !v.Removing && v.Rival == "" && v.Move == nil
 	switch {
-	case v.Home == "" || v.Removing || v.Rival != "" || v.Move != nil || volumes.Lost(s, v):
+	case !hasSettledHome || volumes.Lost(s, v):
 		return conflict("the home of volume %s verifies its backups, and its state is %q: see skep status, or restore one with --as NEWNAME", v.Name, state(s, v))
 	case !volumes.TriesBackups(s, v.Home):
 		return conflict("node %s, the home of volume %s, runs a version of Skep that cannot verify backups: update it", volumes.NodeName(s, v.Home), v.Name)
@@ -45,7 +50,7 @@ func checkVerifiable(s *store.Snapshot, v *object.Volume) error {
 	return nil
 }
 
-// toVerify returns the whole ID of the backup that a prefix names, or of the volume's newest.
+// toVerify returns the full ID of the backup that begins with prefix, or of the volume's newest if prefix is empty.
 func (a *API) toVerify(ctx context.Context, name, prefix string) (string, error) {
 	s, err := a.State.Read(ctx)
 	if err != nil {
@@ -58,7 +63,8 @@ func (a *API) toVerify(ctx context.Context, name, prefix string) (string, error)
 	if err != nil {
 		return "", err
 	}
-	// If the target has lost the last backup, the verification has to find that out.
+	// Prefer the record to the target's list. If the target has lost the last backup, the verification must fail,
+	// and not pass with an older one.
 	if prefix == "" && v.Backup.Last != nil {
 		return v.Backup.Last.ID, nil
 	}
@@ -66,18 +72,19 @@ func (a *API) toVerify(ctx context.Context, name, prefix string) (string, error)
 	if err != nil {
 		return "", err
 	}
-	sh := newShelf(s, name, list)
+	repo := newBackupList(s, name, list)
 	if prefix == "" {
-		own := sh.only(sh.own)
+		own := repo.only(repo.own)
 		if len(own) == 0 {
 			return "", conflict("volume %s has no backup yet: run skep volume backup %[1]s", name)
 		}
 		return own[len(own)-1].ID, nil
 	}
-	b, err := sh.named(prefix)
-	if err == nil && !sh.own(b) {
-		// An operator chooses the service's image, which would get to read another's data.
-		err = forAdmins(ctx, "verifying a backup of "+sh.view(b).Origin)
+	b, err := repo.named(prefix)
+	if err == nil && !repo.own(b) {
+		// The backup is of another volume of this name. A verification may run the service's image on its data, and
+		// an operator can choose that image, so this is for admins.
+		err = forAdmins(ctx, "verifying a backup of "+repo.view(b).Origin)
 	}
 	return b.ID, err
 }

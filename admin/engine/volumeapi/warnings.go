@@ -14,8 +14,9 @@ import (
 	"skep/store/volumes"
 )
 
-// Warnings says, for the plan of a stack, what a service's new spec takes from its volumes. old may be nil.
-// The stack's other services do not count, because the same file gives them the same options.
+// Warnings returns the warnings about volumes for one service in the plan of a stack: that its new spec ends backups
+// or reduces copies, that some of its data is not copied, or that it cannot be updated start-first. old may be nil.
+// The stack's other services are ignored, because the same file is about to give them the same volume options.
 func (*API) Warnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) []string {
 	stack := spec.Labels[volumes.StackLabel]
 	return warnings(s, old, spec, func(o *object.Service) bool { return stack != "" && o.Spec.Labels[volumes.StackLabel] == stack })
@@ -26,6 +27,8 @@ func ServiceWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceS
 	return warnings(s, old, spec, func(*object.Service) bool { return false })
 }
 
+// warnings works out how spec would change the records of its volumes, and describes the drawbacks. Other services
+// may declare options for the same volumes, and count unless ignored returns true for them.
 func warnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, ignored func(*object.Service) bool) []string {
 	svc := &object.Service{Service: swarm.Service{Spec: spec}}
 	if old != nil {
@@ -45,7 +48,8 @@ func warnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, ig
 	return list
 }
 
-// uncopied warns of local data beside a volume with copies. A promotion would leave it on the lost machine.
+// uncopied warns if a service has a volume with standby copies, and also keeps data in a local volume or a directory.
+// That data is not copied, so it would stay on a lost node when a standby takes over.
 func uncopied(svc *object.Service, edits []*volumes.Edit) (list []string) {
 	i := slices.IndexFunc(edits, func(e *volumes.Edit) bool { return volumes.OptionsOf(e.New).Copies > 1 })
 	if i < 0 {
@@ -53,7 +57,8 @@ func uncopied(svc *object.Service, edits []*volumes.Edit) (list []string) {
 	}
 	for _, data := range homes.Volumes(&svc.Spec.TaskTemplate) {
 		ofSwarm := slices.ContainsFunc(edits, func(e *volumes.Edit) bool { return e.New.Name == data })
-		if !ofSwarm && !strings.Contains(data, "{{") && !labelspec.DataAnywhere(svc.Spec.Labels)(data) {
+		isTemplate := strings.Contains(data, "{{")
+		if !ofSwarm && !isTemplate && !labelspec.DataAnywhere(svc.Spec.Labels)(data) {
 			list = append(list, fmt.Sprintf("service %s also has data in %s, which is not copied with volume %s and stays on a lost machine: "+
 				"keep it in a volume with the driver %s", svc.Spec.Name, labelspec.DescribeData(data), edits[i].New.Name, object.VolumeDriver))
 		}
