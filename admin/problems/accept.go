@@ -15,9 +15,12 @@ import (
 	"skep/store/object"
 )
 
-// A user can accept a problem that is not critical. It is then listed apart, and nothing alerts on it.
+// A warning that a user knows of and cannot fix now would hide new ones. The user can therefore accept it, with
+// "skep status ack". It is then listed separately, and nothing alerts on it. Critical problems cannot be accepted.
 //
-// An acceptance is compared with the problem at each look, so nothing has to remove one that is over.
+// An acceptance lasts either for a given time, or until the problem changes: its text says something else, or it ends
+// and begins again. Acceptances are compared with the problems whenever those are listed, so no loop has to delete
+// the ones that have lapsed.
 
 const (
 	// idLength is how much of a problem's key users see.
@@ -54,6 +57,7 @@ type AcceptRequest struct {
 
 func idOf(key string) string { return key[:min(len(key), idLength)] }
 
+// shown converts a stored acceptance to its form in the API.
 func shown(a object.Acceptance) Accepted {
 	return Accepted{ID: idOf(a.Key), Kind: Kind(a.Kind), What: a.What, Node: a.Node, By: a.By, At: unixTime(a.At).UTC(), Until: unixTime(a.Until).UTC()}
 }
@@ -62,7 +66,7 @@ func expired(a object.Acceptance, now time.Time) bool {
 	return a.Until != 0 && now.UnixNano() >= a.Until
 }
 
-// covers reports whether an acceptance with a problem's key is in force for it.
+// covers reports whether a, which has the key of p, is in force for p.
 func covers(a object.Acceptance, p Problem, now time.Time) bool {
 	switch {
 	case p.Severity == Critical:
@@ -70,20 +74,22 @@ func covers(a object.Acceptance, p Problem, now time.Time) bool {
 	case a.Until != 0:
 		return !expired(a, now)
 	}
-	returned := p.Since.After(unixTime(a.Since))
-	return !returned && statement(p) == a.Statement
+	// The acceptance has no time limit, so it holds only for the same occurrence, with the same text.
+	recurred := p.Since.After(unixTime(a.Since))
+	return !recurred && statement(p) == a.Statement
 }
 
-// statement returns a sum of what a problem says. It leaves out what changes while the problem stays
-// the same: words with digits, their units, and the endings of plurals.
+// statement returns a hash of a problem's text, by which a change of the problem is detected. It leaves out the words
+// that vary while the problem stays the same: numbers, their units, and singular or plural forms.
 func statement(p Problem) string {
-	// Another node's problem has that node in front, may have an age behind, and is cut at maxText.
-	const most = 24
+	// The hash must be the same on every node. In the report of another node, the text has a prefix with that node's
+	// name, may end with the report's age, and is truncated. So strip both, and use only the first words.
+	const maxWords = 24
 	what := strings.TrimPrefix(reportAge.ReplaceAllString(p.What, ""), "node "+p.Node+": ")
 	var words []string
 	for word := range strings.FieldsSeq(Shorten([]Problem{{What: what}})[0].What) {
-		countable := strings.ContainsFunc(word, unicode.IsDigit) || unit.MatchString(word) || slices.Contains([]string{"B", "is", "are", "has", "have"}, word)
-		if !countable && len(words) < most {
+		varies := strings.ContainsFunc(word, unicode.IsDigit) || unit.MatchString(word) || slices.Contains([]string{"B", "is", "are", "has", "have"}, word)
+		if !varies && len(words) < maxWords {
 			words = append(words, strings.TrimRight(word, "s,;:"))
 		}
 	}
@@ -91,7 +97,7 @@ func statement(p Problem) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// marked gives problems their IDs, and their acceptances if they have one.
+// marked sets the ID of each problem, and its acceptance if one is in force. It returns all.
 func marked(f Facts, all []Problem) []Problem {
 	for i := range all {
 		p, key := &all[i], all[i].Key()
@@ -111,7 +117,8 @@ func Open(all []Problem) []Problem {
 	return slices.DeleteFunc(slices.Clone(all), func(p Problem) bool { return p.Accepted != nil })
 }
 
-// Acceptances returns those that are in force, given [All] problems.
+// Acceptances returns the acceptances that are in force. all is the result of [All]. An acceptance with a time limit
+// stays in force while its problem is absent.
 func Acceptances(f Facts, all []Problem) []Accepted {
 	list := []Accepted{}
 	for _, a := range f.Accepted {
@@ -128,7 +135,8 @@ func Acceptances(f Facts, all []Problem) []Accepted {
 	return list
 }
 
-// Accept returns the swarm's acceptances with one more, and that one. all are [All] problems.
+// Accept adds an acceptance for the problem that req names. It returns the new list to store, without expired
+// entries, and the new acceptance. all is the result of [All].
 func Accept(stored []object.Acceptance, all []Problem, req AcceptRequest, user string, now time.Time) ([]object.Acceptance, Accepted, error) {
 	const longest = 10 * 365 * 24 * time.Hour
 	if req.For < 0 || req.For > longest {
@@ -150,7 +158,8 @@ func Accept(stored []object.Acceptance, all []Problem, req AcceptRequest, user s
 	}
 	next := slices.DeleteFunc(slices.Clone(stored), func(o object.Acceptance) bool { return o.Key == a.Key || expired(o, now) })
 	if len(next) >= maxAcceptances {
-		// These have most likely ended. But a node's report may only be late, so they stay while there is room.
+		// Make room by dropping the acceptances without a time limit that cover no present problem. They are kept
+		// until now because their problem may only be missing from a node's late report.
 		next = slices.DeleteFunc(next, func(o object.Acceptance) bool {
 			return o.Until == 0 && !slices.ContainsFunc(all, func(p Problem) bool { return p.Accepted != nil && p.ID == idOf(o.Key) })
 		})
@@ -161,7 +170,8 @@ func Accept(stored []object.Acceptance, all []Problem, req AcceptRequest, user s
 	return append(next, a), shown(a), nil
 }
 
-// Unaccept returns the swarm's acceptances without one of those in force, and that one.
+// Unaccept removes the acceptance with the given ID or kind. It returns the new list to store, and the removed
+// acceptance.
 func Unaccept(stored []object.Acceptance, inForce []Accepted, name string) ([]object.Acceptance, Accepted, error) {
 	a, err := pick(inForce, name, func(a Accepted) (string, Kind) { return a.ID, a.Kind })
 	if errdefs.IsNotFound(err) {
@@ -173,7 +183,7 @@ func Unaccept(stored []object.Acceptance, inForce []Accepted, name string) ([]ob
 	return slices.DeleteFunc(slices.Clone(stored), func(o object.Acceptance) bool { return idOf(o.Key) == a.ID }), a, nil
 }
 
-// pick returns the one problem or acceptance that has an ID or a kind.
+// pick returns the problem or acceptance whose ID or kind is name. It fails unless there is exactly one.
 func pick[T any](all []T, name string, namesOf func(T) (id string, kind Kind)) (found T, err error) {
 	var ids []string
 	for _, each := range all {

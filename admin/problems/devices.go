@@ -10,6 +10,11 @@ import (
 	"skep/store/object"
 )
 
+// Containers get GPUs and other devices through the Container Device Interface (CDI): files on each node, written by
+// the vendor's tool, describe the node's devices. The checks in this file report a CDI file that cannot be used, and
+// explain why a service that asks for devices finds no node.
+
+// brokenCDI returns a problem for each CDI file of this node that cannot be used.
 func brokenCDI(f Facts) (all []Problem) {
 	for _, path := range slices.Sorted(maps.Keys(f.Machine.BrokenCDI)) {
 		all = append(all, New(CDIFileBroken, path, f.Machine.BrokenCDI[path]).
@@ -18,16 +23,18 @@ func brokenCDI(f Facts) (all []Problem) {
 	return all
 }
 
-// missingDevices names the CDI devices of a service that no ready and active node has.
+// missingDevices returns a sentence for each device that a service asks for and that no ready, active node has. A
+// service can ask for shared devices, all of which one node must have, and can reserve devices of a kind.
 func missingDevices(s swarm.Service, nodes []swarm.Node) (details []string) {
 	const lacks, where = "no available node has ", " in its CDI files"
-	shared, kinds := object.SharedDevices(&s.Spec.TaskTemplate), object.ReservedDeviceKinds(&s.Spec.TaskTemplate)
+	shared := object.SharedDevices(&s.Spec.TaskTemplate)
+	kinds := object.ReservedDeviceKinds(&s.Spec.TaskTemplate) // the loop removes those that some node has
 	if len(shared)+len(kinds) == 0 {
 		return nil
 	}
 	// The node with the most devices comes closest, so the detail names what that one lacks.
 	var closest devicespec.Inventory
-	hasShared := false
+	someNodeHasShared := false
 	for _, n := range nodes {
 		if n.Status.State != swarm.NodeStateReady || n.Spec.Availability != swarm.NodeAvailabilityActive {
 			continue
@@ -35,13 +42,13 @@ func missingDevices(s swarm.Service, nodes []swarm.Node) (details []string) {
 		inventory := devicespec.Of(&n.Description)
 		kinds = slices.DeleteFunc(kinds, func(kind string) bool { return len(inventory.OfKind(kind)) > 0 })
 		if _, missing := inventory.Resolve(shared); missing == "" {
-			hasShared = true
+			someNodeHasShared = true
 		}
 		if len(inventory.Units) > len(closest.Units) {
 			closest = inventory
 		}
 	}
-	if _, missing := closest.Resolve(shared); !hasShared && missing != "" {
+	if _, missing := closest.Resolve(shared); !someNodeHasShared && missing != "" {
 		details = append(details, lacks+missing+where)
 	}
 	for _, kind := range slices.Compact(kinds) {

@@ -12,18 +12,21 @@ import (
 	"skep/store/labelspec"
 )
 
+// The checks in this file report the file systems of this node that have failed, have recorded errors, or are running
+// out of space or inodes.
+
 // Disk is a file system with data of the node.
 type Disk struct {
-	// Path is the data directory for the file system that has it. For another it is the directory
-	// by which the node knows it.
+	// Path is the data directory if this file system holds it. Otherwise it is the directory by which the node uses
+	// it.
 	Path string
 	// Main is set for the file system with the data directory, and Raft for that with the Raft log.
 	Main, Raft bool
 	// Volumes is set if it has the directory of volumes. Volume is the name of a volume that is a mount of its own.
 	Volumes bool
 	Volume  string
-	// Free and Size are in bytes, FreeFiles and Files count inodes. They are zero if they are not known,
-	// if nothing is meant to be written there, or if an earlier disk in the list has the same room.
+	// Free and Size are in bytes, and FreeFiles and Files count inodes. They are zero if they are unknown, if the
+	// node does not write there, or if an earlier disk in the list shares the same space.
 	Free, Size       uint64
 	FreeFiles, Files uint64
 	// Errors counts the errors that the file system has recorded since it was last checked.
@@ -46,7 +49,7 @@ const (
 	FailureHangs    DiskFailure = "hangs"
 )
 
-// Failed says how a disk has failed, in words that stay the same while that lasts; or nothing.
+// Failed describes the disk's failure, or returns "" if it works. The text does not change while the failure lasts.
 func (d Disk) Failed() string {
 	switch d.Failure {
 	case FailureGone:
@@ -61,6 +64,7 @@ func (d Disk) Failed() string {
 	return ""
 }
 
+// disks returns the problems of all disks. Those of other disks than the main one are told apart by the disk's path.
 func disks(f Facts) (all []Problem) {
 	for _, d := range f.Machine.Disks {
 		for _, p := range slices.Concat(diskHealth(f, d), diskRoom(f, d)) {
@@ -73,6 +77,7 @@ func disks(f Facts) (all []Problem) {
 	return all
 }
 
+// diskHealth reports a disk that has failed, or whose file system has recorded errors.
 func diskHealth(f Facts, d Disk) []Problem {
 	hint := "journalctl --dmesg --priority warning  # shows what the kernel says about the disk"
 	if f.Machine.Image {
@@ -93,6 +98,8 @@ func diskHealth(f Facts, d Disk) []Problem {
 	return nil
 }
 
+// diskRoom reports a disk that is full or nearly full. It counts as full when less than a reserve is free, or less
+// than 1% of its inodes, and as nearly full below twice the reserve.
 func diskRoom(f Facts, d Disk) []Problem {
 	if d.Size == 0 || d.Failure != "" {
 		return nil
@@ -110,11 +117,15 @@ func diskRoom(f Facts, d Disk) []Problem {
 		effects = append(effects, "containers may not start")
 	} else if !d.Raft {
 		effects = append(effects, "writes may fail")
-		reserve = min(reserve, d.Size/20) // a small disk for one volume is not full from the start
+		reserve = min(reserve, d.Size/20) // the usual reserve could be most of a small disk for one volume
 	}
 	switch {
 	case d.Free < reserve:
-		return []Problem{New(DiskFull, "", d.Path, strings.TrimSuffix(size(d.Free)+" left, so "+strings.Join(effects, " and "), ", so ")).WithHint(hint)}
+		text := size(d.Free) + " left"
+		if len(effects) > 0 {
+			text += ", so " + strings.Join(effects, " and ")
+		}
+		return []Problem{New(DiskFull, "", d.Path, text).WithHint(hint)}
 	case d.Files > 0 && d.FreeFiles < max(d.Files/100, 1):
 		return []Problem{New(DiskFull, "", d.Path, fmt.Sprintf("room for %d more files", d.FreeFiles)).WithHint(hint)}
 	case d.Free < 2*reserve:

@@ -7,16 +7,18 @@ import (
 	"skep/exec/dockerpath"
 )
 
-// DockerMount is a mount in Docker's data directory that has none of this node's files. Its fields are
-// those of the type in package exec/containers.
+// DockerMount is a container's bind mount of a path below /var/lib/docker, on a node where Docker does not run.
+// Service is empty for a standalone container. The fields match those of the type in package exec/containers, which
+// this package may not import.
 type DockerMount struct{ Container, Service, Path string }
 
-// dockerMounts finds the tools that work on an empty folder, or on what a stopped Docker has left.
+// dockerMounts reports the containers and services that mount Docker's data directory in vain. They are typically
+// monitoring tools, which then silently see an empty folder, or the stale files of a stopped Docker.
 func dockerMounts(f Facts) (all []Problem) {
 	var mounts []DockerMount
 	for _, m := range f.Machine.DockerMounts {
 		if m.Service != "" {
-			m.Container = "" // the problem outlasts a task, and is the same for all of them
+			m.Container = "" // report the service once, and not each of its tasks
 		}
 		mounts = append(mounts, m)
 	}

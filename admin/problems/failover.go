@@ -7,25 +7,31 @@ import (
 	"skep/admin/api"
 )
 
+// A volume with the option failover moves to a standby copy by itself when the node with its data, its home, is lost.
+// The copy lags behind, so the last writes are missing afterwards. The checks in this file tell the user about such a
+// loss, and warn if a volume could not fail over.
+
 const (
-	// readyGrace is how long a volume may be unable to fail over: after a move, a deploy or a slow round.
+	// readyGrace is how long a volume may be unable to fail over before that is a problem. It is normal for a while
+	// after a move, a deploy or a slow update of the copy.
 	readyGrace = 5 * time.Minute
 	// failoverNotice is how long a failover is reported.
 	failoverNotice = 24 * time.Hour
 )
 
-// failovers reports a failover that has happened, and a volume that would not make the next one.
+// failovers reports a recent failover of v, and a volume that would not fail over if its home were lost now.
 func failovers(f Facts, v *api.Volume) (all []Problem) {
-	if l := v.LastFailover; l != nil && f.Now.Sub(l.At) < failoverNotice {
-		all = append(all, New(VolumeFailedOver, v.Name, l.From, second(l.LostFrom), second(l.LostUntil)).
-			WithPart(second(l.At)).WithSince(l.At).
-			WithDetails(fmt.Sprintf("if %s was only cut off, its tasks went on until %s at the latest", l.From, second(l.Fenced)),
+	if last := v.LastFailover; last != nil && f.Now.Sub(last.At) < failoverNotice {
+		all = append(all, New(VolumeFailedOver, v.Name, last.From, timestamp(last.LostFrom), timestamp(last.LostUntil)).
+			WithPart(timestamp(last.At)).WithSince(last.At).
+			WithDetails(fmt.Sprintf("if %s was only cut off, its tasks went on until %s at the latest", last.From, timestamp(last.Fenced)),
 				"when that node returns, its data is set aside, and has those writes; the volume does not go back").
 			WithHint("skep volume ls --all"))
 	}
-	o := v.Failover
-	if o != nil && o.NotReady != "" && v.HomeUp && !v.Restarting && f.Now.Sub(o.NotReadySince) > readyGrace {
-		all = append(all, New(VolumeCannotFailOver, v.Name, o.NotReady).WithSince(o.NotReadySince).
+	status := v.Failover
+	notReadyTooLong := status != nil && status.NotReady != "" && f.Now.Sub(status.NotReadySince) > readyGrace
+	if notReadyTooLong && v.HomeUp && !v.Restarting {
+		all = append(all, New(VolumeCannotFailOver, v.Name, status.NotReady).WithSince(status.NotReadySince).
 			WithDetails("if its home is lost now, its tasks wait for skep volume promote").
 			WithHint("skep volume ls; skep node ls"))
 	}
@@ -44,4 +50,4 @@ func outlook(v *api.Volume) []string {
 	}
 }
 
-func second(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
+func timestamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }

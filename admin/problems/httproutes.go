@@ -12,33 +12,35 @@ import (
 // orderTime is how long a host may wait for its first certificate before that is a problem.
 const orderTime = 3 * time.Minute
 
-// httpRoutes finds routes that are not served, and certificates that are missing or about to expire.
+// httpRoutes checks the swarm's HTTP proxy, which passes requests for a host name and a path (a route) to a service.
+// It reports a proxy that is disabled, runs nowhere or is too old on a node, routes that are not served, and
+// certificates that are missing or about to expire. A swarm without routes has none of these problems.
 func httpRoutes(f Facts) (all []Problem) {
-	h := f.HTTP
+	proxy := f.HTTP
 	switch {
-	case h == nil || len(h.Routes) == 0:
+	case proxy == nil || len(proxy.Routes) == 0:
 		return nil
-	case !h.Enabled:
+	case !proxy.Enabled:
 		return []Problem{New(ProxyDisabled, "").
-			WithDetails("the services are " + routedServices(h.Routes)).
+			WithDetails("the services are " + routedServices(proxy.Routes)).
 			WithHint("skep http enable --email ADDRESS  # takes the ports 80 and 443 on the nodes")}
-	case !f.Stale && !slices.ContainsFunc(h.Nodes, func(n api.HTTPNode) bool { return n.Up }):
+	case !f.Stale && !slices.ContainsFunc(proxy.Nodes, func(n api.HTTPNode) bool { return n.Up }):
 		all = append(all, New(ProxyNowhere, "").
-			WithDetails("its constraints are: "+strings.Join(h.Settings.Constraints, ", ")).
+			WithDetails("its constraints are: "+strings.Join(proxy.Settings.Constraints, ", ")).
 			WithHint("skep http enable --constraint ''  # runs it on all nodes"))
 	}
-	for _, n := range h.Nodes {
+	for _, n := range proxy.Nodes {
 		if n.Up && len(n.Lacks) > 0 {
 			all = append(all, New(ProxyTooOld, n.Name).OnNode(n.Name).WithDetails(n.Lacks...).
 				WithHint("skep node inspect --pretty "+n.ID+"  # shows its version"))
 		}
 	}
-	for _, r := range h.Routes {
+	for _, r := range proxy.Routes {
 		if r.Error != "" {
 			all = append(all, New(RouteUnserved, r.Service, r.Error).WithPart(r.Name).WithHint("skep http ls  # shows all routes"))
 		}
 	}
-	for _, c := range h.Certificates {
+	for _, c := range proxy.Certificates {
 		if p, ok := siteCertificate(c, f.Now); ok {
 			all = append(all, p)
 		}
@@ -46,6 +48,7 @@ func httpRoutes(f Facts) (all []Problem) {
 	return all
 }
 
+// routedServices lists the first few services that have routes, and counts the rest.
 func routedServices(routes []api.HTTPRoute) string {
 	const most = 5
 	var names []string
@@ -59,6 +62,7 @@ func routedServices(routes []api.HTTPRoute) string {
 	return strings.Join(names, ", ")
 }
 
+// siteCertificate returns the problem of a host's certificate, if it has one.
 func siteCertificate(c api.HTTPCertificate, now time.Time) (p Problem, found bool) {
 	const when = time.DateTime + " MST"
 	switch {

@@ -2,8 +2,12 @@ package problems
 
 import "strings"
 
-// onImage rewrites a hint for the OS image, which has no shell and no systemd. own is set if the hint is
-// for this machine. Another one has the image too, as a rule, but nothing tells.
+// onImage rewrites the hint of a problem for Skep's OS image. Hints are written as commands for an ordinary Linux, in
+// the form "command  # comment", but the image has no shell and no systemd. onImage replaces them with skep's
+// equivalents.
+//
+// own is set if the hint is for this machine. Another node probably runs the image too, but that is not known, so its
+// hint names the commands for both cases.
 func onImage(hint string, own bool) string {
 	if !own {
 		return strings.ReplaceAll(hint, startNode, "skep os logs crashes  # once the machine is switched on and unlocked; with the packages, systemctl start skep")
@@ -14,9 +18,9 @@ func onImage(hint string, own bool) string {
 		return "skep node-file edit  # name a time server in network.ntp, " + strings.TrimPrefix(hint, setClock)
 	case "ip":
 		command = "skep os network"
-	case "ss": // only a container on the host's network can have a port
+	case "ss": // on the image, only a container on the host's network can occupy a port
 		command = "skep ps --filter network=host"
-	case "ls":
+	case "ls": // the debug container has the machine's files below /host
 		options, path, _ := strings.Cut(strings.TrimPrefix(command, "ls "), " ")
 		command = "skep os debug alpine ls " + options + " /host" + path
 	default:

@@ -1,10 +1,10 @@
 package problems
 
-// Kind says what is wrong. Scripts and alerts select by it, so a kind that was released keeps its
-// name and its meaning.
+// Kind identifies the type of a problem that "skep status" shows. Scripts and alerts select by it, so a kind that was
+// released keeps its name and its meaning.
 type Kind string
 
-// The names of the kinds. [Kinds] defines them.
+// The names of the kinds. The tables in table_*.go give the severity, the message and the meaning of each; see [Kinds].
 const (
 	// The swarm and its managers.
 	NoLeader        Kind = "no-leader"

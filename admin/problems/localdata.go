@@ -11,15 +11,22 @@ import (
 	"skep/store/labelspec"
 )
 
-// Split is a local volume or a directory of which services use different copies. Its fields are
-// those of the type in package store/homes.
+// A local volume or a bind-mounted directory exists separately on each node. The checks in this file find two cases
+// in which a service silently gets other data than its user expects: services that share such data run on different
+// nodes, or the swarm was restored from a backup, which has no local volumes.
+
+// Split is a local volume or a directory that several services share by name, while they run on different nodes and
+// so use different copies. The fields match those of the type in package store/homes.
 type Split struct {
-	Data     string
+	// Data is the name of the volume, or the path of the directory.
+	Data string
+	// Services has the names of the services on each node, by node ID.
 	Services map[string][]string
-	Home     string
+	// Home is the ID of the node whose copy is most likely the wanted one.
+	Home string
 }
 
-// splits finds the services that share local data and run on different nodes.
+// splits returns a problem for each [Split]. Its hint has the commands that pin all the services to the split's home.
 func splits(f Facts) (all []Problem) {
 	if f.Stale {
 		return nil
@@ -42,8 +49,8 @@ func splits(f Facts) (all []Problem) {
 		}
 		slices.Sort(places)
 		slices.Sort(pins)
-		what, _, _ := strings.Cut(labelspec.DescribeData(s.Data), " ")
-		all = append(all, New(DataSplit, s.Data, what, strings.Join(places, "; ")).WithHint(strings.Join(pins, " && ")).WithDetails(
+		noun, _, _ := strings.Cut(labelspec.DescribeData(s.Data), " ") // "volume" or "directory"
+		all = append(all, New(DataSplit, s.Data, noun, strings.Join(places, "; ")).WithHint(strings.Join(pins, " && ")).WithDetails(
 			fmt.Sprintf("the command below brings them together on %s; all copies stay as they are, and none is merged", name(f.Nodes[home])),
 			fmt.Sprintf("if the nodes have the same files there, or each is to have its own, give the services the label %s=%s", labelspec.Anywhere, s.Data),
 		))
@@ -51,6 +58,7 @@ func splits(f Facts) (all []Problem) {
 	return all
 }
 
+// runsElsewhere reports whether a service of a split runs on another node than the split's home.
 func runsElsewhere(s Split, service string) bool {
 	for node, services := range s.Services {
 		if node != s.Home && slices.Contains(services, service) {
@@ -60,7 +68,9 @@ func runsElsewhere(s Split, service string) bool {
 	return false
 }
 
-// missingVolumes finds the local volumes that a restore of the swarm has not brought back.
+// missingVolumes reports the local volumes that a restore of the swarm has not brought back. The restore records each
+// in a label of the node, whose value is the service's name. The problem lasts until the label or the service is
+// removed.
 func missingVolumes(f Facts) (all []Problem) {
 	for _, n := range f.Nodes {
 		for _, label := range slices.Sorted(maps.Keys(n.Spec.Labels)) {

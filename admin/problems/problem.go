@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// This file has the value that every check behind "skep status" returns. Older versions of Skep know a problem only
+// by its text, and get only the fields that [Worded] keeps.
+
 // Problem is one problem. Make one with [New].
 //
 // Kind, Subject and Node identify it for as long as it lasts, whatever its sentence says. Nodes
@@ -123,7 +126,8 @@ func (p Problem) OnNode(name string) Problem {
 	return p
 }
 
-// foundBy returns a problem that a node has found of itself, with the names that a manager knows.
+// foundBy completes a problem that a node has found on itself. It adds the node's name, and replaces the ID of a
+// service with its name, which a worker may not know.
 func (p Problem) foundBy(f Facts, node string) Problem {
 	if p.Subject.Type == OfNode {
 		p.Subject.Name = node
@@ -135,7 +139,8 @@ func (p Problem) foundBy(f Facts, node string) Problem {
 	return p.OnNode(node)
 }
 
-// Key identifies a problem for as long as it lasts. It has only letters and digits.
+// Key identifies a problem for as long as it lasts. It has only letters and digits. A problem from a version without
+// kinds is identified by its text.
 func (p Problem) Key() string {
 	if p.Kind == Unclassified {
 		return p.WordsKey()

@@ -2,7 +2,10 @@ package problems
 
 import "slices"
 
-// rehearsal says that the swarm is only a copy, so that nobody takes it for the real one.
+// A rehearsal tests a backup of the swarm by restoring it on a spare machine, while the real swarm keeps running. The
+// copy is cut off from the outside world, so that it cannot disturb the real one.
+
+// rehearsal reports that this swarm is a rehearsal, so that nobody takes it for the real one.
 func rehearsal(f Facts) []Problem {
 	if !f.Machine.Rehearsal {
 		return nil
@@ -14,7 +17,8 @@ func rehearsal(f Facts) []Problem {
 	)}
 }
 
-// intended reports whether a problem only says that something rests which a rehearsal has turned off.
+// intended reports whether p is expected, and not to be shown, because a rehearsal turns off backups and floating
+// addresses.
 func intended(f Facts, p Problem) bool {
 	off := []Kind{BackupOverdue, BackupUnproved, SwarmBackupOverdue, AddressUnserved}
 	return f.Machine.Rehearsal && slices.Contains(off, p.Kind)

@@ -7,21 +7,24 @@ import (
 	"skep/store/object"
 )
 
-// FailedRelease is the last release of a stack, which has failed and has not been seen to.
+// FailedRelease is a failed release, which is one deploy or rollback of a stack. It is the stack's last release, and
+// the stack has neither recovered nor been changed since.
 type FailedRelease struct {
 	*object.Release
 	// Previous is the release that a rollback returns to, or 0.
 	Previous uint64
 }
 
-// failedReleases reports a deploy that nobody may have waited for.
+// failedReleases reports the failed releases. The leader carries a release out, so its user may have disconnected
+// before it failed.
 func failedReleases(f Facts) (all []Problem) {
 	if f.Stale {
 		return nil
 	}
 	for _, r := range f.FailedReleases {
 		hint := fmt.Sprintf("skep stack history %s  # mend the cause, and deploy again", r.Stack)
-		if r.Previous != 0 && r.Origin == 0 {
+		isRollback := r.Origin != 0
+		if r.Previous != 0 && !isRollback {
 			hint = fmt.Sprintf("skep stack rollback %s  # to release %d; or mend the cause, and deploy again", r.Stack, r.Previous)
 		}
 		details := strings.Split(r.Error, "\n")

@@ -9,19 +9,20 @@ import (
 )
 
 const (
-	// forgetAfter is how long a problem must be absent before it gets a new start. A service whose
-	// tasks keep failing is well for a moment between two of them.
+	// forgetAfter is how long a problem must be absent before its next occurrence gets a new start. A service whose
+	// tasks keep failing looks healthy for a moment between two of them.
 	forgetAfter = 20 * time.Second
 	// maxShared limits the starts that the leader hands to another manager, and that are saved.
 	maxShared = 2000
 )
 
-// Memory gives a start to the problems whose facts have none, and keeps a start from moving when
-// the facts that showed it are gone. The zero value is empty.
+// Memory remembers when each problem began, its "start". The checks look only at the present, and most cannot tell
+// how long a problem has lasted. Memory gives such a problem the time at which it was first seen, and keeps a start
+// from moving forward while the problem lasts. The zero value is empty.
 //
-// Each problem is dated in one place, so that all managers show the same time. A node dates its own
-// problems, and reports them with their starts. The leader dates those of the swarm. The other
-// managers adopt its starts, and go on from them if they become the leader.
+// Each problem is dated in one place, so that all managers show the same time. A node dates its own problems, and
+// reports them with their starts. The leader dates those of the swarm. The other managers adopt its starts, and
+// continue from them if they become the leader.
 type Memory struct {
 	own, swarm starts
 }
@@ -70,14 +71,16 @@ func (m *Memory) dateSwarm(all []*Problem, f Facts) {
 	}
 }
 
+// starts has the starts of one set of problems: the node's own, or the swarm's.
 type starts struct {
 	mu   sync.Mutex
 	seen map[string]span // guarded by mu; by [Problem.Key]
 }
 
-// span has the start of a problem, and the first look that missed it; zero while it is there.
+// span is the record of one problem. missed is when it was first found absent, and is zero while the problem exists.
 type span struct{ start, missed time.Time }
 
+// over reports whether the problem has been absent for long enough to be forgotten.
 func (s span) over(now time.Time) bool { return !s.missed.IsZero() && now.Sub(s.missed) >= forgetAfter }
 
 // export returns up to maxShared starts, in Unix seconds.
@@ -92,11 +95,11 @@ func (s *starts) export() map[string]int64 {
 	return all
 }
 
-// replace takes the result of an export.
+// replace adopts the result of an export. If that may have been truncated, it is merged with the present starts.
 func (s *starts) replace(all map[string]int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(all) < maxShared || s.seen == nil { // otherwise some are missing, and ours stay
+	if len(all) < maxShared || s.seen == nil {
 		s.seen = map[string]span{}
 	}
 	for key, start := range all {
@@ -104,7 +107,8 @@ func (s *starts) replace(all map[string]int64) {
 	}
 }
 
-// date gives each problem the earliest of its remembered start, its own and now.
+// date sets the start of each problem to the earliest of the remembered start, the start that its check gave it, and
+// now.
 func (s *starts) date(all []*Problem, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,7 +125,7 @@ func (s *starts) date(all []*Problem, now time.Time) {
 	}
 }
 
-// forgetAbsent notes that the problems that are not among all are absent.
+// forgetAbsent marks the remembered problems that are not in all as absent, and drops those absent for forgetAfter.
 func (s *starts) forgetAbsent(all []*Problem, now time.Time) {
 	present := map[string]bool{}
 	for _, p := range all {

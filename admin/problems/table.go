@@ -2,6 +2,9 @@ package problems
 
 import "slices"
 
+// Every problem that "skep status" shows has a kind. One table defines all kinds: [New] takes a problem's severity
+// and text from it, and the manual's list of problems is generated from it. Its rows are in the files table_*.go.
+
 // Definition is what all problems of a kind have in common.
 type Definition struct {
 	Kind     Kind

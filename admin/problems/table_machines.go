@@ -1,5 +1,8 @@
 package problems
 
+// machineGroups is the part of the table of problem kinds ([Kinds]) for the swarm, its nodes and its networks. Each
+// row is a [Definition]. Sentence is the message of "skep status": {} stands for the subject's name, and the check
+// that finds the problem supplies the values of the % verbs to [New]. Meaning and the titles go into the manual.
 var machineGroups = []group{
 	{title: "The swarm and its managers", kinds: []Definition{
 		{

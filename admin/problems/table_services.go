@@ -1,5 +1,8 @@
 package problems
 
+// serviceGroups is the part of the table of problem kinds ([Kinds]) for services, jobs and the HTTP proxy. Each row
+// is a [Definition]. Sentence is the message of "skep status": {} stands for the subject's name, and the check that
+// finds the problem supplies the values of the % verbs to [New]. Meaning and the titles go into the manual.
 var serviceGroups = []group{
 	{title: "Services and jobs", kinds: []Definition{
 		{

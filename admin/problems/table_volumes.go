@@ -1,5 +1,12 @@
 package problems
 
+// volumeGroups is the part of the table of problem kinds ([Kinds]) for volumes and backups. Each row is a
+// [Definition]. Sentence is the message of "skep status": {} stands for the subject's name, and the check that finds
+// the problem supplies the values of the % verbs to [New]. Meaning and the titles go into the manual.
+//
+// A volume of the swarm has its data on one node, its home, and may have standby copies on others. A promotion makes
+// a copy the volume's data. Data that was replaced is "set aside": the node keeps it as a local volume. A target is
+// the storage to which backups are written.
 var volumeGroups = []group{
 	{title: "Local volumes and bind mounts", kinds: []Definition{
 		{

@@ -10,7 +10,10 @@ import (
 	"skep/store/object"
 )
 
-// heldUpdate finds an update whose new tasks do not serve while the old ones go on.
+// The checks in this file find changes that have not taken effect: the update of a service whose new tasks do not
+// serve, and an HTTP proxy that has missed the updates of services.
+
+// heldUpdate reports an update or rollback that is stuck, because new tasks still do not serve after startGrace.
 func heldUpdate(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	u := s.UpdateStatus
 	if u == nil || u.State != swarm.UpdateStateUpdating && u.State != swarm.UpdateStateRollbackStarted {
@@ -32,9 +35,10 @@ func heldUpdate(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	return []Problem{New(UpdateHeld, s.Spec.Name).WithSince(lackingSince(held)).WithDetails(why...).WithHint(hint)}
 }
 
+// isSilent reports whether a task runs, but has answered none of the requests that it was sent.
 func isSilent(t swarm.Task) bool { return object.ReasonOf(t.Status) == object.ReasonSilent }
 
-// orRollBack returns the end of a hint for a service whose update waits for its new tasks, and else nothing.
+// orRollBack returns a comment for a hint that suggests a rollback, if the service is being updated, and else "".
 func orRollBack(s swarm.Service) string {
 	if u := s.UpdateStatus; u == nil || u.State != swarm.UpdateStateUpdating {
 		return ""
@@ -42,7 +46,7 @@ func orRollBack(s swarm.Service) string {
 	return "  # if the new task is not just slow to start: skep service rollback " + s.Spec.Name
 }
 
-// failedRequests returns why running tasks have failed their update.
+// failedRequests describes the tasks that are still running although they fail too many requests.
 func failedRequests(tasks []swarm.Task) (details []string) {
 	for _, t := range tasks {
 		if t.Status.State == swarm.TaskStateRunning && object.ReasonOf(t.Status) == object.ReasonFailsRequests && len(details) < maxReasons {
@@ -52,7 +56,8 @@ func failedRequests(tasks []swarm.Task) (details []string) {
 	return details
 }
 
-// outdatedProxies finds the proxies that serve without their node's process, and lack changes.
+// outdatedProxies reports the HTTP proxies with stale routes. A proxy keeps serving while its node's main process is
+// away, but learns of no changes to services then.
 func outdatedProxies(f Facts) (all []Problem) {
 	const most = 5
 	if f.HTTP == nil || f.Stale {

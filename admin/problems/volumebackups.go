@@ -9,7 +9,12 @@ import (
 	"skep/store/object"
 )
 
-// missingTarget finds a volume whose backups have no target. It does not depend on the volume's home.
+// The checks in this file report volumes whose backups fail or are late, and backups that were made but could not
+// restore the data. The node with a volume's data, its home, writes the backups to a target, which a secret
+// describes. A backup is "proved" once it has passed a verification.
+
+// missingTarget reports a volume whose backup target names a secret that does not exist. Unlike the other checks, it
+// applies even if the volume's home is down.
 func missingTarget(v *api.Volume) []Problem {
 	b := v.Backup
 	if b == nil || !b.Missing || v.Removing {
@@ -26,7 +31,7 @@ func backups(f Facts, v *api.Volume) (all []Problem) {
 	}
 	last := describeLastBackup(f, b)
 	again := fmt.Sprintf("skep volume backup %s  # tries now", v.Name)
-	// A backup that fails on a damaged repository records its error in both fields, and flaws reports that.
+	// A backup that fails on a damaged repository records its error in both fields, and unreliableBackups reports it.
 	failedByDamage := b.Error == b.Damage
 	switch {
 	case b.Error != "" && !failedByDamage:
@@ -34,7 +39,7 @@ func backups(f Facts, v *api.Volume) (all []Problem) {
 	case b.Overdue:
 		all = append(all, New(BackupOverdue, v.Name, api.Age(f.Now, b.Due)).WithSince(b.Due).WithDetails(last).WithHint(again))
 	}
-	return append(all, flaws(f, v)...)
+	return append(all, unreliableBackups(f, v)...)
 }
 
 func describeLastBackup(f Facts, b *api.BackupStatus) string {
@@ -47,9 +52,11 @@ func describeLastBackup(f Facts, b *api.BackupStatus) string {
 	return fmt.Sprintf("its last backup is %s old", api.Age(f.Now, b.Last.Taken))
 }
 
-// flaws finds backups that were made, and cannot be relied on.
-func flaws(f Facts, v *api.Volume) (all []Problem) {
-	b, proved := v.Backup, "none of its backups is proved"
+// unreliableBackups reports backups that cannot be relied on: they have vanished from the target, are damaged, have
+// shrunk, lack the service's data, or have failed a verification.
+func unreliableBackups(f Facts, v *api.Volume) (all []Problem) {
+	b := v.Backup
+	proved := "none of its backups is proved"
 	if p := b.Proved; p != nil {
 		proved = fmt.Sprintf("its last proved backup, %s, is %s old, and is kept", p.ShortID(), api.Age(f.Now, p.Taken))
 	}
@@ -84,6 +91,7 @@ func flaws(f Facts, v *api.Volume) (all []Problem) {
 	return all
 }
 
+// emptied returns the problem of a last backup that is empty, or much smaller than an earlier one.
 func emptied(v *api.Volume) Problem {
 	if last := v.Backup.Last; last != nil && last.Size > 0 {
 		return New(BackupShrunk, v.Name, units.HumanSizeWithPrecision(float64(last.Size), 3), last.Files)

@@ -11,6 +11,10 @@ import (
 	"skep/admin/api"
 )
 
+// A volume of the swarm has its data on one node, its home. When that data is unavailable, the user needs to know
+// which other data exists, and which command brings the service back. This file adds that advice to the volume's
+// problem. The usual command is "skep volume promote", which replaces the data with a standby copy or a backup.
+
 // restartGrace is how long a home in maintenance may be down before its volumes are problems.
 const restartGrace = 5 * time.Minute
 
@@ -20,38 +24,44 @@ func restarts(f Facts, v *api.Volume) bool {
 	return v.Restarting && (!known || f.Now.Sub(since) < restartGrace)
 }
 
-// offerOtherData adds to p what there is of a volume beside its home. The hint leads to the newest of it.
+// offerOtherData adds to p the volume's newest copy and last backup, and a hint that recovers from the better of
+// them.
 func offerOtherData(f Facts, v *api.Volume, p *Problem) {
-	c, b := v.Newest(), v.Backup.Restorable()
-	if c != nil {
-		p.Details = append(p.Details, fmt.Sprintf("its newest copy is on %s, and is %s old%s", c.Node, api.Age(f.Now, c.Taken), copySize(c)))
+	standby := v.Newest()
+	backup := v.Backup.Restorable()
+	if standby != nil {
+		p.Details = append(p.Details, fmt.Sprintf("its newest copy is on %s, and is %s old%s", standby.Node, api.Age(f.Now, standby.Taken), copySize(standby)))
 	}
-	if b != nil {
-		p.Details = append(p.Details, fmt.Sprintf("its last backup is %s old%s", api.Age(f.Now, b.Taken), sized(b.Files, b.Size)))
+	if backup != nil {
+		p.Details = append(p.Details, fmt.Sprintf("its last backup is %s old%s", api.Age(f.Now, backup.Taken), sized(backup.Files, backup.Size)))
 	}
-	// A dump that nothing loads would give the service a file in place of its data.
-	loads := b != nil && (!b.Dump || v.Options["restore"] != "")
-	replacesCopy := loads && c != nil && b.Flaw == "" && b.Taken.After(c.Taken) && (!b.Dump || len(v.Group) == 0)
+	// A backup may be a database dump. Without a command that loads it (the option restore), a promotion would give
+	// the service the dump's file instead of its data.
+	backupUsable := backup != nil && (!backup.Dump || v.Options["restore"] != "")
+	// A promotion prefers a flawless backup that is newer than the copy, unless it is a dump and the tasks mount
+	// other volumes too.
+	backupWins := backupUsable && standby != nil && backup.Flaw == "" && backup.Taken.After(standby.Taken) && (!backup.Dump || len(v.Group) == 0)
 	switch {
-	case loads && c == nil && b.Flaw != "":
+	case backupUsable && standby == nil && backup.Flaw != "":
 		// The record knows only the last backup, and the command prefers one without a flaw.
-		p.Hint = fmt.Sprintf("skep volume promote %s  # that backup is marked as %s, so this looks for an older one, shows its age, and asks", v.Name, b.Flaw)
-	case replacesCopy, loads && c == nil:
-		p.Hint = fmt.Sprintf("skep volume promote %s  # takes that backup%s, and asks before it gives up what was written since", v.Name, sized(b.Files, b.Size))
-	case c != nil:
-		p.Hint = fmt.Sprintf("skep volume promote %s  # takes that copy%s, and asks before it gives up what was written since", v.Name, copySize(c))
-	case b != nil:
+		p.Hint = fmt.Sprintf("skep volume promote %s  # that backup is marked as %s, so this looks for an older one, shows its age, and asks", v.Name, backup.Flaw)
+	case backupWins, backupUsable && standby == nil:
+		p.Hint = fmt.Sprintf("skep volume promote %s  # takes that backup%s, and asks before it gives up what was written since", v.Name, sized(backup.Files, backup.Size))
+	case standby != nil:
+		p.Hint = fmt.Sprintf("skep volume promote %s  # takes that copy%s, and asks before it gives up what was written since", v.Name, copySize(standby))
+	case backup != nil:
 		p.Hint = restoreHint(v)
 	default:
 		offerNothing(f, v, p)
 	}
-	if replacesCopy {
-		p.Details = append(p.Details, fmt.Sprintf("to take the older copy: skep volume promote %s --node %s", v.Name, quoted(c.Node)))
+	if backupWins {
+		p.Details = append(p.Details, fmt.Sprintf("to take the older copy: skep volume promote %s --node %s", v.Name, quoted(standby.Node)))
 	}
 }
 
-// reunion returns the hint for a service whose task has its volumes on different nodes, or nothing. That
-// happens if one was moved while no service had them, or if they were of different services.
+// reunion returns a hint for a service whose task cannot start because its volumes are on different nodes, or "".
+// That happens if one was moved while no service used them, or if they belonged to different services. The hint moves
+// the smaller volume to the node of the larger.
 func reunion(f Facts, service string) string {
 	atRest := func(v *api.Volume) bool { return v.HomeUp && v.Move == nil && v.Error == "" }
 	isService := func(user string) bool { return user == service || strings.HasPrefix(user, service+".") }
@@ -59,9 +69,10 @@ func reunion(f Facts, service string) string {
 		if !atRest(&v) || !slices.ContainsFunc(v.Users, isService) {
 			continue
 		}
-		for _, m := range f.Volumes {
-			if apart := slices.Contains(v.Group, m.Name) && m.HomeID != v.HomeID; apart && atRest(&m) && m.Size <= v.Size {
-				return fmt.Sprintf("skep volume move %s %s  # a task needs its volumes on one node; a move loses nothing", m.Name, quoted(v.Home))
+		for _, other := range f.Volumes {
+			apart := slices.Contains(v.Group, other.Name) && other.HomeID != v.HomeID
+			if apart && atRest(&other) && other.Size <= v.Size {
+				return fmt.Sprintf("skep volume move %s %s  # a task needs its volumes on one node; a move loses nothing", other.Name, quoted(v.Home))
 			}
 		}
 	}
@@ -70,6 +81,7 @@ func reunion(f Facts, service string) string {
 
 // offerNothing is offerOtherData for a volume of which the swarm knows no copy and no backup.
 func offerNothing(f Facts, v *api.Volume, p *Problem) {
+	// The home is up and still cannot provide the data, or it has left the swarm, so its return would not help.
 	waitingIsInVain := v.HomeUp || departed(f, v.HomeID)
 	switch {
 	case waitingIsInVain:
@@ -95,7 +107,8 @@ func offerNothing(f Facts, v *api.Volume, p *Problem) {
 	p.Details = append(p.Details, fmt.Sprintf("to go on without its data%s: skep volume promote %s --empty", had, v.Name))
 }
 
-// savedCompanion returns a volume that tasks mount with v, which is lost with it and has a copy or a backup.
+// savedCompanion returns the name of a volume that tasks mount together with v, and that is lost too but has a copy
+// or a backup. It returns "" if there is none.
 func savedCompanion(f Facts, v *api.Volume) string {
 	for _, o := range f.Volumes {
 		lost := o.HomeID == v.HomeID && (!o.HomeUp || o.Error != "") && o.Move == nil

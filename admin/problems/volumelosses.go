@@ -8,38 +8,42 @@ import (
 	"skep/admin/api"
 )
 
-// Loss is the state of a volume before it lost most of its data, which a node keeps.
+// Loss is a snapshot of a volume from before most of its files were deleted. A standby copy follows every deletion,
+// so it would not protect against a mistaken rm. The node with the copy therefore keeps the earlier state, until a
+// user promotes or discards it.
 type Loss struct {
 	Volume string
-	// Local is the local volume that has it. It is empty while the disk lacks the room for one.
+	// Local is the name of the local volume that has the snapshot. It is empty while the disk lacks the room for one.
 	Local string
-	// Key is that of its piece.
-	Key   string
+	// Key identifies the snapshot's directory on this node.
+	Key string
+	// Taken is the time of the snapshot.
 	Taken time.Time
-	// ID returns the ID by which users name that piece, given the ID of its node.
+	// ID returns the ID by which users name the snapshot in commands, given the ID of its node.
 	ID func(node string) string
 }
 
-// losses has one problem for each volume, about its latest loss.
+// losses returns one problem for each volume of which this node keeps such snapshots. The problem is about the
+// latest, and lists the older ones in its details.
 func losses(f Facts) (all []Problem) {
-	var named []string
-	for _, l := range slices.Backward(f.Machine.Losses) {
-		id := l.ID(f.Info.NodeID)
-		discard := fmt.Sprintf("skep volume discard %s %s", quoted(l.Volume), id)
-		if i := slices.Index(named, l.Volume); i >= 0 {
-			all[i] = all[i].WithDetails(fmt.Sprintf("the state before another loss is %s old; to delete it: %s", api.Age(f.Now, l.Taken), discard))
+	var named []string // named[i] is the volume of all[i]
+	for _, loss := range slices.Backward(f.Machine.Losses) {
+		id := loss.ID(f.Info.NodeID)
+		discard := fmt.Sprintf("skep volume discard %s %s", quoted(loss.Volume), id)
+		if i := slices.Index(named, loss.Volume); i >= 0 {
+			all[i] = all[i].WithDetails(fmt.Sprintf("the state before another loss is %s old; to delete it: %s", api.Age(f.Now, loss.Taken), discard))
 			continue
 		}
-		p := New(VolumeShrinks, l.Volume, "since "+l.Taken.UTC().Format(time.DateTime)+" UTC", "an earlier state on "+f.Machine.Name).
-			WithHint(fmt.Sprintf("skep volume promote %s --data %s  # goes back to that state, asks, and keeps what it replaces", quoted(l.Volume), id))
-		if l.Local == "" {
+		p := New(VolumeShrinks, loss.Volume, "since "+loss.Taken.UTC().Format(time.DateTime)+" UTC", "an earlier state on "+f.Machine.Name).
+			WithHint(fmt.Sprintf("skep volume promote %s --data %s  # goes back to that state, asks, and keeps what it replaces", quoted(loss.Volume), id))
+		if loss.Local == "" {
 			p = p.WithDetails("that state needs more room on this node: until then the standby copy cannot become the home")
 		} else {
-			p = p.WithDetails("to get single files back, mount the local volume " + l.Local + " on that node")
+			p = p.WithDetails("to get single files back, mount the local volume " + loss.Local + " on that node")
 		}
-		named = append(named, l.Volume)
+		named = append(named, loss.Volume)
 		all = append(all, p.WithDetails("if the files were deleted on purpose: "+discard,
-			fmt.Sprintf("if that is usual for this volume, also: skep volume update %s -o shrink=allow", quoted(l.Volume))))
+			fmt.Sprintf("if that is usual for this volume, also: skep volume update %s -o shrink=allow", quoted(loss.Volume))))
 	}
 	return all
 }

@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// WireGuard between the nodes is optional. Without it, the traffic of containers is not encrypted, and cannot reach a
+// node behind NAT. The checks in this file recommend it in those cases, and report tunnels that do not work.
+
 const turnWireGuardOn = "skep swarm update --wireguard  # no task restarts, and no further port is needed"
 
 // clearText finds a swarm without WireGuard whose nodes talk to each other at public addresses.
@@ -20,7 +23,7 @@ func clearText(f Facts) []Problem {
 	return []Problem{New(TrafficInClear, "", names).WithHint(turnWireGuardOn)}
 }
 
-// hidden finds a node behind NAT in a swarm without WireGuard.
+// hidden reports that this node is behind NAT in a swarm without WireGuard.
 func hidden(f Facts) []Problem {
 	if !f.Machine.behindNAT() {
 		return nil
@@ -28,7 +31,9 @@ func hidden(f Facts) []Problem {
 	return []Problem{New(NodeBehindNAT, "", f.Machine.Foreign).WithHint(turnWireGuardOn)}
 }
 
-// behindNAT is false for a machine that has lost its address, which is another problem.
+// behindNAT reports whether the managers see this node at an address that its machine does not have (Foreign). It is
+// false if the machine lacks the address that the node advertises, and either had it before or is seen at it. That
+// case belongs to the check for [AddressGone].
 func (m Machine) behindNAT() bool {
 	return m.Foreign.IsValid() && (m.Address == nil || !m.Address.Had && m.Address.Advertised != m.Foreign)
 }

@@ -1,7 +1,8 @@
 package problems
 
-// Versions below format level 4 have no kinds: a problem is only its words. This file is for their
-// reports, and for what they have posted. Nothing else reads a problem's sentence.
+// In versions of Skep below format level 4, a problem is only a text, without a kind or a subject. This file keeps
+// a swarm with such nodes working: it converts problems to and from that form, and computes the key by which those
+// versions identify a problem. That key has to be derived from the text, with the regular expressions below.
 
 import (
 	"crypto/sha256"
@@ -21,7 +22,7 @@ const wordsKeyBytes = 8
 // IsWordsKey reports whether a key is a [Problem.WordsKey].
 func IsWordsKey(key string) bool { return len(key) == hex.EncodedLen(wordsKeyBytes) }
 
-// Worded returns problems for a version without kinds, which refuses a message that has them.
+// Worded returns problems with only the fields that a version without kinds knows. It refuses a message with others.
 func Worded(all []Problem) (worded []Problem) {
 	for _, p := range all {
 		worded = append(worded, Problem{What: p.What, Node: p.Node, Details: p.Details, Hint: p.Hint})
@@ -29,7 +30,7 @@ func Worded(all []Problem) (worded []Problem) {
 	return worded
 }
 
-// Classified returns a problem with a kind, if it is from a version that has none.
+// Classified returns p, with the kind [Unclassified] if it comes from a version without kinds.
 func (p Problem) Classified() Problem {
 	if p.Kind != "" {
 		return p
@@ -41,7 +42,7 @@ func (p Problem) Classified() Problem {
 	return q
 }
 
-// unclassified returns a problem from the report of a version without kinds.
+// unclassified converts a problem in the report of a node without kinds, and replaces a service's ID with its name.
 func unclassified(f Facts, p Problem) Problem {
 	if rest, ok := strings.CutPrefix(p.What, "service "); ok { // a worker knows only the ID
 		id, reason, _ := strings.Cut(rest, ":")
@@ -59,22 +60,23 @@ var (
 	quantity = regexp.MustCompile(`^\(?(\d[\d:-]*(\.\d+)?[a-zµ%]{0,2})+[,;)]?$`)
 	// unit matches a word that changes with the quantity before it.
 	unit = regexp.MustCompile(`^([kKMGT]i?B|(second|minute|hour|day|week)s?)[,;)]?$`)
-	// absence matches the states between which a node that is away changes.
+	// absence matches the texts about a node that is away. They alternate while the problem stays the same.
 	absence = regexp.MustCompile(`^(?:node|manager) (\S+) is (?:down|unknown|disconnected|unreachable)(?:: |$)`)
-	// lack matches the statements between which a failing service changes, after masking.
+	// lack matches the texts about a failing service, after masking. They alternate too.
 	lack = regexp.MustCompile(`^(# of # tasks run|its tasks end and are started again|it runs on no node)`)
 )
 
-// WordsKey is the key that a version without kinds gives a problem. It is derived from the
-// sentence, without its quantities and the reason after a colon. Records of notifiers have such
-// keys, so its result must not change.
+// WordsKey is the key that a version without kinds gives a problem. It is a hash of the text, without the parts that
+// vary while the problem lasts: quantities, and the reason after a colon. Notifiers have stored such keys for the
+// problems that they have posted, so the result must not change.
 func (p Problem) WordsKey() string {
 	what := reportAge.ReplaceAllString(p.What, "")
 	about := subject.FindString(what)
 	statement, _, _ := strings.Cut(what[len(about):], ": ")
+	statement = masked(statement)
 	if m := absence.FindStringSubmatch(what); m != nil {
 		statement = "absent " + m[1]
-	} else if statement = masked(statement); lack.MatchString(statement) {
+	} else if lack.MatchString(statement) {
 		statement = "lacks tasks"
 	}
 	sum := sha256.Sum256([]byte(p.Node + "\n" + about + statement))
@@ -89,6 +91,7 @@ func masked(text string) string {
 		case i != 1 && quantity.MatchString(word):
 			words = append(words, "#")
 		case i > 0 && words[len(words)-1] == "#" && unit.MatchString(word):
+			// Drop the unit of the quantity before it.
 		default:
 			words = append(words, word)
 		}
