@@ -5,11 +5,12 @@ import (
 	"net/http"
 )
 
-// BodyToForward returns the body of a request, to be sent on by a handler that passes on the reply.
+// BodyToForward returns the body of r for a handler that forwards the request to another server, and relays the
+// reply.
 //
-// A server closes a body when the reply begins. A transport that has sent all of it reads once more
-// to see that it ends there, and breaks the reply off if that fails. So a body of a known length
-// ends by itself.
+// Passing r.Body itself has a race. net/http's server closes the body when the handler begins its reply. The client's
+// transport, having sent ContentLength bytes, reads once more to check for the end, and aborts the reply if that read
+// fails. A body of known length is therefore wrapped in a reader that returns EOF without touching r.Body again.
 func BodyToForward(r *http.Request) io.ReadCloser {
 	switch {
 	case r.ContentLength == 0:

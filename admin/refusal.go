@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// refusal says why a caller may not use the route. Users type commands and never see routes, so it names
-// what the route does.
+// refusal returns the message for a caller whose role is too low for the route. Users type commands and never see
+// routes, so the message says what the route does, as in "only an admin may read the audit log".
 func (r Route) refusal(caller Principal) string {
 	who := "an admin"
 	if r.Role <= Operator {
@@ -31,7 +31,7 @@ func (r Route) Action() string {
 	if r.Role == Viewer && (method == http.MethodGet || method == http.MethodHead) {
 		return "view this node and its swarm"
 	}
-	// The longest entry wins.
+	// Try the whole path, and then drop one element at a time, so that the most specific entry wins.
 	for table := actions(); path != ""; path = path[:max(0, strings.LastIndex(path, "/"))] {
 		if action := table[path]; action != "" {
 			return action

@@ -6,6 +6,9 @@ import (
 	"skep/store/object"
 )
 
+// A backup of a volume can succeed and still lack the data that matters, for example if the service writes to a path
+// outside the volume. Such a backup has a "gap". The command line and "skep status" share these texts about it.
+
 // Gap says why a backup probably lacks the service's data, and what to do about it. Both are empty if
 // there is no such reason. b may be nil.
 func (b *VolumeBackup) Gap() (why, remedy string) {

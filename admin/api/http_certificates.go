@@ -2,6 +2,11 @@ package api
 
 import "time"
 
+// The HTTP proxy gets the certificates of its hosts from an ACME authority such as Let's Encrypt. These are the
+// bodies of the requests that tie the swarm to an account there, renew certificates at once, and add a DNS provider.
+// A provider lets the leader prove control of a domain with a TXT record, which a wildcard needs. It is stored only
+// after a trial, in which a test record has to appear on the zone's name servers.
+
 // The paths of the routes for certificates.
 const (
 	HTTPRenewPath = HTTPStatusPath + "/renew"

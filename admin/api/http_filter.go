@@ -11,6 +11,9 @@ import (
 	"time"
 )
 
+// A user can search the access log of the HTTP proxy. The command line sends the filter to each node as query
+// parameters, and this file has both directions of that encoding, and the match itself.
+
 // MaxHTTPRequests is the most requests of the access log in one reply.
 const MaxHTTPRequests = 10000
 
@@ -27,15 +30,15 @@ type HTTPFilter struct {
 
 // Match reports whether f selects a request.
 func (f *HTTPFilter) Match(service string, at time.Time, status int, took time.Duration) bool {
-	const switched = 101
+	const switchingProtocols = 101 // the status of a websocket
 	hasStatus := func(want string) bool { return strings.HasPrefix(strconv.Itoa(status), strings.TrimSuffix(want, "xx")) }
-	return (f.Service == "" || service == f.Service) &&
-		!at.Before(f.Since) && (f.Until.IsZero() || at.Before(f.Until)) &&
-		(f.Slow == 0 || took >= f.Slow && status != switched) &&
-		(len(f.Statuses) == 0 || slices.ContainsFunc(f.Statuses, hasStatus))
+	ofService := f.Service == "" || service == f.Service
+	inPeriod := !at.Before(f.Since) && (f.Until.IsZero() || at.Before(f.Until))
+	slowEnough := f.Slow == 0 || took >= f.Slow && status != switchingProtocols
+	return ofService && inPeriod && slowEnough && (len(f.Statuses) == 0 || slices.ContainsFunc(f.Statuses, hasStatus))
 }
 
-// Params returns the names and values of f's parameters in turn. Nodes of level 3 ignore them.
+// Params returns f as query parameters, with names and values alternating. Nodes of format level 3 ignore them.
 func (f *HTTPFilter) Params() []string {
 	return []string{
 		"service", f.Service, "status", strings.Join(f.Statuses, ","), "slow", f.Slow.String(),

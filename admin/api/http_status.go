@@ -6,6 +6,13 @@ import (
 	"skep/store/latency"
 )
 
+// Skep has a built-in HTTP proxy. A service declares a "route" in its skep.http.* labels, and the proxy then passes
+// the requests for that host name and path to the service's tasks. This file has the status that "skep http ls"
+// shows, and the settings that "skep http enable" changes.
+//
+// Certificates come from an ACME authority, whose URL is the Directory. Constraints select the nodes that run the
+// proxy. Trusted and Balancers are the address ranges of proxies and load balancers in front of it.
+
 // The paths of the routes. HTTPTrafficPath and HTTPRequestsPath are about one node.
 const (
 	HTTPStatusPath   = "/skep/http"

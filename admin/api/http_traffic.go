@@ -7,6 +7,10 @@ import (
 	"skep/store/latency"
 )
 
+// Each node's HTTP proxy counts the requests that it serves. These types carry the counters and the access log to
+// their readers: the status of routes, the metrics, and the leader, which compares the outcomes of old and new tasks
+// during an update. "Total" counts since the proxy started, and "Recent" covers the last five minutes.
+
 // HTTPCounts are requests by the class of their status: 1xx is at index 0, and 5xx at index 4.
 type HTTPCounts [5]uint64
 

@@ -4,6 +4,10 @@ package api
 
 import "net/netip"
 
+// "skep migrate" moves the services of a Docker swarm to Skep on the same machines. A connection that worked under
+// Docker may be blocked afterwards, for example by a firewall. To find that out, the command has nodes try
+// connections from the services' containers, under Docker and under Skep. These types are that request and its reply.
+
 // MigrateProbe asks a node to open TCP connections, and to close them without sending anything.
 type MigrateProbe struct {
 	// InDocker says that services are Docker's, and not Skep's.

@@ -5,7 +5,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// SetPlatforms restricts the service to nodes that the image has a variant for.
+// SetPlatforms restricts a service to the platforms for which its image has a variant. found is the registry's
+// description of the image. If that does not name the platforms, the spec is left unchanged.
 func SetPlatforms(spec *swarm.ServiceSpec, found registry.DistributionInspect) {
 	var platforms []swarm.Platform
 	for _, p := range found.Platforms {

@@ -8,6 +8,10 @@ import (
 	"skep/store/object"
 )
 
+// A release is one deploy or rollback of a stack. The client submits the specs of the services, a manager plans and
+// stores the release, and the leader carries it out while the client follows its history. These are the bodies of
+// those requests. [object.Release] is the stored form, and explains the fields that the types here share with it.
+
 // ReleaseLevel is the format level of a swarm that stores releases.
 const ReleaseLevel = 5
 

@@ -11,6 +11,11 @@ import (
 	"time"
 )
 
+// "skep stack run" executes one command in a new container like those of a service. The client sends a [RunRequest],
+// and the connection then carries frames in both directions: the command's input and output, terminal sizes, pings,
+// and at last the exit code. Docker's attach stream would not do, because it has no end mark: a broken connection
+// looks like a command that has ended.
+
 // RunLevel is the format level of the nodes that can serve a [RunRequest], and run its container.
 const RunLevel = 5
 
@@ -38,7 +43,7 @@ type RunResult struct {
 	Error    string `json:",omitempty"`
 }
 
-// ExitCodeOf returns what a frame of the kind [RunEnd] says.
+// ExitCodeOf decodes a frame of the kind [RunEnd] into the command's exit code, or the error that ended the run.
 func ExitCodeOf(frame []byte) (int, error) {
 	var result RunResult
 	if err := json.Unmarshal(frame, &result); err != nil || result.Error == "" {

@@ -13,6 +13,11 @@ import (
 	"skep/store/object"
 )
 
+// Before a stack is deployed, a manager can show what the deploy would change. The client sends the Compose file in a
+// [StackRequest], together with the variables and files that it refers to, because the manager cannot read the user's
+// disk. The manager translates that into [StackObjects], compares them with the swarm, and replies with a
+// [StackPlan], which has one [StackStep] for each network, secret, config and service.
+
 // StackLabel names the stack of an object.
 const StackLabel = "com.docker.stack.namespace"
 
@@ -82,7 +87,8 @@ type StackPlan struct {
 	Digest string `json:",omitempty"`
 }
 
-// DigestOf returns a text that differs for plans that change other things.
+// DigestOf returns a hash of the changes that steps make. With it a deploy can require that its plan is still the one
+// that the user has previewed.
 func DigestOf(steps []StackStep) string {
 	sum := sha256.New()
 	for _, s := range steps {
@@ -125,7 +131,8 @@ func (s StackStep) Existing(id string, version swarm.Version, changes []StackCha
 // Unread begins the error for a request whose Compose file the server cannot read.
 const Unread = "Compose file: "
 
-// IsUnread reports whether an error of the server is about the request for a plan, and not about a step.
+// IsUnread reports whether the text of a server's error says that the server could not read the request or its
+// Compose file, as opposed to refusing a step of the plan.
 func IsUnread(text string) bool {
 	return strings.HasPrefix(text, Unread) || strings.HasPrefix(text, "request body") || strings.HasPrefix(text, "spec has at least")
 }

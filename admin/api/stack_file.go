@@ -2,6 +2,9 @@ package api
 
 import "time"
 
+// The swarm keeps the Compose file that a stack was last deployed from, with the values of its variables, so that
+// users can see it and deploy it again. StackFile is both the request and the reply of /skep/stacks/{name}/file.
+
 // MaxStackFile limits the Compose file that a stack keeps, in bytes.
 const MaxStackFile = 256 << 10
 

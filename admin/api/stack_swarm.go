@@ -6,6 +6,10 @@ import (
 	"skep/store/labelspec"
 )
 
+// A Compose file can be read in two ways: by the rules of "docker stack deploy", or by the Compose specification, as
+// "docker compose" does. How it is translated therefore depends on more than its text: on how the stack was deployed
+// before, on the versions of the nodes, and on the existing volumes. StackSwarm gives those facts to package compose.
+
 // ComposeLevel is the format level of a server that runs services as Compose does.
 const ComposeLevel = 4
 
@@ -24,7 +28,7 @@ type StackSwarm struct {
 	ImageVolumes func(image string) ([]string, error)
 }
 
-// RunsAsCompose reports whether the stack was deployed by the specification. s may be nil.
+// RunsAsCompose reports whether the existing services were deployed by the Compose specification. s may be nil.
 func (s *StackSwarm) RunsAsCompose() bool {
 	if s == nil {
 		return false

@@ -11,6 +11,12 @@ import (
 	"skep/pki"
 )
 
+// A user reaches the API over TCP with a client certificate, which has the user's name and role. These are the bodies
+// of the routes behind "skep credentials". [NewUser] has the swarm's own CA sign such a certificate. [AccessRequest]
+// stores in the swarm what the nodes need to admit those users: the CA of the server certificates, further client
+// CAs, the port and the host names. Without that, each node needs the same settings in its configuration, the node
+// file. A "context" is the Docker context on the user's computer.
+
 const (
 	// UsersPath lists the certificates that a node knows, and makes one for a [NewUser].
 	UsersPath = "/skep/users"
@@ -106,7 +112,8 @@ func (c UserCertificate) Same(other UserCertificate) bool {
 	return c.User == other.User && c.Role == other.Role && c.Issued.Equal(other.Issued)
 }
 
-// WithCertificate adds a certificate to a list, or else its last use if that is later.
+// WithCertificate adds c to a list. If the list has that certificate already, the two entries are merged, and the
+// later last use is kept.
 func WithCertificate(list []UserCertificate, c UserCertificate) []UserCertificate {
 	i := slices.IndexFunc(list, c.Same)
 	if i < 0 {

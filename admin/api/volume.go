@@ -7,6 +7,16 @@ import (
 	"skep/store/object"
 )
 
+// These types show a volume of the swarm to clients; [object.Volume] is the stored record, and explains the fields
+// that they share. The terms are:
+//
+//   - home: the node that has the volume's data, and runs its tasks. The epoch grows each time a node becomes the
+//     home.
+//   - standby: a copy on another node that is updated at intervals. It is "whole" once it has a complete snapshot.
+//   - rival: a second node whose disk also claims to be the home.
+//   - target: the storage to which backups are written, described by a secret.
+//   - proved: a backup that has passed a verification. A flaw is a known defect of a backup, such as being empty.
+
 // Volume is a volume of the swarm.
 type Volume struct {
 	ID, Name string
@@ -126,8 +136,8 @@ func (b *BackupStatus) Restorable() *VolumeBackup {
 	return b.Last
 }
 
-// Unproved returns why the last verification of the newest backup has failed, or "". Damage is not
-// among the reasons: it is mended without another verification.
+// Unproved returns why the last verification of the newest backup has failed, or "". Damage to the repository does
+// not count, because it is reported separately, and is repaired without another verification.
 func (b *BackupStatus) Unproved() string {
 	if b.Verified == nil || b.Verified.Flaw == object.FlawDamaged {
 		return ""

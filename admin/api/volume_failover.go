@@ -2,6 +2,10 @@ package api
 
 import "time"
 
+// A volume of the swarm has its data on one node, its home, and may have a standby copy on another. If the home is
+// lost, a promotion makes that copy the volume's data. With the option failover, the leader promotes it without a
+// user. The copy lags behind, so the last writes are lost; MaxLoss is the longest such period that the user allows.
+
 // FailoverStatus says whether a volume with the option failover would fail over now.
 type FailoverStatus struct {
 	// To is the standby that would take over, if there is one.

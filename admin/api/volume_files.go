@@ -1,5 +1,9 @@
 package api
 
+// These routes reach files without a container. "skep volume cp" reads and writes the files of a volume as tar
+// archives. A deploy also uses them to "fill" a new volume, which is to give it its initial files from an archive or
+// ("take") from a folder of its node, and to find out which nodes have the sources of a stack's bind mounts.
+
 // The routes for the files of a volume, and for the paths of a node.
 const (
 	VolumeFilesPath     = "/skep/volume-files"

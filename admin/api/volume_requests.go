@@ -2,6 +2,14 @@ package api
 
 import "time"
 
+// These are the bodies of the requests below /skep/volumes/{name}. A volume of the swarm has its data on one node,
+// its home. A promotion replaces that data, usually because the home is lost: with another directory on some node (a
+// [Piece]), with a backup, or with nothing.
+//
+// Promotions and restores can lose writes, so each takes two requests. The first returns what would happen, and the
+// client shows that to the user. For a promotion, the client then sends the same [Promotions] back as the
+// confirmation.
+
 // AdoptRequest makes a node's local volume a volume of the swarm.
 type AdoptRequest struct {
 	Node    string

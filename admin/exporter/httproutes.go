@@ -11,7 +11,7 @@ import (
 	"skep/store/latency"
 )
 
-// proxy adds the counters of this node's proxy.
+// proxy adds the metrics of this node's HTTP proxy, if it runs one.
 func (f *families) proxy(t api.HTTPTraffic) {
 	if !t.Running {
 		return
@@ -34,6 +34,8 @@ func (f *families) proxy(t api.HTTPTraffic) {
 	}
 }
 
+// histogramOf converts a histogram to Prometheus' form, whose buckets are cumulative. The last bucket has no upper
+// bound, and is implied by the total count.
 func histogramOf(h latency.Histogram) *dto.Histogram {
 	shown := &dto.Histogram{SampleCount: new(h.Count()), SampleSum: new(h.Sum.Seconds())}
 	var below uint64
@@ -44,7 +46,7 @@ func histogramOf(h latency.Histogram) *dto.Histogram {
 	return shown
 }
 
-// siteCertificates adds the certificates of routes. status may be nil.
+// siteCertificates adds the expiry time of each certificate of the HTTP proxy. status may be nil.
 func (f *families) siteCertificates(status *api.HTTPStatus) {
 	if status == nil {
 		return

@@ -5,7 +5,8 @@ import "skep/admin/problems"
 // maxProblems limits the problems that get a series of their own.
 const maxProblems = 500
 
-// kinds counts the problems by severity, and gives each a series with its start.
+// kinds adds the metrics for the problems that "skep status" shows: their number by severity, and one series for each
+// problem, whose value is the time at which it began. Alerts select those by the problem's kind.
 func (f *families) kinds(all []problems.Problem) {
 	bySeverity := map[problems.Severity]int{}
 	type series struct {
@@ -16,7 +17,7 @@ func (f *families) kinds(all []problems.Problem) {
 	listed := map[series]bool{} // two nodes can have one name, and a series must not repeat
 	for _, p := range all {
 		bySeverity[p.Severity]++
-		s := series{p.Kind, p.Subject, p.Node}
+		s := series{kind: p.Kind, subject: p.Subject, node: p.Node}
 		if p.Since.IsZero() || listed[s] || len(listed) == maxProblems {
 			continue
 		}

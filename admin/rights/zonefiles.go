@@ -7,8 +7,8 @@ import (
 	"github.com/moby/moby/api/types/mount"
 )
 
-// Many stack files mount the machine's time zone. Those files tell nothing else, so reading them gives no
-// access to the host. Only the exact paths count.
+// A bind mount gives access to the host, so it is for admins. But many stack files mount the machine's time zone,
+// and reading those files reveals nothing else. Operators may therefore mount exactly these paths, read-only.
 
 func isZoneFile(source string) bool {
 	return source == "/etc/localtime" || source == "/etc/timezone" || source == "/usr/share/zoneinfo"
@@ -25,14 +25,16 @@ func ZoneFile(bind string) (source string, ok bool) {
 	return parts[0], slices.Contains(options, "ro") && !slices.ContainsFunc(options, isOther)
 }
 
-// readsZone is [ZoneFile] for the other form. Options could create the path, or leave mounts below it writable.
+// readsZone is [ZoneFile] for a mount in the form of --mount. It allows no bind options, because they could create
+// the path or leave mounts below it writable.
 func readsZone(m mount.Mount) bool {
 	o := m.BindOptions
 	isPlain := o == nil || *o == mount.BindOptions{} || *o == mount.BindOptions{Propagation: mount.PropagationRPrivate}
 	return isZoneFile(m.Source) && m.ReadOnly && isPlain
 }
 
-// hostPath names a bind mount.
+// hostPath describes a refused bind mount for an error message. For a time zone file it adds how the mount would be
+// allowed.
 func hostPath(source string) string {
 	if isZoneFile(source) {
 		return "the mount of " + source + ", unless it has ro and no other option,"

@@ -43,6 +43,8 @@ func Load(tb testing.TB) *Description {
 	return d
 }
 
+// load reads the file once for all tests. It registers each route in a mux, which [Description.RouteOf] uses only to
+// match requests to patterns.
 var load = sync.OnceValues(func() (*Description, error) {
 	top, err := needs.Top()
 	if err != nil {
@@ -96,6 +98,7 @@ func (d *Description) Query(route string) (names []string) {
 	return names
 }
 
+// validate checks a JSON text against a schema.
 func (d *Description) validate(s *schema, text []byte) error {
 	compiled, err := d.compile(s)
 	if err != nil {
@@ -108,13 +111,15 @@ func (d *Description) validate(s *schema, text []byte) error {
 	return compiled.Validate(value)
 }
 
+// compile returns the validator for a schema. Unlike the published schema, it refuses undeclared fields, so that
+// tests notice a field that the description lacks.
 func (d *Description) compile(s *schema) (*jsonschema.Schema, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if compiled := d.compiled[s]; compiled != nil {
 		return compiled, nil
 	}
-	// The references of s lead into the components.
+	// s refers to "#/components/schemas/...", so it is compiled inside a document that has those.
 	text, err := json.Marshal(map[string]any{"body": s, "components": components{Schemas: d.schemas}})
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package openapitest
 
-// document and the types below have the parts of OpenAPI 3.1 that the description uses.
+// document is the content of docs/openapi.json. It and the types below mirror the objects of OpenAPI 3.1 with the
+// same names, as far as that file uses them. The generator writes these types, and [Load] reads them back.
 type document struct {
 	OpenAPI    string                          `json:"openapi"`
 	Info       map[string]string               `json:"info"`
@@ -16,6 +17,8 @@ type components struct {
 	Schemas         map[string]*schema           `json:"schemas"`
 }
 
+// operation describes one route. Role and Audited are Skep's extensions: the lowest role that may use the route, and
+// whether a request leaves an audit record.
 type operation struct {
 	ID          string             `json:"operationId"`
 	Tags        []string           `json:"tags"`
