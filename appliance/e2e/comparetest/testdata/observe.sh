@@ -21,7 +21,9 @@ mkdir "$NODE/share" && echo text >"$NODE/share/file"
 	docker network create own
 	docker network create -d overlay wide
 	docker secret create word "$NODE/share/file"
+	docker secret create key "$NODE/share/file"
 	docker config create page "$NODE/share/file"
+	docker config create script "$NODE/share/file"
 	docker run -d --name other --hostname neighbour --add-host db:10.9.9.9 --ipc shareable -v held:/held $box sleep 10000
 } >/dev/null
 
