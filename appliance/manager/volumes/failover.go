@@ -135,7 +135,6 @@ func (t *takeover) promote(s *store.Snapshot, pieces []rules.Piece, now time.Tim
 		}
 		tx.Update(promoted)
 	}
-	// A home that has come back meanwhile has more than the copy.
 	home, _ := s.Nodes.Get(first.Home)
 	// Fail the transaction if the home's node has changed: a home that is back has newer data than the copy.
 	tx.There(home)
