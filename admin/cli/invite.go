@@ -89,11 +89,12 @@ func (o credentialsOptions) invite(ctx context.Context, docker command.Cli) erro
 func addNodesCommand(docker command.Cli) *cobra.Command {
 	return &cobra.Command{
 		Use:   "add-nodes",
-		Short: "Make new nodes accept the users' contexts, below format level 5",
-		Long: `Make new nodes accept the users' contexts, below format level 5.
+		Short: "Make new nodes accept the users' contexts",
+		Long: `Make new nodes accept the users' contexts.
 
-From format level 5 on, nodes get the users from the swarm, and there is nothing
-to do. Below it, this changes the files of nodes that have joined since.`,
+Most nodes get the users from the swarm. This changes the node files of the
+others: nodes with an encrypted data partition or admin.local_exec_only, and
+all nodes until an upgrade to 1.0 is complete.`,
 		Args: dockercli.NoArgs,
 
 		ValidArgsFunction: cobra.NoFileCompletions,
