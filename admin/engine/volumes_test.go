@@ -242,7 +242,7 @@ func TestVolumes_OfTwoWritersAtOnceOneIsRefused(t *testing.T) {
 	w := newVolumeSwarm(t)
 	w.do("POST /volumes/create", `{"Name":"pg","Driver":"skep"}`, "")
 	w.m.meanwhile = func(tx *store.Tx) {
-		edits, err := volumes.Declare(tx.Base(), nil, store.CreateService(tx, withMounts("first", 1, swarmMount("pg")), nil), nil)
+		edits, err := volumes.Declare(tx.Base(), nil, store.CreateService(tx, withMounts("first", 1, swarmMount("pg")), nil), nil, nil)
 		if err != nil {
 			t.Error(err)
 		}
@@ -464,6 +464,33 @@ func TestVolumes_AreSharedByTheServicesOfOneFile(t *testing.T) {
 	w.put(service("db", "[]"), "")
 	if reply := w.do("POST /services/create", service("stranger", ""), ""); strings.Contains(reply, "stop-first") {
 		t.Errorf("the user's word does not count: %s", reply)
+	}
+}
+
+// The second writer makes the volume shared. The plan must know that when it comes to a service that only reads.
+func TestVolumes_StackPlanAdmitsAReaderAfterTwoWriters(t *testing.T) {
+	writer := func(name, partners string) string {
+		return fmt.Sprintf(`  %s: {image: base, volumes: ['files:/f'], deploy: {labels: {%s: '{"shop_files": %s}'}}}`+"\n", name, labelspec.SharedWith, partners)
+	}
+	const reader = "  worker: {image: base, volumes: ['files:/f:ro']}\n"
+	partners := writer("api", `["shop_jobs"]`) + writer("jobs", `["shop_api"]`)
+	for name, tt := range map[string]struct {
+		services, volume string
+		exists           bool
+		refusal          string
+	}{
+		"the client has created the volume": {services: partners, volume: "{}", exists: true},
+		"the first service creates it":      {services: partners, volume: "{driver: skep}"},
+		"the writers are no partners":       {services: writer("api", "[]") + writer("jobs", "[]"), volume: "{}", exists: true, refusal: "would both write"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newVolumeSwarm(t)
+			if tt.exists {
+				w.do("POST /volumes/create", volume.CreateRequest{Name: "shop_files", Driver: "skep"}, "")
+			}
+			file := "services:\n" + tt.services + reader + "volumes:\n  files: " + tt.volume + "\n"
+			w.do("POST /skep/stacks/shop/plan", api.StackRequest{Compose: file, Translated: true}, tt.refusal)
+		})
 	}
 }
 

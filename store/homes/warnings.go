@@ -33,12 +33,24 @@ func Warnings(s *store.Snapshot, specs ...swarm.ServiceSpec) (all []string) {
 	for _, svc := range drafts {
 		all = append(all, leaving(s, svc)...)
 		for _, name := range sh.uses[svc.Spec.Name] {
+			if becomesSwarmVolume(drafts, name) {
+				continue
+			}
 			if w := sh.splitting(svc, name); w != "" && !slices.Contains(all, w) {
 				all = append(all, w)
 			}
 		}
 	}
 	return all
+}
+
+// becomesSwarmVolume reports whether a deploy means name to be a volume of the swarm. Its client asks for a plan before
+// it creates that volume, so the mounts still look local. But only for a volume of the swarm does it list the writers.
+func becomesSwarmVolume(drafts []*object.Service, name string) bool {
+	return slices.ContainsFunc(drafts, func(svc *object.Service) bool {
+		_, listed := swarmvolumes.PartnersOf(svc, name)
+		return listed
+	})
 }
 
 // draftOf returns a copy of the stored service with its spec replaced, or a new service without an ID.

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -87,14 +88,17 @@ type declaration struct {
 	old, svc *object.Service
 	// before are the claims of old, and others those of the other services.
 	before, others Claims
+	// planned is the argument of [Declare].
+	planned map[string]*object.Volume
 	// edits has one for each volume of the swarm that svc mounts, by its name. order has the same ones.
 	edits map[string]*Edit
 	order []*Edit
 }
 
 // Declare returns an edit for each volume of the swarm that svc mounts, or refuses the service.
-// old is the service before, or nil. others are all other services.
-func Declare(s *store.Snapshot, old, svc *object.Service, others []*object.Service) ([]*Edit, error) {
+// old is the service before, or nil. others are all other services. planned has records by their names, as the earlier
+// steps of a stack's plan would leave them. It is nil outside of a plan.
+func Declare(s *store.Snapshot, old, svc *object.Service, others []*object.Service, planned map[string]*object.Volume) ([]*Edit, error) {
 	for _, m := range mountsOf(svc) {
 		if OfDriver(&m) {
 			if err := checkSource(svc, &m); err != nil {
@@ -102,7 +106,7 @@ func Declare(s *store.Snapshot, old, svc *object.Service, others []*object.Servi
 			}
 		}
 	}
-	d := declaration{snap: s, old: old, svc: svc, others: ClaimsOf(s, others), edits: map[string]*Edit{}}
+	d := declaration{snap: s, old: old, svc: svc, others: ClaimsOf(s, others), planned: planned, edits: map[string]*Edit{}}
 	if old != nil {
 		d.before = ClaimsOf(s, []*object.Service{old})
 	}
@@ -167,7 +171,7 @@ func (d *declaration) given(m *mount.Mount) map[string]string {
 func (d *declaration) add(c Claim) (err error) {
 	e := d.edits[c.Name]
 	if e == nil {
-		switch v := Named(d.snap, c.Name); {
+		switch v := cmp.Or(d.planned[c.Name], Named(d.snap, c.Name)); {
 		case v != nil && v.Removing:
 			return refuse("volume %s is being removed: wait until it is gone, or choose another name", v.Name)
 		case v != nil:

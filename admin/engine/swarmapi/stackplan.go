@@ -104,7 +104,9 @@ func (a *API) PlanStack(ctx context.Context, want release.Wanted, others api.Sta
 		return CheckedPlan{}, err
 	}
 	p.objects = a.Guard.SwarmObjects(ctx, p.state)
-	p.draft = volumeapi.Draft{State: p.state, Services: map[string]*object.Service{}, Secrets: map[string][]byte{}}
+	p.draft = volumeapi.Draft{
+		State: p.state, Services: map[string]*object.Service{}, Secrets: map[string][]byte{}, Volumes: map[string]*object.Volume{},
+	}
 	if err = p.addObjects(ctx, others); err != nil {
 		return CheckedPlan{}, err
 	}
@@ -121,7 +123,7 @@ type stackPlanner struct {
 	name  string
 	// objects are what the services can name.
 	objects rights.Objects
-	// draft has the services and secrets of earlier steps.
+	// draft has the services, secrets and volumes of earlier steps.
 	draft volumeapi.Draft
 	// freed are the ports that earlier steps stop publishing.
 	freed map[publishedPort]bool

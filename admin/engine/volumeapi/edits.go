@@ -25,16 +25,27 @@ type Draft struct {
 	Services map[string]*object.Service
 	// Secrets has the data of secrets that do not exist yet, by name.
 	Secrets map[string][]byte
+	// Volumes has the records of volumes by their names, as the earlier steps would leave them. For example, the second
+	// writer of a volume makes it shared. Unless it is nil, [API.CheckService] adds those of the service that it admits.
+	Volumes map[string]*object.Volume
 }
 
-// CheckService refuses a service because of its volumes, and changes nothing. It asks nodes and
+// CheckService refuses a service because of its volumes, and does not change the swarm. It asks nodes and
 // backup targets, so it comes before the transaction. old is the service before, or nil.
 func (a *API) CheckService(ctx context.Context, d Draft, old, svc *object.Service) error {
 	edits, err := d.declare(ctx, old, svc)
 	if err != nil {
 		return err
 	}
-	return a.try(ctx, d, edits)
+	if err = a.try(ctx, d, edits); err != nil {
+		return err
+	}
+	if d.Volumes != nil {
+		for _, e := range edits {
+			d.Volumes[e.New.Name] = e.New
+		}
+	}
+	return nil
 }
 
 // WriteService adds the records of a service's volumes to the transaction that writes it.
@@ -61,7 +72,7 @@ func (d Draft) declare(ctx context.Context, old, svc *object.Service) ([]*volume
 			others = append(others, o)
 		}
 	}
-	edits, err := volumes.Declare(d.State, old, svc, others)
+	edits, err := volumes.Declare(d.State, old, svc, others, d.Volumes)
 	if err != nil {
 		return nil, err
 	}

@@ -38,7 +38,7 @@ func warnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, ig
 		return nil
 	}
 	others := slices.DeleteFunc(slices.Collect(s.Services.All()), func(o *object.Service) bool { return o.Spec.Name == spec.Name || ignored(o) })
-	edits, _ := volumes.Declare(s, old, svc, others) // the check of the service reports a refusal
+	edits, _ := volumes.Declare(s, old, svc, others, nil) // the check of the service reports a refusal
 	list := volumes.EndedProtection(s, edits)
 	list = append(list, uncopied(svc, edits)...)
 	if name := volumes.StopsFirst(s, svc); name != "" && volumes.StartsFirst(svc) {

@@ -25,6 +25,8 @@ type member struct {
 	cpus            int64
 	anywhere, stack string
 	job             bool
+	// partners is the label that a deploy gives the writers of a volume of the swarm.
+	partners string
 	// runs and ran are the nodes of a task that runs, and of one that has ended. Unless one runs,
 	// the service has a pending task.
 	runs, ran string
@@ -37,6 +39,9 @@ func (m member) spec(name string) swarm.ServiceSpec {
 		Placement:     &swarm.Placement{Constraints: strings.Fields(m.constraint)},
 	}}
 	spec.Name, spec.Labels = name, map[string]string{labelspec.Anywhere: m.anywhere, "com.docker.stack.namespace": m.stack}
+	if m.partners != "" {
+		spec.Labels[labelspec.SharedWith] = m.partners
+	}
 	if m.job {
 		spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
 	} else {
@@ -156,6 +161,9 @@ func TestSharing_NamesWhatIsSplitOrLeftBehind(t *testing.T) {
 			members: []member{{mounts: "v", runs: "n2"}, {}}, deploy: member{mounts: "v", constraint: "node.id==n1"}, warning: "volume v is split",
 		},
 		"replicas": {members: []member{{mounts: "v", runs: "n2"}, {}}, deploy: member{mounts: "v", replicas: 2}, warning: "volume v is shared with service b, whose replicas"},
+		"replicas on a volume of the swarm that the client has yet to create": {
+			members: []member{{mounts: "v:ro"}, {}}, deploy: member{mounts: "v", replicas: 2, partners: `{"v": ["b"]}`},
+		},
 		"it is sent away": {
 			members: []member{{}, {mounts: "/srv", runs: "n2"}}, deploy: member{mounts: "/srv", constraint: "node.id==n1"},
 			tie: "directory /srv", warning: "service b cannot run on n2, so directory /srv stays behind",
