@@ -158,8 +158,24 @@ func TestMove_LosesNoSyncedRecord(t *testing.T) {
 			}
 			r.skep().Run("volume", "move", "log", r.other("w", r.home("log")).Name) // ends the notice of a failed move
 			r.checkRecords(l)
+			if name == "power" {
+				r.removeSetAside()
+			}
 			r.manager.AwaitWell(t)
 		})
+	}
+}
+
+// removeSetAside follows the hint for data that was set aside. A target can lose its power just after it has opened
+// the volume. The leader has not heard of that, goes back to the source, and later sets the target's directory aside.
+func (r *rig) removeSetAside() {
+	r.tb.Helper()
+	for _, worker := range []string{"w1", "w2"} {
+		skep := r.node(worker).CLI(r.tb, r.binary)
+		for name := range strings.FieldsSeq(skep.Run("volume", "ls", "-q", "-f", "name=.diverged-")) {
+			r.tb.Logf("%s has set aside %s", worker, name)
+			skep.Run("volume", "rm", name)
+		}
 	}
 }
 
