@@ -6,9 +6,15 @@ package ingress
 // only at the address of its host name, which is on another network, would refuse those connections. Such a socket is
 // called a listener here.
 //
-// For a listener, the port is translated once more inside the container, and a policy routing rule sends its replies
-// back into the mesh. That rule is also the only record of the listener: it lasts as long as the container's namespace,
-// and any process that repairs the namespace finds it.
+// NAT rules inside the container therefore change the destination to the listener's address. Traffic takes two ways:
+//
+//   - Clients of a published port arrive at a wire port (see WirePort), which is always translated to the program's own
+//     port. [destination] makes that translation choose the listener's address, too.
+//   - The HTTP proxy and the node's checks connect to the program's own port, which otherwise needs no translation.
+//     [toListeners] adds one.
+//
+// A policy routing rule sends the listener's replies back into the mesh. That rule is also the only record of the
+// listener: it lasts as long as the container's namespace, and any process that repairs the namespace finds it.
 
 import (
 	"context"
@@ -59,18 +65,19 @@ func (m *Mesh) LeadTo(ctx context.Context, namespace string, udp bool, socket ne
 // address on the ingress network.
 func destination(c Container, p ContainerPort, listeners []link.Listener) []nft.Target {
 	to := nft.Target{Address: c.Address.Addr(), Port: p.Target}
+	protocol := p.nodePort().Number()
 	for _, l := range listeners {
-		if l.Protocol == p.nodePort().Number() && l.Port() == p.Target {
+		if l.Protocol == protocol && l.Port() == p.Target {
 			to.Address = l.Addr()
 		}
 	}
 	return []nft.Target{to}
 }
 
-// toListeners returns the rules that translate packets to the listeners' addresses, if they match r and are sent to a
-// listener's own port at the container's ingress address.
-func toListeners(c Container, r nft.Rule, listeners []link.Listener) (rules []nft.Rule) {
-	r = r.To(netip.PrefixFrom(c.Address.Addr(), 32))
+// toListeners returns the rules that translate packets to the listeners' addresses, if they are sent to a listener's own
+// port at the container's ingress address. senders is the beginning of each rule, and selects whose packets these are.
+func toListeners(c Container, senders nft.Rule, listeners []link.Listener) (rules []nft.Rule) {
+	r := senders.To(netip.PrefixFrom(c.Address.Addr(), 32))
 	for _, l := range listeners {
 		rules = append(rules, r.Proto(l.Protocol).DestinationPort(l.Port()).Translate([]nft.Target{{Address: l.Addr(), Port: l.Port()}}))
 	}

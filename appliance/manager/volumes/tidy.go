@@ -14,6 +14,10 @@ import (
 // home, the directory that the tasks use, has its data. Otherwise it stays, or is set aside: renamed to a local
 // volume, which only a user removes.
 //
+// A directory has one of four roles. It is a Home, a home that was Closed to tasks for the last transfer of a move, a
+// Copy, or an Unpacked backup. It is whole unless a transfer into it was interrupted. The leader knows the directories
+// from the nodes' inventories, and v.Copies is only what the swarm's record remembers of them.
+//
 // A copy that is about to lose most of its files is set aside by its job instead: see carry.go.
 
 // tidy returns what to do with the directory d of the volume v, or "" to leave it as it is. v is nil if the swarm has
@@ -62,15 +66,18 @@ func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action
 	isTarget := v.Move != nil && v.Move.To == d.node
 	isStandby := c != nil && c.Standby()
 	inService := isTarget || isStandby
-	// The record marks a copy as ahead once the volume has gone on without the copy's last writes.
+	// Two sources can say that the volume has gone on without this directory's last writes. One is the record, which a
+	// promotion marks with Ahead. The other is the standing abandoned, which comes from comparing the two disks.
+	// The standing ahead is different: the disks show such writes, but no decision to go on without them.
 	givenUp := c != nil && c.Ahead
+	isOrWasHome := d.Role != volumerpc.Copy // tidy has dealt with unpacked backups
 	switch {
 	case !d.Whole() && d.Shrinks:
-		return setAside // the home has lost its files during the copy, so this is all that is left of some
+		return setAside // the home has lost most of its files, so this interrupted copy may be all that is left of some
 	case !d.Whole() && inService:
-		return "" // the next round finishes it
+		return "" // the next transfer finishes it
 	case !d.Whole():
-		return drop // it is an inconsistent mix of old and new files, and no round will finish it
+		return drop // it is an inconsistent mix of old and new files, and no transfer will finish it
 	case !r.confirmed(v):
 		return "" // until the home is known to work, any whole directory may be the volume
 	}
@@ -80,8 +87,8 @@ func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action
 		return setAside // a user has gone on without its writes, and may still want them
 	case standing == ahead:
 		return "" // it has writes that the home lacks, and nobody has given them up: checkHome stops the volume
-	case d.Role != volumerpc.Copy && !formerHome(c, d):
-		return setAside // it was closed for a move, but the record does not show that the move sent all its data
+	case isOrWasHome && !formerHome(c, d):
+		return setAside // tasks have written to it, and the record does not show that a move sent all its data
 	case !inService && c != nil && r.expired(c):
 		// It is a spare copy whose writes the home has, and its time is up or its disk is full.
 		return retire(v, home, d)
@@ -103,9 +110,11 @@ func retire(v *object.Volume, home, d *dir) action {
 		return drop // the user allows the loss of files, or there are none to lose
 	}
 	if d.Lineage == "" {
-		return drop // an earlier version counts no files in a copy, so they cannot be compared
+		// An earlier version of Skep made the copy, and did not count its files. Without a sign of a loss, the
+		// copy goes as it would have under that version.
+		return drop
 	}
-	kept := home.Files // only the numbers are known, so all files of the home count as files of the copy
+	kept := home.Files // the leader knows no names of files, so it assumes that each file of the home is one of the copy's
 	switch {
 	case home.Files < 0 || d.Files < 0:
 		return "" // the next inventory has the numbers
