@@ -73,14 +73,13 @@ func (all runs) growth() (string, error) {
 
 func (all runs) rows(list []series) (string, error) {
 	var table strings.Builder
+	var errs []error
 	for _, s := range list {
 		row, err := s.row(all)
-		if err != nil {
-			return "", err
-		}
+		errs = append(errs, err)
 		table.WriteString(row)
 	}
-	return table.String(), nil
+	return table.String(), errors.Join(errs...)
 }
 
 func (s series) row(all runs) (string, error) {

@@ -32,15 +32,15 @@ func run(ctx context.Context, runs int, again string) error {
 	if err != nil {
 		return err
 	}
-	all, err := measure(ctx, runs, chosen)
-	if err != nil {
-		return err
-	}
-	report, err := all.report(docker)
-	if err != nil {
-		return err
-	}
-	if err = os.WriteFile(reportFile, []byte(report), 0o644); err != nil {
+	// A run takes hours, so a benchmark that fails costs only its own rows. The command fails all the same.
+	all, measureErr := measure(ctx, runs, chosen)
+	report, rowsErr := all.report(docker)
+	return errors.Join(measureErr, rowsErr, writePages(all, report, docker))
+}
+
+// writePages writes the report. It changes the manual and the README only if the report has all of their figures.
+func writePages(all runs, report, docker string) error {
+	if err := os.WriteFile(reportFile, []byte(report), 0o644); err != nil {
 		return err
 	}
 	text, err := manualPage(report)

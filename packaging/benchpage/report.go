@@ -55,12 +55,13 @@ func (t target) missed(v float64) bool {
 	return t.sign == "≤" && v > t.bound || t.sign == "≥" && v < t.bound
 }
 
-// report returns all measurements, with their targets.
+// report returns all measurements, with their targets. The error names the rows that it lacks.
 func (all runs) report(docker string) (string, error) {
 	var page strings.Builder
+	var errs []error
 	method := fmt.Sprintf("Figures and ratios are medians of %d runs, unless a method says *one run*.", len(all))
 	if len(all) == 1 {
-		method = "Figures and ratios are from a single run, so those close to a target may fall on its other side in the next."
+		method = "Figures and ratios are from a single run, and vary somewhat from one to the next."
 	}
 	for _, s := range sections() {
 		fmt.Fprintf(&page, "\n## %s\n\n| metric | method | figure | ratio | target | met |\n|---|---|---|---|---|---|\n", s.title)
@@ -68,7 +69,8 @@ func (all runs) report(docker string) (string, error) {
 		for _, m := range s.metrics {
 			row, missed, err := m.row(all)
 			if err != nil {
-				return "", fmt.Errorf("%s: %w", m.name, err)
+				errs = append(errs, fmt.Errorf("%s: %w", m.name, err))
+				continue
 			}
 			page.WriteString(row)
 			hasTarget := m.figure.sign != "" || m.ratio.sign != ""
@@ -82,7 +84,7 @@ func (all runs) report(docker string) (string, error) {
 	}
 	growth, err := all.growth()
 	head := fmt.Sprintf(introduction, runtime.NumCPU(), runtime.GOARCH, method, docker)
-	return head + page.String() + growth + usage, err
+	return head + page.String() + growth + usage, errors.Join(append(errs, err)...)
 }
 
 func (m metric) row(all runs) (row string, missed bool, err error) {

@@ -1,6 +1,9 @@
 package main
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestRow_HasTheMediansAndTheVerdict(t *testing.T) {
 	all := runs{
@@ -22,6 +25,16 @@ func TestRow_HasTheMediansAndTheVerdict(t *testing.T) {
 	}
 	if got, _, err := (metric{value: "Skipped ns/op"}).row(all); err == nil {
 		t.Errorf("a benchmark that did not run has the row %q", got)
+	}
+}
+
+func TestReport_LacksOnlyTheRowsOfAFailedBenchmark(t *testing.T) {
+	report, err := runs{{"WorkerLost ns/op": 5e9}}.report("26.1")
+	if !strings.Contains(report, "| worker lost |") || strings.Contains(report, "| failover |") {
+		t.Errorf("the report is:\n%s", report)
+	}
+	if err == nil || !strings.Contains(err.Error(), "failover: no run has reported") {
+		t.Errorf("the error is %v", err)
 	}
 }
 
