@@ -20,7 +20,7 @@ func ofVolumes() []metric {
 			value: "VolumePause/1GB pause-s", unit: "s", figure: atMost(2),
 		},
 		{
-			name: "pause of a move, 10 GB", method: "the same with 100,000 files",
+			name: "pause of a move, 10 GB", method: "the same with 100,000 files, for a single move",
 			value: "VolumePause/10GB pause-s", unit: "s", peer: "the pause with 1 GB", peerValue: "VolumePause/1GB pause-s", ratio: atMost(3), why: whyLongPause,
 		},
 		{
