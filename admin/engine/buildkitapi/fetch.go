@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -29,19 +28,30 @@ const capabilityAttribute = "security.capability"
 // absolute paths: a symbolic link among an operator's files must not lead a write out of the directory.
 func (c *client) Fetch(ctx context.Context, f buildspec.Fetch) error {
 	count, end := c.progress.transfer(f)
-	err := c.receive(ctx, f, count)
-	// fsutil has a bug if the client has deleted two adjacent directories: it removes the second, and then fails to
-	// find its files. Start again from an empty directory. That loses nothing, because the client sends all files again.
-	if errors.Is(err, fs.ErrNotExist) {
-		if err = removeEntries(f.Dir); err == nil {
-			err = c.receive(ctx, f, count)
-		}
-	}
+	err := updateOrRefill(ctx, f.Dir, func() error { return c.receive(ctx, f, count) })
 	end(err)
 	if err != nil {
 		return fmt.Errorf("load %s from the client: %w", f.Folder, err)
 	}
 	return nil
+}
+
+// updateOrRefill runs a transfer into dir. If that fails and dir had files, it empties dir and runs the transfer again.
+// That loses nothing, because the client sends all files again.
+//
+// fsutil has a bug if the client has deleted two adjacent directories: it removes the second, and then fails to find
+// its files. The error does not identify that case, because fsutil returns that of whichever goroutine ends first,
+// which may be one that the failure has cancelled.
+func updateOrRefill(ctx context.Context, dir string, transfer func() error) error {
+	before, _ := os.ReadDir(dir) // the transfer reports a directory that cannot be read
+	err := transfer()
+	if err == nil || len(before) == 0 || ctx.Err() != nil {
+		return err
+	}
+	if err = removeEntries(dir); err != nil {
+		return err
+	}
+	return transfer()
 }
 
 // removeEntries empties a directory. It keeps the directory itself, which the builder holds open.
