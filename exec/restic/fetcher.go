@@ -102,7 +102,12 @@ func (f *fetcher) turn(ctx context.Context) error {
 	arrived := make(chan error, 1)
 	go func() { arrived <- f.loadBatch(loading) }() // awaited below
 	for _, step := range f.loaded {
-		if err := step(); err != nil {
+		// A restore is cancelled to keep the disk from filling up, and a batch of repeated blobs writes far more than it reads.
+		err := context.Cause(ctx)
+		if err == nil {
+			err = step()
+		}
+		if err != nil {
 			cancel()
 			<-arrived //nolint:errcheck // It was cancelled.
 			return err

@@ -137,3 +137,24 @@ func TestBackup_ReportsItsBytesAndThoseOfTheLastOne(t *testing.T) {
 		}
 	}
 }
+
+// A node cancels a restore when its disk is nearly full. A blob that repeats counts once in a batch, so the rest of a
+// batch can be gigabytes.
+func TestRestore_WritesNoFurtherBlobOnceItIsCancelled(t *testing.T) {
+	t.Parallel()
+	f, dir := inFolder(t), t.TempDir()
+	must(t, os.WriteFile(dir+"/same", []byte(strings.Repeat("x", 40<<20)), 0o600))
+	s := f.backup(t, dir)
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	blobs := 0
+	_, err := f.Restore(ctx, s.ID, t.TempDir(), func(done, _ int64) {
+		if done > 0 {
+			blobs++
+			cancel(errCut)
+		}
+	})
+	if !errors.Is(err, errCut) || blobs != 1 {
+		t.Fatalf("wrote %d blobs, and returned %v", blobs, err)
+	}
+}
