@@ -7,11 +7,14 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/containerd/errdefs"
+	"golang.org/x/crypto/scrypt"
 	"golang.org/x/sys/unix"
 
 	"skep/appliance/wire/volumerpc"
@@ -158,23 +161,69 @@ func TestBackup_WithoutTheServicesDataIsNeverProved(t *testing.T) {
 	}
 }
 
-func TestUnpack_TakesTheRoomOfTheMirror(t *testing.T) {
+// onSmallDisk gives a machine an empty home on a disk of 400 MiB.
+func (m *machine) onSmallDisk(t *testing.T, c *volumerpc.Client) {
+	t.Helper()
 	needs.Root(t)
-	c, a, _ := pair(t)
-	ctx, req := t.Context(), backupRequest(t)
 	small := t.TempDir()
 	if err := unix.Mount("tmpfs", small, "tmpfs", 0, "size=400m"); err != nil {
 		needs.Missing(t, "cannot mount a tmpfs: %v", err)
 	}
 	t.Cleanup(func() { _ = unix.Unmount(small, unix.MNT_DETACH) })
-	store, err := volumes.Open(volumes.Config{Dir: small, Logger: a.host.Logger})
+	store, err := volumes.Open(volumes.Config{Dir: small, Logger: m.host.Logger})
 	must(t, err)
 	store.Trust(true)
-	a.Store, a.host.Volumes = store, store
-	must(t, c.Activate(ctx, "a", at(1), volumerpc.Source{Origin: object.OriginNew}))
+	m.Store, m.host.Volumes = store, store
+	must(t, c.Activate(t.Context(), "a", at(1), volumerpc.Source{Origin: object.OriginNew}))
+}
+
+func TestUnpack_TakesTheRoomOfTheMirror(t *testing.T) {
+	c, a, _ := pair(t)
+	ctx, req := t.Context(), backupRequest(t)
+	a.onSmallDisk(t, c)
 	a.put(t, strings.Repeat("x", 130<<20))
 	made, err := c.Backup(ctx, "a", req)
 	must(t, err)
 	_, err = c.Unpack(ctx, "a", at(1), req.Repository, made.ID, nil)
 	must(t, err)
+}
+
+// The watch of the disk deletes mirrors just when a restore needs their room.
+func TestUnpack_WaitsForTheRoomOfAMirrorThatIsBeingDeleted(t *testing.T) {
+	c, a, _ := pair(t)
+	ctx, req := t.Context(), backupRequest(t)
+	a.onSmallDisk(t, c)
+	a.put(t, strings.Repeat("x", 40<<20))
+	made, err := c.Backup(ctx, "a", req)
+	must(t, err)
+
+	// The mirror gets a large file, whose room is free only when the last of very many names has gone.
+	mirror := a.Mirror(at(1).ID)
+	large := filepath.Join(mirror, "large")
+	must(t, os.WriteFile(large, nil, 0o600))
+	for i := range 60_000 {
+		must(t, os.Link(large, large+strconv.Itoa(i)))
+	}
+	a.host.Stop() // ends the watch: the test deletes the mirror in its place
+
+	dropped := make(chan error, 1)
+	fillAndDrop := sync.OnceFunc(func() {
+		if err := os.WriteFile(large, make([]byte, 296<<20), 0o600); err != nil {
+			t.Error(err)
+		}
+		go func() { dropped <- a.DropMirror(at(1).ID) }()
+		for gone := false; !gone && len(dropped) == 0; {
+			_, err := os.Lstat(mirror)
+			gone = err != nil
+		}
+	})
+	// Only without the wire does the restore wait for the function that is told its progress.
+	target, err := backupspec.ParseTarget(req.Repository.Target)
+	must(t, err)
+	req.Repository.Access = &volumerpc.Access{Target: target, Derive: func(salt []byte, n, r, p int) ([]byte, error) {
+		return scrypt.Key([]byte(target.Password), salt, n, r, p, 64)
+	}}
+	_, err = a.host.Unpack(ctx, at(1), req.Repository, made.ID, func(_, _ int64) { fillAndDrop() })
+	must(t, err)
+	must(t, <-dropped)
 }

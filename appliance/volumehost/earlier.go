@@ -165,6 +165,7 @@ func (h *Host) spareStates(keepLatest bool) (all []spare) {
 	slices.SortStableFunc(states, func(a, b earlier) int { return cmp.Compare(a.Taken, b.Taken) })
 	for _, e := range states {
 		all = append(all, spare{what: "earlier state", volume: e.of.Name, dir: e.Dir(), drop: func(ctx context.Context) error {
+			defer h.Volumes.Deletions.Begin()()
 			return dropStates(ctx, e.of, func([]earlier) []int64 { return []int64{e.Taken} })
 		}})
 	}

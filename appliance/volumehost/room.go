@@ -61,7 +61,15 @@ func (h *Host) giveWay(ctx context.Context, spares []spare, short func() bool) {
 // deletes nothing if all spares together would not be enough.
 func (h *Host) makeRoom(ctx context.Context, id string, need, reserve int64) error {
 	room := treesync.ReplicaRoom{Dir: h.Volumes.Dir(), Reserve: reserve}
-	err := room.Check(need)
+	check := func(bytes int64) error {
+		if room.Check(bytes) == nil {
+			return nil
+		}
+		// The watch of the disk (mirrors.go) may be deleting the very spares that this restore counts on.
+		h.Volumes.Deletions.Await(ctx)
+		return room.Check(bytes)
+	}
+	err := check(need)
 	if err == nil {
 		return nil
 	}
@@ -71,9 +79,9 @@ func (h *Host) makeRoom(ctx context.Context, id string, need, reserve int64) err
 		size, _ := treesync.Measure(ctx, s.dir) // One that has vanished frees nothing.
 		needAfterSpares -= size.Size
 	}
-	if room.Check(needAfterSpares) != nil {
+	if check(needAfterSpares) != nil {
 		return err
 	}
-	h.giveWay(ctx, spares, func() bool { return room.Check(need) != nil })
-	return room.Check(need)
+	h.giveWay(ctx, spares, func() bool { return check(need) != nil })
+	return check(need)
 }

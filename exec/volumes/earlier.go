@@ -59,7 +59,7 @@ func (s *Store) AddEarlier(state Held, beforeLoss bool, fill func(data string) e
 func (d *disk) discardWork(dir string) error {
 	trash, err := d.takeWork(dir)
 	if trash != "" {
-		go func() { _ = os.RemoveAll(trash) }()
+		d.Deletions.inBackground(func() { _ = os.RemoveAll(trash) })
 	}
 	return err
 }

@@ -111,7 +111,7 @@ func (k parking) unparkLocked(name string) {
 	work := filepath.Join(s.placeOf(v.metadata), workDir)
 	if p.written {
 		s.cfg.Logger.Warn("the earlier states of a volume that was set aside end, because a container may have changed it", "volume", name)
-		go func() { _ = os.RemoveAll(p.dir) }()
+		s.Deletions.inBackground(func() { _ = os.RemoveAll(p.dir) })
 	} else if err := s.move(p.dir, work); err != nil && exists(p.dir) {
 		// They are still good, so they stay parked, and the end of the next visit tries again.
 		s.cfg.Logger.Warn("could not bring back the earlier states of a volume that was set aside", "volume", name, "err", err)

@@ -24,6 +24,8 @@ type disk struct {
 	dir string
 	// trash are directories to delete once mu is released.
 	trash []string
+	// Deletions has the store's own, and those that others announce.
+	Deletions Deletions
 	// step is called before each write and rename of a change of role. Tests make it fail.
 	step func() error
 }
@@ -31,6 +33,7 @@ type disk struct {
 // change runs f with mu held. Afterwards it deletes what f has discarded, which may take long.
 func (s *Store) change(f func() error) error {
 	s.mu.Lock()
+	defer s.Deletions.Begin()()
 	err := f()
 	s.indexLocked()
 	trash := s.trash

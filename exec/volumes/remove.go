@@ -61,6 +61,7 @@ func (s *Store) RemoveAnonymous(name string) error {
 // its files. That is not possible if the directory has foreign files, or if the disk has no
 // room for the new name.
 func (s *Store) removeLocked(name string) error {
+	defer s.Deletions.Begin()()
 	dir := filepath.Join(s.cfg.Dir, name)
 	gone := filepath.Join(s.cfg.Dir, removed+randomName()[:16])
 	err := unmounted(dir, true)
