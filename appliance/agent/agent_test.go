@@ -21,6 +21,7 @@ import (
 
 	"skep/appliance/agent"
 	"skep/appliance/wire"
+	"skep/exec/taskerr"
 	"skep/store/object"
 )
 
@@ -59,6 +60,8 @@ type runtime struct {
 	stopping chan struct{}
 	// status is that of every container. It may be nil.
 	status *swarm.ContainerStatus
+	// news has what running tasks learn of their containers. It may be nil.
+	news chan *taskerr.RunningError
 }
 
 func (r *runtime) note(call string) {
@@ -114,6 +117,8 @@ func (c *running) Wait(ctx context.Context) error {
 		return errors.New("wait was cut short") // not all runtimes say why
 	case <-c.stopped:
 		return nil
+	case news := <-c.r.news:
+		return news
 	}
 }
 
@@ -285,6 +290,33 @@ func TestAgent_LifeOfATask(t *testing.T) {
 		}})
 		expect(t, r, "remove")
 		stop()
+	})
+}
+
+// A running task keeps its state and its timestamp, whatever it says of its health or its ports.
+func TestAgent_ReportsNewsThatComeWhileTheLastAreOnTheirWay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &runtime{news: make(chan *taskerr.RunningError)}
+		m, stop := start(t, filepath.Join(t.TempDir(), "tasks"), r)
+		defer stop()
+		c := m.welcome()
+		m.send(c, complete(t))
+		m.until(c, swarm.TaskStateRunning)
+		next := func() (s *wire.Statuses) {
+			for s == nil {
+				s = m.receive(c).Statuses
+			}
+			return s
+		}
+
+		r.news <- &taskerr.RunningError{Message: "started", Trouble: "not healthy yet"}
+		unhealthy := next()
+		r.news <- &taskerr.RunningError{Message: "started"}
+		synctest.Wait()
+		m.send(c, &wire.Message{Acknowledge: &wire.Acknowledge{Statuses: unhealthy.Sequence}})
+		if got := next().Tasks; len(got) != 1 || got[0].Status.Err != "" {
+			t.Errorf("got %+v, want the task without its trouble", got)
+		}
 	})
 }
 

@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"reflect"
+
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/wire"
@@ -19,7 +21,8 @@ func (s *session) acknowledged(seq uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for id, sent := range s.inFlight {
-		if now, ok := a.unsent[id]; ok && now.State == sent.State && now.Timestamp.Equal(sent.Timestamp) {
+		// All of it is compared: news of health or ports change neither the state nor the timestamp.
+		if now, ok := a.unsent[id]; ok && reflect.DeepEqual(now, sent) {
 			delete(a.unsent, id)
 		}
 	}
