@@ -53,7 +53,8 @@ func (r *round) checkHome(v *object.Volume) {
 	if r.lateData(v) {
 		v.Doubt = object.DoubtEarlier // without an error: the volume has data of its own by now
 	}
-	if d.Size >= 0 {
+	// The former size is evidence that an empty home has lost files. A node that has not answered yet may still have them.
+	if d.Size >= 0 && !r.unexplained(v, d) {
 		v.Size = d.Size
 		v.Files = d.Files
 	}

@@ -7,6 +7,7 @@ import (
 	"skep/appliance/wire/volumerpc"
 	"skep/store/descent"
 	"skep/store/object"
+	"skep/store/storetest"
 )
 
 type (
@@ -176,6 +177,22 @@ func TestFailure_RoundsThatFreezeBackOffUntilTheOptionsChange(t *testing.T) {
 		}
 		if got := f.pause(&object.Volume{Options: map[string]string{"copies": "2", "max_pause": "1m"}}); got > lastPause {
 			t.Errorf("with other options: %v", got)
+		}
+	}
+}
+
+// The size in the record is the evidence against the home, when the node that has set files aside answers at last.
+func TestRound_AnEmptiedHomeKeepsItsSizeUntilItIsConfirmed(t *testing.T) {
+	for unconfirmed, want := range map[bool]int64{true: 5, false: 0} {
+		home := with(restarted("r:9 p:1:77"), func(h *volumerpc.Held) { h.Empty, h.Files, h.Unconfirmed = true, 0, unconfirmed })
+		var state *storetest.Local
+		w := world{
+			v: object.Volume{Files: 100, Size: 5}, held: held{"a": home}, aside: "b", nodes: states{"b": "away"},
+			more: func(_ *testing.T, s *storetest.Local) { state = s },
+		}
+		w.settle(t)
+		if v, _ := state.Snapshot().Volumes.Get("id"); v.Size != want {
+			t.Errorf("unconfirmed is %v: the record has %d bytes, want %d", unconfirmed, v.Size, want)
 		}
 	}
 }
