@@ -28,6 +28,9 @@ type Wanted struct {
 	Prune bool
 	// Unset are variables that the file uses, and that have no value.
 	Unset []string
+	// Unpinned marks the check before a deploy, whose images are not built or looked up yet. A service that seems
+	// unchanged may then still get a new image.
+	Unpinned bool
 	// BackTo is set for a rollback. It takes the place of Services and Prune.
 	BackTo *object.Release
 }

@@ -71,6 +71,9 @@ func (p *planner) jobChanges(step *object.ReleaseStep, live *swarm.Service, chan
 // changes. The folder may hold new migrations, which the spec does not show. A job with the label JobInputs needs no
 // warning, because that label is a checksum of those files.
 func (p *planner) warnOfUnseenFiles() {
+	if p.want.Unpinned {
+		return // the plan of the release itself warns
+	}
 	for _, job := range p.Release.Steps {
 		if job.Action != object.StepKeep || !object.IsJob(job.Spec.Mode) || p.want.BackTo != nil {
 			continue

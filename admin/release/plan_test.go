@@ -176,6 +176,16 @@ func TestPlan_RunsAJobOncePerWork(t *testing.T) {
 	}
 }
 
+func TestPlan_CallsNoJobUnchangedBeforeItsImageIsKnown(t *testing.T) {
+	migrate := specOf("job", "1", job, mounts(mount.Mount{Type: mount.TypeBind, Source: "/srv/migrations", Target: "/m"}))
+	for _, unpinned := range []bool{false, true} {
+		want := Wanted{Stack: "s", Services: []swarm.ServiceSpec{migrate, specOf("web", "1", after("job"))}, Unpinned: unpinned}
+		if got := Plan(succeeded(1, migrate), want, stateOf(migrate)).Warnings; (len(got) == 0) != unpinned {
+			t.Errorf("unpinned is %v: warnings %q", unpinned, got)
+		}
+	}
+}
+
 func TestPlan_DoesNotRepeatAMigrationAfterItsRollback(t *testing.T) {
 	one, two := specOf("job", "1", job), specOf("job", "2", job)
 	now := stateOf(two)

@@ -73,6 +73,7 @@ func (a *API) PlanFile(ctx context.Context, name string, req api.StackRequest) (
 		images.ResolveImage = api.ResolveNever
 	}
 	want := release.Wanted{Stack: name, Services: object.Copy(wanted.Services), Prune: req.Prune, Unset: slices.Concat(req.Unset, wanted.Unset)}
+	want.Unpinned = req.OnlyCheck
 	plan, err := a.PlanStack(ctx, want, wanted, images)
 	if req.OnlyCheck {
 		plan.Steps = slices.DeleteFunc(plan.Steps, func(s api.StackStep) bool { return s.Kind == "service" || s.Action != api.StepKeep })

@@ -124,6 +124,9 @@ func (p *project) succeeded(a attempt, before stackState) error {
 	if p.listen(); !p.migrations.done[a.code] {
 		return violated(migratesOnce, "the deploy has succeeded, and its migration has not")
 	}
+	if strings.Contains(a.out, "is unchanged, and does not run") && strings.Contains(a.out, "the job runs again") {
+		return violated(migratesOnce, "the deploy has run its migration, and has advised to run it by hand")
+	}
 	p.repeatable = true
 	return p.noteWorked(a.checkout)
 }
