@@ -19,20 +19,23 @@ func TestMember_ChangesItsKeyWhileItWorks(t *testing.T) {
 	m, stop := run(t, cfg, nil)
 	<-m.Ready()
 	var wg sync.WaitGroup
-	over := make(chan struct{})
+	over, writes := make(chan struct{}), make(chan struct{})
 	written := 0
 	wg.Go(func() {
+		defer close(writes) // also if a write fails
 		for {
 			select {
 			case <-over:
 				return
+			case writes <- struct{}{}:
 			default:
-				write(t, m, func(tx *store.Tx) { tx.Create(secret(fmt.Sprint(written), fmt.Sprint(written))) })
-				written++
 			}
+			write(t, m, func(tx *store.Tx) { tx.Create(secret(fmt.Sprint(written), fmt.Sprint(written))) })
+			written++
 		}
 	})
 	for range 8 {
+		<-writes // on one processor, all changes of the key could be over before the first write
 		cfg.Keyring.Rotate(seal.NewSecret())
 		if err := m.Reseal(t.Context()); err != nil {
 			t.Fatal(err)
