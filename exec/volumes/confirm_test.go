@@ -65,6 +65,31 @@ func TestObserve_KeepsTheNoteOfATaskThatHasJustEmptiedItsHome(t *testing.T) {
 	}
 }
 
+func TestLeave_NotesThatATaskHasEmptiedAHomeThatAwaitsItsConfirmation(t *testing.T) {
+	for _, when := range []string{"a move is cancelled", "the node has restarted", "the files were lost before"} {
+		s, task := reopen(t, t.TempDir()), writer("task", true, Grant{Name: "pg", ID: "id1", Epoch: 1})
+		give(t, s, Home, 1, "rows")
+		s.Trust(false)
+		rows, lost := filepath.Join(s.Path("pg"), "rows"), when == "the files were lost before"
+		if lost {
+			must(t, os.Remove(rows))
+		}
+		if when == "a move is cancelled" {
+			must(t, s.Confirm(at(1), Seen{Lineage: s.Held()[0].Lineage}), s.Enter(t.Context(), task))
+			must(t, s.Activate(at(2), Source{Origin: FromHome, Continues: true}))
+		} else {
+			s = reopen(t, s.Dir())
+			s.Trust(false)
+			s.Resume(task)
+		}
+		must(t, os.RemoveAll(rows))
+		s.Leave(task)
+		if got := s.Held()[0].LeftEmpty; got == lost {
+			t.Errorf("%s: LeftEmpty is %v", when, got)
+		}
+	}
+}
+
 func TestProvide_LeavesANewVolumeToTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := reopen(t, t.TempDir())

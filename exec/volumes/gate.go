@@ -36,6 +36,19 @@ type Visit struct {
 	// volumes that are mounted there. What the container writes to those is not in the outer volume.
 	Below  map[string]map[string]string
 	Grants []Grant
+
+	// whole has the IDs of the homes that it writes to, and that had not lost their files when it began.
+	whole map[string]bool
+}
+
+// noteWhole fills v.whole, at the beginning of the visit.
+func (v *Visit) noteWhole(held []Held) {
+	v.whole = map[string]bool{}
+	for _, h := range held {
+		if h.Role == Home && v.Writes[h.Name] && (h.LeftEmpty || !h.Empty()) {
+			v.whole[h.ID] = true
+		}
+	}
 }
 
 // Provide checks that this node is the home that g names. For a task it waits a while until the
@@ -172,6 +185,7 @@ func (s *Store) tryEnter(v *Visit) (*obstacle, error) {
 			s.vols[name].users[v.Container] = true
 		}
 	}
+	v.noteWhole(s.Held())
 	s.visits[v] = true
 	return nil, nil //nolint:nilnil // nothing is in the way
 }
@@ -224,6 +238,7 @@ func temporary(format string, args ...any) error {
 func (s *Store) Resume(v *Visit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	v.noteWhole(s.Held())
 	s.visits[v] = true
 }
 
@@ -233,7 +248,13 @@ func (s *Store) Leave(v *Visit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, h := range s.Held() {
-		if h.Role != Home || !v.Runs || !v.Writes[h.Name] || !s.allows(h) {
+		if h.Role != Home || !v.Runs || !v.Writes[h.Name] {
+			continue
+		}
+		// A home can lose its confirmation under a running task, by a cancelled move or a restart of the node's process.
+		// If it was whole before, it is still that task which has emptied it.
+		wasWhole := v.whole[h.ID] && !vanished(h.Data)
+		if !s.allows(h) && !wasWhole {
 			continue
 		}
 		if err := s.noteEmpty(h, h.Empty() || h.LeftEmpty && treesync.Bare(h.Data)); err != nil {
