@@ -89,8 +89,11 @@ func (l *ledger) inherit(x *writer) error {
 	onlyAdvised := !slices.ContainsFunc(unused, func(c *consent) bool { return !c.advised })
 	for _, r := range lacks {
 		announced := slices.ContainsFunc(unused, func(c *consent) bool { return c.announced(r) })
+		// An older disk may happen to end with the very record of a copy that was made after the image. Skep knows only
+		// that the copy is later, so what was written to that disk since counts as diverged.
+		seemsDiverged := r.by.onOlderDisk && r.by.base == x.base
 		switch {
-		case onlyAdvised && r.follows(x.base):
+		case onlyAdvised && r.follows(x.base) && !seemsDiverged:
 			return violated(hintsLead, "a hint has put %s back to %v, although a disk has %v, which follows it. The prompt was:\n%s", x.volume, x.base, r, last.prompt)
 		case r.by == x.base.by && !announced:
 			return violated(keptRecords, "%s lacks %v of %s, which is older than the prompt said:\n%s", x.volume, r, r.ackedAt().Format(time.DateTime), last.prompt)

@@ -27,6 +27,8 @@ type writer struct {
 	owed int
 	// deposedBy is the writer that a failover has started in its place, if any.
 	deposedBy *writer
+	// onOlderDisk is set if its machine was among the ledger's olderDisks when it started.
+	onOlderDisk bool
 }
 
 // record is the nth line of a volume. The zero record is the root: an empty volume.
@@ -94,6 +96,8 @@ type ledger struct {
 	consents []*consent
 	// standing returns the consent that a new writer has without a prompt, or nil. It may be nil.
 	standing func(*writer) *consent
+	// olderDisks are the machines that have started from an older disk since all were last repaired.
+	olderDisks []string
 }
 
 func (l *ledger) writer(id string) *writer {
@@ -141,6 +145,7 @@ func (l *ledger) open(x *writer, sum string, lastLine []string) error {
 	if !known || foreign || sum != fmt.Sprintf("%x", sha256.Sum256(x.base.text())) {
 		return violated(keptRecords, "the task of %s on %s has found records that the volume never had; the last is %q", x.volume, x.machine, lastLine)
 	}
+	x.onOlderDisk = slices.Contains(l.olderDisks, x.machine)
 	err := l.inherit(x)
 	l.writers = append(l.writers, x)
 	return err

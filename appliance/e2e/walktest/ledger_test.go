@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 )
@@ -122,6 +123,19 @@ func TestLedger_AHintMayChooseBetweenDivergedData(t *testing.T) {
 	h.settle(chosen)
 	if lacks := h.lacking("v", chosen.last().path()); len(lacks) > 0 || len(h.consents) > 0 {
 		t.Errorf("the next episode begins with %v owed, and %d consents", lacks, len(h.consents))
+	}
+}
+
+func TestLedger_AHintMayPreferACopyOnlyToWhatAnOlderDiskHasAdded(t *testing.T) {
+	for _, olderDisks := range [][]string{nil, {"w1"}, {"m1"}} {
+		h := newHistory(t)
+		copied := h.run(record{}, 4).last()
+		h.olderDisks = olderDisks
+		h.run(copied, 3)
+		h.agree(copied, true)
+		if _, err := h.open(copied); (err == nil) != slices.Contains(olderDisks, "m1") {
+			t.Errorf("older disks on %v: %v", olderDisks, err)
+		}
 	}
 }
 

@@ -71,6 +71,7 @@ func (w *walk) recover() error {
 		return err
 	}
 	w.episode = episode{serving: map[string]bool{}, calm: true}
+	w.ledger.olderDisks = nil
 	for _, stack := range w.stacks() {
 		w.episode.serving[volumeOf(stack)] = true
 	}
