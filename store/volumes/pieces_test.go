@@ -67,6 +67,9 @@ func TestPromotions(t *testing.T) {
 		tainted = volumes.Piece{Node: "b", Key: "tainted", Role: volumes.Copy, Lineage: "r:3 x:4", Taken: 9}
 		joined  = volumes.Piece{Node: "a", Key: "joined", Role: volumes.Home, Lineage: "r:3 x:1", Epoch: 2}
 		emptied = volumes.Piece{Node: "a", Key: "emptied", Role: volumes.Home, Lineage: "r:9", Empty: true}
+		blank   = volumes.Piece{Node: "b", Key: "blank", Role: volumes.Copy, Lineage: "r:2", Taken: 8, Empty: true}
+		foreign = volumes.Piece{Node: "c", Key: "foreign", Role: volumes.Aside, ID: "other", Lineage: "o:1", Written: 9}
+		stale   = volumes.Piece{Node: "c", Key: "stale", Role: volumes.Aside, ID: "other", Lineage: "o:1", Written: 7}
 		onA     = object.Volume{Home: "a", Epoch: 1}
 		behind  = object.Volume{Home: "a", Epoch: 1, Error: "behind"}
 		down    = states{"a": swarm.NodeStateDown}
@@ -98,6 +101,9 @@ func TestPromotions(t *testing.T) {
 		"or has lost its files":                      {v: object.Volume{Home: "a", Epoch: 1, Error: "empty", Doubt: object.DoubtEmptied}, pieces: pieces{emptied, aside}, want: "aside kept"},
 		"unless the volume has nothing else":         {v: behind, pieces: pieces{aside}, want: "aside kept"},
 		"data that went on under a later record":     {v: onA, states: down, pieces: pieces{standby, later}, want: "later kept"},
+		"another swarm's files beat an empty copy":   {v: onA, states: down, pieces: pieces{blank, foreign}, want: "foreign kept"},
+		"unless they are older":                      {v: onA, states: down, pieces: pieces{blank, stale}, want: "blank copy"},
+		"or the copy has files":                      {v: onA, states: down, pieces: pieces{standby, foreign}, want: "standby copy"},
 		"but it can be named": {
 			v: onA, pieces: pieces{home, aside}, choice: volumes.Choice{Data: map[string]string{"pg": aside.Handle()}, Replace: true}, want: "aside kept",
 		},

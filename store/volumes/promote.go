@@ -163,7 +163,11 @@ func eligible(s *store.Snapshot, v *object.Volume, p *Piece, all []Piece, want C
 	hasNone := neverOpened || len(own) == 0 || allEmptied
 	// The record may be from the past, and the data may have gone on under another.
 	wentOn := slices.ContainsFunc(own, p.continues)
-	return want.Node != "" || hasNone || wentOn
+	// A copy from before the first write is no better than what a volume of this name has had in a later swarm.
+	outdoesEmptyCopies := p.ID != v.ID && !slices.ContainsFunc(own, func(o Piece) bool {
+		return o.Role != Copy || !o.Empty || o.Taken >= p.Written
+	})
+	return want.Node != "" || hasNone || wentOn || outdoesEmptyCopies
 }
 
 // homeHasFailed reports whether v's home has a failed disk. A node of an earlier version does not report
