@@ -218,9 +218,9 @@ func TestUnpack_WaitsForTheRoomOfAMirrorThatIsBeingDeleted(t *testing.T) {
 		}
 	})
 	// Only without the wire does the restore wait for the function that is told its progress.
-	target, err := backupspec.ParseTarget(req.Repository.Target)
+	target, err := backupspec.ParseTarget(req.Target)
 	must(t, err)
-	req.Repository.Access = &volumerpc.Access{Target: target, Derive: func(salt []byte, n, r, p int) ([]byte, error) {
+	req.Access = &volumerpc.Access{Target: target, Derive: func(salt []byte, n, r, p int) ([]byte, error) {
 		return scrypt.Key([]byte(target.Password), salt, n, r, p, 64)
 	}}
 	_, err = a.host.Unpack(ctx, at(1), req.Repository, made.ID, func(_, _ int64) { fillAndDrop() })
