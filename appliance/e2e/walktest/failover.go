@@ -85,7 +85,7 @@ func (w *walk) standingConsent(x *writer) *consent {
 		return nil
 	}
 	c := &consent{volume: x.volume, prompt: "max_loss: " + maxLoss.String()}
-	if !w.episode.wentBack { // an older disk loses more by itself
+	if !w.ledger.wentBack() { // an older disk loses more by itself
 		c.asOf = w.episode.absences[i].since.Add(-maxLoss)
 		previous.deposedBy = x
 	}

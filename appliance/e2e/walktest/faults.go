@@ -129,7 +129,6 @@ func olderDisk(w *walk, args []string) error {
 	if !slices.Contains(w.episode.readers, args[0]) {
 		w.episode.readers = append(w.episode.readers, args[0]) // the image may have a container of the step read
 	}
-	w.episode.wentBack = true
 	w.ledger.olderDisks = append(w.ledger.olderDisks, args[0])
 	return w.destroy(args[0], w.world.RestoreDisk)
 }

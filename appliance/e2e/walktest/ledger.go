@@ -100,6 +100,9 @@ type ledger struct {
 	olderDisks []string
 }
 
+// wentBack reports whether a machine has started from an older disk since all were last repaired.
+func (l *ledger) wentBack() bool { return len(l.olderDisks) > 0 }
+
 func (l *ledger) writer(id string) *writer {
 	for _, x := range slices.Backward(l.writers) {
 		if x.id == id {

@@ -25,7 +25,7 @@ const (
 // checkOwnAnswers checks that no machine answers with the page of another site. It visits every machine that is on
 // and connected, whatever state its node is in.
 func checkOwnAnswers(w *walk, site string) error {
-	if w.episode.wentBack {
+	if w.ledger.wentBack() {
 		return nil // a machine has started from an older disk, and no leader can know which addresses that has
 	}
 	for _, name := range w.names {

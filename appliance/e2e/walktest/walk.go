@@ -103,8 +103,6 @@ type episode struct {
 	serving map[string]bool
 	// calm is set while it has had only steps about sites.
 	calm bool
-	// wentBack is set once a machine has started from an older disk.
-	wentBack bool
 	// harmed has the machines that have had a fault.
 	harmed []string
 	// absences are the times at which machines were switched or cut off.
