@@ -14,8 +14,7 @@ import (
 // direct path.
 
 const (
-	// lostAfter is how many probes in a row a peer must miss before its direct path counts as lost. It is also the
-	// number of probes between two attempts to find a new one.
+	// lostAfter is how many probes in a row a peer must miss before its direct path counts as lost.
 	lostAfter = 3
 	// narrowAfter is how many full-size probes a path must miss, while small ones are answered, before it
 	// counts as narrow, and this node sends smaller packets.
@@ -33,6 +32,8 @@ type path struct {
 	// attempts counts the endpoints that were tried. retry is set when the next one is due.
 	attempts int
 	retry    bool
+	// yields is set at one end of each pair, that with the lower slot. See [path.isRetryDue].
+	yields bool
 	// endpoint and handshake are as the device last had them.
 	endpoint  netip.AddrPort
 	handshake time.Time
@@ -60,10 +61,7 @@ func (p path) after(a answers, now time.Time) path {
 		p.misses++
 		p.largeMisses = 0
 		p.direct = p.direct && p.misses < lostAfter
-		// A new peer may have received our first handshake before it knew this node's key. WireGuard would
-		// repeat it only after five seconds, so we retry after each of the first misses.
-		eager := !p.settled && p.misses < lostAfter
-		p.retry = eager || p.misses%lostAfter == 0
+		p.retry = p.isRetryDue()
 		return p
 	}
 	p.direct = true
@@ -77,6 +75,22 @@ func (p path) after(a answers, now time.Time) path {
 		p.largeMisses++
 	}
 	return p
+}
+
+// isRetryDue reports whether to start a new handshake after the latest miss.
+//
+// Two handshakes that cross on the way both fail, because each end gives up its own to answer the other. The leader
+// tells all nodes of a change at once, so two ends with the same rhythm would cross again and again. The end that yields
+// therefore has a slower one.
+func (p path) isRetryDue() bool {
+	first, every := 1, lostAfter
+	if p.yields {
+		first, every = 2, lostAfter+1
+	}
+	// A new peer may have received our first handshake before it knew this node's key. WireGuard would
+	// repeat it only after five seconds.
+	eager := !p.settled && p.misses >= first && p.misses < lostAfter
+	return eager || p.misses%every == 0
 }
 
 // seen returns the path updated with e, the device's present entry for the peer.

@@ -20,6 +20,37 @@ func TestPath_IsLostAfterThreeMissesAndThenRetriedInTurn(t *testing.T) {
 	}
 }
 
+// retries returns the rounds after which the node in one slot retries a silent peer in another.
+func retries(own, other int, settled bool) (rounds []int) {
+	s := State{Slot: own, Peers: []Peer{{Node: "a", Slot: other}}}
+	p := observe(paths{"a": {settled: settled}}, s, settings{})["a"]
+	for round := range 60 {
+		if p = p.after(answers{}, time.Now()); p.retry {
+			rounds = append(rounds, round)
+		}
+	}
+	return rounds
+}
+
+func TestPath_IsNotRetriedByBothEndsAtOnceTwiceInARow(t *testing.T) {
+	for _, settled := range []bool{false, true} {
+		low, high := retries(1, 2, settled), retries(2, 1, settled)
+		if len(low) < 15 || len(high) < 15 {
+			t.Fatalf("too few retries: %v and %v", low, high)
+		}
+		for headStart := -12; headStart <= 12; headStart++ {
+			crossed := false
+			for _, round := range high {
+				crosses := slices.Contains(low, round+headStart)
+				if crosses && crossed {
+					t.Fatalf("with a head start of %d, %v and %v cross again in round %d", headStart, low, high, round)
+				}
+				crossed = crosses
+			}
+		}
+	}
+}
+
 func TestPath_IsNarrowOnlyWhileSmallProbesAreAnswered(t *testing.T) {
 	small, none := answers{direct: true, askedLarge: true}, answers{askedLarge: true}
 	for name, c := range map[string]struct {

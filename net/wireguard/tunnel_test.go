@@ -78,21 +78,28 @@ func newSwarm(t *testing.T, names ...string) *swarm {
 			n.stop()
 			must(t, n.Destroy(context.WithoutCancel(t.Context())))
 		})
-		if vmtest.Inside() {
-			n.Within(t, delay)
-		}
 		s.nodes[name] = n
 	}
+	s.delay(50 * time.Millisecond)
 	return s
 }
 
-func delay() error {
-	card, err := netlink.LinkByName("eth0")
-	if err != nil {
-		return err
+// delay sets the time that a packet takes from node to node. Only the virtual machine is sure to have netem.
+func (s *swarm) delay(d time.Duration) {
+	s.t.Helper()
+	if !vmtest.Inside() {
+		return
 	}
-	at := netlink.QdiscAttrs{LinkIndex: card.Attrs().Index, Parent: netlink.HANDLE_ROOT}
-	return netlink.QdiscAdd(netlink.NewNetem(at, netlink.NetemQdiscAttrs{Latency: 50_000}))
+	for _, n := range s.nodes {
+		n.Within(s.t, func() error {
+			card, err := netlink.LinkByName("eth0")
+			if err != nil {
+				return err
+			}
+			at := netlink.QdiscAttrs{LinkIndex: card.Attrs().Index, Parent: netlink.HANDLE_ROOT}
+			return netlink.QdiscReplace(netlink.NewNetem(at, netlink.NetemQdiscAttrs{Latency: uint32(d.Microseconds())}))
+		})
+	}
 }
 
 // start is the start of a node's process.
@@ -177,6 +184,16 @@ func TestTunnel_FindsARelayAndTheNextOneAndTheWayBack(t *testing.T) {
 	s.await("a", "b", "through m2")
 	s.cut("a", "b", netlink.RouteDel)
 	s.await("a", "b", "direct")
+}
+
+// The leader tells all nodes at once. With this delay, WireGuard's own jitter cannot keep their handshakes apart.
+func TestTunnel_ConnectsDistantNodesThatStartTogether(t *testing.T) {
+	s := newSwarm(t, "a", "b", "c")
+	s.delay(400 * time.Millisecond)
+	s.tell()
+	s.await("a", "b", "direct")
+	s.await("b", "c", "direct")
+	s.await("c", "a", "direct")
 }
 
 func TestTunnel_TriesTheNextEndpointWhichMayBeIPv6(t *testing.T) {
