@@ -83,7 +83,7 @@ var firmwares = []firmware{
 func TestImage_RunsAServiceUnderEachFirmware(t *testing.T) {
 	needsVM(t)
 	t.Parallel()
-	disk := imageDisk(t, smallIfShort()...)
+	disk := imageDisk(t) // also with -short: the full image must fit the smallest machine
 	api, web := port(t), port(t)
 	o := newOperator(t, api)
 	o.writeNodeFile(disk + "@@1M")

@@ -123,3 +123,36 @@ func (o operator) interrupt(m *bootedMachine, update string, c cut) {
 	rest, _ := io.ReadAll(out) // the connection is gone
 	o.t.Logf("cut the power %v after %q: %s%s%v", wait, c.after, said, rest, cmd.Wait())
 }
+
+// An update cannot change the kernel's arguments, so the full image must start with those of a release.
+// Secure Boot leaves it the least memory.
+func TestImage_ComesFromAReleaseOnTheSmallestMachine(t *testing.T) {
+	needsVM(t)
+	t.Parallel()
+	smallUpdate(t, firmwares[2], built(t, "initramfs", "next"), unpack(t, releasedImage(t, ".img.zst")))
+}
+
+// smallUpdate starts a disk on a machine with 384 MB, and updates it to the system in the directory files.
+// It returns the time from the update's beginning until the service answers on the new system.
+func smallUpdate(tb testing.TB, f firmware, files, disk string) time.Duration {
+	tb.Helper()
+	dir, api, web := tb.TempDir(), port(tb), port(tb)
+	o := newOperator(tb, api)
+	o.lines += tool(tb, o.dir, o.binary, "os", "key", "key")
+	o.writeNodeFile(disk + "@@1M")
+	update := o.update("next", files+"/vmlinuz", files+"/microcode.cpio", files+"/initrd.zst")
+	m := start(tb, dir, "small", append(append(f.arguments(tb), ownDisk(tb, dir, disk)...),
+		"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376,hostfwd=tcp:127.0.0.1:%d-:8080", api, web),
+		"-device", "virtio-net-pci,netdev=u,romfile=")...)
+	m.until("Ready +Active +Leader", o.skep("node", "ls"))
+	m.once("", o.skep("service", "create", "-d", "--name", "web", "-p", "8080:80", "skep/hello"))
+	m.until("hostname: ", page(web))
+	began := time.Now()
+	m.once("Restarting with next", o.skep("os", "update", "--detach", update))
+	m.until("B +next +", o.skep("os", "status"))
+	m.until("hostname: ", page(web))
+	took := time.Since(began)
+	m.until("B +next +runs\n", o.skep("os", "status"))
+	m.powerOff()
+	return took
+}

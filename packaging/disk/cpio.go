@@ -22,6 +22,8 @@ type archive struct {
 	inode int
 	dirs  map[string]bool
 	err   error // the first one; nothing is written after it
+	// memory is what the files take when they are unpacked, each in whole pages.
+	memory int
 }
 
 func newArchive(w io.Writer) *archive { return &archive{w: w, dirs: map[string]bool{".": true}} }
@@ -37,6 +39,8 @@ func (a *archive) dir(name string) {
 }
 
 func (a *archive) file(name string, perm fs.FileMode, data []byte) {
+	const page = 4096
+	a.memory += (len(data) + page - 1) / page * page
 	a.dir(path.Dir(name))
 	a.member(name, modeFile|uint32(perm.Perm()), 0, 0, data)
 }

@@ -44,6 +44,18 @@ lrwxrwxrwx   1 0        0               5 Jan  1  1970 sbin/modprobe -> /init
 	if string(out) != want {
 		t.Errorf("got\n%s\nwant\n%s", out, want)
 	}
+	if a.memory != 4096 {
+		t.Errorf("a short file and an empty one take %d bytes of memory; want one page", a.memory)
+	}
+}
+
+// The kernel of such a machine reports 186 MiB as available beside an archive of 74 MiB.
+func TestFitsSmallMachine_AllowsHalfOfTheAvailableMemory(t *testing.T) {
+	for unpacked, want := range map[int]bool{73: true, 94: false} {
+		if got := fitsSmallMachine(74*mib, unpacked*mib); got != want {
+			t.Errorf("%d MiB fit: %t", unpacked, got)
+		}
+	}
 }
 
 func TestFiles_AreAsTheirReadersWantThem(t *testing.T) {

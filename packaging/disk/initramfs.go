@@ -18,8 +18,13 @@ import (
 	"skep/packaging/contents"
 )
 
-// smallMachine is the size of the largest archive that fits a machine with 384 MB; see [seldom].
-const smallMachine = 110 * mib
+// smallMachine is the memory that the firmware and the kernel leave free early in the boot, on a machine
+// with 384 MB and Secure Boot.
+const smallMachine = 256 * mib
+
+// fitsSmallMachine reports whether the kernel of that machine can unpack an initramfs. Its files may
+// take half of the memory that is free beside the packed archive.
+func fitsSmallMachine(packed, unpacked int) bool { return unpacked <= (smallMachine-packed)/2 }
 
 // system is what a machine boots: the kernel and its first file system, packed.
 type system struct{ vmlinuz, microcode, initrd []byte }
@@ -41,18 +46,21 @@ func (b *builder) system(ctx context.Context) (s system, err error) {
 	if s.vmlinuz, err = os.ReadFile(images[0]); err != nil {
 		return s, err
 	}
-	var archive bytes.Buffer
-	if err = b.initramfs(ctx, &archive, root, strings.TrimPrefix(filepath.Base(images[0]), "vmlinuz-")); err != nil {
+	var cpio bytes.Buffer
+	a := newArchive(&cpio)
+	if err = b.initramfs(ctx, a, root, strings.TrimPrefix(filepath.Base(images[0]), "vmlinuz-")); err != nil {
 		return s, err
-	}
-	if size := archive.Len(); size > smallMachine {
-		fmt.Fprintf(os.Stderr, "WARNING: the initramfs has %d MiB: a machine with 384 MB may not start with more than %d\n", size/mib, smallMachine/mib)
 	}
 	if s.microcode, err = b.microcode(ctx); err != nil {
 		return s, err
 	}
-	s.initrd, err = b.compress(ctx, archive.Bytes())
-	return s, err
+	if s.initrd, err = b.compress(ctx, cpio.Bytes()); err != nil {
+		return s, err
+	}
+	if !fitsSmallMachine(len(s.microcode)+len(s.initrd), a.memory) {
+		fmt.Fprintln(os.Stderr, "WARNING: this image is too large for some machines with 384 MB of memory")
+	}
+	return s, nil
 }
 
 // kernelSuffix ends the name of the kernel's package.
@@ -88,11 +96,7 @@ func (b *builder) kernel(ctx context.Context) (string, error) {
 }
 
 // initramfs writes the whole system but the kernel. It is the root directory of a running machine.
-func (b *builder) initramfs(ctx context.Context, w *bytes.Buffer, root, version string) error {
-	binary, err := os.ReadFile(b.binary)
-	if err != nil {
-		return err
-	}
+func (b *builder) initramfs(ctx context.Context, a *archive, root, version string) error {
 	roots, err := b.certificates(ctx)
 	if err != nil {
 		return err
@@ -101,7 +105,6 @@ func (b *builder) initramfs(ctx context.Context, w *bytes.Buffer, root, version 
 	if err != nil {
 		return err
 	}
-	a := newArchive(w)
 	if b.hasMicrocode() {
 		// The kernel also unpacks the microcode before this archive. Empty files free that memory.
 		a.file(intelMicrocode, 0o644, nil)
@@ -122,7 +125,9 @@ VERSION_ID=%s
 PRETTY_NAME="Skep %s"
 `, b.version, b.version))
 	a.file("etc/ssl/certs/ca-certificates.crt", 0o644, roots)
-	a.file("init", 0o755, binary)
+	if err := b.firstProcess(ctx, a); err != nil {
+		return err
+	}
 	a.file("sbin/e2fsck", 0o755, fsck)
 	for _, program := range []string{"modprobe", "poweroff", "reboot"} { // all that the kernel runs
 		a.link("sbin/"+program, "/init")
@@ -137,14 +142,39 @@ PRETTY_NAME="Skep %s"
 	return a.close()
 }
 
+// firstProcess adds the compressed binary, and the program that unpacks it (packaging/preinit).
+func (b *builder) firstProcess(ctx context.Context, a *archive) error {
+	binary, err := os.ReadFile(b.binary)
+	if err != nil {
+		return err
+	}
+	packed, err := b.compress(ctx, binary)
+	if err != nil {
+		return err
+	}
+	file := filepath.Join(b.work, "preinit")
+	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w -buildid=", "-o", file, "skep/packaging/preinit")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOARCH="+b.target.arch)
+	build.Stderr = os.Stderr
+	if err = build.Run(); err != nil {
+		return fmt.Errorf("build packaging/preinit: %w", err)
+	}
+	preinit, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	a.file("init", 0o755, preinit)
+	a.file("init.zst", 0o644, packed)
+	return nil
+}
+
 // seldom matches the required modules that many machines never load. They stay packed.
 var seldom = regexp.MustCompile(`^kernel/(fs/(xfs|udf|isofs|erofs|squashfs|fuse)|net/(tls|8021q|vmw_vsock)|` +
 	`drivers/(md|nvme|hv|misc|net/(ethernet|bonding|wireguard|macvlan|ipvlan|tun)))`)
 
 // modules adds the chosen modules, their firmware, and the lists of depmod without the others. With
 // -cloud, those that every machine loads are unpacked: emulated machines need seconds for that. The full
-// image has no room for it: the initramfs may take half of the memory that is free while it is unpacked,
-// which is 113 MiB on a machine with 384 MB and UEFI.
+// image leaves that memory to containers.
 func (b *builder) modules(ctx context.Context, a *archive, dir, to string) error {
 	db, err := modules.Open(dir)
 	if err != nil {

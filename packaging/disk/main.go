@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"strings"
 
 	"skep/packaging/contents"
@@ -89,7 +90,14 @@ func run(ctx context.Context, args []string) error {
 	return b.do(ctx, args[0])
 }
 
-func (b *builder) do(ctx context.Context, command string) error {
+func (b *builder) do(ctx context.Context, command string) (err error) {
+	if b.out, err = filepath.Abs(b.out); err != nil {
+		return err
+	}
+	if b.work, err = os.MkdirTemp(b.out, "image"); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(b.work)) }()
 	switch command {
 	case "image":
 		return b.outputs(ctx)

@@ -18,14 +18,7 @@ import (
 var epoch = time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
 
 // outputs builds everything that is published, and the list of their hashes.
-func (b *builder) outputs(ctx context.Context) (err error) {
-	if b.out, err = filepath.Abs(b.out); err != nil {
-		return err
-	}
-	if b.work, err = os.MkdirTemp(b.out, "image"); err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(b.work)) }()
+func (b *builder) outputs(ctx context.Context) error {
 	s, err := b.system(ctx)
 	if err != nil {
 		return err
