@@ -32,8 +32,8 @@ type path struct {
 	// attempts counts the endpoints that were tried. retry is set when the next one is due.
 	attempts int
 	retry    bool
-	// yields is set at one end of each pair, that with the lower slot. See [path.isRetryDue].
-	yields bool
+	// isLowerEnd is set if this node has a lower slot than the peer. See [path.isRetryDue].
+	isLowerEnd bool
 	// endpoint and handshake are as the device last had them.
 	endpoint  netip.AddrPort
 	handshake time.Time
@@ -80,17 +80,21 @@ func (p path) after(a answers, now time.Time) path {
 // isRetryDue reports whether to start a new handshake after the latest miss.
 //
 // Two handshakes that cross on the way both fail, because each end gives up its own to answer the other. The leader
-// tells all nodes of a change at once, so two ends with the same rhythm would cross again and again. The end that yields
-// therefore has a slower one.
+// tells all nodes of a change at once, so two ends with the same rhythm would cross again and again. One end therefore
+// retries after every second miss, and the other after every third.
 func (p path) isRetryDue() bool {
-	first, every := 1, lostAfter
-	if p.yields {
-		first, every = 2, lostAfter+1
+	isLost := p.misses >= lostAfter
+	switch {
+	case p.settled && !isLost:
+		return false // a retry would end a session that may still work
+	case p.isLowerEnd:
+		return p.misses%2 == 0
+	case !isLost:
+		// A new peer may have received our first handshake before it knew this node's key. WireGuard would
+		// repeat it only after five seconds.
+		return true
 	}
-	// A new peer may have received our first handshake before it knew this node's key. WireGuard would
-	// repeat it only after five seconds.
-	eager := !p.settled && p.misses >= first && p.misses < lostAfter
-	return eager || p.misses%every == 0
+	return p.misses%3 == 0
 }
 
 // seen returns the path updated with e, the device's present entry for the peer.

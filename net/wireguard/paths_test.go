@@ -35,8 +35,9 @@ func retries(own, other int, settled bool) (rounds []int) {
 func TestPath_IsNotRetriedByBothEndsAtOnceTwiceInARow(t *testing.T) {
 	for _, settled := range []bool{false, true} {
 		low, high := retries(1, 2, settled), retries(2, 1, settled)
-		if len(low) < 15 || len(high) < 15 {
-			t.Fatalf("too few retries: %v and %v", low, high)
+		// Behind NAT only one end can find the way back, and leases run out meanwhile.
+		if len(low) < 20 || len(high) < 20 {
+			t.Fatalf("want a retry in every third round at least: %v and %v", low, high)
 		}
 		for headStart := -12; headStart <= 12; headStart++ {
 			crossed := false

@@ -63,7 +63,7 @@ func observe(last paths, s State, have settings) paths {
 		if p.key != peer.Key { // a new key needs a new handshake, so the counters start again
 			p = path{key: peer.Key, direct: p.direct, endpoint: p.endpoint, silentSince: p.silentSince}
 		}
-		p.yields = s.Slot < peer.Slot
+		p.isLowerEnd = s.Slot < peer.Slot
 		if peer.Down { // silence is expected, and is counted only from its return
 			p.silentSince = time.Time{}
 		}
