@@ -143,9 +143,9 @@ func ofNodes() []metric {
 			name: "OS image, first start", method: "kernel to API; QEMU without KVM, one processor", why: whyImage,
 			value: "Image api-s", unit: "s",
 		},
-		{name: "of this, Debian's kernel and its drivers", method: "until PID 1 has the disk", value: "Image disk-s", unit: "s"},
+		{name: "of this, Debian's kernel and its drivers", method: "until PID 1 has the disk, without the start of the binary", value: "Image disk-s", unit: "s"},
 		{
-			name: "of this, Skep", method: "from there to the API", why: whyOwnStart,
+			name: "of this, Skep", method: "the rest", why: whyOwnStart,
 			value: "Image own-s", unit: "s", peer: "the kernel's part", peerValue: "Image disk-s", ratio: atMost(0.5),
 		},
 		{name: "update of a machine with 384 MB", method: "UEFI, until its service answers again", value: "Image update-s", unit: "s"},

@@ -15,7 +15,7 @@ const (
 	whyMemory   = "Most of an idle node's memory is the binary in the page cache. The kernel maps more of it than is used, and can take it back."
 	whyVersion  = "Go initialises every linked library at each start. In a profile by `perf`, that took about 40 % of the processor time, nearly half of it in docker/cli's JSON Schema library, which compiles its own schemas. Garbage collection took 11 %, building the tree of commands 9 %, and the command itself 2 %."
 	whyImage    = "On an emulated processor the image spends most of its start in Debian's kernel, and in loading the signed modules for disks and networks."
-	whyOwnStart = "Skep's part has the formatting of the data partition, and loading the signed modules for bridges and nftables."
+	whyOwnStart = "Skep's part is unpacking and starting the binary, formatting the data partition, and loading the signed modules for bridges and nftables."
 	whyReplica  = "The replica also seals each entry and applies it to three stores, on the same cores. Bare Raft does neither."
 	whyAPI      = "A write by the API is a read and then a commit, with TLS between the managers and a record in the audit log. " +
 		"The read keeps a manager without a quorum from making a change whose outcome is unknown. Many clients fill the cores that they share with the managers. " +

@@ -21,9 +21,11 @@ func BenchmarkImage(b *testing.B) {
 	}
 	disk := unpack(b, dir+"/"+packed.Name())
 	marks := firstStart(b, disk)
-	b.ReportMetric(marks["disk"], "disk-s")
+	// From /init to the first step, Skep unpacks and starts its binary. That is not the kernel's time.
+	kernel := marks["disk"] - (marks["root"] - marks["init"])
+	b.ReportMetric(kernel, "disk-s")
 	b.ReportMetric(marks["api"], "api-s")
-	b.ReportMetric(marks["api"]-marks["disk"], "own-s")
+	b.ReportMetric(marks["api"]-kernel, "own-s")
 	b.ReportMetric(float64(packed.Size())/1e6, "MB")
 	b.ReportMetric(smallUpdate(b, firmwares[1], dir, disk).Seconds(), "update-s")
 }
@@ -42,5 +44,10 @@ func firstStart(b *testing.B, disk string) map[string]float64 {
 	for _, mark := range regexp.MustCompile(`MARK (\S+) (\w+)`).FindAllStringSubmatch(log, -1) {
 		marks[mark[2]], _ = strconv.ParseFloat(mark[1], 64)
 	}
+	first := regexp.MustCompile(`([\d.]+)\] Run /init`).FindStringSubmatch(log)
+	if first == nil {
+		b.Fatal("the kernel has not said when it ran /init")
+	}
+	marks["init"], _ = strconv.ParseFloat(first[1], 64)
 	return marks
 }
