@@ -2,6 +2,7 @@ package boot
 
 import (
 	"context"
+	"errors"
 	"os"
 	"time"
 
@@ -18,16 +19,21 @@ const (
 	trial = 5 * time.Minute
 )
 
+var errIncomplete = errors.New("the system is not complete: it is damaged, or the machine has too little memory")
+
 // watchTrial restarts a machine that has a new version of the system on trial, if the
 // initramfs is not complete or the node does not become healthy in time. The boot loader
 // counts the tries, and returns to the old version.
 func (m *machine) watchTrial(ctx context.Context) error {
 	_, err := os.Stat(complete)
+	if err != nil {
+		err = errIncomplete
+	}
 	if _, on := m.args["skep.try"]; !on {
 		return err
 	}
 	if err != nil {
-		m.journal.log("trial: the system is not complete: %v", err)
+		m.journal.log("trial: %v", err)
 		m.restart(2 * time.Second)
 	}
 	go func() { // until the machine ends

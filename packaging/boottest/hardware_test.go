@@ -81,6 +81,35 @@ func TestImage_IsInstalledOnEachKindOfDisk(t *testing.T) {
 	}
 }
 
+// TestImage_StartsOverTheNetworkWithUEFI takes the manual's script. No way to start needs more memory, so the
+// system is compressed as in a release. With less memory than promised, the machine must say what is wrong.
+func TestImage_StartsOverTheNetworkWithUEFI(t *testing.T) {
+	needsVM(t)
+	t.Parallel()
+	dir, api := t.TempDir(), port(t)
+	o := newOperator(t, api)
+	tool(t, built(t, "initramfs", "test", "-level", "19"), "cp", "vmlinuz", "microcode.cpio", "initrd.zst", dir)
+	script := regexp.MustCompile("#!ipxe[^`]+").FindString(tool(t, "", "cat", "../../docs/bare-metal.md"))
+	here := strings.NewReplacer("skep.config=http://boot.example/", "console=ttyS0 skep.config=http://10.0.2.100/", "http://boot.example/", "")
+	if err := os.WriteFile(dir+"/start", []byte(here.Replace(script)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	server := serve(t, map[string]string{"/nodes/52:54:00:12:34:56.yaml": tool(t, "", "cat", o.nodeFile())})
+	args := append(firmwares[1].arguments(t), "-device", "virtio-net-pci,netdev=u,bootindex=0",
+		"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376,bootfile=start,tftp=%s,%s", api, dir, server))
+	const complaint = "the machine has too little memory"
+	m := start(t, dir, "promised", args...)
+	m.until("vm1 +Ready +Active +Leader", o.skep("node", "ls"))
+	if strings.Contains(m.until(`MARK \S+ api`, m.console), complaint) {
+		t.Error("the system does not fit")
+	}
+	m.powerOff()
+
+	m = start(t, dir, "smaller", append(args, "-m", "340")...)
+	m.until(complaint, m.console)
+	m.cutPower()
+}
+
 // TestImage_TellsOfACrash has the kernel of a machine stop for good. Only the watchdog
 // restarts it then, and only the firmware knows what the kernel said.
 func TestImage_TellsOfACrash(t *testing.T) {

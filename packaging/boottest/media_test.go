@@ -65,7 +65,7 @@ func TestImage_RunsOnARM64(t *testing.T) {
 	tool(t, dir, o.binary, "image", "write", "skep-test-arm64.img.zst", "disk.qcow2", "--size", "1G", "--config", o.nodeFile())
 	uefi := firmware{variables: aavmf + "AAVMF_VARS.fd", args: []string{"-drive", "if=pflash,format=raw,readonly=on,file=" + aavmf + "AAVMF_CODE.fd"}}
 	m := startOn(t, arm64, dir, "arm64", append(uefi.arguments(t),
-		"-m", roomy, "-drive", "if=virtio,format=qcow2,file="+dir+"/disk.qcow2",
+		"-drive", "if=virtio,format=qcow2,file="+dir+"/disk.qcow2",
 		"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376,hostfwd=tcp:127.0.0.1:%d-:8080", api, web),
 		"-device", "virtio-net-pci,netdev=u,romfile=")...)
 	m.until("vm1 +Ready +Active +Leader", o.skep("node", "ls"))

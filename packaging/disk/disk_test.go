@@ -49,9 +49,9 @@ lrwxrwxrwx   1 0        0               5 Jan  1  1970 sbin/modprobe -> /init
 	}
 }
 
-// The kernel of such a machine reports 186 MiB as available beside an archive of 74 MiB.
+// When iPXE has loaded an archive of 74 MiB, the kernel of such a machine has 148 MiB that are not reserved.
 func TestFitsSmallMachine_AllowsHalfOfTheAvailableMemory(t *testing.T) {
-	for unpacked, want := range map[int]bool{73: true, 94: false} {
+	for unpacked, want := range map[int]bool{73: true, 75: false} {
 		if got := fitsSmallMachine(74*mib, unpacked*mib); got != want {
 			t.Errorf("%d MiB fit: %t", unpacked, got)
 		}

@@ -19,12 +19,13 @@ import (
 )
 
 // smallMachine is the memory that the firmware and the kernel leave free early in the boot, on a machine
-// with 384 MB and Secure Boot.
-const smallMachine = 256 * mib
+// with 384 MB and UEFI. It was measured in QEMU, for amd64.
+const smallMachine = 296 * mib
 
 // fitsSmallMachine reports whether the kernel of that machine can unpack an initramfs. Its files may
-// take half of the memory that is free beside the packed archive.
-func fitsSmallMachine(packed, unpacked int) bool { return unpacked <= (smallMachine-packed)/2 }
+// take half of the memory that is free beside the packed archive. The worst case is a boot over the
+// network, after which that archive is in memory twice.
+func fitsSmallMachine(packed, unpacked int) bool { return unpacked <= (smallMachine-2*packed)/2 }
 
 // system is what a machine boots: the kernel and its first file system, packed.
 type system struct{ vmlinuz, microcode, initrd []byte }
