@@ -34,7 +34,7 @@ type Promotion struct {
 	Volume, Node, NodeID string
 	// Taken is zero unless the data is a copy of the volume.
 	Taken time.Time `json:",omitzero"`
-	// Data is the chosen piece, and Others are those that are passed over. An earlier version names none.
+	// Data is the chosen piece, and Others are those that are passed over. Older versions of Skep send neither.
 	Data   *Piece  `json:",omitzero"`
 	Others []Piece `json:",omitzero"`
 	// Stays is set if the data is that of the home, whose tasks go on running.
@@ -45,15 +45,16 @@ type Promotion struct {
 
 // Promotions is both the manager's proposal and the user's consent to it.
 type Promotions struct {
-	Now    time.Time `json:",omitzero"`
+	Now time.Time `json:",omitzero"`
+	// Copies has the chosen data of each volume, whether it is a standby copy or another directory.
 	Copies []Promotion
 	// Replace is set if the user has named the data, which may then replace a home that works.
 	Replace bool `json:",omitzero"`
-	// Empty asks for the volume to start empty. A new one needs no proposal for that.
+	// Empty asks for the volume to start empty. A volume that was never used needs no proposal for that.
 	Empty bool `json:",omitzero"`
 
-	// Group is set by a client that shows the fields below, and in a proposal for such a client. Each lost
-	// volume that tasks mount with this one then gets data.
+	// Group extends the promotion to the other lost volumes that the same tasks mount. A client that sets it
+	// must show the fields below to the user.
 	Group bool `json:",omitzero"`
 	// Asked is the node that the user has named, if any. Node is where the tasks will run.
 	Asked, Node, NodeID string `json:",omitzero"`
@@ -80,7 +81,7 @@ type Fill struct {
 
 // BackupRequest makes a backup now.
 type BackupRequest struct {
-	// Accept takes it as right, however small it is.
+	// Accept counts the backup as good even if it is suspiciously small.
 	Accept bool `json:",omitempty"`
 	// AcceptLoss gives up the backups that the target has lost.
 	AcceptLoss bool `json:",omitempty"`

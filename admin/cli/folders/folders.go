@@ -138,8 +138,11 @@ func Prepare(ctx context.Context, c client.APIClient, levels object.FormatStatus
 	if err := p.findMounts(); err != nil {
 		return nil, err
 	}
-	if err := p.survey(ctx, levels); err != nil || !p.swarm.asked {
+	if err := p.survey(ctx, levels); err != nil {
 		return p, err
+	}
+	if !p.swarm.asked {
+		return p, nil // neither the file nor the running services have mounts
 	}
 	if err := p.complete(ctx); err != nil {
 		return nil, err
@@ -160,6 +163,7 @@ func (p *Plan) complete(ctx context.Context) error {
 	}
 	p.rewrite()
 	if p.swarm.restricted && p.Specification {
+		// This user may not ask the nodes for their paths, so the mounts keep what an admin's deployment made of them.
 		p.Warnings = append(p.Warnings, p.KeepNodePaths(p.swarm.services)...)
 	}
 	for _, v := range p.volumes {
@@ -176,10 +180,10 @@ func (p *Plan) findMounts() error {
 		s := &p.Config.Services[i]
 		for _, v := range s.Volumes {
 			_, relative := p.Relative[v.Source]
-			_, named := p.Folders[v.Source]
+			_, listed := p.Folders[v.Source]
 			projectIsRoot := filepath.Dir(p.Dir) == p.Dir // every absolute path would be within it
 			inProject := within(v.Source, p.Dir) && !projectIsRoot
-			ofProject := relative || named || inProject
+			ofProject := relative || listed || inProject
 			isTemplate := strings.Contains(v.Source, "{{") // it names another path for each task
 			if v.Type != "bind" || !ofProject || isTemplate {
 				continue
