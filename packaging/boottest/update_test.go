@@ -125,7 +125,7 @@ func (o operator) interrupt(m *bootedMachine, update string, c cut) {
 }
 
 // An update cannot change the kernel's arguments, so the full image must start with those of a release.
-// Secure Boot leaves it the least memory.
+// Of the ways to start from a disk, Secure Boot leaves it the least memory.
 func TestImage_ComesFromAReleaseOnTheSmallestMachine(t *testing.T) {
 	needsVM(t)
 	t.Parallel()
