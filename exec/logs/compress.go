@@ -65,15 +65,11 @@ func (p *part) compress(ctx context.Context, dir string) error {
 	if err = errors.Join(err, z.Close(), tmp.Sync(), tmp.Close()); err != nil {
 		return err
 	}
-	d, err := os.Open(dir)
+	unlock, err := lockNames(dir, unix.LOCK_EX)
 	if err != nil {
 		return err
 	}
-	defer d.Close()
-	// The shim holds this lock while it rotates.
-	if err = unix.Flock(int(d.Fd()), unix.LOCK_EX); err != nil {
-		return err
-	}
+	defer unlock()
 	for name := range names(dir) {
 		if st, _ := os.Stat(filepath.Join(dir, name)); os.SameFile(st, p.info) {
 			return os.Rename(tmp.Name(), filepath.Join(dir, name))

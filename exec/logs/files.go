@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+
+	"golang.org/x/sys/unix"
 )
 
 // part is one of the log's files, with its size when it was opened.
@@ -38,9 +40,33 @@ func (p *part) trim() error {
 	return nil // or it ends with no record at all
 }
 
+// lockNames takes the lock that the shim holds while it rotates. The container's output may wait
+// for it, so the caller must not read or write a file before it unlocks.
+func lockNames(dir string, how int) (unlock func(), err error) {
+	d, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err = unix.Flock(int(d.Fd()), how); err != nil {
+		d.Close()
+		return nil, err
+	}
+	return func() { d.Close() }, nil
+}
+
 // openAll opens the log's files, the newest first. An open file can be read to its end, also
 // after the rotation has deleted it.
 func openAll(dir string) (parts []part, err error) {
+	// Two rotations between two of the calls below would hide a file, or mix up the order. The loop
+	// still copes with one, because the shim of the first release takes no lock.
+	unlock, err := lockNames(dir, unix.LOCK_SH)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
 	for name := range names(dir) {
 		f, err := os.Open(filepath.Join(dir, name))
 		if errors.Is(err, fs.ErrNotExist) {

@@ -119,7 +119,7 @@ static void log_rotate(void)
 {
 	char from[16], to[16];
 	shut(&s.log);
-	flock(FD_LOG, LOCK_EX); // the node replaces files by compressed ones
+	flock(FD_LOG, LOCK_EX); // the node lists the files, and replaces them by compressed ones
 	for (int i = s.max_files - 2; i >= 0; i--) {
 		snprintf(from, sizeof from, i ? "log.%d" : "log", i);
 		snprintf(to, sizeof to, "log.%d", i + 1);
