@@ -148,10 +148,21 @@ func (r *recovering) chooseSource(m *object.Volume) error {
 	if i < 0 {
 		return r.chooseWithoutPiece(m)
 	}
-	if backup := r.backups[m.ID].Backup; backup != nil && r.prefersBackup(backup, &r.Promotions[i]) {
-		r.Promotions = slices.Delete(r.Promotions, i, i+1)
-		r.Restores = append(r.Restores, Restoration{Volume: m, Backup: *backup})
+	backup := r.backups[m.ID].Backup
+	if backup == nil || !r.prefersBackup(backup, &r.Promotions[i]) {
+		return nil
 	}
+	// A newer copy may have been passed over so that all volumes show one instant. The backup would give that
+	// up as well, and lose more. An empty copy may only repeat a loss, so the backup still beats that.
+	if alone := bestNode(r.snap, []*object.Volume{m}, r.pieces, Choice{}); alone != nil {
+		p := alone[0]
+		if isNewerCopy := p.Role == Copy && p.Serves(m) && !p.Empty && p.Taken >= backup.Taken; isNewerCopy {
+			r.Promotions[i] = p
+			return nil
+		}
+	}
+	r.Promotions = slices.Delete(r.Promotions, i, i+1)
+	r.Restores = append(r.Restores, Restoration{Volume: m, Backup: *backup})
 	return nil
 }
 

@@ -138,6 +138,15 @@ func TestRecover(t *testing.T) {
 			change: homeIsUp, pieces: append(pieces{past, earlier("wal", 3)}, both...),
 			choice: volumes.Choice{Data: map[string]string{"pg": past.Handle()}, Replace: true}, want: "pg on b at 3, wal on b at 3",
 		},
+		"a backup does not beat a newer copy on another node": {
+			change: standbys("b", "c"), pieces: newerAlone, backups: backups{"pg": backupAt(6)}, want: "pg on c at 7 moves to b, wal on b at 5",
+		},
+		"nor the newer copy of an unfinished round": {
+			pieces: pieces{copyOf("pg", "b", 7), earlier("pg", 5), copyOf("wal", "b", 5)}, backups: backups{"pg": backupAt(6)}, want: "pg on b at 7, wal on b at 5",
+		},
+		"a backup that is newer than all copies wins": {
+			change: standbys("b", "c"), pieces: newerAlone, backups: backups{"pg": backupAt(8)}, want: "wal on b at 5, pg restored on b",
+		},
 		"an undo takes the other back":                  {change: promotedTwice, pieces: pieces{formerPg, replaced("wal", 6)}, choice: undo, want: "pg on c at 0, wal on c at 0"},
 		"but not to what an earlier promotion replaced": {change: promotedTwice, pieces: pieces{formerPg, replaced("wal", 5)}, choice: undo, want: "pg on c at 0, wal on a moves to c"},
 		"of two standbys, the one with all":             {change: standbys("b", "c"), pieces: newerAlone, want: "pg on b at 5, wal on b at 5"},
