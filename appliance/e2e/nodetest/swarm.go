@@ -140,18 +140,22 @@ func (s *Swarm) managers(n *Node) string {
 
 // Form makes a swarm from node files alone and waits until it is complete: the
 // first name founds it, the others join, as managers if their names begin with
-// an m, all at once.
+// an m, up to ten at once.
 func (s *Swarm) Form(tb testing.TB, names ...string) {
 	tb.Helper()
 	first := s.Add(tb, names[0], Founder)
 	first.Start(tb)
-	for _, name := range names[1:] {
-		n := s.Add(tb, name, Joiner)
-		n.WriteToken(tb, first)
-		n.Launch(tb)
-	}
-	for _, name := range names[1:] {
-		s.Node(tb, name).AwaitReady(tb)
+	// After ten machines, a manager admits one in each second, in no order.
+	// Among fifty at once, one may wait longer than AwaitReady does.
+	for group := range slices.Chunk(names[1:], 10) {
+		for _, name := range group {
+			n := s.Add(tb, name, Joiner)
+			n.WriteToken(tb, first)
+			n.Launch(tb)
+		}
+		for _, name := range group {
+			s.Node(tb, name).AwaitReady(tb)
+		}
 	}
 	managers := 0
 	for _, name := range names {
