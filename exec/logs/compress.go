@@ -65,7 +65,7 @@ func (p *part) compress(ctx context.Context, dir string) error {
 	if err = errors.Join(err, z.Close(), tmp.Sync(), tmp.Close()); err != nil {
 		return err
 	}
-	unlock, err := lockNames(dir, unix.LOCK_EX)
+	unlock, err := lockNames(dir)
 	if err != nil {
 		return err
 	}

@@ -41,13 +41,14 @@ func (p *part) trim() error {
 }
 
 // lockNames takes the lock that the shim holds while it rotates. The container's output may wait
-// for it, so the caller must not read or write a file before it unlocks.
-func lockNames(dir string, how int) (unlock func(), err error) {
+// for it, so the caller must not read or write a file before it unlocks. Readers do not share the
+// lock: the kernel would let them overtake the waiting shim for as long as they overlap.
+func lockNames(dir string) (unlock func(), err error) {
 	d, err := os.Open(dir)
 	if err != nil {
 		return nil, err
 	}
-	if err = unix.Flock(int(d.Fd()), how); err != nil {
+	if err = unix.Flock(int(d.Fd()), unix.LOCK_EX); err != nil {
 		d.Close()
 		return nil, err
 	}
@@ -59,7 +60,7 @@ func lockNames(dir string, how int) (unlock func(), err error) {
 func openAll(dir string) (parts []part, err error) {
 	// Two rotations between two of the calls below would hide a file, or mix up the order. The loop
 	// still copes with one, because the shim of the first release takes no lock.
-	unlock, err := lockNames(dir, unix.LOCK_SH)
+	unlock, err := lockNames(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
