@@ -120,7 +120,14 @@ static void log_rotate(void)
 	char from[16], to[16];
 	shut(&s.log);
 	flock(FD_LOG, LOCK_EX); // the node lists the files, and replaces them by compressed ones
-	for (int i = s.max_files - 2; i >= 0; i--) {
+	// Files move up as far as the first free name. max_files may be far too large to try every name.
+	int last = 0;
+	while (last < s.max_files - 1) {
+		snprintf(to, sizeof to, "log.%d", ++last);
+		if (faccessat(FD_LOG, to, F_OK, 0) != 0)
+			break;
+	}
+	for (int i = last - 1; i >= 0; i--) {
 		snprintf(from, sizeof from, i ? "log.%d" : "log", i);
 		snprintf(to, sizeof to, "log.%d", i + 1);
 		renameat(FD_LOG, from, FD_LOG, to);
