@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"skep/store"
 	"skep/store/descent"
 	"skep/store/object"
 )
@@ -70,6 +71,63 @@ func stateAt(states []Piece, taken int64) (found Piece, ok bool) {
 		}
 	}
 	return found, ok
+}
+
+// atOneInstant returns promotions of the same volumes as ps, which are on one node, that show one instant if possible.
+// If that node's last round is unfinished, another standby may have finished a later round than it can go back to.
+func atOneInstant(s *store.Snapshot, ps []Promotion, pieces []Piece, want Choice) []Promotion {
+	best := slices.Clone(ps)
+	align(best, pieces, want)
+	if _, finished := oldestOf(ps); finished || want.namesSource() {
+		return best
+	}
+	group := volumesOf(ps)
+	for _, c := range group[0].Copies {
+		if !c.Standby() || !Up(s, c.Node) {
+			continue
+		}
+		other := promotionsOn(s, group, largest(group, pieces), pieces, c.Node, want)
+		align(other, pieces, want)
+		if slices.EqualFunc(other, best, standsInFor) && isLaterRound(other, best) {
+			best = other
+			for i := range best {
+				best[i].ForInstant = best[i].Taken < ps[i].Taken
+			}
+		}
+	}
+	return best
+}
+
+// isLaterRound reports whether a shows one instant, and b either an earlier one, or several that begin no later.
+func isLaterRound(a, b []Promotion) bool {
+	aTaken, aIsCommon := oldestOf(a)
+	bTaken, bIsCommon := oldestOf(b)
+	if bIsCommon {
+		return aIsCommon && aTaken > bTaken
+	}
+	return aIsCommon && aTaken >= bTaken
+}
+
+// oldestOf returns the earliest instant of some promotions, and whether all of them show it.
+func oldestOf(ps []Promotion) (taken int64, common bool) {
+	byTime := func(a, b Promotion) int { return cmp.Compare(a.Taken, b.Taken) }
+	taken = slices.MinFunc(ps, byTime).Taken
+	return taken, taken == slices.MaxFunc(ps, byTime).Taken
+}
+
+// standsInFor reports whether p has the same data as chosen but for its age, so that times may decide between them.
+func standsInFor(p, chosen Promotion) bool {
+	ofSameHome := p.isStateOf(chosen.Volume) && chosen.isStateOf(chosen.Volume) && p.Epoch == chosen.Epoch
+	diverged := descent.Misses(p.Lineage, chosen.Lineage) && descent.Misses(chosen.Lineage, p.Lineage)
+	mayRepeatLoss := chosen.Shrinks || (p.Empty && !chosen.Empty)
+	return ofSameHome && !diverged && !mayRepeatLoss
+}
+
+func volumesOf(ps []Promotion) (group []*object.Volume) {
+	for _, p := range ps {
+		group = append(group, p.Volume)
+	}
+	return group
 }
 
 // align replaces the copies in ps with their states at the newest instant that all of them have. If there is no common

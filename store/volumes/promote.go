@@ -16,6 +16,8 @@ type Promotion struct {
 	// Volume is the record before the promotion.
 	Volume *object.Volume
 	Piece
+	// ForInstant is set if a newer copy on another standby was passed over, because its round is unfinished.
+	ForInstant bool
 }
 
 // Choice is what a user has said about a promotion. All fields may be empty.
@@ -30,9 +32,12 @@ type Choice struct {
 	Empty bool
 }
 
+// namesSource reports whether the user has named a node or particular data.
+func (c Choice) namesSource() bool { return c.Node != "" || len(c.Data) > 0 }
+
 // Promotions chooses among the pieces of the nodes that are up: one for v, and one on the same node
-// for each volume that tasks mount with v and that lacks its data, too. Copies are of one instant if the
-// node has one of all.
+// for each volume that tasks mount with v and that lacks its data, too. Copies are of one instant if
+// possible.
 func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice) ([]Promotion, error) {
 	if err := promotable(s, v, pieces, want); err != nil {
 		return nil, err
@@ -55,13 +60,12 @@ func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 	}
 	// The home is known to be behind, and the newer copy is out of reach. To go on with the home loses those
 	// writes, so it is never proposed: the user has to name it.
-	userHasChosen := want.Node != "" || len(want.Data) > 0
-	proposesOldHome := best[0].isHomeOf(v) && !userHasChosen
+	proposesOldHome := best[0].isHomeOf(v) && !want.namesSource()
 	if node := absentWitness(s, v); node != "" && proposesOldHome {
 		return nil, refuse("the data of volume %s on %s is not its newest, and %s has a copy but is not up: bring that node back, or go on without its data by --node %[2]s",
 			v.Name, NodeName(s, v.Home), NodeName(s, node))
 	}
-	align(best, pieces, want)
+	best = atOneInstant(s, best, pieces, want)
 	if want.Replace {
 		best = append(best, takenWith(best[0], working, pieces)...)
 	}

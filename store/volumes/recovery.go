@@ -89,9 +89,6 @@ type recovering struct {
 	noPieceErr error
 }
 
-// userChoseSource reports whether the user has named a node or particular data.
-func (r *recovering) userChoseSource() bool { return r.want.Node != "" || len(r.want.Data) > 0 }
-
 // lost returns the volumes of the group that need data, and are not getting any already.
 func (r *recovering) lost() []*object.Volume {
 	return slices.DeleteFunc(r.usage.Group(r.named), func(m *object.Volume) bool {
@@ -152,6 +149,7 @@ func (r *recovering) chooseSource(m *object.Volume) error {
 	if backup == nil || !r.prefersBackup(backup, &r.Promotions[i]) {
 		return nil
 	}
+	r.alignWithout(r.Promotions[i])
 	// A newer copy may have been passed over so that all volumes show one instant. The backup would give that
 	// up as well, and lose more. An empty copy may only repeat a loss, so the backup still beats that.
 	if alone := bestNode(r.snap, []*object.Volume{m}, r.pieces, Choice{}); alone != nil {
@@ -164,6 +162,28 @@ func (r *recovering) chooseSource(m *object.Volume) error {
 	r.Promotions = slices.Delete(r.Promotions, i, i+1)
 	r.Restores = append(r.Restores, Restoration{Volume: m, Backup: *backup})
 	return nil
+}
+
+// alignWithout chooses again for the volumes that show the same instant as leaving, which is about to get newer data.
+// They may have gone back to that instant only for its sake.
+func (r *recovering) alignWithout(leaving Promotion) {
+	rest := slices.DeleteFunc(slices.Clone(r.Promotions), func(p Promotion) bool {
+		return p.Volume.ID == leaving.Volume.ID || p.Taken != leaving.Taken
+	})
+	if len(rest) == 0 {
+		return
+	}
+	again := bestNode(r.snap, volumesOf(rest), r.pieces, Choice{})
+	if again == nil {
+		return
+	}
+	again = atOneInstant(r.snap, again, r.pieces, Choice{})
+	if !slices.EqualFunc(again, rest, standsInFor) || !isLaterRound(again, rest) {
+		return
+	}
+	for _, p := range again {
+		r.Promotions[slices.Index(volumesOf(r.Promotions), p.Volume)] = p
+	}
 }
 
 // chooseWithoutPiece is chooseSource for a volume for which no piece was found.
@@ -202,7 +222,7 @@ func (r *recovering) hasPieceElsewhere() bool {
 func (r *recovering) prefersBackup(backup *object.Backup, p *Promotion) bool {
 	v := p.Volume
 	busy := idle(r.snap, v) != nil
-	if r.userChoseSource() || backup.Flaw != "" || busy {
+	if r.want.namesSource() || backup.Flaw != "" || busy {
 		return false
 	}
 	if backup.Dump {
@@ -244,7 +264,7 @@ func (r *recovering) chooseNode() error {
 	hasPieces := len(r.Promotions) > 0
 	staysOnHome := hasPieces && r.Promotions[0].Volume.Home == r.Node
 	switch {
-	case hasPieces && (r.userChoseSource() || staysOnHome):
+	case hasPieces && (r.want.namesSource() || staysOnHome):
 		return nil // the data stays where the user has chosen it, or where the tasks ran before
 	case r.want.Node != "":
 		return r.checkNode(r.Node)

@@ -3,6 +3,7 @@ package volumes_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -123,6 +124,14 @@ func TestRecover(t *testing.T) {
 	}
 	undo := volumes.Choice{Data: map[string]string{"pg": formerPg.Handle()}, Replace: true}
 	newerAlone := append(pieces{copyOf("pg", "c", 7)}, both...)
+	unfinished := pieces{copyOf("pg", "b", 9), earlier("pg", 5), copyOf("wal", "b", 5)}
+	besideUnfinished := func(taken int64, change func(pg *volumes.Piece)) pieces {
+		all := append(pieces{copyOf("pg", "c", taken), copyOf("wal", "c", taken)}, unfinished...)
+		if change != nil {
+			change(&all[0])
+		}
+		return all
+	}
 	for name, c := range map[string]struct {
 		change  func(object.Object)
 		pieces  pieces
@@ -143,6 +152,33 @@ func TestRecover(t *testing.T) {
 		},
 		"nor the newer copy of an unfinished round": {
 			pieces: pieces{copyOf("pg", "b", 7), earlier("pg", 5), copyOf("wal", "b", 5)}, backups: backups{"pg": backupAt(6)}, want: "pg on b at 7, wal on b at 5",
+		},
+		"a finished round beats the one before an unfinished one": {
+			change: standbys("b", "c"), pieces: besideUnfinished(7, nil), backups: backups{"wal": backupAt(6)}, want: "pg on c at 7, wal on c at 7",
+		},
+		"also if it is the same round": {
+			change: standbys("b", "c"), pieces: besideUnfinished(9, nil), want: "pg on c at 9, wal on c at 9",
+		},
+		"and it beats copies without a common instant": {
+			change: standbys("b", "c"), pieces: slices.Delete(besideUnfinished(5, nil), 3, 4), want: "pg on c at 5, wal on c at 5",
+		},
+		"but not if the finished round is older": {
+			change: standbys("b", "c"), pieces: besideUnfinished(4, nil), want: "pg on b at 5, wal on b at 5",
+		},
+		"or has lost its files": {
+			change: standbys("b", "c"), pieces: besideUnfinished(7, func(pg *volumes.Piece) { pg.Empty = true }), want: "pg on b at 5, wal on b at 5",
+		},
+		"or is of another epoch": {
+			change: standbys("b", "c"), pieces: besideUnfinished(7, func(pg *volumes.Piece) { pg.Epoch = 0 }), want: "pg on b at 5, wal on b at 5",
+		},
+		"or the user names the other node": {
+			change: standbys("b", "c"), pieces: besideUnfinished(7, nil), choice: volumes.Choice{Node: "b"}, want: "pg on b at 5, wal on b at 5",
+		},
+		"no volume goes back for one that gets its backup": {
+			pieces: unfinished, backups: backups{"wal": backupAt(6)}, want: "pg on b at 9, wal restored on b",
+		},
+		"nor takes an older standby for it": {
+			change: standbys("b", "c"), pieces: newerAlone, backups: backups{"wal": backupAt(6)}, want: "pg on c at 7 moves to b, wal restored on b",
 		},
 		"a backup that is newer than all copies wins": {
 			change: standbys("b", "c"), pieces: newerAlone, backups: backups{"pg": backupAt(8)}, want: "wal on b at 5, pg restored on b",
@@ -188,5 +224,26 @@ func TestRecover(t *testing.T) {
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestRecover_KeepsTheCopyOfAnUnfinishedRound(t *testing.T) {
+	s := groupOn(t, func(o object.Object) {
+		if v, ok := o.(*object.Volume); ok {
+			v.Copies = []object.VolumeCopy{{Node: "b", Taken: map[string]int64{"pg": 9, "wal": 5}[v.ID]}, {Node: "c", Taken: 7}}
+		}
+	})
+	pieces := []volumes.Piece{
+		state("pg", "b", volumes.Copy, 9), state("wal", "b", volumes.Copy, 5), state("pg", "c", volumes.Copy, 7), state("wal", "c", volumes.Copy, 7),
+	}
+	r, err := volumes.Recover(s, volumes.Named(s, "pg"), pieces, nil, volumes.Choice{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p := r.Promotions[0]; p.Node != "c" || !p.ForInstant {
+		t.Fatalf("got %+v; want the copy on c, with its reason", p)
+	}
+	if c := volumes.CopyOn(r.Records(s, pieces, time.Now())[0], "b"); c == nil || !c.Ahead {
+		t.Errorf("the newer copy would be overwritten: %+v", c)
 	}
 }

@@ -178,7 +178,7 @@ func backupSummary(now time.Time, b *object.Backup) string {
 // data of the same point in time.
 func commonInstantNote(plan *volumes.Recovery) []string {
 	ps := plan.Promotions
-	i := slices.IndexFunc(ps, func(p volumes.Promotion) bool { return p.Role == volumes.Earlier })
+	i := slices.IndexFunc(ps, func(p volumes.Promotion) bool { return p.Role == volumes.Earlier || p.ForInstant })
 	if i < 0 || len(ps) < 2 || slices.ContainsFunc(ps, func(p volumes.Promotion) bool { return p.Taken != ps[i].Taken }) {
 		return nil
 	}
