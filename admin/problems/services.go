@@ -142,12 +142,28 @@ func shortfall(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 		return nil
 	}
 	p := New(ServiceLacksTasks, s.Spec.Name, lack).WithSince(lackingSince(current(s, tasks, f.Now))).
-		WithDetails(slices.Concat(why, constraints)...).WithHint("skep service ps --no-trunc " + s.Spec.Name)
+		WithDetails(slices.Concat(why, constraints, endsOfMaintenance(f.Nodes, why))...).WithHint("skep service ps --no-trunc " + s.Spec.Name)
 	if slices.ContainsFunc(why, func(r string) bool { return !strings.HasPrefix(r, string(swarm.TaskStatePending)) }) {
 		p.Hint += "; skep service logs --since 24h " + s.Spec.Name + orRollBack(s)
 	}
 	p.Hint = cmp.Or(reunion(f, s.Spec.Name), p.Hint)
 	return []Problem{p}
+}
+
+// endsOfMaintenance says how to end the maintenance of each node that is up, and that tasks wait for by the reasons in
+// why. Without systemd or the OS image, a restart does not end it.
+func endsOfMaintenance(nodes []swarm.Node, why []string) (advice []string) {
+	for _, n := range nodes {
+		_, inMaintenance := n.Spec.Labels[labelspec.Maintenance]
+		awaited := slices.ContainsFunc(why, func(reason string) bool {
+			words := strings.FieldsFunc(reason, func(r rune) bool { return strings.ContainsRune(" ,:", r) })
+			return strings.Contains(reason, "is in maintenance") && slices.Contains(words, name(n))
+		})
+		if inMaintenance && awaited && n.Status.State == swarm.NodeStateReady {
+			advice = append(advice, "once the work on that node is done, run skep node update --label-rm skep.maintenance --availability active "+quoted(name(n)))
+		}
+	}
+	return advice
 }
 
 // hasDoneItsWork reports whether a service is one of a Compose file's that set something up and end.

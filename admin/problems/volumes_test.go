@@ -103,3 +103,29 @@ func TestFind_TaskThatWaitsForItsVolumeIsNoSecondProblem(t *testing.T) {
 		}
 	}
 }
+
+func TestFind_SaysHowToEndTheMaintenanceThatATaskWaitsFor(t *testing.T) {
+	const advice = "skep node update --label-rm skep.maintenance --availability active wrk1"
+	for reason, want := range map[string]bool{
+		"volume pg is on wrk1, which is in maintenance":  true,
+		"volume pg is on wrk10, which is in maintenance": false,
+		"no suitable node": false,
+	} {
+		f := withVolume()
+		f.Nodes[0].Description.Hostname = "wrk1"
+		f.Nodes[0].Spec.Labels = map[string]string{"skep.maintenance": "active"}
+		f.Services, f.Tasks = []swarm.Service{service("db", 0, 1)}, []swarm.Task{waiting("db", reason)}
+		if found := fmt.Sprintf("%+v", problems.Find(f)); strings.Contains(found, advice) != want {
+			t.Errorf("%s: got %s", reason, found)
+		}
+	}
+}
+
+// Several nodes may set data aside under one name, and status is mostly read on another node.
+func TestFind_DataThatWasSetAsideIsDeletedByItsID(t *testing.T) {
+	f := well()
+	f.Machine.Diverged = []problems.Diverged{{Name: "pg.diverged-1", From: "pg"}}
+	if found := fmt.Sprintf("%+v", problems.Find(f)); !strings.Contains(found, "skep volume discard pg ID") || strings.Contains(found, "this node") {
+		t.Errorf("got %s", found)
+	}
+}
