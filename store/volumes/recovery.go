@@ -178,7 +178,7 @@ func (r *recovering) alignWithout(leaving Promotion) {
 		return
 	}
 	again = atOneInstant(r.snap, again, r.pieces, Choice{})
-	if !slices.EqualFunc(again, rest, standsInFor) || !isLaterRound(again, rest) {
+	if oldest, _ := oldestOf(again); oldest <= leaving.Taken || !slices.EqualFunc(again, rest, standsInFor) {
 		return
 	}
 	for _, p := range again {

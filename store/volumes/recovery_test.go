@@ -19,8 +19,8 @@ import (
 )
 
 // groupOn returns a swarm in which one task mounts the volumes pg and wal, whose home a is down. The nodes
-// b and c are up. change sees each node and each volume before it is stored.
-func groupOn(t *testing.T, change func(object.Object)) *store.Snapshot {
+// b and c are up. change sees each node and each volume before it is stored. more names further volumes.
+func groupOn(t *testing.T, change func(object.Object), more ...string) *store.Snapshot {
 	t.Helper()
 	s := storetest.New(t)
 	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: object.CurrentFormat}) })
@@ -40,7 +40,7 @@ func groupOn(t *testing.T, change func(object.Object)) *store.Snapshot {
 			n.Description.Engine.Labels = object.WithFormat(nil)
 			create(n)
 		}
-		for _, name := range []string{"pg", "wal"} {
+		for _, name := range append([]string{"pg", "wal"}, more...) {
 			create(&object.Volume{ID: name, Name: name, Home: "a", Epoch: 1})
 			c := spec.TaskTemplate.ContainerSpec
 			c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Source: name, Target: "/" + name})
@@ -245,5 +245,25 @@ func TestRecover_KeepsTheCopyOfAnUnfinishedRound(t *testing.T) {
 	}
 	if c := volumes.CopyOn(r.Records(s, pieces, time.Now())[0], "b"); c == nil || !c.Ahead {
 		t.Errorf("the newer copy would be overwritten: %+v", c)
+	}
+}
+
+func TestRecover_TakesNoOldRoundForAVolumeThatGetsItsBackup(t *testing.T) {
+	s := groupOn(t, func(o object.Object) {
+		if v, ok := o.(*object.Volume); ok {
+			v.Copies = []object.VolumeCopy{{Node: "b", Taken: 2}, {Node: "c", Taken: 2}}
+		}
+	}, "mail")
+	var pieces []volumes.Piece
+	for name, taken := range map[string]int64{"pg": 9, "wal": 2, "mail": 8} {
+		pieces = append(pieces, state(name, "b", volumes.Copy, taken), state(name, "c", volumes.Copy, 2))
+	}
+	backups := map[string]volumes.Fallback{"wal": {Backup: &object.Backup{Taken: 5}}}
+	r, err := volumes.Recover(s, volumes.Named(s, "pg"), pieces, backups, volumes.Choice{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := outcome(s, r, pieces); !strings.Contains(got, "pg on b at 9") || !strings.Contains(got, "mail on b at 8") {
+		t.Errorf("got %s", got)
 	}
 }
