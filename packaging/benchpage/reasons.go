@@ -24,7 +24,7 @@ const (
 	whyTask       = "A task has the API's own types, so that nothing is converted."
 	whyScheduler  = "The scheduler's rate follows the speed of the processor and its memory: under Growth, a bare loop that only copies the tasks takes about a third of its time."
 	whyAssign     = "The simulated agents share the cores with the managers, and their heartbeats alone take a part of them: see Growth. Swarms of this size are not tuned further."
-	whyEndpoint   = "The time includes the Raft commits that create the task, give it an address and choose its node. All 51 nodes, and the start of the task's container, share the machine's cores."
+	whyEndpoint   = "The time includes the Raft commits that create the task, give it an address and choose its node. All 51 nodes, and the start of the task's container, share the machine's cores, and fill them. In a profile by `perf`, about a third of the nodes' time went to scanning the kernel's table of connections, which they share as well."
 	whySnapshot   = "Snapshots use the general CBOR library, which works by reflection. A hand-written codec saves them about five times faster, but would be a second implementation of the format."
 	whyVolumeIO   = "Both volumes are bind mounts of directories on one file system, so single runs fall on either side of the target."
 	whyVolumeCopy = "The copy itself is faster than rsync: see Copies of volumes. The rest is the way through the leader, with two TLS connections. Here all three nodes share the same cores."
