@@ -64,16 +64,18 @@ func allServe(nodes []*nodetest.Node, replicas int, text string) bool {
 func (p project) timeEdits(nodes []*nodetest.Node, replicas int, deploy, settle []string) {
 	p.write("Dockerfile", "FROM busybox\nCOPY index.html /site/\n")
 	p.write("compose.yaml", fmt.Sprintf(builtSite, replicas))
-	var times []time.Duration
+	var times, commands []time.Duration
 	for round := range 6 {
 		text, began := fmt.Sprint("edition ", round), time.Now()
 		p.write("index.html", text)
 		p.run(deploy...)
+		commands = append(commands, time.Since(began))
 		every(p.b, func() bool { return allServe(nodes, replicas, text) })
 		times = append(times, time.Since(began))
 		p.run(settle...)
 	}
 	median(p.b, times[1:], "edit") // the first has made the network
+	median(p.b, commands[1:], "command")
 }
 
 // BenchmarkDeploy is the time from one edited line to its being served, with skep stack deploy on three

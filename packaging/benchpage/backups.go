@@ -20,7 +20,7 @@ func ofBackups() []metric {
 		},
 		{
 			name: "verify in scratch space", method: "the same backup is restored and compared, as by `skep volume verify`; restic runs `restore --verify`",
-			value: "Restore scratch-s", unit: "s", peer: "restic", peerValue: "Restore restic-scratch-s", ratio: atMost(1),
+			value: "Restore scratch-s", unit: "s", peer: "restic", peerValue: "Restore restic-scratch-s", ratio: atMost(1), why: whyScratch,
 		},
 		{
 			name: "memory of a backup, 10 GB", method: "growth of the peak resident size, for a dump",

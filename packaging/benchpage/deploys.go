@@ -5,11 +5,12 @@ func ofDeploys() []metric {
 	return []metric{
 		{
 			name: "an edited line is served by three nodes", method: "`skep stack deploy` builds the image and updates a service of one replica; median of five",
-			value: "Deploy/replicas=1 s-edit", unit: "s", peer: peer, peerValue: peerValue, ratio: atMost(1),
+			value: "Deploy/replicas=1 s-edit", unit: "s", peer: peer, peerValue: peerValue, ratio: atMost(1), why: whyEdit,
 		},
+		{name: "of this, the command", method: "with `--detach`", value: "Deploy/replicas=1 s-command", unit: "s"},
 		{
-			name: "the same with a replica on each node", method: "they are updated one after the other, which adds a stop and a start for each",
-			value: "Deploy/replicas=3 s-edit", unit: "s", peer: peer, peerValue: peerValue, ratio: atMost(1),
+			name: "an edited line, with a replica on each node", method: "they are updated one after the other, which adds a stop and a start for each",
+			value: "Deploy/replicas=3 s-edit", unit: "s", peer: peer, peerValue: peerValue, ratio: atMost(1), why: whyEdit,
 		},
 		{
 			name: "a deploy that changes nothing", method: "20 services with a volume each, with `--detach=false`; median of five",

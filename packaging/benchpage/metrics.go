@@ -149,7 +149,7 @@ func ofNodes() []metric {
 			value: "Image own-s", unit: "s", peer: "the kernel's part", peerValue: "Image disk-s", ratio: atMost(0.5),
 		},
 		{name: "update of a machine with 384 MB", method: "UEFI, until its service answers again", value: "Image update-s", unit: "s"},
-		{name: "metrics", method: "one scrape of a leader with 200 containers", value: "Metrics ns/op", unit: "ms", scale: 1e6, figure: atMost(20)},
+		{name: "metrics", method: "one scrape of a leader with 200 containers", value: "Metrics ns/op", unit: "ms", scale: 1e6, figure: atMost(20), why: whyScrape},
 		{
 			name: "dashboard, first view", method: "Chromium; 100 simulated nodes, 2,000 tasks",
 			value: "FirstPicture ms/picture", unit: "ms", figure: atMost(1000),

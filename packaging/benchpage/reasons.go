@@ -14,8 +14,8 @@ const (
 		"In a profile by `perf`, all nftables rules on that way took 5 % of the processor time."
 	whyMemory   = "Most of an idle node's memory is the binary in the page cache. The kernel maps more of it than is used, and can take it back."
 	whyVersion  = "Go initialises every linked library at each start. In a profile by `perf`, that took about 40 % of the processor time, nearly half of it in docker/cli's JSON Schema library, which compiles its own schemas. Garbage collection took 11 %, building the tree of commands 9 %, and the command itself 2 %."
-	whyImage    = "On an emulated processor the image spends most of its start in Debian's kernel, and in loading the signed modules for disks and networks."
-	whyOwnStart = "Skep's part is unpacking and starting the binary, formatting the data partition, and loading the signed modules for bridges and nftables."
+	whyImage    = "On an emulated processor, over half of the kernel's part is loading the signed modules for disks and networks."
+	whyOwnStart = "By the times in a boot's log, a third of Skep's part is unpacking and starting the binary, and a quarter is the start of the node. A machine without a node file also waits 4 s for a drive that may have one."
 	whyReplica  = "The replica also seals each entry and applies it to three stores, on the same cores. Bare Raft does neither."
 	whyAPI      = "A write by the API is a read and then a commit, with TLS between the managers and a record in the audit log. " +
 		"The read keeps a manager without a quorum from making a change whose outcome is unknown. Many clients fill the cores that they share with the managers. " +
@@ -31,6 +31,9 @@ const (
 	whyLongPause  = "The last round looks at every file. Timed alone, with 1 % of the files changed and the others empty, it takes 0.2 s for 10,000 files and 2.8 s for 100,000. The task needs 0.04 s to rewrite 100 files."
 	whyProxyRSS   = "The proxy runs from the node's binary, whose pages are nearly all of its resident set. The node has the same pages, so the machine keeps them once."
 	whyWebsockets = "A websocket takes two files. Where a process may open only 20,000, as on the measured machine, the proxy keeps the last 400 for other sites."
+	whyEdit       = "The command has built the image and changed the service after a small part of the time: see its row. The rest is the rolling update, until every node has answered. A request that gets no answer meanwhile costs the benchmark 0.2 s."
+	whyScrape     = "In a profile by `perf`, half of a scrape was system calls, mostly to open and read files. Single runs fall on either side of the target."
+	whyScratch    = "Over four runs, the ratio for scratch space was between 0.98 and 1.2. About four fifths of Skep's time were the restore itself."
 	whyOverlay    = "The overlay is the kernel's VXLAN, with a bridge and a veth pair at each end."
 	whyTunnel     = "wireguard-go gets a bare TCP stream in batches of 64 kB, but VXLAN packet by packet. With the kernel's WireGuard, one run on an emulated machine gave 0.88."
 	whyMesh       = "The routing mesh is in the kernel: a further hop with NAT and, for a remote task, VXLAN. Here all hops share the same cores."
