@@ -123,6 +123,15 @@ func (i *intents) runs(task string) bool {
 	return there && !object.Over(t)
 }
 
+// givenUp tells whether the leader has ended a task that was to stop, because its node was down.
+func (i *intents) givenUp(task, node string) bool {
+	over := !i.runs(task)
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	since, stops := i.stops[task]
+	return over && stops && !i.down[node].Before(since)
+}
+
 // waits tells whether a task that is to stop runs on for a node, and since when it is to.
 func (i *intents) waits(task, node string) (since time.Time, waits bool) {
 	i.mu.Lock()
@@ -148,6 +157,9 @@ func (s *swarmed) stopped(by *worker, task string) {
 	}
 	if s.intents.removed(by.node()) {
 		return // it stops all that it has
+	}
+	if s.intents.givenUp(task, by.node()) {
+		return // a node that comes back stops what is no longer assigned to it, and no stop is left to hold
 	}
 	for _, w := range s.workers {
 		if !w.plane.leads(w.node(), task, s.intents.runs) {
