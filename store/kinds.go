@@ -26,6 +26,7 @@ type Snapshot struct {
 	Addresses      *Table[*object.Address]
 	Stacks         *Table[*object.Stack]
 	Releases       *Table[*object.Release]
+	StackDecisions *Table[*object.StackDecisions]
 
 	// tallies holds a *[tallies]. Its type is hidden for the reason given at [Table].
 	tallies any
@@ -132,6 +133,10 @@ var kinds = []anyKind{
 		table:   func(s *Snapshot) **Table[*object.Release] { return &s.Releases },
 		id:      byID(func(r *object.Release) *string { return &r.ID }),
 		indexes: []order[*object.Release]{by(ByStack, func(r *object.Release) *string { return &r.Stack })},
+	}),
+	define(kind[*object.StackDecisions]{
+		table: func(s *Snapshot) **Table[*object.StackDecisions] { return &s.StackDecisions },
+		id:    byID(func(d *object.StackDecisions) *string { return &d.ID }),
 	}),
 	define(kind[*object.StandaloneAttachment]{
 		table:   func(s *Snapshot) **Table[*object.StandaloneAttachment] { return &s.StandaloneAttachments },

@@ -35,6 +35,12 @@ type ReleaseRequest struct {
 	Unset []string `json:",omitempty"`
 	// Mounts has a sentence for each mount, which the stack's history prints.
 	Mounts []string `json:",omitempty"`
+	// Withheld has a sentence for each folder whose edits do not arrive.
+	Withheld []string `json:",omitempty"`
+	// Decided is what the client has settled, and the stack is to store.
+	Decided object.Decisions `json:",omitzero"`
+	// KeepImages has the full names of the services that keep their image until the file names another.
+	KeepImages []string `json:",omitempty"`
 	// Logins are for looking images up, and the services keep them.
 	Logins RegistryLogins `json:",omitzero"`
 	// ResolveImage is empty for [ResolveAlways]. Built names the images that were built for the release.

@@ -39,6 +39,8 @@ type StackRequest struct {
 	Translated bool `json:",omitzero"`
 	// Unset names variables without a value that the file used before it was translated.
 	Unset []string `json:",omitempty"`
+	// KeepImages has the full names of the services that keep their image until the file names another.
+	KeepImages []string `json:",omitempty"`
 	// Digest, unless it is empty, must be that of the plan for a deployment to go ahead.
 	Digest string `json:",omitempty"`
 	// Swarm is set by the server, unless the file is translated.
@@ -75,6 +77,10 @@ type StackObjects struct {
 	Services []swarm.ServiceSpec
 	// Unset names the variables that the file uses and the request lacks.
 	Unset []string `json:"-"`
+	// KeepImages has the full names of the services that keep their image until the file names another.
+	KeepImages []string `json:"-"`
+	// Decided is what the translation has settled.
+	Decided object.Decisions `json:"-"`
 }
 
 // StackPlan is the reply to a request.

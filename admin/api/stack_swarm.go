@@ -4,6 +4,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/labelspec"
+	"skep/store/object"
 )
 
 // A Compose file can be read in two ways: by the rules of "docker stack deploy", or by the Compose specification, as
@@ -20,6 +21,8 @@ const ImageVolumesPath = "/skep/image-volumes"
 type StackSwarm struct {
 	// Services has the specs of those that exist, by their full names.
 	Services map[string]swarm.ServiceSpec
+	// Decided is what earlier deploys have settled.
+	Decided object.Decisions
 	// UpToDate is set if all nodes have [ComposeLevel].
 	UpToDate bool
 	// HasVolume reports whether the swarm has a volume of a name, and whether a node has a local one.

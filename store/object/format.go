@@ -23,7 +23,7 @@ const (
 	// BaseFormat is the level of versions that report none, and of a new swarm.
 	BaseFormat Format = 2
 	// CurrentFormat is the highest level that this program can decode.
-	CurrentFormat Format = 5
+	CurrentFormat Format = 6
 )
 
 // WithFormat returns a copy of a node's engine labels that reports [CurrentFormat].

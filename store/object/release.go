@@ -13,8 +13,8 @@ import (
 // as an ordinary request to create, update or remove that service, and records the progress here. Finished releases stay
 // as the stack's history, and a rollback is a new release with the specs of an earlier one.
 //
-// A bystander is a service that the release does not change, and that was already failing. It does not make the release
-// fail. Package admin/release plans and runs releases.
+// A bystander is a service that the release is not judged by, because it is as the last good release had it.
+// Package admin/release plans and runs releases.
 
 // KindRelease is the kind of [Release].
 const KindRelease Kind = "release"
@@ -26,9 +26,11 @@ type Release struct {
 	swarm.Meta
 	Stack  string
 	Number uint64
-	// By is the user who made the release, and Role that user's role. The leader acts with it. Both
-	// are empty if the release only records services that were changed in another way.
+	// By is the user who made the release, and Role that user's role. The leader acts with it. Role
+	// is empty if the release [Release.IsRecorded], and so is By if its author is unknown.
 	By, Role string
+	// Commit is the git commit of the checkout that was deployed, if it had one.
+	Commit string `cbor:",omitempty" format:"6"`
 	// Origin is set for a rollback. It is the number of the release that first had these specs.
 	Origin uint64
 	// Compose is the text of the file, if that is kept.
@@ -38,6 +40,8 @@ type Release struct {
 	Mounts []string
 	// Warnings are those of the plan of a rollback, which with Atomic has no client to hear them.
 	Warnings []string
+	// Withheld has a sentence for each folder whose edits do not arrive with the release.
+	Withheld []string `cbor:",omitempty" format:"6"`
 	// Steps has every service of the stack, each after those that it waits for.
 	Steps []ReleaseStep
 
@@ -46,6 +50,8 @@ type Release struct {
 	Since uint64
 	// AtOnce sends each service without waiting for those before it to run.
 	AtOnce bool
+	// StopsJobs lets the release end the migrations of earlier ones, instead of waiting for them.
+	StopsJobs bool `cbor:",omitempty" format:"6"`
 	// Retry is set if the release has failed before, so that tasks which run now must keep running for a while.
 	Retry bool
 	// Atomic is set while a failure is to be followed by a rollback.
@@ -83,20 +89,22 @@ type ReleaseStep struct {
 	// next. With them a new leader knows whether the step has arrived.
 	Before string
 	Run    uint64
-	// Skips changes a job without running it. Done is a digest of the work of its last run before the
-	// release, if that has completed.
+	// Skips changes a job without running it. Done is set only by version 1.0.0, and is not read.
 	Skips bool
 	Done  string
-	// Bystander is set for an unchanged service that was failing before, through no fault of a release.
+	// Bystander is set for a service that has no part in the outcome.
 	Bystander bool
 	Sent      bool
 	// Completed is set if the service has done its work and ended.
 	Completed bool
 	// State says how the service is doing, for people. If Fails is set, Task may name the task
-	// whose log says why.
+	// whose log says why. In a rollback that is still deploying, Fails says that the service has not
+	// started in its old version, and that Spec is what it ran before.
 	State string
 	Fails bool
 	Task  string
+	// Routine is set if State is one that every good release passes through.
+	Routine bool `cbor:",omitempty" format:"6"`
 }
 
 // StepAction is what happens to an object of a stack.
@@ -122,6 +130,12 @@ func (s *ReleaseStep) Unsent() bool { return s.Changes() && !s.Sent }
 func ReleaseID(stack string, number uint64) string {
 	return stack + "/" + strconv.FormatUint(number, 10)
 }
+
+// IsRollback reports whether the release returns to an earlier one.
+func (r *Release) IsRollback() bool { return r.Origin != 0 }
+
+// IsRecorded reports whether the release only records changes that were made through Docker's API.
+func (r *Release) IsRecorded() bool { return r.Role == "" }
 
 // Step returns the step for a service, or nil. r may be nil.
 func (r *Release) Step(service string) *ReleaseStep {

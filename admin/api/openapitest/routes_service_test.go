@@ -142,6 +142,10 @@ func serviceRoutes() map[string]route {
 			takes:   jsonOf[api.RollbackRequest](),
 			returns: jsonOf[api.ReleaseReply](),
 		},
+		"GET /skep/stacks/{name}/decisions": {
+			summary: "Show what the deploys of a stack have decided",
+			returns: jsonOf[object.Decisions](),
+		},
 		"GET /skep/stacks/{name}/file": {
 			summary: "Show the file that a stack was last deployed from",
 			returns: jsonOf[api.StackFile](),

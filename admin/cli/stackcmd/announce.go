@@ -54,6 +54,8 @@ func (p *prepared) mayRaiseLevel() string {
 	hasDriver := slices.ContainsFunc(slices.Collect(maps.Values(p.Config.Volumes)), func(v types.VolumeConfig) bool { return v.Driver == object.VolumeDriver })
 	hasDevices := slices.ContainsFunc(p.Config.Services, func(s types.ServiceConfig) bool { return len(labelspec.DeviceRequests(s.Labels)) > 0 })
 	switch { // from the highest level to the lowest
+	case p.isNew && !p.server.hasNodeBelow(api.DecisionsLevel):
+		needed = api.DecisionsLevel
 	case hasDevices:
 		needed = object.DevicesFormat
 	case p.isNew && !p.server.hasNodeBelow(api.ReleaseLevel):

@@ -88,7 +88,11 @@ func (s target) swarmOf(ctx context.Context, name string) (*api.StackSwarm, erro
 	for _, service := range list.Items {
 		known.Services[service.Spec.Name] = service.Spec
 	}
-	return known, err
+	if err != nil || s.levels.Highest < api.DecisionsLevel {
+		known.Decided = api.DecisionsOf(known.Services)
+		return known, err
+	}
+	return known, apiclient.Get(ctx, s.docker.Client(), route(name, "decisions"), &known.Decided)
 }
 
 // imageVolumes returns the paths that an image declares with VOLUME. If login is set, the request includes the

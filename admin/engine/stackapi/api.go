@@ -32,6 +32,7 @@ func (a *API) Routes() []admin.Route {
 	return []admin.Route{
 		a.Router.Read("GET /skep/stacks/{name}/file", a.showFile),
 		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/file", a.keepFile),
+		a.Router.Read("GET /skep/stacks/{name}/decisions", a.showDecisions),
 		a.Router.Read("GET /skep/stacks/{name}/releases", a.showHistory),
 		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/releases", replying(a.submit)),
 		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/deploy", replying(a.deployFile)),

@@ -37,7 +37,7 @@ func errOvertaken(stack string) error {
 
 // record stores a planned release for the leader. If the swarm cannot store it, or the leader would have nothing to
 // do, the reply has the release in Run, and the client runs it.
-func (a *API) record(ctx context.Context, plan swarmapi.CheckedPlan) (reply api.ReleaseReply, err error) {
+func (a *API) record(ctx context.Context, plan swarmapi.CheckedPlan, decided *object.StackDecisions) (reply api.ReleaseReply, err error) {
 	planned, caller := plan.Release, admin.Caller(ctx)
 	planned.By, planned.Role = cmp.Or(caller.Name, caller.Role.String()), caller.Role.String()
 	for i := range plan.Steps {
@@ -50,10 +50,17 @@ func (a *API) record(ctx context.Context, plan swarmapi.CheckedPlan) (reply api.
 		reply = api.ReleaseReply{Steps: plan.Steps, Notes: plan.Notes, Warnings: plan.Warnings}
 		e := entry{s: s, tx: tx, r: object.Copy(planned), now: swarmstate.Stack(s, planned.Stack), history: s.History(planned.Stack)}
 		e.renewLogins()
-		reply.NotStored = e.whyNotStored()
+		level := e.level()
+		if level < api.ReleaseLevel {
+			reply.NotStored = whyNotStored(s)
+		}
 		if reply.NotStored != "" || a.Self == nil {
 			reply.Run = forClient(planned)
 			return nil
+		}
+		object.Lower(e.r, level)
+		if decided != nil && level >= api.DecisionsLevel {
+			putDecisions(tx, object.Copy(decided))
 		}
 		var leaderHasWork bool
 		reply.Number, leaderHasWork = e.write()
@@ -103,18 +110,26 @@ func (e *entry) renewLogins() {
 	}
 }
 
-// whyNotStored says why the release is left to the client, or returns "". Storing the first release raises the
-// swarm's format level, after which Skep cannot be downgraded. A routine deploy of a running stack must not do that.
-// The deploy of a new stack may, if all nodes support the level. So may an atomic deploy, because its rollback needs
-// stored releases.
-func (e *entry) whyNotStored() string {
-	isNewStack := len(e.now.Services) == 0
-	isTooOld := func(n swarm.Node) bool { return object.FormatOf(&n.Description) < api.ReleaseLevel }
-	mayRaise := isNewStack && e.s.Cluster() != nil && len(e.s.Behind(api.ReleaseLevel)) == 0 && !slices.ContainsFunc(e.now.Nodes, isTooOld)
-	if mayRaise || e.r.Atomic {
-		return ""
+// level returns the format level at which the release is stored. Once the swarm's level has risen, Skep cannot be
+// downgraded, so a routine deploy of a running stack must not raise it. The deploy of a new stack may, as far as all
+// nodes support it. So may an option that cannot work otherwise.
+func (e *entry) level() object.Format {
+	level := e.s.Cluster().Level()
+	isNewStack := len(e.now.Services) == 0 && e.s.Cluster() != nil
+	for _, higher := range []object.Format{api.ReleaseLevel, api.DecisionsLevel} {
+		isTooOld := func(n swarm.Node) bool { return object.FormatOf(&n.Description) < higher }
+		isSupported := len(e.s.Behind(higher)) == 0 && !slices.ContainsFunc(e.now.Nodes, isTooOld)
+		if isNewStack && isSupported {
+			level = max(level, higher)
+		}
 	}
-	return whyNotStored(e.s)
+	switch {
+	case e.r.StopsJobs:
+		return max(level, api.DecisionsLevel)
+	case e.r.Atomic:
+		return max(level, api.ReleaseLevel)
+	}
+	return level
 }
 
 // write stores the release, and returns its number, and whether the leader has anything to do for it.

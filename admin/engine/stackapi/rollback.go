@@ -54,7 +54,7 @@ func (a *API) rollBack(ctx context.Context, stack string, req api.RollbackReques
 	if err = a.Services.FindImages(ctx, plan); err != nil {
 		return reply, fmt.Errorf("nothing is rolled back to release %d: %w", target.Number, err)
 	}
-	reply, err = a.record(ctx, plan)
+	reply, err = a.record(ctx, plan, nil)
 	reply.To = target.Number
 	if target.Outcome != object.Succeeded {
 		reply.Warnings = append(reply.Warnings, fmt.Sprintf("release %d has never been seen to work: its outcome is %q", target.Number, target.Outcome))

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	"skep/admin"
@@ -39,7 +40,13 @@ func (a *API) submit(ctx context.Context, stack string, req api.ReleaseRequest) 
 		}
 	}
 	notKept := attachFile(plan.State, r, req.File, admin.Caller(ctx).Role)
-	reply, err := a.record(ctx, plan)
+	r.Withheld = req.Withheld
+	specs := map[string]swarm.ServiceSpec{}
+	for _, spec := range req.Services {
+		specs[spec.Name] = spec
+	}
+	decided := merged(swarmstate.Decisions(plan.State, stack), req.Decided, api.DecisionsOf(specs))
+	reply, err := a.record(ctx, plan, &object.StackDecisions{ID: stack, Decisions: decided})
 	if isStored := reply.Number != 0; isStored {
 		reply.Warnings = append(reply.Warnings, notKept...)
 	}
@@ -60,7 +67,7 @@ func checkRequest(stack string, req api.ReleaseRequest) error {
 		}
 		seen[spec.Name] = true
 	}
-	return nil
+	return checkDecisions(req.Decided)
 }
 
 // attachFile gives a release its file and variables, and returns warnings for what it does not keep.
@@ -113,7 +120,7 @@ func (a *API) deployFile(ctx context.Context, stack string, req api.StackRequest
 		return reply, err
 	}
 	file := api.StackFile{Compose: req.Compose, Variables: req.Variables}
-	request := api.ReleaseRequest{Services: wanted.Services, File: file, Logins: req.Logins, Prune: req.Prune}
+	request := api.ReleaseRequest{Services: wanted.Services, File: file, Logins: req.Logins, Prune: req.Prune, Decided: wanted.Decided, KeepImages: wanted.KeepImages}
 	reply, err = a.submit(ctx, stack, request)
 	isStored := reply.Number != 0
 	if err != nil || isStored {

@@ -10,6 +10,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -45,7 +46,7 @@ func (a *API) declaredVolumes(ctx context.Context, image string, auth *registry.
 // swarmFor returns the facts about the swarm that the translation of the Compose file of the stack name depends on.
 // It asks no node for its local volumes, so HasVolume knows only the volumes of the swarm.
 func (a *API) swarmFor(ctx context.Context, s *store.Snapshot, name string, logins api.RegistryLogins) *api.StackSwarm {
-	known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{}, UpToDate: true}
+	known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{}, Decided: swarmstate.Decisions(s, name), UpToDate: true}
 	known.ImageVolumes = func(image string) ([]string, error) { return a.declaredVolumes(ctx, image, logins.For(image)) }
 	known.HasVolume = func(volume string) (ofSwarm, local bool) { return volumes.Named(s, volume) != nil, false }
 	for o := range s.Services.All() {

@@ -28,6 +28,11 @@ func SweepStacks(ctx context.Context, state *swarmstate.State) {
 				tx.Delete(o)
 			}
 		}
+		for d := range s.StackDecisions.All() {
+			if !used[d.ID] && !bringsServices(s.LastRelease(d.ID)) {
+				tx.Delete(d)
+			}
+		}
 		for r := range s.Releases.All() {
 			if !used[r.Stack] && !bringsServices(s.LastRelease(r.Stack)) {
 				tx.Delete(r)
@@ -43,6 +48,6 @@ func SweepStacks(ctx context.Context, state *swarmstate.State) {
 // bringsServices reports whether a release is about to create services, so that its stack must keep its history
 // although it has none now. Either the stack is new, or the release has removed all services to make room for others.
 func bringsServices(r *object.Release) bool {
-	return r.Outcome == object.Deploying && !r.Begun &&
+	return r != nil && r.Outcome == object.Deploying && !r.Begun &&
 		slices.ContainsFunc(r.Steps, func(s object.ReleaseStep) bool { return s.Action == object.StepCreate && !s.Sent })
 }

@@ -1,0 +1,56 @@
+package object
+
+import "github.com/moby/moby/api/types/swarm"
+
+// A Compose file leaves some things open, such as the rules by which it is read. If each deploy settled them anew, the
+// result would depend on its client and its flags. The first deploy that meets such a question decides it, and all
+// later ones read the answer here.
+
+// KindStackDecisions is the kind of [StackDecisions].
+const KindStackDecisions Kind = "stack-decisions"
+
+// StackDecisions stores the [Decisions] of a stack.
+type StackDecisions struct {
+	// ID is the stack's name.
+	ID string `format:"6"`
+	swarm.Meta
+	Decisions
+	// Advised has a digest of each piece of advice that applied to the last deploy, so that the next one does not
+	// repeat it.
+	Advised []string
+}
+
+// StackKind says by which rules the files of a stack are read.
+type StackKind string
+
+// The kinds of stacks. A stack that has never been deployed has none.
+const (
+	ComposeProject StackKind = "project"
+	SwarmStackFile StackKind = "stack-file"
+)
+
+// Decisions are what the deploys of a stack have settled.
+type Decisions struct {
+	// ReadAs is the stack's kind.
+	ReadAs StackKind `json:",omitempty"`
+	// Updates has the defaults of each service that has had an HTTP route, by its full name. Only the server sets them.
+	Updates map[string]UpdateDefaults `json:",omitempty"`
+}
+
+// UpdateDefaults are the settings that a service gets if its spec leaves them open.
+type UpdateDefaults struct {
+	// StartFirst starts each new task before the old one stops. RollBack undoes an update that fails.
+	StartFirst, RollBack bool
+}
+
+// Kind implements [Object].
+func (*StackDecisions) Kind() Kind { return KindStackDecisions }
+
+// Key implements [Object].
+func (d *StackDecisions) Key() string { return d.ID }
+
+// Metadata implements [Object].
+func (d *StackDecisions) Metadata() *swarm.Meta { return &d.Meta }
+
+// Clone implements [Object].
+func (d *StackDecisions) Clone() Object { return deepCopy(d) }
