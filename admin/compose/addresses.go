@@ -14,8 +14,15 @@ import (
 // those keys. This file turns each into a driver option of the service's network attachment, which Skep obeys. It
 // also lists the address in a label of the network, so that no other service is given it first.
 
-// addresses groups the methods of a reader that handle fixed addresses.
-type addresses struct{ *reader }
+// addresses translates the fixed addresses of a stack.
+type addresses struct {
+	*report
+	networks map[string]types.NetworkConfig
+	// earlier is [Options.Earlier].
+	isProject, earlier bool
+	// taken has the addresses that services ask for, as "NETWORK ADDRESS".
+	taken map[string]bool
+}
 
 // fixAddresses translates the fixed addresses of a service on all its networks.
 func (r addresses) fixAddresses(s *types.ServiceConfig) {
@@ -40,11 +47,11 @@ func (r addresses) fixAddress(s *types.ServiceConfig, network, option, value str
 	options := map[string]string{option: value}
 	list, err := labelspec.FixedAddresses(options)
 	switch {
-	case !r.out.Specification:
+	case !r.isProject:
 		r.ignore(at, howToSwitch)
 	case err != nil:
 		r.fail(at, "%.100q is not such an address", value)
-	case r.Earlier: // the server would ignore the option
+	case r.earlier: // the server would ignore the option
 		r.refuse(at, noLabels+instead)
 	case !HasOneTask(s) || startsFirst(s):
 		r.refuse(at, "the service has more than one task at a time"+instead)
@@ -58,7 +65,7 @@ func (r addresses) fixAddress(s *types.ServiceConfig, network, option, value str
 // reserve checks an address against the network's subnets, and adds it to the network's label of reserved addresses.
 // Otherwise a service that is created earlier could be given it.
 func (r addresses) reserve(name string, a netip.Addr, at keyPath) {
-	n := r.out.Config.Networks[name]
+	n := r.networks[name]
 	if n.External.External {
 		return // the swarm checks the address against it
 	}
@@ -74,11 +81,11 @@ func (r addresses) reserve(name string, a netip.Addr, at keyPath) {
 		r.refuse(at, "networks."+name+".ipam.config has no subnet with that address")
 	case a == subnet.Addr() || a == subnet.Addr().Next():
 		r.refuse(at, "the first two addresses of a subnet are the network's own: choose another")
-	case r.fixed[name+" "+a.String()]:
+	case r.taken[name+" "+a.String()]:
 		r.refuse(at, "another service has that address")
 	default:
-		r.fixed[name+" "+a.String()] = true
+		r.taken[name+" "+a.String()] = true
 		setLabel(&n.Labels, labelspec.Reserved, joined(unique(slices.Sorted(slices.Values(append(reserved, a.String()))))))
-		r.out.Config.Networks[name] = n
+		r.networks[name] = n
 	}
 }

@@ -30,8 +30,14 @@ const (
 	maxLookups = 8
 )
 
-// anonymous groups the methods of a reader that name anonymous volumes.
-type anonymous struct{ *reader }
+// anonymous names the anonymous volumes of a project.
+type anonymous struct {
+	*report
+	stack  deployedStack
+	config *types.Config
+	// notes say which names the volumes got.
+	notes []string
+}
 
 // declared is the result of looking up the VOLUME paths of an image. known is false if the lookup failed or was
 // skipped.
@@ -42,8 +48,8 @@ type declared struct {
 }
 
 // nameAll looks up the images of all services, and then names their anonymous volumes.
-func (r anonymous) nameAll() {
-	services := r.out.Config.Services
+func (r *anonymous) nameAll() {
+	services := r.config.Services
 	images := map[string]*declared{}
 	var lookups errgroup.Group
 	lookups.SetLimit(maxLookups)
@@ -53,9 +59,9 @@ func (r anonymous) nameAll() {
 		}
 		d := &declared{}
 		images[s.Image] = d
-		if r.Swarm.ImageVolumes != nil {
+		if r.stack.swarm.ImageVolumes != nil {
 			lookups.Go(func() error {
-				d.paths, d.err = r.Swarm.ImageVolumes(s.Image)
+				d.paths, d.err = r.stack.swarm.ImageVolumes(s.Image)
 				d.known = d.err == nil
 				return nil
 			})
@@ -73,8 +79,8 @@ func (r anonymous) nameAll() {
 }
 
 // anonymousTargets returns the paths at which a service's container would get an anonymous volume.
-func (r anonymous) anonymousTargets(s *types.ServiceConfig, image *declared) (targets []string) {
-	deployed, exists := running(r.reader, s)
+func (r *anonymous) anonymousTargets(s *types.ServiceConfig, image *declared) (targets []string) {
+	deployed, exists := r.stack.task(s)
 	paths := image.paths
 	switch {
 	case image.known:
@@ -110,7 +116,7 @@ func mountAt(s *types.ServiceConfig, target string) int {
 
 // nameVolume names the anonymous volume at a path. The volume stays anonymous if two containers would write to it
 // during an update, or if the change alone would replace a task that has data in it.
-func (r anonymous) nameVolume(s *types.ServiceConfig, target string) {
+func (r *anonymous) nameVolume(s *types.ServiceConfig, target string) {
 	at := keyPath{"services", s.Name}
 	name := r.anonymousName(s, target)
 	const emptied = "%s is an anonymous volume, which is emptied whenever the task is replaced"
@@ -118,10 +124,10 @@ func (r anonymous) nameVolume(s *types.ServiceConfig, target string) {
 	first := name + ".1" // the volume of the first replica
 	// A volume of that name may be left from an earlier deployment, as a volume of the swarm or as a local one.
 	ofSwarm, local := false, false
-	if !alreadyNamed && r.Swarm.HasVolume != nil {
-		ofSwarm, local = r.Swarm.HasVolume(first)
+	if !alreadyNamed && r.stack.swarm.HasVolume != nil {
+		ofSwarm, local = r.stack.swarm.HasVolume(first)
 	}
-	_, exists := running(r.reader, s)
+	_, exists := r.stack.task(s)
 	overlaps := r.overlaps(s)
 	wasAnonymous := exists && (deployedMount == nil || deployedMount.Source == "")
 	switch {
@@ -148,27 +154,27 @@ func (r anonymous) nameVolume(s *types.ServiceConfig, target string) {
 		}
 	case strings.HasPrefix(s.Deploy.Mode, "global"): // it has no slots, and one local volume on each node
 		config.Name = name
-	case ofSwarm, HasOneTask(s) && r.Swarm.UpToDate && !local:
+	case ofSwarm, HasOneTask(s) && r.stack.swarm.UpToDate && !local:
 		// A volume of the swarm holds its task on one node. Replicas get local volumes instead, so that
 		// they can start elsewhere when their node is lost.
 		config.Driver = object.VolumeDriver
 	}
-	if r.out.Config.Volumes == nil {
-		r.out.Config.Volumes = map[string]types.VolumeConfig{}
+	if r.config.Volumes == nil {
+		r.config.Volumes = map[string]types.VolumeConfig{}
 	}
-	r.out.Config.Volumes[name] = config
+	r.config.Volumes[name] = config
 	if mountAt(s, target) < 0 {
 		s.Volumes = append(s.Volumes, types.ServiceVolumeConfig{Type: "volume", Target: target})
 	}
 	s.Volumes[mountAt(s, target)].Source = name
-	r.out.Notes = append(r.out.Notes, fmt.Sprintf("%s: the anonymous volume at %s is kept as %s", s.Name, target, strings.Replace(config.Name, perSlot, ".1", 1)))
+	r.notes = append(r.notes, fmt.Sprintf("%s: the anonymous volume at %s is kept as %s", s.Name, target, strings.Replace(config.Name, perSlot, ".1", 1)))
 }
 
 // overlaps is [Overlaps], except for a service that is updated stop-first whatever its file says,
 // because it writes to a named volume that two of its tasks must not share.
-func (r anonymous) overlaps(s *types.ServiceConfig) bool {
+func (r *anonymous) overlaps(s *types.ServiceConfig) bool {
 	isExclusive := func(v types.ServiceVolumeConfig) bool {
-		config, isNamed := r.out.Config.Volumes[v.Source]
+		config, isNamed := r.config.Volumes[v.Source]
 		isPlain := (config.Driver == "" || config.Driver == "local") && len(config.DriverOpts) == 0 && !config.External.External
 		isOfSwarm := isPlain || config.Driver == object.VolumeDriver && config.DriverOpts["shared"] != "true"
 		isAnonymous := strings.HasPrefix(v.Source, r.anonymousName(s, v.Target))
@@ -180,8 +186,8 @@ func (r anonymous) overlaps(s *types.ServiceConfig) bool {
 
 // runningMount returns the mount that the service has at a path in the swarm, or nil, and whether
 // an earlier deployment has named its volume with [anonymous.nameVolume].
-func (r anonymous) runningMount(s *types.ServiceConfig, target string) (_ *mount.Mount, named bool) {
-	if was, exists := running(r.reader, s); exists {
+func (r *anonymous) runningMount(s *types.ServiceConfig, target string) (_ *mount.Mount, named bool) {
+	if was, exists := r.stack.task(s); exists {
 		for _, m := range was.ContainerSpec.Mounts {
 			if slash.Clean(m.Target) == target {
 				return &m, strings.TrimSuffix(m.Source, perSlot) == r.anonymousName(s, target)
@@ -193,8 +199,8 @@ func (r anonymous) runningMount(s *types.ServiceConfig, target string) (_ *mount
 
 // keepsTask reports whether a deployed service has an anonymous volume at a path, and has the same image and the
 // same mount there in the file. This deployment may then leave its task running. had is its deployed mount, or nil.
-func (r anonymous) keepsTask(s *types.ServiceConfig, target string, had *mount.Mount) bool {
-	spec, exists := r.Swarm.Services[r.out.Name+"_"+s.Name]
+func (r *anonymous) keepsTask(s *types.ServiceConfig, target string, had *mount.Mount) bool {
+	spec, exists := r.stack.spec(s)
 	inFile := mountAt(s, target) >= 0
 	onlyFromImage := had == nil && !inFile
 	anonymousInBoth := had != nil && had.Source == "" && inFile
@@ -202,8 +208,8 @@ func (r anonymous) keepsTask(s *types.ServiceConfig, target string, had *mount.M
 	return exists && sameMount && spec.Labels[convert.LabelImage] == s.Image
 }
 
-func (r anonymous) anonymousName(s *types.ServiceConfig, target string) string {
-	return VolumeName(r.out.Name+"_"+s.Name+"_anon", "."+slash.Clean(target))
+func (r *anonymous) anonymousName(s *types.ServiceConfig, target string) string {
+	return VolumeName(r.stack.name+"_"+s.Name+"_anon", "."+slash.Clean(target))
 }
 
 var (

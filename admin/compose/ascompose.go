@@ -7,6 +7,7 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
 	"skep/store/labelspec"
 )
 
@@ -14,12 +15,27 @@ import (
 // successfully, and empties anonymous volumes with each task; Compose does none of that. This file gives the
 // services of a Compose project the defaults that they were written for.
 
-// asCompose groups the methods of a reader that apply Compose's defaults.
-type asCompose struct{ *reader }
+// deployedStack is a stack as the swarm has it before the deploy.
+type deployedStack struct {
+	name  string
+	swarm *api.StackSwarm
+}
 
-// run applies Compose's defaults to the services, which are given by name. A deployed service keeps its health and
+// spec returns the spec of the deployed service, and whether the service is deployed.
+func (d deployedStack) spec(s *types.ServiceConfig) (swarm.ServiceSpec, bool) {
+	spec, exists := d.swarm.Services[d.name+"_"+s.Name]
+	return spec, exists
+}
+
+// task returns the task spec of the deployed service, and whether that has a container.
+func (d deployedStack) task(s *types.ServiceConfig) (swarm.TaskSpec, bool) {
+	spec, _ := d.spec(s)
+	return spec.TaskTemplate, spec.TaskTemplate.ContainerSpec != nil
+}
+
+// applyComposeDefaults changes the services, which are given by name. A deployed service keeps its health and
 // restart behaviour, so that these defaults do not replace its tasks.
-func (r asCompose) run(services map[string]*types.ServiceConfig) {
+func applyComposeDefaults(stack deployedStack, services map[string]*types.ServiceConfig, onlyStarted map[[2]string]bool) {
 	for _, s := range services {
 		setLabel(&s.Deploy.Labels, labelspec.Compose, "true")
 		if writtenForSwarm(s) {
@@ -27,26 +43,25 @@ func (r asCompose) run(services map[string]*types.ServiceConfig) {
 		}
 		// Compose only reports an unhealthy container, whereas a swarm replaces it. A new service gets
 		// Compose's behaviour, and an existing one keeps the behaviour that it has.
-		deployed, exists := r.Swarm.Services[r.out.Name+"_"+s.Name]
+		deployed, exists := stack.spec(s)
 		_, chosen := s.Deploy.Labels[labelspec.Health]
 		onlyReports := !exists || labelspec.ReportsHealth(deployed.Labels)
 		if !chosen && onlyReports {
 			setLabel(&s.Deploy.Labels, labelspec.Health, labelspec.HealthReport)
 		}
-		r.endWithWork(s)
+		endWithWork(stack, s)
 	}
 	// A service need not wait until a dependency is healthy if the file only asks for it to be started,
 	// and its health is only reported. This reads the labels that the loop above has set.
 	for name, s := range services {
 		after, _ := labelspec.List(s.Deploy.Labels[labelspec.After]) // the swarm refuses a wrong list
 		started := slices.DeleteFunc(after, func(other string) bool {
-			return !r.onlyStarted[[2]string{name, other}] || !labelspec.ReportsHealth(services[other].Deploy.Labels)
+			return !onlyStarted[[2]string{name, other}] || !labelspec.ReportsHealth(services[other].Deploy.Labels)
 		})
 		if _, chosen := s.Deploy.Labels[labelspec.AfterStarted]; !chosen && len(started) > 0 {
 			setLabel(&s.Deploy.Labels, labelspec.AfterStarted, joined(started))
 		}
 	}
-	anonymous(r).nameAll()
 }
 
 func setLabel(labels *types.Labels, name, value string) {
@@ -84,17 +99,11 @@ func startsFirst(s *types.ServiceConfig) bool {
 
 func isJob(s *types.ServiceConfig) bool { return strings.HasSuffix(s.Deploy.Mode, "-job") }
 
-// running returns the task spec of the deployed service, and whether the service is deployed.
-func running(r *reader, s *types.ServiceConfig) (swarm.TaskSpec, bool) {
-	spec, exists := r.Swarm.Services[r.out.Name+"_"+s.Name]
-	return spec.TaskTemplate, exists && spec.TaskTemplate.ContainerSpec != nil
-}
-
 // endWithWork gives a service without a restart policy the condition on-failure, so that a one-time setup does not
 // run in a loop. Unlike under Compose, it is still restarted after a failure, such as the loss of its node. A
 // deployed service that is always restarted stays so.
-func (r asCompose) endWithWork(s *types.ServiceConfig) {
-	deployed, exists := running(r.reader, s)
+func endWithWork(stack deployedStack, s *types.ServiceConfig) {
+	deployed, exists := stack.task(s)
 	alwaysRestarted := deployed.RestartPolicy == nil || deployed.RestartPolicy.Condition == swarm.RestartPolicyConditionAny
 	if s.Deploy.RestartPolicy == nil && (!exists || !alwaysRestarted) {
 		s.Deploy.RestartPolicy = &types.RestartPolicy{Condition: string(swarm.RestartPolicyConditionOnFailure)}

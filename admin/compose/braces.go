@@ -24,8 +24,7 @@ var (
 )
 
 // protectBraces escapes the braces in all fields that the swarm expands.
-func (r *reader) protectBraces() {
-	c := r.out.Config
+func protectBraces(c *types.Config) {
 	volumeLabels := map[string]string{} // of all services, because any may mount a volume
 	for i := range c.Services {
 		s := &c.Services[i]

@@ -23,16 +23,28 @@ type Build struct {
 	service string
 }
 
-func (r *reader) addBuild(s *types.ServiceConfig, v any, at keyPath) {
+// builds collects the builds of a stack.
+type builds struct {
+	*report
+	stack     string
+	top       scope
+	isProject bool
+	// A project has the secrets of its builds in payloads, and a stack file in secrets.
+	payloads *payloads
+	secrets  map[string]types.SecretConfig
+	list     []Build
+}
+
+func (r *builds) addBuild(s *types.ServiceConfig, v any, at keyPath) {
 	named := s.Image != ""
-	s.Image = cmp.Or(s.Image, projectName(r.out.Name)+"-"+strings.ToLower(s.Name))
-	long, top := section(v), scope{dir: r.Dir, variables: r.Variables}
+	s.Image = cmp.Or(s.Image, projectName(r.stack)+"-"+strings.ToLower(s.Name))
+	long := section(v)
 	if long == nil {
 		long = map[string]any{"context": r.word(v, at)}
 	}
 	context := text(long["context"])
-	if context == "" || !r.out.Specification { // else it is resolved
-		context = top.resolve(cmp.Or(context, "."))
+	if context == "" || !r.isProject { // else it is resolved
+		context = r.top.resolve(cmp.Or(context, "."))
 	}
 	b := Build{Place: r.places.name(at), Image: s.Image, Named: named, Args: []string{"--tag=" + s.Image}, Secrets: map[string]string{}, service: s.Name}
 	for _, key := range sortedKeys(long) {
@@ -49,15 +61,15 @@ func (r *reader) addBuild(s *types.ServiceConfig, v any, at keyPath) {
 		case "secrets":
 			r.buildSecrets(b.Secrets, value, at.to(key))
 		default:
-			b.Args = append(b.Args, r.buildFlags(value, at.to(key), top)...)
+			b.Args = append(b.Args, r.buildFlags(value, at.to(key))...)
 		}
 	}
 	b.Args = append(b.Args, "--", context)
-	r.out.Builds = append(r.out.Builds, b)
+	r.list = append(r.list, b)
 }
 
 // buildFlags returns the flags for a key of build.
-func (r *reader) buildFlags(v any, at keyPath, top scope) (flags []string) {
+func (r *builds) buildFlags(v any, at keyPath) (flags []string) {
 	switch key := at.key(); key {
 	case "target", "network", "no_cache", "pull", "shm_size", "cache_from", "tags", "extra_hosts":
 		flag := cmp.Or(map[string]string{"tags": "tag", "extra_hosts": "add-host"}[key], strings.ReplaceAll(key, "_", "-"))
@@ -65,7 +77,7 @@ func (r *reader) buildFlags(v any, at keyPath, top scope) (flags []string) {
 			flags = append(flags, "--"+flag+"="+r.word(item, at))
 		}
 	case "args", "labels", "additional_contexts":
-		return r.buildPairs(v, at, top)
+		return r.buildPairs(v, at)
 	case "cache_to", "platforms", "provenance", "sbom", "ulimits", "isolation":
 		r.ignore(at, "the node builds one image for its own platform, and keeps its own cache")
 	default:
@@ -76,7 +88,7 @@ func (r *reader) buildFlags(v any, at keyPath, top scope) (flags []string) {
 	return flags
 }
 
-func (r *reader) buildPairs(v any, at keyPath, top scope) (flags []string) {
+func (r *builds) buildPairs(v any, at keyPath) (flags []string) {
 	flag := map[string]string{"args": "--build-arg=", "labels": "--label=", "additional_contexts": contextFlag}[at.key()]
 	all, ok := pairs(v)
 	if !ok {
@@ -89,19 +101,19 @@ func (r *reader) buildPairs(v any, at keyPath, top scope) (flags []string) {
 		case at.key() != "additional_contexts", strings.HasPrefix(value, serviceScheme): // see [builds.order]
 			flags = append(flags, flag+name+"="+value)
 		default:
-			flags = append(flags, flag+name+"="+top.resolve(value))
+			flags = append(flags, flag+name+"="+r.top.resolve(value))
 		}
 	}
 	return flags
 }
 
-func (r *reader) buildSecrets(files map[string]string, v any, at keyPath) {
+func (r *builds) buildSecrets(files map[string]string, v any, at keyPath) {
 	for _, ref := range items(v) {
 		name, file := cmp.Or(text(ref), text(section(ref)["source"])), ""
-		if o := section(r.secrets[name]); o != nil {
-			file = r.fileOf(o, keyPath{"secrets", name})
-		} else if !r.out.Specification {
-			file = r.out.Config.Secrets[name].File
+		if o := section(r.payloads.secrets[name]); o != nil {
+			file = r.payloads.fileOf(o, keyPath{"secrets", name})
+		} else if !r.isProject {
+			file = r.secrets[name].File
 		}
 		if file == "" {
 			r.refuse(at, "a build needs the secret "+name+" from a file or a variable")

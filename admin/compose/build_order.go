@@ -17,15 +17,12 @@ const (
 	serviceScheme = "service:"
 )
 
-// builds groups the methods of a reader that order the builds.
-type builds struct{ *reader }
-
-// order sorts r.out.Builds. A build must come after the builds that it names as contexts, and a cycle among those is
+// order returns the builds. A build must come after the builds that it names as contexts, and a cycle among those is
 // refused. Where possible, it also comes after the services in its depends_on, whose images it may use in FROM.
-func (r builds) order(services map[string]*types.ServiceConfig) {
+func (r *builds) order(services map[string]*types.ServiceConfig, dependsOn map[string][]string) []Build {
 	needs := map[string][]string{} // by service, the services whose images its build has as contexts
-	for i := range r.out.Builds {
-		b := &r.out.Builds[i]
+	for i := range r.list {
+		b := &r.list[i]
 		needs[b.service] = r.resolveContexts(b, services)
 	}
 	var ordered []Build
@@ -45,20 +42,20 @@ func (r builds) order(services map[string]*types.ServiceConfig) {
 			}
 		}
 		// depends_on orders starts, not builds, so it is skipped where it would form a cycle with the contexts.
-		for _, other := range r.out.dependsOn[name] {
+		for _, other := range dependsOn[name] {
 			if !reachesOpen(other, needs, done, map[string]bool{}) {
 				visit(other)
 			}
 		}
 		done[name] = true
-		if i := slices.IndexFunc(r.out.Builds, func(b Build) bool { return b.service == name }); i >= 0 {
-			ordered = append(ordered, r.out.Builds[i])
+		if i := slices.IndexFunc(r.list, func(b Build) bool { return b.service == name }); i >= 0 {
+			ordered = append(ordered, r.list[i])
 		}
 	}
-	for _, b := range r.out.Builds {
+	for _, b := range r.list {
 		visit(b.service)
 	}
-	r.out.Builds = ordered
+	return ordered
 }
 
 // reachesOpen reports whether following the build contexts from a service leads to one whose visit is still in
@@ -74,7 +71,7 @@ func reachesOpen(name string, needs map[string][]string, done, seen map[string]b
 
 // resolveContexts returns the other services whose images a build has as contexts. It also rewrites each context
 // "service:NAME" in b.Args to that service's image.
-func (r builds) resolveContexts(b *Build, services map[string]*types.ServiceConfig) (needs []string) {
+func (r *builds) resolveContexts(b *Build, services map[string]*types.ServiceConfig) (needs []string) {
 	for i, arg := range b.Args {
 		pair, isContext := strings.CutPrefix(arg, contextFlag)
 		if !isContext {
@@ -90,10 +87,10 @@ func (r builds) resolveContexts(b *Build, services map[string]*types.ServiceConf
 			b.Args[i] = contextFlag + name + "=" + imageScheme + services[other].Image
 			needs = append(needs, other)
 		case namesImage:
-			j := slices.IndexFunc(r.out.Builds, func(o Build) bool { return sameImage(o.Image, image) })
+			j := slices.IndexFunc(r.list, func(o Build) bool { return sameImage(o.Image, image) })
 			isOwnImage := sameImage(b.Image, image) // a build may use its own previous image, which is no cycle
 			if j >= 0 && !isOwnImage {
-				needs = append(needs, r.out.Builds[j].service)
+				needs = append(needs, r.list[j].service)
 			}
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // Compose uses. Docker's loader would otherwise split it with its own parser, which reads # as the start of a
 // comment and treats backslashes differently. tree is the parsed YAML of a file that is read by the Compose
 // Specification.
-func (r *reader) splitCommands(tree map[string]any) {
+func splitCommands(r *report, tree map[string]any) {
 	visit(tree, inServices("entrypoint command"), func(service map[string]any, at keyPath) {
 		line, ok := service[at.key()].(string)
 		if !ok {
@@ -36,7 +36,7 @@ func (r *reader) splitCommands(tree map[string]any) {
 
 // warnOfComments is for files that are read by Docker's rules. It warns of each command of which Docker's loader
 // drops a part as a comment. It finds them by splitting the command twice, once with every # replaced.
-func (r *reader) warnOfComments(tree map[string]any) {
+func warnOfComments(r *report, tree map[string]any) {
 	visit(tree, inServices("entrypoint command"), func(service map[string]any, at keyPath) {
 		line, _ := service[at.key()].(string)
 		kept, _ := shlex.Split(line) // the loader reports a mistake

@@ -2,8 +2,6 @@ package compose
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/docker/cli/cli/compose/types"
@@ -72,45 +70,35 @@ type Project struct {
 	Warnings    []string
 }
 
-// reader reads the files once, by one set of rules.
+// reader reads the files once, by one set of rules. It only calls the steps in their order, and hands the
+// result of one to the next.
 type reader struct {
 	Options
-	out    Project
-	budget budget
-	// places are those of all files so far.
-	places *place
-	// extras has, by service, the keys that docker's converter does not use.
-	extras map[string]map[string]any
-	// addresses has, by service and published port, the addresses that the port is bound to.
-	addresses map[string]map[string][]string
-	// onlyStarted has the pairs of a service and one that it needs started, but not healthy.
-	onlyStarted map[[2]string]bool
-	// fixed has the addresses that services ask for, as "NETWORK ADDRESS".
-	fixed map[string]bool
-	// secrets are the definitions of all secrets, for builds.
-	secrets map[string]any
-	// scopes has the variables of each included file, for its env files.
-	scopes []map[string]string
-	// unset has the variables that were asked for in vain, and whether that has been reported.
-	unset         map[string]bool
-	ports, opened int
-	failures      []error
-	// verbatim leaves variables as they are.
-	verbatim bool
+	out       Project
+	report    *report
+	budget    *budget
+	documents *documents
+	payloads  *payloads
+	ports     *portAddresses
+	extras    extras
 }
 
 func newReader(o Options, specification bool) *reader {
+	d, inline := newDocuments(o, specification), map[string][]byte{}
 	return &reader{
 		Options: o,
 		out: Project{
-			Name: o.Stack, Specification: specification, Inline: map[string][]byte{},
+			Name: o.Stack, Specification: specification, Inline: inline, Used: d.uses.set,
 			Relative: map[string]Relative{}, Folders: map[string]Folder{}, MustExist: map[string]string{},
-			dependsOn: map[string][]string{}, Used: map[string]Variable{},
 		},
-		extras: map[string]map[string]any{}, addresses: map[string]map[string][]string{}, unset: map[string]bool{},
-		onlyStarted: map[[2]string]bool{}, fixed: map[string]bool{},
+		report: d.report, budget: d.budget, documents: d, extras: extras{},
+		payloads: &payloads{report: d.report, inline: inline},
+		ports:    &portAddresses{report: d.report, byService: map[string]map[string][]string{}},
 	}
 }
+
+// top returns the scope of the files that the user has named.
+func (o Options) top() scope { return scope{dir: o.Dir, variables: o.Variables} }
 
 func (o Options) wantsSpecification() bool {
 	return o.Specification || len(o.EnvFiles)+len(o.Profiles) > 0 || o.Swarm.RunsAsCompose()
@@ -133,46 +121,7 @@ func (r *reader) finish(err error) (Project, error) {
 		return Project{}, err
 	}
 	r.translate()
-	r.out.Unset = sortedKeys(r.unset)
-	slices.Sort(r.out.Warnings)
-	r.out.Warnings = slices.Compact(r.out.Warnings)
-	return r.out, cmp.Or(r.budget.spend(0), r.failed())
-}
-
-// maxFailures limits the mistakes that one error names.
-const maxFailures = 20
-
-func (r *reader) failed() error {
-	return errors.Join(r.failures[:min(len(r.failures), maxFailures)]...)
-}
-
-func (r *reader) fail(at keyPath, format string, args ...any) {
-	r.failures = append(r.failures, r.places.errorf(at, format, args...))
-}
-
-func (r *reader) warn(at keyPath, format string, args ...any) {
-	r.out.Warnings = append(r.out.Warnings, r.places.name(at)+": "+fmt.Sprintf(format, args...))
-}
-
-// ignore names what is left out although the stack works without it.
-func (r *reader) ignore(at keyPath, why string) { r.warn(at, "it has no effect: %s", why) }
-
-// refuse names what the stack would not work without. A file that docker stack deploy accepts is
-// deployed all the same, as it is there.
-func (r *reader) refuse(at keyPath, why string) {
-	if r.out.Specification {
-		r.fail(at, "it cannot be deployed: %s", why)
-	} else {
-		r.ignore(at, why)
-	}
-}
-
-// guarded returns the error of f. The libraries panic at some values of a wrong type.
-func guarded(f func() error) (err error) {
-	defer func() {
-		if cause := recover(); cause != nil {
-			err = fmt.Errorf("a value has the wrong type: %v", cause)
-		}
-	}()
-	return f()
+	r.out.Unset = sortedKeys(r.documents.uses.unset)
+	r.out.Warnings = slices.Compact(slices.Sorted(slices.Values(r.report.warnings)))
+	return r.out, cmp.Or(r.budget.spend(0), r.report.failed())
 }

@@ -8,7 +8,7 @@ import (
 
 // extender follows the extends of one file.
 type extender struct {
-	*reader
+	documents *documents
 	// files are those that it has read.
 	files map[string]document
 }
@@ -37,8 +37,8 @@ func (e extender) extend(d document, name string, s scope) error {
 		return err
 	}
 	delete(service, "extends")
-	base := document{tree: section(e.budget.clone(section(from.tree["services"])[baseName])), places: from.places.find(keyPath{"services", baseName})}
-	merged, err := e.merge(base, document{tree: service, places: d.places.find(at[:2])}, keyPath{"services", "x"})
+	base := document{tree: section(e.documents.budget.clone(section(from.tree["services"])[baseName])), places: from.places.find(keyPath{"services", baseName})}
+	merged, err := merge(e.documents.budget, base, document{tree: service, places: d.places.find(at[:2])}, keyPath{"services", "x"})
 	services[name] = merged.tree
 	return err
 }
@@ -51,15 +51,15 @@ func (e extender) document(own document, name string, s scope) (document, error)
 	if d, ok := e.files[name]; ok {
 		return d, nil
 	}
-	source, err := e.open(name)
+	source, err := e.documents.disk.open(name)
 	if err != nil {
 		return own, err
 	}
-	d, err := e.read(source, s.variables)
+	d, err := e.documents.read(source, s.variables)
 	if err != nil {
 		return own, err
 	}
-	e.localize(d.tree, scope{dir: filepath.Dir(name), variables: s.variables})
+	e.documents.localize(d.tree, scope{dir: filepath.Dir(name), variables: s.variables})
 	e.files[name] = d
 	return d, nil
 }

@@ -3,6 +3,7 @@ package compose
 import (
 	"maps"
 	"slices"
+	"strings"
 )
 
 // The nodes of a swarm lack a project's local paths, such as ./data, so skep stack deploy turns each into read-only
@@ -30,9 +31,21 @@ type Folder struct {
 	Place string
 }
 
-// takeFolders reads the section x-skep into r.out.Folders, and removes it from the parsed file. The settings of a
+// paths collects what the files say about the sources of bind mounts.
+type paths struct {
+	*report
+	top scope
+	// createsMissing is set if the deploy creates a path that no node has.
+	isProject, createsMissing bool
+	// These are the maps of the [Project].
+	folders   map[string]Folder
+	relative  map[string]Relative
+	mustExist map[string]string
+}
+
+// takeFolders reads the section x-skep into r.folders, and removes it from the parsed file. The settings of a
 // later file are merged into those of earlier ones.
-func (r *reader) takeFolders(tree map[string]any) {
+func (r paths) takeFolders(tree map[string]any) {
 	at := keyPath{foldersKey}
 	all := tree[foldersKey]
 	delete(tree, foldersKey)
@@ -40,10 +53,10 @@ func (r *reader) takeFolders(tree map[string]any) {
 		r.fail(at, "it must map paths to their settings, as in ./data: {copies: 2}")
 	}
 	for _, name := range sortedKeys(section(all)) {
-		source := scope{dir: r.Dir, variables: r.Variables}.resolve(name)
+		source := r.top.resolve(name)
 		// Start from the settings of earlier files. "as" is merged like an option, and taken out below.
-		options := map[string]string{"as": r.out.Folders[source].As}
-		maps.Copy(options, r.out.Folders[source].Options)
+		options := map[string]string{"as": r.folders[source].As}
+		maps.Copy(options, r.folders[source].Options)
 		settings := section(section(all)[name])
 		if settings == nil {
 			r.fail(at.to(name), "it must be a mapping, such as {as: files} or {copies: 2}")
@@ -61,22 +74,40 @@ func (r *reader) takeFolders(tree map[string]any) {
 		} else if f.As != "volume" && len(options) > 0 {
 			r.fail(at.to(name, sortedKeys(options)[0]), "it is an option of a volume, and this path has as: %s", f.As)
 		}
-		r.out.Folders[source] = f
+		r.folders[source] = f
 	}
 }
 
 // takeRequiredPaths removes create_host_path, which Docker's loader does not know, from the bind mounts. A source
-// with the value false is recorded in r.out.MustExist. The value true gets a warning where missing paths are not
+// with the value false is recorded in r.mustExist. The value true gets a warning where missing paths are not
 // created.
-func (r *reader) takeRequiredPaths(tree map[string]any) {
+func (r paths) takeRequiredPaths(tree map[string]any) {
 	const key = "create_host_path"
 	visit(tree, "services.*.volumes.*.bind", func(mount map[string]any, at keyPath) {
 		switch create := text(section(mount["bind"])[key]); {
 		case create == "false":
-			r.out.MustExist[scope{dir: r.Dir, variables: r.Variables}.resolve(text(mount["source"]))] = r.places.name(at.to(key))
-		case create != "" && (!r.out.Specification || r.Swarm == nil):
+			r.mustExist[r.top.resolve(text(mount["source"]))] = r.places.name(at.to(key))
+		case create != "" && !r.createsMissing:
 			r.ignore(at.to(key), "the path must exist on the node")
 		}
 		delete(section(mount["bind"]), key)
+	})
+}
+
+// warnOfRelativeBinds names the mounts whose source is likely to be on this machine only.
+func (r paths) warnOfRelativeBinds(tree map[string]any) {
+	visit(tree, "services.*.volumes", func(service map[string]any, at keyPath) {
+		for _, item := range items(service["volumes"]) {
+			source, written := text(section(item)["source"]), section(item)[relativeMark]
+			delete(section(item), relativeMark)
+			if long := relativeBind(item); long != nil && !r.isProject {
+				source, written = r.top.resolve(text(long["source"])), item
+			}
+			if written != nil {
+				r.warn(at.to(itemKey(written)), "%s must exist on the node that runs the task: it is neither copied nor created", source)
+				warnings := append(r.relative[source].Warnings, r.warnings[len(r.warnings)-1])
+				r.relative[source] = Relative{FromHome: strings.HasPrefix(text(written), "~"), Warnings: warnings}
+			}
+		}
 	})
 }

@@ -12,17 +12,14 @@ import (
 // Compose has two ways to request GPUs: the key gpus, and deploy.resources.reservations.devices. A stack file has
 // neither. This file converts both into the syntax of docker run --gpus, which Skep's nodes read from a label.
 
-// gpus groups the methods of a reader that translate requests for GPUs.
-type gpus struct{ *reader }
-
-// take replaces both keys of each service with a single key gpus, which has the value for the label
+// takeGPUs replaces both keys of each service with a single key gpus, which has the value for the label
 // [labelspec.GPUs]. The two are treated alike: despite the word "reservations", Compose does not reserve a device
 // for one container either.
-func (r gpus) take(tree map[string]any) {
+func takeGPUs(r *report, tree map[string]any) {
 	requests := map[string][]string{}
 	visit(tree, inServices("gpus deploy.resources.reservations.devices"), func(parent map[string]any, at keyPath) {
 		for _, item := range items(parent[at.key()]) {
-			request := r.request(item, at)
+			request := gpuRequest(r, item, at)
 			// Apply only serves to validate the request here.
 			if err := labelspec.Apply(map[string]string{labelspec.GPUs: request}, &container.Config{}, &container.HostConfig{}); err != nil {
 				r.refuse(at, err.Error())
@@ -42,9 +39,9 @@ func (r gpus) take(tree map[string]any) {
 	}
 }
 
-// request returns one request in the syntax of docker run --gpus. item is either a word, such as "all", or a
+// gpuRequest returns one request in the syntax of docker run --gpus. item is either a word, such as "all", or a
 // mapping.
-func (r gpus) request(item any, at keyPath) string {
+func gpuRequest(r *report, item any, at keyPath) string {
 	long := section(item)
 	if long == nil {
 		return r.word(item, at)

@@ -11,9 +11,6 @@ import (
 	"github.com/compose-spec/compose-go/v2/tree"
 )
 
-// maxOpened limits how often include and extends read a file.
-const maxOpened = 256
-
 // scope is what a file is read with.
 type scope struct {
 	dir       string
@@ -35,8 +32,29 @@ func (s scope) enter(name string) (scope, error) {
 	return s, nil
 }
 
+// documents turns Compose files into trees: it parses them, replaces their variables, and follows include and extends.
+type documents struct {
+	report *report
+	budget *budget
+	disk   *disk
+	uses   variableUses
+	// scopes has the variables of each included file, for its env files.
+	scopes    []map[string]string
+	isProject bool
+	// verbatim leaves variables as they are.
+	verbatim bool
+}
+
+func newDocuments(o Options, isProject bool) *documents {
+	d := newDisk(o)
+	return &documents{
+		report: &report{lenient: !isProject}, budget: d.budget, disk: d, isProject: isProject,
+		uses: variableUses{set: map[string]Variable{}, unset: map[string]bool{}},
+	}
+}
+
 // project merges files, each with what it includes and extends.
-func (r *reader) project(sources []Source, s scope) (all document, _ error) {
+func (r *documents) project(sources []Source, s scope) (all document, _ error) {
 	for _, source := range sources {
 		d, err := r.read(source, s.variables)
 		if err != nil {
@@ -46,14 +64,14 @@ func (r *reader) project(sources []Source, s scope) (all document, _ error) {
 		if d, err = r.include(d, s); err != nil {
 			return all, err
 		}
-		e := extender{reader: r, files: map[string]document{}}
+		e := extender{documents: r, files: map[string]document{}}
 		for _, name := range sortedKeys(section(d.tree["services"])) {
 			if err = e.extend(d, name, scope{variables: s.variables}); err != nil {
 				return all, err
 			}
 		}
 		r.bindEnvFiles(d.tree, s)
-		if all, err = r.merge(all, d, nil); err != nil {
+		if all, err = merge(r.budget, all, d, nil); err != nil {
 			return all, err
 		}
 	}
@@ -61,14 +79,14 @@ func (r *reader) project(sources []Source, s scope) (all document, _ error) {
 }
 
 // merge lays a document over another by the rules of the specification. Both are the value at a path.
-func (r *reader) merge(base, over document, at keyPath) (document, error) {
+func merge(b *budget, base, over document, at keyPath) (document, error) {
 	if base.tree == nil {
 		return over, nil
 	}
 	over.places.dropReplaced(base.tree)
 	over.places.inherit(base.places)
 	n := longest(over.tree) // each item of a list is compared with all others
-	if err := r.budget.spend(n * (n + longest(base.tree))); err != nil {
+	if err := b.spend(n * (n + longest(base.tree))); err != nil {
 		return over, err
 	}
 	err := guarded(func() error {
@@ -82,19 +100,8 @@ func (r *reader) merge(base, over document, at keyPath) (document, error) {
 	return over, nil
 }
 
-func (r *reader) open(name string) (Source, error) {
-	if strings.Contains(name, "://") {
-		return Source{}, fmt.Errorf("%s is not a file: download it, and give its path", name)
-	}
-	if r.opened++; r.opened > maxOpened {
-		return Source{}, fmt.Errorf("include and extends read more than %d files", maxOpened)
-	}
-	data, err := r.file(name, false)
-	return Source{Name: name, Text: data}, err
-}
-
 // include lays a document over those that it includes.
-func (r *reader) include(d document, s scope) (document, error) {
+func (r *documents) include(d document, s scope) (document, error) {
 	entries := items(d.tree["include"])
 	delete(d.tree, "include")
 	for _, entry := range entries {
@@ -106,7 +113,7 @@ func (r *reader) include(d document, s scope) (document, error) {
 		if err != nil {
 			return d, err
 		}
-		if d, err = r.merge(base, d, nil); err != nil {
+		if d, err = merge(r.budget, base, d, nil); err != nil {
 			return d, err
 		}
 	}
@@ -114,7 +121,7 @@ func (r *reader) include(d document, s scope) (document, error) {
 }
 
 // included returns the files of an entry of include, and what to read them with.
-func (r *reader) included(entry any, outer scope) (sources []Source, s scope, err error) {
+func (r *documents) included(entry any, outer scope) (sources []Source, s scope, err error) {
 	long := section(entry)
 	if long == nil {
 		long = map[string]any{"path": entry}
@@ -127,14 +134,14 @@ func (r *reader) included(entry any, outer scope) (sources []Source, s scope, er
 		if s, err = s.enter(name); err != nil {
 			return nil, s, err
 		}
-		source, err := r.open(name)
+		source, err := r.disk.open(name)
 		if err != nil {
 			return nil, s, err
 		}
 		sources = append(sources, source)
 	}
 	s.dir = cmp.Or(outer.resolve(text(long["project_directory"])), filepath.Dir(sources[0].Name))
-	s.variables, err = r.withEnvFiles(outer.variables, outer.resolveAll(long["env_file"]), s.dir)
+	s.variables, err = r.disk.withEnvFiles(outer.variables, outer.resolveAll(long["env_file"]), s.dir)
 	return sources, s, err
 }
 

@@ -29,20 +29,32 @@ func containerLabel(key string) string {
 
 const noLabels = "the server is not Skep, or some of its nodes have an older version"
 
+// labeler sets the labels that stand for keys, unless the server would ignore them.
+type labeler struct {
+	*report
+	// disk and dir are for seccomp profiles.
+	disk *disk
+	dir  string
+	// noLabels and noDevices are those of [Options].
+	noLabels, noDevices bool
+	// needed is set once a service depends on a label.
+	needed bool
+}
+
 // label sets a label for the key at a path, unless the value is empty.
-func (r *reader) label(labels *types.Labels, name, value string, at keyPath) {
+func (r *labeler) label(labels *types.Labels, name, value string, at keyPath) {
 	if value == "" {
 		return
 	}
-	r.out.NeedsLabels = true
+	r.needed = true
 	switch own, set := (*labels)[name]; {
-	case r.NoLabels && name == labelspec.After:
+	case r.noLabels && name == labelspec.After:
 		r.ignore(at, noLabels)
-	case r.NoLabels && name == labelspec.PublishAddress:
+	case r.noLabels && name == labelspec.PublishAddress:
 		r.refuse(at, "the ports would not be bound to "+value+", but open on all addresses: "+noLabels)
-	case r.NoLabels:
+	case r.noLabels:
 		r.refuse(at, noLabels)
-	case r.NoDevices && len(labelspec.DeviceRequests(map[string]string{name: value})) > 0:
+	case r.noDevices && len(labelspec.DeviceRequests(map[string]string{name: value})) > 0:
 		r.refuse(at, "the server has an older version of Skep, which gives tasks no CDI devices")
 	case set && own != value:
 		r.ignore(at, "the label "+name+" is set too")
@@ -53,8 +65,18 @@ func (r *reader) label(labels *types.Labels, name, value string, at keyPath) {
 	}
 }
 
+// labelKeys sets the labels of a service's container.
+func (r *labeler) labelKeys(s *types.ServiceConfig, keys serviceKeys) {
+	r.checkOwnLabels(s, keys.at)
+	for _, key := range sortedKeys(keys.values) {
+		if containerLabel(key) != "" {
+			r.labelContainer(s, keys.values[key], keys.at.to(key))
+		}
+	}
+}
+
 // checkOwnLabels treats the labels that a file sets itself like those that stand for its keys.
-func (r *reader) checkOwnLabels(s *types.ServiceConfig, at keyPath) {
+func (r *labeler) checkOwnLabels(s *types.ServiceConfig, at keyPath) {
 	for _, name := range labelspec.ContainerLabels() {
 		r.label(&s.Labels, name, s.Labels[name], at.to("labels", name))
 	}
@@ -78,7 +100,7 @@ func array(list []string) string {
 }
 
 // labelValue returns the value of the label for a key, or "" if none is needed.
-func (r *reader) labelValue(v any, at keyPath) string {
+func (r *labeler) labelValue(v any, at keyPath) string {
 	switch at.key() {
 	case "devices", "device_cgroup_rules", "security_opt", "tmpfs", "group_add":
 		var list []string
@@ -99,16 +121,16 @@ func (r *reader) labelValue(v any, at keyPath) string {
 }
 
 // labelContainer sets the label for a key, unless a node would refuse its value.
-func (r *reader) labelContainer(s *types.ServiceConfig, v any, at keyPath) {
+func (r *labeler) labelContainer(s *types.ServiceConfig, v any, at keyPath) {
 	name, value := containerLabel(at.key()), r.labelValue(v, at)
-	if err := labelspec.Apply(map[string]string{name: value}, &container.Config{}, &container.HostConfig{}); err != nil && !r.NoLabels {
+	if err := labelspec.Apply(map[string]string{name: value}, &container.Config{}, &container.HostConfig{}); err != nil && !r.noLabels {
 		r.refuse(at, err.Error())
 		return
 	}
 	r.label(&s.Labels, name, value, at)
 }
 
-func (r *reader) labelItem(item any, at keyPath) string {
+func (r *labeler) labelItem(item any, at keyPath) string {
 	if long := section(item); long != nil && at.key() == "devices" {
 		source := r.word(long["source"], at)
 		if devicespec.IsName(source) && cmp.Or(text(long["target"]), source) == source && cmp.Or(text(long["permissions"]), "rwm") == "rwm" {
@@ -124,24 +146,15 @@ func (r *reader) labelItem(item any, at keyPath) string {
 }
 
 // seccompProfile returns the profile in a file, as docker run sends it.
-func (r *reader) seccompProfile(name string, at keyPath) string {
-	if name == "unconfined" || name == "builtin" || name == "default" || r.NoLabels {
+func (r *labeler) seccompProfile(name string, at keyPath) string {
+	if name == "unconfined" || name == "builtin" || name == "default" || r.noLabels {
 		return name
 	}
 	var profile bytes.Buffer
-	data, err := r.file(scope{dir: r.Dir}.resolve(name), false)
+	data, err := r.disk.file(scope{dir: r.dir}.resolve(name), false)
 	if err = cmp.Or(err, json.Compact(&profile, data)); err != nil {
 		r.refuse(at, fmt.Sprintf("the seccomp profile %s cannot be read: %v", name, err))
 		return "builtin"
 	}
 	return profile.String()
-}
-
-// word returns a value that must be neither a list nor a mapping.
-func (r *reader) word(v any, at keyPath) string {
-	s, ok := scalar(v)
-	if !ok && v != nil {
-		r.fail(at, "it must be a text or a number")
-	}
-	return s
 }

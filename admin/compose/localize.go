@@ -8,7 +8,7 @@ import (
 )
 
 // localize settles what depends on a file's own directory and variables, before it is merged with others.
-func (r *reader) localize(tree map[string]any, s scope) {
+func (r *documents) localize(tree map[string]any, s scope) {
 	if r.verbatim {
 		visit(tree, "services.*.extends.file", s.resolveKey)
 		return
@@ -43,7 +43,7 @@ func (r *reader) localize(tree map[string]any, s scope) {
 }
 
 // takeVariables fills in the values that a file takes from variables by their names.
-func (r *reader) takeVariables(tree map[string]any, variables map[string]string) {
+func (r *documents) takeVariables(tree map[string]any, variables map[string]string) {
 	visit(tree, "services.*.environment services.*.build.args", func(parent map[string]any, at keyPath) {
 		all, ok := pairs(parent[at.key()])
 		if !ok {
@@ -125,22 +125,4 @@ func relativeBind(item any) map[string]any {
 		return nil
 	}
 	return long
-}
-
-// warnOfRelativeBinds names the mounts whose source is likely to be on this machine only.
-func (r *reader) warnOfRelativeBinds(tree map[string]any) {
-	visit(tree, "services.*.volumes", func(service map[string]any, at keyPath) {
-		for _, item := range items(service["volumes"]) {
-			source, written := text(section(item)["source"]), section(item)[relativeMark]
-			delete(section(item), relativeMark)
-			if long := relativeBind(item); long != nil && !r.out.Specification {
-				source, written = scope{dir: r.Dir, variables: r.Variables}.resolve(text(long["source"])), item
-			}
-			if written != nil {
-				r.warn(at.to(itemKey(written)), "%s must exist on the node that runs the task: it is neither copied nor created", source)
-				warnings := append(r.out.Relative[source].Warnings, r.out.Warnings[len(r.out.Warnings)-1])
-				r.out.Relative[source] = Relative{FromHome: strings.HasPrefix(text(written), "~"), Warnings: warnings}
-			}
-		}
-	})
 }

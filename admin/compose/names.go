@@ -33,8 +33,7 @@ const (
 )
 
 // fitNetworks renames the networks that a swarm would refuse. External networks keep their names.
-func (r *reader) fitNetworks() {
-	networks, prefix := r.out.Config.Networks, r.out.Name+"_"
+func fitNetworks(r *report, networks map[string]types.NetworkConfig, prefix string) {
 	taken := map[string]bool{}
 	for key, n := range networks {
 		taken[cmp.Or(n.Name, prefix+key)] = true
@@ -60,11 +59,8 @@ func (r *reader) fitNetworks() {
 
 // fitServices renames the services that a swarm would refuse, before they are translated. It returns a map from
 // each new name to the name in the file.
-func (r *reader) fitServices() (written map[string]string) {
-	prefix := r.out.Name + "_"
-	services := r.out.Config.Services
+func fitServices(r *report, services types.Services, prefix string) (written map[string]string) {
 	written = map[string]string{}
-	renamed := map[string]string{} // the reverse of written
 	taken := map[string]bool{}
 	for _, s := range services {
 		taken[s.Name] = true
@@ -79,23 +75,30 @@ func (r *reader) fitServices() (written map[string]string) {
 			r.fail(at, collidesText, prefix+fit)
 		default:
 			r.warn(at, renamedText, prefix+fit)
-			// The reader looks up a service's position in the file, its extra keys and the addresses of its
-			// ports by name, so they are entered under the new name too.
+			// Later messages look the position up by the new name.
 			r.places.find(at[:1]).add(fit, r.places.find(at))
-			r.extras[fit] = r.extras[s.Name]
-			r.addresses[fit] = r.addresses[s.Name]
 			taken[fit] = true
-			renamed[s.Name] = fit
 			written[fit] = s.Name
 			s.Name = fit
 		}
 	}
-	if len(renamed) > 0 {
-		for _, s := range services {
-			renameDependencies(r.extras[s.Name], renamed)
-		}
-	}
 	return written
+}
+
+// rename follows [fitServices], whose result is written.
+func (e extras) rename(written map[string]string) {
+	if len(written) == 0 {
+		return
+	}
+	renamed := map[string]string{}
+	for fit, name := range written {
+		renamed[name] = fit
+		e[fit] = e[name]
+		delete(e, name)
+	}
+	for _, keys := range e {
+		renameDependencies(keys, renamed)
+	}
 }
 
 // renameDependencies puts the new names into the keys depends_on and links of one service. A link keeps the former

@@ -7,9 +7,16 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 )
 
-// translateNetworks makes overlay networks of the bridges.
-func (r *reader) translateNetworks() {
-	for name, n := range r.out.Config.Networks {
+// networks translates the networks of a stack, and the keys that put services on them.
+type networks struct {
+	*report
+	config    *types.Config
+	isProject bool
+}
+
+// replaceBridges makes overlay networks of the bridges.
+func (r networks) replaceBridges() {
+	for name, n := range r.config.Networks {
 		if n.Driver != "bridge" {
 			continue
 		}
@@ -17,15 +24,15 @@ func (r *reader) translateNetworks() {
 			r.ignore(keyPath{"networks", name, "driver_opts"}, "the bridge becomes an overlay network")
 		}
 		n.Driver, n.DriverOpts = "", nil
-		r.out.Config.Networks[name] = n
+		r.config.Networks[name] = n
 	}
 }
 
 // hostNetwork is the key of the node's own network among those of the file.
 const hostNetwork = "skep-host"
 
-func (r *reader) networkMode(s *types.ServiceConfig, word words) {
-	switch mode, at := word("network_mode"); {
+func (r networks) networkMode(s *types.ServiceConfig, keys serviceKeys) {
+	switch mode, at := keys.get("network_mode"); {
 	case mode == "":
 	case len(s.Networks) > 0:
 		r.refuse(at, "the service has networks too")
@@ -38,10 +45,10 @@ func (r *reader) networkMode(s *types.ServiceConfig, word words) {
 	default:
 		r.refuse(at, insteadOfSharing(s.Name, mode))
 	}
-	if name, _ := word("container_name"); name != "" {
+	if name, _ := keys.get("container_name"); name != "" {
 		addAlias(s, name)
 	}
-	if r.out.Specification && s.Hostname != "" && !strings.Contains(s.Hostname, "{{") { // Compose's containers are found by it
+	if r.isProject && s.Hostname != "" && !strings.Contains(s.Hostname, "{{") { // Compose's containers are found by it
 		addAlias(s, s.Hostname)
 	}
 }
@@ -55,8 +62,8 @@ func insteadOfSharing(service, mode string) string {
 		"and put %[1]s only on a network with internal: true, so that nothing goes around it", service, other)
 }
 
-func (r *reader) useHostNetwork(s *types.ServiceConfig) {
-	c := r.out.Config
+func (r networks) useHostNetwork(s *types.ServiceConfig) {
+	c := r.config
 	if c.Networks == nil {
 		c.Networks = map[string]types.NetworkConfig{}
 	}
@@ -86,13 +93,13 @@ func addAlias(s *types.ServiceConfig, alias string) {
 }
 
 // tidyAliases removes repeated aliases, and all from the networks that cannot have any.
-func (r *reader) tidyAliases(s *types.ServiceConfig) {
+func (r networks) tidyAliases(s *types.ServiceConfig) {
 	for name, n := range s.Networks {
 		if n == nil {
 			continue
 		}
 		n.Aliases = unique(n.Aliases)
-		if target := r.out.Config.Networks[name].Name; (target == "host" || target == "bridge") && len(n.Aliases) > 0 {
+		if target := r.config.Networks[name].Name; (target == "host" || target == "bridge") && len(n.Aliases) > 0 {
 			r.warn(keyPath{"services", s.Name, "networks", name}, "a service has no other names on the network %s", target)
 			n.Aliases = nil
 		}

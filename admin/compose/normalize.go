@@ -26,7 +26,7 @@ func inServices(patterns string) string {
 }
 
 // cast gives their types to the values that are texts, as all are that come from variables.
-func (r *reader) cast(tree map[string]any) {
+func cast(r *report, tree map[string]any, isProject bool) {
 	each := func(patterns, want string, parse func(string) (any, error)) {
 		visit(tree, patterns, func(parent map[string]any, at keyPath) {
 			if s, ok := parent[at.key()].(string); ok {
@@ -42,7 +42,7 @@ func (r *reader) cast(tree map[string]any) {
 	each(inServices("deploy.update_config.max_failure_ratio deploy.rollback_config.max_failure_ratio"), "a number", func(s string) (any, error) { return strconv.ParseFloat(s, 64) })
 	each(inServices(truths)+" networks.*.internal networks.*.attachable networks.*.external volumes.*.external secrets.*.external configs.*.external",
 		"true or false", parseTruth)
-	if !r.out.Specification {
+	if !isProject {
 		each(inServices("secrets.*.mode configs.*.mode ports.*.published"), "a whole number", decimal)
 		return
 	}
@@ -67,7 +67,7 @@ func parseTruth(s string) (any, error) {
 }
 
 // normalize rewrites the forms that only the specification allows.
-func (r *reader) normalize(tree map[string]any) {
+func normalize(r *report, tree map[string]any) {
 	delete(tree, "name")
 	delete(tree, "version")
 	maps.DeleteFunc(tree, func(key string, v any) bool { return v == nil || strings.HasPrefix(key, "x-") })
@@ -86,7 +86,7 @@ func (r *reader) normalize(tree map[string]any) {
 		device["target"] = cmp.Or(text(device["target"]), text(device["source"]))
 	})
 	visit(tree, inServices("extra_hosts"), func(service map[string]any, _ keyPath) { service["extra_hosts"] = hostList(service["extra_hosts"]) })
-	visit(tree, inServices("entrypoint command"), r.normalizeEmptyCommand)
+	visit(tree, inServices("entrypoint command"), func(service map[string]any, at keyPath) { normalizeEmptyCommand(r, service, at) })
 }
 
 // hostList returns extra hosts as a list. In a mapping, a host may have several addresses.
@@ -105,7 +105,7 @@ func hostList(v any) any {
 
 // normalizeEmptyCommand handles what removes the image's entrypoint or command. In a spec, nothing
 // means the image's.
-func (r *reader) normalizeEmptyCommand(service map[string]any, at keyPath) {
+func normalizeEmptyCommand(r *report, service map[string]any, at keyPath) {
 	switch v := service[at.key()]; {
 	case v != "" && len(items(v)) > 0:
 	case at.key() == "entrypoint":

@@ -10,22 +10,32 @@ import (
 	"skep/store/labelspec"
 )
 
-// translateDependencies turns depends_on and links into the order of start.
-func (r *reader) translateDependencies(services map[string]*types.ServiceConfig) {
+// dependencies turns depends_on and links into the order of start.
+type dependencies struct {
+	*report
+	budget *budget
+	extras extras
+	// onlyStarted has the pairs of a service and one that it needs started, but not healthy.
+	onlyStarted map[[2]string]bool
+}
+
+// translate labels the services. It returns, by service, the services that its depends_on lists.
+func (r dependencies) translate(services map[string]*types.ServiceConfig, labels *labeler) map[string][]string {
+	listed := map[string][]string{}
 	after := map[string][]string{}
 	for _, name := range sortedKeys(services) {
-		r.out.dependsOn[name] = r.dependsOn(name, services)
-		after[name] = unique(slices.Sorted(slices.Values(slices.Concat(r.out.dependsOn[name], r.links(name, services)))))
+		listed[name] = r.dependsOn(name, services)
+		after[name] = unique(slices.Sorted(slices.Values(slices.Concat(listed[name], r.links(name, services)))))
 	}
 	state := map[string]bool{}
 	for _, name := range sortedKeys(services) {
 		r.breakCircles(name, after, state)
-		r.label(&services[name].Deploy.Labels, labelspec.After, joined(after[name]), keyPath{"services", name, "depends_on"})
-		r.tidyAliases(services[name])
+		labels.label(&services[name].Deploy.Labels, labelspec.After, joined(after[name]), keyPath{"services", name, "depends_on"})
 	}
+	return listed
 }
 
-func (r *reader) dependsOn(name string, services map[string]*types.ServiceConfig) (after []string) {
+func (r dependencies) dependsOn(name string, services map[string]*types.ServiceConfig) (after []string) {
 	at := keyPath{"services", name, "depends_on"}
 	all, ok := pairs(r.extras[name]["depends_on"])
 	if !ok {
@@ -55,7 +65,7 @@ func (r *reader) dependsOn(name string, services map[string]*types.ServiceConfig
 }
 
 // links gives the linked services their aliases, and returns their names.
-func (r *reader) links(name string, services map[string]*types.ServiceConfig) (after []string) {
+func (r dependencies) links(name string, services map[string]*types.ServiceConfig) (after []string) {
 	for _, link := range items(r.extras[name]["links"]) {
 		at := keyPath{"services", name, "links", itemKey(link)}
 		other, alias, _ := strings.Cut(r.word(link, at), ":")
@@ -77,7 +87,7 @@ func (r *reader) links(name string, services map[string]*types.ServiceConfig) (a
 
 // breakCircles removes the dependencies by which a service would wait for itself. In done, a service
 // has false while those that it waits for are looked at.
-func (r *reader) breakCircles(name string, after map[string][]string, done map[string]bool) {
+func (r dependencies) breakCircles(name string, after map[string][]string, done map[string]bool) {
 	if _, seen := done[name]; seen {
 		return
 	}

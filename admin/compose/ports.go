@@ -10,8 +10,6 @@ import (
 
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/network"
-
-	"skep/store/labelspec"
 )
 
 // maxPorts limits the ports of all services. The loader makes an entry for each port of a range.
@@ -20,8 +18,24 @@ const maxPorts = 20_000
 // binding is an entry of ports in its parts.
 type binding struct{ address, published, target, protocol string }
 
+// portAddresses collects the addresses that published ports are bound to.
+type portAddresses struct {
+	*report
+	// byService has the addresses by service and published port.
+	byService map[string]map[string][]string
+	// ports counts those of all services.
+	ports int
+}
+
+// rename follows [fitServices], whose result is written.
+func (r *portAddresses) rename(written map[string]string) {
+	for fit, name := range written {
+		r.byService[fit] = r.byService[name]
+	}
+}
+
 // takeAddresses moves the addresses out of a service's ports, because the loader drops them.
-func (r *reader) takeAddresses(service map[string]any, at keyPath) {
+func (r *portAddresses) takeAddresses(service map[string]any, at keyPath) {
 	list, ok := service["ports"].([]any)
 	if !ok {
 		return // the schema refuses it
@@ -40,15 +54,15 @@ func (r *reader) takeAddresses(service map[string]any, at keyPath) {
 		}
 	}
 	service["ports"] = kept
-	if r.addresses[at[1]] == nil {
-		r.addresses[at[1]] = map[string][]string{}
+	if r.byService[at[1]] == nil {
+		r.byService[at[1]] = map[string][]string{}
 	}
-	maps.Copy(r.addresses[at[1]], bound)
+	maps.Copy(r.byService[at[1]], bound)
 }
 
 // splitPort returns the parts of an entry, and the entry without its address. The short form is
 // [[ADDRESS:]PUBLISHED:]TARGET[/PROTOCOL].
-func (r *reader) splitPort(item any, at keyPath) (b binding, rest any) {
+func (r *portAddresses) splitPort(item any, at keyPath) (b binding, rest any) {
 	if long := section(item); long != nil {
 		return r.splitLongPort(long, at), long
 	}
@@ -69,7 +83,7 @@ func (r *reader) splitPort(item any, at keyPath) (b binding, rest any) {
 	return b, strings.TrimPrefix(text(item)[len(b.address)+1:], ":")
 }
 
-func (r *reader) splitLongPort(long map[string]any, at keyPath) binding {
+func (r *portAddresses) splitLongPort(long map[string]any, at keyPath) binding {
 	b := binding{text(long["host_ip"]), text(long["published"]), text(long["target"]), text(long["protocol"])}
 	delete(long, "host_ip")
 	if b.published == "" {
@@ -95,7 +109,7 @@ func count(ports string) int {
 
 // bind notes the address of each published port. A port without one gets an empty entry, which
 // replaces that of an earlier file.
-func (r *reader) bind(bound map[string][]string, b binding, at keyPath) {
+func (r *portAddresses) bind(bound map[string][]string, b binding, at keyPath) {
 	address, err := netip.ParseAddr(strings.Trim(cmp.Or(b.address, "0.0.0.0"), "[]"))
 	if err != nil {
 		r.fail(at, "%.100q is not an IP address", b.address)
@@ -123,13 +137,12 @@ func portKey(port uint32, protocol string) string {
 	return strings.TrimSuffix(fmt.Sprint(port, "/", cmp.Or(strings.ToLower(protocol), "tcp")), "/tcp")
 }
 
-// labelAddresses binds the ports that a service has in the end to their addresses.
-func (r *reader) labelAddresses(s *types.ServiceConfig, at keyPath) {
+// labelFor returns the value of the label that binds the ports that a service has in the end to their addresses.
+func (r *portAddresses) labelFor(s *types.ServiceConfig) string {
 	var list []string
-	s.Ports = unique(s.Ports)
 	for _, p := range s.Ports {
-		list = append(list, r.addresses[s.Name][portKey(p.Published, p.Protocol)]...)
+		list = append(list, r.byService[s.Name][portKey(p.Published, p.Protocol)]...)
 	}
 	slices.Sort(list)
-	r.label(&s.Deploy.Labels, labelspec.PublishAddress, joined(slices.Compact(list)), at.to("ports"))
+	return joined(slices.Compact(list))
 }

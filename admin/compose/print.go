@@ -92,7 +92,7 @@ func Merged(o Options) ([]byte, error) {
 		}
 	}
 	r := newReader(o, true)
-	r.verbatim = true
+	r.documents.verbatim = true
 	d, err := r.model()
 	if err != nil {
 		return nil, err

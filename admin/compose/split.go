@@ -45,6 +45,27 @@ func gaps() []gap {
 // split leaves in a file only what docker's converter uses. It keeps what can be translated, and
 // names the rest.
 func (r *reader) split(tree map[string]any) {
+	dropGaps(r.report, tree)
+	r.paths().takeRequiredPaths(tree)
+	checkOpenSections(r.report, tree)
+	r.paths().warnOfRelativeBinds(tree)
+	files := envFiles{report: r.report, disk: r.documents.disk, top: r.top(), scopes: r.documents.scopes, isProject: r.out.Specification}
+	visit(tree, "services.*.env_file", func(service map[string]any, at keyPath) { files.addFiles(service, at, "environment") })
+	visit(tree, "services.*.label_file", func(service map[string]any, at keyPath) { files.addFiles(service, at, "labels") })
+	visit(tree, "services.*.ports", r.ports.takeAddresses)
+	takeGPUs(r.report, tree)
+	visit(tree, "services.*", r.takeExtras)
+}
+
+func (r *reader) paths() paths {
+	return paths{
+		report: r.report, top: r.top(), isProject: r.out.Specification, createsMissing: r.out.Specification && r.Swarm != nil,
+		folders: r.out.Folders, relative: r.out.Relative, mustExist: r.out.MustExist,
+	}
+}
+
+// dropGaps removes and names the keys that a stack cannot have.
+func dropGaps(r *report, tree map[string]any) {
 	for _, g := range gaps() {
 		visit(tree, g.patterns, func(parent map[string]any, at keyPath) {
 			switch {
@@ -57,18 +78,10 @@ func (r *reader) split(tree map[string]any) {
 			delete(parent, at.key())
 		})
 	}
-	r.takeRequiredPaths(tree)
-	r.checkOpenSections(tree)
-	r.warnOfRelativeBinds(tree)
-	visit(tree, "services.*.env_file", func(service map[string]any, at keyPath) { r.addFiles(service, at, "environment") })
-	visit(tree, "services.*.label_file", func(service map[string]any, at keyPath) { r.addFiles(service, at, "labels") })
-	visit(tree, "services.*.ports", r.takeAddresses)
-	gpus{r}.take(tree)
-	visit(tree, "services.*", r.takeExtras)
 }
 
 // checkOpenSections names the unknown keys in the places where docker's schema allows any.
-func (r *reader) checkOpenSections(tree map[string]any) {
+func checkOpenSections(r *report, tree map[string]any) {
 	for patterns, known := range map[string]string{
 		"volumes.*.bind.*": "propagation", "volumes.*.volume.*": "nocopy subpath", "volumes.*.tmpfs.*": "size",
 		"secrets.*.* configs.*.*": "source target uid gid mode",
@@ -81,17 +94,20 @@ func (r *reader) checkOpenSections(tree map[string]any) {
 	}
 }
 
+// extras has, by service, the keys that docker's converter does not use.
+type extras map[string]map[string]any
+
 func (r *reader) takeExtras(services map[string]any, at keyPath) {
-	service, extras := section(services[at.key()]), map[string]any{}
+	service, taken := section(services[at.key()]), map[string]any{}
 	delete(service, "expose") // all ports are open to the services on the same network
 	for key, value := range service {
 		if containerLabel(key) != "" || slices.Contains(strings.Fields(translated), key) {
-			extras[key] = value
+			taken[key] = value
 			delete(service, key)
 		}
 	}
-	merged, err := r.merge(document{tree: r.extras[at.key()]}, document{tree: extras, places: r.places.find(at)}, keyPath{"services", "x"})
+	merged, err := merge(r.budget, document{tree: r.extras[at.key()]}, document{tree: taken, places: r.report.places.find(at)}, keyPath{"services", "x"})
 	if r.extras[at.key()] = merged.tree; err != nil {
-		r.failures = append(r.failures, err)
+		r.report.failures = append(r.report.failures, err)
 	}
 }

@@ -17,28 +17,28 @@ import (
 func (r *reader) readStackFiles() error {
 	details := types.ConfigDetails{WorkingDir: r.Dir, Environment: r.Variables}
 	for _, source := range r.Files {
-		d, err := r.read(source, r.Variables)
+		d, err := r.documents.read(source, r.Variables)
 		if err != nil {
 			return err
 		}
 		if r.budget.tagged {
 			return errors.New("docker knows neither !reset nor !override")
 		}
-		d.places.inherit(r.places)
-		r.places = d.places
-		r.cast(d.tree)
-		if err = cmp.Or(r.failed(), schema.Validate(d.tree, schema.Version(d.tree))); err != nil {
+		d.places.inherit(r.report.places)
+		r.report.places = d.places
+		cast(r.report, d.tree, false)
+		if err = cmp.Or(r.report.failed(), schema.Validate(d.tree, schema.Version(d.tree))); err != nil {
 			return err
 		}
-		r.takeFolders(d.tree)
+		r.paths().takeFolders(d.tree)
 		r.split(d.tree)
-		r.warnOfComments(d.tree)
+		warnOfComments(r.report, d.tree)
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: source.Name, Config: d.tree})
 	}
 	if err := r.load(details); err != nil {
 		return err
 	}
-	if err := guarded(func() error { return r.mendMerged(details.ConfigFiles) }); err != nil {
+	if err := guarded(func() error { return mendMerged(r.out.Config, details.ConfigFiles) }); err != nil {
 		return err
 	}
 	for _, s := range r.out.Config.Services {
@@ -53,7 +53,7 @@ func (r *reader) readStackFiles() error {
 
 // load hands files without variables to docker's loader.
 func (r *reader) load(details types.ConfigDetails) error {
-	if err := cmp.Or(r.budget.spend(0), r.failed()); err != nil {
+	if err := cmp.Or(r.budget.spend(0), r.report.failed()); err != nil {
 		return err
 	}
 	err := guarded(func() (err error) {
@@ -61,13 +61,13 @@ func (r *reader) load(details types.ConfigDetails) error {
 		return err
 	})
 	if err != nil {
-		return r.places.locate(err)
+		return r.report.places.locate(err)
 	}
 	slices.SortFunc(r.out.Config.Services, func(a, b types.ServiceConfig) int { return cmp.Compare(a.Name, b.Name) })
 	for _, s := range r.out.Config.Services {
 		for name, value := range s.Environment {
 			if value == nil {
-				r.unset[name] = true
+				r.documents.uses.unset[name] = true
 			} else if r.Variables[name] != "" { // it may have got its value by name
 				r.budget.bytes += len(*value)
 			}
@@ -78,17 +78,17 @@ func (r *reader) load(details types.ConfigDetails) error {
 
 // warnOfDotEnv names the variables that Compose would have taken from .env.
 func (r *reader) warnOfDotEnv() {
-	if len(r.unset) == 0 {
+	if len(r.documents.uses.unset) == 0 {
 		return
 	}
-	name, probe := filepath.Join(r.Dir, ".env"), newReader(r.Options, true)
+	name, probe := filepath.Join(r.Dir, ".env"), newDisk(r.Options)
 	values, _ := probe.dotEnv(name, true, r.Variables) // it may be meant for another program
 	missed := slices.DeleteFunc(sortedKeys(values), func(key string) bool {
-		_, asked := r.unset[key]
+		_, asked := r.documents.uses.unset[key]
 		return !asked
 	})
 	if len(missed) > 0 {
-		r.out.Warnings = append(r.out.Warnings, name+" sets "+strings.Join(missed, ", ")+
+		r.report.warnings = append(r.report.warnings, name+" sets "+strings.Join(missed, ", ")+
 			", but is not read for a file that docker stack deploy accepts: "+howToSwitch)
 	}
 }

@@ -17,9 +17,9 @@ import (
 //
 // These lists are therefore merged again from the files. They are sorted as the loader sorts them, so a service that
 // was not affected keeps its spec, and is not restarted.
-func (r *reader) mendMerged(files []types.ConfigFile) error {
-	for i := range r.out.Config.Services {
-		s := &r.out.Config.Services[i]
+func mendMerged(config *types.Config, files []types.ConfigFile) error {
+	for i := range config.Services {
+		s := &config.Services[i]
 		layers, err := layersOf(s.Name, files)
 		if err != nil {
 			return err

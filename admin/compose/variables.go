@@ -9,27 +9,38 @@ import (
 )
 
 // read parses a file, and replaces its variables.
-func (r *reader) read(source Source, variables map[string]string) (document, error) {
-	d, err := parser{budget: &r.budget, file: source.Name, goDates: !r.out.Specification}.parse(source.Text)
+func (r *documents) read(source Source, variables map[string]string) (document, error) {
+	d, err := parser{budget: r.budget, file: source.Name, goDates: !r.isProject}.parse(source.Text)
 	if err != nil {
 		return d, err
 	}
 	if d.next > 0 {
 		note := place{file: source.Name, line: d.next}.String() + ": a second YAML document is not read: put it in a file of its own"
-		if r.out.Specification {
+		if r.isProject {
 			return d, errors.New(note)
 		}
-		r.out.Warnings = append(r.out.Warnings, note)
+		r.report.warnings = append(r.report.warnings, note)
 	}
 	if !r.verbatim {
-		_, err = interpolator{r, d.places, variables}.value(d.tree, nil)
+		in := interpolator{report: r.report, budget: r.budget, uses: r.uses, isProject: r.isProject, file: d.places, variables: variables}
+		_, err = in.value(d.tree, nil)
 	}
 	return d, err
 }
 
+// variableUses has the variables that the files refer to.
+type variableUses struct {
+	set map[string]Variable
+	// unset has those without a value, and whether that has been reported.
+	unset map[string]bool
+}
+
 // interpolator replaces the variables of one file.
 type interpolator struct {
-	*reader
+	report    *report
+	budget    *budget
+	uses      variableUses
+	isProject bool
 	file      *place
 	variables map[string]string
 }
@@ -59,7 +70,7 @@ func (in interpolator) text(s string, at keyPath) (out string, err error) {
 		return s, nil
 	}
 	lookup := func(name string) (string, bool) { return in.lookup(name, s, at) }
-	if !in.out.Specification {
+	if !in.isProject {
 		out, err = stacktemplate.Substitute(s, lookup)
 	} else if err = in.budget.spend(substitutionCost(s)); err == nil {
 		out, err = template.SubstituteWithOptions(s, lookup, template.WithoutLogging)
@@ -80,13 +91,13 @@ type Variable struct {
 // use notes a variable that has a value. An empty one is as good as none, because a default takes its place.
 func (in interpolator) use(name, value string, at keyPath) {
 	if value == "" {
-		in.unset[name] = true
+		in.uses.unset[name] = true
 		return
 	}
 	inService := len(at) > 2 && at[0] == "services" && at[2] != "build"
 	isOpen := inService || len(at) > 0 && (at[0] == "volumes" || at[0] == "networks" || at[0] == "name")
-	was, isKnown := in.out.Used[name]
-	in.out.Used[name] = Variable{Value: value, Private: !isOpen && (!isKnown || was.Private)}
+	was, isKnown := in.uses.set[name]
+	in.uses.set[name] = Variable{Value: value, Private: !isOpen && (!isKnown || was.Private)}
 }
 
 // substitutionCost is for compose-go, which reads the rest of a line again after each default.
@@ -108,15 +119,15 @@ func (in interpolator) lookup(name, s string, at keyPath) (string, bool) {
 		return value, true
 	}
 	in.budget.bytes += len(s)
-	reported := in.unset[name]
-	in.unset[name] = reported
+	reported := in.uses.unset[name]
+	in.uses.unset[name] = reported
 	for _, operator := range []string{":", "-", "+", "?"} {
 		if strings.Contains(s, "${"+name+operator) {
 			return "", false
 		}
 	}
-	if in.unset[name] = true; !reported {
-		in.out.Warnings = append(in.out.Warnings, in.file.find(at).String()+": variable "+name+" is not set, so it is empty")
+	if in.uses.unset[name] = true; !reported {
+		in.report.warnings = append(in.report.warnings, in.file.find(at).String()+": variable "+name+" is not set, so it is empty")
 	}
 	return "", true // or compose-go would log it too
 }

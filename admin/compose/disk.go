@@ -1,0 +1,128 @@
+package compose
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/dotenv"
+	"github.com/docker/cli/pkg/kvfile"
+
+	"skep/store/plaintext"
+)
+
+// maxOpened limits how often include and extends read a file.
+const maxOpened = 256
+
+// disk reads the files that Compose files refer to, within a budget.
+type disk struct {
+	// readFile is [Options.ReadFile].
+	readFile func(path string, optional bool) ([]byte, error)
+	budget   *budget
+	opened   int
+}
+
+func newDisk(o Options) *disk { return &disk{readFile: o.ReadFile, budget: &budget{}} }
+
+// file returns the data of a file, or nothing for an optional one that is missing.
+func (r *disk) file(name string, optional bool) ([]byte, error) {
+	data, err := r.readFile(name, optional)
+	if optional && errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return data, cmp.Or(err, r.budget.spend(len(data)))
+}
+
+func (r *disk) open(name string) (Source, error) {
+	if strings.Contains(name, "://") {
+		return Source{}, fmt.Errorf("%s is not a file: download it, and give its path", name)
+	}
+	if r.opened++; r.opened > maxOpened {
+		return Source{}, fmt.Errorf("include and extends read more than %d files", maxOpened)
+	}
+	data, err := r.file(name, false)
+	return Source{Name: name, Text: data}, err
+}
+
+// Variables returns the variables of o, with those of its env files or of .env below them. It needs
+// no files, because the variables may say which to read.
+func Variables(o Options) (map[string]string, error) { return newDisk(o).projectVariables(o) }
+
+func (r *disk) projectVariables(o Options) (map[string]string, error) {
+	names := o.EnvFiles
+	if len(names) == 0 {
+		names = strings.FieldsFunc(o.Variables["COMPOSE_ENV_FILES"], func(c rune) bool { return c == ',' })
+	}
+	if disabled, _ := strconv.ParseBool(o.Variables["COMPOSE_DISABLE_ENV_FILE"]); disabled && len(names) == 0 {
+		return maps.Clone(o.Variables), nil
+	}
+	return r.withEnvFiles(o.Variables, names, o.Dir)
+}
+
+// withEnvFiles returns variables with those of some files, or else of a directory's .env, below them.
+func (r *disk) withEnvFiles(variables map[string]string, names []string, dir string) (map[string]string, error) {
+	all, optional := map[string]string{}, len(names) == 0
+	if optional {
+		names = []string{filepath.Join(dir, ".env")}
+	}
+	maps.Copy(all, variables)
+	for _, name := range names {
+		values, err := r.dotEnv(name, optional, all)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(all, values)
+		maps.Copy(all, variables)
+	}
+	return all, r.budget.spend(len(all) * len(names))
+}
+
+// dotEnv reads a file of variables in Compose's format, which has quotes and refers to other variables.
+func (r *disk) dotEnv(name string, optional bool, variables map[string]string) (map[string]string, error) {
+	data, err := r.file(name, optional)
+	data = plaintext.Normalize(data)
+	if err = cmp.Or(err, r.budget.spend(substitutionCost(string(data)))); err != nil {
+		return nil, err
+	}
+	values := map[string]string{}
+	err = guarded(func() error {
+		return dotenv.ParseWithFormat(bytes.NewReader(data), name, values, func(key string) (string, bool) {
+			value, ok := variables[key]
+			if r.budget.spend(len(value)+len(values[key])) != nil {
+				return "", true
+			}
+			return value, ok
+		}, "")
+	})
+	return values, cmp.Or(r.budget.spend(0), err)
+}
+
+// rawEnv reads a file of variables in docker's format, which takes each value as it is.
+func (r *disk) rawEnv(name string, optional bool, variables map[string]string) (map[string]string, error) {
+	data, err := r.file(name, optional)
+	if err != nil {
+		return nil, err
+	}
+	if bytes.IndexByte(data, 0) >= 0 { // UTF-16
+		data = plaintext.Normalize(data)
+	}
+	lines, err := kvfile.ParseFromReader(bytes.NewReader(data), func(key string) (string, bool) {
+		value, ok := variables[key]
+		return value, ok && r.budget.spend(len(value)) == nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	values := map[string]string{}
+	for _, line := range lines {
+		key, value, _ := strings.Cut(line, "=")
+		values[key] = value
+	}
+	return values, nil
+}

@@ -1,0 +1,58 @@
+package compose
+
+import (
+	"cmp"
+	"maps"
+	"strings"
+)
+
+// inlinePrefix starts what stands for the file of a secret or config that has none.
+const inlinePrefix = "inline:"
+
+// payloads collects the secrets and configs whose data is in a Compose file or a variable.
+type payloads struct {
+	*report
+	// inline is [Project.Inline].
+	inline map[string][]byte
+	// secrets are the definitions of all secrets, for builds.
+	secrets map[string]any
+}
+
+// takeInline removes the secrets and configs that no service uses, as Compose does not look at them.
+// It moves the data of those that have no file to the project.
+func (r *payloads) takeInline(tree map[string]any) {
+	r.secrets = maps.Clone(section(tree["secrets"]))
+	for _, kind := range []string{"secrets", "configs"} {
+		used := map[string]bool{}
+		visit(tree, "services.*."+kind, func(service map[string]any, _ keyPath) {
+			for _, ref := range items(service[kind]) {
+				used[cmp.Or(text(ref), text(section(ref)["source"]))] = true
+			}
+		})
+		visit(tree, kind+".*", func(all map[string]any, at keyPath) {
+			if used[at.key()] {
+				r.fileOf(section(all[at.key()]), at)
+			} else {
+				delete(all, at.key())
+			}
+		})
+	}
+}
+
+// fileOf returns the file of a secret or config, after it has given one to inline data.
+func (r *payloads) fileOf(o map[string]any, at keyPath) string {
+	content, inline := scalar(o["content"])
+	switch {
+	case inline && o["file"] != nil:
+		r.fail(at, "it takes only one of file, content and environment")
+	case inline:
+		key := inlinePrefix + strings.Join(at, "-")
+		o["file"], r.inline[key] = key, []byte(content)
+		delete(o, "content")
+	case o["environment"] != nil:
+		r.fail(at.to("environment"), "the variable %s is not set", text(o["environment"]))
+	case o["file"] == nil && o["external"] == nil && o["driver"] == nil:
+		r.fail(at, "it needs a file, content, environment, or external: true")
+	}
+	return text(o["file"])
+}
