@@ -27,6 +27,17 @@ func (s *Snapshot) LastRelease(stack string) (last *object.Release) {
 	return last
 }
 
+// StackFile returns the text of the file that a stack was last deployed from, or "".
+func (s *Snapshot) StackFile(stack string) string {
+	if o, ok := s.Stacks.Get(stack); ok {
+		return o.Compose
+	}
+	if last := s.LastRelease(stack); last != nil {
+		return last.Compose
+	}
+	return ""
+}
+
 // ReleaseWith returns a release with a service that mounts the secret or config with an ID, or nil.
 func (s *Snapshot) ReleaseWith(payloadID string) *object.Release {
 	for r := range s.Releases.All() {

@@ -41,6 +41,8 @@ type ReleaseRequest struct {
 	Decided object.Decisions `json:",omitzero"`
 	// KeepImages has the full names of the services that keep their image until the file names another.
 	KeepImages []string `json:",omitempty"`
+	// Inactive has the full names of the services whose profiles are not active. Prune leaves them.
+	Inactive []string `json:",omitempty"`
 	// Logins are for looking images up, and the services keep them.
 	Logins RegistryLogins `json:",omitzero"`
 	// ResolveImage is empty for [ResolveAlways]. Built names the images that were built for the release.

@@ -41,6 +41,8 @@ type StackRequest struct {
 	Unset []string `json:",omitempty"`
 	// KeepImages has the full names of the services that keep their image until the file names another.
 	KeepImages []string `json:",omitempty"`
+	// Inactive has the full names of the services whose profiles are not active. Prune leaves them.
+	Inactive []string `json:",omitempty"`
 	// Digest, unless it is empty, must be that of the plan for a deployment to go ahead.
 	Digest string `json:",omitempty"`
 	// Swarm is set by the server, unless the file is translated.
@@ -79,6 +81,10 @@ type StackObjects struct {
 	Unset []string `json:"-"`
 	// KeepImages has the full names of the services that keep their image until the file names another.
 	KeepImages []string `json:"-"`
+	// Inactive has the full names of the services whose profiles are not active. Prune leaves them.
+	Inactive []string `json:"-"`
+	// KindNote names the stack's kind, if this deploy decides or changes it.
+	KindNote string `json:"-"`
 	// Decided is what the translation has settled.
 	Decided object.Decisions `json:"-"`
 }

@@ -3,7 +3,6 @@ package api
 import (
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -23,23 +22,12 @@ type StackSwarm struct {
 	Services map[string]swarm.ServiceSpec
 	// Decided is what earlier deploys have settled.
 	Decided object.Decisions
+	// LastFile returns the text of the file that the stack keeps, or "". It may be nil.
+	LastFile func() string
 	// UpToDate is set if all nodes have [ComposeLevel].
 	UpToDate bool
 	// HasVolume reports whether the swarm has a volume of a name, and whether a node has a local one.
 	HasVolume func(name string) (ofSwarm, local bool)
 	// ImageVolumes returns the paths that an image declares with VOLUME. It is called concurrently.
 	ImageVolumes func(image string) ([]string, error)
-}
-
-// RunsAsCompose reports whether the existing services were deployed by the Compose specification. s may be nil.
-func (s *StackSwarm) RunsAsCompose() bool {
-	if s == nil {
-		return false
-	}
-	for _, spec := range s.Services {
-		if spec.Labels[labelspec.Compose] != "" {
-			return true
-		}
-	}
-	return false
 }

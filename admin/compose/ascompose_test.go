@@ -93,6 +93,7 @@ func TestLoad_KeepsToTheRulesByWhichAStackRuns(t *testing.T) {
 	}}
 	was.Labels = map[string]string{labelspec.Compose: "true"}
 	known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{"s_a": was}}
+	known.Decided = api.DecisionsOf(known.Services)
 	p, err := Load(Options{
 		Files: []Source{{Text: []byte("services: {a: {image: db, volumes: ['/var/run/docker.sock:/s', '/etc/timezone:/z']}}")}}, Stack: "s", Swarm: known,
 		Variables: map[string]string{}, ReadFile: func(string, bool) ([]byte, error) { return nil, fs.ErrNotExist },

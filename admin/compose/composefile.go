@@ -30,6 +30,8 @@ type Options struct {
 	ReadFile func(path string, optional bool) ([]byte, error)
 	// EnvFiles are read instead of .env. With these or with Profiles, Specification is implied.
 	EnvFiles, Profiles []string
+	// Activate names a service whose profiles are active, too.
+	Activate string
 	// Specification reads even the files that docker stack deploy accepts by the specification.
 	Specification bool
 	// NoLabels is for a server that would ignore the labels.
@@ -38,8 +40,7 @@ type Options struct {
 	NoDevices bool
 	// Earlier is for a server below [api.ComposeLevel].
 	Earlier bool
-	// Swarm lets the services of a file that is read by the specification run as under Compose. It is nil
-	// for an earlier server, or if there is none.
+	// Swarm has what the server knows of the stack. It is nil if there is no server.
 	Swarm *api.StackSwarm
 }
 
@@ -67,7 +68,16 @@ type Project struct {
 	Specification bool
 	// NeedsLabels is set if a service depends on a label that only a node obeys.
 	NeedsLabels bool
-	Warnings    []string
+	// Warnings are advice, which a user needs once. Alerts are for every deploy.
+	Warnings, Alerts []string
+	// KindNote names the stack's kind, if this deploy decides or changes it.
+	KindNote string
+	// KeepImages has the full names of the services that keep their image until the file names another.
+	KeepImages []string
+	// Inactive has the full names of the services whose profiles are not active.
+	Inactive []string
+	// orders is [object.Decisions.DependsOn].
+	orders map[string][]string
 }
 
 // reader reads the files once, by one set of rules. It only calls the steps in their order, and hands the
@@ -97,30 +107,19 @@ func newReader(o Options, specification bool) *reader {
 	}
 }
 
+// runsAsCompose reports whether the server gives the services of a project the behaviour that they have under Compose.
+func (o Options) runsAsCompose() bool { return o.Swarm != nil && !o.Earlier }
+
 // top returns the scope of the files that the user has named.
 func (o Options) top() scope { return scope{dir: o.Dir, variables: o.Variables} }
-
-func (o Options) wantsSpecification() bool {
-	return o.Specification || len(o.EnvFiles)+len(o.Profiles) > 0 || o.Swarm.RunsAsCompose()
-}
-
-// Load reads the files. Each error is a mistake in them.
-func Load(o Options) (Project, error) {
-	if !o.wantsSpecification() {
-		r := newReader(o, false)
-		if err := r.readStackFiles(); err == nil || r.budget.spend(0) != nil {
-			return r.finish(err)
-		}
-	}
-	r := newReader(o, true)
-	return r.finish(r.readSpecification())
-}
 
 func (r *reader) finish(err error) (Project, error) {
 	if err = cmp.Or(r.budget.spend(0), err); err != nil { // beyond the budget, variables are empty
 		return Project{}, err
 	}
 	r.translate()
+	r.out.KindNote = kindNote(r.Options, r.out)
+	r.out.Alerts = append(r.out.Alerts, r.report.alerts...)
 	r.out.Unset = sortedKeys(r.documents.uses.unset)
 	r.out.Warnings = slices.Compact(slices.Sorted(slices.Values(r.report.warnings)))
 	return r.out, cmp.Or(r.budget.spend(0), r.report.failed())

@@ -1,8 +1,8 @@
 // Package compose translates Compose files into a single file in the format of docker stack deploy. A key that this
 // format lacks becomes a label that Skep's nodes obey, or else is reported with its file and line.
 //
-// Files that docker stack deploy accepts are read by its rules, so that they give the same specs as with Docker. All
-// other files are read by the Compose Specification.
+// A Swarm stack file is read by the rules of docker stack deploy, so that it gives the same specs as with Docker. A
+// Compose project is read by the Compose Specification. kind.go says which of the two a stack is.
 //
 // The files objects*.go then turn the translated file into the swarm's services, networks, secrets and configs, with
 // the converter of docker stack deploy.

@@ -91,6 +91,9 @@ func (r envFiles) addFiles(service map[string]any, at keyPath, to string) {
 func (r envFiles) envFile(entry any, at keyPath, known map[string]string) (map[string]string, error) {
 	long := section(entry)
 	name, optional := cmp.Or(text(entry), text(long["path"])), text(long["required"]) == "false"
+	if !r.isProject && name != "" && !filepath.IsAbs(name) { // the paths of a project are resolved already
+		name = filepath.Join(r.top.dir, name)
+	}
 	switch format := text(long["format"]); {
 	case name == "" || unknownKey(long, "path required format") != "" || format != "" && format != "raw":
 		return nil, errors.New("an entry is a path, or has path, required and format: raw")
@@ -99,10 +102,7 @@ func (r envFiles) envFile(entry any, at keyPath, known map[string]string) (map[s
 	case r.isProject:
 		return r.disk.dotEnv(name, optional, known)
 	}
-	if !filepath.IsAbs(name) {
-		name = filepath.Join(r.top.dir, name)
-	}
-	values, err := r.disk.rawEnv(name, false, r.top.variables)
+	values, err := r.disk.rawEnv(name, optional, r.top.variables)
 	for _, key := range sortedKeys(values) {
 		if strings.IndexAny(values[key], `"'`) == 0 {
 			r.warn(at, "the quotes are part of the value of %s, as with docker stack deploy: %s", key, howToSwitch)

@@ -22,7 +22,7 @@ func takeGPUs(r *report, tree map[string]any) {
 			request := gpuRequest(r, item, at)
 			// Apply only serves to validate the request here.
 			if err := labelspec.Apply(map[string]string{labelspec.GPUs: request}, &container.Config{}, &container.HostConfig{}); err != nil {
-				r.refuse(at, err.Error())
+				r.forbid(at, err.Error())
 				continue
 			}
 			service := at[1] // the path is services.NAME...
@@ -47,10 +47,10 @@ func gpuRequest(r *report, item any, at keyPath) string {
 		return r.word(item, at)
 	}
 	if key := unknownKey(long, "driver count device_ids capabilities options"); key != "" {
-		r.refuse(at, "the key "+key+" is unknown: want driver, count, device_ids or capabilities")
+		r.forbid(at, "the key "+key+" is unknown: want driver, count, device_ids or capabilities")
 	}
 	if options, _ := pairs(long["options"]); len(options) > 0 {
-		r.refuse(at, "a request for devices takes no options: the node's CDI file says what a device comes with")
+		r.forbid(at, "a request for devices takes no options: the node's CDI file says what a device comes with")
 	}
 	var fields []string
 	add := func(name string, value any) {

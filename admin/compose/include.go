@@ -61,14 +61,8 @@ func (r *documents) project(sources []Source, s scope) (all document, _ error) {
 			return all, err
 		}
 		r.localize(d.tree, s)
-		if d, err = r.include(d, s); err != nil {
+		if d, err = r.follow(d, s); err != nil {
 			return all, err
-		}
-		e := extender{documents: r, files: map[string]document{}}
-		for _, name := range sortedKeys(section(d.tree["services"])) {
-			if err = e.extend(d, name, scope{variables: s.variables}); err != nil {
-				return all, err
-			}
 		}
 		r.bindEnvFiles(d.tree, s)
 		if all, err = merge(r.budget, all, d, nil); err != nil {
@@ -76,6 +70,21 @@ func (r *documents) project(sources []Source, s scope) (all document, _ error) {
 		}
 	}
 	return all, nil
+}
+
+// follow lays a document over what it includes and extends.
+func (r *documents) follow(d document, s scope) (document, error) {
+	d, err := r.include(d, s)
+	if err != nil {
+		return d, err
+	}
+	e := extender{documents: r, files: map[string]document{}}
+	for _, name := range sortedKeys(section(d.tree["services"])) {
+		if err = e.extend(d, name, scope{variables: s.variables}); err != nil {
+			return d, err
+		}
+	}
+	return d, nil
 }
 
 // merge lays a document over another by the rules of the specification. Both are the value at a path.
@@ -141,7 +150,9 @@ func (r *documents) included(entry any, outer scope) (sources []Source, s scope,
 		sources = append(sources, source)
 	}
 	s.dir = cmp.Or(outer.resolve(text(long["project_directory"])), filepath.Dir(sources[0].Name))
-	s.variables, err = r.disk.withEnvFiles(outer.variables, outer.resolveAll(long["env_file"]), s.dir)
+	if named := outer.resolveAll(long["env_file"]); r.isProject || len(named) > 0 { // a stack file has no .env
+		s.variables, err = r.disk.withEnvFiles(outer.variables, named, s.dir)
+	}
 	return sources, s, err
 }
 

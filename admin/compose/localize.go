@@ -57,6 +57,11 @@ func (r *documents) takeVariables(tree map[string]any, variables map[string]stri
 		}
 		parent[at.key()] = all
 	})
+	r.takePayloadVariables(tree, variables)
+}
+
+// takePayloadVariables fills in the secrets and configs that are the value of a variable.
+func (r *documents) takePayloadVariables(tree map[string]any, variables map[string]string) {
 	visit(tree, "secrets.*.environment configs.*.environment", func(o map[string]any, _ keyPath) {
 		if value, set := variables[text(o["environment"])]; set {
 			o["content"] = value

@@ -32,6 +32,9 @@ const (
 	collidesText = "it would be called %s, as another one is, because a swarm takes no dots in a name: rename one of them"
 )
 
+// ServiceName returns the name that a service of a file has in the swarm.
+func ServiceName(stack, service string) string { return stack + "_" + fitted(stack+"_", service) }
+
 // fitNetworks renames the networks that a swarm would refuse. External networks keep their names.
 func fitNetworks(r *report, networks map[string]types.NetworkConfig, prefix string) {
 	taken := map[string]bool{}

@@ -12,6 +12,8 @@ type networks struct {
 	*report
 	config    *types.Config
 	isProject bool
+	stack     deployedStack
+	lastFile  func() map[string]any
 }
 
 // replaceBridges makes overlay networks of the bridges.
@@ -34,16 +36,18 @@ const hostNetwork = "skep-host"
 func (r networks) networkMode(s *types.ServiceConfig, keys serviceKeys) {
 	switch mode, at := keys.get("network_mode"); {
 	case mode == "":
+	case mode == "none":
+		r.refuseIsolation(s, at, "give the service a network of its own with internal: true")
+	case strings.Contains(mode, ":"):
+		r.refuseIsolation(s, at, insteadOfSharing(s.Name, mode))
 	case len(s.Networks) > 0:
 		r.refuse(at, "the service has networks too")
 	case mode == "host":
 		r.useHostNetwork(s)
 	case mode == "bridge", mode == "default":
 		r.ignore(at, "the service is on the stack's default network")
-	case mode == "none":
-		r.refuse(at, "give the service a network of its own with internal: true")
 	default:
-		r.refuse(at, insteadOfSharing(s.Name, mode))
+		r.refuse(at, "name the network under networks instead")
 	}
 	if name, _ := keys.get("container_name"); name != "" {
 		addAlias(s, name)
@@ -51,6 +55,36 @@ func (r networks) networkMode(s *types.ServiceConfig, keys serviceKeys) {
 	if r.isProject && s.Hostname != "" && !strings.Contains(s.Hostname, "{{") { // Compose's containers are found by it
 		addAlias(s, s.Hostname)
 	}
+}
+
+// refuseIsolation handles a network_mode that keeps a service off the network, or behind a VPN. Docker drops the key,
+// so the service of a stack file may already run without it. Refusing that one would protect nothing. Without a
+// server nothing is deployed.
+func (r networks) refuseIsolation(s *types.ServiceConfig, at keyPath, instead string) {
+	if !r.isProject && (r.stack.swarm == nil || r.runsWithoutIsolation(s)) {
+		r.alert(at, instead)
+	} else {
+		r.forbid(at, instead)
+	}
+}
+
+// runsWithoutIsolation reports whether a service is deployed, unless the stack's last file shows that its
+// network_mode is new.
+func (r networks) runsWithoutIsolation(s *types.ServiceConfig) bool {
+	if _, exists := r.stack.spec(s); !exists {
+		return false
+	}
+	before := section(section(r.lastFile()["services"])[s.Name])
+	return before == nil || before["network_mode"] != nil || before["extends"] != nil
+}
+
+// lastFile returns the file that a stack was last deployed from, or nil.
+func (d deployedStack) lastFile() map[string]any {
+	if d.swarm.LastFile == nil {
+		return nil
+	}
+	file, _ := parser{budget: &budget{}}.parse([]byte(d.swarm.LastFile())) // one that is not kept shows nothing
+	return file.tree
 }
 
 // insteadOfSharing says what to write for a service that wants the network of another container.

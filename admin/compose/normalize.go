@@ -2,7 +2,9 @@ package compose
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -27,32 +29,38 @@ func inServices(patterns string) string {
 
 // cast gives their types to the values that are texts, as all are that come from variables.
 func cast(r *report, tree map[string]any, isProject bool) {
-	each := func(patterns, want string, parse func(string) (any, error)) {
-		visit(tree, patterns, func(parent map[string]any, at keyPath) {
-			if s, ok := parent[at.key()].(string); ok {
-				v, err := parse(s)
-				if parent[at.key()] = v; err != nil {
-					r.fail(at, "%.100q is not %s", s, want)
-				}
-			}
-		})
-	}
 	decimal := func(s string) (any, error) { return strconv.Atoi(s) }
-	each(inServices(integers), "a whole number", decimal)
-	each(inServices("deploy.update_config.max_failure_ratio deploy.rollback_config.max_failure_ratio"), "a number", func(s string) (any, error) { return strconv.ParseFloat(s, 64) })
-	each(inServices(truths)+" networks.*.internal networks.*.attachable networks.*.external volumes.*.external secrets.*.external configs.*.external",
+	castEach(r, tree, inServices(integers), "a whole number", decimal)
+	castEach(r, tree, inServices("deploy.update_config.max_failure_ratio deploy.rollback_config.max_failure_ratio"), "a number", func(s string) (any, error) { return strconv.ParseFloat(s, 64) })
+	castEach(r, tree, inServices(truths)+" networks.*.internal networks.*.attachable networks.*.external volumes.*.external secrets.*.external configs.*.external",
 		"true or false", parseTruth)
 	if !isProject {
-		each(inServices("secrets.*.mode configs.*.mode ports.*.published"), "a whole number", decimal)
+		castEach(r, tree, inServices("secrets.*.mode configs.*.mode ports.*.published"), "a whole number", decimal)
 		return
 	}
-	each(inServices("secrets.*.mode configs.*.mode"), "a mode such as 0440", func(s string) (any, error) {
+	castEach(r, tree, inServices("secrets.*.mode configs.*.mode"), "a mode such as 0440", func(s string) (any, error) {
 		mode, err := strconv.ParseInt(strings.TrimPrefix(s, "0o"), 8, 32)
 		return int(mode), err
 	})
-	each(inServices("volumes.*.tmpfs.size"), "a size such as 64m", func(s string) (any, error) {
+	castSizes(r, tree)
+}
+
+// castSizes reads the sizes that Docker takes only in bytes.
+func castSizes(r *report, tree map[string]any) {
+	castEach(r, tree, inServices("volumes.*.tmpfs.size"), "a size such as 64m", func(s string) (any, error) {
 		size, err := units.RAMInBytes(s)
 		return int(size), err
+	})
+}
+
+func castEach(r *report, tree map[string]any, patterns, want string, parse func(string) (any, error)) {
+	visit(tree, patterns, func(parent map[string]any, at keyPath) {
+		if s, ok := parent[at.key()].(string); ok {
+			v, err := parse(s)
+			if parent[at.key()] = v; err != nil {
+				r.fail(at, "%.100q is not %s", s, want)
+			}
+		}
 	})
 }
 
@@ -66,8 +74,9 @@ func parseTruth(s string) (any, error) {
 	return false, strconv.ErrSyntax
 }
 
-// normalize rewrites the forms that only the specification allows.
-func normalize(r *report, tree map[string]any) {
+// normalize rewrites the forms that only the specification allows. In a stack file it leaves those that
+// Docker accepts too, and would print in another way.
+func normalize(tree map[string]any, isProject bool) {
 	delete(tree, "name")
 	delete(tree, "version")
 	maps.DeleteFunc(tree, func(key string, v any) bool { return v == nil || strings.HasPrefix(key, "x-") })
@@ -78,15 +87,22 @@ func normalize(r *report, tree map[string]any) {
 		}
 	})
 	visit(tree, inServices(texts)+" networks.*.labels.* networks.*.driver_opts.* volumes.*.labels.* volumes.*.driver_opts.*", func(parent map[string]any, at keyPath) {
-		if s, ok := scalar(parent[at.key()]); ok {
+		if s, ok := scalar(parent[at.key()]); ok && isProject {
 			parent[at.key()] = s
+		} else if ok {
+			parent[at.key()] = fmt.Sprint(parent[at.key()])
 		}
 	})
 	visit(tree, inServices("devices.*.source"), func(device map[string]any, _ keyPath) {
 		device["target"] = cmp.Or(text(device["target"]), text(device["source"]))
 	})
-	visit(tree, inServices("extra_hosts"), func(service map[string]any, _ keyPath) { service["extra_hosts"] = hostList(service["extra_hosts"]) })
-	visit(tree, inServices("entrypoint command"), func(service map[string]any, at keyPath) { normalizeEmptyCommand(r, service, at) })
+	visit(tree, inServices("extra_hosts"), func(service map[string]any, _ keyPath) {
+		hosts := slices.Collect(maps.Values(section(service["extra_hosts"])))
+		hasList := slices.ContainsFunc(hosts, func(addresses any) bool { return longest(addresses) > 0 })
+		if isProject || hasList {
+			service["extra_hosts"] = hostList(service["extra_hosts"])
+		}
+	})
 }
 
 // hostList returns extra hosts as a list. In a mapping, a host may have several addresses.

@@ -68,7 +68,12 @@ func (r *objectsReader) load() (*types.Config, error) {
 	if p.Specification && r.req.Swarm != nil {
 		p.Warnings = append(p.Warnings, p.KeepNodePaths(r.req.Swarm.Services)...)
 	}
-	r.inline, r.out.Warnings, r.out.Unset = p.Inline, p.Warnings, p.Unset
+	r.inline, r.out.Warnings, r.out.Unset = p.Inline, slices.Concat(p.Alerts, p.Warnings), p.Unset
+	r.out.KeepImages = slices.Concat(r.req.KeepImages, p.KeepImages)
+	r.out.Inactive = slices.Concat(r.req.Inactive, p.Inactive)
+	if r.req.Swarm != nil { // a translated file always looks like a stack file
+		r.out.Decided, r.out.KindNote = p.Decided(), p.KindNote
+	}
 	for _, b := range p.Builds {
 		advice := fmt.Sprintf(`images are not built here: in the file's folder, type "skep stack deploy --build -c FILE %s"`, p.Name)
 		if !b.Named {

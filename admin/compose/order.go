@@ -19,9 +19,10 @@ type dependencies struct {
 	onlyStarted map[[2]string]bool
 }
 
-// translate labels the services. It returns, by service, the services that its depends_on lists.
-func (r dependencies) translate(services map[string]*types.ServiceConfig, labels *labeler) map[string][]string {
-	listed := map[string][]string{}
+// translate labels the services. It returns, by service, the services that its depends_on lists, and
+// [object.Decisions.DependsOn].
+func (r dependencies) translate(stack string, services map[string]*types.ServiceConfig, labels *labeler) (listed, orders map[string][]string) {
+	listed, orders = map[string][]string{}, map[string][]string{}
 	after := map[string][]string{}
 	for _, name := range sortedKeys(services) {
 		listed[name] = r.dependsOn(name, services)
@@ -30,9 +31,14 @@ func (r dependencies) translate(services map[string]*types.ServiceConfig, labels
 	state := map[string]bool{}
 	for _, name := range sortedKeys(services) {
 		r.breakCircles(name, after, state)
+		if _, isWritten := services[name].Deploy.Labels[labelspec.After]; isWritten {
+			orders[stack+"_"+name] = []string{}
+		} else if len(after[name]) > 0 {
+			orders[stack+"_"+name] = after[name]
+		}
 		labels.label(&services[name].Deploy.Labels, labelspec.After, joined(after[name]), keyPath{"services", name, "depends_on"})
 	}
-	return listed
+	return listed, orders
 }
 
 func (r dependencies) dependsOn(name string, services map[string]*types.ServiceConfig) (after []string) {

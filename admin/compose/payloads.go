@@ -3,7 +3,10 @@ package compose
 import (
 	"cmp"
 	"maps"
+	"path/filepath"
 	"strings"
+
+	"github.com/docker/cli/cli/compose/types"
 )
 
 // inlinePrefix starts what stands for the file of a secret or config that has none.
@@ -55,4 +58,29 @@ func (r *payloads) fileOf(o map[string]any, at keyPath) string {
 		r.fail(at, "it needs a file, content, environment, or external: true")
 	}
 	return text(o["file"])
+}
+
+// takeFromStackFile is [payloads.takeInline] for a stack file, whose unused secrets and configs are created too.
+func (r *payloads) takeFromStackFile(tree map[string]any) {
+	visit(tree, "secrets.*.content secrets.*.environment configs.*.content configs.*.environment", func(o map[string]any, at keyPath) {
+		r.fileOf(o, at[:2])
+	})
+}
+
+// restoreKeys undoes what Docker's loader has made of the keys of inline data, which it takes for relative paths.
+func (r *payloads) restoreKeys(c *types.Config) {
+	keyOf := func(file string) string {
+		if _, isInline := r.inline[filepath.Base(file)]; isInline {
+			return filepath.Base(file)
+		}
+		return file
+	}
+	for name, o := range c.Secrets {
+		o.File = keyOf(o.File)
+		c.Secrets[name] = o
+	}
+	for name, o := range c.Configs {
+		o.File = keyOf(o.File)
+		c.Configs[name] = o
+	}
 }

@@ -86,7 +86,7 @@ func emit(v *yaml.Node) ([]byte, error) {
 
 // Merged returns the files as one, with their variables, and without any translation.
 func Merged(o Options) ([]byte, error) {
-	if !o.wantsSpecification() {
+	if !o.isProject() {
 		if config, err := mergedByDocker(o); err == nil {
 			return encode(config)
 		}

@@ -17,9 +17,9 @@ const maxFailures = 20
 // a mistake, so that the user learns of all at once.
 type report struct {
 	// places are those of all files so far.
-	places   *place
-	failures []error
-	warnings []string
+	places           *place
+	failures         []error
+	warnings, alerts []string
 	// lenient makes [report.refuse] only warn.
 	lenient bool
 }
@@ -39,15 +39,22 @@ func (r *report) warn(at keyPath, format string, args ...any) {
 // ignore names what is left out although the stack works without it.
 func (r *report) ignore(at keyPath, why string) { r.warn(at, "it has no effect: %s", why) }
 
-// refuse names what the stack would not work without. A file that docker stack deploy accepts is
-// deployed all the same, as it is there.
+// alert is [report.ignore] for what every deploy has to say again.
+func (r *report) alert(at keyPath, why string) {
+	r.alerts = append(r.alerts, r.places.name(at)+": it has no effect: "+why)
+}
+
+// refuse names what the stack would not work without. A stack file is deployed all the same, as it is by Docker.
 func (r *report) refuse(at keyPath, why string) {
-	if !r.lenient {
-		r.fail(at, "it cannot be deployed: %s", why)
-	} else {
+	if r.lenient {
 		r.ignore(at, why)
+	} else {
+		r.forbid(at, why)
 	}
 }
+
+// forbid refuses a key in both kinds of stacks.
+func (r *report) forbid(at keyPath, why string) { r.fail(at, "it cannot be deployed: %s", why) }
 
 // word returns a value that must be neither a list nor a mapping.
 func (r *report) word(v any, at keyPath) string {

@@ -93,9 +93,6 @@ func (r serviceKeys) image(s *types.ServiceConfig) {
 	} else if _, err := reference.ParseAnyReference(s.Image); err != nil {
 		r.fail(r.at.to("image"), "%.200q: %w", s.Image, err)
 	}
-	if policy, here := r.get("pull_policy"); policy != "" && policy != "always" && policy != "build" {
-		r.ignore(here, "a deployment looks up the tag unless you give --resolve-image, and nodes pull the images that they lack")
-	}
 	if platform, _ := r.get("platform"); platform != "" {
 		system, rest, _ := strings.Cut(platform, "/")
 		arch, _, _ := strings.Cut(rest, "/")
@@ -106,4 +103,20 @@ func (r serviceKeys) image(s *types.ServiceConfig) {
 			*constraints = append(*constraints, "node.platform.arch=="+cmp.Or(map[string]string{"amd64": "x86_64", "arm64": "aarch64"}[arch], arch))
 		}
 	}
+}
+
+// keepsImage reports whether the service's pull_policy keeps it from following a tag that moves.
+func (r serviceKeys) keepsImage() bool {
+	switch policy, at := r.get("pull_policy"); {
+	case policy == "missing", policy == "if_not_present":
+		return true
+	case policy == "never":
+		r.warn(at, "it is taken as missing: a node that lacks the image gets it from another node or from its registry")
+		return true
+	case policy == "daily", policy == "weekly", policy == "refresh", strings.HasPrefix(policy, "every_"):
+		r.ignore(at, "every deploy looks the tag up, unless you write missing")
+	case policy != "" && policy != "always" && policy != "build":
+		r.ignore(at, "want always, missing, never or build")
+	}
+	return false
 }

@@ -3,7 +3,6 @@ package compose
 import (
 	"cmp"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/override"
@@ -19,11 +18,12 @@ func (r *reader) readSpecification() error {
 	if err != nil {
 		return err
 	}
-	selectProfiles(r.Options, d.tree)
+	r.out.Inactive = selectProfiles(r.Options, r.out.Name, d)
 	r.paths().takeFolders(d.tree)
 	r.payloads.takeInline(d.tree)
 	splitCommands(r.report, d.tree)
-	normalize(r.report, d.tree)
+	normalize(d.tree, true)
+	visit(d.tree, inServices("entrypoint command"), func(service map[string]any, at keyPath) { normalizeEmptyCommand(r.report, service, at) })
 	cast(r.report, d.tree, true)
 	if err = guarded(func() (err error) {
 		d.tree, err = override.EnforceUnicity(d.tree)
@@ -32,16 +32,31 @@ func (r *reader) readSpecification() error {
 		return r.report.places.locate(err)
 	}
 	r.split(d.tree)
-	if err = r.report.failed(); err != nil {
+	if err = r.validate(d.tree); err != nil {
 		return err
 	}
-	if err = schema.Validate(d.tree, schema.Version(d.tree)); err != nil {
+	if err = r.load(types.ConfigDetails{ConfigFiles: []types.ConfigFile{{Config: d.tree}}}); err != nil {
+		return err
+	}
+	return r.needServices()
+}
+
+// validate returns the mistakes of a file that [reader.split] has reduced to Docker's keys.
+func (r *reader) validate(tree map[string]any) error {
+	if err := r.report.failed(); err != nil {
+		return err
+	}
+	if err := schema.Validate(tree, schema.Version(tree)); err != nil {
 		return r.report.places.locate(err)
 	}
-	if err = r.load(types.ConfigDetails{ConfigFiles: []types.ConfigFile{{Config: d.tree}}}); err == nil && len(r.out.Config.Services) == 0 {
+	return nil
+}
+
+func (r *reader) needServices() error {
+	if len(r.out.Config.Services) == 0 {
 		return r.report.places.errorf(keyPath{"services"}, "it has no services, or only services of other profiles")
 	}
-	return err
+	return nil
 }
 
 // model returns the files as one, with all that they include and extend.
@@ -75,23 +90,4 @@ func projectName(name string) string {
 		return (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' && c != '_'
 	})
 	return cmp.Or(strings.Trim(strings.Join(words, ""), "-_"), "stack")
-}
-
-// selectProfiles removes the services of profiles that are not active.
-func selectProfiles(o Options, tree map[string]any) {
-	active := o.Profiles
-	if len(active) == 0 {
-		active = strings.Split(strings.ReplaceAll(o.Variables["COMPOSE_PROFILES"], " ", ""), ",")
-	}
-	on := map[string]bool{}
-	for _, name := range active {
-		on[name] = true
-	}
-	visit(tree, "services.*.profiles", func(service map[string]any, at keyPath) {
-		profiles := items(service["profiles"])
-		delete(service, "profiles")
-		if len(profiles) > 0 && !on["*"] && !slices.ContainsFunc(profiles, func(p any) bool { return on[text(p)] }) {
-			delete(section(tree["services"]), at[1])
-		}
-	})
 }

@@ -14,6 +14,8 @@ type gap struct {
 	patterns, why string
 	// needed is set if a stack is unlikely to do without it what it is meant to.
 	needed bool
+	// dockerDrops is set if docker stack deploy accepts a needed key, so that running stacks may have it.
+	dockerDrops bool
 	// harmless is a value that asks for what a service gets anyway.
 	harmless string
 }
@@ -27,7 +29,7 @@ func gaps() []gap {
 		{patterns: inServices("use_api_socket"), why: "mount the node's socket", needed: true, harmless: "false"},
 		{patterns: inServices("runtime"), why: "the only runtime is runc", needed: true, harmless: "runc"},
 		{patterns: inServices("umask"), why: "set it in the entrypoint", needed: true},
-		{patterns: inServices("userns_mode"), why: "containers have no user namespace", needed: true, harmless: "host"},
+		{patterns: inServices("userns_mode"), why: "containers have no user namespace", needed: true, dockerDrops: true, harmless: "host"},
 		{patterns: "networks.*.enable_ipv4", why: "overlay networks always have IPv4", harmless: "true"},
 		{patterns: "networks.*.enable_ipv6", why: "a network has IPv6 if ipam gives it such a subnet", harmless: "false"},
 		{patterns: "networks.*.ipam.options networks.*.ipam.config.*.gateway networks.*.ipam.config.*.ip_range networks.*.ipam.config.*.aux_addresses", why: "a stack's network takes only subnets"},
@@ -59,7 +61,7 @@ func (r *reader) split(tree map[string]any) {
 
 func (r *reader) paths() paths {
 	return paths{
-		report: r.report, top: r.top(), isProject: r.out.Specification, createsMissing: r.out.Specification && r.Swarm != nil,
+		report: r.report, top: r.top(), isProject: r.out.Specification, createsMissing: r.out.Specification && r.runsAsCompose(),
 		folders: r.out.Folders, relative: r.out.Relative, mustExist: r.out.MustExist,
 	}
 }
@@ -70,8 +72,10 @@ func dropGaps(r *report, tree map[string]any) {
 		visit(tree, g.patterns, func(parent map[string]any, at keyPath) {
 			switch {
 			case g.harmless != "" && text(parent[at.key()]) == g.harmless:
-			case g.needed:
+			case g.dockerDrops:
 				r.refuse(at, g.why)
+			case g.needed:
+				r.forbid(at, g.why)
 			default:
 				r.ignore(at, g.why)
 			}

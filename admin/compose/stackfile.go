@@ -35,10 +35,7 @@ func (r *reader) readStackFiles() error {
 		warnOfComments(r.report, d.tree)
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: source.Name, Config: d.tree})
 	}
-	if err := r.load(details); err != nil {
-		return err
-	}
-	if err := guarded(func() error { return mendMerged(r.out.Config, details.ConfigFiles) }); err != nil {
+	if err := r.mergeStackFiles(details); err != nil {
 		return err
 	}
 	for _, s := range r.out.Config.Services {
@@ -46,9 +43,17 @@ func (r *reader) readStackFiles() error {
 			return err
 		}
 	}
+	return nil
+}
+
+// mergeStackFiles makes one stack of files that have only the keys that Docker knows.
+func (r *reader) mergeStackFiles(details types.ConfigDetails) error {
+	if err := r.load(details); err != nil {
+		return err
+	}
 	r.out.Name = cmp.Or(r.out.Name, projectName(filepath.Base(r.Dir)))
 	r.warnOfDotEnv()
-	return nil
+	return guarded(func() error { return mendMerged(r.out.Config, details.ConfigFiles) })
 }
 
 // load hands files without variables to docker's loader.
@@ -89,7 +94,7 @@ func (r *reader) warnOfDotEnv() {
 	})
 	if len(missed) > 0 {
 		r.report.warnings = append(r.report.warnings, name+" sets "+strings.Join(missed, ", ")+
-			", but is not read for a file that docker stack deploy accepts: "+howToSwitch)
+			", but is not read for a Swarm stack file: "+howToSwitch)
 	}
 }
 

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/docker/cli/cli/compose/schema"
 	"github.com/docker/cli/cli/compose/types"
@@ -21,8 +22,9 @@ func (r *reader) translate() {
 	r.extras.rename(written)
 	r.ports.rename(written)
 
+	stack := deployedStack{name: r.out.Name, swarm: r.Swarm}
 	labels := &labeler{report: r.report, disk: r.documents.disk, dir: r.Dir, noLabels: r.NoLabels, noDevices: r.NoDevices}
-	nets := networks{report: r.report, config: c, isProject: isProject}
+	nets := networks{report: r.report, config: c, isProject: isProject, stack: stack, lastFile: sync.OnceValue(stack.lastFile)}
 	fixed := addresses{report: r.report, networks: c.Networks, isProject: isProject, earlier: r.Earlier, taken: map[string]bool{}}
 	images := &builds{report: r.report, stack: r.out.Name, top: r.top(), isProject: isProject, payloads: r.payloads, secrets: c.Secrets}
 	nets.replaceBridges()
@@ -39,13 +41,16 @@ func (r *reader) translate() {
 			images.addBuild(s, build, keys.at.to("build"))
 		}
 		keys.apply(s)
+		if keys.keepsImage() {
+			r.out.KeepImages = append(r.out.KeepImages, stack.name+"_"+s.Name)
+		}
 		fixed.fixAddresses(s)
 		dropRepeated(r.report, s)
 		keepName(s, written)
 	}
 
 	order := dependencies{report: r.report, budget: r.budget, extras: r.extras, onlyStarted: map[[2]string]bool{}}
-	r.out.dependsOn = order.translate(byName, labels)
+	r.out.dependsOn, r.out.orders = order.translate(stack.name, byName, labels)
 	for _, s := range byName {
 		nets.tidyAliases(s)
 	}
@@ -54,8 +59,7 @@ func (r *reader) translate() {
 	if isProject {
 		protectBraces(c)
 	}
-	if isProject && r.Swarm != nil && len(r.report.failures) == 0 {
-		stack := deployedStack{name: r.out.Name, swarm: r.Swarm}
+	if isProject && r.runsAsCompose() && len(r.report.failures) == 0 {
 		applyComposeDefaults(stack, byName, order.onlyStarted)
 		volumes := &anonymous{report: r.report, stack: stack, config: c}
 		volumes.nameAll()

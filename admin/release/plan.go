@@ -26,6 +26,8 @@ type Wanted struct {
 	Services []swarm.ServiceSpec
 	// Prune removes the stack's other services.
 	Prune bool
+	// Inactive has the full names of the services whose profiles are not active. Prune leaves them.
+	Inactive []string
 	// Unset are variables that the file uses, and that have no value.
 	Unset []string
 	// Unpinned marks the check before a deploy, whose images are not built or looked up yet. A service that seems
@@ -110,6 +112,7 @@ func (p *planner) addOthers(wanted []swarm.ServiceSpec) (removed []string) {
 		switch {
 		case slices.ContainsFunc(wanted, func(s swarm.ServiceSpec) bool { return s.Name == step.Name }):
 			continue
+		case slices.Contains(p.want.Inactive, step.Name): // the file has it, so it stays
 		case !isRollback && p.want.Prune, isRollback && p.wasAddedByFile(step.Name):
 			removed = append(removed, step.Name)
 			continue

@@ -33,6 +33,9 @@ const (
 type Decisions struct {
 	// ReadAs is the stack's kind.
 	ReadAs StackKind `json:",omitempty"`
+	// DependsOn has, by a service's full name, the entries of its label skep.after that stand for depends_on or links.
+	// The list is empty if the file has that label itself.
+	DependsOn map[string][]string `json:",omitempty"`
 	// Updates has the defaults of each service that has had an HTTP route, by its full name. Only the server sets them.
 	Updates map[string]UpdateDefaults `json:",omitempty"`
 }

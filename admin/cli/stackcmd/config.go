@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,7 +30,7 @@ func extendConfig(cmd *cobra.Command, docker command.Cli) {
 		}
 		var text []byte
 		if verbatim, _ := cmd.Flags().GetBool("skip-interpolation"); verbatim { // docker defines it
-			text, err = compose.Merged(o)
+			text, err = merged(cmd.Context(), docker, o)
 		} else {
 			text, err = translated(cmd.Context(), docker, o, dir)
 		}
@@ -43,14 +44,11 @@ func extendConfig(cmd *cobra.Command, docker command.Cli) {
 
 // translated returns a file that docker stack deploy accepts.
 func translated(ctx context.Context, docker command.Cli, o compose.Options, dir string) ([]byte, error) {
-	p, err := compose.Load(o)
-	if err == nil && p.Specification {
-		p, err = asDeployed(ctx, docker, o, p)
-	}
+	p, err := asDeployed(ctx, docker, o)
 	if err != nil {
 		return nil, err
 	}
-	warn(docker, p.Warnings...)
+	warn(docker, slices.Concat(p.Alerts, p.Warnings)...)
 	for _, b := range p.Builds {
 		warn(docker, b.Place+": the result only names the image "+b.Image+", which skep stack deploy --build builds")
 	}
@@ -72,18 +70,43 @@ func translated(ctx context.Context, docker command.Cli, o compose.Options, dir 
 	return compose.Print(p.Config)
 }
 
-// asDeployed returns a project as the server would get it from skep stack deploy. The command needs no
-// server, so the project stays as it is if none answers soon.
-func asDeployed(ctx context.Context, docker command.Cli, o compose.Options, p compose.Project) (compose.Project, error) {
-	soon, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	s, askErr := askServer(soon, docker)
-	if askErr != nil || !s.runsAsCompose() {
-		return p, nil
+// asDeployed returns a project as the server would get it from skep stack deploy. Without the name of a stack, a file
+// that Docker accepts is read as Docker's command reads it.
+func asDeployed(ctx context.Context, docker command.Cli, o compose.Options) (compose.Project, error) {
+	if o.Stack == "" {
+		p, err := compose.Load(o)
+		if err != nil || !p.Specification {
+			return p, err
+		}
+		o.Stack = p.Name
 	}
-	o.Stack = p.Name
+	s, answers := optionalServer(ctx, docker)
+	if !answers {
+		return compose.Load(o)
+	}
 	p, _, err := s.load(ctx, o, inspectImages)
 	return p, err
+}
+
+// merged returns the files as one, by the rules of the stack's kind.
+func merged(ctx context.Context, docker command.Cli, o compose.Options) (_ []byte, err error) {
+	if o.Stack == "" {
+		return compose.Merged(o)
+	}
+	if s, answers := optionalServer(ctx, docker); answers {
+		if o.Swarm, err = s.swarmOf(ctx, o.Stack); err != nil {
+			return nil, err
+		}
+	}
+	return compose.Merged(o)
+}
+
+// optionalServer returns the server if it answers soon, and knows the kinds of stacks. The command works without one.
+func optionalServer(ctx context.Context, docker command.Cli) (_ target, answers bool) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	s, err := askServer(ctx, docker)
+	return s, err == nil && s.runsAsCompose()
 }
 
 // writeInline writes the data that has no file to a directory, and makes the project refer to it.

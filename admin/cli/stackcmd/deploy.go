@@ -95,7 +95,7 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	}
 	p.printMounts()
 	p.checkedSteps = checked.Steps
-	d.warn(slices.Concat(p.Warnings, checked.Warnings)...)
+	d.warn(slices.Concat(p.Alerts, p.Warnings, checked.Warnings)...)
 	return p, nil
 }
 
@@ -127,6 +127,7 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 	req := api.ReleaseRequest{
 		Services: objects.Services, File: file, Unset: p.Unset, Mounts: p.mounts(), ResolveImage: resolveMode(cmd),
 		Prune: isSet(cmd, "prune"), Atomic: d.atomic, AtOnce: p.folders.Pending(),
+		Decided: p.Decided(), KeepImages: p.KeepImages, Inactive: p.Inactive,
 	}
 	if err = d.addImages(&req, p, isSet(cmd, "with-registry-auth")); err != nil {
 		return err

@@ -74,7 +74,7 @@ func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (r
 		p.Warnings = append(p.Warnings, b.Place+": nothing is built for the comparison, which takes "+b.Image+" as it is")
 	}
 	req, err = p.request()
-	return req, p.Warnings, err
+	return req, slices.Concat(p.Alerts, p.Warnings), err
 }
 
 // printSteps prints the steps and their changes. It never prints a step's body, which has the data of a secret.

@@ -29,6 +29,7 @@ func fileOf(o compose.Options, p compose.Project) (file api.StackFile, err error
 	text := plaintext.Normalize(o.Files[0].Text)
 	err = unfitToKeep(o.Files)
 	if err == nil && len(o.Files) > 1 {
+		o.Specification = p.Specification
 		text, err = compose.Merged(o)
 	}
 	mayKeep := err == nil

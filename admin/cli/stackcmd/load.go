@@ -105,17 +105,20 @@ func defaultFiles(variables map[string]string) (paths []string) {
 	return paths
 }
 
-// read returns the files of a command, once it is known that they have no mistake, and the server
-// that is to get them. first is the project as it would be without one.
+// read returns the files of a command, once it is known that they have no mistake, and the server that is to get
+// them. first is the project before any image is looked into. It prints the stack's kind if that is new.
 func (in *input) read(cmd *cobra.Command, docker command.Cli, name string) (o compose.Options, first compose.Project, s target, err error) {
 	if o, err = in.options(cmd, docker.In(), name); err != nil {
 		return o, first, s, err
 	}
-	if first, err = compose.Load(o); err != nil {
-		return o, first, s, err
+	if s, err = askServer(cmd.Context(), docker); err != nil {
+		_, mistake := compose.Load(o) // which the user can mend meanwhile
+		return o, first, s, cmp.Or(mistake, err)
 	}
-	s, err = askServer(cmd.Context(), docker)
 	s.allowEmpty = in.allowEmpty
+	if first, _, err = s.load(cmd.Context(), o, skipImages); err == nil && first.KindNote != "" {
+		printLines(docker.Out(), []string{first.KindNote})
+	}
 	return o, first, s, err
 }
 

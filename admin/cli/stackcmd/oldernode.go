@@ -99,7 +99,10 @@ func (s target) deployPreview(ctx context.Context, stack string, req api.StackRe
 	if err = release.Upload(ctx, s.docker.Client(), stack, wanted, plan.Steps, func(string, string) {}); err != nil {
 		return reply, err
 	}
-	if reply, err = s.planHere(ctx, stack, api.ReleaseRequest{Services: wanted.Services, Logins: req.Logins, Prune: req.Prune, AtOnce: true}); err != nil {
+	request := api.ReleaseRequest{
+		Services: wanted.Services, Logins: req.Logins, Prune: req.Prune, AtOnce: true, KeepImages: wanted.KeepImages, Inactive: wanted.Inactive,
+	}
+	if reply, err = s.planHere(ctx, stack, request); err != nil {
 		return reply, err
 	}
 	if err = s.sendAll(ctx, reply.Run); err != nil {

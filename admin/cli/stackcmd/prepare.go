@@ -67,11 +67,10 @@ func (s target) load(ctx context.Context, o compose.Options, lookup imageLookup)
 	o.NoLabels = s.ignoresLabels()
 	o.NoDevices = s.levels.Highest < object.DevicesFormat
 	o.Earlier = !s.runsAsCompose()
+	if o.Swarm, err = s.swarmOf(ctx, o.Stack); err != nil {
+		return project, nil, err
+	}
 	if s.runsAsCompose() {
-		o.Swarm, err = s.swarmOf(ctx, o.Stack)
-		if err != nil {
-			return project, nil, err
-		}
 		running = o.Swarm.Services
 		if lookup != skipImages {
 			withLogin := lookup == inspectImagesWithLogin
@@ -82,7 +81,10 @@ func (s target) load(ctx context.Context, o compose.Options, lookup imageLookup)
 	if err != nil {
 		return project, running, err
 	}
-	if project.Specification && o.Swarm != nil {
+	if len(project.KeepImages) > 0 && s.levels.Highest == api.ReleaseLevel { // which plans releases itself, without that list
+		project.Alerts = append(project.Alerts, "pull_policy has no effect until Skep is updated on the managers: --resolve-image=changed keeps all images")
+	}
+	if project.Specification && s.runsAsCompose() {
 		keepExecutable(&project, running)
 	}
 	return project, running, nil
@@ -143,6 +145,8 @@ func (p *prepared) request() (api.StackRequest, error) {
 		Files:      map[string][]byte{},
 		Translated: p.server.runsAsCompose(),
 		Unset:      p.Unset,
+		KeepImages: p.KeepImages,
+		Inactive:   p.Inactive,
 	}
 	// attach adds the data of a secret or config to the request, and replaces its local path with the
 	// name that the data has there.

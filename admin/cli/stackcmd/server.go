@@ -78,6 +78,11 @@ func ofStack(name string) client.Filters {
 func (s target) swarmOf(ctx context.Context, name string) (*api.StackSwarm, error) {
 	list, err := s.docker.Client().ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(name)})
 	known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{}, UpToDate: !s.hasNodeBelow(api.ComposeLevel)}
+	known.LastFile = func() string {
+		var file api.StackFile
+		_ = apiclient.Get(ctx, s.docker.Client(), route(name, "file"), &file) // not every server keeps one
+		return file.Compose
+	}
 	known.HasVolume = func(name string) (ofSwarm, local bool) {
 		var holders api.VolumeHolders
 		_ = apiclient.Get(ctx, s.docker.Client(), apiclient.Query(api.VolumeHoldersPath, "name", name), &holders) // the swarm refuses a wrong guess

@@ -58,7 +58,7 @@ func (s target) planHere(ctx context.Context, stack string, req api.ReleaseReque
 		return reply, err
 	}
 	reply.Warnings = s.pinAll(ctx, req, now)
-	planned := release.Plan(nil, release.Wanted{Stack: stack, Services: req.Services, Prune: req.Prune, Unset: req.Unset}, now)
+	planned := release.Plan(nil, release.Wanted{Stack: stack, Services: req.Services, Prune: req.Prune, Inactive: req.Inactive, Unset: req.Unset}, now)
 	for i := range planned.Release.Steps {
 		step := &planned.Release.Steps[i]
 		if step.Spec == nil {

@@ -33,6 +33,7 @@ func checkDecisions(sent object.Decisions) error {
 // are read from its specs, and given as shown.
 func merged(before, sent, shown object.Decisions) object.Decisions {
 	after := before
+	after.DependsOn = sent.DependsOn
 	if before.ReadAs != object.ComposeProject { // a project stays one
 		after.ReadAs = cmp.Or(sent.ReadAs, shown.ReadAs)
 	}

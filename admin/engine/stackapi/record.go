@@ -155,7 +155,7 @@ func (e *entry) write() (number uint64, leaderHasWork bool) {
 		e.supersede(last)
 	}
 	if found != nil {
-		found.Compose = fileOf(e.s, e.r.Stack)
+		found.Compose = e.s.StackFile(e.r.Stack)
 		e.keepLogins(found)
 		for i := range found.Steps {
 			found.Steps[i].Restricted = e.service(&found.Steps[i]).Restricted

@@ -27,7 +27,7 @@ func (a *API) submit(ctx context.Context, stack string, req api.ReleaseRequest) 
 	if err := checkRequest(stack, req); err != nil {
 		return api.ReleaseReply{}, err
 	}
-	want := release.Wanted{Stack: stack, Services: req.Services, Prune: req.Prune, Unset: req.Unset}
+	want := release.Wanted{Stack: stack, Services: req.Services, Prune: req.Prune, Inactive: req.Inactive, Unset: req.Unset}
 	plan, err := a.Services.PlanStack(ctx, want, api.StackObjects{}, req)
 	if err != nil {
 		return api.ReleaseReply{}, err
@@ -73,7 +73,7 @@ func checkRequest(stack string, req api.ReleaseRequest) error {
 // attachFile gives a release its file and variables, and returns warnings for what it does not keep.
 func attachFile(s *store.Snapshot, r *object.Release, sent api.StackFile, role admin.Role) (warnings []string) {
 	if why := whyNotReplaced(s, r.Stack, role); why != "" {
-		r.Compose, r.Variables = fileOf(s, r.Stack), swarmstate.StackVariables(s, r.Stack)
+		r.Compose, r.Variables = s.StackFile(r.Stack), swarmstate.StackVariables(s, r.Stack)
 		return []string{"the release keeps the earlier file: " + why}
 	}
 	if why := tooLong(sent.Compose); why != "" {
@@ -86,17 +86,6 @@ func attachFile(s *store.Snapshot, r *object.Release, sent api.StackFile, role a
 		warnings = append(warnings, "the release does not keep its variables: "+why)
 	}
 	return warnings
-}
-
-// fileOf returns the text of the file that a stack was last deployed from, or "".
-func fileOf(s *store.Snapshot, stack string) string {
-	if o, ok := s.Stacks.Get(stack); ok {
-		return o.Compose
-	}
-	if last := s.LastRelease(stack); last != nil {
-		return last.Compose
-	}
-	return ""
 }
 
 // deployFile deploys a Compose file for a client that cannot read one, as the command line would.
@@ -121,6 +110,7 @@ func (a *API) deployFile(ctx context.Context, stack string, req api.StackRequest
 	}
 	file := api.StackFile{Compose: req.Compose, Variables: req.Variables}
 	request := api.ReleaseRequest{Services: wanted.Services, File: file, Logins: req.Logins, Prune: req.Prune, Decided: wanted.Decided, KeepImages: wanted.KeepImages}
+	request.Inactive = wanted.Inactive
 	reply, err = a.submit(ctx, stack, request)
 	isStored := reply.Number != 0
 	if err != nil || isStored {

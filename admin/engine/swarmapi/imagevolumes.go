@@ -48,6 +48,7 @@ func (a *API) declaredVolumes(ctx context.Context, image string, auth *registry.
 func (a *API) swarmFor(ctx context.Context, s *store.Snapshot, name string, logins api.RegistryLogins) *api.StackSwarm {
 	known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{}, Decided: swarmstate.Decisions(s, name), UpToDate: true}
 	known.ImageVolumes = func(image string) ([]string, error) { return a.declaredVolumes(ctx, image, logins.For(image)) }
+	known.LastFile = func() string { return s.StackFile(name) }
 	known.HasVolume = func(volume string) (ofSwarm, local bool) { return volumes.Named(s, volume) != nil, false }
 	for o := range s.Services.All() {
 		if !o.PendingDelete && o.Spec.Labels[api.StackLabel] == name {

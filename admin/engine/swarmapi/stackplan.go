@@ -68,15 +68,19 @@ func (a *API) PlanFile(ctx context.Context, name string, req api.StackRequest) (
 			return wanted, api.StackPlan{}, err
 		}
 	}
-	images := api.ReleaseRequest{Logins: req.Logins}
+	images := api.ReleaseRequest{Logins: req.Logins, KeepImages: wanted.KeepImages}
 	if req.OnlyCheck {
 		images.ResolveImage = api.ResolveNever
 	}
 	want := release.Wanted{Stack: name, Services: object.Copy(wanted.Services), Prune: req.Prune, Unset: slices.Concat(req.Unset, wanted.Unset)}
 	want.Unpinned = req.OnlyCheck
+	want.Inactive = wanted.Inactive
 	plan, err := a.PlanStack(ctx, want, wanted, images)
 	if req.OnlyCheck {
 		plan.Steps = slices.DeleteFunc(plan.Steps, func(s api.StackStep) bool { return s.Kind == "service" || s.Action != api.StepKeep })
+	}
+	if wanted.KindNote != "" {
+		plan.Notes = slices.Insert(plan.Notes, 0, wanted.KindNote)
 	}
 	return wanted, plan.StackPlan, err
 }
