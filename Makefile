@@ -82,7 +82,7 @@ test-tools: build ## Compose, buildx, Prometheus and Traefik use real nodes; BUI
 walk: $(if $(SKEP_BINARY),,build) ## a random operator and faults on real nodes: STEPS (300) for each SEED, or a SCRIPT
 	.ci/walk
 
-walk-sim: ## the same walk in simulated time: SEEDS (5000) short ones, or a SEED, or a SCRIPT
+walk-sim: ## the same walk in simulated time: SEEDS (5000) short ones, or a SEED, or a SCRIPT; and every short sequence of deploys
 	.ci/walk-sim
 
 compare: build ## the same containers, services and requests on a node and on Debian's dockerd

@@ -16,7 +16,8 @@
 //
 // The walk of a project is a second kind, for real nodes only. Its operator edits, breaks, deploys and rolls back the
 // Compose project in the folder project, and no machine loses data. Its steps are in projectsteps.go, and its oracles
-// in projectoracles.go and arrival.go.
+// in projectoracles.go and arrival.go. A third kind, in package ruletest, compares Skep with a model of the rules of
+// a deploy.
 //
 // A seed fixes the choice of steps, but not the timing of the nodes. A failure therefore prints the [Script] that was
 // run, which can be replayed in either world.

@@ -34,6 +34,7 @@ func TestWalk_OnRealNodes(t *testing.T) {
 	if onNodes.Seeds == "" && onNodes.ProjectSeeds == "" && onNodes.Scripts == "" {
 		needs.Extra(t, "needs -seeds or -scripts: run make walk")
 	}
+	t.Parallel()
 	onNodes.Run(t)
 }
 
@@ -148,15 +149,20 @@ func (w *nodes) Mount(machine, dir, at string) {
 	w.must(w.node(machine).Do(func() error { return unix.Mount(dir, at, "", unix.MS_BIND, "") }))
 }
 
-// Type gives the command a mount namespace of its own, and none of the test's variables: they would
+// inFolder gives the command a mount namespace of its own, and none of the test's variables: they would
 // take the place of those in .env.
-func (w *nodes) Type(ctx context.Context, c walktest.Command) (string, int) {
+func (w *nodes) inFolder(ctx context.Context, program string, c walktest.Command) *exec.Cmd {
 	n := w.node(c.Machine)
 	const enter = `mount --bind "$1" "$2" && cd "$2" && shift 2 && exec "$@"`
-	cmd := exec.CommandContext(ctx, "unshare", "--mount", "sh", "-c", enter, "sh", c.Dir, c.At, cmp.Or(w.outdated[c.Machine], w.binary))
+	cmd := exec.CommandContext(ctx, "unshare", "--mount", "sh", "-c", enter, "sh", c.Dir, c.At, program)
 	cmd.Args = append(cmd.Args, c.Args...)
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + w.files, "DOCKER_HOST=" + n.Host(), "DOCKER_CONFIG=" + n.Path("client")}
 	cmd.Stdin = strings.NewReader(c.Input)
+	return cmd
+}
+
+func (w *nodes) Type(ctx context.Context, c walktest.Command) (string, int) {
+	cmd := w.inFolder(ctx, cmp.Or(w.outdated[c.Machine], w.binary), c)
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil {
 		return err.Error(), -1

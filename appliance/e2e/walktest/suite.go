@@ -43,11 +43,11 @@ func (s *Suite) Flags() *Suite {
 // Run replays the scripts, and walks the seeds.
 func (s *Suite) Run(t *testing.T) {
 	t.Helper()
-	seeds, err := parseSeeds(s.Seeds)
+	seeds, err := ParseSeeds(s.Seeds)
 	if err != nil {
 		t.Fatal(err)
 	}
-	projectSeeds, err := parseSeeds(s.ProjectSeeds)
+	projectSeeds, err := ParseSeeds(s.ProjectSeeds)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +105,8 @@ func (s *Suite) run(t *testing.T, name string, p Plan) {
 	})
 }
 
-func parseSeeds(list string) (seeds []uint64, err error) {
+// ParseSeeds reads a list such as "1,7,100-199".
+func ParseSeeds(list string) (seeds []uint64, err error) {
 	for part := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' || r == ' ' }) {
 		from, to, isRange := strings.Cut(part, "-")
 		if !isRange {

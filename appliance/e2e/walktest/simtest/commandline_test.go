@@ -27,19 +27,33 @@ func (w *world) Run(ctx context.Context, name string, args ...string) (string, e
 	if slices.Contains([]string{"run", "rm", "restart"}, args[0]) {
 		return "", m.plainContainer(ctx, args)
 	}
+	var printed strings.Builder
+	err := commandLineFor(args).runAt(ctx, m, &printed, args)
+	return printed.String(), err
+}
+
+func newCommandLine() *commandLine {
+	c := &commandLine{root: &cobra.Command{Use: "skep", SilenceUsage: true, SilenceErrors: true}}
+	c.in = streams.NewIn(io.NopCloser(strings.NewReader("")))
+	c.root.SetOut(c)
+	c.root.SetErr(c)
+	return c
+}
+
+// runAt runs a command that talks to a machine.
+func (c *commandLine) runAt(ctx context.Context, m *machine, out io.Writer, args []string) error {
 	transport := &http.Transport{DialContext: m.dialSocket}
 	defer transport.CloseIdleConnections()
 	api, err := client.New(client.WithHTTPClient(&http.Client{Transport: transport}), client.WithAPIVersion(client.MaxAPIVersion))
-	must(w.t, err)
-	cli := commandLineFor(args)
-	cli.client = api
-	cli.printed.Reset()
-	if err = cli.execute(ctx, args); err != nil {
-		fmt.Fprintln(cli, err)
-		err = errors.New("exit status 1")
+	must(m.w.t, err)
+	c.client = api
+	c.out = out
+	defer func() { c.client = nil }() // it would keep this world
+	if err = c.execute(ctx, args); err != nil {
+		fmt.Fprintln(c, err)
+		return errors.New("exit status 1")
 	}
-	cli.client = nil // it would keep this world
-	return cli.printed.String(), err
+	return nil
 }
 
 // commandLines has a tree of commands for each command and set of flags, which its next use sets
@@ -54,12 +68,9 @@ func commandLineFor(args []string) *commandLine {
 		}
 	}
 	if keepsValues := strings.Contains(key, "--label-rm"); commandLines[key] == nil || keepsValues {
-		c := &commandLine{root: &cobra.Command{Use: "skep", SilenceUsage: true, SilenceErrors: true}}
-		c.in = streams.NewIn(io.NopCloser(strings.NewReader("")))
+		c := newCommandLine()
 		commands.AddCommands(c.root, c)
 		volumecmd.Extend(c.root, c)
-		c.root.SetOut(c)
-		c.root.SetErr(c)
 		commandLines[key] = c
 	}
 	return commandLines[key]
@@ -116,19 +127,21 @@ type commandLine struct {
 	client client.APIClient
 	in     *streams.In
 
-	mu      sync.Mutex
-	printed strings.Builder
+	mu  sync.Mutex
+	out io.Writer
 }
 
 func (c *commandLine) Write(b []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.printed.Write(b)
+	return c.out.Write(b)
 }
 
 func (c *commandLine) Client() client.APIClient         { return c.client }
 func (c *commandLine) In() *streams.In                  { return c.in }
+func (c *commandLine) SetIn(in *streams.In)             { c.in = in }
 func (c *commandLine) Out() *streams.Out                { return streams.NewOut(c) }
 func (c *commandLine) Err() *streams.Out                { return streams.NewOut(c) }
 func (*commandLine) ConfigFile() *configfile.ConfigFile { return configfile.New("") }
+func (*commandLine) ServerInfo() command.ServerInfo     { return command.ServerInfo{OSType: "linux"} }
 func (*commandLine) CurrentVersion() string             { return client.MaxAPIVersion }

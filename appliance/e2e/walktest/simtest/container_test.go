@@ -20,8 +20,8 @@ import (
 	"skep/exec/volumes"
 )
 
-// container tells the store about its volumes as exec/containers does. That of a task is a writer, and
-// has a second volume. It outlives the node's process.
+// container tells the store about its volumes as exec/containers does. That of a writer
+// has two. It outlives the node's process.
 type container struct {
 	*machine
 	id    string
@@ -34,6 +34,8 @@ type container struct {
 	ended           chan struct{}
 	running, frozen bool
 	code            int
+	// page is what it serves to visitors, if anything.
+	page string
 }
 
 func (m *machine) all() (list []*container) {
@@ -97,11 +99,13 @@ func (p *process) start(ctx context.Context, id string) error {
 	defer c.mu.Unlock()
 	c.running = true
 	c.ended = make(chan struct{})
-	if c.visit.Task {
+	if c.isWriter() {
 		c.beginWritingLocked(p.volumes.Path(c.volume("_data")))
 	}
 	return nil
 }
+
+func (c *container) isWriter() bool { return c.visit.Task && c.w.images == nil }
 
 func (c *container) outcome() (ended <-chan struct{}, code int) {
 	c.mu.Lock()
@@ -117,7 +121,7 @@ func (c *container) stop(code int) {
 
 func (c *container) stopLocked(code int) {
 	if c.running {
-		if signalled := code == 143; signalled && c.visit.Task {
+		if signalled := code == 143; signalled && c.isWriter() {
 			c.spoolLocked(0)
 		}
 		c.running = false

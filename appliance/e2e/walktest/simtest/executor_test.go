@@ -24,6 +24,9 @@ func (e executor) Describe(context.Context) (swarm.NodeDescription, error) {
 }
 
 func (e executor) Controller(a *object.Assignment) (agent.Controller, error) {
+	if e.p.w.images != nil {
+		return shopTask{controller{e.p, a.Task}, a}, nil
+	}
 	return controller{e.p, a.Task}, nil
 }
 
@@ -75,8 +78,10 @@ func (c controller) Wait(ctx context.Context) error {
 	}
 	select {
 	case <-ended:
-		_, code := box.outcome()
-		return &taskerr.ExitError{Code: code}
+		if _, code := box.outcome(); code != 0 {
+			return &taskerr.ExitError{Code: code}
+		}
+		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}

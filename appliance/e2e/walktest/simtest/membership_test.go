@@ -92,7 +92,9 @@ func (p *process) enter(is member) {
 		})
 	}
 	if is.state != nil {
-		d.manager = manager.New(manager.Config{Store: is.state, NodeID: is.node, Logger: p.logger, Volumes: volumerpc.NewClient(p.connect)})
+		d.manager = manager.New(manager.Config{
+			Store: is.state, NodeID: is.node, Logger: p.logger, Volumes: volumerpc.NewClient(p.connect), Releases: p.api.CarryOutReleases,
+		})
 		run("manager", d.manager.Run)
 	}
 	d.agent = agent.New(agent.Config{

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"skep/admin"
+	"skep/admin/compose"
 	"skep/admin/engine"
 	"skep/admin/engine/eventlog"
 	"skep/admin/engine/httpapi"
@@ -41,6 +42,7 @@ type process struct {
 	logger  *slog.Logger
 	volumes *volumes.Store
 	host    *volumehost.Host
+	api     *engine.API
 	// clients serves the node's socket, and peers the connections of its manager.
 	clients, peers func() http.Handler
 	duties         duties // guarded by the world's mu
@@ -62,7 +64,7 @@ func (m *machine) boot() {
 	for _, c := range m.all() {
 		c.adopt(p.volumes)
 	}
-	api, err := engine.New(engine.Config{
+	config := engine.Config{
 		Swarm: p, Volumes: p.volumes, NamedVolumes: p.namedVolumes, Connect: p.connect, Machine: p.facts, Reports: p.reports,
 		VolumeBackups: func(ctx context.Context, node string, target []byte, volume string, isNew bool) ([]object.Backup, error) {
 			return volumerpc.NewClient(p.connect).Backups(ctx, node, volumerpc.Repository{Target: target, Volume: volume, New: isNew})
@@ -75,8 +77,15 @@ func (m *machine) boot() {
 		},
 		Containers: noContainers{}, Images: noImages{}, Networks: noNetworks{}, TaskLogs: noLogs{}, Host: hostFacts{m.name},
 		Events: eventlog.NewJournal(), Version: "simulated", Logger: p.logger,
-	})
+		ReadCompose: compose.ReadObjects,
+		Self:        http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.clients().ServeHTTP(w, r) }),
+	}
+	if m.w.images != nil {
+		m.w.images.plugInto(&config)
+	}
+	api, err := engine.New(config)
 	must(t, err)
+	p.api = api
 	p.host = &volumehost.Host{Volumes: p.volumes, Containers: freezer{process: p}, Logger: p.logger}
 	p.host.Pull = func(context.Context, *object.Revision) error { return nil } // the writers need no image
 	must(t, p.host.Sweep(p.ctx))

@@ -2,7 +2,7 @@
 //
 // The command line, the API, the leader's loops, the agents, the stores of volumes, the copying and
 // the backups are the product's own. Each disk is a file system in memory, so the tests need root.
-// Containers, the network and the membership are models, and a swarm has one manager, without Raft.
+// Containers, images, the network and the membership are models, and a swarm has one manager, without Raft.
 // Elections are the subject of appliance/manager/simtest, and of the walk on real nodes.
 package simtest
 
@@ -43,7 +43,7 @@ func simulate(t *testing.T, p walktest.Plan) (f *walktest.OracleError) {
 	synctest.Test(t, func(t *testing.T) {
 		// The kernel stamps files with the real time, which must not be in the simulation's future.
 		time.Sleep(time.Until(now.Add(time.Second)))
-		w := newWorld(t, p.Script.Machines)
+		w := newWorld(t, p.Script.Machines, nil)
 		defer w.end()
 		p.Dir = filepath.Join(w.dir, "walk")
 		p.Poll = 500 * time.Millisecond

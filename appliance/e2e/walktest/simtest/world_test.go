@@ -18,6 +18,8 @@ type world struct {
 	t        *testing.T
 	dir      string
 	machines map[string]*machine
+	// images is nil if all tasks are writers, which need none.
+	images *images
 
 	// mu guards the rest, and the fields of the machines. Nothing waits while it is held.
 	mu sync.Mutex
@@ -39,7 +41,7 @@ type machine struct {
 
 const diskSize = 1 << 30
 
-func newWorld(t *testing.T, names []string) *world {
+func newWorld(t *testing.T, names []string, images *images) *world {
 	t.Helper()
 	// Machines of real nodes drop the mounts with this prefix, of which they get copies.
 	dir, err := os.MkdirTemp("", "skep-walk-") //nolint:usetesting // as above
@@ -47,7 +49,7 @@ func newWorld(t *testing.T, names []string) *world {
 	t.Cleanup(func() { must(t, os.Remove(dir)) })
 	must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "mode=700"))
 	t.Cleanup(func() { must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
-	w := &world{t: t, dir: dir, machines: map[string]*machine{}, rewired: make(chan struct{})}
+	w := &world{t: t, dir: dir, images: images, machines: map[string]*machine{}, rewired: make(chan struct{})}
 	for i, name := range names {
 		if i > 0 && name[0] == 'm' {
 			t.Fatal("the simulation has one manager: replay this script with make walk")

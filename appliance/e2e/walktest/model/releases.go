@@ -1,0 +1,149 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+)
+
+func (s State) commit(bad bool) State {
+	s.Commits++
+	s.Checkout = Files{Version: s.Commits, Bad: bad}
+	return s
+}
+
+// deploy is skep stack deploy of the checkout.
+func (s State) deploy() Outcome {
+	version := s.Checkout.Version
+	o := s.ends(!s.Checkout.Bad) // rule 11
+	o.Names = s.undone()
+
+	// Rule 12: cache follows its tag, and the plan says so. db keeps its image.
+	if s.Cache.Exists() && s.Cache.Version != s.Tag {
+		o.Names = append(o.Names, "store:7")
+	}
+	o.Cache = Service{Version: s.Tag, Replicas: 1}
+	o.DB = cmp.Or(s.DB, o.Cache)
+
+	if s.migrated != version { // rule 9
+		o.Migrations = []int{version}
+		o.migrated = version
+	}
+	o.sendTheme(version)
+	o.Worker = Service{Version: version, Replicas: WorkerReplicas}
+	o.safe = s.safe || !s.Web.Exists()
+	if s.Checkout.Bad {
+		o.crashWeb(version)
+		return o
+	}
+	o.resetWeb(version)
+	o.noteGood(deployed{code: version, cache: s.Tag, theme: version})
+	return o
+}
+
+// undone returns words for the operating that a deploy undoes, and so has to name (rule 14).
+func (s State) undone() (words []string) {
+	if s.Maintenance {
+		words = append(words, "maintenance")
+	}
+	if s.Web.Exists() && s.Web.Replicas != WebReplicas {
+		words = append(words, "replicas")
+	}
+	if s.Password != 0 {
+		words = append(words, "password")
+	}
+	return words
+}
+
+// resetWeb returns web to the file (rule 14).
+func (s *Stack) resetWeb(version int) {
+	s.Web = Service{Version: version, Replicas: WebReplicas}
+	s.Password = 0
+	s.Maintenance = false
+}
+
+// crashWeb gives web a version that does not start.
+func (o *Outcome) crashWeb(version int) {
+	o.whole = false
+	switch {
+	case !o.Web.Exists():
+		o.Web = Service{Version: version, Replicas: WebReplicas, Crashes: true}
+	case !o.safe: // Docker's defaults stop one task, and pause. A second try takes no other (rule 9).
+		o.Web.Lost = 1
+	case o.Web.Replicas != WebReplicas: // it has the file's replicas until its update is rolled back
+		o.MayRestart = []string{"web"}
+	default: // rule 11: the old tasks serve on, whichever client has deployed them
+	}
+}
+
+// sendTheme edits both files of the theme, or neither (rule 6). Uploads stop nothing.
+func (o *Outcome) sendTheme(version int) {
+	switch {
+	case version == o.Theme.Version:
+	case o.Theme.Customised:
+		o.Names = append(o.Names, "theme")
+	default:
+		o.Theme.Version = version
+	}
+}
+
+// noteGood records a good deploy. One that brings the same code is no further step back (rule 13).
+func (s *Stack) noteGood(d deployed) {
+	s.good = slices.Compact(append(slices.Clone(s.good), d))
+	s.whole = true
+}
+
+// deployTwo lets both migrations run to their ends (rule 8). The rules leave open whether the rest of the first
+// release is carried out. Its exit code tells, and only then is it a good deploy.
+func (s State) deployTwo() []Outcome {
+	first := s.commit(false).deploy()
+	overtaken := first
+	overtaken.good = s.good
+	overtaken.Succeeds = []bool{false}
+
+	var all []Outcome
+	for _, before := range []Outcome{first, overtaken} {
+		o := before.commit(false).deploy()
+		o.Succeeds = slices.Concat(before.Succeeds, o.Succeeds)
+		o.Migrations = slices.Concat(before.Migrations, o.Migrations)
+		o.Names = slices.Concat(before.Names, o.Names)
+		all = append(all, o)
+	}
+	return all
+}
+
+// deployByDocker counts as a deploy, because it brings a new image (rule 13).
+func (s State) deployByDocker() Outcome {
+	s.Commits++
+	s.resetWeb(s.Commits)
+	s.Worker = Service{Version: s.Commits, Replicas: WorkerReplicas}
+	s.noteGood(deployed{code: s.Commits, cache: s.Cache.Version, theme: s.Theme.Version})
+	return s.ends(true)
+}
+
+// rollBack returns to the last good deploy before what runs (rule 13), and leaves the operating alone (rule 14).
+func (s State) rollBack() Outcome {
+	earlier := s.good
+	if s.whole {
+		earlier = earlier[:len(earlier)-1]
+	}
+	if len(earlier) == 0 {
+		return s.ends(false)
+	}
+	to := earlier[len(earlier)-1]
+
+	// Rule 15: an older cache does not start, and so returns to what it ran.
+	cacheStarts := to.cache == s.Cache.Version
+	o := s.ends(cacheStarts)
+	if !cacheStarts {
+		o.MayRestart = []string{"cache"}
+	}
+	o.good = earlier
+	o.whole = cacheStarts
+	o.Web = Service{Version: to.code, Replicas: s.Web.Replicas}
+	o.Worker.Version = to.code
+	o.sendTheme(to.theme)
+	if s.migrated > to.code { // rule 9: the release of that job is rolled back
+		o.migrated = 0
+	}
+	return o
+}

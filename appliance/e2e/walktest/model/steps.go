@@ -1,0 +1,111 @@
+package model
+
+// Step is something that an operator, a task or a registry does.
+type Step string
+
+// The steps.
+const (
+	// Deploy and Bad deploy a new commit, and Again the last one.
+	Deploy Step = "deploy"
+	Bad    Step = "bad"
+	Again  Step = "again"
+	// Docker builds a new commit in CI, and gives it to web and worker with docker stack deploy.
+	Docker Step = "docker"
+	// Two deploys a second commit while the migration of the first runs.
+	Two Step = "two"
+	// Interrupt deploys a new commit, and kills the client while the migration runs.
+	Interrupt Step = "interrupt"
+	Rollback  Step = "rollback"
+	// Restart is service update --force of web.
+	Restart Step = "restart"
+	// Scale stops the worker and adds a replica to web. If the worker is stopped, both get two.
+	Scale Step = "scale"
+	// Maintenance puts the maintenance page up, or takes it down.
+	Maintenance Step = "maintenance"
+	// Rotate is secret update of the password.
+	Rotate Step = "rotate"
+	// MoveTag publishes a later image under the tag of db and cache.
+	MoveTag Step = "move-tag"
+	Remove  Step = "rm"
+
+	// Upload has the task of blog add a file to its folder, and Customise has it change one that a deploy has sent.
+	Upload    Step = "upload"
+	Customise Step = "customise"
+	// Clone deploys the last commit from a new checkout, in which the operator then stays.
+	Clone Step = "clone"
+	// BareClone deploys it from a checkout that lacks the ignored folder.
+	BareClone Step = "bare-clone"
+)
+
+// Steps returns the steps that need no folders.
+func Steps() []Step {
+	return []Step{Deploy, Bad, Again, Docker, Two, Interrupt, Rollback, Restart, Scale, Maintenance, Rotate, MoveTag, Remove}
+}
+
+// FolderSteps returns the others. They need a stack that skep stack deploy has made.
+func FolderSteps() []Step { return []Step{Upload, Customise, Clone, BareClone} }
+
+// After returns the outcomes that the rules allow for a step. Most steps have one.
+func (s State) After(step Step) []Outcome {
+	switch step {
+	case Deploy, Bad:
+		return []Outcome{s.commit(step == Bad).deploy()}
+	case Again, Clone: // rule 3: the computer makes no difference
+		return []Outcome{s.deploy()}
+	case BareClone: // rule 5: the deploy keeps the files that run, or is refused
+		refused := s.ends(false)
+		refused.Names = []string{"--allow-empty"}
+		return []Outcome{s.deploy(), refused}
+	case Interrupt: // rule 7: once something has changed, the client is not needed
+		o := s.commit(false).deploy()
+		o.Succeeds = nil
+		o.Names = nil
+		return []Outcome{o}
+	case Two:
+		return s.deployTwo()
+	case Docker:
+		return []Outcome{s.deployByDocker()}
+	case Rollback:
+		return []Outcome{s.rollBack()}
+	case Restart, Scale, Maintenance, Rotate:
+		return []Outcome{s.operate(step)}
+	case Remove:
+		s.Stack = Stack{}
+		return []Outcome{s.ends(true)}
+	case MoveTag:
+		s.Tag++
+	case Upload:
+		s.Theme.Uploads++
+	case Customise:
+		s.Theme.Customised = true
+	}
+	return []Outcome{{State: s}}
+}
+
+// operate changes what runs, and nothing that a rollback looks at (rule 14).
+func (s State) operate(step Step) Outcome {
+	if !s.Web.Exists() {
+		return s.ends(false)
+	}
+	o := s.ends(true)
+	switch step {
+	case Scale:
+		o.Web.Replicas, o.Worker.Replicas = s.Scaled()
+	case Maintenance:
+		o.Maintenance = !s.Maintenance
+	case Rotate:
+		o.Rotations++
+		o.Password = o.Rotations
+	default: // rule 15: each image was built before the last change of web, so a restart takes no other
+		o.Restarts = []string{"web"}
+	}
+	return o
+}
+
+// Scaled returns the replicas that the step Scale asks for.
+func (s State) Scaled() (web, worker int) {
+	if s.Worker.Replicas == 0 {
+		return 2, 2
+	}
+	return WebReplicas + 1, 0
+}
