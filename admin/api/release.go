@@ -3,6 +3,7 @@ package api
 import (
 	"time"
 
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/object"
@@ -26,9 +27,21 @@ const (
 )
 
 // ReleaseRequest is the body of POST /skep/stacks/{name}/releases. The swarm must have the networks,
-// secrets and configs that the services name.
+// secrets and configs that the services name, unless the request brings them.
 type ReleaseRequest struct {
 	Services []swarm.ServiceSpec
+	// Networks, Secrets and Configs are created or updated once the release has passed its checks.
+	Networks []network.CreateRequest `json:",omitempty"`
+	Secrets  []swarm.SecretSpec      `json:",omitempty"`
+	Configs  []swarm.ConfigSpec      `json:",omitempty"`
+	// Commit is the git commit of the checkout.
+	Commit string `json:",omitempty"`
+	// Advice has the client's warnings about the file. The reply has those that the last deploy did not have.
+	Advice []string `json:",omitempty"`
+	// BuiltIDs has the ID of each image in Built, because another build may have taken its name since.
+	BuiltIDs map[string]string `json:",omitempty"`
+	// StopJobs ends running migrations, instead of waiting for them.
+	StopJobs bool `json:",omitzero"`
 	// File has the Compose file and its variables, as far as they are to be kept. Unset names the
 	// variables that it uses and that have no value.
 	File  StackFile
@@ -59,6 +72,8 @@ type RollbackRequest struct {
 	To uint64
 	// From, unless it is 0, must be the number of the present release.
 	From uint64
+	// StopJobs ends running migrations, instead of waiting for them.
+	StopJobs bool `json:",omitzero"`
 }
 
 // ReleaseReply says what a release changes, and who carries it out.
@@ -77,13 +92,17 @@ type ReleaseReply struct {
 
 // Release is a release of a stack, with the fields of [object.Release] that viewers may see.
 type Release struct {
-	Number        uint64
-	By            string `json:",omitempty"`
-	Created       time.Time
-	Origin        uint64 `json:",omitzero"`
-	Services      []ReleaseService
-	Mounts        []string `json:",omitempty"`
-	Warnings      []string `json:",omitempty"`
+	Number   uint64
+	By       string `json:",omitempty"`
+	Created  time.Time
+	Origin   uint64 `json:",omitzero"`
+	Services []ReleaseService
+	Mounts   []string `json:",omitempty"`
+	Warnings []string `json:",omitempty"`
+	Withheld []string `json:",omitempty"`
+	Commit   string   `json:",omitempty"`
+	// Recorded is set if the services were changed through Docker's API.
+	Recorded      bool `json:",omitzero"`
 	Atomic, Begun bool
 	Outcome       object.Outcome
 	Error         string    `json:",omitempty"`
@@ -92,13 +111,14 @@ type Release struct {
 
 // ReleaseService is an [object.ReleaseStep] without its spec.
 type ReleaseService struct {
-	Name   string
-	Action object.StepAction
-	Image  string `json:",omitempty"`
-	Sent   bool
-	State  string `json:",omitempty"`
-	Fails  bool   `json:",omitzero"`
-	Task   string `json:",omitempty"`
+	Name    string
+	Action  object.StepAction
+	Image   string `json:",omitempty"`
+	Sent    bool
+	State   string `json:",omitempty"`
+	Fails   bool   `json:",omitzero"`
+	Task    string `json:",omitempty"`
+	Routine bool   `json:",omitzero"`
 }
 
 // History is the reply to GET /skep/stacks/{name}/releases.

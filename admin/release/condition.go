@@ -49,8 +49,10 @@ type serviceStatus struct {
 	monitored bool
 	// hasNewTask is set if a running task has started during the release.
 	hasNewTask bool
-	// jobRunning is set while the service is a job with a running task.
+	// jobRunning is set while the service runs a migration, or waits for that of an earlier release.
 	jobRunning bool
+	// isHeldUp is set if it starts later than usual, for a reason that the user should know.
+	isHeldUp bool
 	// completed is set if the service's tasks have done their work and ended.
 	completed bool
 }
@@ -75,7 +77,7 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 		return serviceStatus{condition: replaced, state: "was removed"}
 	}
 	t := tallyOf(live, s.tasksOf(live), r.Since)
-	if !sameButForScale(live.Spec, *step.Spec) {
+	if !hasSpecOf(live, step) {
 		return withOtherSpec(live, t)
 	}
 	switch {
@@ -85,6 +87,9 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 		return serviceStatus{state: "not run again"}
 	}
 	status := s.byTasks(live, t)
+	if status.condition == settled && live.JobStatus == nil {
+		status = byPorts(step, t, status)
+	}
 	// An earlier release may have left the update paused. That is no failure if this release does not change
 	// the service, and all tasks run its spec by now.
 	pauseIsObsolete := step.Action == object.StepKeep && status.condition == settled
@@ -92,15 +97,38 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 		return blame(failed, "its update is paused", whyUpdateFailed(t))
 	}
 	status.monitored = updateState(live) == swarm.UpdateStateUpdating || updateState(live) == swarm.UpdateStateRollbackStarted
-	status.jobRunning = live.JobStatus != nil && len(t.running) > 0 && status.condition == starting
+	status.jobRunning = status.condition == starting && s.Migrates(live)
 	status.hasNewTask = slices.ContainsFunc(t.running, func(t Task) bool { return t.Version.Index > r.Since })
 	return status
 }
 
-// sameButForScale reports whether two specs are the same apart from their mode, which holds the number of replicas.
-func sameButForScale(live, wanted swarm.ServiceSpec) bool {
-	live.Mode = wanted.Mode
-	return same(live, wanted)
+// hasSpecOf reports whether a service has the spec of its step, apart from what users have done by operating it.
+func hasSpecOf(live *swarm.Service, step *object.ReleaseStep) bool {
+	if same(live.Spec, *step.Spec) {
+		return true
+	}
+	// A step may change nothing but a secret's version. The swarm's rollback of that leaves the same code, and no
+	// previous spec.
+	isUndone := live.PreviousSpec == nil && digest(live.Spec) == step.Before
+	return !isUndone && sameCode(live.Spec, *step.Spec)
+}
+
+// byPorts returns the status of a service whose tasks have settled. With a port or a route it must answer there.
+func byPorts(step *object.ReleaseStep, t tally, status serviceStatus) serviceStatus {
+	isServer := hasRoutes(step.Spec) || len(object.PortsOf(step.Spec.EndpointSpec)) > 0
+	deaf := slices.IndexFunc(t.running, Task.isDeaf)
+	switch {
+	case isServer && status.completed:
+		ended := serviceStatus{condition: failed, state: "does not serve: its program has ended with code 0", culprit: t.completed[0].ID}
+		if normal(*step.Spec).TaskTemplate.RestartPolicy.Condition == swarm.RestartPolicyConditionAny {
+			ended.condition = failing // the swarm is about to replace the task
+		}
+		return ended
+	case step.MustAnswer && deaf >= 0:
+		const state = "does not serve: it listens on none of its ports. Make it listen on 0.0.0.0, or correct or remove the ports in the file"
+		return serviceStatus{condition: silent, state: state, culprit: t.running[deaf].ID}
+	}
+	return status
 }
 
 // withOtherSpec returns the state of a service that no longer has the spec of its step. It has been rolled
@@ -108,7 +136,7 @@ func sameButForScale(live, wanted swarm.ServiceSpec) bool {
 func withOtherSpec(live *swarm.Service, t tally) serviceStatus {
 	switch updateState(live) {
 	case swarm.UpdateStateRollbackStarted:
-		return serviceStatus{condition: starting, state: "is being rolled back"}
+		return serviceStatus{condition: starting, state: "is being rolled back", isHeldUp: true}
 	case swarm.UpdateStateRollbackCompleted:
 		return whyRolledBack("rolled back", live, t)
 	case swarm.UpdateStateRollbackPaused:
@@ -180,55 +208,11 @@ func (s State) byTasks(live *swarm.Service, t tally) serviceStatus {
 	case len(held) > 0:
 		return serviceStatus{condition: waiting, state: held[0].Status.Err}
 	case len(delayed) > 0:
-		return serviceStatus{condition: starting, state: "pending: " + delayed[0].Status.Err}
+		return serviceStatus{condition: starting, state: "pending: " + delayed[0].Status.Err, isHeldUp: true}
 	case isStarting || unfinished:
 		return serviceStatus{condition: starting, state: count}
 	case len(current) == 0 && len(t.completed) > 0:
 		return serviceStatus{state: "completed", completed: true}
 	}
 	return serviceStatus{state: count}
-}
-
-// Works reports whether every step of a release has been sent, and its services run now without repeated
-// crashes. It replaces the verdict for a release that is superseded before its timers have run out.
-func Works(r *object.Release, now State) bool {
-	for i := range r.Steps {
-		step := &r.Steps[i]
-		if step.Unsent() {
-			return false
-		}
-		if step.Spec == nil || step.Bystander {
-			continue
-		}
-		if now.statusOf(r, step).condition != settled {
-			return false
-		}
-		live := now.Service(step.Name)
-		if len(tallyOf(live, now.tasksOf(live), r.Since).crashed) >= crashLimit {
-			return false
-		}
-	}
-	return true
-}
-
-// Lingers reports whether the failure of a stack's last release still matters, because a step was never
-// sent or a service that failed still does not run. It is false once a user has changed a service by hand.
-func Lingers(last *object.Release, now State) bool {
-	if last.Outcome != object.Failed || len(ByHand(last, now)) > 0 {
-		return false
-	}
-	for _, step := range last.Steps {
-		if step.Unsent() {
-			return true
-		}
-		if !step.Fails {
-			continue
-		}
-		// Judge the service as a repeated deploy would, which leaves it unchanged. step is a copy.
-		step.Action = object.StepKeep
-		if now.statusOf(last, &step).condition != settled {
-			return true
-		}
-	}
-	return false
 }

@@ -2,6 +2,7 @@ package release
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -10,87 +11,21 @@ import (
 	"skep/store/object"
 )
 
-// The swarm keeps the last releases of each stack, so that a user can roll back. Services can also change outside of
-// any release ("by hand"), as with docker service update or docker stack deploy. This file detects such changes,
-// chooses the target of a rollback, and decides which releases expire. Every history has its oldest release first.
+// The swarm keeps the last releases of each stack, so that a user can roll back. This file chooses the target of a
+// rollback, and decides which releases expire. Every history has its oldest release first.
 
 // Kept is how many releases of a stack the swarm keeps.
 const Kept = 10
 
-// changedByHand reports whether a service was created or changed outside the last release, which may be nil.
-func changedByHand(last *object.Release, live *swarm.Service) bool {
-	step := last.Step(live.Spec.Name)
-	switch {
-	case last == nil:
-		return false
-	case step == nil:
-		return true
-	case step.Spec == nil, same(live.Spec, *step.Spec):
-		return false
-	}
-	// The service does not have the spec of its step. If the release did not succeed and the service has its former
-	// spec, that is no change by hand: the step was never sent, or the swarm has rolled the update back. The exception
-	// is a rollback by a user, which leaves PreviousSpec set, while an automatic one clears it.
-	isRolledBackByHand := step.Sent && live.PreviousSpec != nil
-	return last.Outcome == object.Succeeded || isRolledBackByHand || step.Before != digest(live.Spec)
-}
-
-// ByHand returns the services that were created, changed or removed by hand since the release last.
-func ByHand(last *object.Release, now State) (changes []api.StackStep) {
-	for i := range now.Services {
-		live := &now.Services[i]
-		change := api.StackStep{Kind: "service", Name: live.Spec.Name, Action: api.StepUpdate}
-		if last.Step(change.Name) == nil {
-			change.Action = api.StepCreate
-		}
-		if changedByHand(last, live) {
-			changes = append(changes, change)
+// LastOfFile returns the newest release that is not merely recorded, and so has its services from its file. If none is
+// kept, it returns the oldest, and nil for an empty history.
+func LastOfFile(history []*object.Release) (last *object.Release) {
+	for _, r := range history {
+		if last == nil || !r.IsRecorded() {
+			last = r
 		}
 	}
-	for _, step := range last.Steps {
-		hadService := step.Spec != nil && (step.Action != object.StepCreate || step.Sent)
-		if hadService && now.Service(step.Name) == nil {
-			changes = append(changes, api.StackStep{Kind: "service", Name: step.Name, Action: api.StepRemove})
-		}
-	}
-	slices.SortFunc(changes, func(a, b api.StackStep) int { return cmp.Compare(a.Name, b.Name) })
-	return changes
-}
-
-// AsFound returns a release that records the stack as it runs now, so that a later rollback can return to services
-// that were created or changed by hand. It returns nil if the stack has no services, or if last still describes them.
-// last may be nil.
-func AsFound(stack string, last *object.Release, now State) *object.Release {
-	if len(now.Services) == 0 || last != nil && len(ByHand(last, now)) == 0 {
-		return nil
-	}
-	found := &object.Release{Stack: stack, Begun: true, Outcome: object.Superseded, Variables: now.Variables}
-	var specs []swarm.ServiceSpec
-	for _, live := range now.Services {
-		lastStep := last.Step(live.Spec.Name)
-		notInLastFile := last != nil && (lastStep == nil || lastStep.Spec == nil)
-		if notInLastFile {
-			found.Steps = append(found.Steps, object.ReleaseStep{Name: live.Spec.Name, Action: object.StepLeave})
-		} else {
-			specs = append(specs, live.Spec)
-		}
-	}
-	for _, spec := range inOrder(stack, specs) {
-		step := object.ReleaseStep{Name: spec.Name, Action: object.StepKeep, Spec: &spec, Sent: true}
-		live := now.Service(spec.Name)
-		if changedByHand(last, live) {
-			step.Action = object.StepUpdate
-		}
-		step.Completed = now.statusOf(found, &step).completed
-		found.Steps = append(found.Steps, step)
-	}
-	for _, t := range now.Tasks {
-		found.Since = max(found.Since, t.Version.Index)
-	}
-	if Works(found, now) {
-		found.Outcome = object.Succeeded
-	}
-	return found
+	return last
 }
 
 // Repeats reports whether a planned release wants the same services as the last one, which may be nil.
@@ -101,39 +36,96 @@ func Repeats(last, next *object.Release) bool {
 	return !slices.ContainsFunc(next.Steps, func(step object.ReleaseStep) bool {
 		lastStep := last.Step(step.Name)
 		if step.Spec == nil {
-			return lastStep == nil || lastStep.Action != step.Action
+			// A service that was created by hand is in no file, so it makes no difference.
+			return cmp.Or(lastStep, &object.ReleaseStep{Action: object.StepLeave}).Action != step.Action
 		}
 		return lastStep == nil || lastStep.Spec == nil || !same(*lastStep.Spec, *step.Spec)
 	})
 }
 
-// Previous returns the release that a rollback returns to by default: the last one that worked before the
-// present one. It is nil if there is none. history has the oldest first.
+// Joins reports whether a release that [Repeats] the last one has nothing to add to it.
+func Joins(last, next *object.Release) bool {
+	goesElsewhere := next.IsRollback() && next.Origin != cmp.Or(last.Origin, last.Number)
+	switch {
+	case last.IsRecorded(), goesElsewhere:
+		return false
+	case last.Outcome == object.Succeeded:
+		return allSent(next)
+	case last.Outcome != object.Deploying, next.StopsJobs:
+		return false
+	}
+	// A service may have been scaled, or its update paused, since the last release has sent it.
+	sendsAgain := func(step object.ReleaseStep) bool { return step.Changes() && !last.Step(step.Name).Unsent() }
+	return last.IsRollback() == next.IsRollback() && !slices.ContainsFunc(next.Steps, sendsAgain)
+}
+
+// Previous returns the release that a rollback returns to by default: the last good one with other services than the
+// present one. It is nil if there is none.
 func Previous(history []*object.Release, now State) *object.Release {
 	if len(history) == 0 {
 		return nil
 	}
+	now.History = history
 	present := history[len(history)-1]
-	before := present.Number
-	// A successful rollback counts as the release that it returned to, so the next one goes further back.
-	if present.Origin != 0 && present.Outcome == object.Succeeded {
-		before = present.Origin
-	}
-	// If a service was updated outside a release, as by docker stack deploy, the rollback undoes that update,
-	// so the newest release is a candidate, too. Scaling does not count as an update.
-	updatedByHand := func(live swarm.Service) bool {
-		step := present.Step(live.Spec.Name)
-		return step != nil && changedByHand(present, &live) && !sameButForScale(live.Spec, *step.Spec)
-	}
-	if slices.ContainsFunc(now.Services, updatedByHand) {
+	before := cmp.Or(present.Origin, present.Number) // a rollback counts as the release that it has returned to
+	isInEffect := present.Outcome != object.Failed
+	switch {
+	case len(now.unrecorded(present)) > 0:
 		before = present.Number + 1
+		isInEffect = false
+	case present.IsRollback() && present.Outcome != object.Succeeded:
+		return aimOf(present, history)
 	}
 	for _, r := range slices.Backward(history) {
-		if r.Number < before && r.Outcome == object.Succeeded {
+		isCandidate := r.Number < before && r.Outcome == object.Succeeded
+		if isCandidate && (!isInEffect || !now.sameDeploy(r, present)) {
 			return r
 		}
 	}
 	return nil
+}
+
+// aimOf returns a release with the specs that a rollback is to bring back, or nil.
+func aimOf(rollback *object.Release, history []*object.Release) *object.Release {
+	for _, r := range history {
+		hasReturnedThere := r.Origin == rollback.Origin && r.Outcome == object.Succeeded
+		if r.Number == rollback.Origin || hasReturnedThere {
+			return r
+		}
+	}
+	return nil
+}
+
+// sameDeploy reports whether a rollback from one release to the other would change nothing.
+func (s State) sameDeploy(target, present *object.Release) bool {
+	differs := func(spec *swarm.ServiceSpec) bool {
+		if specIn(target, spec.Name) == nil {
+			return true
+		}
+		old, now := s.restored(target, spec.Name), s.restored(present, spec.Name)
+		return !same(withoutOldPages(old, now.Labels), now)
+	}
+	return len(target.Specs()) == len(present.Specs()) && !slices.ContainsFunc(present.Specs(), differs)
+}
+
+// Doubt says why the swarm cannot know whether target, the result of [Previous], is the last good deploy. It returns ""
+// if it is.
+func Doubt(target *object.Release, now State) string {
+	present := now.History[len(now.History)-1]
+	for _, live := range now.unrecorded(present) {
+		// Only the spec before the present one is known. If that is the release's, nothing has run in between.
+		if live.PreviousSpec == nil || !sameCode(*live.PreviousSpec, *specIn(present, live.Spec.Name)) {
+			return fmt.Sprintf("service %s was changed more than once since release %d, and the history lacks those versions (skep service rollback %[1]s takes the last change back)",
+				live.Spec.Name, present.Number)
+		}
+	}
+	isNamedAlready := present.IsRollback() && present.Outcome != object.Succeeded
+	for _, step := range judged(target) {
+		if step.Fails && !isNamedAlready {
+			return fmt.Sprintf("service %s was crashing at the end of release %d", step.Name, target.Number)
+		}
+	}
+	return ""
 }
 
 // Whole returns a copy of r with specs for the services that r left running although its file lacked them.
@@ -174,10 +166,11 @@ func Expired(history []*object.Release) []*object.Release {
 func View(r *object.Release) api.Release {
 	view := api.Release{
 		Number: r.Number, By: r.By, Created: r.CreatedAt, Origin: r.Origin, Mounts: r.Mounts, Warnings: r.Warnings,
+		Commit: r.Commit, Withheld: r.Withheld, Recorded: r.IsRecorded(),
 		Atomic: r.Atomic, Begun: r.Begun, Outcome: r.Outcome, Error: r.Error, Ended: r.Ended,
 	}
 	for _, step := range r.Steps {
-		s := api.ReleaseService{Name: step.Name, Action: step.Action, Sent: step.Sent, State: step.State, Fails: step.Fails, Task: step.Task}
+		s := api.ReleaseService{Name: step.Name, Action: step.Action, Sent: step.Sent, State: step.State, Fails: step.Fails, Task: step.Task, Routine: step.Routine}
 		if step.Spec != nil {
 			s.Image = imageOf(step.Spec)
 		}

@@ -1,9 +1,11 @@
 package release
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -16,6 +18,7 @@ func historyOf(text string) (history []*object.Release) {
 		outcome, origin, _ := strings.Cut(word, "<")
 		r := &object.Release{Number: uint64(i + 1), Outcome: map[string]object.Outcome{"ok": object.Succeeded, "bad": object.Failed, "new": object.Deploying}[outcome]}
 		_, _ = fmt.Sscan(origin, &r.Origin)
+		r.Steps = succeeded(0, specOf("web", fmt.Sprint(cmp.Or(r.Origin, r.Number)))).Steps
 		history = append(history, r)
 	}
 	return history
@@ -24,7 +27,7 @@ func historyOf(text string) (history []*object.Release) {
 func TestPrevious_IsTheLastThatWorkedBeforeThePresent(t *testing.T) {
 	for text, want := range map[string]uint64{
 		"": 0, "ok": 0, "bad bad": 0, "ok ok": 1, "ok ok bad bad": 2, "ok new": 1,
-		"ok ok bad ok<2": 1, "ok bad ok<1": 0, "ok ok bad bad<2": 2, "ok ok ok<1 bad": 3,
+		"ok ok bad ok<2": 1, "ok bad ok<1": 0, "ok ok bad bad<2": 2, "ok ok ok<1 bad": 3, "ok ok bad<1": 1, "ok ok ok new<2": 2,
 	} {
 		got := uint64(0)
 		if r := Previous(historyOf(text), State{}); r != nil {
@@ -47,30 +50,29 @@ func TestByHand_TellsAUsersChangeFromTheSwarmsOwn(t *testing.T) {
 	one, two := specOf("web", "1"), specOf("web", "2")
 	failed := plan(nil, stateOf(one), two).Release
 	failed.Outcome, failed.Steps[0].Sent, failed.Steps[0].Fails = object.Failed, true, true
-	rolledBack := func(previous *swarm.ServiceSpec) State {
+	rolledBack := func() State {
 		now := stateOf(one)
-		now.Services[0].PreviousSpec, now.Services[0].UpdateStatus = previous, &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted}
+		now.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted}
 		return now
 	}
 	for name, tt := range map[string]struct {
-		last    *object.Release
-		now     State
-		want    string
-		lingers bool
+		last             *object.Release
+		now              State
+		want             string
+		lingers, isFound bool
 	}{
 		"nothing":                {last: succeeded(1, one), now: stateOf(one)},
-		"an update":              {last: succeeded(1, one), now: stateOf(two), want: "update s_web"},
+		"an update":              {last: succeeded(1, one), now: stateOf(two), want: "update s_web", isFound: true},
 		"other services":         {last: succeeded(1, one), now: stateOf(specOf("db", "1")), want: "create s_db, remove s_web"},
-		"the swarm's rollback":   {last: failed, now: rolledBack(nil), lingers: true},
-		"a rollback by hand":     {last: failed, now: rolledBack(&two), want: "update s_web"},
-		"a failure that is over": {last: failed, now: stateOf(two)},
+		"the swarm's rollback":   {last: failed, now: rolledBack(), lingers: true},
+		"a failure that is over": {last: failed, now: stateOf(two), isFound: true},
 	} {
 		var got []string
 		for _, change := range ByHand(tt.last, tt.now) {
 			got = append(got, change.Action+" "+change.Name)
 		}
-		found := AsFound("s", tt.last, tt.now)
-		if strings.Join(got, ", ") != tt.want || (found != nil) != (tt.want != "") || Lingers(tt.last, tt.now) != tt.lingers {
+		found := AsFound(tt.last, &object.Release{Stack: "s"}, tt.now, time.Now())
+		if strings.Join(got, ", ") != tt.want || (found != nil) != tt.isFound || Lingers(tt.last, tt.now) != tt.lingers {
 			t.Errorf("%s: got %q, a record %v, lingering %v", name, got, found != nil, Lingers(tt.last, tt.now))
 		}
 	}
@@ -78,11 +80,11 @@ func TestByHand_TellsAUsersChangeFromTheSwarmsOwn(t *testing.T) {
 
 func TestAsFound_IsAWayBackOnlyIfItRuns(t *testing.T) {
 	now := stateOf(specOf("web", "1"))
-	if got := AsFound("s", nil, now).Outcome; got != object.Succeeded {
+	if got := AsFound(nil, &object.Release{Stack: "s"}, now, time.Now()).Outcome; got != object.Succeeded {
 		t.Errorf("a stack that runs: %s", got)
 	}
 	now.setTasks("s_web", "failed", "ready")
-	if got := AsFound("s", nil, now).Outcome; got == object.Succeeded {
+	if got := AsFound(nil, &object.Release{Stack: "s"}, now, time.Now()).Outcome; got == object.Succeeded {
 		t.Errorf("a stack that fails: %s", got)
 	}
 }

@@ -27,6 +27,7 @@ func (s State) evaluate(r *object.Release) (statuses map[string]serviceStatus, d
 			}
 		}
 	}
+	migration := s.awaitedMigration(r)
 	for i := range r.Steps {
 		step := &r.Steps[i]
 		_, isJudged := statuses[step.Name]
@@ -39,6 +40,8 @@ func (s State) evaluate(r *object.Release) (statuses map[string]serviceStatus, d
 			statuses[step.Name] = serviceStatus{state: "removed"}
 		case !step.Unsent():
 			statuses[step.Name] = s.statusOf(r, step)
+		case migration != "":
+			statuses[step.Name] = awaiting(r, migration)
 		case unplaceable != "":
 			statuses[step.Name] = serviceStatus{condition: waiting, state: "waits for " + unplaceable}
 		case blocker != "":

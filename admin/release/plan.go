@@ -33,6 +33,8 @@ type Wanted struct {
 	// Unpinned marks the check before a deploy, whose images are not built or looked up yet. A service that seems
 	// unchanged may then still get a new image.
 	Unpinned bool
+	// StopJobs ends the migrations that are running.
+	StopJobs bool
 	// BackTo is set for a rollback. It takes the place of Services and Prune.
 	BackTo *object.Release
 }
@@ -45,6 +47,10 @@ type Planned struct {
 	Changes map[string][]api.StackChange
 	// Notes tell the user about choices that Skep has made, and Warnings about possible mistakes.
 	Notes, Warnings []string
+	// Advice has those of the warnings that would be the same at every deploy of this file.
+	Advice []string
+	// Updates is the stack's next [object.Decisions.Updates].
+	Updates map[string]object.UpdateDefaults
 	// ids has the IDs of the existing services, by name.
 	ids map[string]string
 }
@@ -58,17 +64,15 @@ type planner struct {
 }
 
 // Plan returns the steps that give a stack the wanted services. last is its newest release, or nil. An unchanged
-// service gets no request, so it keeps its tasks, a paused update and its previous spec.
+// service gets no request, so it keeps its tasks and its previous spec.
 func Plan(last *object.Release, want Wanted, now State) Planned {
 	p := planner{last: last, want: want, now: now}
-	p.Release = &object.Release{Stack: want.Stack, Outcome: object.Deploying}
+	p.Release = &object.Release{Stack: want.Stack, Outcome: object.Deploying, StopsJobs: want.StopJobs, Since: now.newestTaskVersion()}
+	p.Updates = now.keptUpdateDefaults()
 	p.Changes = map[string][]api.StackChange{}
 	p.ids = map[string]string{}
 	for _, live := range now.Services {
 		p.ids[live.Spec.Name] = live.ID
-	}
-	for _, t := range now.Tasks {
-		p.Release.Since = max(p.Release.Since, t.Version.Index)
 	}
 	specs := p.specs()
 	removed := p.addOthers(specs)
@@ -78,20 +82,21 @@ func Plan(last *object.Release, want Wanted, now State) Planned {
 	for _, name := range removed {
 		p.addRemoval(name)
 	}
+	p.markBystanders()
 	p.warnOfVariables()
 	p.warnOfUnseenFiles()
 	return p.Planned
 }
 
 // specs returns copies of the wanted specs. A deploy adds defaults for safe updates to them. A rollback adjusts the
-// earlier specs, so that it neither repeats finished work nor returns to outdated data.
+// earlier specs, so that it neither repeats finished work, nor undoes operations, nor returns to outdated data.
 func (p *planner) specs() (specs []swarm.ServiceSpec) {
 	if back := p.want.BackTo; back != nil {
 		p.Release.Origin = cmp.Or(back.Origin, back.Number)
 		p.Release.AtOnce = true // these services have run together before
 		for i := range back.Steps {
 			if old := &back.Steps[i]; old.Spec != nil {
-				specs = append(specs, p.withPresentData(object.Copy(p.withoutRun(old))))
+				specs = append(specs, p.withPresentData(p.now.asOperated(p.last, p.withoutRun(old))))
 			}
 		}
 		return specs
@@ -117,7 +122,7 @@ func (p *planner) addOthers(wanted []swarm.ServiceSpec) (removed []string) {
 			removed = append(removed, step.Name)
 			continue
 		case !isRollback:
-			p.warn("service %s is not in the file and keeps running", step.Name)
+			p.advise("service %s is not in the file and keeps running", step.Name)
 		}
 		p.Release.Steps = append(p.Release.Steps, step)
 	}
@@ -144,8 +149,8 @@ func (p *planner) add(spec swarm.ServiceSpec) {
 	}
 	if len(changes) == 0 {
 		step.Action = object.StepKeep
-		step.Bystander = p.isBystander(&step)
 	}
+	step.MustAnswer = p.mustAnswer(&spec)
 	if why := p.now.lacksNode(&step); why != "" {
 		p.warn("service %s: %s. The release waits for a node, and stops no task until then", step.Name, why)
 	}
@@ -156,30 +161,68 @@ func (p *planner) add(spec swarm.ServiceSpec) {
 // changes returns the fields that a step changes in an existing service. With none, the step needs no request.
 func (p *planner) changes(step *object.ReleaseStep, live *swarm.Service) []api.StackChange {
 	changes := Differences(live.Spec, *step.Spec)
-	isRollback := p.want.BackTo != nil
-	if len(changes) > 0 && !isRollback && changedByHand(p.last, live) {
-		p.warn("service %s was changed in another way since release %d, and now becomes what the file says", step.Name, p.last.Number)
+	if len(changes) > 0 && p.want.BackTo == nil {
+		p.warnOfUndoing(live, step.Spec)
 	}
+	isPaused := live.JobStatus == nil && rollout.Paused(live.UpdateStatus)
 	switch {
 	case isRunByRelease(live) && !isScheduled(step.Spec):
 		return p.jobChanges(step, live, changes)
-	case len(changes) == 0 && isRollback && live.JobStatus == nil && rollout.Paused(live.UpdateStatus):
-		// The spec is right, but its update is paused. The rollback sends the spec again, which resumes the update.
+	case len(changes) == 0 && isPaused:
+		// Sending the spec again resumes the update. The updater takes no good task while new ones fail.
 		return []api.StackChange{{Field: "Update", From: "paused", To: "goes on"}}
 	}
 	return changes
 }
 
-// isBystander reports whether an unchanged service is already failing. Such a service is left out of the verdict, so
-// that it does not make a good release fail and be rolled back. A service that the last, unsuccessful release changed
-// or failed on is no bystander for a deploy: otherwise repeating a failed deploy would report success.
-func (p *planner) isBystander(step *object.ReleaseStep) bool {
-	lastStep := p.last.Step(step.Name)
-	isOfFailedDeploy := lastStep != nil && p.last.Outcome != object.Succeeded && !lastStep.Bystander && (lastStep.Changes() || lastStep.Fails)
-	if isOfFailedDeploy && p.want.BackTo == nil {
-		return false
+// warnOfUndoing names the changes by hand that a service loses by returning to the file.
+func (p *planner) warnOfUndoing(live *swarm.Service, spec *swarm.ServiceSpec) {
+	if undone := p.now.undoneBy(p.last, live, spec); len(undone) > 0 {
+		p.warn("service %s returns to the file, which undoes %s", spec.Name, and(undone))
 	}
-	return p.now.statusOf(&object.Release{}, step).condition >= failing
+	filed := LastOfFile(p.now.upTo(p.last))
+	if filed != nil && p.now.hasOtherCode(filed, live) {
+		p.warn("service %s was changed in another way since release %d, and now becomes what the file says", spec.Name, filed.Number)
+	}
+}
+
+// markBystanders leaves the services out of the verdict that are as the last good release had them, so that they cannot
+// make a good release fail and be rolled back. A deploy that is repeated is judged by the same services as before.
+func (p *planner) markBystanders() {
+	isRepeated := Repeats(p.last, p.Release)
+	for i := range p.Release.Steps {
+		step := &p.Release.Steps[i]
+		switch {
+		case step.Action != object.StepKeep:
+		case p.last == nil:
+			// Without a history, any service may be one that the deploy before has left unfinished.
+			step.Bystander = !allSent(p.Release)
+		case isRepeated:
+			step.Bystander = p.last.Step(step.Name).Bystander
+		default:
+			step.Bystander = !isUnproven(p.last, step.Name)
+		}
+	}
+}
+
+// isUnproven reports whether a service was a part of the last release, and that has not succeeded.
+func isUnproven(last *object.Release, service string) bool {
+	return specIn(last, service) != nil && last.Outcome != object.Succeeded && !last.Step(service).Bystander
+}
+
+// mustAnswer reports whether a service has to listen on one of its ports. One that has been running without, as with a
+// port for a debugger, may go on like that.
+func (p *planner) mustAnswer(spec *swarm.ServiceSpec) bool {
+	live := p.now.Service(spec.Name)
+	switch {
+	case p.want.BackTo != nil:
+		return p.want.BackTo.Step(spec.Name).MustAnswer
+	case live == nil:
+		return true
+	case isUnproven(p.last, spec.Name):
+		return p.last.Step(spec.Name).MustAnswer
+	}
+	return !slices.ContainsFunc(p.now.tasksOf(live), Task.isDeaf)
 }
 
 // warnOfVariables warns of variables that the last deploy had and this one lacks. The file's default would silently
@@ -198,6 +241,11 @@ func (p *planner) warnOfVariables() {
 
 func (p *planner) warn(format string, args ...any) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
+}
+
+func (p *planner) advise(format string, args ...any) {
+	p.warn(format, args...)
+	p.Advice = append(p.Advice, fmt.Sprintf(format, args...))
 }
 
 // inOrder sorts specs by name, but puts each after its dependencies.

@@ -2,6 +2,7 @@ package release
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/moby/moby/api/types/mount"
@@ -29,37 +30,36 @@ func workOf(spec swarm.ServiceSpec) string {
 	return digest(swarm.ServiceSpec{TaskTemplate: task, Mode: spec.Mode})
 }
 
-// lastWork returns the [workOf] digest of a job's last run, or "" if that run has not completed. If a release has
-// changed the job without running it, there are no tasks to look at, and the digest comes from last, which may be
-// nil.
-func (s State) lastWork(last *object.Release, job *swarm.Service) string {
-	if lastStep := last.Step(job.Spec.Name); object.RunSkipped(job) && lastStep != nil {
-		return lastStep.Done
-	}
-	if t := tallyOf(job, s.tasksOf(job), 0); len(t.completed) > 0 && uint64(len(t.completed)) >= s.wantedTasks(job) {
-		return workOf(job.Spec)
-	}
-	return ""
+// hasDone reports whether a job's last run has done the work of a spec. A job that a rollback has changed counts as
+// having run with its old spec, so the next deploy of the newer one runs it again.
+func (p *planner) hasDone(job *swarm.Service, spec swarm.ServiceSpec) bool {
+	t := tallyOf(job, p.now.tasksOf(job), 0)
+	hasCompleted := len(t.completed) > 0 && uint64(len(t.completed)) >= p.now.wantedTasks(job)
+	// "secret update" leaves jobs alone, and catching up with it is no new work.
+	rotated := operations{secrets: operationsOf(&spec).secrets}
+	maps.DeleteFunc(rotated.secrets, func(_, id string) bool { return !p.now.Rotated[id] })
+	return (hasCompleted || object.RunSkipped(job)) && workOf(rotated.appliedTo(job.Spec)) == workOf(spec)
 }
 
 // jobChanges decides whether a job runs again, and records that in step. It returns changes with an entry for the
 // decision, or nil if the job needs no request.
 func (p *planner) jobChanges(step *object.ReleaseStep, live *swarm.Service, changes []api.StackChange) []api.StackChange {
 	step.Run = live.JobStatus.JobIteration.Index + 1
-	step.Done = p.now.lastWork(p.last, live)
 	isRollback := p.want.BackTo != nil
 	hasOtherData := !isRollback && p.hasOtherData(step.Spec)
 	// An unchanged job still needs a request if its database has other data now, or if its last run has failed. A
 	// failed run holds back the services that depend on the job, so each deploy repeats it.
-	if len(changes) == 0 && !hasOtherData && !p.now.jobHasFailed(live) {
+	isStopped := p.want.StopJobs && p.now.Migrates(live)
+	needsRequest := hasOtherData || isStopped || p.now.jobHasFailed(live)
+	if len(changes) == 0 && !needsRequest {
 		return nil
 	}
-	if slices.ContainsFunc(p.now.tasksOf(live), Task.runs) {
+	if isStopped {
 		p.warn("job %s is still running, and is stopped", step.Name)
 	}
 	// Only the leader can update a job without running it. An earlier release shows that the swarm stores releases,
 	// and so that the leader sends this one.
-	isDone := p.last != nil && !hasOtherData && step.Done == workOf(*step.Spec)
+	isDone := p.last != nil && !hasOtherData && p.hasDone(live, *step.Spec)
 	step.Skips = isRollback || isDone
 	if step.Skips {
 		return append(changes, api.StackChange{Field: "Job", To: "does not run again"})
@@ -104,13 +104,13 @@ func (p *planner) hasOtherData(job *swarm.ServiceSpec) bool {
 // exception is a service that runs once and exits, but is not declared as a job: the earlier spec would make
 // it repeat the earlier work. It keeps its present spec, unless it still has tasks that start or run.
 func (p *planner) withoutRun(old *object.ReleaseStep) swarm.ServiceSpec {
-	live := p.now.Service(old.Name)
+	live, restored := p.now.Service(old.Name), p.now.restored(p.want.BackTo, old.Name)
 	if live == nil || live.JobStatus != nil || !old.Completed || same(live.Spec, *old.Spec) {
-		return *old.Spec
+		return restored
 	}
 	if t := tallyOf(live, p.now.tasksOf(live), 0); len(t.pending) > 0 || len(t.running) > 0 {
 		p.warn("service %s has not ended, so it runs once more as release %d had it", old.Name, p.want.BackTo.Number)
-		return *old.Spec
+		return restored
 	}
 	p.Notes = append(p.Notes, old.Name+" has run and ended, and stays as it is")
 	return live.Spec

@@ -26,7 +26,7 @@ func TestPlan_TouchesOnlyWhatDiffers(t *testing.T) {
 			harm: func(s *State) {
 				s.Service("s_a-web").UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
 			},
-			steps: "keep db, keep migrate, keep a-web",
+			steps: "keep db, keep migrate, update a-web",
 		},
 		"a restart by hand": {harm: func(s *State) { s.Service("s_db").Spec.TaskTemplate.ForceUpdate++ }, steps: "keep db, keep migrate, keep a-web"},
 		"defaults":          {harm: func(s *State) { s.put(object.WithDefaults(db)) }, steps: "keep db, keep migrate, keep a-web"},
@@ -102,12 +102,12 @@ func TestPlan_GivesANewSiteSafeUpdates(t *testing.T) {
 			s.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStopFirst}
 		}}},
 		"a site that runs without": {running: []swarm.ServiceSpec{specOf("web", "1", route)}, options: []option{route}, want: "stop-first pause stop-first"},
-		"a site that has them":     {running: []swarm.ServiceSpec{safe}, options: []option{route}, want: "start-first rollback start-first", isSaid: true},
+		"a site that has them":     {running: []swarm.ServiceSpec{safe}, options: []option{route}, want: "start-first rollback start-first"},
 		"a file that drops start-first": {
 			running: []swarm.ServiceSpec{*plan(nil, State{}, specOf("web", "1", route, func(s *swarm.ServiceSpec) {
 				s.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
 			})).Release.Steps[0].Spec},
-			options: []option{route}, want: "start-first rollback start-first", isSaid: true,
+			options: []option{route}, want: "start-first rollback start-first",
 		},
 		"no room for two": {want: "stop-first pause stop-first", options: []option{route, func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{MemoryBytes: 600}}
@@ -186,15 +186,18 @@ func TestPlan_CallsNoJobUnchangedBeforeItsImageIsKnown(t *testing.T) {
 	}
 }
 
-func TestPlan_DoesNotRepeatAMigrationAfterItsRollback(t *testing.T) {
+func TestRule9_TheSameDeployRunsTheJobsOfAReleaseThatWasRolledBack(t *testing.T) {
 	one, two := specOf("job", "1", job), specOf("job", "2", job)
 	now := stateOf(two)
 	back := Plan(succeeded(2, two), Wanted{Stack: "s", BackTo: succeeded(1, one)}, now).Release
 	now.put(one)
 	now.setTasks("s_job")
 	now.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted}
-	if !plan(back, now, two).Release.Steps[0].Skips || plan(back, now, specOf("job", "3", job)).Release.Steps[0].Skips {
-		t.Error("the migration that has run runs again, or a new one does not")
+	if again := plan(back, now, two).Release.Steps[0]; again.Skips || !again.Changes() {
+		t.Error("the migration does not run again")
+	}
+	if plan(back, now, one).Release.Steps[0].Changes() {
+		t.Error("the file of the release that runs changes its job")
 	}
 }
 

@@ -15,44 +15,103 @@ import (
 // By Docker's defaults an update stops a task before it starts the next one, and pauses if that fails, so a web site
 // is down during each deploy. This file gives services with HTTP routes safer defaults, where that can do no harm.
 
-// withSafeUpdates gives a service with HTTP routes two defaults, if two of its tasks can run side by side:
-// updates start the new task first, and roll back on failure. Settings in the file take precedence. An
-// existing service gets each default only if it already runs with that setting.
+// withSafeUpdates returns a wanted spec with its defaults. They are decided when the service gets its first route.
 func (p *planner) withSafeUpdates(spec swarm.ServiceSpec) swarm.ServiceSpec {
-	routes, _ := httpspec.Parse(spec.Labels) // the swarm refuses wrong labels
-	update := cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{Parallelism: 1})
-	if len(routes) == 0 || !canOverlap(&spec) || !p.hasRoomForTwo(&spec) {
+	if !hasRoutes(&spec) {
 		return spec
 	}
-	live := p.now.Service(spec.Name)
-	defaults := swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst, FailureAction: swarm.UpdateFailureActionRollback}
-	if live != nil {
-		// An existing service keeps these defaults if it has them, but a deploy does not introduce them.
-		defaults = *normal(live.Spec).UpdateConfig
+	defaults, isDecided := p.now.updateDefaults(p.last, spec.Name)
+	if !isDecided {
+		defaults = object.UpdateDefaults{StartFirst: true, RollBack: true}
 	}
-	var chosen []string
-	if update.Order == "" && defaults.Order == swarm.UpdateOrderStartFirst {
-		update.Order = defaults.Order
-		spec.UpdateConfig = update
-		spec.RollbackConfig = cmp.Or(spec.RollbackConfig, &swarm.UpdateConfig{Parallelism: 1})
-		spec.RollbackConfig.Order = cmp.Or(spec.RollbackConfig.Order, defaults.Order)
-		chosen = append(chosen, "starts each new task before it stops the old one")
+	p.Updates[spec.Name] = defaults
+	var before object.UpdateDefaults
+	if live := p.now.Service(spec.Name); live != nil {
+		before = settingsOf(&live.Spec)
 	}
-	if update.FailureAction == "" && defaults.FailureAction == swarm.UpdateFailureActionRollback {
-		update.FailureAction = defaults.FailureAction
-		spec.UpdateConfig = update
-		chosen = append(chosen, "goes back if it fails")
+	applied := p.now.applyDefaults(&spec, defaults)
+	var news []string
+	if applied.StartFirst && !before.StartFirst {
+		news = append(news, "starts each new task before it stops the old one")
 	}
-	if len(chosen) > 0 {
-		p.Notes = append(p.Notes, spec.Name+" has a route and writes to no mount, so an update "+and(chosen)+" (deploy.update_config changes that)")
+	if applied.RollBack && !before.RollBack {
+		news = append(news, "goes back if it fails")
+	}
+	if len(news) > 0 {
+		p.Notes = append(p.Notes, spec.Name+" has a route and writes to no mount, so an update "+and(news)+" (deploy.update_config changes that)")
 	}
 	return spec
 }
 
+// KeepSafeUpdates gives a spec that is sent through Docker's API the defaults that its stack has decided.
+func KeepSafeUpdates(last *object.Release, now State, spec *swarm.ServiceSpec) {
+	if defaults, isDecided := now.updateDefaults(last, spec.Name); isDecided && hasRoutes(spec) {
+		now.applyDefaults(spec, defaults)
+	}
+}
+
+// updateDefaults returns the stored defaults of a service. A site that has stored none keeps the settings that it has.
+func (s State) updateDefaults(last *object.Release, service string) (_ object.UpdateDefaults, isDecided bool) {
+	if stored, ok := s.Updates[service]; ok {
+		return stored, true
+	}
+	live := s.Service(service)
+	if live == nil || !hasRoutes(&live.Spec) {
+		return object.UpdateDefaults{}, false
+	}
+	if released := specIn(last, service); released != nil && live.Spec.UpdateConfig == nil {
+		return settingsOf(released), true // another client has dropped them under an older manager
+	}
+	return settingsOf(&live.Spec), true
+}
+
+// keptUpdateDefaults returns the stored defaults of the services that still exist.
+func (s State) keptUpdateDefaults() map[string]object.UpdateDefaults {
+	kept := map[string]object.UpdateDefaults{}
+	for service, defaults := range s.Updates {
+		if s.Service(service) != nil {
+			kept[service] = defaults
+		}
+	}
+	return kept
+}
+
+func settingsOf(spec *swarm.ServiceSpec) object.UpdateDefaults {
+	u := cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{})
+	return object.UpdateDefaults{StartFirst: u.Order == swarm.UpdateOrderStartFirst, RollBack: u.FailureAction == swarm.UpdateFailureActionRollback}
+}
+
+// applyDefaults fills in the settings that a spec leaves open, if two of its tasks can run side by side, and returns
+// which those were.
+func (s State) applyDefaults(spec *swarm.ServiceSpec, defaults object.UpdateDefaults) (applied object.UpdateDefaults) {
+	if !canOverlap(spec) || !s.hasRoomForTwo(spec) {
+		return applied
+	}
+	update := cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{Parallelism: 1})
+	applied.StartFirst = defaults.StartFirst && update.Order == ""
+	applied.RollBack = defaults.RollBack && update.FailureAction == ""
+	if applied.StartFirst {
+		update.Order = swarm.UpdateOrderStartFirst
+		spec.UpdateConfig = update
+		spec.RollbackConfig = cmp.Or(spec.RollbackConfig, &swarm.UpdateConfig{Parallelism: 1})
+		spec.RollbackConfig.Order = cmp.Or(spec.RollbackConfig.Order, update.Order)
+	}
+	if applied.RollBack {
+		update.FailureAction = swarm.UpdateFailureActionRollback
+		spec.UpdateConfig = update
+	}
+	return applied
+}
+
+func hasRoutes(spec *swarm.ServiceSpec) bool {
+	routes, _ := httpspec.Parse(spec.Labels) // the swarm refuses wrong labels
+	return len(routes) > 0
+}
+
 // hasRoomForTwo reports whether some node is large enough for the reservations of two tasks.
-func (p *planner) hasRoomForTwo(spec *swarm.ServiceSpec) bool {
+func (s State) hasRoomForTwo(spec *swarm.ServiceSpec) bool {
 	reserved := normal(*spec).TaskTemplate.Resources.Reservations
-	return reserved == nil || slices.ContainsFunc(p.now.Nodes, func(n swarm.Node) bool {
+	return reserved == nil || slices.ContainsFunc(s.Nodes, func(n swarm.Node) bool {
 		capacity := n.Description.Resources
 		return reserved.NanoCPUs <= capacity.NanoCPUs/2 && reserved.MemoryBytes <= capacity.MemoryBytes/2
 	})

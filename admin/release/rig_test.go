@@ -99,7 +99,7 @@ func plan(last *object.Release, now State, specs ...swarm.ServiceSpec) Planned {
 // succeeded returns a release that has made some services.
 func succeeded(number uint64, specs ...swarm.ServiceSpec) *object.Release {
 	r := plan(nil, State{}, specs...).Release
-	r.Number, r.Outcome, r.By = number, object.Succeeded, "alice"
+	r.Number, r.Outcome, r.By, r.Role = number, object.Succeeded, "alice", "admin"
 	for i := range r.Steps {
 		r.Steps[i].Sent = true
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -99,17 +100,24 @@ func (cur *run) round(ctx context.Context) (hasSent bool, _ error) {
 	recordStatuses(r, statuses)
 	needsVerdict := !cur.Detach || !allSent(r)
 	outcome := cur.verdict.outcome(r, statuses, time.Now())
-	if outcome != object.Deploying && needsVerdict {
-		end(r, outcome, statuses)
+	if outcome == object.Deploying || !needsVerdict {
+		return false, nil
 	}
+	isFailedRollback := outcome == object.Failed && r.IsRollback() && !r.IsRecorded()
+	if isFailedRollback && state.retreat(r, statuses) {
+		cur.verdict = newVerdict(time.Now())
+		return false, nil
+	}
+	end(r, outcome, statuses)
 	return false, nil
 }
 
 // cannotSucceed reports whether somebody else has changed a service, or a service that the release changes has failed
-// for good. No more steps are sent then.
+// for good. No more steps are sent then, but a rollback takes back as much as it can.
 func cannotSucceed(r *object.Release, statuses map[string]serviceStatus) bool {
 	for name, status := range statuses {
-		if status.condition == replaced || status.condition == failed && r.Step(name).Changes() {
+		hasFailed := status.condition == failed && r.Step(name).Changes()
+		if status.condition == replaced || hasFailed && !r.IsRollback() {
 			return true
 		}
 	}
@@ -122,6 +130,9 @@ func (cur *run) sendAll(ctx context.Context, due []*object.ReleaseStep, statuses
 	for _, step := range due {
 		var err error
 		if !state.hasArrived(step) {
+			if cur.release.IsRollback() && step.Spec != nil { // users may have operated the service since the plan
+				step.Spec = new(state.asOperated(cur.release, *step.Spec))
+			}
 			err = cur.Send(ctx, step, state)
 		}
 		switch {
@@ -158,29 +169,40 @@ func (cur *run) retriesExhausted(err error) bool {
 // recordStatuses copies the status of each service into its step, where clients read it.
 func recordStatuses(r *object.Release, statuses map[string]serviceStatus) {
 	for name, status := range statuses {
-		r.Step(name).State = status.state
-		r.Step(name).Completed = status.completed
+		step := r.Step(name)
+		step.State = status.state
+		step.Completed = status.completed
+		step.Routine = status.condition <= silent && !status.isHeldUp
+		if status.condition == silent {
+			// Many good programs take a while to answer. If this one never does, [end] says so.
+			step.State = "is starting, and does not answer yet"
+		}
 	}
 }
 
 // end gives a release its outcome, and names the services that are to blame.
 func end(r *object.Release, outcome object.Outcome, statuses map[string]serviceStatus) {
+	var lines []string
+	if hasRetreated := r.Error != ""; hasRetreated {
+		lines = []string{r.Error}
+		outcome = object.Failed
+	}
 	r.Outcome = outcome
 	r.Begun = true
 	r.Ended = time.Now()
 	r.Atomic = r.Atomic && outcome == object.Failed // the leader rolls back a release that keeps this flag
 	// A service that waits is blamed only if no other is in a worse condition.
-	onlyWait := !anyOf(statuses, func(status serviceStatus) bool { return status.condition > waiting })
-	var lines []string
+	onlyWait := !slices.ContainsFunc(judged(r), func(step *object.ReleaseStep) bool { return statuses[step.Name].condition > waiting })
 	for i := range r.Steps {
 		step := &r.Steps[i]
 		status := statuses[step.Name]
 		isToBlame := outcome == object.Failed && (status.condition >= silent || status.condition == waiting && onlyWait)
-		// A bystander, which was failing before the release, is reported even if the release has succeeded.
+		// A bystander that fails is reported even if the release has succeeded.
 		isFailingBystander := step.Bystander && status.condition >= failing
 		switch {
 		case status.condition == replaced, isToBlame, isFailingBystander:
 			step.Fails = true
+			step.State = status.state
 			step.Task = status.culprit
 			lines = append(lines, fmt.Sprintf("service %s: %s", step.Name, status.state))
 		case step.Unsent():

@@ -184,8 +184,8 @@ func TestRun_JudgesAnUnchangedStackAtOnce(t *testing.T) {
 				t.Errorf("sent %q, and ended as %s after %v", f.sent, f.saved.Outcome, time.Since(f.began))
 			}
 			last.Outcome = object.Failed
-			f.setTasks("s_app", "old running", "failed")
-			f.Service("s_app").UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+			f.setTasks("s_app", "failed")
+			f.Tasks[len(f.Tasks)-1].Spec.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
 		}
 	})
 }

@@ -45,8 +45,7 @@ type sendingKey struct{}
 // Sending marks the context of a request that a manager makes to its own API for a step. The handlers read the mark
 // with [IsSent]. Such requests stay within the process, so no client can set the mark.
 func Sending(ctx context.Context, r *object.Release, step *object.ReleaseStep) context.Context {
-	isRollback := r.Origin != 0
-	return context.WithValue(ctx, sendingKey{}, isRollback || step.Skips)
+	return context.WithValue(ctx, sendingKey{}, r.IsRollback() || step.Skips)
 }
 
 // IsSent reads the mark of [Sending]. ofRelease is set if the request belongs to a release, whose plan has already

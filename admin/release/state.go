@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -24,6 +25,12 @@ type State struct {
 	Unfilled map[string]bool
 	// Variables are those that the stack was last deployed with, or nil.
 	Variables *object.StackVariables
+	// History has the stack's releases, the oldest first.
+	History []*object.Release
+	// Updates is [object.Decisions.Updates].
+	Updates map[string]object.UpdateDefaults
+	// Rotated has the IDs of the secrets that the services have from "secret update".
+	Rotated map[string]bool
 }
 
 // Task is a task of one of the services.
@@ -31,6 +38,9 @@ type Task struct {
 	api.Task
 	// UpToDate is set if the task runs the present spec of its service.
 	UpToDate bool
+	// PreDeploy is set if it runs the service's pre-deploy command.
+	PreDeploy bool
+	Serving   object.Serving
 }
 
 // Look returns the present state.
@@ -53,6 +63,31 @@ func (s State) tasksOf(service *swarm.Service) (tasks []Task) {
 	}
 	slices.SortFunc(tasks, func(a, b Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
 	return tasks
+}
+
+// newestTaskVersion returns the value of [object.Release.Since] for a release that begins now.
+func (s State) newestTaskVersion() (version uint64) {
+	for _, t := range s.Tasks {
+		version = max(version, t.Version.Index)
+	}
+	return version
+}
+
+// upTo returns the history that ends with r, which may be nil.
+func (s State) upTo(r *object.Release) []*object.Release {
+	if r == nil {
+		return nil
+	}
+	earlier := slices.DeleteFunc(slices.Clone(s.History), func(other *object.Release) bool { return other.Number >= r.Number })
+	return append(earlier, r)
+}
+
+// specIn returns the spec that a release has for a service, or nil. r may be nil.
+func specIn(r *object.Release, service string) *swarm.ServiceSpec {
+	if step := r.Step(service); step != nil {
+		return step.Spec
+	}
+	return nil
 }
 
 // NameNetworks returns a spec whose networks have their names in place of their IDs. nameOf returns ""
@@ -85,6 +120,9 @@ func Differences(from, to swarm.ServiceSpec) []api.StackChange {
 	// Clients list the platforms of one image in different ways.
 	if imageOf(&from) == imageOf(&to) {
 		to.TaskTemplate.Placement.Platforms = from.TaskTemplate.Placement.Platforms
+	}
+	if reflect.DeepEqual(from, to) { // the usual case, in which a runner need not list every field at every look
+		return nil
 	}
 	return api.DiffSpecs(from, to)
 }

@@ -2,6 +2,7 @@ package release
 
 import (
 	"slices"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -24,6 +25,28 @@ func (t Task) isStopping() bool {
 func (t Task) died() bool {
 	return t.Status.State == swarm.TaskStateFailed || t.Status.State == swarm.TaskStateRejected
 }
+
+// hasExited reports whether the task's program has ended, as opposed to its node.
+func (t Task) hasExited() bool {
+	return t.Status.State != swarm.TaskStateRejected && (t.Reason == object.ReasonNone || t.Reason == object.ReasonOther)
+}
+
+// wasKilled reports whether the task's program has ended with the code for SIGKILL or SIGTERM.
+func (t Task) wasKilled() bool {
+	c := t.Status.ContainerStatus
+	return c != nil && (c.ExitCode == 128+9 || c.ExitCode == 128+15)
+}
+
+// lifetime returns how long a task has run until a time. For one that has ended, that includes its start.
+func (t Task) lifetime(at time.Time) time.Duration {
+	if t.runs() {
+		return at.Sub(t.Status.Timestamp)
+	}
+	return t.Status.Timestamp.Sub(t.CreatedAt)
+}
+
+// isDeaf reports whether the task runs without listening on any of its ports.
+func (t Task) isDeaf() bool { return t.runs() && t.Serving == object.ServesNoPorts }
 
 func (t Task) isNeverRestarted() bool {
 	return t.Spec.RestartPolicy != nil && t.Spec.RestartPolicy.Condition == swarm.RestartPolicyConditionNone

@@ -5,8 +5,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/containerd/errdefs"
+	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
@@ -101,12 +103,15 @@ func CheckPayloads(all api.StackObjects) error {
 // imageLabel is the label in which a stack's service has its image as the Compose file names it, before pinning.
 const imageLabel = "com.docker.stack.image"
 
-// KeepsImage implements the option --resolve-image: it reports whether the lookup of spec's image is to be skipped.
+// KeepsImage implements --resolve-image and pull_policy: it reports whether the lookup of spec's image is to be skipped.
 // If it is, and the live service was deployed with the same image name, KeepsImage also copies that service's pinned
 // image into spec. live may be nil. An image that was just built is always looked up, or its service would keep the
 // previous build.
 func KeepsImage(req api.ReleaseRequest, live *swarm.ServiceSpec, spec *swarm.ServiceSpec) bool {
 	mode := cmp.Or(req.ResolveImage, api.ResolveAlways)
+	if slices.Contains(req.KeepImages, spec.Name) && live != nil && sameTag(imageOf(live), imageOf(spec)) {
+		mode = api.ResolveChanged
+	}
 	if mode == api.ResolveAlways || slices.Contains(req.Built, spec.Labels[imageLabel]) {
 		return false
 	}
@@ -120,4 +125,16 @@ func KeepsImage(req api.ReleaseRequest, live *swarm.ServiceSpec, spec *swarm.Ser
 		spec.TaskTemplate.Placement.Platforms = placement.Platforms
 	}
 	return true
+}
+
+// sameTag reports whether two images have the same name and tag, whatever their digests are.
+func sameTag(a, b string) bool {
+	tagOf := func(image string) string {
+		name, _, _ := strings.Cut(image, "@")
+		if full, err := reference.ParseDockerRef(name); err == nil {
+			return full.String()
+		}
+		return name
+	}
+	return tagOf(a) == tagOf(b)
 }

@@ -49,8 +49,7 @@ func newVerdict(now time.Time) *verdict {
 // outcome updates the timers, and returns the outcome of a release, or Deploying if it is still open. statuses has
 // the status of each service, by name.
 func (v *verdict) outcome(r *object.Release, statuses map[string]serviceStatus, now time.Time) object.Outcome {
-	// A bystander is an unchanged service that was failing before the release. It is ignored, unless somebody else
-	// has changed it since.
+	// A bystander is ignored, unless somebody else has changed it since.
 	statuses = maps.Clone(statuses)
 	maps.DeleteFunc(statuses, func(name string, status serviceStatus) bool {
 		return r.Step(name).Bystander && status.condition != replaced
@@ -59,12 +58,13 @@ func (v *verdict) outcome(r *object.Release, statuses map[string]serviceStatus, 
 	hasFailed := v.hasFailed(r, statuses, now)
 	jobIsRunning := anyOf(statuses, func(status serviceStatus) bool { return status.jobRunning })
 	isMonitored := anyOf(statuses, func(status serviceStatus) bool { return status.monitored })
-	mustStayUp := r.Retry || anyOf(statuses, func(status serviceStatus) bool { return status.hasNewTask })
+	mayGrow := r.IsRecorded() && r.By != "" // its client may be about to send further services
+	mustStayUp := r.Retry || mayGrow || anyOf(statuses, func(status serviceStatus) bool { return status.hasNewTask })
 	switch {
 	case anyIn(statuses, replaced):
 		return object.Superseded
 	case hasFailed && jobIsRunning:
-		return object.Deploying // the rollback after a failure would stop a migration halfway
+		return object.Deploying // the outcome of the migration belongs to the result
 	case hasFailed:
 		return object.Failed
 	case anyIn(statuses, waiting, starting, silent, failing):

@@ -103,6 +103,8 @@ type ReleaseStep struct {
 	State string
 	Fails bool
 	Task  string
+	// MustAnswer is set if a task that listens on none of its published ports does not count as running.
+	MustAnswer bool `cbor:",omitempty" format:"6"`
 	// Routine is set if State is one that every good release passes through.
 	Routine bool `cbor:",omitempty" format:"6"`
 }

@@ -5,39 +5,67 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/docker/cli/cli/streams"
+	"github.com/moby/moby/client"
 
 	"skep/admin/compose"
 )
 
-// buildAll builds the images of a project's services, by running the build command once for each. project.Builds is
+// buildAll builds the images of a project's services, and returns the warnings of the builds. project.Builds is
 // already sorted so that an image comes after those that it uses. Without --build, it only warns of each build.
-func (d *deployer) buildAll(ctx context.Context, project compose.Project) error {
+func (d *deployer) buildAll(ctx context.Context, project compose.Project) (advice []string, _ error) {
 	for _, b := range project.Builds {
 		if !d.build {
-			warn(d.docker, b.Place+": the service gets "+b.Image+" as it is: --build builds it first")
+			advice = append(advice, b.Place+": the service gets "+b.Image+" as it is: --build builds it first")
 			continue
 		}
-		// A build secret with a file is passed by its path. One without a file is passed in memory.
-		var args []string
-		inline := map[string][]byte{}
-		for _, id := range slices.Sorted(maps.Keys(b.Secrets)) {
-			if data, hasNoFile := project.Inline[b.Secrets[id]]; hasNoFile {
-				inline[id] = data
-			} else { // the flag's value is a line of CSV
-				args = append(args, "--secret=id="+id+`,"src=`+strings.ReplaceAll(b.Secrets[id], `"`, `""`)+`"`)
+		// This build may begin with an earlier one, whose name the deploy of another stack may have taken since.
+		for name, id := range d.built {
+			if _, err := d.docker.Client().ImageTag(ctx, client.ImageTagOptions{Source: id, Target: name}); err != nil {
+				advice = append(advice, fmt.Sprintf("%s: the build may not find image %s: %v", b.Place, name, err))
 			}
 		}
 		fmt.Fprintln(d.docker.Out(), "Building image", b.Image)
-		// The build reads a Dockerfile that is written in the Compose file from its standard input.
-		d.docker.SetIn(streams.NewIn(io.NopCloser(strings.NewReader(b.Dockerfile))))
-		if err := runBuild(ctx, &buildCli{Cli: d.docker, inline: inline}, append(args, b.Args...)); err != nil {
+		log := newBuildLog(d.docker.Out())
+		id, err := d.buildOne(ctx, b, project.Inline, log)
+		advice = append(advice, log.end(err != nil)...)
+		if err != nil {
 			warn(d.docker, b.Place+": the build has failed, so nothing is deployed")
-			return err
+			return nil, err
+		}
+		d.built[b.Image] = id
+	}
+	return advice, nil
+}
+
+// buildOne runs the build command, and returns the ID of the image. inline is [compose.Project.Inline].
+func (d *deployer) buildOne(ctx context.Context, b compose.Build, inline map[string][]byte, log io.Writer) (id string, _ error) {
+	scratch, err := os.MkdirTemp("", "skep-build-")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(scratch)
+	idFile := filepath.Join(scratch, "id")
+	args := []string{"--iidfile=" + idFile}
+	c := &buildCli{Cli: loggedCli{Cli: d.docker, out: streams.NewOut(log)}, inline: map[string][]byte{}}
+	// A build secret with a file is passed by its path. One without a file is passed in memory.
+	for _, id := range slices.Sorted(maps.Keys(b.Secrets)) {
+		if data, hasNoFile := inline[b.Secrets[id]]; hasNoFile {
+			c.inline[id] = data
+		} else { // the flag's value is a line of CSV
+			args = append(args, "--secret=id="+id+`,"src=`+strings.ReplaceAll(b.Secrets[id], `"`, `""`)+`"`)
 		}
 	}
-	return nil
+	// The build reads a Dockerfile that is written in the Compose file from its standard input.
+	d.docker.SetIn(streams.NewIn(io.NopCloser(strings.NewReader(b.Dockerfile))))
+	if err = runBuild(ctx, c, append(args, b.Args...)); err != nil {
+		return "", err
+	}
+	text, err := os.ReadFile(idFile)
+	return string(text), err
 }

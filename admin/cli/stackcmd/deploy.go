@@ -14,7 +14,6 @@ import (
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/admin/compose"
-	"skep/admin/release"
 )
 
 // deployer reads, builds and uploads a project, and makes a release of it.
@@ -22,18 +21,25 @@ type deployer struct {
 	input
 	docker command.Cli
 	// dockerRun is docker's own command.
-	dockerRun     func(*cobra.Command, []string) error
-	build, atomic bool
+	dockerRun               func(*cobra.Command, []string) error
+	build, atomic, stopJobs bool
+	// built has the ID of each image that this deploy has built, by its name.
+	built map[string]string
 	// warned has the warnings that were printed. The server repeats those of its first check.
 	warned map[string]bool
 }
 
 func extendDeploy(cmd *cobra.Command, docker command.Cli) {
-	d := &deployer{docker: docker, dockerRun: cmd.RunE, warned: map[string]bool{}}
+	d := &deployer{docker: docker, dockerRun: cmd.RunE, built: map[string]string{}, warned: map[string]bool{}}
 	d.addFlags(cmd)
 	cmd.Flags().BoolVar(&d.build, "build", false, "Build the images of services that have build (default true for a Compose project, false for a plain stack file)")
 	cmd.Flags().BoolVar(&d.atomic, "atomic", false, "Roll the stack back if the release fails; waits for the result unless --detach is given")
+	addStopJobs(cmd, &d.stopJobs)
 	cmd.RunE = d.run
+}
+
+func addStopJobs(cmd *cobra.Command, value *bool) {
+	cmd.Flags().BoolVar(value, "stop-jobs", false, "Stop a running migration halfway, instead of waiting for it")
 }
 
 func (d *deployer) run(cmd *cobra.Command, args []string) error {
@@ -85,7 +91,8 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	if err != nil {
 		return nil, err
 	}
-	if err = d.buildAll(ctx, project); err != nil {
+	buildAdvice, err := d.buildAll(ctx, project)
+	if err != nil {
 		return nil, err
 	}
 	if first != look {
@@ -95,7 +102,11 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	}
 	p.printMounts()
 	p.checkedSteps = checked.Steps
-	d.warn(slices.Concat(p.Alerts, p.Warnings, checked.Warnings)...)
+	p.Warnings = append(p.Warnings, buildAdvice...)
+	d.warn(p.Alerts...)
+	if !s.takesWholeRelease() { // otherwise its reply has those that are new
+		d.warn(slices.Concat(p.Warnings, checked.Warnings)...)
+	}
 	return p, nil
 }
 
@@ -128,6 +139,7 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 		Services: objects.Services, File: file, Unset: p.Unset, Mounts: p.mounts(), ResolveImage: resolveMode(cmd),
 		Prune: isSet(cmd, "prune"), Atomic: d.atomic, AtOnce: p.folders.Pending(),
 		Decided: p.Decided(), KeepImages: p.KeepImages, Inactive: p.Inactive,
+		Commit: commitOf(ctx, o), Advice: p.Warnings, BuiltIDs: d.built, StopJobs: d.stopJobs,
 	}
 	if err = d.addImages(&req, p, isSet(cmd, "with-registry-auth")); err != nil {
 		return err
@@ -135,12 +147,9 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 	if err = p.folders.Send(ctx); err != nil {
 		return err
 	}
-	created := func(kind, name string) { fmt.Fprintln(d.docker.Out(), "Creating", kind, name) }
-	if err = release.Upload(ctx, d.docker.Client(), p.Name, objects, p.checkedSteps, created); err != nil {
-		return fmt.Errorf("no service is changed: %w", err)
-	}
-	reply, err := p.server.submit(ctx, p.Name, req)
+	reply, err := p.server.submit(ctx, p.Name, req, objects, p.checkedSteps)
 	if err != nil {
+		d.warn(p.Warnings...) // one of them may be the cause
 		return fmt.Errorf("no service is changed: %w", err)
 	}
 	f := &follower{

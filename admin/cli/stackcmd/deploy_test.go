@@ -25,7 +25,7 @@ func TestShow_DoesNotAskForTheDeployThatIsRunning(t *testing.T) {
 		return api.ReleaseService{Name: service, Action: object.StepCreate, Sent: true, State: state}
 	}
 	f := &follower{docker: docker, fills: []string{"s_own"}}
-	if err = f.show(api.Release{Services: []api.ReleaseService{waitsFor("s_a", "s_own"), waitsFor("s_b", "other")}}); err != nil {
+	if err = f.show(api.Release{Outcome: object.Deploying, Services: []api.ReleaseService{waitsFor("s_a", "s_own"), waitsFor("s_b", "other")}}); err != nil {
 		t.Fatal(err)
 	}
 	if strings.Contains(out.String(), "s_own") || !strings.Contains(out.String(), "volume other waits") {

@@ -49,6 +49,8 @@ type follower struct {
 	// shown is the release as it was printed last, and isSent says whether all its steps are sent.
 	shown  api.Release
 	isSent bool
+	// said has the states that were printed.
+	said []string
 }
 
 func isUnsent(s api.ReleaseService) bool { return s.Action != object.StepKeep && !s.Sent }
@@ -58,7 +60,7 @@ func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 	f.steps = reply.Steps
 	f.warn(reply.Warnings...)
 	printLines(f.docker.Out(), reply.Notes)
-	f.printUnchanged()
+	f.printUploads()
 	if reply.Run != nil {
 		return f.carryOut(ctx, reply.Run)
 	}
@@ -67,18 +69,18 @@ func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 	case err != nil:
 		return err
 	case r.Outcome == object.Deploying:
-		fmt.Fprintf(f.docker.Err(), "The swarm goes on with release %d. skep stack history %s shows its result, and --detach=false waits for that.\n", r.Number, f.stack)
+		fmt.Fprintf(f.docker.Err(), "The swarm goes on with release %d%s. skep stack history %s shows its result, and --detach=false waits for that.\n", r.Number, withheld(r), f.stack)
 		return nil
-	case f.detach && f.isSent: // the exit code must not depend on how soon the outcome is known
-		if r.Outcome == object.Failed {
-			f.warn(fmt.Sprintf("release %d has failed: %s", r.Number, r.Error))
-		}
+	case f.detach && f.isSent && r.Outcome != object.Succeeded: // the exit code must not depend on how soon the outcome is known
+		f.warn(fmt.Sprintf("release %d has not succeeded: %s", r.Number, r.Error))
 		return nil
 	}
 	err = f.report(ctx, r)
 	switch {
-	case err == nil && !f.quiet:
-		fmt.Fprintf(f.docker.Out(), "Release %d of %s has succeeded.\n", r.Number, f.stack)
+	case err == nil:
+		f.printLastLine(fmt.Sprintf("Release %d of %s has succeeded", r.Number, f.stack), r)
+	case r.Origin != 0:
+		// The rollback has failed, and another one would only repeat it.
 	case r.Outcome == object.Failed && r.Atomic:
 		return f.followRollback(ctx, r, err)
 	case r.Outcome == object.Failed && history.Previous != 0:
@@ -87,21 +89,29 @@ func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 	return err
 }
 
-func (f *follower) printUnchanged() {
-	kept := 0
+// printUploads names the networks, secrets and configs that the server has stored for the release.
+func (f *follower) printUploads() {
+	verbs := map[string]string{api.StepCreate: "Creating", api.StepUpdate: "Updating"}
 	for _, step := range f.steps {
-		if step.Action == api.StepKeep {
-			kept++
+		if verb := verbs[step.Action]; verb != "" && step.Kind != "service" {
+			fmt.Fprintln(f.docker.Out(), verb, step.Kind, step.Name)
 		}
 	}
-	switch {
-	case kept == len(f.steps):
-		fmt.Fprintln(f.docker.Out(), "No service changes.")
-	case kept == 1:
-		fmt.Fprintln(f.docker.Out(), "1 service stays as it is.")
-	case kept > 1:
-		fmt.Fprintln(f.docker.Out(), kept, "services stay as they are.")
+}
+
+// printLastLine prints the result of a release that has not failed. Not even --quiet hides edits that have not arrived.
+func (f *follower) printLastLine(result string, r api.Release) {
+	if !f.quiet || len(r.Withheld) > 0 {
+		fmt.Fprintf(f.docker.Out(), "%s%s.\n", result, withheld(r))
 	}
+}
+
+// withheld returns the clause about the edits that a release lacks, or "".
+func withheld(r api.Release) string {
+	if len(r.Withheld) == 0 {
+		return ""
+	}
+	return ", but " + apiclient.Printable(strings.TrimSuffix(strings.Join(r.Withheld, "; "), "."))
 }
 
 // carryOut runs a release that the server has left to the client.
@@ -117,10 +127,22 @@ func (f *follower) carryOut(ctx context.Context, r *object.Release) error {
 			return err
 		},
 	}
-	if err := runner.Run(ctx, r); err != nil || r.Outcome == object.Deploying {
+	if err := runner.Run(ctx, r); err != nil {
 		return err
 	}
-	return f.report(ctx, release.View(r))
+	result := release.View(r)
+	if r.Outcome != object.Deploying {
+		if err := f.report(ctx, result); err != nil {
+			return err
+		}
+	}
+	switch {
+	case !slices.ContainsFunc(result.Services, func(s api.ReleaseService) bool { return s.Action != object.StepKeep }):
+		fmt.Fprintf(f.docker.Out(), "No service changes%s.\n", withheld(result))
+	case r.Outcome == object.Succeeded:
+		f.printLastLine("Stack "+f.stack+" is deployed", result)
+	}
+	return nil
 }
 
 // await returns a stored release when it has an outcome, or when the client need not wait any longer.
@@ -197,13 +219,10 @@ func (f *follower) followRollback(ctx context.Context, failed api.Release, failu
 			if err == nil {
 				err = back.report(ctx, r)
 			}
-			if err != nil && r.Outcome == object.Succeeded {
-				return fmt.Errorf("%w\nIt is rolled back, but that has not mended everything: %w", failure, err)
-			}
 			if err != nil {
 				return fmt.Errorf("%w\nThe rollback has not succeeded: %w", failure, err)
 			}
-			return fmt.Errorf("release %d of stack %s has failed, and is rolled back:\n%s", failed.Number, f.stack, printableLines(failed.Error))
+			return fmt.Errorf("release %d of stack %s has failed, and is rolled back%s:\n%s", failed.Number, f.stack, withheld(r), printableLines(failed.Error))
 		}
 	}
 }
@@ -216,12 +235,22 @@ func (f *follower) show(r api.Release) error {
 		if i < len(f.shown.Services) {
 			before = f.shown.Services[i]
 		}
-		if s.Sent && !before.Sent {
+		retreats := r.Outcome == object.Deploying && s.Fails
+		switch {
+		case retreats && !before.Fails:
+			fmt.Fprintf(f.docker.Out(), "Service %s does not start in its old version, and returns to what it ran\n", s.Name)
+		case s.Sent && !before.Sent && s.Action != object.StepKeep && !retreats:
 			fmt.Fprintln(f.docker.Out(), f.sentLine(s))
 		}
-		isOfInterest := s.Action != object.StepKeep && (!f.detach || isUnsent(s)) && !f.waitsForUs(s)
-		if s.State != before.State && isOfInterest && !f.quiet {
+		// A command that leaves says what is still to come. One that stays says only what is unusual, and each thing once.
+		isOfInterest := !s.Routine && r.Outcome == object.Deploying && !slices.Contains(f.said, s.State)
+		if f.detach {
+			isOfInterest = isUnsent(s)
+		}
+		isNews := s.Action != object.StepKeep && s.State != before.State && s.State != "" && !f.waitsForUs(s)
+		if isNews && isOfInterest && !f.quiet {
 			fmt.Fprintln(f.docker.Out(), progressLine(s))
+			f.said = append(f.said, s.State)
 		}
 	}
 	f.shown = r
@@ -251,8 +280,8 @@ func (f *follower) sentLine(s api.ReleaseService) string {
 		return "Removing service " + s.Name
 	default:
 	}
-	i := slices.IndexFunc(f.steps, func(step api.StackStep) bool { return step.Name == s.Name })
-	if i < 0 {
+	i := slices.IndexFunc(f.steps, func(step api.StackStep) bool { return step.Kind == "service" && step.Name == s.Name })
+	if i < 0 || f.steps[i].ID == "" {
 		return "Updating service " + s.Name
 	}
 	var fields []string

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"path"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -73,9 +74,10 @@ func historyOf(ctx context.Context, docker command.Cli, stack string, number uin
 // printHistory prints a table of the releases, followed by the state of the last one and the changes made since.
 func printHistory(w io.Writer, stack string, history api.History, now time.Time) error {
 	table := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(table, "RELEASE\tCREATED\tBY\tOUTCOME\tCHANGES")
+	fmt.Fprintln(table, "RELEASE\tCREATED\tCOMMIT\tIMAGES\tBY\tOUTCOME\tCHANGES")
 	for _, r := range history.Releases {
-		fmt.Fprintf(table, "%d\t%s ago\t%s\t%s\t%s\n", r.Number, units.HumanDuration(now.Sub(r.Created)),
+		fmt.Fprintf(table, "%d\t%s ago\t%s\t%s\t%s\t%s\t%s\n", r.Number, units.HumanDuration(now.Sub(r.Created)),
+			apiclient.Printable(cmp.Or(r.Commit, "-")), apiclient.Printable(imagesOf(r)),
 			apiclient.Printable(cmp.Or(r.By, "-")), r.Outcome, apiclient.Printable(changesOf(stack, r)))
 	}
 	if err := table.Flush(); err != nil {
@@ -85,6 +87,7 @@ func printHistory(w io.Writer, stack string, history api.History, now time.Time)
 	if last.Error != "" {
 		fmt.Fprintf(w, "\nRelease %d:\n%s\n", last.Number, printableLines(last.Error))
 	}
+	printLines(w, last.Withheld)
 	for _, s := range last.Services {
 		if last.Outcome == object.Deploying && s.Action != object.StepKeep && s.State != "" {
 			fmt.Fprintln(w, progressLine(s))
@@ -108,21 +111,57 @@ func changesOf(stack string, r api.Release) string {
 			names = append(names, sign+strings.TrimPrefix(s.Name, stack+"_"))
 		}
 	}
-	list := strings.Join(names, ", ")
+	list := cmp.Or(strings.Join(names, ", "), "no service")
+	if len(r.Withheld) > 0 {
+		list += "; edits withheld"
+	}
 	switch {
-	// A release without an author was recorded by the swarm, for services that were changed without a deployment.
-	case r.By == "" && r.Number == 1:
+	case r.Origin != 0:
+		return fmt.Sprintf("rollback to %d: %s", r.Origin, list)
+	case r.By == "" && len(names) == 0:
 		return "the stack as it was found"
 	case r.By == "":
-		return "changed by hand: " + cmp.Or(list, "a service was added or removed")
-	case r.Origin != 0:
-		return fmt.Sprintf("rollback to %d: %s", r.Origin, cmp.Or(list, "no service"))
+		return "changed by hand: " + list
+	case r.Recorded:
+		return "by Docker's API: " + list
 	}
-	return cmp.Or(list, "no service")
+	return list
+}
+
+// imagesOf names the images of the services that a release has changed, or of all if it has changed none.
+func imagesOf(r api.Release) string {
+	const most = 3
+	hasChanges := slices.ContainsFunc(r.Services, func(s api.ReleaseService) bool { return s.Action != object.StepKeep })
+	var images []string
+	for _, s := range r.Services {
+		image := shortImage(s.Image)
+		isShown := s.Image != "" && (s.Action != object.StepKeep || !hasChanges)
+		if isShown && !slices.Contains(images, image) {
+			images = append(images, image)
+		}
+	}
+	if len(images) > most {
+		images = append(images[:most], "and more")
+	}
+	return cmp.Or(strings.Join(images, ", "), "-")
+}
+
+// shortImage returns an image's name without its registry and path, and with only the beginning of its digest.
+func shortImage(image string) string {
+	name, sum, isPinned := strings.Cut(image, "@sha256:")
+	name = strings.TrimSuffix(path.Base(name), ":latest")
+	if isPinned {
+		return fmt.Sprintf("%s@%.8s", name, sum)
+	}
+	return name
 }
 
 func printRelease(w io.Writer, r api.Release) error {
 	fmt.Fprintln(w, apiclient.Printable(fmt.Sprintf("Release %d, %s, by %s: %s", r.Number, r.Created.Local().Format(time.DateTime), cmp.Or(r.By, "hand"), r.Outcome)))
+	if r.Commit != "" {
+		fmt.Fprintln(w, "Commit", apiclient.Printable(r.Commit))
+	}
+	printLines(w, r.Withheld)
 	if r.Error != "" {
 		fmt.Fprintln(w, printableLines(r.Error))
 	}

@@ -28,14 +28,19 @@ import (
 // lastLines is how much of a failing task's log is shown.
 const lastLines = "15"
 
-// report prints the result of a release: a table of the services with their addresses, and the end of the log of
-// each task that the release names as failing. It returns an error unless the release has succeeded and all services
-// run.
+// report prints the result of a release, and returns an error unless it has succeeded. After a success that is where
+// the new services answer. Otherwise it is a table of all services, and the end of the log of each failing task.
 func (f *follower) report(ctx context.Context, r api.Release) error {
-	services, _ := f.docker.Client().ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(f.stack)}) // after an error, no address or log is shown
-	live := release.State{Services: services.Items}
+	if r.Outcome == object.Succeeded {
+		f.printAddresses(ctx, r)
+		for line := range strings.Lines(r.Error) {
+			f.warn("unchanged " + line)
+		}
+		return nil
+	}
+	live := f.services(ctx)
 	if !f.quiet {
-		f.printTable(ctx, r, live)
+		f.printTable(r)
 	}
 	for _, s := range r.Services {
 		if lines := f.logOf(ctx, s.Task, live.Service(s.Name)); lines != "" {
@@ -47,12 +52,10 @@ func (f *follower) report(ctx context.Context, r api.Release) error {
 	}
 	why := printableLines(r.Error)
 	switch {
-	case r.Outcome == object.Succeeded && why != "":
-		return fmt.Errorf("stack %s is deployed, but does not run as it should. These services are unchanged, and were failing before:\n%s", f.stack, why)
-	case r.Outcome == object.Succeeded:
-		return nil
 	case r.Outcome == object.Superseded:
 		return fmt.Errorf("stack %s was changed again before this release had a result:\n%s", f.stack, why)
+	case r.Origin != 0:
+		return fmt.Errorf("the rollback of stack %s has failed:\n%s", f.stack, why)
 	case slices.ContainsFunc(r.Services, isUnsent):
 		return fmt.Errorf("stack %s is only partly deployed, and its other services stay as they were:\n%s", f.stack, why)
 	}
@@ -68,17 +71,35 @@ func printableLines(text string) string {
 	return strings.Join(lines, "\n")
 }
 
-func (f *follower) printTable(ctx context.Context, r api.Release, now release.State) {
-	table := tabwriter.NewWriter(f.docker.Out(), 0, 0, 3, ' ', 0)
-	fmt.Fprintln(table, "\nSERVICE\tSTATE\tADDRESS")
-	hosts := f.hosts(ctx)
-	for _, s := range r.Services {
-		var list []string
-		if live := now.Service(s.Name); live != nil {
-			list = addresses(*live, hosts[live.ID])
+func (f *follower) services(ctx context.Context) release.State {
+	services, _ := f.docker.Client().ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(f.stack)}) // after an error, no address or log is shown
+	return release.State{Services: services.Items}
+}
+
+// printAddresses says where the services that a release has created answer.
+func (f *follower) printAddresses(ctx context.Context, r api.Release) {
+	created := slices.DeleteFunc(slices.Clone(r.Services), func(s api.ReleaseService) bool { return s.Action != object.StepCreate })
+	if f.quiet || len(created) == 0 {
+		return
+	}
+	now, hosts := f.services(ctx), f.hosts(ctx)
+	for _, s := range created {
+		live := now.Service(s.Name)
+		if live == nil {
+			continue
 		}
+		if list := addresses(*live, hosts[live.ID]); len(list) > 0 {
+			fmt.Fprintln(f.docker.Out(), s.Name, "is at", strings.Join(list, ", "))
+		}
+	}
+}
+
+func (f *follower) printTable(r api.Release) {
+	table := tabwriter.NewWriter(f.docker.Out(), 0, 0, 3, ' ', 0)
+	fmt.Fprintln(table, "\nSERVICE\tSTATE")
+	for _, s := range r.Services {
 		if removed := s.Action == object.StepRemove && s.Sent; !removed {
-			fmt.Fprintf(table, "%s\t%s\t%s\n", s.Name, brief(s.State), cmp.Or(strings.Join(list, ", "), "-"))
+			fmt.Fprintf(table, "%s\t%s\n", s.Name, brief(s.State))
 		}
 	}
 	_ = table.Flush() // the returned error has the outcome, too

@@ -1,10 +1,12 @@
 package stackcmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
@@ -18,11 +20,12 @@ import (
 // rollback is a new release with the specs of an earlier one, so its progress is shown like that of a deployment.
 func rollbackCommand(docker command.Cli) *cobra.Command {
 	f := &follower{docker: docker, warn: func(warnings ...string) { warn(docker, warnings...) }}
+	var stopJobs bool
 	cmd := &cobra.Command{
 		Use:   "rollback [OPTIONS] STACK [RELEASE]",
 		Short: "Return a stack to an earlier release",
-		Long: "Return all services of a stack to an earlier release, by default to the last one that worked.\n" +
-			"The data in volumes stays as it is, and no job runs again.",
+		Long: "Return all services of a stack to an earlier release, by default to the last good one before the present.\n" +
+			"Data, scaling, maintenance pages and updated secrets stay as they are, and no job runs again.",
 		Args:                  dockercli.RequiresRangeArgs(1, 2),
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -32,7 +35,8 @@ func rollbackCommand(docker command.Cli) *cobra.Command {
 			}
 			f.stack = args[0]
 			var reply api.ReleaseReply
-			if err = apiclient.Post(cmd.Context(), docker.Client(), route(f.stack, "rollback"), api.RollbackRequest{To: number}, &reply); err != nil {
+			if err = apiclient.Post(cmd.Context(), docker.Client(), route(f.stack, "rollback"), api.RollbackRequest{To: number, StopJobs: stopJobs}, &reply); err != nil {
+				listChoices(cmd.Context(), docker, f.stack)
 				return orNoReleases(err)
 			}
 			fmt.Fprintln(docker.Out(), goingBack(f.stack, reply.To))
@@ -41,7 +45,15 @@ func rollbackCommand(docker command.Cli) *cobra.Command {
 	}
 	cmd.Flags().BoolVarP(&f.detach, "detach", "d", false, "Exit without waiting for the result")
 	cmd.Flags().BoolVarP(&f.quiet, "quiet", "q", false, "Suppress progress output")
+	addStopJobs(cmd, &stopJobs)
 	return cmd
+}
+
+// listChoices prints the history of a stack whose rollback needs the number of a release.
+func listChoices(ctx context.Context, docker command.Cli, stack string) {
+	if history, err := historyOf(ctx, docker, stack, 0); err == nil && history.Previous == 0 {
+		_ = printHistory(docker.Out(), stack, history, time.Now()) // the caller has the error that matters
+	}
 }
 
 func goingBack(stack string, number uint64) string {

@@ -60,6 +60,9 @@ func (s target) ignoresLabels() bool {
 // runsAsCompose reports whether the server can give services the behaviour that they have under Compose.
 func (s target) runsAsCompose() bool { return s.levels.Highest >= api.ComposeLevel }
 
+// takesWholeRelease reports whether the server takes a release's networks, secrets and configs in the same request.
+func (s target) takesWholeRelease() bool { return s.levels.Highest >= api.DecisionsLevel }
+
 // checkAtomic refuses --atomic for a swarm that cannot store the release to go back to.
 func (s target) checkAtomic(atomic bool) error {
 	isBehind := func(n object.NodeFormat) bool { return n.Role == swarm.NodeRoleManager && n.Level < api.ReleaseLevel }

@@ -28,8 +28,20 @@ import (
 // maxLookups limits how many images are looked up at once.
 const maxLookups = 16
 
-// submit has the server plan a release, or plans it here if the server cannot.
-func (s target) submit(ctx context.Context, stack string, req api.ReleaseRequest) (reply api.ReleaseReply, err error) {
+// submit has the server plan a release, or plans it here if the server cannot. checked is the plan for the objects.
+func (s target) submit(ctx context.Context, stack string, req api.ReleaseRequest, objects api.StackObjects, checked []api.StackStep) (reply api.ReleaseReply, err error) {
+	if s.takesWholeRelease() {
+		whole := req
+		whole.Networks, whole.Secrets, whole.Configs = objects.Networks, objects.Secrets, objects.Configs
+		err = apiclient.Post(ctx, s.docker.Client(), route(stack, "releases"), whole, &reply)
+		if isTooLarge := isUnreadableRequest(err); !isTooLarge {
+			return reply, err
+		}
+	}
+	created := func(kind, name string) { fmt.Fprintln(s.docker.Out(), "Creating", kind, name) }
+	if err = release.Upload(ctx, s.docker.Client(), stack, objects, checked, created); err != nil {
+		return reply, err
+	}
 	if s.levels.Highest < api.ReleaseLevel {
 		return s.planHere(ctx, stack, req)
 	}
@@ -58,7 +70,7 @@ func (s target) planHere(ctx context.Context, stack string, req api.ReleaseReque
 		return reply, err
 	}
 	reply.Warnings = s.pinAll(ctx, req, now)
-	planned := release.Plan(nil, release.Wanted{Stack: stack, Services: req.Services, Prune: req.Prune, Inactive: req.Inactive, Unset: req.Unset}, now)
+	planned := release.Plan(nil, release.Wanted{Stack: stack, Services: req.Services, Prune: req.Prune, Inactive: req.Inactive, Unset: req.Unset, StopJobs: req.StopJobs}, now)
 	for i := range planned.Release.Steps {
 		step := &planned.Release.Steps[i]
 		if step.Spec == nil {

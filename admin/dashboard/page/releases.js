@@ -12,8 +12,9 @@ import { changed, fetched, sorted, swarm } from './swarm.js';
 
 /**
  * These are the types of package api.
- * @typedef {{Name: string, Action: string, Sent: boolean, State?: string, Fails?: boolean}} Step
- * @typedef {{Number: number, By?: string, Created: string, Origin?: number, Services: Step[] | null, Outcome: string, Error?: string}} Release
+ * @typedef {{Name: string, Action: string, Image?: string, Sent: boolean, State?: string, Fails?: boolean}} Step
+ * @typedef {{Number: number, By?: string, Created: string, Origin?: number, Services: Step[] | null, Outcome: string, Error?: string,
+ *   Commit?: string, Withheld?: string[], Recorded?: boolean}} Release
  * @typedef {{Releases: Release[], Previous: number, Since?: {Name: string, Action: string}[], NotStored?: string}} History
  */
 
@@ -51,7 +52,7 @@ export const rollBack = (stack, history, to) => button('Roll back', () => {
   const request = { From: history.Releases.at(-1)?.Number, To: to };
   openDialog('Roll back', stack, {
     body: () => [
-      h('p', `Returns all services to release ${to}, with its images, files and secrets.`),
+      h('p', `Returns all services to release ${to}, with its images and files. Scaling, maintenance pages and updated secrets stay.`),
       h('p.warning', 'The data in volumes stays as it is, and no job runs again. A migration is not undone.'),
     ],
     line: () => skep('stack', 'rollback', stack, String(to)),
@@ -85,6 +86,7 @@ export function lastRelease({ Releases, Since }) {
     h('.card.release', { 'aria-live': 'polite' },
       h('p', h('b', `Release ${r.Number}`), r.Origin && ` (rollback to ${r.Origin})`, ' ', outcome(r), ' ', h('small', r.By && `by ${r.By}, `, when(new Date(r.Created)))),
       steps.map((step) => h('p.step', { key: step.Name }, linkTo(step.Name), h(step.Fails ? 'span.reason' : 'span', step.State))),
+      r.Withheld?.map((text) => h('p.warning', { key: text }, text)),
       failure(r.Error)),
     Since && h('p.warning', `Changed by hand since release ${r.Number}: ${byHand(Since)}.`),
   ];
@@ -99,8 +101,23 @@ function changesOf(stack, r) {
   /** @param {string} name */
   const short = (name) => (name.startsWith(`${stack}_`) ? name.slice(stack.length + 1) : name);
   const names = (r.Services ?? []).filter((step) => step.Action in signs).map((step) => signs[step.Action] + short(step.Name)).join(', ');
-  if (!r.By) return r.Number === 1 ? 'the stack as it was found' : `changed by hand: ${names || 'a service was added or removed'}`;
-  return `${r.Origin ? `rollback to ${r.Origin}: ` : ''}${names || 'no service'}`;
+  const list = `${names || 'no service'}${r.Withheld ? '; edits withheld' : ''}`;
+  if (r.Origin) return `rollback to ${r.Origin}: ${list}`;
+  if (!r.By) return names ? `changed by hand: ${list}` : 'the stack as it was found';
+  return r.Recorded ? `by Docker's API: ${list}` : list;
+}
+
+/**
+ * imagesOf names the images of the services that a release has changed, or of all if it has changed none.
+ * @param {Release} r
+ */
+function imagesOf(r) {
+  const steps = r.Services ?? [];
+  const changes = steps.filter((step) => step.Action in signs);
+  const images = new Set((changes.length ? changes : steps).flatMap((step) => step.Image ?? []));
+  /** @param {string} image */
+  const short = (image) => image.replace(/^.*\//, '').replace(/:latest(?=@|$)/, '').replace(/@sha256:(.{8}).*/, '@$1');
+  return [...images].map((image) => h('div', { key: image, title: image }, short(image)));
 }
 
 /**
@@ -109,11 +126,13 @@ function changesOf(stack, r) {
  */
 export function releaseTable(stack, history) {
   const { Releases, NotStored } = history;
-  const none = NotStored ? `This swarm keeps none yet: ${NotStored}.` : 'None. "skep stack deploy" and the dashboard make them, "docker stack deploy" does not.';
+  const none = NotStored ? `This swarm keeps none yet: ${NotStored}.` : 'None. "skep stack deploy" or the dashboard makes the first.';
   /** @type {Record<string, (r: Release) => unknown>} */
   const columns = {
     Release: (r) => String(r.Number),
     Created: (r) => when(new Date(r.Created)),
+    Commit: (r) => r.Commit,
+    Images: imagesOf,
     By: (r) => r.By,
     Outcome: (r) => h('span', { title: r.Error }, outcome(r)),
     Changes: (r) => changesOf(stack, r),

@@ -9,6 +9,7 @@ package stackapi
 import (
 	"context"
 	"net/http"
+	"sync"
 
 	"skep/admin"
 	"skep/admin/api"
@@ -25,6 +26,10 @@ type API struct {
 	// Self serves the node's whole API, to which the steps of releases are sent. If it is nil, releases are left to
 	// the client.
 	Self http.Handler
+
+	// storing is held from the upload of a deploy's secrets until its release is stored, so that two deploys through
+	// this manager do not keep replacing each other's data.
+	storing sync.Mutex
 }
 
 // Routes returns the routes for clients.

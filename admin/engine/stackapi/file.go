@@ -41,7 +41,7 @@ func (a *API) showFile(w http.ResponseWriter, r *http.Request) error {
 	if o, ok := s.Stacks.Get(name); ok && len(current) > 0 {
 		file = api.StackFile{Compose: o.Compose, By: o.By, Deployed: o.UpdatedAt, Since: changes(o.Services, current)}
 		file.Variables, file.Missing = variablesFor(o.Variables, role)
-	} else if last := s.LastRelease(name); last != nil {
+	} else if last := release.LastOfFile(s.History(name)); last != nil {
 		file = api.StackFile{Compose: last.Compose, By: last.By, Deployed: last.CreatedAt, Since: release.ByHand(last, swarmstate.Stack(s, name))}
 		file.Variables, file.Missing = variablesFor(last.Variables, role)
 	}

@@ -41,7 +41,7 @@ func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 		history.Releases = append(history.Releases, release.View(each))
 	}
 	now := swarmstate.Stack(s, name)
-	if previous := release.Previous(releases, now); previous != nil {
+	if previous := release.Previous(releases, now); previous != nil && release.Doubt(previous, now) == "" {
 		history.Previous = previous.Number
 	}
 	if len(releases) > 0 {

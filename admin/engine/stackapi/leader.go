@@ -134,6 +134,9 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 	if err != nil {
 		return err
 	}
+	// "secret update", and the further requests of a recorded deploy, change the specs of the stored release. This
+	// worker then ends, and the next one reads them.
+	saved := object.Copy(r)
 	runner := release.Runner{
 		Look: func(context.Context) (release.State, error) {
 			snap := s.Snapshot()
@@ -143,18 +146,19 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 			return swarmstate.Stack(snap, r.Stack), nil
 		},
 		Send: func(ctx context.Context, step *object.ReleaseStep, now release.State) error {
-			if currentVersion(s.Snapshot(), r) == nil {
+			if !release.Repeats(currentVersion(s.Snapshot(), r), saved) {
 				return errOver
 			}
 			// An admin's rollback must not give an admin's rights to a spec that was written without them.
-			isRollback := r.Origin != 0
-			ctx = asAuthor(release.Sending(ctx, r, step), r, step.Restricted && isRollback)
+			ctx = asAuthor(release.Sending(ctx, r, step), r, step.Restricted && r.IsRollback())
 			_, err := release.Send(ctx, self, step, now) // the user got the warnings with the plan
 			return err
 		},
 		Save: func(ctx context.Context, r *object.Release) error {
-			return updateRelease(ctx, s, r, func(stored *object.Release) {
-				stored.Steps, stored.Begun = object.Copy(r.Steps), r.Begun
+			before := saved
+			saved = object.Copy(r)
+			return updateRelease(ctx, s, before, func(stored *object.Release) {
+				stored.Steps, stored.Begun, stored.Since = object.Copy(r.Steps), r.Begun, r.Since
 				stored.Outcome, stored.Error, stored.Ended = r.Outcome, r.Error, r.Ended
 				mayNeedRollback := r.Outcome == object.Deploying || r.Outcome == object.Failed
 				stored.Atomic = stored.Atomic && mayNeedRollback
@@ -167,7 +171,9 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 // undo rolls a stack back after its atomic release has failed. If the rollback is refused, undo adds the reason to
 // the release and clears Atomic, so that it is not tried again. A passing error is returned, and leads to a retry.
 func (a *API) undo(ctx context.Context, s store.Proposer, r *object.Release) error {
-	_, err := a.rollBack(asAuthor(ctx, r, false), r.Stack, api.RollbackRequest{From: r.Number})
+	// Nobody can be asked, so the target is named even if it is in doubt.
+	target := release.Previous(s.Snapshot().History(r.Stack), release.State{})
+	_, err := a.rollBack(asAuthor(ctx, r, false), r.Stack, api.RollbackRequest{From: r.Number, To: numberOf(target)})
 	if err == nil || ctx.Err() != nil || errdefs.IsUnavailable(err) {
 		return err
 	}
@@ -178,15 +184,16 @@ func (a *API) undo(ctx context.Context, s store.Proposer, r *object.Release) err
 }
 
 // updateRelease applies f to the stored form of a release, and repeats that after a conflicting write. It returns
-// errOver if the release is no longer the last of its stack.
+// errOver if the release is no longer the last of its stack, or has other specs than r.
 func updateRelease(ctx context.Context, s store.Proposer, r *object.Release, f func(stored *object.Release)) error {
 	for {
 		snap := s.Snapshot()
 		stored := object.Copy(currentVersion(snap, r))
-		if stored == nil {
+		if !release.Repeats(stored, r) {
 			return errOver
 		}
 		f(stored)
+		object.Lower(stored, snap.Cluster().Level())
 		tx := store.Begin(snap)
 		tx.Update(stored)
 		if _, err := s.Propose(ctx, tx); !errors.Is(err, store.ErrSequence) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
@@ -20,7 +21,11 @@ import (
 
 // rollBack returns a stack to an earlier release. A rollback is itself a new release, with the specs and the file of
 // the earlier one, so it is planned, checked and carried out like a deploy.
-func (a *API) rollBack(ctx context.Context, stack string, req api.RollbackRequest) (reply api.ReleaseReply, _ error) {
+func (a *API) rollBack(ctx context.Context, stack string, req api.RollbackRequest) (api.ReleaseReply, error) {
+	return replanning(func() (api.ReleaseReply, error) { return a.planRollback(ctx, stack, req) })
+}
+
+func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRequest) (reply api.ReleaseReply, _ error) {
 	s, err := a.State.Read(ctx)
 	if err != nil {
 		return reply, err
@@ -29,17 +34,24 @@ func (a *API) rollBack(ctx context.Context, stack string, req api.RollbackReques
 	if err != nil {
 		return reply, err
 	}
+	last := s.LastRelease(stack)
+	isUnderWay := last.Outcome == object.Deploying && last.Origin == cmp.Or(target.Origin, target.Number)
+	if isUnderWay && !req.StopJobs {
+		return api.ReleaseReply{Number: last.Number, To: target.Number, Steps: release.Planned{Release: last}.Steps()}, nil
+	}
 	// Add the specs of the services that ran at the time, but were not in that release's file.
 	target = release.Whole(target, s.History(stack))
-	plan, err := a.Services.PlanStack(ctx, release.Wanted{Stack: stack, BackTo: target}, api.StackObjects{}, api.ReleaseRequest{})
+	plan, err := a.Services.PlanStack(ctx, release.Wanted{Stack: stack, BackTo: target, StopJobs: req.StopJobs}, api.StackObjects{}, api.ReleaseRequest{})
 	if err != nil {
 		return reply, fmt.Errorf("nothing is rolled back to release %d: %w", target.Number, err)
 	}
 	if numberOf(plan.State.LastRelease(stack)) != numberOf(s.LastRelease(stack)) {
-		return reply, errOvertaken(stack) // the target was chosen from a history that has changed since
+		return reply, overtaken(stack) // the target was chosen from a history that has changed since
 	}
 	r := plan.Release
 	r.Compose, r.Variables, r.Mounts = target.Compose, target.Variables, target.Mounts
+	r.Commit = target.Commit
+	plan.Warnings = slices.DeleteFunc(plan.Warnings, func(text string) bool { return slices.Contains(plan.Advice, text) })
 	r.Warnings = plan.Warnings
 	for i := range r.Steps {
 		step := &r.Steps[i]
@@ -70,10 +82,14 @@ func targetOf(s *store.Snapshot, stack string, req api.RollbackRequest) (*object
 		return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %.200s has no releases: %s. skep service rollback takes one service back", stack, why)
 	}
 	if req.From != 0 && req.From != history[len(history)-1].Number {
-		return nil, errOvertaken(stack)
+		return nil, overtaken(stack)
 	}
 	if req.To == 0 {
-		if previous := release.Previous(history, swarmstate.Stack(s, stack)); previous != nil {
+		now := swarmstate.Stack(s, stack)
+		if previous := release.Previous(history, now); previous != nil {
+			if doubt := release.Doubt(previous, now); doubt != "" {
+				return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "nothing is rolled back, because %s. Name a release: skep stack rollback %s RELEASE", doubt, stack)
+			}
 			return previous, nil
 		}
 		why := "has no earlier release that worked"

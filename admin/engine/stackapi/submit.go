@@ -11,6 +11,7 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmapi"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/release"
 	"skep/store"
@@ -22,14 +23,28 @@ import (
 // specs of the services (submit). The dashboard sends the file, and the manager translates it (deployFile). Both end
 // in a release, the stored plan of the deploy, which the leader carries out.
 
+// maxCommit limits the length of [api.ReleaseRequest.Commit].
+const maxCommit = 80
+
 // submit plans a release of the given services, checks it with the caller's rights, and stores it.
 func (a *API) submit(ctx context.Context, stack string, req api.ReleaseRequest) (api.ReleaseReply, error) {
 	if err := checkRequest(stack, req); err != nil {
 		return api.ReleaseReply{}, err
 	}
-	want := release.Wanted{Stack: stack, Services: req.Services, Prune: req.Prune, Inactive: req.Inactive, Unset: req.Unset}
-	plan, err := a.Services.PlanStack(ctx, want, api.StackObjects{}, req)
+	return replanning(func() (api.ReleaseReply, error) { return a.planDeploy(ctx, stack, req) })
+}
+
+func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseRequest) (api.ReleaseReply, error) {
+	want := release.Wanted{Stack: stack, Services: object.Copy(req.Services), Prune: req.Prune, Inactive: req.Inactive, Unset: req.Unset, StopJobs: req.StopJobs}
+	others := api.StackObjects{Networks: req.Networks, Secrets: req.Secrets, Configs: req.Configs}
+	plan, err := a.Services.PlanStack(ctx, want, others, req)
 	if err != nil {
+		return api.ReleaseReply{}, err
+	}
+	ctx = context.WithoutCancel(ctx) // everything is there, so the client is no longer needed
+	a.storing.Lock()
+	defer a.storing.Unlock()
+	if plan, err = a.upload(ctx, plan, want, others); err != nil {
 		return api.ReleaseReply{}, err
 	}
 	r := plan.Release
@@ -40,17 +55,48 @@ func (a *API) submit(ctx context.Context, stack string, req api.ReleaseRequest) 
 		}
 	}
 	notKept := attachFile(plan.State, r, req.File, admin.Caller(ctx).Role)
-	r.Withheld = req.Withheld
+	r.Withheld, r.Commit = req.Withheld, req.Commit
 	specs := map[string]swarm.ServiceSpec{}
 	for _, spec := range req.Services {
 		specs[spec.Name] = spec
 	}
 	decided := merged(swarmstate.Decisions(plan.State, stack), req.Decided, api.DecisionsOf(specs))
-	reply, err := a.record(ctx, plan, &object.StackDecisions{ID: stack, Decisions: decided})
+	decided.Updates = plan.Updates
+	if len(plan.Updates) == 0 {
+		decided.Updates = nil // as it is stored, so that an unchanged deploy writes nothing
+	}
+	advice := slices.Concat(req.Advice, plan.Advice, notKept)
+	reply, err := a.record(ctx, plan, &object.StackDecisions{ID: stack, Decisions: decided, Advised: adviceDigests(advice)})
 	if isStored := reply.Number != 0; isStored {
 		reply.Warnings = append(reply.Warnings, notKept...)
 	}
+	reply.Warnings = withoutRepeats(plan.State, stack, slices.Concat(req.Advice, reply.Warnings))
 	return reply, err
+}
+
+// upload stores the networks, secrets and configs of a checked plan, and returns the plan with their IDs. The specs of
+// want have their images from that plan.
+func (a *API) upload(ctx context.Context, checked swarmapi.CheckedPlan, want release.Wanted, others api.StackObjects) (swarmapi.CheckedPlan, error) {
+	isUpload := func(s api.StackStep) bool { return s.Kind != "service" && s.Action != api.StepKeep }
+	uploads := slices.DeleteFunc(slices.Clone(checked.Steps), func(s api.StackStep) bool { return !isUpload(s) })
+	plan := checked
+	if len(uploads) > 0 {
+		self, err := a.client()
+		if err != nil {
+			return plan, err
+		}
+		if err = release.Upload(ctx, self, want.Stack, others, checked.Steps, func(string, string) {}); err != nil {
+			return plan, err
+		}
+		if plan, err = a.Services.Replan(ctx, checked, want, others); err != nil {
+			return plan, err
+		}
+		if slices.ContainsFunc(plan.Steps, isUpload) {
+			return plan, overtaken(want.Stack) // another deploy has given a name its own data meanwhile
+		}
+	}
+	plan.Steps = append(slices.DeleteFunc(plan.Steps, func(s api.StackStep) bool { return s.Kind != "service" }), uploads...)
+	return plan, nil
 }
 
 func checkRequest(stack string, req api.ReleaseRequest) error {
@@ -59,6 +105,9 @@ func checkRequest(stack string, req api.ReleaseRequest) error {
 	}
 	if len(req.Services) == 0 {
 		return httpapi.Invalid("a release needs at least one service")
+	}
+	if len(req.Commit) > maxCommit {
+		return httpapi.Invalid("Commit: want the ID of a commit, with at most %d characters", maxCommit)
 	}
 	seen := map[string]bool{}
 	for _, spec := range req.Services {
@@ -105,12 +154,10 @@ func (a *API) deployFile(ctx context.Context, stack string, req api.StackRequest
 		return reply, err
 	}
 	ctx = context.WithoutCancel(ctx) // closing the browser's page must not leave the stack half deployed
-	if err = release.Upload(ctx, self, stack, wanted, plan.Steps, func(string, string) {}); err != nil {
-		return reply, err
-	}
 	file := api.StackFile{Compose: req.Compose, Variables: req.Variables}
 	request := api.ReleaseRequest{Services: wanted.Services, File: file, Logins: req.Logins, Prune: req.Prune, Decided: wanted.Decided, KeepImages: wanted.KeepImages}
 	request.Inactive = wanted.Inactive
+	request.Networks, request.Secrets, request.Configs = wanted.Networks, wanted.Secrets, wanted.Configs
 	reply, err = a.submit(ctx, stack, request)
 	isStored := reply.Number != 0
 	if err != nil || isStored {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"reflect"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/stackhistory"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/custody"
@@ -139,5 +141,8 @@ func (p payloads[O, Spec]) replace(w http.ResponseWriter, r *http.Request) error
 		return err
 	}
 	admin.NameObject(r.Context(), id)
+	if err = stackhistory.Rotate(context.WithoutCancel(r.Context()), p.api.State, id); err != nil {
+		return fmt.Errorf("the %s has its new data, but a rollback may bring the earlier back, so repeat the command: %w", p.kind, err)
+	}
 	return httpapi.WriteJSON(w, http.StatusOK, swarm.SecretCreateResponse{ID: id})
 }

@@ -16,6 +16,7 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/release"
 	"skep/exec/imagetag"
+	"skep/store"
 	"skep/store/object"
 )
 
@@ -46,11 +47,12 @@ func splitImage(spec *swarm.ServiceSpec) (name imageName) {
 // pinner decides which image a new spec gets; docs/names.md has the rules. Its methods return
 // warnings.
 type pinner struct {
-	api  *API
-	old  *object.Service // nil for a new service
-	spec *swarm.ServiceSpec
-	auth *registry.AuthConfig
-	name imageName
+	api   *API
+	state *store.Snapshot
+	old   *object.Service // nil for a new service
+	spec  *swarm.ServiceSpec
+	auth  *registry.AuthConfig
+	name  imageName
 	// running is the digest that the service has under the same tag, if any.
 	running digest.Digest
 	// taken is the lookup whose image the service gets, if any.
@@ -59,8 +61,8 @@ type pinner struct {
 	isUnknown bool
 }
 
-func (a *API) pinner(old *object.Service, spec *swarm.ServiceSpec, auth *registry.AuthConfig) *pinner {
-	p := &pinner{api: a, old: old, spec: spec, auth: auth, name: splitImage(spec)}
+func (a *API) pinner(s *store.Snapshot, old *object.Service, spec *swarm.ServiceSpec, auth *registry.AuthConfig) *pinner {
+	p := &pinner{api: a, state: s, old: old, spec: spec, auth: auth, name: splitImage(spec)}
 	if old == nil {
 		return p
 	}
@@ -125,6 +127,17 @@ func (p *pinner) pin(ctx context.Context) []string {
 	return p.take(ctx, found)
 }
 
+// pinBuilt pins the image with an ID, which this node has built under the tag. The tag may mean another build by now.
+func (p *pinner) pinBuilt(ctx context.Context, id string) []string {
+	lookup, cancel := context.WithTimeout(ctx, pinTimeout)
+	defer cancel()
+	found, err := p.api.ResolveImage(lookup, p.name.tag+"@"+id, p.auth)
+	if err != nil { // a load balancer may have led the build to another manager
+		return append(p.pin(ctx), fmt.Sprintf("this manager lacks the image that was built as %s, so service %s gets the newest of that name", p.name.tag, p.spec.Name))
+	}
+	return p.take(ctx, found)
+}
+
 // unpin handles a tag that comes without the digest that it had. The client wants none, or
 // could not look it up; then each task would run whichever image its node has.
 func (p *pinner) unpin(ctx context.Context) []string {
@@ -156,17 +169,33 @@ func (p *pinner) checkPinned(ctx context.Context) []string {
 	return nil
 }
 
-// force takes an image that was built or loaded since. As in Docker, it takes none from a registry.
+// force takes an image that was built or loaded since the service's last change. As in Docker, it takes none from a registry.
 func (p *pinner) force(ctx context.Context) []string {
 	found, err := p.resolve(ctx)
 	switch {
 	case err != nil, found.Descriptor.Digest == p.running:
 	case found.Source == imagetag.Registry:
 		return []string{fmt.Sprintf("the registry has another image under %[1]s, and the service keeps its own: --image %[1]s takes it", p.name.tag)}
-	case found.Source == imagetag.Made && !p.older(ctx, found):
+	case found.Source == imagetag.Made && p.isFresh(found):
 		return p.take(ctx, found)
 	}
 	return nil
+}
+
+// isFresh reports whether an image was made after the last change of the service's tasks, and not for a release. That
+// release may have been rolled back, have failed before it reached the service, or be another stack's.
+func (p *pinner) isFresh(found imagetag.Resolution) bool {
+	for r := range p.state.Releases.All() {
+		hasImage := slices.ContainsFunc(r.Specs(), func(spec *swarm.ServiceSpec) bool { return splitImage(spec).digest == found.Descriptor.Digest })
+		if hasImage && !r.IsRecorded() {
+			return false
+		}
+	}
+	changed := p.old.UpdatedAt
+	if rev := p.state.Revision(p.old.ID, p.old.SpecVersion); rev != nil {
+		changed = rev.CreatedAt // UpdatedAt also follows the progress of an update
+	}
+	return found.At.After(changed)
 }
 
 func (p *pinner) resolve(ctx context.Context) (imagetag.Resolution, error) {

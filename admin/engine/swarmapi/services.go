@@ -17,6 +17,7 @@ import (
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/stackhistory"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
 	"skep/admin/release"
@@ -185,7 +186,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	// This may change the image in spec, by pinning its tag to a digest.
-	warnings := slices.Concat(a.pinner(nil, &spec, auth).settle(r), homes.Warnings(s, spec), volumeapi.ServiceWarnings(s, nil, spec))
+	warnings := slices.Concat(a.pinner(s, nil, &spec, auth).settle(r), homes.Warnings(s, spec), volumeapi.ServiceWarnings(s, nil, spec))
 	var o *object.Service
 	mark := a.Guard.Marks(r.Context(), s, spec)
 	hostaccess.DisownImage(r.Context(), &spec)
@@ -209,6 +210,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 				o.Endpoint.Spec.Mode = e.Mode
 			}
 		}
+		stackhistory.Record(r.Context(), tx, o, false)
 		return volumeapi.WriteService(r.Context(), tx, nil, o)
 	})
 	if err != nil {
@@ -286,6 +288,7 @@ func (a *API) rollBack(ctx context.Context, seen *store.Snapshot, svc *object.Se
 		if changesWork(s, old, o.Spec) && hostaccess.Restricts(ctx, o.Spec) {
 			store.RestrictService(tx, o, true)
 		}
+		stackhistory.Record(ctx, tx, o, true)
 		return volumeapi.WriteService(ctx, tx, old, o)
 	})
 }
@@ -301,6 +304,9 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 		return nil, err
 	}
 	if err := cmp.Or(checkChange(old, spec), CheckLabels(old, spec)); err != nil {
+		return nil, err
+	}
+	if err := stackhistory.Admit(r.Context(), s, &spec, deploys(old, spec)); err != nil {
 		return nil, err
 	}
 	// Only admins may give a service access to the host. The check is skipped if the tasks
@@ -327,7 +333,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 			auth = old.PreviousAuth
 		}
 	}
-	warnings = slices.Concat(a.pinner(old, &spec, auth).settle(r), dormantWarnings(old, spec), homes.Warnings(s, spec), volumeapi.ServiceWarnings(s, old, spec))
+	warnings = slices.Concat(a.pinner(s, old, &spec, auth).settle(r), dormantWarnings(old, spec), homes.Warnings(s, spec), volumeapi.ServiceWarnings(s, old, spec))
 	return append(warnings, a.serviceWarnings(spec)...), a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		old, err := swarmstate.FindService(s, ref)
 		if err != nil {
@@ -352,6 +358,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 		if changesWork(s, old, spec) {
 			store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))
 		}
+		stackhistory.Record(r.Context(), tx, o, false)
 		return volumeapi.WriteService(r.Context(), tx, old, o)
 	})
 }

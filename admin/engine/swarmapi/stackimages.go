@@ -42,7 +42,30 @@ func (p *stackPlanner) pinAll(ctx context.Context, specs []swarm.ServiceSpec, re
 	}
 	err := g.Wait()
 	p.Warnings = append(p.Warnings, slices.Concat(warnings...)...)
+	for i := range specs {
+		if note := p.movedTag(&specs[i], req); note != "" {
+			p.Notes = append(p.Notes, note)
+		}
+	}
 	return err
+}
+
+// movedTag returns the note for a service that gets another image under the same name, or "". Nothing in the file
+// shows such a change, and it may upgrade a database.
+func (p *stackPlanner) movedTag(spec *swarm.ServiceSpec, req api.ReleaseRequest) string {
+	old := p.existing(spec.Name)
+	if old == nil {
+		return ""
+	}
+	was, is := splitImage(&old.Spec), splitImage(spec)
+	named := spec.Labels["com.docker.stack.image"]
+	arePinned := was.digest != "" && is.digest != ""
+	hasMoved := arePinned && was.tag == is.tag && was.digest != is.digest
+	isChosen := slices.Contains(req.Built, named) || strings.Contains(named, "@")
+	if !hasMoved || isChosen {
+		return ""
+	}
+	return fmt.Sprintf("%s: the tag %s has moved from %.12s to %.12s (pull_policy: missing would keep the image)", spec.Name, is.tag, was.digest.Encoded(), is.digest.Encoded())
 }
 
 // pin gives one spec the digest of its image, unless --resolve-image says to skip the lookup. The label
@@ -66,8 +89,12 @@ func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api
 		return nil, nil
 	}
 	fillSpec(spec)
-	pinner := p.api.pinner(old, spec, req.Logins.For(c.Image))
-	warnings = pinner.pin(ctx)
+	pinner := p.api.pinner(p.state, old, spec, req.Logins.For(c.Image))
+	if id := req.BuiltIDs[c.Image]; id != "" {
+		warnings = pinner.pinBuilt(ctx, id)
+	} else {
+		warnings = pinner.pin(ctx)
+	}
 	pinner.mark(ctx)
 	// If the client sends the steps itself, the handler of its request needs the result of this lookup.
 	if pinner.taken != nil {

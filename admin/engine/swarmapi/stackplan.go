@@ -91,13 +91,18 @@ type CheckedPlan struct {
 	Release *object.Release
 	// State is what the plan was made from.
 	State *store.Snapshot
+	// Advice and Updates are those of [release.Planned].
+	Advice  []string
+	Updates map[string]object.UpdateDefaults
+	// images has what the lookup of the images had to say.
+	images api.StackPlan
 }
 
 // PlanStack plans a release, and returns the error with which the swarm would refuse one of its steps.
 // The networks, secrets and configs of others come before the services. images says how those of the
 // services are looked up. It changes the specs of want.
 func (a *API) PlanStack(ctx context.Context, want release.Wanted, others api.StackObjects, images api.ReleaseRequest) (_ CheckedPlan, err error) {
-	p := stackPlanner{api: a, name: want.Stack, freed: map[publishedPort]bool{}, created: map[string]bool{}, revived: map[string]string{}}
+	p := stackPlanner{api: a}
 	p.StackNotes = others.StackNotes
 	if p.state, err = a.State.Read(ctx); err != nil {
 		return CheckedPlan{}, err
@@ -105,7 +110,15 @@ func (a *API) PlanStack(ctx context.Context, want release.Wanted, others api.Sta
 	if err = p.pinAll(ctx, want.Services, images); err != nil {
 		return CheckedPlan{}, err
 	}
-	if p.state, err = a.State.Read(ctx); err != nil { // registries may have taken long
+	return a.Replan(ctx, CheckedPlan{images: p.StackPlan}, want, others)
+}
+
+// Replan is [API.PlanStack] for the specs that an earlier plan has given their images.
+func (a *API) Replan(ctx context.Context, earlier CheckedPlan, want release.Wanted, others api.StackObjects) (_ CheckedPlan, err error) {
+	p := stackPlanner{api: a, name: want.Stack, freed: map[publishedPort]bool{}, created: map[string]bool{}, revived: map[string]string{}}
+	p.StackPlan = earlier.images
+	p.Warnings = slices.Clone(p.Warnings)
+	if p.state, err = a.State.Read(ctx); err != nil {
 		return CheckedPlan{}, err
 	}
 	p.objects = a.Guard.SwarmObjects(ctx, p.state)
@@ -117,7 +130,7 @@ func (a *API) PlanStack(ctx context.Context, want release.Wanted, others api.Sta
 	}
 	planned, err := p.addServices(ctx, want)
 	p.Digest = api.DigestOf(p.Steps)
-	return CheckedPlan{StackPlan: p.StackPlan, Release: planned, State: p.state}, err
+	return CheckedPlan{StackPlan: p.StackPlan, Release: planned.Release, State: p.state, Advice: p.advice, Updates: planned.Updates, images: earlier.images}, err
 }
 
 // stackPlanner compares a stack's objects with the swarm's state.
@@ -126,6 +139,8 @@ type stackPlanner struct {
 	api   *API
 	state *store.Snapshot
 	name  string
+	// advice has those of the warnings that would be the same at every deploy of the file.
+	advice []string
 	// objects are what the services can name.
 	objects rights.Objects
 	// draft has the services, secrets and volumes of earlier steps.
@@ -136,6 +151,11 @@ type stackPlanner struct {
 	created map[string]bool
 	// revived has the IDs of those among them that are former versions.
 	revived map[string]string
+}
+
+func (p *stackPlanner) advise(texts ...string) {
+	p.Warnings = append(p.Warnings, texts...)
+	p.advice = append(p.advice, texts...)
 }
 
 func (p *stackPlanner) addObjects(ctx context.Context, wanted api.StackObjects) error {
@@ -178,7 +198,7 @@ func (p *stackPlanner) addNetwork(req network.CreateRequest) error {
 	if old, ok := exactlyNamed(p.state.Networks, req.Name); ok && !old.PendingDelete && old.Spec.Labels[api.StackLabel] == p.name {
 		step = step.Existing(old.ID, old.Version, nil)
 		for _, c := range api.DiffSpecs(old.Spec, n.Spec) {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("network %s keeps its %s: networks cannot be changed", req.Name, c.Field))
+			p.advise(fmt.Sprintf("network %s keeps its %s: networks cannot be changed", req.Name, c.Field))
 		}
 	} else if err = networkapi.CheckConflicts(p.state, n); err != nil {
 		return err

@@ -26,27 +26,29 @@ import (
 )
 
 // addServices plans the services, and checks each step as its request would be.
-func (p *stackPlanner) addServices(ctx context.Context, want release.Wanted) (*object.Release, error) {
+func (p *stackPlanner) addServices(ctx context.Context, want release.Wanted) (planned release.Planned, _ error) {
 	for i := range want.Services {
 		spec := &want.Services[i]
 		fillSpec(spec)
 		*spec = swarmstate.NameNetworks(p.state, *spec)
 		if err := cmp.Or(checkOwnPorts(*spec, want.Services[:i]), p.resolvePayloads(spec.TaskTemplate.ContainerSpec)); err != nil {
-			return nil, fmt.Errorf("service %s: %w", spec.Name, err)
+			return planned, fmt.Errorf("service %s: %w", spec.Name, err)
 		}
 	}
-	planned := release.Plan(p.state.LastRelease(p.name), want, swarmstate.Stack(p.state, p.name))
-	p.Notes = planned.Notes
-	p.Warnings = slices.Concat(p.Warnings, planned.Warnings, homes.Warnings(p.state, want.Services...))
+	planned = release.Plan(p.state.LastRelease(p.name), want, swarmstate.Stack(p.state, p.name))
+	p.Notes = slices.Concat(p.Notes, planned.Notes)
+	p.Warnings = slices.Concat(p.Warnings, planned.Warnings)
+	p.advice = append(p.advice, planned.Advice...)
+	p.advise(homes.Warnings(p.state, want.Services...)...)
 	for _, shown := range planned.Steps() {
 		if err := p.addService(ctx, planned.Release.Step(shown.Name), shown); err != nil {
-			return nil, fmt.Errorf("service %s: %w", shown.Name, err)
+			return planned, fmt.Errorf("service %s: %w", shown.Name, err)
 		}
 	}
 	if err := (httproute.Draft{State: p.state, Services: p.draft.Services, Secrets: p.draft.Secrets}).CheckSecrets(time.Now()); err != nil {
-		return nil, httpapi.Invalid("%v", err)
+		return planned, httpapi.Invalid("%v", err)
 	}
-	return planned.Release, nil
+	return planned, nil
 }
 
 // checkData refuses specs with which a service would start without its data.
@@ -91,7 +93,7 @@ func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep,
 		return nil
 	}
 	spec := object.Copy(*step.Spec)
-	p.Warnings = append(p.Warnings, p.api.serviceWarnings(spec)...)
+	p.advise(p.api.serviceWarnings(spec)...)
 	if step.Action == object.StepKeep {
 		p.Steps = append(p.Steps, shown)
 		return nil
@@ -102,7 +104,7 @@ func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep,
 	}
 	shown.Body = spec // the dashboard of an earlier version sends it
 	p.Steps = append(p.Steps, shown)
-	p.Warnings = append(p.Warnings, p.api.Volumes.Warnings(p.state, old, spec)...)
+	p.advise(p.api.Volumes.Warnings(p.state, old, spec)...)
 	if err := cmp.Or(p.allow(ctx, old, step, spec), p.check(ctx, old, spec)); err != nil {
 		return err
 	}

@@ -1,6 +1,8 @@
 package swarmstate
 
 import (
+	"slices"
+
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
@@ -14,6 +16,10 @@ import (
 // deploy and judges its progress.
 func Stack(s *store.Snapshot, name string) release.State {
 	state := release.State{Variables: StackVariables(s, name), Unfilled: map[string]bool{}}
+	state.History = s.History(name)
+	if decided, ok := s.StackDecisions.Get(name); ok {
+		state.Updates = decided.Updates
+	}
 	known := map[string]bool{} // the cache of UpToDate
 	for o := range s.Services.All() {
 		if o.PendingDelete || o.Spec.Labels[api.StackLabel] != name {
@@ -21,9 +27,12 @@ func Stack(s *store.Snapshot, name string) release.State {
 		}
 		shown := o.Service
 		shown.Spec = NameNetworks(s, o.Spec)
+		if o.PreviousSpec != nil {
+			shown.PreviousSpec = new(NameNetworks(s, *o.PreviousSpec))
+		}
 		state.Services = append(state.Services, shown)
 		for t := range s.Tasks.By(store.ByService, o.ID) {
-			state.Tasks = append(state.Tasks, release.Task{Task: TaskWithReason(s, t), UpToDate: UpToDate(s, t, known)})
+			state.Tasks = append(state.Tasks, release.Task{Task: TaskWithReason(s, t), UpToDate: UpToDate(s, t, known), PreDeploy: t.IsPreDeploy(), Serving: t.Serving})
 		}
 	}
 	for v := range s.Volumes.All() {
@@ -34,7 +43,26 @@ func Stack(s *store.Snapshot, name string) release.State {
 	for n := range s.Nodes.All() {
 		state.Nodes = append(state.Nodes, n.Shown())
 	}
+	state.Rotated = rotated(s, state.History)
 	return state
+}
+
+// rotated returns the IDs of the secrets that a stack has from "secret update". A deploy stores its secrets before its
+// release, so they are those that are younger than the last deploy.
+func rotated(s *store.Snapshot, history []*object.Release) map[string]bool {
+	ids := map[string]bool{}
+	last := release.LastOfFile(slices.DeleteFunc(slices.Clone(history), (*object.Release).IsRollback))
+	if last == nil {
+		return ids
+	}
+	for _, spec := range last.Specs() {
+		for _, id := range object.PayloadIDs(spec.TaskTemplate.ContainerSpec) {
+			if o, ok := s.Secrets.Get(id); ok && o.CreatedAt.After(last.CreatedAt) {
+				ids[id] = true
+			}
+		}
+	}
+	return ids
 }
 
 // NameNetworks returns a spec whose networks have their names in place of their IDs.

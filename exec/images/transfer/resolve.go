@@ -59,6 +59,9 @@ func (s *Service) resolveRemote(ctx context.Context, named reference.Named, auth
 // resolveFixed takes the first answer of this store, other nodes and the registry.
 func (s *Service) resolveFixed(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {
 	rec, _, ok := s.store.Catalog().Named(named)
+	if id := catalog.DigestOf(named); !ok && id != "" { // a build tells its client only the image's ID
+		rec, ok = s.store.Catalog().Image(id)
+	}
 	if !ok && s.store.IsHello(named) {
 		var err error
 		if rec, err = s.store.MakeHello(ctx, named); err != nil && !errors.Is(err, errdefs.ErrNotFound) {

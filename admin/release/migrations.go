@@ -1,0 +1,68 @@
+package release
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
+)
+
+// A migration that is cut halfway can leave a database that only a person can mend. Updating or removing its job would
+// cut it, and so would restarting the database. A release therefore sends nothing while the migration of an earlier
+// one runs.
+
+// Migrates reports whether a service runs a job without a schedule, or its pre-deploy command.
+func (s State) Migrates(live *swarm.Service) bool {
+	tasks := slices.DeleteFunc(s.tasksOf(live), func(t Task) bool { return !isRunByRelease(live) && !t.PreDeploy })
+	t := tallyOf(live, tasks, 0)
+	// A node starts a task before the swarm hears of it, so one that is on its way counts. A job that keeps crashing
+	// always has such a task, though, and its fix would wait for ever.
+	isRetry := live.JobStatus != nil && len(t.crashed) > 0
+	isOnItsWay := func(t Task) bool {
+		isFree := t.NodeID != "" && t.Reason == object.ReasonNone
+		return t.Status.State == swarm.TaskStateStarting || isFree && !isRetry
+	}
+	return len(t.running) > 0 || slices.ContainsFunc(t.pending, isOnItsWay)
+}
+
+// awaitedMigration returns the service whose migration keeps a release from sending its steps, or "".
+func (s State) awaitedMigration(r *object.Release) string {
+	if r.StopsJobs || allSent(r) {
+		return ""
+	}
+	for i := range r.Steps {
+		step := &r.Steps[i]
+		live := s.Service(step.Name)
+		if live == nil || !s.Migrates(live) {
+			continue
+		}
+		isOwn := step.Changes() && (step.Sent || s.hasArrived(step))
+		if !isOwn && concerns(r, live) {
+			return step.Name
+		}
+	}
+	return ""
+}
+
+// concerns reports whether a release could harm what a service runs once. It cannot if that is an unchanged job which
+// no service waits for, and whose own dependencies stay as they are, such as a long export.
+func concerns(r *object.Release, live *swarm.Service) bool {
+	name := live.Spec.Name
+	needs := append(waitsFor(r.Stack, &live.Spec), name)
+	return live.JobStatus == nil || slices.ContainsFunc(r.Steps, func(other object.ReleaseStep) bool {
+		waitsForIt := other.Spec != nil && slices.Contains(waitsFor(r.Stack, other.Spec), name)
+		return waitsForIt || other.Unsent() && slices.Contains(needs, other.Name)
+	})
+}
+
+// awaiting returns the status of a service whose step waits for a migration. The wait has no time limit.
+func awaiting(r *object.Release, migration string) serviceStatus {
+	way := "deploy again with --stop-jobs"
+	if r.IsRollback() {
+		way = fmt.Sprintf("type skep stack rollback --stop-jobs %s", r.Stack)
+	}
+	state := fmt.Sprintf("waits until the migration of %s has ended: to stop that halfway, %s", migration, way)
+	return serviceStatus{condition: starting, state: state, jobRunning: true, isHeldUp: true}
+}

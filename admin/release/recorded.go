@@ -1,0 +1,187 @@
+package release
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+	"skep/store/object"
+)
+
+// A rollback must return to the code that ran before, whichever client has deployed that. Docker's API changes one
+// service at a time and knows no releases, so a manager records each such change of code as a release, which has
+// nothing to send and is judged like any other. Changes that no manager has recorded, because the stack had no history
+// yet or the manager was older, enter the history as they are found, before the next release.
+
+// sourceOf returns the newest release, up to last, that has given a service its present code, or nil.
+func (s State) sourceOf(last *object.Release, live *swarm.Service) *object.Release {
+	for _, r := range slices.Backward(s.upTo(last)) {
+		spec := specIn(r, live.Spec.Name)
+		wasSent := spec != nil && !r.Step(live.Spec.Name).Unsent()
+		if wasSent && sameCode(live.Spec, *spec) {
+			return r
+		}
+	}
+	return nil
+}
+
+// hasOtherCode reports whether something other than release r has created a service or changed its code since.
+func (s State) hasOtherCode(r *object.Release, live *swarm.Service) bool {
+	step := r.Step(live.Spec.Name)
+	switch {
+	case step == nil:
+		return true
+	case step.Spec == nil, sameCode(live.Spec, *step.Spec):
+		return false
+	case r.Outcome == object.Succeeded:
+		return true
+	}
+	// The service may have its former code because the step was never sent, or the swarm has rolled the update back.
+	return step.Before != digest(live.Spec) && s.sourceOf(r, live) == nil
+}
+
+// unrecorded returns the services of the last release whose code has changed since.
+func (s State) unrecorded(last *object.Release) []swarm.Service {
+	return slices.DeleteFunc(slices.Clone(s.Services), func(live swarm.Service) bool {
+		return specIn(last, live.Spec.Name) == nil || !s.hasOtherCode(last, &live)
+	})
+}
+
+// ByHand returns the services that were created, changed, operated or removed since release r.
+func ByHand(r *object.Release, now State) (changes []api.StackStep) {
+	note := func(name, action string) {
+		changes = append(changes, api.StackStep{Kind: "service", Name: name, Action: action})
+	}
+	for i := range now.Services {
+		live := &now.Services[i]
+		name := live.Spec.Name
+		switch spec := specIn(r, name); {
+		case r.Step(name) == nil:
+			note(name, api.StepCreate)
+		case now.hasOtherCode(r, live):
+			note(name, api.StepUpdate)
+		case spec != nil && r.Outcome == object.Succeeded && len(now.undoneBy(r, live, spec)) > 0:
+			note(name, api.StepUpdate)
+		}
+	}
+	for _, step := range r.Steps {
+		hadService := step.Spec != nil && (step.Action != object.StepCreate || step.Sent)
+		if hadService && now.Service(step.Name) == nil {
+			note(step.Name, api.StepRemove)
+		}
+	}
+	slices.SortFunc(changes, func(a, b api.StackStep) int { return cmp.Compare(a.Name, b.Name) })
+	return changes
+}
+
+// asItRuns returns a release that keeps each service as it is. last may be nil.
+func (s State) asItRuns(stack string, last *object.Release) *object.Release {
+	r := &object.Release{Stack: stack, Begun: true, Variables: s.Variables, Since: s.newestTaskVersion()}
+	var specs []swarm.ServiceSpec
+	for i := range s.Services {
+		live := &s.Services[i]
+		if isOutsideFile := last != nil && specIn(last, live.Spec.Name) == nil; isOutsideFile {
+			r.Steps = append(r.Steps, object.ReleaseStep{Name: live.Spec.Name, Action: object.StepLeave})
+		} else {
+			specs = append(specs, s.asDeployed(last, live, live.Spec))
+		}
+	}
+	for _, spec := range inOrder(stack, specs) {
+		step := object.ReleaseStep{Name: spec.Name, Action: object.StepKeep, Spec: &spec, Sent: true}
+		step.Bystander = last != nil && !isUnproven(last, spec.Name)
+		step.Completed = s.statusOf(r, &step).completed
+		r.Steps = append(r.Steps, step)
+	}
+	return r
+}
+
+// asDeployed returns a service's next spec without the scaling and the maintenance page that it has merely inherited.
+// In a release they would count as a part of the deploy, and a rollback would bring them back.
+func (s State) asDeployed(last *object.Release, live *swarm.Service, next swarm.ServiceSpec) swarm.ServiceSpec {
+	deployed, ok := s.deployed(last, live)
+	if !ok {
+		return next
+	}
+	deployed.secrets = nil // the version that the service has is the one that works
+	return deployed.with(operationsOf(&live.Spec), operationsOf(&next)).appliedTo(next)
+}
+
+// AsFound returns a release that records the stack as it runs before the release next, or nil if the history
+// describes it already. last may be nil.
+func AsFound(last, next *object.Release, now State, at time.Time) *object.Release {
+	if len(now.Services) == 0 {
+		return nil
+	}
+	changed := now.unrecorded(last)
+	// A release that has failed and then recovered is the code that runs. A repeated deploy gets its own verdict on it.
+	recovered := last != nil && !Repeats(last, next) && now.hasRecovered(last, at)
+	isDescribed := last != nil && len(changed) == 0
+	if isDescribed && !recovered {
+		return nil
+	}
+	found := now.asItRuns(next.Stack, last)
+	for _, live := range changed {
+		step := found.Step(live.Spec.Name)
+		step.Action = object.StepUpdate
+		step.Bystander = false
+	}
+	if recovered {
+		found.Commit = last.Commit
+	}
+	found.Outcome = object.Superseded
+	if now.works(found) {
+		found.Outcome = object.Succeeded
+	}
+	return found
+}
+
+// Record returns the release for a spec that a user gives a service through Docker's API, or nil if that is no deploy.
+// now is the stack before the change. A client deploys a stack with one request for each service, so the result is
+// last with a further change, and has its number, if last is such a deploy that has not reached the service yet.
+func Record(last *object.Release, now State, spec swarm.ServiceSpec, by string) *object.Release {
+	if !now.isDeploy(last, spec) {
+		return nil
+	}
+	step := object.ReleaseStep{Name: spec.Name, Action: object.StepCreate, Spec: &spec, Sent: true}
+	if live := now.Service(spec.Name); live != nil {
+		step.Action = object.StepUpdate
+		step.Before = digest(live.Spec)
+		step.Spec = new(now.asDeployed(last, live, spec))
+	}
+	isUnderWay := last.IsRecorded() && last.Outcome == object.Deploying && last.By == by
+	isReached := last.Step(spec.Name) != nil && last.Step(spec.Name).Changes()
+	r := object.Copy(last)
+	if !isUnderWay || isReached {
+		r = now.asItRuns(last.Stack, last)
+		r.By = by
+		r.Outcome = object.Deploying
+	}
+	if old := r.Step(spec.Name); old != nil {
+		*old = step
+	} else {
+		r.Steps = append(r.Steps, step)
+	}
+	return r
+}
+
+// isDeploy reports whether a spec that is sent through Docker's API deploys a service, rather than operates it.
+func (s State) isDeploy(last *object.Release, spec swarm.ServiceSpec) bool {
+	live, released := s.Service(spec.Name), specIn(last, spec.Name)
+	switch {
+	case released == nil && spec.Labels[imageLabel] == "":
+		return false // the service only has the stack's label, and no file describes it
+	case live == nil, !sameCode(live.Spec, spec):
+		return true
+	case released == nil:
+		return false
+	}
+	// "secret update" gives its version to the releases first (see [WithSecret]), so any other comes from a file.
+	changed := withChanges(nil, operationsOf(&live.Spec).secrets, operationsOf(&spec).secrets)
+	known := operationsOf(released).secrets
+	maps.DeleteFunc(changed, func(name, id string) bool { return known[name] == id })
+	return len(changed) > 0
+}
