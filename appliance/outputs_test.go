@@ -79,6 +79,10 @@ func releases() []release {
 				"credentials ls", "stack logs site", "service inspect shop site_db site_web", "network inspect fixed",
 			},
 		},
+		{
+			commit: "af6d227d",
+			reads: []string{"stack history --format json wiki", "stack services wiki", "service inspect wiki_db wiki_web"},
+		},
 	}
 }
 

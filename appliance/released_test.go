@@ -47,6 +47,8 @@ var told = []struct{ path, fields string }{
 	{`/v1.51/networks?filters={"scope":["swarm"]}`, "Id Name Scope Driver EnableIPv6 IPAM Internal Attachable Ingress Options Labels"},
 	{"/v1.51/volumes", "Volumes"},
 	{"/skep/notifiers", "Name Format Server"},
+	{"/skep/stacks/wiki/releases", "Releases"},
+	{"/skep/stacks/wiki/file", "Compose Variables"},
 }
 
 // TestReleased opens what each released version stored, with an object of every

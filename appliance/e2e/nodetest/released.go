@@ -11,7 +11,7 @@ import (
 )
 
 // PreviousRelease is the commit of the newest release.
-const PreviousRelease = "b7c84e69"
+const PreviousRelease = "af6d227d"
 
 // Released returns the path of the program of a released commit. The first call builds it.
 func Released(tb testing.TB, commit string) string {

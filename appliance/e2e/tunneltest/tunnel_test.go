@@ -221,7 +221,7 @@ func TestOlderNodes_AreToldWhatToDo(t *testing.T) {
 	r := newRig(t)
 	r.found("")
 	old := r.Add(t, "w1", "")
-	old.SetBinary(nodetest.Released(t, nodetest.PreviousRelease))
+	old.SetBinary(nodetest.Released(t, "b7c84e69")) // the last release without WireGuard
 	old.Start(t)
 	join := []string{"swarm", "join", "--token", strings.TrimSpace(r.skep("swarm join-token -q worker")), r.manager.Addr.String()}
 	if out, err := old.CLI(t, r.binary).Try(join...); err == nil || !strings.Contains(out, "update Skep on this node, or turn WireGuard off") {
