@@ -9,6 +9,8 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"skep/store/labelspec"
 )
 
 const (
@@ -96,6 +98,8 @@ func (in *Input) checkTrees() error {
 func (m Mount) spec(target string, trees bool) specs.Mount {
 	opts := slices.Clone(m.Options)
 	if m.Tmpfs {
+		// The API refuses the others, but an earlier version may have stored them.
+		opts = slices.DeleteFunc(opts, func(option string) bool { return !labelspec.IsTmpfsOption(option) })
 		if len(opts) == 0 {
 			opts = []string{"noexec", "nosuid", "nodev"}
 		}

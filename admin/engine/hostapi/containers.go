@@ -134,6 +134,9 @@ func (a *ContainerAPI) containerCreate(w http.ResponseWriter, r *http.Request) e
 	if _, err = logconfig.Parse(req.HostConfig.LogConfig.Type, req.HostConfig.LogConfig.Config); err != nil {
 		return err
 	}
+	if err = CheckTmpfs(req.HostConfig, &container.HostConfig{}); err != nil {
+		return err
+	}
 	if httpapi.Minor(r) >= 42 {
 		if err = CheckMounts(req.HostConfig.Mounts); err != nil {
 			return err

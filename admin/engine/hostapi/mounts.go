@@ -2,12 +2,15 @@ package hostapi
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 
 	"skep/admin/engine/httpapi"
+	"skep/store/labelspec"
 )
 
 // CheckMounts refuses types of mounts that are not implemented, and options of
@@ -35,6 +38,18 @@ func CheckMounts(all []mount.Mount) error {
 			if o.given && m.Type != o.of {
 				return httpapi.Invalid("%s must not be specified on mount type %q", o.name, m.Type)
 			}
+		}
+	}
+	return nil
+}
+
+// CheckTmpfs refuses the options of a tmpfs that Docker refuses. Those that before has are let through: an earlier
+// version has accepted them, and the service must remain changeable. Its nodes leave them out.
+func CheckTmpfs(h, before *container.HostConfig) error {
+	refused, accepted := labelspec.TmpfsErrors(h.Tmpfs, h.Mounts), labelspec.TmpfsErrors(before.Tmpfs, before.Mounts)
+	for _, key := range slices.Sorted(maps.Keys(refused)) {
+		if accepted[key] == nil {
+			return httpapi.Invalid("%v", refused[key])
 		}
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/engine/hostapi"
 	"skep/exec/runspec"
 	"skep/store/devicespec"
 	"skep/store/errkind"
@@ -28,6 +29,7 @@ func CheckLabels(old *object.Service, spec swarm.ServiceSpec) error {
 		checkAddresses(old.Spec, spec),
 		checkAnywhere(old.Spec, spec),
 		checkFolders(spec),
+		hostapi.CheckTmpfs(mountsOf(spec), mountsOf(old.Spec)),
 		checkHealth(old.Spec, spec),
 		checkStarted(old.Spec, spec))
 	if err == nil && LabelsApply(old, spec) {
@@ -82,6 +84,14 @@ func checkStarted(was, spec swarm.ServiceSpec) error {
 
 func containerOf(spec swarm.ServiceSpec) *swarm.ContainerSpec {
 	return cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{})
+}
+
+// mountsOf returns the mounts of a service, with those of its label for tmpfs.
+func mountsOf(spec swarm.ServiceSpec) *container.HostConfig {
+	c := containerOf(spec)
+	h := &container.HostConfig{Mounts: c.Mounts}
+	_ = labelspec.Apply(map[string]string{labelspec.Tmpfs: c.Labels[labelspec.Tmpfs]}, &container.Config{}, h) // checkOptions reports it
+	return h
 }
 
 // checkOptions refuses what the engine of any node would refuse.

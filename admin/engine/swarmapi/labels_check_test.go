@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/swarmapi"
@@ -44,6 +45,12 @@ func TestCheck(t *testing.T) {
 		{"skep.mine=1 c:skep.yours", "skep.mine=2 c:skep.yours", ""},
 		{"skep.mine", "c:skep.mine", ""},
 		{"", "skep.app", ""},
+		{"", "c:skep.tmpfs=/a:rw,exec,nosuid,relatime,norelatime,rshared,defaults,size=1m,mode=1777,uid=1,gid=1,nr_inodes=9", ""},
+		{"", "c:skep.tmpfs=/a:size=1m,tmpcopyup", `invalid tmpfs option "tmpcopyup" at /a`},
+		{"", "c:skep.tmpfs=/a:rro", "invalid tmpfs option"},
+		{"", "c:skep.tmpfs=/a:huge=always", "invalid tmpfs option"},
+		{"c:skep.tmpfs=/a:noswap", "c:skep.tmpfs=/a:noswap,size=1m", ""},
+		{"c:skep.tmpfs=/a:noswap", "c:skep.tmpfs=/a:noswap,idmap", `invalid tmpfs option "idmap"`},
 		{"", "skep.owner", ""},
 		{"", "c:skep.cpuset=all", "label skep.cpuset: "},
 		{"", "c:skep.security-opt=apparmor=mine", "does not use AppArmor"},
@@ -82,5 +89,16 @@ func TestCheck_RefusesToShareAndReserveGPUs(t *testing.T) {
 	spec.TaskTemplate.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{GenericResources: generic}}
 	if err := swarmapi.CheckLabels(nil, spec); err == nil || !strings.Contains(err.Error(), "reserves nvidia.com/gpu") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestCheck_RefusesOptionsOfATmpfsMountThatDockerRefuses(t *testing.T) {
+	for option, isAccepted := range map[string]bool{"exec": true, "noexec": true, "tmpcopyup": false, "exec,noswap": false, "suid": false} {
+		spec := specOf("")
+		options := &mount.TmpfsOptions{Options: [][]string{{option}}}
+		spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeTmpfs, Target: "/a", TmpfsOptions: options}}
+		if err := swarmapi.CheckLabels(nil, spec); (err == nil) != isAccepted {
+			t.Errorf("%s: got %v", option, err)
+		}
 	}
 }
