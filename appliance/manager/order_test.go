@@ -11,6 +11,7 @@ import (
 	"skep/appliance/manager/orchestrator"
 	"skep/store"
 	"skep/store/labelspec"
+	"skep/store/object"
 	"skep/store/startorder"
 )
 
@@ -24,6 +25,13 @@ func (w *world) cmdWaits(ts *testscript.TestScript, args []string) {
 	for t := range snap.Tasks.By(store.ByService, w.service(ts, one(ts, args)).ID) {
 		fmt.Fprintln(ts.Stdout(), startorder.Held(snap, t))
 	}
+}
+
+// cmdStackFile stores the file that a stack was deployed from: stackfile STACK FILE.
+func (w *world) cmdStackFile(ts *testscript.TestScript, args []string) {
+	w.raiseLevel()
+	w.store.Write(w.t, func(tx *store.Tx) { tx.Create(&object.Stack{ID: args[0], Compose: ts.ReadFile(args[1])}) })
+	synctest.Wait()
 }
 
 // cmdRollback returns a service to its previous spec: rollback NAME.

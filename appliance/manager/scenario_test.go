@@ -49,6 +49,7 @@ func TestScenarios(t *testing.T) {
 		"guest":        (*world).cmdGuest,
 		"volume":       (*world).cmdVolume,
 		"runs":         (*world).cmdRuns,
+		"stackfile":    (*world).cmdStackFile,
 		"waits":        (*world).cmdWaits,
 		"rollback":     (*world).cmdRollback,
 		"settled":      (*world).cmdSettled,

@@ -37,14 +37,17 @@ func Waiting(snap *store.Snapshot, svc *object.Service) (w Wait, waits bool) {
 	}
 	for _, name := range svc.Order.After {
 		other := resolve(svc, name, Draft{State: snap}.named)
-		if other == nil {
-			return Wait{For: name, Why: "does not exist"}, true
+		next := Wait{For: name, Why: "does not exist"}
+		if other != nil {
+			next = Wait{For: other.Spec.Name, Why: unmet(snap, other, !onlyStarted(svc, name))}
 		}
-		if hasFailed(snap, other) && hasRun(snap, svc) {
-			continue // the job is of a later deploy, whose failure must not keep the present version from restarting
-		}
-		if why := unmet(snap, other, !onlyStarted(svc, name)); why != "" {
-			return Wait{For: other.Spec.Name, Why: why}, true
+		switch {
+		case next.Why == "":
+		case other != nil && hasFailed(snap, other) && hasRun(snap, svc):
+			// The job is of a later deploy, whose failure must not keep the present version from restarting.
+		case onlyReplacesTasks(snap, svc, other) && isFromDependsOn(snap, svc, name):
+		default:
+			return next, true
 		}
 	}
 	return w, false
@@ -134,7 +137,7 @@ func unmet(snap *store.Snapshot, svc *object.Service, needsHealth bool) string {
 		return lacksHealth(snap, svc)
 	case counts.Running > 0:
 		return ""
-	case scaledToZero(svc):
+	case scaledToZero(&svc.Spec):
 		return "is scaled to zero"
 	case svc.Order != nil && svc.Order.Run.State == object.PreDeployFailed:
 		return "has a failed pre-deploy command"
@@ -180,8 +183,8 @@ func hasEnded(snap *store.Snapshot, svc *object.Service) bool {
 	return false
 }
 
-func scaledToZero(svc *object.Service) bool {
-	m := svc.Spec.Mode.Replicated
+func scaledToZero(spec *swarm.ServiceSpec) bool {
+	m := spec.Mode.Replicated
 	return m != nil && m.Replicas != nil && *m.Replicas == 0
 }
 

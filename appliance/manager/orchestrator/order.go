@@ -35,10 +35,12 @@ func (d dependents) follow(agenda loop.Agenda, before *store.Snapshot, ch store.
 			touched[is.ServiceID] = true
 		}
 	}
-	// The failed task of a global job ceases to count when its node goes.
-	all := renamed || slices.ContainsFunc(ch.Keys, func(k store.Key) bool { return k.Kind == object.KindNode })
+	// The failed task of a global job ceases to count when its node goes. What depends_on holds also depends on
+	// the stack, and on whether the service itself has run.
+	kinds := []object.Kind{object.KindNode, object.KindRelease, object.KindStack, object.KindStackDecisions}
+	all := renamed || slices.ContainsFunc(ch.Keys, func(k store.Key) bool { return slices.Contains(kinds, k.Kind) })
 	for id, was := range d {
-		if !all && !slices.ContainsFunc(was.on, func(on string) bool { return touched[on] }) {
+		if !all && !touched[id] && !slices.ContainsFunc(was.on, func(on string) bool { return touched[on] }) {
 			continue
 		}
 		svc, _ := ch.Snapshot.Services.Get(id)
