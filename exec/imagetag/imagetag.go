@@ -90,6 +90,10 @@ type Resolution struct {
 	// Refusal is the error of a registry that has answered, if the source is Stale: it wants
 	// a login, or has no such tag.
 	Refusal error
+	// Unchecked is set if the source is Made, and the tag's registry was asked in vain for a newer image.
+	Unchecked bool
+	// Pulled is set if the source is Fixed, and a node has the image from a registry.
+	Pulled bool
 	// Warning is for the user, if the registry may have a newer image.
 	Warning string
 }

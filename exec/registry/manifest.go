@@ -21,8 +21,8 @@ const maxManifest = 4 << 20
 const manifestTypes = ocispec.MediaTypeImageIndex + ", " + ocispec.MediaTypeImageManifest +
 	", application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json"
 
-// Manifest reads a manifest or an index by its tag or digest. One that [Config.Stored] has is
-// only asked for by HEAD: Docker Hub counts every GET against its limit.
+// Manifest reads a manifest or an index by its tag or digest. One that [Config.Stored] has, or that was read
+// before, is only asked for by HEAD: Docker Hub counts every GET against its limit.
 func (r *Repository) Manifest(ctx context.Context, ref string) (body []byte, desc ocispec.Descriptor, err error) {
 	err = r.each(ctx, func(ctx context.Context, e *endpoint, client *http.Client) (err error) {
 		var header http.Header
@@ -43,6 +43,7 @@ func (r *Repository) Manifest(ctx context.Context, ref string) (body []byte, des
 	if err != nil {
 		return nil, ocispec.Descriptor{}, r.explain(ref, err)
 	}
+	r.seen.add(seenManifest{repository: r.named.Name(), digest: desc.Digest, body: body})
 	return body, desc, nil
 }
 
@@ -57,6 +58,9 @@ func (r *Repository) storedManifest(ctx context.Context, client *http.Client, u 
 		return nil, nil, err
 	}
 	if d := digest.Digest(header.Get("Docker-Content-Digest")); err == nil && d.Validate() == nil {
+		if body := r.seen.get(r.named.Name(), d); body != nil {
+			return body, header, nil
+		}
 		return r.stored(d), header, nil
 	}
 	return nil, nil, nil

@@ -66,6 +66,7 @@ type Config struct {
 type Client struct {
 	config Config
 	hosts  map[string]Host
+	seen   seenManifests
 
 	mu sync.Mutex
 	// bases are the transports below the handshake, guarded by mu.
@@ -116,6 +117,7 @@ type Repository struct {
 	named     reference.Named
 	endpoints []*endpoint
 	stored    func(digest.Digest) []byte
+	seen      *seenManifests
 }
 
 // endpoint is a repository on one host: the registry's or a mirror's.
@@ -140,7 +142,7 @@ type endpoint struct {
 // Pull returns the repository of named, to read from. auth has the user's credentials; nil or
 // empty ones mean those of the node file, which are also tried if the user's are refused.
 func (c *Client) Pull(named reference.Named, auth *registry.AuthConfig) (*Repository, error) {
-	r := &Repository{named: named, stored: c.config.Stored}
+	r := &Repository{named: named, seen: &c.seen, stored: c.config.Stored}
 	for _, m := range c.hosts[reference.Domain(named)].Mirrors {
 		e, err := c.mirror(m, named)
 		if err != nil {
@@ -169,7 +171,7 @@ func (c *Client) Push(named reference.Named, auth *registry.AuthConfig, from ...
 	for _, f := range from {
 		e.scopes = append(e.scopes, scope(f, transport.PullScope))
 	}
-	return &Repository{named: named, endpoints: []*endpoint{e}}, nil
+	return &Repository{named: named, seen: &c.seen, endpoints: []*endpoint{e}}, nil
 }
 
 func scope(repository, action string) string { return "repository:" + repository + ":" + action }

@@ -214,6 +214,10 @@ func (p *pinner) take(ctx context.Context, found imagetag.Resolution) []string {
 	if changes && found.Source == imagetag.Stale && !found.At.After(p.old.UpdatedAt) {
 		return p.keep(found.Warning)
 	}
+	if changes && found.Unchecked && !found.At.After(p.old.UpdatedAt) && p.runsPulled(ctx) {
+		// The registry's image has taken the place of this build, which an outage must not bring back.
+		return p.keep(fmt.Sprintf("image %s could not be looked up in its registry", p.name.tag))
+	}
 	p.taken = &found
 	warnings := []string{found.Warning}
 	if changes && found.Source == imagetag.Made && p.older(ctx, found) {
@@ -229,6 +233,12 @@ func (p *pinner) take(ctx context.Context, found imagetag.Resolution) []string {
 // older reports whether the running image got the tag after the one that was found.
 func (p *pinner) older(ctx context.Context, found imagetag.Resolution) bool {
 	return p.api.TaggedAt != nil && !found.At.IsZero() && p.api.TaggedAt(ctx, p.name.tag+"@"+p.running.String()).After(found.At)
+}
+
+// runsPulled reports whether the service's image is from a registry.
+func (p *pinner) runsPulled(ctx context.Context) bool {
+	found, err := p.api.ResolveImage(ctx, p.name.tag+"@"+p.running.String(), p.auth)
+	return err == nil && found.Pulled
 }
 
 // keep leaves the service the digest that it has under the tag, if any.

@@ -29,6 +29,11 @@ func TestPinner_FollowsTheManual(t *testing.T) {
 		}
 		return r
 	}
+	unchecked := func(since time.Duration, runsPulled bool) *imagetag.Resolution {
+		r := found(imagetag.Made, since)
+		r.Unchecked, r.Pulled = true, runsPulled
+		return r
+	}
 	const client29 = "rollback=none"
 	for _, tt := range []struct {
 		name, was, sent, query string
@@ -40,6 +45,9 @@ func TestPinner_FollowsTheManual(t *testing.T) {
 		{name: "stale for a new service", sent: other, found: found(imagetag.Stale, -1), lookedUp: true, want: other, warning: "no answer"},
 		{name: "stale", was: running, sent: other, found: found(imagetag.Stale, -1), lookedUp: true, want: running, warning: "keeps the image"},
 		{name: "pushed since", was: running, sent: other, found: found(imagetag.Stale, 1), lookedUp: true, want: other, warning: "no answer"},
+		{name: "an old build and no registry", was: running, sent: other, found: unchecked(-1, true), lookedUp: true, want: running, warning: "keeps the image"},
+		{name: "a new build and no registry", was: running, sent: other, found: unchecked(1, true), lookedUp: true, want: other},
+		{name: "only builds and no registry", was: running, sent: other, found: unchecked(0, false), lookedUp: true, want: other},
 		{name: "the user's digest", was: running, sent: other, found: found(imagetag.Stale, -1), want: other},
 		{name: "the client found nothing", was: running, sent: "app:1", want: running, warning: "keeps the image"},
 		{name: "no digest is wanted", was: running, sent: "app:1", found: found(imagetag.Registry, 0), want: "app:1"},

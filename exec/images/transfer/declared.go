@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/distribution/reference"
+	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	apiregistry "github.com/moby/moby/api/types/registry"
 
 	"skep/exec/images/catalog"
@@ -17,8 +19,6 @@ func (s *Service) DeclaredVolumes(ctx context.Context, ref string, auth *apiregi
 	if err != nil || s.store.IsHello(named) {
 		return nil, err
 	}
-	p := puller{s: s, report: newReporter(nil), lease: s.blobs.Lease(), named: named}
-	defer p.lease.Release()
 	best, held := s.bestHolder(ctx, named) // held is false if no node has the image
 	rec, _, here := s.store.Catalog().Named(named)
 	// The name may mean a newer image on another node. Otherwise this node's image answers the question.
@@ -26,19 +26,28 @@ func (s *Service) DeclaredVolumes(ctx context.Context, ref string, auth *apiregi
 		img, err := s.store.Read(rec)
 		return slices.Sorted(maps.Keys(img.Spec.Config.Volumes)), err
 	}
+	var peers []origin
+	if held {
+		peers = append(peers, newPeers(s.config.Source, best.Descriptor.Digest))
+	}
+	config, err := s.fetchConfig(ctx, named, auth, peers)
+	return slices.Sorted(maps.Keys(config.Config.Volumes)), err
+}
+
+// fetchConfig reads an image's config without its layers. It tries first before the origins of a pull.
+func (s *Service) fetchConfig(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, first []origin) (config dockerspec.DockerOCIImage, err error) {
+	p := puller{s: s, report: newReporter(nil), lease: s.blobs.Lease(), named: named}
+	defer p.lease.Release()
 	if p.want, err = catalog.ParsePlatform(""); err != nil {
-		return nil, err
+		return config, err
 	}
 	if err = p.findOrigins(ctx, auth); err != nil {
-		return nil, err
+		return config, err
 	}
-	if held {
-		p.origins = slices.Insert(p.origins, 0, origin(newPeers(s.config.Source, best.Descriptor.Digest)))
-	}
+	p.origins = slices.Concat(first, p.origins)
 	_, m, err := p.describe(ctx)
 	if err != nil {
-		return nil, err
+		return config, err
 	}
-	config, err := p.config(ctx, m)
-	return slices.Sorted(maps.Keys(config.Config.Volumes)), err
+	return p.config(ctx, m)
 }

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
 	apiregistry "github.com/moby/moby/api/types/registry"
+	"github.com/opencontainers/go-digest"
 
 	"skep/exec/images/catalog"
 	"skep/exec/imagetag"
@@ -31,8 +33,8 @@ func (s *Service) Resolve(ctx context.Context, ref string, auth *apiregistry.Aut
 		return imagetag.Resolution{}, err
 	}
 	if catalog.DigestOf(named) != "" || s.store.IsHello(named) {
-		d, err := s.resolveFixed(ctx, named, auth)
-		return imagetag.Resolution{DistributionInspect: d, Source: imagetag.Fixed}, err
+		d, pulled, err := s.resolveFixed(ctx, named, auth)
+		return imagetag.Resolution{DistributionInspect: d, Source: imagetag.Fixed, Pulled: pulled}, err
 	}
 	best, ok := s.bestHolder(ctx, named)
 	if ok {
@@ -56,34 +58,35 @@ func (s *Service) resolveRemote(ctx context.Context, named reference.Named, auth
 	return imagetag.Resolution{DistributionInspect: d}, err
 }
 
-// resolveFixed takes the first answer of this store, other nodes and the registry.
-func (s *Service) resolveFixed(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {
+// resolveFixed takes the first answer of this store, other nodes and the registry. pulled is [imagetag.Resolution.Pulled].
+func (s *Service) resolveFixed(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) (d apiregistry.DistributionInspect, pulled bool, err error) {
 	rec, _, ok := s.store.Catalog().Named(named)
 	if id := catalog.DigestOf(named); !ok && id != "" { // a build tells its client only the image's ID
 		rec, ok = s.store.Catalog().Image(id)
 	}
 	if !ok && s.store.IsHello(named) {
-		var err error
 		if rec, err = s.store.MakeHello(ctx, named); err != nil && !errors.Is(err, errdefs.ErrNotFound) {
-			return apiregistry.DistributionInspect{}, err
+			return d, false, err
 		}
 		ok = err == nil
 	}
 	if ok {
-		return s.store.Describe(rec)
+		d, err = s.store.Describe(rec)
+		return d, rec.From == catalog.FromRegistry, err
 	}
 	if other, found := s.otherHolder(ctx, named); found {
-		return s.describe(other)
+		d, err = s.describe(other)
+		return d, other.Descriptor.Annotations[imagetag.InRegistry] != "", err
 	}
-	return s.remote(ctx, named, auth)
+	d, err = s.remote(ctx, named, auth)
+	return d, false, err
 }
 
 // resolveHeld decides between the registry and the image that a node has under a tag.
 func (s *Service) resolveHeld(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, h holder, held apiregistry.DistributionInspect) imagetag.Resolution {
 	r := imagetag.Resolution{DistributionInspect: held, Source: imagetag.Made, At: h.claim.At}
 	if h.Vouched && !h.claim.Registry && !h.claim.At.IsZero() {
-		r.Warning = s.compare(ctx, named, auth, held)
-		return r
+		return s.resolveMade(ctx, named, auth, r)
 	}
 	newer, err := s.resolveRemote(ctx, named, auth, h.claim.At)
 	if err == nil {
@@ -108,19 +111,50 @@ func staleWarning(named reference.Named, err error) string {
 	return fmt.Sprintf("image %s could not be looked up in its registry, which may have a newer one: %v", reference.FamiliarString(named), err)
 }
 
-// compare returns a warning if the registry has another image under a tag that was made in the
-// swarm. Names such as app are not sent to Docker Hub, unless the node file has that.
-func (s *Service) compare(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, made apiregistry.DistributionInspect) string {
-	if host := reference.Domain(named); host == "docker.io" && !s.registry.Load().Configured(host) {
-		return ""
+// resolveMade decides between an image that was built, loaded or tagged on a manager and the one that the tag's registry
+// has. The registry's wins if it was built later: one build must not hide all that CI pushes afterwards.
+func (s *Service) resolveMade(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, made imagetag.Resolution) imagetag.Resolution {
+	if !isOwnName(named, auth) && !s.registry.Load().Configured(reference.Domain(named)) {
+		return made
 	}
-	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
+	soon, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
-	if d, err := s.ask(ctx, named, auth); err != nil || d.Descriptor.Digest == made.Descriptor.Digest {
-		return ""
+	remote, err := s.ask(soon, named, auth)
+	if err != nil || remote.Descriptor.Digest == made.Descriptor.Digest {
+		made.Unchecked = err != nil
+		return made
 	}
-	return fmt.Sprintf("image %[1]s means the one that was built, loaded or tagged in the swarm, but its registry has another: "+
+	built, err := s.builtAt(ctx, named, remote.Descriptor.Digest, auth)
+	// A date in the future would win over every new build.
+	if isOwnName(named, auth) && built.After(made.At) && built.Before(time.Now()) {
+		return imagetag.Resolution{DistributionInspect: remote}
+	}
+	made.Unchecked = err != nil
+	made.Warning = fmt.Sprintf("image %[1]s means the one that was built, loaded or tagged in the swarm, but its registry has another: "+
 		"push it, or take the registry's with docker pull %[1]s", reference.FamiliarString(named))
+	return made
+}
+
+// isOwnName reports whether the user has chosen the registry of a name. A local name such as app or team/app also
+// means a repository on Docker Hub, which may belong to a stranger.
+func isOwnName(named reference.Named, auth *apiregistry.AuthConfig) bool {
+	isOwnAccount := auth != nil && strings.HasPrefix(reference.Path(named), auth.Username+"/")
+	return reference.Domain(named) != "docker.io" || isOwnAccount
+}
+
+// builtAt returns the date in the config of an image of a repository, or the zero time.
+func (s *Service) builtAt(ctx context.Context, named reference.Named, d digest.Digest, auth *apiregistry.AuthConfig) (time.Time, error) {
+	ctx, cancel := context.WithTimeout(ctx, registryTimeout/2)
+	defer cancel()
+	pinned, err := reference.WithDigest(named, d)
+	if err != nil {
+		return time.Time{}, err
+	}
+	config, err := s.fetchConfig(ctx, pinned, auth, nil)
+	if err != nil || config.Created == nil {
+		return time.Time{}, err
+	}
+	return *config.Created, nil
 }
 
 // describe returns a holder's image as clients get it.
