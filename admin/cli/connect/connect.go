@@ -2,8 +2,9 @@
 //
 // Hosts and contexts are docker's. The package adds the node on this machine as
 // the default, ssh:// to a machine that has only skep, a context's certificates
-// for another address, and a context's other managers. The node is chosen once,
-// before the first request, so no request is ever sent to two nodes.
+// for another address, and a context's other managers. The node is chosen before
+// the first request, and again only if a command that waits asks for it, so no
+// change is ever sent to two nodes.
 package connect
 
 import (
@@ -37,6 +38,8 @@ type CLI struct {
 	// managers. Both are empty until choose has run.
 	endpoint docker.Endpoint
 	others   []string
+	// first is the context's own host. It is nil if the command must not use another.
+	first *node
 
 	// instead is the client of [CLI.Intercept], or nil.
 	instead client.APIClient
@@ -125,7 +128,12 @@ func (c *CLI) connect(ctx context.Context, cmd *cobra.Command) {
 	chosen := first
 	if c.address == "" && !cmd.Flags().Changed("help") {
 		chosen = c.pick(ctx, first, scopeOf(cmd))
+		c.first = first
 	}
+	c.use(chosen)
+}
+
+func (c *CLI) use(chosen *node) {
 	c.endpoint = chosen.endpoint
 	_ = command.WithAPIClient(chosen.client)(c.DockerCli) // cannot fail
 }

@@ -88,6 +88,13 @@ func (c *CLI) pick(ctx context.Context, first *node, s scope) *node {
 	return a.node
 }
 
+// Reconnect chooses the manager again, for a command that has lost its own while it waits for the swarm.
+func (c *CLI) Reconnect(ctx context.Context) {
+	if c.first != nil {
+		c.use(c.pick(ctx, c.first, wholeSwarm))
+	}
+}
+
 // askOthers asks the other managers at once, and returns the first that can work.
 func (c *CLI) askOthers(ctx context.Context, first *node) (answer, bool) {
 	var asking sync.WaitGroup

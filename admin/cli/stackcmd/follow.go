@@ -176,7 +176,7 @@ func (f *follower) next(ctx context.Context, version uint64) (api.History, error
 	var lostSince time.Time
 	for {
 		var history api.History
-		err := apiclient.Get(ctx, f.docker.Client(), path, &history)
+		err := apiclient.Poll(ctx, f.docker, path, &history)
 		if err == nil {
 			return history, nil
 		}
