@@ -83,7 +83,7 @@ const (
 // Set by: `skep stack deploy`
 const (
 	// Compose marks the services of a stack that is read by the Compose Specification.
-	// See: docs/compose.md#files-that-docker-stack-deploy-accepts
+	// See: docs/compose.md#swarm-stack-files
 	//
 	// The stack's later files are read that way too, because by Docker's rules its services would lose volumes.
 	Compose = "skep.compose"
