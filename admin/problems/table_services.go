@@ -23,7 +23,7 @@ var serviceGroups = []group{
 		{
 			Kind: ReleaseFailed, Severity: Warning, Subject: OfStack,
 			Sentence: "stack {}: release %d has failed",
-			Meaning:  "The stack's last [release](deploy.md) has failed, and a service lacks its version or does not run. It ends with a rollback, another deploy or a change by hand.",
+			Meaning:  "The stack's last [release](deploy.md) has failed, and a service lacks its version or does not run. It ends with a rollback, another deploy, or when the service recovers.",
 		},
 		{
 			Kind: UpdatePaused, Severity: Warning, Subject: OfService,

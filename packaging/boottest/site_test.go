@@ -64,12 +64,12 @@ func newSiteReader(t *testing.T) *siteReader {
 	r.laptop = r.network.Add(t, "laptop", "")
 	r.Page = pagetest.Open(t, "first-site.md", r.laptop, r.operator.binary, r.operator.binary)
 
-	floating, stack := netip.MustParseAddr("10.77.0.50"), r.File("shop.yml")
+	floating, stack := netip.MustParseAddr("10.77.0.50"), r.File("compose.yaml")
 	site := r.Find(stack, `skep.http.host: ([\w.]+)`)
 	pebble := pebbletest.Start(t, pebbletest.Config{Address: r.laptop.Addr, Within: r.laptop.DoInNetwork})
 	pebble.SetAddresses(t, site, floating)
 	r.CreateBucket("offsite.env")
-	r.Save("shop.yml", strings.Replace(stack, "failover: auto, ", "", 1)) // the released image gets it after its update
+	r.Save("compose.yaml", strings.Replace(stack, "failover: auto, ", "", 1)) // the released image gets it after its update
 	r.Save("roots.pem", string(pebble.Root(t)))
 	r.Save("pebble.pem", string(pebble.ServerRoot))
 	phone := r.Listen("8090")
@@ -171,7 +171,7 @@ func (r *siteReader) formSwarm() {
 }
 
 func (r *siteReader) deploy() {
-	stack := r.File("shop.yml")
+	stack := r.File("compose.yaml")
 	patient := strings.Replace(pagetest.Counter, "PGCONNECT_TIMEOUT=2", "PGCONNECT_TIMEOUT=60", 1)
 	database := pagetest.PostgresArchive(r.t, r.Find(stack, `image: (postgres\S+)`), "")
 	// There is no registry. The application's image spreads with its tasks, but that of the database

@@ -34,10 +34,10 @@ func applications() map[string][]string {
 	return map[string][]string{
 		"stack deploy": {
 			"skep stack deploy shop",
-			"skep stack deploy --detach=false -c shop.yml shop",
+			"skep stack deploy --detach=false shop",
 			"skep stack deploy --atomic --env-file prod.env --profile workers shop",
 		},
-		"stack diff":     {"skep stack diff shop", "skep stack diff --prune -c shop.yml shop"},
+		"stack diff":     {"skep stack diff shop", "skep stack diff --prune shop"},
 		"stack config":   {"skep stack config shop > plain.yml"},
 		"stack history":  {"skep stack history shop", "skep stack history shop 7"},
 		"stack rollback": {"skep stack rollback shop", "skep stack rollback shop 7"},

@@ -39,7 +39,7 @@ func (w *walk) connectLaptop() {
 func (w *walk) release() {
 	const databaseTask = "service ps -q -f desired-state=running shop_db"
 	before := w.skep(databaseTask)
-	w.Save("shop.yml", strings.Replace(w.stack, "shop:1", "shop:2", 1))
+	w.Save("compose.yaml", strings.Replace(w.stack, "shop:1", "shop:2", 1))
 	w.expect(`update +service shop_web`, w.onLaptop("stack diff"))
 	w.onLaptop("stack deploy")
 	w.awaitVersion(`new visit \d`)
@@ -47,6 +47,20 @@ func (w *walk) release() {
 	w.onLaptop("stack rollback")
 	w.awaitVersion(` 200 visit \d`)
 	w.expect("^"+before+"$", w.skep(databaseTask))
+}
+
+// deployFromCI runs the job of each forge. The first makes a release, and the second finds nothing to do.
+func (w *walk) deployFromCI() {
+	w.onLaptop("credentials add")
+	secret := w.onLaptop("base64")
+	w.Save("deploy.sh", w.File("deploy.sh"))
+	w.Save("compose.yaml", strings.Replace(w.stack, "labels: {", "labels: {from: ci, ", 1))
+	folder := strings.TrimSpace(w.Laptop("tar -ch ./skep | gzip -1 >skep.tar.gz; pwd"))
+	variables := []string{"SKEP_URL=file://" + folder + "/skep.tar.gz", "SKEP_CONTEXT=" + secret, "GITHUB_SHA=5d1e07ac0123"}
+	w.expect(`Release 4 of shop has succeeded`, w.Laptop(w.Find(w.File(".github/workflows/deploy.yml"), `run: (.*)`), variables...))
+	w.expect(`No service changes`, w.Laptop(w.Find(w.File(".gitlab-ci.yml"), `script: (.*)`), variables...))
+	w.expect(`\n4 .* 5d1e07ac +shop:1@\w+ +ci +succeeded +web`, w.skep("stack history shop"))
+	w.awaitVersion(` 200 visit \d`)
 }
 
 func (w *walk) moveDatabase() {

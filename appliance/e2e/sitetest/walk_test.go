@@ -25,7 +25,7 @@ type walk struct {
 	here     *strings.Replacer
 	floating netip.Addr
 	site     string
-	// stack is the reader's shop.yml, and images are the archives that stand in for the registry.
+	// stack is the reader's compose.yaml, and images are the archives that stand in for the registry.
 	stack  string
 	images []string
 
@@ -45,6 +45,7 @@ func TestWalk_TypesTheGuide(t *testing.T) {
 	w.read("install.md", func() { w.Find(w.next("status"), `(mgr1)`) })
 	w.read("first-site.md", w.formSwarm, w.deploy, w.pullPlug)
 	w.read("deploy.md", w.connectLaptop, w.release)
+	w.read("ci.md", w.deployFromCI)
 	w.read("volumes.md", w.moveDatabase, w.maintain, w.replaceMachine, w.restoreSwarm, w.checkWithRestic)
 	w.read("trouble.md", w.lookAround)
 }
@@ -62,12 +63,12 @@ func (w *walk) read(page string, steps ...func()) {
 
 // prepare makes what the page asks its reader to have, and the files that it shows.
 func (w *walk) prepare() {
-	stack := w.File("shop.yml")
+	stack := w.File("compose.yaml")
 	w.stack = stack
 	w.site = w.Find(stack, `skep.http.host: ([\w.]+)`)
 	w.pebble.SetAddresses(w.tb, w.site, w.floating)
 	w.CreateBucket("offsite.env")
-	w.Save("shop.yml", stack)
+	w.Save("compose.yaml", stack)
 	w.Save("roots.pem", string(w.pebble.Root(w.tb)))
 	phone := w.Listen("8090")
 	go func() { _ = http.Serve(phone, http.HandlerFunc(w.notice)) }()

@@ -26,10 +26,10 @@ func newStanding(tb testing.TB) standing {
 	tb.Helper()
 	r := newRig(tb)
 	w := standing{&walk{page: &page{r, pagetest.Open(tb, "failover.md", r.outside, r.binary, r.Docker)}}}
-	w.archive = pagetest.PostgresArchive(tb, w.Find(w.File("shop.yml"), `image: (\S+)`), "")
+	w.archive = pagetest.PostgresArchive(tb, w.Find(w.File("compose.yaml"), `image: (\S+)`), "")
 	w.form("mgr1", "mgr2", "mgr3")
 	w.loadImage(w.manager)
-	w.Save("shop.yml", w.File("shop.yml"))
+	w.Save("compose.yaml", w.File("compose.yaml"))
 	w.Save("db_password.txt", dbPassword)
 	w.next("stack deploy")
 	w.db = newDatabase(r, w.managers()...)
