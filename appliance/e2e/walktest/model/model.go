@@ -86,6 +86,8 @@ type Stack struct {
 	good []deployed
 	// whole is set while the last of them runs, and nothing of a later one.
 	whole bool
+	// partlyBack is what runs after a rollback that has failed, until the next deploy. It is otherwise zero.
+	partlyBack deployed
 }
 
 // deployed is what a rollback returns to. It has nothing that operating changes (rule 14).

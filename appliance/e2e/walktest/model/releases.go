@@ -13,6 +13,7 @@ func (s State) commit(bad bool) State {
 
 // deploy is skep stack deploy of the checkout.
 func (s State) deploy() Outcome {
+	s.acceptPartlyBack()
 	version := s.Checkout.Version
 	o := s.ends(!s.Checkout.Bad) // rule 11
 	o.Names = s.undone()
@@ -92,9 +93,18 @@ func (s *Stack) noteGood(d deployed) {
 	s.whole = true
 }
 
+// acceptPartlyBack begins a deploy. What a failed rollback has left is the code that ran before it (rule 13).
+func (s *Stack) acceptPartlyBack() {
+	if s.partlyBack != (deployed{}) {
+		s.noteGood(s.partlyBack)
+		s.partlyBack = deployed{}
+	}
+}
+
 // deployTwo lets both migrations run to their ends (rule 8). The rules leave open whether the rest of the first
 // release is carried out. Its exit code tells, and only then is it a good deploy.
 func (s State) deployTwo() []Outcome {
+	s.acceptPartlyBack()
 	first := s.commit(false).deploy()
 	overtaken := first
 	overtaken.good = s.good
@@ -113,6 +123,7 @@ func (s State) deployTwo() []Outcome {
 
 // deployByDocker counts as a deploy, because it brings a new image (rule 13).
 func (s State) deployByDocker() Outcome {
+	s.acceptPartlyBack()
 	s.Commits++
 	s.resetWeb(s.Commits)
 	s.Worker = Service{Version: s.Commits, Replicas: WorkerReplicas}
@@ -136,6 +147,7 @@ func (s State) rollBack() Outcome {
 	o := s.ends(cacheStarts)
 	if !cacheStarts {
 		o.MayRestart = []string{"cache"}
+		o.partlyBack = deployed{code: to.code, cache: s.Cache.Version, theme: to.theme}
 	}
 	o.good = earlier
 	o.whole = cacheStarts

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"skep/appliance/e2e/walktest/model"
@@ -144,8 +144,8 @@ func (op *operator) interrupt(ctx context.Context, c checkout) error {
 	return err
 }
 
-// waitsForMigration matches the command that ends the migration on purpose, which a waiting release prints (rule 8).
-var waitsForMigration = regexp.MustCompile(`(skep|docker) service .*shop_migrate`)
+// stopJobs is the option that ends the migration on purpose, which a waiting release prints (rule 8).
+const stopJobs = "--stop-jobs"
 
 func (op *operator) deployTwo(ctx context.Context, c checkout) ([]*command, error) {
 	var second *command
@@ -155,7 +155,7 @@ func (op *operator) deployTwo(ctx context.Context, c checkout) ([]*command, erro
 			return err
 		}
 		second = op.start(ctx, op.laptop(), deployLine)
-		if !op.awaitDuring(second, func() bool { return waitsForMigration.MatchString(second.output()) }) {
+		if !op.awaitDuring(second, func() bool { return strings.Contains(second.output(), stopJobs) }) {
 			return fmt.Errorf("the second deploy has not said that it waits, and the migrations have reported %q", op.seen.listen())
 		}
 		time.Sleep(temptation)

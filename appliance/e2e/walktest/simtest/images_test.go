@@ -122,3 +122,11 @@ func (s *images) Inspect(_ context.Context, ref string) (image.InspectResponse, 
 	i, err := s.find(ref)
 	return image.InspectResponse{ID: i.Descriptor.Digest.String(), Descriptor: &i.Descriptor, Os: "linux", Architecture: "amd64"}, err
 }
+
+func (s *images) Tag(_ context.Context, ref, target string) error {
+	i, err := s.find(ref)
+	if err == nil {
+		s.add(i, imagetag.Made, target)
+	}
+	return err
+}
