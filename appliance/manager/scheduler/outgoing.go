@@ -16,20 +16,28 @@ import (
 // reservation, or the spread of replicas. But the two never run together, so the new one is placed as if the old one
 // were gone.
 //
+// With start-first the two do run together, so the old task keeps its room. If it takes none, it is outgoing all the
+// same: otherwise it would push its successor to another replica's node, and leave its own without any.
+//
 // The scheduler keeps its counts for each node in a mirror of the store. This file takes outgoing tasks out of those
 // counts while their successors are placed.
 
-// outgoing returns the task that t replaces in a stop-first update, if that task has not been told to stop yet, or
-// nil.
+// outgoing returns the task that t replaces and need not leave room for, if that task has not been told to stop yet,
+// or nil.
 func (m *mirror) outgoing(t *object.Task) *object.Task {
-	if t.DesiredState != swarm.TaskStateReady || t.Rebalanced {
+	isReady := t.DesiredState == swarm.TaskStateReady
+	if t.Rebalanced || !isReady && t.Replaces == "" {
 		return nil
 	}
 	for o := range m.snap.TasksIn(t.ServiceID, store.SlotOf(t)) {
 		if !holds(o) || !wanted(o) || m.nodes[o.NodeID] == nil {
 			continue
 		}
-		if svc, ok := m.snap.Services.Get(t.ServiceID); ok && !replace.StartsFirst(m.snap, svc) {
+		svc, ok := m.snap.Services.Get(t.ServiceID)
+		stopsFirst := ok && isReady && !replace.StartsFirst(m.snap, svc)
+		d := m.demand(groupOf(t))
+		fitsBeside := o.SpecVersion != t.SpecVersion && !d.takesRoom() && d.maxReplicas == 0
+		if stopsFirst || fitsBeside {
 			return o
 		}
 	}
