@@ -13,11 +13,12 @@ import (
 )
 
 // By Docker's defaults an update stops a task before it starts the next one, and pauses if that fails, so a web site
-// is down during each deploy. This file gives services with HTTP routes safer defaults, where that can do no harm.
+// is down during each deploy. This file gives sites safer defaults, where that can do no harm. They are also faster:
+// each old task stops while the next new one starts.
 
-// withSafeUpdates returns a wanted spec with its defaults. They are decided when the service gets its first route.
+// withSafeUpdates returns a wanted spec with its defaults. They are decided when the service first is a site.
 func (p *planner) withSafeUpdates(spec swarm.ServiceSpec) swarm.ServiceSpec {
-	if !hasRoutes(&spec) {
+	if !isSite(&spec) || !takesDefaults(&spec) {
 		return spec
 	}
 	defaults, isDecided := p.now.updateDefaults(p.last, spec.Name)
@@ -38,14 +39,18 @@ func (p *planner) withSafeUpdates(spec swarm.ServiceSpec) swarm.ServiceSpec {
 		news = append(news, "goes back if it fails")
 	}
 	if len(news) > 0 {
-		p.Notes = append(p.Notes, spec.Name+" has a route and writes to no mount, so an update "+and(news)+" (deploy.update_config changes that)")
+		has := " has several replicas behind a port"
+		if hasRoutes(&spec) {
+			has = " has a route"
+		}
+		p.Notes = append(p.Notes, spec.Name+has+" and writes to no mount, so an update "+and(news)+" (deploy.update_config changes that)")
 	}
 	return spec
 }
 
 // KeepSafeUpdates gives a spec that is sent through Docker's API the defaults that its stack has decided.
 func KeepSafeUpdates(last *object.Release, now State, spec *swarm.ServiceSpec) {
-	if defaults, isDecided := now.updateDefaults(last, spec.Name); isDecided && hasRoutes(spec) {
+	if defaults, isDecided := now.updateDefaults(last, spec.Name); isDecided && takesDefaults(spec) {
 		now.applyDefaults(spec, defaults)
 	}
 }
@@ -56,7 +61,7 @@ func (s State) updateDefaults(last *object.Release, service string) (_ object.Up
 		return stored, true
 	}
 	live := s.Service(service)
-	if live == nil || !hasRoutes(&live.Spec) {
+	if live == nil || !isSite(&live.Spec) {
 		return object.UpdateDefaults{}, false
 	}
 	if released := specIn(last, service); released != nil && live.Spec.UpdateConfig == nil {
@@ -101,6 +106,25 @@ func (s State) applyDefaults(spec *swarm.ServiceSpec, defaults object.UpdateDefa
 		spec.UpdateConfig = update
 	}
 	return applied
+}
+
+// isSite reports whether a service gets defaults. A port alone does not show that a program can run twice, but
+// several replicas do. In a Swarm stack file they are updated as by Docker.
+func isSite(spec *swarm.ServiceSpec) bool {
+	inProject := spec.Labels[labelspec.Compose] != ""
+	return hasRoutes(spec) || inProject && hasReplicasBehindPort(spec)
+}
+
+// takesDefaults reports whether a site's defaults apply to a spec. Without a route, an update_config has Docker's
+// meaning also in the settings that it leaves open.
+func takesDefaults(spec *swarm.ServiceSpec) bool {
+	return hasRoutes(spec) || hasReplicasBehindPort(spec) && spec.UpdateConfig == nil
+}
+
+func hasReplicasBehindPort(spec *swarm.ServiceSpec) bool {
+	r := spec.Mode.Replicated
+	hasSeveral := r != nil && r.Replicas != nil && *r.Replicas > 1
+	return hasSeveral && slices.ContainsFunc(object.PortsOf(spec.EndpointSpec), object.InMesh)
 }
 
 func hasRoutes(spec *swarm.ServiceSpec) bool {

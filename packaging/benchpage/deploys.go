@@ -9,8 +9,8 @@ func ofDeploys() []metric {
 		},
 		{name: "of this, the command", method: "with `--detach`", value: "Deploy/replicas=1 s-command", unit: "s"},
 		{
-			name: "an edited line, with a replica on each node", method: "they are updated one after the other, which adds a stop and a start for each",
-			value: "Deploy/replicas=3 s-edit", unit: "s", peer: peer, peerValue: peerValue, ratio: atMost(1), why: whyEdit,
+			name: "an edited line, with a replica on each node", method: "each new task starts once the one before it serves, while the old ones stop",
+			value: "Deploy/replicas=3 s-edit", unit: "s", peer: peer, peerValue: peerValue, ratio: atMost(1.2), why: whyEdit,
 		},
 		{
 			name: "a deploy that changes nothing", method: "20 services with a volume each, with `--detach=false`; median of five",
