@@ -59,6 +59,11 @@ func Unpack(dir string, packed []byte, used *Usage) error {
 		return err
 	}
 	defer root.Close()
+	return eachEntry(packed, used, func(h *tar.Header, content io.Reader, first bool) error { return write(root, h, content, first) })
+}
+
+// eachEntry calls visit for the entries of a tree, while they are within the limits.
+func eachEntry(packed []byte, used *Usage, visit func(h *tar.Header, content io.Reader, first bool) error) error {
 	plain, err := gzip.NewReader(bytes.NewReader(packed))
 	if err != nil {
 		return fmt.Errorf("read the archive: %w", err)
@@ -77,7 +82,7 @@ func Unpack(dir string, packed []byte, used *Usage) error {
 		if !used.Fits() {
 			return fmt.Errorf("a service's files are limited to %d MiB in %d entries", MaxSize>>20, MaxEntries)
 		}
-		if err = write(root, h, entries, first); err != nil {
+		if err = visit(h, entries, first); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,7 @@
 package filetree
 
-// A project's folder that services write to becomes a volume. A later deploy may replace the volume's files only if no
-// task has changed them. To detect changes, a folder has a version: a hash of its files. The version ignores times and
+// A project's folder that services write to becomes a volume. Later deploys bring it the user's edits (merge.go).
+// To detect edits, a folder has a version: a hash of its files. The version ignores times and
 // owners, which differ between checkouts, and directories, which a container's runtime makes for mount points.
 //
 // A deploy sends a [Question] to the node that has the volume, its home, and gets a [State] back. "Given" always means
@@ -61,6 +61,13 @@ type Question struct {
 	// Since asks that a volume which earlier versions of Skep have filled counts as given Version,
 	// provided that it has exactly those files, and none has changed after this time.
 	Since time.Time `json:",omitzero"`
+	// Merge asks what Version would change in the volume. Manifest lists its files, as gzipped JSON. It may be
+	// empty if a task with that version has started on the node. Both need format level 6.
+	Merge    bool   `json:",omitzero"`
+	Manifest []byte `json:",omitzero"`
+	// Record asks that a volume without a version counts as given Version, provided that the merge has no edits.
+	// Files that have changed after Since count as written by tasks.
+	Record bool `json:",omitzero"`
 }
 
 // State is the answer to a [Question].
@@ -72,6 +79,8 @@ type State struct {
 	// Version is that of the present files. It is empty if there are too many, or they were not looked at.
 	Version string
 	Files   []File `json:",omitzero"`
+	// Change is the result of a merge. It is missing if the volume has that version, or the node cannot tell.
+	Change *Change `json:",omitzero"`
 }
 
 // Unwritten reports whether a volume has only what a deployment has put there.

@@ -238,7 +238,7 @@ func (c *Controller) unhealthy(ctx context.Context) error {
 // It returns early, with a *taskerr.RunningError, when the container serves other ports than it did,
 // has another health that is only reported, or was restarted.
 func (c *Controller) Wait(ctx context.Context) error {
-	c.carryFolders()
+	c.rememberFolders(ctx)
 	defer c.leaveFolders(ctx)
 	in, err := c.inspect(ctx)
 	if err != nil {

@@ -4,8 +4,8 @@ package tasks
 // the specs of its services. During an update, old and new tasks share that volume but want different versions.
 //
 // The rule is that the volume has the version of the most recently started task that has not ended. So a database
-// migration sees the new files, and if it fails, the old tasks that still serve get their files back. A volume that a
-// task has written to is never changed.
+// migration sees the new files, and if it fails, the old tasks that still serve get their files back. What a task
+// has written is never changed.
 
 import (
 	"context"
@@ -21,8 +21,10 @@ import (
 
 // Folders updates the volumes that stand for folders of a project.
 type Folders interface {
-	// Update replaces a volume's files with the version in packed, unless a task has written to it.
+	// Update brings a volume to the version in packed, unless an edit meets a task's change.
 	Update(ctx context.Context, g volumes.Grant, version string, packed []byte) error
+	// Remember notes which files a version has, so that the next one can be compared with it.
+	Remember(volume, version string, packed []byte) error
 }
 
 // carriers lists this node's unfinished tasks whose specs have versions of folders, in the order of their starts. After
@@ -48,6 +50,21 @@ func (c *Controller) carryFolders() {
 	defer all.mu.Unlock()
 	if !slices.ContainsFunc(all.list, func(o *Controller) bool { return o.name == c.name }) {
 		all.list = append(all.list, c)
+	}
+}
+
+// rememberFolders is for a task that runs, and may have been started by an earlier process of the node.
+func (c *Controller) rememberFolders(ctx context.Context) {
+	c.carryFolders()
+	for volume, version := range c.versions() {
+		all, err := payloads(c.a)
+		if err == nil {
+			_, packed := takeParts(all, filetree.VersionTarget(volume))
+			err = c.x.Folders.Remember(volume, version, packed)
+		}
+		if err != nil {
+			c.logger.WarnContext(ctx, "could not note the files of a folder", "volume", volume, "err", err)
+		}
 	}
 }
 

@@ -19,12 +19,25 @@ import (
 )
 
 // A deploy turns a writable folder of a Compose project into a volume. If the user edits the folder and deploys again,
-// the volume should get the new files, but data that a task has written must never be overwritten. So a volume is
-// updated only while it has exactly the files that a deploy last gave it. A version is a hash of a folder's files
-// (version.go).
+// the volume should get the new files, but data that a task has written must never be overwritten. [filetree.Merge]
+// decides which files change, and this file changes them.
 
-// Update replaces the files of a volume with a version of its folder, before a task starts. It does nothing if the
-// volume has been written to. packed is the archive of that version (package filetree), or nil if it has no files.
+// Remember keeps the manifest of a version that a running task has. The volume may have got that version on another
+// node, or from a release of Skep that kept no manifests.
+func (f *Files) Remember(volume, version string, packed []byte) error {
+	v := opened{name: volume, dir: f.Volumes.Path(volume), manifests: f.manifests(volume)} // no file of it is opened
+	if _, known := v.manifest(version); known {
+		return nil
+	}
+	m, err := filetree.ManifestOf(packed, version)
+	if err != nil {
+		return err
+	}
+	return v.keepManifest(m)
+}
+
+// Update brings a volume to a version of its folder, before a task starts. It does nothing if an edit meets a task's
+// change. packed is the archive of that version (package filetree), or nil if it has no files.
 func (f *Files) Update(ctx context.Context, g volumes.Grant, version string, packed []byte) error {
 	// Wait until the leader has confirmed that this node has the newest data. An old disk would look unwritten.
 	if err := f.Volumes.Provide(ctx, g); err != nil {
@@ -43,53 +56,49 @@ func (f *Files) Update(ctx context.Context, g volumes.Grant, version string, pac
 		if err = unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
 			return err
 		}
-		if s, err := v.state(ctx); err != nil || !s.Unwritten() {
-			return err
-		}
-		if err = v.update(ctx, staging, version, packed); err != nil {
+		if err = v.update(ctx, filepath.Join(staging, "next"), version, packed); err != nil {
 			return fmt.Errorf("bring volume %s to the version of its folder: %w", g.Name, err)
 		}
 		return nil
 	})
 }
 
-// update unpacks the new version into the directory staging, and then renames its files into the volume. All new files
-// are on the disk before the volume is touched, so a full disk changes nothing. A crash among the renames leaves a
-// volume that counts as written, and the next deploy lists the files that differ.
+// update unpacks the new version into the directory staging, and then renames the edited files into the volume. They
+// are on the disk before the volume is touched, so a full disk changes nothing. After a crash among the renames, the
+// task's next start makes the remaining ones.
 func (v opened) update(ctx context.Context, staging, version string, packed []byte) error {
-	defer os.RemoveAll(staging)
-	tree := filepath.Join(staging, filetree.Top)
-	wanted, err := stage(ctx, staging, version, packed)
+	next, err := filetree.ManifestOf(packed, version)
+	if err != nil {
+		return fmt.Errorf("read the service's secrets: %w: deploy it again with skep stack deploy", err)
+	}
+	base, err := v.base(ctx)
 	if err != nil {
 		return err
 	}
-	if err = v.sync(unix.Syncfs); err != nil {
+	if err = v.keepManifest(next); err != nil || len(filetree.Merge(base, next, newView(v.Root)).Conflicts) > 0 {
 		return err
 	}
-	// Check again: a running task may have written to the volume while we unpacked and synced.
-	s, err := v.state(ctx)
-	if err != nil || !s.Unwritten() {
+	defer os.RemoveAll(staging)
+	if err = errors.Join(stage(staging, next, packed), v.sync(unix.Syncfs)); err != nil {
 		return err
+	}
+	v.markUnmarked(base)
+	// Merge again: a running task may have written to the volume while we unpacked and synced.
+	change := filetree.Merge(base, next, newView(v.Root))
+	if len(change.Conflicts) > 0 {
+		return nil
 	}
 	root, err := os.OpenRoot(v.dir)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
-	u := update{root: root, tree: tree, first: s.Since.IsZero() && packed != nil, unchanged: map[string]bool{}}
-	for _, old := range s.Files {
-		sum, stays := wanted[old.Path]
-		u.unchanged[old.Path] = sum == old.Sum
-		if stays {
-			continue
-		}
-		// The new version lacks this file. Removing it loses nothing, because it is as a deploy has put it there.
-		if err = u.remove(old.Path); err != nil {
-			return err
-		}
-	}
-	if err = fs.WalkDir(os.DirFS(tree), ".", u.place); err != nil {
+	u := update{root: root, tree: filepath.Join(staging, filetree.Top), first: packed != nil && v.isNew(), ignored: next.Ignore.Matcher()}
+	if err = u.apply(change); err != nil {
 		return err
+	}
+	for _, name := range change.Adopt {
+		markSent(v.Root, name, next.Sums[name], true)
 	}
 	if err = v.sync(unix.Syncfs); err != nil {
 		return err
@@ -97,8 +106,27 @@ func (v opened) update(ctx context.Context, staging, version string, packed []by
 	return v.noteGiven(version, time.Now())
 }
 
-// stage unpacks a version, and returns the sums of its files by their paths.
-func stage(ctx context.Context, staging, version string, packed []byte) (map[string]string, error) {
+// isNew reports whether the volume has never had files.
+func (v opened) isNew() bool {
+	for range newView(v.Root).Below(".") {
+		return false
+	}
+	return v.given().Since.IsZero()
+}
+
+// markUnmarked records on the files of the last version that they were sent, where a task has replaced the file or an
+// earlier release of Skep has sent it. Ignored files are passed over, because they may have been left out.
+func (v opened) markUnmarked(base filetree.Manifest) {
+	ignored := base.Ignore.Matcher()
+	for name, sum := range base.Sums {
+		if sent, _ := sentMark(v.Root, name); sent == "" && !ignored(name, false) {
+			markSent(v.Root, name, sum, false)
+		}
+	}
+}
+
+// stage unpacks a version, and marks its files as sent.
+func stage(staging string, m filetree.Manifest, packed []byte) error {
 	err := errors.Join(os.RemoveAll(staging), os.Mkdir(staging, 0o700))
 	tree := filepath.Join(staging, filetree.Top)
 	if err == nil && packed == nil {
@@ -107,22 +135,17 @@ func stage(ctx context.Context, staging, version string, packed []byte) (map[str
 		err = filetree.Unpack(staging, packed, &filetree.Usage{})
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
 	root, err := rootfs.Open(tree)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer root.Close()
-	files, got, err := survey(ctx, root)
-	if err == nil && got != version {
-		err = fmt.Errorf("the service's secrets do not have version %s: deploy it again with skep stack deploy", version)
+	for name, sum := range m.Sums {
+		markSent(root, name, sum, false)
 	}
-	sums := map[string]string{}
-	for _, f := range files {
-		sums[f.Path] = f.Sum
-	}
-	return sums, err
+	return nil
 }
 
 // update moves the files of a staged tree into a volume.
@@ -130,9 +153,35 @@ type update struct {
 	root *os.Root // the volume
 	tree string   // the directory with the new version
 	// first is set if the volume has never had files. It then takes the owners of the tree, as from a fill.
-	first bool
-	// unchanged has the paths of the files that are the same in both versions.
-	unchanged map[string]bool
+	first   bool
+	ignored filetree.Matcher
+}
+
+// apply makes the edits. It also makes the tree's directories that git does not ignore, since they may be empty.
+func (u update) apply(change filetree.Change) error {
+	for _, name := range change.Remove {
+		if err := u.remove(name); err != nil {
+			return err
+		}
+	}
+	needed := map[string]bool{".": true}
+	for _, name := range change.Place {
+		needed[name] = true
+		for dir := range filetree.Parents(name) {
+			needed[dir] = true
+		}
+	}
+	return fs.WalkDir(os.DirFS(u.tree), ".", func(name string, staged fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case needed[name], staged.IsDir() && (u.first || !u.ignored(name, true)):
+			return u.place(name, staged)
+		case staged.IsDir():
+			return fs.SkipDir
+		}
+		return nil
+	})
 }
 
 // remove removes a file, and the directories that it leaves empty and the tree lacks.
@@ -154,11 +203,8 @@ func (u update) removeUnwanted(dir string) bool {
 	return !wanted && u.root.Remove(dir) == nil
 }
 
-// place moves one entry of the staged tree into the volume. It is an [fs.WalkDirFunc].
-func (u update) place(name string, staged fs.DirEntry, err error) error {
-	if err != nil || u.unchanged[name] {
-		return err
-	}
+// place moves one entry of the staged tree into the volume.
+func (u update) place(name string, staged fs.DirEntry) error {
 	info, err := staged.Info()
 	if err != nil {
 		return err
@@ -183,12 +229,14 @@ func (u update) place(name string, staged fs.DirEntry, err error) error {
 	owner, _ := ownerFrom.Sys().(*syscall.Stat_t) // on Linux it is nothing else
 	chown := func() error { return u.root.Lchown(name, int(owner.Uid), int(owner.Gid)) }
 	switch {
+	case staged.IsDir() && lstatErr == nil && !old.IsDir():
+		return fs.SkipDir // a task has put something else there, and no edit is below it
 	case staged.IsDir() && lstatErr == nil && !u.first:
 		return nil
 	case staged.IsDir():
 		return errors.Join(u.root.MkdirAll(name, 0o700), chown(), u.root.Chmod(name, info.Mode().Perm()))
-	case lstatErr == nil && old.IsDir(): // it has no files, or they would have been removed
-		if err = u.root.Remove(name); err != nil {
+	case lstatErr == nil && old.IsDir(): // it has no files, or the merge would have had a conflict
+		if err = u.root.RemoveAll(name); err != nil {
 			return err
 		}
 	}

@@ -3,12 +3,15 @@ package fileaccess_test
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"compress/gzip"
+	"encoding/json"
 	"errors"
 	"io"
 	"io/fs"
 	"maps"
 	"os"
+	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
@@ -39,7 +42,8 @@ func (f folder) packed(t *testing.T) []byte {
 	var b bytes.Buffer
 	zipped := gzip.NewWriter(&b)
 	w := tar.NewWriter(zipped)
-	err := w.WriteHeader(&tar.Header{Name: filetree.Top, Typeflag: tar.TypeDir, Mode: 0o755, Uid: 1000})
+	rules, _ := json.Marshal(filetree.Ignore{Files: []filetree.IgnoreFile{{Text: "vendor/\n*.local"}}})
+	err := w.WriteHeader(&tar.Header{Name: filetree.Top, Typeflag: tar.TypeDir, Mode: 0o755, Uid: 1000, PAXRecords: map[string]string{filetree.IgnoreRecord: string(rules)}})
 	for _, name := range slices.Sorted(maps.Keys(f)) {
 		if dir := path.Dir(name); dir != "." {
 			err = errors.Join(err, w.WriteHeader(&tar.Header{Name: path.Join(filetree.Top, dir), Typeflag: tar.TypeDir, Mode: 0o755, Uid: 1000}))
@@ -69,44 +73,134 @@ func read(t *testing.T, dir string) folder {
 	return got
 }
 
-func TestUpdate_FollowsVersionsUntilATaskWrites(t *testing.T) {
-	one, two := folder{"index": "1", "a/old": "1", "same": "1"}, folder{"index": "2", "a": "a file now", "b/new": "2", "same": "1"}
-	for name, write := range map[string]func(dir string) error{
-		"adds":    func(dir string) error { return os.WriteFile(dir+"/lock", nil, 0o600) },
-		"changes": func(dir string) error { return os.WriteFile(dir+"/same", []byte("x"), 0o600) },
-		"removes": func(dir string) error { return os.Remove(dir + "/same") },
-		"empties": func(dir string) error {
-			return errors.Join(os.Remove(dir+"/same"), os.Remove(dir+"/index"), os.RemoveAll(dir+"/a"))
-		},
+// site is a volume that gets versions of a folder.
+type site struct {
+	t     *testing.T
+	files *fileaccess.Files
+	dir   string
+}
+
+func newSite(t *testing.T, first folder) site {
+	t.Helper()
+	store := withVolume(t)
+	s := site{t: t, files: &fileaccess.Files{Volumes: store}, dir: store.Path("data")}
+	s.update(first, first)
+	return s
+}
+
+func (s site) must(errs ...error) {
+	s.t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s site) update(to, want folder) {
+	s.t.Helper()
+	s.must(s.files.Update(s.t.Context(), volumes.Grant{Name: "data"}, to.version(), to.packed(s.t)))
+	if got := read(s.t, s.dir); !maps.Equal(got, want) {
+		s.t.Fatalf("got %v, want %v", got, want)
+	}
+}
+
+// gone stands for the removal of a file.
+const gone = "(gone)"
+
+// write changes files as a task does.
+func (s site) write(changes folder) {
+	s.t.Helper()
+	for name, text := range changes {
+		name = filepath.Join(s.dir, name)
+		s.must(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(text), 0o644), os.Chmod(name, 0o644))
+		if text == gone {
+			s.must(os.Remove(name))
+		}
+	}
+}
+
+func (f folder) with(changes folder) folder {
+	all := maps.Clone(f)
+	maps.Copy(all, changes)
+	maps.DeleteFunc(all, func(_, text string) bool { return text == gone })
+	return all
+}
+
+func TestRule6_EditsArriveTogetherOrNotAtAll(t *testing.T) {
+	one := folder{"index": "1", "a/old": "1", "same": "1", "app.db": "1", "vendor/lib": "1"}
+	code := folder{"index": "2", "a/old": gone, "a": "a file now", "b/new": "2"}
+	for name, tt := range map[string]struct {
+		// task is what tasks write. The user makes the edits of code, more and leftOut.
+		task, more, leftOut folder
+		conflict            string
+	}{
+		"nothing written":             {more: folder{"vendor/lib": gone, "vendor/next": "2"}},
+		"an upload":                   {task: folder{"b/photo": "x"}},
+		"changes of other files":      {task: folder{"app.db": "rows", "same": gone}},
+		"ignored files":               {task: folder{"x.local": "x"}, leftOut: folder{"vendor/lib": "2", "x.local": "2"}},
+		"a fresh clone":               {leftOut: folder{"vendor/lib": gone}},
+		"both change a file":          {task: folder{"index": "x"}, conflict: "index"},
+		"both make a file":            {task: folder{"b/new": "x"}, conflict: "b/new"},
+		"the task removes it":         {task: folder{"index": gone}, conflict: "index"},
+		"the user removes it":         {task: folder{"same": "x"}, more: folder{"same": gone}, conflict: "same"},
+		"a file for a full directory": {task: folder{"a/photo": "x"}, conflict: "a"},
+		"a directory for a file":      {task: folder{"b": "x"}, conflict: "b/new"},
+		"rows in the task's log":      {task: folder{"app.db-wal": "rows"}, more: folder{"app.db": "2"}, conflict: "app.db"},
+		"the laptop's log":            {task: folder{"app.db": "rows"}, more: folder{"app.db-wal": "2"}, conflict: "app.db-wal"},
 	} {
-		store := withVolume(t)
-		files, dir := &fileaccess.Files{Volumes: store}, store.Path("data")
-		update := func(to, want folder) {
-			t.Helper()
-			err := files.Update(t.Context(), volumes.Grant{Name: "data"}, to.version(), to.packed(t))
-			if got := read(t, dir); err != nil || !maps.Equal(got, want) {
-				t.Fatalf("%s: got %v, %v; want %v", name, got, err, want)
+		t.Run(name, func(t *testing.T) {
+			s, two := newSite(t, one), one.with(code).with(tt.more).with(tt.leftOut)
+			s.write(tt.task)
+			want := one.with(tt.task)
+			if tt.conflict == "" {
+				want = want.with(code).with(tt.more)
 			}
-		}
-		update(one, one)
-		// Neither an entrypoint's chown nor a mount point is a write.
-		if err := errors.Join(os.Chown(dir+"/index", 33, 33), os.Mkdir(dir+"/point", 0o700)); err != nil {
-			t.Fatal(err)
-		}
-		update(two, two)
-		for file, want := range map[string]uint32{"index": 33, "b/new": 1000} {
-			if info, err := os.Stat(filepath.Join(dir, file)); err != nil || info.Sys().(*syscall.Stat_t).Uid != want {
-				t.Errorf("%s does not belong to %d: %v", file, want, err)
+			s.update(two, want)
+			state, err := s.files.Compare(t.Context(), "data", filetree.Question{Version: two.version(), Merge: true})
+			if got := cmp.Or(state.Change, &filetree.Change{}).Conflicts; err != nil || strings.Join(got, " ") != tt.conflict {
+				t.Errorf("the conflicts are %v, %v", got, err)
 			}
+			s.update(one, one.with(tt.task))
+		})
+	}
+}
+
+func TestUpdate_KeepsWhatATaskWroteAndACheckoutCopied(t *testing.T) {
+	one, written := folder{"index": "1", "app.db": "1"}, folder{"index": "updated", "photo": "x", "app.db": "rows"}
+	s := newSite(t, one)
+	s.write(written)
+	s.update(written, written)
+	edited := written.with(folder{"index": "2"})
+	s.update(edited.with(folder{"photo": gone}), edited)
+	s.update(one, edited)
+}
+
+func TestUpdate_WorksWithEitherRecordOfWhatWasSent(t *testing.T) {
+	one, two, written := folder{"index": "1", "old": "1", "app.db": "1"}, folder{"index": "2", "app.db": "1"}, folder{"app.db": "rows"}
+	for _, restored := range []bool{true, false} {
+		s := newSite(t, one)
+		s.write(written)
+		s.must(os.RemoveAll(s.files.Volumes.Staging("data")), exec.Command("cp", "-a", s.dir+"/old", s.dir+"/copy").Run())
+		if !restored { // an earlier release of Skep has filled it, and its task still runs
+			for name := range one {
+				s.must(syscall.Removexattr(filepath.Join(s.dir, name), "user.skep.sent"))
+			}
+			s.must(s.files.Remember("data", one.version(), one.packed(t)))
 		}
-		update(one, one)
-		if files.Update(t.Context(), volumes.Grant{Name: "data"}, "another", two.packed(t)) == nil {
-			t.Error("a tree was taken for another version")
+		s.update(two, two.with(written).with(folder{"copy": "1"}))
+	}
+}
+
+func TestUpdate_KeepsOwnersAndChecksTheVersion(t *testing.T) {
+	s, two := newSite(t, folder{"index": "1"}), folder{"index": "2", "b/new": "2"}
+	s.must(os.Chown(s.dir+"/index", 33, 33)) // as an entrypoint does
+	s.update(two, two)
+	for file, want := range map[string]uint32{"index": 33, "b/new": 1000} {
+		if info, err := os.Stat(filepath.Join(s.dir, file)); err != nil || info.Sys().(*syscall.Stat_t).Uid != want {
+			t.Errorf("%s does not belong to %d: %v", file, want, err)
 		}
-		if err := write(dir); err != nil {
-			t.Fatal(err)
-		}
-		update(two, read(t, dir))
+	}
+	if s.files.Update(t.Context(), volumes.Grant{Name: "data"}, "another", two.packed(t)) == nil {
+		t.Error("a tree was taken for another version")
 	}
 }
 

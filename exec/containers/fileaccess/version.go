@@ -10,15 +10,16 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
 	"skep/exec/filetree"
 	"skep/exec/rootfs"
+	"skep/store/errkind"
 )
 
-// A deploy may replace the files of a volume that stands for a project's folder only if nothing else has written to it.
-// To find that out, each deploy records the version that it gave the volume, which is a hash of the files (package
-// filetree). The volume is unwritten as long as its present files still have that version.
+// Each deploy records the version that it gave the volume of a project's folder, which is a hash of the files (package
+// filetree). The next deploy asks how its own version compares with that, and with the volume's present files.
 
 // givenAttr is the extended attribute of a volume's directory that says when a deployment last put files
 // there, and their version. It is kept with the data, so that copies, moves and backups carry it along.
@@ -126,11 +127,15 @@ func sumOf(root *rootfs.Root, name string) string {
 // Compare tells a deploy how a volume differs from the project's folder that q describes. It may write: a volume that an
 // earlier version of Skep has filled has no givenAttr, and gets one if q asks for that and its files are unchanged.
 func (f *Files) Compare(ctx context.Context, volume string, q filetree.Question) (s filetree.State, err error) {
-	mayWrite := !q.Since.IsZero()
+	mayWrite := q.Record || !q.Since.IsZero()
 	err = f.with(ctx, volume, mayWrite, func(v opened) (err error) {
 		s = v.given()
 		if q.Version != "" && s.Given == q.Version {
 			return nil // the folder has not changed since the volume got it
+		}
+		if q.Merge {
+			s.Change, err = v.tryMerge(ctx, q)
+			return err
 		}
 		if len(q.Files) > 0 {
 			s.Files = describe(v.Root, q.Files)
@@ -145,6 +150,32 @@ func (f *Files) Compare(ctx context.Context, volume string, q filetree.Question)
 		return nil
 	})
 	return s, err
+}
+
+// tryMerge returns what the version of a question would change, or nil if its files are unknown.
+func (v opened) tryMerge(ctx context.Context, q filetree.Question) (_ *filetree.Change, err error) {
+	next, known := v.manifest(q.Version)
+	if len(q.Manifest) > 0 {
+		if next, err = filetree.DecodeManifest(q.Manifest, q.Version); err != nil {
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "Manifest: %v", err)
+		}
+	} else if !known {
+		return nil, nil
+	}
+	base, err := v.base(ctx)
+	if err != nil {
+		return nil, err
+	}
+	change := filetree.Merge(base, next, newView(v.Root))
+	hasEdits := len(change.Place)+len(change.Remove)+len(change.Conflicts) > 0
+	if !q.Record || hasEdits || v.given().Given != "" {
+		return &change, nil
+	}
+	for _, name := range change.Adopt {
+		info, err := v.Lstat(name)
+		markSent(v.Root, name, next.Sums[name], err != nil || info.ModTime().After(q.Since))
+	}
+	return &change, errors.Join(v.keepManifest(next), v.noteGiven(q.Version, time.Now()))
 }
 
 // OfNode describes those of the asked files that exist on this node's own file system. Their paths are absolute.

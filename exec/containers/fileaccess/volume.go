@@ -19,6 +19,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"golang.org/x/sys/unix"
 
+	"skep/exec/filetree"
 	"skep/exec/rootfs"
 	"skep/exec/volumes"
 	"skep/store/errkind"
@@ -40,7 +41,8 @@ type Files struct {
 // opened is the directory of a volume, which can be neither moved nor removed while it is open.
 type opened struct {
 	*rootfs.Root
-	name, dir string
+	// dir has its data, and manifests the records of sent.go.
+	name, dir, manifests string
 }
 
 // with opens a volume and calls use. The store counts the call like a container's mount, and as a writable one if writes
@@ -60,7 +62,7 @@ func (f *Files) with(ctx context.Context, name string, writes bool, use func(ope
 		return err
 	}
 	defer root.Close()
-	return use(opened{root, name, dir})
+	return use(opened{root, name, dir, f.manifests(name)})
 }
 
 func (v opened) stat(name string) (container.PathStat, error) {
@@ -231,11 +233,24 @@ func (f *Files) fill(ctx context.Context, volume string, archive io.Reader, rece
 		}
 		version := ""
 		if ofProject {
-			_, version, err = survey(ctx, v.Root)
+			version, err = v.noteAllSent(ctx)
 		}
 		return errors.Join(err, v.noteGiven(version, time.Now()))
 	})
 	return wrote, err
+}
+
+// noteAllSent records that a deploy has sent all files of the volume, and returns their version. It does neither if
+// they are too large to have one: no rollback could bring them back, so no deploy may remove them.
+func (v opened) noteAllSent(ctx context.Context) (string, error) {
+	files, version, err := survey(ctx, v.Root)
+	if version == "" {
+		return "", err
+	}
+	for _, f := range files {
+		markSent(v.Root, f.Path, f.Sum, false)
+	}
+	return version, v.keepManifest(filetree.NewManifest(files))
 }
 
 // begin starts a fill by creating the marker file. It first deletes names, which an interrupted fill has left. That is

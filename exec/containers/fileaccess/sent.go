@@ -1,0 +1,188 @@
+package fileaccess
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skep/exec/filetree"
+	"skep/exec/rootfs"
+	"skep/store/durable"
+)
+
+// To tell a user's edit from a task's change, the node has to know what deploys have sent to a volume. A list inside
+// the volume would be seen by its programs, so there are two records:
+//
+//   - The manifests of the latest versions lie beside the data. They do not move with it, but each task brings that
+//     of its own version.
+//   - Each file that was sent has an extended attribute with its sum. That is in copies and backups, and stands in
+//     for a lost manifest. It cannot show that a task has deleted or replaced the file.
+
+const (
+	sentAttr = "user.skep.sent"
+	// keptManifests is how many manifests a volume keeps beside that of its present version.
+	keptManifests = 4
+)
+
+// pathTag ties a sentAttr to its path, because mv and cp -a take attributes along.
+func pathTag(name string) string { return fmt.Sprintf("%.4x", sha256.Sum256([]byte(name))) }
+
+// markSent gives a file its sentAttr. Without one, as on a link, the manifest alone counts.
+func markSent(root *rootfs.Root, name, sum string, adopted bool) {
+	if f := openRegular(root, name); f != nil {
+		defer f.Close()
+		_ = unix.Fsetxattr(int(f.Fd()), sentAttr, fmt.Appendf(nil, "%s %s %t", pathTag(name), sum, adopted), 0)
+	}
+}
+
+// sentMark reads a file's sentAttr. sum is empty if it has none.
+func sentMark(root *rootfs.Root, name string) (sum string, adopted bool) {
+	f := openRegular(root, name)
+	if f == nil {
+		return "", false
+	}
+	defer f.Close()
+	value := make([]byte, 128)
+	n, _ := unix.Fgetxattr(int(f.Fd()), sentAttr, value) // n is negative after an error
+	fields := strings.Fields(string(value[:max(n, 0)]))
+	if len(fields) != 3 || fields[0] != pathTag(name) {
+		return "", false
+	}
+	return fields[1], fields[2] == "true"
+}
+
+// openRegular opens a regular file. It returns nil for anything else.
+func openRegular(root *rootfs.Root, name string) *os.File {
+	if info, err := root.Lstat(name); err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	f, _ := root.File(name) // nil after an error
+	return f
+}
+
+// manifests returns the directory of a volume's manifests. The store may remove it without a question.
+func (f *Files) manifests(volume string) string {
+	return filepath.Join(f.Volumes.Staging(volume), "manifests")
+}
+
+// manifestPath returns the file for the manifest of a version. The version comes from a user, so it is no file name.
+func (v opened) manifestPath(version string) string {
+	return filepath.Join(v.manifests, fmt.Sprintf("%.16x", sha256.Sum256([]byte(version))))
+}
+
+// manifest returns the manifest of a version, if the node has it.
+func (v opened) manifest(version string) (_ filetree.Manifest, known bool) {
+	data, err := os.ReadFile(v.manifestPath(version))
+	if err != nil {
+		return filetree.Manifest{}, false
+	}
+	m, err := filetree.DecodeManifest(data, version)
+	return m, err == nil
+}
+
+// keepManifest stores a manifest, and removes the oldest ones.
+func (v opened) keepManifest(m filetree.Manifest) error {
+	for _, dir := range []string{filepath.Dir(v.manifests), v.manifests} { // but not that of a volume that has left
+		if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+	}
+	entries, err := os.ReadDir(v.manifests)
+	if err != nil {
+		return err
+	}
+	written := func(e fs.DirEntry) time.Time {
+		if info, err := e.Info(); err == nil {
+			return info.ModTime()
+		}
+		return time.Time{}
+	}
+	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return written(b).Compare(written(a)) })
+	for _, old := range entries[min(len(entries), keptManifests-1):] {
+		if name := filepath.Join(v.manifests, old.Name()); name != v.manifestPath(v.given().Given) {
+			_ = os.Remove(name) // the next call tries again
+		}
+	}
+	return durable.ReplaceVolatile(v.manifestPath(m.Version()), m.Encode())
+}
+
+// base returns what the volume was last given, as far as that is known.
+func (v opened) base(ctx context.Context) (filetree.Manifest, error) {
+	given := v.given().Given
+	if m, known := v.manifest(given); known || given == "" {
+		return m, nil
+	}
+	files, present, err := survey(ctx, v.Root)
+	if err != nil || present == given {
+		return filetree.NewManifest(files), err
+	}
+	m := filetree.NewManifest(nil)
+	for name := range newView(v.Root).Below(".") {
+		if sum, _ := sentMark(v.Root, name); sum != "" {
+			m.Sums[name] = sum
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	return m, ctx.Err()
+}
+
+// view is a [filetree.Volume] that reads each file once.
+type view struct {
+	root *rootfs.Root
+	seen map[string]filetree.Found
+}
+
+func newView(root *rootfs.Root) view {
+	return view{root: root, seen: map[string]filetree.Found{".": {Dir: true}}}
+}
+
+func (v view) Look(name string) filetree.Found {
+	found, seen := v.seen[name]
+	if seen || !v.Look(path.Dir(name)).Dir {
+		return found
+	}
+	switch info, err := v.root.Lstat(name); {
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ENAMETOOLONG):
+	case err == nil && info.IsDir():
+		found.Dir = true
+	default:
+		if err == nil && info.Size() <= filetree.MaxSize {
+			found.Sum = sumOf(v.root, name)
+		}
+		if found.Sum == "" {
+			found.Sum = filetree.Unreadable
+		}
+		found.Sent, found.Adopted = sentMark(v.root, name)
+	}
+	v.seen[name] = found
+	return found
+}
+
+func (v view) Below(dir string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for dirs := []string{dir}; len(dirs) > 0; dirs = dirs[1:] {
+			names, _ := v.root.List(dirs[0]) // a task may remove anything meanwhile
+			for _, name := range names {
+				name = path.Join(dirs[0], name)
+				if info, err := v.root.Lstat(name); err == nil && info.IsDir() {
+					dirs = append(dirs, name)
+				} else if !yield(name) {
+					return
+				}
+			}
+		}
+	}
+}
