@@ -98,7 +98,7 @@ bench: build ## the numbers, beside their peers
 	.ci/bench
 
 reference: ## writes the generated parts of the manual
-	go test -tags "$$(cat packaging/scripts/tags)" ./admin/api/openapitest ./admin/cli ./admin/config ./admin/exporter ./admin/problems ./store/labelspec -run '^TestReference_IsCurrent$$' -update
+	go test -tags "$$(cat packaging/scripts/tags)" ./admin/api/openapitest ./admin/cli ./admin/config ./admin/exporter ./admin/mounts ./admin/problems ./store/labelspec -run '^TestReference_IsCurrent$$' -update
 
 # Unlike go tool, go run follows GOFLAGS, so it does not compile the standard library again.
 lint: ## the linters of .golangci.yml, pinned; shellcheck, ESLint and tsc

@@ -4,9 +4,10 @@ import (
 	"context"
 
 	"skep/admin"
-	"skep/admin/compose"
 	"skep/admin/engine"
+	"skep/admin/mounts"
 	"skep/appliance/hostos"
+	"skep/appliance/manager/scheduler"
 	"skep/appliance/swarmbackup"
 	"skep/exec/containers/fileaccess"
 )
@@ -36,7 +37,8 @@ func (n *node) newAPI() (*engine.API, error) {
 		Reports:          n.reports.All,
 		Memory:           &n.reports.Memory,
 		Readdress:        n.membership.Readdress,
-		ReadCompose:      compose.ReadObjects,
+		ReadCompose:      mounts.ReadObjects,
+		ChooseHome:       scheduler.HomeFor,
 		Self:             &n.front,
 		Usages:           taskUsages(n.containers),
 		OS:               n.os(),

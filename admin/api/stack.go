@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/volume"
 
 	"skep/store/object"
 )
@@ -83,6 +84,9 @@ type StackObjects struct {
 	KeepImages []string `json:"-"`
 	// Inactive has the full names of the services whose profiles are not active. Prune leaves them.
 	Inactive []string `json:"-"`
+	// Volumes are to be created before the services. Mounts has a line for each mount, and NewMounts those that are new.
+	Volumes           []volume.CreateRequest `json:"-"`
+	Mounts, NewMounts []string               `json:"-"`
 	// KindNote names the stack's kind, if this deploy decides or changes it.
 	KindNote string `json:"-"`
 	// Decided is what the translation has settled.

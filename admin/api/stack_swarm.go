@@ -2,6 +2,7 @@ package api
 
 import (
 	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/volume"
 
 	"skep/store/object"
 )
@@ -24,6 +25,11 @@ type StackSwarm struct {
 	Decided object.Decisions
 	// LastFile returns the text of the file that the stack keeps, or "". It may be nil.
 	LastFile func() string
+	// Nodes and Volumes are all those of the swarm, and Holders finds the nodes that have local volumes of some names.
+	// Only package mounts needs them.
+	Nodes   []swarm.Node
+	Volumes []volume.Volume
+	Holders func(names []string) VolumeHolders
 	// UpToDate is set if all nodes have [ComposeLevel].
 	UpToDate bool
 	// HasVolume reports whether the swarm has a volume of a name, and whether a node has a local one.

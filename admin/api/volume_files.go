@@ -1,5 +1,7 @@
 package api
 
+import "github.com/moby/moby/api/types/swarm"
+
 // These routes reach files without a container. "skep volume cp" reads and writes the files of a volume as tar
 // archives. A deploy also uses them to "fill" a new volume, which is to give it its initial files from an archive or
 // ("take") from a folder of its node, and to find out which nodes have the sources of a stack's bind mounts.
@@ -27,7 +29,14 @@ type VolumeWritten struct {
 }
 
 // FillRequest takes a volume that waits for its first files to the next step: see package labelspec.
-type FillRequest struct{ Step string }
+type FillRequest struct {
+	Step string
+	// Services are those that the deploy is about to release. A volume without a home gets one that suits them.
+	Services []swarm.ServiceSpec `json:",omitempty"`
+}
+
+// PlacementLevel is the format level of a manager that reads [FillRequest.Services].
+const PlacementLevel = 6
 
 // HostPathsRequest asks a node which of the paths it has or, at [HostDirectoriesPath], to make them.
 type HostPathsRequest struct{ Paths []string }

@@ -35,8 +35,8 @@ type anonymous struct {
 	*report
 	stack  deployedStack
 	config *types.Config
-	// notes say which names the volumes got.
-	notes []string
+	// notes say which names the volumes got, and news are those of them that are new.
+	notes, news []string
 }
 
 // declared is the result of looking up the VOLUME paths of an image. known is false if the lookup failed or was
@@ -168,6 +168,9 @@ func (r *anonymous) nameVolume(s *types.ServiceConfig, target string) {
 	}
 	s.Volumes[mountAt(s, target)].Source = name
 	r.notes = append(r.notes, fmt.Sprintf("%s: the anonymous volume at %s is kept as %s", s.Name, target, strings.Replace(config.Name, perSlot, ".1", 1)))
+	if !alreadyNamed {
+		r.news = append(r.news, r.notes[len(r.notes)-1])
+	}
 }
 
 // overlaps is [Overlaps], except for a service that is updated stop-first whatever its file says,

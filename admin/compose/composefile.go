@@ -62,8 +62,8 @@ type Project struct {
 	// Used has the variables that the files refer to and that are set, and Unset names the others.
 	Used  map[string]Variable
 	Unset []string
-	// Notes say what mounts have become.
-	Notes []string
+	// Notes say what mounts have become. News are those of them that this deploy decides.
+	Notes, News []string
 	// Specification is set if the files were read by the Compose Specification.
 	Specification bool
 	// NeedsLabels is set if a service depends on a label that only a node obeys.

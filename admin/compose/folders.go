@@ -7,7 +7,7 @@ import (
 )
 
 // The nodes of a swarm lack a project's local paths, such as ./data, so skep stack deploy turns each into read-only
-// files, a volume or a bind mount (see package cli/folders). This file reads what the Compose files say about that:
+// files, a volume or a bind mount (see package mounts). This file reads what the Compose files say about that:
 // the section x-skep, as in "./data: {as: volume, copies: 2}", and create_host_path.
 
 // foldersKey is the section that says what the paths of a project become.

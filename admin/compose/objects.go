@@ -32,9 +32,19 @@ type objectsReader struct {
 
 // ReadObjects returns the objects of a stack. Each error is a mistake in the request.
 func ReadObjects(ctx context.Context, name string, req api.StackRequest) (api.StackObjects, error) {
+	return ReadObjectsWith(ctx, name, req, func(p *Project) error {
+		if p.Specification && req.Swarm != nil {
+			p.Warnings = append(p.Warnings, p.KeepNodePaths(req.Swarm.Services)...)
+		}
+		return nil
+	})
+}
+
+// ReadObjectsWith is [ReadObjects] with a function that adapts the project's mounts to the swarm.
+func ReadObjectsWith(ctx context.Context, name string, req api.StackRequest, adapt func(*Project) error) (api.StackObjects, error) {
 	r := &objectsReader{req: req, namespace: convert.NewNamespace(name)}
 	r.out.Files = map[string]bool{}
-	config, err := r.load()
+	config, err := r.load(adapt)
 	if err != nil && r.lacksFiles() { // which may be the cause
 		return api.StackObjects{StackNotes: r.out.StackNotes}, nil
 	}
@@ -54,7 +64,7 @@ func ReadObjects(ctx context.Context, name string, req api.StackRequest) (api.St
 	return r.out, nil
 }
 
-func (r *objectsReader) load() (*types.Config, error) {
+func (r *objectsReader) load(adapt func(*Project) error) (*types.Config, error) {
 	p, err := Load(Options{
 		Files: []Source{{Text: []byte(r.req.Compose)}}, Stack: r.namespace.Name(), Variables: r.req.Variables, ReadFile: r.file,
 		Swarm: r.req.Swarm,
@@ -65,8 +75,8 @@ func (r *objectsReader) load() (*types.Config, error) {
 	if len(p.Config.Services) == 0 {
 		return nil, errors.New("it has no services")
 	}
-	if p.Specification && r.req.Swarm != nil {
-		p.Warnings = append(p.Warnings, p.KeepNodePaths(r.req.Swarm.Services)...)
+	if err = adapt(&p); err != nil {
+		return nil, err
 	}
 	r.inline, r.out.Warnings, r.out.Unset = p.Inline, slices.Concat(p.Alerts, p.Warnings), p.Unset
 	r.out.KeepImages = slices.Concat(r.req.KeepImages, p.KeepImages)

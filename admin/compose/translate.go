@@ -64,6 +64,7 @@ func (r *reader) translate() {
 		volumes := &anonymous{report: r.report, stack: stack, config: c}
 		volumes.nameAll()
 		r.out.Notes = append(r.out.Notes, volumes.notes...)
+		r.out.News = volumes.news
 	}
 }
 

@@ -23,7 +23,6 @@ import (
 	"github.com/moby/moby/api/types/system"
 
 	"skep/admin"
-	"skep/admin/compose"
 	"skep/admin/dashboard"
 	"skep/admin/engine"
 	"skep/admin/engine/eventlog"
@@ -31,6 +30,7 @@ import (
 	"skep/admin/engine/imageapi"
 	"skep/admin/engine/networkapi"
 	"skep/admin/engine/swarmapi"
+	"skep/admin/mounts"
 	"skep/exec/logline"
 	"skep/store"
 	"skep/store/ident"
@@ -60,7 +60,7 @@ func newManager(tb testing.TB) *manager {
 	api := must(engine.New(engine.Config{
 		Self:  http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler.ServeHTTP(w, r) }),
 		Swarm: m, Containers: struct{ hostapi.Containers }{}, Volumes: struct{ hostapi.Volumes }{}, Images: noRegistry{}, Networks: machine{},
-		TaskLogs: machine{}, Host: machine{}, Events: eventlog.NewJournal(), Connect: connect, ReadCompose: compose.ReadObjects, Logger: logger,
+		TaskLogs: machine{}, Host: machine{}, Events: eventlog.NewJournal(), Connect: connect, ReadCompose: mounts.ReadObjects, Logger: logger,
 	}))
 	audit := must(admin.OpenAudit(m.auditDir, unsealed{}))
 	handler = api.Versioned(must(admin.NewMux(admin.MuxConfig{Routes: append(api.Routes(), dashboard.Routes()...), Audit: audit, Logger: logger})))

@@ -75,6 +75,8 @@ type Config struct {
 	Memory *problems.Memory
 	// Readdress changes the address that the node advertises, and tells it those of managers. It may be nil.
 	Readdress func(ctx context.Context, advertise string, managers []string) error
+	// ChooseHome finds the node for a volume that a deploy fills. It may be nil.
+	ChooseHome volumeapi.ChooseHome
 	// ReadCompose returns the objects of a Compose file. It may be nil.
 	ReadCompose func(ctx context.Context, name string, req api.StackRequest) (api.StackObjects, error)
 	// Self serves the whole API, with roles and audit. Releases send their requests to it. Without it there are none.
@@ -135,6 +137,7 @@ func New(c Config) (*API, error) {
 	a.parts.guard = &hostaccess.Guard{Router: a.Router, Swarm: c.Swarm, Nodes: a.Nodes, Networks: c.Networks, Volumes: c.Volumes}
 	a.parts.swarmVolumes = &volumeapi.API{
 		Router: a.Router, State: a.State, Nodes: a.Nodes, Local: c.Volumes, Backups: c.VolumeBackups, Pieces: c.VolumePieces, Discard: c.DiscardPiece,
+		ChooseHome: c.ChooseHome,
 	}
 	a.addSkep(&c)
 	a.addHost(&c)

@@ -18,8 +18,8 @@ import (
 
 	"skep/admin"
 	"skep/admin/api"
-	"skep/admin/compose"
 	"skep/admin/engine"
+	"skep/admin/mounts"
 	"skep/exec/dockerpath"
 	"skep/store"
 	"skep/store/labelspec"
@@ -40,7 +40,7 @@ func newVolumeSwarm(t *testing.T) *volumeSwarm {
 	t.Helper()
 	w := &volumeSwarm{t: t, m: initialised(t).membership}
 	w.node = newNodeWith(t, func(c *engine.Config) {
-		c.Swarm, c.ReadCompose = w.m, compose.ReadObjects
+		c.Swarm, c.ReadCompose = w.m, mounts.ReadObjects
 		c.Images = &catalogue{}
 		c.DockerPaths = dockerpath.Node{Root: t.TempDir(), Volumes: t.TempDir(), HasVolume: func(string) bool { return false }}
 		c.VolumeBackups = func(_ context.Context, _ string, target []byte, _ string, _ bool) ([]object.Backup, error) {

@@ -197,7 +197,7 @@ const (
 	//
 	// They are the targets of the trees of files that travel with the service.
 	Files = "skep.files"
-	// Versions lists the version of the folder that each volume gets, unless a task has written to it.
+	// Versions lists the version of the folder that each volume gets, unless an edit meets a task's change.
 	// Set by: `skep stack deploy`
 	// See: docs/folders.md#folders-that-services-write
 	Versions = "skep.folder-versions"

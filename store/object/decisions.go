@@ -38,6 +38,8 @@ type Decisions struct {
 	DependsOn map[string][]string `json:",omitempty"`
 	// Updates has the defaults of each service that has had an HTTP route, by its full name. Only the server sets them.
 	Updates map[string]UpdateDefaults `json:",omitempty"`
+	// Mounts says what each mount is. Those with data on nodes outlast their services, and the stack.
+	Mounts []MountDecision `json:",omitempty"`
 }
 
 // UpdateDefaults are the settings that a service gets if its spec leaves them open.

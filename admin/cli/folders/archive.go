@@ -2,6 +2,7 @@ package folders
 
 import (
 	"archive/tar"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,41 +15,34 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"skep/admin/mounts"
+	"skep/exec/filetree"
 )
 
 // Local files reach the swarm as tar archives. A container should find in them what a bind mount would have shown it
 // under Compose, including the mount points that dockerd would have created. This file walks a local path to produce
 // such an archive.
 
-// entry describes the file or directory at a path of this machine.
-type entry struct {
-	exists, dir, empty bool
-	// special is set for a socket or a device, which only the machine that has it can mount.
-	special bool
-}
-
-// hasFiles reports whether the entry is a file, or a directory that is not empty.
-func (e entry) hasFiles() bool { return e.exists && (!e.dir || !e.empty) }
-
 // look describes a local path. A path that does not exist is not an error.
-func look(source string) (entry, error) {
+func look(source string) (mounts.Entry, error) {
 	info, err := os.Stat(source)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
-		return entry{}, nil
+		return mounts.Entry{}, nil
 	case errors.Is(err, fs.ErrPermission):
-		return entry{exists: true, dir: true}, nil // reported later, if the path has to be read
+		return mounts.Entry{Exists: true, Dir: true}, nil // reported later, if the path has to be read
 	case err != nil:
-		return entry{}, err
+		return mounts.Entry{}, err
 	case !info.IsDir():
-		return entry{exists: true, empty: info.Size() == 0, special: !info.Mode().IsRegular()}, nil
+		return mounts.Entry{Exists: true, Empty: info.Size() == 0, Special: !info.Mode().IsRegular()}, nil
 	}
 	names, err := os.ReadDir(source)
 	// Files such as .gitkeep only make git keep an empty folder, so they do not count as content.
 	isContent := func(e fs.DirEntry) bool {
 		return !slices.Contains([]string{".gitkeep", ".keep", ".gitignore"}, e.Name())
 	}
-	return entry{exists: true, dir: true, empty: err == nil && !slices.ContainsFunc(names, isContent)}, nil
+	return mounts.Entry{Exists: true, Dir: true, Empty: err == nil && !slices.ContainsFunc(names, isContent)}, nil
 }
 
 // ownersCount is set on Linux, where a bind mount shows a container the owners and modes of the local files. On
@@ -66,7 +60,9 @@ type archive struct {
 	// points are mount points of single files below source. They are added as empty files if they are missing.
 	points []string
 	// skip reports whether a path below source is left out.
-	skip func(rel string) bool
+	skip func(rel string, isDir bool) bool
+	// ignore is sent with the first entry. It may be nil.
+	ignore *filetree.Ignore
 	// timeless leaves the times out, so that the same files give the same bytes.
 	timeless bool
 	// belowTop adds a first entry for the parent directory of top.
@@ -74,6 +70,8 @@ type archive struct {
 	// amend changes each entry. It may be nil.
 	amend func(*tar.Header)
 }
+
+func isGit(rel string, _ bool) bool { return path.Base(rel) == ".git" }
 
 // walk calls visit with each entry, and with its path on this machine if it is a regular file.
 func (a archive) walk(visit func(h *tar.Header, file string) error) error {
@@ -86,12 +84,12 @@ func (a archive) walk(visit func(h *tar.Header, file string) error) error {
 		return err
 	}
 	err = filepath.WalkDir(root, func(file string, d fs.DirEntry, err error) error {
-		rel := below(file, root)
+		rel := mounts.Below(file, root)
 		supportedType := d != nil && (d.IsDir() || d.Type().IsRegular() || d.Type() == fs.ModeSymlink)
 		if err != nil || !supportedType {
 			return err
 		}
-		skipped := rel != "" && a.skip(rel)
+		skipped := rel != "" && a.skip(rel, d.IsDir())
 		if !skipped {
 			seen[rel] = true
 			// A mount point below a link is really at the link's target, so it is not created here.
@@ -175,13 +173,20 @@ func (a archive) addMissing(seen map[string]bool, visit func(*tar.Header, string
 // write writes the archive as a tar.
 func (a archive) write(to io.Writer) error {
 	w := tar.NewWriter(to)
+	writeHeader := func(h *tar.Header) error {
+		if a.ignore != nil && h.Name == filetree.Top {
+			rules, _ := json.Marshal(a.ignore) //nolint:errchkjson // texts cannot fail
+			h.PAXRecords = map[string]string{filetree.IgnoreRecord: string(rules)}
+		}
+		return w.WriteHeader(h)
+	}
 	if a.belowTop {
-		if err := w.WriteHeader(&tar.Header{Name: path.Dir(a.top), Typeflag: tar.TypeDir, Mode: 0o755}); err != nil {
+		if err := writeHeader(&tar.Header{Name: path.Dir(a.top), Typeflag: tar.TypeDir, Mode: 0o755}); err != nil {
 			return err
 		}
 	}
 	err := a.walk(func(h *tar.Header, file string) error {
-		if err := w.WriteHeader(h); err != nil || file == "" {
+		if err := writeHeader(h); err != nil || file == "" {
 			return err
 		}
 		f, err := os.Open(file)

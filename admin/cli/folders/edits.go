@@ -4,115 +4,175 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"path"
-	"regexp"
+	"os"
+	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/moby/moby/client"
+
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+	"skep/admin/mounts"
 	"skep/exec/filetree"
+	"skep/store/object"
 )
 
-// A deployment brings local edits to a folder's volume only until a task has written to that volume (see
-// versions.go). After that, a user who edits a file and deploys would see no effect and no reason. This file lists
-// the edits that stay behind, and suggests the skep volume cp command that sends them. The volume's "home" is the
-// node that has its data.
+// A user who edits a file and deploys must learn whether the edit has arrived. This file names the edits that do, and
+// those that stay behind. It never suggests a command that would overwrite what a task has written.
 
-const (
-	// maxNamed is how many files a warning names.
-	maxNamed = 8
-	// maxAsked is how many files one request to a node asks for.
-	maxAsked = 2000
-)
+// maxAsked is how many files one request to a node asks for.
+const maxAsked = 2000
 
-// warnOfEdits warns of the local edits of a folder that this deployment does not bring to its volume.
-func (p versioner) warnOfEdits(ctx context.Context, v *volume) {
-	key := p.key(v.source)
-	var why string
+// report describes what becomes of the edits of a folder. It returns a sentence if they do not arrive.
+func (v *volume) report(ctx context.Context, in mounts.Input, ask asker) (withheld []string) {
+	change, first := v.state.Change, v.Services()[0]
+	if change != nil && len(change.LeftOut) > 0 {
+		in.Project.Warnings = append(in.Project.Warnings, fmt.Sprintf("tasks have written to volume %s, so the files of %s that .gitignore names are left out: %s", v.Name, v.Key, filetree.Some(change.LeftOut)))
+	}
 	switch {
-	case !v.filled, v.comparison == notCompared, v.comparison == unedited, v.comparison == arrives && v.sent:
-		return // there are no edits, or they are on their way
+	case !v.Filled, v.comparison == unedited:
+	case v.comparison == notCompared:
+		if v.obstacle != nil && !v.isIgnored() {
+			return []string{fmt.Sprintf("no edit of %s arrives, because it cannot be read: %v", v.Key, v.obstacle)}
+		}
+	case v.sent:
+		v.Edits = "your edits"
+		if change != nil {
+			v.Edits += ": " + filetree.Some(slices.Concat(change.Place, change.Remove, change.Adopt))
+		}
+		if v.comparison == unknown && !in.Swarm.AllHave(filetree.MergeLevel) { // otherwise the release has the outcome
+			alert(in, "the edits of %s reach volume %s only if no task has written to it, and its node cannot be asked: %v", v.Key, v.Name, v.obstacle)
+		}
 	case v.comparison == arrives:
 		// The services already carry this version, so no task is replaced, but the volume lacks it. A job of
 		// a failed release may have brought another version, or the tasks are yet to start.
-		p.warn("volume %s gets the files of %s only when a task starts: if none does, run docker service update --force %s_%s", v.name, key, p.Name, p.servicesOf(v)[0].Name)
-		return
-	case v.comparison == unknown && v.sent:
-		p.warn("the edits of %s reach volume %s only if no task has written to it, and its node cannot be asked: %v", key, v.name, v.obstacle)
-		return
-	case v.comparison == unknown && v.carried[p.servicesOf(v)[0]].id == v.here.version && v.here.version != "":
-		return // an earlier deployment has sent this version, so there is no new edit to warn of
-	case v.comparison == unknown:
-		why = fmt.Sprintf("its node cannot be asked what it has (%v)", v.obstacle)
-	case v.comparison == tooLarge:
-		why = "the folder is too large to travel with the stack"
-	case v.state.Given == "":
-		why = "tasks may have written to it"
+		alert(in, "volume %s gets the files of %s only when a task starts: if none does, run skep service update --force %s", v.Name, v.Key, in.Swarm.NameOf(first))
+	case v.comparison == conflicts && change != nil:
+		alert(in, "to let the edits of %s arrive, undo those of %s, or name these files in .gitignore. If you want both changes, deploy the tasks' file first, and then edit it",
+			v.Key, filetree.Some(change.Conflicts))
+		return []string{filetree.Withheld(v.Key, change.Conflicts)}
+	case v.comparison != unknown || v.here.version == "" || v.Carried[first].ID != v.here.version:
+		return v.unmerged(ctx, ask)
+	}
+	return nil
+}
+
+// unmerged returns a sentence if a folder that the home cannot merge seems to be edited.
+func (v *volume) unmerged(ctx context.Context, ask asker) []string {
+	why := "tasks may have written to its volume, whose node runs an earlier version"
+	describe := func(files []filetree.File) ([]filetree.File, error) {
+		theirs, err := ask(ctx, v.Name, filetree.Question{Files: files})
+		return theirs.Files, err
+	}
+	switch v.comparison {
+	case tooLarge:
+		why = "it is too large to travel with the stack, even without the files that .gitignore names"
+	case unknown:
+		why = fmt.Sprintf("the node of its volume cannot be asked (%v)", v.obstacle)
+		describe = func([]filetree.File) ([]filetree.File, error) { return nil, nil }
 	default:
-		why = "tasks have written to it"
 	}
-	edited, err := p.edited(ctx, v)
-	if err != nil {
-		p.warn("edits of %s do not reach volume %s, and they cannot be listed: %v", key, v.name, err)
-	}
-	if len(edited) > 0 {
-		p.warn("edits of %s do not reach volume %s, because %s: %s. To overwrite its files with these, run %s", key, v.name, why, some(edited), p.commands(v, edited))
-	}
-	if removed := v.removed(); len(removed) > 0 {
-		// A file that was copied to the volume with its time looks the same as one that was deleted here.
-		p.warn("files that %s lacks stay in volume %s, because %s: %s. If you have deleted them, do that in a task too, with skep exec", key, v.name, why, some(removed))
-	}
-}
-
-// Missed returns warnings for the edits that were sent and have not arrived, because a task has written to
-// their volume during the deployment. The tasks must have been replaced by now.
-func (p *Plan) Missed(ctx context.Context) []string {
-	before := len(p.Warnings)
-	for _, v := range p.volumes {
-		if !v.filled || !v.sent || v.comparison != arrives {
-			continue
-		}
-		if v.state, v.obstacle = p.stateOf(ctx, v.name, v.here.version); v.obstacle != nil {
-			v.comparison = unknown
-		} else if v.state.Given != v.here.version && !v.state.Unwritten() {
-			v.comparison = written
-		}
-		versioner{p}.warnOfEdits(ctx, v)
-	}
-	return p.Warnings[before:]
-}
-
-// since returns when a deployment last put files into a volume.
-func (v *volume) since() time.Time {
-	if v.state.Since.IsZero() {
-		return v.created
-	}
-	return v.state.Since
-}
-
-// edited returns the local files that differ from the volume's, except those that only tasks have changed.
-//
-// If the home has not listed the volume's files, edited considers only the local files that were changed
-// or moved since the volume last got files. It asks the home for those, if it can, and stops once it has
-// enough for a warning.
-func (p versioner) edited(ctx context.Context, v *volume) (paths []string, _ error) {
-	if v.state.Version != "" {
-		return v.differing(v.here.files, v.state.Files), nil
+	since, ignored := v.state.Since, v.travelling.ignore.Matcher()
+	if since.IsZero() {
+		since = v.Created
 	}
 	candidates := slices.DeleteFunc(slices.Clone(v.here.files), func(f localFile) bool {
-		moved := v.comparison != unknown && f.arrived.After(v.since())
-		return !f.Changed.After(v.since()) && !moved
+		isMountPoint := f.onDisk == "" && f.link == ""
+		moved := v.comparison != unknown && f.arrived.After(since)
+		return isMountPoint || ignored(f.Path, false) || !f.Changed.After(since) && !moved
 	})
-	if v.comparison == unknown {
-		return v.differing(candidates, nil), nil
+	edited, err := edits(candidates, describe, func(f localFile, theirs time.Time) bool { return f.Changed.After(since) || !theirs.After(since) })
+	switch {
+	case err != nil:
+		return []string{fmt.Sprintf("no edit of %s arrives, because %s. They cannot be listed: %v", v.Key, why, err)}
+	case len(edited) > 0:
+		return []string{fmt.Sprintf("no edit of %s arrives, because %s: %s", v.Key, why, filetree.Some(edited))}
 	}
-	for batch := range batches(candidates) {
-		theirs, err := p.ask(ctx, v.name, question(batch))
-		if err != nil {
-			return nil, err
+	return nil
+}
+
+// Missed returns warnings for the edits that were sent and have not arrived, because a task has written to their
+// volume during the deploy. A swarm whose nodes all merge says that itself.
+func (p *Plan) Missed(ctx context.Context) (warnings []string) {
+	for _, v := range p.volumes {
+		if v.Edits == "" || p.swarm.AllHave(filetree.MergeLevel) {
+			continue
 		}
-		if paths = append(paths, v.differing(batch, theirs.Files)...); len(paths) > maxNamed {
-			break
+		now, err := homeAsker(p.client, p.swarm)(ctx, v.Name, filetree.Question{Version: v.here.version})
+		if err == nil && now.Given != v.here.version && !now.Unwritten() {
+			warnings = append(warnings, fmt.Sprintf("no edit of %s has arrived, because a task has written to volume %s meanwhile", v.Key, v.Name))
+		}
+	}
+	return warnings
+}
+
+// editsOfBinds returns a sentence for each node's folder that lacks newer files of this machine. A bind mount shows
+// the node's folder, so they have no effect. A node that cannot be asked is passed over.
+func editsOfBinds(ctx context.Context, c client.APIClient, s *mounts.Swarm, paths []*mounts.Path) (withheld []string) {
+	seen := map[string]bool{}
+	for _, m := range paths {
+		if m.As != object.MountBind || !m.Here.HasFiles() || seen[m.Source] {
+			continue
+		}
+		seen[m.Source] = true
+		for _, n := range m.UsedNodes(s) {
+			if edited := newerThanOn(ctx, c, n, m); len(edited) > 0 {
+				withheld = append(withheld, fmt.Sprintf("no edit of %s arrives, because %s mounts %s on %s: %s", m.Key, m.Service.Name, m.NodePath, n.Name, filetree.Some(edited)))
+			}
+		}
+	}
+	return withheld
+}
+
+// newerThanOn returns the local files of a mount that were added or changed after the node's copy was.
+func newerThanOn(ctx context.Context, c client.APIClient, n *mounts.Node, m *mounts.Path) []string {
+	describe := func(files []filetree.File) (theirs []filetree.File, _ error) {
+		err := apiclient.Post(ctx, c, apiclient.Query(api.HostFilesPath, "node", n.ID), files, &theirs)
+		return theirs, err
+	}
+	info, err := os.Stat(m.Source)
+	if err != nil || !n.Has(m.NodePath) {
+		return nil
+	}
+	top, err := describe([]filetree.File{{Path: m.NodePath}})
+	if err != nil || len(top) == 0 {
+		return nil
+	}
+	// The same path with the same time is taken to be the same folder, as when the command runs on that node.
+	if m.NodePath == filepath.ToSlash(m.Source) && top[0].Changed.Equal(info.ModTime()) {
+		return nil
+	}
+	here, _ := archive{source: m.Source, top: m.NodePath, skip: isGit}.list() // after an error, the files so far count
+	paths, _ := edits(here.files, describe, func(f localFile, theirs time.Time) bool {
+		return f.Changed.After(theirs) && (!theirs.IsZero() || f.Changed.After(top[0].Changed))
+	})
+	for i, name := range paths {
+		paths[i] = m.Key + name[len(m.NodePath):]
+	}
+	return paths
+}
+
+// edits returns the files that a node lacks or has with other content, as far as a message names them. isNewer gets
+// the time of the node's file, which is zero if it has none.
+func edits(files []localFile, describe func([]filetree.File) ([]filetree.File, error), isNewer func(localFile, time.Time) bool) (paths []string, _ error) {
+	for batch := range batches(files) {
+		var asked []filetree.File
+		for _, f := range batch {
+			asked = append(asked, filetree.File{Path: f.Path, Size: f.Size})
+		}
+		described, err := describe(asked)
+		if err != nil || len(paths) > filetree.MaxNamed {
+			return paths, err
+		}
+		byPath := map[string]filetree.File{}
+		for _, f := range described {
+			byPath[f.Path] = f
+		}
+		for _, f := range batch {
+			if theirs, has := byPath[f.Path]; isNewer(f, theirs.Changed) && (!has || f.differs(theirs)) {
+				paths = append(paths, f.Path)
+			}
 		}
 	}
 	return paths, nil
@@ -132,91 +192,4 @@ func batches(files []localFile) iter.Seq[[]localFile] {
 			files = files[n:]
 		}
 	}
-}
-
-// question asks a node for its copies of the files. It hashes only those that have the same size.
-func question(files []localFile) (q filetree.Question) {
-	for _, f := range files {
-		q.Files = append(q.Files, filetree.File{Path: f.Path, Size: f.Size})
-	}
-	return q
-}
-
-// differing returns the paths of the local files that count as edits: those that were added since the volume last
-// got files, and those that differ from the volume's copy, unless only that copy has changed.
-func (v *volume) differing(ours []localFile, theirs []filetree.File) (paths []string) {
-	byPath := map[string]filetree.File{}
-	for _, f := range theirs {
-		byPath[f.Path] = f
-	}
-	for _, f := range ours {
-		if isMountPoint := f.onDisk == "" && f.link == ""; isMountPoint {
-			continue
-		}
-		other, inVolume := byPath[f.Path]
-		changedHere := f.Changed.After(v.since())
-		added := !inVolume && (changedHere || f.arrived.After(v.since()))
-		onlyTasksChanged := !changedHere && other.Changed.After(v.since())
-		if added || (inVolume && !onlyTasksChanged && f.differs(other)) {
-			paths = append(paths, f.Path)
-		}
-	}
-	return paths
-}
-
-// removed returns the files that a deployment has put into a volume, and that this machine lacks.
-func (v *volume) removed() (paths []string) {
-	here := map[string]bool{}
-	for _, f := range v.here.files {
-		here[f.Path] = true
-	}
-	for _, f := range v.state.Files {
-		if v.state.Given != "" && !here[f.Path] && !f.Changed.After(v.since()) {
-			paths = append(paths, f.Path)
-		}
-	}
-	return paths
-}
-
-// some joins the first maxNamed paths for a message.
-func some(paths []string) string {
-	if len(paths) > maxNamed {
-		return strings.Join(paths[:maxNamed], ", ") + " and more"
-	}
-	return strings.Join(paths, ", ")
-}
-
-// commands returns a command line that sends files to a volume.
-func (p versioner) commands(v *volume, paths []string) string {
-	key := p.key(v.source)
-	switch {
-	case v.file:
-		return "skep volume cp " + quoted(key) + " " + v.name + ":/"
-	case len(paths) > maxNamed:
-		return "skep volume cp " + quoted(key+"/.") + " " + v.name + ":/, which sends the whole folder"
-	}
-	var list []string
-	for _, name := range paths {
-		// The target directory must exist, so a file in a new directory is sent by copying that directory.
-		for v.lacksDir(path.Dir(name)) {
-			name = path.Dir(name)
-		}
-		list = append(list, "skep volume cp "+quoted(key+"/"+name)+" "+quoted(v.name+":"+path.Dir("/"+name)))
-	}
-	return strings.Join(slices.Compact(list), " && ")
-}
-
-// lacksDir reports whether a volume is known to have no files in a directory.
-func (v *volume) lacksDir(dir string) bool {
-	return dir != "." && v.state.Version != "" && !slices.ContainsFunc(v.state.Files, func(f filetree.File) bool { return strings.HasPrefix(f.Path, dir+"/") })
-}
-
-var plainWord = regexp.MustCompile(`^[\w./:~@+-]+$`)
-
-// quoted quotes a word for the shell, if it needs that.
-func quoted(word string) string {
-	if plainWord.MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

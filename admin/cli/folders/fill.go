@@ -5,28 +5,32 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net/url"
 	"slices"
 	"time"
 
 	"github.com/docker/cli/cli/command"
+	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
+	"skep/admin/mounts"
 	"skep/store/labelspec"
+	"skep/store/object"
 )
 
-// A new volume must get its first files before any task mounts it. The files go to the volume's home, the node that
-// keeps its data, and the swarm can choose that node only when it knows all services that mount the volume. The
-// client therefore takes a new volume through these steps, and its tasks wait until the last:
+// A new volume must get its first files before any task mounts it. The files go to the volume's home, and the swarm
+// can choose that node only when it knows all services that mount the volume. The client therefore takes a new volume
+// through these steps, and no task starts with it until the last:
 //
-//   - declared: [Plan.Send] has created the volume. It gets no home yet.
-//   - placed: all services are deployed, so the swarm chooses the home.
+//   - declared: the volume is created. It gets no home yet.
+//   - placed: the swarm chooses the home, for the services that the client shows it.
 //   - copying: the volume may have a part of its files.
 //   - done: tasks may start.
 //
-// If the command is interrupted, the next deployment takes the steps again.
+// All of that precedes the release. If the command is interrupted, the next deploy takes the steps again.
 
 const (
 	// patience is how long a volume may take to get its home. It exceeds the 30 s that the swarm waits for an absent
@@ -35,103 +39,157 @@ const (
 	poll     = 200 * time.Millisecond
 )
 
-// Fill gives the new volumes their files, and lets their tasks start. The swarm must have all
-// services by now, because they decide where the volumes are.
-func (p *Plan) Fill(ctx context.Context, out command.Streams) error {
-	unfilled := slices.DeleteFunc(slices.Clone(p.volumes), func(v *volume) bool { return v.filled || v.local })
-	for _, v := range unfilled {
-		if err := p.step(ctx, v.name, labelspec.FillPlaced); err != nil {
-			return p.unfinished(v, err)
+// unfilled returns the volumes that are filled before the release or, with late, after it has sent all services. A
+// node's folder can be copied only once its writers have ended, and earlier managers choose a home only for a task.
+// A named volume starts empty, so its value is nil.
+func (p *Plan) unfilled(late bool) map[string]*volume {
+	all := map[string]*volume{}
+	for _, v := range p.volumes {
+		if !v.Filled {
+			all[v.Name] = v
 		}
 	}
-	// A named volume starts empty. It has only waited for all of its services to be deployed.
-	for _, v := range p.named {
-		if !v.unfinished {
-			continue
-		}
-		if err := p.step(ctx, v.name, labelspec.FillDone); err != nil {
-			return fmt.Errorf("the stack is deployed, but the tasks of volume %s wait until you deploy it again: %w", v.name, err)
+	for _, v := range p.mounts.Named {
+		if v.IsNew() || v.IsUnfinished() {
+			all[v.Name] = nil
 		}
 	}
-	for _, v := range unfilled {
-		if err := p.fill(ctx, v, out); err != nil {
-			return p.unfinished(v, err)
-		}
+	maps.DeleteFunc(all, func(_ string, v *volume) bool {
+		mustWait := !p.swarm.ManagersHave(api.PlacementLevel) || v != nil && v.From != nil
+		return mustWait != late
+	})
+	return all
+}
+
+// Awaited returns the names of the volumes whose tasks wait for [Plan.Finish].
+func (p *Plan) Awaited() []string { return slices.Sorted(maps.Keys(p.unfilled(true))) }
+
+// Pending reports whether some tasks cannot start until [Plan.Finish] has run. The release must then send all
+// services without waiting for any of them to run.
+func (p *Plan) Pending() bool { return len(p.unfilled(true))+len(p.moves) > 0 }
+
+// Finish does what has to wait until the swarm has all services. For most deploys that is nothing.
+func (p *Plan) Finish(ctx context.Context, out command.Streams) error {
+	if err := (filler{client: p.client, swarm: p.swarm, out: out}).fillAll(ctx, p.unfilled(true)); err != nil {
+		return fmt.Errorf("the stack is deployed, but its tasks wait until you deploy it again: %w", err)
 	}
-	p.followConstraints(ctx, out)
+	for _, m := range p.moves {
+		m.begin(ctx, p.client, out)
+	}
 	return nil
 }
 
-func (p *Plan) unfinished(v *volume, err error) error {
-	return fmt.Errorf("the stack is deployed, but its tasks wait until you deploy it again, because %s is not copied to volume %s: %w", p.key(v.source), v.name, err)
+// demands returns the services with mounts, as far as they decide on which nodes they can run.
+func demands(ctx context.Context, c client.APIClient, s *mounts.Swarm, specs []swarm.ServiceSpec) (list []swarm.ServiceSpec) {
+	mixed := slices.ContainsFunc(s.Nodes, func(n *mounts.Node) bool { return n.Architecture() != s.Nodes[0].Architecture() })
+	for _, spec := range object.Copy(specs) {
+		whole := spec.TaskTemplate.ContainerSpec
+		if len(whole.Mounts) == 0 {
+			continue
+		}
+		spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: whole.Image, Labels: whole.Labels, Mounts: whole.Mounts}
+		if mixed {
+			if found, err := c.DistributionInspect(ctx, whole.Image, client.DistributionInspectOptions{}); err == nil {
+				api.SetPlatforms(&spec, found.DistributionInspect)
+			}
+		}
+		list = append(list, spec)
+	}
+	return list
+}
+
+// filler gives new volumes their first files.
+type filler struct {
+	client client.APIClient
+	swarm  *mounts.Swarm
+	out    command.Streams
+	// specs are the services that the swarm is about to get. They are nil once it has them.
+	specs []swarm.ServiceSpec
 }
 
 func route(volume string) string { return "/skep/volumes/" + url.PathEscape(volume) }
 
 // step tells the swarm that a volume has reached a step of its fill.
-func (p *Plan) step(ctx context.Context, volume, step string) error {
-	return apiclient.Post(ctx, p.client, route(volume)+"/fill", api.FillRequest{Step: step}, nil)
+func (f filler) step(ctx context.Context, volume, step string) error {
+	return apiclient.Post(ctx, f.client, route(volume)+"/fill", api.FillRequest{Step: step, Services: f.specs}, nil)
 }
 
-// fill copies the first files into one volume, from this machine or from a node's folder, and lets its tasks start.
-func (p *Plan) fill(ctx context.Context, v *volume, out command.Streams) error {
-	if v.from != nil {
-		return taker{p}.take(ctx, v, out)
+// fillAll first takes all volumes beyond "declared", because those of one task get their home together.
+func (f filler) fillAll(ctx context.Context, all map[string]*volume) error {
+	var copies []*volume
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		step := labelspec.FillDone
+		if v := all[name]; v != nil && f.mustCopy(v) {
+			step = labelspec.FillPlaced
+			copies = append(copies, v)
+		}
+		if err := f.step(ctx, name, step); err != nil {
+			return err
+		}
 	}
-	here, err := look(v.source)
-	if err != nil {
-		return err
+	for _, v := range copies {
+		fill := f.upload
+		if v.From != nil {
+			fill = f.take
+		}
+		if err := fill(ctx, v); err != nil {
+			return fmt.Errorf("%s is not copied to volume %s: %w", v.Key, v.Name, err)
+		}
 	}
-	// Even an empty folder is copied, for its owner and mode. That is skipped if the folder is missing and
-	// the new volume is already like the one that dockerd would create, or if the user may not write to volumes.
-	emptyFolder := v.size.entries == 1 && !v.file
-	defaultsFit := !here.exists && !v.exists && ownersCount
-	nothingToCopy := emptyFolder && (defaultsFit || p.swarm.restricted)
-	// The node puts the version of the first task into an empty volume, which needs no admin.
-	filledByNode := p.swarm.restricted && v.comparison == arrives
-	if nothingToCopy || filledByNode {
-		return p.step(ctx, v.name, labelspec.FillDone)
+	return nil
+}
+
+// mustCopy reports whether the client has to copy something into a new volume.
+func (f filler) mustCopy(v *volume) bool {
+	if f.swarm.Restricted { // the node puts the version of the first task into the empty volume
+		return false
 	}
-	// Without a task the volume gets no home, so there is nowhere to copy the files to.
-	if !slices.ContainsFunc(p.mounts, func(m *mount) bool { return p.uses(m, v) && hasTasks(m) }) {
-		fmt.Fprintf(out.Err(), "Warning: volume %s is filled when a service with replicas mounts it: deploy the stack again then\n", v.name)
+	// Even an empty folder is copied, for its owner and mode, unless the volume is what dockerd would create.
+	here, _ := look(v.Source) // the copy reports an error
+	isAsMissing := v.size.entries == 1 && !here.Exists && !v.Exists && ownersCount
+	return !isAsMissing
+}
+
+// upload copies the folder of this machine into its volume.
+func (f filler) upload(ctx context.Context, v *volume) error {
+	if f.specs == nil && !v.hasTasks() {
+		fmt.Fprintf(f.out.Err(), "Warning: volume %s is filled when a service with replicas mounts it: deploy the stack again then\n", v.Name)
 		return nil
 	}
-	home, err := p.awaitHome(ctx, v)
+	home, err := f.awaitHome(ctx, v)
 	if err != nil {
 		return err
 	}
-	if err = p.step(ctx, v.name, labelspec.FillCopying); err != nil {
+	if err = f.step(ctx, v.Name, labelspec.FillCopying); err != nil {
 		return err
 	}
 	if v.size.files > 0 {
-		fmt.Fprintln(out.Out(), apiclient.Printable(fmt.Sprintf("Copying %s to volume %s on %s", p.key(v.source), v.name, home)))
+		fmt.Fprintln(f.out.Out(), apiclient.Printable(fmt.Sprintf("Copying %s to volume %s on %s", v.Key, v.Name, home)))
 	}
-	content := p.contentOf(v).reader()
-	progress := apiclient.NewProgress(out, "Sent", v.size.bytes)
+	content := v.content.reader()
+	progress := apiclient.NewProgress(f.out, "Sent", v.size.bytes)
 	defer content.Close()
-	filled, err := apiclient.VolumeFiles{APIClient: p.client}.Fill(ctx, v.name, progress.Reader(content))
+	filled, err := apiclient.VolumeFiles{APIClient: f.client}.Fill(ctx, v.Name, progress.Reader(content))
 	progress.End()
+	if err == nil && filled && v.partial { // the node cannot know which of the files make up the version
+		err = v.record(ctx, homeAsker(f.client, f.swarm), time.Now())
+	}
 	if err != nil {
 		return err
 	}
 	if !filled {
-		fmt.Fprintf(out.Err(), "Warning: volume %s has data already, so nothing was copied to it\n", v.name)
+		fmt.Fprintf(f.out.Err(), "Warning: volume %s has data already, so nothing was copied to it\n", v.Name)
 	}
-	return p.step(ctx, v.name, labelspec.FillDone)
-}
-
-func hasTasks(m *mount) bool {
-	return m.service.Deploy.Replicas == nil || *m.service.Deploy.Replicas > 0
+	return f.step(ctx, v.Name, labelspec.FillDone)
 }
 
 // awaitHome waits until a volume has a home that is up and has made its directory, and returns that node's name.
-func (p *Plan) awaitHome(ctx context.Context, v *volume) (string, error) {
+func (f filler) awaitHome(ctx context.Context, v *volume) (string, error) {
 	tick := time.NewTicker(poll)
 	defer tick.Stop()
 	for deadline := time.Now().Add(patience); ; {
 		var view api.Volume
-		if err := apiclient.Get(ctx, p.client, route(v.name), &view); err != nil {
+		if err := apiclient.Get(ctx, f.client, route(v.Name), &view); err != nil {
 			return "", err
 		}
 		switch {
@@ -140,7 +198,7 @@ func (p *Plan) awaitHome(ctx context.Context, v *volume) (string, error) {
 		case view.Home != "" && view.Origin == "" && view.HomeUp:
 			return view.Home, nil
 		case time.Now().After(deadline):
-			return "", fmt.Errorf("no node has it after %v: %s", patience, apiclient.Printable(p.whyWaiting(ctx, v)))
+			return "", fmt.Errorf("no node has it after %v: %s", patience, apiclient.Printable(f.whyWaiting(ctx, v)))
 		}
 		select {
 		case <-ctx.Done():
@@ -151,13 +209,10 @@ func (p *Plan) awaitHome(ctx context.Context, v *volume) (string, error) {
 }
 
 // whyWaiting returns the scheduler's reason for not placing a task that mounts the volume.
-func (p *Plan) whyWaiting(ctx context.Context, v *volume) (why string) {
-	for _, m := range p.mounts {
-		if m.volume != v {
-			continue
-		}
-		filter := client.Filters{}.Add("service", p.Name+"_"+m.service.Name)
-		tasks, _ := p.client.TaskList(ctx, client.TaskListOptions{Filters: filter}) // after an error, the result points to skep status
+func (f filler) whyWaiting(ctx context.Context, v *volume) (why string) {
+	for _, m := range v.Mounts {
+		filter := client.Filters{}.Add("service", f.swarm.NameOf(m.Service))
+		tasks, _ := f.client.TaskList(ctx, client.TaskListOptions{Filters: filter}) // after an error, the result points to skep status
 		for _, t := range tasks.Items {
 			if t.NodeID == "" {
 				why = cmp.Or(why, t.Status.Err)

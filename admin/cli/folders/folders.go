@@ -1,251 +1,127 @@
-// Package folders deploys the local files of a Compose project to a swarm, whose nodes cannot read the user's disk.
+// Package folders brings the files of a Compose project to a swarm, whose nodes cannot read the user's disk.
 //
-// Each bind mount of one of the project's paths, such as ./data, becomes one of three things:
+// It collects the facts from which package mounts decides what each mount becomes, and then does the work. Read-only
+// files "travel" with the stack: they are packed into secrets, and each node unpacks them for its tasks. A folder that
+// services write is copied to a volume, whose node is its "home", and later versions of it travel in the same way.
 //
-//   - read-only files, which "travel" with the stack: they are packed into secrets, and each node unpacks them for
-//     its tasks (see package filetree).
-//   - a volume of the swarm, which follows the local folder until a task writes to it. Its data is on one node, the
-//     volume's "home".
-//   - a bind mount, if nodes have the path.
-//
-// A wrong guess loses nothing. Files are mounted read-only, so a write to them fails and does not vanish, and a
-// volume keeps all that is written to it. A path that has become a volume stays one. A deployment after which a
-// service would no longer find its data is refused.
-//
-// If the file is read by the Compose Specification, its named volumes and the paths of nodes also behave as under
-// Compose: the data is where the tasks are, and a missing folder is created.
-//
-// [Prepare] only reads. It makes a plan from the project, this machine's disk and the swarm, and rewrites the
-// project to match. [Plan.Send] is called before the services are deployed, and [Plan.Fill] afterwards. In field
-// names, "here" means the machine that runs the command.
+// [Prepare] only reads. [Plan.Send] is called before the release is submitted, and changes no service. In names,
+// "here" means the machine that runs the command.
 package folders
 
 import (
-	"cmp"
 	"context"
+	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
-	"time"
+	"sync"
 
-	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/client"
 
 	"skep/admin/api"
 	"skep/admin/compose"
-	"skep/exec/filetree"
+	"skep/admin/mounts"
+	"skep/admin/release"
 	"skep/store/object"
 )
-
-// versionsLevel is the format level from which nodes apply a folder's edits to its volume (versions.go), and
-// managers know which services share a volume (sharing.go).
-const versionsLevel = 5
-
-// kind is what a mount becomes. Users write these words after "as".
-type kind string
-
-const (
-	asFiles  kind = "files"
-	asVolume kind = "volume"
-	asBind   kind = "bind"
-)
-
-// mount is a bind mount of one of the project's paths.
-type mount struct {
-	service *types.ServiceConfig
-	// source is the path on this machine, and target the path in the container. here describes the file at source.
-	source, target string
-	here           entry
-	readOnly       bool
-
-	kind kind
-	// tree is set for asFiles, and volume for asVolume. For asBind, nodePath is the path on the nodes, and nodes are
-	// the nodes that have it or are to get it.
-	tree     *tree
-	volume   *volume
-	nodePath string
-	nodes    []*node
-}
-
-// volume is a volume that stands for a folder, or for one file.
-type volume struct {
-	name, source string
-	file         bool
-	// exists is set if the swarm has the volume, and filled if the volume has also received its first files.
-	exists, filled bool
-	// local is set if each node has its own volume of this name, rather than the swarm having one.
-	local   bool
-	options map[string]string
-	// size measures the first files, for a volume that has yet to get them.
-	size totals
-	// points are the files in it over which others are mounted.
-	points []string
-	// from is set if its first files come from a node's folder, and not from this machine.
-	from *origin
-	// created is when the swarm created it, rounded up to the next second.
-	created time.Time
-
-	// here lists the folder on this machine, and state is the home's description of the volume. obstacle is the
-	// error that prevented reading one of them.
-	here       listing
-	state      filetree.State
-	obstacle   error
-	comparison comparison
-	// carried has the version of the folder that goes into each service's spec. sent is set if this deployment gives
-	// a service a new version.
-	carried map[*types.ServiceConfig]version
-	sent    bool
-}
 
 // Project is a Compose project on this machine.
 type Project struct {
 	*compose.Project
-	// Dir is its folder. File is its first Compose file, or empty for standard input.
-	Dir, File string
-	// Home is the user's home folder, or empty.
-	Home string
-	// AllowEmpty lets a service start without the data that it has now.
+	Checkout mounts.Checkout
+	// Known has the stack's services and decisions. It is nil for a server that cannot take folders.
+	Known *api.StackSwarm
+	// AllowEmpty lets a service start without the data or the files that it has now.
 	AllowEmpty bool
 }
 
-// Plan says what the mounts of a project become.
+// Plan is what a deploy has to send for the mounts of a project. The zero Plan sends nothing.
 type Plan struct {
-	Project
-	client client.APIClient
-	// ask asks the node that has a volume how its files compare with a local folder.
-	ask     func(ctx context.Context, volume string, q filetree.Question) (filetree.State, error)
-	swarm   swarmFacts
-	mounts  []*mount
+	// Lines has a line for each mount, and News those that are newly decided or edited.
+	Lines, News []string
+	// Withheld has a sentence for each folder whose edits do not arrive.
+	Withheld  []string
+	Decisions []object.MountDecision
+
+	client  client.APIClient
+	swarm   *mounts.Swarm
+	mounts  mounts.Plan
 	volumes []*volume
-	// named and hostPaths are the mounts that are not of the project's folder.
-	named     []*named
-	hostPaths []*hostPath
+	parts   parts
+	moves   []move
 }
 
-// Prepare makes the plan for a project, and rewrites the project by it. The plan is empty for a server
-// that cannot take folders.
-func Prepare(ctx context.Context, c client.APIClient, levels object.FormatStatus, project Project) (*Plan, error) {
-	p := &Plan{Project: project, client: c}
-	p.ask = p.askHome
-	if levels.Highest < api.ComposeLevel {
-		for _, source := range slices.Sorted(maps.Keys(p.Folders)) {
-			p.warn("%s: it has no effect: the server is not Skep, or runs an earlier version", p.Folders[source].Place)
+// Prepare makes the plan for a project, and rewrites the project by it.
+func Prepare(ctx context.Context, c client.APIClient, project Project) (*Plan, error) {
+	if project.Known == nil {
+		for _, source := range slices.Sorted(maps.Keys(project.Folders)) {
+			project.Warnings = append(project.Warnings, project.Folders[source].Place+": it has no effect: the server is not Skep, or runs an earlier version")
 		}
-		return p, nil
+		return &Plan{}, nil
 	}
-	if err := p.findMounts(); err != nil {
+	in := mounts.Input{Project: project.Project, Checkout: project.Checkout, AllowEmpty: project.AllowEmpty}
+	if err := lookAtCheckout(&in); err != nil {
 		return nil, err
 	}
-	if err := p.survey(ctx, levels); err != nil {
-		return p, err
-	}
-	if !p.swarm.asked {
-		return p, nil // neither the file nor the running services have mounts
-	}
-	if err := p.complete(ctx); err != nil {
+	if err := survey(ctx, c, &in, *project.Known); err != nil {
 		return nil, err
 	}
-	versioner{p}.warnOfBinds(ctx)
-	return p, nil
+	p, err := plan(ctx, in, homeAsker(c, in.Swarm))
+	if err != nil {
+		return nil, err
+	}
+	p.client = c
+	p.Withheld = append(p.Withheld, editsOfBinds(ctx, c, in.Swarm, p.mounts.Paths)...)
+	p.moves, err = planMoves(ctx, c, in)
+	return p, err
 }
 
-// complete is the part of [Prepare] after the survey of the swarm: it decides, packs the files, rewrites the
-// project, and checks that no data is left behind. Its only requests ask for the content of volumes.
-func (p *Plan) complete(ctx context.Context) error {
-	if err := cmp.Or(p.decide(), p.decideHostPaths(), p.decideNamed()); err != nil {
-		return err
+// plan decides, packs the files, rewrites the project, and checks that no data is left behind.
+func plan(ctx context.Context, in mounts.Input, ask asker) (_ *Plan, err error) {
+	p := &Plan{swarm: in.Swarm, parts: newParts(in.Swarm)}
+	if p.mounts, err = mounts.Decide(in); err != nil {
+		return nil, err
 	}
-	versioner{p}.compareFolders(ctx)
-	if err := (packer{p}).readDisk(); err != nil {
-		return err
+	var comparing sync.WaitGroup
+	for _, folder := range p.mounts.Folders {
+		if !folder.Local {
+			v := &volume{Folder: folder, content: contentOf(folder, p.mounts.Paths, in.Checkout.Dir)}
+			_, v.targetComesLater = in.Project.Config.Secrets[folder.DriverOptions["backup"]]
+			p.volumes = append(p.volumes, v)
+			comparing.Go(func() { v.comparison = v.compare(ctx, in, ask) })
+		}
 	}
-	p.rewrite()
-	if p.swarm.restricted && p.Specification {
-		// This user may not ask the nodes for their paths, so the mounts keep what an admin's deployment made of them.
-		p.Warnings = append(p.Warnings, p.KeepNodePaths(p.swarm.services)...)
+	comparing.Wait()
+	if err = packTrees(in, p.mounts.Paths, p.parts); err != nil {
+		return nil, err
 	}
 	for _, v := range p.volumes {
-		versioner{p}.warnOfEdits(ctx, v)
+		if err = v.carry(in, p.parts); err != nil {
+			return nil, fmt.Errorf("%s cannot travel with the stack: %w", v.Key, err)
+		}
+		if err = v.measureFirstFiles(in.Swarm); err != nil {
+			return nil, err
+		}
+		p.Withheld = append(p.Withheld, v.report(ctx, in, ask)...)
 	}
-	return cmp.Or(dataCheck{p}.checkData(ctx), ctx.Err())
-}
-
-// findMounts lists the bind mounts of the project's paths: relative paths, paths named under x-skep, and absolute
-// paths in the project's folder. It then lists the named volumes, and the paths that belong to the nodes.
-func (p *Plan) findMounts() error {
-	mounted := map[string]bool{}
-	for i := range p.Config.Services {
-		s := &p.Config.Services[i]
-		for _, v := range s.Volumes {
-			_, relative := p.Relative[v.Source]
-			_, listed := p.Folders[v.Source]
-			projectIsRoot := filepath.Dir(p.Dir) == p.Dir // every absolute path would be within it
-			inProject := within(v.Source, p.Dir) && !projectIsRoot
-			ofProject := relative || listed || inProject
-			isTemplate := strings.Contains(v.Source, "{{") // it names another path for each task
-			if v.Type != "bind" || !ofProject || isTemplate {
-				continue
-			}
-			here, err := look(v.Source)
-			if err != nil {
-				return err
-			}
-			if !here.special {
-				mounted[v.Source] = true
-				p.mounts = append(p.mounts, &mount{service: s, source: filepath.Clean(v.Source), target: v.Target, here: here, readOnly: v.ReadOnly})
-			}
+	mounts.Rewrite(in, p.mounts)
+	if in.Swarm.AllHave(mounts.VersionsLevel) {
+		for i := range in.Project.Config.Services {
+			addJobInputs(&in.Project.Config.Services[i], p.mounts.Paths)
 		}
 	}
-	for _, source := range slices.Sorted(maps.Keys(p.Folders)) {
-		if !mounted[source] {
-			p.warn("%s: it has no effect: no service mounts that path", p.Folders[source].Place)
-		}
+	losses := mounts.Losses(in, p.mounts, func(volume string) mounts.Content { return ask.content(ctx, volume) })
+	if len(losses) > 0 && !in.AllowEmpty {
+		return nil, release.RefuseLosses(losses, "give --allow-empty")
 	}
-	p.findNamed()
-	p.findHostPaths()
-	return nil
+	for _, loss := range losses {
+		alert(in, "%s. The data stays where it is", loss)
+	}
+	p.Lines, p.News = p.mounts.Lines(in)
+	p.Decisions = p.mounts.Decisions(in.Swarm)
+	return p, ctx.Err()
 }
 
-// within reports whether a path of this machine is dir, or below it.
-func within(path, dir string) bool {
-	rel, err := filepath.Rel(dir, path)
-	return err == nil && filepath.IsLocal(rel)
-}
-
-// below returns path relative to dir, with slashes. It is empty for dir itself.
-func below(path, dir string) string {
-	rel, _ := filepath.Rel(dir, path)
-	if rel == "." {
-		return ""
-	}
-	return filepath.ToSlash(rel)
-}
-
-// key returns a name for a local path that does not depend on where the project is checked out, such as ./data or
-// ~/data. Messages show it, and a volume's name and labels are made from it.
-func (p *Plan) key(source string) string {
-	if p.Relative[source].FromHome && p.Home != "" && within(source, p.Home) {
-		return "~/" + below(source, p.Home)
-	}
-	rel, err := filepath.Rel(p.Dir, source)
-	if _, relative := p.Relative[source]; err != nil || !relative && !filepath.IsLocal(rel) {
-		return filepath.ToSlash(source)
-	}
-	if rel == "." || !filepath.IsLocal(rel) {
-		return filepath.ToSlash(rel)
-	}
-	return "./" + filepath.ToSlash(rel)
-}
-
-// sourceOf is the reverse of key.
-func (p *Plan) sourceOf(key string) string {
-	if rest, ok := strings.CutPrefix(key, "~/"); ok {
-		return filepath.Join(p.Home, rest)
-	}
-	if filepath.IsAbs(key) || os.IsPathSeparator(key[0]) {
-		return filepath.Clean(key)
-	}
-	return filepath.Join(p.Dir, key)
+// alert warns of something that this deploy does or leaves undone.
+func alert(in mounts.Input, format string, args ...any) {
+	in.Project.Alerts = append(in.Project.Alerts, fmt.Sprintf(format, args...))
 }

@@ -12,7 +12,9 @@ import (
 
 	"github.com/docker/cli/cli/compose/types"
 
+	"skep/admin/mounts"
 	"skep/store/labelspec"
+	"skep/store/object"
 )
 
 const (
@@ -27,28 +29,27 @@ const (
 // The swarm runs a job again only if its spec changes, and the content of a bind mount is not in the spec. So the
 // job gets a label with a hash of the local copies of the project's paths that it mounts from a node. A job with a
 // schedule needs none.
-func addJobInputs(s *types.ServiceConfig, mounts []*mount) {
+func addJobInputs(s *types.ServiceConfig, paths []*mounts.Path) {
 	if !strings.HasSuffix(s.Deploy.Mode, "-job") || s.Deploy.Labels[labelspec.Cron] != "" {
 		return
 	}
 	sum, files := sha256.New(), 0
-	for _, m := range mounts {
-		if m.service != s || m.kind != asBind {
+	for _, m := range paths {
+		if m.Service != s || m.As != object.MountBind {
 			continue
 		}
 		// Where the job may write, its own output must not make it run again. Only scripts count there.
 		isInput := func(path string) bool {
-			return m.readOnly || strings.HasSuffix(path, ".sql") || strings.HasSuffix(path, ".sh")
+			return m.ReadOnly || strings.HasSuffix(path, ".sql") || strings.HasSuffix(path, ".sh")
 		}
-		summed, err := sumFiles(sum, m.source, isInput)
+		summed, err := sumFiles(sum, m.Source, isInput)
 		if err != nil {
 			return // the plan then warns that it cannot see into the mount
 		}
 		files += summed
 	}
 	if files > 0 {
-		s.Labels = orNew(s.Labels)
-		s.Labels[labelspec.JobInputs] = fmt.Sprintf("%.8x", sum.Sum(nil))
+		mounts.SetLabel(s, labelspec.JobInputs, fmt.Sprintf("%.8x", sum.Sum(nil)))
 	}
 }
 
@@ -79,7 +80,7 @@ func sumFiles(w io.Writer, source string, isInput func(path string) bool) (files
 		if info.Size() <= maxSummedFile {
 			content, err = os.ReadFile(path)
 		}
-		_, _ = fmt.Fprintf(w, "%q %d %q\n", below(path, source), info.Size(), content) // writing to a hash cannot fail
+		_, _ = fmt.Fprintf(w, "%q %d %q\n", mounts.Below(path, source), info.Size(), content) // writing to a hash cannot fail
 		return err
 	})
 	return files, err

@@ -7,7 +7,9 @@ import (
 
 	"github.com/docker/cli/cli/compose/types"
 
+	"skep/admin/mounts"
 	"skep/store/labelspec"
+	"skep/store/object"
 )
 
 func TestAddJobInputs_ChangesWithTheFiles(t *testing.T) {
@@ -17,7 +19,7 @@ func TestAddJobInputs_ChangesWithTheFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		job := &types.ServiceConfig{Deploy: types.DeployConfig{Mode: "replicated-job"}}
-		addJobInputs(job, []*mount{{service: job, source: dir, kind: asBind}})
+		addJobInputs(job, []*mounts.Path{{Service: job, Source: dir, As: object.MountBind}})
 		return job.Labels[labelspec.JobInputs]
 	}
 	if first, again, more := sumAfter("001.sql"), sumAfter("its.log"), sumAfter("002.sql"); first == "" || again != first || more == first {

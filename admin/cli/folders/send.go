@@ -7,16 +7,19 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
-	mounttypes "github.com/moby/moby/api/types/mount"
+	"github.com/docker/cli/cli/command"
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
+	volumetypes "github.com/moby/moby/api/types/volume"
 	"github.com/moby/moby/client"
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
+	"skep/admin/mounts"
 	"skep/admin/release"
-	"skep/exec/filetree"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -24,150 +27,166 @@ import (
 // This file makes the changes to the swarm that must precede the services: folders on nodes, volumes, and the
 // secrets that hold packed files. Each step skips what already exists, so a failed deployment can be repeated.
 
-// Send creates the folders, volumes and secrets that the services need. Tasks that mount a new volume wait until
-// [Plan.Fill] has run.
-func (p *Plan) Send(ctx context.Context) error {
-	for _, h := range p.hostPaths { // first, because nodes refuse paths that they cannot write to
-		if err := p.createOn(ctx, h.nodes, h.source, h.create); err != nil {
-			return fmt.Errorf("nothing is deployed, because %s cannot be created: %w", h.source, err)
-		}
+// Send creates the folders, volumes and secrets that the services need, and fills the new volumes. specs are the
+// services of the release.
+func (p *Plan) Send(ctx context.Context, out command.Streams, specs []swarm.ServiceSpec) error {
+	if err := p.createOnNodes(ctx); err != nil { // first, because nodes refuse paths that they cannot write to
+		return err
 	}
 	for _, v := range p.volumes {
 		if err := p.declare(ctx, v); err != nil {
-			return fmt.Errorf("create the volume of %s: %w", p.key(v.source), err)
-		}
-		if err := p.ready(ctx, v); err != nil {
-			return fmt.Errorf("prepare the volume of %s: %w", p.key(v.source), err)
+			return fmt.Errorf("prepare the volume of %s: %w", v.Key, err)
 		}
 	}
-	for _, v := range p.named {
-		if err := p.declareNamed(ctx, v); err != nil {
-			return fmt.Errorf("create volume %s: %w", v.name, err)
+	for _, v := range p.mounts.Named {
+		if !v.IsNew() {
+			continue
+		}
+		if err := p.create(ctx, v.Request(p.swarm)); err != nil {
+			return fmt.Errorf("create volume %s: %w", v.Name, err)
 		}
 	}
-	if err := (packer{p}).sendTrees(ctx); err != nil {
+	if early := p.unfilled(false); len(early) > 0 {
+		f := filler{client: p.client, swarm: p.swarm, out: out, specs: demands(ctx, p.client, p.swarm, specs)}
+		if err := f.fillAll(ctx, early); err != nil {
+			return fmt.Errorf("no service is changed: %w", err)
+		}
+	}
+	if err := p.parts.send(ctx, p.client); err != nil {
 		return fmt.Errorf("send the files of the stack: %w", err)
-	}
-	for _, m := range p.mounts {
-		if err := cmp.Or(p.createOn(ctx, m.nodes, m.nodePath, m.kind == asBind), p.createInVolume(ctx, m)); err != nil {
-			return fmt.Errorf("mount %s: %w", p.key(m.source), err)
-		}
 	}
 	return nil
 }
+
+// Unsent returns the names of the secrets that the project refers to, and that [Plan.Send] would create.
+func (p *Plan) Unsent() []string { return slices.Sorted(maps.Keys(p.parts.unsent)) }
 
 // CreatesVolumes reports whether [Plan.Send] creates a volume of the swarm for a named one.
 func (p *Plan) CreatesVolumes() bool {
-	return slices.ContainsFunc(p.named, func(v *named) bool { return v.ofSwarm && !v.exists })
+	return slices.ContainsFunc(p.mounts.Named, (*mounts.Named).IsNew)
 }
 
-// declare creates the volume for one of the project's paths, marked as waiting for its first files (see fill.go).
+// create creates a volume, marked as waiting for its first files (see fill.go).
+func (p *Plan) create(ctx context.Context, req volumetypes.CreateRequest) error {
+	req.Labels[api.StackLabel], req.Labels[labelspec.Fill] = p.swarm.Stack, labelspec.FillDeclared
+	_, err := p.client.VolumeCreate(ctx, client.VolumeCreateOptions{Name: req.Name, Driver: object.VolumeDriver, DriverOpts: req.DriverOpts, Labels: req.Labels})
+	return err
+}
+
+// declare creates the volume of a folder, or prepares an existing one.
 func (p *Plan) declare(ctx context.Context, v *volume) error {
-	if v.exists || v.local {
+	if v.Filled {
+		return p.prepareFilled(ctx, v)
+	}
+	req := volumetypes.CreateRequest{Name: v.Name, Labels: v.PathLabels()}
+	if !v.targetComesLater {
+		req.DriverOpts = v.DriverOptions
+	}
+	if v.From != nil {
+		req.Labels[labelspec.From] = v.From.Node.ID + ":" + v.From.Path
+	}
+	if !v.Exists {
+		if err := p.create(ctx, req); err != nil {
+			return err
+		}
+	}
+	if v.From == nil {
 		return nil
 	}
-	o := client.VolumeCreateOptions{Name: v.name, Driver: object.VolumeDriver, DriverOpts: v.options, Labels: p.labels(v)}
-	o.Labels[api.StackLabel], o.Labels[labelspec.Fill] = p.Name, labelspec.FillDeclared
-	if v.from != nil {
-		o.Labels[labelspec.From] = v.from.node.id + ":" + v.from.path
-	}
-	// The backup target may be a secret of this stack, which is created only later. The volume then gets its
-	// options from the services' mounts.
-	if _, comesLater := p.Config.Secrets[v.options["backup"]]; comesLater {
-		o.DriverOpts = nil
-	}
-	_, err := p.client.VolumeCreate(ctx, o)
-	return err
+	return apiclient.Post(ctx, p.client, route(v.Name)+"/move", api.MoveRequest{Node: v.From.Node.ID}, nil)
 }
 
-// ready prepares a volume in two special cases. A volume that copies a node's folder is placed on that node. A
-// volume that an earlier version of Skep filled, and that still equals the local folder, has its node record the
-// folder's version, so that later edits can reach it.
-func (p *Plan) ready(ctx context.Context, v *volume) (err error) {
-	switch {
-	case v.from != nil:
-		err = apiclient.Post(ctx, p.client, route(v.name)+"/move", api.MoveRequest{Node: v.from.node.id}, nil)
-	case v.claimable():
-		_, err = p.ask(ctx, v.name, filetree.Question{Version: v.here.version, Since: v.created})
+// prepareFilled gives a volume a version if it has none, and the paths that are newly mounted from it.
+func (p *Plan) prepareFilled(ctx context.Context, v *volume) error {
+	if v.comparison == unedited && v.state.Given == "" {
+		sentUntil := v.Created
+		if v.Takes() { // all of its files are from a node, where tasks may have written them
+			sentUntil = time.Time{}
+		}
+		if err := v.record(ctx, homeAsker(p.client, p.swarm), sentUntil); err != nil {
+			return err
+		}
 	}
-	return err
-}
-
-// declareNamed creates a named volume of the file as a volume of the swarm.
-func (p *Plan) declareNamed(ctx context.Context, v *named) error {
-	if v.exists || !v.ofSwarm {
-		return nil
-	}
-	o := client.VolumeCreateOptions{Name: v.name, Driver: object.VolumeDriver, Labels: orNew(maps.Clone(v.config.Labels))}
-	// Managers below versionsLevel would refuse a second writing service, even one that a later file adds.
-	if !p.swarm.managersShare {
-		o.DriverOpts = map[string]string{"shared": "true"}
-	}
-	o.Labels[api.StackLabel], o.Labels[labelspec.Fill] = p.Name, labelspec.FillDeclared
-	_, err := p.client.VolumeCreate(ctx, o)
-	return err
-}
-
-// createOn creates the folder of a bind mount on the nodes that lack it, as Compose does. It does nothing unless
-// wanted is set.
-func (p *Plan) createOn(ctx context.Context, nodes []*node, dir string, wanted bool) error {
-	for _, n := range nodes {
-		if !wanted || !n.answered || n.has[dir] {
+	for _, m := range v.Mounts {
+		mounted := slices.ContainsFunc(p.swarm.Container(m.Service).Mounts, func(deployed mount.Mount) bool {
+			return release.PlaceOf(deployed) == release.Place{Volume: v.Name, Path: v.Subpath(m.Source)}
+		})
+		comesWithVersion := v.sent && v.comparison != unedited
+		if m.Folder != v.Folder || mounted || comesWithVersion && (m.Here.HasFiles() || v.Homeless || p.swarm.Restricted) {
 			continue
 		}
-		request := api.HostPathsRequest{Paths: []string{dir}}
-		if err := apiclient.Post(ctx, p.client, apiclient.Query(api.HostDirectoriesPath, "node", n.id), request, nil); err != nil {
-			return fmt.Errorf("on %s: %w", n.name, err)
+		if err := createSubpath(ctx, p.client, m); err != nil {
+			return fmt.Errorf("mount %s: %w", m.Key, err)
 		}
 	}
 	return nil
 }
 
-// createInVolume handles a new mount of a path inside a volume that is already filled. The volume must have that
-// path for the task to start.
-func (p *Plan) createInVolume(ctx context.Context, m *mount) error {
-	v := m.volume
-	if v == nil || !v.filled || m.source == v.source || v.comparison == arrives {
-		return nil
-	}
-	mounted := func(deployed mounttypes.Mount) bool {
-		return release.PlaceOf(deployed) == release.Place{Volume: v.name, Path: v.subpath(m.source)}
-	}
-	if slices.ContainsFunc(p.swarm.container(p.Name, m.service.Name).Mounts, mounted) {
-		return nil
-	}
-	return p.createSubpath(ctx, m)
+// record has the home note that a volume has this machine's version, so that later edits can reach it.
+func (v *volume) record(ctx context.Context, ask asker, sentUntil time.Time) error {
+	q := v.question()
+	q.Record, q.Since = true, sentUntil
+	_, err := ask(ctx, v.Name, q)
+	return err
 }
 
-// createSubpath creates a mount's path in its volume, without the files below it, if the volume lacks the path.
-func (p *Plan) createSubpath(ctx context.Context, m *mount) error {
-	v := m.volume
-	subpath := v.subpath(m.source)
-	files := apiclient.VolumeFiles{APIClient: p.client}
-	if _, err := files.ContainerStatPath(ctx, v.name, client.ContainerStatPathOptions{Path: subpath}); !errdefs.IsNotFound(err) {
+// createOnNodes creates the folders of bind mounts on the nodes that lack them, as Compose does.
+func (p *Plan) createOnNodes(ctx context.Context) error {
+	wanted := map[string][]*mounts.Node{}
+	for _, h := range p.mounts.HostPaths {
+		if h.Create {
+			wanted[h.Source] = append(wanted[h.Source], h.Nodes...)
+		}
+	}
+	for _, m := range p.mounts.Paths {
+		if m.As == object.MountBind {
+			wanted[m.NodePath] = append(wanted[m.NodePath], m.Nodes...)
+		}
+	}
+	for _, dir := range slices.Sorted(maps.Keys(wanted)) {
+		for _, n := range p.swarm.Where(func(n *mounts.Node) bool { return n.Answered && !n.Has(dir) && slices.Contains(wanted[dir], n) }) {
+			request := api.HostPathsRequest{Paths: []string{dir}}
+			if err := apiclient.Post(ctx, p.client, apiclient.Query(api.HostDirectoriesPath, "node", n.ID), request, nil); err != nil {
+				return fmt.Errorf("nothing is deployed, because %s cannot be created: on %s: %w", dir, n.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// createSubpath creates the path of a mount within its filled volume, without the files below it, if the volume lacks
+// the path. The task could not start without it.
+func createSubpath(ctx context.Context, c client.APIClient, m *mounts.Path) error {
+	v := m.Folder
+	if m.Source == v.Source {
+		return nil
+	}
+	subpath := v.Subpath(m.Source)
+	files := apiclient.VolumeFiles{APIClient: c}
+	if _, err := files.ContainerStatPath(ctx, v.Name, client.ContainerStatPathOptions{Path: subpath}); !errdefs.IsNotFound(err) {
 		return err
 	}
 	// The volume has the newest data, and a task may have deleted these files on purpose, so the user must decide.
 	// After a copy from a node's folder there is no such error, because the tasks are already waiting.
-	if m.here.hasFiles() && v.from == nil {
+	if m.Here.HasFiles() && v.From == nil {
 		return fmt.Errorf("volume %s lacks it, and is not filled again: copy it there with skep volume cp %s %[1]s:%[3]s, or remove it here",
-			v.name, p.key(m.source), path.Dir("/"+subpath))
+			v.Name, m.Key, path.Dir("/"+subpath))
 	}
-	content := archive{source: m.source, top: subpath, skip: func(string) bool { return true }}.reader()
+	content := archive{source: m.Source, top: subpath, skip: func(string, bool) bool { return true }}.reader()
 	defer content.Close()
-	_, err := files.CopyToContainer(ctx, v.name, client.CopyToContainerOptions{DestinationPath: "/", Content: content})
+	_, err := files.CopyToContainer(ctx, v.Name, client.CopyToContainerOptions{DestinationPath: "/", Content: content})
 	return err
 }
 
 // Tidy removes the stack's secrets with packed files that are no longer used by a service, by the spec that it would
 // roll back to, or by a task that is meant to run. Other secrets are never removed.
 func (p *Plan) Tidy(ctx context.Context) error {
-	if !p.swarm.asked {
+	if p.swarm == nil {
 		return nil
 	}
-	secrets, secretsErr := p.client.SecretList(ctx, client.SecretListOptions{Filters: p.ofStack()})
-	services, servicesErr := p.client.ServiceList(ctx, client.ServiceListOptions{Filters: p.ofStack()})
-	tasks, tasksErr := p.client.TaskList(ctx, client.TaskListOptions{Filters: p.ofStack().Add("desired-state", "running")})
+	secrets, secretsErr := p.client.SecretList(ctx, client.SecretListOptions{Filters: ofStack(p.swarm.Stack)})
+	services, servicesErr := p.client.ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(p.swarm.Stack)})
+	tasks, tasksErr := p.client.TaskList(ctx, client.TaskListOptions{Filters: ofStack(p.swarm.Stack).Add("desired-state", "running")})
 	if err := cmp.Or(secretsErr, servicesErr, tasksErr); err != nil {
 		return err
 	}

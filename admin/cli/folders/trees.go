@@ -2,64 +2,116 @@ package folders
 
 import (
 	"archive/tar"
-	"bytes"
-	"compress/gzip"
-	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 
-	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/types/swarm"
-	"github.com/moby/moby/client"
+	"github.com/docker/cli/cli/compose/types"
 
-	"skep/admin/api"
+	"skep/admin/mounts"
 	"skep/exec/filetree"
 	"skep/store/labelspec"
+	"skep/store/object"
 )
 
-// Local files reach the nodes inside secrets, which the swarm already stores and sends to the tasks that need them.
-// A path is packed as a compressed tar, a "tree", and cut into "parts" that each fit into one secret. A part is
-// named after a hash of its data. An edit therefore changes the service's spec and updates its tasks, and a rollback
-// brings the earlier files back.
-
-// tree is a local path, packed into secrets.
-type tree struct {
-	size  totals
-	parts []part
-	// sum is set for read-only files: see [archive.sum].
-	sum string
+// treePacker packs the mounts that become read-only files.
+type treePacker struct {
+	swarm   *mounts.Swarm
+	project string
+	umask   umask
+	parts   parts
+	// bySource has the parts of the paths that were packed so far, and sizes the totals of each service.
+	bySource map[string][]string
+	sizes    map[*types.ServiceConfig]totals
 }
 
-// part is one secret of a tree. data is nil if the part was taken over from the deployed service.
-type part struct {
-	name string
-	data []byte
+// packTrees sets the parts of all mounts that become read-only files.
+func packTrees(in mounts.Input, paths []*mounts.Path, p parts) error {
+	t := treePacker{
+		swarm: in.Swarm, project: in.Checkout.Dir, umask: umaskOf(in.Checkout), parts: p,
+		bySource: map[string][]string{}, sizes: map[*types.ServiceConfig]totals{},
+	}
+	for _, m := range paths {
+		if m.As != object.MountFiles {
+			continue
+		}
+		if err := t.pack(m); err != nil {
+			return fmt.Errorf("%s cannot travel with the stack: %w", m.Key, err)
+		}
+		if m.Kept {
+			alert(in, "%s is missing or empty here, so %s keeps the files that it has. With --allow-empty it gets an empty folder", m.Key, m.Service.Name)
+		}
+		p.give(m.Service, m.Parts)
+	}
+	return nil
 }
 
-// packed returns the compressed size of a tree. For parts that were taken over from the deployed service, the size
-// of the last one is unknown, and counts as 0.
-func (t *tree) packed() int {
-	if len(t.parts) == 0 {
-		return 0
+// pack sets the parts of one mount. If the service already has the same files, it keeps its secrets, and so is not
+// restarted.
+func (t treePacker) pack(m *mounts.Path) error {
+	asHere := archive{source: m.Source, top: filetree.Top, hollow: placesOf(m.Inner, m.Source), timeless: true, skip: isGit}
+	size, err := asHere.measure()
+	if err != nil {
+		return err
 	}
-	return (len(t.parts)-1)*filetree.PartSize + len(t.parts[len(t.parts)-1].data)
+	total := t.sizes[m.Service]
+	total.add(size)
+	t.sizes[m.Service] = total
+	if !(filetree.Usage{Size: total.bytes, Entries: total.entries}).Fits() {
+		return errTooLarge(m, total)
+	}
+	m.Size = size.describe()
+	sent := t.umask.as(t.umask|usualUmask, asHere) // nobody can write to these files anyway
+	sum, err := sent.sum(t.project)
+	running := t.swarm.Parts(t.swarm.NameOf(m.Service), m.Target)
+	switch runningSum := t.swarm.LabelOf(running, labelspec.FilesSum); {
+	case err != nil:
+		return err
+	case sum == runningSum || runningSum != "" && t.differsOnlyByUmask(asHere, runningSum):
+		m.Unchanged(running)
+		sum = runningSum
+	case m.Kept:
+		return nil
+	case t.bySource[m.Source] != nil:
+		m.Parts = t.bySource[m.Source]
+	default:
+		if m.Parts, err = t.parts.pack(sent); err != nil {
+			return err
+		}
+		t.bySource[m.Source] = m.Parts
+	}
+	if !t.parts.fits(m.Service, m.Parts) {
+		return errTooLarge(m, total)
+	}
+	t.label(m, sum)
+	return nil
 }
 
-// pack compresses an archive and cuts it into parts.
-func (p packer) pack(a archive) (parts []part, _ error) {
-	var packed bytes.Buffer
-	w := gzip.NewWriter(&packed)
-	if err := errors.Join(a.write(w), w.Close()); err != nil {
-		return nil, err
+// differsOnlyByUmask reports whether files have a sum with the usual umask, or with the modes that they have here, as
+// earlier versions of Skep sent them.
+func (t treePacker) differsOnlyByUmask(asHere archive, sum string) bool {
+	return t.umask != usualUmask && slices.ContainsFunc([]umask{usualUmask, t.umask}, func(other umask) bool {
+		got, err := t.umask.as(other, asHere).sum(t.project)
+		return err == nil && got == sum
+	})
+}
+
+// label notes the labels for the last part of a mount.
+func (t treePacker) label(m *mounts.Path, sum string) {
+	last := m.Parts[len(m.Parts)-1]
+	if t.parts.labels[last] == nil {
+		t.parts.labels[last] = map[string]string{labelspec.FilesSum: sum, labelspec.FilesAsked: "true"}
 	}
-	for data := range slices.Chunk(packed.Bytes(), filetree.PartSize) {
-		parts = append(parts, part{api.PartName(p.Name, data), data})
+	if !m.Asked() {
+		delete(t.parts.labels[last], labelspec.FilesAsked)
 	}
-	return parts, nil
+}
+
+func errTooLarge(m *mounts.Path, total totals) error {
+	return fmt.Errorf("service %s reads %s, but only %d MiB in %d entries can travel with it, or %d MiB when compressed. The largest are %s. "+
+		"Put them into the image, or have the folder copied to a volume with x-skep: {%s: {as: volume}}",
+		m.Service.Name, total.describe(), filetree.MaxSize>>20, filetree.MaxEntries, filetree.MaxPacked>>20, total.listLargest(), m.Key)
 }
 
 // sum returns a hash of read-only files that is the same in another user's checkout, so that a deployment by a
@@ -74,7 +126,9 @@ func (a archive) sum(project string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	setMode := a.amend
 	a.amend = func(h *tar.Header) {
+		setMode(h)
 		ofOwner := (h.Mode >> 6) & 0o5      // the owner's bits r and x
 		forAll := h.Mode&ofOwner == ofOwner // all other users have them too
 		const nobody = 1<<21 - 1            // replaces an ID that does not count
@@ -88,101 +142,4 @@ func (a archive) sum(project string) (string, error) {
 	h := sha256.New()
 	err = a.write(h)
 	return fmt.Sprintf("%.16x", h.Sum(nil)), err
-}
-
-// runningParts returns the parts that a running service has for the tree at a target.
-func (p *Plan) runningParts(service, target string) (parts []part) {
-	refs := p.swarm.container(p.Name, service).Secrets
-	for {
-		next := filetree.PartTarget(target, len(parts))
-		i := slices.IndexFunc(refs, func(ref *swarm.SecretReference) bool { return ref.File != nil && ref.File.Name == next })
-		if i < 0 {
-			return parts
-		}
-		parts = append(parts, part{name: refs[i].SecretName})
-	}
-}
-
-// runningLabel returns a label of the files that the running service has for a mount. The labels are on
-// their last secret, and not in the spec, whose change would restart the service.
-func (p *Plan) runningLabel(m *mount, label string) string {
-	parts := p.runningParts(m.service.Name, plain(m.target))
-	if len(parts) == 0 {
-		return ""
-	}
-	return p.swarm.secrets[parts[len(parts)-1].name].Spec.Labels[label]
-}
-
-// treeLabels returns the labels for the last secret of each tree of read-only files, by the secret's name. FilesSum
-// is the tree's [archive.sum]. FilesAsked says that the user has asked for read-only files, with :ro or under
-// x-skep, so that the kind was not a guess.
-func (p *Plan) treeLabels() map[string]map[string]string {
-	all := map[string]map[string]string{}
-	for _, m := range p.mounts {
-		if m.kind != asFiles {
-			continue
-		}
-		last := m.tree.parts[len(m.tree.parts)-1].name
-		if all[last] == nil {
-			all[last] = map[string]string{labelspec.FilesSum: m.tree.sum, labelspec.FilesAsked: "true"}
-		}
-		if !m.readOnly && p.Folders[m.source].As == "" {
-			delete(all[last], labelspec.FilesAsked)
-		}
-	}
-	return all
-}
-
-// Unsent returns the names of the secrets that the project refers to, and that [Plan.Send] would create.
-func (p *Plan) Unsent() []string { return slices.Sorted(maps.Keys(p.unsent())) }
-
-// unsent returns the data of the parts that the swarm lacks, by their names.
-func (p *Plan) unsent() map[string][]byte {
-	var parts []part
-	for _, m := range p.mounts {
-		if m.kind == asFiles {
-			parts = append(parts, m.tree.parts...)
-		}
-	}
-	for _, v := range p.volumes {
-		for _, carried := range v.carried {
-			parts = append(parts, carried.parts...)
-		}
-	}
-	all := map[string][]byte{}
-	for _, each := range parts {
-		if _, sent := p.swarm.secrets[each.name]; !sent && each.data != nil {
-			all[each.name] = each.data
-		}
-	}
-	return all
-}
-
-// sendTrees creates the secrets that the swarm lacks, and adds missing labels to the existing ones.
-func (p packer) sendTrees(ctx context.Context) error {
-	unsent := p.unsent()
-	labels := p.treeLabels()
-	for _, name := range slices.Sorted(maps.Keys(unsent)) {
-		spec := swarm.SecretSpec{Data: unsent[name]}
-		spec.Name, spec.Labels = name, map[string]string{api.StackLabel: p.Name}
-		maps.Copy(spec.Labels, labels[name])
-		// A conflict is harmless: a secret with the same name has the same data.
-		if _, err := p.client.SecretCreate(ctx, client.SecretCreateOptions{Spec: spec}); err != nil && !errdefs.IsConflict(err) {
-			return err
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(labels)) {
-		secret, sent := p.swarm.secrets[name]
-		spec := secret.Spec
-		spec.Labels = orNew(maps.Clone(spec.Labels))
-		maps.Copy(spec.Labels, labels[name])
-		if !sent || maps.Equal(spec.Labels, secret.Spec.Labels) {
-			continue
-		}
-		// An operator may not relabel a secret that is reserved for admins. The tasks do not need the labels.
-		if _, err := p.client.SecretUpdate(ctx, secret.ID, client.SecretUpdateOptions{Version: secret.Version, Spec: spec}); err != nil && !errdefs.IsPermissionDenied(err) {
-			return err
-		}
-	}
-	return nil
 }

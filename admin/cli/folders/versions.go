@@ -5,23 +5,19 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
-	"sync"
 
 	"github.com/docker/cli/cli/compose/types"
 
+	"skep/admin/mounts"
 	"skep/exec/filetree"
-	"skep/store/labelspec"
 )
 
-// A folder such as ./site becomes a volume, but its user still expects local edits to arrive with the next
-// deployment. They do so as long as no task has written to the volume.
+// A folder such as ./site becomes a volume, but its user still expects local edits to arrive with the next deploy.
 //
 // A folder's "version" is a hash of its files. Each service that mounts the volume "carries" a version: its spec has
 // the hash in a label, and the packed files in secrets. An edit therefore replaces the tasks, and a rollback needs
-// no client. Before a task starts, the volume's home (the node with its data) updates the volume to the task's
-// version, unless the volume has been written to. The client asks the home about that beforehand, so that an edit
-// which cannot arrive restarts nothing.
+// no client. Before a task starts, the volume's home merges the task's version into the volume ([filetree.Merge]).
+// The client asks the home about that beforehand, so that edits which cannot arrive restart nothing.
 
 // comparison is how a folder of this machine compares with its volume.
 type comparison int
@@ -30,184 +26,184 @@ const (
 	// notCompared is for a folder that is missing, empty or unreadable here. It says nothing of the volume:
 	// a checkout lacks the folders that git ignores.
 	notCompared comparison = iota
-	// unedited means that the folder has the files which the volume was last given.
+	// unedited means that the folder would change nothing in the volume.
 	unedited
-	// arrives means that the folder's files will reach the volume, because it is new or no task has written to it.
+	// arrives means that the folder's files will reach the volume.
 	arrives
-	// written means that the folder has changed, but tasks may have written to the volume, which keeps its files.
-	written
+	// conflicts means that an edit meets a task's change or, on a node below format level 6, that a task has written.
+	conflicts
 	// tooLarge means that the folder exceeds the limits for files in secrets.
 	tooLarge
 	// unknown means that the volume's home cannot be asked.
 	unknown
 )
 
-// version is a version of a folder: its hash, and the secrets with its files. An empty folder has no parts.
-type version struct {
-	id    string
-	parts []part
+// volume is a volume of the swarm, with the folder that it stands for.
+type volume struct {
+	*mounts.Folder
+	// content has all files of the folder. size measures them, for a volume that has yet to get them.
+	content archive
+	size    totals
+	// travelling has the files of this machine's version, and here lists them. partial is set if they are without
+	// those that git ignores.
+	travelling archive
+	here       listing
+	partial    bool
+	// state is the home's description of the volume. obstacle is the error that prevented reading it, or the folder.
+	state      filetree.State
+	obstacle   error
+	comparison comparison
+	// sent is set if this deploy gives a service a new version.
+	sent bool
+	// targetComesLater is set if its backup target is a secret of this stack, which the release creates. The volume
+	// then gets its options from the services' mounts.
+	targetComesLater bool
 }
 
-// versioner groups the methods of a plan that bring local edits to volumes, or warn of those that stay behind.
-type versioner struct{ *Plan }
-
-// compareFolders compares each folder with its volume.
-func (p versioner) compareFolders(ctx context.Context) {
-	var comparing sync.WaitGroup
-	for _, v := range p.volumes {
-		if !v.local && (v.filled || v.from == nil) {
-			comparing.Go(func() { v.comparison = p.compareFolder(ctx, v) })
-		}
-	}
-	comparing.Wait()
-}
-
-// compareFolder compares one folder with its volume. It also sets v.here, v.state and v.obstacle.
-func (p versioner) compareFolder(ctx context.Context, v *volume) comparison {
-	here, err := look(v.source)
-	otherKind := v.file == here.dir // a file has become a folder, or the reverse
-	nothingToCompare := v.filled && (!here.hasFiles() || otherKind)
-	if err != nil || nothingToCompare {
+// compare compares the folder with its volume.
+func (v *volume) compare(ctx context.Context, in mounts.Input, ask asker) comparison {
+	here, err := look(v.Source)
+	otherKind := v.File == here.Dir // a file has become a folder
+	if err != nil || v.From != nil || v.Filled && (!here.HasFiles() || otherKind) {
 		return notCompared
 	}
-	if v.here, v.obstacle = p.contentOf(v).list(); v.obstacle != nil {
+	if v.list(in); v.obstacle != nil {
 		return notCompared
 	}
-	if v.filled {
-		v.state, v.obstacle = p.stateOf(ctx, v.name, v.here.version)
+	if v.Filled {
+		v.state, v.obstacle = ask(ctx, v.Name, v.question())
 	}
-	switch {
+	switch change := v.state.Change; {
 	case v.obstacle != nil:
 		return unknown
 	case v.here.version == "":
 		return tooLarge
-	case !v.filled && !p.swarm.allHaveVersions:
+	case !v.Filled && !in.Swarm.AllHave(mounts.VersionsLevel):
 		return notCompared
-	case v.state.Given == v.here.version, v.claimable():
+	case v.state.Given == v.here.version, v.state.Claimable(v.here.version, v.Created):
 		return unedited
-	case !v.filled, v.state.Unwritten():
+	case !v.Filled, v.state.Unwritten():
 		return arrives
+	case change == nil || len(change.Conflicts) > 0:
+		return conflicts
+	case len(change.Place)+len(change.Remove) == 0 && (len(change.Adopt) == 0 || v.state.Given == ""):
+		return unedited
 	}
-	return written
+	return arrives
 }
 
-// claimable reports whether a volume has no recorded version, because an earlier version of Skep filled it, and
-// still has exactly the files of the local folder.
-func (v *volume) claimable() bool { return v.state.Claimable(v.here.version, v.created) }
-
-// stateOf asks the home of a volume which version the volume was given, and which it has now. A volume without a
-// home is empty.
-func (p *Plan) stateOf(ctx context.Context, volume, version string) (filetree.State, error) {
-	if p.swarm.records[volume].homeless && p.swarm.allHaveVersions {
-		return filetree.State{Version: filetree.Version(nil)}, nil
+// list chooses the files of this machine's version.
+func (v *volume) list(in mounts.Input) {
+	v.travelling = v.content
+	v.travelling.ignore = readIgnore(v.Source, in.Checkout.Dir, v.File)
+	v.here, v.obstacle = v.travelling.list()
+	if v.here.version == "" { // it is too large or unreadable, perhaps only because of uploads or a database
+		v.leaveOutIgnored(in.Swarm)
 	}
-	return p.ask(ctx, volume, filetree.Question{Version: version})
-}
-
-// runningVersion returns the version that a running service carries for a volume. Its ID may be empty.
-func (p versioner) runningVersion(s *types.ServiceConfig, v *volume) version {
-	ids, _ := labelspec.FolderVersions(p.swarm.container(p.Name, s.Name).Labels) // the swarm has checked it
-	return version{ids[v.name], p.runningParts(s.Name, filetree.VersionTarget(v.name))}
-}
-
-// wantsVersion reports whether a service is to carry the version of this machine.
-func (p versioner) wantsVersion(s *types.ServiceConfig, v *volume) bool {
-	carriesOne := p.runningVersion(s, v).id != ""
-	switch v.comparison {
-	case arrives:
-		return true
-	case unedited: // a service that runs without a version is not restarted to get one
-		return carriesOne || !p.runsWith(s.Name, v.name)
-	case unknown: // the node decides
-		return carriesOne && v.here.version != ""
-	case notCompared, written, tooLarge:
-	}
-	return false
-}
-
-// carry chooses the version that each service carries for a volume. packed has the compressed size of each service's
-// files so far, and is updated.
-func (p versioner) carry(v *volume, packed map[*types.ServiceConfig]int) error {
-	v.carried = map[*types.ServiceConfig]version{}
-	var updated []*types.ServiceConfig
-	for _, s := range p.servicesOf(v) {
-		running := p.runningVersion(s, v)
-		if running.id != "" {
-			v.carried[s] = running
-		}
-		if p.wantsVersion(s, v) && running.id != v.here.version {
-			updated = append(updated, s)
+	if own := umaskOf(in.Checkout); own&0o004 != 0 { // a version says whether all may read a file
+		usual := own.as(usualUmask, v.travelling)
+		listed, _ := usual.list() // after an error it has no version
+		if slices.ContainsFunc(v.Services(), func(s *types.ServiceConfig) bool { return listed.version != "" && v.Carried[s].ID == listed.version }) {
+			v.travelling, v.here = usual, listed
 		}
 	}
-	t := &tree{}
+}
+
+// leaveOutIgnored takes the files that git ignores out of the version, and reports whether it did. It does not if a
+// node would take them for deleted: one that cannot merge, or any if the whole folder is ignored.
+func (v *volume) leaveOutIgnored(s *mounts.Swarm) bool {
+	if v.partial || !s.AllHave(filetree.MergeLevel) || v.isIgnored() {
+		return false
+	}
+	tracked := v.travelling.withoutIgnored()
+	listed, _ := tracked.list() // after an error it has no version
+	if v.partial = listed.version != "" && listed.version != v.here.version; v.partial {
+		v.travelling, v.here, v.obstacle = tracked, listed, nil
+	}
+	return v.partial
+}
+
+// isIgnored reports whether git ignores the whole folder.
+func (v *volume) isIgnored() bool { return v.travelling.ignore.Matcher()(v.content.top, !v.File) }
+
+// question asks the home what this machine's version would change.
+func (v *volume) question() filetree.Question {
+	q := filetree.Question{Version: v.here.version, Merge: true}
+	if v.here.version != "" {
+		m := filetree.Manifest{Sums: map[string]string{}, Ignore: v.travelling.ignore}
+		for _, f := range v.here.files {
+			m.Sums[f.Path] = f.Sum
+		}
+		q.Manifest = m.Encode()
+	}
+	return q
+}
+
+// needsVersion reports whether a service is to get the version of this machine.
+func (v *volume) needsVersion(swarm *mounts.Swarm, s *types.ServiceConfig) bool {
+	switch running := v.Carried[s].ID; {
+	case running == v.here.version || v.here.version == "":
+		return false
+	case v.comparison == unedited && running == "": // a running service is not restarted only to get a version
+		return !swarm.RunsWith(s, v.Name)
+	case v.comparison == unedited: // its next task would bring another version than the volume has
+		return running != v.state.Given
+	case v.comparison == unknown: // the node decides
+		return running != "" || !swarm.RunsWith(s, v.Name) && swarm.AllHave(filetree.MergeLevel)
+	}
+	return v.comparison == arrives
+}
+
+// carry packs the version of this machine for the services that need it.
+func (v *volume) carry(in mounts.Input, p parts) (err error) {
+	if change := v.state.Change; change != nil && len(change.LeftOut) > 0 {
+		v.leaveOutIgnored(in.Swarm) // they would not arrive, and a program here may be writing them
+	}
+	updated := slices.DeleteFunc(v.Services(), func(s *types.ServiceConfig) bool { return !v.needsVersion(in.Swarm, s) })
+	var names []string
 	if len(updated) > 0 {
-		var err error
-		if t.parts, err = p.packVersion(v); err != nil {
-			return fmt.Errorf("%s cannot travel with the stack: %w", p.key(v.source), err)
+		if names, err = v.pack(p); err != nil {
+			return err
 		}
 	}
-	if slices.ContainsFunc(updated, func(s *types.ServiceConfig) bool { return packed[s]+t.packed() > filetree.MaxPacked }) {
-		// If the new version is too large for one service, all keep the version that they have.
-		updated = nil
+	if slices.ContainsFunc(updated, func(s *types.ServiceConfig) bool { return !p.fits(s, names) }) {
+		if v.leaveOutIgnored(in.Swarm) {
+			return v.carry(in, p)
+		}
+		updated = nil // all keep the version that they have
 		if v.comparison == arrives {
 			v.comparison = tooLarge
 		}
 	}
 	for _, s := range updated {
-		if _, hadOne := v.carried[s]; !hadOne && v.filled && p.runsWith(s.Name, v.name) {
-			p.warn("%s has had no version of %s so far, so a rollback to before this deployment keeps the new files", s.Name, p.key(v.source))
+		if _, hadOne := v.Carried[s]; !hadOne && v.Filled && in.Swarm.RunsWith(s, v.Name) {
+			alert(in, "%s has had no version of %s so far, so a rollback to before this deployment keeps the new files", s.Name, v.Key)
 		}
-		v.carried[s] = version{id: v.here.version, parts: t.parts}
+		v.Carried[s] = mounts.Version{ID: v.here.version, Parts: names}
 		v.sent = true
 	}
-	for s, carried := range v.carried {
-		packed[s] += (&tree{parts: carried.parts}).packed()
+	for s, carried := range v.Carried {
+		p.give(s, carried.Parts)
 	}
 	return nil
 }
 
-// packVersion packs the local folder of a volume into secrets.
-func (p versioner) packVersion(v *volume) ([]part, error) {
-	if isEmptyFolder := v.here.entries == 1 && !v.file; isEmptyFolder {
+func (v *volume) pack(p parts) ([]string, error) {
+	if isEmptyFolder := v.here.entries == 1 && !v.File && !v.partial; isEmptyFolder {
 		return nil, nil
 	}
-	a := p.contentOf(v)
+	a := v.travelling
 	a.top = path.Join(filetree.Top, a.top)
 	a.timeless = true
-	a.belowTop = v.file
-	parts, err := packer(p).pack(a)
+	a.belowTop = v.File
+	names, err := p.pack(a)
 	if err != nil {
 		return nil, err
 	}
 	// A node refuses files that do not match their version, so check that none has changed since they were hashed.
-	again, err := p.contentOf(v).list()
+	again, err := v.travelling.list()
 	if err == nil && again.version != v.here.version {
-		err = fmt.Errorf("%s has changed while it was read: stop the program that writes it", v.source)
+		err = fmt.Errorf("%s has changed while it was read: stop the program that writes it", v.Source)
 	}
-	return parts, err
-}
-
-// servicesOf returns the services that mount a volume, or a part of it.
-func (p *Plan) servicesOf(v *volume) (list []*types.ServiceConfig) {
-	for _, m := range p.mounts {
-		if p.uses(m, v) && !slices.Contains(list, m.service) {
-			list = append(list, m.service)
-		}
-	}
-	return list
-}
-
-// addVersions adds the label and the secrets for the versions that a service carries.
-func (p versioner) addVersions(s *types.ServiceConfig) {
-	var items []string
-	for _, v := range p.volumes {
-		if carried, ok := v.carried[s]; ok {
-			items = append(items, v.name+"="+carried.id)
-			p.addParts(s, filetree.VersionTarget(v.name), carried.parts)
-		}
-	}
-	if len(items) > 0 {
-		s.Labels = orNew(s.Labels)
-		s.Labels[labelspec.Versions] = strings.Join(slices.Sorted(slices.Values(items)), ",")
-	}
+	return names, err
 }

@@ -100,10 +100,13 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 			return nil, err
 		}
 	}
-	p.printMounts()
+	printLines(d.docker.Out(), p.folders.News)
 	p.checkedSteps = checked.Steps
 	p.Warnings = append(p.Warnings, buildAdvice...)
 	d.warn(p.Alerts...)
+	if s.levels.Level < api.DecisionsLevel { // the release cannot store them for its last line
+		d.warn(p.folders.Withheld...)
+	}
 	if !s.takesWholeRelease() { // otherwise its reply has those that are new
 		d.warn(slices.Concat(p.Warnings, checked.Warnings)...)
 	}
@@ -136,15 +139,16 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 	objects := converted.objects
 	file, fileErr := fileOf(o, p.Project)
 	req := api.ReleaseRequest{
-		Services: objects.Services, File: file, Unset: p.Unset, Mounts: p.mounts(), ResolveImage: resolveMode(cmd),
+		Services: objects.Services, File: file, Unset: p.Unset, Mounts: p.folders.Lines, ResolveImage: resolveMode(cmd),
 		Prune: isSet(cmd, "prune"), Atomic: d.atomic, AtOnce: p.folders.Pending(),
 		Decided: p.Decided(), KeepImages: p.KeepImages, Inactive: p.Inactive,
 		Commit: commitOf(ctx, o), Advice: p.Warnings, BuiltIDs: d.built, StopJobs: d.stopJobs,
 	}
+	req.Decided.Mounts, req.Withheld = p.folders.Decisions, p.folders.Withheld
 	if err = d.addImages(&req, p, isSet(cmd, "with-registry-auth")); err != nil {
 		return err
 	}
-	if err = p.folders.Send(ctx); err != nil {
+	if err = p.folders.Send(ctx, d.docker, objects.Services); err != nil {
 		return err
 	}
 	reply, err := p.server.submit(ctx, p.Name, req, objects, p.checkedSteps)
@@ -157,7 +161,7 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 		detach:   isSet(cmd, "detach") && (!d.atomic || cmd.Flags().Changed("detach")),
 		untilAll: req.AtOnce,
 		fills:    p.folders.Awaited(),
-		allSent:  func() error { return p.folders.Fill(ctx, d.docker) },
+		allSent:  func() error { return p.folders.Finish(ctx, d.docker) },
 	}
 	followErr := f.follow(ctx, reply)
 	if followErr == nil && !f.detach {

@@ -41,7 +41,7 @@ func TestConvert_GivesWhatWasChecked(t *testing.T) {
 		Secrets:  map[string]types.SecretConfig{"key": {File: "key"}},
 	}
 	p := &prepared{Project: compose.Project{Name: "s", Config: config}}
-	p.folders = &folders.Plan{Project: folders.Project{Project: &p.Project}}
+	p.folders = &folders.Plan{}
 	if _, err := p.check(t.Context(), false); err != nil {
 		t.Fatal(err)
 	}

@@ -65,7 +65,8 @@ func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (r
 	if err != nil {
 		return req, nil, err
 	}
-	p.printMounts()
+	printLines(docker.Out(), p.folders.Lines)
+	p.Warnings = append(p.Warnings, p.folders.Withheld...)
 	if warning := p.mayRaiseLevel(); warning != "" {
 		p.Warnings = append(p.Warnings, warning)
 	}

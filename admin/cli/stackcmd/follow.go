@@ -75,6 +75,7 @@ func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 		f.warn(fmt.Sprintf("release %d has not succeeded: %s", r.Number, r.Error))
 		return nil
 	}
+	f.warn(slices.DeleteFunc(r.Warnings, func(text string) bool { return slices.Contains(reply.Warnings, text) })...) // those of the leader
 	err = f.report(ctx, r)
 	switch {
 	case err == nil:

@@ -17,6 +17,7 @@ import (
 	"skep/admin/cli/apiclient"
 	"skep/admin/cli/folders"
 	"skep/admin/compose"
+	"skep/admin/mounts"
 	"skep/admin/release"
 	"skep/store/object"
 )
@@ -62,8 +63,8 @@ const (
 )
 
 // load reads the Compose files, using only the features that the server supports. It also returns the
-// stack's current services by name. These are nil for Docker and for a node below [api.ComposeLevel].
-func (s target) load(ctx context.Context, o compose.Options, lookup imageLookup) (project compose.Project, running map[string]swarm.ServiceSpec, err error) {
+// stack's current services and decisions. These are nil for Docker and for a node below [api.ComposeLevel].
+func (s target) load(ctx context.Context, o compose.Options, lookup imageLookup) (project compose.Project, known *api.StackSwarm, err error) {
 	o.NoLabels = s.ignoresLabels()
 	o.NoDevices = s.levels.Highest < object.DevicesFormat
 	o.Earlier = !s.runsAsCompose()
@@ -71,7 +72,7 @@ func (s target) load(ctx context.Context, o compose.Options, lookup imageLookup)
 		return project, nil, err
 	}
 	if s.runsAsCompose() {
-		running = o.Swarm.Services
+		known = o.Swarm
 		if lookup != skipImages {
 			withLogin := lookup == inspectImagesWithLogin
 			o.Swarm.ImageVolumes = func(image string) ([]string, error) { return s.imageVolumes(ctx, image, withLogin) }
@@ -79,50 +80,47 @@ func (s target) load(ctx context.Context, o compose.Options, lookup imageLookup)
 	}
 	project, err = compose.Load(o)
 	if err != nil {
-		return project, running, err
+		return project, known, err
 	}
 	if len(project.KeepImages) > 0 && s.levels.Highest == api.ReleaseLevel { // which plans releases itself, without that list
 		project.Alerts = append(project.Alerts, "pull_policy has no effect until Skep is updated on the managers: --resolve-image=changed keeps all images")
 	}
 	if project.Specification && s.runsAsCompose() {
-		keepExecutable(&project, running)
+		keepExecutable(&project, known.Services)
 	}
-	return project, running, nil
+	return project, known, nil
 }
 
 // prepare loads the project, and rewrites its mounts of local paths so that they work on nodes that do
 // not have the project's folder.
 func (s target) prepare(ctx context.Context, o compose.Options, lookup imageLookup) (*prepared, error) {
-	project, running, err := s.load(ctx, o, lookup)
+	project, known, err := s.load(ctx, o, lookup)
 	if err != nil {
 		return nil, err
 	}
 	p := &prepared{
 		Project: project,
 		server:  s,
-		isNew:   s.runsAsCompose() && len(running) == 0,
+		isNew:   known != nil && len(known.Services) == 0,
 	}
 	local := folders.Project{
 		Project:    &p.Project, // folders.Prepare changes it in place
-		Dir:        o.Dir,
-		Home:       o.Variables["HOME"],
+		Checkout:   mounts.Checkout{Dir: o.Dir, Home: o.Variables["HOME"]},
+		Known:      known,
 		AllowEmpty: s.allowEmpty,
 	}
 	if name := o.Files[0].Name; name != stdinName {
-		local.File = filepath.Join(o.Dir, filepath.Base(name))
+		local.Checkout.File = filepath.Join(o.Dir, filepath.Base(name))
 	}
-	p.folders, err = folders.Prepare(ctx, s.docker.Client(), s.levels, local)
+	p.folders, err = folders.Prepare(ctx, s.docker.Client(), local)
 	if err != nil {
 		return nil, err
 	}
-	p.Warnings = append(p.Warnings, p.consequences(running)...)
+	if known != nil {
+		p.Warnings = append(p.Warnings, p.consequences(known.Services)...)
+	}
 	return p, nil
 }
-
-// mounts returns lines that tell the user how each mount is deployed.
-func (p *prepared) mounts() []string { return slices.Concat(p.folders.Lines(), p.Notes) }
-
-func (p *prepared) printMounts() { printLines(p.server.docker.Out(), p.mounts()) }
 
 // request builds the request for a plan. A node can read neither the user's disk nor their environment.
 // The request therefore has a single Compose file with all variables resolved, and the contents of the

@@ -66,7 +66,7 @@ func limitOf(field string) limit {
 	switch field {
 	case "ExposedPorts", "PortBindings": // a range of ports has an entry for each
 		return limit{elements, 3 << 16, text, true}
-	case "Compose", "Files": // package compose has their limits
+	case "Compose", "Files", "Manifest": // packages compose and filetree have their limits
 		return limit{elements, pairs, MaxJSON, true}
 	case "Data":
 		return limit{elements, pairs, text, true}

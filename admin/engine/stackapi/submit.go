@@ -56,11 +56,13 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 	}
 	notKept := attachFile(plan.State, r, req.File, admin.Caller(ctx).Role)
 	r.Withheld, r.Commit = req.Withheld, req.Commit
+	noteWithheld(plan.State, r, a.stillWithheld(ctx, plan.State, r))
 	specs := map[string]swarm.ServiceSpec{}
 	for _, spec := range req.Services {
 		specs[spec.Name] = spec
 	}
 	decided := merged(swarmstate.Decisions(plan.State, stack), req.Decided, api.DecisionsOf(specs))
+	decided.Mounts = mergedMounts(decided, req.Decided, admin.Caller(ctx).Role)
 	decided.Updates = plan.Updates
 	if len(plan.Updates) == 0 {
 		decided.Updates = nil // as it is stored, so that an unchanged deploy writes nothing
@@ -158,6 +160,10 @@ func (a *API) deployFile(ctx context.Context, stack string, req api.StackRequest
 	request := api.ReleaseRequest{Services: wanted.Services, File: file, Logins: req.Logins, Prune: req.Prune, Decided: wanted.Decided, KeepImages: wanted.KeepImages}
 	request.Inactive = wanted.Inactive
 	request.Networks, request.Secrets, request.Configs = wanted.Networks, wanted.Secrets, wanted.Configs
+	request.Mounts = wanted.Mounts
+	if err = a.createVolumes(ctx, wanted); err != nil {
+		return reply, err
+	}
 	reply, err = a.submit(ctx, stack, request)
 	isStored := reply.Number != 0
 	if err != nil || isStored {

@@ -303,7 +303,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 	if err := a.checkService(r.Context(), s, old.ID, &spec); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(checkChange(old, spec), CheckLabels(old, spec)); err != nil {
+	if err := cmp.Or(checkChange(old, spec), CheckLabels(old, spec), guardMounts(r.Context(), s, old, spec)); err != nil {
 		return nil, err
 	}
 	if err := stackhistory.Admit(r.Context(), s, &spec, deploys(old, spec)); err != nil {

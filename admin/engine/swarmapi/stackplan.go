@@ -79,6 +79,7 @@ func (a *API) PlanFile(ctx context.Context, name string, req api.StackRequest) (
 	if req.OnlyCheck {
 		plan.Steps = slices.DeleteFunc(plan.Steps, func(s api.StackStep) bool { return s.Kind == "service" || s.Action != api.StepKeep })
 	}
+	plan.Notes = slices.Concat(wanted.NewMounts, plan.Notes)
 	if wanted.KindNote != "" {
 		plan.Notes = slices.Insert(plan.Notes, 0, wanted.KindNote)
 	}

@@ -28,11 +28,13 @@ func SweepStacks(ctx context.Context, state *swarmstate.State) {
 				tx.Delete(o)
 			}
 		}
+		var removed []*object.StackDecisions
 		for d := range s.StackDecisions.All() {
 			if !used[d.ID] && !bringsServices(s.LastRelease(d.ID)) {
-				tx.Delete(d)
+				removed = append(removed, d)
 			}
 		}
+		sweepDecisions(tx, removed)
 		for r := range s.Releases.All() {
 			if !used[r.Stack] && !bringsServices(s.LastRelease(r.Stack)) {
 				tx.Delete(r)

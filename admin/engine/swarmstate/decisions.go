@@ -11,7 +11,8 @@ import (
 // Decisions returns a copy of what the deploys of a stack have settled. A stack that has stored nothing gets its
 // decisions from what runs.
 func Decisions(s *store.Snapshot, stack string) object.Decisions {
-	if stored, ok := s.StackDecisions.Get(stack); ok {
+	stored, ok := s.StackDecisions.Get(stack)
+	if ok && stored.ReadAs != "" {
 		return object.Copy(stored.Decisions)
 	}
 	running := map[string]swarm.ServiceSpec{}
@@ -20,5 +21,9 @@ func Decisions(s *store.Snapshot, stack string) object.Decisions {
 			running[o.Spec.Name] = o.Spec
 		}
 	}
-	return api.DecisionsOf(running)
+	decided := api.DecisionsOf(running)
+	if ok { // the stack was removed, and has left data on nodes
+		decided.Mounts = object.Copy(stored.Mounts)
+	}
+	return decided
 }

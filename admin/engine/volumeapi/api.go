@@ -39,6 +39,8 @@ type API struct {
 	Pieces ListPieces
 	// Discard may be nil if Pieces is.
 	Discard DiscardPiece
+	// ChooseHome may be nil. Then a volume gets its home only with its first task.
+	ChooseHome ChooseHome
 }
 
 // Routes returns the routes for clients.

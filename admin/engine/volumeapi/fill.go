@@ -26,6 +26,9 @@ func (a *API) fill(w http.ResponseWriter, r *http.Request) error {
 	if !slices.Contains([]string{labelspec.FillPlaced, labelspec.FillCopying, labelspec.FillDone}, req.Step) {
 		return httpapi.Invalid("the step %.40q is not %s, %s or %s", req.Step, labelspec.FillPlaced, labelspec.FillCopying, labelspec.FillDone)
 	}
+	if err = a.place(r.Context(), r.PathValue("name"), req.Services, req.Step == labelspec.FillPlaced); err != nil {
+		return err
+	}
 	return a.change(w, r, func(tx *store.Tx, v *object.Volume) error {
 		isCopying := v.Labels[labelspec.Fill] == labelspec.FillCopying
 		switch {

@@ -1,6 +1,7 @@
 package volumeapi
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"sync"
@@ -9,6 +10,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/store"
 	"skep/store/homes"
 	"skep/store/volumes"
 )
@@ -21,6 +23,11 @@ func (a *API) listHolders(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	return httpapi.WriteJSON(w, http.StatusOK, a.Holders(r.Context(), s, r.URL.Query()["name"]))
+}
+
+// Holders asks the nodes which of them have local volumes with these names.
+func (a *API) Holders(ctx context.Context, s *store.Snapshot, names []string) api.VolumeHolders {
 	reply := api.VolumeHolders{Nodes: map[string][]string{}}
 	var mu sync.Mutex
 	var g errgroup.Group
@@ -29,14 +36,14 @@ func (a *API) listHolders(w http.ResponseWriter, r *http.Request) error {
 		g.Go(func() error {
 			var local map[string]localVolume // stays nil if the node does not answer
 			if volumes.Up(s, n.ID) && hasVolumes(n) {
-				local, _ = a.localOn(r.Context(), s, n.ID) // an error leaves local nil
+				local, _ = a.localOn(ctx, s, n.ID) // an error leaves local nil
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			if local == nil {
 				reply.Unheard = append(reply.Unheard, n.ID)
 			}
-			for _, name := range r.URL.Query()["name"] {
+			for _, name := range names {
 				_, reported := local[name]
 				recorded := local == nil && slices.Contains(homes.Marked(n), name)
 				if reported || recorded {
@@ -47,5 +54,5 @@ func (a *API) listHolders(w http.ResponseWriter, r *http.Request) error {
 		})
 	}
 	_ = g.Wait() // none fails
-	return httpapi.WriteJSON(w, http.StatusOK, reply)
+	return reply
 }

@@ -29,8 +29,8 @@ type run struct {
 	former map[string]bool
 	// visitJob looks at the container of a job before that is told to end.
 	visitJob func(ctx context.Context, service, id string)
-	// output is what the last deployment has printed.
-	output string
+	// output is what the last deployment has printed, and allOutput what all have.
+	output, allOutput string
 }
 
 func newRun(p *Project, runner Runner) *run {
@@ -82,6 +82,7 @@ func (r *run) deploy(ctx context.Context) error {
 	go func() {
 		out, err := r.runner.up(ctx, r.Project).CombinedOutput()
 		r.output = string(out)
+		r.allOutput += r.output
 		done <- err
 	}()
 	var err error

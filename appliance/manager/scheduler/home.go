@@ -78,6 +78,8 @@ func (m *mirror) awaited(t *object.Task, d *demand, home *candidateNode, now tim
 		return lasting("it is in maintenance")
 	case homes.Late(m.snap, n, now) && n.Spec.Availability != swarm.NodeAvailabilityDrain:
 		return wait{reason: object.ReasonUnplaceable, text: string(object.NodeLate), timed: true}
+	case n.Status.State == swarm.NodeStateDown && n.Spec.Availability != swarm.NodeAvailabilityDrain && homes.WaitsForNode(m.snap, t):
+		return lasting("it is down: drain it to start without that data")
 	case n.Status.State == swarm.NodeStateDown || n.Spec.Availability == swarm.NodeAvailabilityDrain:
 		return wait{}
 	case n.Status.State != swarm.NodeStateReady:

@@ -9,8 +9,11 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/appliance/manager/scheduler"
+	"skep/store"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
@@ -30,6 +33,7 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 		home         []change
 		desired, old swarm.TaskState // of the earlier task; shutdown if empty
 		neverRan     bool
+		deployed     bool // a deploy has decided that the task waits
 		want         string
 	}{
 		{name: "fit", want: "web-1 n2"},
@@ -46,6 +50,8 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 		{name: "too late", home: []change{late(time.Hour)}, want: "web-1 n1"},
 		{name: "late and drained", home: []change{late(0), availability("drain")}, want: "web-1 n1"},
 		{name: "down", home: []change{state("down")}, want: "web-1 n1"},
+		{name: "down, and deployed to wait", deployed: true, home: []change{state("down")}, want: waits + "it is down: drain it to start without that data"},
+		{name: "drained, and deployed to wait", deployed: true, home: []change{state("down"), availability("drain")}, want: "web-1 n1"},
 		{name: "drained", home: []change{availability("drain")}, want: "web-1 n1"},
 		{name: "too small", home: []change{small}, want: "web-1 n1"},
 		{name: "excluded", home: []change{label("out", "yes"), availability("pause")}, want: "web-1 n1"},
@@ -60,6 +66,14 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 			}}, node("n1"), node("n2", tt.home...))
 			old := on(pending(svc, 1), "n2", cmp.Or(tt.old, swarm.TaskStateShutdown))
 			old.ID, old.DesiredState = "old", cmp.Or(tt.desired, swarm.TaskStateShutdown)
+			s.Write(t, func(tx *store.Tx) {
+				inStack := object.Copy(svc)
+				inStack.Spec.Labels = map[string]string{volumes.StackLabel: "s"}
+				inStack.Spec.Mode.Replicated = &swarm.ReplicatedService{}
+				tx.Update(inStack)
+				decided := object.MountDecision{Service: svc.Spec.Name, Data: "data-{{.Task.Slot}}", Waits: tt.deployed}
+				tx.Create(&object.StackDecisions{ID: "s", Decisions: object.Decisions{Mounts: []object.MountDecision{decided}}})
+			})
 			if !tt.neverRan {
 				old.RunningSince = 1
 			}
@@ -68,5 +82,31 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
+	}
+}
+
+func TestHomeFor_SuitsAllServicesOfARelease(t *testing.T) {
+	s, web := swarmOf(t, swarm.ServiceSpec{}, node("n1"), node("n2"), node("n3", label("ssd", "yes")))
+	create(t, s, on(pending(web, 1), "n1", swarm.TaskStateRunning))
+	type specs = []swarm.ServiceSpec
+	constrained := func(c string) swarm.ServiceSpec {
+		return swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{Placement: &swarm.Placement{Constraints: []string{c}}}}
+	}
+	large := web.Spec
+	large.TaskTemplate.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{NanoCPUs: 3e9}}
+	for name, tt := range map[string]struct {
+		users    specs
+		expected map[string]specs
+		want     string
+	}{
+		"a new service":          {users: specs{{}}, want: "n2"},
+		"a running one":          {users: specs{web.Spec}, want: "n1"},
+		"the other's constraint": {users: specs{web.Spec, constrained("node.labels.ssd==yes")}, want: "n3"},
+		"promised resources":     {users: specs{large}, expected: map[string]specs{"n1": {large}}, want: "n2"},
+		"no node":                {users: specs{constrained("node.labels.ssd==no")}},
+	} {
+		if got, why := scheduler.HomeFor(s.Snapshot(), tt.users, tt.expected); got != tt.want || (got == "") == (why == "") {
+			t.Errorf("%s: got %q, %q", name, got, why)
+		}
 	}
 }

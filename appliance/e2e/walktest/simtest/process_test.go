@@ -16,11 +16,11 @@ import (
 	"time"
 
 	"skep/admin"
-	"skep/admin/compose"
 	"skep/admin/engine"
 	"skep/admin/engine/eventlog"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/volumeapi"
+	"skep/admin/mounts"
 	"skep/admin/problems"
 	"skep/appliance/imagehost"
 	"skep/appliance/status"
@@ -77,7 +77,7 @@ func (m *machine) boot() {
 		},
 		Containers: noContainers{}, Images: noImages{}, Networks: noNetworks{}, TaskLogs: noLogs{}, Host: hostFacts{m.name},
 		Events: eventlog.NewJournal(), Version: "simulated", Logger: p.logger,
-		ReadCompose: compose.ReadObjects,
+		ReadCompose: mounts.ReadObjects,
 		Self:        http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.clients().ServeHTTP(w, r) }),
 	}
 	if m.w.images != nil {

@@ -1,156 +1,169 @@
-package folders
+package mounts
 
 import (
-	"archive/tar"
 	"cmp"
-	"context"
-	"crypto/rand"
+	"flag"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/docker/cli/cli/compose/convert"
-	mounttypes "github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/volume"
 
+	"skep/admin/api"
 	"skep/admin/compose"
-	"skep/exec/filetree"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/pagetest"
 	"skep/store/volumes"
 )
 
-// world is a project in a folder, and a swarm of the nodes a and b.
+var update = flag.Bool("update", false, "rewrite the tables of the manual")
+
+func tableOf[Facts any](subject string, rules []rule[Facts]) string {
+	lines := []string{pagetest.Header(subject, "It becomes")}
+	for _, r := range rules {
+		lines = append(lines, pagetest.Row(r.when, r.then))
+	}
+	return strings.Join(lines, "")
+}
+
+func TestReference_IsCurrent(t *testing.T) {
+	parts := map[string]string{"paths": tableOf("If the path", pathRules()), "named": tableOf("If the named volume", namedRules())}
+	pagetest.Check(t, "../../docs/folders.md", parts, *update)
+}
+
+const dir = "/DIR"
+
+// world is a checkout in dir, and a swarm of the nodes a and b with the service web.
 type world struct {
-	dir string
-	// onA are the paths of the node a, relative to the project unless they are absolute.
-	onA     []string
-	aIsDown bool
-	volumes []swarmVolume
-	running swarm.ContainerSpec
+	// lacks is a path that the checkout does not have.
+	lacks string
+	// onA are the paths of the node a, relative to the project unless they are absolute. localOnA is its local volume.
+	onA      []string
+	localOnA string
+	aIsDown  bool
+	volumes  []volume.Volume
+	content  Content
+	decided  []object.MountDecision
+	running  swarm.ContainerSpec
 	// image is that of the running service, if it is not web.
 	image string
-	// localOnA is the name of a local volume of the node a.
-	localOnA string
-	// secrets has the labels of the stack's secrets.
-	secrets map[string]map[string]string
-	// state is what the home of each volume answers, unless silent is set.
-	state  filetree.State
-	silent error
 	// earlier is set if the nodes have format level 4.
-	earlier, allowEmpty bool
+	earlier, allowEmpty, stackFile bool
 }
 
-func newFolder(t *testing.T) string {
-	t.Helper()
-	dir := t.TempDir()
-	for name, text := range map[string]string{
-		"app.conf": "a", "app.db": "a", "blank.json": "", "data/rows": "a", "data/.git/HEAD": "a", "init/1.sql": "a",
-		"kept/.gitkeep": "", "open.db": "a", "open.db-wal": "a", "certs/own.pem": "a", ".git/HEAD": "a",
-		"sites/site.conf.template": "a",
+func (w world) known() *api.StackSwarm {
+	spec := swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: &w.running}}
+	spec.Labels = map[string]string{convert.LabelImage: cmp.Or(w.image, "web")}
+	known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{"s_web": spec}, Volumes: w.volumes}
+	known.Decided = object.Decisions{ReadAs: object.ComposeProject, Mounts: w.decided}
+	known.Holders = func([]string) api.VolumeHolders {
+		return api.VolumeHolders{Nodes: map[string][]string{w.localOnA: {"A"}}}
+	}
+	for _, name := range []string{"a", "b"} {
+		n := swarm.Node{ID: strings.ToUpper(name), Spec: swarm.NodeSpec{Role: "manager", Availability: "active"}, Status: swarm.NodeStatus{State: "ready"}}
+		n.Description.Hostname = name
+		n.Description.Engine.Labels = object.WithFormat(nil)
+		if w.earlier {
+			n.Description.Engine.Labels[labelspec.Format] = "4"
+		}
+		known.Nodes = append(known.Nodes, n)
+	}
+	return known
+}
+
+func (w world) checkout() Checkout {
+	file, folder := Entry{Exists: true}, Entry{Exists: true, Dir: true}
+	c := Checkout{Dir: dir, File: dir + "/compose.yaml", Entries: map[string]Entry{}}
+	for name, e := range map[string]Entry{
+		".": folder, "data": folder, "init": folder, "certs": folder, "sites": folder, "kept": {Exists: true, Dir: true, Empty: true},
+		"app.conf": file, "app.db": file, "data/rows": file, "blank.json": {Exists: true, Empty: true},
 	} {
-		put(t, filepath.Join(dir, name), []byte(text))
+		if name != w.lacks {
+			c.Entries[filepath.Join(dir, name)] = e
+		}
 	}
-	return dir
+	return c
 }
 
-func put(t *testing.T, name string, data []byte) {
-	t.Helper()
-	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(name, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func (w world) plan(t *testing.T, text string) (*Plan, error) {
-	t.Helper()
+// plan decides, does the part of a client, and rewrites the project.
+func (w world) plan(text string) (in Input, p Plan, _ error) {
 	project, err := compose.Load(compose.Options{
-		Files: []compose.Source{{Text: []byte(text)}}, Dir: w.dir, Stack: "s", Specification: true, Variables: map[string]string{},
+		Files: []compose.Source{{Text: []byte(text)}}, Dir: dir, Stack: "s", Specification: !w.stackFile, Variables: map[string]string{},
 		ReadFile: func(string, bool) ([]byte, error) { return nil, os.ErrNotExist },
 	})
 	if err != nil {
-		return nil, err
+		return in, p, err
 	}
-	a := &node{id: "A", name: "a", answered: !w.aIsDown, has: map[string]bool{}}
-	for _, path := range w.onA {
-		if !filepath.IsAbs(path) {
-			path = filepath.Join(w.dir, path)
+	in = Input{Project: &project, Checkout: w.checkout(), Swarm: NewSwarm("s", w.known()), AllowEmpty: w.allowEmpty}
+	in.Swarm.Local = w.known().Holders(nil)
+	a, b := in.Swarm.Nodes[0], in.Swarm.Nodes[1]
+	a.Answered, b.Answered = !w.aIsDown, true
+	a.Paths.Existing = slices.DeleteFunc(Probes(in), func(path string) bool {
+		return !slices.Contains(w.onA, path) && !slices.Contains(w.onA, cmp.Or(Below(path, dir), "."))
+	})
+	if p, err = Decide(in); err != nil {
+		return in, p, err
+	}
+	for _, m := range p.Paths {
+		if !m.Kept {
+			m.Parts, m.Size = []string{volumeName("part", m.Key)}, "SIZE"
 		}
-		a.has[path] = true
+		if m.Folder != nil && m.Here.Exists {
+			m.Folder.Size = "SIZE"
+		}
 	}
-	p := &Plan{Project: Project{Project: &project, Dir: w.dir, File: filepath.Join(w.dir, "compose.yaml"), AllowEmpty: w.allowEmpty}}
-	p.ask = func(context.Context, string, filetree.Question) (filetree.State, error) { return w.state, w.silent }
-	if err = p.findMounts(); err != nil { // before anything is known of the swarm, as in Prepare
-		return p, err
-	}
-	p.swarm = swarmFacts{
-		records: map[string]swarmVolume{}, secrets: map[string]swarm.Secret{}, allHaveVersions: !w.earlier, managersShare: !w.earlier,
-		nodes: []*node{a, {id: "B", name: "b", answered: true}}, volumes: w.volumes,
-		services: map[string]swarm.ServiceSpec{"s_web": {Annotations: swarm.Annotations{Labels: map[string]string{convert.LabelImage: cmp.Or(w.image, "web")}}, TaskTemplate: swarm.TaskSpec{ContainerSpec: &w.running}}},
-	}
-	for _, v := range w.volumes {
-		p.swarm.records[v.name] = v
-	}
-	for name, labels := range w.secrets {
-		p.swarm.secrets[name] = swarm.Secret{Spec: swarm.SecretSpec{Annotations: swarm.Annotations{Labels: labels}}}
-	}
-	if a.member.Description.Hostname = "a"; !w.earlier {
-		a.member.Description.Engine.Labels = object.WithFormat(nil)
-	}
-	for _, n := range p.swarm.nodes {
-		n.member.Status.State, n.member.Spec.Availability = swarm.NodeStateReady, swarm.NodeAvailabilityActive
-	}
-	p.swarm.upToDate, p.swarm.local.Nodes = true, map[string][]string{w.localOnA: {"A"}}
-	return p, p.complete(t.Context())
+	Rewrite(in, p)
+	return in, p, nil
 }
 
-// outcome returns the lines, the warnings and the rewritten file, each without its indentation.
+// outcome returns the losses or else the lines, the warnings and the rewritten file, without indentation.
 func (w world) outcome(t *testing.T, text string) string {
 	t.Helper()
-	p, err := w.plan(t, text)
+	in, p, err := w.plan(text)
 	if err != nil {
 		return "refused: " + err.Error()
 	}
-	file, err := compose.Print(p.Config)
+	if losses := Losses(in, p, func(string) Content { return w.content }); len(losses) > 0 {
+		return "loses: " + strings.Join(losses, "; ")
+	}
+	file, err := compose.Print(in.Project.Config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := strings.Join(slices.Concat(p.Lines(), p.Warnings, []string{string(file)}), " ")
-	return strings.ReplaceAll(strings.Join(strings.Fields(all), " "), w.dir, "DIR")
+	lines, _ := p.Lines(in)
+	return strings.Join(strings.Fields(strings.Join(slices.Concat(lines, in.Project.Warnings, []string{string(file)}), " ")), " ")
 }
 
 func web(mounts string) string { return "services:\n  web: {image: web, volumes: [" + mounts + "]}\n" }
 
-func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
+func TestDecide_SaysWhatEachMountBecomes(t *testing.T) {
 	const other, copies = "  other: {image: other, volumes: ", "x-skep: {./data: {copies: 2}}"
-	volumeOf := func(key string) []swarmVolume {
-		return []swarmVolume{{name: "old", labels: map[string]string{labelspec.Folder: key}, filled: true}}
+	volumeOf := func(key string) []volume.Volume {
+		return []volume.Volume{{Name: "old", Labels: map[string]string{labelspec.Folder: key, api.StackLabel: "s"}}}
 	}
-	local := swarm.ContainerSpec{Mounts: []mounttypes.Mount{{Source: "s_vol", VolumeOptions: &mounttypes.VolumeOptions{DriverConfig: &mounttypes.Driver{Name: "local"}}}}}
-	bound := swarm.ContainerSpec{Mounts: []mounttypes.Mount{{Type: "bind", Source: "/srv/s/data", Target: "/d"}}}
-	moved := swarm.ContainerSpec{Mounts: []mounttypes.Mount{{Type: "volume", Source: "old", Target: "/d"}}}
-	dir := newFolder(t)
+	local := swarm.ContainerSpec{Mounts: []mount.Mount{{Source: "s_vol", VolumeOptions: &mount.VolumeOptions{DriverConfig: &mount.Driver{Name: "local"}}}}}
+	bound := swarm.ContainerSpec{Mounts: []mount.Mount{{Type: "bind", Source: "/srv/s/data", Target: "/d"}}}
+	moved := swarm.ContainerSpec{Mounts: []mount.Mount{{Type: "volume", Source: "old", Target: "/d"}}}
 	for _, tt := range []struct {
 		world
 		text, want string
 	}{
-		{text: web("./app.conf:/c"), want: "./app.conf at /c travels with the stack, read-only (1 file, 1B) version"},
+		{text: web("./app.conf:/c"), want: "./app.conf at /c travels with the stack, read-only (SIZE) version"},
 		{text: web("./init:/docker-entrypoint-initdb.d"), want: "the new volume s_dir.init"},
-		{text: web("./data:/d:ro"), want: "travels with the stack, read-only (1 file"},
+		{text: web("./data:/d:ro"), want: "travels with the stack, read-only"},
 		{text: web(dir + "/app.conf:/c"), want: "./app.conf at /c travels"},
 		{text: web("./none.conf:/c:ro"), want: "./none.conf does not exist, so web gets an empty folder at /c"},
-		{text: web("./data:/d"), want: "the new volume s_dir.data, which follows your edits until a task writes to it (2 files"},
-		{world: world{earlier: true}, text: web("./data:/d"), want: "the new volume s_dir.data, which is filled once from here (2 files"},
+		{text: web("./data:/d"), want: "the new volume s_dir.data"},
 		{text: web("./none:/d"), want: "is the new, empty volume s_dir.none version"},
 		{text: web("./kept:/etc/conf.d"), want: "the new volume s_dir.kept"},
 		{text: web("./sites:/etc/nginx/conf.d:ro"), want: "travels"},
 		{text: web("./app.db:/app.db"), want: "nocopy: true subpath: app.db"},
-		{text: web("./open.db:/app.db"), want: "open.db-wal has changes that ./open.db lacks"},
 		{text: web("./blank.json:/b"), want: "skep.file: ./blank.json"},
 		{text: web("'./{{.Task.Slot}}:/d'"), want: "must exist on the node"},
 
@@ -166,12 +179,12 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 		},
 		{text: web("./data:/d") + other + "[./data/rows:/r:ro]}", want: "read_only: true volume: nocopy: true subpath: rows"},
 		{text: web("./certs:/c:ro") + other + "[./certs/live:/l]}", want: "source: s_dir.certs.live target: /c/live read_only: true"},
-		{text: web(".:/app, ./app.conf:/c:ro, ./data:/d"), want: "/c travels with the stack, read-only (1 file, 1B) web: ./data at /d is in the new volume s_dir,"},
+		{text: web(".:/app, ./app.conf:/c:ro, ./data:/d"), want: "/c travels with the stack, read-only (SIZE) web: ./data at /d is in the new volume s_dir,"},
 
 		// The user's word.
 		{text: web("./data:/d") + "x-skep: {./data: {as: files}}", want: "travels"},
 		{text: web("./data:/d:ro") + "x-skep: {data: {copies: 2}}", want: `driver_opts: copies: "2"`},
-		{text: web("./data:/d") + "x-skep: {./data: {as: bind}}", want: "is a bind mount of DIR/data, which no node has"},
+		{text: web("./data:/d") + "x-skep: {./data: {as: bind}}", want: "is a bind mount of /DIR/data, which no node has"},
 		{text: web("./data:/d") + "x-skep: {./dat: {as: bind}}", want: "line 3: x-skep../dat: it has no effect: no service mounts"},
 		{text: web("./data:/d") + "x-skep: {./data: {as: copy}}", want: `refused: line 3: x-skep../data.as: "copy" is not files, volume or bind`},
 		{text: web("./data:/d") + "x-skep: {./data: {as: files, copies: 2}}", want: "it is an option of a volume"},
@@ -181,7 +194,7 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 
 		// What nodes have stays there.
 		{world: world{onA: []string{"data"}}, text: web("./data:/d"), want: "constraints: - node.id!=B"},
-		{world: world{onA: []string{"compose.yaml"}}, text: web("./none:/d"), want: "is a bind mount of DIR/none on a"},
+		{world: world{onA: []string{"compose.yaml"}}, text: web("./none:/d"), want: "is a bind mount of /DIR/none on a"},
 		{world: world{onA: []string{"."}}, text: web("./none:/d"), want: "the new, empty volume"},
 		{world: world{onA: []string{"compose.yaml"}}, text: web("./app.conf:/c"), want: "travels"},
 		{world: world{aIsDown: true}, text: web("./data:/d"), want: "a cannot say which paths it has"},
@@ -205,9 +218,9 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 		{text: web("vol:/d") + "volumes: {vol: }", want: "web: s_vol is a new volume of the swarm"},
 		{text: web("vol:/d") + "volumes: {vol: {driver: local}}", want: "volumes: vol: {}"},
 		{text: web("vol:/d") + "volumes: {vol: {labels: [skep.local=true]}}", want: "s_vol is a local volume"},
-		{world: world{running: local, volumes: []swarmVolume{{name: "s_vol"}}}, text: web("vol:/d") + "volumes: {vol: {driver: local}}", want: "s_vol is a volume of the swarm"},
+		{world: world{running: local, volumes: []volume.Volume{{Name: "s_vol"}}}, text: web("vol:/d") + "volumes: {vol: {driver: local}}", want: "s_vol is a volume of the swarm"},
 		{world: world{running: local}, text: web("vol:/d") + "volumes: {vol: {driver: local}}", want: "driver: local"},
-		{text: "services: {web: {image: w, volumes: [vol:/d], scale: 2}}\nvolumes: {vol: }", want: "s_vol is a local volume of each node"},
+		{text: "services: {web: {image: w, volumes: [vol:/d], scale: 2, ports: [{target: 1, published: 1, mode: host}]}}\nvolumes: {vol: }", want: "s_vol is a local volume of each node"},
 		{text: web("vol:/d") + "  jobs: {image: w, volumes: [vol:/d], scale: 2}\nvolumes: {vol: }", want: "so all replicas run on its node and share its files"},
 		{text: web("vol:/d") + "  agent: {image: w, volumes: [vol:/d], deploy: {mode: global}}\nvolumes: {vol: }", want: "s_vol is a local volume of each node"},
 		{
@@ -224,17 +237,14 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 		{world: world{running: bound, aIsDown: true}, text: web("./data:/d"), want: "bind mount of /srv/s/data on a"},
 		{world: world{running: bound, onA: []string{"/srv/s/data"}}, text: "services: {renamed: {image: web, volumes: [./data:/d]}}", want: "bind mount of /srv/s/data on a"},
 		{world: world{running: bound, onA: []string{"/srv/s/data"}}, text: web("./data:/d, ./data/x:/x") + copies, want: "/x is in the new volume s_dir.data, which gets the files of /srv/s/data on a"},
-		{world: world{running: bound, onA: []string{"/srv/s/data"}, earlier: true}, text: web("./data:/d") + copies, want: "refused: nothing is deployed"},
+		{world: world{running: bound, onA: []string{"/srv/s/data"}, earlier: true}, text: web("./data:/d") + copies, want: "loses: web has its data"},
 		{world: world{running: bound, onA: []string{"/srv/s/data"}}, text: web("./init:/d"), want: "web has its data at /d in /srv/s/data on a node"},
 		{world: world{running: bound}, text: web("./data:/d"), want: "the new volume"},
-		{world: world{volumes: volumeOf("./data"), onA: []string{"data"}}, text: web("./data:/d:ro"), want: "is the volume old, which keeps its own files"},
+		{world: world{volumes: volumeOf("./data"), onA: []string{"data"}}, text: web("./data:/d:ro"), want: "is the volume old"},
 		{world: world{volumes: volumeOf("./data")}, text: web("./data/new:/d"), want: "is in the volume old"},
-		{world: world{volumes: volumeOf("./app.conf")}, text: web("./app.conf:/c"), want: "./app.conf is a file now"},
 		{world: world{volumes: volumeOf("../data"), running: moved}, text: web("./data:/d"), want: "web has its data at /d in volume old"},
 		{world: world{volumes: volumeOf("./data/db")}, text: web("./data:/d"), want: "source: old target: /d/db"},
-		{world: world{running: swarm.ContainerSpec{Labels: map[string]string{labelspec.Files: "/c"}}, onA: []string{"app.conf"}}, text: web("./app.conf:/c"), want: "travels"},
 	} {
-		tt.dir = dir
 		if got := tt.outcome(t, tt.text); !strings.Contains(got, tt.want) {
 			t.Errorf("%s\n got %s\nwant %s", tt.text, got, tt.want)
 		}
@@ -249,56 +259,5 @@ func TestVolumeName_DiffersForEachKey(t *testing.T) {
 			t.Errorf("%s gets the name %s, and so does %q", key, name, seen[name])
 		}
 		seen[name] = key
-	}
-}
-
-func TestParts_ChangeOnlyWithTheFiles(t *testing.T) {
-	w := world{dir: newFolder(t)}
-	parts := func() string {
-		p, err := w.plan(t, web("./init:/i:ro"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return strings.Join(p.Unsent(), " ")
-	}
-	file, first := filepath.Join(w.dir, "init/1.sql"), parts()
-	put(t, filepath.Join(w.dir, "init/.git/HEAD"), nil)
-	if err := os.Chtimes(file, time.Time{}, time.Unix(1, 0)); err != nil || parts() != first {
-		t.Errorf("a time or .git has changed the parts: %v", err)
-	}
-	if err := os.Chmod(file, 0o700); err != nil || parts() == first {
-		t.Errorf("a mode has not changed the parts: %v", err)
-	}
-}
-
-func TestPlan_NamesTheLargestFilesBeyondALimit(t *testing.T) {
-	w := world{dir: newFolder(t)}
-	noise := make([]byte, filetree.MaxPacked)
-	_, _ = rand.Read(noise)
-	put(t, filepath.Join(w.dir, "certs/noise"), noise)
-	if err := os.Truncate(filepath.Join(w.dir, "init/1.sql"), filetree.MaxSize+1); err != nil {
-		t.Fatal(err)
-	}
-	for mount, want := range map[string]string{"./init:/i:ro": "init/1.sql (134.2MB)", "./certs:/c:ro": "certs/noise (33.55MB), "} {
-		if got := w.outcome(t, web(mount)); !strings.Contains(got, "The largest are "+filepath.Join(w.dir, want)) {
-			t.Errorf("got %.300s", got)
-		}
-	}
-}
-
-func TestContent_HasAllThatTheMountsNeed(t *testing.T) {
-	w := world{dir: newFolder(t)}
-	p, err := w.plan(t, web(".:/app, ./new/deep:/n, ./certs:/c")+"x-skep: {./certs: {copies: 2}}")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var names []string
-	err = p.contentOf(p.volumes[0]).walk(func(h *tar.Header, _ string) error {
-		names = append(names, h.Name)
-		return nil
-	})
-	const want = ". app.conf app.db blank.json certs data data/.git data/.git/HEAD data/rows init init/1.sql kept kept/.gitkeep open.db open.db-wal sites sites/site.conf.template new new/deep"
-	if got := strings.Join(names, " "); got != want || err != nil {
-		t.Errorf("got %s, %v", got, err)
 	}
 }

@@ -1,0 +1,62 @@
+package folders
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"skep/admin/mounts"
+	"skep/exec/filetree"
+)
+
+// readIgnore returns the .gitignore files that apply to a folder: those in it, and those above it up to the top of the
+// repository or, without one, of the project. One that cannot be read ignores nothing.
+func readIgnore(folder, project string, isFile bool) *filetree.Ignore {
+	if isFile {
+		folder = filepath.Dir(folder)
+	}
+	above := dirsAbove(folder, project)
+	rules := &filetree.Ignore{Folder: mounts.Below(folder, above[0])}
+	ignored := rules.Matcher()
+	add := func(dir string) {
+		if text, err := os.ReadFile(filepath.Join(dir, ".gitignore")); err == nil {
+			rules.Files = append(rules.Files, filetree.IgnoreFile{Dir: mounts.Below(dir, above[0]), Text: string(text)})
+			ignored = rules.Matcher()
+		}
+	}
+	for _, dir := range above {
+		add(dir)
+	}
+	_ = fs.WalkDir(os.DirFS(folder), ".", func(name string, d fs.DirEntry, err error) error { // which returns no error
+		switch isInnerDir := err == nil && d.IsDir() && name != "."; {
+		case isInnerDir && (isFile || d.Name() == ".git" || ignored(name, true)):
+			return fs.SkipDir
+		case isInnerDir:
+			add(filepath.Join(folder, name))
+		}
+		return nil
+	})
+	return rules
+}
+
+// dirsAbove returns the directories from the top of the checkout down to a folder.
+func dirsAbove(folder, project string) (dirs []string) {
+	for dir := folder; !slices.Contains(dirs, dir); dir = filepath.Dir(dir) {
+		dirs = slices.Insert(dirs, 0, dir)
+		if _, err := os.Lstat(filepath.Join(dir, ".git")); err == nil {
+			return dirs
+		}
+	}
+	if i := slices.Index(dirs, project); i >= 0 {
+		return dirs[i:]
+	}
+	return []string{folder}
+}
+
+// withoutIgnored returns the archive of a folder without the files that git ignores.
+func (a archive) withoutIgnored() archive {
+	skip, ignored := a.skip, a.ignore.Matcher()
+	a.skip = func(rel string, isDir bool) bool { return skip(rel, isDir) || ignored(rel, isDir) }
+	return a
+}

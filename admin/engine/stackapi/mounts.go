@@ -1,0 +1,128 @@
+package stackapi
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/client"
+
+	"skep/admin"
+	"skep/admin/api"
+	"skep/exec/filetree"
+	"skep/store"
+	"skep/store/labelspec"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// compareTimeout limits how long the outcome of a release waits for the homes of its folders.
+const compareTimeout = 10 * time.Second
+
+// mergedMounts returns what a stack stores about its mounts after a deploy.
+func mergedMounts(before, sent object.Decisions, role admin.Role) []object.MountDecision {
+	if sent.ReadAs == "" { // an older client sends no decisions
+		return before.Mounts
+	}
+	if role >= admin.Admin {
+		return sent.Mounts
+	}
+	// An admin's next deploy mounts the node's path that is stored here, so nobody else may choose one.
+	isBind := func(m object.MountDecision) bool { return m.As == object.MountBind }
+	binds := slices.DeleteFunc(slices.Clone(before.Mounts), func(m object.MountDecision) bool { return !isBind(m) })
+	return append(slices.DeleteFunc(slices.Clone(sent.Mounts), isBind), binds...)
+}
+
+// createVolumes creates the named volumes of a file that are to be volumes of the swarm.
+func (a *API) createVolumes(ctx context.Context, wanted api.StackObjects) error {
+	self, err := a.client()
+	if err != nil {
+		return err
+	}
+	for _, v := range wanted.Volumes {
+		if _, err = self.VolumeCreate(ctx, client.VolumeCreateOptions{Name: v.Name, Driver: v.Driver, DriverOpts: v.DriverOpts, Labels: v.Labels}); err != nil {
+			return fmt.Errorf("create volume %s: %w", v.Name, err)
+		}
+	}
+	for _, v := range wanted.Volumes { // only now is it known which services they link
+		if err = a.Services.Volumes.Place(ctx, v.Name, wanted.Services); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// withheld returns a sentence for each folder whose version in a release has met a task's change. Only the volume's
+// home knows that, and only once the tasks have started. A home that cannot tell is passed over.
+func (a *API) withheld(ctx context.Context, s *store.Snapshot, r *object.Release) (sentences []string) {
+	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
+	defer cancel()
+	// The question changes nothing, and the answer has only names of the release's own files.
+	ctx = admin.WithPrincipal(ctx, admin.Principal{Name: r.By, Transport: "release", Detail: r.ID, Role: admin.Admin})
+	asked := map[string]bool{}
+	for _, step := range r.Steps {
+		if step.Spec == nil || step.Bystander || step.Spec.TaskTemplate.ContainerSpec == nil {
+			continue
+		}
+		versions, _ := labelspec.FolderVersions(step.Spec.TaskTemplate.ContainerSpec.Labels) // the plan has checked it
+		for name, version := range versions {
+			v := volumes.Named(s, name)
+			if v == nil || asked[name] || !volumes.Up(s, v.Home) {
+				continue
+			}
+			asked[name] = true
+			if change := a.tryMerge(ctx, name, version); change != nil && len(change.Conflicts) > 0 {
+				sentences = append(sentences, filetree.Withheld(cmp.Or(v.Labels[labelspec.Folder], v.Labels[labelspec.File], name), change.Conflicts))
+			}
+		}
+	}
+	slices.Sort(sentences)
+	return sentences
+}
+
+// noteWithheld adds such sentences to a release. Below the format level of that field they are warnings.
+func noteWithheld(s *store.Snapshot, r *object.Release, sentences []string) {
+	list := &r.Withheld
+	if s.Cluster().Level() < api.DecisionsLevel {
+		list = &r.Warnings
+	}
+	for _, text := range sentences {
+		if !slices.Contains(*list, text) {
+			*list = append(*list, text)
+		}
+	}
+}
+
+// stillWithheld asks again for a deploy that changes no service, and so is not carried out. Its client may lack the
+// right to ask.
+func (a *API) stillWithheld(ctx context.Context, s *store.Snapshot, r *object.Release) []string {
+	last := s.LastRelease(r.Stack)
+	if last == nil || len(last.Withheld) == 0 || slices.ContainsFunc(r.Steps, func(step object.ReleaseStep) bool { return step.Changes() }) {
+		return nil
+	}
+	return a.withheld(ctx, s, r)
+}
+
+// tryMerge returns what a version would still change in a volume. It is nil if the volume has it, or after an error.
+func (a *API) tryMerge(ctx context.Context, volume, version string) *filetree.Change {
+	body, _ := json.Marshal(filetree.Question{Version: version, Merge: true}) //nolint:errchkjson // texts cannot fail
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, api.VolumeComparePath+"?volume="+url.QueryEscape(volume), bytes.NewReader(body))
+	if err != nil {
+		return nil
+	}
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := inProcess{a.Self}.RoundTrip(req)
+	if err != nil {
+		return nil
+	}
+	defer resp.Body.Close()
+	var state filetree.State
+	_ = json.NewDecoder(resp.Body).Decode(&state) // the body of an error has no change
+	return state.Change
+}

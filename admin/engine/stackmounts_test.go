@@ -1,0 +1,50 @@
+package engine_test
+
+import (
+	"testing"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin"
+	"skep/admin/api"
+	"skep/admin/engine/swarmstate"
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+func TestRule5_AnotherClientCannotDropWhatSkepAdded(t *testing.T) {
+	w, db := newReleaseSwarm(t), idle("db", "1")
+	db.Labels[labelspec.Compose] = "true"
+	db.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "s_db_anon.data", Target: "/data"}}
+	w.release(db)
+	w.put(idle("db", "2"), "s_db would lose its data at /data")
+	db.TaskTemplate.ContainerSpec.Mounts = nil
+	w.put(db, "") // as service update --mount-rm does
+}
+
+func TestRule3_OnlyAnAdminsFoldersOnNodesOutlastTheStack(t *testing.T) {
+	w := newReleaseSwarm(t)
+	deploy := func(mounts ...object.MountDecision) {
+		decided := object.Decisions{ReadAs: object.ComposeProject, Mounts: mounts}
+		w.request("releases", api.ReleaseRequest{Services: []swarm.ServiceSpec{idle("db", "1")}, ResolveImage: api.ResolveNever, Decided: decided})
+	}
+	on := func(node, path string) object.MountDecision {
+		return object.MountDecision{Source: "./data", As: object.MountBind, Data: path, Nodes: []string{node}}
+	}
+	deploy(on("wrk1id", "/srv/data"), on("removed", "/srv/other"))
+	w.role = admin.Operator
+	deploy(on("wrk1id", "/srv/chosen"), object.MountDecision{Source: "./conf", As: object.MountFiles})
+	w.do("DELETE /services/s_db", "", "")
+	if got := swarmstate.Decisions(w.m.store.Snapshot(), "s"); got.ReadAs != "" || len(got.Mounts) != 1 || got.Mounts[0].Data != "/srv/data" {
+		t.Errorf("it remembers %+v", got)
+	}
+}
+
+func TestRule4_TheDashboardMakesOneVolume(t *testing.T) {
+	w := newReleaseSwarm(t)
+	w.request("deploy", api.StackRequest{Compose: "name: s\nservices: {db: {image: db, volumes: [rows:/d], deploy: {replicas: 0}}}\nvolumes: {rows: }"})
+	if got := swarmstate.Decisions(w.m.store.Snapshot(), "s").Mounts; len(got) != 1 || got[0].Data != w.record("s_rows").Name {
+		t.Errorf("it has decided %+v", got)
+	}
+}

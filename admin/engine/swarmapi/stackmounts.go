@@ -1,0 +1,104 @@
+package swarmapi
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/release"
+	"skep/exec/filetree"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/labelspec"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// skep stack deploy adds mounts that the Compose file does not spell out: volumes for the project's folders and for an
+// image's VOLUME, and files that travel. docker stack deploy makes a spec without them from the same file, and the
+// service would start empty.
+
+// guardMounts refuses a spec that was made anew by another client, if it lacks a mount that Skep has added.
+func guardMounts(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) error {
+	stack := old.Spec.Labels[api.StackLabel]
+	// A release was checked with its plan. Without stored releases, Skep's own client sends the specs, too.
+	if ofRelease, _ := release.IsSent(ctx); ofRelease || s.LastRelease(stack) == nil {
+		return nil
+	}
+	// service update edits the present spec, and so keeps the marks: its user removes a mount on purpose.
+	if !hasMarks(old.Spec) || hasMarks(spec) {
+		return nil
+	}
+	lost := lostMounts(s, old.Spec, spec)
+	if len(lost) == 0 {
+		return nil
+	}
+	return errkind.Errorf(errdefs.ErrFailedPrecondition, "service %s would lose %s, which skep stack deploy has given it: deploy the file with skep stack deploy %s",
+		spec.Name, strings.Join(lost, " and "), stack)
+}
+
+// hasMarks reports whether a spec has a label that only Skep's translation of a Compose file sets.
+func hasMarks(spec swarm.ServiceSpec) bool {
+	inner := containerOf(spec).Labels
+	marks := []string{spec.Labels[labelspec.Compose], spec.Labels[labelspec.SharedWith], inner[labelspec.Files], inner[labelspec.Versions]}
+	return slices.ContainsFunc(marks, func(value string) bool { return value != "" })
+}
+
+// lostMounts describes the mounts that Skep has added to old, and that spec lacks.
+func lostMounts(s *store.Snapshot, old, spec swarm.ServiceSpec) (lost []string) {
+	decided := swarmstate.Decisions(s, old.Labels[api.StackLabel]).Mounts
+	for _, m := range containerOf(old).Mounts {
+		v := volumes.Named(s, m.Source)
+		ofFolder := v != nil && (v.Labels[labelspec.Folder] != "" || v.Labels[labelspec.File] != "")
+		wasAnonymous := m.Type == mount.TypeVolume && strings.HasPrefix(m.Source, old.Name+"_anon")
+		isDecided := slices.ContainsFunc(decided, func(d object.MountDecision) bool { return d.Service == old.Name && d.Data == m.Source })
+		if at := release.PlaceAt(&old, m.Target); (ofFolder || wasAnonymous || isDecided) && at != release.PlaceAt(&spec, m.Target) {
+			lost = append(lost, "its data at "+m.Target)
+		}
+	}
+	targets, _ := labelspec.List(containerOf(old).Labels[labelspec.Files]) // the swarm has checked it
+	for _, target := range targets {
+		isPart := func(ref *swarm.SecretReference) bool {
+			return ref.File != nil && ref.File.Name == filetree.PartTarget(target, 0)
+		}
+		if !slices.ContainsFunc(containerOf(spec).Secrets, isPart) {
+			lost = append(lost, "its files at "+target)
+		}
+	}
+	return lost
+}
+
+// maxRemembered limits how many removed stacks keep decisions. A manager cannot see that a node's folder was deleted.
+const maxRemembered = 100
+
+// sweepDecisions reduces the decisions of removed stacks to the mounts whose data may still be on a node. A volume of
+// the swarm needs none, because its own record says what it stands for.
+func sweepDecisions(tx *store.Tx, removed []*object.StackDecisions) {
+	slices.SortFunc(removed, func(a, b *object.StackDecisions) int { return b.UpdatedAt.Compare(a.UpdatedAt) })
+	for i, d := range removed {
+		left := &object.StackDecisions{ID: d.ID, Meta: d.Meta}
+		left.Mounts = slices.DeleteFunc(slices.Clone(d.Mounts), func(m object.MountDecision) bool { return !mayHaveData(tx.Base(), m) })
+		switch {
+		case len(left.Mounts) == 0 || i >= maxRemembered:
+			tx.Delete(d)
+		case len(left.Mounts) < len(d.Mounts) || d.ReadAs != "":
+			tx.Update(left)
+		}
+	}
+}
+
+func mayHaveData(s *store.Snapshot, m object.MountDecision) bool {
+	for n := range s.Nodes.All() {
+		hasVolume := m.As == object.MountLocal && slices.ContainsFunc(n.Homes, func(h object.Home) bool { return slices.Contains(h.Volumes, m.Data) })
+		if hasVolume || slices.Contains(m.Nodes, n.ID) {
+			return true
+		}
+	}
+	return false
+}

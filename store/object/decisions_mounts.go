@@ -1,0 +1,32 @@
+package object
+
+// MountKind is what a mount of a Compose file becomes in the swarm.
+type MountKind string
+
+// The kinds of mounts. Users write the first three after "as" under x-skep.
+const (
+	// MountFiles are read-only files that travel with the service.
+	MountFiles MountKind = "files"
+	// MountVolume is a volume of the swarm, or a path in one.
+	MountVolume MountKind = "volume"
+	// MountBind is a path of some nodes.
+	MountBind MountKind = "bind"
+	// MountLocal is a local volume of each node.
+	MountLocal MountKind = "local"
+)
+
+// MountDecision records what one mount of a service has become.
+type MountDecision struct {
+	// Service is the service's full name, and Target the path in its container.
+	Service, Target string
+	// Source is what the file mounts: a path such as ./data, or the name of a volume.
+	Source string
+	As     MountKind
+	// Data is where the data is: the name of a volume, or a path on the nodes with the IDs in Nodes.
+	Data  string   `json:",omitempty"`
+	Nodes []string `json:",omitempty"`
+	// Asked is set for files that the Compose file has made read-only, and Empty if there were none.
+	Asked, Empty bool `json:",omitzero"`
+	// Waits is set for a local volume whose only task waits for a node that is down.
+	Waits bool `json:",omitzero"`
+}
