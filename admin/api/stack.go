@@ -22,6 +22,9 @@ import (
 // StackLabel names the stack of an object.
 const StackLabel = "com.docker.stack.namespace"
 
+// ImageLabel has the image of a stack's service as the Compose file names it, before pinning.
+const ImageLabel = "com.docker.stack.image"
+
 // StackRequest is a Compose file with all that it refers to.
 type StackRequest struct {
 	Compose string

@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
 	"skep/store/datapath"
 )
 
@@ -93,7 +94,7 @@ func (s Succession) FormerMounts(spec *swarm.ServiceSpec) (mounts []mount.Mount)
 // isSameProgram reports whether a running service has the image of a wanted one. An image that is built
 // without a name is called STACK-SERVICE, so it is renamed with its service.
 func (s Succession) isSameProgram(running string, spec *swarm.ServiceSpec) bool {
-	oldImage, newImage := repository(s.Running[running].Labels[imageLabel]), repository(spec.Labels[imageLabel])
+	oldImage, newImage := repository(s.Running[running].Labels[api.ImageLabel]), repository(spec.Labels[api.ImageLabel])
 	built := func(service string) string { return s.Stack + "-" + strings.TrimPrefix(service, s.Stack+"_") }
 	bothBuilt := strings.EqualFold(oldImage, built(running)) && strings.EqualFold(newImage, built(spec.Name))
 	return oldImage == newImage || bothBuilt

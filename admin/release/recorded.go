@@ -172,7 +172,7 @@ func Record(last *object.Release, now State, spec swarm.ServiceSpec, by string) 
 func (s State) isDeploy(last *object.Release, spec swarm.ServiceSpec) bool {
 	live, released := s.Service(spec.Name), specIn(last, spec.Name)
 	switch {
-	case released == nil && spec.Labels[imageLabel] == "":
+	case released == nil && spec.Labels[api.ImageLabel] == "":
 		return false // the service only has the stack's label, and no file describes it
 	case live == nil, !sameCode(live.Spec, spec):
 		return true

@@ -135,7 +135,7 @@ func TestRule11_AServiceMustAnswerOnAPortUnlessItNeverHas(t *testing.T) {
 
 func TestRule12_PullPolicyKeepsAnImageUntilTheFileNamesAnother(t *testing.T) {
 	filed := func(named, image string) *swarm.ServiceSpec {
-		return new(specOf("db", image, func(s *swarm.ServiceSpec) { s.Labels[imageLabel] = named }))
+		return new(specOf("db", image, func(s *swarm.ServiceSpec) { s.Labels[api.ImageLabel] = named }))
 	}
 	req := api.ReleaseRequest{KeepImages: []string{"s_db"}}
 	for _, tt := range []struct{ runs, named, want string }{

@@ -100,9 +100,6 @@ func CheckPayloads(all api.StackObjects) error {
 	return nil
 }
 
-// imageLabel is the label in which a stack's service has its image as the Compose file names it, before pinning.
-const imageLabel = "com.docker.stack.image"
-
 // KeepsImage implements --resolve-image and pull_policy: it reports whether the lookup of spec's image is to be skipped.
 // If it is, and the live service was deployed with the same image name, KeepsImage also copies that service's pinned
 // image into spec. live may be nil. An image that was just built is always looked up, or its service would keep the
@@ -112,11 +109,11 @@ func KeepsImage(req api.ReleaseRequest, live *swarm.ServiceSpec, spec *swarm.Ser
 	if slices.Contains(req.KeepImages, spec.Name) && live != nil && sameTag(imageOf(live), imageOf(spec)) {
 		mode = api.ResolveChanged
 	}
-	if mode == api.ResolveAlways || slices.Contains(req.Built, spec.Labels[imageLabel]) {
+	if mode == api.ResolveAlways || slices.Contains(req.Built, spec.Labels[api.ImageLabel]) {
 		return false
 	}
-	named := spec.Labels[imageLabel]
-	sameName := live != nil && imageOf(live) != "" && named != "" && live.Labels[imageLabel] == named
+	named := spec.Labels[api.ImageLabel]
+	sameName := live != nil && imageOf(live) != "" && named != "" && live.Labels[api.ImageLabel] == named
 	if !sameName {
 		return mode == api.ResolveNever
 	}

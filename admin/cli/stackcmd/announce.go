@@ -39,10 +39,11 @@ func (p *prepared) consequences(running map[string]swarm.ServiceSpec) (list []st
 // announceLevel tells the user if a deployment has raised the swarm's format level, which cannot be undone. before
 // is the server as it was before the deployment.
 func (d *deployer) announceLevel(ctx context.Context, before target) {
-	if before.levels.Level == before.levels.Highest {
+	if d.isAnnounced || before.levels.Level == before.levels.Highest {
 		return
 	}
 	if after, err := askServer(ctx, d.docker); err == nil && after.levels.Level > before.levels.Level {
+		d.isAnnounced = true
 		fmt.Fprintf(d.docker.Err(), "This has raised the swarm's format level from %d to %d: you cannot downgrade to a version without that level.\n",
 			before.levels.Level, after.levels.Level)
 	}

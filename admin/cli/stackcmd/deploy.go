@@ -27,6 +27,8 @@ type deployer struct {
 	built map[string]string
 	// warned has the warnings that were printed. The server repeats those of its first check.
 	warned map[string]bool
+	// isAnnounced is set once the user has been told of a higher format level.
+	isAnnounced bool
 }
 
 func extendDeploy(cmd *cobra.Command, docker command.Cli) {
@@ -63,7 +65,7 @@ func (d *deployer) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	defer d.announceLevel(cmd.Context(), s)
+	defer d.announceLevel(cmd.Context(), s) // a deploy that fails, or that the client carries out, may raise it too
 	return d.deploy(cmd, o, p)
 }
 
@@ -156,6 +158,7 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 		d.warn(p.Warnings...) // one of them may be the cause
 		return fmt.Errorf("no service is changed: %w", err)
 	}
+	d.announceLevel(ctx, p.server)
 	f := &follower{
 		docker: d.docker, stack: p.Name, warn: d.warn, quiet: isSet(cmd, "quiet"),
 		detach:   isSet(cmd, "detach") && (!d.atomic || cmd.Flags().Changed("detach")),

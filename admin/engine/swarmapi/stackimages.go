@@ -58,7 +58,7 @@ func (p *stackPlanner) movedTag(spec *swarm.ServiceSpec, req api.ReleaseRequest)
 		return ""
 	}
 	was, is := splitImage(&old.Spec), splitImage(spec)
-	named := spec.Labels["com.docker.stack.image"]
+	named := spec.Labels[api.ImageLabel]
 	arePinned := was.digest != "" && is.digest != ""
 	hasMoved := arePinned && was.tag == is.tag && was.digest != is.digest
 	isChosen := slices.Contains(req.Built, named) || strings.Contains(named, "@")
@@ -90,7 +90,7 @@ func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api
 	}
 	fillSpec(spec)
 	pinner := p.api.pinner(p.state, old, spec, req.Logins.For(c.Image))
-	if id := req.BuiltIDs[c.Image]; id != "" {
+	if id := req.BuiltIDs[spec.Labels[api.ImageLabel]]; id != "" {
 		warnings = pinner.pinBuilt(ctx, id)
 	} else {
 		warnings = pinner.pin(ctx)

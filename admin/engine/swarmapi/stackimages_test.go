@@ -26,7 +26,7 @@ func pinned(version string) string { return "app:1@" + digest.FromString(version
 
 func appSpec(image string) swarm.ServiceSpec {
 	spec := swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: image}}}
-	spec.Name, spec.Labels = "s_app", map[string]string{"com.docker.stack.image": "app:1"}
+	spec.Name, spec.Labels = "s_app", map[string]string{api.ImageLabel: "app:1"}
 	return spec
 }
 
@@ -56,7 +56,7 @@ func movedSwarm(t *testing.T, taggedAt int64, more ...object.Object) *stackPlann
 
 func expectPin(t *testing.T, req api.ReleaseRequest, version string, isNamed bool) {
 	t.Helper()
-	p, specs := movedSwarm(t, 200), []swarm.ServiceSpec{appSpec("app:1")}
+	p, specs := movedSwarm(t, 200), []swarm.ServiceSpec{appSpec("docker.io/library/app:1")}
 	err := p.pinAll(t.Context(), specs, req)
 	if got := specs[0].TaskTemplate.ContainerSpec.Image; err != nil || got != pinned(version) || strings.Contains(fmt.Sprint(p.Notes), "the tag app:1 has moved") != isNamed {
 		t.Errorf("got %s, %q, %v; want the version %s", got, p.Notes, err, version)
