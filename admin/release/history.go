@@ -87,7 +87,7 @@ func Previous(history []*object.Release, now State) *object.Release {
 
 // aimOf returns a release with the specs that a rollback is to bring back, or nil.
 func aimOf(rollback *object.Release, history []*object.Release) *object.Release {
-	for _, r := range history {
+	for _, r := range slices.Backward(history) {
 		hasReturnedThere := r.Origin == rollback.Origin && r.Outcome == object.Succeeded
 		if r.Number == rollback.Origin || hasReturnedThere {
 			return r

@@ -131,6 +131,7 @@ func AsFound(last, next *object.Release, now State, at time.Time) *object.Releas
 	}
 	if recovered {
 		found.Commit = last.Commit
+		found.Origin = last.Origin // a rollback from here must not go forward to what the user has left
 	}
 	found.Outcome = object.Superseded
 	if now.works(found) {

@@ -116,12 +116,12 @@ func changesOf(stack string, r api.Release) string {
 		list += "; edits withheld"
 	}
 	switch {
-	case r.Origin != 0:
-		return fmt.Sprintf("rollback to %d: %s", r.Origin, list)
 	case r.By == "" && len(names) == 0:
 		return "the stack as it was found"
 	case r.By == "":
 		return "changed by hand: " + list
+	case r.Origin != 0:
+		return fmt.Sprintf("rollback to %d: %s", r.Origin, list)
 	case r.Recorded:
 		return "by Docker's API: " + list
 	}
