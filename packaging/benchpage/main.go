@@ -35,7 +35,21 @@ func run(ctx context.Context, runs int, again string) error {
 	// A run takes hours, so a benchmark that fails costs only its own rows. The command fails all the same.
 	all, measureErr := measure(ctx, runs, chosen)
 	report, rowsErr := all.report(docker)
+	if again != "" && rowsErr != nil { // this checkout has no results of the other benchmarks
+		return errors.Join(measureErr, writeRows(report))
+	}
 	return errors.Join(measureErr, rowsErr, writePages(all, report, docker))
+}
+
+const manualFile = "docs/performance.md"
+
+// writeRows writes an incomplete report, and changes only its rows in the manual.
+func writeRows(report string) error {
+	page, err := os.ReadFile(manualFile)
+	if err != nil {
+		return err
+	}
+	return errors.Join(os.WriteFile(reportFile, []byte(report), 0o644), os.WriteFile(manualFile, []byte(withRowsOf(report, string(page))), 0o644))
 }
 
 // writePages writes the report. It changes the manual and the README only if the report has all of their figures.
@@ -54,5 +68,5 @@ func writePages(all runs, report, docker string) error {
 	if readme, err = all.withHeadline(readme, docker); err != nil {
 		return err
 	}
-	return errors.Join(os.WriteFile("docs/performance.md", []byte(text), 0o644), os.WriteFile("README.md", readme, 0o644))
+	return errors.Join(os.WriteFile(manualFile, []byte(text), 0o644), os.WriteFile("README.md", readme, 0o644))
 }

@@ -23,6 +23,7 @@ func felt() []feltFigure {
 		{"A service of 100 tasks starts", "100 tasks |", "Until the API shows all running"},
 		{"A rebuild by buildx", "rebuild by buildx |", "One of 10,000 copied files has changed"},
 		{"An edited line is served", "an edited line is served", "`skep stack deploy` builds and updates one replica, on three nodes"},
+		{"The same with three replicas", "an edited line, with a replica on each node |", "One new task at a time, so a bad release reaches only one"},
 		{"A task runs again after its machine is lost", "worker lost |", "From the power cut"},
 		{"Changes are accepted again after the leader is lost", "leader lost, median |", "The median of ten power cuts"},
 		{"A floating address answers again", "floating address, holder lost |", "The longest of three power cuts of its holder"},
@@ -51,15 +52,11 @@ func manualPage(report string) (string, error) {
 	head, _, _ := strings.Cut(report, "\n## ")
 	page.WriteString(head + feltHead)
 	for _, f := range felt() {
-		cells, err := findRow(report, f.prefix)
+		row, err := f.row(report)
 		if err != nil {
 			return "", err
 		}
-		method, figure, ratio := cells[1], cells[2], cells[3]
-		if strings.HasSuffix(method, oneRun) {
-			f.method += oneRun
-		}
-		page.WriteString(tableRow(f.title, figure, ratio, f.method))
+		page.WriteString(row)
 	}
 	page.WriteString(sizeHead)
 	for _, name := range feltGrowth() {
@@ -70,6 +67,33 @@ func manualPage(report string) (string, error) {
 		page.WriteString(tableRow(cells[:4]...))
 	}
 	return page.String() + manualFoot, nil
+}
+
+func (f feltFigure) row(report string) (string, error) {
+	cells, err := findRow(report, f.prefix)
+	if err != nil {
+		return "", err
+	}
+	method, figure, ratio := cells[1], cells[2], cells[3]
+	if strings.HasSuffix(method, oneRun) {
+		f.method += oneRun
+	}
+	return tableRow(f.title, figure, ratio, f.method), nil
+}
+
+// withRowsOf returns the manual's page with those figures that an incomplete report has. The other rows stay.
+func withRowsOf(report, page string) string {
+	head, rest, _ := strings.Cut(page, feltHead)
+	table, foot, _ := strings.Cut(rest, sizeHead)
+	var rows strings.Builder
+	for _, f := range felt() {
+		row, err := f.row(report)
+		if err != nil {
+			row = regexp.MustCompile(`(?m)^\| ` + regexp.QuoteMeta(f.title) + ` \|.*\n`).FindString(table)
+		}
+		rows.WriteString(row)
+	}
+	return head + feltHead + rows.String() + sizeHead + foot
 }
 
 // findRow returns at least four cells of the first row that begins with prefix.

@@ -94,7 +94,9 @@ func measure(ctx context.Context, count int, chosen *regexp.Regexp) (all runs, f
 				failed = errors.Join(failed, b.run(ctx, file))
 			}
 			out, err := os.ReadFile(file)
-			failed = errors.Join(failed, err)
+			if !errors.Is(err, os.ErrNotExist) { // the report names the rows that lack results
+				failed = errors.Join(failed, err)
+			}
 			maps.Copy(r, parse(string(out)))
 		}
 		all = append(all, r)
