@@ -79,7 +79,7 @@ func (op *operator) take(ctx context.Context, step model.Step, s model.State) ([
 		line = "skep service update --detach " + toggleMaintenance(s) + " shop_web"
 	case model.Rotate:
 		err = os.WriteFile(filepath.Join(dir, "new-password"), []byte(strconv.Itoa(s.Rotations+1)), 0o600)
-		line = "skep secret update shop_password new-password"
+		line = fmt.Sprintf("skep secret update --detach=%t shop_password new-password", s.Web.Crashes) // it would wait until web runs
 	case model.Remove:
 		line = "skep stack rm shop"
 	case model.MoveTag:
