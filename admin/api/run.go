@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/moby/moby/api/types/swarm"
 )
 
 // "skep stack run" executes one command in a new container like those of a service. The client sends a [RunRequest],
@@ -35,6 +37,10 @@ type RunRequest struct {
 	Write bool
 	// NoInit makes the command the container's first process, unless the service has an init.
 	NoInit bool
+	// Task stands in for a service that the stack does not run, such as one of an inactive profile. It refers to
+	// networks, secrets and configs by name. Logins are for its image.
+	Task   *swarm.TaskSpec `json:",omitempty"`
+	Logins RegistryLogins  `json:",omitzero"`
 }
 
 // RunResult says how a command has ended. With an Error, it has not run or its end was not seen.

@@ -20,7 +20,8 @@ type Build struct {
 	Dockerfile string
 	// Secrets has the file of each secret, or its key in [Project.Inline].
 	Secrets map[string]string
-	service string
+	// Service is the name of the service, without that of the stack.
+	Service string
 }
 
 // builds collects the builds of a stack.
@@ -46,7 +47,7 @@ func (r *builds) addBuild(s *types.ServiceConfig, v any, at keyPath) {
 	if context == "" || !r.isProject { // else it is resolved
 		context = r.top.resolve(cmp.Or(context, "."))
 	}
-	b := Build{Place: r.places.name(at), Image: s.Image, Named: named, Args: []string{"--tag=" + s.Image}, Secrets: map[string]string{}, service: s.Name}
+	b := Build{Place: r.places.name(at), Image: s.Image, Named: named, Args: []string{"--tag=" + s.Image}, Secrets: map[string]string{}, Service: s.Name}
 	for _, key := range sortedKeys(long) {
 		switch value := long[key]; key {
 		case "context":

@@ -23,7 +23,7 @@ func (r *builds) order(services map[string]*types.ServiceConfig, dependsOn map[s
 	needs := map[string][]string{} // by service, the services whose images its build has as contexts
 	for i := range r.list {
 		b := &r.list[i]
-		needs[b.service] = r.resolveContexts(b, services)
+		needs[b.Service] = r.resolveContexts(b, services)
 	}
 	var ordered []Build
 	// This is a depth-first search. done has no entry for a service before its visit, false during it,
@@ -48,12 +48,12 @@ func (r *builds) order(services map[string]*types.ServiceConfig, dependsOn map[s
 			}
 		}
 		done[name] = true
-		if i := slices.IndexFunc(r.list, func(b Build) bool { return b.service == name }); i >= 0 {
+		if i := slices.IndexFunc(r.list, func(b Build) bool { return b.Service == name }); i >= 0 {
 			ordered = append(ordered, r.list[i])
 		}
 	}
 	for _, b := range r.list {
-		visit(b.service)
+		visit(b.Service)
 	}
 	return ordered
 }
@@ -82,7 +82,7 @@ func (r *builds) resolveContexts(b *Build, services map[string]*types.ServiceCon
 		image, namesImage := strings.CutPrefix(value, imageScheme)
 		switch {
 		case namesService && services[other] == nil:
-			r.refuse(keyPath{"services", b.service, "build", "additional_contexts", name}, "the stack has no service "+other+", or its profile is not active")
+			r.refuse(keyPath{"services", b.Service, "build", "additional_contexts", name}, "the stack has no service "+other+", or its profile is not active")
 		case namesService:
 			b.Args[i] = contextFlag + name + "=" + imageScheme + services[other].Image
 			needs = append(needs, other)
@@ -90,7 +90,7 @@ func (r *builds) resolveContexts(b *Build, services map[string]*types.ServiceCon
 			j := slices.IndexFunc(r.list, func(o Build) bool { return sameImage(o.Image, image) })
 			isOwnImage := sameImage(b.Image, image) // a build may use its own previous image, which is no cycle
 			if j >= 0 && !isOwnImage {
-				needs = append(needs, r.list[j].service)
+				needs = append(needs, r.list[j].Service)
 			}
 		}
 	}

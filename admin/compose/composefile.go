@@ -30,7 +30,7 @@ type Options struct {
 	ReadFile func(path string, optional bool) ([]byte, error)
 	// EnvFiles are read instead of .env. With these or with Profiles, Specification is implied.
 	EnvFiles, Profiles []string
-	// Activate names a service whose profiles are active, too.
+	// Activate names a service that is read although its profiles are not active. It is to run once, so it becomes a job.
 	Activate string
 	// Specification reads even the files that docker stack deploy accepts by the specification.
 	Specification bool

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 
@@ -41,6 +42,9 @@ func (r *reader) translate() {
 			images.addBuild(s, build, keys.at.to("build"))
 		}
 		keys.apply(s)
+		if cmp.Or(written[s.Name], s.Name) == r.Activate {
+			s.Deploy.Mode, s.Deploy.Replicas = "replicated-job", nil
+		}
 		if keys.keepsImage() {
 			r.out.KeepImages = append(r.out.KeepImages, stack.name+"_"+s.Name)
 		}

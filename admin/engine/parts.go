@@ -88,7 +88,7 @@ func (a *API) addSwarm(c *Config) {
 		ResolveImage: c.resolveImage, TaggedAt: c.TaggedAt, DeclaredVolumes: c.DeclaredVolumes,
 		ReadCompose: c.ReadCompose, Volatile: c.Volatile, DockerPaths: c.DockerPaths,
 	}
-	a.parts.runs = &runapi.API{Router: a.Router, State: a.State, Guard: a.parts.guard, Nodes: a.Nodes, Containers: c.Containers}
+	a.parts.runs = &runapi.API{Router: a.Router, State: a.State, Services: a.parts.cluster, Guard: a.parts.guard, Nodes: a.Nodes, Containers: c.Containers}
 	a.parts.stacks = &stackapi.API{Router: a.Router, State: a.State, Services: a.parts.cluster, Self: c.Self}
 }
 

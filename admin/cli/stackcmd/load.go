@@ -24,6 +24,8 @@ const (
 	stdinName = "standard input"
 )
 
+var errNoFile = errors.New("specify a Compose file (with --compose-file): this folder has no compose.yaml")
+
 // input has the flags that say what to read, beside docker's own for the files.
 type input struct {
 	envFiles, profiles []string
@@ -50,7 +52,7 @@ func (in *input) options(cmd *cobra.Command, stdin io.Reader, name string) (o co
 			return o, err
 		}
 		if paths, o.Specification = defaultFiles(o.Variables), true; len(paths) == 0 {
-			return o, errors.New("specify a Compose file (with --compose-file): this folder has no compose.yaml")
+			return o, errNoFile
 		}
 	}
 	for _, path := range paths {

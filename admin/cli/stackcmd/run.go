@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"os"
 	"strings"
@@ -16,6 +17,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
+	"skep/admin/compose"
 	"skep/store/pace"
 )
 
@@ -34,17 +36,22 @@ const (
 
 func runCommand(docker command.Cli) *cobra.Command {
 	var req api.RunRequest
+	var inactive inactiveService
 	var env []string
 	var entrypoint string
-	var noTTY, withInit, interactive bool
+	var noTTY, withInit, interactive, remove bool
 	cmd := &cobra.Command{
 		Use:   "run [OPTIONS] STACK SERVICE [COMMAND] [ARG...]",
 		Short: "Run one command in a new container of a stack's service",
 		Long: "Run one command in a new container with the image, variables, secrets and networks of a service.\n" +
-			"The container gets none of the service's traffic, and is removed when the command ends.",
+			"The container gets none of the service's traffic, and is removed when the command ends.\n" +
+			"A service of an inactive profile is read from the Compose file, and built if it has build.",
 		Args:                  dockercli.RequiresMinArgs(2),
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if !remove {
+				return errors.New("--rm=false is not supported: the swarm always removes the container")
+			}
 			req.Command, req.Env, req.NoInit = args[2:], withValues(env), !withInit
 			if len(req.Command) > 0 && req.Command[0] == "--" {
 				req.Command = req.Command[1:]
@@ -57,7 +64,13 @@ func runCommand(docker command.Cli) *cobra.Command {
 			}
 			req.TTY = req.TTY && !noTTY
 			req.Size[0], req.Size[1] = docker.Out().GetTtySize()
-			code, err := runOnce(cmd.Context(), docker, route(args[0], "services/"+url.PathEscape(args[1])+"/run"), req, interactive)
+			code, err := runOnce(cmd.Context(), docker, runRoute(args[0], args[1]), req, interactive)
+			if refusal, ok := errors.AsType[*apiclient.ServerError](err); ok && refusal.Status == http.StatusNotFound {
+				if err = inactive.complete(cmd, docker, args[0], args[1], &req, refusal); err == nil {
+					name := strings.TrimPrefix(compose.ServiceName(args[0], args[1]), args[0]+"_")
+					code, err = runOnce(cmd.Context(), docker, runRoute(args[0], name), req, interactive)
+				}
+			}
 			switch {
 			case cmd.Context().Err() != nil:
 				return dockercli.StatusError{StatusCode: exitInterrupted}
@@ -80,7 +93,13 @@ func runCommand(docker command.Cli) *cobra.Command {
 	flags.BoolVarP(&noTTY, "no-tty", "T", false, "Allocate no terminal")
 	flags.BoolVar(&req.Write, "write", false, "Let the command write to the service's volumes, even while the service does")
 	flags.BoolVar(&withInit, "init", true, "Run an init that forwards signals, unless the service says otherwise")
+	flags.BoolVar(&remove, "rm", true, "Remove the container when the command ends, which always happens")
+	inactive.addFlags(cmd)
 	return cmd
+}
+
+func runRoute(stack, service string) string {
+	return route(stack, "services/"+url.PathEscape(service)+"/run")
 }
 
 // withValues completes each -e NAME with the value from this process's environment, and drops it if that has none.

@@ -42,10 +42,11 @@ type Containers interface {
 
 // API serves the route.
 type API struct {
-	Router *httpapi.Router
-	State  *swarmstate.State
-	Guard  *hostaccess.Guard
-	Nodes  *remote.Client
+	Router   *httpapi.Router
+	State    *swarmstate.State
+	Guard    *hostaccess.Guard
+	Nodes    *remote.Client
+	Services *swarmapi.API
 	// Containers are this node's.
 	Containers Containers
 }
@@ -90,7 +91,7 @@ func (a *API) create(ctx context.Context, stack, name string, req api.RunRequest
 	if err != nil {
 		return "", nil, err
 	}
-	svc, err := serviceOf(s, stack, name)
+	svc, warnings, err := a.find(ctx, s, stack, name, req)
 	if err != nil {
 		return "", nil, err
 	}
@@ -118,7 +119,7 @@ func (a *API) create(ctx context.Context, stack, name string, req api.RunRequest
 		id = run.ID
 		return nil
 	})
-	return id, notes, err
+	return id, append(warnings, notes...), err
 }
 
 // serviceOf finds a service of a stack by its name in the file, or by its full name.

@@ -55,7 +55,7 @@ func plan(s *store.Snapshot, svc *object.Service, req api.RunRequest) (spec swar
 	if err := object.ValidateService(spec); err != nil {
 		return spec, nil, err
 	}
-	constraints, err := constraintsFor(s, svc, req.Write)
+	constraints, err := constraintsFor(s, dataOwner(s, svc), req.Write)
 	task.Placement.Constraints = append(task.Placement.Constraints, constraints...)
 	return spec, notes, err
 }

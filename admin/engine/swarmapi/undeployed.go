@@ -1,0 +1,33 @@
+package swarmapi
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+	"skep/admin/engine/httpapi"
+	"skep/store"
+	"skep/store/object"
+)
+
+// Undeployed returns a service as it would be if the caller created it, and warnings. It stores nothing, and
+// leaves the check of the caller's rights and of the swarm's volumes to the code that runs a task of it.
+func (a *API) Undeployed(ctx context.Context, s *store.Snapshot, spec swarm.ServiceSpec, logins api.RegistryLogins) (*object.Service, []string, error) {
+	c := spec.TaskTemplate.ContainerSpec
+	if c == nil {
+		return nil, nil, httpapi.Invalid("service %.200s: it has no container", spec.Name)
+	}
+	fillSpec(&spec)
+	if err := (&stackPlanner{state: s}).resolvePayloads(c); err != nil {
+		return nil, nil, err
+	}
+	if err := cmp.Or(a.checkService(ctx, s, "", &spec), CheckLabels(nil, spec)); err != nil {
+		return nil, nil, err
+	}
+	svc := drafted(nil, spec)
+	svc.Auth = logins.For(c.Image)
+	svc.Options, svc.Devices = LabelsApply(nil, spec), devicesApply(nil, spec)
+	return svc, a.pinner(s, nil, &svc.Spec, svc.Auth).pin(ctx), nil
+}
