@@ -52,3 +52,6 @@ type heldReply struct {
 
 func (w *heldReply) Header() http.Header    { return w.header }
 func (w *heldReply) WriteHeader(status int) { w.status = status }
+
+// Flush is needed by the handlers that relay the reply of another node.
+func (*heldReply) Flush() {}

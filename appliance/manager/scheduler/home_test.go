@@ -67,6 +67,11 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 			old := on(pending(svc, 1), "n2", cmp.Or(tt.old, swarm.TaskStateShutdown))
 			old.ID, old.DesiredState = "old", cmp.Or(tt.desired, swarm.TaskStateShutdown)
 			s.Write(t, func(tx *store.Tx) {
+				c := &object.Cluster{Format: object.Needs(&object.StackDecisions{ID: "s"})}
+				c.ID = "swarm"
+				tx.Create(c)
+			})
+			s.Write(t, func(tx *store.Tx) {
 				inStack := object.Copy(svc)
 				inStack.Spec.Labels = map[string]string{volumes.StackLabel: "s"}
 				inStack.Spec.Mode.Replicated = &swarm.ReplicatedService{}
@@ -86,7 +91,8 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 }
 
 func TestHomeFor_SuitsAllServicesOfARelease(t *testing.T) {
-	s, web := swarmOf(t, swarm.ServiceSpec{}, node("n1"), node("n2"), node("n3", label("ssd", "yes")))
+	current := func(n *object.Node) { n.Description.Engine.Labels = object.WithFormat(nil) }
+	s, web := swarmOf(t, swarm.ServiceSpec{}, node("n1", current), node("n2", current), node("n3", current, label("ssd", "yes")))
 	create(t, s, on(pending(web, 1), "n1", swarm.TaskStateRunning))
 	type specs = []swarm.ServiceSpec
 	constrained := func(c string) swarm.ServiceSpec {
