@@ -134,7 +134,7 @@ func New(c Config) (*API, error) {
 	}
 	locator := &remote.Locator{Swarm: c.Swarm, Containers: c.Containers, Nodes: a.Nodes}
 	a.parts.gate = &remote.Gate{Router: a.Router, Locator: locator, LocalExecOnly: c.LocalExecOnly}
-	a.parts.guard = &hostaccess.Guard{Router: a.Router, Swarm: c.Swarm, Nodes: a.Nodes, Networks: c.Networks, Volumes: c.Volumes}
+	a.parts.guard = &hostaccess.Guard{Router: a.Router, Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Networks: c.Networks, Volumes: c.Volumes}
 	a.parts.swarmVolumes = &volumeapi.API{
 		Router: a.Router, State: a.State, Nodes: a.Nodes, Local: c.Volumes, Backups: c.VolumeBackups, Pieces: c.VolumePieces, Discard: c.DiscardPiece,
 		ChooseHome: c.ChooseHome,

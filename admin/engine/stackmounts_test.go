@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"bytes"
 	"testing"
 
 	"github.com/moby/moby/api/types/mount"
@@ -9,6 +10,8 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/swarmstate"
+	"skep/exec/filetree"
+	"skep/store/custody"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -46,5 +49,25 @@ func TestRule4_TheDashboardMakesOneVolume(t *testing.T) {
 	w.request("deploy", api.StackRequest{Compose: "name: s\nservices: {db: {image: db, volumes: [rows:/d], deploy: {replicas: 0}}}\nvolumes: {rows: }"})
 	if got := swarmstate.Decisions(w.m.store.Snapshot(), "s").Mounts; len(got) != 1 || got[0].Data != w.record("s_rows").Name {
 		t.Errorf("it has decided %+v", got)
+	}
+}
+
+func TestRelease_MarksFilesThatExceedOneTransaction(t *testing.T) {
+	w, web := newReleaseSwarm(t), idle("web", "1")
+	c := web.TaskTemplate.ContainerSpec
+	for i := range 5 {
+		part := swarm.SecretSpec{Data: bytes.Repeat([]byte{byte(i)}, filetree.PartSize)}
+		part.Name = api.PartName("s", part.Data)
+		part.Labels = map[string]string{api.StackLabel: "s"}
+		w.do("POST /secrets/create", part, "")
+		c.Secrets = append(c.Secrets, &swarm.SecretReference{SecretName: part.Name, File: &swarm.SecretReferenceFileTarget{Name: part.Name, UID: "0", GID: "0"}})
+	}
+	w.role = admin.Operator
+	w.release(web)
+	w.service("web")
+	for o := range w.m.store.Snapshot().Secrets.All() {
+		if !custody.Known(o) {
+			t.Errorf("%s is not marked", o.Spec.Name)
+		}
 	}
 }

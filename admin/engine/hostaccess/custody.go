@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/rights"
 	"skep/store"
@@ -62,16 +63,32 @@ func (gd *Guard) Marks(ctx context.Context, s *store.Snapshot, spec swarm.Servic
 		return func(*store.Tx) {}
 	case admin.Caller(ctx).Role < admin.Admin:
 		// An operator's task can print what it mounts, so that never becomes a backup target.
-		return func(tx *store.Tx) { custody.MarkKnown(tx, c) }
+		return gd.marking(ctx, c, custody.MarkKnown)
 	}
 	// The error is ignored: a node that does not answer must not stop an admin. Nor is it a reason to mark,
 	// which would take an ordinary config away from the operators.
-	access, _ := rights.Service(spec, gd.SwarmObjects(ctx, s))
-	return func(tx *store.Tx) {
-		if access != "" {
-			custody.MarkMounted(tx, c)
+	if access, _ := rights.Service(spec, gd.SwarmObjects(ctx, s)); access == "" {
+		return func(*store.Tx) {}
+	}
+	return gd.marking(ctx, c, custody.MarkMounted)
+}
+
+// marking returns a function that applies mark to a container. A mark rewrites its secret, and a project's files are
+// too large for one transaction, so those are marked at once and one by one.
+func (gd *Guard) marking(ctx context.Context, c *swarm.ContainerSpec, mark func(*store.Tx, *swarm.ContainerSpec)) func(*store.Tx) {
+	for i, ref := range c.Secrets {
+		if !api.IsPartName(ref.SecretName) {
+			continue
+		}
+		err := gd.State.Change(ctx, func(_ *store.Snapshot, tx *store.Tx) error {
+			mark(tx, &swarm.ContainerSpec{Secrets: c.Secrets[i : i+1]})
+			return nil
+		})
+		if err != nil {
+			break // the caller's transaction marks the rest, or fails
 		}
 	}
+	return func(tx *store.Tx) { mark(tx, c) }
 }
 
 // IsAdminsStack reports whether a service of a stack has access to the host.

@@ -26,6 +26,7 @@ import (
 type Guard struct {
 	Router   *httpapi.Router
 	Swarm    swarmstate.Membership
+	State    *swarmstate.State
 	Nodes    *remote.Client
 	Networks interface {
 		List(ctx context.Context) ([]network.Inspect, error)
