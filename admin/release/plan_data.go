@@ -1,7 +1,9 @@
 package release
 
 import (
+	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/moby/moby/api/types/mount"
@@ -27,6 +29,10 @@ func (p *planner) withPresentData(spec swarm.ServiceSpec) swarm.ServiceSpec {
 		sameSource := i >= 0 && mounts[i].Source == present.Source
 		folderBecameVolume := i >= 0 && mounts[i].Type == mount.TypeBind && present.Type == mount.TypeVolume
 		switch {
+		case sameSource && protectsMore(present, mounts[i]):
+			p.Notes = append(p.Notes, "volume "+present.Source+" keeps its backups and copies")
+			mounts[i].VolumeOptions = cmp.Or(mounts[i].VolumeOptions, &mount.VolumeOptions{})
+			mounts[i].VolumeOptions.DriverConfig = present.VolumeOptions.DriverConfig
 		case sameSource:
 			// Both specs mount the same data.
 		case folderBecameVolume && p.now.Unfilled[present.Source]:
@@ -41,6 +47,22 @@ func (p *planner) withPresentData(spec swarm.ServiceSpec) swarm.ServiceSpec {
 		}
 	}
 	return spec
+}
+
+// protectsMore reports whether a mount gives its volume backups that an earlier one does not, or else more copies.
+// They belong to the data, which a rollback leaves as it is.
+func protectsMore(present, earlier mount.Mount) bool {
+	protection := func(m mount.Mount) (hasBackups bool, copies int) {
+		driver := cmp.Or(cmp.Or(m.VolumeOptions, &mount.VolumeOptions{}).DriverConfig, &mount.Driver{})
+		copies, _ = strconv.Atoi(driver.Options["copies"]) // without the option there is one
+		return driver.Options["backup"] != "", max(copies, 1)
+	}
+	hasBackups, copies := protection(present)
+	hadBackups, formerCopies := protection(earlier)
+	if hasBackups != hadBackups {
+		return hasBackups
+	}
+	return copies > formerCopies
 }
 
 // dropExclusions removes from spec the constraints "node.id!=" that the live service no longer has. They kept the

@@ -213,3 +213,15 @@ func TestPlan_ARollbackNeitherRunsASetupNorTakesAnUnfilledVolume(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestPlan_ARollbackEndsNoBackups(t *testing.T) {
+	plain := mount.Mount{Type: mount.TypeVolume, Source: "s_rows", Target: "/data"}
+	safe := plain
+	safe.VolumeOptions = &mount.VolumeOptions{DriverConfig: &mount.Driver{Name: "skep", Options: map[string]string{"backup": "offsite"}}}
+	for want, order := range map[string][2]mount.Mount{"keep db": {plain, safe}, "update db": {safe, plain}} {
+		first, second := specOf("db", "1", mounts(order[0])), specOf("db", "1", mounts(order[1]))
+		if got := actions(Plan(succeeded(2, second), Wanted{Stack: "s", BackTo: succeeded(1, first)}, stateOf(second)).Release); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

@@ -104,7 +104,9 @@ func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep,
 	}
 	shown.Body = spec // the dashboard of an earlier version sends it
 	p.Steps = append(p.Steps, shown)
-	p.advise(p.api.Volumes.Warnings(p.state, old, spec)...)
+	endedProtection, advice := p.api.Volumes.Warnings(p.state, old, spec)
+	p.Warnings = append(p.Warnings, endedProtection...)
+	p.advise(advice...)
 	if err := cmp.Or(p.allow(ctx, old, step, spec), p.check(ctx, old, spec)); err != nil {
 		return err
 	}

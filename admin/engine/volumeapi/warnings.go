@@ -17,35 +17,34 @@ import (
 // Warnings returns the warnings about volumes for one service in the plan of a stack: that its new spec ends backups
 // or reduces copies, that some of its data is not copied, or that it cannot be updated start-first. old may be nil.
 // The stack's other services are ignored, because the same file is about to give them the same volume options.
-func (*API) Warnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) []string {
+func (*API) Warnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) (ended, advice []string) {
 	stack := spec.Labels[volumes.StackLabel]
 	return warnings(s, old, spec, func(o *object.Service) bool { return stack != "" && o.Spec.Labels[volumes.StackLabel] == stack })
 }
 
 // ServiceWarnings is [API.Warnings] for a request that changes only this service.
 func ServiceWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) []string {
-	return warnings(s, old, spec, func(*object.Service) bool { return false })
+	return slices.Concat(warnings(s, old, spec, func(*object.Service) bool { return false }))
 }
 
 // warnings works out how spec would change the records of its volumes, and describes the drawbacks. Other services
 // may declare options for the same volumes, and count unless ignored returns true for them.
-func warnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, ignored func(*object.Service) bool) []string {
+func warnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, ignored func(*object.Service) bool) (ended, advice []string) {
 	svc := &object.Service{Service: swarm.Service{Spec: spec}}
 	if old != nil {
 		svc.ID = old.ID
 	}
 	if !volumes.Concerns(s, svc) {
-		return nil
+		return nil, nil
 	}
 	others := slices.DeleteFunc(slices.Collect(s.Services.All()), func(o *object.Service) bool { return o.Spec.Name == spec.Name || ignored(o) })
 	edits, _ := volumes.Declare(s, old, svc, others, nil) // the check of the service reports a refusal
-	list := volumes.EndedProtection(s, edits)
-	list = append(list, uncopied(svc, edits)...)
+	advice = uncopied(svc, edits)
 	if name := volumes.StopsFirst(s, svc); name != "" && volumes.StartsFirst(svc) {
-		list = append(list, fmt.Sprintf("service %s is updated stop-first, because with start-first two of its tasks would write to volume %s: "+
+		advice = append(advice, fmt.Sprintf("service %s is updated stop-first, because with start-first two of its tasks would write to volume %s: "+
 			"if they can share their files, run skep volume update %[2]s -o shared=true", spec.Name, name))
 	}
-	return list
+	return volumes.EndedProtection(s, edits), advice
 }
 
 // uncopied warns if a service has a volume with standby copies, and also keeps data in a local volume or a directory.
