@@ -33,7 +33,7 @@ type Found struct {
 	Sum string
 	// Sent is the sum that the file had when a deploy put it there, if the file has a record of that.
 	Sent string
-	// Adopted is set if it was a task that wrote that content, and a deploy only came with the same.
+	// Adopted is set if a task has written the file, and a deploy has only come with the same content since.
 	Adopted bool
 }
 
@@ -135,6 +135,8 @@ func (m *merger) judge(name string) {
 		c.Adopt = append(c.Adopt, name)
 	case !asSent && !removes && (sameContent(want, was) || sameContent(want, have.Sent)):
 		// Only the task has changed the content.
+	case have.Adopted && !removes && sameContent(want, have.Sent):
+		// The version is from before a checkout took over the task's change, and must not undo that.
 	case removes && have.Adopted:
 		// Somebody had fetched a task's file, such as an upload, into their checkout. Others lack it.
 	case removes && ignored && (m.lacksWhole(name) || m.written()):

@@ -49,8 +49,9 @@ func (v *volume) report(ctx context.Context, in mounts.Input, ask asker) (withhe
 		// a failed release may have brought another version, or the tasks are yet to start.
 		alert(in, "volume %s gets the files of %s only when a task starts: if none does, run skep service update --force %s", v.Name, v.Key, in.Swarm.NameOf(first))
 	case v.comparison == conflicts && change != nil:
-		alert(in, "to let the edits of %s arrive, undo those of %s, or name these files in .gitignore. If you want both changes, deploy the tasks' file first, and then edit it",
-			v.Key, filetree.Some(change.Conflicts))
+		// The hint names no files: to ignore only these would let the other half of a database arrive.
+		in.Project.Warnings = append(in.Project.Warnings, "you and the tasks have changed the same files of "+v.Key+
+			". If they are data, name all of it in .gitignore, such as a database's whole folder. If they are code, fetch and deploy the tasks' version first, and then edit that")
 		return []string{filetree.Withheld(v.Key, change.Conflicts)}
 	case v.comparison != unknown || v.here.version == "" || v.Carried[first].ID != v.here.version:
 		return v.unmerged(ctx, ask)

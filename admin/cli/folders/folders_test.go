@@ -21,6 +21,7 @@ import (
 	"skep/admin/compose"
 	"skep/admin/mounts"
 	"skep/exec/filetree"
+	"skep/store/labelspec"
 	"skep/store/needs"
 )
 
@@ -286,5 +287,20 @@ func TestContent_HasAllThatTheMountsNeed(t *testing.T) {
 	const want = ". app.conf app.db blank.json certs data data/.git data/.git/HEAD data/rows init init/1.sql kept kept/.gitkeep open.db open.db-wal sites sites/site.conf.template new new/deep"
 	if got := strings.Join(names, " "); got != want || err != nil {
 		t.Errorf("got %s, %v", got, err)
+	}
+}
+
+func TestRule7_NewVolumesAreFilledBeforeTheRelease(t *testing.T) {
+	for level, wantEarly := range map[string]int{"6": 2, "5": 0} {
+		manager := swarm.Node{Spec: swarm.NodeSpec{Role: swarm.NodeRoleManager}}
+		manager.Description.Engine.Labels = map[string]string{labelspec.Format: level}
+		w := world{dir: newFolder(t), known: api.StackSwarm{Nodes: []swarm.Node{manager}}}
+		p, _, err := w.plan(t, web("./data:/d, vol:/v")+"volumes: {vol: }")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if early := len(p.unfilled(false)); early != wantEarly || p.Pending() != (early == 0) {
+			t.Errorf("level %s: %d are filled first, and the release waits for %v", level, early, p.Awaited())
+		}
 	}
 }

@@ -73,7 +73,9 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 			})
 			s.Write(t, func(tx *store.Tx) {
 				inStack := object.Copy(svc)
-				inStack.Spec.Labels = map[string]string{volumes.StackLabel: "s"}
+				if tt.deployed {
+					inStack.Spec.Labels = map[string]string{volumes.StackLabel: "s"}
+				}
 				inStack.Spec.Mode.Replicated = &swarm.ReplicatedService{}
 				tx.Update(inStack)
 				decided := object.MountDecision{Service: svc.Spec.Name, Data: "data-{{.Task.Slot}}", Waits: tt.deployed}

@@ -1,6 +1,7 @@
 package fileaccess
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -98,7 +99,7 @@ func (v opened) update(ctx context.Context, staging, version string, packed []by
 		return err
 	}
 	for _, name := range change.Adopt {
-		markSent(v.Root, name, next.Sums[name], true)
+		markSent(v.Root, name, cmp.Or(base.Sums[name], next.Sums[name]), true)
 	}
 	if err = v.sync(unix.Syncfs); err != nil {
 		return err

@@ -169,9 +169,11 @@ func TestUpdate_KeepsWhatATaskWroteAndACheckoutCopied(t *testing.T) {
 	s := newSite(t, one)
 	s.write(written)
 	s.update(written, written)
+	s.update(one, written)
+	s.update(written, written)
 	edited := written.with(folder{"index": "2"})
 	s.update(edited.with(folder{"photo": gone}), edited)
-	s.update(one, edited)
+	s.update(one.with(folder{"app.db": "of a laptop"}), edited)
 }
 
 func TestUpdate_WorksWithEitherRecordOfWhatWasSent(t *testing.T) {
