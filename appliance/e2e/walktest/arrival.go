@@ -47,17 +47,17 @@ func (p *project) checkArrived(promise string, c checkout, limit time.Duration) 
 func (p *project) shows(site string, c checkout, s stackService) error {
 	want := c.page(site)
 	// A folder that is mounted from the node's own checkout shows the files that are there, whatever was deployed.
-	for _, folder := range []string{"config", "public"} {
-		version, bound, err := p.onNode(s, "/"+folder, folder)
+	for file, target := range map[string]string{"config": "/config", "public": "/public", "logo": "/uploads"} {
+		version, bound, err := p.onNode(s, target, file)
 		if err != nil {
 			return err
 		}
 		if bound {
-			want[folder] = version
+			want[file] = version
 		}
 	}
-	if p.adopted && s.mountAt("/public").Source == projectName+"_dir.public" {
-		delete(want, "public") // the previous release has not recorded whether tasks have written there
+	if len(p.outdated()) > 0 || p.upgrading {
+		delete(want, "logo") // at the previous release's format level, an upload stops all edits
 	}
 	for _, machine := range slices.Repeat(p.names, 3) {
 		got, err := p.view(machine, site, "/")
@@ -68,8 +68,8 @@ func (p *project) shows(site string, c checkout, s stackService) error {
 	return nil
 }
 
-// checkNamedEdits checks that a deploy has warned of each edit that did not arrive. An edit may stay behind if a task
-// may have written to its folder, or if the service mounts that folder from a node.
+// checkNamedEdits checks that a deploy has warned of each edit that did not arrive. An edit may stay behind until an
+// upgrade is complete, or if the service mounts that folder from a node.
 func (p *project) checkNamedEdits(a attempt) error {
 	last := p.last
 	state, err := p.readStack()

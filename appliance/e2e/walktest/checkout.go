@@ -104,12 +104,14 @@ func writeIfChanged(path, text string) error {
 	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o755))
 }
 
-// page returns what a site shows once the checkout has arrived. The logo is left out: its folder is
-// written to, so an edit need not arrive.
+// page returns what a site shows once the checkout has arrived.
 func (c checkout) page(site string) page {
 	p := page{"service": site, "code": strconv.Itoa(c.code), "env": strconv.Itoa(c.greeting)}
 	if site != "feed" {
 		p["config"] = strconv.Itoa(c.config)
+	}
+	if site == "feed" {
+		p["logo"] = strconv.Itoa(c.logo) // the upload beside it stops no edit
 	}
 	if site == "web" {
 		p["public"] = strconv.Itoa(c.public)

@@ -140,7 +140,7 @@ func diff(p *project, _ []string) error {
 func runCommand(p *project, _ []string) error {
 	const exit = 7
 	script := fmt.Sprintf(`read -r word; echo "input=$word env=$GREETING code=$(cat /app/code.txt)"; wget -qO- http://db:5432/cgi-bin/insert; exit %d`, exit)
-	c := p.command(onLaptop, "stack", "run", projectName, "web", "sh", "-c", script)
+	c := p.command(onLaptop, "stack", "run", "--rm", projectName, "web", "sh", "-c", script)
 	c.Input = "piped\n"
 	r := p.typeCommand(c, patience)
 	good := p.good()

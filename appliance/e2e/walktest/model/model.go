@@ -1,4 +1,4 @@
-// Package model predicts what the rules of a deploy, which docs/deploy.md lists, do to one stack.
+// Package model predicts what the rules of a deploy, which docs/rules.md lists, do to one stack.
 //
 // It knows only those rules, and imports nothing of Skep. If Skep and the model differ, read the rule: change the
 // model only if it has misread it. Package ruletest types the steps, and compares.
@@ -90,8 +90,8 @@ type Stack struct {
 	partlyBack deployed
 }
 
-// deployed is what a rollback returns to. It has nothing that operating changes (rule 14).
-type deployed struct{ code, cache, theme int }
+// deployed is what a rollback returns to. It has no replicas and no maintenance page (rule 14).
+type deployed struct{ code, cache, theme, password int }
 
 // Start is the state before the first deploy.
 func Start() State { return State{Tag: 1} }

@@ -87,10 +87,24 @@ func (o *Outcome) sendTheme(version int) {
 	}
 }
 
-// noteGood records a good deploy. One that brings the same code is no further step back (rule 13).
+// noteGood records a good deploy. One that brings nothing new is no further step back (rule 13).
 func (s *Stack) noteGood(d deployed) {
 	s.good = slices.Compact(append(slices.Clone(s.good), d))
 	s.whole = true
+}
+
+// rotate gives a password to all deploys so far. So no rollback undoes it, and the rollback of a deploy that has
+// undone it restores it (rule 14).
+func (s *Stack) rotate(password int) {
+	s.Password = password
+	s.good = slices.Clone(s.good)
+	for i := range s.good {
+		s.good[i].password = password
+	}
+	s.good = slices.Compact(s.good)
+	if s.partlyBack != (deployed{}) {
+		s.partlyBack.password = password
+	}
 }
 
 // acceptPartlyBack begins a deploy. What a failed rollback has left is the code that ran before it (rule 13).
@@ -147,12 +161,13 @@ func (s State) rollBack() Outcome {
 	o := s.ends(cacheStarts)
 	if !cacheStarts {
 		o.MayRestart = []string{"cache"}
-		o.partlyBack = deployed{code: to.code, cache: s.Cache.Version, theme: to.theme}
+		o.partlyBack = deployed{code: to.code, cache: s.Cache.Version, theme: to.theme, password: to.password}
 	}
 	o.good = earlier
 	o.whole = cacheStarts
 	o.Web = Service{Version: to.code, Replicas: s.Web.Replicas}
 	o.Worker.Version = to.code
+	o.Password = to.password
 	o.sendTheme(to.theme)
 	if s.migrated > to.code { // rule 9: the release of that job is rolled back
 		o.migrated = 0

@@ -82,7 +82,7 @@ func (s State) After(step Step) []Outcome {
 	return []Outcome{{State: s}}
 }
 
-// operate changes what runs, and nothing that a rollback looks at (rule 14).
+// operate changes what runs, and makes no release (rule 14).
 func (s State) operate(step Step) Outcome {
 	if !s.Web.Exists() {
 		return s.ends(false)
@@ -95,7 +95,7 @@ func (s State) operate(step Step) Outcome {
 		o.Maintenance = !s.Maintenance
 	case Rotate:
 		o.Rotations++
-		o.Password = o.Rotations
+		o.rotate(o.Rotations)
 	default: // rule 15: each image was built before the last change of web, so a restart takes no other
 		o.Restarts = []string{"web"}
 	}
