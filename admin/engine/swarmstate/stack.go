@@ -1,8 +1,6 @@
 package swarmstate
 
 import (
-	"slices"
-
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
@@ -48,17 +46,19 @@ func Stack(s *store.Snapshot, name string) release.State {
 }
 
 // rotated returns the IDs of the secrets that a stack has from "secret update". A deploy stores its secrets before its
-// release, so they are those that are younger than the last deploy.
+// release, so they are those that are younger than a deploy that has them. That need not be the last one: a service
+// keeps its secret through a deploy that fails or is rolled back.
 func rotated(s *store.Snapshot, history []*object.Release) map[string]bool {
 	ids := map[string]bool{}
-	last := release.LastOfFile(slices.DeleteFunc(slices.Clone(history), (*object.Release).IsRollback))
-	if last == nil {
-		return ids
-	}
-	for _, spec := range last.Specs() {
-		for _, id := range object.PayloadIDs(spec.TaskTemplate.ContainerSpec) {
-			if o, ok := s.Secrets.Get(id); ok && o.CreatedAt.After(last.CreatedAt) {
-				ids[id] = true
+	for i, r := range history {
+		if isDeployOfFile := !r.IsRollback() && release.LastOfFile(history[:i+1]) == r; !isDeployOfFile {
+			continue
+		}
+		for _, spec := range r.Specs() {
+			for _, id := range object.PayloadIDs(spec.TaskTemplate.ContainerSpec) {
+				if o, ok := s.Secrets.Get(id); ok && o.CreatedAt.After(r.CreatedAt) {
+					ids[id] = true
+				}
 			}
 		}
 	}
