@@ -82,6 +82,9 @@ func Plan(last *object.Release, want Wanted, now State) Planned {
 	for _, name := range removed {
 		p.addRemoval(name)
 	}
+	if want.BackTo != nil {
+		p.restartForFolders()
+	}
 	p.markBystanders()
 	p.warnOfVariables()
 	p.warnOfUnseenFiles()

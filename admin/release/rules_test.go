@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -265,5 +266,23 @@ func TestRule11_AnotherClientDoesNotEndSafeUpdates(t *testing.T) {
 		if want := (object.UpdateDefaults{StartFirst: true, RollBack: true}); settingsOf(&sent) != want || settingsOf(planned) != want {
 			t.Errorf("%s: Docker's API gets %+v, and a deploy %+v", name, sent.UpdateConfig, planned.UpdateConfig)
 		}
+	}
+}
+
+func TestRule6_ARollbackTakesBackTheFilesOfAFailedMigration(t *testing.T) {
+	code := func(version string) option {
+		return func(s *swarm.ServiceSpec) {
+			s.TaskTemplate.ContainerSpec.Labels = map[string]string{labelspec.Versions: "s_dir=" + strings.Repeat(version, 32)}
+		}
+	}
+	first := succeeded(1, specOf("db", "1"), specOf("migrate", "1", job, code("1")), specOf("web", "1", code("1")))
+	now := stateOf(specOf("db", "1"), specOf("migrate", "1", job, code("2")), specOf("web", "1", code("1")))
+	back := Plan(first, Wanted{Stack: "s", BackTo: first}, now).Release
+	web := back.Step("s_web")
+	if got := actions(back); got != "keep db, update migrate, update web" || now.hasArrived(web) {
+		t.Errorf("got %s", got)
+	}
+	if now.Service("s_web").Spec.TaskTemplate.ForceUpdate++; !now.hasArrived(web) {
+		t.Error("a new leader would restart the site again")
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"skep/admin/mounts"
 	"skep/exec/filetree"
+	"skep/store/plaintext"
 )
 
 // readIgnore returns the .gitignore files that apply to a folder: those in it, and those above it up to the top of the
@@ -21,7 +22,7 @@ func readIgnore(folder, project string, isFile bool) *filetree.Ignore {
 	ignored := rules.Matcher()
 	add := func(dir string) {
 		if text, err := os.ReadFile(filepath.Join(dir, ".gitignore")); err == nil {
-			rules.Files = append(rules.Files, filetree.IgnoreFile{Dir: mounts.Below(dir, above[0]), Text: string(text)})
+			rules.Files = append(rules.Files, filetree.IgnoreFile{Dir: mounts.Below(dir, above[0]), Text: string(plaintext.Normalize(text))})
 			ignored = rules.Matcher()
 		}
 	}
