@@ -33,6 +33,8 @@ type Path struct {
 	Parts []string
 	Kept  bool
 	Size  string
+	// Ignored are the paths among its files that git ignores, and Lacking those that it had and the checkout lacks.
+	Ignored, Lacking []string
 	// Folder is set for [object.MountVolume]. Inner are the other volumes below Source, which are mounted over their
 	// places in it.
 	Folder *Folder
@@ -59,6 +61,9 @@ func findPaths(in Input) (list []*Path) {
 				m.running = former[i]
 			}
 			m.Earlier = m.recall(in.Swarm)
+			if m.Earlier.Source == m.Key {
+				m.Ignored = m.Earlier.Ignored
+			}
 			// Without a checkout, a path means what a deploy from one has made of it, and otherwise the node's.
 			if in.Checkout.Dir != "" || m.Earlier.As != "" && m.Earlier.Data != m.Source {
 				list = append(list, m)
@@ -133,6 +138,7 @@ func (m *Path) decision(s *Swarm) object.MountDecision {
 	switch {
 	case m.As == object.MountFiles:
 		d.Asked, d.Empty = m.Asked(), m.isEmpty()
+		d.Ignored = m.Ignored
 	case m.As == object.MountBind:
 		d.Data = m.NodePath
 		for _, n := range m.Nodes {

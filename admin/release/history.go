@@ -119,6 +119,9 @@ func Doubt(target *object.Release, now State) string {
 				live.Spec.Name, present.Number)
 		}
 	}
+	if present.IsRollback() && Lingers(present, now) {
+		return fmt.Sprintf("the last rollback has failed, and release %d may not be a good one", target.Number)
+	}
 	isNamedAlready := present.IsRollback() && present.Outcome != object.Succeeded
 	for _, step := range judged(target) {
 		if step.Fails && !isNamedAlready {

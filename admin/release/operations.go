@@ -178,7 +178,10 @@ func (s State) undoneBy(last *object.Release, live *swarm.Service, spec *swarm.S
 	for _, name := range slices.Sorted(maps.Keys(present.secrets)) {
 		nextID, stays := next.secrets[name]
 		getsOtherData := stays && nextID != present.secrets[name]
-		if getsOtherData && s.Rotated[present.secrets[name]] {
+		// An older manager updates a secret only in the services, and so the release still has the one before.
+		isAhead := last.Outcome == object.Succeeded && present.secrets[name] != deployed.secrets[name] && !s.Rotated[deployed.secrets[name]]
+		isRotated := s.Rotated[present.secrets[name]] || isAhead
+		if getsOtherData && isRotated {
 			undone = append(undone, "the update of secret "+name)
 		}
 	}

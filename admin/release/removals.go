@@ -111,8 +111,11 @@ func (s State) blockerOfRemoval(r *object.Release, removal *object.ReleaseStep, 
 			return awaited(r, next.Spec, !r.AtOnce, statuses, due)
 		}
 	}
-	for _, step := range r.Steps {
-		if step.Spec != nil && !step.Bystander && !r.AtOnce && statuses[step.Name].condition != settled {
+	if r.AtOnce && !r.IsRollback() { // a rollback that fails must not leave less running
+		return ""
+	}
+	for _, step := range judged(r) {
+		if statuses[step.Name].condition != settled {
 			return step.Name
 		}
 	}

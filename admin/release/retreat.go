@@ -15,25 +15,68 @@ import (
 // there was one. The release goes on until those run, and then fails with the error that is noted here.
 func (s State) retreat(r *object.Release, statuses map[string]serviceStatus) (hasSteps bool) {
 	for _, step := range judged(r) {
-		status := statuses[step.Name]
-		hasTried := step.Action == object.StepUpdate && step.Sent
+		name, status := step.Name, statuses[step.Name]
 		hasRetreated := step.Fails
-		if !hasTried || hasRetreated || status.condition < silent {
+		if !step.Sent || hasRetreated || status.condition < silent {
 			continue
 		}
-		ran := s.ranBefore(r, step.Name)
-		if ran == nil || same(*ran.Spec, *step.Spec) {
+		if !s.returnSpec(r, step) && !s.returnName(r, step) {
 			continue
 		}
-		r.Error = strings.TrimSpace(fmt.Sprintf("%s\nservice %s does not start in its old version, and returns to what it ran: %s", r.Error, step.Name, status.state))
+		step.Task = status.culprit
+		r.Error = strings.TrimSpace(fmt.Sprintf("%s\nservice %s does not start in its old version, and returns to what it ran: %s", r.Error, name, status.state))
 		r.Since = s.newestTaskVersion()
-		*step = object.ReleaseStep{
-			Name: step.Name, Action: object.StepUpdate, Spec: object.Copy(ran.Spec), Auth: ran.Auth, Restricted: ran.Restricted,
-			Before: digest(s.Service(step.Name).Spec), Fails: true, Task: status.culprit,
-		}
 		hasSteps = true
 	}
+	if hasSteps {
+		s.keepAdded(r)
+	}
 	return hasSteps
+}
+
+// returnSpec turns a failed update into one to the spec that the service ran, and reports whether there is one.
+func (s State) returnSpec(r *object.Release, step *object.ReleaseStep) bool {
+	ran := s.ranBefore(r, step.Name)
+	if step.Action != object.StepUpdate || ran == nil || same(*ran.Spec, *step.Spec) {
+		return false
+	}
+	*step = again(ran, object.StepUpdate)
+	step.Before = digest(s.Service(step.Name).Spec)
+	return true
+}
+
+// returnName handles a service that was renamed, whose new name the rollback has removed to free a port or a volume.
+// It swaps the two steps, and reports whether the failed one is such a case.
+func (s State) returnName(r *object.Release, step *object.ReleaseStep) bool {
+	for i := range r.Steps {
+		removal := &r.Steps[i]
+		ran := s.ranBefore(r, removal.Name)
+		wasRemoved := removal.Action == object.StepRemove && removal.Sent && ran != nil
+		if wasRemoved && step.Action == object.StepCreate && s.needsRemoval(ran, step.Name) {
+			*removal = object.ReleaseStep{Name: step.Name, Action: object.StepRemove}
+			*step = again(ran, object.StepCreate)
+			r.Begun = false // the stack may have no service for a moment, and must keep its history
+			return true
+		}
+	}
+	return false
+}
+
+// keepAdded drops the removal of the services that the newer release has added. Its code runs on, and may need them.
+func (s State) keepAdded(r *object.Release) {
+	for i := range r.Steps {
+		step := &r.Steps[i]
+		isPending := step.Action == object.StepRemove && !step.Sent
+		isNeeded := slices.ContainsFunc(r.Steps, func(other object.ReleaseStep) bool { return other.Unsent() && s.needsRemoval(&other, step.Name) })
+		if live := s.Service(step.Name); isPending && !isNeeded && live != nil {
+			*step = object.ReleaseStep{Name: step.Name, Action: object.StepKeep, Spec: new(live.Spec), Bystander: true, Restricted: step.Restricted}
+		}
+	}
+}
+
+// again returns the step with which a service retreats to the spec of an earlier one.
+func again(ran *object.ReleaseStep, action object.StepAction) object.ReleaseStep {
+	return object.ReleaseStep{Name: ran.Name, Action: action, Spec: object.Copy(ran.Spec), Auth: ran.Auth, Restricted: ran.Restricted, Fails: true}
 }
 
 // ranBefore returns the newest step before release r with which a service has run, or nil.

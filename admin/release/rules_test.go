@@ -286,3 +286,38 @@ func TestRule6_ARollbackTakesBackTheFilesOfAFailedMigration(t *testing.T) {
 		t.Error("a new leader would restart the site again")
 	}
 }
+
+func TestRule15_ARollbackThatFailsLeavesNoLessRunning(t *testing.T) {
+	old := specOf("web", "1", published)
+	for name, newer := range map[string][]swarm.ServiceSpec{
+		"a service was added":   {specOf("web", "2", published), specOf("worker", "2")},
+		"a service was renamed": {specOf("site", "2", published)},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fakeSwarm{State: stateOf(newer...)}
+			f.History = []*object.Release{succeeded(1, old), succeeded(2, newer...)}
+			f.after = func(service string, _ time.Duration) []string {
+				if live := f.Service(service); live != nil && imageOf(&live.Spec) == "1" {
+					return []string{"failed", "failed", "failed", "ready"}
+				}
+				return nil
+			}
+			back := Plan(f.History[1], Wanted{Stack: "s", BackTo: f.History[0]}, f.State)
+			back.Release.Number, back.Release.Role = 3, "admin"
+			f.run(t, back)
+			if changes := ByHand(f.History[1], f.State); len(changes) > 0 || f.saved.Outcome != object.Failed {
+				t.Errorf("%s: sent %q, ended as %s, and has changed %+v", name, f.sent, f.saved.Outcome, changes)
+			}
+		})
+	}
+}
+
+func TestRule13_ARollbackAsksAfterOneWhoseTargetDoesNotRun(t *testing.T) {
+	now, back := stateOf(specOf("web", "2")), succeeded(4, specOf("web", "2"))
+	now.setTasks("s_web", "failed", "ready")
+	back.Origin, back.Outcome, back.Steps[0].Fails = 2, object.Failed, true
+	now.History = []*object.Release{succeeded(1, specOf("web", "1")), succeeded(2, specOf("web", "2")), back}
+	if Doubt(Previous(now.History, now), now) == "" {
+		t.Error("it would return to the same release again")
+	}
+}

@@ -180,6 +180,14 @@ func recordStatuses(r *object.Release, statuses map[string]serviceStatus) {
 	}
 }
 
+// Progress returns a copy of a release that is deploying, with the present states of its services.
+func Progress(r *object.Release, now State) *object.Release {
+	r = object.Copy(r)
+	statuses, _ := now.evaluate(r)
+	recordStatuses(r, statuses)
+	return r
+}
+
 // end gives a release its outcome, and names the services that are to blame.
 func end(r *object.Release, outcome object.Outcome, statuses map[string]serviceStatus) {
 	var lines []string

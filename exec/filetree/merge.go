@@ -50,6 +50,10 @@ type Change struct {
 	Conflicts []string `json:",omitzero"`
 	// LeftOut are the edits that do not count, because .gitignore names them and a task has written to the volume.
 	LeftOut []string `json:",omitzero"`
+	// Stale are those of them that the volume has as an earlier deploy has sent them. They are probably not data.
+	Stale []string `json:",omitzero"`
+	// Spared are the files that the version has dropped, and that stay because a task has made them.
+	Spared []string `json:",omitzero"`
 }
 
 // MaxNamed is how many files a message names.
@@ -66,6 +70,17 @@ func Some(paths []string) string {
 // Withheld returns the sentence for a folder whose merge has conflicts.
 func Withheld(folder string, conflicts []string) string {
 	return "no edit of " + folder + " arrives, because tasks have changed the same files: " + Some(conflicts)
+}
+
+// ConflictAdvice says how to end a conflict. It names no files: to ignore only those would let the other half of a
+// database arrive.
+const ConflictAdvice = "If those files are data, name all of it in .gitignore, such as a database's whole folder, and deploy. " +
+	"If they are code, fetch the tasks' version from the volume into your checkout, and deploy that"
+
+// StaleWarning returns the warning for a folder whose merge has stale files.
+func StaleWarning(folder string, stale []string) string {
+	return "tasks have written to " + folder + ", so these files, which .gitignore names, stay as they were: " + Some(stale) +
+		". If they are code or settings, put them into the image, or give them a mount of their own with x-skep's as: files"
 }
 
 // Merge decides how a volume that was last given base gets to next.
@@ -135,13 +150,18 @@ func (m *merger) judge(name string) {
 		c.Adopt = append(c.Adopt, name)
 	case !asSent && !removes && (sameContent(want, was) || sameContent(want, have.Sent)):
 		// Only the task has changed the content.
-	case have.Adopted && !removes && sameContent(want, have.Sent):
+	case have.Adopted && !ignored && sameContent(want, have.Sent):
 		// The version is from before a checkout took over the task's change, and must not undo that.
-	case removes && have.Adopted:
-		// Somebody had fetched a task's file, such as an upload, into their checkout. Others lack it.
+		c.Conflicts = append(c.Conflicts, name)
+	case removes && have.Adopted && have.Sent == was:
+		// Somebody had fetched a file that a task has made, such as an upload, into their checkout. Others lack it.
+		c.Spared = append(c.Spared, name)
 	case removes && ignored && (m.lacksWhole(name) || m.written()):
 	case ignored && m.written():
 		c.LeftOut = append(c.LeftOut, name)
+		if asSent && have.Sum != "" {
+			c.Stale = append(c.Stale, name)
+		}
 	case !asSent, m.isOfUsedDatabase(name):
 		c.Conflicts = append(c.Conflicts, name)
 	case removes:

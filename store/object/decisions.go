@@ -36,7 +36,7 @@ type Decisions struct {
 	// DependsOn has, by a service's full name, the entries of its label skep.after that stand for depends_on or links.
 	// The list is empty if the file has that label itself.
 	DependsOn map[string][]string `json:",omitempty"`
-	// Updates has the defaults of each service that has had an HTTP route, by its full name. Only the server sets them.
+	// Updates has the defaults of each site, by its full name. Only the server sets them.
 	Updates map[string]UpdateDefaults `json:",omitempty"`
 	// Mounts says what each mount is. Those with data on nodes outlast their services, and the stack.
 	Mounts []MountDecision `json:",omitempty"`

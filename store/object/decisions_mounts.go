@@ -27,6 +27,8 @@ type MountDecision struct {
 	Nodes []string `json:",omitempty"`
 	// Asked is set for files that the Compose file has made read-only, and Empty if there were none.
 	Asked, Empty bool `json:",omitzero"`
+	// Ignored are the paths among the files that git ignores, and that a fresh clone would lack.
+	Ignored []string `json:",omitempty"`
 	// Waits is set for a local volume whose only task waits for a node that is down.
 	Waits bool `json:",omitzero"`
 }

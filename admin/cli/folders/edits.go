@@ -27,8 +27,8 @@ const maxAsked = 2000
 // report describes what becomes of the edits of a folder. It returns a sentence if they do not arrive.
 func (v *volume) report(ctx context.Context, in mounts.Input, ask asker) (withheld []string) {
 	change, first := v.state.Change, v.Services()[0]
-	if change != nil && len(change.LeftOut) > 0 {
-		in.Project.Warnings = append(in.Project.Warnings, fmt.Sprintf("tasks have written to volume %s, so the files of %s that .gitignore names are left out: %s", v.Name, v.Key, filetree.Some(change.LeftOut)))
+	if change != nil {
+		v.warnOfOmissions(in, *change)
 	}
 	switch {
 	case !v.Filled, v.comparison == unedited:
@@ -39,7 +39,7 @@ func (v *volume) report(ctx context.Context, in mounts.Input, ask asker) (withhe
 	case v.sent:
 		v.Edits = "your edits"
 		if change != nil {
-			v.Edits += ": " + filetree.Some(slices.Concat(change.Place, change.Remove, change.Adopt))
+			v.Edits += describeEdits(*change)
 		}
 		if v.comparison == unknown && !in.Swarm.AllHave(filetree.MergeLevel) { // otherwise the release has the outcome
 			alert(in, "the edits of %s reach volume %s only if no task has written to it, and its node cannot be asked: %v", v.Key, v.Name, v.obstacle)
@@ -49,14 +49,37 @@ func (v *volume) report(ctx context.Context, in mounts.Input, ask asker) (withhe
 		// a failed release may have brought another version, or the tasks are yet to start.
 		alert(in, "volume %s gets the files of %s only when a task starts: if none does, run skep service update --force %s", v.Name, v.Key, in.Swarm.NameOf(first))
 	case v.comparison == conflicts && change != nil:
-		// The hint names no files: to ignore only these would let the other half of a database arrive.
-		in.Project.Warnings = append(in.Project.Warnings, "you and the tasks have changed the same files of "+v.Key+
-			". If they are data, name all of it in .gitignore, such as a database's whole folder. If they are code, fetch and deploy the tasks' version first, and then edit that")
+		in.Project.Warnings = append(in.Project.Warnings, "you and the tasks have changed the same files of "+v.Key+". "+filetree.ConflictAdvice)
 		return []string{filetree.Withheld(v.Key, change.Conflicts)}
 	case v.comparison != unknown || v.here.version == "" || v.Carried[first].ID != v.here.version:
 		return v.unmerged(ctx, ask)
 	}
 	return nil
+}
+
+// warnOfOmissions names the edits that do not count. Ignored files are usually a laptop's own data, so that is only
+// advice. But code that stays behind the rest is said each time.
+func (v *volume) warnOfOmissions(in mounts.Input, change filetree.Change) {
+	switch {
+	case len(change.Stale) > 0 && !v.isIgnored():
+		alert(in, "%s", filetree.StaleWarning(v.Key, change.Stale))
+	case len(change.LeftOut) > 0:
+		in.Project.Warnings = append(in.Project.Warnings, fmt.Sprintf("tasks have written to volume %s, so the files of %s that .gitignore names are left out: %s", v.Name, v.Key, filetree.Some(change.LeftOut)))
+	}
+	if len(change.Spared) > 0 {
+		in.Project.Warnings = append(in.Project.Warnings, fmt.Sprintf("volume %s keeps files that %s lacks, because tasks have made them: %s", v.Name, v.Key, filetree.Some(change.Spared)))
+	}
+}
+
+// describeEdits returns what follows "your edits".
+func describeEdits(change filetree.Change) (text string) {
+	if edited := slices.Concat(change.Place, change.Adopt); len(edited) > 0 {
+		text = ": " + filetree.Some(edited)
+	}
+	if len(change.Remove) > 0 {
+		text += "; they remove " + filetree.Some(change.Remove)
+	}
+	return text
 }
 
 // unmerged returns a sentence if a folder that the home cannot merge seems to be edited.

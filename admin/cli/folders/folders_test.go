@@ -142,6 +142,8 @@ func TestRule6_EditsArriveOrAreNamed(t *testing.T) {
 		"edited":                   {change: merges(filetree.Change{Place: one}), edited: true, restarts: true, want: "which gets your edits: 1.sql"},
 		"in conflict":              {change: merges(filetree.Change{Conflicts: one}), edited: true, want: "no edit of ./init arrives, because tasks have changed the same files: 1.sql"},
 		"ignored":                  {change: merges(filetree.Change{LeftOut: one}), edited: true, want: ".gitignore names are left out: 1.sql"},
+		"ignored code":             {change: merges(filetree.Change{LeftOut: one, Stale: one}), edited: true, want: "stay as they were: 1.sql"},
+		"removed":                  {change: merges(filetree.Change{Remove: one}), edited: true, restarts: true, want: "they remove 1.sql"},
 		"an earlier node":          {change: func(*world) {}, edited: true, restarts: true, want: "which gets your edits"},
 		"an earlier node, written": {change: func(w *world) { w.state.Version = "written" }, edited: true, want: "runs an earlier version: 1.sql"},
 		"without a version":        {change: unversioned},
@@ -302,5 +304,28 @@ func TestRule7_NewVolumesAreFilledBeforeTheRelease(t *testing.T) {
 		if early := len(p.unfilled(false)); early != wantEarly || p.Pending() != (early == 0) {
 			t.Errorf("level %s: %d are filled first, and the release waits for %v", level, early, p.Awaited())
 		}
+	}
+}
+
+func TestRule5_AFreshCloneDoesNotStripIgnoredFiles(t *testing.T) {
+	checkout := func(files ...string) string {
+		dir := t.TempDir()
+		put(t, filepath.Join(dir, ".gitignore"), []byte("\ufeffvendor/\r\n*.js\r\n__pycache__\r\n"))
+		put(t, filepath.Join(dir, ".git/info/exclude"), []byte("config.php"))
+		for _, name := range append(files, "index.php") {
+			put(t, filepath.Join(dir, "site", name), []byte("a"))
+		}
+		return dir
+	}
+	file := web("'./site:/site:ro'")
+	w := world{dir: checkout("vendor/lib", "config.php", "app.1.js", "__pycache__/a", "old.php")}
+	first, _, _ := w.plan(t, file)
+	w = w.deployed(t, file)
+	w.known.Decided.Mounts = first.Decisions
+	if w.dir = checkout(); !strings.Contains(w.outcome(t, file), "first: app.1.js, config.php, vendor.") {
+		t.Errorf("a fresh clone: %s", w.outcome(t, file))
+	}
+	if w.dir = checkout("vendor/other", "config.php", "app.2.js"); strings.Contains(w.outcome(t, file), "refused") {
+		t.Errorf("another build: %s", w.outcome(t, file))
 	}
 }

@@ -20,21 +20,22 @@ func readIgnore(folder, project string, isFile bool) *filetree.Ignore {
 	above := dirsAbove(folder, project)
 	rules := &filetree.Ignore{Folder: mounts.Below(folder, above[0])}
 	ignored := rules.Matcher()
-	add := func(dir string) {
-		if text, err := os.ReadFile(filepath.Join(dir, ".gitignore")); err == nil {
+	add := func(dir, file string) {
+		if text, err := os.ReadFile(filepath.Join(dir, file)); err == nil {
 			rules.Files = append(rules.Files, filetree.IgnoreFile{Dir: mounts.Below(dir, above[0]), Text: string(plaintext.Normalize(text))})
 			ignored = rules.Matcher()
 		}
 	}
+	add(above[0], ".git/info/exclude")
 	for _, dir := range above {
-		add(dir)
+		add(dir, ".gitignore")
 	}
 	_ = fs.WalkDir(os.DirFS(folder), ".", func(name string, d fs.DirEntry, err error) error { // which returns no error
 		switch isInnerDir := err == nil && d.IsDir() && name != "."; {
 		case isInnerDir && (isFile || d.Name() == ".git" || ignored(name, true)):
 			return fs.SkipDir
 		case isInnerDir:
-			add(filepath.Join(folder, name))
+			add(filepath.Join(folder, name), ".gitignore")
 		}
 		return nil
 	})
@@ -60,4 +61,38 @@ func (a archive) withoutIgnored() archive {
 	skip, ignored := a.skip, a.ignore.Matcher()
 	a.skip = func(rel string, isDir bool) bool { return skip(rel, isDir) || ignored(rel, isDir) }
 	return a
+}
+
+// ignoredIn returns the topmost paths in a folder that git ignores, and that have files. A fresh clone lacks them.
+func ignoredIn(a archive, project string) (paths []string) {
+	const most = 64
+	ignored := readIgnore(a.source, project, false).Matcher()
+	if ignored(".", true) {
+		return nil // a checkout has all of it or nothing
+	}
+	_ = fs.WalkDir(os.DirFS(a.source), ".", func(name string, d fs.DirEntry, err error) error { // packing reports what cannot be read
+		if err != nil || len(paths) == most {
+			return fs.SkipAll
+		}
+		travels := !a.skip(name, d.IsDir()) && !slices.Contains(a.hollow, name) && !isLitter(d.Name())
+		if travels && !ignored(name, d.IsDir()) {
+			return nil
+		}
+		if here, _ := look(filepath.Join(a.source, name)); travels && here.HasFiles() {
+			paths = append(paths, name)
+		}
+		if d.IsDir() {
+			return fs.SkipDir
+		}
+		return nil
+	})
+	return paths
+}
+
+// isLitter reports whether a name is one that editors, desktops and test runs leave behind, and no service misses.
+func isLitter(name string) bool {
+	return slices.ContainsFunc([]string{"__pycache__", ".*_cache", ".DS_Store", ".idea", ".vscode", "*.pyc", "*.log", "*.swp", "*~"}, func(pattern string) bool {
+		matches, _ := filepath.Match(pattern, name) // the patterns are valid
+		return matches
+	})
 }

@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"os"
+	"path"
+	"path/filepath"
 	"slices"
 
 	"github.com/docker/cli/cli/compose/types"
@@ -62,6 +64,9 @@ func (t treePacker) pack(m *mounts.Path) error {
 		return errTooLarge(m, total)
 	}
 	m.Size = size.describe()
+	if !m.Kept {
+		noteIgnored(m, asHere, t.project)
+	}
 	sent := t.umask.as(t.umask|usualUmask, asHere) // nobody can write to these files anyway
 	sum, err := sent.sum(t.project)
 	running := t.swarm.Parts(t.swarm.NameOf(m.Service), m.Target)
@@ -86,6 +91,22 @@ func (t treePacker) pack(m *mounts.Path) error {
 	}
 	t.label(m, sum)
 	return nil
+}
+
+// noteIgnored notes the ignored paths that a mount has now, and those of its last deploy that this checkout lacks.
+func noteIgnored(m *mounts.Path, a archive, project string) {
+	before := m.Ignored
+	m.Ignored = ignoredIn(a, project)
+	for _, name := range before {
+		// A build replaces a file such as app.1a2b.js with a new one beside it.
+		isSuccessor := func(other string) bool {
+			return path.Dir(other) == path.Dir(name) && path.Ext(other) == path.Ext(name) && !slices.Contains(before, other)
+		}
+		isReplaced := path.Ext(name) != "" && slices.ContainsFunc(m.Ignored, isSuccessor)
+		if here, _ := look(filepath.Join(m.Source, name)); !here.HasFiles() && !isReplaced {
+			m.Lacking = append(m.Lacking, name)
+		}
+	}
 }
 
 // differsOnlyByUmask reports whether files have a sum with the usual umask, or with the modes that they have here, as

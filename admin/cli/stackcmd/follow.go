@@ -15,6 +15,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/admin/release"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/pace"
 )
@@ -223,7 +224,7 @@ func (f *follower) followRollback(ctx context.Context, failed api.Release, failu
 			if err != nil {
 				return fmt.Errorf("%w\nThe rollback has not succeeded: %w", failure, err)
 			}
-			return fmt.Errorf("release %d of stack %s has failed, and is rolled back%s:\n%s", failed.Number, f.stack, withheld(r), printableLines(failed.Error))
+			return fmt.Errorf("release %d of stack %s has failed, and is rolled back:\n%s", failed.Number, f.stack, printableLines(failed.Error))
 		}
 	}
 }
@@ -285,18 +286,36 @@ func (f *follower) sentLine(s api.ReleaseService) string {
 	if i < 0 || f.steps[i].ID == "" {
 		return "Updating service " + s.Name
 	}
-	var fields []string
-	for _, c := range f.steps[i].Changes {
-		field, _, _ := strings.Cut(fieldOf(c), "[")
-		if field == "Job" {
-			field = "the job " + c.To
-		}
-		fields = append(fields, field)
-	}
-	if fields = slices.Compact(fields); len(fields) > mostFields {
+	fields := changedFields(f.steps[i].Changes)
+	if len(fields) > mostFields {
 		fields = append(fields[:mostFields], "and more")
 	}
 	return apiclient.Printable(strings.TrimSuffix(fmt.Sprintf("Updating service %s (id: %s): %s", s.Name, f.steps[i].ID, strings.Join(fields, ", ")), ": "))
+}
+
+// changedFields names each changed field once. The labels and secrets in which Skep keeps an image's name and the
+// project's files get the words that the user knows them by.
+func changedFields(changes []api.StackChange) (fields []string) {
+	hasOtherFiles := slices.ContainsFunc(changes, func(c api.StackChange) bool { return api.IsPartName(c.From) || api.IsPartName(c.To) })
+	for _, c := range changes {
+		field, _, _ := strings.Cut(fieldOf(c), "[")
+		switch field {
+		case "Job", "Update":
+			field = "the " + strings.ToLower(field) + " " + c.To
+		case "Labels." + api.ImageLabel:
+			field = "Image"
+		case "ContainerSpec.Labels." + labelspec.Versions, "ContainerSpec.Labels." + labelspec.Files, "ContainerSpec.Labels." + labelspec.JobInputs:
+			field = "Files"
+		case "Secrets":
+			if hasOtherFiles { // a secret of the user's that changes too has a line of its own
+				field = "Files"
+			}
+		}
+		if !slices.Contains(fields, field) {
+			fields = append(fields, field)
+		}
+	}
+	return fields
 }
 
 func progressLine(s api.ReleaseService) string { return apiclient.Printable(s.Name + ": " + s.State) }

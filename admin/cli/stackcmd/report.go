@@ -20,6 +20,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/admin/release"
+	"skep/exec/filetree"
 	"skep/store/httpspec"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -36,6 +37,9 @@ func (f *follower) report(ctx context.Context, r api.Release) error {
 		for line := range strings.Lines(r.Error) {
 			f.warn("unchanged " + line)
 		}
+		if r.Origin != 0 && len(r.Withheld) > 0 { // the code that the user wants to be rid of still runs
+			return fmt.Errorf("the services of stack %s are rolled back%s. %s", f.stack, withheld(r), filetree.ConflictAdvice)
+		}
 		return nil
 	}
 	live := f.services(ctx)
@@ -50,7 +54,10 @@ func (f *follower) report(ctx context.Context, r api.Release) error {
 			}
 		}
 	}
-	why := printableLines(r.Error)
+	why := printableLines(strings.Join(append([]string{r.Error}, r.Withheld...), "\n"))
+	if r.Origin != 0 && len(r.Withheld) > 0 {
+		why += "\n" + filetree.ConflictAdvice
+	}
 	switch {
 	case r.Outcome == object.Superseded:
 		return fmt.Errorf("stack %s was changed again before this release had a result:\n%s", f.stack, why)

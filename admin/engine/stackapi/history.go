@@ -37,10 +37,14 @@ func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 	}
 	releases := s.History(name)
 	history := api.History{Releases: []api.Release{}, Version: versionOf(releases), NotStored: whyNotStored(s)}
+	now := swarmstate.Stack(s, name)
 	for _, each := range releases {
+		isUnderWay := each.Outcome == object.Deploying && each.Begun
+		if isUnderWay && s.Cluster().Level() < api.DecisionsLevel { // it cannot store which states are routine
+			each = release.Progress(each, now)
+		}
 		history.Releases = append(history.Releases, release.View(each))
 	}
-	now := swarmstate.Stack(s, name)
 	if previous := release.Previous(releases, now); previous != nil && release.Doubt(previous, now) == "" {
 		history.Previous = previous.Number
 	}

@@ -60,7 +60,19 @@ func (a *API) createVolumes(ctx context.Context, wanted api.StackObjects) error 
 
 // withheld returns a sentence for each folder whose version in a release has met a task's change. Only the volume's
 // home knows that, and only once the tasks have started. A home that cannot tell is passed over.
-func (a *API) withheld(ctx context.Context, s *store.Snapshot, r *object.Release) (sentences []string) {
+func (a *API) withheld(ctx context.Context, s *store.Snapshot, r *object.Release) []string {
+	return a.describeMerges(ctx, s, r, func(c *filetree.Change) []string { return c.Conflicts }, filetree.Withheld)
+}
+
+// staleFiles returns a warning for each folder in which a planned release would leave ignored code as it is.
+func (a *API) staleFiles(ctx context.Context, s *store.Snapshot, r *object.Release) []string {
+	return a.describeMerges(ctx, s, r, func(c *filetree.Change) []string { return c.Stale }, filetree.StaleWarning)
+}
+
+// describeMerges asks what the versions in a release would change, and has a sentence for each folder with some files.
+func (a *API) describeMerges(ctx context.Context, s *store.Snapshot, r *object.Release,
+	files func(*filetree.Change) []string, say func(folder string, files []string) string,
+) (sentences []string) {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
 	// The question changes nothing, and the answer has only names of the release's own files.
@@ -77,8 +89,8 @@ func (a *API) withheld(ctx context.Context, s *store.Snapshot, r *object.Release
 				continue
 			}
 			asked[name] = true
-			if change := a.tryMerge(ctx, name, version); change != nil && len(change.Conflicts) > 0 {
-				sentences = append(sentences, filetree.Withheld(cmp.Or(v.Labels[labelspec.Folder], v.Labels[labelspec.File], name), change.Conflicts))
+			if change := a.tryMerge(ctx, name, version); change != nil && len(files(change)) > 0 {
+				sentences = append(sentences, say(cmp.Or(v.Labels[labelspec.Folder], v.Labels[labelspec.File], name), files(change)))
 			}
 		}
 	}

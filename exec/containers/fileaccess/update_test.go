@@ -243,3 +243,12 @@ func TestCompare_ClaimsOnlyWhatAnEarlierFillHasLeft(t *testing.T) {
 		}
 	}
 }
+
+func TestUpdate_APluginThatHasUpdatedItselfIsRemovedButNeverMixed(t *testing.T) {
+	one, fetched := folder{"index": "1", "plugin": "1"}, folder{"index": "2", "plugin": "updated"}
+	s := newSite(t, one)
+	s.write(folder{"plugin": "updated"})
+	s.update(fetched, fetched)
+	s.update(one, fetched)
+	s.update(folder{"index": "2"}, folder{"index": "2"})
+}
