@@ -81,7 +81,7 @@ func releases() []release {
 		},
 		{
 			commit: "af6d227d",
-			reads: []string{"stack history --format json wiki", "stack services wiki", "service inspect wiki_db wiki_web"},
+			reads:  []string{"stack history --format json wiki", "stack services wiki", "service inspect wiki_db wiki_web"},
 		},
 	}
 }

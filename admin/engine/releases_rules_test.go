@@ -42,9 +42,9 @@ func (w releaseSwarm) image(name string) string {
 	return w.service(name).Spec.TaskTemplate.ContainerSpec.Image
 }
 
-// key returns the data of the secret that a service has.
-func (w releaseSwarm) key(name string) string {
-	o, _ := w.m.store.Snapshot().Secrets.Get(w.service(name).Spec.TaskTemplate.ContainerSpec.Secrets[0].SecretID)
+// key returns the data of the secret that the service web has.
+func (w releaseSwarm) key() string {
+	o, _ := w.m.store.Snapshot().Secrets.Get(w.service("web").Spec.TaskTemplate.ContainerSpec.Secrets[0].SecretID)
 	return string(o.Spec.Data)
 }
 
@@ -143,13 +143,13 @@ func TestRule14_OperatingIsNotReleasing(t *testing.T) {
 	}
 	for _, want := range []string{"app:2", "app:1"} {
 		w.rollBack()
-		if n := *w.service("web").Spec.Mode.Replicated.Replicas; w.image("web") != want || w.key("web") != "new" || n != 4 {
-			t.Errorf("got %d of %s with the secret %s, want %s", n, w.image("web"), w.key("web"), want)
+		if n := *w.service("web").Spec.Mode.Replicated.Replicas; w.image("web") != want || w.key() != "new" || n != 4 {
+			t.Errorf("got %d of %s with the secret %s, want %s", n, w.image("web"), w.key(), want)
 		}
 	}
 	said := strings.Join(w.request("releases", withKey("1", "leaked1")).Warnings, "\n")
-	if !strings.Contains(said, "undoes the scaling of its replicas to 4 and the update of secret s_key") || w.key("web") != "leaked1" {
-		t.Errorf("the deploy gives the secret %s, and says %q", w.key("web"), said)
+	if !strings.Contains(said, "undoes the scaling of its replicas to 4 and the update of secret s_key") || w.key() != "leaked1" {
+		t.Errorf("the deploy gives the secret %s, and says %q", w.key(), said)
 	}
 }
 

@@ -129,11 +129,12 @@ func (s State) deployed(last *object.Release, live *swarm.Service) (_ operations
 	return operations{}, false
 }
 
-// restored returns the spec of a service in release r, without the scaling and the maintenance pages of that time.
+// restored returns the spec of a service as it ran in release r, but without the scaling and the maintenance pages of
+// that time.
 func (s State) restored(r *object.Release, service string) swarm.ServiceSpec {
 	deployed, _ := s.deployedIn(r, service)
 	deployed.secrets = nil // those of r are newer
-	return deployed.appliedTo(*specIn(r, service))
+	return s.withArrivedFiles(r, deployed.appliedTo(*specIn(r, service)))
 }
 
 // asOperated returns the spec of an earlier release with what users have done to its service since the last deploy.

@@ -2,11 +2,14 @@ package release
 
 import (
 	"cmp"
+	"path"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
+	"skep/exec/filetree"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -35,6 +38,50 @@ func (p *planner) restartForFolders() {
 			p.Changes[step.Name] = []api.StackChange{{Field: "Files", To: "as in this release"}}
 		}
 	}
+}
+
+// withArrivedFiles gives a spec of release r the versions that its folders really had then. A rollback must not bring
+// edits that were withheld, and so have never run.
+func (s State) withArrivedFiles(r *object.Release, spec swarm.ServiceSpec) swarm.ServiceSpec {
+	for volume := range versionsOf(&spec) {
+		wasWithheld := false
+		for _, earlier := range slices.Backward(s.upTo(r)) {
+			ran := specIn(earlier, spec.Name)
+			hasRun := ran != nil && (earlier == r || earlier.Outcome == object.Succeeded)
+			if !hasRun || earlier.Step(spec.Name).Bystander { // nobody has asked about a bystander's folders
+				continue
+			}
+			if slices.Contains(earlier.Unarrived, volume) {
+				wasWithheld = true
+				continue
+			}
+			if wasWithheld {
+				takeVersion(&spec, ran, volume)
+			}
+			break
+		}
+	}
+	return spec
+}
+
+// takeVersion gives spec the label and the secrets with which another carries the folder of a volume, if it does.
+func takeVersion(spec, other *swarm.ServiceSpec, volume string) {
+	own, others := versionsOf(spec)[volume], versionsOf(other)[volume]
+	if others == "" {
+		return
+	}
+	c := spec.TaskTemplate.ContainerSpec
+	c.Labels[labelspec.Versions] = strings.Replace(c.Labels[labelspec.Versions], volume+"="+own, volume+"="+others, 1)
+	isPart := func(ref *swarm.SecretReference) bool {
+		return ref.File != nil && path.Dir(ref.File.Name) == filetree.VersionTarget(volume)
+	}
+	c.Secrets = slices.DeleteFunc(c.Secrets, isPart)
+	for _, ref := range secretsOf(other) {
+		if isPart(ref) {
+			c.Secrets = append(c.Secrets, object.Copy(ref))
+		}
+	}
+	slices.SortStableFunc(c.Secrets, func(a, b *swarm.SecretReference) int { return cmp.Compare(a.SecretName, b.SecretName) }) // as a deploy does
 }
 
 // versionsOf returns the versions of the folders that a spec carries, by the names of their volumes.

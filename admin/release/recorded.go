@@ -64,7 +64,7 @@ func ByHand(r *object.Release, now State) (changes []api.StackStep) {
 			note(name, api.StepCreate)
 		case now.hasOtherCode(r, live):
 			note(name, api.StepUpdate)
-		case spec != nil && r.Outcome == object.Succeeded && len(now.undoneBy(r, live, spec)) > 0:
+		case now.sourceOf(r, live) == r && len(now.undoneBy(r, live, spec)) > 0:
 			note(name, api.StepUpdate)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
+	"skep/exec/filetree"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -270,11 +271,6 @@ func TestRule11_AnotherClientDoesNotEndSafeUpdates(t *testing.T) {
 }
 
 func TestRule6_ARollbackTakesBackTheFilesOfAFailedMigration(t *testing.T) {
-	code := func(version string) option {
-		return func(s *swarm.ServiceSpec) {
-			s.TaskTemplate.ContainerSpec.Labels = map[string]string{labelspec.Versions: "s_dir=" + strings.Repeat(version, 32)}
-		}
-	}
 	first := succeeded(1, specOf("db", "1"), specOf("migrate", "1", job, code("1")), specOf("web", "1", code("1")))
 	now := stateOf(specOf("db", "1"), specOf("migrate", "1", job, code("2")), specOf("web", "1", code("1")))
 	back := Plan(first, Wanted{Stack: "s", BackTo: first}, now).Release
@@ -319,5 +315,26 @@ func TestRule13_ARollbackAsksAfterOneWhoseTargetDoesNotRun(t *testing.T) {
 	now.History = []*object.Release{succeeded(1, specOf("web", "1")), succeeded(2, specOf("web", "2")), back}
 	if Doubt(Previous(now.History, now), now) == "" {
 		t.Error("it would return to the same release again")
+	}
+}
+
+// code makes a service carry a version of a folder.
+func code(version string) option {
+	return func(s *swarm.ServiceSpec) {
+		c, target := s.TaskTemplate.ContainerSpec, filetree.PartTarget(filetree.VersionTarget("s_dir"), 0)
+		c.Labels = map[string]string{labelspec.Versions: "s_dir=" + strings.Repeat(version, 32)}
+		c.Secrets = []*swarm.SecretReference{{SecretID: version, SecretName: "part" + version, File: &swarm.SecretReferenceFileTarget{Name: target}}}
+	}
+}
+
+func TestRule13_ARollbackBringsNoEditsThatWereWithheld(t *testing.T) {
+	now := stateOf(specOf("web", "3", code("3")))
+	for i, version := range []string{"1", "2", "3"} {
+		now.History = append(now.History, succeeded(uint64(i+1), specOf("web", version, code(version))))
+	}
+	now.History[1].Unarrived = []string{"s_dir"}
+	got := Plan(now.History[2], Wanted{Stack: "s", BackTo: now.History[1]}, now).Release.Steps[0].Spec
+	if changes := Differences(specOf("web", "2", code("1")), *got); len(changes) > 0 {
+		t.Errorf("it differs from what ran: %v", changes)
 	}
 }

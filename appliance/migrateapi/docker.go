@@ -25,7 +25,7 @@ type dockerd struct {
 // connect returns the machine's Docker daemon. It refuses a node of Skep, which can listen on Docker's socket.
 func connect(ctx context.Context, host string) (*dockerd, error) {
 	isSkep := false
-	c, err := client.New(client.WithHost(host), client.WithResponseHook(func(r *http.Response) {
+	c, err := client.New(client.WithHost(host), client.WithHTTPResponseHook(func(r *http.Response) {
 		isSkep = strings.HasPrefix(r.Header.Get("Server"), "Skep/")
 	}))
 	if err != nil {

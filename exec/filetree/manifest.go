@@ -25,6 +25,8 @@ type Manifest struct {
 	Sums map[string]string
 	// Ignore is nil if the version was sent without its rules.
 	Ignore *Ignore `json:",omitzero"`
+	// LeftOut is [Change.LeftOut] of the merge that has brought the version. Only a node sets it.
+	LeftOut []string `json:",omitzero"`
 }
 
 // NewManifest returns the manifest of these files.

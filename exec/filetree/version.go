@@ -79,7 +79,8 @@ type State struct {
 	// Version is that of the present files. It is empty if there are too many, or they were not looked at.
 	Version string
 	Files   []File `json:",omitzero"`
-	// Change is the result of a merge. It is missing if the volume has that version, or the node cannot tell.
+	// Change is the result of a merge. It is missing if the node cannot tell, or the volume has that version and
+	// nothing of it was left out.
 	Change *Change `json:",omitzero"`
 }
 

@@ -42,6 +42,8 @@ type Release struct {
 	Warnings []string
 	// Withheld has a sentence for each folder whose edits do not arrive with the release.
 	Withheld []string `cbor:",omitempty" format:"6"`
+	// Unarrived names the volumes that have not got the version of their folder which the steps carry.
+	Unarrived []string `cbor:",omitempty" format:"6"`
 	// Steps has every service of the stack, each after those that it waits for.
 	Steps []ReleaseStep
 

@@ -59,7 +59,7 @@ func newNode(at docker.Endpoint, headers map[string]string) (*node, error) {
 	}
 	n.client, err = client.New(append(options,
 		client.WithHTTPHeaders(headers), client.WithUserAgent("skep/"+version.Version),
-		client.WithResponseHook(func(r *http.Response) { n.isSkep.Store(strings.HasPrefix(r.Header.Get("Server"), "Skep/")) }),
+		client.WithHTTPResponseHook(func(r *http.Response) { n.isSkep.Store(strings.HasPrefix(r.Header.Get("Server"), "Skep/")) }),
 	)...)
 	return n, err
 }

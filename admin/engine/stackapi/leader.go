@@ -157,12 +157,12 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 		Save: func(ctx context.Context, r *object.Release) error {
 			before := saved
 			saved = object.Copy(r)
-			var withheld []string
+			var missed missedEdits
 			if r.Outcome != object.Deploying {
-				withheld = a.withheld(ctx, s.Snapshot(), r)
+				missed = a.findMissedEdits(ctx, s.Snapshot(), r)
 			}
 			return updateRelease(ctx, s, before, func(stored *object.Release) {
-				noteWithheld(s.Snapshot(), stored, withheld)
+				missed.noteIn(stored, s.Snapshot().Cluster().Level())
 				stored.Steps, stored.Begun, stored.Since = object.Copy(r.Steps), r.Begun, r.Since
 				stored.Outcome, stored.Error, stored.Ended = r.Outcome, r.Error, r.Ended
 				mayNeedRollback := r.Outcome == object.Deploying || r.Outcome == object.Failed

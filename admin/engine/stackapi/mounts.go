@@ -58,21 +58,17 @@ func (a *API) createVolumes(ctx context.Context, wanted api.StackObjects) error 
 	return nil
 }
 
-// withheld returns a sentence for each folder whose version in a release has met a task's change. Only the volume's
-// home knows that, and only once the tasks have started. A home that cannot tell is passed over.
-func (a *API) withheld(ctx context.Context, s *store.Snapshot, r *object.Release) []string {
-	return a.describeMerges(ctx, s, r, func(c *filetree.Change) []string { return c.Conflicts }, filetree.Withheld)
+// missedEdits describes what the folders of a release lack of the versions that it carries.
+type missedEdits struct {
+	// volumes have met a task's change, and withheld has a sentence for each.
+	volumes, withheld []string
+	// warnings name the ignored files that were left out.
+	warnings []string
 }
 
-// staleFiles returns a warning for each folder in which a planned release would leave ignored code as it is.
-func (a *API) staleFiles(ctx context.Context, s *store.Snapshot, r *object.Release) []string {
-	return a.describeMerges(ctx, s, r, func(c *filetree.Change) []string { return c.Stale }, filetree.StaleWarning)
-}
-
-// describeMerges asks what the versions in a release would change, and has a sentence for each folder with some files.
-func (a *API) describeMerges(ctx context.Context, s *store.Snapshot, r *object.Release,
-	files func(*filetree.Change) []string, say func(folder string, files []string) string,
-) (sentences []string) {
+// findMissedEdits asks the homes of a release's folders, which know the answer only once the tasks have started. A home
+// that cannot tell is passed over.
+func (a *API) findMissedEdits(ctx context.Context, s *store.Snapshot, r *object.Release) (missed missedEdits) {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
 	// The question changes nothing, and the answer has only names of the release's own files.
@@ -89,39 +85,49 @@ func (a *API) describeMerges(ctx context.Context, s *store.Snapshot, r *object.R
 				continue
 			}
 			asked[name] = true
-			if change := a.tryMerge(ctx, name, version); change != nil && len(files(change)) > 0 {
-				sentences = append(sentences, say(cmp.Or(v.Labels[labelspec.Folder], v.Labels[labelspec.File], name), files(change)))
+			folder := cmp.Or(v.Labels[labelspec.Folder], v.Labels[labelspec.File], name)
+			switch change := a.tryMerge(ctx, name, version); {
+			case change == nil:
+			case len(change.Conflicts) > 0:
+				missed.volumes = append(missed.volumes, name)
+				missed.withheld = append(missed.withheld, filetree.Withheld(folder, change.Conflicts))
+			case len(change.LeftOut) > 0:
+				missed.warnings = append(missed.warnings, filetree.StaleWarning(folder, change.LeftOut))
 			}
 		}
 	}
-	slices.Sort(sentences)
-	return sentences
+	return missed
 }
 
-// noteWithheld adds such sentences to a release. Below the format level of that field they are warnings.
-func noteWithheld(s *store.Snapshot, r *object.Release, sentences []string) {
-	list := &r.Withheld
-	if s.Cluster().Level() < api.DecisionsLevel {
-		list = &r.Warnings
-	}
-	for _, text := range sentences {
-		if !slices.Contains(*list, text) {
-			*list = append(*list, text)
+// noteIn adds the missed edits to a release. Below the format level of their fields they are all warnings.
+func (m missedEdits) noteIn(r *object.Release, level object.Format) {
+	add := func(list *[]string, texts []string) {
+		for _, text := range slices.Sorted(slices.Values(texts)) {
+			if !slices.Contains(*list, text) {
+				*list = append(*list, text)
+			}
 		}
 	}
+	add(&r.Warnings, m.warnings)
+	if level < api.DecisionsLevel {
+		add(&r.Warnings, m.withheld)
+		return
+	}
+	add(&r.Withheld, m.withheld)
+	add(&r.Unarrived, m.volumes)
 }
 
 // stillWithheld asks again for a deploy that changes no service, and so is not carried out. Its client may lack the
 // right to ask.
-func (a *API) stillWithheld(ctx context.Context, s *store.Snapshot, r *object.Release) []string {
+func (a *API) stillWithheld(ctx context.Context, s *store.Snapshot, r *object.Release) missedEdits {
 	last := s.LastRelease(r.Stack)
 	if last == nil || len(last.Withheld) == 0 || slices.ContainsFunc(r.Steps, func(step object.ReleaseStep) bool { return step.Changes() }) {
-		return nil
+		return missedEdits{}
 	}
-	return a.withheld(ctx, s, r)
+	return a.findMissedEdits(ctx, s, r)
 }
 
-// tryMerge returns what a version would still change in a volume. It is nil if the volume has it, or after an error.
+// tryMerge returns what a version would still change in a volume. It is nil if the volume has all of it, or after an error.
 func (a *API) tryMerge(ctx context.Context, volume, version string) *filetree.Change {
 	body, _ := json.Marshal(filetree.Question{Version: version, Merge: true}) //nolint:errchkjson // texts cannot fail
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, api.VolumeComparePath+"?volume="+url.QueryEscape(volume), bytes.NewReader(body))

@@ -52,7 +52,6 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 	r.Compose, r.Variables, r.Mounts = target.Compose, target.Variables, target.Mounts
 	r.Commit = target.Commit
 	plan.Warnings = slices.DeleteFunc(plan.Warnings, func(text string) bool { return slices.Contains(plan.Advice, text) })
-	plan.Warnings = append(plan.Warnings, a.staleFiles(ctx, plan.State, r)...)
 	r.Warnings = plan.Warnings
 	for i := range r.Steps {
 		step := &r.Steps[i]

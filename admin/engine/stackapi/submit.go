@@ -56,7 +56,7 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 	}
 	notKept := attachFile(plan.State, r, req.File, admin.Caller(ctx).Role)
 	r.Withheld, r.Commit = req.Withheld, req.Commit
-	noteWithheld(plan.State, r, a.stillWithheld(ctx, plan.State, r))
+	a.stillWithheld(ctx, plan.State, r).noteIn(r, plan.State.Cluster().Level())
 	specs := map[string]swarm.ServiceSpec{}
 	for _, spec := range req.Services {
 		specs[spec.Name] = spec

@@ -76,7 +76,9 @@ func (v opened) update(ctx context.Context, staging, version string, packed []by
 	if err != nil {
 		return err
 	}
-	if err = v.keepManifest(next); err != nil || len(filetree.Merge(base, next, newView(v.Root)).Conflicts) > 0 {
+	expected := filetree.Merge(base, next, newView(v.Root))
+	next.LeftOut = expected.LeftOut
+	if err = v.keepManifest(next); err != nil || len(expected.Conflicts) > 0 {
 		return err
 	}
 	defer os.RemoveAll(staging)

@@ -159,6 +159,9 @@ func TestRule6_EditsArriveTogetherOrNotAtAll(t *testing.T) {
 			if got := cmp.Or(state.Change, &filetree.Change{}).Conflicts; err != nil || strings.Join(got, " ") != tt.conflict {
 				t.Errorf("the conflicts are %v, %v", got, err)
 			}
+			if len(tt.task) > 0 && len(cmp.Or(state.Change, &filetree.Change{}).LeftOut) != len(tt.leftOut) {
+				t.Errorf("afterwards the node reports %+v", state.Change)
+			}
 			s.update(one, one.with(tt.task))
 		})
 	}
