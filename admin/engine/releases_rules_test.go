@@ -12,6 +12,7 @@ import (
 
 	"skep/admin/api"
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -166,5 +167,36 @@ func TestRelease_RepeatsNoAdvice(t *testing.T) {
 		if got := w.request("releases", req).Warnings; !slices.Equal(got, tt.want) {
 			t.Errorf("of %q it says %q", tt.advice, got)
 		}
+	}
+}
+
+func TestRule7_AChangeByHandDoesNotEndARelease(t *testing.T) {
+	w := newReleaseSwarm(t)
+	w.release(idle("db", "1"), idle("web", "1"), idle("worker", "1"))
+	db, web := idle("db", "2"), idle("web", "2")
+	*db.Mode.Replicated.Replicas = 1 // no task starts here, so web keeps waiting
+	web.Labels[labelspec.After] = "db"
+	w.release(db, web, idle("worker", "1"))
+	w.deployByDocker(idle("worker", "hotfix"))
+	w.change("web", "", "is about to change service s_web", func(s *swarm.ServiceSpec) { s.Labels["by"] = "hand" })
+	w.change("db", "", "", func(s *swarm.ServiceSpec) { *s.Mode.Replicated.Replicas = 0 })
+	for ch := w.m.store.Since(0); ch.Snapshot.History("s")[1].Outcome == object.Deploying; ch = w.m.store.Since(0) {
+		<-ch.Changed
+	}
+	if w.image("web") != "app:2" || w.image("worker") != "app:hotfix" {
+		t.Errorf("got %s and %s", w.image("web"), w.image("worker"))
+	}
+}
+
+func TestDeploy_FollowsTheRemovalOfItsStackAtOnce(t *testing.T) {
+	w := newReleaseSwarm(t)
+	w.m.store.Write(t, func(tx *store.Tx) {
+		n := &object.Network{PendingDelete: true}
+		n.ID, n.Spec.Name = "removed", "s_default"
+		tx.Create(n)
+	})
+	w.request("deploy", api.StackRequest{Compose: "services: {web: {image: app, deploy: {replicas: 0}}}"})
+	if got := w.service("web").Spec.TaskTemplate.Networks[0].Target; got == "removed" {
+		t.Error("it has the network that was removed")
 	}
 }

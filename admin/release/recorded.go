@@ -141,10 +141,11 @@ func AsFound(last, next *object.Release, now State, at time.Time) *object.Releas
 }
 
 // Record returns the release for a spec that a user gives a service through Docker's API, or nil if that is no deploy.
-// now is the stack before the change. A client deploys a stack with one request for each service, so the result is
-// last with a further change, and has its number, if last is such a deploy that has not reached the service yet.
+// now is the stack before the change. If last is still deploying and does not change that service, the result is last
+// with this change, and has its number: a client deploys a stack with one request for each service, and the change of
+// one service must not end the release of others.
 func Record(last *object.Release, now State, spec swarm.ServiceSpec, by string) *object.Release {
-	if !now.isDeploy(last, spec) {
+	if !now.IsDeploy(last, spec) {
 		return nil
 	}
 	step := object.ReleaseStep{Name: spec.Name, Action: object.StepCreate, Spec: &spec, Sent: true}
@@ -153,13 +154,16 @@ func Record(last *object.Release, now State, spec swarm.ServiceSpec, by string) 
 		step.Before = digest(live.Spec)
 		step.Spec = new(now.asDeployed(last, live, spec))
 	}
-	isUnderWay := last.IsRecorded() && last.Outcome == object.Deploying && last.By == by
 	isReached := last.Step(spec.Name) != nil && last.Step(spec.Name).Changes()
 	r := object.Copy(last)
-	if !isUnderWay || isReached {
+	switch {
+	case last.Outcome != object.Deploying, isReached:
 		r = now.asItRuns(last.Stack, last)
 		r.By = by
 		r.Outcome = object.Deploying
+	case !last.IsRecorded(): // the change is not its author's, and must not make it fail
+		step.Action = object.StepKeep
+		step.Bystander = true
 	}
 	if old := r.Step(spec.Name); old != nil {
 		*old = step
@@ -169,8 +173,8 @@ func Record(last *object.Release, now State, spec swarm.ServiceSpec, by string) 
 	return r
 }
 
-// isDeploy reports whether a spec that is sent through Docker's API deploys a service, rather than operates it.
-func (s State) isDeploy(last *object.Release, spec swarm.ServiceSpec) bool {
+// IsDeploy reports whether a spec that is sent through Docker's API deploys a service, rather than operates it.
+func (s State) IsDeploy(last *object.Release, spec swarm.ServiceSpec) bool {
 	live, released := s.Service(spec.Name), specIn(last, spec.Name)
 	switch {
 	case released == nil && spec.Labels[api.ImageLabel] == "":
@@ -185,4 +189,10 @@ func (s State) isDeploy(last *object.Release, spec swarm.ServiceSpec) bool {
 	known := operationsOf(released).secrets
 	maps.DeleteFunc(changed, func(name, id string) bool { return known[name] == id })
 	return len(changed) > 0
+}
+
+// IsPending reports whether a release is yet to change a service.
+func (s State) IsPending(r *object.Release, service string) bool {
+	step := r.Step(service)
+	return r.Outcome == object.Deploying && step != nil && step.Unsent() && !s.hasArrived(step)
 }

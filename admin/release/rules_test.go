@@ -338,3 +338,16 @@ func TestRule13_ARollbackBringsNoEditsThatWereWithheld(t *testing.T) {
 		t.Errorf("it differs from what ran: %v", changes)
 	}
 }
+
+func TestRule9_AJobWhoseNodeHasDiedFailsAndRunsAgain(t *testing.T) {
+	migrate := specOf("migrate", "1", job)
+	now, r := stateOf(migrate), succeeded(1, migrate)
+	now.setTasks("s_migrate", "running")
+	now.Tasks[0].DesiredState = swarm.TaskStateShutdown
+	if got := now.statusOf(r, &r.Steps[0]); got.condition != failed || !strings.Contains(got.state, "was cut off") {
+		t.Errorf("it is %+v", got)
+	}
+	if step := plan(r, now, migrate).Release.Steps[0]; !step.Changes() || step.Skips {
+		t.Errorf("the same deploy has the step %+v", step)
+	}
+}

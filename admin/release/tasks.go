@@ -48,6 +48,12 @@ func (t Task) lifetime(at time.Time) time.Duration {
 // isDeaf reports whether the task runs without listening on any of its ports.
 func (t Task) isDeaf() bool { return t.runs() && t.Serving == object.ServesNoPorts }
 
+// isCutOff reports whether the swarm has stopped the present run of a job, because its node is down or drained.
+func (t Task) isCutOff() bool {
+	ofPresentRun := t.JobIteration != nil && t.UpToDate
+	return ofPresentRun && t.isStopping() && t.Reason != object.ReasonDisplaced // a volume's move starts it again
+}
+
 func (t Task) isNeverRestarted() bool {
 	return t.Spec.RestartPolicy != nil && t.Spec.RestartPolicy.Condition == swarm.RestartPolicyConditionNone
 }
@@ -98,6 +104,9 @@ func tallyOf(s *swarm.Service, tasks []Task, since uint64) (t tally) {
 				task.Status.Err = "its program ends with code 0"
 				t.crashed = append(t.crashed, task)
 			}
+		case task.isCutOff() && !hasSuccessor(tasks, task):
+			task.Reason = object.ReasonLost
+			t.givenUp = append(t.givenUp, task)
 		case object.Ended(task.Status.State), task.isStopping():
 			if isNew && !task.UpToDate {
 				t.dropped = append(t.dropped, task)
@@ -115,7 +124,7 @@ func tallyOf(s *swarm.Service, tasks []Task, since uint64) (t tally) {
 func (s State) jobHasFailed(job *swarm.Service) bool {
 	t := tallyOf(job, s.tasksOf(job), 0)
 	isOver := len(t.running)+len(t.pending) == 0
-	return isOver && len(t.crashed) > 0 && uint64(len(t.completed)) < s.wantedTasks(job)
+	return isOver && len(t.crashed)+len(t.givenUp) > 0 && uint64(len(t.completed)) < s.wantedTasks(job)
 }
 
 // wantedTasks returns how many tasks of a service are to run, or to complete.

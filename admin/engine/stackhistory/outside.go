@@ -3,6 +3,7 @@ package stackhistory
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -29,27 +30,39 @@ func lastFor(ctx context.Context, s *store.Snapshot, spec *swarm.ServiceSpec) *o
 	return s.LastRelease(stack)
 }
 
-// Admit gives the new spec of a service its stack's defaults for updates. It refuses a spec that would cut the service's
-// migration, unless that is what the user asks for, by --force or by scaling. replacesTasks says whether the spec
-// changes what the tasks run.
-func Admit(ctx context.Context, s *store.Snapshot, spec *swarm.ServiceSpec, replacesTasks bool) error {
+// Admit gives the new spec of a service its stack's defaults for updates, and returns warnings. It refuses a spec that
+// would cut the service's migration, or that a release is about to replace. replacesTasks says whether the spec changes
+// what the tasks run.
+func Admit(ctx context.Context, s *store.Snapshot, spec *swarm.ServiceSpec, replacesTasks bool) (warnings []string, _ error) {
 	last := lastFor(ctx, s, spec)
 	if last == nil {
-		return nil
+		return nil, nil
 	}
 	now := swarmstate.Stack(s, last.Stack)
 	release.KeepSafeUpdates(last, now, spec)
-	live := now.Service(spec.Name)
-	if live == nil || !now.Migrates(live) {
-		return nil
+	switch live := now.Service(spec.Name); {
+	case live == nil:
+	case now.Migrates(live) && cutsUnasked(live, spec, replacesTasks):
+		return nil, errkind.Errorf(errdefs.ErrConflict, "service %s is running a migration, which this would stop halfway: try again when it has ended. "+
+			"skep stack deploy and skep stack rollback wait for it, or stop it with --stop-jobs", spec.Name)
+	case !now.IsPending(last, spec.Name):
+	case now.IsDeploy(last, swarmstate.NameNetworks(s, *spec)):
+		return nil, errkind.Errorf(errdefs.ErrConflict, "release %d of stack %s is about to change service %s: try again when it has ended, "+
+			"or put the change into the file and run skep stack deploy", last.Number, last.Stack, spec.Name)
+	case !last.IsRollback() && !replacesTasks:
+		return []string{fmt.Sprintf("release %d is about to return service %s to the file, so repeat this when it has ended", last.Number, spec.Name)}, nil
 	}
-	cuts := replacesTasks || live.JobStatus != nil // every update runs a job again
-	isMeant := spec.TaskTemplate.ForceUpdate > live.Spec.TaskTemplate.ForceUpdate || len(api.DiffSpecs(live.Spec.Mode, spec.Mode)) > 0
-	if cuts && !isMeant {
-		return errkind.Errorf(errdefs.ErrConflict, "service %s is running a migration, which this update would stop halfway: "+
-			"try again when it has ended, use skep stack deploy, which waits for it, or stop it with service update --force", spec.Name)
+	return nil, nil
+}
+
+// cutsUnasked reports whether a spec would stop a service's migration, although the user may not mean that. Every
+// update runs a job again, and --force and scaling ask for just that.
+func cutsUnasked(live *swarm.Service, spec *swarm.ServiceSpec, replacesTasks bool) bool {
+	if live.JobStatus == nil {
+		return replacesTasks
 	}
-	return nil
+	isForced := spec.TaskTemplate.ForceUpdate > live.Spec.TaskTemplate.ForceUpdate
+	return !isForced && len(api.DiffSpecs(live.Spec.Mode, spec.Mode)) == 0
 }
 
 // Record adds a release to a transaction that gives service o other code. isRollback is set for "service rollback".
@@ -63,14 +76,16 @@ func Record(ctx context.Context, tx *store.Tx, o *object.Service, isRollback boo
 	if e.r == nil {
 		return
 	}
-	e.complete(e.r)
+	if e.r.IsRecorded() {
+		e.complete(e.r)
+		e.r.Origin = 0
+		// The next rollback must go further back, and not to the release that the user has just left.
+		if previous := release.Previous(e.history, e.now); isRollback && release.Repeats(previous, e.r) {
+			e.r.Origin = cmp.Or(previous.Origin, previous.Number)
+		}
+	}
 	step := e.r.Step(o.Spec.Name)
 	step.Auth, step.Restricted = o.Auth, o.Restricted
-	e.r.Origin = 0
-	// The next rollback must go further back, and not to the release that the user has just left.
-	if previous := release.Previous(e.history, e.now); isRollback && release.Repeats(previous, e.r) {
-		e.r.Origin = cmp.Or(previous.Origin, previous.Number)
-	}
 	if e.r.Number == last.Number {
 		tx.Update(e.r)
 		return

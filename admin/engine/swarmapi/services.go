@@ -259,6 +259,9 @@ func (a *API) updateService(w http.ResponseWriter, r *http.Request) error {
 // rollBack swaps a service's spec and its previous spec.
 func (a *API) rollBack(ctx context.Context, seen *store.Snapshot, svc *object.Service, version swarm.Version) error {
 	if svc.PreviousSpec != nil {
+		if _, err := stackhistory.Admit(ctx, seen, object.Copy(svc.PreviousSpec), deploys(svc, *svc.PreviousSpec)); err != nil {
+			return err
+		}
 		if err := a.checkDraft(ctx, volumeapi.Draft{State: seen}, svc, *svc.PreviousSpec); err != nil {
 			return err
 		}
@@ -306,7 +309,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 	if err := cmp.Or(checkChange(old, spec), CheckLabels(old, spec), guardMounts(r.Context(), s, old, spec)); err != nil {
 		return nil, err
 	}
-	if err := stackhistory.Admit(r.Context(), s, &spec, deploys(old, spec)); err != nil {
+	if warnings, err = stackhistory.Admit(r.Context(), s, &spec, deploys(old, spec)); err != nil {
 		return nil, err
 	}
 	// Only admins may give a service access to the host. The check is skipped if the tasks
@@ -333,7 +336,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 			auth = old.PreviousAuth
 		}
 	}
-	warnings = slices.Concat(a.pinner(s, old, &spec, auth).settle(r), dormantWarnings(old, spec), homes.Warnings(s, spec), volumeapi.ServiceWarnings(s, old, spec))
+	warnings = slices.Concat(warnings, a.pinner(s, old, &spec, auth).settle(r), dormantWarnings(old, spec), homes.Warnings(s, spec), volumeapi.ServiceWarnings(s, old, spec))
 	return append(warnings, a.serviceWarnings(spec)...), a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		old, err := swarmstate.FindService(s, ref)
 		if err != nil {

@@ -196,7 +196,7 @@ func (p *stackPlanner) addNetwork(req network.CreateRequest) error {
 	if err != nil {
 		return err
 	}
-	if old, ok := exactlyNamed(p.state.Networks, req.Name); ok && !old.PendingDelete && old.Spec.Labels[api.StackLabel] == p.name {
+	if old := p.ownNetwork(req.Name); old != nil {
 		step = step.Existing(old.ID, old.Version, nil)
 		for _, c := range api.DiffSpecs(old.Spec, n.Spec) {
 			p.advise(fmt.Sprintf("network %s keeps its %s: networks cannot be changed", req.Name, c.Field))
@@ -205,6 +205,16 @@ func (p *stackPlanner) addNetwork(req network.CreateRequest) error {
 		return err
 	}
 	p.Steps = append(p.Steps, step)
+	return nil
+}
+
+// ownNetwork returns the stack's network of a name, or nil. One that was removed keeps the name until its tasks have ended.
+func (p *stackPlanner) ownNetwork(name string) *object.Network {
+	for n := range p.state.Networks.By(store.ByName, name) {
+		if n.Spec.Name == name && !n.PendingDelete && n.Spec.Labels[api.StackLabel] == p.name {
+			return n
+		}
+	}
 	return nil
 }
 
