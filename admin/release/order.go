@@ -116,8 +116,6 @@ func (s State) hasArrived(step *object.ReleaseStep) bool {
 	case step.Run != 0 && live.JobStatus != nil:
 		// A job may be run again with an unchanged spec, so only its iteration shows the request.
 		return live.JobStatus.JobIteration.Index >= step.Run
-	case step.Run != 0:
-		return live.Spec.TaskTemplate.ForceUpdate >= step.Run
 	}
 	return digest(live.Spec) != step.Before
 }

@@ -79,11 +79,9 @@ func Plan(last *object.Release, want Wanted, now State) Planned {
 	for _, spec := range inOrder(want.Stack, specs) {
 		p.add(spec)
 	}
+	p.addFollowers(specs)
 	for _, name := range removed {
 		p.addRemoval(name)
-	}
-	if want.BackTo != nil {
-		p.restartForFolders()
 	}
 	p.markBystanders()
 	p.warnOfVariables()

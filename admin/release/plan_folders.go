@@ -8,35 +8,43 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/api"
 	"skep/exec/filetree"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
 
-// The volume of a project's folder gets a version of its files when a task that carries the version starts. A failed
-// migration has thus brought its files although the application was never updated. A rollback runs no job, and would
-// leave them there.
+// The volume of a project's folder gets a version of its files whenever a task that carries the version starts. So all
+// services that mount it must carry the same one, and a release only one that is meant to run.
 
-// restartForFolders restarts the unchanged services that share a folder with a job which gets another version of it
-// without running, or with a service that is removed.
-func (p *planner) restartForFolders() {
-	var left []map[string]string
+// followers returns the services that keep running although the file lacks them, and that share a folder with a wanted
+// one. They get its version, or their next task would take the folder back. A job needs none, because the folder
+// returns to the version of the other tasks when it ends.
+func (p *planner) followers(wanted []swarm.ServiceSpec) (specs []swarm.ServiceSpec) {
 	for _, step := range p.Release.Steps {
-		if step.Skips || step.Action == object.StepRemove {
-			left = append(left, versionsOf(&p.now.Service(step.Name).Spec))
-		}
-	}
-	for i := range p.Release.Steps {
-		step := &p.Release.Steps[i]
-		if step.Action != object.StepKeep || object.IsJob(step.Spec.Mode) {
+		live := p.now.Service(step.Name)
+		if step.Action != object.StepLeave || live.JobStatus != nil {
 			continue
 		}
-		if slices.ContainsFunc(left, func(other map[string]string) bool { return hasOtherVersion(other, step.Spec) }) {
-			step.Action = object.StepUpdate
-			step.Run = p.now.Service(step.Name).Spec.TaskTemplate.ForceUpdate + 1
-			p.Changes[step.Name] = []api.StackChange{{Field: "Files", To: "as in this release"}}
+		spec, shares := object.Copy(live.Spec), false
+		for volume := range versionsOf(&spec) {
+			if i := slices.IndexFunc(wanted, func(other swarm.ServiceSpec) bool { return versionsOf(&other)[volume] != "" }); i >= 0 {
+				takeVersion(&spec, &wanted[i], volume)
+				shares = true
+			}
 		}
+		if shares {
+			specs = append(specs, spec)
+		}
+	}
+	return specs
+}
+
+// addFollowers replaces the steps that leave the [planner.followers] alone. The release is not judged by them.
+func (p *planner) addFollowers(wanted []swarm.ServiceSpec) {
+	for _, spec := range p.followers(wanted) {
+		p.Release.Steps = slices.DeleteFunc(p.Release.Steps, func(step object.ReleaseStep) bool { return step.Name == spec.Name })
+		p.add(spec)
+		p.Release.Step(spec.Name).Bystander = true
 	}
 }
 
@@ -67,7 +75,7 @@ func (s State) withArrivedFiles(r *object.Release, spec swarm.ServiceSpec) swarm
 // takeVersion gives spec the label and the secrets with which another carries the folder of a volume, if it does.
 func takeVersion(spec, other *swarm.ServiceSpec, volume string) {
 	own, others := versionsOf(spec)[volume], versionsOf(other)[volume]
-	if others == "" {
+	if others == "" || others == own {
 		return
 	}
 	c := spec.TaskTemplate.ContainerSpec
@@ -88,13 +96,4 @@ func takeVersion(spec, other *swarm.ServiceSpec, volume string) {
 func versionsOf(spec *swarm.ServiceSpec) map[string]string {
 	versions, _ := labelspec.FolderVersions(cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Labels) // the swarm has checked it
 	return versions
-}
-
-func hasOtherVersion(versions map[string]string, spec *swarm.ServiceSpec) bool {
-	for volume, own := range versionsOf(spec) {
-		if other, ok := versions[volume]; ok && other != own {
-			return true
-		}
-	}
-	return false
 }

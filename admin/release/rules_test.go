@@ -270,16 +270,18 @@ func TestRule11_AnotherClientDoesNotEndSafeUpdates(t *testing.T) {
 	}
 }
 
-func TestRule6_ARollbackTakesBackTheFilesOfAFailedMigration(t *testing.T) {
-	first := succeeded(1, specOf("db", "1"), specOf("migrate", "1", job, code("1")), specOf("web", "1", code("1")))
-	now := stateOf(specOf("db", "1"), specOf("migrate", "1", job, code("2")), specOf("web", "1", code("1")))
-	back := Plan(first, Wanted{Stack: "s", BackTo: first}, now).Release
-	web := back.Step("s_web")
-	if got := actions(back); got != "keep db, update migrate, update web" || now.hasArrived(web) {
-		t.Errorf("got %s", got)
+func TestRule6_AServiceOutsideTheFileDoesNotTakeAFolderBack(t *testing.T) {
+	before := []swarm.ServiceSpec{specOf("db", "1"), specOf("web", "1", code("1")), specOf("worker", "1", code("1"))}
+	now, web := stateOf(before...), specOf("web", "1", code("2"))
+	r := plan(succeeded(1, before...), now, web).Release
+	if got := actions(r); got != "leave db, update web, update worker" || !same(*r.Step("s_worker").Spec, specOf("worker", "1", code("2"))) {
+		t.Fatalf("got %s", got)
 	}
-	if now.Service("s_web").Spec.TaskTemplate.ForceUpdate++; !now.hasArrived(web) {
-		t.Error("a new leader would restart the site again")
+	for _, spec := range r.Specs() {
+		now.put(*spec)
+	}
+	if again := plan(r, now, web).Release; !Repeats(r, again) || !allSent(again) {
+		t.Errorf("the same deploy again: %s", actions(again))
 	}
 }
 

@@ -116,7 +116,7 @@ func (cur *run) round(ctx context.Context) (hasSent bool, _ error) {
 // for good. No more steps are sent then, but a rollback takes back as much as it can.
 func cannotSucceed(r *object.Release, statuses map[string]serviceStatus) bool {
 	for name, status := range statuses {
-		hasFailed := status.condition == failed && r.Step(name).Changes()
+		hasFailed := status.condition == failed && r.Step(name).Changes() && !r.Step(name).Bystander
 		if status.condition == replaced || hasFailed && !r.IsRollback() {
 			return true
 		}

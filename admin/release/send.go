@@ -35,9 +35,6 @@ func Send(ctx context.Context, c client.ServiceAPIClient, step *object.ReleaseSt
 	spec := object.Copy(*step.Spec)
 	// No Compose file has this counter of forced updates. Resetting it would restart the tasks.
 	spec.TaskTemplate.ForceUpdate = live.Spec.TaskTemplate.ForceUpdate
-	if live.JobStatus == nil {
-		spec.TaskTemplate.ForceUpdate = max(spec.TaskTemplate.ForceUpdate, step.Run)
-	}
 	updated, err := c.ServiceUpdate(ctx, live.ID, client.ServiceUpdateOptions{Version: live.Version, Spec: spec, EncodedRegistryAuth: auth})
 	return updated.Warnings, err
 }

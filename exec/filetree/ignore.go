@@ -2,9 +2,8 @@ package filetree
 
 import (
 	"path"
-	"strings"
 
-	"github.com/go-git/go-git/v5/plumbing/format/gitignore"
+	"github.com/git-pkgs/gitignore"
 )
 
 // Ignore has the .gitignore files that apply to a folder. Its paths are relative to the top of the checkout.
@@ -26,21 +25,13 @@ func (i *Ignore) Matcher() Matcher {
 	if i == nil || len(i.Files) == 0 {
 		return func(string, bool) bool { return false }
 	}
-	var patterns []gitignore.Pattern
+	matcher := gitignore.New("")
 	for _, f := range i.Files {
-		for line := range strings.Lines(f.Text) {
-			if line = strings.TrimRight(line, "\r\n"); strings.TrimSpace(line) != "" && line[0] != '#' {
-				patterns = append(patterns, gitignore.ParsePattern(line, elements(f.Dir)))
-			}
-		}
+		matcher.AddPatterns([]byte(f.Text), f.Dir)
 	}
-	matcher := gitignore.NewMatcher(patterns)
-	return func(name string, isDir bool) bool { return matcher.Match(elements(path.Join(i.Folder, name)), isDir) }
-}
-
-func elements(name string) []string {
-	if name == "" || name == "." {
-		return nil
+	return func(name string, isDir bool) bool {
+		name = path.Join(i.Folder, name)
+		isCheckout := name == "" || name == "."
+		return !isCheckout && matcher.MatchPath(name, isDir)
 	}
-	return strings.Split(name, "/")
 }

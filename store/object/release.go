@@ -88,7 +88,7 @@ type ReleaseStep struct {
 	// Restricted is [Revision.Restricted] for Spec, so that an admin's rollback does not lift it.
 	Restricted bool
 	// Before is a digest of the spec that the service had. Run is the iteration that a job is to have
-	// next or, to restart another service, its next ForceUpdate. With them a new leader knows whether the step has arrived.
+	// next. With them a new leader knows whether the step has arrived.
 	Before string
 	Run    uint64
 	// Skips changes a job without running it. Done is set only by version 1.0.0, and is not read.
