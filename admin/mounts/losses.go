@@ -84,7 +84,7 @@ func Losses(in Input, p Plan, inspect func(volume string) Content) (losses []str
 		case hadFiles && m.isEmpty():
 			losses = append(losses, fmt.Sprintf("%s has files at %s, and would get an empty folder there, because %s is missing or empty", m.Service.Name, plain(m.Target), m.Key))
 		case len(m.Lacking) > 0:
-			losses = append(losses, fmt.Sprintf("%s has files at %s that git ignores and this checkout's %s lacks, so build or copy them first: %s", m.Service.Name, plain(m.Target), m.Key, filetree.Some(m.Lacking)))
+			losses = append(losses, fmt.Sprintf("%s has files at %s that git ignores and this checkout's %s lacks: %s", m.Service.Name, plain(m.Target), m.Key, filetree.Some(m.Lacking)))
 		case leavesFolder:
 			losses = append(losses, fmt.Sprintf("%s had its data at %s in %s on %s, and would get volume %s there", m.Service.Name, plain(m.Target), m.Earlier.Data, names(m.Nodes), m.Folder.Name))
 		}

@@ -105,7 +105,12 @@ func (s State) sameDeploy(target, present *object.Release) bool {
 		old, now := s.restored(target, spec.Name), s.restored(present, spec.Name)
 		return !same(withoutOldPages(old, now.Labels), now)
 	}
-	return len(target.Specs()) == len(present.Specs()) && !slices.ContainsFunc(present.Specs(), differs)
+	isPruned := func(step object.ReleaseStep) bool { // a service that ran on beside the file of the target
+		later := present.Step(step.Name)
+		return step.Action == object.StepLeave && later != nil && later.Action == object.StepRemove
+	}
+	sameServices := len(target.Specs()) == len(present.Specs()) && !slices.ContainsFunc(target.Steps, isPruned)
+	return sameServices && !slices.ContainsFunc(present.Specs(), differs)
 }
 
 // Doubt says why the swarm cannot know whether target, the result of [Previous], is the last good deploy. It returns ""

@@ -51,10 +51,9 @@ func (s State) awaitedMigration(r *object.Release) string {
 func concerns(r *object.Release, live *swarm.Service) bool {
 	name := live.Spec.Name
 	needs := append(waitsFor(r.Stack, &live.Spec), name)
-	return live.JobStatus == nil || slices.ContainsFunc(r.Steps, func(other object.ReleaseStep) bool {
-		waitsForIt := other.Spec != nil && slices.Contains(waitsFor(r.Stack, other.Spec), name)
-		return waitsForIt || other.Unsent() && slices.Contains(needs, other.Name)
-	})
+	isChanged := func(other object.ReleaseStep) bool { return other.Unsent() && slices.Contains(needs, other.Name) }
+	isMigration := live.JobStatus == nil || len(dependentsOf(r, name)) > 0
+	return isMigration || slices.ContainsFunc(r.Steps, isChanged)
 }
 
 // awaiting returns the status of a service whose step waits for a migration. The wait has no time limit.

@@ -79,7 +79,7 @@ func (s State) blockerOf(r *object.Release, step *object.ReleaseStep, statuses m
 		}
 	}
 	mustRun := step.Action == object.StepUpdate && !r.AtOnce
-	return awaited(r, step.Spec, mustRun, statuses, due)
+	return cmp.Or(awaited(r, step.Spec, mustRun, statuses, due), s.migrationInFolder(r, step))
 }
 
 // awaited returns the first dependency of a spec that is not ready, or "". A dependency is ready once its
@@ -102,6 +102,16 @@ func awaited(r *object.Release, spec *swarm.ServiceSpec, mustRun bool, statuses 
 		}
 	}
 	return ""
+}
+
+// dependentsOf returns the steps of the services that wait for a service.
+func dependentsOf(r *object.Release, service string) (steps []*object.ReleaseStep) {
+	for i := range r.Steps {
+		if step := &r.Steps[i]; step.Spec != nil && slices.Contains(waitsFor(r.Stack, step.Spec), service) {
+			steps = append(steps, step)
+		}
+	}
+	return steps
 }
 
 // hasArrived reports whether the swarm has taken a step's request, although the step is not marked as sent.

@@ -2,6 +2,7 @@ package release
 
 import (
 	"cmp"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -46,6 +47,40 @@ func (p *planner) addFollowers(wanted []swarm.ServiceSpec) {
 		p.add(spec)
 		p.Release.Step(spec.Name).Bystander = true
 	}
+}
+
+// migrationInFolder returns the unfinished migration that shares a folder with the service of a step, or "". The step
+// waits for it even without depends_on, or its files would reach the services that do wait.
+func (s State) migrationInFolder(r *object.Release, step *object.ReleaseStep) string {
+	own := versionsOf(step.Spec)
+	if r.AtOnce || len(own) == 0 || isNeededByJob(r, step) {
+		return ""
+	}
+	for i := range r.Steps {
+		job := &r.Steps[i]
+		runs := job.Action == object.StepUpdate && object.IsJob(job.Spec.Mode) && !job.Skips
+		if !runs || len(dependentsOf(r, job.Name)) == 0 {
+			continue
+		}
+		shares := slices.ContainsFunc(slices.Collect(maps.Keys(versionsOf(job.Spec))), func(volume string) bool { return own[volume] != "" })
+		if shares && (job.Unsent() || s.statusOf(r, job).condition != settled) {
+			return job.Name
+		}
+	}
+	return ""
+}
+
+// isNeededByJob reports whether the service of a step is a job, or one waits for it, perhaps through others.
+func isNeededByJob(r *object.Release, step *object.ReleaseStep) bool {
+	found := []*object.ReleaseStep{step}
+	for i := 0; i < len(found); i++ {
+		if object.IsJob(found[i].Spec.Mode) {
+			return true
+		}
+		isKnown := func(other *object.ReleaseStep) bool { return slices.Contains(found, other) }
+		found = append(found, slices.DeleteFunc(dependentsOf(r, found[i].Name), isKnown)...)
+	}
+	return false
 }
 
 // withArrivedFiles gives a spec of release r the versions that its folders really had then. A rollback must not bring

@@ -353,3 +353,31 @@ func TestRule9_AJobWhoseNodeHasDiedFailsAndRunsAgain(t *testing.T) {
 		t.Errorf("the same deploy has the step %+v", step)
 	}
 }
+
+func TestRule10_AFolderWaitsForItsMigration(t *testing.T) {
+	stack := func(version string) []swarm.ServiceSpec {
+		return []swarm.ServiceSpec{
+			specOf("a-worker", "1", code(version)), specOf("db", "1", code(version)),
+			specOf("migrate", "1", job, after("db"), code(version)), specOf("web", "1", after("migrate"), code(version)),
+		}
+	}
+	for result, want := range map[string]string{"complete": "db migrate a-worker web", "failed": "db migrate"} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fakeSwarm{State: stateOf(stack("1")...), after: only("s_migrate", 0, result)}
+			if f.run(t, plan(nil, f.State, stack("2")...)); strings.Join(f.sent, " ") != want {
+				t.Errorf("%s: sent %q", result, f.sent)
+			}
+		})
+	}
+}
+
+func TestRule13_APruneIsADeployOfItsOwn(t *testing.T) {
+	web, worker := specOf("web", "2"), specOf("worker", "1")
+	history := []*object.Release{succeeded(1, specOf("web", "1"), worker), plan(nil, stateOf(web, worker), web).Release, prune(stateOf(web, worker), web).Release}
+	for i, r := range history {
+		r.Number, r.Outcome = uint64(i+1), object.Succeeded
+	}
+	if got := Previous(history, stateOf(web)); got.Number != 2 {
+		t.Errorf("a rollback returns to release %d", got.Number)
+	}
+}

@@ -322,7 +322,7 @@ func TestRule5_AFreshCloneDoesNotStripIgnoredFiles(t *testing.T) {
 	first, _, _ := w.plan(t, file)
 	w = w.deployed(t, file)
 	w.known.Decided.Mounts = first.Decisions
-	if w.dir = checkout(); !strings.Contains(w.outcome(t, file), "first: app.1.js, config.php, vendor.") {
+	if w.dir = checkout(); !strings.Contains(w.outcome(t, file), "lacks: app.1.js, config.php, vendor.") {
 		t.Errorf("a fresh clone: %s", w.outcome(t, file))
 	}
 	if w.dir = checkout("vendor/other", "config.php", "app.2.js"); strings.Contains(w.outcome(t, file), "refused") {

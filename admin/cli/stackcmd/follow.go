@@ -240,7 +240,7 @@ func (f *follower) show(r api.Release) error {
 		retreats := r.Outcome == object.Deploying && s.Fails
 		switch {
 		case retreats && !before.Fails:
-			fmt.Fprintf(f.docker.Out(), "Service %s does not start in its old version, and returns to what it ran\n", s.Name)
+			fmt.Fprintf(f.docker.Out(), "The old version does not start, so service %s returns to what it ran\n", s.Name)
 		case s.Sent && !before.Sent && s.Action != object.StepKeep && !retreats:
 			fmt.Fprintln(f.docker.Out(), f.sentLine(s))
 		}
