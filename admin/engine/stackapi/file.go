@@ -12,7 +12,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
-	"skep/admin/engine/swarmapi"
+	"skep/admin/engine/stackhistory"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/release"
 	"skep/store"
@@ -87,7 +87,7 @@ func (a *API) keep(ctx context.Context, name string, sent api.StackFile) (reply 
 		return put(tx, o)
 	})
 	if err == nil {
-		swarmapi.SweepStacks(ctx, a.State) // the stack may have been removed meanwhile
+		stackhistory.Sweep(ctx, a.State) // the stack may have been removed meanwhile
 	}
 	return reply, err
 }

@@ -403,7 +403,7 @@ func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
 		return httproute.KeepGuarded(tx, o, nil)
 	})
 	if err == nil && hasFile {
-		SweepStacks(r.Context(), a.State)
+		stackhistory.Sweep(r.Context(), a.State)
 	}
 	return err
 }

@@ -73,32 +73,3 @@ func lostMounts(s *store.Snapshot, old, spec swarm.ServiceSpec) (lost []string) 
 	}
 	return lost
 }
-
-// maxRemembered limits how many removed stacks keep decisions. A manager cannot see that a node's folder was deleted.
-const maxRemembered = 100
-
-// sweepDecisions reduces the decisions of removed stacks to the mounts whose data may still be on a node. A volume of
-// the swarm needs none, because its own record says what it stands for.
-func sweepDecisions(tx *store.Tx, removed []*object.StackDecisions) {
-	slices.SortFunc(removed, func(a, b *object.StackDecisions) int { return b.UpdatedAt.Compare(a.UpdatedAt) })
-	for i, d := range removed {
-		left := &object.StackDecisions{ID: d.ID, Meta: d.Meta}
-		left.Mounts = slices.DeleteFunc(slices.Clone(d.Mounts), func(m object.MountDecision) bool { return !mayHaveData(tx.Base(), m) })
-		switch {
-		case len(left.Mounts) == 0 || i >= maxRemembered:
-			tx.Delete(d)
-		case len(left.Mounts) < len(d.Mounts) || d.ReadAs != "":
-			tx.Update(left)
-		}
-	}
-}
-
-func mayHaveData(s *store.Snapshot, m object.MountDecision) bool {
-	for n := range s.Nodes.All() {
-		hasVolume := m.As == object.MountLocal && slices.ContainsFunc(n.Homes, func(h object.Home) bool { return slices.Contains(h.Volumes, m.Data) })
-		if hasVolume || slices.Contains(m.Nodes, n.ID) {
-			return true
-		}
-	}
-	return false
-}

@@ -1,4 +1,4 @@
-package swarmapi
+package stackhistory
 
 import (
 	"context"
@@ -10,12 +10,12 @@ import (
 	"skep/store/object"
 )
 
-// SweepStacks deletes the kept Compose file and the history of releases of each stack that has no services left.
+// Sweep deletes the kept Compose file and the history of releases of each stack that has no services left.
 // Docker's API has no request that removes a stack: a stack is gone when its last service is.
 //
 // Call it after a service was removed, and not in the same transaction. There, two clients that remove the last two
 // services at once would each still see the other's. An error is only logged, because the next call catches up.
-func SweepStacks(ctx context.Context, state *swarmstate.State) {
+func Sweep(ctx context.Context, state *swarmstate.State) {
 	err := state.Change(context.WithoutCancel(ctx), func(s *store.Snapshot, tx *store.Tx) error {
 		used := map[string]bool{}
 		for o := range s.Services.All() {
@@ -52,4 +52,33 @@ func SweepStacks(ctx context.Context, state *swarmstate.State) {
 func bringsServices(r *object.Release) bool {
 	return r != nil && r.Outcome == object.Deploying && !r.Begun &&
 		slices.ContainsFunc(r.Steps, func(s object.ReleaseStep) bool { return s.Action == object.StepCreate && !s.Sent })
+}
+
+// maxRemembered limits how many removed stacks keep decisions. A manager cannot see that a node's folder was deleted.
+const maxRemembered = 100
+
+// sweepDecisions reduces the decisions of removed stacks to the mounts whose data may still be on a node. A volume of
+// the swarm needs none, because its own record says what it stands for.
+func sweepDecisions(tx *store.Tx, removed []*object.StackDecisions) {
+	slices.SortFunc(removed, func(a, b *object.StackDecisions) int { return b.UpdatedAt.Compare(a.UpdatedAt) })
+	for i, d := range removed {
+		left := &object.StackDecisions{ID: d.ID, Meta: d.Meta}
+		left.Mounts = slices.DeleteFunc(slices.Clone(d.Mounts), func(m object.MountDecision) bool { return !mayHaveData(tx.Base(), m) })
+		switch {
+		case len(left.Mounts) == 0 || i >= maxRemembered:
+			tx.Delete(d)
+		case len(left.Mounts) < len(d.Mounts) || d.ReadAs != "":
+			tx.Update(left)
+		}
+	}
+}
+
+func mayHaveData(s *store.Snapshot, m object.MountDecision) bool {
+	for n := range s.Nodes.All() {
+		hasVolume := m.As == object.MountLocal && slices.ContainsFunc(n.Homes, func(h object.Home) bool { return slices.Contains(h.Volumes, m.Data) })
+		if hasVolume || slices.Contains(m.Nodes, n.ID) {
+			return true
+		}
+	}
+	return false
 }
