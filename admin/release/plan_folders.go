@@ -18,9 +18,10 @@ import (
 // services that mount it must carry the same one, and a release only one that is meant to run.
 
 // followers returns the services that keep running although the file lacks them, and that share a folder with a wanted
-// one. They get its version, or their next task would take the folder back. A job needs none, because the folder
-// returns to the version of the other tasks when it ends.
+// one. They get its version, or their next task would take the folder back. A job neither follows nor leads, because
+// the folder returns to the version of the other tasks when it ends.
 func (p *planner) followers(wanted []swarm.ServiceSpec) (specs []swarm.ServiceSpec) {
+	wanted = slices.DeleteFunc(slices.Clone(wanted), func(spec swarm.ServiceSpec) bool { return object.IsJob(spec.Mode) })
 	for _, step := range p.Release.Steps {
 		live := p.now.Service(step.Name)
 		if step.Action != object.StepLeave || live.JobStatus != nil {
@@ -44,7 +45,9 @@ func (p *planner) followers(wanted []swarm.ServiceSpec) (specs []swarm.ServiceSp
 func (p *planner) addFollowers(wanted []swarm.ServiceSpec) {
 	for _, spec := range p.followers(wanted) {
 		p.Release.Steps = slices.DeleteFunc(p.Release.Steps, func(step object.ReleaseStep) bool { return step.Name == spec.Name })
+		warnings := p.Warnings
 		p.add(spec)
+		p.Warnings = warnings // it returns to no file, so nothing that was done by hand is undone
 		p.Release.Step(spec.Name).Bystander = true
 	}
 }
