@@ -18,13 +18,13 @@ import (
 // services that mount it must carry the same one, and a release only one that is meant to run.
 
 // followers returns the services that keep running although the file lacks them, and that share a folder with a wanted
-// one. They get its version, or their next task would take the folder back. A job neither follows nor leads, because
-// the folder returns to the version of the other tasks when it ends.
+// one. They get its version, or their next task would take the folder back. What runs once neither follows nor leads,
+// because the folder returns to the version of the other tasks when it ends.
 func (p *planner) followers(wanted []swarm.ServiceSpec) (specs []swarm.ServiceSpec) {
-	wanted = slices.DeleteFunc(slices.Clone(wanted), func(spec swarm.ServiceSpec) bool { return object.IsJob(spec.Mode) })
+	wanted = slices.DeleteFunc(slices.Clone(wanted), runsOnce)
 	for _, step := range p.Release.Steps {
 		live := p.now.Service(step.Name)
-		if step.Action != object.StepLeave || live.JobStatus != nil {
+		if step.Action != object.StepLeave || runsOnce(live.Spec) {
 			continue
 		}
 		spec, shares := object.Copy(live.Spec), false
@@ -39,6 +39,12 @@ func (p *planner) followers(wanted []swarm.ServiceSpec) (specs []swarm.ServiceSp
 		}
 	}
 	return specs
+}
+
+// runsOnce reports whether a service is a job, or has tasks that are never restarted.
+func runsOnce(spec swarm.ServiceSpec) bool {
+	policy := spec.TaskTemplate.RestartPolicy
+	return object.IsJob(spec.Mode) || policy != nil && policy.Condition == swarm.RestartPolicyConditionNone
 }
 
 // addFollowers replaces the steps that leave the [planner.followers] alone. The release is not judged by them.

@@ -381,3 +381,20 @@ func TestRule13_APruneIsADeployOfItsOwn(t *testing.T) {
 		t.Errorf("a rollback returns to release %d", got.Number)
 	}
 }
+
+func TestRule6_WhatRunsOnceNeitherLeadsNorFollowsAFolder(t *testing.T) {
+	neverRestarted := func(s *swarm.ServiceSpec) {
+		s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+	}
+	for _, once := range []func(*swarm.ServiceSpec){job, neverRestarted} {
+		before := []swarm.ServiceSpec{specOf("seed", "1", once, code("1")), specOf("web", "1", code("1"))}
+		for want, spec := range map[string]swarm.ServiceSpec{
+			"leave web, update seed": specOf("seed", "1", once, code("2")),
+			"leave seed, update web": specOf("web", "1", code("2")),
+		} {
+			if got := actions(plan(succeeded(1, before...), stateOf(before...), spec).Release); got != want {
+				t.Errorf("got %s, want %s", got, want)
+			}
+		}
+	}
+}
