@@ -76,7 +76,11 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 	if live == nil {
 		return serviceStatus{condition: replaced, state: "was removed"}
 	}
-	t := tallyOf(live, s.tasksOf(live), r.Since)
+	since := r.Since
+	if step.Bystander {
+		since = 0 // it only gets a warning, for which its earlier crashes count too
+	}
+	t := tallyOf(live, s.tasksOf(live), since)
 	if !hasSpecOf(live, step) {
 		return withOtherSpec(live, t)
 	}
@@ -115,10 +119,9 @@ func hasSpecOf(live *swarm.Service, step *object.ReleaseStep) bool {
 
 // byPorts returns the status of a service whose tasks have settled. With a port or a route it must answer there.
 func byPorts(step *object.ReleaseStep, t tally, status serviceStatus) serviceStatus {
-	isServer := hasRoutes(step.Spec) || len(object.PortsOf(step.Spec.EndpointSpec)) > 0
 	deaf := slices.IndexFunc(t.running, Task.isDeaf)
 	switch {
-	case isServer && status.completed:
+	case hasPorts(step.Spec) && status.completed:
 		ended := serviceStatus{condition: failed, state: "does not serve: its program has ended with code 0", culprit: t.completed[0].ID}
 		if normal(*step.Spec).TaskTemplate.RestartPolicy.Condition == swarm.RestartPolicyConditionAny {
 			ended.condition = failing // the swarm is about to replace the task
@@ -129,6 +132,11 @@ func byPorts(step *object.ReleaseStep, t tally, status serviceStatus) serviceSta
 		return serviceStatus{condition: silent, state: state, culprit: t.running[deaf].ID}
 	}
 	return status
+}
+
+// hasPorts reports whether a service has a route or a published port.
+func hasPorts(spec *swarm.ServiceSpec) bool {
+	return hasRoutes(spec) || len(object.PortsOf(spec.EndpointSpec)) > 0
 }
 
 // withOtherSpec returns the state of a service that no longer has the spec of its step. It has been rolled

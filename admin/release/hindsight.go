@@ -59,7 +59,10 @@ func (s State) noteCrashes(r *object.Release, step *object.ReleaseStep, at time.
 	step.State = status.state
 	step.Task = status.culprit
 	r.Error = strings.TrimSpace(fmt.Sprintf("%s\nservice %s: %s", r.Error, step.Name, step.State))
-	if len(crashes) > 1 && at.Sub(r.Ended) < blameTime {
+	// A program that exits while its database restarts crashes a few times, and then stays up.
+	hasStayedUp := func(t Task) bool { return t.runs() && t.lifetime(at) > 2*crashes[0].lifetime(at) }
+	keepsCrashing := len(crashes) > 1 && !slices.ContainsFunc(s.tasksOf(s.Service(step.Name)), hasStayedUp)
+	if keepsCrashing && at.Sub(r.Ended) < blameTime {
 		r.Outcome = object.Failed
 	}
 }

@@ -13,9 +13,21 @@ import (
 // cut it, and so would restarting the database. A release therefore sends nothing while the migration of an earlier
 // one runs.
 
+// actsAsJob reports whether a service is used like a job without being declared as one: it has no ports and is never
+// restarted, and its last task to end without a failure did so by itself. A server's task is stopped instead.
+func (s State) actsAsJob(live *swarm.Service) bool {
+	if live.JobStatus != nil || !runsOnce(live.Spec) || hasPorts(&live.Spec) {
+		return false
+	}
+	tasks := s.tasksOf(live)
+	last := slices.IndexFunc(tasks, func(t Task) bool { return object.Ended(t.Status.State) && !t.died() && !t.PreDeploy })
+	return last >= 0 && tasks[last].Status.State == swarm.TaskStateComplete
+}
+
 // Migrates reports whether a service runs a job without a schedule, or its pre-deploy command.
 func (s State) Migrates(live *swarm.Service) bool {
-	tasks := slices.DeleteFunc(s.tasksOf(live), func(t Task) bool { return !isRunByRelease(live) && !t.PreDeploy })
+	isJob := isRunByRelease(live) || s.actsAsJob(live)
+	tasks := slices.DeleteFunc(s.tasksOf(live), func(t Task) bool { return !isJob && !t.PreDeploy })
 	t := tallyOf(live, tasks, 0)
 	// A node starts a task before the swarm hears of it, so one that is on its way counts. A job that keeps crashing
 	// always has such a task, though, and its fix would wait for ever.
@@ -52,7 +64,7 @@ func concerns(r *object.Release, live *swarm.Service) bool {
 	name := live.Spec.Name
 	needs := append(waitsFor(r.Stack, &live.Spec), name)
 	isChanged := func(other object.ReleaseStep) bool { return other.Unsent() && slices.Contains(needs, other.Name) }
-	isMigration := live.JobStatus == nil || len(dependentsOf(r, name)) > 0
+	isMigration := !runsOnce(live.Spec) || len(dependentsOf(r, name)) > 0
 	return isMigration || slices.ContainsFunc(r.Steps, isChanged)
 }
 

@@ -2,7 +2,6 @@ package release
 
 import (
 	"cmp"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -62,28 +61,58 @@ func (p *planner) addFollowers(wanted []swarm.ServiceSpec) {
 // waits for it even without depends_on, or its files would reach the services that do wait.
 func (s State) migrationInFolder(r *object.Release, step *object.ReleaseStep) string {
 	own := versionsOf(step.Spec)
-	if r.AtOnce || len(own) == 0 || isNeededByJob(r, step) {
+	if r.AtOnce || !s.hasOtherVersion(own) || isNeededByMigration(r, step) {
 		return ""
 	}
 	for i := range r.Steps {
 		job := &r.Steps[i]
-		runs := job.Action == object.StepUpdate && object.IsJob(job.Spec.Mode) && !job.Skips
-		if !runs || len(dependentsOf(r, job.Name)) == 0 {
+		if !runsMigration(r, job) {
 			continue
 		}
-		shares := slices.ContainsFunc(slices.Collect(maps.Keys(versionsOf(job.Spec))), func(volume string) bool { return own[volume] != "" })
-		if shares && (job.Unsent() || s.statusOf(r, job).condition != settled) {
+		if sharesFolder(job.Spec, own) && (job.Unsent() || s.statusOf(r, job).condition != settled) {
 			return job.Name
 		}
 	}
 	return ""
 }
 
-// isNeededByJob reports whether the service of a step is a job, or one waits for it, perhaps through others.
-func isNeededByJob(r *object.Release, step *object.ReleaseStep) bool {
+// hasOtherVersion reports whether a service has another version of one of these folders, which a failed migration
+// would have to leave in place.
+func (s State) hasOtherVersion(folders map[string]string) bool {
+	for _, live := range s.Services {
+		for volume, version := range versionsOf(&live.Spec) {
+			if wanted, ok := folders[volume]; ok && wanted != version {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func sharesFolder(spec *swarm.ServiceSpec, folders map[string]string) bool {
+	for volume := range versionsOf(spec) {
+		if folders[volume] != "" {
+			return true
+		}
+	}
+	return false
+}
+
+// runsMigration reports whether a step runs a pre-deploy command, or a job that other services wait for.
+func runsMigration(r *object.Release, step *object.ReleaseStep) bool {
+	sendsSpec := step.Action == object.StepUpdate || step.Action == object.StepCreate
+	if !sendsSpec || step.Skips {
+		return false
+	}
+	isAwaitedJob := object.IsJob(step.Spec.Mode) && len(dependentsOf(r, step.Name)) > 0
+	return isAwaitedJob || step.Spec.Labels[labelspec.PreDeploy] != ""
+}
+
+// isNeededByMigration reports whether a step runs a migration, or one waits for its service, perhaps through others.
+func isNeededByMigration(r *object.Release, step *object.ReleaseStep) bool {
 	found := []*object.ReleaseStep{step}
 	for i := 0; i < len(found); i++ {
-		if object.IsJob(found[i].Spec.Mode) {
+		if runsMigration(r, found[i]) {
 			return true
 		}
 		isKnown := func(other *object.ReleaseStep) bool { return slices.Contains(found, other) }

@@ -105,10 +105,16 @@ func (p *planner) hasOtherData(job *swarm.ServiceSpec) bool {
 // it repeat the earlier work. It keeps its present spec, unless it still has tasks that start or run.
 func (p *planner) withoutRun(old *object.ReleaseStep) swarm.ServiceSpec {
 	live, restored := p.now.Service(old.Name), p.now.restored(p.want.BackTo, old.Name)
-	if live == nil || live.JobStatus != nil || !old.Completed || same(live.Spec, *old.Spec) {
+	if live == nil || live.JobStatus != nil || same(live.Spec, *old.Spec) {
 		return restored
 	}
-	if t := tallyOf(live, p.now.tasksOf(live), 0); len(t.pending) > 0 || len(t.running) > 0 {
+	// A long run outlasts its release, which then does not record its end.
+	hasCompleted := func(r *object.Release) bool { return r.Step(old.Name) != nil && r.Step(old.Name).Completed }
+	isJob := p.now.actsAsJob(live) && slices.ContainsFunc(p.now.upTo(p.want.BackTo), hasCompleted)
+	if !isJob && !old.Completed {
+		return restored
+	}
+	if t := tallyOf(live, p.now.tasksOf(live), 0); !isJob && len(t.pending)+len(t.running) > 0 {
 		p.warn("service %s has not ended, so it runs once more as release %d had it", old.Name, p.want.BackTo.Number)
 		return restored
 	}

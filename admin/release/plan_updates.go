@@ -104,6 +104,10 @@ func (s State) applyDefaults(spec *swarm.ServiceSpec, defaults object.UpdateDefa
 	if applied.RollBack {
 		update.FailureAction = swarm.UpdateFailureActionRollback
 		spec.UpdateConfig = update
+		// A crash that fails the release must also undo the update. That alone is no reason to change a service.
+		if live := s.Service(spec.Name); live == nil || !same(live.Spec, *spec) {
+			update.Monitor = cmp.Or(update.Monitor, stableTime)
+		}
 	}
 	return applied
 }

@@ -163,6 +163,7 @@ func TestRule13_AReleaseThatCrashesLaterIsNoWayBack(t *testing.T) {
 		"it keeps crashing":      {tasks: []string{"failed", "failed", "running"}, want: 1},
 		"it has crashed once":    {tasks: []string{"failed", "running"}, want: 2, inDoubt: true},
 		"it crashes weeks later": {tasks: []string{"failed", "failed", "running"}, age: 500 * time.Hour, want: 2, inDoubt: true},
+		"it has lost its peer":   {tasks: []string{"failed", "failed", "running"}, up: time.Minute, want: 2, inDoubt: true},
 		"it has recovered":       {tasks: []string{"failed", "failed", "running"}, up: provenTime, want: 2},
 		"its node was restarted": {tasks: []string{"failed lost", "failed lost", "running"}, want: 2},
 	} {
@@ -358,10 +359,11 @@ func TestRule10_AFolderWaitsForItsMigration(t *testing.T) {
 	stack := func(version string) []swarm.ServiceSpec {
 		return []swarm.ServiceSpec{
 			specOf("a-worker", "1", code(version)), specOf("db", "1", code(version)),
+			specOf("cron", "1", job, code(version), func(s *swarm.ServiceSpec) { s.Labels[labelspec.Cron] = "@daily" }),
 			specOf("migrate", "1", job, after("db"), code(version)), specOf("web", "1", after("migrate"), code(version)),
 		}
 	}
-	for result, want := range map[string]string{"complete": "db migrate a-worker web", "failed": "db migrate"} {
+	for result, want := range map[string]string{"complete": "db migrate a-worker cron web", "failed": "db migrate"} {
 		synctest.Test(t, func(t *testing.T) {
 			f := &fakeSwarm{State: stateOf(stack("1")...), after: only("s_migrate", 0, result)}
 			if f.run(t, plan(nil, f.State, stack("2")...)); strings.Join(f.sent, " ") != want {
@@ -383,9 +385,6 @@ func TestRule13_APruneIsADeployOfItsOwn(t *testing.T) {
 }
 
 func TestRule6_WhatRunsOnceNeitherLeadsNorFollowsAFolder(t *testing.T) {
-	neverRestarted := func(s *swarm.ServiceSpec) {
-		s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
-	}
 	for _, once := range []func(*swarm.ServiceSpec){job, neverRestarted} {
 		before := []swarm.ServiceSpec{specOf("seed", "1", once, code("1")), specOf("web", "1", code("1"))}
 		for want, spec := range map[string]swarm.ServiceSpec{
@@ -396,5 +395,67 @@ func TestRule6_WhatRunsOnceNeitherLeadsNorFollowsAFolder(t *testing.T) {
 				t.Errorf("got %s, want %s", got, want)
 			}
 		}
+	}
+}
+
+func TestRule10_AFolderWaitsForAPreDeployCommand(t *testing.T) {
+	preDeploy := func(s *swarm.ServiceSpec) { s.Labels[labelspec.PreDeploy] = "migrate" }
+	stack := func(version string) []swarm.ServiceSpec {
+		return []swarm.ServiceSpec{
+			specOf("a-worker", "1", code(version)), specOf("db", "1", code(version)),
+			specOf("web", "1", preDeploy, after("db"), code(version)),
+		}
+	}
+	for result, want := range map[string]string{"running": "db web a-worker", "failed": "db web"} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fakeSwarm{State: stateOf(stack("1")...), after: only("s_web", 0, result)}
+			if f.run(t, plan(nil, f.State, stack("2")...)); strings.Join(f.sent, " ") != want {
+				t.Errorf("%s: sent %q", result, f.sent)
+			}
+		})
+	}
+}
+
+func TestRule8_AServiceThatHasEndedBeforeIsAMigration(t *testing.T) {
+	stack := func(version string) []swarm.ServiceSpec {
+		return []swarm.ServiceSpec{specOf("migrate", version, neverRestarted), specOf("web", version, after("migrate"))}
+	}
+	for lastEnd, want := range map[string]string{"complete": "s_migrate", "shutdown": ""} {
+		now := stateOf(stack("2")...)
+		now.setTasks("s_migrate", lastEnd, "running")
+		if got := now.awaitedMigration(plan(nil, now, stack("3")...).Release); got != want {
+			t.Errorf("after a task that is %s, the release waits for %q", lastEnd, got)
+		}
+	}
+	now := stateOf(stack("3")...)
+	now.setTasks("s_migrate", "complete")
+	now.History = []*object.Release{succeeded(1, stack("1")...), succeeded(2, stack("2")...), succeeded(3, stack("3")...)}
+	now.History[0].Step("s_migrate").Completed = true // the second run has outlasted its release
+	back := Plan(now.History[2], Wanted{Stack: "s", BackTo: now.History[1]}, now).Release
+	if got := actions(back); got != "keep migrate, update web" {
+		t.Errorf("the rollback: %s", got)
+	}
+}
+
+func TestRule11_ASiteIsWatchedForAsLongAsItIsJudged(t *testing.T) {
+	route := func(s *swarm.ServiceSpec) {
+		s.Labels["skep.http.host"], s.Labels["skep.http.port"] = "shop.example", "80"
+	}
+	older := *plan(nil, stateOf(), specOf("web", "1", route)).Release.Step("s_web").Spec
+	older.UpdateConfig.Monitor = 0
+	for version, want := range map[string]time.Duration{"1": 0, "2": stableTime} {
+		if got := plan(nil, stateOf(older), specOf("web", version, route)).Release.Step("s_web").Spec.UpdateConfig.Monitor; got != want {
+			t.Errorf("version %s is watched for %v, want %v", version, got, want)
+		}
+	}
+}
+
+func TestRule11_AServiceThatCrashedBeforeTheReleaseGetsAWarning(t *testing.T) {
+	before := []swarm.ServiceSpec{specOf("web", "1"), specOf("worker", "1")}
+	now := stateOf(before...)
+	now.setTasks("s_worker", "failed", "failed", "failed", "ready")
+	r := plan(succeeded(1, before...), now, specOf("web", "2"), before[1]).Release
+	if got := now.statusOf(r, r.Step("s_worker")); got.condition != failing {
+		t.Errorf("the worker is %q", got.state)
 	}
 }

@@ -199,7 +199,7 @@ func (p *stackPlanner) addNetwork(req network.CreateRequest) error {
 	if old := p.ownNetwork(req.Name); old != nil {
 		step = step.Existing(old.ID, old.Version, nil)
 		for _, c := range api.DiffSpecs(old.Spec, n.Spec) {
-			p.advise(fmt.Sprintf("network %s keeps its %s: networks cannot be changed", req.Name, c.Field))
+			p.advise(fmt.Sprintf("network %s keeps its %s: networks cannot be changed, so give it another name in the file", req.Name, c.Field))
 		}
 	} else if err = networkapi.CheckConflicts(p.state, n); err != nil {
 		return err
