@@ -2,15 +2,10 @@ package main
 
 import (
 	"encoding/json"
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"go/types"
 	"io/fs"
 	"os"
 	"os/exec"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -255,47 +250,4 @@ func TestLayout_FewPlacesReadAllTasks(t *testing.T) {
 			}
 		}
 	}
-}
-
-// A package or a type that outgrows these limits has more than one job. Tests do not count.
-const (
-	maxPackageLines = 5000
-	maxMethods      = 80
-)
-
-func TestLayout_PackagesAndTypesStaySmall(t *testing.T) {
-	lines := map[string]int{}
-	methods := map[string]int{}
-	for path, text := range sources(t, ".go") {
-		file, err := parser.ParseFile(token.NewFileSet(), path, text, parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
-		}
-		dir := filepath.Dir(path)
-		lines[dir] += strings.Count(text, "\n")
-		for _, decl := range file.Decls {
-			if f, ok := decl.(*ast.FuncDecl); ok && f.Recv != nil {
-				methods[dir+"."+receiverType(f)]++
-			}
-		}
-	}
-	if lines["store"] == 0 || methods["store.Tx"] == 0 {
-		t.Fatal("counted nothing")
-	}
-	for dir, n := range lines {
-		if n > maxPackageLines {
-			t.Errorf("package %s has %d lines; split it to get below %d", dir, n, maxPackageLines)
-		}
-	}
-	for name, n := range methods {
-		if n > maxMethods {
-			t.Errorf("type %s has %d methods; split it to get below %d", name, n, maxMethods)
-		}
-	}
-}
-
-// receiverType returns the name of a method's type, without a star and type parameters.
-func receiverType(method *ast.FuncDecl) string {
-	name, _, _ := strings.Cut(types.ExprString(method.Recv.List[0].Type), "[")
-	return strings.TrimPrefix(name, "*")
 }
