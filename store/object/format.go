@@ -20,8 +20,10 @@ import (
 type Format uint
 
 const (
-	// BaseFormat is the level of versions that report none, and of a new swarm.
+	// BaseFormat is the level of versions that report none.
 	BaseFormat Format = 2
+	// FoundingFormat is the level of a new swarm: that of the previous release, whose managers can so still join it.
+	FoundingFormat Format = 5
 	// CurrentFormat is the highest level that this program can decode.
 	CurrentFormat Format = 6
 )
@@ -157,6 +159,9 @@ type FormatStatus struct {
 	// Level is the swarm's, Highest that of the manager that replies.
 	Level, Highest Format
 	Nodes          []NodeFormat
+	// NeverOlder is set if this manager began with its present level and no node has a lower one, so that there is no
+	// version to go back to.
+	NeverOlder bool `json:",omitempty"`
 }
 
 // NodeFormat is the level that a node reported last.

@@ -43,9 +43,8 @@ func NewSwarm(req swarm.InitRequest, d swarm.NodeDescription, at address.Set, wi
 	if err != nil {
 		return identity.State{}, err
 	}
-	if cluster.WireGuard = wireGuard; wireGuard {
-		cluster.Format = object.WireGuardFormat
-	}
+	cluster.Format = object.FoundingFormat
+	cluster.WireGuard = wireGuard
 	id := identity.State{ClusterID: cluster.ID, NodeID: ident.NewID(), Advertise: at.Advertise.String()}
 	id.RaftID = ident.NewID()
 	if err = issueFirst(&id, cluster, now); err != nil {
