@@ -81,10 +81,12 @@ type Node struct {
 	ended  chan error
 	log    *os.File
 	// Only in a Swarm; machine is nil while it has no power.
-	swarm   *Swarm
-	number  int
-	machine *machine
-	ahead   time.Duration // of its clock
+	swarm    *Swarm
+	number   int
+	machine  *machine
+	ahead    time.Duration // of its clock
+	rental   *Rental       // nil unless the machine is rented
+	stranger bool
 }
 
 // New creates a node with a network namespace of its own and does not start it. file is the
@@ -166,10 +168,18 @@ func (n *Node) Start(tb testing.TB) {
 // Launch starts the node's process.
 func (n *Node) Launch(tb testing.TB) {
 	tb.Helper()
+	late := !n.Powered() && n.rental != nil && n.rental.Late
 	if n.swarm != nil {
 		n.PowerOn(tb)
 	}
+	if late {
+		n.DropAddress(tb)
+	}
 	n.launch(tb, n.program(tb), "boot", "--config", n.Path("swarm.yaml"))
+	if late {
+		n.awaitSocket(tb)
+		n.RestoreAddress(tb)
+	}
 }
 
 func (n *Node) launch(tb testing.TB, program string, args ...string) {

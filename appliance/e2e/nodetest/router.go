@@ -27,7 +27,7 @@ type Router struct {
 func homeAddress(number int) netip.Addr { return netip.AddrFrom4([4]byte{192, 168, 1, byte(number)}) }
 
 // AddRouter adds a router, whose port on the swarm's switch has the given name. With randomPorts its NAT picks a
-// random source port for each connection.
+// random source port for each connection. Beside rented machines it reaches only their public addresses.
 func (s *Swarm) AddRouter(tb testing.TB, name string, randomPorts bool) *Router {
 	tb.Helper()
 	lan, err := newSwitch()
@@ -40,7 +40,15 @@ func (s *Swarm) AddRouter(tb testing.TB, name string, randomPorts bool) *Router 
 	number := 100 + s.routers
 	s.mu.Unlock()
 	r := &Router{Addr: s.address(number), lan: lan}
-	err = s.net.plug(name, net.HardwareAddr{2, 0, 0, 77, 1, byte(number)}, &machine{ns: lan.ns}, netip.PrefixFrom(r.Addr, 24))
+	upstream := s.net
+	if s.internet != nil {
+		upstream = s.internet
+		r.Addr = publicAddress(number)
+	}
+	err = upstream.plug(name, net.HardwareAddr{2, 0, 0, 77, 1, byte(number)}, &machine{ns: lan.ns}, netip.PrefixFrom(r.Addr, 24))
+	if err == nil && s.internet != nil {
+		err = configure(lan.ns, "ip route add default via 203.0.113.1")
+	}
 	if err == nil {
 		err = r.Do(func() error { return r.translate(randomPorts) })
 	}

@@ -53,6 +53,9 @@ type Swarm struct {
 	cuts   map[way]bool
 	// routers counts those that were added.
 	routers int
+	// internet is the switch of the public cards, and rental describes the next machine. [Swarm.Rent] sets both.
+	internet *netSwitch
+	rental   *Rental
 }
 
 // NewSwarm returns a swarm without machines.
@@ -76,8 +79,11 @@ func (s *Swarm) Add(tb testing.TB, name, role string) *Node {
 
 // address returns an address on the switch.
 func (s *Swarm) address(number int) netip.Addr {
+	if s.rental != nil {
+		return netip.AddrFrom4([4]byte{10, 0, 0, byte(number)})
+	}
 	if s.Public {
-		return netip.AddrFrom4([4]byte{203, 0, 113, byte(number)})
+		return publicAddress(number)
 	}
 	return netip.AddrFrom4([4]byte{10, 77, 0, byte(number)})
 }
@@ -85,13 +91,28 @@ func (s *Swarm) address(number int) netip.Addr {
 // AddBehind is [Swarm.Add] for a machine behind a router, unless that is nil.
 func (s *Swarm) AddBehind(tb testing.TB, name, role string, r *Router) *Node {
 	tb.Helper()
+	return s.add(tb, &Node{Name: name, Router: r}, role)
+}
+
+func (s *Swarm) add(tb testing.TB, n *Node, role string) *Node {
+	tb.Helper()
 	s.mu.Lock()
-	n := &Node{Name: name, Router: r, binary: s.binary, swarm: s, number: len(s.nodes) + 1}
+	n.binary, n.swarm, n.number = s.binary, s, len(s.nodes)+1
 	s.nodes = append(s.nodes, n)
 	s.mu.Unlock()
-	n.Addr = s.address(10 + n.number)
-	if r != nil {
+	switch {
+	case n.Router != nil:
 		n.Addr = homeAddress(10 + n.number)
+	case n.stranger:
+		n.Addr = n.Public()
+	default:
+		n.Addr = s.address(10 + n.number)
+		n.rental = s.rental
+	}
+	if n.rental != nil && n.rental.NAT {
+		if err := n.translatePublic(); err != nil {
+			tb.Fatal(err)
+		}
 	}
 	file := strings.ReplaceAll(Member, "{{role}}", role)
 	if s.DHCP {
@@ -132,7 +153,11 @@ func (s *Swarm) managers(n *Node) string {
 	var addrs []string
 	for _, m := range s.Nodes() {
 		if m != n && strings.HasPrefix(m.Name, "m") {
-			addrs = append(addrs, m.Addr.String()+":2377")
+			at := m.Addr
+			if m.rental != nil && n.rental == nil {
+				at = m.Public()
+			}
+			addrs = append(addrs, at.String()+":2377")
 		}
 	}
 	return strings.Join(addrs, ", ")
@@ -199,14 +224,25 @@ func (n *Node) PowerOn(tb testing.TB) {
 		tb.Fatal(err)
 	}
 	n.machine, n.ns = m, m.ns
-	mac := net.HardwareAddr{2, 0, 0, 77, 0, byte(n.number)}
-	err = n.netSwitch().plug(n.Name, mac, m, n.prefix())
-	if err == nil && n.Router != nil {
-		err = routeHome(m)
-	}
-	if err != nil {
+	if err = n.plugCards(); err != nil {
 		tb.Fatal(err)
 	}
+}
+
+func (n *Node) plugCards() error {
+	if n.stranger {
+		return n.plugPublic()
+	}
+	err := n.netSwitch().plug(n.Name, net.HardwareAddr{2, 0, 0, 77, 0, byte(n.number)}, n.machine, n.prefix())
+	switch {
+	case err != nil:
+		return err
+	case n.Router != nil:
+		return routeHome(n.machine)
+	case n.rental != nil:
+		return n.bootRented()
+	}
+	return nil
 }
 
 func (n *Node) netSwitch() *netSwitch {
@@ -236,6 +272,9 @@ func (n *Node) cutPower() error {
 	}
 	// Nobody hears the end of a machine.
 	n.netSwitch().unplug(n.Name)
+	if n.swarm.internet != nil {
+		n.swarm.internet.unplug(n.Name)
+	}
 	err := n.machine.powerOff()
 	n.machine, n.ns = nil, -1
 	if n.cmd != nil {
@@ -268,9 +307,7 @@ func (n *Node) Readdress(tb testing.TB, addr netip.Addr) {
 	n.Addr = addr
 	n.WriteFile(tb, n.file)
 	if n.machine != nil {
-		if err := readdress(n.machine, n.prefix()); err != nil {
-			tb.Fatal(err)
-		}
+		n.RestoreAddress(tb)
 	}
 }
 
@@ -322,7 +359,11 @@ func (s *Swarm) cutWays(tb testing.TB, ways ...way) {
 	for _, w := range ways {
 		s.cuts[w] = true
 	}
-	if err := s.net.cut(s.cuts); err != nil {
+	err := s.net.cut(s.cuts)
+	if err == nil && s.internet != nil {
+		err = s.internet.cut(s.cuts)
+	}
+	if err != nil {
 		tb.Fatal(err)
 	}
 }

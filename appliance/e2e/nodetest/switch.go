@@ -50,16 +50,7 @@ func (s *netSwitch) close() { _ = s.ns.Close() }
 // plug connects a machine to a port, which has the name of the node. The machine always gets
 // the same MAC address, so that the neighbour entries of other machines stay valid.
 func (s *netSwitch) plug(port string, mac net.HardwareAddr, m *machine, addr netip.Prefix) error {
-	err := inside(s.ns, func() error {
-		veth := &netlink.Veth{
-			LinkAttrs: netlink.LinkAttrs{Name: port, MasterIndex: s.bridge},
-			PeerName:  uplink, PeerNamespace: netlink.NsFd(m.ns), PeerHardwareAddr: mac,
-		}
-		if err := netlink.LinkAdd(veth); err != nil {
-			return err
-		}
-		return netlink.LinkSetUp(veth)
-	})
+	err := s.connect(port, uplink, mac, m)
 	if err == nil {
 		err = readdress(m, addr)
 	}
@@ -70,6 +61,20 @@ func (s *netSwitch) plug(port string, mac net.HardwareAddr, m *machine, addr net
 		return fmt.Errorf("plug %s: %w", port, err)
 	}
 	return nil
+}
+
+// connect gives a machine a card at a port. The card is down.
+func (s *netSwitch) connect(port, card string, mac net.HardwareAddr, m *machine) error {
+	return inside(s.ns, func() error {
+		veth := &netlink.Veth{
+			LinkAttrs: netlink.LinkAttrs{Name: port, MasterIndex: s.bridge},
+			PeerName:  card, PeerNamespace: netlink.NsFd(m.ns), PeerHardwareAddr: mac,
+		}
+		if err := netlink.LinkAdd(veth); err != nil {
+			return err
+		}
+		return netlink.LinkSetUp(veth)
+	})
 }
 
 // PlugEmulated adds a port for an emulated machine, and returns the tap device by which the emulator

@@ -25,6 +25,9 @@ import (
 //	downgrade COMMIT NAME  the same, of the program of a released commit
 //	refuses COMMIT NAME RE its node stops; that program ends on its data and says RE
 //	client NAME…           machines at the switch that are no nodes
+//	rent [ufw|nat|late]…   later machines are rented ones: see [nodetest.Rental]
+//	stranger NAME          a machine with only a public card, beside rented ones; no node
+//	home NAME              as machine, but behind a home router
 //	joiner NAME FROM       a machine whose node file joins FROM's swarm; not started
 //	on NAME COMMAND…       any word, at that node
 //	each NAME,… COMMAND…   the same at each of these
@@ -102,6 +105,14 @@ func swarmCommands(words map[string]command) map[string]command {
 		"heal": func(ts *testscript.TestScript, _ bool, _ []string) {
 			onStage(ts).swarm.Heal(failing(ts))
 		},
+		"stranger": func(ts *testscript.TestScript, _ bool, args []string) {
+			onStage(ts).swarm.AddStranger(failing(ts), args[0])
+		},
+		"home": func(ts *testscript.TestScript, _ bool, args []string) {
+			t, s := failing(ts), onStage(ts).swarm
+			s.AddBehind(t, args[0], "", s.AddRouter(t, args[0], false)).Start(t)
+		},
+		"rent":   cmdRent,
 		"leader": cmdLeader,
 		"tap":    cmdTap,
 		"tapped": cmdTapped,
@@ -160,6 +171,18 @@ func swarmCommands(words map[string]command) map[string]command {
 		}
 	}
 	return cmds
+}
+
+func cmdRent(ts *testscript.TestScript, _ bool, args []string) {
+	var r nodetest.Rental
+	options := map[string]*bool{"ufw": &r.Ufw, "nat": &r.NAT, "late": &r.Late}
+	for _, name := range args {
+		if options[name] == nil {
+			ts.Fatalf("usage: rent [ufw|nat|late]...")
+		}
+		*options[name] = true
+	}
+	onStage(ts).swarm.Rent(failing(ts), r)
 }
 
 // on makes a node the one that commands are about, until back is called.
