@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -56,6 +57,11 @@ type Maintenance struct {
 	// HasAddress reports whether the node holds a floating address. It may be nil.
 	HasAddress func() bool
 	Logger     *slog.Logger
+
+	// mu is held during a request, so that the managers get them in order.
+	mu sync.Mutex
+	// begun is set once this process has asked for maintenance. Only the next one may end it.
+	begun bool
 }
 
 // Route returns the route at which a manager takes the requests.
@@ -110,6 +116,14 @@ func (n *Maintenance) answerMaintenance(ctx context.Context, from pki.Node, m *m
 // requestMaintenance sends the request to the managers, to this node itself first, until
 // one accepts it.
 func (n *Maintenance) requestMaintenance(ctx context.Context, m maintenance) (*maintenance, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.begun && !m.Begin {
+		// The machine shuts down soon after the node has started, as after an upgrade. If the node now
+		// said that it is back, its tasks would move away from their volumes.
+		return &m, nil
+	}
+	n.begun = m.Begin
 	info := n.Swarm.Info(ctx)
 	if info.NodeID == "" {
 		return &m, nil

@@ -15,7 +15,7 @@ import (
 	"skep/store/datapath"
 )
 
-// rebootTimeout limits how long a node delays its machine's reboot. The unit allows 2 minutes.
+// rebootTimeout limits how long a node delays its machine's reboot.
 const rebootTimeout = 45 * time.Second
 
 // Unit is the node as a service of systemd. The zero value is ready for use.
@@ -30,7 +30,7 @@ func (u *Unit) Started() bool { return u.started }
 // DrainOnReboot names the node to drain, once it is unlocked and its parts run.
 func (u *Unit) DrainOnReboot(n *Maintenance) { u.node.Store(n) }
 
-// ThroughReboot returns a context that ends after ctx. If systemd stops the node to reboot the
+// ThroughReboot returns a context that ends after ctx. If systemd stops the node to reboot or power off the
 // machine, the node begins maintenance in between, so that tasks wait for their volumes, and floating
 // addresses move first.
 func (u *Unit) ThroughReboot(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -42,21 +42,21 @@ func (u *Unit) ThroughReboot(ctx context.Context) (context.Context, context.Canc
 		defer cancel()
 		bounded, done := context.WithTimeout(longer, rebootTimeout)
 		defer done()
-		if n := u.node.Load(); n != nil && rebooting(bounded) && (n.hasAddress() || n.tasksHaveVolumes(bounded)) {
+		if n := u.node.Load(); n != nil && shuttingDown(bounded) && (n.hasAddress() || n.tasksHaveVolumes(bounded)) {
 			n.Begin(bounded)
 		}
 	})
 	return longer, func() { stop(); cancel() }
 }
 
-// rebooting reports whether systemd is about to restart the machine. A machine that is powered
-// off is not expected back.
-func rebooting(ctx context.Context) bool {
+// shuttingDown reports whether systemd is about to end the machine. One that is powered off, by a UPS or to
+// be resized, usually comes back too.
+func shuttingDown(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	jobs, err := exec.CommandContext(ctx, "systemctl", "list-jobs", "--no-legend", "--full").Output()
 	return err == nil && slices.ContainsFunc(strings.Fields(string(jobs)), func(unit string) bool {
-		return unit == "reboot.target" || unit == "kexec.target" || unit == "soft-reboot.target"
+		return slices.Contains([]string{"reboot.target", "kexec.target", "soft-reboot.target", "poweroff.target", "halt.target"}, unit)
 	})
 }
 
