@@ -3,6 +3,7 @@ package containers
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -193,9 +194,10 @@ func (e *Engine) retry(ctx context.Context, c *instance, cause error) {
 }
 
 // mayPass reports whether a start that failed may succeed later. One that took too long does,
-// when the machine is less busy than at its own start.
+// when the machine is less busy than at its own start. So does one that lacks a file of the host: after a boot,
+// a USB device or the socket of a GPU's driver may appear later than the node.
 func mayPass(err error) bool {
-	return errdefs.IsUnavailable(err) || errdefs.IsResourceExhausted(err) ||
+	return errdefs.IsUnavailable(err) || errdefs.IsResourceExhausted(err) || errors.Is(err, fs.ErrNotExist) ||
 		errors.Is(err, taskerr.ErrTemporary) || errors.Is(err, context.DeadlineExceeded)
 }
 

@@ -61,8 +61,12 @@ func (b *Builder) StartSpec(r *record.Container, netns string) (_ *specs.Spec, _
 	if in.Paths.Disks, err = disks(&r.Host.Resources); err != nil {
 		return nil, nil, err
 	}
+	// Since the container was created, a boot may have given the numbers of its devices to others.
+	if in.Paths.Devices, err = Devices(r.Host.Devices); err != nil {
+		return nil, nil, err
+	}
 	if r.Host.Privileged {
-		in.Paths.Devices = withNodeDevices(r.Devices)
+		in.Paths.Devices = withNodeDevices(in.Paths.Devices)
 	}
 	shm, err := b.joinNamespaces(in)
 	if err != nil {

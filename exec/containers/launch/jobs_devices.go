@@ -45,7 +45,8 @@ func Devices(list []container.DeviceMapping) (out []runspec.Device, err error) {
 			return nil
 		})
 		if errors.Is(err, fs.ErrNotExist) || err == nil && found == 0 {
-			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "error gathering device information while adding custom device %q: no such file or directory", d.PathOnHost)
+			return nil, errkind.Errorf(errors.Join(errdefs.ErrInvalidArgument, fs.ErrNotExist),
+				"error gathering device information while adding custom device %q: no such file or directory", d.PathOnHost)
 		}
 		if err != nil {
 			return nil, err
