@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -80,7 +81,7 @@ func (w *Disks) look(ctx context.Context, dirs []dataDir) {
 			w.Logger.InfoContext(ctx, "a disk works again", "path", d.disk.Path)
 		}
 	}
-	labels := labelsOf(w.states())
+	labels := labelsOf(slices.DeleteFunc(w.states(), w.onlyForBindMounts))
 	changed := !maps.Equal(labels, w.labels)
 	w.labels = labels
 	w.mu.Unlock()
@@ -199,6 +200,12 @@ func (w *Disks) Describe(d swarm.NodeDescription) swarm.NodeDescription {
 	maps.Copy(labels, w.labels)
 	d.Engine.Labels = labels
 	return d
+}
+
+// onlyForBindMounts reports whether a disk has no part of the data directory. Its failure is a problem, but
+// no reason to keep volumes and their copies from the node.
+func (w *Disks) onlyForBindMounts(d problems.Disk) bool {
+	return slices.Contains(w.Further, d.Path) && !strings.HasPrefix(d.Path+"/", filepath.Clean(w.DataDir)+"/")
 }
 
 // labelsOf returns the engine labels that name the failed disks, and the volumes on them.

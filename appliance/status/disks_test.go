@@ -110,7 +110,7 @@ func (r *diskRig) run(script string) {
 	}
 }
 
-func (r *diskRig) look() { r.disks.look(r.Context(), dataDirs(r.disks.DataDir, nil)) }
+func (r *diskRig) look() { r.disks.look(r.Context(), dataDirs(r.disks.DataDir, r.disks.Further)) }
 
 // settle looks often enough for a verdict, and lets each probe end.
 func (r *diskRig) settle() {
@@ -211,4 +211,15 @@ func TestDisks_TheMountOfOneVolumeFailsOnlyThat(t *testing.T) {
 
 	r.run("mkdir $DIR && mount -o loop,ro $IMAGE $DIR") // on purpose
 	r.want("")
+}
+
+func TestDisks_AnArchiveFailsAlone(t *testing.T) {
+	r := newDiskRig(t, "../archive")
+	r.disks.Further = []string{r.dir}
+	r.want("")
+	r.run("mount -o remount,ro $DIR")
+	r.want("")
+	if d := r.disks.List()[1]; d.Failure == "" {
+		t.Errorf("status does not learn of the failure: %+v", d)
+	}
 }
