@@ -116,8 +116,8 @@ func (w *imageWriting) writeDevice(ctx context.Context, image *diskimage.Image, 
 		return 0, err
 	}
 	defer func() { _ = d.Close() }()
-	if d.Size < image.Size {
-		return 0, fmt.Errorf("%s has %d MiB, the image %d", path, d.Size>>20, image.Size>>20)
+	if err = d.CheckFits(image); err != nil {
+		return 0, err
 	}
 	if err = w.confirm(d, path); err != nil {
 		return 0, err

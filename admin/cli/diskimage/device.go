@@ -2,6 +2,7 @@ package diskimage
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -13,6 +14,8 @@ import (
 type Device struct {
 	*os.File
 	Size int64
+	// sector is the size of its logical sectors, in bytes.
+	sector int
 	// Model and Partitions help the user to recognise the disk. They may be
 	// empty.
 	Model      string
@@ -28,6 +31,19 @@ func (d *Device) Close() error {
 		_ = f.Close()
 	}
 	return err
+}
+
+// CheckFits returns an error if a machine could not start a measured image from the disk.
+func (d *Device) CheckFits(image *Image) error {
+	if d.Size < image.Size {
+		return fmt.Errorf("%s has %d MiB, the image %d", d.Name(), d.Size>>20, image.Size>>20)
+	}
+	// A partition table counts in sectors. The ISO also starts without its table, as from a DVD.
+	if d.sector != sectorSize && !image.ISO {
+		return fmt.Errorf("%s has sectors of %d bytes, and the image needs %d: take another disk, or change the size "+
+			"with nvme format --lbaf if nvme id-ns -H lists one of %[3]d", d.Name(), d.sector, sectorSize)
+	}
+	return nil
 }
 
 // IsDevicePath reports whether a path is where Linux, macOS or Windows have their

@@ -47,7 +47,7 @@ func OpenDevice(path string) (*Device, error) {
 	if err = errors.Join(sizeErr, countErr); err != nil {
 		return nil, errors.Join(fmt.Errorf("read the size of %s: %w", path, err), f.Close())
 	}
-	d := &Device{File: f, Size: int64(size) * int64(count)}
+	d := &Device{File: f, Size: int64(size) * int64(count), sector: size}
 	d.Partitions, _ = filepath.Glob(disk + "s*")
 	return d, nil
 }

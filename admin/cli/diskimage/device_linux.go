@@ -36,6 +36,9 @@ func OpenDevice(path string) (*Device, error) {
 	if d.Size, err = f.Seek(0, io.SeekEnd); err == nil {
 		_, err = f.Seek(0, io.SeekStart)
 	}
+	if err == nil {
+		d.sector, err = unix.IoctlGetInt(int(f.Fd()), unix.BLKSSZGET)
+	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}

@@ -3,6 +3,7 @@ package diskimage
 import (
 	"bytes"
 	"errors"
+	"os"
 	"testing"
 )
 
@@ -29,5 +30,17 @@ func TestSectors_AlignReadsAndWrites(t *testing.T) {
 	got := make([]byte, 6)
 	if _, err := disk.ReadAt(got, sectorSize-3); err != nil || writeErr != nil || string(got) != ".abcd." {
 		t.Errorf("got %q, %v, %v", got, err, writeErr)
+	}
+}
+
+func TestCheckFits_WantsTheSectorsOfTheTable(t *testing.T) {
+	for _, c := range []struct {
+		sector    int
+		iso, fits bool
+	}{{sector: 512, fits: true}, {sector: 4096}, {sector: 2048, iso: true, fits: true}} {
+		d := Device{File: os.Stdin, sector: c.sector}
+		if err := d.CheckFits(&Image{ISO: c.iso}); (err == nil) != c.fits {
+			t.Errorf("%+v: %v", c, err)
+		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 // Control codes of <winioctl.h>.
 const (
+	getGeometry    = 0x00070000
 	getLength      = 0x0007405c
 	getDiskExtents = 0x00560000
 	lockVolume     = 0x00090018
@@ -40,13 +41,15 @@ func OpenDevice(path string) (*Device, error) {
 	}
 	d := &Device{File: f}
 	length := make([]byte, 8)
-	if err = control(f, getLength, length); err == nil {
+	geometry := make([]byte, 24) // ends with the size of a sector
+	if err = errors.Join(control(f, getLength, length), control(f, getGeometry, geometry)); err == nil {
 		err = d.lockVolumes(uint32(number))
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), d.Close())
 	}
 	d.Size = int64(binary.LittleEndian.Uint64(length))
+	d.sector = int(binary.LittleEndian.Uint32(geometry[20:]))
 	return d, nil
 }
 
