@@ -49,6 +49,7 @@ const (
 	ImagesNotRemoved     Kind = "images-not-removed"
 	OutOfMemory          Kind = "out-of-memory"
 	SystemOld            Kind = "os-image-old"
+	NoTimeServer         Kind = "no-time-server"
 	NoControlGroups      Kind = "no-cgroups"
 	CDIFileBroken        Kind = "cdi-file-broken"
 	FileDamaged          Kind = "file-damaged"

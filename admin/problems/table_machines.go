@@ -250,6 +250,11 @@ var machineGroups = []group{
 			Meaning:  "The node runs without a part of its node file.",
 		},
 		{
+			Kind: NoTimeServer, Severity: Warning, Subject: OfNode,
+			Sentence: "the machine has no time server, so its clock drifts",
+			Meaning:  "Neither the node file nor DHCP names a [time server](image.md#set-the-time) for a machine with the OS image.",
+		},
+		{
 			Kind: MachineFault, Severity: Warning, Subject: OfNode,
 			Sentence: "%s: %s",
 			Meaning:  "A part of a machine with the OS image has a fault, such as a disk or a network card.",

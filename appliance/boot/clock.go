@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/beevik/ntp"
 	"golang.org/x/sys/unix"
+
+	"skep/appliance/boot/initctl"
 )
 
 const (
@@ -52,18 +55,26 @@ func (m *machine) syncClock(servers []string) error {
 
 // keepTime keeps the clock right by the time servers of the node file or of the network.
 func (m *machine) keepTime(ctx context.Context) {
+	var asked []string
+	var due time.Time
 	for {
-		pause := 10 * time.Second // a DHCP server may name one later
-		if servers := m.network.TimeServers(); len(servers) > 0 {
-			pause = 17 * time.Minute
+		switch servers := m.network.TimeServers(); {
+		case len(servers) == 0:
+			asked = nil
+			m.problems.set("clock", "")
+			m.problems.set(initctl.NoTimeServer, "there is none, so the clock drifts: name one in network.ntp of the node file")
+		case !slices.Equal(servers, asked) || time.Now().After(due):
+			asked = servers
+			m.problems.set(initctl.NoTimeServer, "")
+			due = time.Now().Add(17 * time.Minute)
 			if m.syncClock(servers) != nil {
-				pause = time.Minute
+				due = time.Now().Add(time.Minute)
 			}
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(pause):
+		case <-time.After(10 * time.Second): // the node file or a DHCP server may name others
 		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skep/appliance/boot/bootentry"
+	"skep/appliance/boot/devfiles"
 	"skep/net/modules"
 )
 
@@ -66,6 +68,25 @@ func (m *machine) loadModules(ctx context.Context) error {
 	return errors.Join(m.loader.Load(namedModules()...), m.loader.Load(transportOf(string(vendor))...), m.mountVariables())
 }
 
+// makeDeviceFiles makes the files of the drivers that are loaded on demand, such as /dev/net/tun.
+func makeDeviceFiles(context.Context) error {
+	dir, err := modules.Dir()
+	if err != nil {
+		return err
+	}
+	list, err := os.ReadFile(dir + "/modules.devname")
+	if err != nil {
+		return err
+	}
+	return devfiles.MakeStatic("/dev", string(list))
+}
+
+func (m *machine) linkSerialPorts() {
+	if err := devfiles.LinkSerialPorts("/sys", "/dev"); err != nil {
+		m.journal.log("serial ports: %v", err)
+	}
+}
+
 // loadLateModules loads the modules that could wait for the node.
 func (m *machine) loadLateModules() {
 	if m.loader != nil {
@@ -92,7 +113,7 @@ func (m *machine) onNewDevices(ctx context.Context, f func()) {
 
 // mountVariables mounts the variables of a UEFI firmware.
 func (m *machine) mountVariables() error {
-	const dir = "/sys/firmware/efi/efivars"
+	const dir = string(bootentry.OfMachine)
 	if _, err := os.Stat(dir); err != nil {
 		return nil //nolint:nilerr // the firmware is a BIOS
 	}
@@ -130,11 +151,15 @@ func (m *machine) followDevices(ctx context.Context, source *modules.Events) {
 			return
 		case errors.Is(err, modules.ErrMissed):
 			m.coldplug(canWait)
+			m.linkSerialPorts()
 			m.events.wake()
 			continue
 		case err != nil:
 			m.journal.log("devices: %v", err)
 			return
+		}
+		if e.Subsystem == "tty" {
+			m.linkSerialPorts()
 		}
 		if e.Action != "add" {
 			continue

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/admin/osimage/gpt"
+	"skep/appliance/boot/bootentry"
 )
 
 const (
@@ -92,6 +93,24 @@ func startedFrom(disks []*disk, esp string) []*disk {
 		p := d.table.Find(gpt.ESPName)
 		return p == nil || p.ID != id
 	})
+}
+
+// followBootEntry keeps the firmware's boot menu right after the first boot has given the partitions new GUIDs.
+func (m *machine) followBootEntry(context.Context) error {
+	old, err := gpt.ParseGUID(m.args["skep.esp"])
+	startedFromDisk := err == nil && m.disk != nil
+	if !startedFromDisk {
+		return nil
+	}
+	// The table in memory may have GUIDs that were never written.
+	d, err := readDisk(m.disk.name)
+	if err != nil {
+		return err
+	}
+	if esp := d.table.Find(gpt.ESPName); esp != nil && esp.ID != old {
+		return bootentry.OfMachine.Follow(old, esp.ID)
+	}
+	return nil
 }
 
 // searchDisks returns the disks that have the image.

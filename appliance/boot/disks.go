@@ -98,7 +98,15 @@ func (m *machine) mountDevice(ctx context.Context, device blockdev.Device, d con
 		}
 	case "ext4":
 	default:
-		if err = unix.Mount(device.Path(), dir, device.Kind, dataFlags, ""); err != nil {
+		var options string
+		_ = m.await(ctx, diskTimeout, func() bool { // the other half of a mirror may appear later
+			options, err = blockdev.MountOptions(blockdev.List(), device)
+			return err == nil
+		})
+		if err == nil {
+			err = unix.Mount(device.Path(), dir, device.Kind, dataFlags, options)
+		}
+		if err != nil {
 			return fmt.Errorf("mount %s (%s): %w", device.Name, device.Kind, err)
 		}
 		return nil

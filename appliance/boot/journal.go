@@ -105,8 +105,11 @@ func (n *problems) set(part, text string) {
 	if _, known := n.text[part]; !known {
 		n.keys = append(n.keys, part)
 	}
+	changed := n.text[part] != text
 	n.text[part] = text
-	n.publishLocked()
+	if changed {
+		n.publishLocked()
+	}
 }
 
 // list returns the problems, the oldest part first.

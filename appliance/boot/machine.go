@@ -3,14 +3,10 @@ package boot
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"skep/admin/config"
 	"skep/appliance/boot/initctl"
@@ -47,7 +43,7 @@ type machine struct {
 	serial   serial
 	tail     *tail
 	buttons  map[string]bool // input devices that are watched
-	ending   atomic.Bool     // the machine shuts down, so the node need not answer
+	endBy    atomicTime      // when a shutdown must have reached its next step; zero before one
 	drawn    string          // what the screen shows
 	clockSet atomic.Bool     // a time server has answered
 	syncing  sync.Mutex      // held while the clock is compared and corrected
@@ -76,6 +72,7 @@ func (m *machine) steps() []step {
 		// Network cards inherit the defaults that exist when their drivers are loaded.
 		{name: "sysctls", run: func(context.Context) error { return errors.Join(setSysctls(), raiseLimits()) }},
 		{name: "modules", run: m.loadModules},
+		{name: "devices", run: makeDeviceFiles},
 		{name: "disk", run: m.findDisk},
 		// This mounts a data partition that has a file system, and leaves a new one unformatted.
 		{name: "data", run: m.openData},
@@ -85,6 +82,7 @@ func (m *machine) steps() []step {
 		{name: "sources", run: m.fetch},
 		// Only now is it known whether the node file asks for encryption.
 		{name: "data", run: m.createData},
+		{name: "firmware", run: m.followBootEntry},
 		// These three need /var.
 		{name: "clock", run: restoreClock},
 		{name: "identity", run: m.identify},
@@ -117,10 +115,7 @@ func run(ctx context.Context, version string) {
 	}()
 	m.runSteps(ctx, m.steps())
 	m.journal.mark("started")
-	action := power.wait()
-	m.journal.mark("%s", action)
-	m.shutDown(action)
-	end(action)
+	m.shutDown(power.wait())
 }
 
 func (m *machine) runSteps(ctx context.Context, steps []step) {
@@ -159,19 +154,8 @@ func (m *machine) publishFindings(context.Context) error {
 func (m *machine) restart(after time.Duration) {
 	m.journal.log("restart in %v", after)
 	<-time.After(after)
-	unix.Sync()
-	end(reboot)
-}
-
-// end restarts the machine or switches it off.
-func end(a action) {
-	command := unix.LINUX_REBOOT_CMD_RESTART
-	if a == powerOff {
-		command = unix.LINUX_REBOOT_CMD_POWER_OFF
-	}
-	if err := unix.Reboot(command); err != nil {
-		fmt.Fprintln(os.Stderr, "reboot:", err)
-	}
+	_ = within(stepTimeout, flushAll)
+	m.end(reboot)
 }
 
 // superviseMachine starts what runs beside the node: the screen, power buttons, the

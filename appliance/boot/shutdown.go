@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"skep/appliance/boot/initctl"
@@ -20,30 +21,123 @@ const (
 	nodeTimeout = 45 * time.Second
 	// processTimeout is how long all other processes may take after SIGTERM.
 	processTimeout = 10 * time.Second
+	// flushTimeout is how long the machine's own disks may take to write what is in memory. It is long,
+	// because the rest is lost, and a disk that works may have gigabytes to write.
+	flushTimeout = 5 * time.Minute
+	// stepTimeout is how long each of the other steps of a shutdown may take.
+	stepTimeout = 20 * time.Second
 )
 
-// shutDown ends the node, then all other processes, and unmounts the disk.
+// endStep is a step of a shutdown. A dead file server or disk blocks system calls for ever, and nothing
+// interrupts them. A step that is not done in time is therefore left behind, and ends with the machine.
+type endStep struct {
+	name    string
+	timeout time.Duration
+	run     func() error
+}
+
+// shutDown ends the node and all other processes, unmounts the disks, and ends the machine.
 func (m *machine) shutDown(a action) {
-	m.journal.log("%s: the node ends", a)
-	if m.child != nil {
-		m.ending.Store(true)
-		m.child.stop(func() bool { return containersRun(os.DirFS("/proc")) })
-	}
-	for _, end := range []struct {
-		signal  unix.Signal
-		timeout time.Duration
-	}{{signal: unix.SIGTERM, timeout: processTimeout}, {signal: unix.SIGKILL, timeout: 2 * time.Second}} {
-		_ = unix.Kill(-1, end.signal)
-		if reapAll(end.timeout) {
-			break
+	m.runEndSteps(a, []endStep{
+		{name: "stop the node", timeout: initctl.LongestGrace + nodeTimeout + stepTimeout, run: m.stopNode},
+		{name: "end all processes", timeout: stepTimeout, run: endProcesses},
+		// The disks come first, because sync(2) gets no further than the first dead server.
+		{name: "flush the disks", timeout: flushTimeout, run: func() error { return flush(m.dataMounts()) }},
+		{name: "flush other file systems", timeout: stepTimeout, run: flushAll},
+		{name: "unmount /var", timeout: stepTimeout, run: unmountData},
+		{name: "protect what is still mounted", timeout: stepTimeout, run: func() error { return remountReadOnly(m.dataMounts()) }},
+	})
+	m.end(a)
+}
+
+func (m *machine) runEndSteps(a action, steps []endStep) {
+	for _, s := range steps {
+		m.endBy.set(time.Now().Add(s.timeout + stepTimeout))
+		m.logEnd("%s: %s", a, s.name)
+		if err := within(s.timeout, s.run); err != nil {
+			m.logEnd("%s: %s: %v", a, s.name, err)
 		}
 	}
-	unix.Sync()
-	if err := unmountData(); err != nil {
-		m.journal.log("unmount /var: %v", err)
+}
+
+// logEnd logs during a shutdown. The journal also writes to serial consoles, which may hang.
+func (m *machine) logEnd(format string, args ...any) {
+	_ = within(time.Second, func() error {
+		m.journal.log(format, args...)
+		return nil
+	})
+}
+
+// within waits for f no longer than a timeout.
+func within(timeout time.Duration, f func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- f() }() // until the machine ends at the latest
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(timeout):
+		return fmt.Errorf("not done after %v", timeout)
 	}
+}
+
+// end restarts the machine or switches it off. If a driver hangs in that, only the watchdog can help.
+func (m *machine) end(a action) {
+	m.endBy.set(time.Now().Add(time.Minute))
+	m.logEnd("%s", a)
+	command := unix.LINUX_REBOOT_CMD_RESTART
+	if a == powerOff {
+		command = unix.LINUX_REBOOT_CMD_POWER_OFF
+	}
+	if err := unix.Reboot(command); err != nil {
+		fmt.Fprintln(os.Stderr, "reboot:", err)
+	}
+}
+
+func (m *machine) stopNode() error {
+	if m.child == nil {
+		return nil
+	}
+	return m.child.stop(func() bool { return containersRun(os.DirFS("/proc")) })
+}
+
+func endProcesses() error {
+	_ = unix.Kill(-1, unix.SIGTERM)
+	if reapAll(processTimeout) {
+		return nil
+	}
+	_ = unix.Kill(-1, unix.SIGKILL)
+	if reapAll(2 * time.Second) {
+		return nil
+	}
+	return errors.New("some hang in the kernel")
+}
+
+// flush writes file systems to their disks, side by side, so that one that hangs keeps no other from it.
+func flush(dirs []string) error {
+	var all errgroup.Group
+	for _, dir := range dirs {
+		all.Go(func() error {
+			f, err := os.Open(dir)
+			if err != nil {
+				return err
+			}
+			return errors.Join(os.NewSyscallError("sync "+dir, unix.Syncfs(int(f.Fd()))), f.Close())
+		})
+	}
+	return all.Wait()
+}
+
+func flushAll() error {
 	unix.Sync()
-	m.journal.log("%s", a)
+	return nil
+}
+
+// remountReadOnly leaves file systems as clean as an unmount does.
+func remountReadOnly(dirs []string) (err error) {
+	for _, dir := range dirs {
+		err = errors.Join(err, os.NewSyscallError("remount "+dir, unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_RDONLY, "")))
+	}
+	return err
 }
 
 // awaitEnd waits for the node to end, and reports whether it did in time. The node first stops its
@@ -89,7 +183,7 @@ func reapAll(timeout time.Duration) bool {
 	return false
 }
 
-// unmountData unmounts /var with all mounts in it. If that fails, it makes /var read-only.
+// unmountData unmounts /var with all mounts in it.
 func unmountData() (err error) {
 	for range 20 {
 		if err = unmountBelow("/var"); err == nil {
@@ -97,7 +191,7 @@ func unmountData() (err error) {
 		}
 		<-time.After(50 * time.Millisecond)
 	}
-	return errors.Join(err, unix.Mount("", "/var", "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))
+	return err
 }
 
 // unmountBelow unmounts a directory and everything that is mounted in it.

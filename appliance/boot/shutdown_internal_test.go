@@ -40,3 +40,30 @@ func TestContainersRun_WhereverTheirCgroupsAre(t *testing.T) {
 		}
 	}
 }
+
+func TestRunEndSteps_LeavesAStepThatHangsBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, began := &machine{journal: &journal{}}, time.Now()
+		var reached time.Duration
+		m.runEndSteps(reboot, []endStep{
+			{name: "hang", timeout: 10 * time.Minute, run: func() error {
+				<-t.Context().Done()
+				return nil
+			}},
+			{name: "go on", timeout: time.Second, run: func() error {
+				reached = time.Since(began)
+				return nil
+			}},
+		})
+		if reached != 10*time.Minute {
+			t.Errorf("the second step began after %v", reached)
+		}
+		if err := checkAlive(began, m.endBy.get()); err != nil {
+			t.Errorf("the watchdog cuts a shutdown short: %v", err)
+		}
+		time.Sleep(time.Minute)
+		if checkAlive(began, m.endBy.get()) == nil {
+			t.Error("the watchdog is fed although the shutdown gets no further")
+		}
+	})
+}

@@ -163,17 +163,21 @@ func (s *supervisor) signal(sig unix.Signal) {
 }
 
 // stop stops the node, and kills it if it takes too long. busy is as for [awaitEnd].
-func (s *supervisor) stop(busy func() bool) {
+func (s *supervisor) stop(busy func() bool) error {
 	s.mu.Lock()
 	s.stopping = true
 	running := s.pid != 0
 	s.mu.Unlock()
 	if !running {
-		return
+		return nil
 	}
 	s.signal(unix.SIGTERM)
-	if !awaitEnd(s.done, busy) {
-		s.signal(unix.SIGKILL)
-		<-s.done
+	if awaitEnd(s.done, busy) {
+		return nil
 	}
+	s.signal(unix.SIGKILL)
+	return within(processTimeout, func() error {
+		<-s.done
+		return errors.New("it had to be killed")
+	})
 }

@@ -2,6 +2,8 @@ package boot
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"sync/atomic"
 	"time"
@@ -31,7 +33,7 @@ func (t *atomicTime) get() time.Time {
 }
 
 // feedWatchdog keeps the hardware watchdog from restarting the machine, as long as this
-// process runs and the node answers.
+// process runs and [checkAlive] agrees.
 func (m *machine) feedWatchdog(ctx context.Context, w *watcher) {
 	var f *os.File
 	// The driver may be loaded late. Most machines have no watchdog. The kernel's software
@@ -50,11 +52,8 @@ func (m *machine) feedWatchdog(ctx context.Context, w *watcher) {
 	}
 	m.journal.log("watchdog: restarts the machine if it hangs")
 	for ctx.Err() == nil {
-		last := w.answered.get()
-		// A node that has never answered is left alone, and so is one that is shutting down.
-		shouldAnswer := !last.IsZero() && !m.ending.Load()
-		if shouldAnswer && time.Since(last) > nodeSilence {
-			m.journal.log("watchdog: the node has not answered for %v; the machine restarts", nodeSilence)
+		if err := checkAlive(w.answered.get(), m.endBy.get()); err != nil {
+			m.journal.log("watchdog: %v; the machine restarts", err)
 			requestEnd(unix.SIGTERM)
 			return
 		}
@@ -66,4 +65,17 @@ func (m *machine) feedWatchdog(ctx context.Context, w *watcher) {
 		case <-time.After(watchdogPause):
 		}
 	}
+}
+
+// checkAlive returns an error if the machine hangs. During a shutdown the node need not answer, and the
+// deadline endBy counts instead. A node that has never answered is left alone.
+func checkAlive(answered, endBy time.Time) error {
+	shutsDown := !endBy.IsZero()
+	switch {
+	case shutsDown && time.Now().After(endBy):
+		return errors.New("the shutdown hangs")
+	case !shutsDown && !answered.IsZero() && time.Since(answered) > nodeSilence:
+		return fmt.Errorf("the node has not answered for %v", nodeSilence)
+	}
+	return nil
 }

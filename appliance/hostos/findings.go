@@ -36,6 +36,10 @@ func Problems() (all []problems.Problem) {
 		all = append(all, problems.New(problems.RecoveryKeyUnfetched, "").WithHint("skep os recovery-key  # keep it elsewhere"))
 	}
 	for _, p := range f.Problems {
+		if p.Part == initctl.NoTimeServer {
+			all = append(all, problems.New(problems.NoTimeServer, "").WithHint("skep node-file edit  # name a time server in network.ntp"))
+			continue
+		}
 		lines := strings.Split(strings.TrimSpace(p.Text), "\n")
 		hint := "skep os logs kernel"
 		switch {

@@ -12,10 +12,14 @@ import (
 // oldImage matches the problem os-image-old in the output of status, with its details and its hint.
 var oldImage = regexp.MustCompile(`(?m)^  (?:node \S+: )?the OS image is more than half a year old: its kernel is from (\S+)\n(?:    .*\n?)*`)
 
+// noTimeServer matches the problem no-time-server. The DHCP server of QEMU names none.
+var noTimeServer = regexp.MustCompile(`(?m)^  (?:nodes? [^:\n]+: )?the machine has no time server.*\n(?:    .*\n?)*`)
+
 // withoutAge removes the problem os-image-old from the output of status where it is true at that time.
 // The age counts from the date of the kernel in packages.lock, so each commit gets this problem one day.
+// It also removes [noTimeServer].
 func withoutAge(status string, now time.Time) string {
-	rest := oldImage.ReplaceAllStringFunc(status, func(problem string) string {
+	rest := oldImage.ReplaceAllStringFunc(noTimeServer.ReplaceAllString(status, ""), func(problem string) string {
 		date, err := time.Parse(time.DateOnly, oldImage.FindStringSubmatch(problem)[1])
 		if err != nil || now.Before(date.AddDate(0, 6, 0)) {
 			return problem
@@ -28,7 +32,7 @@ func withoutAge(status string, now time.Time) string {
 	return rest
 }
 
-// well waits until status names no problem, apart from the true age of an image.
+// well waits until status names no problem, apart from the true age of an image and the lack of a time server.
 func (m *bootedMachine) well(status func(context.Context) (string, error)) {
 	m.t.Helper()
 	m.wellAt(time.Now, status)

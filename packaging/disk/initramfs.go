@@ -220,6 +220,7 @@ func (b *builder) modules(ctx context.Context, a *archive, dir, to string) error
 		{"modules.alias", func(f []string) string { return f[len(f)-1] }},
 		{"modules.builtin", nil},
 		{"modules.dep", func(f []string) string { return strings.TrimSuffix(f[0], ":") }},
+		{"modules.devname", func(f []string) string { return f[0] }},
 		{"modules.softdep", func(f []string) string { return f[min(1, len(f)-1)] }},
 	} {
 		text, err := os.ReadFile(filepath.Join(dir, list.name))

@@ -53,7 +53,8 @@ func Root(tb testing.TB) {
 var packages = map[string]string{
 	"busybox": "busybox-static", "cryptsetup": "cryptsetup-bin", "depmod": "kmod", "e2fsck": "e2fsprogs", "fsck.vfat": "dosfstools",
 	"grub-editenv": "grub-common", "grub-script-check": "grub-common", "ip": "iproute2", "linux.uml": "user-mode-linux",
-	"mcopy": "mtools", "mdir": "mtools", "mkfs.ext4": "e2fsprogs", "mkfs.vfat": "dosfstools", "mtype": "mtools",
+	"mkfs.btrfs": "btrfs-progs",
+	"mcopy":      "mtools", "mdir": "mtools", "mkfs.ext4": "e2fsprogs", "mkfs.vfat": "dosfstools", "mtype": "mtools",
 	"qemu-system-x86_64": "qemu-system-x86", "sfdisk": "fdisk", "sgdisk": "gdisk", "systemctl": "systemd",
 }
 

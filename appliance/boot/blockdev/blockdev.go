@@ -99,10 +99,10 @@ func Find(all []Device, want config.Disk) (Device, error) {
 		}
 	}
 	found := slices.DeleteFunc(slices.Clone(all), func(d Device) bool { return !matches(d, want) })
-	switch len(found) {
-	case 0:
+	switch {
+	case len(found) == 0:
 		return Device{}, fmt.Errorf("this machine has no disk with %s; skep os disks lists its disks", describeWanted(want))
-	case 1:
+	case len(found) == 1, areOneFileSystem(found):
 		return found[0], nil
 	}
 	return Device{}, fmt.Errorf("both %s and %s have %s; want one", found[0].Name, found[1].Name, describeWanted(want))

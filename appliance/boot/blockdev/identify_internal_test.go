@@ -40,7 +40,9 @@ func TestFind_TakesUdevsNames(t *testing.T) {
 func TestFind_KeepsDisksOnTheirDirectories(t *testing.T) {
 	a, b := config.Disk{Path: "/dev/sdb", Mount: "/mnt/a"}, config.Disk{Path: "/dev/sdc", Mount: "/mnt/b"}
 	bySerial, moved := config.Disk{Serial: "S", Mount: "/mnt/s"}, config.Disk{Path: "/dev/sdc", Mount: "/mnt/a"}
-	labelled := func(name, label string) Device { return Device{Name: name, Content: Content{"ext4", label}} }
+	labelled := func(name, label string) Device {
+		return Device{Name: name, Content: Content{Kind: "ext4", Label: label}}
+	}
 	for name, c := range map[string]struct {
 		all     []Device
 		entries []config.Disk // the first is looked for

@@ -11,6 +11,7 @@ type Content struct {
 	// Kind is a file system as mount(2) calls it, "luks", "gpt" or "mbr". It is empty for
 	// anything else.
 	Kind, Label string
+	member      member // only with Btrfs
 }
 
 // Mountable reports whether the content is a file system to keep data in.
@@ -55,7 +56,11 @@ func Probe(r io.ReaderAt) Content {
 			if s.kind == "vfat" && clean(label) == "NO NAME" {
 				label = nil
 			}
-			return Content{Kind: s.kind, Label: clean(label)}
+			c := Content{Kind: s.kind, Label: clean(label)}
+			if s.kind == "btrfs" {
+				c.member = memberOf(head)
+			}
+			return c
 		}
 	}
 	return Content{}

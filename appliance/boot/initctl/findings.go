@@ -16,6 +16,8 @@ const (
 	ConfigDir = "/boot/config"
 	// RecoveryKey is the file with the recovery key of a data partition that the TPM opens.
 	RecoveryKey = "/run/skep/init/recovery-key"
+	// NoTimeServer is the part of the problem that the machine knows no time server.
+	NoTimeServer = "time server"
 	// FileProblem begins those of the node's problems that the screen shows.
 	FileProblem = "the node file "
 )

@@ -113,10 +113,13 @@ func (d *device) waiting(now time.Time) bool {
 	return missing && (!late || !d.addressed())
 }
 
-// problem says why the device lacks a lease that it needs.
+// problem says why the device lacks a lease that it needs, or is of no use to its bond.
 func (d *device) problem(now time.Time) error {
+	unplugged := !d.carrier && now.Sub(d.since) >= carrierTimeout
 	switch {
-	case !d.carrier && d.waiting(now) && now.Sub(d.since) >= carrierTimeout:
+	case unplugged && d.spec.master != "":
+		return fmt.Errorf("it has no carrier, so %s runs without it: check the cable", d.spec.master)
+	case unplugged && d.waiting(now):
 		return errors.New("it has no carrier: check the cable")
 	case d.failures[dhcp4] != nil && (d.spec.named || !d.hasGlobal6()):
 		return fmt.Errorf("DHCP: %w", d.failures[dhcp4])

@@ -86,6 +86,13 @@ func TestSet_MakesAndRemovesBondsAndVLANs(t *testing.T) {
 		check(t, err)
 		return link.Attrs().OperState.String()
 	})
+
+	far, err := netlink.LinkByName("b1far")
+	check(t, err)
+	check(t, netlink.LinkSetDown(far))
+	eventually(t, "b1:it has no carrier, so bond0 runs without it: check the cable", r.problemText)
+	check(t, netlink.LinkSetUp(far))
+	eventually(t, "", r.problemText)
 }
 
 func TestCards_AreLinksWithADevice(t *testing.T) {

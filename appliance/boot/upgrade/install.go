@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/admin/osimage/gpt"
+	"skep/appliance/boot/bootentry"
 	"skep/store/errkind"
 	"skep/store/pace"
 )
@@ -61,11 +62,47 @@ func Install(ctx context.Context, i Installation, progress func(string)) error {
 		return err
 	}
 	folder := filepath.Join("/sys/block", name)
-	if err := i.write(ctx, name, folder, progress); err != nil {
+	if err := i.write(ctx, name, progress); err != nil {
 		return err
 	}
 	progress("Copying the node file")
-	return i.configure(ctx, folder)
+	if err := i.configure(ctx, folder); err != nil {
+		return err
+	}
+	addBootEntry(name, progress)
+	return nil
+}
+
+// addBootEntry puts an installed disk first in the boot menu of a UEFI firmware. A failure does not fail
+// the installation, because most firmware starts the disk without an entry.
+func addBootEntry(name string, progress func(string)) {
+	if !OnImage() || !exists(string(bootentry.OfMachine)) {
+		return
+	}
+	esp, err := readESP(name)
+	if err == nil {
+		err = bootentry.OfMachine.Add(esp)
+	}
+	if err != nil {
+		progress(fmt.Sprintf("Could not add %s to the boot menu, so you may have to choose it in the firmware's setup: %v", name, err))
+	}
+}
+
+// readESP returns the entry of the ESP in a disk's partition table.
+func readESP(name string) (esp gpt.Partition, err error) {
+	f, size, err := openDisk(name)
+	if err != nil {
+		return esp, err
+	}
+	defer func() { _ = f.Close() }()
+	table, err := gpt.Read(f, size, 512)
+	if err != nil {
+		return esp, err
+	}
+	if p := table.Find(espName); p != nil {
+		return *p, nil
+	}
+	return esp, fmt.Errorf("the image has no partition %s", espName)
 }
 
 // diskName returns the name in /sys/block of a disk that a user named.
@@ -78,29 +115,32 @@ func diskName(disk string) (string, error) {
 	return name, nil
 }
 
-// openDisk opens a disk for writing. It fails while a partition is mounted.
-func openDisk(name string) (*os.File, error) {
+// openDisk opens a disk that can take the image for writing, and returns its size. It fails while a partition is mounted.
+func openDisk(name string) (*os.File, int64, error) {
+	size, sector, err := gpt.Geometry("/sys/block/" + name)
+	if err != nil {
+		return nil, 0, err
+	}
+	if sector != 512 {
+		return nil, 0, invalid("disk %s has sectors of %d bytes; want 512", name, sector)
+	}
 	f, err := os.OpenFile("/dev/"+name, os.O_RDWR|unix.O_EXCL, 0)
 	if errors.Is(err, unix.EBUSY) {
-		return nil, refuse("disk %s is in use", name)
+		return nil, 0, refuse("disk %s is in use", name)
 	}
-	return f, err
+	return f, size, err
 }
 
 // write writes the image to the disk, and closes the disk, so that its partitions can be
 // mounted.
-func (i Installation) write(ctx context.Context, name, folder string, progress func(string)) error {
-	f, err := openDisk(name)
+func (i Installation) write(ctx context.Context, name string, progress func(string)) error {
+	f, size, err := openDisk(name)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = f.Close() }()
 	if err = empty(f); err != nil && !i.Force {
 		return refuse("disk %s %v: use --force to overwrite it", name, err)
-	}
-	size, _, err := gpt.Geometry(folder)
-	if err != nil {
-		return err
 	}
 	progress(fmt.Sprintf("Writing to %s (%d GiB)", name, size>>30))
 	if err := WriteImage(ctx, f, size, i.Image, i.SHA256); err != nil {

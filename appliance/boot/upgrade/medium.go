@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/admin/osimage"
-	"skep/admin/osimage/gpt"
 	"skep/store/errkind"
 )
 
@@ -63,6 +62,7 @@ func InstallFromMedium(ctx context.Context, u Unattended, progress func(string))
 	if err != nil {
 		return fmt.Errorf("install on disk %s: %w", name, err)
 	}
+	addBootEntry(name, progress)
 	if eject(medium) {
 		progress("Ejected " + medium)
 	}
@@ -104,14 +104,7 @@ func (u Unattended) install(ctx context.Context, name string, progress func(stri
 
 // openEmpty opens an empty disk exclusively, and returns its size.
 func openEmpty(name string) (*os.File, int64, error) {
-	size, sector, err := gpt.Geometry("/sys/block/" + name)
-	if err != nil {
-		return nil, 0, err
-	}
-	if sector != 512 {
-		return nil, 0, invalid("it has sectors of %d bytes; want 512", sector)
-	}
-	f, err := openDisk(name)
+	f, size, err := openDisk(name)
 	if err != nil {
 		return nil, 0, err
 	}

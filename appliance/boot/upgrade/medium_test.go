@@ -95,6 +95,14 @@ func TestInstallFromMedium_CountsOnlyWhenComplete(t *testing.T) {
 			t.Errorf("%s: got %v, want %q", name, err, want)
 		}
 	}
+	b.write("large", make([]byte, 8*mib))
+	large := b.run("losetup --find --show --sector-size 4096 large")
+	forced := upgrade.Installation{Disk: large, Force: true, Image: strings.NewReader("")}
+	for _, err := range []error{install(large), upgrade.Install(t.Context(), forced, func(string) {})} {
+		if err == nil || !strings.Contains(err.Error(), "sectors of 4096 bytes") {
+			t.Errorf("on a disk with large sectors: %v", err)
+		}
+	}
 	// The try without a node file failed in its last step.
 	b.write("swarm.yaml", []byte("hostname: one"))
 	b.write("beside/keys/token", []byte("secret"))

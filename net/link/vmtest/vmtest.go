@@ -85,7 +85,7 @@ func (i *Initrd) Modules(k Kernel, names ...string) {
 	i.t.Helper()
 	const root = "lib/modules"
 	release := filepath.Base(k.modules)
-	for _, list := range []string{"modules.dep", "modules.builtin", "modules.alias", "modules.softdep"} {
+	for _, list := range []string{"modules.dep", "modules.builtin", "modules.alias", "modules.softdep", "modules.devname"} {
 		i.Copy(filepath.Join(root, release, list), filepath.Join(k.modules, list))
 	}
 	for _, file := range k.files(i.t, names...) {
