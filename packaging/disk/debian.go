@@ -28,9 +28,9 @@ const tools = "amd64"
 // own name is an empty package that depends on the newest.
 var wanted = []string{
 	"linux-image-amd64", "linux-image-cloud-amd64",
-	"shim-signed", "grub-efi-amd64-signed", "grub-efi-amd64-bin", "grub-pc-bin", "ca-certificates",
+	"shim-signed", "grub-efi-amd64-signed", "grub-pc-bin", "ca-certificates",
 	"linux-image-arm64:arm64", "linux-image-cloud-arm64:arm64",
-	"shim-signed:arm64", "grub-efi-arm64-signed:arm64", "grub-efi-arm64-bin:arm64",
+	"shim-signed:arm64", "grub-efi-arm64-signed:arm64",
 	// grub-mkimage has to fit GRUB's modules, so it comes with all that it needs.
 	"grub-common", "libc6", "liblzma5", "libdevmapper1.02.1", "libselinux1", "libudev1", "libpcre2-8-0", "libcap2",
 	"e2fsck-static:arm64", "e2fsck-static",

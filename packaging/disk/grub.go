@@ -16,14 +16,10 @@ const (
 		"terminal boot minicmd ls cat reboot halt sleep video gfxterm all_video"
 )
 
-// mkimage makes a GRUB with these modules in it. The tool is of the same release as the
+// mkimage makes a GRUB for BIOS with these modules in it. The tool is of the same release as the
 // modules, so it runs with that release's libraries, whatever this machine has.
-func (b *builder) mkimage(ctx context.Context, modules, format, prefix, config, names string) ([]byte, error) {
-	pkg := "grub-pc-bin"
-	if modules == b.target.grub {
-		pkg = "grub-efi-" + b.target.arch + "-bin" + b.target.suffix()
-	}
-	root, err := b.pkg(ctx, pkg, "")
+func (b *builder) mkimage(ctx context.Context, format, prefix, config, names string) ([]byte, error) {
+	root, err := b.pkg(ctx, "grub-pc-bin", "")
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +39,7 @@ func (b *builder) mkimage(ctx context.Context, modules, format, prefix, config, 
 	out := filepath.Join(b.work, "grub."+format)
 	args := []string{
 		"--library-path", strings.Join(libraries, ":"), common + "/usr/bin/grub-mkimage",
-		"-d", root + "/usr/lib/grub/" + modules, "-O", format, "-p", prefix, "-o", out,
+		"-d", root + "/usr/lib/grub/i386-pc", "-O", format, "-p", prefix, "-o", out,
 	}
 	if config != "" {
 		args = append(args, "-c", config)

@@ -70,7 +70,7 @@ func (b *builder) skeleton(ctx context.Context, s system) (string, error) {
 	config, bios, esp := table.Partitions[0], table.Partitions[1], table.Partitions[2]
 	if b.target.bios {
 		var core []byte
-		if core, err = b.mkimage(ctx, "i386-pc", "i386-pc", "(,gpt3)/grub", "", biosModules+" "+bootModules); err != nil {
+		if core, err = b.mkimage(ctx, "i386-pc", "(,gpt3)/grub", "", biosModules+" "+bootModules); err != nil {
 			return "", err
 		}
 		if err = b.biosBoot(ctx, f, core, int64(bios.First)); err != nil {
@@ -131,8 +131,7 @@ func (b *builder) content(ctx context.Context, s system) (content, error) {
 	return content{
 		config: []file{{"swarm.yaml", dos(b.text("swarm.yaml"))}, {"README.txt", dos(b.text("README.txt"))}},
 		esp: append(esp, []file{
-			// Where Debian's signed GRUB looks.
-			{"EFI/debian/grub.cfg", []byte("set prefix=($root)/grub\nconfigfile ($root)/grub/grub.cfg\n")},
+			{signedConfig, []byte("set prefix=($root)/grub\nconfigfile ($root)/grub/grub.cfg\n")},
 			{"grub/grub.cfg", b.text("grub.cfg")},
 			{"grub/grubenv", upgrade.Slots{Slot: upgrade.SlotA}.Block()},
 			{"slotA/manifest.json", manifest},

@@ -23,11 +23,14 @@ func (b *builder) iso(ctx context.Context, s system, skeleton string) (string, e
 	if err = os.WriteFile(early, b.text("early.cfg"), 0o644); err != nil {
 		return "", err
 	}
-	efi, err := b.isoEFI(ctx, early)
+	// GRUB looks for it in the ISO's own file system on a CD, and in that for UEFI on a stick.
+	config := file{signedConfig, b.text("early.cfg")}
+	efi, err := b.isoEFI(ctx, config)
 	if err != nil {
 		return "", err
 	}
 	content := []file{
+		config,
 		{"boot/efi.img", efi},
 		{"boot/grub.cfg", b.text("iso.cfg")},
 		{"slotA/vmlinuz", s.vmlinuz},
@@ -40,7 +43,7 @@ func (b *builder) iso(ctx context.Context, s system, skeleton string) (string, e
 		"--set_all_file_dates", epoch.Format("20060102150405") + "00", "--modification-date=" + epoch.Format("20060102150405") + "00",
 	}
 	if b.target.bios {
-		bios, err := b.mkimage(ctx, "i386-pc", "i386-pc-eltorito", "/boot", early, biosModules+" iso9660 part_msdos "+bootModules)
+		bios, err := b.mkimage(ctx, "i386-pc-eltorito", "/boot", early, biosModules+" iso9660 part_msdos "+bootModules)
 		if err != nil {
 			return "", err
 		}
@@ -59,7 +62,9 @@ func (b *builder) iso(ctx context.Context, s system, skeleton string) (string, e
 			return "", err
 		}
 	}
-	if err := b.tool(ctx, "xorriso", append(args, "-e", "boot/efi.img", "-no-emul-boot", "--protective-msdos-label", root)...); err != nil {
+	// On a stick, firmware looks for a partition, and need not read the boot catalogue of a CD.
+	args = append(args, "-e", "boot/efi.img", "-no-emul-boot", "-efi-boot-part", "--efi-boot-image", "--protective-msdos-label", root)
+	if err := b.tool(ctx, "xorriso", args...); err != nil {
 		return "", err
 	}
 	return iso, endISO(iso)
@@ -81,18 +86,24 @@ func endISO(path string) error {
 	return errors.Join(err, f.Close())
 }
 
-// isoEFI is the file system that UEFI starts a CD from.
-func (b *builder) isoEFI(ctx context.Context, early string) ([]byte, error) {
-	grub := b.target.grub
-	program, err := b.mkimage(ctx, grub, grub, "/boot", early, "efi_gop iso9660 part_msdos "+bootModules)
+// isoEFI returns the file system that UEFI starts the medium from. It has the same signed loaders as a disk.
+func (b *builder) isoEFI(ctx context.Context, config file) ([]byte, error) {
+	loaders, err := b.loaders(ctx)
 	if err != nil {
 		return nil, err
 	}
+	content := []file{config}
+	size := mib / 4 // for the file system itself
+	for _, l := range loaders {
+		content = append(content, l.file)
+		size += len(l.data)
+	}
 	fat := filepath.Join(b.work, "efi.img")
-	if err := b.tool(ctx, "mkfs.vfat", "--invariant", "-C", "-F", "12", "-n", "SWARMESP", "-i", "53574d03", fat, "2880"); err != nil {
+	kib := size / 1024 &^ 63 // mtools wants whole tracks
+	if err := b.tool(ctx, "mkfs.vfat", "--invariant", "-C", "-F", "12", "-n", "SWARMESP", "-i", "53574d03", fat, fmt.Sprint(kib)); err != nil {
 		return nil, err
 	}
-	if err := b.mcopy(ctx, fat, []file{{b.target.removable(), program}}); err != nil {
+	if err := b.mcopy(ctx, fat, content); err != nil {
 		return nil, err
 	}
 	return os.ReadFile(fat)

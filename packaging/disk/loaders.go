@@ -8,6 +8,9 @@ import (
 	"path/filepath"
 )
 
+// signedConfig is where Debian's signed GRUB looks for its configuration.
+const signedConfig = "EFI/debian/grub.cfg"
+
 // loader is one of the two signed programs that UEFI starts.
 type loader struct {
 	file // with its path on the ESP

@@ -9,17 +9,17 @@ import (
 
 // target is a kind of machine that images are for.
 type target struct {
-	arch      string // as Go and Debian call it
-	bios      bool   // it may start from the first sector
-	microcode bool   // the kernel updates its processors
-	serial    string // the kernel's name of its first serial port
-	efi       string // how UEFI ends the names of its programs
-	grub      string // the directory of GRUB's modules for UEFI
+	arch      string   // as Go and Debian call it
+	bios      bool     // it may start from the first sector
+	microcode bool     // the kernel updates its processors
+	serial    []string // the kernel's names that its first serial port may have
+	efi       string   // how UEFI ends the names of its programs
+	grub      string   // GRUB's name for its UEFI
 }
 
 var targets = map[string]target{
-	"amd64": {arch: "amd64", bios: true, microcode: true, serial: "ttyS0", efi: "x64", grub: "x86_64-efi"},
-	"arm64": {arch: "arm64", serial: "ttyAMA0", efi: "aa64", grub: "arm64-efi"},
+	"amd64": {arch: "amd64", bios: true, microcode: true, serial: []string{"ttyS0"}, efi: "x64", grub: "x86_64-efi"},
+	"arm64": {arch: "arm64", serial: []string{"ttyS0", "ttyAMA0"}, efi: "aa64", grub: "arm64-efi"}, // Graviton has ttyS0
 }
 
 func findTarget(arch string) (target, error) {
@@ -36,7 +36,11 @@ func (t target) removable() string { return "EFI/BOOT/BOOT" + strings.ToUpper(t.
 // arguments are those of the kernel. The last console is where the first process prints.
 // The ciphers' tests of themselves take an emulated processor seven seconds.
 func (t target) arguments() string {
-	return "console=tty0 console=" + t.serial + ",115200 panic=10 printk.devkmsg=on cryptomgr.notests"
+	consoles := []string{"console=tty0"}
+	for _, port := range t.serial {
+		consoles = append(consoles, "console="+port+",115200")
+	}
+	return strings.Join(consoles, " ") + " panic=10 printk.devkmsg=on cryptomgr.notests"
 }
 
 // suffix ends the names of locked packages for this kind of machine. Those that the
