@@ -37,6 +37,9 @@ func explain(r proxy.Refusal) (kind problems.Kind, why, advice string) {
 	case proxy.RefusedClient:
 		return problems.ProxyLimits, "the client " + r.Who + " has too many connections or requests",
 			"if that is a balancer, name it in --trusted-proxies or --proxy-protocol of skep http enable"
+	case proxy.RefusedRate:
+		return problems.ProxyLimits, "a rate limit answers with status 429, last to " + r.Who,
+			"raise the label skep.http.rate-limit, or if that client is a balancer, name it in --trusted-proxies of skep http enable"
 	case proxy.RefusedLogins:
 		return problems.ProxyLimits, "too many passwords for service " + r.Who + " wait to be checked", "somebody may be guessing them"
 	case proxy.RefusedBalancer:

@@ -105,7 +105,7 @@ var serviceGroups = []group{
 		{
 			Kind: ProxyLimits, Severity: Warning, Subject: OfNode,
 			Sentence: "the proxy refuses some requests: %s",
-			Meaning:  "In the last minute one client, or the passwords of one route, have reached a limit of the proxy.",
+			Meaning:  "In the last minute one client, or the passwords of one route, have reached a limit of the proxy, or rate limits have refused ten requests.",
 		},
 		{
 			Kind: ProxyTooOld, Severity: Warning, Subject: OfNode,

@@ -138,5 +138,9 @@ func (x *exchange) checksHealth() bool {
 func (x *exchange) tellHealth() {
 	x.unlogged = true
 	x.w.Header().Set("Cache-Control", "no-store")
+	if x.server.stale.found.Load() {
+		x.reply(http.StatusServiceUnavailable, "out of date\n")
+		return
+	}
 	x.reply(http.StatusOK, "ok\n")
 }

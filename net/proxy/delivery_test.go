@@ -113,6 +113,11 @@ func TestRateLimit_CountsEachClientAcrossChanges(t *testing.T) {
 	contains(t, "the third of a /64", from("2001:db8::3"), "429 ", "Retry-After:[1")
 	contains(t, "another client", from("192.0.2.1"), "200 ")
 	pt.Equal(t, "refusals", s.Stats().Refused["rate"], 1)
+	pt.Equal(t, "troubles after one", len(s.Troubles().Refusals), 0)
+	for range 9 {
+		from("2001:db8::3")
+	}
+	contains(t, "troubles after ten", fmt.Sprint(s.Troubles().Refusals), "rate 10 2001:db8::3 at service ")
 }
 
 func TestMaintenance_AnswersInPlaceOfTheTasks(t *testing.T) {

@@ -85,6 +85,12 @@ func (x *exchange) fail(r *route, err error, body *upload) {
 		x.log.Cause = Cause(err)
 		x.w.Header().Set("Retry-After", "1")
 		x.explain(http.StatusServiceUnavailable, "No task of this site is ready.")
+	case x.server.stale.explains(err):
+		x.server.stale.found.Store(true)
+		x.log.Cause = Cause(err)
+		x.w.Header().Set("Retry-After", "1")
+		x.w.Header().Set("Connection", "close") // the next connection may lead to another node
+		x.explain(http.StatusServiceUnavailable, "Skep is stopped on this node, which no longer knows where the site's tasks are.")
 	default:
 		x.log.Cause = Cause(err)
 		x.explain(http.StatusBadGateway, "The site's task did not answer.")

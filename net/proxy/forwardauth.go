@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -57,8 +58,10 @@ func (x *exchange) authorize(r *route, out *UpstreamRequest, path string, forPro
 	setRequestHeaders(question.Header, to.RequestHeaders)
 	ctx, cancel := context.WithTimeout(x.r.Context(), x.server.limits.Authorize)
 	defer cancel()
-	resp, err := to.pool.Do(ctx, question)
+	resp, err := r.askAuthorizer(ctx, to, question)
 	switch {
+	case errors.Is(err, errChecksNobody):
+		x.unauthorized(http.StatusServiceUnavailable, "service "+to.Service+" "+err.Error())
 	case err == nil:
 		defer resp.Close()
 		return x.follow(r, resp, out.Header)

@@ -17,6 +17,9 @@ const (
 	maxStreams       = 100
 	connectionWindow = 1 << 20
 	streamWindow     = 512 << 10
+	// A client may be silent for one more [Limits.Stall] for each bytesPerStall of its response, up to maxStalls.
+	bytesPerStall = 64 << 10
+	maxStalls     = 5
 )
 
 // Limits bound what clients can take of a proxy. A client is an IPv4 address or a /64. The limits for

@@ -292,3 +292,57 @@ func TestForward_KeepsASlowSteadyDownload(t *testing.T) {
 	rest, _ := io.Copy(io.Discard, resp.Body)
 	pt.Equal(t, "bytes", got+rest, size)
 }
+
+func TestForward_WaitsWhileAClientEmptiesItsBuffer(t *testing.T) {
+	const size = 12 << 20
+	b := pt.Backend(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, size)) })
+	serve(t, plain(pt.Route("a.test", "/", b)), func(l *proxy.Limits) { l.Stall = time.Second })
+	c := local(t)
+	_ = c.Conn.(*net.TCPConn).SetReadBuffer(200 << 10)
+	fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n")
+	resp := pt.Must(http.ReadResponse(c.Reader, nil)) //nolint:bodyclose // the next line does
+	defer resp.Body.Close()
+	got := pt.Must(io.CopyN(io.Discard, resp.Body, 4<<20))
+	pace := time.NewTicker(100 * time.Millisecond)
+	defer pace.Stop()
+	for range 16 { // too little for the kernel to ask for more
+		<-pace.C
+		got += pt.Must(io.CopyN(io.Discard, resp.Body, 1<<10))
+	}
+	rest, _ := io.Copy(io.Discard, resp.Body)
+	pt.Equal(t, "bytes", got+rest, size)
+}
+
+func TestForwardAuth_DoesNotBelieveASiteThatAnswersEveryPath(t *testing.T) {
+	wiki := labelled(pt.Route("wiki.test", "/", pt.Backend(t, pt.Says("secret"))), "forward-auth=http://a.test/oauth2/auth")
+	front := pt.Route("a.test", "/", pt.Backend(t, pt.Says("front page")))
+	s := serve(t, plain(wiki, front))
+	pt.Equal(t, "before the login service exists", local(t).ask("GET /", "Host: wiki.test"), "503")
+	contains(t, "cause", lastRequest(t, s).Cause, "no login service")
+
+	// Like a portal, it has a page at every other path.
+	login := pt.Backend(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/oauth2/auth" && r.Header.Get("Cookie") == "" {
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+	})
+	for _, c := range []proxy.Config{plain(wiki, front, pt.Route("a.test", "/oauth2", login)), plain(wiki, pt.Route("a.test", "/", login))} {
+		s.Set(c)
+		pt.Equal(t, "a member", local(t).ask("GET /", "Host: wiki.test", "Cookie: a=b"), "secret")
+		pt.Equal(t, "a stranger", local(t).ask("GET /", "Host: wiki.test"), "401")
+	}
+}
+
+func TestHealth_FailsOnceTasksHaveMovedWithoutTheNode(t *testing.T) {
+	c := plain(pt.Route("a.test", "/", netip.MustParseAddrPort("192.0.2.1:80"))) // the tests' namespace has no route there
+	c.HealthPath = "/up"
+	s := serve(t, c)
+	health := func() string { return strings.TrimSpace(local(t).ask("GET /up", "Host: 127.0.0.1")) }
+	pt.Equal(t, "with the node", local(t).ask("GET /", "Host: a.test"), "502")
+	s.NodeLeft()
+	pt.Equal(t, "before a request fails", health(), "ok")
+	pt.Equal(t, "without the node", local(t).ask("GET /", "Host: a.test"), "503")
+	pt.Equal(t, "afterwards", health(), "503")
+	s.Set(c)
+	pt.Equal(t, "when the node is back", health(), "ok")
+}

@@ -81,6 +81,7 @@ func (x *exchange) withinRate(r *route) bool {
 		return true
 	}
 	x.w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(wait.Seconds()))))
-	x.refuse(RefusedRate, http.StatusTooManyRequests, "You have made too many requests. Try again later.")
+	x.server.journal.turnAway(RefusedRate, x.log.Client.String()+" at service "+r.Service)
+	x.explain(http.StatusTooManyRequests, "You have made too many requests. Try again later.")
 	return false
 }

@@ -269,7 +269,9 @@ func (x *exchange) writeHeader(status int) {
 	x.w.WriteHeader(status)
 }
 
-// limitWrite bounds the time that the client has to take what is written next.
+// limitWrite bounds the time that the client has to take what is written next. The client's kernel asks for more
+// only when a good part of its buffer is free, so a slow reader is silent for longer the more it has been sent.
 func (x *exchange) limitWrite() {
-	_ = x.control.SetWriteDeadline(time.Now().Add(x.server.limits.Stall))
+	stalls := min(1+x.log.Bytes/bytesPerStall, maxStalls)
+	_ = x.control.SetWriteDeadline(time.Now().Add(time.Duration(stalls) * x.server.limits.Stall))
 }

@@ -20,6 +20,7 @@ type Server struct {
 	limits    Limits
 	state     atomic.Pointer[state]
 	retiring  atomic.Bool
+	stale     staleness
 	requests  atomic.Int64
 	conns     *gate
 	sessions  *gate
@@ -75,7 +76,7 @@ func (s *Server) httpServer() *http.Server {
 		Handler: http.HandlerFunc(s.serveHTTP), Protocols: &protocols, DisableGeneralOptionsHandler: true,
 		MaxHeaderBytes: maxHeader, ReadHeaderTimeout: s.limits.Header, IdleTimeout: s.limits.Idle,
 		HTTP2: &http.HTTP2Config{
-			MaxConcurrentStreams: maxStreams, MaxReadFrameSize: 16 << 10, WriteByteTimeout: s.limits.Stall,
+			MaxConcurrentStreams: maxStreams, MaxReadFrameSize: 16 << 10, WriteByteTimeout: maxStalls * s.limits.Stall,
 			MaxReceiveBufferPerConnection: connectionWindow, MaxReceiveBufferPerStream: streamWindow,
 		},
 		ConnContext: withConn,
@@ -87,6 +88,7 @@ func (s *Server) httpServer() *http.Server {
 // backend that has left gets no new request and has no idle connection. It returns what is wrong with
 // certificates, by name.
 func (s *Server) Set(c Config) (broken map[string]string) {
+	s.stale.reset()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old, counters := s.state.Load(), s.journal.follow(c.Routes)

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"skep/store/httpspec"
 )
@@ -36,6 +37,8 @@ type route struct {
 	sticky  *sticky       // nil without a cookie
 	limiter *limiter      // nil without a rate limit
 	login   chan struct{} // full while one of its passwords is checked
+	// authorizerChecks is set once its authorizer is known to be no catch-all site.
+	authorizerChecks atomic.Bool
 }
 
 func (r *route) guarded() bool { return r.Auth != "" || r.AuthHost != "" || len(r.Allow) > 0 }

@@ -38,7 +38,7 @@ type Refusal struct {
 	last time.Time
 }
 
-// turnAway counts a refusal that is not the visitor's fault, so that it is reported as a problem. who is the client,
+// turnAway counts a refusal that may not be the visitor's fault, so that it is reported as a problem. who is the client,
 // balancer or service that it applied to.
 func (j *journal) turnAway(reason, who string) {
 	now := time.Now()
@@ -91,7 +91,9 @@ func (s *Server) Troubles() (t Troubles) {
 		}
 	}
 	for _, r := range s.journal.refusals {
-		if now.Sub(r.last) <= refusalTime {
+		// A rate limit that stops a few requests does its job. Many may mean that it is too low.
+		few := r.Reason == RefusedRate && r.Count < minErrors
+		if now.Sub(r.last) <= refusalTime && !few {
 			t.Refusals = append(t.Refusals, r)
 		}
 	}

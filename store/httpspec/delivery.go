@@ -54,6 +54,25 @@ func (r *Route) WithoutDelivery() Route {
 // nobody returns an allow list that matches no client. An empty list would admit everybody.
 func nobody() []netip.Prefix { return []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 32)} }
 
+// shareMaintenance extends the maintenance of the route without a name, which is sorted first, to the routes that have
+// no such label. They lead to the same tasks, which are meant to be left alone.
+func shareMaintenance(routes []Route, labels map[string]string) {
+	main := &routes[0]
+	if main.Name != "" || main.Maintenance == "" {
+		return
+	}
+	for i := range routes {
+		r := &routes[i]
+		if _, own := labels[r.Label("maintenance")]; own {
+			continue
+		}
+		r.Maintenance = main.Maintenance
+		if len(r.MaintenanceAllow) == 0 {
+			r.MaintenanceAllow = main.MaintenanceAllow
+		}
+	}
+}
+
 func isDeliveryKey(key string) bool {
 	return slices.Contains([]string{"compress", "rate-limit", "maintenance", "maintenance-allow"}, key)
 }

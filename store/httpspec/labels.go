@@ -48,6 +48,7 @@ func Parse(labels map[string]string) ([]Route, error) {
 	if err := check(routes); err != nil {
 		return nil, err
 	}
+	shareMaintenance(routes, labels)
 	return routes, nil
 }
 

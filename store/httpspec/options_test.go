@@ -94,3 +94,21 @@ func TestParse_DeliveryNeedsLevel5(t *testing.T) {
 		}
 	}
 }
+
+func TestParse_MaintenanceCoversTheWholeService(t *testing.T) {
+	labels := map[string]string{"skep.http.maintenance": "Later.", "skep.http.maintenance-allow": "192.0.2.0/24", "skep.http.status.maintenance": "false"}
+	for _, name := range []string{"", "api.", "status."} {
+		labels["skep.http."+name+"host"] = name + "a.test"
+		labels["skep.http."+name+"port"] = "80"
+	}
+	routes, err := httpspec.Parse(labels)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if api := routes[1]; api.Maintenance != "Later." || len(api.MaintenanceAllow) != 1 {
+		t.Errorf("the second route has %+v", api.Delivery)
+	}
+	if status := routes[2]; status.Maintenance != "" {
+		t.Errorf("the route that opts out has %+v", status.Delivery)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -54,6 +55,7 @@ type child struct {
 	server *proxy.Server
 	end    context.CancelFunc
 	tidy   *time.Timer
+	nodes  atomic.Int32 // the node's processes that are connected
 
 	mu              sync.Mutex
 	served, waiting sockets                  // guarded by mu
@@ -105,6 +107,7 @@ func (c *child) accept(ctx context.Context, control net.Listener) {
 // serve answers one process of the node.
 func (c *child) serve(ctx context.Context, conn *net.UnixConn) {
 	defer conn.Close()
+	c.nodes.Add(1)
 	for {
 		m, err := receive(conn, maxMessage)
 		if err != nil || send(conn, c.answer(ctx, m)) != nil {
@@ -113,6 +116,9 @@ func (c *child) serve(ctx context.Context, conn *net.UnixConn) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.nodes.Add(-1) == 0 {
+		c.server.NodeLeft()
+	}
 	if c.certificates == nil {
 		c.end()
 	} else if c.retiring {
