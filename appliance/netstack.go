@@ -141,6 +141,7 @@ func (p *netStack) Open(ctx context.Context) (err error) {
 		NodeID:  p.cfg.Membership.NodeID,
 		Attach:  p.Own,
 		Overlay: p.overlay,
+		Guard:   p.Own.GuardOverlays,
 		Tunnel:  p.Tunnel,
 		Mesh:    p.mesh,
 		DNS:     p.Names,

@@ -254,6 +254,7 @@ func (n *node) parts() []part {
 		{"networks", n.network.Own.Run},
 		{"names", n.network.Names.Run},
 		{"data plane", n.network.Plane.Run},
+		{"packet filter", func(ctx context.Context) error { return n.network.Own.WatchFlushes(ctx, n.network.Plane.Flushed) }},
 		{"tunnel", n.network.Tunnel.Run},
 		{"floating addresses", n.network.Floating.Run},
 		{"reach", n.network.Plane.WatchReach},

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"skep/appliance/wire"
+	"skep/net/attach"
 	"skep/net/balance"
 	"skep/net/proxy"
 	"skep/store/pace"
@@ -21,6 +22,8 @@ type Config struct {
 	NodeID  func() string
 	Attach  Attach
 	Overlay Overlay
+	// Guard sets who may send frames to the overlays. It may be nil.
+	Guard func(context.Context, attach.Overlays) error
 	// Tunnel may be nil if no view has one.
 	Tunnel Tunnel
 	Mesh   Mesh
@@ -74,8 +77,9 @@ type Kernel struct {
 // Plane manages the swarm's networks on this node. Its methods may be called from any
 // goroutine.
 type Plane struct {
-	cfg    Config
-	wakeup chan struct{} // size 1: wakes Run
+	cfg     Config
+	wakeup  chan struct{} // size 1: wakes Run
+	flushed chan struct{} // size 1: makes Run repair the mesh
 	// unreached is the last result of [Plane.WatchReach].
 	unreached atomic.Pointer[map[string][]netip.Addr]
 
@@ -110,6 +114,8 @@ type Plane struct {
 	hadNetworks atomic.Bool
 	// encrypting is set if the kernel may encrypt. It is owned by Run.
 	encrypting bool
+	// guarded is what Guard has last applied, or nil. It is owned by Run.
+	guarded *attach.Overlays
 }
 
 // New returns a Plane with the containers that an earlier process connected. It
@@ -130,7 +136,7 @@ func New(cfg Config) *Plane {
 	p := &Plane{
 		cfg: cfg, wakeup: make(chan struct{}, 1), suspected: map[string]bool{}, leaving: map[string]backendState{},
 		containers: map[string]*attachedContainer{}, busy: map[string]chan struct{}{}, adopted: map[string]bool{},
-		planChanged: make(chan struct{}), roundEnd: make(chan struct{}), started: time.Now(), encrypting: true,
+		planChanged: make(chan struct{}), roundEnd: make(chan struct{}), started: time.Now(), encrypting: true, flushed: make(chan struct{}, 1),
 	}
 	for _, at := range cfg.Attach.Attachments() {
 		if !followed(at.Endpoint) {
@@ -172,6 +178,9 @@ func (p *Plane) Suspect(node string, dead bool) {
 	p.mu.Unlock()
 	p.wake()
 }
+
+// Flushed tells that the machine's packet filter may have lost the table of the routing mesh.
+func (p *Plane) Flushed() { pace.Signal(p.flushed) }
 
 // wake makes Run apply the current state.
 func (p *Plane) wake() {

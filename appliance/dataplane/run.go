@@ -42,6 +42,9 @@ func (p *Plane) Run(ctx context.Context) error {
 		case <-check.C:
 			p.repair(ctx)
 			continue
+		case <-p.flushed:
+			p.repairPart(ctx, "mesh", p.cfg.Mesh.Check)
+			continue
 		case <-p.wakeup:
 		case <-retry.C:
 		}
@@ -91,14 +94,14 @@ func (p *Plane) apply(ctx context.Context) error {
 		p.hadNetworks.Store(true)
 	}
 	list, more := transition(last, next)
-	errs = append(errs, p.cfg.Overlay.Set(ctx, list))
+	errs = append(errs, p.setGuard(ctx, &in, list), p.cfg.Overlay.Set(ctx, list))
 	containers := p.setPlan(next)
 	errs = append(errs, eachContainer(containers, func(c *attachedContainer) error { return c.follow(ctx, p, next) }))
 	errs = append(errs, p.setMesh(ctx, next), p.setEdge(ctx, next))
 	p.cfg.DNS.Set(next.names())
 	errs = append(errs, eachContainer(containers, func(c *attachedContainer) error { return c.openDNS(ctx, p) }))
 	if more {
-		errs = append(errs, p.cfg.Overlay.Set(ctx, next.overlays()))
+		errs = append(errs, p.cfg.Overlay.Set(ctx, next.overlays()), p.setGuard(ctx, &in, next.overlays()))
 	}
 	errs = append(errs, p.clearIPsec(ctx, next))
 	if err := errors.Join(errs...); err != nil {

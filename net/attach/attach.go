@@ -91,6 +91,7 @@ type Attach struct {
 	busy     map[string]chan struct{} // guarded by mu; endpoints that a call works on; closed when it returns
 	removals []*removal               // guarded by mu, as are their results
 	pool     *ipam.Pool               // guarded by mu; the default bridge's
+	guard    nft.Table                // guarded by mu; see planGuard
 	ports    *publish.Ports           // guarded by mu; its system calls do not block
 }
 
@@ -153,6 +154,7 @@ func (a *Attach) open(ctx context.Context, c Config) (err error) {
 		return err
 	}
 	a.local = publish.Network{Table: "skep-" + c.Scope, Bridge: name, Subnet: a.bridge.Subnet}
+	a.guard = readGuard(f.conn, a.local.Table)
 	if a.pool, err = ipam.New(a.bridge.Subnet, a.bridge.Gateway, a.sandbox()); err != nil {
 		return err
 	}
@@ -183,7 +185,7 @@ func (a *Attach) Close() error {
 // restart of the machine does. The networks' files stay, so the next [Open] has the
 // networks again. The Attach cannot be used afterwards.
 func (a *Attach) Destroy(ctx context.Context) error {
-	if err := a.Retain(ctx, nil); err != nil {
+	if err := errors.Join(a.Retain(ctx, nil), a.GuardOverlays(ctx, Overlays{})); err != nil {
 		return err
 	}
 	for _, n := range a.allNetworks() {

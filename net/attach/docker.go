@@ -114,13 +114,14 @@ func guestRules(own, devices []string) (rules []nft.Rule) {
 	return rules
 }
 
-// FirewallNow is like [Attach.Firewall], but discards the cached result. It is for a user who has just changed the
-// rules, because changes in iptables-legacy cannot be detected.
+// FirewallNow is [Attach.Firewall] for a migration from Docker. Its command also opens the published ports, as they
+// were with Docker. It discards the cached result, because changes in iptables-legacy cannot be detected.
 func (a *Attach) FirewallNow(ctx context.Context) (problem string, err error) {
 	a.probing.Lock()
 	a.lastProbe = probeResult{}
 	a.probing.Unlock()
-	return a.Firewall(ctx)
+	found, err := a.findBlockage(ctx)
+	return found.problem(true), err
 }
 
 // leave removes the node's chain.

@@ -5,10 +5,12 @@ package attach
 import (
 	"context"
 	"errors"
+	"time"
 
 	"skep/net/endpoint"
 	"skep/net/nft"
 	"skep/net/publish"
+	"skep/store/pace"
 )
 
 // tables are the node's tables for IPv4 and IPv6. One without chains does not exist.
@@ -49,7 +51,7 @@ func (a *Attach) publish(ctx context.Context) error {
 	}
 	defer func() { a.filter <- f }()
 	for i, next := range a.plan() {
-		if now := f.current[i]; (len(now.Chains) == 0) != (len(next.Chains) == 0) {
+		if now := f.current[i]; len(now.Maps) != len(next.Maps) { // Apply adds and removes neither tables nor maps
 			if err = f.replace(next); err != nil {
 				return err
 			}
@@ -81,18 +83,19 @@ func (a *Attach) plan() tables {
 			})
 		}
 	}
-	endpoints := a.published()
-	return tables{publish.Plan(all, endpoints), publish.Plan6(all, endpoints)}
+	endpoints := a.Published()
+	return tables{a.withGuard(publish.Plan(all, endpoints)), a.withGuard(publish.Plan6(all, endpoints))}
 }
 
-func (a *Attach) published() []publish.Endpoint {
+// Published returns the containers' addresses that have published ports.
+func (a *Attach) Published() []publish.Endpoint {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var out []publish.Endpoint
 	for _, r := range a.records {
 		add := func(d endpoint.Device, ports []endpoint.Port) {
 			for _, p := range d.Addresses {
-				out = append(out, publish.Endpoint{Address: p.Addr(), Ports: ports})
+				out = append(out, publish.Endpoint{ID: r.Made.ID, Address: p.Addr(), Ports: ports})
 			}
 		}
 		if len(r.Made.Ports) > 0 {
@@ -129,5 +132,21 @@ func (a *Attach) repairFilter(ctx context.Context) error {
 		f.current[i] = want
 	}
 	f.checked = generation // a repair has changed it: the next call reads the tables again
+	return nil
+}
+
+// WatchFlushes restores the node's tables as soon as another program deletes them, as a firewall does
+// with "nft flush ruleset", and then calls flushed. It returns when ctx ends.
+func (a *Attach) WatchFlushes(ctx context.Context, flushed func()) error {
+	err := nft.WatchDeletion(ctx, a.local.Table, func() {
+		if err := errors.Join(a.repairFilter(ctx), guest{a}.repair(ctx)); err != nil {
+			a.log.WarnContext(ctx, "did not repair the networks", "err", err)
+		}
+		flushed()
+		_ = pace.Pause(ctx, time.Second) // a repair deletes the table too, and so leads here again
+	})
+	if ctx.Err() == nil { // the periodic repair remains, so the node goes on
+		a.log.WarnContext(ctx, "stopped watching the packet filter", "err", err)
+	}
 	return nil
 }

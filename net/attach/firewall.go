@@ -8,13 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"skep/net/firewall"
 	"skep/net/ipam"
 	"skep/net/link"
 	"skep/net/nft"
@@ -23,8 +23,8 @@ import (
 // probeResult is the result of the last probe.
 type probeResult struct {
 	at         time.Time
-	generation uint32 // of the packet filter
-	problem    string
+	generation uint32    // of the packet filter
+	found      *blockage // nil if nothing blocks
 }
 
 // probeEvery is how long the result of a probe is valid.
@@ -32,7 +32,7 @@ const probeEvery = time.Minute
 
 // Firewall reports whether a firewall of the machine blocks the traffic between
 // containers and other machines. The result is a sentence for the user, with the
-// command that opens the firewall. It is empty if nothing blocks, or if the machine
+// command that lets them out. It is empty if nothing blocks, or if the machine
 // itself cannot reach others.
 //
 // Rules are easily misread, so Firewall sends packets that take the way of a
@@ -40,27 +40,32 @@ const probeEvery = time.Minute
 // programs have rules about forwarding, and at most once a minute, unless there was a
 // problem and the rules have changed since. So it may be called at any time.
 func (a *Attach) Firewall(ctx context.Context) (problem string, err error) {
+	found, err := a.findBlockage(ctx)
+	return found.problem(false), err
+}
+
+func (a *Attach) findBlockage(ctx context.Context) (found *blockage, err error) {
 	a.probing.Lock()
 	defer a.probing.Unlock()
 	c, err := nft.Open()
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	defer func() { _ = c.Close() }()
 	chains, err := c.Others()
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	gates := forwardChains(chains, legacyFilter())
+	gates := forwardChains(chains, firewall.Legacy("ip"))
 	if len(gates) == 0 {
-		return "", nil
+		return nil, nil
 	}
 	generation, err := c.Generation()
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	if time.Since(a.lastProbe.at) < probeEvery && (a.lastProbe.problem == "" || generation == a.lastProbe.generation) {
-		return a.lastProbe.problem, nil
+	if time.Since(a.lastProbe.at) < probeEvery && (a.lastProbe.found == nil || generation == a.lastProbe.generation) {
+		return a.lastProbe.found, nil
 	}
 	// Docker may have started since the last repair. If this fails, the probe names the chain that blocks.
 	if err = (guest{a}).repair(ctx); err != nil {
@@ -68,17 +73,22 @@ func (a *Attach) Firewall(ctx context.Context) (problem string, err error) {
 	}
 	closed, err := a.probe(ctx, c, gates)
 	if err != nil {
-		return "", fmt.Errorf("look for a firewall: %w", err)
+		return nil, fmt.Errorf("look for a firewall: %w", err)
 	}
 	if closed != nil {
-		problem = "containers reach no other machine, because " + closed.advice(a.bridge.Name, chains)
+		found = &blockage{chain: *closed, bridges: a.patternOf(a.bridge.Name)}
+	} else if found, err = a.blockedBridge(gates); err != nil {
+		return nil, fmt.Errorf("look for a firewall: %w", err)
+	}
+	if found != nil {
+		found.ufw = slices.ContainsFunc(chains, func(c nft.Other) bool { return strings.HasPrefix(c.Name, "ufw-") })
 	}
 	// The probe itself has changed the generation.
 	if generation, err = c.Generation(); err != nil {
-		return "", err
+		return nil, err
 	}
-	a.lastProbe = probeResult{time.Now(), generation, problem}
-	return problem, nil
+	a.lastProbe = probeResult{time.Now(), generation, found}
+	return found, nil
 }
 
 // forwardChain is a chain of another program that forwarded packets have to pass.
@@ -104,33 +114,6 @@ func forwardChains(chains []nft.Other, legacy bool) (gates []forwardChain) {
 		return 1
 	})
 	return gates
-}
-
-// legacyFilter reports whether iptables-legacy has rules. Those are not in nftables.
-func legacyFilter() bool {
-	b, err := os.ReadFile("/proc/thread-self/net/ip_tables_names")
-	return err == nil && slices.Contains(strings.Fields(string(b)), "filter")
-}
-
-// advice names the program whose chain drops the packets, and the command that lets
-// the bridge's packets pass.
-func (g forwardChain) advice(bridge string, chains []nft.Other) string {
-	both := func(who, format string) string {
-		return fmt.Sprintf("%s does not forward what they send; let them pass: "+format+" && "+format, who, "i", bridge, "o", bridge)
-	}
-	ufw := slices.ContainsFunc(chains, func(c nft.Other) bool { return strings.HasPrefix(c.Name, "ufw-") })
-	switch {
-	case g.Table == "firewalld":
-		return fmt.Sprintf("firewalld does not forward what they send; let them pass: "+
-			"firewall-cmd --permanent --zone=trusted --add-interface=%s && firewall-cmd --reload", bridge)
-	case g.Family == nft.IPv4 && g.Table == "filter" && ufw:
-		return fmt.Sprintf("ufw does not forward what they send; let them pass: "+
-			"ufw route allow in on %s && ufw route allow out on %s", bridge, bridge)
-	case g.Family == nft.IPv4 && g.Table == "filter":
-		return both("chain "+g.Name+" of iptables", "iptables -I "+g.Name+" -%s %s -j ACCEPT")
-	}
-	chain := fmt.Sprintf("%s %s %s", g.Family, g.Table, g.Name)
-	return both("chain "+chain+" of nftables", "nft insert rule "+chain+" %sifname %s accept")
 }
 
 func (a *Attach) probeTable() string { return a.local.Table + "-probe" }

@@ -85,9 +85,9 @@ func TestFirewall_NamesTheBlockingProgram(t *testing.T) {
 	wayOut(t)
 	corp := newFilter(t, nftables.TableFamilyINet, "corp", "gate", 10, drop)
 	iptables := newFilter(t, nftables.TableFamilyIPv4, "filter", "FORWARD", 0, drop)
-	is("with two", "iptables -I FORWARD -i skfa11e1 -j ACCEPT && iptables -I FORWARD -o skfa11e1 -j ACCEPT")
+	is("with two", "iptables -I FORWARD -i skfa11e1+ -j ACCEPT && iptables -I FORWARD -o skfa11e1+ -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT")
 	iptables.rule("skfa11e1", expr.VerdictAccept)
-	is("with the second", "nft insert rule inet corp gate iifname skfa11e1 accept && nft insert rule inet corp gate oifname skfa11e1 accept")
+	is("with the second", "nft insert rule inet corp gate iifname 'skfa11e1*' accept && nft insert rule inet corp gate oifname 'skfa11e1*' ct state established,related accept")
 	corp.rule("skfa11e1", expr.VerdictAccept)
 	is("when both let the bridge pass", "")
 	n.restart(t) // the result is not cached

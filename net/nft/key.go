@@ -18,6 +18,7 @@ const (
 	Protocol
 	DestPort
 	SourceIPv4
+	SourceIPv6
 	PacketID // the identification field of IPv4, which all fragments of a packet share
 	SourcePort
 	// BlamedPort is the destination port of the packet that an ICMP error is about.
@@ -44,6 +45,8 @@ func (p Part) load(first uint32) (e expr.Any, words uint32) {
 		return &expr.Payload{DestRegister: first, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2}, 1
 	case SourceIPv4:
 		return &expr.Payload{DestRegister: first, Base: expr.PayloadBaseNetworkHeader, Offset: 12, Len: 4}, words4
+	case SourceIPv6:
+		return &expr.Payload{DestRegister: first, Base: expr.PayloadBaseNetworkHeader, Offset: 8, Len: 16}, words6
 	case PacketID:
 		return &expr.Payload{DestRegister: first, Base: expr.PayloadBaseNetworkHeader, Offset: packetID, Len: 2}, 1
 	case SourcePort:

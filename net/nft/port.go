@@ -16,6 +16,7 @@ const (
 	sequenceOffset  = 4
 	tcpChecksum     = 16
 	udpChecksum     = 6
+	vniOffset       = 8 + 4 // UDP's header, VXLAN's flags
 	// ICMP's header, one of IPv4 without options, a source port.
 	blamedPort = 8 + 20 + 2
 )
@@ -31,6 +32,11 @@ func (r Rule) SourcePort(port uint16) Rule {
 // DestinationPort limits a rule that has a [Rule.Proto] to packets to a port.
 func (r Rule) DestinationPort(port uint16) Rule {
 	return r.with(transport(destinationPort, 2), equal(binaryutil.BigEndian.PutUint16(port)))
+}
+
+// VNI limits a rule for VXLAN's port to the frames of one network.
+func (r Rule) VNI(vni uint32) Rule {
+	return r.with(transport(vniOffset, 3), equal(binaryutil.BigEndian.PutUint32(vni)[1:]))
 }
 
 // Refused limits a rule for TCP to refusals of new connections: resets whose sequence

@@ -378,6 +378,8 @@ func transportText(e *expr.Payload) string {
 		return "th dport"
 	case e.Offset == blamedPort && e.Len == 2:
 		return "icmp th dport"
+	case e.Offset == vniOffset && e.Len == 3:
+		return "th vni"
 	case e.Offset == icmpType && e.Len == 1:
 		return "icmp type"
 	case e.Offset == sequenceOffset && e.Len == 4:

@@ -41,6 +41,7 @@ type Network struct {
 
 // Endpoint is a container's address on one of the node's bridges, with its published ports.
 type Endpoint struct {
+	ID      string // of the container
 	Address netip.Addr
 	Ports   []endpoint.Port
 }

@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package attach
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+
+	"skep/net/firewall"
+	"skep/net/link"
+	"skep/net/nft"
+)
+
+// blockage is a firewall that does not forward what containers send.
+type blockage struct {
+	chain forwardChain
+	ufw   bool
+	// bridges is a device's name, or the beginning of names and a "+".
+	bridges string
+	// network is the name of the affected network, or empty for the default bridge, which all tasks use.
+	network string
+}
+
+// problem returns a sentence with the command that lets containers out and replies back. With inbound,
+// the command also opens all published ports. It returns "" for nil.
+func (b *blockage) problem(inbound bool) string {
+	if b == nil {
+		return ""
+	}
+	who := "containers"
+	if b.network != "" {
+		who += " on network " + b.network
+	}
+	program, command := b.remedy(inbound)
+	return fmt.Sprintf("%s reach no other machine, because %s does not forward what they send; let them pass: %s", who, program, command)
+}
+
+func (b *blockage) remedy(inbound bool) (program, command string) {
+	c := b.chain
+	inIptables := c.Family == nft.IPv4 && c.Table == "filter"
+	iptablesReplies, nftReplies := " -m conntrack --ctstate ESTABLISHED,RELATED", " ct state established,related"
+	if inbound {
+		iptablesReplies, nftReplies = "", ""
+	}
+	switch {
+	case c.Table == "firewalld":
+		return "firewalld", "firewall-cmd --permanent --zone=trusted --add-interface=" + b.bridges + " && firewall-cmd --reload"
+	case inIptables && b.ufw && inbound:
+		return "ufw", fmt.Sprintf("ufw route allow in on %[1]s && ufw route allow out on %[1]s", b.bridges)
+	case inIptables && b.ufw: // it lets replies pass by itself
+		return "ufw", "ufw route allow in on " + b.bridges
+	case inIptables:
+		return "chain " + c.Name + " of iptables",
+			fmt.Sprintf("iptables -I %[1]s -i %[2]s -j ACCEPT && iptables -I %[1]s -o %[2]s%[3]s -j ACCEPT", c.Name, b.bridges, iptablesReplies)
+	}
+	chain := fmt.Sprintf("%s %s %s", c.Family, c.Table, c.Name)
+	return "chain " + chain + " of nftables",
+		fmt.Sprintf("nft insert rule %[1]s iifname '%[2]s' accept && nft insert rule %[1]s oifname '%[2]s'%[3]s accept",
+			chain, strings.Replace(b.bridges, "+", "*", 1), nftReplies)
+}
+
+// blockedBridge finds a user's bridge that the rules keep in, although the default bridge passes.
+// A probe would need one of the network's addresses, so this reads the rules.
+func (a *Attach) blockedBridge(gates []forwardChain) (b *blockage, err error) {
+	out, err := link.DefaultDevice()
+	if err != nil || out == nil {
+		return nil, err
+	}
+	rules, err := firewall.Read()
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range a.allNetworks() {
+		if n.bridge == "" || n.Name == onBridge || n.Internal || b != nil && b.network < n.Name {
+			continue
+		}
+		for _, gate := range gates {
+			if keepsIn(rules.Only(gate.Table, gate.Name), n, out) {
+				b = &blockage{chain: gate, bridges: a.patternOf(n.bridge), network: n.Name}
+				break
+			}
+		}
+	}
+	return b, nil
+}
+
+// keepsIn reports whether rules block HTTPS over IPv4 from a network to the internet.
+func keepsIn(rules *firewall.Ruleset, n *nodeNetwork, out *net.Interface) bool {
+	bridge, err := net.InterfaceByName(n.bridge)
+	if err != nil {
+		return false // it is being made or removed
+	}
+	for _, subnet := range n.Subnets() {
+		if from := subnet.Addr().Next().Next(); from.Is4() {
+			return rules.Judge(firewall.Packet{
+				From: from, To: netip.AddrPortFrom(firewall.Stranger(from), 443),
+				In: firewall.Device{Name: bridge.Name, Index: bridge.Index}, Out: firewall.Device{Name: out.Name, Index: out.Index},
+			}) == firewall.Blocked
+		}
+	}
+	return false
+}
+
+// patternOf returns a pattern for all bridges that the node names, unless the user has named this one.
+func (a *Attach) patternOf(bridge string) string {
+	if strings.HasPrefix(bridge, a.bridge.Name) {
+		return a.bridge.Name + "+"
+	}
+	return bridge
+}

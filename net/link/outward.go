@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package link
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// DefaultDevice returns the device of the preferred default route of IPv4, or nil if there is none.
+func DefaultDevice() (device *net.Interface, err error) {
+	routes, err := List(func() ([]netlink.Route, error) {
+		return netlink.RouteListFiltered(unix.AF_INET, &netlink.Route{}, netlink.RT_FILTER_DST)
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list routes: %w", err)
+	}
+	for _, r := range routes { // the kernel lists the lowest metric first
+		if len(r.MultiPath) > 0 {
+			r.LinkIndex = r.MultiPath[0].LinkIndex
+		}
+		if r.LinkIndex != 0 {
+			return net.InterfaceByIndex(r.LinkIndex)
+		}
+	}
+	return device, nil
+}
+
+// Assigned is an address of a device.
+type Assigned struct {
+	Prefix netip.Prefix
+	Device net.Interface
+}
+
+// AllAssigned returns the addresses of all devices that are up, floating ones included.
+func AllAssigned() (all []Assigned, err error) {
+	devices, err := net.Interfaces()
+	if err != nil {
+		return nil, fmt.Errorf("list interfaces: %w", err)
+	}
+	addrs, err := List(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, unix.AF_UNSPEC) })
+	if err != nil {
+		return nil, fmt.Errorf("list addresses: %w", err)
+	}
+	byIndex := map[int]net.Interface{}
+	for _, d := range devices {
+		byIndex[d.Index] = d
+	}
+	for _, a := range addrs {
+		if p, ok := prefix(a.IPNet); ok && byIndex[a.LinkIndex].Flags&net.FlagUp != 0 {
+			all = append(all, Assigned{Prefix: p, Device: byIndex[a.LinkIndex]})
+		}
+	}
+	return all, nil
+}
