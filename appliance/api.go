@@ -8,6 +8,7 @@ import (
 	"skep/admin/mounts"
 	"skep/appliance/hostos"
 	"skep/appliance/manager/scheduler"
+	"skep/appliance/openports"
 	"skep/appliance/swarmbackup"
 	"skep/exec/containers/fileaccess"
 )
@@ -15,6 +16,7 @@ import (
 // newAPI connects the handlers of Docker's API to the parts of the node. Package admin may not import exec or net, so
 // it declares interfaces, and they are all filled in here.
 func (n *node) newAPI() (*engine.API, error) {
+	ports := &openports.Survey{Name: n.host.Name, Own: n.network.Own, Plane: n.network.Plane, Containers: n.containers}
 	return engine.New(engine.Config{
 		Swarm:            hostos.GuardSwarm(n.membership),
 		Backups:          n.membership,
@@ -40,6 +42,8 @@ func (n *node) newAPI() (*engine.API, error) {
 		ReadCompose:      mounts.ReadObjects,
 		ChooseHome:       scheduler.HomeFor,
 		Self:             &n.front,
+		Ports:            ports.List,
+		FacesInternet:    ports.FacesInternet,
 		Usages:           taskUsages(n.containers),
 		OS:               n.os(),
 		MachineRoutes:    n.featureRoutes(),

@@ -98,7 +98,7 @@ func TestMonitoring_PrometheusFindsNodesTasksAndContainers(t *testing.T) {
 	dir.write("monitoring.yml", strings.NewReplacer(
 		"prom/prometheus", "busybox\n    command: /opt/prometheus --config.file /etc/prometheus/prometheus.yml --storage.tsdb.path /dev/shm",
 		`"/run/skep.sock`, `"/lib:/lib:ro", "/lib64:/lib64:ro", "`+*prometheusDir+`:/opt:ro", "`+m1.Path("skep.sock"),
-		"    deploy:", "    deploy:\n      labels: {prometheus.port: 9090}",
+		"labels: {skep.publish-address", "labels: {prometheus.port: 9090, skep.publish-address",
 	).Replace(documentedFile(t, "monitoring.yml")))
 	docker := m1.CLI(t, s.Docker)
 	docker.LoadBusybox()
@@ -106,7 +106,7 @@ func TestMonitoring_PrometheusFindsNodesTasksAndContainers(t *testing.T) {
 	t.Cleanup(func() { t.Log(pageAt(m1.API(), "http://skep/services/monitoring_prometheus/logs?stderr=1&tail=8")) })
 	holds := func(query string) {
 		t.Helper()
-		awaitPage(t, m1.Client(), "http://10.77.0.11:9090/api/v1/query?query="+url.QueryEscape(query), `"value"`)
+		awaitPage(t, m1.Client(), "http://127.0.0.1:9090/api/v1/query?query="+url.QueryEscape(query), `"value"`)
 	}
 	holds(`count(skep_scrape_complete{instance=~"m1|w1"} == 1) == 2`)
 	holds(`sum(up{job="services",service="monitoring_prometheus"}) == 1`)

@@ -19,6 +19,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/admin/problems"
 	"skep/store/cron"
@@ -50,6 +51,7 @@ func statusCommand(docker command.Cli) *cobra.Command {
 			if v.accepted, err = v.findAccepted(cmd.Context(), docker.Client()); err != nil {
 				return err
 			}
+			v.ports = v.findPorts(cmd.Context(), docker.Client())
 			if err = show(v, docker.Out()); err != nil {
 				return err
 			}
@@ -76,6 +78,7 @@ type view struct {
 	unconfirmed map[string]time.Time
 	// network is nil if the server does not report it.
 	network  *object.NetworkHealth
+	ports    api.Ports
 	problems []problems.Problem
 	accepted []problems.Accepted
 }
@@ -170,6 +173,7 @@ func (v view) print(out io.Writer) error {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", s.Spec.Name, mode(s), v.running(s), image, ports(s))
 		}
 	}
+	printPorts(w, v.ports)
 	if notes := v.notes(); len(notes) > 0 {
 		fmt.Fprint(w, "\nNOTES\n")
 		for _, n := range notes {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
 	"skep/admin/problems"
 )
 
@@ -20,6 +21,7 @@ type statusRecord struct {
 	Stale    bool
 	Nodes    []nodeRecord
 	Services []serviceRecord
+	Ports    api.Ports `json:",omitzero"`
 	Notes    []string
 	// Problems are those that nobody has accepted.
 	Problems []problems.Problem
@@ -48,7 +50,7 @@ func (v view) printJSON(out io.Writer) error {
 	r := statusRecord{
 		Node: v.info.Name, NodeID: s.NodeID, Version: v.info.ServerVersion, State: s.LocalNodeState, Manager: s.ControlAvailable, Stale: v.stale(),
 		Nodes: []nodeRecord{}, Services: []serviceRecord{}, Notes: append([]string{}, v.notes()...), Problems: append([]problems.Problem{}, v.problems...),
-		Accepted: v.accepted,
+		Accepted: v.accepted, Ports: v.ports,
 	}
 	for _, n := range v.nodes {
 		r.Nodes = append(r.Nodes, nodeRecord{

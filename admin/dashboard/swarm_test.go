@@ -55,6 +55,27 @@ func TestSwarm(t *testing.T) {
 	b.part(t, "a node dies", s.nodeDies)
 }
 
+func TestOpenPorts(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	needs.Root(t)
+	needs.Program(t, "chromium")
+	binary := nodetest.Binary(t)
+	s := nodetest.NewSwarm(t, binary, binary)
+	s.Rent(t, nodetest.Rental{Ufw: true})
+	s.Form(t, "m1")
+	m1 := s.Node(t, "m1")
+	m1.Shell(t, "ufw route allow 8080/tcp; ufw allow from 198.51.100.0/24")
+	skep := m1.CLI(t, binary)
+	skep.LoadBusybox()
+	skep.Run("tag", "busybox", "127.0.0.1:5000/app:1")
+	skep.Run(strings.Fields("service create -q --name web --init --no-resolve-image -p 8080:80 -p 5432:5432 127.0.0.1:5000/app:1 httpd -f")...)
+	b := openDashboard(t, skep)
+	b.open("Networks")
+	b.see("tr", "8080/tcpservice webanyonem1203.0.113.11", "2377/tcpSkep (managers)only 198.51.100.0/24", "ufw route allow 5432/tcp")
+	b.look("open-ports")
+}
+
 // prints waits until a docker command prints a text.
 func (s realSwarm) prints(b *browser, want string, args ...string) {
 	b.Helper()

@@ -81,6 +81,10 @@ type Config struct {
 	ReadCompose func(ctx context.Context, name string, req api.StackRequest) (api.StackObjects, error)
 	// Self serves the whole API, with roles and audit. Releases send their requests to it. Without it there are none.
 	Self http.Handler
+	// Ports lists the ports at which this machine answers the internet. It may be nil.
+	Ports func(context.Context) (api.Ports, error)
+	// FacesInternet reports whether the internet may reach this machine. It may be nil.
+	FacesInternet func() bool
 	// Usages reads the counters of this node's tasks. It may be nil.
 	Usages func() api.Usages
 	// OS is nil unless the machine runs the OS image.

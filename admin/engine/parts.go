@@ -53,6 +53,7 @@ func (a *API) addSkep(c *Config) {
 	a.parts.monitor = &skepapi.MonitorAPI{
 		Router: a.Router, Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Host: c.Host, Networks: c.Networks,
 		NetworksPrepared: c.NetworksPrepared, Machine: c.Machine, Reports: c.Reports, Memory: c.Memory, Usages: c.Usages, Version: c.Version,
+		Ports: c.Ports, FacesInternet: c.FacesInternet,
 	}
 }
 
@@ -86,7 +87,7 @@ func (a *API) addSwarm(c *Config) {
 		Router: a.Router, Swarm: c.Swarm, State: a.State, Networks: a.parts.networks, Guard: a.parts.guard,
 		TaskLogs: c.TaskLogs, KeptLogs: c.KeptLogs, Containers: c.Containers, Nodes: a.Nodes, Volumes: a.parts.swarmVolumes,
 		ResolveImage: c.resolveImage, TaggedAt: c.TaggedAt, DeclaredVolumes: c.DeclaredVolumes,
-		ReadCompose: c.ReadCompose, Volatile: c.Volatile, DockerPaths: c.DockerPaths,
+		ReadCompose: c.ReadCompose, Volatile: c.Volatile, DockerPaths: c.DockerPaths, FacesInternet: c.FacesInternet,
 	}
 	a.parts.runs = &runapi.API{Router: a.Router, State: a.State, Services: a.parts.cluster, Guard: a.parts.guard, Nodes: a.Nodes, Containers: c.Containers}
 	a.parts.stacks = &stackapi.API{Router: a.Router, State: a.State, Services: a.parts.cluster, Self: c.Self}

@@ -42,6 +42,10 @@ func serviceRoutes() map[string]route {
 			details: "The first event has all records by table and ID, and later ones the changes.",
 			returns: streamOf[overview.Tables](eventsType),
 		},
+		"GET /skep/ports": {
+			summary: "List the ports that answer at public addresses",
+			returns: jsonOf[api.Ports](),
+		},
 		"GET /skep/load": {
 			summary: "Show this machine's CPU and memory usage",
 			returns: jsonOf[overview.Load](),

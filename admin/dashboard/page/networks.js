@@ -4,6 +4,7 @@
 import { h } from './dom.js';
 import { port } from './format.js';
 import { badge, empty, heading, list, section, shape, stackLink, table } from './parts.js';
+import { openPorts } from './ports.js';
 import { param, setParam } from './route.js';
 import { sorted, swarm } from './swarm.js';
 
@@ -11,6 +12,7 @@ export default function networks() {
   return [
     heading('Networks', h('small', 'Services on the same line reach each other. Choose one to see whom it reaches.')),
     networkMap([...sorted(swarm.services), ...standaloneContainers()]),
+    ...openPorts(),
     section('All networks', table(sorted(swarm.networks), {
       Network: (n) => n.Name,
       Subnets: (n) => list(n.Subnets?.map((subnet) => h('code', subnet))),
@@ -49,6 +51,6 @@ export function networkMap(members) {
       h('td', reached && badge(`reached by ${from.Name}`, 'good')));
   };
   return h('.card.scroll', h('table.map', { 'data-many': lines.length > 8 },
-    h('thead', h('tr', h('th', 'Service'), lines.map((line) => h('th.stop', h('span', line.Name))), h('th', 'Published to all'), h('td'))),
+    h('thead', h('tr', h('th', 'Service'), lines.map((line) => h('th.stop', h('span', line.Name))), h('th', 'Published'), h('td'))),
     h('tbody', members.map(row))));
 }

@@ -42,6 +42,10 @@ type MonitorAPI struct {
 	Reports func(context.Context) problems.Reports
 	// Memory has the starts of problems. It may be nil.
 	Memory *problems.Memory
+	// Ports lists the ports at which this machine answers the internet. It may be nil.
+	Ports func(context.Context) (api.Ports, error)
+	// FacesInternet reports whether the internet may reach this machine. It may be nil.
+	FacesInternet func() bool
 	// Usages reads the counters of this node's tasks. It may be nil.
 	Usages func() api.Usages
 	// Version is the product's version.
@@ -63,9 +67,12 @@ func (a *MonitorAPI) Routes() []admin.Route {
 		a.Router.Read("GET /skep/services/{id}/history", a.serviceHistory),
 		a.Router.Read("GET /skep/services/{id}/usage", a.serviceUsage),
 		a.Router.Read("GET /skep/nodes/{id}/usage", a.nodeUsage),
+		a.Router.Read("GET "+api.PortsPath, a.listPorts),
 		a.loadRoute(),
 	}
 }
 
 // PeerRoutes returns the routes for managers.
-func (a *MonitorAPI) PeerRoutes() []admin.Route { return []admin.Route{a.loadRoute(), a.usageRoute()} }
+func (a *MonitorAPI) PeerRoutes() []admin.Route {
+	return []admin.Route{a.loadRoute(), a.usageRoute(), a.nodePortsRoute()}
+}

@@ -50,6 +50,8 @@ type API struct {
 	ReadCompose func(ctx context.Context, name string, req api.StackRequest) (api.StackObjects, error)
 	// DockerPaths are what this node mounts in place of Docker's.
 	DockerPaths dockerpath.Node
+	// FacesInternet reports whether the internet may reach this machine. It may be nil.
+	FacesInternet func() bool
 	// Volatile reports whether a path of the machine is in memory. It may be nil.
 	Volatile func(path string) bool
 

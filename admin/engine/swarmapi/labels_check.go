@@ -9,7 +9,6 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/hostapi"
@@ -151,7 +150,7 @@ func useless(b labelspec.Binding, spec swarm.ServiceSpec) string {
 		return "names a port that the service does not publish: want the published number, with /udp for UDP"
 	case b.Address.Is6() && !object.InMesh(ports[i]):
 		return "names a port in host mode, which does not answer on IPv6: publish it in ingress mode"
-	case slices.ContainsFunc(spec.TaskTemplate.Networks, func(n swarm.NetworkAttachmentConfig) bool { return n.Target == network.NetworkHost }):
+	case onHostNetwork(spec):
 		return "has no effect on network host, where the program chooses its addresses"
 	}
 	return ""

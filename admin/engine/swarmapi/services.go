@@ -186,7 +186,8 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	// This may change the image in spec, by pinning its tag to a digest.
-	warnings := slices.Concat(a.pinner(s, nil, &spec, auth).settle(r), homes.Warnings(s, spec), volumeapi.ServiceWarnings(s, nil, spec))
+	warnings := slices.Concat(a.pinner(s, nil, &spec, auth).settle(r), homes.Warnings(s, spec), volumeapi.ServiceWarnings(s, nil, spec),
+		a.openedWarnings(s, nil, spec, privateByCommand))
 	var o *object.Service
 	mark := a.Guard.Marks(r.Context(), s, spec)
 	hostaccess.DisownImage(r.Context(), &spec)
@@ -244,7 +245,7 @@ func (a *API) updateService(w http.ResponseWriter, r *http.Request) error {
 	var warnings []string
 	if rollback == "previous" {
 		if old.PreviousSpec != nil {
-			warnings = volumeapi.ServiceWarnings(s, old, *old.PreviousSpec)
+			warnings = append(volumeapi.ServiceWarnings(s, old, *old.PreviousSpec), a.openedWarnings(s, old, *old.PreviousSpec, privateByCommand)...)
 		}
 		err = a.rollBack(r.Context(), s, old, version)
 	} else {
@@ -337,6 +338,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 		}
 	}
 	warnings = slices.Concat(warnings, a.pinner(s, old, &spec, auth).settle(r), dormantWarnings(old, spec), homes.Warnings(s, spec), volumeapi.ServiceWarnings(s, old, spec))
+	warnings = append(warnings, a.openedWarnings(s, old, spec, privateByCommand)...)
 	return append(warnings, a.serviceWarnings(spec)...), a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		old, err := swarmstate.FindService(s, ref)
 		if err != nil {

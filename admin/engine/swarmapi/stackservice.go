@@ -106,6 +106,7 @@ func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep,
 	p.Steps = append(p.Steps, shown)
 	endedProtection, advice := p.api.Volumes.Warnings(p.state, old, spec)
 	p.Warnings = append(p.Warnings, endedProtection...)
+	p.Warnings = append(p.Warnings, p.api.openedWarnings(p.state, old, spec, privateInFile)...)
 	p.advise(advice...)
 	if err := cmp.Or(p.allow(ctx, old, step, spec), p.check(ctx, old, spec)); err != nil {
 		return err

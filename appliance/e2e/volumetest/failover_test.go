@@ -29,7 +29,8 @@ func newStanding(tb testing.TB) standing {
 	w.archive = pagetest.PostgresArchive(tb, w.Find(w.File("compose.yaml"), `image: (\S+)`), "")
 	w.form("mgr1", "mgr2", "mgr3")
 	w.loadImage(w.manager)
-	w.Save("compose.yaml", w.File("compose.yaml"))
+	// The test's clients are outside the swarm.
+	w.Save("compose.yaml", strings.Replace(w.File("compose.yaml"), "  db:\n", "  db:\n    ports: [\"5432:5432\"]\n", 1))
 	w.Save("db_password.txt", dbPassword)
 	w.next("stack deploy")
 	w.db = newDatabase(r, w.managers()...)

@@ -1,0 +1,133 @@
+package skepapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+	"golang.org/x/sync/errgroup"
+
+	"skep/admin"
+	"skep/admin/api"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
+	"skep/store/object"
+)
+
+const (
+	nodePortsPath = "/skep/node-ports"
+	// maxPorts limits a node's reply, in bytes.
+	maxPorts = 2 << 20
+	// portsTimeout is how long "skep status" waits for the nodes, of which portsAtOnce are asked at a time.
+	portsTimeout = 2 * time.Second
+	portsAtOnce  = 64
+	// maxUnlisted is how many nodes that did not answer are named.
+	maxUnlisted = 5
+)
+
+// nodePortsRoute gives a manager this node's ports.
+func (a *MonitorAPI) nodePortsRoute() admin.Route {
+	return a.Router.Read("GET "+nodePortsPath, func(w http.ResponseWriter, r *http.Request) error {
+		ports, err := a.ownPorts(r.Context())
+		if err != nil {
+			return err
+		}
+		return httpapi.WriteJSON(w, http.StatusOK, ports)
+	})
+}
+
+// ownPorts returns when ctx ends, even if a disk that hangs holds up the list of containers.
+func (a *MonitorAPI) ownPorts(ctx context.Context) (api.Ports, error) {
+	if a.Ports == nil {
+		return api.Ports{}, nil
+	}
+	var ports api.Ports
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		ports, err = a.Ports(ctx)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return ports, err
+	case <-ctx.Done():
+		return api.Ports{}, context.Cause(ctx)
+	}
+}
+
+func (a *MonitorAPI) listPorts(w http.ResponseWriter, r *http.Request) error {
+	ctx, cancel := context.WithTimeout(r.Context(), 2*portsTimeout)
+	defer cancel()
+	all, err := a.ownPorts(ctx)
+	if err != nil {
+		all.Caveats = append(all.Caveats, "this node's ports are not listed: "+err.Error())
+	}
+	lists, unlisted := a.otherPorts(r.Context())
+	for _, l := range lists {
+		all.Open = append(all.Open, l.Open...)
+		all.Closed = append(all.Closed, l.Closed...)
+		all.Caveats = append(all.Caveats, l.Caveats...)
+	}
+	all.Open = api.MergePorts(all.Open)
+	all.Closed = api.MergePorts(all.Closed)
+	all.Caveats = append(slices.Compact(all.Caveats), a.portCaveats(all.Open, unlisted)...)
+	return httpapi.WriteJSON(w, http.StatusOK, all)
+}
+
+// otherPorts asks the other nodes, if this one is a manager. It also returns the names of those that did not answer.
+func (a *MonitorAPI) otherPorts(ctx context.Context) (lists []api.Ports, unlisted []string) {
+	s, err := a.Swarm.Replica()
+	if err != nil {
+		return nil, nil
+	}
+	self := a.Swarm.Info(ctx).NodeID
+	nodes := slices.DeleteFunc(slices.Collect(s.Nodes.All()), func(n *object.Node) bool { return n.ID == self })
+	slices.SortFunc(nodes, func(x, y *object.Node) int { return cmp.Compare(x.Description.Hostname, y.Description.Hostname) })
+	ctx, cancel := context.WithTimeout(ctx, portsTimeout)
+	defer cancel()
+	lists = make([]api.Ports, len(nodes))
+	answered := make([]bool, len(nodes))
+	var asking errgroup.Group
+	asking.SetLimit(portsAtOnce)
+	for i, n := range nodes {
+		if n.Status.State == swarm.NodeStateReady {
+			asking.Go(func() (err error) {
+				lists[i], err = remote.Get[api.Ports](ctx, a.Nodes, n.ID, nodePortsPath, maxPorts)
+				answered[i] = err == nil
+				return nil
+			})
+		}
+	}
+	_ = asking.Wait() // none returns an error
+	for i, n := range nodes {
+		if !answered[i] {
+			unlisted = append(unlisted, n.Description.Hostname)
+		}
+	}
+	return lists, unlisted
+}
+
+func (a *MonitorAPI) portCaveats(open []api.Port, unlisted []string) (caveats []string) {
+	if len(open) == 0 && (a.FacesInternet == nil || !a.FacesInternet()) {
+		return nil // a swarm without a way to the internet has no list
+	}
+	if len(unlisted) > maxUnlisted {
+		unlisted = append(unlisted[:maxUnlisted], fmt.Sprintf("and %d more", len(unlisted)-maxUnlisted))
+	}
+	if len(unlisted) > 0 {
+		caveats = append(caveats, "nodes that are away or run an earlier version are not listed: "+strings.Join(unlisted, ", "))
+	}
+	if slices.ContainsFunc(open, func(p api.Port) bool { return p.Reach == api.ReachUnknown }) {
+		caveats = append(caveats, "a firewall has rules that Skep cannot judge: try those ports from outside")
+	}
+	if slices.ContainsFunc(open, func(p api.Port) bool { return p.Private }) {
+		caveats = append(caveats, "a private address is open to the internet if NAT leads there, as in many clouds")
+	}
+	return append(caveats, "Skep cannot see a provider's firewall or NAT")
+}

@@ -1,0 +1,134 @@
+package porttest
+
+import (
+	"fmt"
+	"net/netip"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"skep/appliance/e2e/nodetest"
+	"skep/store/needs"
+)
+
+const enableProxy = "skep http enable --directory https://127.0.0.1:14000/dir"
+
+func TestUfw_OpensExactlyTheListedPorts(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, nodetest.Rental{Ufw: true})
+	r.manager.Shell(t, "busybox httpd -p 22")
+	r.run(enableProxy)
+	r.run("skep network create --ipv6 own")
+	r.run(create + "--name db -p 5432:5432" + server(5432))
+	r.run(create + "--name web -p 8080:80" + server(80))
+	r.run(create + "--name direct -p mode=host,published=8082,target=82" + server(82))
+	r.run("skep run -d --init --name alone --network own -p 8084:84" + server(84))
+	r.run("skep run -d --init --name hosted --network host" + server(8086))
+
+	// The advice of 1.0.0 opens the database, and forgets the user's bridge.
+	r.manager.Shell(t, fmt.Sprintf("ufw route allow in on sk%[1]s && ufw route allow out on sk%[1]s", r.manager.Scope()))
+	r.awaitOpen(5432, 8080, 8082)
+	r.manager.AwaitNamed(t, "containers on network own reach no other machine")
+	r.manager.Shell(t, r.page.Find(r.run("skep status"), "let them pass: (.*)"))
+	r.reachOut("bridge", "own")
+	r.awaitOpen(5432, 8080, 8082)
+
+	r.typeNext(7, "ufw ", "")
+	r.awaitOpen(22, 80, 443, 8080)
+	r.manager.AwaitWell(t)
+
+	r.manager.Shell(t, "ufw route allow proto tcp from 198.51.100.0/24 to any port 5432; ufw limit 2377/tcp")
+	for _, p := range r.ports().Closed {
+		if p.Port != 5432 {
+			r.manager.Shell(t, p.Hint)
+		}
+	}
+	r.awaitOpen(22, 80, 443, 2377, 8080, 8082, 8084, 8086)
+	status := r.run("skep status")
+	for _, row := range []string{
+		`22/tcp +program busybox +anyone`, `443/tcp +Skep \(HTTP proxy\)`, `2377/tcp +Skep \(managers\)`, `5432/tcp +service db +only 198.51.100.0/24`,
+		`8080/tcp +service web +anyone +m1 +203.0.113.11, 2001:db8::11`, `8082/tcp +service direct`, `8084/tcp +container alone`, `8086/tcp +container hosted`,
+	} {
+		r.page.Find(status, "("+row+")")
+	}
+}
+
+func TestDeploy_SaysOnceWhatItOpens(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, nodetest.Rental{})
+	r.Rent(t, nodetest.Rental{NAT: true})
+	worker := r.Add(t, "w1", nodetest.Joiner)
+	worker.WriteToken(t, r.manager)
+	worker.Start(t)
+	r.nodes = append(r.nodes, worker)
+	silently := func(command string) {
+		t.Helper()
+		if out := r.run(command); strings.Contains(out, " opens ") {
+			t.Errorf("%s says: %s", command, out)
+		}
+	}
+	const deploy = "skep stack deploy --detach --resolve-image never -c stack.yml shop"
+	const file = "services: {db: {image: '" + image + "', init: true, command: httpd -f -p 5432, ports: [%s], deploy: {placement: {constraints: [node.role==manager]}}}}"
+	r.page.Save("stack.yml", fmt.Sprintf(file, `"5432:5432"`))
+	entry := r.page.Find(r.run(deploy), `service shop_db opens port 5432/tcp .* write there: (.*)`)
+	command := r.page.Find(r.run(create+"--name web --constraint node.role==manager -p 8080:80 -p 80 -p mode=host,published=8082,target=80"+server(80)), `opens .*port 8080/tcp.* run: (.*)`)
+	r.awaitOpen(2377, 5432, 7946, 8080, 8082, 30000)
+	silently(deploy)
+	silently("skep service update -d --label-add a=b web")
+
+	// The periodic repair would take up to a minute for each flush.
+	began := time.Now()
+	for range 2 {
+		r.manager.Shell(t, "nft flush ruleset")
+		if !nodetest.Eventually(func() bool { return r.answers(netip.AddrPortFrom(r.manager.Public(), 8080)) }) || time.Since(began) > 40*time.Second {
+			t.Fatalf("the port was closed for %s after a flush", time.Since(began))
+		}
+	}
+
+	r.run("skep address add 203.0.113.200")
+	if !nodetest.Eventually(func() bool { return strings.Contains(fmt.Sprint(r.listed()), "203.0.113.200:8080") }) {
+		t.Error("the floating address is not listed")
+	}
+	r.page.Find(r.run("skep status"), `(4789/udp .* only nodes)`)
+	r.run("skep address rm 203.0.113.200")
+
+	r.page.Save("stack.yml", fmt.Sprintf(file, entry))
+	silently(deploy)
+	silently(command + " --detach")
+	r.awaitOpen(2377, 7946)
+}
+
+// onBus makes firewalld and its client use a message bus of the test's machine.
+const onBus = "export DBUS_SYSTEM_BUS_ADDRESS=unix:abstract=firewalld; "
+
+const startFirewalld = onBus + `
+dbus-daemon --session --address=$DBUS_SYSTEM_BUS_ADDRESS --fork
+root=$(dirname "$(command -v firewalld)")/../..
+cp -a "$root/etc/firewalld" firewalld
+firewalld --nofork --nopid --system-config "$PWD/firewalld" --default-config "$root/usr/lib/firewalld" --log-target console >firewalld.log 2>&1 &`
+
+func TestFirewalld_OpensExactlyTheListedPorts(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("firewalld"); err != nil {
+		needs.Extra(t, "firewalld, which make test-sites unpacks")
+	}
+	r := newRig(t, nodetest.Rental{})
+	r.manager.Shell(t, startFirewalld)
+	if !nodetest.Eventually(func() bool { return r.manager.Shell(t, onBus+"firewall-cmd --state || true") == "running\n" }) {
+		t.Fatal(r.manager.Shell(t, "cat firewalld.log"))
+	}
+	r.run(enableProxy)
+	r.run("skep network create own")
+	r.run(create + "--name db -p 5432:5432 -l skep.publish-address=127.0.0.1:5432" + server(5432))
+	r.run(create + "--name web -p 8080:80" + server(80))
+	r.run("skep run -d --init --name hosted --network host" + server(8086))
+	r.awaitOpen(8080)
+	for strings.HasPrefix(r.page.Left()[0], "ufw ") {
+		r.page.Take("ufw ")
+	}
+	r.typeNext(len(r.page.Left()), "firewall-cmd ", onBus)
+	r.awaitOpen(80, 443, 8080)
+	r.reachOut("bridge", "own")
+	r.manager.AwaitWell(t)
+}
