@@ -21,7 +21,7 @@ type Revoked struct {
 	Nodes int
 	// Missed has the reason for each other node, by its name.
 	Missed map[string]string
-	// Restricted is set if all of those admit only repairs until they reach the leader.
+	// Restricted is set if all of those admit only admins until they reach the leader.
 	Restricted bool `json:",omitempty"`
 }
 

@@ -38,7 +38,7 @@ func revokeCommand(docker command.Cli) *cobra.Command {
 			if list {
 				return listRevoked(cmd.Context(), docker)
 			}
-			seen := isKnown(cmd.Context(), docker, args[0]) // first, because callers may revoke themselves
+			roles := rolesOf(cmd.Context(), docker, args[0]) // first, because callers may revoke themselves
 			var result api.Revoked
 			if err := apiclient.Post(cmd.Context(), docker.Client(), revocations, api.Revoke{User: args[0], Time: time.Now(), Force: force}, &result); err != nil {
 				return err
@@ -48,11 +48,14 @@ func revokeCommand(docker command.Cli) *cobra.Command {
 				_, _ = fmt.Fprintln(docker.Err(), apiclient.Printable(name+": "+result.Missed[name]))
 			}
 			if result.Restricted {
-				_, _ = fmt.Fprintf(docker.Err(), "Until it has reached the leader, such a node admits only admins, to unlock and repair it. If %s is one, close its API port in the firewall until then.\n", args[0])
+				_, _ = fmt.Fprintf(docker.Err(), "Until it has reached the leader, such a node admits only admins. If %s is one, close its API port in the firewall until then.\n", args[0])
 			} else if len(result.Missed) > 0 {
 				_, _ = fmt.Fprintf(docker.Err(), "WARNING: such a node admits %s until it has reached a manager. To rule that out, close its API port in the firewall until then.\n", args[0])
 			}
-			if !seen {
+			if slices.Contains(roles, "admin") {
+				_, _ = fmt.Fprintf(docker.Err(), keptByAdmin, apiclient.Printable(args[0]))
+			}
+			if len(roles) == 0 {
 				_, _ = fmt.Fprintf(docker.Err(), "WARNING: no node that answered has seen %s. If that is a typo, the user is not shut out: skep credentials ls shows the names.\n", args[0])
 			}
 			return nil
@@ -63,14 +66,33 @@ func revokeCommand(docker command.Cli) *cobra.Command {
 	return cmd
 }
 
-// isKnown reports whether any node knows a certificate of the user, or a manager has recorded a request by them.
-func isKnown(ctx context.Context, docker command.Cli, user string) bool {
+// keptByAdmin names what still lets a revoked admin in.
+const keptByAdmin = `As an admin, %[1]s may have kept these, which still work. Replace them:
+  the join tokens              skep swarm join-token --rotate manager; skep swarm join-token --rotate worker
+  the unlock key, if any       skep swarm unlock-key --rotate
+  the root CA, from a backup   skep swarm ca --rotate
+  secrets and backup targets   skep secret ls  # then skep secret update NAME FILE
+  other users and nodes        skep credentials ls; skep node ls  # revoke or remove those that you do not know
+  the key of the users' CA     see "If a CA's key is lost" in docs/access.md
+To see what %[1]s has done: skep audit --user %[1]s
+`
+
+// rolesOf returns the roles in the user's certificates that any node knows, or else in their last recorded request.
+func rolesOf(ctx context.Context, docker command.Cli, user string) (roles []string) {
 	seen, _ := certificates(ctx, docker.Client(), io.Discard, nil) // after an error, the audit log decides
-	if slices.ContainsFunc(seen, func(c api.UserCertificate) bool { return c.User == user }) {
-		return true
+	for _, c := range seen {
+		if c.User == user {
+			roles = append(roles, c.Role)
+		}
+	}
+	if len(roles) > 0 {
+		return roles
 	}
 	records, _, _ := options{user: user, tail: 1}.collect(ctx, docker.Client(), io.Discard)
-	return len(records) > 0
+	for _, r := range records {
+		roles = append(roles, r.Role)
+	}
+	return roles
 }
 
 func listRevoked(ctx context.Context, docker command.Cli) error {

@@ -25,7 +25,7 @@ import (
 // admit an admin while it is locked or has no leader.
 //
 // This file has that state. access_loop.go keeps it current, and access_admit.go decides on each request. A node that
-// has lost its record, or cannot read it, is blind, and admits only repairs until the leader has answered.
+// has lost its record, or cannot read it, is blind, and admits only admins until the leader has answered.
 
 // sealDomain is the sealing domain of a node's record.
 const sealDomain = "users/access"
@@ -71,6 +71,8 @@ type record struct {
 	Told map[string]int64
 	// File describes the node file as it was when this manager last stored its settings in the swarm.
 	File sectionMark
+	// Caretaker is set only between leaving a swarm and the first view of the next.
+	Caretaker *caretaker `json:",omitempty"`
 }
 
 // Access is a node's knowledge of the swarm's users.
@@ -114,7 +116,8 @@ type accessState struct {
 	awaited time.Time
 	// tried limits requests to one wait for the leader per session, while the swarm is below
 	// [object.AccessFormat]. It is the session count at the last such wait plus one, so zero means never.
-	tried uint64
+	tried  uint64
+	leaver leaver
 }
 
 // mustAsk reports whether the node admits users only after it has asked the leader. It need not ask in a swarm whose
@@ -193,6 +196,9 @@ func (a *Access) change(ctx context.Context, edit func(*record)) (settled bool) 
 	next := old
 	edit(&next)
 	view := next.View
+	if next.Caretaker != nil && !a.fileAdmitsUsers() {
+		view = next.Caretaker.View
+	}
 	if next.File.HasClientCA && a.cfg.OnTrial() {
 		// The swarm's client CAs may have come from this node's file, and would go once the file on trial is kept.
 		// They are left out now, so that an admin who is about to lose access cannot confirm that file.
@@ -225,6 +231,7 @@ func (a *Access) take(ctx context.Context, swarm string, v View) {
 			*r = record{Swarm: swarm}
 		}
 		r.View = v
+		r.Caretaker = nil
 		r.Told = latest(r.Told, v.Revoked)
 	})
 }
@@ -236,15 +243,23 @@ func (a *Access) followSwarm(ctx context.Context, m Membership) string {
 	if swarm == "" && s.blind {
 		a.set(func(s *accessState) { s.blind = false })
 	}
+	if isInAnother := swarm != "" && swarm != s.Swarm; isInAnother && s.Caretaker != nil {
+		a.change(ctx, func(r *record) { r.Caretaker = nil })
+	}
 	if s.Swarm == swarm || s.View.Stamp == "" {
 		return swarm
 	}
 	a.change(ctx, func(r *record) {
-		if r.Swarm != m.SwarmID() { // check again: the node may have joined and got a new view meanwhile
-			r.View, r.File = View{}, sectionMark{}
+		now := m.SwarmID()
+		if r.Swarm == now || r.View.Stamp == "" {
+			return // the node has joined and got a new view meanwhile, or another call has been here
 		}
+		if now == "" {
+			r.Caretaker = a.caretakerOf(r.View)
+		}
+		r.View, r.File = View{}, sectionMark{}
 	})
-	a.set(func(s *accessState) { s.confirmed, s.tried = time.Time{}, 0 })
+	a.set(func(s *accessState) { s.confirmed, s.tried, s.leaver = time.Time{}, 0, leaver{} })
 	if s.View.Authority != "" {
 		a.cfg.List.forget(ctx)
 	}

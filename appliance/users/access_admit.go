@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"skep/admin"
@@ -14,8 +13,8 @@ import (
 
 // A revoked user must be refused on every node, including one that missed the revocation. So a node admits a request
 // on TCP only if the leader has confirmed its view of the users within the last lease, and otherwise asks the leader
-// first. If no leader answers, the request is refused. The exceptions are health checks, and the routes that an admin
-// needs to repair such a node.
+// first. If no leader answers, the request is refused. The exceptions are health checks, and admins, who have to
+// repair such a node. Limiting them to some routes would protect nothing, because a repair is enough to take it over.
 
 const (
 	// lease is how long an answer of the leader admits requests. A revocation waits that long for the
@@ -28,7 +27,7 @@ const (
 )
 
 var errCannotKnow = errors.New("this node is locked or reaches no leader of its swarm, so it cannot know whether you were revoked. " +
-	"Until then it lets admins only unlock and repair it. Use another manager, or the node's own socket")
+	"Until then it admits only admins. Use another manager, or the node's own socket")
 
 // Admit returns an error if a request on TCP must not pass, because its sender may have been revoked
 // without this node's knowledge. The gate checks the revocations afterwards.
@@ -37,17 +36,16 @@ func (a *Access) Admit(r *http.Request, caller admin.Principal) error {
 	if showsHealth(route) {
 		return nil
 	}
-	// The API of a locked node has only repairs, and answers other requests with the way to unlock it.
-	isLocked := a.member.Load() == nil
-	if caller.Role == admin.Admin && (isLocked || repairs(route)) {
+	if caller.Role == admin.Admin {
 		// The request passes either way. Asking lets the gate see the latest revocations if a leader answers.
 		a.hasCurrentRevocations(r.Context(), shortPatience)
-		return nil
+		a.noteLeaver(route, caller, r.Host)
+		return a.checkCaretaker(route, caller)
 	}
 	if !a.hasCurrentRevocations(r.Context(), patience) {
 		return errCannotKnow
 	}
-	return nil
+	return a.checkCaretaker(route, caller)
 }
 
 // hasCurrentRevocations reports whether the node has all revocations that are older than lease. If necessary it asks
@@ -99,18 +97,4 @@ func routeOf(r *http.Request) string {
 // locked or cut off. Refusing those would silence the alerts that call the admin.
 func showsHealth(route string) bool {
 	return slices.Contains([]string{"GET /_ping", "GET /skep/health", "GET /metrics"}, route)
-}
-
-// repairs reports whether an admin needs a route to see what is wrong with a node, to unlock it, to
-// free its disk, or to bring it back into a swarm.
-func repairs(route string) bool {
-	exact := []string{
-		"GET /", "GET /version", "GET /info", "GET /system/df", "GET /skep/problems", "GET /skep/problems/accepted", "GET /skep/networks",
-		"GET /skep/overview", "GET /skep/format", "GET /skep/audit", "GET /skep/revocations",
-		"GET /swarm", "GET /nodes", "GET /services", "GET /tasks", // for skep status
-		"POST /swarm/unlock", "POST /swarm/init", "POST /swarm/leave", "POST /skep/readdress",
-		"POST /images/prune", "POST /build/prune", "DELETE /skep/os/reserve",
-	}
-	below := []string{"GET /dashboard/", "GET /nodes/", "GET /skep/os/", "POST /skep/os/", "GET /skep/node-file", "POST /skep/node-file"}
-	return slices.Contains(exact, route) || slices.ContainsFunc(below, func(prefix string) bool { return strings.HasPrefix(route, prefix) })
 }

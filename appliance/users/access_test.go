@@ -1,6 +1,8 @@
 package users
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,7 +20,7 @@ import (
 
 const work = "GET /v1.51/containers/json"
 
-func TestAdmit_OnlyRepairsWhileTheNodeCannotKnow(t *testing.T) {
+func TestAdmit_OnlyAdminsWhileTheNodeCannotKnow(t *testing.T) {
 	for name, lose := range map[string]func(*testNode){
 		"cut off": func(n *testNode) { n.isCut.Store(true); <-time.After(lease) },
 		"locked":  func(n *testNode) { n.restart() },
@@ -40,7 +42,6 @@ func TestAdmit_OnlyRepairsWhileTheNodeCannotKnow(t *testing.T) {
 				t.Fatal("a node that reaches the leader refuses a user")
 			}
 			lose(n)
-			isLocked := n.member.Load() == nil // then its API has nothing but repairs
 			for _, c := range []struct {
 				role  admin.Role
 				route string
@@ -50,15 +51,13 @@ func TestAdmit_OnlyRepairsWhileTheNodeCannotKnow(t *testing.T) {
 				{admin.Admin, "POST /swarm/init", true},
 				{admin.Admin, "POST /skep/node-file/confirm", true},
 				{admin.Viewer, "GET /metrics", true},
-				{admin.Admin, work, false},
-				{admin.Admin, "POST /containers/create", false},
-				{admin.Admin, "POST /containers/skep/os/exec", false},
-				{admin.Admin, "GET /swarm/unlockkey", false},
-				{admin.Admin, "POST /skep/users", false},
+				{admin.Admin, work, true},
+				{admin.Admin, "POST /containers/create", true},
+				{admin.Viewer, work, false},
 				{admin.Operator, "GET /info", false},
 				{admin.Operator, "POST /images/prune", false},
 			} {
-				if got := n.admits(c.role, c.route); got != (c.want || isLocked && c.role == admin.Admin) {
+				if got := n.admits(c.role, c.route); got != c.want {
 					t.Errorf("%s: %s for %s: admitted is %v", name, c.route, c.role, got)
 				}
 			}
@@ -196,5 +195,31 @@ func TestExtend_TakesNothingFromTheNodeFile(t *testing.T) {
 		if string(got.TLS.ClientCA) != strings.Join(c.trusts, "") || string(got.TLS.ServerCA) != c.serverCA || port != c.port {
 			t.Errorf("%s: got port %q and %+v", name, port, got)
 		}
+	}
+}
+
+func TestAccess_TheAdminWhoMakesANodeLeaveKeepsIt(t *testing.T) {
+	for _, id := range []string{"m2", "w1"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSwarm(t, 3, "m1", "m2", "w1")
+			s.share()
+			n := s.node(id).unlock(config.Admin{})
+			admits := func(user, path string) bool {
+				return n.Admit(httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, nil), admin.Principal{Name: user, Role: admin.Admin}) == nil
+			}
+			admits("ann", "/v1.51/swarm/leave")
+			n.hasLeft.Store(true)
+			n.report()
+			view := n.restart().unlock(config.Admin{}).enforced.Load()
+			if _, port := view.Extend(config.Admin{}); port == "" || view.Cert == "" || view.ServerCA != "" {
+				t.Errorf("%s listens on port %q, or has the wrong keys", id, port)
+			}
+			if !admits("ann", "/swarm/join") || admits("bob", "/swarm/join") || admits("ann", "/swarm/init") {
+				t.Errorf("%s does not admit just ann, or lets her shut herself out", id)
+			}
+			if n.hasLeft.Store(false); !admits("bob", "/containers/create") {
+				t.Errorf("%s is back in its swarm, and refuses its users", id)
+			}
+		})
 	}
 }
