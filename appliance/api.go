@@ -38,6 +38,7 @@ func (n *node) newAPI() (*engine.API, error) {
 		Machine:          n.machine,
 		Reports:          n.reports.All,
 		Memory:           &n.reports.Memory,
+		NeverOlder:       n.nextBoot.Levels.NeverOlder(),
 		Readdress:        n.membership.Readdress,
 		ReadCompose:      mounts.ReadObjects,
 		ChooseHome:       scheduler.HomeFor,

@@ -26,6 +26,7 @@ func (n *node) Check(ctx context.Context, from, to *config.Config) error {
 		return err
 	}
 	m := apply.Preflight{Image: upgrade.OnImage(), Disk: hostos.Findings().Disk, Interfaces: network.Interfaces, Listening: slices.Concat(n.front.Listening(), n.front.forUsers())}
+	m.Mounted = hostos.Findings().Disks
 	if n.unlocked.Load() {
 		m.Addresses = func(s config.Swarm) error { return n.membership.CheckFile(ctx, s) }
 	}

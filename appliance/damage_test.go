@@ -40,6 +40,7 @@ type file struct {
 
 func files() []file {
 	return []file{
+		{"access", whole, tells, ""},
 		{"audit/*", whole, tells, "audit"},
 		{"containers/*/config", tells, tells, "{1}"},
 		{"containers/*/state", whole, whole, "{1}"},
@@ -52,6 +53,7 @@ func files() []file {
 		{"network/networks.json", whole, tells, ""},
 		{"networks", whole, tells, ""},
 		{"node-file/*", whole, whole, ""},
+		{"os/*", whole, whole, ""},
 		{"raft/*/lock", whole, whole, ""},
 		{"raft/*/raft.db", refuses, refuses, "raft"},
 		{"raft/*/snapshots/*", whole, whole, "raft"}, // the log has all of a young swarm

@@ -28,6 +28,7 @@ import (
 	"skep/appliance/keystore"
 	"skep/appliance/logstream"
 	"skep/appliance/membership"
+	"skep/appliance/nextboot"
 	"skep/appliance/nodefile"
 	"skep/appliance/pool"
 	"skep/appliance/status"
@@ -60,6 +61,7 @@ type node struct {
 	keys       *identity.Keystore
 	membership *membership.Membership
 	host       *status.Host
+	nextBoot   *nextboot.Checker
 	system     *hostos.System // nil unless the machine runs the OS image
 	exe        string         // path of the program that starts containers
 	exeReady   func() error
@@ -194,6 +196,7 @@ func (n *node) openLocked(ctx context.Context) error {
 	return n.open(ctx, []step{
 		{"data directory", n.openDir},
 		{"pre-unlock identity", n.openPreUnlock},
+		{"next boot", n.openNextBoot},
 		{"system", n.openSystem},
 		{"users", n.openUsers},
 		{"keystore", n.openKeys},

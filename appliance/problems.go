@@ -3,6 +3,7 @@ package appliance
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
 	"skep/appliance/membership/managerrole"
+	"skep/appliance/nodefile"
 	"skep/appliance/notify"
 	"skep/appliance/status"
 	"skep/appliance/volumehost"
@@ -66,7 +68,7 @@ func (n *node) readFiles() problems.Machine {
 	return problems.Machine{
 		Damaged:  n.dir.Damaged(),
 		Earlier:  n.dir.Glob(managerrole.EarlierPrefix + "*"),
-		System:   slices.Concat(migrateProblems(n), n.access.Problems(n.front.Admits)),
+		System:   slices.Concat(migrateProblems(n), n.access.Problems(n.front.Admits), n.nextBoot.Problems()),
 		Strays:   n.volumes.Strays(),
 		Diverged: divergedVolumes(n),
 		Losses:   volumeLosses(n),
@@ -88,14 +90,13 @@ func dockerMounts(n *node) (all []problems.DockerMount) {
 
 // watchDisks watches the file systems with the node's data until ctx ends.
 func (n *node) watchDisks(ctx context.Context) error {
-	if upgrade.OnImage() {
-		for _, d := range n.cfg.Disks {
-			n.disks.Further = append(n.disks.Further, d.MountPoint())
-		}
-	}
 	n.disks.Logger = n.logger.With("part", "disks")
 	n.disks.Changed = func() { describeAgain(n) }
-	return n.disks.Run(ctx)
+	err := n.disks.Run(ctx)
+	if errors.Is(err, status.ErrVolumesReturned) {
+		return errors.Join(err, nodefile.ErrRestart)
+	}
+	return err
 }
 
 // describeAgain sends the managers the node's description, if it has changed.
@@ -178,6 +179,9 @@ func (n *node) newReporter() *status.Reporter {
 			return receipt, err
 		},
 		HasVolume: func(ctx context.Context, name string) bool {
+			if n.disks.Expected.Check(name) != nil {
+				return true // it may return with its disk
+			}
 			if filepath.IsAbs(name) {
 				return !directories.Gone(ctx, dockerPaths(n).Source(name))
 			}

@@ -42,6 +42,9 @@ func (n *node) machineRoutes() []api.Route {
 		{Pattern: "GET /skep/os/disks", Role: admin.Viewer, Handle: func(w http.ResponseWriter, _ *http.Request) error {
 			return api.Reply(w, nodeapi.Disks(hostos.Findings().Disk))
 		}},
+		{Pattern: "POST /skep/os/disks/forget", Role: admin.Admin, Audited: true, Handle: func(_ http.ResponseWriter, r *http.Request) error {
+			return n.disks.Expected.Forget(r.URL.Query().Get("mount"))
+		}},
 		{Pattern: "GET /skep/os/network", Role: admin.Viewer, Handle: func(w http.ResponseWriter, _ *http.Request) error {
 			network, err := nodeapi.Network(n.hidesLink)
 			if err != nil {

@@ -21,6 +21,7 @@ import (
 
 	"skep/admin/config"
 	"skep/appliance/datadir"
+	"skep/appliance/nextboot"
 	"skep/appliance/status"
 )
 
@@ -78,6 +79,7 @@ func nodeWithRoutes(t *testing.T) *node {
 	t.Helper()
 	n := newNode(&config.Config{}, io.Discard)
 	n.dir, n.host, n.reports = new(datadir.Dir), new(status.Host), new(status.Exchange)
+	n.nextBoot = &nextboot.Checker{Levels: new(nextboot.Levels)}
 	var err error
 	if n.api, err = n.newAPI(); err != nil {
 		t.Fatal(err)
@@ -92,7 +94,7 @@ func routeDefinitions(t *testing.T) map[string][]string {
 	sources := serverSources(t)
 	named := namedValues(sources)
 	// These name routes too: to call them, to pass them on, or to serve them in a pool, to managers, while locked or for repairs.
-	others := regexp.MustCompile(`^admin/(cli|mux|engine/(poolapi|remote|locked))|^appliance/(wire|logstream|membership|locked|users/access_admit)`)
+	others := regexp.MustCompile(`^admin/(cli|mux|engine/(poolapi|remote|locked))|^appliance/(wire|logstream|membership|locked|users/access_(admit|caretaker))`)
 	files := map[string][]string{}
 	for _, path := range slices.Sorted(maps.Keys(sources)) {
 		for node := range ast.Preorder(sources[path]) {

@@ -14,6 +14,7 @@ import (
 func (n *node) openSystem(context.Context) (err error) {
 	n.system, err = hostos.Open(hostos.Config{
 		Dir: n.dir.Join("os"), Version: Version, UpdateKey: UpdateKey, File: n.file, Install: n.cfg.Install, Flaws: &n.flaws, Logger: n.logger,
+		NextBoot: n.nextBoot,
 	})
 	return err
 }

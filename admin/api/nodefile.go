@@ -34,6 +34,8 @@ type NodeFileChange struct {
 	// Trial is how long the node waits for the confirmation; 0 means 90 seconds, which is also the limit.
 	Trial  time.Duration `json:",omitempty"`
 	DryRun bool          `json:",omitempty"`
+	// Force accepts a Text that drops most of the present file, and a file with which the next boot would fail.
+	Force bool `json:",omitempty"`
 }
 
 // KeyEffect says when a changed key takes effect.

@@ -90,7 +90,7 @@ func (d *decoder) newSwarm(in *Init) value {
 	return d.mapping([]field{
 		{
 			name: "autolock", alwaysShown: true,
-			help:  "Managers require the unlock key each time they start.",
+			help:  "Managers require the unlock key each time they start, once you have fetched it with `skep swarm unlock-key`.",
 			value: d.boolean(&in.Autolock),
 		},
 		{

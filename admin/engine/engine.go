@@ -65,6 +65,8 @@ type Config struct {
 	Connect func(ctx context.Context, node string) (net.Conn, error)
 	// NetworksPrepared reports whether Networks.Health answers at once. Nil means that it always does.
 	NetworksPrepared func() bool
+	// NeverOlder is set if this node has begun with its present format level.
+	NeverOlder bool
 	// Machine returns the problems of this machine. It may be nil.
 	Machine func() problems.Machine
 	// NamedVolumes returns those of the volumes that a service names. It may be nil.

@@ -32,12 +32,12 @@ func (i *osImage) Update(_ context.Context, u skepapi.OSUpdate, report func(stri
 	return errors.New("the disk is full")
 }
 
-func (i *osImage) Rollback(context.Context) (object.OSSystem, error) {
+func (i *osImage) Rollback(context.Context, bool) (object.OSSystem, error) {
 	i.note("rollback")
 	return object.OSSystem{Slot: "B"}, nil
 }
-func (i *osImage) Restart(context.Context) error  { i.note("restart"); return nil }
-func (i *osImage) PowerOff(context.Context) error { i.note("poweroff"); return nil }
+func (i *osImage) Reboot(context.Context, bool) error { i.note("restart"); return nil }
+func (i *osImage) PowerOff(context.Context) error     { i.note("poweroff"); return nil }
 
 func (i *osImage) Install(_ context.Context, in skepapi.OSInstall, _ func(string)) error {
 	i.note("install", in.Disk, in.URL)

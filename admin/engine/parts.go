@@ -44,7 +44,7 @@ type parts struct {
 
 // addSkep adds Skep's own routes.
 func (a *API) addSkep(c *Config) {
-	a.parts.own = &skepapi.API{Router: a.Router, State: a.State, Nodes: a.Nodes, Backups: c.Backups, Targets: c.Targets, Readdress: c.Readdress, Trust: c.Trust}
+	a.parts.own = &skepapi.API{Router: a.Router, State: a.State, Nodes: a.Nodes, Backups: c.Backups, Targets: c.Targets, Readdress: c.Readdress, Trust: c.Trust, NeverOlder: c.NeverOlder}
 	a.parts.machines = &skepapi.MachineAPI{Router: a.Router, Nodes: a.Nodes, OS: c.OS, MachineRoutes: c.MachineRoutes, LocalExecOnly: c.LocalExecOnly}
 	if c.Proxy != nil {
 		httpRoutes := &skepapi.HTTPAPI{State: a.State, Nodes: a.Nodes, Proxy: c.Proxy}

@@ -62,6 +62,8 @@ const (
 	NodeFilePartial      Kind = "node-file-partial"
 	MachineFault         Kind = "machine-fault"
 	RecoveryKeyUnfetched Kind = "recovery-key-unfetched"
+	UnlockKeyUnfetched   Kind = "unlock-key-unfetched"
+	NextBootFails        Kind = "next-boot-fails"
 	PullFailed           Kind = "pull-failed"
 	MigrationUnfinished  Kind = "migration-unfinished"
 	UsersRefused         Kind = "users-refused"

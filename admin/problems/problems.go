@@ -74,6 +74,8 @@ type Facts struct {
 	StateBackups []backup.TargetStatus
 	// Level is the swarm's format level; 0 on workers.
 	Level object.Format
+	// AwaitsUnlockKey is set while autolock is on and nobody has fetched its key.
+	AwaitsUnlockKey bool
 	// Exposed names the nodes that get containers' traffic in the clear at a public address.
 	Exposed []string
 	// CA is the swarm's certificate authority; nil on workers.
@@ -182,6 +184,7 @@ func checks() []check {
 		{find: membership, own: true}, // docker info already shows this state
 		{find: rehearsal, brief: true},
 		{find: leader},
+		{find: unprotected, brief: true},
 		{find: address, brief: true, own: true},
 		{find: alone, brief: true, own: true},
 		{find: even},

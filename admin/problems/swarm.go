@@ -217,3 +217,10 @@ func externalCA(f Facts) []Problem {
 	return []Problem{New(ExternalCAFails, "", f.CA.External).
 		WithDetails(`mend its profiles, or name another with "skep swarm ca --rotate --external-ca"`)}
 }
+
+func unprotected(f Facts) []Problem {
+	if !f.AwaitsUnlockKey {
+		return nil
+	}
+	return []Problem{New(UnlockKeyUnfetched, "").WithHint("skep swarm unlock-key  # keep it elsewhere: from then on, each manager needs it at every start")}
+}

@@ -21,6 +21,11 @@ var machineGroups = []group{
 			Meaning:  "The swarm loses its quorum if one more manager fails. See [Lost node](recover.md#lost-node).",
 		},
 		{
+			Kind: UnlockKeyUnfetched, Severity: Warning, Subject: OfSwarm,
+			Sentence: "the swarm is not protected yet: autolock begins once somebody has fetched the unlock key",
+			Meaning:  "Autolock is on, but the managers don't lock until the [unlock key](access.md#unlock-a-node) has been fetched.",
+		},
+		{
 			Kind: EvenManagers, Severity: Info, Subject: OfSwarm,
 			Sentence: "%d managers survive no more failures than %d",
 			Meaning:  "The number of managers is even.",
@@ -258,6 +263,11 @@ var machineGroups = []group{
 			Kind: MachineFault, Severity: Warning, Subject: OfNode,
 			Sentence: "%s: %s",
 			Meaning:  "A part of a machine with the OS image has a fault, such as a disk or a network card.",
+		},
+		{
+			Kind: NextBootFails, Severity: Warning, Subject: OfNode,
+			Sentence: "this machine would not come back from a reboot with its swarm and its data: %s",
+			Meaning:  "The node works now, but not after [its next boot](change.md#the-next-boot).",
 		},
 		{
 			Kind: RecoveryKeyUnfetched, Severity: Warning, Subject: OfNode,

@@ -27,6 +27,7 @@ func (m *machine) mountDisks(ctx context.Context) error {
 		return nil // without its data partition the node enters no swarm, and an unlock repeats this step
 	}
 	disks, err := rememberDisks(stateDir+"/disks", m.cfg.Disks, m.withoutFile)
+	m.furtherDisks = disks
 	if len(disks) == 0 {
 		return err
 	}

@@ -35,6 +35,8 @@ type machine struct {
 	expectsFile bool
 	// withoutFile is set if cfg has only defaults, because there is no usable file.
 	withoutFile bool
+	// furtherDisks are those that mountDisks has tried to mount.
+	furtherDisks []config.Disk
 	// cfg is the node file at the start. The node sends later changes.
 	cfg      *config.Config
 	network  *netsetup.Network
@@ -137,7 +139,7 @@ func (m *machine) runSteps(ctx context.Context, steps []step) {
 // publishFindings keeps the node informed of what this process knows of the machine.
 func (m *machine) publishFindings(context.Context) error {
 	f := initctl.Findings{
-		Disk: m.diskName(), NoData: m.noData, NodeFile: m.store.Path,
+		Disk: m.diskName(), NoData: m.noData, NodeFile: m.store.Path, Disks: m.furtherDisks,
 		Encryption: m.data.encryption(), Locked: m.data.state == waitsForKey, New: m.data.state == waitsForKey && m.data.vault == nil,
 	}
 	m.problems.publishTo(func(all []initctl.Problem) {

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,6 +25,8 @@ type status struct {
 	state    state
 	reason   string // of an error
 	problems []string
+	// unprotected is set while autolock waits for somebody to fetch its key.
+	unprotected bool
 }
 
 // state is the node's state in a swarm, as the screen shows it.
@@ -90,6 +93,7 @@ func (m *machine) requestStatus(ctx context.Context) (status, error) {
 		s.state = info.state()
 		s.reason = info.Swarm.Error
 		s.problems = info.fileProblems()
+		s.unprotected = slices.ContainsFunc(info.Warnings, func(w string) bool { return strings.Contains(w, initctl.Unprotected) })
 		installs := m.disk == nil && m.currentSettings().Installs
 		if f, _ := initctl.ReadFindings(initctl.FindingsFile); f.Locked { // without the file nothing is locked
 			s.state = dataLocked
@@ -156,6 +160,9 @@ func (s status) text() string {
 	for _, p := range s.problems {
 		line("Problem", p)
 	}
+	if s.unprotected {
+		line("Problem", initctl.Unprotected)
+	}
 	b.WriteString("\n")
 	line("Next", s.next())
 	return b.String()
@@ -176,6 +183,8 @@ func (s status) next() string {
 		return "skep --context SWARM os unlock"
 	case s.state == locked:
 		return docker + "swarm unlock"
+	case s.unprotected:
+		return docker + "swarm unlock-key"
 	case s.state == manager:
 		return docker + "node ls"
 	}

@@ -19,6 +19,7 @@ import (
 	"skep/admin/osimage"
 	"skep/appliance/boot/initctl"
 	"skep/appliance/boot/upgrade"
+	"skep/appliance/nextboot"
 	"skep/appliance/nodefile"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -43,9 +44,10 @@ type Config struct {
 	Version, UpdateKey string
 	File               *nodefile.File
 	// Install is the node file's section at the start of the process.
-	Install config.Install
-	Flaws   *nodefile.Flaws
-	Logger  *slog.Logger
+	Install  config.Install
+	Flaws    *nodefile.Flaws
+	NextBoot *nextboot.Checker
+	Logger   *slog.Logger
 }
 
 // Node has what the system needs of a node that is unlocked.
@@ -134,15 +136,32 @@ func (s *System) end(signal syscall.Signal) error {
 	return nil
 }
 
-// Restart implements [skepapi.OS].
+// Reboot implements [skepapi.OS].
+func (s *System) Reboot(ctx context.Context, force bool) error {
+	if !force {
+		if err := s.cfg.NextBoot.CheckReboot(); err != nil {
+			return err
+		}
+	}
+	return s.Restart(ctx)
+}
+
+func (s *System) vet(force bool) upgrade.Vet {
+	if force {
+		return nil
+	}
+	return s.cfg.NextBoot.CheckSystem
+}
+
+// Restart restarts the machine without a check.
 func (s *System) Restart(context.Context) error { return s.end(syscall.SIGTERM) }
 
 // PowerOff implements [skepapi.OS].
 func (s *System) PowerOff(context.Context) error { return s.end(syscall.SIGUSR2) }
 
 // Rollback implements [skepapi.OS].
-func (s *System) Rollback(ctx context.Context) (object.OSSystem, error) {
-	to, err := s.System.Rollback(ctx)
+func (s *System) Rollback(ctx context.Context, force bool) (object.OSSystem, error) {
+	to, err := s.System.Rollback(ctx, s.vet(force))
 	if err != nil {
 		return to, err
 	}

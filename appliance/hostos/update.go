@@ -25,7 +25,7 @@ func (s *System) Update(ctx context.Context, u skepapi.OSUpdate, tell func(strin
 		tell("Fetching " + u.URL)
 	}
 	return from(ctx, u.URL, u.Body, func(r io.Reader) error {
-		to, err := s.System.Update(ctx, r, keys, tell)
+		to, err := s.System.Update(ctx, r, keys, s.vet(u.Force), tell)
 		if err != nil {
 			return err
 		}

@@ -126,3 +126,38 @@ func withKey(r *rig, content string) api.NodeFileChange {
 	c.Files = map[string][]byte{"key": []byte(content)}
 	return c
 }
+
+func TestChange_AFewLinesDoNotReplaceTheFile(t *testing.T) {
+	const file = "hostname: a\nswarm: {labels: {disk: ssd}, availability: pause}\nlog: {level: warn}\n"
+	with(t, file, func(r *rig) {
+		for text, refusal := range map[string]string{
+			"sysctls: {vm.swappiness: 1}":                 "loses hostname, log.level, swarm.availability, swarm.labels. To merge them into it, add --patch",
+			"swarm: {labels: {disk: hdd}}":                "--patch",
+			"log: {level: warn}":                          "--patch",
+			"\ufeffhostname: a\r\nlog: {level: info}\r\n": "--patch",
+			"hostname: a\nlog: {level: warn}":             "",
+			"{}":                                          "",
+			"hostname: b\nswarm: {labels: {disk: hdd}, availability: drain}\nlog: {level: info}": "",
+		} {
+			c := api.NodeFileChange{Text: &text, DryRun: true}
+			if refusal != "" {
+				_, err := r.post(c)
+				r.fails(err, refusal)
+				c.Force = true
+			}
+			_, err := r.post(c)
+			r.check(err)
+		}
+	})
+}
+
+func TestChange_NeedsForceIfTheNextBootWouldFail(t *testing.T) {
+	with(t, "hostname: a\n", func(r *rig) {
+		r.set(faults{boot: errors.New("it would lose a disk")})
+		c := api.NodeFileChange{Patch: new("log: {level: debug}")}
+		_, err := r.post(c)
+		r.fails(err, "it would lose a disk")
+		c.Force = true
+		r.apply(c)
+	})
+}

@@ -16,6 +16,8 @@ import (
 type Node interface {
 	// Check returns why the node cannot go from one configuration to another.
 	Check(ctx context.Context, from, to *config.Config) error
+	// CheckBoot returns why the machine would not come back from a reboot with a configuration.
+	CheckBoot(c *config.Config) error
 	// Configure puts those keys into effect that need no restart.
 	Configure(ctx context.Context, c *config.Config) error
 	// Healthy returns nil if the node is well in its swarm, or in none.
@@ -70,6 +72,16 @@ func New(s *Start, node Node, logger *slog.Logger) *File {
 
 // Config returns the configuration that is in effect. The caller must not change it.
 func (f *File) Config() *config.Config { return f.config.Load() }
+
+// Stored returns the configuration with which the node would start now. It never waits for a change.
+func (f *File) Stored() *config.Config {
+	if text, err := f.store.Read(); err == nil {
+		if cfg, err := config.Parse(text, ""); err == nil {
+			return cfg
+		}
+	}
+	return f.Config() // the node would fall back to its last good file
+}
 
 // Problem says why the node does not run with the file on the disk. It is empty if it does.
 func (f *File) Problem() string { return *f.problem.Load() }

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/aymanbagabas/go-udiff"
@@ -43,7 +45,7 @@ func (f *File) propose(ctx context.Context, c api.NodeFileChange, by string) (ap
 	if f.node.Flawed() != nil && !needsRestart(p.Changes) {
 		p.Changes = append(p.Changes, api.KeyChange{Key: "what failed at the last start", Effect: api.EffectRestart})
 	}
-	if err = f.node.Check(ctx, f.Config(), t.config()); err != nil {
+	if err = f.check(ctx, c, d, t.config()); err != nil {
 		err = invalid("%s", t.explain(err))
 	}
 	sameText := bytes.Equal(d.text, d.former) && bytes.Equal(d.text, f.text)
@@ -66,6 +68,25 @@ func (f *File) propose(ctx context.Context, c api.NodeFileChange, by string) (ap
 	t.Deadline = time.Now().Add(c.Trial)
 	p.Trial = &api.NodeFileTrial{ID: t.ID, Left: t.Length}
 	return p, t, nil
+}
+
+// check returns why the node refuses a change. It names all that Force would override, so that insisting on one thing
+// does not hide another.
+func (f *File) check(ctx context.Context, c api.NodeFileChange, d draft, to *config.Config) error {
+	cannot := f.node.Check(ctx, f.Config(), to)
+	if c.Force {
+		return cannot
+	}
+	var fragment error
+	mayBePatch := c.Text != nil && c.Base == "" // an editor sends the digest of the file that it has shown
+	if dropped := config.DroppedByFragment(d.former, d.text); mayBePatch && len(dropped) > 0 {
+		fragment = fmt.Errorf("these lines would replace the whole node file, which loses %s. "+
+			"To merge them into it, add --patch. To replace it anyway, add --force", strings.Join(dropped, ", "))
+	}
+	if cannot != nil {
+		return errors.Join(fragment, cannot)
+	}
+	return errors.Join(fragment, f.node.CheckBoot(to))
 }
 
 // begin makes [File.Run] start a trial.

@@ -28,7 +28,7 @@ const (
 )
 
 // faults are the errors of a node's methods.
-type faults struct{ check, configure, healthy, address, flawed error }
+type faults struct{ check, configure, healthy, address, flawed, boot error }
 
 // rig is a machine whose node does nothing but follow its file.
 type rig struct {
@@ -60,6 +60,8 @@ func (r *rig) Check(context.Context, *config.Config, *config.Config) error { ret
 func (r *rig) Healthy(context.Context) error                               { return r.now().healthy }
 func (r *rig) Flawed() error                                               { return r.now().flawed }
 func (r *rig) Fresh() bool                                                 { return false }
+
+func (r *rig) CheckBoot(*config.Config) error { return r.now().boot }
 
 func (r *rig) OwnAddress(context.Context) error { return r.now().address }
 
@@ -182,8 +184,9 @@ func get[T any](r *rig, target string) T {
 	return reply
 }
 
+// text returns a change that replaces the whole file on purpose.
 func (r *rig) text(text string) api.NodeFileChange {
-	return api.NodeFileChange{Text: new(r.expand(text))}
+	return api.NodeFileChange{Text: new(r.expand(text)), Force: true}
 }
 
 func (r *rig) post(c api.NodeFileChange) (api.NodeFilePlan, error) {

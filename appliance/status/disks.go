@@ -34,6 +34,8 @@ type Disks struct {
 	// DataDir is the data directory. Further are the mount points of the OS image's additional disks.
 	DataDir string
 	Further []string
+	// Expected knows the disks of earlier boots.
+	Expected *Expected
 	// Changed is called when the result of [Disks.Describe] has changed.
 	Changed func()
 	Logger  *slog.Logger
@@ -56,9 +58,14 @@ type watchedDisk struct {
 // Run watches until ctx ends.
 func (w *Disks) Run(ctx context.Context) error {
 	dirs := new(LastKnown[[]dataDir])
+	expected := new(LastKnown[struct{}])
 	for {
+		expected.Get(func() struct{} { w.Expected.look(); return struct{}{} })
 		// A link among the directories may lead to a disk that hangs.
 		w.look(ctx, dirs.Get(func() []dataDir { return dataDirs(w.DataDir, w.Further) }))
+		if _, returned := w.Expected.state(); returned {
+			return ErrVolumesReturned
+		}
 		if err := pace.Pause(ctx, diskInterval); err != nil {
 			return err
 		}
@@ -155,6 +162,13 @@ func (w *Disks) states() (all []problems.Disk) {
 		s.FirstError = d.errors.first
 		all = append(all, s)
 	}
+	for _, gone := range w.Expected.failed() {
+		if i := slices.IndexFunc(all, func(d problems.Disk) bool { return d.Path == gone.Path }); i < 0 {
+			all = append(all, gone)
+		} else if all[i].Failure != "" {
+			all[i].Cause = gone.Cause
+		}
+	}
 	return all
 }
 
@@ -197,7 +211,7 @@ func (w *Disks) Describe(d swarm.NodeDescription) swarm.NodeDescription {
 	maps.Copy(labels, d.Engine.Labels)
 	delete(labels, labelspec.FailedDisk) // the node file cannot make a disk fail
 	delete(labels, labelspec.FailedVolumes)
-	maps.Copy(labels, w.labels)
+	maps.Copy(labels, labelsOf(w.states())) // also before the first look
 	d.Engine.Labels = labels
 	return d
 }

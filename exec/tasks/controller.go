@@ -87,6 +87,9 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err = c.awaitDisks(req.HostConfig.Mounts); err != nil {
+		return err
+	}
 	fs, err := files(c.a)
 	if err != nil {
 		return err

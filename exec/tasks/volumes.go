@@ -5,7 +5,9 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 
+	"skep/exec/taskerr"
 	"skep/exec/volumes"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -27,4 +29,21 @@ func withoutDrivers(mounts []mount.Mount, t *object.Task) []mount.Mount {
 		}
 	}
 	return mounts
+}
+
+// awaitDisks returns a temporary error while a mount's disk is absent. A rejected task could be replaced on another
+// node, without its data.
+func (c *Controller) awaitDisks(mounts []mount.Mount) error {
+	if c.x.CheckDisk == nil {
+		return nil
+	}
+	for _, m := range mounts {
+		if m.Type != mount.TypeVolume && m.Type != mount.TypeBind {
+			continue
+		}
+		if err := c.x.CheckDisk(m.Source); err != nil {
+			return errkind.Errorf(taskerr.ErrTemporary, "waiting for its data at %s: %v", m.Target, err)
+		}
+	}
+	return nil
 }

@@ -36,6 +36,8 @@ type Config struct {
 	Rehearsal func() bool
 	// Lapsed reports whether the lease of a volume of the swarm is over, by its ID. It may be nil.
 	Lapsed func(id string) bool
+	// CheckDisk returns an error while the disk of a volume is absent, by the volume's name. It may be nil.
+	CheckDisk func(name string) error
 	// Pinned reports whether an earlier state of a volume that was set aside must stay. It may be nil.
 	Pinned func(Held) bool
 }
@@ -176,6 +178,11 @@ func (s *Store) Create(ctx context.Context, req volume.CreateRequest) (volume.Vo
 			n.Labels = map[string]string{}
 		}
 		n.Labels[Anonymous] = ""
+	}
+	if s.cfg.CheckDisk != nil {
+		if err := s.cfg.CheckDisk(n.Name); err != nil {
+			return volume.Volume{}, fmt.Errorf("volume %s: %w", n.Name, err)
+		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

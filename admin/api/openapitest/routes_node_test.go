@@ -102,7 +102,7 @@ func nodeRoutes() map[string]route {
 		"POST /skep/os/update": {
 			summary: "Install a signed update, and restart into it",
 			details: onImage + " " + lateError,
-			params:  params{node, download, text("key", "A public key of minisign to trust for this update.")},
+			params:  params{node, download, text("key", "A public key of minisign to trust for this update."), boolean("force", "Restart even if the node would not come back with its swarm and its data.")},
 			takes:   optional(binary),
 			returns: progress,
 		},
@@ -121,13 +121,13 @@ func nodeRoutes() map[string]route {
 		"POST /skep/os/rollback": {
 			summary: "Restart into the other installed system",
 			details: onImage,
-			params:  params{node},
+			params:  params{node, boolean("force", "Restart even if the node would not come back with its swarm and its data.")},
 			returns: jsonOf[object.OSSystem](),
 		},
 		"POST /skep/os/reboot": {
 			summary: "Restart a machine",
 			details: onImage,
-			params:  params{node},
+			params:  params{node, boolean("force", "Restart even if the node would not come back with its swarm and its data.")},
 		},
 		"POST /skep/os/poweroff": {
 			summary: "Switch a machine off",
@@ -151,6 +151,10 @@ func nodeRoutes() map[string]route {
 			summary: "Return the recovery key of a data partition that a TPM unlocks",
 			params:  params{node},
 			returns: jsonOf[api.DiskKey](),
+		},
+		"POST /skep/os/disks/forget": {
+			summary: "Stop waiting for a disk that is gone",
+			params:  params{node, required(text("mount", "The directory on which it was mounted."))},
 		},
 		"DELETE /skep/os/reserve": {
 			summary: "Release the disk space that the OS image reserves for debugging",

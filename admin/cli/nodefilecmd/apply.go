@@ -29,6 +29,7 @@ type changing struct {
 
 func (c *changing) flags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&c.change.DryRun, "dry-run", false, "Show the difference and check it on the node, but change nothing")
+	cmd.Flags().BoolVar(&c.change.Force, "force", false, "Accept a file that drops most keys, or with which the next boot would lose the swarm or data")
 	cmd.Flags().DurationVar(&c.change.Trial, "trial", api.MaxTrial, "How long the node waits to be reached again before it takes the change back")
 }
 

@@ -45,6 +45,19 @@ func listCommand[T any](docker command.Cli, name, short string, rows func(T) [][
 	return cmd
 }
 
+func osDisksCommand(docker command.Cli) *cobra.Command {
+	cmd := listCommand(docker, "disks", "List a machine's disks and what is on them", diskRows)
+	forget := cmd.Flags().String("forget", "", "Stop waiting for the disk that was mounted on this directory; tasks then start without its data")
+	list := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if !cmd.Flags().Changed("forget") {
+			return list(cmd, args)
+		}
+		return post(cmd, docker, apiclient.Query("/skep/os/disks/forget", "node", cmd.Flag("node").Value.String(), "mount", *forget))
+	}
+	return cmd
+}
+
 func printRows(out io.Writer, rows [][]string) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	for _, row := range rows {

@@ -31,11 +31,11 @@ func Command(docker command.Cli) *cobra.Command {
 		RunE:  command.ShowHelp(docker.Err()),
 	}
 	cmd.AddCommand(
-		osStatusCommand(docker), osLogsCommand(docker), osUpdateCommand(docker), osRollbackCommand(docker),
-		osPowerCommand(docker, "reboot", "Restart a node; its tasks move to other nodes, or wait if they have a volume"),
+		osStatusCommand(docker), osLogsCommand(docker), addForce(osUpdateCommand(docker)), addForce(osRollbackCommand(docker)),
+		addForce(osPowerCommand(docker, "reboot", "Restart a node; its tasks move to other nodes, or wait if they have a volume")),
 		osPowerCommand(docker, "poweroff", "Power a node off; its tasks move to other nodes, or wait if they have a volume"),
 		osInstallCommand(docker), osResetCommand(docker), osKeyCommand(docker), osSignCommand(docker),
-		listCommand(docker, "disks", "List a machine's disks and what is on them", diskRows),
+		osDisksCommand(docker),
 		listCommand(docker, "network", "Show a machine's network cards, addresses and routes", networkRows),
 		osDebugCommand(docker), osReportCommand(docker), osUnlockCommand(docker), osRecoveryKeyCommand(docker),
 	)
@@ -142,7 +142,7 @@ func osRollbackCommand(docker command.Cli) *cobra.Command {
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodPost, apiclient.Query("/skep/os/rollback", "node", node), http.NoBody)
+			resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodPost, apiclient.Query("/skep/os/rollback", "node", node, "force", forceParam(cmd)), http.NoBody)
 			if err != nil {
 				return err
 			}
@@ -168,7 +168,7 @@ func osPowerCommand(docker command.Cli, name, short string) *cobra.Command {
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return post(cmd, docker, apiclient.Query("/skep/os/"+name, "node", node))
+			return post(cmd, docker, apiclient.Query("/skep/os/"+name, "node", node, "force", forceParam(cmd)))
 		},
 	}
 	apiclient.NodeFlag(cmd, &node)

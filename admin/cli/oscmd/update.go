@@ -216,7 +216,7 @@ func (u *updating) addressed(n RollingNode) string {
 
 func (u *updating) send(cmd *cobra.Command, node string) error {
 	return transfer(cmd, u.docker, u.source, func(url string) string {
-		return apiclient.Query("/skep/os/update", "node", node, "key", u.key, "url", url)
+		return apiclient.Query("/skep/os/update", "node", node, "key", u.key, "url", url, "force", forceParam(cmd))
 	})
 }
 

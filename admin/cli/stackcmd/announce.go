@@ -39,7 +39,8 @@ func (p *prepared) consequences(running map[string]swarm.ServiceSpec) (list []st
 // announceLevel tells the user if a deployment has raised the swarm's format level, which cannot be undone. before
 // is the server as it was before the deployment.
 func (d *deployer) announceLevel(ctx context.Context, before target) {
-	if d.isAnnounced || before.levels.Level == before.levels.Highest {
+	couldDowngrade := before.levels.Level != before.levels.Highest && !before.levels.NeverOlder
+	if d.isAnnounced || !couldDowngrade {
 		return
 	}
 	if after, err := askServer(ctx, d.docker); err == nil && after.levels.Level > before.levels.Level {
@@ -67,7 +68,7 @@ func (p *prepared) mayRaiseLevel() string {
 		needed = labelsLevel
 	}
 	needed = min(needed, p.server.levels.Highest)
-	if needed <= p.server.levels.Level {
+	if needed <= p.server.levels.Level || p.server.levels.NeverOlder {
 		return ""
 	}
 	return fmt.Sprintf("deploying this may raise the swarm's format level from %d to %d, after which you cannot downgrade to a version without that level",

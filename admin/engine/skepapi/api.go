@@ -21,6 +21,8 @@ type API struct {
 	Readdress func(ctx context.Context, advertise string, managers []string) error
 	// Trust decides whether this node runs an image. Nil means that it runs all.
 	Trust TrustCheck
+	// NeverOlder is set if this node has begun with its present format level.
+	NeverOlder bool
 }
 
 // Routes returns the routes for clients.

@@ -24,9 +24,10 @@ func (a *API) showFormat(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	status := object.FormatStatus{Level: s.Cluster().Level(), Highest: object.CurrentFormat}
+	status := object.FormatStatus{Level: s.Cluster().Level(), Highest: object.CurrentFormat, NeverOlder: a.NeverOlder}
 	for n := range s.Nodes.All() {
 		d := &n.Description
+		status.NeverOlder = status.NeverOlder && object.FormatOf(d) >= object.CurrentFormat
 		status.Nodes = append(status.Nodes, object.NodeFormat{
 			ID: n.ID, Name: cmp.Or(d.Hostname, n.ID), Version: d.Engine.EngineVersion, Role: n.Spec.Role, Level: object.FormatOf(d),
 		})

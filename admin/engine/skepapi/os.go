@@ -16,14 +16,15 @@ import (
 )
 
 // OS is the node's operating system, if that is the OS image.
+// Without force, it refuses a restart from which the node would not come back with its swarm and its data.
 type OS interface {
 	Status(ctx context.Context) (object.OS, error)
 	// Update installs a signed update and then restarts the node into it.
 	Update(ctx context.Context, u OSUpdate, report func(string)) error
 	// Rollback restarts the node into the other installed system.
-	Rollback(ctx context.Context) (object.OSSystem, error)
-	// Restart and PowerOff return when the action can no longer fail.
-	Restart(ctx context.Context) error
+	Rollback(ctx context.Context, force bool) (object.OSSystem, error)
+	// Reboot and PowerOff return when the action can no longer fail.
+	Reboot(ctx context.Context, force bool) error
 	PowerOff(ctx context.Context) error
 	// Install writes a disk image and the node's configuration to another disk.
 	Install(ctx context.Context, i OSInstall, report func(string)) error
@@ -39,7 +40,8 @@ type OSUpdate struct {
 	URL  string
 	// Key is a public key that is trusted for this update, in addition to the
 	// node's own.
-	Key string
+	Key   string
+	Force bool
 }
 
 // OSInstall is a disk image from Body, or from URL if that is set.
@@ -121,7 +123,7 @@ func (a *MachineAPI) osLogs(w http.ResponseWriter, r *http.Request) error {
 
 func (a *MachineAPI) osUpdate(w http.ResponseWriter, r *http.Request) error {
 	return a.osTransfer(w, r, func(s OS, report func(string)) error {
-		return s.Update(r.Context(), OSUpdate{Body: r.Body, URL: httpapi.Param(r, "url"), Key: httpapi.Param(r, "key")}, report)
+		return s.Update(r.Context(), OSUpdate{Body: r.Body, URL: httpapi.Param(r, "url"), Key: httpapi.Param(r, "key"), Force: httpapi.Flag(r, "force")}, report)
 	})
 }
 
@@ -153,7 +155,7 @@ func (a *MachineAPI) osRollback(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	to, err := s.Rollback(r.Context())
+	to, err := s.Rollback(r.Context(), httpapi.Flag(r, "force"))
 	if err != nil {
 		return err
 	}
@@ -165,7 +167,7 @@ func (a *MachineAPI) osReboot(_ http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return s.Restart(r.Context())
+	return s.Reboot(r.Context(), httpapi.Flag(r, "force"))
 }
 
 func (a *MachineAPI) osPowerOff(_ http.ResponseWriter, r *http.Request) error {

@@ -125,7 +125,6 @@ func (a *API) applyToRecovered(ctx context.Context, req swarm.InitRequest) error
 	return a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
 		c := swarmstate.Clone(s.Cluster())
 		apply(c)
-		setUnlockKey(c, s.Index, false)
 		tx.Update(c)
 		return nil
 	})

@@ -7,22 +7,24 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
 	"skep/pki/identity"
 	"skep/pki/seal"
+	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
 )
 
-// setUnlockKey makes the swarm's unlock key match its spec: a new key when
-// autolock is turned on or the key is rotated, none when it is turned off.
+// A manager that locked with a key that nobody has would lose the swarm at its next start. Turning autolock on therefore
+// makes no key: the first request for it does, which Docker's client sends at once.
+
+// setUnlockKey makes the swarm's unlock key match its spec: none if autolock is off, and a new one if renew is set.
 // Managers act on a change of KEKVersion.
-func setUnlockKey(c *object.Cluster, index uint64, rotate bool) {
-	locks := c.Spec.EncryptionConfig.AutoLockManagers
-	has := len(c.UnlockKey) > 0
-	switch {
-	case locks && (!has || rotate):
+func setUnlockKey(c *object.Cluster, index uint64, renew bool) {
+	switch locks := c.Spec.EncryptionConfig.AutoLockManagers; {
+	case locks && renew:
 		c.UnlockKey = seal.NewSecret()
-	case !locks && has:
+	case !locks && len(c.UnlockKey) > 0:
 		c.UnlockKey = nil
 	default:
 		return
@@ -32,13 +34,22 @@ func setUnlockKey(c *object.Cluster, index uint64, rotate bool) {
 
 // unlockKey replies with an empty key if autolock is off.
 func (a *API) unlockKey(w http.ResponseWriter, r *http.Request) error {
-	s, err := a.State.Read(r.Context())
+	var answer swarm.UnlockKeyResponse
+	err := a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+		c := s.Cluster()
+		if swarmstate.AwaitsUnlockKey(c) && r.Method != http.MethodHead {
+			c = swarmstate.Clone(c)
+			setUnlockKey(c, s.Index, true)
+			tx.Update(c)
+		}
+		answer.UnlockKey = ""
+		if c != nil && len(c.UnlockKey) > 0 {
+			answer.UnlockKey = identity.FormatUnlockKey(c.UnlockKey)
+		}
+		return nil
+	})
 	if err != nil {
 		return err
-	}
-	var answer swarm.UnlockKeyResponse
-	if c := s.Cluster(); c != nil && len(c.UnlockKey) > 0 {
-		answer.UnlockKey = identity.FormatUnlockKey(c.UnlockKey)
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, answer)
 }

@@ -133,3 +133,8 @@ func ListOf[T object.Object, S any](all iter.Seq[T], keep func(T) bool, f func(T
 	}
 	return list
 }
+
+// AwaitsUnlockKey reports whether autolock is on, and has no effect until somebody fetches the key. c may be nil.
+func AwaitsUnlockKey(c *object.Cluster) bool {
+	return c != nil && c.Spec.EncryptionConfig.AutoLockManagers && len(c.UnlockKey) == 0
+}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"skep/admin/config"
 	"skep/store/durable"
 )
 
@@ -20,6 +21,8 @@ const (
 	NoTimeServer = "time server"
 	// FileProblem begins those of the node's problems that the screen shows.
 	FileProblem = "the node file "
+	// Unprotected is the warning of docker info while autolock waits for its key. The screen shows it too.
+	Unprotected = "the swarm is not protected yet: autolock begins once somebody has fetched the unlock key"
 )
 
 // Findings are what the first process knows.
@@ -36,6 +39,8 @@ type Findings struct {
 	// Locked is set while the data partition waits for its key, and New if it is yet to be made
 	// with that key. NoData is set, too.
 	Locked, New bool
+	// Disks are the further disks that the machine was to mount at its boot.
+	Disks []config.Disk
 	// Problems are those that the screen shows.
 	Problems []Problem
 }

@@ -100,10 +100,24 @@ func (s *System) with(ctx context.Context, do func(v Volume, st Slots) error) er
 	})
 }
 
+// Vet returns why the machine must not start the system that has this initramfs. A nil Vet accepts all.
+type Vet func(initramfs io.Reader) error
+
+func (vet Vet) check(initramfs io.ReadCloser, err error) error {
+	if err != nil {
+		return err
+	}
+	defer func() { _ = initramfs.Close() }()
+	if vet == nil {
+		return nil
+	}
+	return vet(initramfs)
+}
+
 // Update checks a bundle and puts its system on trial from the next start on. It fails while
 // the running system is on trial, because then the other slot is needed for going back. It
 // calls progress after each step.
-func (s *System) Update(ctx context.Context, r io.Reader, keys []minisign.PublicKey, progress func(string)) (object.OSSystem, error) {
+func (s *System) Update(ctx context.Context, r io.Reader, keys []minisign.PublicKey, vet Vet, progress func(string)) (object.OSSystem, error) {
 	var staged object.OSSystem
 	running := s.cfg.Booted.Slot
 	err := s.exclusively(func() error {
@@ -117,6 +131,9 @@ func (s *System) Update(ctx context.Context, r io.Reader, keys []minisign.Public
 			return err
 		}
 		progress("Verified " + m.Version)
+		if err = vet.check(os.Open(filepath.Join(dir, osimage.Initramfs))); err != nil {
+			return err
+		}
 		staged = system(running.Other(), m)
 		err = s.with(ctx, func(v Volume, st Slots) error {
 			// The ESP was not locked while the bundle was read, so its state is checked again.
@@ -238,7 +255,7 @@ func compare(v Volume, slot Slot, m osimage.Manifest) error {
 
 // Rollback makes the other system start next, on trial like an update. During a trial it
 // ends the trial: then the other system is known to work.
-func (s *System) Rollback(ctx context.Context) (object.OSSystem, error) {
+func (s *System) Rollback(ctx context.Context, vet Vet) (object.OSSystem, error) {
 	var back object.OSSystem
 	running := s.cfg.Booted.Slot
 	err := s.exclusively(func() error {
@@ -255,6 +272,9 @@ func (s *System) Rollback(ctx context.Context) (object.OSSystem, error) {
 			}
 			if err != nil {
 				return refuse("there is no system to go back to in slot %s: %v", other, err)
+			}
+			if err = vet.check(v.Open(other, osimage.Initramfs)); err != nil {
+				return err
 			}
 			if st.Slot == other {
 				// The running system is on trial, so ending the trial starts the other, proven one.

@@ -83,7 +83,7 @@ func (m *machine) bundle(version string) []byte {
 }
 
 func (m *machine) update(s *upgrade.System, b []byte) error {
-	_, err := s.Update(m.t.Context(), bytes.NewReader(b), []minisign.PublicKey{m.pub}, func(string) {})
+	_, err := s.Update(m.t.Context(), bytes.NewReader(b), []minisign.PublicKey{m.pub}, nil, func(string) {})
 	return err
 }
 
@@ -232,7 +232,7 @@ func TestUpdate_ChangesNothingWhenItIsRefused(t *testing.T) {
 func TestRollback_GoesToTheOtherSystemIfThatIsWhole(t *testing.T) {
 	m := newMachine(t)
 	s := m.runs(a, false)
-	if _, err := s.Rollback(t.Context()); err == nil || !strings.Contains(err.Error(), "no system to go back to") {
+	if _, err := s.Rollback(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "no system to go back to") {
 		t.Errorf("with an empty slot: %v", err)
 	}
 	if err := m.update(s, m.bundle("v2")); err != nil {
@@ -240,14 +240,18 @@ func TestRollback_GoesToTheOtherSystemIfThatIsWhole(t *testing.T) {
 	}
 	m.start()
 	// From the trial: the old system, and no trial of it.
-	if to, err := m.runs(b, true).Rollback(t.Context()); err != nil || to.Slot != "A" || m.state() != (upgrade.Slots{Slot: a}) {
+	if to, err := m.runs(b, true).Rollback(t.Context(), nil); err != nil || to.Slot != "A" || m.state() != (upgrade.Slots{Slot: a}) {
 		t.Errorf("got %v, %v, state %v", to, err, m.state())
 	}
-	if to, err := s.Rollback(t.Context()); err != nil || to.Version != "v2" || m.state() != (upgrade.Slots{Slot: a, Try: b, Tries: 3}) {
+	tooOld := errors.New("too old")
+	if _, err := s.Rollback(t.Context(), func(io.Reader) error { return tooOld }); !errors.Is(err, tooOld) || m.state() != (upgrade.Slots{Slot: a}) {
+		t.Errorf("a refused rollback: %v, %v", err, m.state())
+	}
+	if to, err := s.Rollback(t.Context(), nil); err != nil || to.Version != "v2" || m.state() != (upgrade.Slots{Slot: a, Try: b, Tries: 3}) {
 		t.Errorf("and forth: %v, %v, state %v", to, err, m.state())
 	}
 	m.write("slotB/initrd.zst", "rotten")
-	if _, err := s.Rollback(t.Context()); err == nil {
+	if _, err := s.Rollback(t.Context(), nil); err == nil {
 		t.Error("went to a system that is damaged")
 	}
 }

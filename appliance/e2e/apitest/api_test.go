@@ -21,6 +21,7 @@ var beyondTheseNodes = map[string]string{
 	"GET /skep/os/logs":          "the OS image",
 	"POST /skep/os/install":      "the OS image",
 	"POST /skep/os/poweroff":     "the OS image",
+	"POST /skep/os/disks/forget": "a disk that is gone",
 	"POST /skep/os/reboot":       "the OS image",
 	"POST /skep/os/reset":        "the OS image",
 	"POST /skep/os/rollback":     "the OS image",

@@ -13,7 +13,6 @@ import (
 	"skep/pki"
 	"skep/pki/identity"
 	"skep/pki/join"
-	"skep/pki/seal"
 	"skep/store/errkind"
 	"skep/store/ident"
 	"skep/store/object"
@@ -84,9 +83,6 @@ func newCluster(req swarm.InitRequest, now time.Time) (*object.Cluster, error) {
 	}
 	if req.AutoLockManagers {
 		c.Spec.EncryptionConfig.AutoLockManagers = true
-	}
-	if c.Spec.EncryptionConfig.AutoLockManagers {
-		c.UnlockKey, c.KEKVersion = seal.NewSecret(), 1
 	}
 	c.JoinTokens.Worker, c.JoinTokens.Manager = join.Pair(root.Cert.Raw)
 	if err = pki.CheckExpiry(c.Spec.CAConfig.NodeCertExpiry); err != nil {

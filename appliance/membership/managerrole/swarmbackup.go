@@ -60,7 +60,7 @@ func backupKey(passphrase, unlockKey seal.Secret) (backup.Kind, seal.Secret, err
 	case len(unlockKey) > 0:
 		return backup.UnlockKey, seal.Secret(identity.FormatUnlockKey(unlockKey)), nil
 	}
-	return "", nil, errors.New("the swarm has no unlock key, so the backup needs a passphrase")
+	return "", nil, errors.New("the swarm has no unlock key, so the backup needs a passphrase. With autolock, skep swarm unlock-key makes that key")
 }
 
 // Backup is the content of a backup.

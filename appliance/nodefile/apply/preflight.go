@@ -24,6 +24,8 @@ type Preflight struct {
 	// Image is set on the OS image, and Disk is the disk that it started from.
 	Image bool
 	Disk  string
+	// Mounted are the disks of the node file with which the machine has booted.
+	Mounted []config.Disk
 	// Interfaces are the network interfaces.
 	Interfaces []api.Interface
 	// Listening are the addresses of the admin API that are open.
@@ -225,7 +227,7 @@ func (m Preflight) disks(from, to *config.Config) (err error) {
 			err = errors.Join(err, fmt.Errorf("disks[%d]: %w", i, diskErr))
 		}
 		// If the mount point has a disk now, the files are that disk's, and go away with it.
-		replaces := slices.ContainsFunc(from.Disks, func(o config.Disk) bool { return o.MountPoint() == d.MountPoint() })
+		replaces := slices.ContainsFunc(m.Mounted, func(o config.Disk) bool { return o.MountPoint() == d.MountPoint() })
 		if files, _ := os.ReadDir(d.MountPoint()); len(files) > 0 && !replaces {
 			err = errors.Join(err, fmt.Errorf("disks[%d]: %s has files, which the disk would hide; mount it elsewhere, and move them with skep os debug", i, d.Mount))
 		}

@@ -1,6 +1,7 @@
 package scripttest
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -17,6 +18,7 @@ import (
 //	smalldisks              machines that are made from now on have disks of 300 MB
 //	dhcp                    their node files name no address
 //	fill|unfill NAME        takes all free space of such a disk, and frees it
+//	mount NAME DIR PATH     a directory of the script is a disk below the node's data, until the power is cut
 //	image NAME              an image of the node's data is taken, while its machine is off
 //	revert NAME             the image takes the place of its data
 //	slow|fast NAME          a sync of the node takes 250 ms, and no longer
@@ -37,9 +39,12 @@ func harmCommands() map[string]command {
 		"fill":       at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { n.Fill(failing(ts)) }),
 		"unfill":     at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { n.Unfill(failing(ts)) }),
 		"slow":       at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { until(ts, n, n.SlowDisk(failing(ts))) }),
-		"fast":       undo,
-		"protect":    at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { n.ProtectVolumes(failing(ts), true) }),
-		"unprotect":  at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { n.ProtectVolumes(failing(ts), false) }),
+		"mount": at(func(ts *testscript.TestScript, n *nodetest.Node, args []string) {
+			n.Shell(failing(ts), fmt.Sprintf("mount --bind %q %q", ts.MkAbs(args[0]), n.Path("data", args[1])))
+		}),
+		"fast":      undo,
+		"protect":   at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { n.ProtectVolumes(failing(ts), true) }),
+		"unprotect": at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { n.ProtectVolumes(failing(ts), false) }),
 		"image": at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) {
 			ts.Check(ts.Exec("cp", "-a", n.Path("data"), n.Path("image")))
 		}),

@@ -1,0 +1,204 @@
+package status
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/sys/mountinfo"
+
+	"skep/admin/problems"
+	"skep/store/durable"
+	"skep/store/errkind"
+)
+
+// A disk that is not mounted after a boot leaves an empty directory, in which a database would begin anew. The node
+// therefore remembers the mount points at which it has seen its data. While one is empty and has no mount, nothing is
+// created or started there. A mount ends that, and so do files that a user has moved there, or the user's word.
+
+// ErrVolumesReturned says that a disk with volumes has come late. The node reads its volumes only when it starts.
+var ErrVolumesReturned = errors.New("a disk with volumes is back")
+
+// Expected is a node's memory of its disks. The nil value expects none.
+type Expected struct {
+	file, dataDir string
+	further       []string
+	// volumes is the directory of the volumes, without links.
+	volumes string
+
+	// looking is held while the disks are read and the file is written. It guards the next three fields.
+	looking      sync.Mutex
+	known, saved []string
+	// unread are the mount points of volumes that were absent when the node started.
+	unread []string
+
+	mu              sync.Mutex
+	absent, devices []string
+	returned        bool
+}
+
+// OpenExpected reads the mount points in a file, and looks which are absent. further is [Disks.Further].
+func OpenExpected(file, dataDir string, further []string) *Expected {
+	e := &Expected{file: file, dataDir: dataDir, further: further, volumes: realPath(filepath.Join(dataDir, "volumes"))}
+	if text, err := os.ReadFile(file); err == nil && json.Unmarshal(text, &e.saved) == nil {
+		e.known = slices.Clone(e.saved)
+	}
+	e.look()
+	e.unread = slices.DeleteFunc(slices.Clone(e.absent), func(point string) bool { return !e.holdsVolumes(point) })
+	return e
+}
+
+// look compares the machine's mounts with the known ones. It may hang on a disk.
+func (e *Expected) look() {
+	mounts, err := mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) {
+		return m.FSType == "tmpfs", false // its files never return; the OS image also puts one in the place of a missing disk
+	})
+	if e == nil || err != nil {
+		return
+	}
+	e.looking.Lock()
+	defer e.looking.Unlock()
+	var devices, absent []string
+	for _, m := range mountsOf(dataDirs(e.dataDir, e.further), mounts) {
+		if strings.HasPrefix(holder(m.point, mounts).Source, "/dev/") && m.point != "/" {
+			devices = append(devices, m.point)
+		}
+		// The file is on the main disk, so that one cannot be missed.
+		hasUserData := !m.disk.Main && (e.holdsVolumes(m.point) || slices.Contains(e.further, m.point))
+		if hasUserData && !slices.Contains(e.known, m.point) && HasFiles(m.point) {
+			e.known = append(e.known, m.point)
+		}
+	}
+	e.known = slices.DeleteFunc(e.known, func(point string) bool {
+		if slices.ContainsFunc(mounts, func(m *mountinfo.Info) bool { return m.Mountpoint == point }) {
+			return false
+		}
+		_, err := os.Stat(point)
+		isRemovedVolume := os.IsNotExist(err) && isBelow(point, e.volumes) && point != e.volumes
+		if isRemovedVolume || HasFiles(point) {
+			return true
+		}
+		absent = append(absent, point)
+		return false
+	})
+	_ = e.save() // the next look tries again
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.devices = devices
+	e.returned = slices.ContainsFunc(e.unread, func(point string) bool { return !slices.Contains(absent, point) })
+	if !e.returned { // else tasks wait for the next process, which knows the volumes
+		e.absent = absent
+	}
+}
+
+func (e *Expected) save() error {
+	if slices.Equal(e.known, e.saved) {
+		return nil
+	}
+	text, _ := json.Marshal(e.known) // cannot fail
+	if err := errors.Join(os.MkdirAll(filepath.Dir(e.file), 0o700), durable.ReplaceFile(e.file, text, 0o600)); err != nil {
+		return fmt.Errorf("save the list of disks: %w", err)
+	}
+	e.saved = slices.Clone(e.known)
+	return nil
+}
+
+// HasFiles reports whether a directory has more than a new file system does.
+func HasFiles(dir string) bool {
+	f, err := os.Open(dir)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }()
+	names, _ := f.Readdirnames(2) // then there are none
+	return slices.ContainsFunc(names, func(name string) bool { return name != "lost+found" })
+}
+
+func (e *Expected) holdsVolumes(point string) bool { return isBelow(point, e.volumes) }
+
+func isBelow(path, dir string) bool { return strings.HasPrefix(path+"/", dir+"/") }
+
+// Devices returns the mount points of the block devices with the node's data, except the root directory.
+func (e *Expected) Devices() []string {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.devices
+}
+
+func (e *Expected) state() (absent []string, returned bool) {
+	if e == nil {
+		return nil, false
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.absent, e.returned
+}
+
+// Check returns an error if the source of a mount, the name of a volume or an absolute path, is on a disk that is absent.
+func (e *Expected) Check(source string) error {
+	absent, _ := e.state()
+	if len(absent) == 0 {
+		return nil
+	}
+	path := filepath.Join(e.volumes, source, "_data")
+	if filepath.IsAbs(source) {
+		path = resolved(filepath.Clean(source))
+	}
+	for _, point := range absent {
+		if isBelow(path, point) {
+			return errkind.Errorf(errdefs.ErrUnavailable, "the disk that was on %s is not mounted. %s", point, wayOut(point))
+		}
+	}
+	return nil
+}
+
+func wayOut(point string) string {
+	return "Mount it again, or give its data up on that node with: skep os disks --forget " + point
+}
+
+// resolved resolves the links in as much of a path as exists.
+func resolved(path string) string {
+	if found, err := filepath.EvalSymlinks(path); err == nil || path == "/" {
+		return found
+	}
+	return filepath.Join(resolved(filepath.Dir(path)), filepath.Base(path))
+}
+
+// Forget stops waiting for the disk that was mounted on a directory.
+func (e *Expected) Forget(dir string) error {
+	absent, _ := e.state()
+	point := resolved(filepath.Join("/", dir))
+	if !slices.Contains(absent, point) {
+		return errkind.Errorf(errdefs.ErrNotFound, "this node waits for no disk on %q: want one of %q", dir, absent)
+	}
+	e.looking.Lock()
+	defer e.looking.Unlock()
+	e.known = slices.DeleteFunc(e.known, func(other string) bool { return other == point })
+	if e.holdsVolumes(point) {
+		e.unread = append(e.unread, point) // the process may still list the volumes that were there
+	}
+	return e.save()
+}
+
+// failed returns the absent disks that had volumes. Another one is a problem only for the tasks that need it.
+func (e *Expected) failed() (all []problems.Disk) {
+	absent, _ := e.state()
+	for _, point := range absent {
+		if !e.holdsVolumes(point) {
+			continue
+		}
+		relative := strings.TrimPrefix(strings.TrimPrefix(point, e.volumes), "/")
+		name, _, _ := strings.Cut(relative, "/")
+		all = append(all, problems.Disk{
+			Path: filepath.Join(e.dataDir, "volumes", relative), Volumes: name == "", Volume: name,
+			Failure: problems.FailureGone, Cause: "it is no longer mounted, and its tasks wait. " + wayOut(point),
+		})
+	}
+	return all
+}

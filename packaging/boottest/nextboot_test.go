@@ -1,0 +1,47 @@
+package boottest_test
+
+import (
+	"testing"
+
+	"skep/appliance/e2e/nodetest"
+)
+
+// TestImage_RefusesABootThatWouldFail updates the only manager from the newest release. It then tries to go back above
+// that release's format level, and to do without the disk of its volumes.
+func TestImage_RefusesABootThatWouldFail(t *testing.T) {
+	needsVM(t)
+	t.Parallel()
+	const disks = "disks: [{path: /dev/vdb, mount: /var/lib/skep/volumes}]\n"
+	dir, api := t.TempDir(), port(t)
+	o, disk := newOperator(t, api), unpack(t, releasedImage(t, ".img.zst"))
+	o.lines += tool(t, o.dir, o.binary, "os", "key", "key") + disks
+	o.writeNodeFile(disk + "@@1M")
+	update := o.nextUpdate()
+	tool(t, dir, "truncate", "-s", "1G", disk, "volumes")
+	m := start(t, dir, "released", append(userNetwork(api), "-m", roomy,
+		"-drive", "if=virtio,format=raw,file="+disk, "-drive", "if=virtio,format=raw,file="+dir+"/volumes")...)
+	m.until("Ready +Active +Leader", o.skep("node", "ls"))
+	m.once("Restarting", o.skep("os", "update", "--detach", update))
+	m.until("B +next +runs", o.skep("os", "status"))
+	m.until("swarm has format level 6", o.skep("swarm", "level", "--raise"))
+	m.once("(?s)format level 6, and that system reads levels up to 5.*--force", failing(o.skep("os", "rollback")))
+
+	nodetest.BusyboxArchive(t, dir+"/busybox.tar")
+	m.once("busybox", o.skep("load", "-i", dir+"/busybox.tar"))
+	m.once("", o.skep("service", "create", "-d", "--no-resolve-image", "--name", "db", "--stop-grace-period", "0s", "--mount", "src=rows,dst=/d",
+		"busybox", "sh", "-c", "echo start >>/d/log; sleep 1d"))
+	m.until("^start\n$", o.skep("exec", "db", "cat", "/d/log"))
+	m.until("B +next +runs\n", o.skep("os", "status"))
+	const reason = "has files on the disk with /dev/vdb"
+	m.once(reason, failing(o.typing("disks:", "node-file", "apply", "--patch", "-")))
+	m.once("is kept", o.typing("disks:", "node-file", "apply", "--patch", "--force", "-"))
+	m.until("would not come back .*"+reason, o.skep("status"))
+	m.once(reason, failing(o.skep("os", "reboot")))
+	m.once("", o.skep("os", "reboot", "--force"))
+	m.until("waiting for its data at /d", o.skep("service", "ps", "--no-trunc", "db"))
+
+	m.once("is kept", o.typing(disks, "node-file", "apply", "--patch", "-"))
+	m.once("", o.skep("os", "reboot"))
+	m.until("^start\nstart\n$", o.skep("exec", "db", "cat", "/d/log"))
+	m.powerOff()
+}
