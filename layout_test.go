@@ -47,7 +47,7 @@ func may() map[string][]string {
 		"appliance/boot":           {"admin/config", "admin/osimage", "appliance/nodefile", "net/link"},
 		// It keeps containers from the metadata service.
 		"appliance/boot/seed":    {"admin/config", "appliance/nodefile", "net/nft"},
-		"appliance/boot/upgrade": {"admin/config", "admin/osimage", "store/object"},
+		"appliance/boot/upgrade": {"admin/config", "admin/osimage", "appliance/boot/bootentry", "store/object"},
 		"appliance/agent":        {"appliance/wire", "store/object", "pki/identity"},
 		"appliance/manager":      {"appliance/wire", "store", "pki", "net/ipam", "net/lease", "net/presence"},
 		// It reads the counters of the proxies.
