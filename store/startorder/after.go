@@ -127,6 +127,7 @@ func unmet(snap *store.Snapshot, svc *object.Service, needsHealth bool) string {
 		return unmetJob(snap, svc)
 	}
 	counts := snap.CountTasks(svc.ID)
+	counts.Running -= snap.CountCutOff(svc.ID)
 	for t := range snap.Tasks.By(store.Unsettled, svc.ID) {
 		if t.Status.State == swarm.TaskStateRunning && !t.IsPreDeploy() {
 			counts.Running-- // it is stopping

@@ -35,14 +35,16 @@ func ModeOf(m swarm.ServiceMode) string {
 }
 
 // ServiceStatus counts a service's tasks. Running tasks count even if they are to
-// stop, so that an update that starts the new task first shows 4/3. Tasks to stop
+// stop, so that an update that starts the new task first shows 4/3. Tasks
 // on a node that is down do not count: their state is unknown. Of a job only the
 // current run counts.
 func ServiceStatus(s *store.Snapshot, o *object.Service) *swarm.ServiceStatus {
 	if object.IsJob(o.Spec.Mode) {
 		return jobStatus(s, o)
 	}
-	c := s.CountTasks(o.ID)
+	c, cutOff := s.CountTasks(o.ID), s.CountCutOff(o.ID)
+	c.Running -= cutOff
+	c.Desired -= cutOff
 	for t := range s.Tasks.By(store.Unsettled, o.ID) {
 		if t.Status.State == swarm.TaskStateRunning && isDown(s, t.NodeID) && !t.IsPreDeploy() {
 			c.Running--

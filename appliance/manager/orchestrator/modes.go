@@ -187,7 +187,9 @@ func (r *round) global() {
 		case !r.fit(n):
 			s.frozen = true
 			for _, a := range s.attempts {
-				r.desire(a, swarm.TaskStateShutdown)
+				if !r.outlastsOutage(s, a) {
+					r.desire(a, swarm.TaskStateShutdown)
+				}
 			}
 		case n.Spec.Availability == swarm.NodeAvailabilityPause || n.Status.State != swarm.NodeStateReady:
 			s.frozen = true

@@ -271,7 +271,7 @@ func (r *round) supervise(s *slot) {
 // the slot has a task on a drained node that cannot move yet.
 func (r *round) stopped(s *slot) (ended *attempt, waits bool) {
 	for _, a := range s.attempts {
-		if !a.wanted() {
+		if !a.wanted() || r.outlastsOutage(s, a) {
 			continue
 		}
 		if !object.Ended(a.Status.State) && !r.lost(a.NodeID) {

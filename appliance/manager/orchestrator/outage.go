@@ -1,0 +1,73 @@
+package orchestrator
+
+import (
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/manager/loop"
+	"skep/store"
+	"skep/store/homes"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// outageTime is how long a task that can run nowhere else is kept on a node that has fallen silent.
+const outageTime = 5 * time.Minute
+
+// outlastsOutage reports whether a task is kept although its node is down.
+//
+// The nodes of a swarm with WireGuard talk across the internet, where a silent node has often lost only its line. If
+// no other node can take the task, replacing it would only restart it when the line is back.
+func (r *round) outlastsOutage(s *slot, a *attempt) bool {
+	n, ok := r.snap.Nodes.Get(a.NodeID)
+	if !ok || !fellSilent(n) || !r.snap.WireGuard() || !a.runs() || r.dirty(a.Task) {
+		return false
+	}
+	if object.IsJob(r.svc.Spec.Mode) { // its next run, or a release, would wait for the node
+		return false
+	}
+	until := time.Unix(0, n.StateSince).Add(outageTime)
+	if !until.After(r.now) || !r.placeable(n) || !r.boundToNode(a.Task) {
+		return false
+	}
+	s.dueAt(until)
+	return true
+}
+
+// fellSilent reports whether a node is down, and neither it nor a user has said that its tasks should end.
+func fellSilent(n *object.Node) bool {
+	ended := slices.Contains([]object.NodeReason{object.NodeLeft, object.NodeLate, object.NodeNotRestored}, object.NodeReasonOf(n.Status))
+	return n.Status.State == swarm.NodeStateDown && !ended && n.Spec.Availability != swarm.NodeAvailabilityDrain
+}
+
+// boundToNode reports whether a replacement of the task would have to wait for the task's node. When a volume gets
+// another home, [round.displace] stops its tasks.
+func (r *round) boundToNode(t *object.Task) bool {
+	mayFailOver := func(u volumes.Use) bool { return u.Volume != nil && u.Volume.Lease != nil }
+	if slices.ContainsFunc(volumes.UsesOf(r.snap, t), mayFailOver) {
+		return false
+	}
+	if object.IsGlobal(r.svc.Spec.Mode) || volumes.AtHome(r.snap, t) || homes.WaitsForNode(r.snap, t) {
+		return true
+	}
+	for n := range r.snap.Nodes.All() {
+		if n.ID != t.NodeID && !r.drained(n.ID) && r.placeable(n) {
+			return false
+		}
+	}
+	return true
+}
+
+// concernedByOutages adds the slots on silent nodes, because a changed node may now be able to take their tasks.
+func concernedByOutages(agenda loop.Agenda, snap *store.Snapshot) {
+	if !snap.WireGuard() {
+		return
+	}
+	for n := range snap.Nodes.All() {
+		if fellSilent(n) {
+			agenda.AddTasks(slices.Collect(snap.Tasks.By(store.ByNode, n.ID))...)
+		}
+	}
+}
