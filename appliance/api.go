@@ -36,6 +36,7 @@ func (n *node) newAPI() (*engine.API, error) {
 		Overlays:         n.network.Plane,
 		NetworksPrepared: n.network.Prepared.Load,
 		Machine:          n.machine,
+		Routed:           n.membership.Routed,
 		Reports:          n.reports.All,
 		Memory:           &n.reports.Memory,
 		NeverOlder:       n.nextBoot.Levels.NeverOlder(),

@@ -143,6 +143,7 @@ func (p *netStack) Open(ctx context.Context) (err error) {
 		Overlay: p.overlay,
 		Guard:   p.Own.GuardOverlays,
 		Tunnel:  p.Tunnel,
+		Detours: p.cfg.Membership.Detours,
 		Mesh:    p.mesh,
 		DNS:     p.Names,
 		Balance: func(ctx context.Context, path string) (dataplane.Balancer, error) {

@@ -57,6 +57,8 @@ func (n *node) machine() problems.Machine {
 		DataPort:   n.network.Plane.TakenPort(),
 		Address:    n.lackedAddress(),
 
+		Routing:      n.routingFacts(),
+		LostManagers: n.membership.UnreachedManagers(),
 		DockerMounts: files.DockerMounts,
 		SlowWrite:    n.membership.SlowDisk(),
 		Certificate:  certificateOf(n.keys.State()),
@@ -137,7 +139,7 @@ func (n *node) lackedAddress() *problems.Address {
 	if !lacked {
 		return nil
 	}
-	p := &problems.Address{Advertised: a.Advertised, Instead: a.Instead, Had: a.Had, InFile: a.InFile}
+	p := &problems.Address{Advertised: a.Advertised, Instead: a.Instead, Other: a.Other, Card: a.Card, Fixed: a.Fixed, InFile: a.InFile}
 	if !upgrade.OnImage() { // there the node reads a copy
 		p.File = n.dir.NodeFile()
 	}

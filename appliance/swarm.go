@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"context"
+	"net/netip"
 
 	"skep/admin/engine/remote"
 	"skep/admin/problems"
@@ -29,6 +30,7 @@ func (n *node) openMembership(context.Context) error {
 		Dir:    n.dir.Path(),
 		Keys:   n.keys,
 		Links:  n.links,
+		Routed: func() []netip.Prefix { return n.routing().Subnets },
 		Fatal:  func(err error) { n.fatal <- err },
 		Logger: n.logger.With("part", "swarm"),
 
@@ -57,6 +59,7 @@ func (n *node) membershipParts() membership.Parts {
 		Executor:    executor{n.tasks},
 		DataPlane:   n.network.Plane,
 		TunnelKey:   n.network.Tunnel.PublicKey,
+		Rerouted:    n.network.Plane.Refresh,
 		Leaving:     leaverOf(n),
 		Describe:    n.host.Describe,
 		Serve:       n.serveManagers,

@@ -55,7 +55,7 @@ func (m *manager) live(ctx context.Context, loops *sync.WaitGroup) {
 	s := m.store // it is nil once the node has left
 	m.mu.Unlock()
 	loops.Go(func() { m.orchestrate(ctx, s) })
-	loops.Go(func() { _ = allocator.Run(ctx, s) })
+	loops.Go(func() { _ = allocator.Run(ctx, s, nil) })
 	loops.Go(func() { _ = m.events.Watch(ctx, s) })
 }
 

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -69,6 +70,8 @@ type Config struct {
 	NeverOlder bool
 	// Machine returns the problems of this machine. It may be nil.
 	Machine func() problems.Machine
+	// Routed returns the subnets that a node has routes to. It may be nil.
+	Routed func(node string) []netip.Prefix
 	// NamedVolumes returns those of the volumes that a service names. It may be nil.
 	NamedVolumes func(ctx context.Context, volumes []string) ([]string, error)
 	// Reports returns the problems that the swarm's nodes find of themselves. It may be nil.

@@ -1,6 +1,7 @@
 package problems
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -12,18 +13,23 @@ import (
 // that forwards it.
 type Address struct {
 	Advertised netip.Addr
-	// Had is set if the machine had it while the node ran.
-	Had bool
-	// Instead is the machine's address that is most like it, if it has any.
-	Instead netip.Addr
+	// Card is the network card that had it, if one is known to.
+	Card string
+	// Fixed is set if the user has given the address itself, and not a card or nothing.
+	Fixed bool
+	// Instead is the address that has taken its place on the card. Other is any that the machine has.
+	Instead, Other netip.Addr
 	// InFile is set if the node file has the address. File is the path of that, if it can be edited there.
 	InFile bool
 	File   string
 }
 
+// had reports whether the address was once the machine's own. A node chooses no other by itself.
+func (a *Address) had() bool { return a.Card != "" || !a.Fixed }
+
 // isRouters reports whether the address is evidently that of a router, which forwards ports to this machine.
 func (a *Address) isRouters() bool {
-	return a != nil && !a.Had && tunnel.IsPublic(a.Advertised) && !tunnel.IsPublic(a.Instead)
+	return a != nil && !a.had() && tunnel.IsPublic(a.Advertised) && !tunnel.IsPublic(a.Other)
 }
 
 // routerAdvice is for a node that has lost contact. Only its user can find out the router's address.
@@ -37,13 +43,20 @@ func (a *Address) routerAdvice() []string {
 // address finds a node whose address is gone.
 func address(f Facts) []Problem {
 	m, a := f.Machine, f.Machine.Address
-	if a == nil || !a.Had && m.Gossip == "" && m.Alone == 0 {
+	if a == nil || !a.had() && m.Gossip == "" && m.Alone == 0 {
 		return nil
 	}
 	p := New(AddressGone, "", a.Advertised).WithDetails(a.routerAdvice()...)
 	switch {
+	case a.isRouters(): // the advice is among the details
 	case !a.Instead.IsValid():
-		p.Hint = "ip address  # the machine has no address"
+		// The hint names no other card: that may be public, and this one usually comes back.
+		move := "skep swarm readdress --advertise-addr CARD"
+		if a.InFile {
+			move = "change swarm.advertise with skep node-file edit"
+		}
+		p = p.WithDetails("it waits for "+cmp.Or(a.Card, "its network card")+", and does not move to another card", "if that is gone for good: "+move)
+		p.Hint = "ip address  # then bring up the card or its VPN"
 	case !a.InFile:
 		p.Hint = "skep swarm readdress --advertise-addr " + a.Instead.String()
 	case a.File == "":

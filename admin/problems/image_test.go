@@ -17,7 +17,7 @@ func TestFind_HintsOnTheImageNeedNoShell(t *testing.T) {
 			f.Machine.Clocks = map[string]time.Duration{"10.0.0.2": time.Hour}
 		},
 		"skep os network  # ": func(f *problems.Facts) {
-			f.Machine.Address = &problems.Address{Advertised: netip.MustParseAddr("10.0.0.1"), Had: true}
+			f.Machine.Address = &problems.Address{Advertised: netip.MustParseAddr("10.0.0.1"), Card: "eth0"}
 		},
 		"skep ps --filter network=host  # ":               func(f *problems.Facts) { f.Machine.DataPort = 4789 },
 		"skep os debug alpine ls -ld /host'/var/a b'  # ": func(f *problems.Facts) { f.Machine.Damaged = []string{"/var/a b"} },

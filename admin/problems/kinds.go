@@ -37,6 +37,7 @@ const (
 	MembershipError      Kind = "membership-error"
 	NodeIsolated         Kind = "node-isolated"
 	AddressGone          Kind = "address-gone"
+	ManagerUnreached     Kind = "manager-unreached"
 	ClockSkew            Kind = "clock-skew"
 	CertificateEarly     Kind = "node-certificate-early"
 	CertificateEnded     Kind = "node-certificate-ended"
@@ -80,6 +81,8 @@ const (
 	NetworkMissing  Kind = "network-missing"
 	TasksUnreached  Kind = "tasks-unreached"
 	PortConflict    Kind = "port-conflict"
+	SubnetCollides  Kind = "subnet-collides"
+	OnlyIPv6        Kind = "only-ipv6"
 	AddressUnserved Kind = "address-unserved"
 	AddressFault    Kind = "address-fault"
 

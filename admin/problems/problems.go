@@ -78,6 +78,9 @@ type Facts struct {
 	AwaitsUnlockKey bool
 	// Exposed names the nodes that get containers' traffic in the clear at a public address.
 	Exposed []string
+	// Overlays are the swarm's networks. Routed has the names of the nodes with a route to each subnet.
+	Overlays []Overlay
+	Routed   map[netip.Prefix][]string
 	// CA is the swarm's certificate authority; nil on workers.
 	CA      *CA
 	Network *object.NetworkHealth
@@ -150,6 +153,9 @@ type Machine struct {
 	OldImages error
 	// Address is set if the node advertises an address that the machine does not have.
 	Address *Address
+	Routing Routing
+	// LostManagers has the addresses of the managers that the leader reaches and this node does not, by name.
+	LostManagers map[string][]string
 	// DataPort is the UDP port of overlay networks if something else has it.
 	DataPort uint16
 	// Accepted are the acceptances of this node's problems, as the leader has last sent them.
@@ -187,6 +193,7 @@ func checks() []check {
 		{find: unprotected, brief: true},
 		{find: address, brief: true, own: true},
 		{find: alone, brief: true, own: true},
+		{find: lostManagers, own: true},
 		{find: even},
 		{find: quorum, brief: true},
 		{find: disks, brief: true, own: true},
@@ -224,6 +231,9 @@ func checks() []check {
 		{find: unmoved},
 		{find: stateBackups},
 		{find: networks, own: true},
+		{find: collidingOverlays},
+		{find: collidingBridges, own: true},
+		{find: onlyIPv6, own: true},
 		{find: clearText},
 		{find: silentPeers, own: true},
 		{find: unreached, own: true},

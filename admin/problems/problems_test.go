@@ -74,7 +74,7 @@ func waiting(service, reason string) swarm.Task {
 
 // gone is an address that the machine has lost. It is in the node file if that has a path.
 func gone(file string) *problems.Address {
-	return &problems.Address{Advertised: netip.MustParseAddr("10.0.0.1"), Instead: netip.MustParseAddr("10.0.0.9"), Had: true, InFile: file != "", File: file}
+	return &problems.Address{Advertised: netip.MustParseAddr("10.0.0.1"), Instead: netip.MustParseAddr("10.0.0.9"), Card: "eth0", Fixed: true, InFile: file != "", File: file}
 }
 
 // otherDisk puts the volumes on a disk of their own.
@@ -102,7 +102,7 @@ func wantCommand(t *testing.T, hint string) {
 func TestFind_AcceptsAnAddressThatARouterForwards(t *testing.T) {
 	f := well()
 	f.Machine.Address = gone("")
-	f.Machine.Address.Had = false
+	f.Machine.Address.Card = ""
 	if found := problems.Find(f); len(found) != 0 {
 		t.Errorf("got %+v", found)
 	}

@@ -145,6 +145,11 @@ var machineGroups = []group{
 			Meaning:  "The machine no longer has the address that the node advertises.",
 		},
 		{
+			Kind: ManagerUnreached, Severity: Warning, Subject: OfNode,
+			Sentence: "this node does not reach the manager %s, and will be cut off if that becomes the leader",
+			Meaning:  "A node reaches only [some of the managers](wireguard.md#managers-with-private-addresses).",
+		},
+		{
 			Kind: ClockSkew, Severity: Warning, Subject: OfNode,
 			Sentence: "this machine's clock is %s %s that of the manager %s",
 			Meaning:  "The machine's clock differs from a manager's by more than 10 seconds.",
@@ -325,6 +330,16 @@ var machineGroups = []group{
 			Kind: TrafficInClear, Severity: Warning, Subject: OfSwarm,
 			Sentence: "the traffic between containers and from the proxy is not encrypted, and goes to the public addresses of %s",
 			Meaning:  "Nodes at public addresses get the traffic of containers without [WireGuard](wireguard.md).",
+		},
+		{
+			Kind: SubnetCollides, Severity: Warning, Subject: OfNetwork,
+			Sentence: "network {} has %s, which overlaps the route to %s on %s: its containers and the machines at those addresses do not reach each other",
+			Meaning:  "A network [hides addresses](networks.md#subnets) that a node has a route to.",
+		},
+		{
+			Kind: OnlyIPv6, Severity: Warning, Subject: OfNode,
+			Sentence: "this machine reaches the internet only by IPv6, and tasks leave it only by IPv4, so they reach no server there",
+			Meaning:  "The machine has [only IPv6](networks.md#machines-with-only-ipv6).",
 		},
 		{
 			Kind: NodeBehindNAT, Severity: Warning, Subject: OfNode,

@@ -44,5 +44,5 @@ func TestKinds_HasOneRowForEachConstant(t *testing.T) {
 		}
 		kinds = append(kinds, string(d.Kind))
 	}
-	wantSame(t, "kinds.go", matches(t, "kinds.go", `Kind = "([a-z-]+)"`), kinds)
+	wantSame(t, "kinds.go", matches(t, "kinds.go", `Kind = "([a-z0-9-]+)"`), kinds)
 }

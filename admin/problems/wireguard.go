@@ -15,12 +15,17 @@ func clearText(f Facts) []Problem {
 	if len(f.Exposed) == 0 {
 		return nil
 	}
-	const mostNames = 5
-	names := strings.Join(f.Exposed[:min(len(f.Exposed), mostNames)], ", ")
-	if more := len(f.Exposed) - mostNames; more > 0 {
+	return []Problem{New(TrafficInClear, "", firstNames(f.Exposed)).WithHint(turnWireGuardOn)}
+}
+
+// firstNames lists a few names, and counts the others.
+func firstNames(all []string) string {
+	const most = 5
+	names := strings.Join(all[:min(len(all), most)], ", ")
+	if more := len(all) - most; more > 0 {
 		names += fmt.Sprintf(" and %d more", more)
 	}
-	return []Problem{New(TrafficInClear, "", names).WithHint(turnWireGuardOn)}
+	return names
 }
 
 // hidden reports that this node is behind NAT in a swarm without WireGuard.
@@ -35,7 +40,7 @@ func hidden(f Facts) []Problem {
 // false if the machine lacks the address that the node advertises, and either had it before or is seen at it. That
 // case belongs to the check for [AddressGone].
 func (m Machine) behindNAT() bool {
-	return m.Foreign.IsValid() && (m.Address == nil || !m.Address.Had && m.Address.Advertised != m.Foreign)
+	return m.Foreign.IsValid() && (m.Address == nil || !m.Address.had() && m.Address.Advertised != m.Foreign)
 }
 
 // silentPeers finds the nodes that are up, and that this one cannot reach through the tunnel.

@@ -26,8 +26,11 @@ type Config struct {
 	Guard func(context.Context, attach.Overlays) error
 	// Tunnel may be nil if no view has one.
 	Tunnel Tunnel
-	Mesh   Mesh
-	DNS    Resolver
+	// Detours returns the managers that answer at an address which the view lacks, by node ID. It may be nil.
+	// [Plane.Refresh] must follow a change.
+	Detours func() map[string]netip.Addr
+	Mesh    Mesh
+	DNS     Resolver
 	// Kernel prepares the kernel for the swarm's networks. Only its first call may take long,
 	// and all return the same.
 	Kernel func() Kernel
@@ -181,6 +184,9 @@ func (p *Plane) Suspect(node string, dead bool) {
 
 // Flushed tells that the machine's packet filter may have lost the table of the routing mesh.
 func (p *Plane) Flushed() { pace.Signal(p.flushed) }
+
+// Refresh makes a new plan from the same view. It does not block.
+func (p *Plane) Refresh() { p.wake() }
 
 // wake makes Run apply the current state.
 func (p *Plane) wake() {

@@ -65,7 +65,16 @@ func (p *Plane) setTunnel(ctx context.Context, in *input) error {
 	if p.cfg.Tunnel == nil {
 		return nil
 	}
-	return p.cfg.Tunnel.Set(ctx, in.tunnel())
+	s := in.tunnel()
+	if p.cfg.Detours != nil {
+		detours := p.cfg.Detours()
+		for i, peer := range s.Peers {
+			if a, ok := detours[peer.Node]; ok {
+				s.Peers[i].Endpoints = slices.Insert(peer.Endpoints, 0, a)
+			}
+		}
+	}
+	return p.cfg.Tunnel.Set(ctx, s)
 }
 
 // addTunnel adds the state of the tunnel to the node's health.

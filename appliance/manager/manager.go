@@ -55,6 +55,8 @@ type Config struct {
 	Outage func() bool
 	// Subnets asks a node for the subnets of its network cards: see [addresses.Config].
 	Subnets addresses.Survey
+	// Routed returns the subnets that new networks avoid.
+	Routed allocator.Routed
 	// Traffic asks a node for the counters of its proxy.
 	Traffic judge.Traffic
 	// SaveState is the loop that backs the swarm's state up to its targets.
@@ -95,7 +97,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 	loops := []duty{
 		{"orchestrator", orchestrator.Run},
-		{"allocator", allocator.Run},
+		{"allocator", func(ctx context.Context, s store.Proposer) error { return allocator.Run(ctx, s, m.cfg.Routed) }},
 		{"scheduler", func(ctx context.Context, s store.Proposer) error { return scheduler.Run(ctx, s, m.cfg.Scheduled) }},
 		{"enforcer", enforcer.Run},
 		{"reaper", reaper.Run},

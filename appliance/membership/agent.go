@@ -16,6 +16,7 @@ import (
 	"skep/appliance/wire/control"
 	"skep/pki"
 	"skep/pki/identity"
+	"skep/store/pace"
 	"skep/store/tunnel"
 )
 
@@ -135,6 +136,7 @@ func (s *clusterSession) takeSwarm(_ context.Context, received wire.Swarm) error
 			return err
 		}
 	}
+	pace.Signal(s.survey.news)
 	if s.mustRenew(received) {
 		s.requestRenewal()
 	}
@@ -164,7 +166,7 @@ func (s *clusterSession) updateGossip() {
 func (s *clusterSession) saveSwarm(received wire.Swarm) error {
 	err := s.cfg.Keys.Update(func(st *identity.State) error {
 		if len(received.Managers) > 0 {
-			st.Peers = received.Managers
+			st.Peers = s.peers.stored()
 		}
 		// A manager of an earlier epoch is not part of this one.
 		if st.RaftID == "" {

@@ -17,12 +17,8 @@ import (
 	"skep/store/pace"
 )
 
-const (
-	// retryAnnouncer is the least time between two handshakes with one announcer.
-	retryAnnouncer = 10 * time.Second
-	// foundTime is how long a node with a session prefers found addresses to those of the swarm.
-	foundTime = 30 * time.Second
-)
+// retryAnnouncer is the least time between two handshakes with one announcer.
+const retryAnnouncer = 10 * time.Second
 
 // listenUDP opens a UDP port at the address of the control port.
 func (s *clusterSession) listenUDP(ctx context.Context, port uint16) (*net.UDPConn, error) {
@@ -36,21 +32,16 @@ func (s *clusterSession) listenUDP(ctx context.Context, port uint16) (*net.UDPCo
 // followAnnouncements listens while the node has lost its managers.
 func (s *clusterSession) followAnnouncements(ctx context.Context) {
 	tried := map[netip.AddrPort]time.Time{}
-	for connected, lost := time.Now(), time.Now(); pace.Pause(ctx, managerrole.AnnouncePeriod) == nil; {
+	for connected := time.Now(); pace.Pause(ctx, managerrole.AnnouncePeriod) == nil; {
 		if s.agent.Connected() {
 			connected = time.Now()
-		} else {
-			lost = time.Now()
-		}
-		if time.Since(lost) > foundTime {
-			s.peers.forgetFound()
 		}
 		if time.Since(connected) < managerrole.LostAfter {
 			continue
 		}
 		maps.DeleteFunc(tried, func(_ netip.AddrPort, at time.Time) bool { return time.Since(at) > retryAnnouncer })
 		addr, err := s.awaitAnnouncement(ctx, tried)
-		if lost = time.Now(); addr.IsValid() {
+		if addr.IsValid() {
 			tried[addr] = time.Now()
 			err = s.tryManager(ctx, addr.String())
 		}
@@ -90,7 +81,9 @@ func (s *clusterSession) tryManager(ctx context.Context, addr string) error {
 	if err != nil || n.ID == s.node {
 		return err
 	}
-	s.peers.find(wire.Peer{NodeID: n.ID, Addr: addr})
+	s.peers.learn(n.ID, addr)
+	s.peers.Answered(wire.Peer{NodeID: n.ID, Addr: addr}, ipOf(addr))
+	pace.Signal(s.survey.news)
 	if s.peers.prefer(wire.Peer{NodeID: n.ID, Addr: addr}) {
 		s.cfg.Logger.InfoContext(ctx, "found a manager", "node", n.ID, "addr", addr)
 		s.agent.ReconnectNow()

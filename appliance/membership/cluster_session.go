@@ -36,12 +36,13 @@ type clusterSession struct {
 	cluster, node string
 	began         time.Time
 	// yielded is set when the node has handed over the leadership because of its certificate.
-	yielded atomic.Bool
-	// hadAddress is set when the machine has had the advertised address during this session.
-	hadAddress atomic.Bool
-	identity   watched[*control.Identity]
-	peers      *peers
-	agent      *agent.Agent
+	yielded  atomic.Bool
+	identity watched[*control.Identity]
+	peers    *peers
+	agent    *agent.Agent
+	survey   *survey
+	// machines has the reports that nodes have sent to this manager.
+	machines machines
 	// role is the manager's part, while the node is one.
 	role atomic.Pointer[managerrole.Role]
 	// renewal requests a new certificate; size 1.
@@ -146,6 +147,7 @@ func (s *clusterSession) run(ctx context.Context, pending *call) error {
 	g.Go(func() error { return s.renew(gctx) })
 	g.Go(func() error { return s.followAddress(gctx) })
 	g.Go(func() error { s.followAnnouncements(gctx); return nil })
+	g.Go(func() error { s.survey.run(gctx); return nil })
 	g.Go(func() error { return s.awaitAcceptance(gctx, pending) })
 	g.Go(func() error {
 		select {
@@ -164,7 +166,7 @@ func (m *Membership) newClusterSession() (*clusterSession, error) {
 	st := m.cfg.Keys.State()
 	s := &clusterSession{
 		Membership: m, cluster: st.ClusterID, node: st.NodeID, began: time.Now(),
-		peers:    &peers{all: st.Peers},
+		peers:    newPeers(st.Peers),
 		renewal:  make(chan struct{}, 1),
 		accepted: make(chan struct{}),
 		gossip:   Gossip{Cluster: st.ClusterID, Node: st.NodeID},
@@ -174,6 +176,7 @@ func (m *Membership) newClusterSession() (*clusterSession, error) {
 		removed: make(chan struct{}),
 	}
 	s.agent = s.newAgent()
+	s.survey = s.newSurvey()
 	return s, s.adopt()
 }
 
@@ -214,9 +217,6 @@ func (s *clusterSession) isManager() bool {
 
 // resolve returns a manager's address.
 func (s *clusterSession) resolve(node string) string {
-	if addr := s.peers.foundAt(node); addr != "" {
-		return addr
-	}
 	if h := s.role.Load(); h != nil {
 		if n, ok := h.Member.Snapshot().Nodes.Get(node); ok && n.ManagerStatus != nil && n.ManagerStatus.Addr != "" {
 			return n.ManagerStatus.Addr

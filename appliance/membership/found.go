@@ -72,7 +72,8 @@ func initRequest(c config.Swarm) swarm.InitRequest {
 // makeRoom clears the disk for the state of a swarm. The managers send tasks and networks
 // again. Raft data that is still there is not known to be this node's, so it is kept.
 func (m *Membership) makeRoom() error {
-	for _, name := range []string{"tasks", "networks"} {
+	m.cards.set(address.Cards{})
+	for _, name := range []string{"tasks", "networks", cardsFile} {
 		if err := os.RemoveAll(m.dir(name)); err != nil {
 			return err
 		}

@@ -121,8 +121,13 @@ func (m *Membership) force(ctx context.Context, s *clusterSession, as address.Re
 	if !s.isManager() {
 		return errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. A swarm can be recovered only from what a manager has of it.")
 	}
-	if _, err := m.chooser().Choose(as); err != nil {
+	at, err := m.chooser().Choose(as)
+	if err != nil {
 		return err
+	}
+	// The data may have been copied to another machine, where the node would wait for its card forever.
+	if lacked, ok := m.LackedAddress(); ok && !lacked.Fixed {
+		s.keepAddress(ctx, at.Advertise)
 	}
 	if as.Listen == address.UsualListen {
 		as.Listen = ""

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -143,8 +144,9 @@ func (m *Membership) joinOnce(ctx context.Context, j *joining) error {
 		if err == nil {
 			return nil
 		}
-		if leader, ok := redirected(err); ok {
-			queue = append([]string{leader.Addr}, queue...)
+		if other, ok := errors.AsType[*control.NotLeader](err); ok && other.Leader.Addr != "" {
+			queue = slices.Concat([]string{other.Leader.Addr}, address.BySameCard(to, other.Others), queue)
+			err = fmt.Errorf("%w, and advertises %s: if this machine cannot reach that, leave and join at the leader's public address", err, other.Leader.Addr)
 		}
 		if !isTemporary(err) {
 			return err
@@ -170,10 +172,13 @@ func (m *Membership) joinAt(ctx context.Context, j *joining, token join.Token, t
 	if err := control.Join(ctx, to, token, "/join", req, reply); err != nil {
 		return err
 	}
+	managers := newPeers(reply.Managers)
+	managers.learn(reply.Leader.NodeID, to)
+	m.joinedAt = j.managers
 	id := identity.State{
 		ClusterID: reply.ClusterID, NodeID: reply.NodeID, Epoch: reply.Epoch,
 		Advertise: addrs.Advertise.String(), ListenAs: j.requested.Listen, AdvertiseAs: j.requested.Advertise, DataPathAs: j.requested.DataPath,
-		Key: j.key, Certificate: reply.Certificate, Roots: reply.Roots, Peers: reply.Managers,
+		Key: j.key, Certificate: reply.Certificate, Roots: reply.Roots, Peers: managers.stored(),
 	}
 	if err := checkIssued(id); err != nil {
 		return err

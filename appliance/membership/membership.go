@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"sync/atomic"
 	"time"
@@ -35,6 +36,8 @@ type Config struct {
 	Dir   string
 	Keys  *identity.Keystore
 	Links func() ([]address.Link, error)
+	// Routed returns the subnets that the machine has routes to. It may be nil.
+	Routed func() []netip.Prefix
 	// Fatal takes a failure of the disk after which the process must end at once.
 	Fatal  func(error)
 	Logger *slog.Logger
@@ -53,6 +56,8 @@ type Parts struct {
 	DataPlane agent.DataPlane
 	// TunnelKey returns the public key for WireGuard that the managers are to announce.
 	TunnelKey func() string
+	// Rerouted is called when [Membership.Detours] may have changed. It does not block.
+	Rerouted func()
 	// Leaving disconnects standalone containers before the swarm's networks are removed. It may be nil.
 	Leaving func(context.Context)
 	// Describe describes the machine to the swarm.
@@ -135,6 +140,10 @@ type Membership struct {
 	// has connections of its own: a few streams that are not read fill a connection's
 	// window, and the session's heartbeats would wait.
 	dialer, bulk *control.Dialer
+	// cards are as in cardsFile.
+	cards watched[address.Cards]
+	// joinedAt has the addresses of the last request to join. Run owns it.
+	joinedAt []string
 	// trying is the joining in progress, nil if there is none.
 	trying atomic.Pointer[attempt]
 	// refused is why the node file's init cannot be carried out, while that is so.
@@ -165,6 +174,10 @@ func (c *call) answer(err error) {
 func New(c Config) *Membership {
 	m := &Membership{cfg: c, running: make(chan struct{}), calls: make(chan *call), settled: make(chan struct{}), made: time.Now()}
 	m.replicas = &managerrole.RaftDir{Root: c.Dir, Keys: c.Keys, Logger: c.Logger}
+	m.cards.set(address.LoadCards(m.dir(cardsFile)))
+	if c.File.Join != nil {
+		m.joinedAt = c.File.Join.Managers
+	}
 	m.dialer, m.bulk = m.newDialer(), m.newDialer()
 	return m
 }
@@ -182,6 +195,12 @@ func (m *Membership) newDialer() *control.Dialer {
 				return s.resolve(node)
 			}
 			return ""
+		},
+		Book: func() control.AddressBook {
+			if s := m.session.Load(); s != nil {
+				return s.peers
+			}
+			return newPeers(nil)
 		},
 		Logger: m.cfg.Logger,
 	})
@@ -278,5 +297,6 @@ func (m *Membership) settle() {
 func (m *Membership) dir(name string) string { return filepath.Join(m.cfg.Dir, name) }
 
 func (m *Membership) chooser() *address.Chooser {
-	return &address.Chooser{File: m.cfg.File, Links: m.cfg.Links, Logger: m.cfg.Logger}
+	cards, _ := m.cards.get()
+	return &address.Chooser{File: m.cfg.File, Links: m.cfg.Links, Cards: cards, Logger: m.cfg.Logger}
 }

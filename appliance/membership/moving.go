@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"time"
 
+	"skep/appliance/membership/address"
 	"skep/pki/identity"
 	"skep/store/pace"
 )
@@ -16,24 +17,43 @@ var errMoved = errors.New("the node has another address")
 // addressLook is how often a node compares its address with the one that it advertises.
 const addressLook = 5 * time.Second
 
-// followAddress returns errMoved when the address to advertise is no longer the same.
+// cardsFile has the node's [address.Cards]. They are not in the keystore, whose format earlier versions must read.
+const cardsFile = "network/cards.json"
+
+// followAddress returns errMoved when the address to advertise, or that of the data path, is no longer the same.
 func (s *clusterSession) followAddress(ctx context.Context) error {
 	first, _ := s.chooser().Current(ctx, s.cfg.Keys.State()) // a manager reports the error
 	s.keepAddress(ctx, first.Advertise)
-	if links, err := s.cfg.Links(); err == nil && hasAddress(links, first.Advertise.Addr()) {
-		s.hadAddress.Store(true)
-	}
+	s.keepCards(ctx, first)
 	for pace.Pause(ctx, addressLook) == nil {
+		s.keepCards(ctx, first) // the address may have come late
 		now, err := s.chooser().Current(ctx, s.cfg.Keys.State())
-		if err != nil || now.Advertise == first.Advertise {
+		if err != nil || now.Advertise == first.Advertise && now.DataPath == first.DataPath {
 			continue
 		}
-		s.cfg.Logger.InfoContext(ctx, "following a new address", "addr", now.Advertise)
+		s.cfg.Logger.InfoContext(ctx, "following a new address", "addr", now.Advertise, "data_path", now.DataPath)
 		if s.keepAddress(ctx, now.Advertise) {
 			return errMoved
 		}
 	}
 	return nil
+}
+
+// keepCards records the cards that have the node's addresses.
+func (s *clusterSession) keepCards(ctx context.Context, at address.Set) {
+	links, err := s.cfg.Links()
+	if err != nil || !at.Advertise.IsValid() {
+		return
+	}
+	old, _ := s.cards.get()
+	now := address.Cards{Advertise: old.Advertise.Using(at.Advertise.Addr(), links), DataPath: old.DataPath.Using(at.DataPath, links)}
+	if now == old {
+		return
+	}
+	s.cards.set(now)
+	if err := now.Save(s.dir(cardsFile)); err != nil {
+		s.cfg.Logger.WarnContext(ctx, "could not record the node's network card", "err", err)
+	}
 }
 
 // keepAddress stores the address that the node advertises, and reports whether that is done.

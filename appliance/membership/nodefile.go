@@ -21,6 +21,7 @@ func (m *Membership) Fresh() bool {
 // why the other nodes would lose a member.
 func (m *Membership) CheckFile(ctx context.Context, file config.Swarm) error {
 	other := &Membership{cfg: Config{File: file, Links: m.cfg.Links, Keys: m.cfg.Keys, Logger: m.cfg.Logger}}
+	other.cards.set(m.chooser().Cards)
 	if file.Init == nil || !m.Fresh() {
 		if m.OwnAddress(ctx) != nil {
 			return nil //nolint:nilerr // its address is translated, or this file is to mend it

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -22,31 +21,10 @@ type peers struct {
 	leader string      // guarded by mu; a node ID
 	lost   string      // guarded by mu; a node that is tried last
 	first  wire.Peer   // guarded by mu; tried before all others, until the next set
-	// found has the addresses at which managers were found, by node ID, until the swarm has them.
-	found map[string]string // guarded by mu
-}
-
-// find notes that a manager has shown its certificate at an address.
-func (p *peers) find(q wire.Peer) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.found == nil {
-		p.found = map[string]string{}
-	}
-	p.found[q.NodeID] = q.Addr
-}
-
-// foundAt returns the address at which a manager was found, or "".
-func (p *peers) foundAt(node string) string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.found[node]
-}
-
-func (p *peers) forgetFound() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.found = nil
+	// others has the addresses that the managers have beside those in all, the oldest first.
+	others map[string][]string // guarded by mu; by node ID
+	// detours has the managers that have last answered at one of others.
+	detours map[string]detour // guarded by mu; by node ID
 }
 
 // prefer makes a manager the first to try. It returns false if it is that already.
@@ -63,15 +41,11 @@ func (p *peers) set(all []wire.Peer) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.first = wire.Peer{}
-	for _, q := range all {
-		if p.found[q.NodeID] == q.Addr || !slices.Contains(p.all, q) {
-			delete(p.found, q.NodeID)
-		}
-	}
 	if slices.Equal(p.all, all) {
 		return false
 	}
 	p.all = slices.Clone(all)
+	p.pruneOthers()
 	return true
 }
 
@@ -101,6 +75,11 @@ func (p *peers) loseLeader() {
 func (p *peers) addr(node string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	return p.advertised(node)
+}
+
+// advertised is addr for a caller that holds mu.
+func (p *peers) advertised(node string) string {
 	for _, q := range p.all {
 		if q.NodeID == node {
 			return q.Addr
@@ -113,9 +92,6 @@ func (p *peers) addr(node string) string {
 // at random, and last a leader to which the connection was lost.
 func (p *peers) inOrder() []wire.Peer {
 	all := p.list()
-	for i, q := range all {
-		all[i].Addr = cmp.Or(p.foundAt(q.NodeID), q.Addr)
-	}
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	p.mu.Lock()
 	rank, first := map[string]int{p.lost: 1, p.leader: -1}, p.first

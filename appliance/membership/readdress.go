@@ -18,32 +18,35 @@ import (
 
 // LackedAddress is an address that the node advertises and its machine does not have.
 type LackedAddress struct {
-	// Instead is the machine's address that is most like Advertised, if it has any.
-	Advertised, Instead netip.Addr
-	// Had is set if the machine had it while the node ran, and InFile if the node file names it.
-	Had, InFile bool
+	// Instead is the address that has taken the place of Advertised. Other is any that the machine has.
+	Advertised, Instead, Other netip.Addr
+	// Card is the card that had it, if one is known to.
+	Card string
+	// Fixed is set if the user has given the address itself, and InFile if the node file names it or its card.
+	Fixed, InFile bool
 }
 
-// LackedAddress returns false if the machine has the address that the node advertises.
+// LackedAddress returns false if the machine has the addresses that the node advertises.
 func (m *Membership) LackedAddress() (LackedAddress, bool) {
-	s := m.session.Load()
-	if s == nil {
-		return LackedAddress{}, false
-	}
+	st, cards := m.cfg.Keys.State(), m.chooser().Cards
 	links, err := m.cfg.Links()
-	at, parseErr := netip.ParseAddrPort(m.cfg.Keys.State().Advertise)
-	own := at.Addr()
-	if err != nil || parseErr != nil || hasAddress(links, own) {
+	at, parseErr := netip.ParseAddrPort(st.Advertise)
+	if m.session.Load() == nil || err != nil || parseErr != nil {
 		return LackedAddress{}, false
 	}
-	if fixed, _, _ := address.SplitPort(cmp.Or(m.cfg.File.Advertise, m.cfg.Keys.State().AdvertiseAs)); fixed != own.String() && address.Successor(own, links) != own {
-		return LackedAddress{}, false // the node is about to follow
+	own := at.Addr()
+	if data := cards.DataPath; hasAddress(links, own) {
+		isSeparate := data.Name != "" && data != cards.Advertise
+		return LackedAddress{Advertised: data.Addr, Card: data.Name}, isSeparate && !hasAddress(links, data.Addr)
 	}
-	a := LackedAddress{Advertised: own, Instead: address.Successor(own, links), Had: s.hadAddress.Load(), InFile: m.cfg.File.Advertise != ""}
-	if a.Instead == own {
-		a.Instead, _ = address.OnlyOf(links) // of several it is the first
+	requested, _, _ := address.SplitPort(cmp.Or(m.cfg.File.Advertise, st.AdvertiseAs))
+	a := LackedAddress{Advertised: own, Card: cards.Advertise.Name, Fixed: requested == own.String(), InFile: m.cfg.File.Advertise != ""}
+	a.Other, _ = address.OnlyOf(links) // of several it is the first
+	if next := cards.Advertise.Successor(own, links); next != own {
+		a.Instead = next
 	}
-	return a, true
+	aboutToFollow := a.Instead.IsValid() && !a.Fixed
+	return a, !aboutToFollow
 }
 
 func hasAddress(links []address.Link, addr netip.Addr) bool {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 
 	"skep/appliance/manager"
 	"skep/appliance/membership/managerrole"
@@ -50,15 +51,15 @@ func (s *clusterSession) roleConfig() managerrole.Config {
 		Cluster: s.cluster, NodeID: s.node, Keys: s.cfg.Keys, Replicas: s.replicas, Dialer: s.dialer,
 		Session: managerrole.Session{
 			Identity: s.currentIdentity, Expired: s.expired, Renew: s.requestRenewal,
-			Managers: s.peers.list, ManagersToTry: s.peers.inOrder, SetManagers: s.setManagers, Resolve: s.resolve,
+			Managers: s.peers.list, ManagersToTry: s.peers.inOrder, SetManagers: s.setManagers, Resolve: s.resolve, Addresses: s.machines.addresses,
 			ListenUDP: s.listenUDP, Accepted: s.markAccepted, Superseded: s.problem.set,
 		},
 		Manager: manager.Config{
-			SaveState:      s.parts.SaveState,
+			SaveState: s.parts.SaveState, Routed: s.awaitRouted,
 			ImageInventory: s.parts.Images, Scheduled: s.parts.Scheduled, Ask: s.parts.Ask, Listen: s.parts.Listen, Subnets: s.parts.Subnets,
 			Outage: s.agent.Outage, Rescheduler: s.parts.Rescheduler, Releases: s.parts.Releases, Volumes: s.parts.Volumes, Traffic: s.parts.Traffic,
 		},
-		Routes: s.parts.Routes, Committed: s.parts.Committed, Fatal: s.cfg.Fatal, Logger: s.cfg.Logger,
+		Routes: append(slices.Clip(s.parts.Routes), s.machineRoute()), Committed: s.parts.Committed, Fatal: s.cfg.Fatal, Logger: s.cfg.Logger,
 	}
 }
 

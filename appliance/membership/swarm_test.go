@@ -22,6 +22,7 @@ import (
 	"skep/appliance/membership/address"
 	"skep/pki/identity"
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -89,7 +90,8 @@ func (n *node) start() {
 }
 
 func (n *node) describe(tls swarm.TLSInfo) swarm.NodeDescription {
-	return swarm.NodeDescription{Hostname: n.name, Platform: swarm.Platform{OS: "linux", Architecture: "x86_64"}, TLSInfo: tls}
+	engine := swarm.EngineDescription{Labels: map[string]string{labelspec.Format: fmt.Sprint(object.CurrentFormat)}}
+	return swarm.NodeDescription{Hostname: n.name, Engine: engine, Platform: swarm.Platform{OS: "linux", Architecture: "x86_64"}, TLSInfo: tls}
 }
 
 // shut ends the node's process.

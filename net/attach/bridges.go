@@ -143,3 +143,14 @@ func (a *Attach) restorePorts(n *nodeNetwork) error {
 	}
 	return errors.Join(errs...)
 }
+
+// BridgeSubnets returns the subnets of the bridge networks, by their names.
+func (a *Attach) BridgeSubnets() map[string][]netip.Prefix {
+	all := map[string][]netip.Prefix{}
+	for _, n := range a.allNetworks() {
+		if n.bridge != "" && !n.ConfigOnly {
+			all[n.Name] = n.Subnets()
+		}
+	}
+	return all
+}

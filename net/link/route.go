@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/vishvananda/netlink"
@@ -45,11 +46,55 @@ func (c *Conn) UsedSubnets(except string) ([]netip.Prefix, error) {
 		return nil, fmt.Errorf("list routes: %w", err)
 	}
 	for _, r := range routes {
-		if p, ok := prefix(r.Dst); ok && p.Bits() > 0 && r.LinkIndex != skip {
+		if p, ok := prefix(r.Dst); ok && !leadsEverywhere(p) && r.LinkIndex != skip {
 			taken = append(taken, p.Masked())
 		}
 	}
 	return taken, nil
+}
+
+// leadsEverywhere reports whether a route is a default route, or one of the large parts into which VPNs split that.
+func leadsEverywhere(p netip.Prefix) bool { return p.Bits() < 8 }
+
+// Routing says where a machine can send packets.
+type Routing struct {
+	// Subnets are the destinations of the routes that are no default routes. They are sorted, and none contains another.
+	Subnets []netip.Prefix
+	// Default4 and Default6 are set if the family has a default route.
+	Default4, Default6 bool
+}
+
+// ReadRouting reads all routing tables, because VPNs have their own. It leaves out the devices that skip names.
+func ReadRouting(skip func(name string) bool) (out Routing, err error) {
+	routes, err := List(func() ([]netlink.Route, error) {
+		return netlink.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{Type: unix.RTN_UNICAST}, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_TYPE)
+	})
+	if err != nil {
+		return out, fmt.Errorf("list routes: %w", err)
+	}
+	counts := map[int]bool{0: true} // by device; a route with several next hops has none
+	var subnets []netip.Prefix
+	for _, r := range routes {
+		if _, known := counts[r.LinkIndex]; !known {
+			l, err := netlink.LinkByIndex(r.LinkIndex)
+			counts[r.LinkIndex] = err == nil && !skip(l.Attrs().Name) // a device that is gone has no routes
+		}
+		switch p, ok := prefix(r.Dst); {
+		case !counts[r.LinkIndex]:
+		case !ok || leadsEverywhere(p):
+			out.Default4 = out.Default4 || r.Family == netlink.FAMILY_V4
+			out.Default6 = out.Default6 || r.Family == netlink.FAMILY_V6
+		case p.Addr().IsGlobalUnicast():
+			subnets = append(subnets, p.Masked())
+		}
+	}
+	slices.SortFunc(subnets, netip.Prefix.Compare) // a subnet comes before its parts
+	for _, p := range subnets {
+		if n := len(out.Subnets); n == 0 || !out.Subnets[n-1].Overlaps(p) {
+			out.Subnets = append(out.Subnets, p)
+		}
+	}
+	return out, nil
 }
 
 // ConnectedSubnets returns the subnets, of both families, that the machine has an address in.

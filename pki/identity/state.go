@@ -36,7 +36,7 @@ type State struct {
 	ListenAs    string `cbor:"listen_as"`
 	AdvertiseAs string `cbor:"advertise_as"`
 	DataPathAs  string `cbor:"data_path_as"`
-	// Peers are the last known managers.
+	// Peers are the last known managers, once for each address. The advertised one comes first.
 	Peers []Peer `cbor:"peers"`
 	// Founding is what the first leader of a new swarm writes into its store. It
 	// is empty after that.

@@ -2,6 +2,7 @@ package skepapi
 
 import (
 	"context"
+	"net/netip"
 
 	"github.com/moby/moby/api/types/system"
 
@@ -38,6 +39,8 @@ type MonitorAPI struct {
 	NetworksPrepared func() bool
 	// Machine returns the problems of this machine. It may be nil.
 	Machine func() problems.Machine
+	// Routed returns the subnets that a node has routes to. It may be nil.
+	Routed func(node string) []netip.Prefix
 	// Reports returns the problems that the swarm's nodes find of themselves. It may be nil.
 	Reports func(context.Context) problems.Reports
 	// Memory has the starts of problems. It may be nil.

@@ -160,6 +160,7 @@ func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 	f.Level = s.Cluster().Level()
 	f.AwaitsUnlockKey = swarmstate.AwaitsUnlockKey(s.Cluster())
 	f.Exposed = exposedNodes(s)
+	a.addRoutes(f, s)
 	if c := s.Cluster(); c != nil {
 		f.Accepted = c.Accepted
 	}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/vishvananda/netns"
@@ -144,6 +145,14 @@ func (n *Node) routeProvider() error {
 		script += "; ip route add default via 10.0.0.1"
 	}
 	return configure(n.ns, "%s", script)
+}
+
+// UsePrivateCard prepares a machine with ufw as the manual says: the node advertises the private card, other nodes
+// may come in by that, and containers may go out.
+func (n *Node) UsePrivateCard(tb testing.TB) {
+	tb.Helper()
+	n.WriteFile(tb, strings.Replace(n.file, "{{addr}}", uplink, 1))
+	n.Shell(tb, "ufw allow in on eth0; ufw route allow in on sk"+n.Scope()+"+")
 }
 
 // DropAddress takes the address and the routes from eth0, as a VPN or a DHCP lease does when it ends.

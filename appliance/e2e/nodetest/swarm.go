@@ -272,7 +272,7 @@ func (n *Node) cutPower() error {
 	}
 	// Nobody hears the end of a machine.
 	n.netSwitch().unplug(n.Name)
-	if n.swarm.internet != nil {
+	if n.rental != nil || n.stranger {
 		n.swarm.internet.unplug(n.Name)
 	}
 	err := n.machine.powerOff()

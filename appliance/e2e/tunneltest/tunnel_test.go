@@ -149,10 +149,7 @@ func TestMode_ChangesWithoutRestartingATask(t *testing.T) {
 	w2.PowerOff(t)
 	w2.PowerOn(t)
 	w2.Start(t)
-	r.await(`w2 +w1 +direct[^\n]* ok`, func() string {
-		out, _ := w2.CLI(t, r.binary).Try("network", "check")
-		return out
-	})
+	r.awaitCheckAt(w2, `w2 +w1 +direct[^\n]* ok`)
 }
 
 // keyOf returns the public key of a node's device.

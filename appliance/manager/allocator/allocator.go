@@ -34,13 +34,14 @@
 // the new network waits and reports that.
 //
 // Nodes need no address of their own on a network: a /24 holds 253 tasks and virtual
-// addresses. Chosen subnets never contain a node's address. IPv6 subnets come from a
+// addresses. Chosen subnets never contain a node's address, and avoid its routes. IPv6 subnets come from a
 // range derived from the swarm's ID. A ledger follows the changes of the store, so a
 // round costs what changed.
 package allocator
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -49,11 +50,25 @@ import (
 	"skep/store/object"
 )
 
-// Run allocates until ctx ends or the store fails.
-func Run(ctx context.Context, s store.Proposer) error { return loop.Follow(ctx, s, New().Plan) }
+// Routed returns the subnets that the nodes' machines have routes to. It may wait a moment for their reports.
+type Routed func(context.Context, *store.Snapshot) []netip.Prefix
+
+// Run allocates until ctx ends or the store fails. routed may be nil.
+func Run(ctx context.Context, s store.Proposer, routed Routed) error {
+	a := New()
+	return loop.Follow(ctx, s, func(prev *store.Snapshot, ch store.Changes, now time.Time) (loop.Changes, time.Time) {
+		if routed != nil && kinds(ch)[object.KindNetwork] && len(unallocated(ch.Snapshot)) > 0 {
+			a.Routed = routed(ctx, ch.Snapshot)
+		}
+		return a.Plan(prev, ch, now)
+	})
+}
 
 // Allocator makes the decisions of one term of leadership. It is not safe for concurrent use.
 type Allocator struct {
+	// Routed are the subnets that new networks avoid if they can.
+	Routed []netip.Prefix
+
 	ledger   *ledger
 	withheld withheld
 	// waiting are the services and attachments that lack something, or whose last

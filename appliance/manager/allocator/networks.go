@@ -27,19 +27,27 @@ const (
 // defaultSubnetBits is the size of IPv4 subnets where the swarm has none of its own.
 const defaultSubnetBits = 24
 
-// allocateNetworks allocates the subnets and VNIs of networks, the oldest network first.
-func (r *round) allocateNetworks() {
-	var todo []*object.Network
-	for n := range r.snap.Networks.All() {
+// sparePool is used when the nodes route all of the default pool. Bridge networks begin after it.
+const sparePool = "172.16.0.0/16"
+
+func unallocated(snap *store.Snapshot) (todo []*object.Network) {
+	for n := range snap.Networks.All() {
 		if n.VNI == 0 && !n.PendingDelete {
 			todo = append(todo, n)
 		}
 	}
+	return todo
+}
+
+// allocateNetworks allocates the subnets and VNIs of networks, the oldest network first.
+func (r *round) allocateNetworks() {
+	todo := unallocated(r.snap)
 	if len(todo) == 0 {
 		return
 	}
 	slices.SortStableFunc(todo, func(a, b *object.Network) int { return a.CreatedAt.Compare(b.CreatedAt) })
 	l := survey(r.snap)
+	l.routed = r.Routed
 	if slices.ContainsFunc(todo, func(n *object.Network) bool { return n.ID == r.untold.network }) {
 		r.lastVNI = r.untold.after // what was given then was never written
 	}
@@ -81,7 +89,8 @@ type land struct {
 	lastVNI uint32
 	// taken are the networks' subnets, and the addresses of nodes: a network
 	// around them could not reach them.
-	taken []netip.Prefix
+	taken  []netip.Prefix
+	routed []netip.Prefix
 }
 
 func survey(snap *store.Snapshot) *land {
@@ -129,6 +138,10 @@ func pools(c *object.Cluster) (out []ipam.Range) {
 	}
 	if len(out) == 0 {
 		out = []ipam.Range{{Base: netip.MustParsePrefix(object.DefaultAddrPool), Bits: bits}}
+	}
+	isDefault := len(out) == 1 && out[0].Base.String() == object.DefaultAddrPool
+	if spare := netip.MustParsePrefix(sparePool); isDefault && bits >= spare.Bits() {
+		out = append(out, ipam.Range{Base: spare, Bits: bits})
 	}
 	return out
 }
@@ -195,7 +208,10 @@ func (l *land) subnets(n *object.Network) (out []swarm.IPAMConfig, err error) {
 		pools = append(pools, []ipam.Range{l.v6})
 	}
 	for _, pool := range pools {
-		free, err := ipam.FirstFree(pool, l.taken)
+		free, err := ipam.FirstFree(pool, slices.Concat(l.taken, l.routed))
+		if err != nil { // a network that hides some addresses is better than none, and status reports it
+			free, err = ipam.FirstFree(pool, l.taken)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -499,3 +499,29 @@ func TestPlan_GivesEachSwarmItsOwnNumbers(t *testing.T) {
 		given[n.VNI] = true
 	}
 }
+
+func TestPlan_NetworksAvoidTheRoutesOfNodes(t *testing.T) {
+	for name, c := range map[string]struct{ pool, routed, network, want string }{
+		"a provider's network":      {routed: "10.0.0.0/16 10.1.0.7/32", network: "a", want: "10.1.1.0/24"},
+		"all of the default pool":   {pool: "10.0.0.0/8", routed: "10.0.0.0/8", network: "a", want: "172.16.0.0/24"},
+		"all private addresses":     {routed: "10.0.0.0/8 172.16.0.0/12", network: "a", want: "10.0.0.0/24"},
+		"all of the user's pool":    {pool: "10.20.0.0/16", routed: "10.0.0.0/8", network: "a", want: "10.20.0.0/24"},
+		"the user names the subnet": {routed: "10.0.0.0/16", network: "a subnet=10.0.9.0/24", want: "10.0.9.0/24"},
+	} {
+		s := storetest.New(t)
+		s.Write(t, func(tx *store.Tx) {
+			cluster := &object.Cluster{DefaultAddrPool: strings.Fields(c.pool)}
+			cluster.ID = "c"
+			tx.Create(cluster)
+			tx.Create(netOf(c.network))
+		})
+		a := allocator.New()
+		for route := range strings.FieldsSeq(c.routed) {
+			a.Routed = append(a.Routed, netip.MustParsePrefix(route))
+		}
+		changes, _ := a.Plan(nil, s.Since(0), time.Now())
+		if got := showNetwork(changes.Update[0].(*object.Network)); !strings.HasPrefix(got, "a: "+c.want) {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}

@@ -192,23 +192,6 @@ func Invalid(format string, args ...any) error {
 	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
 }
 
-// Successor returns the address that takes the place of was on a machine with several: was
-// itself while the machine has it, or else the only one that shares its first 16 bits and
-// the most after them.
-func Successor(was netip.Addr, links []Link) netip.Addr {
-	var all []netip.Addr
-	for _, l := range links {
-		all = append(all, l.Addrs...)
-	}
-	for bits := was.BitLen(); bits >= 16; bits-- {
-		near := slices.DeleteFunc(slices.Clone(all), func(a netip.Addr) bool { return !netip.PrefixFrom(was, bits).Contains(a) })
-		if len(near) == 1 {
-			return near[0]
-		}
-	}
-	return was
-}
-
 // CanListen refuses an address that this machine does not have, or that is taken,
 // before anything is founded on it.
 func CanListen(ctx context.Context, a netip.AddrPort) error {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
 
 	"skep/admin/config"
 	"skep/pki/identity"
@@ -15,8 +16,10 @@ import (
 // Chooser chooses the node's addresses from a request, the node file and the machine's interfaces.
 type Chooser struct {
 	// File is the node file's section.
-	File   config.Swarm
-	Links  func() ([]Link, error)
+	File  config.Swarm
+	Links func() ([]Link, error)
+	// Cards are those that the node has used so far.
+	Cards  Cards
 	Logger *slog.Logger
 }
 
@@ -86,8 +89,14 @@ func localAddressTo(remote string) netip.Addr {
 	return local.AddrPort().Addr().Unmap()
 }
 
-// Current returns the addresses of a node that starts again in its swarm. If
-// none can be chosen now, it keeps the one that it advertised before, or its successor.
+// BySameCard returns those of some remote addresses to which this machine connects from the same address as to known.
+func BySameCard(known string, others []string) []string {
+	local := localAddressTo(known)
+	return slices.DeleteFunc(slices.Clone(others), func(a string) bool { return !local.IsValid() || localAddressTo(a) != local })
+}
+
+// Current returns the addresses of a node that is in a swarm. While a card has no address, the node keeps
+// the one that it had there.
 func (c *Chooser) Current(ctx context.Context, st identity.State) (a Set, err error) {
 	links, err := c.Links()
 	if err != nil {
@@ -96,17 +105,35 @@ func (c *Chooser) Current(ctx context.Context, st identity.State) (a Set, err er
 	if a.Listen, err = c.listenAddress(st.ListenAs, links); err != nil {
 		return a, err
 	}
-	if a.Advertise, err = ResolveAdvertise(cmp.Or(c.File.Advertise, st.AdvertiseAs), a.Listen, links); err != nil {
-		if a.Advertise, err = netip.ParseAddrPort(st.Advertise); err != nil {
-			return a, fmt.Errorf("read address: %w", err)
-		}
-		if cmp.Or(c.File.Advertise, st.AdvertiseAs) == "" {
-			a.Advertise = netip.AddrPortFrom(Successor(a.Advertise.Addr(), links), a.Advertise.Port())
-		}
+	if a.Advertise, err = c.currentAdvertise(st, a.Listen, links); err != nil {
+		return a, err
 	}
-	if a.DataPath, err = resolveDataPath(cmp.Or(c.File.DataPath.Address, st.DataPathAs), a.Advertise.Addr(), links); err != nil {
+	dataPath := cmp.Or(c.File.DataPath.Address, st.DataPathAs)
+	if card := c.Cards.DataPath; dataPath != "" && dataPath == card.Name {
+		a.DataPath = card.Successor(card.Addr, links)
+	} else if a.DataPath, err = resolveDataPath(dataPath, a.Advertise.Addr(), links); err != nil {
 		c.Logger.WarnContext(ctx, "no data path address of its own", "err", err)
 		a.DataPath = a.Advertise.Addr()
 	}
 	return a, nil
+}
+
+func (c *Chooser) currentAdvertise(st identity.State, listen netip.AddrPort, links []Link) (netip.AddrPort, error) {
+	was, err := netip.ParseAddrPort(st.Advertise)
+	if err != nil {
+		return was, fmt.Errorf("read address: %w", err)
+	}
+	requested := cmp.Or(c.File.Advertise, st.AdvertiseAs)
+	successor := c.Cards.Advertise.Successor(was.Addr(), links)
+	if requested == "" && listen.Addr().IsUnspecified() {
+		return netip.AddrPortFrom(successor, listen.Port()), nil
+	}
+	now, err := ResolveAdvertise(requested, listen, links)
+	if err != nil { // the card is away, or has no single address
+		now = was
+	}
+	if name, _, _ := SplitPort(requested); name != "" && name == c.Cards.Advertise.Name {
+		return netip.AddrPortFrom(successor, now.Port()), nil
+	}
+	return now, nil
 }

@@ -53,6 +53,8 @@ type Session struct {
 	SetManagers             func([]wire.Peer) error
 	// Resolve returns a manager's address.
 	Resolve func(node string) string
+	// Addresses returns all addresses that a manager has reported.
+	Addresses func(node string) []string
 	// ListenUDP opens a UDP port at the address of the control port.
 	ListenUDP func(ctx context.Context, port uint16) (*net.UDPConn, error)
 	// Accepted is called when the swarm has the node as a manager that is up.

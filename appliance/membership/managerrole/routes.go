@@ -82,7 +82,7 @@ func (h *Role) redirect() *control.NotLeader {
 		return nil
 	}
 	leader := h.Member.Leader()
-	return &control.NotLeader{Leader: wire.Peer{NodeID: leader, Addr: h.cfg.Session.Resolve(leader)}}
+	return &control.NotLeader{Leader: wire.Peer{NodeID: leader, Addr: h.cfg.Session.Resolve(leader)}, Others: h.cfg.Session.Addresses(leader)}
 }
 
 // leaderOnly makes a handler that only the leader answers.

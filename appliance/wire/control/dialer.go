@@ -43,6 +43,8 @@ type DialerConfig struct {
 	// Resolve returns the address of a node's control port, host:port, or "" if it is not
 	// known. It is called for peers without an address.
 	Resolve func(nodeID string) string
+	// Book returns the further addresses of managers. It may be nil.
+	Book func() AddressBook
 	// Dial makes connections; nil means [net.Dialer].
 	Dial   dialFunc
 	Logger *slog.Logger
@@ -110,7 +112,7 @@ func (d *Dialer) connect(ctx context.Context, id *Identity, in *links, proto, to
 	if id.own() == nil {
 		return nil, errkind.Errorf(errdefs.ErrUnavailable, "dial %s: this node has no certificate", addr)
 	}
-	conn, err := shake(ctx, d.cfg.Dial, in, addr, id.clientTLS(proto, to))
+	conn, err := d.shakeAny(ctx, in, wire.Peer{NodeID: to, Addr: addr}, id.clientTLS(proto, to))
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", addr, err)
 	}

@@ -18,7 +18,11 @@ import (
 func Join(ctx context.Context, addr string, token join.Token, path string, req, resp any) error {
 	in := newLinks()
 	defer in.closeAll()
-	if err := callOnce(ctx, new(net.Dialer).DialContext, in, addr, joinTLS(token), path, req, resp); err != nil {
+	conn, err := shake(ctx, new(net.Dialer).DialContext, in, addr, joinTLS(token))
+	if err == nil {
+		err = callOnce(ctx, in, conn, path, req, resp)
+	}
+	if err != nil {
 		return fmt.Errorf("join %s: %w", addr, err)
 	}
 	return nil
@@ -41,15 +45,15 @@ func (d *Dialer) callAnonymous(ctx context.Context, to wire.Peer, path string, r
 	}
 	cfg := d.cfg.Identity().clientTLS(protoH2, to.NodeID)
 	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return new(tls.Certificate), nil }
-	return callOnce(ctx, d.cfg.Dial, d.links, addr, cfg, path, req, resp)
-}
-
-// callOnce makes an anonymous call on a connection of its own.
-func callOnce(ctx context.Context, dial dialFunc, in *links, addr string, cfg *tls.Config, path string, req, resp any) error {
-	conn, err := shake(ctx, dial, in, addr, cfg)
+	conn, err := d.shakeAny(ctx, d.links, wire.Peer{NodeID: to.NodeID, Addr: addr}, cfg)
 	if err != nil {
 		return err
 	}
+	return callOnce(ctx, d.links, conn, path, req, resp)
+}
+
+// callOnce makes an anonymous call, and closes the connection.
+func callOnce(ctx context.Context, in *links, conn *tls.Conn, path string, req, resp any) error {
 	l := linkOf(conn)
 	defer l.Close()
 	if !in.admit(l, pki.Node{}, nil, protoH2, anonymousLife) {

@@ -33,7 +33,14 @@ const (
 // caller gets the same error.
 //
 //nolint:errname // it reads as control.NotLeader
-type NotLeader struct{ Leader wire.Peer } // zero: nobody leads
+type NotLeader struct {
+	Leader wire.Peer // zero: nobody leads
+	// Others are further addresses of the leader, for a machine that joins. Only calls carry them.
+	Others []string
+}
+
+// leaderHeader has [NotLeader.Others]. Earlier versions would refuse them in the body.
+const leaderHeader = "Skep-Leader-Address"
 
 func (e *NotLeader) Error() string {
 	if e.Leader.NodeID == "" {
@@ -122,6 +129,7 @@ func exchange(ctx context.Context, path string, req, resp any, do func(*http.Req
 // Refuse answers a request with an error. The caller gets its kind and text.
 func Refuse(w http.ResponseWriter, err error) {
 	if e, ok := errors.AsType[*NotLeader](err); ok {
+		w.Header()[leaderHeader] = e.Others
 		writeValue(w, http.StatusMisdirectedRequest, e.Leader)
 		return
 	}
@@ -191,7 +199,7 @@ func refused(resp *http.Response) error {
 		return fmt.Errorf("read refusal: %w: %w", ErrUnanswered, err)
 	}
 	if resp.StatusCode == http.StatusMisdirectedRequest {
-		return parseLeader(b)
+		return parseLeader(b, resp.Header.Values(leaderHeader)...)
 	}
 	if resp.Header.Get("Content-Type") != contentType || len(b) == 0 {
 		// A response of net/http itself, or the response to a HEAD request.
@@ -201,8 +209,8 @@ func refused(resp *http.Response) error {
 }
 
 // parseLeader returns a [NotLeader], or the reason why it cannot be decoded.
-func parseLeader(b []byte) error {
-	e := new(NotLeader)
+func parseLeader(b []byte, others ...string) error {
+	e := &NotLeader{Others: others}
 	if err := object.Decode(b, &e.Leader); err != nil {
 		return fmt.Errorf("decode the leader: %w", err)
 	}

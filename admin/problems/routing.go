@@ -1,0 +1,98 @@
+package problems
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// Routing describes the routes of this machine.
+type Routing struct {
+	// Routed are the subnets that it reaches by its cards, and Bridges those of its bridge networks, by name.
+	Routed  []netip.Prefix
+	Bridges map[string][]netip.Prefix
+	// OnlyIPv6 is set if it has containers, and a default route only for IPv6.
+	OnlyIPv6 bool
+}
+
+// Overlay is a network of the swarm.
+type Overlay struct {
+	Name, Stack string
+	Ingress     bool
+	Subnets     []netip.Prefix
+}
+
+// collision returns the first subnet that overlaps a route.
+func collision(subnets, routes []netip.Prefix) (subnet, route netip.Prefix, found bool) {
+	for _, s := range subnets {
+		if i := slices.IndexFunc(routes, s.Overlaps); i >= 0 {
+			return s, routes[i], true
+		}
+	}
+	return subnet, route, false
+}
+
+// collidingOverlays finds the overlay networks that hide addresses which a node routes. Replacing a network stops its
+// services, so the steps are details, and the hint only looks.
+func collidingOverlays(f Facts) (all []Problem) {
+	routes := slices.SortedFunc(maps.Keys(f.Routed), netip.Prefix.Compare)
+	for _, o := range f.Overlays {
+		if subnet, route, found := collision(o.Subnets, routes); found {
+			all = append(all, New(SubnetCollides, o.Name, subnet, route, firstNames(slices.Sorted(slices.Values(f.Routed[route])))).
+				WithDetails(o.recipe(), "a new network gets a free subnet unless you name one; if no machine that you need is in "+subnet.String()+", accept this warning").
+				WithHint("skep network inspect --verbose "+quoted(o.Name)+"  # shows its options and its services"))
+		}
+	}
+	return all
+}
+
+func (o Overlay) recipe() string {
+	switch {
+	case o.Ingress:
+		return fmt.Sprintf("to replace it, remove the stacks that have published ports or routes, and deploy them again after: "+
+			"skep network rm %[1]s && skep network create --driver overlay --ingress %[1]s", quoted(o.Name))
+	case o.Stack != "":
+		return "to replace it, deploy its stack again after this, which keeps the volumes: skep stack rm " + quoted(o.Stack)
+	}
+	return fmt.Sprintf("to replace it, take its services off it, and put them back after: skep network rm %[1]s && skep network create --driver overlay %[1]s", quoted(o.Name))
+}
+
+// collidingBridges finds the bridge networks that were made before a route that they overlap.
+func collidingBridges(f Facts) (all []Problem) {
+	r := f.Machine.Routing
+	for _, name := range slices.Sorted(maps.Keys(r.Bridges)) {
+		subnet, route, found := collision(r.Bridges[name], r.Routed)
+		if !found {
+			continue
+		}
+		p := New(SubnetCollides, name, subnet, route, "this machine")
+		if name == "bridge" {
+			p.Hint = "skep node-file edit  # set containers.subnet to a free subnet, and reboot"
+		} else {
+			p.Hint = "skep network inspect " + quoted(name) + "  # then remove it and create it again, without a subnet or with a free one"
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+func onlyIPv6(f Facts) []Problem {
+	if !f.Machine.Routing.OnlyIPv6 {
+		return nil
+	}
+	return []Problem{New(OnlyIPv6, "").
+		WithDetails("give the machine a default route for IPv4, by an address or a NAT gateway, or put the services that call other servers on the network host").
+		WithHint("ip route  # shows the routes for IPv4")}
+}
+
+// lostManagers finds the managers whose election would cut this node off.
+func lostManagers(f Facts) (all []Problem) {
+	for _, name := range slices.Sorted(maps.Keys(f.Machine.LostManagers)) {
+		all = append(all, New(ManagerUnreached, "", name).WithPart(name).WithDetails(
+			"it has tried "+strings.Join(f.Machine.LostManagers[name], ", ")+": allow one of these in the firewall",
+			"if "+name+" has another address, as behind a provider's NAT, run on this node: skep swarm readdress --manager ADDRESS"))
+	}
+	return all
+}
