@@ -88,7 +88,7 @@ func (w *Disks) look(ctx context.Context, dirs []dataDir) {
 			w.Logger.InfoContext(ctx, "a disk works again", "path", d.disk.Path)
 		}
 	}
-	labels := labelsOf(slices.DeleteFunc(w.states(), w.onlyForBindMounts))
+	labels := w.currentLabels()
 	changed := !maps.Equal(labels, w.labels)
 	w.labels = labels
 	w.mu.Unlock()
@@ -211,9 +211,14 @@ func (w *Disks) Describe(d swarm.NodeDescription) swarm.NodeDescription {
 	maps.Copy(labels, d.Engine.Labels)
 	delete(labels, labelspec.FailedDisk) // the node file cannot make a disk fail
 	delete(labels, labelspec.FailedVolumes)
-	maps.Copy(labels, labelsOf(w.states())) // also before the first look
+	maps.Copy(labels, w.currentLabels()) // also before the first look
 	d.Engine.Labels = labels
 	return d
+}
+
+// currentLabels returns the labels for the disks' present states. The caller holds the mutex.
+func (w *Disks) currentLabels() map[string]string {
+	return labelsOf(slices.DeleteFunc(w.states(), w.onlyForBindMounts))
 }
 
 // onlyForBindMounts reports whether a disk has no part of the data directory. Its failure is a problem, but
