@@ -13,7 +13,7 @@ type Routing struct {
 	// Routed are the subnets that it reaches by its cards, and Bridges those of its bridge networks, by name.
 	Routed  []netip.Prefix
 	Bridges map[string][]netip.Prefix
-	// OnlyIPv6 is set if it has containers, and a default route only for IPv6.
+	// OnlyIPv6 is set if it has containers, and reaches the internet only by IPv6.
 	OnlyIPv6 bool
 }
 
