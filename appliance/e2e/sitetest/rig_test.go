@@ -53,18 +53,30 @@ func newRig(tb testing.TB, lifetime time.Duration) *rig {
 
 func newRigWith(tb testing.TB, authority pebbletest.Config) *rig {
 	tb.Helper()
+	r := newEmptyRig(tb)
+	r.addOutside(authority)
+	return r
+}
+
+func newEmptyRig(tb testing.TB) *rig {
+	tb.Helper()
 	needs.Root(tb)
 	needs.Long(tb)
 	docker, err := exec.Command("../../../packaging/scripts/docker-cli").Output()
 	must(tb, err)
 	r := &rig{tb: tb, binary: nodetest.Binary(tb), roots: x509.NewCertPool()}
 	r.Swarm = nodetest.NewSwarm(tb, r.binary, strings.TrimSpace(string(docker)))
+	return r
+}
+
+func (r *rig) addOutside(authority pebbletest.Config) {
+	tb := r.tb
+	tb.Helper()
 	r.outside = r.Add(tb, "outside", "")
 	r.connect(r.outside)
 	authority.Address, authority.Within = r.outside.Addr, r.outside.DoInNetwork
 	r.pebble = pebbletest.Start(tb, authority)
 	r.roots.AppendCertsFromPEM(r.pebble.Root(tb))
-	return r
 }
 
 func onlyLong(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"skep/admin/api"
 	"skep/appliance/e2e/nodetest"
 	"skep/appliance/e2e/nodetest/pagetest"
+	"skep/appliance/manager/certificates/pebbletest"
 )
 
 // walk is the state of a reader of the guide.
@@ -33,11 +34,14 @@ type walk struct {
 	notices string
 }
 
-// TestWalk_TypesTheGuide types the five pages in order, on the same machines.
+// TestWalk_TypesTheGuide types the five pages in order, on the same rented machines.
 func TestWalk_TypesTheGuide(t *testing.T) {
 	onlyLong(t)
-	r := newRig(t, 0)
-	w := &walk{rig: r, Page: pagetest.Open(t, "first-site.md", r.outside, r.binary, r.Docker), floating: netip.MustParseAddr("10.77.0.50")}
+	r := newEmptyRig(t)
+	r.Rent(t, nodetest.Rental{})
+	r.addOutside(pebbletest.Config{})
+	r.Rent(t, nodetest.Rental{Ufw: true})
+	w := &walk{rig: r, Page: pagetest.Open(t, "first-site.md", r.outside, r.binary, r.Docker), floating: netip.MustParseAddr("10.0.0.50")}
 	if n := len(w.Left()); n > 15 {
 		t.Errorf("the first site takes %d commands", n)
 	}
@@ -92,6 +96,7 @@ func (w *walk) prepare() {
 // machine starts a node that is in no swarm.
 func (w *walk) machine(name string) *nodetest.Node {
 	n := w.Add(w.tb, name, "")
+	n.UsePrivateCard(w.tb)
 	w.connect(n)
 	n.Start(w.tb)
 	for _, archive := range w.images {

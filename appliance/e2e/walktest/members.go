@@ -67,6 +67,9 @@ func (w *walk) join(name string) {
 func (w *walk) found(name string, args ...string) {
 	clear(w.episode.serving)
 	w.desk = name
+	if w.Script.Rented && w.Script.Released { // the previous release would take subnets that the provider has
+		args = append(args, "--default-addr-pool", "10.128.0.0/9")
+	}
 	w.run(name, append([]string{"swarm", "init", "--dispatcher-heartbeat", "2s"}, args...)...)
 }
 

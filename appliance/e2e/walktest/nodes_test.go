@@ -53,6 +53,7 @@ func walkOnNodes(t *testing.T, p walktest.Plan) *walktest.OracleError {
 	p.Poll = 150 * time.Millisecond
 	isNewProject := p.Script.Project && p.Seed%2 == 1
 	p.Script.WireGuard = p.Script.WireGuard || p.Steps > 0 && p.Seed%4 == 0 && !p.Script.Project
+	p.Script.Rented = p.Script.Rented || p.Steps > 0 && p.Seed%2 == 1
 	mayUpgrade := !isNewProject && !p.Script.WireGuard // the previous release has no WireGuard
 	p.Script.Released = p.Script.Released || *withUpgrades && p.Steps > 0 && mayUpgrade
 	w := newNodes(t, p.Dir, p.Script)
@@ -89,6 +90,9 @@ func newNodes(t *testing.T, dir string, script walktest.Script) *nodes {
 	w.swarm = nodetest.NewSwarm(t, w.binary, w.binary)
 	w.swarm.SmallDisks = true
 	w.swarm.Public = script.WireGuard
+	if script.Rented {
+		w.swarm.Rent(t, nodetest.Rental{Ufw: true, Late: true})
+	}
 	nodetest.BusyboxArchive(t, filepath.Join(w.files, "busybox.tar"))
 	pipe := filepath.Join(dir, "reports")
 	w.must(unix.Mkfifo(pipe, 0o600))
@@ -108,6 +112,10 @@ func newNodes(t *testing.T, dir string, script walktest.Script) *nodes {
 			n.SetBinary(w.outdated[name])
 		}
 		n.WriteFile(t, strings.Replace(n.FileText(), "level: debug", "level: info", 1))
+		if script.Rented {
+			n.UsePrivateCard(t)
+			n.Shell(t, "ufw route allow in on eth0") // for the visitors of published ports
+		}
 		w.clients[name] = n.API()
 		t.Cleanup(w.clients[name].CloseIdleConnections)
 		w.blank[name] = true

@@ -22,11 +22,13 @@ import (
 //   - released: the machines begin with the previous release of Skep, in a world that has [Upgrades].
 //   - project: the steps are those of projectsteps.go, and no mend follows.
 //   - wireguard: the machines have public addresses and so WireGuard, but the last one is behind NAT.
+//   - rented: the machines have a public card, ufw, and a private address that comes late.
 type Script struct {
 	Machines  []string
 	Released  bool
 	Project   bool
 	WireGuard bool
+	Rented    bool
 	Lines     []Line
 }
 
@@ -60,6 +62,9 @@ func (s Script) String() string {
 	if s.WireGuard {
 		lines = append(lines, "wireguard")
 	}
+	if s.Rented {
+		lines = append(lines, "rented")
+	}
 	for _, l := range s.Lines {
 		lines = append(lines, l.String())
 	}
@@ -78,6 +83,8 @@ func ParseScript(text string) (s Script, err error) {
 			s.Project = true
 		case s.Machines != nil && s.Lines == nil && slices.Equal(words, []string{"wireguard"}):
 			s.WireGuard = true
+		case s.Machines != nil && s.Lines == nil && slices.Equal(words, []string{"rented"}):
+			s.Rented = true
 		case s.Machines != nil:
 			err = s.add(words)
 		case words[0] == "machines" && len(words) > 2 && isManager(words[1]):
