@@ -50,6 +50,7 @@ func files() []file {
 		{"kek", refuses, refuses, ""},
 		{"keystore", refuses, refuses, ""},
 		{"lock", whole, whole, ""},
+		{"network/cards.json", whole, whole, ""},
 		{"network/networks.json", whole, tells, ""},
 		{"networks", whole, tells, ""},
 		{"node-file/*", whole, whole, ""},
