@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
-
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/errkind"
