@@ -40,9 +40,13 @@ func (u *Unit) ThroughReboot(ctx context.Context) (context.Context, context.Canc
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
 		defer cancel()
+		n := u.node.Load()
+		if n == nil || !shuttingDown(longer) {
+			return
+		}
 		bounded, done := context.WithTimeout(longer, rebootTimeout)
 		defer done()
-		if n := u.node.Load(); n != nil && shuttingDown(bounded) && (n.hasAddress() || n.tasksHaveVolumes(bounded)) {
+		if n.hasAddress() || n.tasksHaveVolumes(bounded) {
 			n.Begin(bounded)
 		}
 	})
@@ -52,7 +56,8 @@ func (u *Unit) ThroughReboot(ctx context.Context) (context.Context, context.Canc
 // shuttingDown reports whether systemd is about to end the machine. One that is powered off, by a UPS or to
 // be resized, usually comes back too.
 func shuttingDown(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	// On a busy machine systemd answers late while it stops all services. Without the answer, tasks leave their volumes.
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	jobs, err := exec.CommandContext(ctx, "systemctl", "list-jobs", "--no-legend", "--full").Output()
 	return err == nil && slices.ContainsFunc(strings.Fields(string(jobs)), func(unit string) bool {
