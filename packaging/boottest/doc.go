@@ -16,8 +16,10 @@
 //	wireguard   two nodes on the kernel's WireGuard; TestWireGuard_OfTheKernelCarriesASwarm boots it
 //
 // TestSystemd_RestartsTheNodeAndContainersRunOn boots this machine's systemd, with a unit that
-// only says what to start, and restarts the node's service while a container runs. Then it
-// begins a reboot with the package's unit, and sees that a task waits for its volume.
+// only says what to start, and restarts the node's service while a container runs.
+//
+// TestDebian_KeepsASiteThroughUpgradeRebootAndPoweroff boots a whole Debian from a disk, and
+// installs the package that -args -deb FILE names. It needs root, for its switch and its manager.
 //
 // TestVsock_UnlocksALockedNode unlocks a node from the side of the hypervisor. Few machines
 // that run tests have /dev/vhost-vsock, so the test itself provides QEMU's device by the

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -58,14 +57,7 @@ func TestImage_ObeysItsOperator(t *testing.T) {
 		t.Error("the node is the same after a reset")
 	}
 	m.once("", o.skep("os", "poweroff"))
-	select {
-	case err := <-m.ended:
-		if err != nil {
-			t.Error(err)
-		}
-	case <-time.After(bootTime):
-		t.Error("the machine still runs")
-	}
+	m.awaitEnd()
 }
 
 // roomy is the memory of a machine that runs several containers, in MiB.

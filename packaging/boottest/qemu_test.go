@@ -171,6 +171,12 @@ func (m *bootedMachine) cutPower() {
 func (m *bootedMachine) powerOff() {
 	m.t.Helper()
 	m.command(`{"execute":"system_powerdown"}`)
+	m.awaitEnd()
+}
+
+// awaitEnd waits until the machine has ended by itself.
+func (m *bootedMachine) awaitEnd() {
+	m.t.Helper()
 	var err error
 	select {
 	case err = <-m.ended:

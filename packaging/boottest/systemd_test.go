@@ -2,7 +2,6 @@ package boottest_test
 
 import (
 	"regexp"
-	"strings"
 	"testing"
 
 	"skep/appliance/e2e/nodetest"
@@ -17,17 +16,13 @@ var survived = regexp.MustCompile(`(?m)^BOOTTEST container ([1-9]\d*) is (\d*) a
 
 // TestSystemd_RestartsTheNodeAndContainersRunOn boots systemd, which runs the node as
 // a service. The unit says only what to start, so a restart ends every process in the
-// service's cgroup. With the package's unit it then begins a reboot, through which a task
-// with a volume waits for the node.
+// service's cgroup.
 func TestSystemd_RestartsTheNodeAndContainersRunOn(t *testing.T) {
 	k := vmtest.FindKernel(t)
 	log := vmtest.Boot(t, k, systemd(t, k), "systemd.unified_cgroup_hierarchy=1", "systemd.show_status=0")
 	m := survived.FindStringSubmatch(log)
 	if m == nil || m[1] != m[2] || m[3] == m[4] {
 		t.Errorf("the container does not run on: %q\n%s", m, log)
-	}
-	if !strings.Contains(log, "BOOTTEST the tasks of db were on: machine machine\n") {
-		t.Errorf("the task did not wait for its volume:\n%s", log)
 	}
 }
 
@@ -46,16 +41,10 @@ func systemd(t *testing.T, k vmtest.Kernel) string {
 	i.Link("bin/docker", "skep")
 	i.Program("/lib/systemd/systemd")
 	i.Program("systemctl")
-	i.Program("ip")
-	i.Link("opt/ip", needs.Program(t, "ip")) // the shell prefers its own, which has no namespaces
-	i.Link("usr/bin/skep", "/bin/skep")
-	i.Link("bin/sh", "busybox")
-	for _, unit := range []string{"default.target", "reboot.target", "shutdown.target", "sysinit.target", "skep.service", "test.service"} {
+	for _, unit := range []string{"default.target", "skep.service", "test.service"} {
 		i.Copy("etc/systemd/system/"+unit, "testdata/systemd/"+unit)
 	}
-	i.Copy("lib/systemd/system/skep.service", "../host/skep.service")
 	i.Copy("etc/swarm.yaml", "testdata/systemd/skep.yaml")
-	i.Copy("etc/manager.yaml", "testdata/systemd/manager.yaml")
 	i.Link("var/run", "/run")
 	i.Modules(k, append(kernel.Modules(), "overlay")...)
 	return i.Finish()
