@@ -29,8 +29,8 @@ func built(tb testing.TB, what, version string, args ...string) string {
 	return builtOnce(tb, what+"-"+version+strings.Join(args, ""), func(dir string) { runBuilder(tb, what, version, dir, args...) })
 }
 
-// releasedImage returns a file of the newest release's image, as that release's builder makes it, by the end of its name.
-func releasedImage(tb testing.TB, ending string) string {
+// releasedImage returns the newest release's image, as that release's builder makes it.
+func releasedImage(tb testing.TB) string {
 	tb.Helper()
 	const release = nodetest.PreviousRelease
 	dir := builtOnce(tb, release, func(dir string) {
@@ -44,7 +44,7 @@ func releasedImage(tb testing.TB, ending string) string {
 		tool(tb, source, "go", "run", "./packaging/disk", "image", "-cloud", "-version", release, "-level", "3",
 			"-binary", nodetest.Released(tb, release), "-debian", packages, "-out", dir)
 	})
-	return dir + "/skep-" + release + "-amd64" + ending
+	return dir + "/skep-" + release + "-amd64.img.zst"
 }
 
 func builtOnce(tb testing.TB, name string, build func(dir string)) string {
