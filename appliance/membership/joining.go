@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"time"
 
@@ -150,6 +151,9 @@ func (m *Membership) joinOnce(ctx context.Context, j *joining) error {
 		}
 		if !isTemporary(err) {
 			return err
+		}
+		if dial, ok := errors.AsType[*net.OpError](err); ok && dial.Op == "dial" && dial.Timeout() {
+			err = fmt.Errorf("%w: that manager is off, or a firewall does not let this machine through to its port", err)
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", to, err))
 	}

@@ -41,7 +41,8 @@ func identify(dir string, owners map[string]string) holder {
 		}
 	}
 	name, _ := os.ReadFile(dir + "/comm")
-	if strings.HasPrefix(string(name), "skep") {
+	arguments, _ := os.ReadFile(dir + "/cmdline") // the node starts its helpers as /proc/self/exe, which is then their name
+	if strings.HasPrefix(string(name), "skep") || strings.HasPrefix(string(arguments), "skep\x00") {
 		return holder{skep: true}
 	}
 	return holder{program: strings.TrimSpace(string(name))}

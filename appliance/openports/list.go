@@ -63,7 +63,7 @@ func (m *machine) list(listeners []listener) (ports api.Ports) {
 			if p.Reach, p.From = m.reach(l, a); p.Reach != api.ReachNobody {
 				ports.Open = append(ports.Open, p)
 			} else if l.published {
-				p.Hint = m.opening(l, p.Protocol)
+				p.Hint = m.opening(l, p.Protocol, listeners)
 				ports.Closed = append(ports.Closed, p)
 			}
 		}
@@ -106,13 +106,22 @@ func deviceOf(a link.Assigned) firewall.Device {
 	return firewall.Device{Name: a.Device.Name, Index: a.Device.Index}
 }
 
-// opening returns the command that opens a port, if the firewall is ufw.
-func (m *machine) opening(l listener, protocol string) string {
+// opening returns the command that opens a port, if the firewall is ufw. If that would open another one too, it is
+// inside a comment, so that pasting it opens nothing.
+func (m *machine) opening(l listener, protocol string, all []listener) string {
 	switch {
 	case !m.rules.Ufw:
 		return ""
-	case l.target.IsValid(): // ufw sees the packet after its translation
-		return fmt.Sprintf("ufw route allow %d/%s", l.target.Port(), protocol)
+	case !l.target.IsValid():
+		return fmt.Sprintf("ufw allow %d/%s", l.at.Port(), protocol)
 	}
-	return fmt.Sprintf("ufw allow %d/%s", l.at.Port(), protocol)
+	// ufw sees a packet after its translation, and a container's address changes. So a rule has only the port.
+	command := fmt.Sprintf("ufw route allow %d/%s", l.target.Port(), protocol)
+	for _, other := range all {
+		hasSameRule := other.udp == l.udp && other.target.Port() == l.target.Port()
+		if hasSameRule && other.owner != l.owner && !other.at.Addr().IsLoopback() {
+			return fmt.Sprintf("# ufw cannot open it without port %d of %s: publish that at 127.0.0.1 first, or open both with: %s", other.at.Port(), other.owner, command)
+		}
+	}
+	return command
 }
