@@ -28,9 +28,10 @@ func TestImage_RefusesABootThatWouldFail(t *testing.T) {
 
 	nodetest.BusyboxArchive(t, dir+"/busybox.tar")
 	m.once("busybox", o.skep("load", "-i", dir+"/busybox.tar"))
+	m.once("", o.skep("tag", "busybox", "127.0.0.1:1/db"))
 	m.once("", o.skep("service", "create", "-d", "--no-resolve-image", "--name", "db", "--stop-grace-period", "0s", "--mount", "src=rows,dst=/d",
-		"busybox", "sh", "-c", "echo start >>/d/log; sleep 1d"))
-	m.until("^start\n$", o.skep("exec", "db", "cat", "/d/log"))
+		"127.0.0.1:1/db", "sleep", "1d"))
+	m.until("", o.skep("exec", "db", "sh", "-c", "echo kept >/d/row"))
 	m.until("B +next +runs\n", o.skep("os", "status"))
 	const reason = "has files on the disk with /dev/vdb"
 	m.once(reason, failing(o.typing("disks:", "node-file", "apply", "--patch", "-")))
@@ -42,6 +43,6 @@ func TestImage_RefusesABootThatWouldFail(t *testing.T) {
 
 	m.once("is kept", o.typing(disks, "node-file", "apply", "--patch", "-"))
 	m.once("", o.skep("os", "reboot"))
-	m.until("^start\nstart\n$", o.skep("exec", "db", "cat", "/d/log"))
+	m.until("^kept\n$", o.skep("exec", "db", "cat", "/d/row"))
 	m.powerOff()
 }
