@@ -71,6 +71,8 @@ type record struct {
 	Told map[string]int64
 	// File describes the node file as it was when this manager last stored its settings in the swarm.
 	File sectionMark
+	// Demoted is set on a worker that has been a manager.
+	Demoted *demotion `json:",omitempty"`
 	// Caretaker is set only between leaving a swarm and the first view of the next.
 	Caretaker *caretaker `json:",omitempty"`
 }
@@ -195,7 +197,7 @@ func (a *Access) change(ctx context.Context, edit func(*record)) (settled bool) 
 	old := a.current().record
 	next := old
 	edit(&next)
-	view := next.View
+	view := next.served()
 	if next.Caretaker != nil && !a.fileAdmitsUsers() {
 		view = next.Caretaker.View
 	}
@@ -230,6 +232,7 @@ func (a *Access) take(ctx context.Context, swarm string, v View) {
 		if r.Swarm != swarm {
 			*r = record{Swarm: swarm}
 		}
+		r.Demoted = r.demotionAfter(v)
 		r.View = v
 		r.Caretaker = nil
 		r.Told = latest(r.Told, v.Revoked)
@@ -255,9 +258,9 @@ func (a *Access) followSwarm(ctx context.Context, m Membership) string {
 			return // the node has joined and got a new view meanwhile, or another call has been here
 		}
 		if now == "" {
-			r.Caretaker = a.caretakerOf(r.View)
+			r.Caretaker = a.caretakerOf(r.served())
 		}
-		r.View, r.File = View{}, sectionMark{}
+		r.View, r.File, r.Demoted = View{}, sectionMark{}, nil
 	})
 	a.set(func(s *accessState) { s.confirmed, s.tried, s.leaver = time.Time{}, 0, leaver{} })
 	if s.View.Authority != "" {

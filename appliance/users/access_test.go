@@ -1,6 +1,7 @@
 package users
 
 import (
+	"crypto/tls"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -10,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
 	"skep/admin/config"
@@ -222,4 +225,28 @@ func TestAccess_TheAdminWhoMakesANodeLeaveKeepsIt(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAccess_ADemotedManagerIsStillReachedAtItsAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const public = "203.0.113.2"
+		s := newSwarm(t, 3, "m1", "m2", "w1")
+		s.share(public)
+		answers := func(n *testNode) bool {
+			v := n.enforced.Load()
+			pair, err := tls.X509KeyPair([]byte(v.Cert), []byte(v.Key))
+			must(t, err)
+			return v.ServerCA == "" && pair.Leaf.VerifyHostname(public) == nil
+		}
+		n := s.node("m2").unlock(config.Admin{})
+		s.changeNode("m2", func(o *object.Node) { o.Spec.Role = swarm.NodeRoleWorker })
+		n.report()
+		if !answers(n.restart()) || answers(s.node("w1").unlock(config.Admin{}).restart()) {
+			t.Error("want the former manager at that address, and no other worker")
+		}
+		<-time.After(demotedLife + time.Second)
+		if answers(n.restart()) {
+			t.Error("it can pass for a manager for good")
+		}
+	})
 }

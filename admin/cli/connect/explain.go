@@ -101,8 +101,9 @@ func (f failure) hint() string {
 		return fmt.Sprintf("Your certificate ended on %s. An admin, or root on a manager, makes a new one: skep credentials add USER", f.expired.Format(time.DateOnly))
 	case down && f.signedBySwarm && f.says("remote error: tls:", "certificate signed by unknown authority"):
 		return "The node is not of this swarm, or does not have its users. An admin sees why with skep status. Below format level 5, the remedy is: skep credentials add-nodes"
-	case down && f.signedBySwarm && f.says("x509: certificate is"):
-		return "The node does not know this name. An admin adds it, and makes a context for it: skep credentials add USER --host NAME"
+	case down && f.signedBySwarm && f.says("x509: certificate is", "x509: cannot validate"):
+		return "The node does not know this name. A worker answers only at the address that skep node inspect shows.\n" +
+			"For a manager, an admin adds the name, and makes a context for it: skep credentials add USER --host NAME"
 	case down && !f.expired.IsZero():
 		return fmt.Sprintf("Your certificate ended on %s. Make a new one: %s", f.expired.Format(time.DateOnly), renew)
 	case down && f.says("remote error: tls:"):
