@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/vishvananda/netlink"
+
 	"skep/net/firewall"
 	"skep/net/link"
 	"skep/net/nft"
@@ -88,7 +90,7 @@ func (a *Attach) blockedBridge(gates []forwardChain) (b *blockage, err error) {
 
 // keepsIn reports whether rules block HTTPS over IPv4 from a network to the internet.
 func keepsIn(rules *firewall.Ruleset, n *nodeNetwork, out *net.Interface) bool {
-	bridge, err := net.InterfaceByName(n.bridge)
+	bridge, err := netlink.LinkByName(n.bridge)
 	if err != nil {
 		return false // it is being made or removed
 	}
@@ -96,7 +98,7 @@ func keepsIn(rules *firewall.Ruleset, n *nodeNetwork, out *net.Interface) bool {
 		if from := subnet.Addr().Next().Next(); from.Is4() {
 			return rules.Judge(firewall.Packet{
 				From: from, To: netip.AddrPortFrom(firewall.Stranger(from), 443),
-				In: firewall.Device{Name: bridge.Name, Index: bridge.Index}, Out: firewall.Device{Name: out.Name, Index: out.Index},
+				In: firewall.Device{Name: n.bridge, Index: bridge.Attrs().Index}, Out: firewall.Device{Name: out.Name, Index: out.Index},
 			}) == firewall.Blocked
 		}
 	}

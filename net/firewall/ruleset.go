@@ -19,6 +19,8 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+
+	"skep/net/nft"
 )
 
 // Ruleset is a copy of the rules of other programs. The zero value lets everything pass.
@@ -48,6 +50,11 @@ type chain struct {
 
 // Read copies the rules of the thread's network namespace.
 func Read() (*Ruleset, error) {
+	changes, err := nft.Open()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = changes.Close() }()
 	conn, err := nftables.New(nftables.AsLasting())
 	if err != nil {
 		return nil, fmt.Errorf("open nftables: %w", err)
@@ -55,7 +62,7 @@ func Read() (*Ruleset, error) {
 	defer func() { _ = conn.CloseLasting() }()
 	r := &Ruleset{legacy4: Legacy("ip"), legacy6: Legacy("ip6")}
 	for _, family := range []nftables.TableFamily{nftables.TableFamilyIPv4, nftables.TableFamilyIPv6, nftables.TableFamilyINet} {
-		specs, err := conn.ListChainsOfTableFamily(family)
+		specs, err := nft.List(changes, func() ([]*nftables.Chain, error) { return conn.ListChainsOfTableFamily(family) })
 		if err != nil {
 			return nil, fmt.Errorf("list chains: %w", err)
 		}
@@ -68,7 +75,7 @@ func Read() (*Ruleset, error) {
 			if tables[name] == nil {
 				tables[name] = &table{chains: map[string]*chain{}, sets: map[string]*set{}}
 			}
-			r.add(tables[name].read(conn, spec))
+			r.add(tables[name].read(conn, changes, spec))
 		}
 	}
 	slices.SortStableFunc(r.hooked, func(a, b *chain) int {
@@ -109,16 +116,16 @@ func translates(e expr.Any) bool {
 	return false
 }
 
-// read adds a chain to the table, with the sets that its rules use.
-func (t *table) read(conn *nftables.Conn, spec *nftables.Chain) *chain {
-	rules, err := conn.GetRules(spec.Table, spec)
+// read adds a chain to the table, with the sets that its rules use. changes notices that a list was interrupted.
+func (t *table) read(conn *nftables.Conn, changes *nft.Conn, spec *nftables.Chain) *chain {
+	rules, err := nft.List(changes, func() ([]*nftables.Rule, error) { return conn.GetRules(spec.Table, spec) })
 	c := &chain{spec: spec, table: t, unread: err != nil}
 	t.chains[spec.Name] = c
 	for _, rule := range rules {
 		c.rules = append(c.rules, rule.Exprs)
 		for _, e := range rule.Exprs {
 			if l, ok := e.(*expr.Lookup); ok && t.sets[l.SetName] == nil {
-				t.sets[l.SetName] = readSet(conn, spec.Table, l.SetName)
+				t.sets[l.SetName] = readSet(conn, changes, spec.Table, l.SetName)
 			}
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sort"
 
+	"skep/net/nft"
+
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/mdlayher/netlink"
@@ -22,12 +24,12 @@ type set struct {
 }
 
 // readSet returns nil for a set that cannot be read, or that has ranges of concatenated keys.
-func readSet(conn *nftables.Conn, t *nftables.Table, name string) *set {
-	spec, err := conn.GetSetByName(t, name)
+func readSet(conn *nftables.Conn, changes *nft.Conn, t *nftables.Table, name string) *set {
+	spec, err := nft.List(changes, func() (*nftables.Set, error) { return conn.GetSetByName(t, name) })
 	if err != nil || spec.Interval && spec.Concatenation {
 		return nil
 	}
-	elements, err := conn.GetSetElements(spec)
+	elements, err := nft.List(changes, func() ([]nftables.SetElement, error) { return conn.GetSetElements(spec) })
 	isCatchAll := func(e nftables.SetElement) bool { return len(e.Key) == 0 }
 	if err != nil || slices.ContainsFunc(elements, isCatchAll) {
 		return nil

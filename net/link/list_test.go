@@ -153,7 +153,7 @@ func calledList(f ast.Expr) bool {
 		return f.Name == "List" || f.Name == "list"
 	case *ast.SelectorExpr:
 		x, ok := f.X.(*ast.Ident)
-		return ok && x.Name == "link" && f.Sel.Name == "List"
+		return ok && (x.Name == "link" || x.Name == "nft") && f.Sel.Name == "List"
 	}
 	return false
 }

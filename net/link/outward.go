@@ -24,10 +24,19 @@ func DefaultDevice() (device *net.Interface, err error) {
 			r.LinkIndex = r.MultiPath[0].LinkIndex
 		}
 		if r.LinkIndex != 0 {
-			return net.InterfaceByIndex(r.LinkIndex)
+			l, err := netlink.LinkByIndex(r.LinkIndex)
+			if err != nil {
+				return nil, fmt.Errorf("find the device of the default route: %w", err)
+			}
+			return new(interfaceOf(l)), nil
 		}
 	}
 	return device, nil
+}
+
+func interfaceOf(l netlink.Link) net.Interface {
+	a := l.Attrs()
+	return net.Interface{Index: a.Index, Name: a.Name, MTU: a.MTU, HardwareAddr: a.HardwareAddr, Flags: a.Flags}
 }
 
 // Assigned is an address of a device.
@@ -38,7 +47,7 @@ type Assigned struct {
 
 // AllAssigned returns the addresses of all devices that are up, floating ones included.
 func AllAssigned() (all []Assigned, err error) {
-	devices, err := net.Interfaces()
+	devices, err := List(netlink.LinkList)
 	if err != nil {
 		return nil, fmt.Errorf("list interfaces: %w", err)
 	}
@@ -48,7 +57,7 @@ func AllAssigned() (all []Assigned, err error) {
 	}
 	byIndex := map[int]net.Interface{}
 	for _, d := range devices {
-		byIndex[d.Index] = d
+		byIndex[d.Attrs().Index] = interfaceOf(d)
 	}
 	for _, a := range addrs {
 		if p, ok := prefix(a.IPNet); ok && byIndex[a.LinkIndex].Flags&net.FlagUp != 0 {

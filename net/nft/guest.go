@@ -35,7 +35,7 @@ type Iptables struct {
 // Iptables reads the chains of that table. It has none if it does not exist.
 func (c *Conn) Iptables(f Family) (Iptables, error) {
 	t := Iptables{table: kernelTable(f, iptablesFilter)}
-	chains, err := list(c, func() ([]*nftables.Chain, error) { return c.c.ListChainsOfTableFamily(f.kernel()) })
+	chains, err := List(c, func() ([]*nftables.Chain, error) { return c.c.ListChainsOfTableFamily(f.kernel()) })
 	if err != nil {
 		return t, fmt.Errorf("list chains: %w", err)
 	}
@@ -58,7 +58,7 @@ func (c *Conn) rulesOf(t Iptables, chain string) ([]*nftables.Rule, error) {
 	if !t.Has(chain) {
 		return nil, nil
 	}
-	rules, err := list(c, func() ([]*nftables.Rule, error) { return c.c.GetRules(t.table, &nftables.Chain{Name: chain}) })
+	rules, err := List(c, func() ([]*nftables.Rule, error) { return c.c.GetRules(t.table, &nftables.Chain{Name: chain}) })
 	if err != nil {
 		return nil, fmt.Errorf("read chain %s of iptables: %w", chain, err)
 	}

@@ -22,7 +22,7 @@ type Other struct {
 func (c *Conn) Others() ([]Other, error) {
 	var out []Other
 	for _, family := range []Family{IPv4, Inet} {
-		chains, err := list(c, func() ([]*nftables.Chain, error) { return c.c.ListChainsOfTableFamily(family.kernel()) })
+		chains, err := List(c, func() ([]*nftables.Chain, error) { return c.c.ListChainsOfTableFamily(family.kernel()) })
 		if err != nil {
 			return nil, fmt.Errorf("list chains: %w", err)
 		}
@@ -40,7 +40,7 @@ func (c *Conn) Others() ([]Other, error) {
 
 // Holds reports whether packets have added an element to a set.
 func (c *Conn) Holds(f Family, table, set string) (bool, error) {
-	els, err := list(c, func() ([]nftables.SetElement, error) {
+	els, err := List(c, func() ([]nftables.SetElement, error) {
 		return c.c.GetSetElements(&nftables.Set{Table: kernelTable(f, table), Name: set})
 	})
 	if err != nil {

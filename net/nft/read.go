@@ -53,7 +53,7 @@ const nfgenmsg = 4
 // Read reads a table. The second result is false if it does not exist.
 func (c *Conn) Read(f Family, name string) (Table, bool, error) {
 	var ok bool
-	t, err := list(c, func() (t Table, err error) {
+	t, err := List(c, func() (t Table, err error) {
 		t, ok, err = c.read(f, name)
 		return t, err
 	})
@@ -63,9 +63,9 @@ func (c *Conn) Read(f Family, name string) (Table, bool, error) {
 	return t, ok, nil
 }
 
-// list calls ask, again if a table of the namespace has changed meanwhile. The library
+// List calls ask, again if a table of the namespace has changed meanwhile. The library
 // does not report that a list was interrupted.
-func list[T any](c *Conn, ask func() (T, error)) (T, error) {
+func List[T any](c *Conn, ask func() (T, error)) (T, error) {
 	return link.List(func() (out T, err error) {
 		before, err := c.Generation()
 		if err != nil {
