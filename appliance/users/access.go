@@ -260,7 +260,10 @@ func (a *Access) followSwarm(ctx context.Context, m Membership) string {
 		if now == "" {
 			r.Caretaker = a.caretakerOf(r.served())
 		}
-		r.View, r.File, r.Demoted = View{}, sectionMark{}, nil
+		if r.Caretaker == nil { // else it may join the same swarm again, and be looked for at the same address
+			r.Demoted = nil
+		}
+		r.View, r.File = View{}, sectionMark{}
 	})
 	a.set(func(s *accessState) { s.confirmed, s.tried, s.leaver = time.Time{}, 0, leaver{} })
 	if s.View.Authority != "" {

@@ -2,11 +2,11 @@ package users
 
 import (
 	"net"
-	"net/netip"
 	"os"
 	"slices"
 	"time"
 
+	"skep/net/link"
 	"skep/pki"
 )
 
@@ -26,8 +26,9 @@ type demotion struct {
 
 // demotionAfter returns the record's demotion once the view next has replaced its own, or nil.
 func (r record) demotionAfter(next View) *demotion {
-	isWorker := next.Cert != "" && next.Authority == r.View.Authority
-	if !isWorker {
+	isWorker := next.Cert != ""
+	hasOtherUsers := r.View.Authority != "" && next.Authority != r.View.Authority
+	if !isWorker || hasOtherUsers {
 		return nil
 	}
 	root, err := pki.ParseAuthority([]byte(r.View.ServerCA))
@@ -47,10 +48,10 @@ func machineNames() (names []string) {
 	if name, err := os.Hostname(); err == nil {
 		names = append(names, canonical(name))
 	}
-	addresses, _ := net.InterfaceAddrs() // then the swarm's names have to do
-	for _, a := range addresses {
-		if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().IsGlobalUnicast() {
-			names = append(names, p.Addr().String())
+	assigned, _ := link.AllAssigned() // then the swarm's names have to do
+	for _, a := range assigned {
+		if a.Prefix.Addr().IsGlobalUnicast() {
+			names = append(names, a.Prefix.Addr().String())
 		}
 	}
 	return names

@@ -244,6 +244,14 @@ func TestAccess_ADemotedManagerIsStillReachedAtItsAddress(t *testing.T) {
 		if !answers(n.restart()) || answers(s.node("w1").unlock(config.Admin{}).restart()) {
 			t.Error("want the former manager at that address, and no other worker")
 		}
+		n.unlock(config.Admin{}).admits(admin.Admin, "POST /swarm/leave")
+		for _, hasLeft := range []bool{true, false} {
+			n.hasLeft.Store(hasLeft)
+			if n.report(); !answers(n) {
+				t.Errorf("it is out of reach (has left: %v)", hasLeft)
+			}
+		}
+		n.restart()
 		<-time.After(demotedLife + time.Second)
 		if answers(n.restart()) {
 			t.Error("it can pass for a manager for good")
