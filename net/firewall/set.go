@@ -8,12 +8,12 @@ import (
 	"slices"
 	"sort"
 
-	"skep/net/nft"
-
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"skep/net/nft"
 )
 
 // set is a set or a map of nftables.
