@@ -258,6 +258,7 @@ func TestRotation_SurvivesKills(t *testing.T) {
 	docker := n.CLI(t, dockerCLI(t))
 	docker.LoadBusybox()
 	docker.Run("run", "-d", "--name", "own", "busybox", "sleep", "1000")
+	unlockKey(docker) // only now does the node lock
 	resealed(t, n, 1)
 	for i := range 6 {
 		docker.Pipe(strings.NewReader("x"), "config", "create", fmt.Sprintf("c%d", i), "-")
