@@ -39,6 +39,7 @@ func (n *node) newAPI() (*engine.API, error) {
 		Routed:           n.membership.Routed,
 		Reports:          n.reports.All,
 		Memory:           &n.reports.Memory,
+		Locks:            func() bool { return n.keys.State().Locked },
 		NeverOlder:       n.nextBoot.Levels.NeverOlder(),
 		Readdress:        n.membership.Readdress,
 		ReadCompose:      mounts.ReadObjects,

@@ -66,6 +66,8 @@ type Config struct {
 	Connect func(ctx context.Context, node string) (net.Conn, error)
 	// NetworksPrepared reports whether Networks.Health answers at once. Nil means that it always does.
 	NetworksPrepared func() bool
+	// Locks reports whether this node would need the unlock key at its next start. It may be nil.
+	Locks func() bool
 	// NeverOlder is set if this node has begun with its present format level.
 	NeverOlder bool
 	// Machine returns the problems of this machine. It may be nil.

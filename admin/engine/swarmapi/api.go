@@ -38,6 +38,8 @@ type API struct {
 	TaskLogs   hostapi.TaskLogs
 	Containers remote.Containers
 	Nodes      *remote.Client
+	// Locks reports whether this node would need the unlock key at its next start. It may be nil.
+	Locks func() bool
 	// KeptLogs returns the ended tasks of a service whose logs this node has. It may be nil.
 	KeptLogs func(service string) []logline.Task
 	// ResolveImage returns the image that a name means for a service.

@@ -1,7 +1,9 @@
 package swarmapi
 
 import (
+	"context"
 	"net/http"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
@@ -13,6 +15,7 @@ import (
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 // A manager that locked with a key that nobody has would lose the swarm at its next start. Turning autolock on therefore
@@ -51,7 +54,22 @@ func (a *API) unlockKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if answer.UnlockKey != "" {
+		a.awaitLock(r.Context())
+	}
 	return httpapi.WriteJSON(w, http.StatusOK, answer)
+}
+
+// awaitLock waits until this node has locked, which a script that restarts it next relies on. After a few seconds the
+// caller gets the key anyway, since the swarm has it by now.
+func (a *API) awaitLock(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	for a.Locks != nil && !a.Locks() {
+		if pace.Pause(ctx, 10*time.Millisecond) != nil {
+			return
+		}
+	}
 }
 
 // unlockSwarm refuses: a locked node has another API, engine.Locked.
