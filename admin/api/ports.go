@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 )
@@ -58,12 +57,6 @@ func (p *Port) Name() string {
 		return fmt.Sprintf("%d-%d/%s", p.Port, p.Last, p.Protocol)
 	}
 	return fmt.Sprintf("%d/%s", p.Port, p.Protocol)
-}
-
-// Public reports whether an address is routed on the internet.
-func Public(a netip.Addr) bool {
-	shared := netip.MustParsePrefix("100.64.0.0/10") // of carriers and VPNs
-	return a.IsGlobalUnicast() && !a.IsPrivate() && !shared.Contains(a)
 }
 
 // MergePorts sorts ports, and joins those that differ only in their place or follow each other.

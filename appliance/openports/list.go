@@ -9,6 +9,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"skep/store/tunnel"
+
 	"skep/admin/api"
 	"skep/net/firewall"
 	"skep/net/link"
@@ -59,7 +61,7 @@ func (m *machine) list(listeners []listener) (ports api.Ports) {
 			taken[p.Name()] = true
 			p.Nodes = []string{m.name}
 			p.Addresses = []string{a.Prefix.Addr().String()}
-			p.Private = !api.Public(a.Prefix.Addr())
+			p.Private = !tunnel.IsPublic(a.Prefix.Addr())
 			if p.Reach, p.From = m.reach(l, a); p.Reach != api.ReachNobody {
 				ports.Open = append(ports.Open, p)
 			} else if l.published {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"skep/store/tunnel"
+
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
@@ -87,7 +89,7 @@ func (s *Survey) addresses() (*machine, error) {
 	}
 	m := &machine{name: s.Name(), assigned: assigned}
 	isPublic := func(a link.Assigned) bool {
-		return api.Public(a.Prefix.Addr()) && !strings.HasPrefix(a.Device.Name, s.Own.Bridge().Name)
+		return tunnel.IsPublic(a.Prefix.Addr()) && !strings.HasPrefix(a.Device.Name, s.Own.Bridge().Name)
 	}
 	onUplink := func(a link.Assigned) bool {
 		return uplink != nil && a.Device.Index == uplink.Index && a.Prefix.Addr().Is4() && a.Prefix.Addr().IsGlobalUnicast()

@@ -7,10 +7,11 @@ import (
 	"slices"
 	"strings"
 
+	"skep/store/tunnel"
+
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/api"
 	"skep/store"
 	"skep/store/httproute"
 	"skep/store/httpspec"
@@ -38,7 +39,7 @@ func (a *API) swarmFacesInternet(s *store.Snapshot) bool {
 		return false
 	}
 	for n := range s.Nodes.All() {
-		if api.Public(n.DataAddr()) {
+		if tunnel.IsPublic(n.DataAddr()) {
 			return true
 		}
 	}
@@ -95,7 +96,7 @@ func openings(spec swarm.ServiceSpec, proxied bool) map[string]opening {
 			all[openingName(p)] = opening{ipv4: true, ipv6: relayed && object.InMesh(p)}
 			continue
 		}
-		public := slices.DeleteFunc(addresses, func(a netip.Addr) bool { return !a.IsUnspecified() && !api.Public(a) })
+		public := slices.DeleteFunc(addresses, func(a netip.Addr) bool { return !a.IsUnspecified() && !tunnel.IsPublic(a) })
 		all[openingName(p)] = opening{ipv4: slices.ContainsFunc(public, netip.Addr.Is4), ipv6: slices.ContainsFunc(public, netip.Addr.Is6)}
 	}
 	return all
