@@ -120,6 +120,8 @@ type accessState struct {
 	// [object.AccessFormat]. It is the session count at the last such wait plus one, so zero means never.
 	tried  uint64
 	leaver leaver
+	// claimed are the addresses in the last question that was answered.
+	claimed []string
 }
 
 // mustAsk reports whether the node admits users only after it has asked the leader. It need not ask in a swarm whose

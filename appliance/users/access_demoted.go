@@ -2,6 +2,7 @@ package users
 
 import (
 	"net"
+	"net/netip"
 	"os"
 	"slices"
 	"time"
@@ -48,13 +49,20 @@ func machineNames() (names []string) {
 	if name, err := os.Hostname(); err == nil {
 		names = append(names, canonical(name))
 	}
+	for _, a := range machineAddresses() {
+		names = append(names, a.String())
+	}
+	return names
+}
+
+func machineAddresses() (all []netip.Addr) {
 	assigned, _ := link.AllAssigned() // then the swarm's names have to do
 	for _, a := range assigned {
 		if a.Prefix.Addr().IsGlobalUnicast() {
-			names = append(names, a.Prefix.Addr().String())
+			all = append(all, a.Prefix.Addr())
 		}
 	}
-	return names
+	return all
 }
 
 // served returns the record's view with the certificate that the node shows.

@@ -2,6 +2,7 @@ package users
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -9,6 +10,7 @@ import (
 	"skep/store"
 	"skep/store/object"
 	"skep/store/pace"
+	"skep/store/tunnel"
 )
 
 // This file keeps a node's view of the swarm's users current. One goroutine, Run, sends all questions to the leader.
@@ -78,12 +80,35 @@ func (a *Access) look(ctx context.Context, m Membership) time.Duration {
 	return 0
 }
 
+// question has no stamp if the node is a worker with new public addresses, so that it gets a certificate for them.
+func (a *Access) question() *Question {
+	s := a.current()
+	q := &Question{Stamp: s.View.Stamp}
+	if isManager := s.View.ServerCA != ""; isManager {
+		return q
+	}
+	for _, a := range machineAddresses() {
+		if tunnel.IsPublic(a) {
+			q.Addresses = append(q.Addresses, a.String())
+		}
+	}
+	if s.View.Cert != "" && !slices.Equal(q.Addresses, s.claimed) {
+		q.Stamp = ""
+	}
+	return q
+}
+
 // ask asks the leader, and takes its view.
 func (a *Access) ask(ctx context.Context, m Membership, swarm string) error {
 	began := time.Now()
 	limited, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	answer, err := m.Ask(limited, &Question{Stamp: a.current().View.Stamp})
+	q := a.question()
+	answer, err := m.Ask(limited, q)
+	if errdefs.IsInvalidArgument(err) { // a leader of 1.0.0 refuses a question with addresses
+		q = &Question{Stamp: a.current().View.Stamp}
+		answer, err = m.Ask(limited, q)
+	}
 	if errdefs.IsNotFound(err) {
 		// The leader runs an earlier version, which has no views, so the view is empty. Such a leader sends the
 		// revocations in its replies to the node's reports of problems.
@@ -108,7 +133,7 @@ func (a *Access) ask(ctx context.Context, m Membership, swarm string) error {
 		a.take(ctx, swarm, *answer.View)
 	}
 	a.set(func(s *accessState) {
-		s.confirmed = began
+		s.confirmed, s.claimed = began, q.Addresses
 		s.failing = time.Time{}
 		s.blind = false
 		close(a.answered)
@@ -154,7 +179,9 @@ func (a *Access) Refresh(ctx context.Context) { a.await(ctx, time.Now(), askTime
 // Expect is called with the stamp that the leader sends in its reply to each report of problems. If that is not the
 // stamp of the node's view, the node asks for the view.
 func (a *Access) Expect(stamp string) {
-	if s := a.current(); stamp != s.View.Stamp || s.blind {
+	s := a.current()
+	hasNewAddresses := s.View.Cert != "" && a.question().Stamp == ""
+	if stamp != s.View.Stamp || s.blind || hasNewAddresses {
 		a.set(func(s *accessState) { s.wanted = time.Now() })
 		pace.Signal(a.wake)
 	}

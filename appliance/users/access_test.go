@@ -157,8 +157,9 @@ func TestReply_LetsNoWorkerPassForAManager(t *testing.T) {
 	s.changeNode("m1", func(n *object.Node) { n.DataPath = "192.168.0.1" })
 	for _, c := range []struct {
 		hostname, address string
-		want              []string
+		public, want      []string
 	}{
+		{public: []string{"203.0.113.2", "::ffff:203.0.113.1", "10.0.0.3", "example.com"}, want: []string{"203.0.113.2"}},
 		{hostname: "w1", address: "10.0.0.2", want: []string{"w1", "10.0.0.2"}},
 		{hostname: "M1", address: "::ffff:10.0.0.1"},
 		{hostname: "swarm", address: "203.0.113.1"},
@@ -168,7 +169,7 @@ func TestReply_LetsNoWorkerPassForAManager(t *testing.T) {
 		{hostname: "10.0.0.9"},
 	} {
 		s.changeNode("w1", func(n *object.Node) { n.Description.Hostname, n.Status.Addr = c.hostname, c.address })
-		answer, err := Reply(t.Context(), &testNode{swarm: s}, "w1", &Question{})
+		answer, err := Reply(t.Context(), &testNode{swarm: s}, "w1", &Question{Addresses: c.public})
 		must(t, err)
 		cert := parseCertificate(answer.View.Cert)
 		names := cert.DNSNames

@@ -18,6 +18,7 @@ import (
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/tunnel"
 )
 
 // Every node serves the API to the swarm's users, so it needs the authorities to trust, the revocations, and a server
@@ -30,12 +31,16 @@ const (
 	ViewPath = "/users/view"
 	// A worker's certificate lasts for workerLife, and is replaced in each period of workerRenewal.
 	workerLife, workerRenewal = 90 * 24 * time.Hour, 30 * 24 * time.Hour
+	// mostAddresses limits the public addresses in it.
+	mostAddresses = 8
 )
 
 // Question is what a node asks the leader.
 type Question struct {
 	// Stamp is that of the view that the node has.
 	Stamp string
+	// Addresses are the public ones of its machine. An admin outside the swarm's private network reaches a worker there.
+	Addresses []string `json:",omitempty"`
 }
 
 // Answer is the leader's reply.
@@ -79,6 +84,7 @@ func Reply(ctx context.Context, s Swarm, node string, q *Question) (*Answer, err
 		return &Answer{}, nil
 	}
 	if isWorker := v.Port != "" && v.ServerCA == ""; isWorker {
+		v.Names = workerNames(state, n, q.Addresses...)
 		err = v.certify(state.Cluster().Access.ServerCA, now)
 	}
 	return &Answer{View: &v}, err
@@ -135,9 +141,9 @@ func viewOf(s *store.Snapshot, n *object.Node, now time.Time) View {
 	return v
 }
 
-// workerNames returns the names for a worker's certificate: its address and its host name. A worker chooses these
+// workerNames returns the names for a worker's certificate: its addresses and its host name. A worker chooses these
 // itself, so any that could also mean a manager is left out.
-func workerNames(s *store.Snapshot, n *object.Node) (names []string) {
+func workerNames(s *store.Snapshot, n *object.Node, public ...string) (names []string) {
 	taken := append([]string{"localhost"}, s.Cluster().Access.Hosts...)
 	for m := range s.Managers() {
 		taken = append(taken, m.Description.Hostname, m.Status.Addr, m.DataPath)
@@ -151,6 +157,12 @@ func workerNames(s *store.Snapshot, n *object.Node) (names []string) {
 	}
 	if a, err := netip.ParseAddr(n.Status.Addr); err == nil && a.IsGlobalUnicast() {
 		names = append(names, canonical(n.Status.Addr))
+	}
+	for _, text := range public[:min(len(public), mostAddresses)] {
+		a, _ := netip.ParseAddr(text) // an invalid one is not public
+		if name := canonical(text); tunnel.IsPublic(a) && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
 	}
 	isLabel := func(name string) bool {
 		return name != "" && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-") == ""
