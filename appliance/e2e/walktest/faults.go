@@ -1,6 +1,7 @@
 package walktest
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -76,6 +77,8 @@ func fill(full bool) func(*walk, []string) error {
 type Breakable interface {
 	// BreakDisk makes the disk with a machine's volumes read-only, until it is mended or the machine boots.
 	BreakDisk(machine string, broken bool)
+	// AttachDisk mounts a read-only disk of its own on a machine's volumes, which the next boot does not.
+	AttachDisk(machine string)
 }
 
 func mayBreakDisk(w *walk, args []string) bool {
@@ -94,6 +97,36 @@ func (w *walk) setBroken(name string, broken bool) {
 		w.harm(name).broken = broken
 		world.BreakDisk(name, broken)
 	}
+}
+
+const goneDiskIsAwaited = "a node waits for a disk that is gone, until it is given up"
+
+func mayDetachDisk(w *walk, args []string) bool {
+	home := w.home(args[0])
+	return upToDate(w, args) && homeRuns(w, args) && mayBreakDisk(w, []string{home}) && !w.machines[home].full
+}
+
+// detachDisk lets the disk with the volumes of a stack's home fail, boots the machine without it, and gives it up.
+func detachDisk(w *walk, args []string) (removeErr error) {
+	home := w.home(args[0])
+	dir := w.world.Volumes(home)
+	w.world.(Breakable).AttachDisk(home)
+	err := w.await(patience, func() error {
+		if noted, _ := os.ReadFile(filepath.Join(dir, "..", "os", "mounts")); !bytes.Contains(noted, []byte(dir)) {
+			return violated(goneDiskIsAwaited, "%s has not noted its disk", home)
+		}
+		return nil
+	})
+	if err == nil {
+		err = w.destroy(home, func(string) { removeErr = errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o701)) })
+	}
+	if err != nil || removeErr != nil {
+		return errors.Join(err, removeErr)
+	}
+	if out, ok := w.run(home, "os", "disks", "--forget", dir); !ok {
+		return violated(goneDiskIsAwaited, "%s: %s", home, out)
+	}
+	return nil
 }
 
 func (w *walk) saveDisk(name string) {

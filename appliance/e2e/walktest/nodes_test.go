@@ -278,6 +278,19 @@ func (w *nodes) BreakDisk(machine string, broken bool) {
 	}))
 }
 
+// AttachDisk takes a folder of the test: the machines' own disks are in memory, and a node does not wait for such a one.
+func (w *nodes) AttachDisk(machine string) {
+	disk, err := os.MkdirTemp("/var/tmp", "skep-walk") // /tmp may be in memory, too
+	w.must(err)
+	w.t.Cleanup(func() { _ = os.RemoveAll(disk) })
+	n := w.node(machine)
+	n.Freeze(w.t)
+	defer n.Thaw(w.t)
+	w.copy(w.Volumes(machine), disk)
+	w.Mount(machine, disk, w.Volumes(machine))
+	w.BreakDisk(machine, true)
+}
+
 func (w *nodes) SaveDisk(machine string) {
 	n, image := w.node(machine), filepath.Join(w.files, machine)
 	w.must(os.RemoveAll(image))

@@ -69,6 +69,7 @@ func steps() []step {
 		{name: "fill", args: machine, weight: 2, applies: isFull(false), do: fill(true)},
 		{name: "free", args: machine, weight: 3, always: true, applies: isFull(true), do: fill(false)},
 		{name: "break-disk", args: machine, weight: 2, applies: mayBreakDisk, do: breakDisk},
+		{name: "detach-disk", args: stack, weight: 1, applies: mayDetachDisk, do: detachDisk},
 		{name: "image", args: machine, weight: 1, always: true, applies: isFull(false), do: image},
 		{name: "older-disk", args: machine, weight: 2, applies: imaged, do: olderDisk},
 		{name: "new-disk", args: machine, weight: 1, applies: anyTime, do: newDisk},
