@@ -82,7 +82,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Images:     n.pulls.ForTasks(n.images, n.transfers),
 		Logs:       n.containers,
 		Folders:    &fileaccess.Files{Volumes: n.volumes},
-		CheckDisk:  n.disks.Expected.Check,
+		CheckDisk:  n.volumes.CheckDisk,
 		KeptLog:    n.keptLogs.Read,
 		WasStopped: n.containers.WasStopped,
 		InspectAtRest: func(ctx context.Context, name string) (container.InspectResponse, error) {

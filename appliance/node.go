@@ -297,6 +297,9 @@ func run(ctx context.Context, parts []part) error {
 }
 
 func (n *node) openDir(context.Context) (err error) {
+	if err = nextboot.CheckDataDir(n.cfg.DataDir); err != nil {
+		return err
+	}
 	if n.dir, err = datadir.Open(n.cfg.DataDir); err != nil {
 		return err
 	}

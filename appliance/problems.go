@@ -94,6 +94,12 @@ func dockerMounts(n *node) (all []problems.DockerMount) {
 func (n *node) watchDisks(ctx context.Context) error {
 	n.disks.Logger = n.logger.With("part", "disks")
 	n.disks.Changed = func() { describeAgain(n) }
+	n.disks.Folders = func() []string {
+		if !n.unlocked.Load() {
+			return nil
+		}
+		return containers.LastingFolders(n.containers)
+	}
 	err := n.disks.Run(ctx)
 	if errors.Is(err, status.ErrVolumesReturned) {
 		return errors.Join(err, nodefile.ErrRestart)

@@ -39,20 +39,21 @@ func KeptDirs() []string { return []string{"/srv", "/opt", "/mnt", "/home", "/da
 
 // MountPoint returns the directory that the disk is mounted on, without links.
 func (d Disk) MountPoint() string {
-	if slices.ContainsFunc(KeptDirs(), func(dir string) bool { return within(d.Mount, dir) }) {
+	if slices.ContainsFunc(KeptDirs(), func(dir string) bool { return Within(d.Mount, dir) }) {
 		return "/var" + d.Mount
 	}
 	return d.Mount
 }
 
-func within(p, dir string) bool { return p == dir || strings.HasPrefix(p, dir+"/") }
+// Within reports whether the clean path p is dir or below it.
+func Within(p, dir string) bool { return p == dir || strings.HasPrefix(p, dir+"/") }
 
 func (d *decoder) disks(all *[]Disk) value {
 	return list(d, all, Disk{}, func(disk *Disk) value {
 		return d.disk(disk).then(func(n *yaml.Node, key string) {
 			for _, before := range *all {
 				switch {
-				case disk.Mount != "" && before.Mount != "" && within(before.MountPoint(), disk.MountPoint()):
+				case disk.Mount != "" && before.Mount != "" && Within(before.MountPoint(), disk.MountPoint()):
 					d.add(n, key, "%s would hide the earlier disk on %s; want another directory", disk.Mount, before.Mount)
 				case disk.String() != "" && disk.String() == before.String():
 					d.add(n, key, "%s is listed twice", clip(disk.String()))
@@ -108,7 +109,7 @@ func (d *decoder) disk(disk *Disk) value {
 func (d *decoder) checkDisks(c *Config) {
 	volumes := path.Join(c.DataDir, "volumes")
 	for i, disk := range c.Disks {
-		kept := slices.ContainsFunc(KeptDirs(), func(dir string) bool { return within(disk.MountPoint(), "/var"+dir) })
+		kept := slices.ContainsFunc(KeptDirs(), func(dir string) bool { return Within(disk.MountPoint(), "/var"+dir) })
 		if disk.Mount != "" && !kept && disk.Mount != volumes {
 			key := "disks[" + strconv.Itoa(i) + "].mount"
 			d.add(d.nodes[key], key, "%q; want %s, or a directory in %s", clip(disk.Mount), volumes, strings.Join(KeptDirs(), ", "))

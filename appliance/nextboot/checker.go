@@ -114,9 +114,11 @@ func (c *Checker) look(file *config.Config) facts {
 			f.lostKeys = append(f.lostKeys, path)
 		}
 	}
+	f.disksUnsaved = c.Disks.Unsaved() != nil
 	if c.IsUnit {
 		system := systemd{root: "/"}
 		f.unlisted = system.unlisted(c.Disks.Devices())
+		f.blocking = system.blocking()
 		f.disabledUnit = system.disabledUnit()
 	}
 	if c.Image == nil {

@@ -84,3 +84,39 @@ func TestLevels_OutlastARestart(t *testing.T) {
 		}
 	}
 }
+
+func TestFstab_SaysWhatTheBootWouldMountAndWaitFor(t *testing.T) {
+	for line, want := range map[string]struct{ mounts, blocks bool }{
+		`UUID="here" /mnt/a ext4`:                            {mounts: true},
+		"UUID=here /mnt/a ext4 noauto 0 0":                   {},
+		"UUID=here /mnt/a ext4 noauto,x-systemd.automount":   {mounts: true},
+		"UUID=typo /mnt/a ext4 defaults,nofail 0 0":          {},
+		"UUID=typo /mnt/a ext4 defaults 0 0":                 {blocks: true},
+		"/dev/disk/by-id/detached /mnt/b ext4 defaults 0 0":  {blocks: true},
+		"/dev/sr0 /media/cdrom udf,iso9660 user,noauto 0 0":  {},
+		"UUID=gone none swap sw 0 0":                         {},
+		"/dev/root / ext4 defaults 0 1":                      {},
+		`LABEL=my\040disk /mnt/a ext4 defaults 0 0`:          {mounts: true},
+		"nas:/export /mnt/a nfs defaults 0 0":                {mounts: true},
+		"admin@1.fs=/volumes /mnt/a ceph defaults,noatime 0": {mounts: true},
+	} {
+		s := systemd{root: t.TempDir()}
+		write(t, s.root+"/run/systemd/system/any", "")
+		write(t, s.root+"/dev/disk/by-uuid/here", "")
+		write(t, s.root+"/etc/fstab", line)
+		if mounts, blocks := len(s.unlisted([]string{"/mnt/a"})) == 0, len(s.blocking()) > 0; mounts != want.mounts || blocks != want.blocks {
+			t.Errorf("%s: mounts %v, blocks %v", line, mounts, blocks)
+		}
+	}
+}
+
+func TestCheckDataDir_BeginsNoNodeBeneathAnAbsentDisk(t *testing.T) {
+	s, disk := systemd{root: t.TempDir()}, t.TempDir()
+	write(t, s.root+"/etc/fstab", "proc /proc proc\nUUID=1 "+disk+" ext4 nofail 0 0")
+	write(t, disk+"/existing/keystore", "")
+	for dir, refused := range map[string]bool{disk: true, disk + "/skep": true, disk + "/existing": false, disk + "2": false, "/proc/skep": false} {
+		if err := s.checkDataDir(dir); (err != nil) != refused {
+			t.Errorf("%s: %v", dir, err)
+		}
+	}
+}

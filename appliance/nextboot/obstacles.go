@@ -23,6 +23,10 @@ type facts struct {
 	disks []disk
 	// unlisted are the mount points with the node's data that systemd would not mount.
 	unlisted []string
+	// blocking are the lines of fstab that would stop the boot.
+	blocking []entry
+	// disksUnsaved is set while the node has a disk that it would not miss.
+	disksUnsaved bool
 	// disabledUnit is the node's unit if systemd would not start it.
 	disabledUnit string
 	// volumesInMemory is set for an OS image that has volumes and no disk.
@@ -67,6 +71,12 @@ func obstacles(f facts) (all []obstacle) {
 	}
 	for _, dir := range f.unlisted {
 		add("findmnt --real --output UUID,TARGET,FSTYPE  # then add the disk to /etc/fstab", "it has data on the disk at %s, which neither /etc/fstab nor a unit mounts", dir)
+	}
+	for _, e := range f.blocking {
+		add("findmnt --verify  # then correct or remove the line, or add the option nofail", "/etc/fstab needs %s for %s, and the machine has no such disk", e.device, e.point)
+	}
+	if f.disksUnsaved {
+		add("skep system df  # then make room", "it cannot note in %s which disks its tasks have to wait for", f.dataDir)
 	}
 	if f.disabledUnit != "" {
 		add("systemctl enable "+f.disabledUnit, "%s is not enabled", f.disabledUnit)

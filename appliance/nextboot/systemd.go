@@ -4,7 +4,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
@@ -13,30 +12,6 @@ type systemd struct{ root string }
 
 // unitDirs have the units that outlast a boot, and those that are made at each from the partition table.
 var unitDirs = []string{"etc/systemd/system", "usr/lib/systemd/system", "lib/systemd/system", "run/systemd/generator.late"}
-
-// unlisted returns those of the mount points that neither fstab nor a unit names.
-func (s systemd) unlisted(points []string) []string {
-	hostMounts := exists(filepath.Join(s.root, "run/systemd/container"))
-	if len(points) == 0 || hostMounts || !s.isRunning() {
-		return nil
-	}
-	var listed []string
-	for _, line := range linesOf(filepath.Join(s.root, "etc/fstab")) {
-		if fields := strings.Fields(line); len(fields) > 1 && !strings.HasPrefix(fields[0], "#") {
-			listed = append(listed, strings.ReplaceAll(fields[1], `\040`, " "))
-		}
-	}
-	for _, unit := range s.units("*.mount") {
-		for _, line := range linesOf(unit) {
-			if key, dir, _ := strings.Cut(line, "="); strings.TrimSpace(key) == "Where" {
-				listed = append(listed, strings.TrimSpace(dir))
-			}
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(points), func(point string) bool {
-		return slices.ContainsFunc(listed, func(dir string) bool { return path.Clean(dir) == point })
-	})
-}
 
 // disabledUnit returns the name of this process's service if no other unit pulls that in.
 func (s systemd) disabledUnit() string {

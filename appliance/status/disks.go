@@ -36,6 +36,8 @@ type Disks struct {
 	Further []string
 	// Expected knows the disks of earlier boots.
 	Expected *Expected
+	// Folders returns the paths of the machine that containers will mount again after a boot.
+	Folders func() []string
 	// Changed is called when the result of [Disks.Describe] has changed.
 	Changed func()
 	Logger  *slog.Logger
@@ -60,7 +62,7 @@ func (w *Disks) Run(ctx context.Context) error {
 	dirs := new(LastKnown[[]dataDir])
 	expected := new(LastKnown[struct{}])
 	for {
-		expected.Get(func() struct{} { w.Expected.look(); return struct{}{} })
+		expected.Get(func() struct{} { w.Expected.look(w.Folders()); return struct{}{} })
 		// A link among the directories may lead to a disk that hangs.
 		w.look(ctx, dirs.Get(func() []dataDir { return dataDirs(w.DataDir, w.Further) }))
 		if _, returned := w.Expected.state(); returned {

@@ -13,14 +13,16 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/sys/mountinfo"
 
+	"skep/admin/config"
 	"skep/admin/problems"
 	"skep/store/durable"
 	"skep/store/errkind"
 )
 
 // A disk that is not mounted after a boot leaves an empty directory, in which a database would begin anew. The node
-// therefore remembers the mount points at which it has seen its data. While one is empty and has no mount, nothing is
-// created or started there. A mount ends that, and so do files that a user has moved there, or the user's word.
+// therefore remembers the mount points at which it has seen its volumes or its containers' folders. While one has no
+// mount, nothing is created or started there. A mount ends that, and so does the user's word. Files in the directory
+// end it too, because the user has moved the data there, unless the system is still set up to mount a disk over them.
 
 // ErrVolumesReturned says that a disk with volumes has come late. The node reads its volumes only when it starts.
 var ErrVolumesReturned = errors.New("a disk with volumes is back")
@@ -29,6 +31,7 @@ var ErrVolumesReturned = errors.New("a disk with volumes is back")
 type Expected struct {
 	file, dataDir string
 	further       []string
+	isListed      func(point string) bool
 	// volumes is the directory of the volumes, without links.
 	volumes string
 
@@ -41,21 +44,23 @@ type Expected struct {
 	mu              sync.Mutex
 	absent, devices []string
 	returned        bool
+	unsaved         error
 }
 
-// OpenExpected reads the mount points in a file, and looks which are absent. further is [Disks.Further].
-func OpenExpected(file, dataDir string, further []string) *Expected {
-	e := &Expected{file: file, dataDir: dataDir, further: further, volumes: realPath(filepath.Join(dataDir, "volumes"))}
+// OpenExpected reads the mount points in a file, and looks which are absent. further is [Disks.Further], and isListed
+// reports whether the system is set up to mount something on a directory.
+func OpenExpected(file, dataDir string, further []string, isListed func(point string) bool) *Expected {
+	e := &Expected{file: file, dataDir: dataDir, further: further, isListed: isListed, volumes: realPath(filepath.Join(dataDir, "volumes"))}
 	if text, err := os.ReadFile(file); err == nil && json.Unmarshal(text, &e.saved) == nil {
 		e.known = slices.Clone(e.saved)
 	}
-	e.look()
+	e.look(nil)
 	e.unread = slices.DeleteFunc(slices.Clone(e.absent), func(point string) bool { return !e.holdsVolumes(point) })
 	return e
 }
 
-// look compares the machine's mounts with the known ones. It may hang on a disk.
-func (e *Expected) look() {
+// look compares the machine's mounts with the known ones. folders are those of [Disks.Folders]. It may hang on a disk.
+func (e *Expected) look(folders []string) {
 	mounts, err := mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) {
 		return m.FSType == "tmpfs", false // its files never return; the OS image also puts one in the place of a missing disk
 	})
@@ -64,37 +69,74 @@ func (e *Expected) look() {
 	}
 	e.looking.Lock()
 	defer e.looking.Unlock()
-	var devices, absent []string
-	for _, m := range mountsOf(dataDirs(e.dataDir, e.further), mounts) {
-		if strings.HasPrefix(holder(m.point, mounts).Source, "/dev/") && m.point != "/" {
+	devices := e.learn(folders, mounts)
+	absent := e.miss(mounts)
+	unsaved := e.save() // the next look tries again
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.devices, e.unsaved = devices, unsaved
+	e.returned = slices.ContainsFunc(e.unread, func(point string) bool { return !slices.Contains(absent, point) })
+	if !e.returned { // else tasks wait for the next process, which knows the volumes
+		e.absent = absent
+	}
+}
+
+// kernelDirs have no files that outlast a boot.
+var kernelDirs = []string{"/proc", "/sys", "/dev", "/run"}
+
+// learn adds the mount points with users' data to the known ones, and returns those for [Expected.Devices].
+func (e *Expected) learn(folders []string, mounts []*mountinfo.Info) (devices []string) {
+	dirs := dataDirs(e.dataDir, e.further)
+	for _, folder := range folders {
+		if !slices.ContainsFunc(kernelDirs, func(dir string) bool { return config.Within(folder, dir) }) {
+			// Its links are not followed, which could hang on a dead server. A link into an absent disk leads nowhere.
+			dirs = append(dirs, dataDir{real: folder})
+		}
+	}
+	for _, m := range mountsOf(dirs, mounts) {
+		if m.point == "/" {
+			continue
+		}
+		if strings.HasPrefix(holder(m.point, mounts).Source, "/dev/") {
 			devices = append(devices, m.point)
 		}
-		// The file is on the main disk, so that one cannot be missed.
-		hasUserData := !m.disk.Main && (e.holdsVolumes(m.point) || slices.Contains(e.further, m.point))
-		if hasUserData && !slices.Contains(e.known, m.point) && HasFiles(m.point) {
+		if m.disk.Main || slices.Contains(e.known, m.point) { // the file is on the main disk, so that one cannot be missed
+			continue
+		}
+		hasFolder := slices.ContainsFunc(slices.Concat(e.further, folders), func(dir string) bool { return config.Within(dir, m.point) })
+		if (hasFolder || e.holdsVolumes(m.point)) && HasFiles(m.point) {
 			e.known = append(e.known, m.point)
 		}
 	}
+	return devices
+}
+
+// miss returns the known mount points that lack their mount, and forgets those that need none any more.
+func (e *Expected) miss(mounts []*mountinfo.Info) (absent []string) {
 	e.known = slices.DeleteFunc(e.known, func(point string) bool {
 		if slices.ContainsFunc(mounts, func(m *mountinfo.Info) bool { return m.Mountpoint == point }) {
 			return false
 		}
 		_, err := os.Stat(point)
-		isRemovedVolume := os.IsNotExist(err) && isBelow(point, e.volumes) && point != e.volumes
-		if isRemovedVolume || HasFiles(point) {
+		isRemovedVolume := os.IsNotExist(err) && e.holdsVolumes(point) && point != e.volumes
+		dataHasMovedHere := HasFiles(point) && !e.isListed(point)
+		if isRemovedVolume || dataHasMovedHere {
 			return true
 		}
 		absent = append(absent, point)
 		return false
 	})
-	_ = e.save() // the next look tries again
+	return absent
+}
+
+// Unsaved returns why the next boot would not know all disks, or nil.
+func (e *Expected) Unsaved() error {
+	if e == nil {
+		return nil
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.devices = devices
-	e.returned = slices.ContainsFunc(e.unread, func(point string) bool { return !slices.Contains(absent, point) })
-	if !e.returned { // else tasks wait for the next process, which knows the volumes
-		e.absent = absent
-	}
+	return e.unsaved
 }
 
 func (e *Expected) save() error {
@@ -120,11 +162,9 @@ func HasFiles(dir string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return name != "lost+found" })
 }
 
-func (e *Expected) holdsVolumes(point string) bool { return isBelow(point, e.volumes) }
+func (e *Expected) holdsVolumes(point string) bool { return config.Within(point, e.volumes) }
 
-func isBelow(path, dir string) bool { return strings.HasPrefix(path+"/", dir+"/") }
-
-// Devices returns the mount points of the block devices with the node's data, except the root directory.
+// Devices returns the mount points of the block devices with the node's or its containers' data, except the root directory.
 func (e *Expected) Devices() []string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -151,7 +191,7 @@ func (e *Expected) Check(source string) error {
 		path = resolved(filepath.Clean(source))
 	}
 	for _, point := range absent {
-		if isBelow(path, point) {
+		if config.Within(path, point) {
 			return errkind.Errorf(errdefs.ErrUnavailable, "the disk that was on %s is not mounted. %s", point, wayOut(point))
 		}
 	}

@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,7 +35,7 @@ type launcher struct {
 func (la *launcher) launch(ctx context.Context, c *instance) (*shim.Process, error) {
 	defer la.shims.WarmCgroups(ctx)()
 	r := c.Record()
-	if err := la.admit(ctx, r.Config.Image, r.ImageID); err != nil {
+	if err := cmp.Or(la.admit(ctx, r.Config.Image, r.ImageID), checkDisks(la.mounts.Volumes, &r)); err != nil {
 		return nil, err
 	}
 	rootfs, err := la.images.Rootfs(ctx, r.ImageID)

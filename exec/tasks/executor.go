@@ -12,6 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/exec/logline"
@@ -34,7 +35,7 @@ type Executor struct {
 	// KeptLog reads the log of a task whose container is gone. It may be nil.
 	KeptLog func(ctx context.Context, task string, q logline.Query) iter.Seq2[logline.Line, error]
 	// CheckDisk returns an error while the source of a mount is on a disk that is absent. It may be nil.
-	CheckDisk func(source string) error
+	CheckDisk func(mount.Mount) error
 	// Resources are the generic resources of the node file.
 	Resources Resources
 	// Devices returns the node's CDI devices, which are generic resources too. It may be nil.

@@ -38,10 +38,7 @@ func (c *Controller) awaitDisks(mounts []mount.Mount) error {
 		return nil
 	}
 	for _, m := range mounts {
-		if m.Type != mount.TypeVolume && m.Type != mount.TypeBind {
-			continue
-		}
-		if err := c.x.CheckDisk(m.Source); err != nil {
+		if err := c.x.CheckDisk(m); err != nil {
 			return errkind.Errorf(taskerr.ErrTemporary, "waiting for its data at %s: %v", m.Target, err)
 		}
 	}

@@ -140,14 +140,17 @@ func (mt *Mounter) bind(ctx context.Context, text, driver string) (record.Mount,
 		return p, err
 	}
 	source = mt.DockerPaths.Source(source)
+	p := bindMountPoint(source, target, readOnly, opts)
+	p.Point.Mode = mode
+	if err := mt.Volumes.CheckDisk(p.Requested()); err != nil {
+		return record.Mount{}, err
+	}
 	// A missing directory is created, as by Docker.
 	if err := os.MkdirAll(source, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 		if _, statErr := os.Stat(source); statErr != nil {
 			return record.Mount{}, fmt.Errorf("error while creating mount source path '%s': %w", source, err)
 		}
 	}
-	p := bindMountPoint(source, target, readOnly, opts)
-	p.Point.Mode = mode
 	return p, nil
 }
 

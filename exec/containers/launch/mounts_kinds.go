@@ -71,6 +71,9 @@ func (mt *Mounter) bindMount(m mount.Mount, bad func(string, ...any) (record.Mou
 		return bad("invalid mount path: '%s' mount path must be absolute", m.Source)
 	}
 	m.Source = mt.DockerPaths.Source(m.Source)
+	if err := mt.Volumes.CheckDisk(m); err != nil {
+		return record.Mount{}, err
+	}
 	var opts []string
 	if o := m.BindOptions; o != nil {
 		if o.Propagation != "" {

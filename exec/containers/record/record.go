@@ -3,12 +3,14 @@
 package record
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
 
 	"skep/exec/logconfig"
@@ -57,6 +59,11 @@ type Mount struct {
 	Subpath string `json:",omitempty"`
 	// Hidden mounts are not shown by the API, as in Docker: those of --tmpfs.
 	Hidden bool `json:",omitempty"`
+}
+
+// Requested returns the type, source and propagation of the mount in the form of a request.
+func (m Mount) Requested() mount.Mount {
+	return mount.Mount{Type: m.Point.Type, Source: cmp.Or(m.Volume, m.Mount.Source), BindOptions: &mount.BindOptions{Propagation: m.Point.Propagation}}
 }
 
 // Status is the state of a container. It is stored as JSON under these field names.

@@ -1,0 +1,122 @@
+package nextboot
+
+import (
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/moby/sys/mountinfo"
+
+	"skep/admin/config"
+)
+
+// A provider's block storage is a line in /etc/fstab. With nofail the machine boots without that disk, or before it, and
+// without nofail it stops in emergency mode. This file reads those lines, and the mount units that can take their place.
+
+// entry is a mount that the system is set up for. A unit's has only its point.
+type entry struct {
+	device, point string
+	options       []string
+}
+
+func (e entry) has(options ...string) bool {
+	return slices.ContainsFunc(options, func(o string) bool { return slices.Contains(e.options, o) })
+}
+
+const automount = "x-systemd.automount"
+
+// entries returns the mounts of fstab and of units, without swap space and the root directory.
+func (s systemd) entries() (all []entry) {
+	add := func(e entry) {
+		if e.point = path.Clean(e.point); path.IsAbs(e.point) && e.point != "/" {
+			all = append(all, e)
+		}
+	}
+	for _, line := range linesOf(filepath.Join(s.root, "etc/fstab")) {
+		fields := strings.Fields(line)
+		if len(fields) < 2 || strings.HasPrefix(fields[0], "#") {
+			continue
+		}
+		fields = append(fields, "", "") // type and options may be left out
+		if fields[2] != "swap" {
+			add(entry{device: fields[0], point: strings.ReplaceAll(fields[1], `\040`, " "), options: strings.Split(fields[3], ",")})
+		}
+	}
+	for _, unit := range s.units("*.mount") {
+		for _, line := range linesOf(unit) {
+			if key, dir, _ := strings.Cut(line, "="); strings.TrimSpace(key) == "Where" {
+				add(entry{point: strings.TrimSpace(dir)})
+			}
+		}
+	}
+	return all
+}
+
+// lacksDevice reports whether an entry names a block device that is known not to exist.
+func (s systemd) lacksDevice(e entry) bool {
+	if !exists(filepath.Join(s.root, "dev/disk/by-uuid")) { // there is no udev
+		return false
+	}
+	device := strings.ReplaceAll(e.device, `"`, "")
+	if tag, value, isTag := strings.Cut(device, "="); isTag && !strings.Contains(tag+value, "/") {
+		device = "/dev/disk/by-" + strings.ToLower(tag) + "/" + value
+	}
+	isEscaped := strings.Contains(device, `\`) // udev spells such a name differently
+	return strings.HasPrefix(device, "/dev/") && !isEscaped && !exists(filepath.Join(s.root, device))
+}
+
+// ownsMounts is false in a container, whose host mounts for it.
+func (s systemd) ownsMounts() bool {
+	return s.isRunning() && !exists(filepath.Join(s.root, "run/systemd/container"))
+}
+
+// unlisted returns those of the mount points that the next boot would leave empty.
+func (s systemd) unlisted(points []string) []string {
+	if len(points) == 0 || !s.ownsMounts() {
+		return nil
+	}
+	points = slices.Clone(points)
+	for _, e := range s.entries() {
+		unitNeedsIt := config.Within(config.Default().DataDir, e.point) // see RequiresMountsFor in skep.service
+		isAutomatic := !e.has("noauto") || e.has(automount) || unitNeedsIt
+		if isAutomatic && !s.lacksDevice(e) {
+			points = slices.DeleteFunc(points, func(point string) bool { return point == e.point })
+		}
+	}
+	return points
+}
+
+// blocking returns the entries for whose device the next boot would wait in vain.
+func (s systemd) blocking() []entry {
+	if !s.ownsMounts() {
+		return nil
+	}
+	return slices.DeleteFunc(s.entries(), func(e entry) bool { return e.has("nofail", "noauto", "_netdev", automount) || !s.lacksDevice(e) })
+}
+
+// IsListed reports whether the system is set up to mount something on a directory.
+func IsListed(point string) bool {
+	return slices.ContainsFunc(systemd{root: "/"}.entries(), func(e entry) bool { return e.point == point })
+}
+
+// CheckDataDir refuses to begin a new node in the directory that an absent disk has left empty. It would found a second
+// swarm, or join as a stranger without its volumes.
+func CheckDataDir(dir string) error { return systemd{root: "/"}.checkDataDir(dir) }
+
+func (s systemd) checkDataDir(dir string) error {
+	if exists(filepath.Join(dir, "keystore")) {
+		return nil
+	}
+	for _, e := range s.entries() {
+		isUnit := e.device == "" // it may not be enabled, as tmp.mount often is not
+		if isUnit || !config.Within(filepath.Clean(dir), e.point) {
+			continue
+		}
+		if isMounted, _ := mountinfo.Mounted(e.point); !isMounted { // it fails for a directory that does not exist
+			return fmt.Errorf("%s belongs on the disk at %s, which is not mounted: mount it, or remove its line from /etc/fstab to begin a new node", dir, e.point)
+		}
+	}
+	return nil
+}
