@@ -35,29 +35,38 @@ func setUnlockKey(c *object.Cluster, index uint64, renew bool) {
 	c.KEKVersion = max(index, c.KEKVersion+1)
 }
 
-// unlockKey replies with an empty key if autolock is off.
+// unlockKey replies with an empty key if autolock is off. It shows an existing key also without a leader: the other
+// managers may be waiting for just that key.
 func (a *API) unlockKey(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	c := s.Cluster()
+	if swarmstate.AwaitsUnlockKey(c) && r.Method != http.MethodHead {
+		if c, err = a.makeUnlockKey(r.Context()); err != nil {
+			return err
+		}
+	}
 	var answer swarm.UnlockKeyResponse
-	err := a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
-		c := s.Cluster()
-		if swarmstate.AwaitsUnlockKey(c) && r.Method != http.MethodHead {
+	if c != nil && len(c.UnlockKey) > 0 {
+		answer.UnlockKey = identity.FormatUnlockKey(c.UnlockKey)
+		a.awaitLock(r.Context())
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, answer)
+}
+
+// makeUnlockKey gives the swarm its first key, unless another request has done so meanwhile.
+func (a *API) makeUnlockKey(ctx context.Context) (c *object.Cluster, err error) {
+	err = a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
+		if c = s.Cluster(); swarmstate.AwaitsUnlockKey(c) {
 			c = swarmstate.Clone(c)
 			setUnlockKey(c, s.Index, true)
 			tx.Update(c)
 		}
-		answer.UnlockKey = ""
-		if c != nil && len(c.UnlockKey) > 0 {
-			answer.UnlockKey = identity.FormatUnlockKey(c.UnlockKey)
-		}
 		return nil
 	})
-	if err != nil {
-		return err
-	}
-	if answer.UnlockKey != "" {
-		a.awaitLock(r.Context())
-	}
-	return httpapi.WriteJSON(w, http.StatusOK, answer)
+	return c, err
 }
 
 // awaitLock waits until this node has locked, which a script that restarts it next relies on. After a few seconds the
