@@ -73,6 +73,8 @@ type record struct {
 	File sectionMark
 	// Demoted is set on a worker that has been a manager.
 	Demoted *demotion `json:",omitempty"`
+	// Leaver is set while the node is being told to leave.
+	Leaver *leaver `json:",omitempty"`
 	// Caretaker is set only between leaving a swarm and the first view of the next.
 	Caretaker *caretaker `json:",omitempty"`
 }
@@ -118,8 +120,7 @@ type accessState struct {
 	awaited time.Time
 	// tried limits requests to one wait for the leader per session, while the swarm is below
 	// [object.AccessFormat]. It is the session count at the last such wait plus one, so zero means never.
-	tried  uint64
-	leaver leaver
+	tried uint64
 	// claimed are the addresses in the last question that was answered.
 	claimed []string
 }
@@ -251,6 +252,13 @@ func (a *Access) followSwarm(ctx context.Context, m Membership) string {
 	if isInAnother := swarm != "" && swarm != s.Swarm; isInAnother && s.Caretaker != nil {
 		a.change(ctx, func(r *record) { r.Caretaker = nil })
 	}
+	if s.Swarm == swarm && s.Leaver.wasRefused() {
+		a.change(ctx, func(r *record) {
+			if r.Leaver == s.Leaver { // else there is a new request
+				r.Leaver = nil
+			}
+		})
+	}
 	if s.Swarm == swarm || s.View.Stamp == "" {
 		return swarm
 	}
@@ -260,14 +268,14 @@ func (a *Access) followSwarm(ctx context.Context, m Membership) string {
 			return // the node has joined and got a new view meanwhile, or another call has been here
 		}
 		if now == "" {
-			r.Caretaker = a.caretakerOf(r.served())
+			r.Caretaker = a.caretakerOf(r.served(), r.Leaver)
 		}
 		if r.Caretaker == nil { // else it may join the same swarm again, and be looked for at the same address
 			r.Demoted = nil
 		}
-		r.View, r.File = View{}, sectionMark{}
+		r.View, r.File, r.Leaver = View{}, sectionMark{}, nil
 	})
-	a.set(func(s *accessState) { s.confirmed, s.tried, s.leaver = time.Time{}, 0, leaver{} })
+	a.set(func(s *accessState) { s.confirmed, s.tried = time.Time{}, 0 })
 	if s.View.Authority != "" {
 		a.cfg.List.forget(ctx)
 	}

@@ -39,7 +39,7 @@ func (a *Access) Admit(r *http.Request, caller admin.Principal) error {
 	if caller.Role == admin.Admin {
 		// The request passes either way. Asking lets the gate see the latest revocations if a leader answers.
 		a.hasCurrentRevocations(r.Context(), shortPatience)
-		a.noteLeaver(route, caller, r.Host)
+		a.noteLeaver(r, caller)
 		return a.checkCaretaker(route, caller)
 	}
 	if !a.hasCurrentRevocations(r.Context(), patience) {

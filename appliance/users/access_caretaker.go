@@ -3,6 +3,7 @@ package users
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"time"
 
@@ -24,33 +25,35 @@ type caretaker struct {
 
 // leaver is the admin who has last asked the node to leave, and the name by which they reached it.
 type leaver struct {
-	name, host string
-	at         time.Time
+	Name, Host string
+	At         time.Time
 }
 
-func (a *Access) noteLeaver(route string, caller admin.Principal, host string) {
-	if route == "POST /swarm/leave" {
-		a.set(func(s *accessState) {
-			s.leaver = leaver{name: caller.Name, host: (&url.URL{Host: host}).Hostname(), at: time.Now()}
-		})
+// noteLeaver saves the leaver before the node leaves, because it may lose power right afterwards.
+func (a *Access) noteLeaver(r *http.Request, caller admin.Principal) {
+	if routeOf(r) == "POST /swarm/leave" {
+		l := &leaver{Name: caller.Name, Host: (&url.URL{Host: r.Host}).Hostname(), At: time.Now()}
+		a.change(r.Context(), func(next *record) { next.Leaver = l })
 	}
 }
 
+// wasRefused is for a node that is still in its swarm. l may be nil.
+func (l *leaver) wasRefused() bool { return l != nil && time.Since(l.At).Abs() > leaveTime }
+
 // caretakerOf returns the caretaker for a node that has just left the swarm of a view, or nil if it needs none.
-func (a *Access) caretakerOf(old View) *caretaker {
-	l := a.current().leaver
-	if time.Since(l.at) > leaveTime || a.fileAdmitsUsers() {
+func (a *Access) caretakerOf(old View, l *leaver) *caretaker {
+	if l == nil || a.fileAdmitsUsers() {
 		return nil
 	}
 	v := View{Authority: old.Authority, ClientCAs: old.ClientCAs, Hosts: old.Hosts, Port: old.Port, Cert: old.Cert, Key: old.Key}
 	if old.ServerCA != "" {
 		// A former manager must not keep the key with which it could pass for the others.
-		v.Names = []string{l.host}
+		v.Names = []string{l.Host}
 		if v.certify([]byte(old.ServerCA), time.Now()) != nil {
 			return nil
 		}
 	}
-	return &caretaker{Name: l.name, View: v}
+	return &caretaker{Name: l.Name, View: v}
 }
 
 func (a *Access) fileAdmitsUsers() bool {

@@ -212,9 +212,10 @@ func TestAccess_TheAdminWhoMakesANodeLeaveKeepsIt(t *testing.T) {
 				return n.Admit(httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, nil), admin.Principal{Name: user, Role: admin.Admin}) == nil
 			}
 			admits("ann", "/v1.51/swarm/leave")
+			n.stop()
 			n.hasLeft.Store(true)
-			n.report()
-			view := n.restart().unlock(config.Admin{}).enforced.Load()
+			<-time.After(time.Hour) // without power
+			view := n.restart().unlock(config.Admin{}).restart().unlock(config.Admin{}).enforced.Load()
 			if _, port := view.Extend(config.Admin{}); port == "" || view.Cert == "" || view.ServerCA != "" {
 				t.Errorf("%s listens on port %q, or has the wrong keys", id, port)
 			}
@@ -226,6 +227,20 @@ func TestAccess_TheAdminWhoMakesANodeLeaveKeepsIt(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAccess_ARefusedLeaveIsForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSwarm(t, 3, "m1", "w1")
+		s.share()
+		n := s.node("m1").unlock(config.Admin{})
+		n.admits(admin.Admin, "POST /swarm/leave")
+		<-time.After(2 * leaveTime)
+		n.hasLeft.Store(true)
+		if n.report(); n.enforced.Load().Port != "" {
+			t.Error("the node has left by its socket, and still listens")
+		}
+	})
 }
 
 func TestAccess_ADemotedManagerIsStillReachedAtItsAddress(t *testing.T) {
