@@ -57,8 +57,12 @@ func obstacles(f facts) (all []obstacle) {
 	if f.file.DataDir != f.dataDir {
 		add(edit, "its data is in %s, and the node file has data_dir: %s", f.dataDir, f.file.DataDir)
 	}
+	rescue := "skep volume ls  # put the file back, or move these off the node while it still runs"
+	if isManager := f.swarmLevel > 0; isManager {
+		rescue = "skep backup swarm.backup  # while this node still runs; then put the file back"
+	}
 	for _, path := range f.lostKeys {
-		add("skep backup swarm.backup  # on a manager, while this node still runs; then put the file back", "%s is missing, without which it cannot open its data", path)
+		add(rescue, "%s is missing, without which it cannot open its data", path)
 	}
 	for _, d := range f.disks {
 		switch {
