@@ -70,6 +70,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	root.AddCommand(migrate.Command(docker))
 	refuseSwapUpdates(root)
 	refuseHiddenTokens(root, docker)
+	explainUnlock(root, docker)
 	obeyNoResolve(root, docker)
 	keepContextKeys(root, docker)
 	warnOfTakenPorts(root, docker)

@@ -239,7 +239,7 @@ func (p payloads[O, Spec]) remove(w http.ResponseWriter, r *http.Request) error 
 		}
 		tx.Unused(o)
 		tx.Delete(p.stored(s, o))
-		return cmp.Or(p.allow(r.Context(), s, store.Name(o)), p.allowChange(r.Context(), s, o))
+		return cmp.Or(p.allow(r.Context(), s, store.Name(o)), p.allowChange(r.Context(), s, o), checkKeepsAccess(r, o))
 	})
 	if err != nil {
 		return err

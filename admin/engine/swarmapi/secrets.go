@@ -1,11 +1,13 @@
 package swarmapi
 
 import (
+	"net/http"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/volumeapi"
 	"skep/store"
@@ -44,4 +46,18 @@ func showSecret(s *object.Secret) swarm.Secret {
 	shown.Spec.Data = nil
 	shown.Spec.Labels = httpapi.OrEmpty(custody.Shown(shown.Spec.Labels))
 	return shown
+}
+
+// checkKeepsAccess refuses to remove the authority that has signed the sender's own certificate. On machines without a
+// shell, nobody might be left to add a user.
+func checkKeepsAccess(r *http.Request, o object.Object) error {
+	secret, isSecret := o.(*object.Secret)
+	isAuthority := isSecret && secret.Spec.Name == custody.UsersAuthority
+	hasCertificate := r.TLS != nil && len(r.TLS.PeerCertificates) > 0
+	if !isAuthority || !hasCertificate || r.TLS.PeerCertificates[0].Issuer.CommonName != api.UsersAuthorityName {
+		return nil
+	}
+	return httpapi.Invalid("secret %s has signed your context, so you and every other user would be shut out. Remove it as root on a manager. "+
+		"Without a shell, first send the output of skep credentials SWARM --host ADDRESS with skep node-file apply --patch, "+
+		"meanwhile run skep --context SWARM node-file confirm, and go on with that context", custody.UsersAuthority)
 }
