@@ -1,7 +1,9 @@
 package proxy_test
 
 import (
+	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 
 	pt "skep/net/proxy/proxytest"
@@ -45,4 +47,48 @@ func TestForwardAuth_GetsWhatIsMeantForTheProxy(t *testing.T) {
 	serve(t, pt.Config(app, pt.Route("auth.test", "/", authorizer)))
 	contains(t, "without it", fetch(t, "GET", "/"), "407", "Proxy-Authenticate:[Basic]")
 	contains(t, "with it", fetch(t, "GET", "/", "Proxy-Authorization: Basic sesame"), "200", "!sesame")
+}
+
+func TestForwardAuth_TellsSitesFromServicesThatCheck(t *testing.T) {
+	const page = "<!doctype html><title>Shop</title>"
+	onlyAtURL := func(text string) http.HandlerFunc {
+		mux := http.NewServeMux()
+		mux.Handle("/auth", pt.Says(text))
+		return mux.ServeHTTP
+	}
+	byPage := func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.Header.Get("X-Forwarded-Uri"), "/admin") && r.Header.Get("Cookie") == "" {
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+		fmt.Fprint(w, page)
+	}
+	s, secret := serve(t, plain()), pt.Backend(t, pt.Says("secret"))
+	for name, c := range map[string]struct {
+		url, host, path, service string
+		answer                   http.HandlerFunc
+		want                     string
+	}{
+		"the host's catch-all has the URL": {"a.test/auth", "a.test", "/", "front", onlyAtURL("hello"), "503"},
+		"the URL is the host's front page": {"a.test/", "a.test", "/", "front", pt.Says("hello"), "503"},
+		"the guarded service itself":       {"b.test/auth", "b.test", "/auth", "shop", pt.Says("hello"), "503"},
+		"another site has the URL":         {"b.test/auth", "b.test", "/", "front", onlyAtURL(page), "503"},
+		"another site's front page":        {"b.test/", "b.test", "/", "front", pt.Says(page), "503"},
+		"a site that checks its own users": {"a.test/auth", "a.test", "/", "shop", byPage, "secret"},
+		"a filter with a host":             {"b.test/auth", "b.test", "/", "filter", onlyAtURL("OK"), "secret"},
+		"a filter with a path":             {"a.test/auth", "a.test", "/auth", "filter", pt.Says("OK"), "secret"},
+	} {
+		guarded, asked := labelled(pt.Route("a.test", "/admin", secret), "forward-auth=http://"+c.url), pt.Route(c.host, c.path, pt.Backend(t, c.answer))
+		guarded.Service, asked.Service, asked.Port = "shop", c.service, guarded.Port
+		s.Set(plain(guarded, asked))
+		pt.Equal(t, name, local(t).ask("GET /admin", "Host: a.test", "Cookie: a=b"), c.want)
+	}
+}
+
+func TestForwardAuth_DoesNotBelieveASiteThatWasEmpty(t *testing.T) {
+	site := http.NewServeMux()
+	wiki := labelled(pt.Route("wiki.test", "/", pt.Backend(t, pt.Says("secret"))), "forward-auth=http://a.test/auth")
+	serve(t, plain(wiki, pt.Route("a.test", "/", pt.Backend(t, site.ServeHTTP))))
+	pt.Equal(t, "while it is empty", local(t).ask("GET /", "Host: wiki.test"), "404")
+	site.Handle("/", pt.Says("front page"))
+	pt.Equal(t, "once it has a page", local(t).ask("GET /", "Host: wiki.test"), "503")
 }

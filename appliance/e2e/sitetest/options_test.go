@@ -17,7 +17,7 @@ func (r *rig) checkOptions() {
 	r.manager.AwaitNamed(r.tb, "skep.http.forward-auth: no route of this swarm has nowhere.lan/")
 	r.awaitPage(w1.Addr, "https://private.lan/", " 503 ")
 
-	r.docker(update + "--label-add skep.http.forward-auth=https://rpc.lan/ --label-add skep.http.protocol=https")
+	r.docker(update + "--label-add skep.http.forward-auth=https://rpc.lan/auth --label-add skep.http.protocol=https")
 	r.awaitPage(w1.Addr, "https://private.lan/", " 502 ")
 	for range 10 {
 		r.get(w1.Addr, "https://private.lan/broken")

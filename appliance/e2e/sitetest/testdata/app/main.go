@@ -25,6 +25,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	http.HandleFunc("/", page)
+	http.HandleFunc("/auth", auth)
 	http.HandleFunc("/dial", dial)
 	http.HandleFunc("/stream", stream)
 	http.Handle("/socket", websocket.Handler(func(c *websocket.Conn) { _, _ = io.Copy(c, c) }))
@@ -43,6 +44,13 @@ func page(w http.ResponseWriter, r *http.Request) {
 	local := r.Context().Value(http.LocalAddrContextKey)
 	fmt.Fprintf(w, "name=%s local=%s path=%s for=%s proto=%s\n",
 		os.Getenv("NAME"), local, r.URL.Path, r.Header.Get("X-Forwarded-For"), r.Header.Get("X-Forwarded-Proto"))
+}
+
+// auth admits the clients whose address the proxy names.
+func auth(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get("X-Forwarded-For") == "" {
+		w.WriteHeader(http.StatusForbidden)
+	}
 }
 
 // dial says whether the task can connect to an address.
