@@ -92,6 +92,7 @@ type Attach struct {
 	removals []*removal               // guarded by mu, as are their results
 	pool     *ipam.Pool               // guarded by mu; the default bridge's
 	guard    nft.Table                // guarded by mu; see planGuard
+	guarded  *Overlays                // guarded by mu; nil while the guard is that of an earlier process
 	ports    *publish.Ports           // guarded by mu; its system calls do not block
 }
 

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -17,11 +19,22 @@ import (
 // those of the node's overlays unless another node has sent them to this node's data path address.
 // It matches VXLAN IDs, because other programs can have devices on the same port.
 //
+// A stranger can forge a node's address, so the guard also drops frames that come the wrong way: see findWrongWay.
+// But a stranger cannot complete a TCP handshake, whose answers go to the real node. If a connection comes the wrong
+// way too, the network does take that detour, and the frames pass.
+//
 // The guard is a part of the node's table. An earlier version of Skep replaces that table, whereas
 // one of its own would stay after a downgrade, and shut out nodes that join later.
 
-// guardName is the name of the guard's chain and of its set of nodes.
-const guardName = "overlays"
+const (
+	// guardName is the name of the guard's chain and of its set of nodes. Its other names begin with it.
+	guardName = "overlays"
+	// wrongWayName is the name of the chain for packets that come the wrong way, and of the set of those nodes.
+	wrongWayName = guardName + "-wrong-way"
+	// detourName is the name of a set that has the node's own address for detourTimeout after a sign of a detour.
+	detourName    = guardName + "-detour"
+	detourTimeout = time.Hour
+)
 
 // Overlays says who may send frames to the node's overlays.
 type Overlays struct {
@@ -34,49 +47,89 @@ type Overlays struct {
 
 // GuardOverlays makes the overlays take frames only from nodes. The zero value removes the guard.
 func (a *Attach) GuardOverlays(ctx context.Context, o Overlays) error {
-	guard := planGuard(o)
 	a.mu.Lock()
-	a.guard = guard
+	a.guarded = &o
+	a.mu.Unlock()
+	return a.renewGuard(ctx)
+}
+
+// renewGuard makes the guard follow the machine's cards and routes.
+func (a *Attach) renewGuard(ctx context.Context) error {
+	a.mu.Lock()
+	o := a.guarded
+	a.mu.Unlock()
+	if o == nil {
+		return nil
+	}
+	wrong, err := findWrongWay(*o)
+	if err != nil {
+		return err
+	}
+	guard := planGuard(*o, wrong)
+	a.mu.Lock()
+	if a.guarded == o { // otherwise a later call has newer nodes
+		a.guard = guard
+	}
 	a.mu.Unlock()
 	return a.publish(ctx)
 }
 
 // planGuard returns what the guard adds to the node's table of one family.
-func planGuard(o Overlays) (guard nft.Table) {
+func planGuard(o Overlays, wrong wrongWay) (guard nft.Table) {
 	if len(o.VNIs) == 0 || !o.Local.IsValid() {
 		return guard
 	}
-	nodes := nft.Map{Name: guardName, Key: "ipv4_addr"}
-	source := nft.SourceIPv4
+	key, source, destination := "ipv4_addr", nft.SourceIPv4, nft.DestIPv4
 	if o.Local.Is6() {
-		guard.Family, nodes.Key, source = nft.IPv6, "ipv6_addr", nft.SourceIPv6
-	}
-	for _, node := range slices.Compact(slices.SortedFunc(slices.Values(o.Nodes), netip.Addr.Compare)) {
-		if node.BitLen() == o.Local.BitLen() {
-			nodes.Elements = append(nodes.Elements, nft.Element{Key: nft.Pack(node)})
-		}
+		guard.Family, key, source, destination = nft.IPv6, "ipv6_addr", nft.SourceIPv6, nft.DestIPv6
 	}
 	var r nft.Rule
-	rules := []nft.Rule{
-		r.Proto(unix.IPPROTO_TCP).Accept(), // spares most packets a rule for each network
-		r.To(netip.PrefixFrom(o.Local, o.Local.BitLen())).In(guardName, source).Accept(),
+	var byCard, drops []nft.Rule
+	for _, card := range wrong.cards {
+		byCard = append(byCard, r.IfName(card).In(wrongWayName, source).Jump(wrongWayName))
 	}
 	for _, port := range slices.Sorted(maps.Keys(o.VNIs)) {
 		for _, vni := range o.VNIs[port] {
-			rules = append(rules, r.Proto(unix.IPPROTO_UDP).DestinationPort(port).VNI(vni).Drop())
+			drops = append(drops, r.Proto(unix.IPPROTO_UDP).DestinationPort(port).VNI(vni).Drop())
 		}
 	}
-	guard.Maps = []nft.Map{nodes}
-	guard.Chains = []nft.Chain{nft.BaseChain(guardName, "filter", nft.Input, 0, rules...)}
+	toLocal := r.To(netip.PrefixFrom(o.Local, o.Local.BitLen()))
+	fromNodes := []nft.Rule{
+		r.Proto(unix.IPPROTO_TCP).Accept(), // spares most packets a rule for each network
+		toLocal.In(guardName, source).Accept(),
+	}
+	byDetour := []nft.Rule{
+		toLocal.Proto(unix.IPPROTO_TCP).NotSYN().Assured().Remember(detourName, destination),
+		r.In(detourName, destination).Return(),
+	}
+	guard.Maps = []nft.Map{
+		{Name: guardName, Key: key, Elements: o.elements(o.Nodes)},
+		{Name: wrongWayName, Key: key, Elements: o.elements(wrong.nodes)},
+		{Name: detourName, Key: key, Timeout: detourTimeout},
+	}
+	guard.Chains = []nft.Chain{
+		{Name: wrongWayName, Rules: slices.Concat(byDetour, drops)},
+		nft.BaseChain(guardName, "filter", nft.Input, 0, slices.Concat(byCard, fromNodes, drops)...),
+	}
 	return guard
+}
+
+// elements returns the addresses of the data path's family as those of a set.
+func (o Overlays) elements(addresses []netip.Addr) (all []nft.Element) {
+	for _, a := range slices.Compact(slices.SortedFunc(slices.Values(addresses), netip.Addr.Compare)) {
+		if a.BitLen() == o.Local.BitLen() {
+			all = append(all, nft.Element{Key: nft.Pack(a)})
+		}
+	}
+	return all
 }
 
 // readGuard returns the guard that an earlier process has left. It has to stay until the managers are heard.
 func readGuard(c *nft.Conn, table string) nft.Table {
 	for _, family := range []nft.Family{nft.IPv4, nft.IPv6} {
 		t, _, _ := c.Read(family, table) // a table that cannot be read is replaced, and the next plan has a guard
-		t.Maps = slices.DeleteFunc(t.Maps, func(m nft.Map) bool { return m.Name != guardName })
-		t.Chains = slices.DeleteFunc(t.Chains, func(c nft.Chain) bool { return c.Name != guardName })
+		t.Maps = slices.DeleteFunc(t.Maps, func(m nft.Map) bool { return !strings.HasPrefix(m.Name, guardName) })
+		t.Chains = slices.DeleteFunc(t.Chains, func(c nft.Chain) bool { return !strings.HasPrefix(c.Name, guardName) })
 		if len(t.Maps) > 0 && len(t.Chains) > 0 {
 			return t
 		}

@@ -3,26 +3,43 @@
 package attach_test
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
+	"os/exec"
 	"testing"
 	"time"
 
 	"skep/net/attach"
+	"skep/net/link"
+	"skep/net/link/linktest"
+	"skep/store/needs"
 )
 
 // arrives reports whether a VXLAN packet of network 7 gets to a socket. One of another network follows it, and must arrive.
 func arrives(t *testing.T, from, to netip.Addr) bool {
+	t.Helper()
+	return arrivesBy(t, dialFrom(t, "/proc/thread-self/ns/net", from, to))
+}
+
+func dialFrom(t *testing.T, namespace string, from, to netip.Addr) (sender net.Conn) {
+	t.Helper()
+	if err := link.Within(namespace, func() (err error) {
+		sender, err = net.DialUDP("udp", &net.UDPAddr{IP: from.AsSlice()}, &net.UDPAddr{IP: to.AsSlice(), Port: 4789})
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return sender
+}
+
+func arrivesBy(t *testing.T, sender net.Conn) bool {
 	t.Helper()
 	socket, err := net.ListenUDP("udp", &net.UDPAddr{Port: 4789})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer socket.Close()
-	sender, err := net.DialUDP("udp", &net.UDPAddr{IP: from.AsSlice()}, &net.UDPAddr{IP: to.AsSlice(), Port: 4789})
-	if err != nil {
-		t.Fatal(err)
-	}
 	defer sender.Close()
 	for _, vni := range []byte{7, 8} {
 		if _, err = sender.Write([]byte{8, 0, 0, 0, 0, 0, vni, 0}); err != nil {
@@ -67,5 +84,71 @@ func TestGuardOverlays_TakesFramesOnlyFromNodes(t *testing.T) {
 	guard(own6, own6)
 	if !arrives(t, own6, own6) {
 		t.Error("a node's frame is dropped over IPv6")
+	}
+}
+
+func TestGuardOverlays_TakesNoFramesAtTheWrongCard(t *testing.T) {
+	if _, err := exec.LookPath("ip"); err != nil {
+		needs.Missing(t, "ip: apt-get install iproute2")
+	}
+	for family, addresses := range map[string][4]string{
+		"IPv4": {"10.9.0.1", "10.9.0.2", "203.0.113.1", "/24"},
+		"IPv6": {"fd09::1", "fd09::2", "2001:db8::1", "/64 nodad"},
+	} {
+		t.Run(family, func(t *testing.T) {
+			own, node := netip.MustParseAddr(addresses[0]), netip.MustParseAddr(addresses[1])
+			n, peer := newNode(t, "90a4d2"), linktest.NewHost(t)
+			sh := func(script string) {
+				t.Helper()
+				names := fmt.Sprintf(`own=%s node=%s public=%s bits='%s' ns=%s; there() { nsenter --net=$ns "$@"; }; `, own, node, addresses[2], addresses[3], peer.Path)
+				if out, err := exec.Command("sh", "-ec", names+script).CombinedOutput(); err != nil {
+					t.Fatalf("%s: %v: %s", script, err, out)
+				}
+			}
+			sh(`for card in private public vpn; do
+				ip link add $card address 02:00:00:00:00:01 type veth peer name $card address 02:00:00:00:00:02 netns $ns
+				ip link set $card up; there ip link set $card up
+				ip neigh add $node lladdr 02:00:00:00:00:02 dev $card; there ip neigh add $own lladdr 02:00:00:00:00:01 dev $card
+				for on in env there; do echo 0 | $on tee /proc/sys/net/ipv4/conf/all/rp_filter /proc/sys/net/ipv4/conf/$card/rp_filter; done
+			done
+			ip addr add $own$bits dev private; ip addr add $public$bits dev public; there ip addr add $node$bits dev private`)
+			defer sh("for card in private public vpn; do ip link del $card; done")
+			check := func(when, card string, want bool) {
+				t.Helper()
+				sh("there ip route replace $own dev " + card)
+				if err := n.Repair(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				if got := arrivesBy(t, dialFrom(t, peer.Path, node, own)); got != want {
+					t.Errorf("%s, a frame at card %s arrives: %t", when, card, got)
+				}
+			}
+			if err := n.GuardOverlays(t.Context(), attach.Overlays{Local: own, Nodes: []netip.Addr{own, node}, VNIs: map[uint16][]uint32{4789: {7}}}); err != nil {
+				t.Fatal(err)
+			}
+			check("at first", "private", true)
+			check("at first", "vpn", true)
+			check("at first", "public", false)
+			sh("ip route add $node dev public")
+			check("with a route by it", "public", true)
+			sh("ip route del $node dev public")
+			check("without that route", "public", false)
+			n.restart(t)
+			check("after a restart", "public", false)
+
+			server, err := net.Listen("tcp", netip.AddrPortFrom(own, 0).String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer server.Close()
+			peer.Within(t, func() error {
+				c, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: node.AsSlice()}, Timeout: time.Minute}).Dial("tcp", server.Addr().String())
+				if err != nil {
+					return err
+				}
+				return c.Close()
+			})
+			check("once the node has connected that way", "public", true)
+		})
 	}
 }

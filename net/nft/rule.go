@@ -119,8 +119,12 @@ func (r Rule) Translated() Rule {
 	return r.conntrack(expr.CtKeySTATUS, statusDNAT)
 }
 
-// Of the kernel's conntrack, IPS_CONFIRMED and IPS_DST_NAT.
+// Assured limits a rule for TCP to connections whose handshake is complete.
+func (r Rule) Assured() Rule { return r.conntrack(expr.CtKeySTATUS, statusAssured) }
+
+// Of the kernel's conntrack, IPS_ASSURED, IPS_CONFIRMED and IPS_DST_NAT.
 const (
+	statusAssured   = 1 << 2
 	statusConfirmed = 1 << 3
 	statusDNAT      = 1 << 5
 )
