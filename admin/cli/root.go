@@ -66,6 +66,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	volumecmd.Extend(root, docker)
 	stackcmd.Extend(root, docker)
 	servicecmd.ExtendStats(root, docker)
+	servicecmd.ExtendUpdate(root, docker)
 	root.AddCommand(dashboardCommand(docker), httpcmd.AddressCommand(docker))
 	root.AddCommand(migrate.Command(docker))
 	refuseSwapUpdates(root)

@@ -34,6 +34,8 @@ type ContainerAPI struct {
 	AllowMounts func(context.Context, *container.HostConfig) error
 
 	runs operatorRuns
+	// FacesInternet reports whether the internet may reach this machine. It may be nil.
+	FacesInternet func() bool
 }
 
 // Routes returns the routes for clients.

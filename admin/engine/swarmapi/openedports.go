@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/httproute"
 	"skep/store/httpspec"
@@ -27,7 +28,8 @@ type keepPrivate func(spec swarm.ServiceSpec, ports []swarm.PortConfig) string
 
 // openedWarnings tells of the ports that spec opens to strangers, and that old, which may be nil, did not.
 func (a *API) openedWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, advice keepPrivate) []string {
-	text := describeOpened(cmp.Or(old, &object.Service{}).Spec, spec, httproute.Proxy(s) != nil, advice)
+	was := swarmstate.NameNetworks(s, cmp.Or(old, &object.Service{}).Spec)
+	text := describeOpened(was, swarmstate.NameNetworks(s, spec), httproute.Proxy(s) != nil, advice)
 	if text == "" || !a.swarmFacesInternet(s) {
 		return nil
 	}
@@ -121,8 +123,9 @@ func privateInFile(_ swarm.ServiceSpec, ports []swarm.PortConfig) string {
 	return "remove it from ports, which other services don't need, or write there: " + strings.Join(entries, ", ")
 }
 
+// privateByCommand names only the opened ports, so that the command stays right after other changes.
 func privateByCommand(spec swarm.ServiceSpec, opened []swarm.PortConfig) string {
-	// The label needs a port's number. One without is removed, which takes all ports with its target along.
+	// Only a port with a number can be private. One without is removed, which takes all ports with its target along.
 	var options []string
 	for _, p := range opened {
 		if p.PublishedPort == 0 {
@@ -130,23 +133,14 @@ func privateByCommand(spec swarm.ServiceSpec, opened []swarm.PortConfig) string 
 		}
 	}
 	bindings, _ := labelspec.Bindings(spec.Labels)
-	var items []string
 	for _, p := range object.PortsOf(spec.EndpointSpec) {
-		if slices.Contains(options, removal(p)) {
-			continue
+		isRemoved, isNew := slices.Contains(options, removal(p)), slices.Contains(opened, p)
+		switch {
+		case isRemoved && (!isNew || labelspec.Addresses(bindings, p) != nil): // the user wants this one
+			return "publish it with a number instead, and give that to skep service update --publish-private"
+		case isNew && !isRemoved:
+			options = append(options, fmt.Sprintf("--publish-private %d/%s", p.PublishedPort, cmp.Or(p.Protocol, network.TCP)))
 		}
-		addresses := labelspec.Addresses(bindings, p) // the new label replaces the old one
-		if slices.Contains(opened, p) {
-			addresses = []netip.Addr{netip.MustParseAddr("127.0.0.1")}
-		}
-		for _, a := range addresses {
-			items = append(items, labelspec.Binding{Address: a, Port: uint16(p.PublishedPort), UDP: p.Protocol == network.UDP}.String())
-		}
-	}
-	if len(items) > 0 {
-		options = append(options, fmt.Sprintf("--label-add '%s=%s'", labelspec.PublishAddress, strings.Join(items, ",")))
-	} else if len(bindings) > 0 {
-		options = append(options, "--label-rm "+labelspec.PublishAddress)
 	}
 	return fmt.Sprintf("run: skep service update %s %s", strings.Join(options, " "), spec.Name)
 }

@@ -19,6 +19,8 @@ func TestDescribeOpened_NamesOnlyWhatIsNew(t *testing.T) {
 		return spec
 	}
 	onHost := swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{Networks: []swarm.NetworkAttachmentConfig{{Target: "host"}}}}
+	withFree := at("", 80, 80)
+	withFree.EndpointSpec.Ports[1].PublishedPort = 0
 	for name, c := range map[string]struct {
 		was, spec swarm.ServiceSpec
 		want      string
@@ -28,7 +30,8 @@ func TestDescribeOpened_NamesOnlyWhatIsNew(t *testing.T) {
 		"a second port":        {was: at("", 80), spec: at("", 80, 81), want: "opens port 81/tcp to"},
 		"the label is removed": {was: at("127.0.0.1:80", 80), spec: at("", 80), want: "opens port 80/tcp to"},
 		"IPv6 is added":        {was: at("", 80), spec: at("0.0.0.0:80,[::]:80", 80), want: "80/tcp on IPv6"},
-		"beside a private one": {spec: at("10.0.0.1:80", 80, 81), want: "=10.0.0.1:80,127.0.0.1:81'"},
+		"beside a private one": {spec: at("10.0.0.1:80", 80, 81), want: "update --publish-private 81/tcp "},
+		"one target twice":     {was: at("", 80), spec: withFree, want: "with a number instead"},
 		"the host's network":   {spec: onHost, want: "each port"},
 		"still the host's":     {was: onHost, spec: onHost},
 	} {
