@@ -69,10 +69,10 @@ func TestOpenPorts(t *testing.T) {
 	skep := m1.CLI(t, binary)
 	skep.LoadBusybox()
 	skep.Run("tag", "busybox", "127.0.0.1:5000/app:1")
-	skep.Run(strings.Fields("service create -q --name web --init --no-resolve-image -p 8080:80 -p 5432:5432 127.0.0.1:5000/app:1 httpd -f")...)
+	skep.Run(strings.Fields("service create -q --name web --init --no-resolve-image -p 8080:80 -p 5432:5432 -p mode=host,published=8082,target=80 127.0.0.1:5000/app:1 httpd -f")...)
 	b := openDashboard(t, skep)
 	b.open("Networks")
-	b.see("tr", "8080/tcpservice webanyonem1203.0.113.11", "2377/tcpSkep (managers)only 198.51.100.0/24", "ufw route allow 5432/tcp")
+	b.see("tr", "8080/tcpservice webanyonem1203.0.113.11", "2377/tcpSkep (managers)only 198.51.100.0/24", "ufw route allow proto tcp to 172.17.0.2 port 5432", "--ctorigdstport 8082")
 	b.look("open-ports")
 }
 

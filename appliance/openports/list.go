@@ -5,7 +5,6 @@
 package openports
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 
@@ -25,11 +24,20 @@ type listener struct {
 	device int
 	// target is valid if the port is translated to a container or to the routing mesh.
 	target netip.AddrPort
+	// inMesh is set if target is the routing mesh, which keeps its address and has the same port.
+	inMesh bool
 	owner  string
 	// published is set if a user has asked Skep for the port, and so wants to know that it is closed.
 	published bool
 	// nodesOnly is set if the node itself keeps strangers out.
 	nodesOnly bool
+}
+
+func (l *listener) protocol() string {
+	if l.udp {
+		return "udp"
+	}
+	return "tcp"
 }
 
 func (l *listener) answersAt(a link.Assigned) bool {
@@ -51,10 +59,7 @@ func (m *machine) list(listeners []listener) (ports api.Ports) {
 	for _, a := range m.outward {
 		taken := map[string]bool{}
 		for _, l := range listeners {
-			p := api.Port{Port: l.at.Port(), Protocol: "tcp", Owner: l.owner}
-			if l.udp {
-				p.Protocol = "udp"
-			}
+			p := api.Port{Port: l.at.Port(), Protocol: l.protocol(), Owner: l.owner}
 			if !l.answersAt(a) || taken[p.Name()] {
 				continue
 			}
@@ -62,10 +67,11 @@ func (m *machine) list(listeners []listener) (ports api.Ports) {
 			p.Nodes = []string{m.name}
 			p.Addresses = []string{a.Prefix.Addr().String()}
 			p.Private = !tunnel.IsPublic(a.Prefix.Addr())
-			if p.Reach, p.From = m.reach(l, a); p.Reach != api.ReachNobody {
+			packet := m.packet(l, a)
+			if p.Reach, p.From = m.reach(l, packet); p.Reach != api.ReachNobody {
 				ports.Open = append(ports.Open, p)
 			} else if l.published {
-				p.Hint = m.opening(l, p.Protocol, listeners)
+				p.Hint = m.opening(l, packet)
 				ports.Closed = append(ports.Closed, p)
 			}
 		}
@@ -78,14 +84,18 @@ func (m *machine) list(listeners []listener) (ports api.Ports) {
 	return ports
 }
 
-func (m *machine) reach(l listener, at link.Assigned) (_ api.Reach, from []string) {
+// packet returns what a client of l sends to an address.
+func (m *machine) packet(l listener, at link.Assigned) firewall.Packet {
 	p := firewall.Packet{UDP: l.udp, To: netip.AddrPortFrom(at.Prefix.Addr(), l.at.Port()), In: deviceOf(at), Target: l.target}
-	if l.target.IsValid() {
-		bridge := slices.IndexFunc(m.assigned, func(a link.Assigned) bool { return a.Prefix.Contains(l.target.Addr()) })
-		if bridge < 0 {
-			return api.ReachUnknown, nil
-		}
+	if bridge := slices.IndexFunc(m.assigned, func(a link.Assigned) bool { return a.Prefix.Contains(l.target.Addr()) }); bridge >= 0 {
 		p.Out = deviceOf(m.assigned[bridge])
+	}
+	return p
+}
+
+func (m *machine) reach(l listener, p firewall.Packet) (_ api.Reach, from []string) {
+	if lacksBridge := l.target.IsValid() && p.Out.Name == ""; lacksBridge {
+		return api.ReachUnknown, nil
 	}
 	stranger, except := m.rules.Admits(p)
 	switch {
@@ -106,24 +116,4 @@ func (m *machine) reach(l listener, at link.Assigned) (_ api.Reach, from []strin
 
 func deviceOf(a link.Assigned) firewall.Device {
 	return firewall.Device{Name: a.Device.Name, Index: a.Device.Index}
-}
-
-// opening returns the command that opens a port, if the firewall is ufw. If that would open another one too, it is
-// inside a comment, so that pasting it opens nothing.
-func (m *machine) opening(l listener, protocol string, all []listener) string {
-	switch {
-	case !m.rules.Ufw:
-		return ""
-	case !l.target.IsValid():
-		return fmt.Sprintf("ufw allow %d/%s", l.at.Port(), protocol)
-	}
-	// ufw sees a packet after its translation, and a container's address changes. So a rule has only the port.
-	command := fmt.Sprintf("ufw route allow %d/%s", l.target.Port(), protocol)
-	for _, other := range all {
-		hasSameRule := other.udp == l.udp && other.target.Port() == l.target.Port()
-		if hasSameRule && other.owner != l.owner && !other.at.Addr().IsLoopback() {
-			return fmt.Sprintf("# ufw cannot open it without port %d of %s: publish that at 127.0.0.1 first, or open both with: %s", other.at.Port(), other.owner, command)
-		}
-	}
-	return command
 }

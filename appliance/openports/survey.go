@@ -152,7 +152,7 @@ func (s *Survey) ofMesh(swarm dataplane.Ports) (all []listener) {
 			if at.Is4() && p.Protocol != network.SCTP { // on IPv6 the proxy has a socket
 				all = append(all, listener{
 					udp: p.Protocol == network.UDP, at: netip.AddrPortFrom(at, p.Port), target: netip.AddrPortFrom(s.Own.Bridge().Sandbox, p.Port),
-					owner: "service " + p.Service, published: true,
+					owner: "service " + p.Service, published: true, inMesh: true,
 				})
 			}
 		}

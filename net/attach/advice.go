@@ -36,7 +36,19 @@ func (b *blockage) problem(inbound bool) string {
 		who += " on network " + b.network
 	}
 	program, command := b.remedy(inbound)
-	return fmt.Sprintf("%s reach no other machine, because %s does not forward what they send; let them pass: %s", who, program, command)
+	effect := "let them pass"
+	// If only a user's network is blocked, the firewall was set up before, and its open ports may be in use.
+	if program == "firewalld" && !inbound && b.network == "" {
+		effect, command = "close published ports until you open them, and "+effect, closeInFirewalld(b.bridges)+" && "+command
+	}
+	return fmt.Sprintf("%s reach no other machine, because %s does not forward what they send; %s: %s", who, program, effect, command)
+}
+
+// closeInFirewalld returns the command that closes published ports. firewalld accepts translated connections before it
+// looks at zones and policies, so only a direct rule can. Without iptables, such a rule would make its reload fail.
+func closeInFirewalld(bridges string) string {
+	return fmt.Sprintf("iptables -V && for ip in ipv4 ipv6; do firewall-cmd --permanent --direct --add-rule $ip filter FORWARD 1"+
+		" ! -i %[1]s -o %[1]s -m conntrack --ctstate NEW -j REJECT; done", bridges)
 }
 
 func (b *blockage) remedy(inbound bool) (program, command string) {

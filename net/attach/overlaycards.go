@@ -9,6 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"skep/net/link"
+	"skep/store/tunnel"
 )
 
 // wrongWay describes frames whose source address must be forged: they name one of the nodes, and arrive at one of the cards.
@@ -35,7 +36,7 @@ func findWrongWay(o Overlays) (w wrongWay, err error) {
 		// Any node may send to a card in the subnet of the data path address, whatever this node's routes say.
 		onDataPath := func(b link.Assigned) bool { return b.Device.Index == a.Device.Index && b.Prefix.Contains(o.Local) }
 		own := a.Prefix.Addr()
-		if isPublic(own) && own.Is4() == o.Local.Is4() && !slices.Contains(indexes, a.Device.Index) && !slices.ContainsFunc(assigned, onDataPath) {
+		if tunnel.IsPublic(own) && own.Is4() == o.Local.Is4() && !slices.Contains(indexes, a.Device.Index) && !slices.ContainsFunc(assigned, onDataPath) {
 			indexes = append(indexes, a.Device.Index)
 			w.cards = append(w.cards, a.Device.Name)
 		}
@@ -44,17 +45,12 @@ func findWrongWay(o Overlays) (w wrongWay, err error) {
 		return w, nil
 	}
 	for _, node := range o.Nodes {
-		overInternet := isPublic(node) && isPublic(o.Local) // which delivers by any uplink
+		overInternet := tunnel.IsPublic(node) && tunnel.IsPublic(o.Local) // which delivers by any uplink
 		if !overInternet && !mayLeaveBy(indexes, o.Local, node) {
 			w.nodes = append(w.nodes, node)
 		}
 	}
 	return w, nil
-}
-
-func isPublic(a netip.Addr) bool {
-	ofVPNs := netip.MustParsePrefix("100.64.0.0/10")
-	return a.IsGlobalUnicast() && !a.IsPrivate() && !ofVPNs.Contains(a)
 }
 
 // mayLeaveBy reports whether the route between two addresses uses one of some devices, or is not known.

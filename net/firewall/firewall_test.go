@@ -68,6 +68,10 @@ func TestAdmits_FollowsRealRules(t *testing.T) {
 		{iptables("-m conntrack ! --ctstate NEW -j ACCEPT"), blocked},
 		{iptables("-p tcp -m multiport --dports 22,70:90 -j ACCEPT"), passes},
 		{iptables("-p tcp -m multiport --dports 22,443 -j ACCEPT"), blocked},
+		{iptables("-m conntrack --ctorigdst 203.0.113.1 --ctorigdstport 70:90 -j ACCEPT"), passes},
+		{iptables("-m conntrack --ctorigdst 203.0.113.2 --ctorigdstport 80 -j ACCEPT"), blocked},
+		{iptables("-m conntrack ! --ctorigdstport 80 -j ACCEPT"), blocked},
+		{iptables("-m conntrack --ctorigdstport 80 --ctexpire 5 -j ACCEPT"), unsure},
 		{iptables("-m statistic --mode random --probability 0.5 -j ACCEPT"), unsure},
 	} {
 		verdict, except := after(t, c.script).Admits(firewall.Packet{To: netip.MustParseAddrPort("203.0.113.1:80"), In: firewall.Device{Name: "eth1", Index: 3}})

@@ -4,6 +4,7 @@ package firewall
 
 import (
 	"encoding/binary"
+	"net"
 
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
@@ -55,18 +56,27 @@ func (p *Packet) matches(m *expr.Match) truth {
 func within(port uint16, ports [2]uint16) bool { return ports[0] <= port && port <= ports[1] }
 
 func (p *Packet) matchesConntrack(info *xt.ConntrackMtinfo3) truth {
-	const (
-		stateDNAT = 1 << 7
-		alias     = 1 << 13 // the rule was written with -m state
-	)
-	if info.MatchFlags&^alias != uint16(xt.ConntrackState) {
-		return maybe
-	}
+	const stateDNAT = 1 << 7
 	state := uint16(expr.CtStateBitNEW)
 	if p.Target.IsValid() {
 		state |= stateDNAT
 	}
-	return truthOf((info.StateMask&state != 0) != (info.InvertFlags&uint16(xt.ConntrackState) != 0))
+	asked := net.IPNet{IP: info.OrigDstAddr, Mask: info.OrigDstMask}
+	left := xt.ConntrackFlags(info.MatchFlags) &^ xt.ConntrackStateAlias // the rule was written with -m state
+	for flag, holds := range map[xt.ConntrackFlags]bool{
+		xt.ConntrackState:       info.StateMask&state != 0,
+		xt.ConntrackOrigDst:     asked.Contains(p.To.Addr().AsSlice()),
+		xt.ConntrackOrigDstPort: within(p.To.Port(), [2]uint16{info.OrigDstPort, info.OrigDstPortHigh}),
+	} {
+		if inverted := info.InvertFlags&uint16(flag) != 0; left&flag != 0 && holds == inverted {
+			return no
+		}
+		left &^= flag
+	}
+	if left != 0 {
+		return maybe
+	}
+	return yes
 }
 
 // matchesRaw evaluates the matches that the library does not decode.

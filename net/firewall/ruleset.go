@@ -25,8 +25,8 @@ import (
 
 // Ruleset is a copy of the rules of other programs. The zero value lets everything pass.
 type Ruleset struct {
-	// Ufw is set if ufw has chains.
-	Ufw bool
+	// Ufw and Firewalld are set if those programs have chains.
+	Ufw, Firewalld bool
 	// Translates is set if a rule leads ports of the machine elsewhere, as Docker's do.
 	Translates bool
 
@@ -98,6 +98,7 @@ func Legacy(family string) bool {
 
 func (r *Ruleset) add(c *chain) {
 	r.Ufw = r.Ufw || strings.HasPrefix(c.spec.Name, "ufw-")
+	r.Firewalld = r.Firewalld || c.spec.Table.Name == "firewalld"
 	r.Translates = r.Translates || slices.ContainsFunc(slices.Concat(c.rules...), translates)
 	if c.spec.Hooknum != nil && c.spec.Priority != nil && c.spec.Type == nftables.ChainTypeFilter {
 		r.hooked = append(r.hooked, c)

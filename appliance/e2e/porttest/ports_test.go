@@ -21,9 +21,10 @@ func TestUfw_OpensExactlyTheListedPorts(t *testing.T) {
 	r.run(enableProxy)
 	r.run("skep network create --ipv6 own")
 	r.run(create + "--name db -p 5432:5432" + server(5432))
-	r.run(create + "--name web -p 8080:80" + server(80))
+	r.run(create + "--name web -p 8080:80 -p 8080:80/udp" + server(80))
 	r.run(create + "--name direct -p mode=host,published=8082,target=82" + server(82))
-	r.run("skep run -d --init --name alone --network own -p 8084:84" + server(84))
+	r.run("skep run -d --init --name alone --network own -p 8084:82 -p 8084:82/udp -p 8089:82" + server(82))
+	r.run("skep run -d --init --name twin --network own -p 8088:8080 -p 8088:8080/udp" + server(8080)) // inside, it has the port of web
 	r.run("skep run -d --init --name hosted --network host" + server(8086))
 
 	// The advice of 1.0.0 opens the database, and forgets the user's bridge.
@@ -37,13 +38,15 @@ func TestUfw_OpensExactlyTheListedPorts(t *testing.T) {
 	r.typeNext(7, "ufw ", "")
 	r.awaitOpen(22, 80, 443, 8080)
 	r.manager.AwaitWell(t)
+	r.echo("web", 80)
+	r.echo("alone", 82)
+	r.echo("twin", 8080)
+	r.echo("", 8086)
+	r.await("udp")
 
-	r.manager.Shell(t, "ufw route allow proto tcp from 198.51.100.0/24 to any port 5432; ufw limit 2377/tcp")
-	for _, p := range r.ports().Closed {
-		if p.Port != 5432 {
-			r.manager.Shell(t, p.Hint)
-		}
-	}
+	r.manager.Shell(t, "ufw route allow proto tcp from 198.51.100.0/24 to any port 5432; ufw limit 2377/tcp; ufw allow 8086/udp")
+	r.open("", "8080/tcp", "8080/udp", "8082/tcp", "8084/tcp", "8084/udp", "8086/tcp")
+	r.await("udp", 8080, 8084, 8086)
 	r.awaitOpen(22, 80, 443, 2377, 8080, 8082, 8084, 8086)
 	status := r.run("skep status")
 	for _, row := range []string{
@@ -52,6 +55,12 @@ func TestUfw_OpensExactlyTheListedPorts(t *testing.T) {
 	} {
 		r.page.Find(status, "("+row+")")
 	}
+
+	r.manager.PowerOff(t)
+	r.manager.PowerOn(t)
+	r.manager.Start(t)
+	r.run("skep start twin alone")
+	r.awaitOpen(80, 443, 2377, 8080, 8082, 8084)
 }
 
 func TestDeploy_SaysOnceWhatItOpens(t *testing.T) {
@@ -81,13 +90,13 @@ func TestDeploy_SaysOnceWhatItOpens(t *testing.T) {
 	began := time.Now()
 	for range 2 {
 		r.manager.Shell(t, "nft flush ruleset")
-		if !nodetest.Eventually(func() bool { return r.answers(netip.AddrPortFrom(r.manager.Public(), 8080)) }) || time.Since(began) > 40*time.Second {
+		if !nodetest.Eventually(func() bool { return r.answers("tcp", netip.AddrPortFrom(r.manager.Public(), 8080)) }) || time.Since(began) > 40*time.Second {
 			t.Fatalf("the port was closed for %s after a flush", time.Since(began))
 		}
 	}
 
 	r.run("skep address add 203.0.113.200")
-	if !nodetest.Eventually(func() bool { return strings.Contains(fmt.Sprint(r.listed()), "203.0.113.200:8080") }) {
+	if !nodetest.Eventually(func() bool { return strings.Contains(fmt.Sprint(r.listed("tcp")), "203.0.113.200:8080") }) {
 		t.Error("the floating address is not listed")
 	}
 	r.page.Find(r.run("skep status"), `(4789/udp .* only nodes)`)
@@ -95,8 +104,26 @@ func TestDeploy_SaysOnceWhatItOpens(t *testing.T) {
 
 	r.page.Save("stack.yml", fmt.Sprintf(file, entry))
 	silently(deploy)
+	second := r.page.Find(r.run("skep service update -d --publish-add 8084:81 web"), `opens port 8084/tcp.* run: (.*)`)
 	silently(command + " --detach")
+	silently(second + " --detach")
 	r.awaitOpen(2377, 7946)
+	r.await("udp")
+
+	silently("skep create -p 127.0.0.1:8088:80 busybox")
+	for command, what := range map[string]string{
+		"skep service rollback -d web":                                "port 8084/tcp",
+		"skep stack rollback --detach shop 1":                           "port 5432/tcp",
+		create + "--name hosted --replicas 0 --network host " + image: "each port that it listens on",
+		create + "--replicas 0 -p 9000-9019:9000-9019 " + image:       "port 9000/tcp and 19 more",
+		"skep create -p 8088-8089:80-81/udp busybox":                  "port 8088/udp, port 8089/udp .* 127.0.0.1:8088:80/udp",
+		"skep create -p 80 busybox":                                   "a free port for 80/tcp .* 127.0.0.1::80",
+		"skep create -P --expose 80 busybox":                          "each port that it exposes",
+		"skep create --network host busybox":                          "each port that it listens on",
+	} {
+		r.page.Find(r.run(command), "(opens "+what+")")
+	}
+	silently("skep service update -d --label-add a=b hosted")
 }
 
 // onBus makes firewalld and its client use a message bus of the test's machine.
@@ -119,16 +146,33 @@ func TestFirewalld_OpensExactlyTheListedPorts(t *testing.T) {
 		t.Fatal(r.manager.Shell(t, "cat firewalld.log"))
 	}
 	r.run(enableProxy)
-	r.run("skep network create own")
-	r.run(create + "--name db -p 5432:5432 -l skep.publish-address=127.0.0.1:5432" + server(5432))
-	r.run(create + "--name web -p 8080:80" + server(80))
+	r.run("skep network create --ipv6 own")
+	r.run(create + "--name db -p 5432:5432" + server(5432))
+	r.run(create + "--name web -p 8080:80 -p 8080:80/udp" + server(80))
+	r.run("skep run -d --init --name alone --network own -p 8084:80 -p 8084:80/udp -p 8088:80" + server(80))
 	r.run("skep run -d --init --name hosted --network host" + server(8086))
-	r.awaitOpen(8080)
+	r.awaitOpen(5432, 8080, 8084, 8088)
+	r.echo("web", 80)
+	r.echo("alone", 80)
+	r.await("udp", 8080, 8084)
+
+	r.manager.AwaitNamed(t, "because firewalld .* close published ports")
+	r.manager.Shell(t, onBus+r.page.Find(r.run("skep status"), "let them pass: (.*)"))
+	r.awaitOpen()
+	r.reachOut("bridge", "own")
+
+	// The page has to work without the hint.
+	r.manager.Shell(t, onBus+"rm firewalld/direct.xml firewalld/zones/trusted.xml; firewall-cmd --reload")
+	r.awaitOpen(5432, 8080, 8084, 8088)
 	for strings.HasPrefix(r.page.Left()[0], "ufw ") {
 		r.page.Take("ufw ")
 	}
 	r.typeNext(len(r.page.Left()), "firewall-cmd ", onBus)
 	r.awaitOpen(80, 443, 8080)
+	r.await("udp")
+	r.open(onBus, "8080/tcp", "8080/udp", "8084/tcp", "8086/tcp")
+	r.awaitOpen(80, 443, 8080, 8084, 8086)
+	r.await("udp", 8080)
 	r.reachOut("bridge", "own")
 	r.manager.AwaitWell(t)
 }

@@ -40,6 +40,7 @@ func newRig(t *testing.T, rental nodetest.Rental) *rig {
 	r.nodes = []*nodetest.Node{r.manager}
 	r.manager.CLI(t, r.binary).LoadBusybox()
 	r.stranger = r.AddStranger(t, "stranger")
+	r.stranger.Shell(t, "echo hello >index.html; busybox httpd -p 80")
 	r.page = pagetest.Open(t, "firewall.md", r.stranger, r.binary, r.binary)
 	r.run("skep tag busybox " + image)
 	return r
@@ -75,10 +76,11 @@ func (r *rig) ports() api.Ports {
 	return status.Ports
 }
 
-// listed returns the TCP ports that status shows as open to anyone, at the addresses that a stranger uses.
-func (r *rig) listed() (all []netip.AddrPort) {
+// listed returns the ports that status shows as open to anyone, at the addresses that a stranger uses.
+func (r *rig) listed(protocol string) (all []netip.AddrPort) {
 	for _, p := range r.ports().Open {
-		if p.Protocol != "tcp" || p.Reach != api.ReachAnyone {
+		isSilent := p.Name() == "7946/udp" // gossip answers only those who have its key
+		if p.Protocol != protocol || isSilent || p.Reach != api.ReachAnyone {
 			continue
 		}
 		if p.Private {
@@ -94,25 +96,31 @@ func (r *rig) listed() (all []netip.AddrPort) {
 	return all
 }
 
-func (r *rig) answers(at netip.AddrPort) bool {
+func (r *rig) answers(protocol string, at netip.AddrPort) bool {
 	return r.stranger.DoInNetwork(func() error {
-		c, err := net.DialTimeout("tcp", at.String(), time.Second/2)
+		c, err := net.DialTimeout(protocol, at.String(), time.Second/2)
 		if err != nil {
 			return err
 		}
-		return c.Close()
+		defer c.Close()
+		if protocol == "udp" {
+			_ = c.SetDeadline(time.Now().Add(time.Second / 2))
+			fmt.Fprint(c, "?")
+			_, err = c.Read(make([]byte, 1))
+		}
+		return err
 	}) == nil
 }
 
-// found returns the ports of Skep and of these tests at which the stranger gets a connection.
-func (r *rig) found() (all []netip.AddrPort) {
+// found returns the ports of Skep and of these tests at which the stranger gets an answer.
+func (r *rig) found(protocol string) (all []netip.AddrPort) {
 	var mu sync.Mutex
 	var dialing sync.WaitGroup
 	for _, n := range r.nodes {
 		for _, a := range []netip.Addr{n.Public(), n.Public6()} {
-			for _, port := range []uint16{22, 80, 443, 2376, 2377, 5432, 7946, 8080, 8082, 8084, 8086, 8088, 30000} {
+			for _, port := range []uint16{22, 80, 443, 2376, 2377, 4789, 5432, 7946, 8080, 8082, 8084, 8086, 8088, 8089, 30000} {
 				dialing.Go(func() {
-					if at := netip.AddrPortFrom(a, port); r.answers(at) {
+					if at := netip.AddrPortFrom(a, port); r.answers(protocol, at) {
 						mu.Lock()
 						defer mu.Unlock()
 						all = append(all, at)
@@ -126,12 +134,17 @@ func (r *rig) found() (all []netip.AddrPort) {
 	return all
 }
 
-// awaitOpen waits until status and the stranger agree at each address, and the ports are the wanted ones.
 func (r *rig) awaitOpen(want ...uint16) {
+	r.t.Helper()
+	r.await("tcp", want...)
+}
+
+// await waits until status and the stranger agree at each address, and the ports are the wanted ones.
+func (r *rig) await(protocol string, want ...uint16) {
 	r.t.Helper()
 	var listed, found []netip.AddrPort
 	if !nodetest.Eventually(func() bool {
-		listed, found = r.listed(), r.found()
+		listed, found = r.listed(protocol), r.found(protocol)
 		var numbers []uint16
 		for _, at := range found {
 			numbers = append(numbers, at.Port())
@@ -139,15 +152,56 @@ func (r *rig) awaitOpen(want ...uint16) {
 		slices.Sort(numbers)
 		return slices.Equal(listed, found) && slices.Equal(slices.Compact(numbers), want)
 	}) {
-		r.t.Fatalf("want the ports %v\nlisted %v\nfound  %v\n%s", want, listed, found, r.run("skep status"))
+		r.t.Fatalf("want the %s ports %v\nlisted %v\nfound  %v\n%s", protocol, want, listed, found, r.run("skep status"))
 	}
 }
 
 // reachOut checks that a container on each network gets an answer from the internet.
 func (r *rig) reachOut(networks ...string) {
 	r.t.Helper()
-	r.stranger.Shell(r.t, "echo hello >index.html; busybox httpd -p 80")
 	for _, network := range networks {
 		r.page.Find(r.run(fmt.Sprintf("skep run --rm --network %s busybox wget -qO- http://%s/", network, r.stranger.Public())), "(hello)")
+	}
+}
+
+// echo answers datagrams, which busybox cannot, at a port of a container, or of the machine if name is empty.
+func (r *rig) echo(name string, port int) {
+	r.t.Helper()
+	within := r.manager.DoInNetwork
+	if name != "" {
+		within = func(f func() error) error {
+			return r.manager.DoInside(strings.TrimSpace(r.run("skep ps -q -f name="+name)), f)
+		}
+	}
+	var socket net.PacketConn
+	if err := within(func() (err error) {
+		socket, err = net.ListenPacket("udp", fmt.Sprint(":", port))
+		return err
+	}); err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(func() { _ = socket.Close() })
+	go func() {
+		for data := make([]byte, 1); ; {
+			_, from, err := socket.ReadFrom(data)
+			if err != nil {
+				return
+			}
+			_, _ = socket.WriteTo(data, from)
+		}
+	}()
+}
+
+// open pastes the commands that status shows for some closed ports, after a prefix.
+func (r *rig) open(prefix string, names ...string) {
+	r.t.Helper()
+	named := func(p api.Port) bool { return slices.Contains(names, p.Name()) }
+	for _, p := range r.ports().Closed {
+		if named(p) {
+			r.manager.Shell(r.t, prefix+p.Hint)
+		}
+	}
+	if closed := r.ports().Closed; slices.ContainsFunc(closed, named) {
+		r.t.Fatalf("some of %s are still closed: %v", names, closed)
 	}
 }
