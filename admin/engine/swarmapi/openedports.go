@@ -59,7 +59,8 @@ func describeOpened(was, spec swarm.ServiceSpec, proxied bool, advice keepPrivat
 	before, after := openings(was, proxied), openings(spec, proxied)
 	var opened []swarm.PortConfig
 	var names []string
-	for _, p := range object.PortsOf(spec.EndpointSpec) {
+	byNumber := func(p, q swarm.PortConfig) int { return cmp.Compare(p.PublishedPort, q.PublishedPort) } // Docker's client shuffles a range
+	for _, p := range slices.SortedStableFunc(slices.Values(object.PortsOf(spec.EndpointSpec)), byNumber) {
 		name := openingName(p)
 		switch {
 		case after[name].ipv4 && !before[name].ipv4:

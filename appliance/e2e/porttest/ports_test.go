@@ -45,8 +45,8 @@ func TestUfw_OpensExactlyTheListedPorts(t *testing.T) {
 	r.await("udp")
 
 	r.manager.Shell(t, "ufw route allow proto tcp from 198.51.100.0/24 to any port 5432; ufw limit 2377/tcp; ufw allow 8086/udp")
-	r.open("", "8080/tcp", "8080/udp", "8082/tcp", "8084/tcp", "8084/udp", "8086/tcp")
-	r.await("udp", 8080, 8084, 8086)
+	r.open("", "8080/tcp", "8080/udp", "8082/tcp", "8084/tcp", "8086/tcp")
+	r.await("udp", 8080, 8086)
 	r.awaitOpen(22, 80, 443, 2377, 8080, 8082, 8084, 8086)
 	status := r.run("skep status")
 	for _, row := range []string{
@@ -56,11 +56,12 @@ func TestUfw_OpensExactlyTheListedPorts(t *testing.T) {
 		r.page.Find(status, "("+row+")")
 	}
 
+	r.manager.Shell(t, "ufw delete limit 2377/tcp") // it would ban a stranger who waits for the tasks
 	r.manager.PowerOff(t)
 	r.manager.PowerOn(t)
 	r.manager.Start(t)
 	r.run("skep start twin alone")
-	r.awaitOpen(80, 443, 2377, 8080, 8082, 8084)
+	r.awaitOpen(80, 443, 8080, 8082, 8084)
 }
 
 func TestDeploy_SaysOnceWhatItOpens(t *testing.T) {
@@ -110,10 +111,11 @@ func TestDeploy_SaysOnceWhatItOpens(t *testing.T) {
 	r.awaitOpen(2377, 7946)
 	r.await("udp")
 
+	silently(r.page.Find(r.run(create+"--name back --replicas 0 -p 8086:80 "+image), "run: (.*)") + " --detach")
 	silently("skep create -p 127.0.0.1:8088:80 busybox")
 	for command, what := range map[string]string{
-		"skep service rollback -d web":                                "port 8084/tcp",
-		"skep stack rollback --detach shop 1":                           "port 5432/tcp",
+		"skep service rollback -d back":                               "port 8086/tcp",
+		"skep stack rollback --detach shop 1":                         "port 5432/tcp",
 		create + "--name hosted --replicas 0 --network host " + image: "each port that it listens on",
 		create + "--replicas 0 -p 9000-9019:9000-9019 " + image:       "port 9000/tcp and 19 more",
 		"skep create -p 8088-8089:80-81/udp busybox":                  "port 8088/udp, port 8089/udp .* 127.0.0.1:8088:80/udp",
@@ -170,9 +172,9 @@ func TestFirewalld_OpensExactlyTheListedPorts(t *testing.T) {
 	r.typeNext(len(r.page.Left()), "firewall-cmd ", onBus)
 	r.awaitOpen(80, 443, 8080)
 	r.await("udp")
-	r.open(onBus, "8080/tcp", "8080/udp", "8084/tcp", "8086/tcp")
+	r.open(onBus, "8080/tcp", "8080/udp", "8084/tcp", "8084/udp", "8086/tcp")
 	r.awaitOpen(80, 443, 8080, 8084, 8086)
-	r.await("udp", 8080)
+	r.await("udp", 8080, 8084)
 	r.reachOut("bridge", "own")
 	r.manager.AwaitWell(t)
 }
