@@ -17,6 +17,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
+	"skep/store/tunnel"
 )
 
 const (
@@ -63,6 +64,9 @@ func add(ctx context.Context, docker command.Cli, request api.NewAddress) error 
 	var a api.Address
 	if err := apiclient.Post(ctx, docker.Client(), addresses, request, &a); err != nil {
 		return err
+	}
+	if at, err := netip.ParseAddr(a.Address); err == nil && tunnel.IsPublic(at) {
+		a.Notes = append(a.Notes, "the address opens its holder's ports to the internet, unless a firewall blocks that (see skep status)")
 	}
 	for _, note := range a.Notes {
 		_, _ = fmt.Fprintln(docker.Err(), "WARNING:", apiclient.Printable(note))

@@ -30,7 +30,7 @@ const few = (items) => (items.length > maxItems ? `${items.slice(0, maxItems).jo
 /** @param {Port} p */
 const addresses = (p) => list([few(p.Addresses), p.Private && badge('private')].filter(Boolean));
 /** @param {Port} p */
-const hint = (p) => p.Hint && h('code', p.Hint);
+const hint = (p) => p.Hint && h('code.long', p.Hint);
 /** @param {Port[]} all */
 const rows = (all = []) => all.map((p, id) => ({ id, ...p }));
 

@@ -15,17 +15,19 @@ import (
 const maxNamedPorts = 8
 
 // openedWarnings tells of the ports that a new container opens to strangers.
-func (a *ContainerAPI) openedWarnings(h *container.HostConfig) []string {
-	what, advice := describeOpened(h)
+func (a *ContainerAPI) openedWarnings(req container.CreateRequest) []string {
+	what, advice := describeOpened(req)
 	if what == "" || a.FacesInternet == nil || !a.FacesInternet() {
 		return nil
 	}
 	return []string{fmt.Sprintf("the container opens %s to anyone who reaches this node, unless a firewall blocks that (see skep status). To keep it private, %s", what, advice)}
 }
 
-func describeOpened(h *container.HostConfig) (what, advice string) {
+func describeOpened(req container.CreateRequest) (what, advice string) {
+	h := req.HostConfig
+	isTool := h.AutoRemove && req.AttachStdout // such as a shell, which seldom listens
 	switch {
-	case h.NetworkMode == "none", h.NetworkMode == "host" && h.AutoRemove: // the latter is how tools are run
+	case h.NetworkMode == "none", h.NetworkMode == "host" && isTool:
 		return "", ""
 	case h.NetworkMode == "host":
 		return "each port that it listens on", "let it listen on 127.0.0.1, or take it off the network host"

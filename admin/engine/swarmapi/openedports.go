@@ -12,7 +12,6 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/httproute"
 	"skep/store/httpspec"
@@ -28,8 +27,7 @@ type keepPrivate func(spec swarm.ServiceSpec, ports []swarm.PortConfig) string
 
 // openedWarnings tells of the ports that spec opens to strangers, and that old, which may be nil, did not.
 func (a *API) openedWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, advice keepPrivate) []string {
-	was := swarmstate.NameNetworks(s, cmp.Or(old, &object.Service{}).Spec)
-	text := describeOpened(was, swarmstate.NameNetworks(s, spec), httproute.Proxy(s) != nil, advice)
+	text := describeOpened(cmp.Or(old, &object.Service{}).Spec, spec, httproute.Proxy(s) != nil, advice)
 	if text == "" || !a.swarmFacesInternet(s) {
 		return nil
 	}

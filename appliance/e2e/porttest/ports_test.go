@@ -96,7 +96,7 @@ func TestDeploy_SaysOnceWhatItOpens(t *testing.T) {
 		}
 	}
 
-	r.run("skep address add 203.0.113.200")
+	r.page.Find(r.run("skep address add 203.0.113.200"), "(the address opens)")
 	if !nodetest.Eventually(func() bool { return strings.Contains(fmt.Sprint(r.listed("tcp")), "203.0.113.200:8080") }) {
 		t.Error("the floating address is not listed")
 	}
@@ -112,6 +112,7 @@ func TestDeploy_SaysOnceWhatItOpens(t *testing.T) {
 	r.await("udp")
 
 	silently(r.page.Find(r.run(create+"--name back --replicas 0 -p 8086:80 "+image), "run: (.*)") + " --detach")
+	silently("skep run --rm --network host busybox true")
 	silently("skep create -p 127.0.0.1:8088:80 busybox")
 	for command, what := range map[string]string{
 		"skep service rollback -d back":                               "port 8086/tcp",
@@ -121,7 +122,7 @@ func TestDeploy_SaysOnceWhatItOpens(t *testing.T) {
 		"skep create -p 8088-8089:80-81/udp busybox":                  "port 8088/udp, port 8089/udp .* 127.0.0.1:8088:80/udp",
 		"skep create -p 80 busybox":                                   "a free port for 80/tcp .* 127.0.0.1::80",
 		"skep create -P --expose 80 busybox":                          "each port that it exposes",
-		"skep create --network host busybox":                          "each port that it listens on",
+		"skep run -d --rm --network host busybox true":                "each port that it listens on",
 	} {
 		r.page.Find(r.run(command), "(opens "+what+")")
 	}
