@@ -8,11 +8,10 @@ import (
 	"net/netip"
 	"slices"
 
-	"skep/store/tunnel"
-
 	"skep/admin/api"
 	"skep/net/firewall"
 	"skep/net/link"
+	"skep/store/tunnel"
 )
 
 // listener is something that answers at a port.

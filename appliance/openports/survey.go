@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"skep/store/tunnel"
-
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
@@ -19,6 +17,7 @@ import (
 	"skep/net/link"
 	"skep/net/modules"
 	"skep/net/proxy"
+	"skep/store/tunnel"
 )
 
 const (

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"skep/store/tunnel"
-
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
@@ -17,6 +15,7 @@ import (
 	"skep/store/httpspec"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/tunnel"
 )
 
 // maxNamedPorts is how many newly opened ports a warning spells out.
