@@ -88,7 +88,10 @@ func planGuard(o Overlays, wrong wrongWay) (guard nft.Table) {
 	for _, card := range wrong.cards {
 		byCard = append(byCard, r.IfName(card).In(wrongWayName, source).Jump(wrongWayName))
 	}
+	// A container's packet leaves with this node's address, so only this node can tell it from a node's frame.
+	forwarded := []nft.Rule{r.In(guardName, source).Accept()}
 	for _, port := range slices.Sorted(maps.Keys(o.VNIs)) {
+		forwarded = append(forwarded, r.Proto(unix.IPPROTO_UDP).DestinationPort(port).In(guardName, destination).Drop())
 		for _, vni := range o.VNIs[port] {
 			drops = append(drops, r.Proto(unix.IPPROTO_UDP).DestinationPort(port).VNI(vni).Drop())
 		}
@@ -110,6 +113,7 @@ func planGuard(o Overlays, wrong wrongWay) (guard nft.Table) {
 	guard.Chains = []nft.Chain{
 		{Name: wrongWayName, Rules: slices.Concat(byDetour, drops)},
 		nft.BaseChain(guardName, "filter", nft.Input, 0, slices.Concat(byCard, fromNodes, drops)...),
+		nft.BaseChain(guardName+"-forward", "filter", nft.Forward, 0, forwarded...),
 	}
 	return guard
 }

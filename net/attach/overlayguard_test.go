@@ -152,3 +152,39 @@ func TestGuardOverlays_TakesNoFramesAtTheWrongCard(t *testing.T) {
 		})
 	}
 }
+
+func TestGuardOverlays_ForwardsNoContainersFrames(t *testing.T) {
+	needs.Program(t, "ip")
+	n, inside, peer := newNode(t, "90a4d3"), linktest.NewHost(t), linktest.NewHost(t)
+	script := fmt.Sprintf(`plug() {
+		ip link add to$1 type veth peer name eth9 netns $2; ip addr add 10.$1.0.1/24 dev to$1; ip link set to$1 up
+		nsenter --net=$2 sh -ec "ip addr add 10.$1.0.2/24 dev eth9; ip addr add 10.$1.0.3/24 dev eth9; ip link set eth9 up; ip route replace default via 10.$1.0.1"
+	}; plug 8 %s; plug 9 %s`, inside.Path, peer.Path)
+	if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	defer func() { _ = exec.Command("sh", "-c", "ip link del to8; ip link del to9").Run() }()
+	var socket *net.UDPConn
+	peer.Within(t, func() (err error) {
+		socket, err = net.ListenUDP("udp", &net.UDPAddr{Port: 4789})
+		return err
+	})
+	defer socket.Close()
+	container, node := netip.MustParseAddr("10.8.0.2"), netip.MustParseAddr("10.9.0.2")
+	routedNode := container.Next()
+	o := attach.Overlays{Local: node.Prev(), Nodes: []netip.Addr{node, routedNode}, VNIs: map[uint16][]uint32{4789: {7}}}
+	if err := n.GuardOverlays(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	for _, from := range []netip.Addr{container, routedNode} {
+		sender := dialFrom(t, inside.Path, from, node)
+		if _, err := sender.Write([]byte{8, 0, 0, 0, 0, 0, 9, 0}); err != nil {
+			t.Fatal(err)
+		}
+		sender.Close()
+	}
+	_ = socket.SetDeadline(time.Now().Add(time.Minute))
+	if _, from, err := socket.ReadFromUDPAddrPort(make([]byte, 8)); err != nil || from.Addr().Unmap() != routedNode {
+		t.Errorf("the first frame is from %v: %v", from, err)
+	}
+}
