@@ -30,6 +30,7 @@ func (n *node) openMembership(context.Context) error {
 		Dir:    n.dir.Path(),
 		Keys:   n.keys,
 		Links:  n.links,
+		Hosts:  n.cfg.Admin.Hosts,
 		Routed: func() []netip.Prefix { return n.routing().Subnets },
 		Fatal:  func(err error) { n.fatal <- err },
 		Logger: n.logger.With("part", "swarm"),

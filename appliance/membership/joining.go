@@ -134,6 +134,7 @@ func (m *Membership) joinOnce(ctx context.Context, j *joining) error {
 	}
 	var errs []error
 	tried := map[string]bool{}
+	var guesses []string
 	for queue := j.managers; len(queue) > 0; {
 		to := address.WithPort(queue[0])
 		queue = queue[1:]
@@ -146,8 +147,13 @@ func (m *Membership) joinOnce(ctx context.Context, j *joining) error {
 			return nil
 		}
 		if other, ok := errors.AsType[*control.NotLeader](err); ok && other.Leader.Addr != "" {
-			queue = slices.Concat([]string{other.Leader.Addr}, address.BySameCard(to, other.Others), queue)
+			more := append([]string{other.Leader.Addr}, address.BySameCard(to, address.Expand(ctx, append(other.Others, to)))...)
+			guesses = append(guesses, more...)
+			queue = slices.Concat(more, queue)
 			err = fmt.Errorf("%w, and advertises %s: if this machine cannot reach that, leave and join at the leader's public address", err, other.Leader.Addr)
+		}
+		if _, foreign := errors.AsType[*control.FingerprintError](err); foreign && slices.Contains(guesses, to) {
+			continue // seen from here, that address is another swarm's
 		}
 		if !isTemporary(err) {
 			return err

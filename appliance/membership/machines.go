@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -35,6 +34,7 @@ const (
 type machines struct {
 	mu      sync.Mutex
 	reports map[string]wire.Machine // guarded by mu; by node ID
+	reached []string                // guarded by mu; see noteReached
 }
 
 func (b *machines) put(snap *store.Snapshot, node string, m wire.Machine) {
@@ -47,12 +47,15 @@ func (b *machines) put(snap *store.Snapshot, node string, m wire.Machine) {
 		maps.DeleteFunc(b.reports, func(id string, _ wire.Machine) bool { return snap.Get(object.KindNode, id) == nil })
 	}
 	b.reports[node] = limited(m)
+	b.noteReached(b.reports[node].Reached)
 }
 
 func limited(m wire.Machine) wire.Machine {
 	return wire.Machine{
-		Addresses: slices.Clone(m.Addresses[:min(len(m.Addresses), maxAddresses)]),
-		Routed:    slices.Clone(m.Routed[:min(len(m.Routed), maxRouted)]),
+		Addresses: firstOf(m.Addresses, maxAddresses),
+		Routed:    firstOf(m.Routed, maxRouted),
+		Hosts:     firstOf(m.Hosts, maxCandidates),
+		Reached:   firstOf(m.Reached, maxCandidates),
 	}
 }
 
@@ -91,7 +94,9 @@ func (s *clusterSession) machine(ctx context.Context) (m wire.Machine) {
 	}
 	if s.isManager() {
 		m.Addresses = s.controlAddresses(ctx)
+		m.Hosts = s.cfg.Hosts
 	}
+	m.Reached = s.peers.reached()
 	return limited(m)
 }
 
@@ -126,7 +131,7 @@ func (s *clusterSession) takeMachine(_ context.Context, from pki.Node, m *wire.M
 		return nil, err
 	}
 	s.machines.put(snap, from.ID, *m)
-	reply := &wire.MachineReply{Addresses: map[string][]string{}, Up: map[string]string{}, Nodes: snap.Nodes.Len()}
+	reply := &wire.MachineReply{Addresses: map[string][]string{}, Up: map[string]string{}, Nodes: snap.Nodes.Len(), Candidates: s.candidates(snap)}
 	leads := s.Leading() == nil // a follower's state may be old
 	for n := range snap.Managers() {
 		reply.Addresses[n.ID] = s.machines.addresses(n.ID)

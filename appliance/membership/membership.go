@@ -36,6 +36,8 @@ type Config struct {
 	Dir   string
 	Keys  *identity.Keystore
 	Links func() ([]address.Link, error)
+	// Hosts is admin.hosts of the node file. It may be empty.
+	Hosts []string
 	// Routed returns the subnets that the machine has routes to. It may be nil.
 	Routed func() []netip.Prefix
 	// Fatal takes a failure of the disk after which the process must end at once.

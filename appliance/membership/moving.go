@@ -46,7 +46,7 @@ func (s *clusterSession) keepCards(ctx context.Context, at address.Set) {
 		return
 	}
 	old, _ := s.cards.get()
-	now := address.Cards{Advertise: old.Advertise.Using(at.Advertise.Addr(), links), DataPath: old.DataPath.Using(at.DataPath, links)}
+	now := s.chooser().CardsAt(at, s.cfg.Keys.State(), links)
 	if now == old {
 		return
 	}

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"skep/appliance/membership/address"
+
 	"skep/appliance/wire"
 )
 
@@ -105,7 +107,27 @@ func (p *peers) detourIPs() map[string]netip.Addr {
 	defer p.mu.Unlock()
 	all := map[string]netip.Addr{}
 	for node, d := range p.detours {
-		all[node] = d.ip
+		if d.ip.IsValid() { // a name has none until it is dialled
+			all[node] = d.ip
+		}
+	}
+	return all
+}
+
+// reached returns the managers' further addresses. A name counts with the IP address that it has led to.
+func (p *peers) reached() (all []netip.AddrPort) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, q := range p.all {
+		for _, addr := range p.others[q.NodeID] {
+			ip := ipOf(addr)
+			if d := p.detours[q.NodeID]; d.addr == addr {
+				ip = d.ip
+			}
+			if _, port, err := address.SplitPort(addr); err == nil && ip.IsValid() {
+				all = append(all, netip.AddrPortFrom(ip, port))
+			}
+		}
 	}
 	return all
 }

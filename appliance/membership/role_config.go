@@ -51,7 +51,7 @@ func (s *clusterSession) roleConfig() managerrole.Config {
 		Cluster: s.cluster, NodeID: s.node, Keys: s.cfg.Keys, Replicas: s.replicas, Dialer: s.dialer,
 		Session: managerrole.Session{
 			Identity: s.currentIdentity, Expired: s.expired, Renew: s.requestRenewal,
-			Managers: s.peers.list, ManagersToTry: s.peers.inOrder, SetManagers: s.setManagers, Resolve: s.resolve, Addresses: s.machines.addresses,
+			Managers: s.peers.list, ManagersToTry: s.peers.inOrder, SetManagers: s.setManagers, Resolve: s.resolve, Addresses: s.addressesToJoin,
 			ListenUDP: s.listenUDP, Accepted: s.markAccepted, Superseded: s.problem.set,
 		},
 		Manager: manager.Config{

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"skep/admin/config"
+
 	"github.com/containerd/errdefs"
 
 	"skep/appliance/membership/address"
@@ -45,6 +47,9 @@ type survey struct {
 	failingSince map[string]time.Time // by node ID
 	nodes        int                  // the size of the swarm
 	detours      map[string]netip.Addr
+	candidates   []string // of the last replies
+	answeredAt   string   // where one of those came from
+	nextSearch   time.Time
 }
 
 func (s *clusterSession) newSurvey() *survey {
@@ -54,6 +59,7 @@ func (s *clusterSession) newSurvey() *survey {
 func (v *survey) run(ctx context.Context) {
 	var sent wire.Machine
 	var last time.Time
+	v.postponeSearch()
 	for wanted := true; ; v.publishAddresses(ctx) {
 		select {
 		case <-ctx.Done():
@@ -64,8 +70,10 @@ func (v *survey) run(ctx context.Context) {
 		}
 		if !v.session.agent.Connected() { // that is a problem of its own
 			v.judge(nil, nil, time.Now())
+			v.searchAlone(ctx)
 			continue
 		}
+		v.postponeSearch()
 		if time.Since(last) < time.Duration(v.nodes)*surveyPerNode {
 			continue
 		}
@@ -96,10 +104,14 @@ func (v *survey) reportToAll(ctx context.Context, m *wire.Machine) bool {
 		}
 		v.nodes = cmp.Or(reply.Nodes, v.nodes)
 		maps.Copy(up, reply.Up)
+		v.candidates = firstOf(config.Union(reply.Candidates, v.candidates...), 2*maxCandidates)
+		if addrs := v.session.peers.Addresses(managers[i]); len(addrs) > 0 {
+			v.answeredAt = addrs[0]
+		}
 	}
 	v.judge(silent, up, time.Now())
 	if len(v.failingSince) > 0 {
-		v.identifyGiven(ctx)
+		v.session.identify(ctx, v.toTry())
 	}
 	return len(silent) == 0
 }
@@ -157,17 +169,27 @@ func (v *survey) endDetourOfSession(to wire.Peer) {
 	}
 }
 
-// identifyGiven finds out which managers have the given addresses. One behind NAT cannot report its public address.
-func (v *survey) identifyGiven(ctx context.Context) {
-	var calls sync.WaitGroup
-	for _, addr := range v.given {
-		calls.Go(func() {
-			if n, err := v.session.currentIdentity().Identify(ctx, address.WithPort(addr)); err == nil {
-				v.session.peers.learn(n.ID, address.WithPort(addr))
-			}
-		})
+// toTry returns the given addresses, and the candidates that the node would reach by its card.
+func (v *survey) toTry() []string {
+	return slices.Concat(v.given, address.BySameCard(v.answeredAt, v.candidates))
+}
+
+// searchAlone looks for managers while the node has no session: the only one that it reached may have died before it
+// knew the others. It leaves out the addresses that the agent tries anyway.
+func (v *survey) searchAlone(ctx context.Context) {
+	if time.Now().Before(v.nextSearch) {
+		return
 	}
-	calls.Wait()
+	known := v.session.peers.stored()
+	v.session.identify(ctx, slices.DeleteFunc(v.toTry(), func(addr string) bool {
+		return slices.ContainsFunc(known, func(p wire.Peer) bool { return p.Addr == address.WithPort(addr) })
+	}))
+	v.postponeSearch()
+}
+
+// postponeSearch waits longer in a large swarm, whose managers have enough to do after an election.
+func (v *survey) postponeSearch() {
+	v.nextSearch = time.Now().Add(max(unreachedAfter, time.Duration(v.nodes)*surveyPerNode))
 }
 
 // judge decides which of the silent managers are this node's problem. up is [wire.MachineReply.Up].

@@ -9,6 +9,10 @@ type Machine struct {
 	Addresses []netip.AddrPort
 	// Routed are the subnets that the machine has routes to.
 	Routed []netip.Prefix
+	// Hosts are the names and addresses at which users reach the node, if it is a manager.
+	Hosts []string
+	// Reached are the addresses that the node has for managers, beside the advertised ones.
+	Reached []netip.AddrPort
 }
 
 // MachineReply is a manager's answer to a [Machine].
@@ -19,4 +23,6 @@ type MachineReply struct {
 	Up map[string]string
 	// Nodes is the size of the swarm. The larger it is, the less often nodes report.
 	Nodes int
+	// Candidates are further addresses, as host:port, at which some manager may answer.
+	Candidates []string
 }

@@ -16,6 +16,7 @@ type Interface struct {
 	Name      string
 	Up        bool
 	MTU       int
+	MAC       string
 	Addresses []netip.Addr
 }
 
@@ -38,7 +39,7 @@ func Interfaces() ([]Interface, error) {
 	out := make([]Interface, 0, len(links))
 	for _, l := range links {
 		a := l.Attrs()
-		i := Interface{Name: a.Name, Up: a.Flags&net.FlagUp != 0, MTU: a.MTU}
+		i := Interface{Name: a.Name, Up: a.Flags&net.FlagUp != 0, MTU: a.MTU, MAC: a.HardwareAddr.String()}
 		for _, has := range addrs {
 			if p, ok := prefix(has.IPNet); ok && has.LinkIndex == a.Index && !IsFloating(has) {
 				i.Addresses = append(i.Addresses, p.Addr())

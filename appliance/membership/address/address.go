@@ -30,6 +30,7 @@ const (
 type Link struct {
 	Name  string
 	Addrs []netip.Addr
+	MAC   string
 }
 
 // MachineLinks lists the interfaces that are up, other than those that the
@@ -42,7 +43,7 @@ func MachineLinks(own func(name string) bool) ([]Link, error) {
 	var links []Link
 	for _, i := range interfaces {
 		if i.Up && !own(i.Name) {
-			links = append(links, Link{Name: i.Name, Addrs: slices.DeleteFunc(i.Addresses, netip.Addr.IsLinkLocalUnicast)})
+			links = append(links, Link{Name: i.Name, MAC: i.MAC, Addrs: slices.DeleteFunc(i.Addresses, netip.Addr.IsLinkLocalUnicast)})
 		}
 	}
 	return links, nil

@@ -7,11 +7,11 @@ import (
 
 func TestResolveAddresses(t *testing.T) {
 	addr := netip.MustParseAddr
-	lo := Link{"lo", []netip.Addr{addr("127.0.0.1"), addr("::1")}}
-	eth := Link{"eth0", []netip.Addr{addr("10.0.0.1"), addr("fd00::1")}}
-	two := Link{"eth1", []netip.Addr{addr("10.0.1.1"), addr("10.0.1.2")}}
-	six := Link{"eth2", []netip.Addr{addr("fd00::2")}}
-	none := Link{"eth3", nil}
+	lo := Link{Name: "lo", Addrs: []netip.Addr{addr("127.0.0.1"), addr("::1")}}
+	eth := Link{Name: "eth0", Addrs: []netip.Addr{addr("10.0.0.1"), addr("fd00::1")}}
+	two := Link{Name: "eth1", Addrs: []netip.Addr{addr("10.0.1.1"), addr("10.0.1.2")}}
+	six := Link{Name: "eth2", Addrs: []netip.Addr{addr("fd00::2")}}
+	none := Link{Name: "eth3", Addrs: nil}
 	tests := []struct {
 		name              string
 		listen, advertise string
@@ -55,8 +55,8 @@ func TestResolveAddresses(t *testing.T) {
 
 func TestResolveDataPath(t *testing.T) {
 	addr := netip.MustParseAddr
-	eth := Link{"eth0", []netip.Addr{addr("10.0.0.1")}}
-	two := Link{"eth1", []netip.Addr{addr("10.0.1.1"), addr("10.0.1.2")}}
+	eth := Link{Name: "eth0", Addrs: []netip.Addr{addr("10.0.0.1")}}
+	two := Link{Name: "eth1", Addrs: []netip.Addr{addr("10.0.1.1"), addr("10.0.1.2")}}
 	const usage = "data path address must be a non-zero IP address or network interface (without a port number)"
 	tests := []struct{ name, text, want string }{
 		{"nothing said", "", "192.0.2.1"},

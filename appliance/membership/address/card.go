@@ -1,6 +1,7 @@
 package address
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/netip"
 	"os"
@@ -16,6 +17,22 @@ import (
 type Card struct {
 	Name string
 	Addr netip.Addr
+	// A reboot may rename cards, or swap their names. MAC finds this one again, and is empty unless no other had
+	// it, as a VLAN's parent does. Requested is the name by which the user has chosen it.
+	MAC, Requested string
+}
+
+func (c Card) isCalled(name string) bool {
+	return name != "" && (name == c.Name || name == c.Requested)
+}
+
+// nameOf returns the name of the only link with a MAC, or "".
+func nameOf(mac string, links []Link) string {
+	with := slices.DeleteFunc(slices.Clone(links), func(l Link) bool { return l.MAC != mac })
+	if mac == "" || len(with) != 1 {
+		return ""
+	}
+	return with[0].Name
 }
 
 // Cards are those of the advertised address and of the data path. One is zero until the machine has had the
@@ -42,12 +59,20 @@ func (c Cards) Save(path string) error {
 	return durable.ReplaceFile(path, text, 0o600)
 }
 
-// Using returns the card of a node that uses addr now. It is still c while c's address is away.
-func (c Card) Using(addr netip.Addr, links []Link) Card {
+// using returns the card of a node that uses addr now. It is still c while c's address is away.
+func (c Card) using(addr netip.Addr, requested string, links []Link) Card {
 	for _, l := range links {
-		if slices.Contains(l.Addrs, addr) {
-			return Card{Name: l.Name, Addr: addr}
+		if !slices.Contains(l.Addrs, addr) {
+			continue
 		}
+		now := Card{Name: l.Name, Addr: addr}
+		if nameOf(l.MAC, links) != "" {
+			now.MAC = l.MAC
+		}
+		if requested == l.Name || c.isCalled(requested) {
+			now.Requested = requested
+		}
+		return now
 	}
 	if c.Addr == addr {
 		return c
@@ -62,9 +87,10 @@ func (c Card) Using(addr netip.Addr, links []Link) Card {
 // most leading bits with was. If the card is not known, an address in the same /16 is taken to be on it.
 func (c Card) Successor(was netip.Addr, links []Link) netip.Addr {
 	var candidates []netip.Addr
+	name := cmp.Or(nameOf(c.MAC, links), c.Name)
 	for _, l := range links {
 		for _, a := range l.Addrs {
-			onCard := l.Name == c.Name || c.Name == "" && netip.PrefixFrom(was, 16).Contains(a)
+			onCard := l.Name == name || name == "" && netip.PrefixFrom(was, 16).Contains(a)
 			alike := tunnel.IsPublic(a) == tunnel.IsPublic(was)
 			if a == was || onCard && alike {
 				candidates = append(candidates, a)

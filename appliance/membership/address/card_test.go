@@ -9,12 +9,13 @@ import (
 	"skep/pki/identity"
 )
 
-// chooserOf reads links such as "eth0=10.0.0.5 eth1=203.0.113.5".
+// chooserOf reads links such as "eth0=10.0.0.5 eth1=203.0.113.5". A slash and a MAC may follow a name.
 func chooserOf(text string, cards Cards) *Chooser {
 	var links []Link
 	for field := range strings.FieldsSeq(text) {
 		name, addr, _ := strings.Cut(field, "=")
-		links = append(links, Link{Name: name, Addrs: []netip.Addr{netip.MustParseAddr(addr)}})
+		name, mac, _ := strings.Cut(name, "/")
+		links = append(links, Link{Name: name, MAC: mac, Addrs: []netip.Addr{netip.MustParseAddr(addr)}})
 	}
 	return &Chooser{Cards: cards, Links: func() ([]Link, error) { return links, nil }, Logger: slog.New(slog.DiscardHandler)}
 }
@@ -49,5 +50,29 @@ func TestCurrent_KeepsTheDataPathOffThePublicCard(t *testing.T) {
 	got, err := chooserOf("eth0=203.0.113.5", Cards{DataPath: vpn}).Current(t.Context(), identity.State{Advertise: "203.0.113.5:2377", DataPathAs: "wg0"})
 	if err != nil || got.DataPath != vpn.Addr {
 		t.Errorf("got %v, %v, want %s", got.DataPath, err, vpn.Addr)
+	}
+}
+
+func TestCurrent_KnowsItsCardUnderAnotherName(t *testing.T) {
+	const plain = "eth0/a=10.0.0.5 eth1/b=203.0.113.5"
+	for name, c := range map[string]struct{ before, after, want string }{
+		"the names are swapped":        {before: plain, after: "eth1/a=10.0.0.5 eth0/b=203.0.113.5", want: "10.0.0.5"},
+		"a new name and a new lease":   {before: plain, after: "ens3/a=10.0.0.9 ens4/b=203.0.113.5", want: "10.0.0.9"},
+		"the card was replaced":        {before: plain, after: "eth0/c=10.0.0.9 eth1/b=203.0.113.5", want: "10.0.0.9"},
+		"only a VLAN's parent is left": {before: "eth0/a=10.0.0.5 eth1/a=10.0.1.5", after: "eth1/a=10.0.1.5", want: "10.0.0.5"},
+	} {
+		st := identity.State{Advertise: "10.0.0.5:2377", AdvertiseAs: "eth0", DataPathAs: "eth0"}
+		var cards Cards
+		var at Set
+		for _, text := range []string{c.before, c.after, c.after} { // the last look finds the record of the new name
+			chooser := chooserOf(text, cards)
+			links, _ := chooser.Links()
+			at, _ = chooser.Current(t.Context(), st)
+			st.Advertise = at.Advertise.String()
+			cards = chooser.CardsAt(at, st, links)
+		}
+		if at.Advertise.Addr().String() != c.want || at.DataPath.String() != c.want {
+			t.Errorf("%s: got %v, want %s", name, at, c.want)
+		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"time"
 
 	"skep/admin/config"
 	"skep/pki/identity"
@@ -77,7 +78,7 @@ func localAddressTo(remote string) netip.Addr {
 		return netip.Addr{}
 	}
 	// This sends nothing: the kernel only chooses a route.
-	c, err := net.Dial("udp", WithPort(remote)) //nolint:noctx // sends nothing and waits for nobody
+	c, err := (&net.Dialer{Timeout: lookupTime}).Dial("udp", WithPort(remote))
 	if err != nil {
 		return netip.Addr{}
 	}
@@ -87,6 +88,26 @@ func localAddressTo(remote string) netip.Addr {
 		return netip.Addr{}
 	}
 	return local.AddrPort().Addr().Unmap()
+}
+
+// lookupTime limits the wait for DNS.
+const lookupTime = 5 * time.Second
+
+// Expand returns some addresses with ports and without repetition. After a name with several IP addresses it adds
+// those: each may be another manager, and a connection to the name would always lead to the same.
+func Expand(ctx context.Context, addrs []string) (all []string) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTime)
+	defer cancel()
+	for _, addr := range addrs {
+		all = config.Union(all, WithPort(addr))
+		host, port, _ := SplitPort(addr) // a connection reports these errors
+		if ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host); len(ips) > 1 {
+			for _, ip := range ips {
+				all = config.Union(all, netip.AddrPortFrom(ip.Unmap(), port).String())
+			}
+		}
+	}
+	return all
 }
 
 // BySameCard returns those of some remote addresses to which this machine connects from the same address as to known.
@@ -109,13 +130,22 @@ func (c *Chooser) Current(ctx context.Context, st identity.State) (a Set, err er
 		return a, err
 	}
 	dataPath := cmp.Or(c.File.DataPath.Address, st.DataPathAs)
-	if card := c.Cards.DataPath; dataPath != "" && dataPath == card.Name {
+	if card := c.Cards.DataPath; card.isCalled(dataPath) {
 		a.DataPath = card.Successor(card.Addr, links)
 	} else if a.DataPath, err = resolveDataPath(dataPath, a.Advertise.Addr(), links); err != nil {
 		c.Logger.WarnContext(ctx, "no data path address of its own", "err", err)
 		a.DataPath = a.Advertise.Addr()
 	}
 	return a, nil
+}
+
+// CardsAt returns the cards of a node that uses these addresses now.
+func (c *Chooser) CardsAt(at Set, st identity.State, links []Link) Cards {
+	advertise, _, _ := SplitPort(cmp.Or(c.File.Advertise, st.AdvertiseAs)) // an invalid text names no card
+	return Cards{
+		Advertise: c.Cards.Advertise.using(at.Advertise.Addr(), advertise, links),
+		DataPath:  c.Cards.DataPath.using(at.DataPath, cmp.Or(c.File.DataPath.Address, st.DataPathAs), links),
+	}
 }
 
 func (c *Chooser) currentAdvertise(st identity.State, listen netip.AddrPort, links []Link) (netip.AddrPort, error) {
@@ -132,7 +162,7 @@ func (c *Chooser) currentAdvertise(st identity.State, listen netip.AddrPort, lin
 	if err != nil { // the card is away, or has no single address
 		now = was
 	}
-	if name, _, _ := SplitPort(requested); name != "" && name == c.Cards.Advertise.Name {
+	if name, _, _ := SplitPort(requested); c.Cards.Advertise.isCalled(name) {
 		return netip.AddrPortFrom(successor, now.Port()), nil
 	}
 	return now, nil
