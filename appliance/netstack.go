@@ -127,6 +127,7 @@ func (p *netStack) Open(ctx context.Context) (err error) {
 		Name:     func(id string) string { return p.cfg.ContainerName(ctx, id) },
 		Names:    p.Names.SetLocal,
 		Publish:  p.cfg.Publish,
+		OnlyIPv6: onlyIPv6,
 		Confined: p.cfg.Membership.Rehearsal,
 		Logger:   logger,
 	})

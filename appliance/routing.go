@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"skep/admin/problems"
-	"skep/appliance/membership/address"
 	"skep/net/link"
 )
 
@@ -19,16 +18,23 @@ func (n *node) routing() link.Routing {
 }
 
 func (n *node) routingFacts() problems.Routing {
-	r := n.routing()
-	return problems.Routing{
-		Routed: r.Subnets, Bridges: n.network.Own.BridgeSubnets(),
-		OnlyIPv6: r.Default6 && !r.Default4 && n.hasPublicIPv6() && len(n.network.Own.Attachments()) > 0,
+	r := problems.Routing{Routed: n.routing().Subnets, Bridges: n.network.Own.BridgeSubnets()}
+	if onlyIPv6() {
+		r.Offline = n.network.Own.WithoutIPv6()
 	}
+	return r
 }
 
-// hasPublicIPv6 is false on an isolated network, whose router may announce a default route all the same.
-func (n *node) hasPublicIPv6() bool {
+// onlyIPv6 reports whether the machine reaches the internet by nothing else. After an error it reports false.
+func onlyIPv6() bool {
+	if uplink, err := link.DefaultDevice(); err != nil || uplink != nil { // the usual case is decided cheaply
+		return false
+	}
+	if r, _ := link.ReadRouting(func(string) bool { return false }); r.Default4 || !r.Default6 {
+		return false
+	}
+	// The router of an isolated network may announce a default route all the same.
 	public := netip.MustParsePrefix("2000::/3")
-	links, _ := n.links() // without them nothing is reported
-	return slices.ContainsFunc(links, func(l address.Link) bool { return slices.ContainsFunc(l.Addrs, public.Contains) })
+	assigned, _ := link.AllAssigned()
+	return slices.ContainsFunc(assigned, func(a link.Assigned) bool { return public.Contains(a.Prefix.Addr()) })
 }

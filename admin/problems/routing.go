@@ -13,8 +13,8 @@ type Routing struct {
 	// Routed are the subnets that it reaches by its cards, and Bridges those of its bridge networks, by name.
 	Routed  []netip.Prefix
 	Bridges map[string][]netip.Prefix
-	// OnlyIPv6 is set if it has containers, and reaches the internet only by IPv6.
-	OnlyIPv6 bool
+	// Offline are the bridge networks whose containers have only IPv4, if the machine has only IPv6.
+	Offline []string
 }
 
 // Overlay is a network of the swarm.
@@ -78,13 +78,13 @@ func collidingBridges(f Facts) (all []Problem) {
 	return all
 }
 
-func onlyIPv6(f Facts) []Problem {
-	if !f.Machine.Routing.OnlyIPv6 {
-		return nil
+func onlyIPv6(f Facts) (all []Problem) {
+	for _, name := range f.Machine.Routing.Offline {
+		all = append(all, New(OnlyIPv6, "", name).WithPart(name).
+			WithDetails("put them on a network that is created with --ipv6, or with enable_ipv6: true in a Compose file").
+			WithHint("skep network inspect "+quoted(name)+"  # shows its containers"))
 	}
-	return []Problem{New(OnlyIPv6, "").
-		WithDetails("give the machine a default route for IPv4, by an address or a NAT gateway, or put the services that call other servers on the network host").
-		WithHint("ip route  # shows the routes for IPv4")}
+	return all
 }
 
 // lostManagers finds the managers whose election would cut this node off.

@@ -338,8 +338,8 @@ var machineGroups = []group{
 		},
 		{
 			Kind: OnlyIPv6, Severity: Warning, Subject: OfNode,
-			Sentence: "this machine reaches the internet only by IPv6, and tasks leave it only by IPv4, so they reach no server there",
-			Meaning:  "The machine has [only IPv6](networks.md#machines-with-only-ipv6).",
+			Sentence: "this machine reaches the internet only by IPv6, and the containers on network %s have only IPv4",
+			Meaning:  "The machine has [only IPv6](networks.md#machines-with-only-ipv6), and a bridge network has none.",
 		},
 		{
 			Kind: NodeBehindNAT, Severity: Warning, Subject: OfNode,

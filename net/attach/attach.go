@@ -50,12 +50,15 @@ type Config struct {
 	// Confined reports whether containers must not reach anything outside their bridge. A change
 	// takes effect before the next endpoint is connected. It may be nil.
 	Confined func() bool
+	// OnlyIPv6 reports whether the machine reaches the internet by nothing else. It may be nil.
+	OnlyIPv6 func() bool
 	Logger   *slog.Logger
 }
 
 // Attach manages the attachments of a node.
 type Attach struct {
 	confinement confinement
+	outbound6   outbound6
 
 	name   func(id string) string
 	log    *slog.Logger
@@ -111,6 +114,7 @@ func Open(ctx context.Context, c Config) (*Attach, error) {
 	a := &Attach{
 		name: c.Name, log: c.Logger, scope: c.Scope, ranges: c.Ranges, names: c.Names, events: c.Publish, confinement: confinement{ask: c.Confined},
 		definitions: LocalStore(filepath.Join(c.Dir, "local")), networks: map[string]*nodeNetwork{},
+		outbound6:    outbound6{needed: c.OnlyIPv6},
 		besideDocker: filepath.Join(c.Dir, besideDockerFile),
 		store:        recordStore{filepath.Join(c.RunDir, "attach"), filepath.Join(c.RunDir, "netns")},
 		filter:       make(chan *filter, 1), removing: make(chan struct{}, 1),
@@ -150,6 +154,7 @@ func (a *Attach) open(ctx context.Context, c Config) (err error) {
 		// The node needs this bridge, even if the user's ranges have no room for it.
 		Ranges: slices.Concat(c.Ranges, ipam.NodeRanges()),
 		Dir:    c.Dir, Name: name, Wanted: c.Subnet, Link: a.link, Taken: Allocated(defs), Busy: anyOnBridge(found),
+		Subnet6: a.uniqueLocal("::/64"),
 	})
 	if err != nil {
 		return err
@@ -186,7 +191,8 @@ func (a *Attach) Close() error {
 // restart of the machine does. The networks' files stay, so the next [Open] has the
 // networks again. The Attach cannot be used afterwards.
 func (a *Attach) Destroy(ctx context.Context) error {
-	if err := errors.Join(a.Retain(ctx, nil), a.GuardOverlays(ctx, Overlays{})); err != nil {
+	a.bridge.hasIPv6.Store(false)
+	if err := errors.Join(a.Retain(ctx, nil), a.GuardOverlays(ctx, Overlays{}), a.publish(ctx)); err != nil {
 		return err
 	}
 	for _, n := range a.allNetworks() {

@@ -44,6 +44,7 @@ func (a *Attach) Connect(ctx context.Context, e endpoint.Endpoint) (endpoint.Att
 	if err := a.confinement.follow(ctx, a.publish); err != nil {
 		return endpoint.Attachment{}, err
 	}
+	_ = a.startIPv6(ctx) // the container starts without it, and Repair reports why
 	e = withDefaultNetwork(e)
 	done, err := a.lockEndpoint(ctx, e.ID)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -36,6 +37,8 @@ type BridgeConfig struct {
 	Taken []netip.Prefix
 	// Busy is set if there are endpoints, so that the subnet cannot be changed.
 	Busy bool
+	// Subnet6 is the subnet that the bridge gets on a machine with only IPv6.
+	Subnet6 netip.Prefix
 }
 
 // defaultBridge is the node's own network.
@@ -51,6 +54,9 @@ type defaultBridge struct {
 	Refused error
 
 	link *link.Conn
+	// subnet6 is in use while hasIPv6 is set: see outbound6.go.
+	subnet6 netip.Prefix
+	hasIPv6 atomic.Bool
 }
 
 // choice is the content of the file on disk.
@@ -77,6 +83,11 @@ func openBridge(ctx context.Context, c BridgeConfig) (*defaultBridge, error) {
 	if err != nil {
 		return nil, err
 	}
+	connected, err := c.Link.ConnectedSubnets()
+	if err != nil {
+		return nil, err
+	}
+	b.hasIPv6.Store(slices.Contains(connected, b.subnet6)) // running containers may use it
 	_, err = b.Ensure()
 	return b, err
 }
@@ -137,7 +148,7 @@ func choose(c BridgeConfig) (*defaultBridge, error) {
 	}
 	return &defaultBridge{
 		Name: c.Name, Subnet: ch.Subnet, Gateway: ch.Subnet.Addr().Next(), MTU: mtu,
-		IDs: ch.IDs, Created: ch.Created, Refused: c.refusal(subnet, taken), link: c.Link,
+		IDs: ch.IDs, Created: ch.Created, Refused: c.refusal(subnet, taken), link: c.Link, subnet6: c.Subnet6,
 	}, nil
 }
 
@@ -168,9 +179,14 @@ func (b *defaultBridge) Ensure() (made bool, err error) {
 	if err := link.Sysctl("net/ipv4/ip_forward", "1"); err != nil {
 		return false, err
 	}
-	return b.link.EnsureBridge(link.Bridge{
-		Name: b.Name, Address: netip.PrefixFrom(b.Gateway, b.Subnet.Bits()), MAC: ipam.MAC(b.Gateway), MTU: b.MTU,
-	})
+	want := link.Bridge{Name: b.Name, Address: netip.PrefixFrom(b.Gateway, b.Subnet.Bits()), MAC: ipam.MAC(b.Gateway), MTU: b.MTU}
+	if b.hasIPv6.Load() {
+		want.Address6 = b.address6(b.Gateway)
+		if err := link.ForwardIPv6(); err != nil {
+			return false, err
+		}
+	}
+	return b.link.EnsureBridge(want)
 }
 
 // Remove removes the device.

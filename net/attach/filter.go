@@ -71,6 +71,9 @@ func (a *Attach) publish(ctx context.Context) error {
 func (a *Attach) plan() tables {
 	all := a.local
 	all.Confined = a.confinement.wanted()
+	if a.bridge.hasIPv6.Load() {
+		all.Subnet6 = a.bridge.subnet6
+	}
 	for _, n := range a.allNetworks() {
 		if n.bridge == "" || n.Name == onBridge {
 			continue

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"skep/net/link"
+
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/network"
@@ -53,11 +55,14 @@ func (a *Attach) CreateNetwork(ctx context.Context, req network.CreateRequest) (
 	return n.ID, nil
 }
 
+// uniqueLocal completes a prefix of unique local addresses (RFC 4193) that has the scope as its global ID.
+func (a *Attach) uniqueLocal(rest string) netip.Prefix {
+	return netip.MustParsePrefix("fd" + a.scope[:2] + ":" + a.scope[2:] + rest)
+}
+
 // define checks a request against the node's networks and the machine.
 func (a *Attach) define(req network.CreateRequest) (_ *nodeNetwork, err error) {
-	// Unique local addresses (RFC 4193), with the scope as their global ID.
-	ula := netip.MustParsePrefix("fd" + a.scope[:2] + ":" + a.scope[2:] + ":1::/48")
-	node := LocalNode{Ranges4: a.ranges, Ranges6: []ipam.Range{{Base: ula, Bits: 64}}}
+	node := LocalNode{Ranges4: a.ranges, Ranges6: []ipam.Range{{Base: a.uniqueLocal(":1::/48"), Bits: 64}}}
 	for _, n := range a.allNetworks() {
 		node.Networks = append(node.Networks, n.LocalNetwork)
 	}
@@ -69,7 +74,16 @@ func (a *Attach) define(req network.CreateRequest) (_ *nodeNetwork, err error) {
 	}
 	id := make([]byte, 32)
 	_, _ = rand.Read(id) // never fails
-	def, err := DefineLocal(req, hex.EncodeToString(id), time.Now().UTC(), node)
+	routing, err := link.ReadRouting(a.HasBridge)
+	if err != nil {
+		return nil, err
+	}
+	withVPNs := node
+	withVPNs.Routed = slices.Concat(node.Routed, routing.Subnets)
+	def, err := DefineLocal(req, hex.EncodeToString(id), time.Now().UTC(), withVPNs)
+	if err != nil { // the routing table of a VPN may claim all private addresses
+		def, err = DefineLocal(req, hex.EncodeToString(id), time.Now().UTC(), node)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,11 @@ func (a *Attach) plug(old, next *record, hairpin bool) error {
 			return errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
 		}
 	}
-	return route(old, next)
+	if err := route(old, next); err != nil {
+		return err
+	}
+	_ = a.plugIPv6(next) // the container starts without it, and Repair reports why
+	return nil
 }
 
 func (a *Attach) addDevice(d endpoint.Device, l endpoint.Local, hairpin bool) error {

@@ -139,7 +139,7 @@ func interfaceName(e endpoint.Endpoint, devices []endpoint.Device, l endpoint.Lo
 // describeBridge sets the fields of an attachment that are about the default bridge.
 func (a *Attach) describeBridge(r *record) {
 	if len(r.Made.Devices) > 0 {
-		r.Made.Gateway, r.Made.Nameserver = a.bridge.Gateway.String(), Nameservers()
+		r.Made.Gateway, r.Made.Nameserver = a.bridge.Gateway.String(), Nameservers(a.bridge.hasIPv6.Load())
 	}
 	if d, ok := r.Made.DeviceOn(a.bridge.IDs[onBridge]); ok {
 		r.Made.Address, r.Made.MAC, r.Made.Interface = d.Addresses[0].String(), d.MAC, d.Veth

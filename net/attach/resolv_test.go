@@ -17,8 +17,11 @@ func TestReachableServers(t *testing.T) {
 		"#nameserver 192.0.2.1\nnameservers 192.0.2.2\nnameserver\nnameserver x":    nil,
 		"nameserver 0.0.0.0\nnameserver ::ffff:192.0.2.9":                           {"192.0.2.9"},
 	} {
-		if got := reachableServers(conf); !slices.Equal(got, want) {
+		if got := reachableServers(conf, false); !slices.Equal(got, want) {
 			t.Errorf("%q: got %v, want %v", conf, got, want)
 		}
+	}
+	if got := reachableServers("nameserver ::1\nnameserver fe80::1%eth0\nnameserver 2001:db8::1\n", true); !slices.Equal(got, []string{"2001:db8::1"}) {
+		t.Errorf("with IPv6: got %v", got)
 	}
 }

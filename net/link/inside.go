@@ -4,7 +4,10 @@ package link
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
+	"os"
+	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/container"
@@ -86,4 +89,23 @@ func Stats(name string) (stats container.NetworkStats, err error) {
 		return nil
 	})
 	return stats, err
+}
+
+// AddIPv6 gives a device of the thread's namespace an address and a default route. It leaves alone a device that has
+// the address or is down, and a namespace that has IPv6 turned off.
+func AddIPv6(name string, addr netip.Prefix, gateway netip.Addr) error {
+	if off, err := os.ReadFile("/proc/sys/net/ipv6/conf/all/disable_ipv6"); err != nil || strings.TrimSpace(string(off)) == "1" {
+		return err
+	}
+	return onDevice(name, func(c *Conn, l netlink.Link) error {
+		d := device(l)
+		have, err := c.Addresses(d)
+		if err != nil || slices.Contains(have, addr) || l.Attrs().Flags&net.FlagUp == 0 {
+			return err
+		}
+		if err := c.setUpNew(d, append(have, addr)); err != nil {
+			return err
+		}
+		return SetDefaultRoute(name, gateway)
+	})
 }

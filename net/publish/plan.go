@@ -33,6 +33,8 @@ type Network struct {
 	Table  string
 	Bridge string
 	Subnet netip.Prefix
+	// Subnet6 is valid if the default bridge has IPv6.
+	Subnet6 netip.Prefix
 	// Others are the subnets of the bridges that users created.
 	Others []Subnet
 	// Confined keeps all endpoints from beginning a connection that leaves their bridge.

@@ -32,7 +32,7 @@ type Subnet struct {
 // Plan6 returns the table for IPv6. It has no chains if no bridge has IPv6.
 func Plan6(n Network, endpoints []Endpoint) nft.Table {
 	t := nft.Table{Family: nft.IPv6, Name: n.Table}
-	subnets := ofFamily(n.Others, netip.Addr.Is6)
+	subnets := ofFamily(append([]Subnet{{Bridge: n.Bridge, Prefix: n.Subnet6}}, n.Others...), netip.Addr.Is6)
 	if len(subnets) == 0 {
 		return t
 	}
