@@ -7,12 +7,15 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"skep/store/tunnel"
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
@@ -83,7 +86,21 @@ func (o credentialsOptions) invite(ctx context.Context, docker command.Cli) erro
 	}
 	c := credentialsFor(addresses)
 	c.tls = dockercontext.TLSData{CA: []byte(strings.Join(nodes.serverCerts, ""))}
-	return o.handOver(ctx, docker, c)
+	if err := o.handOver(ctx, docker, c); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(addresses, mayBePublic) { // no node can see its provider's firewall
+		note(docker, "\nFirewalls, also the provider's, must let them reach TCP port %[1]s. With ufw, run on each manager: ufw allow %[1]s/tcp", nodes.port)
+	}
+	return nil
+}
+
+// mayBePublic reports whether host:port has a public address or a DNS name.
+func mayBePublic(at string) bool {
+	if a, err := netip.ParseAddrPort(at); err == nil {
+		return tunnel.IsPublic(a.Addr())
+	}
+	return !isLoopback(at)
 }
 
 func addNodesCommand(docker command.Cli) *cobra.Command {

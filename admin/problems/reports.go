@@ -135,6 +135,9 @@ func (r Report) of(f Facts, n swarm.Node) (all []Problem) {
 		if p.Kind == "" {
 			p = unclassified(f, p)
 		}
+		if p.Kind == TunnelSilent && knownDown(f, p.Subject.Part) {
+			continue
+		}
 		if r.Outdated {
 			p.What += fmt.Sprintf(" (reported %s ago)", age)
 		}

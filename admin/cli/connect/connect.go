@@ -46,6 +46,8 @@ type CLI struct {
 
 	abort   func()
 	aborted bool
+	// silent is set if the chosen machine neither accepts nor refuses connections.
+	silent bool
 }
 
 // New returns the command line for the commands. [CLI.Open] must follow. It calls

@@ -5,9 +5,12 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
+
+	"skep/store/tunnel"
 
 	"github.com/docker/cli/cli/command"
 	"github.com/moby/moby/client"
@@ -28,6 +31,7 @@ func (c *CLI) Explain(err error) error {
 		text: err.Error(), host: c.endpoint.Host, others: c.others, expired: c.expiry(time.Now()),
 		unreachable: c.aborted || client.IsErrConnectionFailed(err),
 	}
+	f.silent = c.silent || f.says("i/o timeout", "deadline exceeded")
 	if cert := c.certificate(); cert != nil && cert.Issuer.CommonName == api.UsersAuthorityName {
 		f.signedBySwarm = true
 	}
@@ -66,6 +70,8 @@ type failure struct {
 	// text is the error's. Docker's commands often pass on nothing else.
 	text        string
 	unreachable bool
+	// silent is set if the machine has not even refused the connection.
+	silent bool
 	// context is empty for the default context.
 	context, host string
 	others        []string
@@ -117,13 +123,43 @@ func (f failure) hint() string {
 	case down && f.host == DefaultHost:
 		return "No node runs on this machine. Start one (systemctl start skep, or skep boot), or choose a swarm: skep context ls, skep context use NAME"
 	case down && len(f.others) > 0:
-		return fmt.Sprintf("The context's other managers are %s. For one of them: %s COMMAND", strings.Join(f.others, ", "), f.skep(f.others[0]))
+		return strings.TrimSpace(f.otherManagers() + "\n" + f.firewall())
+	case down && f.firewall() != "":
+		return f.firewall()
 	case down && f.signedBySwarm:
 		return "The node is down, a firewall is in between, or the node has just joined. Below format level 5, an admin then runs: skep credentials add-nodes"
 	case down && f.context != "" && strings.HasPrefix(f.host, "tcp://"):
 		return "The node is down, a firewall is in between, or its node file has no admin section. As root on a manager, this adds one to each node, and writes a context: skep credentials add USER"
 	}
 	return ""
+}
+
+// otherManagers suggests no private address to a user who comes by a public one.
+func (f failure) otherManagers() string {
+	others := f.others
+	if tunnel.IsPublic(ipOf(f.host)) {
+		others = slices.DeleteFunc(slices.Clone(others), func(host string) bool { return ipOf(host).IsPrivate() })
+	}
+	if len(others) == 0 {
+		return "The context has no other public address. For another manager: " + f.skep("tcp://ADDRESS:"+f.port()) + " COMMAND"
+	}
+	return fmt.Sprintf("The context's other managers are %s. For one of them: %s COMMAND", strings.Join(others, ", "), f.skep(others[0]))
+}
+
+// ipOf returns the IP address in tcp://HOST:PORT. It is invalid for a name.
+func ipOf(host string) netip.Addr {
+	at, _ := netip.ParseAddrPort(strings.TrimPrefix(host, "tcp://"))
+	return at.Addr()
+}
+
+func (f failure) port() string { return f.host[strings.LastIndex(f.host, ":")+1:] }
+
+// firewall explains a machine that is silent on TCP, and nothing else.
+func (f failure) firewall() string {
+	if !f.silent || !strings.HasPrefix(f.host, "tcp://") {
+		return ""
+	}
+	return fmt.Sprintf("The machine is off, or its firewall or its provider's closes TCP port %[1]s. With ufw, run there: ufw allow %[1]s/tcp", f.port())
 }
 
 func (f failure) unlock() string {

@@ -76,6 +76,7 @@ func (c *CLI) pick(ctx context.Context, first *node, s scope) *node {
 			a, c.others = other, nil
 		}
 	}
+	c.silent = a.silent
 	if a.silent && s == oneMachine && len(c.others) > 0 {
 		// Its requests would take half a minute to fail.
 		c.aborted = true

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"skep/admin/config"
+
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/context/store"
 	"github.com/moby/moby/api/types/swarm"
@@ -33,11 +35,10 @@ func Listed(meta store.Metadata, field string) []string {
 	return hosts
 }
 
-// othersOf returns a context's managers without the one at host.
+// othersOf returns a context's managers without the one at host. Those that the user has named come first.
 func othersOf(meta store.Metadata, host string) []string {
-	all := slices.Concat(Listed(meta, HostsField), Listed(meta, learnedField))
-	slices.Sort(all)
-	return slices.DeleteFunc(slices.Compact(all), func(other string) bool { return other == host })
+	all := config.Union(Listed(meta, HostsField), Listed(meta, learnedField)...)
+	return slices.DeleteFunc(all, func(other string) bool { return other == host })
 }
 
 // addressesOf returns the managers' addresses for a context with that host. There

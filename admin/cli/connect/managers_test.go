@@ -46,7 +46,7 @@ func TestLearn_WritesOnlyChanges(t *testing.T) {
 		}
 	}
 	meta, err := s.GetMetadata("x")
-	if got := othersOf(meta, "tcp://a:1"); err != nil || !slices.Equal(got, []string{"tcp://b:1", "tcp://c:1"}) {
+	if got := othersOf(meta, "tcp://a:1"); err != nil || !slices.Equal(got, []string{"tcp://c:1", "tcp://b:1"}) {
 		t.Errorf("got %v, %v", got, err)
 	}
 }

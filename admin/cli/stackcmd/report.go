@@ -2,13 +2,10 @@ package stackcmd
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -21,8 +18,6 @@ import (
 	"skep/admin/cli/apiclient"
 	"skep/admin/release"
 	"skep/exec/filetree"
-	"skep/store/httpspec"
-	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -89,13 +84,13 @@ func (f *follower) printAddresses(ctx context.Context, r api.Release) {
 	if f.quiet || len(created) == 0 {
 		return
 	}
-	now, hosts := f.services(ctx), f.hosts(ctx)
+	now, from := f.services(ctx), f.vantage(ctx)
 	for _, s := range created {
 		live := now.Service(s.Name)
 		if live == nil {
 			continue
 		}
-		if list := addresses(*live, hosts[live.ID]); len(list) > 0 {
+		if list := from.addresses(*live); len(list) > 0 {
 			fmt.Fprintln(f.docker.Out(), s.Name, "is at", strings.Join(list, ", "))
 		}
 	}
@@ -118,21 +113,6 @@ func brief(state string) string {
 	return apiclient.Printable(state)
 }
 
-// hosts returns, by the ID of each service, the address of a node that runs one of its tasks.
-func (f *follower) hosts(ctx context.Context) map[string]string {
-	// After an error, ports are shown without an address.
-	nodes, _ := f.docker.Client().NodeList(ctx, client.NodeListOptions{})
-	tasks, _ := f.docker.Client().TaskList(ctx, client.TaskListOptions{Filters: ofStack(f.stack).Add("desired-state", "running")})
-	hosts := map[string]string{}
-	for _, t := range tasks.Items {
-		i := slices.IndexFunc(nodes.Items, func(n swarm.Node) bool { return n.ID == t.NodeID })
-		if i >= 0 && t.Status.State == swarm.TaskStateRunning {
-			hosts[t.ServiceID] = nodes.Items[i].Status.Addr
-		}
-	}
-	return hosts
-}
-
 // logOf returns the end of the log of a task, or "". task may be empty, and its service nil.
 func (f *follower) logOf(ctx context.Context, task string, service *swarm.Service) string {
 	const timeout, limit = 5 * time.Second, 64 << 10
@@ -153,28 +133,4 @@ func (f *follower) logOf(ctx context.Context, task string, service *swarm.Servic
 		_, _ = stdcopy.StdCopy(&text, &text, io.LimitReader(log, limit))
 	}
 	return strings.TrimSpace(text.String())
-}
-
-// addresses returns where clients reach a service: the URLs of its HTTP routes, and its published ports. A port is
-// shown at host, unless a label binds it to one address.
-func addresses(s swarm.Service, host string) (list []string) {
-	routes, _ := httpspec.Parse(s.Spec.Labels) // the swarm has validated the labels
-	for _, r := range routes {
-		scheme := "https://"
-		if r.TLS == httpspec.Off {
-			scheme = "http://"
-		}
-		list = append(list, scheme+r.Hosts[0]+strings.TrimSuffix(r.Path, "/"))
-	}
-	bound, _ := labelspec.Bindings(s.Spec.Labels)
-	for _, p := range s.Endpoint.Ports {
-		at := cmp.Or(host, "*")
-		if only := labelspec.Addresses(bound, p); len(only) > 0 && !only[0].IsUnspecified() {
-			at = only[0].String()
-		}
-		if p.PublishedPort != 0 {
-			list = append(list, strings.TrimSuffix(net.JoinHostPort(at, strconv.Itoa(int(p.PublishedPort)))+"/"+string(p.Protocol), "/tcp"))
-		}
-	}
-	return list
 }

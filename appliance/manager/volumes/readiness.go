@@ -203,7 +203,11 @@ func (g *guardian) unready(group []*object.Volume) string {
 		case answered && state.Hearing.Heard == 0:
 			// The age of the copy is then unknown. Before it restarted, the standby may have renewed the lease for
 			// hours while there was no leader to make copies.
-			return fmt.Sprintf("%s has not heard from %s since it started or became the standby: they need gossip's UDP port", name, home)
+			unheard := fmt.Sprintf("%s has not heard from %s since it started or became the standby", name, home)
+			if g.up(v.Home) && !g.snap.WireGuard() { // otherwise no closed port is the cause
+				unheard += ": they need gossip's UDP port"
+			}
+			return unheard
 		}
 	}
 	return ""
