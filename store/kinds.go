@@ -45,7 +45,7 @@ var kinds = []anyKind{
 		table:   func(s *Snapshot) **Table[*object.Node] { return &s.Nodes },
 		id:      byID(func(n *object.Node) *string { return &n.ID }),
 		name:    func(n *object.Node) *string { return &n.Description.Hostname },
-		indexes: []order[*object.Node]{nodesByRole(), nodesByKey()},
+		indexes: []order[*object.Node]{nodesByRole(), nodesByKey(), nodesByState()},
 	}),
 	define(kind[*object.Service]{
 		table:    func(s *Snapshot) **Table[*object.Service] { return &s.Services },

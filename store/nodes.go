@@ -45,3 +45,32 @@ func nodesByKey() order[*object.Node] {
 		key:    func(n *object.Node) string { return string(n.KeyHash) },
 	}
 }
+
+const byNodeState Index = "state"
+
+func nodesByState() order[*object.Node] {
+	return by(byNodeState, func(n *object.Node) *string { return (*string)(&n.Status.State) })
+}
+
+// CutOff returns the tasks that were running on nodes that are down, and are not told to stop. They are kept in case
+// their node has only lost its line. Nobody reaches them.
+func (s *Snapshot) CutOff() (all []*object.Task) {
+	for n := range s.Nodes.By(byNodeState, string(swarm.NodeStateDown)) {
+		for t := range s.Tasks.By(ByNode, n.ID) {
+			if t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning {
+				all = append(all, t)
+			}
+		}
+	}
+	return all
+}
+
+// CountCutOff returns how many replicas of a service are among [Snapshot.CutOff].
+func (s *Snapshot) CountCutOff(service string) (count int) {
+	for _, t := range s.CutOff() {
+		if t.ServiceID == service && !t.IsPreDeploy() {
+			count++
+		}
+	}
+	return count
+}

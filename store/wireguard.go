@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/errkind"
 	"skep/store/object"
@@ -87,24 +86,4 @@ func (tx *Tx) SetWireGuard(on bool) error {
 		return errkind.Errorf(errdefs.ErrFailedPrecondition, "WireGuard would cut nodes off, so update or remove them first: %s", strings.Join(unfit[:min(len(unfit), 10)], ", "))
 	}
 	return tx.Require(object.WireGuardFormat)
-}
-
-// CountCutOff returns how many tasks of a service were running on nodes that are down, and are not told to stop. Only
-// a swarm with WireGuard keeps such tasks, in case their node has just lost its line. Nobody reaches them.
-func (s *Snapshot) CountCutOff(service string) (count int) {
-	if !s.WireGuard() {
-		return 0
-	}
-	for n := range s.Nodes.All() {
-		if n.Status.State != swarm.NodeStateDown {
-			continue
-		}
-		for t := range s.Tasks.By(ByNode, n.ID) {
-			runs := t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning
-			if runs && t.ServiceID == service && !t.IsPreDeploy() {
-				count++
-			}
-		}
-	}
-	return count
 }

@@ -46,6 +46,8 @@ type Facts struct {
 	// Updated has the IDs of the services whose update is paused although no task of an earlier
 	// spec is left.
 	Updated []string
+	// CutOff has the tasks that are kept on nodes that are down.
+	CutOff []CutOff
 	// Schedules has the state of the jobs that run on a schedule, by service ID.
 	Schedules map[string]object.CronStatus
 	// Waits has what holds back services with an order of start, by service ID.

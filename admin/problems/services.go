@@ -118,6 +118,30 @@ func updateFailures(s swarm.Service, tasks []swarm.Task, now time.Time) []string
 	return reasons(failed)[s.ID]
 }
 
+// CutOff is a task that is kept on a node that is down, because it can run nowhere else.
+type CutOff struct {
+	ServiceID string
+	// Node is a name, and Volume that of a volume of the swarm which the task mounts, if there is one.
+	Node, Volume string
+}
+
+// cutOffReasons words the kept tasks of a service as [reasons] would their replacements.
+func cutOffReasons(f Facts, service string) (why []string) {
+	for _, t := range f.CutOff {
+		if t.ServiceID != service {
+			continue
+		}
+		reason := fmt.Sprintf("%s: its task is kept on %s, which is down, because no other node can take it", swarm.TaskStatePending, t.Node)
+		if t.Volume != "" {
+			reason = fmt.Sprintf("%s: volume %s is on %s, which is down", swarm.TaskStatePending, t.Volume, t.Node)
+		}
+		if len(why) < maxReasons && !slices.Contains(why, reason) {
+			why = append(why, reason)
+		}
+	}
+	return why
+}
+
 // shortfall finds a service that lacks tasks, or whose tasks keep ending.
 func shortfall(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	st := s.ServiceStatus
@@ -126,6 +150,7 @@ func shortfall(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	}
 	every := crashLoop(s, tasks, f.Now)
 	why := reasons(current(s, tasks, f.Now))[s.ID]
+	why = append(why, cutOffReasons(f, s.ID)...)
 	var lack string
 	var constraints []string
 	switch {

@@ -1,12 +1,15 @@
 package skepapi
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/pem"
 	"net/http"
 	"slices"
 	"time"
+
+	"skep/store/volumes"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -54,6 +57,19 @@ func (a *MonitorAPI) addServices(f *problems.Facts) {
 	for o := range s.Services.All() {
 		factsOf(s, o.ID).addTo(f)
 		addWait(f, s, o)
+	}
+}
+
+func addCutOff(f *problems.Facts, s *store.Snapshot) {
+	for _, t := range s.CutOff() {
+		n, _ := s.Nodes.Get(t.NodeID) // the task was found by its node
+		kept := problems.CutOff{ServiceID: t.ServiceID, Node: cmp.Or(n.Description.Hostname, n.ID)}
+		for _, u := range volumes.UsesOf(s, t) {
+			if u.Volume != nil {
+				kept.Volume = u.Volume.Name
+			}
+		}
+		f.CutOff = append(f.CutOff, kept)
 	}
 }
 
@@ -161,6 +177,7 @@ func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 	f.AwaitsUnlockKey = swarmstate.AwaitsUnlockKey(s.Cluster())
 	f.Exposed = exposedNodes(s)
 	a.addRoutes(f, s)
+	addCutOff(f, s)
 	if c := s.Cluster(); c != nil {
 		f.Accepted = c.Accepted
 	}

@@ -36,6 +36,40 @@ func TestHomeWorker_ReachesManagersWithPrivateAddresses(t *testing.T) {
 	m2.AwaitWell(t)
 }
 
+// No manager has its public address on a card, and nobody tells a worker of a second one.
+func TestHomeWorker_FindsManagersBehindNAT(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.Rent(t, nodetest.Rental{NAT: true})
+	r.found("--wireguard")
+	m1, m2, m3 := r.manager, r.join("m2", nil), r.join("m3", nil)
+	m1.AwaitWell(t)
+	r.skep("credentials add ann -o " + m1.Path("ann") + " --host " + m1.Public().String())
+	joinAt := func(name, host string, managers ...*nodetest.Node) *nodetest.Node {
+		n := r.AddBehind(t, name, "", r.AddRouter(t, name, false))
+		n.Shell(t, "touch hosts; mount --bind hosts /etc/hosts")
+		for _, m := range managers {
+			n.Shell(t, "echo "+m.Public().String()+" "+host+" >>hosts")
+		}
+		n.Start(t)
+		n.CLI(t, r.binary).Run("swarm", "join", "--token", strings.TrimSpace(r.skep("swarm join-token -q worker")), host)
+		return n
+	}
+
+	t.Log("w1 joins at a name of both followers, and finds the leader at a user's address; w2 learns from w1")
+	joinAt("w1", "swarm.test", m2, m3)
+	w2 := joinAt("w2", m1.Public().String())
+	r.awaitCheck(`w2 +m2 +direct, ` + m2.Public().String() + `.*w2 +m3 +direct, ` + m3.Public().String())
+
+	t.Log("w2 reboots while its first manager is dead")
+	w2.PowerOff(t)
+	m1.PowerOff(t)
+	w2.Start(t)
+	r.awaitCheckAt(w2, `w2 +m2 +direct[^\n]* ok\nw2 +m3 +direct[^\n]* ok`)
+	m1.Start(t)
+	m2.AwaitWell(t)
+}
+
 // awaitCheckAt waits until skep network check prints a pattern at a node, whatever else it finds.
 func (r *rig) awaitCheckAt(n *nodetest.Node, pattern string) {
 	r.tb.Helper()
@@ -58,6 +92,7 @@ func TestHomeWorker_KeepsItsTaskThroughAnOutageOfItsLine(t *testing.T) {
 
 	w1.Shell(t, "ip route del default")
 	r.manager.AwaitNamed(t, "w1 is down")
+	r.manager.AwaitNamed(t, "its task is kept on w1")
 	r.await("0/1", func() string { return r.skep("service ls") })
 	w1.Shell(t, "ip route add default via 192.168.1.1")
 	r.manager.AwaitWell(t)

@@ -32,7 +32,7 @@ func concerned(agenda loop.Agenda, before *store.Snapshot, ch store.Changes) {
 	if len(nodes) == 0 {
 		return
 	}
-	concernedByOutages(agenda, ch.Snapshot)
+	agenda.AddTasks(ch.Snapshot.CutOff()...) // a changed node may be able to take them
 	for s := range ch.Snapshot.Services.All() {
 		if object.IsGlobal(s.Spec.Mode) {
 			for _, id := range nodes {

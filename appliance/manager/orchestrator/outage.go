@@ -4,10 +4,10 @@ import (
 	"slices"
 	"time"
 
+	"skep/appliance/manager/replace"
+
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/manager/loop"
-	"skep/store"
 	"skep/store/homes"
 	"skep/store/object"
 	"skep/store/volumes"
@@ -18,22 +18,38 @@ const outageTime = 5 * time.Minute
 
 // outlastsOutage reports whether a task is kept although its node is down.
 //
-// The nodes of a swarm with WireGuard talk across the internet, where a silent node has often lost only its line. If
-// no other node can take the task, replacing it would only restart it when the line is back.
+// A silent node has often lost only its line. If no other node can take the task, replacing it would only restart
+// it when the line is back.
 func (r *round) outlastsOutage(s *slot, a *attempt) bool {
 	n, ok := r.snap.Nodes.Get(a.NodeID)
-	if !ok || !fellSilent(n) || !r.snap.WireGuard() || !a.runs() || r.dirty(a.Task) {
+	if !ok || !fellSilent(n) || !a.runs() || r.dirty(a.Task) {
 		return false
 	}
 	if object.IsJob(r.svc.Spec.Mode) { // its next run, or a release, would wait for the node
 		return false
 	}
 	until := time.Unix(0, n.StateSince).Add(outageTime)
-	if !until.After(r.now) || !r.placeable(n) || !r.boundToNode(a.Task) {
+	if !until.After(r.now) || !r.placeable(n) || !r.boundToNode(a.Task) || !r.affordsFailure(s) {
 		return false
 	}
 	s.dueAt(until)
 	return true
+}
+
+// affordsFailure reports whether the slot fares no worse if its kept task turns out to have died with its machine.
+// The restart policy applies to that failure, while a task that is given up is replaced beyond the limit of attempts,
+// and a global one even without restarts.
+func (r *round) affordsFailure(s *slot) bool {
+	if replace.RestartCondition(r.policy()) == swarm.RestartPolicyConditionNone {
+		return !object.IsGlobal(r.svc.Spec.Mode)
+	}
+	limit, tried := replace.MaxAttempts(r.policy()), uint64(0)
+	for _, a := range s.attempts {
+		if !r.dirty(a.Task) {
+			tried++
+		}
+	}
+	return limit == 0 || tried <= limit
 }
 
 // fellSilent reports whether a node is down, and neither it nor a user has said that its tasks should end.
@@ -58,16 +74,4 @@ func (r *round) boundToNode(t *object.Task) bool {
 		}
 	}
 	return true
-}
-
-// concernedByOutages adds the slots on silent nodes, because a changed node may now be able to take their tasks.
-func concernedByOutages(agenda loop.Agenda, snap *store.Snapshot) {
-	if !snap.WireGuard() {
-		return
-	}
-	for n := range snap.Nodes.All() {
-		if fellSilent(n) {
-			agenda.AddTasks(slices.Collect(snap.Tasks.By(store.ByNode, n.ID))...)
-		}
-	}
 }

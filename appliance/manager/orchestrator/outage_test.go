@@ -15,6 +15,9 @@ func TestPlan_KeepsATaskThatOnlyItsSilentNodeCanRun(t *testing.T) {
 	pinned := with(replicas(1), func(s *swarm.ServiceSpec) {
 		s.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id==" + downNode}}
 	})
+	once := with(global, func(s *swarm.ServiceSpec) {
+		s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+	})
 	for name, c := range map[string]struct {
 		spec    swarm.ServiceSpec
 		slot    int
@@ -23,20 +26,18 @@ func TestPlan_KeepsATaskThatOnlyItsSilentNodeCanRun(t *testing.T) {
 		drained bool
 		kept    bool
 	}{
-		"pinned":             {spec: pinned, slot: 1, silent: time.Minute, kept: true},
-		"global":             {spec: global, silent: time.Minute, kept: true},
-		"free to move":       {spec: replicas(1), slot: 1},
-		"silent for long":    {spec: pinned, slot: 1, silent: 5 * time.Minute},
-		"the node has left":  {spec: pinned, slot: 1, reason: object.NodeLeft},
-		"the user drains it": {spec: pinned, slot: 1, drained: true},
+		"pinned":              {spec: pinned, slot: 1, silent: time.Minute, kept: true},
+		"global":              {spec: global, silent: time.Minute, kept: true},
+		"global, no restarts": {spec: once},
+		"free to move":        {spec: replicas(1), slot: 1},
+		"silent for long":     {spec: pinned, slot: 1, silent: 5 * time.Minute},
+		"the node has left":   {spec: pinned, slot: 1, reason: object.NodeLeft},
+		"the user drains it":  {spec: pinned, slot: 1, drained: true},
 	} {
 		s := set(t, c.spec, task{id: "a", slot: c.slot, node: downNode, desired: "running", state: "running"})
 		now := time.Now()
 		old, _ := s.Snapshot().Nodes.Get(downNode)
 		s.Write(t, func(tx *store.Tx) {
-			cluster := &object.Cluster{WireGuard: true, Format: object.WireGuardFormat}
-			cluster.ID = "c"
-			tx.Create(cluster)
 			n := old.Clone().(*object.Node)
 			n.StateSince = now.Add(-c.silent).UnixNano()
 			n.Status.Message = string(c.reason)
