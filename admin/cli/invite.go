@@ -15,8 +15,6 @@ import (
 	"strings"
 	"time"
 
-	"skep/store/tunnel"
-
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
 	dockercontext "github.com/docker/cli/cli/context"
@@ -25,6 +23,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/admin/config"
+	"skep/store/tunnel"
 )
 
 func inviteCommand(docker command.Cli) *cobra.Command {

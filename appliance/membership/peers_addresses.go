@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"skep/appliance/membership/address"
-
 	"skep/appliance/wire"
 )
 

@@ -10,10 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"skep/admin/config"
-
 	"github.com/containerd/errdefs"
 
+	"skep/admin/config"
 	"skep/appliance/membership/address"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"

@@ -15,13 +15,12 @@ import (
 	"strings"
 	"time"
 
-	"skep/net/link"
-
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/network"
 
 	"skep/net/ipam"
+	"skep/net/link"
 	"skep/store/errkind"
 )
 

@@ -10,12 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"skep/store/tunnel"
-
 	"github.com/docker/cli/cli/command"
 	"github.com/moby/moby/client"
 
 	"skep/admin/api"
+	"skep/store/tunnel"
 )
 
 // Explain adds the next command to an error that is about the connection or the

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"skep/admin/config"
-
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/context/store"
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/config"
 )
 
 // Fields of a context's metadata. Docker keeps them and does not use them. Each is

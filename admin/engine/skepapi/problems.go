@@ -9,8 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"skep/store/volumes"
-
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/httpapi"
@@ -23,6 +21,7 @@ import (
 	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/rollout"
+	"skep/store/volumes"
 )
 
 // listProblems replies with the problems of the node and its swarm that nobody has accepted.

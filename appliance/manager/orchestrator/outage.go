@@ -4,10 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"skep/appliance/manager/replace"
-
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/appliance/manager/replace"
 	"skep/store/homes"
 	"skep/store/object"
 	"skep/store/volumes"
