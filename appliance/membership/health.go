@@ -12,8 +12,8 @@ import (
 // healthTime limits how long a manager may take to catch up with the leader.
 const healthTime = 5 * time.Second
 
-// Healthy returns nil if the node works in its swarm, or is in none: a manager has every
-// committed change, and a worker has had a session since it started.
+// Healthy returns nil if the node works in its swarm, or is in none: it has had a session for its
+// tasks since it started, and a manager also has every committed change.
 func (m *Membership) Healthy(ctx context.Context) error {
 	s := m.session.Load()
 	switch {
@@ -29,6 +29,9 @@ func (m *Membership) Healthy(ctx context.Context) error {
 		limited, cancel := context.WithTimeout(ctx, healthTime)
 		defer cancel()
 		_, err := m.Store(limited)
+		if err == nil && s.agent.Sessions() == 0 {
+			return errors.New("the manager takes no tasks yet")
+		}
 		return err
 	}
 	select {
