@@ -51,7 +51,9 @@ func TestUnlockKey_FollowsTheSpec(t *testing.T) {
 	if key() != "" || changed() {
 		t.Error("rotated the key of a swarm that does not lock")
 	}
-	update(true, false)
+	if update(true, true); changed() {
+		t.Error("locked with a first key that nobody has fetched")
+	}
 	first := key()
 	if _, err := identity.ParseUnlockKey(first); err != nil || !changed() {
 		t.Errorf("got %q, %v", first, err)

@@ -179,7 +179,8 @@ func (a *API) updateSwarm(_ http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		c.Spec = spec
-		setUnlockKey(c, s.Index, httpapi.Flag(r, "rotateManagerUnlockKey"))
+		hasKey := len(c.UnlockKey) > 0 // else the first one is made when it is fetched
+		setUnlockKey(c, s.Index, hasKey && httpapi.Flag(r, "rotateManagerUnlockKey"))
 		if reflect.DeepEqual(old, c) {
 			return nil
 		}
