@@ -25,6 +25,8 @@ type Disk struct {
 	// Volumes is set if it has the directory of volumes. Volume is the name of a volume that is a mount of its own.
 	Volumes bool
 	Volume  string
+	// OnlyFolders is set if it has no part of the data directory.
+	OnlyFolders bool
 	// Free and Size are in bytes, and FreeFiles and Files count inodes. They are zero if they are unknown, if the
 	// node does not write there, or if an earlier disk in the list shares the same space.
 	Free, Size       uint64
@@ -88,6 +90,8 @@ func diskHealth(f Facts, d Disk) []Problem {
 		effect := "the node gets no volumes, copies or moves until the disk works again"
 		if d.Volumes || d.Volume != "" {
 			effect = "the volumes on it count as lost, and " + effect
+		} else if d.OnlyFolders {
+			effect = "it concerns only the tasks that mount its folders"
 		}
 		details := slices.DeleteFunc([]string{d.Cause, effect}, func(text string) bool { return text == "" })
 		return []Problem{New(DiskFailed, "", d.Failed()).WithDetails(details...).WithHint(hint)}

@@ -21,6 +21,11 @@ func (s *System) Update(ctx context.Context, u skepapi.OSUpdate, tell func(strin
 	if err != nil {
 		return err
 	}
+	if !u.Force { // most obstacles are known before the transfer
+		if err = s.cfg.NextBoot.CheckReboot(); err != nil {
+			return err
+		}
+	}
 	if u.URL != "" {
 		tell("Fetching " + u.URL)
 	}

@@ -162,6 +162,7 @@ func (w *Disks) states() (all []problems.Disk) {
 		s.Cause = d.health.cause
 		s.Errors = d.errors.count
 		s.FirstError = d.errors.first
+		s.OnlyFolders = w.onlyForBindMounts(s)
 		all = append(all, s)
 	}
 	for _, gone := range w.Expected.failed() {

@@ -192,14 +192,18 @@ func (e *Expected) Check(source string) error {
 	}
 	for _, point := range absent {
 		if config.Within(path, point) {
-			return errkind.Errorf(errdefs.ErrUnavailable, "the disk that was on %s is not mounted. %s", point, wayOut(point))
+			return errkind.Errorf(errdefs.ErrUnavailable, "the disk that was on %s is not mounted. %s", point, e.wayOut(point))
 		}
 	}
 	return nil
 }
 
-func wayOut(point string) string {
-	return "Mount it again, or give its data up on that node with: skep os disks --forget " + point
+func (e *Expected) wayOut(point string) string {
+	text := "Mount it again, or give its data up on that node with: skep os disks --forget " + point
+	if slices.Contains(e.further, point) { // the OS image keeps that directory read-only
+		text += "; then replace the disk or remove it from disks in the node file, and reboot"
+	}
+	return text
 }
 
 // resolved resolves the links in as much of a path as exists.
@@ -237,7 +241,7 @@ func (e *Expected) failed() (all []problems.Disk) {
 		name, _, _ := strings.Cut(relative, "/")
 		all = append(all, problems.Disk{
 			Path: filepath.Join(e.dataDir, "volumes", relative), Volumes: name == "", Volume: name,
-			Failure: problems.FailureGone, Cause: "it is no longer mounted, and its tasks wait. " + wayOut(point),
+			Failure: problems.FailureGone, Cause: "it is no longer mounted, and its tasks wait. " + e.wayOut(point),
 		})
 	}
 	return all

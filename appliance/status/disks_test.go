@@ -219,7 +219,7 @@ func TestDisks_AnArchiveFailsAlone(t *testing.T) {
 	r.want("")
 	r.run("mount -o remount,ro $DIR")
 	r.want("")
-	if d := r.disks.List()[1]; d.Failure == "" {
+	if d := r.disks.List()[1]; d.Failure == "" || !d.OnlyFolders {
 		t.Errorf("status does not learn of the failure: %+v", d)
 	}
 }

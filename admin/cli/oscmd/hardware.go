@@ -53,7 +53,11 @@ func osDisksCommand(docker command.Cli) *cobra.Command {
 		if !cmd.Flags().Changed("forget") {
 			return list(cmd, args)
 		}
-		return post(cmd, docker, apiclient.Query("/skep/os/disks/forget", "node", cmd.Flag("node").Value.String(), "mount", *forget))
+		err := post(cmd, docker, apiclient.Query("/skep/os/disks/forget", "node", cmd.Flag("node").Value.String(), "mount", *forget))
+		if err == nil {
+			_, err = fmt.Fprintln(docker.Out(), "The node no longer waits for that disk. If it had volumes, the node's process restarts now; containers run on.")
+		}
+		return err
 	}
 	return cmd
 }

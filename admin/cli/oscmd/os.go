@@ -275,7 +275,11 @@ func transfer(cmd *cobra.Command, docker command.Cli, source string, path func(u
 		case err != nil:
 			return fmt.Errorf("the node broke off: %w", err)
 		case m.ErrorText != "":
-			return errors.New(apiclient.Printable(m.ErrorText))
+			lines := strings.Split(m.ErrorText, "\n")
+			for i, line := range lines {
+				lines[i] = apiclient.Printable(line)
+			}
+			return errors.New(strings.Join(lines, "\n"))
 		}
 		progress.Break()
 		if _, err := fmt.Fprintln(docker.Out(), apiclient.Printable(m.Status)); err != nil {

@@ -162,17 +162,17 @@ func (u *updating) run(cmd *cobra.Command) error {
 			u.done(nodes)
 			return nil
 		case RollingStop:
-			return fmt.Errorf("stopped at node %s: %s", next.Node.Name, apiclient.Printable(next.Reason))
+			return fmt.Errorf("stopped at %s: %s", spoken(next.Node), apiclient.Printable(next.Reason))
 		case RollingUpdate:
 			u.say("%s: updating to %s", next.Node.Name, u.manifest.Version)
 			if err := u.send(cmd, u.addressed(next.Node)); err != nil {
-				return fmt.Errorf("stopped at node %s: %w", next.Node.Name, err)
+				return fmt.Errorf("stopped at %s: %w", spoken(next.Node), err)
 			}
 			u.begun[next.Node.ID] = true
 			since = time.Now()
 		case RollingWait:
 			if time.Since(since) > nodeTimeout {
-				return fmt.Errorf("stopped at node %s: after %v, %s", next.Node.Name, nodeTimeout, apiclient.Printable(next.Reason))
+				return fmt.Errorf("stopped at %s: after %v, %s", spoken(next.Node), nodeTimeout, apiclient.Printable(next.Reason))
 			}
 		}
 		if text := next.Node.Name + ": " + next.Reason; next.Action == RollingWait && text != last {
@@ -185,6 +185,14 @@ func (u *updating) run(cmd *cobra.Command) error {
 		case <-time.After(pollInterval):
 		}
 	}
+}
+
+// spoken names a node in a sentence. One without an ID is called "this node" or "this manager" already.
+func spoken(n RollingNode) string {
+	if n.ID == "" {
+		return n.Name
+	}
+	return "node " + n.Name
 }
 
 func (u *updating) done(nodes []RollingNode) {
