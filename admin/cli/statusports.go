@@ -54,7 +54,7 @@ func printPorts(w io.Writer, ports api.Ports) {
 	}
 	for i, p := range ports.Closed {
 		if i == maxClosed {
-			fmt.Fprintf(w, "  and %d more\n", len(ports.Closed)-i)
+			fmt.Fprintf(w, "  and %d more, which skep status --format json has\n", len(ports.Closed)-i)
 			break
 		}
 		row(p.Name(), p.Owner, firstFew(p.Addresses), p.Hint)

@@ -70,7 +70,7 @@ func (t *trial) settle(ctx context.Context) error {
 			}
 		}
 		if time.Since(began) > t.plan.Trial.Left+returnTime {
-			return fmt.Errorf("the node has taken the change back by now, but does not answer: %w", err)
+			return fmt.Errorf("the node has taken the change back by now, unless you have confirmed it in another way, but does not answer: %w", err)
 		}
 		if time.Since(began) > askTimeout {
 			t.say(err)
