@@ -21,7 +21,7 @@ func (n *node) openNextBoot(ctx context.Context) error {
 	for _, d := range hostos.Findings().Disks {
 		n.disks.Further = append(n.disks.Further, d.MountPoint())
 	}
-	n.disks.Expected = status.OpenExpected(n.dir.Join("os", "mounts"), n.dir.Path(), n.disks.Further, nextboot.IsListed)
+	n.disks.Expected = status.OpenExpected(n.dir.Join("os", "mounts"), n.dir.Path(), n.disks.Further, nextboot.Listed)
 	hasKeys, err := identity.Exists(n.dir.Path())
 	n.nextBoot = &nextboot.Checker{
 		Started: n.cfg, Stored: n.file.Stored, IsUnit: n.unit.Started(), Disks: n.disks.Expected,

@@ -187,7 +187,7 @@ func (n *node) newReporter() *status.Reporter {
 			return receipt, err
 		},
 		HasVolume: func(ctx context.Context, name string) bool {
-			if n.disks.Expected.Check(name) != nil {
+			if n.disks.Expected.Missing(name) != "" {
 				return true // it may return with its disk
 			}
 			if filepath.IsAbs(name) {

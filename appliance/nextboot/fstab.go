@@ -27,27 +27,28 @@ func (e entry) has(options ...string) bool {
 
 const automount = "x-systemd.automount"
 
-// entries returns the mounts of fstab and of units, without swap space and the root directory.
-func (s systemd) entries() (all []entry) {
-	add := func(e entry) {
-		if e.point = path.Clean(e.point); path.IsAbs(e.point) && e.point != "/" {
-			all = append(all, e)
-		}
-	}
+// fstab returns the mounts of that file, without swap space and the root directory.
+func (s systemd) fstab() (all []entry) {
 	for _, line := range linesOf(filepath.Join(s.root, "etc/fstab")) {
 		fields := strings.Fields(line)
 		if len(fields) < 2 || strings.HasPrefix(fields[0], "#") {
 			continue
 		}
 		fields = append(fields, "", "") // type and options may be left out
-		if fields[2] != "swap" {
-			add(entry{device: fields[0], point: strings.ReplaceAll(fields[1], `\040`, " "), options: strings.Split(fields[3], ",")})
+		point := path.Clean(strings.ReplaceAll(fields[1], `\040`, " "))
+		if fields[2] != "swap" && point != "/" {
+			all = append(all, entry{device: fields[0], point: point, options: strings.Split(fields[3], ",")})
 		}
 	}
+	return all
+}
+
+// mountUnits also returns those that are not enabled, as tmp.mount often is not.
+func (s systemd) mountUnits() (all []entry) {
 	for _, unit := range s.units("*.mount") {
 		for _, line := range linesOf(unit) {
 			if key, dir, _ := strings.Cut(line, "="); strings.TrimSpace(key) == "Where" {
-				add(entry{point: strings.TrimSpace(dir)})
+				all = append(all, entry{point: path.Clean(strings.TrimSpace(dir))})
 			}
 		}
 	}
@@ -78,7 +79,7 @@ func (s systemd) unlisted(points []string) []string {
 		return nil
 	}
 	points = slices.Clone(points)
-	for _, e := range s.entries() {
+	for _, e := range slices.Concat(s.fstab(), s.mountUnits()) {
 		unitNeedsIt := config.Within(config.Default().DataDir, e.point) // see RequiresMountsFor in skep.service
 		isAutomatic := !e.has("noauto") || e.has(automount) || unitNeedsIt
 		if isAutomatic && !s.lacksDevice(e) {
@@ -93,12 +94,17 @@ func (s systemd) blocking() []entry {
 	if !s.ownsMounts() {
 		return nil
 	}
-	return slices.DeleteFunc(s.entries(), func(e entry) bool { return e.has("nofail", "noauto", "_netdev", automount) || !s.lacksDevice(e) })
+	return slices.DeleteFunc(s.fstab(), func(e entry) bool { return e.has("nofail", "noauto", "_netdev", automount) || !s.lacksDevice(e) })
 }
 
-// IsListed reports whether the system is set up to mount something on a directory.
-func IsListed(point string) bool {
-	return slices.ContainsFunc(systemd{root: "/"}.entries(), func(e entry) bool { return e.point == point })
+// Listed returns the directories on which fstab mounts something at each boot.
+func Listed() (points []string) {
+	for _, e := range (systemd{root: "/"}).fstab() {
+		if !e.has("noauto", automount) {
+			points = append(points, e.point)
+		}
+	}
+	return points
 }
 
 // CheckDataDir refuses to begin a new node in the directory that an absent disk has left empty. It would found a second
@@ -109,9 +115,8 @@ func (s systemd) checkDataDir(dir string) error {
 	if exists(filepath.Join(dir, "keystore")) {
 		return nil
 	}
-	for _, e := range s.entries() {
-		isUnit := e.device == "" // it may not be enabled, as tmp.mount often is not
-		if isUnit || !config.Within(filepath.Clean(dir), e.point) {
+	for _, e := range s.fstab() {
+		if !config.Within(filepath.Clean(dir), e.point) {
 			continue
 		}
 		if isMounted, _ := mountinfo.Mounted(e.point); !isMounted { // it fails for a directory that does not exist

@@ -221,7 +221,7 @@ func (w *Disks) Describe(d swarm.NodeDescription) swarm.NodeDescription {
 
 // currentLabels returns the labels for the disks' present states. The caller holds the mutex.
 func (w *Disks) currentLabels() map[string]string {
-	return labelsOf(slices.DeleteFunc(w.states(), w.onlyForBindMounts))
+	return labelsOf(slices.DeleteFunc(w.states(), func(d problems.Disk) bool { return d.OnlyFolders }))
 }
 
 // onlyForBindMounts reports whether a disk has no part of the data directory. Its failure is a problem, but

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/sys/mountinfo"
@@ -20,9 +21,12 @@ import (
 )
 
 // A disk that is not mounted after a boot leaves an empty directory, in which a database would begin anew. The node
-// therefore remembers the mount points at which it has seen its volumes or its containers' folders. While one has no
-// mount, nothing is created or started there. A mount ends that, and so does the user's word. Files in the directory
-// end it too, because the user has moved the data there, unless the system is still set up to mount a disk over them.
+// therefore remembers the mount points at which it has seen its volumes, its containers' folders, or a disk of fstab.
+// While one has no mount, nothing is created or started there. A mount ends that, and so does the user's word. Files in
+// the directory end it too, because the user has moved the data there, unless fstab still has a disk for it.
+
+// awaitedTime is how long an absent disk is a problem after it has held up a start.
+const awaitedTime = time.Minute
 
 // ErrVolumesReturned says that a disk with volumes has come late. The node reads its volumes only when it starts.
 var ErrVolumesReturned = errors.New("a disk with volumes is back")
@@ -31,7 +35,7 @@ var ErrVolumesReturned = errors.New("a disk with volumes is back")
 type Expected struct {
 	file, dataDir string
 	further       []string
-	isListed      func(point string) bool
+	listed        func() []string
 	// volumes is the directory of the volumes, without links.
 	volumes string
 
@@ -45,12 +49,14 @@ type Expected struct {
 	absent, devices []string
 	returned        bool
 	unsaved         error
+	// awaited has the last time that each absent disk has held up a start.
+	awaited map[string]time.Time
 }
 
-// OpenExpected reads the mount points in a file, and looks which are absent. further is [Disks.Further], and isListed
-// reports whether the system is set up to mount something on a directory.
-func OpenExpected(file, dataDir string, further []string, isListed func(point string) bool) *Expected {
-	e := &Expected{file: file, dataDir: dataDir, further: further, isListed: isListed, volumes: realPath(filepath.Join(dataDir, "volumes"))}
+// OpenExpected reads the mount points in a file, and looks which are absent. further is [Disks.Further], and listed
+// returns the directories on which the system mounts something at each boot.
+func OpenExpected(file, dataDir string, further []string, listed func() []string) *Expected {
+	e := &Expected{file: file, dataDir: dataDir, further: further, listed: listed, awaited: map[string]time.Time{}, volumes: realPath(filepath.Join(dataDir, "volumes"))}
 	if text, err := os.ReadFile(file); err == nil && json.Unmarshal(text, &e.saved) == nil {
 		e.known = slices.Clone(e.saved)
 	}
@@ -89,7 +95,7 @@ func (e *Expected) learn(folders []string, mounts []*mountinfo.Info) (devices []
 	dirs := dataDirs(e.dataDir, e.further)
 	for _, folder := range folders {
 		if !slices.ContainsFunc(kernelDirs, func(dir string) bool { return config.Within(folder, dir) }) {
-			// Its links are not followed, which could hang on a dead server. A link into an absent disk leads nowhere.
+			// Its links are not followed, which could hang on a dead server.
 			dirs = append(dirs, dataDir{real: folder})
 		}
 	}
@@ -108,18 +114,28 @@ func (e *Expected) learn(folders []string, mounts []*mountinfo.Info) (devices []
 			e.known = append(e.known, m.point)
 		}
 	}
+	// These may be used through a link, or by a job that seldom runs.
+	for _, point := range e.listed() {
+		if hasMount(point, mounts) && !slices.Contains(e.known, point) {
+			e.known = append(e.known, point)
+		}
+	}
 	return devices
+}
+
+func hasMount(point string, mounts []*mountinfo.Info) bool {
+	return slices.ContainsFunc(mounts, func(m *mountinfo.Info) bool { return m.Mountpoint == point })
 }
 
 // miss returns the known mount points that lack their mount, and forgets those that need none any more.
 func (e *Expected) miss(mounts []*mountinfo.Info) (absent []string) {
 	e.known = slices.DeleteFunc(e.known, func(point string) bool {
-		if slices.ContainsFunc(mounts, func(m *mountinfo.Info) bool { return m.Mountpoint == point }) {
+		if hasMount(point, mounts) {
 			return false
 		}
 		_, err := os.Stat(point)
 		isRemovedVolume := os.IsNotExist(err) && e.holdsVolumes(point) && point != e.volumes
-		dataHasMovedHere := HasFiles(point) && !e.isListed(point)
+		dataHasMovedHere := HasFiles(point) && !slices.Contains(e.listed(), point)
 		if isRemovedVolume || dataHasMovedHere {
 			return true
 		}
@@ -180,22 +196,36 @@ func (e *Expected) state() (absent []string, returned bool) {
 	return e.absent, e.returned
 }
 
-// Check returns an error if the source of a mount, the name of a volume or an absolute path, is on a disk that is absent.
+// Check returns an error if something must wait to mount a source, because [Expected.Missing] finds a disk.
 func (e *Expected) Check(source string) error {
+	point := e.Missing(source)
+	if point == "" {
+		return nil
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.awaited[point] = time.Now()
+	return errkind.Errorf(errdefs.ErrUnavailable, "the disk that was on %s is not mounted. %s", point, e.wayOut(point))
+}
+
+// Missing returns the mount point of an absent disk with files of a source, the name of a volume or an absolute path, or "".
+func (e *Expected) Missing(source string) string {
 	absent, _ := e.state()
 	if len(absent) == 0 {
-		return nil
+		return ""
 	}
 	path := filepath.Join(e.volumes, source, "_data")
 	if filepath.IsAbs(source) {
 		path = resolved(filepath.Clean(source))
 	}
 	for _, point := range absent {
-		if config.Within(path, point) {
-			return errkind.Errorf(errdefs.ErrUnavailable, "the disk that was on %s is not mounted. %s", point, e.wayOut(point))
+		// A folder may lose a disk below it on purpose, and a monitor mounts the root directory with whatever is there.
+		hasItBelow := path != "/" && config.Within(point, path) && slices.Contains(e.listed(), point)
+		if config.Within(path, point) || hasItBelow {
+			return point
 		}
 	}
-	return nil
+	return ""
 }
 
 func (e *Expected) wayOut(point string) string {
@@ -230,19 +260,28 @@ func (e *Expected) Forget(dir string) error {
 	return e.save()
 }
 
-// failed returns the absent disks that had volumes. Another one is a problem only for the tasks that need it.
+// failed returns the absent disks that had volumes, or that something waits for.
 func (e *Expected) failed() (all []problems.Disk) {
 	absent, _ := e.state()
 	for _, point := range absent {
-		if !e.holdsVolumes(point) {
+		d := problems.Disk{Path: point, Failure: problems.FailureGone, Cause: "it is no longer mounted, and its tasks wait. " + e.wayOut(point)}
+		switch {
+		case e.holdsVolumes(point):
+			relative := strings.TrimPrefix(strings.TrimPrefix(point, e.volumes), "/")
+			d.Volume, _, _ = strings.Cut(relative, "/")
+			d.Path, d.Volumes = filepath.Join(e.dataDir, "volumes", relative), d.Volume == ""
+		case e.isAwaited(point):
+			d.OnlyFolders = true
+		default:
 			continue
 		}
-		relative := strings.TrimPrefix(strings.TrimPrefix(point, e.volumes), "/")
-		name, _, _ := strings.Cut(relative, "/")
-		all = append(all, problems.Disk{
-			Path: filepath.Join(e.dataDir, "volumes", relative), Volumes: name == "", Volume: name,
-			Failure: problems.FailureGone, Cause: "it is no longer mounted, and its tasks wait. " + e.wayOut(point),
-		})
+		all = append(all, d)
 	}
 	return all
+}
+
+func (e *Expected) isAwaited(point string) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return time.Since(e.awaited[point]) < awaitedTime
 }

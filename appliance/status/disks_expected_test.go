@@ -8,10 +8,11 @@ import (
 )
 
 func TestExpected_MissesTheDiskOfAFolder(t *testing.T) {
-	r, data, isListed := newDiskRig(t, "disk"), t.TempDir(), true
+	var listed []string
+	r, data := newDiskRig(t, "disk"), t.TempDir()
 	folder := r.dir + "/db"
 	boot := func() *Expected {
-		return OpenExpected(filepath.Join(data, "os", "mounts"), data, nil, func(string) bool { return isListed })
+		return OpenExpected(filepath.Join(data, "os", "mounts"), data, nil, func() []string { return listed })
 	}
 	r.run("mkdir $DIR/db && touch " + data + "/os")
 	e := boot()
@@ -29,11 +30,33 @@ func TestExpected_MissesTheDiskOfAFolder(t *testing.T) {
 		t.Errorf("without the disk it misses %q", e.absent)
 	}
 	r.run("mkdir $DIR/db")
+	listed = []string{r.dir}
 	if boot().Check(folder) == nil {
 		t.Error("the files beneath a disk of fstab pass for that disk")
 	}
-	isListed = false
+	listed = nil
 	if err := boot().Check(folder); err != nil {
 		t.Errorf("the data has moved off the disk: %v", err)
+	}
+}
+
+func TestExpected_MissesADiskOfFstabHoweverItIsUsed(t *testing.T) {
+	r, data, link := newDiskRig(t, "disk"), t.TempDir(), t.TempDir()+"/link"
+	boot := func() *Expected {
+		return OpenExpected(data+"/mounts", data, nil, func() []string { return []string{r.dir} })
+	}
+	boot()
+	r.run("umount -l $DIR && ln -s $DIR " + link)
+	e := boot()
+	if err := e.Check("/"); err != nil || len(e.failed()) > 0 {
+		t.Errorf("nothing needs the disk, but: %v, %v", err, e.failed())
+	}
+	for _, source := range []string{r.dir, link, filepath.Dir(r.dir)} {
+		if e.Check(source) == nil {
+			t.Errorf("%s is mounted without its disk", source)
+		}
+	}
+	if failed := e.failed(); len(failed) != 1 || !failed[0].OnlyFolders {
+		t.Errorf("status gets %+v", failed)
 	}
 }
