@@ -52,7 +52,8 @@ func expectedEndpoints(s *store.Snapshot, network string) (list []object.Endpoin
 	}
 	for t := range s.TasksOn(network) {
 		at, ok := attachmentTo(t.Networks, network)
-		if ok && t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning {
+		runs := t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning
+		if ok && runs && !swarmstate.IsDown(s, t.NodeID) {
 			add(t.ID, swarmstate.TaskName(s, t), t.NodeID, at)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -54,7 +55,7 @@ func bestTask(s *store.Snapshot, service *object.Service, slot string) (best *ob
 			return 2
 		case t.Status.State == swarm.TaskStateStarting:
 			return 1
-		case t.DesiredState != swarm.TaskStateRunning:
+		case t.DesiredState != swarm.TaskStateRunning, swarmstate.IsDown(s, t.NodeID):
 			return 1
 		}
 		return 0

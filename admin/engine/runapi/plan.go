@@ -14,6 +14,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
 	"skep/exec/logconfig"
 	"skep/store"
 	"skep/store/errkind"
@@ -200,7 +201,7 @@ func dataNode(s *store.Snapshot, svc *object.Service) string {
 		if _, exists := s.Nodes.Get(t.NodeID); !exists || t.IsPreDeploy() {
 			continue
 		}
-		if t.Status.State == swarm.TaskStateRunning && !object.Ended(t.DesiredState) {
+		if runs := t.Status.State == swarm.TaskStateRunning && !object.Ended(t.DesiredState); runs && !swarmstate.IsDown(s, t.NodeID) {
 			return t.NodeID
 		}
 		if homes.Ran(t) && (last == nil || t.CreatedAt.After(last.CreatedAt)) {

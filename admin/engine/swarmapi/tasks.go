@@ -25,14 +25,18 @@ func (a *API) taskRoutes() []admin.Route {
 	}
 }
 
-// showTask returns a task as the API shows it. Without a leader it adds that the
-// task's state may be old.
+// showTask returns a task as the API shows it. Without a leader, and for a task that is kept on a node that is down, it
+// adds that the task's state may be old.
 func showTask(ctx context.Context, s *store.Snapshot, t *object.Task) api.Task {
-	if !swarmstate.Stale(ctx) || t.Status.Err != "" {
-		return swarmstate.TaskWithReason(s, t)
+	shown := swarmstate.TaskWithReason(s, t)
+	runs := t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning
+	switch {
+	case t.Status.Err != "":
+	case swarmstate.Stale(ctx):
+		shown.Status.Err, shown.Reason = object.MayBeOld+swarmstate.NoLeader, t.Reason
+	case runs && swarmstate.IsDown(s, t.NodeID):
+		shown.Status.Err = object.MayBeOld + "its node is down"
 	}
-	shown := api.Task{Task: swarmstate.TaskWithSpec(s, t), Reason: t.Reason}
-	shown.Status.Err = object.MayBeOld + swarmstate.NoLeader
 	return shown
 }
 

@@ -46,7 +46,7 @@ func ServiceStatus(s *store.Snapshot, o *object.Service) *swarm.ServiceStatus {
 	c.Running -= cutOff
 	c.Desired -= cutOff
 	for t := range s.Tasks.By(store.Unsettled, o.ID) {
-		if t.Status.State == swarm.TaskStateRunning && isDown(s, t.NodeID) && !t.IsPreDeploy() {
+		if t.Status.State == swarm.TaskStateRunning && IsDown(s, t.NodeID) && !t.IsPreDeploy() {
 			c.Running--
 		}
 		if o.Spec.Mode.Global != nil && t.DesiredState == swarm.TaskStateReady && !slotIsToRun(s, t) {
@@ -84,7 +84,7 @@ func jobStatus(s *store.Snapshot, o *object.Service) *swarm.ServiceStatus {
 			completed[t.SlotName()] = true
 			continue
 		}
-		if t.Status.State == swarm.TaskStateRunning && (t.DesiredState == swarm.TaskStateRunning || !isDown(s, t.NodeID)) {
+		if t.Status.State == swarm.TaskStateRunning && (t.DesiredState == swarm.TaskStateRunning || !IsDown(s, t.NodeID)) {
 			status.RunningTasks++
 		}
 		if o.Spec.Mode.GlobalJob != nil && !object.Ended(t.DesiredState) {
@@ -98,7 +98,8 @@ func jobStatus(s *store.Snapshot, o *object.Service) *swarm.ServiceStatus {
 	return status
 }
 
-func isDown(s *store.Snapshot, node string) bool {
+// IsDown reports whether a node is down or gone. A task may be kept there, but nobody reaches it.
+func IsDown(s *store.Snapshot, node string) bool {
 	n, ok := s.Nodes.Get(node)
 	return !ok || n.Status.State == swarm.NodeStateDown
 }
