@@ -10,6 +10,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 
 	"skep/admin/config"
+	"skep/appliance/status"
 )
 
 // A provider's block storage is a line in /etc/fstab. With nofail the machine boots without that disk, or before it, and
@@ -112,11 +113,12 @@ func Listed() (points []string) {
 func CheckDataDir(dir string) error { return systemd{root: "/"}.checkDataDir(dir) }
 
 func (s systemd) checkDataDir(dir string) error {
-	if exists(filepath.Join(dir, "keystore")) {
-		return nil
+	dir, err := filepath.Abs(dir)
+	if err != nil || exists(filepath.Join(dir, "keystore")) {
+		return err
 	}
 	for _, e := range s.fstab() {
-		if !config.Within(filepath.Clean(dir), e.point) {
+		if !config.Within(status.Resolved(dir), e.point) {
 			continue
 		}
 		if isMounted, _ := mountinfo.Mounted(e.point); !isMounted { // it fails for a directory that does not exist

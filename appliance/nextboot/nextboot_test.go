@@ -114,7 +114,11 @@ func TestCheckDataDir_BeginsNoNodeBeneathAnAbsentDisk(t *testing.T) {
 	s, disk := systemd{root: t.TempDir()}, t.TempDir()
 	write(t, s.root+"/etc/fstab", "proc /proc proc\nUUID=1 "+disk+" ext4 nofail 0 0")
 	write(t, disk+"/existing/keystore", "")
-	for dir, refused := range map[string]bool{disk: true, disk + "/skep": true, disk + "/existing": false, disk + "2": false, "/proc/skep": false} {
+	link := s.root + "/link"
+	if err := os.Symlink(disk, link); err != nil {
+		t.Fatal(err)
+	}
+	for dir, refused := range map[string]bool{link + "/skep": true, disk: true, disk + "/skep": true, disk + "/existing": false, disk + "2": false, "/proc/skep": false} {
 		if err := s.checkDataDir(dir); (err != nil) != refused {
 			t.Errorf("%s: %v", dir, err)
 		}

@@ -216,7 +216,7 @@ func (e *Expected) Missing(source string) string {
 	}
 	path := filepath.Join(e.volumes, source, "_data")
 	if filepath.IsAbs(source) {
-		path = resolved(filepath.Clean(source))
+		path = Resolved(filepath.Clean(source))
 	}
 	for _, point := range absent {
 		// A folder may lose a disk below it on purpose, and a monitor mounts the root directory with whatever is there.
@@ -236,18 +236,18 @@ func (e *Expected) wayOut(point string) string {
 	return text
 }
 
-// resolved resolves the links in as much of a path as exists.
-func resolved(path string) string {
+// Resolved resolves the links in as much of an absolute path as exists.
+func Resolved(path string) string {
 	if found, err := filepath.EvalSymlinks(path); err == nil || path == "/" {
 		return found
 	}
-	return filepath.Join(resolved(filepath.Dir(path)), filepath.Base(path))
+	return filepath.Join(Resolved(filepath.Dir(path)), filepath.Base(path))
 }
 
 // Forget stops waiting for the disk that was mounted on a directory.
 func (e *Expected) Forget(dir string) error {
 	absent, _ := e.state()
-	point := resolved(filepath.Join("/", dir))
+	point := Resolved(filepath.Join("/", dir))
 	if !slices.Contains(absent, point) {
 		return errkind.Errorf(errdefs.ErrNotFound, "this node waits for no disk on %q: want one of %q", dir, absent)
 	}
