@@ -13,6 +13,7 @@ import (
 
 	"skep/exec/containers/launch"
 	"skep/exec/containers/record"
+	"skep/exec/volumes"
 	"skep/store/needs"
 )
 
@@ -27,7 +28,7 @@ func TestResolve_ABindAboveTheDataFollowsTheMachine(t *testing.T) {
 	if err := errors.Join(os.Mkdir(data, 0o755), os.Mkdir(beside, 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	mounter := launch.Mounter{Dirs: record.Dirs{Data: data}}
+	mounter := launch.Mounter{Volumes: new(volumes.Store), Dirs: record.Dirs{Data: data}}
 	for _, tt := range []struct {
 		name    string
 		machine uintptr
