@@ -13,6 +13,7 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/command/commands"
 	"github.com/docker/cli/cli/config/configfile"
+	"github.com/docker/cli/cli/context/docker"
 	"github.com/docker/cli/cli/streams"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
@@ -145,3 +146,5 @@ func (c *commandLine) Err() *streams.Out                { return streams.NewOut(
 func (*commandLine) ConfigFile() *configfile.ConfigFile { return configfile.New("") }
 func (*commandLine) ServerInfo() command.ServerInfo     { return command.ServerInfo{OSType: "linux"} }
 func (*commandLine) CurrentVersion() string             { return client.MaxAPIVersion }
+
+func (*commandLine) DockerEndpoint() docker.Endpoint { return docker.Endpoint{} }
