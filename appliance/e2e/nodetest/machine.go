@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/moby/sys/mountinfo"
+	"github.com/opencontainers/cgroups"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 )
@@ -75,10 +76,13 @@ wait $! # takes the exit status of every orphan meanwhile
 )
 
 // powerOn creates a machine with a hostname. id is part of the names of its cgroups, and
-// disk is where it keeps a mount of the test.
-func powerOn(hostname, id, disk string) (*machine, error) {
-	groups, err := makeCgroups("skeptest-" + id)
+// disk is where it keeps a mount of the test. Its memory is limited unless that is 0.
+func powerOn(hostname, id, disk string, memory int64) (*machine, error) {
+	groups, err := makeCgroups("skeptest-"+id, memory > 0)
 	m := &machine{groups: groups, pidfd: -1, ns: netns.None()}
+	if err == nil && memory > 0 {
+		err = m.limitMemory(memory)
+	}
 	if err == nil {
 		err = m.boot(hostname, disk)
 	}
@@ -86,6 +90,19 @@ func powerOn(hostname, id, disk string) (*machine, error) {
 		return nil, errors.Join(fmt.Errorf("power on %s: %w", hostname, err), m.powerOff())
 	}
 	return m, nil
+}
+
+// group returns the machine's cgroup that has a controller of version 1, or else its only one.
+func (m *machine) group(controller string) cgroup {
+	return m.groups[slices.IndexFunc(m.groups, func(g cgroup) bool { return g.name == controller || g.name == "-" })]
+}
+
+func (m *machine) limitMemory(bytes int64) error {
+	g, file := m.group("memory"), "memory.limit_in_bytes"
+	if g.name == "-" {
+		file = "memory.max"
+	}
+	return os.WriteFile(filepath.Join(g.dir, file), fmt.Append(nil, bytes), 0)
 }
 
 func (m *machine) boot(hostname, disk string) error {
@@ -252,8 +269,9 @@ type cgroup struct {
 	name, options string
 }
 
-// makeCgroups creates a cgroup in every hierarchy.
-func makeCgroups(name string) ([]cgroup, error) {
+// makeCgroups creates a cgroup in every hierarchy. With nestMemory, that of version 1's memory
+// controller is below the test's own, whose limit then holds too.
+func makeCgroups(name string, nestMemory bool) ([]cgroup, error) {
 	infos, err := mountinfo.GetMounts(func(i *mountinfo.Info) (skip, stop bool) {
 		return i.FSType != "cgroup" && i.FSType != "cgroup2", false
 	})
@@ -265,6 +283,13 @@ func makeCgroups(name string) ([]cgroup, error) {
 		g := cgroup{dir: filepath.Join(i.Mountpoint, name), name: filepath.Base(i.Mountpoint), options: "-"}
 		if i.FSType == "cgroup" {
 			g.options = v1Options(i.VFSOptions)
+		}
+		if g.name == "memory" && nestMemory {
+			own, err := cgroups.GetOwnCgroup(g.name)
+			if err != nil {
+				return groups, err
+			}
+			g.dir = filepath.Join(i.Mountpoint, strings.TrimPrefix(own, i.Root), name)
 		}
 		if i.Mountpoint == "/sys/fs/cgroup" {
 			g.name = "-"

@@ -87,6 +87,8 @@ type Node struct {
 	ahead    time.Duration // of its clock
 	rental   *Rental       // nil unless the machine is rented
 	stranger bool
+	hardware Hardware
+	device   string // of its disk, if the hardware has one
 }
 
 // New creates a node with a network namespace of its own and does not start it. file is the
@@ -187,6 +189,7 @@ func (n *Node) launch(tb testing.TB, program string, args ...string) {
 	cmd := n.Command(program, args...)
 	cmd.Stdout, cmd.Stderr = n.log, n.log
 	cmd.Env = append(os.Environ(), "GOTRACEBACK=all", n.RaceSetting())
+	cmd.Env = append(cmd.Env, n.unitEnvironment(tb)...)
 	if err := n.Do(cmd.Start); err != nil {
 		tb.Fatal(err)
 	}
@@ -274,6 +277,11 @@ func (n *Node) Kill(tb testing.TB) {
 // Stop stops the node by SIGTERM and waits for its end. Its containers run on.
 func (n *Node) Stop(tb testing.TB) {
 	tb.Helper()
+	n.stopWithin(tb, ready)
+}
+
+func (n *Node) stopWithin(tb testing.TB, limit time.Duration) {
+	tb.Helper()
 	if err := n.cmd.Process.Signal(unix.SIGTERM); err != nil {
 		tb.Fatal(err)
 	}
@@ -283,7 +291,7 @@ func (n *Node) Stop(tb testing.TB) {
 		if err != nil {
 			tb.Fatalf("node %s: %v\n%s", n.Name, err, n.Log())
 		}
-	case <-time.After(ready):
+	case <-time.After(limit):
 		tb.Fatalf("node %s does not stop\n%s", n.Name, n.Log())
 	}
 }

@@ -44,6 +44,10 @@ type Swarm struct {
 	Public bool
 	// Admin has more lines for the section admin of their node files. With it they listen on TCP, too.
 	Admin string
+	// Systemd starts nodes as if they were units of systemd, so that their machines can be shut down.
+	Systemd bool
+	// Hardware, unless it is nil, describes each machine that is added.
+	Hardware func(name string) Hardware
 
 	tb     testing.TB
 	binary string
@@ -122,7 +126,12 @@ func (s *Swarm) add(tb testing.TB, n *Node, role string) *Node {
 		file = strings.Replace(file, "skep.sock\"]\n", "skep.sock\", \"tcp://:2376\"]\n"+s.Admin, 1)
 	}
 	n.prepare(s.tb, file)
-	if s.SmallDisks {
+	if s.Hardware != nil {
+		n.hardware = s.Hardware(n.Name)
+	}
+	if n.hardware.FileSystem != "" {
+		n.attachDisk(s.tb)
+	} else if s.SmallDisks {
 		n.mountSmallDisk(s.tb)
 	}
 	n.PowerOn(tb)
@@ -219,7 +228,7 @@ func (n *Node) PowerOn(tb testing.TB) {
 	if n.machine != nil {
 		return
 	}
-	m, err := powerOn(n.Name, n.Scope(), n.Path("data"))
+	m, err := powerOn(n.Name, n.Scope(), n.Path("data"), n.hardware.MemoryBytes)
 	if err != nil {
 		tb.Fatal(err)
 	}
