@@ -19,6 +19,7 @@ func sections() []section {
 		{"Networks", ofNetworks()},
 		{"The HTTP proxy", ofProxy()},
 		{"Volumes on real nodes", ofVolumes()},
+		{"A large database with a standby copy", ofDatabase()},
 		{"Copies of volumes", ofCopies()},
 		{"One node", ofNodes()},
 		{"Backups", ofBackups()},

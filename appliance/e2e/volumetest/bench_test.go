@@ -147,14 +147,9 @@ func measurePause(b *testing.B, files int) {
 		r.awaitCopy("bulk", time.Time{})
 		began := time.Now()
 		l.awaitMore(b)
-		r.moveAtLength()
+		r.moveTo("bulk", r.other("w", r.home("bulk")).Name)
 		r.checkRecords(l)
-		var longest time.Duration
-		answers := l.times(began)
-		for i := range answers[1:] {
-			longest = max(longest, answers[i+1].Sub(answers[i]))
-		}
-		pauses = append(pauses, longest)
+		pauses = append(pauses, longestGap(l.times(began)))
 		rewrites = append(rewrites, r.rewriteTime())
 	}
 	b.Log(pauses)
@@ -173,12 +168,11 @@ func (r *rig) rewriteTime() time.Duration {
 	return time.Duration((ended - began) * float64(time.Second))
 }
 
-// moveAtLength is move for a volume that may take longer than a command is given.
-func (r *rig) moveAtLength() {
+// moveTo moves a volume, which may take longer than a command is given.
+func (r *rig) moveTo(name, to string) {
 	r.tb.Helper()
-	to := r.other("w", r.home("bulk")).Name
-	r.skep().Run("volume", "move", "--detach", "bulk", to)
-	r.awaitAtLength("bulk", func(v api.Volume) bool { return v.Home == to && v.Origin == "" && !v.Starting })
+	r.skep().Run("volume", "move", "--detach", name, to)
+	r.awaitAtLength(name, func(v api.Volume) bool { return v.Home == to && v.Origin == "" && !v.Starting })
 }
 
 // awaitCopy waits until a volume has a copy from after an instant.

@@ -24,7 +24,12 @@ type standing struct {
 // newStanding deploys the page's stack. Only the first manager gets the image.
 func newStanding(tb testing.TB) standing {
 	tb.Helper()
-	r := newRig(tb)
+	return newStandingOn(newRig(tb))
+}
+
+func newStandingOn(r *rig) standing {
+	tb := r.tb
+	tb.Helper()
 	w := standing{&walk{page: &page{r, pagetest.Open(tb, "failover.md", r.outside, r.binary, r.Docker)}}}
 	w.archive = pagetest.PostgresArchive(tb, w.Find(w.File("compose.yaml"), `image: (\S+)`), "")
 	w.form("mgr1", "mgr2", "mgr3")
@@ -205,21 +210,23 @@ func BenchmarkVolumeCommits(b *testing.B) {
 	w.db.run("pgbench", "--initialize", "--quiet", "--scale="+strconv.Itoa(max(10 / *shrink, 1)))
 	rates := map[string]float64{}
 	const turns = 2
+	length := 30 * time.Second / time.Duration(*shrink)
 	for range turns {
 		w.skep().Run("volume", "update", pg, "-o", "copies=2", "-o", "every=10s", "-o", "failover=auto")
 		w.ready()
-		rates["copied-tps"] += w.commits()
+		rates["copied-tps"] += w.commits(length)
 		w.skep().Run("volume", "update", pg, "--rm", "failover", "--rm", "every", "--rm", "copies")
-		rates["alone-tps"] += w.commits()
+		rates["alone-tps"] += w.commits(length)
 	}
 	for metric, sum := range rates {
 		b.ReportMetric(sum/turns, metric)
 	}
 }
 
-func (w standing) commits() float64 {
+// commits runs pgbench, and returns its commits a second.
+func (w standing) commits(length time.Duration, options ...string) float64 {
 	w.tb.Helper()
-	out := w.db.run("pgbench", "--no-vacuum", "--client=4", "--time="+strconv.Itoa(max(30 / *shrink, 1)))
+	out := w.db.run("pgbench", append(options, "--no-vacuum", "--client=4", "--time="+strconv.Itoa(max(int(length.Seconds()), 1)))...)
 	rate, err := strconv.ParseFloat(w.Find(out, `tps = ([0-9.]+)`), 64)
 	must(w.tb, err)
 	return rate

@@ -17,16 +17,18 @@ import (
 
 // ledger numbers the records of a writer, and notes when each was acknowledged.
 type ledger struct {
+	pace  time.Duration // the least time from one record to the next
 	mu    sync.Mutex
 	last  int
 	acked map[int]time.Time
 }
 
-func newLedger() *ledger { return &ledger{acked: map[int]time.Time{}} }
+func newLedger() *ledger { return &ledger{pace: 10 * time.Millisecond, acked: map[int]time.Time{}} }
 
 // write sends records, each as request formats its number, until a reply is not that number.
 func (l *ledger) write(to io.Writer, from io.Reader, request string) {
-	for replies := bufio.NewScanner(from); ; time.Sleep(10 * time.Millisecond) {
+	next := time.Tick(l.pace)
+	for replies := bufio.NewScanner(from); ; <-next {
 		l.mu.Lock()
 		l.last++
 		n := l.last
@@ -45,6 +47,13 @@ func (l *ledger) times(since time.Time) []time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.DeleteFunc(slices.SortedFunc(maps.Values(l.acked), time.Time.Compare), since.After)
+}
+
+func longestGap(times []time.Time) (longest time.Duration) {
+	for i := 1; i < len(times); i++ {
+		longest = max(longest, times[i].Sub(times[i-1]))
+	}
+	return longest
 }
 
 // awaitMore waits until some more records are acknowledged.

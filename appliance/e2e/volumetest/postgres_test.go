@@ -12,6 +12,7 @@ import (
 
 const (
 	dbPassword = "only for tests"
+	reconnect  = 200 * time.Millisecond
 
 	// balanced is true if every transaction of pgbench is there in whole or not at all.
 	balanced = `SELECT count(*) > 0 AND sum(delta) = ALL (VALUES ((SELECT sum(abalance) FROM pgbench_accounts)),
@@ -70,24 +71,28 @@ func (d *database) query(sql string) string {
 
 // load runs pgbench and the ledger's writer until stop is called. Both connect again after an error.
 func (d *database) load() (stop func()) {
-	const pause = 200 * time.Millisecond
-	stopBench := repeat(d.tb, pause, func(ctx context.Context) {
+	stopBench := repeat(d.tb, reconnect, func(ctx context.Context) {
 		_ = d.outside.DoInNetwork(d.command(ctx, "pgbench", "--no-vacuum", "--client=2", "--rate=100", "--time=3600").Run)
 	})
-	stopWriter := repeat(d.tb, pause, func(ctx context.Context) {
-		cmd := d.command(ctx, "psql", "-XAtq", "-v", "ON_ERROR_STOP=1")
-		in, _ := cmd.StdinPipe() // without a pipe, Start fails too
-		out, _ := cmd.StdoutPipe()
-		if d.outside.DoInNetwork(cmd.Start) == nil {
-			d.write(in, out, "INSERT INTO ledger VALUES (%d) RETURNING n;\n") // psql prints it after the commit
-			_ = in.Close()
-			_ = cmd.Wait()
-		}
-	})
+	stopWriter := d.writeRecords("INSERT INTO ledger VALUES (%d) RETURNING n;\n")
 	return func() {
 		stopBench()
 		stopWriter()
 	}
+}
+
+// writeRecords runs the ledger's writer with a statement that returns the record's number.
+func (d *database) writeRecords(statement string) (stop func()) {
+	return repeat(d.tb, reconnect, func(ctx context.Context) {
+		cmd := d.command(ctx, "psql", "-XAtq", "-v", "ON_ERROR_STOP=1")
+		in, _ := cmd.StdinPipe() // without a pipe, Start fails too
+		out, _ := cmd.StdoutPipe()
+		if d.outside.DoInNetwork(cmd.Start) == nil {
+			d.write(in, out, statement) // psql prints it after the commit
+			_ = in.Close()
+			_ = cmd.Wait()
+		}
+	})
 }
 
 // verify fails unless the database takes writes, is consistent, and has lost no more than is allowed.

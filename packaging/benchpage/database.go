@@ -1,0 +1,54 @@
+package main
+
+func ofDatabase() []metric {
+	const (
+		large = "VolumeDatabase/5GB "
+		small = "VolumeDatabase/0.5GB "
+		sent  = "what the home sends"
+		alone = "ext4 without copies"
+	)
+	return []metric{
+		{
+			name:   "longest freeze of a database",
+			method: "PostgreSQL with 5 GB on ext4, 50 random updates a second, 1 GiB of memory, a disk of 125 MiB/s; the freezer's state in 30 rounds with `every: 10s`",
+			value:  large + "freeze-s", unit: "s", figure: atMost(0.3), peer: "that with 0.5 GB", peerValue: small + "freeze-s", ratio: atMost(2),
+		},
+		{name: "longest freeze for its first copy", method: "the two rounds before those", value: large + "first-freeze-s", unit: "s"},
+		{name: "rounds without a copy", method: "of the 30", value: large + "failed-rounds", unit: "rounds", figure: atMost(0)},
+		{name: "sent in a round", method: "all that leaves the home's network card", value: large + "home-sent-MB", unit: "MB"},
+		{
+			name: "read from the home's disk", method: "in a round, with PostgreSQL's own reads",
+			value: large + "home-disk-read-MB", unit: "MB", peer: sent, peerValue: large + "home-sent-MB", ratio: atMost(5),
+		},
+		{
+			name: "read by the home's node", method: "in a round, by all its read calls",
+			value: large + "home-read-calls-MB", unit: "MB", peer: sent, peerValue: large + "home-sent-MB", ratio: atMost(5),
+		},
+		{
+			name: "read from the standby's disk", method: "in a round",
+			value: large + "standby-disk-read-MB", unit: "MB", peer: sent, peerValue: large + "home-sent-MB", ratio: atMost(5),
+		},
+		{
+			name: "read by the standby's node", method: "in a round, by all its read calls, also from the network",
+			value: large + "standby-read-calls-MB", unit: "MB", peer: sent, peerValue: large + "home-sent-MB", ratio: atMost(5),
+		},
+		{name: "written to the home's disk", method: "in a round, with PostgreSQL's own writes", value: large + "home-disk-written-MB", unit: "MB"},
+		{name: "written to the standby's disk", method: "in a round", value: large + "standby-disk-written-MB", unit: "MB"},
+		{
+			name: "commits during the rounds", method: "the client does not make up for the updates that it misses",
+			value: large + "copied-tps", unit: "/s", peer: alone, peerValue: large + "alone-tps", ratio: atLeast(0.9),
+		},
+		{
+			name: "commits at full speed", method: "four clients for a minute; all three nodes share the processors",
+			value: large + "copied-full-tps", unit: "/s", peer: alone, peerValue: large + "alone-full-tps",
+		},
+		{
+			name: "longest freeze with idle files", method: "a second volume on that home, with 200,000 idle files and one that grows; ten rounds",
+			value: large + "idle-freeze-s", unit: "s", figure: atMost(0.3),
+		},
+		{
+			name: "failover from a dead disk", method: "from the failure of the home's file system to that database's next commit",
+			value: large + "dead-disk-s", unit: "s", figure: atMost(60),
+		},
+	}
+}
