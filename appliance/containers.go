@@ -106,7 +106,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Fence:  func(ctx context.Context, volume string) error { return containers.Fence(ctx, n.containers, volume) },
 		Logger: n.logger.With("part", "volumes"),
 	}
-	n.maintenance = &hostos.Maintenance{Swarm: n.membership, Containers: n.containers, HasAddress: n.network.Floating.Assigned, Logger: n.logger}
+	n.maintenance = &hostos.Maintenance{Swarm: n.membership, Containers: n.containers, Volumes: n.volumeHost, HasAddress: n.network.Floating.Assigned, Logger: n.logger}
 	n.logs = logstream.NewServer(n.tasks, n.logger.With("part", "logs"))
 	return nil
 }

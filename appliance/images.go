@@ -43,7 +43,7 @@ func (n *node) openImages(context.Context) (err error) {
 	})
 	n.volumes, err = volumes.Open(volumes.Config{
 		Dir: n.dir.Join("volumes"), Publish: n.journal.Publish, InSwarm: n.inSwarm, Node: n.host.Name, Rehearsal: n.membership.Rehearsal,
-		Lapsed: leasesOf(n).Lapsed, Pinned: volumehost.Pinned, CheckDisk: n.disks.Expected.Check, Logger: n.logger.With("part", "volumes"),
+		Lapsed: closedToWriters(n), Pinned: volumehost.Pinned, CheckDisk: n.disks.Expected.Check, Logger: n.logger.With("part", "volumes"),
 	})
 	return err
 }

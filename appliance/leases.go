@@ -3,6 +3,7 @@ package appliance
 import (
 	"context"
 
+	"skep/net/gossip"
 	"skep/net/lease"
 )
 
@@ -18,5 +19,29 @@ func leaverOf(n *node) func(context.Context) {
 		if err := leasesOf(n).Clear(); err != nil {
 			n.logger.WarnContext(ctx, "could not end the leases of volumes", "err", err)
 		}
+	}
+}
+
+// closedToWriters returns the function that says whether no container may begin to write to a volume of the swarm.
+func closedToWriters(n *node) func(id string) bool {
+	return func(id string) bool { return leasesOf(n).Lapsed(id) || n.volumeHost != nil && n.volumeHost.ShutsDown() }
+}
+
+// announcerOf returns the function that tells the other side of each lease that this machine is ending. It needs
+// the data directory, but no keys.
+func announcerOf(n *node) func(context.Context, func()) {
+	return func(ctx context.Context, handOver func()) {
+		news, err := leasesOf(n).NoteShutdown()
+		if err != nil {
+			n.logger.WarnContext(ctx, "could not note the shutdown in the leases of volumes", "err", err)
+		}
+		handOver()
+		if !news {
+			return
+		}
+		// The keeper may be of an earlier version. This is long enough for three datagrams, of which one has to arrive.
+		sending, cancel := context.WithTimeout(ctx, 3*lease.Interval)
+		defer cancel()
+		_ = lease.NewWarden(leasesOf(n)).Run(sending, gossip.Port, tunnelOf(n.dir)) // it ends only with an error
 	}
 }

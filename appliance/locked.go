@@ -48,7 +48,7 @@ func (n *node) runLocked(ctx context.Context, why error) error {
 			return err
 		}
 		l.Booted()
-		return run(ctx, n.parts())
+		return n.runWithMachine(ctx, n.parts())
 	}}))
 }
 

@@ -24,7 +24,7 @@ func (n *node) openNextBoot(ctx context.Context) error {
 	n.disks.Expected = status.OpenExpected(n.dir.Join("os", "mounts"), n.dir.Path(), n.disks.Further, nextboot.Listed)
 	hasKeys, err := identity.Exists(n.dir.Path())
 	n.nextBoot = &nextboot.Checker{
-		Started: n.cfg, Stored: n.file.Stored, IsUnit: n.unit.Started(), Disks: n.disks.Expected,
+		Started: n.cfg, Stored: n.file.Stored, IsUnit: n.shutdown.UnderSystemd(), Disks: n.disks.Expected,
 		Levels: nextboot.OpenLevels(n.dir.Join("os", "levels"), !hasKeys && err == nil),
 		Node:   func() nextboot.Node { return bootFacts(ctx, n) },
 	}

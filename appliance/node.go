@@ -21,7 +21,6 @@ import (
 	"skep/admin/engine/eventlog"
 	"skep/admin/exporter"
 	"skep/admin/problems"
-	"skep/appliance/boot/upgrade"
 	"skep/appliance/datadir"
 	"skep/appliance/hostos"
 	"skep/appliance/imagehost"
@@ -112,7 +111,7 @@ type node struct {
 	reports     *status.Exchange
 	volumeUse   volumehost.UseQuery
 	maintenance *hostos.Maintenance
-	unit        hostos.Unit
+	shutdown    hostos.Shutdown
 	// configuring is held during [node.Configure].
 	configuring sync.Mutex
 	// fatal receives an error after which the process must end at once.
@@ -132,7 +131,7 @@ func newNode(cfg *config.Config, logs io.Writer) *node {
 // live runs the node until ctx ends. Its containers keep running after that. The error is
 // [nodefile.ErrRestart] if the process has to start again.
 func (n *node) live(ctx context.Context) error {
-	ctx, cancel := n.unit.ThroughReboot(ctx)
+	ctx, cancel := n.shutdown.Outlast(ctx)
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() { // outlives Run only if the disk hangs; the process ends then
@@ -177,11 +176,7 @@ func (n *node) boot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	parts := append(n.parts(), n.lockedParts()...)
-	if upgrade.OnImage() {
-		return n.runWithMachine(ctx, parts)
-	}
-	return run(ctx, parts)
+	return n.runWithMachine(ctx, append(n.parts(), n.lockedParts()...))
 }
 
 // step opens one part of a node.
@@ -304,6 +299,7 @@ func (n *node) openDir(context.Context) (err error) {
 		return err
 	}
 	n.disks.DataDir = n.dir.Path()
+	n.shutdown.SetAnnouncer(announcerOf(n))
 	return nil
 }
 

@@ -68,6 +68,9 @@ func halt(ctx context.Context, cfg *config.Config, logs io.Writer) error {
 	n := newNode(cfg, logs)
 	defer n.close()
 	err := n.openLocked(ctx)
+	if n.dir != nil {
+		announcerOf(n)(ctx, func() {}) // the node's process may have been stopped before the shutdown began
+	}
 	switch {
 	case err == nil:
 		if err = n.openRuntime(ctx); err == nil {

@@ -100,12 +100,10 @@ func (n *node) newKeyRotation() *keystore.Rotation {
 // endMaintenance informs the managers that the node is back, if it runs the OS image or
 // under systemd, and so may have been drained for a restart.
 func (n *node) endMaintenance(ctx context.Context) error {
-	if n.system == nil {
-		if !n.unit.Started() {
-			return nil
-		}
-		n.unit.DrainOnReboot(n.maintenance)
+	if n.system == nil && !n.shutdown.UnderSystemd() {
+		return nil
 	}
+	n.shutdown.SetNode(n.maintenance)
 	return n.maintenance.End(ctx)
 }
 
@@ -143,5 +141,6 @@ func (n *node) controlRoutes() []control.Route {
 		status.RouteClock(),
 		usersRoute(n.membership),
 		n.maintenance.Route(),
+		n.maintenance.HandOverRoute(),
 	}...)
 }

@@ -7,6 +7,7 @@ import (
 
 	"skep/admin/engine/skepapi"
 	"skep/appliance/boot/initctl"
+	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
 )
 
@@ -40,19 +41,24 @@ func (n *node) followSystem(ctx context.Context) error {
 	return run(ctx, parts)
 }
 
-// runWithMachine runs the node of an OS image, which ends only with the machine. At the
-// end it informs the swarm, so that other nodes take over its tasks at once, and then
+// runWithMachine runs the parts of an unlocked node. When the machine of an OS image ends,
+// it informs the swarm, so that other nodes take over its tasks at once, and then
 // stops the containers.
 func (n *node) runWithMachine(ctx context.Context, parts []part) error {
+	if !upgrade.OnImage() {
+		return run(ctx, parts)
+	}
 	inner, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() {
-		n.membership.Farewell(inner)
+		if n.shutdown.Signalled() {
+			n.membership.Farewell(inner)
+		}
 		cancel()
 	})
 	defer stop()
 	err := run(inner, parts)
-	if ctx.Err() == nil {
+	if !n.shutdown.Signalled() {
 		return err // it failed, and is started again
 	}
 	// The last seconds are for the kernel to end what was killed.

@@ -14,6 +14,8 @@ type FailoverStatus struct {
 	NotReady      string    `json:",omitempty"`
 	NotReadySince time.Time `json:",omitzero"`
 	MaxLoss       time.Duration
+	// After is how long the volume waits for a home that is lost, or 0.
+	After time.Duration `json:",omitzero"`
 }
 
 // Failover is a promotion that the leader has made by itself.
@@ -22,6 +24,7 @@ type Failover struct {
 	// From is the former home.
 	From string
 	// LostFrom is the instant of the promoted copy, and LostUntil when the former home was last heard.
-	// By Fenced its tasks had ended. All three are by that home's clock.
+	// By Fenced its tasks had ended. All three are by that home's clock. The first two are equal if
+	// nothing was lost.
 	LostFrom, LostUntil, Fenced time.Time
 }

@@ -19,9 +19,9 @@ const (
 	failoverNotice = 24 * time.Hour
 )
 
-// failovers reports a recent failover of v, and a volume that would not fail over if its home were lost now.
+// failovers reports the loss in a recent failover of v, and a volume that would not fail over if its home were lost now.
 func failovers(f Facts, v *api.Volume) (all []Problem) {
-	if last := v.LastFailover; last != nil && f.Now.Sub(last.At) < failoverNotice {
+	if last := v.LastFailover; last != nil && !last.LostFrom.Equal(last.LostUntil) && f.Now.Sub(last.At) < failoverNotice {
 		all = append(all, New(VolumeFailedOver, v.Name, last.From, timestamp(last.LostFrom), timestamp(last.LostUntil)).
 			WithPart(timestamp(last.At)).WithSince(last.At).
 			WithDetails(fmt.Sprintf("if %s was only cut off, its tasks went on until %s at the latest", last.From, timestamp(last.Fenced)),
@@ -38,13 +38,15 @@ func failovers(f Facts, v *api.Volume) (all []Problem) {
 	return all
 }
 
-// outlook says whether a volume whose home is down fails over by itself.
+// outlook says whether a volume whose home is down or has a failed disk fails over by itself.
 func outlook(v *api.Volume) []string {
 	switch {
 	case v.Failover == nil:
 		return nil
 	case v.Failover.NotReady != "":
 		return []string{"it does not fail over by itself: " + v.Failover.NotReady}
+	case v.Failover.After > 0:
+		return []string{fmt.Sprintf("it fails over by itself once it has waited %s for %s", v.Failover.After, v.Home)}
 	default:
 		return []string{"it fails over by itself within a minute, unless " + v.Home + " comes back"}
 	}

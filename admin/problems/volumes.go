@@ -84,7 +84,7 @@ func unusable(f Facts, v *api.Volume) *Problem {
 			fmt.Sprintf("if the node has the data as a local volume: skep volume adopt %s --node %s", v.Name, quoted(v.Home)),
 		}
 		if hasFailedVolumes(f, v.HomeID) {
-			p.Details = []string{"nothing is lost if that disk works again"}
+			p.Details = append(outlook(v), "nothing is lost if that disk works again")
 		}
 		offerOtherData(f, v, &p)
 	default:

@@ -38,6 +38,9 @@ type endStep struct {
 
 // shutDown ends the node and all other processes, unmounts the disks, and ends the machine.
 func (m *machine) shutDown(a action) {
+	if err := initctl.NoteEnding(a == powerOff); err != nil {
+		m.logEnd("%s: %v", a, err)
+	}
 	m.runEndSteps(a, []endStep{
 		{name: "stop the node", timeout: initctl.LongestGrace + nodeTimeout + stepTimeout, run: m.stopNode},
 		{name: "end all processes", timeout: stepTimeout, run: endProcesses},
@@ -97,7 +100,7 @@ func (m *machine) stopNode() error {
 	if m.child == nil {
 		return nil
 	}
-	return m.child.stop(func() bool { return containersRun(os.DirFS("/proc")) })
+	return m.child.stop(func() bool { return initctl.HandsOver() || containersRun(os.DirFS("/proc")) })
 }
 
 func endProcesses() error {

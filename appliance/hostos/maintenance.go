@@ -19,6 +19,7 @@ import (
 	"skep/store/errkind"
 	"skep/store/object"
 	"skep/store/pace"
+	"skep/store/volumes"
 )
 
 const (
@@ -54,6 +55,7 @@ type MaintenanceContainers interface {
 type Maintenance struct {
 	Swarm      MaintenanceSwarm
 	Containers MaintenanceContainers
+	Volumes    MaintenanceVolumes
 	// HasAddress reports whether the node holds a floating address. It may be nil.
 	HasAddress func() bool
 	Logger     *slog.Logger
@@ -94,6 +96,9 @@ func (n *Maintenance) answerMaintenance(ctx context.Context, from pki.Node, m *m
 		if m.Begin {
 			spec, changed = outOfService(old.Spec, elsewhere(snapshot, from.ID))
 		}
+		if m.Begin && volumes.HandsOver(snapshot, from.ID) {
+			spec, changed = inMaintenance(old.Spec) // its tasks have to stop for the last round, also if it is drained already
+		}
 		answer := &maintenance{Begin: m.Begin, Drained: spec.Availability == swarm.NodeAvailabilityDrain}
 		if !changed {
 			return answer, nil
@@ -113,8 +118,7 @@ func (n *Maintenance) answerMaintenance(ctx context.Context, from pki.Node, m *m
 	return nil, err
 }
 
-// requestMaintenance sends the request to the managers, to this node itself first, until
-// one accepts it.
+// requestMaintenance sends the request to the managers.
 func (n *Maintenance) requestMaintenance(ctx context.Context, m maintenance) (*maintenance, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -124,24 +128,28 @@ func (n *Maintenance) requestMaintenance(ctx context.Context, m maintenance) (*m
 		return &m, nil
 	}
 	n.begun = m.Begin
-	info := n.Swarm.Info(ctx)
+	return askManagers(ctx, n.Swarm, "/maintenance", &m, n.answerMaintenance)
+}
+
+// askManagers sends a request to the managers until one accepts it, and first to this node itself, whose handler is own.
+// The answer is zero if the node is in no swarm.
+func askManagers[Q, A any](ctx context.Context, s MaintenanceSwarm, path string, q *Q, own func(context.Context, pki.Node, *Q) (*A, error)) (*A, error) {
+	info := s.Info(ctx)
 	if info.NodeID == "" {
-		return &m, nil
+		return new(A), nil
 	}
-	request := func(f func(context.Context) (*maintenance, error)) (*maintenance, error) {
+	request := func(f func(context.Context) (*A, error)) (*A, error) {
 		bounded, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		return f(bounded)
 	}
-	answer, err := request(func(ctx context.Context) (*maintenance, error) {
-		return n.answerMaintenance(ctx, pki.Node{ID: info.NodeID}, &m)
-	})
+	answer, err := request(func(ctx context.Context) (*A, error) { return own(ctx, pki.Node{ID: info.NodeID}, q) })
 	for _, p := range info.RemoteManagers {
 		if err == nil || p.NodeID == info.NodeID {
 			continue
 		}
-		answer, err = request(func(ctx context.Context) (*maintenance, error) {
-			return control.Call[maintenance, maintenance](ctx, n.Swarm.Dialer(), wire.Peer{NodeID: p.NodeID, Addr: p.Addr}, "/maintenance", &m)
+		answer, err = request(func(ctx context.Context) (*A, error) {
+			return control.Call[Q, A](ctx, s.Dialer(), wire.Peer{NodeID: p.NodeID, Addr: p.Addr}, path, q)
 		})
 	}
 	return answer, err

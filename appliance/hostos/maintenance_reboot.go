@@ -6,63 +6,105 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 
+	"skep/appliance/boot/initctl"
+	"skep/appliance/boot/upgrade"
 	"skep/store/datapath"
 )
 
-// rebootTimeout limits how long a node delays its machine's reboot.
+// rebootTimeout limits how long a node delays its machine's reboot for tasks to move.
 const rebootTimeout = 45 * time.Second
 
-// Unit is the node as a service of systemd. The zero value is ready for use.
-type Unit struct {
-	started bool
-	node    atomic.Pointer[Maintenance] // nil until DrainOnReboot
+// Announcer tells the other side of the node's leases that the machine is ending, and calls handOver meanwhile.
+type Announcer func(ctx context.Context, handOver func())
+
+// Shutdown takes a node through the orderly end of its machine, under systemd or on the OS image. The zero value is
+// ready for use.
+type Shutdown struct {
+	systemd   bool
+	signalled atomic.Bool
+	announcer atomic.Pointer[Announcer]
+	node      atomic.Pointer[Maintenance] // nil while the node is locked
 }
 
-// Started reports whether systemd has started the node. It is valid after [Unit.ThroughReboot].
-func (u *Unit) Started() bool { return u.started }
+// UnderSystemd reports whether systemd has started the node. It is valid after [Shutdown.Outlast].
+func (s *Shutdown) UnderSystemd() bool { return s.systemd }
 
-// DrainOnReboot names the node to drain, once it is unlocked and its parts run.
-func (u *Unit) DrainOnReboot(n *Maintenance) { u.node.Store(n) }
+// Signalled reports whether systemd or the first process has told the node to end.
+func (s *Shutdown) Signalled() bool { return s.signalled.Load() }
 
-// ThroughReboot returns a context that ends after ctx. If systemd stops the node to reboot or power off the
-// machine, the node begins maintenance in between, so that tasks wait for their volumes, and floating
-// addresses move first.
-func (u *Unit) ThroughReboot(ctx context.Context) (context.Context, context.CancelFunc) {
-	if u.started = os.Getenv("NOTIFY_SOCKET") != ""; !u.started {
+// SetAnnouncer is called once the node has its data directory.
+func (s *Shutdown) SetAnnouncer(a Announcer) { s.announcer.Store(&a) }
+
+// SetNode is called once the node is unlocked and its parts run.
+func (s *Shutdown) SetNode(n *Maintenance) { s.node.Store(n) }
+
+// Outlast returns a context that ends after ctx. If the node is stopped because its machine ends, it hands its volumes
+// over in between.
+func (s *Shutdown) Outlast(ctx context.Context) (context.Context, context.CancelFunc) {
+	if s.systemd = os.Getenv("NOTIFY_SOCKET") != ""; !s.systemd && !upgrade.OnImage() {
 		return ctx, func() {}
 	}
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
 		defer cancel()
-		n := u.node.Load()
-		if n == nil || !shuttingDown(longer) {
-			return
-		}
-		bounded, done := context.WithTimeout(longer, rebootTimeout)
-		defer done()
-		if n.hasAddress() || n.tasksHaveVolumes(bounded) {
-			n.Begin(bounded)
+		s.signalled.Store(true)
+		// A disk that hangs can block any step, whatever its context says.
+		limit := time.AfterFunc(handOverTimeout+time.Minute, cancel)
+		defer limit.Stop()
+		if !s.systemd {
+			powersOff, done := initctl.Ending()
+			defer done()
+			s.leave(longer, powersOff)
+		} else if ends, powersOff := systemdEnds(longer); ends {
+			s.leave(longer, powersOff)
 		}
 	})
 	return longer, func() { stop(); cancel() }
 }
 
-// shuttingDown reports whether systemd is about to end the machine. One that is powered off, by a UPS or to
-// be resized, usually comes back too.
-func shuttingDown(ctx context.Context) bool {
+// leave does what a node owes to the swarm before its machine ends.
+func (s *Shutdown) leave(ctx context.Context, powersOff bool) {
+	announce, n := s.announcer.Load(), s.node.Load()
+	if announce == nil {
+		return
+	}
+	if n == nil {
+		(*announce)(ctx, func() {}) // without keys no round can be sent, so the volumes have to wait
+		return
+	}
+	n.Volumes.BeginShutdown(powersOff)
+	(*announce)(ctx, func() {
+		var handing sync.WaitGroup
+		defer handing.Wait()
+		handing.Go(func() { n.handOver(ctx) })
+		bounded, done := context.WithTimeout(ctx, rebootTimeout)
+		defer done()
+		// In maintenance, tasks wait for their volumes, and floating addresses move first. A machine that is powered
+		// off, by a UPS or to be resized, usually comes back too. For the OS image, see [System.AwaitEnd].
+		if s.systemd && (n.hasAddress() || n.tasksHaveVolumes(bounded)) {
+			n.Begin(bounded)
+		}
+	})
+}
+
+// systemdEnds reports whether systemd is about to end the machine, and whether that stays off.
+func systemdEnds(ctx context.Context) (ends, powersOff bool) {
 	// On a busy machine systemd answers late while it stops all services. Without the answer, tasks leave their volumes.
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	jobs, err := exec.CommandContext(ctx, "systemctl", "list-jobs", "--no-legend", "--full").Output()
-	return err == nil && slices.ContainsFunc(strings.Fields(string(jobs)), func(unit string) bool {
-		return slices.Contains([]string{"reboot.target", "kexec.target", "soft-reboot.target", "poweroff.target", "halt.target"}, unit)
-	})
+	jobs, _ := exec.CommandContext(ctx, "systemctl", "list-jobs", "--no-legend", "--full").Output() // then there are none
+	has := func(targets ...string) bool {
+		return slices.ContainsFunc(strings.Fields(string(jobs)), func(unit string) bool { return slices.Contains(targets, unit) })
+	}
+	powersOff = has("poweroff.target", "halt.target")
+	return powersOff || has("reboot.target", "kexec.target", "soft-reboot.target"), powersOff
 }
 
 // tasksHaveVolumes reports whether a task on this node mounts a volume, or writes to a directory of the node.

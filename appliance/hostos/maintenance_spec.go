@@ -19,10 +19,18 @@ func elsewhere(s *store.Snapshot, node string) bool {
 	return false
 }
 
-// outOfService drains a node and records its availability in a label. If no other node
+// outOfService begins maintenance. If no other node
 // can take the tasks, the node is not drained: the tasks would only be down for longer.
 func outOfService(spec swarm.NodeSpec, elsewhere bool) (swarm.NodeSpec, bool) {
-	if _, noted := spec.Labels[labelspec.Maintenance]; noted || !elsewhere || spec.Availability == swarm.NodeAvailabilityDrain {
+	if !elsewhere || spec.Availability == swarm.NodeAvailabilityDrain {
+		return spec, false
+	}
+	return inMaintenance(spec)
+}
+
+// inMaintenance drains a node and records its availability in a label.
+func inMaintenance(spec swarm.NodeSpec) (swarm.NodeSpec, bool) {
+	if _, noted := spec.Labels[labelspec.Maintenance]; noted {
 		return spec, false
 	}
 	spec.Labels = maps.Clone(spec.Labels)

@@ -5,6 +5,7 @@
 // other nodes that the containers run (net/presence). It thaws containers that the node has left
 // frozen in the middle of a snapshot. It also renews the leases of volumes and promises for their
 // standbys (net/lease), whether the node's process is there or not. Those are its only keys.
+// In both roles it reports a disk that has failed.
 //
 // A node has a keeper only during a lease, or while containers run that have a name server or run in a swarm.
 // The node starts it from its own binary ([Link]) and gives it a copy of every name server's
@@ -70,8 +71,9 @@ type keeper struct {
 	dir        string
 	containers containers
 	// servers are the messages that brought the name servers, by container.
-	servers                map[string]message
-	names, witness, leases job
+	servers                       map[string]message
+	names, witness, leases, homes job
+	disk                          volumesDisk
 }
 
 // run returns when the keeper is to end. The process ends with it, and so do its goroutines.
@@ -123,9 +125,10 @@ func (k *keeper) run(ctx context.Context, node *net.UnixConn, listener net.Liste
 		}
 		away := missed >= missedTicks
 		k.names.set(ctx, away, k.resolver)
+		k.disk.follow(ctx, k.dir, away)
 		k.witness.set(ctx, away || witness, func() func(context.Context) error {
 			return func(ctx context.Context) error {
-				return presence.Serve(ctx, gossip.Port, link.TunnelIn(k.dir), k.containers.states)
+				return presence.Serve(ctx, gossip.Port, link.TunnelIn(k.dir), k.containers.states, k.disk.failed)
 			}
 		})
 	}

@@ -31,5 +31,8 @@ func (k *keeper) keepLeases(ctx context.Context) bool {
 			}
 		}
 	})
+	k.homes.set(ctx, leased, func() func(context.Context) error {
+		return func(ctx context.Context) error { return watchHomes(ctx, k.dir) }
+	})
 	return leased
 }

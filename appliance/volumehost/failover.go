@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skep/appliance/wire/volumerpc"
+	"skep/exec/volumes"
 	"skep/net/gossip"
 	"skep/net/lease"
 	"skep/store/object"
@@ -25,9 +26,7 @@ const firstPromise = 5 * lease.Interval
 // SetLease implements [volumerpc.Node]. It stores or ends this node's part in a lease. On the home it returns only
 // when the lease is enforced, because the leader relies on that for a failover.
 func (h *Host) SetLease(ctx context.Context, c volumerpc.LeaseChange) error {
-	h.leasing.Lock()
-	err := h.Leases.Replace(c.ID, c.Was, c.Terms)
-	h.leasing.Unlock()
+	err := h.replaceLease(c)
 	if err != nil || c.Terms == nil {
 		return err
 	}
@@ -44,6 +43,29 @@ func (h *Host) SetLease(ctx context.Context, c volumerpc.LeaseChange) error {
 		return err
 	}
 	return h.Leases.NoteEnforced(c.ID, lease.TermOf(c.Terms.Key))
+}
+
+func (h *Host) replaceLease(c volumerpc.LeaseChange) error {
+	h.leasing.Lock()
+	defer h.leasing.Unlock()
+	if newTerm := c.Terms != nil && lease.TermOf(c.Terms.Key) != c.Was; newTerm && h.ShutsDown() {
+		return errors.New("its machine is shutting down") // which the new term would not know
+	}
+	return h.Leases.Replace(c.ID, c.Was, c.Terms)
+}
+
+// leases returns the node's leases for its inventory. It also tells the keeper which directories to watch, so that
+// this holds for a term that an earlier version has begun, too.
+func (h *Host) leases() []lease.State {
+	h.leasing.Lock()
+	defer h.leasing.Unlock()
+	all := h.Leases.States()
+	for _, s := range all {
+		if home, ok := h.Volumes.Slot(s.Volume, volumes.Home); ok && s.Begun && h.Leases.Data(s.Volume) != home.Data {
+			_ = h.Leases.NoteData(s.Volume, home.Data) // the next inventory tries again
+		}
+	}
+	return all
 }
 
 // awaitPromise waits until the keeper has written the first deadline of a lease.

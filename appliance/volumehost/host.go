@@ -47,6 +47,7 @@ type Host struct {
 	Fence  func(ctx context.Context, volume string) error
 	Logger *slog.Logger
 
+	shutdown  atomic.Pointer[shutdown]
 	leasing   sync.Mutex
 	lanes     lanes
 	mirrors   mirrors

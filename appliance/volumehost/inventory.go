@@ -28,7 +28,8 @@ func (h *Host) List(ctx context.Context, confirms bool) (volumerpc.Inventory, er
 	}
 	inventory := volumerpc.Inventory{Free: free, Full: treesync.Full(h.Volumes.Dir()), Aside: h.Volumes.AsideNames()}
 	inventory.AsideLineages, inventory.AsidesByName = h.Volumes.AsideLineages()
-	inventory.Leases = h.Leases.States()
+	inventory.Shutdown = h.Shutdown()
+	inventory.Leases = h.leases()
 	if len(h.histories()) > 0 {
 		h.watchMirrors(ctx) // an earlier process may have kept them
 		inventory.Free += h.sizes.spare.Load()

@@ -16,7 +16,7 @@ import (
 // file. A container is fenced if its shim watches that file, and kills the container when the deadline passes.
 
 // fencedText is the error of a container that its shim has killed at the end of a lease.
-const fencedText = "its node could reach neither the leader nor the standby of its volume, which may have failed over"
+const fencedText = "its disk has failed, or its node could reach neither the leader nor the standby of its volume, which may have failed over"
 
 // deadlinesOf returns the paths of the deadline files for the swarm's volumes that a container writes to. fileOf returns
 // the path for one volume, and may be nil.

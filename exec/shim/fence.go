@@ -41,6 +41,13 @@ func Fence(runDir string, files []string) error {
 	return os.WriteFile(filepath.Join(runDir, "fence"), []byte(lines.String()), 0o600)
 }
 
+// Watches reports whether a file is among those of [Fence].
+func Watches(runDir, file string) bool {
+	lines, _ := os.ReadFile(filepath.Join(runDir, "fence")) // most containers have none
+	path, err := filepath.Rel(runDir, file)
+	return err == nil && strings.Contains("\n"+string(lines), "\n"+path+"\n")
+}
+
 // Watch asks a running shim to begin watching the files of [Fence]. It returns when the shim has confirmed that, or its
 // container has ended.
 func Watch(ctx context.Context, runDir string) error {

@@ -162,7 +162,7 @@ func (s *Store) tryEnter(v *Visit) (*obstacle, error) {
 		}
 		if v.Runs && writes {
 			if s.cfg.Lapsed != nil && g.ID != "" && s.cfg.Lapsed(g.ID) {
-				return nil, temporary("waiting for volume %s: its lease on this node is over, and it may have failed over", name)
+				return nil, temporary("waiting for volume %s: this node shuts down, or its lease on this node is over, and it may have failed over", name)
 			}
 			if err := s.aloneLocked(v, g); err != nil {
 				return nil, err

@@ -34,7 +34,7 @@ type Config struct {
 	Node    func() string
 	// Rehearsal reports whether the node's swarm was restored for practice. It may be nil.
 	Rehearsal func() bool
-	// Lapsed reports whether the lease of a volume of the swarm is over, by its ID. It may be nil.
+	// Lapsed reports whether no writer of a volume of the swarm may start any more, by its ID. It may be nil.
 	Lapsed func(id string) bool
 	// CheckDisk returns an error while the disk of a volume is absent, by the volume's name. It may be nil.
 	CheckDisk func(name string) error

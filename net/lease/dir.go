@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -16,19 +17,31 @@ import (
 // keeper) renews it, and the containers' shims enforce its deadline. Any of them may restart, so they communicate only
 // through files, which are replaced atomically. The package comment explains leases, homes, standbys and promises.
 
-// The files of one lease. The node's process writes termsFile and enforcedFile, and its keeper the others.
+// The files of one lease. The node's process writes the first four, and its keeper the others.
 const (
 	// termsFile has the [Terms].
 	termsFile = "terms"
 	// enforcedFile says that the shims of all containers that write to the volume watch the deadline.
 	enforcedFile = "enforced"
+	// dataFile has the path of a home's data.
+	dataFile = "data"
+	// shutdownFile says that the machine is ending, and has [Notice.Stopped].
+	shutdownFile = "shutdown"
 	// deadlineFile has a [Boottime] in nanoseconds, as a decimal number. Shims read it.
 	deadlineFile = "deadline"
 	// promisedFile has a standby's last promise.
 	promisedFile = "promised"
 	// secondedFile says that the standby has answered before the term began.
 	secondedFile = "seconded"
+	// failedFile has [Notice.DiskFailed].
+	failedFile = "failed"
+	// dismissedFile has the [Boottime] at which the leader has ended the lease, and releasedFile is [Notice.Released].
+	dismissedFile = "dismissed"
+	releasedFile  = "released"
 )
+
+// never is the deadline of a lease that the standby has waived.
+const never = time.Duration(math.MaxInt64)
 
 // Dir has a directory for each lease in which a node takes part, named by the volume's ID. It is in
 // memory, because the times in it mean nothing after a reboot.
@@ -45,9 +58,7 @@ func In(runDir string) Dir { return Dir{Path: filepath.Join(runDir, "leases"), N
 type promised struct {
 	// At is this node's [Boottime] when it last made a promise.
 	At time.Duration
-	// Asked and Heard are the home's Boottime and its time of day in the latest question.
-	Asked time.Duration
-	Heard int64
+	heard
 }
 
 // Deadline returns the path of the file with a volume's deadline. It exists only during a lease.
@@ -91,17 +102,21 @@ func (d Dir) State(volume string) State {
 	var deadline time.Duration
 	deadline, s.Begun = t.deadline()
 	s.Lapsed = s.Begun && deadline <= now
-	_, err = t.dir.Stat(enforcedFile)
-	s.Enforced = err == nil
+	s.Enforced = t.has(enforcedFile) && deadline != never
+	s.Notice = t.notice()
 	var p promised
-	if t.read(promisedFile, &p) == nil {
-		s.Hearing = Hearing{Heard: p.Heard, Silence: max(now-p.At, 0)}
+	// A standby that has waived the lease reports no silence, so no leader of any version lets it take over.
+	if t.read(promisedFile, &p) == nil && !s.Notice.Shutdown {
+		s.Hearing = Hearing{Heard: p.Heard, Silence: max(now-p.At, 0), Notice: p.Notice}
 	}
 	return s
 }
 
-// Lapsed reports whether a volume has a lease here that is over.
-func (d Dir) Lapsed(volume string) bool { return d.State(volume).Lapsed }
+// Lapsed reports whether a volume has a lease here under which no writer may start any more.
+func (d Dir) Lapsed(volume string) bool {
+	s := d.State(volume)
+	return s.Lapsed || s.Notice.Stopped != 0
+}
 
 // Replace gives a volume's lease new terms, or ends it if they are nil. It is a compare-and-swap: it fails unless the
 // present term is the expected one, or already the new one, so a request that arrives late changes nothing. A new term
@@ -193,6 +208,11 @@ func (t term) close() { _ = t.dir.Close() } // nothing is written through it
 func (t term) deadline() (at time.Duration, begun bool) {
 	err := t.read(deadlineFile, &at)
 	return at, !errors.Is(err, fs.ErrNotExist) // an unreadable deadline is 0, and so has passed
+}
+
+func (t term) has(name string) bool {
+	_, err := t.dir.Stat(name)
+	return err == nil
 }
 
 func (t term) read(name string, v any) error {

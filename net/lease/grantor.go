@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"sync"
@@ -9,6 +10,9 @@ import (
 
 // maxPending is how many questions may wait for the confirmation of the leadership.
 const maxPending = 4096
+
+// dismissalLife is how long a dismissal is sent, and how long the home obeys one.
+const dismissalLife = 3 * Interval
 
 // Grantor is the leader's side of the leases. Each volume's home node keeps sending it questions, and it answers with a
 // promise not to fail the volume over for [Length]. It remembers its last promises, so that the leader can tell when a
@@ -24,10 +28,9 @@ type Grantor struct {
 }
 
 type lastPromise struct {
-	at time.Time
-	// asked and heard are the home's Boottime and its time of day in the latest question.
-	asked time.Duration
-	heard int64
+	// at is zero before the first promise, and dismissed is the time of the last [Grantor.Dismiss].
+	at, dismissed time.Time
+	heard
 }
 
 // NewGrantor returns the grantor of a manager that has just begun to lead. keyOf returns the key of a
@@ -75,13 +78,27 @@ func (g *Grantor) promise(ctx context.Context, m message, question []byte) []byt
 	defer g.mu.Unlock()
 	name := TermOf(key)
 	last := g.last[name]
-	last.at = time.Now()
-	if m.follows(last.asked, last.heard) {
-		last.asked, last.heard = m.Asked, m.Day
+	last.take(m)
+	if m.isNotice() {
+		g.last[name] = last
+		return nil
 	}
+	last.at = time.Now()
 	g.last[name] = last
 	m.ByLeader = true
+	if time.Since(last.dismissed) < dismissalLife {
+		return m.sign(dismissalMagic, key)
+	}
 	return m.sign(promiseMagic, key)
+}
+
+// Dismiss asks the home to end a term now, in the answers of the next seconds. [Notice.Released] confirms it.
+func (g *Grantor) Dismiss(term string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	last := g.last[term]
+	last.dismissed = time.Now()
+	g.last[term] = last
 }
 
 // Hearing returns how long ago this leader last made a promise for a term. If it has made none, the silence counts from
@@ -89,10 +106,8 @@ func (g *Grantor) promise(ctx context.Context, m message, question []byte) []byt
 func (g *Grantor) Hearing(term string, now time.Time) Hearing {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if p, ok := g.last[term]; ok {
-		return Hearing{Heard: p.heard, Silence: now.Sub(p.at)}
-	}
-	return Hearing{Silence: now.Sub(g.began)}
+	p := g.last[term]
+	return Hearing{Heard: p.Heard, Silence: now.Sub(cmp.Or(p.at, g.began)), Notice: p.Notice}
 }
 
 // Retain forgets the terms that have ended.

@@ -1,9 +1,11 @@
 package lease
 
 import (
+	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/json"
 	"slices"
 	"time"
 )
@@ -12,11 +14,18 @@ import (
 // standby. Both consist of a [header], the volume's ID, and an HMAC of those under the key of the lease's term. A
 // promise repeats its question and has the same size. Nodes of different versions exchange these messages, so the layout
 // must not change.
+//
+// A [Notice] is a question whose ID is followed by a zero byte and JSON. It gets no answer, and a version without
+// notices finds no such volume.
 
 const (
 	// QuestionMagic begins a question.
 	QuestionMagic = "skl?"
 	promiseMagic  = "skl!"
+	// Two other answers take the place of a promise. With a waiver, a standby says that it will not take over in this
+	// term. With a dismissal, the leader asks the home to end the lease now.
+	waiverMagic    = "skl+"
+	dismissalMagic = "skl-"
 
 	maxMessage = 512
 )
@@ -40,12 +49,19 @@ func (h header) follows(asked time.Duration, day int64) bool { return h.Asked > 
 type message struct {
 	header
 	volume string
+	notice Notice
 }
+
+func (m message) isNotice() bool { return m.notice != Notice{} }
 
 func (m message) sign(magic string, key []byte) []byte {
 	m.Magic = [4]byte([]byte(magic))
 	b, _ := binary.Append(nil, binary.BigEndian, m.header) // which has a fixed size
 	b = append(b, m.volume...)
+	if m.isNotice() {
+		text, _ := json.Marshal(m.notice) //nolint:errchkjson // numbers and flags always encode
+		b = append(append(b, 0), text...)
+	}
 	return append(b, sum(key, b)...)
 }
 
@@ -57,13 +73,14 @@ func sum(key, b []byte) []byte {
 
 // decode parses a message without authenticating it. The caller needs the volume's ID to find the key, and must then
 // call [signedWith].
-func decode(b []byte, magic string) (m message, ok bool) {
+func decode(b []byte, magics ...string) (m message, ok bool) {
 	size, err := binary.Decode(b, binary.BigEndian, &m.header)
-	if err != nil || string(m.Magic[:]) != magic || len(b) <= size+sha256.Size {
+	if err != nil || !slices.Contains(magics, string(m.Magic[:])) || len(b) <= size+sha256.Size {
 		return m, false
 	}
-	m.volume = string(b[size : len(b)-sha256.Size])
-	return m, true
+	volume, notice, hasNotice := bytes.Cut(b[size:len(b)-sha256.Size], []byte{0})
+	m.volume = string(volume)
+	return m, !hasNotice || json.Unmarshal(notice, &m.notice) == nil && m.isNotice()
 }
 
 // signedWith reports whether the HMAC of a message that [decode] has accepted is valid for a key.

@@ -39,6 +39,9 @@ type State struct {
 	// known to be killed when the lease ends. Lapsed is set once the deadline has passed, which is final for the term.
 	Begun, Enforced, Lapsed bool `json:",omitzero"`
 
+	// Notice is what this node says of itself. On the standby only Shutdown can be set.
+	Notice Notice `json:",omitzero"`
+
 	// Hearing is set only on the standby.
 	Hearing Hearing `json:",omitzero"`
 }
@@ -52,4 +55,6 @@ type Hearing struct {
 	Heard int64
 	// Silence is the time since the last promise, by the clock of the node that made it.
 	Silence time.Duration
+	// Notice is what the home has said of itself.
+	Notice Notice `json:",omitzero"`
 }

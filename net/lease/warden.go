@@ -38,7 +38,7 @@ type Question struct {
 	Data []byte
 }
 
-// Questions returns a question for each lease that this node has to renew. day is the time of day.
+// Questions returns a question for each lease that this node has to renew, and its notices. day is the time of day.
 func (w *Warden) Questions(day time.Time) (all []Question) {
 	for _, volume := range w.dir.Volumes() {
 		t, err := w.dir.open(volume)
@@ -47,9 +47,14 @@ func (w *Warden) Questions(day time.Time) (all []Question) {
 		}
 		now := w.dir.Now()
 		deadline, begun := t.deadline()
+		isHome := len(t.Ask) > 0
+		m := message{header: header{Asker: w.id, Asked: now, Day: day.UnixNano()}, volume: volume}
 		// After a lapse no task runs here, and further questions would only keep the standby from taking over.
-		if lapsed := begun && deadline <= now; len(t.Ask) > 0 && !lapsed {
-			m := message{header{Asker: w.id, Asked: now, Day: day.UnixNano()}, volume}
+		// After a waiver they would make a standby that has rebooted believe in the lease again.
+		if over := begun && (deadline <= now || deadline == never); isHome && !over {
+			all = append(all, Question{To: t.Ask, Data: m.sign(QuestionMagic, t.Key)})
+		}
+		if m.notice = t.notice(); isHome && m.isNotice() {
 			all = append(all, Question{To: t.Ask, Data: m.sign(QuestionMagic, t.Key)})
 		}
 		t.close()
@@ -58,9 +63,10 @@ func (w *Warden) Questions(day time.Time) (all []Question) {
 }
 
 // Renew extends a lease if a datagram is a valid promise for it. A term begins only with a promise from the
-// leader, after one from the standby. From then on a promise from either extends it.
+// leader, after one from the standby. From then on a promise from either extends it. A waiver lifts the
+// deadline, and a dismissal makes it pass.
 func (w *Warden) Renew(data []byte) {
-	m, ok := decode(data, promiseMagic)
+	m, ok := decode(data, promiseMagic, waiverMagic, dismissalMagic)
 	if !ok || m.Asker != w.id {
 		return
 	}
@@ -74,9 +80,12 @@ func (w *Warden) Renew(data []byte) {
 	deadline, begun := t.deadline()
 	now := w.dir.Now()
 	next := m.Asked + Length
+	kind := string(m.Magic[:])
 	switch {
 	case !signedWith(data, t.Key):
 		// The promise is forged, or is for another term.
+	case deadline == never, !begun && kind != promiseMagic:
+		// There is no deadline to change.
 	case !begun && !m.ByLeader:
 		// Record the standby's answer. It cannot begin the term: only the leader knows that the term is current.
 		_ = t.write(secondedFile, true)
@@ -85,6 +94,13 @@ func (w *Warden) Renew(data []byte) {
 		// begin, because the tasks must not depend on the leader alone.
 	case begun && deadline <= now:
 		// A lapse is final, because the leader may have counted on it.
+	case kind == waiverMagic:
+		_ = t.write(deadlineFile, never)
+	case kind == dismissalMagic:
+		// After a late one, or during a shutdown, no failover would follow.
+		if now-m.Asked <= dismissalLife && !t.has(shutdownFile) && t.write(deadlineFile, now) == nil {
+			_ = t.write(dismissedFile, now) // else the leader waits as for a home that is silent
+		}
 	case next > max(deadline, now):
 		_ = t.write(deadlineFile, next) // after a failure, the next promise tries again
 	}
@@ -108,15 +124,18 @@ func (w *Warden) Promise(data []byte) []byte {
 	defer w.mu.Unlock()
 	var last promised
 	_ = t.read(promisedFile, &last) // the first promise has none before it
-	last.At = w.dir.Now()
-	if m.follows(last.Asked, last.Heard) {
-		last.Asked, last.Heard = m.Asked, m.Day
+	last.take(m)
+	if !m.isNotice() {
+		last.At = w.dir.Now()
 	}
 	// The promise is noted before it is sent, so the node never reports a longer silence than there was.
-	if t.write(promisedFile, last) != nil {
+	if t.write(promisedFile, last) != nil || m.isNotice() {
 		return nil
 	}
 	m.ByLeader = false
+	if t.has(shutdownFile) {
+		return m.sign(waiverMagic, t.Key)
+	}
 	return m.sign(promiseMagic, t.Key)
 }
 

@@ -42,6 +42,8 @@ type Answer struct {
 	// Perhaps says that the node's release has no keeper, and that its machine answers while
 	// its process does not. The node is being upgraded, or the machine has restarted.
 	Perhaps bool
+	// DiskFailed says that the disk with the node's volumes has failed.
+	DiskFailed bool
 }
 
 // Asker asks keepers at a port.
@@ -113,7 +115,7 @@ func (a Asker) askKeepers(ctx context.Context, questions []Question) map[string]
 			open[n] = q
 		}
 	}
-	b := make([]byte, headerSize+1+2*maxContainers)
+	b := make([]byte, headerSize+2+2*maxContainers)
 	for len(open) > 0 {
 		size, err := conn.Read(b)
 		if err != nil {

@@ -18,7 +18,8 @@ import (
 
 // A question is its magic, a random number, and the first bytes of each container's ID. An
 // answer is its magic, the same number, a byte that is 1 if any container runs, and a [State]
-// for each container. No answer is much longer than its question.
+// for each container. No answer is much longer than its question. One more byte says that the disk with the
+// node's volumes has failed. An earlier version drops such an answer, so the plain one follows it.
 const (
 	questionMagic = "skp?"
 	answerMagic   = "skp!"
@@ -83,7 +84,8 @@ func encodeAnswer(question []byte, all map[string]State) []byte {
 
 // decodeAnswer decodes what follows the header of an answer about these containers.
 func decodeAnswer(b []byte, containers []string) (a Answer, ok bool) {
-	if len(b) != 1+2*len(containers) {
+	plain := 1 + 2*len(containers)
+	if a.DiskFailed = len(b) == plain+1; len(b) != plain && !a.DiskFailed {
 		return a, false
 	}
 	known := len(containers) == 0

@@ -21,11 +21,12 @@ func TestAsk_LearnsWhichContainersRun(t *testing.T) {
 	const port = 17946
 	runs, exited, other := strings.Repeat("a", 64), strings.Repeat("b", 64), strings.Repeat("c", 64)
 	ctx, stop := context.WithCancel(t.Context())
+	var failed atomic.Bool
 	var serving sync.WaitGroup
 	defer serving.Wait()
 	defer stop()
 	serving.Go(func() {
-		_ = presence.Serve(ctx, port, "", func() map[string]presence.State { return map[string]presence.State{runs: presence.Running, exited: 3} })
+		_ = presence.Serve(ctx, port, "", func() map[string]presence.State { return map[string]presence.State{runs: presence.Running, exited: 3} }, failed.Load)
 	})
 	here := netip.MustParseAddr("127.0.0.1")
 	questions := []presence.Question{
@@ -40,6 +41,13 @@ func TestAsk_LearnsWhichContainersRun(t *testing.T) {
 	want := map[string]presence.Answer{"any": {Running: true}, "both": {Running: true, Exited: map[string]int{exited: 3}}, "rebooted": {}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("with a keeper (-want +got):\n%s", diff)
+	}
+	failed.Store(true)
+	for try := 0; try < 50 && !got["any"].DiskFailed; try++ {
+		got = presence.Asker{Port: port}.Ask(ctx, questions)
+	}
+	if a := got["any"]; !a.DiskFailed || !a.Running {
+		t.Errorf("with a failed disk: %+v", a)
 	}
 	got = presence.Asker{Port: port + 1}.Ask(ctx, []presence.Question{{Node: "new", Addr: here}, {Node: "old", Addr: here, NoKeeper: true}})
 	if diff := cmp.Diff(map[string]presence.Answer{"old": {Perhaps: true}}, got); diff != "" {

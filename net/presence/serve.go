@@ -24,12 +24,17 @@ const (
 )
 
 // Serve answers questions to a port until ctx ends. states returns the states of all
-// containers, by ID.
-func Serve(ctx context.Context, port uint16, t link.Tunnel, states func() map[string]State) error {
+// containers, by ID, and diskFailed [Answer.DiskFailed].
+func Serve(ctx context.Context, port uint16, t link.Tunnel, states func() map[string]State, diskFailed func() bool) error {
 	return Listen(ctx, port, t, questionMagic, func(question []byte, reply func([]byte)) {
-		if isQuestion(question) {
-			reply(encodeAnswer(question, states()))
+		if !isQuestion(question) {
+			return
 		}
+		answer := encodeAnswer(question, states())
+		if diskFailed() {
+			reply(append(slices.Clip(answer), 1))
+		}
+		reply(answer)
 	})
 }
 

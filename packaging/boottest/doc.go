@@ -21,6 +21,9 @@
 // TestDebian_KeepsASiteThroughUpgradeRebootAndPoweroff boots a whole Debian from a disk, and
 // installs the package that -args -deb FILE names. It needs root, for its switch and its manager.
 //
+// The tests TestHandOver shut that Debian and the OS image down under a PostgreSQL that takes writes.
+// They run with make test-image FULL=1.
+//
 // TestVsock_UnlocksALockedNode unlocks a node from the side of the hypervisor. Few machines
 // that run tests have /dev/vhost-vsock, so the test itself provides QEMU's device by the
 // vhost-user protocol (vhostuser_test.go). It takes 18 seconds of a processor, and runs with

@@ -17,6 +17,8 @@ type Protection struct {
 	// Failover lets a standby take over by itself, if that loses at most MaxLoss of writes.
 	Failover bool
 	MaxLoss  time.Duration
+	// FailoverAfter is how long to wait for the home first, or 0: see [FailoverWait].
+	FailoverAfter time.Duration
 }
 
 // Protection returns the protection of the group of v.
@@ -30,6 +32,7 @@ func (u *Usage) Protection(v *object.Volume) Protection {
 			p.Every = o.Every
 		}
 		p.Copies = max(p.Copies, o.Copies)
+		p.FailoverAfter = max(p.FailoverAfter, o.FailoverAfter)
 		if o.Failover && (!p.Failover || o.MaxLoss < p.MaxLoss) {
 			p.Failover = true
 			p.MaxLoss = o.MaxLoss

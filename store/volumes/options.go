@@ -27,7 +27,7 @@ const (
 
 	maxOption = 4096
 	minRate   = 1000
-	known     = "backup, copies, dump, every, failover, keep, max_loss, max_pause, rate, restore, schedule, shared, shrink, timeout, verify, verify_every, verify_rate and zone"
+	known     = "backup, copies, dump, every, failover, failover_after, keep, max_loss, max_pause, rate, restore, schedule, shared, shrink, timeout, verify, verify_every, verify_rate and zone"
 )
 
 // Options are the options of a volume, with their defaults.
@@ -41,6 +41,8 @@ type Options struct {
 	// was last heard.
 	Failover bool
 	MaxLoss  time.Duration
+	// FailoverAfter is how long to wait for the home first, or 0: see [FailoverWait].
+	FailoverAfter time.Duration
 	// MayShrink allows copies to lose most of their files, and tasks to start on an emptied home.
 	MayShrink bool
 	// MaxPause is how long tasks may be frozen for a copy or a backup.
@@ -123,6 +125,8 @@ func (o *Options) set(key, value string) (err error) {
 		if !o.Failover && value != "manual" {
 			return fmt.Errorf("%q is neither auto nor manual", value)
 		}
+	case "failover_after":
+		o.FailoverAfter, err = duration(value, time.Second, day)
 	case "max_loss":
 		o.MaxLoss, err = duration(value, time.Second, 60*day)
 	default:
@@ -157,6 +161,8 @@ func (o *Options) completeFailover() error {
 	switch {
 	case o.Failover && o.Copies < 2:
 		return errors.New(`option "failover" promotes a standby copy, and needs copies: 2 or more`)
+	case o.FailoverAfter != 0 && !o.Failover:
+		return errors.New(`option "failover_after" is how long to wait before a failover, and needs failover: auto`)
 	case o.MaxLoss != 0 && !o.Failover:
 		return errors.New(`option "max_loss" is the age of the oldest copy to fail over to, and needs failover: auto`)
 	case o.MaxLoss != 0 && o.MaxLoss <= o.Every:
@@ -176,9 +182,9 @@ func aboutBackups() []string {
 func lackingBase(options map[string]string, key string) string {
 	copies, _ := strconv.Atoi(strings.TrimSpace(options["copies"])) // without a number there are none
 	switch {
-	case slices.Contains([]string{"every", "failover", "max_loss"}, key) && copies < 2:
+	case slices.Contains([]string{"every", "failover", "failover_after", "max_loss"}, key) && copies < 2:
 		return "copies"
-	case key == "max_loss" && strings.TrimSpace(options["failover"]) != "auto":
+	case (key == "max_loss" || key == "failover_after") && strings.TrimSpace(options["failover"]) != "auto":
 		return "failover"
 	case slices.Contains(aboutBackups(), key) && options["backup"] == "":
 		return "backup"

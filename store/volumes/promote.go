@@ -30,6 +30,8 @@ type Choice struct {
 	Replace bool
 	// Empty gives up the data of the volume, if that is lost. Only [Recover] reads it.
 	Empty bool
+	// Fenced is set by the leader for a failover: the home's lease is over, whatever the state of its node.
+	Fenced bool
 }
 
 // namesSource reports whether the user has named a node or particular data.
@@ -45,7 +47,7 @@ func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 	var group, working []*object.Volume
 	for _, m := range NewUsage(s).Group(v) {
 		switch {
-		case m == v, m.Home == v.Home && needsData(s, m, pieces):
+		case m == v, m.Home == v.Home && (want.Fenced || needsData(s, m, pieces)):
 			group = append(group, m)
 		case m.Home == v.Home:
 			working = append(working, m)
@@ -96,7 +98,9 @@ func promotable(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 	switch {
 	case v.Removing:
 		return refuse("volume %s is being removed", v.Name)
-	case Away(s, v.Home):
+	case want.Fenced:
+		return nil
+	case Away(s, v.Home) && OnFailedDisk(s, v.Home, v.Name) == "":
 		// Its containers outlive its process, and nothing could stop them.
 		return refuse("volume %s is on %s, which is not connected, but not down: its tasks may still run and write. Start or unlock Skep on %[2]s, or switch that machine off", v.Name, home)
 	case needsData(s, v, pieces):

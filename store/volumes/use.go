@@ -23,6 +23,9 @@ const LineageFormat object.Format = 4
 // can record it.
 const FailoverFormat object.Format = 5
 
+// FailoverAfterFormat is the format level of a swarm whose managers know the option failover_after.
+const FailoverAfterFormat object.Format = 6
+
 // Named returns the record of a name, or nil.
 func Named(s *store.Snapshot, name string) *object.Volume {
 	for v := range s.Volumes.By(store.ByName, name) {

@@ -163,6 +163,9 @@ func write(tx *store.Tx, edits []*volumes.Edit) error {
 // raiseLevel raises the format level for a volume that is new or gets a target, so that its record can
 // hold doubts, damage and proofs. Options that earlier managers cannot read make that a must.
 func raiseLevel(tx *store.Tx, edits []*volumes.Edit) error {
+	if slices.ContainsFunc(edits, func(e *volumes.Edit) bool { return e.New.Options["failover_after"] != "" }) {
+		return tx.Require(volumes.FailoverAfterFormat)
+	}
 	if slices.ContainsFunc(edits, func(e *volumes.Edit) bool { return e.New.Options["failover"] != "" }) {
 		return tx.Require(volumes.FailoverFormat)
 	}

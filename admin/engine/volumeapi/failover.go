@@ -1,8 +1,6 @@
 package volumeapi
 
 import (
-	"slices"
-
 	"skep/admin/api"
 	"skep/store"
 	"skep/store/object"
@@ -20,7 +18,7 @@ func failoverStatus(s *store.Snapshot, usage *volumes.Usage, v *object.Volume) *
 	if !p.Failover {
 		return nil
 	}
-	out := &api.FailoverStatus{NotReady: v.NoFailover, MaxLoss: p.MaxLoss}
+	out := &api.FailoverStatus{NotReady: v.NoFailover, MaxLoss: p.MaxLoss, After: volumes.FailoverWait(s, usage, v)}
 	if out.NotReady != "" {
 		out.NotReadySince = instant(v.NoFailoverSince)
 	}
@@ -45,23 +43,18 @@ func lastFailover(s *store.Snapshot, v *object.Volume) *api.Failover {
 	return &api.Failover{At: instant(f.At), From: volumes.NodeName(s, f.From), LostFrom: instant(f.Taken), LostUntil: instant(f.Heard), Fenced: instant(f.Fenced)}
 }
 
-// withReadiness extends the states "ready" and "home down" of a volume by whether it would fail over. f may be nil.
+// withReadiness extends the states "ready", "failed" and "home down" of a volume by whether it would fail over. f may be nil.
 func withReadiness(state string, f *api.FailoverStatus) string {
 	switch {
-	case f == nil || state != "ready" && state != "home down":
+	case f == nil || state != "ready" && state != "failed" && state != "home down":
 		return state
 	case f.NotReady != "":
 		return state + ", but cannot fail over: " + f.NotReady
 	case state == "ready":
 		return "ready to fail over"
+	case f.After > 0:
+		return state + ", fails over after " + f.After.String()
 	default:
-		return "home down, about to fail over"
+		return state + ", about to fail over"
 	}
-}
-
-// fenced reports whether a task is known to have stopped, although its node cannot be asked: it ran on the former
-// home, with the volume as it was before the failover (an earlier epoch), so it ended with that home's lease.
-func fenced(v *object.Volume, t *object.Task) bool {
-	return v.FailedOver != nil && v.FailedOver.From == t.NodeID &&
-		slices.ContainsFunc(t.Volumes, func(tv object.TaskVolume) bool { return tv.ID == v.ID && tv.Epoch < v.FailedOver.Epoch })
 }

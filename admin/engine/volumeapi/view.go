@@ -59,6 +59,8 @@ func state(s *store.Snapshot, v *object.Volume) string {
 		return "new"
 	case volumes.Unfilled(v) && volumes.Up(s, v.Home) && v.Error == "":
 		return "not filled"
+	case volumes.Away(s, v.Home) && volumes.OnFailedDisk(s, v.Home, v.Name) != "":
+		return "failed"
 	case volumes.Away(s, v.Home):
 		return "home away"
 	case !volumes.Up(s, v.Home):
@@ -80,7 +82,7 @@ func deposed(s *store.Snapshot, usage *volumes.Usage, v *object.Volume) string {
 	for _, user := range usage.Users(v) {
 		for t := range s.Tasks.By(store.ByService, user.Service.ID) {
 			mayRun := t.Status.State == swarm.TaskStateRunning && t.NodeID != v.Home && !volumes.Up(s, t.NodeID)
-			if mayRun && !fenced(v, t) && slices.ContainsFunc(t.Volumes, earlier) {
+			if mayRun && !volumes.Fenced(v, t) && slices.ContainsFunc(t.Volumes, earlier) {
 				return volumes.NodeName(s, t.NodeID)
 			}
 		}

@@ -3,6 +3,7 @@ package dispatcher
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"skep/exec/taskerr"
 	"skep/net/presence"
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/pace"
 )
@@ -105,11 +107,39 @@ func (t *term) answered(node string, c *clock, a presence.Answer, now time.Time)
 	}
 	if a.Running {
 		t.markAway(node, c)
+		t.noteDisk(node, a.DiskFailed)
 	}
 	if ended := endedTasks(t.cfg.Store.Snapshot(), node, a.Exited, now); len(ended) > 0 {
 		t.reports = append(t.reports, report{node: node, tasks: ended})
 		pace.Signal(t.reportsReady)
 	}
+}
+
+// keeperSays is the failure of a disk as a keeper reports it.
+const keeperSays = "the one with its volumes takes no writes"
+
+// noteDisk reports a failed disk for a node whose process cannot, as a manager's ends with its disk. The node's
+// next session brings its own description again. The caller holds mu.
+func (t *term) noteDisk(node string, failed bool) {
+	n, ok := t.cfg.Store.Snapshot().Nodes.Get(node)
+	if !ok {
+		return
+	}
+	d := n.Description
+	d.Engine.Labels = map[string]string{}
+	maps.Copy(d.Engine.Labels, n.Description.Engine.Labels)
+	switch labels := d.Engine.Labels; {
+	case failed && labels[labelspec.FailedVolumes] != labelspec.AllVolumes:
+		labels[labelspec.FailedDisk] = keeperSays
+		labels[labelspec.FailedVolumes] = labelspec.AllVolumes
+	case !failed && labels[labelspec.FailedDisk] == keeperSays:
+		delete(labels, labelspec.FailedDisk)
+		delete(labels, labelspec.FailedVolumes)
+	default:
+		return
+	}
+	t.reports = append(t.reports, report{node: node, description: &d, boot: n.Boot})
+	pace.Signal(t.reportsReady)
 }
 
 // endedTasks returns the statuses that the node's agent would report for containers that exited.

@@ -16,6 +16,7 @@ import (
 	"skep/net/presence"
 	"skep/store/object"
 	"skep/store/storetest"
+	"skep/store/volumes"
 )
 
 func (w *world) wantAfter(wait time.Duration, want swarm.NodeState) {
@@ -67,6 +68,18 @@ func TestRun_NodeIsAwayWhileItsKeeperAnswers(t *testing.T) {
 		}
 		answer.Store(nil)
 		w.wantAfter(5*time.Second, swarm.NodeStateDown)
+	})
+}
+
+func TestRun_KeeperReportsAFailedDiskAndItsRepair(t *testing.T) {
+	runAway(t, presence.Answer{Running: true}, func(w *world, answer *atomic.Pointer[presence.Answer]) {
+		for _, failed := range []bool{true, false} {
+			answer.Store(&presence.Answer{Running: true, DiskFailed: failed})
+			w.wantAfter(5*time.Second, swarm.NodeStateDisconnected)
+			if got := volumes.AllOnFailedDisk(w.node("n1")); got != failed {
+				w.Errorf("the disk has failed: %t, want %t", got, failed)
+			}
+		}
 	})
 }
 

@@ -60,10 +60,6 @@ func fellSilent(n *object.Node) bool {
 // boundToNode reports whether a replacement of the task would have to wait for the task's node. When a volume gets
 // another home, [round.displace] stops its tasks.
 func (r *round) boundToNode(t *object.Task) bool {
-	mayFailOver := func(u volumes.Use) bool { return u.Volume != nil && u.Volume.Lease != nil }
-	if slices.ContainsFunc(volumes.UsesOf(r.snap, t), mayFailOver) {
-		return false
-	}
 	if object.IsGlobal(r.svc.Spec.Mode) || volumes.AtHome(r.snap, t) || homes.WaitsForNode(r.snap, t) {
 		return true
 	}

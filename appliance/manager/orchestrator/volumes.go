@@ -38,10 +38,17 @@ func (r *round) displace(svc *object.Service) {
 const stuckAfter = 15 * time.Second
 
 // withoutStuck returns the predecessors of a task without those that may never end: a process that waits for
-// a disk cannot be killed. Such a task is left behind only if a user has given its volume another home, so
+// a disk cannot be killed. Such a task is left behind only if its volume has got another home, so
 // it never shares data with its successor.
 func (r *round) withoutStuck(s *slot, successor *attempt, before []*object.Task) []*object.Task {
 	return slices.DeleteFunc(before, func(t *object.Task) bool {
+		killed := slices.ContainsFunc(t.Volumes, func(tv object.TaskVolume) bool {
+			v, ok := r.snap.Volumes.Get(tv.ID)
+			return ok && volumes.Fenced(v, t)
+		})
+		if killed && !object.Over(t) {
+			return true
+		}
 		if object.Over(t) || !volumes.LeftOnFailedDisk(r.snap, t) {
 			return false
 		}

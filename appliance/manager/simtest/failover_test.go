@@ -143,7 +143,12 @@ func (s *swarmed) harmMachine() {
 	s.leases.harmed.Store(true)
 	i, j := s.victim(), s.rng.IntN(len(s.workers))
 	a, b := s.cluster.Name(i), s.cluster.Name(j)
-	switch s.rng.IntN(7) {
+	switch s.rng.IntN(9) {
+	case 7:
+		s.trace.Log("fail the disk of %s", a)
+		s.leases.machines[i].diskFailed.Store(time.Now().UnixNano())
+	case 8:
+		s.shutDownUnasked(i, j)
 	case 0, 1:
 		s.trace.Log("switch off %s", a)
 		s.cluster.Crash(i)
@@ -164,6 +169,7 @@ func (s *swarmed) mendMachines() {
 	s.trace.Log("mend")
 	s.cluster.Mend()
 	for _, m := range s.leases.machines {
+		m.diskFailed.Store(0)
 		m.switchOn()
 		m.boot()
 	}

@@ -16,6 +16,7 @@ import (
 	"skep/exec/taskerr"
 	"skep/net/lease"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 // leases has the keepers and shims of all machines, and the datagrams between them. It checks that:
@@ -40,6 +41,9 @@ type leaseMachine struct {
 	// warden is nil while the machine is off. booted is when it was switched on, in Unix nanoseconds.
 	warden atomic.Pointer[lease.Warden]
 	booted atomic.Int64
+	// shutdown is set while the machine ends in order, and diskFailed is since when its disk has failed.
+	shutdown   atomic.Pointer[volumes.Shutdown]
+	diskFailed atomic.Int64
 }
 
 const maxLoss = 20 * time.Second
@@ -69,6 +73,7 @@ func (m *leaseMachine) switchOff() {
 	m.halt()
 	m.plane.clear()
 	_ = m.dir.Clear()
+	m.shutdown.Store(nil)
 }
 
 // of returns the machine of a host, or of its node.
@@ -141,6 +146,14 @@ func (l *leases) run(ctx context.Context) {
 				}
 			}
 			l.fence(m)
+			for _, state := range m.dir.States() {
+				if since := m.diskFailed.Load(); state.Begun && state.Notice.DiskFailed != since {
+					_ = m.dir.NoteFailure(state.Volume, since)
+				}
+				if state.Lapsed {
+					_ = m.dir.Release(state.Volume, func() error { return nil }) // its boxes are fenced
+				}
+			}
 		}
 		l.s.storage.write()
 	}
@@ -167,7 +180,7 @@ func (m *leaseMachine) lapsed(t *object.Task) bool {
 }
 
 func (l *leases) mount(t *object.Task) (release func(), err error) {
-	if l.of(t.NodeID).lapsed(t) {
+	if m := l.of(t.NodeID); m.lapsed(t) || m.shutdown.Load() != nil {
 		return nil, taskerr.ErrTemporary
 	}
 	st := l.s.storage
@@ -207,7 +220,12 @@ func (l *leases) checkMount(node string, v object.TaskVolume) {
 // SetLease follows the contract of [volumerpc.Nodes.SetLease].
 func (n volumeNodes) SetLease(ctx context.Context, node string, c volumerpc.LeaseChange) error {
 	dir := n.s.leases.of(node).dir
-	err := n.call(ctx, node, 300*time.Millisecond, func() error { return dir.Replace(c.ID, c.Was, c.Terms) })
+	err := n.call(ctx, node, 300*time.Millisecond, func() error {
+		if c.Terms != nil && n.s.leases.of(node).shutdown.Load() != nil {
+			return errors.New("its machine is shutting down")
+		}
+		return dir.Replace(c.ID, c.Was, c.Terms)
+	})
 	n.s.trace.Log("%s: lease of %s on %s, was %q, ends %t: %v", n.leader, c.ID, node, c.Was, c.Terms == nil, err)
 	if err != nil || c.Terms == nil || len(c.Terms.Ask) == 0 {
 		return err

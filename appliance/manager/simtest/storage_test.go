@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"skep/appliance/wire/volumerpc"
@@ -20,7 +21,9 @@ import (
 //  4. No write vanishes from all disks, unless its volume was removed.
 //  5. What is mounted or backed up is of one instant.
 type storage struct {
-	s *swarmed
+	// reliable ends the random failures of requests.
+	reliable atomic.Bool
+	s        *swarmed
 
 	mu   sync.Mutex
 	dirs map[slot]*directoryOf

@@ -40,7 +40,7 @@ func (n volumeNodes) call(ctx context.Context, node string, longest time.Duratio
 		return errdefs.ErrUnavailable
 	}
 	n.locked(func() { err = do() })
-	if rand.IntN(30) == 0 {
+	if rand.IntN(30) == 0 && !n.reliable.Load() {
 		return errdefs.ErrUnavailable
 	}
 	return err
@@ -72,6 +72,7 @@ func (n volumeNodes) List(ctx context.Context, node string) (inv volumerpc.Inven
 		inv.Free = 1 << 30
 		if n.s.leases != nil {
 			inv.Leases = n.s.leases.of(node).dir.States()
+			inv.Shutdown = n.s.leases.of(node).shutdown.Load()
 		}
 		for at, d := range n.dirs {
 			if at.node == node {
@@ -113,7 +114,7 @@ func (n volumeNodes) Copy(ctx context.Context, r volumerpc.Round, _ volumerpc.Pr
 		sent, failed = n.read(r)
 		return failed
 	})
-	if err == nil && rand.IntN(25) == 0 {
+	if err == nil && rand.IntN(25) == 0 && !n.reliable.Load() {
 		err = errors.New("the disk is full")
 	}
 	if err == nil {

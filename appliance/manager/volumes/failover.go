@@ -17,53 +17,93 @@ import (
 // When a volume's home, the node that runs its tasks, is lost, the leader can make the copy on a standby node the new
 // home. That is a failover: the same promotion that a user could ask for. A home that is only cut off would go on
 // writing, so it runs its tasks under a lease that the leader and the standby renew, and kills them when that lapses
-// (net/lease). The leader promotes only when both have renewed nothing for [lease.Wait].
+// (net/lease). The leader promotes only when both have renewed nothing for [lease.Wait]. A home whose disk has failed
+// is still heard. The leader dismisses it, and promotes when the home says that its tasks are dead.
 //
 // The volumes that a task mounts together are a group, and fail over together or not at all.
 
-// takeover is a group of volumes whose leases have lapsed, and that is to fail over.
+// takeover is a group of volumes that is to fail over.
 type takeover struct {
 	// group has the records in the snapshot of the decision.
 	group []*object.Volume
-	// heard is when the home was last heard, by its own clock.
-	heard int64
-	// maxLoss is the option max_loss: a copy may be at most this much older than heard.
-	maxLoss time.Duration
+	// heard is when the home was last heard, and oldest the instant of the oldest copy that may be promoted. Both are by
+	// the home's clock.
+	heard, oldest int64
+	// lossless is set if such a copy has every write.
+	lossless bool
+	// dismiss is set while the home still has a lease. It is dismissed only if the promotion would succeed.
+	dismiss bool
 }
 
-// whyFailoverWaits returns why a group that was ready does not fail over, although its home is down, or nothing.
-func (g *guardian) whyFailoverWaits(group []*object.Volume) string {
+// cannotServe reports whether the home of a group is down, or has said that its disk has failed.
+func (g *guardian) cannotServe(group []*object.Volume) bool {
+	return g.gone(group[0].Home) || g.diskFailed(group) != 0
+}
+
+// verdict decides the failover of a group. due is nil unless there is something to do now. why is what users are
+// told: the reason for which the group does not fail over, or would not, or "".
+func (g *guardian) verdict(group []*object.Volume) (due *takeover, why string) {
 	first := group[0]
-	state, answered := g.leaseOn(first, first.Lease.Standby)
-	leaderWaitsNoMore := g.hearing(first).Silence >= lease.Wait
-	if answered && leaderWaitsNoMore && state.Hearing.Silence < lease.Length/2 {
-		return fmt.Sprintf("%s still hears %s, so the tasks there go on", g.name(first.Lease.Standby), g.name(first.Home))
+	node, why := g.successor(group)
+	if why == "" {
+		why = g.unready(group)
 	}
-	return g.results[errandKey{failOver, first.Lease.Standby, first.ID}].err
+	switch {
+	case why != "":
+		return nil, why
+	case node != first.Lease.Standby:
+		return nil, "its standby " + g.name(first.Lease.Standby) + " cannot take over, and no other one has a lease"
+	case !g.cannotServe(group):
+		return nil, ""
+	}
+	standby, _ := g.leaseOn(first, node)
+	lostFor := standby.Hearing.Silence
+	leased := slices.ContainsFunc(group, func(v *object.Volume) bool { return !g.leaseLapsed(v) })
+	if failed := g.diskFailed(group); failed != 0 && !g.endsInOrder(first) {
+		lostFor += time.Duration(max(standby.Hearing.Heard-failed, 0))
+	} else if leased {
+		return nil, g.stillHeard(first)
+	}
+	if lostFor < rules.FailoverWait(g.snap, g.usage, first) {
+		return nil, ""
+	}
+	due = &takeover{lossless: g.endsInOrder(first), dismiss: leased}
+	for _, v := range group {
+		stored, _ := g.snap.Volumes.Get(v.ID)
+		due.group = append(due.group, stored)
+		due.heard = max(due.heard, g.lastHeard(v))
+		due.oldest = max(due.oldest, g.oldestAllowed(v, g.usage.Protection(v).MaxLoss))
+	}
+	return due, g.results[errandKey{failOver, node, first.ID}].err
+}
+
+// stillHeard returns a reason if the lease of a home that is down goes on being renewed, and otherwise "".
+func (g *guardian) stillHeard(v *object.Volume) string {
+	home, _ := g.snap.Nodes.Get(v.Home)
+	recent := min(lease.Length/2, g.now.Sub(time.Unix(0, home.StateSince))-unheard)
+	standby, answered := g.leaseOn(v, v.Lease.Standby)
+	switch own := g.hearing(v); {
+	case answered && standby.Hearing.Silence < recent:
+		return fmt.Sprintf("%s still hears %s, so the tasks there may go on", g.name(v.Lease.Standby), g.name(v.Home))
+	case own.Heard != 0 && own.Silence < recent:
+		return fmt.Sprintf("the leader still hears %s, so the tasks there may go on", g.name(v.Home))
+	}
+	return ""
 }
 
 // takeovers returns an errand for each group that is to fail over now.
 func (g *guardian) takeovers() (all []errand) {
 	for _, v := range g.drafts {
-		if v.Lease == nil || !g.gone(v.Home) {
+		if v.Lease == nil || !g.surveyed(v) {
 			continue
 		}
 		group := g.housed(v)
-		node, _ := g.successor(group)
-		isFirst := v == group[0] // a group gets one errand, under the ID of its first volume
-		if !isFirst || node != v.Lease.Standby || g.unready(group) != "" {
+		if v != group[0] || !g.cannotServe(group) { // a group gets one errand, under the ID of its first volume
 			continue
 		}
-		if slices.ContainsFunc(group, func(m *object.Volume) bool { return !g.leaseLapsed(m) }) {
-			continue
+		if t, _ := g.verdict(group); t != nil {
+			all = append(all, errand{errandKey: errandKey{failOver, v.Lease.Standby, v.ID}, again: errandPause, takeover: t})
 		}
-		t := &takeover{maxLoss: g.usage.Protection(v).MaxLoss}
-		for _, m := range group {
-			stored, _ := g.snap.Volumes.Get(m.ID)
-			t.group = append(t.group, stored)
-			t.heard = max(t.heard, g.lastHeard(m))
-		}
-		all = append(all, errand{errandKey: errandKey{failOver, v.Lease.Standby, v.ID}, again: errandPause, takeover: t})
 	}
 	return all
 }
@@ -72,6 +112,9 @@ func (g *guardian) takeovers() (all []errand) {
 // renewed it during the same period of [lease.Wait]. The standby's period ends at its last report, so the leader must
 // have been silent for that long plus the age of the report.
 func (g *guardian) leaseLapsed(v *object.Volume) bool {
+	if g.noticeOf(v).Released {
+		return true
+	}
 	state, _ := g.leaseOn(v, v.Lease.Standby)
 	sinceReport := g.now.Sub(g.disks.surveys[v.Lease.Standby].asked)
 	standbySilent := state.Hearing.Heard != 0 && state.Hearing.Silence >= lease.Wait
@@ -98,6 +141,12 @@ func (k *keeper) failOver(ctx context.Context, s *store.Snapshot, t *takeover) e
 	if err != nil {
 		return err
 	}
+	if t.dismiss {
+		for _, v := range t.group {
+			k.grantor.Dismiss(lease.TermOf(v.Lease.Key))
+		}
+		return nil
+	}
 	if _, err = k.Store.Propose(ctx, tx); errors.Is(err, store.ErrSequence) {
 		return nil // a record or the home's node has changed, so the next round decides again
 	}
@@ -114,14 +163,14 @@ func (t *takeover) promote(s *store.Snapshot, pieces []rules.Piece, now time.Tim
 	own := slices.DeleteFunc(slices.Clone(pieces), func(p rules.Piece) bool {
 		return p.Role == rules.Aside || !slices.ContainsFunc(t.group, func(v *object.Volume) bool { return p.ID == v.ID && p.Epoch == v.Epoch })
 	})
-	promotions, err := rules.Promotions(s, first, own, rules.Choice{Node: first.Lease.Standby})
+	promotions, err := rules.Promotions(s, first, own, rules.Choice{Node: first.Lease.Standby, Fenced: true})
 	if err != nil {
 		return nil, err
 	}
 	tx := store.Begin(s)
 	for _, v := range t.group {
 		i := slices.IndexFunc(promotions, func(p rules.Promotion) bool { return p.Volume.ID == v.ID })
-		if i < 0 || promotions[i].Taken == 0 || time.Duration(t.heard-promotions[i].Taken) > t.maxLoss {
+		if i < 0 || promotions[i].Taken == 0 || promotions[i].Taken < t.oldest {
 			return nil, fmt.Errorf("%s has no copy of volume %s that max_loss allows", rules.NodeName(s, first.Lease.Standby), v.Name)
 		}
 		// A database might not recover from a log that is older than its data.
@@ -129,7 +178,10 @@ func (t *takeover) promote(s *store.Snapshot, pieces []rules.Piece, now time.Tim
 			return nil, fmt.Errorf("%s has no copies of the volumes %s and %s that show one instant", rules.NodeName(s, first.Lease.Standby), first.Name, v.Name)
 		}
 		promoted := rules.Promoted(s, promotions[i], own)
-		heard := max(t.heard, promotions[i].Taken)
+		heard := max(t.heard, promotions[i].Taken+1)
+		if t.lossless {
+			heard = promotions[i].Taken
+		}
 		promoted.FailedOver = &object.Failover{
 			From: v.Home, Epoch: promoted.Epoch, Taken: promotions[i].Taken, Heard: heard, Fenced: heard + int64(lease.Length), At: now.UnixNano(),
 		}

@@ -97,7 +97,11 @@ func (l *leased) outcome(t *testing.T) string {
 		if v.Lease != nil {
 			term = string(v.Lease.Key) + map[bool]string{true: " ends"}[v.Lease.Ending] + map[bool]string{true: " is held"}[v.Lease.Held]
 		}
-		return term + ": " + cmp.Or(v.NoFailover, map[bool]string{true: "fails over", false: "ready"}[len(r.guardian.takeovers()) > 0])
+		next := "ready"
+		for _, e := range r.guardian.takeovers() {
+			next = map[bool]string{true: "is dismissed", false: "fails over"}[e.takeover.dismiss]
+		}
+		return term + ": " + cmp.Or(v.NoFailover, next)
 	}
 	t.Fatal("the decisions do not end")
 	return ""
@@ -126,7 +130,7 @@ func TestGuard_KeepsALeaseOnlyWhileAFailoverIsPossible(t *testing.T) {
 		"the copy is long behind":     {func(l *leased) { l.v.Copies[0].Taken = ago(time.Hour) }, "first ends: the copy of volume pg"},
 		"the standby is down":         {down("b"), "first ends: too many managers are down"},
 		"the standby is away":         {func(l *leased) { l.nodes["b"].Status.State = swarm.NodeStateDisconnected }, "first ends: its standby b is not up"},
-		"maintenance":                 {func(l *leased) { l.nodes["a"].Spec.Labels = map[string]string{labelspec.Maintenance: "active"} }, "first ends: a is in maintenance"},
+		"maintenance":                 {func(l *leased) { l.nodes["a"].Spec.Labels = map[string]string{labelspec.Maintenance: "active"} }, "first is held: a was shut down or is in maintenance"},
 		"it has just failed over":     {func(l *leased) { l.v.Copies[0].Epoch = 1 }, "first ends: b has no whole copy"},
 		"the lease has lapsed":        {func(l *leased) { l.home.Lapsed = true }, "first ends: its lease has not begun"},
 		"no question arrives":         {func(l *leased) { l.leader.Silence = unheard }, "first ends: its lease has not begun"},
@@ -158,9 +162,11 @@ func TestTakeovers_WaitForTheEndOfTheLease(t *testing.T) {
 		"the standby has promised later":  {func(l *leased) { l.standby.Hearing.Silence-- }, "ready"},
 		"the silences are not the same":   {func(l *leased) { l.age = time.Second }, "ready"},
 		"the standby hears the home":      {func(l *leased) { l.standby.Hearing.Silence = time.Second }, "b still hears a"},
+		"both hear the home":              {func(l *leased) { l.standby.Hearing.Silence, l.leader.Silence = time.Second, time.Second }, "still hears a"},
+		"the standby may have waived":     {func(l *leased) { l.standby = lease.State{} }, "first ends: its standby b was shut down"},
 		"the standby has rebooted":        {func(l *leased) { l.standby.Hearing = lease.Hearing{} }, "b has not heard from a"},
 		"the home is only away":           {func(l *leased) { l.nodes["a"].Status.State = swarm.NodeStateDisconnected }, "ready"},
-		"the home has left":               {func(l *leased) { l.nodes["a"].Status.Message = string(object.NodeLeft) }, "a was shut down, or has left the swarm"},
+		"the home has left":               {func(l *leased) { l.nodes["a"].Status.Message = string(object.NodeLeft) }, "a was shut down"},
 		"the home was never fenced":       {func(l *leased) { l.v.Lease.Held = false }, "has not begun"},
 		"it ran on without a leader":      {func(l *leased) { l.leader.Heard, l.v.Copies[0].Taken = 0, ago(time.Hour) }, "older than max_loss"},
 		"a former leader found it behind": {func(l *leased) { l.leader.Heard, l.v.Lease.Behind = 0, true }, "older than max_loss"},
@@ -171,6 +177,53 @@ func TestTakeovers_WaitForTheEndOfTheLease(t *testing.T) {
 		l.lose()
 		c.change(l)
 		if got := l.outcome(t); !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestVerdict_FollowsWhatTheHomeHasSaid(t *testing.T) {
+	const lacks = "lacks its last writes"
+	copied := newLeased().v.Copies[0].Taken
+	for name, c := range map[string]struct {
+		// toStandby is heard only by the standby, and toBoth by the leader, too.
+		toStandby, toBoth lease.Notice
+		// down is for how long the home has been silent, or 0.
+		down             time.Duration
+		maintenance      bool
+		after, copyIsOld string
+		want             string
+	}{
+		"no leader has heard of the shutdown": {toStandby: lease.Notice{Shutdown: true}, down: time.Hour, want: lacks},
+		"the last round has not arrived":      {toBoth: lease.Notice{Shutdown: true, Stopped: copied + 1}, down: time.Hour, maintenance: true, want: lacks},
+		"a reboot is waited for":              {toBoth: lease.Notice{Shutdown: true, Stopped: copied}, down: 4 * time.Minute, maintenance: true, want: "ready"},
+		"but not for ever":                    {toStandby: lease.Notice{Shutdown: true, Stopped: copied}, down: 5 * time.Minute, maintenance: true, want: "fails over"},
+		"the option shortens that":            {toBoth: lease.Notice{Shutdown: true, Stopped: copied}, down: time.Minute, maintenance: true, after: "1m", want: "fails over"},
+		"the option delays a failover":        {down: time.Minute, after: "2m", want: "ready"},
+		"the option does not cut the lease":   {down: 20 * time.Second, after: "1s", want: "ready"},
+		"a failed disk":                       {toBoth: lease.Notice{DiskFailed: ago(5 * time.Second)}, want: "is dismissed"},
+		"a failed disk and the option":        {toBoth: lease.Notice{DiskFailed: ago(5 * time.Second)}, after: "1m", want: "ready"},
+		"its tasks are dead":                  {toBoth: lease.Notice{DiskFailed: ago(5 * time.Second), Released: true}, want: "fails over"},
+		"the disk has recovered":              {toStandby: lease.Notice{DiskFailed: ago(time.Minute)}, want: "ready"},
+		"the copy was too old before":         {toBoth: lease.Notice{DiskFailed: ago(5 * time.Second)}, copyIsOld: "3m", want: "older than max_loss"},
+		"the copy has aged since":             {toBoth: lease.Notice{DiskFailed: ago(9 * time.Minute)}, copyIsOld: "10m", want: "is dismissed"},
+	} {
+		l := newLeased()
+		if c.down > 0 {
+			l.lose()
+			l.leader.Silence, l.standby.Hearing.Silence = c.down, c.down
+		}
+		l.leader.Notice, l.standby.Hearing.Notice = c.toBoth, c.toBoth.With(c.toStandby)
+		if c.maintenance {
+			l.nodes["a"].Spec.Labels = map[string]string{labelspec.Maintenance: "active"}
+		}
+		if c.after != "" {
+			l.v.Options["failover_after"] = c.after
+		}
+		if age, err := time.ParseDuration(c.copyIsOld); err == nil {
+			l.v.Copies[0].Taken = ago(age)
+		}
+		if got := l.outcome(t); !strings.HasPrefix(got, "first is held") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
@@ -234,7 +287,7 @@ func TestTakeover_PromotesOnlyOneInstantWithinMaxLoss(t *testing.T) {
 		"one was only set aside": {[]rules.Piece{piece(l.v, rules.Copy, 0), piece(wal, rules.Aside, 0)}, "no copy of volume wal"},
 	} {
 		group := []*object.Volume{rules.Named(snap, "pg"), rules.Named(snap, "wal")}
-		_, err := (&takeover{group: group, heard: ago(0), maxLoss: 2 * time.Minute}).promote(snap, c.pieces, noon)
+		_, err := (&takeover{group: group, heard: ago(0), oldest: ago(2 * time.Minute)}).promote(snap, c.pieces, noon)
 		if got := text(err); !strings.Contains(got, c.want) || c.want == "" && err != nil {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}

@@ -3,6 +3,7 @@ package volumes
 import (
 	"cmp"
 	"maps"
+	"math"
 	"net/netip"
 	"slices"
 	"time"
@@ -48,26 +49,34 @@ func (g *guardian) guard(v *object.Volume) {
 		return
 	}
 	group := g.housed(v)
-	node, why := g.successor(group)
+	node, _ := g.successor(group)
+	if v.Lease != nil && !v.Lease.Ending && g.waived(v) {
+		g.noteUnready(v, "its standby "+g.name(v.Lease.Standby)+" was shut down or has restarted")
+		g.endLease(v)
+	}
 	// A new leader finds a dead home still marked as up, and must leave its lease as it is.
 	home, asked := g.disks.surveys[v.Home]
-	switch {
-	case g.up(v.Home) && asked && !home.failed:
+	answers := g.up(v.Home) && asked && !home.failed
+	if answers {
 		g.keepLease(v, node)
-	case v.Lease == nil || v.Lease.Ending:
-		why = cmp.Or(v.NoFailover, why) // keep the reason that the volume had when its home was lost
+		g.handOver(group, node)
 	}
 	if v.Lease != nil {
 		g.noteAge(v, p.MaxLoss)
 		g.reached(g.now.Add(lease.Interval)) // decide again soon: a lease lapses without any change of the store
 	}
-	if why == "" {
-		why = g.unready(group)
-	}
-	if why == "" && g.gone(v.Home) {
-		why = g.whyFailoverWaits(group)
+	_, why := g.verdict(group)
+	if !answers && (v.Lease == nil || v.Lease.Ending) {
+		why = cmp.Or(v.NoFailover, why) // keep the reason that the volume had when its home was lost
 	}
 	g.noteUnready(v, why)
+}
+
+// waived reports whether the standby may have freed the home of a lease that the record calls held: its machine
+// is ending, or has started again.
+func (g *guardian) waived(v *object.Volume) bool {
+	standby, answered := g.leaseOn(v, v.Lease.Standby)
+	return standby.Notice.Shutdown || v.Lease.Held && answered && standby.Term == ""
 }
 
 // noteUnready records why a volume would not fail over, and since when.
@@ -121,9 +130,17 @@ func (g *guardian) endLease(v *object.Volume) {
 // lapsed, or the home's requests do not reach the standby or the leader.
 func (g *guardian) needsNewTerm(v *object.Volume) bool {
 	home, answered := g.leaseOn(v, v.Home)
-	forgotten := answered && v.Lease.Held && !home.Enforced // it has rebooted
-	if forgotten || home.Lapsed {
+	announced := g.noticeOf(v).Shutdown
+	forgotten := answered && (v.Lease.Held || announced) && !home.Enforced // it has rebooted
+	calledOff := home.Notice.Shutdown && g.shutdownOf(v.Home) == nil       // only its process has ended
+	if forgotten || calledOff {
 		return true
+	}
+	if home.Lapsed || g.noticeOf(v).Released {
+		// Without a working disk, a new term would only hold the failover up. The home knows that best.
+		return home.Lapsed && !slices.ContainsFunc(g.housed(v), func(m *object.Volume) bool {
+			return stateIn(g.disks.surveys[v.Home], m.ID).Notice.DiskFailed != 0
+		})
 	}
 	silence := g.hearing(v).Silence
 	standby, _ := g.leaseOn(v, v.Lease.Standby)
@@ -144,10 +161,49 @@ func (g *guardian) needsNewTerm(v *object.Volume) bool {
 // leader has never heard a lost home, and could not work it out. Such a leader may set the flag, but not clear it.
 func (g *guardian) noteAge(v *object.Volume, maxLoss time.Duration) {
 	c := rules.CopyOn(v, v.Lease.Standby)
-	tooOld := c == nil || time.Duration(g.lastHeard(v)-c.Taken) > maxLoss
+	tooOld := c == nil || c.Taken < g.oldestAllowed(v, maxLoss)
 	if heardItself := g.hearing(v).Heard != 0; heardItself || tooOld {
 		v.Lease.Behind = tooOld
 	}
+}
+
+// oldestAllowed returns the instant of the oldest copy that v may fail over to.
+func (g *guardian) oldestAllowed(v *object.Volume, maxLoss time.Duration) int64 {
+	if g.endsInOrder(v) {
+		// Nothing has failed, so nothing may be lost. Unless the home has said when it stopped, no copy will do.
+		return cmp.Or(g.noticeOf(v).Stopped, math.MaxInt64)
+	}
+	return cmp.Or(g.diskFailed(g.housed(v)), g.lastHeard(v)) - int64(maxLoss)
+}
+
+// endsInOrder reports whether v's home is being shut down, or was. One of an earlier version sends no notice.
+func (g *guardian) endsInOrder(v *object.Volume) bool {
+	home, member := g.snap.Nodes.Get(v.Home)
+	left := member && object.NodeReasonOf(home.Status) == object.NodeLeft
+	return left || g.restarting(v.Home) || g.noticeOf(v).Shutdown
+}
+
+// noticeOf returns what v's home has said in the present term, to the leader or to the standby.
+func (g *guardian) noticeOf(v *object.Volume) lease.Notice {
+	if v.Lease == nil {
+		return lease.Notice{}
+	}
+	home, _ := g.leaseOn(v, v.Home)
+	standby, _ := g.leaseOn(v, v.Lease.Standby)
+	own := g.hearing(v)
+	all := own.Notice.With(standby.Hearing.Notice).With(home.Notice)
+	if own.Heard != 0 {
+		all.DiskFailed = own.Notice.DiskFailed // an inventory may be from before the disk has recovered
+	}
+	return all
+}
+
+// diskFailed returns since when the home cannot store the writes to one of some volumes, by its own clock, or 0.
+func (g *guardian) diskFailed(group []*object.Volume) (since int64) {
+	for _, v := range group {
+		since = max(since, g.noticeOf(v).DiskFailed)
+	}
+	return since
 }
 
 // lastHeard returns the time of day of a home when the leader or the standby last heard it, or 0.

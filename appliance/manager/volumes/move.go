@@ -111,6 +111,8 @@ func (r *round) obstacle(v *object.Volume) (why string, silently bool) {
 		return r.name(m.To) + " is not connected", false // the tasks are stopped, and must not wait for it
 	case rules.Halted(v), m.Back != "":
 		return "", false // going on is the quickest way to running tasks
+	case sending && r.shutdownOf(v.Home) != nil:
+		return r.name(v.Home) + " shuts down", m.Drain // its standbys get no last round during a move
 	case m.Drain && !r.drained(v.Home):
 		return "the drain has ended", true
 	case r.drained(m.To):

@@ -9,7 +9,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/scheduler"
-	"skep/store/homes"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
@@ -68,23 +67,17 @@ func (g *guardian) cannotFailOver(group []*object.Volume) string {
 	if !member {
 		return "its home has left the swarm"
 	}
-	if object.NodeReasonOf(home.Status) == object.NodeLeft { // an OS image also says so when its machine ends
-		return g.name(home.ID) + " was shut down, or has left the swarm"
-	}
 	if why := g.lacksQuorum(home.ID, ""); why != "" {
 		return why
 	}
-	switch {
-	case homes.Restarting(home):
-		return g.name(home.ID) + " is in maintenance"
-	case !g.supportsFailover(home.ID):
+	if !g.supportsFailover(home.ID) {
 		return g.name(home.ID) + " runs an earlier version of Skep"
 	}
 	for _, v := range group {
 		switch {
 		case v.Move != nil || v.Origin != "" || v.Home != home.ID:
 			return "volume " + v.Name + " is changing its home"
-		case v.Removing || v.Error != "" || v.Rival != "" || v.Doubt != "":
+		case v.Removing || v.Rival != "" || v.Doubt != "":
 			return "volume " + v.Name + " needs a user's choice"
 		}
 	}
@@ -165,7 +158,7 @@ func (g *guardian) longBehind(group []*object.Volume, node string) string {
 	const margin = 5 * time.Minute // for a slow round, and for a clock of the home that differs
 	limit := g.usage.Protection(group[0]).MaxLoss + margin
 	for _, v := range group {
-		if c := rules.CopyOn(v, node); g.up(v.Home) && c != nil && g.now.Sub(time.Unix(0, c.Taken)) > limit {
+		if c := rules.CopyOn(v, node); g.up(v.Home) && !g.cannotServe(group) && c != nil && g.now.Sub(time.Unix(0, c.Taken)) > limit {
 			return tooOld(v, g.name(node))
 		}
 	}
@@ -195,9 +188,14 @@ func (g *guardian) unready(group []*object.Volume) string {
 			return home + " cannot hold a lease: " + refusal
 		case !v.Lease.Held:
 			return "its lease has not begun yet"
+		case v.Lease.Behind && g.endsInOrder(v):
+			return fmt.Sprintf("%s was shut down or is in maintenance, and the copy of volume %s on %s lacks its last writes", home, v.Name, name)
 		case v.Lease.Behind:
 			return tooOld(v, name)
-		case g.up(v.Home) && takenOn(v, v.Lease.Standby) != takenOn(group[0], v.Lease.Standby):
+		case v.Error != "" && !g.cannotServe(group):
+			// The lease is kept, because the home's keeper may be about to report a failed disk.
+			return "volume " + v.Name + " needs a user's choice"
+		case g.up(v.Home) && !g.cannotServe(group) && takenOn(v, v.Lease.Standby) != takenOn(group[0], v.Lease.Standby):
 			// Once the home is lost, the standby's earlier states may still have a common instant, and are tried.
 			return fmt.Sprintf("the copies of the volumes %s and %s on %s do not show one instant yet", group[0].Name, v.Name, name)
 		case answered && state.Hearing.Heard == 0:

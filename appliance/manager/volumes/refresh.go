@@ -30,14 +30,15 @@ func (r copying) refreshSteps(v *object.Volume) (steps []step) {
 			continue
 		}
 		batch := r.batch(v, c.Node)
-		if batch[0] != v || !r.batchDue(batch, c.Node) {
+		last := r.lastRoundDue(batch, c.Node)
+		if batch[0] != v || !last && !r.batchDue(batch, c.Node) {
 			continue
 		}
 		var otherIDs []string
 		for _, m := range batch[1:] {
 			otherIDs = append(otherIDs, m.ID)
 		}
-		steps = append(steps, step{action: refresh, ref: refOf(v), node: c.Node, with: strings.Join(otherIDs, " ")})
+		steps = append(steps, step{action: refresh, ref: refOf(v), node: c.Node, last: last, with: strings.Join(otherIDs, " ")})
 	}
 	return steps
 }
@@ -155,6 +156,10 @@ func (j *job) sendBatch(ctx context.Context) (outcomes map[string]outcome, err e
 		round.Ref = refOf(v)
 		round.Rate = cmp.Or(rules.OptionsOf(v).Rate, rate)
 		round.MayShrink = rules.OptionsOf(v).MayShrink
+		if j.last {
+			round.Rate = 0
+			round.MaxPause = lastRoundPause
+		}
 		sent, copyErr := j.nodes.Copy(ctx, round, j.progress)
 		outcomes[v.ID] = outcome{Result: sent, err: copyErr}
 		if copyErr != nil && i == 0 {

@@ -37,6 +37,8 @@ type step struct {
 	move string
 	// with has the IDs of the volumes that are copied to a standby together with ref's, between spaces.
 	with string
+	// last is set for the round after the tasks have stopped for a shutdown. No option slows it down.
+	last bool
 	// terms are those of a backup or a verification: see termsOf.
 	terms string
 	// trustsHome is set if the directory is given up because the home has its data.
@@ -164,7 +166,7 @@ func (r *round) obsolete(s step) bool {
 	case s.action != unpack && r.gone(v.Home):
 		return true // every other step needs the home
 	case s.action == refresh:
-		return copying{r}.refreshObsolete(s)
+		return copying{r}.refreshObsolete(s) || !s.last && r.lastRoundDue(copying{r}.volumesOf(s), s.node)
 	default:
 		return s.onBackups() && backupObsolete(v, s)
 	}

@@ -91,10 +91,13 @@ func (r *round) intervals() map[string]time.Duration {
 		if v.Error != "" || holdsDrainUp {
 			need(v.Home, watchTroubled)
 		}
+		if len(v.Copies) > 0 && r.restarting(v.Home) {
+			need(v.Home, watchAwaited) // it says when the last round can begin
+		}
 		if r.groupMayBeVacant(v) {
 			need(v.Home, watchVacant)
 		}
-		if v.Lease != nil && v.Lease.Held && !v.Lease.Behind && (!r.up(v.Home) || v.NoFailover != "") {
+		if v.Lease != nil && v.Lease.Held && !v.Lease.Behind && (!r.up(v.Home) || v.NoFailover != "" || r.guardian.noticeOf(v).DiskFailed != 0) {
 			need(v.Lease.Standby, lease.Interval) // it knows whether it hears the home
 		}
 		if node := r.earlierNode(v); node != "" {

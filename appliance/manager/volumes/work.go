@@ -89,7 +89,7 @@ func (k *keeper) admits(r *round, s step) bool {
 			alike++
 		}
 	}
-	tasksWait := s.action == activate || s.action == confirm || s.action == finish
+	tasksWait := s.action == activate || s.action == confirm || s.action == finish || s.last
 	return alike < perNode || tasksWait
 }
 
@@ -155,7 +155,7 @@ func (k *keeper) noteOutcome(j *job, err error) {
 		return
 	}
 	f := failure{count: j.failures + 1, at: time.Now()}
-	if j.action == refresh && !errdefs.IsUnavailable(err) {
+	if j.action == refresh && !j.last && !errdefs.IsUnavailable(err) {
 		f.froze = k.failed[j.step].froze + 1
 		f.options = j.v.Options
 		f.every = rules.NewUsage(j.snap).Protection(j.v).Every

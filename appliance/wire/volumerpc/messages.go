@@ -79,6 +79,8 @@ type Inventory struct {
 	Held []Held
 	// Leases are those that the node holds as a home, or promises for as a standby.
 	Leases []lease.State `json:",omitzero"`
+	// Shutdown is set while the node's machine ends in order.
+	Shutdown *volumes.Shutdown `json:",omitzero"`
 	// Free is the room for volumes in bytes. Full is set if even the node's reserve is running out.
 	Free int64
 	Full bool `json:",omitzero"`

@@ -1,0 +1,204 @@
+package volumetest
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"skep/admin/api"
+	"skep/appliance/e2e/nodetest"
+	"skep/net/lease"
+)
+
+// notebook is a volume on three managers and perhaps a worker, whose task writes only when the test tells it to.
+type notebook struct {
+	*rig
+	first *nodetest.Node
+	notes string
+}
+
+// newNotebook puts the volume on the node home, with a copy. Another container runs on each node, so a node whose
+// process has ended is not down.
+func newNotebook(t *testing.T, home string, options ...string) *notebook {
+	t.Helper()
+	t.Parallel()
+	b := &notebook{rig: newRig(t)}
+	b.Systemd = true
+	b.Hardware = func(name string) (h nodetest.Hardware) {
+		if name == home {
+			h = nodetest.Hardware{FileSystem: "ext4", DiskBytes: 2 << 30}
+		}
+		return h
+	}
+	names := []string{"mgr1", "mgr2", "mgr3"}
+	if !strings.HasPrefix(home, "mgr") {
+		names = append(names, home)
+	}
+	b.form(names...)
+	b.first = b.node(home)
+	b.manager = b.other("mgr", b.first)
+	const image = "127.0.0.1:1/notes"
+	for _, name := range names {
+		cli := b.node(name).CLI(t, b.Docker)
+		cli.LoadBusybox()
+		cli.Run("tag", "busybox", image)
+	}
+	create := func(args ...string) {
+		b.docker().Run(append(append([]string{"service", "create", "-d", "--init", "--no-resolve-image"}, args...), image, "sleep", "1d")...)
+	}
+	b.docker().Run("volume", "create", "-d", "skep", "notes")
+	b.skep().Run("volume", "move", "notes", home)
+	create("--name", "other", "--mode", "global")
+	create("--name", "notes", "--mount", "src=notes,dst=/d")
+	b.write("first")
+	b.skep().Run(append([]string{"volume", "update", "notes", "-o", "copies=2"}, options...)...)
+	b.ready()
+	return b
+}
+
+func (b *notebook) ready() api.Volume {
+	b.tb.Helper()
+	return b.await("notes", "has a copy, and may fail over", func(v api.Volume) bool {
+		return v.Newest() != nil && (v.Failover == nil || v.Failover.NotReady == "")
+	})
+}
+
+func (b *notebook) container(n *nodetest.Node) string {
+	id, _ := n.CLI(b.tb, b.Docker).Try("ps", "-q", "-f", "name=notes")
+	return strings.TrimSpace(id)
+}
+
+// write adds a note once the task runs, and fails unless all earlier ones are there.
+func (b *notebook) write(note string) {
+	b.tb.Helper()
+	home, id := b.home("notes"), ""
+	if !nodetest.Eventually(func() bool {
+		id = b.container(home)
+		return id != ""
+	}) {
+		b.tb.Fatalf("no task runs on %s:\n%s", home.Name, b.docker().Run("service", "ps", "--no-trunc", "notes"))
+	}
+	b.notes += note + "\n"
+	if got := home.CLI(b.tb, b.Docker).Run("exec", id, "sh", "-c", "echo "+note+" >>/d/notes; sync /d/notes; cat /d/notes"); got != b.notes {
+		b.tb.Fatalf("%s has %q, want %q", home.Name, got, b.notes)
+	}
+}
+
+func (b *notebook) awaitOtherHome() api.Volume {
+	b.tb.Helper()
+	v := b.await("notes", "has another home", func(v api.Volume) bool { return v.Home != b.first.Name })
+	b.write("elsewhere")
+	return v
+}
+
+// hang makes every write to the first home's disk wait until the test ends.
+func (b *notebook) hang() {
+	b.tb.Helper()
+	disk := b.first.Path("data")
+	must(b.tb, exec.Command("mountpoint", "-q", disk).Run())
+	must(b.tb, exec.Command("fsfreeze", "--freeze", disk).Run())
+	b.tb.Cleanup(func() { must(b.tb, exec.Command("fsfreeze", "--unfreeze", disk).Run()) })
+}
+
+func TestHandOver_ALeaderThatPowersOffMovesItsVolume(t *testing.T) {
+	b := newNotebook(t, "mgr1", "-o", "failover=auto")
+	b.write("last")
+	b.first.ShutDown(t, "poweroff")
+	if v := b.awaitOtherHome(); v.LastFailover != nil {
+		t.Errorf("it has failed over: %+v", v.LastFailover)
+	}
+	b.manager.AwaitNamed(t, "mgr1")
+	b.first.Start(t)
+	b.manager.AwaitWell(t)
+}
+
+func TestHandOver_ALeaderThatDoesNotReturnLosesNothing(t *testing.T) {
+	b := newNotebook(t, "mgr1", "-o", "failover=auto", "-o", "failover_after=30s")
+	b.write("last")
+	b.first.ShutDown(t, "reboot")
+	if f := b.awaitOtherHome().LastFailover; f == nil || !f.LostFrom.Equal(f.LostUntil) {
+		t.Errorf("the failover is %+v", f)
+	}
+}
+
+func TestHandOver_APromotionAfterAShutdownLosesNothing(t *testing.T) {
+	b := newNotebook(t, "wrk1")
+	b.write("last")
+	b.first.ShutDown(t, "poweroff")
+	b.manager.AwaitNamed(t, "wrk1 is down")
+	b.skep().Run("volume", "promote", "-y", "notes")
+	b.awaitOtherHome()
+}
+
+func TestHandOver_ALockedHomeIsWaitedFor(t *testing.T) {
+	b := newNotebook(t, "mgr3", "-o", "failover=auto")
+	b.docker().Run("swarm", "update", "--autolock")
+	b.write("last")
+	if !nodetest.Eventually(func() bool { // until it has learnt of the key
+		b.first.Stop(t)
+		b.first.Start(t)
+		return b.first.CLI(t, b.Docker).Run("info", "--format", "{{.Swarm.LocalNodeState}}") == "locked\n"
+	}) {
+		t.Fatal("it does not lock")
+	}
+	b.first.ShutDown(t, "poweroff")
+	b.manager.AwaitNamed(t, "does not fail over by itself: mgr3 was shut down")
+}
+
+func TestHandOver_TheTaskOutlastsAFlapAndTheRebootOfAllOthers(t *testing.T) {
+	b := newNotebook(t, "mgr3", "-o", "failover=auto")
+	before := b.container(b.first)
+	b.Partition(t, []string{"mgr3"}, []string{"mgr1", "mgr2"})
+	b.manager.AwaitNamed(t, "mgr3 is down")
+	b.Heal(t)
+	b.manager.AwaitWell(t)
+	standby := b.node(b.ready().Failover.To)
+	third := b.other("mgr", b.first, standby)
+	standby.Kill(t) // no leader is left to end the lease
+	third.PowerOff(t)
+	standby.ShutDown(t, "reboot")
+	time.Sleep(lease.Wait) // every promise has to run out
+	standby.Start(t)
+	third.Start(t)
+	b.manager.AwaitWell(t)
+	b.ready()
+	if after := b.container(b.first); after != before {
+		t.Errorf("container %q has become %q", before, after)
+	}
+}
+
+func TestHandOver_AFailedDiskFailsOverWithinAMinute(t *testing.T) {
+	t.Parallel()
+	for name, fail := range map[string]func(*notebook){
+		"dead":      func(b *notebook) { b.first.FailDisk(b.tb) },
+		"hung":      (*notebook).hang,
+		"read-only": func(b *notebook) { b.first.ProtectVolumes(b.tb, true) },
+	} {
+		for _, home := range []string{"mgr1", "wrk1"} {
+			t.Run(name+"-"+home, func(t *testing.T) {
+				b := newNotebook(t, home, "-o", "failover=auto", "-o", "every=10s")
+				fail(b)
+				failed := time.Now()
+				b.awaitOtherHome()
+				if t.Log(time.Since(failed)); time.Since(failed) > time.Minute {
+					t.Error("the next write has taken more than a minute")
+				}
+				b.manager.AwaitNamed(t, "has failed over from "+home)
+			})
+		}
+	}
+}
+
+func TestHandOver_AHungDiskAllowsAPromotion(t *testing.T) {
+	t.Parallel()
+	for _, home := range []string{"mgr3", "wrk1"} {
+		t.Run(home, func(t *testing.T) {
+			b := newNotebook(t, home, "-o", "every=10s")
+			b.hang()
+			b.manager.AwaitNamed(t, "its disk on "+home+" has failed")
+			b.skep().Run("volume", "promote", "-y", "notes")
+			b.awaitOtherHome()
+		})
+	}
+}

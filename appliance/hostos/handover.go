@@ -1,0 +1,85 @@
+package hostos
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/appliance/wire/control"
+	"skep/pki"
+	"skep/store/pace"
+	"skep/store/volumes"
+)
+
+// Before its machine ends, a node waits until the standby copies of its volumes have every write. Maintenance stops
+// the tasks, and the leader sends the last rounds (appliance/manager/volumes).
+
+const (
+	// handOverTimeout limits the wait for the tasks to stop and for the rounds.
+	handOverTimeout = 5 * time.Minute
+	// electionTimeout is how long the managers may fail to answer. When a UPS shuts all machines down, they never will.
+	electionTimeout = 15 * time.Second
+)
+
+// MaintenanceVolumes has the volumes of the swarm whose home is this node.
+type MaintenanceVolumes interface {
+	BeginShutdown(powersOff bool)
+	Shutdown() *volumes.Shutdown
+}
+
+// pendingVolumes is a manager's answer to a node's [volumes.Shutdown].
+type pendingVolumes struct{ Names []string }
+
+// HandOverRoute returns the route at which a manager says which volumes a node has yet to hand over.
+func (n *Maintenance) HandOverRoute() control.Route {
+	return control.Route{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST /handover", Handler: control.Handle(n.answerHandOver)}
+}
+
+func (n *Maintenance) answerHandOver(ctx context.Context, from pki.Node, d *volumes.Shutdown) (*pendingVolumes, error) {
+	s, err := n.Swarm.Store(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &pendingVolumes{Names: d.Pending(s.Snapshot(), from.ID)}, nil
+}
+
+// handOver returns when nothing more can be handed over. A failure is only logged, because the machine ends in any case.
+func (n *Maintenance) handOver(ctx context.Context) {
+	if len(n.Volumes.Shutdown().Stopped) == 0 {
+		return
+	}
+	if err := n.awaitLastRounds(ctx); err != nil {
+		n.Logger.WarnContext(ctx, "shutting down before the copies of volumes have the last writes", "err", err)
+	}
+}
+
+func (n *Maintenance) awaitLastRounds(ctx context.Context) error {
+	began := time.Now()
+	answered, stopping := began, false
+	for {
+		pending, err := askManagers(ctx, n.Swarm, "/handover", n.Volumes.Shutdown(), n.answerHandOver)
+		if err == nil && len(pending.Names) > 0 && !stopping {
+			_, err = n.requestMaintenance(ctx, maintenance{Begin: true})
+			stopping = err == nil
+		}
+		switch {
+		case err != nil:
+			// Managers of an earlier version do not have the route.
+			if errdefs.IsNotFound(err) || time.Since(answered) >= electionTimeout {
+				return fmt.Errorf("ask the managers: %w", err)
+			}
+		case len(pending.Names) == 0:
+			return nil
+		case time.Since(began) >= handOverTimeout:
+			return fmt.Errorf("not handed over in %v: %s", handOverTimeout, strings.Join(pending.Names, ", "))
+		default:
+			answered = time.Now()
+		}
+		if err = pace.Pause(ctx, time.Second/4); err != nil {
+			return err
+		}
+	}
+}

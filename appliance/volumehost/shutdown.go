@@ -1,0 +1,67 @@
+package volumehost
+
+import (
+	"sync"
+	"time"
+
+	"skep/exec/volumes"
+	rules "skep/store/volumes"
+)
+
+// shutdown is what a host remembers while its machine ends.
+type shutdown struct {
+	powersOff bool
+
+	mu sync.Mutex
+	// stopped has the entries of [rules.Shutdown.Stopped] that are not 0. They never change.
+	stopped map[string]int64
+}
+
+// BeginShutdown notes that the machine is ending in order. Only the first call counts.
+func (h *Host) BeginShutdown(powersOff bool) {
+	h.leasing.Lock()
+	defer h.leasing.Unlock()
+	h.shutdown.CompareAndSwap(nil, &shutdown{powersOff: powersOff, stopped: map[string]int64{}})
+}
+
+// ShutsDown reports whether the machine is ending. No container may then begin to write to a volume of the swarm.
+func (h *Host) ShutsDown() bool { return h.shutdown.Load() != nil }
+
+// Shutdown returns how far the writers of the homes have stopped, and tells the leases. It returns nil unless the machine
+// is ending.
+func (h *Host) Shutdown() *rules.Shutdown {
+	s := h.shutdown.Load()
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := &rules.Shutdown{PowersOff: s.powersOff, Stopped: map[string]int64{}}
+	for _, home := range h.Volumes.Held() {
+		written, standalone := h.writersOf(home.Name)
+		// A standalone container is stopped only after the node's process, so no round can follow its last write.
+		if home.Role != volumes.Home || standalone {
+			continue
+		}
+		if !written && s.stopped[home.ID] == 0 {
+			// If the clock was set back, an earlier snapshot must not pass for the last one.
+			since := max(time.Now().UnixNano(), home.Sent+1)
+			if h.Leases.NoteStopped(home.ID, since) == nil {
+				s.stopped[home.ID] = since
+			}
+		}
+		out.Stopped[home.ID] = s.stopped[home.ID]
+	}
+	return out
+}
+
+// writersOf reports whether anything writes to a volume, and whether a container that is no task does.
+func (h *Host) writersOf(name string) (written, standalone bool) {
+	for _, v := range h.Volumes.Visits(name) {
+		if v.Writes[name] {
+			written = true
+			standalone = standalone || v.Runs && !v.Task
+		}
+	}
+	return written, standalone
+}

@@ -1,0 +1,108 @@
+package volumes
+
+import (
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store"
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+// A home whose machine ends in order hands its volumes over: their tasks stop, and each standby gets a last round. The
+// leader does that, and the home waits for it. This file has what both must agree on.
+
+const (
+	// rebootWait is how long a home that has handed its volumes over is expected back, unless an option says otherwise.
+	rebootWait = 5 * time.Minute
+	// lastRoundTries is for how long a last round may fail before the machine ends without it.
+	lastRoundTries = 15 * time.Second
+)
+
+// Shutdown is what a node says while its machine ends. It is sent between nodes.
+type Shutdown struct {
+	// PowersOff is false for a reboot.
+	PowersOff bool
+	// Stopped has the node's homes by their volumes' IDs: since when nothing can write to each, by the node's clock in
+	// Unix nanoseconds, or 0 while its tasks still run.
+	Stopped map[string]int64
+}
+
+// Lacks reports whether a copy of v may lack some of its writes.
+func (d *Shutdown) Lacks(v *object.Volume, c *object.VolumeCopy) bool {
+	return c == nil || d.Stopped[v.ID] == 0 || c.Taken < d.Stopped[v.ID]
+}
+
+// Moves reports whether v moves to its standby after the last round: it would fail over without waiting for its home.
+func (d *Shutdown) Moves(u *Usage, v *object.Volume) bool {
+	return d.PowersOff && u.Protection(v).FailoverAfter == 0 && v.Lease != nil && v.Lease.Held
+}
+
+// Pending returns the names of the volumes that a node has yet to hand over, and can.
+func (d *Shutdown) Pending(s *store.Snapshot, node string) (names []string) {
+	usage := NewUsage(s)
+	for v := range s.Volumes.All() {
+		if v.Home == node && d.awaits(s, usage, v) {
+			names = append(names, v.Name)
+		}
+	}
+	return names
+}
+
+func (d *Shutdown) awaits(s *store.Snapshot, usage *Usage, v *object.Volume) bool {
+	if v.Move != nil && Halted(v) {
+		return true
+	}
+	if !d.covers(v) {
+		return false
+	}
+	stopped := d.Stopped[v.ID]
+	for _, c := range v.Copies {
+		keepsFailing := stopped != 0 && c.Error != "" && c.Tried > stopped+int64(lastRoundTries)
+		if takesLastRound(s, v, c) && d.Lacks(v, &c) && !keepsFailing {
+			return true
+		}
+	}
+	// The leader has a last step to take for a group that can fail over. It may be this node, which must not end before.
+	incomplete := slices.ContainsFunc(usage.Group(v), func(m *object.Volume) bool {
+		return m.Home != "" && (!d.covers(m) || m.Lease == nil || !m.Lease.Held || d.Lacks(m, CopyOn(m, m.Lease.Standby)))
+	})
+	return !incomplete && (v.Lease.Behind || d.Moves(usage, v))
+}
+
+// covers reports whether a last round of v can be sent.
+func (d *Shutdown) covers(v *object.Volume) bool {
+	_, listed := d.Stopped[v.ID]
+	return listed && Opened(v) && v.Error == "" && !v.Removing
+}
+
+// takesLastRound reports whether a shutdown waits for a copy. A first round may take hours.
+func takesLastRound(s *store.Snapshot, v *object.Volume, c object.VolumeCopy) bool {
+	n, member := s.Nodes.Get(c.Node)
+	// A node that has not reached a new leader yet is worth the wait.
+	reachable := member && n.Status.State != swarm.NodeStateDown && object.NodeReasonOf(n.Status) != object.NodeAway
+	return reachable && c.Standby() && c.Taken != 0 && OnFailedDisk(s, c.Node, v.Name) == ""
+}
+
+// HandsOver reports whether a node is the home of a volume whose standby would get a last round.
+func HandsOver(s *store.Snapshot, node string) bool {
+	for v := range s.Volumes.All() {
+		if v.Home == node && slices.ContainsFunc(v.Copies, func(c object.VolumeCopy) bool { return takesLastRound(s, v, c) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// FailoverWait returns how long v waits for a home that is lost, before it fails over.
+func FailoverWait(s *store.Snapshot, u *Usage, v *object.Volume) time.Duration {
+	wait := u.Protection(v).FailoverAfter
+	if home, ok := s.Nodes.Get(v.Home); ok && wait == 0 {
+		if _, restarts := home.Spec.Labels[labelspec.Maintenance]; restarts {
+			return rebootWait
+		}
+	}
+	return wait
+}
