@@ -137,8 +137,12 @@ func TestHandOver_ALockedHomeIsWaitedFor(t *testing.T) {
 	b.write("last")
 	if !nodetest.Eventually(func() bool { // until it has learnt of the key
 		b.first.Stop(t)
-		b.first.Start(t)
-		return b.first.CLI(t, b.Docker).Run("info", "--format", "{{.Swarm.LocalNodeState}}") == "locked\n"
+		b.first.Launch(t)
+		var state string
+		return nodetest.Eventually(func() bool {
+			state, _ = b.first.CLI(t, b.Docker).Try("info", "--format", "{{.Swarm.LocalNodeState}}")
+			return state == "locked\n" || state == "active\n"
+		}) && state == "locked\n"
 	}) {
 		t.Fatal("it does not lock")
 	}

@@ -31,7 +31,9 @@ func (r copying) refreshSteps(v *object.Volume) (steps []step) {
 		}
 		batch := r.batch(v, c.Node)
 		last := r.lastRoundDue(batch, c.Node)
-		if batch[0] != v || !last && !r.batchDue(batch, c.Node) {
+		// The end of a machine could interrupt any other round, and leave the copies of a group at two instants.
+		routine := r.shutdownOf(v.Home) == nil
+		if batch[0] != v || !last && (!routine || !r.batchDue(batch, c.Node)) {
 			continue
 		}
 		var otherIDs []string
