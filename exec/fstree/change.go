@@ -56,7 +56,7 @@ func (r *Root) Link(path string, targets *Root, first string) error {
 		return pathError("link", path, err)
 	}
 	have, err := r.entry(dir, name, path)
-	if err == nil && have.Stamp.Inode == want.Stamp.Inode && have.filesystem == want.filesystem {
+	if err == nil && have.Stamp.Inode == want.Stamp.Inode && have.Filesystem == want.Filesystem {
 		return nil
 	}
 	return pathError("link", path, r.replace(dir, name, func() error { return unix.Linkat(fromDir, fromName, dir, name, 0) }))
@@ -113,7 +113,7 @@ func (n *Node) SetMetadata(want *Entry) error {
 		return pathError("set the extended attributes of", n.Path, err)
 	}
 	if (chown || changed || have.Mode != want.Mode) && want.Type() != unix.S_IFLNK {
-		if err = unix.Chmod(n.self(), want.Mode&0o7777); err != nil {
+		if err = unix.Chmod(n.Self(), want.Mode&0o7777); err != nil {
 			return pathError("set the mode of", n.Path, err)
 		}
 	}
@@ -121,7 +121,7 @@ func (n *Node) SetMetadata(want *Entry) error {
 		return nil
 	}
 	times := []unix.Timespec{unix.Timespec(want.Atime), unix.Timespec(want.Mtime)}
-	return pathError("set the times of", n.Path, unix.UtimesNanoAt(unix.AT_FDCWD, n.self(), times, 0))
+	return pathError("set the times of", n.Path, unix.UtimesNanoAt(unix.AT_FDCWD, n.Self(), times, 0))
 }
 
 func (n *Node) setXattrs(want []Xattr) (changed bool, err error) {
@@ -134,7 +134,7 @@ func (n *Node) setXattrs(want []Xattr) (changed bool, err error) {
 	for _, x := range have {
 		if !slices.Contains(want, x) && x.Name != label {
 			changed = true
-			if err = unix.Removexattr(n.self(), x.Name); err != nil {
+			if err = unix.Removexattr(n.Self(), x.Name); err != nil {
 				return true, err
 			}
 		}
@@ -142,7 +142,7 @@ func (n *Node) setXattrs(want []Xattr) (changed bool, err error) {
 	for _, x := range want {
 		if !slices.Contains(have, x) {
 			changed = true
-			if err = unix.Setxattr(n.self(), x.Name, []byte(x.Value), 0); err != nil && x.Name != label {
+			if err = unix.Setxattr(n.Self(), x.Name, []byte(x.Value), 0); err != nil && x.Name != label {
 				return true, err
 			}
 		}

@@ -34,6 +34,14 @@ func (s Span) Blocks() iter.Seq2[int64, []byte] {
 	}
 }
 
+// Cut returns the part between two offsets of the file.
+func (s Span) Cut(from, to int64) Span {
+	if s.Data == nil {
+		return Span{Offset: from, Length: to - from}
+	}
+	return Span{from, to - from, s.Data[from-s.Offset : to-s.Offset]}
+}
+
 // Runs visits the longest series of blocks for which differs is true.
 func (s Span) Runs(differs func(offset int64, block []byte) bool, visit func(offset int64, data []byte) error) error {
 	start := s.Offset
@@ -55,32 +63,58 @@ func (s Span) Runs(differs func(offset int64, block []byte) bool, visit func(off
 	return flush(s.Offset + s.Length)
 }
 
-// Spans visits a regular file from its start to the size that it had when it was opened, or to
-// its end if it shrinks. The data lies in buf, which has SpanSize bytes.
+// Spans visits a regular file from its start to the size that it had when it was opened. What it has
+// lost by shrinking is a hole. The data lies in buf, which has SpanSize bytes.
 func (n *Node) Spans(buf []byte, visit func(Span) error) error {
 	return n.SpansIn(buf, 0, n.Size, visit)
 }
 
 // SpansIn is Spans for the part between two offsets.
 func (n *Node) SpansIn(buf []byte, from, to int64, visit func(Span) error) error {
-	for offset := from; offset < to; {
-		start, end, err := n.extent(offset, to)
-		if err == nil && start > offset {
-			err = visit(Span{Offset: offset, Length: start - offset})
-		}
-		for offset = start; err == nil && offset < end; {
-			var data []byte
-			if data, err = n.Read(buf[:min(end-offset, SpanSize-offset%SpanSize)], offset); len(data) == 0 {
+	return n.SpansOf(buf, Between(from, to), visit)
+}
+
+// SpansOf is Spans for some parts.
+func (n *Node) SpansOf(buf []byte, parts Ranges, visit func(Span) error) (err error) {
+	// The search for a hole can pass over the rest of the file, so its answer serves all parts up to there.
+	var data Range
+	for _, part := range parts {
+		for offset := part.From; offset < part.To; {
+			if offset >= data.To {
+				if data.From, data.To, err = n.extent(offset, End); err != nil {
+					return err
+				}
+			}
+			span, err := n.spanAt(buf, Range{offset, part.To}, data)
+			if err == nil {
+				err = visit(span)
+			}
+			if err != nil {
 				return err
 			}
-			err = visit(Span{offset, int64(len(data)), data})
-			offset += int64(len(data))
-		}
-		if err != nil {
-			return err
+			offset += span.Length
 		}
 	}
 	return nil
+}
+
+// spanAt returns the first span of a part. data is the first range of data that does not end before it.
+func (n *Node) spanAt(buf []byte, part, data Range) (Span, error) {
+	offset := part.From
+	if offset < data.From {
+		return Span{Offset: offset, Length: min(data.From, part.To) - offset}, nil
+	}
+	length := min(part.To-offset, data.To-offset, SpanSize-offset%SpanSize)
+	read, err := n.Read(buf[:length], offset)
+	if shrunk := len(read) == 0; shrunk {
+		return Span{Offset: offset, Length: length}, err
+	}
+	return Span{offset, int64(len(read)), read}, nil
+}
+
+// ExpectJumps keeps the kernel from reading more of the file than is asked for.
+func (n *Node) ExpectJumps() {
+	_ = unix.Fadvise(n.fd, 0, 0, unix.FADV_RANDOM) // It only saves work.
 }
 
 // extent returns the first range of data between two offsets, which is empty at limit if there is none.
@@ -139,6 +173,12 @@ func (n *Node) Resize(size int64) error {
 	return pathError("resize", n.Path, unix.Ftruncate(n.fd, size))
 }
 
+// HasData reports whether a range is more than a hole.
+func (n *Node) HasData(offset, length int64) (bool, error) {
+	start, _, err := n.extent(offset, offset+length)
+	return start < offset+length, err
+}
+
 // Punch makes a range a hole, unless it is one.
 func (n *Node) Punch(offset, length int64) error {
 	limit := offset + length
@@ -166,7 +206,7 @@ func (n *Node) CloneRange(from *Node, offset, length int64) bool {
 
 // LinkTo gives the file another name, outside of the tree.
 func (n *Node) LinkTo(path string) error {
-	return pathError("link", n.Path, unix.Linkat(unix.AT_FDCWD, n.self(), unix.AT_FDCWD, path, unix.AT_SYMLINK_FOLLOW))
+	return pathError("link", n.Path, unix.Linkat(unix.AT_FDCWD, n.Self(), unix.AT_FDCWD, path, unix.AT_SYMLINK_FOLLOW))
 }
 
 // Clone makes the file share the blocks of another. It reports false if the file system cannot do

@@ -43,9 +43,9 @@ type Entry struct {
 	Xattrs []Xattr
 	// Mount says that something is mounted here.
 	Mount bool
-
-	filesystem uint64
-	names      uint32
+	// Filesystem is the device that the file is on, and Names the number of its names. Neither is sent to a copy.
+	Filesystem uint64
+	Names      uint32
 }
 
 // Type returns the bits of the mode that tell the type.
@@ -69,7 +69,7 @@ func stat(fd int, name string, rootFilesystem uint64) (*Entry, error) {
 		Device: unix.Mkdev(st.Rdev_major, st.Rdev_minor),
 		Atime:  timeOf(st.Atime), Mtime: timeOf(st.Mtime),
 		Stamp:      Stamp{st.Ino, timeOf(st.Ctime)},
-		filesystem: unix.Mkdev(st.Dev_major, st.Dev_minor), names: st.Nlink,
+		Filesystem: unix.Mkdev(st.Dev_major, st.Dev_minor), Names: st.Nlink,
 	}
 	e.Shared = st.Nlink > 1 && !e.IsDir()
 	if e.IsRegular() {
@@ -77,7 +77,7 @@ func stat(fd int, name string, rootFilesystem uint64) (*Entry, error) {
 	}
 	e.Mount = st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0
 	if st.Attributes_mask&unix.STATX_ATTR_MOUNT_ROOT == 0 { // Before Linux 5.8.
-		e.Mount = e.IsDir() && e.filesystem != rootFilesystem
+		e.Mount = e.IsDir() && e.Filesystem != rootFilesystem
 	}
 	return e, nil
 }

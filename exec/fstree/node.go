@@ -67,7 +67,7 @@ func (n *Node) reopen(access int) error {
 	if !n.IsRegular() {
 		return nil
 	}
-	fd, err := openQuietly(unix.AT_FDCWD, n.self(), access)
+	fd, err := openQuietly(unix.AT_FDCWD, n.Self(), access)
 	if errors.Is(err, unix.ENOENT) {
 		return errors.New("/proc is not mounted") // It must not look as if the file had vanished.
 	}
@@ -78,8 +78,8 @@ func (n *Node) reopen(access int) error {
 	return err
 }
 
-// self is a path to the open file itself, even if that is a symbolic link.
-func (n *Node) self() string { return "/proc/self/fd/" + strconv.Itoa(n.fd) }
+// Self is a path to the open file itself, even if that is a symbolic link.
+func (n *Node) Self() string { return "/proc/self/fd/" + strconv.Itoa(n.fd) }
 
 // Close closes the file. Root.Sync reports what could not be written.
 func (n *Node) Close() { _ = unix.Close(n.fd) }
@@ -94,21 +94,29 @@ func (n *Node) Changed() (bool, error) {
 // If mapped is set, a process may have the file mapped for writing. Such writes set the times only
 // if their page is clean, so Settled writes the pages out.
 func (n *Node) Settled(mapped bool) (bool, error) {
-	if n.opened.Sub(time.Unix(n.Stamp.Ctime.Sec, n.Stamp.Ctime.Nsec)) < Margin {
-		return false, nil
+	settled := n.root.SettledAt(n.Entry, n.opened)
+	if settled && mapped && n.IsRegular() {
+		return true, n.Clean()
 	}
-	switch kind := n.root.kind; {
-	case !n.IsRegular():
-		return true, nil
-	case kind == unix.TMPFS_MAGIC, kind == unix.RAMFS_MAGIC:
-		return false, nil // Their pages are never clean.
-	case !mapped:
-		return true, nil
-	case kind == unix.EXT4_SUPER_MAGIC, kind == unix.XFS_SUPER_MAGIC:
+	return settled, nil
+}
+
+// SettledAt reports what [Node.Settled] does for a file that was opened at a time.
+func (r *Root) SettledAt(e *Entry, opened time.Time) bool {
+	neverClean := r.kind == unix.TMPFS_MAGIC || r.kind == unix.RAMFS_MAGIC
+	if neverClean && e.IsRegular() {
+		return false
+	}
+	return opened.Sub(time.Unix(e.Stamp.Ctime.Sec, e.Stamp.Ctime.Nsec)) >= Margin
+}
+
+// Clean writes the file's pages out. The kernel then notices the next write to each through a mapping.
+func (n *Node) Clean() error {
+	if kind := n.root.kind; kind == unix.EXT4_SUPER_MAGIC || kind == unix.XFS_SUPER_MAGIC {
 		// It cleans the pages as fsync does, without a flush of the disk's cache for each file.
-		return true, pathError("sync", n.Path, unix.SyncFileRange(n.fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT))
+		return pathError("sync", n.Path, unix.SyncFileRange(n.fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT))
 	}
-	return true, pathError("sync", n.Path, unix.Fsync(n.fd))
+	return pathError("sync", n.Path, unix.Fsync(n.fd))
 }
 
 // Describe adds the extended attributes and the target of a symbolic link to the entry.
@@ -129,7 +137,7 @@ func (n *Node) Describe() (err error) {
 }
 
 func (n *Node) xattrs() ([]Xattr, error) {
-	self := n.self()
+	self := n.Self()
 	list, err := sized(func(buf []byte) (int, error) { return unix.Listxattr(self, buf) })
 	if errors.Is(err, unix.ENOTSUP) {
 		return nil, nil

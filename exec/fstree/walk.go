@@ -16,6 +16,7 @@ import (
 // of files whose other names it has not yet seen.
 type Walker struct {
 	root    *Root
+	only    *Selection
 	started bool
 	pending *Entry
 	levels  []level
@@ -36,6 +37,14 @@ type firstName struct {
 // Walk begins a walk, during which r has no other use.
 func (r *Root) Walk() *Walker {
 	return &Walker{root: r, shared: map[[2]uint64]firstName{}, buf: make([]byte, 32<<10)}
+}
+
+// WalkOnly is Walk for a part of the tree, or for all if only is nil. It lists no directory of which only
+// some names are selected.
+func (r *Root) WalkOnly(only *Selection) *Walker {
+	w := r.Walk()
+	w.only = only
+	return w
 }
 
 // Prune leaves out the content of the directory that Next has just returned.
@@ -101,12 +110,12 @@ func (r *Root) entry(fd int, name, path string) (*Entry, error) {
 }
 
 func (w *Walker) link(e *Entry) {
-	key := [2]uint64{e.filesystem, e.Stamp.Inode}
+	key := [2]uint64{e.Filesystem, e.Stamp.Inode}
 	first, seen := w.shared[key]
 	if seen {
 		e.Link = first.path
 	} else {
-		first = firstName{e.Path, e.names}
+		first = firstName{e.Path, e.Names}
 	}
 	first.left--
 	w.shared[key] = first
@@ -121,6 +130,10 @@ func (w *Walker) descend() error {
 	}
 	path := w.pending.Path
 	w.pending = nil
+	if !w.only.Covers(path) {
+		w.levels = append(w.levels, level{path, w.only.namesIn(path)})
+		return nil
+	}
 	dir, _, err := w.root.parent(join(path, "x"))
 	var list names
 	if err == nil {

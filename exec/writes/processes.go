@@ -1,0 +1,59 @@
+package writes
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// eachProcess visits the directories of all processes. It lists them twice, because one may hand its files to a child
+// and end meanwhile.
+func eachProcess(visit func(dir string)) error {
+	seen := map[string]bool{}
+	for range 2 {
+		all, err := os.ReadDir("/proc")
+		if err != nil {
+			return err
+		}
+		for _, entry := range all {
+			if _, err := strconv.Atoi(entry.Name()); err == nil && !seen[entry.Name()] {
+				seen[entry.Name()] = true
+				visit("/proc/" + entry.Name())
+			}
+		}
+	}
+	return nil
+}
+
+// eachMapping visits the shared mappings of a process.
+func eachMapping(dir string, visit func(device, inode uint64, writable bool)) {
+	text, _ := os.ReadFile(dir + "/maps") // A process that has ended has none.
+	for line := range strings.Lines(string(text)) {
+		_, rest, _ := strings.Cut(line, " ")
+		rights, rest, _ := strings.Cut(rest, " ")
+		if !strings.HasSuffix(rights, "s") {
+			continue
+		}
+		var major, minor uint32
+		var offset, inode uint64
+		if _, err := fmt.Sscanf(rest, "%x %x:%x %d", &offset, &major, &minor, &inode); err == nil {
+			visit(unix.Mkdev(major, minor), inode, strings.Contains(rights, "w"))
+		}
+	}
+}
+
+// eachOpenFile visits the regular files that a process has open.
+func eachOpenFile(dir string, visit func(inode uint64)) {
+	all, _ := os.ReadDir(dir + "/fd") // A process that has ended has none.
+	for _, fd := range all {
+		var st unix.Statx_t
+		// The flag keeps a file on a dead server from blocking.
+		err := unix.Statx(unix.AT_FDCWD, dir+"/fd/"+fd.Name(), unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE|unix.STATX_INO, &st)
+		if err == nil && st.Mode&unix.S_IFMT == unix.S_IFREG {
+			visit(st.Ino)
+		}
+	}
+}
