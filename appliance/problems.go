@@ -21,6 +21,7 @@ import (
 	"skep/appliance/volumehost"
 	"skep/exec/containers"
 	"skep/exec/tasks"
+	"skep/exec/treesync"
 	"skep/pki/identity"
 )
 
@@ -59,6 +60,7 @@ func (n *node) machine() problems.Machine {
 
 		Routing:      n.routingFacts(),
 		LostManagers: n.membership.UnreachedManagers(),
+		Snapshots:    files.Snapshots,
 		DockerMounts: files.DockerMounts,
 		SlowWrite:    n.membership.SlowDisk(),
 		Certificate:  certificateOf(n.keys.State()),
@@ -79,6 +81,7 @@ func (n *node) readFiles() problems.Machine {
 		Killed:   n.containers.OutOfMemory(),
 		Pulls:    n.pulls.List(time.Now(), n.images.Complete),
 
+		Snapshots:    snapshotsOf(n.volumeHost.MirrorHealth()),
 		DockerMounts: dockerMounts(n),
 	}
 }
@@ -159,6 +162,14 @@ func certificateOf(s identity.State) *x509.Certificate {
 		return nil
 	}
 	return cert.Leaf
+}
+
+func snapshotsOf(byVolume map[string]treesync.Health) (all []problems.Snapshots) {
+	for _, name := range slices.Sorted(maps.Keys(byVolume)) {
+		h := byVolume[name]
+		all = append(all, problems.Snapshots{Volume: name, Freeze: h.Freeze, MaxPause: h.MaxPause, Cause: h.Cause, Cure: h.Cure, Missed: h.Missed})
+	}
+	return all
 }
 
 // newReporter returns the part that sends this node's problems to the leader.

@@ -146,6 +146,8 @@ const (
 
 	// Failovers of volumes.
 	VolumeFailedOver     Kind = "volume-failed-over"
+	VolumeFreezesLong    Kind = "volume-freezes-long"
+	VolumeWriteMissed    Kind = "volume-write-missed"
 	VolumeCannotFailOver Kind = "volume-cannot-fail-over"
 
 	// Backups of volumes.

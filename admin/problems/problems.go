@@ -128,6 +128,8 @@ type Machine struct {
 	Damaged []string
 	// Earlier are directories with Raft data that the node has set aside.
 	Earlier []string
+	// Snapshots describe those of the volumes whose home the node is.
+	Snapshots []Snapshots
 	// Strays are directories among the volumes with files that are in no volume.
 	Strays []string
 	// Diverged are the volumes that were set aside.
@@ -215,6 +217,7 @@ func checks() []check {
 		{find: externalCA, brief: true},
 		{find: damaged, brief: true, own: true},
 		{find: earlierState, brief: true, own: true},
+		{find: snapshots, brief: true, own: true},
 		{find: strays, brief: true, own: true},
 		{find: setAside, brief: true, own: true},
 		{find: losses, brief: true, own: true},

@@ -112,6 +112,16 @@ var volumeGroups = []group{
 			Meaning:  "Standby copies are missing or old.",
 		},
 		{
+			Kind: VolumeFreezesLong, Severity: Warning, Subject: OfVolume,
+			Sentence: "copies and backups of volume {} freeze its tasks for long, and will fail if that reaches %s: %s",
+			Meaning:  "The last two [freezes](backups.md#freeze-or-dump) each took over a third of `max_pause`.",
+		},
+		{
+			Kind: VolumeWriteMissed, Severity: Warning, Subject: OfVolume,
+			Sentence: "volume {} has changed without a report by the kernel, so its recent backups and earlier states may be damaged",
+			Meaning:  "A comparison has found a difference between a volume and its mirror. Later copies and backups are right.",
+		},
+		{
 			Kind: VolumeCannotFailOver, Severity: Warning, Subject: OfVolume,
 			Sentence: "volume {} cannot fail over: %s",
 			Meaning:  "For five minutes, it [would not have failed over](failover.md#when-it-does-not-fail-over).",

@@ -11,6 +11,7 @@ import (
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/restic"
 	"skep/exec/restic/backend"
+	"skep/exec/treesync"
 	"skep/exec/volumes"
 	"skep/store/backupspec"
 	"skep/store/errkind"
@@ -61,8 +62,7 @@ func (h *Host) Backup(ctx context.Context, req volumerpc.BackupRequest) (made *o
 	if err != nil {
 		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%q is no time zone", req.Zone)
 	}
-	// A backup of files reads the mirror. A dump does not, so one that hangs holds up no standby copy.
-	inLane := mirroring
+	inLane := backingUp
 	if req.Dump != "" {
 		inLane = dumping
 	}
@@ -143,12 +143,22 @@ func (h *Host) save(ctx context.Context, r *restic.Repository, home volumes.Held
 	if req.Dump != "" {
 		return h.saveDump(ctx, r, home, req, opts)
 	}
-	dir, taken, err := h.snapshot(ctx, home, req.MaxPause)
+	var view *treesync.View
+	err = h.onHome(ctx, req.Ref, volumes.Home, mirroring, func(ctx context.Context, home volumes.Held) (err error) {
+		if opts.Time, err = h.snapshotAll(ctx, []volumes.Held{home}, req.MaxPause); err == nil {
+			view, err = h.mirrors.get(home.ID).View(ctx)
+		}
+		return err
+	})
 	if err != nil {
 		return restic.Snapshot{}, err
 	}
-	opts.Time = taken
-	return r.Backup(ctx, dir, opts)
+	var saved restic.Snapshot
+	err = view.Use(ctx, func(ctx context.Context) (err error) {
+		saved, err = r.BackupTree(ctx, view, opts)
+		return err
+	})
+	return saved, err
 }
 
 // maintain checks a pack and then removes old backups. A damaged repository keeps them all.

@@ -55,6 +55,29 @@ func TestBackup_IsRestoredBesideThePresentData(t *testing.T) {
 	}
 }
 
+func TestBackup_KeepsItsInstantAndDelaysNoCopy(t *testing.T) {
+	c, a, b := pair(t)
+	ctx, req := t.Context(), backupRequest(t)
+	big, path := bytes.Repeat([]byte("0123456789"), 1<<20), filepath.Join(a.Path("pg"), "big")
+	must(t, os.WriteFile(path, big, 0o600))
+	withoutWire(t, &req)
+	copyMeanwhile := sync.OnceValue(func() error {
+		changed := errors.Join(os.WriteFile(path, make([]byte, 7<<20), 0o600), os.Remove(filepath.Join(a.Path("pg"), "f")))
+		_, err := c.Copy(ctx, round(1, "a", "b", volumerpc.Instant), nil)
+		return errors.Join(changed, err)
+	})
+	req.Progress = func(_, _ int64) { _ = copyMeanwhile() } // after the first chunk of the first file
+	made, err := a.host.Backup(ctx, req)
+	must(t, err)
+	if held, _ := b.Slot(at(1).ID, volumes.Copy); held.Taken <= made.Taken {
+		t.Fatalf("no copy was made during the backup: %v", copyMeanwhile())
+	}
+	_, err = c.Unpack(ctx, "a", at(1), req.Repository, made.ID, nil)
+	must(t, err, c.Activate(ctx, "a", at(2), volumerpc.Source{Origin: object.OriginBackup}))
+	a.has(t, "pg", "f", "first")
+	a.has(t, "pg", "big", string(big))
+}
+
 func TestDump_IsSavedOnlyIfItSucceeds(t *testing.T) {
 	needs.Root(t) // a restored dump belongs to root
 	c, a, b := pair(t)
@@ -217,13 +240,18 @@ func TestUnpack_WaitsForTheRoomOfAMirrorThatIsBeingDeleted(t *testing.T) {
 			gone = err != nil
 		}
 	})
-	// Only without the wire does the restore wait for the function that is told its progress.
+	withoutWire(t, &req)
+	_, err = a.host.Unpack(ctx, at(1), req.Repository, made.ID, func(_, _ int64) { fillAndDrop() })
+	must(t, err)
+	must(t, <-dropped)
+}
+
+// withoutWire prepares a request for the host itself, which then waits for the function that is told its progress.
+func withoutWire(t *testing.T, req *volumerpc.BackupRequest) {
+	t.Helper()
 	target, err := backupspec.ParseTarget(req.Target)
 	must(t, err)
 	req.Access = &volumerpc.Access{Target: target, Derive: func(salt []byte, n, r, p int) ([]byte, error) {
 		return scrypt.Key([]byte(target.Password), salt, n, r, p, 64)
 	}}
-	_, err = a.host.Unpack(ctx, at(1), req.Repository, made.ID, func(_, _ int64) { fillAndDrop() })
-	must(t, err)
-	must(t, <-dropped)
 }

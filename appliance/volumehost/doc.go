@@ -11,7 +11,7 @@
 // disturbs nothing.
 //
 // A mirror is a second directory on the home's disk that holds the files of one instant. Backups and standby copies
-// read it, so the tasks are frozen only while the mirror is brought up to date.
+// read views of it, so the tasks are frozen only while the mirror is brought up to date, and none waits for another.
 //
 // Two things run in the background: a watch that deletes mirrors and earlier states of copies when the disk fills up,
 // and the measuring of directories after a request for the inventory.

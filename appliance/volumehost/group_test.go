@@ -29,6 +29,10 @@ func TestGroup_IsCopiedAtOneInstant(t *testing.T) {
 	second := round(1, "a", "b", volumerpc.Instant)
 	second.Ref = wal
 	second.At = sent.Taken
+	between := backupRequest(t)
+	between.Ref = wal
+	_, err = c.Backup(ctx, "a", between)
+	must(t, err)
 	same, err := c.Copy(ctx, second, nil)
 	must(t, err)
 	if same.Taken != sent.Taken || same.Size == 0 {

@@ -51,6 +51,7 @@ type Host struct {
 	leasing   sync.Mutex
 	lanes     lanes
 	mirrors   mirrors
+	instants  instants
 	sizes     sizes
 	scratches scratches
 	// listed is when a user last asked for all data.
@@ -65,7 +66,8 @@ func (h *Host) Stop() {
 	defer cancel()
 	h.mirrors.stop()
 	for _, held := range h.Volumes.Held() {
-		_ = h.lanes.alone(ctx, held.ID, []lane{mirroring}, func() error { return nil }) // else the next start thaws them
+		h.lanes.cancel(held.ID, mirroring, errSuperseded)                                    // at once, however long a backup takes to end
+		_ = h.alone(ctx, held.ID, []lane{backingUp, mirroring}, func() error { return nil }) // else the next start thaws them
 	}
 }
 
@@ -79,7 +81,7 @@ func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, from volumerpc.Sou
 		// either, so the work in the lanes need not be cancelled.
 		return activate()
 	}
-	return h.lanes.alone(ctx, ref.ID, []lane{mirroring, sending, receiving, unpacking}, func() error {
+	return h.alone(ctx, ref.ID, []lane{backingUp, mirroring, sending, receiving, unpacking}, func() error {
 		// A copy that becomes the home must first finish its interrupted round. With any other origin the
 		// copy only makes way, and its failure must not prevent the activation.
 		// A home has no earlier states, so the one before a large loss must stand on its own by then.
@@ -117,8 +119,12 @@ func (h *Host) Close(_ context.Context, ref volumerpc.Ref) error {
 	}
 	err := h.Volumes.Close(volumes.Ref(ref))
 	if err == nil {
-		// The last round of the move comes next. It reads the closed home, and needs no snapshot.
+		// The last round of the move comes next. The tasks wait for it, so it gets the disk.
+		h.lanes.cancel(ref.ID, backingUp, errSuperseded)
 		h.lanes.cancel(ref.ID, mirroring, errSuperseded)
+		if mirror := h.mirrors.get(ref.ID); mirror != nil {
+			mirror.Interrupt(errSuperseded)
+		}
 	}
 	return err
 }
@@ -180,9 +186,9 @@ func (h *Host) changeRole(ctx context.Context, ref volumes.Ref, role volumes.Rol
 		// change only reports whether it was carried out before.
 		return change()
 	}
-	concerned := []lane{mirroring, sending, receiving}
+	concerned := []lane{backingUp, mirroring, sending, receiving}
 	if role == volumes.Unpacked {
 		concerned = []lane{unpacking}
 	}
-	return h.lanes.alone(ctx, ref.ID, concerned, change)
+	return h.alone(ctx, ref.ID, concerned, change)
 }

@@ -17,8 +17,10 @@ import (
 type lane int
 
 const (
-	// mirroring is for backups and standby rounds, which share the mirror.
-	mirroring lane = iota
+	// backingUp is for backups of files. Like standby rounds, they read a view of the mirror.
+	backingUp lane = iota
+	// mirroring is for snapshots, and whatever else changes the mirror.
+	mirroring
 	// sending is for rounds that read the home itself.
 	sending
 	// receiving is for rounds that write this node's copy.

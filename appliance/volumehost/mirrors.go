@@ -3,6 +3,7 @@ package volumehost
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"slices"
 	"sync"
@@ -13,12 +14,14 @@ import (
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
+	"skep/exec/writes"
 	"skep/store/errkind"
 )
 
 // A backup or a copy must show a volume at one instant, but the tasks cannot be frozen for as long as a transfer
 // takes. So the volume's home, the directory that the tasks use, has a mirror: a second directory on the same disk. A
-// snapshot freezes the tasks only to bring the mirror up to date, and the transfer then reads the mirror.
+// snapshot freezes the tasks only to bring the mirror up to date, and the transfer then reads a view of it, which later
+// snapshots do not change.
 //
 // A mirror can always be made again, so it is deleted when the disk fills up or it goes unused. Each volume has a
 // lock for its mirror, the lane mirroring (lanes.go).
@@ -37,11 +40,12 @@ type mirrors struct {
 	// taken has the time of each mirror's snapshot, by the volume's ID. A mirror without an entry may be
 	// inconsistent: its snapshot has failed or is under way, or an earlier process made it. Mirrors are
 	// not synced, so a power cut may have damaged such a one.
-	taken sync.Map
-	// notes has the note of each volume's last snapshot in a group, by its ID.
-	notes sync.Map
+	taken   sync.Map
+	tracers writes.Tracers
 
 	mu sync.Mutex
+	// open has the mirrors that this process has used, by the volume's ID.
+	open map[string]*treesync.Mirror
 	// endWatch is nil while no goroutine watches the disk.
 	endWatch context.CancelFunc
 }
@@ -60,16 +64,70 @@ func (m *mirrors) stop() {
 	}
 }
 
-// snapshot brings the mirror of a home to one instant, and returns its directory and that instant. The
-// containers that mount the volume are frozen for at most maxPause. The caller holds the lane mirroring.
-func (h *Host) snapshot(ctx context.Context, home volumes.Held, maxPause time.Duration) (dir string, taken time.Time, err error) {
-	taken, err = h.snapshotAll(ctx, []volumes.Held{home}, maxPause)
-	return h.Volumes.MirrorData(home.ID), taken, err
+// get returns nil unless the mirror is open.
+func (m *mirrors) get(id string) *treesync.Mirror { return m.all()[id] }
+
+func (m *mirrors) all() map[string]*treesync.Mirror {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return maps.Clone(m.open)
 }
 
-// snapshotAll is snapshot for several homes, with one freeze. The caller holds the lane mirroring of each.
+// of opens the mirror of a home, unless it is open.
+func (m *mirrors) of(home volumes.Held, path string) *treesync.Mirror {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.open == nil {
+		m.open = map[string]*treesync.Mirror{}
+	}
+	if m.open[home.ID] == nil {
+		m.open[home.ID] = treesync.NewMirror(home.Data, path, &m.tracers)
+	}
+	return m.open[home.ID]
+}
+
+// close fails the transfers that read a mirror. The caller holds the lane mirroring.
+func (m *mirrors) close(id string, cause error) {
+	m.mu.Lock()
+	mirror := m.open[id]
+	delete(m.open, id)
+	m.mu.Unlock()
+	if mirror != nil {
+		mirror.Close(cause)
+	}
+}
+
+// MirrorHealth returns what the snapshots of this node's homes have shown, by the volume's name.
+func (h *Host) MirrorHealth() map[string]treesync.Health {
+	all := map[string]treesync.Health{}
+	for id, mirror := range h.mirrors.all() {
+		if home, ok := h.Volumes.Slot(id, volumes.Home); ok {
+			all[home.Name] = mirror.Health()
+		}
+	}
+	return all
+}
+
+// alone is [lanes.alone]. With the lane mirroring it also ends the transfers that read the mirror.
+func (h *Host) alone(ctx context.Context, id string, concerned []lane, change func() error) error {
+	return h.lanes.alone(ctx, id, concerned, func() error {
+		if slices.Contains(concerned, mirroring) {
+			h.mirrors.close(id, errSuperseded)
+		}
+		return change()
+	})
+}
+
+// dropMirror deletes a mirror. The caller holds the lane mirroring.
+func (h *Host) dropMirror(id string, cause error) error {
+	h.mirrors.close(id, cause)
+	return h.Volumes.DropMirror(id)
+}
+
+// snapshotAll brings the mirrors of homes to one instant, and returns it. The containers that mount the volumes are
+// frozen for at most maxPause. The caller holds the lane mirroring of each.
 func (h *Host) snapshotAll(ctx context.Context, homes []volumes.Held, maxPause time.Duration) (taken time.Time, err error) {
-	var dirs []treesync.Mirrored
+	var all []*treesync.Mirror
 	for _, home := range homes {
 		// The modification time of the mirror's directory is that of its last use: see expireMirror.
 		parent := h.Volumes.Mirror(home.ID)
@@ -78,11 +136,11 @@ func (h *Host) snapshotAll(ctx context.Context, homes []volumes.Held, maxPause t
 		if err = errors.Join(os.MkdirAll(parent, 0o700), os.Chtimes(parent, now, now)); err != nil {
 			return taken, err
 		}
-		dirs = append(dirs, treesync.Mirrored{Dir: home.Data, Mirror: h.Volumes.MirrorData(home.ID)})
+		all = append(all, h.mirrors.of(home, h.Volumes.MirrorData(home.ID)))
 	}
 	h.watchMirrors(ctx)
 	thaw := func() error { return nil } // until the freeze has begun
-	taken, err = treesync.SnapshotAll(ctx, dirs, func(ctx context.Context) (func(), error) {
+	taken, err = treesync.Snapshot(ctx, all, func(ctx context.Context) (func(), error) {
 		end, err := h.freezeAll(ctx, homes)
 		if err != nil {
 			return nil, err
@@ -98,7 +156,7 @@ func (h *Host) snapshotAll(ctx context.Context, homes []volumes.Held, maxPause t
 			h.mirrors.taken.Store(home.ID, taken.UnixNano())
 		case errors.Is(err, treesync.ErrNoRoom):
 			// The tasks need the room more. The home has the data, and the next snapshot makes a new mirror.
-			err = errors.Join(err, h.Volumes.DropMirror(home.ID))
+			err = errors.Join(err, h.dropMirror(home.ID, errDiskFull))
 		}
 	}
 	if errors.Is(err, treesync.ErrNoRoom) {
@@ -115,7 +173,9 @@ func (h *Host) hasMirror(id string) bool {
 
 // DropMirror implements [volumerpc.Node].
 func (h *Host) DropMirror(ctx context.Context, ref volumerpc.Ref) error {
-	return h.lanes.run(ctx, ref.ID, mirroring, false, func(context.Context) error { return h.Volumes.DropMirror(ref.ID) })
+	return h.lanes.run(ctx, ref.ID, backingUp, false, func(ctx context.Context) error { // A backup may finish.
+		return h.lanes.run(ctx, ref.ID, mirroring, false, func(context.Context) error { return h.dropMirror(ref.ID, errSuperseded) })
+	})
 }
 
 // expireMirror deletes the mirror of a volume if no snapshot has used it for mirrorLife.
@@ -131,7 +191,7 @@ func (h *Host) expireMirror(ctx context.Context, id string) error {
 		if !old() {
 			return nil // a snapshot has used it while we waited for the lane
 		}
-		return h.Volumes.DropMirror(id)
+		return h.dropMirror(id, errSuperseded)
 	})
 }
 
@@ -160,6 +220,7 @@ func (h *Host) watchMirrors(ctx context.Context) {
 			if full() {
 				h.giveWay(ctx, h.spares(""), full)
 			}
+			h.closeRemovedMirrors(ctx)
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
@@ -168,12 +229,21 @@ func (h *Host) watchMirrors(ctx context.Context) {
 	}()
 }
 
+// closeRemovedMirrors ends the tracing for volumes that were removed without a request of the leader.
+func (h *Host) closeRemovedMirrors(ctx context.Context) {
+	for id := range h.mirrors.all() {
+		if !h.hasMirror(id) {
+			_ = h.alone(ctx, id, []lane{mirroring}, func() error { return nil }) // It fails only when the node stops.
+		}
+	}
+}
+
 // watchNeeded reports whether the watch is still needed. If not, it records the end under the same lock,
 // so that the next mirror starts a new watch.
 func (h *Host) watchNeeded(ctx context.Context) bool {
 	h.mirrors.mu.Lock()
 	defer h.mirrors.mu.Unlock()
-	hasMirrors := slices.ContainsFunc(h.Volumes.Held(), func(held volumes.Held) bool { return h.hasMirror(held.ID) })
+	hasMirrors := len(h.mirrors.open) > 0 || slices.ContainsFunc(h.Volumes.Held(), func(held volumes.Held) bool { return h.hasMirror(held.ID) })
 	needed := ctx.Err() == nil && (hasMirrors || len(h.histories()) > 0)
 	if !needed {
 		h.mirrors.endWatch = nil

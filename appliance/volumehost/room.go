@@ -41,7 +41,7 @@ func (h *Host) spareMirror(home volumes.Held) spare {
 	return spare{what: "mirror", volume: home.Name, dir: h.Volumes.MirrorData(home.ID), drop: func(ctx context.Context) error {
 		// lanes.alone cancels the work that reads the mirror too, but with an error that does not name the full disk.
 		h.lanes.cancel(home.ID, mirroring, errDiskFull)
-		return h.lanes.alone(ctx, home.ID, []lane{mirroring}, func() error { return h.Volumes.DropMirror(home.ID) })
+		return h.lanes.alone(ctx, home.ID, []lane{mirroring}, func() error { return h.dropMirror(home.ID, errDiskFull) })
 	}}
 }
 

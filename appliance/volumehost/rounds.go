@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -39,67 +38,6 @@ func (n note) encode() []byte {
 	return b
 }
 
-// Send implements [volumerpc.Node].
-func (h *Host) Send(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, progress volumerpc.Progress) error {
-	role := volumes.Home
-	inLane := sending
-	switch r.Mode {
-	case volumerpc.Live, volumerpc.Dry:
-		// These read the open home while its tasks write.
-	case volumerpc.Instant:
-		inLane = mirroring
-		if len(r.With) > 0 {
-			var err error
-			if r.At, err = h.snapshotGroup(ctx, r); err != nil {
-				return err
-			}
-		}
-	case volumerpc.Final:
-		role = volumes.Closed // no task can write any more, so the home itself is consistent
-	default:
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "unknown mode %q", r.Mode)
-	}
-	return h.onHome(ctx, r.Ref, role, inLane, func(ctx context.Context, home volumes.Held) (err error) {
-		dir := home.Data
-		o := treesync.SendOptions{Source: fmt.Sprint(r.From, "/", r.ID, "/", r.Epoch), Rate: r.Rate, Progress: progress}
-		switch r.Mode {
-		case volumerpc.Instant:
-			o.Original = home.Data
-			if dir, o.Note, err = h.handOut(ctx, home, r); err != nil {
-				return err
-			}
-		case volumerpc.Final:
-			// The copy becomes equal to the closed home, so it gets the same lineage.
-			o.Note = note{Epoch: r.Epoch, Taken: time.Now().UnixNano(), Lineage: home.Lineage, Bare: home.LeftEmpty}.encode()
-		default:
-			o.Live = true // without a note, the copy does not count as whole
-			if err = h.Volumes.Observe(home.Ref); err != nil {
-				return err
-			}
-		}
-		_, err = treesync.Send(ctx, conn, dir, o)
-		return err
-	})
-}
-
-// handOut returns the directory and the note of the snapshot that a round sends. It takes one unless that
-// of the round's group is still there.
-func (h *Host) handOut(ctx context.Context, home volumes.Held, r volumerpc.Round) (dir string, encoded []byte, err error) {
-	n, ok := h.groupSnapshotAt(home, r.At)
-	if !ok {
-		var at int64
-		if at, err = h.snapshotForCopies(ctx, []volumes.Held{home}, r.MaxPause); err != nil {
-			return "", nil, err
-		}
-		if n, ok = h.groupSnapshotAt(home, at); !ok {
-			return "", nil, errDiskFull // only that takes a mirror away while its lane is held
-		}
-	}
-	dir = h.Volumes.MirrorData(home.ID)
-	n.Bare = treesync.Bare(dir)
-	return dir, n.encode(), nil
-}
-
 // onHome calls work in a lane with the home that ref names. It looks for the home twice: before the
 // wait for the lane, so that a late request of a former leader cancels nothing, and after it, because the
 // role may have changed meanwhile.
@@ -108,7 +46,7 @@ func (h *Host) onHome(ctx context.Context, ref volumerpc.Ref, role volumes.Role,
 		return err
 	}
 	// The rounds that read the home itself are those of a move, where a new round replaces the one before.
-	// Backups and standby rounds wait for each other.
+	// Snapshots wait for each other, and so do backups.
 	preempt := l == sending
 	return h.lanes.run(ctx, ref.ID, l, preempt, func(ctx context.Context) error {
 		home, err := h.Volumes.Find(volumes.Ref(ref), role)

@@ -1,15 +1,17 @@
 package restic
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"path"
+	"iter"
 	"slices"
 
 	"github.com/restic/chunker"
 
+	"skep/exec/fstree"
 	"skep/exec/restic/repofile"
 )
 
@@ -32,9 +34,9 @@ type archiver struct {
 	buffer  []byte
 }
 
-// saveTreeOf saves the tree of a directory that has these sorted names. entry saves one of them.
-func (a *archiver) saveTreeOf(ctx context.Context, names []string, parent repofile.ID,
-	entry func(name string, old *repofile.Node) (*repofile.Node, error),
+// saveTreeOf saves the tree of a directory that has these sorted names. entry saves the next of them.
+func (a *archiver) saveTreeOf(ctx context.Context, names iter.Seq[string], parent repofile.ID,
+	entry func(old *repofile.Node) (*repofile.Node, error),
 ) (repofile.ID, error) {
 	old, err := a.openParent(ctx, parent)
 	if err != nil {
@@ -42,8 +44,8 @@ func (a *archiver) saveTreeOf(ctx context.Context, names []string, parent repofi
 	}
 	defer old.close()
 	tree := a.index.repo.codec.NewTreeWriter()
-	for _, name := range names {
-		node, entryErr := entry(name, old.seek(name))
+	for name := range names {
+		node, entryErr := entry(old.seek(name))
 		if entryErr != nil {
 			return repofile.ID{}, entryErr
 		}
@@ -59,28 +61,25 @@ func (a *archiver) saveTreeOf(ctx context.Context, names []string, parent repofi
 	return blob.ID, a.saveBlob(ctx, blob, data)
 }
 
-// saveEntry saves an entry of dir. where is its path, for errors.
-func (a *archiver) saveEntry(ctx context.Context, dir treeDir, name, where string, old *repofile.Node) (*repofile.Node, error) {
+// saveEntry saves the next entry of a walk, with all that is below it.
+func (a *archiver) saveEntry(ctx context.Context, w *sourceWalk, old *repofile.Node) (*repofile.Node, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	node, err := dir.Stat(name)
+	e, err := w.take()
 	if err != nil {
-		return nil, at(where, err)
+		return nil, err
 	}
+	node := nodeOf(e)
 	if a.unchanged(node, old) {
 		node.Content = old.Content
 		node.Attributes = old.Attributes
-	} else if node.Attributes, err = dir.Attributes(name); err != nil {
-		return nil, at(where, err)
-	} else if node.Type == repofile.File {
-		err = a.saveFile(ctx, dir, name, node)
-	} else if node.Type == repofile.Dir {
-		node.Subtree, err = a.saveDir(ctx, dir, name, where, old)
+	} else if err = a.saveFile(ctx, w, e, node); err == nil && e.IsDir() {
+		node.Subtree, err = a.saveDir(ctx, w, e.Path, old)
 	}
 	a.count(node)
 	a.report(0)
-	return node, at(where, err)
+	return node, at(cmp.Or(e.Path, "."), err)
 }
 
 // entryError is an error with the path of the entry at which it happened.
@@ -107,32 +106,24 @@ func (a *archiver) unchanged(node, old *repofile.Node) bool {
 	})
 }
 
-func (a *archiver) saveDir(ctx context.Context, above treeDir, name, where string, old *repofile.Node) (id repofile.ID, err error) {
-	dir, err := above.Enter(name)
-	if err != nil {
-		return id, err
-	}
-	defer dir.Close()
-	names, err := dir.Names()
-	if err != nil {
-		return id, err
-	}
+func (a *archiver) saveDir(ctx context.Context, w *sourceWalk, dir string, old *repofile.Node) (id repofile.ID, err error) {
 	if old != nil {
 		id = old.Subtree
 	}
-	return a.saveTreeOf(ctx, names, id, func(child string, was *repofile.Node) (*repofile.Node, error) {
-		return a.saveEntry(ctx, dir, child, path.Join(where, child), was)
-	})
+	return a.saveTreeOf(ctx, w.namesIn(dir), id, func(was *repofile.Node) (*repofile.Node, error) { return a.saveEntry(ctx, w, was) })
 }
 
-func (a *archiver) saveFile(ctx context.Context, dir treeDir, name string, node *repofile.Node) error {
-	src, err := dir.Read(name)
+// saveFile adds to a node what needs the open file: attributes, a link's target, and content.
+func (a *archiver) saveFile(ctx context.Context, tree fstree.Source, listed *fstree.Entry, node *repofile.Node) error {
+	e, content, err := tree.Open(listed)
 	if err != nil {
 		return err
 	}
-	defer src.Close()
-	size := node.Size
-	if err = a.saveContent(ctx, src, node); err == nil && node.Size != size {
+	defer content.Close()
+	if describe(node, e); node.Type != repofile.File {
+		return nil
+	}
+	if err = a.saveContent(ctx, &contentReader{content: content}, node); err == nil && node.Size != listed.Size {
 		return errors.New("the file changed during the backup")
 	}
 	return err

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"skep/exec/fstree"
 	"skep/exec/restic/repofile"
 	"skep/store/backupspec"
 )
@@ -40,16 +41,25 @@ type Options struct {
 	Mend bool
 }
 
-// Backup saves a directory that does not change meanwhile. It does not read files that have the
-// same inode, size and times as in the last snapshot of the series.
+// Backup is BackupTree for a directory.
 func (r *Repository) Backup(ctx context.Context, dir string, opts Options) (Snapshot, error) {
-	top, err := openTreeDir(dir)
+	tree, err := fstree.OpenDir(dir)
 	if err != nil {
 		return Snapshot{}, err
 	}
-	defer top.Close()
+	defer tree.Close()
+	return r.BackupTree(ctx, tree, opts)
+}
+
+// BackupTree saves a tree that does not change meanwhile. It does not read files that have the
+// same inode, size and times as in the last snapshot of the series.
+func (r *Repository) BackupTree(ctx context.Context, tree fstree.Source, opts Options) (Snapshot, error) {
 	return r.save(ctx, topName, append([]string{ownTag}, opts.Tags...), opts, func(running context.Context, a *archiver, old *repofile.Node) (*repofile.Node, error) {
-		return a.saveEntry(running, top, ".", ".", old)
+		w := &sourceWalk{Source: tree, next: tree.List()}
+		if _, err := w.take(); err != nil {
+			return nil, err
+		}
+		return a.saveEntry(running, w, old)
 	})
 }
 
@@ -166,7 +176,7 @@ func (x *index) saveTree(ctx context.Context, s *repofile.Snapshot, parent snaps
 	a := &archiver{index: x, tally: newTally(), progress: progress, estimate: parent.describe().Size}
 	a.Added, err = x.repo.pack(ctx, func(running context.Context, p *packer) (err error) {
 		a.packer = p
-		s.Tree, err = a.saveTreeOf(running, []string{name}, parent.Tree, func(_ string, old *repofile.Node) (*repofile.Node, error) {
+		s.Tree, err = a.saveTreeOf(running, slices.Values([]string{name}), parent.Tree, func(old *repofile.Node) (*repofile.Node, error) {
 			return src(running, a, old)
 		})
 		return err

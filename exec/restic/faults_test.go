@@ -210,7 +210,7 @@ func TestRestore_WritesNothingOutside(t *testing.T) {
 	} {
 		f = inFolder(t) // after a restore has met such a tree, a backup refuses to store another
 		s, err := f.save(t.Context(), topName, nil, Options{}, func(ctx context.Context, a *archiver, _ *repofile.Node) (*repofile.Node, error) {
-			empty, err := a.saveTreeOf(ctx, nil, repofile.ID{}, nil)
+			empty, err := a.saveTreeOf(ctx, func(func(string) bool) {}, repofile.ID{}, nil)
 			tree := f.codec.NewTreeWriter()
 			for _, node := range nodes {
 				node.Subtree = empty

@@ -81,22 +81,14 @@ var fileTypes = []fileType{
 
 var specialBits = map[uint32]fs.FileMode{unix.S_ISUID: fs.ModeSetuid, unix.S_ISGID: fs.ModeSetgid, unix.S_ISVTX: fs.ModeSticky}
 
-// Stat describes an entry, without its attributes and its content.
+// Stat returns what is compared of a restored entry, without its attributes and its content.
 func (d treeDir) Stat(name string) (*repofile.Node, error) {
 	var st unix.Stat_t
 	if err := unix.Fstatat(d.fd, name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return nil, err
 	}
-	node := &repofile.Node{
-		Name: repofile.Name(name), UID: st.Uid, GID: st.Gid, Inode: st.Ino, Device: st.Rdev,
-		// A true time of access would change every tree that a backup has read.
-		ModTime: timeOf(st.Mtim), AccessTime: timeOf(st.Mtim), ChangeTime: timeOf(st.Ctim),
-	}
+	node := &repofile.Node{UID: st.Uid, GID: st.Gid, ModTime: timeOf(st.Mtim)}
 	node.Type, node.Mode = typeAndMode(st.Mode)
-	if node.Type != repofile.Dir && st.Nlink > 1 {
-		node.Links = uint64(st.Nlink) //nolint:unconvert // It has 32 bits on arm64.
-		node.DeviceID = st.Dev
-	}
 	switch node.Type {
 	case repofile.File:
 		node.Size = st.Size

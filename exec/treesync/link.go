@@ -27,10 +27,16 @@ type hello struct {
 	Live           bool
 	Note           []byte
 	Key            [KeySize]byte
+	// State is the snapshot that the round sends, if it is of a mirror. Up to 1.0.0, neither side knows states.
+	State state `json:",omitzero"`
 }
 
 // welcome is the answer to hello.
-type welcome struct{ Version int }
+type welcome struct {
+	Version int
+	// State is the snapshot that the copy has.
+	State state `json:",omitzero"`
+}
 
 // peerError is what the other side has failed with.
 type peerError struct{ error }

@@ -5,26 +5,21 @@ import (
 	"path/filepath"
 	"testing"
 
-	"skep/exec/treesync"
 	"skep/exec/treesync/treetest"
 )
 
 func TestSend_ARoundFromTheOriginalSkipsWhatItsMirrorHasSent(t *testing.T) {
 	t.Parallel()
 	const cold = 8 << 20
-	p := newPair(t, disk(t, "ext4"))
-	original, mirror := p.from, p.from+"-mirror"
+	p := newStandby(t, disk(t, "ext4"))
+	original := p.from
 	must(t, os.WriteFile(filepath.Join(original, "cold"), make([]byte, cold), 0o600))
 	must(t, os.WriteFile(filepath.Join(original, "hot"), []byte("before"), 0o600))
 	settle()
-	_, err := treesync.Snapshot(t.Context(), original, mirror, nobodyWrites, 0)
-	must(t, err)
-	p.from, p.send.Original = mirror, original
-	p.round(t, "standby")
+	p.refresh(nil)
 
 	writeAt(t, filepath.Join(original, "hot"), 0, []byte("after!"))
 	var compared int64
-	p.from, p.send.Original = original, ""
 	p.send.Progress = func(_, total int64) { compared = total }
 	p.round(t, "move")
 	if compared >= cold {

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/exec/fstree"
-	"skep/exec/treesync"
 	"skep/exec/treesync/treetest"
 )
 
@@ -130,7 +129,7 @@ func followChanges(t *testing.T, p *pair, seed uint64) {
 		}
 		p.round(t, note)
 		treetest.Equal(t, p.from, p.to)
-		_, err := treesync.Snapshot(t.Context(), p.from, standby.from, func(context.Context) (func(), error) {
+		_, err := snapshotOnce(t, p.from, standby.from, func(context.Context) (func(), error) {
 			for range r.IntN(8) {
 				change(r, p.from)
 			}
@@ -168,7 +167,7 @@ func TestLiveRounds_BearAWriterAndConverge(t *testing.T) {
 		p.round(t, "")
 	}
 	mirror := p.from + "-mirror"
-	_, err := treesync.Snapshot(t.Context(), p.from, mirror, func(context.Context) (func(), error) {
+	_, err := snapshotOnce(t, p.from, mirror, func(context.Context) (func(), error) {
 		halt()
 		return func() {}, nil
 	}, time.Minute)

@@ -1,6 +1,7 @@
 package treesync
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -48,6 +49,7 @@ type receiver struct {
 	hello  hello
 	whole  bool
 	round  *Round
+	hasher Hasher
 	asking sync.WaitGroup
 	meter  meter
 	sent   int64
@@ -95,11 +97,13 @@ func (r *receiver) greet(o ReceiveOptions) error {
 	if r.whole = len(note) > 0; r.whole && h.Live && !o.Dry {
 		return errors.New("the copy is whole, and would not be after a live round")
 	}
-	return r.sendJSON(KindHeader, welcome{protocolVersion})
+	last := ReplicaDir(r.dir).openManifest(h.Source)
+	last.close()
+	return r.sendJSON(KindHeader, welcome{protocolVersion, last.state})
 }
 
 func (r *receiver) plan(ctx context.Context, o ReceiveOptions) (err error) {
-	r.round, err = ReplicaDir(r.dir).Begin(ReplicaOptions{Source: r.hello.Source, Live: r.hello.Live, Reserve: o.Reserve, Keep: o.Keep})
+	r.round, err = ReplicaDir(r.dir).Begin(ReplicaOptions{Source: r.hello.Source, Live: r.hello.Live, Reserve: o.Reserve, Keep: o.Keep, state: r.hello.State})
 	if err != nil {
 		return err
 	}
@@ -118,7 +122,7 @@ func (r *receiver) plan(ctx context.Context, o ReceiveOptions) (err error) {
 	return r.send(&Record{Kind: KindPlanned, Length: r.round.Work})
 }
 
-func (r *receiver) listed() (*fstree.Entry, error) {
+func (r *receiver) listed() (*Record, error) {
 	next, err := r.next()
 	switch {
 	case err != nil:
@@ -128,7 +132,7 @@ func (r *receiver) listed() (*fstree.Entry, error) {
 	case next.Kind != KindListed:
 		return nil, next.Unexpected()
 	}
-	return next.Entry, nil
+	return next, nil
 }
 
 func (r *receiver) transfer(ctx context.Context) error {
@@ -136,6 +140,7 @@ func (r *receiver) transfer(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.hasher = hasher
 	r.asking.Go(func() {
 		if askErr := ask(ctx, r.link, r.dir, r.round.Steps(), hasher); askErr != nil && ctx.Err() == nil {
 			r.in.interrupt(askErr)
@@ -162,6 +167,9 @@ func (r *receiver) fetch(step *Record, to Sink) (*Record, error) {
 	}
 	var end, arrived int64
 	err = EachRecord(r.next, func(part *Record) error {
+		if part.Kind == KindCheck && step.Flag {
+			return r.check(e.Path, part)
+		}
 		length, ok := extent(part)
 		if !ok || part.Offset < end || length > e.Size-part.Offset {
 			return part.Unexpected()
@@ -174,6 +182,29 @@ func (r *receiver) fetch(step *Record, to Sink) (*Record, error) {
 	r.sent += arrived
 	r.meter.add(max(e.Used-arrived, 0))
 	return first, err
+}
+
+// check verifies a part of a file that is not sent, because it has not changed.
+func (r *receiver) check(path string, part *Record) error {
+	if part.Length > fstree.SpanSize {
+		return part.Unexpected()
+	}
+	tree, err := fstree.OpenRoot(r.dir)
+	if err != nil {
+		return err
+	}
+	defer tree.Close()
+	node, err := tree.Open(path)
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+	node.ExpectJumps()
+	data, err := node.Read(make([]byte, part.Length), part.Offset)
+	if err != nil || bytes.Equal(r.hasher.Append(nil, part.Offset, data), part.Sum) {
+		return err
+	}
+	return errors.Join(fmt.Errorf("%w, so the next round compares all of it", differs(path)), ReplicaDir(r.dir).drop(manifestFile))
 }
 
 // extent returns the length of a record that is a part of a file.

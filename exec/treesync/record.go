@@ -31,7 +31,8 @@ const (
 	// KindCreate is an Entry that replaces whatever has its path. Flag says that its stamp (inode and ctime) was old
 	// enough to show any later change, so that the next transfer may rely on it.
 	KindCreate Kind = 5
-	// KindUpdate is an Entry whose path has a file of the same type. Flag is as for Create.
+	// KindUpdate is an Entry whose path has a file of the same type. Flag is as for Create. In a request, it asks
+	// for the changes that the listing has offered, and no sums follow.
 	KindUpdate Kind = 6
 	// KindLink is an Entry that is another name of an earlier one.
 	KindLink Kind = 7
@@ -43,10 +44,12 @@ const (
 	KindHole Kind = 10
 	// KindSums has, in Data, the sums of the blocks of the last entry from Offset on.
 	KindSums Kind = 11
-	// KindListed is an Entry of the sender's tree.
+	// KindListed is an Entry of the sender's tree. Flag offers its changes since the snapshot that the receiver has named.
 	KindListed Kind = 12
 	// KindPlanned accepts a listing. Length bytes are to be compared or sent.
 	KindPlanned Kind = 13
+	// KindCheck is the Sum of Length bytes of the last entry at Offset, which the receiver should have already.
+	KindCheck Kind = 14
 )
 
 // maxBody bounds the memory that a peer can make a reader allocate.

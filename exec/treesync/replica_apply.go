@@ -12,6 +12,10 @@ import (
 type Applier struct {
 	// Live lets the first name of a hard link be missing.
 	Live bool
+	// Before, if set, sees each record with an entry before it is applied.
+	Before func(*Record)
+	// SizeBefore is the size that the file of Node had before its record.
+	SizeBefore int64
 
 	tree, targets *fstree.Root
 	hasher        Hasher
@@ -90,6 +94,9 @@ func (a *Applier) entry(r *Record) error {
 			return err
 		}
 	}
+	if a.Before != nil {
+		a.Before(r)
+	}
 	switch r.Kind {
 	case KindRemove:
 		return a.tree.Remove(e.Path)
@@ -104,6 +111,7 @@ func (a *Applier) entry(r *Record) error {
 			return err
 		}
 		a.open = append(a.open, target{node, e})
+		a.SizeBefore = node.Size
 		return node.Resize(e.Size)
 	default:
 		return r.Unexpected()

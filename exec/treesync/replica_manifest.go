@@ -1,6 +1,7 @@
 package treesync
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,9 +19,14 @@ type manifest struct {
 	file   *os.File
 	reader *RecordReader
 	next   *Record
+	// state is the snapshot that the last round has brought, if it came from a mirror.
+	state state
 }
 
 func (r *Round) openManifest() *manifest {
+	if r.Only != nil {
+		return &manifest{}
+	}
 	m := r.dir.openManifest(r.Source)
 	r.closers = append(r.closers, m.close)
 	return m
@@ -33,6 +39,7 @@ func (d ReplicaDir) openManifest(source string) *manifest {
 	}
 	m := &manifest{file: file, reader: ReadRecordFile(file)}
 	if header, headerErr := m.reader.Next(); headerErr == nil && string(header.Data) == manifestFormat+source {
+		_ = json.Unmarshal(header.Sum, &m.state) // Up to 1.0.0 there is none.
 		m.advance()
 	}
 	return m
@@ -43,25 +50,6 @@ func (m *manifest) close() {
 		_ = m.file.Close() // it was only read
 	}
 }
-
-// Originals knows which files of a source those of its copy are equal to.
-type Originals struct{ manifest *manifest }
-
-// Originals reads the manifest that the last round from a source has left. The caller closes it.
-func (d ReplicaDir) Originals(source string) Originals { return Originals{d.openManifest(source)} }
-
-// Stamp returns the stamp that the source's file had when it was equal to e, an entry of the copy.
-// Entries must come in the order of a walk.
-func (o Originals) Stamp(e *fstree.Entry) (stamp fstree.Stamp, known bool) {
-	r := o.manifest.find(e.Path)
-	if r == nil || r.Local != e.Stamp {
-		return stamp, false
-	}
-	return r.Entry.Stamp, true
-}
-
-// Close ends the reading.
-func (o Originals) Close() { o.manifest.close() }
 
 func (m *manifest) advance() {
 	next, err := m.reader.Next()
@@ -93,10 +81,14 @@ func (r *Round) seal() error {
 	if err != nil {
 		return err
 	}
-	if err = out.Put(&Record{Kind: KindHeader, Data: []byte(manifestFormat + r.Source)}); err != nil {
+	brought, err := json.Marshal(r.state)
+	if err != nil {
 		return err
 	}
-	s := &sealer{walker: tree.Walk(), out: out, live: r.Live}
+	if err = out.Put(&Record{Kind: KindHeader, Sum: brought, Data: []byte(manifestFormat + r.Source)}); err != nil {
+		return err
+	}
+	s := &sealer{walker: tree.Walk(), out: out, live: r.Live, ofMirror: r.state != state{}}
 	if err = s.advance(); err != nil {
 		return err
 	}
@@ -114,6 +106,8 @@ type sealer struct {
 	local  *fstree.Entry
 	out    Sink
 	live   bool
+	// ofMirror says that the next round may send only the changes of a file, whose copy must be untouched then.
+	ofMirror bool
 }
 
 func (s *sealer) advance() (err error) {
@@ -130,7 +124,10 @@ func (s *sealer) add(done *Record) error {
 	if !right && !s.live {
 		return differs(e.Path)
 	}
-	if right && done.Flag && !e.IsDir() {
+	if !done.Flag {
+		e.Stamp = fstree.Stamp{} // It matches no file.
+	}
+	if useful := !e.IsDir() && (done.Flag || s.ofMirror); right && useful {
 		if err := s.out.Put(&Record{Kind: KindKeep, Entry: e, Local: local.Stamp}); err != nil {
 			return err
 		}

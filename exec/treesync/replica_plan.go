@@ -54,6 +54,8 @@ type planner struct {
 	routine  routine
 	manifest *manifest
 	walker   *fstree.Walker
+	// review is [ReplicaOptions.Review].
+	review func(kind Kind, e, local *fstree.Entry) (Kind, error)
 	// local is the first entry of the copy that has no step yet, or nil after the last.
 	local *fstree.Entry
 }
@@ -79,23 +81,23 @@ func alike(a, b *fstree.Entry) bool {
 	return mode && a.UID == b.UID && a.GID == b.GID && a.Size == b.Size
 }
 
-func (p *planner) run(ctx context.Context, next func() (*fstree.Entry, error)) error {
+func (p *planner) run(ctx context.Context, next func() (*Record, error)) error {
 	order := listing{seed: maphash.MakeSeed(), shared: map[uint64]bool{}}
 	for err := p.advance(); ; {
-		var e *fstree.Entry
+		var listed *Record
 		if err = errors.Join(err, context.Cause(ctx)); err != nil {
 			return err
 		}
-		if e, err = next(); errors.Is(err, io.EOF) && len(order.dirs) > 0 {
+		if listed, err = next(); errors.Is(err, io.EOF) && len(order.dirs) > 0 {
 			return p.removeBefore(nil)
 		}
 		if err != nil {
 			return err
 		}
-		if !order.accept(e) {
-			return fmt.Errorf("%w: %.300q is out of place in the list of files", ErrRecordDamaged, e.Path)
+		if !order.accept(listed.Entry) {
+			return fmt.Errorf("%w: %.300q is out of place in the list of files", ErrRecordDamaged, listed.Entry.Path)
 		}
-		err = p.add(e)
+		err = p.add(listed)
 	}
 }
 
@@ -139,7 +141,8 @@ func (p *planner) passLost() error {
 	return nil
 }
 
-func (p *planner) add(e *fstree.Entry) error {
+func (p *planner) add(listed *Record) (err error) {
+	e := listed.Entry
 	if err := p.removeBefore(e); err != nil {
 		return err
 	}
@@ -147,9 +150,16 @@ func (p *planner) add(e *fstree.Entry) error {
 	if local != nil && local.Path != e.Path {
 		local = nil
 	}
-	kind := decide(e, local, p.manifest.find(e.Path))
+	known := p.manifest.find(e.Path)
+	kind := decide(e, local, known)
+	if p.review != nil {
+		if kind, err = p.review(kind, e, local); err != nil {
+			return err
+		}
+	}
+	asLastRoundLeftIt := kind == KindUpdate && known != nil && known.Local == local.Stamp
 	p.count(kind, e, local)
-	if err := p.steps.Put(&Record{Kind: kind, Entry: e}); err != nil {
+	if err := p.steps.Put(&Record{Kind: kind, Entry: e, Flag: listed.Flag && asLastRoundLeftIt}); err != nil {
 		return err
 	}
 	switch {

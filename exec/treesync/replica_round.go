@@ -21,6 +21,14 @@ type ReplicaOptions struct {
 	Reserve int64
 	// Keep, if set, has a journaled round keep the copy's state as an earlier one.
 	Keep *Keeping
+	// Only, if set, is the part of the tree that the source lists. Such a round has no manifest.
+	Only *fstree.Selection
+	// Review, if set, sees the step for each entry before the next is listed, and may choose another. local is the
+	// copy's entry at that path, or nil.
+	Review func(kind Kind, e, local *fstree.Entry) (Kind, error)
+
+	// state is that of the mirror that the source shows, if it is one.
+	state state
 }
 
 // Keeping says how a round weighs earlier states against the room on the disk.
@@ -77,8 +85,8 @@ func (r *Round) create(name string) (*RecordFile, error) {
 	return file, err
 }
 
-// Plan compares the copy with the entries of the source, which next returns until io.EOF.
-func (r *Round) Plan(ctx context.Context, next func() (*fstree.Entry, error)) error {
+// Plan compares the copy with the entries of the source, which next returns in records of the kind Listed until io.EOF.
+func (r *Round) Plan(ctx context.Context, next func() (*Record, error)) error {
 	tree, err := fstree.OpenRoot(string(r.dir))
 	if err != nil {
 		return err
@@ -92,7 +100,7 @@ func (r *Round) Plan(ctx context.Context, next func() (*fstree.Entry, error)) er
 			return err
 		}
 	}
-	p := &planner{steps: r.steps, touched: r.touched, manifest: r.openManifest(), walker: tree.Walk()}
+	p := &planner{steps: r.steps, touched: r.touched, manifest: r.openManifest(), walker: tree.WalkOnly(r.Only), review: r.Review}
 	if err = p.run(ctx, next); err != nil {
 		return err
 	}

@@ -15,9 +15,11 @@ type SendOptions struct {
 	// Source identifies the directory, such as by node, volume and epoch. The receiver trusts the
 	// stamps of its last round only for the same source.
 	Source string
-	// Original is set if the directory is a mirror, and is the directory that it shows. The receiver
-	// then remembers the original's stamps, so a later round from there skips what has not changed.
-	Original string
+	// View, if set, is read in place of the directory, of whose mirror it is.
+	View *View
+	// Mirror, if set, is that of a directory that nothing writes to. If the receiver has one of its snapshots, the round
+	// takes one more and sends that, which saves the comparison of large files.
+	Mirror *Mirror
 	// Live says that the tree may change meanwhile. The copy is not whole afterwards, and a whole
 	// one refuses. Otherwise no process may have a file open for writing, or mapped.
 	Live bool
@@ -33,7 +35,7 @@ type SendOptions struct {
 // of the kind errdefs.ErrUnavailable means that the connection broke. The caller closes conn
 // afterwards, which ends a read that may still be waiting.
 func Send(ctx context.Context, conn io.ReadWriter, dir string, o SendOptions) (Result, error) {
-	s := &sender{link: newLink(ctx, conn, "receiver", o.Rate), live: o.Live, meter: meter{report: o.Progress}}
+	s := &sender{link: newLink(ctx, conn, "receiver", o.Rate), meter: meter{report: o.Progress}}
 	result, err := s.run(ctx, dir, o)
 	return result, s.close(ctx, err, func() {})
 }
@@ -41,28 +43,29 @@ func Send(ctx context.Context, conn io.ReadWriter, dir string, o SendOptions) (R
 type sender struct {
 	*link
 
-	live   bool
-	tree   *fstree.Root
+	origin origin
 	hasher Hasher
 	meter  meter
 	buf    []byte
-	// mirror is nil unless the tree is one.
-	mirror *mirrored
 }
 
 func (s *sender) run(ctx context.Context, dir string, o SendOptions) (result Result, err error) {
-	if s.tree, err = fstree.OpenRoot(dir); err != nil {
+	tree, err := fstree.OpenRoot(dir)
+	if err != nil {
 		return Result{}, err
 	}
-	defer s.tree.Close()
-	if o.Original != "" {
-		if s.mirror, err = openMirrored(dir, o.Original, o.Source); err != nil {
-			return Result{}, err
+	defer tree.Close()
+	theirs, err := s.greet(tree, o)
+	if err != nil {
+		return Result{}, err
+	}
+	if o.Mirror != nil {
+		if o.View = o.Mirror.shortcutFrom(ctx, theirs); o.View != nil {
+			defer o.View.Close()
 		}
-		defer s.mirror.close()
 	}
-	if err = s.greet(o); err != nil {
-		return Result{}, err
+	if s.origin = (treeOrigin{tree, o.Live}); o.View != nil {
+		s.origin = newViewOrigin(o.View, theirs)
 	}
 	if err = s.list(ctx); err != nil {
 		return Result{}, err
@@ -79,40 +82,37 @@ func (s *sender) run(ctx context.Context, dir string, o SendOptions) (result Res
 	return result, nil
 }
 
-func (s *sender) greet(o SendOptions) (err error) {
+// greet returns the snapshot that the receiver has, if any.
+func (s *sender) greet(tree *fstree.Root, o SendOptions) (theirs state, err error) {
 	h := hello{Oldest: protocolVersion, Newest: protocolVersion, Live: o.Live}
 	if !o.Live {
 		h.Note = o.Note
 	}
-	if err = checkNote(h.Note, h.Live); err != nil {
-		return err
+	if o.View != nil {
+		h.State = o.View.state
 	}
-	if s.mirror != nil {
-		h.Source = s.mirror.identity
-	} else if h.Source, err = identify(s.tree, o.Source); err != nil {
-		return err
+	if err = checkNote(h.Note, h.Live); err != nil {
+		return theirs, err
+	}
+	if h.Source, err = identify(tree, o.Source); err != nil {
+		return theirs, err
 	}
 	_, _ = rand.Read(h.Key[:]) // It never fails.
 	if s.hasher, err = NewHasher(h.Key); err != nil {
-		return err
+		return theirs, err
 	}
 	if err = s.sendJSON(KindHeader, h); err != nil {
-		return err
+		return theirs, err
 	}
 	var w welcome
 	if err = s.readJSON(KindHeader, &w); err == nil && w.Version != protocolVersion {
-		return fmt.Errorf("the receiver has chosen the unknown version %d of the protocol", w.Version)
+		return theirs, fmt.Errorf("the receiver has chosen the unknown version %d of the protocol", w.Version)
 	}
-	return err
+	return w.State, err
 }
 
 func (s *sender) list(ctx context.Context) error {
-	err := walk(ctx, s.tree, func(e *fstree.Entry) error {
-		if s.mirror != nil {
-			e, _ = restamp(e, s.mirror.listing)
-		}
-		return s.Put(&Record{Kind: KindListed, Entry: e})
-	})
+	err := s.origin.list(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -133,16 +133,16 @@ func (s *sender) answer(ctx context.Context, want *Record) error {
 	if want.Kind != KindCreate && want.Kind != KindUpdate {
 		return want.Unexpected()
 	}
-	node, err := openSource(s.tree, want.Entry)
+	f, err := s.origin.open(want)
 	if err != nil {
 		return err
 	}
 	theirs := &sums{link: s.link, ended: !hasSums(want)}
-	if node == nil {
+	if f == nil {
 		err = s.Put(&Record{Kind: KindRemove, Entry: want.Entry})
 	} else {
-		defer node.Close()
-		err = s.file(ctx, want.Kind, node, theirs)
+		defer f.content.Close()
+		err = s.file(ctx, want.Kind, f, theirs)
 	}
 	if err != nil {
 		return err
@@ -150,37 +150,35 @@ func (s *sender) answer(ctx context.Context, want *Record) error {
 	return theirs.drain()
 }
 
-func (s *sender) file(ctx context.Context, kind Kind, node *fstree.Node, theirs *sums) error {
-	entry, settled, err := s.describe(node)
+func (s *sender) file(ctx context.Context, kind Kind, f *offer, theirs *sums) error {
+	err := s.Put(&Record{Kind: kind, Entry: f.entry, Flag: f.settled})
+	if err == nil {
+		err = f.content.SpansOf(s.buf, f.checks, s.check)
+	}
 	if err != nil {
 		return err
 	}
-	if err = s.Put(&Record{Kind: kind, Entry: entry, Flag: settled}); err != nil {
-		return err
-	}
-	err = node.Spans(s.buf, func(span fstree.Span) error {
+	err = f.content.SpansOf(s.buf, f.parts, func(span fstree.Span) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		return s.span(span, theirs)
 	})
-	if err == nil && !s.live {
-		err = checkStill(node)
+	if err == nil && f.still != nil {
+		err = checkStill(f.still)
 	}
 	if err != nil {
 		return err
 	}
+	s.meter.add(max(f.entry.Used-f.parts.Bytes(), 0))
 	return s.Put(&Record{Kind: KindEnd})
 }
 
-// describe returns the entry of a file for the receiver, and whether that may remember its stamp.
-func (s *sender) describe(node *fstree.Node) (e *fstree.Entry, settled bool, err error) {
-	if s.mirror != nil {
-		e, settled = restamp(node.Entry, s.mirror.answering)
-		return e, settled, nil
+func (s *sender) check(span fstree.Span) error {
+	if span.Data == nil {
+		return nil
 	}
-	settled, err = node.Settled(s.live)
-	return node.Entry, settled, err
+	return s.Put(&Record{Kind: KindCheck, Offset: span.Offset, Length: span.Length, Sum: s.hasher.Append(nil, span.Offset, span.Data)})
 }
 
 func (s *sender) span(span fstree.Span, theirs *sums) error {

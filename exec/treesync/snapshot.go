@@ -1,9 +1,10 @@
 package treesync
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,111 +15,143 @@ import (
 
 const (
 	defaultPause = 10 * time.Second
-	// livePasses is the most passes before the freeze.
-	livePasses = 4
+	// livePasses is the most passes before a freeze, and shortPass one that needs no other after it.
+	livePasses = 8
+	shortPass  = 50 * time.Millisecond
+	// attempts is the most freezes of a snapshot. All but the last end early if they take longer than expected.
+	attempts = 4
 )
+
+// errOverdue ends a freeze.
+var errOverdue = errors.New("the time for the freeze is over")
 
 // Freeze stops all writers of a directory until thaw is called. If it fails, it leaves none stopped.
 // Its context ends with the pause.
 type Freeze func(ctx context.Context) (thaw func(), err error)
 
-// Snapshot makes mirror, whose parent must exist, equal to dir at the instant that it returns. It
-// copies while the writers run, freezes them, copies what has changed, and thaws them: after maxPause
-// (10 s if that is 0) at the latest, and then it fails with ErrPause. After any failure the mirror is
-// of no one instant.
-//
-// A file of the mirror keeps its inode and ctime unless it has changed. The mirror is not synced,
-// so it is valid only until the machine stops.
-func Snapshot(ctx context.Context, dir, mirror string, freeze Freeze, maxPause time.Duration) (time.Time, error) {
-	return SnapshotAll(ctx, []Mirrored{{Dir: dir, Mirror: mirror}}, freeze, maxPause)
-}
-
-// Mirrored is a directory and its mirror.
-type Mirrored struct{ Dir, Mirror string }
-
-// SnapshotAll is [Snapshot] for several directories, with one freeze. All mirrors show the same instant.
-func SnapshotAll(ctx context.Context, dirs []Mirrored, freeze Freeze, maxPause time.Duration) (time.Time, error) {
-	if maxPause <= 0 {
-		maxPause = defaultPause
+// Snapshot makes mirrors equal to their trees at one instant, which it returns. It copies while the writers run,
+// freezes them, copies what has changed, and thaws them. No freeze lasts longer than maxPause, or 10 s if that is 0. If
+// that is not enough, or would not be, it fails with ErrPause. After any failure the mirrors are of no one instant.
+func Snapshot(ctx context.Context, mirrors []*Mirror, freeze Freeze, maxPause time.Duration) (time.Time, error) {
+	s := &snapshot{mirrors: mirrors, freeze: freeze, maxPause: cmp.Or(max(maxPause, 0), defaultPause)}
+	for _, m := range mirrors {
+		m.large.allotAudits(time.Now())
+		defer m.scope.close()
 	}
-	var ms mirrorers
-	for _, d := range dirs {
-		ms = append(ms, &mirrorer{dir: d.Dir, mirror: d.Mirror})
-	}
-	err := ms.approach(ctx, maxPause)
-	var instant time.Time
-	if err == nil {
-		instant, err = ms.finish(ctx, freeze, maxPause)
-	}
+	instant, err := s.take(ctx)
+	s.publishHealth(err == nil)
 	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
 		err = errkind.Errorf(ErrNoRoom, "%w", err)
 	}
 	if err != nil {
 		return time.Time{}, err
 	}
+	for _, m := range mirrors {
+		m.commit()
+	}
 	return instant, nil
 }
 
-// RemoveMirror deletes a mirror and its state.
-func RemoveMirror(mirror string) error { return ReplicaDir(mirror).Delete() }
-
-// mirrorers are those of one snapshot.
-type mirrorers []*mirrorer
-
-// approach makes passes while the writers run, until one is short or they stop getting shorter.
-func (ms mirrorers) approach(ctx context.Context, maxPause time.Duration) error {
-	var previous time.Duration
-	for i := range livePasses {
-		start := time.Now()
-		for _, m := range ms {
-			if err := m.pass(ctx, true, func(err error) error { return err }); err != nil {
-				return err
-			}
-		}
-		took := time.Since(start)
-		if took < min(maxPause/10, 200*time.Millisecond) || i > 0 && took > previous*3/4 {
-			break
-		}
-		previous = took
-	}
-	return nil
+type snapshot struct {
+	mirrors  []*Mirror
+	freeze   Freeze
+	maxPause time.Duration
 }
 
-// finish makes the pass for which the writers are frozen.
-func (ms mirrorers) finish(ctx context.Context, freeze Freeze, maxPause time.Duration) (time.Time, error) {
-	tooLong := fmt.Errorf("%w: the volume's tasks may be frozen for %s, and more had changed than can be copied in that time. "+
-		"Raise the volume's option max_pause, or set dump: to a command whose output is backed up instead", ErrPause, maxPause)
-	ctx, cancel := context.WithTimeoutCause(ctx, maxPause, tooLong)
-	defer cancel()
-	thaw, err := freeze(ctx)
-	if err != nil {
-		return time.Time{}, errors.Join(context.Cause(ctx), err)
-	}
-	thaw = sync.OnceFunc(thaw)
-	defer thaw()
-	// The pass may hang in a system call, so it is not what thaws at the deadline.
-	defer context.AfterFunc(ctx, thaw)()
-	instant := time.Now()
-	return instant, ms.frozenPass(ctx, func(passErr error) error {
-		err := context.Cause(ctx)
-		thaw()
-		if err != nil {
-			return err
+func (s *snapshot) take(ctx context.Context) (instant time.Time, err error) {
+	for attempt := 1; attempt <= attempts; attempt++ {
+		var rehearsal, frozen time.Duration
+		if rehearsal, err = s.approach(ctx); err != nil {
+			return instant, err
 		}
-		return passErr
+		known := s.costliest().freezes
+		if expected := known.predict(rehearsal); expected > s.maxPause {
+			return instant, s.tooLong("the tasks were not frozen, since it would have taken about " + rounded(expected))
+		}
+		patience := s.maxPause
+		if attempt < attempts {
+			patience = min(patience, known.patience(rehearsal))
+		}
+		instant, frozen, err = s.finish(ctx, patience)
+		overdue := errors.Is(err, errOverdue)
+		switch {
+		case err == nil:
+			s.remember(known.afterSuccess(rehearsal, frozen))
+			return instant, nil
+		case overdue && (patience == s.maxPause || frozen >= s.maxPause):
+			s.remember(known.afterFailure(rehearsal, frozen))
+			return instant, s.tooLong("the tasks were thawed after " + s.maxPause.String())
+		case errors.Is(err, errMissed):
+			for _, m := range s.mirrors {
+				m.scope.close() // Files that no longer change have to be compared, too.
+			}
+		case !overdue:
+			return instant, err
+		}
+	}
+	return instant, err
+}
+
+// approach makes passes while the writers run, until one is short or they stop getting shorter. It returns the time
+// of the last, which is a rehearsal of the freeze.
+func (s *snapshot) approach(ctx context.Context) (took time.Duration, err error) {
+	for i := range livePasses {
+		previous := took
+		took = 0
+		for _, m := range s.mirrors {
+			if err = m.pass(ctx, true, func(err error) error { return err }); err != nil {
+				return 0, err
+			}
+			took += m.cost.all
+		}
+		short := took < min(s.maxPause/10, shortPass)
+		stalled := i > 0 && took > previous*3/4
+		narrowing := slices.ContainsFunc(s.mirrors, func(m *Mirror) bool { return m.scope.willNarrow() })
+		if !narrowing && (short || stalled) {
+			break
+		}
+	}
+	return took, nil
+}
+
+// finish makes the pass for which the writers are frozen, and gives it up after patience.
+func (s *snapshot) finish(ctx context.Context, patience time.Duration) (instant time.Time, frozen time.Duration, err error) {
+	asked := time.Now()
+	ctx, cancel := context.WithTimeoutCause(ctx, s.maxPause, errOverdue)
+	defer cancel()
+	end, err := s.freeze(ctx)
+	if err != nil && ctx.Err() != nil && time.Since(asked) >= s.maxPause {
+		return instant, 0, errkind.Errorf(ErrPause, "%v: the tasks did not come to a halt within max_pause (%s): %v", ErrPause, s.maxPause, err)
+	}
+	if err != nil {
+		return instant, 0, err
+	}
+	instant = time.Now()
+	thaw := sync.OnceValue(func() time.Duration {
+		defer end()
+		return time.Since(asked)
 	})
+	ctx, cancel = context.WithTimeoutCause(ctx, patience, errOverdue)
+	defer cancel()
+	// The pass may hang in a system call, so it is not what thaws at the deadline.
+	defer context.AfterFunc(ctx, func() { thaw() })()
+	err = frozenPass(ctx, s.mirrors, func(passErr error) error {
+		defer thaw()
+		return cmp.Or(context.Cause(ctx), passErr)
+	})
+	return instant, thaw(), err
 }
 
 // frozenPass makes the last pass of each mirror, and calls copied once it has done with all sources. The
 // passes are nested, so that none saves its manifest while the writers are frozen.
-func (ms mirrorers) frozenPass(ctx context.Context, copied func(error) error) error {
-	if len(ms) == 0 {
+func frozenPass(ctx context.Context, mirrors []*Mirror, copied func(error) error) error {
+	if len(mirrors) == 0 {
 		return copied(nil)
 	}
-	return ms[0].pass(ctx, false, func(err error) error {
+	return mirrors[0].pass(ctx, false, func(err error) error {
 		if err != nil {
 			return copied(err)
 		}
-		return ms[1:].frozenPass(ctx, copied)
+		return frozenPass(ctx, mirrors[1:], copied)
 	})
 }

@@ -11,11 +11,20 @@ import (
 
 	"skep/exec/treesync"
 	"skep/exec/treesync/treetest"
+	"skep/exec/writes"
 )
+
+// snapshotOnce is the first snapshot of a process.
+func snapshotOnce(tb testing.TB, dir, mirror string, freeze treesync.Freeze, maxPause time.Duration) (time.Time, error) {
+	tb.Helper()
+	m := treesync.NewMirror(dir, mirror, new(writes.Tracers))
+	defer m.Close(context.Canceled)
+	return treesync.Snapshot(tb.Context(), []*treesync.Mirror{m}, freeze, maxPause)
+}
 
 func (p *pair) snapshot(tb testing.TB) {
 	tb.Helper()
-	_, err := treesync.Snapshot(tb.Context(), p.from, p.to, nobodyWrites, time.Minute)
+	_, err := snapshotOnce(tb, p.from, p.to, nobodyWrites, time.Minute)
 	must(tb, err)
 	treetest.Equal(tb, p.from, p.to)
 }
@@ -40,10 +49,6 @@ func TestSnapshot_ChangesTheStampsOfChangedFilesOnly(t *testing.T) {
 				t.Errorf("on %s, the stamp of %q has changed: %t", kind, name, changed)
 			}
 		}
-		must(t, treesync.RemoveMirror(p.to))
-		if left, _ := filepath.Glob(p.to + "*"); len(left) > 0 {
-			t.Errorf("%s are left", left)
-		}
 	}
 }
 
@@ -63,7 +68,7 @@ func TestSnapshot_NeedsRoomUnlessItCanClone(t *testing.T) {
 			p.snapshot(t)
 			continue
 		}
-		_, err = treesync.Snapshot(t.Context(), p.from, p.to, nil, time.Minute)
+		_, err = snapshotOnce(t, p.from, p.to, nil, time.Minute)
 		if wantError(t, err, "are needed"); !errors.Is(err, treesync.ErrNoRoom) {
 			t.Error(err)
 		}
@@ -74,11 +79,11 @@ func TestSnapshot_ThawsWhenThePauseIsOver(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, memory(t, ""))
 	thawed := 0
-	_, err := treesync.Snapshot(t.Context(), p.from, p.to, func(ctx context.Context) (func(), error) {
+	_, err := snapshotOnce(t, p.from, p.to, func(ctx context.Context) (func(), error) {
 		<-ctx.Done()
 		return func() { thawed++ }, nil
-	}, 10*time.Millisecond)
-	if wantError(t, err, "10ms", "max_pause", "dump:"); !errors.Is(err, treesync.ErrPause) || thawed != 1 {
+	}, time.Second)
+	if wantError(t, err, "after 1s", "max_pause", "dump:"); !errors.Is(err, treesync.ErrPause) || thawed != 1 {
 		t.Errorf("%v, and %d thaws", err, thawed)
 	}
 	p.snapshot(t)
@@ -87,10 +92,10 @@ func TestSnapshot_ThawsWhenThePauseIsOver(t *testing.T) {
 func TestSnapshot_ShowsNothingFromAfterTheThaw(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, memory(t, ""))
-	want := treetest.Describe(t, p.from)
+	var want treetest.Description
 	var frozen, thawed time.Time
-	instant, err := treesync.Snapshot(t.Context(), p.from, p.to, func(context.Context) (func(), error) {
-		frozen = time.Now()
+	instant, err := snapshotOnce(t, p.from, p.to, func(context.Context) (func(), error) {
+		want, frozen = treetest.Describe(t, p.from), time.Now()
 		return func() {
 			thawed = time.Now()
 			must(t, os.RemoveAll(filepath.Join(p.from, "a")))

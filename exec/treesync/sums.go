@@ -8,7 +8,10 @@ import (
 )
 
 // hasSums reports whether the request for a step is followed by sums and an End.
-func hasSums(step *Record) bool { return step.Kind == KindUpdate && step.Entry.IsRegular() }
+func hasSums(step *Record) bool {
+	wantsChanges := step.Flag
+	return step.Kind == KindUpdate && step.Entry.IsRegular() && !wantsChanges
+}
 
 // asker sends the receiver's requests, without waiting for answers.
 type asker struct {

@@ -82,7 +82,7 @@ func TestRounds_SeeWritesThroughAMapping(t *testing.T) {
 			pages[i][1]++
 			p.round(t, "final")
 		} else {
-			_, err := treesync.Snapshot(t.Context(), p.from, p.to, func(ctx context.Context) (func(), error) {
+			_, err := snapshotOnce(t, p.from, p.to, func(ctx context.Context) (func(), error) {
 				pages[i][1]++
 				return nobodyWrites(ctx)
 			}, time.Minute)
@@ -240,7 +240,7 @@ func TestRounds_LeaveNoFileOpen(t *testing.T) {
 	for _, note := range []string{"", "first", "second", ""} {
 		_, _, _ = p.try(t.Context(), note)
 	}
-	_, err := treesync.Snapshot(t.Context(), p.from, p.from+"-mirror", nobodyWrites, time.Minute)
+	_, err := snapshotOnce(t, p.from, p.from+"-mirror", nobodyWrites, time.Minute)
 	must(t, err)
 	open, err := filepath.Glob("/proc/self/fd/*")
 	must(t, err)

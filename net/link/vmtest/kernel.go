@@ -25,7 +25,12 @@ func (k Kernel) Image() string { return k.image }
 func FindKernel(t *testing.T) Kernel {
 	t.Helper()
 	needs.Program(t, "qemu-system-x86_64")
-	root := unpack(t)
+	return KernelIn(t, unpack(t))
+}
+
+// KernelIn returns the kernel of a package that was unpacked into a directory.
+func KernelIn(t *testing.T, root string) Kernel {
+	t.Helper()
 	images, err := filepath.Glob(filepath.Join(root, "boot", "vmlinuz-*"))
 	if err != nil || len(images) != 1 {
 		t.Fatalf("%d kernels in %s, want one (%v)", len(images), root, err)

@@ -1,0 +1,32 @@
+package problems
+
+import (
+	"fmt"
+	"time"
+)
+
+// Snapshots is what a home has learnt from the snapshots that it takes of a volume for copies and backups.
+type Snapshots struct {
+	Volume string
+	// Freeze is 0 unless the last freezes came near MaxPause. Cause says why they did, and Cure what helps.
+	Freeze, MaxPause time.Duration
+	Cause, Cure      string
+	// Missed says that a file has changed without a report by the kernel.
+	Missed bool
+}
+
+func snapshots(f Facts) (all []Problem) {
+	for _, s := range f.Machine.Snapshots {
+		if s.Freeze > 0 {
+			all = append(all, New(VolumeFreezesLong, s.Volume, s.MaxPause, s.Cause).
+				WithDetails(fmt.Sprintf("a freeze takes %s; to shorten it, %s", s.Freeze.Round(100*time.Millisecond), s.Cure)).
+				WithHint(fmt.Sprintf("skep volume update %s -o max_pause=%s  # allows longer freezes", quoted(s.Volume), 3*s.MaxPause)))
+		}
+		if s.Missed {
+			all = append(all, New(VolumeWriteMissed, s.Volume).
+				WithDetails("the node has compared the files since, so make a new backup", "the cause is a fault of the disk, the memory or the kernel").
+				WithHint("skep volume backup "+quoted(s.Volume)))
+		}
+	}
+	return all
+}

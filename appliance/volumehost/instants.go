@@ -1,0 +1,92 @@
+package volumehost
+
+import (
+	"sync"
+	"time"
+
+	"skep/appliance/wire/volumerpc"
+	"skep/exec/treesync"
+	"skep/exec/volumes"
+)
+
+// nextRound is how long after a round the other snapshots of its instant wait for theirs.
+const nextRound = time.Minute
+
+// snapshot is what a round sends of a home.
+type snapshot struct {
+	home volumes.Held
+	note note
+	view *treesync.View
+}
+
+// instants keeps the snapshots of groups until their rounds come, whatever snapshots are taken meanwhile.
+type instants struct {
+	mu sync.Mutex
+	at map[int64]*instant
+}
+
+type instant struct {
+	// waiting has the snapshots by the volume's ID.
+	waiting map[string]*snapshot
+	// rounds counts those that have begun, so that a timer can tell whether another has come.
+	rounds int
+}
+
+func closeAll(snapshots map[string]*snapshot) {
+	for _, s := range snapshots {
+		s.view.Close()
+	}
+}
+
+// keep is called by the first round of a group, which calls sent at its end.
+func (is *instants) keep(at int64, others map[string]*snapshot) {
+	is.mu.Lock()
+	defer is.mu.Unlock()
+	if is.at == nil {
+		is.at = map[int64]*instant{}
+	}
+	is.at[at] = &instant{waiting: others}
+}
+
+// claim returns the snapshot for a later round, which calls sent at its end. It is nil if there is none, as after the
+// mirror was deleted for space.
+func (is *instants) claim(at int64, ref volumerpc.Ref) *snapshot {
+	is.mu.Lock()
+	defer is.mu.Unlock()
+	i := is.at[at]
+	if i == nil {
+		return nil
+	}
+	s := i.waiting[ref.ID]
+	if usable := s != nil && s.home.Epoch == ref.Epoch && s.view.Err() == nil; !usable {
+		return nil
+	}
+	delete(i.waiting, ref.ID)
+	i.rounds++
+	return s
+}
+
+// sent closes the other snapshots of an instant, unless a round for one of them comes soon.
+func (is *instants) sent(at int64) {
+	is.mu.Lock()
+	defer is.mu.Unlock()
+	i := is.at[at]
+	if i == nil || len(i.waiting) == 0 {
+		delete(is.at, at)
+		return
+	}
+	rounds := i.rounds
+	time.AfterFunc(nextRound, func() { closeAll(is.unclaimed(at, rounds)) })
+}
+
+// unclaimed returns the snapshots that still wait, if no further round has begun.
+func (is *instants) unclaimed(at int64, rounds int) map[string]*snapshot {
+	is.mu.Lock()
+	defer is.mu.Unlock()
+	i := is.at[at]
+	if i == nil || i.rounds != rounds {
+		return nil
+	}
+	delete(is.at, at)
+	return i.waiting
+}

@@ -1,0 +1,83 @@
+package volumehost
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/appliance/wire/volumerpc"
+	"skep/exec/treesync"
+	"skep/exec/volumes"
+	"skep/store/errkind"
+)
+
+// Send implements [volumerpc.Node].
+func (h *Host) Send(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, progress volumerpc.Progress) error {
+	o := treesync.SendOptions{Source: fmt.Sprint(r.From, "/", r.ID, "/", r.Epoch), Rate: r.Rate, Progress: progress}
+	switch r.Mode {
+	case volumerpc.Live, volumerpc.Dry:
+		return h.sendLive(ctx, conn, r, o)
+	case volumerpc.Instant:
+		return h.sendInstant(ctx, conn, r, o)
+	case volumerpc.Final:
+		return h.sendFinal(ctx, conn, r, o)
+	default:
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "unknown mode %q", r.Mode)
+	}
+}
+
+// sendLive reads the open home while its tasks write. Without a note, the copy does not count as whole.
+func (h *Host) sendLive(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, o treesync.SendOptions) error {
+	o.Live = true
+	return h.onHome(ctx, r.Ref, volumes.Home, sending, func(ctx context.Context, home volumes.Held) error {
+		err := h.Volumes.Observe(home.Ref)
+		if err == nil {
+			_, err = treesync.Send(ctx, conn, home.Data, o)
+		}
+		return err
+	})
+}
+
+// sendInstant reads a snapshot, and holds no lane meanwhile. It takes one unless that of the round's group is there.
+func (h *Host) sendInstant(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, o treesync.SendOptions) (err error) {
+	s := h.instants.claim(r.At, r.Ref)
+	if s == nil {
+		if s, err = h.snapshotGroup(ctx, r); err != nil {
+			return err
+		}
+	}
+	defer h.instants.sent(s.note.Taken)
+	o.View, o.Note = s.view, s.note.encode()
+	err = s.view.Use(ctx, func(ctx context.Context) error {
+		_, err := treesync.Send(ctx, conn, s.home.Data, o)
+		return err
+	})
+	if errors.Is(err, treesync.ErrNoRoom) {
+		return errkind.Errorf(errdefs.ErrResourceExhausted, "%w", err)
+	}
+	return err
+}
+
+// sendFinal reads a closed home. No task can write any more, so it is consistent.
+func (h *Host) sendFinal(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, o treesync.SendOptions) error {
+	send := func(ctx context.Context) error {
+		return h.onHome(ctx, r.Ref, volumes.Closed, sending, func(ctx context.Context, home volumes.Held) error {
+			// The copy becomes equal to the closed home, so it gets the same lineage.
+			o.Note = note{Epoch: r.Epoch, Taken: time.Now().UnixNano(), Lineage: home.Lineage, Bare: home.LeftEmpty}.encode()
+			_, err := treesync.Send(ctx, conn, home.Data, o)
+			return err
+		})
+	}
+	if _, err := h.Volumes.Find(volumes.Ref(r.Ref), volumes.Closed); err != nil || h.mirrors.get(r.ID) == nil {
+		return send(ctx) // A late request cancels no snapshot.
+	}
+	return h.lanes.run(ctx, r.ID, mirroring, true, func(ctx context.Context) error {
+		o.Mirror = h.mirrors.get(r.ID)
+		h.mirrors.taken.Delete(r.ID) // The round may change it.
+		return send(ctx)
+	})
+}

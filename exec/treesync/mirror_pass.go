@@ -1,0 +1,162 @@
+package treesync
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"skep/exec/fstree"
+)
+
+// pass is one update of a mirror. It uses the plan and the applier of a round, and reads the files directly.
+type pass struct {
+	mirror *Mirror
+	// live says that the writers run.
+	live  bool
+	began time.Time
+	// only is nil if the pass walks the whole tree.
+	only *fstree.Selection
+
+	source       *fstree.Root
+	round        *Round
+	applier      *Applier
+	ours, theirs []byte
+}
+
+// pass brings the mirror up to date. It calls copied with the outcome once it has done with the source.
+func (m *Mirror) pass(ctx context.Context, live bool, copied func(error) error) error {
+	m.whole, m.cost = false, cost{}
+	m.large.check()
+	p := &pass{mirror: m, live: live, began: time.Now(), ours: make([]byte, fstree.SpanSize), theirs: make([]byte, fstree.SpanSize)}
+	defer p.close()
+	err := p.plan(ctx)
+	if errors.Is(err, errLinks) {
+		m.scope.giveUp(err)
+		p.close()
+		err = p.plan(ctx)
+	}
+	m.cost.walking = time.Since(p.began)
+	if err == nil {
+		err = p.apply(ctx)
+	}
+	m.cost.all = time.Since(p.began)
+	if errors.Is(err, errMissed) {
+		m.large.missed()
+	}
+	if err = copied(err); err != nil {
+		return err
+	}
+	if p.only != nil {
+		// The manifest stays. What it says of the files that have changed matches them no more.
+		return awaitTick(m.copy.scratch(""))
+	}
+	m.large.forgetUnseen(p.began)
+	if err = p.round.Remember(); err != nil {
+		return err
+	}
+	return m.scope.walked(p.round)
+}
+
+func (p *pass) close() {
+	if p.round != nil {
+		p.round.Close()
+	}
+	if p.source != nil {
+		p.source.Close()
+	}
+	p.round, p.source = nil, nil
+}
+
+func (p *pass) plan(ctx context.Context) (err error) {
+	m := p.mirror
+	if p.source, err = fstree.OpenRoot(m.dir); err != nil {
+		return err
+	}
+	identity, err := identify(p.source, m.dir)
+	if err == nil {
+		err = m.meet(identity)
+	}
+	if err != nil {
+		return err
+	}
+	if p.only = m.scope.next(m.dir, p.live); p.only != nil {
+		m.large.addDoubted(p.only)
+	}
+	if p.round, err = m.copy.Begin(ReplicaOptions{Source: identity, Live: p.live, Only: p.only, Review: p.review}); err != nil {
+		return err
+	}
+	walker := p.source.WalkOnly(p.only)
+	return p.round.Plan(ctx, func() (*Record, error) {
+		e, err := walker.Next()
+		return &Record{Entry: e}, err
+	})
+}
+
+// review is [ReplicaOptions.Review].
+func (p *pass) review(kind Kind, e, local *fstree.Entry) (Kind, error) {
+	m := p.mirror
+	if p.only == nil {
+		m.scope.passes(e)
+	} else if kind == KindUpdate && p.unchangedSinceWalk(e, local) {
+		kind = KindKeep
+	} else if hasOtherNames := e.Shared || local != nil && local.Shared; hasOtherNames {
+		return kind, errLinks
+	} else {
+		delete(m.scope.settled, e.Path)
+	}
+	m.large.see(kind, e, p.began, p.live)
+	return kind, nil
+}
+
+// unchangedSinceWalk stands in for the manifest, which is too long to be read in a freeze.
+func (p *pass) unchangedSinceWalk(e, local *fstree.Entry) bool {
+	s := &p.mirror.scope
+	looksSame := !e.IsDir() && alike(e, local) && e.Mtime == local.Mtime
+	if !looksSame || p.mirror.large.lacksStamp(e.Path) {
+		return false
+	}
+	// Below a directory that was renamed, an old file may have taken the place of another.
+	settledInWalk := !p.only.Covers(e.Path) && p.source.SettledAt(e, s.began)
+	return settledInWalk || s.settled[e.Path] == e.Stamp
+}
+
+func (p *pass) apply(ctx context.Context) (err error) {
+	m := p.mirror
+	times := int64(1)
+	if m.reflink {
+		times = 0
+	}
+	if err = p.round.CheckRoom(times); err != nil {
+		return err
+	}
+	if p.applier, err = NewApplier(string(m.copy), Hasher{}); err != nil {
+		return err
+	}
+	defer p.applier.Close()
+	p.applier.Before = m.views.beforeStep
+	fetch := func(step *Record, to Sink) (*Record, error) { return p.fetch(ctx, step, to) }
+	return p.round.Apply(ctx, fetch, p.applier)
+}
+
+func (p *pass) fetch(ctx context.Context, step *Record, to Sink) (*Record, error) {
+	from, err := openSource(p.source, step.Entry)
+	if from == nil {
+		return nil, err
+	}
+	defer from.Close()
+	done := &Record{Kind: step.Kind, Entry: from.Entry}
+	if err = to.Put(done); err != nil {
+		return nil, err
+	}
+	c := &fileCopy{pass: p, from: from, to: p.applier.Node(), large: p.mirror.large.of(from.Entry, p.began, p.live)}
+	if done.Flag, err = c.run(ctx, p.applier.SizeBefore); err != nil {
+		return nil, err
+	}
+	if !p.live {
+		return done, checkStill(from)
+	}
+	if done.Flag && p.only != nil {
+		p.mirror.scope.settled[from.Path] = from.Stamp
+	}
+	return done, nil
+}
