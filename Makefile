@@ -4,6 +4,9 @@ COMMIT ?= $(shell git describe --always --dirty --exclude='*' 2>/dev/null || ech
 export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL SHORT WITH KERNEL
 # With one set of flags all targets share what is compiled. The programs are linked without DWARF anyway.
 export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
+# The command line spends its time waiting for nodes, so inlining there only makes the binary larger.
+NOT_INLINED = skep/admin/cli github.com/docker/cli/cli/command go.opentelemetry.io/otel/sdk github.com/gogo/protobuf github.com/russross/blackfriday
+GOFLAGS += $(foreach p,$(NOT_INLINED),'-gcflags=$(p)/...=-l -dwarf=false')
 
 .PHONY: help ci nightly build clients image packages install demo check test test-nodes test-race test-image test-clients test-volumes test-sites test-migrate test-projects test-upgrades test-declarative test-tools walk walk-sim compare soak chaos bench reference lint fuzz
 

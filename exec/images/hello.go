@@ -36,7 +36,7 @@ func (s *Store) MakeHello(ctx context.Context, named reference.Named) (catalog.R
 		return catalog.Record{}, fmt.Errorf("make %s: %w", HelloName, err)
 	}
 	lease.Hold(layer.Digest)
-	config, err := json.Marshal(HelloConfig(binary, layer.Digest))
+	config, err := json.Marshal(HelloConfig(layer.Digest))
 	if err != nil {
 		return catalog.Record{}, err
 	}

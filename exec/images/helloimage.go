@@ -3,10 +3,10 @@ package images
 import (
 	"archive/tar"
 	"context"
-	"debug/buildinfo"
 	"io"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"time"
 
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
@@ -21,9 +21,9 @@ import (
 const HelloName = "docker.io/skep/hello"
 
 // HelloConfig returns the config of the image whose layer has this diffID.
-func HelloConfig(binary string, diffID digest.Digest) dockerspec.DockerOCIImage {
+func HelloConfig(diffID digest.Digest) dockerspec.DockerOCIImage {
 	var created *time.Time
-	if info, err := buildinfo.ReadFile(binary); err == nil {
+	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, kv := range info.Settings {
 			if t, err := time.Parse(time.RFC3339, kv.Value); kv.Key == "vcs.time" && err == nil {
 				created = &t
