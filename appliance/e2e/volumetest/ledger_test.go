@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,6 +40,17 @@ func (l *ledger) write(to io.Writer, from io.Reader, request string) {
 		l.mu.Lock()
 		l.acked[n] = time.Now()
 		l.mu.Unlock()
+	}
+}
+
+// writeThrough is write with a client program on a machine.
+func (l *ledger) writeThrough(on *nodetest.Node, client *exec.Cmd, request string) {
+	in, _ := client.StdinPipe() // without a pipe, Start fails too
+	out, _ := client.StdoutPipe()
+	if on.DoInNetwork(client.Start) == nil {
+		l.write(in, out, request)
+		_ = in.Close()
+		_ = client.Wait()
 	}
 }
 

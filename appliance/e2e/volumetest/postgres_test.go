@@ -84,14 +84,7 @@ func (d *database) load() (stop func()) {
 // writeRecords runs the ledger's writer with a statement that returns the record's number.
 func (d *database) writeRecords(statement string) (stop func()) {
 	return repeat(d.tb, reconnect, func(ctx context.Context) {
-		cmd := d.command(ctx, "psql", "-XAtq", "-v", "ON_ERROR_STOP=1")
-		in, _ := cmd.StdinPipe() // without a pipe, Start fails too
-		out, _ := cmd.StdoutPipe()
-		if d.outside.DoInNetwork(cmd.Start) == nil {
-			d.write(in, out, statement) // psql prints it after the commit
-			_ = in.Close()
-			_ = cmd.Wait()
-		}
+		d.writeThrough(d.outside, d.command(ctx, "psql", "-XAtq", "-v", "ON_ERROR_STOP=1"), statement) // psql prints it after the commit
 	})
 }
 

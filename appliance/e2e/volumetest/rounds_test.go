@@ -1,6 +1,7 @@
 package volumetest
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -26,20 +27,24 @@ func (r rounds) longestFreeze() time.Duration { return slices.Max(append(r.freez
 func (r *rig) watchRounds(volume, service string, count int) (seen rounds) {
 	r.tb.Helper()
 	const nearMaxPause, patience = 9500 * time.Millisecond, 5 * time.Minute
+	// A freeze that does not take at once is tried again after a brief thaw, and counts as one.
+	const poll, briefThaw = 2 * time.Millisecond, 30 * time.Millisecond
 	home := r.node(r.volumes()[volume].Home)
 	task := r.task(home, service)
-	var since time.Time
+	var since, until time.Time
 	var failed atomic.Int64
 	var blind error
-	stop := repeat(r.tb, 2*time.Millisecond, func(context.Context) {
+	stop := repeat(r.tb, poll, func(context.Context) {
 		switch frozen, err := home.Frozen(task); {
 		case err != nil:
 			blind = err
-		case frozen && since.IsZero():
-			since = time.Now()
-		case !frozen && !since.IsZero():
-			seen.freezes = append(seen.freezes, time.Since(since).Round(time.Millisecond))
-			if time.Since(since) > nearMaxPause {
+		case frozen:
+			until = time.Now()
+			since = cmp.Or(since, until)
+		case !since.IsZero() && time.Since(until) > briefThaw:
+			length := until.Sub(since) + poll
+			seen.freezes = append(seen.freezes, length.Round(time.Millisecond))
+			if length > nearMaxPause {
 				failed.Add(1)
 			}
 			since = time.Time{}

@@ -3,22 +3,14 @@ package pagetest
 import (
 	"archive/tar"
 	"bytes"
-	"io"
 	"io/fs"
 	"maps"
-	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"testing"
 
-	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
-	"github.com/google/go-containerregistry/pkg/v1/mutate"
-	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
-	"skep/appliance/e2e/nodetest"
 	"skep/store/needs"
 )
 
@@ -60,40 +52,19 @@ func PostgresDir(tb testing.TB) string {
 // version its name has. With a command, the image runs that in a shell in place of the server.
 func PostgresArchive(tb testing.TB, image, command string) string {
 	tb.Helper()
-	files := postgresLayer(tb)
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files)), nil },
-		tarball.WithCompressionLevel(0))
-	must(tb, err)
-	img, err := mutate.AppendLayers(nodetest.Busybox(tb), layer)
-	must(tb, err)
 	config := v1.Config{User: "postgres", Cmd: []string{"sh", "-ec", command}, Env: []string{"PATH=/bin:" + PostgresDir(tb) + "/bin", "PGDATA=" + dataDir}}
 	if command == "" {
 		config.Cmd[2], config.StopSignal, config.Volumes = entrypoint, "SIGINT", map[string]struct{}{dataDir: {}}
 	}
-	img, err = mutate.Config(img, config)
-	must(tb, err)
-	tag, err := name.NewTag(image)
-	must(tb, err)
-	path := filepath.Join(tb.TempDir(), "postgres.tar")
-	must(tb, tarball.WriteToFile(path, tag, img))
-	return path
+	return writeArchive(tb, image, postgresLayer(tb), config)
 }
 
 func postgresLayer(tb testing.TB) []byte {
 	tb.Helper()
 	var buf bytes.Buffer
 	w := tar.NewWriter(&buf)
-	add := func(path string, data []byte) {
-		must(tb, w.WriteHeader(&tar.Header{Name: path[1:], Mode: 0o755, Size: int64(len(data))}))
-		_, err := w.Write(data)
-		must(tb, err)
-	}
-	for _, path := range postgresFiles(tb) {
-		data, err := os.ReadFile(path)
-		must(tb, err)
-		add(path, data)
-	}
-	add("/etc/passwd", []byte("root:x:0:0::/:/bin/sh\npostgres:x:999:999::/tmp:/bin/sh\n"))
+	addFiles(tb, w, postgresFiles(tb))
+	addFile(tb, w, "/etc/passwd", []byte("root:x:0:0::/:/bin/sh\npostgres:x:999:999::/tmp:/bin/sh\n"))
 	for _, h := range []*tar.Header{{Name: dataDir[1:], Mode: 0o700, Uid: 999, Gid: 999}, {Name: "usr/share/zoneinfo", Mode: 0o755}} {
 		h.Typeflag = tar.TypeDir
 		must(tb, w.WriteHeader(h))
@@ -107,10 +78,7 @@ func postgresFiles(tb testing.TB) []string {
 	tb.Helper()
 	dir, files := PostgresDir(tb), map[string]bool{}
 	for _, program := range []string{"bin/postgres", "bin/initdb", "bin/psql", "bin/pg_dump", "bin/pg_amcheck", "lib/plpgsql.so", "lib/dict_snowball.so", "lib/amcheck.so"} {
-		path := filepath.Join(dir, program)
-		libraries, err := exec.Command("ldd", path).Output()
-		must(tb, err)
-		for _, file := range append(regexp.MustCompile(`/\S+`).FindAllString(string(libraries), -1), path) {
+		for _, file := range withLibraries(tb, filepath.Join(dir, program)) {
 			files[file] = true
 		}
 	}
