@@ -63,5 +63,13 @@ func planRestore(snap *store.Snapshot, self *object.Node, index uint64, now time
 		n.StateSince = now.UnixNano()
 		tx.Update(n)
 	}
+	for v := range snap.Volumes.All() {
+		// That ID is now this machine's, which has none of the writes that the failover left behind.
+		if v.FailedOver != nil && v.FailedOver.From == self.ID {
+			v = object.Copy(v)
+			v.FailedOver = nil
+			tx.Update(v)
+		}
+	}
 	return tx
 }
