@@ -30,6 +30,7 @@ func (n *node) newAPI() (*engine.API, error) {
 		VolumeBackups:    n.volumeBackups,
 		VolumePieces:     n.volumePieces,
 		DiscardPiece:     n.discardPiece,
+		PreparePiece:     n.preparePiece,
 		VolumeFiles:      &fileaccess.Files{Volumes: n.volumes},
 		Networks:         n.network.Plane,
 		LocalNetworks:    n.network.Own,

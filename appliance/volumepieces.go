@@ -18,3 +18,7 @@ func (n *node) volumePieces(ctx context.Context, id string, m volumeapi.Measured
 func (n *node) discardPiece(ctx context.Context, id, key string) error {
 	return volumerpc.NewClient(n.membership.Connect).Discard(ctx, id, key)
 }
+
+func (n *node) preparePiece(ctx context.Context, id, key, cloneID, cloneName string) (string, error) {
+	return volumerpc.NewClient(n.membership.Connect).Prepare(ctx, id, key, volumerpc.Ref{ID: cloneID, Name: cloneName})
+}

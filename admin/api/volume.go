@@ -66,9 +66,9 @@ type Volume struct {
 type VolumeCopy struct {
 	Node string
 	Up   bool
-	// Taken is the instant that it shows. It is zero while the copy is not whole.
+	// Taken is the instant from which a promotion would go on, with the volume's group. It is zero while the copy is not whole.
 	Taken time.Time `json:",omitzero"`
-	// Size and Files are those of that instant, if Measured is set.
+	// Size and Files are those of its last round, if Measured is set.
 	Size, Files int64 `json:",omitzero"`
 	Measured    bool  `json:",omitzero"`
 	// Standby is set if it is kept up to date.

@@ -68,3 +68,9 @@ type VolumeHolders struct {
 	// Unheard are the IDs of the nodes that have not answered.
 	Unheard []string `json:",omitzero"`
 }
+
+// CloneRequest asks for a new volume with a copy of an earlier state, or of data that was set aside.
+type CloneRequest struct {
+	// Name is that of the new volume.
+	Name string
+}

@@ -53,6 +53,8 @@ type Config struct {
 	VolumePieces volumeapi.ListPieces
 	// DiscardPiece deletes one of those. It may be nil if VolumePieces is.
 	DiscardPiece volumeapi.DiscardPiece
+	// PreparePiece builds one of those. It may be nil if VolumePieces is.
+	PreparePiece volumeapi.PreparePiece
 	// VolumeFiles are the files of Volumes. It may be nil.
 	VolumeFiles volumeapi.Files
 	// LocalNetworks changes those of Networks that are not the swarm's.
@@ -148,6 +150,7 @@ func New(c Config) (*API, error) {
 	a.parts.guard = &hostaccess.Guard{Router: a.Router, Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Networks: c.Networks, Volumes: c.Volumes}
 	a.parts.swarmVolumes = &volumeapi.API{
 		Router: a.Router, State: a.State, Nodes: a.Nodes, Local: c.Volumes, Backups: c.VolumeBackups, Pieces: c.VolumePieces, Discard: c.DiscardPiece,
+		Prepare:    c.PreparePiece,
 		ChooseHome: c.ChooseHome,
 	}
 	a.addSkep(&c)

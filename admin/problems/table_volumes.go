@@ -84,7 +84,7 @@ var volumeGroups = []group{
 		{
 			Kind: VolumeShrinks, Severity: Critical, Subject: OfVolume,
 			Sentence: "volume {} has lost most of its files %s, and %s still has them",
-			Meaning:  "The volume has [lost most of its files or bytes](volume-options.md#files-that-vanish), and a node still has them.",
+			Meaning:  "The volume has [become empty](volume-options.md#files-that-vanish), and a node still has its files.",
 		},
 		{
 			Kind: VolumeTwoWriters, Severity: Warning, Subject: OfVolume,

@@ -8,7 +8,7 @@ import (
 	"skep/admin/api"
 )
 
-// Loss is a snapshot of a volume from before most of its files were deleted. A standby copy follows every deletion,
+// Loss is a snapshot of a volume from before all of its files were deleted. A standby copy follows every deletion,
 // so it would not protect against a mistaken rm. The node with the copy therefore keeps the earlier state, until a
 // user promotes or discards it.
 type Loss struct {

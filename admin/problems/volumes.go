@@ -162,7 +162,7 @@ func unmovable(f Facts, v *api.Volume) Problem {
 		WithHint(fmt.Sprintf("skep volume move %s %s  # leaves it where it is, and ends this notice", v.Name, quoted(v.Home)))
 }
 
-// standbys finds standby copies that are missing or old. A first round that is under way is no problem.
+// standbys finds standby copies that are missing, old or failing. A first round that is under way is no problem.
 func standbys(f Facts, v *api.Volume) []Problem {
 	if i := slices.IndexFunc(v.Copies, func(c api.VolumeCopy) bool { return c.Shrinks && !c.Taken.IsZero() }); i >= 0 {
 		c := v.Copies[i]
@@ -198,7 +198,7 @@ func faultOf(f Facts, v *api.Volume, c api.VolumeCopy) string {
 		return "cannot be used, because that node is down"
 	case c.Taken.IsZero() && c.Error != "":
 		return "is not whole"
-	case !c.Taken.IsZero() && f.Now.Sub(c.Taken) > 3*v.Every+copyGrace:
+	case c.Error != "", !c.Taken.IsZero() && f.Now.Sub(c.Taken) > 3*v.Every+copyGrace:
 		return "is " + api.Age(f.Now, c.Taken) + " old"
 	}
 	return ""

@@ -57,6 +57,7 @@ func TestFind_VolumesHaveOneProblemForEachCause(t *testing.T) {
 		{func(v *volume) { v.Error, v.Doubt = "wrk2 has more", "behind" }, "is not its newest data: wrk2 has more", "skep volume promote pg"},
 		{func(v *volume) { v.Error, v.Doubt = "it is empty", "emptied" }, "shrink=allow", "skep volume promote pg"},
 		{func(v *volume) { v.Home, v.Error = "", "wrk2 has some" }, "is not started empty", "skep volume promote pg"},
+		{func(v *volume) { v.Copies[0].Error = "no room" }, "no room", "skep volume ls"},
 		{func(v *volume) { v.Copies[0].Shrinks = true }, "has lost most of its files on wrk1", "skep volume promote pg"},
 		{func(v *volume) { v.Deposed = "wrk3" }, "switch it off", "skep node inspect"},
 		{func(v *volume) { v.MoveError = "no room" }, "failed: no room", "skep volume move pg wrk1"},

@@ -18,11 +18,12 @@ import (
 // A standby copy repeats every change of the volume, including accidental deletions, so it keeps earlier states to
 // which a user can return. Each round of copying adds one. A state is identified by its instant, the time of its
 // snapshot in Unix nanoseconds (Taken). treesync stores the states as differences from the copy, retention.go chooses
-// which are kept, and loss.go pins the state before a large loss, so that nothing here deletes it.
+// which are kept, and loss.go pins the state before a loss, so that nothing here deletes it.
 //
 // This file lists the states, deletes them when they age or the disk fills up, and turns one into a local volume.
 
-// earlier is an earlier state. It is stored as differences from of, which is a copy or a volume that was set aside.
+// earlier is an earlier state. It is stored as differences from of, which is a copy, a volume that was set aside,
+// or the tree of a past (past.go).
 type earlier struct {
 	treesync.Earlier
 	note
@@ -32,7 +33,7 @@ type earlier struct {
 
 func (e earlier) key() string { return volumes.EarlierKey(e.of.ID, e.Taken) }
 
-func (e earlier) moment() moment { return moment{taken: e.Taken, lasting: e.Contents.Lasting} }
+func (e earlier) moment() moment { return moment{taken: e.Taken, totals: e.Contents.Totals} }
 
 func decodeStates(of volumes.Held, chain []treesync.Earlier) (states []earlier) {
 	for _, e := range chain {
@@ -55,6 +56,9 @@ func (h *Host) histories() (dirs []volumes.Held) {
 		if treesync.ReplicaDir(dir.Data).KeepsEarlier() {
 			dirs = append(dirs, dir)
 		}
+	}
+	for _, p := range h.Volumes.Pasts() {
+		dirs = append(dirs, treeOf(p))
 	}
 	return dirs
 }
@@ -93,6 +97,9 @@ func (h *Host) thin(ctx context.Context, held volumes.Held) error {
 	listed := h.listed.Load()
 	isChoosing := listed != nil && time.Since(*listed) < timeToChoose
 	wanted := h.keptByOtherVolumes(held)
+	if b := h.bases.of(held.ID); b != nil {
+		wanted[b.since] = true
+	}
 	return dropStates(ctx, held, func(states []earlier) []int64 {
 		instants := slices.DeleteFunc(surplus(moments(states), held.Taken), func(taken int64) bool { return wanted[taken] })
 		if isChoosing {
@@ -135,7 +142,7 @@ func moments(states []earlier) (all []moment) {
 	return all
 }
 
-// dropStates deletes the states whose instants choose returns, except the one before a large loss.
+// dropStates deletes the states whose instants choose returns, except the one before a loss.
 func dropStates(ctx context.Context, dir volumes.Held, choose func([]earlier) []int64) error {
 	return treesync.ReplicaDir(dir.Data).Thin(ctx, func(chain []treesync.Earlier) (notes [][]byte) {
 		states := decodeStates(dir, chain)
@@ -150,9 +157,11 @@ func dropStates(ctx context.Context, dir volumes.Held, choose func([]earlier) []
 	})
 }
 
-// spareStates returns the earlier states that may be deleted to free space, the oldest first. With keepLatest it
+// spareStates returns the bases, pasts and earlier states that may be deleted to free space, in that order and the
+// oldest state first. With keepLatest it
 // leaves out the latest state of each copy, which the promotion of a group of volumes may need for a common instant.
 func (h *Host) spareStates(keepLatest bool) (all []spare) {
+	all = append(h.spareBases(), h.sparePasts()...)
 	var states []earlier
 	for _, dir := range h.histories() {
 		own := statesOf(dir)
@@ -172,50 +181,51 @@ func (h *Host) spareStates(keepLatest bool) (all []spare) {
 	return all
 }
 
-// dropOldestState deletes the oldest state that nobody is working on, and reports whether there was one.
-func (h *Host) dropOldestState(ctx context.Context) bool {
-	for _, s := range h.spareStates(false) {
-		if s.drop(ctx) == nil && !exists(s.dir) {
-			return true
-		}
-	}
-	return false
+// dropOldestState deletes the first of [Host.spareStates] that nobody is working on, and reports whether there was one.
+func (h *Host) dropOldestState(ctx context.Context) bool { return dropOne(ctx, h.spareStates(false)) }
+
+func dropOne(ctx context.Context, spares []spare) bool {
+	return slices.ContainsFunc(spares, func(s spare) bool { return s.drop(ctx) == nil && !exists(s.dir) })
 }
 
-// setStateAside turns an earlier state into a local volume, unless it is one already. If the disk is full,
-// it deletes other earlier states to make room. No round may run on e.of meanwhile.
-func (h *Host) setStateAside(ctx context.Context, e earlier, beforeLoss bool) error {
-	if _, done := h.asideWith(e.key()); done {
-		return nil
-	}
-	state := volumes.Held{Ref: volumes.Ref{ID: e.of.ID, Name: e.of.Name, Epoch: e.Epoch}, Taken: e.Taken, Lineage: e.Lineage}
-	restore := func() error {
-		// The states of this directory are locked meanwhile, so only those of others can be deleted for space.
-		room := treesync.ReplicaRoom{Dir: h.Volumes.Dir(), GiveWay: func() bool { return h.dropOldestState(ctx) }}
-		return h.Volumes.AddEarlier(state, beforeLoss, func(data string) error {
-			return treesync.ReplicaDir(e.of.Data).Restore(ctx, e.Note, data, treesync.RestoreOptions{Room: room, Take: beforeLoss})
-		})
-	}
-	err := restore()
-	if errors.Is(err, treesync.ErrNoRoom) && len(statesOf(e.of)) > 1 {
-		// Deleting the states of other directories was not enough. This directory is unlocked now, so we
-		// delete its other states too, except a pinned one, and try once more.
-		err = dropStates(ctx, e.of, func(states []earlier) (others []int64) {
-			for _, other := range states {
-				if other.Taken != e.Taken {
-					others = append(others, other.Taken)
-				}
-			}
-			return others
-		})
-		if err == nil {
-			err = restore()
-		}
-	}
+// roomForUser guards the disk while data is built that a user has asked for. Only bases give way: if the data does not
+// fit in the end, the user must still have all states to choose from.
+func (h *Host) roomForUser(ctx context.Context) treesync.ReplicaRoom {
+	return treesync.ReplicaRoom{Dir: h.Volumes.Dir(), GiveWay: func() bool { return dropOne(ctx, h.spareBases()) }}
+}
+
+// asAside returns the identity of the state as a volume that was set aside.
+func (e earlier) asAside() volumes.Held {
+	return volumes.Held{Ref: volumes.Ref{ID: e.of.ID, Name: e.of.Name, Epoch: e.Epoch}, Taken: e.Taken, Lineage: e.Lineage}
+}
+
+// build makes a local volume with the identity as from an earlier state. No round may run on e.of meanwhile.
+func (h *Host) build(ctx context.Context, e earlier, as volumes.Held, o treesync.RestoreOptions) error {
+	err := h.Volumes.AddEarlier(as, o.Take, func(data string) error { return treesync.ReplicaDir(e.of.Data).Restore(ctx, e.Note, data, o) })
 	if err != nil {
 		return fmt.Errorf("restore an earlier state of volume %s: %w", e.of.Name, err)
 	}
 	return nil
+}
+
+// setStateAside turns an earlier state into a local volume, unless it is one already. Tasks may be waiting, so if the
+// disk is full, it deletes other earlier states to make room. No round may run on e.of meanwhile.
+func (h *Host) setStateAside(ctx context.Context, e earlier, beforeLoss bool) error {
+	if _, done := h.asideWith(e.key()); done {
+		return nil
+	}
+	giveWay := func() bool {
+		return dropOne(ctx, slices.DeleteFunc(h.spareStates(false), func(s spare) bool { return s.dir == e.Dir() || s.dir == e.of.Data }))
+	}
+	o := treesync.RestoreOptions{Room: treesync.ReplicaRoom{Dir: h.Volumes.Dir(), GiveWay: giveWay}, Take: beforeLoss}
+	err := h.build(ctx, e, e.asAside(), o)
+	if !errors.Is(err, treesync.ErrNoRoom) || !giveWay() {
+		return err
+	}
+	// The other states of this directory were locked meanwhile, and can only go now.
+	for giveWay() {
+	}
+	return h.build(ctx, e, e.asAside(), o)
 }
 
 // asideWith returns the directory on this node that has the given key, if there is one.

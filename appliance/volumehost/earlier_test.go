@@ -1,12 +1,17 @@
 package volumehost_test
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
+
+	"github.com/containerd/errdefs"
 
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/treesync"
@@ -147,7 +152,7 @@ func TestEarlierStates_OfAStandbyThatIsSetAsideEndOnlyByAWrite(t *testing.T) {
 	}
 }
 
-func TestLargeLoss_IsCarriedAndTheStateBeforeOutlivesTheCopy(t *testing.T) {
+func TestEmptying_IsCarriedAndTheStateBeforeOutlivesTheCopy(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *volumerpc.Client){
 		"the standby ends": func(t *testing.T, c *volumerpc.Client) {
 			t.Helper()
@@ -172,16 +177,19 @@ func TestLargeLoss_IsCarriedAndTheStateBeforeOutlivesTheCopy(t *testing.T) {
 					must(t, copyTo(t, c, volumerpc.Instant))
 				}
 			}
-			a.put(t, "after")
+			a.remove(t, "f")
 			end(t, c)
 			b.restart(t, b.Dir())
-			losses := b.host.Losses()
+			if reported, held := len(b.host.Losses()), len(b.Held()); reported != held {
+				t.Errorf("the node has %d directories of the volume, and reports %d losses", held, reported)
+			}
+			losses := b.BeforeLoss()
 			if len(losses) != 1 {
 				t.Fatalf("the node keeps %+v", losses)
 			}
-			b.has(t, losses[0].Local, "invoice-0", "rows")
-			b.has(t, losses[0].Local, "invoice-9", "rows")
-			b.has(t, losses[0].Local, "f", "first")
+			b.has(t, losses[0].Volume, "invoice-0", "rows")
+			b.has(t, losses[0].Volume, "invoice-9", "rows")
+			b.has(t, losses[0].Volume, "f", "first")
 			if must(t, c.Discard(t.Context(), "b", losses[0].Key)); len(b.host.Losses())+len(b.Diverged()) > 0 {
 				t.Errorf("after it was discarded, the node has %v", b.Diverged())
 			}
@@ -189,7 +197,7 @@ func TestLargeLoss_IsCarriedAndTheStateBeforeOutlivesTheCopy(t *testing.T) {
 	}
 }
 
-func TestLargeLoss_IsNoneForTemporaryFilesOrIfItIsAllowed(t *testing.T) {
+func TestEmptying_IsNoLossForTemporaryFilesOrIfItIsAllowed(t *testing.T) {
 	for pattern, mayShrink := range map[string]bool{"db-%d.lock": false, "job-%d": true} {
 		t.Run(pattern, func(t *testing.T) {
 			c, a, b := pair(t)
@@ -206,4 +214,80 @@ func TestLargeLoss_IsNoneForTemporaryFilesOrIfItIsAllowed(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLargeLoss_IsNotReportedAndItsStatesOutlastAFailover(t *testing.T) {
+	c, a, b := pair(t)
+	ctx := t.Context()
+	a.create(t, "log-%d", 10)
+	must(t, copyTo(t, c, volumerpc.Instant))
+	a.remove(t, "log-*")
+	must(t, copyTo(t, c, volumerpc.Instant))
+	b.host.AwaitBase("id1")
+	must(t, c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy}))
+	b.put(t, "AFTER")
+	b.restart(t, b.Dir())
+	states := piecesOnB(t, c, rules.Earlier)
+	if len(states) != 2 || len(b.host.Losses())+len(b.Diverged()) > 0 {
+		t.Fatalf("the node has the states %+v, and has set aside %v", states, b.Diverged())
+	}
+
+	clone := volumerpc.Ref{ID: "id2", Name: "before", Epoch: 1}
+	key, err := c.Prepare(ctx, "b", states[0].Key, clone)
+	must(t, err, c.Activate(ctx, "b", clone, volumerpc.Source{Origin: object.OriginKept, Key: key}))
+	b.has(t, "before", "log-9", "rows")
+	b.has(t, "before", "f", "first")
+	b.has(t, "pg", "f", "AFTER")
+
+	must(t, c.Activate(ctx, "b", at(3), volumerpc.Source{Origin: object.OriginKept, Key: states[1].Key}))
+	b.has(t, "pg", "f", "first")
+	must(t, c.Drop(ctx, "b", at(3), volumerpc.Home))
+	if left := b.Pasts(); len(left) > 0 {
+		t.Errorf("a volume that is removed leaves %v", left)
+	}
+}
+
+func TestPrepare_LeavesNothingThatADiscardCouldSpoil(t *testing.T) {
+	c, b, aside, states := standbyAside(t)
+	ctx, source := t.Context(), piecesOnB(t, c, rules.Aside)[0].Key
+	clone := volumerpc.Ref{ID: "id2", Name: "before", Epoch: 1}
+	writer := &volumes.Visit{Container: "plain", Runs: true, Writes: map[string]bool{aside: true}}
+	must(t, b.Enter(ctx, writer))
+	for _, as := range []volumerpc.Ref{{}, clone} {
+		if _, err := c.Prepare(ctx, "b", source, as); !errdefs.IsConflict(err) {
+			t.Errorf("for %+v, while a container has the data: %v", as, err)
+		}
+	}
+	b.Leave(writer)
+	b.Release(aside, writer.Container)
+	key, err := c.Prepare(ctx, "b", source, clone)
+	must(t, err, c.Activate(ctx, "b", clone, volumerpc.Source{Origin: object.OriginKept, Key: key}))
+
+	key, err = c.Prepare(ctx, "b", states[0].Key, volumerpc.Ref{})
+	must(t, err, c.Discard(ctx, "b", source))
+	if err = c.Discard(ctx, "b", key); !errdefs.IsConflict(err) {
+		t.Errorf("discarding what is prepared: %v", err)
+	}
+	must(t, c.Activate(ctx, "b", at(3), volumerpc.Source{Origin: object.OriginKept, Key: key}))
+	b.has(t, "pg", "f", "first")
+	b.has(t, "before", "f", "fourth")
+}
+
+func TestRound_ThatHangsEndsAndTheNextSucceeds(t *testing.T) {
+	c, a, _ := pair(t)
+	var hangs atomic.Bool
+	hangs.Store(true)
+	a.freeze = func(ctx context.Context) error {
+		if hangs.Load() {
+			<-ctx.Done()
+		}
+		return ctx.Err()
+	}
+	r := round(1, "a", "b", volumerpc.Instant)
+	r.MaxIdle = time.Second
+	if _, err := c.Copy(t.Context(), r, nil); err == nil || !strings.Contains(err.Error(), "no progress") {
+		t.Fatalf("the round ends with %v", err)
+	}
+	hangs.Store(false)
+	must(t, copyTo(t, c, volumerpc.Instant))
 }

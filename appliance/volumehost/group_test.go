@@ -78,9 +78,9 @@ func loseOneOfAGroup(t *testing.T, logGoesFirst bool) {
 	}
 	a.create(t, "table%d", 20)
 	rounds("1111", "2222", "good")
-	a.remove(t, "table1?") // the beginning of the deletion is no large loss yet
+	a.remove(t, "table1?") // the beginning of the deletion is no loss yet
 	rounds("3333", "4444", "5555")
-	a.remove(t, "table*")
+	a.remove(t, "*")
 	rounds("6666", "7777", "8888")
 
 	before := b.BeforeLoss()

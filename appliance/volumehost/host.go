@@ -54,6 +54,9 @@ type Host struct {
 	instants  instants
 	sizes     sizes
 	scratches scratches
+	bases     baseBuilds
+	// prepared has when each piece was prepared for a promotion that has not arrived yet, by its key.
+	prepared sync.Map
 	// listed is when a user last asked for all data.
 	listed atomic.Pointer[time.Time]
 }
@@ -68,6 +71,9 @@ func (h *Host) Stop() {
 	for _, held := range h.Volumes.Held() {
 		h.lanes.cancel(held.ID, mirroring, errSuperseded)                                    // at once, however long a backup takes to end
 		_ = h.alone(ctx, held.ID, []lane{backingUp, mirroring}, func() error { return nil }) // else the next start thaws them
+	}
+	for _, held := range h.Volumes.Held() {
+		h.bases.stop(ctx, held.ID)
 	}
 }
 
@@ -84,7 +90,7 @@ func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, from volumerpc.Sou
 	return h.alone(ctx, ref.ID, []lane{backingUp, mirroring, sending, receiving, unpacking}, func() error {
 		// A copy that becomes the home must first finish its interrupted round. With any other origin the
 		// copy only makes way, and its failure must not prevent the activation.
-		// A home has no earlier states, so the one before a large loss must stand on its own by then.
+		// The state from before the volume became empty must stand on its own by then.
 		err := h.settle(ref.ID)
 		if err == nil {
 			err = h.rescue(ctx, ref.ID)
@@ -94,7 +100,10 @@ func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, from volumerpc.Sou
 				return err
 			}
 			source.LeftEmpty = h.copyIsBare(ref.ID)
+			h.keepPast(ctx, ref)
 		}
+		h.bases.end(ref.ID, 0)
+		defer h.prepared.Delete(from.Key)
 		if from.Origin == object.OriginKept {
 			if err = h.prepareForPromotion(ctx, ref, from.Key); err != nil {
 				return err
@@ -167,12 +176,17 @@ func (h *Host) Drop(ctx context.Context, r volumerpc.Ref, role volumerpc.Role) e
 	ref := volumes.Ref(r)
 	return h.changeRole(ctx, ref, volumes.Role(role), func() error {
 		if held, err := h.Volumes.Find(ref, volumes.Copy); err == nil && role == volumerpc.Copy && readLoss(held).Pinned != 0 {
-			// The state before a large loss outlives its copy. If it cannot do so alone, both stay.
+			// The state before a loss outlives its copy. If it cannot do so alone, both stay.
 			if err = h.settle(ref.ID); err != nil {
 				return err
 			}
 			if h.rescue(ctx, ref.ID) != nil {
 				return h.Volumes.SetAside(ref, volumes.Copy)
+			}
+		}
+		if held, err := h.Volumes.Find(ref, volumes.Role(role)); err == nil && held.Role != volumes.Unpacked {
+			if err = h.dropPasts(ref.ID); err != nil {
+				return err
 			}
 		}
 		return h.Volumes.Drop(ref, volumes.Role(role))
@@ -190,5 +204,8 @@ func (h *Host) changeRole(ctx context.Context, ref volumes.Ref, role volumes.Rol
 	if role == volumes.Unpacked {
 		concerned = []lane{unpacking}
 	}
-	return h.alone(ctx, ref.ID, concerned, change)
+	return h.alone(ctx, ref.ID, concerned, func() error {
+		h.bases.end(ref.ID, 0)
+		return change()
+	})
 }

@@ -33,6 +33,9 @@ func (h *Host) List(ctx context.Context, confirms bool) (volumerpc.Inventory, er
 	if len(h.histories()) > 0 {
 		h.watchMirrors(ctx) // an earlier process may have kept them
 		inventory.Free += h.sizes.spare.Load()
+		if h.sizes.statesDue(time.Now()) {
+			go h.tendSpares(context.WithoutCancel(ctx)) // ends when it has walked them
+		}
 	}
 	var measurable []volumes.Held
 	for _, held := range h.Volumes.Present() {
@@ -80,7 +83,6 @@ func (h *Host) describe(held volumes.Held) volumerpc.Held {
 // tend measures directories, one at a time, and deletes their mirrors if those are no longer used.
 func (h *Host) tend(ctx context.Context, dirs []volumes.Held) {
 	defer h.sizes.end()
-	h.measureStates(ctx)
 	for _, held := range dirs {
 		size, err := treesync.Measure(ctx, held.Data)
 		if err != nil {
@@ -97,8 +99,11 @@ func (h *Host) tend(ctx context.Context, dirs []volumes.Held) {
 	}
 }
 
-// measureStates notes the room that the earlier states would give up.
-func (h *Host) measureStates(ctx context.Context) {
+// tendSpares deletes the earlier states that no round ages, and notes the room that the others would give up.
+func (h *Host) tendSpares(ctx context.Context) {
+	if err := h.agePasts(ctx, time.Now()); err != nil {
+		h.Logger.WarnContext(ctx, "could not delete old states of a volume", "err", err)
+	}
 	var total int64
 	for _, s := range h.spareStates(false) {
 		size, _ := treesync.Measure(ctx, s.dir) // one that has gone takes none
@@ -121,6 +126,19 @@ type sizes struct {
 	measuring bool
 	// spare is the bytes of the earlier states, which count as free.
 	spare atomic.Int64
+	// spareAt is when they were last measured.
+	spareAt time.Time
+}
+
+// statesDue reports whether the caller is to measure the earlier states now.
+func (s *sizes) statesDue(now time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	due := now.Sub(s.spareAt) >= measureEvery
+	if due {
+		s.spareAt = now
+	}
+	return due
 }
 
 func (s *sizes) of(id string) treesync.Totals {
@@ -146,7 +164,8 @@ func (s *sizes) begin(dirs []volumes.Held, now time.Time) (due []volumes.Held) {
 		if ok {
 			kept[dir.ID] = m
 		}
-		if !ok || now.Sub(m.at) >= measureEvery {
+		// The first measurement is usually from before the first write.
+		if !ok || m.Files == 0 && !dir.Empty() || now.Sub(m.at) >= measureEvery {
 			due = append(due, dir)
 		}
 	}

@@ -30,6 +30,8 @@ const (
 	// dumping and verifying touch no directory of the volume, so they hold up nothing else.
 	dumping
 	verifying
+	// basing is for work on the base of a copy (past.go).
+	basing
 )
 
 var errSuperseded = errkind.Errorf(errdefs.ErrAborted, "another request for the volume has taken its place")

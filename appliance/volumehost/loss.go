@@ -14,9 +14,9 @@ import (
 	rules "skep/store/volumes"
 )
 
-// If most of a volume's data is deleted by mistake, the next round of copying repeats that on the standby. The
-// standby keeps earlier states (earlier.go), but those age, and are stored as differences from the copy, so they go
-// with it. The state before a large loss must last until a user removes it. It is therefore saved in two steps:
+// If all of a volume's data is deleted by mistake, the next round of copying repeats that on the standby. The
+// standby keeps earlier states (earlier.go), but those age, and give way for room. The state before such a loss is
+// reported, and must last until a user removes it. It is therefore saved in two steps:
 //
 //   - Before the round with the loss commits, pinBeforeLoss pins the state, so that it is not deleted.
 //   - Afterwards, rescue turns the state into a local volume of its own, and removes the pin.
@@ -31,9 +31,9 @@ const (
 	maxLosses = 3
 )
 
-// loss is what a copy remembers of its last large loss.
+// loss is what a copy remembers of its last loss.
 type loss struct {
-	// At is the instant of the first state after the loss. Older states are not compared again.
+	// At is the instant of the first state after the loss.
 	At int64
 	// Pinned is the instant of the state before the loss, until that state has become a local volume.
 	Pinned int64 `json:",omitempty"`
@@ -55,30 +55,18 @@ func writeLoss(dir volumes.Held, l loss) error {
 	return durable.ReplaceFile(lossPath(dir), text, 0o600)
 }
 
-// pinBeforeLoss is called before a round changes a copy from the state present to the state next. If next has lost
-// most of the data, it pins the state before the loss, unless mayShrink is set. It reports whether a state is pinned.
-func (h *Host) pinBeforeLoss(held volumes.Held, present, next moment, mayShrink bool) (pinned bool, err error) {
-	last := readLoss(held)
-	pinned = last.Pinned != 0
-	if pinned || mayShrink {
+// pinBeforeLoss is called before a round takes a copy from the state present to the instant next. If that round empties
+// the copy, it pins the state before the deletion. It reports whether a state is pinned.
+func (h *Host) pinBeforeLoss(held volumes.Held, present moment, next int64, empties bool) (pinned bool, err error) {
+	if pinned = readLoss(held).Pinned != 0; pinned || !empties {
 		return pinned, nil
 	}
 	rescued := slices.DeleteFunc(h.Volumes.BeforeLoss(), func(p volumes.Piece) bool { return p.ID != held.ID })
-	stillShrinking := last.At == present.taken && exceeds(present.lasting, next.lasting)
-	if stillShrinking && len(rescued) > 0 {
-		return false, writeLoss(held, loss{At: next.taken}) // the last deletion goes on, and the state before it is saved
-	}
-	states := append(moments(statesOf(held)), present)
-	// States from before the last loss are left out, or the same loss would be found again. If last.At is
-	// ahead of the copy, its round has failed or the clock was set back, and all states are compared.
-	if last.At <= present.taken {
-		states = slices.DeleteFunc(states, func(s moment) bool { return s.taken < last.At })
-	}
-	before, found := beforeLoss(states, next)
-	if !found || len(rescued) >= maxLosses {
+	if len(rescued) >= maxLosses {
 		return false, nil
 	}
-	return true, writeLoss(held, loss{At: next.taken, Pinned: before.taken})
+	before := fullest(append(moments(statesOf(held)), present), next, deletionTime, moment.files)
+	return true, writeLoss(held, loss{At: next, Pinned: before.taken})
 }
 
 // pinnedState returns the pinned state of a copy, if it has one and the round with the loss has committed.
@@ -96,7 +84,7 @@ func pinnedState(held volumes.Held) (earlier, bool) {
 	return states[i], true
 }
 
-// Pinned reports whether the state before a large loss depends on a directory.
+// Pinned reports whether the state before a loss depends on a directory.
 func Pinned(dir volumes.Held) bool {
 	_, pinned := pinnedState(dir)
 	return pinned
@@ -123,12 +111,12 @@ func (h *Host) rescue(ctx context.Context, id string) error {
 				return err
 			}
 		}
-		h.Logger.WarnContext(ctx, "a volume has lost most of its data, and the state before is kept", "volume", held.Name)
+		h.Logger.WarnContext(ctx, "a volume has become empty, and the state before is kept", "volume", held.Name)
 	}
 	return writeLoss(held, loss{At: l.At})
 }
 
-// Loss is the state of a volume before it lost most of its data.
+// Loss is the state of a volume before it became empty.
 type Loss struct {
 	Volume string
 	// Local is the local volume that has it. It is empty while the disk lacks the room for one.
@@ -140,10 +128,13 @@ type Loss struct {
 	ID func(node string) string
 }
 
-// Losses returns the states before a large loss that this node keeps.
+// Losses returns the states before a loss that this node keeps. Once the volume is removed, or has left this node,
+// such a state is only data that was set aside.
 func (h *Host) Losses() (all []Loss) {
 	for _, p := range h.Volumes.BeforeLoss() {
-		all = append(all, Loss{Volume: p.Name, Local: p.Volume, Key: p.Key, Taken: time.Unix(0, p.Taken)})
+		if _, held := h.Volumes.Slot(p.ID, volumes.Copy); held {
+			all = append(all, Loss{Volume: p.Name, Local: p.Volume, Key: p.Key, Taken: time.Unix(0, p.Taken)})
+		}
 	}
 	for _, held := range h.histories() {
 		e, pinned := pinnedState(held)

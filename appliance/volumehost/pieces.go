@@ -1,6 +1,7 @@
 package volumehost
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -26,7 +27,7 @@ const measureFor = 15 * time.Second
 // Pieces implements [volumerpc.Node]. It lists every directory with data on this node, also those that
 // the swarm does not use, so that a user can choose the one with which a volume goes on.
 func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Piece) {
-	ctx, cancel := context.WithTimeout(ctx, measureFor)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(m.HomesFor, measureFor))
 	defer cancel()
 	if m.All {
 		h.listed.Store(new(time.Now())) // see timeToChoose
@@ -44,7 +45,8 @@ func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Pie
 		}
 		mountable := p.Volume != ""
 		out.Whole = out.Taken != 0 || mountable
-		if m.All || m.Name == p.Name || slices.Contains(m.More, p.Name) {
+		askedAsHome := m.HomesFor > 0 && p.Role == volumes.Home
+		if m.All || askedAsHome || m.Name == p.Name || slices.Contains(m.More, p.Name) {
 			if size, last, err := treesync.LastWrite(ctx, p.Data); err == nil {
 				out.Size = size.Size
 				out.Files = size.Files
@@ -65,7 +67,7 @@ func (h *Host) prepareForPromotion(ctx context.Context, ref volumes.Ref, key str
 	if i < 0 { // no directory has the key, so it may be that of an earlier state
 		for _, e := range h.allStates() {
 			// A copy of another volume may be receiving a round, and we do not hold its lane.
-			safeToRead := e.of.ID == ref.ID || e.of.Role == volumes.Aside
+			safeToRead := e.of.ID == ref.ID || e.of.Role != volumes.Copy
 			if safeToRead && e.key() == key {
 				return h.setStateAside(ctx, e, false)
 			}
@@ -95,9 +97,12 @@ func (h *Host) prepareForPromotion(ctx context.Context, ref volumes.Ref, key str
 	}
 }
 
-// Discard implements [volumerpc.Node]. It deletes data that was set aside, or the state before a large loss
+// Discard implements [volumerpc.Node]. It deletes data that was set aside, or the state before a loss
 // that still depends on its copy. A key names the same data for ever, so a late request does no harm.
 func (h *Host) Discard(ctx context.Context, key string) error {
+	if h.isPrepared(key) {
+		return errkind.Errorf(errdefs.ErrConflict, "that data is being promoted: if the promotion has failed, try again in a minute")
+	}
 	for _, held := range h.histories() {
 		if e, pinned := pinnedState(held); pinned && e.key() == key {
 			// Remove the pin. The state becomes an ordinary earlier state, which is deleted in time like the others.

@@ -14,7 +14,7 @@ func TestSurplus_LeavesFewStatesAndOneBeforeAnyMistakeOfTheLastDay(t *testing.T)
 	start := time.Date(2026, 3, 1, 7, 3, 11, 0, time.UTC)
 	for round := range int(30 * time.Hour / every) {
 		taken := start.Add(time.Duration(round) * every)
-		states = append(states, moment{taken: taken.UnixNano(), lasting: treesync.Totals{Size: 1e9, Files: 1000}})
+		states = append(states, moment{taken: taken.UnixNano(), totals: treesync.Totals{Size: 1e9, Files: 1000}})
 		present := taken.Add(every)
 		gone := surplus(states, present.UnixNano())
 		states = slices.DeleteFunc(states, func(s moment) bool { return slices.Contains(gone, s.taken) })
@@ -33,36 +33,26 @@ func TestSurplus_LeavesFewStatesAndOneBeforeAnyMistakeOfTheLastDay(t *testing.T)
 	}
 }
 
-func TestBeforeLoss_FindsTheLastStateWithTheData(t *testing.T) {
-	type totals = treesync.Totals
-	full := totals{Size: 1e8, Files: 100}
-	const none = -1
-	for name, c := range map[string]struct {
-		rounds []totals
-		want   int
-	}{
-		"most files":           {rounds: []totals{full, full, {Size: 9e7, Files: 40}}, want: 1},
-		"tables made anew":     {rounds: []totals{full, full, {Size: 1e6, Files: 100}}, want: 1},
-		"over some rounds":     {rounds: []totals{full, full, {Size: 8e7, Files: 80}, {Size: 6e7, Files: 60}, {Size: 4e7, Files: 40}}, want: 1},
-		"begun a round before": {rounds: []totals{full, full, {Size: 7e7, Files: 70}, {}}, want: 1},
-		"the only file":        {rounds: []totals{{Size: 5, Files: 1}, {}}, want: 0},
-		"a third":              {rounds: []totals{full, {Size: 7e7, Files: 70}}, want: none},
-		"two of three files":   {rounds: []totals{{Size: 900, Files: 3}, {Size: 300, Files: 1}}, want: none},
-		"growth":               {rounds: []totals{{}, full}, want: none},
-	} {
-		var states []moment
-		got := none
-		for i, lasting := range c.rounds {
-			present := moment{taken: int64(i) * int64(10*time.Second), lasting: lasting}
-			if before, found := beforeLoss(states, present); found {
-				got = int(before.taken / int64(10*time.Second))
-				break
-			}
-			gone := surplus(states, present.taken)
-			states = append(slices.DeleteFunc(states, func(s moment) bool { return slices.Contains(gone, s.taken) }), present)
+func TestSurplus_KeepsTheStateBeforeALargeLossForAWeek(t *testing.T) {
+	const every, lastFull = 10 * time.Minute, 100
+	before := int64(lastFull * every)
+	var states []moment
+	for round := range int64(9 * 24 * time.Hour / every) {
+		size := 1000 - round // so that it is never the fullest
+		if round > lastFull {
+			size = 10 * (round - lastFull)
 		}
-		if got != c.want {
-			t.Errorf("%s: the state of round %d is kept, want %d", name, got, c.want)
+		states = append(states, moment{taken: round * int64(every), totals: treesync.Totals{Size: size, Files: 10}})
+		present := (round + 1) * int64(every)
+		gone := surplus(states, present)
+		states = slices.DeleteFunc(states, func(s moment) bool { return slices.Contains(gone, s.taken) })
+		kept := slices.ContainsFunc(states, func(s moment) bool { return s.taken == before })
+		want := round >= lastFull && time.Duration(present-before) <= lossLife
+		if kept != want || slices.Contains(unexpired(states, present), before) != want {
+			t.Fatalf("after round %d it is kept: %t", round, kept)
 		}
+	}
+	if left := unexpired(states, int64(11*24*time.Hour)); len(left) > 0 {
+		t.Errorf("two days after the last round, %v have not expired", left)
 	}
 }

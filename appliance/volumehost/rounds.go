@@ -89,7 +89,7 @@ func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 		if err == nil {
 			held, _ = h.Volumes.Slot(ref.ID, volumes.Copy)
 			res = volumerpc.Result{Taken: held.Taken, Size: got.Size, Files: got.Files}
-			h.tendStates(ctx, held, r.Mode)
+			h.tendStates(ctx, held, r.Mode, got.Totals)
 		}
 		return err
 	})
@@ -128,7 +128,9 @@ func (h *Host) receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 	o.Keep = &treesync.Keeping{
 		GiveWay: func() bool { return h.dropOldestState(ctx) },
 		Needed: func(before, after treesync.Contents) (bool, error) {
-			return h.pinBeforeLoss(held, moment{held.Taken, before.Lasting}, moment{sent.Taken, after.Lasting}, r.MayShrink)
+			hadData := before.Files > 0 && !h.copyIsBare(held.ID)
+			empties := hadData && (sent.Bare || after.Files == 0)
+			return h.pinBeforeLoss(held, moment{held.Taken, before.Totals}, sent.Taken, empties && !r.MayShrink)
 		},
 	}
 	return treesync.Receive(ctx, conn, held.Data, o)
@@ -136,8 +138,12 @@ func (h *Host) receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 
 // tendStates rescues and thins the earlier states of a copy. Its round has succeeded, so a failure here
 // is only logged. The next round tries again.
-func (h *Host) tendStates(ctx context.Context, held volumes.Held, mode volumerpc.Mode) {
-	err := h.rescue(ctx, held.ID)
+func (h *Host) tendStates(ctx context.Context, held volumes.Held, mode volumerpc.Mode, size treesync.Totals) {
+	var err error
+	if mode == volumerpc.Instant {
+		err = h.tendBase(ctx, held, size) // first, because it reads the states that the others may take away
+	}
+	err = errors.Join(err, h.rescue(ctx, held.ID))
 	if mode == volumerpc.Instant { // in the last round of a move the tasks are waiting
 		err = errors.Join(err, h.thin(ctx, held))
 		h.watchMirrors(ctx)

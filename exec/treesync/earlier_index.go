@@ -162,6 +162,14 @@ func openIndexes(dirs ...string) (xs indexes, err error) {
 	return xs, nil
 }
 
+func openChain(chain []Earlier) (indexes, error) {
+	var dirs []string
+	for _, e := range chain {
+		dirs = append(dirs, e.dir)
+	}
+	return openIndexes(dirs...)
+}
+
 func (xs indexes) close() {
 	for _, x := range xs {
 		x.close()

@@ -85,11 +85,7 @@ type restorer struct {
 }
 
 func (r *restorer) run(ctx context.Context, d ReplicaDir, chain []Earlier) error {
-	var dirs []string
-	for _, e := range chain {
-		dirs = append(dirs, e.dir)
-	}
-	xs, err := openIndexes(dirs...)
+	xs, err := openChain(chain)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package treesync_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -104,5 +105,48 @@ func TestEarlier_ARoundWithoutRoomGoesOnUnlessTheStateIsNeeded(t *testing.T) {
 	treetest.Equal(t, p.from, p.to)
 	if left := treesync.ReplicaDir(p.to).Earlier(); len(left) > 0 {
 		t.Errorf("%d states remain that cannot be restored", len(left))
+	}
+}
+
+func TestBase_FollowsItsCopyAndTakesTheStatesOver(t *testing.T) {
+	t.Parallel()
+	for seed, kind := range []string{"ext4", "xfs"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			p, r := newPair(t, disk(t, kind)), rand.New(rand.NewPCG(uint64(seed), 3))
+			p.receive.Keep = keeping(true)
+			dir, states := treesync.ReplicaDir(p.to), map[string]treetest.Description{}
+			room := treesync.ReplicaRoom{Dir: p.from, Reserve: -1}
+			var want []string
+			rounds := func(count int) {
+				for range count {
+					for range 25 {
+						change(r, p.from)
+					}
+					note := fmt.Sprint("round ", len(want))
+					p.round(t, note)
+					states[note] = treetest.Describe(t, p.to)
+					want = append(want, note)
+				}
+			}
+			rounds(3)
+			if err := dir.UpdateBase(t.Context(), room); !errors.Is(err, treesync.ErrNoBase) {
+				t.Fatalf("without a base: %v", err)
+			}
+			must(t, dir.BuildBase(t.Context(), []byte(want[0]), room)) // as if two rounds had overtaken it
+			for _, count := range []int{2, 1, 1, 3} {
+				rounds(count)
+				must(t, dir.UpdateBase(t.Context(), room))
+				treetest.Equal(t, p.to, string(dir.Base()))
+			}
+			rounds(1)
+			must(t, dir.Detach(t.Context(), p.to+"-past", room))
+			for range 50 {
+				change(r, p.to) // as a home
+			}
+			if got := wantStates(t, string(treesync.Detached(p.to+"-past")), states); !slices.Equal(got, want) {
+				t.Errorf("the states are %q, want %q", got, want)
+			}
+		})
 	}
 }

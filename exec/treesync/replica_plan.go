@@ -51,7 +51,6 @@ type planner struct {
 	steps Sink
 	// touched is [Round.touched], or nil.
 	touched  *RecordFile
-	routine  routine
 	manifest *manifest
 	walker   *fstree.Walker
 	// review is [ReplicaOptions.Review].
@@ -109,7 +108,7 @@ func (p *planner) advance() (err error) {
 	case err == nil && p.local.Mount:
 		return fmt.Errorf("%.300q in the copy: %w", p.local.Path, fstree.ErrMount)
 	case err == nil && p.touched != nil:
-		p.Before.add(p.local, &p.routine)
+		p.Before.add(p.local)
 	}
 	return err
 }
@@ -175,7 +174,7 @@ func (p *planner) add(listed *Record) (err error) {
 
 func (p *planner) count(kind Kind, e, local *fstree.Entry) {
 	if p.touched != nil {
-		p.After.add(e, &p.routine)
+		p.After.add(e)
 	}
 	if kind == KindCreate {
 		p.Created++

@@ -58,6 +58,14 @@ func (r *ReplicaRoom) Check(need int64) error {
 		ErrNoRoom, r.Dir, amount(need), amount(free), amount(min(reserve, free)))
 }
 
+// Ample reports whether a tree fits twice, and the disk is then still not [Tight]. The second time is for the mirror
+// that a copy needs once it is the home.
+func (r *ReplicaRoom) Ample(tree Totals) bool {
+	st, err := r.stat()
+	margin := min(int64(st.Blocks)*st.Bsize/4, 10<<30)
+	return err == nil && int64(st.Bavail)*st.Bsize-2*tree.Size >= margin && r.checkFiles(2*tree.Files) == nil
+}
+
 // checkFiles fails unless that many more files fit, and some for the node.
 func (r *ReplicaRoom) checkFiles(need int64) error {
 	st, err := r.stat()

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"slices"
 	"time"
 
 	"skep/store/object"
@@ -8,7 +9,7 @@ import (
 
 // Protection says how a group of volumes is protected against the loss of its node. A group is a set of volumes that
 // tasks mount together. A task needs all of them to run, so the whole group gets the strongest setting that any of its
-// volumes asks for.
+// volumes asks for. Only a volume that says copies: 1 gets no copies.
 type Protection struct {
 	// Copies is the number of nodes that have the data, including the one on which the tasks run.
 	Copies int
@@ -38,5 +39,18 @@ func (u *Usage) Protection(v *object.Volume) Protection {
 			p.MaxLoss = o.MaxLoss
 		}
 	}
+	if refusesCopies(v) {
+		p.Copies = 1
+	}
 	return p
+}
+
+func refusesCopies(v *object.Volume) bool {
+	_, given := v.Options["copies"]
+	return given && OptionsOf(v).Copies == 1
+}
+
+// Uncopied reports whether v says copies: 1, while other volumes of its group have standby copies.
+func (u *Usage) Uncopied(v *object.Volume) bool {
+	return refusesCopies(v) && slices.ContainsFunc(u.Group(v), func(m *object.Volume) bool { return OptionsOf(m).Copies > 1 })
 }

@@ -40,10 +40,39 @@ func (u *Usage) Limits(v *object.Volume) (maxPause time.Duration, rate int64) {
 // otherwise nil. v gets that many copies, too.
 func (u *Usage) CopiedWith(v *object.Volume) *object.Volume {
 	most := slices.MaxFunc(u.Group(v), func(a, b *object.Volume) int { return cmp.Compare(OptionsOf(a).Copies, OptionsOf(b).Copies) })
-	if most == v { // v is the first of its group, so it wins a tie
+	if most == v || refusesCopies(v) { // v is the first of its group, so it wins a tie
 		return nil
 	}
 	return most
+}
+
+// lags reports whether the copy of v on a node has dropped out of the rounds of its group: it gets none, or it fails and
+// has missed more than one. The others are not taken back to its instant, unless a user asks for that.
+func (u *Usage) lags(v *object.Volume, node string) bool {
+	own := CopyOn(v, node)
+	if own == nil || own.Error == "" || u.Uncopied(v) {
+		return u.Uncopied(v)
+	}
+	oneRound := u.Protection(v).Every * 3 / 2
+	return slices.ContainsFunc(u.Group(v), func(m *object.Volume) bool {
+		c := CopyOn(m, node)
+		return c != nil && time.Duration(c.Taken-own.Taken) > oneRound
+	})
+}
+
+// PromotedInstant returns the instant from which v would go on if its copy c were promoted. That is earlier than c.Taken
+// while the node lacks the last round of another volume of the group.
+func (u *Usage) PromotedInstant(v *object.Volume, c object.VolumeCopy) int64 {
+	taken := c.Taken
+	if !c.Standby() || u.lags(v, c.Node) {
+		return taken
+	}
+	for _, m := range u.Group(v) {
+		if other := CopyOn(m, c.Node); other != nil && Usable(*other) && !u.lags(m, c.Node) {
+			taken = min(taken, other.Taken)
+		}
+	}
+	return taken
 }
 
 // isStateOf reports whether p is a complete snapshot of v at a known instant: a copy, or an earlier state of one. Of the
@@ -74,8 +103,30 @@ func stateAt(states []Piece, taken int64) (found Piece, ok bool) {
 }
 
 // atOneInstant returns promotions of the same volumes as ps, which are on one node, that show one instant if possible.
-// If that node's last round is unfinished, another standby may have finished a later round than it can go back to.
+// Copies that lag stay as they are.
 func atOneInstant(s *store.Snapshot, ps []Promotion, pieces []Piece, want Choice) []Promotion {
+	usage := NewUsage(s)
+	asked := want.Fenced || len(want.Data) > 0 // a failover goes back no further than max_loss allows
+	inStep := slices.DeleteFunc(slices.Clone(ps), func(p Promotion) bool { return !asked && usage.lags(p.Volume, p.Node) })
+	if len(inStep) == 0 {
+		return ps
+	}
+	if !asked {
+		// A copy that has caught up alone shares only an instant from before its failures with the others.
+		oldest, _ := oldestOf(inStep)
+		limit := oldest - int64(max(2*usage.Protection(inStep[0].Volume).Every, time.Minute))
+		pieces = slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool { return p.Taken != 0 && p.Taken < limit })
+	}
+	all := slices.Clone(ps)
+	for _, p := range lastCommonRound(s, inStep, pieces, want) {
+		all[slices.Index(volumesOf(ps), p.Volume)] = p
+	}
+	return all
+}
+
+// lastCommonRound is atOneInstant for all of ps. If their node's last round is unfinished, another standby may have
+// finished a later round than it can go back to.
+func lastCommonRound(s *store.Snapshot, ps []Promotion, pieces []Piece, want Choice) []Promotion {
 	best := slices.Clone(ps)
 	align(best, pieces, want)
 	if _, finished := oldestOf(ps); finished || want.namesSource() {

@@ -43,7 +43,7 @@ type Options struct {
 	MaxLoss  time.Duration
 	// FailoverAfter is how long to wait for the home first, or 0: see [FailoverWait].
 	FailoverAfter time.Duration
-	// MayShrink allows copies to lose most of their files, and tasks to start on an emptied home.
+	// MayShrink allows the volume to become empty without a report, and tasks to start on an emptied home.
 	MayShrink bool
 	// MaxPause is how long tasks may be frozen for a copy or a backup.
 	MaxPause time.Duration

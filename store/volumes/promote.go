@@ -45,8 +45,11 @@ func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 		return nil, err
 	}
 	var group, working []*object.Volume
-	for _, m := range NewUsage(s).Group(v) {
+	usage := NewUsage(s)
+	for _, m := range usage.Group(v) {
 		switch {
+		case usage.Uncopied(m) != usage.Uncopied(v) && Lost(s, m) && !want.namesSource():
+			// An old copy that a move has left must not decide the node for fresh ones. [Recover] chooses for m by itself.
 		case m == v, m.Home == v.Home && (want.Fenced || needsData(s, m, pieces)):
 			group = append(group, m)
 		case m.Home == v.Home:

@@ -264,6 +264,10 @@ func (r *recovering) chooseNode() error {
 	hasPieces := len(r.Promotions) > 0
 	staysOnHome := hasPieces && r.Promotions[0].Volume.Home == r.Node
 	switch {
+	case hasPieces && slices.ContainsFunc(r.Followers(r.snap), r.usage.Uncopied):
+		// A working volume without copies may be too large to follow while the tasks wait, so the data comes to it.
+		r.Node = r.Followers(r.snap)[0].Home
+		return nil
 	case hasPieces && (r.want.namesSource() || staysOnHome):
 		return nil // the data stays where the user has chosen it, or where the tasks ran before
 	case r.want.Node != "":

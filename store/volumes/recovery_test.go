@@ -147,6 +147,15 @@ func TestRecover(t *testing.T) {
 			change: homeIsUp, pieces: append(pieces{past, earlier("wal", 3)}, both...),
 			choice: volumes.Choice{Data: map[string]string{"pg": past.Handle()}, Replace: true}, want: "pg on b at 3, wal on b at 3",
 		},
+		"and comes to one that says copies: 1": {
+			change: func(o object.Object) {
+				homeIsUp(o)
+				if v, ok := o.(*object.Volume); ok {
+					v.Options = map[string]string{"copies": map[string]string{"pg": "2", "wal": "1"}[v.ID]}
+				}
+			},
+			pieces: pieces{past}, choice: volumes.Choice{Data: map[string]string{"pg": past.Handle()}, Replace: true}, want: "pg on b at 3 moves to a",
+		},
 		"a backup does not beat a newer copy on another node": {
 			change: standbys("b", "c"), pieces: newerAlone, backups: backups{"pg": backupAt(6)}, want: "pg on c at 7 moves to b, wal on b at 5",
 		},
@@ -265,5 +274,52 @@ func TestRecover_TakesNoOldRoundForAVolumeThatGetsItsBackup(t *testing.T) {
 	}
 	if got := outcome(s, r, pieces); !strings.Contains(got, "pg on b at 9") || !strings.Contains(got, "mail on b at 8") {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestRecover_ACopyThatLagsTakesNoFreshOneBack(t *testing.T) {
+	const minute = int64(time.Minute)
+	for name, c := range map[string]struct {
+		// The copy of pg is of minute 60. That of wal has these options, this error and this minute.
+		options map[string]string
+		err     string
+		taken   int64
+		choice  volumes.Choice
+		// want is the minute from which pg goes on, and shown the one that users see before.
+		want, shown int64
+	}{
+		"an unfinished round":          {taken: 55, want: 55, shown: 55},
+		"one that the loss has failed": {taken: 55, err: "input/output error", want: 55, shown: 55},
+		"failing rounds":               {taken: 10, err: "no room", want: 60, shown: 60},
+		"unless that is asked for":     {taken: 10, err: "no room", choice: volumes.Choice{Fenced: true}, want: 10, shown: 60},
+		"a copy that has caught up":    {taken: 61, want: 60, shown: 60},
+		"copies: 1":                    {taken: 55, options: map[string]string{"copies": "1"}, want: 60, shown: 60},
+	} {
+		s := groupOn(t, func(o object.Object) {
+			if v, ok := o.(*object.Volume); ok && v.ID == "pg" {
+				v.Options = map[string]string{"copies": "2"}
+				v.Copies = []object.VolumeCopy{{Node: "b", Taken: 60 * minute}}
+			} else if ok {
+				v.Options = c.options
+				v.Copies = []object.VolumeCopy{{Node: "b", Taken: c.taken * minute, Error: c.err}}
+			}
+		})
+		pieces := []volumes.Piece{
+			state("pg", "b", volumes.Copy, 60*minute), state("pg", "b", volumes.Earlier, 55*minute), state("pg", "b", volumes.Earlier, 10*minute),
+			state("wal", "b", volumes.Copy, c.taken*minute), state("wal", "b", volumes.Earlier, 10*minute),
+		}
+		for _, named := range []string{"pg", "wal"} {
+			r, err := volumes.Recover(s, volumes.Named(s, named), pieces, nil, c.choice)
+			if err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			if got := outcome(s, r, pieces); !strings.Contains(got, fmt.Sprint("pg on b at ", c.want*minute)) || len(r.Promotions) != 2 {
+				t.Errorf("%s, promoting %s: %s", name, named, got)
+			}
+		}
+		pg := volumes.Named(s, "pg")
+		if got := volumes.NewUsage(s).PromotedInstant(pg, pg.Copies[0]) / minute; got != c.shown {
+			t.Errorf("%s: minute %d is shown", name, got)
+		}
 	}
 }

@@ -16,6 +16,7 @@ func dataRoutes() map[string]route {
 		// Volumes
 		"GET /skep/volumes": {
 			summary: "List the swarm's volumes",
+			params:  params{text("measure", "With any value, measure the volumes now. An unknown size is then -1.")},
 			returns: jsonOf[[]api.Volume](),
 		},
 		"GET /skep/volumes/{name}": {
@@ -59,6 +60,11 @@ func dataRoutes() map[string]route {
 		"POST /skep/volumes/{name}/promote": {
 			summary: "Carry out a proposed promotion",
 			takes:   jsonOf[api.Promotions](),
+			returns: jsonOf[api.Volume](),
+		},
+		"POST /skep/volumes/{name}/data/{id}/clone": {
+			summary: "Make a new volume from an earlier state, or from data that was set aside",
+			takes:   jsonOf[api.CloneRequest](),
 			returns: jsonOf[api.Volume](),
 		},
 		"POST /skep/volumes/{name}/data/{id}/discard": {

@@ -73,6 +73,7 @@ func data() map[string][]string {
 		"volume adopt":   {"skep volume adopt shop_pg --node wrk1 -o copies=2"},
 		"volume move":    {"skep volume move shop_pg wrk2", "skep volume move --cancel shop_pg"},
 		"volume promote": {"skep volume promote shop_pg", "skep volume promote shop_pg --data 7be0c513"},
+		"volume clone":   {"skep volume clone shop_pg 7be0c513 pg_before"},
 		"volume discard": {"skep volume discard shop_pg 7be0c513"},
 		"volume cp":      {"skep volume cp logo.png shop_uploads:", "skep volume cp shop_uploads: ./uploads-copy"},
 		"volume backup":  {"skep volume backup shop_pg"},

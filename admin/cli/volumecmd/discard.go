@@ -14,7 +14,7 @@ import (
 	"skep/admin/cli/apiclient"
 )
 
-// discard returns skep volume discard. When a volume's data is replaced, or most of it suddenly disappears, nodes
+// discard returns skep volume discard. When a volume's data is replaced, or all of it suddenly disappears, nodes
 // keep the earlier data in a separate directory. This command deletes one such directory, an [api.Piece].
 func (c commands) discard() *cobra.Command {
 	var yes bool

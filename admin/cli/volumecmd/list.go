@@ -34,12 +34,12 @@ func (c commands) extendList(cmd *cobra.Command) {
 			if cmd.Flags().NFlag() > 1 {
 				return errors.New("--wide takes no other option")
 			}
-			if err := c.get(cmd.Context(), "/skep/volumes", &list); err != nil {
+			if err := c.get(cmd.Context(), "/skep/volumes?measure=1", &list); err != nil {
 				return err
 			}
 			return c.list(cmd.Context(), list, wide)
 		}
-		if cmd.Flags().NFlag() > 0 || c.docker.ConfigFile().VolumesFormat != "" || c.get(cmd.Context(), "/skep/volumes", &list) != nil || len(list) == 0 {
+		if cmd.Flags().NFlag() > 0 || c.docker.ConfigFile().VolumesFormat != "" || c.get(cmd.Context(), "/skep/volumes?measure=1", &list) != nil || len(list) == 0 {
 			return plain(cmd, args)
 		}
 		return c.list(cmd.Context(), list, wide)
@@ -53,7 +53,7 @@ func (c commands) list(ctx context.Context, list []api.Volume, wide bool) error 
 	}
 	rows := [][]string{{"DRIVER", "VOLUME NAME", "HOME", "SIZE", "USED BY", "COPIES", "LAST BACKUP", "STATE", "PROVED"}}
 	for _, v := range list {
-		rows = append(rows, []string{object.VolumeDriver, v.Name, v.Home, size(v.Size), strings.Join(v.Users, ", "), copies(v), lastBackup(v), v.State, lastProof(v)})
+		rows = append(rows, []string{object.VolumeDriver, v.Name, v.Home, knownSize(v.Size), strings.Join(v.Users, ", "), copies(v), lastBackup(v), v.State, lastProof(v)})
 	}
 	for _, v := range all.Items {
 		if v.Driver != object.VolumeDriver {
@@ -89,6 +89,13 @@ func (c commands) table(rows [][]string) error {
 
 func size(bytes int64) string { return units.HumanSizeWithPrecision(float64(max(bytes, 0)), 3) }
 
+func knownSize(bytes int64) string {
+	if bytes < 0 {
+		return ""
+	}
+	return size(bytes)
+}
+
 func copies(v api.Volume) string {
 	var texts []string
 	for _, c := range v.Copies {
@@ -98,6 +105,8 @@ func copies(v api.Volume) string {
 		}
 		if c.Shrinks {
 			age += ", held back"
+		} else if c.Error != "" && c.Up {
+			age += ", failing"
 		}
 		if !c.Up {
 			age += ", down"

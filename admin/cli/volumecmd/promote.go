@@ -93,6 +93,10 @@ func (c commands) runPromote(ctx context.Context, name string, o promoteOptions)
 	if err = c.confirm("Promote?", o.yes); err != nil {
 		return err
 	}
+	isEarlier := func(p api.Promotion) bool { return p.Data != nil && p.Data.Kind == api.PieceEarlier }
+	if slices.ContainsFunc(proposal.Copies, isEarlier) {
+		c.say("Building the earlier state. That takes as long as copying the volume.")
+	}
 	v, err := c.post(ctx, name, "promote", proposal)
 	if err != nil {
 		return err

@@ -29,7 +29,7 @@ func Extend(root *cobra.Command, docker command.Cli) {
 			c.extendUpdate(sub)
 		}
 	}
-	own := []*cobra.Command{c.adopt(), c.move(), c.promote(), c.discard(), c.backup(), c.backups(), c.verify(), c.restore()}
+	own := []*cobra.Command{c.adopt(), c.move(), c.promote(), c.clone(), c.discard(), c.backup(), c.backups(), c.verify(), c.restore()}
 	if cp, _, err := root.Find([]string{"container", "cp"}); err == nil {
 		own = append(own, c.cp(cp))
 	}

@@ -37,8 +37,9 @@ type API struct {
 	Backups ListBackups
 	// Pieces may be nil. Then the records stand in for the nodes.
 	Pieces ListPieces
-	// Discard may be nil if Pieces is.
+	// Discard and Prepare may be nil if Pieces is.
 	Discard DiscardPiece
+	Prepare PreparePiece
 	// ChooseHome may be nil. Then a volume gets its home only with its first task.
 	ChooseHome ChooseHome
 }
@@ -60,6 +61,7 @@ func (a *API) Routes() []admin.Route {
 		a.Router.Write(admin.Operator, "POST"+one+"/cancel", a.cancel),
 		a.Router.Write(admin.Operator, "POST"+one+"/promote", a.promote),
 		a.Router.Write(admin.Operator, "POST"+one+"/data/{id}/discard", a.discard),
+		a.Router.Write(admin.Operator, "POST"+one+"/data/{id}/clone", a.clone),
 		a.Router.Write(admin.Operator, "POST"+one+"/backup", a.backUp),
 		a.Router.Write(admin.Operator, "POST"+one+"/verify", a.verify),
 		a.Router.Write(admin.Admin, "POST"+one+"/restore", a.restore),
@@ -71,7 +73,11 @@ func (a *API) list(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return httpapi.WriteJSON(w, http.StatusOK, httpapi.Listed(Views(s, time.Now())))
+	list := Views(s, time.Now())
+	if httpapi.Param(r, "measure") != "" {
+		a.measure(r.Context(), s, list)
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, httpapi.Listed(list))
 }
 
 func (a *API) inspect(w http.ResponseWriter, r *http.Request) error {

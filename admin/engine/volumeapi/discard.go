@@ -18,8 +18,8 @@ import (
 type DiscardPiece func(ctx context.Context, node, key string) error
 
 // discard serves "skep volume discard". Nodes keep two kinds of directories in case a user needs their data: those
-// that were set aside, for example when a promotion replaced them, and the state of a volume before it lost most of
-// its files. discard deletes one of these, by the ID that "skep volume ls --all" shows. It refuses all other kinds,
+// that were set aside, for example when a promotion replaced them, and the state of a volume before it became
+// empty. discard deletes one of these, by the ID that "skep volume ls --all" shows. It refuses all other kinds,
 // such as the volume's live data and its standby copies.
 func (a *API) discard(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
@@ -28,15 +28,10 @@ func (a *API) discard(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	pieces := a.survey(ctx, s, Measured{}).pieces
-	i := slices.IndexFunc(pieces, func(p volumes.Piece) bool {
-		reportedByNode := p.Key != "" // otherwise it is known only from the records, and cannot be deleted
-		return p.Name == name && reportedByNode && strings.EqualFold(p.Handle(), id)
-	})
-	if i < 0 {
-		return errkind.Errorf(errdefs.ErrNotFound, "no node that is up has data of volume %s with the ID %s: see skep volume ls --all", name, id)
+	p, err := findPiece(a.survey(ctx, s, Measured{}).pieces, name, id)
+	if err != nil {
+		return err
 	}
-	p := pieces[i]
 	if p.Role != volumes.Aside && !p.BeforeLoss {
 		return conflict("the data %s of volume %s is of the kind %q: only data that was set aside, or kept before a loss, can be discarded", id, name, kindOf(s, &p))
 	}
@@ -45,9 +40,24 @@ func (a *API) discard(w http.ResponseWriter, r *http.Request) error {
 		if v.Home == p.Node && v.Source == p.Key {
 			return conflict("the data %s has been promoted, and is about to become volume %s", id, v.Name)
 		}
+		if v.Home == p.Node && v.Source != "" && v.ID == p.ID && v.Error == "" {
+			return conflict("volume %s is being promoted, and its new data may be built from the data %s: wait until it is ready", v.Name, id)
+		}
 	}
 	if err = a.Discard(ctx, p.Node, p.Key); err != nil {
 		return fmt.Errorf("discard the data on %s: %w", volumes.NodeName(s, p.Node), err)
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, pieceView(s, &p))
+}
+
+// findPiece returns the piece of a volume that a user has named by its ID.
+func findPiece(pieces []volumes.Piece, name, id string) (volumes.Piece, error) {
+	i := slices.IndexFunc(pieces, func(p volumes.Piece) bool {
+		reportedByNode := p.Key != "" // otherwise it is known only from the records
+		return p.Name == name && reportedByNode && strings.EqualFold(p.Handle(), id)
+	})
+	if i < 0 {
+		return volumes.Piece{}, errkind.Errorf(errdefs.ErrNotFound, "no node that is up has data of volume %s with the ID %s: see skep volume ls --all", name, id)
+	}
+	return pieces[i], nil
 }

@@ -63,10 +63,11 @@ func (m Merged) record(ctx context.Context, s *store.Snapshot, name string) *obj
 }
 
 func (m Merged) show(ctx context.Context, s *store.Snapshot, v *object.Volume) volume.Volume {
+	ownInstant := func(_ *object.Volume, c object.VolumeCopy) int64 { return c.Taken }
 	out := volume.Volume{
 		Name: v.Name, Driver: object.VolumeDriver, Scope: "global", CreatedAt: v.CreatedAt.Format(time.RFC3339),
 		Labels: v.Labels, Options: v.Options,
-		Status: map[string]any{"State": state(s, v), "Home": volumes.NodeName(s, v.Home), "Size": v.Size, "Copies": copies(s, v)},
+		Status: map[string]any{"State": state(s, v), "Home": volumes.NodeName(s, v.Home), "Size": v.Size, "Copies": copies(s, v, ownInstant)},
 	}
 	if b := backupStatus(s, v, time.Now()); b != nil {
 		out.Status["Backup"] = b

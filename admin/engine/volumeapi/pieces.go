@@ -32,6 +32,8 @@ type Measured struct {
 	Name string
 	// More are the names of further volumes.
 	More []string
+	// HomesFor, if set, also selects all homes, and limits the time for measuring.
+	HomesFor time.Duration
 }
 
 // ListPieces returns all data of volumes that a node has.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/store"
@@ -170,6 +172,15 @@ func (a *API) promote(w http.ResponseWriter, r *http.Request) error {
 	if req.Group {
 		backups = a.fallbacks(ctx, s, edit.New, pieces, choiceOf(name, req))
 	}
+	if req.Replace {
+		plan, err := confirmedPlan(s, edit.New, pieces, backups, req)
+		if err == nil {
+			err = a.prepare(ctx, s, plan)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	err = a.State.Change(ctx, func(_ *store.Snapshot, tx *store.Tx) error { return applyPromotion(tx, name, pieces, backups, req) })
 	if err != nil {
 		return err
@@ -209,12 +220,9 @@ func applyPromotion(tx *store.Tx, name string, pieces []volumes.Piece, backups m
 	if err != nil {
 		return err
 	}
-	plan, err := planFor(req.Group)(s, edit.New, pieces, backups, choiceOf(name, req))
+	plan, err := confirmedPlan(s, edit.New, pieces, backups, req)
 	if err != nil {
 		return err
-	}
-	if other := unconfirmed(plan, req); other != "" {
-		return conflict("the copy of volume %s is not the one that was shown: run skep volume promote %s again", other, name)
 	}
 	for _, v := range plan.Records(s, pieces, time.Now()) {
 		hasRecord := v.ID != edit.New.ID || edit.Old != nil
@@ -227,6 +235,37 @@ func applyPromotion(tx *store.Tx, name string, pieces []volumes.Piece, backups m
 			return err
 		}
 		tx.Create(v)
+	}
+	return nil
+}
+
+// confirmedPlan plans the promotion of v, and fails unless the result is what the user has agreed to in req.
+func confirmedPlan(s *store.Snapshot, v *object.Volume, pieces []volumes.Piece, backups map[string]volumes.Fallback, req api.Promotions) (*volumes.Recovery, error) {
+	plan, err := planFor(req.Group)(s, v, pieces, backups, choiceOf(v.Name, req))
+	if err != nil {
+		return nil, err
+	}
+	if other := unconfirmed(plan, req); other != "" {
+		return nil, conflict("the copy of volume %s is not the one that was shown: run skep volume promote %s again", other, v.Name)
+	}
+	return plan, nil
+}
+
+// PreparePiece has a node make a piece ready to become a home at once, and returns its key. Given the ID and the name of
+// a new volume, it prepares a copy for that volume instead.
+type PreparePiece func(ctx context.Context, node, key, cloneID, cloneName string) (string, error)
+
+// prepare has the data of a plan built, while the tasks still run on their present data.
+func (a *API) prepare(ctx context.Context, s *store.Snapshot, plan *volumes.Recovery) error {
+	// A build may take long, so the second pass makes sure that what was built before it is still there.
+	for _, p := range slices.Repeat(plan.Promotions, 2) {
+		if !isKept(p.Piece) {
+			continue
+		}
+		// A node of an earlier version builds the data only when it becomes the home.
+		if _, err := a.Prepare(ctx, p.Node, p.Key, "", ""); err != nil && !errdefs.IsNotImplemented(err) {
+			return conflict("volume %s is unchanged, because %s cannot prepare that data: %v", p.Volume.Name, volumes.NodeName(s, p.Node), err)
+		}
 	}
 	return nil
 }

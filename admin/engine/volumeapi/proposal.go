@@ -202,7 +202,7 @@ func mixedInstantsNote(plan *volumes.Recovery) []string {
 	if len(instants) < 2 {
 		return nil
 	}
-	return []string{"Volumes " + strings.Join(names, " and ") + " show different instants. A database that spreads over them may be inconsistent."}
+	return []string{"Volumes " + strings.Join(names, " and ") + " show different instants. A database that spreads over them may be inconsistent. To go back to one instant, name the oldest data with --data."}
 }
 
 // obstacles returns notes on the problems that the tasks of v's group will have on their new node: they may be unable

@@ -23,7 +23,7 @@ func view(s *store.Snapshot, usage *volumes.Usage, v *object.Volume, now time.Ti
 		ID: v.ID, Name: v.Name, State: state(s, v), Now: now, Created: v.CreatedAt,
 		Home: volumes.NodeName(s, v.Home), HomeID: v.Home, HomeUp: volumes.Up(s, v.Home), Epoch: v.Epoch, Origin: v.Origin,
 		Size: v.Size, Files: v.Files, Options: v.Options, Users: userNames(usage.Users(v)),
-		Standbys: protection.Copies - 1, Every: protection.Every, Copies: copies(s, v), Backup: backupStatus(s, v, now),
+		Standbys: protection.Copies - 1, Every: protection.Every, Copies: copies(s, v, usage.PromotedInstant), Backup: backupStatus(s, v, now),
 		Removing: v.Removing, Rival: volumes.NodeName(s, v.Rival), Error: v.Error, MoveError: v.MoveError,
 	}
 	out.HomeAway, out.Doubt = volumes.Away(s, v.Home), v.Doubt
@@ -104,12 +104,12 @@ func userNames(users []volumes.User) []string {
 }
 
 // copies leaves out those that are about to be set aside or are on a failed disk, because they cannot be promoted.
-func copies(s *store.Snapshot, v *object.Volume) []api.VolumeCopy {
+func copies(s *store.Snapshot, v *object.Volume, taken func(*object.Volume, object.VolumeCopy) int64) []api.VolumeCopy {
 	list := []api.VolumeCopy{}
 	for _, c := range v.Copies {
 		if !c.Ahead && volumes.OnFailedDisk(s, c.Node, v.Name) == "" {
 			list = append(list, api.VolumeCopy{
-				Node: volumes.NodeName(s, c.Node), Up: volumes.Up(s, c.Node), Taken: instant(c.Taken), Standby: c.Until == 0, Error: c.Error,
+				Node: volumes.NodeName(s, c.Node), Up: volumes.Up(s, c.Node), Taken: instant(taken(v, c)), Standby: c.Until == 0, Error: c.Error,
 				Size: c.Size, Files: c.Files, Measured: c.Measured,
 				Shrinks: c.Shrinks,
 			})

@@ -198,6 +198,7 @@ func (c client) volumes() {
 	}) {
 		c.t.Fatal("the promoted data is still set aside")
 	}
+	c.do("POST "+pg+"/data/"+restored+"/clone", `{"Name":"pg-before"}`)
 	c.do("POST "+pg+"/data/"+restored+"/discard", "")
 
 	// At this rate the move would take minutes.

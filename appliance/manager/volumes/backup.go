@@ -46,7 +46,7 @@ func (s step) onBackups() bool { return s.action == backup || s.action == verify
 
 // backupSteps returns the backup and the verification that are due.
 func (r *round) backupSteps(v *object.Volume) (steps []step) {
-	if !r.confirmed(v) || rules.Halted(v) {
+	if !r.confirmed(v) || rules.Halted(v) || restoresOnHome(v) {
 		return nil
 	}
 	due := r.backupDue(v)

@@ -107,6 +107,7 @@ func TestRound_AGroupIsCopiedTogether(t *testing.T) {
 		"their instants differ":        {twoVolumes{pg: asks(copiedTo("b", fresh, "")), wal: has(copiedTo("b", fresh+1, ""))}, "b[id wal]"},
 		"a failure is retried for all": {twoVolumes{pg: asks(copiedTo("b", due, "no")), wal: has(copiedTo("b", due, "no"))}, "b[id wal]"},
 		"a lasting one is left alone":  {twoVolumes{pg: asks(copiedTo("b", due, "")), wal: has(copiedTo("b", time.Hour, "no"))}, "b[id]b[wal]"},
+		"one says copies: 1":           {twoVolumes{pg: asks(nil), wal: object.Volume{Options: map[string]string{"copies": "1"}, Copies: copiedTo("c", time.Hour, "")}}, "b[id]"},
 		"an earlier version":           {twoVolumes{pg: asks(nil), old: true}, "b[id]b[wal]"},
 	} {
 		got := ""

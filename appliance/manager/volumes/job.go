@@ -41,6 +41,8 @@ type job struct {
 	v    *object.Volume
 	// batch has v, and the records of the step's other volumes.
 	batch []*object.Volume
+	// first is set for a first copy.
+	first bool
 	// failures counts the earlier attempts at this step.
 	failures    int
 	began       time.Time
@@ -48,10 +50,10 @@ type job struct {
 	done, total atomic.Int64
 }
 
-// places returns what the job changes on disks.
+// places returns the homes and copies that the job changes.
 func (j *job) places() []place {
 	switch j.action {
-	case backup, verify:
+	case backup, verify, unpack:
 		return nil
 	case finish:
 		return []place{{j.ref.ID, j.node}, {j.ref.ID, j.v.Home}}

@@ -77,6 +77,8 @@ func (g *guardian) cannotFailOver(group []*object.Volume) string {
 		switch {
 		case v.Move != nil || v.Origin != "" || v.Home != home.ID:
 			return "volume " + v.Name + " is changing its home"
+		case g.usage.Uncopied(v):
+			return "volume " + v.Name + " of the same tasks has copies: 1"
 		case v.Removing || v.Rival != "" || v.Doubt != "":
 			return "volume " + v.Name + " needs a user's choice"
 		}

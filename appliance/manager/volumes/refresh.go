@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"skep/appliance/wire/volumerpc"
 	"skep/store/object"
 	rules "skep/store/volumes"
@@ -48,7 +50,22 @@ func (r copying) refreshSteps(v *object.Volume) (steps []step) {
 // refreshable reports whether a round may go to a node's standby copy now.
 func (r copying) refreshable(v *object.Volume, node string) bool {
 	c := rules.CopyOn(v, node)
-	return c != nil && c.Standby() && r.up(node) && r.confirmed(v) && r.takesCopy(v, node)
+	if c == nil || !c.Standby() || moveBarsRounds(v, node) || !r.up(node) || !r.confirmed(v) {
+		return false
+	}
+	// A restore that lacks room deletes the mirror, and a new one would take that room again.
+	mirrorGaveWay := restoresOnHome(v) && !r.openHome(v).Mirrored
+	return !mirrorGaveWay && r.takesCopy(v, node)
+}
+
+func restoresOnHome(v *object.Volume) bool {
+	return v.Move != nil && v.Move.Restore != nil && v.Move.To == v.Home
+}
+
+// moveBarsRounds reports whether a move has stopped the tasks, or sends rounds of its own to a node.
+func moveBarsRounds(v *object.Volume, node string) bool {
+	m := v.Move
+	return m != nil && (rules.Halted(v) || m.To == node && m.Restore == nil && m.Phase == object.MoveCopying)
 }
 
 // batch returns the volumes, including v, whose copies on a node are refreshed in one step.
@@ -97,7 +114,7 @@ func (r copying) volumesOf(s step) (all []*object.Volume) {
 // because the node is no longer its standby.
 func (r copying) refreshObsolete(s step) bool {
 	return slices.ContainsFunc(r.volumesOf(s), func(v *object.Volume) bool {
-		if v == nil || v.Removing || v.Move != nil {
+		if v == nil || v.Removing || moveBarsRounds(v, s.node) {
 			return true
 		}
 		c := rules.CopyOn(v, s.node)
@@ -119,7 +136,9 @@ func (j *job) refresh(ctx context.Context) (effect, error) {
 	return func(v *object.Volume, _ time.Time) {
 		c := rules.CopyOn(v, j.node)
 		o, tried := outcomes[v.ID]
-		if c == nil || !tried || j.passing(o.err) {
+		// One round fails whenever a task restarts, which is no problem to report.
+		taskRestarted := errdefs.IsConflict(o.err) && j.failures == 0
+		if c == nil || !tried || j.passing(o.err) || taskRestarted {
 			return
 		}
 		c.Error = text(o.err)
@@ -143,13 +162,24 @@ func noteCopied(c *object.VolumeCopy, sent volumerpc.Result) {
 	c.Measured = true
 }
 
+// maxIdle returns how long a round may show no progress. Snapshots and commits show none, so it allows for writing all
+// data to a slow disk. It doubles with each failure, so that a yet slower round ends in success.
+func (j *job) maxIdle(maxPause time.Duration) time.Duration {
+	const least, bytesPerSecond = 30 * time.Second, 10 << 20
+	idle := least + maxPause
+	for _, v := range j.batch {
+		idle += time.Duration(v.Size/bytesPerSecond)*time.Second + time.Duration(v.Files)*time.Millisecond
+	}
+	return idle << min(j.failures, 8)
+}
+
 // sendBatch makes the rounds of a step. It returns their outcomes by the volume's ID, and the first error.
 func (j *job) sendBatch(ctx context.Context) (outcomes map[string]outcome, err error) {
 	// The largest goes first, so that the copies show different instants only for a short time.
 	batch := slices.Clone(j.batch)
 	slices.SortStableFunc(batch, func(a, b *object.Volume) int { return cmp.Compare(b.Size, a.Size) })
 	maxPause, rate := rules.NewUsage(j.snap).Limits(j.v)
-	round := volumerpc.Round{From: j.v.Home, To: j.node, Mode: volumerpc.Instant, MaxPause: maxPause}
+	round := volumerpc.Round{From: j.v.Home, To: j.node, Mode: volumerpc.Instant, MaxPause: maxPause, MaxIdle: j.maxIdle(maxPause)}
 	for _, v := range batch[1:] {
 		round.With = append(round.With, refOf(v))
 	}

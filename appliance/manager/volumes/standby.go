@@ -22,10 +22,10 @@ const (
 type copying struct{ *round }
 
 // peers returns the volumes of v's group that can be copied from its home now, in the same order for
-// each of them.
+// each of them. Those that are not to be copied are peers only of each other.
 func (r copying) peers(v *object.Volume) []*object.Volume {
 	peers := slices.DeleteFunc(r.group(v), func(m *object.Volume) bool {
-		return m.Home != v.Home || m.Move != nil || !r.healthy(m) || !r.surveyed(m)
+		return m.Home != v.Home || r.usage.Uncopied(m) != r.usage.Uncopied(v) || !r.healthy(m) || !r.surveyed(m)
 	})
 	slices.SortFunc(peers, func(a, b *object.Volume) int { return cmp.Compare(a.ID, b.ID) })
 	return peers
@@ -34,7 +34,7 @@ func (r copying) peers(v *object.Volume) []*object.Volume {
 // chooseStandbys gives the volumes of a group as many standby copies as any of them asks for, on the same
 // nodes. A copy on a node that no longer suits is kept up to date until the others are whole.
 func (r copying) chooseStandbys(v *object.Volume) {
-	group := r.peers(v)
+	group := slices.DeleteFunc(r.peers(v), func(m *object.Volume) bool { return m.Move != nil })
 	if len(group) == 0 || group[0] != v {
 		return // the first decides for all
 	}

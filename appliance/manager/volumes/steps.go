@@ -83,12 +83,15 @@ func (r *round) work(v *object.Volume) (steps []step) {
 		}
 	}
 	restores := v.Move != nil && v.Move.Restore != nil
+	unpacks := restores && v.Move.Phase == object.MoveCopying && !v.Removing
+	if unpacks {
+		add(unpack, v.Move.To, v.Move.ID) // a restore needs no home that works
+	}
 	switch {
 	case v.Removing:
 		// Its directories are deleted by tidy.
-	case restores && v.Move.Phase == object.MoveCopying:
-		// A restore needs no home that works.
-		add(unpack, v.Move.To, v.Move.ID)
+	case unpacks && !r.healthy(v):
+		// There is nothing to copy meanwhile.
 	case rules.OnFailedDisk(r.snap, v.Home, v.Name) != "":
 		return nil // it waits for the disk, or for a promotion
 	case v.Origin != "" && v.Rival == "":
@@ -107,6 +110,7 @@ func (r *round) work(v *object.Volume) (steps []step) {
 		if a := r.moveAction(v); a != "" {
 			add(a, v.Move.To, v.Move.ID)
 		}
+		steps = append(steps, copying{r}.refreshSteps(v)...)
 	default:
 		steps = copying{r}.refreshSteps(v)
 	}

@@ -18,6 +18,8 @@ const (
 	// perNode is how many long steps of one action a node does at a time. Steps that tasks wait
 	// for are not limited.
 	perNode = 2
+	// copyTurn is how long a round to a standby counts towards that limit, so that slow ones hold up no other.
+	copyTurn = 2 * time.Second
 	// The pause before a step is tried again doubles from firstPause to lastPause.
 	firstPause = 250 * time.Millisecond
 	lastPause  = 8 * time.Second
@@ -64,7 +66,7 @@ func (k *keeper) work(ctx context.Context, r *round) {
 		if failed && !r.reached(f.at.Add(f.pause(v))) {
 			continue
 		}
-		k.begin(ctx, &job{step: s, nodes: k.Nodes, snap: r.snap, v: v, batch: copying{r}.volumesOf(s), failures: f.count, began: r.now})
+		k.begin(ctx, &job{step: s, nodes: k.Nodes, snap: r.snap, v: v, batch: copying{r}.volumesOf(s), first: r.isFirstCopy(s), failures: f.count, began: r.now})
 	}
 }
 
@@ -73,24 +75,41 @@ func (k *keeper) admits(r *round, s step) bool {
 	if s.onBackups() {
 		return k.admitsBackup(r, s)
 	}
+	first := r.isFirstCopy(s)
+	hasTurn := func(j *job) bool { return j.first == first && !r.reached(j.began.Add(copyTurn)) }
+	// Moves and restores queue up, unless a standby gets no rounds meanwhile.
+	takesTurns := s.action == refresh || s.action == precopy && !first
 	alike := 0
-	for o := range k.jobs {
+	for o, j := range k.jobs {
 		overlaps := slices.ContainsFunc(o.ids(), func(id string) bool { return slices.Contains(s.ids(), id) })
-		if overlaps && o.action == refresh && s.action == refresh && o.with+s.with != "" {
-			return false // its snapshot would replace mirrors that the other step has yet to send
+		sharesMirrors := overlaps && o.action == refresh && s.action == refresh && o.with+s.with != ""
+		if sharesMirrors && (!j.first || hasTurn(j)) {
+			// Its snapshot would replace mirrors that the other step has yet to send. A first copy may take hours, so it
+			// is not waited for, and shows one instant only after its next round.
+			return false
 		}
 		if o.node != s.node {
 			continue
 		}
-		if overlaps && !o.onBackups() {
+		if overlaps && !o.onBackups() && !besideUnpack(o, s) && !besideUnpack(s, o) {
 			return false // only one step at a time changes a volume's directories on a node
 		}
-		if o.action == s.action {
+		if o.action == s.action && (!takesTurns || hasTurn(j)) {
 			alike++
 		}
 	}
 	tasksWait := s.action == activate || s.action == confirm || s.action == finish || s.last
 	return alike < perNode || tasksWait
+}
+
+// besideUnpack reports whether a unpacks a backup, into a directory of its own, and b keeps the copies going meanwhile.
+func besideUnpack(a, b step) bool {
+	return a.action == unpack && (b.action == refresh || b.action == confirm)
+}
+
+// isFirstCopy reports whether a step sends a volume to a node that has no whole copy of it.
+func (r *round) isFirstCopy(s step) bool {
+	return (s.action == refresh || s.action == precopy) && !wholeCopy(r.byID[s.ref.ID], s.node)
 }
 
 // begin starts a job in a goroutine. Until it has ended, the inventories say nothing about its places.
@@ -131,6 +150,9 @@ func (k *keeper) end(j *job, err, fatal error) error {
 	delete(k.jobs, j.step)
 	for _, p := range j.places() {
 		k.disks.end(p)
+	}
+	if j.action == unpack {
+		k.disks.touch(place{j.ref.ID, j.node})
 	}
 	k.noteOutcome(j, err)
 	switch {

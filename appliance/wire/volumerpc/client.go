@@ -2,8 +2,10 @@ package volumerpc
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
@@ -86,6 +88,13 @@ func (c *Client) Discard(ctx context.Context, node, key string) error {
 	return err
 }
 
+// Prepare makes an earlier state, or data that was set aside, ready to become a home at once, and returns its key. With
+// clone it prepares a copy for that new volume instead.
+func (c *Client) Prepare(ctx context.Context, node, key string, clone Ref) (string, error) {
+	r, err := c.do(ctx, node, request{Op: opPrepare, Key: key, Ref: clone})
+	return r.Key, err
+}
+
 // Backup implements [Nodes].
 func (c *Client) Backup(ctx context.Context, node string, req BackupRequest) (*object.Backup, error) {
 	r, err := c.doAt(ctx, node, request{Op: opBackup, Backup: req}, req.Repository, req.Progress)
@@ -109,8 +118,15 @@ func (c *Client) Unpack(ctx context.Context, node string, ref Ref, repo Reposito
 func (c *Client) Copy(ctx context.Context, r Round, progress Progress) (Result, error) {
 	var pipes sync.WaitGroup
 	defer pipes.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	// A node whose work hangs still answers pings.
+	alive := func() {}
+	if r.MaxIdle > 0 {
+		idle := time.AfterFunc(r.MaxIdle, func() { cancel(fmt.Errorf("the round made no progress for %v", r.MaxIdle.Round(time.Second))) })
+		defer idle.Stop()
+		alive = func() { idle.Reset(r.MaxIdle) }
+	}
 	both, ctx := errgroup.WithContext(ctx)
 	to, err := c.begin(ctx, r.To, request{Op: opReceive, Round: r}, nil)
 	if err != nil {
@@ -127,12 +143,17 @@ func (c *Client) Copy(ctx context.Context, r Round, progress Progress) (Result, 
 		case <-to.stopped:
 			return nil
 		}
-		from, err := c.begin(ctx, r.From, request{Op: opSend, Round: r}, progress)
+		from, err := c.begin(ctx, r.From, request{Op: opSend, Round: r}, func(done, total int64) {
+			alive()
+			if progress != nil {
+				progress(done, total)
+			}
+		})
 		if err != nil {
 			return err
 		}
-		pipes.Go(func() { pipe(to, from) })
-		pipes.Go(func() { pipe(from, to) })
+		pipes.Go(func() { pipe(to, from, alive) })
+		pipes.Go(func() { pipe(from, to, alive) })
 		_, err = from.wait(ctx)
 		return err
 	})
@@ -145,7 +166,17 @@ func (c *Client) Copy(ctx context.Context, r Round, progress Progress) (Result, 
 	return arrived.Result, nil
 }
 
-// pipe passes data on until one of two calls ends. Their replies say why.
-func pipe(to io.Writer, from io.Reader) {
-	_, _ = io.CopyBuffer(to, from, make([]byte, maxData))
+// pipe passes data on, and calls alive for each part, until one of two calls ends. Their replies say why.
+func pipe(to io.Writer, from io.Reader, alive func()) {
+	buf := make([]byte, maxData)
+	for {
+		n, err := from.Read(buf)
+		if err == nil {
+			_, err = to.Write(buf[:n])
+		}
+		if err != nil {
+			return
+		}
+		alive()
+	}
 }

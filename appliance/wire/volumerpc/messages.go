@@ -116,6 +116,8 @@ type Measure struct {
 	Name string
 	// More are the names of further volumes.
 	More []string `json:",omitzero"`
+	// HomesFor, if set, also selects all homes, and limits the time for measuring.
+	HomesFor time.Duration `json:",omitzero"`
 }
 
 // Mode says how a round of copying treats the tasks of the volume.
@@ -146,8 +148,10 @@ type Round struct {
 	// Both are for [Instant], and an earlier version ignores them.
 	With []Ref `json:",omitzero"`
 	At   int64 `json:",omitzero"`
-	// MayShrink lets a copy lose most of its data without keeping the state before for a user.
+	// MayShrink lets a copy become empty without keeping the state before for a user.
 	MayShrink bool `json:",omitzero"`
+	// MaxIdle ends a round in which neither node sends data or reports progress for that long; 0 is no limit.
+	MaxIdle time.Duration `json:"-"`
 }
 
 // Result describes data that has arrived and is synced.

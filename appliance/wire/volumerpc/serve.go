@@ -35,6 +35,7 @@ type Node interface {
 	SetAside(ctx context.Context, ref Ref, role Role, replaced bool) error
 	Drop(ctx context.Context, ref Ref, role Role) error
 	Discard(ctx context.Context, key string) error
+	Prepare(ctx context.Context, key string, clone Ref) (string, error)
 	// Send and Receive are the two ends of a round, and conn leads to the other. Receive calls ready
 	// before it reads.
 	Send(ctx context.Context, conn io.ReadWriter, r Round, progress Progress) error
@@ -133,6 +134,8 @@ func (h handler) carryOut(ctx context.Context, l *link, req request) (r reply, e
 		err = h.node.SetAside(ctx, req.Ref, req.Role, req.Replaced)
 	case opDrop:
 		err = h.node.Drop(ctx, req.Ref, req.Role)
+	case opPrepare:
+		r.Key, err = h.node.Prepare(ctx, req.Key, req.Ref)
 	case opDiscard:
 		err = h.node.Discard(ctx, req.Key)
 	default:

@@ -36,6 +36,7 @@ const (
 	opSetAside   = "set-aside"
 	opDrop       = "drop"
 	opDiscard    = "discard"
+	opPrepare    = "prepare"
 	opBackup     = "backup"
 	opBackups    = "backups"
 	opUnpack     = "unpack"
@@ -82,6 +83,7 @@ type reply struct {
 	Result    Result          `json:",omitzero"`
 	Backup    *object.Backup  `json:",omitzero"`
 	Backups   []object.Backup `json:",omitzero"`
+	Key       string          `json:",omitzero"`
 	Proof     Proof           `json:",omitzero"`
 	// Error is the text of an error, and Kind a key of kinds.
 	Error, Kind string `json:",omitzero"`

@@ -72,6 +72,9 @@ func (m *machine) boot() {
 		VolumePieces: func(ctx context.Context, node string, m volumeapi.Measured) ([]rules.Piece, error) {
 			return volumerpc.NewClient(p.connect).Pieces(ctx, node, volumerpc.Measure(m))
 		},
+		PreparePiece: func(ctx context.Context, node, key, cloneID, cloneName string) (string, error) {
+			return volumerpc.NewClient(p.connect).Prepare(ctx, node, key, volumerpc.Ref{ID: cloneID, Name: cloneName})
+		},
 		DiscardPiece: func(ctx context.Context, node, key string) error {
 			return volumerpc.NewClient(p.connect).Discard(ctx, node, key)
 		},

@@ -1,0 +1,140 @@
+package treesync
+
+import (
+	"context"
+	"errors"
+
+	"skep/exec/fstree"
+)
+
+// copier copies files, or the ranges of them that earlier states list, to another tree on the same disk.
+type copier struct {
+	dir     string
+	from    *fstree.Root
+	applier *Applier
+	room    ReplicaRoom
+	buf     []byte
+	// firstNames has the first name of each further name of a file. It is nil until such a file is met.
+	firstNames map[string]string
+}
+
+// withCopier calls use with a copier from d into the directory to, and syncs the result.
+func (d ReplicaDir) withCopier(to string, room ReplicaRoom, use func(*copier) error) (err error) {
+	c := &copier{dir: string(d), room: room, buf: make([]byte, fstree.SpanSize)}
+	if c.from, err = fstree.OpenRoot(c.dir); err != nil {
+		return err
+	}
+	defer c.from.Close()
+	if c.applier, err = NewApplier(to, Hasher{}); err != nil {
+		return err
+	}
+	defer c.applier.Close()
+	if err = use(c); err != nil {
+		return err
+	}
+	return errors.Join(c.applier.Finish(), c.applier.tree.Sync())
+}
+
+func (c *copier) walk(ctx context.Context, visit func(*fstree.Entry) error) error {
+	tree, err := fstree.OpenRoot(c.dir)
+	if err != nil {
+		return err
+	}
+	defer tree.Close()
+	return walk(ctx, tree, visit)
+}
+
+// copyChanges copies what has changed since the first of some states, which lead to the source.
+func (c *copier) copyChanges(ctx context.Context, chain []Earlier) error {
+	xs, err := openChain(chain)
+	if err != nil {
+		return err
+	}
+	defer xs.close()
+	for path, ok := xs.peek(); ok; path, ok = xs.peek() {
+		f, err := xs.read(path)
+		if err == nil {
+			err = c.copyChange(ctx, f)
+		}
+		if err = errors.Join(err, context.Cause(ctx)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// copyChange copies one path. The target may have any version of it since f, or a mixture of them.
+func (c *copier) copyChange(ctx context.Context, f *former) error {
+	node, err := c.from.Open(f.entry.Path)
+	if fstree.Vanished(err) {
+		if err = c.applier.Put(&Record{Kind: KindRemove, Entry: f.entry}); fstree.Vanished(err) {
+			return nil // it has gone with its directory
+		}
+		return err
+	}
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+	if err = errors.Join(node.Describe(), c.findLink(ctx, node.Entry)); err != nil {
+		return err
+	}
+	switch unchanged := f.gaps(); {
+	case node.Link != "":
+		return c.applier.Put(&Record{Kind: KindLink, Entry: node.Entry})
+	case len(unchanged) > 0, node.IsDir() && c.hasDir(node.Path):
+		return c.copy(ctx, KindUpdate, node, unchanged)
+	default:
+		return c.copy(ctx, KindCreate, node, nil)
+	}
+}
+
+func (c *copier) hasDir(path string) bool {
+	node, err := c.applier.tree.Open(path)
+	if err != nil {
+		return false
+	}
+	defer node.Close()
+	return node.IsDir()
+}
+
+// findLink sets e.Link. Only a walk shows which name of a file is the first.
+func (c *copier) findLink(ctx context.Context, e *fstree.Entry) (err error) {
+	if e.Shared && c.firstNames == nil {
+		c.firstNames = map[string]string{}
+		err = c.walk(ctx, func(walked *fstree.Entry) error {
+			if walked.Link != "" {
+				c.firstNames[walked.Path] = walked.Link
+			}
+			return nil
+		})
+	}
+	e.Link = c.firstNames[e.Path]
+	return err
+}
+
+// copy creates or updates an entry, with all of its bytes but the unchanged ranges.
+func (c *copier) copy(ctx context.Context, kind Kind, from *fstree.Node, unchanged []part) error {
+	if err := c.applier.Put(&Record{Kind: kind, Entry: from.Entry}); err != nil {
+		return err
+	}
+	to := c.applier.Node()
+	for _, p := range (&former{entry: from.Entry, parts: unchanged}).gaps() {
+		if to.CloneRange(from, p.offset, p.length) {
+			continue
+		}
+		err := from.SpansIn(c.buf, p.offset, p.end(), func(span fstree.Span) error {
+			if span.Data == nil {
+				return to.Punch(span.Offset, span.Length)
+			}
+			if span.Offset > 0 && span.Offset%checkEvery == 0 {
+				to.StartWriting() // or the next round's sync would wait for gigabytes
+			}
+			return errors.Join(context.Cause(ctx), c.room.Spend(span.Length), to.Write(span.Data, span.Offset))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
