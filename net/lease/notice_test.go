@@ -76,6 +76,10 @@ func TestNotice_OfAFailedDiskStopsNothingAndCanBeWithdrawn(t *testing.T) {
 func TestRelease_FollowsAFreshDismissalAndTheDeathOfTheWriters(t *testing.T) {
 	p := newPair(t)
 	p.begin()
+	if p.home.Renew(p.dismissal()); p.homeDir.Lapsed(volume) {
+		t.Fatal("a home whose disk works again has let go")
+	}
+	p.must(p.homeDir.NoteFailure(volume, 5))
 	late := p.dismissal()
 	p.exchange(5)
 	p.home.Renew(late)

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -97,8 +98,11 @@ func (w *Warden) Renew(data []byte) {
 	case kind == waiverMagic:
 		_ = t.write(deadlineFile, never)
 	case kind == dismissalMagic:
-		// After a late one, or during a shutdown, no failover would follow.
-		if now-m.Asked <= dismissalLife && !t.has(shutdownFile) && t.write(deadlineFile, now) == nil {
+		// After a late one, or during a shutdown, no failover would follow. The failed disk may be that of
+		// another volume of the task.
+		timely := now-m.Asked <= dismissalLife && !t.has(shutdownFile)
+		stillFailed := slices.ContainsFunc(w.dir.States(), func(s State) bool { return s.Notice.DiskFailed != 0 })
+		if timely && stillFailed && t.write(deadlineFile, now) == nil {
 			_ = t.write(dismissedFile, now) // else the leader waits as for a home that is silent
 		}
 	case next > max(deadline, now):

@@ -1,7 +1,10 @@
 package volumetest
 
 import (
+	"fmt"
+	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,7 +14,7 @@ import (
 	"skep/net/lease"
 )
 
-// notebook is a volume on three managers and perhaps a worker, whose task writes only when the test tells it to.
+// notebook is a volume on three managers and perhaps a worker, with notes that the test writes through its task.
 type notebook struct {
 	*rig
 	first *nodetest.Node
@@ -45,12 +48,13 @@ func newNotebook(t *testing.T, home string, options ...string) *notebook {
 		cli.Run("tag", "busybox", image)
 	}
 	create := func(args ...string) {
-		b.docker().Run(append(append([]string{"service", "create", "-d", "--init", "--no-resolve-image"}, args...), image, "sleep", "1d")...)
+		b.docker().Run(append([]string{"service", "create", "-d", "--no-resolve-image"}, args...)...)
 	}
 	b.docker().Run("volume", "create", "-d", "skep", "notes")
 	b.skep().Run("volume", "move", "notes", home)
-	create("--name", "other", "--mode", "global")
-	create("--name", "notes", "--mount", "src=notes,dst=/d")
+	create("--name", "other", "--mode", "global", "--init", image, "sleep", "1d")
+	// On a hung disk its first process cannot end, and the second one runs on.
+	create("--name", "notes", "--mount", "src=notes,dst=/d", image, "sh", "-c", "trap exit TERM; sleep 2d & while sleep 1; do echo >>/d/ticks; done")
 	b.write("first")
 	b.skep().Run(append([]string{"volume", "update", "notes", "-o", "copies=2"}, options...)...)
 	b.ready()
@@ -90,6 +94,14 @@ func (b *notebook) awaitOtherHome() api.Volume {
 	v := b.await("notes", "has another home", func(v api.Volume) bool { return v.Home != b.first.Name })
 	b.write("elsewhere")
 	return v
+}
+
+// runsOnFirst reports whether the second process of the task is on the first home.
+func (b *notebook) runsOnFirst() bool {
+	return slices.ContainsFunc(b.first.Processes(), func(pid int) bool {
+		command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // then it has ended
+		return string(command) == "sleep\x002d\x00"
+	})
 }
 
 // hang makes every write to the first home's disk wait until the test ends.
@@ -182,11 +194,15 @@ func TestHandOver_AFailedDiskFailsOverWithinAMinute(t *testing.T) {
 		for _, home := range []string{"mgr1", "wrk1"} {
 			t.Run(name+"-"+home, func(t *testing.T) {
 				b := newNotebook(t, home, "-o", "failover=auto", "-o", "every=10s")
+				ran := b.runsOnFirst()
 				fail(b)
 				failed := time.Now()
 				b.awaitOtherHome()
 				if t.Log(time.Since(failed)); time.Since(failed) > time.Minute {
 					t.Error("the next write has taken more than a minute")
+				}
+				if runs := b.runsOnFirst(); !ran || runs {
+					t.Errorf("the old task ran before: %t, and afterwards: %t", ran, runs)
 				}
 				b.manager.AwaitNamed(t, "has failed over from "+home)
 			})
