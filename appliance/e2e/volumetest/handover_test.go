@@ -1,10 +1,7 @@
 package volumetest
 
 import (
-	"fmt"
-	"os"
 	"os/exec"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -98,10 +95,7 @@ func (b *notebook) awaitOtherHome() api.Volume {
 
 // runsOnFirst reports whether the second process of the task is on the first home.
 func (b *notebook) runsOnFirst() bool {
-	return slices.ContainsFunc(b.first.Processes(), func(pid int) bool {
-		command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // then it has ended
-		return string(command) == "sleep\x002d\x00"
-	})
+	return strings.Contains(b.first.Shell(b.tb, "cat /proc/[0-9]*/cmdline || true"), "sleep\x002d\x00")
 }
 
 // hang makes every write to the first home's disk wait until the test ends.

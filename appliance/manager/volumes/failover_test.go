@@ -26,6 +26,8 @@ type leased struct {
 	// home and standby are what those nodes report, and leader is what the leader has promised.
 	home, standby lease.State
 	leader        lease.Hearing
+	// shutdown is in the home's inventory.
+	shutdown *rules.Shutdown
 	// age is that of the inventories.
 	age time.Duration
 }
@@ -60,7 +62,7 @@ func (l *leased) lose() {
 func (l *leased) disks() *disks {
 	d, ref, c := newDisks(), refOf(l.v), l.v.Copies[0]
 	inventories := map[string]volumerpc.Inventory{
-		"a": {Held: []volumerpc.Held{{Ref: ref, Role: volumerpc.Home, Size: 1000}}, Leases: []lease.State{l.home}},
+		"a": {Held: []volumerpc.Held{{Ref: ref, Role: volumerpc.Home, Size: 1000}}, Leases: []lease.State{l.home}, Shutdown: l.shutdown},
 		"b": {Held: []volumerpc.Held{{Ref: volumerpc.Ref{ID: "id", Name: "pg", Epoch: c.Epoch}, Role: volumerpc.Copy, Taken: c.Taken}}, Leases: []lease.State{l.standby}},
 		"c": {},
 	}
@@ -108,6 +110,14 @@ func (l *leased) outcome(t *testing.T) string {
 }
 
 func TestGuard_KeepsALeaseOnlyWhileAFailoverIsPossible(t *testing.T) {
+	awayAfterLastRound := func(since time.Duration) func(*leased) {
+		return func(l *leased) {
+			l.nodes["b"].Status.State = swarm.NodeStateDisconnected
+			l.v.Copies[0].Tried = ago(since)
+			l.home.Notice = lease.Notice{Shutdown: true, Stopped: 1}
+			l.shutdown = &rules.Shutdown{PowersOff: true, Stopped: map[string]int64{"id": 1}}
+		}
+	}
 	down := func(node string) func(*leased) {
 		return func(l *leased) { l.nodes[node].Status.State = swarm.NodeStateDown }
 	}
@@ -115,6 +125,8 @@ func TestGuard_KeepsALeaseOnlyWhileAFailoverIsPossible(t *testing.T) {
 		change func(*leased)
 		want   string
 	}{
+		"the standby is away just after the last round": {awayAfterLastRound(time.Second), "first is held: its standby b is not up"},
+		"it stays away, and holds the power-off up":     {awayAfterLastRound(time.Minute), "first ends: its standby b is not up"},
 		"all is well":       {func(*leased) {}, "first is held: ready"},
 		"two managers":      {func(l *leased) { l.nodes["c"].ManagerStatus = nil }, "first ends: the swarm has fewer than three"},
 		"the third is down": {down("c"), "first ends: too many managers are down"},

@@ -99,7 +99,7 @@ func (g *guardian) noteUnready(v *object.Volume, why string) {
 // keepLease gives a volume whose home is up a lease with the given standby, or none if standby is "". A lease that
 // needs a new term or names another standby has to end first.
 func (g *guardian) keepLease(v *object.Volume, standby string) {
-	if l := v.Lease; l != nil && (l.Ending || l.Standby != standby || g.needsNewTerm(v)) {
+	if l := v.Lease; l != nil && (l.Ending || l.Standby != standby && !g.lastTerm(v) || g.needsNewTerm(v)) {
 		g.endLease(v)
 	}
 	if v.Lease == nil && standby != "" {
