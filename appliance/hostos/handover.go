@@ -46,8 +46,8 @@ func (n *Maintenance) answerHandOver(ctx context.Context, from pki.Node, d *volu
 	return &pendingVolumes{Names: d.Pending(s.Snapshot(), from.ID)}, nil
 }
 
-// handOver returns when nothing more can be handed over. A failure is only logged, because the machine ends in any case.
-func (n *Maintenance) handOver(ctx context.Context) {
+// HandOver returns when nothing more can be handed over. A failure is only logged, because the machine ends in any case.
+func (n *Maintenance) HandOver(ctx context.Context) {
 	if len(n.Volumes.Shutdown().Stopped) == 0 {
 		return
 	}

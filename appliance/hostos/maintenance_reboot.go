@@ -83,7 +83,7 @@ func (s *Shutdown) leave(ctx context.Context, powersOff bool) {
 	(*announce)(ctx, func() {
 		var handing sync.WaitGroup
 		defer handing.Wait()
-		handing.Go(func() { n.handOver(ctx) })
+		handing.Go(func() { n.HandOver(ctx) })
 		bounded, done := context.WithTimeout(ctx, rebootTimeout)
 		defer done()
 		// In maintenance, tasks wait for their volumes, and floating addresses move first. A machine that is powered

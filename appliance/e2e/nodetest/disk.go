@@ -23,10 +23,10 @@ func (n *Node) mountSmallDisk(tb testing.TB) {
 	tb.Cleanup(func() { _ = unix.Unmount(data, unix.MNT_DETACH) })
 }
 
-// Fill takes all free space of the node's disk. It needs [Swarm.SmallDisks].
+// Fill takes all free space of the node's disk. It needs [Swarm.SmallDisks] or [Swarm.Hardware].
 func (n *Node) Fill(tb testing.TB) {
 	tb.Helper()
-	if !n.swarm.SmallDisks {
+	if !n.swarm.SmallDisks && n.device == "" {
 		tb.Fatal("only a small disk can be filled")
 	}
 	f, err := os.OpenFile(n.Path("data", "filler"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
@@ -34,6 +34,9 @@ func (n *Node) Fill(tb testing.TB) {
 		tb.Fatal(err)
 	}
 	defer f.Close()
+	if n.device != "" {
+		_ = unix.Fallocate(int(f.Fd()), 0, 0, n.hardware.DiskBytes) // ext4 keeps what it got, which saves writing it
+	}
 	for block := make([]byte, 1<<20); err == nil; {
 		_, err = f.Write(block)
 	}

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // These steps of the random test make and damage backups of volumes, and checkBackups tests the promise that a backup
@@ -41,6 +42,42 @@ func backUp(w *walk, args []string) error {
 	b.id = id[1]
 	w.episode.backups = append(w.episode.backups, b)
 	return nil
+}
+
+const copiesGoOn = "a slow backup delays no copy"
+
+// slowBackup repairs all machines, and holds a backup up. The volume must get new copies meanwhile, and the backup
+// must restore although they have changed the home's snapshot.
+func slowBackup(w *walk, args []string) error {
+	const headStart = 3 * time.Second
+	if err := errors.Join(mend(w, nil), backUp(w, args)); err != nil {
+		return err
+	}
+	volume := volumeOf(args[0])
+	if len(w.episode.backups) == 0 || w.awaitCopy(volume) != nil {
+		return nil //nolint:nilerr // the backup was refused, or a new swarm has deployed the volume with other options
+	}
+	held := backup{volume: volume, has: w.ledger.latest(volume).last()}
+	resume := w.world.StallBackups(repositoryOf(w.Dir, args[0]))
+	_, ended := w.runWithin(headStart, w.desk, "volume", "backup", volume) // the backup outlasts the command
+	err := errors.Join(w.awaitCopy(volume), w.awaitCopy(volume))
+	resume()
+	if ended {
+		return errors.New("the test has not held the backup up")
+	}
+	if err != nil {
+		return violated(copiesGoOn, "%s gets no copy during a backup", volume)
+	}
+	return w.await(patience, func() error {
+		b := w.statusOf(volume).Backup
+		if b.Answered < b.Asked || b.Last.ID == "" {
+			return violated(goodBackups, "the slow backup of %s does not end", volume)
+		}
+		if held.id = b.Last.ID[:8]; held.id != w.episode.backups[0].id {
+			w.episode.backups = append(w.episode.backups, held)
+		}
+		return nil
+	})
 }
 
 // damageBackup makes a backup, damages a file of it, and has it verified. If the verification passes, the backup
@@ -113,17 +150,28 @@ func (w *walk) checkBackup(b backup) error {
 	if err != nil || !ok {
 		return violated(goodBackups, "backup %s of %s: %s", b.id, b.volume, out)
 	}
-	last, whole := record{}, true
-	for _, path := range w.filesOf(name) {
-		last, whole = w.ledger.read(path, holding{})
-	}
+	last, whole := w.readVolume(name)
 	switch {
 	case !whole:
 		return violated(goodBackups, "backup %s of %s is damaged after %v", b.id, b.volume, last)
 	case !last.follows(b.has):
 		return violated(goodBackups, "backup %s of %s ends with %v, and lacks %v", b.id, b.volume, last, b.has)
 	}
-	// The records in this volume must not pass for a copy of the other.
+	return w.removeChecked(name)
+}
+
+// readVolume returns the last record of a volume without a task, and whether its files are sound.
+func (w *walk) readVolume(name string) (last record, whole bool) {
+	whole = true
+	for _, path := range w.filesOf(name) {
+		last, whole = w.ledger.read(path, holding{})
+		whole = whole && !Torn(filepath.Dir(path))
+	}
+	return last, whole
+}
+
+// removeChecked removes a volume that was made for a check. Its records must not pass for a copy of another.
+func (w *walk) removeChecked(name string) error {
 	w.run(w.desk, "volume", "rm", name)
 	return w.await(patience, func() error {
 		if len(w.filesOf(name)) > 0 {

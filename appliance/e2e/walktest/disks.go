@@ -1,7 +1,9 @@
 package walktest
 
 import (
+	"bytes"
 	"encoding/json"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -42,6 +44,22 @@ func (l *ledger) read(path string, h holding) (last record, whole bool) {
 		last = r
 	}
 	return last, err == nil
+}
+
+// TableSlots is the least number of slots in a writer's table: see writer.sh.
+const TableSlots = 31
+
+// Torn reports whether the table and the records in a directory are of different instants. The table must have
+// the last records, and may have the next one, but no later one.
+func Torn(dir string) bool {
+	records, _ := os.ReadFile(filepath.Join(dir, recordsFile)) // a new volume has neither file
+	table, _ := os.ReadFile(filepath.Join(dir, "table"))
+	for line := range bytes.Lines(records[max(0, len(records)-(TableSlots-1)*RecordSize):]) {
+		if !bytes.Contains(table, line) {
+			return true
+		}
+	}
+	return bytes.Contains(table, fmt.Appendf(nil, " %06d\n", len(records)/RecordSize+2))
 }
 
 // heldBy returns the records on the disks of some machines.

@@ -8,13 +8,14 @@ import (
 
 // These steps of the random test turn on the automatic failover of a volume, and take away its home, the machine on
 // which its task writes. A failover may lose the latest records. The test accepts a loss only with a consent
-// (consent.go), so standingConsent makes one from the option max_loss. A failover from a machine that was never off
-// or cut off gets none, and fails the test, as does one that loses more than max_loss.
+// (consent.go), so standingConsent makes one from the option max_loss. A failover from a machine that never lost its power,
+// network or disk gets none, and fails the test, as does one that loses more than max_loss.
 
 // The promises for a volume that fails over by itself.
 const (
 	oneHome    = "no two homes acknowledge writes at one time"
 	readyMeans = "a volume that is ready to fail over does so"
+	waitsFirst = "a failover waits for failover_after"
 )
 
 const maxLoss = 30 * time.Second
@@ -32,14 +33,13 @@ func failOver(w *walk, args []string) error {
 	return nil
 }
 
-// pullPlug repairs all machines, waits until the volume is ready to fail over, and then switches its home off or cuts
-// it off. The task must start elsewhere without any command.
-func pullPlug(w *walk, args []string) error {
+// awaitReady repairs all machines, and waits until the volume of a stack is ready to fail over.
+func awaitReady(w *walk, args []string) error {
 	if err := errors.Join(mend(w, nil), failOver(w, args)); err != nil {
 		return err
 	}
 	volume, r := volumeOf(args[0]), w.newRescue(args[0])
-	err := w.await(patience, func() error {
+	return w.await(patience, func() error {
 		state := w.statusOf(volume).State
 		if state == "in doubt" { // a machine that has just joined again has brought other data, and that needs a choice
 			_ = r.act() // follow the hints of status; the next pass shows whether that has helped
@@ -49,11 +49,78 @@ func pullPlug(w *walk, args []string) error {
 		}
 		return nil
 	})
-	home := w.home(args[0])
-	fault, _ := stepNamed(args[1])
-	if err = errors.Join(err, fault.do(w, []string{home})); err != nil {
+}
+
+// pullPlug gives the home of a volume that is ready to fail over a fault. The task must start elsewhere without any command.
+func pullPlug(w *walk, args []string) error {
+	if err := awaitReady(w, args); err != nil {
 		return err
 	}
+	home := w.home(args[0])
+	fault, _ := stepNamed(args[1])
+	return errors.Join(fault.do(w, []string{home}), w.awaitFailover(volumeOf(args[0]), home))
+}
+
+func mayKillDisk(w *walk, args []string) bool {
+	_, can := w.world.(RealDisks)
+	return can && mayFailOver(w, args)
+}
+
+// killDisk is pullPlug with a disk that dies while its machine runs on. The oracles read all disks, so this one
+// works again after the step.
+func killDisk(w *walk, args []string) error {
+	if err := awaitReady(w, args); err != nil {
+		return err
+	}
+	home := w.home(args[0])
+	w.noteAbsence(home)
+	revive := w.world.(RealDisks).KillDisk(home)
+	err := w.awaitFailover(volumeOf(args[0]), home)
+	w.powerOff(home)
+	revive()
+	return err
+}
+
+// handOver is pullPlug with an orderly poweroff, after which the new task must have every record.
+func handOver(w *walk, args []string) error {
+	if err := awaitReady(w, args); err != nil {
+		return err
+	}
+	volume, home := volumeOf(args[0]), w.home(args[0])
+	if err := errors.Join(shutDown(w, []string{home, "poweroff"}), w.awaitFailover(volume, home)); err != nil {
+		return err
+	}
+	if missed := w.ledger.missed(w.ledger.latest(volume)); len(missed) > 0 {
+		return violated(shutdownsKeep, "%s has left %s without %v", volume, home, missed[0])
+	}
+	return nil
+}
+
+// failOverLate is pullPlug with the option failover_after, which it takes back afterwards.
+func failOverLate(w *walk, args []string) error {
+	// The wait is well above the time of a failover. It may count from the last message of the home.
+	const wait, slack = 55 * time.Second, 5 * time.Second
+	if err := awaitReady(w, args); err != nil {
+		return err
+	}
+	volume, home := volumeOf(args[0]), w.home(args[0])
+	if out, ok := w.run(w.desk, "volume", "update", volume, "-o", "failover_after="+wait.String()); !ok {
+		return violated(waitsFirst, "%s", out)
+	}
+	began := time.Now()
+	w.powerOff(home)
+	if err := w.awaitFailover(volume, home); err != nil {
+		return err
+	}
+	if took := time.Since(began); took < wait-slack {
+		return violated(waitsFirst, "%s has left %s after %v, and not %v", volume, home, took, wait)
+	}
+	w.findDesk()
+	w.run(w.desk, "volume", "update", volume, "--rm", "failover_after")
+	return nil
+}
+
+func (w *walk) awaitFailover(volume, home string) error {
 	since := w.ledger.mark()
 	return w.await(patience, func() error {
 		if !w.writesElsewhere(volume, home, since) {
@@ -63,7 +130,7 @@ func pullPlug(w *walk, args []string) error {
 	})
 }
 
-// noteAbsence records that a machine is switched or cut off now.
+// noteAbsence records that a machine is switched or cut off now, or that its disk fails.
 func (w *walk) noteAbsence(name string) {
 	w.episode.absences = append(w.episode.absences, absence{name, time.Now()})
 }

@@ -73,29 +73,29 @@ func fill(full bool) func(*walk, []string) error {
 	}
 }
 
-// Breakable is a [World] whose disks can fail.
-type Breakable interface {
-	// BreakDisk makes the disk with a machine's volumes read-only, until it is mended or the machine boots.
-	BreakDisk(machine string, broken bool)
+// RealDisks is a [World] whose machines have block devices.
+type RealDisks interface {
+	// KillDisk makes every access to a machine's disk fail, also the test's. revive ends that, once the machine is off.
+	KillDisk(machine string) (revive func())
 	// AttachDisk mounts a read-only disk of its own on a machine's volumes, which the next boot does not.
 	AttachDisk(machine string)
 }
 
 func mayBreakDisk(w *walk, args []string) bool {
-	_, can := w.world.(Breakable)
-	return can && powered(w, args) && !w.machines[args[0]].broken
+	return powered(w, args) && !w.machines[args[0]].broken
 }
 
 func breakDisk(w *walk, args []string) error {
+	w.noteAbsence(args[0])
 	w.setBroken(args[0], true)
 	clear(w.episode.serving)
 	return nil
 }
 
 func (w *walk) setBroken(name string, broken bool) {
-	if world, can := w.world.(Breakable); can && w.machines[name].broken != broken {
+	if w.machines[name].broken != broken {
 		w.harm(name).broken = broken
-		world.BreakDisk(name, broken)
+		w.world.BreakDisk(name, broken)
 	}
 }
 
@@ -103,14 +103,16 @@ const goneDiskIsAwaited = "a node waits for a disk that is gone, until it is giv
 
 func mayDetachDisk(w *walk, args []string) bool {
 	home := w.home(args[0])
-	return upToDate(w, args) && homeRuns(w, args) && mayBreakDisk(w, []string{home}) && !w.machines[home].full
+	_, can := w.world.(RealDisks)
+	return can && upToDate(w, args) && homeRuns(w, args) && mayBreakDisk(w, []string{home}) && !w.machines[home].full
 }
 
 // detachDisk lets the disk with the volumes of a stack's home fail, boots the machine without it, and gives it up.
 func detachDisk(w *walk, args []string) (removeErr error) {
 	home := w.home(args[0])
 	dir := w.world.Volumes(home)
-	w.world.(Breakable).AttachDisk(home)
+	w.noteAbsence(home)
+	w.world.(RealDisks).AttachDisk(home)
 	err := w.await(patience, func() error {
 		if noted, _ := os.ReadFile(filepath.Join(dir, "..", "os", "mounts")); !bytes.Contains(noted, []byte(dir)) {
 			return violated(goneDiskIsAwaited, "%s has not noted its disk", home)

@@ -125,6 +125,8 @@ func (l *ledger) enter(report string, now time.Time) (*writer, error) {
 	case len(f) >= 6 && f[0] == "open":
 		x := &writer{id: f[1], volume: f[2], machine: f[3], task: f[4]}
 		return x, l.open(x, f[5], f[6:])
+	case len(f) == 3 && f[0] == "torn":
+		return nil, violated(oneInstant, "the task of %s on %s has found a table that lacks some of its last records", f[1], f[2])
 	case len(f) == 3 && f[0] == "ack":
 		if r, ok := l.parse(f[1], f[2]); ok && r.n == r.by.last().n+1 {
 			r.by.acked = append(r.by.acked, now)

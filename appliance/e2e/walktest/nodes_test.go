@@ -56,7 +56,7 @@ func walkOnNodes(t *testing.T, p walktest.Plan) *walktest.OracleError {
 	p.Script.Rented = p.Script.Rented || p.Steps > 0 && p.Seed%2 == 1
 	mayUpgrade := !isNewProject && !p.Script.WireGuard // the previous release has no WireGuard
 	p.Script.Released = p.Script.Released || *withUpgrades && p.Steps > 0 && mayUpgrade
-	w := newNodes(t, p.Dir, p.Script)
+	w := newNodes(t, p.Dir, p.Script, !p.Script.Project)
 	defer func() {
 		for _, name := range p.Script.Machines {
 			w.PowerOff(name) // the next try at a shorter script needs the processors
@@ -84,11 +84,15 @@ type nodes struct {
 	reports int
 }
 
-func newNodes(t *testing.T, dir string, script walktest.Script) *nodes {
+func newNodes(t *testing.T, dir string, script walktest.Script, amongFaults bool) *nodes {
 	t.Helper()
 	w := &nodes{t: t, binary: nodetest.Binary(t), files: t.TempDir(), clients: map[string]*http.Client{}, blank: map[string]bool{}}
 	w.swarm = nodetest.NewSwarm(t, w.binary, w.binary)
 	w.swarm.SmallDisks = true
+	if amongFaults { // the other walks are quicker with disks in memory
+		w.swarm.Systemd = true
+		w.swarm.Hardware = func(string) nodetest.Hardware { return nodetest.Hardware{FileSystem: "ext4", DiskBytes: 1 << 30} }
+	}
 	w.swarm.Public = script.WireGuard
 	if script.Rented {
 		w.swarm.Rent(t, nodetest.Rental{Ufw: true, Late: true})
@@ -249,6 +253,38 @@ func (w *nodes) Kill(machine string) { w.node(machine).Kill(w.t) }
 
 func (w *nodes) PowerOff(machine string) { w.node(machine).PowerOff(w.t) }
 
+func (w *nodes) ShutDown(machine, target string) { w.node(machine).ShutDown(w.t, target) }
+
+func (w *nodes) KillDisk(machine string) (revive func()) {
+	n := w.node(machine)
+	n.FailDisk(w.t)
+	return func() { n.RepairDisk(w.t) }
+}
+
+// StallBackups takes leases on the repository's snapshots, among which a backup looks for its parent.
+// The kernel then lets each open wait, by default for 45 seconds.
+func (w *nodes) StallBackups(repository string) (resume func()) {
+	paths, _ := filepath.Glob(filepath.Join(repository, "snapshots", "*"))
+	var files []*os.File
+	for _, path := range paths {
+		f, err := os.Open(path)
+		if err != nil {
+			continue // a node has just removed it
+		}
+		files = append(files, f)
+		nodetest.Eventually(func() bool { // a node may have it open
+			_, err = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_WRLCK)
+			return err == nil
+		})
+		w.must(err)
+	}
+	return func() {
+		for _, f := range files {
+			w.must(f.Close())
+		}
+	}
+}
+
 func (w *nodes) Isolate(machines []string) {
 	w.swarm.Heal(w.t)
 	for _, name := range machines {
@@ -278,9 +314,9 @@ func (w *nodes) BreakDisk(machine string, broken bool) {
 	}))
 }
 
-// AttachDisk takes a folder of the test: the machines' own disks are in memory, and a node does not wait for such a one.
+// AttachDisk takes a folder of the test. A node does not wait for a disk that is in memory.
 func (w *nodes) AttachDisk(machine string) {
-	disk, err := os.MkdirTemp("/var/tmp", "skep-walk") // /tmp may be in memory, too
+	disk, err := os.MkdirTemp("/var/tmp", "skep-walk") // /tmp may be in memory
 	w.must(err)
 	w.t.Cleanup(func() { _ = os.RemoveAll(disk) })
 	n := w.node(machine)

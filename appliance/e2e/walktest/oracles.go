@@ -26,6 +26,7 @@ const (
 const (
 	keptRecords   = "an acknowledged record is gone only if its last disk was destroyed or a prompt said so"
 	servedOrNamed = "a task serves the newest records, or status names the volume"
+	oneInstant    = "a task finds every block of its volume as it was at one instant"
 	movesEnd      = "a move ends with the task running"
 	hintsLead     = "following the hints ends with one writer on the newest data"
 	goodBackups   = "a backup that is shown as good restores"

@@ -42,7 +42,7 @@ func walkRules(t *testing.T, c ruletest.Config, steps ruletest.Sequence) error {
 	c.Poll = 250 * time.Millisecond
 	c.Linger = time.Second
 	machines := []string{"m1", "w1"}
-	w := shopNodes{nodes: newNodes(t, c.Shared, walktest.Script{Machines: machines})}
+	w := shopNodes{nodes: newNodes(t, c.Shared, walktest.Script{Machines: machines}, false)}
 	docker, err := exec.Command("../../../packaging/scripts/docker-cli").Output()
 	w.must(err)
 	w.programs = map[string]string{"skep": w.binary, "docker": strings.TrimSpace(string(docker))}

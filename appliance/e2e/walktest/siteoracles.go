@@ -19,6 +19,7 @@ import (
 const (
 	ownAnswers   = "no visitor gets the answer of another service"
 	safeReleases = "with two replicas a bad image fails no request, or none after its rollback"
+	privatePorts = "a private port answers no visitor, and its route still does"
 	namedSites   = "status names a site that has failed for a minute"
 )
 
@@ -129,3 +130,27 @@ func watchRelease(w *walk, args []string) error {
 }
 
 func saysLoopback(p problem) bool { return strings.Contains(p.String(), "127.0.0.1:8080 only") }
+
+func mayClosePort(w *walk, args []string) bool { return len(w.outdated()) == 0 && siteAtRest(w, args) }
+
+// publishPrivate closes the published port of a site to visitors, and opens it again for the other oracles.
+func publishPrivate(w *walk, args []string) error {
+	site := args[0]
+	w.run(w.desk, "service", "update", "--detach", "--no-resolve-image", "--publish-private", fmt.Sprint(portOf(site)), site)
+	err := w.await(patience, func() error {
+		for _, name := range w.names {
+			if _, err := w.visitors.Visit(name, portOf(site), site+".test", "/"); err == nil {
+				return violated(privatePorts, "%s still answers at %s:%d", site, name, portOf(site))
+			}
+			if _, err := w.visitors.Visit(name, 80, site+".test", "/"); err != nil {
+				return violated(privatePorts, "the route of %s on %s: %v", site, name, err)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	w.run(w.desk, "service", "update", "--detach", "--no-resolve-image", "--label-rm", "skep.publish-address", site)
+	return w.await(patience, func() error { return w.visitAll(site) })
+}

@@ -36,6 +36,7 @@ func siteSteps() []step {
 		{name: "site", args: []argument{site}, weight: 4, applies: lacksSite, do: createSite},
 		{name: "site-rm", args: []argument{site}, weight: 1, applies: hasSite, do: removeSite},
 		{name: "release", args: release, weight: 3, applies: hasSite, do: releaseSite},
+		{name: "publish-private", args: []argument{site}, weight: 1, applies: mayClosePort, do: publishPrivate},
 		{name: "watch-release", args: release, weight: 3, applies: siteAtRest, do: watchRelease},
 	}
 }

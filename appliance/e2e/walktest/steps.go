@@ -28,6 +28,7 @@ type step struct {
 
 func steps() []step {
 	stack, machine := []argument{aStack}, []argument{aMachine}
+	target := oneOf("poweroff", "reboot")
 	return []step{
 		// Commands about services and volumes.
 		{name: "deploy", args: []argument{aStack, oneOf("1", "2", "2", "3")}, weight: 3, applies: atDesk, do: deploy},
@@ -62,6 +63,7 @@ func steps() []step {
 
 		// Faults, and their ends.
 		{name: "off", args: machine, weight: 3, applies: powered, do: powerOff},
+		{name: "shut-down", args: []argument{aMachine, target}, weight: 3, applies: mayShutDown, do: shutDown},
 		{name: "kill", args: machine, weight: 2, applies: running, do: kill},
 		{name: "on", args: machine, weight: 4, always: true, applies: stopped, do: start},
 		{name: "cut", args: machine, weight: 3, applies: isCut(false), do: cut(true)},
@@ -80,8 +82,14 @@ func steps() []step {
 		{name: "look", weight: 2, always: true, applies: anyTime, do: look},
 		{name: "drain-home", args: stack, weight: 1, applies: upToDate, do: drainHome},
 		{name: "bury", args: stack, weight: 1, applies: mayBury, do: bury},
-		{name: "pull-plug", args: []argument{aStack, oneOf("off", "cut")}, weight: 1, applies: mayFailOver, do: pullPlug},
+		{name: "pull-plug", args: []argument{aStack, oneOf("off", "cut", "break-disk")}, weight: 1, applies: mayFailOver, do: pullPlug},
+		{name: "dead-disk", args: stack, weight: 1, applies: mayKillDisk, do: killDisk},
+		{name: "hand-over", args: stack, weight: 1, applies: mayFailOver, do: handOver},
+		{name: "failover-after", args: stack, weight: 1, applies: mayFailOver, do: failOverLate},
+		{name: "shut-down-home", args: []argument{aStack, target}, weight: 1, applies: mayBury, do: shutDownHome},
+		{name: "slow-backup", args: stack, weight: 1, applies: isCopied, do: slowBackup},
 		{name: "discard", args: stack, weight: 1, applies: upToDate, do: discard},
+		{name: "clone", args: stack, weight: 1, applies: upToDate, do: clone},
 		{name: "accept", weight: 1, applies: mayAccept, do: accept},
 		{name: "mend", applies: anyTime, do: mend},
 	}

@@ -2,6 +2,7 @@ package walktest
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 )
 
@@ -12,11 +13,15 @@ import (
 
 const (
 	discardedIsGone = "discarded data is gone, and nothing else"
+	clonesAreWhole  = "kept data becomes a new volume, and the task goes on"
 	acceptedIsQuiet = "an accepted warning is no problem"
 )
 
 // piece is a line of skep volume ls --all.
-type piece struct{ ID, Volume, Kind string }
+type piece struct {
+	ID, Volume, Kind string
+	Whole            bool
+}
 
 func (w *walk) pieces() ([]piece, error) {
 	reply, err := get[struct{ Pieces []piece }](w, w.desk, "/skep/volume-data")
@@ -49,6 +54,36 @@ func discard(w *walk, args []string) error {
 		}
 		return err
 	})
+}
+
+// clone makes a new volume of data that Skep has kept of a stack's volume, checks it, and removes it.
+func clone(w *walk, args []string) error {
+	if err := mend(w, nil); err != nil {
+		return err
+	}
+	volume := volumeOf(args[0])
+	all, _ := w.pieces() // without a list there is nothing to choose
+	all = slices.DeleteFunc(all, func(p piece) bool {
+		return p.Volume != volume || !p.Whole || !slices.Contains([]string{"earlier", "set aside", "before a loss"}, p.Kind)
+	})
+	if len(all) == 0 {
+		return nil
+	}
+	w.checked++
+	p, name, serving := all[len(w.done)%len(all)], fmt.Sprint("check", w.checked), w.ledger.latest(volume)
+	if out, ok := w.runWithin(patience, w.desk, "volume", "clone", volume, p.ID, name); !ok {
+		if left, _ := w.pieces(); !slices.Contains(left, p) {
+			return nil // earlier states are thinned out all the time
+		}
+		return violated(clonesAreWhole, "%s of %s: %s", p.ID, volume, out)
+	}
+	if last, whole := w.readVolume(name); !whole {
+		return violated(clonesAreWhole, "the clone of %s (%s) is damaged after %v", p.ID, p.Kind, last)
+	}
+	if w.listen(); w.ledger.latest(volume) != serving {
+		return violated(clonesAreWhole, "the task of %s has started again", volume)
+	}
+	return w.removeChecked(name)
 }
 
 // mayAccept is false in the simulated world, whose API cannot accept problems.

@@ -22,6 +22,10 @@ const (
 // volumeStatus is what the operator reads of a volume.
 type volumeStatus struct {
 	State  string
+	Backup struct {
+		Asked, Answered uint64
+		Last            struct{ ID string }
+	}
 	Copies []struct {
 		Up    bool
 		Taken time.Time
@@ -58,8 +62,10 @@ func drainHome(w *walk, args []string) error {
 // survives reports whether the swarm keeps a leader without a machine.
 func (w *walk) survives(name string) bool { return !isManager(name) || len(aManager(w.names)) >= 3 }
 
+func isCopied(w *walk, args []string) bool { return upToDate(w, args) && w.copies[args[0]] != "1" }
+
 func mayBury(w *walk, args []string) bool {
-	return upToDate(w, args) && w.copies[args[0]] != "1" && w.survives(w.home(args[0]))
+	return isCopied(w, args) && w.survives(w.home(args[0]))
 }
 
 // bury switches a stack's home off once its volume has a copy, and leaves it off. Following the hints of skep status

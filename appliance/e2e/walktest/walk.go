@@ -81,7 +81,7 @@ type walk struct {
 	project *project
 	// upgrading is set from the first upgrade of a machine until the format level is raised.
 	upgrading bool
-	// checked counts the backups that were restored to check them.
+	// checked counts the volumes that were made to check a backup or a clone.
 	checked int
 	// broken is the first fault in the writers' reports.
 	broken error
@@ -105,7 +105,7 @@ type episode struct {
 	calm bool
 	// harmed has the machines that have had a fault.
 	harmed []string
-	// absences are the times at which machines were switched or cut off.
+	// absences are the times at which machines were switched or cut off, or their disks failed.
 	absences []absence
 	// readers are the machines with a plain container.
 	readers []string

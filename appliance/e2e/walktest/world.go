@@ -29,6 +29,8 @@ type World interface {
 	// Kill ends a node's process, and leaves its containers running.
 	Kill(machine string)
 	PowerOff(machine string)
+	// ShutDown ends a machine in good order, and leaves it off. The target is poweroff or reboot.
+	ShutDown(machine, target string)
 	// Isolate cuts these machines off from all others, and reconnects the rest.
 	Isolate(machines []string)
 
@@ -36,6 +38,10 @@ type World interface {
 	Volumes(machine string) string
 	// Fill takes the free space of a machine's disk, or gives it back.
 	Fill(machine string, full bool)
+	// BreakDisk makes the disk with a machine's volumes read-only, until it is mended or the machine boots.
+	BreakDisk(machine string, broken bool)
+	// StallBackups holds up the backups to a repository that has one already, after they have taken their snapshot.
+	StallBackups(repository string) (resume func())
 	// SaveDisk makes an image of one instant of a machine's disk.
 	SaveDisk(machine string)
 	// RestoreDisk puts the last image back, and ReplaceDisk an empty disk. The machine is off.

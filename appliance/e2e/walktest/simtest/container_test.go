@@ -169,29 +169,48 @@ func (c *container) beginWritingLocked(dir string) {
 			err = os.WriteFile(filepath.Join(dir, fmt.Sprint(id, ".", i)), []byte(id+"\n"), 0o644)
 		}
 	}
-	var f *os.File
+	var f, table *os.File
+	if err == nil {
+		table, err = os.OpenFile(filepath.Join(dir, "table"), os.O_WRONLY|os.O_CREATE, 0o644)
+	}
 	if err == nil {
 		f, err = os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
 	}
 	if err != nil {
+		_ = table.Close() // which may be nil
 		c.stopLocked(1)
 		return
 	}
+	if walktest.Torn(dir) {
+		c.w.report("torn %s %s", c.volume("_data"), c.name)
+	}
 	c.w.report("open %s %s %s %s %x %s", id, c.volume("_data"), c.name, c.id, sha256.Sum256(text), text[max(0, len(text)-walktest.RecordSize):])
-	go c.write(f, id, len(text)/walktest.RecordSize, c.ended)
+	go c.write(f, table, id, len(text)/walktest.RecordSize, c.ended)
 }
 
-func (c *container) write(f *os.File, id string, n int, ended <-chan struct{}) {
+// slotOf returns the offset of a record in the table. That is smaller than writer.sh's, because thousands of walks copy it.
+func slotOf(n int) int64 {
+	return int64((walktest.TableSlots - n%walktest.TableSlots) * (4096 + walktest.RecordSize))
+}
+
+func (c *container) write(f, table *os.File, id string, n int, ended <-chan struct{}) {
 	defer f.Close()
+	defer table.Close()
 	for {
 		c.mu.Lock()
 		if c.running && !c.frozen {
 			n++
-			if _, err := f.Write(walktest.AppendRecord(nil, id, n)); err != nil {
+			record := walktest.AppendRecord(nil, id, n)
+			_, err := table.WriteAt(record, slotOf(n))
+			if err == nil {
+				_, err = f.Write(record)
+			}
+			if err != nil {
 				c.stopLocked(1)
 			} else {
 				// The kernel knows nothing of the simulated time.
 				_ = os.Chtimes(fmt.Sprint("/proc/self/fd/", f.Fd()), time.Time{}, time.Now())
+				_ = os.Chtimes(fmt.Sprint("/proc/self/fd/", table.Fd()), time.Time{}, time.Now())
 				c.w.report("ack %s %d", id, n)
 				c.spoolLocked(n)
 			}

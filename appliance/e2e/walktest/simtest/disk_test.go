@@ -79,3 +79,25 @@ func copyAttributes(t *testing.T, from, to string) {
 		must(t, unix.Setxattr(to, name, buffer[:n], 0))
 	}
 }
+
+// BreakDisk puts a read-only mount over the volumes, and ends the tasks, whose writes would fail.
+func (w *world) BreakDisk(name string, broken bool) {
+	m, dir := w.machines[name], w.Volumes(name)
+	if m.broken == broken {
+		return
+	}
+	m.broken = broken
+	synctest.Wait()
+	if !broken {
+		must(w.t, unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_BIND, "")) // for the directories that are open
+		must(w.t, unix.Unmount(dir, unix.MNT_DETACH))
+		return
+	}
+	must(w.t, unix.Mount(dir, dir, "", unix.MS_BIND, ""))
+	must(w.t, unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY, ""))
+	for _, c := range m.all() {
+		if c.isWriter() {
+			c.stop(1)
+		}
+	}
+}

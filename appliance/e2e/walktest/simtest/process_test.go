@@ -22,6 +22,7 @@ import (
 	"skep/admin/engine/volumeapi"
 	"skep/admin/mounts"
 	"skep/admin/problems"
+	"skep/appliance/hostos"
 	"skep/appliance/imagehost"
 	"skep/appliance/status"
 	"skep/appliance/volumehost"
@@ -43,6 +44,8 @@ type process struct {
 	volumes *volumes.Store
 	host    *volumehost.Host
 	api     *engine.API
+	// maintenance hands the volumes over at a shutdown.
+	maintenance *hostos.Maintenance
 	// clients serves the node's socket, and peers the connections of its manager.
 	clients, peers func() http.Handler
 	duties         duties // guarded by the world's mu
@@ -58,7 +61,7 @@ func (m *machine) boot() {
 	var err error
 	p.volumes, err = volumes.Open(volumes.Config{
 		Dir: m.w.Volumes(m.name), Logger: p.logger, Node: func() string { return m.name }, InSwarm: func() bool { return m.membership().node != "" },
-		Pinned: volumehost.Pinned,
+		Pinned: volumehost.Pinned, Lapsed: func(string) bool { return p.host.ShutsDown() },
 	})
 	must(t, err)
 	for _, c := range m.all() {
@@ -95,14 +98,19 @@ func (m *machine) boot() {
 	p.clients = sync.OnceValue(func() http.Handler { return routed(api, api.Routes()) })
 	p.peers = sync.OnceValue(func() http.Handler {
 		mux := http.NewServeMux()
-		mux.Handle(volumerpc.Pattern, volumerpc.Handler(p.host))
+		mux.Handle(volumerpc.Pattern, volumerpc.Handler(slowTarget{p.host, m.w}))
 		mux.Handle("/", routed(api, api.PeerRoutes()))
 		return mux
 	})
 	if is := m.membership(); is.node != "" {
 		p.enter(is)
 	}
+	p.maintenance = &hostos.Maintenance{Swarm: atLeader{p: p}, Volumes: p.host, Logger: p.logger}
 	m.w.locked(func() { m.process = p })
+	if m.wasShutDown {
+		m.wasShutDown = false
+		p.work.Go(func() { _ = p.maintenance.End(p.ctx) }) // it tries until the process ends
+	}
 }
 
 // end returns once nothing of the process touches the disk.

@@ -26,15 +26,19 @@ type world struct {
 	// rewired is closed when a machine becomes reachable or unreachable.
 	rewired chan struct{}
 	reports []string
+	// stalled is nil, or closed when backups may go on.
+	stalled chan struct{}
 }
 
 // machine has a disk, containers while it has power, and a node's process.
 type machine struct {
-	w          *world
-	name, disk string
-	off, cut   bool
-	process    *process
-	containers map[string]*container // by task, or by name
+	w                *world
+	name, disk       string
+	off, cut, broken bool
+	process          *process
+	containers       map[string]*container // by task, or by name
+	// wasShutDown is set from an orderly shutdown until the next boot.
+	wasShutDown bool
 	// member is the part of the disk that is kept in memory, and imaged is that of the last image.
 	member, imaged member
 }
@@ -128,6 +132,7 @@ func (w *world) PowerOff(name string) {
 	for _, c := range m.all() {
 		c.stop(137)
 	}
+	w.BreakDisk(name, false)
 }
 
 func (w *world) Isolate(names []string) {
