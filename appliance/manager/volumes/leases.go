@@ -162,7 +162,9 @@ func (g *guardian) needsNewTerm(v *object.Volume) bool {
 func (g *guardian) noteAge(v *object.Volume, maxLoss time.Duration) {
 	c := rules.CopyOn(v, v.Lease.Standby)
 	tooOld := c == nil || c.Taken < g.oldestAllowed(v, maxLoss)
-	if heardItself := g.hearing(v).Heard != 0; heardItself || tooOld {
+	// Only the standby can tell a new leader when the home has stopped writing.
+	_, standbyAnswered := g.leaseOn(v, v.Lease.Standby)
+	if heardItself := g.hearing(v).Heard != 0; heardItself || tooOld && standbyAnswered {
 		v.Lease.Behind = tooOld
 	}
 }
