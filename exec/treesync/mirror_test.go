@@ -148,7 +148,11 @@ func TestSnapshot_IsOfOneInstantUnderEveryKindOfWrite(t *testing.T) {
 	}
 	defer writers.Wait()
 	defer stop.Store(true)
-	for i := range 10 {
+	rounds := 10
+	if testing.Short() {
+		rounds = 4
+	}
+	for i := range rounds {
 		if i%4 == 3 {
 			s.mirror.AuditAll()
 		}

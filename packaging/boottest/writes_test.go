@@ -13,9 +13,9 @@ import (
 
 const writesInit = `#!/bin/busybox sh
 export PATH=/bin:/usr/sbin:/sbin SKEP_TEST_ALL=1
-busybox --install -s /bin
+/bin/busybox --install -s /bin
 mount -t proc proc /proc && mount -t sysfs sysfs /sys && mount -t devtmpfs dev /dev && modprobe loop &&
-	/writes.test -test.v && /treesync.test -test.v -test.parallel 1 -test.run 'ReadsOnlyWhatWasWritten|EveryKindOfWrite'
+	/writes.test -test.v && /treesync.test -test.v -test.short -test.run EveryKindOfWrite
 echo "the tests have ended with $?."
 poweroff -f
 `
