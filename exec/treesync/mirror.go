@@ -6,6 +6,7 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"skep/exec/fstree"
 	"skep/exec/writes"
 )
 
@@ -92,7 +93,9 @@ func (m *Mirror) commit() {
 // shortcutFrom returns a view of a tree that nothing writes to, for a receiver that has a snapshot. It is nil if the tree
 // itself serves as well, or has to because the mirror fails.
 func (m *Mirror) shortcutFrom(ctx context.Context, theirs state) *View {
-	if m.large.tracer == nil || !m.state.follows(theirs) {
+	// The mirror costs more walks. For one file they take about as long as the comparison of a block.
+	pays := m.large.tracer != nil && m.large.busyBytes() > int64(m.scope.entries)*fstree.BlockSize
+	if !pays || !m.state.follows(theirs) {
 		return nil
 	}
 	if m.pass(ctx, false, func(err error) error { return err }) != nil {

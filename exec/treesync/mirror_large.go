@@ -133,6 +133,16 @@ func (l *largeFiles) lacksStamp(path string) bool {
 	return f != nil && !f.stamped
 }
 
+// busyBytes returns the size of the files that cannot be skipped by their stamps.
+func (l *largeFiles) busyBytes() (bytes int64) {
+	for _, f := range l.byPath {
+		if !f.stamped {
+			bytes += f.size
+		}
+	}
+	return bytes
+}
+
 // addDoubted selects the files whose audit awaits its verdict.
 func (l *largeFiles) addDoubted(to *fstree.Selection) {
 	for path, f := range l.byPath {

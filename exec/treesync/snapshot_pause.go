@@ -85,8 +85,10 @@ func (m *Mirror) explain() (cause, cure string) {
 	case m.cost.untraced > half && untraced != nil:
 		return "each changed file has to be compared as a whole, because " + untraced.Error(),
 			"move the volume to a node with Linux 5.15 or later that allows tracing"
+	case m.cost.walking > half && errors.Is(m.scope.unwatched, writes.ErrManyDirs):
+		return "all of its files have to be listed, because " + writes.ErrManyDirs.Error(), "raise that sysctl"
 	case m.cost.walking > half && m.scope.unwatched != nil:
-		return "all of its files have to be listed, because " + m.scope.unwatched.Error(), "keep the idle files in a volume of their own with copies: 1"
+		return "all of its files have to be listed, because " + m.scope.unwatched.Error(), "keep the idle files in a volume of their own"
 	}
 	return "the tasks write about as fast as the disk can copy", "give the node a faster disk"
 }
