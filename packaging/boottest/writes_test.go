@@ -23,7 +23,7 @@ poweroff -f
 // Tracepoints differ between kernels, and the machine that runs the tests has only one.
 func TestKernels_ReportEveryWrite(t *testing.T) {
 	if !*vm {
-		t.Skip("it runs with -vm")
+		needs.Missing(t, "takes minutes: make test-image runs it, and so does -args -vm")
 	}
 	t.Parallel()
 	dir := t.TempDir()
