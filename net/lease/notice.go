@@ -101,7 +101,7 @@ func (d Dir) Data(volume string) (path string) {
 func (d Dir) note(volume, name string, v any) error {
 	t, err := d.open(volume)
 	if err != nil {
-		return nil //nolint:nilerr // without a lease there is nobody to tell
+		return nil // without a lease there is nobody to tell
 	}
 	defer t.close()
 	return t.write(name, v)
@@ -112,7 +112,7 @@ func (d Dir) note(volume, name string, v any) error {
 func (d Dir) Release(volume string, kill func() error) error {
 	t, err := d.open(volume)
 	if err != nil {
-		return nil //nolint:nilerr // it has just ended
+		return nil // it has just ended
 	}
 	defer t.close()
 	var dismissed time.Duration
