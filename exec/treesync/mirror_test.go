@@ -64,12 +64,12 @@ func (s *standby) view(last func()) *treesync.View {
 	return v
 }
 
-func (s *standby) sendTo(dir string, v *treesync.View) treesync.Result {
+func (s *standby) sendTo(dir string, v *treesync.View) {
 	s.t.Helper()
 	defer v.Close()
 	p := *s.pair
 	p.to, p.send.View = dir, v
-	return p.round(s.t, "instant")
+	p.round(s.t, "instant")
 }
 
 func (s *standby) refresh(last func()) {
