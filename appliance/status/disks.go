@@ -130,7 +130,7 @@ func (w *Disks) follow(found []mounted, all []*mountinfo.Info) {
 
 // examine judges a disk by its last probe, and begins the next.
 func (w *Disks) examine(d *watchedDisk) {
-	device := readDevice(d.device)
+	device := d.readDevice()
 	d.errors = readErrors(device.name)
 	d.writable = d.writable || !d.readOnly
 	seen := sight{unmounted: d.id == notMounted, device: device, errors: d.errors.count, onlyRead: d.onlyRead()}

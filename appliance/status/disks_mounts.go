@@ -60,6 +60,8 @@ type mounted struct {
 	// device is the same for all mounts of one file system. Its major number is 0 unless that is on one
 	// block device: Btrfs and ZFS may have several, and go on without one.
 	device uint64
+	// source is what was mounted. For Btrfs that is one of its devices.
+	source string
 	// readOnly is set if the mount has the option ro, whatever its file system has.
 	readOnly bool
 }
@@ -78,7 +80,7 @@ func mountsOf(dirs []dataDir, mounts []*mountinfo.Info) (found []mounted) {
 			continue
 		}
 		found = append(found, mounted{
-			disk: dir.disk, point: m.Mountpoint, id: m.ID, device: unix.Mkdev(uint32(m.Major), uint32(m.Minor)),
+			disk: dir.disk, point: m.Mountpoint, id: m.ID, device: unix.Mkdev(uint32(m.Major), uint32(m.Minor)), source: m.Source,
 			readOnly: slices.Contains(strings.Split(m.Options, ","), "ro"),
 		})
 	}

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"skep/store/pace"
@@ -17,6 +18,8 @@ type DirWatch struct {
 	Eager bool
 
 	failedSince atomic.Int64
+	// mount is where the last probe has found the directory.
+	mount atomic.Pointer[mounted]
 }
 
 // FailedSince returns 0 while the disk works. Otherwise it returns when the first probe began that did not succeed,
@@ -26,16 +29,16 @@ func (w *DirWatch) FailedSince() int64 { return w.failedSince.Load() }
 // Run watches until ctx ends. It never waits for the disk.
 func (w *DirWatch) Run(ctx context.Context) error {
 	var health diskHealth
-	var device atomic.Uint64
 	var began time.Time
 	results := make(chan probeResult, 1)
+	w.mount.Store(new(mounted))
 	for {
 		select {
 		case r := <-results:
 			health.result = &r
 		default:
 		}
-		begin, write := health.look(sight{device: readDevice(device.Load())})
+		begin, write := health.look(sight{device: w.mount.Load().readDevice()})
 		if health.failure != "" {
 			w.failedSince.Store(began.UnixNano())
 		} else {
@@ -45,7 +48,7 @@ func (w *DirWatch) Run(ctx context.Context) error {
 			began = time.Now()
 		}
 		if begin {
-			go func() { results <- w.probe(&device, write || w.Eager) }() // ends when the disk answers
+			go func() { results <- w.probe(write || w.Eager) }() // ends when the disk answers
 		}
 		if err := pace.Pause(ctx, diskInterval); err != nil {
 			return err
@@ -54,10 +57,15 @@ func (w *DirWatch) Run(ctx context.Context) error {
 }
 
 // probe also finds the directory's device.
-func (w *DirWatch) probe(device *atomic.Uint64, write bool) probeResult {
+func (w *DirWatch) probe(write bool) probeResult {
 	var info unix.Stat_t
-	if unix.Stat(w.Path, &info) == nil {
-		device.Store(info.Dev)
+	if unix.Stat(w.Path, &info) == nil && info.Dev != w.mount.Load().device {
+		found := &mounted{device: info.Dev}
+		mounts, _ := mountinfo.GetMounts(nil) // then it has no source
+		if m := holder(realPath(w.Path), mounts); m != nil {
+			found.source = m.Source
+		}
+		w.mount.Store(found)
 	}
 	if r := probe(w.Path, write, false); !r.missing {
 		return r

@@ -84,6 +84,16 @@ type deviceState struct {
 	inFlight        bool
 }
 
+// readDevice returns the state of a mount's device. Of a file system that may have several, it has only the
+// writes of one, which tell a slow disk from one that hangs.
+func (m *mounted) readDevice() deviceState {
+	var info unix.Stat_t
+	if unix.Major(m.device) == 0 && strings.HasPrefix(m.source, "/dev/") && unix.Stat(m.source, &info) == nil {
+		return deviceState{writes: readDevice(info.Rdev).writes}
+	}
+	return readDevice(m.device)
+}
+
 func readDevice(device uint64) deviceState {
 	if unix.Major(device) == 0 {
 		return deviceState{}
