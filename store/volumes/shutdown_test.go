@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/storetest"
 	"skep/store/volumes"
@@ -18,10 +19,12 @@ func TestPending_WaitsOnlyForWhatCanHappen(t *testing.T) {
 	for name, c := range map[string]struct {
 		copy                           object.VolumeCopy
 		runs, down, leased, off, after bool
-		want                           bool
+		oldLeader, want                bool
 	}{
 		"the task still runs":         {copy: object.VolumeCopy{Taken: stopped}, runs: true, want: true},
 		"the copy is older":           {copy: object.VolumeCopy{Taken: stopped - 1}, want: true},
+		"the leader sends no round":   {copy: object.VolumeCopy{Taken: 1}, oldLeader: true},
+		"the leader begins no move":   {copy: object.VolumeCopy{Taken: stopped}, leased: true, off: true, oldLeader: true},
 		"the copy has all":            {copy: object.VolumeCopy{Taken: stopped}, off: true},
 		"the standby is down":         {copy: object.VolumeCopy{Taken: 1}, down: true, leased: true, off: true},
 		"the first copy is under way": {},
@@ -35,6 +38,8 @@ func TestPending_WaitsOnlyForWhatCanHappen(t *testing.T) {
 		v := &object.Volume{ID: "id", Name: "pg", Home: "a", Epoch: 1, Copies: []object.VolumeCopy{c.copy}, Options: map[string]string{"copies": "2", "failover": "auto"}}
 		standby := new(object.Node)
 		standby.ID = "b"
+		standby.ManagerStatus = &swarm.ManagerStatus{Leader: c.oldLeader}
+		standby.Description.Engine.Labels = map[string]string{labelspec.Format: "5"}
 		d := volumes.Shutdown{PowersOff: c.off, Stopped: map[string]int64{"id": stopped}}
 		if c.runs {
 			d.Stopped["id"] = 0
