@@ -149,7 +149,7 @@ func unmovable(f Facts, v *api.Volume) Problem {
 	switch {
 	case v.Home == "":
 		return New(VolumeNotRestored, v.Name, v.MoveError).WithHint("skep volume ls")
-	case drained:
+	case drained && !v.Restarting:
 		return New(VolumeBlocksDrain, v.Name, v.Home, v.MoveError).
 			WithDetails("its data and its tasks are still there; the volume moves when nothing is in the way").
 			WithHint(fmt.Sprintf("skep node update --availability active %s  # ends the drain", quoted(v.Home)))

@@ -2,6 +2,7 @@ package problems_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -128,5 +129,18 @@ func TestFind_DataThatWasSetAsideIsDeletedByItsID(t *testing.T) {
 	f.Machine.Diverged = []problems.Diverged{{Name: "pg.diverged-1", From: "pg"}}
 	if found := fmt.Sprintf("%+v", problems.Find(f)); !strings.Contains(found, "skep volume discard pg ID") || strings.Contains(found, "this node") {
 		t.Errorf("got %s", found)
+	}
+}
+
+func TestFind_MaintenanceIsNoDrainThatAVolumeBlocks(t *testing.T) {
+	for _, restarting := range []bool{false, true} {
+		f := withVolume()
+		v := &f.Volumes[0]
+		v.MoveError, v.Restarting = "no room", restarting
+		f.Nodes = append(f.Nodes, swarm.Node{ID: v.HomeID, Spec: swarm.NodeSpec{Availability: swarm.NodeAvailabilityDrain}})
+		found := problems.Find(f)
+		if slices.ContainsFunc(found, func(p problems.Problem) bool { return p.Kind == problems.VolumeBlocksDrain }) == restarting {
+			t.Errorf("in maintenance: %t: %+v", restarting, found)
+		}
 	}
 }

@@ -161,7 +161,7 @@ func (s *Store) tryEnter(v *Visit) (*obstacle, error) {
 			return nil, err
 		}
 		if v.Runs && writes {
-			if s.cfg.Lapsed != nil && g.ID != "" && s.cfg.Lapsed(g.ID) {
+			if s.lapsed(name) {
 				return nil, temporary("waiting for volume %s: this node shuts down, or its lease on this node is over, and it may have failed over", name)
 			}
 			if err := s.aloneLocked(v, g); err != nil {
@@ -283,6 +283,12 @@ func (s *Store) visitsLocked(name string) (list []*Visit) {
 	}
 	slices.SortFunc(list, func(a, b *Visit) int { return cmp.Compare(a.Container, b.Container) })
 	return list
+}
+
+// lapsed is [Config.Lapsed] by name, because a container that is older than a volume's adoption has no grant with its ID.
+func (s *Store) lapsed(name string) bool {
+	g, ofSwarm := s.GrantOf(name)
+	return ofSwarm && s.cfg.Lapsed != nil && s.cfg.Lapsed(g.ID)
 }
 
 func (s *Store) unusedLocked(name string) error {

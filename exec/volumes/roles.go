@@ -3,6 +3,7 @@ package volumes
 import (
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -10,7 +11,8 @@ import (
 )
 
 // Close forbids mounts of a home, and gives it the lineage of its final state. It fails while a
-// container has it mounted.
+// container has it mounted. Once no writer may start, readers do not count: at a shutdown, those that
+// are no tasks are stopped only after the hand-over.
 func (s *Store) Close(ref Ref) error {
 	return s.change(func() error {
 		if _, err := s.Find(ref, Closed); err == nil {
@@ -20,7 +22,8 @@ func (s *Store) Close(ref Ref) error {
 		if err == nil && vanished(h.Data) {
 			err = lacksData(ref.Name) // the last round would have nothing to send
 		}
-		if err == nil {
+		written := slices.ContainsFunc(s.visitsLocked(ref.Name), func(v *Visit) bool { return v.Writes[ref.Name] })
+		if err == nil && (written || !s.lapsed(ref.Name)) {
 			err = s.unusedLocked(ref.Name)
 		}
 		if err != nil {

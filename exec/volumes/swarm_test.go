@@ -283,3 +283,26 @@ func TestClose_WorksOnAFullDisk(t *testing.T) {
 	}
 	must(t, s.Close(at(1)), s.Activate(at(2), Source{Origin: FromHome}))
 }
+
+func TestShutdown_OnlyAWriterKeepsAHomeOpenAndNoneStarts(t *testing.T) {
+	s := reopen(t, t.TempDir())
+	give(t, s, Home, 1, "a")
+	// These containers have no grants, like those that were made before the volume was adopted.
+	reader := &Visit{Container: "reader", Runs: true, Writes: map[string]bool{"pg": false}}
+	writer := &Visit{Container: "writer", Runs: true, Writes: map[string]bool{"pg": true}}
+	must(t, s.Enter(t.Context(), reader))
+	if err := s.Close(at(1)); !errdefs.IsConflict(err) {
+		t.Fatalf("closing under a reader, before the shutdown: %v", err)
+	}
+	must(t, s.Enter(t.Context(), writer))
+	s.cfg.Lapsed = func(id string) bool { return id == "id1" }
+	if err := s.Close(at(1)); !errdefs.IsConflict(err) {
+		t.Fatalf("closing under a writer: %v", err)
+	}
+	s.Leave(writer)
+	if err := s.Enter(t.Context(), writer); !errors.Is(err, taskerr.ErrTemporary) {
+		t.Errorf("starting a writer: %v", err)
+	}
+	must(t, s.Close(at(1)), s.Demote(at(1), 7))
+	s.Leave(reader)
+}

@@ -109,6 +109,7 @@ func (b *notebook) hang() {
 
 func TestHandOver_ALeaderThatPowersOffMovesItsVolume(t *testing.T) {
 	b := newNotebook(t, "mgr1", "-o", "failover=auto")
+	b.first.CLI(t, b.Docker).Run("run", "-d", "--init", "-v", "notes:/d:ro", "127.0.0.1:1/notes", "sleep", "1d") // is no obstacle
 	b.write("last")
 	b.first.ShutDown(t, "poweroff")
 	if v := b.awaitOtherHome(); v.LastFailover != nil {

@@ -35,6 +35,10 @@ func TestHandOver(t *testing.T) {
 		"reboot":                    {func(s *swarmed, home int) { s.handOver(home, false) }, 4 * time.Minute, waits},
 		"reboot without a return":   {func(s *swarmed, home int) { s.handOver(home, false) }, 6 * time.Minute, elsewhere},
 		"all other machines reboot": {func(s *swarmed, home int) { s.shutDownUnasked(others(s, home)...) }, time.Minute, untouched},
+		"poweroff with a move that fails at first": {func(s *swarmed, home int) {
+			s.storage.busyUntil.Store(time.Now().Add(15 * time.Second).UnixNano())
+			s.handOver(home, true)
+		}, 30 * time.Second, elsewhere},
 		"shutdown without a leader": {func(s *swarmed, home int) {
 			for i := range s.workers {
 				s.cluster.Crash(i)

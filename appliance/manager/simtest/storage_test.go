@@ -23,7 +23,9 @@ import (
 type storage struct {
 	// reliable ends the random failures of requests.
 	reliable atomic.Bool
-	s        *swarmed
+	// busyUntil is until when no home can be closed, in Unix nanoseconds.
+	busyUntil atomic.Int64
+	s         *swarmed
 
 	mu   sync.Mutex
 	dirs map[slot]*directoryOf

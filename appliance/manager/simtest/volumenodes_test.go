@@ -102,6 +102,9 @@ func (volumeNodes) DropMirror(context.Context, string, volumerpc.Ref) error {
 }
 
 func (n volumeNodes) Close(ctx context.Context, node string, ref volumerpc.Ref) error {
+	if time.Now().UnixNano() < n.busyUntil.Load() {
+		return errors.New("the volume is in use")
+	}
 	return n.change(ctx, "close", node, ref, volumerpc.Home, func(_ slot, d *directoryOf) { d.Role = volumerpc.Closed })
 }
 

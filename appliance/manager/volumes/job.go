@@ -14,6 +14,7 @@ import (
 
 	"skep/appliance/wire/volumerpc"
 	"skep/store"
+	"skep/store/homes"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
@@ -168,10 +169,16 @@ func (j *job) forMove(e effect, err error) (effect, error) {
 	switch {
 	case err == nil:
 		return e, nil
-	case j.passing(err):
+	case j.passing(err), j.handsOver() && j.failures < patience:
 		return nil, err
 	}
 	return func(v *object.Volume, now time.Time) { rules.Abandon(v, text(err), now) }, err
+}
+
+// handsOver reports whether the job takes a volume from a home in maintenance. Giving up would not bring its tasks back.
+func (j *job) handsOver() bool {
+	home, member := j.snap.Nodes.Get(j.v.Home)
+	return j.action == finish && member && homes.Restarting(home)
 }
 
 func (j *job) copy(ctx context.Context, mode volumerpc.Mode, rate int64) (volumerpc.Result, error) {
