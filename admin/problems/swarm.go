@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/pki"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/tunnel"
 )
@@ -152,6 +153,9 @@ func absent(f Facts, n swarm.Node) Problem {
 		p.Hint = "skep node rm " + nodeArgument(f, n)
 	case n.Status.State == swarm.NodeStateDown && object.NodeReasonOf(n.Status) != object.NodeLeft:
 		p.Details = f.Machine.Address.routerAdvice()
+	}
+	if failure := n.Description.Engine.Labels[labelspec.FailedDisk]; failure != "" {
+		p.Details = append(p.Details, "by its last report, a disk has failed: "+failure, "repair or replace that disk before you start the node")
 	}
 	return p
 }

@@ -11,6 +11,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/problems"
+	"skep/store/labelspec"
 )
 
 func withVolume() problems.Facts {
@@ -141,6 +142,17 @@ func TestFind_MaintenanceIsNoDrainThatAVolumeBlocks(t *testing.T) {
 		found := problems.Find(f)
 		if slices.ContainsFunc(found, func(p problems.Problem) bool { return p.Kind == problems.VolumeBlocksDrain }) == restarting {
 			t.Errorf("in maintenance: %t: %+v", restarting, found)
+		}
+	}
+}
+
+func TestFind_NamesTheFailedDiskOfAnAbsentNode(t *testing.T) {
+	for _, state := range []swarm.NodeState{swarm.NodeStateDisconnected, swarm.NodeStateDown} {
+		f := well()
+		f.Nodes[1].Status.State = state
+		f.Nodes[1].Description.Engine.Labels = map[string]string{labelspec.FailedDisk: "/data hangs"}
+		if found := fmt.Sprintf("%+v", problems.Find(f)); !strings.Contains(found, "a disk has failed: /data hangs") {
+			t.Errorf("%s: got %s", state, found)
 		}
 	}
 }
