@@ -175,7 +175,7 @@ func (j *job) backup(ctx context.Context) (effect, error) {
 		b := &v.Backup
 		b.Answered = before.Asked
 		b.Tried = now.UnixNano()
-		b.Error = text(err)
+		b.Error = j.text(err)
 		b.Failures++
 		if err == nil {
 			b.Failures = 0

@@ -213,3 +213,13 @@ func TestShrunk_IsFoundAlsoForAnEarlierNode(t *testing.T) {
 		}
 	}
 }
+
+func TestBackup_ItsErrorHasTheNameOfTheNode(t *testing.T) {
+	r, v := backedUp(t, 4, func(*object.Volume) {})
+	home, _ := r.snap.Nodes.Get("a")
+	home.Description.Hostname = "wrk1"
+	(&replying{err: errors.New("no connection to node a: EOF")}).perform(t, r, v, backup)
+	if v.Backup.Error != "no connection to node wrk1: EOF" {
+		t.Errorf("got %q", v.Backup.Error)
+	}
+}

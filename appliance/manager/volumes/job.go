@@ -116,7 +116,7 @@ func (j *job) activate(ctx context.Context) (effect, error) {
 		if v.Home != j.node || v.Origin != j.v.Origin {
 			return // the volume has got another home or origin meanwhile
 		}
-		v.Error = text(err)
+		v.Error = j.text(err)
 		v.Doubt = ""
 		if err == nil {
 			// The node has the epoch now, so the activation is not repeated.
@@ -172,7 +172,7 @@ func (j *job) forMove(e effect, err error) (effect, error) {
 	case j.passing(err), j.handsOver() && j.failures < patience:
 		return nil, err
 	}
-	return func(v *object.Volume, now time.Time) { rules.Abandon(v, text(err), now) }, err
+	return func(v *object.Volume, now time.Time) { rules.Abandon(v, j.text(err), now) }, err
 }
 
 // handsOver reports whether the job takes a volume from a home in maintenance. Giving up would not bring its tasks back.
@@ -265,6 +265,15 @@ func (j *job) unpack(ctx context.Context) (effect, error) {
 	}
 	_, err = j.unpackOn(ctx, repo, from)
 	return func(v *object.Volume, _ time.Time) { v.Move.Phase = object.MoveCopied }, err
+}
+
+// text returns the error of a step for its record. The wire knows nodes only by their IDs, and users by their names.
+func (j *job) text(err error) string {
+	s := text(err)
+	for _, id := range []string{j.node, j.v.Home} {
+		s = strings.ReplaceAll(s, "node "+id+":", "node "+rules.NodeName(j.snap, id)+":")
+	}
+	return s
 }
 
 // text returns an error as it can be stored.

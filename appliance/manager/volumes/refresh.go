@@ -141,7 +141,7 @@ func (j *job) refresh(ctx context.Context) (effect, error) {
 		if c == nil || !tried || j.passing(o.err) || taskRestarted {
 			return
 		}
-		c.Error = text(o.err)
+		c.Error = j.text(o.err)
 		if o.err != nil {
 			// The copy is still that of its last round. The pause counts from the end of the failed one,
 			// however long that took.

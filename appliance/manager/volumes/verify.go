@@ -95,7 +95,7 @@ func (j *job) verify(ctx context.Context) (effect, error) {
 		}
 		b := &v.Backup
 		outcome := object.Verification{
-			Snapshot: req.Snapshot, Ended: now.UnixNano(), Error: text(err), Flaw: proof.Backup.Flaw, Restored: proof.Restored, Checked: proof.Checked,
+			Snapshot: req.Snapshot, Ended: now.UnixNano(), Error: j.text(err), Flaw: proof.Backup.Flaw, Restored: proof.Restored, Checked: proof.Checked,
 		}
 		if asked {
 			b.VerifyAnswered = before.VerifyAsked
