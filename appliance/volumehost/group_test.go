@@ -112,3 +112,19 @@ func TestList_AHomeIsVacantUntilItsFirstFile(t *testing.T) {
 		t.Error("a file that was just written does not count")
 	}
 }
+
+// The leader would otherwise end the first round of a volume that has grown since it was measured.
+func TestSnapshot_CountsAsProgressOfItsRound(t *testing.T) {
+	c, a, _ := pair(t)
+	heard, hear := context.WithCancel(t.Context())
+	defer hear()
+	a.freeze = func(ctx context.Context) error {
+		select {
+		case <-heard.Done():
+		case <-ctx.Done():
+		}
+		return ctx.Err()
+	}
+	_, err := c.Copy(t.Context(), round(1, "a", "b", volumerpc.Instant), func(_, _ int64) { hear() })
+	must(t, err)
+}

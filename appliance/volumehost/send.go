@@ -13,6 +13,7 @@ import (
 	"skep/exec/treesync"
 	"skep/exec/volumes"
 	"skep/store/errkind"
+	"skep/store/pace"
 )
 
 // Send implements [volumerpc.Node].
@@ -46,7 +47,9 @@ func (h *Host) sendLive(ctx context.Context, conn io.ReadWriter, r volumerpc.Rou
 func (h *Host) sendInstant(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, o treesync.SendOptions) (err error) {
 	s := h.instants.claim(r.At, r.Ref)
 	if s == nil {
-		if s, err = h.snapshotGroup(ctx, r); err != nil {
+		stop := h.reportSnapshots(ctx, r, o.Progress)
+		s, err = h.snapshotGroup(ctx, r)
+		if stop(); err != nil {
 			return err
 		}
 	}
@@ -60,6 +63,30 @@ func (h *Host) sendInstant(ctx context.Context, conn io.ReadWriter, r volumerpc.
 		return errkind.Errorf(errdefs.ErrResourceExhausted, "%w", err)
 	}
 	return err
+}
+
+// reportSnapshots shows progress while the mirrors of a round are worked on, also for a backup that it waits for. The
+// leader ends a round without progress, and cannot know how long a snapshot needs: the volume may just have been filled.
+func (h *Host) reportSnapshots(ctx context.Context, r volumerpc.Round, progress volumerpc.Progress) (stop func()) {
+	ctx, stop = context.WithCancel(ctx)
+	work := func() (sum int64) {
+		for _, ref := range append([]volumerpc.Ref{r.Ref}, r.With...) {
+			if mirror := h.mirrors.get(ref.ID); mirror != nil {
+				sum += mirror.Work()
+			}
+		}
+		return sum
+	}
+	before := work()
+	go func() { // ends with stop
+		for progress != nil && pace.Pause(ctx, time.Second) == nil {
+			if now := work(); now != before {
+				before = now
+				progress(0, 0)
+			}
+		}
+	}()
+	return stop
 }
 
 // sendFinal reads a closed home. No task can write any more, so it is consistent.

@@ -14,7 +14,7 @@ import (
 // through a [View]. What it remembers between snapshots only saves work.
 //
 // A file of the mirror keeps its inode and ctime unless it has changed. The mirror is not synced, so it is valid only
-// until the machine stops. Only Interrupt and Health may be called during another call.
+// until the machine stops. Only Interrupt, Health and Work may be called during another call.
 type Mirror struct {
 	dir  string
 	copy ReplicaDir
@@ -32,6 +32,7 @@ type Mirror struct {
 	// cost is that of the last pass.
 	cost   cost
 	health atomic.Pointer[Health]
+	work   atomic.Int64
 }
 
 // state names a snapshot. A receiver remembers it, so that the next round can send what has changed since.
@@ -68,6 +69,9 @@ func (m *Mirror) Health() Health {
 	}
 	return Health{}
 }
+
+// Work returns a number that grows for as long as a snapshot makes progress.
+func (m *Mirror) Work() int64 { return m.work.Load() }
 
 // meet notes the identity of the tree at the beginning of a pass.
 func (m *Mirror) meet(identity string) error {

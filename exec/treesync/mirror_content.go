@@ -100,6 +100,7 @@ func (c *fileCopy) each(ctx context.Context, parts fstree.Ranges, visit func(fst
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
+		c.pass.mirror.work.Add(1)
 		return visit(span)
 	})
 }

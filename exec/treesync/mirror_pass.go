@@ -95,6 +95,7 @@ func (p *pass) plan(ctx context.Context) (err error) {
 // review is [ReplicaOptions.Review].
 func (p *pass) review(kind Kind, e, local *fstree.Entry) (Kind, error) {
 	m := p.mirror
+	m.work.Add(1)
 	if p.only == nil {
 		m.scope.passes(e)
 	} else if kind == KindUpdate && p.unchangedSinceWalk(e, local) {
@@ -139,6 +140,7 @@ func (p *pass) apply(ctx context.Context) (err error) {
 }
 
 func (p *pass) fetch(ctx context.Context, step *Record, to Sink) (*Record, error) {
+	p.mirror.work.Add(1)
 	from, err := openSource(p.source, step.Entry)
 	if from == nil {
 		return nil, err

@@ -162,7 +162,7 @@ func noteCopied(c *object.VolumeCopy, sent volumerpc.Result) {
 	c.Measured = true
 }
 
-// maxIdle returns how long a round may show no progress. Snapshots and commits show none, so it allows for writing all
+// maxIdle returns how long a round may show no progress. Walks, and snapshots of 1.0.0, show none, so it allows for writing all
 // data to a slow disk. It doubles with each failure, so that a yet slower round ends in success.
 func (j *job) maxIdle(maxPause time.Duration) time.Duration {
 	const least, bytesPerSecond = 30 * time.Second, 10 << 20

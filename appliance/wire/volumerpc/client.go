@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -121,11 +122,15 @@ func (c *Client) Copy(ctx context.Context, r Round, progress Progress) (Result, 
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	// A node whose work hangs still answers pings.
-	alive := func() {}
+	alive := func(int) {}
 	if r.MaxIdle > 0 {
 		idle := time.AfterFunc(r.MaxIdle, func() { cancel(fmt.Errorf("the round made no progress for %v", r.MaxIdle.Round(time.Second))) })
 		defer idle.Stop()
-		alive = func() { idle.Reset(r.MaxIdle) }
+		var relayed atomic.Int64
+		alive = func(bytes int) {
+			const toCommitAByte = time.Microsecond // The target shows no progress while it commits what it has got.
+			idle.Reset(r.MaxIdle + time.Duration(relayed.Add(int64(bytes)))*toCommitAByte)
+		}
 	}
 	both, ctx := errgroup.WithContext(ctx)
 	to, err := c.begin(ctx, r.To, request{Op: opReceive, Round: r}, nil)
@@ -144,7 +149,7 @@ func (c *Client) Copy(ctx context.Context, r Round, progress Progress) (Result, 
 			return nil
 		}
 		from, err := c.begin(ctx, r.From, request{Op: opSend, Round: r}, func(done, total int64) {
-			alive()
+			alive(0)
 			if progress != nil {
 				progress(done, total)
 			}
@@ -167,7 +172,7 @@ func (c *Client) Copy(ctx context.Context, r Round, progress Progress) (Result, 
 }
 
 // pipe passes data on, and calls alive for each part, until one of two calls ends. Their replies say why.
-func pipe(to io.Writer, from io.Reader, alive func()) {
+func pipe(to io.Writer, from io.Reader, alive func(bytes int)) {
 	buf := make([]byte, maxData)
 	for {
 		n, err := from.Read(buf)
@@ -177,6 +182,6 @@ func pipe(to io.Writer, from io.Reader, alive func()) {
 		if err != nil {
 			return
 		}
-		alive()
+		alive(n)
 	}
 }
