@@ -26,7 +26,7 @@ func (r rounds) longestFreeze() time.Duration { return slices.Max(append(r.freez
 // watchRounds watches the task of a service for a number of rounds of its volume. If rounds cease, it returns fewer.
 func (r *rig) watchRounds(volume, service string, count int) (seen rounds) {
 	r.tb.Helper()
-	const nearMaxPause, patience = 9500 * time.Millisecond, 5 * time.Minute
+	const nearMaxPause, patience = 9500 * time.Millisecond, 15 * time.Minute // a first copy is a round, too
 	// A freeze that does not take at once is tried again after a brief thaw, and counts as one.
 	const poll, briefThaw = 2 * time.Millisecond, 30 * time.Millisecond
 	home := r.node(r.volumes()[volume].Home)
