@@ -14,12 +14,14 @@ import (
 	"errors"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
 	"skep/appliance/manager/loop"
 	"skep/store"
 	"skep/store/holders"
+	"skep/store/object"
 	"skep/store/pace"
 )
 
@@ -31,6 +33,9 @@ const (
 	maxSurveys = 16
 	// roundInterval is the longest time between two plans.
 	roundInterval = time.Second
+	// answerTime is how long a drained holder keeps its address. The request to drain it may have come to that
+	// address, and a move resets the connection.
+	answerTime = 500 * time.Millisecond
 )
 
 // Survey asks a node for the subnets of its network cards, and whether its proxy fails to serve sites.
@@ -110,6 +115,11 @@ func (l *leader) round(ctx context.Context, s *store.Snapshot) error {
 	if len(changed) == 0 {
 		return pace.Pause(ctx, 10*min(time.Since(now), 10*time.Millisecond)) // a busy store must not keep this loop busy
 	}
+	if slices.ContainsFunc(changed, func(a *object.Address) bool { return leavesDrained(s, a) }) {
+		if err := pace.Pause(ctx, answerTime); err != nil {
+			return err
+		}
+	}
 	tx := store.Begin(s)
 	for _, a := range changed {
 		tx.Update(a.Clone())
@@ -125,6 +135,13 @@ func (l *leader) round(ctx context.Context, s *store.Snapshot) error {
 		}
 	}
 	return nil
+}
+
+// leavesDrained reports whether a changed address moves away from a node that is drained.
+func leavesDrained(s *store.Snapshot, a *object.Address) bool {
+	old, _ := s.Addresses.Get(a.ID)
+	holder, known := s.Nodes.Get(old.Holder)
+	return known && a.Holder != holder.ID && holders.Drained(holder)
 }
 
 // look updates the watches, and asks the nodes that are due.

@@ -132,6 +132,22 @@ func TestRun_MovesTheAddressFromAFailingProxy(t *testing.T) {
 	})
 }
 
+func TestRun_LetsADrainedHolderAnswerTheDrain(t *testing.T) {
+	simulate(t, func(w *world) {
+		w.store.Write(t, func(tx *store.Tx) {
+			n, _ := tx.Base().Nodes.Get("m1")
+			n = n.Clone().(*object.Node)
+			n.Spec.Availability = "drain"
+			tx.Update(n)
+		})
+		for _, want := range []string{"m1", "m2"} {
+			if a := w.pass(fault{}, 400*time.Millisecond); a.Holder != want {
+				t.Errorf("the holder is %s, want %s", a.Holder, want)
+			}
+		}
+	})
+}
+
 func simulate(t *testing.T, test func(*world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
