@@ -25,3 +25,9 @@ func (m *Mirror) Expect(ratio float64, took time.Duration) {
 
 // RemoveMirror deletes a copy and its state.
 func RemoveMirror(dir string) error { return ReplicaDir(dir).Delete() }
+
+// HealthUnder returns the health after a snapshot with that limit.
+func (m *Mirror) HealthUnder(maxPause time.Duration) Health {
+	(&snapshot{mirrors: []*Mirror{m}, maxPause: maxPause}).publishHealth(true)
+	return m.Health()
+}

@@ -324,17 +324,15 @@ func TestSnapshot_NamesTheCauseBeforeAndInsteadOfAFreezeInVain(t *testing.T) {
 	t.Parallel()
 	s := newStandby(t, memory(t, ""))
 	must(t, errors.Join(os.RemoveAll(s.from), os.Mkdir(s.from, 0o700), os.WriteFile(s.from+"/database", make([]byte, 256<<20), 0o600)))
-	s.mirror.Expect(0, 5*time.Second)
-	v, err := s.tryView(func(ctx context.Context) (func(), error) {
-		settle() // a third of the pause
-		return nobodyWrites(ctx)
-	}, 6*time.Second)
-	must(t, err)
-	v.Close()
-	if h := s.mirror.Health(); h.Freeze == 0 || h.Cure != "move the volume to a node with ext4" {
+	s.view(nil).Close()
+	s.mirror.Expect(1, 4*time.Second)
+	if h := s.mirror.HealthUnder(time.Minute); h.Freeze != 0 {
+		t.Errorf("far from the limit, the health is %+v", h)
+	}
+	if h := s.mirror.HealthUnder(10 * time.Second); h.Freeze == 0 || h.Cure != "move the volume to a node with ext4" {
 		t.Errorf("the health is %+v", h)
 	}
-	_, err = s.tryView(nil, time.Millisecond) // A freeze would panic.
+	_, err := s.tryView(nil, time.Millisecond) // A freeze would panic.
 	if wantError(t, err, "not frozen", "is not ext4", "max_pause"); !errors.Is(err, treesync.ErrPause) {
 		t.Error(err)
 	}
