@@ -41,16 +41,6 @@ type Options struct {
 	Mend bool
 }
 
-// Backup is BackupTree for a directory.
-func (r *Repository) Backup(ctx context.Context, dir string, opts Options) (Snapshot, error) {
-	tree, err := fstree.OpenDir(dir)
-	if err != nil {
-		return Snapshot{}, err
-	}
-	defer tree.Close()
-	return r.BackupTree(ctx, tree, opts)
-}
-
 // BackupTree saves a tree that does not change meanwhile. It does not read files that have the
 // same inode, size and times as in the last snapshot of the series.
 func (r *Repository) BackupTree(ctx context.Context, tree fstree.Source, opts Options) (Snapshot, error) {

@@ -27,7 +27,7 @@ func wantStates(t *testing.T, dir string, states map[string]treetest.Description
 		if diff := states[string(e.Note)].Diff(treetest.Describe(t, to)); len(diff) > 0 {
 			t.Fatalf("the state of %q: %s", e.Note, diff)
 		}
-		must(t, treesync.RemoveMirror(to))
+		must(t, treesync.ReplicaDir(to).Delete())
 		notes = append(notes, string(e.Note))
 	}
 	return notes

@@ -23,9 +23,6 @@ func (m *Mirror) Expect(ratio float64, took time.Duration) {
 	m.freezes = freezes{ratio, [2]time.Duration{took, took}}
 }
 
-// RemoveMirror deletes a copy and its state.
-func RemoveMirror(dir string) error { return ReplicaDir(dir).Delete() }
-
 // HealthUnder returns the health after a snapshot with that limit.
 func (m *Mirror) HealthUnder(maxPause time.Duration) Health {
 	(&snapshot{mirrors: []*Mirror{m}, maxPause: maxPause}).publishHealth(true)

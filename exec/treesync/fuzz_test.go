@@ -38,7 +38,7 @@ func withChecksums(stream []byte) []byte {
 // oldCopy makes a copy with links to what lies beside it.
 func oldCopy(tb testing.TB, dir string, whole bool) {
 	tb.Helper()
-	must(tb, treesync.RemoveMirror(dir))
+	must(tb, treesync.ReplicaDir(dir).Delete())
 	must(tb, os.MkdirAll(filepath.Join(dir, "d"), 0o755))
 	writeAt(tb, filepath.Join(dir, "d/f"), 0, []byte("old"))
 	must(tb, os.Symlink("../outside", filepath.Join(dir, "ee")))
