@@ -82,6 +82,7 @@ func (n *node) readFiles() problems.Machine {
 		Pulls:    n.pulls.List(time.Now(), n.images.Complete),
 
 		Snapshots:    snapshotsOf(n.volumeHost.MirrorHealth()),
+		MissedWrites: n.volumeHost.MissedWrites(time.Now()),
 		DockerMounts: dockerMounts(n),
 	}
 }
@@ -167,7 +168,7 @@ func certificateOf(s identity.State) *x509.Certificate {
 func snapshotsOf(byVolume map[string]treesync.Health) (all []problems.Snapshots) {
 	for _, name := range slices.Sorted(maps.Keys(byVolume)) {
 		h := byVolume[name]
-		all = append(all, problems.Snapshots{Volume: name, Freeze: h.Freeze, MaxPause: h.MaxPause, Cause: h.Cause, Cure: h.Cure, Missed: h.Missed})
+		all = append(all, problems.Snapshots{Volume: name, Freeze: h.Freeze, MaxPause: h.MaxPause, Cause: h.Cause, Cure: h.Cure})
 	}
 	return all
 }

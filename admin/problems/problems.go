@@ -130,6 +130,8 @@ type Machine struct {
 	Earlier []string
 	// Snapshots describe those of the volumes whose home the node is.
 	Snapshots []Snapshots
+	// MissedWrites names the volumes that have changed on the node without a report by the kernel.
+	MissedWrites []string
 	// Strays are directories among the volumes with files that are in no volume.
 	Strays []string
 	// Diverged are the volumes that were set aside.

@@ -151,7 +151,7 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 		{"long freezes", func(f *problems.Facts) {
 			f.Machine.Snapshots = []problems.Snapshots{{Volume: "well"}, {Volume: "pg", Freeze: 4 * time.Second, MaxPause: 10 * time.Second, Cause: "why"}}
 		}, "copies and backups of volume pg freeze its tasks for long, and will fail if that reaches 10s: why", "update pg -o max_pause=30s", true},
-		{"a missed write", func(f *problems.Facts) { f.Machine.Snapshots = []problems.Snapshots{{Volume: "pg", Missed: true}} }, "volume pg has changed without a report", "backup pg", true},
+		{"a missed write", func(f *problems.Facts) { f.Machine.MissedWrites = []string{"pg"} }, "volume pg has changed without a report", "backup pg", true},
 		{"strays", func(f *problems.Facts) { f.Machine.Strays = []string{"/data/volumes/it's"} }, "/data/volumes/it's has files", "_data", true},
 		{"set aside", func(f *problems.Facts) {
 			f.Machine.Diverged = []problems.Diverged{{Name: "pg.diverged-1", From: "pg", Path: "/data/pg"}}

@@ -11,8 +11,6 @@ type Snapshots struct {
 	// Freeze is 0 unless the last freezes came near MaxPause. Cause says why they did, and Cure what helps.
 	Freeze, MaxPause time.Duration
 	Cause, Cure      string
-	// Missed says that a file has changed without a report by the kernel.
-	Missed bool
 }
 
 func snapshots(f Facts) (all []Problem) {
@@ -22,11 +20,11 @@ func snapshots(f Facts) (all []Problem) {
 				WithDetails(fmt.Sprintf("a freeze takes %s; to shorten it, %s", s.Freeze.Round(100*time.Millisecond), s.Cure)).
 				WithHint(fmt.Sprintf("skep volume update %s -o max_pause=%s  # allows longer freezes", quoted(s.Volume), 3*s.MaxPause)))
 		}
-		if s.Missed {
-			all = append(all, New(VolumeWriteMissed, s.Volume).
-				WithDetails("the node has compared the files since, so make a new backup", "the cause is a fault of the disk, the memory or the kernel").
-				WithHint("skep volume backup "+quoted(s.Volume)))
-		}
+	}
+	for _, volume := range f.Machine.MissedWrites {
+		all = append(all, New(VolumeWriteMissed, volume).
+			WithDetails("the node has compared the files since, so make a new backup", "the cause is a fault of the disk, the memory or the kernel").
+			WithHint("skep volume backup "+quoted(volume)))
 	}
 	return all
 }

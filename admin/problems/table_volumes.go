@@ -119,7 +119,7 @@ var volumeGroups = []group{
 		{
 			Kind: VolumeWriteMissed, Severity: Warning, Subject: OfVolume,
 			Sentence: "volume {} has changed without a report by the kernel, so its recent backups and earlier states may be damaged",
-			Meaning:  "A comparison has found a difference between a volume and its mirror. Later copies and backups are right.",
+			Meaning:  "A comparison has found a difference between a volume and its mirror. Later copies and backups are right. It ends with that node's next backup of the volume, or after a week.",
 		},
 		{
 			Kind: VolumeCannotFailOver, Severity: Warning, Subject: OfVolume,

@@ -62,7 +62,7 @@ func (h *Host) Backup(ctx context.Context, req volumerpc.BackupRequest) (made *o
 	if err != nil {
 		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%q is no time zone", req.Zone)
 	}
-	inLane := backingUp
+	began, inLane := time.Now(), backingUp
 	if req.Dump != "" {
 		inLane = dumping
 	}
@@ -79,6 +79,7 @@ func (h *Host) Backup(ctx context.Context, req volumerpc.BackupRequest) (made *o
 					return fmt.Errorf("note the backup on the home: %w", err)
 				}
 				made = new(backupOf(s))
+				h.forgetMisses(ctx, func(m volumes.Miss) bool { return m.ID == home.ID && m.Found.Before(began) })
 				if s.Unmended != nil {
 					// The repository is still damaged, so no old backup is removed.
 					return s.Unmended

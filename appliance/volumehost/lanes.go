@@ -71,14 +71,26 @@ func (ls *lanes) run(ctx context.Context, id string, l lane, preempt bool, work 
 		}
 	}
 	defer ls.free(key, mine)
-	switch err := work(ctx); {
-	case errors.Is(err, context.Canceled) && ctx.Err() != nil:
+	err := work(ctx)
+	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
 		return context.Cause(ctx) // it says why, such as errSuperseded or errDiskFull
-	case errors.Is(err, treesync.ErrNoRoom):
-		return errkind.Errorf(errdefs.ErrResourceExhausted, "%w", err)
-	default:
-		return err
 	}
+	return asExhausted(err)
+}
+
+// asExhausted gives a lack of room the kind by which the leader knows it.
+func asExhausted(err error) error {
+	if errors.Is(err, treesync.ErrNoRoom) {
+		return errkind.Errorf(errdefs.ErrResourceExhausted, "%w", err)
+	}
+	return err
+}
+
+// busy reports whether a request holds the lane.
+func (ls *lanes) busy(id string, l lane) bool {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	return ls.turns[laneKey{id, l}] != nil
 }
 
 // take gives a free lane to t, or returns the request that has it.

@@ -65,7 +65,11 @@ func (m *mirrors) stop() {
 }
 
 // get returns nil unless the mirror is open.
-func (m *mirrors) get(id string) *treesync.Mirror { return m.all()[id] }
+func (m *mirrors) get(id string) *treesync.Mirror {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.open[id]
+}
 
 func (m *mirrors) all() map[string]*treesync.Mirror {
 	m.mu.Lock()
@@ -150,7 +154,8 @@ func (h *Host) snapshotAll(ctx context.Context, homes []volumes.Held, maxPause t
 	}, maxPause)
 	// thaw fails if a container may have written during the freeze. The mirrors are then inconsistent.
 	err = errors.Join(err, thaw())
-	for _, home := range homes {
+	for i, home := range homes {
+		h.noteMiss(ctx, home.Ref, all[i])
 		switch {
 		case err == nil:
 			h.mirrors.taken.Store(home.ID, taken.UnixNano())

@@ -26,6 +26,8 @@ func (h *Host) spares(favoured string) (all []spare) {
 	for _, held := range h.Volumes.Held() {
 		switch {
 		case !h.hasMirror(held.ID):
+		case held.Role == volumes.Closed && h.lanes.busy(held.ID, mirroring):
+			// The last round of a move reads it. That is short, and may be the volume's way off this disk.
 		case held.ID == favoured:
 			// A restore ends with the deletion of this mirror anyway.
 			all = slices.Insert(all, 0, h.spareMirror(held))

@@ -2,7 +2,6 @@ package volumehost
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -55,14 +54,10 @@ func (h *Host) sendInstant(ctx context.Context, conn io.ReadWriter, r volumerpc.
 	}
 	defer h.instants.sent(s.note.Taken)
 	o.View, o.Note = s.view, s.note.encode()
-	err = s.view.Use(ctx, func(ctx context.Context) error {
+	return asExhausted(s.view.Use(ctx, func(ctx context.Context) error {
 		_, err := treesync.Send(ctx, conn, s.home.Data, o)
 		return err
-	})
-	if errors.Is(err, treesync.ErrNoRoom) {
-		return errkind.Errorf(errdefs.ErrResourceExhausted, "%w", err)
-	}
-	return err
+	}))
 }
 
 // reportSnapshots shows progress while the mirrors of a round are worked on, also for a backup that it waits for. The
@@ -105,6 +100,7 @@ func (h *Host) sendFinal(ctx context.Context, conn io.ReadWriter, r volumerpc.Ro
 	return h.lanes.run(ctx, r.ID, mirroring, true, func(ctx context.Context) error {
 		o.Mirror = h.mirrors.get(r.ID)
 		h.mirrors.taken.Delete(r.ID) // The round may change it.
+		defer h.noteMiss(ctx, volumes.Ref(r.Ref), o.Mirror)
 		return send(ctx)
 	})
 }

@@ -70,6 +70,13 @@ func (m *Mirror) Health() Health {
 	return Health{}
 }
 
+// TakeMiss reports whether a write that the kernel had left unreported was found since the last call.
+func (m *Mirror) TakeMiss() bool {
+	found := m.large.untold
+	m.large.untold = false
+	return found
+}
+
 // Work returns a number that grows for as long as a snapshot makes progress.
 func (m *Mirror) Work() int64 { return m.work.Load() }
 

@@ -33,6 +33,8 @@ type largeFiles struct {
 	untraced error
 	tried    time.Time
 	misses   int
+	// untold is set from a miss until [Mirror.TakeMiss].
+	untold bool
 }
 
 // largeFile is one of them.
@@ -119,6 +121,7 @@ func (l *largeFiles) stopTracing() {
 
 // missed has every file compared that the reports were relied on for, also those of other mirrors.
 func (l *largeFiles) missed() {
+	l.untold = true
 	if l.tracer != nil {
 		l.tracer.Distrust()
 	}

@@ -168,7 +168,7 @@ func TestSnapshot_IsOfOneInstantUnderEveryKindOfWrite(t *testing.T) {
 		s.sendTo(s.to, v)
 		s.wantCopy(t, map[string]treetest.Description{"instant": want})
 	}
-	if !s.mirror.Traces() || s.mirror.Health().Missed {
+	if !s.mirror.Traces() || s.mirror.TakeMiss() {
 		t.Errorf("the mirror traces: %t, and has %+v", s.mirror.Traces(), s.mirror.Health())
 	}
 }
@@ -186,7 +186,7 @@ func TestAudit_FindsAWriteThatWasNotReported(t *testing.T) {
 		s.mirror.AuditAll()
 		s.refresh(nil)
 	}
-	if s.mirror.Traces() || !s.mirror.Health().Missed {
+	if s.mirror.Traces() || !s.mirror.TakeMiss() {
 		t.Errorf("the mirror traces: %t, and has %+v", s.mirror.Traces(), s.mirror.Health())
 	}
 	s.refresh(func() { must(t, w.Write(1<<20)) })

@@ -72,8 +72,6 @@ type Health struct {
 	// Freeze is how long the last freezes took, if that is over a third of MaxPause. Cause says why, and Cure what helps.
 	Freeze, MaxPause time.Duration
 	Cause, Cure      string
-	// Missed says that the kernel has left a write unreported.
-	Missed bool
 }
 
 // explain returns why the last pass took so long, and what helps besides a longer pause.
@@ -111,7 +109,7 @@ func (s *snapshot) tooLong(outcome string) error {
 // publishHealth names a long freeze only for the mirror that causes it, and only if no error does.
 func (s *snapshot) publishHealth(succeeded bool) {
 	for _, m := range s.mirrors {
-		h := Health{Missed: m.large.misses > 0}
+		var h Health
 		if nearsLimit := succeeded && m.freezes.usual() > s.maxPause/3; nearsLimit && m == s.costliest() {
 			h.Freeze, h.MaxPause = m.freezes.usual(), s.maxPause
 			h.Cause, h.Cure = m.explain()
