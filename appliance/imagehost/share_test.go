@@ -98,6 +98,23 @@ func TestShare_BrokenTransferGoesOnAtTheSameNode(t *testing.T) {
 	}
 }
 
+// A backup over a slow line reads with pauses, in which the other node gives up.
+func TestExport_GoesOnAfterABrokenTransfer(t *testing.T) {
+	s := newSwarm(t)
+	w1, w2 := s.add("w1"), s.add("w2")
+	p := paint(t, "app:1", 4<<20)
+	w1.load(t, p)
+	s.tell()
+	s.disturb("w1", cut(256<<10, 12))
+	held, _ := w1.Inventory()
+	var archive bytes.Buffer
+	if err := w2.Export(t.Context(), held[0].Target, []string{"docker.io/library/app:1"}, &archive); err != nil {
+		t.Fatal(err)
+	}
+	w2.load(t, picture{archive: archive.Bytes()})
+	w2.whole(t, p, "app:1")
+}
+
 // TestShare_NewLeaderIsGivenTime breaks a transfer off because another manager
 // leads, who does not know yet what the nodes have.
 func TestShare_NewLeaderIsGivenTime(t *testing.T) {

@@ -63,8 +63,8 @@ func (e *exporter) open(d digest.Digest) (io.ReadCloser, error) {
 	if !errdefs.IsNotFound(err) || e.s.config.Source == nil {
 		return nil, err
 	}
-	part, err := e.s.config.Source.Blob(e.ctx, Query{Image: e.target, Digest: d})
-	return part.Body, err
+	// A slow target makes the reader pause until the other node gives up, so the transfer has to resume.
+	return newPeers(e.s.config.Source, e.target).Blob(e.ctx, ocispec.Descriptor{Digest: d, Size: -1})
 }
 
 func (e *exporter) read(d digest.Digest, limit int64) ([]byte, error) {
