@@ -36,7 +36,7 @@ type volumeSwarm struct {
 	backups []object.Backup
 }
 
-func newVolumeSwarm(t *testing.T) *volumeSwarm {
+func newVolumeSwarm(t *testing.T, more ...func(*engine.Config)) *volumeSwarm {
 	t.Helper()
 	w := &volumeSwarm{t: t, m: initialised(t).membership}
 	w.node = newNodeWith(t, func(c *engine.Config) {
@@ -48,6 +48,9 @@ func newVolumeSwarm(t *testing.T) *volumeSwarm {
 				return nil, errors.New("wrong password")
 			}
 			return w.backups, nil
+		}
+		for _, change := range more {
+			change(c)
 		}
 	})
 	w.m.store.Write(t, func(tx *store.Tx) {

@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -76,10 +77,16 @@ func (u *Usage) PromotedInstant(v *object.Volume, c object.VolumeCopy) int64 {
 }
 
 // isStateOf reports whether p is a complete snapshot of v at a known instant: a copy, or an earlier state of one. Of the
-// data that was set aside, only a state from before a large loss counts.
+// data that was set aside, only a state counts: one from before a large loss, or one that an unfinished promotion has built.
 func (p *Piece) isStateOf(v *object.Volume) bool {
 	isOtherRole := slices.Contains([]Role{Mirror, Unpacked, Aside, Local}, p.Role)
-	return p.ID == v.ID && p.Whole && p.Taken != 0 && (!isOtherRole || p.BeforeLoss)
+	wasBuilt := p.Key == fmt.Sprintf("%s@%d", p.ID, p.Taken) // it keeps the key of the earlier state
+	return p.ID == v.ID && p.Whole && p.Taken != 0 && (!isOtherRole || p.BeforeLoss || wasBuilt)
+}
+
+// SameInstant returns the piece that shows what the copy of p did when it was chosen. After a round, that is an earlier state.
+func (p *Promotion) SameInstant(pieces []Piece) (Piece, bool) {
+	return stateAt(p.statesBefore(pieces), p.Taken)
 }
 
 // statesBefore returns the pieces to which a promotion could go back: the chosen piece itself, and the older states of

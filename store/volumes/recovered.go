@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"skep/store"
 	"skep/store/ident"
 	"skep/store/object"
@@ -57,6 +59,22 @@ func (r *Recovery) Changed() (all []*object.Volume) {
 		all = append(all, restore.Volume)
 	}
 	return append(all, r.Empty...)
+}
+
+// StopsTask reports whether a task runs on a node that is up, with a volume whose data the recovery replaces.
+func (r *Recovery) StopsTask(s *store.Snapshot) bool {
+	changed := r.Changed()
+	for t := range s.Tasks.All() {
+		if t.Status.State != swarm.TaskStateRunning || !Up(s, t.NodeID) {
+			continue
+		}
+		for _, v := range changed {
+			if Mounts(t, v.ID) || slices.ContainsFunc(adopted(s, t), func(m *object.Volume) bool { return m.ID == v.ID }) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Followers returns the group's intact volumes that have to move to the recovery's node, because a task needs all of its

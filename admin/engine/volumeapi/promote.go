@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/store"
@@ -172,16 +170,16 @@ func (a *API) promote(w http.ResponseWriter, r *http.Request) error {
 	if req.Group {
 		backups = a.fallbacks(ctx, s, edit.New, pieces, choiceOf(name, req))
 	}
-	if req.Replace {
-		plan, err := confirmedPlan(s, edit.New, pieces, backups, req)
-		if err == nil {
-			err = a.prepare(ctx, s, plan)
-		}
-		if err != nil {
-			return err
-		}
+	plan, err := confirmedPlan(s, edit.New, pieces, backups, req)
+	// If nothing works that a failed build could spoil, the activation builds: it may delete other states for room.
+	var in standIns
+	if err == nil && (req.Replace || plan.StopsTask(s)) {
+		in, err = a.prepare(ctx, s, plan)
 	}
-	err = a.State.Change(ctx, func(_ *store.Snapshot, tx *store.Tx) error { return applyPromotion(tx, name, pieces, backups, req) })
+	if err != nil {
+		return err
+	}
+	err = a.State.Change(ctx, func(_ *store.Snapshot, tx *store.Tx) error { return applyPromotion(tx, name, pieces, backups, req, in) })
 	if err != nil {
 		return err
 	}
@@ -214,7 +212,7 @@ func choiceOf(name string, req api.Promotions) volumes.Choice {
 
 // applyPromotion plans the promotion again on the transaction's snapshot, checks the plan against the confirmed
 // proposal req, and writes the records. A volume of which only data is left gets a new record.
-func applyPromotion(tx *store.Tx, name string, pieces []volumes.Piece, backups map[string]volumes.Fallback, req api.Promotions) error {
+func applyPromotion(tx *store.Tx, name string, pieces []volumes.Piece, backups map[string]volumes.Fallback, req api.Promotions, in standIns) error {
 	s := tx.Base()
 	edit, err := editOrCreate(s, name)
 	if err != nil {
@@ -224,6 +222,7 @@ func applyPromotion(tx *store.Tx, name string, pieces []volumes.Piece, backups m
 	if err != nil {
 		return err
 	}
+	in.applyTo(plan)
 	for _, v := range plan.Records(s, pieces, time.Now()) {
 		hasRecord := v.ID != edit.New.ID || edit.Old != nil
 		if hasRecord {
@@ -249,25 +248,6 @@ func confirmedPlan(s *store.Snapshot, v *object.Volume, pieces []volumes.Piece, 
 		return nil, conflict("the copy of volume %s is not the one that was shown: run skep volume promote %s again", other, v.Name)
 	}
 	return plan, nil
-}
-
-// PreparePiece has a node make a piece ready to become a home at once, and returns its key. Given the ID and the name of
-// a new volume, it prepares a copy for that volume instead.
-type PreparePiece func(ctx context.Context, node, key, cloneID, cloneName string) (string, error)
-
-// prepare has the data of a plan built, while the tasks still run on their present data.
-func (a *API) prepare(ctx context.Context, s *store.Snapshot, plan *volumes.Recovery) error {
-	// A build may take long, so the second pass makes sure that what was built before it is still there.
-	for _, p := range slices.Repeat(plan.Promotions, 2) {
-		if !isKept(p.Piece) {
-			continue
-		}
-		// A node of an earlier version builds the data only when it becomes the home.
-		if _, err := a.Prepare(ctx, p.Node, p.Key, "", ""); err != nil && !errdefs.IsNotImplemented(err) {
-			return conflict("volume %s is unchanged, because %s cannot prepare that data: %v", p.Volume.Name, volumes.NodeName(s, p.Node), err)
-		}
-	}
-	return nil
 }
 
 // unconfirmed returns the name of a volume to which plan gives other data than the user has agreed to in req, or "".

@@ -1,0 +1,78 @@
+package volumeapi
+
+import (
+	"context"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"skep/store"
+	"skep/store/volumes"
+)
+
+// PreparePiece has a node make a piece ready to become a home at once, and returns its key. Given the ID and the name of
+// a new volume, it prepares a copy for that volume instead.
+type PreparePiece func(ctx context.Context, node, key, cloneID, cloneName string) (string, error)
+
+// standIns has, by the ID of a volume, the earlier state that shows what its copy showed when a promotion was planned.
+type standIns map[string]volumes.Piece
+
+func (in standIns) applyTo(plan *volumes.Recovery) {
+	for i, p := range plan.Promotions {
+		if state, ok := in[p.Volume.ID]; ok {
+			plan.Promotions[i].Piece = state
+		}
+	}
+}
+
+// prepare has the data of a plan built, while the tasks still run on their present data. Rounds go on meanwhile, so a
+// copy may leave the instant that it shared with that data. Its state of that instant is then built, too.
+func (a *API) prepare(ctx context.Context, s *store.Snapshot, plan *volumes.Recovery) (standIns, error) {
+	in := standIns{}
+	for { // each further pass has replaced a copy, so this ends
+		if err := a.buildKept(ctx, s, plan); err != nil {
+			return nil, err
+		}
+		before := len(in)
+		if err := a.findStandIns(ctx, s, plan, in); err != nil || len(in) == before {
+			return in, err
+		}
+		in.applyTo(plan)
+	}
+}
+
+func (a *API) buildKept(ctx context.Context, s *store.Snapshot, plan *volumes.Recovery) error {
+	// A build may take long, so the second pass makes sure that what was built before it is still there.
+	for _, p := range slices.Repeat(plan.Promotions, 2) {
+		if !isKept(p.Piece) {
+			continue
+		}
+		// A node of an earlier version builds the data only when it becomes the home.
+		if _, err := a.Prepare(ctx, p.Node, p.Key, "", ""); err != nil && !errdefs.IsNotImplemented(err) {
+			return conflict("volume %s is unchanged, because %s cannot prepare that data: %v", p.Volume.Name, volumes.NodeName(s, p.Node), err)
+		}
+	}
+	return nil
+}
+
+// findStandIns adds a state to in for each copy of a plan that no longer shows the instant of the built data.
+func (a *API) findStandIns(ctx context.Context, s *store.Snapshot, plan *volumes.Recovery, in standIns) error {
+	for _, p := range plan.Promotions {
+		sharesInstant := slices.ContainsFunc(plan.Promotions, func(o volumes.Promotion) bool { return isKept(o.Piece) && o.Taken == p.Taken })
+		if p.Role != volumes.Copy || !p.Serves(p.Volume) || !sharesInstant {
+			continue
+		}
+		pieces, err := a.Pieces(ctx, p.Node, Measured{})
+		if err != nil {
+			return conflict("volume %s is unchanged, because %s cannot list its data: %v", p.Volume.Name, volumes.NodeName(s, p.Node), err)
+		}
+		state, ok := p.SameInstant(pieces)
+		if !ok {
+			return conflict("volume %s is unchanged, because its copy is no longer the one that was shown: run skep volume promote again", p.Volume.Name)
+		}
+		if state.Role != volumes.Copy {
+			in[p.Volume.ID] = state
+		}
+	}
+	return nil
+}
