@@ -101,6 +101,9 @@ func (h *Host) thin(ctx context.Context, held volumes.Held) error {
 		wanted[b.since] = true
 	}
 	return dropStates(ctx, held, func(states []earlier) []int64 {
+		for _, b := range h.builds.all() { // of any volume, since the rest of its group may be built next
+			wanted[b.state.Taken] = true
+		}
 		instants := slices.DeleteFunc(surplus(moments(states), held.Taken), func(taken int64) bool { return wanted[taken] })
 		if isChoosing {
 			return instants[:min(len(instants), max(len(states)-mostWhileChoosing, 0))]
@@ -174,6 +177,9 @@ func (h *Host) spareStates(keepLatest bool) (all []spare) {
 	slices.SortStableFunc(states, func(a, b earlier) int { return cmp.Compare(a.Taken, b.Taken) })
 	for _, e := range states {
 		all = append(all, spare{what: "earlier state", volume: e.of.Name, dir: e.Dir(), drop: func(ctx context.Context) error {
+			if h.builds.use(e.of) {
+				return errors.New("an earlier state of the volume is being built")
+			}
 			defer h.Volumes.Deletions.Begin()()
 			return dropStates(ctx, e.of, func([]earlier) []int64 { return []int64{e.Taken} })
 		}})
@@ -181,8 +187,10 @@ func (h *Host) spareStates(keepLatest bool) (all []spare) {
 	return all
 }
 
-// dropOldestState deletes the first of [Host.spareStates] that nobody is working on, and reports whether there was one.
-func (h *Host) dropOldestState(ctx context.Context) bool { return dropOne(ctx, h.spareStates(false)) }
+// freeForRound frees some room for a round, and reports whether it could. What can be made again goes first.
+func (h *Host) freeForRound(ctx context.Context) bool {
+	return dropOne(ctx, h.spareBases()) || h.builds.giveWay(ctx) || dropOne(ctx, h.spareStates(false))
+}
 
 func dropOne(ctx context.Context, spares []spare) bool {
 	return slices.ContainsFunc(spares, func(s spare) bool { return s.drop(ctx) == nil && !exists(s.dir) })
@@ -199,7 +207,7 @@ func (e earlier) asAside() volumes.Held {
 	return volumes.Held{Ref: volumes.Ref{ID: e.of.ID, Name: e.of.Name, Epoch: e.Epoch}, Taken: e.Taken, Lineage: e.Lineage}
 }
 
-// build makes a local volume with the identity as from an earlier state. No round may run on e.of meanwhile.
+// build makes a local volume with the identity as from an earlier state.
 func (h *Host) build(ctx context.Context, e earlier, as volumes.Held, o treesync.RestoreOptions) error {
 	err := h.Volumes.AddEarlier(as, o.Take, func(data string) error { return treesync.ReplicaDir(e.of.Data).Restore(ctx, e.Note, data, o) })
 	if err != nil {
@@ -209,7 +217,7 @@ func (h *Host) build(ctx context.Context, e earlier, as volumes.Held, o treesync
 }
 
 // setStateAside turns an earlier state into a local volume, unless it is one already. Tasks may be waiting, so if the
-// disk is full, it deletes other earlier states to make room. No round may run on e.of meanwhile.
+// disk is full, it deletes other earlier states to make room.
 func (h *Host) setStateAside(ctx context.Context, e earlier, beforeLoss bool) error {
 	if _, done := h.asideWith(e.key()); done {
 		return nil
@@ -218,14 +226,15 @@ func (h *Host) setStateAside(ctx context.Context, e earlier, beforeLoss bool) er
 		return dropOne(ctx, slices.DeleteFunc(h.spareStates(false), func(s spare) bool { return s.dir == e.Dir() || s.dir == e.of.Data }))
 	}
 	o := treesync.RestoreOptions{Room: treesync.ReplicaRoom{Dir: h.Volumes.Dir(), GiveWay: giveWay}, Take: beforeLoss}
-	err := h.build(ctx, e, e.asAside(), o)
+	build := func(ctx context.Context) error { return h.build(ctx, e, e.asAside(), o) }
+	err := h.builds.run(ctx, e, false, build)
 	if !errors.Is(err, treesync.ErrNoRoom) || !giveWay() {
 		return err
 	}
-	// The other states of this directory were locked meanwhile, and can only go now.
+	// The other states of this directory were kept meanwhile, and can only go now.
 	for giveWay() {
 	}
-	return h.build(ctx, e, e.asAside(), o)
+	return h.builds.run(ctx, e, false, build)
 }
 
 // asideWith returns the directory on this node that has the given key, if there is one.

@@ -55,6 +55,7 @@ type Host struct {
 	sizes     sizes
 	scratches scratches
 	bases     baseBuilds
+	builds    stateBuilds
 	// prepared has when each piece was prepared for a promotion that has not arrived yet, by its key.
 	prepared sync.Map
 	// listed is when a user last asked for all data.

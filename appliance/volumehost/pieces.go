@@ -66,9 +66,7 @@ func (h *Host) prepareForPromotion(ctx context.Context, ref volumes.Ref, key str
 	i := slices.IndexFunc(pieces, func(p volumes.Piece) bool { return p.Key == key })
 	if i < 0 { // no directory has the key, so it may be that of an earlier state
 		for _, e := range h.allStates() {
-			// A copy of another volume may be receiving a round, and we do not hold its lane.
-			safeToRead := e.of.ID == ref.ID || e.of.Role != volumes.Copy
-			if safeToRead && e.key() == key {
+			if e.key() == key {
 				return h.setStateAside(ctx, e, false)
 			}
 		}

@@ -91,17 +91,11 @@ func (h *Host) buildForUser(ctx context.Context, key string, as func(earlier) vo
 	build := func(ctx context.Context) error {
 		return h.build(ctx, e, as(e), treesync.RestoreOptions{Room: h.roomForUser(ctx)})
 	}
-	if e.of.Role != volumes.Copy {
-		return build(ctx)
-	}
-	// The next round must wait, and not cancel the build, so that uses the context of the outer lane. Only a change of
-	// the copy's role, such as a failover, takes that lane on a standby.
-	return h.lanes.run(ctx, e.of.ID, sending, false, func(ctx context.Context) error {
-		return h.lanes.run(ctx, e.of.ID, receiving, false, func(context.Context) error {
-			if err := h.settle(e.of.ID); err != nil {
-				return err
-			}
+	return h.builds.run(ctx, e, true, func(ctx context.Context) error {
+		if e.of.Role != volumes.Copy {
 			return build(ctx)
-		})
+		}
+		// No round takes this lane on a standby. A change of the copy's role, such as a failover, does, and ends the build.
+		return h.lanes.run(ctx, e.of.ID, sending, false, build)
 	})
 }

@@ -126,7 +126,7 @@ func (h *Host) receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 		return descends(encoded, held)
 	}}
 	o.Keep = &treesync.Keeping{
-		GiveWay: func() bool { return h.dropOldestState(ctx) },
+		GiveWay: func() bool { return h.freeForRound(ctx) },
 		Needed: func(before, after treesync.Contents) (bool, error) {
 			hadData := before.Files > 0 && !h.copyIsBare(held.ID)
 			empties := hadData && (sent.Bare || after.Files == 0)

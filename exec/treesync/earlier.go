@@ -98,23 +98,43 @@ func (d ReplicaDir) chain() (chain []Earlier, stray []string, err error) {
 // withChain locks the earlier states against other changes, and calls use with them. Without wait it fails if they are
 // locked. It calls nothing if the copy never had a state.
 func (d ReplicaDir) withChain(wait bool, use func(chain []Earlier, stray []string) error) error {
-	lock, err := os.Open(d.file(earlierDir))
-	if err != nil {
-		return unlessMissing(err)
-	}
-	defer lock.Close()
 	how := unix.LOCK_EX
 	if !wait {
 		how |= unix.LOCK_NB
 	}
-	if err = unix.Flock(int(lock.Fd()), how); err != nil {
-		return fmt.Errorf("lock %s: %w", lock.Name(), err)
+	lock, err := lockDir(d.file(earlierDir), how)
+	if err != nil {
+		return unlessMissing(err)
 	}
+	defer lock.Close()
 	chain, stray, err := d.chain()
 	if err != nil {
 		return err
 	}
 	return use(chain, stray)
+}
+
+// lockDir locks a directory until the result is closed.
+func lockDir(dir string, how int) (*os.File, error) {
+	lock, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err = unix.Flock(int(lock.Fd()), how); err != nil {
+		return nil, errors.Join(fmt.Errorf("lock %s: %w", dir, err), lock.Close())
+	}
+	return lock, nil
+}
+
+// hold keeps [ReplicaDir.Thin] from this state and all later ones, until the result is closed.
+func (e Earlier) hold() (*os.File, error) { return lockDir(e.dir, unix.LOCK_SH) }
+
+func (e Earlier) isHeld() bool {
+	lock, err := lockDir(e.dir, unix.LOCK_EX|unix.LOCK_NB)
+	if err == nil {
+		_ = lock.Close() // nothing was written
+	}
+	return errors.Is(err, unix.EWOULDBLOCK)
 }
 
 // addEarlier moves the new state in dir to the end of the numbered directories. It joins the chain when its round
@@ -148,12 +168,15 @@ func (d ReplicaDir) forgetEarlier() error {
 }
 
 // Thin deletes the states whose notes choose returns. An older state that stays depends on their data, so they are first
-// merged into it. Thin fails at once if the states are locked.
+// merged into it. Thin fails at once if the states are locked, and leaves those whose bytes a restore is reading.
 func (d ReplicaDir) Thin(ctx context.Context, choose func([]Earlier) (notes [][]byte)) error {
 	return d.withChain(false, func(chain []Earlier, _ []string) error {
 		notes := choose(chain)
 		var older *Earlier // the newest state so far that stays
 		for i, e := range chain {
+			if e.isHeld() {
+				return nil
+			}
 			if !slices.ContainsFunc(notes, func(note []byte) bool { return bytes.Equal(note, e.Note) }) {
 				older = &chain[i]
 				continue

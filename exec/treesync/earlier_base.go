@@ -51,21 +51,7 @@ func (d ReplicaDir) BuildBase(ctx context.Context, since []byte, room ReplicaRoo
 // CopyTo copies the tree into the empty directory to, and syncs it. What changes meanwhile is undefined there.
 func (d ReplicaDir) CopyTo(ctx context.Context, to string, room ReplicaRoom) error {
 	return d.withCopier(to, room, func(c *copier) error {
-		c.applier.Live = true
-		return c.walk(ctx, func(e *fstree.Entry) error {
-			if e.Link != "" {
-				return c.applier.Put(&Record{Kind: KindLink, Entry: e})
-			}
-			node, err := openSource(c.from, e)
-			if node == nil {
-				return err
-			}
-			defer node.Close()
-			if e.Path == "" {
-				return c.copy(ctx, KindUpdate, node, nil)
-			}
-			return c.copy(ctx, KindCreate, node, nil)
-		})
+		return c.walk(ctx, func(e *fstree.Entry) error { return c.copyLive(ctx, e, nil) })
 	})
 }
 

@@ -1,6 +1,7 @@
 package treesync
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -14,6 +15,8 @@ type copier struct {
 	applier *Applier
 	room    ReplicaRoom
 	buf     []byte
+	// unsent counts the bytes that were written since the disk was last told to begin.
+	unsent int
 	// firstNames has the first name of each further name of a file. It is nil until such a file is met.
 	firstNames map[string]string
 }
@@ -44,6 +47,32 @@ func (c *copier) walk(ctx context.Context, visit func(*fstree.Entry) error) erro
 	return walk(ctx, tree, visit)
 }
 
+// copyLive copies an entry of a walk during which rounds go on. If was is set, it copies only the gaps of that.
+func (c *copier) copyLive(ctx context.Context, e *fstree.Entry, was *former) error {
+	if e.Link != "" {
+		return unlessVanished(c.applier.Put(&Record{Kind: KindLink, Entry: e}))
+	}
+	node, err := openSource(c.from, e)
+	if node == nil {
+		return unlessVanished(err)
+	}
+	defer node.Close()
+	if e.Path == "" {
+		return c.copy(ctx, KindUpdate, node, nil)
+	}
+	if err = c.applier.Put(&Record{Kind: KindCreate, Entry: node.Entry}); err != nil {
+		return unlessVanished(err) // its directory was not copied
+	}
+	return c.copyRanges(ctx, node, cmp.Or(was, &former{entry: node.Entry}).gaps())
+}
+
+func unlessVanished(err error) error {
+	if fstree.Vanished(err) {
+		return nil
+	}
+	return err
+}
+
 // copyChanges copies what has changed since the first of some states, which lead to the source.
 func (c *copier) copyChanges(ctx context.Context, chain []Earlier) error {
 	xs, err := openChain(chain)
@@ -51,26 +80,14 @@ func (c *copier) copyChanges(ctx context.Context, chain []Earlier) error {
 		return err
 	}
 	defer xs.close()
-	for path, ok := xs.peek(); ok; path, ok = xs.peek() {
-		f, err := xs.read(path)
-		if err == nil {
-			err = c.copyChange(ctx, f)
-		}
-		if err = errors.Join(err, context.Cause(ctx)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return xs.each(ctx, c.copyChange)
 }
 
 // copyChange copies one path. The target may have any version of it since f, or a mixture of them.
 func (c *copier) copyChange(ctx context.Context, f *former) error {
 	node, err := c.from.Open(f.entry.Path)
 	if fstree.Vanished(err) {
-		if err = c.applier.Put(&Record{Kind: KindRemove, Entry: f.entry}); fstree.Vanished(err) {
-			return nil // it has gone with its directory
-		}
-		return err
+		return c.remove(f.entry)
 	}
 	if err != nil {
 		return err
@@ -87,6 +104,11 @@ func (c *copier) copyChange(ctx context.Context, f *former) error {
 	default:
 		return c.copy(ctx, KindCreate, node, nil)
 	}
+}
+
+// remove removes a path from the target, unless it has gone with its directory.
+func (c *copier) remove(e *fstree.Entry) error {
+	return unlessVanished(c.applier.Put(&Record{Kind: KindRemove, Entry: e}))
 }
 
 func (c *copier) hasDir(path string) bool {
@@ -118,8 +140,13 @@ func (c *copier) copy(ctx context.Context, kind Kind, from *fstree.Node, unchang
 	if err := c.applier.Put(&Record{Kind: kind, Entry: from.Entry}); err != nil {
 		return err
 	}
+	return c.copyRanges(ctx, from, (&former{entry: from.Entry, parts: unchanged}).gaps())
+}
+
+// copyRanges fills ranges of the last entry from another file, and shares their blocks if the file system can.
+func (c *copier) copyRanges(ctx context.Context, from *fstree.Node, ranges []part) error {
 	to := c.applier.Node()
-	for _, p := range (&former{entry: from.Entry, parts: unchanged}).gaps() {
+	for _, p := range ranges {
 		if to.CloneRange(from, p.offset, p.length) {
 			continue
 		}
@@ -127,14 +154,21 @@ func (c *copier) copy(ctx context.Context, kind Kind, from *fstree.Node, unchang
 			if span.Data == nil {
 				return to.Punch(span.Offset, span.Length)
 			}
-			if span.Offset > 0 && span.Offset%checkEvery == 0 {
-				to.StartWriting() // or the next round's sync would wait for gigabytes
-			}
-			return errors.Join(context.Cause(ctx), c.room.Spend(span.Length), to.Write(span.Data, span.Offset))
+			return c.write(ctx, span.Offset, span.Data)
 		})
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// write writes to the last entry.
+func (c *copier) write(ctx context.Context, offset int64, data []byte) error {
+	to := c.applier.Node()
+	if c.unsent += len(data); c.unsent >= checkEvery {
+		c.unsent = 0
+		to.StartWriting() // or the next round's sync would wait for gigabytes
+	}
+	return errors.Join(context.Cause(ctx), c.room.Spend(int64(len(data))), to.Write(data, offset))
 }

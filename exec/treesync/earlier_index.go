@@ -2,8 +2,10 @@ package treesync
 
 import (
 	"cmp"
+	"context"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -204,4 +206,28 @@ func (xs indexes) read(path string) (oldest *former, err error) {
 		}
 	}
 	return oldest, nil
+}
+
+// each reads all paths.
+func (xs indexes) each(ctx context.Context, visit func(context.Context, *former) error) error {
+	for path, ok := xs.peek(); ok; path, ok = xs.peek() {
+		f, err := xs.read(path)
+		if err == nil {
+			err = visit(ctx, f)
+		}
+		if err = errors.Join(err, context.Cause(ctx)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// skipTo reads up to a path, and returns nil if no state has it.
+func (xs indexes) skipTo(wanted string) (*former, error) {
+	for path, ok := xs.peek(); ok && fstree.Compare(path, wanted) <= 0; path, ok = xs.peek() {
+		if f, err := xs.read(path); err != nil || path == wanted {
+			return f, err
+		}
+	}
+	return nil, nil
 }

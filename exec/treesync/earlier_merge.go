@@ -39,14 +39,8 @@ func absorb(ctx context.Context, older, newer string) (err error) {
 	defer func() { w.close(published) }()
 	from := newSources()
 	defer from.close()
-	for path, ok := xs.peek(); ok; path, ok = xs.peek() {
-		f, err := xs.read(path)
-		if err == nil {
-			err = w.adopt(f, from)
-		}
-		if err = errors.Join(err, context.Cause(ctx)); err != nil {
-			return err
-		}
+	if err = xs.each(ctx, func(_ context.Context, f *former) error { return w.adopt(f, from) }); err != nil {
+		return err
 	}
 	if err = errors.Join(w.end(), w.pack.Sync(), w.index.Sync(), durable.SyncDir(older)); err != nil {
 		return err

@@ -3,9 +3,7 @@ package treesync
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +15,10 @@ import (
 // Each earlier state of a copy is stored as its difference from the next newer one, and is identified by its note
 // (earlier.go). This file builds such a state as a complete tree, from the copy's present files and the differences that
 // lead back to it.
+//
+// Rounds go on meanwhile. The first pass copies what the state shares with the copy, and may read anything where a round
+// writes. But a round saves what it will change before it writes, so the states that exist after that pass cover all such
+// places. The second pass lays them over the tree, and does not read the copy.
 
 // RestoreOptions are the options of [ReplicaDir.Restore].
 type RestoreOptions struct {
@@ -29,23 +31,74 @@ type RestoreOptions struct {
 }
 
 // Restore builds the earlier state with a note in the empty directory to, and syncs it. The copy itself is not changed.
-// It must have been recovered from any interrupted update, and no update may be running.
+// Rounds that keep their states may run meanwhile, and so may [ReplicaDir.Thin]. If the state is deleted, Restore fails.
 func (d ReplicaDir) Restore(ctx context.Context, note []byte, to string, o RestoreOptions) error {
-	found := false
-	err := d.withChain(true, func(chain []Earlier, _ []string) error {
-		i := slices.IndexFunc(chain, func(e Earlier) bool { return bytes.Equal(e.Note, note) })
-		found = i >= 0
-		if !found {
-			return nil
-		}
-		r := &restorer{RestoreOptions: o, to: to, state: chain[i], packs: newSources(), buf: make([]byte, fstree.SpanSize)}
-		defer r.packs.close()
-		return r.run(ctx, d, chain[i:])
+	if err := d.withCopier(to, o.Room, func(c *copier) error { return d.copyShared(ctx, note, c) }); err != nil {
+		return err
+	}
+	xs, hold, err := d.openSince(note)
+	if err != nil {
+		return err
+	}
+	defer hold.Close()
+	defer xs.close()
+	r := &restorer{to: to, state: xs[0].Earlier, mayTake: o.Take, packs: newSources()}
+	defer r.packs.close()
+	err = d.withCopier(to, o.Room, func(c *copier) error {
+		r.copier = c
+		return xs.each(ctx, r.put)
 	})
-	if err == nil && !found {
-		return ErrNoState
+	if err != nil {
+		return err
+	}
+	found, err := Measure(ctx, to)
+	if want := r.state.Contents.Files; err == nil && found.Files != want {
+		return fmt.Errorf("%w: the earlier state had %d files, and %d were found: something has changed %s", ErrRecordDamaged, want, found.Files, d)
 	}
 	return err
+}
+
+// openSince opens the state with a note and all later ones, and holds them.
+func (d ReplicaDir) openSince(note []byte) (xs indexes, hold *os.File, err error) {
+	err = d.withChain(true, func(chain []Earlier, _ []string) (err error) {
+		i := slices.IndexFunc(chain, func(e Earlier) bool { return bytes.Equal(e.Note, note) })
+		if i < 0 {
+			return nil
+		}
+		if xs, err = openChain(chain[i:]); err != nil {
+			return err
+		}
+		if hold, err = chain[i].hold(); err != nil {
+			xs.close()
+		}
+		return err
+	})
+	if err == nil && len(xs) == 0 {
+		err = ErrNoState
+	}
+	return xs, hold, err
+}
+
+// copyShared is the first pass. It leaves out what the states have replaced already, which may be most of the copy.
+func (d ReplicaDir) copyShared(ctx context.Context, note []byte, c *copier) error {
+	xs, hold, err := d.openSince(note)
+	if err != nil {
+		return err
+	}
+	defer xs.close()
+	_ = hold.Close() // this pass reads only the open indexes, so states need not pile up during it
+	return c.walk(ctx, func(e *fstree.Entry) error {
+		was, err := xs.skipTo(e.Path)
+		if err != nil || was != nil && !was.sharesWith(e) {
+			return err
+		}
+		return c.copyLive(ctx, e, was)
+	})
+}
+
+// sharesWith reports whether the present entry at f's path may have some of its bytes or files.
+func (f *former) sharesWith(e *fstree.Entry) bool {
+	return !f.absent && f.entry.Type() == e.Type() && (e.IsDir() || len(f.gaps()) > 0)
 }
 
 // HandOver deletes the state with a note, after it has been restored in the directory to. The older states
@@ -71,124 +124,47 @@ func (d ReplicaDir) HandOver(note []byte, to ReplicaDir) error {
 	})
 }
 
-// restorer merges a walk of the copy with the indexes of the states that lead back from it.
+// restorer makes the second pass.
 type restorer struct {
-	RestoreOptions
+	*copier
 
 	to      string
-	state   Earlier      // the state to restore
-	present *fstree.Root // the copy as it is now
-	applier *Applier     // writes the new tree
+	state   Earlier // the state to restore
+	mayTake bool
 	packs   *sources
-	buf     []byte
-	files   int64 // counts the restored files, to check the result
 }
 
-func (r *restorer) run(ctx context.Context, d ReplicaDir, chain []Earlier) error {
-	xs, err := openChain(chain)
-	if err != nil {
-		return err
-	}
-	defer xs.close()
-	walked, err := fstree.OpenRoot(string(d))
-	if err != nil {
-		return err
-	}
-	defer walked.Close()
-	if r.present, err = fstree.OpenRoot(string(d)); err != nil {
-		return err
-	}
-	defer r.present.Close()
-	if r.applier, err = NewApplier(r.to, Hasher{}); err != nil {
-		return err
-	}
-	defer r.applier.Close()
-	if err = r.merge(ctx, xs, walked.Walk()); err != nil {
-		return err
-	}
-	if want := r.state.Contents.Files; r.files != want {
-		return fmt.Errorf("%w: the earlier state had %d files, and %d were found: something has changed %s", ErrRecordDamaged, want, r.files, d)
-	}
-	return errors.Join(r.applier.Finish(), r.applier.tree.Sync())
-}
-
-// merge restores each path of the copy and of the indexes, which are both in the order of a walk. A path
-// that an index has is restored as the index describes it. Any other is unchanged, and comes from the copy.
-func (r *restorer) merge(ctx context.Context, xs indexes, walker *fstree.Walker) error {
-	local, err := walker.Next()
-	for ctx.Err() == nil {
-		if err != nil && !errors.Is(err, io.EOF) {
-			return err
-		}
-		path, moreSaved := xs.peek()
-		onlyInCopy := local != nil && (!moreSaved || fstree.Compare(local.Path, path) < 0)
-		var putErr error
-		switch {
-		case local == nil && !moreSaved:
-			return nil
-		case onlyInCopy:
-			path = local.Path
-			putErr = r.putUnchanged(ctx, local)
-		default:
-			var f *former
-			if f, putErr = xs.read(path); putErr == nil {
-				putErr = r.put(ctx, f)
-			}
-		}
-		if putErr != nil {
-			return putErr
-		}
-		if local != nil && local.Path == path {
-			local, err = walker.Next()
-		}
-	}
-	return context.Cause(ctx)
-}
-
-// putUnchanged restores an entry that no round has touched since.
-func (r *restorer) putUnchanged(ctx context.Context, e *fstree.Entry) error {
-	node, err := r.present.Open(e.Path)
-	if err != nil {
-		return err
-	}
-	defer node.Close()
-	if err = node.Describe(); err != nil {
-		return err
-	}
-	node.Link = e.Link
-	return r.put(ctx, &former{entry: node.Entry})
-}
-
-// put creates one path in the new tree. A file gets its saved parts from the states, and its other bytes from the copy.
+// put makes one path as it was. The tree has the right bytes in the gaps of f, and anything elsewhere.
 func (r *restorer) put(ctx context.Context, f *former) error {
-	e := f.entry
-	if f.absent {
-		return nil
-	}
-	if !e.IsDir() {
-		r.files++
-	}
+	e, gaps := f.entry, f.gaps()
+	kind := KindCreate
 	switch {
+	case f.absent:
+		return r.remove(e)
 	case e.Link != "":
 		return r.applier.Put(&Record{Kind: KindLink, Entry: e})
-	case e.Path == "" || r.take(f): // the root, or a file that take has just linked, needs only its metadata
+	case e.IsDir() && r.hasDir(e.Path), r.take(f): // these need only their metadata
 		return r.applier.Put(&Record{Kind: KindUpdate, Entry: e})
+	case len(gaps) > 0:
+		kind = KindUpdate
 	}
-	if err := r.applier.Put(&Record{Kind: KindCreate, Entry: e}); err != nil {
+	if err := r.applier.Put(&Record{Kind: kind, Entry: e}); err != nil {
 		return err
 	}
-	if gaps := f.gaps(); len(gaps) > 0 {
-		if err := r.copyFrom(ctx, r.present, e.Path, gaps); err != nil {
-			return err
-		}
+	if len(gaps) > 0 && r.applier.SizeBefore < gaps[len(gaps)-1].end() {
+		return tooShort(e.Path)
 	}
 	return r.putParts(ctx, f.parts)
+}
+
+func tooShort(path string) error {
+	return fmt.Errorf("%w: %.300q is shorter than an earlier state needs it", ErrRecordDamaged, path)
 }
 
 // take hard-links a file that the restored state has whole into the new tree, and reports whether it did.
 // It never links a file of a later state, because a write to the tree would then change that state.
 func (r *restorer) take(f *former) bool {
-	if !r.Take || len(f.parts) != 1 {
+	if !r.mayTake || len(f.parts) != 1 {
 		return false
 	}
 	p := f.parts[0]
@@ -196,20 +172,16 @@ func (r *restorer) take(f *former) bool {
 	return isOwn && p.length == f.entry.Size && os.Link(p.source, filepath.Join(r.to, f.entry.Path)) == nil
 }
 
-// putParts writes the saved ranges of the file that was created last.
+// putParts writes the saved ranges of the last entry.
 func (r *restorer) putParts(ctx context.Context, parts []part) (err error) {
 	for _, p := range parts {
 		switch {
 		case p.source == "":
 			err = r.applier.Node().Punch(p.offset, p.length)
 		case p.isWholeFile():
-			var state *fstree.Root
-			if state, err = fstree.OpenRoot(filepath.Dir(p.source)); err == nil {
-				err = r.copyFrom(ctx, state, filepath.Base(p.source), []part{p})
-				state.Close()
-			}
+			err = r.putFromWhole(ctx, p)
 		default:
-			err = r.packs.read(p, r.write)
+			err = r.packs.read(p, func(offset int64, data []byte) error { return r.write(ctx, offset, data) })
 		}
 		if err != nil {
 			return err
@@ -218,34 +190,20 @@ func (r *restorer) putParts(ctx context.Context, parts []part) (err error) {
 	return nil
 }
 
-// copyFrom fills ranges of the last entry from the same ranges of another file, and shares their blocks
-// if the file system can.
-func (r *restorer) copyFrom(ctx context.Context, tree *fstree.Root, path string, ranges []part) error {
-	from, err := tree.Open(path)
+// putFromWhole fills a range of the last entry from a file that a state has saved whole.
+func (r *restorer) putFromWhole(ctx context.Context, p part) error {
+	state, err := fstree.OpenRoot(filepath.Dir(p.source))
+	if err != nil {
+		return err
+	}
+	defer state.Close()
+	from, err := state.Open(filepath.Base(p.source))
 	if err != nil {
 		return err
 	}
 	defer from.Close()
-	if from.Size < ranges[len(ranges)-1].end() {
-		return fmt.Errorf("%w: %.300q is shorter than an earlier state needs it", ErrRecordDamaged, path)
+	if from.Size < p.end() {
+		return tooShort(p.source)
 	}
-	for _, p := range ranges {
-		if r.applier.Node().CloneRange(from, p.offset, p.length) {
-			continue
-		}
-		err = from.SpansIn(r.buf, p.offset, p.end(), func(span fstree.Span) error {
-			return errors.Join(context.Cause(ctx), r.write(span.Offset, span.Data))
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (r *restorer) write(offset int64, data []byte) error {
-	if err := r.Room.Spend(int64(len(data))); err != nil {
-		return err
-	}
-	return r.applier.Node().Write(data, offset)
+	return r.copyRanges(ctx, from, []part{p})
 }

@@ -1,0 +1,29 @@
+package volumehost
+
+import (
+	"context"
+
+	"skep/appliance/wire/volumerpc"
+	"skep/exec/volumes"
+)
+
+// FreeForRound is what a round calls while it lacks room.
+func (h *Host) FreeForRound(ctx context.Context) bool { return h.freeForRound(ctx) }
+
+// DropSpares is what the watch of a full disk does.
+func (h *Host) DropSpares(ctx context.Context) {
+	h.giveWay(ctx, h.spares(""), func() bool { return true })
+}
+
+// WhileBuilding calls build in the place of a user's build of the oldest state.
+func (h *Host) WhileBuilding(ctx context.Context, build func(context.Context) error) error {
+	return h.builds.run(ctx, h.allStates()[0], true, build)
+}
+
+// CloneAfter clones an earlier state, and calls meanwhile once the build has begun.
+func (h *Host) CloneAfter(ctx context.Context, key string, ref volumerpc.Ref, meanwhile func()) (string, error) {
+	return volumes.EarlierKey(ref.ID, 0), h.buildForUser(ctx, key, func(earlier) volumes.Held {
+		meanwhile()
+		return volumes.Held{Ref: volumes.Ref(ref)}
+	})
+}
