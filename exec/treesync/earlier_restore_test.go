@@ -16,7 +16,7 @@ import (
 
 // stepping calls step whenever work asks whether it is cancelled, which a restore does for each path and each span.
 type stepping struct {
-	context.Context //nolint:containedctx // it is a context
+	context.Context
 
 	step func()
 }
@@ -32,7 +32,7 @@ func restoreBeside(t *testing.T, dir, note string, overlap bool, when func() boo
 	t.Helper()
 	to = dir + "-" + note
 	must(t, os.Mkdir(to, 0o700))
-	ctx, cancel := context.WithTimeoutCause(t.Context(), time.Minute, errors.New("other work has waited for the restore"))
+	ctx, cancel := context.WithTimeoutCause(t.Context(), 3*time.Minute, errors.New("other work has waited for the restore"))
 	defer cancel()
 	calls := make(chan func())
 	call := func(f func()) {

@@ -63,13 +63,10 @@ func (r *Recovery) Changed() (all []*object.Volume) {
 
 // StopsTask reports whether a task runs on a node that is up, with a volume whose data the recovery replaces.
 func (r *Recovery) StopsTask(s *store.Snapshot) bool {
-	changed := r.Changed()
-	for t := range s.Tasks.All() {
-		if t.Status.State != swarm.TaskStateRunning || !Up(s, t.NodeID) {
-			continue
-		}
-		for _, v := range changed {
-			if Mounts(t, v.ID) || slices.ContainsFunc(adopted(s, t), func(m *object.Volume) bool { return m.ID == v.ID }) {
+	for _, v := range r.Changed() {
+		for t := range s.Tasks.By(store.ByNode, v.Home) {
+			mounts := Mounts(t, v.ID) || slices.ContainsFunc(adopted(s, t), func(m *object.Volume) bool { return m.ID == v.ID })
+			if mounts && t.Status.State == swarm.TaskStateRunning && Up(s, v.Home) {
 				return true
 			}
 		}
