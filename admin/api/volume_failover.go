@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"fmt"
+	"strings"
+	"time"
+)
 
 // A volume of the swarm has its data on one node, its home, and may have a standby copy on another. If the home is
 // lost, a promotion makes that copy the volume's data. With the option failover, the leader promotes it without a
@@ -16,6 +20,23 @@ type FailoverStatus struct {
 	MaxLoss       time.Duration
 	// After is how long the volume waits for a home that is lost, or 0.
 	After time.Duration `json:",omitzero"`
+	// Uncopied names the volumes of the same tasks that say copies: 1, and so prevent a failover.
+	Uncopied []string `json:",omitzero"`
+}
+
+// CopyHint returns the command line that gives volumes with copies: 1 the copies of their group.
+func CopyHint(uncopied []string) string {
+	var commands []string
+	for _, name := range uncopied {
+		commands = append(commands, "skep volume update "+name+" --rm copies")
+	}
+	return strings.Join(commands, "; ")
+}
+
+// UncopiedWarning says that volumes with copies: 1 prevent the failover of a volume's tasks.
+func UncopiedWarning(volume string, uncopied []string) string {
+	return fmt.Sprintf("the tasks of volume %s do not fail over by themselves, because of copies: 1 on %s: to copy all their data, run %s",
+		volume, strings.Join(uncopied, " and "), CopyHint(uncopied))
 }
 
 // Failover is a promotion that the leader has made by itself.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 
+	"skep/admin/api"
 	"skep/store"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -88,4 +89,29 @@ func TestVolumePromote_SaysWhyItPassesOverAHomeThatIsUp(t *testing.T) {
 	if shown := w.do("GET /skep/volumes/pg/promotions?group=1", "", ""); !strings.Contains(shown, "because its disk on wrk1 has failed: /data is read-only") {
 		t.Error(shown)
 	}
+}
+
+func TestServices_WarnOnceOfAVolumeThatPreventsAFailover(t *testing.T) {
+	w := newVolumeSwarm(t)
+	const file = `
+services:
+  db: {image: 127.0.0.1:1/db, volumes: ["pg:/pg", "run:/run/db"]}
+  web: {image: 127.0.0.1:1/web, volumes: ["media:/media", "run:/run/db:ro"]}
+volumes:
+  pg: {driver: skep, driver_opts: {copies: 2, failover: auto}}
+  run: {driver: skep}
+  media: {driver: skep, driver_opts: {copies: 1}}
+`
+	warns := func(request string, body any, want int) {
+		t.Helper()
+		if answer := w.do(request, body, ""); strings.Count(answer, "media --rm copies") != want {
+			t.Errorf("want %d warnings: %s", want, answer)
+		}
+	}
+	warns("POST /skep/stacks/shop/plan", api.StackRequest{Compose: file}, 1)
+	for _, cause := range []string{", failover: auto", `, "run:/run/db:ro"`, ", driver_opts: {copies: 1}"} {
+		warns("POST /skep/stacks/shop/plan", api.StackRequest{Compose: strings.Replace(file, cause, "", 1)}, 0)
+	}
+	warns("POST /services/create", withMounts("db", 1, swarmMount("pg", "copies=2", "failover=auto"), swarmMount("media", "copies=1")), 1)
+	warns("POST /services/create", withMounts("other", 1, swarmMount("logs")), 0)
 }

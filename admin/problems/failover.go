@@ -2,6 +2,7 @@ package problems
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"skep/admin/api"
@@ -29,8 +30,16 @@ func failovers(f Facts, v *api.Volume) (all []Problem) {
 			WithHint("skep volume ls --all"))
 	}
 	status := v.Failover
-	notReadyTooLong := status != nil && status.NotReady != "" && f.Now.Sub(status.NotReadySince) > readyGrace
-	if notReadyTooLong && v.HomeUp && !v.Restarting {
+	switch {
+	case status == nil || !v.HomeUp || v.Restarting:
+	case len(status.Uncopied) > 0:
+		// That does not pass by itself, so it gets no grace. Only the volume that asks for a failover reports it.
+		if strings.TrimSpace(v.Options["failover"]) == "auto" {
+			all = append(all, New(VolumeCannotFailOver, v.Name, "volume "+status.Uncopied[0]+" of the same tasks has copies: 1").WithSince(status.NotReadySince).
+				WithDetails("if its home is lost now, its tasks wait for skep volume promote "+v.Name).
+				WithHint(api.CopyHint(status.Uncopied)+"  # copies that data, too"))
+		}
+	case status.NotReady != "" && f.Now.Sub(status.NotReadySince) > readyGrace:
 		all = append(all, New(VolumeCannotFailOver, v.Name, status.NotReady).WithSince(status.NotReadySince).
 			WithDetails("if its home is lost now, its tasks wait for skep volume promote").
 			WithHint("skep volume ls; skep node ls"))

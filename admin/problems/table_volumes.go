@@ -124,7 +124,7 @@ var volumeGroups = []group{
 		{
 			Kind: VolumeCannotFailOver, Severity: Warning, Subject: OfVolume,
 			Sentence: "volume {} cannot fail over: %s",
-			Meaning:  "For five minutes, it [would not have failed over](failover.md#when-it-does-not-fail-over).",
+			Meaning:  "For five minutes, it [would not have failed over](failover.md#when-it-does-not-fail-over). A volume with `copies: 1` in its task is reported at once.",
 		},
 		{
 			Kind: VolumeFailedOver, Severity: Warning, Subject: OfVolume,

@@ -156,3 +156,13 @@ func TestFind_NamesTheFailedDiskOfAnAbsentNode(t *testing.T) {
 		}
 	}
 }
+
+func TestFind_AVolumeWithoutCopiesThatPreventsAFailoverIsReportedAtOnce(t *testing.T) {
+	f := withVolume()
+	status := &api.FailoverStatus{NotReady: "a reason", NotReadySince: now(), Uncopied: []string{"media"}}
+	f.Volumes[0].Failover, f.Volumes[0].Options = status, map[string]string{"failover": "auto"}
+	f.Volumes = append(f.Volumes, api.Volume{Name: "media", HomeUp: true, Failover: status})
+	if all := problems.Find(f); len(all) != 1 || !strings.HasPrefix(all[0].Hint, "skep volume update media --rm copies") {
+		t.Errorf("got %+v", all)
+	}
+}

@@ -2,11 +2,13 @@ package volumecmd
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/docker/cli/cli"
 	"github.com/spf13/cobra"
 
 	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 )
 
 func (c commands) adopt() *cobra.Command {
@@ -60,9 +62,14 @@ func (c commands) extendUpdate(cmd *cobra.Command) {
 			return err
 		}
 		v, err := c.post(cmd.Context(), args[0], "update", api.VolumeUpdateRequest{Set: options, Remove: remove})
-		if err == nil {
-			c.say("%s", v.Name)
+		if err != nil {
+			return err
 		}
-		return err
+		c.say("%s", v.Name)
+		mayBeCause := options["copies"] != "" || options["failover"] != ""
+		if f := v.Failover; mayBeCause && f != nil && len(f.Uncopied) > 0 {
+			_, _ = fmt.Fprintln(c.docker.Err(), apiclient.Printable("Warning: "+api.UncopiedWarning(v.Name, f.Uncopied)))
+		}
+		return nil
 	}
 }

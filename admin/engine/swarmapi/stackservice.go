@@ -45,6 +45,7 @@ func (p *stackPlanner) addServices(ctx context.Context, want release.Wanted) (pl
 			return planned, fmt.Errorf("service %s: %w", shown.Name, err)
 		}
 	}
+	p.Warnings = append(p.Warnings, p.draft.FailoverWarnings()...)
 	if err := (httproute.Draft{State: p.state, Services: p.draft.Services, Secrets: p.draft.Secrets}).CheckSecrets(time.Now()); err != nil {
 		return planned, httpapi.Invalid("%v", err)
 	}

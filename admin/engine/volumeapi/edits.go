@@ -57,21 +57,26 @@ func WriteService(ctx context.Context, tx *store.Tx, old, svc *object.Service) e
 	return write(tx, edits)
 }
 
+// services returns all services that the swarm would have.
+func (d Draft) services() (all []*object.Service) {
+	for o := range d.State.Services.All() {
+		if _, replaced := d.Services[o.Spec.Name]; !replaced {
+			all = append(all, o)
+		}
+	}
+	for _, o := range d.Services {
+		if o != nil {
+			all = append(all, o)
+		}
+	}
+	return all
+}
+
 func (d Draft) declare(ctx context.Context, old, svc *object.Service) ([]*volumes.Edit, error) {
 	if !volumes.Concerns(d.State, svc) {
 		return nil, nil
 	}
-	var others []*object.Service
-	for o := range d.State.Services.All() {
-		if _, replaced := d.Services[o.Spec.Name]; !replaced && o.Spec.Name != svc.Spec.Name {
-			others = append(others, o)
-		}
-	}
-	for name, o := range d.Services {
-		if o != nil && name != svc.Spec.Name {
-			others = append(others, o)
-		}
-	}
+	others := slices.DeleteFunc(d.services(), func(o *object.Service) bool { return o.Spec.Name == svc.Spec.Name })
 	edits, err := volumes.Declare(d.State, old, svc, others, d.Volumes)
 	if err != nil {
 		return nil, err

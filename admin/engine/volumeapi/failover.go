@@ -22,6 +22,11 @@ func failoverStatus(s *store.Snapshot, usage *volumes.Usage, v *object.Volume) *
 	if out.NotReady != "" {
 		out.NotReadySince = instant(v.NoFailoverSince)
 	}
+	for _, m := range usage.Group(v) {
+		if usage.Uncopied(m) {
+			out.Uncopied = append(out.Uncopied, m.Name)
+		}
+	}
 	if v.Lease != nil {
 		out.To = volumes.NodeName(s, v.Lease.Standby)
 	}

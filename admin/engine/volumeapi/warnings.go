@@ -2,11 +2,13 @@ package volumeapi
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
 	"skep/store"
 	"skep/store/homes"
 	"skep/store/labelspec"
@@ -19,17 +21,39 @@ import (
 // The stack's other services are ignored, because the same file is about to give them the same volume options.
 func (*API) Warnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) (ended, advice []string) {
 	stack := spec.Labels[volumes.StackLabel]
-	return warnings(s, old, spec, func(o *object.Service) bool { return stack != "" && o.Spec.Labels[volumes.StackLabel] == stack })
+	return warnings(newDraft(s), old, spec, func(o *object.Service) bool { return stack != "" && o.Spec.Labels[volumes.StackLabel] == stack })
 }
 
 // ServiceWarnings is [API.Warnings] for a request that changes only this service.
 func ServiceWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) []string {
-	return slices.Concat(warnings(s, old, spec, func(*object.Service) bool { return false }))
+	d := newDraft(s)
+	ended, advice := warnings(d, old, spec, func(*object.Service) bool { return false })
+	return slices.Concat(ended, d.FailoverWarnings(), advice)
+}
+
+func newDraft(s *store.Snapshot) Draft {
+	return Draft{State: s, Services: map[string]*object.Service{}, Volumes: map[string]*object.Volume{}}
+}
+
+// FailoverWarnings names the failovers that volumes with copies: 1 prevent in the draft, and do not prevent yet.
+func (d Draft) FailoverWarnings() (list []string) {
+	if len(d.Volumes) == 0 {
+		return nil
+	}
+	before := volumes.PreventedFailovers(d.State, slices.Collect(d.State.Services.All()), nil)
+	after := volumes.PreventedFailovers(d.State, d.services(), d.Volumes)
+	for _, name := range slices.Sorted(maps.Keys(after)) {
+		if !slices.Equal(before[name], after[name]) {
+			list = append(list, api.UncopiedWarning(name, after[name]))
+		}
+	}
+	return list
 }
 
 // warnings works out how spec would change the records of its volumes, and describes the drawbacks. Other services
-// may declare options for the same volumes, and count unless ignored returns true for them.
-func warnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, ignored func(*object.Service) bool) (ended, advice []string) {
+// may declare options for the same volumes, and count unless ignored returns true for them. It adds the changes to d.
+func warnings(d Draft, old *object.Service, spec swarm.ServiceSpec, ignored func(*object.Service) bool) (ended, advice []string) {
+	s := d.State
 	svc := &object.Service{Service: swarm.Service{Spec: spec}}
 	if old != nil {
 		svc.ID = old.ID
@@ -39,6 +63,10 @@ func warnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, ig
 	}
 	others := slices.DeleteFunc(slices.Collect(s.Services.All()), func(o *object.Service) bool { return o.Spec.Name == spec.Name || ignored(o) })
 	edits, _ := volumes.Declare(s, old, svc, others, nil) // the check of the service reports a refusal
+	d.Services[spec.Name] = svc
+	for _, e := range edits {
+		d.Volumes[e.New.Name] = e.New
+	}
 	advice = uncopied(svc, edits)
 	if name := volumes.StopsFirst(s, svc); name != "" && volumes.StartsFirst(svc) {
 		advice = append(advice, fmt.Sprintf("service %s is updated stop-first, because with start-first two of its tasks would write to volume %s: "+
