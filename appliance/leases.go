@@ -22,7 +22,7 @@ func leaverOf(n *node) func(context.Context) {
 	}
 }
 
-// closedToWriters returns the function that says whether no container may begin to write to a volume of the swarm.
+// closedToWriters returns the function that says whether nothing may begin to write to a volume of the swarm.
 func closedToWriters(n *node) func(id string) bool {
 	return func(id string) bool { return leasesOf(n).Lapsed(id) || n.volumeHost != nil && n.volumeHost.ShutsDown() }
 }

@@ -51,6 +51,7 @@ func (h *Host) onHomes(ctx context.Context, refs []volumerpc.Ref, held []volumes
 
 // snapshotForCopies takes one snapshot of all homes. The caller closes what it returns, also with an error.
 func (h *Host) snapshotForCopies(ctx context.Context, homes []volumes.Held, maxPause time.Duration) (map[string]*snapshot, error) {
+	stamps := h.stampsForSeals(ctx, homes)
 	taken, err := h.snapshotAll(ctx, homes, maxPause)
 	if err != nil {
 		return nil, err
@@ -61,6 +62,7 @@ func (h *Host) snapshotForCopies(ctx context.Context, homes []volumes.Held, maxP
 		if s.note.Lineage, err = h.Volumes.HandOut(home.Ref, s.note.Taken); err != nil {
 			return all, err
 		}
+		h.seal(ctx, s, stamps[home.ID])
 		if s.view, err = h.mirrors.get(home.ID).View(ctx); err != nil {
 			return all, err
 		}

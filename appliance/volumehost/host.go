@@ -154,8 +154,20 @@ func (h *Host) Demote(ctx context.Context, r volumerpc.Ref, taken int64) error {
 	})
 }
 
-// SetAside implements [volumerpc.Node].
+// SetAside implements [volumerpc.Node]. A home with an intact seal becomes a copy instead: see seal.go.
 func (h *Host) SetAside(ctx context.Context, r volumerpc.Ref, role volumerpc.Role, replaced bool) error {
+	// A user who replaces data is told that it is set aside.
+	home, err := h.Volumes.Find(volumes.Ref(r), volumes.Role(role))
+	if err == nil && home.Seal.Stamps != "" && !replaced {
+		if err = h.demoteSealed(ctx, home); err == nil || ctx.Err() != nil {
+			return err
+		}
+		h.Logger.InfoContext(ctx, "a former home cannot become a copy", "volume", r.Name, "err", err)
+	}
+	return h.setAside(ctx, r, role, replaced)
+}
+
+func (h *Host) setAside(ctx context.Context, r volumerpc.Ref, role volumerpc.Role, replaced bool) error {
 	ref := volumes.Ref(r)
 	return h.changeRole(ctx, ref, volumes.Role(role), func() error {
 		// A copy loses its journal with its role. An interrupted round is therefore finished or discarded

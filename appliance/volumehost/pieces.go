@@ -91,7 +91,7 @@ func (h *Host) prepareForPromotion(ctx context.Context, ref volumes.Ref, key str
 		return nil // the volume's own directories have other origins, so the activation refuses it
 	default:
 		// It has another ID, so it belongs to a volume of a former swarm.
-		return h.SetAside(ctx, volumerpc.Ref(p.Ref), volumerpc.Role(p.Role), false)
+		return h.setAside(ctx, volumerpc.Ref(p.Ref), volumerpc.Role(p.Role), false)
 	}
 }
 

@@ -50,6 +50,8 @@ func (s *Store) Activate(ref Ref, from Source) error {
 		case conflicts:
 			// An epoch begins once. The leader knows less than this disk.
 			return contradicts(h, ref, Home)
+		case (from.Origin == FromBackup || from.Origin == FromKept) && s.lapsed(ref.Name):
+			return takesNoWrites(ref.Name)
 		}
 		n, err := s.source(ref, from, h)
 		// Only a new volume may begin without its directory. Any other would look like an empty database.

@@ -160,10 +160,10 @@ func (s *Store) tryEnter(v *Visit) (*obstacle, error) {
 		if err := s.admitLocked(g); err != nil {
 			return nil, err
 		}
+		if writes && s.lapsed(name) {
+			return nil, takesNoWrites(name)
+		}
 		if v.Runs && writes {
-			if s.lapsed(name) {
-				return nil, temporary("waiting for volume %s: this node shuts down, or its lease on this node is over, and it may have failed over", name)
-			}
 			if err := s.aloneLocked(v, g); err != nil {
 				return nil, err
 			}
@@ -177,7 +177,7 @@ func (s *Store) tryEnter(v *Visit) (*obstacle, error) {
 	}
 	for name, writes := range v.Writes {
 		if writes {
-			if err := (parking{s}).parkLocked(s.vols[name]); err != nil {
+			if err := s.prepareWriteLocked(name); err != nil {
 				return nil, err
 			}
 		}
@@ -188,6 +188,13 @@ func (s *Store) tryEnter(v *Visit) (*obstacle, error) {
 	v.noteWhole(s.Held())
 	s.visits[v] = true
 	return nil, nil //nolint:nilnil // nothing is in the way
+}
+
+func (s *Store) prepareWriteLocked(name string) error {
+	if err := s.unsealLocked(s.vols[name].metadata); err != nil {
+		return err
+	}
+	return parking{s}.parkLocked(s.vols[name])
 }
 
 // grant returns the grant for one of the visit's volumes. That of a local volume allows all.
@@ -289,6 +296,11 @@ func (s *Store) visitsLocked(name string) (list []*Visit) {
 func (s *Store) lapsed(name string) bool {
 	g, ofSwarm := s.GrantOf(name)
 	return ofSwarm && s.cfg.Lapsed != nil && s.cfg.Lapsed(g.ID)
+}
+
+// takesNoWrites refuses any change to the data of a home that has lapsed. The volume may go on elsewhere without it.
+func takesNoWrites(name string) error {
+	return temporary("volume %s takes no writes here now: this node shuts down, or its lease is over; skep volume ls shows where it goes on", name)
 }
 
 func (s *Store) unusedLocked(name string) error {

@@ -78,6 +78,7 @@ func (s *Store) HandOut(ref Ref, taken int64) (snapshot descent.Lineage, err err
 		updated := old.as(ref, Home, 0, snapshot.Step())
 		updated.Swarm.Sent = max(h.Sent, taken) // the clock may have been set back
 		updated.Swarm.LeftEmpty = stillBare(h, bare) && s.allows(h)
+		updated.Swarm.Seal = h.Seal
 		return s.recast(old, updated)
 	})
 	return snapshot, err

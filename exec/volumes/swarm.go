@@ -61,6 +61,8 @@ type claim struct {
 	// LeftEmpty is set if a home had no data when a task last left it, or when it was last copied or confirmed.
 	// It may then be empty without having lost any.
 	LeftEmpty bool `json:",omitempty"`
+	// Seal is set for a home from the last round of a shutdown until its next writer.
+	Seal Seal `json:",omitzero"`
 }
 
 // Held is a directory of a volume of the swarm.
@@ -69,10 +71,11 @@ type Held struct {
 	Role Role
 	// Taken is the instant that a copy or an unpacked backup shows; 0 while it is not whole.
 	Taken int64
-	// Lineage, Sent and LeftEmpty are those of the directory's claim.
+	// Lineage, Sent, LeftEmpty and Seal are those of the directory's claim.
 	Lineage   descent.Lineage
 	Sent      int64
 	LeftEmpty bool
+	Seal      Seal
 	// Data is the directory with the files. Work, beside it, may be made by whoever fills a copy,
 	// and is deleted when the copy becomes a home.
 	Data, Work string
@@ -132,7 +135,7 @@ func (s *Store) indexLocked() {
 		if c := n.Swarm; c != nil {
 			dir := s.placeOf(n)
 			held = append(held, Held{
-				Ref: Ref{c.ID, n.Name, c.Epoch}, Role: c.Role, Taken: c.Taken, Lineage: c.Lineage, Sent: c.Sent, LeftEmpty: c.LeftEmpty,
+				Ref: Ref{c.ID, n.Name, c.Epoch}, Role: c.Role, Taken: c.Taken, Lineage: c.Lineage, Sent: c.Sent, LeftEmpty: c.LeftEmpty, Seal: c.Seal,
 				Data: filepath.Join(dir, dataDir), Work: filepath.Join(dir, workDir),
 			})
 		}

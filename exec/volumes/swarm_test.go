@@ -306,3 +306,17 @@ func TestShutdown_OnlyAWriterKeepsAHomeOpenAndNoneStarts(t *testing.T) {
 	must(t, s.Close(at(1)), s.Demote(at(1), 7))
 	s.Leave(reader)
 }
+
+func TestShutdown_RefusesCopiedFilesAndRestores(t *testing.T) {
+	s := reopen(t, t.TempDir())
+	give(t, s, Home, 1, "a")
+	give(t, s, Unpacked, 1, "b")
+	s.cfg.Lapsed = func(string) bool { return true }
+	if err := s.Activate(at(2), Source{Origin: FromBackup}); !errdefs.IsUnavailable(err) {
+		t.Errorf("a restore: %v", err)
+	}
+	if err := s.Enter(t.Context(), &Visit{Writes: map[string]bool{"pg": true}}); !errdefs.IsUnavailable(err) {
+		t.Errorf("copying files in: %v", err)
+	}
+	must(t, s.Enter(t.Context(), &Visit{Writes: map[string]bool{"pg": false}}))
+}

@@ -1,14 +1,20 @@
 package volumetest
 
 import (
+	"context"
+	"fmt"
 	"os/exec"
+	"regexp"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"skep/admin/api"
 	"skep/appliance/e2e/nodetest"
 	"skep/net/lease"
+	"skep/store/pace"
 )
 
 // notebook is a volume on three managers and perhaps a worker, with notes that the test writes through its task.
@@ -123,10 +129,83 @@ func TestHandOver_ALeaderThatPowersOffMovesItsVolume(t *testing.T) {
 func TestHandOver_ALeaderThatDoesNotReturnLosesNothing(t *testing.T) {
 	b := newNotebook(t, "mgr1", "-o", "failover=auto", "-o", "failover_after=30s")
 	b.write("last")
+	stop := b.keepCopyingIn()
 	b.first.ShutDown(t, "reboot")
+	copied := stop()
 	if f := b.awaitOtherHome().LastFailover; f == nil || !f.LostFrom.Equal(f.LostUntil) {
 		t.Errorf("the failover is %+v", f)
 	}
+	home := b.home("notes")
+	home.CLI(t, b.Docker).Run(append([]string{"exec", b.container(home), "ls"}, copied...)...)
+	b.first.Start(t)
+	var all string
+	nodetest.Eventually(func() bool {
+		all = b.skep().Run("volume", "ls", "--all")
+		return strings.Contains(all, "set aside") || slices.ContainsFunc(b.ready().Copies, func(c api.VolumeCopy) bool {
+			return c.Node == "mgr1" && !c.Taken.IsZero()
+		})
+	})
+	if strings.Contains(all, "set aside") {
+		t.Fatal(all)
+	}
+	b.first.AwaitWell(t)
+	b.manager.AwaitWell(t)
+}
+
+// keepCopyingIn repeats docker cp on the first home. stop returns the files that were acknowledged.
+func (b *notebook) keepCopyingIn() (stop func() []string) {
+	cli := b.first.CLI(b.tb, b.Docker)
+	cli.Run("create", "--name", "idle", "-v", "notes:/d", "127.0.0.1:1/notes", "true")
+	source, copied := b.tb.TempDir(), []string{"/d/0"}
+	cli.Run("cp", source, "idle:/d/0")
+	ctx, cancel := context.WithCancel(b.tb.Context())
+	var copying sync.WaitGroup
+	copying.Go(func() {
+		for i := 1; pace.Pause(ctx, time.Second/4) == nil; i++ {
+			path := fmt.Sprint("/d/", i)
+			if _, err := cli.Try("cp", source, "idle:"+path); err == nil {
+				copied = append(copied, path)
+			}
+		}
+	})
+	return func() []string {
+		cancel()
+		copying.Wait()
+		return copied
+	}
+}
+
+// paste types the command in a text that begins with "skep volume" and a verb.
+func (b *notebook) paste(text, verb string, more ...string) {
+	b.tb.Helper()
+	command := regexp.MustCompile("skep volume " + verb + " [^#\n]*").FindString(text)
+	if command == "" {
+		b.tb.Fatalf("no hint in %q", text)
+	}
+	b.tb.Log(text, b.skep().Run(append(strings.Fields(command)[1:], more...)...))
+}
+
+func TestHandOver_AVolumeWithoutCopiesIsNamedBeforehand(t *testing.T) {
+	b := newNotebook(t, "mgr3", "-o", "failover=auto", "-o", "every=10s")
+	b.paste(b.docker().Run("service", "update", "-q", "--no-resolve-image", "--mount-add", "src=media,dst=/m,volume-driver=skep,volume-opt=copies=1", "notes"), "update")
+	b.first.CLI(t, b.Docker).Run("exec", b.container(b.first), "sh", "-c", "echo picture >/m/1")
+	refuse := func() string {
+		if out := b.skep().Run("volume", "update", "media", "-o", "copies=1"); !strings.Contains(out, "media --rm copies") {
+			t.Errorf("no warning in %q", out)
+		}
+		return b.manager.AwaitNamed(t, "volume notes cannot fail over: volume media")
+	}
+	b.paste(refuse(), "update")
+	b.await("media", "may fail over", func(v api.Volume) bool { return v.Newest() != nil && v.Failover.NotReady == "" })
+	b.manager.AwaitWell(t)
+
+	refuse() // its old copy stays, as after an upgrade
+	b.write("after the last copy of the media")
+	written := time.Now()
+	b.await("notes", "is copied", func(v api.Volume) bool { return v.Newest() != nil && v.Newest().Taken.After(written) })
+	b.first.PowerOff(t)
+	b.paste(b.manager.AwaitNamed(t, "(?s)volume media.*does not fail over by itself"), "promote", "-y")
+	b.awaitOtherHome()
 }
 
 func TestHandOver_APromotionAfterAShutdownLosesNothing(t *testing.T) {

@@ -227,6 +227,7 @@ type Nodes interface {
 	// NAME.diverged-EPOCH, which the node reports as a problem. It fails while a container that
 	// mounts it runs.
 	// replaced is set if a user has chosen other data in its place.
+	// Otherwise a home that is unchanged since the last round of a shutdown becomes a copy of that round.
 	SetAside(ctx context.Context, node string, ref Ref, role Role, replaced bool) error
 	// Drop deletes a directory with exactly this epoch and role. It fails while a container that
 	// mounts it runs.
