@@ -52,23 +52,44 @@ func (h *Host) onHomes(ctx context.Context, refs []volumerpc.Ref, held []volumes
 // snapshotForCopies takes one snapshot of all homes. The caller closes what it returns, also with an error.
 func (h *Host) snapshotForCopies(ctx context.Context, homes []volumes.Held, maxPause time.Duration) (map[string]*snapshot, error) {
 	stamps := h.stampsForSeals(ctx, homes)
-	taken, err := h.snapshotAll(ctx, homes, maxPause)
+	taken, mirrored, err := h.snapshotUnlessStill(ctx, homes, maxPause)
 	if err != nil {
 		return nil, err
 	}
 	all := map[string]*snapshot{}
 	for _, home := range homes {
-		s := &snapshot{home: home, note: note{Epoch: home.Epoch, Taken: taken.UnixNano(), Bare: treesync.Bare(h.Volumes.MirrorData(home.ID))}}
+		source := home.Data
+		if mirrored {
+			source = h.Volumes.MirrorData(home.ID)
+		}
+		s := &snapshot{home: home, note: note{Epoch: home.Epoch, Taken: taken.UnixNano(), Bare: treesync.Bare(source)}}
 		if s.note.Lineage, err = h.Volumes.HandOut(home.Ref, s.note.Taken); err != nil {
 			return all, err
 		}
 		h.seal(ctx, s, stamps[home.ID])
-		if s.view, err = h.mirrors.get(home.ID).View(ctx); err != nil {
-			return all, err
+		if mirrored {
+			if s.view, err = h.mirrors.get(home.ID).View(ctx); err != nil {
+				return all, err
+			}
 		}
 		all[home.ID] = s
 	}
 	return all, nil
+}
+
+// snapshotUnlessStill is snapshotAll, but homes whose writers have stopped for a shutdown can do without mirrors. A full
+// disk then does not cost them their last round.
+func (h *Host) snapshotUnlessStill(ctx context.Context, homes []volumes.Held, maxPause time.Duration) (taken time.Time, mirrored bool, err error) {
+	ending := h.Shutdown()
+	still := ending != nil && !slices.ContainsFunc(homes, func(home volumes.Held) bool { return ending.Stopped[home.ID] == 0 })
+	if still && slices.ContainsFunc(homes, func(home volumes.Held) bool { return !h.hasMirror(home.ID) }) {
+		return time.Now(), false, nil
+	}
+	taken, err = h.snapshotAll(ctx, homes, maxPause)
+	if still && errors.Is(err, treesync.ErrNoRoom) {
+		return time.Now(), false, nil
+	}
+	return taken, true, err
 }
 
 // freezeAll freezes the containers of all homes, or none. thaw may be called more than once.

@@ -128,3 +128,20 @@ func TestSnapshot_CountsAsProgressOfItsRound(t *testing.T) {
 	_, err := c.Copy(t.Context(), round(1, "a", "b", volumerpc.Instant), func(_, _ int64) { hear() })
 	must(t, err)
 }
+
+func TestGroup_LeavesCopiesOfOneInstantWhenItMoves(t *testing.T) {
+	c, _, _ := pair(t)
+	ctx, wal := t.Context(), volumerpc.Ref{ID: "id0", Name: "wal", Epoch: 1}
+	must(t, c.Activate(ctx, "a", wal, volumerpc.Source{Origin: object.OriginNew}))
+	finish := func(ref volumerpc.Ref, move string) int64 {
+		last := round(1, "a", "b", volumerpc.Final)
+		last.Ref, last.Move = ref, move
+		must(t, c.Close(ctx, "a", ref))
+		sent, err := c.Copy(ctx, last, nil)
+		must(t, err)
+		return sent.Taken
+	}
+	if data, log, later := finish(at(1), "m1"), finish(wal, "m1"), finish(wal, "m2"); data != log || later <= log {
+		t.Errorf("one move has the instants %d and %d, and the next %d", data, log, later)
+	}
+}

@@ -1,6 +1,8 @@
 package volumehost
 
 import (
+	"context"
+	"maps"
 	"sync"
 	"time"
 
@@ -16,13 +18,26 @@ const nextRound = time.Minute
 type snapshot struct {
 	home volumes.Held
 	note note
+	// view is nil if nothing writes to the home any more, and the round reads that.
 	view *treesync.View
 }
+
+// use calls send, and then closes the snapshot.
+func (s *snapshot) use(ctx context.Context, send func(context.Context) error) error {
+	if s.view == nil {
+		return send(ctx)
+	}
+	return s.view.Use(ctx, send)
+}
+
+func (s *snapshot) intact() bool { return s.view == nil || s.view.Err() == nil }
 
 // instants keeps the snapshots of groups until their rounds come, whatever snapshots are taken meanwhile.
 type instants struct {
 	mu sync.Mutex
 	at map[int64]*instant
+	// moves has the instant of the last rounds of each recent move, by its ID.
+	moves map[string]time.Time
 }
 
 type instant struct {
@@ -34,7 +49,9 @@ type instant struct {
 
 func closeAll(snapshots map[string]*snapshot) {
 	for _, s := range snapshots {
-		s.view.Close()
+		if s.view != nil {
+			s.view.Close()
+		}
 	}
 }
 
@@ -58,7 +75,7 @@ func (is *instants) claim(at int64, ref volumerpc.Ref) *snapshot {
 		return nil
 	}
 	s := i.waiting[ref.ID]
-	if usable := s != nil && s.home.Epoch == ref.Epoch && s.view.Err() == nil; !usable {
+	if usable := s != nil && s.home.Epoch == ref.Epoch && s.intact(); !usable {
 		return nil
 	}
 	delete(i.waiting, ref.ID)
@@ -89,4 +106,21 @@ func (is *instants) unclaimed(at int64, rounds int) map[string]*snapshot {
 	}
 	delete(is.at, at)
 	return i.waiting
+}
+
+// ofMove returns the instant that the last round of a move shows. Closed homes do not change, so all of one move fit
+// together. An earlier version's leader names no move.
+func (is *instants) ofMove(id string, home volumes.Held) int64 {
+	is.mu.Lock()
+	defer is.mu.Unlock()
+	now := time.Now()
+	if shared, ok := is.moves[id]; ok && id != "" {
+		return max(shared.UnixNano(), home.Sent+1) // A backup may have come before this home was closed.
+	}
+	if is.moves == nil {
+		is.moves = map[string]time.Time{}
+	}
+	maps.DeleteFunc(is.moves, func(_ string, at time.Time) bool { return now.Sub(at) > time.Hour })
+	is.moves[id] = now
+	return now.UnixNano()
 }

@@ -3,6 +3,7 @@ package volumehost
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"os"
 	"slices"
@@ -167,6 +168,7 @@ func (h *Host) snapshotAll(ctx context.Context, homes []volumes.Held, maxPause t
 	if errors.Is(err, treesync.ErrNoRoom) {
 		// Delete the earlier states of the copies on this node, so that the next snapshot may fit.
 		h.giveWay(ctx, h.spareStates(false), func() bool { return true })
+		err = fmt.Errorf("take a snapshot of the volume on its home: %w", err)
 	}
 	return taken, err
 }

@@ -4,14 +4,20 @@ import (
 	"errors"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"skep/appliance/volumehost"
 	"skep/appliance/wire/volumerpc"
+	"skep/exec/treesync"
 	"skep/exec/volumes"
+	"skep/net/lease"
 	"skep/store/object"
 )
 
@@ -62,5 +68,38 @@ func TestMove_LeavesADiskThatFillsUpDuringTheLastRound(t *testing.T) {
 	a.host.RunOutOfRoom(ctx)
 	if _, err = os.Stat(a.Mirror(at(1).ID)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the mirror has outlasted the round: %v", err)
+	}
+}
+
+func TestShutdown_SendsTheLastRoundWithoutRoomForAMirror(t *testing.T) {
+	t.Run("the mirror is gone", func(t *testing.T) { shutDownWithoutRoom(t, true) })
+	t.Run("the mirror cannot grow", func(t *testing.T) { shutDownWithoutRoom(t, false) })
+}
+
+func shutDownWithoutRoom(t *testing.T, roundHasFailed bool) {
+	t.Helper()
+	c, a, b := pair(t)
+	ctx, standby := t.Context(), round(1, "a", "b", volumerpc.Instant)
+	a.onSmallDisk(t, c)
+	a.host.Leases = lease.In(t.TempDir())
+	a.put(t, "first")
+	_, err := c.Copy(ctx, standby, nil)
+	must(t, err)
+	last := strings.Repeat("x", 20<<20)
+	a.put(t, last)
+	room, err := treesync.Room(a.Dir())
+	must(t, err, os.WriteFile(filepath.Join(a.Dir(), ".other-data"), make([]byte, room), 0o600))
+	if roundHasFailed {
+		if _, err = c.Copy(ctx, standby, nil); !errdefs.IsResourceExhausted(err) || !strings.Contains(err.Error(), "on its home") {
+			t.Errorf("a round under a running task: %v", err)
+		}
+	}
+	a.host.BeginShutdown(true)
+	stopped := a.host.Shutdown().Stopped[at(1).ID]
+	sent, err := c.Copy(ctx, standby, nil)
+	must(t, err, c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy}))
+	b.has(t, "pg", "f", last)
+	if stopped == 0 || sent.Taken < stopped {
+		t.Errorf("the round of %d does not count as the last after %d", sent.Taken, stopped)
 	}
 }

@@ -54,7 +54,7 @@ func (h *Host) sendInstant(ctx context.Context, conn io.ReadWriter, r volumerpc.
 	}
 	defer h.instants.sent(s.note.Taken)
 	o.View, o.Note = s.view, s.note.encode()
-	return asExhausted(s.view.Use(ctx, func(ctx context.Context) error {
+	return asExhausted(s.use(ctx, func(ctx context.Context) error {
 		_, err := treesync.Send(ctx, conn, s.home.Data, o)
 		return err
 	}))
@@ -89,7 +89,7 @@ func (h *Host) sendFinal(ctx context.Context, conn io.ReadWriter, r volumerpc.Ro
 	send := func(ctx context.Context) error {
 		return h.onHome(ctx, r.Ref, volumes.Closed, sending, func(ctx context.Context, home volumes.Held) error {
 			// The copy becomes equal to the closed home, so it gets the same lineage.
-			o.Note = note{Epoch: r.Epoch, Taken: time.Now().UnixNano(), Lineage: home.Lineage, Bare: home.LeftEmpty}.encode()
+			o.Note = note{Epoch: r.Epoch, Taken: h.instants.ofMove(r.Move, home), Lineage: home.Lineage, Bare: home.LeftEmpty}.encode()
 			_, err := treesync.Send(ctx, conn, home.Data, o)
 			return err
 		})

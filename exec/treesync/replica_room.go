@@ -54,8 +54,8 @@ func (r *ReplicaRoom) Check(need int64) error {
 	if err != nil || need <= max(free-reserve, 0) {
 		return err
 	}
-	return fmt.Errorf("%w in %s: %s are needed and %s are free, of which %s are reserved for the node",
-		ErrNoRoom, r.Dir, amount(need), amount(free), amount(min(reserve, free)))
+	return fmt.Errorf("%w in %s: %s are needed and %s are free, of which %s are reserved for the node; free at least %s",
+		ErrNoRoom, r.Dir, amount(need), amount(free), amount(min(reserve, free)), amount(need+reserve-free))
 }
 
 // Ample reports whether a tree fits twice, and the disk is then still not [Tight]. The second time is for the mirror

@@ -105,6 +105,8 @@ func TestRound_AGroupIsCopiedTogether(t *testing.T) {
 		"both are fresh":               {twoVolumes{pg: asks(copiedTo("b", fresh, "")), wal: has(copiedTo("b", fresh, ""))}, ""},
 		"both are due":                 {twoVolumes{pg: asks(copiedTo("b", due, "")), wal: has(copiedTo("b", due, ""))}, "b[id wal]"},
 		"their instants differ":        {twoVolumes{pg: asks(copiedTo("b", fresh, "")), wal: has(copiedTo("b", fresh+1, ""))}, "b[id wal]"},
+		"they have just come apart":    {twoVolumes{pg: asks(copiedTo("b", 3*time.Second, "")), wal: has(copiedTo("b", 4*time.Second, ""))}, "b[id wal]"},
+		"one has just failed":          {twoVolumes{pg: asks(copiedTo("b", 3*time.Second, "")), wal: has(copiedTo("b", 4*time.Second, "no"))}, ""},
 		"a failure is retried for all": {twoVolumes{pg: asks(copiedTo("b", due, "no")), wal: has(copiedTo("b", due, "no"))}, "b[id wal]"},
 		"a lasting one is left alone":  {twoVolumes{pg: asks(copiedTo("b", due, "")), wal: has(copiedTo("b", time.Hour, "no"))}, "b[id]b[wal]"},
 		"one says copies: 1":           {twoVolumes{pg: asks(nil), wal: object.Volume{Options: map[string]string{"copies": "1"}, Copies: copiedTo("c", time.Hour, "")}}, "b[id]"},

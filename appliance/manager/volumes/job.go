@@ -185,6 +185,7 @@ func (j *job) copy(ctx context.Context, mode volumerpc.Mode, rate int64) (volume
 	o := rules.OptionsOf(j.v)
 	round := volumerpc.Round{Ref: j.ref, From: j.v.Home, To: j.node, Mode: mode, Rate: rate, MaxPause: o.MaxPause, MayShrink: o.MayShrink}
 	if j.move != "" {
+		round.Move = j.move
 		return j.carry(ctx, round)
 	}
 	return j.nodes.Copy(ctx, round, j.progress)

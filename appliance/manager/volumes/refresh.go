@@ -89,13 +89,14 @@ func (r copying) batch(v *object.Volume, node string) []*object.Volume {
 }
 
 // batchDue reports whether a round is due for any volume of a batch. Copies that show different instants,
-// as after a move, do not wait for the whole interval.
+// as after a move, cannot fail over, and do not wait for the interval.
 func (r copying) batchDue(batch []*object.Volume, node string) bool {
 	first := rules.CopyOn(batch[0], node)
 	return slices.ContainsFunc(batch, func(m *object.Volume) bool {
 		c := rules.CopyOn(m, node)
 		apart := c.Taken != first.Taken
-		return r.roundDue(m, c) || apart && r.elapsed(max(c.Tried, first.Tried), copyAgain)
+		failed := c.Error != "" || first.Error != "" // roundDue has the pause for that
+		return r.roundDue(m, c) || apart && !failed && r.elapsed(max(c.Tried, first.Tried), realign)
 	})
 }
 

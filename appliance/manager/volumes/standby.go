@@ -16,6 +16,8 @@ const (
 	// tasks, so the pause doubles up to lastCopyAgain.
 	copyAgain     = 30 * time.Second
 	lastCopyAgain = 30 * time.Minute
+	// realign is the pause before a round for copies of a group that show different instants.
+	realign = 2 * time.Second
 )
 
 // copying is the part of a round that decides where standby copies are, and when they are refreshed.

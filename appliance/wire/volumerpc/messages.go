@@ -148,6 +148,8 @@ type Round struct {
 	// Both are for [Instant], and an earlier version ignores them.
 	With []Ref `json:",omitzero"`
 	At   int64 `json:",omitzero"`
+	// Move is the ID of the move that the round belongs to, if any. Its [Final] rounds show one instant.
+	Move string `json:",omitzero"`
 	// MayShrink lets a copy become empty without keeping the state before for a user.
 	MayShrink bool `json:",omitzero"`
 	// MaxIdle ends a round in which neither node sends data or reports progress for that long; 0 is no limit.
