@@ -126,6 +126,28 @@ func TestHandOver_ALeaderThatPowersOffMovesItsVolume(t *testing.T) {
 	b.manager.AwaitWell(t)
 }
 
+func TestHandOver_ADrainThatStillCopiesIsNoObstacle(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*testing.T, *nodetest.Node){
+		"poweroff":  func(t *testing.T, n *nodetest.Node) { t.Helper(); n.ShutDown(t, "poweroff") },
+		"power cut": func(t *testing.T, n *nodetest.Node) { t.Helper(); n.PowerOff(t) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newNotebook(t, "mgr2", "-o", "failover=auto", "-o", "rate=1MB")
+			b.first.CLI(t, b.Docker).Run("exec", b.container(b.first), "sh", "-c", "head -c 60000000 /dev/urandom >/d/large")
+			b.docker().Run("node", "update", "--availability", "drain", "mgr2")
+			if !nodetest.Eventually(func() bool {
+				move := b.volumes()["notes"].Move
+				return move != nil && move.Done > 0
+			}) {
+				t.Fatal("the drain copies nothing")
+			}
+			end(t, b.first)
+			b.awaitOtherHome()
+		})
+	}
+}
+
 func TestHandOver_ALeaderThatDoesNotReturnLosesNothing(t *testing.T) {
 	b := newNotebook(t, "mgr1", "-o", "failover=auto", "-o", "failover_after=30s")
 	b.write("last")

@@ -59,6 +59,11 @@ func (l *leased) lose() {
 	l.standby.Hearing = l.leader
 }
 
+// moving returns a change that begins a move to c. from is nil unless that restores a backup.
+func moving(phase object.MovePhase, from *object.VolumeRestore) func(*leased) {
+	return func(l *leased) { l.v.Move = &object.VolumeMove{ID: "m", To: "c", Phase: phase, Restore: from} }
+}
+
 func (l *leased) disks() *disks {
 	d, ref, c := newDisks(), refOf(l.v), l.v.Copies[0]
 	inventories := map[string]volumerpc.Inventory{
@@ -138,6 +143,10 @@ func TestGuard_KeepsALeaseOnlyWhileAFailoverIsPossible(t *testing.T) {
 			l.nodes["d"].ManagerStatus = l.nodes["c"].ManagerStatus
 			down("d")(l)
 		}, "first ends: too many managers are down to keep a quorum without b"},
+		"a move copies":               {moving(object.MoveCopying, nil), "first is held: ready"},
+		"a restore downloads":         {moving(object.MoveCopying, new(object.VolumeRestore)), "first is held: ready"},
+		"the home is drained":         {func(l *leased) { l.nodes["a"].Spec.Availability = swarm.NodeAvailabilityDrain }, "first is held: ready"},
+		"a move stops the tasks":      {moving(object.MoveStopping, nil), "first ends: volume pg is changing its home"},
 		"only the leader hears it":    {func(l *leased) { l.standby.Hearing.Silence = time.Minute }, "first ends"},
 		"the copy is long behind":     {func(l *leased) { l.v.Copies[0].Taken = ago(time.Hour) }, "first ends: the copy of volume pg"},
 		"the standby is down":         {down("b"), "first ends: too many managers are down"},
@@ -169,6 +178,8 @@ func TestTakeovers_WaitForTheEndOfTheLease(t *testing.T) {
 		want   string
 	}{
 		"both are silent":                 {func(*leased) {}, "fails over"},
+		"a move was copying":              {moving(object.MoveCopying, nil), "fails over"},
+		"a user restores it elsewhere":    {moving(object.MoveCopying, new(object.VolumeRestore)), "is changing its home"},
 		"the leader is new":               {func(l *leased) { l.leader = lease.Hearing{Silence: lease.Wait - 1} }, "ready"},
 		"the new leader has waited":       {func(l *leased) { l.leader = lease.Hearing{Silence: lease.Wait} }, "fails over"},
 		"the standby has promised later":  {func(l *leased) { l.standby.Hearing.Silence-- }, "ready"},

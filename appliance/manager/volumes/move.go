@@ -96,6 +96,7 @@ func (r *round) obstacle(v *object.Volume) (why string, silently bool) {
 	c := rules.CopyOn(v, m.To)
 	sending := m.Restore == nil && m.Phase != object.MoveSent
 	arrived := c != nil && c.Taken != 0 && c.Epoch == v.Epoch
+	shutdown := r.shutdownOf(v.Home)
 	switch {
 	case r.gone(m.To):
 		return r.name(m.To) + " is down", m.Drain
@@ -109,10 +110,12 @@ func (r *round) obstacle(v *object.Volume) (why string, silently bool) {
 		return r.name(m.To) + " has lost what it was sent", false
 	case rules.Halted(v) && r.longAway(m.To):
 		return r.name(m.To) + " is not connected", false // the tasks are stopped, and must not wait for it
-	case rules.Halted(v), m.Back != "":
+	case rules.Halted(v):
 		return "", false // going on is the quickest way to running tasks
-	case sending && r.shutdownOf(v.Home) != nil:
-		return r.name(v.Home) + " shuts down", m.Drain // its standbys get no last round during a move
+	case shutdown != nil && (sending || shutdown.Moves(r.usage, v)):
+		return r.name(v.Home) + " shuts down", m.Drain // its last round and its hand-over come first
+	case m.Back != "":
+		return "", false
 	case m.Drain && !r.drained(v.Home):
 		return "the drain has ended", true
 	case r.drained(m.To):

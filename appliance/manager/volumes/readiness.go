@@ -74,8 +74,10 @@ func (g *guardian) cannotFailOver(group []*object.Volume) string {
 		return g.name(home.ID) + " runs an earlier version of Skep"
 	}
 	for _, v := range group {
+		// A move may copy for hours while the tasks run, and ends if their home is lost. A restore elsewhere goes on.
+		overtaken := v.Move != nil && (rules.Halted(v) || v.Move.Restore != nil && v.Move.To != home.ID && g.cannotServe(group))
 		switch {
-		case v.Move != nil || v.Origin != "" || v.Home != home.ID:
+		case overtaken || v.Origin != "" || v.Home != home.ID:
 			return "volume " + v.Name + " is changing its home"
 		case g.usage.Uncopied(v):
 			return "volume " + v.Name + " of the same tasks has copies: 1"

@@ -38,7 +38,7 @@ func (e *evidence) lastRoundDue(batch []*object.Volume, node string) bool {
 func (g *guardian) handOver(group []*object.Volume, standby string) {
 	d := g.shutdownOf(group[0].Home)
 	stays := func(v *object.Volume) bool {
-		return !d.Moves(g.usage, v) || d.Lacks(v, rules.CopyOn(v, standby)) || !g.confirmed(v)
+		return v.Move != nil || !d.Moves(g.usage, v) || d.Lacks(v, rules.CopyOn(v, standby)) || !g.confirmed(v)
 	}
 	if d == nil || slices.ContainsFunc(group, stays) {
 		return
