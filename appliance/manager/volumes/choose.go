@@ -79,6 +79,10 @@ func (r *round) refuses(group []*object.Volume, n *object.Node) string {
 		if why := r.usage.Unfit(v, n); why != "" {
 			return why
 		}
+		// An occupied node is chosen once, so that its copy tells of the container if there is no other.
+		if c, d := rules.CopyOn(v, n.ID), r.dirOn(v, n.ID); c != nil && d != nil && d.Visitor != "" {
+			return "a container there still uses the former data of volume " + v.Name
+		}
 		// A whole copy needs room only for changes, but one that fails may lack even that.
 		if !wholeCopy(v, n.ID) || rules.CopyOn(v, n.ID).Error != "" {
 			size += v.Size

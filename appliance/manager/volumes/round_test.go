@@ -184,6 +184,14 @@ func TestRound(t *testing.T) {
 		"a later copy stops an old home": {world{disks: "a:home/2 b:copy/3"}, "a/2; spare b; ! b has data that a lacks, so a may have come back with an older disk"},
 		"an unknown move stops it":       {world{disks: "a:closed/2"}, "a/2; ! it was closed on a for a move that the swarm has no record of"},
 
+		"a container on a former home does not keep the copy away": {
+			world{
+				v: object.Volume{Options: two, Copies: []object.VolumeCopy{{Node: "b"}}}, disks: "a:home/2",
+				held: map[string]volumerpc.Held{"b": {Ref: volumerpc.Ref{Epoch: 1}, Role: volumerpc.Home, Visitor: "reader"}},
+			},
+			"a/2; standby b; standby c; copy to a standby on c; set aside on b",
+		},
+
 		"an expired copy goes":       {world{v: object.Volume{Copies: expired}, disks: "a:home/2 b:copy/1"}, "a/2; spare b; delete on b"},
 		"not while the home is down": {world{v: object.Volume{Copies: expired}, disks: "b:copy/1", nodes: nodes{"a": "down"}}, "a/2; spare b"},
 		"nor if it has lost it":      {world{v: object.Volume{Copies: expired}, disks: "b:copy/1"}, "a/2; spare b; ! its directory is missing on a"},

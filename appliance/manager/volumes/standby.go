@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -40,6 +41,9 @@ func (r copying) chooseStandbys(v *object.Volume) {
 	if len(group) == 0 || group[0] != v {
 		return // the first decides for all
 	}
+	for _, m := range group {
+		r.noteOccupied(m)
+	}
 	want := r.usage.Protection(v).Copies - 1
 	chosen := r.suitingStandbys(group)
 	for len(chosen) < want {
@@ -61,6 +65,16 @@ func (r copying) chooseStandbys(v *object.Volume) {
 	}
 	for _, m := range group {
 		r.expireSurplus(m, chosen, complete)
+	}
+}
+
+// noteOccupied fails the standby copies on former homes whose data a container keeps from being set aside. No round is
+// tried there, so none would fail.
+func (r copying) noteOccupied(v *object.Volume) {
+	for i, c := range v.Copies {
+		if d := r.dirOn(v, c.Node); c.Standby() && d != nil && d.Visitor != "" {
+			v.Copies[i].Error = fmt.Sprintf("container %.12s there still uses the volume's former data: stop it", d.Visitor)
+		}
 	}
 }
 
@@ -118,7 +132,7 @@ func (r copying) suits(v *object.Volume, n *object.Node) bool {
 	if longDown := r.gone(n.ID) && r.elapsed(n.StateSince, absence); longDown {
 		return false
 	}
-	// A copy whose rounds fail stays, unless its node has no room for the data.
+	// A copy whose rounds fail stays, unless its node has no room for the data, or is occupied.
 	c := rules.CopyOn(v, n.ID)
 	return c == nil || c.Error == "" || r.refuses([]*object.Volume{v}, n) == ""
 }
