@@ -2,6 +2,7 @@ package walktest
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -110,8 +111,14 @@ func (r *rescue) due(command string) bool {
 
 // act deploys the stack if the swarm lacks it, and follows the hints that have stood for a while.
 func (r *rescue) act() error {
-	if _, ok := r.findDesk(); !ok {
+	nodes, ok := r.findDesk()
+	if !ok {
 		return errors.New("no manager has a leader")
+	}
+	// All machines run, so the operator gives none up. One that has booted several times within seconds may not register
+	// for a while, and is declared down after it has looked ready.
+	if i := slices.IndexFunc(nodes, func(n node) bool { return !n.ready() }); i >= 0 {
+		return fmt.Errorf("node %s is %s", nodes[i].ID, nodes[i].Status.State)
 	}
 	if wanted, err := r.wanted(r.stack); err == nil && !wanted && r.due("deploy") {
 		if err = r.deploy(r.stack, true); err != nil {
