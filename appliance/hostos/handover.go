@@ -43,7 +43,7 @@ func (n *Maintenance) answerHandOver(ctx context.Context, from pki.Node, d *volu
 	if err != nil {
 		return nil, err
 	}
-	return &pendingVolumes{Names: d.Pending(s.Snapshot(), from.ID)}, nil
+	return &pendingVolumes{Names: d.Pending(s.Snapshot(), from.ID, time.Now())}, nil
 }
 
 // HandOver returns when nothing more can be handed over. A failure is only logged, because the machine ends in any case.

@@ -21,6 +21,8 @@ const (
 	rebootWait = 5 * time.Minute
 	// lastRoundTries is for how long a last round may fail before the machine ends without it.
 	lastRoundTries = 15 * time.Second
+	// moveWait is how long after the last round a machine waits for the move to begin. An election may come first.
+	moveWait = 15 * time.Second
 )
 
 // Shutdown is what a node says while its machine ends. It is sent between nodes.
@@ -37,23 +39,25 @@ func (d *Shutdown) Lacks(v *object.Volume, c *object.VolumeCopy) bool {
 	return c == nil || d.Stopped[v.ID] == 0 || c.Taken < d.Stopped[v.ID]
 }
 
-// Moves reports whether v moves to its standby after the last round: it would fail over without waiting for its home.
+// Moves reports whether v is to move to a standby after the last round: it would fail over without waiting for its home.
+// A move needs no lease.
 func (d *Shutdown) Moves(u *Usage, v *object.Volume) bool {
-	return d.PowersOff && u.Protection(v).FailoverAfter == 0 && v.Lease != nil && v.Lease.Held
+	p := u.Protection(v)
+	return d.PowersOff && p.Failover && p.FailoverAfter == 0
 }
 
 // Pending returns the names of the volumes that a node has yet to hand over, and can.
-func (d *Shutdown) Pending(s *store.Snapshot, node string) (names []string) {
+func (d *Shutdown) Pending(s *store.Snapshot, node string, now time.Time) (names []string) {
 	usage := NewUsage(s)
 	for v := range s.Volumes.All() {
-		if v.Home == node && d.awaits(s, usage, v) {
+		if v.Home == node && d.awaits(s, usage, v, now) {
 			names = append(names, v.Name)
 		}
 	}
 	return names
 }
 
-func (d *Shutdown) awaits(s *store.Snapshot, usage *Usage, v *object.Volume) bool {
+func (d *Shutdown) awaits(s *store.Snapshot, usage *Usage, v *object.Volume, now time.Time) bool {
 	if v.Move != nil && Halted(v) {
 		return true
 	}
@@ -68,10 +72,14 @@ func (d *Shutdown) awaits(s *store.Snapshot, usage *Usage, v *object.Volume) boo
 		}
 	}
 	// The leader has a last step to take for a group that can fail over. It may be this node, which must not end before.
-	incomplete := slices.ContainsFunc(usage.Group(v), func(m *object.Volume) bool {
-		return m.Home != "" && (!d.covers(m) || m.Lease == nil || !m.Lease.Held || d.Lacks(m, CopyOn(m, m.Lease.Standby)))
+	return slices.ContainsFunc(v.Copies, func(c object.VolumeCopy) bool {
+		incomplete := slices.ContainsFunc(usage.Group(v), func(m *object.Volume) bool {
+			return m.Home != "" && (!d.covers(m) || d.Lacks(m, CopyOn(m, c.Node)))
+		})
+		leased := v.Lease != nil && v.Lease.Held && v.Lease.Standby == c.Node
+		mayMove := d.Moves(usage, v) && now.Sub(time.Unix(0, c.Tried)) < moveWait
+		return !incomplete && (mayMove || leased && v.Lease.Behind)
 	})
-	return !incomplete && (v.Lease.Behind || d.Moves(usage, v))
 }
 
 // covers reports whether a last round of v can be sent.

@@ -25,7 +25,9 @@ func TestPending_WaitsOnlyForWhatCanHappen(t *testing.T) {
 		"the copy is older":           {copy: object.VolumeCopy{Taken: stopped - 1}, want: true},
 		"the leader sends no round":   {copy: object.VolumeCopy{Taken: 1}, oldLeader: true},
 		"the leader begins no move":   {copy: object.VolumeCopy{Taken: stopped}, leased: true, off: true, oldLeader: true},
-		"the copy has all":            {copy: object.VolumeCopy{Taken: stopped}, off: true},
+		"the copy has all":            {copy: object.VolumeCopy{Taken: stopped}},
+		"it may move without a lease": {copy: object.VolumeCopy{Taken: stopped}, off: true, want: true},
+		"no move has begun in time":   {copy: object.VolumeCopy{Taken: stopped, Tried: -int64(time.Minute)}, leased: true, off: true},
 		"the standby is down":         {copy: object.VolumeCopy{Taken: 1}, down: true, leased: true, off: true},
 		"the first copy is under way": {},
 		"one round has failed":        {copy: object.VolumeCopy{Taken: 1, Error: "no room", Tried: stopped + 1}, want: true},
@@ -59,7 +61,7 @@ func TestPending_WaitsOnlyForWhatCanHappen(t *testing.T) {
 			tx.Create(standby)
 			tx.Create(v)
 		})
-		if got := d.Pending(snap, "a"); len(got) > 0 != c.want {
+		if got := d.Pending(snap, "a", time.Unix(1, 0)); len(got) > 0 != c.want {
 			t.Errorf("%s: pending are %q", name, got)
 		}
 	}

@@ -21,6 +21,10 @@ func failoverStatus(s *store.Snapshot, usage *volumes.Usage, v *object.Volume) *
 	out := &api.FailoverStatus{NotReady: v.NoFailover, MaxLoss: p.MaxLoss, After: volumes.FailoverWait(s, usage, v)}
 	if out.NotReady != "" {
 		out.NotReadySince = instant(v.NoFailoverSince)
+		// Only its home can begin a lease, so the reason stays although it may be over.
+		if unleased := v.Lease == nil || v.Lease.Ending; unleased && !volumes.Up(s, v.Home) {
+			out.NotReady += " (as of when its home was lost)"
+		}
 	}
 	for _, m := range usage.Group(v) {
 		if usage.Uncopied(m) {

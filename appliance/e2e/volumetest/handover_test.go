@@ -148,6 +148,27 @@ func TestHandOver_ADrainThatStillCopiesIsNoObstacle(t *testing.T) {
 	}
 }
 
+func TestHandOver_NeedsNoLease(t *testing.T) {
+	b := newNotebook(t, "mgr2", "-o", "failover=auto")
+	standby := b.ready().Failover.To
+	b.docker().Run("node", "update", "--availability", "pause", b.other("mgr", b.first, b.node(standby)).Name)
+	b.docker().Run("node", "update", "--availability", "pause", standby)
+	b.await("notes", "has no lease", func(v api.Volume) bool { return v.Failover.To == "" })
+	b.write("last")
+
+	// The standby takes tasks again only when the home would refuse a new lease.
+	var returning sync.WaitGroup
+	defer returning.Wait()
+	returning.Go(func() {
+		nodetest.Eventually(func() bool { return b.container(b.first) == "" })
+		if out, err := b.docker().Try("node", "update", "--availability", "active", standby); err != nil {
+			t.Error(out, err)
+		}
+	})
+	b.first.ShutDown(t, "poweroff")
+	b.awaitOtherHome()
+}
+
 func TestHandOver_ALeaderThatDoesNotReturnLosesNothing(t *testing.T) {
 	b := newNotebook(t, "mgr1", "-o", "failover=auto", "-o", "failover_after=30s")
 	b.write("last")

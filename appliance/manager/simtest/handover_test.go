@@ -152,7 +152,7 @@ func (s *swarmed) handOver(i int, powersOff bool) {
 	m.shutdown.Store(d)
 	await("the volumes are handed over", func() bool {
 		leader := s.cluster.Leader()
-		return leader >= 0 && len(d.Pending(s.cluster.Member(leader).Snapshot(), m.node())) == 0
+		return leader >= 0 && len(d.Pending(s.cluster.Member(leader).Snapshot(), m.node(), time.Now())) == 0
 	})
 	s.shutDownUnasked(i)
 }

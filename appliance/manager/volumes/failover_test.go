@@ -115,13 +115,10 @@ func (l *leased) outcome(t *testing.T) string {
 }
 
 func TestGuard_KeepsALeaseOnlyWhileAFailoverIsPossible(t *testing.T) {
-	awayAfterLastRound := func(since time.Duration) func(*leased) {
-		return func(l *leased) {
-			l.nodes["b"].Status.State = swarm.NodeStateDisconnected
-			l.v.Copies[0].Tried = ago(since)
-			l.home.Notice = lease.Notice{Shutdown: true, Stopped: 1}
-			l.shutdown = &rules.Shutdown{PowersOff: true, Stopped: map[string]int64{"id": 1}}
-		}
+	awayAfterLastRound := func(l *leased) {
+		l.nodes["b"].Status.State = swarm.NodeStateDisconnected
+		l.home.Notice = lease.Notice{Shutdown: true, Stopped: 1}
+		l.shutdown = &rules.Shutdown{PowersOff: true, Stopped: map[string]int64{"id": 1}}
 	}
 	down := func(node string) func(*leased) {
 		return func(l *leased) { l.nodes[node].Status.State = swarm.NodeStateDown }
@@ -130,8 +127,11 @@ func TestGuard_KeepsALeaseOnlyWhileAFailoverIsPossible(t *testing.T) {
 		change func(*leased)
 		want   string
 	}{
-		"the standby is away just after the last round": {awayAfterLastRound(time.Second), "first is held: its standby b is not up"},
-		"it stays away, and holds the power-off up":     {awayAfterLastRound(time.Minute), "first ends: its standby b is not up"},
+		"the standby is away just after the last round": {awayAfterLastRound, "first is held: its standby b is not up"},
+		"a power-off moves it without a lease": {func(l *leased) {
+			l.v.Lease, l.home = nil, lease.State{}
+			l.shutdown = &rules.Shutdown{PowersOff: true, Stopped: map[string]int64{"id": 1}}
+		}, "no lease: volume pg is changing its home"},
 		"all is well":       {func(*leased) {}, "first is held: ready"},
 		"two managers":      {func(l *leased) { l.nodes["c"].ManagerStatus = nil }, "first ends: the swarm has fewer than three"},
 		"the third is down": {down("c"), "first ends: too many managers are down"},

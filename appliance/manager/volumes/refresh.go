@@ -150,6 +150,9 @@ func (j *job) refresh(ctx context.Context) (effect, error) {
 			return
 		}
 		c.Tried = began.UnixNano()
+		if j.last {
+			c.Tried = time.Now().UnixNano() // the machine's wait for its move counts from here
+		}
 		c.Epoch = v.Epoch
 		noteCopied(c, o.Result)
 	}, err

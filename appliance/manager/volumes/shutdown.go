@@ -52,9 +52,5 @@ func (g *guardian) handOver(group []*object.Volume, standby string) {
 // lastTerm reports whether the lease of v is kept although its standby could not take over now. A home that shuts
 // down takes no new term, and the obstacle may pass: if the home has led the swarm, there has just been an election.
 func (g *guardian) lastTerm(v *object.Volume) bool {
-	const patience = 15 * time.Second
-	d, c := g.shutdownOf(v.Home), rules.CopyOn(v, v.Lease.Standby)
-	// The machine waits for a move for as long as the lease is held.
-	waitsInVain := d != nil && d.Moves(g.usage, v) && !d.Lacks(v, c) && g.elapsed(c.Tried, patience)
-	return v.Lease.Held && g.endsInOrder(v) && !waitsInVain
+	return v.Lease.Held && g.endsInOrder(v)
 }
