@@ -46,7 +46,12 @@ type heard struct {
 // take learns from a question or a notice, which may be late or repeated.
 func (h *heard) take(m message) {
 	if m.isNotice() {
+		failed := h.Notice.DiskFailed
+		if isLatest := m.Asked >= h.Noticed; isLatest {
+			failed = m.notice.DiskFailed // a disk can recover
+		}
 		h.Notice = h.Notice.With(m.notice)
+		h.Notice.DiskFailed = failed
 		h.Noticed = max(h.Noticed, m.Asked)
 	} else if m.follows(h.Asked, h.Heard) {
 		h.Asked, h.Heard = m.Asked, m.Day
@@ -82,8 +87,13 @@ func (d Dir) NoteStopped(volume string, since int64) error {
 	return d.note(volume, shutdownFile, since)
 }
 
-// NoteFailure records [Notice.DiskFailed].
-func (d Dir) NoteFailure(volume string, since int64) error { return d.note(volume, failedFile, since) }
+// NoteFailure records [Notice.DiskFailed]. It ignores a failure that begins during a shutdown, which takes disks away.
+func (d Dir) NoteFailure(volume string, since int64) error {
+	if n := d.State(volume).Notice; n.Shutdown && n.DiskFailed == 0 {
+		return nil
+	}
+	return d.note(volume, failedFile, since)
+}
 
 // NoteData records the directory of a home's data, for the keeper to watch.
 func (d Dir) NoteData(volume, path string) error { return d.note(volume, dataFile, path) }

@@ -126,3 +126,17 @@ func TestWaiver_RevivesNoLease(t *testing.T) {
 		t.Error("it goes on after its deadline")
 	}
 }
+
+func TestNotice_OfAShutdownHasOnlyAFailureThatCameFirstAndLasts(t *testing.T) {
+	for _, c := range []struct{ before, during, want int64 }{{5, 5, 5}, {0, 5, 0}, {5, 0, 0}} {
+		p := newPair(t)
+		p.begin()
+		p.must(p.homeDir.NoteFailure(volume, c.before))
+		p.exchange(2)
+		p.shutDown(p.homeDir)
+		p.must(p.homeDir.NoteFailure(volume, c.during))
+		if got := p.exchange(2).Notice; !got.Shutdown || got.DiskFailed != c.want {
+			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
+}

@@ -169,6 +169,14 @@ func TestHandOver_NeedsNoLease(t *testing.T) {
 	b.awaitOtherHome()
 }
 
+func TestHandOver_ADeadDiskFailsOverAlthoughItsMachineIsPoweredOff(t *testing.T) {
+	b := newNotebook(t, "wrk1", "-o", "failover=auto", "-o", "failover_after=30s")
+	b.first.FailDisk(t)
+	b.manager.AwaitNamed(t, "it fails over by itself once")
+	b.first.ShutDown(t, "poweroff")
+	b.awaitOtherHome()
+}
+
 func TestHandOver_ALeaderThatDoesNotReturnLosesNothing(t *testing.T) {
 	b := newNotebook(t, "mgr1", "-o", "failover=auto", "-o", "failover_after=30s")
 	b.write("last")

@@ -67,7 +67,7 @@ func (g *guardian) verdict(group []*object.Volume) (due *takeover, why string) {
 	if lostFor < rules.FailoverWait(g.snap, g.usage, first) {
 		return nil, ""
 	}
-	due = &takeover{lossless: g.endsInOrder(first), dismiss: leased}
+	due = &takeover{lossless: g.losesNothing(first), dismiss: leased}
 	for _, v := range group {
 		stored, _ := g.snap.Volumes.Get(v.ID)
 		due.group = append(due.group, stored)

@@ -226,6 +226,7 @@ func TestVerdict_FollowsWhatTheHomeHasSaid(t *testing.T) {
 		"the option does not cut the lease":   {down: 20 * time.Second, after: "1s", want: "ready"},
 		"a failed disk":                       {toBoth: lease.Notice{DiskFailed: ago(5 * time.Second)}, want: "is dismissed"},
 		"a failed disk and the option":        {toBoth: lease.Notice{DiskFailed: ago(5 * time.Second)}, after: "1m", want: "ready"},
+		"it is powered off for a new disk":    {toBoth: lease.Notice{DiskFailed: ago(time.Minute), Shutdown: true}, down: 45 * time.Second, maintenance: true, after: "45s", want: "fails over"},
 		"its tasks are dead":                  {toBoth: lease.Notice{DiskFailed: ago(5 * time.Second), Released: true}, want: "fails over"},
 		"the disk has recovered":              {toStandby: lease.Notice{DiskFailed: ago(time.Minute)}, want: "ready"},
 		"the copy was too old before":         {toBoth: lease.Notice{DiskFailed: ago(5 * time.Second)}, copyIsOld: "3m", want: "older than max_loss"},

@@ -171,11 +171,16 @@ func (g *guardian) noteAge(v *object.Volume, maxLoss time.Duration) {
 
 // oldestAllowed returns the instant of the oldest copy that v may fail over to.
 func (g *guardian) oldestAllowed(v *object.Volume, maxLoss time.Duration) int64 {
-	if g.endsInOrder(v) {
-		// Nothing has failed, so nothing may be lost. Unless the home has said when it stopped, no copy will do.
+	if g.losesNothing(v) {
+		// Unless the home has said when it stopped, no copy will do.
 		return cmp.Or(g.noticeOf(v).Stopped, math.MaxInt64)
 	}
 	return cmp.Or(g.diskFailed(g.housed(v)), g.lastHeard(v)) - int64(maxLoss)
+}
+
+// losesNothing reports whether only a copy with every write may take over: the home ends in order, and nothing had failed.
+func (g *guardian) losesNothing(v *object.Volume) bool {
+	return g.endsInOrder(v) && g.diskFailed(g.housed(v)) == 0
 }
 
 // endsInOrder reports whether v's home is being shut down, or was. One of an earlier version sends no notice.

@@ -192,7 +192,7 @@ func (g *guardian) unready(group []*object.Volume) string {
 			return home + " cannot hold a lease: " + refusal
 		case !v.Lease.Held:
 			return "its lease has not begun yet"
-		case v.Lease.Behind && g.endsInOrder(v):
+		case v.Lease.Behind && g.losesNothing(v):
 			return fmt.Sprintf("%s was shut down or is in maintenance, and the copy of volume %s on %s lacks its last writes", home, v.Name, name)
 		case v.Lease.Behind:
 			return tooOld(v, name)
