@@ -97,10 +97,12 @@ func (n *Node) RepairDisk(tb testing.TB) {
 	tb.Helper()
 	n.PowerOff(tb)
 	var err error
-	// The failed file system lives on until the kernel has removed the last namespace that has it.
+	// The failed file system lives on while any namespace has it. The removal of its mount point takes it out of all.
 	if !Eventually(func() bool {
 		_ = unix.Unmount(n.Path("data"), unix.MNT_DETACH)
-		err = n.mountDisk()
+		if err = os.Remove(n.Path("data")); err == nil {
+			err = errors.Join(os.Mkdir(n.Path("data"), 0o700), n.mountDisk())
+		}
 		return err == nil
 	}) {
 		tb.Fatalf("mount the disk of %s: %v", n.Name, err)
