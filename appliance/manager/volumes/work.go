@@ -23,6 +23,8 @@ const (
 	// The pause before a step is tried again doubles from firstPause to lastPause.
 	firstPause = 250 * time.Millisecond
 	lastPause  = 8 * time.Second
+	// lastOpenPause replaces lastPause for a home that fails to open. Until the next try, status advises older data.
+	lastOpenPause = 2 * time.Second
 	// progressInterval is how often the progress of a move is written.
 	progressInterval = time.Second
 )
@@ -46,7 +48,11 @@ func (f failure) pause(v *object.Volume) time.Duration {
 	if f.froze > 0 && sameOptions {
 		return min(min(f.every, copyAgain)<<min(f.froze-1, 16), lastCopyAgain)
 	}
-	return min(firstPause<<min(f.count-1, 8), lastPause)
+	longest := lastPause
+	if opensCheaply := v != nil && v.Origin != "" && v.Origin != object.OriginKept; opensCheaply { // kept data may have to be built
+		longest = lastOpenPause
+	}
+	return min(firstPause<<min(f.count-1, 8), longest)
 }
 
 // work interrupts the steps that are obsolete, and begins those that are due.

@@ -49,3 +49,11 @@ func TestAdmits_NoLongStepDelaysARound(t *testing.T) {
 		}
 	}
 }
+
+func TestPause_IsShortWhileAHomeFailsToOpen(t *testing.T) {
+	for origin, want := range map[object.VolumeOrigin]time.Duration{object.OriginHome: 2 * time.Second, object.OriginKept: lastPause, "": lastPause} {
+		if got := (failure{count: 20}).pause(&object.Volume{Origin: origin}); got != want {
+			t.Errorf("origin %q: got %v, want %v", origin, got, want)
+		}
+	}
+}
