@@ -45,7 +45,7 @@ type DialerConfig struct {
 	Resolve func(nodeID string) string
 	// Book returns the further addresses of managers. It may be nil.
 	Book func() AddressBook
-	// Dial makes connections; nil means [net.Dialer].
+	// Dial makes connections; nil means real ones.
 	Dial   dialFunc
 	Logger *slog.Logger
 }
@@ -77,7 +77,7 @@ type peer struct {
 // NewDialer returns a dialer.
 func NewDialer(cfg DialerConfig) *Dialer {
 	if cfg.Dial == nil {
-		cfg.Dial = new(net.Dialer).DialContext
+		cfg.Dial = dialFromRoute
 	}
 	return &Dialer{cfg: cfg, links: newLinks(), peers: map[wire.Peer]*peer{}}
 }
