@@ -94,6 +94,9 @@ func (d *database) verify(allowed loss) {
 	d.query("SELECT 1")
 	d.awaitMore(d.tb)
 	d.check(d.tb, allowed, func() string { return d.query("SELECT n FROM ledger") })
+	if !nodetest.Eventually(func() bool { return d.query("SELECT count(*) FROM pgbench_history") != "0" }) { // it may have just started
+		d.tb.Fatal("pgbench has committed nothing")
+	}
 	if got := d.query(balanced); got != "t" {
 		d.tb.Fatalf("pgbench's balances do not add up: %q", got)
 	}
