@@ -61,6 +61,7 @@ func (n *node) machine() problems.Machine {
 		Routing:      n.routingFacts(),
 		LostManagers: n.membership.UnreachedManagers(),
 		Snapshots:    files.Snapshots,
+		MissedWrites: files.MissedWrites,
 		DockerMounts: files.DockerMounts,
 		SlowWrite:    n.membership.SlowDisk(),
 		Certificate:  certificateOf(n.keys.State()),

@@ -134,3 +134,12 @@ func spoilPack(t *testing.T, bucket, volume string) {
 	data[len(data)/2] ^= 1
 	must(t, store.Save(t.Context(), pack.Path, data))
 }
+
+// No test can make the kernel miss a write, so this one plants the note that a node makes of it.
+func TestMissedWrite_IsShownByAnotherManagerAfterARestart(t *testing.T) {
+	b := newNotebook(t, "wrk1")
+	must(t, os.WriteFile(b.first.Path("data", "volumes", ".swarm", b.ready().ID, "missed-notes"), nil, 0o600))
+	b.first.Stop(t)
+	b.first.Start(t)
+	b.manager.AwaitNamed(t, "volume notes has changed without a report")
+}
