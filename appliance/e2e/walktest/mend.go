@@ -176,14 +176,16 @@ func (r *rescue) startOver() {
 	delete(r.tried, "deploy")
 }
 
-// atRest reports whether a writer is meant to keep running: no move, restore or promotion is about to stop it.
+// atRest reports whether a writer is meant to keep running: no move, restore or promotion is about to stop it, and
+// the operator is not asked to choose the data. A copy that seems newer can turn up just after the task has started.
 func (w *walk) atRest(x *writer) bool {
 	type volume struct {
-		Home string
-		Move *struct{}
+		Home, Doubt string
+		Move        *struct{}
 	}
 	v, err := get[volume](w, w.desk, "/skep/volumes/"+x.volume)
-	if err != nil || v.Move != nil || v.Home != x.machine {
+	isSettled := v.Move == nil && v.Doubt != "behind"
+	if err != nil || !isSettled || v.Home != x.machine {
 		return false
 	}
 	task, err := get[struct{ DesiredState string }](w, w.desk, "/tasks/"+x.task)
