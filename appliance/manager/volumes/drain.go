@@ -46,16 +46,31 @@ func (r *round) drain(v *object.Volume) {
 		return // they move together or not at all
 	}
 	to, why := r.nextHome(group)
-	for _, m := range group {
-		m.MoveError = ""
-		m.MoveFailed = 0
-		if to == "" {
-			m.MoveError = why
-			continue
-		}
+	if to != "" {
 		id := fmt.Sprintf("%s-%d", v.ID, r.snap.Index)
-		m.Move = &object.VolumeMove{ID: id, To: to, Phase: object.MoveCopying, Drain: true, Started: r.now.UnixNano()}
+		why = r.begin(group, object.VolumeMove{ID: id, To: to, Phase: object.MoveCopying, Drain: true, Started: r.now.UnixNano()})
 	}
+	for _, m := range group {
+		m.MoveError = why
+		m.MoveFailed = 0
+	}
+}
+
+// begin starts a move of a group, or returns why it could not go on. The next decision would give such a move up and
+// begin it again, and the loop would do nothing else.
+func (r *round) begin(group []*object.Volume, move object.VolumeMove) (why string) {
+	for _, m := range group {
+		m.Move = new(move)
+	}
+	i := slices.IndexFunc(group, r.blocked)
+	if i < 0 {
+		return ""
+	}
+	why, _ = r.obstacle(group[i])
+	for _, m := range group {
+		m.Move = nil
+	}
+	return why
 }
 
 // shareObstacle gives the reason for which one volume stays to the others of its group. A task runs on a

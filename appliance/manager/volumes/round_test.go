@@ -17,6 +17,7 @@ import (
 	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/storetest"
+	rules "skep/store/volumes"
 )
 
 var noon = time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC)
@@ -35,6 +36,8 @@ type world struct {
 	held map[string]volumerpc.Held
 	// aside is a node that has set data of pg aside.
 	aside string
+	// ending is a node that says that it shuts down.
+	ending string
 	// unused leaves the record without a home, and level is the swarm's if it is not 3.
 	unused bool
 	level  object.Format
@@ -70,6 +73,9 @@ func (w *world) inventory(node string) (inv volumerpc.Inventory) {
 		inv.Free = 1 << 30
 	}
 	inv.Full = inv.Free == 0
+	if w.ending == node {
+		inv.Shutdown = &rules.Shutdown{}
+	}
 	if w.aside == node {
 		inv.Aside, inv.AsideLineages = []string{"pg"}, map[string][]descent.Lineage{"id": {"r:8"}}
 	}
@@ -213,6 +219,7 @@ func TestRound(t *testing.T) {
 
 		"a drain prefers the standby": {world{v: object.Volume{Options: two, Copies: standbyOnB}, disks: "a:home/2 b:copy/2", nodes: nodes{"a": "drain"}}, "a/2; copying to b; standby b; copy for a move on b"},
 		"a restart moves nothing":     {world{disks: "a:home/2", nodes: nodes{"a": "restart"}}, "a/2"},
+		"a drain waits for a reboot":  {world{disks: "a:home/2", nodes: nodes{"a": "drain"}, ending: "a"}, "a/2; ! a shuts down"},
 		"a drain checks the room":     {world{disks: "a:home/2", nodes: nodes{"a": "drain", "b": "full", "c": "down"}}, "a/2; ! no node can take it from a: b is refused because its disk has no room for the data"},
 		"a dead target reopens":       {world{v: object.Volume{Move: move(object.MoveStopping)}, disks: "a:closed/2", nodes: nodes{"b": "down"}}, "a/3 home; ! b is down; activate on a"},
 		"a dead source is not needed": {world{v: object.Volume{Move: move(object.MoveSent), Copies: standbyOnB}, disks: "b:copy/2", nodes: nodes{"a": "down"}}, "b/3 copy; spare a; activate on b"},
