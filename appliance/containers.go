@@ -101,7 +101,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 	}
 	n.host.OnNewDevices(func() { describeAgain(n) })
 	n.volumeHost = &volumehost.Host{
-		Volumes: n.volumes, Containers: n.containers, Tasks: n.tasks, Pull: n.tasks.Fetch,
+		Volumes: n.volumes, Containers: n.containers, Tasks: n.tasks, Pull: imageFetcher(n),
 		Leases: leasesOf(n), NeedsKeeper: n.network.Keeper.MayBeNeeded,
 		Fence:  func(ctx context.Context, volume string) error { return containers.Fence(ctx, n.containers, volume) },
 		Logger: n.logger.With("part", "volumes"),

@@ -36,7 +36,7 @@ func (n *node) openImages(context.Context) (err error) {
 		return err
 	}
 	n.transfers = transfer.New(n.images, transfer.Config{
-		Source:     imagehost.NewClient(imagehost.ClientConfig{Dialer: n.membership.Dialer(), Leader: n.membership.Leader}),
+		Source:     imageClient(n),
 		Registries: hosts,
 		Trust:      policy,
 		Logger:     n.logger.With("part", "images"),

@@ -110,6 +110,7 @@ type node struct {
 	reporter    *status.Reporter
 	reports     *status.Exchange
 	volumeUse   volumehost.UseQuery
+	imageCopies imagehost.Copier
 	maintenance *hostos.Maintenance
 	shutdown    hostos.Shutdown
 	// configuring is held during [node.Configure].

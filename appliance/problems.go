@@ -42,7 +42,7 @@ func (n *node) machine() problems.Machine {
 		BrokenCDI:  n.host.Devices().Broken,
 		Damaged:    files.Damaged,
 		Earlier:    files.Earlier,
-		System:     slices.Concat(n.flaws.Problems(), hostos.Problems(), addresses(n).Problems(), n.network.Proxy.Problems(), files.System),
+		System:     slices.Concat(n.flaws.Problems(), hostos.Problems(), addresses(n).Problems(), n.network.Proxy.Problems(), n.imageCopies.Problems(), files.System),
 		Strays:     files.Strays,
 		Diverged:   files.Diverged,
 		Losses:     files.Losses,

@@ -78,6 +78,7 @@ func (n *node) membershipParts() membership.Parts {
 		Scheduled:   n.recorder.Scheduled,
 		Rescheduler: n.pool.Reschedule,
 		Releases:    func(ctx context.Context, s store.Proposer) error { return n.api.CarryOutReleases(ctx, s) },
+		CopyImages:  imageCopier(n),
 		SaveState:   stateSaver(n).Run,
 		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch, n.pool.Run, n.reports.Watch, n.access.Watch, unlessRehearsal(n, notifierOf(n).Run)},
 	}
@@ -138,6 +139,7 @@ func (n *node) controlRoutes() []control.Route {
 		{For: nodes, Pattern: "POST /lookup", Handler: control.Handle(lookup)},
 		n.releases.Route(),
 		n.volumeUse.Route(),
+		lastCopiesRoute(n),
 		status.RouteClock(),
 		usersRoute(n.membership),
 		n.maintenance.Route(),

@@ -97,6 +97,7 @@ const (
 	PreDeployPending  Kind = "pre-deploy-pending"
 	ImageUnconfirmed  Kind = "image-unconfirmed"
 	ImageFallback     Kind = "image-fallback"
+	ImageNotCopied    Kind = "image-not-copied"
 	FormerVersion     Kind = "former-version"
 	JobFailed         Kind = "job-failed"
 	JobSkipped        Kind = "job-skipped"

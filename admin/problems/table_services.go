@@ -56,6 +56,11 @@ var serviceGroups = []group{
 			Meaning:  "A task runs an earlier pull of its tag.",
 		},
 		{
+			Kind: ImageNotCopied, Severity: Warning, Subject: OfService,
+			Sentence: "service {}: its image cannot be copied to a node that could run it",
+			Meaning:  "The image of a service should be [on two nodes](names.md#copies), and the copy keeps failing.",
+		},
+		{
 			Kind: FormerVersion, Severity: Info, Subject: OfService,
 			Sentence: "service {} has an earlier version of %s %s, which stack %s has changed",
 			Meaning:  "A service has an earlier version of a secret or config.",

@@ -31,6 +31,12 @@
 // Until all nodes have reported to a new leader, or 5 s have passed, an unknown digest is unavailable, not missing,
 // and the node repeats its request.
 //
+// # Copies
+//
+// The files copies*.go keep the image of each service on two of the nodes that could run it. The leader compares the
+// services with the index, and asks a node to fetch what is missing, with the request that prepares the standby of a
+// volume. It stores nothing. Other holders still serve the image but do not count: a drained node may be about to go.
+//
 // # Removing unused images
 //
 // When more than 80 % of the disk is used, the node removes the least recently used images until 70 % is reached. It

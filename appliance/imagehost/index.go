@@ -13,6 +13,7 @@ import (
 
 	"skep/appliance/wire"
 	"skep/exec/imagetag"
+	"skep/store/pace"
 )
 
 // Limits for the memory that one node's images may take. Images beyond them are ignored.
@@ -39,7 +40,8 @@ type IndexConfig struct {
 
 // Index maps digests and names of images to nodes. It is safe for concurrent use.
 type Index struct {
-	cfg IndexConfig
+	cfg     IndexConfig
+	changed chan struct{} // size 1: an inventory has come or gone
 
 	mu      sync.Mutex
 	began   time.Time                             // guarded by mu: when the first inventory came
@@ -59,6 +61,7 @@ type nodeImages struct {
 func NewIndex(cfg IndexConfig) *Index {
 	return &Index{
 		cfg:     cfg,
+		changed: make(chan struct{}, 1),
 		nodes:   map[string]*nodeImages{},
 		names:   map[string]map[digest.Digest]int{},
 		holders: map[digest.Digest]map[string]struct{}{},
@@ -69,6 +72,7 @@ func NewIndex(cfg IndexConfig) *Index {
 // Set applies an inventory of a node, complete or incremental. Nil removes the node, whose
 // session has ended.
 func (d *Index) Set(node string, h *wire.ImageInventory) {
+	defer pace.Signal(d.changed)
 	if h == nil {
 		d.Forget(node)
 		return

@@ -61,6 +61,8 @@ type Config struct {
 	Traffic judge.Traffic
 	// SaveState is the loop that backs the swarm's state up to its targets.
 	SaveState func(context.Context, store.Proposer) error
+	// CopyImages is the loop that keeps the images of services on two nodes.
+	CopyImages func(context.Context, store.Proposer) error
 	// Rescheduler is the loop that replaces the pool's containers.
 	Rescheduler func(context.Context, store.Proposer) error
 	// Releases is the loop that carries out the releases of stacks.
@@ -122,15 +124,8 @@ func (m *Manager) Run(ctx context.Context) error {
 			return judge.Run(ctx, s, m.cfg.Traffic, m.cfg.Logger)
 		}})
 	}
-	if m.cfg.SaveState != nil {
-		loops = append(loops, duty{"state backups", m.cfg.SaveState})
-	}
-	if m.cfg.Rescheduler != nil {
-		loops = append(loops, duty{"rescheduler", m.cfg.Rescheduler})
-	}
-	if m.cfg.Releases != nil {
-		loops = append(loops, duty{"releases", m.cfg.Releases})
-	}
+	given := []duty{{"state backups", m.cfg.SaveState}, {"image copies", m.cfg.CopyImages}, {"rescheduler", m.cfg.Rescheduler}, {"releases", m.cfg.Releases}}
+	loops = append(loops, slices.DeleteFunc(given, func(d duty) bool { return d.run == nil })...)
 	if m.cfg.Volumes != nil {
 		loops = append(loops, duty{"volumes", func(ctx context.Context, s store.Proposer) error {
 			return volumes.Run(ctx, volumes.Config{Store: s, Nodes: m.cfg.Volumes, Logger: m.cfg.Logger, Listen: m.cfg.Listen, Leads: m.cfg.Leads})

@@ -94,8 +94,8 @@ type Parts struct {
 	// Committed and Scheduled take, on the leader, the duration of each change of the
 	// store and of each plan of the scheduler.
 	Committed, Scheduled func(time.Duration)
-	// SaveState is a loop of the leader: see [manager.Config].
-	SaveState func(ctx context.Context, s store.Proposer) error
+	// SaveState and CopyImages are loops of the leader: see [manager.Config].
+	SaveState, CopyImages func(ctx context.Context, s store.Proposer) error
 	// Rescheduler and Releases are loops of the leader: see [manager.Config].
 	Rescheduler, Releases func(ctx context.Context, s store.Proposer) error
 	// WithReplica run while the node is a manager.

@@ -55,7 +55,7 @@ func (s *clusterSession) roleConfig() managerrole.Config {
 			ListenUDP: s.listenUDP, Accepted: s.markAccepted, Superseded: s.problem.set,
 		},
 		Manager: manager.Config{
-			SaveState: s.parts.SaveState, Routed: s.awaitRouted,
+			SaveState: s.parts.SaveState, CopyImages: s.parts.CopyImages, Routed: s.awaitRouted,
 			ImageInventory: s.parts.Images, Scheduled: s.parts.Scheduled, Ask: s.parts.Ask, Listen: s.parts.Listen, Subnets: s.parts.Subnets,
 			Outage: s.agent.Outage, Rescheduler: s.parts.Rescheduler, Releases: s.parts.Releases, Volumes: s.parts.Volumes, Traffic: s.parts.Traffic,
 		},

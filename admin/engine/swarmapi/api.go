@@ -44,6 +44,8 @@ type API struct {
 	KeptLogs func(service string) []logline.Task
 	// ResolveImage returns the image that a name means for a service.
 	ResolveImage func(ctx context.Context, ref string, auth *registry.AuthConfig) (imagetag.Resolution, error)
+	// CheckDeparture refuses the loss of a node with the last copy of a needed image; "" is this node. It may be nil.
+	CheckDeparture func(ctx context.Context, node string) error
 	// TaggedAt returns when the image name:tag@digest got its tag, or the zero time. It may be nil.
 	TaggedAt func(ctx context.Context, ref string) time.Time
 	// DeclaredVolumes returns the paths that an image declares with VOLUME. It may be nil.

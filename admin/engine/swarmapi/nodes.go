@@ -196,8 +196,18 @@ func (a *API) removeNode(_ http.ResponseWriter, r *http.Request) error {
 		if err := volumeapi.CheckNodeRemoval(s, n); err != nil && !httpapi.Flag(r, "force") {
 			return err
 		}
+		if err := checkDeparture(a, r, n.ID); err != nil {
+			return err
+		}
 		tx.Delete(n)
 		tx.Depart()
 		return nil
 	})
+}
+
+func checkDeparture(a *API, r *http.Request, node string) error {
+	if a.CheckDeparture == nil || httpapi.Flag(r, "force") {
+		return nil
+	}
+	return a.CheckDeparture(r.Context(), node)
 }

@@ -142,6 +142,9 @@ func (a *API) joinSwarm(_ http.ResponseWriter, r *http.Request) error {
 }
 
 func (a *API) leaveSwarm(_ http.ResponseWriter, r *http.Request) error {
+	if err := checkDeparture(a, r, ""); err != nil {
+		return err
+	}
 	return a.Swarm.Leave(r.Context(), httpapi.Flag(r, "force"))
 }
 

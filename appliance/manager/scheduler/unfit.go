@@ -38,3 +38,11 @@ func Unfit(s *store.Snapshot, node *object.Node, ahead, tasks []*object.Task) st
 	}
 	return ""
 }
+
+// Suits returns a function that reports whether a node could run a task of a revision now, if it had no other tasks.
+func Suits(rev *object.Revision) func(*object.Node) bool {
+	d := newDemand(rev)
+	return func(n *object.Node) bool {
+		return d.check(&candidateNode{node: n, format: object.FormatOf(&n.Description), free: Have(&n.Description.Resources)}) == fit
+	}
+}
