@@ -67,7 +67,9 @@ func (c *TaskCounts) add(t *object.Task, n int) {
 func (d *draft) writableTasks() *tree {
 	if !d.drafted[object.KindTask] {
 		old := talliesOf(&d.Snapshot)
-		d.tallies = &tallies{counts: old.counts.Copy(), states: maps.Clone(old.states), attached: old.attached.Copy(), containers: old.containers.Copy()}
+		d.tallies = &tallies{ // with headers of their own, as in [tree.draft]
+			counts: new(*old.counts).Copy(), states: maps.Clone(old.states), attached: new(*old.attached).Copy(), containers: new(*old.containers).Copy(),
+		}
 	}
 	return d.writable(object.KindTask)
 }

@@ -87,9 +87,12 @@ type logged struct {
 }
 
 // New returns an empty store.
-func New() *Store {
-	s := new(Store)
-	s.now.Store(empty())
+func New() *Store { return Fork(empty()) }
+
+// Fork returns a store that begins with a snapshot of another. Neither sees the other's changes.
+func Fork(from *Snapshot) *Store {
+	s := &Store{base: from.Index}
+	s.now.Store(from)
 	return s
 }
 

@@ -65,9 +65,10 @@ func (t *tree) index(ix Index) (*anyOrder, *btree.BTreeG[any]) {
 
 // draft returns a copy that may be changed until it is published.
 func (t *tree) draft() *tree {
-	d := &tree{schema: t.schema, rows: t.rows.Copy(), orders: make([]*btree.BTreeG[any], len(t.orders))}
+	// Copy writes to the header of its tree, and a [Fork] may draft from t at the same time. So each takes its own header.
+	d := &tree{schema: t.schema, rows: new(*t.rows).Copy(), orders: make([]*btree.BTreeG[any], len(t.orders))}
 	for i, o := range t.orders {
-		d.orders[i] = o.Copy()
+		d.orders[i] = new(*o).Copy()
 	}
 	return d
 }
