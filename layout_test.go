@@ -50,6 +50,8 @@ func may() map[string][]string {
 		"appliance/boot/upgrade": {"admin/config", "admin/osimage", "appliance/boot/bootentry", "store/object"},
 		"appliance/agent":        {"appliance/wire", "store/object", "pki/identity"},
 		"appliance/manager":      {"appliance/wire", "store", "pki", "net/ipam", "net/lease", "net/presence"},
+		// Its result is a reply of the API.
+		"appliance/manager/forecast": {"appliance/manager", "admin/api", "store"},
 		// It reads the counters of the proxies.
 		"appliance/manager/judge": {"appliance/manager", "admin/api", "store"},
 		"appliance/pool":          {"appliance/manager/loop", "appliance/manager/scheduler", "admin", "store"},
@@ -235,6 +237,7 @@ func TestLayout_FewPlacesReadAllTasks(t *testing.T) {
 		"appliance/manager/reaper/reaper.go":      "the same",
 		"appliance/manager/scheduler/mirror.go":   "the same",
 		"store/fixedip/fixedip.go":                "a new task with a fixed address",
+		"appliance/manager/forecast/simulate.go":  "a forecast that a user has asked for",
 		"store/counts.go":                         "a restore",
 	}
 	scan := regexp.MustCompile(`\bTasks\.(All\(|Ordered\((store\.)?By)`)

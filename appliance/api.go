@@ -7,6 +7,7 @@ import (
 	"skep/admin/engine"
 	"skep/admin/mounts"
 	"skep/appliance/hostos"
+	"skep/appliance/manager/rebalancer"
 	"skep/appliance/manager/scheduler"
 	"skep/appliance/openports"
 	"skep/appliance/swarmbackup"
@@ -37,6 +38,7 @@ func (n *node) newAPI() (*engine.API, error) {
 		Overlays:         n.network.Plane,
 		NetworksPrepared: n.network.Prepared.Load,
 		Machine:          n.machine,
+		Crowded:          rebalancer.Crowded,
 		Routed:           n.membership.Routed,
 		Reports:          n.reports.All,
 		Memory:           &n.reports.Memory,

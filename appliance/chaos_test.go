@@ -38,7 +38,8 @@ func TestChaos(t *testing.T) {
 	s.Form(t, "m1", "m2", "m3", "w1")
 	docker := s.Nodes()[0].CLI(t, s.Docker)
 	docker.Run("network", "create", "-d", "overlay", "net")
-	docker.Run("service", "create", "-d", "--name", "web", "--replicas", fmt.Sprint(chaosReplicas), "--network", "net", "-p", "8080:80", "skep/hello")
+	docker.Run("service", "create", "-d", "--name", "web", "--label", "skep.rebalance=false", // faults may leave all replicas on one node
+		"--replicas", fmt.Sprint(chaosReplicas), "--network", "net", "-p", "8080:80", "skep/hello")
 	docker.Run("service", "create", "-d", "--name", "each", "--mode", "global", "--network", "net", "-p", "8081:80", "skep/hello")
 	c := &chaos{t: t, swarm: s, random: rand.New(rand.NewPCG(*chaosSeed, 0)), witness: s.Nodes()[0]}
 	c.awaitWell(0)

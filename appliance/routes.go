@@ -1,14 +1,18 @@
 package appliance
 
 import (
+	"context"
 	"net/http"
 	"slices"
 
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/dashboard"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmstate"
 	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
+	"skep/appliance/manager/forecast"
 	"skep/appliance/nodeapi"
 )
 
@@ -28,12 +32,23 @@ func (n *node) featureRoutes() []api.Route {
 		n.machineRoutes(),
 		addressRoutes(n),
 		migrateRoutes(n),
+		forecasts(n).Routes(),
 		nodeapi.RebalanceRoutes(n.membership, n.logger),
 		n.revoked.Routes(n.membership, n.access.Refresh),
 		n.access.Routes(n.membership),
 		n.users.Routes(n.membership),
 		notifierOf(n).Routes(n.membership),
 	)
+}
+
+func forecasts(n *node) nodeapi.Forecasts {
+	const maxReply = 16 << 20
+	return nodeapi.Forecasts{
+		State: &swarmstate.State{Swarm: n.membership, Logger: n.logger}, Leading: n.membership.Leading, Index: n.imageIndex, Reports: n.reports.All,
+		AskLeader: func(ctx context.Context, node string) (map[string]forecast.Image, error) {
+			return remote.Get[map[string]forecast.Image](ctx, n.api.Nodes, node, nodeapi.ImageHoldersPath, maxReply)
+		},
+	}
 }
 
 // machineRoutes returns the routes about this node that it also serves while it is locked.

@@ -69,7 +69,8 @@ func unknown(t *testing.T, line string) string {
 	if wrong, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		return wrong.Error()
 	}
-	if left := cmd.Flags().Args(); cmd.HasSubCommands() && len(left) > 0 && cmd.Name() != "credentials" { // it takes a swarm's name, too
+	takesName := cmd.Name() == "credentials" || cmd.Flags().Changed("if-lost") // of a swarm, or of a node
+	if left := cmd.Flags().Args(); cmd.HasSubCommands() && len(left) > 0 && !takesName {
 		return "no command " + left[0]
 	}
 	return ""

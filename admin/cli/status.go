@@ -29,17 +29,25 @@ import (
 
 func statusCommand(docker command.Cli) *cobra.Command {
 	var format string
-	var check bool
+	var check, ifLost bool
 	cmd := &cobra.Command{
-		Use:   "status [OPTIONS]",
+		Use:   "status [OPTIONS] [--if-lost [NODE]]",
 		Short: "Show the node, its swarm, what runs and what is wrong, on one screen",
-		Args:  dockercli.NoArgs,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if ifLost {
+				return dockercli.RequiresMaxArgs(1)(cmd, args)
+			}
+			return dockercli.NoArgs(cmd, args)
+		},
 
 		DisableFlagsInUseLine: true,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			show, ok := map[string]func(view, io.Writer) error{"table": view.print, "json": view.printJSON}[format]
 			if !ok {
 				return fmt.Errorf("invalid format %q: want table or json", format)
+			}
+			if ifLost {
+				return statusIfLost(cmd.Context(), docker, args, format, check)
 			}
 			v, err := look(cmd.Context(), docker.Client())
 			if err != nil {
@@ -62,7 +70,8 @@ func statusCommand(docker command.Cli) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&format, "format", "table", `Format of the output: "table" or "json"`)
-	cmd.Flags().BoolVar(&check, "check", false, "Exit with code 1 if there is a problem that is not accepted")
+	cmd.Flags().BoolVar(&check, "check", false, "Exit with code 1 if there is a problem that is not accepted, or with --if-lost if you would have to act")
+	cmd.Flags().BoolVar(&ifLost, "if-lost", false, "Show what would happen if a machine died now: each one, or NODE")
 	cmd.AddCommand(ackCommand(docker), unackCommand(docker))
 	return cmd
 }

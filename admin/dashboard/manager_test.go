@@ -61,6 +61,7 @@ func newManager(tb testing.TB) *manager {
 		Self:  http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler.ServeHTTP(w, r) }),
 		Swarm: m, Containers: struct{ hostapi.Containers }{}, Volumes: struct{ hostapi.Volumes }{}, Images: noRegistry{}, Networks: machine{},
 		TaskLogs: machine{}, Host: machine{}, Events: eventlog.NewJournal(), Connect: connect, ReadCompose: mounts.ReadObjects, Logger: logger,
+		MachineRoutes: m.forecastRoutes(),
 	}))
 	audit := must(admin.OpenAudit(m.auditDir, unsealed{}))
 	handler = api.Versioned(must(admin.NewMux(admin.MuxConfig{Routes: append(api.Routes(), dashboard.Routes()...), Audit: audit, Logger: logger})))

@@ -74,6 +74,8 @@ type Config struct {
 	NeverOlder bool
 	// Machine returns the problems of this machine. It may be nil.
 	Machine func() problems.Machine
+	// Crowded supplies the field of [problems.Facts]. It may be nil.
+	Crowded func(*store.Snapshot, time.Time) map[string]string
 	// Routed returns the subnets that a node has routes to. It may be nil.
 	Routed func(node string) []netip.Prefix
 	// NamedVolumes returns those of the volumes that a service names. It may be nil.

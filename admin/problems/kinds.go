@@ -90,6 +90,7 @@ const (
 	ServiceLacksTasks Kind = "service-lacks-tasks"
 	ServiceUnhealthy  Kind = "service-unhealthy"
 	UpdateHeld        Kind = "update-held"
+	ReplicasOnOneNode Kind = "replicas-on-one-node"
 	ReleaseFailed     Kind = "release-failed"
 	UpdatePaused      Kind = "update-paused"
 	TasksWait         Kind = "tasks-wait"

@@ -48,6 +48,8 @@ type Facts struct {
 	Updated []string
 	// CutOff has the tasks that are kept on nodes that are down.
 	CutOff []CutOff
+	// Crowded has the name of the node with all replicas of a service that could be spread, by service ID.
+	Crowded map[string]string
 	// Schedules has the state of the jobs that run on a schedule, by service ID.
 	Schedules map[string]object.CronStatus
 	// Waits has what holds back services with an order of start, by service ID.
@@ -247,6 +249,7 @@ func checks() []check {
 		{find: reported, reported: true},
 		{find: failedReleases},
 		{find: services},
+		{find: crowded},
 		{find: httpRoutes},
 		{find: outdatedProxies},
 		{find: formerUses},

@@ -16,6 +16,11 @@ var serviceGroups = []group{
 			Meaning:  "A task fails its health check, and [is left running](services.md#health-that-is-only-reported).",
 		},
 		{
+			Kind: ReplicasOnOneNode, Severity: Warning, Subject: OfService,
+			Sentence: "service {}: all its replicas run on %s",
+			Meaning:  "For 15 minutes another node could have run some of them. The service stops [if that one node is lost](if-lost.md).",
+		},
+		{
 			Kind: UpdateHeld, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: its update waits for a new task to serve",
 			Meaning:  "A new task does not serve its ports or answers no request, so the old tasks keep running.",

@@ -1,11 +1,13 @@
 // Package nodeapi has routes of the admin API whose handlers need parts of the node that package admin may not
-// import. It has three independent parts.
+// import. It has four independent parts.
 //
 // address*.go serve the routes below /skep/addresses. A floating address is an IP address that one node holds at a
 // time, and that moves when that node fails. These files also have the survey by which managers ask a node about its
 // network cards. Package manager/addresses chooses the node, and net/floating puts the address on its card.
 //
 // rebalance.go serves the route with which a client spreads a service's tasks evenly over the nodes again.
+//
+// iflost.go serves the forecasts of package manager/forecast.
 //
 // inspect*.go show an operator the disks, the network and the audit log of a machine that has no shell, and pack all
 // of that into one archive.

@@ -34,6 +34,7 @@ func repeated() []benchmark {
 		{"appliance", "^BenchmarkCommits$", "1s"},
 		{"appliance", "^Benchmark(WorkerLost|IdleManagers)$", "1x"},
 		{"store/replica", "^BenchmarkIdleBare$", "1x"},
+		{"appliance/manager/forecast", "^BenchmarkIfLost$", "5x"},
 		{"appliance/manager/scheduler", "^BenchmarkPlan$//^services=(10|50)$", "1s"},
 		{"store", "^BenchmarkBareTask$|^BenchmarkSnapshot$/^tasks=100000?$", "1x"},
 		{"appliance/manager/dispatcher", "^BenchmarkAssign$/^agents=10000$", "2x"},

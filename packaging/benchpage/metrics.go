@@ -238,6 +238,10 @@ func ofManagers() []metric {
 func ofLargeSwarms() []metric {
 	return []metric{
 		{
+			name: "`status --if-lost`", method: "the forecasts for all of 50 nodes, with 1,000 tasks",
+			value: "IfLost ns/op", unit: "ms", scale: 1e6, figure: atMost(1000),
+		},
+		{
 			name: "scheduler, 1,000 nodes", method: "10,000 tasks with a constraint and a reservation",
 			value: smallPlan + " decisions/s", unit: "/s", figure: atLeast(500_000),
 		},

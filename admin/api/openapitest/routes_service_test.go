@@ -42,6 +42,14 @@ func serviceRoutes() map[string]route {
 			details: "The first event has all records by table and ID, and later ones the changes.",
 			returns: streamOf[overview.Tables](eventsType),
 		},
+		"GET /skep/if-lost": {
+			summary: "Say for each node what would happen if it were lost now",
+			returns: jsonOf[[]api.NodeLoss](),
+		},
+		"GET /skep/nodes/{id}/if-lost": {
+			summary: "Say what would happen if a node were lost now",
+			returns: jsonOf[api.NodeLoss](),
+		},
 		"GET /skep/ports": {
 			summary: "List the ports that answer at public addresses",
 			returns: jsonOf[api.Ports](),

@@ -97,7 +97,7 @@ func data() map[string][]string {
 
 func operation() map[string][]string {
 	return map[string][]string{
-		"status":       {"skep status", "skep status --check --format json"},
+		"status":       {"skep status", "skep status --check --format json", "skep status --if-lost mgr2"},
 		"status ack":   {"skep status ack 3fa9c1d2", "skep status ack --for 7d disk-nearly-full", "skep status ack --list"},
 		"status unack": {"skep status unack 3fa9c1d2"},
 		"dashboard":    {"skep dashboard", "skep dashboard --port 8080"},

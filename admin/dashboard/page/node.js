@@ -4,6 +4,7 @@ import { nodeActions } from './actions.js';
 import { h } from './dom.js';
 import { bytes, cpus } from './format.js';
 import { problemsOf } from './health.js';
+import { lossDetails } from './iflost.js';
 import { empty, facts, heading, list, meters, nodeBadges, section } from './parts.js';
 import { swarm } from './swarm.js';
 import { taskTable } from './tasks.js';
@@ -26,5 +27,6 @@ export default function node(id) {
       Labels: list(Object.entries(n.Labels).map(([key, value]) => h('code', `${key}=${value}`))),
     }),
     section('Tasks', taskTable(n.tasks, { Node: () => null, ...usageColumns(`/nodes/${id}`) })),
+    section('If this node is lost', lossDetails(id)),
   ];
 }

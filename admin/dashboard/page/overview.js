@@ -3,6 +3,7 @@
 import { h } from './dom.js';
 import { compare, contains, count, distinct } from './format.js';
 import { accepted, problems, replicas, summary, updates } from './health.js';
+import { lossSummary } from './iflost.js';
 import { choice, empty, meters, nodeBadges, search, serviceLink, shape } from './parts.js';
 import { href, param, setParam } from './route.js';
 import { phaseOf, phases, sorted, status, swarm, taskName } from './swarm.js';
@@ -72,7 +73,8 @@ function nodeCard(node, tasks) {
   return h('article.card.node', { key: node.id, 'data-state': node.State },
     h('header', h('a', { href: href('node', node.id), title: `${node.Name} ${node.Addr}` }, node.Name), nodeBadges(node)),
     meters([node]),
-    tasks);
+    tasks,
+    node.State === 'ready' && lossSummary(node.id));
 }
 
 // A record is replaced when its task changes, so it can keep its element's description.

@@ -3,6 +3,7 @@ package skepapi
 import (
 	"context"
 	"net/netip"
+	"time"
 
 	"github.com/moby/moby/api/types/system"
 
@@ -13,6 +14,7 @@ import (
 	"skep/admin/engine/swarmstate"
 	"skep/admin/overview"
 	"skep/admin/problems"
+	"skep/store"
 	"skep/store/object"
 )
 
@@ -39,6 +41,8 @@ type MonitorAPI struct {
 	NetworksPrepared func() bool
 	// Machine returns the problems of this machine. It may be nil.
 	Machine func() problems.Machine
+	// Crowded supplies the field of [problems.Facts]. It may be nil.
+	Crowded func(*store.Snapshot, time.Time) map[string]string
 	// Routed returns the subnets that a node has routes to. It may be nil.
 	Routed func(node string) []netip.Prefix
 	// Reports returns the problems that the swarm's nodes find of themselves. It may be nil.

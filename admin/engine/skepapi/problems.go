@@ -198,6 +198,9 @@ func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 		for _, split := range homes.NewSharing(s).Splits() {
 			f.Splits = append(f.Splits, problems.Split(split))
 		}
+		if a.Crowded != nil {
+			f.Crowded = a.Crowded(s, f.Now)
+		}
 		f.FormerUses = formerUses(s)
 		f.FailedReleases = failedReleases(s)
 		f.HTTP = new(HTTPView(s, f.Now))

@@ -46,6 +46,17 @@ func plan(s *store.Snapshot, seen map[string]sight, now time.Time) (changed []*o
 	return changed
 }
 
+// Foresee returns an address with the holder that the loop would choose if it reached every node that is ready.
+func Foresee(s *store.Snapshot, a *object.Address, now time.Time) *object.Address {
+	seen := map[string]sight{}
+	for n := range s.Nodes.All() {
+		seen[n.ID] = sight{reachable: n.Status.State == swarm.NodeStateReady}
+	}
+	next := *a
+	next.Holder = choose(s, a, seen, now)
+	return &next
+}
+
 // candidates returns the sorted nodes with a card in the address's subnet. A node that has not answered
 // this leader counts as it is stored.
 func candidates(s *store.Snapshot, a *object.Address, seen map[string]sight) (nodes []string) {

@@ -1,0 +1,175 @@
+// Package forecast says what would happen if a node's machine died now.
+//
+// It decides nothing itself. It marks the node as down in a fork of the store, runs the leader's plans there until
+// they rest (simulate.go), and describes the difference. The other nodes are assumed to do what they are told: a task
+// that is assigned to one starts, if it can get its image. The swarm's state is never changed.
+package forecast
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+	"skep/appliance/manager/addresses"
+	"skep/store"
+	"skep/store/holders"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// Facts are the swarm's state, and what only the leader's memory has.
+type Facts struct {
+	State *store.Snapshot
+	Now   time.Time
+	// Images has the images of services, by the name in their specs. One that no node has is taken to be in a registry.
+	Images map[string]Image
+	// Unreached has the names of the managers that a node cannot connect to, by its ID.
+	Unreached map[string][]string
+}
+
+// Image says where an image can be had.
+type Image struct {
+	Nodes      []string
+	InRegistry bool
+}
+
+// loss is the work on the forecast for one node.
+type loss struct {
+	Facts
+	node *object.Node
+	// after is the state once the swarm has done all that it does by itself.
+	after *store.Snapshot
+	// held says why volumes have not failed over, by their IDs.
+	held map[string]string
+	out  api.NodeLoss
+}
+
+// IfLost returns the forecast for a node.
+func IfLost(ctx context.Context, f Facts, node *object.Node) (api.NodeLoss, error) {
+	l := &loss{Facts: f, node: node, out: api.NodeLoss{
+		NodeID: node.ID, Node: holders.Name(node), Outcome: api.Continues,
+		Effects: []api.LossEffect{}, Unaffected: []string{}, Data: []api.LostData{},
+	}}
+	managers := l.quorum()
+	down := append(l.hiddenWorkers(managers), node)
+	if err := l.simulate(ctx, down); err != nil {
+		return l.out, fmt.Errorf("simulate the loss of %s: %w", l.out.Node, err)
+	}
+	l.addresses()
+	l.services(down)
+	l.containers()
+	l.data()
+	worstFirst := []api.Outcome{api.Waits, api.Recovers, api.Continues}
+	slices.SortStableFunc(l.out.Effects, func(a, b api.LossEffect) int {
+		return cmp.Compare(slices.Index(worstFirst, a.Outcome), slices.Index(worstFirst, b.Outcome))
+	})
+	if len(l.out.Effects) > 0 {
+		l.out.Outcome = l.out.Effects[0].Outcome
+	}
+	return l.out, nil
+}
+
+func (l *loss) add(kind, name string, outcome api.Outcome, reason string) {
+	l.out.Effects = append(l.out.Effects, api.LossEffect{Type: kind, Name: name, Outcome: outcome, Reason: reason})
+}
+
+func (l *loss) name(node string) string { return volumes.NodeName(l.State, node) }
+
+// quorum counts the votes, and returns the names of the managers that would still have one.
+func (l *loss) quorum() (left []string) {
+	all := 0
+	for n := range l.State.Nodes.All() {
+		if !inRaft(n) {
+			continue
+		}
+		all++
+		if n.ID != l.node.ID && n.ManagerStatus.Reachability == swarm.ReachabilityReachable && !isDown(l.State, n.ID) && !n.Away() {
+			left = append(left, holders.Name(n))
+		}
+	}
+	l.out.Quorum = !inRaft(l.node) || 2*len(left) > all
+	switch {
+	case !inRaft(l.node):
+		return left
+	case l.out.Quorum:
+		l.add("swarm", "", api.Continues, fmt.Sprintf("%d of %d managers keep the quorum", len(left), all))
+	case all == 1:
+		l.add("swarm", "", api.Waits, "it has no other manager")
+		l.lose(api.LostData{Type: "swarm state", Backup: l.stateBackup()})
+	default:
+		l.add("swarm", "", api.Waits, fmt.Sprintf("%d of %d managers are no quorum: running tasks go on, but nothing can change", len(left), all))
+	}
+	if c := l.State.Cluster(); c != nil && c.Spec.EncryptionConfig.AutoLockManagers {
+		l.out.Notes = append(l.out.Notes, "autolock is on: a manager that comes back waits for skep swarm unlock")
+	}
+	if len(left) == 0 && l.State.WireGuard() && l.State.Nodes.Len() > all+1 {
+		l.out.Notes = append(l.out.Notes, "without "+l.out.Node+", no manager relays between workers behind NAT")
+	}
+	return left
+}
+
+func inRaft(n *object.Node) bool { return n.ManagerStatus != nil && n.ManagerStatus.Reachability != "" }
+
+func isDown(s *store.Snapshot, node string) bool {
+	n, ok := s.Nodes.Get(node)
+	return !ok || n.Status.State == swarm.NodeStateDown
+}
+
+// hiddenWorkers describes the workers that might not reach the next leader, and returns them. Nobody knows who wins
+// an election, so the forecast takes the worse case.
+func (l *loss) hiddenWorkers(managers []string) (cutOff []*object.Node) {
+	if elects := l.out.Quorum && inRaft(l.node) && l.node.ManagerStatus.Leader; !elects {
+		return nil
+	}
+	for n := range l.State.Nodes.All() {
+		missed := slices.DeleteFunc(slices.Clone(l.Unreached[n.ID]), func(name string) bool { return !slices.Contains(managers, name) })
+		if len(missed) == 0 || inRaft(n) || isDown(l.State, n.ID) {
+			continue
+		}
+		reason := "it reaches no other manager"
+		if len(missed) < len(managers) {
+			reason = "it is cut off if " + strings.Join(missed, " or ") + " becomes the leader"
+		}
+		l.add("worker", holders.Name(n), api.Waits, reason)
+		cutOff = append(cutOff, n)
+	}
+	return cutOff
+}
+
+func (l *loss) addresses() {
+	for a := range l.State.Addresses.All() {
+		if a.Holder != l.node.ID {
+			continue
+		}
+		moved := addresses.Foresee(l.after, a, l.Now)
+		switch status := holders.StatusOf(l.after, moved); {
+		case !l.out.Quorum:
+			l.add("address", a.ID, api.Waits, "it cannot move without a quorum")
+		case status.Holder == "":
+			l.add("address", a.ID, api.Waits, "no other node can hold it")
+		case len(status.Problems) > 0:
+			l.add("address", a.ID, api.Waits, "it moves to "+status.Holder+", but "+status.Problems[0])
+		default:
+			l.add("address", a.ID, api.Recovers, "it moves to "+status.Holder)
+		}
+	}
+}
+
+// containers describes those of the pool that are rescheduled. The managers have no record of other containers.
+func (l *loss) containers() {
+	for c := range l.State.PoolRecords() {
+		switch {
+		case c.Current.Node != l.node.ID:
+		case l.out.Quorum:
+			l.add("container", c.Name, api.Recovers, "it is created again without its files, if another node suits it")
+		default:
+			l.add("container", c.Name, api.Waits, noQuorum)
+		}
+	}
+}

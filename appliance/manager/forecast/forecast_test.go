@@ -1,0 +1,204 @@
+package forecast
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/manager/rebalancer"
+	"skep/store"
+	"skep/store/labelspec"
+	"skep/store/object"
+	"skep/store/storetest"
+)
+
+func mounts(kind mount.Type, source string) option {
+	return func(s *swarm.ServiceSpec) {
+		s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: kind, Source: source, Target: "/data"}}
+	}
+}
+
+func global(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}} }
+
+func job(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}} }
+
+func nightly(s *swarm.ServiceSpec) { s.Labels = map[string]string{labelspec.Cron: "0 3 * * *"} }
+
+func noRestart(s *swarm.ServiceSpec) {
+	s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+}
+
+type setup func(*testSwarm)
+
+// app creates a service, whose first task goes to m1.
+func app(replicas uint64, options ...option) setup {
+	return func(s *testSwarm) { s.service("app", replicas, options...) }
+}
+
+func down(node string) setup { return func(s *testSwarm) { s.down(node) } }
+
+func image(i Image) setup {
+	return func(s *testSwarm) { s.facts.Images = map[string]Image{"127.0.0.1:1/app": i} }
+}
+
+func address(candidates ...string) setup {
+	return func(s *testSwarm) { s.create(&object.Address{ID: "10.0.0.50", Holder: "m1", Candidates: candidates}) }
+}
+
+func hidden(unreached ...string) setup {
+	return func(s *testSwarm) {
+		s.join("w1")
+		s.facts.Unreached = map[string][]string{"w1": unreached}
+	}
+}
+
+func autolock(s *testSwarm) {
+	c := object.Copy(s.Snapshot().Cluster())
+	c.Spec.EncryptionConfig.AutoLockManagers = true
+	s.write(func(tx *store.Tx) { tx.Update(c) })
+}
+
+// database creates the service app with the volume v on m1.
+func database(v object.Volume, options ...option) setup {
+	return func(s *testSwarm) {
+		v.ID, v.Name, v.Home, v.Epoch = "v", "pg", "m1", 1
+		s.create(&v)
+		s.service("app", 1, append(options, mounts(mount.TypeVolume, "pg"))...)
+	}
+}
+
+func (s *testSwarm) forecast(state *store.Snapshot, node string) string {
+	f := s.facts
+	f.State, f.Now = state, s.now
+	n, _ := state.Nodes.Get(node)
+	l, err := IfLost(s.tb.Context(), f, n)
+	if err != nil {
+		s.tb.Error(err)
+	}
+	lines := append([]string{string(l.Outcome)}, l.Notes...)
+	for _, e := range l.Effects {
+		lines = append(lines, fmt.Sprintf("%s %s: %s", e.Name, e.Outcome, e.Reason))
+	}
+	for _, d := range l.Data {
+		lines = append(lines, fmt.Sprintf("%s %s loses %s", d.Type, d.Name, d.Lost))
+	}
+	return strings.Join(lines, "\n") + fmt.Sprint("\nunaffected ", l.Unaffected)
+}
+
+func TestIfLost_SaysWhatThePlansDo(t *testing.T) {
+	ago := func(d time.Duration) int64 { return newSwarm(t).now.Add(-d).UnixNano() }
+	copies := []object.VolumeCopy{{Node: "m3", Epoch: 1, Taken: ago(40 * time.Second)}}
+	backup := &object.Backup{Taken: ago(9 * time.Hour)}
+	ready := object.Volume{Copies: copies, Options: map[string]string{"copies": "2", "failover": "auto"}, Lease: &object.VolumeLease{Standby: "m3", Held: true}}
+	behind := ready
+	behind.NoFailover = "the copy is too old"
+	here := constraint("node.hostname==m1")
+	for name, tt := range map[string]struct {
+		with []setup
+		want string
+	}{
+		"elsewhere":      {[]setup{app(1, constraint("node.hostname==m2"))}, `^continues\n.*2 of 3 managers keep.*unaffected \[app`},
+		"replicas":       {[]setup{app(2)}, `^continues.*app continues: keeps 1 task; restarts 1 task on m3\n`},
+		"one task":       {[]setup{app(1)}, `^recovers\napp recovers: restarts 1 task on m2\n`},
+		"constraint":     {[]setup{app(1, here)}, `^waits\napp waits: .*constraints`},
+		"reservation":    {[]setup{app(3, reserve(3e9))}, `app continues: keeps 2 tasks; lacks 1 task: .*insufficient`},
+		"host port":      {[]setup{app(3, publish(80, swarm.PortConfigPublishModeHost))}, `lacks 1 task: .*port`},
+		"no restart":     {[]setup{app(1, noRestart)}, `app waits: its restart policy`},
+		"global":         {[]setup{app(0, global)}, `app continues: keeps 2 tasks\n`},
+		"global on one":  {[]setup{app(0, global, here)}, `app waits: it runs on no other node`},
+		"running job":    {[]setup{app(0, job)}, `app recovers`},
+		"cron":           {[]setup{app(0, job, nightly)}, `unaffected \[app`},
+		"pinned cron":    {[]setup{app(0, job, nightly, here)}, `app waits: its next run cannot start: no other node suits`},
+		"cron's image":   {[]setup{app(0, job, nightly), image(Image{Nodes: []string{"m1"}})}, `next run .* image`},
+		"no quorum":      {[]setup{app(2), down("m3")}, `^waits\n waits: 1 of 3 .*app continues: keeps 1 task; lacks 1 task: nothing is replaced`},
+		"already down":   {[]setup{app(1, constraint("node.hostname==m3")), down("m3")}, `app has no running task now.*unaffected \[\]`},
+		"autolock":       {[]setup{autolock}, `skep swarm unlock`},
+		"local volume":   {[]setup{app(1, mounts(mount.TypeVolume, "d"))}, `app recovers: .*without the data in d\n.*local volume d loses all`},
+		"folder":         {[]setup{app(1, mounts(mount.TypeBind, "/srv/d"))}, `if /srv/d exists there.*folder /srv/d loses all`},
+		"only image":     {[]setup{app(1), image(Image{Nodes: []string{"m1"}})}, `app waits: no other node has its image.*image \S+ loses all`},
+		"pulled image":   {[]setup{app(1), image(Image{Nodes: []string{"m1"}, InRegistry: true})}, `app recovers: .*if the registry`},
+		"copied image":   {[]setup{app(1), image(Image{Nodes: []string{"m1", "m3"}})}, `app recovers: restarts 1 task on m2\n`},
+		"bare volume":    {[]setup{database(object.Volume{})}, `app waits: volume pg has no copy.*volume pg loses all`},
+		"vacant volume":  {[]setup{database(object.Volume{Vacant: ago(time.Minute)})}, `app recovers.*quorum\nunaffected`},
+		"backup":         {[]setup{database(object.Volume{Backup: object.BackupStatus{Last: backup}})}, `since its backup, 9 hours ago`},
+		"damaged backup": {[]setup{database(object.Volume{Backup: object.BackupStatus{Last: backup, Damage: "a pack"}})}, `pg loses all`},
+		"copy":           {[]setup{database(object.Volume{Copies: copies})}, `app waits: .*promote pg.*since its copy, 40 seconds ago`},
+		"copy is down":   {[]setup{database(object.Volume{Copies: copies}), down("m3")}, `pg loses all`},
+		"failover":       {[]setup{database(ready)}, `app recovers: restarts 1 task on m3; volume pg fails over.*40 seconds ago`},
+		"old standby":    {[]setup{database(behind)}, `app waits: volume pg cannot fail over: the copy is too old`},
+		"unfit standby":  {[]setup{database(ready, here)}, `app waits: volume pg cannot fail over: m3 is refused`},
+		"nobody decides": {[]setup{database(ready), down("m2")}, `app waits: nothing is replaced`},
+		"address":        {[]setup{address("m1", "m3")}, `50 recovers: it moves to m3`},
+		"lone address":   {[]setup{address("m1")}, `50 waits: no other node`},
+		"stuck address":  {[]setup{address("m1", "m3"), down("m2")}, `50 waits: it cannot move`},
+		"hidden worker":  {[]setup{hidden("m2", "m3"), app(1, constraint("node.role==worker"))}, `w1 waits: it reaches no other manager\napp waits`},
+		"half hidden":    {[]setup{hidden("m3")}, `w1 waits: it is cut off if m3 becomes`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSwarm(t, "m1", "m2", "m3")
+			for _, do := range tt.with {
+				do(s)
+			}
+			before := storetest.Digest(s.Snapshot())
+			if got := s.forecast(s.Snapshot(), "m1"); !regexp.MustCompile("(?s)" + tt.want).MatchString(got) {
+				t.Errorf("got\n%s\nwant %s", got, tt.want)
+			}
+			if storetest.Digest(s.Snapshot()) != before {
+				t.Error("the state has changed")
+			}
+		})
+	}
+}
+
+func TestIfLost_RunsBesideChangesOfTheStore(t *testing.T) {
+	s := newSwarm(t, "m1", "w1", "w2")
+	s.service("app", 90)
+	state := s.Snapshot()
+	want := s.forecast(state, "w1")
+	var asking sync.WaitGroup
+	for range 4 {
+		asking.Go(func() {
+			if got := s.forecast(state, "w1"); got != want {
+				t.Errorf("got\n%s\nwant\n%s", got, want)
+			}
+		})
+	}
+	s.service("other", 90)
+	asking.Wait()
+	if got := s.Snapshot().Tasks.Len(); got != 180 {
+		t.Errorf("the store has %d tasks", got)
+	}
+}
+
+func TestCrowded_NamesOnlyReplicasThatCouldLongHaveBeenSpread(t *testing.T) {
+	s := newSwarm(t, "m1")
+	s.service("app", 2)
+	s.service("single", 1)
+	s.service("pinned", 2, constraint("node.role==manager"))
+	s.service("data", 2, mounts(mount.TypeVolume, "d"))
+	expect := func(after time.Duration, want string) {
+		t.Helper()
+		s.now = s.now.Add(after)
+		var got []string
+		for id, node := range rebalancer.Crowded(s.Snapshot(), s.now) {
+			svc, _ := s.Snapshot().Services.Get(id)
+			got = append(got, svc.Spec.Name, node)
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("got %q; want %q", got, want)
+		}
+	}
+	expect(time.Hour, "")
+	s.join("w1")
+	s.service("spread", 2)
+	expect(10*time.Minute, "")
+	expect(10*time.Minute, "app m1")
+	s.down("w1")
+	expect(time.Hour, "")
+}

@@ -1,0 +1,51 @@
+package volumes
+
+import (
+	"cmp"
+	"time"
+
+	"skep/store"
+	"skep/store/object"
+	rules "skep/store/volumes"
+)
+
+// Foresee returns the changes that the loop would make by itself for a node that s shows as just gone down, if all
+// other nodes did what they are asked. held says why volumes that are to fail over would not, by their IDs.
+//
+// It asks no node. What the leader has learnt of leases, images and the age of copies is in the records.
+func Foresee(s *store.Snapshot, lost string, now time.Time) (tx *store.Tx, held map[string]string) {
+	r := newRound(s, newDisks(), now)
+	held = map[string]string{}
+	var failing []*object.Volume
+	for _, v := range r.drafts {
+		if v.Home != lost {
+			continue
+		}
+		if !r.usage.Protection(v).Failover {
+			r.leaveVacant(v)
+		} else if held[v.ID] = r.guardian.foreseenObstacle(r.guardian.housed(v)); held[v.ID] == "" {
+			failing = append(failing, v)
+		}
+	}
+	for _, v := range failing { // only now, because each was judged with its group and its neighbours
+		rules.Rehome(v, v.Lease.Standby, object.OriginCopy)
+	}
+	tx = store.Begin(s)
+	for _, v := range r.drafts {
+		if old, _ := s.Volumes.Get(v.ID); old.Home != v.Home {
+			v.Origin = "" // the new home confirms it
+			tx.Update(v)
+		}
+	}
+	return tx, held
+}
+
+// foreseenObstacle returns why a group whose home is down would not fail over once its lease has lapsed, or "".
+func (g *guardian) foreseenObstacle(group []*object.Volume) string {
+	for _, v := range group {
+		if v.NoFailover != "" || v.Lease == nil || !v.Lease.Held {
+			return cmp.Or(v.NoFailover, "its lease has not begun yet")
+		}
+	}
+	return cmp.Or(g.cannotFailOver(group), g.cannotTakeOver(group, group[0].Lease.Standby))
+}
