@@ -58,7 +58,7 @@ func pullPlug(w *walk, args []string) error {
 	}
 	home := w.home(args[0])
 	fault, _ := stepNamed(args[1])
-	return errors.Join(fault.do(w, []string{home}), w.awaitFailover(volumeOf(args[0]), home))
+	return errors.Join(fault.do(w, []string{home}), w.awaitFailover(volumeOf(args[0]), home), w.checkForecast())
 }
 
 func mayKillDisk(w *walk, args []string) bool {
@@ -117,7 +117,7 @@ func failOverLate(w *walk, args []string) error {
 	}
 	w.findDesk()
 	w.run(w.desk, "volume", "update", volume, "--rm", "failover_after")
-	return nil
+	return w.checkForecast()
 }
 
 func (w *walk) awaitFailover(volume, home string) error {

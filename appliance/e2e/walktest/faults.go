@@ -26,6 +26,7 @@ func (w *walk) harm(name string) *machine {
 }
 
 func (w *walk) powerOff(name string) {
+	w.forecast = w.askForecast(name)
 	w.harm(name).off = true
 	w.machines[name].broken = false // its disk is writable again after the boot
 	w.noteAbsence(name)
@@ -33,6 +34,7 @@ func (w *walk) powerOff(name string) {
 }
 
 func (w *walk) start(name string) {
+	w.forecast = nil
 	w.machines[name].off = false
 	w.machines[name].killed = false
 	w.world.Start(name)

@@ -43,6 +43,7 @@ type oracle struct {
 func oracles() []oracle {
 	return []oracle{
 		{at: afterStep, check: checkKept},
+		{at: atLook, check: func(w *walk, _ string) error { return w.checkForecast() }},
 		{at: atLook, check: checkServed},
 		{at: atLook, check: checkMoved},
 		{at: afterStep, check: checkOwnAnswers, ofSites: true},

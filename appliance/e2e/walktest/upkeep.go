@@ -79,6 +79,9 @@ func bury(w *walk, args []string) error {
 		return nil //nolint:nilerr // the volume has moved, or a new swarm has deployed it with other options
 	}
 	w.powerOff(home)
+	if err := w.checkForecast(); err != nil {
+		return err
+	}
 	since, tried := w.ledger.mark(), time.Time{}
 	return w.await(2*patience, func() error {
 		if w.writesElsewhere(volume, home, since) {

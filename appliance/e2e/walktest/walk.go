@@ -83,6 +83,8 @@ type walk struct {
 	upgrading bool
 	// checked counts the volumes that were made to check a backup or a clone.
 	checked int
+	// forecast is that of the last power cut, until something else happens. It may be nil.
+	forecast *forecast
 	// broken is the first fault in the writers' reports.
 	broken error
 	// done has the steps that were taken, and journal the commands and their output.
@@ -180,7 +182,7 @@ func (w *walk) all() error {
 		left -= length
 	}
 	if w.Steps > 0 {
-		return nil
+		return w.tryForecast(rand.New(rand.NewPCG(w.Seed, math.MaxUint64-1)))
 	}
 	return w.take(Line{Step: "mend"})
 }
@@ -219,6 +221,9 @@ func (w *walk) wander(rng *rand.Rand, limit int) (int, error) {
 		err := errSkip
 		for errors.Is(err, errSkip) { // look is in every bag, and always applies
 			err = w.take(bag[own.IntN(len(bag))].draw(own, w.names))
+		}
+		if err == nil && w.forecast != nil && own.IntN(2) == 0 { // the other half meet the next step at once
+			err = w.take(Line{Step: "look"})
 		}
 		if err != nil {
 			return 0, err
@@ -261,7 +266,11 @@ func (w *walk) take(l Line) error {
 	if !slices.Equal(args, l.Args) {
 		l.Comment = strings.Join(args, " ")
 	}
-	w.episode.calm = w.episode.calm && slices.ContainsFunc(siteSteps(), func(o step) bool { return o.name == s.name })
+	ofSites := slices.ContainsFunc(siteSteps(), func(o step) bool { return o.name == s.name })
+	w.episode.calm = w.episode.calm && ofSites
+	if !ofSites && !slices.Contains([]string{"look", "foreseen", "mend", "image"}, s.name) {
+		w.forecast = nil
+	}
 	w.done = append(w.done, l)
 	w.note("== %d: %v", len(w.done), l)
 	if err := s.do(w, args); err != nil {

@@ -47,3 +47,7 @@ func (h hostFacts) Info(context.Context) (system.Info, error) {
 func (hostFacts) Version(context.Context) (system.VersionResponse, error) {
 	return system.VersionResponse{Version: "simulated", Os: "linux"}, nil
 }
+
+func (noImages) HoldersOf(string) (nodes []string, inRegistry bool) { return nil, false }
+
+func (noImages) Complete() bool { return true }

@@ -19,11 +19,13 @@ import (
 	"skep/admin/engine"
 	"skep/admin/engine/eventlog"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
 	"skep/admin/mounts"
 	"skep/admin/problems"
 	"skep/appliance/hostos"
 	"skep/appliance/imagehost"
+	"skep/appliance/nodeapi"
 	"skep/appliance/status"
 	"skep/appliance/volumehost"
 	"skep/appliance/wire/volumerpc"
@@ -89,6 +91,10 @@ func (m *machine) boot() {
 	if m.w.images != nil {
 		m.w.images.plugInto(&config)
 	}
+	config.MachineRoutes = nodeapi.Forecasts{
+		State: &swarmstate.State{Swarm: config.Swarm, Logger: p.logger}, Leading: func() error { return nil }, Index: noImages{},
+		Reports: func(context.Context) problems.Reports { return problems.Reports{} },
+	}.Routes()
 	api, err := engine.New(config)
 	must(t, err)
 	p.api = api
