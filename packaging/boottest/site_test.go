@@ -34,6 +34,8 @@ type siteReader struct {
 	// here turns the page's addresses into those of the test.
 	here *strings.Replacer
 	curl string
+	// repoint moves the site's name from the first machine to the floating address.
+	repoint func()
 
 	mu      sync.Mutex
 	notices string
@@ -46,8 +48,9 @@ var siteMachines = map[string]string{"mgr1": "10.77.0.21", "mgr2": "10.77.0.22",
 func TestImage_LeadsToAFirstSite(t *testing.T) {
 	needsVM(t)
 	r := newSiteReader(t)
-	r.formSwarm()
+	r.setUp()
 	r.deploy()
+	r.grow()
 	r.update()
 	r.pullPlug()
 	if len(r.Left()) > 0 {
@@ -67,17 +70,21 @@ func newSiteReader(t *testing.T) *siteReader {
 	floating, stack := netip.MustParseAddr("10.77.0.50"), r.File("compose.yaml")
 	site := r.Find(stack, `skep.http.host: ([\w.]+)`)
 	pebble := pebbletest.Start(t, pebbletest.Config{Address: r.laptop.Addr, Within: r.laptop.DoInNetwork})
-	pebble.SetAddresses(t, site, floating)
+	pebble.SetAddresses(t, site, netip.MustParseAddr(siteMachines["mgr1"]))
 	r.CreateBucket("offsite.env")
-	r.Save("compose.yaml", strings.Replace(stack, "failover: auto, ", "", 1)) // the released image gets it after its update
+	r.Save("compose.yaml", stack)
 	r.Save("roots.pem", string(pebble.Root(t)))
 	r.Save("pebble.pem", string(pebble.ServerRoot))
 	phone := r.Listen("8090")
 	go func() {
 		_ = (&http.Server{Handler: http.HandlerFunc(r.notice), ReadHeaderTimeout: time.Minute}).Serve(phone)
 	}()
-	curl := fmt.Sprintf("curl -qsS --noproxy '*' --cacert roots.pem --resolve %s:443:%s ", site, floating)
+	curl := fmt.Sprintf("curl -qsS --noproxy '*' --cacert roots.pem --resolve %s:443:%s ", site, siteMachines["mgr1"])
 	r.curl = curl + "https://" + site + "/"
+	r.repoint = func() {
+		pebble.SetAddresses(t, site, floating)
+		r.curl = strings.Replace(r.curl, siteMachines["mgr1"], floating.String(), 1)
+	}
 	r.here = strings.NewReplacer(
 		"192.168.1.50", floating.String(),
 		"https://ntfy.sh/", "--format ntfy http://"+phone.Addr().String()+"/",
@@ -153,11 +160,16 @@ func (r *siteReader) visit() int {
 	return n
 }
 
-func (r *siteReader) formSwarm() {
+func (r *siteReader) setUp() {
 	for name, m := range r.machines {
 		m.until("inactive", r.on(name, "skep info --format {{.Swarm.LocalNodeState}}"))
 	}
 	r.next("swarm init", "is now a manager")
+	r.next("http enable", "")
+	r.next("notify add", "")
+}
+
+func (r *siteReader) grow() {
 	join := r.Find(r.until("SWMTKN", r.Take("join-token manager")), `(skep swarm join .*)`)
 	for _, name := range []string{"mgr2", "mgr3"} {
 		r.Take("swarm join --token")
@@ -166,8 +178,11 @@ func (r *siteReader) formSwarm() {
 		r.until(name+" +Ready +Active +Reachable", "skep node ls")
 	}
 	r.next("address add", "")
-	r.next("http enable", "")
-	r.next("notify add", "")
+	r.repoint()
+	r.Save("compose.yaml", strings.Replace(r.Edited("compose.yaml", "driver_opts"), "failover: auto, ", "", 1)) // the released image gets it after its update
+	r.next("stack deploy", "")
+	r.next("service rebalance", "")
+	r.machines[r.asked].well(r.on(r.asked, "skep status"))
 }
 
 func (r *siteReader) deploy() {
@@ -209,6 +224,7 @@ func (r *siteReader) pullPlug() {
 	before := r.visit()
 	r.awaitCopy()
 	home := r.Find(r.until("ready to fail over", "skep volume ls"), `shop_pg +(mgr\d)`)
+	r.next("status --if-lost", "If mgr1 is lost")
 	r.machines[home].cutPower()
 	delete(r.machines, home)
 	for name := range r.machines {

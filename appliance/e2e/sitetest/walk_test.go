@@ -47,7 +47,7 @@ func TestWalk_TypesTheGuide(t *testing.T) {
 	}
 	w.prepare()
 	w.read("install.md", func() { w.Find(w.next("status"), `(mgr1)`) })
-	w.read("first-site.md", w.formSwarm, w.deploy, w.pullPlug)
+	w.read("first-site.md", w.deploy, w.grow, w.pullPlug)
 	w.read("deploy.md", w.connectLaptop, w.release)
 	w.read("ci.md", w.deployFromCI)
 	w.read("volumes.md", w.moveDatabase, w.maintain, w.replaceMachine, w.restoreSwarm, w.checkWithRestic)
@@ -70,18 +70,11 @@ func (w *walk) prepare() {
 	stack := w.File("compose.yaml")
 	w.stack = stack
 	w.site = w.Find(stack, `skep.http.host: ([\w.]+)`)
-	w.pebble.SetAddresses(w.tb, w.site, w.floating)
 	w.CreateBucket("offsite.env")
 	w.Save("compose.yaml", stack)
 	w.Save("roots.pem", string(w.pebble.Root(w.tb)))
 	phone := w.Listen("8090")
 	go func() { _ = http.Serve(phone, http.HandlerFunc(w.notice)) }()
-	w.here = strings.NewReplacer(
-		"192.168.1.50", w.floating.String(),
-		"https://ntfy.sh/", "--format ntfy http://"+phone.Addr().String()+"/",
-		"http enable", "http enable "+w.authority(),
-		"curl ", fmt.Sprintf("curl -q --noproxy '*' --cacert roots.pem --resolve %s:443:%s ", w.site, w.floating),
-	)
 	application := w.Find(stack, `image: (\S+):1\n`)
 	w.images = []string{
 		pagetest.PostgresArchive(w.tb, w.Find(stack, `image: (postgres\S+)`), ""),
@@ -89,8 +82,13 @@ func (w *walk) prepare() {
 		pagetest.PostgresArchive(w.tb, application+":2", strings.Replace(pagetest.Counter, "visit %s", "new visit %s", 1)),
 	}
 	w.manager = w.machine("mgr1")
-	w.machine("mgr2")
-	w.machine("mgr3")
+	w.pebble.SetAddresses(w.tb, w.site, w.manager.Addr)
+	w.here = strings.NewReplacer(
+		"192.168.1.50", w.floating.String(),
+		"https://ntfy.sh/", "--format ntfy http://"+phone.Addr().String()+"/",
+		"http enable", "http enable "+w.authority(),
+		"curl ", fmt.Sprintf("curl -q --noproxy '*' --cacert roots.pem --resolve %s:443:%s ", w.site, w.manager.Addr),
+	)
 }
 
 // machine starts a node that is in no swarm.
@@ -129,26 +127,36 @@ func (w *walk) next(part string) string {
 	return w.Shell(w.manager, w.here.Replace(w.Take(part)))
 }
 
-func (w *walk) formSwarm() {
+// deploy brings the site up on one server, of which status has nothing to say.
+func (w *walk) deploy() {
 	w.next("swarm init")
-	join := w.Find(w.next("join-token manager"), `(skep swarm join .*)`)
-	for _, name := range []string{"mgr2", "mgr3"} {
-		w.Take("swarm join --token")
-		w.Shell(w.node(name), join)
-	}
-	w.next("address add")
 	w.next("http enable")
 	w.next("notify add")
-}
-
-func (w *walk) deploy() {
 	w.next("secret create offsite")
 	w.next("secret create db_password")
 	w.next("stack deploy")
-	w.awaitPage(w.floating, "https://"+w.site+"/", `visit \d`)
+	w.awaitPage(w.manager.Addr, "https://"+w.site+"/", `visit \d`)
 	w.Find(w.next("http ls"), `(shop_web:8080 +2 .* auto, valid until)`)
 	w.Find(w.next("curl"), `(visit \d)`)
+	w.manager.AwaitWell(w.tb)
 	w.skep("volume backup shop_pg") // as the schedule does at night
+	w.Find(w.Shell(w.manager, "skep status --check && skep status --if-lost"), `(volume shop_pg: the changes since its backup)`)
+}
+
+func (w *walk) grow() {
+	join := w.Find(w.next("join-token manager"), `(skep swarm join .*)`)
+	for _, name := range []string{"mgr2", "mgr3"} {
+		w.Take("swarm join --token")
+		w.Shell(w.machine(name), join)
+	}
+	w.next("address add")
+	w.pebble.SetAddresses(w.tb, w.site, w.floating)
+	w.stack = w.Edited("compose.yaml", "driver_opts")
+	w.Save("compose.yaml", w.stack)
+	w.keepsVisits(func() {
+		w.next("stack deploy")
+		w.Find(w.next("service rebalance"), `(moved 1 task)`)
+	})
 	w.manager.AwaitWell(w.tb)
 }
 
@@ -196,6 +204,8 @@ func (w *walk) loseHome() (home *nodetest.Node) {
 }
 
 func (w *walk) pullPlug() {
+	w.awaitCopy()
+	w.Find(w.next("status --if-lost"), `(?s)(recovers by itself.*volume shop_pg fails over.*shop_web: keeps 1 task)`)
 	home := w.loseHome()
 	w.awaitNotice("volume shop_pg has failed over from " + home.Name)
 	w.switchOn(home)
