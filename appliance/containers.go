@@ -101,7 +101,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 	}
 	n.host.OnNewDevices(func() { describeAgain(n) })
 	n.volumeHost = &volumehost.Host{
-		Volumes: n.volumes, Containers: n.containers, Tasks: n.tasks, Pull: imageFetcher(n),
+		Volumes: n.volumes, Containers: n.containers, Tasks: n.tasks, Pull: imageFetcher(n), Room: n.room,
 		Leases: leasesOf(n), NeedsKeeper: n.network.Keeper.MayBeNeeded,
 		Fence:  func(ctx context.Context, volume string) error { return containers.Fence(ctx, n.containers, volume) },
 		Logger: n.logger.With("part", "volumes"),
@@ -113,7 +113,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 
 func (n *node) openBuilder(ctx context.Context) error {
 	n.builder = builder.Open(ctx, builder.Config{
-		Dir: n.dir.Join("build"), Images: n.images, Puller: n.transfers, Containers: n.containers,
+		Dir: n.dir.Join("build"), Images: n.images, Puller: n.transfers, Containers: n.containers, Room: n.room,
 		Logger: n.logger.With("part", "build"),
 	})
 	return nil

@@ -6,7 +6,6 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
-	"golang.org/x/sys/unix"
 
 	"skep/admin/engine/skepapi"
 	"skep/appliance/imagehost"
@@ -23,12 +22,13 @@ func (n *node) openImages(context.Context) (err error) {
 	hosts, _ := apply.RegistryHosts(n.cfg.Registries)
 	policy, _ := apply.TrustPolicy(n.cfg.Images.Trust)
 	n.imageIndex = n.newImageIndex()
-	n.releases = imagehost.Releases{Swarm: n.membership, InSwarm: n.inSwarm, Release: n.imageIndex.Release}
+	n.releases = imagehost.Releases{Swarm: n.membership, InSwarm: n.inSwarm, Index: n.imageIndex}
 	n.images, err = images.Open(images.Config{
 		Dir:     n.dir.Join("images"),
 		Hello:   func() string { return "/proc/self/exe" }, // also when its path holds a newer one
 		InUse:   n.usersOf,
 		Needed:  n.releases.Needed,
+		Room:    n.room,
 		Publish: n.journal.Publish,
 		Logger:  n.logger.With("part", "images"),
 	})
@@ -75,24 +75,6 @@ func (n *node) newImageIndex() *imagehost.Index {
 		Nodes:   n.membership.Expected,
 		Logger:  n.logger.With("part", "images"),
 	})
-}
-
-// collectImages removes unused images when the disk fills up, until ctx ends.
-func (n *node) collectImages(ctx context.Context) error {
-	c := &n.oldImages
-	c.Store = n.images
-	c.Disk = n.imageDisk
-	c.Ask = n.releases.Ask
-	c.Logger = n.logger.With("part", "images")
-	return c.Run(ctx)
-}
-
-func (n *node) imageDisk() imagehost.Disk {
-	var fs unix.Statfs_t
-	if n.file.Config().Images.Keep || unix.Statfs(n.dir.Join("images"), &fs) != nil {
-		return imagehost.Disk{}
-	}
-	return imagehost.Disk{Used: (fs.Blocks - fs.Bfree) * uint64(fs.Bsize), Available: fs.Bavail * uint64(fs.Bsize)}
 }
 
 // checkTrust returns this node's decision about an image.

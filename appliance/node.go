@@ -38,6 +38,7 @@ import (
 	"skep/exec/images"
 	"skep/exec/images/transfer"
 	"skep/exec/logs"
+	"skep/exec/room"
 	"skep/exec/tasks"
 	"skep/exec/volumes"
 	"skep/net/gossip"
@@ -103,9 +104,10 @@ type node struct {
 	files  status.LastKnown[problems.Machine]
 	clocks status.ClockOffsets
 	pulls  status.PullFailures
-	// oldImages removes unused images from a disk that fills up.
-	oldImages imagehost.Collector
-	releases  imagehost.Releases
+	// room deletes spare data from a disk that fills up, and growth foresees when that will not be enough.
+	room     *room.Owner
+	growth   status.Growth
+	releases imagehost.Releases
 	// reporter sends the node's problems to the leader, through reports.
 	reporter    *status.Reporter
 	reports     *status.Exchange
@@ -123,6 +125,7 @@ type node struct {
 func newNode(cfg *config.Config, logs io.Writer) *node {
 	n := &node{cfg: cfg, level: levelOf(cfg), journal: eventlog.NewJournal(), recorder: exporter.NewRecorder(), fatal: make(chan error, 1)}
 	n.logger = newLogger(cfg, n.level, logs)
+	n.room = room.NewOwner(n.logger.With("part", "room"))
 	n.flaws = nodefile.Flaws{Unused: func() string { return n.file.Problem() }, Logger: n.logger}
 	n.front = front{Config: &cfg.Admin, Flaws: &n.flaws, Logger: n.logger.With("part", "admin")}
 	n.front.tcp.opened = make(chan net.Listener, 1)
@@ -209,6 +212,7 @@ func (n *node) openRuntime(ctx context.Context) error {
 		{"images", n.openImages},
 		{"containers", n.openContainers},
 		{"builder", n.openBuilder},
+		{"room", n.openRoom},
 	})
 }
 
@@ -269,7 +273,8 @@ func (n *node) parts() []part {
 		{"swarm", func(ctx context.Context) error { return n.membership.Run(ctx, n.membershipParts()) }},
 		{"gossip", n.gossip.Run},
 		{"preload", n.preload},
-		{"old images", n.collectImages},
+		{"room", n.room.Run},
+		{"growth", n.growth.Run},
 		{"clocks", func(ctx context.Context) error { return n.clocks.Run(ctx, n.membership) }},
 		{"reports", n.reporter.Run},
 		{"users", n.access.Run},

@@ -49,7 +49,6 @@ func TestOldImages_GoFromADiskThatFillsUp(t *testing.T) {
 	if err := os.WriteFile(n.Path("data", "fill"), make([]byte, int64(fs.Bavail-fs.Blocks/10)*fs.Bsize), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	docker.Run("tag", "busybox", "changed") // the node looks at its disk at once
 	tags := func() string { return docker.Run("images", "--format", "{{.Tag}}", repo) }
 	eventually(t, "the old image is removed", func() bool { return !strings.Contains(tags(), "old") })
 	if left := tags(); !strings.Contains(left, "named") || !strings.Contains(left, "built") {

@@ -31,6 +31,7 @@ func (n *node) featureRoutes() []api.Route {
 	return slices.Concat(
 		n.machineRoutes(),
 		addressRoutes(n),
+		diskSurvey(n).Routes(),
 		migrateRoutes(n),
 		forecasts(n).Routes(),
 		nodeapi.RebalanceRoutes(n.membership, n.logger),
@@ -53,7 +54,7 @@ func forecasts(n *node) nodeapi.Forecasts {
 
 // machineRoutes returns the routes about this node that it also serves while it is locked.
 func (n *node) machineRoutes() []api.Route {
-	return append(append(n.file.Routes(), hostos.Routes()...), []api.Route{
+	return append(append(n.file.Routes(), hostos.Routes(func() { n.room.Waive(n.dir.Join("images")) })...), []api.Route{
 		{Pattern: "GET /skep/os/disks", Role: admin.Viewer, Handle: func(w http.ResponseWriter, _ *http.Request) error {
 			return api.Reply(w, nodeapi.Disks(hostos.Findings().Disk))
 		}},

@@ -138,6 +138,7 @@ func (n *node) controlRoutes() []control.Route {
 		{For: nodes, Pattern: imagehost.SharePattern, Handler: relay},
 		{For: nodes, Pattern: "POST /lookup", Handler: control.Handle(lookup)},
 		n.releases.Route(),
+		n.releases.NeedsRoute(),
 		n.volumeUse.Route(),
 		lastCopiesRoute(n),
 		status.RouteClock(),

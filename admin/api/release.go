@@ -101,6 +101,8 @@ type Release struct {
 	Warnings []string `json:",omitempty"`
 	Withheld []string `json:",omitempty"`
 	Commit   string   `json:",omitempty"`
+	// Lost says why a rollback cannot return to the release. It is set only if the request has the parameter images.
+	Lost string `json:",omitempty"`
 	// Recorded is set if the services were changed through Docker's API.
 	Recorded      bool `json:",omitzero"`
 	Atomic, Begun bool

@@ -73,6 +73,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	refuseHiddenTokens(root, docker)
 	explainUnlock(root, docker)
 	obeyNoResolve(root, docker)
+	addWholeDisk(root, docker)
 	keepContextKeys(root, docker)
 	warnOfTakenPorts(root, docker)
 	addWireGuardFlags(root, docker)

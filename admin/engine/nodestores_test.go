@@ -157,7 +157,10 @@ func (s *imageStore) Prune(ctx context.Context, _ bool, keep func(image.Summary)
 	return image.PruneReport{ImagesDeleted: []image.DeleteResponse{{Deleted: "x"}}, SpaceReclaimed: 1000}, err
 }
 
-func (s *imageStore) DiskUsage(context.Context) (int64, error) { return 2000, nil }
+func (s *imageStore) DiskUsage(ctx context.Context) (image.DiskUsage, error) {
+	list, err := s.List(ctx)
+	return image.DiskUsage{Items: list, TotalSize: 2000, Reclaimable: 1000}, err
+}
 
 // volumeStore holds volumes in memory.
 type volumeStore struct{ all []volume.Volume }

@@ -31,6 +31,9 @@ type Disk struct {
 	// node does not write there, or if an earlier disk in the list shares the same space.
 	Free, Size       uint64
 	FreeFiles, Files uint64
+	// FullIn is set if the disk will soon be full, although the node deletes what it can. Growth is then the bytes a day.
+	FullIn time.Duration
+	Growth uint64
 	// Errors counts the errors that the file system has recorded since it was last checked.
 	Errors uint64
 	// FirstError is when it recorded the first of those; zero if that is not known.
@@ -109,9 +112,6 @@ func diskRoom(f Facts, d Disk) []Problem {
 		return nil
 	}
 	hint := "skep system df --verbose  # shows what takes the room"
-	if d.Main {
-		hint += "; skep image prune removes only images without a name"
-	}
 	var effects []string
 	if d.Raft && f.Info.ControlAvailable {
 		effects = append(effects, "new services are refused")
@@ -134,6 +134,11 @@ func diskRoom(f Facts, d Disk) []Problem {
 		return []Problem{New(DiskFull, "", d.Path, fmt.Sprintf("room for %d more files", d.FreeFiles)).WithHint(hint)}
 	case d.Free < 2*reserve:
 		return []Problem{New(DiskNearlyFull, "", d.Path, size(d.Free), size(d.Size)).WithHint(hint)}
+	case d.FullIn > 0:
+		// The figures are details, so that the problem stays the same while they change.
+		days := max(d.FullIn.Round(24*time.Hour)/(24*time.Hour), 1)
+		return []Problem{New(DiskFilling, "", d.Path).WithHint(hint).
+			WithDetails(fmt.Sprintf("it gains %s a day and has %s left; days until it is full, after Skep has deleted what it can: %d", size(d.Growth), size(d.Free), days))}
 	}
 	return nil
 }

@@ -46,6 +46,7 @@ const (
 	DiskErrors           Kind = "disk-errors"
 	DiskFull             Kind = "disk-full"
 	DiskNearlyFull       Kind = "disk-nearly-full"
+	DiskFilling          Kind = "disk-filling"
 	DiskSlow             Kind = "disk-slow"
 	ImagesNotRemoved     Kind = "images-not-removed"
 	OutOfMemory          Kind = "out-of-memory"

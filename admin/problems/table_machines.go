@@ -190,6 +190,11 @@ var machineGroups = []group{
 			Meaning:  "Such a disk will soon be full.",
 		},
 		{
+			Kind: DiskFilling, Severity: Warning, Subject: OfNode,
+			Sentence: "the disk is filling up: %s will be full within about two weeks",
+			Meaning:  "At [its present rate](disk.md#warnings), a disk will be full although Skep deletes what it can.",
+		},
+		{
 			Kind: DiskSlow, Severity: Warning, Subject: OfNode,
 			Sentence: "the disk is slow: a write to the Raft log takes %s, which delays changes and elections",
 			Meaning:  "Writes to the Raft log are slow.",

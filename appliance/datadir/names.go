@@ -20,7 +20,7 @@ const (
 // The Debian package's purge (packaging/host/postremove) has the same list.
 func ownNames() []string {
 	return []string{
-		"access", "access-log", "admin-users", "audit", "audit-locked", "bin", "build", "containers", "front", "front.key", "images", "kek", "keystore",
+		"access", "access-log", "admin-users", "audit", "audit-locked", "bin", "build", "containers", "front", "front.key", "growth", "images", "kek", "keystore",
 		"lock", "locked", "migrate", "network", "networks", "node-file", "os", "problems", "raft", "revoked", "run", "task-logs", "tasks",
 	}
 }

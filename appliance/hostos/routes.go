@@ -20,8 +20,16 @@ import (
 // keyFetched is a file that exists once the recovery key was shown.
 const keyFetched = osimage.LogDir + "/recovery-key-fetched"
 
-// Routes returns the routes for the key of an encrypted data partition, and for the reserve.
-func Routes() []api.Route {
+// Routes returns the routes for the key of an encrypted data partition, and for the reserve. waive lets the next pull
+// use what is left of a full disk.
+func Routes(waive func()) []api.Route {
+	releaseReserve := func(http.ResponseWriter, *http.Request) error {
+		waive()
+		if !upgrade.OnImage() {
+			return nil
+		}
+		return debugRoom.Release()
+	}
 	return []api.Route{
 		{Pattern: "GET /skep/os/unlock", Role: admin.Viewer, Callers: api.ClientCallers, Handle: func(w http.ResponseWriter, _ *http.Request) error {
 			f := Findings()
@@ -69,11 +77,4 @@ func KeepReserve(ctx context.Context) error {
 		return nil
 	}
 	return debugRoom.Run(ctx)
-}
-
-func releaseReserve(http.ResponseWriter, *http.Request) error {
-	if !upgrade.OnImage() {
-		return nil
-	}
-	return debugRoom.Release()
 }

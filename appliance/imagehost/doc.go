@@ -39,9 +39,7 @@
 //
 // # Removing unused images
 //
-// When more than 80 % of the disk is used, the node removes the least recently used images until 70 % is reached. It
-// keeps the images of containers, preloaded ones, those used in the last two minutes, and those that a service names
-// or would name after a rollback. An image that did not come from a registry is removed only if the leader knows
-// another copy. Nothing is removed without an answer from the leader, or if the disk is full of other things: the
-// unused images must take at least 1 % of it.
+// The files gc*.go offer images to package room, which decides when they go. The node knows where an image came from
+// and which containers have it, and the leader knows which services and releases name it, and who else has it. Nothing
+// is removed without an answer from the leader.
 package imagehost

@@ -7,9 +7,15 @@ import (
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/opencontainers/go-digest"
+
+	"skep/admin/engine/swarmstate"
+	"skep/admin/release"
+	"skep/exec/images"
+	"skep/store"
+	"skep/store/object"
 )
 
-// GCRequest asks the leader whether a node may remove an image. Its fields are those of images.Unused.
+// GCRequest describes an image that a node would remove. Its fields are those of [images.Unused].
 type GCRequest struct {
 	ID                 digest.Digest
 	Targets, Manifests []digest.Digest
@@ -17,16 +23,91 @@ type GCRequest struct {
 	Pulled             bool
 }
 
+func requestOf(u images.Unused) GCRequest {
+	return GCRequest{ID: u.ID, Targets: u.Targets, Manifests: u.Manifests, Tags: u.Tags, Pulled: u.Pulled}
+}
+
+// NeedsRequest asks the leader for a [Verdict] on each image.
+type NeedsRequest struct {
+	Images []GCRequest
+	// Removes is set if the node acts on the answer. Its copies then no longer count for other nodes.
+	Removes bool
+}
+
+func askAbout(removes bool, unused ...images.Unused) *NeedsRequest {
+	req := &NeedsRequest{Removes: removes}
+	for _, u := range unused {
+		req.Images = append(req.Images, requestOf(u))
+	}
+	return req
+}
+
+// Need says how much the swarm needs an image.
+type Need int
+
+// The values are sent between nodes.
+const (
+	NotNeeded Need = iota
+	ByOldRelease
+	// Needed images are those of services, of deploys under way, and of the next rollback.
+	Needed
+)
+
+// Verdict is what the leader knows of an image.
+type Verdict struct {
+	Need Need
+	// Elsewhere says that another node keeps it, with all of its tags.
+	Elsewhere bool
+}
+
+// Judge answers a request. copied reports whether another node keeps a copy of a target.
+func Judge(s *store.Snapshot, req *NeedsRequest, copied func(target digest.Digest, tags []string) bool) []Verdict {
+	needed, kept := neededSpecs(s), s.KeptSpecs()
+	verdicts := make([]Verdict, len(req.Images))
+	for i, image := range req.Images {
+		if slices.ContainsFunc(needed, image.namedBy) {
+			verdicts[i].Need = Needed
+			continue
+		}
+		if slices.ContainsFunc(kept, image.namedBy) {
+			verdicts[i].Need = ByOldRelease
+		}
+		only := func(target digest.Digest) bool { return !copied(target, image.Tags) }
+		verdicts[i].Elsewhere = len(image.Targets) > 0 && !slices.ContainsFunc(image.Targets, only)
+	}
+	return verdicts
+}
+
+// neededSpecs returns the specs that services have or are about to get, and those that one rollback brings back.
+func neededSpecs(s *store.Snapshot) (specs []*swarm.ServiceSpec) {
+	for o := range s.Services.All() {
+		specs = append(specs, &o.Spec, o.PreviousSpec)
+	}
+	stacks := map[string]bool{}
+	for r := range s.Releases.All() {
+		stacks[r.Stack] = true
+	}
+	for stack := range stacks {
+		now := swarmstate.Stack(s, stack)
+		for _, r := range []*object.Release{s.LastRelease(stack), release.Previous(now.History, now)} {
+			if r != nil {
+				specs = append(specs, release.Whole(r, now.History).Specs()...)
+			}
+		}
+	}
+	return specs
+}
+
 // GCReply is the leader's decision.
 type GCReply struct{ Remove bool }
 
-// DecideGC answers a request. specs are those that run, or that a rollback may need. release reports
-// whether another node keeps a copy of a target.
-func DecideGC(req *GCRequest, specs []*swarm.ServiceSpec, release func(target digest.Digest, tags []string) bool) *GCReply {
+// DecideGC answers a prune, and nodes of version 1.0.0 and before. specs are those that run, or that a rollback may need.
+// copied reports whether another node keeps a copy of a target.
+func DecideGC(req *GCRequest, specs []*swarm.ServiceSpec, copied func(target digest.Digest, tags []string) bool) *GCReply {
 	if slices.ContainsFunc(specs, req.namedBy) {
 		return &GCReply{}
 	}
-	only := func(target digest.Digest) bool { return !release(target, req.Tags) }
+	only := func(target digest.Digest) bool { return !copied(target, req.Tags) }
 	return &GCReply{Remove: req.Pulled || len(req.Targets) > 0 && !slices.ContainsFunc(req.Targets, only)}
 }
 

@@ -3,8 +3,11 @@ package imagehost
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 
 	"skep/appliance/wire"
@@ -26,43 +29,90 @@ type GCSwarm interface {
 type Releases struct {
 	Swarm   GCSwarm
 	InSwarm func() bool
-	// Release asks the leader's index of images whether a node's copy may go.
-	Release func(node string, target digest.Digest, tags []string, now time.Time) bool
+	Index   *Index
 }
 
-// Route returns the route at which the leader answers.
+const (
+	needsPath, releasePath = "/images/needs", "/images/release"
+	// answerTime is how long the leader may take. A disk that fills up waits for that.
+	answerTime = 3 * time.Second
+	// maxAsked keeps a request within one frame.
+	maxAsked = 200
+)
+
+// NeedsRoute returns the route at which the leader answers [Releases.Ask].
+func (r Releases) NeedsRoute() control.Route {
+	return control.Route{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST " + needsPath, Handler: control.Handle(r.answerNeeds)}
+}
+
+// Route returns the route at which the leader answers [Releases.Needed].
 func (r Releases) Route() control.Route {
-	return control.Route{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST /images/release", Handler: control.Handle(r.answerRelease)}
+	return control.Route{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST " + releasePath, Handler: control.Handle(r.answerRelease)}
 }
 
-// Ask asks the leader. Outside of a swarm there are no services and no other copies.
-func (r Releases) Ask(ctx context.Context, req *GCRequest) (*GCReply, error) {
-	if !r.InSwarm() {
-		return &GCReply{Remove: req.Pulled}, nil
-	}
-	leader, err := r.Swarm.Leader()
+func callLeader[Request, Reply any](ctx context.Context, s GCSwarm, path string, req *Request) (*Reply, error) {
+	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	leader, err := s.Leader()
 	if err != nil {
 		return nil, err
 	}
-	const path = "/images/release"
-	reply, err := control.Call[GCRequest, GCReply](ctx, r.Swarm.Dialer(), leader, path, req)
+	reply, err := control.Call[Request, Reply](ctx, s.Dialer(), leader, path, req)
 	if e, ok := errors.AsType[*control.NotLeader](err); ok && e.Leader.NodeID != "" {
-		return control.Call[GCRequest, GCReply](ctx, r.Swarm.Dialer(), e.Leader, path, req)
+		return control.Call[Request, Reply](ctx, s.Dialer(), e.Leader, path, req)
 	}
 	return reply, err
 }
 
-// Needed reports whether a service runs an image, or a rollback may return to it.
+// Ask returns the leader's verdicts. Outside of a swarm there are no services and no other copies.
+func (r Releases) Ask(ctx context.Context, req *NeedsRequest) (verdicts []Verdict, _ error) {
+	if !r.InSwarm() {
+		return make([]Verdict, len(req.Images)), nil
+	}
+	for some := range slices.Chunk(req.Images, maxAsked) {
+		reply, err := callLeader[NeedsRequest, []Verdict](ctx, r.Swarm, needsPath, &NeedsRequest{Images: some, Removes: req.Removes})
+		switch {
+		case errdefs.IsNotFound(err):
+			return r.askEarlierVersion(ctx, req.Images)
+		case err != nil:
+			return nil, err
+		case len(*reply) != len(some):
+			return nil, fmt.Errorf("the leader has judged %d of %d images", len(*reply), len(some))
+		}
+		verdicts = append(verdicts, *reply...)
+	}
+	return verdicts, nil
+}
+
+// askEarlierVersion asks a leader that cannot tell old releases from the others. Their images all stay.
+func (r Releases) askEarlierVersion(ctx context.Context, all []GCRequest) ([]Verdict, error) {
+	verdicts := make([]Verdict, len(all))
+	for i, image := range all {
+		if isNamed, err := r.isNamed(ctx, image); err != nil {
+			return nil, err
+		} else if isNamed {
+			verdicts[i].Need = Needed
+		}
+	}
+	return verdicts, nil
+}
+
+// Needed reports whether a service runs an image, or any rollback may return to it.
 func (r Releases) Needed(ctx context.Context, u images.Unused) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
-	defer cancel()
-	// Of a pulled image the leader asks nothing else, such as whether another node has a copy.
-	reply, err := r.Ask(ctx, &GCRequest{ID: u.ID, Targets: u.Targets, Manifests: u.Manifests, Tags: u.Tags, Pulled: true})
+	if !r.InSwarm() {
+		return false, nil
+	}
+	return r.isNamed(ctx, requestOf(u))
+}
+
+func (r Releases) isNamed(ctx context.Context, req GCRequest) (bool, error) {
+	req.Pulled = true // then the leader asks nothing else, such as whether another node has a copy
+	reply, err := callLeader[GCRequest, GCReply](ctx, r.Swarm, releasePath, &req)
 	return err == nil && !reply.Remove, err
 }
 
-// answerRelease needs the leader: only it has the index of images.
-func (r Releases) answerRelease(ctx context.Context, from pki.Node, req *GCRequest) (*GCReply, error) {
+// leadersState fails on any other manager: only the leader has the index of images.
+func (r Releases) leadersState(ctx context.Context) (*store.Snapshot, error) {
 	if err := r.Swarm.Leading(); err != nil {
 		return nil, err
 	}
@@ -70,7 +120,28 @@ func (r Releases) answerRelease(ctx context.Context, from pki.Node, req *GCReque
 	if err != nil {
 		return nil, err
 	}
-	return DecideGC(req, s.Snapshot().KeptSpecs(), func(target digest.Digest, tags []string) bool {
-		return r.Release(from.ID, target, tags, time.Now())
+	return s.Snapshot(), nil
+}
+
+func (r Releases) answerNeeds(ctx context.Context, from pki.Node, req *NeedsRequest) (*[]Verdict, error) {
+	s, err := r.leadersState(ctx)
+	if err != nil {
+		return nil, err
+	}
+	req.Images = req.Images[:min(len(req.Images), maxAsked)]
+	copied := r.Index.Copied
+	if req.Removes {
+		copied = r.Index.Release
+	}
+	return new(Judge(s, req, func(target digest.Digest, tags []string) bool { return copied(from.ID, target, tags, time.Now()) })), nil
+}
+
+func (r Releases) answerRelease(ctx context.Context, from pki.Node, req *GCRequest) (*GCReply, error) {
+	s, err := r.leadersState(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return DecideGC(req, s.KeptSpecs(), func(target digest.Digest, tags []string) bool {
+		return r.Index.Release(from.ID, target, tags, time.Now())
 	}), nil
 }

@@ -3,7 +3,7 @@ package imagehost_test
 import (
 	"context"
 	"errors"
-	"log/slog"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -13,59 +13,93 @@ import (
 
 	"skep/appliance/imagehost"
 	"skep/exec/images"
+	"skep/exec/room"
 	"skep/store/object"
 )
 
-// disk has 1000 bytes, and the images a, b, c and d, of which a was used first and d just now.
-type disk struct {
-	used, each uint64
-	now        time.Time
-	removed    string
+// shelf is a node's unused images, and the leader's verdicts on them.
+type shelf struct {
+	all      []images.Unused
+	verdicts map[digest.Digest]imagehost.Verdict
+	away     error
+	keep     bool
+	removed  []string
 }
 
-func (d *disk) Changed() <-chan struct{} { return nil }
+func (s *shelf) Unused() []images.Unused { return s.all }
+func (s *shelf) Leftovers() int64        { return 0 }
+func (s *shelf) Sweep() (int64, error)   { return 0, nil }
 
-func (d *disk) Unused() (all []images.Unused) {
-	for id, age := range map[digest.Digest]time.Duration{"a": 3 * time.Hour, "b": 2 * time.Hour, "c": time.Hour, "d": time.Minute} {
-		all = append(all, images.Unused{ID: id, Used: d.now.Add(-age), Layers: map[digest.Digest]int64{id: int64(d.each)}})
-	}
-	return all
-}
-
-func (d *disk) Evict(u images.Unused) (bool, error) {
-	d.used -= d.each
-	d.removed += string(u.ID)
+func (s *shelf) Evict(u images.Unused) (bool, error) {
+	s.removed = append(s.removed, string(u.ID))
 	return true, nil
 }
 
-func TestCollect_RemovesTheLeastRecentlyUsed(t *testing.T) {
-	for _, tt := range []struct {
-		name       string
-		used, each uint64
-		kept, want string
-		away       error
+func (s *shelf) spares(ctx context.Context) ([]room.Spare, error) {
+	c := imagehost.Collector{Store: s, Keep: func() bool { return s.keep }}
+	c.RemoveContainer = func(_ context.Context, id string) error { s.removed = append(s.removed, id); return nil }
+	c.Ask = func(_ context.Context, req *imagehost.NeedsRequest) (verdicts []imagehost.Verdict, _ error) {
+		for _, image := range req.Images {
+			verdicts = append(verdicts, s.verdicts[image.ID])
+		}
+		return verdicts, s.away
+	}
+	return c.Spares(ctx)
+}
+
+type layers = map[digest.Digest]int64
+
+func TestSpares_OfferNothingThatCannotBeHadAgain(t *testing.T) {
+	tag := []string{"app:1"}
+	for name, tt := range map[string]struct {
+		image   images.Unused
+		verdict imagehost.Verdict
+		keep    bool
+		away    error
+		want    string
 	}{
-		{name: "at 80 %", used: 800, each: 100},
-		{name: "down to 70 %", used: 810, each: 60, want: "ab"},
-		{name: "not what was just used", used: 990, each: 20, want: "abc"},
-		{name: "not what the leader keeps", used: 810, each: 60, kept: "a", want: "bc"},
-		{name: "full of other things", used: 990, each: 3},
-		{name: "no leader", used: 990, each: 100, away: errors.New("no leader")},
+		"a build without a tag":  {image: images.Unused{Derived: true}, want: "old build"},
+		"with images.keep":       {image: images.Unused{Derived: true}, keep: true},
+		"without a leader":       {image: images.Unused{Derived: true}, away: errors.New("no leader")},
+		"of the next rollback":   {image: images.Unused{Derived: true}, verdict: imagehost.Verdict{Need: imagehost.Needed, Elsewhere: true}},
+		"of an old release":      {image: images.Unused{Derived: true}, verdict: imagehost.Verdict{Need: imagehost.ByOldRelease}, want: "image of an old release"},
+		"of an ended task":       {image: images.Unused{Derived: true, Ended: []string{"c"}}, want: "image of an old release"},
+		"tagged":                 {image: images.Unused{Derived: true, Tags: tag}, verdict: imagehost.Verdict{Need: imagehost.ByOldRelease}},
+		"tagged and copied":      {image: images.Unused{Derived: true, Tags: tag}, verdict: imagehost.Verdict{Elsewhere: true}, want: "pulled image"},
+		"tagged and pushed":      {image: images.Unused{Derived: true, Tags: tag, Pushed: true}, want: "pulled image"},
+		"pulled":                 {image: images.Unused{Pulled: true, Tags: tag}, want: "pulled image"},
+		"loaded, without a tag":  {},
+		"loaded, and the origin": {image: images.Unused{Tags: tag}, verdict: imagehost.Verdict{Elsewhere: true}},
 	} {
-		d := &disk{used: tt.used, each: tt.each, now: time.Now()}
-		c := imagehost.Collector{
-			Store: d, Logger: slog.New(slog.DiscardHandler),
-			Disk: func() imagehost.Disk { return imagehost.Disk{Used: d.used, Available: 1000 - d.used} },
-			Ask: func(_ context.Context, r *imagehost.GCRequest) (*imagehost.GCReply, error) {
-				return &imagehost.GCReply{Remove: !strings.Contains(tt.kept, string(r.ID))}, tt.away
-			},
+		tt.image.Layers = layers{"own": 1}
+		s := &shelf{all: []images.Unused{tt.image}, verdicts: map[digest.Digest]imagehost.Verdict{"": tt.verdict}, keep: tt.keep, away: tt.away}
+		spares, err := s.spares(t.Context())
+		var got string
+		for _, spare := range spares {
+			got += spare.Kind.String()
 		}
-		if err := c.Collect(t.Context(), d.now); !errors.Is(err, tt.away) || d.removed != tt.want {
-			t.Errorf("%s: removed %q, %v; want %q", tt.name, d.removed, err, tt.want)
+		if got != tt.want || !errors.Is(err, tt.away) {
+			t.Errorf("%s: got %q, %v; want %q", name, got, err, tt.want)
 		}
-		if err := c.Failure(); !errors.Is(err, tt.away) {
-			t.Errorf("%s: the failure for status is %v", tt.name, err)
-		}
+	}
+}
+
+func TestSpares_CountSharedLayersOnceAndAskAgain(t *testing.T) {
+	s := &shelf{verdicts: map[digest.Digest]imagehost.Verdict{}, all: []images.Unused{
+		{ID: "ended", Derived: true, Ended: []string{"task"}, Layers: layers{"libraries": 100, "c": 3}},
+		{ID: "newer", Derived: true, Used: time.Unix(2, 0), Layers: layers{"libraries": 100, "b": 2}},
+		{ID: "older", Derived: true, Used: time.Unix(1, 0), Layers: layers{"base": 1000, "a": 1}},
+		{ID: "frees nothing", Derived: true, Layers: layers{"base": 1000}},
+		{ID: "loaded", Layers: layers{"base": 1000}},
+	}}
+	spares, _ := s.spares(t.Context())
+	s.verdicts["newer"] = imagehost.Verdict{Need: imagehost.Needed}
+	var got string
+	for _, spare := range spares {
+		got += fmt.Sprintf("%s %d %v; ", spare.Name, spare.Size, spare.Drop(t.Context()))
+	}
+	if got += strings.Join(s.removed, " "); got != "older 1 <nil>; newer 2 it is needed; ended 103 <nil>; older task ended" {
+		t.Error(got)
 	}
 }
 

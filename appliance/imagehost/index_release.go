@@ -27,13 +27,27 @@ type replica struct {
 func (d *Index) Release(node string, image digest.Digest, tags []string, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	copied := d.copiedLocked(node, image, tags, now)
+	if copied {
+		d.leaving[replica{node, image}] = now
+	}
+	return copied
+}
+
+// Copied reports what [Index.Release] would, and changes nothing.
+func (d *Index) Copied(node string, image digest.Digest, tags []string, now time.Time) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.copiedLocked(node, image, tags, now)
+}
+
+func (d *Index) copiedLocked(node string, image digest.Digest, tags []string, now time.Time) bool {
 	maps.DeleteFunc(d.leaving, func(_ replica, at time.Time) bool { return now.Sub(at) > releaseTime })
 	if _, holds := d.holders[image][node]; !holds || now.Sub(d.began) < releaseTime {
 		return false
 	}
 	for other := range d.holders[image] {
 		if _, leaves := d.leaving[replica{other, image}]; other != node && !leaves && replaces(d.nodes[other].images[image], tags) {
-			d.leaving[replica{node, image}] = now
 			return true
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/appliance/wire/volumerpc"
+	"skep/exec/room"
 	"skep/exec/volumes"
 	"skep/store/backupspec"
 	"skep/store/needs"
@@ -198,6 +199,11 @@ func (m *machine) onSmallDisk(t *testing.T, c *volumerpc.Client) {
 	store.Trust(true)
 	m.Store, m.host.Volumes = store, store
 	must(t, c.Activate(t.Context(), "a", at(1), volumerpc.Source{Origin: object.OriginNew}))
+	m.host.Room = room.NewOwner(m.host.Logger)
+	m.host.Room.Add(room.Source{Dir: m.Dir(), Spares: m.host.Spares})
+	var tidying sync.WaitGroup
+	t.Cleanup(tidying.Wait)
+	tidying.Go(func() { _ = m.host.Room.Run(t.Context()) })
 }
 
 func TestUnpack_TakesTheRoomOfTheMirror(t *testing.T) {

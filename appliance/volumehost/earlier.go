@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"skep/exec/room"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
 	rules "skep/store/volumes"
@@ -161,24 +162,28 @@ func dropStates(ctx context.Context, dir volumes.Held, choose func([]earlier) []
 }
 
 // spareStates returns the bases, pasts and earlier states that may be deleted to free space, in that order and the
-// oldest state first. With keepLatest it
-// leaves out the latest state of each copy, which the promotion of a group of volumes may need for a common instant.
-func (h *Host) spareStates(keepLatest bool) (all []spare) {
+// oldest state first.
+func (h *Host) spareStates() (all []spare) {
 	all = append(h.spareBases(), h.sparePasts()...)
 	var states []earlier
+	isLast := map[string]bool{} // by the state's directory
 	for _, dir := range h.histories() {
 		own := statesOf(dir)
-		if keepLatest && dir.Role == volumes.Copy && len(own) > 0 {
-			own = own[:len(own)-1]
+		if dir.Role == volumes.Copy && len(own) > 0 {
+			isLast[own[len(own)-1].Dir()] = true
 		}
 		pinned := readLoss(dir).Pinned
 		states = append(states, slices.DeleteFunc(own, func(e earlier) bool { return e.Taken == pinned })...)
 	}
 	slices.SortStableFunc(states, func(a, b earlier) int { return cmp.Compare(a.Taken, b.Taken) })
 	for _, e := range states {
-		all = append(all, spare{what: "earlier state", volume: e.of.Name, dir: e.Dir(), drop: func(ctx context.Context) error {
+		kind := room.EarlierState
+		if isLast[e.Dir()] {
+			kind = room.LastState
+		}
+		all = append(all, spare{kind: kind, volume: e.of.Name, dir: e.Dir(), drop: func(ctx context.Context) error {
 			if h.builds.use(e.of) {
-				return errors.New("an earlier state of the volume is being built")
+				return room.ErrKept
 			}
 			defer h.Volumes.Deletions.Begin()()
 			return dropStates(ctx, e.of, func([]earlier) []int64 { return []int64{e.Taken} })
@@ -188,18 +193,18 @@ func (h *Host) spareStates(keepLatest bool) (all []spare) {
 }
 
 // freeForRound frees some room for a round, and reports whether it could. What can be made again goes first.
-func (h *Host) freeForRound(ctx context.Context) bool {
-	return dropOne(ctx, h.spareBases()) || h.builds.giveWay(ctx) || dropOne(ctx, h.spareStates(false))
+func (h *Host) freeForRound(ctx context.Context, free int64) bool {
+	return h.roomUpTo(ctx, room.Base).GiveWay(free) || h.builds.giveWay(ctx) || h.roomUpTo(ctx, room.LastState).GiveWay(free)
 }
 
 func dropOne(ctx context.Context, spares []spare) bool {
 	return slices.ContainsFunc(spares, func(s spare) bool { return s.drop(ctx) == nil && !exists(s.dir) })
 }
 
-// roomForUser guards the disk while data is built that a user has asked for. Only bases give way: if the data does not
+// roomForUser guards the disk while data is built that a user has asked for. No state gives way: if the data does not
 // fit in the end, the user must still have all states to choose from.
 func (h *Host) roomForUser(ctx context.Context) treesync.ReplicaRoom {
-	return treesync.ReplicaRoom{Dir: h.Volumes.Dir(), GiveWay: func() bool { return dropOne(ctx, h.spareBases()) }}
+	return *h.roomUpTo(ctx, room.Base)
 }
 
 // asAside returns the identity of the state as a volume that was set aside.
@@ -223,9 +228,11 @@ func (h *Host) setStateAside(ctx context.Context, e earlier, beforeLoss bool) er
 		return nil
 	}
 	giveWay := func() bool {
-		return dropOne(ctx, slices.DeleteFunc(h.spareStates(false), func(s spare) bool { return s.dir == e.Dir() || s.dir == e.of.Data }))
+		return dropOne(ctx, slices.DeleteFunc(h.spareStates(), func(s spare) bool { return s.dir == e.Dir() || s.dir == e.of.Data }))
 	}
-	o := treesync.RestoreOptions{Room: treesync.ReplicaRoom{Dir: h.Volumes.Dir(), GiveWay: giveWay}, Take: beforeLoss}
+	o := treesync.RestoreOptions{Room: h.roomForUser(ctx), Take: beforeLoss}
+	cheaper := o.Room.GiveWay
+	o.Room.GiveWay = func(free int64) bool { return cheaper(free) || giveWay() }
 	build := func(ctx context.Context) error { return h.build(ctx, e, e.asAside(), o) }
 	err := h.builds.run(ctx, e, false, build)
 	if !errors.Is(err, treesync.ErrNoRoom) || !giveWay() {

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"skep/appliance/wire/volumerpc"
+	"skep/exec/room"
 	"skep/exec/stdio"
 	"skep/exec/tasks"
 	"skep/exec/treesync"
@@ -36,6 +37,8 @@ type Containers interface {
 type Host struct {
 	Volumes    *volumes.Store
 	Containers Containers
+	// Room must have [Host.Spares] among its sources.
+	Room *room.Owner
 	// Tasks makes the containers in which backups are tried out.
 	Tasks *tasks.Executor
 	// Pull fetches the image of a revision, unless the node has it.
@@ -68,7 +71,6 @@ var _ volumerpc.Node = (*Host)(nil)
 func (h *Host) Stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second) //nolint:forbidigo // the node's context has ended
 	defer cancel()
-	h.mirrors.stop()
 	for _, held := range h.Volumes.Held() {
 		h.lanes.cancel(held.ID, mirroring, errSuperseded)                                    // at once, however long a backup takes to end
 		_ = h.alone(ctx, held.ID, []lane{backingUp, mirroring}, func() error { return nil }) // else the next start thaws them

@@ -30,8 +30,8 @@ func (h *Host) List(ctx context.Context, confirms bool) (volumerpc.Inventory, er
 	inventory.AsideLineages, inventory.AsidesByName = h.Volumes.AsideLineages()
 	inventory.Shutdown = h.Shutdown()
 	inventory.Leases = h.leases()
+	inventory.Free += h.Room.LastKnown(h.Volumes.Dir())
 	if len(h.histories()) > 0 {
-		h.watchMirrors(ctx) // an earlier process may have kept them
 		inventory.Free += h.sizes.spare.Load()
 		if h.sizes.statesDue(time.Now()) {
 			go h.tendSpares(context.WithoutCancel(ctx)) // ends when it has walked them
@@ -45,9 +45,6 @@ func (h *Host) List(ctx context.Context, confirms bool) (volumerpc.Inventory, er
 			d.Size = size.Size
 			d.Files = size.Files
 			measurable = append(measurable, held)
-		}
-		if d.Mirrored {
-			h.watchMirrors(ctx) // an earlier process may have made it
 		}
 		inventory.Held = append(inventory.Held, d)
 	}
@@ -106,9 +103,8 @@ func (h *Host) tendSpares(ctx context.Context) {
 		h.Logger.WarnContext(ctx, "could not delete old states of a volume", "err", err)
 	}
 	var total int64
-	for _, s := range h.spareStates(false) {
-		size, _ := treesync.Measure(ctx, s.dir) // one that has gone takes none
-		total += size.Size
+	for _, s := range h.spareStates() {
+		total += s.size(ctx)
 	}
 	h.sizes.spare.Store(total)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/appliance/wire/volumerpc"
+	"skep/exec/room"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
 	"skep/exec/writes"
@@ -27,12 +28,8 @@ import (
 // A mirror can always be made again, so it is deleted when the disk fills up or it goes unused. Each volume has a
 // lock for its mirror, the lane mirroring (lanes.go).
 
-const (
-	// mirrorLife is how long an unused mirror is kept. A monthly backup still finds it.
-	mirrorLife = 35 * 24 * time.Hour
-	// watchEvery is how often the disk is looked at while there are mirrors.
-	watchEvery = time.Second
-)
+// mirrorLife is how long an unused mirror is kept. A monthly backup still finds it.
+const mirrorLife = 35 * 24 * time.Hour
 
 var errDiskFull = errkind.Errorf(errdefs.ErrResourceExhausted, "the home's disk is full, so there is no room for a snapshot of the volume")
 
@@ -47,22 +44,12 @@ type mirrors struct {
 	mu sync.Mutex
 	// open has the mirrors that this process has used, by the volume's ID.
 	open map[string]*treesync.Mirror
-	// endWatch is nil while no goroutine watches the disk.
-	endWatch context.CancelFunc
 }
 
 func (m *mirrors) takenOf(id string) int64 {
 	stored, _ := m.taken.Load(id)
 	taken, _ := stored.(int64)
 	return taken
-}
-
-func (m *mirrors) stop() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.endWatch != nil {
-		m.endWatch()
-	}
 }
 
 // get returns nil unless the mirror is open.
@@ -143,18 +130,14 @@ func (h *Host) snapshotAll(ctx context.Context, homes []volumes.Held, maxPause t
 		}
 		all = append(all, h.mirrors.of(home, h.Volumes.MirrorData(home.ID)))
 	}
-	h.watchMirrors(ctx)
-	thaw := func() error { return nil } // until the freeze has begun
-	taken, err = treesync.Snapshot(ctx, all, func(ctx context.Context) (func(), error) {
-		end, err := h.freezeAll(ctx, homes)
-		if err != nil {
-			return nil, err
+	for range 3 { // a volume that grows meanwhile needs more than was freed for it
+		taken, err = h.snapshotOnce(ctx, homes, all, maxPause)
+		// Room is made between the attempts, because a deletion must not lengthen a freeze.
+		short, isShort := errors.AsType[treesync.ShortageError](err)
+		if !isShort || !h.roomUpTo(ctx, room.LastState).GiveWay(short.Free) {
+			break
 		}
-		thaw = end
-		return func() { _ = end() }, nil // its error is read below
-	}, maxPause)
-	// thaw fails if a container may have written during the freeze. The mirrors are then inconsistent.
-	err = errors.Join(err, thaw())
+	}
 	for i, home := range homes {
 		h.noteMiss(ctx, home.Ref, all[i])
 		switch {
@@ -166,11 +149,23 @@ func (h *Host) snapshotAll(ctx context.Context, homes []volumes.Held, maxPause t
 		}
 	}
 	if errors.Is(err, treesync.ErrNoRoom) {
-		// Delete the earlier states of the copies on this node, so that the next snapshot may fit.
-		h.giveWay(ctx, h.spareStates(false), func() bool { return true })
 		err = fmt.Errorf("take a snapshot of the volume on its home: %w", err)
 	}
 	return taken, err
+}
+
+func (h *Host) snapshotOnce(ctx context.Context, homes []volumes.Held, all []*treesync.Mirror, maxPause time.Duration) (time.Time, error) {
+	thaw := func() error { return nil } // until the freeze has begun
+	taken, err := treesync.Snapshot(ctx, all, func(ctx context.Context) (func(), error) {
+		end, err := h.freezeAll(ctx, homes)
+		if err != nil {
+			return nil, err
+		}
+		thaw = end
+		return func() { _ = end() }, nil // its error is read below
+	}, maxPause)
+	// thaw fails if a container may have written during the freeze. The mirrors are then inconsistent.
+	return taken, errors.Join(err, thaw())
 }
 
 func (h *Host) hasMirror(id string) bool {
@@ -202,58 +197,11 @@ func (h *Host) expireMirror(ctx context.Context, id string) error {
 	})
 }
 
-// watchMirrors starts a goroutine that deletes earlier states and mirrors when the disk fills up, unless one runs already.
-// The node cannot leave that to the leader, which may be unreachable while a database runs out of room.
-func (h *Host) watchMirrors(ctx context.Context) {
-	h.mirrors.mu.Lock()
-	defer h.mirrors.mu.Unlock()
-	if h.mirrors.endWatch != nil {
-		return
-	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	h.mirrors.endWatch = cancel
-	go func() { // ends when no mirror or earlier state is left, or with Stop
-		defer cancel()
-		tick := time.NewTicker(watchEvery)
-		defer tick.Stop()
-		full := func() bool { return treesync.Full(h.Volumes.Dir()) }
-		tight := func() bool { return treesync.Tight(h.Volumes.Dir()) }
-		for h.watchNeeded(ctx) {
-			// When space gets tight, only earlier states go, and each copy keeps its latest. On a full disk, the
-			// remaining states and the mirrors go, too.
-			if tight() {
-				h.giveWay(ctx, h.spareStates(true), tight)
-			}
-			if full() {
-				h.giveWay(ctx, h.spares(""), full)
-			}
-			h.closeRemovedMirrors(ctx)
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
-			}
-		}
-	}()
-}
-
 // closeRemovedMirrors ends the tracing for volumes that were removed without a request of the leader.
 func (h *Host) closeRemovedMirrors(ctx context.Context) {
 	for id := range h.mirrors.all() {
-		if !h.hasMirror(id) {
+		if !h.hasMirror(id) && !h.lanes.busy(id, mirroring) {
 			_ = h.alone(ctx, id, []lane{mirroring}, func() error { return nil }) // It fails only when the node stops.
 		}
 	}
-}
-
-// watchNeeded reports whether the watch is still needed. If not, it records the end under the same lock,
-// so that the next mirror starts a new watch.
-func (h *Host) watchNeeded(ctx context.Context) bool {
-	h.mirrors.mu.Lock()
-	defer h.mirrors.mu.Unlock()
-	hasMirrors := len(h.mirrors.open) > 0 || slices.ContainsFunc(h.Volumes.Held(), func(held volumes.Held) bool { return h.hasMirror(held.ID) })
-	needed := ctx.Err() == nil && (hasMirrors || len(h.histories()) > 0)
-	if !needed {
-		h.mirrors.endWatch = nil
-	}
-	return needed
 }

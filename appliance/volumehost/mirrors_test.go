@@ -61,11 +61,11 @@ func TestMove_LeavesADiskThatFillsUpDuringTheLastRound(t *testing.T) {
 	here, there := net.Pipe()
 	sent := make(chan error, 1)
 	go func() { sent <- errors.Join(a.host.Send(ctx, here, last, nil), here.Close()) }()
-	_, err = b.host.Receive(ctx, watchedConn{there, sync.OnceFunc(func() { a.host.RunOutOfRoom(ctx) })}, last, func() {})
+	_, err = b.host.Receive(ctx, watchedConn{there, sync.OnceFunc(func() { a.host.DropSpares(ctx) })}, last, func() {})
 	must(t, err, <-sent, c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy}))
 	b.has(t, "pg", "f", "second")
 
-	a.host.RunOutOfRoom(ctx)
+	a.host.DropSpares(ctx)
 	if _, err = os.Stat(a.Mirror(at(1).ID)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the mirror has outlasted the round: %v", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"skep/exec/room"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
 )
@@ -67,17 +68,17 @@ func (h *Host) tendBase(ctx context.Context, held volumes.Held, size treesync.To
 		}
 	}
 	dir := treesync.ReplicaDir(held.Data)
-	room := treesync.ReplicaRoom{Dir: h.Volumes.Dir()}
+	guard := treesync.ReplicaRoom{Dir: h.Volumes.Dir()}
 	// The request ends if the home is lost now, and that is when the base is needed.
 	ctx = context.WithoutCancel(ctx)
-	err := h.lanes.run(ctx, held.ID, basing, false, func(ctx context.Context) error { return dir.UpdateBase(ctx, room) })
+	err := h.lanes.run(ctx, held.ID, basing, false, func(ctx context.Context) error { return dir.UpdateBase(ctx, guard) })
 	if err == nil {
 		return nil
 	}
 	if !errors.Is(err, treesync.ErrNoBase) {
 		return errors.Join(err, dir.Base().Delete())
 	}
-	if !room.Ample(size) {
+	if !guard.Ample(size) {
 		return dir.Base().Delete()
 	}
 	since, err := dir.Note()
@@ -90,7 +91,7 @@ func (h *Host) tendBase(ctx context.Context, held volumes.Held, size treesync.To
 	go func() { // ends with the build, or by baseBuilds.end
 		defer close(b.done)
 		defer cancel()
-		err := h.lanes.run(ctx, held.ID, basing, false, func(ctx context.Context) error { return dir.BuildBase(ctx, since, room) })
+		err := h.lanes.run(ctx, held.ID, basing, false, func(ctx context.Context) error { return dir.BuildBase(ctx, since, guard) })
 		if err != nil && ctx.Err() == nil {
 			h.Logger.WarnContext(ctx, "could not build the base for the earlier states of a volume", "volume", held.Name, "err", err)
 		}
@@ -113,7 +114,7 @@ func (h *Host) spareBases() (all []spare) {
 	for _, dir := range append(h.Volumes.Held(), h.Volumes.Asides()...) {
 		if base := string(treesync.ReplicaDir(dir.Data).Base()); exists(base) {
 			drop := func(ctx context.Context) error { return h.dropBase(ctx, dir) }
-			all = append(all, spare{what: "base of earlier states", volume: dir.Name, dir: base, drop: drop})
+			all = append(all, spare{kind: room.Base, volume: dir.Name, dir: base, drop: drop})
 		}
 	}
 	return all
@@ -145,7 +146,7 @@ func treeOf(p volumes.Past) volumes.Held {
 func (h *Host) sparePasts() (all []spare) {
 	for _, p := range h.Volumes.Pasts() {
 		drop := func(context.Context) error { return h.Volumes.DropPast(p) }
-		all = append(all, spare{what: "earlier states", volume: p.Name, dir: treeOf(p).Data, drop: drop})
+		all = append(all, spare{kind: room.EarlierState, volume: p.Name, dir: treeOf(p).Data, drop: drop})
 	}
 	return all
 }

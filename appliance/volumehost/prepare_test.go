@@ -2,17 +2,21 @@ package volumehost
 
 import (
 	"context"
+	"math"
 
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/volumes"
 )
 
 // FreeForRound is what a round calls while it lacks room.
-func (h *Host) FreeForRound(ctx context.Context) bool { return h.freeForRound(ctx) }
+func (h *Host) FreeForRound(ctx context.Context) bool { return h.freeForRound(ctx, math.MaxInt64) }
 
-// DropSpares is what the watch of a full disk does.
+// DropSpares is what the owner of a full disk does.
 func (h *Host) DropSpares(ctx context.Context) {
-	h.giveWay(ctx, h.spares(""), func() bool { return true })
+	spares, _ := h.Spares(ctx)
+	for _, s := range spares {
+		_ = s.Drop(ctx)
+	}
 }
 
 // WhileBuilding calls build in the place of a user's build of the oldest state.

@@ -2,88 +2,66 @@ package volumehost
 
 import (
 	"context"
-	"slices"
 
+	"skep/exec/room"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
 )
 
-// spare is data that the node can do without, and deletes when tasks or a restore need the disk space. There are two
-// kinds: mirrors, the second directories from which snapshots are read (mirrors.go), and earlier states of standby
-// copies (earlier.go).
+// spare is data that the node can do without: a mirror, the second directory from which snapshots are read
+// (mirrors.go), or earlier states of a standby copy (earlier.go). Package room decides when it goes.
 type spare struct {
-	// what names its kind in the log, and volume the volume that it is of.
-	what, volume string
+	kind   room.Kind
+	volume string
 	// dir has its files.
 	dir string
-	// drop deletes it, and interrupts the work that reads it.
+	// drop deletes it. A copy or a backup that reads it fails, which the leader then reports.
 	drop func(context.Context) error
 }
 
-// spares returns all spare data, in the order in which it is to be deleted. favoured is the ID of the volume that
-// needs the space, or empty.
-func (h *Host) spares(favoured string) (all []spare) {
-	for _, held := range h.Volumes.Held() {
-		switch {
-		case !h.hasMirror(held.ID):
-		case held.Role == volumes.Closed && h.lanes.busy(held.ID, mirroring):
-			// The last round of a move reads it. That is short, and may be the volume's way off this disk.
-		case held.ID == favoured:
-			// A restore ends with the deletion of this mirror anyway.
-			all = slices.Insert(all, 0, h.spareMirror(held))
-		default:
-			all = append(all, h.spareMirror(held))
-		}
-	}
-	// Earlier states go first: they may never be used, whereas copies and backups need the mirrors.
-	return append(h.spareStates(false), all...)
+func (s spare) size(ctx context.Context) int64 {
+	totals, _ := treesync.Measure(ctx, s.dir) // one that has vanished frees nothing
+	return totals.Size
 }
 
-func (h *Host) spareMirror(home volumes.Held) spare {
-	return spare{what: "mirror", volume: home.Name, dir: h.Volumes.MirrorData(home.ID), drop: func(ctx context.Context) error {
-		// lanes.alone cancels the work that reads the mirror too, but with an error that does not name the full disk.
-		h.lanes.cancel(home.ID, mirroring, errDiskFull)
-		return h.lanes.alone(ctx, home.ID, []lane{mirroring}, func() error { return h.dropMirror(home.ID, errDiskFull) })
+// Spares returns the earlier states and the mirrors.
+func (h *Host) Spares(ctx context.Context) (all []room.Spare, _ error) {
+	h.closeRemovedMirrors(ctx) // they may hold deleted files open
+	for _, s := range append(h.spareStates(), h.spareMirrors()...) {
+		all = append(all, room.Spare{Kind: s.kind, Name: s.volume, Measure: s.size, Drop: s.drop})
+	}
+	return all, nil
+}
+
+func (h *Host) spareMirrors() (all []spare) {
+	for _, home := range h.Volumes.Held() {
+		// The last round of a move is short, and may be the volume's way off this disk.
+		isLeaving := home.Role == volumes.Closed && h.lanes.busy(home.ID, mirroring)
+		if isLeaving || !h.hasMirror(home.ID) {
+			continue
+		}
+		all = append(all, spare{kind: room.Mirror, volume: home.Name, dir: h.Volumes.MirrorData(home.ID), drop: func(ctx context.Context) error {
+			// lanes.alone cancels the work that reads the mirror too, but with an error that does not name the full disk.
+			h.lanes.cancel(home.ID, mirroring, errDiskFull)
+			return h.lanes.alone(ctx, home.ID, []lane{mirroring}, func() error { return h.dropMirror(home.ID, errDiskFull) })
+		}})
+	}
+	return all
+}
+
+// roomUpTo guards the disk for work that may cost the spares up to a kind.
+func (h *Host) roomUpTo(ctx context.Context, kind room.Kind) *treesync.ReplicaRoom {
+	return &treesync.ReplicaRoom{Dir: h.Volumes.Dir(), GiveWay: func(free int64) bool {
+		return h.Room.Make(ctx, h.Volumes.Dir(), room.Demand{Free: free, UpTo: kind})
 	}}
 }
 
-// giveWay deletes spares, one at a time, for as long as short reports a lack of room. A copy or a backup
-// that reads one fails, which the leader then reports.
-func (h *Host) giveWay(ctx context.Context, spares []spare, short func() bool) {
-	for _, s := range spares {
-		if ctx.Err() != nil || !short() {
-			return
-		}
-		err := s.drop(ctx)
-		h.Logger.WarnContext(ctx, "deleted spare data of a volume, because the disk lacks room", "what", s.what, "volume", s.volume, "err", err)
-	}
-}
-
-// makeRoom deletes spares until need bytes fit beside a reserve, for a restore of the volume id. It
-// deletes nothing if all spares together would not be enough.
+// makeRoom fails unless need bytes fit beside a reserve, for a restore of the volume id. All spares give way to that.
 func (h *Host) makeRoom(ctx context.Context, id string, need, reserve int64) error {
-	room := treesync.ReplicaRoom{Dir: h.Volumes.Dir(), Reserve: reserve}
-	check := func(bytes int64) error {
-		if room.Check(bytes) == nil {
-			return nil
-		}
-		// The watch of the disk (mirrors.go) may be deleting the very spares that this restore counts on.
-		h.Volumes.Deletions.Await(ctx)
-		return room.Check(bytes)
-	}
-	err := check(need)
-	if err == nil {
-		return nil
-	}
-	spares := h.spares(id)
-	needAfterSpares := need
-	for _, s := range spares {
-		size, _ := treesync.Measure(ctx, s.dir) // One that has vanished frees nothing.
-		needAfterSpares -= size.Size
-	}
-	if check(needAfterSpares) != nil {
-		return err
-	}
-	h.giveWay(ctx, spares, func() bool { return check(need) != nil })
-	return check(need)
+	home, _ := h.Volumes.Slot(id, volumes.Home) // the restore ends with the deletion of its mirror anyway
+	guard := treesync.ReplicaRoom{Dir: h.Volumes.Dir(), Reserve: reserve, GiveWay: func(free int64) bool {
+		h.Volumes.Deletions.Await(ctx) // the very spares that this restore counts on may be on their way out
+		return h.Room.Make(ctx, h.Volumes.Dir(), room.Demand{Free: free, UpTo: room.Mirror, First: home.Name})
+	}}
+	return guard.Check(need)
 }

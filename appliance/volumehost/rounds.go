@@ -126,7 +126,7 @@ func (h *Host) receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 		return descends(encoded, held)
 	}}
 	o.Keep = &treesync.Keeping{
-		GiveWay: func() bool { return h.freeForRound(ctx) },
+		GiveWay: func(free int64) bool { return h.freeForRound(ctx, free) },
 		Needed: func(before, after treesync.Contents) (bool, error) {
 			hadData := before.Files > 0 && !h.copyIsBare(held.ID)
 			empties := hadData && (sent.Bare || after.Files == 0)
@@ -146,7 +146,6 @@ func (h *Host) tendStates(ctx context.Context, held volumes.Held, mode volumerpc
 	err = errors.Join(err, h.rescue(ctx, held.ID))
 	if mode == volumerpc.Instant { // in the last round of a move the tasks are waiting
 		err = errors.Join(err, h.thin(ctx, held))
-		h.watchMirrors(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
 		h.Logger.WarnContext(ctx, "could not tend the earlier states of a volume", "volume", held.Name, "err", err)

@@ -8,6 +8,7 @@ import (
 
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/restic"
+	"skep/exec/room"
 	"skep/exec/tasks"
 	"skep/exec/treesync"
 	"skep/store/object"
@@ -70,7 +71,11 @@ func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
 	hasCommands := t.Trial.Verify != "" || loadsDump
 	wantsRestore := hasCommands || t.Scratch
 	// obstacle is why the backup cannot be restored here, or nil.
-	obstacle := treesync.CheckRoom(t.Volumes.Dir(), t.room())
+	var obstacle error
+	if wantsRestore {
+		// A verification can wait for another day, so unlike a restore it costs nothing that cannot be had again.
+		obstacle = t.roomUpTo(ctx, room.PulledImage).Check(t.room())
+	}
 	if hasCommands && t.Service == nil {
 		obstacle = fmt.Errorf("no service mounts volume %s, so there is no image for its commands", t.Name)
 	}
@@ -86,7 +91,6 @@ func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
 	if t.snapshot.Dump && hasCommands {
 		attempt = t.tryDump
 	}
-	// A verification can wait for another day, so unlike a restore it deletes nothing to get disk space.
 	err := t.tryWithRetry(ctx, func(context.Context) error { return treesync.CheckRoom(t.Volumes.Dir(), 1) }, attempt)
 	return volumerpc.Proof{Restored: err == nil, Checked: err == nil && t.Trial.Verify != ""}, err
 }

@@ -19,6 +19,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
@@ -28,6 +29,7 @@ import (
 	"skep/exec/buildspec"
 	"skep/exec/images"
 	"skep/exec/reexec"
+	"skep/exec/room"
 	"skep/exec/stdio"
 	"skep/store/errkind"
 )
@@ -54,13 +56,14 @@ type Puller interface {
 	Admit(ctx context.Context, ref, id string) error
 }
 
-// Config is what a Builder needs. All of it is required.
+// Config is what a Builder needs. All but Room is required.
 type Config struct {
 	// Dir has the cache's records and mounts, and the files of running builds.
 	Dir        string
 	Images     *images.Store
 	Puller     Puller
 	Containers Containers
+	Room       *room.Owner
 	Logger     *slog.Logger
 }
 
@@ -69,13 +72,16 @@ type Builder struct {
 	cfg     Config
 	cache   *cache
 	results results
+	// running has when each running build began, by its job.
+	running sync.Map
 }
 
 // Open reads the cache and removes the files of builds that were interrupted.
 func Open(ctx context.Context, cfg Config) *Builder {
 	b := &Builder{cfg: cfg, cache: newCache(cfg.Dir, cfg.Images)}
+	cfg.Images.Pruned = b.cache.forget
 	// Neither a full disk nor a damaged cache keeps the node from starting.
-	if err := errors.Join(os.RemoveAll(b.tmp()), b.cache.load()); err != nil {
+	if err := errors.Join(os.RemoveAll(b.tmp()), b.cache.load(), cfg.Images.RecogniseBuilds(b.cache.hasStepOf)); err != nil {
 		cfg.Logger.WarnContext(ctx, "could not read all of the build cache", "err", err)
 	}
 	return b

@@ -180,8 +180,10 @@ func TestPruneCache_FreesTheLayersOfRemovedImages(t *testing.T) {
 		if err != nil || (report.SpaceReclaimed == 0) != imageExists {
 			t.Errorf("image exists: %v: got %+v, %v", imageExists, report, err)
 		}
-		if _, err = b.store.Prune(t.Context(), false, nil); err != nil {
-			t.Fatal(err)
+		for _, u := range b.store.Unused() {
+			if _, err = b.store.Remove(t.Context(), u.ID.String(), true, true); err != nil {
+				t.Fatal(err)
+			}
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (j *job) unpackContext(ctx context.Context, archive io.Reader) error {
 		}
 		fill = remote.read
 	}
-	return j.context.root.Write("/", rootfs.WriteOptions{Owner: &rootfs.Owner{}, Devices: true}, fill)
+	return j.context.root.Write("/", j.writing(rootfs.WriteOptions{Owner: &rootfs.Owner{}}), fill)
 }
 
 // readDockerfile reads the Dockerfile from the context, or from a folder of the client.

@@ -107,7 +107,7 @@ func (s *stage) transfer(ctx context.Context, line string, t transfer) error {
 	dest := s.absolute(t.DestPath)
 	return s.changeOverlay(ctx, line+sum, func(overlay *rootfs.Overlay) (err error) {
 		root := overlay.Merged
-		o := rootfs.WriteOptions{Owner: s.lookupOwner(root, t.chown), KeepKinds: true, Top: t.chmod != "", Devices: true}
+		o := s.writing(rootfs.WriteOptions{Owner: s.lookupOwner(root, t.chown), KeepKinds: true, Top: t.chmod != ""})
 		if len(sources) == 1 && sources[0].whole != nil && !hasHardLinks {
 			overlay.Added, err = placeDirectly(ctx, root, sources[0].whole, dest, o, chmod)
 			return err

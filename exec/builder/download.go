@@ -75,7 +75,7 @@ func (j *job) download(ctx context.Context, url string, checksum digest.Digest) 
 	if t, err := http.ParseTime(resp.Header.Get("Last-Modified")); err == nil {
 		h.ModTime = t
 	}
-	h.Size, err = io.Copy(io.MultiWriter(f, sum.Hash()), http.MaxBytesReader(nil, resp.Body, layers.DefaultLimits().Bytes))
+	h.Size, err = io.Copy(io.MultiWriter(j.meter, f, sum.Hash()), http.MaxBytesReader(nil, resp.Body, layers.DefaultLimits().Bytes))
 	if err = errors.Join(err, f.Close()); err != nil {
 		return source{}, fmt.Errorf("download %s: %w", h.Name, err)
 	}

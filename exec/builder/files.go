@@ -67,6 +67,7 @@ func (j *job) open(ctx context.Context, f *files, paths []string) (*rootfs.Root,
 		return f.root, nil
 	}
 	f.fetch.Paths = fetchPaths(slices.Concat(f.fetch.Paths, f.expected, paths))
+	f.fetch.Announce = j.meter
 	err := j.req.Session.Client.Fetch(ctx, f.fetch)
 	// The client follows a link for only one of the paths that lead through it, and none below a wildcard.
 	// Files may then be missing, so we fetch the whole folder if any path has a link.

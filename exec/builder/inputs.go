@@ -132,7 +132,7 @@ func (j *job) addFiles(name string, fill func(rootfs.Sink) error) error {
 		return err
 	}
 	j.contexts[name] = namedContext{files: &files{root: root}}
-	return root.Write("/", rootfs.WriteOptions{Owner: &rootfs.Owner{}, Devices: true}, fill)
+	return root.Write("/", j.writing(rootfs.WriteOptions{Owner: &rootfs.Owner{}}), fill)
 }
 
 // openBase returns the image that a name means in FROM or --from, if it is no stage's.
@@ -157,7 +157,7 @@ func (j *job) openBase(ctx context.Context, name string) (*images.Draft, error) 
 	}
 	s := &stage{job: j, settings: settings{image: scratch()}, noCache: j.req.NoCache}
 	err = s.changeFiles(ctx, "FROM "+name+sum, func(root *rootfs.Root) error {
-		return root.Write("/", rootfs.WriteOptions{Devices: true}, tree.read)
+		return root.Write("/", j.writing(rootfs.WriteOptions{}), tree.read)
 	})
 	return s.image, err
 }

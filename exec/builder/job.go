@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/moby/moby/api/types/events"
 
 	"skep/exec/buildspec"
 	"skep/exec/images"
+	"skep/exec/room"
 	"skep/exec/rootfs"
 )
 
@@ -20,6 +22,7 @@ type job struct {
 	req      buildspec.Build
 	progress func(buildspec.Event)
 	work     *images.Workspace
+	meter    room.Meter
 	dir      string // removed at the end
 	context  *files
 	contexts namedContexts
@@ -47,6 +50,10 @@ func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(
 		built: map[int]*stage{}, opened: map[string]*images.Draft{}, declared: map[string]bool{},
 		context: &files{}, contexts: namedContexts{}, secrets: map[string][]byte{}, used: newUses(),
 	}
+	j.work.Builds = true
+	j.meter = b.cfg.Room.Meter(ctx, b.cfg.Dir)
+	b.running.Store(j, time.Now())
+	defer b.running.Delete(j)
 	defer j.close(ctx)
 	if err = j.prepare(ctx); err != nil {
 		return "", err

@@ -129,7 +129,7 @@ func (j *job) copyForMount(src source) (string, error) {
 		return "", err
 	}
 	defer root.Close()
-	return filepath.Join(dir, "mount"), place(root, src, "/mount", false, rootfs.WriteOptions{Top: true, Devices: true})
+	return filepath.Join(dir, "mount"), place(root, src, "/mount", false, j.writing(rootfs.WriteOptions{Top: true}))
 }
 
 func valueOr(value *uint64, missing int) int {

@@ -16,7 +16,6 @@ import (
 // After each build the cache is cut to these limits. Layers that images have do not count.
 const (
 	maxCacheBytes   = 10 << 30
-	minFreeBytes    = 1 << 30
 	maxCacheRecords = 5000
 )
 
@@ -41,7 +40,7 @@ func (c *cache) trim() error {
 func planTrim(list []build.CacheRecord, free int64) []string {
 	surplus := max(len(list)-maxCacheRecords, 0)
 	return append(planPrune(list[:surplus], buildspec.Prune{All: true}, free),
-		planPrune(list[surplus:], buildspec.Prune{MaxUsed: maxCacheBytes, MinFree: minFreeBytes}, free)...)
+		planPrune(list[surplus:], buildspec.Prune{MaxUsed: maxCacheBytes}, free)...)
 }
 
 // planPrune returns the IDs of the records to remove. free is the space on the disk.

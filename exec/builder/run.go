@@ -148,7 +148,7 @@ func (s *stage) runContainer(ctx context.Context, cfg *container.Config, host *c
 		s.tell(buildspec.ContainerWarning, warning)
 	}
 	s.tell(buildspec.ContainerMade, made.ID)
-	code, err := s.follow(ctx, made.ID)
+	code, err := s.followWithinRoom(ctx, made.ID)
 	if err == nil && code == 0 {
 		var mountPoints []string
 		for _, m := range host.Mounts {

@@ -49,4 +49,6 @@ type Fetch struct {
 	// Dir is the node's directory that gets the files, owned by root. Files that it already has with the same size and
 	// time are not sent again. Files that were not asked for are removed from it.
 	Dir string
+	// Announce, unless it is nil, is told of the bytes before they are written, and may refuse them.
+	Announce func(bytes int64) error
 }

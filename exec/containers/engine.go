@@ -206,8 +206,8 @@ func (e *Engine) Run(ctx context.Context) error {
 // ImageUsers returns the containers that were created from an image.
 func (e *Engine) ImageUsers(imageID string) (users []images.User) {
 	for _, c := range e.index.all() {
-		if c.Record().ImageID == imageID {
-			users = append(users, images.User{Container: c.id, Image: c.Record().Config.Image, Running: c.Status().Running})
+		if r := c.Record(); r.ImageID == imageID {
+			users = append(users, images.User{Container: c.id, Image: r.Config.Image, Running: c.Status().Running, Ended: r.IsSpentTask(c.Status())})
 		}
 	}
 	return users

@@ -39,7 +39,7 @@ func (s *Store) KeepBlob(ctx context.Context, desc ocispec.Descriptor, src io.Re
 		return err
 	}
 	defer w.Close()
-	if _, err = io.Copy(w, content.WithProgress(io.NopCloser(content.WithContext(ctx, src)), step)); err != nil {
+	if _, err = io.Copy(s.Meter(ctx).Before(w), content.WithProgress(io.NopCloser(content.WithContext(ctx, src)), step)); err != nil {
 		return err
 	}
 	_, _, err = w.Commit()

@@ -1,9 +1,11 @@
 package images
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/distribution/reference"
+	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/exec/images/catalog"
@@ -24,6 +26,7 @@ func claimOfTag(rec catalog.Record, source string, target reference.Named) image
 // Commit adds an image that was made on this node.
 func (s *Store) Commit(rec catalog.Record, keys ...string) error {
 	rec.From = catalog.MadeHere
+	rec.Built = cmp.Or(rec.Built, new(false))
 	return s.CommitAs(rec, madeNow(), keys...)
 }
 
@@ -41,6 +44,29 @@ func (s *Store) CommitAs(rec catalog.Record, claim imagetag.Claim, keys ...strin
 			st.Images[old.Manifest] = old
 		}
 		st.Add(rec, claim, keys...)
+		return nil
+	})
+}
+
+// RecogniseBuilds notes which of the images that an earlier version has made here were built, by their time.
+func (s *Store) RecogniseBuilds(wasBuilt func(created time.Time) bool) error {
+	built := map[digest.Digest]bool{}
+	for target, rec := range s.Catalog().Images {
+		if rec.From == catalog.MadeHere && rec.Built == nil {
+			img, err := s.Read(rec)
+			built[target] = err == nil && img.Spec.Created != nil && wasBuilt(*img.Spec.Created)
+		}
+	}
+	if len(built) == 0 {
+		return nil
+	}
+	return s.Change(func(st *catalog.Catalog) error {
+		for target, is := range built {
+			if rec, ok := st.Images[target]; ok && rec.Built == nil {
+				rec.Built = &is
+				st.Images[target] = rec
+			}
+		}
 		return nil
 	})
 }

@@ -13,10 +13,12 @@ import (
 
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/moby/moby/api/types/events"
+	"github.com/opencontainers/go-digest"
 
 	"skep/exec/content"
 	"skep/exec/images/catalog"
 	"skep/exec/layers"
+	"skep/exec/room"
 )
 
 // User is a container that uses an image.
@@ -24,6 +26,8 @@ type User struct {
 	Container string // ID
 	Image     string // the name or ID that it was created with
 	Running   bool
+	// Ended is set for the container of a task that has ended, if it has no data but its log.
+	Ended bool
 }
 
 // Config is what a Store is made of.
@@ -38,6 +42,8 @@ type Config struct {
 	InUse func(imageID string) []User
 	// Needed reports whether a prune must leave an image that was not pulled; nil means never.
 	Needed func(context.Context, Unused) (bool, error)
+	// Room, unless it is nil, keeps new images from taking the disk's reserve.
+	Room *room.Owner
 	// Publish takes the events of images; it may be nil.
 	Publish func(events.Message)
 	Limits  layers.Limits // zero means the default
@@ -46,6 +52,10 @@ type Config struct {
 
 // Store is the image store. It is safe for concurrent use.
 type Store struct {
+	// Pruned, unless it is nil, is told which layers a prune or [Store.Evict] is about to free. A cache that went on
+	// holding them would keep their room.
+	Pruned func(layers map[digest.Digest]bool)
+
 	config Config
 	blobs  *content.Store
 	layers *layers.Store
@@ -113,6 +123,7 @@ func Open(c Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	unpacked.Room = c.Room
 	s := &Store{config: c, blobs: blobs, layers: unpacked, log: c.Logger, making: make(chan struct{}, 1)}
 	if err := s.readNames(); err != nil {
 		return nil, err

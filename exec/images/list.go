@@ -86,21 +86,6 @@ func (s *Store) layerSize(d digest.Digest) int64 {
 	return info.Size
 }
 
-// DiskUsage returns the size of all layers in bytes, each counted once.
-func (s *Store) DiskUsage(ctx context.Context) (int64, error) {
-	var n int64
-	live, known := s.live(s.state.Load())
-	for d := range s.layers.All() {
-		if err := ctx.Err(); err != nil {
-			return 0, err
-		}
-		if live[d] || !known { // others are the build cache's
-			n += s.layerSize(d)
-		}
-	}
-	return n, nil
-}
-
 // Inspect describes an image.
 func (s *Store) Inspect(_ context.Context, ref string) (image.InspectResponse, error) {
 	st := s.state.Load()

@@ -30,7 +30,7 @@ func (w *Workspace) Hold(l Layer) bool {
 }
 
 // Size returns the bytes of a layer's files and of its blob.
-func (w *Workspace) Size(l Layer) int64 { return w.s.layerSize(l.DiffID) + l.Blob.Size }
+func (w *Workspace) Size(l Layer) int64 { return w.s.unpackedSize(l.DiffID) + l.Blob.Size }
 
 // layer holds an unpacked layer, with the given blob or else the one that the store has.
 func (w *Workspace) layer(ctx context.Context, diffID digest.Digest, blob ocispec.Descriptor) (Layer, error) {
@@ -52,7 +52,7 @@ func (w *Workspace) AddLayer(ctx context.Context, write func(io.Writer) error) (
 		return Layer{}, err
 	}
 	defer blob.Close()
-	buffered, diffID := bufio.NewWriterSize(blob, 256<<10), digest.SHA256.Digester()
+	buffered, diffID := bufio.NewWriterSize(w.s.Meter(ctx).Before(blob), 256<<10), digest.SHA256.Digester()
 	m := &layerMeter{limits: w.s.config.Limits, compressed: content.Counter{W: buffered}}
 	z := gzip.NewWriter(&m.compressed)
 	if err = write(io.MultiWriter(m, z, diffID.Hash())); err != nil {

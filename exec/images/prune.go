@@ -2,6 +2,7 @@ package images
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -15,13 +16,14 @@ import (
 
 // Prune removes images that no container uses, and that neither keep nor [Config.Needed] holds back.
 // dangling limits it to those without a tag. Without dangling, an image in use loses the
-// tags that no container names. Like DiskUsage, the report counts unpacked layers only.
+// tags that no container names.
 func (s *Store) Prune(ctx context.Context, dangling bool, keep func(image.Summary) bool) (image.PruneReport, error) {
 	list, err := s.List(ctx)
 	if err != nil {
 		return image.PruneReport{}, err
 	}
 	report, isNeeded := image.PruneReport{}, s.needed(ctx)
+	before := s.Referenced()
 	for _, summary := range list {
 		if dangling && len(summary.RepoTags) > 0 || keep != nil && keep(summary) {
 			continue
@@ -32,14 +34,23 @@ func (s *Store) Prune(ctx context.Context, dangling bool, keep func(image.Summar
 		}
 		report.ImagesDeleted = append(report.ImagesDeleted, done...)
 	}
-	freed, err := s.sweepParts()
-	report.SpaceReclaimed = uint64(max(freed.layers, 0))
+	s.tellPruned(before)
+	freed, err := s.Sweep()
+	report.SpaceReclaimed = uint64(freed)
 	now := time.Now()
 	s.config.Publish(events.Message{
 		Type: events.ImageEventType, Action: events.ActionPrune, Scope: "local", Time: now.Unix(), TimeNano: now.UnixNano(),
 		Actor: events.Actor{Attributes: map[string]string{"reclaimed": strconv.FormatUint(report.SpaceReclaimed, 10)}},
 	})
 	return report, err
+}
+
+// tellPruned calls [Store.Pruned] with what images had before and no longer have.
+func (s *Store) tellPruned(before map[digest.Digest]bool) {
+	if now := s.Referenced(); s.Pruned != nil && now != nil {
+		maps.DeleteFunc(before, func(d digest.Digest, _ bool) bool { return now[d] })
+		s.Pruned(before)
+	}
 }
 
 // needed returns a function that reports whether an image has to stay because no registry has it. Once

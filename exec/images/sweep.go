@@ -12,14 +12,6 @@ import (
 // Sweep removes blobs and layers that no image needs and no lease holds. It returns how many
 // bytes that freed.
 func (s *Store) Sweep() (int64, error) {
-	freed, err := s.sweepParts()
-	return freed.blobs + freed.layers, err
-}
-
-// swept is the bytes that a sweep has freed.
-type swept struct{ blobs, layers int64 }
-
-func (s *Store) sweepParts() (swept, error) {
 	freed, files, err := s.detach()
 	errs := []error{err}
 	for _, remove := range files {
@@ -29,7 +21,7 @@ func (s *Store) sweepParts() (swept, error) {
 }
 
 // detach is Sweep without the deletion of layers' files, which takes long.
-func (s *Store) detach() (freed swept, files []func() error, err error) {
+func (s *Store) detach() (freed int64, files []func() error, err error) {
 	s.write.Lock()
 	defer s.write.Unlock()
 	live, known := s.live(s.state.Load())
@@ -42,19 +34,19 @@ func (s *Store) detach() (freed swept, files []func() error, err error) {
 			continue
 		}
 		n, err := s.blobs.Remove(d)
-		freed.blobs += n
+		freed += n
 		errs = append(errs, err)
 	}
 	for d := range s.layers.All() {
 		if live[d] {
 			continue
 		}
-		info, _ := s.layers.Info(d) // only for its size
+		size := s.unpackedSize(d)
 		_, err := s.blobs.IfUnleased(d, func() error {
 			remove, err := s.layers.Detach(d)
 			if err == nil {
 				files = append(files, remove)
-				freed.layers += info.Size
+				freed += size
 			}
 			return err
 		})

@@ -10,7 +10,7 @@ import (
 	"skep/exec/images/catalog"
 )
 
-// Unused is an image that no container has and that was not preloaded.
+// Unused is an image that was not preloaded, and that no container has but those of ended tasks.
 type Unused struct {
 	ID digest.Digest
 	// Targets are what its names refer to; Manifests are those that this node uses of them.
@@ -19,14 +19,16 @@ type Unused struct {
 	Tags []string
 	// Pulled says that the image and all its tags came from a registry.
 	Pulled bool
+	// Derived says that it was built here, or is a copy of another node's. Pushed says that it also has tags, which
+	// are all in a registry.
+	Derived, Pushed bool
+	// Ended has the containers that must be removed before it.
+	Ended []string
 	// Used is when it was last stored, tagged or used for a container or a build.
 	Used time.Time
 	// Layers has the bytes of its layers, packed and unpacked, that no image in use shares.
 	Layers map[digest.Digest]int64
 }
-
-// Changed returns a channel that is closed when images or names change.
-func (s *Store) Changed() <-chan struct{} { return s.state.Load().Replaced() }
 
 // Unused returns the images that [Store.Evict] would remove. It records that the others are in use now.
 func (s *Store) Unused() (all []Unused) {
@@ -41,10 +43,8 @@ func (s *Store) Unused() (all []Unused) {
 		if !ok {
 			s.blobs.Touch(id)
 		}
-		u.Layers = map[digest.Digest]int64{}
-		for i, diffID := range img.Spec.RootFS.DiffIDs {
-			packed, _ := s.blobs.Size(img.Content.Layers[i].Digest) // it need not be here
-			u.Layers[diffID] = s.layerSize(diffID) + packed
+		u.Layers = s.footprint(img)
+		for diffID := range u.Layers {
 			shared[diffID] = shared[diffID] || !ok
 		}
 		if ok {
@@ -63,22 +63,33 @@ func (s *Store) Unused() (all []Unused) {
 
 // unused describes an image without its layers. The time of its last use is that of its config's file.
 func (s *Store) unused(st *catalog.Catalog, id digest.Digest) (Unused, bool) {
-	u := Unused{ID: id, Targets: st.Targets(id), Pulled: true, Used: s.blobs.Touched(id)}
+	u := Unused{ID: id, Targets: st.Targets(id), Pulled: true, Derived: true, Used: s.blobs.Touched(id)}
 	for _, target := range u.Targets {
 		rec := st.Images[target]
 		u.Manifests = append(u.Manifests, rec.Manifest)
 		u.Pulled = u.Pulled && rec.From == catalog.FromRegistry
+		isBuilt := rec.From == catalog.MadeHere && rec.Built != nil && *rec.Built
+		u.Derived = u.Derived && (isBuilt || rec.From == catalog.FromNode)
 		if rec.Tagged.After(u.Used) {
 			u.Used = rec.Tagged
 		}
 	}
+	inRegistry := true
 	for _, key := range st.KeysOfImage(id) {
 		if catalog.IsTag(key) {
 			u.Tags = append(u.Tags, key)
-			u.Pulled = u.Pulled && st.Claim(key).Registry
+			inRegistry = inRegistry && st.Claim(key).Registry
 		}
 	}
-	return u, len(u.Targets) > 0 && !slices.ContainsFunc(u.Targets, st.Preloaded) && len(s.config.InUse(id.String())) == 0
+	u.Pulled = u.Pulled && inRegistry
+	u.Pushed = u.Derived && inRegistry && len(u.Tags) > 0
+	for _, user := range s.config.InUse(id.String()) {
+		if !user.Ended {
+			return u, false
+		}
+		u.Ended = append(u.Ended, user.Container)
+	}
+	return u, len(u.Targets) > 0 && !slices.ContainsFunc(u.Targets, st.Preloaded)
 }
 
 // Evict removes an image unless it was used or changed since [Store.Unused] returned it, and
@@ -86,10 +97,14 @@ func (s *Store) unused(st *catalog.Catalog, id digest.Digest) (Unused, bool) {
 func (s *Store) Evict(u Unused) (bool, error) {
 	var done []image.DeleteResponse
 	var labels map[string]string
+	before := s.Referenced()
 	s.using.Lock()
 	err := s.Change(func(st *catalog.Catalog) error {
 		now, ok := s.unused(st, u.ID)
-		if ok && now.Used.Equal(u.Used) && now.Pulled == u.Pulled && slices.Equal(now.Tags, u.Tags) && slices.Equal(now.Targets, u.Targets) {
+		isUnused := ok && len(now.Ended) == 0 && now.Used.Equal(u.Used)
+		sameOrigin := now.Pulled == u.Pulled && now.Derived == u.Derived
+		sameNames := slices.Equal(now.Tags, u.Tags) && slices.Equal(now.Targets, u.Targets)
+		if isUnused && sameOrigin && sameNames {
 			labels = s.Labels(st.Images[u.Targets[0]])
 			done = st.Drop(u.ID)
 		}
@@ -99,5 +114,6 @@ func (s *Store) Evict(u Unused) (bool, error) {
 	if err != nil || done == nil {
 		return false, err
 	}
+	s.tellPruned(before)
 	return true, s.finishRemove(u.ID.String(), done, labels)
 }

@@ -40,7 +40,7 @@ func TestUnused_KnowsWhatCanBePulledAgain(t *testing.T) {
 	n.reopen(t)
 	all := n.Unused()
 	for _, u := range all {
-		if u.Pulled != (u.Tags[0] == host+"/pulled:latest") || len(u.Layers) != 1 {
+		if u.Pulled != (u.Tags[0] == host+"/pulled:latest") || len(u.Layers) != 1 || u.Derived {
 			t.Errorf("unused: %+v", u)
 		}
 	}
@@ -92,8 +92,8 @@ func TestPrune_RemovesUnusedTagsAndCountsAsDiskUsage(t *testing.T) {
 		report, err := n.Prune(t.Context(), false, nil)
 		succeeds(t, err)
 		after, _ := n.DiskUsage(t.Context())
-		if i, _ = n.Inspect(t.Context(), id); !slices.Equal(i.RepoTags, []string{want}) || int64(report.SpaceReclaimed) != before-after {
-			t.Errorf("used as %s: %q are left; reclaimed %d of %d", name, i.RepoTags, report.SpaceReclaimed, before-after)
+		if i, _ = n.Inspect(t.Context(), id); !slices.Equal(i.RepoTags, []string{want}) || int64(report.SpaceReclaimed) < before.Reclaimable || before.Reclaimable != before.TotalSize-after.TotalSize {
+			t.Errorf("used as %s: %q are left; reclaimed %d of %d", name, i.RepoTags, report.SpaceReclaimed, before.Reclaimable)
 		}
 	}
 }

@@ -54,12 +54,15 @@ func (d *Draft) Append(step ocispec.History, l *Layer) {
 
 // Workspace makes images. The layers that it has opened, made or held stay until it is closed.
 type Workspace struct {
+	// Builds is set if its images come from a Dockerfile.
+	Builds bool
+
 	s     *Store
 	lease *content.Lease
 }
 
 // Workspace returns an empty workspace.
-func (s *Store) Workspace() *Workspace { return &Workspace{s, s.blobs.Lease()} }
+func (s *Store) Workspace() *Workspace { return &Workspace{s: s, lease: s.blobs.Lease()} }
 
 // Close leaves the layers that no image has to the next sweep.
 func (w *Workspace) Close() { w.lease.Release() }
@@ -126,10 +129,11 @@ func (w *Workspace) Save(ctx context.Context, d *Draft, action events.Action, ta
 	if err != nil {
 		return err
 	}
-	rec := catalog.Record{Target: target, Manifest: target.Digest, Config: config.Digest, Parent: d.Origin}
+	rec := catalog.Record{Target: target, Manifest: target.Digest, Config: config.Digest, Parent: d.Origin, Built: new(w.Builds)}
 	if _, err = w.s.Read(rec); err != nil {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "store image: %w", err)
 	}
+	w.s.blobs.Touch(config.Digest) // an old build that is made again is about to be used
 	if _, known := w.s.state.Load().Images[target.Digest]; !known {
 		if err = w.s.Commit(rec); err != nil {
 			return err

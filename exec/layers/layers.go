@@ -32,6 +32,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skep/exec/content"
+	"skep/exec/room"
 	"skep/store/durable"
 )
 
@@ -61,6 +62,8 @@ func DefaultLimits() Limits {
 type Info struct {
 	// Size is the bytes of its files.
 	Size int64
+	// Disk is Size with each file rounded up to whole blocks. Earlier versions have left it zero.
+	Disk int64 `json:",omitempty"`
 	// Blob is the blob it was unpacked from, if any.
 	Blob digest.Digest `json:",omitempty"`
 	// Implied are the directories ("." is the root) that have no entry in the tar, only
@@ -70,6 +73,9 @@ type Info struct {
 
 // Store is a directory of unpacked layers.
 type Store struct {
+	// Room, unless it is nil, keeps a layer from taking the disk's reserve.
+	Room *room.Owner
+
 	dir    string
 	limits Limits
 

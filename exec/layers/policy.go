@@ -32,6 +32,7 @@ type policy struct {
 	limits  Limits
 	entries int
 	bytes   int64
+	disk    int64
 
 	root      *tar.Header     // of the root directory itself
 	described map[string]bool // directories with an entry
@@ -46,6 +47,11 @@ func (p *policy) filter(h *tar.Header) (bool, error) {
 	}
 	if p.bytes += h.Size; p.bytes > p.limits.Bytes || h.Size < 0 {
 		return false, refuse("larger than %d bytes", p.limits.Bytes)
+	}
+	const block = 4096
+	p.disk += (h.Size + block - 1) / block * block
+	if h.Typeflag == tar.TypeDir {
+		p.disk += block
 	}
 	for key := range h.PAXRecords {
 		if strings.HasPrefix(key, adminAttr) {

@@ -34,11 +34,11 @@ type stream struct {
 // Plain returns the uncompressed content of r within limits. Another goroutine reads ahead
 // until Close.
 func Plain(ctx context.Context, r io.Reader, limits Limits) io.ReadCloser {
-	return newStream(ctx, r, limits, nil)
+	return newStream(ctx, r, limits, nil, io.Discard)
 }
 
-// newStream starts reading src. The hash may be nil.
-func newStream(ctx context.Context, src io.Reader, limits Limits, h hash.Hash) *stream {
+// newStream starts reading src. The hash may be nil. Each chunk is first written to meter, which may refuse it.
+func newStream(ctx context.Context, src io.Reader, limits Limits, h hash.Hash, meter io.Writer) *stream {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &stream{
 		limits: limits, hash: h, cancel: cancel,
@@ -52,13 +52,13 @@ func newStream(ctx context.Context, src io.Reader, limits Limits, h hash.Hash) *
 	go func() {
 		defer close(s.done)
 		defer close(s.full)
-		s.err = s.pump(ctx, src)
+		s.err = s.pump(ctx, src, meter)
 	}()
 	return s
 }
 
 // pump decompresses the source into full.
-func (s *stream) pump(ctx context.Context, src io.Reader) error {
+func (s *stream) pump(ctx context.Context, src io.Reader, meter io.Writer) error {
 	r, closer, err := Decompress(src, s.limits.Window)
 	if err != nil {
 		return err
@@ -78,6 +78,9 @@ func (s *stream) pump(ctx context.Context, src io.Reader) error {
 		s.total += int64(n)
 		if s.total > s.limits.Bytes {
 			return refuse("larger than %d bytes", s.limits.Bytes)
+		}
+		if _, err := meter.Write(buf[:n]); err != nil {
+			return err
 		}
 		if n > 0 {
 			s.full <- buf[:n] // as many places as buffers: never blocks

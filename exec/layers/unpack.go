@@ -36,7 +36,7 @@ func (s *Store) Unpack(ctx context.Context, diffID, blob digest.Digest, open fun
 func (s *Store) unpack(ctx context.Context, root string, src io.Reader, want digest.Digest) (Info, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	st := newStream(ctx, src, s.limits, digest.SHA256.Hash())
+	st := newStream(ctx, src, s.limits, digest.SHA256.Hash(), s.Room.Meter(ctx, s.dir))
 	defer st.Close()
 
 	p := &policy{limits: s.limits}
@@ -60,7 +60,7 @@ func (s *Store) unpack(ctx context.Context, root string, src io.Reader, want dig
 	if got := st.digest(); got != want {
 		return Info{}, refuse("its content is %s", got)
 	}
-	return Info{Size: p.bytes, Implied: p.impliedDirs()}, nil
+	return Info{Size: p.bytes, Disk: p.disk, Implied: p.impliedDirs()}, nil
 }
 
 // inRoot runs f in a thread of its own whose root is dir. The kernel resolves

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io/fs"
 	"iter"
 	"log/slog"
 	"maps"
@@ -15,8 +14,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"skep/exec/logline"
 )
@@ -164,25 +161,4 @@ func (l *Kept) Run(ctx context.Context) error {
 			return nil
 		}
 	}
-}
-
-// Tidy removes the logs that are beyond the limits.
-func (l *Kept) Tidy(now time.Time) error {
-	var disk unix.Statfs_t
-	if err := unix.Statfs(l.dir, &disk); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	var lastErr error
-	for _, task := range surplus(l.entries(), int64(disk.Bavail)*disk.Bsize, now) { //nolint:gosec // no disk has 2^63 blocks
-		if err := os.RemoveAll(filepath.Join(l.dir, task)); err != nil {
-			lastErr = err
-			continue
-		}
-		l.mu.Lock()
-		delete(l.all, task)
-		l.mu.Unlock()
-	}
-	return lastErr
 }

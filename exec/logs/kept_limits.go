@@ -2,8 +2,13 @@ package logs
 
 import (
 	"cmp"
+	"context"
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
+
+	"skep/exec/room"
 )
 
 // The logs of removed tasks (kept.go) must not fill the disk. This file chooses which of them to delete, by their age,
@@ -12,8 +17,6 @@ import (
 const (
 	maxAge  = 14 * 24 * time.Hour
 	maxSize = 512 << 20
-	// freeShare keeps the logs to a tenth of the space that would be free without them.
-	freeShare = 10
 	// maxPerService bounds the logs of one service, and so the list that a manager fetches from each node.
 	maxPerService = 1000
 	// overhead is what a log takes on a disk besides its lines.
@@ -22,8 +25,38 @@ const (
 	briefRun = time.Minute
 )
 
-// surplus returns the IDs of the tasks whose logs must be deleted. free is the free space of the disk in bytes.
-func surplus(all []entry, free int64, now time.Time) (remove []string) {
+// Tidy removes the logs that are beyond the limits.
+func (l *Kept) Tidy(now time.Time) (err error) {
+	for _, task := range surplus(l.entries(), maxSize, now) {
+		err = cmp.Or(l.remove(task), err)
+	}
+	return err
+}
+
+// Spares returns all logs, for a disk that lacks room.
+func (l *Kept) Spares(context.Context) (spares []room.Spare, _ error) {
+	all, sizes := l.entries(), map[string]int64{}
+	for _, e := range all {
+		sizes[e.ID] = e.Size
+	}
+	for _, task := range surplus(all, 0, time.Now()) {
+		spares = append(spares, room.Spare{Kind: room.OldLog, Name: task, Size: sizes[task], Drop: func(context.Context) error { return l.remove(task) }})
+	}
+	return spares, nil
+}
+
+func (l *Kept) remove(task string) error {
+	if err := os.RemoveAll(filepath.Join(l.dir, task)); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.all, task)
+	return nil
+}
+
+// surplus returns the IDs of the tasks whose logs must be deleted so that the rest fit into limit bytes, the first to go first.
+func surplus(all []entry, limit int64, now time.Time) (remove []string) {
 	slices.SortFunc(all, firstToGo)
 	queues := map[string][]entry{} // each service's logs, in the order of deletion
 	sizes := map[string]int64{}    // by service
@@ -31,14 +64,12 @@ func surplus(all []entry, free int64, now time.Time) (remove []string) {
 	for _, e := range all {
 		if now.Sub(e.Ended) > maxAge {
 			remove = append(remove, e.ID)
-			free += e.Size
 			continue
 		}
 		queues[e.Service] = append(queues[e.Service], e)
 		sizes[e.Service] += e.Size
 		total += e.Size
 	}
-	room := min(maxSize, (free+total)/freeShare)
 	dropFirst := func(service string) {
 		e := queues[service][0]
 		queues[service] = queues[service][1:]
@@ -52,7 +83,7 @@ func surplus(all []entry, free int64, now time.Time) (remove []string) {
 		}
 	}
 	// Delete from the service with the most bytes, so that it cannot displace the logs of the others.
-	for total > room {
+	for total > limit {
 		dropFirst(largest(sizes))
 	}
 	return remove

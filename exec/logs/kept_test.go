@@ -22,16 +22,16 @@ func TestSurplus(t *testing.T) {
 		loop = append(loop, run(strconv.Itoa(i), "a", time.Duration(i)*time.Second, time.Second, 1))
 	}
 	for name, tt := range map[string]struct {
-		all  []entry
-		free int64
-		want []string
+		all   []entry
+		limit int64
+		want  []string
 	}{
-		"by age":                         {[]entry{run("old", "a", maxAge+1, 0, 1), run("new", "a", maxAge, 0, 1)}, 1 << 40, []string{"old"}},
-		"a crash loop keeps its cause":   {loop, 1 << 40, []string{"999"}},
-		"the largest service pays":       {[]entry{run("quiet", "a", 3, 0, 1), run("b1", "b", 2, 0, maxSize/2), run("b2", "b", 1, 0, maxSize/2)}, 1 << 40, []string{"b1"}},
-		"a full disk gets its room back": {[]entry{run("a1", "a", 2, 0, 95), run("a2", "a", 1, 0, 5)}, 0, []string{"a1"}},
+		"by age":                             {[]entry{run("old", "a", maxAge+1, 0, 1), run("new", "a", maxAge, 0, 1)}, maxSize, []string{"old"}},
+		"a crash loop keeps its cause":       {loop, maxSize, []string{"999"}},
+		"the largest service pays":           {[]entry{run("quiet", "a", 3, 0, 1), run("b1", "b", 2, 0, maxSize/2), run("b2", "b", 1, 0, maxSize/2)}, maxSize, []string{"b1"}},
+		"a full disk takes the oldest first": {[]entry{run("a1", "a", 2, 0, 95), run("a2", "a", 1, 0, 5)}, 0, []string{"a1", "a2"}},
 	} {
-		if got := surplus(tt.all, tt.free, now); !slices.Equal(got, tt.want) {
+		if got := surplus(tt.all, tt.limit, now); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}

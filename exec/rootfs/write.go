@@ -24,6 +24,8 @@ type WriteOptions struct {
 	Top bool
 	// Devices allows device nodes.
 	Devices bool
+	// Announce, unless it is nil, is told about how much room each entry takes, and may refuse it.
+	Announce func(bytes int64) error
 }
 
 // Write makes the entries that fill passes to its sink below dir, and missing directories
@@ -66,6 +68,12 @@ func (w *writer) add(h *tar.Header, content io.Reader) error {
 	device := w.Devices && (h.Typeflag == tar.TypeChar || h.Typeflag == tar.TypeBlock)
 	if !device && !slices.Contains([]byte{tar.TypeReg, tar.TypeDir, tar.TypeSymlink, tar.TypeLink, tar.TypeFifo}, h.Typeflag) {
 		return invalid("cannot make %s: only files, directories, links and pipes can be copied, no devices", name)
+	}
+	if w.Announce != nil {
+		const halfBlock = 2048
+		if err = w.Announce(h.Size + halfBlock); err != nil {
+			return err
+		}
 	}
 	if w.Owner != nil {
 		h.Uid, h.Gid = w.Owner.UID, w.Owner.GID

@@ -3,11 +3,8 @@ package treesync
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 
-	"golang.org/x/sys/unix"
-
-	"skep/store/durable"
+	"skep/exec/room"
 )
 
 // ErrNoRoom is wrapped by the errors for a disk that is too full.
@@ -20,62 +17,59 @@ const checkEvery = 8 << 20
 type ReplicaRoom struct {
 	// Dir is any directory on it.
 	Dir string
-	// Reserve is what must stay free. If it is 0, that is twice what a manager needs to accept
-	// changes; if it is negative, nothing.
+	// Reserve is what must stay free. If it is 0, that is [room.Space.Reserve]; if it is negative, nothing.
 	Reserve int64
-	// GiveWay, if set, is called while room is lacking. It frees some, or reports false.
-	GiveWay func() bool
+	// GiveWay, if set, is called while room is lacking, with the bytes that must be free. It frees some, or reports false.
+	GiveWay func(free int64) bool
 
 	unchecked int64
 }
 
 // Free returns the free bytes, and how many of them are reserved.
 func (r *ReplicaRoom) Free() (free, reserve int64, err error) {
-	st, err := r.stat()
-	if reserve = max(r.Reserve, 0); r.Reserve == 0 {
-		reserve = 2 * int64(durable.SpaceForChanges(st.Blocks*uint64(st.Bsize)))
+	space, err := room.Measure(r.Dir)
+	if r.Reserve == 0 {
+		return space.Free, space.Reserve(), err
 	}
-	return int64(st.Bavail) * st.Bsize, reserve, err
+	return space.Free, max(r.Reserve, 0), err
 }
 
-func (r *ReplicaRoom) stat() (st unix.Statfs_t, err error) {
-	if err = unix.Statfs(r.Dir, &st); err != nil {
-		return st, &fs.PathError{Op: "statfs", Path: r.Dir, Err: err}
-	}
-	return st, nil
-}
+// ShortageError is [ErrNoRoom] with the bytes that would have to be free.
+type ShortageError struct{ Free int64 }
+
+func (ShortageError) Error() string { return ErrNoRoom.Error() }
+func (ShortageError) Unwrap() error { return ErrNoRoom }
 
 // Check fails unless need bytes fit beside the reserve.
 func (r *ReplicaRoom) Check(need int64) error {
 	free, reserve, err := r.Free()
-	for err == nil && need > max(free-reserve, 0) && r.GiveWay != nil && r.GiveWay() {
+	for err == nil && need > max(free-reserve, 0) && r.GiveWay != nil && r.GiveWay(need+reserve) {
 		free, reserve, err = r.Free()
 	}
 	if err != nil || need <= max(free-reserve, 0) {
 		return err
 	}
 	return fmt.Errorf("%w in %s: %s are needed and %s are free, of which %s are reserved for the node; free at least %s",
-		ErrNoRoom, r.Dir, amount(need), amount(free), amount(min(reserve, free)), amount(need+reserve-free))
+		ShortageError{Free: need + reserve}, r.Dir, amount(need), amount(free), amount(min(reserve, free)), amount(need+reserve-free))
 }
 
-// Ample reports whether a tree fits twice, and the disk is then still not [Tight]. The second time is for the mirror
+// Ample reports whether a tree fits twice, and the disk then has more than its margin. The second time is for the mirror
 // that a copy needs once it is the home.
 func (r *ReplicaRoom) Ample(tree Totals) bool {
-	st, err := r.stat()
-	margin := min(int64(st.Blocks)*st.Bsize/4, 10<<30)
-	return err == nil && int64(st.Bavail)*st.Bsize-2*tree.Size >= margin && r.checkFiles(2*tree.Files) == nil
+	space, err := room.Measure(r.Dir)
+	return err == nil && space.Free-2*tree.Size >= space.Margin()+space.Floor() && r.checkFiles(2*tree.Files) == nil
 }
 
 // checkFiles fails unless that many more files fit, and some for the node.
 func (r *ReplicaRoom) checkFiles(need int64) error {
-	st, err := r.stat()
-	if err != nil || st.Files == 0 || need == 0 || uint64(need)+min(st.Files/100, 10_000) <= st.Ffree {
+	space, err := room.Measure(r.Dir)
+	if err != nil || space.Files == 0 || need == 0 || need+min(space.Files/100, 10_000) <= space.FreeFiles {
 		return err
 	}
-	if r.GiveWay != nil && r.GiveWay() {
+	if r.GiveWay != nil && r.GiveWay(space.Free+1) {
 		return r.checkFiles(need)
 	}
-	return fmt.Errorf("%w in %s: %d inodes are needed and %d are free", ErrNoRoom, r.Dir, need, st.Ffree)
+	return fmt.Errorf("%w in %s: %d inodes are needed and %d are free", ErrNoRoom, r.Dir, need, space.FreeFiles)
 }
 
 // Spend announces a write. It fails once the reserve is reached, which a check in advance cannot

@@ -34,7 +34,7 @@ type ReplicaOptions struct {
 // Keeping says how a round weighs earlier states against the room on the disk.
 type Keeping struct {
 	// GiveWay is that of [ReplicaRoom].
-	GiveWay func() bool
+	GiveWay func(free int64) bool
 	// Needed is called before the state is saved, and reports whether the round must fail if that cannot be
 	// done. Otherwise it goes on, and the copy loses all of its earlier states.
 	Needed func(before, after Contents) (bool, error)

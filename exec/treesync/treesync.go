@@ -85,13 +85,6 @@ func Full(dir string) bool {
 	return err == nil && free < reserve/2
 }
 
-// Tight reports whether the file system of dir has less than an eighth of its size left, and less than 10 GiB.
-// What is only kept in case somebody wants it should go then, before a user is warned of the disk.
-func Tight(dir string) bool {
-	st, err := (&ReplicaRoom{Dir: dir}).stat()
-	return err == nil && int64(st.Bavail)*st.Bsize < min(int64(st.Blocks)*st.Bsize/8, 10<<30)
-}
-
 // Room returns the bytes that volumes may still take on the file system of dir: what is free,
 // less the reserve for the node's own state.
 func Room(dir string) (int64, error) {

@@ -50,6 +50,11 @@ func serviceRoutes() map[string]route {
 			summary: "Say what would happen if a node were lost now",
 			returns: jsonOf[api.NodeLoss](),
 		},
+		"GET /skep/disk": {
+			summary: "Show what uses the disks of the data directory",
+			params:  params{node},
+			returns: jsonOf[[]api.DiskUsage](),
+		},
 		"GET /skep/ports": {
 			summary: "List the ports that answer at public addresses",
 			returns: jsonOf[api.Ports](),
@@ -141,7 +146,7 @@ func serviceRoutes() map[string]route {
 		},
 		"GET /skep/stacks/{name}/releases": {
 			summary: "List a stack's releases",
-			params:  params{integer("after", "The Version of an earlier response. The request waits a while for another.")},
+			params:  params{integer("after", "The Version of an earlier response. The request waits a while for another."), boolean("images", "Look for the images of each release, and set Lost.")},
 			returns: jsonOf[api.History](),
 		},
 		"POST /skep/stacks/{name}/releases": {

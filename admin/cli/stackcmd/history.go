@@ -57,7 +57,7 @@ func historyCommand(docker command.Cli) *cobra.Command {
 
 // historyOf returns the history of a stack. If number is not 0, the result has only that release.
 func historyOf(ctx context.Context, docker command.Cli, stack string, number uint64) (history api.History, _ error) {
-	if err := apiclient.Get(ctx, docker.Client(), route(stack, "releases"), &history); err != nil {
+	if err := apiclient.Get(ctx, docker.Client(), route(stack, "releases")+"?images=true", &history); err != nil {
 		return history, orNoReleases(err)
 	}
 	if len(history.Releases) == 0 {
@@ -96,7 +96,16 @@ func printHistory(w io.Writer, stack string, history api.History, now time.Time)
 	for _, change := range history.Since {
 		fmt.Fprintln(w, apiclient.Printable(fmt.Sprintf("Service %s was %sd by hand since release %d.", change.Name, change.Action, last.Number)))
 	}
-	if history.Previous != 0 {
+	var lost []string
+	for _, r := range history.Releases {
+		if r.Lost != "" {
+			lost = append(lost, fmt.Sprint(r.Number))
+		}
+	}
+	if len(lost) > 0 {
+		fmt.Fprintf(w, "\nNo rollback can return to release %s: an image is gone or out of reach.\n", strings.Join(lost, ", "))
+	}
+	if history.Previous != 0 && !slices.Contains(lost, fmt.Sprint(history.Previous)) {
 		fmt.Fprintf(w, "\nskep stack rollback %s returns to release %d.\n", stack, history.Previous)
 	}
 	return nil
@@ -162,6 +171,9 @@ func printRelease(w io.Writer, r api.Release) error {
 		fmt.Fprintln(w, "Commit", apiclient.Printable(r.Commit))
 	}
 	printLines(w, r.Withheld)
+	if r.Lost != "" {
+		fmt.Fprintln(w, "No rollback can return to it:", apiclient.Printable(r.Lost))
+	}
 	if r.Error != "" {
 		fmt.Fprintln(w, printableLines(r.Error))
 	}

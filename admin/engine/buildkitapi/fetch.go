@@ -90,7 +90,7 @@ func (c *client) receive(ctx context.Context, f buildspec.Fetch, count func(byte
 		file.Uid, file.Gid, file.Xattrs = 0, 0, nil
 		return true
 	}
-	err = fsutil.ReceiveRoot(ctx, &checkedStream{ClientStream: stream}, root, fsutil.ReceiveOpt{Filter: adapt, ProgressCb: count})
+	err = fsutil.ReceiveRoot(ctx, &checkedStream{ClientStream: stream, announce: f.Announce}, root, fsutil.ReceiveOpt{Filter: adapt, ProgressCb: count})
 	if err != nil {
 		return err
 	}
@@ -129,12 +129,16 @@ func (packetCodec) Unmarshal(data []byte, m any) error { return m.(*fstypes.Pack
 type checkedStream struct {
 	grpc.ClientStream
 	// listed is set once the list has ended.
-	listed bool
+	listed   bool
+	announce func(bytes int64) error
 }
 
 func (s *checkedStream) RecvMsg(m any) error {
 	err := s.ClientStream.RecvMsg(m)
 	p, _ := m.(*fstypes.Packet)
+	if err == nil && s.announce != nil {
+		err = s.announce(int64(len(p.GetData())))
+	}
 	if err != nil || p.GetType() != fstypes.PACKET_STAT {
 		return err
 	}

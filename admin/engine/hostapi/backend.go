@@ -88,7 +88,7 @@ type TaskLogs interface {
 type ImageStore interface {
 	imageapi.Inspector
 	List(ctx context.Context) ([]image.Summary, error)
-	DiskUsage(ctx context.Context) (int64, error)
+	DiskUsage(ctx context.Context) (image.DiskUsage, error)
 }
 
 // BuildCache describes the cache of the node's builder.

@@ -121,4 +121,7 @@ type usageBefore152 struct {
 	Volumes     []volume.Volume
 	BuildCache  []build.CacheRecord
 	BuilderSize *int64 `json:",omitempty"` // before 1.42
+
+	// prunable is what a prune of all images frees.
+	prunable int64
 }

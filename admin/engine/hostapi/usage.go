@@ -1,7 +1,6 @@
 package hostapi
 
 import (
-	"context"
 	"net/http"
 	"slices"
 
@@ -37,12 +36,13 @@ func (a *SystemAPI) diskUsage(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	if wants(system.ImageObject) {
-		if u.LayersSize, err = a.Images.DiskUsage(ctx); err != nil {
+		images, err := a.Images.DiskUsage(ctx)
+		if err != nil {
 			return err
 		}
-		if u.Images, err = a.imageUsage(ctx, containers); err != nil {
-			return err
-		}
+		u.LayersSize = images.TotalSize
+		u.prunable = images.Reclaimable
+		u.Images = withContainers(images.Items, containers)
 	}
 	if wants(system.VolumeObject) {
 		if u.Volumes, err = a.Volumes.volumeUsage(ctx); err != nil {
@@ -61,12 +61,8 @@ func (a *SystemAPI) diskUsage(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, usageShape(u, httpapi.Minor(r), httpapi.Flag(r, "verbose")))
 }
 
-// imageUsage returns the images with the number of containers that use each.
-func (a *SystemAPI) imageUsage(ctx context.Context, containers []container.Summary) ([]image.Summary, error) {
-	list, err := a.Images.List(ctx)
-	if err != nil {
-		return nil, err
-	}
+// withContainers returns the images with the number of containers that use each.
+func withContainers(list []image.Summary, containers []container.Summary) []image.Summary {
 	for i := range list {
 		s := &list[i]
 		s.Containers = 0
@@ -77,5 +73,5 @@ func (a *SystemAPI) imageUsage(ctx context.Context, containers []container.Summa
 		}
 		s.SharedSize = max(s.SharedSize, 0)
 	}
-	return httpapi.Listed(list), nil
+	return httpapi.Listed(list)
 }

@@ -53,6 +53,7 @@ func usageShape(u usageBefore152, minor int, verbose bool) any {
 	}
 	if sums.ImageUsage != nil {
 		sums.ImageUsage.TotalSize = u.LayersSize // with the layers that images share
+		sums.ImageUsage.Reclaimable = u.prunable
 	}
 	if verbose {
 		return sums

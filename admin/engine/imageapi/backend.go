@@ -33,5 +33,5 @@ type Images interface {
 	Distribution(ctx context.Context, ref string, auth *registry.AuthConfig) (registry.DistributionInspect, error)
 	Login(ctx context.Context, auth registry.AuthConfig) (registry.AuthResponse, error)
 	// DiskUsage returns the size of all layers in bytes, each counted once.
-	DiskUsage(ctx context.Context) (int64, error)
+	DiskUsage(ctx context.Context) (image.DiskUsage, error)
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"net/http"
 	"strconv"
+	"sync"
 	"time"
 
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmapi"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/release"
 	"skep/store"
@@ -45,6 +47,13 @@ func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 		}
 		history.Releases = append(history.Releases, release.View(each))
 	}
+	if httpapi.Flag(r, "images") {
+		var lookups sync.WaitGroup
+		for i, each := range releases {
+			lookups.Go(func() { history.Releases[i].Lost = a.whyLost(r.Context(), s, release.Whole(each, releases)) })
+		}
+		lookups.Wait()
+	}
 	if previous := release.Previous(releases, now); previous != nil && release.Doubt(previous, now) == "" {
 		history.Previous = previous.Number
 	}
@@ -52,6 +61,23 @@ func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 		history.Since = release.ByHand(releases[len(releases)-1], now)
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, history)
+}
+
+// whyLost returns which image a rollback to a release would not find, or "". It changes the steps of r.
+func (a *API) whyLost(ctx context.Context, s *store.Snapshot, r *object.Release) string {
+	for i := range r.Steps {
+		if step := &r.Steps[i]; step.Spec != nil {
+			step.Auth = loginFor(s, step)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // a registry may not answer
+	defer cancel()
+	plan := swarmapi.CheckedPlan{State: s}
+	plan.Release = r
+	if err := a.Services.FindImages(ctx, plan); err != nil {
+		return err.Error()
+	}
+	return ""
 }
 
 // versionOf returns the highest version among releases, which grows whenever one of them is stored or changed.

@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"crypto/rand"
 	"encoding/hex"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -88,6 +90,15 @@ func (s *Status) Response() container.WaitResponse {
 		r.Error = &container.WaitExitError{Message: s.Error}
 	}
 	return r
+}
+
+// IsSpentTask reports whether the container is that of a task that has ended, and takes no volume with it.
+func (r *Container) IsSpentTask(s Status) bool {
+	hasEnded := !s.Running && !s.FinishedAt.IsZero()
+	hasData := slices.ContainsFunc(r.Mounts, func(m Mount) bool { return m.Anonymous })
+	// A container inherits labels from an image that was committed from a task, so the name must agree.
+	isTask := strings.TrimPrefix(r.Name, "/") == r.Config.Labels["com.docker.swarm.task.name"]
+	return isTask && hasEnded && !hasData
 }
 
 // IsBuildStep reports whether the container runs a step of a build.

@@ -42,6 +42,8 @@ type Record struct {
 	Config digest.Digest
 	Tagged time.Time
 	From   Provenance `json:",omitempty"`
+	// Built says whether an image that was made here came from a Dockerfile. Earlier versions have left it nil.
+	Built *bool `json:",omitempty"`
 	// Served says that this node has pulled the image from a registry, wherever it was made.
 	Served bool `json:",omitempty"`
 	// Parent is the ID of the image of the container that this one was committed from.

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -16,6 +17,7 @@ func (st *Catalog) Add(rec Record, claim imagetag.Claim, keys ...string) {
 	if known && (old.From == MadeHere || rec.From == FromNode) {
 		rec.From = old.From
 	}
+	rec.Built = cmp.Or(rec.Built, old.Built)
 	rec.Served = rec.Served || old.Served
 	for _, key := range slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !IsTag(key) }) {
 		if st.Names[key] == rec.Target.Digest && claim.Copy && !st.Claim(key).Copy {

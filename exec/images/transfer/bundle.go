@@ -15,6 +15,7 @@ import (
 	"skep/exec/content"
 	"skep/exec/images/catalog"
 	"skep/exec/layers"
+	"skep/exec/room"
 )
 
 // maxEntries is how many files an archive of images may hold.
@@ -24,6 +25,7 @@ const maxEntries = 100_000
 // the store, held by the lease. Those that belong to no image are removed by the next sweep.
 type bundle struct {
 	blobs *content.Store
+	meter func(context.Context) room.Meter
 	lease *content.Lease
 	files map[string]digest.Digest
 	// links are the symbolic and hard links of an archive.
@@ -35,7 +37,7 @@ type bundle struct {
 }
 
 func (s *Service) newBundle(lease *content.Lease) *bundle {
-	return &bundle{blobs: s.blobs, lease: lease, files: map[string]digest.Digest{}, links: map[string]string{}}
+	return &bundle{blobs: s.blobs, meter: s.store.Meter, lease: lease, files: map[string]digest.Digest{}, links: map[string]string{}}
 }
 
 // readArchive stores all files of a tar in one pass. The tar may be compressed as a whole.
@@ -101,7 +103,7 @@ func (b *bundle) ingest(ctx context.Context, name string, r io.Reader, size int6
 		return "", err
 	}
 	defer w.Close()
-	if _, err = io.Copy(w, content.WithContext(ctx, r)); err != nil {
+	if _, err = io.Copy(b.meter(ctx).Before(w), content.WithContext(ctx, r)); err != nil {
 		return "", err
 	}
 	b.lease.Hold(w.Digest())

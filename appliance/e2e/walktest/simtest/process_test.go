@@ -29,6 +29,7 @@ import (
 	"skep/appliance/status"
 	"skep/appliance/volumehost"
 	"skep/appliance/wire/volumerpc"
+	"skep/exec/room"
 	"skep/exec/volumes"
 	"skep/store/object"
 	rules "skep/store/volumes"
@@ -100,6 +101,9 @@ func (m *machine) boot() {
 	p.api = api
 	p.host = &volumehost.Host{Volumes: p.volumes, Containers: freezer{process: p}, Logger: p.logger}
 	p.host.Pull = func(context.Context, *object.Revision) error { return nil } // the writers need no image
+	p.host.Room = room.NewOwner(p.logger)
+	p.host.Room.Add(room.Source{Dir: p.volumes.Dir(), Spares: p.host.Spares})
+	p.work.Go(func() { _ = p.host.Room.Run(p.ctx) })
 	must(t, p.host.Sweep(p.ctx))
 	p.clients = sync.OnceValue(func() http.Handler { return routed(api, api.Routes()) })
 	p.peers = sync.OnceValue(func() http.Handler {

@@ -1,0 +1,89 @@
+package appliance_test
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"skep/admin/api"
+	"skep/appliance/e2e/nodetest"
+	"skep/exec/room"
+)
+
+// writeFiles takes pairs of a name and its content.
+func writeFiles(t *testing.T, dir string, pairs ...string) {
+	t.Helper()
+	for i := 0; i < len(pairs); i += 2 {
+		if err := os.WriteFile(filepath.Join(dir, pairs[i]), []byte(pairs[i+1]), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func noise(bytes int) string {
+	b := make([]byte, bytes)
+	_, _ = rand.Read(b)
+	return string(b)
+}
+
+// Beside its reserve, the disk has room for about four builds.
+func TestRoom_OldReleasesGiveWayAndBuildsLeaveTheReserve(t *testing.T) {
+	t.Parallel()
+	s := nodetest.NewSwarm(t, nodeBinary(t), dockerCLI(t))
+	s.SmallDisks = true
+	s.Form(t, "m1")
+	n, project := s.Node(t, "m1"), t.TempDir()
+	skep := n.CLI(t, nodeBinary(t))
+	skep.LoadBusybox()
+	skep.Run("tag", "busybox", "127.0.0.1:1/base")
+	skep.Run("run", "-d", "--name", "db", "-v", "db:/d", "busybox", "sh", "-c", "while usleep 20000; do printf %04096d 1 >>/d/wal || exit 1; done")
+	writeFiles(t, project, "Dockerfile", "FROM 127.0.0.1:1/base\nCOPY bundle version /\nCMD [\"sleep\", \"1d\"]\n",
+		"compose.yaml", `services: {web: {build: ., image: "127.0.0.1:1/web", stop_signal: SIGKILL, deploy: {update_config: {monitor: 1ms}}}}`)
+	const deploys = 7
+	for i := 1; i <= deploys; i++ {
+		writeFiles(t, project, "bundle", noise(13<<20), "version", fmt.Sprint(i))
+		skep.Run("stack", "deploy", "--build", "--detach=false", "-c", filepath.Join(project, "compose.yaml"), "app")
+	}
+	if out := skep.Run("stack", "history", "app"); !strings.Contains(out, "No rollback can return to release 1, 2") {
+		t.Errorf("the history is:\n%s", out)
+	}
+
+	for _, step := range []string{"RUN cat /dev/urandom >/big", "COPY . /"} {
+		writeFiles(t, project, "Dockerfile", "FROM 127.0.0.1:1/base\n"+step)
+		out, err := skep.Try("build", project)
+		if err == nil || !strings.Contains(out, "reserved for the tasks") || !strings.Contains(out, "of images and build cache") {
+			t.Errorf("%s: %v: %s", step, err, out)
+		}
+		if err = os.Truncate(filepath.Join(project, "bundle"), 250<<20); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if state := skep.Run("inspect", "-f", "{{.State.Status}}", "db"); state != "running\n" {
+		t.Errorf("the database is %s", state)
+	}
+	skep.Run("stack", "rollback", "app")
+	if got := skep.Run("exec", "app_web", "cat", "/version"); got != fmt.Sprint(deploys-1) {
+		t.Errorf("the rollback has returned to version %s", got)
+	}
+	n.AwaitWell(t)
+
+	var disks []api.DiskUsage
+	space, err := room.Measure(n.Path("data"))
+	if err = errors.Join(err, json.Unmarshal([]byte(answer(t, n, "skep/disk")), &disks)); err != nil {
+		t.Fatal(err)
+	}
+	unexplained := space.Used
+	for _, p := range disks[0].Parts {
+		if !strings.Contains(p.What, "outside") { // the disk has only the data directory
+			unexplained -= p.Size
+		}
+	}
+	if out := skep.Run("system", "df"); max(unexplained, -unexplained) > 2<<20 || !strings.Contains(out, "state of the swarm") {
+		t.Errorf("%d bytes are unexplained by:\n%s", unexplained, out)
+	}
+}

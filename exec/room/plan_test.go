@@ -1,0 +1,63 @@
+package room_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"skep/exec/room"
+)
+
+const mb = 1 << 20
+
+// A disk of 16,000 MB has its floor at 800, its reserve at 1,600, its margin at 2,000, and is comfortable from 3,200.
+func TestNext_TakesTheCheapestLossAndNoMore(t *testing.T) {
+	now := time.Now()
+	spare := func(name string, kind room.Kind, size int64, age time.Duration) room.Spare {
+		return room.Spare{Name: name, Kind: kind, Size: size * mb, Used: now.Add(-age)}
+	}
+	const week = 7 * 24 * time.Hour
+	usual := []room.Spare{
+		spare("cold", room.BuildCache, 50, week), spare("warm", room.BuildCache, 50, time.Hour), spare("build", room.OldBuild, 50, week),
+		spare("pulled", room.PulledImage, 50, week), spare("release", room.ReleaseImage, 50, week), spare("log", room.OldLog, 50, week),
+		spare("state", room.EarlierState, 50, week), spare("last", room.LastState, 50, week), spare("mirror", room.Mirror, 50, week),
+	}
+	fresh := []room.Spare{spare("fresh", room.OldBuild, 900, time.Second), spare("state", room.EarlierState, 50, week)}
+	for name, tt := range map[string]struct {
+		spares          []room.Spare
+		free, freeFiles int64
+		demand          room.Demand
+		want            string
+	}{
+		"much room":                       {spares: usual, free: 3200},
+		"idle things go early":            {spares: usual, free: 2500, want: "cold build pulled"},
+		"only until the margin is back":   {spares: usual, free: 1760, want: "cold warm build pulled release"},
+		"copies go on within the reserve": {spares: usual, free: 900, want: "cold warm build pulled release log state"},
+		"the tasks get all":               {spares: usual, want: "cold warm build pulled release log state last mirror"},
+		"a demand has its limit":          {spares: usual, free: 5000, demand: room.Demand{Free: 9000 * mb, UpTo: room.OldBuild}, want: "cold warm build"},
+		"inodes count":                    {spares: usual, free: 9000, freeFiles: 30, want: "cold build pulled"},
+		"a fresh build is waited for":     {spares: fresh, free: 1700},
+		"but not within the reserve":      {spares: fresh, free: 1500, want: "state"},
+		"the last logs stay":              {spares: []room.Spare{spare("big", room.OldLog, 90, week), spare("crash", room.OldLog, 1, 0)}, want: "big"},
+		"a surplus goes anyway":           {spares: []room.Spare{{Name: "extra", Kind: room.OldBuild, Surplus: true}}, free: 9000, want: "extra"},
+	} {
+		space := room.Space{Size: 16000 * mb, Free: tt.free * mb}
+		if tt.freeFiles > 0 {
+			space.Files, space.FreeFiles = 1000, tt.freeFiles
+		}
+		if tt.demand.Free == 0 {
+			tt.demand.UpTo = room.Mirror
+		}
+		var taken []string
+		left := slices.Clone(tt.spares)
+		for i := room.Next(left, space, tt.demand, now); i >= 0; i = room.Next(left, space, tt.demand, now) {
+			taken = append(taken, left[i].Name)
+			space.Free += left[i].Size
+			left = slices.Delete(left, i, i+1)
+		}
+		if got := strings.Join(taken, " "); got != tt.want {
+			t.Errorf("%s: took %q, want %q", name, got, tt.want)
+		}
+	}
+}
