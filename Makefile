@@ -91,7 +91,7 @@ walk-sim: ## the same walk in simulated time: SEEDS (5000) short ones, or a SEED
 compare: build ## the same containers, services and requests on a node and on Debian's dockerd
 	.ci/compare
 
-soak: build ## five nodes through 20,000 task changes: nothing may grow
+soak: build ## five nodes through 20,000 task changes: nothing may grow; and three through a year alone
 	.ci/soak
 
 chaos: build ## ROUNDS (20) of faults on real nodes, and a lock of ten minutes: status must be true

@@ -18,7 +18,7 @@ var shutdowns = flag.Int("shutdowns", 10, "how often the home of each database i
 func TestShutdown_DatabasesLoseNoAcknowledgedWrite(t *testing.T) {
 	for name, newEngine := range map[string]func(testing.TB) engine{"PostgreSQL": postgreSQL, "MariaDB": mariaDB, "Redis": redis} {
 		t.Run(name, func(t *testing.T) {
-			s := newServer(newRig(t), newEngine(t))
+			s := newServer(newRig(t), newEngine(t), 8<<30)
 			for range *shutdowns {
 				s.survive(func(home *nodetest.Node) loss {
 					home.ShutDown(t, "poweroff")
@@ -53,10 +53,10 @@ type server struct {
 	records *ledger
 }
 
-func newServer(r *rig, e engine) server {
+func newServer(r *rig, e engine, diskBytes int64) server {
 	r.tb.Helper()
 	r.Systemd = true
-	r.Hardware = func(string) nodetest.Hardware { return nodetest.Hardware{FileSystem: "ext4", DiskBytes: 8 << 30} }
+	r.Hardware = func(string) nodetest.Hardware { return nodetest.Hardware{FileSystem: "ext4", DiskBytes: diskBytes} }
 	r.form("mgr1", "mgr2", "mgr3")
 	for _, n := range r.Nodes()[1:] {
 		n.CLI(r.tb, r.Docker).Run("load", "-q", "-i", e.archive)

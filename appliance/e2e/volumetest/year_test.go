@@ -1,0 +1,208 @@
+package volumetest
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"skep/admin/api"
+	"skep/admin/problems"
+	"skep/appliance/e2e/nodetest"
+	"skep/exec/room"
+)
+
+var yearDeploys = flag.Int("year", 4, "how many deploys TestYear makes")
+
+const (
+	// deployEvery makes 400 days of 300 deploys.
+	deployEvery = 32 * time.Hour
+	rebootEvery = 40 // deploys
+	// bundleSize is stored packed and unpacked, so 300 builds are more than three disks can hold.
+	bundleSize = 12 << 20
+
+	yearProject = `services:
+  web:
+    build: .
+    image: 127.0.0.1:1/web
+    stop_signal: SIGKILL
+    deploy: {replicas: 2, labels: {skep.rebalance: "true"}, update_config: {parallelism: 0, monitor: 1ms}}
+  chatty:
+    image: 127.0.0.1:1/base
+    command: [sh, -c, 'yes "$$(printf %0999d 0)" | head -n 3000; while sleep 1; do date; done']
+    stop_signal: SIGKILL
+    environment: {RELEASE: NUMBER}
+    deploy: {update_config: {monitor: 1ms}}
+  report:
+    image: 127.0.0.1:1/base
+    command: [echo, reported]
+    deploy: {mode: replicated-job, labels: {skep.cron: "@daily"}}
+`
+)
+
+// year is three machines with disks of 2 GB, a database and a project, that nobody looks after.
+type year struct {
+	server
+	project string
+	ahead   time.Duration
+
+	mu      sync.Mutex
+	notices []problems.Problem
+}
+
+func TestYear_NeedsNobodyUntilTheDataOutgrowsADisk(t *testing.T) {
+	y := &year{server: newServer(newRig(t), postgreSQL(t), 2<<30), project: t.TempDir()}
+	y.setUp()
+	stopWrites := y.writeWithoutFailure()
+	for release := 1; release <= *yearDeploys; release++ {
+		y.pass(deployEvery)
+		y.deploy(release)
+		if release%rebootEvery == 0 || release == *yearDeploys {
+			stopWrites()
+			y.reboot(y.Nodes()[1+release/rebootEvery%3])
+			stopWrites = y.writeWithoutFailure()
+		}
+	}
+	y.skep().Run("stack", "rollback", "app")
+	if got := y.skep().Run("exec", "app_web", "cat", "/version"); got != fmt.Sprint(*yearDeploys-1) {
+		t.Errorf("the rollback has returned to version %s", got)
+	}
+	if log := y.skep().Run("service", "logs", "app_report"); !strings.Contains(log, "reported") {
+		t.Errorf("the job has printed %q", log)
+	}
+	y.await("data", "has a backup of the last two days", func(v api.Volume) bool {
+		return v.Backup.Last != nil && time.Now().Add(y.ahead).Sub(v.Backup.Last.Taken) < 48*time.Hour
+	})
+	y.skep().Run("volume", "restore", "data", "--as", "check", "--yes")
+	y.skep().Run("volume", "rm", "check")
+	y.manager.AwaitWell(t)
+	for _, p := range y.sent() {
+		t.Errorf("a notice that needs nobody: %s: %s %q", p.Kind, p.What, p.Details)
+	}
+	y.outgrowDisk()
+	stopWrites()
+	y.records.check(t, loss{}, func() string { return y.ask(y.engine.client, y.engine.list) })
+	y.ask(y.engine.checker, "")
+}
+
+func (y *year) setUp() {
+	y.records.pace = 200 * time.Millisecond
+	y.skep().LoadBusybox()
+	y.skep().Run("tag", "busybox", "127.0.0.1:1/base")
+	y.skep().Pipe(strings.NewReader("RESTIC_REPOSITORY="+y.tb.TempDir()+"\nRESTIC_PASSWORD=only-for-a-test\n"), "secret", "create", "offsite", "-")
+	y.skep().Run("volume", "update", "data", "-o", "backup=offsite", "-o", "every=10s")
+	y.skep().Run("swarm", "backup", "enable", "offsite")
+	var l net.Listener
+	must(y.tb, y.outside.DoInNetwork(func() (err error) {
+		l, err = new(net.ListenConfig).Listen(y.tb.Context(), "tcp", y.outside.Addr.String()+":0")
+		return err
+	}))
+	inbox := &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var notice struct{ Problems []problems.Problem }
+		if err := json.NewDecoder(r.Body).Decode(&notice); err != nil {
+			y.tb.Error(err)
+		}
+		y.mu.Lock()
+		defer y.mu.Unlock()
+		for _, p := range notice.Problems {
+			y.tb.Logf("notice: %s", p.What)
+		}
+		y.notices = append(y.notices, notice.Problems...)
+	})}
+	go func() { _ = inbox.Serve(l) }()
+	y.tb.Cleanup(func() { _ = inbox.Close() })
+	y.skep().Run("notify", "add", "http://"+l.Addr().String())
+}
+
+func (y *year) sent() []problems.Problem {
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	return slices.Clone(y.notices)
+}
+
+// writeWithoutFailure writes through one connection, which the first error would end.
+func (y *year) writeWithoutFailure() (stop func()) {
+	stop = repeat(y.tb, time.Second, func(ctx context.Context) {
+		var complaint strings.Builder
+		client := y.command(ctx, y.engine.client)
+		client.Stderr = &complaint
+		if y.records.writeThrough(y.outside, client, y.engine.write); ctx.Err() == nil {
+			y.tb.Errorf("a write has failed: %s", &complaint)
+		}
+	})
+	y.records.awaitMore(y.tb)
+	return stop
+}
+
+func (y *year) pass(d time.Duration) {
+	y.ahead += d
+	for _, n := range y.Nodes()[1:] {
+		n.SetClock(y.tb, y.ahead)
+	}
+}
+
+func (y *year) deploy(release int) {
+	bundle := make([]byte, bundleSize)
+	_, _ = rand.Read(bundle)
+	for name, text := range map[string]string{
+		"bundle": string(bundle), "version": fmt.Sprint(release), "compose.yaml": strings.Replace(yearProject, "NUMBER", fmt.Sprint(release), 1),
+		"Dockerfile": "FROM 127.0.0.1:1/base\nCOPY bundle version /\nCMD [\"sleep\", \"1d\"]\n",
+	} {
+		must(y.tb, os.WriteFile(filepath.Join(y.project, name), []byte(text), 0o644))
+	}
+	y.skep().Run("stack", "deploy", "--build", "--detach=false", "-c", filepath.Join(y.project, "compose.yaml"), "app")
+	var free []int64
+	for _, n := range y.Nodes()[1:] {
+		space, err := room.Measure(n.Path("data"))
+		if err != nil || space.Free < space.Reserve() {
+			y.tb.Errorf("%s has %d MiB left: %v\n%s", n.Name, space.Free>>20, err, n.CLI(y.tb, y.binary).Run("system", "df"))
+		}
+		free = append(free, space.Free>>20)
+	}
+	y.tb.Logf("day %.0f: release %d; free MiB: %v", y.ahead.Hours()/24, release, free)
+}
+
+func (y *year) reboot(n *nodetest.Node) {
+	n.ShutDown(y.tb, "reboot")
+	n.Start(y.tb)
+	y.awaitAnswer()
+	y.manager.AwaitWell(y.tb)
+	y.records.check(y.tb, loss{}, func() string { return y.ask(y.engine.client, y.engine.list) })
+}
+
+// outgrowDisk adds a file a day that Skep may not delete. That does need a person.
+func (y *year) outgrowDisk() {
+	n := y.node("mgr1")
+	for day := range 5 {
+		must(y.tb, os.WriteFile(n.Path("data", fmt.Sprint("export-", day)), make([]byte, 120<<20), 0o600))
+		before, _ := os.ReadFile(n.Path("data", "growth"))
+		y.pass(24 * time.Hour)
+		if !nodetest.Eventually(func() bool {
+			now, _ := os.ReadFile(n.Path("data", "growth"))
+			space, _ := room.Measure(n.Path("data"))
+			return !slices.Equal(now, before) && space.Free >= space.Margin()
+		}) {
+			y.tb.Fatal("the node has not looked at its disk")
+		}
+	}
+	y.manager.AwaitNamed(y.tb, "will be full within")
+	isTold := func() bool {
+		return slices.ContainsFunc(y.sent(), func(p problems.Problem) bool { return p.Kind == problems.DiskFilling })
+	}
+	for range 3 { // a problem must last for a minute
+		if nodetest.Eventually(isTold) {
+			return
+		}
+	}
+	y.tb.Error("no notice tells of the disk")
+}
