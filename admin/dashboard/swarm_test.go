@@ -37,6 +37,7 @@ func TestSwarm(t *testing.T) {
 
 	b := openDashboard(t, s.skep)
 	b.count(".node .meter[title*='iB in use']", 3)
+	b.count(".node .meter[title*='iB free of']", 3)
 	b.until("location.search === ''")
 
 	s.deploy(b)

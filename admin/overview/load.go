@@ -32,6 +32,14 @@ type Load struct {
 	CPUPercent int
 	// MemoryBytes leaves out the caches that the kernel can free.
 	MemoryBytes uint64
+	// Disk is the fullest of the file systems with the node's data. Version 1.0.0 reports none.
+	Disk DiskLoad `json:",omitzero"`
+}
+
+// DiskLoad is the use of a file system.
+type DiskLoad struct {
+	Path                  string
+	UsedBytes, TotalBytes uint64
 }
 
 // Meter measures this machine's load. The zero Meter is ready to use.

@@ -80,13 +80,28 @@ export function meters(nodes) {
     const used = sum(measured, (n) => inUse(swarm.loads.get(n.id), n));
     const percent = Math.round((100 * used) / (sum(measured, (n) => n.Total[resource]) || 1));
     const title = `${label}: ${measured.length ? `${format(used)} in use` : 'use unknown'}, ${format(reserved)} reserved, of ${format(total)}`;
-    return h('.meter', { title, role: 'img', 'aria-label': title },
-      h('span', label),
-      h('.bar', { 'data-high': percent >= 90, '--used': `${percent}%`, '--reserved': `${(100 * reserved) / (total || 1)}%` }),
-      h('b', measured.length ? `${percent}%` : '–'),
-      h('span.total', format(total)));
+    return gauge(label, title, measured.length ? percent : null, format(total), (100 * reserved) / (total || 1));
   };
   return h('.meters',
     meter('CPU', 'NanoCPUs', cpus, (load, n) => (load.CPUPercent / 100) * n.Total.NanoCPUs),
-    meter('Mem', 'MemoryBytes', bytes, (load) => load.MemoryBytes));
+    meter('Mem', 'MemoryBytes', bytes, (load) => load.MemoryBytes),
+    diskMeter(measured));
+}
+
+// diskMeter shows the fullest disk of some nodes: space on one is of no use to another.
+function diskMeter(nodes) {
+  const share = (d) => d.UsedBytes / d.TotalBytes;
+  const [disk] = nodes.map((n) => ({ node: n.Name, ...swarm.loads.get(n.id).Disk })).filter((d) => d.TotalBytes).sort((a, b) => share(b) - share(a));
+  if (!disk) return gauge('Disk', 'Disk: use unknown', null, '');
+  const title = `Fullest disk: ${disk.Path} on ${disk.node}, ${bytes(disk.TotalBytes - disk.UsedBytes)} free of ${bytes(disk.TotalBytes)}`;
+  return gauge('Disk', title, Math.round(100 * share(disk)), bytes(disk.TotalBytes));
+}
+
+// used and reserved are percentages. used is null if it is unknown.
+function gauge(label, title, used, total, reserved = 0) {
+  return h('.meter', { title, role: 'img', 'aria-label': title },
+    h('span', label),
+    h('.bar', { 'data-high': used >= 90, '--used': `${used ?? 0}%`, '--reserved': `${reserved}%` }),
+    h('b', used === null ? '–' : `${used}%`),
+    h('span.total', total));
 }

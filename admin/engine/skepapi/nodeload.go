@@ -22,15 +22,31 @@ const (
 	maxLoad = 4 << 10
 )
 
-// loadRoute replies with the CPU and memory that this machine has in use.
+// loadRoute replies with the CPU, memory and disk space that this machine has in use.
 func (a *MonitorAPI) loadRoute() admin.Route {
 	return a.Router.Read("GET "+loadPath, func(w http.ResponseWriter, r *http.Request) error {
-		load, err := a.meter.Read(r.Context())
+		load, err := a.readLoad(r.Context())
 		if err != nil {
 			return err
 		}
 		return httpapi.WriteJSON(w, http.StatusOK, load)
 	})
+}
+
+func (a *MonitorAPI) readLoad(ctx context.Context) (overview.Load, error) {
+	load, err := a.meter.Read(ctx)
+	if err != nil || a.Machine == nil {
+		return load, err
+	}
+	var fullest float64
+	for _, d := range a.Machine().Disks {
+		used := d.Size - min(d.Free, d.Size)
+		if share := float64(used) / float64(max(d.Size, 1)); share > fullest {
+			fullest = share
+			load.Disk = overview.DiskLoad{Path: d.Path, UsedBytes: used, TotalBytes: d.Size}
+		}
+	}
+	return load, nil
 }
 
 // pollLoads keeps the loads of all nodes current until ctx ends. It signals loaded
@@ -52,7 +68,7 @@ func (a *MonitorAPI) refreshLoads(ctx context.Context) {
 	ready := swarmstate.ListOf(s.Nodes.All(), func(n *object.Node) bool { return n.Status.State == swarm.NodeStateReady }, (*object.Node).Key)
 	a.loads.Refresh(ctx, ready, func(ctx context.Context, node string) (overview.Load, error) {
 		if node == self {
-			return a.meter.Read(ctx)
+			return a.readLoad(ctx)
 		}
 		return remote.Get[overview.Load](ctx, a.Nodes, node, loadPath, maxLoad)
 	})
