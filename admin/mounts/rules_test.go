@@ -10,6 +10,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/compose"
+	"skep/store/object"
 )
 
 // deployed returns the world after a deploy of a file whose only service is web.
@@ -76,6 +77,21 @@ func TestRule3_AMountIsDecidedOnce(t *testing.T) {
 		got := page.Services[0].TaskTemplate.ContainerSpec
 		if changes := api.DiffSpecs(first.running, *got); len(changes) > 0 || !reflect.DeepEqual(page.Decided.Mounts, first.decided) {
 			t.Errorf("%s in the dashboard changes %v, and has %+v, not\n%+v", file, changes, page.Decided.Mounts, first.decided)
+		}
+	}
+}
+
+func TestRule3_TheDashboardKeepsTheFoldersOfAStackFile(t *testing.T) {
+	for _, file := range []string{web("./init:/i:ro") + "x-skep: {./init: {as: files}}", web("./data/:/d") + "x-skep: {./data: {as: volume}}"} {
+		first := world{stackFile: true}.deployed(t, file)
+		known := first.known()
+		known.Decided.ReadAs = object.SwarmStackFile
+		page, err := ReadObjects(t.Context(), "s", api.StackRequest{Compose: file, Swarm: known})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if changes := api.DiffSpecs(first.running, *page.Services[0].TaskTemplate.ContainerSpec); len(changes) > 0 {
+			t.Errorf("%s in the dashboard changes %v", file, changes)
 		}
 	}
 }
