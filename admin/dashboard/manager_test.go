@@ -204,8 +204,11 @@ func (machine) Info(context.Context) (system.Info, error)       { return system.
 func (machine) List(context.Context) ([]network.Inspect, error) { return nil, nil }
 func (machine) Health(context.Context) object.NetworkHealth     { return object.NetworkHealth{} }
 
-func (machine) TaskLogs(context.Context, *object.Task, logline.Query) iter.Seq2[logline.Line, error] {
+func (machine) TaskLogs(_ context.Context, _ *object.Task, q logline.Query) iter.Seq2[logline.Line, error] {
 	return func(yield func(logline.Line, error) bool) {
+		if q.Tail < 0 && !yield(logline.Line{Time: time.Now().Add(-time.Hour), Text: []byte("before any tail\n")}, nil) {
+			return
+		}
 		yield(logline.Line{Time: time.Now(), Text: []byte(hostile + "\n")}, nil)
 	}
 }

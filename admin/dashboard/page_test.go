@@ -95,6 +95,8 @@ func (m *manager) textStaysText(b *browser) {
 	check(".reason")
 	b.press("main .tabs a", "Logs")
 	check(".log .text")
+	b.fill("[type=search]", "any tail")
+	b.see(".log .text", "before any tail")
 	b.press("button", "Scale")
 	b.see("dialog code", "skep service scale '"+strings.ReplaceAll(hostile, "'", `'\''`)+"=2'")
 	check("dialog h2")

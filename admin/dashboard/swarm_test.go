@@ -135,6 +135,8 @@ func (s realSwarm) logs(b *browser) {
 	b.keys("/SESAME")
 	b.count(".line", 3)
 	b.see("mark", "sesame")
+	b.see(".filters small", "3 lines among")
+	b.look("search")
 	b.fill("[type=search]", "")
 	b.fill("[name=stream]", "stderr")
 	b.fill("[name=hours]", "24")

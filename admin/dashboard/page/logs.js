@@ -9,7 +9,7 @@ import { choice, command, failure, search } from './parts.js';
 import { param } from './route.js';
 import { swarm, taskName } from './swarm.js';
 
-// maxKept lines are searched; the last maxShown of those that match are in the document.
+// The last maxKept lines that match are kept, and the last maxShown of those are in the document.
 const maxKept = 10000;
 const maxShown = 1000;
 const drawInterval = 200;
@@ -23,7 +23,10 @@ customElements.define('skep-logs', class extends View {
 
   start(signal) {
     const update = () => {
-      if (this.followed !== this.task || this.hours !== param('hours')) this.open(signal);
+      // A search reads the logs anew, so it waits for a pause in the typing.
+      const wanted = JSON.stringify([this.task, ...['hours', 'q', 'stream'].map(param)]);
+      if (wanted !== this.opened && wanted === (this.wanted ?? wanted)) this.open(signal, wanted);
+      this.wanted = wanted;
       if (this.drawn !== this.serial) this.redraw();
     };
     const timer = setInterval(update, drawInterval);
@@ -32,10 +35,12 @@ customElements.define('skep-logs', class extends View {
     update();
   }
 
-  open(signal) {
+  // Without a filter, the last lines of each task fill the view. A filter has to see all of them.
+  open(signal, opened) {
     this.reading?.abort();
-    const tail = this.task ? maxShown : Math.max(10, Math.floor(maxShown / (this.service.tasks.length || 1)));
-    this.set({ reading: new AbortController(), followed: this.task, hours: param('hours'), tail, lines: [], paused: null });
+    const last = this.task ? maxShown : Math.max(10, Math.floor(maxShown / (this.service.tasks.length || 1)));
+    const tail = param('q') || param('stream') ? 'all' : last;
+    this.set({ reading: new AbortController(), opened, matches: filter(), searched: 0, hours: param('hours'), tail, lines: [], paused: null });
     follow((ended) => this.read(ended), (error) => this.set({ error: error.message }), AbortSignal.any([signal, this.reading.signal]));
   }
 
@@ -43,10 +48,12 @@ customElements.define('skep-logs', class extends View {
     const source = this.task ? `/tasks/${encodeURIComponent(this.task)}` : `/services/${this.service.id}`;
     const since = Number(this.hours) > 0 ? `&since=${Math.floor(Date.now() / 1000 - this.hours * 3600)}` : '';
     const reply = await request('GET', `${source}/logs?follow=1&stdout=1&stderr=1&timestamps=1&details=1&tail=${this.tail}${since}`, undefined, signal);
-    this.set({ lines: [], error: '' });
+    this.set({ lines: [], searched: 0, error: '' });
     for await (const line of entries(reply)) {
       if (signal.aborted) return;
-      this.lines.push({ ...line, key: this.serial++ });
+      this.serial++;
+      this.searched++;
+      if (this.matches(line)) this.lines.push({ ...line, key: this.serial });
       if (this.lines.length > 2 * maxKept) this.trim();
     }
     // The log of one task ends with the task.
@@ -86,8 +93,9 @@ customElements.define('skep-logs', class extends View {
   }
 
   view() {
-    const [q, stream] = ['q', 'stream'].map(param);
-    const found = (this.paused ?? this.lines).filter((line) => (!stream || line.stderr === (stream === 'stderr')) && (!q || contains(line.text, q)));
+    const q = param('q');
+    const found = (this.paused ?? this.lines).filter(filter());
+    const scope = this.tail === 'all' ? ` among ${count(this.searched, 'line')} read` : `, from the last ${this.tail} of each task on`;
     return [
       h('.filters',
         search('Search'),
@@ -95,13 +103,18 @@ customElements.define('skep-logs', class extends View {
         choice('hours', 'Tasks of the history', [['24', 'All tasks of the last day'], ['336', 'All tasks of the last 14 days']]),
         choice('stream', 'Both streams', ['stdout', 'stderr']),
         h('button', { onclick: () => this.set({ paused: this.paused ? null : [...this.lines] }) }, this.paused ? 'Follow' : 'Pause'),
-        h('small', found.length > maxShown && `The last ${maxShown.toLocaleString('en')} of `, count(found.length, 'line'))),
+        h('small', found.length > maxShown && `The last ${maxShown.toLocaleString('en')} of `, found.length >= maxKept && 'at least ', count(found.length, 'line'), scope)),
       failure(this.error),
       h('.card.log', { tabindex: 0, role: 'region', 'aria-label': 'Log', onscroll: (e) => this.scrolled(e.target) }, found.slice(-maxShown).map((line) => this.row(line, q))),
       command(skep('service', 'logs', '--follow', '--timestamps', '--tail', String(this.tail), this.hours ? ['--since', `${this.hours}h`] : [], this.task || this.service.Name)),
     ];
   }
 });
+
+function filter() {
+  const [q, stream] = ['q', 'stream'].map(param);
+  return (line) => (!stream || line.stderr === (stream === 'stderr')) && (!q || contains(line.text, q));
+}
 
 function marked(text, q) {
   if (!q) return text;
