@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 
 	"github.com/moby/moby/api/types/common"
@@ -90,9 +91,13 @@ func refusalOf(resp *http.Response) error {
 	return &ServerError{resp.StatusCode, answer.Message}
 }
 
+// colours matches the sequences with which programs colour their logs.
+var colours = regexp.MustCompile(`\x1b\[[0-9;:]*[mK]`)
+
 // Printable returns text from another node without control characters, which
 // could move the cursor.
 func Printable(s string) string {
+	s = colours.ReplaceAllString(s, "")
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || r >= 0x7f && r < 0xa0 {
 			return '?'
