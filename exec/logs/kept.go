@@ -45,6 +45,8 @@ type Kept struct {
 type entry struct {
 	logline.Task
 	Size int64
+	// ServiceName finds the log after its service is gone. Version 1.0.0 has stored none.
+	ServiceName string `json:",omitempty"`
 }
 
 // NewKept returns the logs in dir, which must be on the file system of the containers. It does no I/O.
@@ -66,6 +68,7 @@ func (l *Kept) Take(dir string, labels map[string]string, started, ended time.Ti
 	name := strings.TrimSuffix(labels["com.docker.swarm.task.name"], "."+e.ID)
 	e.Slot, _ = strconv.Atoi(name[strings.LastIndexByte(name, '.')+1:]) // a global task has none
 	e.Size += overhead
+	e.ServiceName = labels["com.docker.swarm.service.name"]
 	text, _ := json.Marshal(e) //nolint:errchkjson // it has no value that fails
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -119,10 +122,10 @@ func (l *Kept) entries() []entry {
 	return slices.Collect(maps.Values(l.all))
 }
 
-// Of returns the tasks of a service whose logs are here, in no order.
+// Of returns the tasks of a service, given by ID or name, whose logs are here, in no order.
 func (l *Kept) Of(service string) (tasks []logline.Task) {
 	for _, e := range l.entries() {
-		if e.Service == service {
+		if e.Service == service || e.ServiceName == service {
 			tasks = append(tasks, e.Task)
 		}
 	}

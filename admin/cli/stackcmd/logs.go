@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/containerd/errdefs"
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
 	"github.com/moby/moby/api/pkg/stdcopy"
@@ -44,15 +45,7 @@ func logsCommand(docker command.Cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			names := taskNames{client: c, known: map[string]string{}}
-			return readLogs(ctx, c, services, o, func(l logLine) error {
-				text := names.of(ctx, l) + "    | " + l.text
-				if withTimes {
-					text = l.stamp + " " + text
-				}
-				_, err := io.WriteString(docker.Out(), text)
-				return err
-			})
+			return readLogs(ctx, c, services, o, linePrinter(ctx, docker, lineFormat{withTimes: withTimes}))
 		},
 	}
 	cmd.Flags().BoolVarP(&o.Follow, "follow", "f", false, "Follow the logs of the services that the stack has now, and show lines as they come")
@@ -61,6 +54,52 @@ func logsCommand(docker command.Cli) *cobra.Command {
 	cmd.Flags().StringVarP(&o.Tail, "tail", "n", "all", "How many of the last lines of each task to show")
 	cmd.Flags().BoolVarP(&withTimes, "timestamps", "t", false, "Show the time of each line")
 	return cmd
+}
+
+// lineFormat says what comes before the text of a line. raw leaves out the task.
+type lineFormat struct{ withTimes, raw bool }
+
+func linePrinter(ctx context.Context, docker command.Cli, format lineFormat) func(logLine) error {
+	names := taskNames{client: docker.Client(), known: map[string]string{}}
+	return func(l logLine) error {
+		text := l.text
+		if !format.raw {
+			text = names.of(ctx, l) + "    | " + text
+		}
+		if format.withTimes {
+			text = l.stamp + " " + text
+		}
+		_, err := io.WriteString(docker.Out(), text)
+		return err
+	}
+}
+
+// ExtendServiceLogs lets "service logs" read the logs that nodes keep of a removed service. docker's command gives up
+// when it cannot inspect the service.
+func ExtendServiceLogs(root *cobra.Command, docker command.Cli) {
+	cmd, _, err := root.Find([]string{"service", "logs"})
+	if err != nil {
+		return
+	}
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		runErr := run(cmd, args)
+		if runErr == nil || !strings.HasPrefix(runErr.Error(), "no such task or service") {
+			return runErr
+		}
+		flag := func(name string) string { return cmd.Flag(name).Value.String() }
+		const always = "1" // Unix time; only a request with a start reads kept logs
+		o := client.ServiceLogsOptions{ShowStdout: true, ShowStderr: true, Timestamps: true, Details: true, Since: cmp.Or(flag("since"), always), Tail: flag("tail")}
+		removed := swarm.Service{ID: args[0], Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: args[0]}}}
+		show := linePrinter(cmd.Context(), docker, lineFormat{withTimes: flag("timestamps") == "true", raw: flag("raw") == "true"})
+		err := readLogs(cmd.Context(), docker.Client(), []swarm.Service{removed}, o, show)
+		if errdefs.IsNotFound(err) {
+			return runErr
+		} else if err == nil {
+			fmt.Fprintf(docker.Err(), "Service %s was removed. These are the logs that its nodes still keep.\n", args[0])
+		}
+		return err
+	}
 }
 
 // servicesOf returns the services of a stack, or those of them that are named with or without its prefix.

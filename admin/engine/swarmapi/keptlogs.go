@@ -7,9 +7,11 @@ import (
 	"iter"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
@@ -111,6 +113,11 @@ func (a *API) keptOf(ctx context.Context, s *store.Snapshot, o *object.Service, 
 	for n := range s.Nodes.All() {
 		asking.Go(func() {
 			tasks, err := a.keptOn(ctx, n, n.ID == self, o.ID)
+			if err == nil && o.Spec.Name != "" { // removed services of the same name come before it
+				var named []logline.Task
+				named, err = a.keptOn(ctx, n, n.ID == self, o.Spec.Name)
+				tasks = append(tasks, slices.DeleteFunc(named, func(t logline.Task) bool { return t.Service == o.ID })...)
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -121,7 +128,8 @@ func (a *API) keptOf(ctx context.Context, s *store.Snapshot, o *object.Service, 
 				missed = append(missed, httpapi.LogEntry{Line: logline.Warning(q.Since, err), Details: detailsOf(placeholder.object())})
 			}
 			for _, t := range tasks {
-				_, inStore := s.Tasks.Get(t.ID) // then it is read with the others
+				stored, inStore := s.Tasks.Get(t.ID)
+				inStore = inStore && stored.ServiceID == o.ID // then it is read with the others
 				inTime := !t.Ended.Before(q.Since) && (q.Until.IsZero() || !t.Started.After(q.Until))
 				t.Service = o.ID
 				if inTime && !inStore {
@@ -133,6 +141,20 @@ func (a *API) keptOf(ctx context.Context, s *store.Snapshot, o *object.Service, 
 	asking.Wait()
 	slices.SortFunc(all, func(x, y endedTask) int { return x.Started.Compare(y.Started) })
 	return all, missed
+}
+
+// serviceForLog finds a service in the store. For a query that reads kept logs, it also finds a removed one of which a
+// node has some. That has only its ID, which is ref.
+func (a *API) serviceForLog(ctx context.Context, s *store.Snapshot, ref string, q logline.Query) (*object.Service, error) {
+	o, err := swarmstate.FindService(s, ref)
+	if !errdefs.IsNotFound(err) || q.Since.IsZero() || strings.Contains(ref, "/") { // ref becomes part of a path
+		return o, err
+	}
+	removed := &object.Service{Service: swarm.Service{ID: ref}}
+	if kept, _ := a.keptOf(ctx, s, removed, logline.Query{}); len(kept) == 0 {
+		return nil, err
+	}
+	return removed, nil
 }
 
 // keptOn returns the ended tasks of a service whose logs one node has.

@@ -15,7 +15,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/httpapi"
-	"skep/admin/engine/swarmstate"
 	"skep/exec/logline"
 	"skep/store"
 	"skep/store/object"
@@ -47,7 +46,7 @@ func (a *API) serviceLogs(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	s := p.Snapshot()
-	o, err := swarmstate.FindService(s, r.PathValue("id"))
+	o, err := a.serviceForLog(r.Context(), s, r.PathValue("id"), q.Query)
 	if err != nil {
 		return err
 	}
