@@ -67,12 +67,15 @@ type Record struct {
 // record: it survives a crash of the process, and all but the last seconds
 // survive a crash of the machine.
 //
-// The directory holds segments, named by the number of their first record. Old
-// segments may be deleted, from the oldest on.
+// The directory holds segments, named by the number of their first record. Only
+// [Audit.Trim] deletes records.
 type Audit struct {
 	dir     string
 	seal    Sealer
 	segment int64 // size in bytes after which the next segment begins
+
+	// rewriting is held while segments are resealed or trimmed.
+	rewriting sync.Mutex
 
 	mu    sync.Mutex // guards what follows
 	file  *os.File   // the last segment
@@ -116,6 +119,9 @@ func OpenAudit(dir string, seal Sealer) (*Audit, error) {
 
 func (a *Audit) open() error {
 	if err := os.MkdirAll(a.dir, 0o700); err != nil {
+		return err
+	}
+	if err := a.finishTrim(); err != nil {
 		return err
 	}
 	names, err := segments(a.dir)

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -33,8 +34,8 @@ func NameObject(ctx context.Context, name string) {
 	}
 }
 
-// RecordCall writes a further audit record for ctx's request, whose connection has become a protocol with calls of
-// its own. The call must not be carried out if that fails.
+// RecordCall writes a further audit record for ctx's request: a call of the protocol that its connection has become,
+// or a step that must be on record beforehand. The call must not be carried out if that fails.
 func RecordCall(ctx context.Context, call, object string) error {
 	rec, ok := ctx.Value(recorderKey{}).(*recorder)
 	if !ok {
@@ -44,6 +45,7 @@ func RecordCall(ctx context.Context, call, object string) error {
 	line := rec.line
 	rec.mu.Unlock()
 	line.Time, line.Pattern, line.Object = time.Now(), line.Pattern+" "+call, clip(object)
+	line.Status = cmp.Or(line.Status, http.StatusAccepted)
 	if err := rec.mux.audit.Append(line); err != nil {
 		return fmt.Errorf("write audit record: %w", err)
 	}

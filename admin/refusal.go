@@ -79,6 +79,7 @@ func actions() map[string]string {
 
 		"/skep/addresses":              "change floating addresses",
 		"/skep/audit":                  "read the audit log",
+		"/skep/audit/trim":             "trim the audit log",
 		"/skep/backup":                 "back up the swarm",
 		"/skep/backups":                "start, enable or disable backups of the swarm",
 		"/skep/configs":                "change configs",

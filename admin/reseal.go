@@ -19,6 +19,8 @@ const partSuffix = ".part"
 // Reseal seals all records with the active key. The chain stays the same, because
 // it hashes the plain records.
 func (a *Audit) Reseal(ctx context.Context) error {
+	a.rewriting.Lock()
+	defer a.rewriting.Unlock()
 	if err := a.reseal(ctx); err != nil {
 		return fmt.Errorf("reseal audit: %w", err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"skep/admin"
 	"skep/admin/problems"
 	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
@@ -63,6 +64,7 @@ func (n *node) machine() problems.Machine {
 		Snapshots:    files.Snapshots,
 		MissedWrites: files.MissedWrites,
 		DockerMounts: files.DockerMounts,
+		AuditSize:    files.AuditSize,
 		SlowWrite:    n.membership.SlowDisk(),
 		Certificate:  certificateOf(n.keys.State()),
 	}
@@ -85,6 +87,7 @@ func (n *node) readFiles() problems.Machine {
 		Snapshots:    snapshotsOf(n.volumeHost.MirrorHealth()),
 		MissedWrites: n.volumeHost.MissedWrites(time.Now()),
 		DockerMounts: dockerMounts(n),
+		AuditSize:    admin.AuditSize(n.dir.Join("audit")) + admin.AuditSize(n.dir.Join("audit-locked")),
 	}
 }
 

@@ -30,6 +30,7 @@ func (n *node) routes(mon monitor) []admin.Route {
 func (n *node) featureRoutes() []api.Route {
 	return slices.Concat(
 		n.machineRoutes(),
+		[]api.Route{auditTrimRoute(n)},
 		addressRoutes(n),
 		diskSurvey(n).Routes(),
 		migrateRoutes(n),

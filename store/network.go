@@ -26,6 +26,27 @@ func (s *Snapshot) TasksOn(network string) iter.Seq[*object.Task] {
 	}
 }
 
+// AddressesInUse counts the tasks, services and standalone containers that have addresses, by the ID of the network.
+// It reads no task.
+func (s *Snapshot) AddressesInUse() map[string]int {
+	used := map[string]int{}
+	talliesOf(s).attached.Ascend(attached{}, func(a attached) bool {
+		used[a.network] += a.tasks
+		return true
+	})
+	for o := range s.Services.All() {
+		for _, v := range o.Endpoint.VirtualIPs {
+			if v.Addr.Addr().Is4() { // one of IPv6 would count the service twice
+				used[v.NetworkID]++
+			}
+		}
+	}
+	for a := range s.StandaloneAttachments.All() {
+		used[a.Network.ID]++
+	}
+	return used
+}
+
 // attached counts the tasks of a service that hold addresses of a network.
 type attached struct {
 	network, service string

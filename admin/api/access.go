@@ -47,3 +47,18 @@ type AuditVerdict struct {
 	// Damage is empty if the chain is whole.
 	Damage string `json:",omitempty"`
 }
+
+// AuditTrim asks a node to delete its oldest audit records. It needs at least one of the fields.
+type AuditTrim struct {
+	// OlderThan spares the records of this recent period.
+	OlderThan time.Duration `json:",omitempty"`
+	// Keep spares this many of the last records.
+	Keep uint64 `json:",omitempty"`
+}
+
+// AuditTrimmed is the reply to an [AuditTrim].
+type AuditTrimmed struct {
+	// Node is the node's name, and Records how many it has deleted.
+	Node    string
+	Records uint64
+}

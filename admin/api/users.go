@@ -4,11 +4,15 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"skep/admin"
 	"skep/pki"
+	"skep/store/object"
 )
 
 // A user reaches the API over TCP with a client certificate, which has the user's name and role. These are the bodies
@@ -89,6 +93,39 @@ func (c UserCertificate) Rights() string {
 	return c.Role
 }
 
+// Notice returns how long before its end the certificate is announced: 30 days, or a quarter of a shorter life.
+func (c UserCertificate) Notice() time.Duration {
+	return min(30*24*time.Hour, c.Expires.Sub(c.Issued)/4)
+}
+
+// Life returns how long the certificate is valid, in whole hours.
+func (c UserCertificate) Life() time.Duration {
+	return max(time.Hour, c.Expires.Sub(c.Issued).Round(time.Hour))
+}
+
+// AddCommand returns the command that makes another certificate with the same rights and life.
+func (c UserCertificate) AddCommand() string {
+	hours := int(c.Life().Hours())
+	options := fmt.Sprintf("--role %s --expiry %dh", c.Role, hours)
+	if hours%24 == 0 {
+		options = fmt.Sprintf("--role %s --expiry %dd", c.Role, hours/24)
+	}
+	if c.Exec {
+		options += " --exec"
+	}
+	return "skep credentials add " + options + " " + UserArgument(c.User)
+}
+
+var plainUser = regexp.MustCompile(`^\w[\w.@-]*$`)
+
+// UserArgument returns a user's name as the last argument of a shell command.
+func UserArgument(user string) string {
+	if plainUser.MatchString(user) {
+		return user
+	}
+	return "-- '" + strings.ReplaceAll(user, "'", `'\''`) + "'"
+}
+
 // UserCertificateOf describes a certificate that has not been used.
 func UserCertificateOf(cert *x509.Certificate) UserCertificate {
 	return UserCertificate{User: cert.Subject.CommonName, Role: admin.RoleOf(cert).String(), Issued: pki.Issued(cert), Expires: cert.NotAfter, Exec: admin.GrantsExec(cert)}
@@ -124,4 +161,13 @@ func WithCertificate(list []UserCertificate, c UserCertificate) []UserCertificat
 		list[i].LastUse = c.LastUse
 	}
 	return list
+}
+
+// StoredCertificate describes an entry of the swarm's list.
+func StoredCertificate(u object.User) UserCertificate {
+	c := UserCertificate{User: u.Name, Role: u.Role, Exec: u.Exec, Issued: time.Unix(0, u.Issued).UTC(), Expires: time.Unix(0, u.Expires).UTC()}
+	if u.LastUse != 0 {
+		c.LastUse = time.Unix(0, u.LastUse)
+	}
+	return c
 }

@@ -65,6 +65,40 @@ func auditCommand(docker command.Cli) *cobra.Command {
 	cmd.Flags().DurationVar(&o.since, "since", 0, "Show only the requests of this recent period, such as 24h")
 	cmd.Flags().IntVarP(&o.tail, "tail", "n", 100, "How many of the last records to show; 0 shows all")
 	cmd.Flags().StringVar(&o.format, "format", "table", `Format of the output: "table", or "json" with a record on each line`)
+	cmd.AddCommand(auditTrimCommand(docker))
+	return cmd
+}
+
+func auditTrimCommand(docker command.Cli) *cobra.Command {
+	var req api.AuditTrim
+	var node string
+	cmd := &cobra.Command{
+		Use:   "trim [OPTIONS]",
+		Short: "Delete the oldest records of a node's audit log",
+		Long: "Delete the oldest records of a node's audit log.\n\n" +
+			"The log records who deleted which records, and the rest can still be verified. With both options, a record stays if either keeps it.",
+		Args: dockercli.NoArgs,
+
+		DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var done api.AuditTrimmed
+			err := apiclient.Post(cmd.Context(), docker.Client(), apiclient.Query("/skep/audit/trim", "node", node), req, &done)
+			if errors.Is(err, apiclient.ErrNoRoute) {
+				return errors.New("this node's version of Skep cannot trim its audit log: update it first")
+			} else if err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(docker.Out(), "Records deleted on %s: %d\n", apiclient.Printable(done.Node), done.Records)
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&node, "node", "", "Trim the log of this node (default: the one that you are connected to)")
+	cmd.Flags().Uint64Var(&req.Keep, "keep", 0, "Keep this many of the last records")
+	cmd.Flags().Func("older-than", "Keep the records of this recent `duration`, such as 365d", func(text string) (err error) {
+		req.OlderThan, err = time.ParseDuration(inDockerForm(text))
+		return err
+	})
+	cmd.MarkFlagsOneRequired("keep", "older-than")
 	return cmd
 }
 

@@ -56,7 +56,7 @@ that sign are kept in the directory of docker's configuration, in skep/SWARM.`,
 			// Who sends the output to a file prepares a node file, whatever the swarm's name.
 			mistyped := len(args) == 1 && !isRegularFile(stdout) && isMistypedCommand(cmd, args[0])
 			if len(args) > 1 || mistyped {
-				return fmt.Errorf("skep credentials has no command %s: it has add, add-nodes, ls and revoke. For a swarm of that name, give the name alone, and add --user", args[0])
+				return fmt.Errorf("skep credentials has no command %s: it has add, add-nodes, ls, renew and revoke. For a swarm of that name, give the name alone, and add --user", args[0])
 			}
 			return dockercli.ExactArgs(1)(cmd, args)
 		},
@@ -85,7 +85,7 @@ func isMistypedCommand(cmd *cobra.Command, word string) bool {
 	if err == nil || cmd.Flags().NFlag() > 0 {
 		return false
 	}
-	verbs := []string{"help", "rm", "remove", "delete", "create", "new", "show", "get", "inspect", "users", "renew", "import", "export"}
+	verbs := []string{"help", "rm", "remove", "delete", "create", "new", "show", "get", "inspect", "users", "import", "export"}
 	// Two changes turn almost any short word into "ls".
 	if cmd.SuggestionsMinimumDistance = 2; len(word) <= len("lists") {
 		cmd.SuggestionsMinimumDistance = 1

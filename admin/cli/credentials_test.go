@@ -88,7 +88,7 @@ func TestCredentials_TouchNothingOfOthers(t *testing.T) {
 func TestCredentials_MakeNoAuthoritiesForATypo(t *testing.T) {
 	_, do := operator(t)
 	for _, typo := range []string{"lss", "ad", "add-node", "revok", "help", "rm bob", "ad dave"} {
-		if got := do("credentials %s", typo); got.code == 0 || !strings.Contains(got.stderr, "it has add, add-nodes, ls and revoke") {
+		if got := do("credentials %s", typo); got.code == 0 || !strings.Contains(got.stderr, "it has add, add-nodes, ls, renew and revoke") {
 			t.Errorf("%s: %+v", typo, got)
 		}
 	}
@@ -157,5 +157,47 @@ func TestCredentials_CompleteAnAdminSection(t *testing.T) {
 	c, err := config.Load(path)
 	if err != nil || got.out != "" || len(c.Admin.Listen) != 2 || c.Admin.Groups[27] != "viewer" || c.Admin.TLS.ServerCA == "" {
 		t.Errorf("got %+v, %+v, %v", got, c, err)
+	}
+}
+
+func TestContext_IsReplacedOnlyByItsSuccessor(t *testing.T) {
+	dir, was := t.TempDir(), dockerconfig.Dir()
+	t.Cleanup(func() { dockerconfig.SetDir(was) })
+	t.Chdir(dir)
+	do := func(line string) result {
+		return run(t, cli.Config{}, append([]string{"--config", dir}, strings.Fields(line)...)...)
+	}
+	key := func() string {
+		paths, _ := filepath.Glob("contexts/tls/*/docker/key.pem")
+		text, err := os.ReadFile(strings.Join(paths, " and "))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	for _, args := range []string{"one --user ann -o older", "one --user ann -o first", "one --user ann -o next", "one --user bob -o bobs", "two --user ann -o foreign"} {
+		do("credentials --host 127.0.0.1:1 " + args)
+	}
+	do("context import mine first")
+	first := key()
+	for line, want := range map[string]string{
+		"context import mine older":                  "is older",
+		"context import mine bobs":                   "another user",
+		"context import mine foreign":                "another swarm",
+		"context import mine skep/one/client-ca.pem": "tar",
+		"--context mine credentials renew":           "context mine is unchanged",
+	} {
+		if got := do(line); got.code == 0 || !strings.Contains(got.stderr, want) || key() != first {
+			t.Errorf("%s: got %+v", line, got)
+		}
+	}
+	// A replacement was killed between its renames.
+	keys, _ := filepath.Glob("contexts/tls/*")
+	if err := os.Rename(keys[0], keys[0]+".former"); err != nil {
+		t.Fatal(err)
+	}
+	do("--context mine context ls")
+	if got := do("context import mine next"); got.code != 0 || key() == first {
+		t.Errorf("the successor: got %+v", got)
 	}
 }

@@ -175,11 +175,10 @@ func (o credentialsOptions) handOver(ctx context.Context, docker command.Cli, c 
 	if i := slices.IndexFunc(earlier, func(a access) bool { return a.Rights() != made.Certificate.Rights() && a.State == "valid" }); i >= 0 {
 		note(docker, "WARNING: this does not end an earlier certificate %s. To change a role, run skep credentials revoke first.", apiclient.Printable(holderOf(earlier[i].UserCertificate)))
 	}
-	removeOld := ""
 	if len(known) > 0 {
-		removeOld = "    skep context rm --force my-swarm\n"
+		note(docker, "The import replaces their earlier context. With docker or Skep 1.0.0, they must remove that first.")
 	}
-	_, err := fmt.Fprintf(docker.Out(), "%s is secret. It opens %s %s. On their computer:\n\n%s    skep context import my-swarm %s\n    skep context use my-swarm\n",
-		o.output, c.host, holderOf(made.Certificate), removeOld, filepath.Base(o.output))
+	_, err := fmt.Fprintf(docker.Out(), "%s is secret. It opens %s %s. On their computer:\n\n    skep context import my-swarm %s\n    skep context use my-swarm\n",
+		o.output, c.host, holderOf(made.Certificate), filepath.Base(o.output))
 	return err
 }

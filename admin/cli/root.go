@@ -75,6 +75,8 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	obeyNoResolve(root, docker)
 	addWholeDisk(root, docker)
 	keepContextKeys(root, docker)
+	importOverContexts(root, docker)
+	stackcmd.ExtendServiceLogs(root, docker)
 	warnOfTakenPorts(root, docker)
 	addWireGuardFlags(root, docker)
 	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker, c.Stdout), oscmd.Command(docker))
@@ -84,7 +86,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 		"image":       {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},
 		"secret":      {servicecmd.PayloadCommand(docker, "secret")},
 		"service":     {servicecmd.RebalanceCommand(docker)},
-		"credentials": {inviteCommand(docker), addNodesCommand(docker), usersCommand(docker, func() []api.UserCertificate { return issuedHere(docker) }), revokeCommand(docker)},
+		"credentials": {inviteCommand(docker), addNodesCommand(docker), renewCommand(docker), usersCommand(docker, func() []api.UserCertificate { return issuedHere(docker) }), revokeCommand(docker)},
 		"swarm":       {swarmLevelCommand(docker), swarmReaddressCommand(docker), volumecmd.SwarmBackupCommand(docker)},
 	} {
 		if cmd, _, err := root.Find([]string{parent}); err == nil {

@@ -69,6 +69,9 @@ const (
 	PullFailed           Kind = "pull-failed"
 	MigrationUnfinished  Kind = "migration-unfinished"
 	UsersRefused         Kind = "users-refused"
+	UserExpiring         Kind = "user-expiring"
+	APIExpiring          Kind = "api-expiring"
+	AuditLarge           Kind = "audit-large"
 	RevocationLost       Kind = "revocation-lost"
 
 	// Networks.
@@ -82,6 +85,7 @@ const (
 	NetworkMissing  Kind = "network-missing"
 	TasksUnreached  Kind = "tasks-unreached"
 	PortConflict    Kind = "port-conflict"
+	SubnetFilling   Kind = "subnet-filling"
 	SubnetCollides  Kind = "subnet-collides"
 	OnlyIPv6        Kind = "only-ipv6"
 	AddressUnserved Kind = "address-unserved"

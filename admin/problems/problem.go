@@ -64,6 +64,7 @@ const (
 	OfVolume    SubjectType = "volume"
 	OfTarget    SubjectType = "target"
 	OfNotifier  SubjectType = "notifier"
+	OfUser      SubjectType = "user"
 	OfFile      SubjectType = "file"
 )
 

@@ -68,6 +68,8 @@ type Facts struct {
 	HTTP *api.HTTPStatus
 	// Unmoved are the records of the pool whose last step failed.
 	Unmoved []*object.PoolContainer
+	// Users are the certificates of users that are not revoked; empty on workers.
+	Users []api.UserCertificate
 	// Notifiers are the swarm's notifiers.
 	Notifiers []*object.Notifier
 	// Accepted are the acceptances of problems. A worker has those of its own.
@@ -85,6 +87,8 @@ type Facts struct {
 	// Overlays are the swarm's networks. Routed has the names of the nodes with a route to each subnet.
 	Overlays []Overlay
 	Routed   map[netip.Prefix][]string
+	// AddressesInUse counts those of each overlay network, by its ID.
+	AddressesInUse map[string]int
 	// CA is the swarm's certificate authority; nil on workers.
 	CA      *CA
 	Network *object.NetworkHealth
@@ -128,6 +132,8 @@ type Machine struct {
 	BrokenCDI map[string]string
 	// Damaged are files that were moved away because they could not be read.
 	Damaged []string
+	// AuditSize is the size of the audit logs, in bytes.
+	AuditSize uint64
 	// Earlier are directories with Raft data that the node has set aside.
 	Earlier []string
 	// Snapshots describe those of the volumes whose home the node is.
@@ -219,6 +225,8 @@ func checks() []check {
 		{find: certificate, brief: true, own: true},
 		{find: root, brief: true},
 		{find: externalCA, brief: true},
+		{find: endingUsers, brief: true},
+		{find: largeAudit, own: true},
 		{find: damaged, brief: true, own: true},
 		{find: earlierState, brief: true, own: true},
 		{find: snapshots, brief: true, own: true},
@@ -241,6 +249,7 @@ func checks() []check {
 		{find: stateBackups},
 		{find: networks, own: true},
 		{find: collidingOverlays},
+		{find: fillingOverlays},
 		{find: collidingBridges, own: true},
 		{find: onlyIPv6, own: true},
 		{find: clearText},

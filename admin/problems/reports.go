@@ -100,7 +100,7 @@ func reported(f Facts) (all []Problem) {
 // takesNode reports whether a hint's command can be given to a manager: the OS image has no shell.
 func takesNode(command string) bool {
 	part, isLogs := strings.CutPrefix(command, "skep os logs ")
-	return isLogs && !strings.Contains(part, " ") ||
+	return isLogs && !strings.Contains(part, " ") || strings.HasPrefix(command, "skep audit trim ") ||
 		slices.Contains([]string{"skep node-file edit", "skep os disks", "skep os reboot", "skep os recovery-key"}, command)
 }
 

@@ -19,9 +19,11 @@ type Routing struct {
 
 // Overlay is a network of the swarm.
 type Overlay struct {
-	Name, Stack string
-	Ingress     bool
-	Subnets     []netip.Prefix
+	ID, Name, Stack string
+	Ingress         bool
+	Subnets         []netip.Prefix
+	// Addresses is how many of IPv4 it can give out.
+	Addresses int
 }
 
 // collision returns the first subnet that overlaps a route.
@@ -43,6 +45,20 @@ func collidingOverlays(f Facts) (all []Problem) {
 			all = append(all, New(SubnetCollides, o.Name, subnet, route, firstNames(slices.Sorted(slices.Values(f.Routed[route])))).
 				WithDetails(o.recipe(), "a new network gets a free subnet unless you name one; if no machine that you need is in "+subnet.String()+", accept this warning").
 				WithHint("skep network inspect --verbose "+quoted(o.Name)+"  # shows its options and its services"))
+		}
+	}
+	return all
+}
+
+// fillingOverlays finds the networks with less than a tenth of their addresses left. A network cannot be enlarged
+// without stopping its services, so that has to be planned. A small one was cut to size on purpose.
+func fillingOverlays(f Facts) (all []Problem) {
+	const small = 100
+	for _, o := range f.Overlays {
+		if used := min(f.AddressesInUse[o.ID], o.Addresses); o.Addresses > small && o.Addresses-used < o.Addresses/10 {
+			all = append(all, New(SubnetFilling, o.Name, used, o.Addresses).
+				WithDetails(o.recipe(), "name a larger subnet for the new network, such as a /20").
+				WithHint("skep network inspect --verbose "+quoted(o.Name)+"  # shows its services"))
 		}
 	}
 	return all

@@ -1,6 +1,7 @@
 package problems
 
 import (
+	"crypto/x509"
 	"fmt"
 	"strings"
 	"time"
@@ -16,6 +17,10 @@ import (
 // rootNotice is how long before its end a root certificate is reported. One that
 // is valid for less than four times that is reported in its last quarter.
 const rootNotice = 60 * 24 * time.Hour
+
+func noticeFrom(c *x509.Certificate) time.Time {
+	return c.NotAfter.Add(-min(rootNotice, c.NotAfter.Sub(c.NotBefore)/4))
+}
 
 // startNode is the hint for a node that is absent.
 const startNode = "systemctl start skep  # or switch the machine on, or unlock the node"
@@ -174,6 +179,9 @@ func absentHint(f Facts, n swarm.Node) string {
 	if object.NodeReasonOf(n.Status) == object.NodeLeft {
 		return remove + "  # it gets a new ID if it joins again"
 	}
+	if _, inMaintenance := n.Spec.Labels[labelspec.Maintenance]; inMaintenance { // it is expected back, and tasks wait for its data
+		return fmt.Sprintf("%s; it is in maintenance, and if it will not return, on a manager: skep node update --label-rm %s %s", start, labelspec.Maintenance, nodeArgument(f, n))
+	}
 	return start + "; if it is gone for good, on a manager: " + remove
 }
 
@@ -207,7 +215,7 @@ func root(f Facts) []Problem {
 			WithDetails("if the clock is wrong, set it; if it was wrong when the root was made, the swarm needs a new root").
 			WithHint("skep swarm ca --rotate  # only if the clock is right")}
 	}
-	from := end.Add(-min(rootNotice, end.Sub(f.CA.Root.NotBefore)/4))
+	from := noticeFrom(f.CA.Root)
 	if f.Now.Before(from) {
 		return nil
 	}

@@ -300,6 +300,21 @@ var machineGroups = []group{
 			Meaning:  "A manager does not accept the contexts of [`skep credentials add`](access.md#users-belong-to-the-swarm), or they do not accept its certificate.",
 		},
 		{
+			Kind: UserExpiring, Severity: Warning, Subject: OfUser,
+			Sentence: "the certificate of user {} (%s) %s",
+			Meaning:  "A certificate that is in use, or the last admin's, [ends soon](access.md#renew-a-certificate) or has just ended.",
+		},
+		{
+			Kind: APIExpiring, Severity: Warning, Subject: OfNode,
+			Sentence: "the certificate %q, which this node's API needs on TCP, %s",
+			Meaning:  "A certificate or an authority of `admin.tls`, or of the swarm's users, ends soon or has ended.",
+		},
+		{
+			Kind: AuditLarge, Severity: Warning, Subject: OfNode,
+			Sentence: "the audit log takes %s",
+			Meaning:  "The [audit log](security.md#the-audit-log) is large, and only an admin can trim it.",
+		},
+		{
 			Kind: RevocationLost, Severity: Warning, Subject: OfNode,
 			Sentence: "user %q was revoked after the backup that the swarm was restored from, so other nodes admit them again",
 			Meaning:  "The swarm was restored from a backup that is older than a [revocation](access.md#revoke-a-users-access) which this node knows.",
@@ -335,6 +350,11 @@ var machineGroups = []group{
 			Kind: TrafficInClear, Severity: Warning, Subject: OfSwarm,
 			Sentence: "the traffic between containers and from the proxy is not encrypted, and goes to the public addresses of %s",
 			Meaning:  "Nodes at public addresses get the traffic of containers without [WireGuard](wireguard.md).",
+		},
+		{
+			Kind: SubnetFilling, Severity: Warning, Subject: OfNetwork,
+			Sentence: "network {} has given out %d of its %d addresses",
+			Meaning:  "An overlay network has less than a tenth of its addresses left. Without one, a task can't start.",
 		},
 		{
 			Kind: SubnetCollides, Severity: Warning, Subject: OfNetwork,

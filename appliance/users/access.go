@@ -87,6 +87,8 @@ type Access struct {
 	// file is nil while the node file's section cannot be read.
 	file atomic.Pointer[section]
 	wake chan struct{}
+	// toldUses has the last use of each certificate that the leader was told. Only Run uses it.
+	toldUses map[Use]int64
 
 	// changing is held while a record is enforced and saved, and guards the next four fields.
 	changing sync.Mutex
@@ -131,7 +133,7 @@ func (s accessState) mustAsk() bool { return s.blind || s.View.Stamp != "" && !s
 
 // OpenAccess reads the node's record, and enforces it. A damaged file is renamed.
 func OpenAccess(ctx context.Context, c AccessConfig) (*Access, error) {
-	a := &Access{cfg: c, wake: make(chan struct{}, 1), answered: make(chan struct{})}
+	a := &Access{cfg: c, wake: make(chan struct{}, 1), answered: make(chan struct{}), toldUses: map[Use]int64{}}
 	a.state.blind = c.Blind
 	sealed, err := os.ReadFile(c.Path)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -63,7 +63,7 @@ func (a *Access) look(ctx context.Context, m Membership) time.Duration {
 	isWanted := swarm != "" && s.wanted.After(s.confirmed)
 	isAwaited := isWanted && time.Now().Before(s.awaited)
 	// While a request waits for the answer, we ask even without a session. Other questions wait for one.
-	if isAwaited || reachable && (isWanted || isOutdated) {
+	if isAwaited || reachable && (isWanted || isOutdated || len(a.untoldUses()) > 0) {
 		if err = a.ask(ctx, m, swarm); err != nil && isAwaited {
 			return retryInterval
 		}
@@ -103,9 +103,10 @@ func (a *Access) ask(ctx context.Context, m Membership, swarm string) error {
 	began := time.Now()
 	limited, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	q := a.question()
+	q, uses := a.question(), a.untoldUses()
+	q.Uses = uses
 	answer, err := m.Ask(limited, q)
-	if errdefs.IsInvalidArgument(err) { // a leader of 1.0.0 refuses a question with addresses
+	if errdefs.IsInvalidArgument(err) { // a leader of 1.0.0 refuses a question with addresses or uses
 		q = &Question{Stamp: a.current().View.Stamp}
 		answer, err = m.Ask(limited, q)
 	}
@@ -128,6 +129,9 @@ func (a *Access) ask(ctx context.Context, m Membership, swarm string) error {
 			}
 		})
 		return err
+	}
+	for _, u := range uses {
+		a.toldUses[u.certificate()] = u.At
 	}
 	if answer.View != nil {
 		a.take(ctx, swarm, *answer.View)

@@ -3,17 +3,17 @@ package users
 import (
 	"crypto/x509"
 	"maps"
-	"regexp"
 	"slices"
-	"strings"
+	"time"
 
+	"skep/admin/api"
 	"skep/admin/problems"
 	"skep/pki"
 	"skep/store"
 )
 
-// This file finds two problems for "skep status": a revocation that the swarm has lost, which lets a revoked user
-// back in, and a manager that would refuse valid users.
+// This file finds three problems for "skep status": a revocation that the swarm has lost, which lets a revoked user
+// back in, a manager that would refuse valid users, and a certificate of the API that ends.
 
 // Problems returns this node's problems with the swarm's users. admits reports whether the holder of a
 // certificate from an authority gets in over the network.
@@ -29,7 +29,7 @@ func (a *Access) Problems(admits func(authority *x509.Certificate) bool) (all []
 	if state, err := m.Replica(); err == nil && state.Cluster() != nil {
 		all = append(all, a.refusedUsers(state, s, admits)...)
 	}
-	return all
+	return append(all, endingCertificates(a.file.Load(), s.View, time.Now())...)
 }
 
 // lostRevocations reports the revocations that this node remembers (Told) and that the swarm's view lacks, as after a
@@ -38,20 +38,29 @@ func (a *Access) Problems(admits func(authority *x509.Certificate) bool) (all []
 func lostRevocations(r record) (all []problems.Problem) {
 	for _, user := range slices.Sorted(maps.Keys(r.Told)) {
 		if r.View.Revoked[user] < r.Told[user] {
-			all = append(all, problems.New(problems.RevocationLost, "", user).WithPart(user).WithHint("skep credentials revoke "+shellWord(user)))
+			all = append(all, problems.New(problems.RevocationLost, "", user).WithPart(user).WithHint("skep credentials revoke "+api.UserArgument(user)))
 		}
 	}
 	return all
 }
 
-var plainWord = regexp.MustCompile(`^\w[\w.@-]*$`)
-
-// shellWord returns a user's name as the last argument of a command.
-func shellWord(user string) string {
-	if plainWord.MatchString(user) {
-		return user
+// endingCertificates reports the certificates that the node's API on TCP depends on, and that nothing renews. file may
+// be nil.
+func endingCertificates(file *section, v View, now time.Time) (all []problems.Problem) {
+	var texts []string
+	if file != nil {
+		texts = slices.Concat(file.Proof, file.ClientCAs)
 	}
-	return "-- '" + strings.ReplaceAll(user, "'", `'\''`) + "'"
+	if isManager := v.ServerCA != ""; isManager { // workers would only repeat it
+		texts = slices.Concat(texts, pki.CertificatesIn(v.ServerCA), pki.CertificatesIn(v.Authority), v.ClientCAs)
+	}
+	slices.Sort(texts)
+	for _, text := range slices.Compact(texts) {
+		if cert := parseCertificate(text); cert != nil {
+			all = append(all, problems.OfAPICertificate(cert, now)...)
+		}
+	}
+	return all
 }
 
 // refusedUsers reports a manager that does not admit the users whom its swarm has signed. They would be

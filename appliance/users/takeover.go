@@ -159,11 +159,3 @@ func withUsers(old []object.User, more []api.UserCertificate, now time.Time) []o
 // nanoseconds returns 0 for the zero time. A certificate that never ends names the year 9999, which
 // becomes the latest time that fits.
 func nanoseconds(t time.Time) int64 { return max(0, int64(t.Sub(time.Unix(0, 0)))) }
-
-func describe(u object.User) api.UserCertificate {
-	c := api.UserCertificate{User: u.Name, Role: u.Role, Exec: u.Exec, Issued: time.Unix(0, u.Issued).UTC(), Expires: time.Unix(0, u.Expires).UTC()}
-	if u.LastUse != 0 {
-		c.LastUse = time.Unix(0, u.LastUse)
-	}
-	return c
-}

@@ -93,7 +93,7 @@ func (l *List) withSwarms(r Swarm) []api.UserCertificate {
 	all := l.listed()
 	if s, err := r.Replica(); err == nil && s.Cluster() != nil {
 		for _, u := range s.Cluster().Users {
-			all = api.WithCertificate(all, describe(u))
+			all = api.WithCertificate(all, api.StoredCertificate(u))
 		}
 	}
 	return all

@@ -41,6 +41,8 @@ type Question struct {
 	Stamp string
 	// Addresses are the public ones of its machine. An admin outside the swarm's private network reaches a worker there.
 	Addresses []string `json:",omitempty"`
+	// Uses are those that a worker has seen, and has not told yet.
+	Uses []Use `json:",omitempty"`
 }
 
 // Answer is the leader's reply.
@@ -78,6 +80,13 @@ func Reply(ctx context.Context, s Swarm, node string, q *Question) (*Answer, err
 	n, ok := state.Nodes.Get(node)
 	if !ok || state.Cluster() == nil {
 		return nil, errkind.Errorf(errdefs.ErrUnavailable, "node %s is not in the swarm", node)
+	}
+	if len(q.Uses) > 0 {
+		// The node needs its answer even if the swarm takes no writes. It tells of later uses again.
+		_, _ = update(ctx, s, func(tx *store.Tx) error {
+			planUses(tx, q.Uses, now)
+			return nil
+		})
 	}
 	v := viewOf(state, n, now)
 	if v.Stamp != "" && v.Stamp == q.Stamp {

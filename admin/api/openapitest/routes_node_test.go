@@ -37,6 +37,12 @@ func nodeRoutes() map[string]route {
 			takes:   jsonOf[api.Revoke](),
 			returns: jsonOf[api.Revoked](),
 		},
+		"POST /skep/audit/trim": {
+			summary: "Delete the oldest records of a node's audit log",
+			params:  params{node},
+			takes:   jsonOf[api.AuditTrim](),
+			returns: jsonOf[api.AuditTrimmed](),
+		},
 		"GET /skep/audit": {
 			summary: "Read a node's audit log",
 			params:  params{node},

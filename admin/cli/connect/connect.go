@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"os"
 	"sync"
+	"time"
 
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/context/docker"
@@ -66,6 +67,7 @@ func (c *CLI) Open(ctx context.Context, cmd *cobra.Command, o *flags.ClientOptio
 	if err := initialize(); err != nil {
 		return err
 	}
+	recoverKeys(c.ContextStore(), c.CurrentContext())
 	// Docker has chosen the context by now, and reads the default's host later.
 	if len(o.Hosts) == 0 && os.Getenv(client.EnvOverrideHost) == "" {
 		o.Hosts = []string{DefaultHost}
@@ -133,6 +135,9 @@ func (c *CLI) connect(ctx context.Context, cmd *cobra.Command) {
 		c.first = first
 	}
 	c.use(chosen)
+	if !among(cmd, "credentials renew") {
+		c.warnOfEnd(time.Now())
+	}
 }
 
 func (c *CLI) use(chosen *node) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/docker/cli/cli/command"
+	dockercontext "github.com/docker/cli/cli/context"
 	"github.com/moby/moby/client"
 
 	"skep/admin/api"
@@ -27,15 +28,15 @@ func (c *CLI) Explain(err error) error {
 		return err
 	}
 	f := failure{
-		text: err.Error(), host: c.endpoint.Host, others: c.others, expired: c.expiry(time.Now()),
+		text: err.Error(), host: c.endpoint.Host, others: c.others, context: c.namedContext(),
 		unreachable: c.aborted || client.IsErrConnectionFailed(err),
 	}
 	f.silent = c.silent || f.says("i/o timeout", "deadline exceeded")
-	if cert := c.certificate(); cert != nil && cert.Issuer.CommonName == api.UsersAuthorityName {
-		f.signedBySwarm = true
-	}
-	if name := c.CurrentContext(); name != command.DefaultContextName {
-		f.context = name
+	if cert := Certificate(c.endpoint.TLSData); cert != nil {
+		f.signedBySwarm = cert.Issuer.CommonName == api.UsersAuthorityName
+		if now := time.Now(); now.After(cert.NotAfter) {
+			f.expired = endNotice(cert, f.context, now)
+		}
 	}
 	if hint := f.hint(); hint != "" {
 		return fmt.Errorf("%w\n%s", err, hint)
@@ -43,12 +44,12 @@ func (c *CLI) Explain(err error) error {
 	return err
 }
 
-// certificate returns the client's, or nil.
-func (c *CLI) certificate() *x509.Certificate {
-	if c.endpoint.TLSData == nil {
+// Certificate returns the client's certificate among a context's keys. Both may be nil.
+func Certificate(keys *dockercontext.TLSData) *x509.Certificate {
+	if keys == nil {
 		return nil
 	}
-	block, _ := pem.Decode(c.endpoint.TLSData.Cert)
+	block, _ := pem.Decode(keys.Cert)
 	if block == nil {
 		return nil
 	}
@@ -56,12 +57,21 @@ func (c *CLI) certificate() *x509.Certificate {
 	return cert
 }
 
-// expiry returns when the client's certificate ended, or zero if it has not.
-func (c *CLI) expiry(now time.Time) time.Time {
-	if cert := c.certificate(); cert != nil && now.After(cert.NotAfter) {
-		return cert.NotAfter
+// namedContext returns the current context, or "" for the default one.
+func (c *CLI) namedContext() string {
+	if name := c.CurrentContext(); name != command.DefaultContextName {
+		return name
 	}
-	return time.Time{}
+	return ""
+}
+
+// warnOfEnd warns of a certificate that ends soon. One that has ended makes the command fail, and is explained then.
+func (c *CLI) warnOfEnd(now time.Time) {
+	if cert := Certificate(c.endpoint.TLSData); cert != nil && now.Before(cert.NotAfter) {
+		if notice := endNotice(cert, c.namedContext(), now); notice != "" {
+			_, _ = fmt.Fprintln(c.Err(), "WARNING:", notice)
+		}
+	}
 }
 
 // failure is a failed command and its connection.
@@ -74,7 +84,8 @@ type failure struct {
 	// context is empty for the default context.
 	context, host string
 	others        []string
-	expired       time.Time
+	// expired is the advice for a certificate that has ended.
+	expired string
 	// signedBySwarm is set for a certificate of skep credentials add. This computer has no authority for it.
 	signedBySwarm bool
 }
@@ -102,15 +113,13 @@ func (f failure) hint() string {
 	switch {
 	case f.says("needs to be unlocked"):
 		return "The node is locked. Unlock it: " + f.unlock()
-	case down && f.signedBySwarm && !f.expired.IsZero():
-		return fmt.Sprintf("Your certificate ended on %s. An admin, or root on a manager, makes a new one: skep credentials add USER", f.expired.Format(time.DateOnly))
+	case f.expired != "" && (down || f.says("tls:", "connection reset", "broken pipe")):
+		return f.expired
 	case down && f.signedBySwarm && f.says("remote error: tls:", "certificate signed by unknown authority"):
 		return "The node is not of this swarm, or does not have its users. An admin sees why with skep status. Below format level 5, the remedy is: skep credentials add-nodes"
 	case down && f.signedBySwarm && f.says("x509: certificate is", "x509: cannot validate"):
 		return "The node does not know this name. A worker answers only at the address that skep node inspect shows.\n" +
 			"For a manager, an admin adds the name, and makes a context for it: skep credentials add USER --host NAME"
-	case down && !f.expired.IsZero():
-		return fmt.Sprintf("Your certificate ended on %s. Make a new one: %s", f.expired.Format(time.DateOnly), renew)
 	case down && f.says("remote error: tls:"):
 		return "The node refuses your certificate. Its node file needs the lines of: " + renew + "\nThat command also makes a new certificate."
 	case down && f.says("certificate signed by unknown authority"):

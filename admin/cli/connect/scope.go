@@ -48,9 +48,11 @@ func scopeOf(cmd *cobra.Command) scope {
 	// Docker's own --all, as of prune, means all objects of one machine.
 	case flag("node") != "", flag("all") == "true" && among(cmd, "os", "node-file", "audit"),
 		flag("driver") == "overlay" && among(cmd, "network create"),
-		among(cmd, "service", "stack", "node", "secret", "config", "status", "dashboard", "backup", "credentials revoke", "credentials add", "credentials ls",
+		among(cmd, "service", "stack", "node", "secret", "config", "status", "dashboard", "backup", "credentials revoke", "credentials add", "credentials ls", "credentials renew",
 			"address", "network check", "swarm ca", "swarm join-token", "swarm level", "swarm unlock-key", "swarm update"):
 		return wholeSwarm
+	case among(cmd, "audit trim"):
+		return oneMachine
 	case among(cmd, "info", "version", "events", "inspect", "ps", "logs", "top", "stats", "port", "diff", "images", "history", "audit",
 		"system info", "system events", "system df", "network ls", "network inspect", "volume ls", "volume inspect",
 		"container ls", "container inspect", "container logs", "container top", "container stats", "container port", "container diff",

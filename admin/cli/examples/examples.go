@@ -108,6 +108,8 @@ func operation() map[string][]string {
 			"skep credentials add alice --host 192.168.1.50",
 			"skep credentials add ci --role operator --expiry 90d",
 		},
+		"audit trim":         {"skep audit trim --older-than 365d", "skep audit trim --keep 10000 --node mgr2"},
+		"credentials renew":  {"skep --context my-swarm credentials renew"},
 		"credentials revoke": {"skep credentials revoke bob", "skep credentials revoke --list"},
 		"migrate plan":       {"skep migrate plan", "skep migrate plan --from mgr1 --node mgr1=new1,wrk1=new2"},
 		"migrate prepare":    {"skep migrate prepare", "skep migrate prepare --from mgr1 --node mgr1=new1,wrk1=new2"},

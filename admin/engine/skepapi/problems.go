@@ -11,6 +11,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
@@ -179,6 +180,11 @@ func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 	addCutOff(f, s)
 	if c := s.Cluster(); c != nil {
 		f.Accepted = c.Accepted
+		for _, u := range c.Users {
+			if u.Issued > c.Revoked[u.Name] && !s.Rehearsal() { // a rehearsal admits no users
+				f.Users = append(f.Users, api.StoredCertificate(u))
+			}
+		}
 	}
 	f.Nodes = swarmstate.ListOf(s.Nodes.All(), func(*object.Node) bool { return true }, func(n *object.Node) swarm.Node {
 		shown := n.Shown()
@@ -201,6 +207,7 @@ func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 		if a.Crowded != nil {
 			f.Crowded = a.Crowded(s, f.Now)
 		}
+		f.AddressesInUse = s.AddressesInUse()
 		f.FormerUses = formerUses(s)
 		f.FailedReleases = failedReleases(s)
 		f.HTTP = new(HTTPView(s, f.Now))

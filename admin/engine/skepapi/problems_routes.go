@@ -24,9 +24,13 @@ func (a *MonitorAPI) addRoutes(f *problems.Facts, s *store.Snapshot) {
 		if n.PendingDelete || n.IPAMOptions == nil {
 			continue
 		}
-		o := problems.Overlay{Name: n.Spec.Name, Stack: n.Spec.Labels[volumes.StackLabel], Ingress: n.Spec.Ingress}
+		o := problems.Overlay{ID: n.ID, Name: n.Spec.Name, Stack: n.Spec.Labels[volumes.StackLabel], Ingress: n.Spec.Ingress}
 		for _, c := range n.IPAMOptions.Configs {
 			o.Subnets = append(o.Subnets, c.Subnet)
+			if pool := cmp.Or(c.Range, c.Subnet); pool.Addr().Is4() {
+				const reserved = 3 // the first address, the last one and the gateway
+				o.Addresses += 1<<(32-pool.Bits()) - reserved
+			}
 		}
 		f.Overlays = append(f.Overlays, o)
 	}

@@ -246,6 +246,7 @@ func (c client) users() {
 	c.do("POST /skep/users", `{"User": "bob", "Role": "viewer", "Expiry": 3600000000000}`)
 	c.get("/skep/users")
 	c.do("POST /skep/revocations", `{"User": "bob"}`)
+	c.do("POST /skep/audit/trim", `{"Keep": 5}`)
 	c.get("/skep/revocations", "/skep/audit")
 }
 

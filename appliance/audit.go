@@ -1,0 +1,55 @@
+package appliance
+
+import (
+	"fmt"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin"
+	"skep/admin/api"
+	"skep/store/errkind"
+)
+
+// auditTrimRoute returns the route that trims the node's two audit logs. The main one records both trims.
+func auditTrimRoute(n *node) api.Route {
+	var trimming sync.Mutex // the log of the locked node must not be opened twice
+	return api.Route{Pattern: "POST /skep/audit/trim", Role: admin.Admin, Audited: true, Callers: api.TrustedCallers, Handle: func(w http.ResponseWriter, r *http.Request) error {
+		req, err := api.Decode[api.AuditTrim](r)
+		if err != nil {
+			return err
+		}
+		if req.OlderThan < 0 || req == (api.AuditTrim{}) {
+			return errkind.Errorf(errdefs.ErrInvalidArgument, "want a period or a number of records to keep, above zero")
+		}
+		trimming.Lock()
+		defer trimming.Unlock()
+		locked := n.lockedAudit
+		if dir := n.dir.Join("audit-locked"); locked == nil && admin.AuditSize(dir) > 0 {
+			if locked, err = admin.OpenAudit(dir, n.preUnlock.Keyring()); err != nil {
+				return err
+			}
+			defer func() { n.logClose("audit", locked.Close()) }()
+		}
+		reply := api.AuditTrimmed{Node: n.host.Name()}
+		trim := func(name string, log *admin.Audit) error {
+			deleted, err := log.Trim(time.Now().Add(-req.OlderThan), req.Keep, func(first, last uint64) error {
+				return admin.RecordCall(r.Context(), "delete", fmt.Sprintf("records %d to %d of %s", first, last, name))
+			})
+			if err != nil {
+				return fmt.Errorf("trim %s: %w", n.dir.Join(name), err)
+			}
+			reply.Records += deleted
+			return nil
+		}
+		if err = trim("audit", n.audit); err == nil && locked != nil {
+			err = trim("audit-locked", locked)
+		}
+		if err != nil {
+			return err
+		}
+		return api.Reply(w, reply)
+	}}
+}
