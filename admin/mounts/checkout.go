@@ -48,12 +48,8 @@ func (c Checkout) Sources(p *compose.Project) (paths []string) {
 // owns reports whether a mount is of one of the project's paths: a relative one, one that is named under x-skep, or
 // an absolute one in the project's folder.
 func (c Checkout) owns(p *compose.Project, v types.ServiceVolumeConfig) bool {
-	source := v.Source
-	if c.Dir == "" && strings.HasPrefix(source, ".") { // without a folder, a stack file's ./site stays as it is written
-		source = filepath.Clean(source)
-	}
-	_, relative := p.Relative[source]
-	_, listed := p.Folders[source]
+	_, relative := p.Relative[v.Source]
+	_, listed := p.Folders[v.Source]
 	projectIsRoot := filepath.Dir(c.Dir) == c.Dir // every absolute path would be within it
 	inProject := Within(v.Source, c.Dir) && !projectIsRoot
 	isTemplate := strings.Contains(v.Source, "{{") // it names another path for each task
