@@ -25,16 +25,19 @@ import (
 	"skep/store/needs"
 )
 
-// fixture builds Dockerfiles without RUN.
+// fixture builds Dockerfiles without real containers.
 type fixture struct {
 	*builder.Builder
 	store   *images.Store
 	tags    []string
 	pull    bool
+	noCache bool
+	runs    *fakeContainers
 	refusal error             // of downloads
 	inputs  []buildspec.Input // beside the main context
 
-	warnings string // that builds have sent
+	warnings string                 // that builds have sent
+	headers  map[string]*tar.Header // of the last image
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -48,7 +51,9 @@ func newFixture(t *testing.T) *fixture {
 	}
 	logger := slog.New(slog.NewTextHandler(t.Output(), nil))
 	c := builder.Config{Dir: t.TempDir(), Images: store, Puller: transfer.New(store, transfer.Config{}), Logger: logger}
-	return &fixture{Builder: builder.Open(t.Context(), c), store: store}
+	runs := &fakeContainers{}
+	c.Containers = runs
+	return &fixture{Builder: builder.Open(t.Context(), c), store: store, runs: runs}
 }
 
 // build takes names and contents of files. It returns the config and the files of the image, or
@@ -62,7 +67,7 @@ func (b *fixture) build(t *testing.T, files ...string) string {
 		}
 		return nil
 	})
-	req := buildspec.Build{Context: &context, Tags: b.tags, Pull: b.pull, AllowHost: func(string) error { return b.refusal }}
+	req := buildspec.Build{Context: &context, Tags: b.tags, Pull: b.pull, NoCache: b.noCache, AllowHost: func(string) error { return b.refusal }}
 	if b.inputs != nil {
 		var body bytes.Buffer
 		_ = buildspec.WriteInputs(&body, append(b.inputs, buildspec.Input{Kind: buildspec.MainContext, Data: &context}))
@@ -87,7 +92,9 @@ func (b *fixture) build(t *testing.T, files ...string) string {
 	}
 	defer root.Close()
 	var list []string
+	b.headers = map[string]*tar.Header{}
 	err = errors.Join(json.NewEncoder(&shown).Encode(image.Config), root.Read(t.Context(), "/", "/", nil, func(h *tar.Header, _ io.Reader) error {
+		b.headers[h.Name] = h
 		list = append(list, strings.TrimSuffix(fmt.Sprintf("%s:%d:%d", h.Name, h.Uid, h.Gid), ":0:0"))
 		return nil
 	}))
@@ -104,7 +111,7 @@ func TestBuild_Instructions(t *testing.T) {
 		"COPY a d x/":                                    "[/x/ /x/a /x/b]",
 		"COPY --chown=5 ../*/b none* /x/":                "[/x/:5:5 /x/b:5:5]",
 		"COPY zeros /":                                   "[/zeros]", // compresses better than older nodes accept
-		"COPY a d/b x":                                   "must be a directory",
+		"COPY a d/b x":                                   "[/x]",
 		"COPY none /":                                    "Dockerfile:2: file not found in build context",
 		"COPY --chown=nobody a /":                        "[/a]",
 		"COPY --chown=7:none a /":                        "[/a:7:7]",

@@ -31,6 +31,12 @@ type record struct {
 	context bool
 	holder  *images.Workspace // keeps the layer in the image store
 	busy    chan struct{}     // of a mount that is in use; closed when that ends
+	// users counts the steps that have a mount, and shared says that more may join them.
+	users  int
+	shared bool
+	// madeBy has run the step, or has asked for the mount to be emptied. outdated is set until that has happened.
+	madeBy   rerun
+	outdated bool
 }
 
 // cache has the results of steps, and the directories of RUN --mount=type=cache. It is written
@@ -38,6 +44,7 @@ type record struct {
 type cache struct {
 	dir    string
 	images *images.Store
+	locks  sync.Map // see [cache.lock]
 
 	mu      sync.Mutex
 	records map[string]*record
@@ -84,7 +91,7 @@ func (c *cache) save() error {
 	return durable.ReplaceFile(c.file(), data, 0o600)
 }
 
-// add adds or replaces a record, unless its layer is gone. The caller holds mu.
+// add adds a record, unless its layer is gone. The caller holds mu.
 func (c *cache) add(key string, r *record) {
 	r.holder = c.images.Workspace()
 	if l := r.Result.Layer; l != nil {
@@ -94,24 +101,28 @@ func (c *cache) add(key string, r *record) {
 		}
 		r.Size = r.holder.Size(*l)
 	}
-	if old := c.records[key]; old != nil {
-		old.holder.Close()
-	}
 	c.records[key] = r
 }
 
-func (c *cache) put(key, description string, r result) {
+// put stores the result of a step under the last of its keys, and drops what the others have.
+func (c *cache) put(keys []string, description string, r result, by rerun) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.add(key, &record{Result: r, Description: fmt.Sprintf("%.200s", description), Used: r.Created, Uses: 1})
+	for _, key := range keys {
+		if old := c.records[key]; old != nil {
+			old.holder.Close()
+			delete(c.records, key)
+		}
+	}
+	c.add(keys[len(keys)-1], &record{Result: r, Description: fmt.Sprintf("%.200s", description), Used: r.Created, Uses: 1, madeBy: by})
 }
 
 // get returns the result of a step, and adds its layer to a workspace.
-func (c *cache) get(key string, w *images.Workspace) (result, bool) {
+func (c *cache) get(key string, w *images.Workspace, step rerun) (result, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	r := c.records[key]
-	if r == nil || r.Result.Layer != nil && !w.Hold(*r.Result.Layer) {
+	if r == nil || !step.accepts(r.madeBy) || r.Result.Layer != nil && !w.Hold(*r.Result.Layer) {
 		return result{}, false
 	}
 	r.Used, r.Uses = time.Now(), r.Uses+1

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	cfs "github.com/containerd/continuity/fs"
+	"github.com/moby/buildkit/frontend/dockerfile/instructions"
 	"github.com/opencontainers/go-digest"
 	"golang.org/x/sys/unix"
 )
@@ -21,6 +22,10 @@ type cacheMount struct {
 	seed func() (string, error)
 	// folder is set if the directory is the copy of a client's folder of that name.
 	folder string
+	// sharing says what happens while another step has the mount. Empty means shared.
+	sharing instructions.ShareMode
+	// step is set with --no-cache. The mount then begins empty, once for all builds that run together.
+	step rerun
 }
 
 // key is a format: stored mounts have such names.
@@ -51,76 +56,103 @@ func (m cacheMount) make(dir string) error {
 	return errors.Join(os.MkdirAll(filepath.Dir(dir), 0o700), os.Rename(files, dir))
 }
 
-// lockMounts waits until no other step uses any of the mounts, and makes those that are missing.
-func (c *cache) lockMounts(ctx context.Context, mounts []cacheMount) (unlock func(), err error) {
-	mine := make(chan struct{})
-	for other := c.tryLock(mounts, mine); other != nil; other = c.tryLock(mounts, mine) {
+func (m cacheMount) isShared() bool {
+	return m.sharing == "" || m.sharing == instructions.MountSharingShared
+}
+
+// lockMounts waits until a step may use all of the mounts, and returns their directories.
+func (c *cache) lockMounts(ctx context.Context, mounts []cacheMount) (dirs []string, unlock func(), err error) {
+	keys, busy := c.tryLock(mounts)
+	for ; busy != nil; keys, busy = c.tryLock(mounts) {
 		select {
-		case <-other:
+		case <-busy:
 		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+			return nil, nil, context.Cause(ctx)
 		}
 	}
-	return c.makeLocked(ctx, mounts, mine)
+	unlock = func() { c.unlock(context.WithoutCancel(ctx), keys) }
+	for i, key := range keys {
+		if err = c.prepareMount(ctx, key, mounts[i]); err != nil {
+			unlock()
+			return nil, nil, fmt.Errorf("make cache mount: %w", err)
+		}
+		dirs = append(dirs, c.mountDir(key))
+	}
+	return dirs, unlock, nil
 }
 
 // lockContext returns the directory for a folder of a client. Builds that use a folder at the same time get one each.
 func (c *cache) lockContext(ctx context.Context, key, folder string) (dir string, unlock func(), err error) {
-	mine := make(chan struct{})
-	for n := 0; ; n++ {
-		m := cacheMount{id: fmt.Sprint(key, " ", n), mode: 0o755, folder: folder}
-		if c.tryLock([]cacheMount{m}, mine) == nil {
-			unlock, err = c.makeLocked(ctx, []cacheMount{m}, mine)
-			return c.mountDir(m.key()), unlock, err
-		}
-	}
-}
-
-// makeLocked makes those of the caller's mounts that are missing.
-func (c *cache) makeLocked(ctx context.Context, mounts []cacheMount, mine chan struct{}) (unlock func(), err error) {
-	for _, m := range mounts {
-		dir := c.mountDir(m.key())
-		if _, statErr := os.Stat(dir); statErr != nil {
-			err = errors.Join(err, m.make(dir))
-		}
-	}
-	unlock = func() { c.unlock(context.WithoutCancel(ctx), mounts, mine) }
+	dirs, unlock, err := c.lockMounts(ctx, []cacheMount{{id: key, mode: 0o755, folder: folder, sharing: instructions.MountSharingPrivate}})
 	if err != nil {
-		unlock()
-		return nil, fmt.Errorf("make cache mount: %w", err)
+		return "", nil, err
 	}
-	return unlock, nil
+	return dirs[0], unlock, nil
 }
 
-// tryLock takes all mounts and returns nil, or none and returns the channel of their user.
-func (c *cache) tryLock(mounts []cacheMount, mine chan struct{}) <-chan struct{} {
+// prepareMount makes a directory that is missing or outdated. Of the steps that share it, the first does so.
+func (c *cache) prepareMount(ctx context.Context, key string, m cacheMount) error {
+	unlock, err := c.lock(ctx, key)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	c.mu.Lock()
+	outdated := c.records[key].outdated
+	c.records[key].outdated = false
+	c.mu.Unlock()
+	dir := c.mountDir(key)
+	if _, err = os.Stat(dir); err == nil && !outdated {
+		return nil
+	}
+	return errors.Join(os.RemoveAll(dir), m.make(dir))
+}
+
+// tryLock takes all mounts and returns their keys, or takes none and returns a channel to wait for.
+func (c *cache) tryLock(mounts []cacheMount) (keys []string, busy <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, m := range mounts {
-		if r := c.records[m.key()]; r != nil && r.busy != nil {
-			return r.busy
+		for !c.records[m.key()].admits(m) {
+			if m.sharing != instructions.MountSharingPrivate {
+				return nil, c.records[m.key()].busy
+			}
+			m.id += "\x00" // a further directory
 		}
+		keys = append(keys, m.key())
 	}
-	for _, m := range mounts {
-		if c.records[m.key()] == nil {
-			c.add(m.key(), m.record())
+	for i, m := range mounts {
+		if c.records[keys[i]] == nil {
+			c.add(keys[i], m.record())
 		}
-		r := c.records[m.key()]
-		r.busy, r.Used, r.Uses = mine, time.Now(), r.Uses+1
+		r := c.records[keys[i]]
+		if r.users == 0 {
+			r.busy, r.shared = make(chan struct{}), m.isShared()
+		}
+		if !m.step.accepts(r.madeBy) {
+			r.madeBy, r.outdated = m.step, true
+		}
+		r.users++
+		r.Used, r.Uses = time.Now(), r.Uses+1
 	}
-	return nil
+	return keys, nil
 }
 
-func (c *cache) unlock(ctx context.Context, mounts []cacheMount, mine chan struct{}) {
-	sizes := map[string]int64{}
-	for _, m := range mounts {
-		usage, _ := cfs.DiskUsage(ctx, c.mountDir(m.key())) // the next use measures again
-		sizes[m.key()] = usage.Size
+// admits reports whether a step may use a mount now. r may be nil. A mount is not emptied under its users.
+func (r *record) admits(m cacheMount) bool {
+	return r == nil || r.users == 0 || r.shared && m.isShared() && m.step.accepts(r.madeBy)
+}
+
+func (c *cache) unlock(ctx context.Context, keys []string) {
+	for _, key := range keys {
+		usage, _ := cfs.DiskUsage(ctx, c.mountDir(key)) // the next use measures again
+		c.mu.Lock()
+		r := c.records[key]
+		r.Size = usage.Size
+		if r.users--; r.users == 0 {
+			close(r.busy)
+			r.busy = nil
+		}
+		c.mu.Unlock()
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for key, size := range sizes {
-		c.records[key].Size, c.records[key].busy = size, nil
-	}
-	close(mine)
 }

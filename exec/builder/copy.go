@@ -22,6 +22,7 @@ type transfer struct {
 	instructions.SourcesAndDest
 	chown, chmod string
 	exclude      []string
+	link         bool
 	// find returns the sources of one of SourcePaths.
 	find func(name string, excluded func(string) bool) ([]source, error)
 }
@@ -32,7 +33,7 @@ func (s *stage) copy(ctx context.Context, line string, c *instructions.CopyComma
 		find = findWithParents
 	}
 	return s.withFiles(ctx, c.From, localSources(c.SourcePaths), func(root *rootfs.Root) error {
-		t := transfer{SourcesAndDest: c.SourcesAndDest, chown: c.Chown, chmod: c.Chmod, exclude: c.ExcludePatterns}
+		t := transfer{SourcesAndDest: c.SourcesAndDest, chown: c.Chown, chmod: c.Chmod, exclude: c.ExcludePatterns, link: c.Link}
 		t.find = func(name string, excluded func(string) bool) ([]source, error) {
 			if isHTTP(name) {
 				return nil, invalid("source can't be a URL for COPY: use ADD")
@@ -45,11 +46,14 @@ func (s *stage) copy(ctx context.Context, line string, c *instructions.CopyComma
 }
 
 func (s *stage) add(ctx context.Context, line string, c *instructions.AddCommand) error {
+	if c.KeepGitDir != nil {
+		s.warn("ADD --keep-git-dir has no effect: it is for Git repositories")
+	}
 	root, err := s.open(ctx, s.context, localSources(c.SourcePaths))
 	if err != nil {
 		return err
 	}
-	t := transfer{SourcesAndDest: c.SourcesAndDest, chown: c.Chown, chmod: c.Chmod, exclude: c.ExcludePatterns}
+	t := transfer{SourcesAndDest: c.SourcesAndDest, chown: c.Chown, chmod: c.Chmod, exclude: c.ExcludePatterns, link: c.Link}
 	t.find = func(name string, excluded func(string) bool) (found []source, err error) {
 		remote := isHTTP(name) || isGit(name)
 		switch {
@@ -64,7 +68,10 @@ func (s *stage) add(ctx context.Context, line string, c *instructions.AddCommand
 		}
 		if unpack := c.Unpack == nil && !remote || c.Unpack != nil && *c.Unpack; unpack && err == nil {
 			for i := range found {
-				found[i] = found[i].unpacked(ctx)
+				wasFile := !found[i].tree
+				if found[i] = found[i].unpacked(ctx); wasFile && found[i].tree && excluded != nil {
+					s.warn("ADD --exclude has no effect on the files in the archive %s", name)
+				}
 			}
 		}
 		return found, err
@@ -110,19 +117,56 @@ func (s *stage) transfer(ctx context.Context, line string, t transfer) error {
 		o := s.writing(rootfs.WriteOptions{Owner: s.lookupOwner(root, t.chown), KeepKinds: true, Top: t.chmod != ""})
 		if len(sources) == 1 && sources[0].whole != nil && !hasHardLinks {
 			overlay.Added, err = placeDirectly(ctx, root, sources[0].whole, dest, o, chmod)
+		} else {
+			err = s.placeEach(root, t, sources, o, chmod)
+		}
+		// BuildKit, too, makes an ordinary copy of one with --chmod.
+		if err == nil && t.link && t.chmod == "" && len(sources) > 0 {
+			err = s.linkParents(root, dest, t.chown, o.Owner)
+		}
+		return err
+	})
+}
+
+// placeEach copies the sources one after another.
+func (s *stage) placeEach(root *rootfs.Root, t transfer, sources []source, o rootfs.WriteOptions, chmod func(*tar.Header)) error {
+	dest := s.absolute(t.DestPath)
+	// A destination that is a symbolic link is written through. With --link it is replaced.
+	if target, err := root.Resolve(dest); err == nil && !t.link {
+		dest = target
+	}
+	for i, src := range sources {
+		intoDir := strings.HasSuffix(t.DestPath, "/") || path.Base(t.DestPath) == "." || root.IsDir(dest)
+		if !intoDir && i == 1 {
+			s.warn("%s is no directory, so each file replaces the one before: end it with a / to keep all", t.DestPath)
+		}
+		if err := place(root, src.edited(chmod), dest, intoDir, o); err != nil {
 			return err
 		}
-		intoDir := strings.HasSuffix(t.DestPath, "/") || path.Base(t.DestPath) == "." || root.IsDir(dest)
-		for _, src := range sources {
-			if !intoDir && !src.tree && len(sources) > 1 {
-				return invalid("with more than one source file, the destination must be a directory and end with a /")
-			}
-			if err := place(root, src.edited(chmod), dest, intoDir, o); err != nil {
+	}
+	return nil
+}
+
+// linkParents applies --link. BuildKit copies to an empty image and lays that on top, so the directories down to dest
+// are made anew, for the owner that --chown gives in numbers. That can also break an image: we keep the modes, a link
+// such as /bin, and without --chown the owners.
+func (s *stage) linkParents(root *rootfs.Root, dest, chown string, owner *rootfs.Owner) error {
+	isNumeric := owner != nil && strings.Trim(chown, "0123456789:") == ""
+	if owner != nil && !isNumeric {
+		s.warn("--link has no effect with a name in --chown: give numbers")
+	}
+	for dir := dest; dir != "/"; dir = path.Dir(dir) {
+		switch {
+		case !root.IsDir(dir):
+		case isLink(root, dir):
+			s.warn("--link follows the symbolic link %s, which BuildKit would replace", dir)
+		case isNumeric:
+			if err := root.Chown(dir, *owner); err != nil {
 				return err
 			}
 		}
-		return nil
-	})
+	}
+	return nil
 }
 
 func (t *transfer) sources() (all []source, err error) {

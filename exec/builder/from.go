@@ -67,10 +67,11 @@ func (j *job) pull(ctx context.Context, ref string) error {
 
 // login returns the client's credentials for the registry of an image, or nil.
 func (j *job) login(ctx context.Context, ref string) (*registry.AuthConfig, error) {
-	if named, err := reference.ParseNormalizedNamed(ref); err == nil && j.req.Session != nil {
+	given := credentials(j.req.Auths, ref)
+	if named, err := reference.ParseNormalizedNamed(ref); err == nil && given == nil && j.req.Session != nil {
 		return j.req.Session.Client.Login(ctx, reference.Domain(named))
 	}
-	return credentials(j.req.Auths, ref), nil
+	return given, nil
 }
 
 // credentials returns those for the registry of an image, or nil. Their keys are hosts or URLs.

@@ -28,6 +28,7 @@ type job struct {
 	contexts namedContexts
 	secrets  map[string][]byte // by ID; they are never written to the disk unsealed
 	plan     *plan
+	period   *period
 
 	built     map[int]*stage           // nil while a stage is being built
 	opened    map[string]*images.Draft // by the name in the Dockerfile
@@ -49,16 +50,21 @@ func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(
 		Builder: b, req: req, progress: progress, work: b.cfg.Images.Workspace(),
 		built: map[int]*stage{}, opened: map[string]*images.Draft{}, declared: map[string]bool{},
 		context: &files{}, contexts: namedContexts{}, secrets: map[string][]byte{}, used: newUses(),
+		period: &period{began: time.Now()},
 	}
 	j.work.Builds = true
 	j.meter = b.cfg.Room.Meter(ctx, b.cfg.Dir)
 	b.running.Store(j, time.Now())
 	defer b.running.Delete(j)
+	defer j.period.end()
 	defer j.close(ctx)
 	if err = j.prepare(ctx); err != nil {
 		return "", err
 	}
 	defer j.warnOfUnusedInputs()
+	if j.plan.wantsChecks {
+		j.warn("# check has no effect: the node's builder runs no checks. %s", buildspec.UseBuildKit)
+	}
 	var last *stage
 	for _, i := range j.plan.order {
 		if last, err = j.stage(ctx, i); err != nil {

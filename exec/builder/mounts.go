@@ -17,6 +17,9 @@ import (
 func (s *stage) checkMounts(ctx context.Context, mounts []*instructions.Mount) (_ string, err error) {
 	var sums strings.Builder
 	for _, m := range mounts {
+		if option := pointlessOption(m); option != "" {
+			s.warn("RUN --mount=type=%s: %s has no effect", m.Type, option)
+		}
 		switch {
 		case m.Type == instructions.MountTypeSSH && m.Required:
 			err = needsBuildKit("RUN --mount=type=ssh,required")
@@ -41,6 +44,24 @@ func (s *stage) checkMounts(ctx context.Context, mounts []*instructions.Mount) (
 	return sums.String(), nil
 }
 
+// pointlessOption returns an option that the parser accepts and that means nothing for the mount's type, or "".
+func pointlessOption(m *instructions.Mount) string {
+	isTmpfs, isSecret := m.Type == instructions.MountTypeTmpfs, m.Type == instructions.MountTypeSecret
+	switch {
+	case m.Env != nil && !isSecret:
+		return "env"
+	case m.CacheID != "" && (isTmpfs || m.Type == instructions.MountTypeBind):
+		return "id"
+	case isTmpfs && cmp.Or(m.From, m.Source) != "":
+		return "a source"
+	case isSecret && !m.ReadOnly:
+		return "rw"
+	case m.From != "" && cmp.Or(m.UID, m.GID, m.Mode) != nil:
+		return "with from, an owner or mode"
+	}
+	return ""
+}
+
 func mountsFiles(m *instructions.Mount) bool {
 	return m.Type == instructions.MountTypeBind || m.Type == instructions.MountTypeCache && m.From != ""
 }
@@ -63,6 +84,7 @@ func (s *stage) withBound(ctx context.Context, m *instructions.Mount, f func(sou
 // release is called when the container has ended.
 func (s *stage) makeMounts(ctx context.Context, mounts []*instructions.Mount, script string) (made []mount.Mount, release func(), err error) {
 	var caches []cacheMount
+	var places []int // of caches in made
 	for _, m := range mounts {
 		next := mount.Mount{Type: mount.TypeBind, Target: s.absolute(m.Target), ReadOnly: m.ReadOnly}
 		switch m.Type {
@@ -73,7 +95,7 @@ func (s *stage) makeMounts(ctx context.Context, mounts []*instructions.Mount, sc
 		case instructions.MountTypeCache:
 			var c cacheMount
 			c, err = s.cacheMount(ctx, m)
-			next.Source, caches = s.cache.mountDir(c.key()), append(caches, c)
+			caches, places = append(caches, c), append(places, len(made))
 		default:
 			err = s.withBound(ctx, m, func(src source) (err error) {
 				next.Source, err = s.copyForMount(src)
@@ -92,7 +114,10 @@ func (s *stage) makeMounts(ctx context.Context, mounts []*instructions.Mount, sc
 		}
 		made = append(made, next)
 	}
-	release, err = s.cache.lockMounts(ctx, caches)
+	dirs, release, err := s.cache.lockMounts(ctx, caches)
+	for i, dir := range dirs {
+		made[places[i]].Source = dir
+	}
 	return made, release, err
 }
 
@@ -100,6 +125,10 @@ func (s *stage) makeMounts(ctx context.Context, mounts []*instructions.Mount, sc
 // and anew when they change.
 func (s *stage) cacheMount(ctx context.Context, m *instructions.Mount) (cacheMount, error) {
 	c := cacheMount{id: cmp.Or(m.CacheID, s.absolute(m.Target)), uid: valueOr(m.UID, 0), gid: valueOr(m.GID, 0), mode: valueOr(m.Mode, 0o755)}
+	c.sharing = m.CacheSharing
+	if s.noCache {
+		c.step.build = s.period
+	}
 	if m.Source != "" {
 		c.id += " " + m.Source
 	}

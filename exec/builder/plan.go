@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/platforms"
 	"github.com/moby/buildkit/frontend/dockerfile/instructions"
+	"github.com/moby/buildkit/frontend/dockerfile/linter"
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 	"github.com/moby/buildkit/frontend/dockerfile/shell"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -28,6 +29,8 @@ type plan struct {
 	stages []instructions.Stage
 	// order are the stages that the target needs; the target is the last.
 	order []int
+	// wantsChecks is set if a directive asks more of BuildKit's checks than to skip some.
+	wantsChecks bool
 }
 
 // newPlan reads a Dockerfile. A context replaces the stage of its name.
@@ -48,6 +51,10 @@ func newPlan(text []byte, req *buildspec.Build, contexts namedContexts) (*plan, 
 		return nil, invalid("the Dockerfile has no FROM")
 	}
 	p := &plan{escape: parsed.EscapeToken, global: builtinArgs(cmp.Or(req.Target, stages[len(stages)-1].Name, "default"), req.Args), stages: stages}
+	if options, _, _, ok := parser.ParseDirective("check", text); ok {
+		checks, parseErr := linter.ParseLintOptions(options)
+		p.wantsChecks = parseErr != nil || checks.ReturnAsError || checks.ExperimentalAll || len(checks.ExperimentalRules) > 0
+	}
 	if err = p.expand(args, req.Args); err != nil {
 		return nil, invalid("%w", err)
 	}

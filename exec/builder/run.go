@@ -42,7 +42,11 @@ func (s *stage) run(ctx context.Context, line string, c *instructions.RunCommand
 	if len(command.CmdLine) == 0 {
 		return invalid("RUN needs a command")
 	}
-	return s.addStep(ctx, line+s.args.comment()+mounted+heredocs(c.Files), func(w io.Writer) error {
+	secretsSum, err := s.secretsDigest(ctx, instructions.GetMounts(c))
+	if err != nil {
+		return err
+	}
+	return s.addStepWith(ctx, line+s.args.comment()+mounted+heredocs(c.Files), secretsSum, func(w io.Writer) error {
 		secrets, secretsErr := s.secretsOf(ctx, instructions.GetMounts(c))
 		if secretsErr != nil {
 			return secretsErr

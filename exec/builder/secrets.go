@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"io/fs"
 	"path"
 
 	"github.com/moby/buildkit/frontend/dockerfile/instructions"
+	"github.com/opencontainers/go-digest"
 
 	"skep/exec/buildspec"
 	"skep/exec/reexec"
@@ -70,4 +72,17 @@ func (j *job) fetchSecret(ctx context.Context, id string) error {
 	}
 	j.secrets[id], err = readInput(buildspec.Input{Kind: buildspec.Secret, Name: id, Data: bytes.NewReader(data)}, buildspec.MaxSecret)
 	return err
+}
+
+// secretsDigest returns [rerun.secrets]. A step that may come from the cache needs no secrets.
+func (s *stage) secretsDigest(ctx context.Context, mounts []*instructions.Mount) (digest.Digest, error) {
+	if !s.noCache {
+		return "", nil
+	}
+	all, err := s.secretsOf(ctx, mounts)
+	values := all.env
+	for _, f := range all.files {
+		values = append(values, f.Target, string(f.Data))
+	}
+	return digest.FromString(fmt.Sprintf("%q", values)), err
 }

@@ -2,6 +2,7 @@ package builder
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"os"
@@ -28,9 +29,28 @@ type result struct {
 // must have all that the layer depends on, except the image: write is not called if the cache
 // has the step.
 func (s *stage) addStep(ctx context.Context, line string, write func(io.Writer) error) error {
-	key := digest.FromString(s.image.ID().String() + line).Encoded()
-	r, found := s.cached(key, line)
+	return s.addStepWith(ctx, line, "", write)
+}
+
+// addStepWith is addStep with [rerun.secrets].
+func (s *stage) addStepWith(ctx context.Context, line string, secrets digest.Digest, write func(io.Writer) error) error {
+	// Version 1.0.0 has stored layers under the first key, too. They come first, so that its images stay the same.
+	keys := []string{digest.FromString(s.image.ID().String() + line).Encoded()}
+	if write != nil {
+		keys = append(keys, layerKey(s.image, line))
+	}
+	unlock, err := s.cache.lock(ctx, keys[len(keys)-1])
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	var step rerun
+	if onlyCacheFrom := len(s.req.CacheFrom) > 0 && s.req.Session == nil; s.noCache || onlyCacheFrom {
+		step = rerun{build: s.period, secrets: secrets}
+	}
+	r, found := s.cached(keys, line, step)
 	if found {
+		unlock() // a slow client must not hold up other builds
 		s.tell(buildspec.StepCached, "")
 	} else {
 		r = result{}
@@ -42,20 +62,30 @@ func (s *stage) addStep(ctx context.Context, line string, write func(io.Writer) 
 			r.Layer = &l
 		}
 		r.Created = time.Now().UTC()
-		s.cache.put(key, s.instruction, r)
+		s.cache.put(keys, s.instruction, r, step)
 	}
 	s.image.Append(ocispec.History{Created: &r.Created, CreatedBy: line}, r.Layer)
 	return nil
 }
 
-func (s *stage) cached(key, line string) (result, bool) {
-	if s.noCache {
-		return result{}, false
-	}
-	if usesOwn := len(s.req.CacheFrom) == 0 || s.req.Session != nil; usesOwn {
-		if r, ok := s.cache.get(key, s.work); ok {
+// layerKey returns the key of a step that makes a layer. It has only what the step can see of the image, so that a
+// changed LABEL, EXPOSE or CMD does not run it again. It is a format.
+func layerKey(image *images.Draft, line string) string {
+	// An earlier step counts even if it has left the same files: it may have filled a cache mount.
+	steps := slices.DeleteFunc(slices.Clone(image.History), func(h ocispec.History) bool { return h.EmptyLayer })
+	cfg := image.Config
+	text, _ := json.Marshal([]any{image.RootFS.DiffIDs, steps, cfg.Env, cfg.User, cfg.WorkingDir, cfg.Shell}) // as for the image's ID
+	return digest.FromString(string(text) + line).Encoded()
+}
+
+func (s *stage) cached(keys []string, line string, step rerun) (result, bool) {
+	for _, key := range keys {
+		if r, ok := s.cache.get(key, s.work, step); ok {
 			return r, true
 		}
+	}
+	if s.noCache {
+		return result{}, false
 	}
 	for _, other := range s.cacheFrom {
 		if r, ok := nextStep(s.image, other, line); ok {

@@ -62,7 +62,12 @@ func (o Overlay) WriteLayer(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return WriteTar(w, func(to Sink) error {
+	return WriteTar(w, func(write Sink) error {
+		// Only PAX keeps the fractions of a second, by which make and cargo tell which file is newer.
+		to := func(h *tar.Header, content io.Reader) error {
+			h.Format = tar.FormatPAX
+			return write(h, content)
+		}
 		rd := reader{root: o.Merged, to: to, links: map[inode]string{}}
 		for _, c := range changes {
 			switch dir, name := path.Split(c.Path[1:]); {

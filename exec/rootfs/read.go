@@ -79,7 +79,7 @@ func (rd *reader) entry(ctx context.Context, name, as string) (descend bool, err
 	if kind == unix.S_IFSOCK || rd.skip != nil && rd.skip(as) {
 		return descend, nil
 	}
-	h := &tar.Header{Name: as, Mode: int64(st.Mode & 0o7777), Uid: int(st.Uid), Gid: int(st.Gid), ModTime: time.Unix(st.Mtim.Sec, 0)}
+	h := &tar.Header{Name: as, Mode: int64(st.Mode & 0o7777), Uid: int(st.Uid), Gid: int(st.Gid), ModTime: time.Unix(st.Mtim.Unix())}
 	switch kind {
 	case unix.S_IFREG:
 		return false, rd.regular(f, &st, h)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	"skep/exec/layers"
 )
@@ -19,6 +20,9 @@ func WriteTar(w io.Writer, fill func(Sink) error) error {
 	buffered := bufio.NewWriterSize(w, 64<<10)
 	t := tar.NewWriter(buffered)
 	err := fill(func(h *tar.Header, content io.Reader) error {
+		if h.Format != tar.FormatPAX { // the writer would round, also into the future
+			h.ModTime = h.ModTime.Truncate(time.Second)
+		}
 		if err := t.WriteHeader(h); err != nil {
 			return err
 		}

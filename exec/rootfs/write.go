@@ -216,6 +216,15 @@ func (r *Root) Touch(dir string) error {
 	return errors.Join(os.Chtimes(fdPath(f), now, now), f.Close())
 }
 
+// Chown gives a directory an owner.
+func (r *Root) Chown(dir string, owner Owner) error {
+	f, err := r.openStored(dir, unix.O_DIRECTORY)
+	if err != nil {
+		return err
+	}
+	return errors.Join(os.Chown(fdPath(f), owner.UID, owner.GID), f.Close())
+}
+
 // makeDir is MkdirAll, and opens the directory.
 func (r *Root) makeDir(dir string, owner *Owner) (*os.File, error) {
 	f, err := r.openStored(dir, unix.O_DIRECTORY)
