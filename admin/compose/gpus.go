@@ -30,12 +30,36 @@ func takeGPUs(r *report, tree map[string]any) {
 		}
 		delete(parent, at.key())
 	})
+	visit(tree, inServices("runtime"), func(service map[string]any, at keyPath) {
+		switch runtime := text(service["runtime"]); {
+		case runtime == "nvidia" && requests[at[1]] == nil:
+			if request := visibleGPUs(r, service, at); request != "" {
+				requests[at[1]] = []string{request}
+			}
+		case runtime != "nvidia" && runtime != "runc":
+			r.forbid(at, "the only runtime is runc, also under the name nvidia for GPUs")
+		}
+		delete(service, "runtime")
+	})
 	for name, list := range requests {
 		value := list[0]
 		if len(list) > 1 {
 			value = array(list)
 		}
 		section(section(tree["services"])[name])["gpus"] = value
+	}
+}
+
+// visibleGPUs returns the request that runtime: nvidia stands for, or "". Images for GPUs set the variable to all.
+func visibleGPUs(r *report, service map[string]any, at keyPath) string {
+	env, _ := pairs(service["environment"])
+	switch visible := r.word(env["NVIDIA_VISIBLE_DEVICES"], at); visible {
+	case "void", "none":
+		return ""
+	case "", "all":
+		return "driver=nvidia,count=all"
+	default:
+		return "driver=nvidia,device=" + visible
 	}
 }
 

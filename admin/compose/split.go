@@ -27,7 +27,6 @@ func gaps() []gap {
 		{patterns: "models " + inServices("models provider"), why: "it needs a plugin of Compose", needed: true},
 		{patterns: "jobs", why: "use a service with deploy.mode: replicated-job", needed: true},
 		{patterns: inServices("use_api_socket"), why: "mount the node's socket", needed: true, harmless: "false"},
-		{patterns: inServices("runtime"), why: "the only runtime is runc", needed: true, harmless: "runc"},
 		{patterns: inServices("umask"), why: "set it in the entrypoint", needed: true},
 		{patterns: inServices("userns_mode"), why: "containers have no user namespace", needed: true, dockerDrops: true, harmless: "host"},
 		{patterns: "networks.*.enable_ipv4", why: "overlay networks always have IPv4", harmless: "true"},

@@ -69,8 +69,8 @@ func (a *API) addHost(c *Config) {
 	a.parts.folders = &volumeapi.FolderAPI{
 		Router: a.Router, State: a.State, Nodes: a.Nodes, Files: c.VolumeFiles, LocalExecOnly: c.LocalExecOnly, DockerPaths: c.DockerPaths,
 	}
-	a.parts.images = &imageapi.API{Router: a.Router, Images: c.Images, Builder: c.Builder, Guard: a.parts.guard}
 	a.parts.buildkit = &buildkitapi.API{Router: a.Router, Builder: c.Builder, Guard: a.parts.guard}
+	a.parts.images = &imageapi.API{Router: a.Router, Images: c.Images, Builder: c.Builder, Guard: a.parts.guard, SessionClient: a.parts.buildkit.Client}
 	a.parts.volumes = &hostapi.VolumeAPI{Router: a.Router, Volumes: merged, Containers: c.Containers, NamedVolumes: c.NamedVolumes}
 	a.parts.host = &hostapi.SystemAPI{
 		Router: a.Router, Host: c.Host, Containers: c.Containers, Images: c.Images, Builder: c.Builder,

@@ -36,6 +36,9 @@ func Container(req container.CreateRequest, o Objects) (string, error) {
 	if what := cmp.Or(privileges(h), namespaces(h), Resources(&h.Resources), mounts(h)); what != "" {
 		return what, nil
 	}
+	if h.Runtime == "nvidia" { // it gives GPUs
+		return "a device", nil
+	}
 	networks := []string{string(h.NetworkMode)}
 	if req.NetworkingConfig != nil {
 		networks = append(networks, slices.Sorted(maps.Keys(req.NetworkingConfig.EndpointsConfig))...)

@@ -110,7 +110,7 @@ func TestContainer_FollowsEveryFieldThatNamesAnObject(t *testing.T) {
 	walk(t, func(req container.CreateRequest) (string, error) { return rights.Container(req, ofAdmin()) }, map[string]string{
 		h + "NetworkMode": networks, "NetworkingConfig.EndpointsConfig{}": networks,
 		h + "PidMode": "host container:agent", h + "IpcMode": "host container:agent", h + "Cgroup": "container:agent",
-		h + "UTSMode": "host", h + "UsernsMode": "host", h + "CgroupnsMode": "host", h + "CgroupParent": "/",
+		h + "UTSMode": "host", h + "UsernsMode": "host", h + "CgroupnsMode": "host", h + "CgroupParent": "/", h + "Runtime": "nvidia",
 		h + "Binds": "/:/h disk:/d disk:/d:ro", h + "VolumesFrom": "agent", h + "Mounts.Type": "bind", h + "Mounts.Source": "disk",
 		h + "Mounts.VolumeOptions.DriverConfig.Options{}": "device",
 		h + "Devices.PathOnHost":                          "/dev/sda", h + "DeviceCgroupRules": "a", h + "DeviceRequests.DeviceIDs": "0",
@@ -119,7 +119,7 @@ func TestContainer_FollowsEveryFieldThatNamesAnObject(t *testing.T) {
 	}, `Hostname Domainname User Env Cmd Healthcheck. Image Volumes{} WorkingDir Entrypoint OnBuild Labels{} StopSignal Shell
 		HostConfig.ContainerIDFile HostConfig.LogConfig.Type HostConfig.PortBindings. HostConfig.RestartPolicy. HostConfig.VolumeDriver
 		HostConfig.Annotations{} HostConfig.CapDrop HostConfig.DNSOptions HostConfig.DNSSearch HostConfig.ExtraHosts HostConfig.GroupAdd
-		HostConfig.StorageOpt{} HostConfig.Tmpfs{} HostConfig.Sysctls{} HostConfig.Runtime HostConfig.Isolation
+		HostConfig.StorageOpt{} HostConfig.Tmpfs{} HostConfig.Sysctls{} HostConfig.Isolation
 		HostConfig.CpusetCpus HostConfig.CpusetMems HostConfig.Ulimits. HostConfig.Devices. HostConfig.DeviceRequests.
 		HostConfig.Mounts.Target HostConfig.Mounts.Consistency HostConfig.Mounts.BindOptions. HostConfig.Mounts.ImageOptions.
 		HostConfig.Mounts.TmpfsOptions. HostConfig.Mounts.VolumeOptions.Labels{} HostConfig.Mounts.VolumeOptions.Subpath

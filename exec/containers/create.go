@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
@@ -61,7 +62,8 @@ func (e *Engine) CreateWith(ctx context.Context, name string, req container.Crea
 	if r.Config, err = runspec.Merge(*req.Config, rootfs.Config); err != nil {
 		return container.CreateResponse{}, err
 	}
-	if err = e.cfg.Defaults.apply(&r); err != nil {
+	r.Host.DeviceRequests = runspec.DeviceRequests(&r.Host, r.Config.Env)
+	if err = cmp.Or(e.jobs.CheckCDI(&r), e.cfg.Defaults.apply(&r)); err != nil {
 		return container.CreateResponse{}, err
 	}
 	if err = e.nets.SetHostname(&r); err != nil {

@@ -115,7 +115,7 @@ func refusedHost(h *container.HostConfig) []refusal {
 }
 
 func isOurs(runtime string) bool {
-	return runtime == "" || runtime == "runc" || runtime == "io.containerd.runc.v2"
+	return runtime == "" || runtime == "runc" || runtime == "io.containerd.runc.v2" || runtime == nvidiaRuntime
 }
 
 func refusedResources(r *container.Resources) []refusal {

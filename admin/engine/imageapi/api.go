@@ -8,6 +8,7 @@ import (
 	"skep/admin"
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
+	"skep/exec/buildspec"
 )
 
 // API serves the routes of images and builds.
@@ -16,6 +17,8 @@ type API struct {
 	Images  Images
 	Builder Builder
 	Guard   *hostaccess.Guard
+	// SessionClient returns the client of the caller's session with an ID, which has secrets and logins.
+	SessionClient func(id string) buildspec.Client
 }
 
 // Routes returns the routes for clients.

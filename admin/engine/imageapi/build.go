@@ -53,6 +53,9 @@ func (a *API) imageBuild(w http.ResponseWriter, r *http.Request) error {
 	if err = a.Guard.AllowContainer(r.Context(), container.CreateRequest{HostConfig: &req.Host}); err != nil {
 		return err
 	}
+	if id := httpapi.Param(r, "session"); id != "" {
+		req.Session = &buildspec.Session{Client: a.SessionClient(id)}
+	}
 	admin.NameObject(r.Context(), strings.Join(req.Tags, " "))
 	p, quiet := httpapi.NewProgress(w), httpapi.Flag(r, "q")
 	var unsent []jsonstream.Message
@@ -75,14 +78,18 @@ func (a *API) imageBuild(w http.ResponseWriter, r *http.Request) error {
 	case quiet:
 		p.Send(jsonstream.Message{Stream: id + "\n"})
 	default:
-		reportBuilt(p, id, req.Tags)
+		reportBuilt(p, id, req.Tags, httpapi.Param(r, "version"))
 	}
 	return p.End(err)
 }
 
 // reportBuilt sends the messages in which clients look for the image's ID.
-func reportBuilt(p *httpapi.Progress, id string, tags []string) {
-	p.Send(jsonstream.Message{Aux: new(json.RawMessage(`{"ID":"` + id + `"}`))})
+func reportBuilt(p *httpapi.Progress, id string, tags []string, version string) {
+	result := jsonstream.Message{Aux: new(json.RawMessage(`{"ID":"` + id + `"}`))}
+	if version == withBuildKit {
+		result.ID = "moby.image.id"
+	}
+	p.Send(result)
 	p.Send(jsonstream.Message{Stream: "Successfully built " + shortID(id) + "\n"})
 	for _, tag := range tags {
 		p.Send(jsonstream.Message{Stream: "Successfully tagged " + tag + "\n"})

@@ -14,6 +14,9 @@ import (
 	"skep/exec/buildspec"
 )
 
+// withBuildKit is the version of POST /build that asks for BuildKit. It gets the same builder, and its progress as text.
+const withBuildKit = "2"
+
 // buildRequest reads the parameters of POST /build.
 func buildRequest(r *http.Request) (req buildspec.Build, err error) {
 	req = buildspec.Build{
@@ -24,6 +27,9 @@ func buildRequest(r *http.Request) (req buildspec.Build, err error) {
 	}
 	if httpapi.Param(r, "version") == buildspec.InputsVersion {
 		req.Context, req.Inputs = nil, buildspec.ReadInputs(r.Body)
+	}
+	if httpapi.Param(r, "version") == withBuildKit {
+		req.KeepFailed, req.KeepSucceeded = false, false
 	}
 	for _, tag := range r.URL.Query()["t"] {
 		if tag, err = NewTag(tag, ""); err != nil {
@@ -62,13 +68,13 @@ func buildHost(r *http.Request) (container.HostConfig, error) {
 func checkClassic(r *http.Request) error {
 	var outputs []any
 	switch version := cmp.Or(httpapi.Param(r, "version"), "1"); {
-	case version == "2":
-		return noBuildKit("version 2 of the builder")
-	case version != "1" && version != buildspec.InputsVersion:
-		return httpapi.Invalid("invalid version %q of the builder: want 1", version)
+	case slices.Contains([]string{"client-session", "upload-request"}, httpapi.Param(r, "remote")):
+		return noBuildKit("a context outside of the request")
+	case version != "1" && version != withBuildKit && version != buildspec.InputsVersion:
+		return httpapi.Invalid("invalid version %q of the builder: want 1 or 2", version)
 	case jsonParam(r, "outputs", &outputs) != nil || len(outputs) > 0:
 		return noBuildKit("the parameter outputs")
-	case httpapi.Param(r, "session") != "":
+	case httpapi.Param(r, "session") != "" && version != withBuildKit:
 		return noBuildKit("a session")
 	case httpapi.Flag(r, "squash"):
 		return httpapi.Unbuilt("squashing layers is")
