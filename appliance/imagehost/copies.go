@@ -178,17 +178,16 @@ func (c *Copier) copyTo(ctx context.Context, node string, n need, st *copyState)
 	pace.Signal(c.Index.changed)
 }
 
-// problem reports the latest failure.
+// problem reports the failures of a few nodes.
 func (st *copyState) problem(s *store.Snapshot, n need) problems.Problem {
 	p := problems.New(problems.ImageNotCopied, n.service.Spec.Name)
-	var latest time.Time
-	for node, a := range st.attempts {
-		if a.err == nil || a.refused || a.at.Before(latest) {
+	for _, node := range slices.Sorted(maps.Keys(st.attempts)) {
+		a := st.attempts[node]
+		if a.err == nil || a.refused || !volumes.Up(s, node) || len(p.Details) == reportedFailures {
 			continue
 		}
 		name := volumes.NodeName(s, node)
-		latest = a.at
-		p.Details = []string{name + " cannot get it: " + a.err.Error()}
+		p = p.WithDetails(name + " cannot get it: " + a.err.Error())
 		switch {
 		case errdefs.IsResourceExhausted(a.err):
 			p.Hint = "on " + name + ": skep system df"

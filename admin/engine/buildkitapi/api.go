@@ -19,7 +19,6 @@ import (
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/imageapi"
-	"skep/exec/buildspec"
 )
 
 // API serves the two routes by which buildx talks to a BuildKit daemon. Both upgrade their connection to HTTP/2. On
@@ -49,9 +48,6 @@ func (a *API) manager() *session.Manager {
 	a.once.Do(func() { a.sessions, _ = session.NewManager() }) // it never fails
 	return a.sessions
 }
-
-// Client returns the client of a session for POST /build. That has its files in the request, and fetches none.
-func (a *API) Client(id string) buildspec.Client { return &client{sessions: a.manager(), id: id} }
 
 // ofCaller turns a name that a client has chosen into one that is private to the calling user. Otherwise a user could
 // reach another's session or uploaded files by choosing the same name.

@@ -18,6 +18,8 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"skep/exec/buildspec"
 )
 
 // sessionWait is how long a build waits for the client's session to connect. Over ssh that needs a login of its own.
@@ -34,11 +36,30 @@ type client struct {
 	progress *progress
 	// repository is the name of the image without its tag. It may be empty.
 	repository string
+	// optional is set if the build goes on without the session, and then has no secrets or logins from it.
+	optional bool
+}
+
+// Client returns the client of a session for POST /build, which has its files in the request. The session of dockerode
+// answers no health checks, so it may end before the build.
+func (a *API) Client(id string) buildspec.Client {
+	return &client{sessions: a.manager(), id: id, optional: true}
+}
+
+func (c *client) unlessOptional(err error) error {
+	if c.optional {
+		return nil
+	}
+	return err
 }
 
 // session waits for the caller's session with the given ID.
 func (c *client) session(ctx context.Context, id string) (session.Caller, error) {
-	waiting, cancel := context.WithTimeout(ctx, sessionWait)
+	wait := sessionWait
+	if c.optional {
+		wait = 2 * time.Second
+	}
+	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	s, err := c.sessions.Get(waiting, ofCaller(ctx, id), false)
 	if err != nil {
@@ -69,7 +90,7 @@ func (c *client) Key(ctx context.Context, folder string) (string, error) {
 func (c *client) Secret(ctx context.Context, id string) ([]byte, error) {
 	s, err := c.session(ctx, c.id)
 	if err != nil {
-		return nil, err
+		return nil, c.unlessOptional(err)
 	}
 	data, err := secrets.GetSecret(ctx, s, id)
 	switch {
@@ -85,7 +106,7 @@ func (c *client) Secret(ctx context.Context, id string) ([]byte, error) {
 func (c *client) Login(ctx context.Context, domain string) (*registry.AuthConfig, error) {
 	s, err := c.session(ctx, c.id)
 	if err != nil {
-		return nil, err
+		return nil, c.unlessOptional(err)
 	}
 	host := domain
 	if domain == "docker.io" {

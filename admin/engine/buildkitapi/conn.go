@@ -19,6 +19,7 @@ func upgrade(w http.ResponseWriter, r *http.Request, serve func(context.Context,
 	if r.Header.Get("Upgrade") != "h2c" {
 		return httpapi.Invalid("%s is for buildx, and needs the header Upgrade: h2c", r.URL.Path)
 	}
+	_, _ = io.CopyN(io.Discard, r.Body, 1) // dockerode sends an empty chunked body, whose end is no HTTP/2
 	conn, input, err := httpapi.TakeConn(w)
 	if err != nil {
 		return err
