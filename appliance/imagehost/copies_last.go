@@ -15,6 +15,7 @@ import (
 	"skep/exec/imagetag"
 	"skep/store"
 	"skep/store/errkind"
+	"skep/store/object"
 )
 
 // LastCopiesPath is where the leader answers a [Departure].
@@ -35,7 +36,8 @@ type Resolver func(ctx context.Context, ref string, auth *registry.AuthConfig) (
 // LastCopiesOn returns the images of services that a worker has, and neither another reachable node nor a registry.
 func (c *Copier) LastCopiesOn(ctx context.Context, s *store.Snapshot, node string, resolve Resolver) *LastCopies {
 	last := &LastCopies{}
-	if n, ok := s.Nodes.Get(node); !ok || n.Spec.Role == swarm.NodeRoleManager { // a manager is refused for its role
+	// A manager is refused for its role. One from before a restore must not be started again, so its images are gone.
+	if n, ok := s.Nodes.Get(node); !ok || n.Spec.Role == swarm.NodeRoleManager || object.NodeReasonOf(n.Status) == object.NodeNotRestored {
 		return last
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*lookupWait)

@@ -168,5 +168,9 @@ func TestLastCopiesOn_KnowsThoseOfADeadNode(t *testing.T) {
 		if !isLast("a", errdefs.ErrUnauthenticated) || isLast("a", nil) || isLast("x", errdefs.ErrNotFound) {
 			c.t.Error("want a last copy only on a, and only while the registry refuses")
 		}
+		c.change("a", func(n *object.Node) { n.Status.Message = string(object.NodeNotRestored) })
+		if isLast("a", errdefs.ErrNotFound) {
+			c.t.Error("a manager from before a restore cannot be removed")
+		}
 	})
 }
