@@ -25,8 +25,6 @@ import (
 var yearDeploys = flag.Int("year", 4, "how many deploys TestYear makes")
 
 const (
-	// deployEvery makes 400 days of 300 deploys.
-	deployEvery = 32 * time.Hour
 	rebootEvery = 40 // deploys
 	// bundleSize is stored packed and unpacked, so 300 builds are more than three disks can hold.
 	bundleSize = 12 << 20
@@ -46,7 +44,7 @@ const (
   report:
     image: 127.0.0.1:1/base
     command: [echo, reported]
-    deploy: {mode: replicated-job, labels: {skep.cron: "@daily"}}
+    deploy: {mode: replicated-job, labels: {skep.cron: "0 3 * * *"}}
 `
 )
 
@@ -55,6 +53,7 @@ type year struct {
 	server
 	project string
 	ahead   time.Duration
+	night   time.Time
 
 	mu      sync.Mutex
 	notices []problems.Problem
@@ -65,7 +64,10 @@ func TestYear_NeedsNobodyUntilTheDataOutgrowsADisk(t *testing.T) {
 	y.setUp()
 	stopWrites := y.writeWithoutFailure()
 	for release := 1; release <= *yearDeploys; release++ {
-		y.pass(deployEvery)
+		if release%3 == 0 { // 300 deploys take 400 days
+			y.nextNight()
+		}
+		y.nextNight()
 		y.deploy(release)
 		if release%rebootEvery == 0 || release == *yearDeploys {
 			stopWrites()
@@ -80,9 +82,7 @@ func TestYear_NeedsNobodyUntilTheDataOutgrowsADisk(t *testing.T) {
 	if log := y.skep().Run("service", "logs", "app_report"); !strings.Contains(log, "reported") {
 		t.Errorf("the job has printed %q", log)
 	}
-	y.await("data", "has a backup of the last two days", func(v api.Volume) bool {
-		return v.Backup.Last != nil && time.Now().Add(y.ahead).Sub(v.Backup.Last.Taken) < 48*time.Hour
-	})
+	y.awaitBackup()
 	y.skep().Run("volume", "restore", "data", "--as", "check", "--yes")
 	y.skep().Run("volume", "rm", "check")
 	y.manager.AwaitWell(t)
@@ -101,7 +101,7 @@ func (y *year) setUp() {
 	y.skep().Run("tag", "busybox", "127.0.0.1:1/base")
 	y.skep().Pipe(strings.NewReader("RESTIC_REPOSITORY="+y.tb.TempDir()+"\nRESTIC_PASSWORD=only-for-a-test\n"), "secret", "create", "offsite", "-")
 	y.skep().Run("volume", "update", "data", "-o", "backup=offsite", "-o", "every=10s")
-	y.skep().Run("swarm", "backup", "enable", "offsite")
+	y.skep().Run("swarm", "backup", "enable", "--schedule", "0 3 * * *", "offsite")
 	var l net.Listener
 	must(y.tb, y.outside.DoInNetwork(func() (err error) {
 		l, err = new(net.ListenConfig).Listen(y.tb.Context(), "tcp", y.outside.Addr.String()+":0")
@@ -144,11 +144,21 @@ func (y *year) writeWithoutFailure() (stop func()) {
 	return stop
 }
 
-func (y *year) pass(d time.Duration) {
-	y.ahead += d
+// nextNight waits for the backup of this night, and sets the clocks to 3:00 of the next. All that has a schedule is due
+// then: a clock that jumped past it would be reported as an outage.
+func (y *year) nextNight() {
+	y.awaitBackup()
+	y.night = time.Now().Add(y.ahead - 3*time.Hour).Truncate(24 * time.Hour).Add(27 * time.Hour)
+	y.ahead = time.Until(y.night) + time.Second
 	for _, n := range y.Nodes()[1:] {
 		n.SetClock(y.tb, y.ahead)
 	}
+}
+
+func (y *year) awaitBackup() {
+	y.await("data", "has the backup of the night", func(v api.Volume) bool {
+		return y.night.IsZero() || v.Backup.Last != nil && !v.Backup.Due.Before(y.night.Add(time.Hour))
+	})
 }
 
 func (y *year) deploy(release int) {
@@ -186,7 +196,7 @@ func (y *year) outgrowDisk() {
 	for day := range 5 {
 		must(y.tb, os.WriteFile(n.Path("data", fmt.Sprint("export-", day)), make([]byte, 120<<20), 0o600))
 		before, _ := os.ReadFile(n.Path("data", "growth"))
-		y.pass(24 * time.Hour)
+		y.nextNight()
 		if !nodetest.Eventually(func() bool {
 			now, _ := os.ReadFile(n.Path("data", "growth"))
 			space, _ := room.Measure(n.Path("data"))
