@@ -53,6 +53,11 @@ func TestRoom_OldReleasesGiveWayAndBuildsLeaveTheReserve(t *testing.T) {
 		t.Errorf("the history is:\n%s", out)
 	}
 
+	writeFiles(t, project, "Dockerfile", "FROM 127.0.0.1:1/base\nRUN false")
+	_, err := skep.Try("stack", "deploy", "--build", "-c", filepath.Join(project, "compose.yaml"), "app")
+	if left := skep.Run("ps", "-aq", "--filter", "label=skep.build"); err == nil || left != "" {
+		t.Errorf("a deploy whose build fails: %v; it has left %q", err, left)
+	}
 	for _, step := range []string{"RUN cat /dev/urandom >/big", "COPY . /"} {
 		writeFiles(t, project, "Dockerfile", "FROM 127.0.0.1:1/base\n"+step)
 		out, err := skep.Try("build", project)

@@ -89,7 +89,7 @@ func (h *Host) snapshotUnlessStill(ctx context.Context, homes []volumes.Held, ma
 	if still && errors.Is(err, treesync.ErrNoRoom) {
 		return time.Now(), false, nil
 	}
-	return taken, true, err
+	return taken, true, h.explained(ctx, err)
 }
 
 // freezeAll freezes the containers of all homes, or none. thaw may be called more than once.

@@ -2,6 +2,8 @@ package volumehost
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"skep/exec/room"
 	"skep/exec/treesync"
@@ -64,4 +66,12 @@ func (h *Host) makeRoom(ctx context.Context, id string, need, reserve int64) err
 		return h.Room.Make(ctx, h.Volumes.Dir(), room.Demand{Free: free, UpTo: room.Mirror, First: home.Name})
 	}}
 	return guard.Check(need)
+}
+
+// explained adds what uses this node's disk to an error that its reserve has caused.
+func (h *Host) explained(ctx context.Context, err error) error {
+	if _, isShort := errors.AsType[treesync.ShortageError](err); !isShort {
+		return err
+	}
+	return fmt.Errorf("%w. %s", err, h.Room.Advice(ctx, h.Volumes.Dir()))
 }

@@ -133,7 +133,8 @@ func (h *Host) receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 			return h.pinBeforeLoss(held, moment{held.Taken, before.Totals}, sent.Taken, empties && !r.MayShrink)
 		},
 	}
-	return treesync.Receive(ctx, conn, held.Data, o)
+	result, err := treesync.Receive(ctx, conn, held.Data, o)
+	return result, h.explained(ctx, err)
 }
 
 // tendStates rescues and thins the earlier states of a copy. Its round has succeeded, so a failure here

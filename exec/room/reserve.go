@@ -2,8 +2,10 @@ package room
 
 import (
 	"context"
+	"errors"
 	"io"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -61,7 +63,8 @@ func (o *Owner) insist(ctx context.Context, dir string, d Demand) error {
 	if space.usable() < space.Free {
 		left += " but inodes are running out"
 	}
-	return errkind.Errorf(errdefs.ErrResourceExhausted, "no space left on the node's disk: %s, %s are reserved for the tasks, and at least %s more are needed. %s",
+	kind := errors.Join(errdefs.ErrResourceExhausted, syscall.ENOSPC)
+	return errkind.Errorf(kind, "no space left on the node's disk: %s, %s are reserved for the tasks, and at least %s more are needed. %s",
 		left, units.HumanSize(float64(space.Reserve())), units.HumanSize(float64(d.Free-space.usable())), o.Advice(ctx, dir))
 }
 

@@ -30,10 +30,11 @@ func ReplaceBuild(root *cobra.Command, docker command.Cli) {
 	}
 }
 
-// runBuild runs the command build with some arguments.
+// runBuild runs the command build with some arguments. The container of a step that fails is removed, since nobody
+// would look for it.
 func runBuild(ctx context.Context, c *buildCli, args []string) error {
 	cmd := newCommand(c)
-	if err := cmd.ParseFlags(args); err != nil {
+	if err := cmd.ParseFlags(append([]string{"--force-rm"}, args...)); err != nil {
 		return err
 	}
 	cmd.SetContext(ctx)

@@ -16,6 +16,10 @@ func (s *Service) unpackStream(ctx context.Context, diffID digest.Digest, desc o
 	open func(context.Context) (io.ReadCloser, error), step func(int64),
 ) error {
 	return s.layers.Unpack(ctx, diffID, desc.Digest, func() (io.ReadCloser, error) {
+		// It is kept packed and unpacked. One that can never fit costs neither a download nor a spare.
+		if err := s.store.Meter(ctx)(2 * desc.Size); err != nil {
+			return nil, err
+		}
 		src, err := open(ctx)
 		if err != nil {
 			return nil, err
