@@ -191,6 +191,9 @@ func (a *VolumeAPI) volumeUsage(ctx context.Context) ([]volume.Volume, error) {
 			u = *list[i].UsageData
 		}
 		u.RefCount = users[list[i].Name]
+		if list[i].Scope == "global" {
+			u.RefCount = max(u.RefCount, 1) // the swarm uses it: no prune frees its home, its copies or its mirror
+		}
 		list[i].UsageData = &u
 	}
 	return httpapi.Listed(list), nil

@@ -82,12 +82,15 @@ func TestYear_NeedsNobodyUntilTheDataOutgrowsADisk(t *testing.T) {
 	if log := y.skep().Run("service", "logs", "app_report"); !strings.Contains(log, "reported") {
 		t.Errorf("the job has printed %q", log)
 	}
-	y.awaitBackup()
+	y.awaitNightWork()
 	y.skep().Run("volume", "restore", "data", "--as", "check", "--yes")
 	y.skep().Run("volume", "rm", "check")
 	y.manager.AwaitWell(t)
 	for _, p := range y.sent() {
 		t.Errorf("a notice that needs nobody: %s: %s %q", p.Kind, p.What, p.Details)
+	}
+	if df := y.home("data").CLI(t, y.binary).Run("system", "df", "--format", "{{.Type}} {{.Reclaimable}}"); !strings.Contains(df, "Volumes 0B") {
+		t.Errorf("no prune frees a volume, but reclaimable are:\n%s", df)
 	}
 	y.outgrowDisk()
 	stopWrites()
@@ -100,7 +103,7 @@ func (y *year) setUp() {
 	y.skep().LoadBusybox()
 	y.skep().Run("tag", "busybox", "127.0.0.1:1/base")
 	y.skep().Pipe(strings.NewReader("RESTIC_REPOSITORY="+y.tb.TempDir()+"\nRESTIC_PASSWORD=only-for-a-test\n"), "secret", "create", "offsite", "-")
-	y.skep().Run("volume", "update", "data", "-o", "backup=offsite", "-o", "every=10s")
+	y.skep().Run("volume", "update", "data", "-o", "backup=offsite", "-o", "every=23h", "-o", "max_loss=72h")
 	y.skep().Run("swarm", "backup", "enable", "--schedule", "0 3 * * *", "offsite")
 	var l net.Listener
 	must(y.tb, y.outside.DoInNetwork(func() (err error) {
@@ -144,21 +147,32 @@ func (y *year) writeWithoutFailure() (stop func()) {
 	return stop
 }
 
-// nextNight waits for the backup of this night, and sets the clocks to 3:00 of the next. All that has a schedule is due
+// nextNight waits for the work of this night, and sets the clocks to 3:00 of the next. All that has a schedule is due
 // then: a clock that jumped past it would be reported as an outage.
 func (y *year) nextNight() {
-	y.awaitBackup()
+	y.awaitNightWork()
 	y.night = time.Now().Add(y.ahead - 3*time.Hour).Truncate(24 * time.Hour).Add(27 * time.Hour)
 	y.ahead = time.Until(y.night) + time.Second
 	for _, n := range y.Nodes()[1:] {
 		n.SetClock(y.tb, y.ahead)
 	}
+	// Timers do not follow the clock, so a change wakes the leader's loops in their place.
+	y.skep().Run("node", "update", "--label-add", "day="+y.night.Format(time.DateOnly), "mgr1")
 }
 
-func (y *year) awaitBackup() {
-	y.await("data", "has the backup of the night", func(v api.Volume) bool {
-		return y.night.IsZero() || v.Backup.Last != nil && !v.Backup.Due.Before(y.night.Add(time.Hour))
+func (y *year) awaitNightWork() {
+	if y.night.IsZero() {
+		return
+	}
+	y.await("data", "has the backup and the copy of the night", func(v api.Volume) bool {
+		return v.Backup.Due.After(y.night) && v.Newest() != nil && y.night.Sub(v.Newest().Taken) < 23*time.Hour
 	})
+	if !nodetest.Eventually(func() bool {
+		list, _ := y.skep().Try("swarm", "backup", "ls", "offsite")
+		return strings.Contains(list, y.night.Format(time.DateOnly))
+	}) {
+		y.tb.Fatal("the swarm has no backup of the night")
+	}
 }
 
 func (y *year) deploy(release int) {
