@@ -43,6 +43,10 @@ func app(replicas uint64, options ...option) setup {
 
 func down(node string) setup { return func(s *testSwarm) { s.down(node) } }
 
+func byID(spec *swarm.ServiceSpec) {
+	spec.TaskTemplate.ContainerSpec.Image = "sha256:" + strings.Repeat("a", 64)
+}
+
 func image(i Image) setup {
 	return func(s *testSwarm) { s.facts.Images = map[string]Image{"127.0.0.1:1/app": i} }
 }
@@ -122,6 +126,7 @@ func TestIfLost_SaysWhatThePlansDo(t *testing.T) {
 		"local volume":   {[]setup{app(1, mounts(mount.TypeVolume, "d"))}, `app recovers: .*without the data in d\n.*local volume d loses all`},
 		"folder":         {[]setup{app(1, mounts(mount.TypeBind, "/srv/d"))}, `if /srv/d exists there.*folder /srv/d loses all`},
 		"only image":     {[]setup{app(1), image(Image{Nodes: []string{"m1"}})}, `app waits: no other node has its image.*image \S+ loses all`},
+		"image by ID":    {[]setup{app(1, byID)}, `app waits: .* names by ID`},
 		"pulled image":   {[]setup{app(1), image(Image{Nodes: []string{"m1"}, InRegistry: true})}, `app recovers: .*if the registry`},
 		"copied image":   {[]setup{app(1), image(Image{Nodes: []string{"m1", "m3"}})}, `app recovers: restarts 1 task on m2\n`},
 		"bare volume":    {[]setup{database(object.Volume{})}, `app waits: volume pg has no copy.*volume pg loses all`},

@@ -143,6 +143,8 @@ func (l *loss) obstacle(svc *object.Service, lost, next *object.Task) string {
 		return noQuorum
 	case next == nil:
 		return "its restart policy does not replace the task"
+	case assigned(next) && l.lacksImageByID(next):
+		return "no other node can fetch its image, which it names by ID"
 	case next.Status.State == swarm.TaskStateRunning:
 		return ""
 	case !assigned(next):

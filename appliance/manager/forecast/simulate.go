@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/allocator"
@@ -151,4 +152,20 @@ func (l *loss) onlyHolder(image string) bool {
 
 func (l *loss) losesImage(image string) bool {
 	return l.onlyHolder(image) && !l.Images[image].InRegistry
+}
+
+// lacksImageByID reports whether a task names its image by ID, on a node that is not known to have it. No node can fetch
+// such an image, and nodes do not report IDs, so only an earlier task shows that one has it.
+func (l *loss) lacksImageByID(t *object.Task) bool {
+	image := imageOf(l.after, t)
+	ref, err := reference.ParseAnyReference(image)
+	if _, isName := ref.(reference.Named); isName || err != nil {
+		return false
+	}
+	for other := range l.State.Tasks.By(store.ByNode, t.NodeID) {
+		if other.RunningSince != 0 && imageOf(l.State, other) == image {
+			return false
+		}
+	}
+	return true
 }
