@@ -29,45 +29,30 @@ import (
 // machine returns the facts that `skep status` derives this node's problems from.
 func (n *node) machine() problems.Machine {
 	// A disk that hangs must not keep the node from reporting just that.
-	files := n.files.Get(n.readFiles)
-	return problems.Machine{
-		Name:       n.host.Name(),
-		Image:      n.system != nil,
-		KernelDate: hostos.KernelDate(),
-		Rehearsal:  n.membership.Rehearsal(),
-		Unreached:  n.network.Plane.Unreached(),
-		Alone:      n.reporter.Isolated(),
-		Disks:      n.growth.Foresee(n.disks.List()),
-		Accepted:   n.reporter.Accepted(),
-		Cgroups:    status.NoCgroups(),
-		BrokenCDI:  n.host.Devices().Broken,
-		Damaged:    files.Damaged,
-		Earlier:    files.Earlier,
-		System:     slices.Concat(n.flaws.Problems(), hostos.Problems(), addresses(n).Problems(), n.network.Proxy.Problems(), n.imageCopies.Problems(), files.System),
-		Strays:     files.Strays,
-		Diverged:   files.Diverged,
-		Losses:     files.Losses,
-		Lost:       files.Lost,
-		Unsent:     files.Unsent,
-		Clocks:     n.clocks.Ahead(),
-		Pulls:      files.Pulls,
-		Killed:     files.Killed,
-		Fallbacks:  fallbacksOf(n.tasks),
-		OldImages:  n.room.Failure(),
-		Gossip:     n.gossip.Failure(),
-		Foreign:    n.gossip.Foreign(),
-		DataPort:   n.network.Plane.TakenPort(),
-		Address:    n.lackedAddress(),
-
-		Routing:      n.routingFacts(),
-		LostManagers: n.membership.UnreachedManagers(),
-		Snapshots:    files.Snapshots,
-		MissedWrites: files.MissedWrites,
-		DockerMounts: files.DockerMounts,
-		AuditSize:    files.AuditSize,
-		SlowWrite:    n.membership.SlowDisk(),
-		Certificate:  certificateOf(n.keys.State()),
-	}
+	m := n.files.Get(n.readFiles)
+	m.Name = n.host.Name()
+	m.Image = n.system != nil
+	m.KernelDate = hostos.KernelDate()
+	m.Rehearsal = n.membership.Rehearsal()
+	m.Unreached = n.network.Plane.Unreached()
+	m.Alone = n.reporter.Isolated()
+	m.Disks = n.growth.Foresee(n.disks.List())
+	m.Accepted = n.reporter.Accepted()
+	m.Cgroups = status.NoCgroups()
+	m.BrokenCDI = n.host.Devices().Broken
+	m.System = slices.Concat(n.flaws.Problems(), hostos.Problems(), addresses(n).Problems(), n.network.Proxy.Problems(), n.imageCopies.Problems(), m.System)
+	m.Clocks = n.clocks.Ahead()
+	m.Fallbacks = fallbacksOf(n.tasks)
+	m.OldImages = n.room.Failure()
+	m.Gossip = n.gossip.Failure()
+	m.Foreign = n.gossip.Foreign()
+	m.DataPort = n.network.Plane.TakenPort()
+	m.Address = n.lackedAddress()
+	m.Routing = n.routingFacts()
+	m.LostManagers = n.membership.UnreachedManagers()
+	m.SlowWrite = n.membership.SlowDisk()
+	m.Certificate = certificateOf(n.keys.State())
+	return m
 }
 
 // readFiles returns the facts for which a disk is read, or a lock taken that is held during writes.
