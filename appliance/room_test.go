@@ -42,11 +42,12 @@ func TestRoom_OldReleasesGiveWayAndBuildsLeaveTheReserve(t *testing.T) {
 	skep.LoadBusybox()
 	skep.Run("tag", "busybox", "127.0.0.1:1/base")
 	skep.Run("run", "-d", "--name", "db", "-v", "db:/d", "busybox", "sh", "-c", "while usleep 20000; do printf %04096d 1 >>/d/wal || exit 1; done")
-	writeFiles(t, project, "Dockerfile", "FROM 127.0.0.1:1/base\nCOPY bundle version /\nCMD [\"sleep\", \"1d\"]\n",
-		"compose.yaml", `services: {web: {build: ., image: "127.0.0.1:1/web", stop_signal: SIGKILL, deploy: {update_config: {monitor: 1ms}}}}`)
+	writeFiles(t, project, "Dockerfile", "FROM 127.0.0.1:1/base\nCOPY bundle version /\nCMD [\"sleep\", \"1d\"]\n")
+	const compose = `services: {web: {build: ., image: "127.0.0.1:1/web:%d", stop_signal: SIGKILL, deploy: {update_config: {monitor: 1ms}}}}`
 	const deploys = 7
 	for i := 1; i <= deploys; i++ {
-		writeFiles(t, project, "bundle", noise(13<<20), "version", fmt.Sprint(i))
+		// Every other release keeps its tag.
+		writeFiles(t, project, "bundle", noise(13<<20), "version", fmt.Sprint(i), "compose.yaml", fmt.Sprintf(compose, i/2))
 		skep.Run("stack", "deploy", "--build", "--detach=false", "-c", filepath.Join(project, "compose.yaml"), "app")
 	}
 	if out := skep.Run("stack", "history", "app"); !strings.Contains(out, "No rollback can return to release 1, 2") {

@@ -36,7 +36,7 @@ type Collector struct {
 // kindOf returns what the loss of an image would be, or false if it must stay.
 func kindOf(u images.Unused, v Verdict) (room.Kind, bool) {
 	isReplaceable := u.Pulled || u.Pushed || u.Derived && v.Elsewhere
-	isDiscarded := u.Derived && len(u.Tags) == 0
+	isDiscarded := u.Derived && (len(u.Tags) == 0 || u.Superseded)
 	switch {
 	case v.Need == Needed, !isReplaceable && !isDiscarded:
 		return 0, false

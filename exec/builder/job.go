@@ -53,6 +53,7 @@ func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(
 		period: &period{began: time.Now()},
 	}
 	j.work.Builds = true
+	j.work.Deploys = req.ByDeploy
 	j.meter = b.cfg.Room.Meter(ctx, b.cfg.Dir)
 	b.running.Store(j, time.Now())
 	defer b.running.Delete(j)

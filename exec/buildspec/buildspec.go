@@ -22,6 +22,8 @@ type Build struct {
 	// Target is a stage; empty means the last.
 	Target, Platform string
 	Tags             []string
+	// ByDeploy is set if the request has [DeployID].
+	ByDeploy bool
 	// Args are the values of ARG; nil keeps the Dockerfile's.
 	Args   map[string]*string
 	Labels map[string]string
@@ -75,3 +77,6 @@ type Prune struct {
 	// and the disk has MinFree. Zero means that the value is not given.
 	Reserved, MaxUsed, MinFree int64
 }
+
+// DeployID is the parameter buildid of the builds of skep stack deploy. Docker and earlier versions ignore it.
+const DeployID = "skep-deploy"

@@ -17,7 +17,9 @@ import (
 )
 
 // Tag gives an image another name. A name that was another image's moves.
-func (s *Store) Tag(_ context.Context, ref, target string) error {
+func (s *Store) Tag(_ context.Context, ref, target string) error { return s.tag(ref, target, false) }
+
+func (s *Store) tag(ref, target string, byDeploy bool) error {
 	named, err := reference.ParseNormalizedNamed(target)
 	if err != nil {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
@@ -37,7 +39,12 @@ func (s *Store) Tag(_ context.Context, ref, target string) error {
 			return err
 		}
 		rec.Tagged = time.Now()
-		st.Add(rec, claimOfTag(rec, source, named), catalog.TagKey(named, catalog.TagOf(named)))
+		claim, key := claimOfTag(rec, source, named), catalog.TagKey(named, catalog.TagOf(named))
+		claim.Deploy = byDeploy
+		if isRepeated := st.Names[key] == rec.Target.Digest; isRepeated {
+			claim.Deploy = st.Claim(key).Deploy // it stays the tag of whoever gave it first
+		}
+		st.Add(rec, claim, key)
 		return nil
 	})
 	if err != nil {

@@ -22,6 +22,8 @@ type Unused struct {
 	// Derived says that it was built here, or is a copy of another node's. Pushed says that it also has tags, which
 	// are all in a registry.
 	Derived, Pushed bool
+	// Superseded says that it has tags, which all come from deploys, and that later deploys have made others.
+	Superseded bool
 	// Ended has the containers that must be removed before it.
 	Ended []string
 	// Used is when it was last stored, tagged or used for a container or a build.
@@ -83,6 +85,7 @@ func (s *Store) unused(st *catalog.Catalog, id digest.Digest) (Unused, bool) {
 	}
 	u.Pulled = u.Pulled && inRegistry
 	u.Pushed = u.Derived && inRegistry && len(u.Tags) > 0
+	u.Superseded = len(u.Tags) > 0 && !slices.ContainsFunc(u.Tags, func(tag string) bool { return !st.Superseded(tag) })
 	for _, user := range s.config.InUse(id.String()) {
 		if !user.Ended {
 			return u, false

@@ -54,8 +54,8 @@ func (d *Draft) Append(step ocispec.History, l *Layer) {
 
 // Workspace makes images. The layers that it has opened, made or held stay until it is closed.
 type Workspace struct {
-	// Builds is set if its images come from a Dockerfile.
-	Builds bool
+	// Builds is set if its images come from a Dockerfile, and Deploys if a deploy has asked for that.
+	Builds, Deploys bool
 
 	s     *Store
 	lease *content.Lease
@@ -117,7 +117,7 @@ func (w *Workspace) Offer(ctx context.Context, d *Draft) (withdraw func(), err e
 }
 
 // Save adds a draft to the store, sends the event of the action, and gives it the tags.
-func (w *Workspace) Save(ctx context.Context, d *Draft, action events.Action, tags ...string) error {
+func (w *Workspace) Save(_ context.Context, d *Draft, action events.Action, tags ...string) error {
 	config, err := w.write(ocispec.MediaTypeImageConfig, d.DockerOCIImage)
 	if err != nil {
 		return err
@@ -141,7 +141,7 @@ func (w *Workspace) Save(ctx context.Context, d *Draft, action events.Action, ta
 	}
 	w.s.Publish(action, rec.ID(), rec.ID(), d.Config.Labels)
 	for _, tag := range tags {
-		err = errors.Join(err, w.s.Tag(ctx, target.Digest.String(), tag))
+		err = errors.Join(err, w.s.tag(target.Digest.String(), tag, w.Deploys))
 	}
 	return err
 }

@@ -21,6 +21,8 @@ type Claim struct {
 	Registry bool `json:",omitempty"`
 	// Copy says that the node has the tag from another node.
 	Copy bool `json:",omitempty"`
+	// Deploy says that a deploy has built the image and given it the tag, which therefore is no wish to keep it.
+	Deploy bool `json:",omitempty"`
 	// At is when that happened; for a copy, on the first node.
 	At time.Time
 }
@@ -44,13 +46,16 @@ func (c Claim) String() string {
 	if c.Copy {
 		text += " copy"
 	}
+	if c.Deploy {
+		text += " deploy"
+	}
 	return text
 }
 
 // Parse reads an annotation, and ignores what it does not know.
 func Parse(text string) Claim {
 	at, words, _ := strings.Cut(text, " ")
-	c := Claim{Registry: strings.Contains(words, "registry"), Copy: strings.Contains(words, "copy")}
+	c := Claim{Registry: strings.Contains(words, "registry"), Copy: strings.Contains(words, "copy"), Deploy: strings.Contains(words, "deploy")}
 	if n, err := strconv.ParseInt(at, 10, 64); err == nil && n != 0 {
 		c.At = time.Unix(0, n)
 	}

@@ -11,7 +11,7 @@ type Kind int
 // The kinds.
 const (
 	BuildCache Kind = iota
-	// OldBuild is a built image that has no tag, and that no service or release names.
+	// OldBuild is a built image that has no tag of the user's, and that no service or release names.
 	OldBuild
 	// PulledImage is an unused image that a registry or another node has.
 	PulledImage

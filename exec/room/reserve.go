@@ -70,7 +70,7 @@ func (o *Owner) insist(ctx context.Context, dir string, d Demand) error {
 
 // Advice says what uses the disk of dir, for the end of an error.
 func (o *Owner) Advice(ctx context.Context, dir string) string {
-	const command = "skep system df on that node shows what can be removed"
+	const command = "skep system df on that node shows more, and how much skep image prune --all would free"
 	space, _ := Measure(dir)
 	isUrgent := space.Free < space.Floor()/2 // the failed writer's files must go at once
 	if o == nil || o.Explain == nil || isUrgent {

@@ -54,14 +54,11 @@ type buildCli struct {
 	secrets, contexts []string
 	// inline has the data of more secrets by their IDs, which so is written to no disk.
 	inline map[string][]byte
+	// id is the parameter buildid.
+	id string
 }
 
-func (c *buildCli) Client() client.APIClient {
-	if len(c.secrets)+len(c.contexts)+len(c.inline) == 0 {
-		return c.Cli.Client()
-	}
-	return buildClient{c.Cli.Client(), c}
-}
+func (c *buildCli) Client() client.APIClient { return buildClient{c.Cli.Client(), c} }
 
 type buildClient struct {
 	client.APIClient
@@ -69,6 +66,10 @@ type buildClient struct {
 }
 
 func (c buildClient) ImageBuild(ctx context.Context, mainContext io.Reader, o client.ImageBuildOptions) (client.ImageBuildResult, error) {
+	o.BuildID = c.flags.id
+	if len(c.flags.secrets)+len(c.flags.contexts)+len(c.flags.inline) == 0 {
+		return c.APIClient.ImageBuild(ctx, mainContext, o)
+	}
 	inputs, err := parseInputs(c.flags.secrets, c.flags.contexts, c.flags.Err())
 	if err != nil {
 		closeAll(inputs)

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"skep/admin/compose"
+	"skep/exec/buildspec"
 )
 
 // buildAll builds the images of a project's services, and returns the warnings of the builds. project.Builds is
@@ -52,7 +53,7 @@ func (d *deployer) buildOne(ctx context.Context, b compose.Build, inline map[str
 	defer os.RemoveAll(scratch)
 	idFile := filepath.Join(scratch, "id")
 	args := []string{"--iidfile=" + idFile}
-	c := &buildCli{Cli: loggedCli{Cli: d.docker, out: streams.NewOut(log)}, inline: map[string][]byte{}}
+	c := &buildCli{Cli: loggedCli{Cli: d.docker, out: streams.NewOut(log)}, inline: map[string][]byte{}, id: buildspec.DeployID}
 	// A build secret with a file is passed by its path. One without a file is passed in memory.
 	for _, id := range slices.Sorted(maps.Keys(b.Secrets)) {
 		if data, hasNoFile := inline[b.Secrets[id]]; hasNoFile {

@@ -56,6 +56,7 @@ func (a *API) imageBuild(w http.ResponseWriter, r *http.Request) error {
 	if id := httpapi.Param(r, "session"); id != "" {
 		req.Session = &buildspec.Session{Client: a.SessionClient(id)}
 	}
+	req.ByDeploy = httpapi.Param(r, "buildid") == buildspec.DeployID
 	admin.NameObject(r.Context(), strings.Join(req.Tags, " "))
 	p, quiet := httpapi.NewProgress(w), httpapi.Flag(r, "q")
 	var unsent []jsonstream.Message

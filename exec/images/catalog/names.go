@@ -60,6 +60,20 @@ func (st *Catalog) Claim(key string) imagetag.Claim {
 	return imagetag.Claim{Registry: st.Names[Repository(key)+"@"+target.String()] != "", At: st.Images[target].Tagged}
 }
 
+// Superseded reports whether a deploy has made a tag, and a later one has made another in the same repository.
+func (st *Catalog) Superseded(key string) bool {
+	own := st.Claims[key]
+	if !own.Deploy {
+		return false
+	}
+	for other, c := range st.Claims {
+		if c.Deploy && c.At.After(own.At) && Repository(other) == Repository(key) {
+			return true
+		}
+	}
+	return false
+}
+
 // TakesCopy reports whether a tag is free, or an older copy.
 func (st *Catalog) TakesCopy(key string, c imagetag.Claim) bool {
 	return st.Names[key] == "" || c.Replaces(st.Claim(key), false)
