@@ -56,8 +56,9 @@ const (
 // Verdict is what the leader knows of an image.
 type Verdict struct {
 	Need Need
-	// Elsewhere says that another node keeps it, with all of its tags.
-	Elsewhere bool
+	// Elsewhere says that another node keeps it, with all of its tags. With NotYet, a new leader lets nobody rely on
+	// that for some minutes.
+	Elsewhere, NotYet bool
 }
 
 // Judge answers a request. copied reports whether another node keeps a copy of a target.

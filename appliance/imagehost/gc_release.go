@@ -133,7 +133,11 @@ func (r Releases) answerNeeds(ctx context.Context, from pki.Node, req *NeedsRequ
 	if req.Removes {
 		copied = r.Index.Release
 	}
-	return new(Judge(s, req, func(target digest.Digest, tags []string) bool { return copied(from.ID, target, tags, time.Now()) })), nil
+	verdicts := Judge(s, req, func(target digest.Digest, tags []string) bool { return copied(from.ID, target, tags, time.Now()) })
+	for i := range verdicts {
+		verdicts[i].NotYet = r.Index.young(time.Now())
+	}
+	return &verdicts, nil
 }
 
 func (r Releases) answerRelease(ctx context.Context, from pki.Node, req *GCRequest) (*GCReply, error) {

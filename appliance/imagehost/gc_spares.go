@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/opencontainers/go-digest"
 
@@ -78,6 +79,9 @@ func (c *Collector) offer(unused []images.Unused, verdicts []Verdict) (spares []
 	stays := map[digest.Digest]bool{} // by layer
 	for i, u := range unused {
 		if kind, ok := kindOf(u, verdicts[i]); ok {
+			if _, alone := kindOf(u, Verdict{Need: verdicts[i].Need}); !alone && verdicts[i].NotYet {
+				u.Used = time.Now() // like a fresh image, it is waited for
+			}
 			candidates = append(candidates, candidate{u, kind})
 			continue
 		}

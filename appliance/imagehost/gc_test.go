@@ -103,6 +103,18 @@ func TestSpares_CountSharedLayersOnceAndAskAgain(t *testing.T) {
 	}
 }
 
+func TestSpares_OfANewLeaderAreWaitedFor(t *testing.T) {
+	s := &shelf{
+		all:      []images.Unused{{Derived: true, Tags: []string{"app:1"}, Layers: layers{"own": 50 << 20}}},
+		verdicts: map[digest.Digest]imagehost.Verdict{"": {Elsewhere: true, NotYet: true}},
+	}
+	spares, _ := s.spares(t.Context())
+	spares = append(spares, room.Spare{Kind: room.EarlierState, Size: 50 << 20})
+	if i := room.Next(spares, room.Space{Size: 1 << 30, Free: 140 << 20}, room.Demand{UpTo: room.Mirror}, time.Now()); i >= 0 {
+		t.Errorf("the %s is taken", spares[i].Kind)
+	}
+}
+
 func TestDecide_KeepsWhatServicesNameAndTheLastCopy(t *testing.T) {
 	id, target, manifest := digest.FromString("config"), digest.FromString("index"), digest.FromString("manifest")
 	spec := func(image string) *swarm.ServiceSpec {

@@ -27,23 +27,30 @@ type replica struct {
 func (d *Index) Release(node string, image digest.Digest, tags []string, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	copied := d.copiedLocked(node, image, tags, now)
+	copied := now.Sub(d.began) >= releaseTime && d.copiedLocked(node, image, tags, now)
 	if copied {
 		d.leaving[replica{node, image}] = now
 	}
 	return copied
 }
 
-// Copied reports what [Index.Release] would, and changes nothing.
+// Copied reports what [Index.Release] would once the index is no longer young, and changes nothing.
 func (d *Index) Copied(node string, image digest.Digest, tags []string, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.copiedLocked(node, image, tags, now)
 }
 
+// young reports whether the leader is too new to release a copy.
+func (d *Index) young(now time.Time) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return now.Sub(d.began) < releaseTime
+}
+
 func (d *Index) copiedLocked(node string, image digest.Digest, tags []string, now time.Time) bool {
 	maps.DeleteFunc(d.leaving, func(_ replica, at time.Time) bool { return now.Sub(at) > releaseTime })
-	if _, holds := d.holders[image][node]; !holds || now.Sub(d.began) < releaseTime {
+	if _, holds := d.holders[image][node]; !holds {
 		return false
 	}
 	for other := range d.holders[image] {
