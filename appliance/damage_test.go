@@ -45,6 +45,7 @@ func files() []file {
 		{"containers/*/config", tells, tells, "{1}"},
 		{"containers/*/state", whole, whole, "{1}"},
 		{"front.key", whole, whole, ""},
+		{"growth", whole, whole, ""},
 		{"images/refs.json", logs, tells, ""},
 		{"images/refs.json.spare", whole, whole, ""},
 		{"kek", refuses, refuses, ""},

@@ -7,6 +7,8 @@ import (
 
 	"skep/appliance/imagehost"
 	"skep/appliance/nodeapi"
+	"skep/exec/containers"
+	"skep/exec/logs"
 	"skep/exec/room"
 )
 
@@ -26,6 +28,9 @@ func (n *node) openRoom(context.Context) error {
 	n.room.Add(room.Source{Dir: n.dir.Join("images"), Spares: unused.Spares})
 	n.room.Add(room.Source{Dir: n.dir.Join("images"), Spares: n.builder.Spares}) // most of the cache is layers
 	n.room.Add(room.Source{Dir: n.dir.Path(), Spares: n.keptLogs.Spares})
+	n.room.Add(room.Source{Dir: n.dir.Join("containers"), Spares: func(context.Context) ([]room.Spare, error) {
+		return logs.Rotated(containers.LocalLogs(n.containers)), nil
+	}})
 	n.room.Add(room.Source{Dir: n.volumes.Dir(), Spares: n.volumeHost.Spares})
 	n.room.Explain = diskSurvey(n).Explain
 	n.growth.Path = n.dir.Join("growth")

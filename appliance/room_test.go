@@ -69,6 +69,17 @@ func TestRoom_OldReleasesGiveWayAndBuildsLeaveTheReserve(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	// Its log may have 300 MB, and gets 78.
+	skep.Run("run", "-d", "--name", "chatty", "--log-opt", "max-size=3m", "--log-opt", "max-file=100", "busybox",
+		"sh", "-c", "yes $(seq -s, 900) | head -n 22000; echo done")
+	skep.Run("wait", "chatty")
+	eventually(t, "the older files of the log give way", func() bool {
+		space, _ := room.Measure(n.Path("data"))
+		return space.Free > space.Reserve()
+	})
+	if last := skep.Run("logs", "--tail", "1", "chatty"); last != "done\n" {
+		t.Errorf("the log ends with %.40q", last)
+	}
 	if state := skep.Run("inspect", "-f", "{{.State.Status}}", "db"); state != "running\n" {
 		t.Errorf("the database is %s", state)
 	}

@@ -23,7 +23,7 @@ import (
 // The parts of a disk that have spare data.
 const (
 	imagesPart = "images and build cache"
-	logsPart   = "logs of ended tasks"
+	logsPart   = "logs"
 	statesPart = "earlier states of volumes"
 )
 
@@ -101,7 +101,10 @@ func partOf(top, path string) string {
 	case "images", "build":
 		return imagesPart
 	case "containers":
-		return "containers and their logs"
+		if _, below, _ := strings.Cut(path, "/"); strings.HasPrefix(below, "logs/") {
+			return logsPart
+		}
+		return "containers"
 	case "task-logs":
 		return logsPart
 	case "raft":

@@ -121,3 +121,14 @@ func (c *instance) handLogOver(ctx context.Context, cfg *Config, dir string) {
 		cfg.Logger.WarnContext(ctx, "could not keep the log of a task", "container", c.id[:12], "err", err)
 	}
 }
+
+// LocalLogs returns the directories of the logs that no driver has yet to send.
+func LocalLogs(e *Engine) (dirs []string) {
+	for _, c := range e.index.all() {
+		r := c.Record()
+		if l := r.LogConfig(); l != nil && !l.Sends() {
+			dirs = append(dirs, e.dirs.LogDir(c.id))
+		}
+	}
+	return dirs
+}

@@ -17,7 +17,7 @@ const (
 	PulledImage
 	// ReleaseImage is an image of an old release or of ended tasks, but not the target of the next rollback.
 	ReleaseImage
-	// OldLog is the log of a task whose container was removed.
+	// OldLog is the log of a task whose container was removed, or an older file of a container's log.
 	OldLog
 	// Base is the second tree by which a standby's earlier states outlast a failover.
 	Base
@@ -30,7 +30,7 @@ const (
 
 func (k Kind) String() string {
 	return [...]string{
-		"build cache", "old build", "pulled image", "image of an old release", "log of an ended task",
+		"build cache", "old build", "pulled image", "image of an old release", "old log",
 		"base of earlier states", "earlier state", "last earlier state", "mirror",
 	}[k]
 }
