@@ -180,11 +180,20 @@ func (o *Owner) Tidy(ctx context.Context, dir string) {
 	defer o.takeTurn(ctx)()
 	spares, err := o.spares(ctx, dir, "")
 	d := Demand{UpTo: Mirror}
-	if space, _ := Measure(dir); err != nil && space.usable() >= space.Reserve() {
+	space, _ := Measure(dir)
+	// With their sizes, the plan leaves states that would free next to nothing. A full disk has no time for that.
+	isShort := space.usable() < space.Margin() && space.usable() >= space.Floor()
+	for i, s := range spares {
+		if isShort && s.Kind == EarlierState {
+			spares[i].Size = s.size(ctx)
+			spares[i].Measure = nil
+		}
+	}
+	if err != nil && space.usable() >= space.Reserve() {
 		d.UpTo = BuildCache // images may be spare once there is a leader again, so dearer data waits for that
 	}
 	err = cmp.Or(err, o.carryOut(ctx, dir, spares, d))
-	if space, _ := Measure(dir); space.usable() >= space.Margin() {
+	if space, _ = Measure(dir); space.usable() >= space.Margin() {
 		err = nil
 	}
 	o.mu.Lock()

@@ -89,3 +89,19 @@ func TestTidy_WaitsForALeaderUntilTheReserve(t *testing.T) {
 		t.Error("the state is left within the reserve")
 	}
 }
+
+func TestTidy_LeavesStatesThatFreeNextToNothing(t *testing.T) {
+	o := room.NewOwner(slog.New(slog.DiscardHandler))
+	d := newDisk(t, o, room.Mirror)
+	dropped := 0
+	state := func(size int64) room.Spare {
+		return room.Spare{Kind: room.EarlierState, Measure: func(context.Context) int64 { return size }, Drop: func(context.Context) error { dropped++; return nil }}
+	}
+	o.Add(room.Source{Dir: d.dir, Spares: func(context.Context) ([]room.Spare, error) {
+		return []room.Spare{state(5 * mb), state(1000), state(1000)}, nil
+	}})
+	d.put(t, "database", 30)
+	if o.Tidy(t.Context(), d.dir); dropped != 1 {
+		t.Errorf("%d states are deleted, want only the large one", dropped)
+	}
+}
