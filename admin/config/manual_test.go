@@ -53,7 +53,7 @@ func TestManual_ExamplesAreRight(t *testing.T) {
 	}
 	for _, page := range pages {
 		for _, example := range examples(t, page) {
-			if first, _, _ := strings.Cut(example, "\n"); strings.HasSuffix(first, ".yml") || first == "# compose.yaml" {
+			if first, _, _ := strings.Cut(example, "\n"); strings.HasSuffix(first, ".yml") || strings.HasSuffix(first, " compose.yaml") {
 				continue // a comment names it as the file of another program
 			}
 			if _, err := config.Parse([]byte(example), page); err != nil {

@@ -54,7 +54,7 @@ func TestLoad_CountsNeitherIowaitNorCaches(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, err := readSample(dir)
-	if got := s.since(sample{busy: 1, idle: 1}); err != nil || got != (Load{30, 400 << 10}) {
+	if got := s.since(sample{busy: 1, idle: 1}); err != nil || got != (Load{CPUPercent: 30, MemoryBytes: 400 << 10}) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }
