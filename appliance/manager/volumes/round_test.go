@@ -20,7 +20,8 @@ import (
 	rules "skep/store/volumes"
 )
 
-var noon = time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC)
+// noon is well after the real time, with which the store stamps the records.
+var noon = time.Now().UTC().Truncate(24 * time.Hour).Add(60 * time.Hour)
 
 func ago(d time.Duration) int64 { return noon.Add(-d).UnixNano() }
 
