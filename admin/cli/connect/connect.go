@@ -67,7 +67,7 @@ func (c *CLI) Open(ctx context.Context, cmd *cobra.Command, o *flags.ClientOptio
 	if err := initialize(); err != nil {
 		return err
 	}
-	recoverKeys(c.ContextStore(), c.CurrentContext())
+	_ = recoverKeys(c.ContextStore(), c.CurrentContext()) // many contexts have no keys
 	// Docker has chosen the context by now, and reads the default's host later.
 	if len(o.Hosts) == 0 && os.Getenv(client.EnvOverrideHost) == "" {
 		o.Hosts = []string{DefaultHost}

@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"skep/admin/api"
+	"skep/store/durable"
 )
 
 // A context's certificate ends. This file warns of that, and replaces it.
@@ -37,21 +38,34 @@ func ReplaceKeys(s store.Store, name string, keys *dockercontext.TLSData) error 
 	if err = staged.ResetEndpointTLSMaterial(name, docker.DockerEndpoint, keys.ToStoreTLSData()); err != nil {
 		return err
 	}
-	recoverKeys(s, name)
+	next := staged.GetStorageInfo(name).TLSPath
+	if err = errors.Join(durable.SyncDir(filepath.Join(next, docker.DockerEndpoint)), durable.SyncDir(next)); err != nil {
+		return err
+	}
+	// Former keys are a leftover only once the context has keys. Otherwise they are its only ones.
+	if err = recoverKeys(s, name); err != nil {
+		return err
+	}
 	if err = errors.Join(os.RemoveAll(dir+formerSuffix), os.Rename(dir, dir+formerSuffix)); err != nil {
 		return err
 	}
-	if err = os.Rename(staged.GetStorageInfo(name).TLSPath, dir); err != nil {
-		recoverKeys(s, name)
+	if err = os.Rename(next, dir); err != nil {
+		return errors.Join(err, recoverKeys(s, name))
+	}
+	if err = durable.SyncDir(filepath.Dir(dir)); err != nil {
 		return err
 	}
 	return os.RemoveAll(dir + formerSuffix)
 }
 
-// recoverKeys puts back the keys of a context for which [ReplaceKeys] has stopped between its two renames.
-func recoverKeys(s store.Store, name string) {
+// recoverKeys puts back the keys of a context for which [ReplaceKeys] has stopped between its two renames. It fails if
+// the context has no keys afterwards.
+func recoverKeys(s store.Store, name string) error {
 	dir := s.GetStorageInfo(name).TLSPath
-	_ = os.Rename(dir+formerSuffix, dir) // fails in any other state
+	if _, err := os.Stat(dir); err == nil {
+		return nil
+	}
+	return os.Rename(dir+formerSuffix, dir)
 }
 
 // WithKeys returns a client for an endpoint that uses other keys. The caller closes it.
