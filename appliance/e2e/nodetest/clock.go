@@ -96,8 +96,8 @@ func (n *Node) patchedClock(tb testing.TB) (program []byte, patches []patch) {
 	return program, patches
 }
 
-// program returns the path of the node's program, with the node's clock.
-func (n *Node) program(tb testing.TB) string {
+// Program returns the path of the node's program, with the node's clock.
+func (n *Node) Program(tb testing.TB) string {
 	tb.Helper()
 	if n.ahead == 0 {
 		return n.binary

@@ -58,7 +58,7 @@ func (n *Node) startAsUnit(tb testing.TB) {
 	}
 	defer os.Remove(path)
 	defer manager.Close()
-	n.launch(tb, "/usr/bin/env", "NOTIFY_SOCKET="+path, n.program(tb), "boot", "--config", n.Path("swarm.yaml"))
+	n.launch(tb, "/usr/bin/env", "NOTIFY_SOCKET="+path, n.Program(tb), "boot", "--config", n.Path("swarm.yaml"))
 	_ = manager.SetReadDeadline(time.Now().Add(ready))
 	text := make([]byte, 256)
 	if size, err := manager.Read(text); err != nil || !strings.Contains(string(text[:size]), "READY=1") {

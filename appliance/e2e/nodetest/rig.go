@@ -177,7 +177,7 @@ func (n *Node) Launch(tb testing.TB) {
 	if late {
 		n.DropAddress(tb)
 	}
-	n.launch(tb, n.program(tb), "boot", "--config", n.Path("swarm.yaml"))
+	n.launch(tb, n.Program(tb), "boot", "--config", n.Path("swarm.yaml"))
 	if late {
 		n.awaitSocket(tb)
 		n.RestoreAddress(tb)

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -26,6 +27,7 @@ var yearDeploys = flag.Int("year", 4, "how many deploys TestYear makes")
 
 const (
 	rebootEvery = 40 // deploys
+	visitEvery  = 5
 	// bundleSize is stored packed and unpacked, so 300 builds are more than three disks can hold.
 	bundleSize = 12 << 20
 
@@ -54,13 +56,16 @@ type year struct {
 	project string
 	ahead   time.Duration
 	night   time.Time
+	// contexts is the Docker configuration of the only admin, whose certificate is valid for a year.
+	contexts string
+	renewed  bool
 
 	mu      sync.Mutex
 	notices []problems.Problem
 }
 
 func TestYear_NeedsNobodyUntilTheDataOutgrowsADisk(t *testing.T) {
-	y := &year{server: newServer(newRig(t), postgreSQL(t), 2<<30), project: t.TempDir()}
+	y := &year{server: newServer(newRig(t), postgreSQL(t), 2<<30), project: t.TempDir(), contexts: t.TempDir()}
 	y.setUp()
 	stopWrites := y.writeWithoutFailure()
 	for release := 1; release <= *yearDeploys; release++ {
@@ -69,6 +74,9 @@ func TestYear_NeedsNobodyUntilTheDataOutgrowsADisk(t *testing.T) {
 		}
 		y.nextNight()
 		y.deploy(release)
+		if release%visitEvery == 1 {
+			y.visit()
+		}
 		if release%rebootEvery == 0 || release == *yearDeploys {
 			stopWrites()
 			y.reboot(y.Nodes()[1+release/rebootEvery%3])
@@ -86,7 +94,7 @@ func TestYear_NeedsNobodyUntilTheDataOutgrowsADisk(t *testing.T) {
 	y.skep().Run("volume", "restore", "data", "--as", "check", "--yes")
 	y.skep().Run("volume", "rm", "check")
 	y.manager.AwaitWell(t)
-	for _, p := range y.sent() {
+	for _, p := range slices.DeleteFunc(y.sent(), asksForRenewal) {
 		t.Errorf("a notice that needs nobody: %s: %s %q", p.Kind, p.What, p.Details)
 	}
 	if df := y.home("data").CLI(t, y.binary).Run("system", "df", "--format", "{{.Type}} {{.Reclaimable}}"); !strings.Contains(df, "Volumes 0B") {
@@ -125,6 +133,34 @@ func (y *year) setUp() {
 	go func() { _ = inbox.Serve(l) }()
 	y.tb.Cleanup(func() { _ = inbox.Close() })
 	y.skep().Run("notify", "add", "http://"+l.Addr().String())
+	file := filepath.Join(y.contexts, "ann.dockercontext")
+	y.skep().Run("credentials", "add", "ann", "--output", file)
+	y.onLaptop("context", "import", "ann", file)
+}
+
+func asksForRenewal(p problems.Problem) bool { return p.Kind == problems.UserExpiring }
+
+// visit lets the admin look at the swarm. They renew their certificate only if a notice has asked for that.
+func (y *year) visit() {
+	y.onLaptop("--context", "ann", "node", "ls")
+	if !y.renewed && slices.ContainsFunc(y.sent(), asksForRenewal) {
+		y.onLaptop("--context", "ann", "credentials", "renew")
+		y.renewed = true
+		if day := y.ahead.Hours() / 24; day < 330 {
+			y.tb.Errorf("the admin was asked to renew on day %.0f", day)
+		}
+	}
+}
+
+// onLaptop runs a command of the admin on another machine, whose clock is that of the nodes.
+func (y *year) onLaptop(args ...string) {
+	y.outside.SetClock(y.tb, y.ahead)
+	var out strings.Builder
+	cmd := exec.CommandContext(y.tb.Context(), y.outside.Program(y.tb), args...)
+	cmd.Env, cmd.Stdout, cmd.Stderr = []string{"DOCKER_CONFIG=" + y.contexts}, &out, &out
+	if err := y.outside.DoInNetwork(cmd.Run); err != nil {
+		y.tb.Errorf("the admin's %q: %v\n%s", args, err, &out)
+	}
 }
 
 func (y *year) sent() []problems.Problem {
