@@ -53,7 +53,7 @@ func (e *Engine) stop(ctx context.Context, c *instance, sig string, timeout *tim
 		return nil
 	}
 	defer c.melt(e.procs)()
-	e.nets.Drain(ctx, c.id, e.runner.stopped)
+	e.nets.Drain(ctx, c.id, c.Status().Pid, e.runner.stopped)
 	if err = e.signals.signal(c, s); err != nil {
 		return err
 	}
