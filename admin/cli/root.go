@@ -67,6 +67,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	stackcmd.Extend(root, docker)
 	servicecmd.ExtendStats(root, docker)
 	servicecmd.ExtendUpdate(root, docker)
+	servicecmd.KeepLogOptions(root, docker)
 	root.AddCommand(dashboardCommand(docker), httpcmd.AddressCommand(docker))
 	root.AddCommand(migrate.Command(docker))
 	refuseSwapUpdates(root)
