@@ -95,7 +95,7 @@ func auditTrimCommand(docker command.Cli) *cobra.Command {
 	cmd.Flags().StringVar(&node, "node", "", "Trim the log of this node (default: the one that you are connected to)")
 	cmd.Flags().Uint64Var(&req.Keep, "keep", 0, "Keep this many of the last records")
 	cmd.Flags().Func("older-than", "Keep the records of this recent `duration`, such as 365d", func(text string) (err error) {
-		req.OlderThan, err = time.ParseDuration(inDockerForm(text))
+		req.OlderThan, err = parsePeriod(text)
 		return err
 	})
 	cmd.MarkFlagsOneRequired("keep", "older-than")

@@ -105,7 +105,7 @@ func isRegularFile(out io.Writer) bool {
 func (o *credentialsOptions) expiryFlag(cmd *cobra.Command) {
 	o.expiry = 365 * 24 * time.Hour
 	cmd.Flags().Func("expiry", "How long the certificate is valid, as a `duration` such as 12h or 30d (default 365d)", func(text string) (err error) {
-		o.expiry, err = time.ParseDuration(inDockerForm(text))
+		o.expiry, err = parsePeriod(text)
 		return err
 	})
 }

@@ -200,4 +200,11 @@ func TestContext_IsReplacedOnlyByItsSuccessor(t *testing.T) {
 	if got := do("context import mine next"); got.code != 0 || key() == first {
 		t.Errorf("the successor: got %+v", got)
 	}
+	do("credentials --host 127.0.0.2:1 one --user ann -o moved")
+	_, hint, _ := strings.Cut(do("context import mine moved").stderr, "run: skep ")
+	imported := key()
+	do(hint)
+	if got := do("context inspect mine"); !strings.Contains(got.out, "127.0.0.1:1") || key() != imported {
+		t.Errorf("after the hint %q: got %+v", hint, got)
+	}
 }

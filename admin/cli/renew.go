@@ -161,12 +161,23 @@ func importOver(cli command.Cli, name string, old *dockercontext.TLSData, file i
 	if err = connect.ReplaceKeys(cli.ContextStore(), name, next); err != nil {
 		return err
 	}
+	was, is := hostOfContext(cli.ContextStore(), name), hostOfContext(staged, name)
 	if err = cli.ContextStore().CreateOrUpdate(meta); err != nil {
 		return err
 	}
 	note(cli, "Successfully replaced context %q", name)
+	if was != is {
+		note(cli, "Its address is now %s. If you can't reach that, run: skep context update --docker host=%s %s", is, was, name)
+	}
 	_, err = fmt.Fprintln(cli.Out(), name)
 	return err
+}
+
+// hostOfContext returns "" for a context that cannot be read.
+func hostOfContext(s store.Reader, name string) string {
+	meta, _ := s.GetMetadata(name)
+	at, _ := docker.EndpointFromContext(meta)
+	return at.Host
 }
 
 // whyNoSuccessor returns "" if next may replace old, whose key may have no other copy.

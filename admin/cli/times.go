@@ -1,12 +1,16 @@
 package cli
 
 import (
+	"errors"
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"skep/store/schedule"
 )
 
 // takeEverydayTimes lets every --since and --until take days, and times as skep's tables print them.
@@ -32,4 +36,12 @@ func inDockerForm(text string) string {
 		return strconv.FormatUint(24*n, 10) + "h"
 	}
 	return regexp.MustCompile(`^(\d{4}-\d\d-\d\d) (\d)`).ReplaceAllString(text, "${1}T$2")
+}
+
+func parsePeriod(text string) (time.Duration, error) {
+	d, ok := schedule.ParseDuration(text)
+	if !ok {
+		return 0, errors.New("want a duration such as 12h or 30d, and at most 65535d")
+	}
+	return d, nil
 }

@@ -34,12 +34,14 @@ func endingUsers(f Facts) (all []Problem) {
 		p := New(UserExpiring, c.User, c.Rights(), ends(c.Expires, f.Now)).WithPart(c.Issued.UTC().Format(time.RFC3339Nano)).WithSince(from).
 			WithHint(c.AddCommand() + "  # with --host as before; then import the file where the old one is used")
 		if c.Role == "admin" && f.Now.Before(c.Expires) {
-			p.Hint = "skep credentials renew  # with that user's context; or make a new one: " + c.AddCommand()
+			p.Hint = "skep credentials renew  # with that user's context; or make a new one, with --host as before: " + c.AddCommand()
 		}
 		if isLastAdmin {
 			p = p.WithDetails("no admin's certificate lasts longer")
+		} else {
+			p = p.WithDetails("if the user needs no more access: skep credentials revoke " + api.UserArgument(c.User))
 		}
-		all = append(all, p.WithDetails("if the user needs no more access: skep credentials revoke "+api.UserArgument(c.User)))
+		all = append(all, p)
 	}
 	return all
 }

@@ -99,7 +99,7 @@ func endNotice(cert *x509.Certificate, context string, now time.Time) string {
 
 // NewContextAdvice tells the holder of a certificate who cannot renew it how to get another.
 func NewContextAdvice(cert *x509.Certificate, context string) string {
-	advice := "An admin, or root on a manager, makes a new one: " + api.UserCertificateOf(cert).AddCommand()
+	advice := "An admin, or root on a manager, makes a new one: " + api.UserCertificateOf(cert).AddCommand() + "  # with --host as before"
 	if cert.Issuer.CommonName != api.UsersAuthorityName {
 		advice += fmt.Sprintf("\nSo can the owner of the authority %q.", cert.Issuer.CommonName)
 	}
