@@ -58,17 +58,22 @@ func (r *rig) docker() *nodetest.CLI { return r.manager.CLI(r.tb, r.Docker) }
 
 func (r *rig) skep() *nodetest.CLI { return r.manager.CLI(r.tb, r.binary) }
 
-// volumes returns the swarm's volumes by name, or none if the manager has no answer.
-func (r *rig) volumes() map[string]api.Volume {
+// get decodes the manager's answer for a route, and reports whether it has one.
+func (r *rig) get(path string, answer any) bool {
 	client := r.manager.API()
 	defer client.CloseIdleConnections()
-	resp, err := client.Get("http://skep/skep/volumes")
+	resp, err := client.Get("http://skep" + path)
 	if err != nil {
-		return nil
+		return false
 	}
 	defer resp.Body.Close()
+	return resp.StatusCode == http.StatusOK && json.NewDecoder(resp.Body).Decode(answer) == nil
+}
+
+// volumes returns the swarm's volumes by name, or none if the manager has no answer.
+func (r *rig) volumes() map[string]api.Volume {
 	var list []api.Volume
-	if resp.StatusCode != http.StatusOK || json.NewDecoder(resp.Body).Decode(&list) != nil {
+	if !r.get("/skep/volumes", &list) {
 		return nil
 	}
 	all := map[string]api.Volume{}

@@ -21,6 +21,7 @@ import (
 	"skep/admin/problems"
 	"skep/appliance/e2e/nodetest"
 	"skep/exec/room"
+	"skep/pki/backup"
 )
 
 var yearDeploys = flag.Int("year", 4, "how many deploys TestYear makes")
@@ -203,9 +204,12 @@ func (y *year) awaitNightWork() {
 	y.await("data", "has the backup and the copy of the night", func(v api.Volume) bool {
 		return v.Backup.Due.After(y.night) && v.Newest() != nil && y.night.Sub(v.Newest().Taken) < 23*time.Hour
 	})
+	// The target has the backup before the swarm has recorded it. A jump between the two would make it a day overdue.
 	if !nodetest.Eventually(func() bool {
-		list, _ := y.skep().Try("swarm", "backup", "ls", "offsite")
-		return strings.Contains(list, y.night.Format(time.DateOnly))
+		var targets []backup.TargetStatus
+		return y.get("/skep/backups", &targets) && slices.ContainsFunc(targets, func(t backup.TargetStatus) bool {
+			return t.Last != nil && !t.Last.Taken.Before(y.night)
+		})
 	}) {
 		y.tb.Fatal("the swarm has no backup of the night")
 	}
