@@ -43,6 +43,12 @@ func TestRoom_OldReleasesGiveWayAndBuildsLeaveTheReserve(t *testing.T) {
 	skep.Run("tag", "busybox", "127.0.0.1:1/base")
 	skep.Run("run", "-d", "--name", "db", "-v", "db:/d", "busybox", "sh", "-c", "while usleep 20000; do printf %04096d 1 >>/d/wal || exit 1; done")
 	writeFiles(t, project, "Dockerfile", "FROM 127.0.0.1:1/base\nCOPY bundle version /\nCMD [\"sleep\", \"1d\"]\n")
+	for range 6 { // no release names these, and they are all fresh
+		writeFiles(t, project, "bundle", noise(13<<20), "version", "0")
+		skep.Run("build", "-t", "127.0.0.1:1/tool", project)
+		skep.Run("run", "--rm", "127.0.0.1:1/tool", "true")
+	}
+	skep.Run("rmi", "127.0.0.1:1/tool")
 	const compose = `services: {web: {build: ., image: "127.0.0.1:1/web:%d", stop_signal: SIGKILL, deploy: {update_config: {monitor: 1ms}}}}`
 	const deploys = 7
 	for i := 1; i <= deploys; i++ {

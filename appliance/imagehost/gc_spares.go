@@ -93,7 +93,7 @@ func (c *Collector) offer(unused []images.Unused, verdicts []Verdict) (spares []
 	// A layer is freed with the last image that has it, so we count from the end.
 	counted, oldBuilds := map[digest.Digest]bool{}, 0
 	for _, u := range slices.Backward(candidates) {
-		s := room.Spare{Kind: u.kind, Name: u.ID.String(), Used: u.Used}
+		s := room.Spare{Kind: u.kind, Name: u.ID.String(), Used: u.Used, Delivered: u.Delivered}
 		s.Drop = func(ctx context.Context) error { return c.remove(ctx, u.Unused, u.kind) }
 		helps := false
 		for layer, size := range u.Layers {

@@ -115,6 +115,19 @@ func TestSpares_OfANewLeaderAreWaitedFor(t *testing.T) {
 	}
 }
 
+func TestSpares_OfRapidDeploysGoButNotThatOfADeployUnderWay(t *testing.T) {
+	for delivered, want := range map[bool]int{true: 0, false: -1} {
+		s := &shelf{all: []images.Unused{{
+			Derived: true, Tags: []string{"app:1"}, Superseded: true, Delivered: delivered, Used: time.Now(), Layers: layers{"own": 50 << 20},
+		}}}
+		spares, _ := s.spares(t.Context())
+		build := room.Demand{Free: 170 << 20, UpTo: room.EarlierState}
+		if got := room.Next(spares, room.Space{Size: 1 << 30, Free: 140 << 20}, build, time.Now()); got != want {
+			t.Errorf("delivered: %t; the plan takes spare %d, want %d", delivered, got, want)
+		}
+	}
+}
+
 func TestDecide_KeepsWhatServicesNameAndTheLastCopy(t *testing.T) {
 	id, target, manifest := digest.FromString("config"), digest.FromString("index"), digest.FromString("manifest")
 	spec := func(image string) *swarm.ServiceSpec {

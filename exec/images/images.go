@@ -70,6 +70,8 @@ type Store struct {
 	using sync.RWMutex
 	// offered has the Rootfs of drafts by ID; see [Workspace.Offer].
 	offered sync.Map
+	// delivered has the IDs of the images that a container or another node has got since they were last built.
+	delivered sync.Map
 }
 
 // Rootfs has the parts of an image that a container needs.
@@ -138,6 +140,15 @@ func (s *Store) Rootfs(ctx context.Context, ref string) (Rootfs, error) {
 	if draft, ok := s.offered.Load(ref); ok {
 		return draft.(Rootfs), nil
 	}
+	fs, err := s.use(ctx, ref)
+	if err == nil {
+		s.delivered.Store(digest.Digest(fs.ID), nil)
+	}
+	return fs, err
+}
+
+// use returns an image of the store for a container or a build.
+func (s *Store) use(ctx context.Context, ref string) (Rootfs, error) {
 	lease := s.blobs.Lease()
 	s.using.RLock()
 	rec, err := s.FindOrMake(ctx, ref)

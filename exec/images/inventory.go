@@ -46,6 +46,9 @@ func (s *Store) Blob(ctx context.Context, d digest.Digest) (*os.File, error) {
 	if !ok {
 		return s.signaturesBlob(d)
 	}
+	if _, isConfig := s.Catalog().Image(d); isConfig {
+		s.delivered.Store(d, nil)
+	}
 	lease := s.blobs.Lease()
 	defer lease.Release() // an open file stays readable
 	lease.Hold(d)

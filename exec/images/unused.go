@@ -24,6 +24,9 @@ type Unused struct {
 	Derived, Pushed bool
 	// Superseded says that it has tags, which all come from deploys, and that later deploys have made others.
 	Superseded bool
+	// Delivered says that a container or another node has got it since it was built, so no deploy is still to name it.
+	// That is never said of a build without a name, which a script may go on using by its ID.
+	Delivered bool
 	// Ended has the containers that must be removed before it.
 	Ended []string
 	// Used is when it was last stored, tagged or used for a container or a build.
@@ -35,6 +38,11 @@ type Unused struct {
 // Unused returns the images that [Store.Evict] would remove. It records that the others are in use now.
 func (s *Store) Unused() (all []Unused) {
 	st, shared := s.state.Load(), map[digest.Digest]bool{}
+	for id := range s.delivered.Range {
+		if _, exists := st.Image(id.(digest.Digest)); !exists {
+			s.delivered.Delete(id)
+		}
+	}
 	for _, id := range st.IDs() {
 		rec, _ := st.Image(id)
 		img, err := s.Read(rec)
@@ -66,12 +74,16 @@ func (s *Store) Unused() (all []Unused) {
 // unused describes an image without its layers. The time of its last use is that of its config's file.
 func (s *Store) unused(st *catalog.Catalog, id digest.Digest) (Unused, bool) {
 	u := Unused{ID: id, Targets: st.Targets(id), Pulled: true, Derived: true, Used: s.blobs.Touched(id)}
+	_, u.Delivered = s.delivered.Load(id)
 	for _, target := range u.Targets {
 		rec := st.Images[target]
 		u.Manifests = append(u.Manifests, rec.Manifest)
 		u.Pulled = u.Pulled && rec.From == catalog.FromRegistry
 		isBuilt := rec.From == catalog.MadeHere && rec.Built != nil && *rec.Built
 		u.Derived = u.Derived && (isBuilt || rec.From == catalog.FromNode)
+		if isBuilt && rec.Tagged.IsZero() {
+			u.Delivered = false
+		}
 		if rec.Tagged.After(u.Used) {
 			u.Used = rec.Tagged
 		}

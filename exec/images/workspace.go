@@ -69,7 +69,7 @@ func (w *Workspace) Close() { w.lease.Release() }
 
 // Open returns an image of the store as a draft.
 func (w *Workspace) Open(ctx context.Context, ref string) (*Draft, error) {
-	fs, err := w.s.Rootfs(ctx, ref)
+	fs, err := w.s.use(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
@@ -134,6 +134,7 @@ func (w *Workspace) Save(_ context.Context, d *Draft, action events.Action, tags
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "store image: %w", err)
 	}
 	w.s.blobs.Touch(config.Digest) // an old build that is made again is about to be used
+	w.s.delivered.Delete(config.Digest)
 	if _, known := w.s.state.Load().Images[target.Digest]; !known {
 		if err = w.s.Commit(rec); err != nil {
 			return err

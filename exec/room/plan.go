@@ -36,7 +36,7 @@ func (k Kind) String() string {
 }
 
 const (
-	// grace lets a pull be followed by its container, and a build without a tag by its use.
+	// grace lets a pull be followed by its container, and a build by its deploy.
 	grace = 2 * time.Minute
 	// idle is the time after which a cache or an image that can be had again is probably not missed.
 	idle = 24 * time.Hour
@@ -49,6 +49,8 @@ type Spare struct {
 	Name string
 	// Used is when it was last used. It matters up to [PulledImage].
 	Used time.Time
+	// Delivered is set for an image that has had the use for which it was built.
+	Delivered bool
 	// Size is what it frees once the spares before it are gone. Where that takes a walk through many files, it is
 	// zero and Measure is set.
 	Size    int64
@@ -81,7 +83,8 @@ func (s Spare) mark(space Space, now time.Time) int64 {
 }
 
 func (s Spare) inGrace(now time.Time) bool {
-	return (s.Kind == OldBuild || s.Kind == PulledImage) && now.Sub(s.Used).Abs() < grace
+	awaitsUse := s.Kind == PulledImage || s.Kind == OldBuild && !s.Delivered
+	return awaitsUse && now.Sub(s.Used).Abs() < grace
 }
 
 // Next returns the index of the spare to delete next, or -1. spares are those of one disk, ordered by kind.
