@@ -87,6 +87,7 @@ func dockerMounts(n *node) (all []problems.DockerMount) {
 func (n *node) watchDisks(ctx context.Context) error {
 	n.disks.Logger = n.logger.With("part", "disks")
 	n.disks.Changed = func() { describeAgain(n) }
+	n.disks.IsLow = func(was bool) bool { return n.unlocked.Load() && n.room.IsLow(n.dir.Join("images"), was) }
 	n.disks.Folders = func() []string {
 		if !n.unlocked.Load() {
 			return nil

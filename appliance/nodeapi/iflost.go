@@ -159,8 +159,7 @@ func (a Forecasts) indexed(s *store.Snapshot) (map[string]forecast.Image, error)
 		c := cmp.Or(svc.Spec.TaskTemplate.ContainerSpec, new(swarm.ContainerSpec))
 		if named, err := reference.ParseNormalizedNamed(c.Image); err == nil && named.Name() != images.HelloName { // every node can make that
 			nodes, inRegistry := a.Index.HoldersOf(c.Image)
-			// Two holders show that an image outlives either.
-			found[c.Image] = forecast.Image{Nodes: nodes[:min(len(nodes), 2)], InRegistry: inRegistry}
+			found[c.Image] = forecast.Image{Nodes: forecast.Holders(s, nodes), InRegistry: inRegistry}
 		}
 	}
 	return found, nil

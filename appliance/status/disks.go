@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -38,6 +39,8 @@ type Disks struct {
 	Expected *Expected
 	// Folders returns the paths of the machine that containers will mount again after a boot.
 	Folders func() []string
+	// IsLow reports whether there is little room for images, given its previous answer.
+	IsLow func(was bool) bool
 	// Changed is called when the result of [Disks.Describe] has changed.
 	Changed func()
 	Logger  *slog.Logger
@@ -45,6 +48,7 @@ type Disks struct {
 	mu      sync.Mutex
 	watched []*watchedDisk    // guarded by mu; the one with the data directory is the first
 	labels  map[string]string // guarded by mu
+	low     atomic.Bool
 }
 
 // watchedDisk is one mount. Its fields are guarded by the mutex of [Disks].
@@ -62,7 +66,11 @@ func (w *Disks) Run(ctx context.Context) error {
 	dirs := new(LastKnown[[]dataDir])
 	expected := new(LastKnown[struct{}])
 	for {
-		expected.Get(func() struct{} { w.Expected.look(w.Folders()); return struct{}{} })
+		expected.Get(func() struct{} {
+			w.Expected.look(w.Folders())
+			w.low.Store(w.IsLow(w.low.Load()))
+			return struct{}{}
+		})
 		// A link among the directories may lead to a disk that hangs.
 		w.look(ctx, dirs.Get(func() []dataDir { return dataDirs(w.DataDir, w.Further) }))
 		if _, returned := w.Expected.state(); returned {
@@ -206,7 +214,7 @@ func (w *Disks) List() []problems.Disk {
 	return all
 }
 
-// Describe returns the node's description with the engine labels by which the managers learn of failed disks.
+// Describe returns the node's description with the engine labels by which the managers learn of failed and low disks.
 func (w *Disks) Describe(d swarm.NodeDescription) swarm.NodeDescription {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -214,6 +222,7 @@ func (w *Disks) Describe(d swarm.NodeDescription) swarm.NodeDescription {
 	maps.Copy(labels, d.Engine.Labels)
 	delete(labels, labelspec.FailedDisk) // the node file cannot make a disk fail
 	delete(labels, labelspec.FailedVolumes)
+	delete(labels, labelspec.LowDisk)
 	maps.Copy(labels, w.currentLabels()) // also before the first look
 	d.Engine.Labels = labels
 	return d
@@ -221,7 +230,11 @@ func (w *Disks) Describe(d swarm.NodeDescription) swarm.NodeDescription {
 
 // currentLabels returns the labels for the disks' present states. The caller holds the mutex.
 func (w *Disks) currentLabels() map[string]string {
-	return labelsOf(slices.DeleteFunc(w.states(), func(d problems.Disk) bool { return d.OnlyFolders }))
+	labels := labelsOf(slices.DeleteFunc(w.states(), func(d problems.Disk) bool { return d.OnlyFolders }))
+	if w.low.Load() {
+		labels[labelspec.LowDisk] = "true"
+	}
+	return labels
 }
 
 // onlyForBindMounts reports whether a disk has no part of the data directory. Its failure is a problem, but

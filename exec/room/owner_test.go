@@ -105,3 +105,21 @@ func TestTidy_LeavesStatesThatFreeNextToNothing(t *testing.T) {
 		t.Errorf("%d states are deleted, want only the large one", dropped)
 	}
 }
+
+func TestIsLow_CountsSparesAsRoomAndDoesNotFlap(t *testing.T) {
+	o := room.NewOwner(slog.New(slog.DiscardHandler))
+	d := newDisk(t, o, room.BuildCache)
+	if _, err := o.Freeable(t.Context(), d.dir); err != nil {
+		t.Fatal(err)
+	}
+	low := false
+	for _, step := range []struct {
+		database int
+		want     bool
+	}{{50, false}, {55, true}, {50, true}, {45, false}} {
+		d.put(t, "database", step.database)
+		if low = o.IsLow(d.dir, low); low != step.want {
+			t.Errorf("%+v: low: %t", step, low)
+		}
+	}
+}

@@ -68,6 +68,20 @@ func (o *Owner) insist(ctx context.Context, dir string, d Demand) error {
 		left, units.HumanSize(float64(space.Reserve())), units.HumanSize(float64(d.Free-space.usable())), o.Advice(ctx, dir))
 }
 
+// IsLow reports whether a usual image might not fit on the disk of dir, even in the place of the spares. was is the
+// previous answer, which a small change does not reverse.
+func (o *Owner) IsLow(dir string, was bool) bool {
+	space, err := Measure(dir)
+	if err != nil || space.Size == 0 {
+		return false
+	}
+	lacking := space.Reserve() + space.forImages() - space.usable()
+	if was {
+		lacking += space.forImages() / 4
+	}
+	return lacking > 0 && lacking > o.LastKnown(dir)
+}
+
 // Advice says what uses the disk of dir, for the end of an error.
 func (o *Owner) Advice(ctx context.Context, dir string) string {
 	const command = "skep system df on that node shows more, and how much skep image prune --all would free"

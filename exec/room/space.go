@@ -54,6 +54,9 @@ func (s Space) Margin() int64 { return max(min(s.Size/8, 10<<30), s.Reserve()+s.
 // comfort is the free space that the node keeps if that costs only idle spares which it can get again.
 func (s Space) comfort() int64 { return max(s.Size/5, s.Margin()) }
 
+// forImages is the room beside the reserve into which most images fit.
+func (s Space) forImages() int64 { return min(s.Size/10, 1<<30) }
+
 // trifle is an amount that is not worth a deletion.
 func (s Space) trifle() int64 { return s.Floor() / 32 }
 

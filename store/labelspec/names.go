@@ -254,6 +254,9 @@ const (
 	// FailedVolumes lists the volumes on such disks, with spaces between them, or is `*` for all.
 	// See: docs/recover.md#failed-disk
 	FailedVolumes = "skep.failed-disk.volumes"
+	// LowDisk is `true` while the node has little room for new images.
+	// See: docs/disk.md#placement
+	LowDisk = "skep.low-disk"
 )
 
 // AllVolumes is the value of [FailedVolumes] if the disk has the node's directory of volumes.

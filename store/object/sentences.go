@@ -122,6 +122,9 @@ func reasonToEnd(err string) Reason {
 // Untrusted reports whether the text of an error is a node's refusal of an image by its trust rules.
 func Untrusted(err string) bool { return strings.Contains(err, "untrusted image ") }
 
+// LacksRoom reports whether the text of an error is that of a full disk, or of a node that guards its reserve.
+func LacksRoom(err string) bool { return strings.Contains(err, "no space left on ") }
+
 // ServingOf returns what the message of a status says that the task serves. For a stored task, use
 // [Task.Serving].
 func ServingOf(s swarm.TaskStatus) Serving {

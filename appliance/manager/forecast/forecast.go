@@ -17,6 +17,7 @@ import (
 
 	"skep/admin/api"
 	"skep/appliance/manager/addresses"
+	"skep/appliance/manager/scheduler"
 	"skep/store"
 	"skep/store/holders"
 	"skep/store/object"
@@ -37,6 +38,22 @@ type Facts struct {
 type Image struct {
 	Nodes      []string
 	InRegistry bool
+}
+
+// Holders cuts the nodes that have an image down to those that matter. Two show that it outlives either, and one with
+// little room need not fetch it.
+func Holders(s *store.Snapshot, nodes []string) (some []string) {
+	for _, node := range nodes {
+		if len(some) < 2 || hasLowDisk(s, node) {
+			some = append(some, node)
+		}
+	}
+	return some
+}
+
+func hasLowDisk(s *store.Snapshot, node string) bool {
+	n, ok := s.Nodes.Get(node)
+	return ok && scheduler.LowDisk(n)
 }
 
 // loss is the work on the forecast for one node.

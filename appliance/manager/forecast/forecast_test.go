@@ -43,12 +43,25 @@ func app(replicas uint64, options ...option) setup {
 
 func down(node string) setup { return func(s *testSwarm) { s.down(node) } }
 
+func lowDisk(nodes ...string) setup {
+	return func(s *testSwarm) {
+		for _, name := range nodes {
+			n := object.Copy(s.node(name))
+			n.Description.Engine.Labels = map[string]string{labelspec.Format: "5", labelspec.LowDisk: "true"}
+			s.write(func(tx *store.Tx) { tx.Update(n) })
+		}
+	}
+}
+
 func byID(spec *swarm.ServiceSpec) {
 	spec.TaskTemplate.ContainerSpec.Image = "sha256:" + strings.Repeat("a", 64)
 }
 
 func image(i Image) setup {
-	return func(s *testSwarm) { s.facts.Images = map[string]Image{"127.0.0.1:1/app": i} }
+	return func(s *testSwarm) {
+		i.Nodes = Holders(s.Snapshot(), i.Nodes)
+		s.facts.Images = map[string]Image{"127.0.0.1:1/app": i}
+	}
 }
 
 func address(candidates ...string) setup {
@@ -129,6 +142,10 @@ func TestIfLost_SaysWhatThePlansDo(t *testing.T) {
 		"image by ID":    {[]setup{app(1, byID)}, `app waits: .* names by ID`},
 		"pulled image":   {[]setup{app(1), image(Image{Nodes: []string{"m1"}, InRegistry: true})}, `app recovers: .*if the registry`},
 		"copied image":   {[]setup{app(1), image(Image{Nodes: []string{"m1", "m3"}})}, `app recovers: restarts 1 task on m2\n`},
+		"low disk":       {[]setup{app(1), lowDisk("m2")}, `app recovers: restarts 1 task on m3\n`},
+		"low disks":      {[]setup{app(1), lowDisk("m2", "m3")}, `on m2; if its image fits on m2`},
+		"low, but there": {[]setup{app(1), lowDisk("m2", "m3"), image(Image{Nodes: []string{"m1", "m3", "m2"}})}, `1 task on m2\n`},
+		"low, but apart": {[]setup{app(2), lowDisk("m3")}, `restarts 1 task on m3; if its image fits`},
 		"bare volume":    {[]setup{database(object.Volume{})}, `app waits: volume pg has no copy.*volume pg loses all`},
 		"vacant volume":  {[]setup{database(object.Volume{Vacant: ago(time.Minute)})}, `app recovers.*quorum\nunaffected`},
 		"backup":         {[]setup{database(object.Volume{Backup: object.BackupStatus{Last: backup}})}, `since its backup, 9 hours ago`},

@@ -81,7 +81,7 @@ func (l *loss) fate(svc *object.Service, lost []*object.Task) api.LossEffect {
 			continue
 		}
 		targets = append(targets, l.name(next.NodeID))
-		caveats = append(caveats, l.caveats(t)...)
+		caveats = append(caveats, l.caveats(t, next.NodeID)...)
 	}
 	e := api.LossEffect{Type: "service", Name: svc.Spec.Name, Outcome: api.Waits}
 	var parts []string
@@ -174,8 +174,8 @@ func (l *loss) strandedVolume(t *object.Task) string {
 	return ""
 }
 
-// caveats says what the successor of a task lacks, or depends on.
-func (l *loss) caveats(t *object.Task) (all []string) {
+// caveats says what the successor of a task lacks on its node, or depends on.
+func (l *loss) caveats(t *object.Task, node string) (all []string) {
 	if here := l.volumesHere(t); len(here) > 0 && here[0].Lease != nil {
 		text := "volume " + here[0].Name + " fails over"
 		if wait := volumes.FailoverWait(l.State, volumes.NewUsage(l.State), here[0]); wait > 0 {
@@ -195,6 +195,10 @@ func (l *loss) caveats(t *object.Task) (all []string) {
 	}
 	if l.onlyHolder(imageOf(l.State, t)) {
 		all = append(all, "if the registry still has its image")
+	}
+	hasImage := slices.Contains(l.Images[imageOf(l.State, t)].Nodes, node)
+	if hasLowDisk(l.State, node) && !hasImage {
+		all = append(all, "if its image fits on "+l.name(node)+", which is low on disk space")
 	}
 	return all
 }

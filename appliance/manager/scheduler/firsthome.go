@@ -30,7 +30,7 @@ func HomeFor(s *store.Snapshot, users []swarm.ServiceSpec, expected map[string][
 	}
 	return slices.MinFunc(offers, func(a, b homeOffer) int {
 		return cmp.Or(cmp.Compare(b.withData, a.withData), cmp.Compare(a.crowded, b.crowded), cmp.Compare(b.running, a.running),
-			cmp.Compare(a.load, b.load), cmp.Compare(a.node, b.node))
+			cmp.Compare(a.lowDisk, b.lowDisk), cmp.Compare(a.load, b.load), cmp.Compare(a.node, b.node))
 	}).node, ""
 }
 
@@ -40,6 +40,8 @@ type homeOffer struct {
 	// withData counts the users that have local data there, running their tasks there, and crowded their tasks that do
 	// not fit beside the others. load counts the node's other tasks.
 	withData, running, crowded, load int
+	// lowDisk is 1 if the node has little room.
+	lowDisk int
 }
 
 func offerOf(s *store.Snapshot, node *object.Node, users, expected []swarm.ServiceSpec) (homeOffer, filter) {
@@ -59,6 +61,9 @@ func offerOf(s *store.Snapshot, node *object.Node, users, expected []swarm.Servi
 		default:
 			m.account(t, 1)
 		}
+	}
+	if n.lowDisk {
+		o.lowDisk = 1
 	}
 	o.load = n.total + len(expected)
 	for _, spec := range users {

@@ -1,7 +1,7 @@
 // Package scheduler assigns pending tasks to nodes.
 //
 // A node is fit for a task if it passes every filter. Fit nodes are ranked by placement
-// preferences, recent failures of the service, and the number of its tasks. A task that
+// preferences, recent failures of the service, the number of its tasks, and disk space. A task that
 // fits on no node stays pending, and its status gives the reason.
 //
 // A task whose slot has data in a local volume or a directory goes to the node with that data, and

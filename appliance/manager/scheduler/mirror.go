@@ -16,6 +16,7 @@ import (
 type candidateNode struct {
 	node     *object.Node
 	format   object.Format
+	lowDisk  bool
 	free     Resources
 	ports    map[hostPort]int
 	devices  map[deviceUse]int
@@ -118,6 +119,7 @@ func (m *mirror) forget(r *object.Revision) {
 
 func (m *mirror) addNode(n *object.Node, at int) {
 	c := &candidateNode{node: n, format: object.FormatOf(&n.Description), free: Have(&n.Description.Resources), ports: map[hostPort]int{}}
+	c.lowDisk = LowDisk(n)
 	m.nodes[n.ID], m.order = c, slices.Insert(m.order, at, c)
 }
 
@@ -128,6 +130,7 @@ func (m *mirror) setNode(id string) {
 		c.free.Take(new(Have(&c.node.Description.Resources)), 1)
 		c.free.Take(new(Have(&n.Description.Resources)), -1)
 		c.node = n
+		c.lowDisk = LowDisk(n)
 		c.format = object.FormatOf(&n.Description)
 		return
 	}
@@ -201,6 +204,10 @@ func (m *mirror) setTask(old, t *object.Task, now time.Time) {
 			}
 			g := groupOf(t)
 			n.failures[g] = append(slices.DeleteFunc(n.failures[g], func(at time.Time) bool { return now.Sub(at) >= recent }), at)
+			if t.Status.State == swarm.TaskStateRejected && object.LacksRoom(t.Status.Err) {
+				// The image will not fit at the next try either, so this counts as many failures.
+				n.failures[g] = append(n.failures[g], slices.Repeat([]time.Time{at}, flaky-1)...)
+			}
 		}
 	}
 }

@@ -203,7 +203,9 @@ func (s *Scheduler) few(g group, d *demand, count int, now time.Time) []*candida
 			continue
 		}
 		seen = append(seen, *top)
-		if n := top.node; d.active[n] == 0 && d.check(n) == fit && n.avoidance(g, d, now) < flaky {
+		n := top.node
+		ranksFirst := d.active[n] == 0 && !n.lowDisk && n.avoidance(g, d, now) < flaky
+		if ranksFirst && d.check(n) == fit {
 			out = append(out, n)
 		}
 		h.pop()

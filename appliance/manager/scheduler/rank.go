@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -23,7 +24,8 @@ type candidate struct {
 }
 
 // better reports whether a ranks before b: by recent failures if either has many, then by
-// tasks of the service, then by all tasks.
+// tasks of the service, then by room for images, then by all tasks. Replicas are spread before room counts: the image
+// may well fit or be there, and if not, one rejection sends the task elsewhere.
 func better(a, b *candidate) bool {
 	if a.failures != b.failures && max(a.failures, b.failures) >= flaky {
 		return a.failures < b.failures
@@ -31,11 +33,17 @@ func better(a, b *candidate) bool {
 	if a.same != b.same {
 		return a.same < b.same
 	}
+	if a.lowDisk != b.lowDisk {
+		return b.lowDisk
+	}
 	if a.total != b.total {
 		return a.total < b.total
 	}
 	return a.at < b.at
 }
+
+// LowDisk reports whether a node says that it has little room for new images.
+func LowDisk(n *object.Node) bool { return n.Description.Engine.Labels[labelspec.LowDisk] != "" }
 
 // branch is a node of the tree of placement preferences: the swarm's nodes with the same
 // values for the preferences above it. Tasks are spread evenly over the children of a
