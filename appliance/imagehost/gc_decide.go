@@ -99,19 +99,6 @@ func neededSpecs(s *store.Snapshot) (specs []*swarm.ServiceSpec) {
 	return specs
 }
 
-// GCReply is the leader's decision.
-type GCReply struct{ Remove bool }
-
-// DecideGC answers a prune, and nodes of version 1.0.0 and before. specs are those that run, or that a rollback may need.
-// copied reports whether another node keeps a copy of a target.
-func DecideGC(req *GCRequest, specs []*swarm.ServiceSpec, copied func(target digest.Digest, tags []string) bool) *GCReply {
-	if slices.ContainsFunc(specs, req.namedBy) {
-		return &GCReply{}
-	}
-	only := func(target digest.Digest) bool { return !copied(target, req.Tags) }
-	return &GCReply{Remove: req.Pulled || len(req.Targets) > 0 && !slices.ContainsFunc(req.Targets, only)}
-}
-
 // namedBy reports whether a spec has the image's digest, ID or, without a digest, one of its tags.
 func (r *GCRequest) namedBy(spec *swarm.ServiceSpec) bool {
 	if spec == nil || spec.TaskTemplate.ContainerSpec == nil {

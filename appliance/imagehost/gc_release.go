@@ -45,7 +45,7 @@ func (r Releases) NeedsRoute() control.Route {
 	return control.Route{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST " + needsPath, Handler: control.Handle(r.answerNeeds)}
 }
 
-// Route returns the route at which the leader answers [Releases.Needed].
+// Route returns the route at which the leader answers nodes of version 1.0.0 and before.
 func (r Releases) Route() control.Route {
 	return control.Route{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST " + releasePath, Handler: control.Handle(r.answerRelease)}
 }
@@ -88,27 +88,25 @@ func (r Releases) Ask(ctx context.Context, req *NeedsRequest) (verdicts []Verdic
 func (r Releases) askEarlierVersion(ctx context.Context, all []GCRequest) ([]Verdict, error) {
 	verdicts := make([]Verdict, len(all))
 	for i, image := range all {
-		if isNamed, err := r.isNamed(ctx, image); err != nil {
+		image.Pulled = true // then the leader asks nothing else, such as whether another node has a copy
+		reply, err := callLeader[GCRequest, GCReply](ctx, r.Swarm, releasePath, &image)
+		if err != nil {
 			return nil, err
-		} else if isNamed {
+		}
+		if !reply.Remove {
 			verdicts[i].Need = Needed
 		}
 	}
 	return verdicts, nil
 }
 
-// Needed reports whether a service runs an image, or any rollback may return to it.
-func (r Releases) Needed(ctx context.Context, u images.Unused) (bool, error) {
-	if !r.InSwarm() {
-		return false, nil
+// Needed reports for each image whether a service runs it, or any rollback may return to it.
+func (r Releases) Needed(ctx context.Context, all []images.Unused) (needed []bool, _ error) {
+	verdicts, err := r.Ask(ctx, askAbout(false, all...))
+	for _, v := range verdicts {
+		needed = append(needed, v.Need != NotNeeded)
 	}
-	return r.isNamed(ctx, requestOf(u))
-}
-
-func (r Releases) isNamed(ctx context.Context, req GCRequest) (bool, error) {
-	req.Pulled = true // then the leader asks nothing else, such as whether another node has a copy
-	reply, err := callLeader[GCRequest, GCReply](ctx, r.Swarm, releasePath, &req)
-	return err == nil && !reply.Remove, err
+	return needed, err
 }
 
 // leadersState fails on any other manager: only the leader has the index of images.
@@ -140,12 +138,21 @@ func (r Releases) answerNeeds(ctx context.Context, from pki.Node, req *NeedsRequ
 	return &verdicts, nil
 }
 
+// GCReply is a [Verdict] as version 1.0.0 knows it.
+type GCReply struct{ Remove bool }
+
 func (r Releases) answerRelease(ctx context.Context, from pki.Node, req *GCRequest) (*GCReply, error) {
-	s, err := r.leadersState(ctx)
+	ask := &NeedsRequest{Images: []GCRequest{*req}}
+	verdicts, err := r.answerNeeds(ctx, from, ask)
+	// Such a node keeps the images of old releases, so only the copy of another may cease to count.
+	ask.Removes = err == nil && (*verdicts)[0].Need == NotNeeded && !req.Pulled
+	if ask.Removes {
+		verdicts, err = r.answerNeeds(ctx, from, ask)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return DecideGC(req, s.KeptSpecs(), func(target digest.Digest, tags []string) bool {
-		return r.Index.Release(from.ID, target, tags, time.Now())
-	}), nil
+	v := (*verdicts)[0]
+	isReplaceable := req.Pulled || v.Elsewhere
+	return &GCReply{Remove: v.Need == NotNeeded && isReplaceable}, nil
 }

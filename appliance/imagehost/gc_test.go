@@ -14,7 +14,8 @@ import (
 	"skep/appliance/imagehost"
 	"skep/exec/images"
 	"skep/exec/room"
-	"skep/store/object"
+	"skep/store"
+	"skep/store/storetest"
 )
 
 // shelf is a node's unused images, and the leader's verdicts on them.
@@ -128,36 +129,41 @@ func TestSpares_OfRapidDeploysGoButNotThatOfADeployUnderWay(t *testing.T) {
 	}
 }
 
-func TestDecide_KeepsWhatServicesNameAndTheLastCopy(t *testing.T) {
+func TestJudge_KeepsWhatServicesNameAndTheLastCopy(t *testing.T) {
 	id, target, manifest := digest.FromString("config"), digest.FromString("index"), digest.FromString("manifest")
 	spec := func(image string) *swarm.ServiceSpec {
 		return &swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: image}}}
 	}
+	needed := imagehost.Verdict{Need: imagehost.Needed}
 	for _, tt := range []struct {
-		now, previous       string
-		built, copied, want bool
+		now, previous string
+		copied        bool
+		want          imagehost.Verdict
 	}{
-		{now: "other", want: true},
-		{now: "app@" + digest.FromString("newer").String(), want: true},
-		{now: "app"},
-		{now: "renamed:1@" + target.String()},
-		{now: "app@" + manifest.String()},
-		{now: id.Encoded()[:12]},
-		{now: "other", previous: "app:latest@" + target.String()},
-		{now: "other", built: true},
-		{now: "other", built: true, copied: true, want: true},
-		{now: "app", built: true, copied: true},
+		{now: "other"},
+		{now: "app@" + digest.FromString("newer").String()},
+		{now: "app", want: needed},
+		{now: "renamed:1@" + target.String(), want: needed},
+		{now: "app@" + manifest.String(), want: needed},
+		{now: id.Encoded()[:12], want: needed},
+		{now: "other", previous: "app:latest@" + target.String(), want: needed},
+		{now: "other", copied: true, want: imagehost.Verdict{Elsewhere: true}},
+		{now: "app", copied: true, want: needed},
 	} {
-		s := &object.Service{}
-		if s.Spec = *spec(tt.now); tt.previous != "" {
-			s.PreviousSpec = spec(tt.previous)
-		}
-		req := &imagehost.GCRequest{
+		s := storetest.New(t).Write(t, func(tx *store.Tx) {
+			now := spec(tt.now)
+			now.Name = "app"
+			if svc := store.CreateService(tx, *now, nil); tt.previous != "" {
+				svc.PreviousSpec = spec(tt.previous)
+			}
+		})
+		req := imagehost.GCRequest{
 			ID: id, Targets: []digest.Digest{target}, Manifests: []digest.Digest{manifest},
-			Tags: []string{"docker.io/library/app:latest"}, Pulled: !tt.built,
+			Tags: []string{"docker.io/library/app:latest"},
 		}
-		if got := imagehost.DecideGC(req, []*swarm.ServiceSpec{&s.Spec, s.PreviousSpec}, func(digest.Digest, []string) bool { return tt.copied }); got.Remove != tt.want {
-			t.Errorf("%+v: removed: %v", tt, got.Remove)
+		got := imagehost.Judge(s, &imagehost.NeedsRequest{Images: []imagehost.GCRequest{req}}, func(digest.Digest, []string) bool { return tt.copied })
+		if got[0] != tt.want {
+			t.Errorf("%+v: got %+v", tt, got[0])
 		}
 	}
 }

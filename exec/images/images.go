@@ -40,8 +40,8 @@ type Config struct {
 	// InUse returns the containers that use an image; nil means none. It is called with the
 	// store locked, so it must not use the store.
 	InUse func(imageID string) []User
-	// Needed reports whether a prune must leave an image that was not pulled; nil means never.
-	Needed func(context.Context, Unused) (bool, error)
+	// Needed reports for each image, of which none was pulled, whether a prune must leave it; nil means never.
+	Needed func(context.Context, []Unused) ([]bool, error)
 	// Room, unless it is nil, keeps new images from taking the disk's reserve.
 	Room *room.Owner
 	// Publish takes the events of images; it may be nil.

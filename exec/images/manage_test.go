@@ -148,9 +148,16 @@ func TestPrune(t *testing.T) {
 
 func TestPrune_LeavesWhatIsOrMayBeNeeded(t *testing.T) {
 	var needed string
+	var questions int
 	away := errors.New("no leader")
 	n := open(t, func(o *options) {
-		o.Needed = func(_ context.Context, u images.Unused) (bool, error) { return u.ID.String() == needed, away }
+		o.Needed = func(_ context.Context, all []images.Unused) (answers []bool, _ error) {
+			questions++
+			for _, u := range all {
+				answers = append(answers, u.ID.String() == needed)
+			}
+			return answers, away
+		}
 	})
 	needed = load(t, n, "a:1", "a")
 	load(t, n, "a:1", "a moved")
@@ -158,6 +165,10 @@ func TestPrune_LeavesWhatIsOrMayBeNeeded(t *testing.T) {
 		t.Errorf("without an answer: %+v, %v", report, err)
 	}
 	away = nil
+	questions = 0
+	if usage, err := n.DiskUsage(t.Context()); err != nil || questions != 1 || usage.Reclaimable == 0 {
+		t.Errorf("%d bytes are reclaimable after %d questions: %v", usage.Reclaimable, questions, err)
+	}
 	if _, err := n.Prune(t.Context(), false, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -22,13 +22,13 @@ func (s *Store) Prune(ctx context.Context, dangling bool, keep func(image.Summar
 	if err != nil {
 		return image.PruneReport{}, err
 	}
-	report, isNeeded := image.PruneReport{}, s.needed(ctx)
+	report, isNeeded := image.PruneReport{}, s.needed(ctx, list)
 	before := s.Referenced()
 	for _, summary := range list {
 		if dangling && len(summary.RepoTags) > 0 || keep != nil && keep(summary) {
 			continue
 		}
-		done, pruneErr := s.pruneOne(summary, isNeeded(digest.Digest(summary.ID)))
+		done, pruneErr := s.pruneOne(summary, isNeeded[digest.Digest(summary.ID)])
 		if pruneErr != nil {
 			return report, pruneErr
 		}
@@ -53,22 +53,26 @@ func (s *Store) tellPruned(before map[digest.Digest]bool) {
 	}
 }
 
-// needed returns a function that reports whether an image has to stay because no registry has it. Once
-// [Config.Needed] has failed, that holds for all such images: each further question could take as long.
-func (s *Store) needed(ctx context.Context) func(id digest.Digest) bool {
-	var err error
-	return func(id digest.Digest) (isNeeded bool) {
-		u, _ := s.unused(s.state.Load(), id)
-		if u.Pulled || s.config.Needed == nil {
-			return false
+// needed returns the images that have to stay because no registry has them. If [Config.Needed] fails, all such images do.
+func (s *Store) needed(ctx context.Context, list []image.Summary) map[digest.Digest]bool {
+	var own []Unused
+	for _, summary := range list {
+		if u, _ := s.unused(s.state.Load(), digest.Digest(summary.ID)); !u.Pulled {
+			own = append(own, u)
 		}
-		if err == nil {
-			if isNeeded, err = s.config.Needed(ctx, u); err != nil {
-				s.log.WarnContext(ctx, "kept the built and loaded images, because it is not known which are needed", "err", err)
-			}
-		}
-		return isNeeded || err != nil
 	}
+	if s.config.Needed == nil {
+		return nil
+	}
+	answers, err := s.config.Needed(ctx, own)
+	if err != nil {
+		s.log.WarnContext(ctx, "kept the built and loaded images, because it is not known which are needed", "err", err)
+	}
+	isNeeded := map[digest.Digest]bool{}
+	for i, u := range own {
+		isNeeded[u.ID] = err != nil || answers[i]
+	}
+	return isNeeded
 }
 
 // pruneOne removes an image, or its unused tags if it is in use. It leaves one that was changed meanwhile.

@@ -43,7 +43,7 @@ func (s *Store) DiskUsage(ctx context.Context) (usage image.DiskUsage, err error
 		images int
 		stays  bool
 	}
-	layers, isNeeded := map[digest.Digest]layer{}, s.needed(ctx)
+	layers, isNeeded := map[digest.Digest]layer{}, s.needed(ctx, usage.Items)
 	footprints := make([]map[digest.Digest]int64, len(usage.Items))
 	for i, item := range usage.Items {
 		rec, _ := s.Catalog().Image(digest.Digest(item.ID))
@@ -51,7 +51,7 @@ func (s *Store) DiskUsage(ctx context.Context) (usage image.DiskUsage, err error
 		if err != nil {
 			continue // it has just been removed
 		}
-		stays := item.Containers > 0 || isNeeded(rec.Config)
+		stays := item.Containers > 0 || isNeeded[rec.Config]
 		footprints[i] = s.footprint(img)
 		for diffID, size := range footprints[i] {
 			l := layers[diffID]
