@@ -40,5 +40,7 @@ func (n *node) openRoom(context.Context) error {
 }
 
 func diskSurvey(n *node) nodeapi.DiskSurvey {
-	return nodeapi.DiskSurvey{DataDir: n.cfg.DataDir, Room: n.room}
+	return nodeapi.DiskSurvey{DataDir: n.cfg.DataDir, Room: n.room, Logs: func() map[string]int64 {
+		return logs.Sizes(containers.LocalLogs(n.containers), n.keptLogs)
+	}}
 }

@@ -83,6 +83,12 @@ func TestRoom_OldReleasesGiveWayAndBuildsLeaveTheReserve(t *testing.T) {
 		space, _ := room.Measure(n.Path("data"))
 		return space.Free > space.Reserve()
 	})
+	eventually(t, "an event tells of that", func() bool {
+		return strings.Contains(skep.Run("events", "--since", "1h", "--until", "0s", "--filter", "event=trim_log"), "name=chatty")
+	})
+	if out := skep.Run("system", "df"); !strings.Contains(out, "MB from chatty") {
+		t.Errorf("the largest log is not named:\n%s", out)
+	}
 	if last := skep.Run("logs", "--tail", "1", "chatty"); last != "done\n" {
 		t.Errorf("the log ends with %.40q", last)
 	}
@@ -109,4 +115,9 @@ func TestRoom_OldReleasesGiveWayAndBuildsLeaveTheReserve(t *testing.T) {
 	if out := skep.Run("system", "df"); max(unexplained, -unexplained) > 2<<20 || !strings.Contains(out, "state of the swarm") {
 		t.Errorf("%d bytes are unexplained by:\n%s", unexplained, out)
 	}
+
+	isLow := func() bool { return strings.Contains(skep.Run("node", "inspect", "self"), "skep.low-disk") }
+	eventually(t, "the node has room for images", func() bool { return !isLow() })
+	writeFiles(t, n.Path("data"), "ballast", noise(int(space.Free-space.Reserve()*3/4)))
+	eventually(t, "the node reports its low disk", isLow)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io/fs"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -31,6 +32,8 @@ const (
 type DiskSurvey struct {
 	DataDir string
 	Room    *room.Owner
+	// Logs returns the bytes of the logs, by service or container.
+	Logs func() map[string]int64
 }
 
 // Routes returns the route of the survey.
@@ -64,6 +67,9 @@ func (s DiskSurvey) All(ctx context.Context) (all []api.DiskUsage, _ error) {
 				disk.Parts[i].Spare = min(disk.Parts[i].Spare+size, disk.Parts[i].Size)
 			}
 		}
+		if i := slices.IndexFunc(disk.Parts, func(p api.DiskPart) bool { return p.What == logsPart }); i >= 0 {
+			disk.Parts[i].What += largestLogs(s.Logs())
+		}
 		all = append(all, disk)
 	}
 	return all, nil
@@ -83,6 +89,18 @@ func (s DiskSurvey) Explain(ctx context.Context, dir string) string {
 		largest = append(largest, units.HumanSize(float64(p.Size))+" of "+p.What)
 	}
 	return "The disk has " + strings.Join(largest, ", ") + ". "
+}
+
+// largestLogs returns a text such as ", 78MB from web, 2MB from db". It leaves out those below a megabyte.
+func largestLogs(sizes map[string]int64) string {
+	owners := slices.SortedFunc(maps.Keys(sizes), func(a, b string) int { return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b)) })
+	var text strings.Builder
+	for _, owner := range owners[:min(len(owners), 3)] {
+		if sizes[owner] >= units.MB {
+			text.WriteString(", " + units.HumanSize(float64(sizes[owner])) + " from " + owner)
+		}
+	}
+	return text.String()
 }
 
 func partOfSpare(kind room.Kind) string {

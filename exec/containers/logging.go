@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"time"
@@ -122,13 +123,16 @@ func (c *instance) handLogOver(ctx context.Context, cfg *Config, dir string) {
 	}
 }
 
-// LocalLogs returns the directories of the logs that no driver has yet to send.
-func LocalLogs(e *Engine) (dirs []string) {
+// LocalLogs returns the logs of all containers.
+func LocalLogs(e *Engine) (all []logs.Local) {
 	for _, c := range e.index.all() {
 		r := c.Record()
-		if l := r.LogConfig(); l != nil && !l.Sends() {
-			dirs = append(dirs, e.dirs.LogDir(c.id))
+		if l := r.LogConfig(); l != nil {
+			all = append(all, logs.Local{
+				Dir: e.dirs.LogDir(c.id), Owner: cmp.Or(r.Config.Labels["com.docker.swarm.service.name"], r.Name), Sent: l.Sends(),
+				Trimmed: func() { e.events.Container(c, "trim_log", "reason", "low disk space") },
+			})
 		}
 	}
-	return dirs
+	return all
 }

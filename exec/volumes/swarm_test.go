@@ -197,6 +197,13 @@ func TestDamagedMetadata_KeepTheDataFromPruning(t *testing.T) {
 	if got := describe(s); got != "id1.diverged-0=b pg=a" || s.Provide(t.Context(), Grant{"pg", "id1", 1, true, false}) == nil {
 		t.Fatalf("got %q", got)
 	}
+	list, err := s.List(t.Context(), true)
+	must(t, err)
+	for _, v := range list {
+		if v.UsageData.RefCount == 0 {
+			t.Errorf("%s has outlasted a prune, and counts as reclaimable", v.Name)
+		}
+	}
 	must(t, s.Activate(at(2), Source{Origin: FromLocal}))
 	if got := OfSwarm(s.Dir()); !slices.Equal(got, []string{"id1.diverged-0 (set aside)", "pg (home)"}) {
 		t.Errorf("got %q", got)

@@ -284,6 +284,9 @@ func (s *Store) users(name string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if v := s.vols[name]; v != nil {
+		if s.keptLocked(name) {
+			return max(len(v.users), 1) // no prune frees it, so it must not count as reclaimable
+		}
 		return len(v.users)
 	}
 	return 0

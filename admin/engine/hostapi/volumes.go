@@ -190,7 +190,7 @@ func (a *VolumeAPI) volumeUsage(ctx context.Context) ([]volume.Volume, error) {
 		if list[i].UsageData != nil {
 			u = *list[i].UsageData
 		}
-		u.RefCount = users[list[i].Name]
+		u.RefCount = max(users[list[i].Name], min(u.RefCount, 1)) // the store keeps some that nothing mounts
 		if list[i].Scope == "global" {
 			u.RefCount = max(u.RefCount, 1) // the swarm uses it: no prune frees its home, its copies or its mirror
 		}
