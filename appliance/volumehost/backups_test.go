@@ -185,8 +185,8 @@ func TestBackup_WithoutTheServicesDataIsNeverProved(t *testing.T) {
 	}
 }
 
-// onSmallDisk gives a machine an empty home on a disk of 400 MiB.
-func (m *machine) onSmallDisk(t *testing.T, c *volumerpc.Client) {
+// useSmallDisk gives a machine a disk of 400 MiB.
+func (m *machine) useSmallDisk(t *testing.T) {
 	t.Helper()
 	needs.Root(t)
 	small := t.TempDir()
@@ -198,9 +198,15 @@ func (m *machine) onSmallDisk(t *testing.T, c *volumerpc.Client) {
 	must(t, err)
 	store.Trust(true)
 	m.Store, m.host.Volumes = store, store
-	must(t, c.Activate(t.Context(), "a", at(1), volumerpc.Source{Origin: object.OriginNew}))
 	m.host.Room = room.NewOwner(m.host.Logger)
 	m.host.Room.Add(room.Source{Dir: m.Dir(), Spares: m.host.Spares})
+}
+
+// onSmallDisk gives a machine an empty home on such a disk, and tidies that.
+func (m *machine) onSmallDisk(t *testing.T, c *volumerpc.Client) {
+	t.Helper()
+	m.useSmallDisk(t)
+	must(t, c.Activate(t.Context(), "a", at(1), volumerpc.Source{Origin: object.OriginNew}))
 	var tidying sync.WaitGroup
 	t.Cleanup(tidying.Wait)
 	tidying.Go(func() { _ = m.host.Room.Run(t.Context()) })

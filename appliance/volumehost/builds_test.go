@@ -2,12 +2,16 @@ package volumehost_test
 
 import (
 	"context"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/containerd/errdefs"
 
 	"skep/appliance/wire/volumerpc"
+	"skep/exec/room"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
@@ -57,5 +61,30 @@ func TestBuild_GivesItsRoomToARoundAndCostsNoState(t *testing.T) {
 	}
 	if left := len(piecesOnB(t, c, rules.Earlier)); left != before {
 		t.Errorf("%d of %d states are left", left, before)
+	}
+}
+
+func TestPromotion_CostsOtherStatesOnlyIfThatMakesTheRoom(t *testing.T) {
+	c, a, b := pair(t)
+	b.useSmallDisk(t)
+	const size = 12 << 20
+	for _, letter := range "abcde" {
+		a.put(t, strings.Repeat(string(letter), size))
+		must(t, copyTo(t, c, volumerpc.Instant))
+		piecesOnB(t, c, rules.Earlier) // which keeps them all
+	}
+	b.host.AwaitBase("id1")
+	states := piecesOnB(t, c, rules.Earlier)
+	space, err := room.Measure(b.Dir())
+	ballast := filepath.Join(b.Dir(), ".ballast")
+	must(t, err, os.WriteFile(ballast, make([]byte, space.Free-space.Floor()), 0o600))
+	oldest := volumerpc.Source{Origin: object.OriginKept, Key: states[0].Key}
+	err = c.Activate(t.Context(), "b", at(2), oldest)
+	if left := len(piecesOnB(t, c, rules.Earlier)); err == nil || left != len(states) {
+		t.Fatalf("a promotion that cannot fit leaves %d of %d states: %v", left, len(states), err)
+	}
+	must(t, os.Truncate(ballast, space.Free-space.Reserve()+size), c.Activate(t.Context(), "b", at(2), oldest))
+	if data, _ := os.ReadFile(filepath.Join(b.Path("pg"), "f")); string(data) != strings.Repeat("a", size) {
+		t.Errorf("the volume has %.10q", data)
 	}
 }

@@ -163,7 +163,7 @@ func dropStates(ctx context.Context, dir volumes.Held, choose func([]earlier) []
 
 // spareStates returns the bases, pasts and earlier states that may be deleted to free space, in that order and the
 // oldest state first.
-func (h *Host) spareStates() (all []spare) {
+func (h *Host) spareStates() (all []room.Spare) {
 	all = append(h.spareBases(), h.sparePasts()...)
 	var states []earlier
 	isLast := map[string]bool{} // by the state's directory
@@ -181,13 +181,13 @@ func (h *Host) spareStates() (all []spare) {
 		if isLast[e.Dir()] {
 			kind = room.LastState
 		}
-		all = append(all, spare{kind: kind, volume: e.of.Name, dir: e.Dir(), drop: func(ctx context.Context) error {
+		all = append(all, spare(kind, e.of.Name, e.Dir(), func(ctx context.Context) error {
 			if h.builds.use(e.of) {
 				return room.ErrKept
 			}
 			defer h.Volumes.Deletions.Begin()()
 			return dropStates(ctx, e.of, func([]earlier) []int64 { return []int64{e.Taken} })
-		}})
+		}))
 	}
 	return all
 }
@@ -195,10 +195,6 @@ func (h *Host) spareStates() (all []spare) {
 // freeForRound frees some room for a round, and reports whether it could. What can be made again goes first.
 func (h *Host) freeForRound(ctx context.Context, free int64) bool {
 	return h.roomUpTo(ctx, room.Base).GiveWay(free) || h.builds.giveWay(ctx) || h.roomUpTo(ctx, room.LastState).GiveWay(free)
-}
-
-func dropOne(ctx context.Context, spares []spare) bool {
-	return slices.ContainsFunc(spares, func(s spare) bool { return s.drop(ctx) == nil && !exists(s.dir) })
 }
 
 // roomForUser guards the disk while data is built that a user has asked for. No state gives way: if the data does not
@@ -222,26 +218,28 @@ func (h *Host) build(ctx context.Context, e earlier, as volumes.Held, o treesync
 }
 
 // setStateAside turns an earlier state into a local volume, unless it is one already. Tasks may be waiting, so if the
-// disk is full, it deletes other earlier states to make room.
+// disk is full, other earlier states give way.
 func (h *Host) setStateAside(ctx context.Context, e earlier, beforeLoss bool) error {
 	if _, done := h.asideWith(e.key()); done {
 		return nil
 	}
-	giveWay := func() bool {
-		return dropOne(ctx, slices.DeleteFunc(h.spareStates(), func(s spare) bool { return s.dir == e.Dir() || s.dir == e.of.Data }))
+	guard := h.roomUpTo(ctx, room.LastState, e.Dir(), e.of.Data)
+	o := treesync.RestoreOptions{Room: *guard, Take: beforeLoss}
+	for {
+		err := h.builds.run(ctx, e, false, func(ctx context.Context) error { return h.build(ctx, e, e.asAside(), o) })
+		if !errors.Is(err, treesync.ErrNoRoom) {
+			return err
+		}
+		// The other states of this directory were kept during the build, and can only go now.
+		least := e.Contents.Size
+		if o.Take {
+			saved, _ := treesync.Measure(ctx, e.Dir()) // these files may be linked instead of copied
+			least -= saved.Size
+		}
+		if free, reserve, _ := guard.Free(); !guard.GiveWay(max(reserve+least, free+1)) {
+			return err
+		}
 	}
-	o := treesync.RestoreOptions{Room: h.roomForUser(ctx), Take: beforeLoss}
-	cheaper := o.Room.GiveWay
-	o.Room.GiveWay = func(free int64) bool { return cheaper(free) || giveWay() }
-	build := func(ctx context.Context) error { return h.build(ctx, e, e.asAside(), o) }
-	err := h.builds.run(ctx, e, false, build)
-	if !errors.Is(err, treesync.ErrNoRoom) || !giveWay() {
-		return err
-	}
-	// The other states of this directory were kept meanwhile, and can only go now.
-	for giveWay() {
-	}
-	return h.builds.run(ctx, e, false, build)
 }
 
 // asideWith returns the directory on this node that has the given key, if there is one.

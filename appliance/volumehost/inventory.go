@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"skep/appliance/wire/volumerpc"
+	"skep/exec/room"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
 )
@@ -102,11 +103,8 @@ func (h *Host) tendSpares(ctx context.Context) {
 	if err := h.agePasts(ctx, time.Now()); err != nil {
 		h.Logger.WarnContext(ctx, "could not delete old states of a volume", "err", err)
 	}
-	var total int64
-	for _, s := range h.spareStates() {
-		total += s.size(ctx)
-	}
-	h.sizes.spare.Store(total)
+	freeable, _ := h.Room.Freeable(ctx, h.Volumes.Dir()) // only the images need a leader
+	h.sizes.spare.Store(freeable[room.Base] + freeable[room.EarlierState] + freeable[room.LastState])
 }
 
 var unmeasured = treesync.Totals{Size: -1, Files: -1}

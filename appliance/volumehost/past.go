@@ -110,11 +110,11 @@ func (h *Host) dropBase(ctx context.Context, dir volumes.Held) error {
 }
 
 // spareBases returns the bases, which give way before any earlier state does.
-func (h *Host) spareBases() (all []spare) {
+func (h *Host) spareBases() (all []room.Spare) {
 	for _, dir := range append(h.Volumes.Held(), h.Volumes.Asides()...) {
 		if base := string(treesync.ReplicaDir(dir.Data).Base()); exists(base) {
 			drop := func(ctx context.Context) error { return h.dropBase(ctx, dir) }
-			all = append(all, spare{kind: room.Base, volume: dir.Name, dir: base, drop: drop})
+			all = append(all, spare(room.Base, dir.Name, base, drop))
 		}
 	}
 	return all
@@ -143,10 +143,10 @@ func treeOf(p volumes.Past) volumes.Held {
 }
 
 // sparePasts returns the pasts as wholes. Most of their room is that of the tree, which their last state still needs.
-func (h *Host) sparePasts() (all []spare) {
+func (h *Host) sparePasts() (all []room.Spare) {
 	for _, p := range h.Volumes.Pasts() {
 		drop := func(context.Context) error { return h.Volumes.DropPast(p) }
-		all = append(all, spare{kind: room.EarlierState, volume: p.Name, dir: treeOf(p).Data, drop: drop})
+		all = append(all, spare(room.EarlierState, p.Name, treeOf(p).Data, drop))
 	}
 	return all
 }

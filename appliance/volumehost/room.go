@@ -10,51 +10,42 @@ import (
 	"skep/exec/volumes"
 )
 
-// spare is data that the node can do without: a mirror, the second directory from which snapshots are read
-// (mirrors.go), or earlier states of a standby copy (earlier.go). Package room decides when it goes.
-type spare struct {
-	kind   room.Kind
-	volume string
-	// dir has its files.
-	dir string
-	// drop deletes it. A copy or a backup that reads it fails, which the leader then reports.
-	drop func(context.Context) error
-}
-
-func (s spare) size(ctx context.Context) int64 {
-	totals, _ := treesync.Measure(ctx, s.dir) // one that has vanished frees nothing
-	return totals.Size
+// spare describes data that the node can do without: a mirror, the second directory from which snapshots are read
+// (mirrors.go), or earlier states of a standby copy (earlier.go). Package room decides when it goes. A copy or a backup
+// that reads it then fails, which the leader reports.
+func spare(kind room.Kind, volume, dir string, drop func(context.Context) error) room.Spare {
+	return room.Spare{Kind: kind, Name: volume, Dir: dir, Drop: drop, Measure: func(ctx context.Context) int64 {
+		totals, _ := treesync.Measure(ctx, dir) // one that has vanished frees nothing
+		return totals.Size
+	}}
 }
 
 // Spares returns the earlier states and the mirrors.
-func (h *Host) Spares(ctx context.Context) (all []room.Spare, _ error) {
+func (h *Host) Spares(ctx context.Context) ([]room.Spare, error) {
 	h.closeRemovedMirrors(ctx) // they may hold deleted files open
-	for _, s := range append(h.spareStates(), h.spareMirrors()...) {
-		all = append(all, room.Spare{Kind: s.kind, Name: s.volume, Measure: s.size, Drop: s.drop})
-	}
-	return all, nil
+	return append(h.spareStates(), h.spareMirrors()...), nil
 }
 
-func (h *Host) spareMirrors() (all []spare) {
+func (h *Host) spareMirrors() (all []room.Spare) {
 	for _, home := range h.Volumes.Held() {
 		// The last round of a move is short, and may be the volume's way off this disk.
 		isLeaving := home.Role == volumes.Closed && h.lanes.busy(home.ID, mirroring)
 		if isLeaving || !h.hasMirror(home.ID) {
 			continue
 		}
-		all = append(all, spare{kind: room.Mirror, volume: home.Name, dir: h.Volumes.MirrorData(home.ID), drop: func(ctx context.Context) error {
+		all = append(all, spare(room.Mirror, home.Name, h.Volumes.MirrorData(home.ID), func(ctx context.Context) error {
 			// lanes.alone cancels the work that reads the mirror too, but with an error that does not name the full disk.
 			h.lanes.cancel(home.ID, mirroring, errDiskFull)
 			return h.lanes.alone(ctx, home.ID, []lane{mirroring}, func() error { return h.dropMirror(home.ID, errDiskFull) })
-		}})
+		}))
 	}
 	return all
 }
 
-// roomUpTo guards the disk for work that may cost the spares up to a kind.
-func (h *Host) roomUpTo(ctx context.Context, kind room.Kind) *treesync.ReplicaRoom {
+// roomUpTo guards the disk for work that may cost the spares up to a kind, except those in some directories.
+func (h *Host) roomUpTo(ctx context.Context, kind room.Kind, except ...string) *treesync.ReplicaRoom {
 	return &treesync.ReplicaRoom{Dir: h.Volumes.Dir(), GiveWay: func(free int64) bool {
-		return h.Room.Make(ctx, h.Volumes.Dir(), room.Demand{Free: free, UpTo: kind})
+		return h.Room.Make(ctx, h.Volumes.Dir(), room.Demand{Free: free, UpTo: kind, Except: except})
 	}}
 }
 

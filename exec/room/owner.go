@@ -93,12 +93,13 @@ func (o *Owner) spares(ctx context.Context, dir, first string) (all []Spare, err
 	return all, err
 }
 
-// Freeable returns how many bytes of each kind the node would delete before it warns of the disk of dir.
+// Freeable returns how many bytes of each kind the node would delete from the disk of dir. Mirrors do not count,
+// since copies and backups fail without them.
 func (o *Owner) Freeable(ctx context.Context, dir string) (map[Kind]int64, error) {
 	spares, err := o.spares(ctx, dir, "")
 	sizes := map[Kind]int64{}
 	for _, s := range spares {
-		if s.Kind <= EarlierState {
+		if s.Kind < Mirror {
 			sizes[s.Kind] += s.size(ctx)
 		}
 	}
@@ -142,6 +143,7 @@ func (o *Owner) Make(ctx context.Context, dir string, d Demand) bool {
 	}
 	defer o.takeTurn(ctx)()
 	spares, _ := o.spares(ctx, dir, d.First) // the caller cannot wait for the others
+	spares = slices.DeleteFunc(spares, func(s Spare) bool { return slices.Contains(d.Except, s.Dir) })
 	space, _ := Measure(dir)
 	reach := space.Free
 	for _, s := range spares {

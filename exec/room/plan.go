@@ -47,6 +47,8 @@ type Spare struct {
 	Kind Kind
 	// Name is that of its image, task or volume.
 	Name string
+	// Dir is the directory of an earlier state or a mirror.
+	Dir string
 	// Used is when it was last used. It matters up to [PulledImage].
 	Used time.Time
 	// Delivered is set for an image that has had the use for which it was built.
@@ -69,6 +71,8 @@ type Demand struct {
 	UpTo Kind
 	// First names the spare that goes before the others of its kind.
 	First string
+	// Except has the directories of the spares that the caller needs.
+	Except []string
 }
 
 // mark returns the free space below which a spare is deleted.
