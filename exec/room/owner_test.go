@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -62,6 +63,9 @@ func TestMeter_FreesItsOwnDiskAndLeavesTheReserve(t *testing.T) {
 	space, _ := room.Measure(d.dir)
 	if !errdefs.IsResourceExhausted(err) || space.Free < 128*mb || space.Free > 140*mb {
 		t.Errorf("the stream has ended with %d MB free: %v", space.Free/mb, err)
+	}
+	if !strings.Contains(err.Error(), "no space left on ") {
+		t.Errorf("the scheduler would not recognise %q", err)
 	}
 	if d.hasSpare() || !other.hasSpare() {
 		t.Errorf("its own spare is left: %v; that of the other disk: %v", d.hasSpare(), other.hasSpare())

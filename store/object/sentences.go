@@ -122,8 +122,11 @@ func reasonToEnd(err string) Reason {
 // Untrusted reports whether the text of an error is a node's refusal of an image by its trust rules.
 func Untrusted(err string) bool { return strings.Contains(err, "untrusted image ") }
 
-// LacksRoom reports whether the text of an error is that of a full disk, or of a node that guards its reserve.
-func LacksRoom(err string) bool { return strings.Contains(err, "no space left on ") }
+// RejectedForRoom reports whether a task's node had no disk space to prepare it. That is no [Reason], because managers
+// of version 1.0.0 would derive another from the same status.
+func (t *Task) RejectedForRoom() bool {
+	return t.Status.State == swarm.TaskStateRejected && strings.Contains(t.Status.Err, "no space left on ")
+}
 
 // ServingOf returns what the message of a status says that the task serves. For a stored task, use
 // [Task.Serving].

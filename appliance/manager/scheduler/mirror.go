@@ -204,7 +204,7 @@ func (m *mirror) setTask(old, t *object.Task, now time.Time) {
 			}
 			g := groupOf(t)
 			n.failures[g] = append(slices.DeleteFunc(n.failures[g], func(at time.Time) bool { return now.Sub(at) >= recent }), at)
-			if t.Status.State == swarm.TaskStateRejected && object.LacksRoom(t.Status.Err) {
+			if t.RejectedForRoom() {
 				// The image will not fit at the next try either, so this counts as many failures.
 				n.failures[g] = append(n.failures[g], slices.Repeat([]time.Time{at}, flaky-1)...)
 			}
