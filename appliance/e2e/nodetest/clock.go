@@ -62,16 +62,30 @@ func clockPatches(program []byte, ahead time.Duration) ([]patch, error) {
 // It stays so when the node starts again. Containers keep the real time.
 func (n *Node) SetClock(tb testing.TB, ahead time.Duration) {
 	tb.Helper()
+	SetClocks(tb, ahead, n)
+}
+
+// SetClocks is [Node.SetClock] for several nodes, none of which runs while their clocks differ.
+func SetClocks(tb testing.TB, ahead time.Duration, nodes ...*Node) {
+	tb.Helper()
 	if runtime.GOARCH != "amd64" {
 		needs.Extra(tb, "a node's clock can be set only on amd64")
 	}
-	n.ahead = ahead
-	if !n.Running() {
-		return
+	running := map[*Node][]patch{}
+	for _, n := range nodes {
+		if n.ahead = ahead; n.Running() {
+			_, running[n] = n.patchedClock(tb)
+		}
 	}
-	n.Freeze(tb)
-	defer n.Thaw(tb)
-	_, patches := n.patchedClock(tb)
+	for n, patches := range running {
+		n.Freeze(tb)
+		defer n.Thaw(tb)
+		n.patchMemory(tb, patches)
+	}
+}
+
+func (n *Node) patchMemory(tb testing.TB, patches []patch) {
+	tb.Helper()
 	memory, err := os.OpenFile(fmt.Sprintf("/proc/%d/mem", n.PID()), os.O_WRONLY, 0)
 	if err != nil {
 		tb.Fatal(err)

@@ -24,18 +24,21 @@ import (
 	"skep/pki/backup"
 )
 
-var yearDeploys = flag.Int("year", 4, "how many deploys TestYear makes")
+var yearDeploys = flag.Int("year", 6, "how many deploys TestYear makes")
+
+// yearStacks are deployed at the same time, each with its own build.
+var yearStacks = []string{"app", "blog", "staging"}
 
 const (
-	rebootEvery = 40 // deploys
-	visitEvery  = 5
+	daysPerRelease = 4  // 300 deploys take 400 days
+	rebootEvery    = 13 // releases
 	// bundleSize is stored packed and unpacked, so 300 builds are more than three disks can hold.
 	bundleSize = 12 << 20
 
 	yearProject = `services:
   web:
     build: .
-    image: 127.0.0.1:1/web
+    image: 127.0.0.1:1/STACK
     stop_signal: SIGKILL
     deploy: {replicas: 2, labels: {skep.rebalance: "true"}, update_config: {parallelism: 0, monitor: 1ms}}
   chatty:
@@ -51,7 +54,7 @@ const (
 `
 )
 
-// year is three machines with disks of 2 GB, a database and a project, that nobody looks after.
+// year is three machines with disks of 2 GB, a database and three stacks, that nobody looks after.
 type year struct {
 	server
 	project string
@@ -69,23 +72,21 @@ func TestYear_NeedsNobodyUntilTheDataOutgrowsADisk(t *testing.T) {
 	y := &year{server: newServer(newRig(t), postgreSQL(t), 2<<30), project: t.TempDir(), contexts: t.TempDir()}
 	y.setUp()
 	stopWrites := y.writeWithoutFailure()
-	for release := 1; release <= *yearDeploys; release++ {
-		if release%3 == 0 { // 300 deploys take 400 days
+	releases := max(2, *yearDeploys/len(yearStacks))
+	for release := 1; release <= releases; release++ {
+		for range daysPerRelease {
 			y.nextNight()
 		}
-		y.nextNight()
 		y.deploy(release)
-		if release%visitEvery == 1 {
-			y.visit()
-		}
-		if release%rebootEvery == 0 || release == *yearDeploys {
+		y.visit()
+		if release%rebootEvery == 0 || release == releases {
 			stopWrites()
 			y.reboot(y.Nodes()[1+release/rebootEvery%3])
 			stopWrites = y.writeWithoutFailure()
 		}
 	}
 	y.skep().Run("stack", "rollback", "app")
-	if got := y.skep().Run("exec", "app_web", "cat", "/version"); got != fmt.Sprint(*yearDeploys-1) {
+	if got := y.skep().Run("exec", "app_web", "cat", "/version"); got != fmt.Sprint(releases-1) {
 		t.Errorf("the rollback has returned to version %s", got)
 	}
 	if log := y.skep().Run("service", "logs", "app_report"); !strings.Contains(log, "reported") {
@@ -190,9 +191,7 @@ func (y *year) nextNight() {
 	y.awaitNightWork()
 	y.night = time.Now().Add(y.ahead - 3*time.Hour).Truncate(24 * time.Hour).Add(27 * time.Hour)
 	y.ahead = time.Until(y.night) + time.Second
-	for _, n := range y.Nodes()[1:] {
-		n.SetClock(y.tb, y.ahead)
-	}
+	nodetest.SetClocks(y.tb, y.ahead, y.Nodes()[1:]...)
 	// Timers do not follow the clock, so a change wakes the leader's loops in their place.
 	y.skep().Run("node", "update", "--label-add", "day="+y.night.Format(time.DateOnly), "mgr1")
 }
@@ -215,16 +214,32 @@ func (y *year) awaitNightWork() {
 	}
 }
 
-func (y *year) deploy(release int) {
+// commit writes the next version of a stack's project, and returns its Compose file.
+func (y *year) commit(stack string, release int) string {
+	dir := filepath.Join(y.project, stack)
+	must(y.tb, os.MkdirAll(dir, 0o755))
 	bundle := make([]byte, bundleSize)
 	_, _ = rand.Read(bundle)
 	for name, text := range map[string]string{
-		"bundle": string(bundle), "version": fmt.Sprint(release), "compose.yaml": strings.Replace(yearProject, "NUMBER", fmt.Sprint(release), 1),
+		"bundle": string(bundle), "version": fmt.Sprint(release), "compose.yaml": strings.NewReplacer("NUMBER", fmt.Sprint(release), "STACK", stack).Replace(yearProject),
 		"Dockerfile": "FROM 127.0.0.1:1/base\nCOPY bundle version /\nCMD [\"sleep\", \"1d\"]\n",
 	} {
-		must(y.tb, os.WriteFile(filepath.Join(y.project, name), []byte(text), 0o644))
+		must(y.tb, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
 	}
-	y.skep().Run("stack", "deploy", "--build", "--detach=false", "-c", filepath.Join(y.project, "compose.yaml"), "app")
+	return filepath.Join(dir, "compose.yaml")
+}
+
+func (y *year) deploy(release int) {
+	var deploys sync.WaitGroup
+	for _, stack := range yearStacks {
+		skep, file := y.skep(), y.commit(stack, release)
+		deploys.Go(func() {
+			if out, err := skep.Try("stack", "deploy", "--build", "--detach=false", "-c", file, stack); err != nil {
+				y.tb.Errorf("release %d of %s: %v\n%s", release, stack, err, out)
+			}
+		})
+	}
+	deploys.Wait()
 	var free []int64
 	for _, n := range y.Nodes()[1:] {
 		space, err := room.Measure(n.Path("data"))
