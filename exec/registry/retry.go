@@ -27,6 +27,9 @@ const attempts = 4
 // The context that f gets may be canceled when f returns. A response whose body is read after
 // that must be requested with another context.
 func (r *Repository) each(ctx context.Context, f func(ctx context.Context, e *endpoint, client *http.Client) error) error {
+	if isImageID(r.named) {
+		return ErrImageID
+	}
 	var err error
 	for i, e := range r.endpoints {
 		others := len(r.endpoints) - 1 - i

@@ -19,6 +19,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/exec/images/transfer"
+	registries "skep/exec/registry"
 	"skep/exec/taskerr"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -127,6 +128,17 @@ func TestPull_SaysWhatToDoIfNoNodeHasTheImage(t *testing.T) {
 		c.x.Images = &shelf{fails: tt.fails}
 		if _, err := c.pull(t.Context(), tt.ref); !errors.Is(err, denied) || !regexp.MustCompile(tt.want).MatchString(err.Error()) {
 			t.Errorf("%s: %v, want %s", tt.ref, err, tt.want)
+		}
+	}
+}
+
+func TestPull_SaysThatAnIDNeedsAName(t *testing.T) {
+	id := strings.Repeat("ab", 32)
+	for ref, fails := range map[string]error{id: errors.New("invalid repository name"), id[:12]: errors.Join(registries.ErrImageID, transfer.ErrOnNoNode)} {
+		c := controller(t, &box{}, 80)
+		c.x.Images = &shelf{fails: fails}
+		if _, err := c.pull(t.Context(), ref); !strings.HasPrefix(fmt.Sprint(err), "No such image: "+ref+": this node does not have it") {
+			t.Errorf("%s: %v", ref, err)
 		}
 	}
 }
