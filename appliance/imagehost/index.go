@@ -12,6 +12,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/appliance/wire"
+	"skep/exec/images"
 	"skep/exec/imagetag"
 	"skep/store/pace"
 )
@@ -19,7 +20,7 @@ import (
 // Limits for the memory that one node's images may take. Images beyond them are ignored.
 const (
 	maxImages    = 10_000
-	maxNames     = 128 // of an image
+	maxNames     = images.MaxSharedNames
 	maxName      = 512
 	maxPlatforms = 64
 	maxBytes     = 8 << 20 // of names, types and platforms, of a node

@@ -2,10 +2,13 @@ package imagehost_test
 
 import (
 	"errors"
+	"fmt"
+	"net/http"
 	"testing"
 
 	"skep/exec/images/transfer"
 	"skep/exec/imagetag"
+	"skep/exec/registry"
 )
 
 func TestNames_MeanTheRegistrysLastAnswerThatANodeHas(t *testing.T) {
@@ -44,4 +47,50 @@ func TestPull_TellsThatNoNodeHasTheImage(t *testing.T) {
 			t.Errorf("%s: %v", ref, err)
 		}
 	}
+}
+
+// unasked stands for all registries, and fails the test if it gets a request.
+type unasked struct{ t *testing.T }
+
+func (u unasked) RoundTrip(r *http.Request) (*http.Response, error) {
+	u.t.Errorf("a registry was asked: %s", r.URL)
+	return nil, errNoRegistry
+}
+
+func TestPull_AsksNoRegistryForAnID(t *testing.T) {
+	s := newSwarm(t)
+	n := s.add("w1", func(o *options) { o.transfers.Transport = unasked{t} })
+	const commit = "0123456789abcdef" // a name that looks like an ID still passes between nodes
+	s.add("w2").load(t, paint(t, commit+":latest", 10))
+	s.tell()
+	n.pull(t, commit)
+	for _, ref := range []string{id(1).String(), id(1).String()[:15], id(1).Encoded()[:12]} {
+		_, ofResolve := n.Resolve(t.Context(), ref, nil)
+		_, ofVolumes := n.DeclaredVolumes(t.Context(), ref, nil)
+		for _, err := range []error{n.PullForUse(t.Context(), ref, "", nil, nil), ofResolve, ofVolumes} {
+			if !errors.Is(err, registry.ErrImageID) {
+				t.Errorf("%s: %v", ref, err)
+			}
+		}
+	}
+}
+
+func TestPull_FindsAnImageThatEveryCommitHasTagged(t *testing.T) {
+	const commits = 130
+	s := newSwarm(t)
+	builder, other := s.add("w1"), s.add("w2")
+	tag := func(n int) string { return fmt.Sprint("app:", n) }
+	builder.load(t, paint(t, tag(0), 10))
+	for n := range commits {
+		if err := builder.Tag(t.Context(), tag(0), tag(n+1)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.tell()
+	for _, n := range []int{99, commits} { // 99 is the last in the alphabet
+		if _, _, ok := s.dir.Lookup(tag(n)); !ok {
+			t.Fatalf("the leader does not know %s", tag(n))
+		}
+	}
+	other.pull(t, tag(commits))
 }

@@ -20,6 +20,9 @@ import (
 	"skep/store/errkind"
 )
 
+// MaxSharedNames limits the names of a [SharedImage]. Leaders of all versions ignore an image that has more.
+const MaxSharedNames = 128
+
 // SharedImage is an image that other nodes can fetch from this one: all its blobs are in
 // the store, or can be made from its files.
 type SharedImage struct {
@@ -98,12 +101,21 @@ func (s *Store) inventory() *inventory {
 		}
 		h.items[target] = i
 		maps.Copy(h.blobs, i.blobs)
-		names := slices.DeleteFunc(st.KeysOfTarget(target), func(key string) bool { return strings.Contains(key, "@") })
+		names := sharedNames(st, target)
 		rec.Target.Annotations = st.Annotations(rec, names)
 		h.images = append(h.images, SharedImage{Target: rec.Target, Names: names, Platforms: i.platforms})
 	}
 	s.currentInventory.Store(h)
 	return h
+}
+
+// sharedNames returns the newest tags of an image, in order. An image that does not change gets one with each commit.
+func sharedNames(st *catalog.Catalog, target digest.Digest) []string {
+	names := slices.DeleteFunc(st.KeysOfTarget(target), func(key string) bool { return strings.Contains(key, "@") })
+	slices.SortStableFunc(names, func(a, b string) int { return st.Claim(b).At.Compare(st.Claim(a).At) })
+	names = names[:min(len(names), MaxSharedNames)]
+	slices.Sort(names)
+	return names
 }
 
 // inventoryItem returns an image for the inventory, if it is complete.
