@@ -63,7 +63,7 @@ func (n *node) newAPI() (*engine.API, error) {
 		Connect:          n.membership.Connect,
 		Trust:            n.checkTrust,
 		ResolveImage:     n.transfers.Resolve,
-		CheckDeparture:   func(ctx context.Context, id string) error { return imageClient(n).CheckDeparture(ctx, id) },
+		CheckDeparture:   departureCheck(n),
 		TaggedAt:         n.transfers.TaggedAt,
 		DeclaredVolumes:  n.transfers.DeclaredVolumes,
 		LocalExecOnly:    n.cfg.Admin.LocalExecOnly,

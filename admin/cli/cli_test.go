@@ -413,7 +413,7 @@ web      replicated  3/3      skep/hello:latest  8080->80/tcp
 
 PROBLEMS
   node wrk1 is down: heartbeat failure
-    -> on wrk1: systemctl start skep  # or switch the machine on, or unlock the node; if it is gone for good, on a manager: skep node rm --force wrk1
+    -> on wrk1: systemctl start skep  # or switch the machine on, or unlock the node; if it is gone for good, on a manager: skep node rm wrk1
   service api: 1 of 3 tasks run
     pending: no suitable node
     failed: task: non-zero exit (1)

@@ -171,7 +171,7 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 		}, "image old could not be pulled at 11:59 UTC: timeout", "skep pull old", true},
 		{"node down", func(f *problems.Facts) {
 			f.Nodes = append(f.Nodes, swarm.Node{ID: "w", Status: swarm.NodeStatus{State: "down", Message: "heartbeat failure"}})
-		}, "node w is down: heartbeat failure", "skep node rm --force w", false},
+		}, "node w is down: heartbeat failure", "skep node rm w", false},
 		{"network", func(f *problems.Facts) {
 			f.Network.Missing = []object.MissingNetwork{{Name: "net", Reason: "no vxlan"}}
 		}, "network net is missing on this node: no vxlan", "", false},
@@ -244,7 +244,7 @@ func TestFind_ListsEachReasonOnceNewestFirst(t *testing.T) {
 func TestFind_DownManagerIsDemotedFirst(t *testing.T) {
 	f := well()
 	f.Nodes = append(f.Nodes, swarm.Node{ID: "m", Status: swarm.NodeStatus{State: "down"}, ManagerStatus: &swarm.ManagerStatus{}})
-	const want = "on m: systemctl start skep  # or switch the machine on, or unlock the node; if it is gone for good, on a manager: skep node demote m && skep node rm --force m"
+	const want = "on m: systemctl start skep  # or switch the machine on, or unlock the node; if it is gone for good, on a manager: skep node demote m && skep node rm m"
 	if all := problems.Find(f); !slices.ContainsFunc(all, func(p problems.Problem) bool { return p.Hint == want }) {
 		t.Errorf("no hint %q in %+v", want, all)
 	}

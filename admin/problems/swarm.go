@@ -172,7 +172,8 @@ func absentHint(f Facts, n swarm.Node) string {
 	if n.Status.State != swarm.NodeStateDown {
 		return start
 	}
-	remove := "skep node rm --force " + nodeArgument(f, n)
+	// Without --force, the command names the volumes and images that would be lost with the node.
+	remove := "skep node rm " + nodeArgument(f, n)
 	if n.ManagerStatus != nil {
 		remove = fmt.Sprintf("skep node demote %s && %s", nodeArgument(f, n), remove)
 	}

@@ -31,7 +31,8 @@ const (
 	reportedFailures = 3
 )
 
-// Copier is the leader's loop that keeps the image of each service on two nodes. All exported fields are required.
+// Copier is the leader's loop that keeps the image of each service, and that of its next rollback, on two nodes.
+// All exported fields are required.
 type Copier struct {
 	Index *Index
 	// Fetch has a node pull the image of a revision, unless it has it.
@@ -151,7 +152,7 @@ func (c *Copier) retainLocked(needs []need) (busy map[string]bool) {
 func (c *Copier) copyTo(ctx context.Context, node string, n need, st *copyState) {
 	fetch := func(image string) error {
 		spec := swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: image}}
-		return c.Fetch(ctx, node, &object.Revision{Service: n.revision.Service, Spec: spec, Auth: n.service.Auth})
+		return c.Fetch(ctx, node, &object.Revision{Service: n.revision.Service, Spec: spec, Auth: n.auth})
 	}
 	var err error
 	if n.held.pinned != "" { // asked only for the tag, a node would keep an earlier build
@@ -170,7 +171,7 @@ func (c *Copier) copyTo(ctx context.Context, node string, n need, st *copyState)
 	} else if !a.refused {
 		st.due = a.at.Add(min(copyDelay<<min(st.failures, 8), maxCopyDelay))
 		if st.failures++; st.failures == 1 && ctx.Err() == nil {
-			c.Logger.WarnContext(ctx, "could not copy the image of a service", "service", n.service.Spec.Name, "node", node, "err", err)
+			c.Logger.WarnContext(ctx, "could not copy the image of a service", "service", n.service(), "node", node, "err", err)
 		}
 	}
 	st.cancel()
@@ -180,7 +181,7 @@ func (c *Copier) copyTo(ctx context.Context, node string, n need, st *copyState)
 
 // problem reports the failures of a few nodes.
 func (st *copyState) problem(s *store.Snapshot, n need) problems.Problem {
-	p := problems.New(problems.ImageNotCopied, n.service.Spec.Name)
+	p := problems.New(problems.ImageNotCopied, n.service())
 	for _, node := range slices.Sorted(maps.Keys(st.attempts)) {
 		a := st.attempts[node]
 		if a.err == nil || a.refused || !volumes.Up(s, node) || len(p.Details) == reportedFailures {
@@ -192,10 +193,13 @@ func (st *copyState) problem(s *store.Snapshot, n need) problems.Problem {
 		case errdefs.IsResourceExhausted(a.err):
 			p.Hint = "on " + name + ": skep system df"
 		case len(n.held.nodes) == 0:
-			p.Hint = "skep service update --with-registry-auth " + n.service.Spec.Name + "  # after skep login; if no registry has the image, build it and deploy again"
+			p.Hint = "skep service update --with-registry-auth " + n.service() + "  # after skep login; if no registry has the image, build it and deploy again"
 		default:
 			p.Hint = "on " + name + ": skep pull " + n.image
 		}
+	}
+	if n.isKept {
+		return p.WithPart(n.image).WithDetails("the image is " + n.String())
 	}
 	return p
 }

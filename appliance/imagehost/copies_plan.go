@@ -3,9 +3,11 @@ package imagehost
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/distribution/reference"
+	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/opencontainers/go-digest"
 
@@ -23,38 +25,71 @@ const (
 	answerLasts = 5 * time.Minute
 )
 
-// need is a service with an image that nodes can fetch.
+// need is an image of a service that nodes can fetch.
 type need struct {
-	service           *object.Service
 	revision          *object.Revision
+	auth              *registry.AuthConfig
 	image, repository string
 	held              holding
+	// isKept is set if the service does not have the image now, but gets it with the next rollback or with a deploy that
+	// is under way. The revision is then made up, and has no version.
+	isKept bool
 }
 
-// needsOf returns the needs of all services, also of those without tasks.
+// needsOf returns the needs of all services, also of those without tasks. These are the images that no node removes.
 func needsOf(s *store.Snapshot, index *Index) (all []need) {
-	known := map[string]holding{}
-	for service := range s.Services.All() {
-		rev := s.Revision(service.ID, service.SpecVersion)
-		if rev == nil || rev.Spec.ContainerSpec == nil {
-			continue
+	type use struct{ service, image string }
+	known, listed := map[string]holding{}, map[use]bool{}
+	add := func(n need) {
+		if n.revision == nil || n.revision.Spec.ContainerSpec == nil {
+			return
 		}
-		image := rev.Spec.ContainerSpec.Image
-		ref, _ := reference.ParseAnyReference(image)
+		n.image = n.revision.Spec.ContainerSpec.Image
+		if listed[use{n.service(), n.image}] {
+			return
+		}
+		listed[use{n.service(), n.image}] = true
+		ref, _ := reference.ParseAnyReference(n.image)
 		named, isName := ref.(reference.Named)
 		if !isName || named.Name() == images.HelloName { // an ID cannot be pulled, and every node can make skep/hello
-			continue
+			return
 		}
-		if _, ok := known[image]; !ok {
-			known[image] = index.holding(image)
+		if _, ok := known[n.image]; !ok {
+			known[n.image] = index.holding(n.image)
 		}
-		all = append(all, need{service: service, revision: rev, image: image, repository: named.Name(), held: known[image]})
+		n.repository, n.held = named.Name(), known[n.image]
+		// A kept image is copied only between nodes. It may be a misspelt name, and its login may have ended.
+		if !n.isKept || len(n.held.nodes) > 0 {
+			all = append(all, n)
+		}
+	}
+	ids := map[string]string{} // of services, by name
+	for service := range s.Services.All() {
+		ids[service.Spec.Name] = service.ID
+		add(need{revision: s.Revision(service.ID, service.SpecVersion), auth: service.Auth})
+	}
+	for _, spec := range neededSpecs(s) {
+		if spec != nil {
+			add(need{revision: &object.Revision{ServiceID: ids[spec.Name], Service: spec.Annotations, Spec: spec.TaskTemplate}, isKept: true})
+		}
 	}
 	return all
 }
 
+func (n need) service() string { return n.revision.Service.Name }
+
 // key changes when a service needs another image, or other nodes.
-func (n need) key() string { return n.revision.Key() + n.held.pinned }
+func (n need) key() string {
+	return strings.Join([]string{n.service(), n.revision.Key(), n.image, n.held.pinned}, " ")
+}
+
+// String returns the image, and the reason why it is needed.
+func (n need) String() string {
+	if n.isKept {
+		return n.image + " (for a rollback or deploy of service " + n.service() + ")"
+	}
+	return n.image + " (service " + n.service() + ")"
+}
 
 // attempt is how the last request to a node to fetch an image has ended.
 type attempt struct {
@@ -99,7 +134,7 @@ func (n need) nextHolder(s *store.Snapshot, attempts map[string]attempt, now tim
 // awaitsFirstTask reports whether the revision has tasks, none of which has run. They pull the image themselves, and
 // their failure is already a problem.
 func (n need) awaitsFirstTask(s *store.Snapshot) (awaits bool) {
-	for t := range s.Tasks.By(store.ByService, n.service.ID) {
+	for t := range s.Tasks.By(store.ByService, n.revision.ServiceID) {
 		if t.SpecVersion != n.revision.SpecVersion {
 			continue
 		}
@@ -119,7 +154,7 @@ func hasRun(t *object.Task) bool {
 // anyway, so a copy there takes no further space.
 func (n need) likelyNodes(s *store.Snapshot) map[string]int {
 	likely, usage := map[string]int{}, volumes.NewUsage(s)
-	for t := range s.Tasks.By(store.ByService, n.service.ID) {
+	for t := range s.Tasks.By(store.ByService, n.revision.ServiceID) {
 		if !object.Ended(t.DesiredState) {
 			likely[t.NodeID]++
 		}
@@ -127,7 +162,7 @@ func (n need) likelyNodes(s *store.Snapshot) map[string]int {
 	for v := range s.Volumes.All() {
 		for _, user := range usage.Users(v) {
 			for _, c := range v.Copies {
-				if user.Service.ID == n.service.ID && c.Standby() {
+				if user.Service.ID == n.revision.ServiceID && c.Standby() {
 					likely[c.Node]++
 				}
 			}

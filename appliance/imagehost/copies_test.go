@@ -16,6 +16,7 @@ import (
 
 	"skep/appliance/imagehost"
 	"skep/appliance/wire"
+	"skep/exec/images"
 	"skep/exec/imagetag"
 	"skep/store"
 	"skep/store/labelspec"
@@ -173,4 +174,90 @@ func TestLastCopiesOn_KnowsThoseOfADeadNode(t *testing.T) {
 			c.t.Error("a manager from before a restore cannot be removed")
 		}
 	})
+}
+
+// deploy gives the only service another image, which a has.
+func (c *copying) deploy(n int) {
+	c.Index.Set("a", &wire.ImageInventory{Images: []wire.Image{image(n)}})
+	for old := range c.store.Snapshot().Services.All() {
+		spec := object.Copy(old).Spec
+		spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: pinnedName(n)}
+		c.store.Write(c.t, func(tx *store.Tx) { store.UpdateService(tx, old, spec, nil) })
+	}
+}
+
+// record stores the only service as a release that has succeeded.
+func (c *copying) record(number uint64) {
+	for s := range c.store.Snapshot().Services.All() {
+		r := &object.Release{ID: object.ReleaseID("app", number), Stack: "app", Number: number, Outcome: object.Succeeded}
+		r.Steps = []object.ReleaseStep{{Name: s.Spec.Name, Action: object.StepUpdate, Spec: &s.Spec}}
+		c.store.Write(c.t, func(tx *store.Tx) { tx.Create(r) })
+	}
+}
+
+func TestCopier_KeepsTheImageOfTheNextRollback(t *testing.T) {
+	withCopier(t, 1, func(c *copying) {
+		c.deploy(1)
+		c.join("full", errdefs.ErrResourceExhausted)
+		c.expect("a", "for a rollback or deploy of service s0")
+		if last := c.LastCopiesOn(c.t.Context(), c.store.Snapshot(), "a", nil); len(last.Images) != 2 {
+			c.t.Errorf("last copies: %v", last.Images)
+		}
+		c.join("b", nil)
+		c.expect("a b", "")
+		c.deploy(2)
+		c.join("c", nil)
+		c.kill("b")
+		c.expect("a", "")
+	})
+}
+
+func TestCopier_KeepsTheImageOfAStacksLastGoodRelease(t *testing.T) {
+	withCopier(t, 1, func(c *copying) {
+		cluster := &object.Cluster{Format: object.CurrentFormat}
+		cluster.ID = "swarm"
+		c.store.Write(c.t, func(tx *store.Tx) { tx.Create(cluster) })
+		c.record(1)
+		c.deploy(1)
+		c.deploy(2)
+		c.record(2)
+		c.join("b", nil)
+		c.expect("a b", "")
+	})
+}
+
+func TestCopier_AsksNoRegistryForTheImageOfARollback(t *testing.T) {
+	withCopier(t, 1, func(c *copying) {
+		c.deploy(1)
+		c.Index.Set("a", has(image(1)))
+		c.join("b", nil)
+		c.expect("", "")
+		if c.fetches != 1 {
+			c.t.Errorf("%d fetches, want only that of the present image", c.fetches)
+		}
+	})
+}
+
+func TestCheckLeave_WithoutALeaderRefusesWhatNoRegistryHas(t *testing.T) {
+	const tag = "127.0.0.1:1/app:1"
+	for name, tt := range map[string]struct {
+		state   swarm.LocalNodeState
+		origin  map[string]string
+		leader  error
+		refused bool
+	}{
+		"built":          {leader: errdefs.ErrUnavailable, refused: true},
+		"pulled":         {leader: errdefs.ErrUnavailable, origin: map[string]string{imagetag.InRegistry: "true"}},
+		"pushed":         {leader: errdefs.ErrUnavailable, origin: map[string]string{tag: imagetag.Claim{Registry: true}.String()}},
+		"a removed node": {leader: errdefs.ErrPermissionDenied, state: swarm.LocalNodeStateError},
+		"in no swarm":    {leader: errdefs.ErrNotFound},
+	} {
+		held := []images.SharedImage{{Names: []string{tag}}, {Names: []string{images.HelloName + ":latest"}}}
+		held[0].Target.Annotations = tt.origin
+		c := imagehost.NewClient(imagehost.ClientConfig{Leader: func() (wire.Peer, error) { return wire.Peer{}, tt.leader }})
+		err := c.CheckLeave(t.Context(), tt.state, held)
+		if (err != nil) != tt.refused || tt.refused && !strings.Contains(err.Error(), "images: "+tag+". ") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
 }

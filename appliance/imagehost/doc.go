@@ -36,6 +36,7 @@
 // The files copies*.go keep the image of each service on two of the nodes that could run it. The leader compares the
 // services with the index, and asks a node to fetch what is missing, with the request that prepares the standby of a
 // volume. It stores nothing. Other holders still serve the image but do not count: a drained node may be about to go.
+// The image of the next rollback is kept in the same way, for as long as a node has it.
 //
 // # Removing unused images
 //

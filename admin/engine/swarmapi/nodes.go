@@ -2,6 +2,7 @@ package swarmapi
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"time"
 
@@ -193,10 +194,8 @@ func (a *API) removeNode(_ http.ResponseWriter, r *http.Request) error {
 		case n.Status.State == swarm.NodeStateReady && !httpapi.Flag(r, "force"):
 			return errkind.Errorf(errdefs.ErrFailedPrecondition, "node %s is not down and can't be removed", n.ID)
 		}
-		if err := volumeapi.CheckNodeRemoval(s, n); err != nil && !httpapi.Flag(r, "force") {
-			return err
-		}
-		if err := checkDeparture(a, r, n.ID); err != nil {
+		// One refusal names all that --force would give up.
+		if err := errors.Join(volumeapi.CheckNodeRemoval(s, n), checkDeparture(a, r, n.ID)); err != nil && !httpapi.Flag(r, "force") {
 			return err
 		}
 		tx.Delete(n)

@@ -19,6 +19,9 @@ import (
 //
 // For standbys the pulls are errands, which the loop repeats in the background (errands.go). A move pulls as part of
 // its job.
+//
+// imagehost.Copier sends the same request, but is content with any two nodes, and believes their lists of images. A lease
+// needs the answer of one certain node, which includes its trust policy and images that are named by ID.
 
 // fetchAgain is how often a standby is asked whether it still has an image. A user may have pruned it.
 const fetchAgain = 5 * time.Minute
