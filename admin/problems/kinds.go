@@ -130,6 +130,7 @@ const (
 	DirectoryLeftBehind Kind = "directory-left-behind"
 	DataSplit           Kind = "data-split"
 	VolumeMissing       Kind = "local-volume-missing"
+	HomesFilling        Kind = "homes-filling"
 	StrayFiles          Kind = "stray-files"
 
 	// Volumes of the swarm.

@@ -259,6 +259,7 @@ func checks() []check {
 		{find: failedReleases},
 		{find: services},
 		{find: crowded},
+		{find: fillingHomes},
 		{find: httpRoutes},
 		{find: outdatedProxies},
 		{find: formerUses},

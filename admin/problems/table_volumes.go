@@ -30,6 +30,11 @@ var volumeGroups = []group{
 			Meaning:  "The swarm was restored on a machine that lacks a local volume.",
 		},
 		{
+			Kind: HomesFilling, Severity: Warning, Subject: OfNode,
+			Sentence: "node {} has %d labels, and at %d it stops recording the volumes of removed services",
+			Meaning:  "A node has the local volumes of too many [removed services](local-volumes.md#after-you-remove-a-service).",
+		},
+		{
 			Kind: StrayFiles, Severity: Warning, Subject: OfFile,
 			Sentence: "{} has files that are in no volume, so no container sees them",
 			Meaning:  "A directory among the volumes has files that no container sees.",

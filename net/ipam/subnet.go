@@ -43,7 +43,7 @@ func FirstFree(ranges []Range, taken []netip.Prefix) (netip.Prefix, error) {
 			return s, nil
 		}
 	}
-	return netip.Prefix{}, errkind.Errorf(errdefs.ErrResourceExhausted, "address pools: no subnet is free")
+	return netip.Prefix{}, errkind.Errorf(errdefs.ErrResourceExhausted, "address pools: no subnet is free: remove unused networks with docker network prune, or give the network a subnet")
 }
 
 // firstFree searches one range. taken is sorted by first address.

@@ -15,16 +15,12 @@ import (
 // The tasks of a removed service go, and its volumes stay. So the removal turns each trace into a
 // mark on its node, an [object.Home]. A later service follows the marks where it has no trace of its own.
 
-// maxLabels is the number of labels from which a node gets no more marks. Users see marks as labels,
-// and send them all back with each update of the node.
-const maxLabels = 256
-
 // markKey returns the ID that stands for a task in the trace of a mark.
 func markKey(service string, slot int) string {
 	return object.Home{Service: service, Slot: slot}.LabelKey()
 }
 
-func hasRoom(n *object.Node) bool { return len(n.Spec.Labels)+len(n.Homes) < maxLabels }
+func hasRoom(n *object.Node) bool { return len(n.Spec.Labels)+len(n.Homes) < object.MaxHomeLabels }
 
 // Marked returns the volumes that the marks of a node name.
 func Marked(n *object.Node) (volumes []string) {

@@ -12,6 +12,10 @@ import (
 	"skep/store/labelspec"
 )
 
+// MaxHomeLabels is the number of labels from which a node gets no further [Home]. Users see those as labels,
+// and send them all back with each update of the node.
+const MaxHomeLabels = 256
+
 // Home records that a node has local data of a removed service. While a service exists, its tasks
 // show where its data lies. They are deleted with it, and the data stays, so a later service needs
 // this record to find it.

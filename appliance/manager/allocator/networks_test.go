@@ -87,7 +87,7 @@ func TestPlan_Networks(t *testing.T) {
 		},
 		{
 			name: "no more", cluster: object.Cluster{DefaultAddrPool: []string{"10.20.0.0/24"}, SubnetSize: 24}, networks: []string{"a", "b"},
-			want: []string{"a: 10.20.0.0/24 via 10.20.0.1 turn 0", "b: address pools: no subnet is free"},
+			want: []string{"a: 10.20.0.0/24 via 10.20.0.1 turn 0", "b: address pools: no subnet is free: remove unused networks with docker network prune, or give the network a subnet"},
 		},
 		{
 			name: "not around a node", node: "10.0.0.7", networks: []string{"a"},
