@@ -51,7 +51,12 @@ func rollbackCommand(docker command.Cli) *cobra.Command {
 
 // listChoices prints the history of a stack whose rollback needs the number of a release.
 func listChoices(ctx context.Context, docker command.Cli, stack string) {
-	if history, err := historyOf(ctx, docker, stack, 0); err == nil && history.Previous == 0 {
+	// The whole history looks up the images of all releases, which is worth the wait only if the user must choose one.
+	var brief api.History
+	if err := apiclient.Get(ctx, docker.Client(), route(stack, "releases"), &brief); err != nil || brief.Previous != 0 {
+		return
+	}
+	if history, err := historyOf(ctx, docker, stack, 0); err == nil {
 		_ = printHistory(docker.Out(), stack, history, time.Now()) // the caller has the error that matters
 	}
 }
