@@ -78,6 +78,18 @@ func TestReleases_LeadFromAFailureToTheRollback(t *testing.T) {
 	b.see("td", "web:1", "rollback to 1: web")
 }
 
+func TestReleases_AreMarkedIfTheirImagesAreGone(t *testing.T) {
+	t.Parallel()
+	m := newManager(t)
+	m.found(t)
+	b := newBrowser(t, m.URL)
+	b.deployText("app", "services: {web: {image: '127.0.0.1:1/web:1@sha256:"+strings.Repeat("ab", 32)+"', deploy: {replicas: 0}}}")
+	b.see(".release", "Release 1 succeeded")
+	m.expect(b, "POST /skep/stacks/app/deploy", map[string]any{"Compose": "services: {web: {image: '127.0.0.1:1/web:2', deploy: {replicas: 0}}}"}, `"Number":2`)
+	b.see("td", "web:1@ababababNo rollback: an image is gone")
+	b.count("td .reason", 1)
+}
+
 // openDashboard runs skep dashboard, and opens its address.
 func openDashboard(t *testing.T, skep *nodetest.CLI) *browser {
 	t.Helper()

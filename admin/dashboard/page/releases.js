@@ -14,7 +14,7 @@ import { changed, fetched, sorted, swarm } from './swarm.js';
  * These are the types of package api.
  * @typedef {{Name: string, Action: string, Image?: string, Sent: boolean, State?: string, Fails?: boolean}} Step
  * @typedef {{Number: number, By?: string, Created: string, Origin?: number, Services: Step[] | null, Outcome: string, Error?: string,
- *   Commit?: string, Withheld?: string[], Recorded?: boolean}} Release
+ *   Commit?: string, Withheld?: string[], Recorded?: boolean, Lost?: string}} Release
  * @typedef {{Releases: Release[], Previous: number, Since?: {Name: string, Action: string}[], NotStored?: string}} History
  */
 
@@ -121,18 +121,33 @@ function imagesOf(r) {
 }
 
 /**
+ * lostReleases returns why a rollback would not find the images of a release, by its number.
+ * The node may ask registries for that, so the request is repeated only after a release, or when a node comes or goes.
+ * @param {string} stack
+ * @param {History} history
+ */
+function lostReleases(stack, { Releases }) {
+  const last = Releases.at(-1);
+  const version = [last?.Number, last?.Outcome, sorted(swarm.nodes).map((n) => n.State)].join();
+  /** @type {Release[]} */
+  const checked = fetched(`${stackPath(stack, 'releases')}?images=true`, version).value?.Releases ?? [];
+  return new Map(checked.map((r) => [r.Number, r.Lost]));
+}
+
+/**
  * @param {string} stack
  * @param {History} history
  */
 export function releaseTable(stack, history) {
   const { Releases, NotStored } = history;
+  const lost = lostReleases(stack, history);
   const none = NotStored ? `This swarm keeps none yet: ${NotStored}.` : 'None. "skep stack deploy" or the dashboard makes the first.';
   /** @type {Record<string, (r: Release) => unknown>} */
   const columns = {
     Release: (r) => String(r.Number),
     Created: (r) => when(new Date(r.Created)),
     Commit: (r) => r.Commit,
-    Images: imagesOf,
+    Images: (r) => [imagesOf(r), lost.get(r.Number) && h('.reason', { title: lost.get(r.Number) }, 'No rollback: an image is gone or out of reach.')],
     By: (r) => r.By,
     Outcome: (r) => h('span', { title: r.Error }, outcome(r)),
     Changes: (r) => changesOf(stack, r),
