@@ -78,12 +78,14 @@ func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 	}
 	f.warn(slices.DeleteFunc(r.Warnings, func(text string) bool { return slices.Contains(reply.Warnings, text) })...) // those of the leader
 	err = f.report(ctx, r)
+	// The leader clears Atomic when it stores the rollback, which may be before we have seen the failure.
+	goesBack := r.Atomic || history.Releases[len(history.Releases)-1].Origin != 0
 	switch {
 	case err == nil:
 		f.printLastLine(fmt.Sprintf("Release %d of %s has succeeded", r.Number, f.stack), r)
 	case r.Origin != 0:
 		// The rollback has failed, and another one would only repeat it.
-	case r.Outcome == object.Failed && r.Atomic:
+	case r.Outcome == object.Failed && goesBack:
 		return f.followRollback(ctx, r, err)
 	case r.Outcome == object.Failed && history.Previous != 0:
 		return fmt.Errorf("%w\nTo return to release %d, type: skep stack rollback %s", err, history.Previous, f.stack)
