@@ -252,4 +252,7 @@ func (s realSwarm) nodeDies(b *browser) {
 	b.look("node-down")
 	b.press(".problems a", "node w2 is down")
 	b.see(".reason", "its node is down")
+	b.open("Services", "shop_web", "Logs")
+	b.fill("[type=search]", "sesame")
+	b.see(".failure", "incomplete log stream: node w2")
 }

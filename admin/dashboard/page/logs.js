@@ -12,12 +12,15 @@ import { swarm, taskName } from './swarm.js';
 // The last maxKept lines that match are kept, and the last maxShown of those are in the document.
 const maxKept = 10000;
 const maxShown = 1000;
+const maxGaps = 10;
 const drawInterval = 200;
 const clock = new Intl.DateTimeFormat('en-GB', { month: 'short', day: '2-digit', hour: '2-digit', minute: '2-digit', second: '2-digit' });
 
 customElements.define('skep-logs', class extends View {
   lines = [];
   serial = 0;
+  // gaps are the warnings about unread logs that the filter would hide.
+  gaps = new Set();
   // paused holds the lines that are shown while the reader has scrolled up.
   paused = null;
 
@@ -48,12 +51,13 @@ customElements.define('skep-logs', class extends View {
     const source = this.task ? `/tasks/${encodeURIComponent(this.task)}` : `/services/${this.service.id}`;
     const since = Number(this.hours) > 0 ? `&since=${Math.floor(Date.now() / 1000 - this.hours * 3600)}` : '';
     const reply = await request('GET', `${source}/logs?follow=1&stdout=1&stderr=1&timestamps=1&details=1&tail=${this.tail}${since}`, undefined, signal);
-    this.set({ lines: [], searched: 0, error: '' });
+    this.set({ lines: [], searched: 0, error: '', gaps: new Set() });
     for await (const line of entries(reply)) {
       if (signal.aborted) return;
       this.serial++;
       this.searched++;
       if (this.matches(line)) this.lines.push({ ...line, key: this.serial });
+      else if (tellsOfGap(line) && this.gaps.size < maxGaps) this.gaps.add(line.text);
       if (this.lines.length > 2 * maxKept) this.trim();
     }
     // The log of one task ends with the task.
@@ -104,7 +108,7 @@ customElements.define('skep-logs', class extends View {
         choice('stream', 'Both streams', ['stdout', 'stderr']),
         h('button', { onclick: () => this.set({ paused: this.paused ? null : [...this.lines] }) }, this.paused ? 'Follow' : 'Pause'),
         h('small', found.length > maxShown && `The last ${maxShown.toLocaleString('en')} of `, found.length >= maxKept && 'at least ', count(found.length, 'line'), scope)),
-      failure(this.error),
+      failure(this.error || [...this.gaps].join('; ')),
       h('.card.log', { tabindex: 0, role: 'region', 'aria-label': 'Log', onscroll: (e) => this.scrolled(e.target) }, found.slice(-maxShown).map((line) => this.row(line, q))),
       command(skep('service', 'logs', '--follow', '--timestamps', '--tail', String(this.tail), this.hours ? ['--since', `${this.hours}h`] : [], this.task || this.service.Name)),
     ];
@@ -114,6 +118,11 @@ customElements.define('skep-logs', class extends View {
 function filter() {
   const [q, stream] = ['q', 'stream'].map(param);
   return (line) => (!stream || line.stderr === (stream === 'stderr')) && (!q || contains(line.text, q));
+}
+
+/** @param {{stderr: boolean, text: string}} line */
+function tellsOfGap(line) {
+  return line.stderr && line.text.startsWith('warning: incomplete log stream: ');
 }
 
 function marked(text, q) {
