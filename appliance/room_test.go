@@ -121,3 +121,33 @@ func TestRoom_OldReleasesGiveWayAndBuildsLeaveTheReserve(t *testing.T) {
 	writeFiles(t, n.Path("data"), "ballast", noise(int(space.Free-space.Reserve()*3/4)))
 	eventually(t, "the node reports its low disk", isLow)
 }
+
+// The build fits beside the reserve, but not beside its own cache too.
+func TestRoom_ACacheMountGivesWayToItsOwnBuild(t *testing.T) {
+	t.Parallel()
+	s := nodetest.NewSwarm(t, nodeBinary(t), dockerCLI(t))
+	s.SmallDisks = true
+	s.Form(t, "m1")
+	n, project := s.Node(t, "m1"), t.TempDir()
+	skep := n.CLI(t, nodeBinary(t))
+	skep.LoadBusybox()
+	skep.Run("tag", "busybox", "127.0.0.1:1/base")
+	skep.Run("run", "--name", "chatty", "--log-opt", "max-size=1m", "--log-opt", "max-file=100", "busybox",
+		"sh", "-c", "echo first; yes $(seq -s, 900) | head -n 3000")
+	space, err := room.Measure(n.Path("data"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	fill := func(file string) string {
+		writeFiles(t, project, "Dockerfile", fmt.Sprintf("FROM 127.0.0.1:1/base\nRUN --mount=type=cache,target=/cache "+
+			"for i in $(seq %d); do head -c 1048576 /dev/zero; usleep 20000; done >%s; rm -f /scratch", (space.Free-space.Margin())>>20-8, file))
+		return skep.Run("build", project)
+	}
+	fill("/cache/objects")
+	if out := fill("/scratch"); !strings.Contains(out, "empty cache mounts") {
+		t.Errorf("the build has printed:\n%s", out)
+	}
+	if log := skep.Run("logs", "chatty"); !strings.HasPrefix(log, "first") {
+		t.Error("a log has gone before the build cache")
+	}
+}

@@ -38,6 +38,9 @@ type job struct {
 	// step counts the instructions; instruction is the current one, without values of variables.
 	step        int
 	instruction string
+	// largeMounts are the keys of the cache mounts that the build empties, once, if it lacks room.
+	largeMounts      []string
+	hasEmptiedMounts bool
 }
 
 // Build builds an image and returns its ID. It reads the whole request before it reports any

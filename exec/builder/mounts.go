@@ -115,6 +115,7 @@ func (s *stage) makeMounts(ctx context.Context, mounts []*instructions.Mount, sc
 		made = append(made, next)
 	}
 	dirs, release, err := s.cache.lockMounts(ctx, caches)
+	s.noteLargeMounts(dirs)
 	for i, dir := range dirs {
 		made[places[i]].Source = dir
 	}

@@ -19,6 +19,9 @@ const (
 	maxCacheRecords = 5000
 )
 
+// mountType is Docker's name for the record of a cache mount.
+const mountType = "exec.cachemount"
+
 // CacheUsage returns the records of the cache, the least recently used first.
 func (b *Builder) CacheUsage(context.Context) []build.CacheRecord {
 	b.cache.mu.Lock()
@@ -72,7 +75,7 @@ func (c *cache) list() []build.CacheRecord {
 	list, inImages := []build.CacheRecord{}, c.images.Referenced()
 	for key, r := range c.records {
 		shown := build.CacheRecord{
-			ID: key, Type: "exec.cachemount", Description: r.Description, InUse: r.busy != nil,
+			ID: key, Type: mountType, Description: r.Description, InUse: r.busy != nil,
 			Size: r.Size, CreatedAt: r.Result.Created, LastUsedAt: new(r.Used), UsageCount: r.Uses,
 		}
 		if r.context {

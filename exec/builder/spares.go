@@ -2,12 +2,16 @@ package builder
 
 import (
 	"context"
+	"errors"
+	"io"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/moby/moby/api/types/build"
 	"github.com/opencontainers/go-digest"
 
+	"skep/exec/images"
 	"skep/exec/room"
 	"skep/exec/rootfs"
 )
@@ -15,24 +19,31 @@ import (
 // Spares returns the records of the cache whose removal frees something, the least recently used first.
 func (b *Builder) Spares(ctx context.Context) (spares []room.Spare, _ error) {
 	for _, r := range b.CacheUsage(ctx) {
-		if r.InUse || r.Shared || b.isBuildingSince(*r.LastUsedAt) {
+		isBusy := r.InUse || b.isBuildingSince(*r.LastUsedAt)
+		mayJoinAnImage := isBusy && r.Type != mountType
+		if r.Shared || mayJoinAnImage {
 			continue
 		}
-		drop := func(context.Context) error {
-			report, err := b.cache.remove(func(list []build.CacheRecord, _ int64) []string {
-				if slices.ContainsFunc(list, func(now build.CacheRecord) bool { return now.ID == r.ID && !now.InUse }) {
-					return []string{r.ID}
-				}
-				return nil
-			})
-			if len(report.CachesDeleted) == 0 && err == nil {
-				return room.ErrKept
-			}
-			return err
-		}
-		spares = append(spares, room.Spare{Kind: room.BuildCache, Name: r.ID[:12], Used: *r.LastUsedAt, Size: r.Size, Drop: drop})
+		drop := func(context.Context) error { return b.cache.removeUnused(r.ID) }
+		spares = append(spares, room.Spare{Kind: room.BuildCache, Name: r.ID[:12], Used: *r.LastUsedAt, Busy: isBusy, Size: r.Size, Drop: drop})
 	}
 	return spares, nil
+}
+
+// removeUnused removes those of some records that no step uses. It returns [room.ErrKept] if there are none.
+func (c *cache) removeUnused(keys ...string) error {
+	report, err := c.remove(func(list []build.CacheRecord, _ int64) (unused []string) {
+		for _, r := range list {
+			if !r.InUse && slices.Contains(keys, r.ID) {
+				unused = append(unused, r.ID)
+			}
+		}
+		return unused
+	})
+	if len(report.CachesDeleted) == 0 && err == nil {
+		return room.ErrKept
+	}
+	return err
 }
 
 // isBuildingSince reports whether a running build began before a time. It may hold the layers that were used then.
@@ -76,6 +87,36 @@ func (j *job) writing(o rootfs.WriteOptions) rootfs.WriteOptions {
 	return o
 }
 
+// worthARerun is the size from which a cache mount is emptied for its own build.
+const worthARerun = 16 << 20
+
+// addLayerWithinRoom makes the layer of a step. The disk's owner cannot take the cache mounts of a running build,
+// although they are the cheapest loss. So a step that lacks room empties them, and runs again.
+func (j *job) addLayerWithinRoom(ctx context.Context, write func(io.Writer) error) (images.Layer, error) {
+	l, err := j.work.AddLayer(ctx, write)
+	if !errors.Is(err, syscall.ENOSPC) || !j.mayEmptyMounts() {
+		return l, err
+	}
+	j.hasEmptiedMounts = true
+	if j.cache.removeUnused(j.largeMounts...) == nil {
+		j.warn("the disk is short of room, so this step runs again with empty cache mounts")
+	}
+	return j.work.AddLayer(ctx, write) // if other builds have the mounts, it may now take dearer spares
+}
+
+func (j *job) mayEmptyMounts() bool { return len(j.largeMounts) > 0 && !j.hasEmptiedMounts }
+
+// noteLargeMounts remembers those of a step's cache mounts that are large before it runs.
+func (j *job) noteLargeMounts(dirs []string) {
+	j.cache.mu.Lock()
+	defer j.cache.mu.Unlock()
+	for key, r := range j.cache.records {
+		if r.Size >= worthARerun && slices.Contains(dirs, j.cache.mountDir(key)) {
+			j.largeMounts = append(j.largeMounts, key)
+		}
+	}
+}
+
 // followWithinRoom is follow for a container that must leave the disk's reserve.
 func (j *job) followWithinRoom(ctx context.Context, id string) (code int, err error) {
 	pause := func(on bool) { // both fail if the container does not run, and then it writes nothing
@@ -85,7 +126,11 @@ func (j *job) followWithinRoom(ctx context.Context, id string) (code int, err er
 			_ = j.cfg.Containers.Unpause(ctx, id)
 		}
 	}
-	err = j.cfg.Room.Guard(ctx, j.cfg.Dir, pause, func(ctx context.Context) (err error) {
+	upTo := room.EarlierState
+	if j.mayEmptyMounts() {
+		upTo = room.PulledImage // the dearer kinds cannot be had again
+	}
+	err = j.cfg.Room.Guard(ctx, j.cfg.Dir, upTo, pause, func(ctx context.Context) (err error) {
 		code, err = j.follow(ctx, id)
 		return err
 	})

@@ -55,7 +55,7 @@ func (s *stage) addStepWith(ctx context.Context, line string, secrets digest.Dig
 	} else {
 		r = result{}
 		if write != nil {
-			l, err := s.work.AddLayer(ctx, write)
+			l, err := s.addLayerWithinRoom(ctx, write)
 			if err != nil {
 				return err
 			}

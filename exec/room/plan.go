@@ -53,6 +53,8 @@ type Spare struct {
 	Used time.Time
 	// Delivered is set for an image that has had the use for which it was built.
 	Delivered bool
+	// Busy is set while a build uses it.
+	Busy bool
 	// Size is what it frees once the spares before it are gone. Where that takes a walk through many files, it is
 	// zero and Measure is set.
 	Size    int64
@@ -88,7 +90,7 @@ func (s Spare) mark(space Space, now time.Time) int64 {
 
 func (s Spare) inGrace(now time.Time) bool {
 	awaitsUse := s.Kind == PulledImage || s.Kind == OldBuild && !s.Delivered
-	return awaitsUse && now.Sub(s.Used).Abs() < grace
+	return s.Busy || awaitsUse && now.Sub(s.Used).Abs() < grace
 }
 
 // Next returns the index of the spare to delete next, or -1. spares are those of one disk, ordered by kind.
@@ -106,7 +108,9 @@ func Next(spares []Spare, space Space, d Demand, now time.Time) int {
 		case s.Kind > d.UpTo:
 			return -1
 		case s.inGrace(now):
-			if canWait {
+			// The build that has a busy one is stopped at the reserve, and then gives it up.
+			isGivenUp := s.Busy && d.Free == 0 && free >= space.Floor()
+			if canWait || isGivenUp {
 				free += s.Size // it can go in a moment, so nothing dearer goes in its place
 			}
 		case s.Surplus, !isTrifle && free < max(d.Free, s.mark(space, now)):

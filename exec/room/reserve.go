@@ -127,8 +127,9 @@ func (m Meter) Write(p []byte) (int, error) {
 }
 
 // Guard calls run, whose writes are not announced. When they reach the reserve, it calls pause with true, deletes
-// spares, and calls pause with false. If that was not enough, it cancels run's context instead, and returns why.
-func (o *Owner) Guard(ctx context.Context, dir string, pause func(bool), run func(context.Context) error) error {
+// spares up to a kind, and calls pause with false. If that was not enough, it cancels run's context instead, and
+// returns why.
+func (o *Owner) Guard(ctx context.Context, dir string, upTo Kind, pause func(bool), run func(context.Context) error) error {
 	before, err := Measure(dir)
 	if o == nil || err != nil {
 		return run(ctx)
@@ -142,6 +143,7 @@ func (o *Owner) Guard(ctx context.Context, dir string, pause func(bool), run fun
 			now, _ := Measure(dir)
 			if d, lacks := o.lack(dir, before.Free-now.Free, 0); lacks {
 				pause(true)
+				d.UpTo = upTo
 				if err := o.insist(ctx, dir, d); err != nil {
 					cancel(err)
 					return
