@@ -63,7 +63,7 @@ func (n *node) newAPI() (*engine.API, error) {
 		Connect:          n.membership.Connect,
 		Trust:            n.checkTrust,
 		ResolveImage:     n.transfers.Resolve,
-		CheckDeparture:   departureCheck(n),
+		CheckDeparture:   func(ctx context.Context, id string) error { return imageClient(n).CheckDeparture(ctx, id) },
 		TaggedAt:         n.transfers.TaggedAt,
 		DeclaredVolumes:  n.transfers.DeclaredVolumes,
 		LocalExecOnly:    n.cfg.Admin.LocalExecOnly,

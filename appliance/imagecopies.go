@@ -48,20 +48,6 @@ func imageClient(n *node) *imagehost.Client {
 	return imagehost.NewClient(imagehost.ClientConfig{Dialer: n.membership.Dialer(), Leader: n.membership.Leader})
 }
 
-// departureCheck returns the function that refuses the loss of a node with the last copy of an image; "" is this node.
-func departureCheck(n *node) func(context.Context, string) error {
-	return func(ctx context.Context, id string) error {
-		if id != "" {
-			return imageClient(n).CheckRemoval(ctx, id)
-		}
-		if s := n.membership.Stats(); s != nil && s.Raft != nil {
-			return nil // a manager is refused for its role, and must see that warning before it adds --force
-		}
-		held, _ := n.images.Inventory()
-		return imageClient(n).CheckLeave(ctx, n.membership.Info(ctx).LocalNodeState, held)
-	}
-}
-
 // lastCopiesRoute tells a manager which images would be lost with any node, and a worker which with itself.
 func lastCopiesRoute(n *node) control.Route {
 	answer := func(ctx context.Context, from pki.Node, d *imagehost.Departure) (*imagehost.LastCopies, error) {

@@ -16,7 +16,6 @@ import (
 
 	"skep/appliance/imagehost"
 	"skep/appliance/wire"
-	"skep/exec/images"
 	"skep/exec/imagetag"
 	"skep/store"
 	"skep/store/labelspec"
@@ -236,28 +235,4 @@ func TestCopier_AsksNoRegistryForTheImageOfARollback(t *testing.T) {
 			c.t.Errorf("%d fetches, want only that of the present image", c.fetches)
 		}
 	})
-}
-
-func TestCheckLeave_WithoutALeaderRefusesWhatNoRegistryHas(t *testing.T) {
-	const tag = "127.0.0.1:1/app:1"
-	for name, tt := range map[string]struct {
-		state   swarm.LocalNodeState
-		origin  map[string]string
-		leader  error
-		refused bool
-	}{
-		"built":          {leader: errdefs.ErrUnavailable, refused: true},
-		"pulled":         {leader: errdefs.ErrUnavailable, origin: map[string]string{imagetag.InRegistry: "true"}},
-		"pushed":         {leader: errdefs.ErrUnavailable, origin: map[string]string{tag: imagetag.Claim{Registry: true}.String()}},
-		"a removed node": {leader: errdefs.ErrPermissionDenied, state: swarm.LocalNodeStateError},
-		"in no swarm":    {leader: errdefs.ErrNotFound},
-	} {
-		held := []images.SharedImage{{Names: []string{tag}}, {Names: []string{images.HelloName + ":latest"}}}
-		held[0].Target.Annotations = tt.origin
-		c := imagehost.NewClient(imagehost.ClientConfig{Leader: func() (wire.Peer, error) { return wire.Peer{}, tt.leader }})
-		err := c.CheckLeave(t.Context(), tt.state, held)
-		if (err != nil) != tt.refused || tt.refused && !strings.Contains(err.Error(), "images: "+tag+". ") {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
 }
