@@ -406,6 +406,9 @@ static void end(const char *text, size_t n)
 	s.ended = 1;
 	s.deadline = now_ms() + DRAIN_MS;
 	s.budget = 0;
+	// On a busy machine a short command ends before the shim has received its terminal.
+	if (s.console >= 0)
+		console_take();
 	shut(&s.console);
 }
 
@@ -507,7 +510,7 @@ static void serve(struct pollfd *p)
 		if (fd >= 0)
 			client_add(fd);
 	}
-	if (p[P_CONSOLE].revents)
+	if (p[P_CONSOLE].revents && s.console >= 0)
 		console_take();
 	// Clients come before output: one that was there from the start gets all of it.
 	for (int i = 0; i < CLIENTS; i++) {

@@ -32,8 +32,13 @@ func TestMain(m *testing.M) {
 
 func creator() int {
 	job, err := shim.ReadJob()
-	c := shim.NewCreator(false)
 	run, script, _ := strings.Cut(string(job), "\n")
+	c := shim.NewCreator(script == "overtake")
+	if script == "overtake" {
+		if err = overtake(c, run); err == nil {
+			return 0
+		}
+	}
 	if script == "die" {
 		fmt.Fprintln(os.Stderr, "last words")
 		return 3
@@ -56,6 +61,23 @@ func creator() int {
 		return 1
 	}
 	return 0
+}
+
+// overtake stops the shim until a container with a terminal has printed a word and ended.
+func overtake(c *shim.Creator, run string) error {
+	terminal, screen, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	container := exec.Command("/bin/echo", "quick")
+	container.Stdout = screen
+	err = errors.Join(unix.Kill(os.Getppid(), unix.SIGSTOP),
+		unix.Sendmsg(int(c.Console.Fd()), []byte("pty"), unix.UnixRights(int(terminal.Fd())), nil, 0), container.Start())
+	if err != nil {
+		return err
+	}
+	resume := fmt.Sprintf("while grep -qv ') Z %d ' /proc/%d/stat; do :; done; kill -CONT %[1]d", os.Getppid(), container.Process.Pid)
+	return errors.Join(exec.Command("/bin/sh", "-c", resume).Start(), c.Created(run, container.Process.Pid))
 }
 
 func plan(tb testing.TB, script string) shim.Plan {
@@ -128,6 +150,17 @@ func TestShim_KeepsOutputAndExit(t *testing.T) {
 	if err != nil || strings.Count(string(b), "\n") != 3 || !strings.Contains(string(b), "Z stdout F out\n") || !strings.Contains(string(b), "Z stderr F err\n") || !strings.Contains(string(b), "Z stdout P tail\n") {
 		t.Errorf("log %q, %v", b, err)
 	}
+}
+
+func TestShim_KeepsTheTerminalOfAContainerThatHasEndedFirst(t *testing.T) {
+	p := plan(t, "overtake")
+	p.Terminal = true
+	p.Wants = []shim.Want{shim.WantStdout}
+	proc := begin(t, p)
+	if out, _, _ := finish(t, proc.Conns[0]); out != "quick\n" {
+		t.Errorf("the client got %q", out)
+	}
+	proc.Reap()
 }
 
 func TestShim_TellsWhyThereIsNoContainer(t *testing.T) {
