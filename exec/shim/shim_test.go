@@ -71,7 +71,8 @@ func overtake(c *shim.Creator, run string) error {
 	}
 	container := exec.Command("/bin/echo", "quick")
 	container.Stdout = screen
-	err = errors.Join(unix.Kill(os.Getppid(), unix.SIGSTOP),
+	stop := fmt.Sprintf("kill -STOP %d; while grep -qv ') T ' /proc/%[1]d/stat; do :; done", os.Getppid())
+	err = errors.Join(exec.Command("/bin/sh", "-c", stop).Run(),
 		unix.Sendmsg(int(c.Console.Fd()), []byte("pty"), unix.UnixRights(int(terminal.Fd())), nil, 0), container.Start())
 	if err != nil {
 		return err
