@@ -32,8 +32,8 @@ func AuditSize(dir string) (size uint64) {
 }
 
 // Trim deletes the oldest records, and returns their number. It keeps the last keep records, at least one, and all from
-// the first that is not older than before. It deletes nothing if the chain is broken among those records, or if
-// announce fails, which is to record the trim.
+// the first that is not older than before, unless that is zero. It deletes nothing if the chain is broken among those
+// records, or if announce fails, which is to record the trim.
 func (a *Audit) Trim(before time.Time, keep uint64, announce func(first, last uint64) error) (uint64, error) {
 	a.rewriting.Lock()
 	defer a.rewriting.Unlock()
@@ -43,7 +43,9 @@ func (a *Audit) Trim(before time.Time, keep uint64, announce func(first, last ui
 	var first, last uint64
 	errKept := errors.New("reached the records to keep")
 	err := ReadAudit(a.dir, a.seal, func(r Record) error {
-		if !r.Time.Before(before) || r.Sequence >= written || written-r.Sequence < keep {
+		isRecent := !before.IsZero() && !r.Time.Before(before)
+		isAmongLast := r.Sequence >= written || written-r.Sequence < keep
+		if isRecent || isAmongLast {
 			return errKept
 		}
 		if last = r.Sequence; first == 0 {

@@ -57,7 +57,7 @@ func TestTrim_LeavesAWholeChainWhereverItCuts(t *testing.T) {
 
 func TestTrim_DeletesNothingOffTheRecord(t *testing.T) {
 	a, dir := tenRecords(t, 1000)
-	_, err := a.Trim(time.Now(), 1, func(_, _ uint64) error { return os.ErrPermission })
+	_, err := a.Trim(time.Time{}, 1, func(_, _ uint64) error { return os.ErrPermission })
 	if got := afterRestart(t, a, dir); err == nil || len(got) != 11 {
 		t.Errorf("got %v, and %d records", err, len(got))
 	}

@@ -34,8 +34,12 @@ func auditTrimRoute(n *node) api.Route {
 			defer func() { n.logClose("audit", locked.Close()) }()
 		}
 		reply := api.AuditTrimmed{Node: n.host.Name()}
+		var before time.Time // without an age, a record from a clock that was ahead goes too
+		if req.OlderThan != 0 {
+			before = time.Now().Add(-req.OlderThan)
+		}
 		trim := func(name string, log *admin.Audit) error {
-			deleted, err := log.Trim(time.Now().Add(-req.OlderThan), req.Keep, func(first, last uint64) error {
+			deleted, err := log.Trim(before, req.Keep, func(first, last uint64) error {
 				return admin.RecordCall(r.Context(), "delete", fmt.Sprintf("records %d to %d of %s", first, last, name))
 			})
 			if err != nil {
