@@ -50,6 +50,7 @@ func (n *node) machine() problems.Machine {
 	m.Address = n.lackedAddress()
 	m.Routing = n.routingFacts()
 	m.LostManagers = n.membership.UnreachedManagers()
+	m.RelayedManagers = n.network.Plane.RelayedManagers()
 	m.SlowWrite = n.membership.SlowDisk()
 	m.Certificate = certificateOf(n.keys.State())
 	return m

@@ -81,6 +81,7 @@ const (
 	TrafficInClear  Kind = "traffic-in-clear"
 	NodeBehindNAT   Kind = "node-behind-nat"
 	TunnelSilent    Kind = "tunnel-silent"
+	TunnelRelayed   Kind = "tunnel-relayed"
 	NetworkFault    Kind = "network-fault"
 	NetworkMissing  Kind = "network-missing"
 	TasksUnreached  Kind = "tasks-unreached"

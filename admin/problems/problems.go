@@ -122,6 +122,8 @@ type Machine struct {
 	Alone time.Duration
 	// Unreached are the addresses of the nodes whose tasks do not answer this one, by network.
 	Unreached map[string][]netip.Addr
+	// RelayedManagers are those that WireGuard reaches only through another manager.
+	RelayedManagers []object.TunnelPath
 	// Disks are the file systems with the node's data.
 	Disks []Disk
 	// SlowWrite is how long a write to the Raft log takes, if the disk is slow.
@@ -254,6 +256,7 @@ func checks() []check {
 		{find: onlyIPv6, own: true},
 		{find: clearText},
 		{find: silentPeers, own: true},
+		{find: relayedManagers, own: true},
 		{find: unreached, own: true},
 		{find: reported, reported: true},
 		{find: failedReleases},

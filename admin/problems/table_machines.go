@@ -377,6 +377,11 @@ var machineGroups = []group{
 			Meaning:  "Nodes that are up do not answer this one through WireGuard.",
 		},
 		{
+			Kind: TunnelRelayed, Severity: Warning, Subject: OfNode,
+			Sentence: "this node reaches the manager %s only through another one, because UDP port %d does not get through",
+			Meaning:  "The node's tasks depend on fewer managers than the swarm has, because [a port of WireGuard](wireguard.md#ports) is closed.",
+		},
+		{
 			Kind: TasksUnreached, Severity: Critical, Subject: OfNode,
 			Sentence: "the tasks on %s do not answer this node on network %s, although the managers have them as running",
 			Meaning:  "Tasks on other nodes do not answer this node.",

@@ -70,6 +70,17 @@ func silentPeers(f Facts) []Problem {
 	return []Problem{p}
 }
 
+// relayedManagers finds the managers that could not carry this node's traffic if its relay were lost.
+func relayedManagers(f Facts) (all []Problem) {
+	for _, p := range f.Machine.RelayedManagers {
+		if _, isReported := f.Machine.LostManagers[p.To]; !isReported {
+			all = append(all, New(TunnelRelayed, "", p.To, p.Port).WithPart(p.To).
+				WithDetails("allow that port in the firewall of "+p.To).WithHint("skep network check  # shows the path between each pair of nodes"))
+		}
+	}
+	return all
+}
+
 // knownDown reports whether there are nodes of that name, and all are down. A node's view and its report lag behind that.
 func knownDown(f Facts, host string) (down bool) {
 	for _, n := range f.Nodes {

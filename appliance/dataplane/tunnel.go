@@ -94,6 +94,24 @@ func (p *Plane) addTunnel(h *object.NetworkHealth, v *wire.NetworkView) {
 	}
 }
 
+// RelayedManagers returns the paths to the managers that this node reaches only through another one.
+func (p *Plane) RelayedManagers() (all []object.TunnelPath) {
+	p.mu.Lock()
+	v := p.view
+	p.mu.Unlock()
+	if !tunneled(v, p.cfg.NodeID()) {
+		return nil
+	}
+	for _, path := range p.cfg.Tunnel.Paths() {
+		to := v.Hosts[path.Node]
+		isLiveManager := to.Tunnel.Relays && !to.Down
+		if isLiveManager && path.Relayed >= silentAfter {
+			all = append(all, describePath(v, path))
+		}
+	}
+	return all
+}
+
 // checkTunnel pings the other nodes through the tunnel, if there is one.
 func (p *Plane) checkTunnel(ctx context.Context, v *wire.NetworkView, c *object.NodeCheck) {
 	c.WireGuard = tunneled(v, c.Node)

@@ -107,10 +107,13 @@ func (a Forecasts) facts(ctx context.Context, s *store.Snapshot) (f forecast.Fac
 	ctx, cancel := context.WithTimeout(ctx, confirmTime)
 	defer cancel()
 	found, err := a.images(ctx, s)
+	if errdefs.IsNotFound(err) {
+		err = errors.New("it runs an earlier version")
+	}
 	if err != nil {
 		unchecked = append(unchecked, "images were not checked, because the leader has not said which nodes have them: "+err.Error())
 	}
-	f = forecast.Facts{State: s, Now: time.Now(), Images: found, Unreached: map[string][]string{}}
+	f = forecast.Facts{State: s, Now: time.Now(), Images: found, Unreached: map[string][]string{}, Relayed: map[string][]string{}}
 	reports := a.Reports(ctx)
 	if reports.Unknown != "" {
 		unchecked = append(unchecked, "workers behind NAT were not checked: "+reports.Unknown)
@@ -119,6 +122,9 @@ func (a Forecasts) facts(ctx context.Context, s *store.Snapshot) (f forecast.Fac
 		for _, p := range report.Problems {
 			if p.Kind == problems.ManagerUnreached {
 				f.Unreached[report.NodeID] = append(f.Unreached[report.NodeID], p.Subject.Part)
+			}
+			if p.Kind == problems.TunnelRelayed {
+				f.Relayed[report.NodeID] = append(f.Relayed[report.NodeID], p.Subject.Part)
 			}
 		}
 	}

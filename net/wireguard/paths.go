@@ -39,6 +39,8 @@ type path struct {
 	handshake time.Time
 	// silentSince is when the peer ceased to answer by any path. It is zero while it answers.
 	silentSince time.Time
+	// relayed counts the probes that only a relay has carried, since the last direct one.
+	relayed int
 }
 
 // answers are those of one peer to a round of probes.
@@ -58,6 +60,9 @@ func (p path) after(a answers, now time.Time) path {
 		p.silentSince = now
 	}
 	if !a.direct {
+		if a.reached {
+			p.relayed++
+		}
 		p.misses++
 		p.largeMisses = 0
 		p.direct = p.direct && p.misses < lostAfter
@@ -68,6 +73,7 @@ func (p path) after(a answers, now time.Time) path {
 	p.settled = true
 	p.retry = false
 	p.misses = 0
+	p.relayed = 0
 	p.attempts = 0
 	if a.large {
 		p.largeMisses = 0

@@ -100,6 +100,8 @@ type Path struct {
 	Narrow bool
 	// Silent is how long the peer has not answered.
 	Silent time.Duration
+	// Relayed is about how long it has answered only through a relay.
+	Relayed time.Duration
 	// Echo and LargeEcho are the round-trip times of a small packet and of one of full size, and 0 if there was
 	// no answer. Only [Tunnel.Check] sets them.
 	Echo, LargeEcho time.Duration
@@ -117,7 +119,7 @@ func (t *Tunnel) pathsTo(s State) (all []Path) {
 		shown := Path{Node: peer.Node, Endpoint: own.endpoint}
 		hop := own // the path to the first hop
 		if !own.direct && relay != nil {
-			shown = Path{Node: peer.Node, Relay: relay.Node}
+			shown = Path{Node: peer.Node, Relay: relay.Node, Relayed: time.Duration(own.relayed) * probeInterval}
 			hop = t.paths[relay.Node]
 		}
 		shown.Handshake = hop.handshake

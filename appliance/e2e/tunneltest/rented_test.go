@@ -27,6 +27,13 @@ func TestHomeWorker_ReachesManagersWithPrivateAddresses(t *testing.T) {
 	r.awaitCheck(`w1 +m1 +direct, ` + m1.Public().String() + `.*w1 +m2 +direct, ` + m2.Public().String() + `.*w1 +m3 +direct, ` + m3.Public().String())
 	m1.AwaitWell(t)
 
+	t.Log("only m1 accepts its UDP")
+	w1.Shell(t, "nft 'add table ip closed; add chain ip closed out { type filter hook output priority 0; }; "+
+		"add rule ip closed out ip daddr != "+m1.Public().String()+" udp dport 4789 drop'")
+	m1.AwaitNamed(t, "(?s)w1.*reaches the manager m2 only through another one")
+	r.await("WAITS FOR YOU +worker w1: its tasks go on", func() string { return r.skep("status --if-lost m1") })
+	w1.Shell(t, "nft delete table ip closed")
+
 	t.Log("it reboots, and finds a new leader")
 	w1.PowerOff(t)
 	m1.Stop(t)

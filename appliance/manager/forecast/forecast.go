@@ -32,6 +32,8 @@ type Facts struct {
 	Images map[string]Image
 	// Unreached has the names of the managers that a node cannot connect to, by its ID.
 	Unreached map[string][]string
+	// Relayed has those that it can connect to, but that its tunnel reaches only through another manager.
+	Relayed map[string][]string
 }
 
 // Image says where an image can be had.
@@ -78,7 +80,8 @@ func IfLost(ctx context.Context, f Facts, node *object.Node) (api.NodeLoss, erro
 	if err := l.simulate(ctx, down); err != nil {
 		return l.out, fmt.Errorf("simulate the loss of %s: %w", l.out.Node, err)
 	}
-	l.addresses()
+	l.relays(managers, down)
+	l.addresses(down)
 	l.services(down)
 	l.containers()
 	l.data()
@@ -159,9 +162,28 @@ func (l *loss) hiddenWorkers(managers []string) (cutOff []*object.Node) {
 	return cutOff
 }
 
-func (l *loss) addresses() {
+// relays describes the workers that keep their leader, but lose the only manager that carries their traffic.
+func (l *loss) relays(managers []string, down []*object.Node) {
+	if !inRaft(l.node) || len(managers) == 0 {
+		return
+	}
+	for n := range l.State.Nodes.All() {
+		indirect := slices.Concat(l.Relayed[n.ID], l.Unreached[n.ID])
+		keepsARelay := slices.ContainsFunc(managers, func(name string) bool { return !slices.Contains(indirect, name) })
+		staysUp := !isAmong(down, n.ID) && !isDown(l.State, n.ID)
+		if staysUp && !keepsARelay {
+			l.add("worker", holders.Name(n), api.Waits, "its tasks go on, but their traffic reaches no other manager")
+		}
+	}
+}
+
+func isAmong(nodes []*object.Node, id string) bool {
+	return slices.ContainsFunc(nodes, func(n *object.Node) bool { return n.ID == id })
+}
+
+func (l *loss) addresses(down []*object.Node) {
 	for a := range l.State.Addresses.All() {
-		if a.Holder != l.node.ID {
+		if !isAmong(down, a.Holder) {
 			continue
 		}
 		moved := addresses.Foresee(l.after, a, l.Now)

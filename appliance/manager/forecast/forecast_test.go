@@ -75,6 +75,17 @@ func hidden(unreached ...string) setup {
 	}
 }
 
+func relayed(managers ...string) setup {
+	return func(s *testSwarm) {
+		s.join("w1")
+		s.facts.Relayed = map[string][]string{"w1": managers}
+	}
+}
+
+func addressAtWorker(s *testSwarm) {
+	s.create(&object.Address{ID: "10.0.0.50", Holder: "w1", Candidates: []string{"w1"}})
+}
+
 func autolock(s *testSwarm) {
 	c := object.Copy(s.Snapshot().Cluster())
 	c.Spec.EncryptionConfig.AutoLockManagers = true
@@ -160,6 +171,9 @@ func TestIfLost_SaysWhatThePlansDo(t *testing.T) {
 		"lone address":   {[]setup{address("m1")}, `50 waits: no other node`},
 		"stuck address":  {[]setup{address("m1", "m3"), down("m2")}, `50 waits: it cannot move`},
 		"hidden worker":  {[]setup{hidden("m2", "m3"), app(1, constraint("node.role==worker"))}, `w1 waits: it reaches no other manager\napp waits`},
+		"hidden address": {[]setup{hidden("m2", "m3"), addressAtWorker}, `50 waits: no other node`},
+		"only relay":     {[]setup{relayed("m2", "m3")}, `w1 waits: its tasks go on, but`},
+		"second relay":   {[]setup{relayed("m2")}, `^continues`},
 		"half hidden":    {[]setup{hidden("m3")}, `w1 waits: it is cut off if m3 becomes`},
 	} {
 		t.Run(name, func(t *testing.T) {
