@@ -19,7 +19,11 @@ import (
 // data lists what only the lost node has.
 func (l *loss) data() {
 	for v := range l.State.Volumes.All() {
-		if v.Home != l.node.ID || v.Removing || v.Vacant != 0 {
+		// A worker that is only cut off keeps its data, unless the volume goes on without it.
+		after, _ := l.after.Volumes.Get(v.ID)
+		losesHome := v.Home == l.node.ID || after.Home != v.Home
+		hasData := !v.Removing && v.Vacant == 0
+		if !losesHome || !hasData {
 			continue
 		}
 		d := api.LostData{Type: "volume", Name: v.Name, Backup: lastGood(v.Backup)}

@@ -62,6 +62,8 @@ func hasLowDisk(s *store.Snapshot, node string) bool {
 type loss struct {
 	Facts
 	node *object.Node
+	// down are that node, and the workers that are cut off without it.
+	down []*object.Node
 	// after is the state once the swarm has done all that it does by itself.
 	after *store.Snapshot
 	// held says why volumes have not failed over, by their IDs.
@@ -76,13 +78,13 @@ func IfLost(ctx context.Context, f Facts, node *object.Node) (api.NodeLoss, erro
 		Effects: []api.LossEffect{}, Unaffected: []string{}, Data: []api.LostData{},
 	}}
 	managers := l.quorum()
-	down := append(l.hiddenWorkers(managers), node)
-	if err := l.simulate(ctx, down); err != nil {
+	l.down = append(l.hiddenWorkers(managers), node)
+	if err := l.simulate(ctx); err != nil {
 		return l.out, fmt.Errorf("simulate the loss of %s: %w", l.out.Node, err)
 	}
-	l.relays(managers, down)
-	l.addresses(down)
-	l.services(down)
+	l.relays(managers)
+	l.addresses()
+	l.services(l.down)
 	l.containers()
 	l.data()
 	worstFirst := []api.Outcome{api.Waits, api.Recovers, api.Continues}
@@ -163,27 +165,27 @@ func (l *loss) hiddenWorkers(managers []string) (cutOff []*object.Node) {
 }
 
 // relays describes the workers that keep their leader, but lose the only manager that carries their traffic.
-func (l *loss) relays(managers []string, down []*object.Node) {
+func (l *loss) relays(managers []string) {
 	if !inRaft(l.node) || len(managers) == 0 {
 		return
 	}
 	for n := range l.State.Nodes.All() {
 		indirect := slices.Concat(l.Relayed[n.ID], l.Unreached[n.ID])
 		keepsARelay := slices.ContainsFunc(managers, func(name string) bool { return !slices.Contains(indirect, name) })
-		staysUp := !isAmong(down, n.ID) && !isDown(l.State, n.ID)
+		staysUp := !l.goesDown(n.ID) && !isDown(l.State, n.ID)
 		if staysUp && !keepsARelay {
 			l.add("worker", holders.Name(n), api.Waits, "its tasks go on, but their traffic reaches no other manager")
 		}
 	}
 }
 
-func isAmong(nodes []*object.Node, id string) bool {
-	return slices.ContainsFunc(nodes, func(n *object.Node) bool { return n.ID == id })
+func (l *loss) goesDown(id string) bool {
+	return slices.ContainsFunc(l.down, func(n *object.Node) bool { return n.ID == id })
 }
 
-func (l *loss) addresses(down []*object.Node) {
+func (l *loss) addresses() {
 	for a := range l.State.Addresses.All() {
-		if !isAmong(down, a.Holder) {
+		if !l.goesDown(a.Holder) {
 			continue
 		}
 		moved := addresses.Foresee(l.after, a, l.Now)
@@ -204,7 +206,7 @@ func (l *loss) addresses(down []*object.Node) {
 func (l *loss) containers() {
 	for c := range l.State.PoolRecords() {
 		switch {
-		case c.Current.Node != l.node.ID:
+		case !l.goesDown(c.Current.Node):
 		case l.out.Quorum:
 			l.add("container", c.Name, api.Recovers, "it is created again without its files, if another node suits it")
 		default:

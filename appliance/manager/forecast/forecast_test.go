@@ -1,6 +1,7 @@
 package forecast
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
@@ -86,16 +87,21 @@ func addressAtWorker(s *testSwarm) {
 	s.create(&object.Address{ID: "10.0.0.50", Holder: "w1", Candidates: []string{"w1"}})
 }
 
+func atWorker(v object.Volume) object.Volume {
+	v.Home = "w1"
+	return v
+}
+
 func autolock(s *testSwarm) {
 	c := object.Copy(s.Snapshot().Cluster())
 	c.Spec.EncryptionConfig.AutoLockManagers = true
 	s.write(func(tx *store.Tx) { tx.Update(c) })
 }
 
-// database creates the service app with the volume v on m1.
+// database creates the service app with the volume v, on m1 unless it has a home.
 func database(v object.Volume, options ...option) setup {
 	return func(s *testSwarm) {
-		v.ID, v.Name, v.Home, v.Epoch = "v", "pg", "m1", 1
+		v.ID, v.Name, v.Home, v.Epoch = "v", "pg", cmp.Or(v.Home, "m1"), 1
 		s.create(&v)
 		s.service("app", 1, append(options, mounts(mount.TypeVolume, "pg"))...)
 	}
@@ -172,6 +178,7 @@ func TestIfLost_SaysWhatThePlansDo(t *testing.T) {
 		"stuck address":  {[]setup{address("m1", "m3"), down("m2")}, `50 waits: it cannot move`},
 		"hidden worker":  {[]setup{hidden("m2", "m3"), app(1, constraint("node.role==worker"))}, `w1 waits: it reaches no other manager\napp waits`},
 		"hidden address": {[]setup{hidden("m2", "m3"), addressAtWorker}, `50 waits: no other node`},
+		"hidden home":    {[]setup{hidden("m2", "m3"), database(atWorker(ready))}, `app recovers: .*pg fails over.*40 seconds ago`},
 		"only relay":     {[]setup{relayed("m2", "m3")}, `w1 waits: its tasks go on, but`},
 		"second relay":   {[]setup{relayed("m2")}, `^continues`},
 		"half hidden":    {[]setup{hidden("m3")}, `w1 waits: it is cut off if m3 becomes`},

@@ -58,13 +58,13 @@ func wanted(t *object.Task) bool { return !object.Ended(t.DesiredState) && !t.Is
 // needsNode reports whether the lost node has data of a task that is not assigned.
 func (l *loss) needsNode(t *object.Task) bool {
 	traces := homes.Of(l.State, t)
-	return len(l.volumesHere(t)) > 0 || len(traces) > 0 && traces[0].Task.NodeID == l.node.ID
+	return len(l.volumesHere(t)) > 0 || len(traces) > 0 && l.goesDown(traces[0].Task.NodeID)
 }
 
 // volumesHere returns the volumes of a task whose home the lost node is.
 func (l *loss) volumesHere(t *object.Task) (here []*object.Volume) {
 	for _, use := range volumes.UsesOf(l.State, t) {
-		if use.Volume != nil && use.Volume.Home == l.node.ID {
+		if use.Volume != nil && l.goesDown(use.Volume.Home) {
 			here = append(here, use.Volume)
 		}
 	}

@@ -2,6 +2,7 @@ package forecast
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -28,20 +29,23 @@ const (
 	batch = 128
 )
 
-// simulate sets l.after to the state that follows when some nodes go down.
-func (l *loss) simulate(ctx context.Context, down []*object.Node) error {
+// simulate sets l.after to the state that follows when the nodes go down.
+func (l *loss) simulate(ctx context.Context) error {
 	f := &fork{Store: store.Fork(l.State), now: l.Now}
 	defer func() { l.after = f.Snapshot() }()
-	if err := f.markDown(ctx, down, l.Now); err != nil || !l.out.Quorum { // only a leader runs plans
+	if err := f.markDown(ctx, l.down, l.Now); err != nil || !l.out.Quorum { // only a leader runs plans
 		return err
 	}
-	var tx *store.Tx
-	tx, l.held = volumes.Foresee(f.Snapshot(), l.node.ID, l.Now)
-	if _, err := f.Propose(ctx, tx); err != nil {
-		return err
+	l.held = map[string]string{}
+	for _, n := range l.down {
+		tx, held := volumes.Foresee(f.Snapshot(), n.ID, l.Now)
+		maps.Copy(l.held, held)
+		if _, err := f.Propose(ctx, tx); err != nil {
+			return err
+		}
 	}
 	// The nodes are aged rather than the clock advanced, which would also begin scheduled jobs and time updates out.
-	if err := f.markDown(ctx, down, l.Now.Add(-longAgo)); err != nil {
+	if err := f.markDown(ctx, l.down, l.Now.Add(-longAgo)); err != nil {
 		return err
 	}
 	loops := []*follower{{plan: orchestrator.New()}, {plan: allocator.New().Plan}, {plan: new(scheduler.Scheduler).Plan}, {plan: l.agents}}
