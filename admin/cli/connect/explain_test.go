@@ -44,7 +44,7 @@ func TestEndNotice_SaysHowToGetTheNextCertificate(t *testing.T) {
 	}{
 		{"admin", 365 * day, 31 * day, ""},
 		{"admin", 365 * day, 29 * day, "skep --context x credentials renew"},
-		{"admin", 365 * day, -day, "root on a manager, makes a new one: skep credentials add --role admin --expiry 365d ann\nThen run here: skep context import x FILE"},
+		{"admin", 365 * day, -day, "root on a manager, makes a new one: skep credentials add --role admin --expiry 365d ann  # with --host as before\nThen run here: skep context import x FILE"},
 		{"operator", 12 * time.Hour, 4 * time.Hour, ""},
 		{"operator", 12 * time.Hour, 2 * time.Hour, "--role operator --expiry 12h ann"},
 	} {
