@@ -81,8 +81,12 @@ func damaged(f Facts) (all []Problem) {
 
 func pulls(f Facts) (all []Problem) {
 	for _, p := range f.Machine.Pulls {
+		when := "once this node reaches the registry"
+		if p.NoRoom {
+			when = "once this node has room: skep system df shows what uses it"
+		}
 		all = append(all, New(PullFailed, p.Image, p.At.UTC().Format("15:04 UTC"), p.Reason).WithSince(p.At).
-			WithHint("skep pull "+quoted(p.Image)+"  # once this node reaches the registry"))
+			WithHint("skep pull "+quoted(p.Image)+"  # "+when))
 	}
 	return all
 }

@@ -186,6 +186,8 @@ type Machine struct {
 type Pull struct {
 	Image, Reason string
 	At            time.Time
+	// NoRoom is set if the image did not fit on the disk.
+	NoRoom bool
 }
 
 // check is an entry of the list.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -67,6 +68,7 @@ func (p *PullFailures) record(f failedPull, err error) {
 		p.failed = map[string]failedPull{}
 	}
 	f.Reason = err.Error()
+	f.NoRoom = errors.Is(err, syscall.ENOSPC)
 	p.failed[f.Image] = f
 	if len(p.failed) > maxPulls {
 		delete(p.failed, p.newest()[maxPulls].Image)

@@ -256,7 +256,7 @@ func (l look) outdated(space Space, now time.Time) bool {
 	switch free := space.usable(); {
 	case free < space.Margin():
 		return !l.short || l.free-free > space.trifle() || age >= 10*time.Second
-	case free < space.comfort():
+	case free < max(space.comfort(), space.Reserve()+2*space.forImages()): // [Owner.IsLow] needs a recent look
 		return l.short || age >= 30*time.Second
 	}
 	return l.short || age >= 10*time.Minute
