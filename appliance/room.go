@@ -26,6 +26,7 @@ func (n *node) openRoom(context.Context) error {
 		},
 	}
 	n.room.Add(room.Source{Dir: n.dir.Join("images"), Spares: unused.Spares})
+	n.room.Add(room.Source{Dir: n.dir.Join("containers"), Spares: n.builder.FailedSteps})
 	n.room.Add(room.Source{Dir: n.dir.Join("images"), Spares: n.builder.Spares}) // most of the cache is layers
 	n.room.Add(room.Source{Dir: n.dir.Path(), Spares: n.keptLogs.Spares})
 	n.room.Add(room.Source{Dir: n.dir.Join("containers"), Spares: func(context.Context) ([]room.Spare, error) {

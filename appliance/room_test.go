@@ -123,7 +123,7 @@ func TestRoom_OldReleasesGiveWayAndBuildsLeaveTheReserve(t *testing.T) {
 }
 
 // The build fits beside the reserve, but not beside its own cache too.
-func TestRoom_ACacheMountGivesWayToItsOwnBuild(t *testing.T) {
+func TestRoom_CacheMountsAndFailedStepsGiveWayToABuild(t *testing.T) {
 	t.Parallel()
 	s := nodetest.NewSwarm(t, nodeBinary(t), dockerCLI(t))
 	s.SmallDisks = true
@@ -146,6 +146,15 @@ func TestRoom_ACacheMountGivesWayToItsOwnBuild(t *testing.T) {
 	fill("/cache/objects")
 	if out := fill("/scratch"); !strings.Contains(out, "empty cache mounts") {
 		t.Errorf("the build has printed:\n%s", out)
+	}
+
+	writeFiles(t, project, "Dockerfile", "FROM 127.0.0.1:1/base\nRUN head -c 70000000 /dev/zero >/left; false")
+	_, _ = skep.Try("build", project)
+	image := strings.TrimSpace(skep.Run("ps", "-a", "--no-trunc", "--filter", "label=skep.build", "--format", "{{.Image}}"))
+	_, _ = skep.Try("run", "--name", "mine", image, "sh", "-c", "sleep 1; false")
+	fill("/scratch; true")
+	if left := skep.Run("ps", "-a", "--filter", "label=skep.build", "--format", "{{.Names}}"); left != "mine\n" {
+		t.Errorf("of a failed step and the user's container from its image, %q are left", left)
 	}
 	if log := skep.Run("logs", "chatty"); !strings.HasPrefix(log, "first") {
 		t.Error("a log has gone before the build cache")

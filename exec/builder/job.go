@@ -38,9 +38,8 @@ type job struct {
 	// step counts the instructions; instruction is the current one, without values of variables.
 	step        int
 	instruction string
-	// largeMounts are the keys of the cache mounts that the build empties, once, if it lacks room.
-	largeMounts      []string
-	hasEmptiedMounts bool
+	dockerfile  []byte
+	mounts      mountUses
 }
 
 // Build builds an image and returns its ID. It reads the whole request before it reports any
@@ -54,6 +53,7 @@ func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(
 		built: map[int]*stage{}, opened: map[string]*images.Draft{}, declared: map[string]bool{},
 		context: &files{}, contexts: namedContexts{}, secrets: map[string][]byte{}, used: newUses(),
 		period: &period{began: time.Now()},
+		mounts: mountUses{large: map[string]*record{}, steps: map[string][]time.Time{}},
 	}
 	j.work.Builds = true
 	j.work.Deploys = req.ByDeploy
@@ -69,11 +69,16 @@ func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(
 	if j.plan.wantsChecks {
 		j.warn("# check has no effect: the node's builder runs no checks. %s", buildspec.UseBuildKit)
 	}
-	var last *stage
-	for _, i := range j.plan.order {
-		if last, err = j.stage(ctx, i); err != nil {
-			return "", err
-		}
+	last, err := j.buildStages(ctx)
+	if j.mounts.needsRefill {
+		j.warn("a cache mount was emptied after earlier steps had filled it, so these run again")
+		j.plan, _ = newPlan(j.dockerfile, &j.req, j.contexts) // as before; executing an instruction changes it
+		j.step = 0
+		clear(j.built)
+		last, err = j.buildStages(ctx)
+	}
+	if err != nil {
+		return "", err
 	}
 	if len(last.image.History) == 0 {
 		return "", invalid("No image was generated. Is your Dockerfile empty?")
@@ -86,6 +91,15 @@ func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(
 		}
 	}
 	return last.image.ID().String(), j.work.Save(ctx, last.image, events.ActionCreate, req.Tags...)
+}
+
+func (j *job) buildStages(ctx context.Context) (last *stage, err error) {
+	for _, i := range j.plan.order {
+		if last, err = j.stage(ctx, i); err != nil {
+			return nil, err
+		}
+	}
+	return last, nil
 }
 
 // prepare reads the inputs and the Dockerfile, and opens the images of --cache-from.
@@ -105,15 +119,14 @@ func (j *job) prepare(ctx context.Context) (err error) {
 	if err = j.addSessionContexts(); err != nil {
 		return err
 	}
-	text, err := j.readDockerfile(ctx)
-	if err != nil {
+	if j.dockerfile, err = j.readDockerfile(ctx); err != nil {
 		return err
 	}
-	if j.plan, err = newPlan(text, &j.req, j.contexts); err != nil {
+	if j.plan, err = newPlan(j.dockerfile, &j.req, j.contexts); err != nil {
 		return err
 	}
 	if j.req.Session != nil {
-		spare, _ := newPlan(text, &j.req, j.contexts) // as above
+		spare, _ := newPlan(j.dockerfile, &j.req, j.contexts) // as above
 		j.expectSources(spare)
 	}
 	if err = j.applyIgnoreFile(ctx); err != nil {

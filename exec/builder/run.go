@@ -22,7 +22,8 @@ import (
 	"skep/store/labelspec"
 )
 
-// stepLabel marks the containers of RUN. Its value names the build.
+// stepLabel marks the containers of RUN. A container that a user makes from a step's image inherits it, so only
+// on the step's own container its value is the image's ID.
 const stepLabel = labelspec.BuildStep
 
 // scriptPath is where a container has the here-document that it executes.
@@ -46,7 +47,7 @@ func (s *stage) run(ctx context.Context, line string, c *instructions.RunCommand
 	if err != nil {
 		return err
 	}
-	return s.addStepWith(ctx, line+s.args.comment()+mounted+heredocs(c.Files), secretsSum, func(w io.Writer) error {
+	err = s.addStepWith(ctx, line+s.args.comment()+mounted+heredocs(c.Files), secretsSum, func(w io.Writer) error {
 		secrets, secretsErr := s.secretsOf(ctx, instructions.GetMounts(c))
 		if secretsErr != nil {
 			return secretsErr
@@ -58,6 +59,8 @@ func (s *stage) run(ctx context.Context, line string, c *instructions.RunCommand
 		defer release()
 		return s.runContainer(ctx, &container.Config{Cmd: s.commandLine(command), Env: s.runEnv()}, &host, secrets, w)
 	})
+	s.noteOutcome(ctx, instructions.GetMounts(c), err)
+	return err
 }
 
 // runHost returns the request's settings for containers with those of one RUN.
@@ -141,6 +144,7 @@ func (s *stage) runContainer(ctx context.Context, cfg *container.Config, host *c
 	}
 	defer withdraw()
 	cfg.Image = image.ID().String()
+	cfg.Labels = map[string]string{stepLabel: cfg.Image}
 	if secrets.given {
 		host.LogConfig = container.LogConfig{Type: "none"}
 	}

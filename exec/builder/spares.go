@@ -1,17 +1,15 @@
 package builder
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"io"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/moby/moby/api/types/build"
+	"github.com/moby/moby/api/types/container"
 	"github.com/opencontainers/go-digest"
 
-	"skep/exec/images"
 	"skep/exec/room"
 	"skep/exec/rootfs"
 )
@@ -30,11 +28,35 @@ func (b *Builder) Spares(ctx context.Context) (spares []room.Spare, _ error) {
 	return spares, nil
 }
 
-// removeUnused removes those of some records that no step uses. It returns [room.ErrKept] if there are none.
-func (c *cache) removeUnused(keys ...string) error {
+// FailedSteps returns the containers that failed builds have left for a look at their files, the oldest first.
+func (b *Builder) FailedSteps(ctx context.Context) (spares []room.Spare, _ error) {
+	list, err := b.cfg.Containers.List(ctx, true, false)
+	for _, c := range slices.Backward(list) {
+		created := time.Unix(c.Created+1, 0) // rounded up
+		isEndedStep := c.Labels[stepLabel] == c.ImageID && c.State == container.StateExited
+		if !isEndedStep || b.isBuildingSince(created) {
+			continue
+		}
+		if found, err := b.cfg.Containers.Inspect(ctx, c.ID, false); err != nil || found.State.ExitCode == 0 {
+			continue // the user has asked for it, with --rm=false
+		}
+		spares = append(spares, room.Spare{
+			Kind: room.BuildCache, Name: "failed step " + c.ID[:12], Used: created,
+			Measure: func(ctx context.Context) int64 {
+				found, _ := b.cfg.Containers.Inspect(ctx, c.ID, true) // one that is gone has no size
+				return *cmp.Or(found.SizeRw, new(int64))
+			},
+			Drop: func(ctx context.Context) error { return b.cfg.Containers.Remove(ctx, c.ID, false, false) },
+		})
+	}
+	return spares, err
+}
+
+// removeUnused removes a record, or returns [room.ErrKept] if a step uses it.
+func (c *cache) removeUnused(key string) error {
 	report, err := c.remove(func(list []build.CacheRecord, _ int64) (unused []string) {
 		for _, r := range list {
-			if !r.InUse && slices.Contains(keys, r.ID) {
+			if !r.InUse && r.ID == key {
 				unused = append(unused, r.ID)
 			}
 		}
@@ -87,36 +109,6 @@ func (j *job) writing(o rootfs.WriteOptions) rootfs.WriteOptions {
 	return o
 }
 
-// worthARerun is the size from which a cache mount is emptied for its own build.
-const worthARerun = 16 << 20
-
-// addLayerWithinRoom makes the layer of a step. The disk's owner cannot take the cache mounts of a running build,
-// although they are the cheapest loss. So a step that lacks room empties them, and runs again.
-func (j *job) addLayerWithinRoom(ctx context.Context, write func(io.Writer) error) (images.Layer, error) {
-	l, err := j.work.AddLayer(ctx, write)
-	if !errors.Is(err, syscall.ENOSPC) || !j.mayEmptyMounts() {
-		return l, err
-	}
-	j.hasEmptiedMounts = true
-	if j.cache.removeUnused(j.largeMounts...) == nil {
-		j.warn("the disk is short of room, so this step runs again with empty cache mounts")
-	}
-	return j.work.AddLayer(ctx, write) // if other builds have the mounts, it may now take dearer spares
-}
-
-func (j *job) mayEmptyMounts() bool { return len(j.largeMounts) > 0 && !j.hasEmptiedMounts }
-
-// noteLargeMounts remembers those of a step's cache mounts that are large before it runs.
-func (j *job) noteLargeMounts(dirs []string) {
-	j.cache.mu.Lock()
-	defer j.cache.mu.Unlock()
-	for key, r := range j.cache.records {
-		if r.Size >= worthARerun && slices.Contains(dirs, j.cache.mountDir(key)) {
-			j.largeMounts = append(j.largeMounts, key)
-		}
-	}
-}
-
 // followWithinRoom is follow for a container that must leave the disk's reserve.
 func (j *job) followWithinRoom(ctx context.Context, id string) (code int, err error) {
 	pause := func(on bool) { // both fail if the container does not run, and then it writes nothing
@@ -127,7 +119,7 @@ func (j *job) followWithinRoom(ctx context.Context, id string) (code int, err er
 		}
 	}
 	upTo := room.EarlierState
-	if j.mayEmptyMounts() {
+	if j.mounts.mayEmpty() {
 		upTo = room.PulledImage // the dearer kinds cannot be had again
 	}
 	err = j.cfg.Room.Guard(ctx, j.cfg.Dir, upTo, pause, func(ctx context.Context) (err error) {
