@@ -92,13 +92,13 @@ func (s *Status) Response() container.WaitResponse {
 	return r
 }
 
-// IsSpentTask reports whether the container is that of a task that has ended, and takes no volume with it.
+// IsSpentTask reports whether the container is that of a task that does not run, and takes no volume with it. A task can
+// end without having started. One that is yet to start has the image of its service, which is never removed.
 func (r *Container) IsSpentTask(s Status) bool {
-	hasEnded := !s.Running && !s.FinishedAt.IsZero()
 	hasData := slices.ContainsFunc(r.Mounts, func(m Mount) bool { return m.Anonymous })
 	// A container inherits labels from an image that was committed from a task, so the name must agree.
 	isTask := strings.TrimPrefix(r.Name, "/") == r.Config.Labels["com.docker.swarm.task.name"]
-	return isTask && hasEnded && !hasData
+	return isTask && !s.Running && !hasData
 }
 
 // IsBuildStep reports whether the container runs a step of a build.
