@@ -100,11 +100,13 @@ func (r Releases) askEarlierVersion(ctx context.Context, all []GCRequest) ([]Ver
 	return verdicts, nil
 }
 
-// Needed reports for each image whether a service runs it, or any rollback may return to it.
+// Needed reports for each image whether a service runs it, or a rollback may return to it. An old release can pull its
+// images again, but a service must not depend on a registry.
 func (r Releases) Needed(ctx context.Context, all []images.Unused) (needed []bool, _ error) {
 	verdicts, err := r.Ask(ctx, askAbout(false, all...))
-	for _, v := range verdicts {
-		needed = append(needed, v.Need != NotNeeded)
+	for i, v := range verdicts {
+		isReleasesOwn := v.Need == ByOldRelease && !all[i].Pulled
+		needed = append(needed, v.Need == Needed || isReleasesOwn)
 	}
 	return needed, err
 }

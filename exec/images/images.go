@@ -40,7 +40,7 @@ type Config struct {
 	// InUse returns the containers that use an image; nil means none. It is called with the
 	// store locked, so it must not use the store.
 	InUse func(imageID string) []User
-	// Needed reports for each image, of which none was pulled, whether a prune must leave it; nil means never.
+	// Needed reports for each image whether a prune must leave it; nil means never.
 	Needed func(context.Context, []Unused) ([]bool, error)
 	// Room, unless it is nil, keeps new images from taking the disk's reserve.
 	Room *room.Owner

@@ -175,6 +175,9 @@ func TestPrune_LeavesWhatIsOrMayBeNeeded(t *testing.T) {
 	if list, err := n.List(t.Context()); err != nil || len(list) != 1 || list[0].ID != needed {
 		t.Errorf("left: %+v, %v", list, err)
 	}
+	if usage, err := n.DiskUsage(t.Context()); err != nil || usage.Items[0].Containers == 0 {
+		t.Errorf("an older client would call it reclaimable: %+v, %v", usage, err)
+	}
 }
 
 func TestPrune_LeavesTheLayersOfAContainerThatIsBeingMade(t *testing.T) {

@@ -53,24 +53,25 @@ func (s *Store) tellPruned(before map[digest.Digest]bool) {
 	}
 }
 
-// needed returns the images that have to stay because no registry has them. If [Config.Needed] fails, all such images do.
+// needed returns the images that have to stay. If [Config.Needed] fails, these are all that were not pulled.
 func (s *Store) needed(ctx context.Context, list []image.Summary) map[digest.Digest]bool {
-	var own []Unused
+	var all []Unused
 	for _, summary := range list {
-		if u, _ := s.unused(s.state.Load(), digest.Digest(summary.ID)); !u.Pulled {
-			own = append(own, u)
-		}
+		u, _ := s.unused(s.state.Load(), digest.Digest(summary.ID))
+		all = append(all, u)
 	}
 	if s.config.Needed == nil {
 		return nil
 	}
-	answers, err := s.config.Needed(ctx, own)
+	answers, err := s.config.Needed(ctx, all)
 	if err != nil {
 		s.log.WarnContext(ctx, "kept the built and loaded images, because it is not known which are needed", "err", err)
 	}
 	isNeeded := map[digest.Digest]bool{}
-	for i, u := range own {
-		isNeeded[u.ID] = err != nil || answers[i]
+	for i, u := range all {
+		if isNeeded[u.ID] = !u.Pulled; err == nil {
+			isNeeded[u.ID] = answers[i]
+		}
 	}
 	return isNeeded
 }

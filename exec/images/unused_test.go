@@ -2,6 +2,7 @@ package images_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"net/http"
 	"os"
@@ -159,5 +160,18 @@ func TestPull_DownloadsAManifestOnce(t *testing.T) {
 	}
 	if gets.Load() != 1 {
 		t.Errorf("downloaded %d times", gets.Load())
+	}
+}
+
+func TestPrune_LeavesAPulledImageOnlyIfItIsKnownToBeNeeded(t *testing.T) {
+	for away, want := range map[error]int{nil: 1, os.ErrDeadlineExceeded: 0} {
+		host, n := serve(t), open(t, func(o *options) {
+			o.Needed = func(context.Context, []images.Unused) ([]bool, error) { return []bool{true}, away }
+		})
+		push(t, host+"/job", image(t, runtime.GOARCH, layer(t, file{name: "job"})))
+		succeeds(t, n.Pull(t.Context(), host+"/job", "", nil, nil))
+		if _, err := n.Prune(t.Context(), false, nil); err != nil || len(n.Unused()) != want {
+			t.Errorf("the leader's error is %v: %d images are left: %v", away, len(n.Unused()), err)
+		}
 	}
 }

@@ -52,6 +52,9 @@ func (s *Store) DiskUsage(ctx context.Context) (usage image.DiskUsage, err error
 			continue // it has just been removed
 		}
 		stays := item.Containers > 0 || isNeeded[rec.Config]
+		if stays { // a client that works out itself what is reclaimable goes by this
+			usage.Items[i].Containers = max(item.Containers, 1)
+		}
 		footprints[i] = s.footprint(img)
 		for diffID, size := range footprints[i] {
 			l := layers[diffID]

@@ -42,7 +42,12 @@ func (a *SystemAPI) diskUsage(w http.ResponseWriter, r *http.Request) error {
 		}
 		u.LayersSize = images.TotalSize
 		u.prunable = images.Reclaimable
-		u.Images = withContainers(images.Items, containers)
+		u.Images = withContainers(slices.Clone(images.Items), containers)
+		if httpapi.Minor(r) < 52 { // such a client would call an image reclaimable that only a service needs
+			for i, item := range images.Items {
+				u.Images[i].Containers = max(u.Images[i].Containers, item.Containers)
+			}
+		}
 	}
 	if wants(system.VolumeObject) {
 		if u.Volumes, err = a.Volumes.volumeUsage(ctx); err != nil {
