@@ -17,7 +17,7 @@ import (
 
 const withMount = "\nRUN --mount=type=cache,target=/c "
 
-func (s step) command() string { return s.Config.Cmd[len(s.Config.Cmd)-1] }
+func (s step) command() string { return s.Cmd[len(s.Cmd)-1] }
 
 func (s step) cachedFile() string { return s.HostConfig.Mounts[0].Source + "/file" }
 
