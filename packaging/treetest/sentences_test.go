@@ -1,4 +1,4 @@
-package main
+package treetest
 
 import (
 	"go/ast"
@@ -78,6 +78,7 @@ func readsSentences(file *ast.File) (places []ast.Node) {
 }
 
 func TestSentences_AreReadInOnePlace(t *testing.T) {
+	t.Chdir(root)
 	// The tests' rigs read what users read.
 	exempt := regexp.MustCompile(`^store/object/(sentences|nodemessage)\.go$|^(appliance/e2e|packaging)/`)
 	for path, text := range sources(t, ".go") {

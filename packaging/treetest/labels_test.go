@@ -1,4 +1,4 @@
-package main
+package treetest
 
 import (
 	"regexp"
@@ -11,6 +11,7 @@ const labelTable = "store/labelspec/names.go"
 var labelName = regexp.MustCompile(`"(skep\.[a-z][a-z0-9.-]*)"`)
 
 func TestLabels_AreNamedInOneTable(t *testing.T) {
+	t.Chdir(root)
 	// The kernel's command line has options of the same form, and the tests' rigs type what users type.
 	exempt := regexp.MustCompile(`^(appliance/(boot|e2e)|packaging)/|test/`)
 	for path, text := range sources(t, ".go") {

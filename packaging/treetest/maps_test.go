@@ -1,4 +1,4 @@
-package main
+package treetest
 
 import (
 	"os"
@@ -11,6 +11,7 @@ import (
 // The table of packages in each top folder's DESIGN.md has all of them, and no others. Packages
 // that only help tests need no row.
 func TestDocs_MapsHaveEveryPackage(t *testing.T) {
+	t.Chdir(root)
 	table := regexp.MustCompile(`(?m)^\| (?:Package|Folder|Directory) \|.*\n(?:\|.*\n)+`)
 	name := regexp.MustCompile("`([a-z0-9/]+)`")
 	mapped := map[string]bool{}

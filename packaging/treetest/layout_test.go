@@ -1,4 +1,4 @@
-package main
+package treetest
 
 import (
 	"encoding/json"
@@ -13,6 +13,10 @@ import (
 )
 
 const module = "skep"
+
+// root is the top of the tree. Each test changes to it by itself: the cache of go test does not see
+// a change of directory in TestMain, and would watch the wrong files.
+const root = "../.."
 
 // leaves returns the small packages that every folder above store may import, whichever folder they
 // lie in. They hold values and helpers, and import nothing of ours but other leaves.
@@ -72,11 +76,11 @@ func may() map[string][]string {
 	}
 }
 
-// top is everything that may lie at the top of the tree, beside tests and dot files.
+// top is everything that may lie at the top of the tree, beside dot files.
 func top() []string {
 	return []string{
 		"main.go", "appliance", "store", "exec", "net", "pki", "admin", "packaging", "docs",
-		"go.mod", "go.sum", "README.md", "DESIGN.md", "CONTRIBUTING.md", "SECURITY.md", "LICENSE", "Makefile", "testdata", "bin",
+		"go.mod", "go.sum", "README.md", "DESIGN.md", "CONTRIBUTING.md", "SECURITY.md", "LICENSE", "Makefile", "bin",
 	}
 }
 
@@ -107,6 +111,7 @@ func goList(t *testing.T, args ...string) (ps []listed) {
 
 // While a released version is unpacked in bin, its files are incomplete and it has no go.mod yet.
 func TestLayout_NothingInBinIsAPackage(t *testing.T) {
+	t.Chdir(root)
 	if err := os.MkdirAll("bin", 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -142,6 +147,7 @@ func partOf(table map[string][]string, p string) string {
 }
 
 func TestLayout_ImportsFollowTheTable(t *testing.T) {
+	t.Chdir(root)
 	table := may()
 	for _, p := range goList(t, "./...") {
 		rel := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
@@ -175,6 +181,7 @@ func folderLevel(pkg string) int {
 }
 
 func TestLayout_ImportsPointDown(t *testing.T) {
+	t.Chdir(root)
 	for _, p := range goList(t, "./...") {
 		from := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
 		for _, imp := range p.Imports {
@@ -191,6 +198,7 @@ func TestLayout_ImportsPointDown(t *testing.T) {
 }
 
 func TestLayout_PackagesSayWhatTheyAreAndHideNoStandardName(t *testing.T) {
+	t.Chdir(root)
 	std := map[string]bool{}
 	for _, p := range goList(t, "std") {
 		if !slices.Contains(strings.Split(p.ImportPath, "/"), "internal") && !within(p.ImportPath, "vendor") {
@@ -213,13 +221,14 @@ func TestLayout_PackagesSayWhatTheyAreAndHideNoStandardName(t *testing.T) {
 }
 
 func TestLayout_TopLevelIsFixed(t *testing.T) {
+	t.Chdir(root)
 	entries, err := os.ReadDir(".")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
 		name := e.Name()
-		if strings.HasPrefix(name, ".") || strings.HasSuffix(name, "_test.go") || slices.Contains(top(), name) {
+		if strings.HasPrefix(name, ".") || slices.Contains(top(), name) {
 			continue
 		}
 		t.Errorf("%s does not belong at the top of the tree", name)
@@ -228,6 +237,7 @@ func TestLayout_TopLevelIsFixed(t *testing.T) {
 
 // There may be a million tasks, so no change may cost a look at all of them.
 func TestLayout_FewPlacesReadAllTasks(t *testing.T) {
+	t.Chdir(root)
 	reasons := map[string]string{
 		"admin/engine/swarmapi/tasks.go":          "a list of all",
 		"admin/exporter/recorder.go":              "when the change log does not reach back",

@@ -1,4 +1,4 @@
-package main
+package treetest
 
 import (
 	"os"
@@ -11,6 +11,7 @@ import (
 
 // The scripts fail for this when they run, too. Here it needs no nodes.
 func TestScripts_ShowThatStatusIsTrueAtEachFault(t *testing.T) {
+	t.Chdir(root)
 	for script, text := range nodeScripts(t) {
 		if err := scripttest.CheckFaults(text); err != nil {
 			t.Errorf("%s: %v", script, err)
@@ -20,6 +21,7 @@ func TestScripts_ShowThatStatusIsTrueAtEachFault(t *testing.T) {
 
 // A task's container has the task's random ID in its name, so name=db picks another now and then.
 func TestScripts_PickContainersByTheStartOfTheirNames(t *testing.T) {
+	t.Chdir(root)
 	anywhere := regexp.MustCompile(`docker ps .*(-[aq]*f|--filter)[ =]name=\w+`)
 	for script, text := range nodeScripts(t) {
 		for _, command := range anywhere.FindAllString(text, -1) {

@@ -1,4 +1,4 @@
-package main
+package treetest
 
 import (
 	"go/ast"
@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-const destroyTable = "testdata/destroys.txt"
+const destroyTable = "packaging/treetest/testdata/destroys.txt"
 
 // destructive matches the calls that remove or overwrite files, parts of disks, keys and
 // stored objects, and the flag that empties a file.
@@ -25,6 +25,7 @@ var destructive = regexp.MustCompile(`^((os|unix|syscall|.*[rR]oot)\.(Remove|Rem
 // TestDestroy_EveryPlaceIsAccountedFor fails for a function that destroys something and is
 // not in the table, until somebody has thought about it.
 func TestDestroy_EveryPlaceIsAccountedFor(t *testing.T) {
+	t.Chdir(root)
 	text, err := os.ReadFile(destroyTable)
 	if err != nil {
 		t.Fatal(err)

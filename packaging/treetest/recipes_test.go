@@ -1,4 +1,4 @@
-package main
+package treetest
 
 import (
 	"os"
@@ -11,6 +11,7 @@ import (
 // Each command of a recipe in recover.md is typed by a script of real nodes, below the comment
 // that names the recipe. The script has its own names and addresses, and may add flags.
 func TestDocs_RecipesAreScripts(t *testing.T) {
+	t.Chdir(root)
 	typed := map[string][]string{}
 	for _, script := range []string{
 		"appliance/testdata/swarm/recipes.txtar", "appliance/testdata/swarm/aside.txtar", "appliance/testdata/reset.txtar",

@@ -1,4 +1,4 @@
-package main
+package treetest
 
 import (
 	"fmt"
@@ -39,6 +39,7 @@ func sources(t *testing.T, suffix string) map[string]string {
 
 // Links between the documents lead to a file, and to a heading that it has.
 func TestDocs_LinksLeadSomewhere(t *testing.T) {
+	t.Chdir(root)
 	link := regexp.MustCompile(`\]\(([^)#\s]*)(?:#([^)\s]*))?\)`)
 	pages, found := sources(t, ".md"), 0
 	for path, text := range pages {
@@ -65,6 +66,7 @@ func TestDocs_LinksLeadSomewhere(t *testing.T) {
 
 // Each page of the manual can be found from its index.
 func TestDocs_IndexHasEveryPage(t *testing.T) {
+	t.Chdir(root)
 	pages := sources(t, ".md")
 	for path := range pages {
 		name, inManual := strings.CutPrefix(path, "docs/")
@@ -86,6 +88,7 @@ func anchors(text string) map[string]bool {
 
 // What the code refuses as not built is in the page of limits, in the same words.
 func TestDocs_LimitsNameWhatIsRefused(t *testing.T) {
+	t.Chdir(root)
 	page := strings.ToLower(sources(t, ".md")["docs/limits.md"])
 	refusal := regexp.MustCompile(`(?:Unbuilt|Refuse|unbuilt|refuse)\("(.+?)(?: is| are)?,?"\)|, "(--[a-z-]+)(?:="|=container|", ")`)
 	found := 0
@@ -107,6 +110,7 @@ func TestDocs_LimitsNameWhatIsRefused(t *testing.T) {
 
 // The figures in the page of limits are those of the code.
 func TestDocs_LimitsAreTheCodes(t *testing.T) {
+	t.Chdir(root)
 	page, code := sources(t, ".md")["docs/limits.md"], ""
 	for _, text := range sources(t, ".go") {
 		code += text

@@ -1,4 +1,4 @@
-package main
+package treetest
 
 import (
 	"go/ast"
@@ -35,6 +35,7 @@ var (
 // TestSkips_GoThroughNeeds fails for a test or script that can be left out without
 // SKEP_TEST_ALL noticing.
 func TestSkips_GoThroughNeeds(t *testing.T) {
+	t.Chdir(root)
 	allowed, found := maySkip(), map[string]bool{}
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
