@@ -13,7 +13,7 @@ import (
 // changes only the server's order of frames, and helps callers of every version.
 //
 // Only x/net lets a program choose that order, and has deprecated it: from Go 1.27 on it takes the build tag
-// http2legacy. TestStream_DirectionsAreIndependent fails if the order has no effect.
+// http2legacy, which packaging/scripts/tags has. TestStream_DirectionsAreIndependent fails if the order has no effect.
 
 // sendCreditFirst makes s serve HTTP/2 with [creditFirst]. The timeouts of s must be set already.
 //
