@@ -99,14 +99,28 @@ func gzipped(write func(b []byte, last bool) error) func([]byte, bool) error {
 // gzipHeader announces deflate, without a name or a time (RFC 1952).
 const gzipHeader = "\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\xff"
 
-var deflaters = sync.Pool{New: func() any {
-	z, _ := flate.NewWriter(nil, flate.BestSpeed) // the level is valid
-	return z
-}}
+var fastDeflaters, huffmanDeflaters = newDeflaters(flate.BestSpeed), newDeflaters(flate.HuffmanOnly)
+
+func newDeflaters(level int) *sync.Pool {
+	return &sync.Pool{New: func() any {
+		z, _ := flate.NewWriter(nil, level) // the level is valid
+		return z
+	}}
+}
 
 // deflate appends b to out as deflate blocks that refer to no earlier data and end at a byte boundary, so that the
 // results of several calls form one stream.
 func deflate(out *bytes.Buffer, b []byte, last bool) {
+	start := out.Len()
+	deflateWith(fastDeflaters, out, b, last)
+	// From Go 1.27 on, a block without repetitions is stored as it is, although base64 would shrink by a quarter.
+	if isStored := out.Len()-start >= len(b); isStored && len(b) >= minCompressed {
+		out.Truncate(start)
+		deflateWith(huffmanDeflaters, out, b, last)
+	}
+}
+
+func deflateWith(deflaters *sync.Pool, out *bytes.Buffer, b []byte, last bool) {
 	z := deflaters.Get().(*flate.Writer)
 	defer deflaters.Put(z)
 	z.Reset(out)
