@@ -2,12 +2,9 @@ package problems
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/containerd/errdefs"
 
@@ -18,7 +15,7 @@ import (
 // A warning that a user knows of and cannot fix now would hide new ones. The user can therefore accept it, with
 // "skep status ack". It is then listed separately, and nothing alerts on it. Critical problems cannot be accepted.
 //
-// An acceptance lasts either for a given time, or until the problem changes: its text says something else, or it ends
+// An acceptance lasts either for a given time, or until the problem changes: its text has other values, or it ends
 // and begins again. Acceptances are compared with the problems whenever those are listed, so no loop has to delete
 // the ones that have lapsed.
 
@@ -74,27 +71,9 @@ func covers(a object.Acceptance, p Problem, now time.Time) bool {
 	case a.Until != 0:
 		return !expired(a, now)
 	}
-	// The acceptance has no time limit, so it holds only for the same occurrence, with the same text.
+	// The acceptance has no time limit, so it holds only for the same occurrence, with the same values.
 	recurred := p.Since.After(unixTime(a.Since))
-	return !recurred && statement(p) == a.Statement
-}
-
-// statement returns a hash of a problem's text, by which a change of the problem is detected. It leaves out the words
-// that vary while the problem stays the same: numbers, their units, and singular or plural forms.
-func statement(p Problem) string {
-	// The hash must be the same on every node. In the report of another node, the text has a prefix with that node's
-	// name, may end with the report's age, and is truncated. So strip both, and use only the first words.
-	const maxWords = 24
-	what := strings.TrimPrefix(reportAge.ReplaceAllString(p.What, ""), "node "+p.Node+": ")
-	var words []string
-	for word := range strings.FieldsSeq(Shorten([]Problem{{What: what}})[0].What) {
-		varies := strings.ContainsFunc(word, unicode.IsDigit) || unit.MatchString(word) || slices.Contains([]string{"B", "is", "are", "has", "have"}, word)
-		if !varies && len(words) < maxWords {
-			words = append(words, strings.TrimRight(word, "s,;:"))
-		}
-	}
-	sum := sha256.Sum256([]byte(strings.Join(words, " ")))
-	return hex.EncodeToString(sum[:8])
+	return !recurred && unchanged(a, p)
 }
 
 // marked sets the ID of each problem, and its acceptance if one is in force. It returns all.
@@ -123,10 +102,11 @@ func Acceptances(f Facts, all []Problem) []Accepted {
 	list := []Accepted{}
 	for _, a := range f.Accepted {
 		i := slices.IndexFunc(all, func(p Problem) bool { return p.ID == idOf(a.Key) })
+		hasTimeLeft := a.Until != 0 && !expired(a, f.Now)
 		switch {
 		case i >= 0 && all[i].Accepted != nil:
 			list = append(list, *all[i].Accepted)
-		case i < 0 && a.Until != 0 && !expired(a, f.Now):
+		case i < 0 && hasTimeLeft:
 			absent := shown(a)
 			absent.Absent = true
 			list = append(list, absent)

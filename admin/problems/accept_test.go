@@ -90,3 +90,41 @@ func TestAccept_RefusesWhatIsCriticalOrUnclear(t *testing.T) {
 		}
 	}
 }
+
+func TestAccept_OutlastsARewordingButNotAnotherReason(t *testing.T) {
+	current := problems.New("gossip-off", "", "port taken").What
+	const same, other = "no gossip here (port taken)", "no gossip here (wrong key)"
+	reporting := func(what string) problems.Facts {
+		p := problems.New("gossip-off", "", "")
+		p.What = what
+		f := well()
+		f.Info.NodeID = "id2"
+		f.Reports.Nodes = []problems.Report{{NodeID: "id1", Problems: []problems.Problem{p}}}
+		return f
+	}
+	for _, tt := range []struct {
+		accepted, present string
+		open              int
+	}{{same, current, 0}, {current, same, 0}, {other, current, 1}, {current, other, 1}, {same, other, 1}} {
+		stored, _, err := problems.Accept(nil, problems.All(reporting(tt.accepted)), problems.AcceptRequest{Problem: "gossip-off"}, "ann", now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		f := reporting(tt.present)
+		f.Accepted = stored
+		if open := problems.Find(f); len(open) != tt.open {
+			t.Errorf("accepted %q, now %q: open %+v", tt.accepted, tt.present, open)
+		}
+	}
+}
+
+func TestAccept_StoresWhatReleasedManagersCompare(t *testing.T) {
+	p := problems.Problem{Kind: "gossip-off", Node: "w", What: "node w: 2 ports are taken (reported 1m ago)"}
+	stored, _, err := problems.Accept(nil, []problems.Problem{p}, problems.AcceptRequest{Problem: "gossip-off"}, "ann", now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if a := stored[0]; a.Key != "be97a8ffbd1b1298310c1a65" || a.Statement != "95ef1da1089bad3a" {
+		t.Errorf("stored %+v", a)
+	}
+}
