@@ -30,27 +30,27 @@ const (
 
 // followArrival watches a volume after a move, and takes it back to the old home if the new one does not work. Like
 // all methods of a round, it changes only the draft v of the record.
-func (r *round) followArrival(v *object.Volume) {
+func (mv *mover) followArrival(v *object.Volume) {
 	// While no task has run there, going back loses nothing, and needs no answer from the new home.
-	if old := r.closedHome(v); old != "" {
-		if failed := v.Error != "" || r.longAway(v.Home); failed {
-			r.reopen(v, old)
+	if old := mv.closedHome(v); old != "" {
+		if failed := v.Error != "" || mv.longAway(v.Home); failed {
+			mv.reopen(v, old)
 			return
 		}
 	}
 	if v.Left == "" {
 		return // no move is being watched
 	}
-	started, why := r.outcome(v)
-	noWayBack := v.Move != nil || r.gone(v.Left)
-	canMoveBack := r.up(v.Left) && r.confirmed(v)
+	started, why := mv.outcome(v)
+	noWayBack := v.Move != nil || mv.gone(v.Left)
+	canMoveBack := mv.up(v.Left) && mv.confirmed(v)
 	switch {
 	case started:
 		v.MoveFailures = 0
-	case noWayBack || r.elapsed(v.Arrived, startWithin):
+	case noWayBack || mv.elapsed(v.Arrived, startWithin):
 		// The move cannot be undone, or is so long ago that a failure is no longer blamed on it.
 	case why != "" && canMoveBack:
-		r.moveBack(v, why)
+		mv.moveBack(v, why)
 		return
 	default:
 		return // the outcome is open
@@ -60,12 +60,12 @@ func (r *round) followArrival(v *object.Volume) {
 
 // closedHome returns the old home of a move while the new home has not yet opened the volume, and otherwise "". No
 // task has been assigned since the old home was closed, so that node still has every write.
-func (r *round) closedHome(v *object.Volume) string {
-	if v.Origin != object.OriginCopy || rules.Chosen(r.snap, v) {
+func (mv *mover) closedHome(v *object.Volume) string {
+	if v.Origin != object.OriginCopy || rules.Chosen(mv.snap, v) {
 		return ""
 	}
 	for _, c := range v.Copies {
-		d := r.dirOn(v, c.Node)
+		d := mv.dirOn(v, c.Node)
 		justLeft := d != nil && d.Epoch+1 == v.Epoch
 		if justLeft && formerHome(&c, d) {
 			return c.Node
@@ -75,22 +75,22 @@ func (r *round) closedHome(v *object.Volume) string {
 }
 
 // reopen makes the node that a move has left the home again.
-func (r *round) reopen(v *object.Volume, old string) {
-	why := fmt.Sprintf("%s could not open it: %s", r.name(v.Home), cmp.Or(v.Error, "that node is not connected"))
+func (mv *mover) reopen(v *object.Volume, old string) {
+	why := fmt.Sprintf("%s could not open it: %s", mv.name(v.Home), cmp.Or(v.Error, "that node is not connected"))
 	rules.Rehome(v, old, object.OriginHome)
 	// The other node may have begun its epoch without the leader hearing of it. Marking the old home as
 	// chosen has that directory set aside, and no user is asked.
-	rules.Choose(r.snap, v)
-	rules.NoteFailure(v, why, r.now)
+	rules.Choose(mv.snap, v)
+	rules.NoteFailure(v, why, mv.now)
 }
 
 // outcome reports whether the tasks of a volume have started since its move, or why they cannot. It returns false and
 // "" while it is too early to say.
-func (r *round) outcome(v *object.Volume) (started bool, why string) {
+func (mv *mover) outcome(v *object.Volume) (started bool, why string) {
 	onNewHome := func(t *object.Task) bool {
 		return slices.ContainsFunc(t.Volumes, func(tv object.TaskVolume) bool { return tv.ID == v.ID && tv.Epoch == v.Epoch })
 	}
-	tasks := r.tasksOf(v)
+	tasks := mv.tasksOf(v)
 	ran := map[string]bool{} // by service
 	for _, t := range tasks {
 		// An exit code says nothing: a container that cannot be started has one, too.
@@ -109,7 +109,7 @@ func (r *round) outcome(v *object.Volume) (started bool, why string) {
 		case onNewHome(t) && refused:
 			refusals++
 			why = t.Status.Err
-		case wanted(t) && unplaced && r.elapsed(v.Arrived, placeWithin):
+		case wanted(t) && unplaced && mv.elapsed(v.Arrived, placeWithin):
 			// The scheduler finds no place for it on the new home.
 			return false, t.Status.Err
 		case wanted(t):
@@ -124,12 +124,12 @@ func (r *round) outcome(v *object.Volume) (started bool, why string) {
 }
 
 // moveBack begins an ordinary move to the home that was left, so nothing is lost if some task has written.
-func (r *round) moveBack(v *object.Volume, why string) {
+func (mv *mover) moveBack(v *object.Volume, why string) {
 	back := object.VolumeMove{
-		ID: fmt.Sprintf("%s-%d", v.ID, r.snap.Index), To: v.Left, Phase: object.MoveCopying, Started: r.now.UnixNano(),
-		Back: fmt.Sprintf("its task did not start on %s: %s", r.name(v.Home), why),
+		ID: fmt.Sprintf("%s-%d", v.ID, mv.snap.Index), To: v.Left, Phase: object.MoveCopying, Started: mv.now.UnixNano(),
+		Back: fmt.Sprintf("its task did not start on %s: %s", mv.name(v.Home), why),
 	}
-	for _, m := range r.group(v) {
+	for _, m := range mv.group(v) {
 		onSameHome := m.Home == v.Home && !m.Removing
 		if onSameHome && m.Move == nil {
 			m.Move = new(back)

@@ -29,11 +29,17 @@ const (
 	filesTurn = 30 * time.Minute
 )
 
+// backupPlanner is the part of a round that decides when backups are made and verified.
+type backupPlanner struct {
+	*evidence
+	*clock
+}
+
 // noteBackups notes since when a volume's backups are due.
-func (r *round) noteBackups(v *object.Volume) {
-	needsStart := v.Backup.Since == 0 || inFuture(v.Backup.Since, r.now)
+func (bp *backupPlanner) noteBackups(v *object.Volume) {
+	needsStart := v.Backup.Since == 0 || inFuture(v.Backup.Since, bp.now)
 	if v.Target != "" && needsStart {
-		v.Backup.Since = r.now.UnixNano()
+		v.Backup.Since = bp.now.UnixNano()
 	}
 }
 
@@ -45,17 +51,18 @@ func inFuture(instant int64, now time.Time) bool { return instant > now.Add(time
 func (s step) onBackups() bool { return s.action == backup || s.action == verify }
 
 // backupSteps returns the backup and the verification that are due.
-func (r *round) backupSteps(v *object.Volume) (steps []step) {
-	if !r.confirmed(v) || rules.Halted(v) || restoresOnHome(v) {
+func (bp *backupPlanner) backupSteps(v *object.Volume) (steps []step) {
+	outOfService := rules.Halted(v) || restoresOnHome(v)
+	if !bp.confirmed(v) || outOfService {
 		return nil
 	}
-	due := r.backupDue(v)
+	due := bp.backupDue(v)
 	if due {
 		steps = append(steps, step{action: backup, ref: refOf(v), node: v.Home, terms: termsOf(v, backup)})
 	}
 	// A verification that no user has asked for waits while a backup is due. That backup replaces the
 	// newest one, and may remove it.
-	if r.verifyAsked(v) || (!due && r.verifyDue(v)) {
+	if bp.verifyAsked(v) || (!due && bp.verifyDue(v)) {
 		steps = append(steps, step{action: verify, ref: refOf(v), node: v.Home, terms: termsOf(v, verify)})
 	}
 	return steps
@@ -81,29 +88,29 @@ func backupObsolete(v *object.Volume, s step) bool {
 
 // backupDue reports whether a backup is asked for, is due, or is to be tried again. Due times that
 // were missed become one.
-func (r *round) backupDue(v *object.Volume) bool {
+func (bp *backupPlanner) backupDue(v *object.Volume) bool {
 	b := &v.Backup
 	o := rules.OptionsOf(v)
 	lastIsNoGood := b.Error != "" || rules.LastIsGone(b)
 	newDamage := b.DamageFound > b.Tried
 	hasBackups := v.Target != "" && o.Backup != ""
 	switch {
-	case !hasBackups || r.snap.Rehearsal():
+	case !hasBackups || bp.snap.Rehearsal():
 		return false
-	case b.Asked != b.Answered, inFuture(b.Tried, r.now):
+	case b.Asked != b.Answered, inFuture(b.Tried, bp.now):
 		return true
 	case rules.FrozeTooLong(b.Error):
-		return r.elapsed(b.Tried, backOff(b.Failures)) // whatever the schedule says
+		return bp.elapsed(b.Tried, backOff(b.Failures)) // whatever the schedule says
 	case rules.Unmended(b.Error): // Each attempt reads the whole repository, and adds a backup.
-		if r.elapsed(b.Tried, backOff(b.Failures)) {
+		if bp.elapsed(b.Tried, backOff(b.Failures)) {
 			return true
 		}
-	case lastIsNoGood && r.elapsed(b.Tried, backupAgain):
+	case lastIsNoGood && bp.elapsed(b.Tried, backupAgain):
 		return true
-	case newDamage && r.elapsed(b.DamageFound, backupAgain):
+	case newDamage && bp.elapsed(b.DamageFound, backupAgain):
 		return true // the backup mends it
 	}
-	return r.reached(o.Schedule.Next(time.Unix(0, max(b.Since, b.Tried))))
+	return bp.reached(o.Schedule.Next(time.Unix(0, max(b.Since, b.Tried))))
 }
 
 func backOff(failures int) time.Duration {
@@ -130,7 +137,7 @@ func (k *keeper) admitsBackup(r *round, s step) bool {
 	}
 	if s.action == verify {
 		// One at a time, so that verify_rate also limits the node. One that a user waits for is not delayed.
-		return ahead == 0 || r.verifyAsked(r.byID[s.ref.ID])
+		return ahead == 0 || r.backups.verifyAsked(r.byID[s.ref.ID])
 	}
 	return ahead < perNode
 }
@@ -194,7 +201,8 @@ func (j *job) backup(ctx context.Context) (effect, error) {
 		noteDamage(b, err, now)
 		noteAfter(v, now)
 		recordKeepsGone := j.snap.Cluster().Level() >= rules.LineageFormat
-		if b.Gone != nil && err == nil && !recordKeepsGone {
+		madeAfterLoss := b.Gone != nil && err == nil
+		if madeAfterLoss && !recordKeepsGone {
 			b.Error = "it was made, but the target has lost the earlier backups"
 		}
 	}, err

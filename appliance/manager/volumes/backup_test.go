@@ -81,7 +81,7 @@ func TestBackupSteps_AreDue(t *testing.T) {
 	} {
 		r, v := backedUp(t, c.level, c.change)
 		var got action
-		for _, s := range r.backupSteps(v) {
+		for _, s := range r.backups.backupSteps(v) {
 			got += s.action
 		}
 		if got != c.want {
@@ -168,7 +168,7 @@ func TestGone_IsSetUntilTheBackupsAreBack(t *testing.T) {
 		b, anew := &v.Backup, object.Backup{ID: "anew", Series: "id", Taken: 2, Size: 1e6}
 		if finder == verify {
 			(&replying{made: &object.Backup{}, err: errors.New("there is no repository"), has: []object.Backup{}}).perform(t, r, v, verify)
-			if steps := r.backupSteps(v); b.Gone == nil || len(steps) != 1 || steps[0].action != backup {
+			if steps := r.backups.backupSteps(v); b.Gone == nil || len(steps) != 1 || steps[0].action != backup {
 				t.Fatalf("got %+v, and the steps %+v", b, steps)
 			}
 		}

@@ -32,22 +32,22 @@ func best(cs []candidate) string {
 }
 
 // candidates returns the nodes that refuse does not object to, or why the first one was refused.
-func (r *round) candidates(group []*object.Volume, refuse func(*object.Node) string) (cs []candidate, why string) {
+func (e *evidence) candidates(group []*object.Volume, refuse func(*object.Node) string) (cs []candidate, why string) {
 	load := map[string]int{}
-	for _, v := range r.drafts {
+	for _, v := range e.drafts {
 		if !slices.Contains(group, v) {
 			for _, node := range nodesOf(v) {
 				load[node]++
 			}
 		}
 	}
-	for n := range r.snap.Nodes.All() {
+	for n := range e.snap.Nodes.All() {
 		takesTasks := n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive
 		if n.ID == group[0].Home || !takesTasks {
 			continue
 		}
 		if reason := refuse(n); reason != "" {
-			why = cmp.Or(why, r.name(n.ID)+" is refused because "+reason)
+			why = cmp.Or(why, e.name(n.ID)+" is refused because "+reason)
 			continue
 		}
 		c := candidate{node: n.ID, load: load[n.ID]}
@@ -62,25 +62,27 @@ func (r *round) candidates(group []*object.Volume, refuse func(*object.Node) str
 }
 
 // nextHome chooses where a group of volumes moves, or says why there is no such node.
-func (r *round) nextHome(group []*object.Volume) (node, why string) {
-	if why = cmp.Or(r.leftBehind(group), r.visited(group)); why != "" {
+func (e *evidence) nextHome(group []*object.Volume) (node, why string) {
+	if why = cmp.Or(e.leftBehind(group), e.visited(group)); why != "" {
 		return "", why
 	}
-	cs, why := r.candidates(group, func(n *object.Node) string {
-		return cmp.Or(r.refuses(group, n), r.unfit(group, n.ID))
+	cs, why := e.candidates(group, func(n *object.Node) string {
+		return cmp.Or(e.refuses(group, n), e.unfit(group, n.ID))
 	})
-	return best(cs), fmt.Sprintf("no node can take it from %s: %s", r.name(group[0].Home), why)
+	return best(cs), fmt.Sprintf("no node can take it from %s: %s", e.name(group[0].Home), why)
 }
 
 // refuses returns why a node cannot have the data of volumes, or nothing.
-func (r *round) refuses(group []*object.Volume, n *object.Node) string {
+func (e *evidence) refuses(group []*object.Volume, n *object.Node) string {
 	var size int64
 	for _, v := range group {
-		if why := r.usage.Unfit(v, n); why != "" {
+		if why := e.usage.Unfit(v, n); why != "" {
 			return why
 		}
 		// An occupied node is chosen once, so that its copy tells of the container if there is no other.
-		if c, d := rules.CopyOn(v, n.ID), r.dirOn(v, n.ID); c != nil && d != nil && d.Visitor != "" {
+		d := e.dirOn(v, n.ID)
+		occupied := d != nil && d.Visitor != ""
+		if rules.CopyOn(v, n.ID) != nil && occupied {
 			return "a container there still uses the former data of volume " + v.Name
 		}
 		// A whole copy needs room only for changes, but one that fails may lack even that.
@@ -88,28 +90,28 @@ func (r *round) refuses(group []*object.Volume, n *object.Node) string {
 			size += v.Size
 		}
 	}
-	if size >= r.disks.free(n.ID) {
+	if size >= e.disks.free(n.ID) {
 		return "its disk has no room for the data"
 	}
 	return ""
 }
 
 // unfit returns why the scheduler would not start the tasks of a group of volumes on a node, or nothing.
-func (r *round) unfit(group []*object.Volume, node string) string {
-	n, ok := r.snap.Nodes.Get(node)
+func (e *evidence) unfit(group []*object.Volume, node string) string {
+	n, ok := e.snap.Nodes.Get(node)
 	if !ok {
 		return "it is not in the swarm"
 	}
 	var before []*object.Volume
-	for _, v := range r.drafts {
+	for _, v := range e.drafts {
 		if !slices.Contains(group, v) && arrivesBefore(v, group[0], node) {
 			before = append(before, v)
 		}
 	}
 	elsewhere := func(vs []*object.Volume) []*object.Task {
-		return slices.DeleteFunc(r.wantedTasks(vs), func(t *object.Task) bool { return t.NodeID == node })
+		return slices.DeleteFunc(e.wantedTasks(vs), func(t *object.Task) bool { return t.NodeID == node })
 	}
-	return scheduler.Unfit(r.snap, n, elsewhere(before), elsewhere(group))
+	return scheduler.Unfit(e.snap, n, elsewhere(before), elsewhere(group))
 }
 
 // arrivesBefore reports whether the tasks of v get a node's resources before those of other. They do if v is
@@ -127,9 +129,9 @@ func arrivesBefore(v, other *object.Volume, node string) bool {
 }
 
 // wantedTasks returns the tasks that are to run with any of some volumes.
-func (r *round) wantedTasks(vs []*object.Volume) (tasks []*object.Task) {
+func (e *evidence) wantedTasks(vs []*object.Volume) (tasks []*object.Task) {
 	for _, v := range vs {
-		for _, t := range r.tasksOf(v) {
+		for _, t := range e.tasksOf(v) {
 			if wanted(t) && !slices.Contains(tasks, t) {
 				tasks = append(tasks, t)
 			}
@@ -139,25 +141,25 @@ func (r *round) wantedTasks(vs []*object.Volume) (tasks []*object.Task) {
 }
 
 // leftBehind returns which local data the tasks of a group of volumes would lose by a move, or nothing.
-func (r *round) leftBehind(group []*object.Volume) string {
-	for _, t := range r.wantedTasks(group) {
-		svc, ok := r.snap.Services.Get(t.ServiceID)
+func (e *evidence) leftBehind(group []*object.Volume) string {
+	for _, t := range e.wantedTasks(group) {
+		svc, ok := e.snap.Services.Get(t.ServiceID)
 		if !ok {
 			continue
 		}
-		if data := homes.Tie(r.snap, svc, t.Slot, group[0].Home); data != "" {
+		if data := homes.Tie(e.snap, svc, t.Slot, group[0].Home); data != "" {
 			return fmt.Sprintf("service %s also has data in %s, which would stay on %s: keep that in a volume of the swarm, too, or use skep volume move --force",
-				svc.Spec.Name, data, r.name(group[0].Home))
+				svc.Spec.Name, data, e.name(group[0].Home))
 		}
 	}
 	return ""
 }
 
 // visited returns which container keeps one of a group of volumes from being closed, or nothing.
-func (r *round) visited(group []*object.Volume) string {
+func (e *evidence) visited(group []*object.Volume) string {
 	for _, v := range group {
-		if home := r.openHome(v); home != nil && home.Visitor != "" {
-			return fmt.Sprintf("container %.12s on %s has volume %s mounted, and is no task: stop it first", home.Visitor, r.name(v.Home), v.Name)
+		if home := e.openHome(v); home != nil && home.Visitor != "" {
+			return fmt.Sprintf("container %.12s on %s has volume %s mounted, and is no task: stop it first", home.Visitor, e.name(v.Home), v.Name)
 		}
 	}
 	return ""

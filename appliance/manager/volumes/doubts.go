@@ -27,7 +27,7 @@ import (
 const inventoryWait = 30 * time.Second
 
 // checkHome compares the home's directory with all other evidence, and sets or clears the doubt in v.
-func (r *round) checkHome(v *object.Volume) {
+func (r *reconciler) checkHome(v *object.Volume) {
 	d := r.dirOn(v, v.Home)
 	if d == nil {
 		holdBack(v, "", "its directory is missing on "+r.name(v.Home))
@@ -67,7 +67,7 @@ func holdBack(v *object.Volume, doubt object.VolumeDoubt, why string) {
 }
 
 // behind returns why the directory on a volume's home is not its newest data, or nothing.
-func (r *round) behind(v *object.Volume, home *dir) string {
+func (r *reconciler) behind(v *object.Volume, home *dir) string {
 	name := r.name(v.Home)
 	switch {
 	case home.Role == volumerpc.Copy:
@@ -85,7 +85,7 @@ func (r *round) behind(v *object.Volume, home *dir) string {
 
 // nodeAhead returns a node that has writes which the home lacks, or "". It looks at the other directories of the
 // volume, then at data that was set aside (renamed and kept for the user), and last at the record.
-func (r *round) nodeAhead(v *object.Volume, home *dir) string {
+func (r *reconciler) nodeAhead(v *object.Volume, home *dir) string {
 	for _, d := range r.dirs[v.ID] {
 		c := rules.CopyOn(v, d.node)
 		givenUp := c != nil && c.Ahead
@@ -129,7 +129,7 @@ func (r *round) nodeAhead(v *object.Volume, home *dir) string {
 
 // behindBackup returns why a home lacks data that its last backup has, or nothing. For a volume without
 // copies, the backup is the only evidence of a disk that has gone back in time.
-func (r *round) behindBackup(v *object.Volume, home *dir) string {
+func (r *reconciler) behindBackup(v *object.Volume, home *dir) string {
 	last := v.Backup.Last
 	name := r.name(v.Home)
 	if last == nil || !home.Unconfirmed {
@@ -151,11 +151,11 @@ func (r *round) behindBackup(v *object.Volume, home *dir) string {
 }
 
 // compared reports whether the leader has enough current inventories to confirm a home.
-func (r *round) compared(v *object.Volume, home *dir) bool {
+func (r *reconciler) compared(v *object.Volume, home *dir) bool {
 	for _, node := range nodesOf(v) {
 		answers := r.serves(node) && !r.disks.surveys[node].failed
 		stale := answers && !r.disks.known(place{v.ID, node})
-		if !r.heard(node) || stale {
+		if !r.heard(node, r.clock) || stale {
 			return false
 		}
 	}
@@ -167,13 +167,13 @@ func (r *round) compared(v *object.Volume, home *dir) bool {
 
 // seen returns the request that confirms a home. If the home is empty for no known reason, the request makes it begin
 // a new lineage. The empty directory then never overwrites a copy with files that turns up later.
-func (r *round) seen(v *object.Volume, home *dir) volumerpc.Seen {
+func (r *reconciler) seen(v *object.Volume, home *dir) volumerpc.Seen {
 	return volumerpc.Seen{Lineage: home.Lineage, Empty: home.Empty, Anew: r.unexplained(v, home)}
 }
 
-func (r *round) allHeard() bool {
+func (r *reconciler) allHeard() bool {
 	for n := range r.snap.Nodes.All() {
-		if !r.heard(n.ID) {
+		if !r.heard(n.ID, r.clock) {
 			return false
 		}
 	}
@@ -181,19 +181,19 @@ func (r *round) allHeard() bool {
 }
 
 // heard reports whether a node has sent its inventory, or is no longer waited for.
-func (r *round) heard(node string) bool {
-	n, _ := r.snap.Nodes.Get(node)
-	s, asked := r.disks.surveys[node]
+func (e *evidence) heard(node string, c *clock) bool {
+	n, _ := e.snap.Nodes.Get(node)
+	s, asked := e.disks.surveys[node]
 	switch {
-	case r.gone(node):
+	case e.gone(node):
 		return true
-	case !r.up(node):
+	case !e.up(node):
 		// A node that has just joined has no description yet, so its version says nothing.
-		return r.elapsed(max(n.StateSince, n.CreatedAt.UnixNano(), r.disks.began.UnixNano()), inventoryWait)
+		return c.elapsed(max(n.StateSince, n.CreatedAt.UnixNano(), e.disks.began.UnixNano()), inventoryWait)
 	case !serves(n):
 		return true // its version has no volumes of the swarm, or its disk has failed
 	case asked && s.failed:
-		return r.elapsed(s.failing.UnixNano(), inventoryWait)
+		return c.elapsed(s.failing.UnixNano(), inventoryWait)
 	}
 	return asked
 }

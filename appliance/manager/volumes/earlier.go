@@ -19,7 +19,7 @@ import (
 // directory that its tasks use, has all writes of the old directory, or whether a user has chosen to go without them.
 
 // checkUnused holds a new volume back while a node has data of an earlier volume of its name.
-func (r *round) checkUnused(v *object.Volume) {
+func (r *reconciler) checkUnused(v *object.Volume) {
 	if node := r.earlierData(v); node != "" {
 		v.Error = fmt.Sprintf("%s has data of an earlier volume of this name; skep volume promote %s takes it", r.name(node), v.Name)
 		v.Doubt = object.DoubtEarlier
@@ -34,7 +34,7 @@ func (r *round) checkUnused(v *object.Volume) {
 
 // earlierData returns a node that has files under the name of the new volume v. It returns "" if there is
 // none, or if a user has declined those files.
-func (r *round) earlierData(v *object.Volume) string {
+func (r *reconciler) earlierData(v *object.Volume) string {
 	if rules.Chosen(r.snap, v) {
 		return ""
 	}
@@ -55,14 +55,14 @@ func (r *round) earlierData(v *object.Volume) string {
 }
 
 // lateData reports whether data of an earlier volume of v's name has turned up after v began.
-func (r *round) lateData(v *object.Volume) bool {
+func (r *reconciler) lateData(v *object.Volume) bool {
 	return slices.ContainsFunc(r.unrecorded, func(d dir) bool { return r.startedWithout(v, &d) })
 }
 
 // startedWithout reports whether v was started without the data in d, although no user has declined that data. d
 // belongs to no record. This happens if its node was down or had not joined when v was created. Such a directory
 // stays in place until a user chooses between the two.
-func (r *round) startedWithout(v *object.Volume, d *dir) bool {
+func (r *reconciler) startedWithout(v *object.Volume, d *dir) bool {
 	if !isNamesake(v, &d.Held) || rules.Unused(v) {
 		return false
 	}
@@ -95,7 +95,7 @@ func isNamesake(v *object.Volume, d *volumerpc.Held) bool {
 
 // continuedUnderOtherID returns a node whose directory continues the data of v's home under another volume ID, or ""
 // if there is none.
-func (r *round) continuedUnderOtherID(v *object.Volume, home *dir) (node string) {
+func (r *reconciler) continuedUnderOtherID(v *object.Volume, home *dir) (node string) {
 	for _, d := range r.unrecorded {
 		if isNamesake(v, &d.Held) && descent.Misses(home.Lineage, d.Lineage) {
 			node = max(node, d.node) // max makes every round name the same node
@@ -105,7 +105,7 @@ func (r *round) continuedUnderOtherID(v *object.Volume, home *dir) (node string)
 }
 
 // mayCreate reports whether a new volume may get an empty directory.
-func (r *round) mayCreate(v *object.Volume) bool {
+func (r *reconciler) mayCreate(v *object.Volume) bool {
 	// Missing evidence does not end a doubt while the node with the earlier data may be absent.
 	stillInDoubt := v.Doubt == object.DoubtEarlier && !r.canRefute(v)
 	for n := range r.snap.Nodes.All() {
@@ -118,7 +118,7 @@ func (r *round) mayCreate(v *object.Volume) bool {
 
 // canRefute reports whether the inventories could show that the earlier data, for which v waits, is gone.
 // Removing the node with that data does not show it: the node may join again.
-func (r *round) canRefute(v *object.Volume) bool {
+func (r *reconciler) canRefute(v *object.Volume) bool {
 	for n := range r.snap.Nodes.All() {
 		if !r.up(n.ID) {
 			return false // it may be the one that has the data

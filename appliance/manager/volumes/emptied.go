@@ -16,7 +16,7 @@ import (
 // files of the volume: in a copy, or in a directory that was set aside (renamed and kept for the user).
 
 // emptied returns the reason why tasks must not start on an empty home, or "" if they may.
-func (r *round) emptied(v *object.Volume, home *dir) string {
+func (r *reconciler) emptied(v *object.Volume, home *dir) string {
 	if !r.unexplained(v, home) {
 		return ""
 	}
@@ -38,7 +38,7 @@ func (r *round) emptied(v *object.Volume, home *dir) string {
 }
 
 // unexplained reports whether a home is empty although neither its tasks nor a user have emptied it.
-func (r *round) unexplained(v *object.Volume, home *dir) bool {
+func (r *reconciler) unexplained(v *object.Volume, home *dir) bool {
 	// A user may choose empty data. That explanation does not hold if the node has restarted since (Found), or if a
 	// usable copy has files: such a copy is of the chosen data, so that data was not empty.
 	usableWithFiles := func(c object.VolumeCopy) bool { return rules.Usable(c) && r.hasCopyWithFiles(v, c.Node) }
@@ -56,7 +56,7 @@ func (r *round) unexplained(v *object.Volume, home *dir) bool {
 
 // hasCopyWithFiles reports whether a node has a copy of v that is not empty. If the node cannot be asked,
 // a complete copy in the record is assumed to have files.
-func (r *round) hasCopyWithFiles(v *object.Volume, node string) bool {
+func (r *reconciler) hasCopyWithFiles(v *object.Volume, node string) bool {
 	recorded := rules.CopyOn(v, node)
 	if recorded != nil && recorded.Ahead {
 		return false // a user has chosen to continue without this copy
@@ -68,11 +68,11 @@ func (r *round) hasCopyWithFiles(v *object.Volume, node string) bool {
 	// home is not confirmed anyway.
 	complete := recorded != nil && recorded.Taken != 0
 	answers := r.serves(node) && !r.disks.surveys[node].failed
-	return complete && !answers && r.heard(node)
+	return complete && !answers && r.heard(node, r.clock)
 }
 
 // hasSetFilesAside reports whether a node that is up has set aside files that the home once had.
-func (r *round) hasSetFilesAside(v *object.Volume, home *dir, node string) bool {
+func (r *reconciler) hasSetFilesAside(v *object.Volume, home *dir, node string) bool {
 	if !r.up(node) {
 		return false
 	}

@@ -13,7 +13,7 @@ import (
 
 // evidence is the input of one round of the leader's loop. It has the desired state, which is the volumes' records in
 // a snapshot of the store, and the actual state, which is the directories that the nodes have listed in their
-// inventories. Its methods are the queries that all decisions share, and change nothing.
+// inventories. Its methods are the queries that all decisions share, and change no record.
 type evidence struct {
 	snap *store.Snapshot
 	// usage says which services mount which volumes.
@@ -22,6 +22,9 @@ type evidence struct {
 	disks *disks
 	// dirs has the directories of those inventories, by the volume's ID.
 	dirs map[string][]dir
+	// drafts are copies of the records, which the parts of the round change. byID has the same ones.
+	drafts []*object.Volume
+	byID   map[string]*object.Volume
 }
 
 // nodesOf returns the nodes that a record names: the home, on which the tasks run, a rival that also claims to be the

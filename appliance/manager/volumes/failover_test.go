@@ -93,7 +93,8 @@ func (l *leased) outcome(t *testing.T) string {
 	})
 	for range 5 {
 		r := newRound(s.Snapshot(), d, noon)
-		r.guardian = guardian{round: r, promises: l, newKey: func() []byte { return []byte("second") }}
+		r.guardian.promises = l
+		r.guardian.newKey = func() []byte { return []byte("second") }
 		if tx := r.decide(); !tx.Empty() {
 			if _, err := s.Propose(t.Context(), tx); err != nil {
 				t.Fatal(err)
@@ -274,7 +275,8 @@ func TestUnready_WhileTheCopiesOfAGroupShowDifferentInstants(t *testing.T) {
 		standby := d.surveys["b"]
 		standby.Leases = append(standby.Leases, lease.State{Volume: "id2", Term: l.standby.Term, Hearing: l.standby.Hearing})
 		d.surveys["b"] = standby
-		g := &guardian{round: newRound(snap, d, noon), promises: l}
+		g := &newRound(snap, d, noon).guardian
+		g.promises = l
 		if got := g.unready([]*object.Volume{l.v, wal}); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
@@ -345,7 +347,7 @@ func TestNoteUnready_AddsUpReadinessThatComesAndGoes(t *testing.T) {
 		"mostly ready":     {10 * time.Second, 50 * time.Second, func(d time.Duration) bool { return d == 10*time.Second }},
 		"long mended":      {24 * time.Hour, 10 * time.Minute, func(d time.Duration) bool { return d == 24*time.Hour }},
 	} {
-		g, v := &guardian{round: new(round)}, new(object.Volume)
+		g, v := &guardian{clock: new(clock)}, new(object.Volume)
 		g.now = noon
 		for range 30 {
 			g.noteUnready(v, "")

@@ -22,7 +22,7 @@ func Foresee(s *store.Snapshot, lost string, now time.Time) (tx *store.Tx, held 
 			continue
 		}
 		if !r.usage.Protection(v).Failover {
-			r.leaveVacant(v)
+			r.mover.leaveVacant(v)
 		} else if held[v.ID] = r.guardian.foreseenObstacle(r.guardian.housed(v)); held[v.ID] == "" {
 			failing = append(failing, v)
 		}

@@ -145,9 +145,9 @@ func TestRefresh_TheFirstRoundTakesAllSnapshots(t *testing.T) {
 	} {
 		r := twoVolumes{pg: object.Volume{Options: map[string]string{"copies": "2"}}}.settle(t)
 		s, nodes := r.steps()[0], &rounds{fails: fails}
-		e, _ := (&job{step: s, nodes: nodes, snap: r.snap, v: r.byID["id"], batch: copying{r}.volumesOf(s)}).perform(t.Context())
+		e, _ := (&job{step: s, nodes: nodes, snap: r.snap, v: r.byID["id"], batch: r.volumesOf(s)}).perform(t.Context())
 		got := nodes.asked
-		for _, v := range (copying{r}).volumesOf(s) {
+		for _, v := range r.volumesOf(s) {
 			e(v, noon)
 			got += fmt.Sprintf("%d %q ", v.Copies[0].Taken, v.Copies[0].Error)
 		}
@@ -215,7 +215,7 @@ func TestRoundDue_TheEmptyCopyOfANewVolumeDoesNotWaitTheInterval(t *testing.T) {
 		v := object.Copy(r.byID["id"])
 		v.CreatedAt = noon.Add(-c.age)
 		standby := &object.VolumeCopy{Epoch: v.Epoch, Taken: ago(c.tried), Tried: ago(c.tried), Measured: !c.moved, Files: c.files}
-		if got := (copying{r}).roundDue(v, standby); got != c.want {
+		if got := r.copier.roundDue(v, standby); got != c.want {
 			t.Errorf("%s: a round is due: %v", name, got)
 		}
 	}

@@ -28,7 +28,12 @@ const unheard = 8 * time.Second
 
 // guardian is the part of a round that decides about leases and failovers. It does no I/O either.
 type guardian struct {
-	*round
+	*evidence
+	*clock
+	// mover moves the volumes off a home that shuts down.
+	mover *mover
+	// recheck is [round.recheck].
+	recheck map[string]bool
 	// results has the last result of each errand.
 	results map[errandKey]result
 	// promises says when this leader last renewed a term.
@@ -50,7 +55,7 @@ func (g *guardian) guard(v *object.Volume) {
 	}
 	group := g.housed(v)
 	node, _ := g.successor(group)
-	if v.Lease != nil && !v.Lease.Ending && g.waived(v) {
+	if hasOpenLease(v) && g.waived(v) {
 		g.noteUnready(v, "its standby "+g.name(v.Lease.Standby)+" was shut down or has restarted")
 		g.endLease(v)
 	}
@@ -66,11 +71,14 @@ func (g *guardian) guard(v *object.Volume) {
 		g.reached(g.now.Add(lease.Interval)) // decide again soon: a lease lapses without any change of the store
 	}
 	_, why := g.verdict(group)
-	if !answers && (v.Lease == nil || v.Lease.Ending) {
+	if !answers && !hasOpenLease(v) {
 		why = cmp.Or(v.NoFailover, why) // keep the reason that the volume had when its home was lost
 	}
 	g.noteUnready(v, why)
 }
+
+// hasOpenLease reports whether v has a lease that is not being ended.
+func hasOpenLease(v *object.Volume) bool { return v.Lease != nil && !v.Lease.Ending }
 
 // waived reports whether the standby may have freed the home of a lease that the record calls held: its machine
 // is ending, or has started again.
@@ -99,7 +107,9 @@ func (g *guardian) noteUnready(v *object.Volume, why string) {
 // keepLease gives a volume whose home is up a lease with the given standby, or none if standby is "". A lease that
 // needs a new term or names another standby has to end first.
 func (g *guardian) keepLease(v *object.Volume, standby string) {
-	if l := v.Lease; l != nil && (l.Ending || l.Standby != standby && !g.lastTerm(v) || g.needsNewTerm(v)) {
+	otherStandby := hasOpenLease(v) && v.Lease.Standby != standby && !g.lastTerm(v)
+	mustEnd := v.Lease != nil && (v.Lease.Ending || otherStandby || g.needsNewTerm(v))
+	if mustEnd {
 		g.endLease(v)
 	}
 	if v.Lease == nil && standby != "" {
@@ -252,7 +262,8 @@ func (g *guardian) leaseErrands() (all []errand) {
 			s, asked := g.disks.surveys[node]
 			current := stateIn(s, v.ID)
 			done := current.Has(terms) && (node != v.Home || current.Enforced)
-			if asked && !s.failed && !done && g.maySendTerms(v, node, current) {
+			lacksTerms := asked && !s.failed && !done
+			if lacksTerms && g.maySendTerms(v, node, current) {
 				add(node, volumerpc.LeaseChange{ID: v.ID, Name: v.Name, Was: current.Term, Terms: &terms})
 			}
 		}
@@ -313,7 +324,8 @@ func (g *guardian) termsOf(v *object.Volume) map[string]lease.Terms {
 	}
 	home := lease.Terms{Key: v.Lease.Key}
 	for n := range g.snap.Nodes.All() {
-		if addr := g.snap.GossipAddr(n); addr.IsValid() && (n.ManagerStatus != nil || n.ID == v.Lease.Standby) {
+		mayPromise := n.ManagerStatus != nil || n.ID == v.Lease.Standby
+		if addr := g.snap.GossipAddr(n); addr.IsValid() && mayPromise {
 			home.Ask = append(home.Ask, addr)
 		}
 	}

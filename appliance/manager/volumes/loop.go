@@ -76,7 +76,8 @@ func Run(ctx context.Context, cfg Config) error {
 
 // turn decides once. It either changes records, which makes the loop turn again, or begins steps.
 func (k *keeper) turn(ctx context.Context, s *store.Snapshot) (next time.Time, err error) {
-	if s.Volumes.Len() == 0 && len(k.jobs) == 0 && !k.disks.anyLeases() {
+	idle := s.Volumes.Len() == 0 && len(k.jobs) == 0 && !k.disks.anyLeases()
+	if idle {
 		clear(k.disks.surveys)
 		clear(k.disks.unsure)
 		return next, nil
@@ -84,7 +85,9 @@ func (k *keeper) turn(ctx context.Context, s *store.Snapshot) (next time.Time, e
 	k.forgetAbsent(s.Nodes.Get)
 	k.grant(ctx, s)
 	r := newRound(s, k.disks, time.Now())
-	r.guardian = guardian{round: r, results: k.results, promises: k.grantor, newKey: func() []byte { return []byte(rand.Text()) }}
+	r.guardian.results = k.results
+	r.guardian.promises = k.grantor
+	r.guardian.newKey = func() []byte { return []byte(rand.Text()) }
 	if tx := r.decide(); !tx.Empty() {
 		if _, err := k.Store.Propose(ctx, tx); err != nil && !errors.Is(err, store.ErrSequence) {
 			return next, fmt.Errorf("change volumes: %w", err)

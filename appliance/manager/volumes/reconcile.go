@@ -21,8 +21,18 @@ import (
 // spare is how long a copy that is no standby is kept.
 const spare = 24 * time.Hour
 
+// reconciler is the part of a round that corrects the records by what is on the disks, and raises doubts about homes.
+type reconciler struct {
+	*evidence
+	*clock
+	// unrecorded are the directories of volumes that the swarm has no record of.
+	unrecorded []dir
+	// recheck is [round.recheck].
+	recheck map[string]bool
+}
+
 // reconcile corrects a record by what the disks have.
-func (r *round) reconcile(v *object.Volume) {
+func (r *reconciler) reconcile(v *object.Volume) {
 	r.findHome(v)
 	r.listCopies(v)
 	r.checkCopies(v)
@@ -48,7 +58,7 @@ func (r *round) reconcile(v *object.Volume) {
 
 // findHome lets the disks say which node is the home. The record may be older than they are, after
 // the swarm was restored, or may name a node that has since joined again under another ID.
-func (r *round) findHome(v *object.Volume) {
+func (r *reconciler) findHome(v *object.Volume) {
 	_, member := r.snap.Nodes.Get(v.Rival)
 	bothSeen := r.disks.known(place{v.ID, v.Rival}) && r.disks.known(place{v.ID, v.Home})
 	rival := v.Rival
@@ -72,7 +82,7 @@ func (r *round) findHome(v *object.Volume) {
 }
 
 // claims returns the directories that are or were a volume's home, the strongest claim first.
-func (r *round) claims(v *object.Volume) []dir {
+func (r *reconciler) claims(v *object.Volume) []dir {
 	claims := slices.DeleteFunc(slices.Clone(r.dirs[v.ID]), func(d dir) bool { return d.Role != volumerpc.Home && d.Role != volumerpc.Closed })
 	slices.SortStableFunc(claims, func(a, b dir) int { return cmp.Compare(b.Epoch, a.Epoch) })
 	return claims
@@ -84,7 +94,7 @@ func (r *round) claims(v *object.Volume) []dir {
 // The cases go from the strongest evidence to the weakest: what the two disks prove, what a user has
 // chosen, and what the epochs suggest. If the home's disk is in view and none of that decides, a
 // user must. The last two cases are for a home whose disk is not.
-func (r *round) weigh(v *object.Volume, d *dir, disputed bool) {
+func (r *reconciler) weigh(v *object.Volume, d *dir, disputed bool) {
 	// home is nil if its node has not answered, or has no directory that is the home of this epoch.
 	home := r.openHome(v)
 	later := d.Epoch > v.Epoch
@@ -124,7 +134,8 @@ func (r *round) weigh(v *object.Volume, d *dir, disputed bool) {
 // supersedes reports whether a home of a later epoch may replace the record's without a question.
 // home may be nil. It may not if tasks were let onto the record's home while the other node was down.
 func supersedes(later, home *dir) bool {
-	if home == nil || home.Lineage == "" || later.Lineage == "" {
+	lacksLineage := home == nil || home.Lineage == "" || later.Lineage == ""
+	if lacksLineage {
 		return true // without both lineages, the epoch is all that is known
 	}
 	// No task can write to a home that is closed, or that the leader has not confirmed since its node started.
@@ -148,7 +159,7 @@ func settle(v *object.Volume, d *dir) {
 }
 
 // checkCopies corrects the entries of copies, and removes those that are of no more use.
-func (r *round) checkCopies(v *object.Volume) {
+func (r *reconciler) checkCopies(v *object.Volume) {
 	var kept []object.VolumeCopy
 	for _, c := range v.Copies {
 		if _, exists := r.snap.Nodes.Get(c.Node); !exists {
@@ -163,7 +174,7 @@ func (r *round) checkCopies(v *object.Volume) {
 }
 
 // checkCopy corrects an entry by the disk of its node, and reports whether it stays.
-func (r *round) checkCopy(v *object.Volume, c *object.VolumeCopy) bool {
+func (r *reconciler) checkCopy(v *object.Volume, c *object.VolumeCopy) bool {
 	d := r.dirOn(v, c.Node)
 	switch {
 	case d != nil && d.Role == volumerpc.Copy:
@@ -187,7 +198,7 @@ func (r *round) checkCopy(v *object.Volume, c *object.VolumeCopy) bool {
 }
 
 // givenUp reports whether a copy has writes that a user has chosen to go on without.
-func (r *round) givenUp(v *object.Volume, c *object.VolumeCopy, d *dir) bool {
+func (r *reconciler) givenUp(v *object.Volume, c *object.VolumeCopy, d *dir) bool {
 	if d.Lineage == "" {
 		// A round may have ended without being recorded, just before its source was lost.
 		unrecorded := d.Taken > c.Taken && d.Epoch != v.Epoch
@@ -209,7 +220,7 @@ func formerHome(c *object.VolumeCopy, d *dir) bool {
 }
 
 // listCopies adds entries for whole copies that the record lacks, so that they can be promoted.
-func (r *round) listCopies(v *object.Volume) {
+func (r *reconciler) listCopies(v *object.Volume) {
 	for _, d := range r.dirs[v.ID] {
 		unlisted := d.Role == volumerpc.Copy && d.Whole() && rules.CopyOn(v, d.node) == nil
 		becomesHome := d.node == v.Home && v.Origin != "" && v.Error == ""

@@ -20,22 +20,23 @@ import (
 // their copies must show the same instant. One step of the loop therefore refreshes a batch of volumes on one
 // standby: the first round has the home freeze the tasks and take all snapshots, and the other rounds send theirs.
 //
-// The methods of copying decide which steps are due, and those of job carry a step out.
+// The methods of copier decide which steps are due, and those of job carry a step out.
 
 // refreshSteps returns the steps that are due for v's standbys, the standby that has waited longest first. A batch
 // gets one step, which is returned only for its first volume.
-func (r copying) refreshSteps(v *object.Volume) (steps []step) {
+func (cp *copier) refreshSteps(v *object.Volume) (steps []step) {
 	copies := slices.Clone(v.Copies)
 	slices.SortStableFunc(copies, func(a, b object.VolumeCopy) int { return cmp.Compare(a.Tried, b.Tried) })
 	for _, c := range copies {
-		if !r.refreshable(v, c.Node) {
+		if !cp.refreshable(v, c.Node) {
 			continue
 		}
-		batch := r.batch(v, c.Node)
-		last := r.lastRoundDue(batch, c.Node)
+		batch := cp.batch(v, c.Node)
+		last := cp.lastRoundDue(batch, c.Node)
 		// The end of a machine could interrupt any other round, and leave the copies of a group at two instants.
-		routine := r.shutdownOf(v.Home) == nil
-		if batch[0] != v || !last && (!routine || !r.batchDue(batch, c.Node)) {
+		routine := cp.shutdownOf(v.Home) == nil
+		leadsDueBatch := batch[0] == v && (last || routine && cp.batchDue(batch, c.Node))
+		if !leadsDueBatch {
 			continue
 		}
 		var otherIDs []string
@@ -48,14 +49,16 @@ func (r copying) refreshSteps(v *object.Volume) (steps []step) {
 }
 
 // refreshable reports whether a round may go to a node's standby copy now.
-func (r copying) refreshable(v *object.Volume, node string) bool {
+func (cp *copier) refreshable(v *object.Volume, node string) bool {
 	c := rules.CopyOn(v, node)
-	if c == nil || !c.Standby() || moveBarsRounds(v, node) || !r.up(node) || !r.confirmed(v) {
+	wantsRounds := c != nil && c.Standby() && !moveBarsRounds(v, node)
+	bothReady := cp.up(node) && cp.confirmed(v)
+	if !wantsRounds || !bothReady {
 		return false
 	}
 	// A restore that lacks room deletes the mirror, and a new one would take that room again.
-	mirrorGaveWay := restoresOnHome(v) && !r.openHome(v).Mirrored
-	return !mirrorGaveWay && r.takesCopy(v, node)
+	mirrorGaveWay := restoresOnHome(v) && !cp.openHome(v).Mirrored
+	return !mirrorGaveWay && cp.takesCopy(v, node)
 }
 
 func restoresOnHome(v *object.Volume) bool {
@@ -72,31 +75,31 @@ func moveBarsRounds(v *object.Volume, node string) bool {
 //
 // A first copy may take hours, and a failing one may never succeed. Neither must delay the others, so first copies
 // are not batched with complete ones, and a copy that has been failing for long is refreshed alone.
-func (r copying) batch(v *object.Volume, node string) []*object.Volume {
-	every := r.usage.Protection(v).Every
+func (cp *copier) batch(v *object.Volume, node string) []*object.Volume {
+	every := cp.usage.Protection(v).Every
 	lags := func(m *object.Volume) bool {
 		c := rules.CopyOn(m, node)
-		return c.Error != "" && r.elapsed(c.Taken, max(2*every, time.Minute)) // one round fails whenever a task restarts
+		return c.Error != "" && cp.elapsed(c.Taken, max(2*every, time.Minute)) // one round fails whenever a task restarts
 	}
-	home, _ := r.snap.Nodes.Get(v.Home)
+	home, _ := cp.snap.Nodes.Get(v.Home)
 	homeLacksGroups := object.FormatOf(&home.Description) < rules.GroupFormat
 	if homeLacksGroups || lags(v) {
 		return []*object.Volume{v}
 	}
-	return slices.DeleteFunc(r.peers(v), func(m *object.Volume) bool {
-		return !r.refreshable(m, node) || lags(m) || wholeCopy(m, node) != wholeCopy(v, node)
+	return slices.DeleteFunc(cp.peers(v), func(m *object.Volume) bool {
+		return !cp.refreshable(m, node) || lags(m) || wholeCopy(m, node) != wholeCopy(v, node)
 	})
 }
 
 // batchDue reports whether a round is due for any volume of a batch. Copies that show different instants,
 // as after a move, cannot fail over, and do not wait for the interval.
-func (r copying) batchDue(batch []*object.Volume, node string) bool {
+func (cp *copier) batchDue(batch []*object.Volume, node string) bool {
 	first := rules.CopyOn(batch[0], node)
 	return slices.ContainsFunc(batch, func(m *object.Volume) bool {
 		c := rules.CopyOn(m, node)
 		apart := c.Taken != first.Taken
 		failed := c.Error != "" || first.Error != "" // roundDue has the pause for that
-		return r.roundDue(m, c) || apart && !failed && r.elapsed(max(c.Tried, first.Tried), realign)
+		return cp.roundDue(m, c) || apart && !failed && cp.elapsed(max(c.Tried, first.Tried), realign)
 	})
 }
 
@@ -104,18 +107,19 @@ func (r copying) batchDue(batch []*object.Volume, node string) bool {
 func (s step) ids() []string { return append([]string{s.ref.ID}, strings.Fields(s.with)...) }
 
 // volumesOf returns the records of a step's volumes. One that is gone is nil.
-func (r copying) volumesOf(s step) (all []*object.Volume) {
+func (e *evidence) volumesOf(s step) (all []*object.Volume) {
 	for _, id := range s.ids() {
-		all = append(all, r.byID[id])
+		all = append(all, e.byID[id])
 	}
 	return all
 }
 
 // refreshObsolete reports whether a step is no longer needed, because one of its volumes is removed or moves, or
 // because the node is no longer its standby.
-func (r copying) refreshObsolete(s step) bool {
-	return slices.ContainsFunc(r.volumesOf(s), func(v *object.Volume) bool {
-		if v == nil || v.Removing || moveBarsRounds(v, s.node) {
+func (cp *copier) refreshObsolete(s step) bool {
+	return slices.ContainsFunc(cp.volumesOf(s), func(v *object.Volume) bool {
+		removed := v == nil || v.Removing
+		if removed || moveBarsRounds(v, s.node) {
 			return true
 		}
 		c := rules.CopyOn(v, s.node)
@@ -139,7 +143,8 @@ func (j *job) refresh(ctx context.Context) (effect, error) {
 		o, tried := outcomes[v.ID]
 		// One round fails whenever a task restarts, which is no problem to report.
 		taskRestarted := errdefs.IsConflict(o.err) && j.failures == 0
-		if c == nil || !tried || j.passing(o.err) || taskRestarted {
+		nothingToRecord := !tried || j.passing(o.err) || taskRestarted
+		if c == nil || nothingToRecord {
 			return
 		}
 		c.Error = j.text(o.err)

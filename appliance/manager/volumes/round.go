@@ -5,34 +5,32 @@ import (
 	"slices"
 	"time"
 
-	"skep/appliance/manager/loop"
 	"skep/store"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
 
 // round is one decision, on one snapshot and what is known of the disks. It does no I/O.
+// Its parts share the evidence and the clock. The round calls them in order, and derives the steps for the nodes.
 type round struct {
-	evidence
-	now time.Time
-	// next is when to decide again at the latest, or zero.
-	next time.Time
+	*evidence
+	*clock
 	// recheck has the nodes whose inventories are needed again at once.
 	recheck map[string]bool
 
-	guardian guardian
-
-	// drafts are copies of the records, which the method decide changes. byID has the same ones.
-	drafts []*object.Volume
-	byID   map[string]*object.Volume
-	// unrecorded are the directories of volumes that the swarm has no record of.
-	unrecorded []dir
+	reconciler reconciler
+	mover      mover
+	copier     copier
+	backups    backupPlanner
+	guardian   guardian
 }
 
 func newRound(s *store.Snapshot, d *disks, now time.Time) *round {
-	known := evidence{snap: s, usage: rules.NewUsage(s), disks: d, dirs: d.byVolume()}
-	r := &round{evidence: known, now: now, byID: map[string]*object.Volume{}, recheck: map[string]bool{}}
-	r.guardian.round = r
+	e := &evidence{snap: s, usage: rules.NewUsage(s), disks: d, dirs: d.byVolume(), byID: map[string]*object.Volume{}}
+	c := &clock{now: now}
+	r := &round{evidence: e, clock: c, recheck: map[string]bool{}, mover: mover{e, c}, copier: copier{e, c}, backups: backupPlanner{e, c}}
+	r.reconciler = reconciler{evidence: e, clock: c, recheck: r.recheck}
+	r.guardian = guardian{evidence: e, clock: c, mover: &r.mover, recheck: r.recheck}
 	for v := range s.Volumes.All() {
 		v = object.Copy(v)
 		r.drafts = append(r.drafts, v)
@@ -40,7 +38,7 @@ func newRound(s *store.Snapshot, d *disks, now time.Time) *round {
 	}
 	for id, dirs := range r.dirs {
 		if r.byID[id] == nil {
-			r.unrecorded = append(r.unrecorded, dirs...)
+			r.reconciler.unrecorded = append(r.reconciler.unrecorded, dirs...)
 		}
 	}
 	return r
@@ -52,18 +50,18 @@ func (r *round) decide() *store.Tx {
 	// All records are corrected first, because the decisions for a volume also read those of its group.
 	for _, v := range r.drafts {
 		if !v.Removing && r.surveyed(v) {
-			r.reconcile(v)
+			r.reconciler.reconcile(v)
 		}
 	}
 	for _, v := range r.drafts {
 		if !v.Removing && r.surveyed(v) {
-			r.advance(v)
-			r.followArrival(v)
-			r.noteVacancy(v)
-			r.leaveVacant(v)
-			r.drain(v)
-			copying{r}.chooseStandbys(v)
-			r.noteBackups(v)
+			r.mover.advance(v)
+			r.mover.followArrival(v)
+			r.mover.noteVacancy(v)
+			r.mover.leaveVacant(v)
+			r.mover.drain(v)
+			r.copier.chooseStandbys(v)
+			r.backups.noteBackups(v)
 			r.guardian.guard(v)
 		}
 	}
@@ -85,21 +83,4 @@ func same(a, b *object.Volume) bool {
 	x, y := *a, *b
 	x.Copies, y.Copies = nil, nil
 	return slices.Equal(a.Copies, b.Copies) && reflect.DeepEqual(x, y)
-}
-
-// reached reports whether a time has come, and otherwise asks for a decision at that time.
-func (r *round) reached(at time.Time) bool {
-	if at.After(r.now) {
-		r.next = loop.Earliest(r.next, at)
-		return false
-	}
-	return true
-}
-
-// elapsed is reached for a wait since a time in a record. A time in the future was written by a
-// clock that was wrong, and is not waited for.
-func (r *round) elapsed(since int64, wait time.Duration) bool {
-	const skew = time.Minute
-	from := time.Unix(0, since)
-	return from.After(r.now.Add(skew)) || r.reached(from.Add(wait))
 }

@@ -44,7 +44,7 @@ func (g *guardian) handOver(group []*object.Volume, standby string) {
 		return
 	}
 	id := fmt.Sprintf("%s-%d", group[0].ID, g.snap.Index)
-	g.begin(group, object.VolumeMove{ID: id, To: standby, Phase: object.MoveStopping, Started: g.now.UnixNano()})
+	g.mover.begin(group, object.VolumeMove{ID: id, To: standby, Phase: object.MoveStopping, Started: g.now.UnixNano()})
 }
 
 // lastTerm reports whether the lease of v is kept although its standby could not take over now. A home that shuts

@@ -21,14 +21,17 @@ const (
 	realign = 2 * time.Second
 )
 
-// copying is the part of a round that decides where standby copies are, and when they are refreshed.
-type copying struct{ *round }
+// copier is the part of a round that decides where standby copies are, and when they are refreshed.
+type copier struct {
+	*evidence
+	*clock
+}
 
 // peers returns the volumes of v's group that can be copied from its home now, in the same order for
 // each of them. Those that are not to be copied are peers only of each other.
-func (r copying) peers(v *object.Volume) []*object.Volume {
-	peers := slices.DeleteFunc(r.group(v), func(m *object.Volume) bool {
-		return m.Home != v.Home || r.usage.Uncopied(m) != r.usage.Uncopied(v) || !r.healthy(m) || !r.surveyed(m)
+func (cp *copier) peers(v *object.Volume) []*object.Volume {
+	peers := slices.DeleteFunc(cp.group(v), func(m *object.Volume) bool {
+		return m.Home != v.Home || cp.usage.Uncopied(m) != cp.usage.Uncopied(v) || !cp.healthy(m) || !cp.surveyed(m)
 	})
 	slices.SortFunc(peers, func(a, b *object.Volume) int { return cmp.Compare(a.ID, b.ID) })
 	return peers
@@ -36,18 +39,18 @@ func (r copying) peers(v *object.Volume) []*object.Volume {
 
 // chooseStandbys gives the volumes of a group as many standby copies as any of them asks for, on the same
 // nodes. A copy on a node that no longer suits is kept up to date until the others are whole.
-func (r copying) chooseStandbys(v *object.Volume) {
-	group := slices.DeleteFunc(r.peers(v), func(m *object.Volume) bool { return m.Move != nil })
+func (cp *copier) chooseStandbys(v *object.Volume) {
+	group := slices.DeleteFunc(cp.peers(v), func(m *object.Volume) bool { return m.Move != nil })
 	if len(group) == 0 || group[0] != v {
 		return // the first decides for all
 	}
 	for _, m := range group {
-		r.noteOccupied(m)
+		cp.noteOccupied(m)
 	}
-	want := r.usage.Protection(v).Copies - 1
-	chosen := r.suitingStandbys(group)
+	want := cp.usage.Protection(v).Copies - 1
+	chosen := cp.suitingStandbys(group)
 	for len(chosen) < want {
-		node := r.nextStandby(group, chosen)
+		node := cp.nextStandby(group, chosen)
 		if node == "" {
 			break
 		}
@@ -64,15 +67,17 @@ func (r copying) chooseStandbys(v *object.Volume) {
 		}
 	}
 	for _, m := range group {
-		r.expireSurplus(m, chosen, complete)
+		cp.expireSurplus(m, chosen, complete)
 	}
 }
 
 // noteOccupied fails the standby copies on former homes whose data a container keeps from being set aside. No round is
 // tried there, so none would fail.
-func (r copying) noteOccupied(v *object.Volume) {
+func (cp *copier) noteOccupied(v *object.Volume) {
 	for i, c := range v.Copies {
-		if d := r.dirOn(v, c.Node); c.Standby() && d != nil && d.Visitor != "" {
+		d := cp.dirOn(v, c.Node)
+		occupied := d != nil && d.Visitor != ""
+		if c.Standby() && occupied {
 			v.Copies[i].Error = fmt.Sprintf("container %.12s there still uses the volume's former data: stop it", d.Visitor)
 		}
 	}
@@ -80,7 +85,7 @@ func (r copying) noteOccupied(v *object.Volume) {
 
 // expireSurplus ends the standby copies of v that are not on the chosen nodes. complete says whether those
 // nodes have whole copies of its group.
-func (r copying) expireSurplus(v *object.Volume, chosen []string, complete bool) {
+func (cp *copier) expireSurplus(v *object.Volume, chosen []string, complete bool) {
 	for i := range v.Copies {
 		c := &v.Copies[i]
 		surplus := c.Standby() && !slices.Contains(chosen, c.Node)
@@ -88,7 +93,7 @@ func (r copying) expireSurplus(v *object.Volume, chosen []string, complete bool)
 		// has failed stays until then too, since its error keeps its node from being chosen again.
 		neverBegun := c.Taken == 0 && c.Error == ""
 		if surplus && (complete || neverBegun) {
-			c.Until = r.now.Add(spare).UnixNano()
+			c.Until = cp.now.Add(spare).UnixNano()
 			c.Error = ""
 		}
 	}
@@ -107,10 +112,10 @@ func standbyNodes(group []*object.Volume) (nodes []string) {
 }
 
 // suitingStandbys returns the nodes whose standby copies may stay. Those that lack the least come first.
-func (r copying) suitingStandbys(group []*object.Volume) []string {
+func (cp *copier) suitingStandbys(group []*object.Volume) []string {
 	nodes := slices.DeleteFunc(standbyNodes(group), func(node string) bool {
-		n, ok := r.snap.Nodes.Get(node)
-		return !ok || slices.ContainsFunc(group, func(v *object.Volume) bool { return !r.suits(v, n) })
+		n, ok := cp.snap.Nodes.Get(node)
+		return !ok || slices.ContainsFunc(group, func(v *object.Volume) bool { return !cp.suits(v, n) })
 	})
 	lacks := func(node string) (bytes int64) {
 		for _, v := range group {
@@ -125,24 +130,24 @@ func (r copying) suitingStandbys(group []*object.Volume) []string {
 }
 
 // suits reports whether a node can go on having a standby copy.
-func (r copying) suits(v *object.Volume, n *object.Node) bool {
-	if r.usage.Unfit(v, n) != "" || r.drained(n.ID) {
+func (cp *copier) suits(v *object.Volume, n *object.Node) bool {
+	if cp.usage.Unfit(v, n) != "" || cp.drained(n.ID) {
 		return false
 	}
-	if longDown := r.gone(n.ID) && r.elapsed(n.StateSince, absence); longDown {
+	if longDown := cp.gone(n.ID) && cp.elapsed(n.StateSince, absence); longDown {
 		return false
 	}
 	// A copy whose rounds fail stays, unless its node has no room for the data, or is occupied.
 	c := rules.CopyOn(v, n.ID)
-	return c == nil || c.Error == "" || r.refuses([]*object.Volume{v}, n) == ""
+	return c == nil || c.Error == "" || cp.refuses([]*object.Volume{v}, n) == ""
 }
 
 // nextStandby returns another node for the copies of a group, or nothing. If none can take all volumes,
 // those that ask for copies themselves still get theirs.
-func (r copying) nextStandby(group []*object.Volume, chosen []string) string {
+func (cp *copier) nextStandby(group []*object.Volume, chosen []string) string {
 	asking := slices.DeleteFunc(slices.Clone(group), func(v *object.Volume) bool { return rules.OptionsOf(v).Copies < 2 })
 	for _, needed := range [][]*object.Volume{group, asking} {
-		cs, _ := r.candidates(group, func(n *object.Node) string {
+		cs, _ := cp.candidates(group, func(n *object.Node) string {
 			// Such a copy must be set aside before the node can take another.
 			holdsOtherData := slices.ContainsFunc(needed, func(v *object.Volume) bool {
 				c := rules.CopyOn(v, n.ID)
@@ -151,10 +156,10 @@ func (r copying) nextStandby(group []*object.Volume, chosen []string) string {
 			if len(needed) == 0 || slices.Contains(chosen, n.ID) || holdsOtherData {
 				return "it has a copy"
 			}
-			return r.refuses(needed, n)
+			return cp.refuses(needed, n)
 		})
 		// A copy on a node that has no place for the tasks now is still better than none.
-		fit := slices.DeleteFunc(slices.Clone(cs), func(c candidate) bool { return r.unfit(group, c.node) != "" })
+		fit := slices.DeleteFunc(slices.Clone(cs), func(c candidate) bool { return cp.unfit(group, c.node) != "" })
 		if node := cmp.Or(best(fit), best(cs)); node != "" {
 			return node
 		}
@@ -171,8 +176,8 @@ func entry(v *object.Volume, node string) *object.VolumeCopy {
 }
 
 // roundDue reports whether a standby copy is to be brought up to date.
-func (r copying) roundDue(v *object.Volume, c *object.VolumeCopy) bool {
-	wait := r.usage.Protection(v).Every
+func (cp *copier) roundDue(v *object.Volume, c *object.VolumeCopy) bool {
+	wait := cp.usage.Protection(v).Every
 	if c.Error != "" {
 		wait = min(wait, copyAgain)
 	} else if c.Epoch != v.Epoch && v.NoFailover != "" {
@@ -182,5 +187,5 @@ func (r copying) roundDue(v *object.Volume, c *object.VolumeCopy) bool {
 		// measured. The pause doubles with the volume's age, since a volume may stay empty.
 		wait = min(wait, max(copyAgain, time.Unix(0, c.Tried).Sub(v.CreatedAt)))
 	}
-	return r.elapsed(c.Tried, wait)
+	return cp.elapsed(c.Tried, wait)
 }

@@ -103,27 +103,28 @@ func (r *round) work(v *object.Volume) (steps []step) {
 		// Nothing is copied from a home that may have come back with an older disk.
 		home := r.openHome(v)
 		answers := r.healthy(v) && home != nil
-		if answers && r.compared(v, home) {
-			steps = append(steps, step{action: confirm, ref: refOf(v), node: v.Home, seen: r.seen(v, home)})
+		if answers && r.reconciler.compared(v, home) {
+			steps = append(steps, step{action: confirm, ref: refOf(v), node: v.Home, seen: r.reconciler.seen(v, home)})
 		}
 	case v.Move != nil:
 		if a := r.moveAction(v); a != "" {
 			add(a, v.Move.To, v.Move.ID)
 		}
-		steps = append(steps, copying{r}.refreshSteps(v)...)
+		steps = append(steps, r.copier.refreshSteps(v)...)
 	default:
-		steps = copying{r}.refreshSteps(v)
+		steps = r.copier.refreshSteps(v)
 	}
-	return append(steps, r.backupSteps(v)...)
+	return append(steps, r.backups.backupSteps(v)...)
 }
 
 // mayActivate reports whether the home may be given its new epoch now.
 func (r *round) mayActivate(v *object.Volume) bool {
-	if rules.Anew(v) && (!r.disks.known(place{v.ID, v.Home}) || r.formerDir(v) != nil) {
+	mayHaveFormerData := rules.Anew(v) && (!r.disks.known(place{v.ID, v.Home}) || r.formerDir(v) != nil)
+	if mayHaveFormerData {
 		return false // the node would go on with what it has, so tidy clears that away first
 	}
 	if v.Origin == object.OriginNew {
-		return r.mayCreate(v)
+		return r.reconciler.mayCreate(v)
 	}
 	// The data that a promotion replaces cannot be set aside while a task still has it.
 	replaces := v.Origin == object.OriginKept || v.Origin == object.OriginBackup
@@ -144,17 +145,17 @@ func (r *round) moveAction(v *object.Volume) action {
 }
 
 // takesCopy reports whether a round may write to a node. The volume is confirmed.
-func (r *round) takesCopy(v *object.Volume, node string) bool {
-	d := r.dirOn(v, node)
+func (e *evidence) takesCopy(v *object.Volume, node string) bool {
+	d := e.dirOn(v, node)
 	c := rules.CopyOn(v, node)
 	switch {
-	case !r.disks.known(place{v.ID, node}), c != nil && c.Ahead:
+	case !e.disks.known(place{v.ID, node}), c != nil && c.Ahead:
 		return false // it has, or may have, writes that the home lacks
 	case d == nil || !d.Whole():
 		return true // there is nothing to lose
 	}
 	// A whole copy is overwritten only by its descendant.
-	return d.Role == volumerpc.Copy && r.standingOf(v, r.openHome(v), d) == covered
+	return d.Role == volumerpc.Copy && e.standingOf(v, e.openHome(v), d) == covered
 }
 
 // obsolete reports whether a step that is running is to be interrupted.
@@ -170,7 +171,7 @@ func (r *round) obsolete(s step) bool {
 	case s.action != unpack && r.gone(v.Home):
 		return true // every other step needs the home
 	case s.action == refresh:
-		return copying{r}.refreshObsolete(s) || !s.last && r.lastRoundDue(copying{r}.volumesOf(s), s.node)
+		return r.copier.refreshObsolete(s) || !s.last && r.lastRoundDue(r.volumesOf(s), s.node)
 	default:
 		return s.onBackups() && backupObsolete(v, s)
 	}

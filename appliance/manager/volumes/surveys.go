@@ -39,7 +39,8 @@ func (r *round) surveysDue() []string {
 		if !isNamed {
 			every = watchOther
 		}
-		if isWaiting && !s.failed && s.Free <= unplaced {
+		lacksRoom := !s.failed && s.Free <= unplaced
+		if isWaiting && lacksRoom {
 			every = min(every, watchRoom)
 		}
 		isCurrent := asked && !s.stale && !r.recheck[n.ID]
@@ -94,10 +95,12 @@ func (r *round) intervals() map[string]time.Duration {
 		if len(v.Copies) > 0 && r.restarting(v.Home) {
 			need(v.Home, watchAwaited) // it says when the last round can begin
 		}
-		if r.groupMayBeVacant(v) {
+		if r.mover.groupMayBeVacant(v) {
 			need(v.Home, watchVacant)
 		}
-		if v.Lease != nil && v.Lease.Held && !v.Lease.Behind && (!r.up(v.Home) || v.NoFailover != "" || r.guardian.noticeOf(v).DiskFailed != 0) {
+		protected := v.Lease != nil && v.Lease.Held && !v.Lease.Behind
+		mayFailOverSoon := protected && (!r.up(v.Home) || v.NoFailover != "" || r.guardian.noticeOf(v).DiskFailed != 0)
+		if mayFailOverSoon {
 			need(v.Lease.Standby, lease.Interval) // it knows whether it hears the home
 		}
 		if node := r.earlierNode(v); node != "" {
@@ -116,7 +119,7 @@ func (r *round) earlierNode(v *object.Volume) string {
 	if !rules.Unused(v) {
 		return ""
 	}
-	return r.earlierData(v)
+	return r.reconciler.earlierData(v)
 }
 
 // awaited reports whether a task with volumes is about to start on a node. The node may have

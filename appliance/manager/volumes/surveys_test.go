@@ -43,7 +43,7 @@ func TestSurveysDue_AskAFailedDiskOnceBeforeAVolumeIsCreated(t *testing.T) {
 		}
 		k.forgetAbsent(snap.Nodes.Get)
 		r := newRound(snap, k.disks, noon)
-		if asks, creates := len(r.surveysDue()) > 0, r.mayCreate(r.byID["id"]); asks == answered || creates != answered {
+		if asks, creates := len(r.surveysDue()) > 0, r.reconciler.mayCreate(r.byID["id"]); asks == answered || creates != answered {
 			t.Errorf("the request has ended: %t; it is made: %t; the volume may be created: %t", answered, asks, creates)
 		}
 	}

@@ -23,10 +23,11 @@ import (
 // tidy returns what to do with the directory d of the volume v, or "" to leave it as it is. v is nil if the swarm has
 // no record of the volume.
 func (r *round) tidy(v *object.Volume, d *dir) action {
+	dispensable := d.Role == volumerpc.Unpacked || !d.Whole()
 	switch {
-	case v == nil && (d.Role == volumerpc.Unpacked || !d.Whole()):
+	case v == nil && dispensable:
 		return drop // it is an unpacked backup, which the backup target still has, or an incomplete copy
-	case v == nil && slices.ContainsFunc(r.drafts, func(o *object.Volume) bool { return r.startedWithout(o, d) }):
+	case v == nil && slices.ContainsFunc(r.drafts, func(o *object.Volume) bool { return r.reconciler.startedWithout(o, d) }):
 		return "" // a volume of its name was started without it, and a user has to choose between their data
 	case v == nil:
 		return setAside // it is of a former swarm, or of a volume that was removed without this node
@@ -52,7 +53,8 @@ func (r *round) tidy(v *object.Volume, d *dir) action {
 		}
 		return setAside
 	case d.node == v.Home:
-		if d.Mirrored && !needsMirror(v) && r.confirmed(v) {
+		unusedMirror := d.Mirrored && !needsMirror(v)
+		if unusedMirror && r.confirmed(v) {
 			// No backup or copy reads the mirror any more, and the home has all of its data.
 			return dropMirror
 		}
@@ -82,6 +84,7 @@ func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action
 		return "" // until the home is known to work, any whole directory may be the volume
 	}
 	home := r.openHome(v)
+	isSpare := !inService && c != nil
 	switch standing := r.standingOf(v, home, d); {
 	case standing == abandoned || givenUp:
 		return setAside // a user has gone on without its writes, and may still want them
@@ -89,7 +92,7 @@ func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action
 		return "" // it has writes that the home lacks, and nobody has given them up: checkHome stops the volume
 	case isOrWasHome && !formerHome(c, d):
 		return setAside // tasks have written to it, and the record does not show that a move sent all its data
-	case !inService && c != nil && r.expired(c):
+	case isSpare && r.expired(c):
 		// It is a spare copy whose writes the home has, and its time is up or its disk is full.
 		return retire(v, home, d)
 	case formerHome(c, d):

@@ -33,70 +33,74 @@ const (
 )
 
 // mayBeVacant reports whether v's home has no data, and no user has asked to protect what it will get.
-func (r *round) mayBeVacant(v *object.Volume) bool {
-	home := r.openHome(v)
-	if home == nil || !home.Vacant || r.snap.Cluster().Level() < rules.GroupFormat { // a lower level cannot record it
+func (mv *mover) mayBeVacant(v *object.Volume) bool {
+	home := mv.openHome(v)
+	mayHaveData := home == nil || !home.Vacant
+	if mayHaveData || mv.snap.Cluster().Level() < rules.GroupFormat { // a lower level cannot record it
 		return false
 	}
-	return v.Target == "" && len(v.Copies) == 0 && len(r.usage.Users(v)) > 0 && r.usage.Protection(v).Copies < 2
+	return v.Target == "" && len(v.Copies) == 0 && len(mv.usage.Users(v)) > 0 && mv.usage.Protection(v).Copies < 2
 }
 
 // groupMayBeVacant is mayBeVacant for all volumes of v's group.
-func (r *round) groupMayBeVacant(v *object.Volume) bool {
-	return r.mayBeVacant(v) && !slices.ContainsFunc(r.group(v), func(m *object.Volume) bool { return !r.mayBeVacant(m) })
+func (mv *mover) groupMayBeVacant(v *object.Volume) bool {
+	return mv.mayBeVacant(v) && !slices.ContainsFunc(mv.group(v), func(m *object.Volume) bool { return !mv.mayBeVacant(m) })
 }
 
 // noteVacancy records whether a volume is vacant. Without an answer of its home the record stays as it is.
-func (r *round) noteVacancy(v *object.Volume) {
-	if !r.up(v.Home) || !r.disks.known(place{v.ID, v.Home}) {
+func (mv *mover) noteVacancy(v *object.Volume) {
+	if !mv.up(v.Home) || !mv.disks.known(place{v.ID, v.Home}) {
 		return
 	}
-	inventoryTime := r.disks.surveys[v.Home].at
+	inventoryTime := mv.disks.surveys[v.Home].at
 	unsettled := func(t *object.Task) bool {
 		return t.Status.State != swarm.TaskStateRunning || inventoryTime.Sub(time.Unix(0, t.RunningSince)) < settling
 	}
 	v.Vacant = 0 // unless it is set again below
-	if !r.confirmed(v) || !r.groupMayBeVacant(v) {
+	if !mv.confirmed(v) || !mv.groupMayBeVacant(v) {
 		return
 	}
-	if tasks := r.wantedTasks([]*object.Volume{v}); len(tasks) > 0 && !slices.ContainsFunc(tasks, unsettled) {
+	if tasks := mv.wantedTasks([]*object.Volume{v}); len(tasks) > 0 && !slices.ContainsFunc(tasks, unsettled) {
 		v.Vacant = inventoryTime.Truncate(vacantStep).UnixNano() // truncated, so that the record changes only once in a step
 	}
 }
 
 // leaveVacant starts the volumes of v's group, those that its tasks mount together, empty on another node. It does so
 // only if all were vacant when their home went down, and not while that node is restarting.
-func (r *round) leaveVacant(v *object.Volume) {
-	if v.Vacant == 0 || !r.gone(v.Home) {
+func (mv *mover) leaveVacant(v *object.Volume) {
+	if v.Vacant == 0 || !mv.gone(v.Home) {
 		return
 	}
-	lostAt := r.now
-	if n, member := r.snap.Nodes.Get(v.Home); member {
+	lostAt := mv.now
+	if n, member := mv.snap.Nodes.Get(v.Home); member {
 		if homes.Restarting(n) || object.NodeReasonOf(n.Status) == object.NodeLate {
 			return
 		}
 		lostAt = time.Unix(0, n.StateSince)
 	}
-	group := r.group(v)
+	group := mv.group(v)
 	mayHaveData := func(m *object.Volume) bool {
 		recent := m.Vacant != 0 && lostAt.Sub(time.Unix(0, m.Vacant)).Abs() < vacantLife
 		changes := m.Move != nil || m.Removing || m.Error != "" || m.Rival != ""
 		return !recent || changes || m.Home != v.Home || m.Target != "" || rules.OptionsOf(m).Copies > 1
 	}
-	if slices.ContainsFunc(group, mayHaveData) || len(r.wantedTasks(group)) == 0 {
+	if slices.ContainsFunc(group, mayHaveData) || len(mv.wantedTasks(group)) == 0 {
 		return
 	}
-	candidates, _ := r.candidates(group, func(n *object.Node) string { return cmp.Or(r.refuses(group, n), r.unfit(group, n.ID)) })
+	candidates, _ := mv.candidates(group, func(n *object.Node) string { return cmp.Or(mv.refuses(group, n), mv.unfit(group, n.ID)) })
 	if node := best(candidates); node != "" {
 		for _, m := range group {
-			rules.StartAnew(r.snap, m, node)
+			rules.StartAnew(mv.snap, m, node)
 		}
 	}
 }
 
 // formerDir returns the old directory on the home of a volume that is about to start empty there, or nil.
 func (e *evidence) formerDir(v *object.Volume) *dir {
-	if d := e.dirOn(v, v.Home); rules.Anew(v) && rules.Chosen(e.snap, v) && d != nil && d.Epoch < v.Epoch {
+	d := e.dirOn(v, v.Home)
+	startsEmpty := rules.Anew(v) && rules.Chosen(e.snap, v)
+	isOlder := d != nil && d.Epoch < v.Epoch
+	if startsEmpty && isOlder {
 		return d
 	}
 	return nil

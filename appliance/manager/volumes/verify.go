@@ -25,37 +25,37 @@ const (
 )
 
 // canVerify reports whether the home can verify a backup now, and the swarm can record the outcome.
-func (r *round) canVerify(v *object.Volume) bool {
-	supported := r.snap.Cluster().Level() >= rules.LineageFormat && rules.TriesBackups(r.snap, v.Home)
+func (bp *backupPlanner) canVerify(v *object.Volume) bool {
+	supported := bp.snap.Cluster().Level() >= rules.LineageFormat && rules.TriesBackups(bp.snap, v.Home)
 	return v.Target != "" && v.Move == nil && supported
 }
 
 // verifyAsked reports whether a user's request for a verification is open, and can be carried out now.
-func (r *round) verifyAsked(v *object.Volume) bool {
-	return v.Backup.VerifyAsked != v.Backup.VerifyAnswered && r.canVerify(v)
+func (bp *backupPlanner) verifyAsked(v *object.Volume) bool {
+	return v.Backup.VerifyAsked != v.Backup.VerifyAnswered && bp.canVerify(v)
 }
 
 // verifyDue reports whether it is time to verify the newest backup.
-func (r *round) verifyDue(v *object.Volume) bool {
+func (bp *backupPlanner) verifyDue(v *object.Volume) bool {
 	b := &v.Backup
 	every := rules.OptionsOf(v).VerifyEvery
 	hasBackup := b.Last != nil && !rules.LastIsGone(b)
-	allowed := every != 0 && !r.snap.Rehearsal()
+	allowed := every != 0 && !bp.snap.Rehearsal()
 	switch last := b.Verified; {
-	case !hasBackup || !allowed || !r.canVerify(v):
+	case !hasBackup || !allowed || !bp.canVerify(v):
 		return false
 	case b.Damage != "":
 		return false // the next backup repairs the repository, and is read back in any case
 	case last == nil:
-		return r.elapsed(b.Since, min(every, firstVerify))
+		return bp.elapsed(b.Since, min(every, firstVerify))
 	case last.Error == "" && (last.Flaw == "" || b.Last.Flaw != ""):
 		// The last verification passed, so the usual interval applies. But if it was of a flawed backup and a
 		// good one has followed, the next case verifies that one sooner.
-		return r.elapsed(last.Ended, every)
+		return bp.elapsed(last.Ended, every)
 	case last.Snapshot != b.Last.ID:
-		return r.elapsed(last.Ended, min(every, verifyNewer))
+		return bp.elapsed(last.Ended, min(every, verifyNewer))
 	default:
-		return r.elapsed(last.Ended, min(every, verifySame))
+		return bp.elapsed(last.Ended, min(every, verifySame))
 	}
 }
 

@@ -72,7 +72,7 @@ func (k *keeper) work(ctx context.Context, r *round) {
 		if failed && !r.reached(f.at.Add(f.pause(v))) {
 			continue
 		}
-		k.begin(ctx, &job{step: s, nodes: k.Nodes, snap: r.snap, v: v, batch: copying{r}.volumesOf(s), first: r.isFirstCopy(s), failures: f.count, began: r.now})
+		k.begin(ctx, &job{step: s, nodes: k.Nodes, snap: r.snap, v: v, batch: r.volumesOf(s), first: r.isFirstCopy(s), failures: f.count, began: r.now})
 	}
 }
 
