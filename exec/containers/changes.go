@@ -12,16 +12,16 @@ import (
 )
 
 // Export writes all files of a container as a tar, without those in its mounts.
-func (e *Engine) Export(ctx context.Context, ref string, w io.Writer) error {
-	return e.files.withFiles(ctx, ref, noMounts, func(c *instance, root *rootfs.Root) error {
-		e.events.Container(c, events.ActionExport)
+func (fa *fileAccess) Export(ctx context.Context, ref string, w io.Writer) error {
+	return fa.withFiles(ctx, ref, noMounts, func(c *instance, root *rootfs.Root) error {
+		fa.events.Container(c, events.ActionExport)
 		return fileaccess.Export(ctx, root, w)
 	})
 }
 
 // Changes returns the files of a container that differ from its image.
-func (e *Engine) Changes(ctx context.Context, ref string) (changes []container.FilesystemChange, err error) {
-	err = e.files.withOverlay(ctx, ref, func(_ *instance, o rootfs.Overlay) (err error) {
+func (fa *fileAccess) Changes(ctx context.Context, ref string) (changes []container.FilesystemChange, err error) {
+	err = fa.withOverlay(ctx, ref, func(_ *instance, o rootfs.Overlay) (err error) {
 		changes, err = o.Changes(ctx)
 		return err
 	})
@@ -30,12 +30,12 @@ func (e *Engine) Changes(ctx context.Context, ref string) (changes []container.F
 
 // Commit writes the changes of a container as the tar of a layer. The given mount points are
 // left out, like those that every container has.
-func (e *Engine) Commit(ctx context.Context, ref string, mountPoints []string, w io.Writer) error {
-	return e.files.withOverlay(ctx, ref, func(c *instance, o rootfs.Overlay) error {
+func (fa *fileAccess) Commit(ctx context.Context, ref string, mountPoints []string, w io.Writer) error {
+	return fa.withOverlay(ctx, ref, func(c *instance, o rootfs.Overlay) error {
 		o.MountPoints = append(o.MountPoints, mountPoints...)
 		err := o.WriteLayer(ctx, w)
 		if err == nil {
-			e.events.Container(c, events.ActionCommit)
+			fa.events.Container(c, events.ActionCommit)
 		}
 		return err
 	})

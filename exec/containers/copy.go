@@ -13,8 +13,8 @@ import (
 
 // StatPath describes a file of a container. A link at the end of the path is followed only if
 // "/" or "/." comes after it.
-func (e *Engine) StatPath(ctx context.Context, ref, name string) (stat container.PathStat, err error) {
-	err = e.files.withFiles(ctx, ref, reading, func(_ *instance, root *rootfs.Root) (err error) {
+func (fa *fileAccess) StatPath(ctx context.Context, ref, name string) (stat container.PathStat, err error) {
+	err = fa.withFiles(ctx, ref, reading, func(_ *instance, root *rootfs.Root) (err error) {
 		stat, err = fileaccess.StatPath(root, ref, name)
 		return err
 	})
@@ -22,13 +22,13 @@ func (e *Engine) StatPath(ctx context.Context, ref, name string) (stat container
 }
 
 // CopyFrom writes a file or directory of a container as a tar, to the writer that begin returns.
-func (e *Engine) CopyFrom(ctx context.Context, ref, name string, begin func(container.PathStat) io.Writer) error {
-	return e.files.withFiles(ctx, ref, reading, func(c *instance, root *rootfs.Root) error {
+func (fa *fileAccess) CopyFrom(ctx context.Context, ref, name string, begin func(container.PathStat) io.Writer) error {
+	return fa.withFiles(ctx, ref, reading, func(c *instance, root *rootfs.Root) error {
 		stat, err := fileaccess.StatPath(root, ref, name)
 		if err != nil {
 			return err
 		}
-		e.events.Container(c, events.ActionArchivePath)
+		fa.events.Container(c, events.ActionArchivePath)
 		return rootfs.WriteTar(begin(stat), func(to rootfs.Sink) error {
 			return root.Read(ctx, fileaccess.CopyPath(name), stat.Name, nil, to)
 		})
@@ -37,11 +37,11 @@ func (e *Engine) CopyFrom(ctx context.Context, ref, name string, begin func(cont
 
 // CopyTo unpacks a tar in a directory of a container. With asUser the files belong to the
 // container's user, if it has one. keepKinds is that of [rootfs.WriteOptions].
-func (e *Engine) CopyTo(ctx context.Context, ref, dir string, asUser, keepKinds bool, archive io.Reader) error {
-	return e.files.withFiles(ctx, ref, writing, func(c *instance, root *rootfs.Root) error {
+func (fa *fileAccess) CopyTo(ctx context.Context, ref, dir string, asUser, keepKinds bool, archive io.Reader) error {
+	return fa.withFiles(ctx, ref, writing, func(c *instance, root *rootfs.Root) error {
 		err := fileaccess.Extract(ctx, root, new(c.Record()), ref, dir, asUser, keepKinds, archive)
 		if err == nil {
-			e.events.Container(c, events.ActionExtractToDir)
+			fa.events.Container(c, events.ActionExtractToDir)
 		}
 		return err
 	})

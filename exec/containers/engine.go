@@ -98,9 +98,16 @@ type Extra struct {
 type File = reexec.File
 
 // Engine runs containers. Its methods may be called from any goroutine.
+// It takes containers from their creation to their removal itself, and leaves other jobs to the embedded parts.
 type Engine struct {
 	sqliteLogs
 	*shortage
+	*fileAccess
+	*execAccess
+	*logAccess
+	*inspector
+	*rewirer
+
 	cfg    Config
 	dirs   record.Dirs
 	store  *record.Store
@@ -118,8 +125,6 @@ type Engine struct {
 	launcher *launcher
 	signals  *signaller
 	execs    *execs.Executor
-	files    *fileAccess
-	logs     *logs.WorkerPool
 
 	// found are the containers of an earlier run, which Run resumes.
 	found []*instance
@@ -152,8 +157,11 @@ func newEngine(cfg Config, m runspec.Machine) *Engine {
 		Dirs: dirs, Procs: e.procs, Nets: e.nets, Jobs: e.jobs, Shims: e.shims,
 		Events: e.events, Background: e.runner.background, IDSuffix: cfg.ExecIDSuffix, Logger: logger,
 	}
-	e.files = &fileAccess{index: e.index, procs: e.procs, signals: e.signals, layers: e.layers, volumes: cfg.Volumes}
-	e.logs = &logs.WorkerPool{Background: e.runner.background, Logger: logger}
+	e.fileAccess = &fileAccess{index: e.index, procs: e.procs, signals: e.signals, layers: e.layers, volumes: cfg.Volumes, events: e.events}
+	e.execAccess = &execAccess{index: e.index, procs: e.procs, execs: e.execs, files: e.fileAccess}
+	e.logAccess = &logAccess{dirs: dirs, index: e.index, jobs: e.jobs, logs: &logs.WorkerPool{Background: e.runner.background, Logger: logger}}
+	e.inspector = &inspector{dirs: dirs, index: e.index, procs: e.procs, nets: e.nets, jobs: e.jobs, layers: e.layers, events: e.events}
+	e.rewirer = &rewirer{index: e.index, store: e.store, nets: e.nets, logger: logger}
 	return e
 }
 
@@ -201,16 +209,6 @@ func (e *Engine) Run(ctx context.Context) error {
 			return nil
 		}
 	}
-}
-
-// ImageUsers returns the containers that were created from an image.
-func (e *Engine) ImageUsers(imageID string) (users []images.User) {
-	for _, c := range e.index.all() {
-		if r := c.Record(); r.ImageID == imageID {
-			users = append(users, images.User{Container: c.id, Image: r.Config.Image, Running: c.Status().Running, Ended: r.IsSpentTask(c.Status())})
-		}
-	}
-	return users
 }
 
 // Reseal seals every container's files with the active key.

@@ -8,12 +8,21 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"skep/exec/containers/execs"
+	"skep/exec/containers/procs"
 	"skep/exec/stdio"
 )
 
+// execAccess runs further processes in containers, for docker exec.
+type execAccess struct {
+	index *index
+	procs *procs.Table
+	execs *execs.Executor
+	files *fileAccess
+}
+
 // CreateExec prepares a process to be executed in a container.
-func (e *Engine) CreateExec(ctx context.Context, ref string, req container.ExecCreateRequest) (string, error) {
-	c, err := e.index.find(ref)
+func (ea *execAccess) CreateExec(ctx context.Context, ref string, req container.ExecCreateRequest) (string, error) {
+	c, err := ea.index.find(ref)
 	if err != nil {
 		return "", err
 	}
@@ -24,38 +33,38 @@ func (e *Engine) CreateExec(ctx context.Context, ref string, req container.ExecC
 	if err := execs.CheckRunning(c); err != nil {
 		return "", err
 	}
-	if err := e.files.checkUser(ctx, c, req.User); err != nil {
+	if err := ea.files.checkUser(ctx, c, req.User); err != nil {
 		return "", err
 	}
-	return e.execs.Create(c, req), nil
+	return ea.execs.Create(c, req), nil
 }
 
 // StartExec starts a prepared process. It returns at once if detach is set, else when the
 // process has ended or the client has detached.
-func (e *Engine) StartExec(ctx context.Context, id string, detach bool, height, width uint, s stdio.Streams) error {
-	return e.execs.Start(ctx, id, detach, height, width, s)
+func (ea *execAccess) StartExec(ctx context.Context, id string, detach bool, height, width uint, s stdio.Streams) error {
+	return ea.execs.Start(ctx, id, detach, height, width, s)
 }
 
 // InspectExec describes an executed process.
-func (e *Engine) InspectExec(_ context.Context, id string) (container.ExecInspectResponse, error) {
-	return e.execs.Inspect(id)
+func (ea *execAccess) InspectExec(_ context.Context, id string) (container.ExecInspectResponse, error) {
+	return ea.execs.Inspect(id)
 }
 
 // KillExec kills an executed process and all that it has started, unless they have left its session.
-func (e *Engine) KillExec(id string) error {
-	x, err := e.execs.Inspect(id)
+func (ea *execAccess) KillExec(id string) error {
+	x, err := ea.execs.Inspect(id)
 	if err != nil || !x.Running {
 		return err
 	}
-	return e.procs.KillSession(x.ContainerID, x.Pid)
+	return ea.procs.KillSession(x.ContainerID, x.Pid)
 }
 
 // Processes returns the IDs that the processes of a container have on the node.
-func (e *Engine) Processes(id string) ([]int, error) { return e.procs.List(id) }
+func (ea *execAccess) Processes(id string) ([]int, error) { return ea.procs.List(id) }
 
 // ResizeExec sets the size of the process's terminal.
-func (e *Engine) ResizeExec(_ context.Context, id string, height, width uint) error {
-	return e.execs.Resize(id, height, width)
+func (ea *execAccess) ResizeExec(_ context.Context, id string, height, width uint) error {
+	return ea.execs.Resize(id, height, width)
 }
 
 // AddExec implements [execs.Container].

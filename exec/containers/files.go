@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"skep/exec/containers/execs"
 	"skep/exec/containers/fileaccess"
 	"skep/exec/containers/procs"
 	"skep/exec/rootfs"
@@ -24,6 +25,7 @@ type fileAccess struct {
 	signals *signaller
 	layers  *fileaccess.Opener
 	volumes *volumes.Store
+	events  execs.Publisher
 }
 
 // mountAccess says what is done to the mounts of a container whose files are opened.
@@ -75,7 +77,8 @@ func (fa *fileAccess) withFiles(ctx context.Context, ref string, access mountAcc
 func (fa *fileAccess) runningFiles(ctx context.Context, c *instance, withMounts bool) (*rootfs.Root, error) {
 	pid := c.Status().Pid
 	ns, err := os.Open("/proc/" + strconv.Itoa(pid) + "/ns/mnt")
-	if errors.Is(err, fs.ErrNotExist) || err != nil && errdefs.IsConflict(fa.signals.unlessEnded(c, err)) {
+	hasEnded := errors.Is(err, fs.ErrNotExist) || err != nil && errdefs.IsConflict(fa.signals.unlessEnded(c, err))
+	if hasEnded {
 		return nil, os.ErrProcessDone
 	}
 	if err != nil {

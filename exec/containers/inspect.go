@@ -6,23 +6,42 @@ import (
 	"slices"
 
 	"github.com/moby/moby/api/types/container"
+
+	"skep/exec/containers/execs"
+	"skep/exec/containers/fileaccess"
+	"skep/exec/containers/launch"
+	"skep/exec/containers/netconf"
+	"skep/exec/containers/procs"
+	"skep/exec/containers/record"
+	"skep/exec/images"
 )
 
+// inspector describes and measures containers. It changes none.
+type inspector struct {
+	dirs   record.Dirs
+	index  *index
+	procs  *procs.Table
+	nets   *netconf.Connector
+	jobs   *launch.Builder
+	layers *fileaccess.Opener
+	events execs.Publisher
+}
+
 // Inspect describes a container.
-func (e *Engine) Inspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error) {
-	c, err := e.index.find(ref)
+func (in *inspector) Inspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error) {
+	c, err := in.index.find(ref)
 	if err != nil {
 		return container.InspectResponse{}, err
 	}
 	r := c.Record()
-	resp := describeRecord(&r, e.dirs, &e.jobs.Machine)
-	resp.NetworkSettings = e.nets.Settings(c, &r)
+	resp := describeRecord(&r, in.dirs, &in.jobs.Machine)
+	resp.NetworkSettings = in.nets.Settings(c, &r)
 	c.mu.Lock()
 	resp.State, resp.RestartCount = describeState(&c.st, c.health), c.st.Restarts
 	resp.ExecIDs = slices.Sorted(maps.Keys(c.execs))
 	c.mu.Unlock()
 	if size {
-		rw, all, err := e.layers.Sizes(ctx, &r)
+		rw, all, err := in.layers.Sizes(ctx, &r)
 		if err != nil {
 			return resp, err
 		}
@@ -32,33 +51,45 @@ func (e *Engine) Inspect(ctx context.Context, ref string, size bool) (container.
 }
 
 // List describes the containers, the newest first.
-func (e *Engine) List(ctx context.Context, all, size bool) ([]container.Summary, error) {
+func (in *inspector) List(ctx context.Context, all, size bool) ([]container.Summary, error) {
 	list := []container.Summary{}
-	for _, c := range slices.Backward(e.index.all()) {
-		if c.awaitEvents(); c.isRemoved() || !all && !c.Status().Running {
+	for _, c := range slices.Backward(in.index.all()) {
+		c.awaitEvents()
+		unlisted := c.isRemoved() || !all && !c.Status().Running
+		if unlisted {
 			continue
 		}
-		s, err := e.summary(ctx, c, size)
+		s, err := in.summary(ctx, c, size)
 		if err != nil {
 			return nil, err
 		}
 		list = append(list, s)
 	}
-	return e.nets.WithLinkNames(list), nil
+	return in.nets.WithLinkNames(list), nil
 }
 
-func (e *Engine) summary(ctx context.Context, c *instance, size bool) (container.Summary, error) {
+func (in *inspector) summary(ctx context.Context, c *instance, size bool) (container.Summary, error) {
 	r := c.Record()
-	nets := e.nets.Settings(c, &r)
+	nets := in.nets.Settings(c, &r)
 	s := summaryOf(&r, nets)
 	c.mu.Lock()
 	addState(&s, &c.st, c.health)
 	c.mu.Unlock()
 	if size {
 		var err error
-		if s.SizeRw, s.SizeRootFs, err = e.layers.Sizes(ctx, &r); err != nil {
+		if s.SizeRw, s.SizeRootFs, err = in.layers.Sizes(ctx, &r); err != nil {
 			return s, err
 		}
 	}
 	return s, nil
+}
+
+// ImageUsers returns the containers that were created from an image.
+func (in *inspector) ImageUsers(imageID string) (users []images.User) {
+	for _, c := range in.index.all() {
+		if r := c.Record(); r.ImageID == imageID {
+			users = append(users, images.User{Container: c.id, Image: r.Config.Image, Running: c.Status().Running, Ended: r.IsSpentTask(c.Status())})
+		}
+	}
+	return users
 }

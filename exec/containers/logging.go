@@ -8,16 +8,26 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"skep/exec/containers/launch"
+	"skep/exec/containers/record"
 	"skep/exec/logconfig"
 	"skep/exec/logline"
 	"skep/exec/logs"
 )
 
+// logAccess reads the logs of containers, and runs their log workers.
+type logAccess struct {
+	dirs  record.Dirs
+	index *index
+	jobs  *launch.Builder
+	logs  *logs.WorkerPool
+}
+
 // Logs yields the container's output. With q.Follow it ends when the container does, even if that
 // is restarted: clients open a new stream for each run.
-func (e *Engine) Logs(ctx context.Context, ref string, q logline.Query) iter.Seq2[logline.Line, error] {
+func (la *logAccess) Logs(ctx context.Context, ref string, q logline.Query) iter.Seq2[logline.Line, error] {
 	return func(yield func(logline.Line, error) bool) {
-		c, err := e.index.find(ref)
+		c, err := la.index.find(ref)
 		if err != nil {
 			yield(logline.Line{}, err)
 			return
@@ -33,7 +43,7 @@ func (e *Engine) Logs(ctx context.Context, ref string, q logline.Query) iter.Seq
 		defer stop()
 		exited := c.nextExit()
 		ended := c.when(reading, func() bool { return exited() || !c.st.Running || c.st.Restarting })
-		logs.Read(ctx, e.dirs.LogDir(c.id), q, ended)(yield)
+		logs.Read(ctx, la.dirs.LogDir(c.id), q, ended)(yield)
 	}
 }
 
@@ -69,38 +79,38 @@ func (c *instance) awaitStartup(ctx context.Context) {
 	_ = c.await(ctx, func() bool { return !c.st.Running }) // the timeout is no failure
 }
 
-func (e *Engine) newLogWorker(c *instance) *logs.Worker {
+func (la *logAccess) newLogWorker(c *instance) *logs.Worker {
 	r := c.Record()
-	describe := func() container.InspectResponse { return describeRecord(&r, e.dirs, &e.jobs.Machine) }
-	return logs.NewWorker(c.id, e.dirs.LogDir(c.id), r.LogConfig(), describe)
+	describe := func() container.InspectResponse { return describeRecord(&r, la.dirs, &la.jobs.Machine) }
+	return logs.NewWorker(c.id, la.dirs.LogDir(c.id), r.LogConfig(), describe)
 }
 
 // runLogWorker replaces the container's worker by w. The caller holds op.
-func (e *Engine) runLogWorker(ctx context.Context, c *instance, w *logs.Worker) {
+func (la *logAccess) runLogWorker(ctx context.Context, c *instance, w *logs.Worker) {
 	if w.Idle() {
 		return
 	}
 	c.logWorker.Load().Stop()
-	if e.logs.Start(ctx, w, c.whenStopped) {
+	if la.logs.Start(ctx, w, c.whenStopped) {
 		c.logWorker.Store(w)
 	}
 }
 
 // resumeLog goes on with a log where an earlier run of the node has left it.
-func (e *Engine) resumeLog(ctx context.Context, c *instance) {
+func (la *logAccess) resumeLog(ctx context.Context, c *instance) {
 	if c.lock(ctx) != nil {
 		return
 	}
 	defer c.unlock()
 	if !c.isRemoved() && c.logWorker.Load() == nil {
-		e.runLogWorker(ctx, c, e.newLogWorker(c))
+		la.runLogWorker(ctx, c, la.newLogWorker(c))
 	}
 }
 
 // LogProblems returns why logs do not reach their receivers, by the names of the containers.
-func (e *Engine) LogProblems() map[string]error {
+func (la *logAccess) LogProblems() map[string]error {
 	unsent := map[string]error{}
-	for _, c := range e.index.all() {
+	for _, c := range la.index.all() {
 		if err := c.logWorker.Load().Problem(); err != nil {
 			unsent[c.name()] = err
 		}

@@ -4,55 +4,65 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 
+	"skep/exec/containers/netconf"
 	"skep/exec/containers/record"
 	"skep/net/endpoint"
 	"skep/store/errkind"
 )
 
+// rewirer changes the networks and links of containers that exist.
+type rewirer struct {
+	index  *index
+	store  *record.Store
+	nets   *netconf.Connector
+	logger *slog.Logger
+}
+
 // ConnectNetwork connects a container to a network: at once if it runs, else at its next
 // start. One that does not run may be connected again, with other settings.
-func (e *Engine) ConnectNetwork(ctx context.Context, ref, name string, s *network.EndpointSettings) error {
+func (rw *rewirer) ConnectNetwork(ctx context.Context, ref, name string, s *network.EndpointSettings) error {
 	s = cmp.Or(s, &network.EndpointSettings{})
-	return e.rewire(ctx, ref, func(c *instance, r *record.Container) error {
-		return e.nets.AddNetwork(c, r, name, s)
+	return rw.rewire(ctx, ref, func(c *instance, r *record.Container) error {
+		return rw.nets.AddNetwork(c, r, name, s)
 	})
 }
 
 // DisconnectNetwork disconnects a container from a network. When it returns, the managers
 // have released its address on a network of the swarm, if they can be reached.
-func (e *Engine) DisconnectNetwork(ctx context.Context, ref, name string) error {
-	err := e.rewire(ctx, ref, func(c *instance, r *record.Container) error {
-		return e.nets.RemoveNetwork(c, r, name)
+func (rw *rewirer) DisconnectNetwork(ctx context.Context, ref, name string) error {
+	err := rw.rewire(ctx, ref, func(c *instance, r *record.Container) error {
+		return rw.nets.RemoveNetwork(c, r, name)
 	})
 	if err == nil {
-		e.nets.FlushReleases(ctx, name)
+		rw.nets.FlushReleases(ctx, name)
 	}
 	return err
 }
 
 // LeaveSwarm disconnects the running standalone containers from the swarm's networks.
-func (e *Engine) LeaveSwarm(ctx context.Context) {
-	for _, c := range e.index.all() {
-		if r := c.Record(); !c.Status().Running || len(e.nets.SwarmNetworks(&r)) == 0 {
+func (rw *rewirer) LeaveSwarm(ctx context.Context) {
+	for _, c := range rw.index.all() {
+		if r := c.Record(); !c.Status().Running || len(rw.nets.SwarmNetworks(&r)) == 0 {
 			continue
 		}
-		err := e.rewire(ctx, c.id, func(_ *instance, r *record.Container) error {
-			r.Disconnect(e.nets.SwarmNetworks(r))
+		err := rw.rewire(ctx, c.id, func(_ *instance, r *record.Container) error {
+			r.Disconnect(rw.nets.SwarmNetworks(r))
 			return nil
 		})
 		if err != nil {
-			e.cfg.Logger.WarnContext(ctx, "could not disconnect a container from the swarm's networks", "container", c.id[:12], "err", err)
+			rw.logger.WarnContext(ctx, "could not disconnect a container from the swarm's networks", "container", c.id[:12], "err", err)
 		}
 	}
 }
 
 // rewire changes the networks in a container's record and, if it runs, connects it to them.
-func (e *Engine) rewire(ctx context.Context, ref string, change func(*instance, *record.Container) error) error {
-	c, err := e.index.find(ref)
+func (rw *rewirer) rewire(ctx context.Context, ref string, change func(*instance, *record.Container) error) error {
+	c, err := rw.index.find(ref)
 	if err != nil {
 		return err
 	}
@@ -71,18 +81,18 @@ func (e *Engine) rewire(ctx context.Context, ref string, change func(*instance, 
 	if err = change(c, &r); err != nil {
 		return err
 	}
-	if err = e.store.SaveRecord(&r); err != nil {
+	if err = rw.store.SaveRecord(&r); err != nil {
 		return err
 	}
 	var overlays []endpoint.Overlay
-	if at, connected := e.cfg.Networks.Attachment(c.id); connected && c.Status().Running {
+	if at, connected := rw.nets.Networks.Attachment(c.id); connected && c.Status().Running {
 		// The change goes on if the client disconnects.
-		overlays, err = e.nets.Apply(context.WithoutCancel(ctx), &r, at)
+		overlays, err = rw.nets.Apply(context.WithoutCancel(ctx), &r, at)
 		// A container that has ended meanwhile gets the networks at its next start.
-		if _, connected = e.cfg.Networks.Attachment(c.id); err != nil && connected {
-			return errors.Join(err, e.store.SaveRecord(&old))
+		if _, connected = rw.nets.Networks.Attachment(c.id); err != nil && connected {
+			return errors.Join(err, rw.store.SaveRecord(&old))
 		}
-		e.nets.UpdateLinkers(ctx, c.id)
+		rw.nets.UpdateLinkers(ctx, c.id)
 	}
 	c.mu.Lock()
 	c.record.Network, c.record.Disconnected = r.Network, r.Disconnected
@@ -90,12 +100,12 @@ func (e *Engine) rewire(ctx context.Context, ref string, change func(*instance, 
 	c.record.Host.NetworkMode, c.record.Host.Links = r.Host.NetworkMode, r.Host.Links
 	c.mu.Unlock()
 	s := c.update(func(s *record.Status) { s.Overlays = overlays })
-	return e.store.SaveState(c.id, &s)
+	return rw.store.SaveState(c.id, &s)
 }
 
 // RemoveLink removes the link of a container that has this alias.
-func (e *Engine) RemoveLink(ctx context.Context, ref, alias string) error {
-	return e.rewire(ctx, ref, func(_ *instance, r *record.Container) error {
-		return e.nets.RemoveLink(r, alias)
+func (rw *rewirer) RemoveLink(ctx context.Context, ref, alias string) error {
+	return rw.rewire(ctx, ref, func(_ *instance, r *record.Container) error {
+		return rw.nets.RemoveLink(r, alias)
 	})
 }

@@ -14,8 +14,8 @@ import (
 
 // Stats returns one sample of the resources that the container uses: zero if it does not
 // run.
-func (e *Engine) Stats(_ context.Context, ref string) (container.StatsResponse, error) {
-	c, err := e.index.find(ref)
+func (in *inspector) Stats(_ context.Context, ref string) (container.StatsResponse, error) {
+	c, err := in.index.find(ref)
 	if err != nil {
 		return container.StatsResponse{}, err
 	}
@@ -24,13 +24,13 @@ func (e *Engine) Stats(_ context.Context, ref string) (container.StatsResponse, 
 	if !s.Running || s.Restarting {
 		return out, nil
 	}
-	return stats.Sample(out, e.dirs.StateRoot(), s.Pid, c.Record().Host.NetworkMode.IsHost())
+	return stats.Sample(out, in.dirs.StateRoot(), s.Pid, c.Record().Host.NetworkMode.IsHost())
 }
 
 // Top lists the container's processes, from /proc: the node runs no ps. Of its arguments
 // those are supported that choose columns: "-ef" (the default), "aux", and "-o NAME,NAME".
-func (e *Engine) Top(ctx context.Context, ref, psArgs string) (container.TopResponse, error) {
-	c, err := e.index.find(ref)
+func (in *inspector) Top(ctx context.Context, ref, psArgs string) (container.TopResponse, error) {
+	c, err := in.index.find(ref)
 	if err != nil {
 		return container.TopResponse{}, err
 	}
@@ -41,18 +41,18 @@ func (e *Engine) Top(ctx context.Context, ref, psArgs string) (container.TopResp
 	case !s.Running:
 		return container.TopResponse{}, errkind.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
 	}
-	out, err := stats.Top(ctx, e.dirs.StateRoot(), c.id, s.Pid, psArgs)
+	out, err := stats.Top(ctx, in.dirs.StateRoot(), c.id, s.Pid, psArgs)
 	if err == nil {
-		e.events.Container(c, events.ActionTop)
+		in.events.Container(c, events.ActionTop)
 	}
 	return out, err
 }
 
 // Usages measures all containers. It reads four or five files for each, where
 // [Engine.Stats] reads dozens. After an error the other containers are still measured.
-func (e *Engine) Usages() ([]stats.Usage, error) {
-	all := e.index.all()
-	return stats.Measure(len(all), func(i int) stats.Target { return all[i].usageTarget(e.procs.Cgroup(all[i].id)) })
+func (in *inspector) Usages() ([]stats.Usage, error) {
+	all := in.index.all()
+	return stats.Measure(len(all), func(i int) stats.Target { return all[i].usageTarget(in.procs.Cgroup(all[i].id)) })
 }
 
 func (c *instance) usageTarget(cgroup string) stats.Target {
