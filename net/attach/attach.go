@@ -60,18 +60,18 @@ type Attach struct {
 	confinement confinement
 	outbound6   outbound6
 
-	name   func(id string) string
-	log    *slog.Logger
-	scope  string
-	link   *link.Conn
-	bridge *defaultBridge
-	local  publish.Network
-	store  recordStore
-	ranges []ipam.Range
-	names  func(map[string]*dns.Network)
-	events func(events.Message)
-	// besideDocker is the path of [besideDockerFile].
-	besideDocker string
+	name    func(id string) string
+	log     *slog.Logger
+	scope   string
+	link    *link.Conn
+	bridge  *defaultBridge
+	local   publish.Network
+	store   recordStore
+	ranges  []ipam.Range
+	names   func(map[string]*dns.Network)
+	events  func(events.Message)
+	guest   guest
+	remover remover
 
 	// defining is held while networks are made, repaired or removed; locked before all others.
 	defining    sync.Mutex
@@ -80,8 +80,6 @@ type Attach struct {
 	// filter holds the node's table while nobody writes it. To receive it locks the
 	// table, to send it back unlocks it.
 	filter chan *filter
-	// removing holds a value while nobody removes devices.
-	removing chan struct{}
 
 	saving sync.Mutex // held while the next address is saved; locked before mu
 
@@ -92,7 +90,6 @@ type Attach struct {
 	networks map[string]*nodeNetwork  // guarded by mu; by ID
 	records  map[string]*record       // guarded by mu; a record in it is not changed, but replaced
 	busy     map[string]chan struct{} // guarded by mu; endpoints that a call works on; closed when it returns
-	removals []*removal               // guarded by mu, as are their results
 	pool     *ipam.Pool               // guarded by mu; the default bridge's
 	guard    nft.Table                // guarded by mu; see planGuard
 	guarded  *Overlays                // guarded by mu; nil while the guard is that of an earlier process
@@ -114,11 +111,10 @@ func Open(ctx context.Context, c Config) (*Attach, error) {
 	a := &Attach{
 		name: c.Name, log: c.Logger, scope: c.Scope, ranges: c.Ranges, names: c.Names, events: c.Publish, confinement: confinement{ask: c.Confined},
 		definitions: LocalStore(filepath.Join(c.Dir, "local")), networks: map[string]*nodeNetwork{},
-		outbound6:    outbound6{needed: c.OnlyIPv6},
-		besideDocker: filepath.Join(c.Dir, besideDockerFile),
-		store:        recordStore{filepath.Join(c.RunDir, "attach"), filepath.Join(c.RunDir, "netns")},
-		filter:       make(chan *filter, 1), removing: make(chan struct{}, 1),
-		records: map[string]*record{}, busy: map[string]chan struct{}{}, ports: publish.NewPorts(),
+		outbound6: outbound6{needed: c.OnlyIPv6},
+		store:     recordStore{filepath.Join(c.RunDir, "attach"), filepath.Join(c.RunDir, "netns")},
+		filter:    make(chan *filter, 1),
+		records:   map[string]*record{}, busy: map[string]chan struct{}{}, ports: publish.NewPorts(),
 	}
 	if err := a.open(ctx, c); err != nil {
 		return nil, errors.Join(fmt.Errorf("open networks: %w", err), a.Close())
@@ -140,7 +136,8 @@ func (a *Attach) open(ctx context.Context, c Config) (err error) {
 		return err
 	}
 	a.filter <- f
-	a.removing <- struct{}{}
+	a.remover = remover{link: a.link, removing: make(chan struct{}, 1)}
+	a.remover.removing <- struct{}{}
 	found, err := a.store.load(c.Logger)
 	if err != nil {
 		return err
@@ -159,6 +156,7 @@ func (a *Attach) open(ctx context.Context, c Config) (err error) {
 	if err != nil {
 		return err
 	}
+	a.guest = guest{chain: "SKEP-" + c.Scope, bridge: a.bridge.Name, besideDocker: filepath.Join(c.Dir, besideDockerFile), link: a.link, networks: a.allNetworks}
 	a.local = publish.Network{Table: "skep-" + c.Scope, Bridge: name, Subnet: a.bridge.Subnet}
 	a.guard = readGuard(f.conn, a.local.Table)
 	if a.pool, err = ipam.New(a.bridge.Subnet, a.bridge.Gateway, a.sandbox()); err != nil {
@@ -211,7 +209,7 @@ func (a *Attach) Destroy(ctx context.Context) error {
 		return err
 	}
 	defer func() { a.filter <- f }()
-	return errors.Join(f.conn.Delete(nft.IPv4, a.local.Table), guest{a}.leave(f.conn), a.bridge.Remove())
+	return errors.Join(f.conn.Delete(nft.IPv4, a.local.Table), a.guest.leave(f.conn), a.bridge.Remove())
 }
 
 // Attachment returns the attachment of an endpoint.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"skep/net/link"
 	"skep/net/nft"
 	"skep/store/durable"
 )
@@ -26,26 +27,32 @@ const dockersChain = "DOCKER-USER"
 const besideDockerFile = "beside-docker"
 
 // guest manages the node's one chain in the tables of iptables, which belong to other programs.
-type guest struct{ node *Attach }
+type guest struct {
+	chain string
+	// bridge is the name of the default bridge.
+	bridge string
+	// besideDocker is the path of [besideDockerFile].
+	besideDocker string
+	link         *link.Conn
+	networks     func() []*nodeNetwork
+}
 
-func (g guest) chain() string { return "SKEP-" + g.node.scope }
-
-// repair adds, repairs or removes the node's chain in iptables.
-func (g guest) repair(ctx context.Context) error {
-	f, err := g.node.lockFilter(ctx)
+// repairGuest adds, repairs or removes the node's chain in iptables.
+func (a *Attach) repairGuest(ctx context.Context) error {
+	f, err := a.lockFilter(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { g.node.filter <- f }()
+	defer func() { a.filter <- f }()
 	for _, family := range []nft.Family{nft.IPv4, nft.IPv6} {
-		if err = g.repairIn(f.conn, family); err != nil {
+		if err = a.guest.repairIn(f.conn, family); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (g guest) repairIn(c *nft.Conn, family nft.Family) error {
+func (g *guest) repairIn(c *nft.Conn, family nft.Family) error {
 	t, err := c.Iptables(family)
 	if err != nil {
 		return err
@@ -54,9 +61,9 @@ func (g guest) repairIn(c *nft.Conn, family nft.Family) error {
 	if err != nil {
 		return err
 	}
-	chain := nft.Chain{Name: g.chain()}
+	chain := nft.Chain{Name: g.chain}
 	if wanted {
-		devices, err := g.node.link.Names("")
+		devices, err := g.link.Names("")
 		if err != nil {
 			return err
 		}
@@ -67,28 +74,28 @@ func (g guest) repairIn(c *nft.Conn, family nft.Family) error {
 
 // wantsChain reports whether the node needs its chain: FORWARD drops by default, and Docker is the cause. The first time
 // that it finds so, it creates besideDockerFile.
-func (g guest) wantsChain(c *nft.Conn, t nft.Iptables) (bool, error) {
+func (g *guest) wantsChain(c *nft.Conn, t nft.Iptables) (bool, error) {
 	if !t.Drops {
 		return false, nil
 	}
-	if _, err := os.Stat(g.node.besideDocker); err == nil {
+	if _, err := os.Stat(g.besideDocker); err == nil {
 		return true, nil
 	}
 	if !t.Has(dockersChain) {
 		return false, nil // without Docker, the administrator has set the policy on purpose
 	}
 	// An administrator who has written rules for the node's bridges may rely on the policy for the rest.
-	if ruled, err := c.Mentions(t, g.node.bridge.Name); ruled || err != nil {
+	if ruled, err := c.Mentions(t, g.bridge); ruled || err != nil {
 		return false, err
 	}
-	return true, durable.ReplaceFile(g.node.besideDocker, nil, 0o600)
+	return true, durable.ReplaceFile(g.besideDocker, nil, 0o600)
 }
 
 // bridgePatterns returns patterns of iptables for all bridges of the node.
-func (g guest) bridgePatterns() []string {
-	patterns := []string{g.node.bridge.Name + "+"}
-	for _, n := range g.node.allNetworks() {
-		if n.bridge != "" && !strings.HasPrefix(n.bridge, g.node.bridge.Name) {
+func (g *guest) bridgePatterns() []string {
+	patterns := []string{g.bridge + "+"}
+	for _, n := range g.networks() {
+		if n.bridge != "" && !strings.HasPrefix(n.bridge, g.bridge) {
 			patterns = append(patterns, n.bridge)
 		}
 	}
@@ -114,22 +121,12 @@ func guestRules(own, devices []string) (rules []nft.Rule) {
 	return rules
 }
 
-// FirewallNow is [Attach.Firewall] for a migration from Docker. Its command also opens the published ports, as they
-// were with Docker. It discards the cached result, because changes in iptables-legacy cannot be detected.
-func (a *Attach) FirewallNow(ctx context.Context) (problem string, err error) {
-	a.probing.Lock()
-	a.lastProbe = probeResult{}
-	a.probing.Unlock()
-	found, err := a.findBlockage(ctx)
-	return found.problem(true), err
-}
-
 // leave removes the node's chain.
-func (g guest) leave(c *nft.Conn) error {
+func (g *guest) leave(c *nft.Conn) error {
 	for _, family := range []nft.Family{nft.IPv4, nft.IPv6} {
 		t, err := c.Iptables(family)
 		if err == nil {
-			err = c.SetGuest(t, nft.Chain{Name: g.chain()})
+			err = c.SetGuest(t, nft.Chain{Name: g.chain})
 		}
 		if err != nil {
 			return err

@@ -126,7 +126,8 @@ func (a *Attach) repairFilter(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if exists != (len(want.Chains) > 0) || exists && have.String() != want.String() {
+		differs := exists != (len(want.Chains) > 0) || exists && have.String() != want.String()
+		if differs {
 			a.log.WarnContext(ctx, "replaced packet filter table", "missing", !exists)
 			if err = f.replace(want); err != nil {
 				return err
@@ -142,7 +143,7 @@ func (a *Attach) repairFilter(ctx context.Context) error {
 // with "nft flush ruleset", and then calls flushed. It returns when ctx ends.
 func (a *Attach) WatchFlushes(ctx context.Context, flushed func()) error {
 	err := nft.WatchDeletion(ctx, a.local.Table, func() {
-		if err := errors.Join(a.repairFilter(ctx), guest{a}.repair(ctx)); err != nil {
+		if err := errors.Join(a.repairFilter(ctx), a.repairGuest(ctx)); err != nil {
 			a.log.WarnContext(ctx, "did not repair the networks", "err", err)
 		}
 		flushed()

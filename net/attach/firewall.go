@@ -64,11 +64,12 @@ func (a *Attach) findBlockage(ctx context.Context) (found *blockage, err error) 
 	if err != nil {
 		return nil, err
 	}
-	if time.Since(a.lastProbe.at) < probeEvery && (a.lastProbe.found == nil || generation == a.lastProbe.generation) {
+	stillHolds := time.Since(a.lastProbe.at) < probeEvery && (a.lastProbe.found == nil || generation == a.lastProbe.generation)
+	if stillHolds {
 		return a.lastProbe.found, nil
 	}
 	// Docker may have started since the last repair. If this fails, the probe names the chain that blocks.
-	if err = (guest{a}).repair(ctx); err != nil {
+	if err = a.repairGuest(ctx); err != nil {
 		a.log.WarnContext(ctx, "did not add the node's chain to iptables", "err", err)
 	}
 	closed, err := a.probe(ctx, c, gates)
@@ -97,7 +98,8 @@ type forwardChain nft.Other
 // forwardChains returns these chains in the order in which packets pass them.
 func forwardChains(chains []nft.Other, legacy bool) (gates []forwardChain) {
 	for _, c := range chains {
-		if c.Hook != nil && c.Hook.Point == nft.Forward && !strings.HasPrefix(c.Table, "skep-") {
+		seesForwarded := c.Hook != nil && c.Hook.Point == nft.Forward
+		if seesForwarded && !strings.HasPrefix(c.Table, "skep-") {
 			gates = append(gates, forwardChain(c))
 		}
 	}
@@ -238,4 +240,14 @@ func (a *Attach) awaitProbes(ctx context.Context, c *nft.Conn, chains []forwardC
 		}
 	}
 	return nil, nil
+}
+
+// FirewallNow is [Attach.Firewall] for a migration from Docker. Its command also opens the published ports, as they
+// were with Docker. It discards the cached result, because changes in iptables-legacy cannot be detected.
+func (a *Attach) FirewallNow(ctx context.Context) (problem string, err error) {
+	a.probing.Lock()
+	a.lastProbe = probeResult{}
+	a.probing.Unlock()
+	found, err := a.findBlockage(ctx)
+	return found.problem(true), err
 }

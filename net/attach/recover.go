@@ -131,5 +131,5 @@ func (a *Attach) Run(ctx context.Context) error {
 
 // Repair compares the kernel with the records once, and repairs the differences.
 func (a *Attach) Repair(ctx context.Context) error {
-	return errors.Join(a.repairBridges(ctx), a.repairFilter(ctx), a.renewGuard(ctx), a.repairIPv6(ctx), guest{a}.repair(ctx))
+	return errors.Join(a.repairBridges(ctx), a.repairFilter(ctx), a.renewGuard(ctx), a.repairIPv6(ctx), a.repairGuest(ctx))
 }

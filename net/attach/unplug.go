@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"sync"
 
 	"skep/net/endpoint"
 	"skep/net/link"
@@ -17,6 +18,16 @@ type removal struct {
 	addresses []netip.Addr
 	done      bool
 	err       error
+}
+
+// remover removes the devices of endpoints in batches.
+type remover struct {
+	link *link.Conn
+	// removing holds a value while nobody removes devices.
+	removing chan struct{}
+
+	mu       sync.Mutex
+	removals []*removal // guarded by mu, as are their results
 }
 
 // unplug removes devices of the namespace at path.
@@ -34,45 +45,45 @@ func (a *Attach) unplug(ctx context.Context, path string, devices []endpoint.Dev
 	if len(veths.devices) == 0 {
 		return nil
 	}
-	return a.removeVeths(ctx, veths)
+	return a.remover.removeVeths(ctx, veths)
 }
 
 // removeVeths removes an endpoint's devices and then ends its connections. The kernel
 // takes as long for many endpoints as for one. So the first caller does the work for
 // all that wait.
-func (a *Attach) removeVeths(ctx context.Context, mine *removal) error {
-	a.mu.Lock()
-	a.removals = append(a.removals, mine)
-	a.mu.Unlock()
+func (r *remover) removeVeths(ctx context.Context, mine *removal) error {
+	r.mu.Lock()
+	r.removals = append(r.removals, mine)
+	r.mu.Unlock()
 	select {
-	case token := <-a.removing:
-		defer func() { a.removing <- token }()
+	case token := <-r.removing:
+		defer func() { r.removing <- token }()
 	case <-ctx.Done():
 		return context.Cause(ctx) // the next caller does it
 	}
-	a.mu.Lock()
+	r.mu.Lock()
 	if mine.done {
-		defer a.mu.Unlock()
+		defer r.mu.Unlock()
 		return mine.err
 	}
-	batch := a.removals
-	a.removals = nil
-	a.mu.Unlock()
-	err := a.removeDevices(batch)
-	a.mu.Lock()
-	defer a.mu.Unlock()
+	batch := r.removals
+	r.removals = nil
+	r.mu.Unlock()
+	err := r.removeDevices(batch)
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for _, u := range batch {
 		u.done, u.err = true, err
 	}
 	return err
 }
 
-func (a *Attach) removeDevices(batch []*removal) error {
+func (r *remover) removeDevices(batch []*removal) error {
 	var devices []string
 	var addrs []netip.Addr
 	for _, u := range batch {
 		devices = append(devices, u.devices...)
 		addrs = append(addrs, u.addresses...)
 	}
-	return errors.Join(a.link.Remove(devices...), a.link.ForgetAddresses(addrs...))
+	return errors.Join(r.link.Remove(devices...), r.link.ForgetAddresses(addrs...))
 }
