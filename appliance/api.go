@@ -78,7 +78,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 	if n.api, err = n.newAPI(); err != nil {
 		return err
 	}
-	if n.audit, err = n.openAudit("audit", n.keys.Keyring()); err != nil {
+	if n.audits.main, err = n.audits.open("audit", n.keys.Keyring()); err != nil {
 		return err
 	}
 	mon := monitor{
@@ -88,7 +88,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 	}
 	n.mux, err = admin.NewMux(admin.MuxConfig{
 		Routes: n.routes(mon),
-		Audit:  n.audit,
+		Audit:  n.audits.main,
 		Hosts:  n.hosts(),
 		Logger: n.logger.With("part", "admin"),
 	})

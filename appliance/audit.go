@@ -1,8 +1,11 @@
 package appliance
 
 import (
+	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
+	"os"
 	"sync"
 	"time"
 
@@ -10,8 +13,39 @@ import (
 
 	"skep/admin"
 	"skep/admin/api"
+	"skep/appliance/datadir"
 	"skep/store/errkind"
 )
+
+// auditLogs has the node's two audit logs.
+type auditLogs struct {
+	dir    *datadir.Dir
+	logger *slog.Logger
+	main   *admin.Audit
+	// locked records requests before the node was unlocked; nil if it was not locked.
+	locked *admin.Audit
+}
+
+// open opens an audit log. A damaged one is renamed and a new one begun: nothing may
+// be appended to a log that cannot be verified.
+func (l *auditLogs) open(name string, seal admin.Sealer) (*admin.Audit, error) {
+	dir := l.dir.Join(name)
+	a, err := admin.OpenAudit(dir, seal)
+	if !errors.Is(err, admin.ErrDamaged) {
+		return a, err
+	}
+	aside := fmt.Sprintf("%s.damaged-%d", dir, time.Now().Unix())
+	if renameErr := os.Rename(dir, aside); renameErr != nil {
+		return nil, errors.Join(err, renameErr)
+	}
+	l.logger.Warn("started a new audit log", "damaged", dir, "err", err, "kept", aside)
+	return admin.OpenAudit(dir, seal)
+}
+
+// size returns the bytes that both logs take.
+func (l *auditLogs) size() uint64 {
+	return admin.AuditSize(l.dir.Join("audit")) + admin.AuditSize(l.dir.Join("audit-locked"))
+}
 
 // auditTrimRoute returns the route that trims the node's two audit logs. The main one records both trims.
 func auditTrimRoute(n *node) api.Route {
@@ -26,7 +60,7 @@ func auditTrimRoute(n *node) api.Route {
 		}
 		trimming.Lock()
 		defer trimming.Unlock()
-		locked := n.lockedAudit
+		locked := n.audits.locked
 		if dir := n.dir.Join("audit-locked"); locked == nil && admin.AuditSize(dir) > 0 {
 			if locked, err = admin.OpenAudit(dir, n.preUnlock.Keyring()); err != nil {
 				return err
@@ -48,7 +82,7 @@ func auditTrimRoute(n *node) api.Route {
 			reply.Records += deleted
 			return nil
 		}
-		if err = trim("audit", n.audit); err == nil && locked != nil {
+		if err = trim("audit", n.audits.main); err == nil && locked != nil {
 			err = trim("audit-locked", locked)
 		}
 		if err != nil {

@@ -21,7 +21,7 @@ var _ nodefile.Node = (*node)(nil)
 
 // Check implements [nodefile.Node].
 func (n *node) Check(ctx context.Context, from, to *config.Config) error {
-	network, err := nodeapi.Network(n.hidesLink)
+	network, err := nodeapi.Network(n.links.hides)
 	if err != nil {
 		return err
 	}

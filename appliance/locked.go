@@ -57,7 +57,7 @@ func (n *node) runLocked(ctx context.Context, why error) error {
 func (n *node) openLockedAPI(ctx context.Context, l *keystore.Lock, hint string) (err error) {
 	logger := n.logger.With("part", "lock")
 	observed := monitor{Version: Version, Hostname: n.host.Name(), Disks: n.disks.List, Recorder: n.recorder}
-	if n.lockedAudit, err = n.openAudit("audit-locked", n.preUnlock.Keyring()); err != nil {
+	if n.audits.locked, err = n.audits.open("audit-locked", n.preUnlock.Keyring()); err != nil {
 		return err
 	}
 	api := engine.NewLocked(engine.LockedConfig{
@@ -69,7 +69,7 @@ func (n *node) openLockedAPI(ctx context.Context, l *keystore.Lock, hint string)
 			return errors.New(strings.TrimSpace(`the swarm is locked: unlock it with "docker swarm unlock" ` + hint))
 		})),
 		Other:  api.Refuse,
-		Audit:  n.lockedAudit,
+		Audit:  n.audits.locked,
 		Hosts:  n.hosts(),
 		Logger: logger,
 	})
@@ -100,7 +100,7 @@ func (n *node) abandon() (*identity.Keystore, error) {
 // and it serves only the routes about the machine. The first process ends it when it has the key.
 func (n *node) runWithoutData(ctx context.Context) (err error) {
 	refusal := errkind.Errorf(errdefs.ErrUnavailable, `the data partition of this machine is locked: unlock it with "skep os unlock"`)
-	if n.lockedAudit, err = n.openAudit("audit-locked", n.preUnlock.Keyring()); err != nil {
+	if n.audits.locked, err = n.audits.open("audit-locked", n.preUnlock.Keyring()); err != nil {
 		return err
 	}
 	list := api.Route{Pattern: "GET /skep/problems", Role: admin.Viewer, Handle: func(w http.ResponseWriter, _ *http.Request) error {
@@ -114,7 +114,7 @@ func (n *node) runWithoutData(ctx context.Context) (err error) {
 	})
 	mux, err := admin.NewMux(admin.MuxConfig{
 		Routes: append(api.Routes(), admin.Health(func() error { return refusal })),
-		Other:  api.Refuse, Audit: n.lockedAudit, Hosts: n.hosts(), Logger: n.logger,
+		Other:  api.Refuse, Audit: n.audits.locked, Hosts: n.hosts(), Logger: n.logger,
 	})
 	if err != nil {
 		return err

@@ -7,7 +7,6 @@ import (
 
 	"skep/appliance/keeper"
 	"skep/appliance/membership"
-	"skep/appliance/membership/address"
 	"skep/exec/containers/procs"
 	"skep/net/dns"
 	"skep/net/gossip"
@@ -21,7 +20,7 @@ func (n *node) prepareKernel(ctx context.Context) error {
 		Membership:    n.membership,
 		Keeper:        n.newKeeperLink(),
 		InSwarm:       n.inSwarm,
-		OwnsLink:      n.ownsLink,
+		OwnsLink:      n.links.owns,
 		ContainerName: n.containerName,
 		Publish:       n.journal.Publish,
 		Flaws:         &n.flaws,
@@ -89,21 +88,4 @@ func (n *node) containerName(ctx context.Context, id string) string {
 		return ""
 	}
 	return strings.TrimPrefix(c.Name, "/")
-}
-
-// links returns the machine's network links, without those that the node made.
-func (n *node) links() ([]address.Link, error) {
-	return address.MachineLinks(n.ownsLink)
-}
-
-func (n *node) ownsLink(name string) bool {
-	return strings.Contains(name, n.dir.Scope()) || n.network.Own != nil && n.network.Own.HasBridge(name)
-}
-
-// hidesLink is [node.ownsLink] for requests, which may come while the networks are being opened.
-func (n *node) hidesLink(name string) bool {
-	if n.unlocked.Load() {
-		return n.ownsLink(name)
-	}
-	return strings.Contains(name, n.dir.Scope())
 }

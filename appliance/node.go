@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -68,6 +67,7 @@ type node struct {
 	journal    *eventlog.Journal
 	recorder   *exporter.Recorder
 	network    netStack
+	links      machineLinks
 	imageIndex *imagehost.Index
 	images     *images.Store
 	transfers  *transfer.Service
@@ -84,16 +84,14 @@ type node struct {
 	api      *engine.API
 	mux      *admin.Mux
 	// peers serves the part of the API that managers may use.
-	peers http.Handler
-	pool  *pool.Pool
-	audit *admin.Audit
-	// lockedAudit records requests before the node was unlocked; nil if it was not locked.
-	lockedAudit *admin.Audit
-	front       front
-	revoked     *users.Revocations
-	users       *users.List
-	access      *users.Access
-	keptLogs    *logs.Kept
+	peers    http.Handler
+	pool     *pool.Pool
+	audits   auditLogs
+	front    front
+	revoked  *users.Revocations
+	users    *users.List
+	access   *users.Access
+	keptLogs *logs.Kept
 	// unlocked is set once the parts that need the keystore are open.
 	unlocked  atomic.Bool
 	unlockKey *keystore.Keeper
@@ -304,6 +302,8 @@ func (n *node) openDir(context.Context) (err error) {
 	if n.dir, err = datadir.Open(n.cfg.DataDir); err != nil {
 		return err
 	}
+	n.links = machineLinks{scope: n.dir.Scope(), network: &n.network, unlocked: &n.unlocked, logger: n.logger}
+	n.audits = auditLogs{dir: n.dir, logger: n.logger}
 	n.disks.DataDir = n.dir.Path()
 	n.shutdown.SetAnnouncer(announcerOf(n))
 	return nil
@@ -330,28 +330,12 @@ func (n *node) openKeys(context.Context) (err error) {
 	return err
 }
 
-// openAudit opens an audit log. A damaged one is renamed and a new one begun: nothing may
-// be appended to a log that cannot be verified.
-func (n *node) openAudit(name string, seal admin.Sealer) (*admin.Audit, error) {
-	dir := n.dir.Join(name)
-	a, err := admin.OpenAudit(dir, seal)
-	if !errors.Is(err, admin.ErrDamaged) {
-		return a, err
-	}
-	aside := fmt.Sprintf("%s.damaged-%d", dir, time.Now().Unix())
-	if renameErr := os.Rename(dir, aside); renameErr != nil {
-		return nil, errors.Join(err, renameErr)
-	}
-	n.logger.Warn("started a new audit log", "damaged", dir, "err", err, "kept", aside)
-	return admin.OpenAudit(dir, seal)
-}
-
 func (n *node) close() {
 	n.front.Close()
 	if n.volumeHost != nil {
 		n.volumeHost.Stop()
 	}
-	for _, a := range []*admin.Audit{n.audit, n.lockedAudit} {
+	for _, a := range []*admin.Audit{n.audits.main, n.audits.locked} {
 		if a != nil {
 			n.logClose("audit", a.Close())
 		}

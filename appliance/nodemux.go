@@ -12,9 +12,9 @@ import (
 	"skep/admin/engine/remote"
 	"skep/appliance/imagehost"
 	"skep/appliance/logstream"
-	"skep/appliance/membership"
 	"skep/appliance/nodeapi"
 	"skep/appliance/wire/volumerpc"
+	"skep/store"
 )
 
 // serveManagers serves a connection of a manager: images, volumes, network cards, the logs of tasks, and a
@@ -32,7 +32,7 @@ func (n *node) serveManagers(ctx context.Context, conn net.Conn) error {
 
 // newPeers returns the part of the Engine API that managers may use on this node.
 func (n *node) newPeers() (http.Handler, error) {
-	mux, err := admin.NewMux(admin.MuxConfig{Routes: n.api.PeerRoutes(), Audit: n.audit, Logger: n.logger.With("part", "peers")})
+	mux, err := admin.NewMux(admin.MuxConfig{Routes: n.api.PeerRoutes(), Audit: n.audits.main, Logger: n.logger.With("part", "peers")})
 	if err != nil {
 		return nil, err
 	}
@@ -48,16 +48,16 @@ func (n *node) newLogReader() *logstream.Reader {
 		NodeID:    n.membership.NodeID,
 		Local:     n.tasks,
 		Connect:   n.membership.Connect,
-		Directory: swarmDirectory{n.membership},
+		Directory: swarmDirectory(n.membership.Replica),
 	})
 }
 
 // swarmDirectory looks nodes and tasks up in this manager's replica, which may be behind.
-type swarmDirectory struct{ *membership.Membership }
+type swarmDirectory func() (*store.Snapshot, error)
 
 // Node implements [logstream.Directory].
 func (d swarmDirectory) Node(id string) (name string, down bool) {
-	s, err := d.Replica()
+	s, err := d()
 	if err != nil {
 		return id, false
 	}
@@ -70,7 +70,7 @@ func (d swarmDirectory) Node(id string) (name string, down bool) {
 
 // HasTask implements [logstream.Directory].
 func (d swarmDirectory) HasTask(id string) bool {
-	s, err := d.Replica()
+	s, err := d()
 	if err != nil {
 		return false
 	}

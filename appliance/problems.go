@@ -11,7 +11,6 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/admin"
 	"skep/admin/problems"
 	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
@@ -23,6 +22,7 @@ import (
 	"skep/exec/containers"
 	"skep/exec/tasks"
 	"skep/exec/treesync"
+	"skep/exec/volumes"
 	"skep/pki/identity"
 )
 
@@ -48,7 +48,7 @@ func (n *node) machine() problems.Machine {
 	m.Foreign = n.gossip.Foreign()
 	m.DataPort = n.network.Plane.TakenPort()
 	m.Address = n.lackedAddress()
-	m.Routing = n.routingFacts()
+	m.Routing = n.links.routingFacts()
 	m.LostManagers = n.membership.UnreachedManagers()
 	m.RelayedManagers = n.network.Plane.RelayedManagers()
 	m.SlowWrite = n.membership.SlowDisk()
@@ -63,8 +63,8 @@ func (n *node) readFiles() problems.Machine {
 		Earlier:  n.dir.Glob(managerrole.EarlierPrefix + "*"),
 		System:   slices.Concat(migrateProblems(n), n.access.Problems(n.front.Admits), n.nextBoot.Problems()),
 		Strays:   n.volumes.Strays(),
-		Diverged: divergedVolumes(n),
-		Losses:   volumeLosses(n),
+		Diverged: divergedVolumes(n.volumes),
+		Losses:   volumeLosses(n.volumeHost),
 		Lost:     slices.Concat(n.lost, n.containers.Warnings()),
 		Unsent:   n.containers.LogProblems(),
 		Killed:   n.containers.OutOfMemory(),
@@ -72,13 +72,13 @@ func (n *node) readFiles() problems.Machine {
 
 		Snapshots:    snapshotsOf(n.volumeHost.MirrorHealth()),
 		MissedWrites: n.volumeHost.MissedWrites(time.Now()),
-		DockerMounts: dockerMounts(n),
-		AuditSize:    admin.AuditSize(n.dir.Join("audit")) + admin.AuditSize(n.dir.Join("audit-locked")),
+		DockerMounts: dockerMounts(n.containers),
+		AuditSize:    n.audits.size(),
 	}
 }
 
-func dockerMounts(n *node) (all []problems.DockerMount) {
-	for _, m := range containers.MisleadingMounts(n.containers) {
+func dockerMounts(e *containers.Engine) (all []problems.DockerMount) {
+	for _, m := range containers.MisleadingMounts(e) {
 		all = append(all, problems.DockerMount(m))
 	}
 	return all
@@ -117,18 +117,18 @@ func fallbacksOf(x *tasks.Executor) (all []problems.Fallback) {
 }
 
 // divergedVolumes returns the volumes that were set aside.
-func divergedVolumes(n *node) (list []problems.Diverged) {
-	from := maps.Clone(n.volumes.Diverged())
+func divergedVolumes(s *volumes.Store) (list []problems.Diverged) {
+	from := maps.Clone(s.Diverged())
 	// One without data has nothing that its volume could lack.
-	maps.DeleteFunc(from, func(name, _ string) bool { return volumehost.Vacant(n.volumes.Path(name)) })
+	maps.DeleteFunc(from, func(name, _ string) bool { return volumehost.Vacant(s.Path(name)) })
 	for _, name := range slices.Sorted(maps.Keys(from)) {
-		list = append(list, problems.Diverged{Name: name, From: from[name], Path: n.volumes.Path(name), Replaced: n.volumes.Replaced(name)})
+		list = append(list, problems.Diverged{Name: name, From: from[name], Path: s.Path(name), Replaced: s.Replaced(name)})
 	}
 	return list
 }
 
-func volumeLosses(n *node) (list []problems.Loss) {
-	for _, l := range n.volumeHost.Losses() {
+func volumeLosses(h *volumehost.Host) (list []problems.Loss) {
+	for _, l := range h.Losses() {
 		list = append(list, problems.Loss(l))
 	}
 	return list

@@ -63,7 +63,7 @@ func (n *node) machineRoutes() []api.Route {
 			return n.disks.Expected.Forget(r.URL.Query().Get("mount"))
 		}},
 		{Pattern: "GET /skep/os/network", Role: admin.Viewer, Handle: func(w http.ResponseWriter, _ *http.Request) error {
-			network, err := nodeapi.Network(n.hidesLink)
+			network, err := nodeapi.Network(n.links.hides)
 			if err != nil {
 				return err
 			}

@@ -1,26 +1,57 @@
 package appliance
 
 import (
+	"log/slog"
 	"net/netip"
 	"slices"
+	"strings"
+	"sync/atomic"
 
 	"skep/admin/problems"
+	"skep/appliance/membership/address"
 	"skep/net/link"
 )
 
+// machineLinks reads the machine's links and routes, and tells them from those that the node made.
+type machineLinks struct {
+	// scope is in the names of the node's devices.
+	scope   string
+	network *netStack
+	// unlocked is [node.unlocked].
+	unlocked *atomic.Bool
+	logger   *slog.Logger
+}
+
+// list returns the machine's network links, without those that the node made.
+func (l *machineLinks) list() ([]address.Link, error) {
+	return address.MachineLinks(l.owns)
+}
+
+func (l *machineLinks) owns(name string) bool {
+	return strings.Contains(name, l.scope) || l.network.Own != nil && l.network.Own.HasBridge(name)
+}
+
+// hides is [machineLinks.owns] for requests, which may come while the networks are being opened.
+func (l *machineLinks) hides(name string) bool {
+	if l.unlocked.Load() {
+		return l.owns(name)
+	}
+	return strings.Contains(name, l.scope)
+}
+
 // routing returns the machine's routes, without those to the node's own bridges.
-func (n *node) routing() link.Routing {
-	r, err := link.ReadRouting(n.ownsLink)
+func (l *machineLinks) routing() link.Routing {
+	r, err := link.ReadRouting(l.owns)
 	if err != nil {
-		n.logger.Warn("could not read the machine's routes", "err", err)
+		l.logger.Warn("could not read the machine's routes", "err", err)
 	}
 	return r
 }
 
-func (n *node) routingFacts() problems.Routing {
-	r := problems.Routing{Routed: n.routing().Subnets, Bridges: n.network.Own.BridgeSubnets()}
+func (l *machineLinks) routingFacts() problems.Routing {
+	r := problems.Routing{Routed: l.routing().Subnets, Bridges: l.network.Own.BridgeSubnets()}
 	if onlyIPv6() {
-		r.Offline = n.network.Own.WithoutIPv6()
+		r.Offline = l.network.Own.WithoutIPv6()
 	}
 	return r
 }

@@ -36,7 +36,7 @@ func (n *node) hosts() []string { return append([]string{n.host.Name()}, n.cfg.A
 // ownCertificate returns a certificate that the node made and keeps, because clients pin it.
 func (n *node) ownCertificate() (tls.Certificate, error) {
 	hosts := append(n.hosts(), "localhost", "127.0.0.1")
-	links, err := n.links()
+	links, err := n.links.list()
 	if err != nil {
 		return tls.Certificate{}, err
 	}
@@ -52,7 +52,7 @@ func (n *node) ownCertificate() (tls.Certificate, error) {
 // path.
 func (n *node) openPool(api http.Handler) (_ http.Handler, err error) {
 	n.pool, err = pool.New(pool.Config{
-		API: n.api, Audit: n.audit, Hosts: n.hosts(),
+		API: n.api, Audit: n.audits.main, Hosts: n.hosts(),
 		Strategy: n.cfg.Pool.Strategy, Exclude: n.cfg.Pool.Exclude,
 		OldImage: n.pulls.NoteUnattended,
 		Logger:   n.logger.With("part", "pool"),

@@ -29,9 +29,9 @@ func (n *node) openMembership(context.Context) error {
 		File:   n.cfg.Swarm,
 		Dir:    n.dir.Path(),
 		Keys:   n.keys,
-		Links:  n.links,
+		Links:  n.links.list,
 		Hosts:  n.cfg.Admin.Hosts,
-		Routed: func() []netip.Prefix { return n.routing().Subnets },
+		Routed: func() []netip.Prefix { return n.links.routing().Subnets },
 		Fatal:  func(err error) { n.fatal <- err },
 		Logger: n.logger.With("part", "swarm"),
 
@@ -91,7 +91,7 @@ func (n *node) newKeyRotation() *keystore.Rotation {
 		Keys: n.keys,
 		Parts: []membership.Sealed{
 			{Name: "containers", Reseal: n.containers.Reseal},
-			{Name: "audit", Reseal: func(ctx context.Context) error { return n.audit.Reseal(ctx) }},
+			{Name: "audit", Reseal: func(ctx context.Context) error { return n.audits.main.Reseal(ctx) }},
 		},
 		Changed: n.unlockKey.Update,
 		Logger:  n.logger.With("part", "keys"),
