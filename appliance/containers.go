@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/config"
@@ -78,22 +77,20 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		return err
 	}
 	n.tasks = &tasks.Executor{
-		Containers: n.containers,
-		Images:     n.pulls.ForTasks(n.images, n.transfers),
-		Logs:       n.containers,
-		Folders:    &fileaccess.Files{Volumes: n.volumes},
-		CheckDisk:  n.volumes.CheckDisk,
-		KeptLog:    n.keptLogs.Read,
-		WasStopped: n.containers.WasStopped,
-		InspectAtRest: func(ctx context.Context, name string) (container.InspectResponse, error) {
-			return containers.InspectAtRest(ctx, n.containers, name)
-		},
-		IsAwaited: func(name string) bool { return containers.IsAwaited(n.containers, name) },
-		Resources: n.host.GenericResources(),
-		Devices:   func() devicespec.Inventory { return cdi.Read(cdi.Dirs()).Inventory },
-		Within:    link.Within,
-		LeadMesh:  n.network.mesh.LeadTo,
-		Confined:  n.membership.Rehearsal,
+		Containers:    n.containers,
+		Images:        n.pulls.ForTasks(n.images, n.transfers),
+		Logs:          n.containers,
+		Folders:       &fileaccess.Files{Volumes: n.volumes},
+		CheckDisk:     n.volumes.CheckDisk,
+		KeptLog:       n.keptLogs.Read,
+		WasStopped:    n.containers.WasStopped,
+		InspectAtRest: n.containers.InspectAtRest,
+		IsAwaited:     n.containers.IsAwaited,
+		Resources:     n.host.GenericResources(),
+		Devices:       func() devicespec.Inventory { return cdi.Read(cdi.Dirs()).Inventory },
+		Within:        link.Within,
+		LeadMesh:      n.network.mesh.LeadTo,
+		Confined:      n.membership.Rehearsal,
 		Description: func(context.Context) (swarm.NodeDescription, error) {
 			return n.disks.Describe(n.host.Describe(n.membership.TLSInfo())), nil
 		},
@@ -103,7 +100,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 	n.volumeHost = &volumehost.Host{
 		Volumes: n.volumes, Containers: n.containers, Tasks: n.tasks, Pull: imageFetcher(n), Room: n.room,
 		Leases: leasesOf(n), NeedsKeeper: n.network.Keeper.MayBeNeeded,
-		Fence:  func(ctx context.Context, volume string) error { return containers.Fence(ctx, n.containers, volume) },
+		Fence:  n.containers.Fence,
 		Logger: n.logger.With("part", "volumes"),
 	}
 	n.maintenance = &hostos.Maintenance{Swarm: n.membership, Containers: n.containers, Volumes: n.volumeHost, HasAddress: n.network.Floating.Assigned, Logger: n.logger}

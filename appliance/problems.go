@@ -78,7 +78,7 @@ func (n *node) readFiles() problems.Machine {
 }
 
 func dockerMounts(e *containers.Engine) (all []problems.DockerMount) {
-	for _, m := range containers.MisleadingMounts(e) {
+	for _, m := range e.MisleadingMounts() {
 		all = append(all, problems.DockerMount(m))
 	}
 	return all
@@ -93,7 +93,7 @@ func (n *node) watchDisks(ctx context.Context) error {
 		if !n.unlocked.Load() {
 			return nil
 		}
-		return containers.LastingFolders(n.containers)
+		return n.containers.LastingFolders()
 	}
 	err := n.disks.Run(ctx)
 	if errors.Is(err, status.ErrVolumesReturned) {

@@ -7,7 +7,6 @@ import (
 
 	"skep/appliance/imagehost"
 	"skep/appliance/nodeapi"
-	"skep/exec/containers"
 	"skep/exec/logs"
 	"skep/exec/room"
 )
@@ -30,7 +29,7 @@ func (n *node) openRoom(context.Context) error {
 	n.room.Add(room.Source{Dir: n.dir.Join("images"), Spares: n.builder.Spares}) // most of the cache is layers
 	n.room.Add(room.Source{Dir: n.dir.Path(), Spares: n.keptLogs.Spares})
 	n.room.Add(room.Source{Dir: n.dir.Join("containers"), Spares: func(context.Context) ([]room.Spare, error) {
-		return logs.Rotated(containers.LocalLogs(n.containers)), nil
+		return logs.Rotated(n.containers.LocalLogs()), nil
 	}})
 	n.room.Add(room.Source{Dir: n.volumes.Dir(), Spares: n.volumeHost.Spares})
 	n.room.Explain = diskSurvey(n).Explain
@@ -42,6 +41,6 @@ func (n *node) openRoom(context.Context) error {
 
 func diskSurvey(n *node) nodeapi.DiskSurvey {
 	return nodeapi.DiskSurvey{DataDir: n.cfg.DataDir, Room: n.room, Logs: func() map[string]int64 {
-		return logs.Sizes(containers.LocalLogs(n.containers), n.keptLogs)
+		return logs.Sizes(n.containers.LocalLogs(), n.keptLogs)
 	}}
 }

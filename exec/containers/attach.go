@@ -112,8 +112,8 @@ func (c *instance) dial(ctx context.Context, runDir string, want shim.Want, atta
 }
 
 // IsAwaited reports whether a client waits for the start of a container.
-func IsAwaited(e *Engine, ref string) bool {
-	c, err := e.index.find(ref)
+func (in *inspector) IsAwaited(ref string) bool {
+	c, err := in.index.find(ref)
 	if err != nil {
 		return false
 	}

@@ -7,7 +7,7 @@ import (
 
 // LastingFolders returns the paths of the machine that tasks and containers with a restart policy mount. The node
 // remembers their disks, because nobody watches when these start after a boot.
-func LastingFolders(e *Engine) (all []string) {
+func (e *Engine) LastingFolders() (all []string) {
 	for _, c := range e.index.all() {
 		r := c.Record()
 		returnsByItself := ofTask(&r) || !r.Host.RestartPolicy.IsNone()

@@ -45,7 +45,7 @@ type DockerMount struct {
 }
 
 // MisleadingMounts returns the mounts that show neither this node's files nor those of a running Docker.
-func MisleadingMounts(e *Engine) (all []DockerMount) {
+func (e *Engine) MisleadingMounts() (all []DockerMount) {
 	for _, c := range e.index.all() {
 		r := c.Record()
 		for _, m := range r.Mounts {

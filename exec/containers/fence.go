@@ -35,7 +35,7 @@ func deadlinesOf(r *record.Container, fileOf func(volumeID string) string) (file
 
 // Fence fences all running containers that write to a volume, and returns once their shims have confirmed it. The
 // deadline file must exist already, so that the shims of containers which start later find it by themselves.
-func Fence(ctx context.Context, e *Engine, volume string) error {
+func (e *Engine) Fence(ctx context.Context, volume string) error {
 	running, err := awaitStarts(ctx, e.index, volume, runs(e.cfg.Volumes.Visits(volume), volume))
 	if err != nil {
 		return err

@@ -134,13 +134,13 @@ func (c *instance) handLogOver(ctx context.Context, cfg *Config, dir string) {
 }
 
 // LocalLogs returns the logs of all containers.
-func LocalLogs(e *Engine) (all []logs.Local) {
-	for _, c := range e.index.all() {
+func (in *inspector) LocalLogs() (all []logs.Local) {
+	for _, c := range in.index.all() {
 		r := c.Record()
 		if l := r.LogConfig(); l != nil {
 			all = append(all, logs.Local{
-				Dir: e.dirs.LogDir(c.id), Owner: cmp.Or(r.Config.Labels["com.docker.swarm.service.name"], r.Name), Sent: l.Sends(),
-				Trimmed: func() { e.events.Container(c, "trim_log", "reason", "low disk space") },
+				Dir: in.dirs.LogDir(c.id), Owner: cmp.Or(r.Config.Labels["com.docker.swarm.service.name"], r.Name), Sent: l.Sends(),
+				Trimmed: func() { in.events.Container(c, "trim_log", "reason", "low disk space") },
 			})
 		}
 	}

@@ -45,7 +45,7 @@ func mayUserStart(c *instance) error {
 
 // InspectAtRest is like [Engine.Inspect], but waits until no start, stop or restart of the container is in progress. A
 // task therefore does not mistake the middle of a restart for the end of its container.
-func InspectAtRest(ctx context.Context, e *Engine, ref string) (container.InspectResponse, error) {
+func (e *Engine) InspectAtRest(ctx context.Context, ref string) (container.InspectResponse, error) {
 	c, err := e.index.find(ref)
 	if err == nil {
 		err = c.lock(ctx)

@@ -98,7 +98,7 @@ func (c *instance) killSooner(grace *time.Duration) (done func()) {
 }
 
 // Restart stops a container if it runs, and starts it. It holds op throughout, so that a task does not
-// take the stop for its end: see [InspectAtRest].
+// take the stop for its end: see [Engine.InspectAtRest].
 func (e *Engine) Restart(ctx context.Context, ref, sig string, timeout *time.Duration) error {
 	c, err := e.index.find(ref)
 	if err != nil {
