@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 
@@ -41,10 +42,14 @@ const (
 
 // Decode reads a request's JSON body. The mux limits its size.
 func Decode[T any](r *http.Request) (v T, err error) {
-	if err := json.NewDecoder(r.Body).Decode(&v); err != nil {
+	var body json.RawMessage
+	if err = json.NewDecoder(r.Body).Decode(&body); err == nil {
+		err = json.Unmarshal(body, &v)
+	}
+	if err != nil {
 		return v, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid JSON: %v", err)
 	}
-	return v, nil
+	return v, cmp.Or(CheckDryRunParam(r), CheckDryRunField[T](body))
 }
 
 // Reply replies with v as JSON.

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/moby/moby/api/types/registry"
+
+	"skep/admin/api"
 )
 
 // Decode reads the request's body as one JSON value, within the limits of [ParseJSON].
@@ -19,8 +21,14 @@ func Decode[T any](r *http.Request) (v T, err error) {
 	if err != nil {
 		return v, err
 	}
-	return ParseJSON[T](body)
+	if v, err = ParseJSON[T](body); err != nil || !isSkepRoute(r) {
+		return v, err
+	}
+	return v, api.CheckDryRunField[T](body)
 }
+
+// isSkepRoute reports whether a request is for one of Skep's own routes, and not for one of Docker's.
+func isSkepRoute(r *http.Request) bool { return strings.Contains(r.Pattern, "/skep/") }
 
 func readBody(r *http.Request) ([]byte, error) {
 	if err := requireJSON(r); err != nil {
