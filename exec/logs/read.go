@@ -152,7 +152,7 @@ func (r *reader) wants(l logline.Line) bool {
 func (r *reader) drain(ctx context.Context, yield func(logline.Line, error) bool) error {
 	for ctx.Err() == nil {
 		if r.f == nil {
-			if moved, err := r.next(); err != nil || !moved {
+			if moved, err := r.next(yield); err != nil || !moved {
 				return err
 			}
 		}
@@ -167,7 +167,7 @@ func (r *reader) drain(ctx context.Context, yield func(logline.Line, error) bool
 		if err := r.readAll(ctx, r.f, yield); err != nil {
 			return err
 		}
-		if moved, err := r.next(); err != nil || !moved {
+		if moved, err := r.next(yield); err != nil || !moved {
 			return err
 		}
 	}
@@ -237,11 +237,12 @@ func (r *reader) rotated() (bool, error) {
 	return !os.SameFile(cur, mine), nil
 }
 
-// next opens the file that follows the current one.
-func (r *reader) next() (moved bool, err error) {
+// next opens the file that follows the current one. It yields a warning if lines may be missing between them.
+func (r *reader) next(yield func(logline.Line, error) bool) (moved bool, err error) {
 	parts, err := openAll(r.dir)
 	keep := len(parts) - 1 // the oldest, if the current one has been deleted
 	defer func() { closeAll(parts, r.f) }()
+	var gap *logline.Line
 	if r.f != nil && err == nil {
 		var mine os.FileInfo
 		mine, err = r.f.Stat()
@@ -250,6 +251,8 @@ func (r *reader) next() (moved bool, err error) {
 		}
 		if i := slices.IndexFunc(parts, same); i >= 0 {
 			keep = i - 1
+		} else if err == nil && keep >= 0 {
+			gap = gapAfter(mine, parts)
 		}
 	}
 	if err == nil && keep >= 0 {
@@ -260,5 +263,9 @@ func (r *reader) next() (moved bool, err error) {
 	}
 	r.close()
 	r.f, r.buf = parts[keep].f, nil
+	warns := gap != nil && r.wants(*gap) && !gap.Time.Before(r.q.Since)
+	if warns && !yield(*gap, nil) {
+		return false, errEnough
+	}
 	return true, nil
 }
