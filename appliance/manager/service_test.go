@@ -148,6 +148,8 @@ func (w *world) amend(ts *testscript.TestScript, spec *swarm.ServiceSpec, arg st
 	case "label":
 		key, value, _ := strings.Cut(v, "=")
 		spec.Labels[key] = value
+	case "unlabel":
+		delete(spec.Labels, v)
 	case "image":
 		t.ContainerSpec.Image = v
 	case "volume":

@@ -39,10 +39,13 @@ func Created(s *object.Service, now time.Time) {
 }
 
 // Changed completes a service s that store.UpdateService or store.RollbackService has made of old.
-// They begin a new run of a job. With a schedule, that stands only if forced is set.
+// They begin a new run of a job. If it has or had a schedule, that stands only if forced is set.
 func Changed(old, s *object.Service, forced bool, now time.Time) {
 	if !Scheduled(&s.Spec) {
 		s.Cron = nil
+		if old.Cron != nil && !forced {
+			unschedule(old, s, now)
+		}
 		return
 	}
 	if s.Cron == nil {
@@ -56,6 +59,16 @@ func Changed(old, s *object.Service, forced bool, now time.Time) {
 		return
 	}
 	s.JobStatus, s.UpdateStatus = new(*old.JobStatus), deployed(now)
+}
+
+// unschedule keeps the removal of a schedule from beginning a run. A run that is under way goes on.
+func unschedule(old, s *object.Service, now time.Time) {
+	s.JobStatus = new(*old.JobStatus)
+	s.UpdateStatus = nil
+	if !Running(old) {
+		s.UpdateStatus = deployed(now) // see object.RunSkipped
+		s.UpdateStatus.Message = "the schedule was removed, and the job was not run"
+	}
 }
 
 // deployed is the status that ends the wait of docker's client. Without it, the client waits until

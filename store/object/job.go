@@ -4,6 +4,8 @@ import (
 	"strconv"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/labelspec"
 )
 
 // The tasks of a job are stored like those of other services: slots begin at 1,
@@ -71,8 +73,14 @@ func (t *Task) ShownDesiredState() swarm.TaskState {
 	return t.DesiredState
 }
 
-// RunSkipped reports whether a job has got its spec from a release that does not run it, such as a rollback.
-// It has no tasks until its next update, and counts as completed. A job has no other rollback status.
+// RunSkipped reports whether a job has got its spec from a release that does not run it, such as a rollback,
+// or from the removal of its schedule. It gets no tasks until its next update, and counts as completed.
+// Nothing else completes a rollback of a job, or an update of one without a schedule.
 func RunSkipped(s *swarm.Service) bool {
-	return s.JobStatus != nil && s.UpdateStatus != nil && s.UpdateStatus.State == swarm.UpdateStateRollbackCompleted
+	if s.JobStatus == nil || s.UpdateStatus == nil {
+		return false
+	}
+	_, scheduled := s.Spec.Labels[labelspec.Cron]
+	lostSchedule := !scheduled && s.UpdateStatus.State == swarm.UpdateStateCompleted
+	return lostSchedule || s.UpdateStatus.State == swarm.UpdateStateRollbackCompleted
 }
