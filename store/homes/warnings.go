@@ -18,16 +18,21 @@ import (
 // the data, or services that share data may land on different nodes. Both succeed without an error, so this file
 // predicts them. A draft is a service as the deploy would leave it.
 
-// Warnings returns a warning for each local volume or directory that deploying specs would leave behind or split. It
-// considers placement constraints and where the data is, but not the free resources of the nodes.
+// Warnings returns a warning for each local volume or directory that deploying specs would leave behind, split, or give
+// two writers. It considers placement constraints and where the data is, but not the free resources of the nodes.
 func Warnings(s *store.Snapshot, specs ...swarm.ServiceSpec) (all []string) {
 	hasData := func(spec swarm.ServiceSpec) bool { return MountsData(&spec.TaskTemplate) }
-	if s.Nodes.Len() < 2 || !slices.ContainsFunc(specs, hasData) {
+	if !slices.ContainsFunc(specs, hasData) {
 		return nil
 	}
 	var drafts []*object.Service
 	for _, spec := range specs {
-		drafts = append(drafts, draftOf(s, spec))
+		draft := draftOf(s, spec)
+		drafts = append(drafts, draft)
+		all = append(all, overlapping(s, draft)...)
+	}
+	if s.Nodes.Len() < 2 {
+		return all
 	}
 	sh := NewSharing(s, drafts...)
 	for _, svc := range drafts {

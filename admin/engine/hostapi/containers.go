@@ -145,13 +145,14 @@ func (a *ContainerAPI) containerCreate(w http.ResponseWriter, r *http.Request) e
 	if err = imageapi.CheckPlatform(r.Context(), a.Images, req.Image, httpapi.Param(r, "platform")); err != nil {
 		return err
 	}
+	ofVolumes := a.newVolumeWarnings(r.Context(), req.HostConfig) // before Create makes them
 	created, err := a.Containers.Create(r.Context(), httpapi.Param(r, "name"), req)
 	if err != nil {
 		return a.unlessImageMissing(r.Context(), req.Image, err)
 	}
 	admin.NameObject(r.Context(), created.ID)
 	a.runs.created(r.Context(), created.ID)
-	created.Warnings = httpapi.Listed(slices.Concat(created.Warnings, VolatileWarnings(a.Volatile, req.HostConfig), a.openedWarnings(req)))
+	created.Warnings = httpapi.Listed(slices.Concat(created.Warnings, ofVolumes, VolatileWarnings(a.Volatile, req.HostConfig), a.openedWarnings(req)))
 	return httpapi.WriteJSON(w, http.StatusCreated, created)
 }
 

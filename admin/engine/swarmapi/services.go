@@ -338,7 +338,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 		}
 	}
 	warnings = slices.Concat(warnings, a.pinner(s, old, &spec, auth).settle(r), dormantWarnings(old, spec), homes.Warnings(s, spec), volumeapi.ServiceWarnings(s, old, spec))
-	warnings = append(warnings, a.openedWarnings(s, old, spec, privateByCommand)...)
+	warnings = slices.Concat(warnings, a.openedWarnings(s, old, spec, privateByCommand), scheduleWarnings(old, spec), healthWarnings(r.Context(), old, spec))
 	return append(warnings, a.serviceWarnings(spec)...), a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		old, err := swarmstate.FindService(s, ref)
 		if err != nil {
@@ -358,7 +358,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 		mark(tx)
 		hostaccess.MarkMounted(tx, old.Spec)
 		startorder.Changed(old, o, deploys(old, spec))
-		cron.Changed(old, o, spec.TaskTemplate.ForceUpdate > old.Spec.TaskTemplate.ForceUpdate, time.Now())
+		cron.Changed(old, o, isForced(old, spec), time.Now())
 		takeBack(r.Context(), o)
 		if changesWork(s, old, spec) {
 			store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))
