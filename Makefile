@@ -40,16 +40,21 @@ image: build ## the OS image, to flash, to boot over the network or from a CD; K
 release: ## all that is published, signed with KEY=FILE, in bin/release
 	packaging/scripts/release
 
-demo: build ## a node, a service, a page; ctrl-C cleans up
+# It comes before build, so that nobody waits for the compiler to learn that root is needed.
+.PHONY: privileges
+privileges:
+	@packaging/scripts/privileges
+
+demo: privileges build ## a node, a service, a page; ctrl-C cleans up
 	packaging/scripts/demo
 
 check: ## the inner loop: the short forms of the tests, without root or installation; PACKAGES (all) selects some
 	.ci/check
 
-test: build ## all packages, and four scripts of real nodes
+test: privileges build ## all packages, and four scripts of real nodes
 	.ci/test
 
-test-nodes: build ## the tests in other kernels, and all tests of real nodes in appliance
+test-nodes: privileges build ## the tests in other kernels, and all tests of real nodes in appliance
 	.ci/test nodes
 
 test-race: ## all packages, and real nodes in some scripts, under the race detector
