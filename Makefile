@@ -26,6 +26,7 @@ nightly: ## all that CI leaves out, with fresh seeds, in many hours; PARTS selec
 
 clients: ## the command line for macOS and Windows in bin/clients
 	packaging/scripts/clients
+	packaging/scripts/notices bin/clients/skep-*64
 
 packages: build ## .deb, .rpm and .tar.gz in bin
 	packaging/host/packages

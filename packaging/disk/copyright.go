@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// copyright returns the terms of what is Debian's in the image, and its exact versions.
+// copyright returns the terms of the binary and of what is Debian's in the image, and the exact versions.
 func (b *builder) copyright(ctx context.Context) ([]file, error) {
 	t := b.target
 	names := []string{"linux-image-", "shim-signed", "grub-common", "ca-certificates", "libc6", "e2fsck-static"}
@@ -21,7 +21,10 @@ func (b *builder) copyright(ctx context.Context) ([]file, error) {
 		names = append(names, "intel-microcode", "amd64-microcode")
 	}
 	suffixes := map[string]string{"linux-image-": b.kernelSuffix(), "shim-signed": t.suffix()}
-	var files []file
+	files, err := b.binaryNotices()
+	if err != nil {
+		return nil, err
+	}
 	for _, name := range names {
 		root, err := b.pkg(ctx, name, suffixes[name])
 		if err != nil {
@@ -42,4 +45,20 @@ func (b *builder) copyright(ctx context.Context) ([]file, error) {
 		packages = fmt.Appendln(packages, p)
 	}
 	return append(files, file{"copyright/packages", packages}), nil
+}
+
+// binaryNotices returns the licences of what is linked into the binary, and its bill of materials.
+func (b *builder) binaryNotices() ([]file, error) {
+	if !b.notices {
+		return nil, nil
+	}
+	var files []file
+	for _, suffix := range []string{".notices.txt", ".cdx.json"} {
+		text, err := os.ReadFile(b.binary + suffix)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, file{"copyright/skep" + suffix, text})
+	}
+	return files, nil
 }

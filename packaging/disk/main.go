@@ -22,7 +22,7 @@ import (
 // builder is one run: its settings, and where packages are.
 type builder struct {
 	version, binary, out string
-	cloud                bool
+	cloud, notices       bool
 	level                int
 	extras               contents.Extras
 	debian               *debian
@@ -47,6 +47,7 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&b.out, "out", "bin", "directory for what is built")
 	arch := flags.String("arch", tools, "machines that it is for: amd64 or arm64")
 	flags.BoolVar(&b.cloud, "cloud", false, "take the kernel for virtual machines and few modules: smaller, and boots faster")
+	flags.BoolVar(&b.notices, "notices", false, "add the files that packaging/scripts/notices wrote beside the binary")
 	flags.IntVar(&b.level, "level", 19, "how hard zstd compresses, 1 to 19")
 	cache := flags.String("debian", "bin/debian", "directory for Debian's packages")
 	with := flags.String("with", "", "heavy parts to add, such as \"graphics microcode firmware\"")
