@@ -53,7 +53,8 @@ func (c Checkout) owns(p *compose.Project, v types.ServiceVolumeConfig) bool {
 	projectIsRoot := filepath.Dir(c.Dir) == c.Dir // every absolute path would be within it
 	inProject := Within(v.Source, c.Dir) && !projectIsRoot
 	isTemplate := strings.Contains(v.Source, "{{") // it names another path for each task
-	return v.Type == "bind" && (relative || listed || inProject) && !isTemplate
+	belongsToProject := relative || listed || inProject
+	return v.Type == "bind" && belongsToProject && !isTemplate
 }
 
 // Within reports whether a path of the checkout is dir, or below it.
@@ -78,7 +79,9 @@ func (c Checkout) key(p *compose.Project, source string) string {
 		return "~/" + Below(source, c.Home)
 	}
 	rel, err := filepath.Rel(c.Dir, source)
-	if _, relative := p.Relative[source]; err != nil || !relative && !filepath.IsLocal(rel) {
+	_, relative := p.Relative[source]
+	absoluteOutside := !relative && !filepath.IsLocal(rel)
+	if err != nil || absoluteOutside {
 		return filepath.ToSlash(source)
 	}
 	if rel == "." || !filepath.IsLocal(rel) {

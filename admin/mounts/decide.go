@@ -54,7 +54,8 @@ func Decide(in Input) (p Plan, err error) {
 		return p, err
 	}
 	for _, m := range p.Paths {
-		if m.As == object.MountFiles && !m.Here.HasFiles() && !in.AllowEmpty {
+		lacksFiles := m.As == object.MountFiles && !m.Here.HasFiles()
+		if lacksFiles && !in.AllowEmpty {
 			m.Parts = m.keptParts(in.Swarm)
 			m.Kept = len(m.Parts) > 0
 		}

@@ -53,7 +53,9 @@ func volumeName(stack, key string) string { return compose.VolumeName(stack+"_di
 func folderFor(s *Swarm, m *Path) *Folder {
 	name := volumeName(s.Stack, m.Key)
 	runsAsFile := release.PlaceOf(m.running) == release.Place{Volume: name, Path: filepath.Base(m.Source)}
-	isFile := m.Here.IsFile() || s.Volumes[name].Labels[labelspec.File] != "" || runsAsFile && !m.Here.HasFiles()
+	labelledAsFile := s.Volumes[name].Labels[labelspec.File] != ""
+	staysFile := runsAsFile && !m.Here.HasFiles()
+	isFile := m.Here.IsFile() || labelledAsFile || staysFile
 	return &Folder{Record: s.Volumes[name], Name: name, Source: m.Source, Key: m.Key, File: isFile}
 }
 
@@ -64,8 +66,10 @@ func existingFolders(in Input, paths []*Path) (list []*Folder) {
 		record := s.Volumes[name]
 		// A restored volume has no labels, so a volume is also recognised by its name.
 		i := slices.IndexFunc(paths, func(m *Path) bool { return volumeName(s.Stack, m.Key) == name })
+		wasSentAsFiles := i >= 0 && paths[i].Earlier.As == object.MountFiles
+		mistakenForFolder := i >= 0 && record.Labels[labelspec.Folder] != "" && paths[i].Here.IsFile()
 		switch key := record.key(); {
-		case i >= 0 && (paths[i].Earlier.As == object.MountFiles || record.Labels[labelspec.Folder] != "" && paths[i].Here.IsFile()):
+		case wasSentAsFiles || mistakenForFolder:
 			// The volume is left over, typically from a deploy that lacked a file and so took it for a folder.
 		case i >= 0:
 			list = append(list, folderFor(s, paths[i]))
@@ -134,8 +138,10 @@ func withNewFolders(s *Swarm, paths []*Path, all []*Folder) []*Folder {
 	for _, m := range slices.SortedStableFunc(slices.Values(paths), outerFirst) {
 		outer := innermost(all, m.Source)
 		// An outer volume that exists may have data at this path, which a new volume would hide.
-		splitsOff := outer != nil && m.chosen != "" && outer.Source != m.Source && !outer.Exists
-		if m.As == object.MountVolume && (outer == nil || splitsOff) {
+		insideNewVolume := outer != nil && outer.Source != m.Source && !outer.Exists
+		splitsOff := insideNewVolume && m.chosen != ""
+		needsOwn := outer == nil || splitsOff
+		if m.As == object.MountVolume && needsOwn {
 			all = append(all, folderFor(s, m))
 		}
 	}
@@ -183,7 +189,8 @@ func (v *Folder) runningVersions(swarm *Swarm) map[*types.ServiceConfig]Version 
 // setOptions sets the driver options of a volume from x-skep, or makes the volume local.
 func (v *Folder) setOptions(in Input) error {
 	for _, m := range v.Mounts {
-		if settings := in.Project.Folders[m.Source]; m.Folder == v && m.Source != v.Source && len(settings.Options) > 0 {
+		isSubpath := m.Folder == v && m.Source != v.Source
+		if settings := in.Project.Folders[m.Source]; isSubpath && len(settings.Options) > 0 {
 			return fmt.Errorf("%s: this path is in the volume of %s: give the options there", settings.Place, v.Key)
 		}
 	}
@@ -192,9 +199,12 @@ func (v *Folder) setOptions(in Input) error {
 	// A volume of the swarm is on one node, so for a global service each node gets an empty local volume instead.
 	if i := slices.IndexFunc(v.Services(), isGlobal); i >= 0 {
 		needsFiles := slices.ContainsFunc(v.Mounts, func(m *Path) bool {
-			return m.Folder == v && (m.Source != v.Source || m.Here.HasFiles() && !wasLocal)
+			isSubpath := m.Source != v.Source
+			bringsFiles := m.Here.HasFiles() && !wasLocal
+			return m.Folder == v && (isSubpath || bringsFiles)
 		})
-		if v.Exists || v.From != nil || needsFiles || len(options) > 0 {
+		mayHaveData := v.Exists || v.From != nil || needsFiles
+		if mayHaveData || len(options) > 0 {
 			return fmt.Errorf("the global service %s runs on all nodes, but the data of %s would be on one: add :ro if nothing writes to it, or give the service one replica",
 				v.Services()[i].Name, v.Key)
 		}

@@ -34,7 +34,8 @@ func findHostPaths(p *compose.Project, paths []*Path) (list []*HostPath) {
 		for _, v := range s.Volumes {
 			ofProject := slices.ContainsFunc(paths, func(m *Path) bool { return m.Service == s && m.Target == v.Target })
 			isFixedPath := path.IsAbs(v.Source) && !strings.Contains(v.Source, "{{") // a template differs for each task
-			if p.Specification && v.Type == "bind" && !ofProject && isFixedPath {
+			bindsNodePath := v.Type == "bind" && !ofProject
+			if p.Specification && bindsNodePath && isFixedPath {
 				list = append(list, &HostPath{service: s, Source: v.Source, target: v.Target})
 			}
 		}

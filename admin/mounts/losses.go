@@ -72,14 +72,17 @@ func Losses(in Input, p Plan, inspect func(volume string) Content) (losses []str
 			continue
 		}
 		emptied := slices.ContainsFunc(p.Paths, func(m *Path) bool { return m.Service.Name == l.Service && m.Target == l.Target && m.isEmpty() })
-		if has := in.Swarm.contentAt(l.Before, inspect); has == HasData || has == HasSentFiles && emptied {
+		has := in.Swarm.contentAt(l.Before, inspect)
+		losesSentFiles := has == HasSentFiles && emptied
+		if has == HasData || losesSentFiles {
 			losses = append(losses, plain(l.String())+remark(l, in.Swarm.Volumes[l.Before.Volume]))
 		}
 	}
 	for _, m := range p.Paths {
 		hadFiles := m.Earlier.As == object.MountFiles && !m.Earlier.Empty
+		getsNewVolume := m.Folder != nil && !m.Folder.Exists && m.Folder.From == nil
 		// No running service shows this folder, as after the stack was removed.
-		leavesFolder := !m.isBound() && len(m.formerNodes(in.Swarm)) > 0 && m.Folder != nil && !m.Folder.Exists && m.Folder.From == nil
+		leavesFolder := !m.isBound() && len(m.formerNodes(in.Swarm)) > 0 && getsNewVolume
 		switch {
 		case hadFiles && m.isEmpty():
 			losses = append(losses, fmt.Sprintf("%s has files at %s, and would get an empty folder there, because %s is missing or empty", m.Service.Name, plain(m.Target), m.Key))

@@ -49,7 +49,9 @@ func findNamed(p *compose.Project) (list []*Named) {
 		v.users = slices.DeleteFunc(services(p), func(s *types.ServiceConfig) bool { return !slices.ContainsFunc(s.Volumes, v.isMountedBy) })
 		// Many projects write "driver: local" without meaning to ask for anything.
 		byDefault := c.Driver == "" || c.Driver == "local" && p.Specification
-		if byDefault && len(c.DriverOpts) == 0 && len(v.users) > 0 && !strings.Contains(v.Name, "{{") {
+		isPlain := byDefault && len(c.DriverOpts) == 0
+		isTemplate := strings.Contains(v.Name, "{{")
+		if isPlain && len(v.users) > 0 && !isTemplate {
 			list = append(list, v)
 		}
 	}
@@ -132,7 +134,9 @@ func (p Plan) fitOneNode(swarm *Swarm, list []*types.ServiceConfig) bool {
 func (v *Named) needsHolder(s *types.ServiceConfig) bool {
 	// A service whose own constraints rule out the data is meant to start without it.
 	reachable := slices.ContainsFunc(v.holders, func(n *Node) bool { return n.Suits(s) })
-	return v.As == object.MountLocal && reachable && slices.Contains(v.users, s) && (v.config.External.External || compose.HasOneTask(s))
+	usesLocal := v.As == object.MountLocal && slices.Contains(v.users, s)
+	expectsOneVolume := v.config.External.External || compose.HasOneTask(s)
+	return usesLocal && reachable && expectsOneVolume
 }
 
 // IsNew reports whether the deploy has to create the volume, with [Named.Request].

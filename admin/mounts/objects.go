@@ -55,7 +55,8 @@ func keepFiles(s *Swarm, plan Plan) error {
 			SetLabel(m.Service, labelspec.JobInputs, inputs)
 		}
 		lacksFiles := m.As == object.MountFiles && len(m.Parts) == 0
-		if lacksFiles || m.Folder != nil && !m.Folder.Filled && !m.Folder.Local {
+		awaitsFiles := m.Folder != nil && !m.Folder.Filled && !m.Folder.Local
+		if lacksFiles || awaitsFiles {
 			return fmt.Errorf("service %s needs the files of %s: run skep stack deploy in the project's folder, which brings them along", m.Service.Name, m.Key)
 		}
 	}

@@ -24,7 +24,8 @@ type Origin struct {
 // WrittenBy reports whether a container has the folder, or a part of it, as a writable bind mount.
 func (o *Origin) WrittenBy(c *swarm.ContainerSpec) bool {
 	return c != nil && slices.ContainsFunc(c.Mounts, func(m mount.Mount) bool {
-		return m.Type == mount.TypeBind && !m.ReadOnly && strings.HasPrefix(path.Clean(m.Source)+"/", o.Path+"/")
+		isWritableBind := m.Type == mount.TypeBind && !m.ReadOnly
+		return isWritableBind && strings.HasPrefix(path.Clean(m.Source)+"/", o.Path+"/")
 	})
 }
 
@@ -47,8 +48,9 @@ func findOrigin(in Input, paths []*Path, v *Folder) (*Origin, error) {
 			}
 		}
 	}
+	hasOneSource := len(found) == 1 && found[0].Node.Answered
 	// If the folder cannot be copied, the volume gets no origin. Should a service lose data by that, [Losses] has it.
-	if len(found) != 1 || !found[0].Node.Answered || found[0].Node.level() < VersionsLevel {
+	if !hasOneSource || found[0].Node.level() < VersionsLevel {
 		return nil, nil
 	}
 	// The deployment does not stop a service that is not in the file, and the copy would miss its later writes.

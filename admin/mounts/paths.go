@@ -65,7 +65,8 @@ func findPaths(in Input) (list []*Path) {
 				m.Ignored = m.Earlier.Ignored
 			}
 			// Without a checkout, a path means what a deploy from one has made of it, and otherwise the node's.
-			if in.Checkout.Dir != "" || m.Earlier.As != "" && m.Earlier.Data != m.Source {
+			cameFromCheckout := m.Earlier.As != "" && m.Earlier.Data != m.Source
+			if in.Checkout.Dir != "" || cameFromCheckout {
 				list = append(list, m)
 			}
 		}
@@ -103,10 +104,13 @@ func (m *Path) recall(s *Swarm) object.MountDecision {
 func (m *Path) standingKind(s *Swarm, existing []*Folder) object.MountKind {
 	e, v := m.Earlier, innermost(existing, m.Source)
 	madeWritable := e.Asked && !m.ReadOnly
+	wasSentAsFiles := e.As == object.MountFiles && e.Source == m.Key
+	wasLocalFolder := e.As == object.MountLocal && !m.Here.IsFile()
+	hasVolume := v != nil && (v.Source == m.Source || v.Name == e.Data)
 	switch {
-	case e.As == object.MountFiles && e.Source == m.Key && !madeWritable && !m.hasMountsBelow():
+	case wasSentAsFiles && !madeWritable && !m.hasMountsBelow():
 		return object.MountFiles
-	case e.As == object.MountLocal && !m.Here.IsFile(), v != nil && (v.Source == m.Source || v.Name == e.Data):
+	case wasLocalFolder, hasVolume:
 		return object.MountVolume
 	case len(m.formerNodes(s)) > 0 && (v == nil || m.isBound()):
 		return object.MountBind
@@ -142,7 +146,8 @@ func (m *Path) decision(s *Swarm) object.MountDecision {
 	case m.As == object.MountBind:
 		d.Data = m.NodePath
 		for _, n := range m.Nodes {
-			if n.Answered || len(m.Earlier.Nodes) == 0 || slices.Contains(m.Earlier.Nodes, n.ID) {
+			mayHaveHadIt := len(m.Earlier.Nodes) == 0 || slices.Contains(m.Earlier.Nodes, n.ID)
+			if n.Answered || mayHaveHadIt {
 				d.Nodes = append(d.Nodes, n.ID)
 			}
 		}

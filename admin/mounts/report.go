@@ -49,7 +49,8 @@ func (m *Path) isNews(s *Swarm) bool {
 	if m.As == object.MountFiles {
 		return !slices.Equal(m.Parts, s.Parts(d.Service, m.Target))
 	}
-	return m.running.Source != d.Data || m.Folder != nil && m.Folder.Edits != ""
+	hasEdits := m.Folder != nil && m.Folder.Edits != ""
+	return m.running.Source != d.Data || hasEdits
 }
 
 // outcome returns the end of a mount's line.
@@ -165,7 +166,8 @@ func warnOfProtection(in Input) {
 		for _, option := range []string{"backup", "copies"} {
 			value := config.DriverOpts[option]
 			runsWithIt := slices.ContainsFunc(services(in.Project), func(s *types.ServiceConfig) bool { return in.Swarm.runningOption(s, name, option) == value })
-			if record.Exists && value != "" && record.Options[option] == "" && runsWithIt {
+			lacksOption := record.Exists && value != "" && record.Options[option] == ""
+			if lacksOption && runsWithIt {
 				in.warn("volume %s lacks the option %s, which the file names: to turn it on again, run skep volume update %[1]s -o %[2]s=%[3]s", name, option, value)
 			}
 		}

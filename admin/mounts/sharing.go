@@ -33,7 +33,8 @@ func sharings(in Input, p Plan) (list []sharing) {
 	for _, v := range p.Folders {
 		option, hasOption := in.Project.Folders[v.Source].Options["shared"]
 		shared, _ := strconv.ParseBool(option) // the swarm refuses another word
-		if !v.Local && (shared || !hasOption) && !v.sharedByUser() {
+		allowsSharing := shared || !hasOption
+		if !v.Local && allowsSharing && !v.sharedByUser() {
 			list = append(list, sharing{volume: v.Name, writers: v.writers(), byAnybody: shared})
 		}
 	}
@@ -43,7 +44,8 @@ func sharings(in Input, p Plan) (list []sharing) {
 		// A volume that was adopted or restored was not made by the stack. If it has the option shared, a
 		// user has set that, and the stack leaves it alone.
 		handedOver := in.Project.Specification && !v.config.External.External && v.Options["shared"] == ""
-		stackDecides := !v.Exists || v.Labels[api.StackLabel] == in.Swarm.Stack || listed || handedOver
+		madeByStack := !v.Exists || v.Labels[api.StackLabel] == in.Swarm.Stack
+		stackDecides := madeByStack || listed || handedOver
 		if v.As == object.MountVolume && !v.sharedByUser() && stackDecides {
 			list = append(list, sharing{volume: v.Name, writers: writers})
 		}
@@ -53,7 +55,8 @@ func sharings(in Input, p Plan) (list []sharing) {
 
 func (v *Folder) writers() (list []*types.ServiceConfig) {
 	for _, m := range v.Mounts {
-		if !m.ReadOnly && m.As == object.MountVolume && !slices.Contains(list, m.Service) {
+		writes := !m.ReadOnly && m.As == object.MountVolume
+		if writes && !slices.Contains(list, m.Service) {
 			list = append(list, m.Service)
 		}
 	}

@@ -57,7 +57,8 @@ func pathRules() []rule[pathFacts] {
 			return f.mount.Here.IsFile() && !f.mount.Here.Empty && !filetree.IsState(f.mount.Key)
 		}),
 		row("is a folder with files, for a global service", object.MountFiles, func(f pathFacts) bool {
-			return f.mount.Here.Dir && !f.mount.Here.Empty && isGlobal(f.mount.Service) && !f.mount.hasMountsBelow()
+			isFilledFolder := f.mount.Here.Dir && !f.mount.Here.Empty
+			return isFilledFolder && isGlobal(f.mount.Service) && !f.mount.hasMountsBelow()
 		}),
 		row("is anything else", object.MountVolume, func(pathFacts) bool { return true }),
 	}

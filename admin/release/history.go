@@ -39,7 +39,8 @@ func Repeats(last, next *object.Release) bool {
 			// A service that was created by hand is in no file, so it makes no difference.
 			return cmp.Or(lastStep, &object.ReleaseStep{Action: object.StepLeave}).Action != step.Action
 		}
-		return lastStep == nil || lastStep.Spec == nil || !same(*lastStep.Spec, *step.Spec)
+		hadSpec := lastStep != nil && lastStep.Spec != nil
+		return !hadSpec || !same(*lastStep.Spec, *step.Spec)
 	})
 }
 
@@ -107,7 +108,8 @@ func (s State) sameDeploy(target, present *object.Release) bool {
 	}
 	isPruned := func(step object.ReleaseStep) bool { // a service that ran on beside the file of the target
 		later := present.Step(step.Name)
-		return step.Action == object.StepLeave && later != nil && later.Action == object.StepRemove
+		removedLater := later != nil && later.Action == object.StepRemove
+		return step.Action == object.StepLeave && removedLater
 	}
 	sameServices := len(target.Specs()) == len(present.Specs()) && !slices.ContainsFunc(target.Steps, isPruned)
 	return sameServices && !slices.ContainsFunc(present.Specs(), differs)
@@ -160,7 +162,9 @@ func Expired(history []*object.Release) []*object.Release {
 	rollbackTarget := Previous(history, State{})
 	var failedRetries, others []*object.Release
 	for i, r := range history {
-		if r.Retry && r.Outcome == object.Failed && i < len(history)-1 {
+		isFailedRetry := r.Retry && r.Outcome == object.Failed
+		isNewest := i == len(history)-1
+		if isFailedRetry && !isNewest {
 			failedRetries = append(failedRetries, r)
 		} else {
 			others = append(others, r)

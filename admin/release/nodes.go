@@ -53,7 +53,8 @@ func (s State) fitting(spec *swarm.ServiceSpec) (count uint64) {
 			slices.ContainsFunc(t.Placement.Platforms, func(p swarm.Platform) bool { return object.PlatformMatches(p, n.Description.Platform) })
 		reserved, capacity := t.Resources.Reservations, n.Description.Resources
 		isLargeEnough := reserved == nil || reserved.NanoCPUs <= capacity.NanoCPUs && reserved.MemoryBytes <= capacity.MemoryBytes
-		if takesTasks && hasPlatform && isLargeEnough && object.Match(constraints, &object.Node{Node: n}) {
+		canRunIt := hasPlatform && isLargeEnough
+		if takesTasks && canRunIt && object.Match(constraints, &object.Node{Node: n}) {
 			count++
 		}
 	}

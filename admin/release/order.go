@@ -70,7 +70,8 @@ func (s State) blockerOf(r *object.Release, step *object.ReleaseStep, statuses m
 	for i := range r.Steps {
 		other := &r.Steps[i]
 		_, isEarlier := statuses[other.Name]
-		removalWaits := other.Action == object.StepRemove && isEarlier && other.Unsent() && !slices.Contains(due, other)
+		isEarlierRemoval := other.Action == object.StepRemove && isEarlier
+		removalWaits := isEarlierRemoval && other.Unsent() && !slices.Contains(due, other)
 		if removalWaits && s.needsRemoval(step, other.Name) {
 			// The step needs something, such as a port, that the other service still has. If the removal
 			// waits for a dependency of this step, that dependency tells the user more.
@@ -97,7 +98,8 @@ func awaited(r *object.Release, spec *swarm.ServiceSpec, mustRun bool, statuses 
 			continue
 		}
 		sentOrDue := !dependency.Unsent() || slices.Contains(due, dependency)
-		if !sentOrDue || (mustRun && status.condition != settled) {
+		isAwaited := mustRun && status.condition != settled
+		if !sentOrDue || isAwaited {
 			return name
 		}
 	}

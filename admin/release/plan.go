@@ -136,7 +136,8 @@ func (p *planner) wasAddedByFile(name string) bool {
 	latest := p.last.Step(name)
 	inTarget := p.want.BackTo.Step(name)
 	wasAbsent := inTarget == nil || inTarget.Action == object.StepRemove
-	return wasAbsent && latest != nil && (latest.Spec != nil || latest.Unsent())
+	inLatest := latest != nil && (latest.Spec != nil || latest.Unsent())
+	return wasAbsent && inLatest
 }
 
 // add appends the step that creates, updates or keeps a wanted service.

@@ -43,7 +43,8 @@ func (p *planner) followers(wanted []swarm.ServiceSpec) (specs []swarm.ServiceSp
 // runsOnce reports whether a service is a job, or has tasks that are never restarted.
 func runsOnce(spec swarm.ServiceSpec) bool {
 	policy := spec.TaskTemplate.RestartPolicy
-	return object.IsJob(spec.Mode) || policy != nil && policy.Condition == swarm.RestartPolicyConditionNone
+	neverRestarts := policy != nil && policy.Condition == swarm.RestartPolicyConditionNone
+	return object.IsJob(spec.Mode) || neverRestarts
 }
 
 // addFollowers replaces the steps that leave the [planner.followers] alone. The release is not judged by them.

@@ -38,7 +38,8 @@ func (p *planner) hasDone(job *swarm.Service, spec swarm.ServiceSpec) bool {
 	// "secret update" leaves jobs alone, and catching up with it is no new work.
 	rotated := operations{secrets: operationsOf(&spec).secrets}
 	maps.DeleteFunc(rotated.secrets, func(_, id string) bool { return !p.now.Rotated[id] })
-	return (hasCompleted || object.RunSkipped(job)) && workOf(rotated.appliedTo(job.Spec)) == workOf(spec)
+	isDone := hasCompleted || object.RunSkipped(job)
+	return isDone && workOf(rotated.appliedTo(job.Spec)) == workOf(spec)
 }
 
 // jobChanges decides whether a job runs again, and records that in step. It returns changes with an entry for the
@@ -75,7 +76,8 @@ func (p *planner) warnOfUnseenFiles() {
 		return // the plan of the release itself warns
 	}
 	for _, job := range p.Release.Steps {
-		if job.Action != object.StepKeep || !object.IsJob(job.Spec.Mode) || p.want.BackTo != nil {
+		isKeptJob := job.Action == object.StepKeep && object.IsJob(job.Spec.Mode)
+		if !isKeptJob || p.want.BackTo != nil {
 			continue
 		}
 		c := cmp.Or(job.Spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{})
@@ -83,7 +85,8 @@ func (p *planner) warnOfUnseenFiles() {
 		isNeeded := slices.ContainsFunc(p.Release.Steps, func(s object.ReleaseStep) bool {
 			return s.Spec != nil && s.Changes() && slices.Contains(waitsFor(p.want.Stack, s.Spec), job.Name)
 		})
-		if i >= 0 && isNeeded && c.Labels[labelspec.JobInputs] == "" {
+		hasUntrackedFiles := i >= 0 && c.Labels[labelspec.JobInputs] == ""
+		if hasUntrackedFiles && isNeeded {
 			p.warn("job %s is unchanged, and does not run. If its files in %s have changed, run it with: skep service update --force %[1]s", job.Name, c.Mounts[i].Source)
 		}
 	}
@@ -105,7 +108,8 @@ func (p *planner) hasOtherData(job *swarm.ServiceSpec) bool {
 // it repeat the earlier work. It keeps its present spec, unless it still has tasks that start or run.
 func (p *planner) withoutRun(old *object.ReleaseStep) swarm.ServiceSpec {
 	live, restored := p.now.Service(old.Name), p.now.restored(p.want.BackTo, old.Name)
-	if live == nil || live.JobStatus != nil || same(live.Spec, *old.Spec) {
+	runsAsService := live != nil && live.JobStatus == nil
+	if !runsAsService || same(live.Spec, *old.Spec) {
 		return restored
 	}
 	// A long run outlasts its release, which then does not record its end.

@@ -194,5 +194,6 @@ func (s State) IsDeploy(last *object.Release, spec swarm.ServiceSpec) bool {
 // IsPending reports whether a release is yet to change a service.
 func (s State) IsPending(r *object.Release, service string) bool {
 	step := r.Step(service)
-	return r.Outcome == object.Deploying && step != nil && step.Unsent() && !s.hasArrived(step)
+	isUnsent := step != nil && step.Unsent()
+	return r.Outcome == object.Deploying && isUnsent && !s.hasArrived(step)
 }

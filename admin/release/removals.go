@@ -97,7 +97,8 @@ func reserves(spec *swarm.ServiceSpec) bool {
 // shareWrites reports whether two mounts have the same data, and at least one of them writes to it.
 func shareWrites(a, b mount.Mount) bool {
 	isSame := a.Type == b.Type && path.Clean(a.Source) == path.Clean(b.Source)
-	return isSame && PlaceOf(a) != Place{} && (holdsData(a) || holdsData(b))
+	eitherWrites := holdsData(a) || holdsData(b)
+	return isSame && PlaceOf(a) != Place{} && eitherWrites
 }
 
 // blockerOfRemoval returns the service that a removal has to wait for, or "". statuses and due cover the earlier

@@ -37,7 +37,8 @@ func (s State) retreat(r *object.Release, statuses map[string]serviceStatus) (ha
 // returnSpec turns a failed update into one to the spec that the service ran, and reports whether there is one.
 func (s State) returnSpec(r *object.Release, step *object.ReleaseStep) bool {
 	ran := s.ranBefore(r, step.Name)
-	if step.Action != object.StepUpdate || ran == nil || same(*ran.Spec, *step.Spec) {
+	hasEarlierSpec := step.Action == object.StepUpdate && ran != nil
+	if !hasEarlierSpec || same(*ran.Spec, *step.Spec) {
 		return false
 	}
 	*step = again(ran, object.StepUpdate)

@@ -117,7 +117,8 @@ func (cur *run) round(ctx context.Context) (hasSent bool, _ error) {
 func cannotSucceed(r *object.Release, statuses map[string]serviceStatus) bool {
 	for name, status := range statuses {
 		hasFailed := status.condition == failed && r.Step(name).Changes() && !r.Step(name).Bystander
-		if status.condition == replaced || hasFailed && !r.IsRollback() {
+		endsRelease := hasFailed && !r.IsRollback()
+		if status.condition == replaced || endsRelease {
 			return true
 		}
 	}
@@ -204,7 +205,8 @@ func end(r *object.Release, outcome object.Outcome, statuses map[string]serviceS
 	for i := range r.Steps {
 		step := &r.Steps[i]
 		status := statuses[step.Name]
-		isToBlame := outcome == object.Failed && (status.condition >= silent || status.condition == waiting && onlyWait)
+		heldItUp := status.condition == waiting && onlyWait
+		isToBlame := outcome == object.Failed && (status.condition >= silent || heldItUp)
 		// A bystander that fails is reported even if the release has succeeded.
 		isFailingBystander := step.Bystander && status.condition >= failing
 		switch {

@@ -28,7 +28,8 @@ func (t Task) died() bool {
 
 // hasExited reports whether the task's program has ended, as opposed to its node.
 func (t Task) hasExited() bool {
-	return t.Status.State != swarm.TaskStateRejected && (t.Reason == object.ReasonNone || t.Reason == object.ReasonOther)
+	hasOwnReason := t.Reason == object.ReasonNone || t.Reason == object.ReasonOther
+	return t.Status.State != swarm.TaskStateRejected && hasOwnReason
 }
 
 // wasKilled reports whether the task's program has ended with the code for SIGKILL or SIGTERM.
@@ -124,7 +125,8 @@ func tallyOf(s *swarm.Service, tasks []Task, since uint64) (t tally) {
 func (s State) jobHasFailed(job *swarm.Service) bool {
 	t := tallyOf(job, s.tasksOf(job), 0)
 	isOver := len(t.running)+len(t.pending) == 0
-	return isOver && len(t.crashed)+len(t.givenUp) > 0 && uint64(len(t.completed)) < s.wantedTasks(job)
+	endedWithFailures := isOver && len(t.crashed)+len(t.givenUp) > 0
+	return endedWithFailures && uint64(len(t.completed)) < s.wantedTasks(job)
 }
 
 // wantedTasks returns how many tasks of a service are to run, or to complete.

@@ -113,7 +113,8 @@ func KeepsImage(req api.ReleaseRequest, live *swarm.ServiceSpec, spec *swarm.Ser
 		return false
 	}
 	named := spec.Labels[api.ImageLabel]
-	sameName := live != nil && imageOf(live) != "" && named != "" && live.Labels[api.ImageLabel] == named
+	hasImage := live != nil && imageOf(live) != ""
+	sameName := hasImage && named != "" && live.Labels[api.ImageLabel] == named
 	if !sameName {
 		return mode == api.ResolveNever
 	}

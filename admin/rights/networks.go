@@ -20,12 +20,14 @@ const (
 func Join(refs []string, o Objects) (string, error) {
 	var named []string
 	for _, ref := range refs {
-		switch mode := container.NetworkMode(ref); {
+		mode := container.NetworkMode(ref)
+		isBuiltIn := mode.IsDefault() || mode.IsBridge() || mode.IsNone()
+		switch {
 		case mode.IsHost():
 			return hostNamespace, nil
 		case mode.IsContainer():
 			return otherNamespace, nil
-		case ref != "" && !mode.IsDefault() && !mode.IsBridge() && !mode.IsNone():
+		case ref != "" && !isBuiltIn:
 			named = append(named, ref)
 		}
 	}
@@ -34,7 +36,10 @@ func Join(refs []string, o Objects) (string, error) {
 	}
 	all, err := o.Networks()
 	for _, n := range all {
-		is := func(ref string) bool { return ref == n.Name || len(ref) >= minPrefix && strings.HasPrefix(n.ID, ref) }
+		is := func(ref string) bool {
+			byID := len(ref) >= minPrefix && strings.HasPrefix(n.ID, ref)
+			return ref == n.Name || byID
+		}
 		switch {
 		case n.Driver == "host" && slices.ContainsFunc(named, is):
 			return hostNamespace, nil
@@ -56,7 +61,8 @@ func Network(req network.CreateRequest, o Objects) (string, error) {
 	if onInterface(req.Driver) {
 		return hostInterface, nil
 	}
-	if what := bridge(req.Options, subnets); what != "" || req.ConfigFrom == nil || req.ConfigFrom.Network == "" {
+	inherits := req.ConfigFrom != nil && req.ConfigFrom.Network != ""
+	if what := bridge(req.Options, subnets); what != "" || !inherits {
 		return what, nil
 	}
 	all, err := o.Networks()

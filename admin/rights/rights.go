@@ -60,7 +60,9 @@ func Service(spec swarm.ServiceSpec, o Objects) (string, error) {
 	if len(object.GenericResources(t)) > 0 {
 		return "a generic resource, which may be a device,", nil
 	}
-	if p := c.Privileges; p != nil && (p.Seccomp != nil || p.AppArmor != nil || p.SELinuxContext != nil) {
+	p := c.Privileges
+	setsProfile := p != nil && (p.Seccomp != nil || p.AppArmor != nil || p.SELinuxContext != nil)
+	if setsProfile {
 		return securityOpt, nil
 	}
 	if what := cmp.Or(privileges(h), mounts(h), Labels(c.Labels)); what != "" {

@@ -62,8 +62,9 @@ func (n VolumeName) overlaps(o VolumeName) bool {
 	case !o.open:
 		return o.overlaps(n)
 	}
-	return (strings.HasPrefix(n.prefix, o.prefix) || strings.HasPrefix(o.prefix, n.prefix)) &&
-		(strings.HasSuffix(n.suffix, o.suffix) || strings.HasSuffix(o.suffix, n.suffix))
+	prefixesAgree := strings.HasPrefix(n.prefix, o.prefix) || strings.HasPrefix(o.prefix, n.prefix)
+	suffixesAgree := strings.HasSuffix(n.suffix, o.suffix) || strings.HasSuffix(o.suffix, n.suffix)
+	return prefixesAgree && suffixesAgree
 }
 
 // OfServices returns the volumes with mount options that services create on the nodes of their
@@ -83,7 +84,10 @@ func NamesVolumes(spec swarm.ServiceSpec) bool {
 
 func hasOptions(m mount.Mount) bool {
 	v := m.VolumeOptions
-	return v != nil && v.DriverConfig != nil && len(v.DriverConfig.Options) > 0 && v.DriverConfig.Name != object.VolumeDriver
+	if v == nil || v.DriverConfig == nil {
+		return false
+	}
+	return len(v.DriverConfig.Options) > 0 && v.DriverConfig.Name != object.VolumeDriver
 }
 
 func serviceVolumes(spec *swarm.ServiceSpec, keep func(mount.Mount) bool) (names []VolumeName) {
@@ -91,7 +95,8 @@ func serviceVolumes(spec *swarm.ServiceSpec, keep func(mount.Mount) bool) (names
 		return nil
 	}
 	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
-		if m.Type == mount.TypeVolume && m.Source != "" && keep(m) {
+		isNamedVolume := m.Type == mount.TypeVolume && m.Source != ""
+		if isNamedVolume && keep(m) {
 			names = append(names, templated(m.Source, spec.Name))
 		}
 	}

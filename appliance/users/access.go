@@ -129,7 +129,10 @@ type accessState struct {
 
 // mustAsk reports whether the node admits users only after it has asked the leader. It need not ask in a swarm whose
 // format level has no views, or as the only manager.
-func (s accessState) mustAsk() bool { return s.blind || s.View.Stamp != "" && !s.View.Sole }
+func (s accessState) mustAsk() bool {
+	othersMayChangeView := s.View.Stamp != "" && !s.View.Sole
+	return s.blind || othersMayChangeView
+}
 
 // OpenAccess reads the node's record, and enforces it. A damaged file is renamed.
 func OpenAccess(ctx context.Context, c AccessConfig) (*Access, error) {

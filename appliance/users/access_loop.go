@@ -63,7 +63,8 @@ func (a *Access) look(ctx context.Context, m Membership) time.Duration {
 	isWanted := swarm != "" && s.wanted.After(s.confirmed)
 	isAwaited := isWanted && time.Now().Before(s.awaited)
 	// While a request waits for the answer, we ask even without a session. Other questions wait for one.
-	if isAwaited || reachable && (isWanted || isOutdated || len(a.untoldUses()) > 0) {
+	needsView := isWanted || isOutdated
+	if isAwaited || reachable && (needsView || len(a.untoldUses()) > 0) {
 		if err = a.ask(ctx, m, swarm); err != nil && isAwaited {
 			return retryInterval
 		}

@@ -147,7 +147,9 @@ func withRequest(old *object.Access, secret *object.Secret, req api.AccessReques
 func (a *Access) showAuthority(w http.ResponseWriter, r *http.Request, s Swarm) error {
 	var secret *object.Secret
 	_, err := update(r.Context(), s, func(tx *store.Tx) (err error) {
-		if file := a.file.Load(); tx.Base().Cluster().Access != nil && (file == nil || len(file.Proof) == 0) {
+		file := a.file.Load()
+		lacksProof := file == nil || len(file.Proof) == 0
+		if tx.Base().Cluster().Access != nil && lacksProof {
 			// Only an earlier client asks then. It would give the nodes new certificates, and end every context.
 			return errkind.Errorf(errdefs.ErrFailedPrecondition, "this swarm keeps its users itself, and your skep is too old to add one: update it, or run the command on a manager")
 		}

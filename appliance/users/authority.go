@@ -110,7 +110,8 @@ func (l *List) issue(w http.ResponseWriter, r *http.Request, s Swarm) error {
 	}
 	admin.NameObject(r.Context(), req.User+" as "+api.UserCertificate{Role: req.Role, Exec: req.Exec}.Rights())
 	role, err := admin.ParseRole(req.Role)
-	if err != nil || req.User == "" || len(req.User) > 64 || req.Expiry <= 0 {
+	isValidName := req.User != "" && len(req.User) <= 64
+	if err != nil || !isValidName || req.Expiry <= 0 {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "want a user of at most 64 characters, a role and an expiry")
 	}
 	if req.Exec && role != admin.Operator {

@@ -94,7 +94,8 @@ func withSection(old *object.Access, secret *object.Secret, file section, before
 	hadSwarmCA := before.Server == swarmCA
 	hasSwarmCA := current.Server == swarmCA
 	wasChanged := before != sectionMark{} && before != current
-	if wasChanged && (hadSwarmCA || hasSwarmCA) {
+	involvesSwarmCA := hadSwarmCA || hasSwarmCA
+	if wasChanged && involvesSwarmCA {
 		a.ClientCAs = foreignTo(file.ClientCAs)
 		if hasServerCA {
 			a.ServerCA = file.ServerCA
@@ -105,7 +106,8 @@ func withSection(old *object.Access, secret *object.Secret, file section, before
 		a.Authority = secret.ID
 	}
 	// An API that an admin has confined to one address is not opened on the other managers.
-	if a.Port == "" && (wasPrepared || file.Everywhere && hasSwarmCA) {
+	isUnconfined := file.Everywhere && hasSwarmCA
+	if a.Port == "" && (wasPrepared || isUnconfined) {
 		a.Port = file.Port
 	}
 	return &a

@@ -28,7 +28,8 @@ func (v View) Extend(a config.Admin) (_ config.Admin, port string) {
 	_, listens := tcpPort(a)
 	// A file with certificates and no listener is that of an admin who has closed the port.
 	mayOpen := v.Port != "" && a.TLS == config.Admin{}.TLS
-	if trusted == "" || !listens && !mayOpen {
+	canListen := listens || mayOpen
+	if trusted == "" || !canListen {
 		return a, "" // there is no authority to add, or no listener to use it
 	}
 	if a.TLS.ClientCA != "" {
@@ -87,7 +88,9 @@ func readSection(a config.Admin) (s section, err error) {
 	s.Port, _ = tcpPort(a)
 	s.Everywhere = slices.ContainsFunc(a.Listen, func(l config.Listener) bool {
 		host, port, _ := net.SplitHostPort(l.Address)
-		return l.Network == "tcp" && port == s.Port && (host == "" || net.ParseIP(host).IsUnspecified())
+		isAPIPort := l.Network == "tcp" && port == s.Port
+		onAllAddresses := host == "" || net.ParseIP(host).IsUnspecified()
+		return isAPIPort && onAllAddresses
 	})
 	return s, err
 }

@@ -160,7 +160,8 @@ func (h *Host) Demote(ctx context.Context, r volumerpc.Ref, taken int64) error {
 func (h *Host) SetAside(ctx context.Context, r volumerpc.Ref, role volumerpc.Role, replaced bool) error {
 	// A user who replaces data is told that it is set aside.
 	home, err := h.Volumes.Find(volumes.Ref(r), volumes.Role(role))
-	if err == nil && home.Seal.Stamps != "" && !replaced {
+	sealed := err == nil && home.Seal.Stamps != ""
+	if sealed && !replaced {
 		if err = h.demoteSealed(ctx, home); err == nil || ctx.Err() != nil {
 			return err
 		}
@@ -190,7 +191,9 @@ func (h *Host) setAside(ctx context.Context, r volumerpc.Ref, role volumerpc.Rol
 func (h *Host) Drop(ctx context.Context, r volumerpc.Ref, role volumerpc.Role) error {
 	ref := volumes.Ref(r)
 	return h.changeRole(ctx, ref, volumes.Role(role), func() error {
-		if held, err := h.Volumes.Find(ref, volumes.Copy); err == nil && role == volumerpc.Copy && readLoss(held).Pinned != 0 {
+		held, err := h.Volumes.Find(ref, volumes.Copy)
+		dropsCopy := err == nil && role == volumerpc.Copy
+		if dropsCopy && readLoss(held).Pinned != 0 {
 			// The state before a loss outlives its copy. If it cannot do so alone, both stay.
 			if err = h.settle(ref.ID); err != nil {
 				return err

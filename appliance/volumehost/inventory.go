@@ -160,7 +160,8 @@ func (s *sizes) begin(dirs []volumes.Held, now time.Time) (due []volumes.Held) {
 			kept[dir.ID] = m
 		}
 		// The first measurement is usually from before the first write.
-		if !ok || m.Files == 0 && !dir.Empty() || now.Sub(m.at) >= measureEvery {
+		filledSince := ok && m.Files == 0 && !dir.Empty()
+		if !ok || filledSince || now.Sub(m.at) >= measureEvery {
 			due = append(due, dir)
 		}
 	}

@@ -125,7 +125,8 @@ func (h *Host) spareBases() (all []room.Spare) {
 func (h *Host) keepPast(ctx context.Context, ref volumes.Ref) {
 	held, ok := h.Volumes.Slot(ref.ID, volumes.Copy)
 	dir := treesync.ReplicaDir(held.Data)
-	if !ok || held.Role != volumes.Copy || held.Name != ref.Name || !dir.KeepsEarlier() {
+	isOwnCopy := ok && held.Role == volumes.Copy && held.Name == ref.Name
+	if !isOwnCopy || !dir.KeepsEarlier() {
 		return
 	}
 	h.bases.end(ref.ID, baseWait)

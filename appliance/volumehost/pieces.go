@@ -46,7 +46,8 @@ func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Pie
 		mountable := p.Volume != ""
 		out.Whole = out.Taken != 0 || mountable
 		askedAsHome := m.HomesFor > 0 && p.Role == volumes.Home
-		if m.All || askedAsHome || m.Name == p.Name || slices.Contains(m.More, p.Name) {
+		askedByName := m.Name == p.Name || slices.Contains(m.More, p.Name)
+		if m.All || askedAsHome || askedByName {
 			if size, last, err := treesync.LastWrite(ctx, p.Data); err == nil {
 				out.Size = size.Size
 				out.Files = size.Files

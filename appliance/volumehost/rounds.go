@@ -170,7 +170,9 @@ func (h *Host) prepareCopy(ref volumes.Ref, mode volumerpc.Mode) (volumes.Held, 
 		return volumes.Held{}, err
 	}
 	held, err := h.Volumes.Receive(ref, volumes.Copy)
-	if l := readLoss(held); err == nil && l.Pinned != 0 && held.Taken < l.At {
+	l := readLoss(held)
+	uncommittedLoss := l.Pinned != 0 && held.Taken < l.At
+	if err == nil && uncommittedLoss {
 		err = writeLoss(held, loss{}) // the round with that loss has not committed, so the next is judged anew
 	}
 	// A whole copy is the fallback if the home is lost, and a live round would leave it inconsistent.

@@ -150,7 +150,9 @@ func (c *fileCopy) put(span fstree.Span) error {
 // canClone reports whether files in state can share blocks with those in dir.
 func canClone(dir, state string) bool {
 	var here, there unix.Statfs_t
-	if unix.Statfs(dir, &here) != nil || unix.Statfs(state, &there) != nil || here.Type != there.Type || here.Blocks != there.Blocks {
+	measured := unix.Statfs(dir, &here) == nil && unix.Statfs(state, &there) == nil
+	sameFileSystem := here.Type == there.Type && here.Blocks == there.Blocks
+	if !measured || !sameFileSystem {
 		return false
 	}
 	var files [2]int

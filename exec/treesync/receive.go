@@ -94,7 +94,9 @@ func (r *receiver) greet(o ReceiveOptions) error {
 	if err != nil {
 		return err
 	}
-	if r.whole = len(note) > 0; r.whole && h.Live && !o.Dry {
+	r.whole = len(note) > 0
+	writesLive := h.Live && !o.Dry
+	if r.whole && writesLive {
 		return errors.New("the copy is whole, and would not be after a live round")
 	}
 	last := ReplicaDir(r.dir).openManifest(h.Source)
@@ -159,7 +161,8 @@ func (r *receiver) fetch(step *Record, to Sink) (*Record, error) {
 		return nil, err
 	}
 	e := first.Entry
-	if first.Kind != step.Kind || e.Path != step.Entry.Path || e.Type() != step.Entry.Type() || e.Link != "" {
+	answersStep := first.Kind == step.Kind && e.Path == step.Entry.Path && e.Type() == step.Entry.Type()
+	if !answersStep || e.Link != "" {
 		return nil, first.Unexpected()
 	}
 	if err = to.Put(first); err != nil {
@@ -171,7 +174,8 @@ func (r *receiver) fetch(step *Record, to Sink) (*Record, error) {
 			return r.check(e.Path, part)
 		}
 		length, ok := extent(part)
-		if !ok || part.Offset < end || length > e.Size-part.Offset {
+		outOfRange := part.Offset < end || length > e.Size-part.Offset
+		if !ok || outOfRange {
 			return part.Unexpected()
 		}
 		end = part.Offset + length
@@ -212,5 +216,6 @@ func extent(r *Record) (length int64, ok bool) {
 	if r.Kind == KindHole {
 		return r.Length, r.Length > 0
 	}
-	return int64(len(r.Data)), r.Kind == KindData && len(r.Data) > 0 && len(r.Data) <= fstree.SpanSize
+	fitsSpan := len(r.Data) > 0 && len(r.Data) <= fstree.SpanSize
+	return int64(len(r.Data)), r.Kind == KindData && fitsSpan
 }

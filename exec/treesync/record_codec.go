@@ -135,6 +135,14 @@ func valid(e *fstree.Entry) bool {
 	default:
 		return false
 	}
-	return fstree.ValidPath(e.Path) && fstree.ValidPath(e.Link) && !strings.Contains(e.Target, "\x00") &&
-		e.Used <= e.Size && (e.Path != "" || e.IsDir()) && (!e.IsDir() || e.Link == "" && !e.Shared)
+	validNames := fstree.ValidPath(e.Path) && fstree.ValidPath(e.Link) && !strings.Contains(e.Target, "\x00")
+	isRoot := e.Path == ""
+	hardLinked := e.Link != "" || e.Shared
+	if !validNames || e.Used > e.Size {
+		return false
+	}
+	if e.IsDir() {
+		return !hardLinked
+	}
+	return !isRoot
 }

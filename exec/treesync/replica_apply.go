@@ -124,7 +124,8 @@ func (a *Applier) openEntry(e *fstree.Entry, create bool) (*fstree.Node, error) 
 	}
 	node, err := a.tree.Edit(e.Path)
 	if err == nil {
-		if node.Type() == e.Type() && (e.IsDir() || e.IsRegular() || sameSpecial(node, e)) {
+		ordinary := e.IsDir() || e.IsRegular()
+		if node.Type() == e.Type() && (ordinary || sameSpecial(node, e)) {
 			return node, nil
 		}
 		node.Close()

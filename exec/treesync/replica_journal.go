@@ -62,7 +62,9 @@ func (j *journal) Put(r *Record) error {
 
 // try makes a file like e, if it has something that one file system stores and another does not.
 func (j *journal) try(e fstree.Entry) error {
-	if len(e.Xattrs) == 0 && e.Size < 1<<32 && (e.IsDir() || e.IsRegular()) {
+	ordinary := e.IsDir() || e.IsRegular()
+	needsNoFeature := len(e.Xattrs) == 0 && e.Size < 1<<32
+	if needsNoFeature && ordinary {
 		return nil
 	}
 	e.Path = "trial"

@@ -120,7 +120,8 @@ func (s *sealer) advance() (err error) {
 func (s *sealer) add(done *Record) error {
 	e, local := done.Entry, s.local
 	present := local != nil && local.Path == e.Path
-	right := present && local.Link == e.Link && (e.Link != "" || alike(e, local))
+	sameLink := present && local.Link == e.Link
+	right := sameLink && (e.Link != "" || alike(e, local))
 	if !right && !s.live {
 		return differs(e.Path)
 	}

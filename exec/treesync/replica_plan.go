@@ -67,17 +67,27 @@ func decide(e, local *fstree.Entry, known *Record) Kind {
 		return KindLink
 	case local == nil || local.Type() != e.Type() || local.Link != "":
 		return KindCreate
-	case known != nil && known.Entry.Stamp == e.Stamp && known.Local == local.Stamp &&
-		known.Entry.Size == e.Size && known.Entry.Mtime == e.Mtime && alike(e, local):
+	case unchangedSince(known, e, local) && alike(e, local):
 		return KindKeep
 	}
 	return KindUpdate
 }
 
+// unchangedSince reports whether the source's entry e and the copy's entry local are both as known has recorded them.
+func unchangedSince(known *Record, e, local *fstree.Entry) bool {
+	if known == nil {
+		return false
+	}
+	sameSource := known.Entry.Stamp == e.Stamp && known.Entry.Size == e.Size && known.Entry.Mtime == e.Mtime
+	sameCopy := known.Local == local.Stamp
+	return sameSource && sameCopy
+}
+
 func alike(a, b *fstree.Entry) bool {
 	// The permissions of a symbolic link cannot be set.
 	mode := a.Mode == b.Mode || a.Type() == unix.S_IFLNK && b.Type() == unix.S_IFLNK
-	return mode && a.UID == b.UID && a.GID == b.GID && a.Size == b.Size
+	sameOwner := a.UID == b.UID && a.GID == b.GID
+	return mode && sameOwner && a.Size == b.Size
 }
 
 func (p *planner) run(ctx context.Context, next func() (*Record, error)) error {

@@ -63,7 +63,9 @@ func (r *ReplicaRoom) Ample(tree Totals) bool {
 // checkFiles fails unless that many more files fit, and some for the node.
 func (r *ReplicaRoom) checkFiles(need int64) error {
 	space, err := room.Measure(r.Dir)
-	if err != nil || space.Files == 0 || need == 0 || need+min(space.Files/100, 10_000) <= space.FreeFiles {
+	unlimited := space.Files == 0
+	fits := need == 0 || need+min(space.Files/100, 10_000) <= space.FreeFiles
+	if err != nil || unlimited || fits {
 		return err
 	}
 	if r.GiveWay != nil && r.GiveWay(space.Free+1) {

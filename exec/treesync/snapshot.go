@@ -107,7 +107,8 @@ func (s *snapshot) approach(ctx context.Context) (took time.Duration, err error)
 		short := took < min(s.maxPause/10, shortPass)
 		stalled := i > 0 && took > previous*3/4
 		narrowing := slices.ContainsFunc(s.mirrors, func(m *Mirror) bool { return m.scope.willNarrow() })
-		if !narrowing && (short || stalled) {
+		converged := short || stalled
+		if !narrowing && converged {
 			break
 		}
 	}

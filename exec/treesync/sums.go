@@ -37,7 +37,8 @@ func ask(ctx context.Context, l *link, dir string, steps *RecordReader, hasher H
 }
 
 func (a *asker) step(ctx context.Context, step *Record) error {
-	if ctx.Err() != nil || step.Kind != KindCreate && step.Kind != KindUpdate {
+	needsContent := step.Kind == KindCreate || step.Kind == KindUpdate
+	if ctx.Err() != nil || !needsContent {
 		return ctx.Err()
 	}
 	if !hasSums(step) {

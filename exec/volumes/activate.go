@@ -44,13 +44,14 @@ func (s *Store) Activate(ref Ref, from Source) error {
 		h, ok := s.Slot(ref.ID, Home)
 		isActive := ok && h.Ref == ref && h.Role == Home
 		conflicts := ok && (h.Epoch >= ref.Epoch || h.Name != ref.Name)
+		restores := from.Origin == FromBackup || from.Origin == FromKept
 		switch {
 		case isActive:
 			return nil // the leader repeats a request whose reply it has not got
 		case conflicts:
 			// An epoch begins once. The leader knows less than this disk.
 			return contradicts(h, ref, Home)
-		case (from.Origin == FromBackup || from.Origin == FromKept) && s.lapsed(ref.Name):
+		case restores && s.lapsed(ref.Name):
 			return takesNoWrites(ref.Name)
 		}
 		n, err := s.source(ref, from, h)
@@ -112,14 +113,16 @@ func (s *Store) source(ref Ref, from Source, h Held) (metadata, error) {
 // start on an empty directory, and its user would take the data for lost.
 func (s *Store) emptySource(ref Ref, h Held) (metadata, error) {
 	v := s.vols[ref.Name]
+	wasHome := h.Role == Home || h.Role == Closed
+	ofSwarm := v != nil && v.metadata.Swarm != nil
 	switch {
-	case (h.Role == Home || h.Role == Closed) && !vanished(h.Data):
+	case wasHome && !vanished(h.Data):
 		return s.metadataOf(h), nil // it is this very volume, from an earlier epoch
 	case h.Role == Copy:
 		return metadata{}, refuse("volume %s is not made anew: this node has a copy of it", ref.Name)
 	case v != nil && len(v.metadata.Options) > 0:
 		return s.localSource(ref.Name) // which refuses it, and says why
-	case v != nil && v.metadata.Swarm != nil && hasData(s.placeOf(v.metadata)):
+	case ofSwarm && hasData(s.placeOf(v.metadata)):
 		return metadata{}, refuse("this node has data of an earlier volume %s: to use it, run skep volume promote %[1]s", ref.Name)
 	case hasData(filepath.Join(s.cfg.Dir, ref.Name)):
 		return metadata{}, refuse("this node has another volume %s with data: to use it, run %s", ref.Name, s.adoptHint(ref.Name))

@@ -45,7 +45,8 @@ type Visit struct {
 func (v *Visit) noteWhole(held []Held) {
 	v.whole = map[string]bool{}
 	for _, h := range held {
-		if h.Role == Home && v.Writes[h.Name] && (h.LeftEmpty || !h.Empty()) {
+		writesHome := h.Role == Home && v.Writes[h.Name]
+		if writesHome && (h.LeftEmpty || !h.Empty()) {
 			v.whole[h.ID] = true
 		}
 	}
@@ -255,7 +256,8 @@ func (s *Store) Leave(v *Visit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, h := range s.Held() {
-		if h.Role != Home || !v.Runs || !v.Writes[h.Name] {
+		mayHaveWritten := v.Runs && v.Writes[h.Name]
+		if h.Role != Home || !mayHaveWritten {
 			continue
 		}
 		// A home can lose its confirmation under a running task, by a cancelled move or a restart of the node's process.

@@ -75,7 +75,10 @@ func (k parking) parkedBy(v *Visit) map[string]*parked {
 	defer s.mu.Unlock()
 	all := map[string]*parked{}
 	for name, writes := range v.Writes {
-		if e := s.vols[name]; s.visits[v] && writes && e != nil && e.parked != nil {
+		e := s.vols[name]
+		mayWrite := s.visits[v] && writes
+		hasParked := e != nil && e.parked != nil
+		if mayWrite && hasParked {
 			all[name] = e.parked
 		}
 	}

@@ -51,7 +51,9 @@ func (s *Store) Remove(_ context.Context, name string, force bool) error {
 func (s *Store) RemoveAnonymous(name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if v := s.vols[name]; v == nil || len(v.users) > 0 || s.keptLocked(name) {
+	v := s.vols[name]
+	unused := v != nil && len(v.users) == 0
+	if !unused || s.keptLocked(name) {
 		return nil
 	}
 	return s.removeLocked(name)
@@ -135,7 +137,8 @@ func (s *Store) Prune(ctx context.Context, named bool, keep func(volume.Volume) 
 		v := s.vols[name]
 		_, anonymous := v.metadata.Labels[Anonymous]
 		asked := anonymous || named
-		if !asked || len(v.users) > 0 || s.keptLocked(name) {
+		candidate := asked && len(v.users) == 0
+		if !candidate || s.keptLocked(name) {
 			continue
 		}
 		if keep != nil && keep(s.show(v)) {

@@ -205,5 +205,6 @@ func (s *Store) Purge() error {
 // a prune or with a container. keepFile shows that even if the metadata were lost.
 func (s *Store) keptLocked(name string) bool {
 	n := s.vols[name].metadata
-	return n.Swarm != nil || n.DivergedFrom != "" || exists(filepath.Join(s.cfg.Dir, name, keepFile))
+	everOfSwarm := n.Swarm != nil || n.DivergedFrom != ""
+	return everOfSwarm || exists(filepath.Join(s.cfg.Dir, name, keepFile))
 }

@@ -90,7 +90,8 @@ func (r *reconciler) startedWithout(v *object.Volume, d *dir) bool {
 
 // isNamesake reports whether d has v's name and a complete set of files, and is not a restore in progress.
 func isNamesake(v *object.Volume, d *volumerpc.Held) bool {
-	return d.Name == v.Name && d.Whole() && !d.Empty && d.Role != volumerpc.Unpacked
+	hasFiles := d.Whole() && !d.Empty
+	return d.Name == v.Name && hasFiles && d.Role != volumerpc.Unpacked
 }
 
 // continuedUnderOtherID returns a node whose directory continues the data of v's home under another volume ID, or ""

@@ -170,7 +170,8 @@ func (t *takeover) promote(s *store.Snapshot, pieces []rules.Piece, now time.Tim
 	tx := store.Begin(s)
 	for _, v := range t.group {
 		i := slices.IndexFunc(promotions, func(p rules.Promotion) bool { return p.Volume.ID == v.ID })
-		if i < 0 || promotions[i].Taken == 0 || promotions[i].Taken < t.oldest {
+		hasCopy := i >= 0 && promotions[i].Taken != 0
+		if !hasCopy || promotions[i].Taken < t.oldest {
 			return nil, fmt.Errorf("%s has no copy of volume %s that max_loss allows", rules.NodeName(s, first.Lease.Standby), v.Name)
 		}
 		// A database might not recover from a log that is older than its data.

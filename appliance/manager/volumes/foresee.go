@@ -43,7 +43,8 @@ func Foresee(s *store.Snapshot, lost string, now time.Time) (tx *store.Tx, held 
 // foreseenObstacle returns why a group whose home is down would not fail over once its lease has lapsed, or "".
 func (g *guardian) foreseenObstacle(group []*object.Volume) string {
 	for _, v := range group {
-		if v.NoFailover != "" || v.Lease == nil || !v.Lease.Held {
+		held := v.Lease != nil && v.Lease.Held
+		if v.NoFailover != "" || !held {
 			return cmp.Or(v.NoFailover, "its lease has not begun yet")
 		}
 	}

@@ -293,5 +293,6 @@ func (j *job) replacedByUser() bool {
 	}
 	// A failover counts as a choice, but nobody has seen what it leaves behind.
 	failedOver := j.v.FailedOver != nil && j.ref.Epoch < j.v.FailedOver.Epoch
-	return rules.Chosen(j.snap, j.v) && j.ref.Epoch < j.v.Epoch && !failedOver
+	replacedByChoice := rules.Chosen(j.snap, j.v) && j.ref.Epoch < j.v.Epoch
+	return replacedByChoice && !failedOver
 }

@@ -84,7 +84,8 @@ func hasOpenLease(v *object.Volume) bool { return v.Lease != nil && !v.Lease.End
 // is ending, or has started again.
 func (g *guardian) waived(v *object.Volume) bool {
 	standby, answered := g.leaseOn(v, v.Lease.Standby)
-	return standby.Notice.Shutdown || v.Lease.Held && answered && standby.Term == ""
+	standbyForgot := v.Lease.Held && answered && standby.Term == ""
+	return standby.Notice.Shutdown || standbyForgot
 }
 
 // noteUnready records why a volume would not fail over, and since when.
@@ -141,8 +142,9 @@ func (g *guardian) endLease(v *object.Volume) {
 func (g *guardian) needsNewTerm(v *object.Volume) bool {
 	home, answered := g.leaseOn(v, v.Home)
 	announced := g.noticeOf(v).Shutdown
-	forgotten := answered && (v.Lease.Held || announced) && !home.Enforced // it has rebooted
-	calledOff := home.Notice.Shutdown && g.shutdownOf(v.Home) == nil       // only its process has ended
+	shouldEnforce := v.Lease.Held || announced
+	forgotten := answered && shouldEnforce && !home.Enforced         // it has rebooted
+	calledOff := home.Notice.Shutdown && g.shutdownOf(v.Home) == nil // only its process has ended
 	if forgotten || calledOff {
 		return true
 	}
@@ -174,7 +176,9 @@ func (g *guardian) noteAge(v *object.Volume, maxLoss time.Duration) {
 	tooOld := c == nil || c.Taken < g.oldestAllowed(v, maxLoss)
 	// Only the standby can tell a new leader when the home has stopped writing.
 	_, standbyAnswered := g.leaseOn(v, v.Lease.Standby)
-	if heardItself := g.hearing(v).Heard != 0; heardItself || tooOld && standbyAnswered {
+	heardItself := g.hearing(v).Heard != 0
+	knownBehind := tooOld && standbyAnswered
+	if heardItself || knownBehind {
 		v.Lease.Behind = tooOld
 	}
 }
@@ -297,7 +301,8 @@ func (g *guardian) homeDependsOn(v *object.Volume, current lease.State) bool {
 		return homeStillAsks
 	}
 	home, asked := g.disks.surveys[v.Home]
-	return !asked || home.failed || stateIn(home, v.ID).Term == current.Term
+	homeUnknown := !asked || home.failed
+	return homeUnknown || stateIn(home, v.ID).Term == current.Term
 }
 
 // mayEnd reports whether a node is to forget its lease, which is in the state current. v is nil if the volume has no
@@ -307,11 +312,13 @@ func (g *guardian) mayEnd(v *object.Volume, node string, current lease.State) bo
 	case v == nil:
 		return !g.homeDependsOn(nil, current)
 	case node == v.Home:
-		return v.Lease == nil || v.Lease.Ending || current.Term != lease.TermOf(v.Lease.Key)
+		ended := v.Lease == nil || v.Lease.Ending
+		return ended || current.Term != lease.TermOf(v.Lease.Key)
 	case current.Begun:
 		// It is a former home. Its deadline keeps containers off its data until that has been set aside.
 		d := g.dirOn(v, node)
-		return g.disks.known(place{v.ID, node}) && (d == nil || d.Role != volumerpc.Home)
+		noLongerHome := d == nil || d.Role != volumerpc.Home
+		return g.disks.known(place{v.ID, node}) && noLongerHome
 	}
 	isStandby := v.Lease != nil && v.Lease.Standby == node
 	return !isStandby && !g.homeDependsOn(v, current)

@@ -75,13 +75,16 @@ func (g *guardian) cannotFailOver(group []*object.Volume) string {
 	}
 	for _, v := range group {
 		// A move may copy for hours while the tasks run, and ends if their home is lost. A restore elsewhere goes on.
-		overtaken := v.Move != nil && (rules.Halted(v) || v.Move.Restore != nil && v.Move.To != home.ID && g.cannotServe(group))
+		haltedByMove := v.Move != nil && rules.Halted(v)
+		restoresElsewhere := v.Move != nil && v.Move.Restore != nil && v.Move.To != home.ID
+		overtaken := haltedByMove || restoresElsewhere && g.cannotServe(group)
+		disputed := v.Rival != "" || v.Doubt != ""
 		switch {
 		case overtaken || v.Origin != "" || v.Home != home.ID:
 			return "volume " + v.Name + " is changing its home"
 		case g.usage.Uncopied(v):
 			return "volume " + v.Name + " of the same tasks has copies: 1"
-		case v.Removing || v.Rival != "" || v.Doubt != "":
+		case v.Removing || disputed:
 			return "volume " + v.Name + " needs a user's choice"
 		}
 	}
@@ -100,7 +103,8 @@ func (g *guardian) lacksQuorum(lost, assumedUp string) string {
 		// A manager that is stopped or locked is not down while its containers run, but it has no vote.
 		silent := object.NodeReasonOf(n.Status) == object.NodeAway || n.ManagerStatus.Reachability == swarm.ReachabilityUnreachable
 		votes := !g.gone(n.ID) && !silent
-		if n.ID != lost && (votes || n.ID == assumedUp) {
+		wouldVote := votes || n.ID == assumedUp
+		if n.ID != lost && wouldVote {
 			left++
 		}
 	}
@@ -127,8 +131,9 @@ func (g *guardian) cannotTakeOver(group []*object.Volume, node string) string {
 	}
 	for _, v := range group {
 		c := rules.CopyOn(v, node)
+		wholeStandby := c != nil && c.Standby() && c.Taken != 0
 		// A copy of an earlier epoch is from before the last failover, or move.
-		if c == nil || !c.Standby() || c.Taken == 0 || c.Epoch != v.Epoch {
+		if !wholeStandby || c.Epoch != v.Epoch {
 			return fmt.Sprintf("%s has no whole copy of volume %s yet", name, v.Name)
 		}
 		if why := g.usage.Unfit(v, n); why != "" {
@@ -150,7 +155,9 @@ func (g *guardian) cannotTakeOver(group []*object.Volume, node string) string {
 func (g *guardian) tasksAhead(group []*object.Volume, node string) []*object.Task {
 	first := group[0]
 	ahead := slices.DeleteFunc(slices.Clone(g.drafts), func(v *object.Volume) bool {
-		alongside := v.Home == first.Home && v.ID < first.ID && v.Lease != nil && v.Lease.Standby == node
+		earlierOnHome := v.Home == first.Home && v.ID < first.ID
+		sameStandby := v.Lease != nil && v.Lease.Standby == node
+		alongside := earlierOnHome && sameStandby
 		return slices.Contains(group, v) || !alongside && !arrivesBefore(v, first, node)
 	})
 	return slices.DeleteFunc(g.wantedTasks(ahead), func(t *object.Task) bool { return t.NodeID == node })
@@ -162,7 +169,10 @@ func (g *guardian) longBehind(group []*object.Volume, node string) string {
 	const margin = 5 * time.Minute // for a slow round, and for a clock of the home that differs
 	limit := g.usage.Protection(group[0]).MaxLoss + margin
 	for _, v := range group {
-		if c := rules.CopyOn(v, node); g.up(v.Home) && !g.cannotServe(group) && c != nil && g.now.Sub(time.Unix(0, c.Taken)) > limit {
+		c := rules.CopyOn(v, node)
+		homeServes := g.up(v.Home) && !g.cannotServe(group)
+		overLimit := c != nil && g.now.Sub(time.Unix(0, c.Taken)) > limit
+		if homeServes && overLimit {
 			return tooOld(v, g.name(node))
 		}
 	}

@@ -68,7 +68,11 @@ func restoresOnHome(v *object.Volume) bool {
 // moveBarsRounds reports whether a move has stopped the tasks, or sends rounds of its own to a node.
 func moveBarsRounds(v *object.Volume, node string) bool {
 	m := v.Move
-	return m != nil && (rules.Halted(v) || m.To == node && m.Restore == nil && m.Phase == object.MoveCopying)
+	if m == nil {
+		return false
+	}
+	copiesToNode := m.To == node && m.Restore == nil && m.Phase == object.MoveCopying
+	return rules.Halted(v) || copiesToNode
 }
 
 // batch returns the volumes, including v, whose copies on a node are refreshed in one step.
@@ -99,7 +103,8 @@ func (cp *copier) batchDue(batch []*object.Volume, node string) bool {
 		c := rules.CopyOn(m, node)
 		apart := c.Taken != first.Taken
 		failed := c.Error != "" || first.Error != "" // roundDue has the pause for that
-		return cp.roundDue(m, c) || apart && !failed && cp.elapsed(max(c.Tried, first.Tried), realign)
+		needsRealigning := apart && !failed
+		return cp.roundDue(m, c) || needsRealigning && cp.elapsed(max(c.Tried, first.Tried), realign)
 	})
 }
 

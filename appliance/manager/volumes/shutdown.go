@@ -29,7 +29,8 @@ func (e *evidence) shutdownOf(node string) *rules.Shutdown { return e.disks.surv
 func (e *evidence) lastRoundDue(batch []*object.Volume, node string) bool {
 	return slices.ContainsFunc(batch, func(v *object.Volume) bool {
 		d := e.shutdownOf(v.Home)
-		return d != nil && d.Stopped[v.ID] != 0 && d.Lacks(v, rules.CopyOn(v, node))
+		writersStopped := d != nil && d.Stopped[v.ID] != 0
+		return writersStopped && d.Lacks(v, rules.CopyOn(v, node))
 	})
 }
 
@@ -38,7 +39,9 @@ func (e *evidence) lastRoundDue(batch []*object.Volume, node string) bool {
 func (g *guardian) handOver(group []*object.Volume, standby string) {
 	d := g.shutdownOf(group[0].Home)
 	stays := func(v *object.Volume) bool {
-		return v.Move != nil || !d.Moves(g.usage, v) || d.Lacks(v, rules.CopyOn(v, standby)) || !g.confirmed(v)
+		movable := v.Move == nil && d.Moves(g.usage, v)
+		caughtUp := movable && !d.Lacks(v, rules.CopyOn(v, standby))
+		return !caughtUp || !g.confirmed(v)
 	}
 	if d == nil || slices.ContainsFunc(group, stays) {
 		return

@@ -31,7 +31,8 @@ type copier struct {
 // each of them. Those that are not to be copied are peers only of each other.
 func (cp *copier) peers(v *object.Volume) []*object.Volume {
 	peers := slices.DeleteFunc(cp.group(v), func(m *object.Volume) bool {
-		return m.Home != v.Home || cp.usage.Uncopied(m) != cp.usage.Uncopied(v) || !cp.healthy(m) || !cp.surveyed(m)
+		copiedAlike := m.Home == v.Home && cp.usage.Uncopied(m) == cp.usage.Uncopied(v)
+		return !copiedAlike || !cp.healthy(m) || !cp.surveyed(m)
 	})
 	slices.SortFunc(peers, func(a, b *object.Volume) int { return cmp.Compare(a.ID, b.ID) })
 	return peers
@@ -92,7 +93,8 @@ func (cp *copier) expireSurplus(v *object.Volume, chosen []string, complete bool
 		// A surplus copy expires only when all chosen ones are whole, unless it has nothing yet. One that
 		// has failed stays until then too, since its error keeps its node from being chosen again.
 		neverBegun := c.Taken == 0 && c.Error == ""
-		if surplus && (complete || neverBegun) {
+		dispensable := complete || neverBegun
+		if surplus && dispensable {
 			c.Until = cp.now.Add(spare).UnixNano()
 			c.Error = ""
 		}
@@ -139,7 +141,8 @@ func (cp *copier) suits(v *object.Volume, n *object.Node) bool {
 	}
 	// A copy whose rounds fail stays, unless its node has no room for the data, or is occupied.
 	c := rules.CopyOn(v, n.ID)
-	return c == nil || c.Error == "" || cp.refuses([]*object.Volume{v}, n) == ""
+	failing := c != nil && c.Error != ""
+	return !failing || cp.refuses([]*object.Volume{v}, n) == ""
 }
 
 // nextStandby returns another node for the copies of a group, or nothing. If none can take all volumes,

@@ -95,7 +95,8 @@ func (e *evidence) openHome(v *object.Volume) *dir {
 // copies. Only then may anything be copied from it, or be given up in its favour.
 func (e *evidence) confirmed(v *object.Volume) bool {
 	home := e.openHome(v)
-	return e.healthy(v) && home != nil && !home.Unconfirmed
+	compared := home != nil && !home.Unconfirmed
+	return e.healthy(v) && compared
 }
 
 // keepsLineage reports whether a node runs a version whose directories have lineages.

@@ -161,12 +161,13 @@ func (e *evidence) takesCopy(v *object.Volume, node string) bool {
 // obsolete reports whether a step that is running is to be interrupted.
 func (r *round) obsolete(s step) bool {
 	v := r.byID[s.ref.ID]
+	removed := v == nil || v.Removing
 	switch {
 	case r.gone(s.node):
 		return true
 	case slices.Contains([]action{demote, setAside, drop, dropMirror}, s.action):
 		return false // these are for directories that the record no longer wants
-	case v == nil || v.Removing || !current(v, s):
+	case removed || !current(v, s):
 		return true
 	case s.action != unpack && r.gone(v.Home):
 		return true // every other step needs the home

@@ -132,5 +132,6 @@ func retire(v *object.Volume, home, d *dir) action {
 func needsMirror(v *object.Volume) bool {
 	o := rules.OptionsOf(v)
 	backsUpFiles := o.Backup != "" && o.Dump == ""
-	return o.Copies > 1 || len(standbyNodes([]*object.Volume{v})) > 0 || backsUpFiles || v.Move != nil
+	copied := o.Copies > 1 || len(standbyNodes([]*object.Volume{v})) > 0
+	return copied || backsUpFiles || v.Move != nil
 }

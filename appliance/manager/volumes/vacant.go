@@ -39,7 +39,8 @@ func (mv *mover) mayBeVacant(v *object.Volume) bool {
 	if mayHaveData || mv.snap.Cluster().Level() < rules.GroupFormat { // a lower level cannot record it
 		return false
 	}
-	return v.Target == "" && len(v.Copies) == 0 && len(mv.usage.Users(v)) > 0 && mv.usage.Protection(v).Copies < 2
+	onlyOnHome := v.Target == "" && len(v.Copies) == 0
+	return onlyOnHome && len(mv.usage.Users(v)) > 0 && mv.usage.Protection(v).Copies < 2
 }
 
 // groupMayBeVacant is mayBeVacant for all volumes of v's group.
@@ -81,8 +82,10 @@ func (mv *mover) leaveVacant(v *object.Volume) {
 	group := mv.group(v)
 	mayHaveData := func(m *object.Volume) bool {
 		recent := m.Vacant != 0 && lostAt.Sub(time.Unix(0, m.Vacant)).Abs() < vacantLife
-		changes := m.Move != nil || m.Removing || m.Error != "" || m.Rival != ""
-		return !recent || changes || m.Home != v.Home || m.Target != "" || rules.OptionsOf(m).Copies > 1
+		troubled := m.Error != "" || m.Rival != ""
+		changes := m.Move != nil || m.Removing || troubled
+		stillVacant := recent && !changes && m.Home == v.Home
+		return !stillVacant || m.Target != "" || rules.OptionsOf(m).Copies > 1
 	}
 	if slices.ContainsFunc(group, mayHaveData) || len(mv.wantedTasks(group)) == 0 {
 		return

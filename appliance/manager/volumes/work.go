@@ -88,7 +88,9 @@ func (k *keeper) admits(r *round, s step) bool {
 	alike := 0
 	for o, j := range k.jobs {
 		overlaps := slices.ContainsFunc(o.ids(), func(id string) bool { return slices.Contains(s.ids(), id) })
-		sharesMirrors := overlaps && o.action == refresh && s.action == refresh && o.with+s.with != ""
+		bothRefresh := o.action == refresh && s.action == refresh
+		eitherIsBatch := o.with != "" || s.with != ""
+		sharesMirrors := overlaps && bothRefresh && eitherIsBatch
 		if sharesMirrors && (!j.first || hasTurn(j)) {
 			// Its snapshot would replace mirrors that the other step has yet to send. A first copy may take hours, so it
 			// is not waited for, and shows one instant only after its next round.
@@ -97,7 +99,8 @@ func (k *keeper) admits(r *round, s step) bool {
 		if o.node != s.node {
 			continue
 		}
-		if overlaps && !o.onBackups() && !besideUnpack(o, s) && !besideUnpack(s, o) {
+		compatible := o.onBackups() || besideUnpack(o, s) || besideUnpack(s, o)
+		if overlaps && !compatible {
 			return false // only one step at a time changes a volume's directories on a node
 		}
 		if o.action == s.action && (!takesTurns || hasTurn(j)) {
@@ -110,12 +113,14 @@ func (k *keeper) admits(r *round, s step) bool {
 
 // besideUnpack reports whether a unpacks a backup, into a directory of its own, and b keeps the copies going meanwhile.
 func besideUnpack(a, b step) bool {
-	return a.action == unpack && (b.action == refresh || b.action == confirm)
+	keepsCopies := b.action == refresh || b.action == confirm
+	return a.action == unpack && keepsCopies
 }
 
 // isFirstCopy reports whether a step sends a volume to a node that has no whole copy of it.
 func (r *round) isFirstCopy(s step) bool {
-	return (s.action == refresh || s.action == precopy) && !wholeCopy(r.byID[s.ref.ID], s.node)
+	sends := s.action == refresh || s.action == precopy
+	return sends && !wholeCopy(r.byID[s.ref.ID], s.node)
 }
 
 // begin starts a job in a goroutine. Until it has ended, the inventories say nothing about its places.
@@ -183,7 +188,8 @@ func (k *keeper) noteOutcome(j *job, err error) {
 		return
 	}
 	f := failure{count: j.failures + 1, at: time.Now()}
-	if j.action == refresh && !j.last && !errdefs.IsUnavailable(err) {
+	routineRound := j.action == refresh && !j.last
+	if routineRound && !errdefs.IsUnavailable(err) {
 		f.froze = k.failed[j.step].froze + 1
 		f.options = j.v.Options
 		f.every = rules.NewUsage(j.snap).Protection(j.v).Every
