@@ -19,11 +19,11 @@ func EarlierKey(id string, taken int64) string { return fmt.Sprintf("%s@%d", id,
 
 // keyOfAside returns the key that identifies a volume that was set aside. A restored earlier state keeps its
 // [EarlierKey].
-func (c catalog) keyOfAside(meta metadata) string {
+func (s *Store) keyOfAside(meta metadata) string {
 	if former := meta.lastClaim(); meta.Restored {
 		return EarlierKey(former.ID, former.Taken)
 	}
-	return keyOf(c.store.Path(meta.Name))
+	return keyOf(s.Path(meta.Name))
 }
 
 // AddEarlier creates a local volume with an earlier state of a copy. fill must put the files into the empty directory

@@ -142,11 +142,11 @@ func (s *Store) await(ctx context.Context, try func() (*obstacle, error)) error 
 // waits while one of them is held still. The error wraps [taskerr.ErrTemporary] if a task has to
 // wait for the end of another writer, or for its home to be confirmed.
 func (s *Store) Enter(ctx context.Context, v *Visit) error {
-	if err := (parking{s}).mayPark(v); err != nil {
+	if err := s.mayPark(v); err != nil {
 		return err
 	}
 	err := s.await(ctx, func() (*obstacle, error) { return s.tryEnter(v) })
-	for _, p := range (parking{s}).parkedBy(v) {
+	for _, p := range s.parkedBy(v) {
 		p.before()
 	}
 	return err
@@ -195,7 +195,7 @@ func (s *Store) prepareWriteLocked(name string) error {
 	if err := s.unsealLocked(s.vols[name].metadata); err != nil {
 		return err
 	}
-	return parking{s}.parkLocked(s.vols[name])
+	return s.parkLocked(s.vols[name])
 }
 
 // grant returns the grant for one of the visit's volumes. That of a local volume allows all.
@@ -252,7 +252,7 @@ func (s *Store) Resume(v *Visit) {
 
 // Leave ends a visit. A home that it leaves empty is noted as such, so that the next task need not wait.
 func (s *Store) Leave(v *Visit) {
-	parking{s}.noteWrites(v)
+	s.noteWrites(v)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, h := range s.Held() {
@@ -273,7 +273,7 @@ func (s *Store) Leave(v *Visit) {
 	}
 	delete(s.visits, v)
 	for name := range v.Writes {
-		parking{s}.unparkLocked(name)
+		s.unparkLocked(name)
 	}
 }
 

@@ -32,14 +32,10 @@ type parked struct {
 	written bool
 }
 
-// parking groups the methods of a store that park earlier states.
-type parking struct{ store *Store }
-
 // mayPark refuses a writable mount of a volume that has an earlier state from before a large loss of data. That state
 // may be the only copy of the lost files. A write or a restart of the node would delete it, and only a user may decide
 // to do so.
-func (k parking) mayPark(v *Visit) error {
-	s := k.store
+func (s *Store) mayPark(v *Visit) error {
 	if s.cfg.Pinned == nil {
 		return nil
 	}
@@ -55,8 +51,7 @@ func (k parking) mayPark(v *Visit) error {
 }
 
 // parkLocked parks the earlier states of a volume, if it was set aside and has some.
-func (k parking) parkLocked(v *entry) error {
-	s := k.store
+func (s *Store) parkLocked(v *entry) error {
 	if v.metadata.DivergedFrom == "" {
 		return nil
 	}
@@ -69,8 +64,7 @@ func (k parking) parkLocked(v *entry) error {
 }
 
 // parkedBy returns the parked states of the volumes that an active visit may write to, by the names of the volumes.
-func (k parking) parkedBy(v *Visit) map[string]*parked {
-	s := k.store
+func (s *Store) parkedBy(v *Visit) map[string]*parked {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := map[string]*parked{}
@@ -87,9 +81,8 @@ func (k parking) parkedBy(v *Visit) map[string]*parked {
 
 // noteWrites records whether a visit that is ending has changed a volume with parked states. It reads every inode, and
 // so runs without the lock.
-func (k parking) noteWrites(v *Visit) {
-	s := k.store
-	for name, p := range k.parkedBy(v) {
+func (s *Store) noteWrites(v *Visit) {
+	for name, p := range s.parkedBy(v) {
 		if now := stampOf(s.Path(name)); now == "" || now != p.before() {
 			s.mu.Lock()
 			p.written = true
@@ -99,8 +92,7 @@ func (k parking) noteWrites(v *Visit) {
 }
 
 // unparkLocked brings the earlier states of a volume back or deletes them, once its last writer has left.
-func (k parking) unparkLocked(name string) {
-	s := k.store
+func (s *Store) unparkLocked(name string) {
 	v := s.vols[name]
 	if v == nil || v.parked == nil {
 		return

@@ -42,22 +42,19 @@ type Piece struct {
 	BeforeLoss bool
 }
 
-// catalog describes all directories of a store. It changes nothing.
-type catalog struct{ store *Store }
-
 // Pieces returns all directories with volume data, sorted by path.
-func (c catalog) Pieces() (all []Piece) {
-	for _, h := range c.store.Held() {
+func (s *Store) Pieces() (all []Piece) {
+	for _, h := range s.Held() {
 		p := Piece{Held: h}
 		if !h.Role.hidden() {
 			// A home, open or closed, is visible under the volume's name, and may have a mirror.
 			p.Volume = h.Name
-			mirror := Held{Ref: h.Ref, Role: Mirror, Data: c.store.MirrorData(h.ID)}
+			mirror := Held{Ref: h.Ref, Role: Mirror, Data: s.MirrorData(h.ID)}
 			all = append(all, Piece{Held: mirror})
 		}
 		all = append(all, p)
 	}
-	all = append(all, c.localPieces()...)
+	all = append(all, s.localPieces()...)
 	for i := range all {
 		p := &all[i]
 		switch key := keyOf(p.Data); {
@@ -73,13 +70,13 @@ func (c catalog) Pieces() (all []Piece) {
 
 // localPieces returns the local volumes that could be promoted: those that were set aside, and ordinary
 // named ones. It sets Key only for a restored earlier state.
-func (c catalog) localPieces() (all []Piece) {
-	c.store.mu.Lock()
-	defer c.store.mu.Unlock()
-	for name, v := range c.store.vols {
+func (s *Store) localPieces() (all []Piece) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for name, v := range s.vols {
 		meta := v.metadata
 		_, anonymous := meta.Labels[Anonymous]
-		h := Held{Ref: Ref{Name: name}, Role: Local, Data: c.store.Path(name)}
+		h := Held{Ref: Ref{Name: name}, Role: Local, Data: s.Path(name)}
 		switch {
 		case meta.DivergedFrom != "":
 			// It was set aside, and is reported under the identity that it had in the swarm.
@@ -97,7 +94,7 @@ func (c catalog) localPieces() (all []Piece) {
 		}
 		p := Piece{Held: h, Volume: name, BeforeLoss: meta.BeforeLoss}
 		if meta.Restored {
-			p.Key = c.keyOfAside(meta)
+			p.Key = s.keyOfAside(meta)
 		}
 		all = append(all, p)
 	}
@@ -105,11 +102,11 @@ func (c catalog) localPieces() (all []Piece) {
 }
 
 // Asides returns the volumes that were set aside.
-func (c catalog) Asides() (all []Held) {
-	if len(c.store.Diverged()) == 0 {
+func (s *Store) Asides() (all []Held) {
+	if len(s.Diverged()) == 0 {
 		return nil // the usual case, which need not wait for the lock
 	}
-	for _, p := range c.localPieces() {
+	for _, p := range s.localPieces() {
 		if p.Role == Aside {
 			all = append(all, p.Held)
 		}
@@ -118,11 +115,11 @@ func (c catalog) Asides() (all []Held) {
 }
 
 // BeforeLoss returns the states that were set aside because a volume lost most of its data, the oldest first.
-func (c catalog) BeforeLoss() []Piece {
-	if len(c.store.Diverged()) == 0 {
+func (s *Store) BeforeLoss() []Piece {
+	if len(s.Diverged()) == 0 {
 		return nil // the usual case, which need not wait for the lock
 	}
-	all := slices.DeleteFunc(c.localPieces(), func(p Piece) bool { return !p.BeforeLoss })
+	all := slices.DeleteFunc(s.localPieces(), func(p Piece) bool { return !p.BeforeLoss })
 	slices.SortFunc(all, func(a, b Piece) int { return cmp.Compare(a.Taken, b.Taken) })
 	return all
 }
@@ -138,9 +135,9 @@ func keyOf(dir string) string {
 }
 
 // AsideNames returns the names of the volumes of which files were set aside.
-func (c catalog) AsideNames() (names []string) {
-	for name, from := range c.store.Diverged() {
-		if hasData(filepath.Join(c.store.cfg.Dir, name)) {
+func (s *Store) AsideNames() (names []string) {
+	for name, from := range s.Diverged() {
+		if hasData(filepath.Join(s.cfg.Dir, name)) {
 			names = append(names, from)
 		}
 	}
@@ -150,8 +147,8 @@ func (c catalog) AsideNames() (names []string) {
 
 // AsideLineages returns the lineages of the files that were set aside, by the ID and by the name that their
 // volume had.
-func (c catalog) AsideLineages() (byID, byName map[string][]descent.Lineage) {
-	for _, p := range c.localPieces() {
+func (s *Store) AsideLineages() (byID, byName map[string][]descent.Lineage) {
+	for _, p := range s.localPieces() {
 		if p.Role != Aside || p.Lineage == "" || p.Empty() {
 			continue
 		}
@@ -189,8 +186,8 @@ func (s *Store) SetMirrorAside(home Ref) error {
 
 // hiddenUsage describes the directories that use disk space but that no container can mount, such as
 // copies and mirrors. They are reported as in use, because pruning does not remove them.
-func (c catalog) hiddenUsage(ctx context.Context) (list []volume.Volume, err error) {
-	for _, p := range c.Pieces() {
+func (s *Store) hiddenUsage(ctx context.Context) (list []volume.Volume, err error) {
+	for _, p := range s.Pieces() {
 		if p.Volume != "" {
 			continue
 		}

@@ -56,7 +56,6 @@ type Store struct {
 	cfg Config
 	disk
 	index
-	catalog
 
 	mu   sync.Mutex
 	vols map[string]*entry
@@ -107,7 +106,6 @@ type metadata struct {
 func Open(cfg Config) (*Store, error) {
 	s := &Store{cfg: cfg, vols: map[string]*entry{}, hidden: map[string]metadata{}, visits: map[*Visit]bool{}, still: map[string]chan struct{}{}}
 	s.disk = disk{dir: cfg.Dir, step: func() error { return nil }}
-	s.catalog = catalog{s}
 	s.branches = ownBranches{}
 	if err := os.MkdirAll(cfg.Dir, 0o701); err != nil {
 		return nil, fmt.Errorf("open volumes: %w", err)
