@@ -3,7 +3,6 @@ package volumes
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"skep/store/durable"
@@ -30,19 +29,11 @@ func (d *disk) NoteMiss(ref Ref) error {
 
 // Misses returns those of all volumes.
 func (d *disk) Misses() (all []Miss) {
-	ids, _ := os.ReadDir(filepath.Join(d.dir, hiddenDir)) // most nodes have none
-	for _, id := range ids {
-		entries, _ := os.ReadDir(filepath.Join(d.dir, hiddenDir, id.Name())) // it may have just been removed
-		for _, e := range entries {
-			name, isMiss := strings.CutPrefix(e.Name(), missPrefix)
-			if !isMiss {
-				continue
-			}
-			if info, err := e.Info(); err == nil {
-				all = append(all, Miss{ID: id.Name(), Name: name, Found: info.ModTime()})
-			}
+	d.eachHidden(missPrefix, func(id, name string, e os.DirEntry) {
+		if info, err := e.Info(); err == nil {
+			all = append(all, Miss{ID: id, Name: name, Found: info.ModTime()})
 		}
-	}
+	})
 	return all
 }
 

@@ -20,18 +20,24 @@ func (d *disk) PastDir(ref Ref) string {
 
 // Pasts returns those of all volumes.
 func (d *disk) Pasts() (all []Past) {
+	d.eachHidden(pastPrefix, func(id, rest string, e os.DirEntry) {
+		_, name, _ := strings.Cut(rest, "-")
+		all = append(all, Past{ID: id, Name: name, Dir: filepath.Join(d.dir, hiddenDir, id, e.Name())})
+	})
+	return all
+}
+
+// eachHidden visits the entries in the volumes' hidden directories whose names are prefix followed by some rest.
+func (d *disk) eachHidden(prefix string, visit func(id, rest string, e os.DirEntry)) {
 	ids, _ := os.ReadDir(filepath.Join(d.dir, hiddenDir)) // most nodes have none
 	for _, id := range ids {
-		parent := filepath.Join(d.dir, hiddenDir, id.Name())
-		entries, _ := os.ReadDir(parent) // it may have just been removed
+		entries, _ := os.ReadDir(filepath.Join(d.dir, hiddenDir, id.Name())) // it may have just been removed
 		for _, e := range entries {
-			if rest, ok := strings.CutPrefix(e.Name(), pastPrefix); ok {
-				_, name, _ := strings.Cut(rest, "-")
-				all = append(all, Past{ID: id.Name(), Name: name, Dir: filepath.Join(parent, e.Name())})
+			if rest, ok := strings.CutPrefix(e.Name(), prefix); ok {
+				visit(id.Name(), rest, e)
 			}
 		}
 	}
-	return all
 }
 
 // DropPast deletes a past.
