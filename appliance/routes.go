@@ -17,7 +17,7 @@ import (
 )
 
 // routes returns every route that an unlocked node serves to its clients. mon supplies the health check and the
-// metrics. testdata/routes.txt lists the routes with their roles, and with the files that define them.
+// metrics. testdata/api/routes.txt lists the routes with their roles, and with the files that define them.
 func (n *node) routes(mon monitor) []admin.Route {
 	return slices.Concat(
 		n.api.Routes(), // Docker's, Skep's own about the swarm, and featureRoutes

@@ -25,7 +25,7 @@ import (
 	"skep/appliance/status"
 )
 
-var updateRoutes = flag.Bool("update-routes", false, "rewrite testdata/routes.txt")
+var updateRoutes = flag.Bool("update-routes", false, "rewrite testdata/api/routes.txt")
 
 // The table is kept as text so that a change of who may do what shows in review, and so that a
 // reader finds the handler of a route.
@@ -59,7 +59,7 @@ func TestRoutes_AreTheTableInReview(t *testing.T) {
 	got := "# Path, method, lowest role, marks, and where the route is defined.\n" +
 		"# own-runs: operators may use it in their own docker run.\n" +
 		"# granted: operators with the right to exec may use it in services without access to the host.\n" + strings.Join(slices.Compact(lines), "")
-	const golden = "testdata/routes.txt"
+	const golden = "testdata/api/routes.txt"
 	if *updateRoutes {
 		if err := os.WriteFile(golden, []byte(got), 0o600); err != nil {
 			t.Fatal(err)

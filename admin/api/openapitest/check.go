@@ -1,7 +1,7 @@
 // Package openapitest checks requests and responses against docs/openapi.json, the OpenAPI description
 // of the routes below /skep/. Only tests import it.
 //
-// Its own tests generate that file. They take the routes and their roles from appliance/testdata/routes.txt, what
+// Its own tests generate that file. They take the routes and their roles from appliance/testdata/api/routes.txt, what
 // each route takes and returns from routes_*_test.go, and the schemas from the Go types and their comments.
 //
 // The file allows fields that it does not declare, because a later version may add some. The checks

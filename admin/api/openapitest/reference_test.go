@@ -92,7 +92,7 @@ func generate(t *testing.T) document {
 		doc.Paths[served.path][strings.ToLower(served.method)] = op
 	}
 	for pattern := range described {
-		t.Errorf("%s is described, but not in appliance/testdata/routes.txt", pattern)
+		t.Errorf("%s is described, but not in appliance/testdata/api/routes.txt", pattern)
 	}
 	return doc
 }
@@ -145,7 +145,7 @@ func newOperation(served servedRoute, r route) operation {
 	return op
 }
 
-// servedRoute is a row of appliance/testdata/routes.txt, which a test of package appliance keeps current.
+// servedRoute is a row of appliance/testdata/api/routes.txt, which a test of package appliance keeps current.
 type servedRoute struct {
 	path, method, role string
 	marks              []string
@@ -153,7 +153,7 @@ type servedRoute struct {
 
 func servedRoutes(t *testing.T) (all []servedRoute) {
 	t.Helper()
-	table, err := os.ReadFile(top + "appliance/testdata/routes.txt")
+	table, err := os.ReadFile(top + "appliance/testdata/api/routes.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
