@@ -6,14 +6,11 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// Nodes pass streams such as that of "docker exec -i" to each other over HTTP/2, and Go's server can deadlock on
-// them. It keeps all frames of a stream in one queue. If the caller is not reading, the response's data waits there
-// for flow control, and behind it waits the WINDOW_UPDATE, the credit that the caller needs to send more. A caller
-// that finishes a write before it reads again, as cat does, then waits for ever. So we send credit first. That
-// changes only the server's order of frames, and helps callers of every version.
+// Callers of version 1.0.0 put both directions of a stream into one request, which can deadlock as input.go explains.
+// They rely on the server to send credit before data. No other caller needs this file.
 //
 // Only x/net lets a program choose that order, and has deprecated it: from Go 1.27 on it takes the build tag
-// http2legacy, which packaging/scripts/tags has. TestStream_DirectionsAreIndependent fails if the order has no effect.
+// http2legacy, which packaging/scripts/tags has. The file and the tag can go when 1.0.0 cannot be in the same swarm.
 
 // sendCreditFirst makes s serve HTTP/2 with [creditFirst]. The timeouts of s must be set already.
 //

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -20,13 +21,23 @@ const closeTime = 5 * time.Second
 // class. Closing the stream ends both directions; data written before still arrives if the
 // other side reads it within closeTime. ctx applies to the opening only.
 func (d *Dialer) Stream(ctx context.Context, to wire.Peer, path string) (net.Conn, error) {
-	return openStream(ctx, path, func(req *http.Request) (*http.Response, *link, error) { return d.do(req.Context(), to, req) })
+	return openStream(ctx, path, rand.Text(), func(req *http.Request) (*http.Response, *link, error) { return d.do(req.Context(), to, req) })
 }
 
 // sender sends a request, and returns the response and its connection.
 type sender func(*http.Request) (*http.Response, *link, error)
 
-func openStream(ctx context.Context, path string, send sender) (net.Conn, error) {
+func (send sender) post(ctx context.Context, path string, header http.Header, body io.Reader) (*http.Response, *link, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, path, body)
+	if err != nil {
+		return nil, nil, err
+	}
+	req.Header = header
+	return send(req)
+}
+
+// openStream opens a stream. With an empty id it offers no second request.
+func openStream(ctx context.Context, path, id string, send sender) (net.Conn, error) {
 	s := &dialed{ended: make(chan struct{})}
 	var body, answer net.Conn
 	body, s.out = net.Pipe()
@@ -34,7 +45,7 @@ func openStream(ctx context.Context, path string, send sender) (net.Conn, error)
 	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	s.cancel = cancel
 	stop := context.AfterFunc(ctx, cancel)
-	resp, err := s.open(life, send, path, body)
+	resp, l, err := send.post(life, path, http.Header{offerHeader: {id}}, body)
 	if !stop() && err == nil {
 		_ = resp.Body.Close()
 		err = context.Cause(ctx)
@@ -44,7 +55,13 @@ func openStream(ctx context.Context, path string, send sender) (net.Conn, error)
 		_ = s.out.Close()
 		return nil, fmt.Errorf("open stream %s: %w", path, err)
 	}
-	// This goroutine ends with the stream, whichever side closes it.
+	s.link = l
+	// These goroutines end with the stream, whichever side closes it.
+	if resp.Header.Get(offerHeader) != "" {
+		_ = s.out.Close() // the first request's body stays empty
+		body, s.out = net.Pipe()
+		go s.sendInput(life, send, path, id, body)
+	}
 	go s.receive(answer, resp.Body)
 	return s, nil
 }
@@ -59,14 +76,15 @@ type dialed struct {
 	err     error         // the error with which the other side ended, nil for a clean end
 }
 
-func (s *dialed) open(ctx context.Context, send sender, path string, body io.Reader) (*http.Response, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, path, body)
+// sendInput sends the second request, whose body is what this side writes.
+func (s *dialed) sendInput(ctx context.Context, send sender, path, id string, body io.ReadCloser) {
+	defer body.Close()
+	resp, _, err := send.post(ctx, path, http.Header{inputHeader: {id}}, body)
 	if err != nil {
-		return nil, err
+		s.cancel() // or else the other side would wait for its input for ever
+		return
 	}
-	resp, l, err := send(req)
-	s.link = l
-	return resp, err
+	_ = resp.Body.Close()
 }
 
 // receive copies the response body into the pipe.

@@ -35,6 +35,9 @@ const (
 	// frameSize is the largest HTTP/2 frame between nodes. Each frame costs a switch of goroutines and a
 	// flush, so small ones slow a transfer down. A connection keeps a buffer of the largest that it has read.
 	frameSize = 128 << 10
+	// connectionWindow has room for the windows of all requests on a connection, which are what limits its memory.
+	// With less, a few streams that nobody reads would hold up all others.
+	connectionWindow = 1 << 30
 )
 
 // DialerConfig is what a dialer needs.
@@ -174,7 +177,7 @@ func speakH2(ctx context.Context, conn *tls.Conn, idle time.Duration) (*http.Cli
 		HTTP2: &http.HTTP2Config{
 			MaxReadFrameSize:              frameSize,
 			MaxReceiveBufferPerStream:     1 << 20,
-			MaxReceiveBufferPerConnection: 4<<20 - 1,
+			MaxReceiveBufferPerConnection: connectionWindow,
 			SendPingTimeout:               pingAfter,
 			PingTimeout:                   pingTime,
 		},

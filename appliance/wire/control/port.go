@@ -270,10 +270,10 @@ func (p *Port) reauthorizeAll(ctx context.Context) {
 // serveClass runs the HTTP server of one class.
 func (p *Port) serveClass(ctx context.Context, c Class, q *queue) {
 	h2 := &http.HTTP2Config{
-		MaxConcurrentStreams:          64,
+		MaxConcurrentStreams:          128,
 		MaxReadFrameSize:              frameSize,
 		MaxReceiveBufferPerStream:     256 << 10,
-		MaxReceiveBufferPerConnection: 4<<20 - 1,
+		MaxReceiveBufferPerConnection: connectionWindow,
 		WriteByteTimeout:              sendTime,
 	}
 	s := &http.Server{

@@ -118,7 +118,7 @@ func (i *Identity) sessionStream(ctx context.Context, conn *tls.Conn, to string)
 		return nil, err
 	}
 	defer retire(cc)
-	return openStream(ctx, SessionPath, func(req *http.Request) (*http.Response, *link, error) {
+	return openStream(ctx, SessionPath, "", func(req *http.Request) (*http.Response, *link, error) {
 		resp, err := i.request(cc, linkOf(conn), to, req)
 		return resp, linkOf(conn), err
 	})

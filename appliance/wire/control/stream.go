@@ -14,19 +14,30 @@ import (
 	"skep/pki"
 )
 
-// Stream serves a stream: a request whose body and response are the two directions of a
-// connection. The caller gets its stream when f first reads or writes; an error before that
+// Stream serves a stream: a connection whose directions are a response and the body of a
+// request. The caller gets its stream when f first reads or writes; an error before that
 // is the caller's error. The stream ends when f returns, after which conn must not be used.
 // ctx ends when either side closes the connection.
 //
 // A deadline that passes during a Read or Write ends that direction for good.
 func Stream(f func(ctx context.Context, from pki.Node, r *http.Request, conn net.Conn) error) http.Handler {
+	var waiting inputs
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if id := r.Header.Get(inputHeader); id != "" {
+			waiting.deliver(r, id)
+			return
+		}
 		ctx, cancel := context.WithCancel(r.Context())
 		defer cancel()
 		s := &served{w: w, rc: http.NewResponseController(w), body: r.Body, link: linkFrom(ctx), cancel: cancel}
 		s.reading.expire = func() { _ = s.rc.SetReadDeadline(time.Unix(1, 0)) }
 		s.writing.expire = func() { _ = s.rc.SetWriteDeadline(time.Unix(1, 0)) }
+		if id := r.Header.Get(offerHeader); id != "" {
+			w.Header().Set(offerHeader, id)
+			input := waiting.expect(ctx, id)
+			s.body = input
+			s.reading.expire = func() { _ = input.Close() }
+		}
 		err := f(ctx, Caller(ctx), r, s)
 		switch started := s.finish(); {
 		case !started && err != nil:
@@ -117,9 +128,9 @@ func (s *served) Write(b []byte) (int, error) {
 
 // Close ends the stream: the handler returns.
 func (s *served) Close() error {
-	s.cancel()
 	s.reading.close()
 	s.writing.close()
+	s.cancel()
 	return nil
 }
 

@@ -270,3 +270,36 @@ func TestDialer_StreamHeedsItsContext(t *testing.T) {
 		t.Errorf("closed dialer: got %v", err)
 	}
 }
+
+// Streams share a connection, and a user may leave any number of them unread, in a pager.
+func TestStream_UnreadOnesDoNotHoldUpOthers(t *testing.T) {
+	const streams, size = 12, 1 << 20 // each fills its own window
+	written := make(chan error, streams)
+	w := newWorld(t, control.Route{For: members(), Pattern: "POST /s", Handler: control.Stream(
+		func(ctx context.Context, _ pki.Node, _ *http.Request, conn net.Conn) error {
+			_, err := conn.Write(make([]byte, size))
+			written <- err
+			<-ctx.Done()
+			return nil
+		})})
+	d, ctx := dialer(t, w.self), within(t, 20*time.Second)
+	for i := range streams {
+		conn, err := d.Stream(ctx, w.peer, "/s")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = conn.Close() })
+		_ = conn.SetWriteDeadline(time.Now().Add(10 * time.Second))
+		if _, err := conn.Write(make([]byte, size)); err != nil {
+			t.Fatalf("the caller's write to stream %d: %v", i, err)
+		}
+		select {
+		case err = <-written:
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+		if err != nil {
+			t.Fatalf("the server's write to stream %d: %v", i, err)
+		}
+	}
+}
