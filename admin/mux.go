@@ -132,6 +132,10 @@ func (m *Mux) guard(route Route) http.Handler {
 			refuse(w, http.StatusForbidden, route.refusal(caller))
 			return
 		}
+		if err := route.checkDryRunParam(r); err != nil {
+			refuse(w, http.StatusBadRequest, err.Error())
+			return
+		}
 		if !route.Stream && r.Body != nil {
 			r.Body = http.MaxBytesReader(w, r.Body, MaxBody)
 			if rec, ok := w.(*recorder); ok {

@@ -16,10 +16,6 @@ func TestDecode_RefusesADryRunThatItWouldIgnore(t *testing.T) {
 	}{
 		{target: "/skep/node-file", body: `{"DryRun":true}`},
 		{target: "/skep/node-file", body: `{"dry-run":true}`, refused: true},
-		{target: "/skep/node-file?dryRun=1", body: `{}`, refused: true},
-		{target: "/skep/restore/target?dryRun=true", body: `{}`},
-		{target: "/skep/restore/images?dryRun=false", body: `{}`},
-		{target: "/skep/restore/images?dryRun=true", body: `{}`, refused: true},
 	} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, tt.target, strings.NewReader(tt.body))
 		r.Pattern = "POST " + r.URL.Path

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"encoding/json"
 	"net/http"
 
@@ -49,7 +48,7 @@ func Decode[T any](r *http.Request) (v T, err error) {
 	if err != nil {
 		return v, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid JSON: %v", err)
 	}
-	return v, cmp.Or(CheckDryRunParam(r), CheckDryRunField[T](body))
+	return v, admin.CheckDryRunField[T](r, body)
 }
 
 // Reply replies with v as JSON.

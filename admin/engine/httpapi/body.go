@@ -12,7 +12,7 @@ import (
 
 	"github.com/moby/moby/api/types/registry"
 
-	"skep/admin/api"
+	"skep/admin"
 )
 
 // Decode reads the request's body as one JSON value, within the limits of [ParseJSON].
@@ -21,14 +21,11 @@ func Decode[T any](r *http.Request) (v T, err error) {
 	if err != nil {
 		return v, err
 	}
-	if v, err = ParseJSON[T](body); err != nil || !isSkepRoute(r) {
+	if v, err = ParseJSON[T](body); err != nil {
 		return v, err
 	}
-	return v, api.CheckDryRunField[T](body)
+	return v, admin.CheckDryRunField[T](r, body)
 }
-
-// isSkepRoute reports whether a request is for one of Skep's own routes, and not for one of Docker's.
-func isSkepRoute(r *http.Request) bool { return strings.Contains(r.Pattern, "/skep/") }
 
 func readBody(r *http.Request) ([]byte, error) {
 	if err := requireJSON(r); err != nil {

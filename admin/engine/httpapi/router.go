@@ -6,7 +6,6 @@ import (
 	"net/http"
 
 	"skep/admin"
-	"skep/admin/api"
 )
 
 // Router makes routes of handlers.
@@ -52,11 +51,6 @@ func (rt *Router) Serve(h Handler) http.Handler {
 		t := &tracked{ResponseWriter: w}
 		if r.Method == http.MethodGet || r.Method == http.MethodHead {
 			r = r.WithContext(context.WithValue(r.Context(), readKey{}, http.ResponseWriter(t)))
-		} else if isSkepRoute(r) {
-			if err := api.CheckDryRunParam(r); err != nil {
-				rt.fail(t, r, err)
-				return
-			}
 		}
 		if err := h(t, r); err != nil {
 			rt.fail(t, r, err)

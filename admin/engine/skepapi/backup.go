@@ -20,10 +20,9 @@ type Backups interface {
 }
 
 func (a *API) backupRoutes() []admin.Route {
-	return []admin.Route{
-		a.Router.Write(admin.Admin, "POST /skep/backup", a.backUpSwarm),
-		httpapi.Stream(a.Router.Write(admin.Admin, "POST /skep/restore", a.restoreSwarm)),
-	}
+	restore := httpapi.Stream(a.Router.Write(admin.Admin, "POST /skep/restore", a.restoreSwarm))
+	restore.DryRunParam = true
+	return []admin.Route{a.Router.Write(admin.Admin, "POST /skep/backup", a.backUpSwarm), restore}
 }
 
 func (a *API) backUpSwarm(w http.ResponseWriter, r *http.Request) error {

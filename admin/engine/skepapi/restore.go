@@ -23,7 +23,9 @@ const stepInterval = 200 * time.Millisecond
 // earlier version would ignore a parameter, and do a real restore.
 func (a *API) restoreRoutes() []admin.Route {
 	route := func(pattern string, h httpapi.Handler) admin.Route {
-		return httpapi.Stream(a.Router.Write(admin.Admin, pattern, h))
+		r := httpapi.Stream(a.Router.Write(admin.Admin, pattern, h))
+		r.DryRunParam = true
+		return r
 	}
 	return []admin.Route{
 		route("POST /skep/restore/target", func(w http.ResponseWriter, r *http.Request) error {
@@ -34,7 +36,7 @@ func (a *API) restoreRoutes() []admin.Route {
 			o.Rehearse = true
 			return a.restoreFromTarget(w, r, o)
 		}),
-		route("POST /skep/restore/images", a.restoreImages),
+		httpapi.Stream(a.Router.Write(admin.Admin, "POST /skep/restore/images", a.restoreImages)),
 	}
 }
 

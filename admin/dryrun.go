@@ -1,4 +1,4 @@
-package api
+package admin
 
 import (
 	"encoding/json"
@@ -15,11 +15,14 @@ import (
 // Unknown fields and parameters are ignored, so that newer clients work with older nodes. A request for a dry run is
 // the exception: to ignore it would make the change that the caller only wanted to see.
 
-// CheckDryRunParam refuses a query that asks for a dry run in a way that its route would ignore.
-func CheckDryRunParam(r *http.Request) error {
-	restoresSwarm := strings.Contains(r.Pattern, "/skep/restore") && !strings.HasSuffix(r.Pattern, "/images")
-	for key, values := range r.URL.Query() {
-		isKnown := restoresSwarm && key == "dryRun"
+// checkDryRunParam refuses a query that asks for a dry run in a way that the route would ignore.
+func (r Route) checkDryRunParam(req *http.Request) error {
+	onlyReads := req.Method == http.MethodGet || req.Method == http.MethodHead
+	if onlyReads || !isSkepRoute(req) {
+		return nil
+	}
+	for key, values := range req.URL.Query() {
+		isKnown := r.DryRunParam && key == "dryRun"
 		if !isKnown && asksForDryRun(key, values[0]) {
 			return refuseDryRun("parameter", key)
 		}
@@ -28,9 +31,9 @@ func CheckDryRunParam(r *http.Request) error {
 }
 
 // CheckDryRunField refuses a JSON body that asks for a dry run with a field that T lacks.
-func CheckDryRunField[T any](body []byte) error {
+func CheckDryRunField[T any](r *http.Request, body []byte) error {
 	t := reflect.TypeFor[T]()
-	if t.Kind() != reflect.Struct {
+	if t.Kind() != reflect.Struct || !isSkepRoute(r) {
 		return nil
 	}
 	var fields map[string]json.RawMessage
@@ -44,6 +47,9 @@ func CheckDryRunField[T any](body []byte) error {
 	}
 	return nil
 }
+
+// isSkepRoute reports whether a request is for one of Skep's own routes. Docker's must take all that Docker takes.
+func isSkepRoute(r *http.Request) bool { return strings.Contains(r.Pattern, "/skep/") }
 
 func asksForDryRun(key, value string) bool {
 	isOff := slices.Contains([]string{"false", "0", "no", "none", "null"}, strings.ToLower(value))
