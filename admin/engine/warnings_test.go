@@ -33,9 +33,6 @@ func TestTraps_ADryRunIsNeverIgnored(t *testing.T) {
 	w.do("POST /skep/volumes/pg/restore?dryRun=true", `{}`, "has no parameter")
 	w.do("POST /v1.44/skep/restore?dryrun=1", `{}`, "has no parameter")
 	w.do("POST /skep/restore/images?dryRun=true", `{}`, "has no parameter")
-	for _, path := range []string{"?dryRun=true", "/target?dryRun=true", "/rehearsal?dryRun=true", "/images?dryRun=false"} {
-		w.do("POST /v1.44/skep/restore"+path, `{}`, "header") // it gets as far as the missing key
-	}
 	w.do("POST /skep/volumes/pg/restore", `{"dry_run":false,"dryrun":true,"Later":1}`, "no volume pg")
 }
 

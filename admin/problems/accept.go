@@ -15,7 +15,7 @@ import (
 // A warning that a user knows of and cannot fix now would hide new ones. The user can therefore accept it, with
 // "skep status ack". It is then listed separately, and nothing alerts on it. Critical problems cannot be accepted.
 //
-// An acceptance lasts either for a given time, or until the problem changes: its text has other values, or it ends
+// An acceptance lasts either for a given time, or until the problem changes: it has another code, or it ends
 // and begins again. Acceptances are compared with the problems whenever those are listed, so no loop has to delete
 // the ones that have lapsed.
 
@@ -131,7 +131,7 @@ func Accept(stored []object.Acceptance, all []Problem, req AcceptRequest, user s
 	}
 	a := object.Acceptance{
 		Key: p.Key(), Kind: string(p.Kind), What: Shorten([]Problem{p})[0].What, Node: p.Node,
-		Since: cmp.Or(p.Since, now).UnixNano(), Statement: statement(p), By: user, At: now.UnixNano(),
+		Since: cmp.Or(p.Since, now).UnixNano(), Code: p.Code, Statement: statement(p), By: user, At: now.UnixNano(),
 	}
 	if req.For != 0 {
 		a.Until = now.Add(req.For).UnixNano()

@@ -92,20 +92,30 @@ func TestAccept_RefusesWhatIsCriticalOrUnclear(t *testing.T) {
 }
 
 func TestAccept_OutlastsARewordingButNotAnotherReason(t *testing.T) {
-	current := problems.New("gossip-off", "", "port taken").What
-	const same, other = "no gossip here (port taken)", "no gossip here (wrong key)"
-	reporting := func(what string) problems.Facts {
-		p := problems.New("gossip-off", "", "")
-		p.What = what
+	taken, wrongKey := problems.New("gossip-off", "", "port taken"), problems.New("gossip-off", "", "wrong key")
+	reworded := func(p problems.Problem) problems.Problem {
+		p.What = "there is no gossip here"
+		return p
+	}
+	uncoded := func(p problems.Problem) problems.Problem { return problems.WithoutCodes([]problems.Problem{p})[0] }
+	reporting := func(p problems.Problem) problems.Facts {
 		f := well()
 		f.Info.NodeID = "id2"
-		f.Reports.Nodes = []problems.Report{{NodeID: "id1", Problems: []problems.Problem{p}}}
+		f.Reports.Nodes = []problems.Report{{NodeID: "id1", Problems: problems.Shorten([]problems.Problem{p})}}
 		return f
 	}
 	for _, tt := range []struct {
-		accepted, present string
+		accepted, present problems.Problem
 		open              int
-	}{{same, current, 0}, {current, same, 0}, {other, current, 1}, {current, other, 1}, {same, other, 1}} {
+	}{
+		{accepted: taken, present: reworded(taken)},
+		{accepted: reworded(taken), present: taken},
+		{accepted: reworded(taken), present: reworded(wrongKey), open: 1},
+		{accepted: uncoded(taken), present: taken},
+		{accepted: taken, present: uncoded(taken)},
+		{accepted: uncoded(taken), present: wrongKey, open: 1},
+		{accepted: uncoded(taken), present: uncoded(wrongKey), open: 1},
+	} {
 		stored, _, err := problems.Accept(nil, problems.All(reporting(tt.accepted)), problems.AcceptRequest{Problem: "gossip-off"}, "ann", now())
 		if err != nil {
 			t.Fatal(err)
@@ -113,7 +123,7 @@ func TestAccept_OutlastsARewordingButNotAnotherReason(t *testing.T) {
 		f := reporting(tt.present)
 		f.Accepted = stored
 		if open := problems.Find(f); len(open) != tt.open {
-			t.Errorf("accepted %q, now %q: open %+v", tt.accepted, tt.present, open)
+			t.Errorf("accepted %+v, now %+v: open %+v", tt.accepted, tt.present, open)
 		}
 	}
 }

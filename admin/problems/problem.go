@@ -20,6 +20,8 @@ type Problem struct {
 	Kind     Kind     `cbor:",omitempty"`
 	Subject  Subject  `cbor:",omitzero"`
 	Severity Severity `cbor:",omitempty"`
+	// Code changes with the values that fill the kind's sentence, and with the reason. Only nodes use it.
+	Code string `cbor:",omitempty" json:"-"`
 	// Since is when it began. A check sets it if the facts say so; otherwise it is when the
 	// problem was first seen. See [Memory].
 	Since time.Time `cbor:",omitzero" json:",omitzero"`
@@ -87,12 +89,16 @@ func New(kind Kind, name string, args ...any) Problem {
 	all := Kinds()
 	d := all[slices.IndexFunc(all, func(d Definition) bool { return d.Kind == kind })]
 	sentence := strings.ReplaceAll(d.Sentence, "{}", strings.ReplaceAll(name, "%", "%%"))
-	return Problem{Kind: kind, Subject: Subject{Type: d.Subject, Name: name}, Severity: d.Severity, What: fmt.Sprintf(sentence, args...)}
+	return Problem{
+		Kind: kind, Subject: Subject{Type: d.Subject, Name: name}, Severity: d.Severity,
+		Code: codeWith(string(kind), args...), What: fmt.Sprintf(sentence, args...),
+	}
 }
 
 // WithReason returns p with a colon and the reason after its sentence, unless that is empty.
 func (p Problem) WithReason(reason string) Problem {
 	p.What = withReason(p.What, reason)
+	p.Code = codeWith(p.Code, reason)
 	return p
 }
 

@@ -49,7 +49,7 @@ func Shorten(all []Problem) (short []Problem) {
 		if i == maxReported-1 && len(all) > maxReported {
 			return append(short, New(MoreProblems, "", len(all)-i).WithHint("skep status"))
 		}
-		q := Problem{Kind: p.Kind, Subject: p.Subject, Severity: p.Severity, Since: p.Since}
+		q := Problem{Kind: p.Kind, Subject: p.Subject, Severity: p.Severity, Code: cut(p.Code), Since: p.Since}
 		q.What, q.Hint = cut(p.What), cut(p.Hint)
 		q.Subject.Name, q.Subject.Part = cut(p.Subject.Name), cut(p.Subject.Part)
 		for _, d := range p.Details[:min(len(p.Details), maxReasons)] {

@@ -109,7 +109,8 @@ func acceptedOf(s *store.Snapshot, n *object.Node) []object.Acceptance {
 	if c == nil || object.FormatOf(&n.Description) < problems.AcceptFormat {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(c.Accepted), func(a object.Acceptance) bool { return a.Node == "" || a.Node != n.Description.Hostname })
+	own := slices.DeleteFunc(slices.Clone(c.Accepted), func(a object.Acceptance) bool { return a.Node == "" || a.Node != n.Description.Hostname })
+	return problems.AcceptancesAt(object.FormatOf(&n.Description), own)
 }
 
 // List returns the nodes of s that have something to show.

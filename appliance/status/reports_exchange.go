@@ -13,6 +13,7 @@ import (
 	"skep/pki"
 	"skep/store"
 	"skep/store/homes"
+	"skep/store/object"
 	"skep/store/pace"
 )
 
@@ -59,6 +60,9 @@ func (e *Exchange) Routes() []control.Route {
 func (e *Exchange) Send(ctx context.Context, r *Report) (*Receipt, error) {
 	ifLeader := func() (*Receipt, error) { return e.takeReport(ctx, pki.Node{ID: e.Membership.NodeID()}, r) }
 	receipt, err := membership.CallLeader(ctx, e.Membership, "/report/kinds", r, ifLeader)
+	if errdefs.IsInvalidArgument(err) { // a leader of 1.0.0 refuses codes
+		return membership.CallLeader(ctx, e.Membership, "/report/kinds", &Report{Problems: problems.WithoutCodes(r.Problems), Gone: r.Gone}, ifLeader)
+	}
 	if errdefs.IsNotFound(err) { // the leader runs an earlier version
 		return membership.CallLeader(ctx, e.Membership, "/report", &Report{Problems: problems.Worded(r.Problems), Gone: r.Gone}, ifLeader)
 	}
@@ -81,7 +85,7 @@ func (e *Exchange) takeReport(ctx context.Context, from pki.Node, r *Report) (*R
 }
 
 // listReports returns the nodes' reports and the start times of the swarm's problems while this node leads.
-func (e *Exchange) listReports(ctx context.Context, _ pki.Node, _ *struct{}) (*ReportList, error) {
+func (e *Exchange) listReports(ctx context.Context, from pki.Node, _ *struct{}) (*ReportList, error) {
 	s, err := e.leaderState()
 	if err != nil {
 		return nil, err
@@ -93,6 +97,11 @@ func (e *Exchange) listReports(ctx context.Context, _ pki.Node, _ *struct{}) (*R
 	f.Reports = problems.Reports{Nodes: list.Nodes, More: list.More}
 	problems.Shared(f)
 	list.Starts = e.Memory.Shared()
+	if caller, ok := s.Nodes.Get(from.ID); ok && object.FormatOf(&caller.Description) < problems.CodesFormat {
+		for i, r := range list.Nodes {
+			list.Nodes[i].Problems = problems.WithoutCodes(r.Problems)
+		}
+	}
 	return list, nil
 }
 

@@ -6,9 +6,10 @@ type Acceptance struct {
 	// Key identifies the problem. Kind, What and Node are its kind, its text and its node when it was accepted.
 	Key              string
 	Kind, What, Node string
-	// Since is when the problem began, and Statement is a hash of its text without the numbers. They show whether the
-	// problem has ended and returned, or has changed.
-	Since     int64
+	// Since is when the problem began, and Code its code. They show whether it has ended and returned, or has changed.
+	Since int64
+	Code  string `cbor:",omitempty" format:"6"`
+	// Statement is a hash of its text without the numbers, for where there is no code.
 	Statement string
 	// By is the user, and At when the user accepted it.
 	By string
