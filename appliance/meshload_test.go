@@ -5,6 +5,7 @@ import (
 	"flag"
 	"maps"
 	"net/http"
+	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -99,6 +100,7 @@ const tail = 2 * time.Second
 func (s *siege) end(t *testing.T, what string, most int) {
 	t.Helper()
 	time.Sleep(tail)
+	sockets := s.sockets()
 	s.stop()
 	s.ended.Wait()
 	reports := map[string]nodetest.WrkReport{}
@@ -124,12 +126,22 @@ func (s *siege) end(t *testing.T, what string, most int) {
 		}
 		t.Logf("%s: %s: %v, without an answer %d", what, name, r, unanswered)
 		if r.Failures()+unanswered > most {
-			t.Errorf("%s: %s: more than %d requests failed: %v, without an answer %d", what, name, most, r, unanswered)
+			t.Errorf("%s: %s: more than %d requests failed: %v, without an answer %d\n%s", what, name, most, r, unanswered, sockets)
 		}
 		if r.Requests < 10 {
 			t.Errorf("%s: %s: the test shows nothing: %v", what, name, r)
 		}
 	}
+}
+
+// sockets describes the open connections of the client on the network, to show where a request is stuck.
+func (s *siege) sockets() (out []byte) {
+	const script = `ss -tnoi exclude time-wait; ip neighbour; grep -v 'TIME_WAIT\|udp' /proc/self/net/nf_conntrack`
+	_ = s.box.DoInside(s.inside, func() (err error) {
+		out, err = exec.Command("sh", "-c", script).CombinedOutput()
+		return err
+	})
+	return out
 }
 
 // phase is what happens while clients ask, and how many requests of each client
