@@ -42,6 +42,9 @@ func (n *Node) Upgrade(tb testing.TB) {
 // SetBinary sets the program that the node runs from its next start.
 func (n *Node) SetBinary(path string) { n.binary = path }
 
+// SetBinary sets the program under test: that of new machines, and of those that are upgraded.
+func (s *Swarm) SetBinary(path string) { s.binary = path }
+
 // RunUntilExit runs a program as the stopped node, and returns the error with which it exits.
 // The test fails if the program does not exit by itself.
 func (n *Node) RunUntilExit(tb testing.TB, binary string) (err error) {

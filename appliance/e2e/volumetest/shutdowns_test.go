@@ -58,6 +58,12 @@ func newServer(r *rig, e engine, diskBytes int64) server {
 	r.Systemd = true
 	r.Hardware = func(string) nodetest.Hardware { return nodetest.Hardware{FileSystem: "ext4", DiskBytes: diskBytes} }
 	r.form("mgr1", "mgr2", "mgr3")
+	return startServer(r, e)
+}
+
+// startServer runs a database in the rig's swarm.
+func startServer(r *rig, e engine) server {
+	r.tb.Helper()
 	for _, n := range r.Nodes()[1:] {
 		n.CLI(r.tb, r.Docker).Run("load", "-q", "-i", e.archive)
 	}
@@ -147,4 +153,18 @@ func (s server) survive(fault func(home *nodetest.Node) (allowed loss)) {
 		s.manager.AwaitNamed(s.tb, home.Name)
 		home.Start(s.tb)
 	}
+}
+
+// writeWithoutFailure writes through one connection, which the first error would end.
+func (s server) writeWithoutFailure() (stop func()) {
+	stop = repeat(s.tb, time.Second, func(ctx context.Context) {
+		var complaint strings.Builder
+		client := s.command(ctx, s.engine.client)
+		client.Stderr = &complaint
+		if s.records.writeThrough(s.outside, client, s.engine.write); ctx.Err() == nil {
+			s.tb.Errorf("a write has failed: %s", &complaint)
+		}
+	})
+	s.records.awaitMore(s.tb)
+	return stop
 }

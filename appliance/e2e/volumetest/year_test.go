@@ -1,7 +1,6 @@
 package volumetest
 
 import (
-	"context"
 	"crypto/rand"
 	"encoding/json"
 	"flag"
@@ -169,20 +168,6 @@ func (y *year) sent() []problems.Problem {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	return slices.Clone(y.notices)
-}
-
-// writeWithoutFailure writes through one connection, which the first error would end.
-func (y *year) writeWithoutFailure() (stop func()) {
-	stop = repeat(y.tb, time.Second, func(ctx context.Context) {
-		var complaint strings.Builder
-		client := y.command(ctx, y.engine.client)
-		client.Stderr = &complaint
-		if y.records.writeThrough(y.outside, client, y.engine.write); ctx.Err() == nil {
-			y.tb.Errorf("a write has failed: %s", &complaint)
-		}
-	})
-	y.records.awaitMore(y.tb)
-	return stop
 }
 
 // nextNight waits for the work of this night, and sets the clocks to 3:00 of the next. All that has a schedule is due
