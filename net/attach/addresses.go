@@ -5,6 +5,7 @@ package attach
 import (
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/hex"
 	"maps"
 	"net"
 	"net/netip"
@@ -97,4 +98,29 @@ func shortAddress(a netip.Addr) netip.Addr {
 	}
 	sum := sha256.Sum256(a.AsSlice())
 	return netip.AddrFrom4([4]byte{0xe0 | sum[0]&0x0f, sum[1], sum[2], sum[3]})
+}
+
+// scope is [Config.Scope].
+type scope string
+
+func (s scope) devicePrefix() string { return "v" + string(s) }
+
+// device returns the name of an endpoint's device on the node. It contains the
+// address, which no other endpoint has at the same time.
+func (s scope) device(address netip.Addr) string {
+	b := shortAddress(address).As4()
+	return s.devicePrefix() + hex.EncodeToString(b[:])
+}
+
+func (s scope) deviceAddress(name string) (netip.Addr, bool) {
+	b, err := hex.DecodeString(strings.TrimPrefix(name, s.devicePrefix()))
+	if err != nil {
+		return netip.Addr{}, false
+	}
+	return netip.AddrFromSlice(b)
+}
+
+// uniqueLocal completes a prefix of unique local addresses (RFC 4193) that has the scope as its global ID.
+func (s scope) uniqueLocal(rest string) netip.Prefix {
+	return netip.MustParsePrefix("fd" + string(s[:2]) + ":" + string(s[2:]) + rest)
 }

@@ -77,7 +77,7 @@ func (b *blockage) remedy(inbound bool) (program, command string) {
 
 // blockedBridge finds a user's bridge that the rules keep in, although the default bridge passes.
 // A probe would need one of the network's addresses, so this reads the rules.
-func (a *Attach) blockedBridge(gates []forwardChain) (b *blockage, err error) {
+func (p *prober) blockedBridge(gates []forwardChain) (b *blockage, err error) {
 	out, err := link.DefaultDevice()
 	if err != nil || out == nil {
 		return nil, err
@@ -86,13 +86,13 @@ func (a *Attach) blockedBridge(gates []forwardChain) (b *blockage, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range a.allNetworks() {
+	for _, n := range p.registry.allNetworks() {
 		if n.bridge == "" || n.Name == onBridge || n.Internal || b != nil && b.network < n.Name {
 			continue
 		}
 		for _, gate := range gates {
 			if keepsIn(rules.Only(gate.Table, gate.Name), n, out) {
-				b = &blockage{chain: gate, bridges: a.patternOf(n.bridge), network: n.Name}
+				b = &blockage{chain: gate, bridges: p.bridge.patternOf(n.bridge), network: n.Name}
 				break
 			}
 		}
@@ -118,9 +118,9 @@ func keepsIn(rules *firewall.Ruleset, n *nodeNetwork, out *net.Interface) bool {
 }
 
 // patternOf returns a pattern for all bridges that the node names, unless the user has named this one.
-func (a *Attach) patternOf(bridge string) string {
-	if strings.HasPrefix(bridge, a.bridge.Name) {
-		return a.bridge.Name + "+"
+func (b *defaultBridge) patternOf(bridge string) string {
+	if strings.HasPrefix(bridge, b.Name) {
+		return b.Name + "+"
 	}
 	return bridge
 }

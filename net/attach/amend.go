@@ -23,9 +23,7 @@ func (a *Attach) Amend(ctx context.Context, e endpoint.Endpoint) (endpoint.Attac
 		return endpoint.Attachment{}, err
 	}
 	defer done()
-	a.mu.Lock()
-	old := a.records[e.ID]
-	a.mu.Unlock()
+	old := a.record(e.ID)
 	if old == nil {
 		return endpoint.Attachment{}, errkind.Errorf(errdefs.ErrNotFound, "endpoint %s not found", shortID(e.ID))
 	}
@@ -64,11 +62,11 @@ func (a *Attach) amend(ctx context.Context, old, next *record) error {
 		err = a.save(next)
 	}
 	if err != nil {
-		err = errors.Join(err, a.unplug(ctx, path, next.devicesBeyond(old)), link.Within(path, func() error { return route(next, old) }))
+		err = errors.Join(err, a.remover.unplug(ctx, path, next.devicesBeyond(old)), link.Within(path, func() error { return route(next, old) }))
 		a.unreserve(next, old)
 		return err
 	}
-	err = errors.Join(a.publishPorts(ctx, old, next), a.unplug(ctx, path, old.devicesBeyond(next)))
+	err = errors.Join(a.publishPorts(ctx, old, next), a.remover.unplug(ctx, path, old.devicesBeyond(next)))
 	a.announce(old, next)
 	a.unreserve(old, next)
 	return err

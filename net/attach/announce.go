@@ -19,8 +19,8 @@ type summary struct{ id, name, driver string }
 func (n *nodeNetwork) summary() summary { return summary{n.ID, n.Name, n.Driver} }
 
 // event publishes an event of a network, with a container's ID if it is about one.
-func (a *Attach) event(action events.Action, n summary, container string) {
-	if a.events == nil {
+func (reg *registry) event(action events.Action, n summary, container string) {
+	if reg.events == nil {
 		return
 	}
 	attrs := map[string]string{"name": n.name, "type": n.driver}
@@ -28,7 +28,7 @@ func (a *Attach) event(action events.Action, n summary, container string) {
 		attrs["container"] = container
 	}
 	now := time.Now()
-	a.events(events.Message{
+	reg.events(events.Message{
 		Type: events.NetworkEventType, Action: action, Actor: events.Actor{ID: n.id, Attributes: attrs},
 		Scope: "local", Time: now.Unix(), TimeNano: now.UnixNano(),
 	})
@@ -36,34 +36,34 @@ func (a *Attach) event(action events.Action, n summary, container string) {
 
 // announce updates the names and publishes the events for the change of an endpoint. The
 // devices of both records are still reserved.
-func (a *Attach) announce(old, next *record) {
+func (reg *registry) announce(old, next *record) {
 	if old.Requested.OnUserDefined() || next.Requested.OnUserDefined() {
-		a.setNames()
+		reg.setNames()
 	}
-	before, after := a.shownNetworks(old), a.shownNetworks(next)
+	before, after := reg.shownNetworks(old), reg.shownNetworks(next)
 	for _, n := range before {
 		if !slices.Contains(after, n) {
-			a.event(events.ActionDisconnect, n, old.Requested.ID)
+			reg.event(events.ActionDisconnect, n, old.Requested.ID)
 		}
 	}
 	for _, n := range after {
 		if !slices.Contains(before, n) {
-			a.event(events.ActionConnect, n, next.Requested.ID)
+			reg.event(events.ActionConnect, n, next.Requested.ID)
 		}
 	}
 }
 
 // shownNetworks returns the networks that the API shows an endpoint on.
-func (a *Attach) shownNetworks(r *record) (list []summary) {
+func (reg *registry) shownNetworks(r *record) (list []summary) {
 	switch name := r.Requested.Network; name {
 	case onHost:
-		list = append(list, summary{a.bridge.IDs[name], name, "host"})
+		list = append(list, summary{reg.bridge.IDs[name], name, "host"})
 	case onNone:
-		list = append(list, summary{a.bridge.IDs[name], name, "null"})
+		list = append(list, summary{reg.bridge.IDs[name], name, "null"})
 	}
 	for _, d := range r.Made.Devices {
 		if shown(r.Requested, d) {
-			list = append(list, a.network(d.Network).summary())
+			list = append(list, reg.network(d.Network).summary())
 		}
 	}
 	for _, o := range r.Requested.Overlays {
@@ -79,14 +79,14 @@ func shown(e endpoint.Endpoint, d endpoint.Device) bool {
 }
 
 // setNames gives the name server the containers on the users' networks.
-func (a *Attach) setNames() {
-	if a.names == nil {
+func (reg *registry) setNames() {
+	if reg.names == nil {
 		return
 	}
-	a.mu.Lock() // also keeps an older state from being set after a newer one
-	defer a.mu.Unlock()
+	reg.mu.Lock() // also keeps an older state from being set after a newer one
+	defer reg.mu.Unlock()
 	all := map[string]*dns.Network{}
-	for id, n := range a.networks {
+	for id, n := range reg.networks {
 		if n.Name != onBridge {
 			all[id] = &dns.Network{ID: id, Name: n.Name, Subnets: n.Subnets()}
 		}
@@ -94,14 +94,14 @@ func (a *Attach) setNames() {
 			all[id].Subnets = nil // other hosts are in them, whose names other servers know
 		}
 	}
-	for _, r := range a.records {
+	for _, r := range reg.records {
 		for _, d := range r.Made.Devices {
 			if n := all[d.Network]; n != nil {
 				n.Endpoints = append(n.Endpoints, dns.Endpoint{Names: localOn(r.Requested, d.Network).DNSNames, Addresses: addressesOf(d)})
 			}
 		}
 	}
-	a.names(all)
+	reg.names(all)
 }
 
 func addressesOf(d endpoint.Device) (list []netip.Addr) {

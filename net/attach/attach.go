@@ -4,7 +4,6 @@ package attach
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,14 +12,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/moby/moby/api/types/events"
 
 	"skep/net/dns"
-	"skep/net/endpoint"
 	"skep/net/ipam"
 	"skep/net/link"
 	"skep/net/nft"
@@ -55,45 +52,21 @@ type Config struct {
 	Logger   *slog.Logger
 }
 
-// Attach manages the attachments of a node.
+// Attach connects and disconnects the endpoints of a node. Its parts do the rest.
 type Attach struct {
-	confinement confinement
-	outbound6   outbound6
+	*registry
+	*filter
+	*definer
+	*prober
 
-	name    func(id string) string
-	log     *slog.Logger
-	scope   string
-	link    *link.Conn
 	bridge  *defaultBridge
-	local   publish.Network
+	link    *link.Conn
+	scope   scope
 	store   recordStore
-	ranges  []ipam.Range
-	names   func(map[string]*dns.Network)
-	events  func(events.Message)
-	guest   guest
 	remover remover
+	log     *slog.Logger
 
-	// defining is held while networks are made, repaired or removed; locked before all others.
-	defining    sync.Mutex
-	definitions LocalStore
-
-	// filter holds the node's table while nobody writes it. To receive it locks the
-	// table, to send it back unlocks it.
-	filter chan *filter
-
-	saving sync.Mutex // held while the next address is saved; locked before mu
-
-	probing   sync.Mutex  // held while probes are sent; locked before mu
-	lastProbe probeResult // guarded by probing
-
-	mu       sync.Mutex
-	networks map[string]*nodeNetwork  // guarded by mu; by ID
-	records  map[string]*record       // guarded by mu; a record in it is not changed, but replaced
-	busy     map[string]chan struct{} // guarded by mu; endpoints that a call works on; closed when it returns
-	pool     *ipam.Pool               // guarded by mu; the default bridge's
-	guard    nft.Table                // guarded by mu; see planGuard
-	guarded  *Overlays                // guarded by mu; nil while the guard is that of an earlier process
-	ports    *publish.Ports           // guarded by mu; its system calls do not block
+	saving sync.Mutex // held while the next address is saved; locked before the registry
 }
 
 // Open restores the attachments of an earlier process, and makes the bridge and the
@@ -108,14 +81,7 @@ func Open(ctx context.Context, c Config) (*Attach, error) {
 	if c.Name == nil {
 		c.Name = func(string) string { return "" }
 	}
-	a := &Attach{
-		name: c.Name, log: c.Logger, scope: c.Scope, ranges: c.Ranges, names: c.Names, events: c.Publish, confinement: confinement{ask: c.Confined},
-		definitions: LocalStore(filepath.Join(c.Dir, "local")), networks: map[string]*nodeNetwork{},
-		outbound6: outbound6{needed: c.OnlyIPv6},
-		store:     recordStore{filepath.Join(c.RunDir, "attach"), filepath.Join(c.RunDir, "netns")},
-		filter:    make(chan *filter, 1),
-		records:   map[string]*record{}, busy: map[string]chan struct{}{}, ports: publish.NewPorts(),
-	}
+	a := &Attach{scope: scope(c.Scope), log: c.Logger, store: recordStore{filepath.Join(c.RunDir, "attach"), filepath.Join(c.RunDir, "netns")}}
 	if err := a.open(ctx, c); err != nil {
 		return nil, errors.Join(fmt.Errorf("open networks: %w", err), a.Close())
 	}
@@ -123,7 +89,8 @@ func Open(ctx context.Context, c Config) (*Attach, error) {
 }
 
 func (a *Attach) open(ctx context.Context, c Config) (err error) {
-	for _, dir := range []string{string(a.definitions), a.store.dir, a.store.namespaces} {
+	definitions := LocalStore(filepath.Join(c.Dir, "local"))
+	for _, dir := range []string{string(definitions), a.store.dir, a.store.namespaces} {
 		if err = os.MkdirAll(dir, 0o700); err != nil {
 			return err
 		}
@@ -131,35 +98,31 @@ func (a *Attach) open(ctx context.Context, c Config) (err error) {
 	if a.link, err = link.Open(); err != nil {
 		return err
 	}
-	f := &filter{}
-	if f.conn, err = nft.Open(); err != nil {
-		return err
-	}
-	a.filter <- f
 	a.remover = remover{link: a.link, removing: make(chan struct{}, 1)}
 	a.remover.removing <- struct{}{}
 	found, err := a.store.load(c.Logger)
 	if err != nil {
 		return err
 	}
-	defs, err := a.definitions.Load(c.Logger)
+	defs, err := definitions.Load(c.Logger)
 	if err != nil {
 		return err
 	}
-	name := "sk" + c.Scope
 	a.bridge, err = openBridge(ctx, BridgeConfig{
 		// The node needs this bridge, even if the user's ranges have no room for it.
 		Ranges: slices.Concat(c.Ranges, ipam.NodeRanges()),
-		Dir:    c.Dir, Name: name, Wanted: c.Subnet, Link: a.link, Taken: Allocated(defs), Busy: anyOnBridge(found),
-		Subnet6: a.uniqueLocal("::/64"),
+		Dir:    c.Dir, Name: "sk" + c.Scope, Wanted: c.Subnet, Link: a.link, Taken: Allocated(defs), Busy: anyOnBridge(found),
+		Subnet6: a.scope.uniqueLocal("::/64"),
 	})
 	if err != nil {
 		return err
 	}
-	a.guest = guest{chain: "SKEP-" + c.Scope, bridge: a.bridge.Name, besideDocker: filepath.Join(c.Dir, besideDockerFile), link: a.link, networks: a.allNetworks}
-	a.local = publish.Network{Table: "skep-" + c.Scope, Bridge: name, Subnet: a.bridge.Subnet}
-	a.guard = readGuard(f.conn, a.local.Table)
-	if a.pool, err = ipam.New(a.bridge.Subnet, a.bridge.Gateway, a.sandbox()); err != nil {
+	conn, err := nft.Open()
+	if err != nil {
+		return err
+	}
+	a.makeParts(c, conn, definitions)
+	if a.pool, err = ipam.New(a.bridge.Subnet, a.bridge.Gateway, a.bridge.sandbox()); err != nil {
 		return err
 	}
 	a.pool.Resume(a.store.loadNext())
@@ -169,17 +132,39 @@ func (a *Attach) open(ctx context.Context, c Config) (err error) {
 	return a.recover(ctx, found)
 }
 
+func (a *Attach) makeParts(c Config, conn *nft.Conn, definitions LocalStore) {
+	table := "skep-" + c.Scope
+	a.registry = &registry{
+		bridge: a.bridge, scope: a.scope, name: c.Name, names: c.Names, events: c.Publish, log: a.log,
+		networks: map[string]*nodeNetwork{}, records: map[string]*record{}, busy: map[string]chan struct{}{}, ports: publish.NewPorts(),
+	}
+	a.filter = &filter{
+		registry: a.registry, bridge: a.bridge, table: table, log: a.log, writing: make(chan struct{}, 1), conn: conn,
+		confinement: confinement{ask: c.Confined},
+		guard:       overlayGuard{rules: readGuard(conn, table)},
+		guest:       guest{chain: "SKEP-" + c.Scope, bridge: a.bridge.Name, besideDocker: filepath.Join(c.Dir, besideDockerFile), link: a.link, networks: a.allNetworks},
+	}
+	a.definer = &definer{
+		registry: a.registry, filter: a.filter, bridge: a.bridge, link: a.link, scope: a.scope, log: a.log,
+		ranges: c.Ranges, onlyIPv6: c.OnlyIPv6, definitions: definitions,
+	}
+	a.prober = &prober{registry: a.registry, filter: a.filter, bridge: a.bridge, link: a.link, scope: a.scope, probeTable: table + "-probe", log: a.log}
+}
+
 // Close ends the reservations of ports and leaves the kernel as it is.
 func (a *Attach) Close() error {
-	a.mu.Lock()
-	a.ports.Close()
-	a.mu.Unlock()
 	if a.link != nil {
 		a.link.Close()
 	}
+	if a.registry == nil {
+		return nil // Open has failed before it made the parts
+	}
+	a.mu.Lock()
+	a.ports.Close()
+	a.mu.Unlock()
 	select {
-	case f := <-a.filter:
-		return f.conn.Close()
+	case a.writing <- struct{}{}: // the filter stays locked
+		return a.conn.Close()
 	default:
 		return nil
 	}
@@ -204,34 +189,11 @@ func (a *Attach) Destroy(ctx context.Context) error {
 			return err
 		}
 	}
-	f, err := a.lockFilter(ctx)
-	if err != nil {
+	if err := a.lock(ctx); err != nil {
 		return err
 	}
-	defer func() { a.filter <- f }()
-	return errors.Join(f.conn.Delete(nft.IPv4, a.local.Table), a.guest.leave(f.conn), a.bridge.Remove())
-}
-
-// Attachment returns the attachment of an endpoint.
-func (a *Attach) Attachment(id string) (endpoint.Attachment, bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	r, ok := a.records[id]
-	if !ok {
-		return endpoint.Attachment{}, false
-	}
-	return r.attachment(), true
-}
-
-// Attachments returns all attachments, in no order.
-func (a *Attach) Attachments() []endpoint.Attachment {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	list := make([]endpoint.Attachment, 0, len(a.records))
-	for _, r := range a.records {
-		list = append(list, r.attachment())
-	}
-	return list
+	defer a.unlock()
+	return errors.Join(a.conn.Delete(nft.IPv4, a.table), a.guest.leave(a.conn), a.bridge.Remove())
 }
 
 // Bridge describes the node's own network to packages that add devices to it.
@@ -247,59 +209,15 @@ type Bridge struct {
 
 // Bridge returns the network of endpoints on "bridge".
 func (a *Attach) Bridge() Bridge {
-	return Bridge{Name: a.bridge.Name, Subnet: a.bridge.Subnet, Gateway: a.bridge.Gateway, Sandbox: a.sandbox(), Refused: a.bridge.Refused}
+	return Bridge{Name: a.bridge.Name, Subnet: a.bridge.Subnet, Gateway: a.bridge.Gateway, Sandbox: a.bridge.sandbox(), Refused: a.bridge.Refused}
 }
 
-func (a *Attach) sandbox() netip.Addr { return a.bridge.Gateway.Next() }
-
-// lockEndpoint waits until no other call works on the endpoint. The returned function
-// unlocks it.
-func (a *Attach) lockEndpoint(ctx context.Context, id string) (func(), error) {
-	for {
-		a.mu.Lock()
-		other, ok := a.busy[id]
-		if !ok {
-			mine := make(chan struct{})
-			a.busy[id] = mine
-			a.mu.Unlock()
-			return func() {
-				a.mu.Lock()
-				delete(a.busy, id)
-				a.mu.Unlock()
-				close(mine)
-			}, nil
-		}
-		a.mu.Unlock()
-		select {
-		case <-other:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-	}
-}
-
-// device returns the name of an endpoint's device on the node. It contains the
-// address, which no other endpoint has at the same time.
-func (a *Attach) device(address netip.Addr) string {
-	b := shortAddress(address).As4()
-	return "v" + a.scope + hex.EncodeToString(b[:])
-}
-
-func (a *Attach) deviceAddress(name string) (netip.Addr, bool) {
-	b, err := hex.DecodeString(strings.TrimPrefix(name, "v"+a.scope))
-	if err != nil {
-		return netip.Addr{}, false
-	}
-	return netip.AddrFromSlice(b)
-}
+func (b *defaultBridge) sandbox() netip.Addr { return b.Gateway.Next() }
 
 func (a *Attach) saveNext() {
 	a.saving.Lock()
 	defer a.saving.Unlock()
-	a.mu.Lock()
-	next := a.pool.Next()
-	a.mu.Unlock()
-	if err := a.store.saveNext(next); err != nil {
+	if err := a.store.saveNext(a.nextAddress()); err != nil {
 		a.log.Warn("did not save the next address", "err", err)
 	}
 }

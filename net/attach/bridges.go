@@ -21,16 +21,16 @@ type nodeNetwork struct {
 	*LocalNetwork
 	bridge string // the name of its device; empty for other drivers
 
-	// The rest is guarded by Attach.mu.
+	// The rest is guarded by registry.mu.
 	open  bool              // containers may connect
 	pools []*ipam.Pool      // one for each of IPAM.Config
 	macs  map[string]string // of all reserved devices, by container
 }
 
-func (a *Attach) newNetwork(def *LocalNetwork) (*nodeNetwork, error) {
+func (df *definer) newNetwork(def *LocalNetwork) (*nodeNetwork, error) {
 	n := &nodeNetwork{LocalNetwork: def, macs: map[string]string{}}
 	if def.Driver == DriverBridge {
-		n.bridge = cmp.Or(def.Settings.Device, a.bridge.Name+"-"+def.ID[:6])
+		n.bridge = cmp.Or(def.Settings.Device, df.bridge.Name+"-"+def.ID[:6])
 	}
 	for _, c := range def.IPAM.Config {
 		pool, err := NewLocalPool(c)
@@ -43,36 +43,36 @@ func (a *Attach) newNetwork(def *LocalNetwork) (*nodeNetwork, error) {
 }
 
 // openNetworks adds the default bridge and the networks on disk.
-func (a *Attach) openNetworks(defs []*LocalNetwork) error {
-	a.setNetwork(&nodeNetwork{
-		LocalNetwork: &LocalNetwork{Network: a.defaultBridge()}, bridge: a.bridge.Name,
-		pools: []*ipam.Pool{a.pool}, macs: map[string]string{},
+func (df *definer) openNetworks(defs []*LocalNetwork) error {
+	df.registry.setNetwork(&nodeNetwork{
+		LocalNetwork: &LocalNetwork{Network: df.bridge.asNetwork()}, bridge: df.bridge.Name,
+		pools: []*ipam.Pool{df.registry.pool}, macs: map[string]string{},
 	}, true)
 	for _, def := range defs {
-		n, err := a.newNetwork(def)
+		n, err := df.newNetwork(def)
 		if err != nil {
 			return fmt.Errorf("network %s: %w", def.Name, err)
 		}
-		a.setNetwork(n, true)
+		df.registry.setNetwork(n, true)
 	}
 	return nil
 }
 
 // checkDevices refuses a new network whose bridge exists, or whose devices the kernel
 // cannot make.
-func (a *Attach) checkDevices(n *nodeNetwork) error {
+func (df *definer) checkDevices(n *nodeNetwork) error {
 	switch {
 	case n.ConfigOnly:
 		return nil
 	case n.bridge != "":
-		_, exists, err := a.link.Device(n.bridge)
-		if exists || a.HasBridge(n.bridge) {
+		_, exists, err := df.link.Device(n.bridge)
+		if exists || df.registry.HasBridge(n.bridge) {
 			return errkind.Errorf(errdefs.ErrConflict, "the machine has an interface %s already: choose another name for the bridge", n.bridge)
 		}
 		return err
 	}
 	return link.WithinNew(func() error {
-		if err := a.link.AddSubdevice(n.subdevice(eth0)); err != nil {
+		if err := df.link.AddSubdevice(n.subdevice(eth0)); err != nil {
 			return errkind.Errorf(errdefs.ErrInvalidArgument, "network %s: %w", n.Name, err)
 		}
 		return link.RemoveDevice(eth0)
@@ -87,14 +87,14 @@ func (n *nodeNetwork) mtu(machine int) int { return cmp.Or(n.Settings.MTU, machi
 
 // ensureBridge makes or adjusts a network's bridge, if it has one. It reports whether the
 // device was missing.
-func (a *Attach) ensureBridge(n *nodeNetwork) (made bool, err error) {
+func (df *definer) ensureBridge(n *nodeNetwork) (made bool, err error) {
 	switch {
 	case n.bridge == "":
 		return false, nil
 	case n.Name == onBridge:
-		return a.bridge.Ensure()
+		return df.bridge.Ensure()
 	}
-	b := link.Bridge{Name: n.bridge, MAC: n.bridgeMAC(), MTU: n.mtu(a.bridge.MTU)}
+	b := link.Bridge{Name: n.bridge, MAC: n.bridgeMAC(), MTU: n.mtu(df.bridge.MTU)}
 	for _, c := range n.IPAM.Config {
 		switch {
 		case !n.Settings.For(c.Subnet.Addr()).OnBridge():
@@ -109,19 +109,19 @@ func (a *Attach) ensureBridge(n *nodeNetwork) (made bool, err error) {
 			return false, err
 		}
 	}
-	return a.link.EnsureBridge(b)
+	return df.link.EnsureBridge(b)
 }
 
 // repairBridges makes the bridges that are missing, and puts their ports back.
-func (a *Attach) repairBridges(ctx context.Context) error {
-	a.defining.Lock()
-	defer a.defining.Unlock()
+func (df *definer) repairBridges(ctx context.Context) error {
+	df.defining.Lock()
+	defer df.defining.Unlock()
 	var errs []error
-	for _, n := range a.allNetworks() {
-		made, err := a.ensureBridge(n)
+	for _, n := range df.registry.allNetworks() {
+		made, err := df.ensureBridge(n)
 		if made {
-			a.log.WarnContext(ctx, "recreated the bridge", "network", n.Name)
-			err = errors.Join(err, a.restorePorts(n))
+			df.log.WarnContext(ctx, "recreated the bridge", "network", n.Name)
+			err = errors.Join(err, df.restorePorts(n))
 		}
 		errs = append(errs, err)
 	}
@@ -129,25 +129,25 @@ func (a *Attach) repairBridges(ctx context.Context) error {
 }
 
 // restorePorts makes the containers' devices ports of the network's bridge.
-func (a *Attach) restorePorts(n *nodeNetwork) error {
+func (df *definer) restorePorts(n *nodeNetwork) error {
 	var errs []error
-	for _, at := range a.Attachments() {
+	for _, at := range df.registry.Attachments() {
 		d, ok := at.DeviceOn(n.ID)
 		if !ok || d.Veth == "" {
 			continue
 		}
-		errs = append(errs, a.link.SetBridge(d.Veth, n.bridge))
+		errs = append(errs, df.link.SetBridge(d.Veth, n.bridge))
 		if n.Settings.NoICC {
-			errs = append(errs, a.link.SetIsolated(d.Veth))
+			errs = append(errs, df.link.SetIsolated(d.Veth))
 		}
 	}
 	return errors.Join(errs...)
 }
 
 // BridgeSubnets returns the subnets of the bridge networks, by their names.
-func (a *Attach) BridgeSubnets() map[string][]netip.Prefix {
+func (reg *registry) BridgeSubnets() map[string][]netip.Prefix {
 	all := map[string][]netip.Prefix{}
-	for _, n := range a.allNetworks() {
+	for _, n := range reg.allNetworks() {
 		if n.bridge != "" && !n.ConfigOnly {
 			all[n.Name] = n.Subnets()
 		}

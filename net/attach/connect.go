@@ -51,11 +51,9 @@ func (a *Attach) Connect(ctx context.Context, e endpoint.Endpoint) (endpoint.Att
 		return endpoint.Attachment{}, err
 	}
 	defer done()
-	a.mu.Lock()
-	r := a.records[e.ID]
-	a.mu.Unlock()
+	r := a.record(e.ID)
 	if r != nil {
-		if a.serves(r, e) {
+		if r.serves(e) {
 			return r.attachment(), nil
 		}
 		if err = a.disconnect(ctx, r); err != nil {
@@ -85,14 +83,12 @@ func (a *Attach) newRecord(e endpoint.Endpoint) *record {
 // Serves reports whether the endpoint is connected in this way, so that Connect would
 // change nothing.
 func (a *Attach) Serves(e endpoint.Endpoint) bool {
-	a.mu.Lock()
-	r, ok := a.records[e.ID]
-	a.mu.Unlock()
-	return ok && a.serves(r, withDefaultNetwork(e))
+	r := a.record(e.ID)
+	return r != nil && r.serves(withDefaultNetwork(e))
 }
 
-func (a *Attach) serves(r *record, e endpoint.Endpoint) bool {
-	return bytes.Equal(requestKey(r.Requested), requestKey(e)) && a.namespaceExists(r)
+func (r *record) serves(e endpoint.Endpoint) bool {
+	return bytes.Equal(requestKey(r.Requested), requestKey(e)) && r.namespaceExists()
 }
 
 // withDefaultNetwork returns the endpoint with the network that an empty name stands
@@ -118,7 +114,7 @@ func requestKey(e endpoint.Endpoint) []byte {
 }
 
 // namespaceExists reports whether an endpoint's namespace still exists.
-func (a *Attach) namespaceExists(r *record) bool {
+func (r *record) namespaceExists() bool {
 	return r.Made.Namespace == "" || link.Pinned(r.Made.Namespace)
 }
 
@@ -182,9 +178,7 @@ func (a *Attach) save(r *record) error {
 	if err := a.store.save(r); err != nil {
 		return fmt.Errorf("save attachment: %w", err)
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.records[r.Requested.ID] = r
+	a.setRecord(r)
 	return nil
 }
 
@@ -221,9 +215,7 @@ func (a *Attach) Disconnect(ctx context.Context, id string) error {
 		return err
 	}
 	defer done()
-	a.mu.Lock()
-	r := a.records[id]
-	a.mu.Unlock()
+	r := a.record(id)
 	if r == nil {
 		return nil
 	}
@@ -235,14 +227,10 @@ func (a *Attach) Disconnect(ctx context.Context, id string) error {
 // call tries again.
 func (a *Attach) disconnect(ctx context.Context, r *record) error {
 	id := r.Requested.ID
-	a.mu.Lock()
-	delete(a.records, id)
-	a.mu.Unlock()
+	a.deleteRecord(id)
 	err := a.dismantle(ctx, r)
 	if err != nil {
-		a.mu.Lock()
-		a.records[id] = r
-		a.mu.Unlock()
+		a.setRecord(r)
 		return fmt.Errorf("disconnect %s: %w", shortID(id), err)
 	}
 	a.announce(r, &record{})
@@ -259,7 +247,7 @@ func (a *Attach) dismantle(ctx context.Context, r *record) error {
 			return err
 		}
 	}
-	if err := a.unplug(ctx, r.Made.Namespace, r.Made.Devices); err != nil {
+	if err := a.remover.unplug(ctx, r.Made.Namespace, r.Made.Devices); err != nil {
 		return err
 	}
 	if r.Made.Namespace != "" {
@@ -270,14 +258,7 @@ func (a *Attach) dismantle(ctx context.Context, r *record) error {
 
 // Retain disconnects all endpoints but these.
 func (a *Attach) Retain(ctx context.Context, ids []string) error {
-	a.mu.Lock()
-	var others []string
-	for id := range a.records {
-		if !slices.Contains(ids, id) {
-			others = append(others, id)
-		}
-	}
-	a.mu.Unlock()
+	others := slices.DeleteFunc(a.endpointIDs(), func(id string) bool { return slices.Contains(ids, id) })
 	errs := make([]error, len(others))
 	var g errgroup.Group
 	g.SetLimit(maxParallel)

@@ -38,14 +38,13 @@ type guest struct {
 }
 
 // repairGuest adds, repairs or removes the node's chain in iptables.
-func (a *Attach) repairGuest(ctx context.Context) error {
-	f, err := a.lockFilter(ctx)
-	if err != nil {
+func (f *filter) repairGuest(ctx context.Context) error {
+	if err := f.lock(ctx); err != nil {
 		return err
 	}
-	defer func() { a.filter <- f }()
+	defer f.unlock()
 	for _, family := range []nft.Family{nft.IPv4, nft.IPv6} {
-		if err = a.guest.repairIn(f.conn, family); err != nil {
+		if err := f.guest.repairIn(f.conn, family); err != nil {
 			return err
 		}
 	}

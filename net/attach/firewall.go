@@ -7,9 +7,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -18,7 +20,22 @@ import (
 	"skep/net/ipam"
 	"skep/net/link"
 	"skep/net/nft"
+	"skep/store/pace"
 )
+
+// prober finds a firewall that keeps containers from other machines.
+type prober struct {
+	registry   *registry
+	filter     *filter
+	bridge     *defaultBridge
+	link       *link.Conn
+	scope      scope
+	probeTable string
+	log        *slog.Logger
+
+	probing   sync.Mutex  // held while probes are sent; locked before the filter and the registry
+	lastProbe probeResult // guarded by probing
+}
 
 // probeResult is the result of the last probe.
 type probeResult struct {
@@ -39,14 +56,14 @@ const probeEvery = time.Minute
 // container's and are dropped before they leave the machine. It does so only if other
 // programs have rules about forwarding, and at most once a minute, unless there was a
 // problem and the rules have changed since. So it may be called at any time.
-func (a *Attach) Firewall(ctx context.Context) (problem string, err error) {
-	found, err := a.findBlockage(ctx)
+func (p *prober) Firewall(ctx context.Context) (problem string, err error) {
+	found, err := p.findBlockage(ctx)
 	return found.problem(false), err
 }
 
-func (a *Attach) findBlockage(ctx context.Context) (found *blockage, err error) {
-	a.probing.Lock()
-	defer a.probing.Unlock()
+func (p *prober) findBlockage(ctx context.Context) (found *blockage, err error) {
+	p.probing.Lock()
+	defer p.probing.Unlock()
 	c, err := nft.Open()
 	if err != nil {
 		return nil, err
@@ -64,21 +81,21 @@ func (a *Attach) findBlockage(ctx context.Context) (found *blockage, err error) 
 	if err != nil {
 		return nil, err
 	}
-	stillHolds := time.Since(a.lastProbe.at) < probeEvery && (a.lastProbe.found == nil || generation == a.lastProbe.generation)
+	stillHolds := time.Since(p.lastProbe.at) < probeEvery && (p.lastProbe.found == nil || generation == p.lastProbe.generation)
 	if stillHolds {
-		return a.lastProbe.found, nil
+		return p.lastProbe.found, nil
 	}
 	// Docker may have started since the last repair. If this fails, the probe names the chain that blocks.
-	if err = a.repairGuest(ctx); err != nil {
-		a.log.WarnContext(ctx, "did not add the node's chain to iptables", "err", err)
+	if err = p.filter.repairGuest(ctx); err != nil {
+		p.log.WarnContext(ctx, "did not add the node's chain to iptables", "err", err)
 	}
-	closed, err := a.probe(ctx, c, gates)
+	closed, err := p.probe(ctx, c, gates)
 	if err != nil {
 		return nil, fmt.Errorf("look for a firewall: %w", err)
 	}
 	if closed != nil {
-		found = &blockage{chain: *closed, bridges: a.patternOf(a.bridge.Name)}
-	} else if found, err = a.blockedBridge(gates); err != nil {
+		found = &blockage{chain: *closed, bridges: p.bridge.patternOf(p.bridge.Name)}
+	} else if found, err = p.blockedBridge(gates); err != nil {
 		return nil, fmt.Errorf("look for a firewall: %w", err)
 	}
 	if found != nil {
@@ -88,7 +105,7 @@ func (a *Attach) findBlockage(ctx context.Context) (found *blockage, err error) 
 	if generation, err = c.Generation(); err != nil {
 		return nil, err
 	}
-	a.lastProbe = probeResult{time.Now(), generation, found}
+	p.lastProbe = probeResult{time.Now(), generation, found}
 	return found, nil
 }
 
@@ -117,8 +134,6 @@ func forwardChains(chains []nft.Other, legacy bool) (gates []forwardChain) {
 	})
 	return gates
 }
-
-func (a *Attach) probeTable() string { return a.local.Table + "-probe" }
 
 // The sets of the probe's table: whether its packets came to the first gate, and
 // whether they are past all. There is one more for each gate.
@@ -155,35 +170,29 @@ func setPast(i int) string { return fmt.Sprint("past", i) }
 
 // probe sends packets as a container does. It returns the chain that dropped them, nil
 // if they passed or if no chain of another program is the cause.
-func (a *Attach) probe(ctx context.Context, c *nft.Conn, chains []forwardChain) (closed *forwardChain, err error) {
-	a.mu.Lock()
-	addr, err := a.pool.Take(time.Now())
-	a.mu.Unlock()
+func (p *prober) probe(ctx context.Context, c *nft.Conn, chains []forwardChain) (closed *forwardChain, err error) {
+	addr, giveBack, err := p.registry.borrowAddress()
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.pool.Release(addr, time.Now())
-	}()
-	if err = c.Replace(planProbe(a.probeTable(), addr, chains)); err != nil {
+	defer giveBack()
+	if err = c.Replace(planProbe(p.probeTable, addr, chains)); err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, c.Delete(nft.IPv4, a.probeTable())) }()
+	defer func() { err = errors.Join(err, c.Delete(nft.IPv4, p.probeTable)) }()
 	v := link.NewVeth{
-		Name: a.device(addr), Bridge: a.bridge.Name, Peer: eth0, Address: netip.PrefixFrom(addr, a.bridge.Subnet.Bits()),
-		Gateway: a.bridge.Gateway, MAC: ipam.MAC(addr), MTU: a.bridge.MTU,
+		Name: p.scope.device(addr), Bridge: p.bridge.Name, Peer: eth0, Address: netip.PrefixFrom(addr, p.bridge.Subnet.Bits()),
+		Gateway: p.bridge.Gateway, MAC: ipam.MAC(addr), MTU: p.bridge.MTU,
 	}
-	defer func() { err = errors.Join(err, a.link.Remove(v.Name)) }()
+	defer func() { err = errors.Join(err, p.link.Remove(v.Name)) }()
 	err = link.WithinNew(func() error {
-		if err = a.link.AddVeth(v); err != nil {
+		if err = p.link.AddVeth(v); err != nil {
 			return err
 		}
 		if err = sendProbes(); err != nil {
 			return err
 		}
-		closed, err = a.awaitProbes(ctx, c, chains)
+		closed, err = p.awaitProbes(ctx, c, chains)
 		return err
 	})
 	return closed, err
@@ -217,24 +226,22 @@ func ignore(err, expected error) error {
 
 // awaitProbes waits until the packets have passed all chains, or returns the chain
 // that dropped them.
-func (a *Attach) awaitProbes(ctx context.Context, c *nft.Conn, chains []forwardChain) (*forwardChain, error) {
+func (p *prober) awaitProbes(ctx context.Context, c *nft.Conn, chains []forwardChain) (*forwardChain, error) {
 	const tries, pause = 20, 25 * time.Millisecond
 	for range tries {
-		passed, err := c.Holds(nft.IPv4, a.probeTable(), left)
+		passed, err := c.Holds(nft.IPv4, p.probeTable, left)
 		if err != nil || passed {
 			return nil, err
 		}
-		select {
-		case <-ctx.Done():
+		if pace.Pause(ctx, pause) != nil {
 			return nil, context.Cause(ctx)
-		case <-time.After(pause):
 		}
 	}
-	if here, err := c.Holds(nft.IPv4, a.probeTable(), came); err != nil || !here {
+	if here, err := c.Holds(nft.IPv4, p.probeTable, came); err != nil || !here {
 		return nil, err // the machine has no route, or something else is wrong
 	}
 	for i := range chains {
-		passed, err := c.Holds(nft.IPv4, a.probeTable(), setPast(i))
+		passed, err := c.Holds(nft.IPv4, p.probeTable, setPast(i))
 		if err != nil || !passed {
 			return &chains[i], err
 		}
@@ -244,10 +251,10 @@ func (a *Attach) awaitProbes(ctx context.Context, c *nft.Conn, chains []forwardC
 
 // FirewallNow is [Attach.Firewall] for a migration from Docker. Its command also opens the published ports, as they
 // were with Docker. It discards the cached result, because changes in iptables-legacy cannot be detected.
-func (a *Attach) FirewallNow(ctx context.Context) (problem string, err error) {
-	a.probing.Lock()
-	a.lastProbe = probeResult{}
-	a.probing.Unlock()
-	found, err := a.findBlockage(ctx)
+func (p *prober) FirewallNow(ctx context.Context) (problem string, err error) {
+	p.probing.Lock()
+	p.lastProbe = probeResult{}
+	p.probing.Unlock()
+	found, err := p.findBlockage(ctx)
 	return found.problem(true), err
 }

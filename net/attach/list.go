@@ -22,46 +22,46 @@ import (
 )
 
 // List returns the node's networks in the form of the API, with their containers.
-func (a *Attach) List(ctx context.Context) ([]network.Inspect, error) {
+func (reg *registry) List(ctx context.Context) ([]network.Inspect, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	list := []network.Inspect{{Network: a.predefined(onHost, "host")}, {Network: a.predefined(onNone, "null")}}
-	for _, n := range a.allNetworks() {
+	list := []network.Inspect{{Network: reg.bridge.predefined(onHost, "host")}, {Network: reg.bridge.predefined(onNone, "null")}}
+	for _, n := range reg.allNetworks() {
 		list = append(list, network.Inspect{Network: n.Network})
 	}
 	slices.SortFunc(list, func(x, y network.Inspect) int { return cmp.Compare(x.Name, y.Name) })
-	all := a.Attachments()
+	all := reg.Attachments()
 	for i, n := range list {
 		list[i].Containers = map[string]network.EndpointResource{}
 		for _, at := range all {
 			if d, ok := at.DeviceOn(n.ID); ok && shown(at.Endpoint, d) {
-				list[i].Containers[at.ID] = resource(d, a.name(at.ID))
+				list[i].Containers[at.ID] = resource(d, reg.name(at.ID))
 			} else if at.NetworkID == n.ID && n.Name != onBridge {
-				list[i].Containers[at.ID] = network.EndpointResource{Name: a.name(at.ID), EndpointID: at.EndpointID}
+				list[i].Containers[at.ID] = network.EndpointResource{Name: reg.name(at.ID), EndpointID: at.EndpointID}
 			}
 		}
 	}
 	return list, nil
 }
 
-func (a *Attach) defaultBridge() network.Network {
-	n := a.predefined(onBridge, "bridge")
-	n.IPAM.Config = []network.IPAMConfig{{Subnet: a.bridge.Subnet, Gateway: a.bridge.Gateway}}
+func (b *defaultBridge) asNetwork() network.Network {
+	n := b.predefined(onBridge, "bridge")
+	n.IPAM.Config = []network.IPAMConfig{{Subnet: b.Subnet, Gateway: b.Gateway}}
 	n.Options = map[string]string{
 		"com.docker.network.bridge.default_bridge":       "true",
 		"com.docker.network.bridge.enable_icc":           "true",
 		"com.docker.network.bridge.enable_ip_masquerade": "true",
 		"com.docker.network.bridge.host_binding_ipv4":    "0.0.0.0",
-		"com.docker.network.bridge.name":                 a.bridge.Name,
-		"com.docker.network.driver.mtu":                  strconv.Itoa(a.bridge.MTU),
+		"com.docker.network.bridge.name":                 b.Name,
+		"com.docker.network.driver.mtu":                  strconv.Itoa(b.MTU),
 	}
 	return n
 }
 
-func (a *Attach) predefined(name, driver string) network.Network {
+func (b *defaultBridge) predefined(name, driver string) network.Network {
 	return network.Network{
-		Name: name, ID: a.bridge.IDs[name], Created: a.bridge.Created, Scope: "local", Driver: driver,
+		Name: name, ID: b.IDs[name], Created: b.Created, Scope: "local", Driver: driver,
 		EnableIPv4: true, IPAM: network.IPAM{Driver: "default"},
 		Options: map[string]string{}, Labels: map[string]string{},
 	}
@@ -91,10 +91,8 @@ func endpointID(container string) string {
 // Stats returns the counters of an endpoint's devices by name. The result is empty if
 // the endpoint has no device of its own.
 func (a *Attach) Stats(id string) (map[string]container.NetworkStats, error) {
-	a.mu.Lock()
-	r, ok := a.records[id]
-	a.mu.Unlock()
-	if !ok {
+	r := a.record(id)
+	if r == nil {
 		return nil, errkind.Errorf(errdefs.ErrNotFound, "endpoint %s not found", id)
 	}
 	all := map[string]container.NetworkStats{}

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"sync"
 
 	"skep/net/endpoint"
 	"skep/net/link"
@@ -21,14 +20,6 @@ import (
 // A container's address in it is made from its IPv4 address, and is in no record. So no port is published at it, and
 // the records stay readable for versions without it.
 
-// outbound6 decides when the default bridge gets IPv6.
-type outbound6 struct {
-	// needed is [Config.OnlyIPv6].
-	needed func() bool
-	// starting is held while the bridge gets its subnet; locked before Attach.defining.
-	starting sync.Mutex
-}
-
 // address6 returns the address of IPv6 that goes with one of IPv4 on the bridge.
 func (b *defaultBridge) address6(of netip.Addr) netip.Prefix {
 	bytes := b.subnet6.Addr().As16()
@@ -37,32 +28,32 @@ func (b *defaultBridge) address6(of netip.Addr) netip.Prefix {
 }
 
 // startIPv6 gives the default bridge IPv6 if the machine needs that.
-func (a *Attach) startIPv6(ctx context.Context) error {
-	a.outbound6.starting.Lock()
-	defer a.outbound6.starting.Unlock()
-	if a.bridge.hasIPv6.Load() || a.outbound6.needed == nil || !a.outbound6.needed() {
+func (df *definer) startIPv6(ctx context.Context) error {
+	df.startingIPv6.Lock()
+	defer df.startingIPv6.Unlock()
+	if df.bridge.hasIPv6.Load() || df.onlyIPv6 == nil || !df.onlyIPv6() {
 		return nil
 	}
-	a.defining.Lock()
-	defer a.defining.Unlock()
-	a.bridge.hasIPv6.Store(true)
-	err := a.publish(ctx) // the rules come first, so that the subnet is never open
+	df.defining.Lock()
+	defer df.defining.Unlock()
+	df.bridge.hasIPv6.Store(true)
+	err := df.filter.publish(ctx) // the rules come first, so that the subnet is never open
 	if err == nil {
-		_, err = a.bridge.Ensure()
+		_, err = df.bridge.Ensure()
 	}
-	a.bridge.hasIPv6.Store(err == nil)
+	df.bridge.hasIPv6.Store(err == nil)
 	return err
 }
 
 // plugIPv6 gives a container on the default bridge its way out by IPv6, unless it has another or is to have none. The
 // thread is in the container's namespace.
-func (a *Attach) plugIPv6(r *record) error {
-	d, ok := r.Made.DeviceOn(a.bridge.IDs[onBridge])
+func (b *defaultBridge) plugIPv6(r *record) error {
+	d, ok := r.Made.DeviceOn(b.IDs[onBridge])
 	unwanted := r.Requested.Internal || localOn(r.Requested, d.Network).DisablesIPv6()
-	if !ok || !a.bridge.hasIPv6.Load() || unwanted || r.hasGateway(netip.Addr.Is6) {
+	if !ok || !b.hasIPv6.Load() || unwanted || r.hasGateway(netip.Addr.Is6) {
 		return nil
 	}
-	return link.AddIPv6(d.Interface, a.bridge.address6(d.Addresses[0].Addr()), a.bridge.address6(a.bridge.Gateway).Addr())
+	return link.AddIPv6(d.Interface, b.address6(d.Addresses[0].Addr()), b.address6(b.Gateway).Addr())
 }
 
 func (r *record) hasGateway(family func(netip.Addr) bool) bool {
@@ -71,9 +62,7 @@ func (r *record) hasGateway(family func(netip.Addr) bool) bool {
 
 // repairIPv6 serves the containers that started before the machine had its routes.
 func (a *Attach) repairIPv6(ctx context.Context) error {
-	a.mu.Lock()
-	ids := slices.Collect(maps.Keys(a.records))
-	a.mu.Unlock()
+	ids := a.endpointIDs()
 	if len(ids) == 0 {
 		return nil
 	}
@@ -86,11 +75,9 @@ func (a *Attach) repairIPv6(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		a.mu.Lock()
-		r := a.records[id]
-		a.mu.Unlock()
+		r := a.record(id)
 		if r != nil && link.Pinned(r.Made.Namespace) {
-			errs = append(errs, link.Within(r.Made.Namespace, func() error { return a.plugIPv6(r) }))
+			errs = append(errs, link.Within(r.Made.Namespace, func() error { return a.bridge.plugIPv6(r) }))
 		}
 		done()
 	}
@@ -98,14 +85,14 @@ func (a *Attach) repairIPv6(ctx context.Context) error {
 }
 
 // WithoutIPv6 returns the names of the bridge networks that have containers whose only way out is IPv4.
-func (a *Attach) WithoutIPv6() []string {
-	a.mu.Lock()
-	defer a.mu.Unlock()
+func (reg *registry) WithoutIPv6() []string {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
 	names := map[string]bool{}
-	for _, r := range a.records {
-		_, onDefault := r.Made.DeviceOn(a.bridge.IDs[onBridge])
-		hasWay := onDefault && a.bridge.hasIPv6.Load() || r.hasGateway(netip.Addr.Is6)
-		if n := a.networks[r.publisher().Network]; n != nil && !hasWay {
+	for _, r := range reg.records {
+		_, onDefault := r.Made.DeviceOn(reg.bridge.IDs[onBridge])
+		hasWay := onDefault && reg.bridge.hasIPv6.Load() || r.hasGateway(netip.Addr.Is6)
+		if n := reg.networks[r.publisher().Network]; n != nil && !hasWay {
 			names[n.Name] = true
 		}
 	}

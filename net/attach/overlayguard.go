@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -45,19 +46,25 @@ type Overlays struct {
 	VNIs map[uint16][]uint32
 }
 
+type overlayGuard struct {
+	mu       sync.Mutex
+	rules    nft.Table // see planGuard
+	overlays *Overlays // nil while the rules are those of an earlier process
+}
+
 // GuardOverlays makes the overlays take frames only from nodes. The zero value removes the guard.
-func (a *Attach) GuardOverlays(ctx context.Context, o Overlays) error {
-	a.mu.Lock()
-	a.guarded = &o
-	a.mu.Unlock()
-	return a.renewGuard(ctx)
+func (f *filter) GuardOverlays(ctx context.Context, o Overlays) error {
+	f.guard.mu.Lock()
+	f.guard.overlays = &o
+	f.guard.mu.Unlock()
+	return f.renewGuard(ctx)
 }
 
 // renewGuard makes the guard follow the machine's cards and routes.
-func (a *Attach) renewGuard(ctx context.Context) error {
-	a.mu.Lock()
-	o := a.guarded
-	a.mu.Unlock()
+func (f *filter) renewGuard(ctx context.Context) error {
+	f.guard.mu.Lock()
+	o := f.guard.overlays
+	f.guard.mu.Unlock()
 	if o == nil {
 		return nil
 	}
@@ -66,12 +73,12 @@ func (a *Attach) renewGuard(ctx context.Context) error {
 		return err
 	}
 	guard := planGuard(*o, wrong)
-	a.mu.Lock()
-	if a.guarded == o { // otherwise a later call has newer nodes
-		a.guard = guard
+	f.guard.mu.Lock()
+	if f.guard.overlays == o { // otherwise a later call has newer nodes
+		f.guard.rules = guard
 	}
-	a.mu.Unlock()
-	return a.publish(ctx)
+	f.guard.mu.Unlock()
+	return f.publish(ctx)
 }
 
 // planGuard returns what the guard adds to the node's table of one family.
@@ -141,12 +148,12 @@ func readGuard(c *nft.Conn, table string) nft.Table {
 	return nft.Table{}
 }
 
-func (a *Attach) withGuard(t nft.Table) nft.Table {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if t.Family == a.guard.Family {
-		t.Maps = append(t.Maps, a.guard.Maps...)
-		t.Chains = append(t.Chains, a.guard.Chains...)
+func (g *overlayGuard) addTo(t nft.Table) nft.Table {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if t.Family == g.rules.Family {
+		t.Maps = append(t.Maps, g.rules.Maps...)
+		t.Chains = append(t.Chains, g.rules.Chains...)
 	}
 	return t
 }

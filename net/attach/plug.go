@@ -29,7 +29,7 @@ func (a *Attach) plug(old, next *record, hairpin bool) error {
 	if err := route(old, next); err != nil {
 		return err
 	}
-	_ = a.plugIPv6(next) // the container starts without it, and Repair reports why
+	_ = a.bridge.plugIPv6(next) // the container starts without it, and Repair reports why
 	return nil
 }
 

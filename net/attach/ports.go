@@ -19,8 +19,8 @@ import (
 
 // reservePorts reserves the ports of next on IPv4. They stay the same for as long as the container has a publisher. The
 // caller holds mu.
-func (a *Attach) reservePorts(old, next *record) (err error) {
-	n := a.networks[next.publisher().Network]
+func (reg *registry) reservePorts(old, next *record) (err error) {
+	n := reg.networks[next.publisher().Network]
 	switch {
 	case n == nil:
 		return nil // no network of the container can publish ports
@@ -34,16 +34,16 @@ func (a *Attach) reservePorts(old, next *record) (err error) {
 			ports[i].HostIP = cmp.Or(ports[i].HostIP, host.String())
 		}
 	}
-	next.Made.Ports, err = a.ports.Take(ports)
+	next.Made.Ports, err = reg.ports.Take(ports)
 	return err
 }
 
 // reservePorts6 does the same on IPv6, after reservePorts. A port for which the user named an IPv6 address is required,
 // and a failure is an error. Other ports are optional, and are skipped if they are taken, because they still answer on
 // IPv4.
-func (a *Attach) reservePorts6(old, next *record) (err error) {
+func (reg *registry) reservePorts6(old, next *record) (err error) {
 	required := slices.DeleteFunc(slices.Clone(next.Requested.Ports), func(p endpoint.Port) bool { return !p.AtIPv6() })
-	n := a.networks[next.publisher6().Network]
+	n := reg.networks[next.publisher6().Network]
 	starts := old.Requested.ID == ""
 	hasIPv4 := next.publisher().Network != ""
 	switch {
@@ -56,7 +56,7 @@ func (a *Attach) reservePorts6(old, next *record) (err error) {
 		next.Made.Ports6 = old.Made.Ports6
 		return nil
 	}
-	if next.Made.Ports6, err = a.ports.Take(required); err != nil {
+	if next.Made.Ports6, err = reg.ports.Take(required); err != nil {
 		return err
 	}
 	if atOneAddress(n.Settings.HostBinding.String()) {
@@ -71,9 +71,9 @@ func (a *Attach) reservePorts6(old, next *record) (err error) {
 			continue
 		}
 		p.HostIP = netip.IPv6Unspecified().String()
-		taken, err := a.ports.Take([]endpoint.Port{p})
+		taken, err := reg.ports.Take([]endpoint.Port{p})
 		if err != nil {
-			a.log.Warn("did not publish a port on IPv6", "container", shortID(next.Requested.ID), "err", err)
+			reg.log.Warn("did not publish a port on IPv6", "container", shortID(next.Requested.ID), "err", err)
 		}
 		next.Made.Ports6 = append(next.Made.Ports6, taken...)
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/net/endpoint"
-	"skep/net/link"
 	"skep/store/durable"
 	"skep/store/errkind"
 )
@@ -138,7 +137,7 @@ func (d recordStore) load(log *slog.Logger) ([]*record, error) {
 			}
 			continue
 		}
-		if r.Made.Namespace != "" && !link.Pinned(r.Made.Namespace) {
+		if !r.namespaceExists() {
 			// The machine was rebooted.
 			if err := d.remove(id); err != nil {
 				return nil, err

@@ -25,9 +25,8 @@ func (a *Attach) recover(ctx context.Context, found []*record) error {
 	if err := a.removeLeftovers(); err != nil {
 		return err
 	}
-	f := <-a.filter
-	defer func() { a.filter <- f }()
-	if err := f.conn.Delete(nft.IPv4, a.probeTable()); err != nil {
+	f := a.filter // nobody else has it yet
+	if err := f.conn.Delete(nft.IPv4, a.probeTable); err != nil {
 		return err
 	}
 	f.current = a.plan()
@@ -49,24 +48,24 @@ func (a *Attach) recover(ctx context.Context, found []*record) error {
 }
 
 // restore reserves the address and the ports of a record again.
-func (a *Attach) restore(ctx context.Context, r *record) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	r.completeDevices(a.bridge.IDs[onBridge])
+func (reg *registry) restore(ctx context.Context, r *record) error {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	r.completeDevices(reg.bridge.IDs[onBridge])
 	r.Made.Devices = slices.DeleteFunc(r.Made.Devices, func(d endpoint.Device) bool {
-		n := a.networks[d.Network] // it is missing if its file was damaged
+		n := reg.networks[d.Network] // it is missing if its file was damaged
 		return n == nil || len(n.pools) != len(d.Addresses)
 	})
 	for _, d := range r.Made.Devices {
-		if err := a.networks[d.Network].claim(r.Requested.ID, d); err != nil {
+		if err := reg.networks[d.Network].claim(r.Requested.ID, d); err != nil {
 			return err
 		}
 	}
-	if err := a.ports.Retake(r.Made.Published()); err != nil {
+	if err := reg.ports.Retake(r.Made.Published()); err != nil {
 		// The rules still lead the port to the endpoint. Only the reservation is lost.
-		a.log.WarnContext(ctx, "found another program on a published port", "container", r.Requested.ID, "err", err)
+		reg.log.WarnContext(ctx, "found another program on a published port", "container", r.Requested.ID, "err", err)
 	}
-	a.records[r.Requested.ID] = r
+	reg.records[r.Requested.ID] = r
 	return nil
 }
 
@@ -80,14 +79,14 @@ func (a *Attach) removeLeftovers() error {
 		}
 		used[id] = true
 	}
-	names, err := a.link.Names("v" + a.scope)
+	names, err := a.link.Names(a.scope.devicePrefix())
 	if err != nil {
 		return err
 	}
 	names = slices.DeleteFunc(names, func(n string) bool { return used[n] })
 	var addrs []netip.Addr
 	for _, n := range names {
-		if addr, ok := a.deviceAddress(n); ok {
+		if addr, ok := a.scope.deviceAddress(n); ok {
 			addrs = append(addrs, addr)
 		}
 	}

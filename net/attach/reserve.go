@@ -17,47 +17,47 @@ import (
 
 // reserve gives next its devices and ports: those of old that it still needs, and new ones
 // with their addresses. If it fails, nothing more is reserved than before.
-func (a *Attach) reserve(old, next *record) error {
-	a.mu.Lock()
-	err := a.reserveDevices(old, next)
+func (reg *registry) reserve(old, next *record) error {
+	reg.mu.Lock()
+	err := reg.reserveDevices(old, next)
 	if err == nil {
-		err = a.reservePorts(old, next)
+		err = reg.reservePorts(old, next)
 	}
 	if err == nil {
-		err = a.reservePorts6(old, next)
+		err = reg.reservePorts6(old, next)
 	}
-	a.mu.Unlock()
+	reg.mu.Unlock()
 	if err == nil {
-		a.describeBridge(next)
+		reg.bridge.describe(next)
 		return nil
 	}
-	a.unreserve(next, old)
+	reg.unreserve(next, old)
 	if _, used := errors.AsType[*publish.InUseError](err); used {
 		id := next.Requested.ID
 		return fmt.Errorf("driver failed programming external connectivity on endpoint %s (%s): %w",
-			cmp.Or(a.name(id), shortID(id)), next.Made.EndpointID, err)
+			cmp.Or(reg.name(id), shortID(id)), next.Made.EndpointID, err)
 	}
 	return err
 }
 
 // unreserve releases the addresses and ports that r has and kept has not.
-func (a *Attach) unreserve(r, kept *record) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
+func (reg *registry) unreserve(r, kept *record) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
 	for _, d := range r.devicesBeyond(kept) {
-		a.networks[d.Network].release(r.Requested.ID, d)
+		reg.networks[d.Network].release(r.Requested.ID, d)
 	}
 	if len(kept.Made.Ports) == 0 {
-		a.ports.Release(r.Made.Ports)
+		reg.ports.Release(r.Made.Ports)
 	}
 	if len(kept.Made.Ports6) == 0 {
-		a.ports.Release(r.Made.Ports6)
+		reg.ports.Release(r.Made.Ports6)
 	}
 }
 
 // wanted returns the networks on which an endpoint has devices.
-func (a *Attach) wanted(e endpoint.Endpoint) []endpoint.Local {
-	id := a.bridge.IDs[onBridge]
+func (b *defaultBridge) wanted(e endpoint.Endpoint) []endpoint.Local {
+	id := b.IDs[onBridge]
 	if e.Network != onBridge || e.Internal && len(e.Ports) == 0 || localOn(e, id).Network != "" {
 		return e.Locals
 	}
@@ -65,8 +65,8 @@ func (a *Attach) wanted(e endpoint.Endpoint) []endpoint.Local {
 }
 
 // reserveDevices sets the devices of next, the oldest first. The caller holds mu.
-func (a *Attach) reserveDevices(old, next *record) error {
-	wanted := a.wanted(next.Requested)
+func (reg *registry) reserveDevices(old, next *record) error {
+	wanted := reg.bridge.wanted(next.Requested)
 	for _, d := range old.Made.Devices {
 		if slices.ContainsFunc(wanted, func(l endpoint.Local) bool { return l.Network == d.Network }) {
 			next.Made.Devices = append(next.Made.Devices, d)
@@ -76,7 +76,7 @@ func (a *Attach) reserveDevices(old, next *record) error {
 		if _, ok := next.Made.DeviceOn(l.Network); ok {
 			continue
 		}
-		n := a.networks[l.Network]
+		n := reg.networks[l.Network]
 		if n == nil || !n.open || n.ConfigOnly {
 			return errkind.Errorf(errdefs.ErrNotFound, "network %s not found", l.Name)
 		}
@@ -93,7 +93,7 @@ func (a *Attach) reserveDevices(old, next *record) error {
 			return fmt.Errorf("connect to network %s: %w", n.Name, err)
 		}
 		if n.bridge != "" {
-			d.Veth = a.device(d.Addresses[0].Addr())
+			d.Veth = reg.scope.device(d.Addresses[0].Addr())
 		}
 		next.Made.Devices = append(next.Made.Devices, d)
 	}
@@ -136,12 +136,12 @@ func interfaceName(e endpoint.Endpoint, devices []endpoint.Device, l endpoint.Lo
 	}
 }
 
-// describeBridge sets the fields of an attachment that are about the default bridge.
-func (a *Attach) describeBridge(r *record) {
+// describe sets the fields of an attachment that are about the default bridge.
+func (b *defaultBridge) describe(r *record) {
 	if len(r.Made.Devices) > 0 {
-		r.Made.Gateway, r.Made.Nameserver = a.bridge.Gateway.String(), Nameservers(a.bridge.hasIPv6.Load())
+		r.Made.Gateway, r.Made.Nameserver = b.Gateway.String(), Nameservers(b.hasIPv6.Load())
 	}
-	if d, ok := r.Made.DeviceOn(a.bridge.IDs[onBridge]); ok {
+	if d, ok := r.Made.DeviceOn(b.IDs[onBridge]); ok {
 		r.Made.Address, r.Made.MAC, r.Made.Interface = d.Addresses[0].String(), d.MAC, d.Veth
 	}
 }

@@ -31,7 +31,7 @@ type remover struct {
 }
 
 // unplug removes devices of the namespace at path.
-func (a *Attach) unplug(ctx context.Context, path string, devices []endpoint.Device) error {
+func (r *remover) unplug(ctx context.Context, path string, devices []endpoint.Device) error {
 	veths := &removal{}
 	for _, d := range devices {
 		if d.Veth != "" {
@@ -45,7 +45,7 @@ func (a *Attach) unplug(ctx context.Context, path string, devices []endpoint.Dev
 	if len(veths.devices) == 0 {
 		return nil
 	}
-	return a.remover.removeVeths(ctx, veths)
+	return r.removeVeths(ctx, veths)
 }
 
 // removeVeths removes an endpoint's devices and then ends its connections. The kernel
