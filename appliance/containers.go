@@ -97,12 +97,12 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Logger: n.logger.With("part", "tasks"),
 	}
 	n.host.OnNewDevices(func() { describeAgain(n) })
-	n.volumeHost = &volumehost.Host{
+	n.volumeHost = volumehost.New(volumehost.Config{
 		Volumes: n.volumes, Containers: n.containers, Tasks: n.tasks, Pull: imageFetcher(n), Room: n.room,
 		Leases: leasesOf(n), NeedsKeeper: n.network.Keeper.MayBeNeeded,
 		Fence:  n.containers.Fence,
 		Logger: n.logger.With("part", "volumes"),
-	}
+	})
 	n.maintenance = &hostos.Maintenance{Swarm: n.membership, Containers: n.containers, Volumes: n.volumeHost, HasAddress: n.network.Floating.Assigned, Logger: n.logger}
 	n.logs = logstream.NewServer(n.tasks, n.logger.With("part", "logs"))
 	return nil

@@ -18,6 +18,14 @@ import (
 	"skep/store/object"
 )
 
+// backups makes and lists the backups of homes.
+type backups struct {
+	store      *volumes.Store
+	containers Containers
+	lanes      *lanes
+	mirrors    *mirrors
+}
+
 // withRepository calls use with the open repository of a volume.
 func withRepository(ctx context.Context, repo volumerpc.Repository, create bool, use func(*restic.Repository) error) error {
 	if !volumes.ValidName(repo.Volume) {
@@ -57,7 +65,7 @@ func backupOf(s restic.Snapshot) object.Backup {
 
 // Backup implements [volumerpc.Node]. It can return both a backup and an error: the backup is then
 // whole, and the repository could not be mended, checked or cleaned afterwards.
-func (h *Host) Backup(ctx context.Context, req volumerpc.BackupRequest) (made *object.Backup, err error) {
+func (b *backups) Backup(ctx context.Context, req volumerpc.BackupRequest) (made *object.Backup, err error) {
 	zone, err := time.LoadLocation(req.Zone)
 	if err != nil {
 		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%q is no time zone", req.Zone)
@@ -67,19 +75,19 @@ func (h *Host) Backup(ctx context.Context, req volumerpc.BackupRequest) (made *o
 		inLane = dumping
 	}
 	err = within(ctx, req.Timeout, func(ctx context.Context) error {
-		return h.onHome(ctx, req.Ref, volumes.Home, inLane, func(ctx context.Context, home volumes.Held) error {
+		return b.lanes.onHome(ctx, req.Ref, volumes.Home, inLane, func(ctx context.Context, home volumes.Held) error {
 			return withRepository(ctx, req.Repository, true, func(r *restic.Repository) error {
-				s, err := h.saveInRoom(ctx, r, home, req, zone)
+				s, err := b.saveInRoom(ctx, r, home, req, zone)
 				if err != nil {
 					return err
 				}
 				// The home records the time of the backup. If this disk later returns from an older image,
 				// the leader sees that the backup has data which the disk lacks.
-				if _, err = h.Volumes.HandOut(home.Ref, s.Time.UnixNano()); err != nil {
+				if _, err = b.store.HandOut(home.Ref, s.Time.UnixNano()); err != nil {
 					return fmt.Errorf("note the backup on the home: %w", err)
 				}
 				made = new(backupOf(s))
-				h.forgetMisses(ctx, func(m volumes.Miss) bool { return m.ID == home.ID && m.Found.Before(began) })
+				b.mirrors.forgetMisses(ctx, func(m volumes.Miss) bool { return m.ID == home.ID && m.Found.Before(began) })
 				if s.Unmended != nil {
 					// The repository is still damaged, so no old backup is removed.
 					return s.Unmended
@@ -116,8 +124,8 @@ func withKind(err error) error {
 }
 
 // saveInRoom is save. On a full target, old backups go before the new one is made, and not afterwards.
-func (h *Host) saveInRoom(ctx context.Context, r *restic.Repository, home volumes.Held, req volumerpc.BackupRequest, zone *time.Location) (restic.Snapshot, error) {
-	s, err := h.save(ctx, r, home, req)
+func (b *backups) saveInRoom(ctx context.Context, r *restic.Repository, home volumes.Held, req volumerpc.BackupRequest, zone *time.Location) (restic.Snapshot, error) {
+	s, err := b.save(ctx, r, home, req)
 	if !errors.Is(err, backend.ErrFull) {
 		return s, err
 	}
@@ -126,7 +134,7 @@ func (h *Host) saveInRoom(ctx context.Context, r *restic.Repository, home volume
 		return s, fmt.Errorf("%w; and old backups could not be removed: %w", err, roomErr)
 	}
 	if removed > 0 {
-		s, err = h.save(ctx, r, home, req)
+		s, err = b.save(ctx, r, home, req)
 	}
 	if errors.Is(err, backend.ErrFull) {
 		err = fmt.Errorf("%w: give the target more room, or keep fewer backups with skep volume update %s -o keep=COUNT", err, home.Name)
@@ -135,19 +143,19 @@ func (h *Host) saveInRoom(ctx context.Context, r *restic.Repository, home volume
 }
 
 // save writes one backup: the output of the dump command if there is one, else a snapshot of the files.
-func (h *Host) save(ctx context.Context, r *restic.Repository, home volumes.Held, req volumerpc.BackupRequest) (restic.Snapshot, error) {
-	src, err := h.sourceOf(ctx, home, req)
+func (b *backups) save(ctx context.Context, r *restic.Repository, home volumes.Held, req volumerpc.BackupRequest) (restic.Snapshot, error) {
+	src, err := b.sourceOf(ctx, home, req)
 	if err != nil {
 		return restic.Snapshot{}, err
 	}
 	opts := restic.Options{Series: home.ID, Swarm: req.Swarm, Node: req.Node, Accept: req.Accept, Source: src, Mend: req.Mend, Progress: req.Progress}
 	if req.Dump != "" {
-		return h.saveDump(ctx, r, home, req, opts)
+		return b.saveDump(ctx, r, home, req, opts)
 	}
 	var view *treesync.View
-	err = h.onHome(ctx, req.Ref, volumes.Home, mirroring, func(ctx context.Context, home volumes.Held) (err error) {
-		if opts.Time, err = h.snapshotAll(ctx, []volumes.Held{home}, req.MaxPause); err == nil {
-			view, err = h.mirrors.get(home.ID).View(ctx)
+	err = b.lanes.onHome(ctx, req.Ref, volumes.Home, mirroring, func(ctx context.Context, home volumes.Held) (err error) {
+		if opts.Time, err = b.mirrors.snapshotAll(ctx, []volumes.Held{home}, req.MaxPause); err == nil {
+			view, err = b.mirrors.opened(home.ID).View(ctx)
 		}
 		return err
 	})
@@ -180,7 +188,7 @@ func maintain(ctx context.Context, r *restic.Repository, req volumerpc.BackupReq
 }
 
 // Backups implements [volumerpc.Node].
-func (h *Host) Backups(ctx context.Context, repo volumerpc.Repository) (list []object.Backup, err error) {
+func (b *backups) Backups(ctx context.Context, repo volumerpc.Repository) (list []object.Backup, err error) {
 	err = withRepository(ctx, repo, false, func(r *restic.Repository) error {
 		snapshots, err := r.Snapshots(ctx)
 		for _, s := range snapshots {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -194,12 +195,12 @@ func (m *machine) useSmallDisk(t *testing.T) {
 		needs.Missing(t, "cannot mount a tmpfs: %v", err)
 	}
 	t.Cleanup(func() { _ = unix.Unmount(small, unix.MNT_DETACH) })
-	store, err := volumes.Open(volumes.Config{Dir: small, Logger: m.host.Logger})
+	store, err := volumes.Open(volumes.Config{Dir: small, Logger: slog.New(slog.DiscardHandler)})
 	must(t, err)
 	store.Trust(true)
-	m.Store, m.host.Volumes = store, store
-	m.host.Room = room.NewOwner(m.host.Logger)
-	m.host.Room.Add(room.Source{Dir: m.Dir(), Spares: m.host.Spares})
+	m.room = room.NewOwner(slog.New(slog.DiscardHandler))
+	m.start(t, store)
+	m.room.Add(room.Source{Dir: m.Dir(), Spares: m.host.Spares})
 }
 
 // onSmallDisk gives a machine an empty home on such a disk, and tidies that.
@@ -209,7 +210,7 @@ func (m *machine) onSmallDisk(t *testing.T, c *volumerpc.Client) {
 	must(t, c.Activate(t.Context(), "a", at(1), volumerpc.Source{Origin: object.OriginNew}))
 	var tidying sync.WaitGroup
 	t.Cleanup(tidying.Wait)
-	tidying.Go(func() { _ = m.host.Room.Run(t.Context()) })
+	tidying.Go(func() { _ = m.room.Run(t.Context()) })
 }
 
 func TestUnpack_TakesTheRoomOfTheMirror(t *testing.T) {

@@ -48,8 +48,8 @@ func (e *exitError) Error() string {
 
 // run executes a command in the container id, and returns nil only if it has ended with code 0. A
 // command that is interrupted is killed.
-func (h *Host) run(ctx context.Context, id string, c command) error {
-	exec, err := h.Containers.CreateExec(ctx, id, container.ExecCreateRequest{Cmd: c.line(), AttachStdin: c.stdin != nil, AttachStdout: true, AttachStderr: true})
+func (c command) run(ctx context.Context, containers Containers, id string) error {
+	exec, err := containers.CreateExec(ctx, id, container.ExecCreateRequest{Cmd: c.line(), AttachStdin: c.stdin != nil, AttachStdout: true, AttachStderr: true})
 	if err != nil {
 		return fmt.Errorf("run %s: %w", c.what, err)
 	}
@@ -61,19 +61,19 @@ func (h *Host) run(ctx context.Context, id string, c command) error {
 	if c.stdin != nil {
 		streams.Stdin = c.stdin
 	}
-	if err = h.Containers.StartExec(ctx, exec, false, 0, 0, streams); err == nil {
+	if err = containers.StartExec(ctx, exec, false, 0, 0, streams); err == nil {
 		err = context.Cause(ctx)
 	}
 	if err != nil {
 		// The command may still run, and hold a lock or a transaction in the database.
-		return fmt.Errorf("run %s: %w", c.what, errors.Join(err, h.Containers.KillExec(exec)))
+		return fmt.Errorf("run %s: %w", c.what, errors.Join(err, containers.KillExec(exec)))
 	}
-	switch end, err := h.Containers.InspectExec(ctx, exec); {
+	switch end, err := containers.InspectExec(ctx, exec); {
 	case err != nil:
 		return fmt.Errorf("run %s: %w", c.what, err)
 	case end.ExitCode == nil || end.Running:
 		// Without an exit code, nothing says that a dump is complete.
-		return errors.Join(fmt.Errorf("the output of %s ended before its command did", c.what), h.Containers.KillExec(exec))
+		return errors.Join(fmt.Errorf("the output of %s ended before its command did", c.what), containers.KillExec(exec))
 	case *end.ExitCode != 0:
 		return &exitError{what: c.what, code: *end.ExitCode, output: strings.TrimSpace(string(output))}
 	}

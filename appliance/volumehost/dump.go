@@ -18,8 +18,8 @@ import (
 const dumpFile = "dump"
 
 // saveDump backs up the output of a command in the container of a task that has the volume.
-func (h *Host) saveDump(ctx context.Context, r *restic.Repository, home volumes.Held, req volumerpc.BackupRequest, opts restic.Options) (restic.Snapshot, error) {
-	id := taskOf(h.Volumes.Visits(home.Name), home.Name)
+func (b *backups) saveDump(ctx context.Context, r *restic.Repository, home volumes.Held, req volumerpc.BackupRequest, opts restic.Options) (restic.Snapshot, error) {
+	id := taskOf(b.store.Visits(home.Name), home.Name)
 	if id == "" {
 		return restic.Snapshot{}, errkind.Errorf(errdefs.ErrFailedPrecondition, "no task runs with volume %s, so there is no container for its dump", home.Name)
 	}
@@ -30,7 +30,7 @@ func (h *Host) saveDump(ctx context.Context, r *restic.Repository, home volumes.
 	ended := make(chan struct{})
 	go func() { // ends with dumping, awaited below
 		defer close(ended)
-		in.CloseWithError(h.run(dumping, id, command{what: "the dump", text: req.Dump, stdout: in}))
+		in.CloseWithError(command{what: "the dump", text: req.Dump, stdout: in}.run(dumping, b.containers, id))
 	}()
 	// A backup reads the dump until it ends, so the pipe is closed from here if the time runs out.
 	defer context.AfterFunc(ctx, func() { in.CloseWithError(context.Cause(ctx)) })()

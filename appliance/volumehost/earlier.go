@@ -6,8 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"skep/exec/room"
@@ -51,20 +54,35 @@ func statesOf(dir volumes.Held) []earlier {
 	return decodeStates(dir, treesync.ReplicaDir(dir.Data).Earlier())
 }
 
+// history keeps the earlier states of the node's copies, and builds volumes from them.
+type history struct {
+	store *volumes.Store
+	lanes *lanes
+	disk  *disk
+	log   *slog.Logger
+
+	bases  baseBuilds
+	builds stateBuilds
+	// prepared has when each piece was prepared for a promotion that has not arrived yet, by its key.
+	prepared sync.Map
+	// listed is when a user last asked for all data.
+	listed atomic.Pointer[time.Time]
+}
+
 // histories returns the directories that have earlier states, or have had some.
-func (h *Host) histories() (dirs []volumes.Held) {
-	for _, dir := range append(h.Volumes.Held(), h.Volumes.Asides()...) {
+func (h *history) histories() (dirs []volumes.Held) {
+	for _, dir := range append(h.store.Held(), h.store.Asides()...) {
 		if treesync.ReplicaDir(dir.Data).KeepsEarlier() {
 			dirs = append(dirs, dir)
 		}
 	}
-	for _, p := range h.Volumes.Pasts() {
+	for _, p := range h.store.Pasts() {
 		dirs = append(dirs, treeOf(p))
 	}
 	return dirs
 }
 
-func (h *Host) allStates() (all []earlier) {
+func (h *history) allStates() (all []earlier) {
 	for _, dir := range h.histories() {
 		all = append(all, statesOf(dir)...)
 	}
@@ -72,7 +90,7 @@ func (h *Host) allStates() (all []earlier) {
 }
 
 // appendEarlierStates appends the earlier states to a list of the node's data, unless they are in it already.
-func (h *Host) appendEarlierStates(listed []rules.Piece) []rules.Piece {
+func (h *history) appendEarlierStates(listed []rules.Piece) []rules.Piece {
 	for _, e := range h.allStates() {
 		if slices.ContainsFunc(listed, func(p rules.Piece) bool { return p.Key == e.key() }) {
 			continue
@@ -94,7 +112,7 @@ const (
 )
 
 // thin deletes the earlier states of a copy that the rules of retention.go no longer keep.
-func (h *Host) thin(ctx context.Context, held volumes.Held) error {
+func (h *history) thin(ctx context.Context, held volumes.Held) error {
 	listed := h.listed.Load()
 	isChoosing := listed != nil && time.Since(*listed) < timeToChoose
 	wanted := h.keptByOtherVolumes(held)
@@ -115,16 +133,16 @@ func (h *Host) thin(ctx context.Context, held volumes.Held) error {
 
 // keptByOtherVolumes returns the instants at which other volumes keep a state. Volumes that were frozen together have
 // the same instants, and a database that spreads over them can only go back to one that all still have.
-func (h *Host) keptByOtherVolumes(held volumes.Held) map[int64]bool {
+func (h *history) keptByOtherVolumes(held volumes.Held) map[int64]bool {
 	wanted := map[int64]bool{}
-	for _, p := range h.Volumes.BeforeLoss() {
+	for _, p := range h.store.BeforeLoss() {
 		wanted[p.Taken] = wanted[p.Taken] || p.ID != held.ID
 	}
 	own := map[int64]bool{held.Taken: true}
 	for _, e := range statesOf(held) {
 		own[e.Taken] = true
 	}
-	for _, other := range h.Volumes.Held() {
+	for _, other := range h.store.Held() {
 		if inGroup := other.Role == volumes.Copy && other.ID != held.ID && own[other.Taken]; !inGroup {
 			continue
 		}
@@ -163,7 +181,7 @@ func dropStates(ctx context.Context, dir volumes.Held, choose func([]earlier) []
 
 // spareStates returns the bases, pasts and earlier states that may be deleted to free space, in that order and the
 // oldest state first.
-func (h *Host) spareStates() (all []room.Spare) {
+func (h *history) spareStates() (all []room.Spare) {
 	all = append(h.spareBases(), h.sparePasts()...)
 	var states []earlier
 	isLast := map[string]bool{} // by the state's directory
@@ -185,7 +203,7 @@ func (h *Host) spareStates() (all []room.Spare) {
 			if h.builds.use(e.of) {
 				return room.ErrKept
 			}
-			defer h.Volumes.Deletions.Begin()()
+			defer h.store.Deletions.Begin()()
 			return dropStates(ctx, e.of, func([]earlier) []int64 { return []int64{e.Taken} })
 		}))
 	}
@@ -193,14 +211,8 @@ func (h *Host) spareStates() (all []room.Spare) {
 }
 
 // freeForRound frees some room for a round, and reports whether it could. What can be made again goes first.
-func (h *Host) freeForRound(ctx context.Context, free int64) bool {
-	return h.roomUpTo(ctx, room.Base).GiveWay(free) || h.builds.giveWay(ctx) || h.roomUpTo(ctx, room.LastState).GiveWay(free)
-}
-
-// roomForUser guards the disk while data is built that a user has asked for. No state gives way: if the data does not
-// fit in the end, the user must still have all states to choose from.
-func (h *Host) roomForUser(ctx context.Context) treesync.ReplicaRoom {
-	return *h.roomUpTo(ctx, room.Base)
+func (h *history) freeForRound(ctx context.Context, free int64) bool {
+	return h.disk.roomUpTo(ctx, room.Base).GiveWay(free) || h.builds.giveWay(ctx) || h.disk.roomUpTo(ctx, room.LastState).GiveWay(free)
 }
 
 // asAside returns the identity of the state as a volume that was set aside.
@@ -209,8 +221,8 @@ func (e earlier) asAside() volumes.Held {
 }
 
 // build makes a local volume with the identity as from an earlier state.
-func (h *Host) build(ctx context.Context, e earlier, as volumes.Held, o treesync.RestoreOptions) error {
-	err := h.Volumes.AddEarlier(as, o.Take, func(data string) error { return treesync.ReplicaDir(e.of.Data).Restore(ctx, e.Note, data, o) })
+func (h *history) build(ctx context.Context, e earlier, as volumes.Held, o treesync.RestoreOptions) error {
+	err := h.store.AddEarlier(as, o.Take, func(data string) error { return treesync.ReplicaDir(e.of.Data).Restore(ctx, e.Note, data, o) })
 	if err != nil {
 		return fmt.Errorf("restore an earlier state of volume %s: %w", e.of.Name, err)
 	}
@@ -219,11 +231,11 @@ func (h *Host) build(ctx context.Context, e earlier, as volumes.Held, o treesync
 
 // setStateAside turns an earlier state into a local volume, unless it is one already. Tasks may be waiting, so if the
 // disk is full, other earlier states give way.
-func (h *Host) setStateAside(ctx context.Context, e earlier, beforeLoss bool) error {
+func (h *history) setStateAside(ctx context.Context, e earlier, beforeLoss bool) error {
 	if _, done := h.asideWith(e.key()); done {
 		return nil
 	}
-	guard := h.roomUpTo(ctx, room.LastState, e.Dir(), e.of.Data)
+	guard := h.disk.roomUpTo(ctx, room.LastState, e.Dir(), e.of.Data)
 	o := treesync.RestoreOptions{Room: *guard, Take: beforeLoss}
 	for {
 		err := h.builds.run(ctx, e, false, func(ctx context.Context) error { return h.build(ctx, e, e.asAside(), o) })
@@ -243,8 +255,8 @@ func (h *Host) setStateAside(ctx context.Context, e earlier, beforeLoss bool) er
 }
 
 // asideWith returns the directory on this node that has the given key, if there is one.
-func (h *Host) asideWith(key string) (volumes.Piece, bool) {
-	for _, p := range h.Volumes.Pieces() {
+func (h *history) asideWith(key string) (volumes.Piece, bool) {
+	for _, p := range h.store.Pieces() {
 		if p.Key == key {
 			return p, true
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"skep/appliance/wire/volumerpc"
@@ -23,56 +25,67 @@ import (
 // firstPromise is how long a home waits for the leader's first promise.
 const firstPromise = 5 * lease.Interval
 
+// leases has the node's part in the leases of volumes, and tells them how far a shutdown has come.
+type leases struct {
+	store       *volumes.Store
+	dir         lease.Dir
+	needsKeeper func()
+	fence       func(ctx context.Context, volume string) error
+
+	leasing  sync.Mutex
+	shutdown atomic.Pointer[shutdown]
+}
+
 // SetLease implements [volumerpc.Node]. It stores or ends this node's part in a lease. On the home it returns only
 // when the lease is enforced, because the leader relies on that for a failover.
-func (h *Host) SetLease(ctx context.Context, c volumerpc.LeaseChange) error {
-	err := h.replaceLease(c)
+func (l *leases) SetLease(ctx context.Context, c volumerpc.LeaseChange) error {
+	err := l.replaceLease(c)
 	if err != nil || c.Terms == nil {
 		return err
 	}
-	h.NeedsKeeper()
+	l.needsKeeper()
 	// Only the home has addresses to ask. A standby just answers, so it is done.
 	if onStandby := len(c.Terms.Ask) == 0; onStandby {
 		return nil
 	}
-	if err = h.awaitPromise(ctx, c.ID); err != nil {
+	if err = l.awaitPromise(ctx, c.ID); err != nil {
 		return err
 	}
 	// The lease has a deadline now. Wait until every container that writes to the volume watches it.
-	if err = h.Fence(ctx, c.Name); err != nil {
+	if err = l.fence(ctx, c.Name); err != nil {
 		return err
 	}
-	return h.Leases.NoteEnforced(c.ID, lease.TermOf(c.Terms.Key))
+	return l.dir.NoteEnforced(c.ID, lease.TermOf(c.Terms.Key))
 }
 
-func (h *Host) replaceLease(c volumerpc.LeaseChange) error {
-	h.leasing.Lock()
-	defer h.leasing.Unlock()
-	if newTerm := c.Terms != nil && lease.TermOf(c.Terms.Key) != c.Was; newTerm && h.ShutsDown() {
+func (l *leases) replaceLease(c volumerpc.LeaseChange) error {
+	l.leasing.Lock()
+	defer l.leasing.Unlock()
+	if newTerm := c.Terms != nil && lease.TermOf(c.Terms.Key) != c.Was; newTerm && l.ShutsDown() {
 		return errors.New("its machine is shutting down") // which the new term would not know
 	}
-	return h.Leases.Replace(c.ID, c.Was, c.Terms)
+	return l.dir.Replace(c.ID, c.Was, c.Terms)
 }
 
-// leases returns the node's leases for its inventory. It also tells the keeper which directories to watch, so that
+// leaseStates returns the node's leases for its inventory. It also tells the keeper which directories to watch, so that
 // this holds for a term that an earlier version has begun, too.
-func (h *Host) leases() []lease.State {
-	h.leasing.Lock()
-	defer h.leasing.Unlock()
-	all := h.Leases.States()
+func (l *leases) leaseStates() []lease.State {
+	l.leasing.Lock()
+	defer l.leasing.Unlock()
+	all := l.dir.States()
 	for _, s := range all {
-		if home, ok := h.Volumes.Slot(s.Volume, volumes.Home); ok && s.Begun && h.Leases.Data(s.Volume) != home.Data {
-			_ = h.Leases.NoteData(s.Volume, home.Data) // the next inventory tries again
+		if home, ok := l.store.Slot(s.Volume, volumes.Home); ok && s.Begun && l.dir.Data(s.Volume) != home.Data {
+			_ = l.dir.NoteData(s.Volume, home.Data) // the next inventory tries again
 		}
 	}
 	return all
 }
 
 // awaitPromise waits until the keeper has written the first deadline of a lease.
-func (h *Host) awaitPromise(ctx context.Context, id string) error {
+func (l *leases) awaitPromise(ctx context.Context, id string) error {
 	limited, cancel := context.WithTimeout(ctx, firstPromise)
 	defer cancel()
-	for !h.Leases.State(id).Begun {
+	for !l.dir.State(id).Begun {
 		if pace.Pause(limited, 50*time.Millisecond) != nil {
 			return fmt.Errorf("the leader or the standby does not answer it on UDP port %d", gossip.Port)
 		}
@@ -85,5 +98,5 @@ func (h *Host) Fetch(ctx context.Context, rev *object.Revision) error {
 	if rev == nil {
 		return errors.New("the request names no image")
 	}
-	return h.Pull(ctx, rev)
+	return h.pull(ctx, rev)
 }

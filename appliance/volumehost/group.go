@@ -19,40 +19,29 @@ import (
 // instant, and send the view that was kept for them.
 
 // snapshotGroup takes the snapshots for a round and for those that follow it, and returns the round's own.
-func (h *Host) snapshotGroup(ctx context.Context, r volumerpc.Round) (own *snapshot, err error) {
+func (sn *sender) snapshotGroup(ctx context.Context, r volumerpc.Round) (own *snapshot, err error) {
 	// Two requests that took the same lanes in different orders could wait for each other.
 	refs := append([]volumerpc.Ref{r.Ref}, r.With...)
 	slices.SortStableFunc(refs, func(a, b volumerpc.Ref) int { return cmp.Compare(a.ID, b.ID) })
 	refs = slices.CompactFunc(refs, func(a, b volumerpc.Ref) bool { return a.ID == b.ID })
-	err = h.onHomes(ctx, refs, nil, func(ctx context.Context, homes []volumes.Held) error {
-		all, err := h.snapshotForCopies(ctx, homes, r.MaxPause)
+	err = sn.lanes.onHomes(ctx, refs, nil, func(ctx context.Context, homes []volumes.Held) error {
+		all, err := sn.snapshotForCopies(ctx, homes, r.MaxPause)
 		if err != nil {
 			closeAll(all)
 			return err
 		}
 		own = all[r.ID]
 		delete(all, r.ID)
-		h.instants.keep(own.note.Taken, all)
+		sn.instants.keep(own.note.Taken, all)
 		return nil
 	})
 	return own, err
 }
 
-// onHomes calls work while it holds the lane mirroring, the lock on the mirror, of every volume in refs. It takes one
-// lane in each recursive call, and collects the volumes' directories in held.
-func (h *Host) onHomes(ctx context.Context, refs []volumerpc.Ref, held []volumes.Held, work func(context.Context, []volumes.Held) error) error {
-	if len(refs) == 0 {
-		return work(ctx, held)
-	}
-	return h.onHome(ctx, refs[0], volumes.Home, mirroring, func(ctx context.Context, home volumes.Held) error {
-		return h.onHomes(ctx, refs[1:], append(held, home), work)
-	})
-}
-
 // snapshotForCopies takes one snapshot of all homes. The caller closes what it returns, also with an error.
-func (h *Host) snapshotForCopies(ctx context.Context, homes []volumes.Held, maxPause time.Duration) (map[string]*snapshot, error) {
-	stamps := h.stampsForSeals(ctx, homes)
-	taken, mirrored, err := h.snapshotUnlessStill(ctx, homes, maxPause)
+func (sn *sender) snapshotForCopies(ctx context.Context, homes []volumes.Held, maxPause time.Duration) (map[string]*snapshot, error) {
+	stamps := sn.stampsForSeals(ctx, homes)
+	taken, mirrored, err := sn.snapshotUnlessStill(ctx, homes, maxPause)
 	if err != nil {
 		return nil, err
 	}
@@ -60,15 +49,15 @@ func (h *Host) snapshotForCopies(ctx context.Context, homes []volumes.Held, maxP
 	for _, home := range homes {
 		source := home.Data
 		if mirrored {
-			source = h.Volumes.MirrorData(home.ID)
+			source = sn.store.MirrorData(home.ID)
 		}
 		s := &snapshot{home: home, note: note{Epoch: home.Epoch, Taken: taken.UnixNano(), Bare: treesync.Bare(source)}}
-		if s.note.Lineage, err = h.Volumes.HandOut(home.Ref, s.note.Taken); err != nil {
+		if s.note.Lineage, err = sn.store.HandOut(home.Ref, s.note.Taken); err != nil {
 			return all, err
 		}
-		h.seal(ctx, s, stamps[home.ID])
+		sn.seal(ctx, s, stamps[home.ID])
 		if mirrored {
-			if s.view, err = h.mirrors.get(home.ID).View(ctx); err != nil {
+			if s.view, err = sn.mirrors.opened(home.ID).View(ctx); err != nil {
 				return all, err
 			}
 		}
@@ -79,21 +68,21 @@ func (h *Host) snapshotForCopies(ctx context.Context, homes []volumes.Held, maxP
 
 // snapshotUnlessStill is snapshotAll, but homes whose writers have stopped for a shutdown can do without mirrors. A full
 // disk then does not cost them their last round.
-func (h *Host) snapshotUnlessStill(ctx context.Context, homes []volumes.Held, maxPause time.Duration) (taken time.Time, mirrored bool, err error) {
-	ending := h.Shutdown()
+func (sn *sender) snapshotUnlessStill(ctx context.Context, homes []volumes.Held, maxPause time.Duration) (taken time.Time, mirrored bool, err error) {
+	ending := sn.leases.Shutdown()
 	still := ending != nil && !slices.ContainsFunc(homes, func(home volumes.Held) bool { return ending.Stopped[home.ID] == 0 })
-	if still && slices.ContainsFunc(homes, func(home volumes.Held) bool { return !h.hasMirror(home.ID) }) {
+	if still && slices.ContainsFunc(homes, func(home volumes.Held) bool { return !sn.mirrors.hasMirror(home.ID) }) {
 		return time.Now(), false, nil
 	}
-	taken, err = h.snapshotAll(ctx, homes, maxPause)
+	taken, err = sn.mirrors.snapshotAll(ctx, homes, maxPause)
 	if still && errors.Is(err, treesync.ErrNoRoom) {
 		return time.Now(), false, nil
 	}
-	return taken, true, h.explained(ctx, err)
+	return taken, true, sn.disk.explained(ctx, err)
 }
 
 // freezeAll freezes the containers of all homes, or none. thaw may be called more than once.
-func (h *Host) freezeAll(ctx context.Context, homes []volumes.Held) (thaw func() error, err error) {
+func (m *mirrors) freezeAll(ctx context.Context, homes []volumes.Held) (thaw func() error, err error) {
 	var thaws []func() error
 	thaw = sync.OnceValue(func() (err error) {
 		for _, end := range thaws {
@@ -102,7 +91,7 @@ func (h *Host) freezeAll(ctx context.Context, homes []volumes.Held) (thaw func()
 		return err
 	})
 	for _, home := range homes {
-		end, err := h.Containers.Freeze(ctx, home.Name)
+		end, err := m.containers.Freeze(ctx, home.Name)
 		if err != nil {
 			return nil, errors.Join(err, thaw())
 		}

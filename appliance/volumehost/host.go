@@ -3,8 +3,6 @@ package volumehost
 import (
 	"context"
 	"log/slog"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
@@ -33,8 +31,8 @@ type Containers interface {
 	Remove(ctx context.Context, ref string, force, volumes bool) error
 }
 
-// Host implements [volumerpc.Node].
-type Host struct {
+// Config has what a host needs of its node.
+type Config struct {
 	Volumes    *volumes.Store
 	Containers Containers
 	// Room must have [Host.Spares] among its sources.
@@ -49,33 +47,54 @@ type Host struct {
 	// Fence returns once all containers that write to a volume watch the deadline of its lease.
 	Fence  func(ctx context.Context, volume string) error
 	Logger *slog.Logger
+}
 
-	shutdown  atomic.Pointer[shutdown]
-	leasing   sync.Mutex
-	lanes     lanes
-	mirrors   mirrors
-	instants  instants
-	sizes     sizes
-	scratches scratches
-	bases     baseBuilds
-	builds    stateBuilds
-	// prepared has when each piece was prepared for a promotion that has not arrived yet, by its key.
-	prepared sync.Map
-	// listed is when a user last asked for all data.
-	listed atomic.Pointer[time.Time]
+// Host implements [volumerpc.Node]. It lists the directories, changes their roles and receives copies. Its parts
+// answer the other requests.
+type Host struct {
+	*mirrors
+	*history
+	*leases
+	*sender
+	*backups
+	*scratches
+	*restorer
+
+	store *volumes.Store
+	lanes *lanes
+	disk  *disk
+	sizes sizes
+	pull  func(context.Context, *object.Revision) error
+	log   *slog.Logger
 }
 
 var _ volumerpc.Node = (*Host)(nil)
+
+// New returns a host.
+func New(c Config) *Host {
+	h := &Host{store: c.Volumes, pull: c.Pull, log: c.Logger}
+	h.lanes = &lanes{store: h.store, turns: map[laneKey]*turn{}}
+	h.disk = &disk{store: h.store, owner: c.Room}
+	h.mirrors = &mirrors{store: h.store, containers: c.Containers, lanes: h.lanes, disk: h.disk, log: h.log, open: map[string]*treesync.Mirror{}}
+	h.history = &history{store: h.store, lanes: h.lanes, disk: h.disk, log: h.log}
+	h.leases = &leases{store: h.store, dir: c.Leases, needsKeeper: c.NeedsKeeper, fence: c.Fence}
+	h.sender = &sender{store: h.store, lanes: h.lanes, disk: h.disk, mirrors: h.mirrors, leases: h.leases, log: h.log}
+	h.instants = instants{at: map[int64]*instant{}, moves: map[string]time.Time{}}
+	h.backups = &backups{store: h.store, containers: c.Containers, lanes: h.lanes, mirrors: h.mirrors}
+	h.scratches = &scratches{store: h.store, containers: c.Containers, log: h.log}
+	h.restorer = &restorer{store: h.store, containers: c.Containers, tasks: c.Tasks, lanes: h.lanes, disk: h.disk, scratches: h.scratches, sizes: &h.sizes, log: h.log}
+	return h
+}
 
 // Stop cancels the snapshots that are being taken, and waits a while for their containers to thaw.
 func (h *Host) Stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second) //nolint:forbidigo // the node's context has ended
 	defer cancel()
-	for _, held := range h.Volumes.Held() {
+	for _, held := range h.store.Held() {
 		h.lanes.cancel(held.ID, mirroring, errSuperseded)                                    // at once, however long a backup takes to end
 		_ = h.alone(ctx, held.ID, []lane{backingUp, mirroring}, func() error { return nil }) // else the next start thaws them
 	}
-	for _, held := range h.Volumes.Held() {
+	for _, held := range h.store.Held() {
 		h.bases.stop(ctx, held.ID)
 	}
 }
@@ -84,8 +103,8 @@ func (h *Host) Stop() {
 func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, from volumerpc.Source) error {
 	ref := volumes.Ref(r)
 	source := volumes.Source{Origin: volumes.Origin(from.Origin), Key: from.Key, Continues: from.Continues}
-	activate := func() error { return h.Volumes.Activate(ref, source) }
-	if held, ok := h.Volumes.Slot(ref.ID, volumes.Home); ok && held.Epoch >= ref.Epoch {
+	activate := func() error { return h.store.Activate(ref, source) }
+	if held, ok := h.store.Slot(ref.ID, volumes.Home); ok && held.Epoch >= ref.Epoch {
 		// The request is a repetition, or comes late from a former leader. The store changes nothing for
 		// either, so the work in the lanes need not be cancelled.
 		return activate()
@@ -119,22 +138,22 @@ func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, from volumerpc.Sou
 
 // Confirm implements [volumerpc.Node].
 func (h *Host) Confirm(_ context.Context, ref volumerpc.Ref, seen volumerpc.Seen) error {
-	return h.Volumes.Confirm(volumes.Ref(ref), volumes.Seen(seen))
+	return h.store.Confirm(volumes.Ref(ref), volumes.Seen(seen))
 }
 
 // Close implements [volumerpc.Node]. It does not wait for the work that it cancels.
 func (h *Host) Close(_ context.Context, ref volumerpc.Ref) error {
-	if home, err := h.Volumes.Find(volumes.Ref(ref), volumes.Home); err == nil {
-		if err = h.mayGiveAway(home); err != nil {
+	if home, err := h.store.Find(volumes.Ref(ref), volumes.Home); err == nil {
+		if err = h.lanes.mayGiveAway(home); err != nil {
 			return err
 		}
 	}
-	err := h.Volumes.Close(volumes.Ref(ref))
+	err := h.store.Close(volumes.Ref(ref))
 	if err == nil {
 		// The last round of the move comes next. The tasks wait for it, so it gets the disk.
 		h.lanes.cancel(ref.ID, backingUp, errSuperseded)
 		h.lanes.cancel(ref.ID, mirroring, errSuperseded)
-		if mirror := h.mirrors.get(ref.ID); mirror != nil {
+		if mirror := h.opened(ref.ID); mirror != nil {
 			mirror.Interrupt(errSuperseded)
 		}
 	}
@@ -147,25 +166,25 @@ func (h *Host) Demote(ctx context.Context, r volumerpc.Ref, taken int64) error {
 	return h.changeRole(ctx, ref, volumes.Closed, func() error {
 		// treesync needs its own note that the directory is a whole copy, so that a later round can go on
 		// from it. If the note is missing after a crash, settle writes it again.
-		if held, err := h.Volumes.Find(ref, volumes.Closed); err == nil {
+		if held, err := h.store.Find(ref, volumes.Closed); err == nil {
 			if err = treesync.Adopt(held.Data, note{Epoch: ref.Epoch, Taken: taken, Lineage: held.Lineage, Bare: held.LeftEmpty}.encode()); err != nil {
 				return err
 			}
 		}
-		return h.Volumes.Demote(ref, taken)
+		return h.store.Demote(ref, taken)
 	})
 }
 
 // SetAside implements [volumerpc.Node]. A home with an intact seal becomes a copy instead: see seal.go.
 func (h *Host) SetAside(ctx context.Context, r volumerpc.Ref, role volumerpc.Role, replaced bool) error {
 	// A user who replaces data is told that it is set aside.
-	home, err := h.Volumes.Find(volumes.Ref(r), volumes.Role(role))
+	home, err := h.store.Find(volumes.Ref(r), volumes.Role(role))
 	sealed := err == nil && home.Seal.Stamps != ""
 	if sealed && !replaced {
 		if err = h.demoteSealed(ctx, home); err == nil || ctx.Err() != nil {
 			return err
 		}
-		h.Logger.InfoContext(ctx, "a former home cannot become a copy", "volume", r.Name, "err", err)
+		h.log.InfoContext(ctx, "a former home cannot become a copy", "volume", r.Name, "err", err)
 	}
 	return h.setAside(ctx, r, role, replaced)
 }
@@ -175,15 +194,15 @@ func (h *Host) setAside(ctx context.Context, r volumerpc.Ref, role volumerpc.Rol
 	return h.changeRole(ctx, ref, volumes.Role(role), func() error {
 		// A copy loses its journal with its role. An interrupted round is therefore finished or discarded
 		// first, so that a whole copy is not kept with half of a round applied.
-		if held, err := h.Volumes.Find(ref, volumes.Copy); err == nil && role == volumerpc.Copy {
+		if held, err := h.store.Find(ref, volumes.Copy); err == nil && role == volumerpc.Copy {
 			if _, err = treesync.Recover(held.Data); err != nil {
 				return err
 			}
 		}
 		if replaced {
-			return h.Volumes.SetReplacedAside(ref, volumes.Role(role))
+			return h.store.SetReplacedAside(ref, volumes.Role(role))
 		}
-		return h.Volumes.SetAside(ref, volumes.Role(role))
+		return h.store.SetAside(ref, volumes.Role(role))
 	})
 }
 
@@ -191,7 +210,7 @@ func (h *Host) setAside(ctx context.Context, r volumerpc.Ref, role volumerpc.Rol
 func (h *Host) Drop(ctx context.Context, r volumerpc.Ref, role volumerpc.Role) error {
 	ref := volumes.Ref(r)
 	return h.changeRole(ctx, ref, volumes.Role(role), func() error {
-		held, err := h.Volumes.Find(ref, volumes.Copy)
+		held, err := h.store.Find(ref, volumes.Copy)
 		dropsCopy := err == nil && role == volumerpc.Copy
 		if dropsCopy && readLoss(held).Pinned != 0 {
 			// The state before a loss outlives its copy. If it cannot do so alone, both stay.
@@ -199,21 +218,21 @@ func (h *Host) Drop(ctx context.Context, r volumerpc.Ref, role volumerpc.Role) e
 				return err
 			}
 			if h.rescue(ctx, ref.ID) != nil {
-				return h.Volumes.SetAside(ref, volumes.Copy)
+				return h.store.SetAside(ref, volumes.Copy)
 			}
 		}
-		if held, err := h.Volumes.Find(ref, volumes.Role(role)); err == nil && held.Role != volumes.Unpacked {
+		if held, err := h.store.Find(ref, volumes.Role(role)); err == nil && held.Role != volumes.Unpacked {
 			if err = h.dropPasts(ref.ID); err != nil {
 				return err
 			}
 		}
-		return h.Volumes.Drop(ref, volumes.Role(role))
+		return h.store.Drop(ref, volumes.Role(role))
 	})
 }
 
 // changeRole cancels the work on the directory that has a role, waits for its end, and calls change.
 func (h *Host) changeRole(ctx context.Context, ref volumes.Ref, role volumes.Role, change func() error) error {
-	if _, err := h.Volumes.Find(ref, role); err != nil {
+	if _, err := h.store.Find(ref, role); err != nil {
 		// The request is a repetition, or comes late from a former leader, and must cancel no work.
 		// change only reports whether it was carried out before.
 		return change()

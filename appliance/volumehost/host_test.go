@@ -22,15 +22,19 @@ import (
 	"skep/appliance/imagehost"
 	"skep/appliance/volumehost"
 	"skep/appliance/wire/volumerpc"
+	"skep/exec/room"
 	"skep/exec/stdio"
 	"skep/exec/volumes"
+	"skep/net/lease"
 	"skep/store/object"
 )
 
 // machine is a node whose containers are played by the test.
 type machine struct {
 	*volumes.Store
-	host *volumehost.Host
+	host   *volumehost.Host
+	room   *room.Owner // nil unless the disk is small
+	leases lease.Dir
 	// freeze is called for a snapshot, and thawed is what its end returns.
 	freeze func(context.Context) error
 	thawed error
@@ -92,8 +96,9 @@ func pair(t *testing.T) (c *volumerpc.Client, a, b *machine) {
 		store, err := volumes.Open(volumes.Config{Dir: t.TempDir(), Pinned: volumehost.Pinned, Logger: logger})
 		must(t, err)
 		store.Trust(true) // these tests have no leader that confirms homes
-		m := &machine{Store: store, freeze: func(context.Context) error { return nil }}
-		m.host, nodes[name] = &volumehost.Host{Volumes: store, Containers: m, Logger: logger}, m
+		m := &machine{freeze: func(context.Context) error { return nil }}
+		m.start(t, store)
+		nodes[name] = m
 		t.Cleanup(func() { m.host.Stop() })
 	}
 	var serving sync.WaitGroup
@@ -205,4 +210,12 @@ func TestClose_CancelsASnapshot(t *testing.T) {
 	if err = <-ended; !errdefs.IsAborted(err) {
 		t.Errorf("got %v", err)
 	}
+}
+
+// start gives a machine a new host on a store.
+func (m *machine) start(t *testing.T, store *volumes.Store) {
+	t.Helper()
+	m.Store = store
+	m.leases = lease.In(t.TempDir())
+	m.host = volumehost.New(volumehost.Config{Volumes: store, Containers: m, Room: m.room, Leases: m.leases, Logger: slog.New(slog.DiscardHandler)})
 }

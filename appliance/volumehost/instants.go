@@ -59,9 +59,6 @@ func closeAll(snapshots map[string]*snapshot) {
 func (is *instants) keep(at int64, others map[string]*snapshot) {
 	is.mu.Lock()
 	defer is.mu.Unlock()
-	if is.at == nil {
-		is.at = map[int64]*instant{}
-	}
 	is.at[at] = &instant{waiting: others}
 }
 
@@ -116,9 +113,6 @@ func (is *instants) ofMove(id string, home volumes.Held) int64 {
 	now := time.Now()
 	if shared, ok := is.moves[id]; ok && id != "" {
 		return max(shared.UnixNano(), home.Sent+1) // A backup may have come before this home was closed.
-	}
-	if is.moves == nil {
-		is.moves = map[string]time.Time{}
 	}
 	maps.DeleteFunc(is.moves, func(_ string, at time.Time) bool { return now.Sub(at) > time.Hour })
 	is.moves[id] = now

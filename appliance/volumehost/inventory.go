@@ -19,19 +19,19 @@ const measureEvery = 5 * time.Minute
 // last measurement. confirms is false for a leader of an earlier version, which never confirms a home.
 func (h *Host) List(ctx context.Context, confirms bool) (volumerpc.Inventory, error) {
 	// Data that a rehearsal has restored must not be reported as a home of the real volume.
-	if err := h.Volumes.EndRehearsal(); err != nil {
+	if err := h.store.EndRehearsal(); err != nil {
 		return volumerpc.Inventory{}, fmt.Errorf("set the volumes of a rehearsal aside: %w", err)
 	}
-	h.Volumes.Trust(!confirms)
-	free, err := treesync.Room(h.Volumes.Dir())
+	h.store.Trust(!confirms)
+	free, err := treesync.Room(h.store.Dir())
 	if err != nil {
 		return volumerpc.Inventory{}, err
 	}
-	inventory := volumerpc.Inventory{Free: free, Full: treesync.Full(h.Volumes.Dir()), Aside: h.Volumes.AsideNames()}
-	inventory.AsideLineages, inventory.AsidesByName = h.Volumes.AsideLineages()
+	inventory := volumerpc.Inventory{Free: free, Full: treesync.Full(h.store.Dir()), Aside: h.store.AsideNames()}
+	inventory.AsideLineages, inventory.AsidesByName = h.store.AsideLineages()
 	inventory.Shutdown = h.Shutdown()
-	inventory.Leases = h.leases()
-	inventory.Free += h.Room.LastKnown(h.Volumes.Dir())
+	inventory.Leases = h.leaseStates()
+	inventory.Free += h.disk.owner.LastKnown(h.store.Dir())
 	if len(h.histories()) > 0 {
 		inventory.Free += h.sizes.spare.Load()
 		if h.sizes.statesDue(time.Now()) {
@@ -39,7 +39,7 @@ func (h *Host) List(ctx context.Context, confirms bool) (volumerpc.Inventory, er
 		}
 	}
 	var measurable []volumes.Held
-	for _, held := range h.Volumes.Present() {
+	for _, held := range h.store.Present() {
 		d := h.describe(held)
 		if d.Whole() && held.Role != volumes.Unpacked {
 			size := h.sizes.of(held.ID)
@@ -65,12 +65,12 @@ func (h *Host) describe(held volumes.Held) volumerpc.Held {
 	if held.Role != volumes.Home {
 		return d
 	}
-	d.Unconfirmed = !h.Volumes.Confirmed(held)
-	d.Found = h.Volumes.Found(held)
+	d.Unconfirmed = !h.store.Confirmed(held)
+	d.Found = h.store.Found(held)
 	d.Vacant = Vacant(held.Data)
 	d.Mirrored = h.hasMirror(held.ID)
 	// A container that is no task is not stopped for a move, and would keep the home from being closed.
-	for _, v := range h.Volumes.Visits(held.Name) {
+	for _, v := range h.store.Visits(held.Name) {
 		if v.Runs && !v.Task {
 			d.Visitor = v.Container
 		}
@@ -84,15 +84,15 @@ func (h *Host) tend(ctx context.Context, dirs []volumes.Held) {
 	for _, held := range dirs {
 		size, err := treesync.Measure(ctx, held.Data)
 		if err != nil {
-			h.Logger.DebugContext(ctx, "could not measure a volume", "volume", held.Name, "err", err)
+			h.log.DebugContext(ctx, "could not measure a volume", "volume", held.Name, "err", err)
 			size = h.sizes.of(held.ID)
 		}
 		h.sizes.put(held.ID, size, time.Now())
 		if held.Role == volumes.Home {
-			_ = h.Volumes.Observe(held.Ref) // It may be no home any more. The next measurement tries again.
+			_ = h.store.Observe(held.Ref) // It may be no home any more. The next measurement tries again.
 		}
 		if err = h.expireMirror(ctx, held.ID); err != nil {
-			h.Logger.WarnContext(ctx, "could not delete an unused mirror", "volume", held.Name, "err", err)
+			h.log.WarnContext(ctx, "could not delete an unused mirror", "volume", held.Name, "err", err)
 		}
 	}
 }
@@ -101,9 +101,9 @@ func (h *Host) tend(ctx context.Context, dirs []volumes.Held) {
 func (h *Host) tendSpares(ctx context.Context) {
 	h.forgetMisses(ctx, func(m volumes.Miss) bool { return time.Since(m.Found) > missLife })
 	if err := h.agePasts(ctx, time.Now()); err != nil {
-		h.Logger.WarnContext(ctx, "could not delete old states of a volume", "err", err)
+		h.log.WarnContext(ctx, "could not delete old states of a volume", "err", err)
 	}
-	freeable, _ := h.Room.Freeable(ctx, h.Volumes.Dir()) // only the images need a leader
+	freeable, _ := h.disk.owner.Freeable(ctx, h.store.Dir()) // only the images need a leader
 	h.sizes.spare.Store(freeable[room.Base] + freeable[room.EarlierState] + freeable[room.LastState])
 }
 

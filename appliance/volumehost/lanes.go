@@ -7,7 +7,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"skep/appliance/wire/volumerpc"
 	"skep/exec/treesync"
+	"skep/exec/volumes"
 	"skep/store/errkind"
 )
 
@@ -49,6 +51,8 @@ type turn struct {
 
 // lanes lets one request at a time into each lane of each volume.
 type lanes struct {
+	store *volumes.Store
+
 	mu    sync.Mutex
 	turns map[laneKey]*turn
 }
@@ -97,9 +101,6 @@ func (ls *lanes) busy(id string, l lane) bool {
 func (ls *lanes) take(key laneKey, t *turn) (ahead *turn) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	if ls.turns == nil {
-		ls.turns = map[laneKey]*turn{}
-	}
 	if ahead = ls.turns[key]; ahead == nil {
 		ls.turns[key] = t
 	}
@@ -128,4 +129,46 @@ func (ls *lanes) cancel(id string, l lane, why error) {
 	if t := ls.turns[laneKey{id, l}]; t != nil {
 		t.cancel(why)
 	}
+}
+
+// onHome calls work in a lane with the home that ref names. It looks for the home twice: before the
+// wait for the lane, so that a late request of a former leader cancels nothing, and after it, because the
+// role may have changed meanwhile.
+func (ls *lanes) onHome(ctx context.Context, ref volumerpc.Ref, role volumes.Role, l lane, work func(context.Context, volumes.Held) error) error {
+	if _, err := ls.store.Find(volumes.Ref(ref), role); err != nil {
+		return err
+	}
+	// The rounds that read the home itself are those of a move, where a new round replaces the one before.
+	// Snapshots wait for each other, and so do backups.
+	preempt := l == sending
+	return ls.run(ctx, ref.ID, l, preempt, func(ctx context.Context) error {
+		home, err := ls.store.Find(volumes.Ref(ref), role)
+		if err == nil {
+			err = ls.mayGiveAway(home)
+		}
+		if err != nil {
+			return err
+		}
+		return work(ctx, home)
+	})
+}
+
+// onHomes calls work while it holds the lane mirroring, the lock on the mirror, of every volume in refs. It takes one
+// lane in each recursive call, and collects the volumes' directories in held.
+func (ls *lanes) onHomes(ctx context.Context, refs []volumerpc.Ref, held []volumes.Held, work func(context.Context, []volumes.Held) error) error {
+	if len(refs) == 0 {
+		return work(ctx, held)
+	}
+	return ls.onHome(ctx, refs[0], volumes.Home, mirroring, func(ctx context.Context, home volumes.Held) error {
+		return ls.onHomes(ctx, refs[1:], append(held, home), work)
+	})
+}
+
+// mayGiveAway refuses to copy, back up or close a home that the leader has not compared with its
+// copies. The leader asks for that only if it has not yet noticed that this node has restarted.
+func (ls *lanes) mayGiveAway(home volumes.Held) error {
+	if home.Role == volumes.Home && !ls.store.Confirmed(home) {
+		return errkind.Errorf(volumerpc.ErrUnconfirmed, "the leader has not yet confirmed that no other node has newer data of volume %s", home.Name)
+	}
+	return nil
 }

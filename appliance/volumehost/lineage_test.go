@@ -2,6 +2,7 @@ package volumehost_test
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -11,7 +12,6 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/volumehost"
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/volumes"
 	"skep/store/descent"
@@ -23,10 +23,10 @@ import (
 func (m *machine) restart(t *testing.T, dir string) {
 	t.Helper()
 	m.host.Stop()
-	store, err := volumes.Open(volumes.Config{Dir: dir, Logger: m.host.Logger})
+	store, err := volumes.Open(volumes.Config{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 	must(t, err)
 	store.Trust(true)
-	m.Store, m.host = store, &volumehost.Host{Volumes: store, Containers: m, Logger: m.host.Logger}
+	m.start(t, store)
 }
 
 func copyTo(t *testing.T, c *volumerpc.Client, mode volumerpc.Mode) error {

@@ -21,19 +21,19 @@ const loadReserve = 64 << 20
 // Load implements [volumerpc.Node]. It restores a dump by feeding it to a separate container of the
 // service, on scratch space. Tasks and clients therefore never see a database that is half loaded, and a
 // failure leaves the volume as it was.
-func (h *Host) Load(ctx context.Context, req volumerpc.Trial, progress volumerpc.Progress) (res volumerpc.Result, err error) {
-	if err = h.Volumes.MayReceive(volumes.Ref(req.Ref), volumes.Unpacked); err != nil {
+func (rs *restorer) Load(ctx context.Context, req volumerpc.Trial, progress volumerpc.Progress) (res volumerpc.Result, err error) {
+	if err = rs.store.MayReceive(volumes.Ref(req.Ref), volumes.Unpacked); err != nil {
 		return res, err
 	}
-	t := &trial{Host: h, Trial: req, progress: progress}
+	t := &trial{restorer: rs, Trial: req, progress: progress}
 	attempt := func(ctx context.Context, scratch tasks.Scratch) (err error) {
 		if err = t.load(ctx, scratch); err == nil {
-			res, err = t.keepLoaded(ctx, h.Volumes.Path(scratch.Name))
+			res, err = t.keepLoaded(ctx, rs.store.Path(scratch.Name))
 		}
 		return err
 	}
 	const preempt = true // this request cancels an earlier restore of the volume
-	err = h.lanes.run(ctx, req.ID, unpacking, preempt, func(ctx context.Context) error {
+	err = rs.lanes.run(ctx, req.ID, unpacking, preempt, func(ctx context.Context) error {
 		return t.open(ctx, func(ctx context.Context) error { return t.tryWithRetry(ctx, t.roomToLoad, attempt) })
 	})
 	return res, withKind(err)
@@ -42,10 +42,10 @@ func (h *Host) Load(ctx context.Context, req volumerpc.Trial, progress volumerpc
 // roomToLoad is called regularly during a load, and returns an error if the reserve is used up. The database goes on
 // writing while spare data is deleted (room.go), so the deletion begins early, at twice the reserve.
 func (t *trial) roomToLoad(ctx context.Context) error {
-	if t.makeRoom(ctx, t.ID, loadReserve, loadReserve) == nil {
+	if t.disk.makeRoom(ctx, t.ID, loadReserve, loadReserve) == nil {
 		return nil
 	}
-	return t.makeRoom(ctx, t.ID, 1, loadReserve)
+	return t.disk.makeRoom(ctx, t.ID, 1, loadReserve)
 }
 
 func (t *trial) loader() command { return command{what: "the restore command", text: t.Restore} }
@@ -66,7 +66,7 @@ func (t *trial) load(ctx context.Context, scratch tasks.Scratch) error {
 	if err = s.Stop(ctx); err != nil {
 		return err
 	}
-	return t.Containers.Remove(ctx, s.ID, true, true)
+	return t.containers.Remove(ctx, s.ID, true, true)
 }
 
 // keepLoaded moves dir, the scratch space with the loaded database, into the volume's directory for an unpacked
@@ -82,7 +82,7 @@ func (t *trial) keepLoaded(ctx context.Context, dir string) (volumerpc.Result, e
 		// The restore would replace the volume's data with an empty directory.
 		return volumerpc.Result{}, errors.New("the restore command left no file in the volume: it has to read the dump from its standard input")
 	}
-	held, err := t.Volumes.Receive(ref, volumes.Unpacked)
+	held, err := t.store.Receive(ref, volumes.Unpacked)
 	if err != nil {
 		return volumerpc.Result{}, err
 	}
@@ -91,7 +91,7 @@ func (t *trial) keepLoaded(ctx context.Context, dir string) (volumerpc.Result, e
 	}
 	if err != nil {
 		// Only the directory that Receive has just made is deleted. The backup still has the dump.
-		return volumerpc.Result{}, errors.Join(fmt.Errorf("keep the loaded data: %w", err), t.Volumes.Drop(ref, volumes.Unpacked))
+		return volumerpc.Result{}, errors.Join(fmt.Errorf("keep the loaded data: %w", err), t.store.Drop(ref, volumes.Unpacked))
 	}
-	return volumerpc.Result{Taken: taken, Size: size.Size, Files: size.Files}, t.Volumes.Received(ref, volumes.Unpacked, taken)
+	return volumerpc.Result{Taken: taken, Size: size.Size, Files: size.Files}, t.store.Received(ref, volumes.Unpacked, taken)
 }

@@ -57,11 +57,11 @@ func writeLoss(dir volumes.Held, l loss) error {
 
 // pinBeforeLoss is called before a round takes a copy from the state present to the instant next. If that round empties
 // the copy, it pins the state before the deletion. It reports whether a state is pinned.
-func (h *Host) pinBeforeLoss(held volumes.Held, present moment, next int64, empties bool) (pinned bool, err error) {
+func (h *history) pinBeforeLoss(held volumes.Held, present moment, next int64, empties bool) (pinned bool, err error) {
 	if pinned = readLoss(held).Pinned != 0; pinned || !empties {
 		return pinned, nil
 	}
-	rescued := slices.DeleteFunc(h.Volumes.BeforeLoss(), func(p volumes.Piece) bool { return p.ID != held.ID })
+	rescued := slices.DeleteFunc(h.store.BeforeLoss(), func(p volumes.Piece) bool { return p.ID != held.ID })
 	if len(rescued) >= maxLosses {
 		return false, nil
 	}
@@ -92,8 +92,8 @@ func Pinned(dir volumes.Held) bool {
 
 // rescue makes the pinned state of a volume's copy a local volume, and removes the pin. The caller holds the lane
 // receiving, so no round writes the copy, and has called [Host.settle].
-func (h *Host) rescue(ctx context.Context, id string) error {
-	held, ok := h.Volumes.Slot(id, volumes.Copy)
+func (h *history) rescue(ctx context.Context, id string) error {
+	held, ok := h.store.Slot(id, volumes.Copy)
 	if !ok || held.Role != volumes.Copy {
 		return nil
 	}
@@ -111,7 +111,7 @@ func (h *Host) rescue(ctx context.Context, id string) error {
 				return err
 			}
 		}
-		h.Logger.WarnContext(ctx, "a volume has become empty, and the state before is kept", "volume", held.Name)
+		h.log.WarnContext(ctx, "a volume has become empty, and the state before is kept", "volume", held.Name)
 	}
 	return writeLoss(held, loss{At: l.At})
 }
@@ -130,9 +130,9 @@ type Loss struct {
 
 // Losses returns the states before a loss that this node keeps. Once the volume is removed, or has left this node,
 // such a state is only data that was set aside.
-func (h *Host) Losses() (all []Loss) {
-	for _, p := range h.Volumes.BeforeLoss() {
-		if _, held := h.Volumes.Slot(p.ID, volumes.Copy); held {
+func (h *history) Losses() (all []Loss) {
+	for _, p := range h.store.BeforeLoss() {
+		if _, held := h.store.Slot(p.ID, volumes.Copy); held {
 			all = append(all, Loss{Volume: p.Name, Local: p.Volume, Key: p.Key, Taken: time.Unix(0, p.Taken)})
 		}
 	}

@@ -20,7 +20,7 @@ func TestJudge_HoldsOnToAPinnedStateAfterLossesWereAllowed(t *testing.T) {
 			t.Fatal(err)
 		}
 		full := moment{taken: 2, totals: treesync.Totals{Files: 1000, Size: 1e9}}
-		if needed, err := new(Host).pinBeforeLoss(held, full, 3, false); err != nil || needed != (l.Pinned != 0) {
+		if needed, err := new(history).pinBeforeLoss(held, full, 3, false); err != nil || needed != (l.Pinned != 0) {
 			t.Errorf("with %+v, the round must keep its state: %t, %v", l, needed, err)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"os"
 	"slices"
@@ -33,8 +34,14 @@ const mirrorLife = 35 * 24 * time.Hour
 
 var errDiskFull = errkind.Errorf(errdefs.ErrResourceExhausted, "the home's disk is full, so there is no room for a snapshot of the volume")
 
-// mirrors is what a host remembers of its mirrors.
+// mirrors takes the snapshots of homes, and deletes their mirrors.
 type mirrors struct {
+	store      *volumes.Store
+	containers Containers
+	lanes      *lanes
+	disk       *disk
+	log        *slog.Logger
+
 	// taken has the time of each mirror's snapshot, by the volume's ID. A mirror without an entry may be
 	// inconsistent: its snapshot has failed or is under way, or an earlier process made it. Mirrors are
 	// not synced, so a power cut may have damaged such a one.
@@ -52,8 +59,8 @@ func (m *mirrors) takenOf(id string) int64 {
 	return taken
 }
 
-// get returns nil unless the mirror is open.
-func (m *mirrors) get(id string) *treesync.Mirror {
+// opened returns nil unless the mirror is open.
+func (m *mirrors) opened(id string) *treesync.Mirror {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.open[id]
@@ -69,9 +76,6 @@ func (m *mirrors) all() map[string]*treesync.Mirror {
 func (m *mirrors) of(home volumes.Held, path string) *treesync.Mirror {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.open == nil {
-		m.open = map[string]*treesync.Mirror{}
-	}
 	if m.open[home.ID] == nil {
 		m.open[home.ID] = treesync.NewMirror(home.Data, path, &m.tracers)
 	}
@@ -90,10 +94,10 @@ func (m *mirrors) close(id string, cause error) {
 }
 
 // MirrorHealth returns what the snapshots of this node's homes have shown, by the volume's name.
-func (h *Host) MirrorHealth() map[string]treesync.Health {
+func (m *mirrors) MirrorHealth() map[string]treesync.Health {
 	all := map[string]treesync.Health{}
-	for id, mirror := range h.mirrors.all() {
-		if home, ok := h.Volumes.Slot(id, volumes.Home); ok {
+	for id, mirror := range m.all() {
+		if home, ok := m.store.Slot(id, volumes.Home); ok {
 			all[home.Name] = mirror.Health()
 		}
 	}
@@ -101,51 +105,51 @@ func (h *Host) MirrorHealth() map[string]treesync.Health {
 }
 
 // alone is [lanes.alone]. With the lane mirroring it also ends the transfers that read the mirror.
-func (h *Host) alone(ctx context.Context, id string, concerned []lane, change func() error) error {
-	return h.lanes.alone(ctx, id, concerned, func() error {
+func (m *mirrors) alone(ctx context.Context, id string, concerned []lane, change func() error) error {
+	return m.lanes.alone(ctx, id, concerned, func() error {
 		if slices.Contains(concerned, mirroring) {
-			h.mirrors.close(id, errSuperseded)
+			m.close(id, errSuperseded)
 		}
 		return change()
 	})
 }
 
 // dropMirror deletes a mirror. The caller holds the lane mirroring.
-func (h *Host) dropMirror(id string, cause error) error {
-	h.mirrors.close(id, cause)
-	return h.Volumes.DropMirror(id)
+func (m *mirrors) dropMirror(id string, cause error) error {
+	m.close(id, cause)
+	return m.store.DropMirror(id)
 }
 
 // snapshotAll brings the mirrors of homes to one instant, and returns it. The containers that mount the volumes are
 // frozen for at most maxPause. The caller holds the lane mirroring of each.
-func (h *Host) snapshotAll(ctx context.Context, homes []volumes.Held, maxPause time.Duration) (taken time.Time, err error) {
+func (m *mirrors) snapshotAll(ctx context.Context, homes []volumes.Held, maxPause time.Duration) (taken time.Time, err error) {
 	var all []*treesync.Mirror
 	for _, home := range homes {
 		// The modification time of the mirror's directory is that of its last use: see expireMirror.
-		parent := h.Volumes.Mirror(home.ID)
+		parent := m.store.Mirror(home.ID)
 		now := time.Now()
-		h.mirrors.taken.Delete(home.ID) // until the snapshot has succeeded, the mirror mixes two instants
+		m.taken.Delete(home.ID) // until the snapshot has succeeded, the mirror mixes two instants
 		if err = errors.Join(os.MkdirAll(parent, 0o700), os.Chtimes(parent, now, now)); err != nil {
 			return taken, err
 		}
-		all = append(all, h.mirrors.of(home, h.Volumes.MirrorData(home.ID)))
+		all = append(all, m.of(home, m.store.MirrorData(home.ID)))
 	}
 	for range 3 { // a volume that grows meanwhile needs more than was freed for it
-		taken, err = h.snapshotOnce(ctx, homes, all, maxPause)
+		taken, err = m.snapshotOnce(ctx, homes, all, maxPause)
 		// Room is made between the attempts, because a deletion must not lengthen a freeze.
 		short, isShort := errors.AsType[treesync.ShortageError](err)
-		if !isShort || !h.roomUpTo(ctx, room.LastState).GiveWay(short.Free) {
+		if !isShort || !m.disk.roomUpTo(ctx, room.LastState).GiveWay(short.Free) {
 			break
 		}
 	}
 	for i, home := range homes {
-		h.noteMiss(ctx, home.Ref, all[i])
+		m.noteMiss(ctx, home.Ref, all[i])
 		switch {
 		case err == nil:
-			h.mirrors.taken.Store(home.ID, taken.UnixNano())
+			m.taken.Store(home.ID, taken.UnixNano())
 		case errors.Is(err, treesync.ErrNoRoom):
 			// The tasks need the room more. The home has the data, and the next snapshot makes a new mirror.
-			err = errors.Join(err, h.dropMirror(home.ID, errDiskFull))
+			err = errors.Join(err, m.dropMirror(home.ID, errDiskFull))
 		}
 	}
 	if errors.Is(err, treesync.ErrNoRoom) {
@@ -154,10 +158,10 @@ func (h *Host) snapshotAll(ctx context.Context, homes []volumes.Held, maxPause t
 	return taken, err
 }
 
-func (h *Host) snapshotOnce(ctx context.Context, homes []volumes.Held, all []*treesync.Mirror, maxPause time.Duration) (time.Time, error) {
+func (m *mirrors) snapshotOnce(ctx context.Context, homes []volumes.Held, all []*treesync.Mirror, maxPause time.Duration) (time.Time, error) {
 	thaw := func() error { return nil } // until the freeze has begun
 	taken, err := treesync.Snapshot(ctx, all, func(ctx context.Context) (func(), error) {
-		end, err := h.freezeAll(ctx, homes)
+		end, err := m.freezeAll(ctx, homes)
 		if err != nil {
 			return nil, err
 		}
@@ -168,40 +172,40 @@ func (h *Host) snapshotOnce(ctx context.Context, homes []volumes.Held, all []*tr
 	return taken, errors.Join(err, thaw())
 }
 
-func (h *Host) hasMirror(id string) bool {
-	_, err := os.Lstat(h.Volumes.Mirror(id))
+func (m *mirrors) hasMirror(id string) bool {
+	_, err := os.Lstat(m.store.Mirror(id))
 	return err == nil
 }
 
 // DropMirror implements [volumerpc.Node].
-func (h *Host) DropMirror(ctx context.Context, ref volumerpc.Ref) error {
-	return h.lanes.run(ctx, ref.ID, backingUp, false, func(ctx context.Context) error { // A backup may finish.
-		return h.lanes.run(ctx, ref.ID, mirroring, false, func(context.Context) error { return h.dropMirror(ref.ID, errSuperseded) })
+func (m *mirrors) DropMirror(ctx context.Context, ref volumerpc.Ref) error {
+	return m.lanes.run(ctx, ref.ID, backingUp, false, func(ctx context.Context) error { // A backup may finish.
+		return m.lanes.run(ctx, ref.ID, mirroring, false, func(context.Context) error { return m.dropMirror(ref.ID, errSuperseded) })
 	})
 }
 
 // expireMirror deletes the mirror of a volume if no snapshot has used it for mirrorLife.
-func (h *Host) expireMirror(ctx context.Context, id string) error {
+func (m *mirrors) expireMirror(ctx context.Context, id string) error {
 	old := func() bool {
-		st, err := os.Stat(h.Volumes.Mirror(id))
+		st, err := os.Stat(m.store.Mirror(id))
 		return err == nil && time.Since(st.ModTime()) > mirrorLife
 	}
 	if !old() {
 		return nil
 	}
-	return h.lanes.run(ctx, id, mirroring, false, func(context.Context) error {
+	return m.lanes.run(ctx, id, mirroring, false, func(context.Context) error {
 		if !old() {
 			return nil // a snapshot has used it while we waited for the lane
 		}
-		return h.dropMirror(id, errSuperseded)
+		return m.dropMirror(id, errSuperseded)
 	})
 }
 
 // closeRemovedMirrors ends the tracing for volumes that were removed without a request of the leader.
-func (h *Host) closeRemovedMirrors(ctx context.Context) {
-	for id := range h.mirrors.all() {
-		if !h.hasMirror(id) && !h.lanes.busy(id, mirroring) {
-			_ = h.alone(ctx, id, []lane{mirroring}, func() error { return nil }) // It fails only when the node stops.
+func (m *mirrors) closeRemovedMirrors(ctx context.Context) {
+	for id := range m.all() {
+		if !m.hasMirror(id) && !m.lanes.busy(id, mirroring) {
+			_ = m.alone(ctx, id, []lane{mirroring}, func() error { return nil }) // It fails only when the node stops.
 		}
 	}
 }

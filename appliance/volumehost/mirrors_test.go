@@ -2,6 +2,7 @@ package volumehost_test
 
 import (
 	"errors"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -17,7 +18,6 @@ import (
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
-	"skep/net/lease"
 	"skep/store/object"
 )
 
@@ -25,9 +25,9 @@ func TestMissedWrite_IsReportedUntilTheNextBackup(t *testing.T) {
 	c, a, _ := pair(t)
 	_, err := c.Copy(t.Context(), round(1, "a", "b", volumerpc.Instant), nil)
 	must(t, err, a.NoteMiss(volumes.Ref(at(1))), c.DropMirror(t.Context(), "a", at(1)))
-	reopened, err := volumes.Open(volumes.Config{Dir: a.Dir(), Pinned: volumehost.Pinned, Logger: a.host.Logger})
+	reopened, err := volumes.Open(volumes.Config{Dir: a.Dir(), Pinned: volumehost.Pinned, Logger: slog.New(slog.DiscardHandler)})
 	must(t, err)
-	restarted := &volumehost.Host{Volumes: reopened}
+	restarted := volumehost.New(volumehost.Config{Volumes: reopened})
 	if got := restarted.MissedWrites(time.Now()); !slices.Equal(got, []string{"pg"}) {
 		t.Errorf("after a restart and without the mirror: %v", got)
 	}
@@ -81,7 +81,6 @@ func shutDownWithoutRoom(t *testing.T, roundHasFailed bool) {
 	c, a, b := pair(t)
 	ctx, standby := t.Context(), round(1, "a", "b", volumerpc.Instant)
 	a.onSmallDisk(t, c)
-	a.host.Leases = lease.In(t.TempDir())
 	a.put(t, "first")
 	_, err := c.Copy(ctx, standby, nil)
 	must(t, err)

@@ -12,30 +12,30 @@ import (
 const missLife = 7 * 24 * time.Hour
 
 // noteMiss records it if the last use of a mirror has found a write that the kernel did not report.
-func (h *Host) noteMiss(ctx context.Context, ref volumes.Ref, mirror *treesync.Mirror) {
+func (m *mirrors) noteMiss(ctx context.Context, ref volumes.Ref, mirror *treesync.Mirror) {
 	if mirror != nil && mirror.TakeMiss() {
-		err := h.Volumes.NoteMiss(ref)
-		h.Logger.WarnContext(ctx, "a volume has changed without a report by the kernel", "volume", ref.Name, "err", err)
+		err := m.store.NoteMiss(ref)
+		m.log.WarnContext(ctx, "a volume has changed without a report by the kernel", "volume", ref.Name, "err", err)
 	}
 }
 
 // forgetMisses ends the warnings about the missed writes that are over.
-func (h *Host) forgetMisses(ctx context.Context, over func(volumes.Miss) bool) {
-	for _, m := range h.Volumes.Misses() {
-		if !over(m) {
+func (m *mirrors) forgetMisses(ctx context.Context, over func(volumes.Miss) bool) {
+	for _, miss := range m.store.Misses() {
+		if !over(miss) {
 			continue
 		}
-		if err := h.Volumes.ForgetMiss(m); err != nil {
-			h.Logger.WarnContext(ctx, "could not end the warning about a missed write", "volume", m.Name, "err", err)
+		if err := m.store.ForgetMiss(miss); err != nil {
+			m.log.WarnContext(ctx, "could not end the warning about a missed write", "volume", miss.Name, "err", err)
 		}
 	}
 }
 
 // MissedWrites returns the names of the volumes whose recent backups may lack a write.
-func (h *Host) MissedWrites(now time.Time) (names []string) {
-	for _, m := range h.Volumes.Misses() {
-		if now.Sub(m.Found) <= missLife {
-			names = append(names, m.Name)
+func (m *mirrors) MissedWrites(now time.Time) (names []string) {
+	for _, miss := range m.store.Misses() {
+		if now.Sub(miss.Found) <= missLife {
+			names = append(names, miss.Name)
 		}
 	}
 	return names

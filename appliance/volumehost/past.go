@@ -58,7 +58,7 @@ func (bs *baseBuilds) stop(ctx context.Context, id string) {
 
 // tendBase brings the base of a copy up to date after a round, or begins to build one. size is the copy's. The caller
 // holds the lane receiving.
-func (h *Host) tendBase(ctx context.Context, held volumes.Held, size treesync.Totals) error {
+func (h *history) tendBase(ctx context.Context, held volumes.Held, size treesync.Totals) error {
 	if b := h.bases.of(held.ID); b != nil {
 		select {
 		case <-b.done:
@@ -68,7 +68,7 @@ func (h *Host) tendBase(ctx context.Context, held volumes.Held, size treesync.To
 		}
 	}
 	dir := treesync.ReplicaDir(held.Data)
-	guard := treesync.ReplicaRoom{Dir: h.Volumes.Dir()}
+	guard := treesync.ReplicaRoom{Dir: h.store.Dir()}
 	// The request ends if the home is lost now, and that is when the base is needed.
 	ctx = context.WithoutCancel(ctx)
 	err := h.lanes.run(ctx, held.ID, basing, false, func(ctx context.Context) error { return dir.UpdateBase(ctx, guard) })
@@ -93,15 +93,15 @@ func (h *Host) tendBase(ctx context.Context, held volumes.Held, size treesync.To
 		defer cancel()
 		err := h.lanes.run(ctx, held.ID, basing, false, func(ctx context.Context) error { return dir.BuildBase(ctx, since, guard) })
 		if err != nil && ctx.Err() == nil {
-			h.Logger.WarnContext(ctx, "could not build the base for the earlier states of a volume", "volume", held.Name, "err", err)
+			h.log.WarnContext(ctx, "could not build the base for the earlier states of a volume", "volume", held.Name, "err", err)
 		}
 	}()
 	return nil
 }
 
 // dropBase deletes the base of a copy. The earlier states stay.
-func (h *Host) dropBase(ctx context.Context, dir volumes.Held) error {
-	defer h.Volumes.Deletions.Begin()()
+func (h *history) dropBase(ctx context.Context, dir volumes.Held) error {
+	defer h.store.Deletions.Begin()()
 	base := treesync.ReplicaDir(dir.Data).Base()
 	if dir.Role != volumes.Copy {
 		return base.Delete() // it was set aside, so nothing updates it
@@ -110,8 +110,8 @@ func (h *Host) dropBase(ctx context.Context, dir volumes.Held) error {
 }
 
 // spareBases returns the bases, which give way before any earlier state does.
-func (h *Host) spareBases() (all []room.Spare) {
-	for _, dir := range append(h.Volumes.Held(), h.Volumes.Asides()...) {
+func (h *history) spareBases() (all []room.Spare) {
+	for _, dir := range append(h.store.Held(), h.store.Asides()...) {
 		if base := string(treesync.ReplicaDir(dir.Data).Base()); exists(base) {
 			drop := func(ctx context.Context) error { return h.dropBase(ctx, dir) }
 			all = append(all, spare(room.Base, dir.Name, base, drop))
@@ -122,8 +122,8 @@ func (h *Host) spareBases() (all []room.Spare) {
 
 // keepPast detaches the earlier states from a copy that is about to become the home at ref. The tasks matter more
 // than the states, so a failure is only logged.
-func (h *Host) keepPast(ctx context.Context, ref volumes.Ref) {
-	held, ok := h.Volumes.Slot(ref.ID, volumes.Copy)
+func (h *history) keepPast(ctx context.Context, ref volumes.Ref) {
+	held, ok := h.store.Slot(ref.ID, volumes.Copy)
 	dir := treesync.ReplicaDir(held.Data)
 	isOwnCopy := ok && held.Role == volumes.Copy && held.Name == ref.Name
 	if !isOwnCopy || !dir.KeepsEarlier() {
@@ -131,10 +131,10 @@ func (h *Host) keepPast(ctx context.Context, ref volumes.Ref) {
 	}
 	h.bases.end(ref.ID, baseWait)
 	err := h.lanes.alone(ctx, ref.ID, []lane{basing}, func() error {
-		return dir.Detach(context.WithoutCancel(ctx), h.Volumes.PastDir(ref), treesync.ReplicaRoom{Dir: h.Volumes.Dir()})
+		return dir.Detach(context.WithoutCancel(ctx), h.store.PastDir(ref), treesync.ReplicaRoom{Dir: h.store.Dir()})
 	})
 	if err != nil {
-		h.Logger.WarnContext(ctx, "could not keep the earlier states of a copy that becomes the home", "volume", ref.Name, "err", err)
+		h.log.WarnContext(ctx, "could not keep the earlier states of a copy that becomes the home", "volume", ref.Name, "err", err)
 	}
 }
 
@@ -144,37 +144,37 @@ func treeOf(p volumes.Past) volumes.Held {
 }
 
 // sparePasts returns the pasts as wholes. Most of their room is that of the tree, which their last state still needs.
-func (h *Host) sparePasts() (all []room.Spare) {
-	for _, p := range h.Volumes.Pasts() {
-		drop := func(context.Context) error { return h.Volumes.DropPast(p) }
+func (h *history) sparePasts() (all []room.Spare) {
+	for _, p := range h.store.Pasts() {
+		drop := func(context.Context) error { return h.store.DropPast(p) }
 		all = append(all, spare(room.EarlierState, p.Name, treeOf(p).Data, drop))
 	}
 	return all
 }
 
 // dropPasts deletes the pasts of a volume.
-func (h *Host) dropPasts(id string) (err error) {
-	for _, p := range h.Volumes.Pasts() {
+func (h *history) dropPasts(id string) (err error) {
+	for _, p := range h.store.Pasts() {
 		if p.ID == id {
-			err = errors.Join(err, h.Volumes.DropPast(p))
+			err = errors.Join(err, h.store.DropPast(p))
 		}
 	}
 	return err
 }
 
 // agePasts deletes the pasts whose states are all too old, and the bases of copies that were set aside.
-func (h *Host) agePasts(ctx context.Context, now time.Time) (err error) {
-	pasts := h.Volumes.Pasts()
+func (h *history) agePasts(ctx context.Context, now time.Time) (err error) {
+	pasts := h.store.Pasts()
 	var wanted []int64 // of all volumes, since a group can only go back to an instant that each still has
 	for _, p := range pasts {
 		wanted = append(wanted, unexpired(moments(statesOf(treeOf(p))), now.UnixNano())...)
 	}
 	for _, p := range pasts {
 		if !slices.ContainsFunc(statesOf(treeOf(p)), func(e earlier) bool { return slices.Contains(wanted, e.Taken) }) {
-			err = errors.Join(err, h.Volumes.DropPast(p))
+			err = errors.Join(err, h.store.DropPast(p))
 		}
 	}
-	for _, aside := range h.Volumes.Asides() {
+	for _, aside := range h.store.Asides() {
 		err = errors.Join(err, h.dropBase(ctx, aside))
 	}
 	return err

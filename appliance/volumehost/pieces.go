@@ -32,16 +32,16 @@ func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Pie
 	if m.All {
 		h.listed.Store(new(time.Now())) // see timeToChoose
 	}
-	if err := h.Volumes.EndRehearsal(); err != nil {
-		h.Logger.WarnContext(ctx, "could not set the volumes of a rehearsal aside", "err", err)
+	if err := h.store.EndRehearsal(); err != nil {
+		h.log.WarnContext(ctx, "could not set the volumes of a rehearsal aside", "err", err)
 	}
-	for _, p := range h.Volumes.Pieces() {
+	for _, p := range h.store.Pieces() {
 		out := rules.Piece{
 			Key: p.Key, Role: rules.Role(p.Role), ID: p.ID, Name: p.Name, Epoch: p.Epoch, Lineage: p.Lineage, Volume: p.Volume,
 			Taken: p.Taken, Empty: p.Empty(), BeforeLoss: p.BeforeLoss, Size: unmeasured.Size, Files: unmeasured.Files,
 		}
 		if p.Role == volumes.Mirror {
-			out.Taken = h.mirrors.takenOf(p.ID)
+			out.Taken = h.takenOf(p.ID)
 		}
 		mountable := p.Volume != ""
 		out.Whole = out.Taken != 0 || mountable
@@ -63,7 +63,7 @@ func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Pie
 // only from a local volume. If the node crashes before the activation, the user finds the data in that local volume.
 // The caller holds the lanes of ref, so no other request works on that volume.
 func (h *Host) prepareForPromotion(ctx context.Context, ref volumes.Ref, key string) error {
-	pieces := h.Volumes.Pieces()
+	pieces := h.store.Pieces()
 	i := slices.IndexFunc(pieces, func(p volumes.Piece) bool { return p.Key == key })
 	if i < 0 { // no directory has the key, so it may be that of an earlier state
 		for _, e := range h.allStates() {
@@ -77,7 +77,7 @@ func (h *Host) prepareForPromotion(ctx context.Context, ref volumes.Ref, key str
 	switch {
 	case p.Role == volumes.Mirror:
 		// Only this volume's own mirror can be used: we hold its lane, so no snapshot changes it now.
-		consistent := p.ID == ref.ID && h.mirrors.takenOf(p.ID) != 0
+		consistent := p.ID == ref.ID && h.takenOf(p.ID) != 0
 		if !consistent {
 			return errkind.Errorf(errdefs.ErrFailedPrecondition, "the mirror of volume %s is no longer of one instant", p.Name)
 		}
@@ -85,7 +85,7 @@ func (h *Host) prepareForPromotion(ctx context.Context, ref volumes.Ref, key str
 		if err := durable.SyncDisk(p.Data); err != nil {
 			return err
 		}
-		return h.Volumes.SetMirrorAside(p.Ref)
+		return h.store.SetMirrorAside(p.Ref)
 	case p.Role == volumes.Aside, p.Role == volumes.Local:
 		return nil // it is a local volume already
 	case p.ID == ref.ID:
@@ -98,7 +98,7 @@ func (h *Host) prepareForPromotion(ctx context.Context, ref volumes.Ref, key str
 
 // Discard implements [volumerpc.Node]. It deletes data that was set aside, or the state before a loss
 // that still depends on its copy. A key names the same data for ever, so a late request does no harm.
-func (h *Host) Discard(ctx context.Context, key string) error {
+func (h *history) Discard(ctx context.Context, key string) error {
 	if h.isPrepared(key) {
 		return errkind.Errorf(errdefs.ErrConflict, "that data is being promoted: if the promotion has failed, try again in a minute")
 	}
@@ -118,5 +118,5 @@ func (h *Host) Discard(ctx context.Context, key string) error {
 	case p.Role != volumes.Aside:
 		return errkind.Errorf(errdefs.ErrFailedPrecondition, "that data of volume %s is not set aside, so it is not deleted", p.Name)
 	}
-	return h.Volumes.Remove(ctx, p.Volume, false)
+	return h.store.Remove(ctx, p.Volume, false)
 }

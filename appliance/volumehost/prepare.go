@@ -22,7 +22,7 @@ const preparedFor = time.Minute
 var errPieceGone = errkind.Errorf(errdefs.ErrNotFound, "this node no longer has that data: see skep volume ls --all")
 
 // Prepare implements [volumerpc.Node].
-func (h *Host) Prepare(ctx context.Context, key string, clone volumerpc.Ref) (string, error) {
+func (h *history) Prepare(ctx context.Context, key string, clone volumerpc.Ref) (string, error) {
 	if clone != (volumerpc.Ref{}) {
 		return h.clone(ctx, key, volumes.Ref(clone))
 	}
@@ -31,14 +31,14 @@ func (h *Host) Prepare(ctx context.Context, key string, clone volumerpc.Ref) (st
 		if err := h.buildForUser(ctx, key, earlier.asAside); err != nil {
 			return "", err
 		}
-	} else if visits := h.Volumes.Visits(p.Volume); len(visits) > 0 {
+	} else if visits := h.store.Visits(p.Volume); len(visits) > 0 {
 		return "", inUseBy(p, visits[0])
 	}
 	h.prepared.Store(key, time.Now())
 	return key, nil
 }
 
-func (h *Host) isPrepared(key string) bool {
+func (h *history) isPrepared(key string) bool {
 	stored, _ := h.prepared.Load(key)
 	at, ok := stored.(time.Time)
 	return ok && time.Since(at) < preparedFor
@@ -50,7 +50,7 @@ func inUseBy(p volumes.Piece, v *volumes.Visit) error {
 
 // clone copies a piece for a new volume, and returns the key of the copy. The copy has no lineage, so it never passes
 // for newer data of the volume that it came from.
-func (h *Host) clone(ctx context.Context, key string, ref volumes.Ref) (string, error) {
+func (h *history) clone(ctx context.Context, key string, ref volumes.Ref) (string, error) {
 	if !volumes.ValidName(ref.ID) || !volumes.ValidName(ref.Name) {
 		return "", errkind.Errorf(errdefs.ErrInvalidArgument, "invalid volume %q with the ID %q", ref.Name, ref.ID)
 	}
@@ -63,7 +63,7 @@ func (h *Host) clone(ctx context.Context, key string, ref volumes.Ref) (string, 
 	if p.Role != volumes.Aside {
 		return "", errPieceGone // it has been promoted since
 	}
-	visits, release, err := h.Volumes.HoldStill(p.Volume)
+	visits, release, err := h.store.HoldStill(p.Volume)
 	if err != nil {
 		return "", err
 	}
@@ -71,8 +71,8 @@ func (h *Host) clone(ctx context.Context, key string, ref volumes.Ref) (string, 
 	if i := slices.IndexFunc(visits, func(v *volumes.Visit) bool { return v.Writes[p.Volume] }); i >= 0 {
 		return "", inUseBy(p, visits[i])
 	}
-	return cloneKey, h.Volumes.AddEarlier(as, false, func(data string) error {
-		err := treesync.ReplicaDir(p.Data).CopyTo(ctx, data, h.roomForUser(ctx))
+	return cloneKey, h.store.AddEarlier(as, false, func(data string) error {
+		err := treesync.ReplicaDir(p.Data).CopyTo(ctx, data, h.disk.roomForUser(ctx))
 		if now, _ := h.asideWith(key); now.Data != p.Data {
 			return errPieceGone // it was discarded or promoted meanwhile, so the copy may lack files
 		}
@@ -81,7 +81,7 @@ func (h *Host) clone(ctx context.Context, key string, ref volumes.Ref) (string, 
 }
 
 // buildForUser makes a local volume from the earlier state with a key.
-func (h *Host) buildForUser(ctx context.Context, key string, as func(earlier) volumes.Held) error {
+func (h *history) buildForUser(ctx context.Context, key string, as func(earlier) volumes.Held) error {
 	states := h.allStates()
 	i := slices.IndexFunc(states, func(e earlier) bool { return e.key() == key })
 	if i < 0 {
@@ -89,7 +89,7 @@ func (h *Host) buildForUser(ctx context.Context, key string, as func(earlier) vo
 	}
 	e := states[i]
 	build := func(ctx context.Context) error {
-		return h.build(ctx, e, as(e), treesync.RestoreOptions{Room: h.roomForUser(ctx)})
+		return h.build(ctx, e, as(e), treesync.RestoreOptions{Room: h.disk.roomForUser(ctx)})
 	}
 	return h.builds.run(ctx, e, true, func(ctx context.Context) error {
 		if e.of.Role != volumes.Copy {

@@ -38,43 +38,12 @@ func (n note) encode() []byte {
 	return b
 }
 
-// onHome calls work in a lane with the home that ref names. It looks for the home twice: before the
-// wait for the lane, so that a late request of a former leader cancels nothing, and after it, because the
-// role may have changed meanwhile.
-func (h *Host) onHome(ctx context.Context, ref volumerpc.Ref, role volumes.Role, l lane, work func(context.Context, volumes.Held) error) error {
-	if _, err := h.Volumes.Find(volumes.Ref(ref), role); err != nil {
-		return err
-	}
-	// The rounds that read the home itself are those of a move, where a new round replaces the one before.
-	// Snapshots wait for each other, and so do backups.
-	preempt := l == sending
-	return h.lanes.run(ctx, ref.ID, l, preempt, func(ctx context.Context) error {
-		home, err := h.Volumes.Find(volumes.Ref(ref), role)
-		if err == nil {
-			err = h.mayGiveAway(home)
-		}
-		if err != nil {
-			return err
-		}
-		return work(ctx, home)
-	})
-}
-
-// mayGiveAway refuses to copy, back up or close a home that the leader has not compared with its
-// copies. The leader asks for that only if it has not yet noticed that this node has restarted.
-func (h *Host) mayGiveAway(home volumes.Held) error {
-	if home.Role == volumes.Home && !h.Volumes.Confirmed(home) {
-		return errkind.Errorf(volumerpc.ErrUnconfirmed, "the leader has not yet confirmed that no other node has newer data of volume %s", home.Name)
-	}
-	return nil
-}
-
 // Receive implements [volumerpc.Node]. It overwrites this node's copy, so it does not rely on the leader
 // alone: the round must pass [descends] first.
 func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, ready func()) (res volumerpc.Result, err error) {
 	ref := volumes.Ref(r.Ref)
 	// This comes before the lane is taken, so that a late request cancels no valid round.
-	if err = h.Volumes.MayReceive(ref, volumes.Copy); err != nil {
+	if err = h.store.MayReceive(ref, volumes.Copy); err != nil {
 		return res, err
 	}
 	err = h.lanes.run(ctx, ref.ID, receiving, true, func(ctx context.Context) error {
@@ -87,7 +56,7 @@ func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 		// A round that has failed may have committed all the same, so the metadata follow in any case.
 		err = errors.Join(err, h.settle(ref.ID))
 		if err == nil {
-			held, _ = h.Volumes.Slot(ref.ID, volumes.Copy)
+			held, _ = h.store.Slot(ref.ID, volumes.Copy)
 			res = volumerpc.Result{Taken: held.Taken, Size: got.Size, Files: got.Files}
 			h.tendStates(ctx, held, r.Mode, got.Totals)
 		}
@@ -134,12 +103,12 @@ func (h *Host) receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 		},
 	}
 	result, err := treesync.Receive(ctx, conn, held.Data, o)
-	return result, h.explained(ctx, err)
+	return result, h.disk.explained(ctx, err)
 }
 
 // tendStates rescues and thins the earlier states of a copy. Its round has succeeded, so a failure here
 // is only logged. The next round tries again.
-func (h *Host) tendStates(ctx context.Context, held volumes.Held, mode volumerpc.Mode, size treesync.Totals) {
+func (h *history) tendStates(ctx context.Context, held volumes.Held, mode volumerpc.Mode, size treesync.Totals) {
 	var err error
 	if mode == volumerpc.Instant {
 		err = h.tendBase(ctx, held, size) // first, because it reads the states that the others may take away
@@ -149,13 +118,13 @@ func (h *Host) tendStates(ctx context.Context, held volumes.Held, mode volumerpc
 		err = errors.Join(err, h.thin(ctx, held))
 	}
 	if err != nil && ctx.Err() == nil {
-		h.Logger.WarnContext(ctx, "could not tend the earlier states of a volume", "volume", held.Name, "err", err)
+		h.log.WarnContext(ctx, "could not tend the earlier states of a volume", "volume", held.Name, "err", err)
 	}
 }
 
 // copyIsBare reports whether the home had no data when it sent the last round to this node's copy.
 func (h *Host) copyIsBare(id string) bool {
-	held, _ := h.Volumes.Slot(id, volumes.Copy)
+	held, _ := h.store.Slot(id, volumes.Copy)
 	if held.Role != volumes.Copy {
 		return held.LeftEmpty // it is the closed home itself
 	}
@@ -169,7 +138,7 @@ func (h *Host) prepareCopy(ref volumes.Ref, mode volumerpc.Mode) (volumes.Held, 
 	if err := h.settle(ref.ID); err != nil {
 		return volumes.Held{}, err
 	}
-	held, err := h.Volumes.Receive(ref, volumes.Copy)
+	held, err := h.store.Receive(ref, volumes.Copy)
 	l := readLoss(held)
 	uncommittedLoss := l.Pinned != 0 && held.Taken < l.At
 	if err == nil && uncommittedLoss {
@@ -186,11 +155,11 @@ func (h *Host) prepareCopy(ref volumes.Ref, mode volumerpc.Mode) (volumes.Held, 
 // settle finishes or discards an interrupted round on the copy of a volume, and makes the volume's
 // metadata agree with treesync's note. The caller holds the lane receiving.
 func (h *Host) settle(id string) error {
-	held, ok := h.Volumes.Slot(id, volumes.Copy)
+	held, ok := h.store.Slot(id, volumes.Copy)
 	if !ok || held.Role != volumes.Copy {
 		return nil // the node has nothing of the volume, or is its home
 	}
-	if !slices.Contains(h.Volumes.Present(), held) {
+	if !slices.Contains(h.store.Present(), held) {
 		return nil // the copy's files were deleted or unmounted, and the next round begins anew
 	}
 	recorded := note{Epoch: held.Epoch, Taken: held.Taken, Lineage: held.Lineage}
@@ -209,5 +178,5 @@ func (h *Host) settle(id string) error {
 		return err
 	}
 	held.Epoch = max(held.Epoch, actual.Epoch)
-	return h.Volumes.Copied(held.Ref, actual.Taken, actual.Lineage)
+	return h.store.Copied(held.Ref, actual.Taken, actual.Lineage)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"skep/exec/tasks"
+	"skep/exec/volumes"
 	"skep/store/labelspec"
 	"skep/store/pace"
 )
@@ -29,22 +31,28 @@ const (
 	removalTime = 2 * time.Minute
 )
 
-// scratches has the names of the scratch volumes that are in use.
-type scratches struct{ inUse sync.Map }
+// scratches makes and removes scratch space.
+type scratches struct {
+	store      *volumes.Store
+	containers Containers
+	log        *slog.Logger
+	// inUse has the names of the scratch volumes that are in use.
+	inUse sync.Map
+}
 
 // withScratch calls use with an empty volume that stands for the volume of, and removes it afterwards.
 // The tasks need the disk more, so the context of use ends when hasRoom fails, no matter what has
 // filled the disk.
-func (h *Host) withScratch(ctx context.Context, of string, hasRoom func(context.Context) error, use func(context.Context, tasks.Scratch) error) (err error) {
+func (sc *scratches) withScratch(ctx context.Context, of string, hasRoom func(context.Context) error, use func(context.Context, tasks.Scratch) error) (err error) {
 	s := tasks.Scratch{Name: scratchPrefix + strings.ToLower(rand.Text()[:12]), Replaces: of, Labels: map[string]string{labelspec.Scratch: of}}
 	// The name is noted before the volume exists, so that Sweep never takes it for a leftover.
-	h.scratches.inUse.Store(s.Name, true)
-	defer h.scratches.inUse.Delete(s.Name)
-	defer func() { err = errors.Join(err, h.removeScratch(ctx, s.Name)) }()
-	if _, err = h.Volumes.Create(ctx, volume.CreateRequest{Name: s.Name, Labels: s.Labels}); err != nil {
+	sc.inUse.Store(s.Name, true)
+	defer sc.inUse.Delete(s.Name)
+	defer func() { err = errors.Join(err, sc.removeScratch(ctx, s.Name)) }()
+	if _, err = sc.store.Create(ctx, volume.CreateRequest{Name: s.Name, Labels: s.Labels}); err != nil {
 		return err
 	}
-	if err = h.Volumes.Hold(s.Name, s.Name); err != nil { // against docker volume prune
+	if err = sc.store.Hold(s.Name, s.Name); err != nil { // against docker volume prune
 		return err
 	}
 	guarded, cancel := context.WithCancelCause(ctx)
@@ -65,37 +73,37 @@ func (h *Host) withScratch(ctx context.Context, of string, hasRoom func(context.
 }
 
 // removeScratch removes a scratch volume and its container, also if ctx has ended.
-func (h *Host) removeScratch(ctx context.Context, name string) error {
+func (sc *scratches) removeScratch(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removalTime)
 	defer cancel()
-	if err := h.Containers.Remove(ctx, name, true, true); err != nil && !errdefs.IsNotFound(err) {
+	if err := sc.containers.Remove(ctx, name, true, true); err != nil && !errdefs.IsNotFound(err) {
 		return err
 	}
 	// The files go first. The store holds its lock while it removes a volume, and would keep all other
 	// volumes waiting while it deletes many files.
-	entries, _ := os.ReadDir(h.Volumes.Path(name)) // it may not have been made
+	entries, _ := os.ReadDir(sc.store.Path(name)) // it may not have been made
 	for _, e := range entries {
-		if err := os.RemoveAll(filepath.Join(h.Volumes.Path(name), e.Name())); err != nil {
+		if err := os.RemoveAll(filepath.Join(sc.store.Path(name), e.Name())); err != nil {
 			return err
 		}
 	}
-	h.Volumes.Release(name, name)
-	return h.Volumes.Remove(ctx, name, true)
+	sc.store.Release(name, name)
+	return sc.store.Remove(ctx, name, true)
 }
 
 // Sweep removes the scratch space and containers that an earlier process of the node has left.
-func (h *Host) Sweep(ctx context.Context) error {
-	all, err := h.Volumes.List(ctx, false)
+func (sc *scratches) Sweep(ctx context.Context) error {
+	all, err := sc.store.List(ctx, false)
 	for _, v := range all {
-		_, inUse := h.scratches.inUse.Load(v.Name)
+		_, inUse := sc.inUse.Load(v.Name)
 		// A user's volume could have such a name, so the label must agree, and scratch space has no options.
 		isScratch := strings.HasPrefix(v.Name, scratchPrefix) && v.Labels[labelspec.Scratch] != "" && len(v.Options) == 0
 		if isScratch && !inUse {
-			err = errors.Join(err, h.removeScratch(ctx, v.Name))
+			err = errors.Join(err, sc.removeScratch(ctx, v.Name))
 		}
 	}
 	if err != nil && ctx.Err() == nil {
-		h.Logger.WarnContext(ctx, "could not remove the scratch space of a backup", "err", err)
+		sc.log.WarnContext(ctx, "could not remove the scratch space of a backup", "err", err)
 	}
 	return nil
 }

@@ -20,8 +20,8 @@ const sealTimeout = 10 * time.Second
 
 // stampsForSeals is called before a snapshot. It returns the digests of the homes that may fail over, and whose writers
 // have stopped for a shutdown, by the volume's ID.
-func (h *Host) stampsForSeals(ctx context.Context, homes []volumes.Held) map[string]string {
-	ending := h.Shutdown()
+func (sn *sender) stampsForSeals(ctx context.Context, homes []volumes.Held) map[string]string {
+	ending := sn.leases.Shutdown()
 	if ending == nil {
 		return nil
 	}
@@ -29,11 +29,11 @@ func (h *Host) stampsForSeals(ctx context.Context, homes []volumes.Held) map[str
 	defer cancel()
 	all := map[string]string{}
 	for _, home := range homes {
-		if ending.Stopped[home.ID] == 0 || h.Leases.State(home.ID).Term == "" {
+		if ending.Stopped[home.ID] == 0 || sn.leases.dir.State(home.ID).Term == "" {
 			continue
 		}
 		if digest, err := settledStamps(ctx, home.Data); err != nil {
-			h.Logger.InfoContext(ctx, "could not seal a volume", "volume", home.Name, "err", err)
+			sn.log.InfoContext(ctx, "could not seal a volume", "volume", home.Name, "err", err)
 		} else {
 			all[home.ID] = digest
 		}
@@ -61,12 +61,12 @@ func settledStamps(ctx context.Context, dir string) (string, error) {
 }
 
 // seal notes that a home equals a snapshot, unless stamps is empty. The round goes on without a seal, too.
-func (h *Host) seal(ctx context.Context, s *snapshot, stamps string) {
+func (sn *sender) seal(ctx context.Context, s *snapshot, stamps string) {
 	if stamps == "" {
 		return
 	}
-	if err := h.Volumes.Seal(s.home.Ref, volumes.Seal{Taken: s.note.Taken, Lineage: s.note.Lineage, Stamps: stamps}); err != nil {
-		h.Logger.InfoContext(ctx, "could not seal a volume", "volume", s.home.Name, "err", err)
+	if err := sn.store.Seal(s.home.Ref, volumes.Seal{Taken: s.note.Taken, Lineage: s.note.Lineage, Stamps: stamps}); err != nil {
+		sn.log.InfoContext(ctx, "could not seal a volume", "volume", s.home.Name, "err", err)
 	}
 }
 
@@ -84,6 +84,6 @@ func (h *Host) demoteSealed(ctx context.Context, home volumes.Held) error {
 		if err = treesync.Adopt(home.Data, last.encode()); err != nil {
 			return err
 		}
-		return h.Volumes.DemoteSealed(home.Ref, home.Seal)
+		return h.store.DemoteSealed(home.Ref, home.Seal)
 	})
 }

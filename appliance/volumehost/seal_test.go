@@ -56,8 +56,7 @@ func TestSetAside_KeepsAFormerHomeOnlyIfItMayHaveChangedAfterItsLastRound(t *tes
 				c.aside = "final" // its times prove nothing
 			}
 			copy(mapped, "final")
-			a.host.Leases = lease.In(t.TempDir())
-			must(t, a.host.Leases.Replace("id1", "", &lease.Terms{Key: make([]byte, 32)}))
+			must(t, a.leases.Replace("id1", "", &lease.Terms{Key: make([]byte, 32)}))
 			a.host.BeginShutdown(false)
 			_, err = client.Copy(ctx, round(1, "a", "b", volumerpc.Instant), nil)
 			must(t, err, client.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy}))
@@ -66,7 +65,7 @@ func TestSetAside_KeepsAFormerHomeOnlyIfItMayHaveChangedAfterItsLastRound(t *tes
 			a.host.Stop()
 			logger := slog.New(slog.DiscardHandler)
 			a.Store, err = volumes.Open(volumes.Config{Dir: a.Dir(), Logger: logger})
-			a.host = &volumehost.Host{Volumes: a.Store, Containers: a, Logger: logger}
+			a.host = volumehost.New(volumehost.Config{Volumes: a.Store, Containers: a, Logger: logger})
 			must(t, err, client.SetAside(ctx, "a", at(1), volumerpc.Home, false))
 			if c.aside != "" {
 				a.has(t, "pg.diverged-1", "f", c.aside)

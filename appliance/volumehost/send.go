@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -15,26 +16,37 @@ import (
 	"skep/store/pace"
 )
 
+// sender is the home's side of a round.
+type sender struct {
+	store    *volumes.Store
+	lanes    *lanes
+	disk     *disk
+	mirrors  *mirrors
+	leases   *leases
+	log      *slog.Logger
+	instants instants
+}
+
 // Send implements [volumerpc.Node].
-func (h *Host) Send(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, progress volumerpc.Progress) error {
+func (sn *sender) Send(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, progress volumerpc.Progress) error {
 	o := treesync.SendOptions{Source: fmt.Sprint(r.From, "/", r.ID, "/", r.Epoch), Rate: r.Rate, Progress: progress}
 	switch r.Mode {
 	case volumerpc.Live, volumerpc.Dry:
-		return h.sendLive(ctx, conn, r, o)
+		return sn.sendLive(ctx, conn, r, o)
 	case volumerpc.Instant:
-		return h.sendInstant(ctx, conn, r, o)
+		return sn.sendInstant(ctx, conn, r, o)
 	case volumerpc.Final:
-		return h.sendFinal(ctx, conn, r, o)
+		return sn.sendFinal(ctx, conn, r, o)
 	default:
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "unknown mode %q", r.Mode)
 	}
 }
 
 // sendLive reads the open home while its tasks write. Without a note, the copy does not count as whole.
-func (h *Host) sendLive(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, o treesync.SendOptions) error {
+func (sn *sender) sendLive(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, o treesync.SendOptions) error {
 	o.Live = true
-	return h.onHome(ctx, r.Ref, volumes.Home, sending, func(ctx context.Context, home volumes.Held) error {
-		err := h.Volumes.Observe(home.Ref)
+	return sn.lanes.onHome(ctx, r.Ref, volumes.Home, sending, func(ctx context.Context, home volumes.Held) error {
+		err := sn.store.Observe(home.Ref)
 		if err == nil {
 			_, err = treesync.Send(ctx, conn, home.Data, o)
 		}
@@ -43,16 +55,16 @@ func (h *Host) sendLive(ctx context.Context, conn io.ReadWriter, r volumerpc.Rou
 }
 
 // sendInstant reads a snapshot, and holds no lane meanwhile. It takes one unless that of the round's group is there.
-func (h *Host) sendInstant(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, o treesync.SendOptions) (err error) {
-	s := h.instants.claim(r.At, r.Ref)
+func (sn *sender) sendInstant(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, o treesync.SendOptions) (err error) {
+	s := sn.instants.claim(r.At, r.Ref)
 	if s == nil {
-		stop := h.reportSnapshots(ctx, r, o.Progress)
-		s, err = h.snapshotGroup(ctx, r)
+		stop := sn.mirrors.reportSnapshots(ctx, r, o.Progress)
+		s, err = sn.snapshotGroup(ctx, r)
 		if stop(); err != nil {
 			return err
 		}
 	}
-	defer h.instants.sent(s.note.Taken)
+	defer sn.instants.sent(s.note.Taken)
 	o.View, o.Note = s.view, s.note.encode()
 	return asExhausted(s.use(ctx, func(ctx context.Context) error {
 		_, err := treesync.Send(ctx, conn, s.home.Data, o)
@@ -62,11 +74,11 @@ func (h *Host) sendInstant(ctx context.Context, conn io.ReadWriter, r volumerpc.
 
 // reportSnapshots shows progress while the mirrors of a round are worked on, also for a backup that it waits for. The
 // leader ends a round without progress, and cannot know how long a snapshot needs: the volume may just have been filled.
-func (h *Host) reportSnapshots(ctx context.Context, r volumerpc.Round, progress volumerpc.Progress) (stop func()) {
+func (m *mirrors) reportSnapshots(ctx context.Context, r volumerpc.Round, progress volumerpc.Progress) (stop func()) {
 	ctx, stop = context.WithCancel(ctx)
 	work := func() (sum int64) {
 		for _, ref := range append([]volumerpc.Ref{r.Ref}, r.With...) {
-			if mirror := h.mirrors.get(ref.ID); mirror != nil {
+			if mirror := m.opened(ref.ID); mirror != nil {
 				sum += mirror.Work()
 			}
 		}
@@ -85,22 +97,22 @@ func (h *Host) reportSnapshots(ctx context.Context, r volumerpc.Round, progress 
 }
 
 // sendFinal reads a closed home. No task can write any more, so it is consistent.
-func (h *Host) sendFinal(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, o treesync.SendOptions) error {
+func (sn *sender) sendFinal(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, o treesync.SendOptions) error {
 	send := func(ctx context.Context) error {
-		return h.onHome(ctx, r.Ref, volumes.Closed, sending, func(ctx context.Context, home volumes.Held) error {
+		return sn.lanes.onHome(ctx, r.Ref, volumes.Closed, sending, func(ctx context.Context, home volumes.Held) error {
 			// The copy becomes equal to the closed home, so it gets the same lineage.
-			o.Note = note{Epoch: r.Epoch, Taken: h.instants.ofMove(r.Move, home), Lineage: home.Lineage, Bare: home.LeftEmpty}.encode()
+			o.Note = note{Epoch: r.Epoch, Taken: sn.instants.ofMove(r.Move, home), Lineage: home.Lineage, Bare: home.LeftEmpty}.encode()
 			_, err := treesync.Send(ctx, conn, home.Data, o)
 			return err
 		})
 	}
-	if _, err := h.Volumes.Find(volumes.Ref(r.Ref), volumes.Closed); err != nil || h.mirrors.get(r.ID) == nil {
+	if _, err := sn.store.Find(volumes.Ref(r.Ref), volumes.Closed); err != nil || sn.mirrors.opened(r.ID) == nil {
 		return send(ctx) // A late request cancels no snapshot.
 	}
-	return h.lanes.run(ctx, r.ID, mirroring, true, func(ctx context.Context) error {
-		o.Mirror = h.mirrors.get(r.ID)
-		h.mirrors.taken.Delete(r.ID) // The round may change it.
-		defer h.noteMiss(ctx, volumes.Ref(r.Ref), o.Mirror)
+	return sn.lanes.run(ctx, r.ID, mirroring, true, func(ctx context.Context) error {
+		o.Mirror = sn.mirrors.opened(r.ID)
+		sn.mirrors.taken.Delete(r.ID) // The round may change it.
+		defer sn.mirrors.noteMiss(ctx, volumes.Ref(r.Ref), o.Mirror)
 		return send(ctx)
 	})
 }

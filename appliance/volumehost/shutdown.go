@@ -18,27 +18,27 @@ type shutdown struct {
 }
 
 // BeginShutdown notes that the machine is ending in order. Only the first call counts.
-func (h *Host) BeginShutdown(powersOff bool) {
-	h.leasing.Lock()
-	defer h.leasing.Unlock()
-	h.shutdown.CompareAndSwap(nil, &shutdown{powersOff: powersOff, stopped: map[string]int64{}})
+func (l *leases) BeginShutdown(powersOff bool) {
+	l.leasing.Lock()
+	defer l.leasing.Unlock()
+	l.shutdown.CompareAndSwap(nil, &shutdown{powersOff: powersOff, stopped: map[string]int64{}})
 }
 
 // ShutsDown reports whether the machine is ending. Nothing may then begin to write to a volume of the swarm.
-func (h *Host) ShutsDown() bool { return h.shutdown.Load() != nil }
+func (l *leases) ShutsDown() bool { return l.shutdown.Load() != nil }
 
 // Shutdown returns how far the writers of the homes have stopped, and tells the leases. It returns nil unless the machine
 // is ending.
-func (h *Host) Shutdown() *rules.Shutdown {
-	s := h.shutdown.Load()
+func (l *leases) Shutdown() *rules.Shutdown {
+	s := l.shutdown.Load()
 	if s == nil {
 		return nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := &rules.Shutdown{PowersOff: s.powersOff, Stopped: map[string]int64{}}
-	for _, home := range h.Volumes.Held() {
-		written, standalone := h.writersOf(home.Name)
+	for _, home := range l.store.Held() {
+		written, standalone := l.writersOf(home.Name)
 		// A standalone container is stopped only after the node's process, so no round can follow its last write.
 		if home.Role != volumes.Home || standalone {
 			continue
@@ -46,7 +46,7 @@ func (h *Host) Shutdown() *rules.Shutdown {
 		if !written && s.stopped[home.ID] == 0 {
 			// If the clock was set back, an earlier snapshot must not pass for the last one.
 			since := max(time.Now().UnixNano(), home.Sent+1)
-			if h.Leases.NoteStopped(home.ID, since) == nil {
+			if l.dir.NoteStopped(home.ID, since) == nil {
 				s.stopped[home.ID] = since
 			}
 		}
@@ -56,8 +56,8 @@ func (h *Host) Shutdown() *rules.Shutdown {
 }
 
 // writersOf reports whether anything writes to a volume, and whether a container that is no task does.
-func (h *Host) writersOf(name string) (written, standalone bool) {
-	for _, v := range h.Volumes.Visits(name) {
+func (l *leases) writersOf(name string) (written, standalone bool) {
+	for _, v := range l.store.Visits(name) {
 		if v.Writes[name] {
 			written = true
 			standalone = standalone || v.Runs && !v.Task

@@ -14,8 +14,8 @@ import (
 // sourceOf collects the facts that show whether a backup of a volume is incomplete, from the tasks that run on it. A
 // backup can succeed and still miss the data in two ways: the task writes to a path that is not in the volume
 // (Outside), or a dump is far smaller than the volume (Size). It returns nil if no task runs.
-func (h *Host) sourceOf(ctx context.Context, home volumes.Held, req volumerpc.BackupRequest) (*backupspec.Source, error) {
-	tasks := slices.DeleteFunc(h.Volumes.Visits(home.Name), func(v *volumes.Visit) bool { return !v.Runs || !v.Task })
+func (b *backups) sourceOf(ctx context.Context, home volumes.Held, req volumerpc.BackupRequest) (*backupspec.Source, error) {
+	tasks := slices.DeleteFunc(b.store.Visits(home.Name), func(v *volumes.Visit) bool { return !v.Runs || !v.Task })
 	if len(tasks) == 0 {
 		return nil, nil //nolint:nilnil // there is nothing to compare with
 	}
@@ -23,13 +23,13 @@ func (h *Host) sourceOf(ctx context.Context, home volumes.Held, req volumerpc.Ba
 	for _, task := range tasks {
 		// An image's VOLUME below the mount point is another volume, whose files this backup does not have.
 		for path, other := range task.Below[home.Name] {
-			if !slices.Contains(req.BackedUp, other) && hasBytes(ctx, h.Volumes.Path(other)) {
+			if !slices.Contains(req.BackedUp, other) && hasBytes(ctx, b.store.Path(other)) {
 				src.Outside = append(src.Outside, path)
 			}
 		}
 		// If only the file of an SQLite database is mounted, its log is outside the volume. A dump includes the log.
 		if req.Dump == "" {
-			src.Outside = append(src.Outside, h.Containers.UnmergedLogs(task.Container, home.Name)...)
+			src.Outside = append(src.Outside, b.containers.UnmergedLogs(task.Container, home.Name)...)
 		}
 	}
 	slices.Sort(src.Outside)

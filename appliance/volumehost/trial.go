@@ -28,7 +28,7 @@ func cameEarly(err error) bool { return errors.As(err, new(earlyError)) }
 // trial is one attempt to use a backup, to verify it or to load its dump. It restores the backup into
 // scratch space, and runs the user's commands in a container of the service that mounts that space.
 type trial struct {
-	*Host
+	*restorer
 	volumerpc.Trial
 	// from is the repository, and snapshot the backup in it. open sets both.
 	from     *restic.Repository
@@ -41,10 +41,10 @@ type trial struct {
 // tryWithRetry runs attempt, and repeats it once, with a longer wait for the service, if a command in it has failed
 // too early. The first attempt may have changed the data, so each has its own scratch space.
 func (t *trial) tryWithRetry(ctx context.Context, hasRoom func(context.Context) error, attempt func(context.Context, tasks.Scratch) error) error {
-	err := t.withScratch(ctx, t.Name, hasRoom, attempt)
+	err := t.scratches.withScratch(ctx, t.Name, hasRoom, attempt)
 	if cameEarly(err) {
 		t.patient = true
-		err = t.withScratch(ctx, t.Name, hasRoom, attempt)
+		err = t.scratches.withScratch(ctx, t.Name, hasRoom, attempt)
 	}
 	return err
 }
@@ -61,10 +61,10 @@ func (t *trial) start(ctx context.Context, scratch tasks.Scratch) (s service, er
 	if t.Service == nil {
 		return s, fmt.Errorf("no service mounts volume %s, so there is no image for its commands: deploy the service first", t.Name)
 	}
-	if s.Trial, err = t.Tasks.CreateTrial(ctx, t.Service, scratch); err != nil {
+	if s.Trial, err = t.tasks.CreateTrial(ctx, t.Service, scratch); err != nil {
 		return s, fmt.Errorf("create the service's container: %w", err)
 	}
-	root, err := os.OpenRoot(t.Volumes.Path(scratch.Name))
+	root, err := os.OpenRoot(t.store.Path(scratch.Name))
 	if err != nil {
 		return s, err
 	}
@@ -75,14 +75,14 @@ func (t *trial) start(ctx context.Context, scratch tasks.Scratch) (s service, er
 	if err = s.Start(ctx); err != nil {
 		return s, fmt.Errorf("start the service's container: %w", err)
 	}
-	s.listens, err = s.AwaitReady(ctx, t.patient, t.Containers.Processes)
+	s.listens, err = s.AwaitReady(ctx, t.patient, t.containers.Processes)
 	return s, err
 }
 
 // execute runs a command in the service's container.
 func (t *trial) execute(ctx context.Context, s service, c command) error {
 	began := time.Now()
-	err := t.run(ctx, s.ID, c)
+	err := c.run(ctx, t.containers, s.ID)
 	if err == nil || ctx.Err() != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package volumehost
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/restic"
 	"skep/exec/restic/backend"
+	"skep/exec/tasks"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
 	"skep/store/errkind"
@@ -26,18 +28,30 @@ const (
 	reopenPause = 5 * time.Second
 )
 
+// restorer unpacks, loads and verifies backups. It never touches a home.
+type restorer struct {
+	store      *volumes.Store
+	containers Containers
+	tasks      *tasks.Executor
+	lanes      *lanes
+	disk       *disk
+	scratches  *scratches
+	sizes      *sizes
+	log        *slog.Logger
+}
+
 // Unpack implements [volumerpc.Node]. It restores a backup into a directory beside the volume's data.
 // That data is not touched until the leader activates the new directory.
-func (h *Host) Unpack(ctx context.Context, r volumerpc.Ref, repo volumerpc.Repository, snapshot string, progress volumerpc.Progress) (res volumerpc.Result, err error) {
+func (rs *restorer) Unpack(ctx context.Context, r volumerpc.Ref, repo volumerpc.Repository, snapshot string, progress volumerpc.Progress) (res volumerpc.Result, err error) {
 	ref := volumes.Ref(r)
-	if err = h.Volumes.MayReceive(ref, volumes.Unpacked); err != nil {
+	if err = rs.store.MayReceive(ref, volumes.Unpacked); err != nil {
 		return res, err
 	}
-	err = h.lanes.run(ctx, ref.ID, unpacking, true, func(ctx context.Context) error {
+	err = rs.lanes.run(ctx, ref.ID, unpacking, true, func(ctx context.Context) error {
 		return whenReached(ctx, repo, func(from *restic.Repository) error {
 			s, err := from.Find(ctx, snapshot)
 			if err == nil {
-				err = h.unpack(ctx, ref, from, s, progress)
+				err = rs.unpack(ctx, ref, from, s, progress)
 			}
 			if err == nil {
 				res = volumerpc.Result{Taken: s.Time.UnixNano(), Size: s.Size, Files: s.Files}
@@ -69,21 +83,21 @@ func whenReached(ctx context.Context, repo volumerpc.Repository, use func(*resti
 
 // unpack restores a snapshot. If it is interrupted, the files stay for the next attempt; the leader
 // deletes them if there is none. After any other failure nothing is left.
-func (h *Host) unpack(ctx context.Context, ref volumes.Ref, from *restic.Repository, s restic.Snapshot, progress volumerpc.Progress) (err error) {
-	held, resumable := h.begun(ref, s.ID)
+func (rs *restorer) unpack(ctx context.Context, ref volumes.Ref, from *restic.Repository, s restic.Snapshot, progress volumerpc.Progress) (err error) {
+	held, resumable := rs.begun(ref, s.ID)
 	restore := from.Resume
 	if !resumable {
 		// Receive deletes what a restore of another snapshot has left. No task has had those files.
 		restore = from.Restore
-		if held, err = h.Volumes.Receive(ref, volumes.Unpacked); err != nil {
+		if held, err = rs.store.Receive(ref, volumes.Unpacked); err != nil {
 			return err
 		}
-		if err = h.roomFor(ctx, ref.ID, from, s); err == nil {
+		if err = rs.disk.roomFor(ctx, ref.ID, from, s); err == nil {
 			err = os.WriteFile(begunPath(held), []byte(s.ID), 0o600)
 		}
 	}
 	if err == nil {
-		guarded, report, stop := h.guardRoom(ctx, ref.ID, progress)
+		guarded, report, stop := rs.disk.guardRoom(ctx, ref.ID, progress)
 		_, err = restore(guarded, s.ID, held.Data, report)
 		stop()
 	}
@@ -93,12 +107,12 @@ func (h *Host) unpack(ctx context.Context, ref volumes.Ref, from *restic.Reposit
 	interrupted := ctx.Err() != nil || errors.Is(err, backend.ErrAway)
 	switch {
 	case err == nil:
-		return h.Volumes.Received(ref, volumes.Unpacked, s.Time.UnixNano())
+		return rs.store.Received(ref, volumes.Unpacked, s.Time.UnixNano())
 	case interrupted:
 		return err // the next attempt resumes
 	}
 	// The leader gives the restore up, and the files may have filled the disk. The backup still has them.
-	return errors.Join(err, h.Volumes.Drop(ref, volumes.Unpacked))
+	return errors.Join(err, rs.store.Drop(ref, volumes.Unpacked))
 }
 
 // begunPath returns the marker of an unfinished restore. It has the ID of the snapshot, so that only a restore of the
@@ -108,8 +122,8 @@ func begunPath(held volumes.Held) string {
 }
 
 // begun returns the directory of an interrupted restore of a snapshot, if there is one.
-func (h *Host) begun(ref volumes.Ref, snapshot string) (volumes.Held, bool) {
-	held, err := h.Volumes.Find(ref, volumes.Unpacked)
+func (rs *restorer) begun(ref volumes.Ref, snapshot string) (volumes.Held, bool) {
+	held, err := rs.store.Find(ref, volumes.Unpacked)
 	if err != nil {
 		return held, false
 	}
@@ -119,8 +133,8 @@ func (h *Host) begun(ref volumes.Ref, snapshot string) (volumes.Held, bool) {
 
 // roomFor refuses a snapshot only if it surely cannot fit. Its size includes the holes of sparse files,
 // and how much those save is not known in advance. guardRoom stops a restore that turns out too large.
-func (h *Host) roomFor(ctx context.Context, id string, from *restic.Repository, s restic.Snapshot) error {
-	room := treesync.ReplicaRoom{Dir: h.Volumes.Dir(), Reserve: restoreReserve}
+func (d *disk) roomFor(ctx context.Context, id string, from *restic.Repository, s restic.Snapshot) error {
+	room := treesync.ReplicaRoom{Dir: d.store.Dir(), Reserve: restoreReserve}
 	if room.Check(s.Size) == nil {
 		return nil
 	}
@@ -128,20 +142,20 @@ func (h *Host) roomFor(ctx context.Context, id string, from *restic.Repository, 
 	if err != nil {
 		return err
 	}
-	return h.makeRoom(ctx, id, least, restoreReserve)
+	return d.makeRoom(ctx, id, least, restoreReserve)
 }
 
 // guardRoom keeps a restore from filling the disk. It returns a context for the restore, and the function to which
 // the restore reports its progress. When less than restoreReserve is left, that function deletes spare data
 // (room.go), and cancels the context if that is not enough. A restore that has written its last byte is not
 // cancelled.
-func (h *Host) guardRoom(ctx context.Context, id string, progress volumerpc.Progress) (guarded context.Context, report func(done, total int64), stop func()) {
+func (d *disk) guardRoom(ctx context.Context, id string, progress volumerpc.Progress) (guarded context.Context, report func(done, total int64), stop func()) {
 	guarded, cancel := context.WithCancelCause(ctx)
-	room := treesync.ReplicaRoom{Dir: h.Volumes.Dir(), Reserve: restoreReserve}
+	room := treesync.ReplicaRoom{Dir: d.store.Dir(), Reserve: restoreReserve}
 	var last int64
 	report = func(done, total int64) {
 		if room.Spend(done-last) != nil && done < total {
-			if err := h.makeRoom(guarded, id, restoreReserve, restoreReserve); err != nil {
+			if err := d.makeRoom(guarded, id, restoreReserve, restoreReserve); err != nil {
 				cancel(err)
 			}
 		}

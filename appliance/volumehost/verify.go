@@ -24,9 +24,9 @@ const (
 
 // Verify implements [volumerpc.Node]. It tests whether a backup could be restored, without touching the volume, and
 // records the verdict in the backup's repository.
-func (h *Host) Verify(ctx context.Context, req volumerpc.Trial) (proof volumerpc.Proof, err error) {
-	t := &trial{Host: h, Trial: req}
-	err = h.lanes.run(ctx, req.ID, verifying, true, func(ctx context.Context) error {
+func (rs *restorer) Verify(ctx context.Context, req volumerpc.Trial) (proof volumerpc.Proof, err error) {
+	t := &trial{restorer: rs, Trial: req}
+	err = rs.lanes.run(ctx, req.ID, verifying, true, func(ctx context.Context) error {
 		return t.open(ctx, func(ctx context.Context) (err error) {
 			proof, err = t.verify(ctx)
 			proof.Backup = t.judge(ctx, err)
@@ -56,7 +56,7 @@ func (t *trial) judge(ctx context.Context, outcome error) object.Backup {
 	}
 	// The swarm's record has the outcome too, so a target that can only be read is no failure.
 	if err := t.from.Record(ctx, s.ID, outcome); err != nil {
-		t.Logger.WarnContext(ctx, "could not note the verification of a backup in its repository", "volume", t.Name, "err", err)
+		t.log.WarnContext(ctx, "could not note the verification of a backup in its repository", "volume", t.Name, "err", err)
 	}
 	return backupOf(s)
 }
@@ -74,7 +74,7 @@ func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
 	var obstacle error
 	if wantsRestore {
 		// A verification can wait for another day, so unlike a restore it costs nothing that cannot be had again.
-		obstacle = t.roomUpTo(ctx, room.PulledImage).Check(t.room())
+		obstacle = t.disk.roomUpTo(ctx, room.PulledImage).Check(t.room())
 	}
 	if hasCommands && t.Service == nil {
 		obstacle = fmt.Errorf("no service mounts volume %s, so there is no image for its commands", t.Name)
@@ -91,7 +91,7 @@ func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
 	if t.snapshot.Dump && hasCommands {
 		attempt = t.tryDump
 	}
-	err := t.tryWithRetry(ctx, func(context.Context) error { return treesync.CheckRoom(t.Volumes.Dir(), 1) }, attempt)
+	err := t.tryWithRetry(ctx, func(context.Context) error { return treesync.CheckRoom(t.store.Dir(), 1) }, attempt)
 	return volumerpc.Proof{Restored: err == nil, Checked: err == nil && t.Trial.Verify != ""}, err
 }
 
@@ -119,7 +119,7 @@ func (t *trial) check() command { return command{what: "the verify command", tex
 
 // tryFiles restores the backup, compares the files with it, and runs the verify command if there is one.
 func (t *trial) tryFiles(ctx context.Context, scratch tasks.Scratch) error {
-	dir := t.Volumes.Path(scratch.Name)
+	dir := t.store.Path(scratch.Name)
 	wait := t.paced(ctx)
 	if _, err := t.from.Restore(ctx, t.snapshot.ID, dir, func(done, _ int64) { wait(done) }); err != nil {
 		return err
@@ -138,7 +138,7 @@ func (t *trial) tryFiles(ctx context.Context, scratch tasks.Scratch) error {
 		return err
 	}
 	// A check changes nothing, so the files need not be restored again for the second attempt.
-	if _, err = s.AwaitReady(ctx, true, t.Containers.Processes); err != nil {
+	if _, err = s.AwaitReady(ctx, true, t.containers.Processes); err != nil {
 		return err
 	}
 	s.listens = true

@@ -99,11 +99,13 @@ func (m *machine) boot() {
 	api, err := engine.New(config)
 	must(t, err)
 	p.api = api
-	p.host = &volumehost.Host{Volumes: p.volumes, Containers: freezer{process: p}, Logger: p.logger}
-	p.host.Pull = func(context.Context, *object.Revision) error { return nil } // the writers need no image
-	p.host.Room = room.NewOwner(p.logger)
-	p.host.Room.Add(room.Source{Dir: p.volumes.Dir(), Spares: p.host.Spares})
-	p.work.Go(func() { _ = p.host.Room.Run(p.ctx) })
+	owner := room.NewOwner(p.logger)
+	p.host = volumehost.New(volumehost.Config{
+		Volumes: p.volumes, Containers: freezer{process: p}, Room: owner, Logger: p.logger,
+		Pull: func(context.Context, *object.Revision) error { return nil }, // the writers need no image
+	})
+	owner.Add(room.Source{Dir: p.volumes.Dir(), Spares: p.host.Spares})
+	p.work.Go(func() { _ = owner.Run(p.ctx) })
 	must(t, p.host.Sweep(p.ctx))
 	p.clients = sync.OnceValue(func() http.Handler { return routed(api, api.Routes()) })
 	p.peers = sync.OnceValue(func() http.Handler {
