@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"context"
+	"log/slog"
 
 	"skep/appliance/hostos"
 	"skep/appliance/membership"
@@ -15,25 +16,36 @@ import (
 // leader for a view of the swarm's users, and keeps it on its disk. This file connects that package to the node's
 // files, to its listeners (front), and to the control port on which nodes talk to the leader.
 
-// openUsers opens the node's three files about users, and hooks them into the gate that checks each request: the
+// admission has the node's files about users.
+type admission struct {
+	machine *machine
+	front   *front
+	logger  *slog.Logger
+
+	users   *users.List
+	revoked *users.Revocations
+	access  *users.Access
+}
+
+// open opens the node's three files about users, and hooks them into the gate that checks each request: the
 // certificates that it has seen, the revoked users, and the leader's last view. A locked node needs them too, to
 // admit the admin who unlocks it, so the view is sealed with a key that is available before the unlock.
-func (n *node) openUsers(ctx context.Context) error {
-	n.users = users.Open(n.dir.Join("admin-users"), n.logger)
-	n.front.Gate().OnUse(n.users.Used)
+func (a *admission) open(ctx context.Context) error {
+	a.users = users.Open(a.machine.dir.Join("admin-users"), a.logger)
+	a.front.gate.OnUse(a.users.Used)
 	var err error
-	if n.revoked, err = users.OpenRevocations(n.dir.Join("revoked"), n.front.Gate().SetRevoked); err != nil {
+	if a.revoked, err = users.OpenRevocations(a.machine.dir.Join("revoked"), a.front.gate.SetRevoked); err != nil {
 		return err
 	}
-	n.access, err = users.OpenAccess(ctx, users.AccessConfig{
-		Path: n.dir.Join("access"), Keys: n.preUnlock.Keyring(), Blind: hostos.Findings().Locked,
-		Encrypted: n.cfg.Encryption != "", OnTrial: n.file.OnTrial,
-		Revoked: n.revoked, List: n.users, Enforce: n.front.SetUsers, Logger: n.logger.With("part", "users"),
+	a.access, err = users.OpenAccess(ctx, users.AccessConfig{
+		Path: a.machine.dir.Join("access"), Keys: a.machine.preUnlock.Keyring(), Blind: hostos.Findings().Locked,
+		Encrypted: a.machine.cfg.Encryption != "", OnTrial: a.machine.file.OnTrial,
+		Revoked: a.revoked, List: a.users, Enforce: a.front.SetUsers, Logger: a.logger.With("part", "users"),
 	})
 	if err != nil {
 		return err
 	}
-	n.front.Gate().Before(n.access.Admit)
+	a.front.gate.Before(a.access.Admit)
 	return nil
 }
 

@@ -17,56 +17,56 @@ import (
 // newAPI connects the handlers of Docker's API to the parts of the node. Package admin may not import exec or net, so
 // it declares interfaces, and they are all filled in here.
 func (n *node) newAPI() (*engine.API, error) {
-	ports := &openports.Survey{Name: n.host.Name, Own: n.network.Own, Plane: n.network.Plane, Containers: n.containers}
+	ports := &openports.Survey{Name: n.machine.host.Name, Own: n.network.Own, Plane: n.network.Plane, Containers: n.workloads.containers}
 	return engine.New(engine.Config{
-		Swarm:            hostos.GuardSwarm(n.membership),
-		Backups:          n.membership,
-		Targets:          swarmbackup.Targets{Images: n.transfers},
-		Containers:       n.containers,
-		Builder:          n.builder,
-		Files:            n.containers,
-		Images:           n.pulls.ForUsers(n.images, n.transfers),
-		Volumes:          n.volumes,
-		NamedVolumes:     n.volumeUse.InServices,
-		VolumeBackups:    n.volumeBackups,
-		VolumePieces:     n.volumePieces,
-		DiscardPiece:     n.discardPiece,
-		PreparePiece:     n.preparePiece,
-		VolumeFiles:      &fileaccess.Files{Volumes: n.volumes},
+		Swarm:            hostos.GuardSwarm(n.member.membership),
+		Backups:          n.member.membership,
+		Targets:          swarmbackup.Targets{Images: n.images.transfers},
+		Containers:       n.workloads.containers,
+		Builder:          n.workloads.builder,
+		Files:            n.workloads.containers,
+		Images:           n.images.pulls.ForUsers(n.images.store, n.images.transfers),
+		Volumes:          n.workloads.volumes,
+		NamedVolumes:     n.member.volumeUse().InServices,
+		VolumeBackups:    n.member.volumeBackups,
+		VolumePieces:     n.member.volumePieces,
+		DiscardPiece:     n.member.discardPiece,
+		PreparePiece:     n.member.preparePiece,
+		VolumeFiles:      &fileaccess.Files{Volumes: n.workloads.volumes},
 		Networks:         n.network.Plane,
 		LocalNetworks:    n.network.Own,
 		Overlays:         n.network.Plane,
 		NetworksPrepared: n.network.Prepared.Load,
-		Machine:          n.machine,
+		Machine:          n.diagnosis.facts,
 		Crowded:          rebalancer.Crowded,
-		Routed:           n.membership.Routed,
-		Reports:          n.reports.All,
-		Memory:           &n.reports.Memory,
-		Locks:            func() bool { return n.keys.State().Locked },
-		NeverOlder:       n.nextBoot.Levels.NeverOlder(),
-		Readdress:        n.membership.Readdress,
+		Routed:           n.member.membership.Routed,
+		Reports:          n.diagnosis.reports.All,
+		Memory:           &n.diagnosis.reports.Memory,
+		Locks:            func() bool { return n.member.keys.State().Locked },
+		NeverOlder:       n.machine.nextBoot.Levels.NeverOlder(),
+		Readdress:        n.member.membership.Readdress,
 		ReadCompose:      mounts.ReadObjects,
 		ChooseHome:       scheduler.HomeFor,
-		Self:             &n.front,
+		Self:             n.front,
 		Ports:            ports.List,
 		FacesInternet:    ports.FacesInternet,
-		Usages:           taskUsages(n.containers),
-		OS:               n.os(),
+		Usages:           taskUsages(n.workloads.containers),
+		OS:               n.machine.os(),
 		MachineRoutes:    n.featureRoutes(),
 		Proxy:            n.network.Proxy,
-		DockerPaths:      dockerPaths(n),
+		DockerPaths:      n.workloads.dockerPaths(),
 		Volatile:         hostos.InMemory,
 		TaskLogs:         n.newLogReader(),
-		KeptLogs:         n.keptLogs.Of,
-		Host:             n.host,
+		KeptLogs:         n.workloads.keptLogs.Of,
+		Host:             n.machine.host,
 		Events:           n.journal,
-		Connect:          n.membership.Connect,
-		Trust:            n.checkTrust,
-		ResolveImage:     n.transfers.Resolve,
-		CheckDeparture:   func(ctx context.Context, id string) error { return imageClient(n).CheckDeparture(ctx, id) },
-		TaggedAt:         n.transfers.TaggedAt,
-		DeclaredVolumes:  n.transfers.DeclaredVolumes,
-		LocalExecOnly:    n.cfg.Admin.LocalExecOnly,
+		Connect:          n.member.membership.Connect,
+		Trust:            n.images.checkTrust,
+		ResolveImage:     n.images.transfers.Resolve,
+		CheckDeparture:   func(ctx context.Context, id string) error { return n.images.client().CheckDeparture(ctx, id) },
+		TaggedAt:         n.images.transfers.TaggedAt,
+		DeclaredVolumes:  n.images.transfers.DeclaredVolumes,
+		LocalExecOnly:    n.machine.cfg.Admin.LocalExecOnly,
 		Version:          Version,
 		Logger:           n.logger.With("part", "api"),
 	})
@@ -78,18 +78,18 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 	if n.api, err = n.newAPI(); err != nil {
 		return err
 	}
-	if n.audits.main, err = n.audits.open("audit", n.keys.Keyring()); err != nil {
+	if n.audits.main, err = n.audits.open("audit", n.member.keys.Keyring()); err != nil {
 		return err
 	}
 	mon := monitor{
-		Version: Version, Hostname: n.host.Name(), Disks: n.disks.List, Recorder: n.recorder, Logger: n.logger,
-		Membership: n.membership, Reporter: n.reporter, Containers: n.containers, Networks: n.network.Sample, Facts: n.api.Facts,
+		Version: Version, Hostname: n.machine.host.Name(), Disks: n.machine.disks.List, Recorder: n.recorder, Logger: n.logger,
+		Membership: n.member.membership, Reporter: n.diagnosis.reporter, Containers: n.workloads.containers, Networks: n.network.Sample, Facts: n.api.Facts,
 		Proxy: n.network.Proxy.Traffic,
 	}
-	n.mux, err = admin.NewMux(admin.MuxConfig{
+	mux, err := admin.NewMux(admin.MuxConfig{
 		Routes: n.routes(mon),
 		Audit:  n.audits.main,
-		Hosts:  n.hosts(),
+		Hosts:  n.machine.hosts(),
 		Logger: n.logger.With("part", "admin"),
 	})
 	if err != nil {
@@ -98,15 +98,15 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 	if n.peers, err = n.newPeers(); err != nil {
 		return err
 	}
-	if n.system != nil {
-		n.system.SetNode(hostos.Node{Healthy: n.membership.Healthy, ID: n.membership.NodeID, Drain: n.maintenance.Begin})
+	if n.machine.system != nil {
+		n.machine.system.SetNode(hostos.Node{Healthy: n.member.membership.Healthy, ID: n.member.membership.NodeID, Drain: n.workloads.maintenance.Begin})
 	}
-	handler, err := n.openPool(n.api.Versioned(n.mux))
+	handler, err := n.openPool(n.api.Versioned(mux))
 	if err != nil {
 		return err
 	}
-	n.unlocked.Store(true)
-	_ = n.Configure(ctx, n.file.Config()) // a failure is shown as a problem: the API must come up to correct the file
+	n.member.unlocked.Store(true)
+	_ = n.configurer.Configure(ctx, n.machine.file.Config()) // a failure is shown as a problem: the API must come up to correct the file
 	n.front.SetHandler(handler)
 	return n.front.Listen(ctx)
 }

@@ -3,7 +3,6 @@ package appliance
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"os"
 	"sync"
@@ -13,15 +12,13 @@ import (
 
 	"skep/admin"
 	"skep/admin/api"
-	"skep/appliance/datadir"
 	"skep/store/errkind"
 )
 
 // auditLogs has the node's two audit logs.
 type auditLogs struct {
-	dir    *datadir.Dir
-	logger *slog.Logger
-	main   *admin.Audit
+	machine *machine
+	main    *admin.Audit
 	// locked records requests before the node was unlocked; nil if it was not locked.
 	locked *admin.Audit
 }
@@ -29,7 +26,7 @@ type auditLogs struct {
 // open opens an audit log. A damaged one is renamed and a new one begun: nothing may
 // be appended to a log that cannot be verified.
 func (l *auditLogs) open(name string, seal admin.Sealer) (*admin.Audit, error) {
-	dir := l.dir.Join(name)
+	dir := l.machine.dir.Join(name)
 	a, err := admin.OpenAudit(dir, seal)
 	if !errors.Is(err, admin.ErrDamaged) {
 		return a, err
@@ -38,17 +35,17 @@ func (l *auditLogs) open(name string, seal admin.Sealer) (*admin.Audit, error) {
 	if renameErr := os.Rename(dir, aside); renameErr != nil {
 		return nil, errors.Join(err, renameErr)
 	}
-	l.logger.Warn("started a new audit log", "damaged", dir, "err", err, "kept", aside)
+	l.machine.logger.Warn("started a new audit log", "damaged", dir, "err", err, "kept", aside)
 	return admin.OpenAudit(dir, seal)
 }
 
 // size returns the bytes that both logs take.
 func (l *auditLogs) size() uint64 {
-	return admin.AuditSize(l.dir.Join("audit")) + admin.AuditSize(l.dir.Join("audit-locked"))
+	return admin.AuditSize(l.machine.dir.Join("audit")) + admin.AuditSize(l.machine.dir.Join("audit-locked"))
 }
 
-// auditTrimRoute returns the route that trims the node's two audit logs. The main one records both trims.
-func auditTrimRoute(n *node) api.Route {
+// trimRoute returns the route that trims the node's two audit logs. The main one records both trims.
+func (l *auditLogs) trimRoute() api.Route {
 	var trimming sync.Mutex // the log of the locked node must not be opened twice
 	return api.Route{Pattern: "POST /skep/audit/trim", Role: admin.Admin, Audited: true, Callers: api.TrustedCallers, Handle: func(w http.ResponseWriter, r *http.Request) error {
 		req, err := api.Decode[api.AuditTrim](r)
@@ -60,14 +57,14 @@ func auditTrimRoute(n *node) api.Route {
 		}
 		trimming.Lock()
 		defer trimming.Unlock()
-		locked := n.audits.locked
-		if dir := n.dir.Join("audit-locked"); locked == nil && admin.AuditSize(dir) > 0 {
-			if locked, err = admin.OpenAudit(dir, n.preUnlock.Keyring()); err != nil {
+		locked := l.locked
+		if dir := l.machine.dir.Join("audit-locked"); locked == nil && admin.AuditSize(dir) > 0 {
+			if locked, err = admin.OpenAudit(dir, l.machine.preUnlock.Keyring()); err != nil {
 				return err
 			}
-			defer func() { n.logClose("audit", locked.Close()) }()
+			defer func() { l.machine.logClose("audit", locked.Close()) }()
 		}
-		reply := api.AuditTrimmed{Node: n.host.Name()}
+		reply := api.AuditTrimmed{Node: l.machine.host.Name()}
 		var before time.Time // without an age, a record from a clock that was ahead goes too
 		if req.OlderThan != 0 {
 			before = time.Now().Add(-req.OlderThan)
@@ -77,12 +74,12 @@ func auditTrimRoute(n *node) api.Route {
 				return admin.RecordCall(r.Context(), "delete", fmt.Sprintf("records %d to %d of %s", first, last, name))
 			})
 			if err != nil {
-				return fmt.Errorf("trim %s: %w", n.dir.Join(name), err)
+				return fmt.Errorf("trim %s: %w", l.machine.dir.Join(name), err)
 			}
 			reply.Records += deleted
 			return nil
 		}
-		if err = trim("audit", n.audits.main); err == nil && locked != nil {
+		if err = trim("audit", l.main); err == nil && locked != nil {
 			err = trim("audit-locked", locked)
 		}
 		if err != nil {

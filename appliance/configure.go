@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
+	"sync"
 
 	"skep/admin"
 	"skep/admin/config"
@@ -17,21 +19,34 @@ import (
 	"skep/net/modules"
 )
 
-var _ nodefile.Node = (*node)(nil)
+// configurer checks a node file, and applies it to the running node.
+type configurer struct {
+	machine   *machine
+	member    *member
+	front     *front
+	admission *admission
+	images    *imageParts
+	level     *slog.LevelVar
+	logger    *slog.Logger
+	// configuring is held during [configurer.Configure].
+	configuring sync.Mutex
+}
+
+var _ nodefile.Node = (*configurer)(nil)
 
 // Check implements [nodefile.Node].
-func (n *node) Check(ctx context.Context, from, to *config.Config) error {
-	network, err := nodeapi.Network(n.links.hides)
+func (cf *configurer) Check(ctx context.Context, from, to *config.Config) error {
+	network, err := nodeapi.Network(cf.machine.links.hides)
 	if err != nil {
 		return err
 	}
-	m := apply.Preflight{Image: upgrade.OnImage(), Disk: hostos.Findings().Disk, Interfaces: network.Interfaces, Listening: slices.Concat(n.front.Listening(), n.front.forUsers())}
+	m := apply.Preflight{Image: upgrade.OnImage(), Disk: hostos.Findings().Disk, Interfaces: network.Interfaces, Listening: slices.Concat(cf.front.listening, cf.front.forUsers())}
 	m.Mounted = hostos.Findings().Disks
-	if n.unlocked.Load() {
-		m.Addresses = func(s config.Swarm) error { return n.membership.CheckFile(ctx, s) }
+	if cf.member.unlocked.Load() {
+		m.Addresses = func(s config.Swarm) error { return cf.member.membership.CheckFile(ctx, s) }
 	}
 	_, limitsErr := apply.ContainerDefaults(to)
-	return errors.Join(checkCaller(admin.Caller(ctx), to), limitsErr, apply.CheckFiles(to), apply.CheckLaterFiles(from, to, n.Fresh), m.Check(ctx, from, to))
+	return errors.Join(checkCaller(admin.Caller(ctx), to), limitsErr, apply.CheckFiles(to), apply.CheckLaterFiles(from, to, cf.Fresh), m.Check(ctx, from, to))
 }
 
 // checkCaller refuses a change that its author could not confirm.
@@ -43,51 +58,51 @@ func checkCaller(caller admin.Principal, to *config.Config) error {
 }
 
 // Healthy implements [nodefile.Node].
-func (n *node) Healthy(ctx context.Context) error {
-	if !n.unlocked.Load() {
+func (cf *configurer) Healthy(ctx context.Context) error {
+	if !cf.member.unlocked.Load() {
 		return errors.New("it is locked")
 	}
-	return n.membership.Healthy(ctx)
+	return cf.member.membership.Healthy(ctx)
 }
 
 // OwnAddress implements [nodefile.Node].
-func (n *node) OwnAddress(ctx context.Context) error {
-	if !n.unlocked.Load() {
+func (cf *configurer) OwnAddress(ctx context.Context) error {
+	if !cf.member.unlocked.Load() {
 		return errors.New("it is locked")
 	}
-	return n.membership.OwnAddress(ctx)
+	return cf.member.membership.OwnAddress(ctx)
 }
 
 // Fresh implements [nodefile.Node].
-func (n *node) Fresh() bool { return n.unlocked.Load() && n.membership.Fresh() }
+func (cf *configurer) Fresh() bool { return cf.member.unlocked.Load() && cf.member.membership.Fresh() }
 
 // Flawed implements [nodefile.Node].
-func (n *node) Flawed() error { return n.flaws.Err() }
+func (cf *configurer) Flawed() error { return cf.machine.flaws.Err() }
 
 // Configure implements [nodefile.Node]. What fails is a flaw until a later call works.
-func (n *node) Configure(ctx context.Context, c *config.Config) error {
-	n.configuring.Lock()
-	defer n.configuring.Unlock()
-	n.level.Set(levelOf(c).Level())
-	n.host.SetLabels(c.Swarm.Labels)
-	n.access.SetFile(ctx, c.Admin)
-	failed := []error{n.front.SetCertificates(ctx, c.Admin, n.hosts(), n.ownCertificate), hostos.Configure(ctx, c), modules.Load(c.Modules...)}
-	sysctlsErr := n.setSysctls(c.Sysctls)
-	if n.unlocked.Load() { // before that the kernel may lack the modules that have the settings
+func (cf *configurer) Configure(ctx context.Context, c *config.Config) error {
+	cf.configuring.Lock()
+	defer cf.configuring.Unlock()
+	cf.level.Set(levelOf(c).Level())
+	cf.machine.host.SetLabels(c.Swarm.Labels)
+	cf.admission.access.SetFile(ctx, c.Admin)
+	failed := []error{cf.front.SetCertificates(ctx, c.Admin, cf.machine.hosts(), cf.machine.ownCertificate), hostos.Configure(ctx, c), modules.Load(c.Modules...)}
+	sysctlsErr := cf.setSysctls(c.Sysctls)
+	if cf.member.unlocked.Load() { // before that the kernel may lack the modules that have the settings
 		hosts, registriesErr := apply.RegistryHosts(c.Registries)
 		policy, keysErr := apply.TrustPolicy(c.Images.Trust)
-		n.transfers.Configure(hosts, policy)
-		n.membership.Refresh()
-		n.unlockKey.Update()
+		cf.images.transfers.Configure(hosts, policy)
+		cf.member.membership.Refresh()
+		cf.member.unlockKey.Update()
 		failed = append(failed, sysctlsErr, registriesErr, keysErr)
 	}
 	err := errors.Join(failed...)
-	n.flaws.Note(ctx, "configuration", err)
+	cf.machine.flaws.Note(ctx, "configuration", err)
 	return err
 }
 
-func (n *node) setSysctls(wanted map[string]string) error {
-	file := n.dir.Join("run", "sysctls")
+func (cf *configurer) setSysctls(wanted map[string]string) error {
+	file := cf.machine.dir.Join("run", "sysctls")
 	if upgrade.OnImage() {
 		return apply.SetImageSysctls(wanted, file)
 	}
@@ -95,16 +110,21 @@ func (n *node) setSysctls(wanted map[string]string) error {
 }
 
 // configureProcess applies the keys that only a new process takes.
-func (n *node) configureProcess(ctx context.Context) {
-	n.flaws.Note(ctx, "process", errors.Join(apply.SetProxy(n.cfg.Proxy), apply.Trust(n.cfg.Authorities, n.dir.Join("run", "authorities"))))
+func (cf *configurer) configureProcess(ctx context.Context) {
+	cf.machine.flaws.Note(ctx, "process", errors.Join(apply.SetProxy(cf.machine.cfg.Proxy), apply.Trust(cf.machine.cfg.Authorities, cf.machine.dir.Join("run", "authorities"))))
 	if upgrade.OnImage() {
 		return
 	}
-	for _, key := range slices.Sorted(maps.Keys(apply.ImageKeys(n.cfg))) {
+	for _, key := range slices.Sorted(maps.Keys(apply.ImageKeys(cf.machine.cfg))) {
 		if key == "network" {
-			n.logger.WarnContext(ctx, "the node file's network section has no effect: this machine's own system configures its network")
+			cf.logger.WarnContext(ctx, "the node file's network section has no effect: this machine's own system configures its network")
 			continue
 		}
-		n.flaws.Note(ctx, key, fmt.Errorf("%s has no effect: only the OS image has it", key))
+		cf.machine.flaws.Note(ctx, key, fmt.Errorf("%s has no effect: only the OS image has it", key))
 	}
+}
+
+// CheckBoot implements [nodefile.Node].
+func (cf *configurer) CheckBoot(file *config.Config) error {
+	return cf.machine.nextBoot.CheckFile(file)
 }

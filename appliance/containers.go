@@ -2,11 +2,15 @@ package appliance
 
 import (
 	"context"
+	"log/slog"
 	"slices"
+	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/config"
+	"skep/admin/engine/eventlog"
 	"skep/admin/engine/swarmstate"
 	"skep/appliance/hostos"
 	"skep/appliance/logstream"
@@ -18,109 +22,167 @@ import (
 	"skep/exec/containers/fileaccess"
 	"skep/exec/dockerpath"
 	"skep/exec/embedded"
+	"skep/exec/images"
 	"skep/exec/logs"
 	"skep/exec/shim"
 	"skep/exec/tasks"
+	"skep/exec/volumes"
 	"skep/net/link"
 	"skep/store/devicespec"
 )
 
+// workloads has the parts that run containers, and keep their volumes and logs.
+type workloads struct {
+	machine *machine
+	member  *member
+	network *netStack
+	images  *imageParts
+	journal *eventlog.Journal
+	logger  *slog.Logger
+
+	exe         string // path of the program that starts containers
+	exeReady    func() error
+	volumes     *volumes.Store
+	standalone  *attachmentClient
+	keptLogs    *logs.Kept
+	containers  *containers.Engine
+	tasks       *tasks.Executor
+	volumeHost  *volumehost.Host
+	maintenance *hostos.Maintenance
+	logs        *logstream.Server
+	builder     *builder.Builder
+}
+
 // install installs the program that starts containers: the small one embedded in this
 // binary, or else the binary itself.
-func (n *node) install(context.Context) (err error) {
+func (w *workloads) install(context.Context) (err error) {
 	var program shim.Program = shim.Self{}
 	if p, ok := embedded.Find(); ok {
 		program = p
 	}
-	n.exe, n.exeReady, err = shim.Install(n.dir.Join("bin"), Version, program)
+	w.exe, w.exeReady, err = shim.Install(w.machine.dir.Join("bin"), Version, program)
 	return err
 }
 
 // installEarly does not leave the installation to the first container: the disk may be full by then.
-func (n *node) installEarly(ctx context.Context) error {
-	n.network.Kernel() // a node with one processor answers first
-	if err := n.exeReady(); err != nil {
-		n.logger.WarnContext(ctx, "could not install the program that starts containers", "err", err)
+func (w *workloads) installEarly(ctx context.Context) error {
+	w.network.Kernel() // a node with one processor answers first
+	if err := w.exeReady(); err != nil {
+		w.logger.WarnContext(ctx, "could not install the program that starts containers", "err", err)
 	}
 	return nil
 }
 
-func (n *node) openContainers(ctx context.Context) (err error) {
-	n.standalone = newAttachmentClient(attachmentConfig{Managers: n.membership, Logger: n.logger.With("part", "standalone")})
-	defaults, defaultsErr := apply.ContainerDefaults(n.cfg)
-	n.flaws.Note(ctx, "containers.ulimits", defaultsErr)
-	n.keptLogs = logs.NewKept(n.dir.Join("task-logs"), n.logger.With("part", "logs"))
-	n.containers, err = containers.Open(ctx, containers.Config{
-		Dir:                   n.dir.Join("containers"),
-		RunDir:                n.dir.Join("run"),
-		Exe:                   n.exe,
-		ExeReady:              n.exeReady,
-		CgroupParent:          n.dir.Cgroup(),
-		Images:                n.images,
-		Admit:                 n.transfers.Admit,
-		Networks:              n.network.Plane,
-		LocalNetworks:         n.network.Own,
-		StandaloneAttachments: n.standalone,
-		Volumes:               n.volumes,
-		Sealer:                n.keys.Keyring(),
+func (w *workloads) openVolumes(context.Context) (err error) {
+	w.volumes, err = volumes.Open(volumes.Config{
+		Dir: w.machine.dir.Join("volumes"), Publish: w.journal.Publish, InSwarm: w.member.inSwarm, Node: w.machine.host.Name, Rehearsal: w.member.membership.Rehearsal,
+		Lapsed: w.closedToWriters, Pinned: volumehost.Pinned, CheckDisk: w.machine.disks.Expected.Check, Logger: w.logger.With("part", "volumes"),
+	})
+	return err
+}
+
+func (w *workloads) openContainers(ctx context.Context) (err error) {
+	w.standalone = newAttachmentClient(attachmentConfig{Managers: w.member.membership, Logger: w.logger.With("part", "standalone")})
+	defaults, defaultsErr := apply.ContainerDefaults(w.machine.cfg)
+	w.machine.flaws.Note(ctx, "containers.ulimits", defaultsErr)
+	w.keptLogs = logs.NewKept(w.machine.dir.Join("task-logs"), w.logger.With("part", "logs"))
+	w.containers, err = containers.Open(ctx, containers.Config{
+		Dir:                   w.machine.dir.Join("containers"),
+		RunDir:                w.machine.dir.Join("run"),
+		Exe:                   w.exe,
+		ExeReady:              w.exeReady,
+		CgroupParent:          w.machine.dir.Cgroup(),
+		Images:                w.images.store,
+		Admit:                 w.images.transfers.Admit,
+		Networks:              w.network.Plane,
+		LocalNetworks:         w.network.Own,
+		StandaloneAttachments: w.standalone,
+		Volumes:               w.volumes,
+		Sealer:                w.member.keys.Keyring(),
 		Defaults:              defaults,
 		CDIDirs:               cdi.Dirs(),
-		DockerPaths:           dockerPaths(n),
-		TakeLog:               n.keptLogs.Take,
-		Publish:               n.journal.Publish,
-		Deadline:              leasesOf(n).Deadline,
-		ExecIDSuffix:          func() string { return swarmstate.NodeTag(n.membership.NodeID()) },
-		Started:               n.network.Keeper.MayBeNeeded,
-		Logger:                n.logger.With("part", "containers"),
+		DockerPaths:           w.dockerPaths(),
+		TakeLog:               w.keptLogs.Take,
+		Publish:               w.journal.Publish,
+		Deadline:              w.machine.leases().Deadline,
+		ExecIDSuffix:          func() string { return swarmstate.NodeTag(w.member.membership.NodeID()) },
+		Started:               w.network.Keeper.MayBeNeeded,
+		Logger:                w.logger.With("part", "containers"),
 	})
 	if err != nil {
 		return err
 	}
-	n.tasks = &tasks.Executor{
-		Containers:    n.containers,
-		Images:        n.pulls.ForTasks(n.images, n.transfers),
-		Logs:          n.containers,
-		Folders:       &fileaccess.Files{Volumes: n.volumes},
-		CheckDisk:     n.volumes.CheckDisk,
-		KeptLog:       n.keptLogs.Read,
-		WasStopped:    n.containers.WasStopped,
-		InspectAtRest: n.containers.InspectAtRest,
-		IsAwaited:     n.containers.IsAwaited,
-		Resources:     n.host.GenericResources(),
+	w.tasks = &tasks.Executor{
+		Containers:    w.containers,
+		Images:        w.images.pulls.ForTasks(w.images.store, w.images.transfers),
+		Logs:          w.containers,
+		Folders:       &fileaccess.Files{Volumes: w.volumes},
+		CheckDisk:     w.volumes.CheckDisk,
+		KeptLog:       w.keptLogs.Read,
+		WasStopped:    w.containers.WasStopped,
+		InspectAtRest: w.containers.InspectAtRest,
+		IsAwaited:     w.containers.IsAwaited,
+		Resources:     w.machine.host.GenericResources(),
 		Devices:       func() devicespec.Inventory { return cdi.Read(cdi.Dirs()).Inventory },
 		Within:        link.Within,
-		LeadMesh:      n.network.mesh.LeadTo,
-		Confined:      n.membership.Rehearsal,
+		LeadMesh:      w.network.mesh.LeadTo,
+		Confined:      w.member.membership.Rehearsal,
 		Description: func(context.Context) (swarm.NodeDescription, error) {
-			return n.disks.Describe(n.host.Describe(n.membership.TLSInfo())), nil
+			return w.machine.disks.Describe(w.machine.host.Describe(w.member.membership.TLSInfo())), nil
 		},
-		Logger: n.logger.With("part", "tasks"),
+		Logger: w.logger.With("part", "tasks"),
 	}
-	n.host.OnNewDevices(func() { describeAgain(n) })
-	n.volumeHost = volumehost.New(volumehost.Config{
-		Volumes: n.volumes, Containers: n.containers, Tasks: n.tasks, Pull: imageFetcher(n), Room: n.room,
-		Leases: leasesOf(n), NeedsKeeper: n.network.Keeper.MayBeNeeded,
-		Fence:  n.containers.Fence,
-		Logger: n.logger.With("part", "volumes"),
+	w.machine.host.OnNewDevices(w.member.describeAgain)
+	w.volumeHost = volumehost.New(volumehost.Config{
+		Volumes: w.volumes, Containers: w.containers, Tasks: w.tasks, Pull: w.images.fetch, Room: w.machine.room,
+		Leases: w.machine.leases(), NeedsKeeper: w.network.Keeper.MayBeNeeded,
+		Fence:  w.containers.Fence,
+		Logger: w.logger.With("part", "volumes"),
 	})
-	n.maintenance = &hostos.Maintenance{Swarm: n.membership, Containers: n.containers, Volumes: n.volumeHost, HasAddress: n.network.Floating.Assigned, Logger: n.logger}
-	n.logs = logstream.NewServer(n.tasks, n.logger.With("part", "logs"))
+	w.maintenance = &hostos.Maintenance{Swarm: w.member.membership, Containers: w.containers, Volumes: w.volumeHost, HasAddress: w.network.Floating.Assigned, Logger: w.logger}
+	w.logs = logstream.NewServer(w.tasks, w.logger.With("part", "logs"))
 	return nil
 }
 
-func (n *node) openBuilder(ctx context.Context) error {
-	n.builder = builder.Open(ctx, builder.Config{
-		Dir: n.dir.Join("build"), Images: n.images, Puller: n.transfers, Containers: n.containers, Room: n.room,
-		Logger: n.logger.With("part", "build"),
+func (w *workloads) openBuilder(ctx context.Context) error {
+	w.builder = builder.Open(ctx, builder.Config{
+		Dir: w.machine.dir.Join("build"), Images: w.images.store, Puller: w.images.transfers, Containers: w.containers, Room: w.machine.room,
+		Logger: w.logger.With("part", "build"),
 	})
 	return nil
 }
 
 // dockerPaths returns what a node mounts in place of Docker's socket and volumes.
-func dockerPaths(n *node) dockerpath.Node {
-	paths := dockerpath.Node{Volumes: n.dir.Join("volumes"), HasVolume: n.volumes.IsDirectory}
-	if i := slices.IndexFunc(n.cfg.Admin.Listen, func(l config.Listener) bool { return l.Network == "unix" }); i >= 0 {
-		paths.Socket = n.cfg.Admin.Listen[i].Address
+func (w *workloads) dockerPaths() dockerpath.Node {
+	paths := dockerpath.Node{Volumes: w.machine.dir.Join("volumes"), HasVolume: w.volumes.IsDirectory}
+	if i := slices.IndexFunc(w.machine.cfg.Admin.Listen, func(l config.Listener) bool { return l.Network == "unix" }); i >= 0 {
+		paths.Socket = w.machine.cfg.Admin.Listen[i].Address
 	}
 	return paths
+}
+
+// usersOf returns the containers that keep an image from being removed.
+func (w *workloads) usersOf(imageID string) []images.User {
+	if w.containers == nil {
+		return nil
+	}
+	return w.containers.ImageUsers(imageID)
+}
+
+// containerName returns a container's name for the network. The network opens before the
+// containers.
+func (w *workloads) containerName(ctx context.Context, id string) string {
+	if w.containers == nil {
+		return ""
+	}
+	c, err := w.containers.Inspect(ctx, id, false)
+	if err != nil {
+		return ""
+	}
+	return strings.TrimPrefix(c.Name, "/")
+}
+
+func (w *workloads) hasVolume(ctx context.Context, name string) bool {
+	_, err := w.volumes.Inspect(ctx, name)
+	return !errdefs.IsNotFound(err)
 }

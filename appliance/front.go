@@ -42,12 +42,6 @@ func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	(*f.handler.Load()).ServeHTTP(w, r)
 }
 
-// Gate returns the gate that admits the clients.
-func (f *front) Gate() *admin.Gate { return &f.gate }
-
-// Listening returns the addresses of the node file's listeners that are open.
-func (f *front) Listening() []config.Listener { return f.listening }
-
 // Admits reports whether the holder of a certificate from an authority gets in over the network.
 func (f *front) Admits(authority *x509.Certificate) bool {
 	onTCP := slices.ContainsFunc(slices.Concat(f.listening, f.forUsers()), func(l config.Listener) bool { return l.Network == "tcp" })
@@ -95,12 +89,13 @@ func (f *front) listenForPool(ctx context.Context, c admin.ListenConfig) ([]net.
 
 // Serve serves the API's listeners until ctx ends. It calls answered after each request.
 func (f *front) Serve(ctx context.Context, answered func()) error {
-	return f.serve(ctx, f.listeners, answered)
-}
-
-// ServePool is [front.Serve] for the socket of the pool.
-func (f *front) ServePool(ctx context.Context, answered func()) error {
-	return f.serve(context.WithValue(ctx, poolSocketKey{}, true), f.poolListeners, answered)
+	return run(ctx, []part{
+		{"listeners", func(ctx context.Context) error { return f.serve(ctx, f.listeners, answered) }},
+		{"listener for users", func(ctx context.Context) error { return f.ServeUsers(ctx, answered) }},
+		{"socket of the pool", func(ctx context.Context) error {
+			return f.serve(context.WithValue(ctx, poolSocketKey{}, true), f.poolListeners, answered)
+		}},
+	})
 }
 
 func (f *front) serve(ctx context.Context, listeners []net.Listener, answered func()) error {

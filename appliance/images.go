@@ -2,85 +2,81 @@ package appliance
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/moby/moby/api/types/registry"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"skep/admin/engine/eventlog"
 	"skep/admin/engine/skepapi"
 	"skep/appliance/imagehost"
 	"skep/appliance/nodefile/apply"
-	"skep/appliance/volumehost"
+	"skep/appliance/status"
 	"skep/appliance/wire"
 	"skep/exec/images"
 	"skep/exec/images/transfer"
-	"skep/exec/volumes"
 )
 
-func (n *node) openImages(context.Context) (err error) {
-	// [node.Configure] reports their errors.
-	hosts, _ := apply.RegistryHosts(n.cfg.Registries)
-	policy, _ := apply.TrustPolicy(n.cfg.Images.Trust)
-	n.imageIndex = n.newImageIndex()
-	n.releases = imagehost.Releases{Swarm: n.membership, InSwarm: n.inSwarm, Index: n.imageIndex}
-	n.images, err = images.Open(images.Config{
-		Dir:     n.dir.Join("images"),
+// imageParts stores the node's images, and exchanges them with registries and other nodes.
+type imageParts struct {
+	machine *machine
+	member  *member
+	journal *eventlog.Journal
+	inUse   func(imageID string) []images.User
+	logger  *slog.Logger
+
+	store     *images.Store
+	transfers *transfer.Service
+	pulls     status.PullFailures
+	// index has the images that the nodes of the swarm have. It is filled while this node leads.
+	index    *imagehost.Index
+	releases imagehost.Releases
+	copies   imagehost.Copier
+}
+
+func (p *imageParts) open(context.Context) (err error) {
+	// [configurer.Configure] reports their errors.
+	hosts, _ := apply.RegistryHosts(p.machine.cfg.Registries)
+	policy, _ := apply.TrustPolicy(p.machine.cfg.Images.Trust)
+	p.index = imagehost.NewIndex(imagehost.IndexConfig{Manager: p.member.membership.IsManager, Nodes: p.member.membership.Expected, Logger: p.logger})
+	p.releases = imagehost.Releases{Swarm: p.member.membership, InSwarm: p.member.inSwarm, Index: p.index}
+	p.store, err = images.Open(images.Config{
+		Dir:     p.machine.dir.Join("images"),
 		Hello:   func() string { return "/proc/self/exe" }, // also when its path holds a newer one
-		InUse:   n.usersOf,
-		Needed:  n.releases.Needed,
-		Room:    n.room,
-		Publish: n.journal.Publish,
-		Logger:  n.logger.With("part", "images"),
+		InUse:   p.inUse,
+		Needed:  p.releases.Needed,
+		Room:    p.machine.room,
+		Publish: p.journal.Publish,
+		Logger:  p.logger,
 	})
 	if err != nil {
 		return err
 	}
-	n.transfers = transfer.New(n.images, transfer.Config{
-		Source:     imageClient(n),
+	p.transfers = transfer.New(p.store, transfer.Config{
+		Source:     p.client(),
 		Registries: hosts,
 		Trust:      policy,
-		Logger:     n.logger.With("part", "images"),
+		Logger:     p.logger,
 	})
-	n.volumes, err = volumes.Open(volumes.Config{
-		Dir: n.dir.Join("volumes"), Publish: n.journal.Publish, InSwarm: n.inSwarm, Node: n.host.Name, Rehearsal: n.membership.Rehearsal,
-		Lapsed: closedToWriters(n), Pinned: volumehost.Pinned, CheckDisk: n.disks.Expected.Check, Logger: n.logger.With("part", "volumes"),
-	})
-	return err
-}
-
-// usersOf returns the containers that keep an image from being removed.
-func (n *node) usersOf(imageID string) []images.User {
-	if n.containers == nil {
-		return nil
-	}
-	return n.containers.ImageUsers(imageID)
+	return nil
 }
 
 // preload loads the images that the node file names, unless they are here already.
-func (n *node) preload(ctx context.Context) error {
-	for _, path := range n.cfg.Images.Preload {
-		if err := n.transfers.LoadDir(ctx, path); err != nil {
+func (p *imageParts) preload(ctx context.Context) error {
+	for _, path := range p.machine.cfg.Images.Preload {
+		if err := p.transfers.LoadDir(ctx, path); err != nil {
 			// The node works without them. Tasks that need them report it.
-			n.logger.ErrorContext(ctx, "could not preload images", "path", path, "err", err)
+			p.machine.logger.ErrorContext(ctx, "could not preload images", "path", path, "err", err)
 		}
 	}
 	return nil
 }
 
-// newImageIndex makes the index of the images that the nodes of the swarm have, which is
-// filled while this node leads.
-func (n *node) newImageIndex() *imagehost.Index {
-	return imagehost.NewIndex(imagehost.IndexConfig{
-		Manager: n.membership.IsManager,
-		Nodes:   n.membership.Expected,
-		Logger:  n.logger.With("part", "images"),
-	})
-}
-
 // checkTrust returns this node's decision about an image.
-func (n *node) checkTrust(ctx context.Context, ref string, auth *registry.AuthConfig) (skepapi.TrustDecision, error) {
-	d, err := n.transfers.CheckTrust(ctx, ref, auth)
-	return skepapi.TrustDecision{Image: ref, Node: n.host.Name(), Trusted: d.Trusted, Rule: d.Rule, Reason: d.Reason}, err
+func (p *imageParts) checkTrust(ctx context.Context, ref string, auth *registry.AuthConfig) (skepapi.TrustDecision, error) {
+	d, err := p.transfers.CheckTrust(ctx, ref, auth)
+	return skepapi.TrustDecision{Image: ref, Node: p.machine.host.Name(), Trusted: d.Trusted, Rule: d.Rule, Reason: d.Reason}, err
 }
 
 // sendImages sends the leader this node's images, all of them first and then what

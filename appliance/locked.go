@@ -29,7 +29,7 @@ import (
 // other parts. The listeners stay open, and containers run all the time. why is the
 // keystore's error.
 func (n *node) runLocked(ctx context.Context, why error) error {
-	l := keystore.NewLock(n.dir.Path(), n.abandon, func() <-chan struct{} { return n.membership.Settled() }, n.logger.With("part", "lock"))
+	l := keystore.NewLock(n.machine.dir.Path(), n.machine.abandon, func() <-chan struct{} { return n.member.membership.Settled() }, n.logger.With("part", "lock"))
 	hint := keystore.Hint(why)
 	if err := n.openLockedAPI(ctx, l, hint); err != nil {
 		return fmt.Errorf("admin API: %w", err)
@@ -42,7 +42,7 @@ func (n *node) runLocked(ctx context.Context, why error) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case n.keys = <-l.Opened():
+		case n.member.keys = <-l.Opened():
 		}
 		if err := n.openUnlocked(ctx); err != nil {
 			return err
@@ -56,13 +56,13 @@ func (n *node) runLocked(ctx context.Context, why error) error {
 // the keys of the other one are in the keystore.
 func (n *node) openLockedAPI(ctx context.Context, l *keystore.Lock, hint string) (err error) {
 	logger := n.logger.With("part", "lock")
-	observed := monitor{Version: Version, Hostname: n.host.Name(), Disks: n.disks.List, Recorder: n.recorder}
-	if n.audits.locked, err = n.audits.open("audit-locked", n.preUnlock.Keyring()); err != nil {
+	observed := monitor{Version: Version, Hostname: n.machine.host.Name(), Disks: n.machine.disks.List, Recorder: n.recorder}
+	if n.audits.locked, err = n.audits.open("audit-locked", n.machine.preUnlock.Keyring()); err != nil {
 		return err
 	}
 	api := engine.NewLocked(engine.LockedConfig{
-		Host: n.host, State: l.State, Unlock: l.Unlock, Leave: l.Leave, OS: n.os(), MachineRoutes: n.machineRoutes(),
-		Hint: hint, Warnings: n.flaws.Warnings, Version: Version, Logger: logger,
+		Host: n.machine.host, State: l.State, Unlock: l.Unlock, Leave: l.Leave, OS: n.machine.os(), MachineRoutes: n.machineRoutes(),
+		Hint: hint, Warnings: n.machine.flaws.Warnings, Version: Version, Logger: logger,
 	})
 	mux, err := admin.NewMux(admin.MuxConfig{
 		Routes: append(append(api.Routes(), dashboard.Routes()...), observed.LockedMetrics(l.State, logger), admin.Health(func() error {
@@ -70,7 +70,7 @@ func (n *node) openLockedAPI(ctx context.Context, l *keystore.Lock, hint string)
 		})),
 		Other:  api.Refuse,
 		Audit:  n.audits.locked,
-		Hosts:  n.hosts(),
+		Hosts:  n.machine.hosts(),
 		Logger: logger,
 	})
 	if err != nil {
@@ -83,38 +83,38 @@ func (n *node) openLockedAPI(ctx context.Context, l *keystore.Lock, hint string)
 // abandon takes a locked node out of its swarm without the key. It removes what only the
 // lost keys open: the swarm's state, the audit log, and the containers' configurations.
 // The engine then removes these containers, which include standalone ones.
-func (n *node) abandon() (*identity.Keystore, error) {
-	n.logger.Warn("leaving the swarm without its key")
-	if err := record.Discard(n.dir.Join("containers")); err != nil {
+func (m *machine) abandon() (*identity.Keystore, error) {
+	m.logger.Warn("leaving the swarm without its key")
+	if err := record.Discard(m.dir.Join("containers")); err != nil {
 		return nil, err
 	}
 	for _, name := range []string{"raft", "tasks", "networks", "audit"} {
-		if err := os.RemoveAll(n.dir.Join(name)); err != nil {
+		if err := os.RemoveAll(m.dir.Join(name)); err != nil {
 			return nil, err
 		}
 	}
-	return identity.Abandon(n.dir.Path())
+	return identity.Abandon(m.dir.Path())
 }
 
 // runWithoutData runs a node whose data partition waits for its key. Its data directory is in memory,
 // and it serves only the routes about the machine. The first process ends it when it has the key.
 func (n *node) runWithoutData(ctx context.Context) (err error) {
 	refusal := errkind.Errorf(errdefs.ErrUnavailable, `the data partition of this machine is locked: unlock it with "skep os unlock"`)
-	if n.audits.locked, err = n.audits.open("audit-locked", n.preUnlock.Keyring()); err != nil {
+	if n.audits.locked, err = n.audits.open("audit-locked", n.machine.preUnlock.Keyring()); err != nil {
 		return err
 	}
 	list := api.Route{Pattern: "GET /skep/problems", Role: admin.Viewer, Handle: func(w http.ResponseWriter, _ *http.Request) error {
-		return api.Reply(w, append([]problems.Problem{}, append(n.flaws.Problems(), hostos.Problems()...)...))
+		return api.Reply(w, append([]problems.Problem{}, append(n.machine.flaws.Problems(), hostos.Problems()...)...))
 	}}
 	api := engine.NewLocked(engine.LockedConfig{
-		Host: n.host, OS: n.os(), MachineRoutes: append(n.machineRoutes(), list), Version: Version, Logger: n.logger, Instead: refusal.Error(), Warnings: n.flaws.Warnings,
+		Host: n.machine.host, OS: n.machine.os(), MachineRoutes: append(n.machineRoutes(), list), Version: Version, Logger: n.logger, Instead: refusal.Error(), Warnings: n.machine.flaws.Warnings,
 		State:  func() swarm.LocalNodeState { return swarm.LocalNodeStateLocked },
 		Unlock: func(context.Context, seal.Secret) error { return refusal },
 		Leave:  func(context.Context) error { return refusal },
 	})
 	mux, err := admin.NewMux(admin.MuxConfig{
 		Routes: append(api.Routes(), admin.Health(func() error { return refusal })),
-		Other:  api.Refuse, Audit: n.audits.locked, Hosts: n.hosts(), Logger: n.logger,
+		Other:  api.Refuse, Audit: n.audits.locked, Hosts: n.machine.hosts(), Logger: n.logger,
 	})
 	if err != nil {
 		return err
@@ -129,12 +129,12 @@ func (n *node) runWithoutData(ctx context.Context) (err error) {
 // prepareRestart takes the node's last error, and returns [nodefile.ErrRestart] if the process is to
 // start again. A change of the node file does not lock a manager.
 func (n *node) prepareRestart(err error) error {
-	if n.dir == nil { // another node may have the directory
+	if n.machine.dir == nil { // another node may have the directory
 		return err
 	}
-	err = n.file.Failed(err)
-	if errors.Is(err, nodefile.ErrRestart) && n.keys != nil {
-		keystore.HandOver(n.dir, n.keys)
+	err = n.machine.file.Failed(err)
+	if errors.Is(err, nodefile.ErrRestart) && n.member.keys != nil {
+		keystore.HandOver(n.machine.dir, n.member.keys)
 	}
 	return err
 }

@@ -26,12 +26,14 @@ import (
 	"skep/net/dns"
 	"skep/net/echo"
 	"skep/net/floating"
+	"skep/net/gossip"
 	"skep/net/ingress"
 	"skep/net/ipsec"
 	"skep/net/kernel"
 	"skep/net/link"
 	"skep/net/modules"
 	"skep/net/overlay"
+	"skep/net/presence"
 	"skep/net/wireguard"
 )
 
@@ -64,6 +66,9 @@ type netStack struct {
 	Keeper *keeper.Link
 	Proxy  *proxyHost
 	Tunnel *wireguard.Tunnel
+	Gossip *gossip.Gossip
+	// Suspects tells the data plane which nodes are lost.
+	Suspects *presence.Filter
 	// Kernel prepares the kernel for the swarm's networks, once. Prepared is set after that.
 	Kernel   func() dataplane.Kernel
 	Prepared atomic.Bool
@@ -138,7 +143,7 @@ func (p *netStack) Open(ctx context.Context) (err error) {
 	if err := p.openSwarmNetworks(ctx, logger); err != nil {
 		return err
 	}
-	c := dataplane.Config{
+	p.Plane = dataplane.New(dataplane.Config{
 		NodeID:  p.cfg.Membership.NodeID,
 		Attach:  p.Own,
 		Overlay: p.overlay,
@@ -164,8 +169,7 @@ func (p *netStack) Open(ctx context.Context) (err error) {
 		Acked:         p.cfg.Membership.NetworksApplied,
 		HasSession:    p.cfg.Membership.HasSession,
 		Logger:        logger,
-	}
-	p.Plane = dataplane.New(c)
+	})
 	return nil
 }
 

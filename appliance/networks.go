@@ -3,7 +3,6 @@ package appliance
 import (
 	"context"
 	"net/netip"
-	"strings"
 
 	"skep/appliance/keeper"
 	"skep/appliance/membership"
@@ -15,15 +14,15 @@ import (
 
 func (n *node) prepareKernel(ctx context.Context) error {
 	n.network.Prepare(ctx, netStackConfig{
-		Dir:           n.dir,
-		Containers:    n.cfg.Containers,
-		Membership:    n.membership,
+		Dir:           n.machine.dir,
+		Containers:    n.machine.cfg.Containers,
+		Membership:    n.member.membership,
 		Keeper:        n.newKeeperLink(),
-		InSwarm:       n.inSwarm,
-		OwnsLink:      n.links.owns,
-		ContainerName: n.containerName,
+		InSwarm:       n.member.inSwarm,
+		OwnsLink:      n.machine.links.owns,
+		ContainerName: n.workloads.containerName,
 		Publish:       n.journal.Publish,
-		Flaws:         &n.flaws,
+		Flaws:         &n.machine.flaws,
 		Logger:        n.logger,
 	})
 	return nil
@@ -32,36 +31,36 @@ func (n *node) prepareKernel(ctx context.Context) error {
 // newKeeperLink returns the node's side of its keeper.
 func (n *node) newKeeperLink() *keeper.Link {
 	return keeper.NewLink(keeper.Config{
-		RunDir:     n.dir.Join("run"),
+		RunDir:     n.machine.dir.Join("run"),
 		Resolver:   func() *dns.Resolver { return n.network.Names },
-		InSwarm:    func() bool { return n.membership.NodeID() != "" },
-		HasSession: func() bool { return n.membership.HasSession() },
-		Detach:     func(pid int) error { return procs.MoveToShims(n.dir.Cgroup(), pid) },
+		InSwarm:    func() bool { return n.member.membership.NodeID() != "" },
+		HasSession: func() bool { return n.member.membership.HasSession() },
+		Detach:     func(pid int) error { return procs.MoveToShims(n.machine.dir.Cgroup(), pid) },
 		Logger:     n.logger.With("part", "keeper"),
 	})
 }
 
-// openGossip makes the gossip, which notices a dead node sooner than its session ends.
+// OpenGossip makes the gossip, which notices a dead node sooner than its session ends.
 // This node sends no connections to a node that seems dead, unless its keeper answers. If
 // it leads the swarm, its manager is informed.
-func (n *node) openGossip(context.Context) error {
-	n.suspects = presence.NewFilter(presence.FilterConfig{
-		Ask: presence.Asker{Port: gossip.Port, Tunnel: tunnelOf(n.dir)}.Ask,
+func (p *netStack) OpenGossip(context.Context) error {
+	p.Suspects = presence.NewFilter(presence.FilterConfig{
+		Ask: presence.Asker{Port: gossip.Port, Tunnel: tunnelOf(p.cfg.Dir)}.Ask,
 		Question: func(node string) presence.Question {
-			addr, version := n.gossip.Peer(node)
+			addr, version := p.Gossip.Peer(node)
 			// Gossip carries no format level, so the releases without a keeper are named.
 			return presence.Question{Node: node, Addr: addr, NoKeeper: version == "88d7017" || version == "00189eb"}
 		},
-		Lost: n.network.Plane.Suspect,
+		Lost: p.Plane.Suspect,
 	})
-	n.gossip = gossip.New(gossip.Config{
+	p.Gossip = gossip.New(gossip.Config{
 		Version: Version,
-		Tunnel:  tunnelOf(n.dir),
+		Tunnel:  tunnelOf(p.cfg.Dir),
 		Changed: func(node string, alive bool) {
-			n.membership.Suspect(node, !alive)
-			n.suspects.Suspect(node, !alive)
+			p.cfg.Membership.Suspect(node, !alive)
+			p.Suspects.Suspect(node, !alive)
 		},
-		Logger: n.logger.With("part", "gossip"),
+		Logger: p.cfg.Logger.With("part", "gossip"),
 	})
 	return nil
 }
@@ -75,17 +74,4 @@ func gossipAs(m membership.Gossip) gossip.State {
 		}
 	}
 	return s
-}
-
-// containerName returns a container's name for the network. The network opens before the
-// containers.
-func (n *node) containerName(ctx context.Context, id string) string {
-	if n.containers == nil {
-		return ""
-	}
-	c, err := n.containers.Inspect(ctx, id, false)
-	if err != nil {
-		return ""
-	}
-	return strings.TrimPrefix(c.Name, "/")
 }

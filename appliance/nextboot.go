@@ -6,7 +6,6 @@ import (
 
 	"github.com/moby/moby/api/types/volume"
 
-	"skep/admin/config"
 	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
 	"skep/appliance/nextboot"
@@ -19,33 +18,33 @@ import (
 // can write to the mount point of a disk that is gone.
 func (n *node) openNextBoot(ctx context.Context) error {
 	for _, d := range hostos.Findings().Disks {
-		n.disks.Further = append(n.disks.Further, d.MountPoint())
+		n.machine.disks.Further = append(n.machine.disks.Further, d.MountPoint())
 	}
-	n.disks.Expected = status.OpenExpected(n.dir.Join("os", "mounts"), n.dir.Path(), n.disks.Further, nextboot.Listed)
-	hasKeys, err := identity.Exists(n.dir.Path())
-	n.nextBoot = &nextboot.Checker{
-		Started: n.cfg, Stored: n.file.Stored, IsUnit: n.shutdown.UnderSystemd(), Disks: n.disks.Expected,
-		Levels: nextboot.OpenLevels(n.dir.Join("os", "levels"), !hasKeys && err == nil),
-		Node:   func() nextboot.Node { return bootFacts(ctx, n) },
+	n.machine.disks.Expected = status.OpenExpected(n.machine.dir.Join("os", "mounts"), n.machine.dir.Path(), n.machine.disks.Further, nextboot.Listed)
+	hasKeys, err := identity.Exists(n.machine.dir.Path())
+	n.machine.nextBoot = &nextboot.Checker{
+		Started: n.machine.cfg, Stored: n.machine.file.Stored, IsUnit: n.machine.shutdown.UnderSystemd(), Disks: n.machine.disks.Expected,
+		Levels: nextboot.OpenLevels(n.machine.dir.Join("os", "levels"), !hasKeys && err == nil),
+		Node:   func() nextboot.Node { return n.bootFacts(ctx) },
 	}
 	if upgrade.OnImage() {
-		n.nextBoot.Image = hostos.Findings
+		n.machine.nextBoot.Image = hostos.Findings
 	}
 	return nil
 }
 
-func bootFacts(ctx context.Context, n *node) nextboot.Node {
-	levels := n.nextBoot.Levels
+func (n *node) bootFacts(ctx context.Context) nextboot.Node {
+	levels := n.machine.nextBoot.Levels
 	facts := nextboot.Node{Locks: true, AdmitsUsers: len(n.front.forUsers()) > 0}
-	if n.unlocked.Load() {
-		keys := n.keys.State()
+	if n.member.unlocked.Load() {
+		keys := n.member.keys.State()
 		facts.Locks = keys.Locked
 		if keys.RaftID == "" {
 			levels.SetSwarm(0)
-		} else if s, err := n.membership.Replica(); err == nil {
+		} else if s, err := n.member.membership.Replica(); err == nil {
 			levels.SetSwarm(max(s.Cluster().Level(), levels.Swarm())) // a replica that starts passes through earlier levels
 		}
-		facts.HasVolumes = n.system != nil && hasNamedVolume(ctx, n.volumes)
+		facts.HasVolumes = n.machine.system != nil && hasNamedVolume(ctx, n.workloads.volumes)
 	}
 	facts.SwarmLevel = levels.Swarm()
 	return facts
@@ -58,6 +57,3 @@ func hasNamedVolume(ctx context.Context, s *volumes.Store) bool {
 		return !isAnonymous && v.Options["device"] == ""
 	})
 }
-
-// CheckBoot implements [nodefile.Node].
-func (n *node) CheckBoot(file *config.Config) error { return n.nextBoot.CheckFile(file) }

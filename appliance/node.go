@@ -8,8 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -19,121 +17,70 @@ import (
 	"skep/admin/engine"
 	"skep/admin/engine/eventlog"
 	"skep/admin/exporter"
-	"skep/admin/problems"
-	"skep/appliance/datadir"
 	"skep/appliance/hostos"
-	"skep/appliance/imagehost"
 	"skep/appliance/keystore"
-	"skep/appliance/logstream"
-	"skep/appliance/membership"
-	"skep/appliance/nextboot"
 	"skep/appliance/nodefile"
 	"skep/appliance/pool"
-	"skep/appliance/status"
-	"skep/appliance/users"
-	"skep/appliance/volumehost"
-	"skep/exec/builder"
-	"skep/exec/containers"
-	"skep/exec/images"
-	"skep/exec/images/transfer"
-	"skep/exec/logs"
 	"skep/exec/room"
-	"skep/exec/tasks"
-	"skep/exec/volumes"
-	"skep/net/gossip"
-	"skep/net/presence"
 	"skep/pki/identity"
 	"skep/pki/seal"
 )
 
-// node has the parts of a node. They are opened in the order of the fields.
+// node opens its parts in order, connects them to the API and to the swarm, and runs them.
 type node struct {
-	// cfg is the configuration that the process started with, file the one in effect.
-	cfg    *config.Config
-	file   *nodefile.File
-	flaws  nodefile.Flaws
-	logger *slog.Logger
-	level  *slog.LevelVar
+	logger   *slog.Logger
+	journal  *eventlog.Journal
+	recorder *exporter.Recorder
 
-	dir        *datadir.Dir
-	preUnlock  *identity.PreUnlockIdentity
-	keys       *identity.Keystore
-	membership *membership.Membership
-	host       *status.Host
-	nextBoot   *nextboot.Checker
-	system     *hostos.System // nil unless the machine runs the OS image
-	exe        string         // path of the program that starts containers
-	exeReady   func() error
-	journal    *eventlog.Journal
-	recorder   *exporter.Recorder
-	network    netStack
-	links      machineLinks
-	imageIndex *imagehost.Index
-	images     *images.Store
-	transfers  *transfer.Service
-	volumes    *volumes.Store
-	standalone *attachmentClient
-	containers *containers.Engine
-	builder    *builder.Builder
-	tasks      *tasks.Executor
-	volumeHost *volumehost.Host
-	logs       *logstream.Server
-	gossip     *gossip.Gossip
-	// suspects tells the data plane which nodes are lost.
-	suspects *presence.Filter
-	api      *engine.API
-	mux      *admin.Mux
+	machine    *machine
+	member     *member
+	front      *front
+	admission  *admission
+	audits     *auditLogs
+	network    *netStack
+	images     *imageParts
+	workloads  *workloads
+	diagnosis  *diagnosis
+	configurer *configurer
+
+	api *engine.API
 	// peers serves the part of the API that managers may use.
-	peers    http.Handler
-	pool     *pool.Pool
-	audits   auditLogs
-	front    front
-	revoked  *users.Revocations
-	users    *users.List
-	access   *users.Access
-	keptLogs *logs.Kept
-	// unlocked is set once the parts that need the keystore are open.
-	unlocked  atomic.Bool
-	unlockKey *keystore.Keeper
-	// lost names the damaged files that the node replaced at its start.
-	lost  []string
-	disks status.Disks
-	// files has the problems that are found by reading the disks.
-	files  status.LastKnown[problems.Machine]
-	clocks status.ClockOffsets
-	pulls  status.PullFailures
-	// room deletes spare data from a disk that fills up, and growth foresees when that will not be enough.
-	room     *room.Owner
-	growth   status.Growth
-	releases imagehost.Releases
-	// reporter sends the node's problems to the leader, through reports.
-	reporter    *status.Reporter
-	reports     *status.Exchange
-	volumeUse   volumehost.UseQuery
-	imageCopies imagehost.Copier
-	maintenance *hostos.Maintenance
-	shutdown    hostos.Shutdown
-	// configuring is held during [node.Configure].
-	configuring sync.Mutex
+	peers http.Handler
+	pool  *pool.Pool
+
 	// fatal receives an error after which the process must end at once.
 	fatal chan error
 }
 
 // newNode returns a node of which no part is open yet.
 func newNode(cfg *config.Config, logs io.Writer) *node {
-	n := &node{cfg: cfg, level: levelOf(cfg), journal: eventlog.NewJournal(), recorder: exporter.NewRecorder(), fatal: make(chan error, 1)}
-	n.logger = newLogger(cfg, n.level, logs)
-	n.room = room.NewOwner(n.logger.With("part", "room"))
-	n.flaws = nodefile.Flaws{Unused: func() string { return n.file.Problem() }, Logger: n.logger}
-	n.front = front{Config: &cfg.Admin, Flaws: &n.flaws, Logger: n.logger.With("part", "admin")}
+	level := levelOf(cfg)
+	logger := newLogger(cfg, level, logs)
+	m := &machine{cfg: cfg, room: room.NewOwner(logger.With("part", "room")), logger: logger}
+	n := &node{
+		machine: m, member: new(member), network: new(netStack), audits: &auditLogs{machine: m},
+		logger: logger, journal: eventlog.NewJournal(), recorder: exporter.NewRecorder(), fatal: make(chan error, 1),
+	}
+	m.flaws = nodefile.Flaws{Unused: func() string { return m.file.Problem() }, Logger: logger}
+	m.links = machineLinks{network: n.network, unlocked: &n.member.unlocked, logger: logger}
+	n.front = &front{Config: &cfg.Admin, Flaws: &m.flaws, Logger: logger.With("part", "admin")}
 	n.front.tcp.opened = make(chan net.Listener, 1)
+	n.admission = &admission{machine: m, front: n.front, logger: logger}
+	n.images = &imageParts{machine: m, member: n.member, journal: n.journal, logger: logger.With("part", "images")}
+	n.workloads = &workloads{machine: m, member: n.member, network: n.network, images: n.images, journal: n.journal, logger: logger}
+	n.images.inUse = n.workloads.usersOf
+	n.diagnosis = &diagnosis{
+		machine: m, member: n.member, front: n.front, admission: n.admission, audits: n.audits,
+		network: n.network, images: n.images, workloads: n.workloads, logger: logger,
+	}
+	n.configurer = &configurer{machine: m, member: n.member, front: n.front, admission: n.admission, images: n.images, level: level, logger: logger}
 	return n
 }
 
 // live runs the node until ctx ends. Its containers keep running after that. The error is
 // [nodefile.ErrRestart] if the process has to start again.
 func (n *node) live(ctx context.Context) error {
-	ctx, cancel := n.shutdown.Outlast(ctx)
+	ctx, cancel := n.machine.shutdown.Outlast(ctx)
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() { // outlives Run only if the disk hangs; the process ends then
@@ -146,25 +93,17 @@ func (n *node) live(ctx context.Context) error {
 	}()
 	select {
 	case err := <-ended:
-		return n.addRemedy(err)
+		return n.machine.addRemedy(err)
 	case err := <-n.fatal:
-		return n.addRemedy(err)
+		return n.machine.addRemedy(err)
 	}
-}
-
-// addRemedy adds to the node's last error what the operator can do.
-func (n *node) addRemedy(err error) error {
-	if n.dir == nil {
-		return err
-	}
-	return membership.WayOut(err, n.dir.Join("raft"))
 }
 
 func (n *node) boot(ctx context.Context) error {
 	err := n.openLocked(ctx)
-	if n.access != nil {
-		n.configureProcess(ctx)
-		_ = n.Configure(ctx, n.file.Config()) // a failure is a flaw
+	if n.admission.access != nil {
+		n.configurer.configureProcess(ctx)
+		_ = n.configurer.Configure(ctx, n.machine.file.Config()) // a failure is a flaw
 	}
 	if err == nil && hostos.Findings().Locked {
 		return n.runWithoutData(ctx)
@@ -191,11 +130,11 @@ type step struct {
 // is [identity.ErrLocked] if the node is locked.
 func (n *node) openLocked(ctx context.Context) error {
 	return n.open(ctx, []step{
-		{"data directory", n.openDir},
-		{"pre-unlock identity", n.openPreUnlock},
+		{"data directory", n.machine.openDir},
+		{"pre-unlock identity", n.machine.openPreUnlock},
 		{"next boot", n.openNextBoot},
-		{"system", n.openSystem},
-		{"users", n.openUsers},
+		{"system", n.machine.openSystem},
+		{"users", n.admission.open},
 		{"keystore", n.openKeys},
 	})
 }
@@ -204,13 +143,14 @@ func (n *node) openLocked(ctx context.Context) error {
 func (n *node) openRuntime(ctx context.Context) error {
 	return n.open(ctx, []step{
 		{"swarm", n.openMembership},
-		{"runtime program", n.install},
+		{"runtime program", n.workloads.install},
 		{"kernel", n.prepareKernel},
 		{"network", n.network.Open},
-		{"images", n.openImages},
-		{"containers", n.openContainers},
-		{"builder", n.openBuilder},
-		{"room", n.openRoom},
+		{"images", n.images.open},
+		{"volumes", n.workloads.openVolumes},
+		{"containers", n.workloads.openContainers},
+		{"builder", n.workloads.openBuilder},
+		{"room", n.workloads.openRoom},
 	})
 }
 
@@ -221,9 +161,11 @@ func (n *node) openUnlocked(ctx context.Context) error {
 	}
 	return n.open(ctx, []step{
 		{"keeper", n.network.TakeOverNames},
-		{"gossip", n.openGossip},
+		{"gossip", n.network.OpenGossip},
 		{"admin API", n.openAPI},
-		{"mounted sockets", func(ctx context.Context) error { return remountSockets(ctx, n.containers, n.cfg.Admin, n.logger) }},
+		{"mounted sockets", func(ctx context.Context) error {
+			return remountSockets(ctx, n.workloads.containers, n.machine.cfg.Admin, n.logger)
+		}},
 	})
 }
 
@@ -246,7 +188,7 @@ type part struct {
 
 // lockedParts returns the parts that a locked node runs, too.
 func (n *node) lockedParts() []part {
-	return []part{{"admin API", n.serve}, {"system", n.followSystem}, {"node file", n.file.Run}, {"disks", n.watchDisks}}
+	return []part{{"admin API", n.serve}, {"system", n.machine.followSystem}, {"node file", n.machine.file.Run}, {"disks", n.diagnosis.watchDisks}}
 }
 
 // parts returns the other parts, which run once all is open.
@@ -260,24 +202,24 @@ func (n *node) parts() []part {
 		{"floating addresses", n.network.Floating.Run},
 		{"reach", n.network.Plane.WatchReach},
 		{"proxy", n.network.Proxy.Run},
-		{"suspects", n.suspects.Run},
+		{"suspects", n.network.Suspects.Run},
 		{"keeper", n.network.Keeper.Run},
-		{"containers", n.containers.Run},
-		{"runtime program", n.installEarly},
-		{"builder", n.builder.Run},
-		{"logs of ended tasks", n.keptLogs.Run},
-		{"scratch space", n.volumeHost.Sweep},
-		{"standalone", n.standalone.Run},
-		{"swarm", func(ctx context.Context) error { return n.membership.Run(ctx, n.membershipParts()) }},
-		{"gossip", n.gossip.Run},
-		{"preload", n.preload},
-		{"room", n.room.Run},
-		{"growth", n.growth.Run},
-		{"clocks", func(ctx context.Context) error { return n.clocks.Run(ctx, n.membership) }},
-		{"reports", n.reporter.Run},
-		{"users", n.access.Run},
-		{"starts of problems", n.startsFile().Run},
-		{"maintenance", n.endMaintenance},
+		{"containers", n.workloads.containers.Run},
+		{"runtime program", n.workloads.installEarly},
+		{"builder", n.workloads.builder.Run},
+		{"logs of ended tasks", n.workloads.keptLogs.Run},
+		{"scratch space", n.workloads.volumeHost.Sweep},
+		{"standalone", n.workloads.standalone.Run},
+		{"swarm", func(ctx context.Context) error { return n.member.membership.Run(ctx, n.membershipParts()) }},
+		{"gossip", n.network.Gossip.Run},
+		{"preload", n.images.preload},
+		{"room", n.machine.room.Run},
+		{"growth", n.machine.growth.Run},
+		{"clocks", func(ctx context.Context) error { return n.diagnosis.clocks.Run(ctx, n.member.membership) }},
+		{"reports", n.diagnosis.reporter.Run},
+		{"users", n.admission.access.Run},
+		{"starts of problems", n.diagnosis.startsFile().Run},
+		{"maintenance", n.workloads.endMaintenance},
 	}
 }
 
@@ -295,35 +237,8 @@ func run(ctx context.Context, parts []part) error {
 	return g.Wait()
 }
 
-func (n *node) openDir(context.Context) (err error) {
-	if err = nextboot.CheckDataDir(n.cfg.DataDir); err != nil {
-		return err
-	}
-	if n.dir, err = datadir.Open(n.cfg.DataDir); err != nil {
-		return err
-	}
-	n.links = machineLinks{scope: n.dir.Scope(), network: &n.network, unlocked: &n.unlocked, logger: n.logger}
-	n.audits = auditLogs{dir: n.dir, logger: n.logger}
-	n.disks.DataDir = n.dir.Path()
-	n.shutdown.SetAnnouncer(announcerOf(n))
-	return nil
-}
-
-// openPreUnlock opens what the node needs to serve its operator before it is unlocked.
-func (n *node) openPreUnlock(context.Context) (err error) {
-	if n.preUnlock, err = identity.OpenPreUnlock(n.dir.Path()); err != nil {
-		return err
-	}
-	if lost := n.preUnlock.Lost(); lost != "" {
-		n.logger.Warn("started without a damaged file", "lost", lost)
-		n.lost = append(n.lost, lost)
-	}
-	n.host, err = status.ReadHost(status.Build{Version: Version, Commit: Commit}, n.dir.Path(), n.cfg)
-	return err
-}
-
 func (n *node) openKeys(context.Context) (err error) {
-	n.keys, err = keystore.Open(n.dir, n.cfg)
+	n.member.keys, err = keystore.Open(n.machine.dir, n.machine.cfg)
 	if errors.Is(err, seal.ErrDamaged) {
 		return fmt.Errorf("%w: put the file back from a backup, or begin anew with skep reset", err)
 	}
@@ -332,28 +247,22 @@ func (n *node) openKeys(context.Context) (err error) {
 
 func (n *node) close() {
 	n.front.Close()
-	if n.volumeHost != nil {
-		n.volumeHost.Stop()
+	if n.workloads.volumeHost != nil {
+		n.workloads.volumeHost.Stop()
 	}
 	for _, a := range []*admin.Audit{n.audits.main, n.audits.locked} {
 		if a != nil {
-			n.logClose("audit", a.Close())
+			n.machine.logClose("audit", a.Close())
 		}
 	}
-	n.logClose("networks", n.network.Close())
-	if n.keys != nil {
-		n.logClose("keystore", n.keys.Close())
+	n.machine.logClose("networks", n.network.Close())
+	if n.member.keys != nil {
+		n.machine.logClose("keystore", n.member.keys.Close())
 	}
-	if n.preUnlock != nil {
-		n.logClose("pre-unlock identity", n.preUnlock.Close())
+	if n.machine.preUnlock != nil {
+		n.machine.logClose("pre-unlock identity", n.machine.preUnlock.Close())
 	}
-	if n.dir != nil {
-		n.logClose("data directory", n.dir.Close())
-	}
-}
-
-func (n *node) logClose(part string, err error) {
-	if err != nil {
-		n.logger.Warn("could not close", "part", part, "err", err)
+	if n.machine.dir != nil {
+		n.machine.logClose("data directory", n.machine.dir.Close())
 	}
 }

@@ -22,10 +22,10 @@ import (
 // managers may use it, so callers are not authenticated here.
 func (n *node) serveManagers(ctx context.Context, conn net.Conn) error {
 	mux := http.NewServeMux()
-	mux.Handle(imagehost.SharePattern, imagehost.ShareHandler(n.membership.NodeID, n.images))
-	mux.Handle(volumerpc.Pattern, volumerpc.Handler(n.volumeHost))
-	mux.Handle(nodeapi.AddressPattern, addresses(n))
-	n.logs.Route(mux)
+	mux.Handle(imagehost.SharePattern, imagehost.ShareHandler(n.member.membership.NodeID, n.images.store))
+	mux.Handle(volumerpc.Pattern, volumerpc.Handler(n.workloads.volumeHost))
+	mux.Handle(nodeapi.AddressPattern, n.diagnosis.addresses())
+	n.workloads.logs.Route(mux)
 	mux.Handle("/", n.peers)
 	return imagehost.ServeConn(ctx, conn, mux, n.logger)
 }
@@ -45,10 +45,10 @@ func (n *node) newPeers() (http.Handler, error) {
 // newLogReader returns a reader of tasks' logs on all nodes.
 func (n *node) newLogReader() *logstream.Reader {
 	return logstream.NewReader(logstream.Config{
-		NodeID:    n.membership.NodeID,
-		Local:     n.tasks,
-		Connect:   n.membership.Connect,
-		Directory: swarmDirectory(n.membership.Replica),
+		NodeID:    n.member.membership.NodeID,
+		Local:     n.workloads.tasks,
+		Connect:   n.member.membership.Connect,
+		Directory: swarmDirectory(n.member.membership.Replica),
 	})
 }
 

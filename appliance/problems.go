@@ -4,17 +4,18 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"log/slog"
 	"maps"
 	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"skep/admin/problems"
 	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
 	"skep/appliance/membership/managerrole"
+	"skep/appliance/migrateapi"
+	"skep/appliance/nodeapi"
 	"skep/appliance/nodefile"
 	"skep/appliance/notify"
 	"skep/appliance/status"
@@ -26,54 +27,74 @@ import (
 	"skep/pki/identity"
 )
 
-// machine returns the facts that `skep status` derives this node's problems from.
-func (n *node) machine() problems.Machine {
+// diagnosis finds the problems of the other parts, and reports them.
+type diagnosis struct {
+	machine   *machine
+	member    *member
+	front     *front
+	admission *admission
+	audits    *auditLogs
+	network   *netStack
+	images    *imageParts
+	workloads *workloads
+	logger    *slog.Logger
+
+	// files has the problems that are found by reading the disks.
+	files  status.LastKnown[problems.Machine]
+	clocks status.ClockOffsets
+	// reporter sends the node's problems to the leader, through reports.
+	reporter *status.Reporter
+	reports  *status.Exchange
+}
+
+// facts returns the facts that `skep status` derives this node's problems from.
+func (d *diagnosis) facts() problems.Machine {
 	// A disk that hangs must not keep the node from reporting just that.
-	m := n.files.Get(n.readFiles)
-	m.Name = n.host.Name()
-	m.Image = n.system != nil
+	m := d.files.Get(d.readFiles)
+	m.Name = d.machine.host.Name()
+	m.Image = d.machine.system != nil
 	m.KernelDate = hostos.KernelDate()
-	m.Rehearsal = n.membership.Rehearsal()
-	m.Unreached = n.network.Plane.Unreached()
-	m.Alone = n.reporter.Isolated()
-	m.Disks = n.growth.Foresee(n.disks.List())
-	m.Accepted = n.reporter.Accepted()
+	m.Rehearsal = d.member.membership.Rehearsal()
+	m.Unreached = d.network.Plane.Unreached()
+	m.Alone = d.reporter.Isolated()
+	m.Disks = d.machine.growth.Foresee(d.machine.disks.List())
+	m.Accepted = d.reporter.Accepted()
 	m.Cgroups = status.NoCgroups()
-	m.BrokenCDI = n.host.Devices().Broken
-	m.System = slices.Concat(n.flaws.Problems(), hostos.Problems(), addresses(n).Problems(), n.network.Proxy.Problems(), n.imageCopies.Problems(), m.System)
-	m.Clocks = n.clocks.Ahead()
-	m.Fallbacks = fallbacksOf(n.tasks)
-	m.OldImages = n.room.Failure()
-	m.Gossip = n.gossip.Failure()
-	m.Foreign = n.gossip.Foreign()
-	m.DataPort = n.network.Plane.TakenPort()
-	m.Address = n.lackedAddress()
-	m.Routing = n.links.routingFacts()
-	m.LostManagers = n.membership.UnreachedManagers()
-	m.RelayedManagers = n.network.Plane.RelayedManagers()
-	m.SlowWrite = n.membership.SlowDisk()
-	m.Certificate = certificateOf(n.keys.State())
+	m.BrokenCDI = d.machine.host.Devices().Broken
+	m.System = slices.Concat(d.machine.flaws.Problems(), hostos.Problems(), d.addresses().Problems(), d.network.Proxy.Problems(), d.images.copies.Problems(), m.System)
+	m.Clocks = d.clocks.Ahead()
+	m.Fallbacks = fallbacksOf(d.workloads.tasks)
+	m.OldImages = d.machine.room.Failure()
+	m.Gossip = d.network.Gossip.Failure()
+	m.Foreign = d.network.Gossip.Foreign()
+	m.DataPort = d.network.Plane.TakenPort()
+	m.Address = d.lackedAddress()
+	m.Routing = d.machine.links.routingFacts()
+	m.LostManagers = d.member.membership.UnreachedManagers()
+	m.RelayedManagers = d.network.Plane.RelayedManagers()
+	m.SlowWrite = d.member.membership.SlowDisk()
+	m.Certificate = certificateOf(d.member.keys.State())
 	return m
 }
 
 // readFiles returns the facts for which a disk is read, or a lock taken that is held during writes.
-func (n *node) readFiles() problems.Machine {
+func (d *diagnosis) readFiles() problems.Machine {
 	return problems.Machine{
-		Damaged:  n.dir.Damaged(),
-		Earlier:  n.dir.Glob(managerrole.EarlierPrefix + "*"),
-		System:   slices.Concat(migrateProblems(n), n.access.Problems(n.front.Admits), n.nextBoot.Problems()),
-		Strays:   n.volumes.Strays(),
-		Diverged: divergedVolumes(n.volumes),
-		Losses:   volumeLosses(n.volumeHost),
-		Lost:     slices.Concat(n.lost, n.containers.Warnings()),
-		Unsent:   n.containers.LogProblems(),
-		Killed:   n.containers.OutOfMemory(),
-		Pulls:    n.pulls.List(time.Now(), n.images.Complete),
+		Damaged:  d.machine.dir.Damaged(),
+		Earlier:  d.machine.dir.Glob(managerrole.EarlierPrefix + "*"),
+		System:   slices.Concat(migrateapi.Problems(d.machine.dir.Join("migrate")), d.admission.access.Problems(d.front.Admits), d.machine.nextBoot.Problems()),
+		Strays:   d.workloads.volumes.Strays(),
+		Diverged: divergedVolumes(d.workloads.volumes),
+		Losses:   volumeLosses(d.workloads.volumeHost),
+		Lost:     slices.Concat(d.machine.lost, d.workloads.containers.Warnings()),
+		Unsent:   d.workloads.containers.LogProblems(),
+		Killed:   d.workloads.containers.OutOfMemory(),
+		Pulls:    d.images.pulls.List(time.Now(), d.images.store.Complete),
 
-		Snapshots:    snapshotsOf(n.volumeHost.MirrorHealth()),
-		MissedWrites: n.volumeHost.MissedWrites(time.Now()),
-		DockerMounts: dockerMounts(n.containers),
-		AuditSize:    n.audits.size(),
+		Snapshots:    snapshotsOf(d.workloads.volumeHost.MirrorHealth()),
+		MissedWrites: d.workloads.volumeHost.MissedWrites(time.Now()),
+		DockerMounts: dockerMounts(d.workloads.containers),
+		AuditSize:    d.audits.size(),
 	}
 }
 
@@ -85,28 +106,23 @@ func dockerMounts(e *containers.Engine) (all []problems.DockerMount) {
 }
 
 // watchDisks watches the file systems with the node's data until ctx ends.
-func (n *node) watchDisks(ctx context.Context) error {
-	n.disks.Logger = n.logger.With("part", "disks")
-	n.disks.Changed = func() { describeAgain(n) }
-	n.disks.IsLow = func(was bool) bool { return n.unlocked.Load() && n.room.IsLow(n.dir.Join("images"), was) }
-	n.disks.Folders = func() []string {
-		if !n.unlocked.Load() {
+func (d *diagnosis) watchDisks(ctx context.Context) error {
+	d.machine.disks.Logger = d.logger.With("part", "disks")
+	d.machine.disks.Changed = d.member.describeAgain
+	d.machine.disks.IsLow = func(was bool) bool {
+		return d.member.unlocked.Load() && d.machine.room.IsLow(d.machine.dir.Join("images"), was)
+	}
+	d.machine.disks.Folders = func() []string {
+		if !d.member.unlocked.Load() {
 			return nil
 		}
-		return n.containers.LastingFolders()
+		return d.workloads.containers.LastingFolders()
 	}
-	err := n.disks.Run(ctx)
+	err := d.machine.disks.Run(ctx)
 	if errors.Is(err, status.ErrVolumesReturned) {
 		return errors.Join(err, nodefile.ErrRestart)
 	}
 	return err
-}
-
-// describeAgain sends the managers the node's description, if it has changed.
-func describeAgain(n *node) {
-	if n.unlocked.Load() {
-		n.membership.Refresh()
-	}
 }
 
 func fallbacksOf(x *tasks.Executor) (all []problems.Fallback) {
@@ -135,14 +151,14 @@ func volumeLosses(h *volumehost.Host) (list []problems.Loss) {
 }
 
 // lackedAddress returns nil if the machine has the address that the node advertises.
-func (n *node) lackedAddress() *problems.Address {
-	a, lacked := n.membership.LackedAddress()
+func (d *diagnosis) lackedAddress() *problems.Address {
+	a, lacked := d.member.membership.LackedAddress()
 	if !lacked {
 		return nil
 	}
 	p := &problems.Address{Advertised: a.Advertised, Instead: a.Instead, Other: a.Other, Card: a.Card, Fixed: a.Fixed, InFile: a.InFile}
 	if !upgrade.OnImage() { // there the node reads a copy
-		p.File = n.dir.NodeFile()
+		p.File = d.machine.dir.NodeFile()
 	}
 	return p
 }
@@ -165,11 +181,11 @@ func snapshotsOf(byVolume map[string]treesync.Health) (all []problems.Snapshots)
 }
 
 // newReporter returns the part that sends this node's problems to the leader.
-func (n *node) newReporter() *status.Reporter {
+func (d *diagnosis) newReporter() *status.Reporter {
 	directories := new(status.HostPaths)
 	return &status.Reporter{
 		Session: func() status.Session {
-			s := n.membership.Stats()
+			s := d.member.membership.Stats()
 			if s == nil {
 				return status.Session{}
 			}
@@ -177,52 +193,54 @@ func (n *node) newReporter() *status.Reporter {
 		},
 		Find: func(ctx context.Context) []problems.Problem {
 			return problems.Own(problems.Facts{
-				Now: time.Now(), Info: n.membership.Info(ctx), Network: new(n.network.Plane.Health(ctx)), Machine: n.machine(),
-				Memory: &n.reports.Memory,
+				Now: time.Now(), Info: d.member.membership.Info(ctx), Network: new(d.network.Plane.Health(ctx)), Machine: d.facts(),
+				Memory: &d.reports.Memory,
 			})
 		},
 		Send: func(ctx context.Context, r *status.Report) (*status.Receipt, error) {
-			receipt, err := n.reports.Send(ctx, r)
+			receipt, err := d.reports.Send(ctx, r)
 			if err == nil {
-				_ = n.revoked.Add(receipt.Revoked) // they hold, and are saved with the next receipt
-				n.access.Expect(receipt.Users)
+				_ = d.admission.revoked.Add(receipt.Revoked) // they hold, and are saved with the next receipt
+				d.admission.access.Expect(receipt.Users)
 			}
 			return receipt, err
 		},
 		HasVolume: func(ctx context.Context, name string) bool {
-			if n.disks.Expected.Missing(name) != "" {
+			if d.machine.disks.Expected.Missing(name) != "" {
 				return true // it may return with its disk
 			}
 			if filepath.IsAbs(name) {
-				return !directories.Gone(ctx, dockerPaths(n).Source(name))
+				return !directories.Gone(ctx, d.workloads.dockerPaths().Source(name))
 			}
-			return !directories.Lacks(ctx, name, func() bool { return !n.hasVolume(ctx, name) })
+			return !directories.Lacks(ctx, name, func() bool { return !d.workloads.hasVolume(ctx, name) })
 		},
-		Logger: n.logger.With("part", "reports"),
+		Logger: d.logger.With("part", "reports"),
 	}
 }
 
-func (n *node) startsFile() status.StartsFile {
-	return status.StartsFile{Path: n.dir.Join("problems"), Memory: &n.reports.Memory, Logger: n.logger}
+func (d *diagnosis) startsFile() status.StartsFile {
+	return status.StartsFile{Path: d.machine.dir.Join("problems"), Memory: &d.reports.Memory, Logger: d.logger}
 }
 
-func (n *node) hasVolume(ctx context.Context, name string) bool {
-	_, err := n.volumes.Inspect(ctx, name)
-	return !errdefs.IsNotFound(err)
-}
-
-// notifierOf returns the part that posts the swarm's problems.
-func notifierOf(n *node) *notify.Service {
+// notifier returns the part that posts the swarm's problems.
+func (n *node) notifier() *notify.Service {
 	return &notify.Service{
-		Name: n.host.Name,
+		Name: n.machine.host.Name,
 		Role: func() (leads, hasLeader bool) {
-			s := n.membership.Stats()
+			s := n.member.membership.Stats()
 			if s == nil || s.Raft == nil {
 				return false, false
 			}
 			return s.Raft.Leading, s.Raft.HasLeader
 		},
-		Facts:  func(ctx context.Context) problems.Facts { return n.api.Facts(ctx, n.membership.Info(ctx)) },
+		Facts:  func(ctx context.Context) problems.Facts { return n.api.Facts(ctx, n.member.membership.Info(ctx)) },
 		Logger: n.logger.With("part", "notify"),
 	}
+}
+
+// addresses returns the part that answers for this node's cards and floating addresses.
+func (d *diagnosis) addresses() nodeapi.AddressNode {
+	section := d.machine.file.Config().Admin
+	section.Listen = d.front.listening
+	return nodeapi.AddressNode{Cards: d.network.Cards, Troubles: d.network.Floating.Troubles, NoSites: d.network.Proxy.NoSites, Admin: section}
 }

@@ -13,19 +13,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/admin/config"
+	"skep/exec/containers"
 	"skep/net/link"
 )
-
-// remountable finds the node's containers.
-type remountable interface {
-	List(ctx context.Context, all, size bool) ([]container.Summary, error)
-	Inspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
-}
 
 // remountSockets gives running containers the sockets of this process. A bind mount holds a
 // file and not its path, and each start of the node makes new sockets. Without this a
 // container such as Traefik would keep one on which nothing listens.
-func remountSockets(ctx context.Context, all remountable, api config.Admin, logger *slog.Logger) error {
+func remountSockets(ctx context.Context, all *containers.Engine, api config.Admin, logger *slog.Logger) error {
 	running, err := all.List(ctx, false, false)
 	if err != nil {
 		return err

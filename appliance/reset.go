@@ -23,8 +23,8 @@ func Reset(ctx context.Context, path string, logs io.Writer) error {
 	n := newNode(cfg, logs)
 	defer n.close()
 	err = n.openLocked(ctx)
-	if n.host != nil && err != nil && !errors.Is(err, identity.ErrFormat) {
-		n.keys, err = n.abandon() // nothing is left that needs the keys
+	if n.machine.host != nil && err != nil && !errors.Is(err, identity.ErrFormat) {
+		n.member.keys, err = n.machine.abandon() // nothing is left that needs the keys
 	}
 	if err == nil {
 		err = n.openRuntime(ctx)
@@ -32,7 +32,7 @@ func Reset(ctx context.Context, path string, logs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return n.remains().Remove(ctx)
+	return n.workloads.remains().Remove(ctx)
 }
 
 // SwarmVolumes describes what the node of a node file has of the swarm's volumes, which [Reset]
@@ -42,8 +42,8 @@ func SwarmVolumes(path string) []string {
 }
 
 // remains returns the open parts that a reset or a halt removes.
-func (n *node) remains() resetNode {
-	return resetNode{Dir: n.dir, Containers: n.containers, Volumes: n.volumes, DestroyNetworks: n.network.Destroy, Logger: n.logger}
+func (w *workloads) remains() resetNode {
+	return resetNode{Dir: w.machine.dir, Containers: w.containers, Volumes: w.volumes, DestroyNetworks: w.network.Destroy, Logger: w.logger}
 }
 
 // Halt kills the containers of a stopped node and removes everything that it made in the
@@ -68,21 +68,21 @@ func halt(ctx context.Context, cfg *config.Config, logs io.Writer) error {
 	n := newNode(cfg, logs)
 	defer n.close()
 	err := n.openLocked(ctx)
-	if n.dir != nil {
-		announcerOf(n)(ctx, func() {}) // the node's process may have been stopped before the shutdown began
+	if n.machine.dir != nil {
+		n.machine.announceEnd(ctx, func() {}) // the node's process may have been stopped before the shutdown began
 	}
 	switch {
 	case err == nil:
 		if err = n.openRuntime(ctx); err == nil {
-			err = n.containers.Halt(ctx, 0)
+			err = n.workloads.containers.Halt(ctx, 0)
 		}
-	case n.host != nil: // the keystore is locked, damaged or gone
+	case n.machine.host != nil: // the keystore is locked, damaged or gone
 		err = n.open(ctx, []step{{"swarm", n.openMembership}, {"kernel", n.prepareKernel}, {"containers", func(ctx context.Context) error {
-			return containers.HaltSealed(ctx, containers.Config{RunDir: n.dir.Join("run"), CgroupParent: n.dir.Cgroup()})
+			return containers.HaltSealed(ctx, containers.Config{RunDir: n.machine.dir.Join("run"), CgroupParent: n.machine.dir.Cgroup()})
 		}}, {"network", n.network.Open}})
 	}
 	if err != nil {
 		return err
 	}
-	return n.remains().Halt(ctx)
+	return n.workloads.remains().Halt(ctx)
 }

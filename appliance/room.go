@@ -12,35 +12,35 @@ import (
 )
 
 // openRoom tells the owner of the disks which parts have spare data.
-func (n *node) openRoom(context.Context) error {
+func (w *workloads) openRoom(context.Context) error {
 	unused := &imagehost.Collector{
-		Store: n.images,
-		Keep:  func() bool { return n.file.Config().Images.Keep },
-		Ask:   n.releases.Ask,
+		Store: w.images.store,
+		Keep:  func() bool { return w.machine.file.Config().Images.Keep },
+		Ask:   w.images.releases.Ask,
 		RemoveContainer: func(ctx context.Context, id string) error {
-			if err := n.containers.Remove(ctx, id, false, false); !errdefs.IsNotFound(err) {
+			if err := w.containers.Remove(ctx, id, false, false); !errdefs.IsNotFound(err) {
 				return err
 			}
 			return nil
 		},
 	}
-	n.room.Add(room.Source{Dir: n.dir.Join("images"), Spares: unused.Spares})
-	n.room.Add(room.Source{Dir: n.dir.Join("containers"), Spares: n.builder.FailedSteps})
-	n.room.Add(room.Source{Dir: n.dir.Join("images"), Spares: n.builder.Spares}) // most of the cache is layers
-	n.room.Add(room.Source{Dir: n.dir.Path(), Spares: n.keptLogs.Spares})
-	n.room.Add(room.Source{Dir: n.dir.Join("containers"), Spares: func(context.Context) ([]room.Spare, error) {
-		return logs.Rotated(n.containers.LocalLogs()), nil
+	w.machine.room.Add(room.Source{Dir: w.machine.dir.Join("images"), Spares: unused.Spares})
+	w.machine.room.Add(room.Source{Dir: w.machine.dir.Join("containers"), Spares: w.builder.FailedSteps})
+	w.machine.room.Add(room.Source{Dir: w.machine.dir.Join("images"), Spares: w.builder.Spares}) // most of the cache is layers
+	w.machine.room.Add(room.Source{Dir: w.machine.dir.Path(), Spares: w.keptLogs.Spares})
+	w.machine.room.Add(room.Source{Dir: w.machine.dir.Join("containers"), Spares: func(context.Context) ([]room.Spare, error) {
+		return logs.Rotated(w.containers.LocalLogs()), nil
 	}})
-	n.room.Add(room.Source{Dir: n.volumes.Dir(), Spares: n.volumeHost.Spares})
-	n.room.Explain = diskSurvey(n).Explain
-	n.growth.Path = n.dir.Join("growth")
-	n.growth.Disks = n.disks.List
-	n.growth.Freeable = n.room.Freeable
+	w.machine.room.Add(room.Source{Dir: w.volumes.Dir(), Spares: w.volumeHost.Spares})
+	w.machine.room.Explain = w.diskSurvey().Explain
+	w.machine.growth.Path = w.machine.dir.Join("growth")
+	w.machine.growth.Disks = w.machine.disks.List
+	w.machine.growth.Freeable = w.machine.room.Freeable
 	return nil
 }
 
-func diskSurvey(n *node) nodeapi.DiskSurvey {
-	return nodeapi.DiskSurvey{DataDir: n.cfg.DataDir, Room: n.room, Logs: func() map[string]int64 {
-		return logs.Sizes(n.containers.LocalLogs(), n.keptLogs)
+func (w *workloads) diskSurvey() nodeapi.DiskSurvey {
+	return nodeapi.DiskSurvey{DataDir: w.machine.cfg.DataDir, Room: w.machine.room, Logs: func() map[string]int64 {
+		return logs.Sizes(w.containers.LocalLogs(), w.keptLogs)
 	}}
 }

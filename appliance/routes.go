@@ -30,23 +30,23 @@ func (n *node) routes(mon monitor) []admin.Route {
 func (n *node) featureRoutes() []api.Route {
 	return slices.Concat(
 		n.machineRoutes(),
-		[]api.Route{auditTrimRoute(n)},
-		addressRoutes(n),
-		diskSurvey(n).Routes(),
-		migrateRoutes(n),
-		forecasts(n).Routes(),
-		nodeapi.RebalanceRoutes(n.membership, n.logger),
-		n.revoked.Routes(n.membership, n.access.Refresh),
-		n.access.Routes(n.membership),
-		n.users.Routes(n.membership),
-		notifierOf(n).Routes(n.membership),
+		[]api.Route{n.audits.trimRoute()},
+		nodeapi.AddressRoutes(n.member.membership, n.member.membership.Connect, n.logger.With("part", "addresses")),
+		n.workloads.diskSurvey().Routes(),
+		n.workloads.migrateRoutes(),
+		n.forecasts().Routes(),
+		nodeapi.RebalanceRoutes(n.member.membership, n.logger),
+		n.admission.revoked.Routes(n.member.membership, n.admission.access.Refresh),
+		n.admission.access.Routes(n.member.membership),
+		n.admission.users.Routes(n.member.membership),
+		n.notifier().Routes(n.member.membership),
 	)
 }
 
-func forecasts(n *node) nodeapi.Forecasts {
+func (n *node) forecasts() nodeapi.Forecasts {
 	const maxReply = 16 << 20
 	return nodeapi.Forecasts{
-		State: &swarmstate.State{Swarm: n.membership, Logger: n.logger}, Leading: n.membership.Leading, Index: n.imageIndex, Reports: n.reports.All,
+		State: &swarmstate.State{Swarm: n.member.membership, Logger: n.logger}, Leading: n.member.membership.Leading, Index: n.images.index, Reports: n.diagnosis.reports.All,
 		AskLeader: func(ctx context.Context, node string) (map[string]forecast.Image, error) {
 			return remote.Get[map[string]forecast.Image](ctx, n.api.Nodes, node, nodeapi.ImageHoldersPath, maxReply)
 		},
@@ -55,15 +55,15 @@ func forecasts(n *node) nodeapi.Forecasts {
 
 // machineRoutes returns the routes about this node that it also serves while it is locked.
 func (n *node) machineRoutes() []api.Route {
-	return append(append(n.file.Routes(), hostos.Routes(func() { n.room.Waive(n.dir.Join("images")) })...), []api.Route{
+	return append(append(n.machine.file.Routes(), hostos.Routes(func() { n.machine.room.Waive(n.machine.dir.Join("images")) })...), []api.Route{
 		{Pattern: "GET /skep/os/disks", Role: admin.Viewer, Handle: func(w http.ResponseWriter, _ *http.Request) error {
 			return api.Reply(w, nodeapi.Disks(hostos.Findings().Disk))
 		}},
 		{Pattern: "POST /skep/os/disks/forget", Role: admin.Admin, Audited: true, Handle: func(_ http.ResponseWriter, r *http.Request) error {
-			return n.disks.Expected.Forget(r.URL.Query().Get("mount"))
+			return n.machine.disks.Expected.Forget(r.URL.Query().Get("mount"))
 		}},
 		{Pattern: "GET /skep/os/network", Role: admin.Viewer, Handle: func(w http.ResponseWriter, _ *http.Request) error {
-			network, err := nodeapi.Network(n.links.hides)
+			network, err := nodeapi.Network(n.machine.links.hides)
 			if err != nil {
 				return err
 			}
@@ -74,12 +74,12 @@ func (n *node) machineRoutes() []api.Route {
 			if err := http.NewResponseController(w).Flush(); err != nil { // a manager waits only so long for the header
 				return err
 			}
-			return nodeapi.Report(r.Context(), w, &n.front, upgrade.OnImage())
+			return nodeapi.Report(r.Context(), w, n.front, upgrade.OnImage())
 		}},
 		{Pattern: "GET /skep/audit", Role: admin.Admin, Handle: func(w http.ResponseWriter, _ *http.Request) error {
-			all := []nodeapi.AuditLog{{Dir: n.dir.Join("audit-locked"), Keys: n.preUnlock.Keyring()}}
-			if n.unlocked.Load() {
-				all = append(all, nodeapi.AuditLog{Dir: n.dir.Join("audit"), Keys: n.keys.Keyring()})
+			all := []nodeapi.AuditLog{{Dir: n.machine.dir.Join("audit-locked"), Keys: n.machine.preUnlock.Keyring()}}
+			if n.member.unlocked.Load() {
+				all = append(all, nodeapi.AuditLog{Dir: n.machine.dir.Join("audit"), Keys: n.member.keys.Keyring()})
 			}
 			w.Header().Set("Content-Type", "application/x-ndjson")
 			return nodeapi.Audit(w, all...)

@@ -17,7 +17,7 @@ type machineLinks struct {
 	// scope is in the names of the node's devices.
 	scope   string
 	network *netStack
-	// unlocked is [node.unlocked].
+	// unlocked is [member.unlocked].
 	unlocked *atomic.Bool
 	logger   *slog.Logger
 }

@@ -18,25 +18,21 @@ func (n *node) serve(ctx context.Context) error {
 		n.logger.WarnContext(ctx, "could not notify the service manager that the node is ready", "err", err)
 	}
 	answered := func() {
-		if n.unlocked.Load() { // only then has all of the file been used
-			n.file.Answered()
+		if n.member.unlocked.Load() { // only then has all of the file been used
+			n.machine.file.Answered()
 		}
 	}
-	return run(ctx, []part{
-		{"listeners", func(ctx context.Context) error { return n.front.Serve(ctx, answered) }},
-		{"listener for users", func(ctx context.Context) error { return n.front.ServeUsers(ctx, answered) }},
-		{"socket of the pool", func(ctx context.Context) error { return n.front.ServePool(ctx, answered) }},
-	})
+	return n.front.Serve(ctx, answered)
 }
 
 // hosts returns the names by which clients may address the node over tcp: its host name,
 // and those of the node file.
-func (n *node) hosts() []string { return append([]string{n.host.Name()}, n.cfg.Admin.Hosts...) }
+func (m *machine) hosts() []string { return append([]string{m.host.Name()}, m.cfg.Admin.Hosts...) }
 
 // ownCertificate returns a certificate that the node made and keeps, because clients pin it.
-func (n *node) ownCertificate() (tls.Certificate, error) {
-	hosts := append(n.hosts(), "localhost", "127.0.0.1")
-	links, err := n.links.list()
+func (m *machine) ownCertificate() (tls.Certificate, error) {
+	hosts := append(m.hosts(), "localhost", "127.0.0.1")
+	links, err := m.links.list()
 	if err != nil {
 		return tls.Certificate{}, err
 	}
@@ -45,16 +41,16 @@ func (n *node) ownCertificate() (tls.Certificate, error) {
 			hosts = append(hosts, a.String())
 		}
 	}
-	return n.preUnlock.Server(hosts, time.Now())
+	return m.preUnlock.Server(hosts, time.Now())
 }
 
 // openPool makes both sides of the pool, and returns the node's API with the pool at its base
 // path.
 func (n *node) openPool(api http.Handler) (_ http.Handler, err error) {
 	n.pool, err = pool.New(pool.Config{
-		API: n.api, Audit: n.audits.main, Hosts: n.hosts(),
-		Strategy: n.cfg.Pool.Strategy, Exclude: n.cfg.Pool.Exclude,
-		OldImage: n.pulls.NoteUnattended,
+		API: n.api, Audit: n.audits.main, Hosts: n.machine.hosts(),
+		Strategy: n.machine.cfg.Pool.Strategy, Exclude: n.machine.cfg.Pool.Exclude,
+		OldImage: n.images.pulls.NoteUnattended,
 		Logger:   n.logger.With("part", "pool"),
 	})
 	if err != nil {

@@ -126,7 +126,7 @@ func (c *attachmentClient) ReleaseOne(container, id string) {
 		delete(c.held, container)
 	}
 	c.released[id] = true
-	c.wakeLocked()
+	pace.Signal(c.wake)
 }
 
 // Release implements [netconf.StandaloneAttachments].
@@ -135,7 +135,7 @@ func (c *attachmentClient) Release(container string) {
 	defer c.mu.Unlock()
 	for _, id := range c.held[container] {
 		c.released[id] = true
-		c.wakeLocked()
+		pace.Signal(c.wake)
 	}
 	delete(c.held, container)
 }
@@ -148,10 +148,6 @@ func (c *attachmentClient) Retain(byContainer map[string][]string) {
 	for id, attachments := range byContainer {
 		c.held[id] = slices.Clone(attachments)
 	}
-}
-
-func (c *attachmentClient) wakeLocked() {
-	pace.Signal(c.wake)
 }
 
 // due returns attachments that the leader has to release, as many as fit into a request.

@@ -32,7 +32,7 @@ func Boot(ctx context.Context, path string, logs io.Writer) error {
 	}
 	cfg := start.Config()
 	n := newNode(cfg, logs)
-	n.file = nodefile.New(start, n, n.logger.With("part", "node file"))
+	n.machine.file = nodefile.New(start, n.configurer, n.logger.With("part", "node file"))
 	if start.Problem != "" {
 		n.logger.ErrorContext(ctx, "the node file is not used", "reason", start.Problem)
 	}
@@ -40,7 +40,7 @@ func Boot(ctx context.Context, path string, logs io.Writer) error {
 	if err = hostos.Adapt(cfg); err != nil {
 		return err
 	}
-	// This comes before the node reads its name and its addresses. [node.Configure] reports a failure.
+	// This comes before the node reads its name and its addresses. [configurer.Configure] reports a failure.
 	_ = hostos.Configure(ctx, cfg)
 	datadir.NoteStart(cfg.DataDir, path)
 	switch err = n.live(ctx); {
@@ -62,7 +62,9 @@ func locateNodeFile(path string) (s *nodefile.Store, run string, err error) {
 	}
 	dir := datadir.NamedIn(path)
 	if _, err := config.Load(path); err != nil {
-		dir = append(datadir.StartedWith(path), dir)[0]
+		if started := datadir.StartedWith(path); len(started) > 0 {
+			dir = started[0]
+		}
 	}
 	return &nodefile.Store{Path: path, Name: path, History: filepath.Join(dir, "node-file")}, filepath.Join(dir, "run", "trial"), nil
 }

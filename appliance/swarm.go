@@ -10,11 +10,11 @@ import (
 	"skep/appliance/hostos"
 	"skep/appliance/imagehost"
 	"skep/appliance/keystore"
+	"skep/appliance/manager"
 	"skep/appliance/membership"
 	"skep/appliance/nodeapi"
 	"skep/appliance/status"
 	"skep/appliance/users"
-	"skep/appliance/volumehost"
 	"skep/appliance/wire/control"
 	"skep/exec/tasks"
 	"skep/net/gossip"
@@ -25,62 +25,61 @@ import (
 )
 
 func (n *node) openMembership(context.Context) error {
-	n.membership = membership.New(membership.Config{
-		File:   n.cfg.Swarm,
-		Dir:    n.dir.Path(),
-		Keys:   n.keys,
-		Links:  n.links.list,
-		Hosts:  n.cfg.Admin.Hosts,
-		Routed: func() []netip.Prefix { return n.links.routing().Subnets },
+	n.member.membership = membership.New(membership.Config{
+		File:   n.machine.cfg.Swarm,
+		Dir:    n.machine.dir.Path(),
+		Keys:   n.member.keys,
+		Links:  n.machine.links.list,
+		Hosts:  n.machine.cfg.Admin.Hosts,
+		Routed: func() []netip.Prefix { return n.machine.links.routing().Subnets },
 		Fatal:  func(err error) { n.fatal <- err },
 		Logger: n.logger.With("part", "swarm"),
 
-		HasVolume:  n.hasVolume,
+		HasVolume:  n.workloads.hasVolume,
 		AwaitClock: hostos.AwaitClock,
 	})
-	n.access.Attach(usersMembership{n.membership, n.keys})
-	n.reporter = n.newReporter()
-	n.reports = &status.Exchange{
-		Membership: n.membership,
-		Facts:      func(ctx context.Context) problems.Facts { return n.api.SwarmFacts(n.membership.Info(ctx)) },
+	n.admission.access.Attach(usersMembership{n.member.membership, n.member.keys})
+	n.diagnosis.reporter = n.diagnosis.newReporter()
+	n.diagnosis.reports = &status.Exchange{
+		Membership: n.member.membership,
+		Facts:      func(ctx context.Context) problems.Facts { return n.api.SwarmFacts(n.member.membership.Info(ctx)) },
 		UsersStamp: users.Stamp,
 		Logger:     n.logger,
 	}
-	n.startsFile().Load()
-	n.volumeUse = volumehost.UseQuery{Swarm: n.membership, InSwarm: n.inSwarm}
-	n.unlockKey = &keystore.Keeper{Keys: n.keys, File: n.file, Logger: n.logger}
+	n.diagnosis.startsFile().Load()
+	n.member.unlockKey = &keystore.Keeper{Keys: n.member.keys, File: n.machine.file, Logger: n.logger}
 	return nil
 }
-
-func (n *node) inSwarm() bool { return n.keys.State().ClusterID != "" }
 
 // membershipParts returns the parts of the node that the membership drives.
 func (n *node) membershipParts() membership.Parts {
 	return membership.Parts{
-		Executor:    executor{n.tasks},
-		DataPlane:   n.network.Plane,
-		TunnelKey:   n.network.Tunnel.PublicKey,
-		Rerouted:    n.network.Plane.Refresh,
-		Leaving:     leaverOf(n),
-		Describe:    n.host.Describe,
-		Serve:       n.serveManagers,
-		Volumes:     volumeClient(n),
-		Subnets:     nodeapi.AddressClient(n.membership.Connect).Subnets,
-		Traffic:     trafficOf(remote.NewClient(n.membership, n.membership.Connect)),
-		SendImages:  sendImages(n.images),
-		Images:      n.imageIndex.Set,
-		Gossip:      func(m membership.Gossip) { n.gossip.Set(gossipAs(m)) },
-		Ask:         presence.Asker{Port: gossip.Port, Tunnel: tunnelOf(n.dir)}.Ask,
-		Listen:      lease.OnPort(gossip.Port, tunnelOf(n.dir)),
-		Routes:      n.controlRoutes(),
-		Rekey:       n.newKeyRotation().Run,
-		Committed:   n.recorder.Committed,
-		Scheduled:   n.recorder.Scheduled,
-		Rescheduler: n.pool.Reschedule,
-		Releases:    func(ctx context.Context, s store.Proposer) error { return n.api.CarryOutReleases(ctx, s) },
-		CopyImages:  imageCopier(n),
-		SaveState:   stateSaver(n).Run,
-		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch, n.pool.Run, n.reports.Watch, n.access.Watch, unlessRehearsal(n, notifierOf(n).Run)},
+		Executor:   executor{n.workloads.tasks},
+		DataPlane:  n.network.Plane,
+		TunnelKey:  n.network.Tunnel.PublicKey,
+		Rerouted:   n.network.Plane.Refresh,
+		Leaving:    n.workloads.leaveSwarm,
+		Describe:   n.machine.host.Describe,
+		Serve:      n.serveManagers,
+		SendImages: sendImages(n.images.store),
+		Gossip:     func(m membership.Gossip) { n.network.Gossip.Set(gossipAs(m)) },
+		Routes:     n.controlRoutes(),
+		Rekey:      n.newKeyRotation().Run,
+		Committed:  n.recorder.Committed,
+		Manager: manager.Config{
+			Volumes:        n.member.volumeClient(),
+			Subnets:        nodeapi.AddressClient(n.member.membership.Connect).Subnets,
+			Traffic:        trafficOf(remote.NewClient(n.member.membership, n.member.membership.Connect)),
+			ImageInventory: n.images.index.Set,
+			Ask:            presence.Asker{Port: gossip.Port, Tunnel: tunnelOf(n.machine.dir)}.Ask,
+			Listen:         lease.OnPort(gossip.Port, tunnelOf(n.machine.dir)),
+			Scheduled:      n.recorder.Scheduled,
+			Rescheduler:    n.pool.Reschedule,
+			Releases:       func(ctx context.Context, s store.Proposer) error { return n.api.CarryOutReleases(ctx, s) },
+			CopyImages:     n.images.copier(),
+			SaveState:      n.images.stateSaver().Run,
+		},
+		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch, n.pool.Run, n.diagnosis.reports.Watch, n.admission.access.Watch, n.member.unlessRehearsal(n.notifier().Run)},
 	}
 }
 
@@ -88,24 +87,24 @@ func (n *node) membershipParts() membership.Parts {
 // sealed whether the node is in a swarm or not.
 func (n *node) newKeyRotation() *keystore.Rotation {
 	return &keystore.Rotation{
-		Keys: n.keys,
+		Keys: n.member.keys,
 		Parts: []membership.Sealed{
-			{Name: "containers", Reseal: n.containers.Reseal},
+			{Name: "containers", Reseal: n.workloads.containers.Reseal},
 			{Name: "audit", Reseal: func(ctx context.Context) error { return n.audits.main.Reseal(ctx) }},
 		},
-		Changed: n.unlockKey.Update,
+		Changed: n.member.unlockKey.Update,
 		Logger:  n.logger.With("part", "keys"),
 	}
 }
 
 // endMaintenance informs the managers that the node is back, if it runs the OS image or
 // under systemd, and so may have been drained for a restart.
-func (n *node) endMaintenance(ctx context.Context) error {
-	if n.system == nil && !n.shutdown.UnderSystemd() {
+func (w *workloads) endMaintenance(ctx context.Context) error {
+	if w.machine.system == nil && !w.machine.shutdown.UnderSystemd() {
 		return nil
 	}
-	n.shutdown.SetNode(n.maintenance)
-	return n.maintenance.End(ctx)
+	w.machine.shutdown.SetNode(w.maintenance)
+	return w.maintenance.End(ctx)
 }
 
 // executor adapts tasks.Executor to [agent.Executor].
@@ -125,25 +124,25 @@ func (e executor) Controller(a *object.Assignment) (agent.Controller, error) {
 func (n *node) controlRoutes() []control.Route {
 	nodes := []control.Class{control.Worker, control.Manager}
 	relay := imagehost.NewRelay(imagehost.RelayConfig{
-		NodeID:    n.membership.NodeID,
-		Local:     n.images,
-		Leading:   n.membership.Leading,
-		Directory: n.imageIndex,
-		Connect:   n.membership.Connect,
+		NodeID:    n.member.membership.NodeID,
+		Local:     n.images.store,
+		Leading:   n.member.membership.Leading,
+		Directory: n.images.index,
+		Connect:   n.member.membership.Connect,
 		From:      func(ctx context.Context) string { return control.Caller(ctx).ID },
 		Logger:    n.logger.With("part", "images"),
 	})
-	lookup := imagehost.Lookup(n.imageIndex, n.membership.Leading)
-	return append(n.reports.Routes(), []control.Route{
+	lookup := imagehost.Lookup(n.images.index, n.member.membership.Leading)
+	return append(n.diagnosis.reports.Routes(), []control.Route{
 		{For: nodes, Pattern: imagehost.SharePattern, Handler: relay},
 		{For: nodes, Pattern: "POST /lookup", Handler: control.Handle(lookup)},
-		n.releases.Route(),
-		n.releases.NeedsRoute(),
-		n.volumeUse.Route(),
-		lastCopiesRoute(n),
+		n.images.releases.Route(),
+		n.images.releases.NeedsRoute(),
+		n.member.volumeUse().Route(),
+		n.images.lastCopiesRoute(),
 		status.RouteClock(),
-		usersRoute(n.membership),
-		n.maintenance.Route(),
-		n.maintenance.HandOverRoute(),
+		usersRoute(n.member.membership),
+		n.workloads.maintenance.Route(),
+		n.workloads.maintenance.HandOverRoute(),
 	}...)
 }

@@ -12,31 +12,31 @@ import (
 )
 
 // openSystem detects the OS image.
-func (n *node) openSystem(context.Context) (err error) {
-	n.system, err = hostos.Open(hostos.Config{
-		Dir: n.dir.Join("os"), Version: Version, UpdateKey: UpdateKey, File: n.file, Install: n.cfg.Install, Flaws: &n.flaws, Logger: n.logger,
-		NextBoot: n.nextBoot,
+func (m *machine) openSystem(context.Context) (err error) {
+	m.system, err = hostos.Open(hostos.Config{
+		Dir: m.dir.Join("os"), Version: Version, UpdateKey: UpdateKey, File: m.file, Install: m.cfg.Install, Flaws: &m.flaws, Logger: m.logger,
+		NextBoot: m.nextBoot,
 	})
 	return err
 }
 
 // os returns the OS image for the API, nil if the machine does not run one.
-func (n *node) os() skepapi.OS {
-	if n.system == nil {
+func (m *machine) os() skepapi.OS {
+	if m.system == nil {
 		return nil
 	}
-	return n.system
+	return m.system
 }
 
 // followSystem runs the parts of the OS image, if the machine runs one.
-func (n *node) followSystem(ctx context.Context) error {
-	s := n.system
+func (m *machine) followSystem(ctx context.Context) error {
+	s := m.system
 	if s == nil {
 		return nil
 	}
 	parts := []part{{"slots", s.ConfirmUpdate}, {"install", s.InstallUnattended}, {"reserve", hostos.KeepReserve}, {"power", s.AwaitEnd}}
-	if n.cfg.Hostname == "" {
-		parts = append(parts, part{"name", func(ctx context.Context) error { return hostos.FollowName(ctx, n.host.Name()) }})
+	if m.cfg.Hostname == "" {
+		parts = append(parts, part{"name", func(ctx context.Context) error { return hostos.FollowName(ctx, m.host.Name()) }})
 	}
 	return run(ctx, parts)
 }
@@ -51,18 +51,18 @@ func (n *node) runWithMachine(ctx context.Context, parts []part) error {
 	inner, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() {
-		if n.shutdown.Signalled() {
-			n.membership.Farewell(inner)
+		if n.machine.shutdown.Signalled() {
+			n.member.membership.Farewell(inner)
 		}
 		cancel()
 	})
 	defer stop()
 	err := run(inner, parts)
-	if !n.shutdown.Signalled() {
+	if !n.machine.shutdown.Signalled() {
 		return err // it failed, and is started again
 	}
 	// The last seconds are for the kernel to end what was killed.
 	ending, done := context.WithTimeout(context.WithoutCancel(ctx), initctl.LongestGrace+5*time.Second)
 	defer done()
-	return errors.Join(err, n.containers.Halt(ending, initctl.LongestGrace))
+	return errors.Join(err, n.workloads.containers.Halt(ending, initctl.LongestGrace))
 }

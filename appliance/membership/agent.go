@@ -24,8 +24,8 @@ import (
 func (s *clusterSession) newAgent() *agent.Agent {
 	c := agent.Config{
 		NodeID:         s.node,
-		File:           s.dir("tasks"),
-		NetworksFile:   s.dir("networks"),
+		File:           s.cfg.path("tasks"),
+		NetworksFile:   s.cfg.path("networks"),
 		Sealer:         s.cfg.Keys.Keyring(),
 		Executor:       s.parts.Executor,
 		Dial:           s.dial,
@@ -33,7 +33,7 @@ func (s *clusterSession) newAgent() *agent.Agent {
 		Nodes:          s.takeNodes,
 		DataPlane:      s.parts.DataPlane,
 		Replica:        s.asReplica,
-		DataPath:       s.dataPath,
+		DataPath:       s.addressing.dataPath,
 		TunnelKey:      s.parts.TunnelKey,
 		Refused:        func(_ context.Context, err error) { s.refused(err) },
 		ImageInventory: s.parts.SendImages,
@@ -51,13 +51,11 @@ func (s *clusterSession) dial(ctx context.Context) (net.Conn, error) {
 	if err != nil {
 		s.refused(err)
 		if control.Rejected(err) {
-			s.requestRenewal() // which enrols the node again, if it can
+			s.credentials.requestRenewal() // which enrols the node again, if it can
 		}
 		return nil, err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.conn, s.connTo = conn, leader
+	s.link.set(conn, leader)
 	return conn, nil
 }
 
@@ -87,12 +85,7 @@ func (s *clusterSession) followLeader(ctx context.Context, h *managerrole.Role) 
 		case <-changed:
 		}
 		changed = h.Member.LeaderChanged()
-		s.mu.Lock()
-		if leader := h.Member.Leader(); leader != "" && leader != s.connTo && s.conn != nil {
-			_ = s.conn.Close()
-			s.conn = nil
-		}
-		s.mu.Unlock()
+		s.link.follow(h.Member.Leader)
 	}
 }
 
@@ -114,16 +107,6 @@ func (s *clusterSession) refused(err error) {
 	}
 }
 
-// reconnect closes the agent's session, which begins another with the current certificate.
-func (s *clusterSession) reconnect() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.conn != nil {
-		_ = s.conn.Close()
-		s.conn = nil
-	}
-}
-
 // takeSwarm applies what the leader sends about the swarm.
 func (s *clusterSession) takeSwarm(_ context.Context, received wire.Swarm) error {
 	s.denied.Store(0)
@@ -138,13 +121,13 @@ func (s *clusterSession) takeSwarm(_ context.Context, received wire.Swarm) error
 	}
 	pace.Signal(s.survey.news)
 	if s.mustRenew(received) {
-		s.requestRenewal()
+		s.credentials.requestRenewal()
 	}
 	if len(received.GossipKeys) > 0 && (received.GossipVersion != s.gossip.Version || len(s.gossip.Keys) == 0) {
 		s.gossip.Version, s.gossip.Keys = received.GossipVersion, received.GossipKeys
 		s.updateGossip()
 	}
-	if !s.isManager() {
+	if !s.credentials.isManager() {
 		s.markAccepted()
 	}
 	return nil
@@ -183,12 +166,12 @@ func (s *clusterSession) saveSwarm(received wire.Swarm) error {
 	if err != nil {
 		return err
 	}
-	return s.adopt()
+	return s.credentials.adopt()
 }
 
 // mustRenew reports whether the leader wants the node to have another certificate.
 func (s *clusterSession) mustRenew(received wire.Swarm) bool {
-	n, err := s.subject()
+	n, err := s.credentials.subject()
 	if err != nil {
 		return true
 	}
@@ -207,8 +190,8 @@ func (s *clusterSession) serveStream(ctx context.Context, stream string) {
 }
 
 func (s *clusterSession) openStream(ctx context.Context, stream string) (net.Conn, error) {
-	h := s.role.Load()
-	if h == nil || !h.Member.Leading() {
+	h := s.leading()
+	if h == nil {
 		return onLeader(ctx, s.peers, func(ctx context.Context, to wire.Peer) (net.Conn, error) {
 			return s.bulk.Stream(ctx, to, "/streams/"+stream)
 		})
@@ -220,16 +203,6 @@ func (s *clusterSession) openStream(ctx context.Context, stream string) (net.Con
 		}
 	}()
 	return here, nil
-}
-
-// dataPath returns the node's address for traffic between containers.
-func (s *clusterSession) dataPath(ctx context.Context) string {
-	a, err := s.chooser().Current(ctx, s.cfg.Keys.State())
-	if err != nil {
-		s.cfg.Logger.WarnContext(ctx, "no data path address", "err", err)
-		return ""
-	}
-	return a.DataPath.String()
 }
 
 // asReplica returns the node's replica as the managers know it, nil if it has none.

@@ -3,7 +3,6 @@ package membership
 import (
 	"context"
 	"maps"
-	"net"
 	"net/netip"
 	"time"
 
@@ -20,55 +19,46 @@ import (
 // retryAnnouncer is the least time between two handshakes with one announcer.
 const retryAnnouncer = 10 * time.Second
 
-// listenUDP opens a UDP port at the address of the control port.
-func (s *clusterSession) listenUDP(ctx context.Context, port uint16) (*net.UDPConn, error) {
-	at, err := s.chooser().Current(ctx, s.cfg.Keys.State())
-	if err != nil {
-		return nil, err
-	}
-	return net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(at.Listen.Addr(), port)))
-}
-
 // followAnnouncements listens while the node has lost its managers.
-func (s *clusterSession) followAnnouncements(ctx context.Context) {
+func (v *survey) followAnnouncements(ctx context.Context) {
 	tried := map[netip.AddrPort]time.Time{}
 	for connected := time.Now(); pace.Pause(ctx, managerrole.AnnouncePeriod) == nil; {
-		if s.agent.Connected() {
+		if v.agent.Connected() {
 			connected = time.Now()
 		}
 		if time.Since(connected) < managerrole.LostAfter {
 			continue
 		}
 		maps.DeleteFunc(tried, func(_ netip.AddrPort, at time.Time) bool { return time.Since(at) > retryAnnouncer })
-		addr, err := s.awaitAnnouncement(ctx, tried)
+		addr, err := v.awaitAnnouncement(ctx, tried)
 		if addr.IsValid() {
 			tried[addr] = time.Now()
-			err = s.tryManager(ctx, addr.String())
+			err = v.tryManager(ctx, addr.String())
 		}
 		if err != nil {
-			s.cfg.Logger.DebugContext(ctx, "could not follow a manager's announcement", "err", err)
+			v.logger.DebugContext(ctx, "could not follow a manager's announcement", "err", err)
 		}
 	}
 }
 
 // awaitAnnouncement returns the address of a manager that claims this epoch or a later one, and was not
 // tried lately. It returns none when the node has a session again, or ctx ends.
-func (s *clusterSession) awaitAnnouncement(ctx context.Context, tried map[netip.AddrPort]time.Time) (netip.AddrPort, error) {
-	conn, err := s.listenUDP(ctx, address.DefaultPort)
+func (v *survey) awaitAnnouncement(ctx context.Context, tried map[netip.AddrPort]time.Time) (netip.AddrPort, error) {
+	conn, err := v.addressing.listenUDP(ctx, address.DefaultPort)
 	if err != nil {
 		return netip.AddrPort{}, err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	for text := make([]byte, 128); ctx.Err() == nil && !s.agent.Connected(); {
+	for text := make([]byte, 128); ctx.Err() == nil && !v.agent.Connected(); {
 		_ = conn.SetReadDeadline(time.Now().Add(managerrole.AnnouncePeriod))
 		n, from, err := conn.ReadFromUDPAddrPort(text)
 		if err != nil {
 			continue
 		}
-		port, ok := managerrole.AnnouncePort(string(text[:n]), s.cluster, s.currentIdentity().Epoch)
+		port, ok := managerrole.AnnouncePort(string(text[:n]), v.credentials.current().Cluster, v.credentials.current().Epoch)
 		addr := netip.AddrPortFrom(from.Addr().Unmap(), port)
-		if ok && time.Since(tried[addr]) > retryAnnouncer && addr.String() != s.cfg.Keys.State().Advertise {
+		if ok && time.Since(tried[addr]) > retryAnnouncer && addr.String() != v.keys.State().Advertise {
 			return addr, nil
 		}
 	}
@@ -76,17 +66,17 @@ func (s *clusterSession) awaitAnnouncement(ctx context.Context, tried map[netip.
 }
 
 // tryManager makes the agent connect to addr first, if a manager of the swarm is there.
-func (s *clusterSession) tryManager(ctx context.Context, addr string) error {
-	n, err := s.currentIdentity().Identify(ctx, addr)
-	if err != nil || n.ID == s.node {
+func (v *survey) tryManager(ctx context.Context, addr string) error {
+	n, err := v.credentials.current().Identify(ctx, addr)
+	if err != nil || n.ID == v.node {
 		return err
 	}
-	s.peers.learn(n.ID, addr)
-	s.peers.Answered(wire.Peer{NodeID: n.ID, Addr: addr}, ipOf(addr))
-	pace.Signal(s.survey.news)
-	if s.peers.prefer(wire.Peer{NodeID: n.ID, Addr: addr}) {
-		s.cfg.Logger.InfoContext(ctx, "found a manager", "node", n.ID, "addr", addr)
-		s.agent.ReconnectNow()
+	v.peers.learn(n.ID, addr)
+	v.peers.Answered(wire.Peer{NodeID: n.ID, Addr: addr}, ipOf(addr))
+	pace.Signal(v.news)
+	if v.peers.prefer(wire.Peer{NodeID: n.ID, Addr: addr}) {
+		v.logger.InfoContext(ctx, "found a manager", "node", n.ID, "addr", addr)
+		v.agent.ReconnectNow()
 	}
 	return nil
 }
@@ -95,10 +85,10 @@ func (s *clusterSession) tryManager(ctx context.Context, addr string) error {
 // root of its own swarm.
 func (s *clusterSession) mayRejoin(text string) bool {
 	token, err := join.Parse(text)
-	if err != nil || s.isManager() || s.agent.Connected() || s.trouble() != nil {
+	if err != nil || s.credentials.isManager() || s.agent.Connected() || s.trouble() != nil {
 		return false
 	}
-	for _, root := range s.currentIdentity().Roots {
+	for _, root := range s.credentials.current().Roots {
 		if token.Trusts(root.Raw) {
 			return true
 		}
@@ -112,7 +102,7 @@ func (s *clusterSession) rejoin(ctx context.Context, managers []string) (err err
 	ctx, cancel := context.WithTimeout(ctx, joinWait)
 	defer cancel()
 	for _, addr := range managers {
-		if err = s.tryManager(ctx, address.WithPort(addr)); err == nil {
+		if err = s.survey.tryManager(ctx, address.WithPort(addr)); err == nil {
 			break
 		}
 	}

@@ -15,7 +15,7 @@ func (m *Membership) ReachCA(ctx context.Context, cfg swarm.CAConfig, root, curr
 	if s == nil {
 		return nil
 	}
-	return ca.Reach(ctx, &cfg, root, current, which, follows, s.certificate)
+	return ca.Reach(ctx, &cfg, root, current, which, follows, s.credentials.certificate)
 }
 
 // AuthorityProblem is why the external authority does not do what it is asked

@@ -77,17 +77,17 @@ func (m *Membership) Restore(ctx context.Context, file io.Reader, o backup.Resto
 
 // restore writes a restored swarm to the disk. After its last write the node is a member,
 // also if the process ends. The rest is a forced recovery: see package managerrole.
-func (m *Membership) restore(ctx context.Context, r *managerrole.Restored) error {
-	if err := m.makeRoom(); err != nil {
+func (e *entrance) restore(ctx context.Context, r *managerrole.Restored) error {
+	if err := e.makeRoom(); err != nil {
 		return err
 	}
-	if err := replica.Seed(m.replicas.Replica(r.Identity.RaftID, r.Identity), r.State); err != nil {
+	if err := replica.Seed(e.replicas.Replica(r.Identity.RaftID, r.Identity), r.State); err != nil {
 		return err
 	}
-	if err := m.become(r.Identity); err != nil {
+	if err := e.become(r.Identity); err != nil {
 		return err
 	}
-	m.cfg.Logger.WarnContext(ctx, "restored the swarm from a backup", "node", r.Identity.NodeID, "epoch", r.Identity.Epoch)
+	e.cfg.Logger.WarnContext(ctx, "restored the swarm from a backup", "node", r.Identity.NodeID, "epoch", r.Identity.Epoch)
 	return nil
 }
 

@@ -21,15 +21,15 @@ import (
 const maxCandidates = 16
 
 // candidates returns those that this manager knows, as host:port.
-func (s *clusterSession) candidates(snap *store.Snapshot) (all []string) {
+func (r *reports) candidates(snap *store.Snapshot) (all []string) {
 	var hosts, ports []string
 	if c := snap.Cluster(); c != nil && c.Access != nil {
 		hosts = slices.Clone(c.Access.Hosts)
 	}
 	for n := range snap.Managers() {
-		report, _ := s.machines.get(n.ID)
+		report, _ := r.machines.get(n.ID)
 		hosts = config.Union(hosts, report.Hosts...)
-		if _, port, err := net.SplitHostPort(s.resolve(n.ID)); err == nil {
+		if _, port, err := net.SplitHostPort(r.resolve(n.ID)); err == nil {
 			ports = config.Union(ports, port)
 		}
 	}
@@ -38,14 +38,14 @@ func (s *clusterSession) candidates(snap *store.Snapshot) (all []string) {
 			all = append(all, net.JoinHostPort(host, port))
 		}
 	}
-	return config.Union(firstOf(all, maxCandidates), s.machines.reachedByNodes()...)
+	return config.Union(firstOf(all, maxCandidates), r.machines.reachedByNodes()...)
 }
 
 // addressesToJoin returns where a machine may find the leader if it does not reach the advertised address.
-func (s *clusterSession) addressesToJoin(leader string) []string {
-	all := s.machines.addresses(leader)
-	if snap, err := s.Replica(); err == nil {
-		all = config.Union(all, s.candidates(snap)...)
+func (r *reports) addressesToJoin(leader string) []string {
+	all := r.machines.addresses(leader)
+	if h, err := r.manager(); err == nil {
+		all = config.Union(all, r.candidates(h.Member.Snapshot())...)
 	}
 	return all
 }
@@ -67,12 +67,12 @@ func (b *machines) reachedByNodes() []string {
 }
 
 // identify learns those of some addresses at which a manager answers.
-func (s *clusterSession) identify(ctx context.Context, addrs []string) {
+func (v *survey) identify(ctx context.Context, addrs []string) {
 	var calls sync.WaitGroup
 	for _, addr := range address.Expand(ctx, addrs) {
 		calls.Go(func() {
-			if n, err := s.currentIdentity().Identify(ctx, addr); err == nil {
-				s.peers.learn(n.ID, addr)
+			if n, err := v.credentials.current().Identify(ctx, addr); err == nil {
+				v.peers.learn(n.ID, addr)
 			}
 		})
 	}

@@ -2,9 +2,7 @@ package membership
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,9 +12,6 @@ import (
 	"skep/appliance/agent"
 	"skep/appliance/membership/managerrole"
 	"skep/appliance/wire/control"
-	"skep/pki"
-	"skep/pki/identity"
-	"skep/store/pace"
 )
 
 var (
@@ -32,21 +27,23 @@ var (
 // clusterSession is the node's time in one swarm: from the start of the process, or from the
 // joining, until the process ends or the node leaves.
 type clusterSession struct {
-	*Membership
+	cfg          Config
+	parts        Parts
+	addressing   *addressing
+	replicas     *managerrole.RaftDir
+	dialer, bulk *control.Dialer
+	settle       func() // closes [Membership.Settled]
+
 	cluster, node string
 	began         time.Time
-	// yielded is set when the node has handed over the leadership because of its certificate.
-	yielded  atomic.Bool
-	identity watched[*control.Identity]
-	peers    *peers
-	agent    *agent.Agent
-	survey   *survey
-	// machines has the reports that nodes have sent to this manager.
-	machines machines
+	credentials   *credentials
+	peers         *peers
+	agent         *agent.Agent
+	link          agentLink
+	reports       *reports
+	survey        *survey
 	// role is the manager's part, while the node is one.
 	role atomic.Pointer[managerrole.Role]
-	// renewal requests a new certificate; size 1.
-	renewal chan struct{}
 	// denied counts refusals since a manager last accepted the session.
 	denied atomic.Int32
 	// problem is why the swarm does not accept the node, nil if nothing is known.
@@ -58,13 +55,9 @@ type clusterSession struct {
 	accepted   chan struct{}
 	acceptOnce sync.Once
 
-	mu     sync.Mutex
-	conn   net.Conn // guarded by mu; the agent's session, if there is one
-	connTo string   // guarded by mu; the manager at the other end of conn
-
 	gossip Gossip // owned by the agent's callbacks
 
-	// expelled closes when the swarm says that it removed the node: then nothing of
+	// removed closes when the swarm says that it removed the node: then nothing of
 	// it runs here, and the cluster session waits for its end.
 	removed    chan struct{}
 	removeOnce sync.Once
@@ -144,9 +137,9 @@ func (s *clusterSession) run(ctx context.Context, pending *call) error {
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.agent.Run(gctx) })
 	g.Go(func() error { return s.runManagerRole(gctx) })
-	g.Go(func() error { return s.renew(gctx) })
-	g.Go(func() error { return s.followAddress(gctx) })
-	g.Go(func() error { s.followAnnouncements(gctx); return nil })
+	g.Go(func() error { return s.credentials.renew(gctx) })
+	g.Go(func() error { return s.addressing.followAddress(gctx) })
+	g.Go(func() error { s.survey.followAnnouncements(gctx); return nil })
 	g.Go(func() error { s.survey.run(gctx); return nil })
 	g.Go(func() error { return s.awaitAcceptance(gctx, pending) })
 	g.Go(func() error {
@@ -165,54 +158,30 @@ func (s *clusterSession) run(ctx context.Context, pending *call) error {
 func (m *Membership) newClusterSession() (*clusterSession, error) {
 	st := m.cfg.Keys.State()
 	s := &clusterSession{
-		Membership: m, cluster: st.ClusterID, node: st.NodeID, began: time.Now(),
+		cfg: m.cfg, parts: m.parts, addressing: m.addressing, replicas: m.replicas, dialer: m.dialer, bulk: m.bulk, settle: m.settle,
+		cluster: st.ClusterID, node: st.NodeID, began: time.Now(),
 		peers:    newPeers(st.Peers),
-		renewal:  make(chan struct{}, 1),
 		accepted: make(chan struct{}),
 		gossip:   Gossip{Cluster: st.ClusterID, Node: st.NodeID},
 		end:      make(chan error, 1),
 		ended:    make(chan struct{}),
-
-		removed: make(chan struct{}),
+		removed:  make(chan struct{}),
 	}
 	s.agent = s.newAgent()
-	s.survey = s.newSurvey()
-	return s, s.adopt()
-}
-
-// adopt takes the keystore's certificate for the node's own.
-func (s *clusterSession) adopt() error {
-	st := s.cfg.Keys.State()
-	cert, roots, err := st.TLS()
-	if err != nil {
-		return err
+	s.credentials = &credentials{
+		keys: m.cfg.Keys, peers: s.peers, dialer: m.dialer, agent: s.agent, link: &s.link, leading: s.leading, logger: m.cfg.Logger,
+		renewal: make(chan struct{}, 1),
 	}
-	s.identity.set(&control.Identity{Certificate: cert, Roots: roots, Cluster: st.ClusterID, NodeID: st.NodeID, Epoch: st.Epoch})
-	s.agent.Refresh() // a rotation of the root waits for this
-	return nil
-}
-
-func (s *clusterSession) currentIdentity() *control.Identity {
-	id, _ := s.identity.get()
-	return id
-}
-
-// subject returns the node's identity as in its certificate.
-func (s *clusterSession) subject() (pki.Node, error) {
-	return subjectOf(s.currentIdentity().Certificate)
-}
-
-func subjectOf(cert tls.Certificate) (pki.Node, error) {
-	if cert.Leaf == nil {
-		return pki.Node{}, identity.ErrNoCertificate
+	s.reports = &reports{
+		node: s.node, began: s.began, hosts: m.cfg.Hosts, routed: m.cfg.Routed,
+		addressing: m.addressing, credentials: s.credentials, peers: s.peers, manager: s.manager, resolve: s.resolve,
 	}
-	return pki.Subject(cert.Leaf)
-}
-
-// isManager reports whether the node's certificate is a manager's.
-func (s *clusterSession) isManager() bool {
-	n, err := s.subject()
-	return err == nil && n.Role == pki.Manager
+	s.survey = &survey{
+		node: s.node, keys: m.cfg.Keys, addressing: m.addressing, credentials: s.credentials, reports: s.reports, peers: s.peers,
+		dialer: m.dialer, agent: s.agent, link: &s.link, rerouted: m.parts.Rerouted, logger: m.cfg.Logger,
+		given: m.joinedAt, news: make(chan struct{}, 1),
+	}
+	return s, s.credentials.adopt()
 }
 
 // resolve returns a manager's address.
@@ -231,7 +200,7 @@ func (s *clusterSession) markAccepted() { s.acceptOnce.Do(func() { close(s.accep
 // awaitAcceptance answers the pending request once the swarm has accepted the node. A
 // worker that starts again is settled at once: it works with or without a manager.
 func (s *clusterSession) awaitAcceptance(ctx context.Context, pending *call) error {
-	if pending == nil && !s.isManager() {
+	if pending == nil && !s.credentials.isManager() {
 		s.settle()
 	}
 	select {
@@ -272,11 +241,10 @@ func (m *Membership) Suspect(node string, dead bool) {
 	}
 }
 
-func (s *clusterSession) requestRenewal() {
-	pace.Signal(s.renewal)
-}
-
-// certificate returns the node's certificate.
-func (s *clusterSession) certificate() (tls.Certificate, error) {
-	return s.currentIdentity().Certificate, nil
+// leading returns the manager role while this node leads, else nil.
+func (s *clusterSession) leading() *managerrole.Role {
+	if h := s.role.Load(); h != nil && h.Member.Leading() {
+		return h
+	}
+	return nil
 }

@@ -14,7 +14,7 @@ func (m *Membership) Replicas() (ids []string) {
 }
 
 // Identity is the node's own.
-func (m *Membership) Identity() *control.Identity { return m.session.Load().currentIdentity() }
+func (m *Membership) Identity() *control.Identity { return m.session.Load().credentials.current() }
 
 // Voters counts the managers that decide, as far as this one knows.
 func (m *Membership) Voters() int {

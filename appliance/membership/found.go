@@ -1,7 +1,9 @@
 package membership
 
 import (
+	"context"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -13,29 +15,57 @@ import (
 	"skep/store/tunnel"
 )
 
+// entrance writes the node into a swarm that it founds, joins or restores, and takes that off the disk again.
+type entrance struct {
+	cfg        Config
+	addressing *addressing
+	replicas   *managerrole.RaftDir
+	describe   func(swarm.TLSInfo) swarm.NodeDescription // set by Run
+	// joinedAt has the addresses of the last request to join. Run owns it.
+	joinedAt []string
+	// trying is the joining in progress, nil if there is none.
+	trying atomic.Pointer[attempt]
+	// refused is why the node file's init cannot be carried out, while that is so.
+	refused atomic.Pointer[string]
+}
+
+// enter founds, restores or joins the swarm and writes the node's identity to the disk.
+func (e *entrance) enter(ctx context.Context, c *call) error {
+	if issues := c.init != nil || c.restore != nil; issues && e.cfg.AwaitClock != nil {
+		e.cfg.AwaitClock(ctx)
+	}
+	if c.init != nil {
+		return e.found(*c.init)
+	}
+	if c.restore != nil {
+		return e.restore(ctx, c.restore)
+	}
+	return e.join(ctx, c.join)
+}
+
 // found makes the node the first of a new swarm. After its last write the node is a
 // member, also if the process ends.
-func (m *Membership) found(req swarm.InitRequest) error {
+func (e *entrance) found(req swarm.InitRequest) error {
 	if req.ListenAddr == "" {
 		return address.Invalid(`invalid ListenAddr "": invalid empty address; the usual one is %s`, address.UsualListen)
 	}
-	addr, err := m.chooser().Choose(addressesOf(req))
+	addr, err := e.addressing.chooser().Choose(addressesOf(req))
 	if err != nil {
 		return err
 	}
 	wireGuard := tunnel.IsPublic(addr.DataPath)
-	if chosen := m.cfg.File.DataPath.WireGuard; chosen != nil {
+	if chosen := e.cfg.File.DataPath.WireGuard; chosen != nil {
 		wireGuard = *chosen
 	}
-	id, err := managerrole.NewSwarm(req, m.parts.Describe(swarm.TLSInfo{}), addr, wireGuard, time.Now())
+	id, err := managerrole.NewSwarm(req, e.describe(swarm.TLSInfo{}), addr, wireGuard, time.Now())
 	if err != nil {
 		return err
 	}
-	if err := m.makeRoom(); err != nil {
+	if err := e.makeRoom(); err != nil {
 		return err
 	}
 	id.ListenAs, id.AdvertiseAs, id.DataPathAs = req.ListenAddr, req.AdvertiseAddr, req.DataPathAddr
-	return m.become(id)
+	return e.become(id)
 }
 
 // addressesOf returns the addresses of a request to found a swarm.
@@ -44,8 +74,8 @@ func addressesOf(req swarm.InitRequest) address.Requested {
 }
 
 // become makes id the node's identity.
-func (m *Membership) become(id identity.State) error {
-	return m.cfg.Keys.Update(func(s *identity.State) error {
+func (e *entrance) become(id identity.State) error {
+	return e.cfg.Keys.Update(func(s *identity.State) error {
 		*s = id
 		return nil
 	})
@@ -71,12 +101,12 @@ func initRequest(c config.Swarm) swarm.InitRequest {
 
 // makeRoom clears the disk for the state of a swarm. The managers send tasks and networks
 // again. Raft data that is still there is not known to be this node's, so it is kept.
-func (m *Membership) makeRoom() error {
-	m.cards.set(address.Cards{})
+func (e *entrance) makeRoom() error {
+	e.addressing.cards.set(address.Cards{})
 	for _, name := range []string{"tasks", "networks", cardsFile} {
-		if err := os.RemoveAll(m.dir(name)); err != nil {
+		if err := os.RemoveAll(e.cfg.path(name)); err != nil {
 			return err
 		}
 	}
-	return m.replicas.KeepEarlier(m.replicas.Path())
+	return e.replicas.KeepEarlier(e.replicas.Path())
 }

@@ -25,7 +25,7 @@ func (m *Membership) Healthy(ctx context.Context) error {
 	if err := s.trouble(); err != nil {
 		return err
 	}
-	if s.isManager() {
+	if s.credentials.isManager() {
 		limited, cancel := context.WithTimeout(ctx, healthTime)
 		defer cancel()
 		_, err := m.Store(limited)

@@ -118,7 +118,7 @@ func (m *Membership) joinProgress() string {
 // force recovers the swarm: it ends the cluster session and begins another with this
 // manager alone.
 func (m *Membership) force(ctx context.Context, s *clusterSession, as address.Requested) error {
-	if !s.isManager() {
+	if !s.credentials.isManager() {
 		return errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. A swarm can be recovered only from what a manager has of it.")
 	}
 	at, err := m.chooser().Choose(as)
@@ -127,7 +127,7 @@ func (m *Membership) force(ctx context.Context, s *clusterSession, as address.Re
 	}
 	// The data may have been copied to another machine, where the node would wait for its card forever.
 	if lacked, ok := m.LackedAddress(); ok && !lacked.Fixed {
-		s.keepAddress(ctx, at.Advertise)
+		m.keepAddress(ctx, at.Advertise)
 	}
 	if as.Listen == address.UsualListen {
 		as.Listen = ""
@@ -195,7 +195,7 @@ func (m *Membership) Info(ctx context.Context) swarm.Info {
 	if err := s.trouble(); err != nil {
 		info.LocalNodeState, info.Error = swarm.LocalNodeStateError, err.Error()
 	}
-	if s.expired() {
+	if s.credentials.expired() {
 		info.LocalNodeState = swarm.LocalNodeStateError
 		info.Error = "Swarm certificates have expired, or are not valid yet. If this machine's clock is wrong, set it: the node then renews them."
 	}
@@ -241,26 +241,34 @@ func (m *Membership) manager() (*managerrole.Role, error) {
 
 // managerSession is manager, and also returns the cluster session that runs the role.
 func (m *Membership) managerSession() (*clusterSession, *managerrole.Role, error) {
-	if m.starting() {
-		return nil, nil, errkind.Errorf(errdefs.ErrUnavailable, "This manager is starting, and has no leader yet. Try again in a moment.")
-	}
 	s := m.session.Load()
+	if s == nil && m.starting() {
+		return nil, nil, errStarting
+	}
 	if s == nil {
 		return nil, nil, errkind.Errorf(errdefs.ErrUnavailable, `This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.`)
+	}
+	h, err := s.manager()
+	return s, h, err
+}
+
+func (s *clusterSession) manager() (*managerrole.Role, error) {
+	if s.starting() {
+		return nil, errStarting
 	}
 	h := s.role.Load()
 	switch err, _ := s.unfit.get(); {
 	case h == nil && managerrole.IsDiskFull(err):
-		return nil, nil, errkind.Errorf(errdefs.ErrUnavailable, "%v", err)
-	case h == nil && !s.isManager():
-		return nil, nil, errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.")
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "%v", err)
+	case h == nil && !s.credentials.isManager():
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.")
 	case h != nil && !h.IsReady() && h.Member.Leader() == "" && len(h.Member.Members()) > 1:
 		// Only a leader knows which of this replica's last entries are committed.
-		return nil, nil, replica.NoLeader()
+		return nil, replica.NoLeader()
 	case h == nil || !h.IsReady():
-		return nil, nil, errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. Manager is being prepared or has trouble connecting to the cluster.")
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. Manager is being prepared or has trouble connecting to the cluster.")
 	}
-	return s, h, nil
+	return h, nil
 }
 
 // TLSInfo describes the node's certificate to other nodes.

@@ -46,7 +46,7 @@ type attempt struct {
 	problem watched[error]
 }
 
-func (m *Membership) joiningOf(req swarm.JoinRequest) (*joining, error) {
+func (e *entrance) joiningOf(req swarm.JoinRequest) (*joining, error) {
 	j := &joining{
 		token:    func() (string, error) { return req.JoinToken, nil },
 		managers: req.RemoteAddrs, availability: req.Availability,
@@ -58,7 +58,7 @@ func (m *Membership) joiningOf(req swarm.JoinRequest) (*joining, error) {
 	if _, err := join.Parse(req.JoinToken); err != nil {
 		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
-	if _, err := m.chooser().ChooseFor(j.requested, j.managers[0]); err != nil {
+	if _, err := e.addressing.chooser().ChooseFor(j.requested, j.managers[0]); err != nil {
 		return nil, err
 	}
 	var err error
@@ -67,8 +67,8 @@ func (m *Membership) joiningOf(req swarm.JoinRequest) (*joining, error) {
 }
 
 // joiningOfFile returns the request of the node file's join section.
-func (m *Membership) joiningOfFile() (*joining, error) {
-	f := m.cfg.File
+func (e *entrance) joiningOfFile() (*joining, error) {
+	f := e.cfg.File
 	j := &joining{
 		token:    f.Join.Token.Token,
 		managers: f.Join.Managers, requested: address.Requested{Listen: f.Listen, Advertise: f.Advertise, DataPath: f.DataPath.Address},
@@ -81,15 +81,15 @@ func (m *Membership) joiningOfFile() (*joining, error) {
 
 // join makes the node a member of an existing swarm. It repeats until it succeeds, is
 // refused for good, or ctx ends.
-func (m *Membership) join(ctx context.Context, j *joining) error {
+func (e *entrance) join(ctx context.Context, j *joining) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	a := &attempt{cancel: cancel}
-	m.trying.Store(a)
-	defer m.trying.Store(nil)
+	e.trying.Store(a)
+	defer e.trying.Store(nil)
 	backoff := pace.Backoff{First: minRetry, Max: maxRetry}
 	for {
-		err := m.joinOnce(ctx, j)
+		err := e.joinOnce(ctx, j)
 		if err == nil {
 			return nil
 		}
@@ -100,7 +100,7 @@ func (m *Membership) join(ctx context.Context, j *joining) error {
 			return err
 		}
 		a.problem.set(err)
-		m.cfg.Logger.WarnContext(ctx, "could not join the swarm", "managers", j.managers, "err", err)
+		e.cfg.Logger.WarnContext(ctx, "could not join the swarm", "managers", j.managers, "err", err)
 		if err := pace.Pause(ctx, backoff.Next()); err != nil {
 			return err
 		}
@@ -123,7 +123,7 @@ func isNotYetValid(err error) bool {
 	return ok && e.Now.Before(e.NotBefore)
 }
 
-func (m *Membership) joinOnce(ctx context.Context, j *joining) error {
+func (e *entrance) joinOnce(ctx context.Context, j *joining) error {
 	text, err := j.token()
 	if err != nil {
 		return fmt.Errorf("read join token: %w", err)
@@ -142,7 +142,7 @@ func (m *Membership) joinOnce(ctx context.Context, j *joining) error {
 			continue
 		}
 		tried[to] = true
-		err := m.joinAt(ctx, j, token, to)
+		err := e.joinAt(ctx, j, token, to)
 		if err == nil {
 			return nil
 		}
@@ -168,12 +168,12 @@ func (m *Membership) joinOnce(ctx context.Context, j *joining) error {
 
 // joinAt sends the request to one manager, which must prove that it belongs to the
 // token's swarm.
-func (m *Membership) joinAt(ctx context.Context, j *joining, token join.Token, to string) error {
-	addrs, err := m.chooser().ChooseFor(j.requested, to)
+func (e *entrance) joinAt(ctx context.Context, j *joining, token join.Token, to string) error {
+	addrs, err := e.addressing.chooser().ChooseFor(j.requested, to)
 	if err != nil {
 		return err
 	}
-	d := m.parts.Describe(swarm.TLSInfo{})
+	d := e.describe(swarm.TLSInfo{})
 	req := &wire.JoinRequest{
 		Token: token.Text(), CSR: j.csr, Availability: j.availability, Addr: addrs.Advertise.String(),
 		Hostname: d.Hostname, Version: ca.JoinVersion(d.Engine.EngineVersion), Clock: time.Now(),
@@ -184,7 +184,7 @@ func (m *Membership) joinAt(ctx context.Context, j *joining, token join.Token, t
 	}
 	managers := newPeers(reply.Managers)
 	managers.learn(reply.Leader.NodeID, to)
-	m.joinedAt = j.managers
+	e.joinedAt = j.managers
 	id := identity.State{
 		ClusterID: reply.ClusterID, NodeID: reply.NodeID, Epoch: reply.Epoch,
 		Advertise: addrs.Advertise.String(), ListenAs: j.requested.Listen, AdvertiseAs: j.requested.Advertise, DataPathAs: j.requested.DataPath,
@@ -193,10 +193,10 @@ func (m *Membership) joinAt(ctx context.Context, j *joining, token join.Token, t
 	if err := checkIssued(id); err != nil {
 		return err
 	}
-	if err := m.makeRoom(); err != nil {
+	if err := e.makeRoom(); err != nil {
 		return err
 	}
-	return m.become(id)
+	return e.become(id)
 }
 
 // checkIssued checks that a certificate is the requested one.

@@ -79,13 +79,13 @@ func (m *Membership) noNetworks() {
 }
 
 // forget removes the node's identity and the swarm's state.
-func (m *Membership) forget() error {
-	st := m.cfg.Keys.State()
-	if err := m.cfg.Keys.Forget(); err != nil {
+func (e *entrance) forget() error {
+	st := e.cfg.Keys.State()
+	if err := e.cfg.Keys.Forget(); err != nil {
 		return err
 	}
-	if err := m.replicas.Remove(st.ClusterID, st.RaftID); err != nil {
+	if err := e.replicas.Remove(st.ClusterID, st.RaftID); err != nil {
 		return err
 	}
-	return m.makeRoom()
+	return e.makeRoom()
 }

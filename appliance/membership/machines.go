@@ -10,6 +10,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/appliance/membership/managerrole"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki"
@@ -87,26 +88,41 @@ func (b *machines) awaitsReport(snap *store.Snapshot, began, now time.Time) bool
 	return false
 }
 
+// reports makes this node's report about its machine. On a manager it also answers those of all nodes.
+type reports struct {
+	node        string
+	began       time.Time
+	hosts       []string
+	routed      func() []netip.Prefix
+	addressing  *addressing
+	credentials *credentials
+	peers       *peers
+	manager     func() (*managerrole.Role, error)
+	resolve     func(node string) string
+	// machines has the reports that nodes have sent to this manager.
+	machines machines
+}
+
 // machine returns this node's report.
-func (s *clusterSession) machine(ctx context.Context) (m wire.Machine) {
-	if s.cfg.Routed != nil {
-		m.Routed = s.cfg.Routed()
+func (r *reports) machine(ctx context.Context) (m wire.Machine) {
+	if r.routed != nil {
+		m.Routed = r.routed()
 	}
-	if s.isManager() {
-		m.Addresses = s.controlAddresses(ctx)
-		m.Hosts = s.cfg.Hosts
+	if r.credentials.isManager() {
+		m.Addresses = r.addressing.controlAddresses(ctx)
+		m.Hosts = r.hosts
 	}
-	m.Reached = s.peers.reached()
+	m.Reached = r.peers.reached()
 	return limited(m)
 }
 
 // controlAddresses returns the addresses at which the control port listens, the public ones first.
-func (s *clusterSession) controlAddresses(ctx context.Context) []netip.AddrPort {
-	at, err := s.chooser().Current(ctx, s.cfg.Keys.State())
+func (ad *addressing) controlAddresses(ctx context.Context) []netip.AddrPort {
+	at, err := ad.current(ctx)
 	if err != nil || !at.Listen.Addr().IsUnspecified() {
 		return nil
 	}
-	links, _ := s.cfg.Links() // then the call above has failed
+	links, _ := ad.links() // then the call above has failed
 	var public, private []netip.AddrPort
 	for _, l := range links {
 		for _, a := range l.Addrs {
@@ -120,21 +136,22 @@ func (s *clusterSession) controlAddresses(ctx context.Context) []netip.AddrPort 
 	return append(public, private...)
 }
 
-func (s *clusterSession) machineRoute() control.Route {
-	return control.Route{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST " + machinePath, Handler: control.Handle(s.takeMachine)}
+func (r *reports) machineRoute() control.Route {
+	return control.Route{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST " + machinePath, Handler: control.Handle(r.takeMachine)}
 }
 
 // takeMachine stores a node's report on this manager.
-func (s *clusterSession) takeMachine(_ context.Context, from pki.Node, m *wire.Machine) (*wire.MachineReply, error) {
-	snap, err := s.Replica()
+func (r *reports) takeMachine(_ context.Context, from pki.Node, m *wire.Machine) (*wire.MachineReply, error) {
+	h, err := r.manager()
 	if err != nil {
 		return nil, err
 	}
-	s.machines.put(snap, from.ID, *m)
-	reply := &wire.MachineReply{Addresses: map[string][]string{}, Up: map[string]string{}, Nodes: snap.Nodes.Len(), Candidates: s.candidates(snap)}
-	leads := s.Leading() == nil // a follower's state may be old
+	snap := h.Member.Snapshot()
+	r.machines.put(snap, from.ID, *m)
+	reply := &wire.MachineReply{Addresses: map[string][]string{}, Up: map[string]string{}, Nodes: snap.Nodes.Len(), Candidates: r.candidates(snap)}
+	leads := h.CheckLeading() == nil // a follower's state may be old
 	for n := range snap.Managers() {
-		reply.Addresses[n.ID] = s.machines.addresses(n.ID)
+		reply.Addresses[n.ID] = r.machines.addresses(n.ID)
 		reachable := n.ManagerStatus != nil && n.ManagerStatus.Reachability == swarm.ReachabilityReachable
 		if leads && reachable && n.Status.State == swarm.NodeStateReady {
 			reply.Up[n.ID] = cmp.Or(n.Description.Hostname, n.ID)
@@ -144,15 +161,16 @@ func (s *clusterSession) takeMachine(_ context.Context, from pki.Node, m *wire.M
 }
 
 // awaitRouted returns the subnets that any node routes.
-func (s *clusterSession) awaitRouted(ctx context.Context, snap *store.Snapshot) (all []netip.Prefix) {
-	s.machines.put(snap, s.node, s.machine(ctx)) // a new swarm makes its ingress network before any report
-	for s.machines.awaitsReport(snap, s.began, time.Now()) {
+func (r *reports) awaitRouted(ctx context.Context, snap *store.Snapshot) (all []netip.Prefix) {
+	r.machines.put(snap, r.node, r.machine(ctx)) // a new swarm makes its ingress network before any report
+	for r.machines.awaitsReport(snap, r.began, time.Now()) {
 		if pace.Pause(ctx, minRetry) != nil {
 			break
 		}
 	}
 	for n := range snap.Nodes.All() {
-		all = append(all, s.Routed(n.ID)...)
+		report, _ := r.machines.get(n.ID)
+		all = append(all, report.Routed...)
 	}
 	return all
 }
@@ -163,6 +181,6 @@ func (m *Membership) Routed(node string) []netip.Prefix {
 	if s == nil {
 		return nil
 	}
-	report, _ := s.machines.get(node)
+	report, _ := s.reports.machines.get(node)
 	return report.Routed
 }

@@ -22,8 +22,8 @@ var errNoManager = errors.New("no longer a manager")
 // else the worker's part.
 func (s *clusterSession) runManagerRole(ctx context.Context) error {
 	for ctx.Err() == nil {
-		_, changed := s.identity.get()
-		if !s.isManager() {
+		_, changed := s.credentials.identity.get()
+		if !s.credentials.isManager() {
 			if err := s.replicas.Drop(); err != nil {
 				return err
 			}
@@ -48,7 +48,7 @@ func (s *clusterSession) runManagerRole(ctx context.Context) error {
 			if err = s.replicas.SetAside(); err != nil {
 				return err
 			}
-			s.requestRenewal()
+			s.credentials.requestRenewal()
 		case errors.Is(err, replica.ErrRemoved):
 			// The swarm goes on without this replica. If the node is to be a
 			// manager all the same, it comes back as another one.
@@ -56,7 +56,7 @@ func (s *clusterSession) runManagerRole(ctx context.Context) error {
 			if err = s.replicas.Drop(); err != nil {
 				return err
 			}
-			s.requestRenewal()
+			s.credentials.requestRenewal()
 		case errors.As(err, new(*unfitError)):
 			// The node stays, for its user to mend that, or to leave.
 			if before, _ := s.unfit.get(); before == nil || before.Error() != err.Error() {
@@ -99,7 +99,7 @@ func (s *clusterSession) runWorker(ctx context.Context, changed <-chan struct{})
 	defer end()
 	var g errgroup.Group
 	if s.parts.Rekey != nil {
-		g.Go(func() error { return s.parts.Rekey(ctx, nil, s.requestRenewal, s.sealed()...) })
+		g.Go(func() error { return s.parts.Rekey(ctx, nil, s.credentials.requestRenewal, s.sealed()...) })
 	}
 	select {
 	case <-changed:

@@ -14,15 +14,11 @@ import (
 
 	"skep/admin/config"
 	"skep/appliance/agent"
-	"skep/appliance/manager/addresses"
-	"skep/appliance/manager/judge"
+	"skep/appliance/manager"
 	"skep/appliance/membership/address"
 	"skep/appliance/membership/managerrole"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
-	"skep/appliance/wire/volumerpc"
-	"skep/net/lease"
-	"skep/net/presence"
 	"skep/pki/identity"
 	"skep/store"
 )
@@ -67,37 +63,21 @@ type Parts struct {
 	// Serve answers what managers request from this node over one connection, which
 	// it closes.
 	Serve func(ctx context.Context, conn net.Conn) error
-	// Volumes reaches the nodes of the swarm's volumes while this one leads.
-	Volumes volumerpc.Nodes
-	// Subnets asks a node for the subnets of its network cards, while this one leads.
-	Subnets addresses.Survey
-	// Traffic asks a node for the counters of its proxy, while this one leads.
-	Traffic judge.Traffic
+	// Manager has what the leader's loops need of the node. The membership fills in what they need of the swarm.
+	Manager manager.Config
 	// SendImages sends the leader the images that the node has.
 	SendImages func(ctx context.Context, send func(*wire.ImageInventory) error) error
-	// Images takes the images of each node while this one leads, and nil when a node's
-	// session ends.
-	Images func(node string, h *wire.ImageInventory)
 	// Gossip takes who is in the swarm whenever that changes; without a Node there is
 	// no swarm. It does not block.
 	Gossip func(Gossip)
-	// Ask asks nodes without a session whether their containers run, while this one leads.
-	Ask func(context.Context, []presence.Question) map[string]presence.Answer
-	// Listen receives the questions of volumes' leases, while this node leads.
-	Listen lease.Listener
 	// Routes are added to those of the control port.
 	Routes []control.Route
 	// Rekey makes the keystore follow the swarm's unlock key, while the node is a manager
 	// with its replica, or a worker with nil. parts are what is sealed because the node is
 	// in a swarm; stale is called when the node's own key has to be replaced.
 	Rekey func(ctx context.Context, s Follower, stale func(), parts ...Sealed) error
-	// Committed and Scheduled take, on the leader, the duration of each change of the
-	// store and of each plan of the scheduler.
-	Committed, Scheduled func(time.Duration)
-	// SaveState and CopyImages are loops of the leader: see [manager.Config].
-	SaveState, CopyImages func(ctx context.Context, s store.Proposer) error
-	// Rescheduler and Releases are loops of the leader: see [manager.Config].
-	Rescheduler, Releases func(ctx context.Context, s store.Proposer) error
+	// Committed takes, on the leader, the duration of each change of the store.
+	Committed func(time.Duration)
 	// WithReplica run while the node is a manager.
 	WithReplica []func(ctx context.Context, s store.Proposer) error
 }
@@ -132,24 +112,18 @@ type Sealed struct {
 // a swarm, joins one, or runs a cluster session. Other goroutines reach it through calls
 // and the cluster session.
 type Membership struct {
-	cfg      Config
-	parts    Parts // set by Run; other goroutines wait for running before they read it
-	running  chan struct{}
-	calls    chan *call
-	session  atomic.Pointer[clusterSession]
-	replicas *managerrole.RaftDir
+	*addressing
+	*entrance
+
+	cfg     Config
+	parts   Parts // set by Run; other goroutines wait for running before they read it
+	running chan struct{}
+	calls   chan *call
+	session atomic.Pointer[clusterSession]
 	// dialer connects to the managers of the node's swarm. Large transfers use bulk, which
 	// has connections of its own: a few streams that are not read fill a connection's
 	// window, and the session's heartbeats would wait.
 	dialer, bulk *control.Dialer
-	// cards are as in cardsFile.
-	cards watched[address.Cards]
-	// joinedAt has the addresses of the last request to join. Run owns it.
-	joinedAt []string
-	// trying is the joining in progress, nil if there is none.
-	trying atomic.Pointer[attempt]
-	// refused is why the node file's init cannot be carried out, while that is so.
-	refused atomic.Pointer[string]
 	// settled closes when the node is in the state in which it last stopped: in its
 	// swarm, or waiting for one.
 	settled chan struct{}
@@ -175,8 +149,9 @@ func (c *call) answer(err error) {
 // New makes a membership that does not run yet.
 func New(c Config) *Membership {
 	m := &Membership{cfg: c, running: make(chan struct{}), calls: make(chan *call), settled: make(chan struct{}), made: time.Now()}
-	m.replicas = &managerrole.RaftDir{Root: c.Dir, Keys: c.Keys, Logger: c.Logger}
-	m.cards.set(address.LoadCards(m.dir(cardsFile)))
+	m.addressing = &addressing{file: c.File, links: c.Links, keys: c.Keys, logger: c.Logger, cardsPath: c.path(cardsFile)}
+	m.cards.set(address.LoadCards(m.cardsPath))
+	m.entrance = &entrance{cfg: c, addressing: m.addressing, replicas: &managerrole.RaftDir{Root: c.Dir, Keys: c.Keys, Logger: c.Logger}}
 	if c.File.Join != nil {
 		m.joinedAt = c.File.Join.Managers
 	}
@@ -188,7 +163,7 @@ func (m *Membership) newDialer() *control.Dialer {
 	return control.NewDialer(control.DialerConfig{
 		Identity: func() *control.Identity {
 			if s := m.session.Load(); s != nil {
-				return s.currentIdentity()
+				return s.credentials.current()
 			}
 			return &control.Identity{} // which is refused everywhere
 		},
@@ -215,6 +190,7 @@ func (m *Membership) Settled() <-chan struct{} { return m.settled }
 // Run runs the node's membership until ctx ends. It drives the given parts of the node.
 func (m *Membership) Run(ctx context.Context, parts Parts) error {
 	m.parts = parts
+	m.describe = parts.Describe
 	close(m.running)
 	defer m.dialer.Close()
 	defer m.bulk.Close()
@@ -273,20 +249,6 @@ func (m *Membership) NetworksApplied(p wire.NetworksApplied) {
 
 func (m *Membership) isMember() bool { return m.cfg.Keys.State().ClusterID != "" }
 
-// enter founds, restores or joins the swarm and writes the node's identity to the disk.
-func (m *Membership) enter(ctx context.Context, c *call) error {
-	if issues := c.init != nil || c.restore != nil; issues && m.cfg.AwaitClock != nil {
-		m.cfg.AwaitClock(ctx)
-	}
-	if c.init != nil {
-		return m.found(*c.init)
-	}
-	if c.restore != nil {
-		return m.restore(ctx, c.restore)
-	}
-	return m.join(ctx, c.join)
-}
-
 func (m *Membership) settle() {
 	select {
 	case <-m.settled:
@@ -295,10 +257,5 @@ func (m *Membership) settle() {
 	}
 }
 
-// dir returns a path in the data directory.
-func (m *Membership) dir(name string) string { return filepath.Join(m.cfg.Dir, name) }
-
-func (m *Membership) chooser() *address.Chooser {
-	cards, _ := m.cards.get()
-	return &address.Chooser{File: m.cfg.File, Links: m.cfg.Links, Cards: cards, Logger: m.cfg.Logger}
-}
+// path returns a path in the data directory.
+func (c Config) path(name string) string { return filepath.Join(c.Dir, name) }

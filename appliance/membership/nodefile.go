@@ -12,18 +12,18 @@ import (
 const fileRetry = 2 * time.Second
 
 // Fresh reports whether the node has never been in a swarm, so that the node file's init and join count.
-func (m *Membership) Fresh() bool {
-	st := m.cfg.Keys.State()
+func (e *entrance) Fresh() bool {
+	st := e.cfg.Keys.State()
 	return st.ClusterID == "" && !st.Left
 }
 
 // CheckFile returns why a fresh node could not found a swarm with this section of a node file, or
 // why the other nodes would lose a member.
-func (m *Membership) CheckFile(ctx context.Context, file config.Swarm) error {
-	other := &Membership{cfg: Config{File: file, Links: m.cfg.Links, Keys: m.cfg.Keys, Logger: m.cfg.Logger}}
-	other.cards.set(m.chooser().Cards)
-	if file.Init == nil || !m.Fresh() {
-		if m.OwnAddress(ctx) != nil {
+func (e *entrance) CheckFile(ctx context.Context, file config.Swarm) error {
+	other := &addressing{file: file, links: e.cfg.Links, keys: e.cfg.Keys, logger: e.cfg.Logger}
+	other.cards.set(e.addressing.chooser().Cards)
+	if file.Init == nil || !e.Fresh() {
+		if e.addressing.OwnAddress(ctx) != nil {
 			return nil //nolint:nilerr // its address is translated, or this file is to mend it
 		}
 		return other.OwnAddress(ctx)
@@ -35,13 +35,13 @@ func (m *Membership) CheckFile(ctx context.Context, file config.Swarm) error {
 }
 
 // OwnAddress returns an error if a member of a swarm advertises an address that its machine lacks.
-func (m *Membership) OwnAddress(ctx context.Context) error {
-	st := m.cfg.Keys.State()
+func (ad *addressing) OwnAddress(ctx context.Context) error {
+	st := ad.keys.State()
 	if st.ClusterID == "" {
 		return nil
 	}
-	at, err := m.chooser().Current(ctx, st)
-	links, _ := m.cfg.Links() // then the call above has failed
+	at, err := ad.chooser().Current(ctx, st)
+	links, _ := ad.links() // then the call above has failed
 	if err == nil && !hasAddress(links, at.Advertise.Addr()) {
 		err = fmt.Errorf("other nodes would look for this one at %s, which the machine does not have; want one of its addresses or cards as swarm.advertise, "+
 			"or, for an address that is translated on its way, skep swarm readdress", at.Advertise.Addr())
@@ -51,35 +51,35 @@ func (m *Membership) OwnAddress(ctx context.Context) error {
 
 // callOfFile returns the node file's init or join, or nil. A file that cannot be followed does not end
 // the node: its API is the way to correct it.
-func (m *Membership) callOfFile(ctx context.Context) *call {
-	c, err := m.initialCall()
+func (e *entrance) callOfFile(ctx context.Context) *call {
+	c, err := e.initialCall()
 	if err == nil {
-		m.refused.Store(nil)
+		e.refused.Store(nil)
 		return c
 	}
 	why := "the node file's swarm.init is not carried out: " + err.Error() + "; set swarm.advertise with skep node-file edit"
-	if before := m.refused.Swap(&why); before == nil || *before != why {
-		m.cfg.Logger.ErrorContext(ctx, "could not found the swarm of the node file", "err", err)
+	if before := e.refused.Swap(&why); before == nil || *before != why {
+		e.cfg.Logger.ErrorContext(ctx, "could not found the swarm of the node file", "err", err)
 	}
 	return nil
 }
 
 // initialCall returns the node file's init or join. It is nil if the node has state, which
 // takes precedence.
-func (m *Membership) initialCall() (*call, error) {
-	if !m.Fresh() {
+func (e *entrance) initialCall() (*call, error) {
+	if !e.Fresh() {
 		return nil, nil
 	}
 	c := &call{reply: make(chan error, 1)}
 	switch {
-	case m.cfg.File.Init != nil:
-		req := initRequest(m.cfg.File)
-		if _, err := m.chooser().Choose(addressesOf(req)); err != nil {
+	case e.cfg.File.Init != nil:
+		req := initRequest(e.cfg.File)
+		if _, err := e.addressing.chooser().Choose(addressesOf(req)); err != nil {
 			return nil, err
 		}
 		c.init = &req
-	case m.cfg.File.Join != nil:
-		j, err := m.joiningOfFile()
+	case e.cfg.File.Join != nil:
+		j, err := e.joiningOfFile()
 		if err != nil {
 			return nil, err
 		}

@@ -58,9 +58,10 @@ func hasAddress(links []address.Link, addr netip.Addr) bool {
 func (m *Membership) Readdress(ctx context.Context, advertise string, managers []string) error {
 	s := m.session.Load()
 	if s != nil && advertise != "" {
-		if err := s.advertiseAs(ctx, advertise); err != nil {
+		if err := m.advertiseAs(ctx, advertise); err != nil {
 			return err
 		}
+		s.finish(errMoved)
 		for was := s; (s == nil || s == was) && m.isMember(); s = m.session.Load() {
 			if err := pace.Pause(ctx, minRetry); err != nil {
 				return err
@@ -72,7 +73,7 @@ func (m *Membership) Readdress(ctx context.Context, advertise string, managers [
 	}
 	for _, addr := range managers {
 		bounded, cancel := context.WithTimeout(ctx, answerTimeout)
-		err := s.tryManager(bounded, address.WithPort(addr))
+		err := s.survey.tryManager(bounded, address.WithPort(addr))
 		cancel()
 		if err != nil {
 			return errkind.Errorf(errdefs.ErrUnavailable, "no manager of this swarm answers at %s: %v", addr, err)
@@ -81,17 +82,17 @@ func (m *Membership) Readdress(ctx context.Context, advertise string, managers [
 	return nil
 }
 
-// advertiseAs replaces what was given as --advertise-addr, and ends the cluster session. The
+// advertiseAs replaces what was given as --advertise-addr. The
 // addresses of the control port and the data path follow if they were the advertised one.
-func (s *clusterSession) advertiseAs(ctx context.Context, text string) error {
-	if s.cfg.File.Advertise != "" {
+func (ad *addressing) advertiseAs(ctx context.Context, text string) error {
+	if ad.file.Advertise != "" {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "the node file sets this node's address: change swarm.advertise with skep node-file edit")
 	}
-	old, err := s.chooser().Current(ctx, s.cfg.Keys.State())
+	old, err := ad.current(ctx)
 	if err != nil {
 		return err
 	}
-	links, err := s.cfg.Links()
+	links, err := ad.links()
 	if err != nil {
 		return err
 	}
@@ -100,7 +101,7 @@ func (s *clusterSession) advertiseAs(ctx context.Context, text string) error {
 		return err
 	}
 	host, _, _ := address.SplitPort(text) // it was resolved
-	err = s.cfg.Keys.Update(func(st *identity.State) error {
+	return ad.keys.Update(func(st *identity.State) error {
 		st.AdvertiseAs, st.Advertise = text, next.String()
 		if at, port, err := address.SplitPort(st.ListenAs); err == nil && at == old.Advertise.Addr().String() {
 			st.ListenAs = net.JoinHostPort(host, strconv.Itoa(int(port)))
@@ -110,8 +111,4 @@ func (s *clusterSession) advertiseAs(ctx context.Context, text string) error {
 		}
 		return nil
 	})
-	if err == nil {
-		s.finish(errMoved)
-	}
-	return err
 }

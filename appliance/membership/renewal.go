@@ -2,28 +2,91 @@ package membership
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
+	"skep/appliance/agent"
 	"skep/appliance/membership/managerrole"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki"
 	"skep/pki/identity"
+	"skep/store/pace"
 )
+
+// credentials has the node's certificate during a cluster session, and renews it.
+type credentials struct {
+	keys    *identity.Keystore
+	peers   *peers
+	dialer  *control.Dialer
+	agent   *agent.Agent
+	link    *agentLink
+	leading func() *managerrole.Role
+	logger  *slog.Logger
+
+	identity watched[*control.Identity]
+	// renewal requests a new certificate; size 1.
+	renewal chan struct{}
+	// yielded is set when the node has handed over the leadership because of its certificate.
+	yielded atomic.Bool
+}
+
+// adopt takes the keystore's certificate for the node's own.
+func (c *credentials) adopt() error {
+	st := c.keys.State()
+	cert, roots, err := st.TLS()
+	if err != nil {
+		return err
+	}
+	c.identity.set(&control.Identity{Certificate: cert, Roots: roots, Cluster: st.ClusterID, NodeID: st.NodeID, Epoch: st.Epoch})
+	c.agent.Refresh() // a rotation of the root waits for this
+	return nil
+}
+
+func (c *credentials) current() *control.Identity {
+	id, _ := c.identity.get()
+	return id
+}
+
+// certificate returns the node's certificate.
+func (c *credentials) certificate() (tls.Certificate, error) {
+	return c.current().Certificate, nil
+}
+
+// subject returns the node's identity as in its certificate.
+func (c *credentials) subject() (pki.Node, error) {
+	cert := c.current().Certificate
+	if cert.Leaf == nil {
+		return pki.Node{}, identity.ErrNoCertificate
+	}
+	return pki.Subject(cert.Leaf)
+}
+
+// isManager reports whether the node's certificate is a manager's.
+func (c *credentials) isManager() bool {
+	n, err := c.subject()
+	return err == nil && n.Role == pki.Manager
+}
+
+func (c *credentials) requestRenewal() {
+	pace.Signal(c.renewal)
+}
 
 // renew replaces the node's certificate before it expires, and when a manager requests
 // another one.
-func (s *clusterSession) renew(ctx context.Context) error {
+func (c *credentials) renew(ctx context.Context) error {
 	for failed := 0; ctx.Err() == nil; {
-		id, changed := s.identity.get()
-		if !s.awaitRenewal(ctx, id.Certificate.Leaf, changed, failed) {
+		id, changed := c.identity.get()
+		if !c.awaitRenewal(ctx, id.Certificate.Leaf, changed, failed) {
 			continue
 		}
-		err := s.renewOnce(ctx)
+		err := c.renewOnce(ctx)
 		if ctx.Err() != nil {
 			break
 		}
@@ -34,7 +97,7 @@ func (s *clusterSession) renew(ctx context.Context) error {
 			return err
 		default:
 			failed++
-			s.cfg.Logger.WarnContext(ctx, "could not renew the certificate", "err", err, "expires", id.Certificate.Leaf.NotAfter)
+			c.logger.WarnContext(ctx, "could not renew the certificate", "err", err, "expires", id.Certificate.Leaf.NotAfter)
 		}
 	}
 	return nil //nolint:nilerr // ctx has ended
@@ -45,7 +108,7 @@ const clockLook = 10 * time.Second
 
 // awaitRenewal returns true when it is time to replace leaf, and false when ctx ends or the
 // identity changes.
-func (s *clusterSession) awaitRenewal(ctx context.Context, leaf *x509.Certificate, changed <-chan struct{}, failed int) bool {
+func (c *credentials) awaitRenewal(ctx context.Context, leaf *x509.Certificate, changed <-chan struct{}, failed int) bool {
 	fraction := rand.Float64()
 	for began := time.Now(); ; {
 		now := time.Now()
@@ -58,7 +121,7 @@ func (s *clusterSession) awaitRenewal(ctx context.Context, leaf *x509.Certificat
 			return false
 		case <-changed:
 			return false
-		case <-s.renewal:
+		case <-c.renewal:
 			return true
 		case <-time.After(min(wait, clockLook)):
 		}
@@ -70,16 +133,16 @@ func (s *clusterSession) awaitRenewal(ctx context.Context, leaf *x509.Certificat
 
 // checkOwnClock keeps a leader from replacing its certificate by a clock that may be wrong.
 // If the certificate is not valid by that clock, it first lets another manager lead, once.
-func (s *clusterSession) checkOwnClock(ctx context.Context) error {
-	if !slices.ContainsFunc(s.currentIdentity().Roots, func(r *x509.Certificate) bool { return pki.Current(r, time.Now()) }) {
+func (c *credentials) checkOwnClock(ctx context.Context) error {
+	if !slices.ContainsFunc(c.current().Roots, func(r *x509.Certificate) bool { return pki.Current(r, time.Now()) }) {
 		return errors.New("the swarm's root certificate is not valid by this machine's clock")
 	}
-	if !s.expired() {
-		s.yielded.Store(false)
+	if !c.expired() {
+		c.yielded.Store(false)
 		return nil
 	}
-	h := s.leading()
-	if h != nil && h.Member.Stats().Voters > 1 && !s.yielded.Swap(true) && h.Member.Transfer(ctx, "") == nil {
+	h := c.leading()
+	if h != nil && h.Member.Stats().Voters > 1 && !c.yielded.Swap(true) && h.Member.Transfer(ctx, "") == nil {
 		return errors.New("handed over the leadership: the certificate is not valid by this machine's clock")
 	}
 	return nil
@@ -90,50 +153,50 @@ func (s *clusterSession) checkOwnClock(ctx context.Context) error {
 var errKeystore = errors.New("keep certificate")
 
 // renewOnce requests a certificate for a new key and adopts it.
-func (s *clusterSession) renewOnce(ctx context.Context) error {
-	if err := s.checkOwnClock(ctx); err != nil {
+func (c *credentials) renewOnce(ctx context.Context) error {
+	if err := c.checkOwnClock(ctx); err != nil {
 		return err
 	}
 	csr, key, err := pki.NewRequest()
 	if err != nil {
 		return err
 	}
-	certificate, roots, err := s.issue(ctx, csr)
+	certificate, roots, err := c.issue(ctx, csr)
 	if err != nil {
 		return err
 	}
-	next := s.cfg.Keys.State()
+	next := c.keys.State()
 	next.Key, next.Certificate, next.Roots = key, certificate, roots
 	if err = checkIssued(next); err != nil {
 		return err
 	}
-	before, _ := s.subject()
-	err = s.cfg.Keys.Update(func(st *identity.State) error {
+	before, _ := c.subject()
+	err = c.keys.Update(func(st *identity.State) error {
 		st.Key, st.Certificate, st.Roots = next.Key, next.Certificate, next.Roots
 		return nil
 	})
 	if err != nil {
 		return errors.Join(errKeystore, err)
 	}
-	if err = s.adopt(); err != nil {
+	if err = c.adopt(); err != nil {
 		return err
 	}
-	after, _ := s.subject()
-	s.cfg.Logger.InfoContext(ctx, "renewed the certificate", "role", after.Role, "generation", after.Generation)
+	after, _ := c.subject()
+	c.logger.InfoContext(ctx, "renewed the certificate", "role", after.Role, "generation", after.Generation)
 	if before.Role != after.Role {
-		s.reconnect() // as what the node is now
+		c.link.reconnect() // as what the node is now
 	}
 	return nil
 }
 
-func (s *clusterSession) issue(ctx context.Context, csr []byte) (certificate, roots []byte, err error) {
+func (c *credentials) issue(ctx context.Context, csr []byte) (certificate, roots []byte, err error) {
 	// A leader signs its own certificate, also after it expired: the others wait for it.
-	if s.expired() && s.leading() == nil {
-		return s.reenrol(ctx, csr)
+	if c.expired() && c.leading() == nil {
+		return c.reenrol(ctx, csr)
 	}
-	reply, err := s.renewAtLeader(ctx, &wire.RenewRequest{CSR: csr})
+	reply, err := c.renewAtLeader(ctx, &wire.RenewRequest{CSR: csr})
 	if control.Rejected(err) {
-		return s.reenrol(ctx, csr) // the root was changed while the node was away
+		return c.reenrol(ctx, csr) // the root was changed while the node was away
 	}
 	if err != nil {
 		return nil, nil, err
@@ -142,38 +205,30 @@ func (s *clusterSession) issue(ctx context.Context, csr []byte) (certificate, ro
 }
 
 // expired reports whether the certificate has ended, or has not begun.
-func (s *clusterSession) expired() bool {
-	return !pki.Current(s.currentIdentity().Certificate.Leaf, time.Now())
-}
-
-// leading returns the manager role while this node leads, else nil.
-func (s *clusterSession) leading() *managerrole.Role {
-	if h := s.role.Load(); h != nil && h.Member.Leading() {
-		return h
-	}
-	return nil
+func (c *credentials) expired() bool {
+	return !pki.Current(c.current().Certificate.Leaf, time.Now())
 }
 
 // renewAtLeader sends the request to the leader, which may be this process.
-func (s *clusterSession) renewAtLeader(ctx context.Context, req *wire.RenewRequest) (*wire.RenewReply, error) {
-	if h := s.leading(); h != nil {
-		self, err := s.subject()
+func (c *credentials) renewAtLeader(ctx context.Context, req *wire.RenewRequest) (*wire.RenewReply, error) {
+	if h := c.leading(); h != nil {
+		self, err := c.subject()
 		if err != nil {
 			return nil, err
 		}
 		return h.CA.Renew(ctx, self, req)
 	}
-	return onLeader(ctx, s.peers, func(ctx context.Context, to wire.Peer) (*wire.RenewReply, error) {
+	return onLeader(ctx, c.peers, func(ctx context.Context, to wire.Peer) (*wire.RenewReply, error) {
 		ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 		defer cancel()
-		return control.Call[wire.RenewRequest, wire.RenewReply](ctx, s.dialer, to, "/renew", req)
+		return control.Call[wire.RenewRequest, wire.RenewReply](ctx, c.dialer, to, "/renew", req)
 	})
 }
 
 // reenrol requests a certificate for a node whose own has expired or is of a former root.
 // The node proves that it has the former key.
-func (s *clusterSession) reenrol(ctx context.Context, csr []byte) (certificate, roots []byte, err error) {
-	st := s.cfg.Keys.State()
+func (c *credentials) reenrol(ctx context.Context, csr []byte) (certificate, roots []byte, err error) {
+	st := c.keys.State()
 	key, err := pki.ParseKey(st.Key)
 	if err != nil {
 		return nil, nil, err
@@ -183,10 +238,10 @@ func (s *clusterSession) reenrol(ctx context.Context, csr []byte) (certificate, 
 		return nil, nil, err
 	}
 	req := &wire.ReenrolRequest{CSR: csr, Chain: st.Certificate, Signature: signature, Clock: time.Now()}
-	reply, err := onLeader(ctx, s.peers, func(ctx context.Context, to wire.Peer) (*wire.JoinReply, error) {
+	reply, err := onLeader(ctx, c.peers, func(ctx context.Context, to wire.Peer) (*wire.JoinReply, error) {
 		ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 		defer cancel()
-		return control.CallAnonymous[wire.ReenrolRequest, wire.JoinReply](ctx, s.dialer, to, "/reenrol", req)
+		return control.CallAnonymous[wire.ReenrolRequest, wire.JoinReply](ctx, c.dialer, to, "/reenrol", req)
 	})
 	if err != nil {
 		return nil, nil, err

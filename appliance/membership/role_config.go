@@ -7,7 +7,6 @@ import (
 	"os"
 	"slices"
 
-	"skep/appliance/manager"
 	"skep/appliance/membership/managerrole"
 	"skep/appliance/wire"
 	"skep/pki/identity"
@@ -18,7 +17,7 @@ import (
 // founded or joined the swarm.
 func (s *clusterSession) listen(ctx context.Context) (net.Listener, error) {
 	st := s.cfg.Keys.State()
-	a, err := s.chooser().Current(ctx, st)
+	a, err := s.addressing.chooser().Current(ctx, st)
 	if err != nil {
 		return nil, unfit(err)
 	}
@@ -47,19 +46,18 @@ func (s *clusterSession) listen(ctx context.Context) (net.Listener, error) {
 
 // roleConfig connects a manager role to the cluster session and the parts of the node.
 func (s *clusterSession) roleConfig() managerrole.Config {
+	loops := s.parts.Manager
+	loops.Routed = s.reports.awaitRouted
+	loops.Outage = s.agent.Outage
 	return managerrole.Config{
 		Cluster: s.cluster, NodeID: s.node, Keys: s.cfg.Keys, Replicas: s.replicas, Dialer: s.dialer,
 		Session: managerrole.Session{
-			Identity: s.currentIdentity, Expired: s.expired, Renew: s.requestRenewal,
-			Managers: s.peers.list, ManagersToTry: s.peers.inOrder, SetManagers: s.setManagers, Resolve: s.resolve, Addresses: s.addressesToJoin,
-			ListenUDP: s.listenUDP, Accepted: s.markAccepted, Superseded: s.problem.set,
+			Identity: s.credentials.current, Expired: s.credentials.expired, Renew: s.credentials.requestRenewal,
+			Managers: s.peers.list, ManagersToTry: s.peers.inOrder, SetManagers: s.setManagers, Resolve: s.resolve, Addresses: s.reports.addressesToJoin,
+			ListenUDP: s.addressing.listenUDP, Accepted: s.markAccepted, Superseded: s.problem.set,
 		},
-		Manager: manager.Config{
-			SaveState: s.parts.SaveState, CopyImages: s.parts.CopyImages, Routed: s.awaitRouted,
-			ImageInventory: s.parts.Images, Scheduled: s.parts.Scheduled, Ask: s.parts.Ask, Listen: s.parts.Listen, Subnets: s.parts.Subnets,
-			Outage: s.agent.Outage, Rescheduler: s.parts.Rescheduler, Releases: s.parts.Releases, Volumes: s.parts.Volumes, Traffic: s.parts.Traffic,
-		},
-		Routes: append(slices.Clip(s.parts.Routes), s.machineRoute()), Committed: s.parts.Committed, Fatal: s.cfg.Fatal, Logger: s.cfg.Logger,
+		Manager: loops,
+		Routes:  append(slices.Clip(s.parts.Routes), s.reports.machineRoute()), Committed: s.parts.Committed, Fatal: s.cfg.Fatal, Logger: s.cfg.Logger,
 	}
 }
 
@@ -77,7 +75,7 @@ func (s *clusterSession) besideRole(h *managerrole.Role, end context.CancelCause
 	loops = append(loops, func(ctx context.Context) error { s.followLeader(ctx, h); return nil })
 	if s.parts.Rekey != nil {
 		loops = append(loops, func(ctx context.Context) error {
-			return s.parts.Rekey(ctx, h.Member, s.requestRenewal, append(s.sealed(), Sealed{"replica", h.Member.Reseal})...)
+			return s.parts.Rekey(ctx, h.Member, s.credentials.requestRenewal, append(s.sealed(), Sealed{"replica", h.Member.Reseal})...)
 		})
 	}
 	for _, run := range s.parts.WithReplica {
@@ -90,8 +88,8 @@ func (s *clusterSession) besideRole(h *managerrole.Role, end context.CancelCause
 // certificate, and ends the role when that is a worker's.
 func (s *clusterSession) followCertificate(ctx context.Context, h *managerrole.Role, end context.CancelCauseFunc) {
 	for ctx.Err() == nil {
-		_, changed := s.identity.get()
-		if !s.isManager() {
+		_, changed := s.credentials.identity.get()
+		if !s.credentials.isManager() {
 			end(errNoManager)
 		}
 		h.Port.Reauthorize()

@@ -2,7 +2,6 @@ package membership
 
 import (
 	"context"
-	"errors"
 
 	"github.com/containerd/errdefs"
 
@@ -45,7 +44,7 @@ func callLeader[Req, Resp any](ctx context.Context, m *Membership, path string, 
 	default:
 		return nil, errkind.Errorf(errdefs.ErrNotFound, "This node is not part of a swarm")
 	}
-	if h := s.role.Load(); h != nil && h.Member.Leading() {
+	if h := s.leading(); h != nil {
 		return here(h)
 	}
 	var refusal error
@@ -59,10 +58,16 @@ func callLeader[Req, Resp any](ctx context.Context, m *Membership, path string, 
 	if err != nil {
 		return nil, errkind.Errorf(errdefs.ErrUnavailable, "no manager of the swarm answers: %v", err)
 	}
-	return reply, errors.Join(err, refusal)
+	return reply, refusal
 }
 
 // isAnswer reports whether an error is a refusal by the leader.
 func isAnswer(err error) bool {
 	return errdefs.IsNotFound(err) || errdefs.IsInvalidArgument(err) || errdefs.IsPermissionDenied(err) || errdefs.IsResourceExhausted(err)
+}
+
+// CallLeader calls a route of [Parts].Routes on the leader. If this node leads, it calls here
+// instead. A manager that does not have the route answers with an error of the kind not found.
+func CallLeader[Req, Resp any](ctx context.Context, m *Membership, path string, req *Req, here func() (*Resp, error)) (*Resp, error) {
+	return callLeader(ctx, m, path, req, func(*managerrole.Role) (*Resp, error) { return here() })
 }

@@ -4,6 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/containerd/errdefs"
+
+	"skep/store/errkind"
 	"skep/store/pace"
 )
 
@@ -17,13 +20,19 @@ const (
 const noQuorum = "This manager has found no leader since it started: more than half of the managers must be up. Start and unlock the others. " +
 	`If they have new addresses, give those with "skep swarm readdress --manager". If they are gone for good, "docker swarm init --force-new-cluster" goes on with this one alone.`
 
+var errStarting = errkind.Errorf(errdefs.ErrUnavailable, "This manager is starting, and has no leader yet. Try again in a moment.")
+
 // starting reports whether the node is a manager whose replica is not open yet, for no known reason.
 func (m *Membership) starting() bool {
 	s := m.session.Load()
 	if s == nil {
 		return m.cfg.Keys.State().RaftID != "" && time.Since(m.made) < time.Minute
 	}
-	if !s.isManager() || s.trouble() != nil {
+	return s.starting()
+}
+
+func (s *clusterSession) starting() bool {
+	if !s.credentials.isManager() || s.trouble() != nil {
 		return false
 	}
 	h := s.role.Load()

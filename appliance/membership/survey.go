@@ -3,6 +3,7 @@ package membership
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"maps"
 	"net/netip"
 	"reflect"
@@ -13,6 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/admin/config"
+	"skep/appliance/agent"
 	"skep/appliance/membership/address"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
@@ -34,7 +36,18 @@ const (
 // survey reports the node's machine to every manager. The answers teach the node the managers' other addresses,
 // and show whether it would reach the next leader.
 type survey struct {
-	session *clusterSession
+	node        string
+	keys        *identity.Keystore
+	addressing  *addressing
+	credentials *credentials
+	reports     *reports
+	peers       *peers
+	dialer      *control.Dialer
+	agent       *agent.Agent
+	link        *agentLink
+	rerouted    func()
+	logger      *slog.Logger
+
 	// given are addresses of managers that the user has named. Which manager has each is not known.
 	given []string
 	// news, of size 1, asks for a report, as after a new session or a change of the managers.
@@ -51,10 +64,6 @@ type survey struct {
 	nextSearch   time.Time
 }
 
-func (s *clusterSession) newSurvey() *survey {
-	return &survey{session: s, given: s.joinedAt, news: make(chan struct{}, 1)}
-}
-
 func (v *survey) run(ctx context.Context) {
 	var sent wire.Machine
 	var last time.Time
@@ -67,7 +76,7 @@ func (v *survey) run(ctx context.Context) {
 			wanted = true
 		case <-time.After(surveyLook):
 		}
-		if !v.session.agent.Connected() { // that is a problem of its own
+		if !v.agent.Connected() { // that is a problem of its own
 			v.judge(nil, nil, time.Now())
 			v.searchAlone(ctx)
 			continue
@@ -76,7 +85,7 @@ func (v *survey) run(ctx context.Context) {
 		if time.Since(last) < time.Duration(v.nodes)*surveyPerNode {
 			continue
 		}
-		if m := v.session.machine(ctx); wanted || time.Since(last) >= surveyInterval || !reflect.DeepEqual(m, sent) {
+		if m := v.reports.machine(ctx); wanted || time.Since(last) >= surveyInterval || !reflect.DeepEqual(m, sent) {
 			v.publishAddresses(ctx) // the tunnel need not wait for managers that do not answer
 			wanted = !v.reportToAll(ctx, &m)
 			sent = m
@@ -87,7 +96,7 @@ func (v *survey) run(ctx context.Context) {
 
 // reportToAll returns whether every manager has answered.
 func (v *survey) reportToAll(ctx context.Context, m *wire.Machine) bool {
-	managers := v.session.peers.list()
+	managers := v.peers.list()
 	replies := make([]*wire.MachineReply, len(managers))
 	var calls sync.WaitGroup
 	for i, to := range managers {
@@ -104,27 +113,26 @@ func (v *survey) reportToAll(ctx context.Context, m *wire.Machine) bool {
 		v.nodes = cmp.Or(reply.Nodes, v.nodes)
 		maps.Copy(up, reply.Up)
 		v.candidates = firstOf(config.Union(reply.Candidates, v.candidates...), 2*maxCandidates)
-		if addrs := v.session.peers.Addresses(managers[i]); len(addrs) > 0 {
+		if addrs := v.peers.Addresses(managers[i]); len(addrs) > 0 {
 			v.answeredAt = addrs[0]
 		}
 	}
 	v.judge(silent, up, time.Now())
 	if len(v.failingSince) > 0 {
-		v.session.identify(ctx, v.toTry())
+		v.identify(ctx, v.toTry())
 	}
 	return len(silent) == 0
 }
 
 // report returns nil if the manager does not answer.
 func (v *survey) report(ctx context.Context, to wire.Peer, m *wire.Machine) *wire.MachineReply {
-	s := v.session
-	if to.NodeID == s.node {
-		reply, _ := s.takeMachine(ctx, pki.Node{ID: s.node}, m) // it fails while the replica opens
+	if to.NodeID == v.node {
+		reply, _ := v.reports.takeMachine(ctx, pki.Node{ID: v.node}, m) // it fails while the replica opens
 		return reply
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	reply, err := control.Call[wire.Machine, wire.MachineReply](ctx, s.dialer, to, machinePath, m)
+	reply, err := control.Call[wire.Machine, wire.MachineReply](ctx, v.dialer, to, machinePath, m)
 	if errdefs.IsNotFound(err) { // it runs an earlier version
 		reply = new(wire.MachineReply)
 	} else if err != nil {
@@ -132,9 +140,9 @@ func (v *survey) report(ctx context.Context, to wire.Peer, m *wire.Machine) *wir
 	}
 	// The node stays on its card. Over another one it would keep its session, and so count as ready,
 	// while no traffic reaches its tasks.
-	used := s.peers.Addresses(to)[0]
+	used := v.peers.Addresses(to)[0]
 	for node, addrs := range reply.Addresses {
-		s.peers.learn(node, address.BySameCard(used, addrs)...)
+		v.peers.learn(node, address.BySameCard(used, addrs)...)
 	}
 	if used != to.Addr {
 		v.tryAdvertised(ctx, to)
@@ -147,24 +155,18 @@ func (v *survey) report(ctx context.Context, to wire.Peer, m *wire.Machine) *wir
 func (v *survey) tryAdvertised(ctx context.Context, to wire.Peer) {
 	ctx, cancel := context.WithTimeout(ctx, surveyLook)
 	defer cancel()
-	if n, err := v.session.currentIdentity().Identify(ctx, to.Addr); err == nil && n.ID == to.NodeID {
-		v.session.peers.Answered(to, ipOf(to.Addr))
+	if n, err := v.credentials.current().Identify(ctx, to.Addr); err == nil && n.ID == to.NodeID {
+		v.peers.Answered(to, ipOf(to.Addr))
 	}
 }
 
 // endDetourOfSession makes the agent reconnect if its session takes a detour that is no longer needed. Other nodes
 // look for this one at the address that its session comes from.
 func (v *survey) endDetourOfSession(to wire.Peer) {
-	s := v.session
-	s.mu.Lock()
-	var remote netip.Addr
-	if s.conn != nil && s.connTo == to.NodeID {
-		remote = ipOf(s.conn.RemoteAddr().String())
-	}
-	s.mu.Unlock()
+	remote := v.link.remoteOf(to.NodeID)
 	viaDetour := remote.IsValid() && remote != ipOf(to.Addr)
-	if viaDetour && s.peers.Addresses(to)[0] == to.Addr {
-		s.reconnect()
+	if viaDetour && v.peers.Addresses(to)[0] == to.Addr {
+		v.link.reconnect()
 	}
 }
 
@@ -179,8 +181,8 @@ func (v *survey) searchAlone(ctx context.Context) {
 	if time.Now().Before(v.nextSearch) {
 		return
 	}
-	known := v.session.peers.stored()
-	v.session.identify(ctx, slices.DeleteFunc(v.toTry(), func(addr string) bool {
+	known := v.peers.stored()
+	v.identify(ctx, slices.DeleteFunc(v.toTry(), func(addr string) bool {
 		return slices.ContainsFunc(known, func(p wire.Peer) bool { return p.Addr == address.WithPort(addr) })
 	}))
 	v.postponeSearch()
@@ -205,7 +207,7 @@ func (v *survey) judge(silent []wire.Peer, up map[string]string, now time.Time) 
 		}
 		failing[p.NodeID] = since
 		if now.Sub(since) >= unreachedAfter {
-			unreached[name] = v.session.peers.Addresses(p)
+			unreached[name] = v.peers.Addresses(p)
 		}
 	}
 	v.failingSince = failing
@@ -214,19 +216,18 @@ func (v *survey) judge(silent []wire.Peer, up map[string]string, now time.Time) 
 
 // publishAddresses passes changes of the managers' addresses on to the tunnel and the keystore.
 func (v *survey) publishAddresses(ctx context.Context) {
-	s := v.session
-	if now := s.peers.detourIPs(); !maps.Equal(now, v.detours) && s.parts.Rerouted != nil {
+	if now := v.peers.detourIPs(); !maps.Equal(now, v.detours) && v.rerouted != nil {
 		v.detours = now
-		s.parts.Rerouted()
+		v.rerouted()
 	}
-	if slices.Equal(s.peers.stored(), s.cfg.Keys.State().Peers) {
+	if slices.Equal(v.peers.stored(), v.keys.State().Peers) {
 		return
 	}
-	if err := s.cfg.Keys.Update(func(st *identity.State) error {
-		st.Peers = s.peers.stored()
+	if err := v.keys.Update(func(st *identity.State) error {
+		st.Peers = v.peers.stored()
 		return nil
 	}); err != nil {
-		s.cfg.Logger.DebugContext(ctx, "could not store the managers' addresses", "err", err)
+		v.logger.DebugContext(ctx, "could not store the managers' addresses", "err", err)
 	}
 }
 

@@ -22,21 +22,20 @@ import (
 // RebalanceRoutes returns POST /skep/services/{id}/rebalance. It begins one move, which needs no format level.
 // With detach=true it stores a request instead, and the leader makes all moves.
 func RebalanceRoutes(swarm swarmstate.Source, logger *slog.Logger) []api.Route {
-	a := rebalanceAPI{&swarmstate.State{Swarm: swarm, Logger: logger}}
+	state := &swarmstate.State{Swarm: swarm, Logger: logger}
+	handle := func(w http.ResponseWriter, r *http.Request) error { return rebalance(state, w, r) }
 	return []api.Route{
-		{Pattern: "POST /skep/services/{id}/rebalance", Role: admin.Operator, Audited: true, Callers: api.ClientCallers, Handle: a.rebalance},
+		{Pattern: "POST /skep/services/{id}/rebalance", Role: admin.Operator, Audited: true, Callers: api.ClientCallers, Handle: handle},
 	}
 }
 
-type rebalanceAPI struct{ state *swarmstate.State }
-
-func (a rebalanceAPI) rebalance(w http.ResponseWriter, r *http.Request) error {
+func rebalance(state *swarmstate.State, w http.ResponseWriter, r *http.Request) error {
 	detach := cmp.Or(r.URL.Query().Get("detach"), "false")
 	if detach != "true" && detach != "false" {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "detach: want true or false, not %q", detach)
 	}
 	var reply api.Rebalancing
-	err := a.state.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+	err := state.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		svc, err := swarmstate.FindService(s, r.PathValue("id"))
 		if err == nil {
 			admin.NameObject(r.Context(), svc.Spec.Name)

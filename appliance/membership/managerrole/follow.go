@@ -156,6 +156,6 @@ func (h *Role) watchForRecovery(ctx context.Context, end context.CancelCauseFunc
 func (h *Role) ask(ctx context.Context, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	_, err := control.Call[indexRequest, replica.Answer](ctx, h.cfg.Dialer, h.peer(node), "/readindex", &indexRequest{})
+	_, err := control.Call[indexRequest, replica.Answer](ctx, h.cfg.Dialer, wire.Peer{NodeID: node, Addr: h.cfg.Session.Resolve(node)}, "/readindex", &indexRequest{})
 	return err
 }

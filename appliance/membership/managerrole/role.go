@@ -96,7 +96,7 @@ func Open(ctx context.Context, c Config) (h *Role, err error) {
 	}
 	rc := c.Replicas.Replica(st.RaftID, st)
 	rc.Transport = replica.NewTransport(h.Port.Layer(ctx), c.Logger)
-	rc.Forward = forwarder{h}
+	rc.Forward = forwarder{dialer: h.cfg.Dialer, resolve: h.cfg.Session.Resolve}
 	rc.Committed = c.Committed
 	rc.Bootstrap = len(st.Founding) > 0
 	if h.Member, err = replica.Open(rc); err != nil {

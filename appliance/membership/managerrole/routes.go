@@ -111,7 +111,10 @@ func (h *Role) authorize(n pki.Node, raft bool) control.Class {
 }
 
 // forwarder sends a follower's requests to the leader.
-type forwarder struct{ role *Role }
+type forwarder struct {
+	dialer  *control.Dialer
+	resolve func(node string) string
+}
 
 // Propose implements replica.Forwarder.
 func (f forwarder) Propose(ctx context.Context, leader string, command []byte) (uint64, error) {
@@ -124,7 +127,7 @@ func (f forwarder) ReadIndex(ctx context.Context, leader string) (uint64, error)
 }
 
 func forward[Req any](ctx context.Context, f forwarder, leader, path string, req *Req) (uint64, error) {
-	a, err := control.Call[Req, replica.Answer](ctx, f.role.cfg.Dialer, f.role.peer(leader), path, req)
+	a, err := control.Call[Req, replica.Answer](ctx, f.dialer, wire.Peer{NodeID: leader, Addr: f.resolve(leader)}, path, req)
 	switch {
 	case err == nil:
 		return a.Result()
@@ -132,8 +135,4 @@ func forward[Req any](ctx context.Context, f forwarder, leader, path string, req
 		return 0, err
 	}
 	return 0, errors.Join(replica.ErrNotSent, err)
-}
-
-func (h *Role) peer(node string) wire.Peer {
-	return wire.Peer{NodeID: node, Addr: h.cfg.Session.Resolve(node)}
 }
