@@ -6,7 +6,7 @@
 // container: these can fail, and then only the child ends, and is started again.
 //
 // The boot is the list of steps in machine.go. What a step finds out is a field of
-// machine, for the steps after it. A step that fails is shown on the screen; only a
+// a part of machine, for the steps after it. A step that fails is shown on the screen; only a
 // vital one restarts the machine.
 //
 // # Rules

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/beevik/ntp"
@@ -31,43 +33,50 @@ func restoreClock(context.Context) error {
 	return nil
 }
 
+type clock struct {
+	journal  *journal
+	problems *problems
+	clockSet atomic.Bool // a time server has answered
+	syncing  sync.Mutex  // held while the clock is compared and corrected
+}
+
 // syncClock corrects the clock by the first of the servers that answers, if there are any.
-func (m *machine) syncClock(servers []string) error {
+func (c *clock) syncClock(servers []string) error {
 	if len(servers) == 0 {
 		return nil
 	}
 	// Two callers that have measured the same offset would both apply it.
-	m.syncing.Lock()
-	defer m.syncing.Unlock()
+	c.syncing.Lock()
+	defer c.syncing.Unlock()
 	offset, err := queryTime(servers)
 	if err == nil {
 		err = correct(offset)
 	}
 	if err != nil {
-		m.journal.log("clock: %v", err)
-		m.problems.set("clock", err.Error())
+		c.journal.log("clock: %v", err)
+		c.problems.set("clock", err.Error())
 		return err
 	}
-	m.problems.set("clock", "")
-	m.clockSet.Store(true)
+	c.problems.set("clock", "")
+	c.clockSet.Store(true)
 	return nil
 }
 
 // keepTime keeps the clock right by the time servers of the node file or of the network.
-func (m *machine) keepTime(ctx context.Context) {
+func (c *clock) keepTime(ctx context.Context, timeServers func() []string) {
 	var asked []string
 	var due time.Time
 	for {
-		switch servers := m.network.TimeServers(); {
+		switch servers := timeServers(); {
 		case len(servers) == 0:
 			asked = nil
-			m.problems.set("clock", "")
-			m.problems.set(initctl.NoTimeServer, "there is none, so the clock drifts: name one in network.ntp of the node file")
+			c.problems.set("clock", "")
+			c.problems.set(initctl.NoTimeServer, "there is none, so the clock drifts: name one in network.ntp of the node file")
 		case !slices.Equal(servers, asked) || time.Now().After(due):
 			asked = servers
-			m.problems.set(initctl.NoTimeServer, "")
+			c.problems.set(initctl.NoTimeServer, "")
 			due = time.Now().Add(17 * time.Minute)
-			if m.syncClock(servers) != nil {
+			if c.syncClock(servers) != nil {
 				due = time.Now().Add(time.Minute)
 			}
 		}

@@ -40,46 +40,61 @@ type data struct {
 	vault *crypt.Vault
 }
 
+// storage finds, formats and mounts the data partition and the further disks.
+type storage struct {
+	journal  *journal
+	problems *problems
+	args     arguments
+	hardware *hardware
+	file     *nodeFile
+
+	disk   *disk // nil in live mode: nothing is kept
+	noData bool  // see [initctl.Findings]
+	data   data
+	// furtherDisks are those that mountDisks has tried to mount.
+	furtherDisks []config.Disk
+}
+
 // openData mounts a data partition that has a file system on /var. The first boot creates the
 // partition; when the disk has grown, the partition is enlarged.
-func (m *machine) openData(ctx context.Context) error {
-	if m.disk == nil {
+func (st *storage) openData(ctx context.Context) error {
+	if st.disk == nil {
 		return mountLive()
 	}
-	p, err := m.disk.dataPartition()
+	p, err := st.disk.dataPartition()
 	if err == nil {
-		err = m.openPartition(ctx, p)
+		err = st.openPartition(ctx, p)
 	}
-	return m.orMemory(err)
+	return st.orMemory(err)
 }
 
 // orMemory returns err. If that has left /var without the partition, it mounts a tmpfs there, so that the
 // node still starts and an operator can reach it.
-func (m *machine) orMemory(err error) error {
-	if err == nil || m.data.state == mounted {
+func (st *storage) orMemory(err error) error {
+	if err == nil || st.data.state == mounted {
 		return err
 	}
-	if m.data.state != waitsForKey {
-		m.data.state = inMemory
+	if st.data.state != waitsForKey {
+		st.data.state = inMemory
 		err = fmt.Errorf("%w; %s", err, keepsNothing)
 	}
-	m.noData = true
+	st.noData = true
 	return errors.Join(err, mountLive())
 }
 
 // openPartition finds out what the data partition holds, and mounts it if it can. It never formats: an
 // empty partition waits for createData.
-func (m *machine) openPartition(ctx context.Context, p gpt.Partition) (err error) {
-	d := &m.data
-	device := m.disk.device(p.Number)
-	if err = m.await(ctx, time.Second, func() bool { _, err := os.Stat(device); return err == nil }); err != nil {
+func (st *storage) openPartition(ctx context.Context, p gpt.Partition) (err error) {
+	d := &st.data
+	device := st.disk.device(p.Number)
+	if err = st.hardware.await(ctx, time.Second, func() bool { _, err := os.Stat(device); return err == nil }); err != nil {
 		return fmt.Errorf("%s: %w", device, err)
 	}
 	if d.partition, err = os.OpenFile(device, os.O_RDWR, 0); err != nil {
 		return err
 	}
-	_, d.size = m.disk.table.Extent(p)
-	d.used = !m.disk.isUnused()
+	_, d.size = st.disk.table.Extent(p)
+	d.used = !st.disk.isUnused()
 	content, err := blockdev.ProbeExt4(d.partition)
 	if err != nil {
 		return err
@@ -88,7 +103,7 @@ func (m *machine) openPartition(ctx context.Context, p gpt.Partition) (err error
 		// It may be encrypted. A header that is there but cannot be read is an error, and never a
 		// reason to format.
 		if d.vault, err = crypt.ReadVault(d.partition, crypt.OpenTPM); err == nil {
-			return m.openVault(ctx)
+			return st.openVault(ctx)
 		} else if !errors.Is(err, crypt.ErrNoVolume) {
 			return err
 		}
@@ -98,7 +113,7 @@ func (m *machine) openPartition(ctx context.Context, p gpt.Partition) (err error
 		return nil
 	}
 	// Anything else is somebody's data, perhaps damaged. It is checked and mounted, or left alone.
-	return m.mountData(ctx, device, d.size, false)
+	return st.mountData(ctx, device, d.size, false)
 }
 
 // mayFormat reports whether a partition is empty and was never used.
@@ -107,28 +122,28 @@ func mayFormat(content blockdev.Ext4State, used bool) bool {
 }
 
 // createData formats a new data partition as the node file says.
-func (m *machine) createData(ctx context.Context) (err error) {
-	switch d := &m.data; {
-	case d.state == mounted && d.encryption() != m.cfg.Encryption:
-		m.problems.set("encryption", encryptionDiffers(d.encryption(), m.cfg.Encryption))
+func (st *storage) createData(ctx context.Context) (err error) {
+	switch d := &st.data; {
+	case d.state == mounted && d.encryption() != st.file.cfg.Encryption:
+		st.problems.set("encryption", encryptionDiffers(d.encryption(), st.file.cfg.Encryption))
 	case d.state != unformatted:
 		// It has data, or cannot be used.
-	case m.expectsFile:
+	case st.file.expectsFile:
 		// The file may ask for encryption, which cannot be added later.
 		err = errors.New("the data partition is not formatted until the node file is there")
-	case m.cfg.Encryption == config.ByKey:
+	case st.file.cfg.Encryption == config.ByKey:
 		d.state = waitsForKey
 		err = errors.New("the data partition waits for its first key")
-	case m.cfg.Encryption == config.ByTPM:
+	case st.file.cfg.Encryption == config.ByTPM:
 		if d.vault, err = crypt.CreateWithTPM(d.partition, crypt.OpenTPM); err == nil {
-			err = m.mountVault(ctx)
+			err = st.mountVault(ctx)
 		}
 	default:
 		if err = blockdev.FormatExt4(d.partition); err == nil {
-			err = m.mountData(ctx, d.partition.Name(), d.size, true)
+			err = st.mountData(ctx, d.partition.Name(), d.size, true)
 		}
 	}
-	return m.orMemory(err)
+	return st.orMemory(err)
 }
 
 func encryptionDiffers(actual, wanted string) string {
@@ -139,26 +154,26 @@ func encryptionDiffers(actual, wanted string) string {
 }
 
 // mountData mounts the file system on a device of size bytes on /var.
-func (m *machine) mountData(ctx context.Context, device string, size int64, fresh bool) error {
-	if err := m.mountChecked(ctx, device, "/var"); err != nil {
+func (st *storage) mountData(ctx context.Context, device string, size int64, fresh bool) error {
+	if err := st.mountChecked(ctx, device, "/var"); err != nil {
 		return err
 	}
-	m.data.state = mounted
-	m.noData = false
+	st.data.state = mounted
+	st.noData = false
 	makeVarDirs("/var")
 	var err error
 	if fresh {
 		err = blockdev.IdentifyExt4("/var")
 	}
-	go m.grow("data", "/var", size) // while the node starts: this takes a minute on large disks
+	go st.grow("data", "/var", size) // while the node starts: this takes a minute on large disks
 	// From now on, the partition is never formatted again, even if damage makes it look empty.
-	return errors.Join(err, m.disk.markUsed())
+	return errors.Join(err, st.disk.markUsed())
 }
 
-func (m *machine) grow(part, dir string, size int64) {
+func (st *storage) grow(part, dir string, size int64) {
 	if err := blockdev.GrowExt4(dir, size); err != nil {
-		m.journal.log("%s: %v", part, err)
-		m.problems.set(part, err.Error())
+		st.journal.log("%s: %v", part, err)
+		st.problems.set(part, err.Error())
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"skep/appliance/boot/bootentry"
 	"skep/appliance/boot/devfiles"
 	"skep/net/modules"
+	"skep/store/pace"
 )
 
 // namedModules returns the modules that every machine gets: no device has an alias for
@@ -45,8 +46,16 @@ func transportOf(vendor string) []string {
 // a slow machine.
 func canWait(alias string) bool { return strings.HasPrefix(alias, "cpu:") }
 
+// hardware loads the drivers of devices, and waits for devices to appear.
+type hardware struct {
+	journal *journal
+	loader  *modules.Loader
+	events  events
+	buttons map[string]bool // input devices that are watched
+}
+
 // loadModules loads the drivers of all devices, and from then on those of new devices.
-func (m *machine) loadModules(ctx context.Context) error {
+func (hw *hardware) loadModules(ctx context.Context) error {
 	dir, err := modules.Dir()
 	if err != nil {
 		return err
@@ -55,17 +64,16 @@ func (m *machine) loadModules(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	m.loader = modules.NewLoader(db)
+	hw.loader = modules.NewLoader(db)
 	// Listen first, so that no device is missed that appears during the coldplug.
 	source, err := modules.Listen()
 	if err != nil {
 		return err
 	}
-	m.events = &events{changed: make(chan struct{})}
-	go m.followDevices(ctx, source) // until the machine ends
-	m.coldplug(canWait)
+	go hw.followDevices(ctx, source) // until the machine ends
+	hw.coldplug(canWait)
 	vendor, _ := os.ReadFile(firmwareFacts + "/sys_vendor") // not every firmware names one
-	return errors.Join(m.loader.Load(namedModules()...), m.loader.Load(transportOf(string(vendor))...), m.mountVariables())
+	return errors.Join(hw.loader.Load(namedModules()...), hw.loader.Load(transportOf(string(vendor))...), hw.mountVariables())
 }
 
 // makeDeviceFiles makes the files of the drivers that are loaded on demand, such as /dev/net/tun.
@@ -81,27 +89,24 @@ func makeDeviceFiles(context.Context) error {
 	return devfiles.MakeStatic("/dev", string(list))
 }
 
-func (m *machine) linkSerialPorts() {
+func (hw *hardware) linkSerialPorts() {
 	if err := devfiles.LinkSerialPorts("/sys", "/dev"); err != nil {
-		m.journal.log("serial ports: %v", err)
+		hw.journal.log("serial ports: %v", err)
 	}
 }
 
 // loadLateModules loads the modules that could wait for the node.
-func (m *machine) loadLateModules() {
-	if m.loader != nil {
-		m.coldplug(func(string) bool { return false })
+func (hw *hardware) loadLateModules() {
+	if hw.loader != nil {
+		hw.coldplug(func(string) bool { return false })
 	}
 	debug.FreeOSMemory()
 }
 
 // onNewDevices calls f now and whenever there is a new device, until ctx ends.
-func (m *machine) onNewDevices(ctx context.Context, f func()) {
+func (hw *hardware) onNewDevices(ctx context.Context, f func()) {
 	for {
-		var next <-chan struct{}
-		if m.events != nil {
-			next = m.events.next()
-		}
+		next := hw.events.next()
 		f()
 		select {
 		case <-ctx.Done():
@@ -112,30 +117,28 @@ func (m *machine) onNewDevices(ctx context.Context, f func()) {
 }
 
 // mountVariables mounts the variables of a UEFI firmware.
-func (m *machine) mountVariables() error {
+func (hw *hardware) mountVariables() error {
 	const dir = string(bootentry.OfMachine)
 	if _, err := os.Stat(dir); err != nil {
 		return nil //nolint:nilerr // the firmware is a BIOS
 	}
-	return errors.Join(m.loader.Load("efivarfs"), unix.Mount("efivarfs", dir, "efivarfs", safe, ""))
+	return errors.Join(hw.loader.Load("efivarfs"), unix.Mount("efivarfs", dir, "efivarfs", safe, ""))
 }
 
 // coldplug loads the modules of the devices that are present.
-func (m *machine) coldplug(skip func(string) bool) {
-	for alias, err := range m.loader.Coldplug("/sys/devices", skip) {
+func (hw *hardware) coldplug(skip func(string) bool) {
+	for alias, err := range hw.loader.Coldplug("/sys/devices", skip) {
 		if errors.Is(err, os.ErrNotExist) {
 			continue // the image lacks the modules that no node needs
 		}
-		m.journal.log("device %.60s: %v", alias, err)
+		hw.journal.log("device %.60s: %v", alias, err)
 	}
 }
 
 // after calls f after a duration, unless ctx ends first.
-func (m *machine) after(ctx context.Context, d time.Duration, f func()) {
+func after(ctx context.Context, d time.Duration, f func()) {
 	go func() {
-		select {
-		case <-ctx.Done():
-		case <-time.After(d):
+		if pace.Pause(ctx, d) == nil {
 			f()
 		}
 	}()
@@ -143,35 +146,35 @@ func (m *machine) after(ctx context.Context, d time.Duration, f func()) {
 
 // followDevices loads the drivers of new devices, and wakes the steps that wait for a
 // disk or a network card.
-func (m *machine) followDevices(ctx context.Context, source *modules.Events) {
+func (hw *hardware) followDevices(ctx context.Context, source *modules.Events) {
 	for {
 		e, err := source.Next(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return
 		case errors.Is(err, modules.ErrMissed):
-			m.coldplug(canWait)
-			m.linkSerialPorts()
-			m.events.wake()
+			hw.coldplug(canWait)
+			hw.linkSerialPorts()
+			hw.events.wake()
 			continue
 		case err != nil:
-			m.journal.log("devices: %v", err)
+			hw.journal.log("devices: %v", err)
 			return
 		}
 		if e.Subsystem == "tty" {
-			m.linkSerialPorts()
+			hw.linkSerialPorts()
 		}
 		if e.Action != "add" {
 			continue
 		}
 		if e.Alias != "" && !canWait(e.Alias) {
-			if err := m.loader.Load(e.Alias); err != nil && !errors.Is(err, os.ErrNotExist) {
-				m.journal.log("device %s: %v", e.Path, err)
+			if err := hw.loader.Load(e.Alias); err != nil && !errors.Is(err, os.ErrNotExist) {
+				hw.journal.log("device %s: %v", e.Path, err)
 			}
 		}
 		switch e.Subsystem {
 		case "block", "net", "input":
-			m.events.wake()
+			hw.events.wake()
 		}
 	}
 }
@@ -198,14 +201,11 @@ func (e *events) next() <-chan struct{} {
 
 // await calls found until it returns true: at once, after each new device, and twice a
 // second.
-func (m *machine) await(ctx context.Context, timeout time.Duration, found func() bool) error {
+func (hw *hardware) await(ctx context.Context, timeout time.Duration, found func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
-		var next <-chan struct{}
-		if m.events != nil {
-			next = m.events.next()
-		}
+		next := hw.events.next()
 		if found() {
 			return nil
 		}

@@ -45,41 +45,41 @@ type disk struct {
 
 // findDisk finds the disk that has a partition for the node file. Without one the
 // machine runs in memory and keeps nothing.
-func (m *machine) findDisk(ctx context.Context) error {
+func (st *storage) findDisk(ctx context.Context) error {
 	timeout := diskTimeout
 	switch {
-	case m.args["skep.iso"] == "1": // a machine that misses its disk would found a swarm in memory
+	case st.args["skep.iso"] == "1": // a machine that misses its disk would found a swarm in memory
 		timeout = driveTimeout
-	case m.args["skep.live"] == "1":
+	case st.args["skep.live"] == "1":
 		timeout = 50 * time.Millisecond
 	}
 	var candidates []*disk
-	err := m.await(ctx, timeout, func() bool {
-		candidates = startedFrom(searchDisks(), m.args["skep.esp"])
+	err := st.hardware.await(ctx, timeout, func() bool {
+		candidates = startedFrom(searchDisks(), st.args["skep.esp"])
 		return len(candidates) > 0
 	})
 	if len(candidates) > 0 {
-		m.disk = candidates[0]
+		st.disk = candidates[0]
 	}
 	if len(candidates) > 1 {
 		return fmt.Errorf("%s and %s both have the image, and the boot loader does not tell them apart; %[1]s is used: take the other one out", candidates[0].name, candidates[1].name)
 	}
-	if err != nil && m.args["skep.live"] == "1" {
+	if err != nil && st.args["skep.live"] == "1" {
 		return nil
 	}
 	if err != nil {
-		m.noData = true
+		st.noData = true
 		return fmt.Errorf("the disk that the machine started from, with a partition %s, was not found (%w); %s", configPartition, err, keepsNothing)
 	}
 	return nil
 }
 
 // diskName returns the disk that the machine started from, as in /sys/block, or "".
-func (m *machine) diskName() string {
-	if m.disk == nil {
+func (st *storage) diskName() string {
+	if st.disk == nil {
 		return ""
 	}
-	return m.disk.name
+	return st.disk.name
 }
 
 // startedFrom returns the disks whose ESP has the GUID that the boot loader gave. Older boot
@@ -96,14 +96,14 @@ func startedFrom(disks []*disk, esp string) []*disk {
 }
 
 // followBootEntry keeps the firmware's boot menu right after the first boot has given the partitions new GUIDs.
-func (m *machine) followBootEntry(context.Context) error {
-	old, err := gpt.ParseGUID(m.args["skep.esp"])
-	startedFromDisk := err == nil && m.disk != nil
+func (st *storage) followBootEntry(context.Context) error {
+	old, err := gpt.ParseGUID(st.args["skep.esp"])
+	startedFromDisk := err == nil && st.disk != nil
 	if !startedFromDisk {
 		return nil
 	}
 	// The table in memory may have GUIDs that were never written.
-	d, err := readDisk(m.disk.name)
+	d, err := readDisk(st.disk.name)
 	if err != nil {
 		return err
 	}

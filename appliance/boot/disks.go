@@ -22,27 +22,27 @@ import (
 const templateLabel = "SWARMDATA"
 
 // mountDisks mounts the further disks of the node file.
-func (m *machine) mountDisks(ctx context.Context) error {
-	if m.noData {
+func (st *storage) mountDisks(ctx context.Context) error {
+	if st.noData {
 		return nil // without its data partition the node enters no swarm, and an unlock repeats this step
 	}
-	disks, err := rememberDisks(stateDir+"/disks", m.cfg.Disks, m.withoutFile)
-	m.furtherDisks = disks
+	disks, err := rememberDisks(stateDir+"/disks", st.file.cfg.Disks, st.file.withoutFile)
+	st.furtherDisks = disks
 	if len(disks) == 0 {
 		return err
 	}
-	if m.loader != nil {
-		_ = m.loader.Load(m.cfg.Modules...) // a disk may need one; the node reports failures
+	if st.hardware.loader != nil {
+		_ = st.hardware.loader.Load(st.file.cfg.Modules...) // a disk may need one; the node reports failures
 	}
 	var devices []blockdev.Device
-	_ = m.await(ctx, diskTimeout, func() bool { // each missing one is reported below
+	_ = st.hardware.await(ctx, diskTimeout, func() bool { // each missing one is reported below
 		devices = blockdev.List()
 		return !slices.ContainsFunc(disks, func(d config.Disk) bool { return blockdev.CheckNotTaken(devices, d, disks) != nil })
 	})
 	for _, d := range disks {
-		if err := m.mountDisk(ctx, devices, d, disks); err != nil {
-			m.journal.log("disk %s: %v", d, err)
-			m.problems.set("disk "+d.String(), err.Error())
+		if err := st.mountDisk(ctx, devices, d, disks); err != nil {
+			st.journal.log("disk %s: %v", d, err)
+			st.problems.set("disk "+d.String(), err.Error())
 		}
 	}
 	return err
@@ -63,10 +63,10 @@ func rememberDisks(file string, named []config.Disk, withoutFile bool) (disks []
 
 // mountDisk mounts a disk. If that fails, the directory becomes read-only: otherwise a database would
 // start there without its data.
-func (m *machine) mountDisk(ctx context.Context, devices []blockdev.Device, d config.Disk, all []config.Disk) error {
+func (st *storage) mountDisk(ctx context.Context, devices []blockdev.Device, d config.Disk, all []config.Disk) error {
 	dir := d.MountPoint()
 	mode := os.FileMode(0o755)
-	if filepath.Dir(dir) == m.cfg.DataDir {
+	if filepath.Dir(dir) == st.file.cfg.DataDir {
 		mode = 0o700
 	}
 	if err := os.MkdirAll(dir, mode); err != nil {
@@ -75,10 +75,10 @@ func (m *machine) mountDisk(ctx context.Context, devices []blockdev.Device, d co
 	if files, _ := os.ReadDir(dir); len(files) > 0 {
 		return fmt.Errorf("it is not mounted, because it would hide the files in %s", d.Mount)
 	}
-	device, err := blockdev.ToMount(devices, d, m.diskName())
+	device, err := blockdev.ToMount(devices, d, st.diskName())
 	err = cmp.Or(blockdev.CheckNotTaken(devices, d, all), err)
 	if err == nil {
-		err = m.mountDevice(ctx, device, d)
+		err = st.mountDevice(ctx, device, d)
 	}
 	if isMounted, _ := mountinfo.Mounted(dir); err != nil && !isMounted {
 		return errors.Join(fmt.Errorf("%w\n%s is empty and read-only", err, d.Mount), unix.Mount("missing", dir, "tmpfs", safe|unix.MS_RDONLY, "mode=0755"))
@@ -88,19 +88,19 @@ func (m *machine) mountDisk(ctx context.Context, devices []blockdev.Device, d co
 
 // mountDevice mounts the device of a disk, and formats it first if it is empty. It labels and enlarges only
 // the file systems that a machine has made itself.
-func (m *machine) mountDevice(ctx context.Context, device blockdev.Device, d config.Disk) (err error) {
+func (st *storage) mountDevice(ctx context.Context, device blockdev.Device, d config.Disk) (err error) {
 	dir := d.MountPoint()
 	switch device.Kind {
 	case "":
 		// blockdev.ToMount returns a device without a kind only if it is blank, or half formatted by us.
-		m.journal.log("disk %s: formatting the empty %s", d, device.Name)
+		st.journal.log("disk %s: formatting the empty %s", d, device.Name)
 		if err = format(device.Path()); err != nil {
 			return err
 		}
 	case "ext4":
 	default:
 		var options string
-		_ = m.await(ctx, diskTimeout, func() bool { // the other half of a mirror may appear later
+		_ = st.hardware.await(ctx, diskTimeout, func() bool { // the other half of a mirror may appear later
 			options, err = blockdev.MountOptions(blockdev.List(), device)
 			return err == nil
 		})
@@ -112,7 +112,7 @@ func (m *machine) mountDevice(ctx context.Context, device blockdev.Device, d con
 		}
 		return nil
 	}
-	if err = m.mountChecked(ctx, device.Path(), dir); err != nil {
+	if err = st.mountChecked(ctx, device.Path(), dir); err != nil {
 		return err
 	}
 	// The template's label on a whole disk means that the power failed between the formatting and this step.
@@ -129,12 +129,12 @@ func (m *machine) mountDevice(ctx context.Context, device blockdev.Device, d con
 	if label := blockdev.LabelFor(d); blockdev.ByKernelName(d) && device.Label != label {
 		err = errors.Join(err, blockdev.LabelExt4(dir, label))
 	}
-	go m.grow("disk "+d.String(), dir, device.Size)
+	go st.grow("disk "+d.String(), dir, device.Size)
 	return err
 }
 
 // dataMounts returns the mount points of the data partition and the further disks.
-func (m *machine) dataMounts() (dirs []string) {
+func dataMounts() (dirs []string) {
 	all, _ := mountinfo.GetMounts(mountinfo.PrefixFilter("/var")) // then there are none
 	seen := map[string]bool{}
 	for _, mount := range all {

@@ -31,8 +31,8 @@ func (d *data) encryption() string {
 }
 
 // openVault opens and mounts an encrypted partition, if it needs no operator.
-func (m *machine) openVault(ctx context.Context) error {
-	d := &m.data
+func (st *storage) openVault(ctx context.Context) error {
+	d := &st.data
 	if d.vault.Mode() != config.ByTPM {
 		d.state = waitsForKey
 		return errors.New("the data partition waits for its key")
@@ -44,14 +44,14 @@ func (m *machine) openVault(ctx context.Context) error {
 	}
 	if anyState {
 		// Before it replaced a boot loader, the last run allowed any state. That must end with this start.
-		m.sealForThisState()
+		st.sealForThisState()
 	}
-	return m.mountVault(ctx)
+	return st.mountVault(ctx)
 }
 
-func (m *machine) sealForThisState() {
-	if err := m.data.vault.Seal(false); err != nil {
-		m.problems.set("TPM", "it has no key for the present Secure Boot state: "+err.Error())
+func (st *storage) sealForThisState() {
+	if err := st.data.vault.Seal(false); err != nil {
+		st.problems.set("TPM", "it has no key for the present Secure Boot state: "+err.Error())
 	}
 }
 
@@ -64,13 +64,13 @@ func (d *data) sealForAnyState() error {
 }
 
 // mountVault mounts the partition of an open vault. It formats one that was never used.
-func (m *machine) mountVault(ctx context.Context) error {
-	d := &m.data
-	if m.loader == nil {
+func (st *storage) mountVault(ctx context.Context) error {
+	d := &st.data
+	if st.hardware.loader == nil {
 		return errors.New("the kernel's modules are missing")
 	}
-	_ = m.loader.Load("aesni_intel", "aes_ce_blk") // a processor has one of them at most
-	if err := m.loader.Load("dm_crypt", "xts"); err != nil {
+	_ = st.hardware.loader.Load("aesni_intel", "aes_ce_blk") // a processor has one of them at most
+	if err := st.hardware.loader.Load("dm_crypt", "xts"); err != nil {
 		return err
 	}
 	device, err := crypt.Map("data", d.partition.Name(), d.size, d.vault.Key())
@@ -92,7 +92,7 @@ func (m *machine) mountVault(ctx context.Context) error {
 			return err
 		}
 	}
-	return m.mountData(ctx, device, d.size-crypt.DataOffset, fresh)
+	return st.mountData(ctx, device, d.size-crypt.DataOffset, fresh)
 }
 
 func hasFileSystem(device string) (bool, error) {
@@ -114,7 +114,7 @@ func format(device string) error {
 
 // unlock takes an operator's key. If it is right, the node is started again on the partition.
 func (m *machine) unlock(ctx context.Context, key string) (err error) {
-	d := &m.data
+	d := &m.storage.data
 	defer debug.FreeOSMemory() // of the key's derivation
 	switch {
 	case m.unlocked || d.state != waitsForKey:
@@ -133,9 +133,9 @@ func (m *machine) unlock(ctx context.Context, key string) (err error) {
 	m.unlocked = true
 	if d.vault.Mode() == config.ByTPM {
 		// The TPM has failed to open it. With a new seal, the next start needs no recovery key.
-		m.sealForThisState()
+		m.storage.sealForThisState()
 	}
-	m.after(ctx, replyTime, func() { m.child.interrupt(func() { m.moveToVault(ctx) }) })
+	after(ctx, replyTime, func() { m.child.interrupt(func() { m.moveToVault(ctx) }) })
 	return nil
 }
 
@@ -144,14 +144,14 @@ func (m *machine) moveToVault(ctx context.Context) {
 	m.problems.set("data", "")
 	m.runSteps(ctx, []step{
 		{name: "data", run: func(ctx context.Context) error {
-			m.data.state = inMemory
+			m.storage.data.state = inMemory
 			if err := unix.Unmount("/var", unix.MNT_DETACH); err != nil {
 				return fmt.Errorf("unmount /var: %w", err)
 			}
-			return m.orMemory(m.mountVault(ctx))
+			return m.storage.orMemory(m.storage.mountVault(ctx))
 		}},
-		{name: "identity", run: m.identify},
-		{name: "disks", run: m.mountDisks},
+		{name: "identity", run: m.net.identify},
+		{name: "disks", run: m.storage.mountDisks},
 		{name: "findings", run: m.publishFindings},
 	})
 }

@@ -19,11 +19,11 @@ func (m *machine) serveGuestAgent(ctx context.Context) {
 	}
 	var device string
 	// The host names the port a moment after the driver is loaded.
-	if m.await(ctx, 30*time.Second, func() (ok bool) { device, ok = guestagent.Find(); return ok }) != nil {
+	if m.hardware.await(ctx, 30*time.Second, func() (ok bool) { device, ok = guestagent.Find(); return ok }) != nil {
 		return
 	}
 	agent := guestagent.Agent{
-		Interfaces: m.network.Interfaces, Version: m.version, Mounts: m.dataMounts, Trim: blockdev.Trim,
+		Interfaces: m.net.network.Interfaces, Version: m.version, Mounts: dataMounts, Trim: blockdev.Trim,
 		SetTime:  func(t time.Time) error { return errors.Join(setClock(t), setRTC(t.UTC())) },
 		PowerOff: func() { requestEnd(unix.SIGPWR) }, Reboot: func() { requestEnd(unix.SIGTERM) },
 	}

@@ -27,7 +27,7 @@ const (
 )
 
 // identify sets the machine's ID, which is the same after each boot, and its hostname.
-func (m *machine) identify(context.Context) (err error) {
+func (n *networking) identify(context.Context) (err error) {
 	text, _ := os.ReadFile(machineID) // the first boot has none
 	id := strings.TrimSpace(string(text))
 	if _, decodeErr := hex.DecodeString(id); decodeErr != nil || len(id) != 32 {
@@ -36,10 +36,10 @@ func (m *machine) identify(context.Context) (err error) {
 			err = durable.ReplaceFile(machineID, []byte(id+"\n"), 0o444)
 		}
 	}
-	m.mu.Lock()
-	m.id = id
-	m.mu.Unlock()
-	return errors.Join(err, writeFile("/etc/machine-id", []byte(id+"\n"), 0o444), m.follow(m.currentSettings()))
+	n.mu.Lock()
+	n.id = id
+	n.mu.Unlock()
+	return errors.Join(err, writeFile("/etc/machine-id", []byte(id+"\n"), 0o444), n.follow(n.currentSettings()))
 }
 
 // newID returns a random UUID of version 4 in the form of machine-id(5).
@@ -52,18 +52,18 @@ func newID() string {
 }
 
 // nameLocked sets the host name. The caller holds mu.
-func (m *machine) nameLocked() error {
-	if m.id == "" {
+func (n *networking) nameLocked() error {
+	if n.id == "" {
 		return nil // the step identity sets the host name, whose default needs the ID
 	}
-	if name := cmp.Or(m.settings.Hostname, m.origin.Hostname); name != "" {
+	if name := cmp.Or(n.settings.Hostname, n.file.origin.Hostname); name != "" {
 		return setHostname(name)
 	}
-	leased, err := rememberName(leasedName, m.network.Hostname())
+	leased, err := rememberName(leasedName, n.network.Hostname())
 	if err != nil {
-		m.journal.log("keep the host name: %v", err) // a full disk must not keep the node from starting
+		n.journal.log("keep the host name: %v", err) // a full disk must not keep the node from starting
 	}
-	return setHostname(cmp.Or(leased, "skep-"+m.id[:8]))
+	return setHostname(cmp.Or(leased, "skep-"+n.id[:8]))
 }
 
 // rememberName returns the name that DHCP has sent, and keeps it in a file. Without one it returns the

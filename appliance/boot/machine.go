@@ -4,56 +4,38 @@ import (
 	"context"
 	"errors"
 	"runtime/debug"
-	"sync"
-	"sync/atomic"
 	"time"
 
-	"skep/admin/config"
 	"skep/appliance/boot/initctl"
-	"skep/appliance/boot/netsetup"
-	"skep/appliance/boot/seed"
-	"skep/appliance/nodefile"
-	"skep/net/modules"
 )
 
 // machine is the state of the boot. A step fills fields that later steps use.
 type machine struct {
 	version  string
 	journal  *journal
-	args     arguments // of the kernel
-	loader   *modules.Loader
-	events   *events
-	disk     *disk // nil in live mode: nothing is kept
-	noData   bool  // see [initctl.Findings]
-	data     data
-	unlocked bool // an operator has given the key of the data partition
-	store    *nodefile.Store
-	cloud    seed.Cloud
-	offers   []seed.Offer // of the sources that have answered
-	origin   seed.Origin
-	// expectsFile is set if the server that should have the node file does not answer.
-	expectsFile bool
-	// withoutFile is set if cfg has only defaults, because there is no usable file.
-	withoutFile bool
-	// furtherDisks are those that mountDisks has tried to mount.
-	furtherDisks []config.Disk
-	// cfg is the node file at the start. The node sends later changes.
-	cfg      *config.Config
-	network  *netsetup.Network
-	child    *supervisor
 	problems *problems
-	serial   serial
-	tail     *tail
-	buttons  map[string]bool // input devices that are watched
-	endBy    atomicTime      // when a shutdown must have reached its next step; zero before one
-	drawn    string          // what the screen shows
-	clockSet atomic.Bool     // a time server has answered
-	syncing  sync.Mutex      // held while the clock is compared and corrected
+	args     arguments // of the kernel
+	hardware *hardware
+	file     *nodeFile
+	storage  *storage
+	net      *networking
+	clock    *clock
+	display  *display
+	ending   *ending
+	child    *supervisor
+	unlocked bool // an operator has given the key of the data partition
+}
 
-	mu       sync.Mutex // guards what follows
-	settings initctl.Settings
-	guarded  bool   // containers are kept from the metadata service
-	id       string // 32 hexadecimal digits
+func newMachine(version string) *machine {
+	m := &machine{version: version, journal: &journal{}, problems: &problems{}, args: arguments{}}
+	m.hardware = &hardware{journal: m.journal, events: events{changed: make(chan struct{})}, buttons: map[string]bool{}}
+	m.file = &nodeFile{journal: m.journal, problems: m.problems, args: m.args, hardware: m.hardware}
+	m.storage = &storage{journal: m.journal, problems: m.problems, args: m.args, hardware: m.hardware, file: m.file}
+	m.net = &networking{journal: m.journal, problems: m.problems, hardware: m.hardware, file: m.file}
+	m.clock = &clock{journal: m.journal, problems: m.problems}
+	m.display = &display{journal: m.journal, problems: m.problems}
+	m.ending = &ending{journal: m.journal}
+	return m
 }
 
 // step is a part of the boot. If a vital step fails, the machine restarts.
@@ -73,24 +55,24 @@ func (m *machine) steps() []step {
 		{name: "trial", run: m.watchTrial},
 		// Network cards inherit the defaults that exist when their drivers are loaded.
 		{name: "sysctls", run: func(context.Context) error { return errors.Join(setSysctls(), raiseLimits()) }},
-		{name: "modules", run: m.loadModules},
+		{name: "modules", run: m.hardware.loadModules},
 		{name: "devices", run: makeDeviceFiles},
-		{name: "disk", run: m.findDisk},
+		{name: "disk", run: m.storage.findDisk},
 		// This mounts a data partition that has a file system, and leaves a new one unformatted.
-		{name: "data", run: m.openData},
+		{name: "data", run: m.storage.openData},
 		// The node file comes from local sources first, because it may describe the network.
 		{name: "configuration", run: m.configure},
-		{name: "network", run: m.connect},
+		{name: "network", run: m.net.connect},
 		{name: "sources", run: m.fetch},
 		// Only now is it known whether the node file asks for encryption.
-		{name: "data", run: m.createData},
-		{name: "firmware", run: m.followBootEntry},
+		{name: "data", run: m.storage.createData},
+		{name: "firmware", run: m.storage.followBootEntry},
 		// These three need /var.
 		{name: "clock", run: restoreClock},
-		{name: "identity", run: m.identify},
-		{name: "disks", run: m.mountDisks},
+		{name: "identity", run: m.net.identify},
+		{name: "disks", run: m.storage.mountDisks},
 		// The node chooses its address when it starts.
-		{name: "network", run: m.awaitAddresses},
+		{name: "network", run: m.net.awaitAddresses},
 		// No later step writes to the image's files.
 		{name: "seal", run: func(context.Context) error { return makeReadOnly() }},
 		{name: "findings", run: m.publishFindings},
@@ -105,14 +87,14 @@ func (m *machine) steps() []step {
 func run(ctx context.Context, version string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	m := &machine{version: version, journal: &journal{}, problems: &problems{}, buttons: map[string]bool{}}
+	m := newMachine(version)
 	// The kernel drops signals to the first process that have no handler.
 	power := newPower()
 	defer func() {
 		// If the first process ends, the kernel panics.
 		if p := recover(); p != nil {
 			m.journal.log("panic: %v\n%s", p, debug.Stack())
-			m.restart(5 * time.Second)
+			m.ending.restart(5 * time.Second)
 		}
 	}()
 	m.runSteps(ctx, m.steps())
@@ -130,7 +112,7 @@ func (m *machine) runSteps(ctx context.Context, steps []step) {
 		m.journal.log("%s: %v", s.name, err)
 		m.problems.set(s.name, err.Error())
 		if s.vital {
-			m.restart(10 * time.Second)
+			m.ending.restart(10 * time.Second)
 			return
 		}
 	}
@@ -139,8 +121,8 @@ func (m *machine) runSteps(ctx context.Context, steps []step) {
 // publishFindings keeps the node informed of what this process knows of the machine.
 func (m *machine) publishFindings(context.Context) error {
 	f := initctl.Findings{
-		Disk: m.diskName(), NoData: m.noData, NodeFile: m.store.Path, Disks: m.furtherDisks,
-		Encryption: m.data.encryption(), Locked: m.data.state == waitsForKey, New: m.data.state == waitsForKey && m.data.vault == nil,
+		Disk: m.storage.diskName(), NoData: m.storage.noData, NodeFile: m.file.store.Path, Disks: m.storage.furtherDisks,
+		Encryption: m.storage.data.encryption(), Locked: m.storage.data.state == waitsForKey, New: m.storage.data.state == waitsForKey && m.storage.data.vault == nil,
 	}
 	m.problems.publishTo(func(all []initctl.Problem) {
 		f.Problems = all
@@ -151,27 +133,18 @@ func (m *machine) publishFindings(context.Context) error {
 	return nil
 }
 
-// restart restarts the machine after an error that leaves no other choice. The next
-// start may work, or the boot loader may choose the other slot.
-func (m *machine) restart(after time.Duration) {
-	m.journal.log("restart in %v", after)
-	<-time.After(after)
-	_ = within(stepTimeout, flushAll)
-	m.end(reboot)
-}
-
 // superviseMachine starts what runs beside the node: the screen, power buttons, the
 // guest agent, the watchdog and the clock. It also saves the kernel's reports of its last crash.
 func (m *machine) superviseMachine(ctx context.Context) error {
-	go m.onNewDevices(ctx, func() { m.watchButtons(ctx) }) // until the machine ends
+	go m.hardware.onNewDevices(ctx, func() { m.hardware.watchButtons(ctx) }) // until the machine ends
 	go m.serveGuestAgent(ctx)
 	w := &watcher{request: m.requestStatus, first: func() {
 		m.journal.mark("api")
-		go m.loadLateModules()
+		go m.hardware.loadLateModules()
 	}}
-	go w.run(ctx, m.draw) // until the machine ends
+	go w.run(ctx, m.display.draw) // until the machine ends
 	go m.feedWatchdog(ctx, w)
-	go m.keepTime(ctx)
-	go m.trimRegularly(ctx)
-	return m.saveKernelCrashes()
+	go m.clock.keepTime(ctx, m.net.network.TimeServers)
+	go m.storage.trimRegularly(ctx)
+	return m.display.saveKernelCrashes()
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -17,9 +18,23 @@ import (
 // later.
 const networkTimeout = 10 * time.Second
 
+// networking makes the cards and the host name follow the settings.
+type networking struct {
+	journal  *journal
+	problems *problems
+	hardware *hardware
+	file     *nodeFile
+	network  *netsetup.Network
+
+	mu       sync.Mutex // guards what follows
+	settings initctl.Settings
+	guarded  bool   // containers are kept from the metadata service
+	id       string // 32 hexadecimal digits
+}
+
 // connect begins to configure all cards, and from then on new ones. It does not wait for them.
-func (m *machine) connect(ctx context.Context) error {
-	m.network = netsetup.New(netsetup.Config{ResolvConf: "/etc/resolv.conf", Log: m.journal.log, Problem: m.problems.set})
+func (n *networking) connect(ctx context.Context) error {
+	n.network = netsetup.New(netsetup.Config{ResolvConf: "/etc/resolv.conf", Log: n.journal.log, Problem: n.problems.set})
 	lo, err := netlink.LinkByName("lo")
 	if err == nil {
 		err = netlink.LinkSetUp(lo)
@@ -27,67 +42,83 @@ func (m *machine) connect(ctx context.Context) error {
 	if err != nil {
 		err = fmt.Errorf("loopback: %w", err)
 	}
-	err = errors.Join(err, m.follow(m.settingsOfFile()))
+	err = errors.Join(err, n.follow(n.file.settingsOfFile()))
 	go func() { // until the machine ends
-		if err := m.network.Run(ctx); err != nil && ctx.Err() == nil {
-			m.problems.set("network", err.Error())
+		if err := n.network.Run(ctx); err != nil && ctx.Err() == nil {
+			n.problems.set("network", err.Error())
 		}
 	}()
-	go m.onNewDevices(ctx, m.network.Rescan) // until the machine ends
+	go n.hardware.onNewDevices(ctx, n.network.Rescan) // until the machine ends
 	return err
 }
 
 // awaitNetwork waits until the cards have their addresses, but not for long.
-func (m *machine) awaitNetwork(ctx context.Context) {
+func (n *networking) awaitNetwork(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, networkTimeout)
 	defer cancel()
-	if m.network.Await(ctx) != nil {
-		m.journal.log("network: not all cards have an address yet")
+	if n.network.Await(ctx) != nil {
+		n.journal.log("network: not all cards have an address yet")
 	}
 }
 
 // awaitAddresses comes before the node, which chooses its address and reads its name when it starts.
-func (m *machine) awaitAddresses(ctx context.Context) error {
-	m.awaitNetwork(ctx)
-	go m.takeLateName(ctx) // until DHCP has sent a name
+func (n *networking) awaitAddresses(ctx context.Context) error {
+	n.awaitNetwork(ctx)
+	go n.takeLateName(ctx) // until DHCP has sent a name
 	if len(netsetup.PhysicalCards()) == 0 {
 		return errors.New("this machine has no network card, or none that the system knows")
 	}
-	return m.follow(m.settingsOfFile())
+	return n.follow(n.file.settingsOfFile())
 }
 
 // takeLateName gives the machine the name from a DHCP server that answers after the start. The node
 // then restarts with it, if it is another one.
-func (m *machine) takeLateName(ctx context.Context) {
-	if m.network.AwaitHostname(ctx) != nil {
+func (n *networking) takeLateName(ctx context.Context) {
+	if n.network.AwaitHostname(ctx) != nil {
 		return
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if err := m.nameLocked(); err != nil {
-		m.journal.log("host name: %v", err)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if err := n.nameLocked(); err != nil {
+		n.journal.log("host name: %v", err)
 	}
 }
 
-func (m *machine) settingsOfFile() initctl.Settings { return initctl.SettingsOf(m.cfg) }
+func (nf *nodeFile) settingsOfFile() initctl.Settings { return initctl.SettingsOf(nf.cfg) }
 
 // follow puts settings into effect. The node sends them whenever its file changes.
-func (m *machine) follow(s initctl.Settings) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.settings = s
-	name := cmp.Or(s.Hostname, m.origin.Hostname)
-	network := m.origin.NetworkOf(s.Network)
+func (n *networking) follow(s initctl.Settings) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.settings = s
+	name := cmp.Or(s.Hostname, n.file.origin.Hostname)
+	network := n.file.origin.NetworkOf(s.Network)
 	if len(network.Interfaces) == 0 {
-		network.Interfaces = m.cloud.Bootstrap().Interfaces
+		network.Interfaces = n.file.cloud.Bootstrap().Interfaces
 	}
-	m.network.Set(network, name)
+	n.network.Set(network, name)
 	var err error
 	// A metadata service that has the node file would give its join token to any container.
-	if guard := m.origin.Cloud && !s.Metadata.Containers; guard != m.guarded {
-		if err = m.cloud.Guard(guard); err == nil {
-			m.guarded = guard
+	if guard := n.file.origin.Cloud && !s.Metadata.Containers; guard != n.guarded {
+		if err = n.file.cloud.Guard(guard); err == nil {
+			n.guarded = guard
 		}
 	}
-	return errors.Join(err, m.nameLocked())
+	return errors.Join(err, n.nameLocked())
+}
+
+// reconfigure waits for addresses if the network changes, because the node then chooses its own.
+func (n *networking) reconfigure(ctx context.Context, s initctl.Settings) error {
+	before := n.currentSettings()
+	err := n.follow(s)
+	if !s.SameInterfaces(before) {
+		n.awaitNetwork(ctx)
+	}
+	return err
+}
+
+func (n *networking) currentSettings() initctl.Settings {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.settings
 }

@@ -28,31 +28,50 @@ const (
 	maxCopied = 4 << 20
 )
 
+// nodeFile chooses the node file among those that the sources offer.
+type nodeFile struct {
+	journal  *journal
+	problems *problems
+	args     arguments
+	hardware *hardware
+
+	store  *nodefile.Store
+	cloud  seed.Cloud
+	offers []seed.Offer // of the sources that have answered
+	origin seed.Origin
+	// expectsFile is set if the server that should have the node file does not answer.
+	expectsFile bool
+	// withoutFile is set if cfg has only defaults, because there is no usable file.
+	withoutFile bool
+	// cfg is the node file at the start. The node sends later changes.
+	cfg *config.Config
+}
+
 // configure reads the node file from the sources that need no network.
 func (m *machine) configure(ctx context.Context) error {
-	mountErr := m.mountConfig()
+	mountErr := m.storage.mountConfig()
 	own, name, err := seed.FromDir(os.DirFS(initctl.ConfigDir))
 	if own.Warning != "" {
 		m.problems.set("node file", own.Warning)
 	}
-	m.store = nodefile.OnImage(filepath.Join(initctl.ConfigDir, cmp.Or(name, "swarm.yaml")))
-	m.origin = seed.ReadOrigin(initctl.ConfigDir)
+	m.file.store = nodefile.OnImage(filepath.Join(initctl.ConfigDir, cmp.Or(name, "swarm.yaml")))
+	m.file.origin = seed.ReadOrigin(initctl.ConfigDir)
 	// Finish completes a change of the node file that a power cut has interrupted.
-	err = errors.Join(mountErr, err, os.Symlink(m.store.Path, nodeFilePath), putBeside(own.Files, true), m.store.Finish())
-	offers := m.localOffers(ctx)
-	err = errors.Join(err, m.migrate(formerGood, offers), m.accept(offers))
-	m.chooseConfig()
+	err = errors.Join(mountErr, err, os.Symlink(m.file.store.Path, nodeFilePath), putBeside(own.Files, true), m.file.store.Finish())
+	offers := m.file.localOffers(ctx)
+	err = errors.Join(err, m.file.migrate(formerGood, offers), m.file.accept(offers))
+	m.file.chooseConfig()
 	return err
 }
 
 // mountConfig mounts SWARM-CONFIG read-only. A machine that has none gets the directory in memory.
-func (m *machine) mountConfig() (err error) {
+func (st *storage) mountConfig() (err error) {
 	const dir = initctl.ConfigDir
 	if err = os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	if m.disk != nil {
-		device := m.disk.device(m.disk.table.Find(configPartition).Number)
+	if st.disk != nil {
+		device := st.disk.device(st.disk.table.Find(configPartition).Number)
 		if err = unix.Mount(device, dir, "vfat", safe|unix.MS_RDONLY, "umask=0077,utf8"); err == nil {
 			return nil
 		}
@@ -63,8 +82,8 @@ func (m *machine) mountConfig() (err error) {
 
 // hasFile reports whether SWARM-CONFIG has a node file. One that cannot be read counts, so that no
 // other source replaces it.
-func (m *machine) hasFile() bool {
-	text, err := m.store.Read()
+func (nf *nodeFile) hasFile() bool {
+	text, err := nf.store.Read()
 	if err != nil {
 		return !errors.Is(err, os.ErrNotExist)
 	}
@@ -73,39 +92,39 @@ func (m *machine) hasFile() bool {
 
 // migrate keeps the node file of a machine that comes from a version without a history. That version
 // had its last good file on the data partition, and preferred fw_cfg to SWARM-CONFIG.
-func (m *machine) migrate(good string, offers []seed.Offer) error {
+func (nf *nodeFile) migrate(good string, offers []seed.Offer) error {
 	former, err := config.ReadText(good)
 	hadFile := err == nil && !config.IsEmpty(former)
-	if !hadFile || !m.store.IsNew() {
+	if !hadFile || !nf.store.IsNew() {
 		return nil // there is nothing to keep
 	}
 	// If that file came from fw_cfg, the machine goes on following fw_cfg.
 	firmwareOffers := len(offers) > 0 && offers[0].Source == seed.FirmwareSource
 	if firmwareOffers && bytes.Equal(plaintext.Normalize(offers[0].NodeFile), former) {
-		m.origin.Source = offers[0].Source
+		nf.origin.Source = offers[0].Source
 	}
-	return m.store.MarkGood(former)
+	return nf.store.MarkGood(former)
 }
 
 // accept adds the offers of further sources, and copies the node file of the one that [seed.Origin.Next]
 // chooses. It stores the new origin only after the copy, so that an interrupted copy is repeated.
-func (m *machine) accept(offers []seed.Offer) (err error) {
-	m.offers = append(m.offers, offers...)
-	next, take := m.origin.Next(m.hasFile(), m.offers)
+func (nf *nodeFile) accept(offers []seed.Offer) (err error) {
+	nf.offers = append(nf.offers, offers...)
+	next, take := nf.origin.Next(nf.hasFile(), nf.offers)
 	if take != nil {
-		m.journal.log("the node file comes from %s", take.Source)
-		err = m.copyNodeFile(take.Seed)
+		nf.journal.log("the node file comes from %s", take.Source)
+		err = nf.copyNodeFile(take.Seed)
 	}
 	if err != nil {
 		// The partition still has the former file. With the new digest, the next call would
 		// take the copy for done, and could store that.
 		next.Digest = ""
-		next.Text = m.origin.Text
+		next.Text = nf.origin.Text
 	}
-	if err == nil && !reflect.DeepEqual(next, m.origin) {
-		err = m.store.Write(func() error { return next.Write(initctl.ConfigDir) })
+	if err == nil && !reflect.DeepEqual(next, nf.origin) {
+		err = nf.store.Write(func() error { return next.Write(initctl.ConfigDir) })
 	}
-	m.origin = next
+	nf.origin = next
 	for _, s := range offers {
 		isOrigin := s.Source == next.Source
 		// Files of fw_cfg also serve a node file from another source, and replace those beside it.
@@ -121,25 +140,25 @@ func (m *machine) accept(offers []seed.Offer) (err error) {
 
 // copyNodeFile copies a source's node file to SWARM-CONFIG, and its files if they are small. The
 // origin is noted first: otherwise a power cut would make the copy count as the operator's own.
-func (m *machine) copyNodeFile(s seed.Seed) error {
+func (nf *nodeFile) copyNodeFile(s seed.Seed) error {
 	files := map[string][]byte{}
 	size := 0
 	for name, content := range s.Files {
 		path := filepath.Join(config.FilesDir, name)
 		fits := len(content) <= config.MaxSize && size+len(content) <= maxCopied
-		if _, err := m.store.Places(path); err == nil && fits {
+		if _, err := nf.store.Places(path); err == nil && fits {
 			files[path] = content
 			size += len(content)
 		}
 	}
-	begun := m.origin
+	begun := nf.origin
 	begun.Source = s.Source
 	begun.Digest = "" // it matches no source, so the next start copies again unless accept finishes
-	if err := m.store.Write(func() error { return begun.Write(initctl.ConfigDir) }); err != nil {
+	if err := nf.store.Write(func() error { return begun.Write(initctl.ConfigDir) }); err != nil {
 		return err
 	}
-	present, _ := m.usableText()
-	return m.store.Replace(m.origin.Renewed(present, s.NodeFile), files, s.Source)
+	present, _ := nf.usableText()
+	return nf.store.Replace(nf.origin.Renewed(present, s.NodeFile), files, s.Source)
 }
 
 // putBeside writes files to the directory in which the node file names them.
@@ -154,27 +173,27 @@ func putBeside(files map[string][]byte, replace bool) (err error) {
 }
 
 // usableText returns the node file, or else the last good one and what is wrong. The text parses.
-func (m *machine) usableText() ([]byte, error) {
-	text, err := m.store.Read()
+func (nf *nodeFile) usableText() ([]byte, error) {
+	text, err := nf.store.Read()
 	if errors.Is(err, os.ErrNotExist) {
 		err = nil
 	}
 	if err == nil {
-		_, err = config.Parse(text, filepath.Base(m.store.Path))
+		_, err = config.Parse(text, filepath.Base(nf.store.Path))
 	}
 	if err != nil {
-		text, _ = m.store.LastGood()
+		text, _ = nf.store.LastGood()
 	}
 	return text, err
 }
 
 // chooseConfig sets the configuration that the machine starts with. The node makes the same choice,
 // and reports it.
-func (m *machine) chooseConfig() {
-	text, err := m.usableText()
+func (nf *nodeFile) chooseConfig() {
+	text, err := nf.usableText()
 	if err != nil {
-		m.journal.log("%v", err)
+		nf.journal.log("%v", err)
 	}
-	m.cfg, _ = config.Parse(text, "")
-	m.withoutFile = config.IsEmpty(text)
+	nf.cfg, _ = config.Parse(text, "")
+	nf.withoutFile = config.IsEmpty(text)
 }

@@ -23,7 +23,7 @@ func TestMigrate_KeepsTheFileThatAVersionWithoutHistoryRanWith(t *testing.T) {
 		{"a new machine", "", "", false},
 	} {
 		dir := t.TempDir()
-		m := &machine{store: &nodefile.Store{Path: dir + "/swarm.yaml", History: dir + "/history"}}
+		m := &nodeFile{store: &nodefile.Store{Path: dir + "/swarm.yaml", History: dir + "/history"}}
 		if err := errors.Join(
 			os.WriteFile(m.store.Path, []byte(onPartition), 0o600), os.WriteFile(dir+"/good", []byte(c.ranWith), 0o600), m.migrate(dir+"/good", offers),
 		); err != nil {
@@ -52,7 +52,7 @@ func TestRememberDisks_ForAMachineThatHasLostItsFile(t *testing.T) {
 
 func TestAccept_TriesAFailedCopyAgain(t *testing.T) {
 	dir, tries := t.TempDir(), 0
-	m := &machine{journal: new(journal), store: &nodefile.Store{Path: dir + "/swarm.yaml", History: dir + "/history"}}
+	m := &nodeFile{journal: new(journal), store: &nodefile.Store{Path: dir + "/swarm.yaml", History: dir + "/history"}}
 	m.store.Write = func(func() error) error {
 		tries++
 		return errors.New("the partition cannot be written")

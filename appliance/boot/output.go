@@ -41,17 +41,25 @@ func (t *tail) last(n int) []string {
 	return slices.Clone(t.lines[max(0, len(t.lines)-n):])
 }
 
+// display shows the status and the node's output, and keeps the reports of crashes.
+type display struct {
+	journal  *journal
+	problems *problems
+	serial   serial
+	tail     tail
+	drawn    string // what the screen shows
+}
+
 // relayOutput returns a file for the node's output. The output goes to the serial console
 // and to the disk, and its end is kept for reports. The node never waits for them: a
 // slow console or disk misses lines.
-func (m *machine) relayOutput() (*os.File, error) {
+func (d *display) relayOutput() (*os.File, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	m.tail = &tail{}
-	console := relay(m.serial.print)
-	disk := relay(m.writeLog())
+	toConsole := relay(d.serial.print)
+	toDisk := relay(d.writeLog())
 	go func() { // until the machine ends
 		in := bufio.NewReaderSize(r, 64<<10)
 		for {
@@ -60,9 +68,9 @@ func (m *machine) relayOutput() (*os.File, error) {
 				return
 			}
 			line = strings.TrimRight(line, "\n")
-			m.tail.add(line)
-			console(line)
-			disk(line)
+			d.tail.add(line)
+			toConsole(line)
+			toDisk(line)
 		}
 	}()
 	return w, nil
@@ -87,29 +95,29 @@ func relay(f func(string)) func(string) {
 
 // writeLog returns a function that adds a line to the log on the disk. It reports only
 // its first error.
-func (m *machine) writeLog() func(string) {
+func (d *display) writeLog() func(string) {
 	failed := false
 	return func(line string) {
 		if err := osimage.AddLog(osimage.LogDir, line); err != nil && !failed {
 			failed = true
-			m.journal.log("write the node's log: %v", err)
+			d.journal.log("write the node's log: %v", err)
 		}
 	}
 }
 
 // nodeEnded reports that the node ended by itself, and saves the end of its output.
-func (m *machine) nodeEnded(ctx context.Context, why string, ran time.Duration) {
-	last := m.tail.last(1)
-	m.journal.log("the node ended: %s, after %v; it is started again", why, ran.Round(time.Second))
+func (d *display) nodeEnded(ctx context.Context, why string, ran time.Duration) {
+	last := d.tail.last(1)
+	d.journal.log("the node ended: %s, after %v; it is started again", why, ran.Round(time.Second))
 	text := "ended: " + why
 	if len(last) > 0 {
 		text += "\n" + last[0]
 	}
-	m.problems.set("node", text)
-	m.after(ctx, stableAfter, func() { m.problems.set("node", "") })
-	report := fmt.Sprintf("%s: %s, after %v\n%s\n", time.Now().UTC().Format(time.RFC3339), why, ran, strings.Join(m.tail.last(keptLines), "\n"))
+	d.problems.set("node", text)
+	after(ctx, stableAfter, func() { d.problems.set("node", "") })
+	report := fmt.Sprintf("%s: %s, after %v\n%s\n", time.Now().UTC().Format(time.RFC3339), why, ran, strings.Join(d.tail.last(keptLines), "\n"))
 	if err := osimage.KeepLog(osimage.LogDir, "node", []byte(report)); err != nil {
-		m.journal.log("save the report of the crash: %v", err)
+		d.journal.log("save the report of the crash: %v", err)
 	}
 }
 
@@ -135,7 +143,7 @@ func saveCrashes(dir string) (int, error) {
 	return len(entries), nil
 }
 
-func (m *machine) saveKernelCrashes() error {
+func (d *display) saveKernelCrashes() error {
 	const pstore = "/sys/fs/pstore"
 	if _, err := os.Stat(pstore); err != nil {
 		return nil //nolint:nilerr // the kernel has no such store
@@ -148,9 +156,9 @@ func (m *machine) saveKernelCrashes() error {
 		return fmt.Errorf("save the reports of the kernel's crash: %w", err)
 	}
 	if n > 0 {
-		m.journal.log("the kernel crashed before this start")
-		m.problems.set("kernel", "it crashed before this start; see skep os logs crashes")
-		time.AfterFunc(24*time.Hour, func() { m.problems.set("kernel", "") })
+		d.journal.log("the kernel crashed before this start")
+		d.problems.set("kernel", "it crashed before this start; see skep os logs crashes")
+		time.AfterFunc(24*time.Hour, func() { d.problems.set("kernel", "") })
 	}
 	return nil
 }

@@ -61,17 +61,17 @@ const (
 
 // watchButtons powers the machine off when a power button is pressed. It returns at once,
 // and is called again when there are new devices.
-func (m *machine) watchButtons(ctx context.Context) {
+func (hw *hardware) watchButtons(ctx context.Context) {
 	devices, _ := filepath.Glob("/dev/input/event*")
 	for _, device := range devices {
-		if m.buttons[device] {
+		if hw.buttons[device] {
 			continue
 		}
 		f, err := os.Open(device)
 		if err != nil {
 			continue
 		}
-		m.buttons[device] = true
+		hw.buttons[device] = true
 		stop := context.AfterFunc(ctx, func() { _ = f.Close() })
 		go func() { // until the device is gone
 			defer stop()
@@ -82,7 +82,7 @@ func (m *machine) watchButtons(ctx context.Context) {
 					return
 				}
 				if pressed(b) {
-					m.journal.log("the power button was pressed")
+					hw.journal.log("the power button was pressed")
 					requestEnd(unix.SIGPWR)
 				}
 			}

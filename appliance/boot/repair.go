@@ -16,14 +16,14 @@ const dataFlags = unix.MS_NOATIME | unix.MS_NODEV
 
 // mountChecked mounts an ext4 file system. If the kernel has noted errors in the file
 // system or refuses it, e2fsck first makes the repairs that need no decision.
-func (m *machine) mountChecked(ctx context.Context, device, dir string) error {
+func (st *storage) mountChecked(ctx context.Context, device, dir string) error {
 	mount := func() error { return unix.Mount(device, dir, "ext4", dataFlags, "") }
 	if !hasErrors(device) && mount() == nil {
 		return nil
 	}
-	m.journal.log("data: checking %s", device)
+	st.journal.log("data: checking %s", device)
 	said, err := repair(ctx, "/sbin/e2fsck", device)
-	m.journal.log("%s", said)
+	st.journal.log("%s", said)
 	if err == nil {
 		err = mount()
 	}

@@ -27,31 +27,15 @@ func (m *machine) serveRequests(ctx context.Context) error {
 func (m *machine) carryOut(ctx context.Context, r initctl.Request) error {
 	switch {
 	case r.Configure != nil:
-		return m.reconfigure(ctx, *r.Configure)
+		return m.net.reconfigure(ctx, *r.Configure)
 	case r.Unlock != nil:
 		return m.unlock(ctx, *r.Unlock)
 	case r.LoaderChanges:
-		return m.data.sealForAnyState()
-	case r.SetClock && m.clockSet.Load():
+		return m.storage.data.sealForAnyState()
+	case r.SetClock && m.clock.clockSet.Load():
 		return nil
 	case r.SetClock:
-		return m.syncClock(m.network.TimeServers())
+		return m.clock.syncClock(m.net.network.TimeServers())
 	}
 	return errors.New("unknown request")
-}
-
-// reconfigure waits for addresses if the network changes, because the node then chooses its own.
-func (m *machine) reconfigure(ctx context.Context, s initctl.Settings) error {
-	before := m.currentSettings()
-	err := m.follow(s)
-	if !s.SameInterfaces(before) {
-		m.awaitNetwork(ctx)
-	}
-	return err
-}
-
-func (m *machine) currentSettings() initctl.Settings {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.settings
 }

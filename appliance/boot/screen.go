@@ -34,18 +34,18 @@ func (s serial) print(text string) {
 
 // draw clears the screen and shows a status there. Serial consoles get the status as
 // further lines.
-func (m *machine) draw(s status) {
-	s.problems = append(m.problems.list(), s.problems...)
+func (d *display) draw(s status) {
+	s.problems = append(d.problems.list(), s.problems...)
 	text := s.text()
-	if text == m.drawn {
+	if text == d.drawn {
 		return
 	}
-	if m.drawn == "" { // from now on the kernel prints only errors here
+	if d.drawn == "" { // from now on the kernel prints only errors here
 		_ = os.WriteFile("/proc/sys/kernel/printk", []byte("4"), 0)
-		m.journal.copyTo(m.serial.print)
+		d.journal.copyTo(d.serial.print)
 	}
-	m.drawn = text
-	m.serial.print("\n" + text)
+	d.drawn = text
+	d.serial.print("\n" + text)
 	if tty, err := os.OpenFile("/dev/tty1", os.O_WRONLY|unix.O_NOCTTY, 0); err == nil {
 		// Clear, and hide the cursor.
 		_, _ = tty.WriteString("\x1b[2J\x1b[H\x1b[?25l" + strings.ReplaceAll(text, "\n", "\r\n") + "\r\n")

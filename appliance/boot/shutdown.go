@@ -39,34 +39,49 @@ type endStep struct {
 // shutDown ends the node and all other processes, unmounts the disks, and ends the machine.
 func (m *machine) shutDown(a action) {
 	if err := initctl.NoteEnding(a == powerOff); err != nil {
-		m.logEnd("%s: %v", a, err)
+		m.ending.logEnd("%s: %v", a, err)
 	}
-	m.runEndSteps(a, []endStep{
+	m.ending.runEndSteps(a, []endStep{
 		{name: "stop the node", timeout: initctl.LongestGrace + nodeTimeout + stepTimeout, run: m.stopNode},
 		{name: "end all processes", timeout: stepTimeout, run: endProcesses},
 		// The disks come first, because sync(2) gets no further than the first dead server.
-		{name: "flush the disks", timeout: flushTimeout, run: func() error { return flush(m.dataMounts()) }},
+		{name: "flush the disks", timeout: flushTimeout, run: func() error { return flush(dataMounts()) }},
 		{name: "flush other file systems", timeout: stepTimeout, run: flushAll},
 		{name: "unmount /var", timeout: stepTimeout, run: unmountData},
-		{name: "protect what is still mounted", timeout: stepTimeout, run: func() error { return remountReadOnly(m.dataMounts()) }},
+		{name: "protect what is still mounted", timeout: stepTimeout, run: func() error { return remountReadOnly(dataMounts()) }},
 	})
-	m.end(a)
+	m.ending.end(a)
 }
 
-func (m *machine) runEndSteps(a action, steps []endStep) {
+// ending ends the machine within deadlines that the watchdog enforces.
+type ending struct {
+	journal *journal
+	endBy   atomicTime // when a shutdown must have reached its next step; zero before one
+}
+
+// restart restarts the machine after an error that leaves no other choice. The next
+// start may work, or the boot loader may choose the other slot.
+func (e *ending) restart(delay time.Duration) {
+	e.journal.log("restart in %v", delay)
+	<-time.After(delay)
+	_ = within(stepTimeout, flushAll)
+	e.end(reboot)
+}
+
+func (e *ending) runEndSteps(a action, steps []endStep) {
 	for _, s := range steps {
-		m.endBy.set(time.Now().Add(s.timeout + stepTimeout))
-		m.logEnd("%s: %s", a, s.name)
+		e.endBy.set(time.Now().Add(s.timeout + stepTimeout))
+		e.logEnd("%s: %s", a, s.name)
 		if err := within(s.timeout, s.run); err != nil {
-			m.logEnd("%s: %s: %v", a, s.name, err)
+			e.logEnd("%s: %s: %v", a, s.name, err)
 		}
 	}
 }
 
 // logEnd logs during a shutdown. The journal also writes to serial consoles, which may hang.
-func (m *machine) logEnd(format string, args ...any) {
+func (e *ending) logEnd(format string, args ...any) {
 	_ = within(time.Second, func() error {
-		m.journal.log(format, args...)
+		e.journal.log(format, args...)
 		return nil
 	})
 }
@@ -84,9 +99,9 @@ func within(timeout time.Duration, f func() error) error {
 }
 
 // end restarts the machine or switches it off. If a driver hangs in that, only the watchdog can help.
-func (m *machine) end(a action) {
-	m.endBy.set(time.Now().Add(time.Minute))
-	m.logEnd("%s", a)
+func (e *ending) end(a action) {
+	e.endBy.set(time.Now().Add(time.Minute))
+	e.logEnd("%s", a)
 	command := unix.LINUX_REBOOT_CMD_RESTART
 	if a == powerOff {
 		command = unix.LINUX_REBOOT_CMD_POWER_OFF

@@ -43,7 +43,7 @@ func TestContainersRun_WhereverTheirCgroupsAre(t *testing.T) {
 
 func TestRunEndSteps_LeavesAStepThatHangsBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, began := &machine{journal: &journal{}}, time.Now()
+		m, began := &ending{journal: &journal{}}, time.Now()
 		var reached time.Duration
 		m.runEndSteps(reboot, []endStep{
 			{name: "hang", timeout: 10 * time.Minute, run: func() error {

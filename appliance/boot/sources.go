@@ -31,18 +31,18 @@ const (
 
 // offer appends the seed of a source to all, unless it is empty or the source has failed. It shows the
 // source's error or warning as a problem.
-func (m *machine) offer(all []seed.Offer, name string, s seed.Seed, err error) []seed.Offer {
+func (nf *nodeFile) offer(all []seed.Offer, name string, s seed.Seed, err error) []seed.Offer {
 	text := s.Warning
 	if err != nil {
 		text = err.Error()
 	}
 	if text != "" {
-		m.journal.log("%s: %s", name, text)
+		nf.journal.log("%s: %s", name, text)
 	}
 	// User data without a node file, on a machine that has one, is meant for another program.
-	concernsUs := s.NodeFile != nil || !m.hasFile()
+	concernsUs := s.NodeFile != nil || !nf.hasFile()
 	if err != nil || concernsUs {
-		m.problems.set(name, text)
+		nf.problems.set(name, text)
 	}
 	hasFiles := s.NodeFile != nil || s.Files != nil
 	hasSettings := s.Hostname != "" || s.Network != nil
@@ -53,50 +53,50 @@ func (m *machine) offer(all []seed.Offer, name string, s seed.Seed, err error) [
 }
 
 // localOffers returns what the sources have that need no network, in their order.
-func (m *machine) localOffers(ctx context.Context) (all []seed.Offer) {
-	m.cloud = seed.Cloud{Platform: seed.Detect(os.DirFS(firmwareFacts)), Address: m.args["skep.metadata"]}
+func (nf *nodeFile) localOffers(ctx context.Context) (all []seed.Offer) {
+	nf.cloud = seed.Cloud{Platform: seed.Detect(os.DirFS(firmwareFacts)), Address: nf.args["skep.metadata"]}
 	s, err := seed.FromFirmware()
-	all = m.offer(all, seed.FirmwareSource, s, err)
-	if m.args["skep.live"] == "1" {
-		fromISO := m.args["skep.iso"] == "1"
-		if iso, ok := m.awaitDevice(ctx, isISO, fromISO, diskTimeout); ok {
+	all = nf.offer(all, seed.FirmwareSource, s, err)
+	if nf.args["skep.live"] == "1" {
+		fromISO := nf.args["skep.iso"] == "1"
+		if iso, ok := nf.hardware.awaitDevice(ctx, isISO, fromISO, diskTimeout); ok {
 			s, err = readISO(iso)
-			all = m.offer(all, "ISO", s, err)
+			all = nf.offer(all, "ISO", s, err)
 		} else if fromISO {
-			m.problems.set("ISO", "the medium that the machine started from was not found, so a node file on it is not used")
+			nf.problems.set("ISO", "the medium that the machine started from was not found, so a node file on it is not used")
 		}
 	}
 	offered := slices.ContainsFunc(all, func(o seed.Offer) bool { return o.NodeFile != nil })
-	hasOtherSource := offered || m.hasFile() || m.hasServer()
+	hasOtherSource := offered || nf.hasFile() || nf.hasServer()
 	// Waiting delays every start, so only a machine that has had a drive, or has nothing else, does.
-	expectsDrive := !hasOtherSource || seed.IsDrive(m.origin.Source)
-	if drive, ok := m.awaitDevice(ctx, m.isDrive, expectsDrive, driveTimeout); ok {
-		s, err = m.readDrive(drive)
+	expectsDrive := !hasOtherSource || seed.IsDrive(nf.origin.Source)
+	if drive, ok := nf.hardware.awaitDevice(ctx, nf.isDrive, expectsDrive, driveTimeout); ok {
+		s, err = readDrive(drive)
 		before := len(all)
-		all = m.offer(all, "cloud-init drive", s, err)
+		all = nf.offer(all, "cloud-init drive", s, err)
 		if len(all) > before {
 			// OpenStack, and a cloud that gives a drive too, serve the same user-data from their metadata
 			// service, which must then be guarded.
-			all[before].Cloud = strings.EqualFold(drive.Label, "config-2") || m.cloud.Platform != seed.None
+			all[before].Cloud = strings.EqualFold(drive.Label, "config-2") || nf.cloud.Platform != seed.None
 		}
 	}
 	return all
 }
 
 // hasServer reports whether a server may have a node file for the machine.
-func (m *machine) hasServer() bool {
-	return m.cloud.Platform != seed.None || m.args["skep.config"] != ""
+func (nf *nodeFile) hasServer() bool {
+	return nf.cloud.Platform != seed.None || nf.args["skep.config"] != ""
 }
 
 func isISO(d blockdev.Device) bool { return d.Kind == "iso9660" && d.Label == "SWARM" }
 
 // awaitDevice returns the first device of a kind. If one is expected, it waits for it: USB sticks and
 // the virtual drives of management controllers appear seconds after their drivers.
-func (m *machine) awaitDevice(ctx context.Context, is func(blockdev.Device) bool, expected bool, timeout time.Duration) (found blockdev.Device, ok bool) {
+func (hw *hardware) awaitDevice(ctx context.Context, is func(blockdev.Device) bool, expected bool, timeout time.Duration) (found blockdev.Device, ok bool) {
 	if !expected {
 		timeout = 0
 	}
-	err := m.await(ctx, timeout, func() bool {
+	err := hw.await(ctx, timeout, func() bool {
 		devices := blockdev.List()
 		i := slices.IndexFunc(devices, is)
 		if i >= 0 {
@@ -123,8 +123,8 @@ func readISO(d blockdev.Device) (seed.Seed, error) {
 }
 
 // isDrive reports whether a device is a NoCloud drive, a config drive or Azure's provisioning disk.
-func (m *machine) isDrive(d blockdev.Device) bool {
-	if m.cloud.Platform == seed.Azure && strings.HasPrefix(d.Name, "sr") {
+func (nf *nodeFile) isDrive(d blockdev.Device) bool {
+	if nf.cloud.Platform == seed.Azure && strings.HasPrefix(d.Name, "sr") {
 		return true
 	}
 	hasKind := d.Kind == "iso9660" || d.Kind == "vfat"
@@ -132,7 +132,7 @@ func (m *machine) isDrive(d blockdev.Device) bool {
 	return hasKind && hasLabel
 }
 
-func (m *machine) readDrive(d blockdev.Device) (seed.Seed, error) {
+func readDrive(d blockdev.Device) (seed.Seed, error) {
 	const dir = "/run/skep/drive"
 	err := os.MkdirAll(dir, 0o700)
 	for _, kind := range []string{d.Kind, "udf"} {
@@ -147,25 +147,25 @@ func (m *machine) readDrive(d blockdev.Device) (seed.Seed, error) {
 // fetch asks the sources that are servers. A machine that expects its node file from one and does
 // not get it goes on asking, and restarts when it is there.
 func (m *machine) fetch(ctx context.Context) error {
-	if !m.hasServer() {
+	if !m.file.hasServer() {
 		return nil
 	}
 	offers, ok := m.remoteOffers(ctx)
-	lacksFile := func() bool { return !ok && !m.hasFile() }
+	lacksFile := func() bool { return !ok && !m.file.hasFile() }
 	for end := time.Now().Add(fetchTime); lacksFile() && time.Now().Before(end); {
 		if pace.Pause(ctx, time.Second) != nil {
 			break
 		}
 		offers, ok = m.remoteOffers(ctx)
 	}
-	err := m.accept(offers)
-	m.chooseConfig()
-	m.expectsFile = lacksFile()
-	if m.expectsFile {
+	err := m.file.accept(offers)
+	m.file.chooseConfig()
+	m.file.expectsFile = lacksFile()
+	if m.file.expectsFile {
 		go m.awaitFile(ctx) // until it is there
 	}
 	go m.reportReady(ctx) // until that has worked
-	return errors.Join(err, m.follow(m.settingsOfFile()))
+	return errors.Join(err, m.net.follow(m.file.settingsOfFile()))
 }
 
 // remoteOffers returns what the servers have, in their order, and whether all have answered.
@@ -173,27 +173,27 @@ func (m *machine) remoteOffers(ctx context.Context) (all []seed.Offer, ok bool) 
 	ok = true
 	ask := func(name string, source func() (seed.Seed, error)) {
 		s, err := source()
-		all = m.offer(all, name, s, err)
+		all = m.file.offer(all, name, s, err)
 		ok = ok && err == nil
 	}
 	// A server is asked for the node file only if the operator has put none here, and no earlier source has one.
 	wanted := func() bool {
-		return m.origin.Open(m.hasFile()) && !slices.ContainsFunc(slices.Concat(m.offers, all), func(o seed.Offer) bool { return o.NodeFile != nil })
+		return m.file.origin.Open(m.file.hasFile()) && !slices.ContainsFunc(slices.Concat(m.file.offers, all), func(o seed.Offer) bool { return o.NodeFile != nil })
 	}
-	if m.cloud.Platform == seed.VMware {
+	if m.file.cloud.Platform == seed.VMware {
 		ask("guestinfo", func() (seed.Seed, error) { return seed.FromVMware(ctx, seed.DialVMware) })
 	}
 	if url := m.args["skep.config"]; url != "" && wanted() {
-		m.awaitNetwork(ctx)
+		m.net.awaitNetwork(ctx)
 		ask("skep.config", func() (seed.Seed, error) { return seed.FromURL(ctx, url, firstMAC()) })
 	}
-	complete := m.cfg.Hostname != "" && len(m.cfg.Network.Interfaces) > 0
-	hasMetadata := m.cloud.Platform != seed.None && m.cloud.Platform != seed.VMware
+	complete := m.file.cfg.Hostname != "" && len(m.file.cfg.Network.Interfaces) > 0
+	hasMetadata := m.file.cloud.Platform != seed.None && m.file.cloud.Platform != seed.VMware
 	// A node file that lacks the name or the network gets them from the cloud.
 	if hasMetadata && (wanted() || !complete) {
-		m.awaitNetwork(ctx)
+		m.net.awaitNetwork(ctx)
 		before := len(all)
-		ask("metadata service", func() (seed.Seed, error) { return m.cloud.Fetch(ctx) })
+		ask("metadata service", func() (seed.Seed, error) { return m.file.cloud.Fetch(ctx) })
 		if len(all) > before {
 			all[before].Cloud = true
 		}
@@ -202,13 +202,16 @@ func (m *machine) remoteOffers(ctx context.Context) (all []seed.Offer, ok bool) 
 }
 
 func firstMAC() string {
-	return append(netsetup.PhysicalCards(), netsetup.Card{})[0].MAC
+	if cards := netsetup.PhysicalCards(); len(cards) > 0 {
+		return cards[0].MAC
+	}
+	return ""
 }
 
 // awaitFile goes on asking the servers, and restarts the machine when they answer: the node file may ask
 // for encryption and disks, which only a boot sets up. It ends if an operator provides a file meanwhile.
 func (m *machine) awaitFile(ctx context.Context) {
-	for pace.Pause(ctx, fetchPause) == nil && !m.hasFile() {
+	for pace.Pause(ctx, fetchPause) == nil && !m.file.hasFile() {
 		if _, ok := m.remoteOffers(ctx); ok {
 			m.journal.log("the source of the node file answers now; the machine restarts")
 			requestEnd(unix.SIGTERM)
@@ -220,8 +223,8 @@ func (m *machine) awaitFile(ctx context.Context) {
 // reportReady tells a platform that waits for it that the machine has started.
 func (m *machine) reportReady(ctx context.Context) {
 	for {
-		m.awaitNetwork(ctx)
-		err := m.cloud.ReportReady(ctx)
+		m.net.awaitNetwork(ctx)
+		err := m.file.cloud.ReportReady(ctx)
 		if err == nil {
 			m.problems.set("cloud", "")
 			return

@@ -83,9 +83,9 @@ func (i swarmInfo) state() state {
 // requestStatus returns the status of the machine and of the node. If the node's API does
 // not answer, the state is starting and there is an error.
 func (m *machine) requestStatus(ctx context.Context) (status, error) {
-	s := status{version: m.version, state: starting, addresses: m.network.Addresses()}
+	s := status{version: m.version, state: starting, addresses: m.net.network.Addresses()}
 	s.hostname, _ = os.Hostname()
-	s.api = remoteAPI(m.currentSettings().Listen, s.addresses)
+	s.api = remoteAPI(m.net.currentSettings().Listen, s.addresses)
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	info, err := requestInfo(ctx, dockerSocket)
@@ -94,7 +94,7 @@ func (m *machine) requestStatus(ctx context.Context) (status, error) {
 		s.reason = info.Swarm.Error
 		s.problems = info.fileProblems()
 		s.unprotected = slices.ContainsFunc(info.Warnings, func(w string) bool { return strings.Contains(w, initctl.Unprotected) })
-		installs := m.disk == nil && m.currentSettings().Installs
+		installs := m.storage.disk == nil && m.net.currentSettings().Installs
 		if f, _ := initctl.ReadFindings(initctl.FindingsFile); f.Locked { // without the file nothing is locked
 			s.state = dataLocked
 		} else if s.state == waiting && installs && len(s.problems) == 0 {

@@ -43,8 +43,8 @@ type supervisor struct {
 
 // startNode starts the node and supervises it.
 func (m *machine) startNode(ctx context.Context) error {
-	m.serial = openSerial()
-	output, err := m.relayOutput()
+	m.display.serial = openSerial()
+	output, err := m.display.relayOutput()
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (m *machine) startNode(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	m.child = &supervisor{output: output, socket: socket, ended: func(why string, ran time.Duration) { m.nodeEnded(ctx, why, ran) }, done: make(chan struct{})}
+	m.child = &supervisor{output: output, socket: socket, ended: func(why string, ran time.Duration) { m.display.nodeEnded(ctx, why, ran) }, done: make(chan struct{})}
 	pid, err := m.child.start()
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"strings"
 	"syscall"
@@ -74,6 +75,6 @@ func parseArguments(line string) arguments {
 
 func (m *machine) readArguments(context.Context) error {
 	line, err := os.ReadFile("/proc/cmdline")
-	m.args = parseArguments(string(line))
+	maps.Copy(m.args, parseArguments(string(line)))
 	return err
 }

@@ -34,17 +34,13 @@ func (m *machine) watchTrial(ctx context.Context) error {
 	}
 	if err != nil {
 		m.journal.log("trial: %v", err)
-		m.restart(2 * time.Second)
+		m.ending.restart(2 * time.Second)
 	}
-	go func() { // until the machine ends
-		select {
-		case <-ctx.Done():
-		case <-time.After(trial):
-			if _, err := os.Stat(healthy); err != nil {
-				m.journal.log("trial: the node is not healthy after %v", trial)
-				requestEnd(unix.SIGTERM)
-			}
+	after(ctx, trial, func() {
+		if _, err := os.Stat(healthy); err != nil {
+			m.journal.log("trial: the node is not healthy after %v", trial)
+			requestEnd(unix.SIGTERM)
 		}
-	}()
+	})
 	return nil
 }

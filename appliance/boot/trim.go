@@ -17,11 +17,11 @@ const (
 
 // trimRegularly tells the disks which blocks are free. Without that a thin disk only ever grows, and
 // an SSD wears faster.
-func (m *machine) trimRegularly(ctx context.Context) {
+func (st *storage) trimRegularly(ctx context.Context) {
 	for pause := firstTrim; pace.Pause(ctx, pause) == nil; pause = trimInterval {
-		for _, dir := range m.dataMounts() {
+		for _, dir := range dataMounts() {
 			if _, err := blockdev.Trim(dir); err != nil && !errors.Is(err, errors.ErrUnsupported) {
-				m.journal.log("%v", err)
+				st.journal.log("%v", err)
 			}
 		}
 	}

@@ -38,7 +38,7 @@ func (m *machine) feedWatchdog(ctx context.Context, w *watcher) {
 	var f *os.File
 	// The driver may be loaded late. Most machines have no watchdog. The kernel's software
 	// watchdog is not used for them: it would restart a virtual machine that was paused.
-	err := m.await(ctx, time.Minute, func() bool {
+	err := m.hardware.await(ctx, time.Minute, func() bool {
 		var err error
 		f, err = os.OpenFile("/dev/watchdog", os.O_WRONLY, 0)
 		return err == nil
@@ -52,7 +52,7 @@ func (m *machine) feedWatchdog(ctx context.Context, w *watcher) {
 	}
 	m.journal.log("watchdog: restarts the machine if it hangs")
 	for ctx.Err() == nil {
-		if err := checkAlive(w.answered.get(), m.endBy.get()); err != nil {
+		if err := checkAlive(w.answered.get(), m.ending.endBy.get()); err != nil {
 			m.journal.log("watchdog: %v; the machine restarts", err)
 			requestEnd(unix.SIGTERM)
 			return
