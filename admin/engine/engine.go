@@ -153,9 +153,8 @@ func New(c Config) (*API, error) {
 	a.parts.gate = &remote.Gate{Router: a.Router, Locator: locator, LocalExecOnly: c.LocalExecOnly}
 	a.parts.guard = &hostaccess.Guard{Router: a.Router, Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Networks: c.Networks, Volumes: c.Volumes}
 	a.parts.swarmVolumes = &volumeapi.API{
-		Router: a.Router, State: a.State, Nodes: a.Nodes, Local: c.Volumes, Backups: c.VolumeBackups, Pieces: c.VolumePieces, Discard: c.DiscardPiece,
-		Prepare:    c.PreparePiece,
-		ChooseHome: c.ChooseHome,
+		Editor: &volumeapi.Editor{State: a.State, Nodes: a.Nodes, Local: c.Volumes, Backups: c.VolumeBackups},
+		Router: a.Router, Pieces: c.VolumePieces, Discard: c.DiscardPiece, Prepare: c.PreparePiece, ChooseHome: c.ChooseHome,
 	}
 	a.addSkep(&c)
 	a.addHost(&c)

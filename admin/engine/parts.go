@@ -59,7 +59,7 @@ func (a *API) addSkep(c *Config) {
 
 // addHost adds the routes of one Docker host. It needs the monitor of addSkep.
 func (a *API) addHost(c *Config) {
-	merged := volumeapi.Merged{API: a.parts.swarmVolumes}
+	merged := volumeapi.Merged{State: a.State, Local: c.Volumes, Editor: a.parts.swarmVolumes.Editor}
 	a.parts.ping = &hostapi.PingAPI{Router: a.Router, Host: c.Host, Swarm: c.Swarm}
 	a.parts.containers = &hostapi.ContainerAPI{
 		Router: a.Router, Containers: c.Containers, Files: c.Files, Images: c.Images, Guard: a.parts.guard, State: a.State,
@@ -86,8 +86,10 @@ func (a *API) addSwarm(c *Config) {
 	}
 	a.parts.cluster = &swarmapi.API{
 		Router: a.Router, Swarm: c.Swarm, State: a.State, Networks: a.parts.networks, Guard: a.parts.guard,
-		TaskLogs: c.TaskLogs, KeptLogs: c.KeptLogs, Containers: c.Containers, Nodes: a.Nodes, Volumes: a.parts.swarmVolumes,
-		ResolveImage: c.resolveImage, TaggedAt: c.TaggedAt, DeclaredVolumes: c.DeclaredVolumes, Locks: c.Locks, CheckDeparture: c.CheckDeparture,
+		Logs:    &swarmapi.LogAPI{Swarm: c.Swarm, State: a.State, TaskLogs: c.TaskLogs, KeptLogs: c.KeptLogs, Containers: c.Containers, Nodes: a.Nodes},
+		Cluster: &swarmapi.ClusterAPI{Router: a.Router, Swarm: c.Swarm, State: a.State, Locks: c.Locks, CheckDeparture: c.CheckDeparture},
+		Nodes:   a.Nodes, Volumes: a.parts.swarmVolumes,
+		ResolveImage: c.resolveImage, TaggedAt: c.TaggedAt, DeclaredVolumes: c.DeclaredVolumes,
 		ReadCompose: c.ReadCompose, Volatile: c.Volatile, DockerPaths: c.DockerPaths, FacesInternet: c.FacesInternet,
 	}
 	a.parts.runs = &runapi.API{Router: a.Router, State: a.State, Services: a.parts.cluster, Guard: a.parts.guard, Nodes: a.Nodes, Containers: c.Containers}

@@ -11,14 +11,12 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/hostaccess"
-	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
 	"skep/exec/dockerpath"
 	"skep/exec/imagetag"
-	"skep/exec/logline"
 )
 
 // Networks finds the networks that a service names.
@@ -34,18 +32,11 @@ type API struct {
 	Networks Networks
 	Guard    *hostaccess.Guard
 	Volumes  *volumeapi.API
-	// TaskLogs reads the logs of tasks. Containers and Nodes describe their containers.
-	TaskLogs   hostapi.TaskLogs
-	Containers remote.Containers
-	Nodes      *remote.Client
-	// Locks reports whether this node would need the unlock key at its next start. It may be nil.
-	Locks func() bool
-	// KeptLogs returns the ended tasks of a service whose logs this node has. It may be nil.
-	KeptLogs func(service string) []logline.Task
+	Nodes    *remote.Client
+	Logs     *LogAPI
+	Cluster  *ClusterAPI
 	// ResolveImage returns the image that a name means for a service.
 	ResolveImage func(ctx context.Context, ref string, auth *registry.AuthConfig) (imagetag.Resolution, error)
-	// CheckDeparture refuses the loss of a node with the last copy of a needed image; "" is this node. It may be nil.
-	CheckDeparture func(ctx context.Context, node string) error
 	// TaggedAt returns when the image name:tag@digest got its tag, or the zero time. It may be nil.
 	TaggedAt func(ctx context.Context, ref string) time.Time
 	// DeclaredVolumes returns the paths that an image declares with VOLUME. It may be nil.
@@ -61,14 +52,13 @@ type API struct {
 
 	versions versions
 	lookups  lookups
-	ended    endedTasks
 }
 
 // Routes returns the routes for clients.
 func (a *API) Routes() []admin.Route {
 	return slices.Concat(
-		a.swarmRoutes(),
-		a.nodeRoutes(),
+		a.Cluster.swarmRoutes(),
+		a.Cluster.nodeRoutes(),
 		a.serviceRoutes(),
 		a.taskRoutes(),
 		a.secretRoutes(),

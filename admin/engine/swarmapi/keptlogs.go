@@ -37,11 +37,11 @@ const (
 // PeerRoutes returns the routes for managers.
 func (a *API) PeerRoutes() []admin.Route {
 	return []admin.Route{a.lacksRoute(), a.Router.Read("GET /skep/kept-logs/{id}", func(w http.ResponseWriter, r *http.Request) error {
-		return httpapi.WriteJSON(w, http.StatusOK, a.keptHere(r.PathValue("id")))
+		return httpapi.WriteJSON(w, http.StatusOK, a.Logs.keptHere(r.PathValue("id")))
 	})}
 }
 
-func (a *API) keptHere(service string) []logline.Task {
+func (a *LogAPI) keptHere(service string) []logline.Task {
 	if a.KeptLogs == nil {
 		return nil
 	}
@@ -103,7 +103,7 @@ func (e *endedTasks) find(id string) (t endedTask, ok bool) {
 
 // keptOf asks all nodes for the ended tasks of a service that ran in the query's time, and returns
 // them in the order of their starts. missed has a warning for each node that may have more.
-func (a *API) keptOf(ctx context.Context, s *store.Snapshot, o *object.Service, q logline.Query) (all []endedTask, missed []httpapi.LogEntry) {
+func (a *LogAPI) keptOf(ctx context.Context, s *store.Snapshot, o *object.Service, q logline.Query) (all []endedTask, missed []httpapi.LogEntry) {
 	ctx, cancel := context.WithTimeout(ctx, remote.ConnectTimeout)
 	defer cancel()
 	self := a.Swarm.Info(ctx).NodeID
@@ -145,7 +145,7 @@ func (a *API) keptOf(ctx context.Context, s *store.Snapshot, o *object.Service, 
 
 // serviceForLog finds a service in the store. For a query that reads kept logs, it also finds a removed one of which a
 // node has some. That has only its ID, which is ref.
-func (a *API) serviceForLog(ctx context.Context, s *store.Snapshot, ref string, q logline.Query) (*object.Service, error) {
+func (a *LogAPI) serviceForLog(ctx context.Context, s *store.Snapshot, ref string, q logline.Query) (*object.Service, error) {
 	o, err := swarmstate.FindService(s, ref)
 	if !errdefs.IsNotFound(err) || q.Since.IsZero() || strings.Contains(ref, "/") { // ref becomes part of a path
 		return o, err
@@ -158,7 +158,7 @@ func (a *API) serviceForLog(ctx context.Context, s *store.Snapshot, ref string, 
 }
 
 // keptOn returns the ended tasks of a service whose logs one node has.
-func (a *API) keptOn(ctx context.Context, n *object.Node, isSelf bool, service string) ([]logline.Task, error) {
+func (a *LogAPI) keptOn(ctx context.Context, n *object.Node, isSelf bool, service string) ([]logline.Task, error) {
 	switch {
 	case isSelf:
 		return a.keptHere(service), nil
@@ -176,7 +176,7 @@ func (a *API) keptOn(ctx context.Context, n *object.Node, isSelf bool, service s
 
 // keptLogs returns the lines of a service's ended tasks, ordered by time. Only a query with --since reads them. A
 // crash loop leaves thousands of logs, so each is opened only when the merge reaches the start of its task.
-func (a *API) keptLogs(ctx context.Context, s *store.Snapshot, o *object.Service, q logline.Query) iter.Seq[httpapi.LogEntry] {
+func (a *LogAPI) keptLogs(ctx context.Context, s *store.Snapshot, o *object.Service, q logline.Query) iter.Seq[httpapi.LogEntry] {
 	return func(yield func(httpapi.LogEntry) bool) {
 		if q.Since.IsZero() || q.Tail == 0 {
 			return
@@ -211,7 +211,7 @@ func (a *API) keptLogs(ctx context.Context, s *store.Snapshot, o *object.Service
 }
 
 // taskForLog finds a task in the store, or among the ended ones.
-func (a *API) taskForLog(s *store.Snapshot, ref string) (t *object.Task, tty bool, err error) {
+func (a *LogAPI) taskForLog(s *store.Snapshot, ref string) (t *object.Task, tty bool, err error) {
 	if t, err = swarmstate.FindTask(s, ref); err == nil {
 		return t, swarmstate.HasTTY(s, t), nil
 	}

@@ -13,7 +13,7 @@ import (
 
 // taskLogDetails is [httpapi.LogDetails] for a task's container on any node. It is empty if the
 // container cannot be reached; reading its log then reports why.
-func (a *API) taskLogDetails(ctx context.Context, t *object.Task) string {
+func (a *LogAPI) taskLogDetails(ctx context.Context, t *object.Task) string {
 	s, err := a.Swarm.Replica()
 	if err != nil || t.Status.ContainerStatus == nil {
 		return ""
@@ -31,7 +31,7 @@ func (a *API) taskLogDetails(ctx context.Context, t *object.Task) string {
 }
 
 // inspectOn describes the container of a task on a node.
-func (a *API) inspectOn(ctx context.Context, node, id string) (container.InspectResponse, error) {
+func (a *LogAPI) inspectOn(ctx context.Context, node, id string) (container.InspectResponse, error) {
 	if !a.Nodes.CanConnect() || node == a.Swarm.Info(ctx).NodeID {
 		return a.Containers.Inspect(ctx, id, false)
 	}

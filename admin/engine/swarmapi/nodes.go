@@ -22,7 +22,7 @@ import (
 // complete.
 const demotionTimeout = 10 * time.Second
 
-func (a *API) nodeRoutes() []admin.Route {
+func (a *ClusterAPI) nodeRoutes() []admin.Route {
 	return []admin.Route{
 		a.Router.Read("GET /nodes", a.listNodes),
 		a.Router.Read("GET /nodes/{id}", a.inspectNode),
@@ -34,7 +34,7 @@ func (a *API) nodeRoutes() []admin.Route {
 // showNode returns a node as the API shows it. A node that is to become a manager
 // is shown as one when it is a replica. Without a leader the nodes' states are
 // unknown.
-func (a *API) showNode(ctx context.Context, n *object.Node) swarm.Node {
+func (a *ClusterAPI) showNode(ctx context.Context, n *object.Node) swarm.Node {
 	a.versions.show(n)
 	shown := n.Shown()
 	shown.Spec.Labels = httpapi.OrEmpty(shown.Spec.Labels)
@@ -50,7 +50,7 @@ func (a *API) showNode(ctx context.Context, n *object.Node) swarm.Node {
 	return shown
 }
 
-func (a *API) listNodes(w http.ResponseWriter, r *http.Request) error {
+func (a *ClusterAPI) listNodes(w http.ResponseWriter, r *http.Request) error {
 	f, err := httpapi.FilterBy(r, "id", "label", "membership", "name", "node.label", "role")
 	if err != nil {
 		return err
@@ -78,7 +78,7 @@ func (a *API) listNodes(w http.ResponseWriter, r *http.Request) error {
 	}, func(n *object.Node) swarm.Node { return a.showNode(r.Context(), n) }))
 }
 
-func (a *API) inspectNode(w http.ResponseWriter, r *http.Request) error {
+func (a *ClusterAPI) inspectNode(w http.ResponseWriter, r *http.Request) error {
 	s, err := a.State.Read(r.Context())
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (a *API) inspectNode(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, a.showNode(r.Context(), n))
 }
 
-func (a *API) updateNode(_ http.ResponseWriter, r *http.Request) error {
+func (a *ClusterAPI) updateNode(_ http.ResponseWriter, r *http.Request) error {
 	spec, err := httpapi.Decode[swarm.NodeSpec](r)
 	if err != nil {
 		return err
@@ -156,7 +156,7 @@ func checkDemotion(s *store.Snapshot, n *object.Node) error {
 
 // awaitDemotion waits until a demoted node is no longer a replica, or returns an
 // error after a while.
-func (a *API) awaitDemotion(ctx context.Context, ref string) error {
+func (a *ClusterAPI) awaitDemotion(ctx context.Context, ref string) error {
 	ctx, cancel := context.WithTimeout(ctx, demotionTimeout)
 	defer cancel()
 	p, err := a.Swarm.Store(ctx)
@@ -178,7 +178,7 @@ func (a *API) awaitDemotion(ctx context.Context, ref string) error {
 	}
 }
 
-func (a *API) removeNode(_ http.ResponseWriter, r *http.Request) error {
+func (a *ClusterAPI) removeNode(_ http.ResponseWriter, r *http.Request) error {
 	if err := a.awaitDemotion(r.Context(), r.PathValue("id")); err != nil {
 		return err
 	}
@@ -195,7 +195,7 @@ func (a *API) removeNode(_ http.ResponseWriter, r *http.Request) error {
 			return errkind.Errorf(errdefs.ErrFailedPrecondition, "node %s is not down and can't be removed", n.ID)
 		}
 		// One refusal names all that --force would give up.
-		if err := errors.Join(volumeapi.CheckNodeRemoval(s, n), checkDeparture(a, r, n.ID)); err != nil && !httpapi.Flag(r, "force") {
+		if err := errors.Join(volumeapi.CheckNodeRemoval(s, n), a.checkDeparture(r, n.ID)); err != nil && !httpapi.Flag(r, "force") {
 			return err
 		}
 		tx.Delete(n)
@@ -204,7 +204,7 @@ func (a *API) removeNode(_ http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-func checkDeparture(a *API, r *http.Request, node string) error {
+func (a *ClusterAPI) checkDeparture(r *http.Request, node string) error {
 	if a.CheckDeparture == nil || httpapi.Flag(r, "force") {
 		return nil
 	}

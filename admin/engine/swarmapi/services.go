@@ -35,7 +35,7 @@ func (a *API) serviceRoutes() []admin.Route {
 	return []admin.Route{
 		a.Router.Read("GET /services", a.listServices),
 		a.Router.Read("GET /services/{id}", a.inspectService),
-		a.Router.Read("GET /services/{id}/logs", a.serviceLogs),
+		a.Router.Read("GET /services/{id}/logs", a.Logs.serviceLogs),
 		a.Router.Write(admin.Operator, "POST /services/create", a.createService),
 		a.Router.Write(admin.Operator, "POST /skep/services/check", a.tryService),
 		a.Router.Write(admin.Operator, "POST /services/{id}/update", a.updateService),

@@ -20,7 +20,20 @@ import (
 	"skep/store/object"
 )
 
-func (a *API) swarmRoutes() []admin.Route {
+// ClusterAPI serves the routes of the swarm itself and of its nodes.
+type ClusterAPI struct {
+	Router *httpapi.Router
+	Swarm  Swarm
+	State  *swarmstate.State
+	// Locks reports whether this node would need the unlock key at its next start. It may be nil.
+	Locks func() bool
+	// CheckDeparture refuses the loss of a node with the last copy of a needed image; "" is this node. It may be nil.
+	CheckDeparture func(ctx context.Context, node string) error
+
+	versions versions
+}
+
+func (a *ClusterAPI) swarmRoutes() []admin.Route {
 	return []admin.Route{
 		a.Router.Read("GET /swarm", a.inspectSwarm),
 		a.Router.Write(admin.Admin, "POST /swarm/init", a.initSwarm),
@@ -32,7 +45,7 @@ func (a *API) swarmRoutes() []admin.Route {
 	}
 }
 
-func (a *API) inspectSwarm(w http.ResponseWriter, r *http.Request) error {
+func (a *ClusterAPI) inspectSwarm(w http.ResponseWriter, r *http.Request) error {
 	s, err := a.State.Read(r.Context())
 	if err != nil {
 		return err
@@ -57,7 +70,7 @@ func (a *API) inspectSwarm(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, answer)
 }
 
-func (a *API) initSwarm(w http.ResponseWriter, r *http.Request) error {
+func (a *ClusterAPI) initSwarm(w http.ResponseWriter, r *http.Request) error {
 	req, err := httpapi.Decode[swarm.InitRequest](r)
 	if err != nil {
 		return err
@@ -101,7 +114,7 @@ func (a *API) initSwarm(w http.ResponseWriter, r *http.Request) error {
 
 // applyToRecovered gives a swarm that was recovered by force the settings of the request. One that the
 // request leaves out stays, so autolock is never turned off this way.
-func (a *API) applyToRecovered(ctx context.Context, req swarm.InitRequest) error {
+func (a *ClusterAPI) applyToRecovered(ctx context.Context, req swarm.InitRequest) error {
 	apply := func(c *object.Cluster) {
 		given, spec := &req.Spec, &c.Spec
 		spec.EncryptionConfig.AutoLockManagers = spec.EncryptionConfig.AutoLockManagers || req.AutoLockManagers || given.EncryptionConfig.AutoLockManagers
@@ -130,7 +143,7 @@ func (a *API) applyToRecovered(ctx context.Context, req swarm.InitRequest) error
 	})
 }
 
-func (a *API) joinSwarm(_ http.ResponseWriter, r *http.Request) error {
+func (a *ClusterAPI) joinSwarm(_ http.ResponseWriter, r *http.Request) error {
 	req, err := httpapi.Decode[swarm.JoinRequest](r)
 	if err != nil {
 		return err
@@ -141,14 +154,14 @@ func (a *API) joinSwarm(_ http.ResponseWriter, r *http.Request) error {
 	return a.Swarm.Join(r.Context(), req)
 }
 
-func (a *API) leaveSwarm(_ http.ResponseWriter, r *http.Request) error {
-	if err := checkDeparture(a, r, ""); err != nil {
+func (a *ClusterAPI) leaveSwarm(_ http.ResponseWriter, r *http.Request) error {
+	if err := a.checkDeparture(r, ""); err != nil {
 		return err
 	}
 	return a.Swarm.Leave(r.Context(), httpapi.Flag(r, "force"))
 }
 
-func (a *API) updateSwarm(_ http.ResponseWriter, r *http.Request) error {
+func (a *ClusterAPI) updateSwarm(_ http.ResponseWriter, r *http.Request) error {
 	spec, err := httpapi.Decode[swarm.Spec](r)
 	if err != nil {
 		return err

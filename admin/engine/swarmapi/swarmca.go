@@ -17,7 +17,7 @@ import (
 // changeCA checks the CA settings of a new spec against c, which still has the
 // old spec, and copies what the new one leaves out. The leader then carries out
 // the change.
-func (a *API) changeCA(ctx context.Context, c *object.Cluster, now *swarm.CAConfig) error {
+func (a *ClusterAPI) changeCA(ctx context.Context, c *object.Cluster, now *swarm.CAConfig) error {
 	if err := checkCA(now); err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (a *API) changeCA(ctx context.Context, c *object.Cluster, now *swarm.CAConf
 }
 
 // checkRoot refuses a root certificate that the swarm cannot change to.
-func (a *API) checkRoot(ctx context.Context, c *object.Cluster, now *swarm.CAConfig) error {
+func (a *ClusterAPI) checkRoot(ctx context.Context, c *object.Cluster, now *swarm.CAConfig) error {
 	current, err := pki.ParseRoot(c.RootCA.Cert, nil)
 	if err != nil {
 		return err

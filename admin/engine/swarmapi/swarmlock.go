@@ -37,7 +37,7 @@ func setUnlockKey(c *object.Cluster, index uint64, renew bool) {
 
 // unlockKey replies with an empty key if autolock is off. It shows an existing key also without a leader: the other
 // managers may be waiting for just that key.
-func (a *API) unlockKey(w http.ResponseWriter, r *http.Request) error {
+func (a *ClusterAPI) unlockKey(w http.ResponseWriter, r *http.Request) error {
 	s, err := a.State.Read(r.Context())
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func (a *API) unlockKey(w http.ResponseWriter, r *http.Request) error {
 }
 
 // makeUnlockKey gives the swarm its first key, unless another request has done so meanwhile.
-func (a *API) makeUnlockKey(ctx context.Context) (c *object.Cluster, err error) {
+func (a *ClusterAPI) makeUnlockKey(ctx context.Context) (c *object.Cluster, err error) {
 	err = a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
 		if c = s.Cluster(); swarmstate.AwaitsUnlockKey(c) {
 			c = swarmstate.Clone(c)
@@ -71,7 +71,7 @@ func (a *API) makeUnlockKey(ctx context.Context) (c *object.Cluster, err error) 
 
 // awaitLock waits until this node has locked, which a script that restarts it next relies on. After a few seconds the
 // caller gets the key anyway, since the swarm has it by now.
-func (a *API) awaitLock(ctx context.Context) {
+func (a *ClusterAPI) awaitLock(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	for a.Locks != nil && !a.Locks() {
@@ -82,7 +82,7 @@ func (a *API) awaitLock(ctx context.Context) {
 }
 
 // unlockSwarm refuses: a locked node has another API, engine.Locked.
-func (a *API) unlockSwarm(_ http.ResponseWriter, r *http.Request) error {
+func (a *ClusterAPI) unlockSwarm(_ http.ResponseWriter, r *http.Request) error {
 	if _, err := httpapi.Decode[swarm.UnlockRequest](r); err != nil {
 		return err
 	}

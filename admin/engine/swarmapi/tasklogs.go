@@ -14,13 +14,30 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmstate"
 	"skep/exec/logline"
 	"skep/store"
 	"skep/store/object"
 )
 
-func (a *API) taskLogs(w http.ResponseWriter, r *http.Request) error {
+// LogAPI serves the logs of services and tasks.
+type LogAPI struct {
+	Swarm Swarm
+	State *swarmstate.State
+	// TaskLogs reads the logs of tasks. Containers and Nodes describe their containers.
+	TaskLogs   hostapi.TaskLogs
+	Containers remote.Containers
+	Nodes      *remote.Client
+	// KeptLogs returns the ended tasks of a service whose logs this node has. It may be nil.
+	KeptLogs func(service string) []logline.Task
+
+	ended endedTasks
+}
+
+func (a *LogAPI) taskLogs(w http.ResponseWriter, r *http.Request) error {
 	q, err := httpapi.ParseLogRequest(r)
 	if err != nil {
 		return err
@@ -36,7 +53,7 @@ func (a *API) taskLogs(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteLog(w, r, q, tty, a.logOf(r.Context(), t, q.Query))
 }
 
-func (a *API) serviceLogs(w http.ResponseWriter, r *http.Request) error {
+func (a *LogAPI) serviceLogs(w http.ResponseWriter, r *http.Request) error {
 	q, err := httpapi.ParseLogRequest(r)
 	if err != nil {
 		return err
@@ -70,7 +87,7 @@ func detailsOf(t *object.Task) string {
 }
 
 // logOf returns a task's log.
-func (a *API) logOf(ctx context.Context, t *object.Task, q logline.Query) iter.Seq2[httpapi.LogEntry, error] {
+func (a *LogAPI) logOf(ctx context.Context, t *object.Task, q logline.Query) iter.Seq2[httpapi.LogEntry, error] {
 	return func(yield func(httpapi.LogEntry, error) bool) {
 		details := strings.TrimPrefix(a.taskLogDetails(ctx, t)+","+detailsOf(t), ",")
 		for line, err := range wholeLines(a.TaskLogs.TaskLogs(ctx, t, q)) {
@@ -84,7 +101,7 @@ func (a *API) logOf(ctx context.Context, t *object.Task, q logline.Query) iter.S
 // errorsAsLines returns a task's log with an error as its last line, so that one
 // task that cannot be read does not hide the others. A container that was removed
 // has no log.
-func (a *API) errorsAsLines(ctx context.Context, t *object.Task, q logline.Query) iter.Seq[httpapi.LogEntry] {
+func (a *LogAPI) errorsAsLines(ctx context.Context, t *object.Task, q logline.Query) iter.Seq[httpapi.LogEntry] {
 	return func(yield func(httpapi.LogEntry) bool) {
 		for line, err := range a.logOf(ctx, t, q) {
 			switch {
@@ -119,7 +136,7 @@ const maxSources, maxNodeSources = 96, 24
 
 // mergedLogs returns the existing logs of a service's tasks, ordered by time. Of
 // many tasks on other nodes, only one batch at a time is merged.
-func (a *API) mergedLogs(ctx context.Context, s *store.Snapshot, service string, q logline.Query, kept iter.Seq[httpapi.LogEntry]) iter.Seq2[httpapi.LogEntry, error] {
+func (a *LogAPI) mergedLogs(ctx context.Context, s *store.Snapshot, service string, q logline.Query, kept iter.Seq[httpapi.LogEntry]) iter.Seq2[httpapi.LogEntry, error] {
 	return func(yield func(httpapi.LogEntry, error) bool) {
 		batches := [][]iter.Seq[httpapi.LogEntry]{{kept}}
 		for i, tasks := range inBatches(oldestFirst(s.Tasks.By(store.ByService, service)), a.Swarm.Info(ctx).NodeID) {
@@ -189,7 +206,7 @@ func mergeLogs(logs []iter.Seq[httpapi.LogEntry], yield func(httpapi.LogEntry) b
 // followedLogs returns the logs of a service's tasks, present and future, as they
 // are written. It ends with ctx, or when the service is removed and its tasks
 // have ended.
-func (a *API) followedLogs(ctx context.Context, p store.Proposer, service string, q logline.Query, kept iter.Seq[httpapi.LogEntry]) iter.Seq2[httpapi.LogEntry, error] {
+func (a *LogAPI) followedLogs(ctx context.Context, p store.Proposer, service string, q logline.Query, kept iter.Seq[httpapi.LogEntry]) iter.Seq2[httpapi.LogEntry, error] {
 	return func(yield func(httpapi.LogEntry, error) bool) {
 		for line := range kept {
 			if !yield(line, nil) {
@@ -224,7 +241,7 @@ func (a *API) followedLogs(ctx context.Context, p store.Proposer, service string
 // follower reads several logs at once.
 type follower struct {
 	sync.WaitGroup
-	api   *API
+	api   *LogAPI
 	lines chan httpapi.LogEntry
 }
 

@@ -21,7 +21,7 @@ func (a *API) taskRoutes() []admin.Route {
 		a.Router.Read("GET /tasks", a.listDockerTasks),
 		a.Router.Read("GET /skep/tasks", a.listTasksWithReasons),
 		a.Router.Read("GET /tasks/{id}", a.inspectTask),
-		a.Router.Read("GET /tasks/{id}/logs", a.taskLogs),
+		a.Router.Read("GET /tasks/{id}/logs", a.Logs.taskLogs),
 	}
 }
 
@@ -159,7 +159,7 @@ func (a *API) inspectTask(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	t, err := swarmstate.FindTask(s, r.PathValue("id"))
-	if ended, ok := a.ended.find(r.PathValue("id")); err != nil && ok {
+	if ended, ok := a.Logs.ended.find(r.PathValue("id")); err != nil && ok {
 		return httpapi.WriteJSON(w, http.StatusOK, ended.shown())
 	}
 	if err != nil {

@@ -11,10 +11,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/api"
-	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
-	"skep/admin/engine/remote"
-	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -28,13 +25,8 @@ type ListBackups func(ctx context.Context, node string, target []byte, volume st
 
 // API serves the swarm's volumes.
 type API struct {
+	*Editor
 	Router *httpapi.Router
-	State  *swarmstate.State
-	Nodes  *remote.Client
-	// Local are the volumes on this node's disk.
-	Local hostapi.Volumes
-	// Backups may be nil. Then no target is accepted.
-	Backups ListBackups
 	// Pieces may be nil. Then the records stand in for the nodes.
 	Pieces ListPieces
 	// Discard and Prepare may be nil if Pieces is.

@@ -12,8 +12,10 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/volume"
 
+	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -23,11 +25,15 @@ import (
 // Merged are the volumes of Docker's routes: the node's own, and on a manager those of the swarm.
 // If the node has a local volume with the name of one of the swarm, the name means the local one,
 // so that nobody removes the swarm's data in place of a leftover.
-type Merged struct{ API *API }
+type Merged struct {
+	State  *swarmstate.State
+	Local  hostapi.Volumes
+	Editor *Editor
+}
 
 // replica returns this manager's copy of the state, or nil if it has no volumes. It needs no leader.
 func (m Merged) replica() *store.Snapshot {
-	if s, err := m.API.State.Swarm.Replica(); err == nil && s.Volumes.Len() > 0 {
+	if s, err := m.State.Swarm.Replica(); err == nil && s.Volumes.Len() > 0 {
 		return s
 	}
 	return nil
@@ -40,7 +46,7 @@ func (m Merged) shown(ctx context.Context) *store.Snapshot {
 		return nil
 	}
 	if _, reads := httpapi.ReadOnlyReply(ctx); reads {
-		if current, err := m.API.State.Read(ctx); err == nil {
+		if current, err := m.State.Read(ctx); err == nil {
 			return current
 		}
 	}
@@ -53,10 +59,10 @@ func (m Merged) record(ctx context.Context, s *store.Snapshot, name string) *obj
 		return nil
 	}
 	v := volumes.Named(s, name)
-	if v == nil || v.Home == m.API.State.Swarm.Info(ctx).NodeID && v.Origin != object.OriginNew {
+	if v == nil || v.Home == m.State.Swarm.Info(ctx).NodeID && v.Origin != object.OriginNew {
 		return v
 	}
-	if local, err := m.API.Local.Inspect(ctx, name); err == nil && local.Driver != object.VolumeDriver {
+	if local, err := m.Local.Inspect(ctx, name); err == nil && local.Driver != object.VolumeDriver {
 		return nil
 	}
 	return v
@@ -72,8 +78,8 @@ func (m Merged) show(ctx context.Context, s *store.Snapshot, v *object.Volume) v
 	if b := backupStatus(s, v, time.Now()); b != nil {
 		out.Status["Backup"] = b
 	}
-	if v.Home == m.API.State.Swarm.Info(ctx).NodeID {
-		local, _ := m.API.Local.Inspect(ctx, v.Name) // the directory may not exist yet
+	if v.Home == m.State.Swarm.Info(ctx).NodeID {
+		local, _ := m.Local.Inspect(ctx, v.Name) // the directory may not exist yet
 		out.Mountpoint = local.Mountpoint
 	}
 	return out
@@ -81,7 +87,7 @@ func (m Merged) show(ctx context.Context, s *store.Snapshot, v *object.Volume) v
 
 // List returns the volumes by name. With size it returns only those on this node's disk.
 func (m Merged) List(ctx context.Context, size bool) ([]volume.Volume, error) {
-	list, err := m.API.Local.List(ctx, size)
+	list, err := m.Local.List(ctx, size)
 	if err != nil || size {
 		return list, err
 	}
@@ -103,7 +109,7 @@ func (m Merged) Inspect(ctx context.Context, name string) (volume.Volume, error)
 	if v := m.record(ctx, s, name); v != nil {
 		return m.show(ctx, s, v), nil
 	}
-	return m.API.Local.Inspect(ctx, name)
+	return m.Local.Inspect(ctx, name)
 }
 
 // Create makes a volume, or returns the one that has the name.
@@ -112,16 +118,16 @@ func (m Merged) Create(ctx context.Context, req volume.CreateRequest) (volume.Vo
 		s := m.replica()
 		switch v := m.record(ctx, s, req.Name); {
 		case v == nil:
-			return m.API.Local.Create(ctx, req)
+			return m.Local.Create(ctx, req)
 		case req.Driver == "" && len(req.DriverOpts) == 0:
 			return m.show(ctx, s, v), nil
 		}
 		return volume.Volume{}, conflict("volume %s is a volume of the swarm: choose another name", req.Name)
 	}
-	if err := m.API.edit(ctx, func(s *store.Snapshot) (*volumes.Edit, error) { return creation(s, req) }); err != nil {
+	if err := m.Editor.edit(ctx, func(s *store.Snapshot) (*volumes.Edit, error) { return creation(s, req) }); err != nil {
 		return volume.Volume{}, err
 	}
-	s, err := m.API.State.Read(ctx)
+	s, err := m.State.Read(ctx)
 	if err != nil {
 		return volume.Volume{}, err
 	}
@@ -153,7 +159,7 @@ func creation(s *store.Snapshot, req volume.CreateRequest) (*volumes.Edit, error
 // Prune removes unused local volumes, and never one of the swarm.
 func (m Merged) Prune(ctx context.Context, named bool, keep func(volume.Volume) bool) (volume.PruneReport, error) {
 	s := m.replica()
-	return m.API.Local.Prune(ctx, named, func(v volume.Volume) bool {
+	return m.Local.Prune(ctx, named, func(v volume.Volume) bool {
 		return v.Driver == object.VolumeDriver || s != nil && volumes.Named(s, v.Name) != nil || keep(v)
 	})
 }
@@ -179,7 +185,7 @@ func (m Merged) AllowMounts(ctx context.Context, h *container.HostConfig) error 
 		case v == nil:
 		case v.Home == "":
 			return conflict("volume %s of the swarm is on no node yet: mount it in a service, or run skep volume move %[1]s NODE", name)
-		case v.Home != m.API.State.Swarm.Info(ctx).NodeID:
+		case v.Home != m.State.Swarm.Info(ctx).NodeID:
 			return conflict("volume %s of the swarm is on %s: run the container there, or mount the volume in a service", name, volumes.NodeName(s, v.Home))
 		case !volumes.Mountable(v) || v.Origin != "":
 			return conflict("volume %s of the swarm cannot be mounted now, because its state is %q: see skep volume ls", name, state(s, v))
@@ -191,12 +197,12 @@ func (m Merged) AllowMounts(ctx context.Context, h *container.HostConfig) error 
 // Remove removes a volume. For one of the swarm it waits a while until the nodes have deleted the data.
 func (m Merged) Remove(ctx context.Context, name string, force bool) error {
 	if v := m.record(ctx, m.replica(), name); v != nil {
-		return m.API.remove(ctx, v.ID)
+		return m.remove(ctx, v.ID)
 	}
-	if _, err := m.API.State.Swarm.Replica(); err != nil && m.API.State.Swarm.Info(ctx).NodeID != "" {
-		if local, _ := m.API.Local.Inspect(ctx, name); local.Driver == object.VolumeDriver {
+	if _, err := m.State.Swarm.Replica(); err != nil && m.State.Swarm.Info(ctx).NodeID != "" {
+		if local, _ := m.Local.Inspect(ctx, name); local.Driver == object.VolumeDriver {
 			return errkind.Errorf(errdefs.ErrUnavailable, "volume %s is a volume of the swarm: run this command on a manager", name)
 		}
 	}
-	return m.API.Local.Remove(ctx, name, force)
+	return m.Local.Remove(ctx, name, force)
 }

@@ -9,6 +9,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/admin/engine/hostaccess"
+	"skep/admin/engine/hostapi"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmstate"
 	"skep/store"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -30,14 +33,24 @@ type Draft struct {
 	Volumes map[string]*object.Volume
 }
 
+// Editor changes the records of volumes, once it has tried their names on the nodes, and their backup targets.
+type Editor struct {
+	State *swarmstate.State
+	Nodes *remote.Client
+	// Local are the volumes on this node's disk.
+	Local hostapi.Volumes
+	// Backups may be nil. Then no target is accepted.
+	Backups ListBackups
+}
+
 // CheckService refuses a service because of its volumes, and does not change the swarm. It asks nodes and
 // backup targets, so it comes before the transaction. old is the service before, or nil.
-func (a *API) CheckService(ctx context.Context, d Draft, old, svc *object.Service) error {
+func (ed *Editor) CheckService(ctx context.Context, d Draft, old, svc *object.Service) error {
 	edits, err := d.declare(ctx, old, svc)
 	if err != nil {
 		return err
 	}
-	if err = a.try(ctx, d, edits); err != nil {
+	if err = ed.try(ctx, d, edits); err != nil {
 		return err
 	}
 	if d.Volumes != nil {
@@ -102,7 +115,7 @@ func (d Draft) checkNew(edits []*volumes.Edit, services []*object.Service) error
 }
 
 // edit checks the edit of one record outside of a transaction, and then plans it again and writes it.
-func (a *API) edit(ctx context.Context, plan func(*store.Snapshot) (*volumes.Edit, error)) error {
+func (ed *Editor) edit(ctx context.Context, plan func(*store.Snapshot) (*volumes.Edit, error)) error {
 	planned := func(s *store.Snapshot) ([]*volumes.Edit, error) {
 		e, err := plan(s)
 		if e == nil || err != nil {
@@ -111,7 +124,7 @@ func (a *API) edit(ctx context.Context, plan func(*store.Snapshot) (*volumes.Edi
 		edits := []*volumes.Edit{e}
 		return edits, cmp.Or(checkEdit(s, e), Draft{State: s}.complete(ctx, edits))
 	}
-	s, err := a.State.Read(ctx)
+	s, err := ed.State.Read(ctx)
 	if err != nil {
 		return err
 	}
@@ -119,10 +132,10 @@ func (a *API) edit(ctx context.Context, plan func(*store.Snapshot) (*volumes.Edi
 	if err != nil {
 		return err
 	}
-	if err = a.try(ctx, Draft{State: s}, edits); err != nil {
+	if err = ed.try(ctx, Draft{State: s}, edits); err != nil {
 		return err
 	}
-	return a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
+	return ed.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
 		if edits, err = planned(s); err != nil {
 			return err
 		}
@@ -231,7 +244,7 @@ func (d Draft) complete(ctx context.Context, edits []*volumes.Edit) (err error) 
 }
 
 // try asks the nodes for the names of new volumes, and new targets for their backups.
-func (a *API) try(ctx context.Context, d Draft, edits []*volumes.Edit) error {
+func (ed *Editor) try(ctx context.Context, d Draft, edits []*volumes.Edit) error {
 	var names []string
 	var targeted []*object.Volume
 	for _, e := range edits {
@@ -242,7 +255,7 @@ func (a *API) try(ctx context.Context, d Draft, edits []*volumes.Edit) error {
 			targeted = append(targeted, e.New)
 		}
 	}
-	if err := a.checkNames(ctx, d.State, names); err != nil {
+	if err := ed.checkNames(ctx, d.State, names); err != nil {
 		return err
 	}
 	g, ctx := errgroup.WithContext(ctx)
@@ -250,7 +263,7 @@ func (a *API) try(ctx context.Context, d Draft, edits []*volumes.Edit) error {
 		if !volumes.Up(d.State, v.Home) && isFolder(d.secret(v.Target)) {
 			continue // only the home has to have the folder
 		}
-		g.Go(func() error { return a.tryTarget(ctx, d, v) })
+		g.Go(func() error { return ed.tryTarget(ctx, d, v) })
 	}
 	return g.Wait()
 }

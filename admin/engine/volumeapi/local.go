@@ -49,8 +49,8 @@ func (a *API) PeerRoute() admin.Route {
 	})
 }
 
-func (a *API) localHere(ctx context.Context) (map[string]localVolume, error) {
-	list, err := a.Local.List(ctx, false)
+func (ed *Editor) localHere(ctx context.Context) (map[string]localVolume, error) {
+	list, err := ed.Local.List(ctx, false)
 	byName := map[string]localVolume{}
 	for _, v := range list {
 		if mounted := len(v.Options) > 0; v.Driver != object.VolumeDriver {
@@ -70,13 +70,13 @@ func isEmpty(dir string) bool {
 	return errors.Is(err, io.EOF)
 }
 
-func (a *API) localOn(ctx context.Context, s *store.Snapshot, node string) (map[string]localVolume, error) {
-	if node == a.State.Swarm.Info(ctx).NodeID {
-		return a.localHere(ctx)
+func (ed *Editor) localOn(ctx context.Context, s *store.Snapshot, node string) (map[string]localVolume, error) {
+	if node == ed.State.Swarm.Info(ctx).NodeID {
+		return ed.localHere(ctx)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, localTimeout, remote.ErrNoAnswer)
 	defer cancel()
-	byName, err := remote.Get[map[string]localVolume](ctx, a.Nodes, node, localPath, maxLocalList)
+	byName, err := remote.Get[map[string]localVolume](ctx, ed.Nodes, node, localPath, maxLocalList)
 	if err != nil {
 		return nil, errkind.Errorf(errdefs.ErrUnavailable, "cannot tell which local volumes node %s has: %v. Try again", volumes.NodeName(s, node), err)
 	}
@@ -89,19 +89,19 @@ func hasVolumes(n *object.Node) bool {
 }
 
 // checkNames refuses new volumes if a node that is up has data in a local volume of such a name.
-func (a *API) checkNames(ctx context.Context, s *store.Snapshot, names []string) error {
+func (ed *Editor) checkNames(ctx context.Context, s *store.Snapshot, names []string) error {
 	if len(names) == 0 {
 		return nil
 	}
-	self := a.State.Swarm.Info(ctx).NodeID
+	self := ed.State.Swarm.Info(ctx).NodeID
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallel)
 	for n := range s.Nodes.All() {
-		if n.ID != self && (!volumes.Up(s, n.ID) || !hasVolumes(n) || !a.Nodes.CanConnect()) {
+		if n.ID != self && (!volumes.Up(s, n.ID) || !hasVolumes(n) || !ed.Nodes.CanConnect()) {
 			continue
 		}
 		g.Go(func() error {
-			local, err := a.localOn(ctx, s, n.ID)
+			local, err := ed.localOn(ctx, s, n.ID)
 			i := slices.IndexFunc(names, func(name string) bool {
 				v, ok := local[name]
 				return ok && !v.Empty

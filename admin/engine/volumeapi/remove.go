@@ -16,8 +16,8 @@ import (
 // removeTimeout is how long removing a volume waits for the nodes to delete its data.
 const removeTimeout = 15 * time.Second
 
-func (a *API) remove(ctx context.Context, id string) error {
-	err := a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
+func (m Merged) remove(ctx context.Context, id string) error {
+	err := m.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
 		v, ok := s.Volumes.Get(id)
 		if !ok || v.Removing {
 			return nil
@@ -42,13 +42,13 @@ func (a *API) remove(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	return a.awaitRemoval(ctx, id)
+	return m.awaitRemoval(ctx, id)
 }
 
-func (a *API) awaitRemoval(ctx context.Context, id string) error {
+func (m Merged) awaitRemoval(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
-	p, err := a.State.Swarm.Store(ctx)
+	p, err := m.State.Swarm.Store(ctx)
 	if err != nil {
 		return err
 	}

@@ -67,30 +67,30 @@ func isFolder(secret []byte) bool {
 }
 
 // reader returns the node that reads the backups of v, which may be nil: its home, or else this one.
-func (a *API) reader(ctx context.Context, s *store.Snapshot, v *object.Volume) string {
+func (ed *Editor) reader(ctx context.Context, s *store.Snapshot, v *object.Volume) string {
 	if v != nil && volumes.Up(s, v.Home) {
 		return v.Home
 	}
-	return a.State.Swarm.Info(ctx).NodeID
+	return ed.State.Swarm.Info(ctx).NodeID
 }
 
-func (a *API) backupsOn(ctx context.Context, d Draft, node, target, volume string) ([]object.Backup, error) {
-	return a.askTarget(ctx, d, node, target, volume, false)
+func (ed *Editor) backupsOn(ctx context.Context, d Draft, node, target, volume string) ([]object.Backup, error) {
+	return ed.askTarget(ctx, d, node, target, volume, false)
 }
 
 // tryTarget refuses a target that a volume cannot be backed up to.
-func (a *API) tryTarget(ctx context.Context, d Draft, v *object.Volume) error {
-	_, err := a.askTarget(ctx, d, a.reader(ctx, d.State, v), v.Target, v.Name, true)
+func (ed *Editor) tryTarget(ctx context.Context, d Draft, v *object.Volume) error {
+	_, err := ed.askTarget(ctx, d, ed.reader(ctx, d.State, v), v.Target, v.Name, true)
 	return err
 }
 
-func (a *API) askTarget(ctx context.Context, d Draft, node, target, volume string, isNew bool) ([]object.Backup, error) {
-	if a.Backups == nil {
+func (ed *Editor) askTarget(ctx context.Context, d Draft, node, target, volume string, isNew bool) ([]object.Backup, error) {
+	if ed.Backups == nil {
 		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "this server reaches no backup targets")
 	}
 	ctx, cancel := context.WithTimeout(ctx, targetTimeout)
 	defer cancel()
-	list, err := a.Backups(ctx, node, d.secret(target), volume, isNew)
+	list, err := ed.Backups(ctx, node, d.secret(target), volume, isNew)
 	if err != nil {
 		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "volume %s: node %s cannot use the backup target %s: %v",
 			volume, volumes.NodeName(d.State, node), target, err)
