@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"log/slog"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -99,14 +100,14 @@ func (p *localPeer) config(g *Gossip) *memberlist.Config {
 	c.Keyring = p.keyring
 	c.Delegate, c.Events, c.Alive, c.Merge = d, d, d, d
 	// Packets of strangers cause many messages, which are logged at level debug.
-	c.LogOutput, c.Logger = nil, log.New(logWriter{g}, "", 0)
+	c.LogOutput, c.Logger = nil, log.New(logWriter{g.cfg.Logger}, "", 0)
 	return c
 }
 
-type logWriter struct{ g *Gossip }
+type logWriter struct{ logger *slog.Logger }
 
 func (w logWriter) Write(b []byte) (int, error) {
-	w.g.cfg.Logger.Debug("memberlist", "text", strings.TrimSpace(string(b)))
+	w.logger.Debug("memberlist", "text", strings.TrimSpace(string(b)))
 	return len(b), nil
 }
 

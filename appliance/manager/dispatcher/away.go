@@ -16,7 +16,6 @@ import (
 	"skep/store"
 	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/pace"
 )
 
 const (
@@ -110,8 +109,7 @@ func (t *term) answered(node string, c *clock, a presence.Answer, now time.Time)
 		t.noteDisk(node, a.DiskFailed)
 	}
 	if ended := endedTasks(t.cfg.Store.Snapshot(), node, a.Exited, now); len(ended) > 0 {
-		t.reports = append(t.reports, report{node: node, tasks: ended})
-		pace.Signal(t.reportsReady)
+		t.reportLocked(report{node: node, tasks: ended})
 	}
 }
 
@@ -138,8 +136,7 @@ func (t *term) noteDisk(node string, failed bool) {
 	default:
 		return
 	}
-	t.reports = append(t.reports, report{node: node, description: &d, boot: n.Boot})
-	pace.Signal(t.reportsReady)
+	t.reportLocked(report{node: node, description: &d, boot: n.Boot})
 }
 
 // endedTasks returns the statuses that the node's agent would report for containers that exited.
@@ -176,6 +173,5 @@ func (t *term) markAway(node string, c *clock) {
 		s.queue(func(o *outbox) { o.refuse = fmt.Errorf("node %s: %s", node, msgMissed) })
 	}
 	t.cfg.Logger.Warn("a node is away and keeps its tasks", "node", node, "hostname", t.hostname(node))
-	t.reports = append(t.reports, report{node: node, state: swarm.NodeStateDisconnected, message: object.NodeAway})
-	pace.Signal(t.reportsReady)
+	t.reportLocked(report{node: node, state: swarm.NodeStateDisconnected, message: object.NodeAway})
 }

@@ -230,8 +230,7 @@ func (t *term) expire(now time.Time) (next time.Time) {
 			continue
 		}
 		c.lost = time.Time{}
-		t.reports = append(t.reports, report{node: node, state: swarm.NodeStateDisconnected, message: msgLost})
-		pace.Signal(t.reportsReady)
+		t.reportLocked(report{node: node, state: swarm.NodeStateDisconnected, message: msgLost})
 	}
 	if soonest := now.Add(time.Duration(len(t.clocks)/100) * time.Millisecond); !next.IsZero() && next.Before(soonest) {
 		next = soonest // many nodes that are lost together share one check
@@ -256,8 +255,7 @@ func (t *term) nodeLeft(s *session) {
 	}
 	delete(t.sessions, s.node)
 	delete(t.clocks, s.node)
-	t.reports = append(t.reports, report{node: s.node, state: swarm.NodeStateDown, message: object.NodeLeft})
-	pace.Signal(t.reportsReady)
+	t.reportLocked(report{node: s.node, state: swarm.NodeStateDown, message: object.NodeLeft})
 }
 
 // markDown reports a node as down and ends its session. The caller holds mu.
@@ -278,8 +276,7 @@ func (t *term) markDown(node string, now time.Time) {
 			message = object.NodeLate
 		}
 	}
-	t.reports = append(t.reports, report{node: node, state: swarm.NodeStateDown, message: message})
-	pace.Signal(t.reportsReady)
+	t.reportLocked(report{node: node, state: swarm.NodeStateDown, message: message})
 }
 
 func (t *term) hostname(node string) string {

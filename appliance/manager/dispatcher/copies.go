@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"skep/store/object"
-	"skep/store/pace"
 )
 
 // copyTime is how long a copy is remembered after its last attempt. An agent tries every 8 s.
@@ -47,13 +46,11 @@ func (t *term) followCopies(now time.Time) {
 		switch {
 		case now.Sub(c.last) > copyTime:
 			delete(t.copies, node)
-			t.reports = append(t.reports, report{node: node, copyAt: new("")})
-			pace.Signal(t.reportsReady)
+			t.reportLocked(report{node: node, copyAt: new("")})
 		case !c.certain && s != nil && own != nil && s.address != c.address && own.heard.After(c.first):
 			c.certain = true
 			t.cfg.Logger.Warn("refused a copy of a node", "node", node, "original", s.address, "copy", c.address)
-			t.reports = append(t.reports, report{node: node, copyAt: new(c.address)})
-			pace.Signal(t.reportsReady)
+			t.reportLocked(report{node: node, copyAt: new(c.address)})
 		}
 	}
 }

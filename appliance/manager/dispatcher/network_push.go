@@ -13,7 +13,6 @@ import (
 	"skep/appliance/wire"
 	"skep/store"
 	"skep/store/object"
-	"skep/store/pace"
 )
 
 // applyTime is how long the next set of network changes waits for the node to
@@ -97,8 +96,7 @@ func (t *term) networksApplied(s *session, p *wire.NetworksApplied) {
 	s.ipsec = p.IPsecKeys
 	t.release(released)
 	if len(changed) > 0 {
-		t.reports = append(t.reports, report{node: s.node, leaving: changed})
-		pace.Signal(t.reportsReady)
+		t.reportLocked(report{node: s.node, leaving: changed})
 	}
 }
 

@@ -49,6 +49,10 @@ type report struct {
 func (t *term) report(r report) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.reportLocked(r)
+}
+
+func (t *term) reportLocked(r report) {
 	t.reports = append(t.reports, r)
 	pace.Signal(t.reportsReady)
 }

@@ -16,7 +16,6 @@ import (
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
-	"skep/store/pace"
 )
 
 // term is the state of a dispatcher while its manager leads.
@@ -280,6 +279,5 @@ func (t *term) repeatReplica(snap *store.Snapshot, node string) {
 	if !ok || s == nil || s.replica == nil || n.Spec.Role != swarm.NodeRoleManager || n.ManagerStatus != nil {
 		return
 	}
-	t.reports = append(t.reports, report{node: node, replica: s.replica})
-	pace.Signal(t.reportsReady)
+	t.reportLocked(report{node: node, replica: s.replica})
 }
