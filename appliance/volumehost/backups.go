@@ -20,7 +20,7 @@ import (
 
 // backups makes and lists the backups of homes.
 type backups struct {
-	store      *volumes.Store
+	volumes    *volumes.Store
 	containers Containers
 	lanes      *lanes
 	mirrors    *mirrors
@@ -83,7 +83,7 @@ func (b *backups) Backup(ctx context.Context, req volumerpc.BackupRequest) (made
 				}
 				// The home records the time of the backup. If this disk later returns from an older image,
 				// the leader sees that the backup has data which the disk lacks.
-				if _, err = b.store.HandOut(home.Ref, s.Time.UnixNano()); err != nil {
+				if _, err = b.volumes.HandOut(home.Ref, s.Time.UnixNano()); err != nil {
 					return fmt.Errorf("note the backup on the home: %w", err)
 				}
 				made = new(backupOf(s))

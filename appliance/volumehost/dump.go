@@ -19,7 +19,7 @@ const dumpFile = "dump"
 
 // saveDump backs up the output of a command in the container of a task that has the volume.
 func (b *backups) saveDump(ctx context.Context, r *restic.Repository, home volumes.Held, req volumerpc.BackupRequest, opts restic.Options) (restic.Snapshot, error) {
-	id := taskOf(b.store.Visits(home.Name), home.Name)
+	id := taskOf(b.volumes.Visits(home.Name), home.Name)
 	if id == "" {
 		return restic.Snapshot{}, errkind.Errorf(errdefs.ErrFailedPrecondition, "no task runs with volume %s, so there is no container for its dump", home.Name)
 	}

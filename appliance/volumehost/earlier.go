@@ -56,10 +56,10 @@ func statesOf(dir volumes.Held) []earlier {
 
 // history keeps the earlier states of the node's copies, and builds volumes from them.
 type history struct {
-	store *volumes.Store
-	lanes *lanes
-	disk  *disk
-	log   *slog.Logger
+	volumes *volumes.Store
+	lanes   *lanes
+	disk    *disk
+	log     *slog.Logger
 
 	bases  baseBuilds
 	builds stateBuilds
@@ -71,12 +71,12 @@ type history struct {
 
 // histories returns the directories that have earlier states, or have had some.
 func (h *history) histories() (dirs []volumes.Held) {
-	for _, dir := range append(h.store.Held(), h.store.Asides()...) {
+	for _, dir := range append(h.volumes.Held(), h.volumes.Asides()...) {
 		if treesync.ReplicaDir(dir.Data).KeepsEarlier() {
 			dirs = append(dirs, dir)
 		}
 	}
-	for _, p := range h.store.Pasts() {
+	for _, p := range h.volumes.Pasts() {
 		dirs = append(dirs, treeOf(p))
 	}
 	return dirs
@@ -135,14 +135,14 @@ func (h *history) thin(ctx context.Context, held volumes.Held) error {
 // the same instants, and a database that spreads over them can only go back to one that all still have.
 func (h *history) keptByOtherVolumes(held volumes.Held) map[int64]bool {
 	wanted := map[int64]bool{}
-	for _, p := range h.store.BeforeLoss() {
+	for _, p := range h.volumes.BeforeLoss() {
 		wanted[p.Taken] = wanted[p.Taken] || p.ID != held.ID
 	}
 	own := map[int64]bool{held.Taken: true}
 	for _, e := range statesOf(held) {
 		own[e.Taken] = true
 	}
-	for _, other := range h.store.Held() {
+	for _, other := range h.volumes.Held() {
 		if inGroup := other.Role == volumes.Copy && other.ID != held.ID && own[other.Taken]; !inGroup {
 			continue
 		}
@@ -203,7 +203,7 @@ func (h *history) spareStates() (all []room.Spare) {
 			if h.builds.use(e.of) {
 				return room.ErrKept
 			}
-			defer h.store.Deletions.Begin()()
+			defer h.volumes.Deletions.Begin()()
 			return dropStates(ctx, e.of, func([]earlier) []int64 { return []int64{e.Taken} })
 		}))
 	}
@@ -222,7 +222,7 @@ func (e earlier) asAside() volumes.Held {
 
 // build makes a local volume with the identity as from an earlier state.
 func (h *history) build(ctx context.Context, e earlier, as volumes.Held, o treesync.RestoreOptions) error {
-	err := h.store.AddEarlier(as, o.Take, func(data string) error { return treesync.ReplicaDir(e.of.Data).Restore(ctx, e.Note, data, o) })
+	err := h.volumes.AddEarlier(as, o.Take, func(data string) error { return treesync.ReplicaDir(e.of.Data).Restore(ctx, e.Note, data, o) })
 	if err != nil {
 		return fmt.Errorf("restore an earlier state of volume %s: %w", e.of.Name, err)
 	}
@@ -256,7 +256,7 @@ func (h *history) setStateAside(ctx context.Context, e earlier, beforeLoss bool)
 
 // asideWith returns the directory on this node that has the given key, if there is one.
 func (h *history) asideWith(key string) (volumes.Piece, bool) {
-	for _, p := range h.store.Pieces() {
+	for _, p := range h.volumes.Pieces() {
 		if p.Key == key {
 			return p, true
 		}

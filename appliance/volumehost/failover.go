@@ -27,7 +27,7 @@ const firstPromise = 5 * lease.Interval
 
 // leases has the node's part in the leases of volumes, and tells them how far a shutdown has come.
 type leases struct {
-	store       *volumes.Store
+	volumes     *volumes.Store
 	dir         lease.Dir
 	needsKeeper func()
 	fence       func(ctx context.Context, volume string) error
@@ -74,7 +74,7 @@ func (l *leases) leaseStates() []lease.State {
 	defer l.leasing.Unlock()
 	all := l.dir.States()
 	for _, s := range all {
-		if home, ok := l.store.Slot(s.Volume, volumes.Home); ok && s.Begun && l.dir.Data(s.Volume) != home.Data {
+		if home, ok := l.volumes.Slot(s.Volume, volumes.Home); ok && s.Begun && l.dir.Data(s.Volume) != home.Data {
 			_ = l.dir.NoteData(s.Volume, home.Data) // the next inventory tries again
 		}
 	}

@@ -49,10 +49,10 @@ func (sn *sender) snapshotForCopies(ctx context.Context, homes []volumes.Held, m
 	for _, home := range homes {
 		source := home.Data
 		if mirrored {
-			source = sn.store.MirrorData(home.ID)
+			source = sn.volumes.MirrorData(home.ID)
 		}
 		s := &snapshot{home: home, note: note{Epoch: home.Epoch, Taken: taken.UnixNano(), Bare: treesync.Bare(source)}}
-		if s.note.Lineage, err = sn.store.HandOut(home.Ref, s.note.Taken); err != nil {
+		if s.note.Lineage, err = sn.volumes.HandOut(home.Ref, s.note.Taken); err != nil {
 			return all, err
 		}
 		sn.seal(ctx, s, stamps[home.ID])

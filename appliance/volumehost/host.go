@@ -60,29 +60,29 @@ type Host struct {
 	*scratches
 	*restorer
 
-	store *volumes.Store
-	lanes *lanes
-	disk  *disk
-	sizes sizes
-	pull  func(context.Context, *object.Revision) error
-	log   *slog.Logger
+	volumes *volumes.Store
+	lanes   *lanes
+	disk    *disk
+	sizes   sizes
+	pull    func(context.Context, *object.Revision) error
+	log     *slog.Logger
 }
 
 var _ volumerpc.Node = (*Host)(nil)
 
 // New returns a host.
 func New(c Config) *Host {
-	h := &Host{store: c.Volumes, pull: c.Pull, log: c.Logger}
-	h.lanes = &lanes{store: h.store, turns: map[laneKey]*turn{}}
-	h.disk = &disk{store: h.store, owner: c.Room}
-	h.mirrors = &mirrors{store: h.store, containers: c.Containers, lanes: h.lanes, disk: h.disk, log: h.log, open: map[string]*treesync.Mirror{}}
-	h.history = &history{store: h.store, lanes: h.lanes, disk: h.disk, log: h.log}
-	h.leases = &leases{store: h.store, dir: c.Leases, needsKeeper: c.NeedsKeeper, fence: c.Fence}
-	h.sender = &sender{store: h.store, lanes: h.lanes, disk: h.disk, mirrors: h.mirrors, leases: h.leases, log: h.log}
+	h := &Host{volumes: c.Volumes, pull: c.Pull, log: c.Logger}
+	h.lanes = &lanes{volumes: h.volumes, turns: map[laneKey]*turn{}}
+	h.disk = &disk{volumes: h.volumes, owner: c.Room}
+	h.mirrors = &mirrors{volumes: h.volumes, containers: c.Containers, lanes: h.lanes, disk: h.disk, log: h.log, open: map[string]*treesync.Mirror{}}
+	h.history = &history{volumes: h.volumes, lanes: h.lanes, disk: h.disk, log: h.log}
+	h.leases = &leases{volumes: h.volumes, dir: c.Leases, needsKeeper: c.NeedsKeeper, fence: c.Fence}
+	h.sender = &sender{volumes: h.volumes, lanes: h.lanes, disk: h.disk, mirrors: h.mirrors, leases: h.leases, log: h.log}
 	h.instants = instants{at: map[int64]*instant{}, moves: map[string]time.Time{}}
-	h.backups = &backups{store: h.store, containers: c.Containers, lanes: h.lanes, mirrors: h.mirrors}
-	h.scratches = &scratches{store: h.store, containers: c.Containers, log: h.log}
-	h.restorer = &restorer{store: h.store, containers: c.Containers, tasks: c.Tasks, lanes: h.lanes, disk: h.disk, scratches: h.scratches, sizes: &h.sizes, log: h.log}
+	h.backups = &backups{volumes: h.volumes, containers: c.Containers, lanes: h.lanes, mirrors: h.mirrors}
+	h.scratches = &scratches{volumes: h.volumes, containers: c.Containers, log: h.log}
+	h.restorer = &restorer{volumes: h.volumes, containers: c.Containers, tasks: c.Tasks, lanes: h.lanes, disk: h.disk, scratches: h.scratches, sizes: &h.sizes, log: h.log}
 	return h
 }
 
@@ -90,11 +90,11 @@ func New(c Config) *Host {
 func (h *Host) Stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second) //nolint:forbidigo // the node's context has ended
 	defer cancel()
-	for _, held := range h.store.Held() {
+	for _, held := range h.volumes.Held() {
 		h.lanes.cancel(held.ID, mirroring, errSuperseded)                                    // at once, however long a backup takes to end
 		_ = h.alone(ctx, held.ID, []lane{backingUp, mirroring}, func() error { return nil }) // else the next start thaws them
 	}
-	for _, held := range h.store.Held() {
+	for _, held := range h.volumes.Held() {
 		h.bases.stop(ctx, held.ID)
 	}
 }
@@ -103,8 +103,8 @@ func (h *Host) Stop() {
 func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, from volumerpc.Source) error {
 	ref := volumes.Ref(r)
 	source := volumes.Source{Origin: volumes.Origin(from.Origin), Key: from.Key, Continues: from.Continues}
-	activate := func() error { return h.store.Activate(ref, source) }
-	if held, ok := h.store.Slot(ref.ID, volumes.Home); ok && held.Epoch >= ref.Epoch {
+	activate := func() error { return h.volumes.Activate(ref, source) }
+	if held, ok := h.volumes.Slot(ref.ID, volumes.Home); ok && held.Epoch >= ref.Epoch {
 		// The request is a repetition, or comes late from a former leader. The store changes nothing for
 		// either, so the work in the lanes need not be cancelled.
 		return activate()
@@ -138,17 +138,17 @@ func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, from volumerpc.Sou
 
 // Confirm implements [volumerpc.Node].
 func (h *Host) Confirm(_ context.Context, ref volumerpc.Ref, seen volumerpc.Seen) error {
-	return h.store.Confirm(volumes.Ref(ref), volumes.Seen(seen))
+	return h.volumes.Confirm(volumes.Ref(ref), volumes.Seen(seen))
 }
 
 // Close implements [volumerpc.Node]. It does not wait for the work that it cancels.
 func (h *Host) Close(_ context.Context, ref volumerpc.Ref) error {
-	if home, err := h.store.Find(volumes.Ref(ref), volumes.Home); err == nil {
+	if home, err := h.volumes.Find(volumes.Ref(ref), volumes.Home); err == nil {
 		if err = h.lanes.mayGiveAway(home); err != nil {
 			return err
 		}
 	}
-	err := h.store.Close(volumes.Ref(ref))
+	err := h.volumes.Close(volumes.Ref(ref))
 	if err == nil {
 		// The last round of the move comes next. The tasks wait for it, so it gets the disk.
 		h.lanes.cancel(ref.ID, backingUp, errSuperseded)
@@ -166,19 +166,19 @@ func (h *Host) Demote(ctx context.Context, r volumerpc.Ref, taken int64) error {
 	return h.changeRole(ctx, ref, volumes.Closed, func() error {
 		// treesync needs its own note that the directory is a whole copy, so that a later round can go on
 		// from it. If the note is missing after a crash, settle writes it again.
-		if held, err := h.store.Find(ref, volumes.Closed); err == nil {
+		if held, err := h.volumes.Find(ref, volumes.Closed); err == nil {
 			if err = treesync.Adopt(held.Data, note{Epoch: ref.Epoch, Taken: taken, Lineage: held.Lineage, Bare: held.LeftEmpty}.encode()); err != nil {
 				return err
 			}
 		}
-		return h.store.Demote(ref, taken)
+		return h.volumes.Demote(ref, taken)
 	})
 }
 
 // SetAside implements [volumerpc.Node]. A home with an intact seal becomes a copy instead: see seal.go.
 func (h *Host) SetAside(ctx context.Context, r volumerpc.Ref, role volumerpc.Role, replaced bool) error {
 	// A user who replaces data is told that it is set aside.
-	home, err := h.store.Find(volumes.Ref(r), volumes.Role(role))
+	home, err := h.volumes.Find(volumes.Ref(r), volumes.Role(role))
 	sealed := err == nil && home.Seal.Stamps != ""
 	if sealed && !replaced {
 		if err = h.demoteSealed(ctx, home); err == nil || ctx.Err() != nil {
@@ -194,15 +194,15 @@ func (h *Host) setAside(ctx context.Context, r volumerpc.Ref, role volumerpc.Rol
 	return h.changeRole(ctx, ref, volumes.Role(role), func() error {
 		// A copy loses its journal with its role. An interrupted round is therefore finished or discarded
 		// first, so that a whole copy is not kept with half of a round applied.
-		if held, err := h.store.Find(ref, volumes.Copy); err == nil && role == volumerpc.Copy {
+		if held, err := h.volumes.Find(ref, volumes.Copy); err == nil && role == volumerpc.Copy {
 			if _, err = treesync.Recover(held.Data); err != nil {
 				return err
 			}
 		}
 		if replaced {
-			return h.store.SetReplacedAside(ref, volumes.Role(role))
+			return h.volumes.SetReplacedAside(ref, volumes.Role(role))
 		}
-		return h.store.SetAside(ref, volumes.Role(role))
+		return h.volumes.SetAside(ref, volumes.Role(role))
 	})
 }
 
@@ -210,7 +210,7 @@ func (h *Host) setAside(ctx context.Context, r volumerpc.Ref, role volumerpc.Rol
 func (h *Host) Drop(ctx context.Context, r volumerpc.Ref, role volumerpc.Role) error {
 	ref := volumes.Ref(r)
 	return h.changeRole(ctx, ref, volumes.Role(role), func() error {
-		held, err := h.store.Find(ref, volumes.Copy)
+		held, err := h.volumes.Find(ref, volumes.Copy)
 		dropsCopy := err == nil && role == volumerpc.Copy
 		if dropsCopy && readLoss(held).Pinned != 0 {
 			// The state before a loss outlives its copy. If it cannot do so alone, both stay.
@@ -218,21 +218,21 @@ func (h *Host) Drop(ctx context.Context, r volumerpc.Ref, role volumerpc.Role) e
 				return err
 			}
 			if h.rescue(ctx, ref.ID) != nil {
-				return h.store.SetAside(ref, volumes.Copy)
+				return h.volumes.SetAside(ref, volumes.Copy)
 			}
 		}
-		if held, err := h.store.Find(ref, volumes.Role(role)); err == nil && held.Role != volumes.Unpacked {
+		if held, err := h.volumes.Find(ref, volumes.Role(role)); err == nil && held.Role != volumes.Unpacked {
 			if err = h.dropPasts(ref.ID); err != nil {
 				return err
 			}
 		}
-		return h.store.Drop(ref, volumes.Role(role))
+		return h.volumes.Drop(ref, volumes.Role(role))
 	})
 }
 
 // changeRole cancels the work on the directory that has a role, waits for its end, and calls change.
 func (h *Host) changeRole(ctx context.Context, ref volumes.Ref, role volumes.Role, change func() error) error {
-	if _, err := h.store.Find(ref, role); err != nil {
+	if _, err := h.volumes.Find(ref, role); err != nil {
 		// The request is a repetition, or comes late from a former leader, and must cancel no work.
 		// change only reports whether it was carried out before.
 		return change()

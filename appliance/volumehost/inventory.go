@@ -19,19 +19,19 @@ const measureEvery = 5 * time.Minute
 // last measurement. confirms is false for a leader of an earlier version, which never confirms a home.
 func (h *Host) List(ctx context.Context, confirms bool) (volumerpc.Inventory, error) {
 	// Data that a rehearsal has restored must not be reported as a home of the real volume.
-	if err := h.store.EndRehearsal(); err != nil {
+	if err := h.volumes.EndRehearsal(); err != nil {
 		return volumerpc.Inventory{}, fmt.Errorf("set the volumes of a rehearsal aside: %w", err)
 	}
-	h.store.Trust(!confirms)
-	free, err := treesync.Room(h.store.Dir())
+	h.volumes.Trust(!confirms)
+	free, err := treesync.Room(h.volumes.Dir())
 	if err != nil {
 		return volumerpc.Inventory{}, err
 	}
-	inventory := volumerpc.Inventory{Free: free, Full: treesync.Full(h.store.Dir()), Aside: h.store.AsideNames()}
-	inventory.AsideLineages, inventory.AsidesByName = h.store.AsideLineages()
+	inventory := volumerpc.Inventory{Free: free, Full: treesync.Full(h.volumes.Dir()), Aside: h.volumes.AsideNames()}
+	inventory.AsideLineages, inventory.AsidesByName = h.volumes.AsideLineages()
 	inventory.Shutdown = h.Shutdown()
 	inventory.Leases = h.leaseStates()
-	inventory.Free += h.disk.owner.LastKnown(h.store.Dir())
+	inventory.Free += h.disk.owner.LastKnown(h.volumes.Dir())
 	if len(h.histories()) > 0 {
 		inventory.Free += h.sizes.spare.Load()
 		if h.sizes.statesDue(time.Now()) {
@@ -39,7 +39,7 @@ func (h *Host) List(ctx context.Context, confirms bool) (volumerpc.Inventory, er
 		}
 	}
 	var measurable []volumes.Held
-	for _, held := range h.store.Present() {
+	for _, held := range h.volumes.Present() {
 		d := h.describe(held)
 		if d.Whole() && held.Role != volumes.Unpacked {
 			size := h.sizes.of(held.ID)
@@ -65,12 +65,12 @@ func (h *Host) describe(held volumes.Held) volumerpc.Held {
 	if held.Role != volumes.Home {
 		return d
 	}
-	d.Unconfirmed = !h.store.Confirmed(held)
-	d.Found = h.store.Found(held)
+	d.Unconfirmed = !h.volumes.Confirmed(held)
+	d.Found = h.volumes.Found(held)
 	d.Vacant = Vacant(held.Data)
 	d.Mirrored = h.hasMirror(held.ID)
 	// A container that is no task is not stopped for a move, and would keep the home from being closed.
-	for _, v := range h.store.Visits(held.Name) {
+	for _, v := range h.volumes.Visits(held.Name) {
 		if v.Runs && !v.Task {
 			d.Visitor = v.Container
 		}
@@ -89,7 +89,7 @@ func (h *Host) tend(ctx context.Context, dirs []volumes.Held) {
 		}
 		h.sizes.put(held.ID, size, time.Now())
 		if held.Role == volumes.Home {
-			_ = h.store.Observe(held.Ref) // It may be no home any more. The next measurement tries again.
+			_ = h.volumes.Observe(held.Ref) // It may be no home any more. The next measurement tries again.
 		}
 		if err = h.expireMirror(ctx, held.ID); err != nil {
 			h.log.WarnContext(ctx, "could not delete an unused mirror", "volume", held.Name, "err", err)
@@ -103,7 +103,7 @@ func (h *Host) tendSpares(ctx context.Context) {
 	if err := h.agePasts(ctx, time.Now()); err != nil {
 		h.log.WarnContext(ctx, "could not delete old states of a volume", "err", err)
 	}
-	freeable, _ := h.disk.owner.Freeable(ctx, h.store.Dir()) // only the images need a leader
+	freeable, _ := h.disk.owner.Freeable(ctx, h.volumes.Dir()) // only the images need a leader
 	h.sizes.spare.Store(freeable[room.Base] + freeable[room.EarlierState] + freeable[room.LastState])
 }
 

@@ -51,7 +51,7 @@ type turn struct {
 
 // lanes lets one request at a time into each lane of each volume.
 type lanes struct {
-	store *volumes.Store
+	volumes *volumes.Store
 
 	mu    sync.Mutex
 	turns map[laneKey]*turn
@@ -135,14 +135,14 @@ func (ls *lanes) cancel(id string, l lane, why error) {
 // wait for the lane, so that a late request of a former leader cancels nothing, and after it, because the
 // role may have changed meanwhile.
 func (ls *lanes) onHome(ctx context.Context, ref volumerpc.Ref, role volumes.Role, l lane, work func(context.Context, volumes.Held) error) error {
-	if _, err := ls.store.Find(volumes.Ref(ref), role); err != nil {
+	if _, err := ls.volumes.Find(volumes.Ref(ref), role); err != nil {
 		return err
 	}
 	// The rounds that read the home itself are those of a move, where a new round replaces the one before.
 	// Snapshots wait for each other, and so do backups.
 	preempt := l == sending
 	return ls.run(ctx, ref.ID, l, preempt, func(ctx context.Context) error {
-		home, err := ls.store.Find(volumes.Ref(ref), role)
+		home, err := ls.volumes.Find(volumes.Ref(ref), role)
 		if err == nil {
 			err = ls.mayGiveAway(home)
 		}
@@ -167,7 +167,7 @@ func (ls *lanes) onHomes(ctx context.Context, refs []volumerpc.Ref, held []volum
 // mayGiveAway refuses to copy, back up or close a home that the leader has not compared with its
 // copies. The leader asks for that only if it has not yet noticed that this node has restarted.
 func (ls *lanes) mayGiveAway(home volumes.Held) error {
-	if home.Role == volumes.Home && !ls.store.Confirmed(home) {
+	if home.Role == volumes.Home && !ls.volumes.Confirmed(home) {
 		return errkind.Errorf(volumerpc.ErrUnconfirmed, "the leader has not yet confirmed that no other node has newer data of volume %s", home.Name)
 	}
 	return nil

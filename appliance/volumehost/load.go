@@ -22,13 +22,13 @@ const loadReserve = 64 << 20
 // service, on scratch space. Tasks and clients therefore never see a database that is half loaded, and a
 // failure leaves the volume as it was.
 func (rs *restorer) Load(ctx context.Context, req volumerpc.Trial, progress volumerpc.Progress) (res volumerpc.Result, err error) {
-	if err = rs.store.MayReceive(volumes.Ref(req.Ref), volumes.Unpacked); err != nil {
+	if err = rs.volumes.MayReceive(volumes.Ref(req.Ref), volumes.Unpacked); err != nil {
 		return res, err
 	}
 	t := &trial{restorer: rs, Trial: req, progress: progress}
 	attempt := func(ctx context.Context, scratch tasks.Scratch) (err error) {
 		if err = t.load(ctx, scratch); err == nil {
-			res, err = t.keepLoaded(ctx, rs.store.Path(scratch.Name))
+			res, err = t.keepLoaded(ctx, rs.volumes.Path(scratch.Name))
 		}
 		return err
 	}
@@ -82,7 +82,7 @@ func (t *trial) keepLoaded(ctx context.Context, dir string) (volumerpc.Result, e
 		// The restore would replace the volume's data with an empty directory.
 		return volumerpc.Result{}, errors.New("the restore command left no file in the volume: it has to read the dump from its standard input")
 	}
-	held, err := t.store.Receive(ref, volumes.Unpacked)
+	held, err := t.volumes.Receive(ref, volumes.Unpacked)
 	if err != nil {
 		return volumerpc.Result{}, err
 	}
@@ -91,7 +91,7 @@ func (t *trial) keepLoaded(ctx context.Context, dir string) (volumerpc.Result, e
 	}
 	if err != nil {
 		// Only the directory that Receive has just made is deleted. The backup still has the dump.
-		return volumerpc.Result{}, errors.Join(fmt.Errorf("keep the loaded data: %w", err), t.store.Drop(ref, volumes.Unpacked))
+		return volumerpc.Result{}, errors.Join(fmt.Errorf("keep the loaded data: %w", err), t.volumes.Drop(ref, volumes.Unpacked))
 	}
-	return volumerpc.Result{Taken: taken, Size: size.Size, Files: size.Files}, t.store.Received(ref, volumes.Unpacked, taken)
+	return volumerpc.Result{Taken: taken, Size: size.Size, Files: size.Files}, t.volumes.Received(ref, volumes.Unpacked, taken)
 }

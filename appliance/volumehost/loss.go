@@ -61,7 +61,7 @@ func (h *history) pinBeforeLoss(held volumes.Held, present moment, next int64, e
 	if pinned = readLoss(held).Pinned != 0; pinned || !empties {
 		return pinned, nil
 	}
-	rescued := slices.DeleteFunc(h.store.BeforeLoss(), func(p volumes.Piece) bool { return p.ID != held.ID })
+	rescued := slices.DeleteFunc(h.volumes.BeforeLoss(), func(p volumes.Piece) bool { return p.ID != held.ID })
 	if len(rescued) >= maxLosses {
 		return false, nil
 	}
@@ -93,7 +93,7 @@ func Pinned(dir volumes.Held) bool {
 // rescue makes the pinned state of a volume's copy a local volume, and removes the pin. The caller holds the lane
 // receiving, so no round writes the copy, and has called [Host.settle].
 func (h *history) rescue(ctx context.Context, id string) error {
-	held, ok := h.store.Slot(id, volumes.Copy)
+	held, ok := h.volumes.Slot(id, volumes.Copy)
 	if !ok || held.Role != volumes.Copy {
 		return nil
 	}
@@ -131,8 +131,8 @@ type Loss struct {
 // Losses returns the states before a loss that this node keeps. Once the volume is removed, or has left this node,
 // such a state is only data that was set aside.
 func (h *history) Losses() (all []Loss) {
-	for _, p := range h.store.BeforeLoss() {
-		if _, held := h.store.Slot(p.ID, volumes.Copy); held {
+	for _, p := range h.volumes.BeforeLoss() {
+		if _, held := h.volumes.Slot(p.ID, volumes.Copy); held {
 			all = append(all, Loss{Volume: p.Name, Local: p.Volume, Key: p.Key, Taken: time.Unix(0, p.Taken)})
 		}
 	}

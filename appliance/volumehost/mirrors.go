@@ -36,7 +36,7 @@ var errDiskFull = errkind.Errorf(errdefs.ErrResourceExhausted, "the home's disk 
 
 // mirrors takes the snapshots of homes, and deletes their mirrors.
 type mirrors struct {
-	store      *volumes.Store
+	volumes    *volumes.Store
 	containers Containers
 	lanes      *lanes
 	disk       *disk
@@ -97,7 +97,7 @@ func (m *mirrors) close(id string, cause error) {
 func (m *mirrors) MirrorHealth() map[string]treesync.Health {
 	all := map[string]treesync.Health{}
 	for id, mirror := range m.all() {
-		if home, ok := m.store.Slot(id, volumes.Home); ok {
+		if home, ok := m.volumes.Slot(id, volumes.Home); ok {
 			all[home.Name] = mirror.Health()
 		}
 	}
@@ -117,7 +117,7 @@ func (m *mirrors) alone(ctx context.Context, id string, concerned []lane, change
 // dropMirror deletes a mirror. The caller holds the lane mirroring.
 func (m *mirrors) dropMirror(id string, cause error) error {
 	m.close(id, cause)
-	return m.store.DropMirror(id)
+	return m.volumes.DropMirror(id)
 }
 
 // snapshotAll brings the mirrors of homes to one instant, and returns it. The containers that mount the volumes are
@@ -126,13 +126,13 @@ func (m *mirrors) snapshotAll(ctx context.Context, homes []volumes.Held, maxPaus
 	var all []*treesync.Mirror
 	for _, home := range homes {
 		// The modification time of the mirror's directory is that of its last use: see expireMirror.
-		parent := m.store.Mirror(home.ID)
+		parent := m.volumes.Mirror(home.ID)
 		now := time.Now()
 		m.taken.Delete(home.ID) // until the snapshot has succeeded, the mirror mixes two instants
 		if err = errors.Join(os.MkdirAll(parent, 0o700), os.Chtimes(parent, now, now)); err != nil {
 			return taken, err
 		}
-		all = append(all, m.of(home, m.store.MirrorData(home.ID)))
+		all = append(all, m.of(home, m.volumes.MirrorData(home.ID)))
 	}
 	for range 3 { // a volume that grows meanwhile needs more than was freed for it
 		taken, err = m.snapshotOnce(ctx, homes, all, maxPause)
@@ -173,7 +173,7 @@ func (m *mirrors) snapshotOnce(ctx context.Context, homes []volumes.Held, all []
 }
 
 func (m *mirrors) hasMirror(id string) bool {
-	_, err := os.Lstat(m.store.Mirror(id))
+	_, err := os.Lstat(m.volumes.Mirror(id))
 	return err == nil
 }
 
@@ -187,7 +187,7 @@ func (m *mirrors) DropMirror(ctx context.Context, ref volumerpc.Ref) error {
 // expireMirror deletes the mirror of a volume if no snapshot has used it for mirrorLife.
 func (m *mirrors) expireMirror(ctx context.Context, id string) error {
 	old := func() bool {
-		st, err := os.Stat(m.store.Mirror(id))
+		st, err := os.Stat(m.volumes.Mirror(id))
 		return err == nil && time.Since(st.ModTime()) > mirrorLife
 	}
 	if !old() {

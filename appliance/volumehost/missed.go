@@ -14,18 +14,18 @@ const missLife = 7 * 24 * time.Hour
 // noteMiss records it if the last use of a mirror has found a write that the kernel did not report.
 func (m *mirrors) noteMiss(ctx context.Context, ref volumes.Ref, mirror *treesync.Mirror) {
 	if mirror != nil && mirror.TakeMiss() {
-		err := m.store.NoteMiss(ref)
+		err := m.volumes.NoteMiss(ref)
 		m.log.WarnContext(ctx, "a volume has changed without a report by the kernel", "volume", ref.Name, "err", err)
 	}
 }
 
 // forgetMisses ends the warnings about the missed writes that are over.
 func (m *mirrors) forgetMisses(ctx context.Context, over func(volumes.Miss) bool) {
-	for _, miss := range m.store.Misses() {
+	for _, miss := range m.volumes.Misses() {
 		if !over(miss) {
 			continue
 		}
-		if err := m.store.ForgetMiss(miss); err != nil {
+		if err := m.volumes.ForgetMiss(miss); err != nil {
 			m.log.WarnContext(ctx, "could not end the warning about a missed write", "volume", miss.Name, "err", err)
 		}
 	}
@@ -33,7 +33,7 @@ func (m *mirrors) forgetMisses(ctx context.Context, over func(volumes.Miss) bool
 
 // MissedWrites returns the names of the volumes whose recent backups may lack a write.
 func (m *mirrors) MissedWrites(now time.Time) (names []string) {
-	for _, miss := range m.store.Misses() {
+	for _, miss := range m.volumes.Misses() {
 		if now.Sub(miss.Found) <= missLife {
 			names = append(names, miss.Name)
 		}

@@ -68,7 +68,7 @@ func (h *history) tendBase(ctx context.Context, held volumes.Held, size treesync
 		}
 	}
 	dir := treesync.ReplicaDir(held.Data)
-	guard := treesync.ReplicaRoom{Dir: h.store.Dir()}
+	guard := treesync.ReplicaRoom{Dir: h.volumes.Dir()}
 	// The request ends if the home is lost now, and that is when the base is needed.
 	ctx = context.WithoutCancel(ctx)
 	err := h.lanes.run(ctx, held.ID, basing, false, func(ctx context.Context) error { return dir.UpdateBase(ctx, guard) })
@@ -101,7 +101,7 @@ func (h *history) tendBase(ctx context.Context, held volumes.Held, size treesync
 
 // dropBase deletes the base of a copy. The earlier states stay.
 func (h *history) dropBase(ctx context.Context, dir volumes.Held) error {
-	defer h.store.Deletions.Begin()()
+	defer h.volumes.Deletions.Begin()()
 	base := treesync.ReplicaDir(dir.Data).Base()
 	if dir.Role != volumes.Copy {
 		return base.Delete() // it was set aside, so nothing updates it
@@ -111,7 +111,7 @@ func (h *history) dropBase(ctx context.Context, dir volumes.Held) error {
 
 // spareBases returns the bases, which give way before any earlier state does.
 func (h *history) spareBases() (all []room.Spare) {
-	for _, dir := range append(h.store.Held(), h.store.Asides()...) {
+	for _, dir := range append(h.volumes.Held(), h.volumes.Asides()...) {
 		if base := string(treesync.ReplicaDir(dir.Data).Base()); exists(base) {
 			drop := func(ctx context.Context) error { return h.dropBase(ctx, dir) }
 			all = append(all, spare(room.Base, dir.Name, base, drop))
@@ -123,7 +123,7 @@ func (h *history) spareBases() (all []room.Spare) {
 // keepPast detaches the earlier states from a copy that is about to become the home at ref. The tasks matter more
 // than the states, so a failure is only logged.
 func (h *history) keepPast(ctx context.Context, ref volumes.Ref) {
-	held, ok := h.store.Slot(ref.ID, volumes.Copy)
+	held, ok := h.volumes.Slot(ref.ID, volumes.Copy)
 	dir := treesync.ReplicaDir(held.Data)
 	isOwnCopy := ok && held.Role == volumes.Copy && held.Name == ref.Name
 	if !isOwnCopy || !dir.KeepsEarlier() {
@@ -131,7 +131,7 @@ func (h *history) keepPast(ctx context.Context, ref volumes.Ref) {
 	}
 	h.bases.end(ref.ID, baseWait)
 	err := h.lanes.alone(ctx, ref.ID, []lane{basing}, func() error {
-		return dir.Detach(context.WithoutCancel(ctx), h.store.PastDir(ref), treesync.ReplicaRoom{Dir: h.store.Dir()})
+		return dir.Detach(context.WithoutCancel(ctx), h.volumes.PastDir(ref), treesync.ReplicaRoom{Dir: h.volumes.Dir()})
 	})
 	if err != nil {
 		h.log.WarnContext(ctx, "could not keep the earlier states of a copy that becomes the home", "volume", ref.Name, "err", err)
@@ -145,8 +145,8 @@ func treeOf(p volumes.Past) volumes.Held {
 
 // sparePasts returns the pasts as wholes. Most of their room is that of the tree, which their last state still needs.
 func (h *history) sparePasts() (all []room.Spare) {
-	for _, p := range h.store.Pasts() {
-		drop := func(context.Context) error { return h.store.DropPast(p) }
+	for _, p := range h.volumes.Pasts() {
+		drop := func(context.Context) error { return h.volumes.DropPast(p) }
 		all = append(all, spare(room.EarlierState, p.Name, treeOf(p).Data, drop))
 	}
 	return all
@@ -154,9 +154,9 @@ func (h *history) sparePasts() (all []room.Spare) {
 
 // dropPasts deletes the pasts of a volume.
 func (h *history) dropPasts(id string) (err error) {
-	for _, p := range h.store.Pasts() {
+	for _, p := range h.volumes.Pasts() {
 		if p.ID == id {
-			err = errors.Join(err, h.store.DropPast(p))
+			err = errors.Join(err, h.volumes.DropPast(p))
 		}
 	}
 	return err
@@ -164,17 +164,17 @@ func (h *history) dropPasts(id string) (err error) {
 
 // agePasts deletes the pasts whose states are all too old, and the bases of copies that were set aside.
 func (h *history) agePasts(ctx context.Context, now time.Time) (err error) {
-	pasts := h.store.Pasts()
+	pasts := h.volumes.Pasts()
 	var wanted []int64 // of all volumes, since a group can only go back to an instant that each still has
 	for _, p := range pasts {
 		wanted = append(wanted, unexpired(moments(statesOf(treeOf(p))), now.UnixNano())...)
 	}
 	for _, p := range pasts {
 		if !slices.ContainsFunc(statesOf(treeOf(p)), func(e earlier) bool { return slices.Contains(wanted, e.Taken) }) {
-			err = errors.Join(err, h.store.DropPast(p))
+			err = errors.Join(err, h.volumes.DropPast(p))
 		}
 	}
-	for _, aside := range h.store.Asides() {
+	for _, aside := range h.volumes.Asides() {
 		err = errors.Join(err, h.dropBase(ctx, aside))
 	}
 	return err

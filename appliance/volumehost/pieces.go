@@ -32,10 +32,10 @@ func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Pie
 	if m.All {
 		h.listed.Store(new(time.Now())) // see timeToChoose
 	}
-	if err := h.store.EndRehearsal(); err != nil {
+	if err := h.volumes.EndRehearsal(); err != nil {
 		h.log.WarnContext(ctx, "could not set the volumes of a rehearsal aside", "err", err)
 	}
-	for _, p := range h.store.Pieces() {
+	for _, p := range h.volumes.Pieces() {
 		out := rules.Piece{
 			Key: p.Key, Role: rules.Role(p.Role), ID: p.ID, Name: p.Name, Epoch: p.Epoch, Lineage: p.Lineage, Volume: p.Volume,
 			Taken: p.Taken, Empty: p.Empty(), BeforeLoss: p.BeforeLoss, Size: unmeasured.Size, Files: unmeasured.Files,
@@ -63,7 +63,7 @@ func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Pie
 // only from a local volume. If the node crashes before the activation, the user finds the data in that local volume.
 // The caller holds the lanes of ref, so no other request works on that volume.
 func (h *Host) prepareForPromotion(ctx context.Context, ref volumes.Ref, key string) error {
-	pieces := h.store.Pieces()
+	pieces := h.volumes.Pieces()
 	i := slices.IndexFunc(pieces, func(p volumes.Piece) bool { return p.Key == key })
 	if i < 0 { // no directory has the key, so it may be that of an earlier state
 		for _, e := range h.allStates() {
@@ -85,7 +85,7 @@ func (h *Host) prepareForPromotion(ctx context.Context, ref volumes.Ref, key str
 		if err := durable.SyncDisk(p.Data); err != nil {
 			return err
 		}
-		return h.store.SetMirrorAside(p.Ref)
+		return h.volumes.SetMirrorAside(p.Ref)
 	case p.Role == volumes.Aside, p.Role == volumes.Local:
 		return nil // it is a local volume already
 	case p.ID == ref.ID:
@@ -118,5 +118,5 @@ func (h *history) Discard(ctx context.Context, key string) error {
 	case p.Role != volumes.Aside:
 		return errkind.Errorf(errdefs.ErrFailedPrecondition, "that data of volume %s is not set aside, so it is not deleted", p.Name)
 	}
-	return h.store.Remove(ctx, p.Volume, false)
+	return h.volumes.Remove(ctx, p.Volume, false)
 }

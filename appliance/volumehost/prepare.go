@@ -31,7 +31,7 @@ func (h *history) Prepare(ctx context.Context, key string, clone volumerpc.Ref) 
 		if err := h.buildForUser(ctx, key, earlier.asAside); err != nil {
 			return "", err
 		}
-	} else if visits := h.store.Visits(p.Volume); len(visits) > 0 {
+	} else if visits := h.volumes.Visits(p.Volume); len(visits) > 0 {
 		return "", inUseBy(p, visits[0])
 	}
 	h.prepared.Store(key, time.Now())
@@ -63,7 +63,7 @@ func (h *history) clone(ctx context.Context, key string, ref volumes.Ref) (strin
 	if p.Role != volumes.Aside {
 		return "", errPieceGone // it has been promoted since
 	}
-	visits, release, err := h.store.HoldStill(p.Volume)
+	visits, release, err := h.volumes.HoldStill(p.Volume)
 	if err != nil {
 		return "", err
 	}
@@ -71,7 +71,7 @@ func (h *history) clone(ctx context.Context, key string, ref volumes.Ref) (strin
 	if i := slices.IndexFunc(visits, func(v *volumes.Visit) bool { return v.Writes[p.Volume] }); i >= 0 {
 		return "", inUseBy(p, visits[i])
 	}
-	return cloneKey, h.store.AddEarlier(as, false, func(data string) error {
+	return cloneKey, h.volumes.AddEarlier(as, false, func(data string) error {
 		err := treesync.ReplicaDir(p.Data).CopyTo(ctx, data, h.disk.roomForUser(ctx))
 		if now, _ := h.asideWith(key); now.Data != p.Data {
 			return errPieceGone // it was discarded or promoted meanwhile, so the copy may lack files

@@ -43,7 +43,7 @@ func (n note) encode() []byte {
 func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, ready func()) (res volumerpc.Result, err error) {
 	ref := volumes.Ref(r.Ref)
 	// This comes before the lane is taken, so that a late request cancels no valid round.
-	if err = h.store.MayReceive(ref, volumes.Copy); err != nil {
+	if err = h.volumes.MayReceive(ref, volumes.Copy); err != nil {
 		return res, err
 	}
 	err = h.lanes.run(ctx, ref.ID, receiving, true, func(ctx context.Context) error {
@@ -56,7 +56,7 @@ func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 		// A round that has failed may have committed all the same, so the metadata follow in any case.
 		err = errors.Join(err, h.settle(ref.ID))
 		if err == nil {
-			held, _ = h.store.Slot(ref.ID, volumes.Copy)
+			held, _ = h.volumes.Slot(ref.ID, volumes.Copy)
 			res = volumerpc.Result{Taken: held.Taken, Size: got.Size, Files: got.Files}
 			h.tendStates(ctx, held, r.Mode, got.Totals)
 		}
@@ -124,7 +124,7 @@ func (h *history) tendStates(ctx context.Context, held volumes.Held, mode volume
 
 // copyIsBare reports whether the home had no data when it sent the last round to this node's copy.
 func (h *Host) copyIsBare(id string) bool {
-	held, _ := h.store.Slot(id, volumes.Copy)
+	held, _ := h.volumes.Slot(id, volumes.Copy)
 	if held.Role != volumes.Copy {
 		return held.LeftEmpty // it is the closed home itself
 	}
@@ -138,7 +138,7 @@ func (h *Host) prepareCopy(ref volumes.Ref, mode volumerpc.Mode) (volumes.Held, 
 	if err := h.settle(ref.ID); err != nil {
 		return volumes.Held{}, err
 	}
-	held, err := h.store.Receive(ref, volumes.Copy)
+	held, err := h.volumes.Receive(ref, volumes.Copy)
 	l := readLoss(held)
 	uncommittedLoss := l.Pinned != 0 && held.Taken < l.At
 	if err == nil && uncommittedLoss {
@@ -155,11 +155,11 @@ func (h *Host) prepareCopy(ref volumes.Ref, mode volumerpc.Mode) (volumes.Held, 
 // settle finishes or discards an interrupted round on the copy of a volume, and makes the volume's
 // metadata agree with treesync's note. The caller holds the lane receiving.
 func (h *Host) settle(id string) error {
-	held, ok := h.store.Slot(id, volumes.Copy)
+	held, ok := h.volumes.Slot(id, volumes.Copy)
 	if !ok || held.Role != volumes.Copy {
 		return nil // the node has nothing of the volume, or is its home
 	}
-	if !slices.Contains(h.store.Present(), held) {
+	if !slices.Contains(h.volumes.Present(), held) {
 		return nil // the copy's files were deleted or unmounted, and the next round begins anew
 	}
 	recorded := note{Epoch: held.Epoch, Taken: held.Taken, Lineage: held.Lineage}
@@ -178,5 +178,5 @@ func (h *Host) settle(id string) error {
 		return err
 	}
 	held.Epoch = max(held.Epoch, actual.Epoch)
-	return h.store.Copied(held.Ref, actual.Taken, actual.Lineage)
+	return h.volumes.Copied(held.Ref, actual.Taken, actual.Lineage)
 }

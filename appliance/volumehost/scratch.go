@@ -33,7 +33,7 @@ const (
 
 // scratches makes and removes scratch space.
 type scratches struct {
-	store      *volumes.Store
+	volumes    *volumes.Store
 	containers Containers
 	log        *slog.Logger
 	// inUse has the names of the scratch volumes that are in use.
@@ -49,10 +49,10 @@ func (sc *scratches) withScratch(ctx context.Context, of string, hasRoom func(co
 	sc.inUse.Store(s.Name, true)
 	defer sc.inUse.Delete(s.Name)
 	defer func() { err = errors.Join(err, sc.removeScratch(ctx, s.Name)) }()
-	if _, err = sc.store.Create(ctx, volume.CreateRequest{Name: s.Name, Labels: s.Labels}); err != nil {
+	if _, err = sc.volumes.Create(ctx, volume.CreateRequest{Name: s.Name, Labels: s.Labels}); err != nil {
 		return err
 	}
-	if err = sc.store.Hold(s.Name, s.Name); err != nil { // against docker volume prune
+	if err = sc.volumes.Hold(s.Name, s.Name); err != nil { // against docker volume prune
 		return err
 	}
 	guarded, cancel := context.WithCancelCause(ctx)
@@ -81,19 +81,19 @@ func (sc *scratches) removeScratch(ctx context.Context, name string) error {
 	}
 	// The files go first. The store holds its lock while it removes a volume, and would keep all other
 	// volumes waiting while it deletes many files.
-	entries, _ := os.ReadDir(sc.store.Path(name)) // it may not have been made
+	entries, _ := os.ReadDir(sc.volumes.Path(name)) // it may not have been made
 	for _, e := range entries {
-		if err := os.RemoveAll(filepath.Join(sc.store.Path(name), e.Name())); err != nil {
+		if err := os.RemoveAll(filepath.Join(sc.volumes.Path(name), e.Name())); err != nil {
 			return err
 		}
 	}
-	sc.store.Release(name, name)
-	return sc.store.Remove(ctx, name, true)
+	sc.volumes.Release(name, name)
+	return sc.volumes.Remove(ctx, name, true)
 }
 
 // Sweep removes the scratch space and containers that an earlier process of the node has left.
 func (sc *scratches) Sweep(ctx context.Context) error {
-	all, err := sc.store.List(ctx, false)
+	all, err := sc.volumes.List(ctx, false)
 	for _, v := range all {
 		_, inUse := sc.inUse.Load(v.Name)
 		// A user's volume could have such a name, so the label must agree, and scratch space has no options.

@@ -65,7 +65,7 @@ func (sn *sender) seal(ctx context.Context, s *snapshot, stamps string) {
 	if stamps == "" {
 		return
 	}
-	if err := sn.store.Seal(s.home.Ref, volumes.Seal{Taken: s.note.Taken, Lineage: s.note.Lineage, Stamps: stamps}); err != nil {
+	if err := sn.volumes.Seal(s.home.Ref, volumes.Seal{Taken: s.note.Taken, Lineage: s.note.Lineage, Stamps: stamps}); err != nil {
 		sn.log.InfoContext(ctx, "could not seal a volume", "volume", s.home.Name, "err", err)
 	}
 }
@@ -84,6 +84,6 @@ func (h *Host) demoteSealed(ctx context.Context, home volumes.Held) error {
 		if err = treesync.Adopt(home.Data, last.encode()); err != nil {
 			return err
 		}
-		return h.store.DemoteSealed(home.Ref, home.Seal)
+		return h.volumes.DemoteSealed(home.Ref, home.Seal)
 	})
 }

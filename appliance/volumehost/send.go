@@ -18,7 +18,7 @@ import (
 
 // sender is the home's side of a round.
 type sender struct {
-	store    *volumes.Store
+	volumes  *volumes.Store
 	lanes    *lanes
 	disk     *disk
 	mirrors  *mirrors
@@ -46,7 +46,7 @@ func (sn *sender) Send(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 func (sn *sender) sendLive(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, o treesync.SendOptions) error {
 	o.Live = true
 	return sn.lanes.onHome(ctx, r.Ref, volumes.Home, sending, func(ctx context.Context, home volumes.Held) error {
-		err := sn.store.Observe(home.Ref)
+		err := sn.volumes.Observe(home.Ref)
 		if err == nil {
 			_, err = treesync.Send(ctx, conn, home.Data, o)
 		}
@@ -106,7 +106,7 @@ func (sn *sender) sendFinal(ctx context.Context, conn io.ReadWriter, r volumerpc
 			return err
 		})
 	}
-	if _, err := sn.store.Find(volumes.Ref(r.Ref), volumes.Closed); err != nil || sn.mirrors.opened(r.ID) == nil {
+	if _, err := sn.volumes.Find(volumes.Ref(r.Ref), volumes.Closed); err != nil || sn.mirrors.opened(r.ID) == nil {
 		return send(ctx) // A late request cancels no snapshot.
 	}
 	return sn.lanes.run(ctx, r.ID, mirroring, true, func(ctx context.Context) error {

@@ -37,7 +37,7 @@ func (l *leases) Shutdown() *rules.Shutdown {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := &rules.Shutdown{PowersOff: s.powersOff, Stopped: map[string]int64{}}
-	for _, home := range l.store.Held() {
+	for _, home := range l.volumes.Held() {
 		written, standalone := l.writersOf(home.Name)
 		// A standalone container is stopped only after the node's process, so no round can follow its last write.
 		if home.Role != volumes.Home || standalone {
@@ -57,7 +57,7 @@ func (l *leases) Shutdown() *rules.Shutdown {
 
 // writersOf reports whether anything writes to a volume, and whether a container that is no task does.
 func (l *leases) writersOf(name string) (written, standalone bool) {
-	for _, v := range l.store.Visits(name) {
+	for _, v := range l.volumes.Visits(name) {
 		if v.Writes[name] {
 			written = true
 			standalone = standalone || v.Runs && !v.Task

@@ -15,7 +15,7 @@ import (
 // backup can succeed and still miss the data in two ways: the task writes to a path that is not in the volume
 // (Outside), or a dump is far smaller than the volume (Size). It returns nil if no task runs.
 func (b *backups) sourceOf(ctx context.Context, home volumes.Held, req volumerpc.BackupRequest) (*backupspec.Source, error) {
-	tasks := slices.DeleteFunc(b.store.Visits(home.Name), func(v *volumes.Visit) bool { return !v.Runs || !v.Task })
+	tasks := slices.DeleteFunc(b.volumes.Visits(home.Name), func(v *volumes.Visit) bool { return !v.Runs || !v.Task })
 	if len(tasks) == 0 {
 		return nil, nil //nolint:nilnil // there is nothing to compare with
 	}
@@ -23,7 +23,7 @@ func (b *backups) sourceOf(ctx context.Context, home volumes.Held, req volumerpc
 	for _, task := range tasks {
 		// An image's VOLUME below the mount point is another volume, whose files this backup does not have.
 		for path, other := range task.Below[home.Name] {
-			if !slices.Contains(req.BackedUp, other) && hasBytes(ctx, b.store.Path(other)) {
+			if !slices.Contains(req.BackedUp, other) && hasBytes(ctx, b.volumes.Path(other)) {
 				src.Outside = append(src.Outside, path)
 			}
 		}

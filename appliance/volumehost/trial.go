@@ -64,7 +64,7 @@ func (t *trial) start(ctx context.Context, scratch tasks.Scratch) (s service, er
 	if s.Trial, err = t.tasks.CreateTrial(ctx, t.Service, scratch); err != nil {
 		return s, fmt.Errorf("create the service's container: %w", err)
 	}
-	root, err := os.OpenRoot(t.store.Path(scratch.Name))
+	root, err := os.OpenRoot(t.volumes.Path(scratch.Name))
 	if err != nil {
 		return s, err
 	}

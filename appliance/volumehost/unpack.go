@@ -30,7 +30,7 @@ const (
 
 // restorer unpacks, loads and verifies backups. It never touches a home.
 type restorer struct {
-	store      *volumes.Store
+	volumes    *volumes.Store
 	containers Containers
 	tasks      *tasks.Executor
 	lanes      *lanes
@@ -44,7 +44,7 @@ type restorer struct {
 // That data is not touched until the leader activates the new directory.
 func (rs *restorer) Unpack(ctx context.Context, r volumerpc.Ref, repo volumerpc.Repository, snapshot string, progress volumerpc.Progress) (res volumerpc.Result, err error) {
 	ref := volumes.Ref(r)
-	if err = rs.store.MayReceive(ref, volumes.Unpacked); err != nil {
+	if err = rs.volumes.MayReceive(ref, volumes.Unpacked); err != nil {
 		return res, err
 	}
 	err = rs.lanes.run(ctx, ref.ID, unpacking, true, func(ctx context.Context) error {
@@ -89,7 +89,7 @@ func (rs *restorer) unpack(ctx context.Context, ref volumes.Ref, from *restic.Re
 	if !resumable {
 		// Receive deletes what a restore of another snapshot has left. No task has had those files.
 		restore = from.Restore
-		if held, err = rs.store.Receive(ref, volumes.Unpacked); err != nil {
+		if held, err = rs.volumes.Receive(ref, volumes.Unpacked); err != nil {
 			return err
 		}
 		if err = rs.disk.roomFor(ctx, ref.ID, from, s); err == nil {
@@ -107,12 +107,12 @@ func (rs *restorer) unpack(ctx context.Context, ref volumes.Ref, from *restic.Re
 	interrupted := ctx.Err() != nil || errors.Is(err, backend.ErrAway)
 	switch {
 	case err == nil:
-		return rs.store.Received(ref, volumes.Unpacked, s.Time.UnixNano())
+		return rs.volumes.Received(ref, volumes.Unpacked, s.Time.UnixNano())
 	case interrupted:
 		return err // the next attempt resumes
 	}
 	// The leader gives the restore up, and the files may have filled the disk. The backup still has them.
-	return errors.Join(err, rs.store.Drop(ref, volumes.Unpacked))
+	return errors.Join(err, rs.volumes.Drop(ref, volumes.Unpacked))
 }
 
 // begunPath returns the marker of an unfinished restore. It has the ID of the snapshot, so that only a restore of the
@@ -123,7 +123,7 @@ func begunPath(held volumes.Held) string {
 
 // begun returns the directory of an interrupted restore of a snapshot, if there is one.
 func (rs *restorer) begun(ref volumes.Ref, snapshot string) (volumes.Held, bool) {
-	held, err := rs.store.Find(ref, volumes.Unpacked)
+	held, err := rs.volumes.Find(ref, volumes.Unpacked)
 	if err != nil {
 		return held, false
 	}
@@ -134,7 +134,7 @@ func (rs *restorer) begun(ref volumes.Ref, snapshot string) (volumes.Held, bool)
 // roomFor refuses a snapshot only if it surely cannot fit. Its size includes the holes of sparse files,
 // and how much those save is not known in advance. guardRoom stops a restore that turns out too large.
 func (d *disk) roomFor(ctx context.Context, id string, from *restic.Repository, s restic.Snapshot) error {
-	room := treesync.ReplicaRoom{Dir: d.store.Dir(), Reserve: restoreReserve}
+	room := treesync.ReplicaRoom{Dir: d.volumes.Dir(), Reserve: restoreReserve}
 	if room.Check(s.Size) == nil {
 		return nil
 	}
@@ -151,7 +151,7 @@ func (d *disk) roomFor(ctx context.Context, id string, from *restic.Repository, 
 // cancelled.
 func (d *disk) guardRoom(ctx context.Context, id string, progress volumerpc.Progress) (guarded context.Context, report func(done, total int64), stop func()) {
 	guarded, cancel := context.WithCancelCause(ctx)
-	room := treesync.ReplicaRoom{Dir: d.store.Dir(), Reserve: restoreReserve}
+	room := treesync.ReplicaRoom{Dir: d.volumes.Dir(), Reserve: restoreReserve}
 	var last int64
 	report = func(done, total int64) {
 		if room.Spend(done-last) != nil && done < total {

@@ -91,7 +91,7 @@ func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
 	if t.snapshot.Dump && hasCommands {
 		attempt = t.tryDump
 	}
-	err := t.tryWithRetry(ctx, func(context.Context) error { return treesync.CheckRoom(t.store.Dir(), 1) }, attempt)
+	err := t.tryWithRetry(ctx, func(context.Context) error { return treesync.CheckRoom(t.volumes.Dir(), 1) }, attempt)
 	return volumerpc.Proof{Restored: err == nil, Checked: err == nil && t.Trial.Verify != ""}, err
 }
 
@@ -119,7 +119,7 @@ func (t *trial) check() command { return command{what: "the verify command", tex
 
 // tryFiles restores the backup, compares the files with it, and runs the verify command if there is one.
 func (t *trial) tryFiles(ctx context.Context, scratch tasks.Scratch) error {
-	dir := t.store.Path(scratch.Name)
+	dir := t.volumes.Path(scratch.Name)
 	wait := t.paced(ctx)
 	if _, err := t.from.Restore(ctx, t.snapshot.ID, dir, func(done, _ int64) { wait(done) }); err != nil {
 		return err
