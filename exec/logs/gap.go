@@ -3,6 +3,8 @@ package logs
 import (
 	"errors"
 	"io/fs"
+	"os"
+	"path/filepath"
 	"syscall"
 	"time"
 
@@ -31,4 +33,31 @@ func gapAfter(deleted fs.FileInfo, parts []part) *logline.Line {
 		return nil
 	}
 	return new(logline.Warning(begins.Add(-time.Nanosecond), errFellBehind))
+}
+
+// trimmedFile is an empty file beside a log. Its time says when a file of the log was last deleted for room.
+const trimmedFile = "trimmed"
+
+var errTrimmed = errors.New("earlier lines were deleted, because the node's disk was nearly full: see skep system df")
+
+// gapBefore returns a warning if the file before the oldest was deleted for room, or else nil. The warning ends once all
+// lines from that time have been rotated out.
+func gapBefore(dir string, oldest part) *logline.Line {
+	mark, err := os.Stat(filepath.Join(dir, trimmedFile))
+	if err != nil {
+		return nil
+	}
+	begins, err := time.Parse(stampLayout, firstStamp(oldest.f))
+	if err != nil || begins.Sub(mark.ModTime()) > fileClockLag {
+		return nil
+	}
+	return new(logline.Warning(begins.Add(-time.Nanosecond), errTrimmed))
+}
+
+// warn yields the warning of a gap, if there is one and the query selects it. It returns false if the caller has stopped.
+func (r *reader) warn(gap *logline.Line, yield func(logline.Line, error) bool) bool {
+	if gap == nil || !r.wants(*gap) {
+		return true
+	}
+	return gap.Time.Before(r.q.Since) || yield(*gap, nil)
 }

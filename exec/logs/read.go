@@ -100,6 +100,9 @@ func (r *reader) readExisting(ctx context.Context, more bool, yield func(logline
 	if err = parts[0].trim(); err != nil {
 		return nil, err
 	}
+	if readsAll := r.q.Tail < 0; readsAll && !r.warn(gapBefore(r.dir, parts[len(parts)-1]), yield) {
+		return nil, errEnough
+	}
 	first, err := r.seek(parts)
 	if err != nil {
 		return nil, err
@@ -263,8 +266,7 @@ func (r *reader) next(yield func(logline.Line, error) bool) (moved bool, err err
 	}
 	r.close()
 	r.f, r.buf = parts[keep].f, nil
-	warns := gap != nil && r.wants(*gap) && !gap.Time.Before(r.q.Since)
-	if warns && !yield(*gap, nil) {
+	if !r.warn(gap, yield) {
 		return false, errEnough
 	}
 	return true, nil

@@ -41,6 +41,7 @@ func Rotated(all []Local) (spares []room.Spare) {
 func (l Local) trim(context.Context) error {
 	err := dropOldest(l.Dir)
 	if err == nil {
+		_ = os.WriteFile(filepath.Join(l.Dir, trimmedFile), nil, 0o600) // without it, only the event tells
 		l.Trimmed()
 	}
 	return err
