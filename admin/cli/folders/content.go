@@ -62,7 +62,7 @@ func mountPoints(m *mounts.Path, all []*mounts.Path) (points []string) {
 
 // measureFirstFiles checks the files of a volume that has yet to get them from this machine, so that an unreadable
 // folder fails the deploy before it changes anything.
-func (v *volume) measureFirstFiles(s *mounts.Swarm) (err error) {
+func (v *volume) measureFirstFiles(in mounts.Input) (err error) {
 	if v.Filled || v.From != nil {
 		return nil
 	}
@@ -76,7 +76,11 @@ func (v *volume) measureFirstFiles(s *mounts.Swarm) (err error) {
 	if log, _ := look(v.Source + "-wal"); v.File && log.HasFiles() && !log.Empty {
 		return fmt.Errorf("%s-wal has changes that %s lacks: open and close the database with sqlite3 first, or mount the folder that has both", v.Source, v.Key)
 	}
-	if travelsWhole := v.comparison == arrives && !v.partial; s.Restricted && v.size.entries > 1 && !travelsWhole {
+	if file := v.size.openDatabase; file != "" { // it is no refusal, because a crash leaves that file too
+		in.Project.Alerts = append(in.Project.Alerts, fmt.Sprintf("%s belongs to a database that seems to run, so the copy of %s may be damaged: "+
+			"stop the database before the folder is copied", file, v.Key))
+	}
+	if travelsWhole := v.comparison == arrives && !v.partial; in.Swarm.Restricted && v.size.entries > 1 && !travelsWhole {
 		return fmt.Errorf("only an admin may copy %s to its volume, which the first deployment does", v.Key)
 	}
 	return nil

@@ -98,7 +98,7 @@ func plan(ctx context.Context, in mounts.Input, ask asker) (_ *Plan, err error) 
 		if err = v.carry(in, p.parts); err != nil {
 			return nil, fmt.Errorf("%s cannot travel with the stack: %w", v.Key, err)
 		}
-		if err = v.measureFirstFiles(in.Swarm); err != nil {
+		if err = v.measureFirstFiles(in); err != nil {
 			return nil, err
 		}
 		p.Withheld = append(p.Withheld, v.report(ctx, in, ask)...)

@@ -329,3 +329,22 @@ func TestRule5_AFreshCloneDoesNotStripIgnoredFiles(t *testing.T) {
 		t.Errorf("another build: %s", w.outcome(t, file))
 	}
 }
+
+func TestPlan_WarnsOfADatabaseThatSeemsToRun(t *testing.T) {
+	for _, tt := range []struct {
+		file, text string
+		warns      bool
+	}{
+		{file: "pgdata/postmaster.pid", text: "1", warns: true},
+		{file: "app.db-wal", text: "a", warns: true},
+		{file: "mongod.lock", text: "1", warns: true},
+		{file: "mongod.lock"},
+		{file: "yarn.lock", text: "a"},
+	} {
+		w := world{dir: newFolder(t)}
+		put(t, filepath.Join(w.dir, "data", tt.file), []byte(tt.text))
+		if got := w.outcome(t, web("./data:/d")); strings.Contains(got, "may be damaged") != tt.warns {
+			t.Errorf("%+v: %s", tt, got)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -17,6 +18,8 @@ type totals struct {
 	bytes          int64
 	files, entries int
 	largest        []sizedFile
+	// openDatabase is a file that a database removes or empties when it stops, or "".
+	openDatabase string
 }
 
 type sizedFile struct {
@@ -33,6 +36,9 @@ func (a archive) measure() (t totals, _ error) {
 			return nil
 		}
 		t.add(totals{bytes: h.Size, files: 1, largest: []sizedFile{{file, h.Size}}})
+		if h.Size > 0 && marksOpenDatabase(filepath.Base(file)) {
+			t.openDatabase = file
+		}
 		f, err := os.Open(file)
 		if err != nil {
 			return err
@@ -40,6 +46,11 @@ func (a archive) measure() (t totals, _ error) {
 		return f.Close()
 	})
 	return t, err
+}
+
+// marksOpenDatabase knows the files of SQLite, PostgreSQL, MongoDB and InnoDB.
+func marksOpenDatabase(name string) bool {
+	return strings.HasSuffix(name, "-wal") || slices.Contains([]string{"postmaster.pid", "mongod.lock", "ibtmp1"}, name)
 }
 
 func (t *totals) add(o totals) {

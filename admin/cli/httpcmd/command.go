@@ -119,6 +119,10 @@ func enable(cmd *cobra.Command, docker command.Cli, change api.HTTPChange) error
 
 // optionsInUse returns a line for each option that is off by default, and on now.
 func optionsInUse(s *api.HTTPSettings) (lines string) {
+	if len(s.Trusted) > 0 {
+		lines += fmt.Sprintf("X-Forwarded-For is believed from %s. A balancer that only forwards TCP belongs in --proxy-protocol instead, "+
+			"or its clients can claim any address.\n", apiclient.Printable(strings.Join(s.Trusted, ", ")))
+	}
 	if len(s.Balancers) > 0 {
 		lines += fmt.Sprintf("The PROXY protocol is expected from %s.\n", apiclient.Printable(strings.Join(s.Balancers, ", ")))
 	}

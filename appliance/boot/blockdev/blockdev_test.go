@@ -124,6 +124,7 @@ func TestToMount_FormatsRandomBytesOnlyIfTheNodeFileSaysSo(t *testing.T) {
 	}{
 		{name: "a new volume", blank: config.BlankRandom, prepare: random},
 		{name: "without the key", prepare: random, refusal: "add blank: random"},
+		{name: "encrypted without a header", prepare: random, refusal: "would be erased"},
 		{name: "a file system without superblocks", blank: config.BlankRandom, prepare: damaged, refusal: "has data"},
 		{name: "LUKS", blank: config.BlankRandom, prepare: func(f *os.File) { random(f); write(t, 0, "LUKS\xba\xbe"+string(make([]byte, 500)))(f) }, refusal: "has data"},
 	} {

@@ -43,7 +43,7 @@ func ToMount(all []Device, want config.Disk, system string) (Device, error) {
 	case !noise && !d.Empty():
 		if d.isNoise() {
 			return d, fmt.Errorf("%s has only random bytes, and is not formatted; if it is a new volume that its provider encrypts, "+
-				"add blank: random to its entry in the node file", d.Name)
+				"add blank: random to its entry in the node file. Data that is encrypted without a header looks the same, and would be erased", d.Name)
 		}
 		// No known signature does not mean no data: it may be a member of a RAID, or have a damaged header.
 		return d, fmt.Errorf("%s has data that is no ext4, XFS, Btrfs or FAT file system, and is not formatted; "+

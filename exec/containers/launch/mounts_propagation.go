@@ -63,15 +63,20 @@ func propagates(m *mountinfo.Info) bool {
 	return strings.Contains(m.Optional, "shared:") || strings.Contains(m.Optional, "master:")
 }
 
-// SlaveWarnings names the slave mounts to which nothing can propagate.
+// SlaveWarnings names the slave mounts to which nothing can propagate, and the read-only ones to which writable mounts can.
 func SlaveWarnings(r *record.Container) (warnings []string) {
 	for _, p := range r.Mounts {
 		if p.Point.Propagation != mount.PropagationSlave && p.Point.Propagation != mount.PropagationRSlave {
 			continue
 		}
-		if m, err := mountOf(p.Mount.Source); err == nil && !propagates(m) {
+		switch m, err := mountOf(p.Mount.Source); {
+		case err != nil: // the start reports it
+		case !propagates(m):
 			warnings = append(warnings, fmt.Sprintf(
 				"Path %s is mounted on %s but it is not a shared or slave mount. The container will not see new mounts there.", p.Mount.Source, m.Mountpoint))
+		case !p.Point.RW:
+			warnings = append(warnings, fmt.Sprintf(
+				"Path %s is read-only, but the container can write to disks that are mounted there later. To hide those, use the propagation rprivate.", p.Mount.Source))
 		}
 	}
 	return warnings

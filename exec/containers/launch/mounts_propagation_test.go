@@ -52,5 +52,9 @@ func TestResolve_ABindAboveTheDataFollowsTheMachine(t *testing.T) {
 		if shown != tt.follows || mounted != tt.follows {
 			t.Errorf("%s: got %+v", tt.name, list[0])
 		}
+		warnings := launch.SlaveWarnings(&record.Container{Mounts: list})
+		if laterAreWritable := tt.follows && !list[0].Point.RW; (len(warnings) > 0) != laterAreWritable {
+			t.Errorf("%s: warns of %q", tt.name, warnings)
+		}
 	}
 }
