@@ -235,6 +235,10 @@ func (someContainers) List(context.Context, bool, bool) ([]container.Summary, er
 	return []container.Summary{{State: container.StateRunning}, {State: container.StatePaused}, {State: container.StateExited}}, nil
 }
 
+func (someContainers) Inspect(context.Context, string, bool) (container.InspectResponse, error) {
+	return container.InspectResponse{}, errdefs.ErrNotFound
+}
+
 func (someContainers) ConnectNetwork(_ context.Context, ref, name string, s *network.EndpointSettings) error {
 	return errkind.Errorf(errdefs.ErrConflict, "%s goes to %s as %v", ref, name, s.Aliases)
 }

@@ -183,8 +183,13 @@ func WaitsForNode(s *store.Snapshot, t *object.Task) bool {
 	if !ok || !single(svc) {
 		return false
 	}
+	return decidedToWait(s, svc, VolumesOf(s, t))
+}
+
+// decidedToWait reports whether a deploy has decided that a service waits for one of some volumes.
+func decidedToWait(s *store.Snapshot, svc *object.Service, volumes []string) bool {
 	decided, ok := s.StackDecisions.Get(svc.Spec.Labels[swarmvolumes.StackLabel])
 	return ok && slices.ContainsFunc(decided.Mounts, func(m object.MountDecision) bool {
-		return m.Waits && m.Service == svc.Spec.Name && slices.Contains(VolumesOf(s, t), m.Data)
+		return m.Waits && m.Service == svc.Spec.Name && slices.Contains(volumes, m.Data)
 	})
 }

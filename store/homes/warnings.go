@@ -21,17 +21,14 @@ import (
 // Warnings returns a warning for each local volume or directory that deploying specs would leave behind, split, or give
 // two writers. It considers placement constraints and where the data is, but not the free resources of the nodes.
 func Warnings(s *store.Snapshot, specs ...swarm.ServiceSpec) (all []string) {
-	hasData := func(spec swarm.ServiceSpec) bool { return MountsData(&spec.TaskTemplate) }
-	if !slices.ContainsFunc(specs, hasData) {
-		return nil
-	}
 	var drafts []*object.Service
 	for _, spec := range specs {
 		draft := draftOf(s, spec)
 		drafts = append(drafts, draft)
 		all = append(all, overlapping(s, draft)...)
 	}
-	if s.Nodes.Len() < 2 {
+	hasData := func(spec swarm.ServiceSpec) bool { return MountsData(&spec.TaskTemplate) }
+	if s.Nodes.Len() < 2 || !slices.ContainsFunc(specs, hasData) {
 		return all
 	}
 	sh := NewSharing(s, drafts...)
@@ -47,6 +44,32 @@ func Warnings(s *store.Snapshot, specs ...swarm.ServiceSpec) (all []string) {
 		}
 	}
 	return all
+}
+
+// MoveWarnings warns of a service with one task that would start on another node without its data, as in Docker.
+func MoveWarnings(s *store.Snapshot, spec swarm.ServiceSpec) []string {
+	svc := draftOf(s, spec)
+	written := writtenAlone(svc)
+	local := slices.DeleteFunc(followed(svc, &spec.TaskTemplate), func(name string) bool { return !slices.Contains(written, name) })
+	hasOneTask := spec.Mode.Replicated != nil && single(svc)
+	if !hasOneTask || len(local) == 0 {
+		return nil
+	}
+	if waits := len(swarmvolumes.UsesIn(s, svc, 1)) > 0 || decidedToWait(s, svc, local); waits {
+		return nil
+	}
+	nodes := 0
+	for n := range s.Nodes.All() {
+		if canRun(svc, n) {
+			nodes++
+		}
+	}
+	if nodes < 2 {
+		return nil
+	}
+	return []string{fmt.Sprintf("if its node is drained, or down for a few seconds, service %s starts on another node without the data in %s: "+
+		"add a constraint such as node.hostname==NAME, or use a volume with the driver %s. If any node will do, list it in the label %s",
+		spec.Name, labelspec.DescribeData(local[0]), object.VolumeDriver, labelspec.Anywhere)}
 }
 
 // becomesSwarmVolume reports whether a deploy means name to be a volume of the swarm. Its client asks for a plan before

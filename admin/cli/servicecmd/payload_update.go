@@ -137,7 +137,11 @@ func (u *update) updateService(ctx context.Context, id string) (err error) {
 		if now, err = u.docker.Client().ServiceInspect(ctx, id, client.ServiceInspectOptions{}); err != nil || !u.switchOver(&now.Service.Spec) {
 			return err
 		}
-		_, err = u.docker.Client().ServiceUpdate(ctx, id, client.ServiceUpdateOptions{Version: now.Service.Version, Spec: now.Service.Spec})
+		var updated client.ServiceUpdateResult
+		updated, err = u.docker.Client().ServiceUpdate(ctx, id, client.ServiceUpdateOptions{Version: now.Service.Version, Spec: now.Service.Spec})
+		for _, warning := range updated.Warnings {
+			_, _ = fmt.Fprintln(u.docker.Err(), apiclient.Printable(warning))
+		}
 		if err == nil || !strings.Contains(err.Error(), "out of sequence") {
 			break
 		}

@@ -31,7 +31,11 @@ func (a *ContainerAPI) newVolumeWarnings(ctx context.Context, h *container.HostC
 	}
 	ctx, cancel := context.WithTimeout(ctx, namedTimeout)
 	defer cancel()
-	named, _ := a.NamedVolumes(ctx, missing) // containers must start without managers, too
+	named, err := a.NamedVolumes(ctx, missing)
+	if err != nil { // containers must start without managers, too
+		return []string{fmt.Sprintf("the container gets a new, empty volume for %s, and no manager answers whether a service has that data on another node",
+			strings.Join(missing, ", "))}
+	}
 	for _, name := range named {
 		warnings = append(warnings, fmt.Sprintf("a service uses a volume %s, but its data is not on this node, so the container gets a new, empty volume: "+
 			"to reach the data, run the container on the node of the service's task", name))

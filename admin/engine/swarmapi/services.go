@@ -8,14 +8,12 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/hostaccess"
-	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/stackhistory"
 	"skep/admin/engine/swarmstate"
@@ -186,8 +184,8 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	// This may change the image in spec, by pinning its tag to a digest.
-	warnings := slices.Concat(a.pinner(s, nil, &spec, auth).settle(r), homes.Warnings(s, spec), volumeapi.ServiceWarnings(s, nil, spec),
-		a.openedWarnings(s, nil, spec, privateByCommand))
+	warnings := a.pinner(s, nil, &spec, auth).settle(r)
+	warnings = append(warnings, a.requestWarnings(r.Context(), s, nil, spec)...)
 	var o *object.Service
 	mark := a.Guard.Marks(r.Context(), s, spec)
 	hostaccess.DisownImage(r.Context(), &spec)
@@ -218,7 +216,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	admin.NameObject(r.Context(), o.ID)
-	return httpapi.WriteJSON(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: o.ID, Warnings: append(warnings, a.serviceWarnings(spec)...)})
+	return httpapi.WriteJSON(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: o.ID, Warnings: warnings})
 }
 
 func (a *API) updateService(w http.ResponseWriter, r *http.Request) error {
@@ -245,7 +243,7 @@ func (a *API) updateService(w http.ResponseWriter, r *http.Request) error {
 	var warnings []string
 	if rollback == "previous" {
 		if old.PreviousSpec != nil {
-			warnings = append(volumeapi.ServiceWarnings(s, old, *old.PreviousSpec), a.openedWarnings(s, old, *old.PreviousSpec, privateByCommand)...)
+			warnings = a.requestWarnings(r.Context(), s, old, *old.PreviousSpec)
 		}
 		err = a.rollBack(r.Context(), s, old, version)
 	} else {
@@ -337,9 +335,9 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 			auth = old.PreviousAuth
 		}
 	}
-	warnings = slices.Concat(warnings, a.pinner(s, old, &spec, auth).settle(r), dormantWarnings(old, spec), homes.Warnings(s, spec), volumeapi.ServiceWarnings(s, old, spec))
-	warnings = slices.Concat(warnings, a.openedWarnings(s, old, spec, privateByCommand), scheduleWarnings(old, spec), healthWarnings(r.Context(), old, spec))
-	return append(warnings, a.serviceWarnings(spec)...), a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+	warnings = slices.Concat(warnings, a.pinner(s, old, &spec, auth).settle(r), dormantWarnings(old, spec))
+	warnings = append(warnings, a.requestWarnings(r.Context(), s, old, spec)...)
+	return warnings, a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		old, err := swarmstate.FindService(s, ref)
 		if err != nil {
 			return err
@@ -408,14 +406,4 @@ func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
 		stackhistory.Sweep(r.Context(), a.State)
 	}
 	return err
-}
-
-// serviceWarnings warns of labels and network driver options that have no effect, and of writable bind
-// mounts whose content is lost at a reboot.
-func (a *API) serviceWarnings(spec swarm.ServiceSpec) []string {
-	warnings := slices.Concat(LabelWarnings(spec), endpointWarnings(spec))
-	if c := spec.TaskTemplate.ContainerSpec; c != nil {
-		warnings = append(warnings, hostapi.VolatileWarnings(a.Volatile, &container.HostConfig{Mounts: c.Mounts})...)
-	}
-	return warnings
 }

@@ -124,7 +124,7 @@ func (p *stackPlanner) allow(ctx context.Context, old *object.Service, step *obj
 	if err := cmp.Or(checkChange(old, spec), CheckLabels(old, spec)); err != nil {
 		return err
 	}
-	p.Warnings = slices.Concat(p.Warnings, dormantWarnings(old, spec), scheduleWarnings(old, spec))
+	p.Warnings = slices.Concat(p.Warnings, dormantWarnings(old, spec), scheduleWarnings(old, spec), passwordWarnings(old, spec))
 	named := *old // with its networks as the spec names them
 	named.Spec = swarmstate.NameNetworks(p.state, old.Spec)
 	if !changesWork(p.state, &named, spec) {

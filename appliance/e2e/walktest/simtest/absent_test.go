@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"context"
+	"errors"
 	"iter"
 
 	containertypes "github.com/moby/moby/api/types/container"
@@ -26,6 +27,10 @@ type (
 
 func (noContainers) List(context.Context, bool, bool) ([]containertypes.Summary, error) {
 	return nil, nil
+}
+
+func (noContainers) Inspect(context.Context, string, bool) (containertypes.InspectResponse, error) {
+	return containertypes.InspectResponse{}, errors.ErrUnsupported
 }
 
 func (noImages) List(context.Context) ([]image.Summary, error) { return nil, nil }

@@ -1,0 +1,254 @@
+package engine_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/engine"
+	"skep/admin/engine/hostapi"
+	"skep/store"
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+func warnsOf(t *testing.T, reply, text string) {
+	t.Helper()
+	if !strings.Contains(reply, text) {
+		t.Errorf("want %q in %s", text, reply)
+	}
+}
+
+func silentOn(t *testing.T, reply, text string) {
+	t.Helper()
+	if strings.Contains(reply, text) {
+		t.Errorf("want no %q in %s", text, reply)
+	}
+}
+
+// create returns the reply to the creation of a service.
+func (w *volumeSwarm) create(spec swarm.ServiceSpec) string {
+	w.t.Helper()
+	return w.do("POST /services/create", spec, "")
+}
+
+func (w *volumeSwarm) stored(name string) *object.Service {
+	w.t.Helper()
+	o, err := w.m.store.Snapshot().Services.Find(name)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return o
+}
+
+// revert returns the reply to the rollback of a service.
+func (w *volumeSwarm) revert(name string) string {
+	w.t.Helper()
+	o := w.stored(name)
+	return w.do(fmt.Sprintf("POST /services/%s/update?rollback=previous&version=%d", o.ID, o.Version.Index), o.Spec, "")
+}
+
+func plainJob(name string) swarm.ServiceSpec {
+	spec := withMounts(name, 1)
+	spec.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}
+	return spec
+}
+
+func TestTraps_AnUpdateSaysThatItRunsAJobAgain(t *testing.T) {
+	const again = "from the beginning"
+	w := newVolumeSwarm(t)
+	job := plainJob("mail")
+	silentOn(t, w.create(job), again)
+	warnsOf(t, w.update(job), again)
+	job.Mode.ReplicatedJob.TotalCompletions = new(uint64(2))
+	warnsOf(t, w.update(job), again)
+	warnsOf(t, w.revert("mail"), again)
+	job.TaskTemplate.ForceUpdate++
+	silentOn(t, w.update(job), again)
+	job.Labels = map[string]string{labelspec.Cron: "@daily"}
+	silentOn(t, w.update(job), again)
+	job.Labels = nil
+	silentOn(t, w.update(job), again)
+	job.Mode.ReplicatedJob.TotalCompletions = new(uint64(0))
+	silentOn(t, w.update(job), again)
+}
+
+func TestTraps_AJobWithoutALimitOfAttemptsIsNamed(t *testing.T) {
+	const endless = "without end"
+	w := newVolumeSwarm(t)
+	silentOn(t, w.create(withMounts("web", 1)), endless)
+	job := plainJob("mail")
+	warnsOf(t, w.create(job), endless)
+	job.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{MaxAttempts: new(uint64(0))}
+	warnsOf(t, w.update(job), endless)
+	job.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{MaxAttempts: new(uint64(2))}
+	silentOn(t, w.update(job), endless)
+	job.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+	silentOn(t, w.update(job), endless)
+}
+
+func TestTraps_ANewImageMayStartBeforeItsMigration(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.create(plainJob("migrate"))
+	w.create(withMounts("db", 1))
+	web := withMounts("web", 1)
+	web.Labels = map[string]string{labelspec.After: "db,migrate"}
+	w.create(web)
+	web.TaskTemplate.ForceUpdate++
+	silentOn(t, w.update(web), "waits for job")
+	web.TaskTemplate.ContainerSpec.Image = "127.0.0.1:1/next"
+	reply := w.update(web)
+	warnsOf(t, reply, "waits for job migrate")
+	silentOn(t, reply, "waits for job db")
+}
+
+func TestTraps_ATaskThatMayLeaveItsDataIsNamed(t *testing.T) {
+	const moves = "starts on another node"
+	w := newVolumeSwarm(t)
+	local := func(name string) mount.Mount { return mount.Mount{Type: mount.TypeVolume, Source: name} }
+	db := withMounts("db", 1, local("pg"))
+	warnsOf(t, w.create(db), moves)
+	warnsOf(t, w.update(db), moves) // docker stack deploy prints only the warnings of updates
+	db.Labels = map[string]string{labelspec.Anywhere: "pg"}
+	silentOn(t, w.update(db), moves)
+	db.Labels = nil
+	db.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==wrk1"}}
+	silentOn(t, w.update(db), moves)
+	warnsOf(t, w.create(withMounts("wiki", 1, mount.Mount{Type: mount.TypeBind, Source: "/srv/wiki"})), moves)
+	silentOn(t, w.create(withMounts("replicas", 2, local("cache"))), moves)
+	silentOn(t, w.create(withMounts("tied", 1, swarmMount("rows"), local("spool"))), moves)
+}
+
+func TestTraps_StartFirstWarnsOfTwoWritersOnAShare(t *testing.T) {
+	w := newVolumeSwarm(t)
+	nfs := &mount.VolumeOptions{DriverConfig: &mount.Driver{Options: map[string]string{"type": "nfs", "o": "addr=127.0.0.1", "device": ":/pg"}}}
+	for name, m := range map[string]mount.Mount{
+		"share":    {Type: mount.TypeVolume, Source: "pg", VolumeOptions: nfs},
+		"anywhere": {Type: mount.TypeBind, Source: "/mnt/pg"},
+	} {
+		spec := withMounts(name, 1, m)
+		spec.Labels = map[string]string{labelspec.Anywhere: "/mnt"}
+		spec.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
+		warnsOf(t, w.create(spec), "both write")
+		spec.Mode.Replicated.Replicas = new(uint64(2))
+		silentOn(t, w.update(spec), "both write")
+	}
+}
+
+func TestTraps_ADatabaseKeepsItsPassword(t *testing.T) {
+	const keeps = "keeps the password"
+	w := newVolumeSwarm(t)
+	secret := func(name string) []*swarm.SecretReference {
+		w.do("POST /secrets/create", `{"Name":"`+name+`","Data":"eAo="}`, "")
+		o, err := w.m.store.Snapshot().Secrets.Find(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return []*swarm.SecretReference{{SecretID: o.ID, SecretName: name, File: &swarm.SecretReferenceFileTarget{Name: "pw", UID: "0", GID: "0"}}}
+	}
+	db := withMounts("db", 1, swarmMount("pg"))
+	c := db.TaskTemplate.ContainerSpec
+	c.Env = []string{"MYSQL_ROOT_PASSWORD=hunter1", "POSTGRES_PASSWORD_FILE=/run/secrets/pw"}
+	c.Secrets = secret("first")
+	silentOn(t, w.create(db), keeps)
+	silentOn(t, w.update(db), keeps)
+	c.Secrets = secret("second")
+	warnsOf(t, w.update(db), keeps)
+	c.Env[0] = "MYSQL_ROOT_PASSWORD=hunter2"
+	reply := w.update(db)
+	warnsOf(t, reply, keeps)
+	silentOn(t, reply, "hunter")
+	c.Env[0] = "MYSQL_ROOT_PASSWORD=hunter3"
+	c.Mounts = nil
+	silentOn(t, w.update(db), keeps)
+}
+
+func TestTraps_AReleaseSaysThatADatabaseKeepsItsPassword(t *testing.T) {
+	w := newReleaseSwarm(t)
+	deploy := func(version, password string) string {
+		req := withKey(version, password)
+		c := req.Services[0].TaskTemplate.ContainerSpec
+		c.Secrets[0].File.Name = "/pw"
+		c.Env = []string{"POSTGRES_PASSWORD_FILE=/pw"}
+		c.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "pg", Target: "/data"}}
+		return strings.Join(w.request("releases", req).Warnings, "\n")
+	}
+	deploy("1", "old")
+	silentOn(t, deploy("2", "old"), "keeps the password")
+	warnsOf(t, deploy("2", "new"), "keeps the password")
+}
+
+func TestTraps_AMisspeltConstraintIsNamed(t *testing.T) {
+	w := newVolumeSwarm(t)
+	spec := withMounts("web", 1)
+	spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"Node.Role == worker", "node.ip==10.0.0.0/8", "node.labels.zone!=a", "engine.labels.a==b"}}
+	silentOn(t, w.create(spec), "no attribute")
+	spec.TaskTemplate.Placement.Constraints = []string{"node.label.zone != a"}
+	warnsOf(t, w.update(spec), "no attribute node.label.zone,")
+}
+
+func TestTraps_ReadOnlyDoesNotCoverLaterMounts(t *testing.T) {
+	w := newVolumeSwarm(t)
+	for name, tt := range map[string]struct {
+		source      string
+		propagation mount.Propagation
+		warns       bool
+	}{
+		"root":    {source: "/", warns: true},
+		"private": {source: "/", propagation: mount.PropagationRPrivate},
+		"slave":   {source: "/mnt", propagation: mount.PropagationRSlave, warns: true},
+		"plain":   {source: "/mnt"},
+	} {
+		m := mount.Mount{Type: mount.TypeBind, Source: tt.source, ReadOnly: true, BindOptions: &mount.BindOptions{Propagation: tt.propagation}}
+		if reply := w.create(withMounts(name, 1, m)); strings.Contains(reply, "later") != tt.warns {
+			t.Errorf("%s: %s", name, reply)
+		}
+	}
+}
+
+// ofRichImage are containers whose image has a health check, and declares the volumes /data0 and /rows.
+type ofRichImage struct{ hostapi.Containers }
+
+func (ofRichImage) Inspect(context.Context, string, bool) (container.InspectResponse, error) {
+	return container.InspectResponse{
+		State: &container.State{Health: &container.Health{Status: container.Healthy}},
+		Mounts: []container.MountPoint{
+			{Type: mount.TypeVolume, Name: "named", Destination: "/data0", RW: true},
+			{Type: mount.TypeVolume, Name: "4f2c81d0", Destination: "/rows", RW: true},
+		},
+	}, nil
+}
+
+func TestTraps_AnUpdateKnowsWhatTheImageDeclares(t *testing.T) {
+	w := newVolumeSwarm(t, func(c *engine.Config) { c.Containers = ofRichImage{c.Containers} })
+	db := withMounts("db", 1, mount.Mount{Type: mount.TypeVolume, Source: "named"})
+	db.Labels = map[string]string{labelspec.Health: labelspec.HealthReport}
+	w.create(db)
+	svc := w.stored("db")
+	w.m.store.Write(t, func(tx *store.Tx) {
+		tx.Create(&object.Task{
+			ID: "task", ServiceID: svc.ID, SpecVersion: svc.SpecVersion, Slot: 1, NodeID: w.m.nodeID, DesiredState: swarm.TaskStateRunning,
+			Status: swarm.TaskStatus{State: swarm.TaskStateRunning, ContainerStatus: &swarm.ContainerStatus{ContainerID: "c"}},
+		})
+	})
+	silentOn(t, w.update(db), "anonymous")
+	db.TaskTemplate.ForceUpdate++
+	reply := w.update(db)
+	warnsOf(t, reply, "unhealthy")
+	warnsOf(t, reply, "anonymous volume 4f2c81d0")
+	silentOn(t, reply, "anonymous volume named")
+	warnsOf(t, w.revert("db"), "anonymous volume 4f2c81d0")
+}
+
+func TestTraps_AWorkerSaysThatItCannotAskAboutANewVolume(t *testing.T) {
+	n := newNodeWith(t, func(c *engine.Config) {
+		c.NamedVolumes = func(context.Context, []string) ([]string, error) { return nil, context.DeadlineExceeded }
+	})
+	_, reply := n.call(t, "POST /containers/create", `{"Image":"base","HostConfig":{"Binds":["pg:/data"]}}`)
+	warnsOf(t, reply, "new, empty volume")
+}

@@ -1,0 +1,90 @@
+package swarmapi
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/engine/hostapi"
+	"skep/admin/engine/volumeapi"
+	"skep/admin/release"
+	"skep/store"
+	"skep/store/homes"
+	"skep/store/object"
+)
+
+// Docker accepts some requests whose result surprises most users. Refusing them would break scripts, so the reply has a
+// warning. "docker stack deploy" drops the warnings of a new service, so an update repeats those about the spec.
+
+// requestWarnings returns the warnings for a request that gives a service spec. old is nil for a new service.
+func (a *API) requestWarnings(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) []string {
+	if byRelease, _ := release.IsSent(ctx); byRelease {
+		return nil // its plan had the warnings, and nobody reads this reply
+	}
+	warnings := slices.Concat(
+		homes.Warnings(s, spec),
+		homes.MoveWarnings(s, spec),
+		volumeapi.ServiceWarnings(s, old, spec),
+		a.openedWarnings(s, old, spec, privateByCommand),
+		a.serviceWarnings(spec),
+	)
+	if old == nil {
+		return warnings
+	}
+	return slices.Concat(warnings,
+		scheduleWarnings(old, spec),
+		rerunWarnings(old, spec),
+		migrationWarnings(s, old, spec),
+		passwordWarnings(old, spec),
+		a.replacementWarnings(ctx, s, old, spec),
+	)
+}
+
+// serviceWarnings returns the warnings that follow from a spec alone.
+func (a *API) serviceWarnings(spec swarm.ServiceSpec) []string {
+	warnings := slices.Concat(LabelWarnings(spec), endpointWarnings(spec), constraintWarnings(spec), retryWarnings(spec))
+	c := spec.TaskTemplate.ContainerSpec
+	if c == nil {
+		return warnings
+	}
+	for _, m := range c.Mounts {
+		if m.ReadOnly && receivesMounts(m) {
+			warnings = append(warnings, fmt.Sprintf("service %s mounts %s read-only, but can write to disks that are mounted there later: "+
+				"to hide those, use the propagation rprivate", spec.Name, m.Source))
+		}
+	}
+	return append(warnings, hostapi.VolatileWarnings(a.Volatile, &container.HostConfig{Mounts: c.Mounts})...)
+}
+
+// receivesMounts reports whether a bind mount gets the mounts that its machine makes later. By default, a directory above
+// the node's data does. Of those, a manager knows only the root.
+func receivesMounts(m mount.Mount) bool {
+	if o := m.BindOptions; o != nil && o.Propagation != "" {
+		return o.Propagation != mount.PropagationPrivate && o.Propagation != mount.PropagationRPrivate
+	}
+	return m.Type == mount.TypeBind && path.Clean(m.Source) == "/"
+}
+
+// constraintWarnings names the constraints with an unknown attribute.
+func constraintWarnings(spec swarm.ServiceSpec) (warnings []string) {
+	if spec.TaskTemplate.Placement == nil {
+		return nil
+	}
+	for _, text := range spec.TaskTemplate.Placement.Constraints {
+		key, _, _ := strings.Cut(text, "=")
+		key = strings.Trim(key, "! \t")
+		// Each attribute of an empty node differs from a value, but an unknown attribute never matches.
+		differs, err := object.ParseConstraints([]string{key + "!=value"})
+		if err == nil && !object.Match(differs, &object.Node{}) {
+			warnings = append(warnings, fmt.Sprintf("nodes have no attribute %s, so service %s can run nowhere: "+
+				"use one such as node.hostname, node.role or node.labels.NAME", key, spec.Name))
+		}
+	}
+	return warnings
+}

@@ -1,0 +1,76 @@
+package swarmapi
+
+import (
+	"fmt"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store"
+	"skep/store/cron"
+	"skep/store/labelspec"
+	"skep/store/object"
+	"skep/store/startorder"
+)
+
+// scheduleWarnings tells what becomes of a job that loses its schedule.
+func scheduleWarnings(old *object.Service, spec swarm.ServiceSpec) []string {
+	losesSchedule := old.Cron != nil && !cron.Scheduled(&spec)
+	if !losesSchedule || isForced(old, spec) {
+		return nil
+	}
+	return []string{fmt.Sprintf("job %s loses its schedule. That does not run it, but further updates do, such as: skep service update --force %[1]s", spec.Name)}
+}
+
+func isForced(old *object.Service, spec swarm.ServiceSpec) bool {
+	return spec.TaskTemplate.ForceUpdate > old.Spec.TaskTemplate.ForceUpdate
+}
+
+// rerunWarnings warns of an update that runs a job again although it does not ask for that.
+func rerunWarnings(old *object.Service, spec swarm.ServiceSpec) []string {
+	runsAgain := isJobWithWork(old.Spec) && isJobWithWork(spec)
+	hasSchedule := old.Cron != nil || cron.Scheduled(&spec)
+	if !runsAgain || hasSchedule || isForced(old, spec) {
+		return nil
+	}
+	return []string{fmt.Sprintf("job %s runs again from the beginning, as after each update, scale or rollback: "+
+		"skep stack deploy repeats only a job that has changed or failed", spec.Name)}
+}
+
+// isJobWithWork reports whether a spec is that of a job which is not scaled to zero.
+func isJobWithWork(spec swarm.ServiceSpec) bool {
+	if job := spec.Mode.ReplicatedJob; job != nil && job.TotalCompletions != nil {
+		return *job.TotalCompletions > 0
+	}
+	return object.IsJob(spec.Mode)
+}
+
+// retryWarnings warns of a job whose failing run would never end.
+func retryWarnings(spec swarm.ServiceSpec) []string {
+	if !isJobWithWork(spec) {
+		return nil
+	}
+	if p := spec.TaskTemplate.RestartPolicy; p != nil {
+		isLimited := p.MaxAttempts != nil && *p.MaxAttempts > 0
+		if isLimited || p.Condition == swarm.RestartPolicyConditionNone {
+			return nil
+		}
+	}
+	return []string{fmt.Sprintf("job %s is retried without end if it does not succeed: set --restart-max-attempts, or max_attempts in its restart_policy", spec.Name)}
+}
+
+// migrationWarnings warns of a new image for a service that waits for a job. "docker stack deploy" updates services in any
+// order, so the job may not have begun its next run.
+func migrationWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) (warnings []string) {
+	stillWaits := old.Order != nil && spec.Labels[labelspec.After] != ""
+	if !stillWaits || splitImage(&old.Spec) == splitImage(&spec) {
+		return nil
+	}
+	for _, id := range startorder.Dependencies(s, old) {
+		job, ok := s.Services.Get(id)
+		if ok && object.IsJob(job.Spec.Mode) {
+			warnings = append(warnings, fmt.Sprintf("service %s waits for job %s, but may start its new image after that job's previous run: "+
+				"for a migration, use skep stack deploy or the label %s", spec.Name, job.Spec.Name, labelspec.PreDeploy))
+		}
+	}
+	return warnings
+}
