@@ -79,6 +79,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	importOverContexts(root, docker)
 	stackcmd.ExtendServiceLogs(root, docker)
 	warnOfTakenPorts(root, docker)
+	warnOfDrains(root, docker)
 	addWireGuardFlags(root, docker)
 	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker, c.Stdout), oscmd.Command(docker))
 	root.AddCommand(nodefilecmd.Command(docker), auditCommand(docker), notifyCommand(docker), httpcmd.Command(docker), manualCommand(c.Version))
