@@ -39,9 +39,11 @@ func (c *Conn) EnsureBridgeVeth(v BridgeVeth, path string) (changed bool, err er
 		return changed, err
 	}
 	set := false
-	err = Within(path, func() (err error) {
-		set, err = v.ensurePeer()
-		return err
+	err = Within(path, func() error {
+		return onDevice(v.Peer, func(inside *Conn, peer netlink.Link) (err error) {
+			set, err = v.ensurePeer(inside, peer)
+			return err
+		})
 	})
 	changed = changed || set
 	if err != nil {
@@ -88,12 +90,7 @@ func (c *Conn) ensurePair(v BridgeVeth, br netlink.Link, ns *os.File, path strin
 // isPeerOf reports whether the peer in the thread's namespace is that of the device
 // here.
 func (v BridgeVeth) isPeerOf(here netlink.Link) (bool, error) {
-	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-	if err != nil {
-		return false, fmt.Errorf("open netlink: %w", err)
-	}
-	defer h.Close()
-	there, err := h.LinkByName(v.Peer)
+	there, err := netlink.LinkByName(v.Peer)
 	if notFound(err) {
 		return false, nil
 	}
@@ -123,20 +120,11 @@ func (c *Conn) ensureOnBridge(here, br netlink.Link) (changed bool, err error) {
 }
 
 // ensurePeer sets up the peer in the thread's namespace.
-func (v BridgeVeth) ensurePeer() (changed bool, err error) {
-	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-	if err != nil {
-		return false, fmt.Errorf("open netlink: %w", err)
-	}
-	defer h.Close()
-	peer, err := h.LinkByName(v.Peer)
-	if err != nil {
-		return false, fmt.Errorf("find link %s: %w", v.Peer, err)
-	}
+func (v BridgeVeth) ensurePeer(c *Conn, peer netlink.Link) (changed bool, err error) {
 	if err = Sysctl("net/ipv6/conf/"+v.Peer+"/disable_ipv6", "1"); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return false, err
 	}
-	have, err := List(func() ([]netlink.Addr, error) { return h.AddrList(peer, unix.AF_INET) })
+	have, err := List(func() ([]netlink.Addr, error) { return c.h.AddrList(peer, unix.AF_INET) })
 	if err != nil {
 		return false, fmt.Errorf("list addresses of %s: %w", v.Peer, err)
 	}
@@ -145,12 +133,11 @@ func (v BridgeVeth) ensurePeer() (changed bool, err error) {
 		p, ok := prefix(have[0].IPNet)
 		changed = !ok || p != v.Address
 	}
-	c := &Conn{h: h}
 	if err = c.onlyAddress(peer, v.Address); err != nil {
 		return changed, err
 	}
 	if peer.Attrs().Flags&net.FlagUp == 0 {
-		if err = h.LinkSetUp(peer); err != nil {
+		if err = c.h.LinkSetUp(peer); err != nil {
 			return true, fmt.Errorf("set %s up: %w", v.Peer, err)
 		}
 		changed = true

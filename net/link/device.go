@@ -181,15 +181,5 @@ func EnableIPv6(name string, enable bool) error {
 
 // SetMTU sets the MTU of a device of the thread's namespace.
 func SetMTU(name string, mtu int) error {
-	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-	if err != nil {
-		return fmt.Errorf("open netlink: %w", err)
-	}
-	defer h.Close()
-	c := &Conn{h: h}
-	d, ok, err := c.Device(name)
-	if err != nil || !ok {
-		return errors.Join(err, fmt.Errorf("find link %s: %w", name, unix.ENODEV))
-	}
-	return c.SetMTU(d, mtu)
+	return onDevice(name, func(c *Conn, l netlink.Link) error { return c.SetMTU(device(l), mtu) })
 }

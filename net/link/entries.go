@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"sync/atomic"
 	"syscall"
 
@@ -47,19 +48,15 @@ const batchSize = 256
 // entry with the same key (the neighbour or the MAC) is replaced. Removing an entry
 // that does not exist is no error.
 func (c *Conn) Program(index int, set, drop []Entry) error {
-	for len(drop) > 0 {
-		n := min(len(drop), batchSize)
-		if err := c.programBatch(index, unix.RTM_DELNEIGH, drop[:n]); err != nil {
+	for batch := range slices.Chunk(drop, batchSize) {
+		if err := c.programBatch(index, unix.RTM_DELNEIGH, batch); err != nil {
 			return err
 		}
-		drop = drop[n:]
 	}
-	for len(set) > 0 {
-		n := min(len(set), batchSize)
-		if err := c.programBatch(index, unix.RTM_NEWNEIGH, set[:n]); err != nil {
+	for batch := range slices.Chunk(set, batchSize) {
+		if err := c.programBatch(index, unix.RTM_NEWNEIGH, batch); err != nil {
 			return err
 		}
-		set = set[n:]
 	}
 	return nil
 }

@@ -79,14 +79,9 @@ func RemoveDevice(name string) error {
 
 // Stats returns the counters of a device of the thread's namespace.
 func Stats(name string) (stats container.NetworkStats, err error) {
-	err = onDevice(name, func(_ *Conn, l netlink.Link) error {
-		if s := l.Attrs().Statistics; s != nil {
-			stats = container.NetworkStats{
-				RxBytes: s.RxBytes, RxPackets: s.RxPackets, RxErrors: s.RxErrors, RxDropped: s.RxDropped,
-				TxBytes: s.TxBytes, TxPackets: s.TxPackets, TxErrors: s.TxErrors, TxDropped: s.TxDropped,
-			}
-		}
-		return nil
+	err = onDevice(name, func(c *Conn, _ netlink.Link) (err error) {
+		stats, err = c.Stats(name)
+		return err
 	})
 	return stats, err
 }

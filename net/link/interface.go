@@ -23,16 +23,11 @@ type Interface struct {
 // Interfaces returns the devices of the thread's namespace, in the kernel's order. In
 // contrast to net.Interfaces, it notices if the kernel interrupted the list.
 func Interfaces() ([]Interface, error) {
-	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-	if err != nil {
-		return nil, fmt.Errorf("open netlink: %w", err)
-	}
-	defer h.Close()
-	links, err := List(h.LinkList)
+	links, err := List(netlink.LinkList)
 	if err != nil {
 		return nil, fmt.Errorf("list interfaces: %w", err)
 	}
-	addrs, err := List(func() ([]netlink.Addr, error) { return h.AddrList(nil, unix.AF_UNSPEC) })
+	addrs, err := List(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, unix.AF_UNSPEC) })
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}

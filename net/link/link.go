@@ -65,17 +65,8 @@ func (c *Conn) syncCarrier(names ...string) error {
 
 // Loopback sets up the loopback device of the thread's namespace.
 func Loopback() error {
-	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-	if err != nil {
-		return fmt.Errorf("open netlink: %w", err)
-	}
-	defer h.Close()
-	return loopback(h)
-}
-
-func loopback(h *netlink.Handle) error {
 	// The loopback device is the first of every namespace.
-	if err := h.LinkSetUp(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Name: "lo", Index: 1}}); err != nil {
+	if err := netlink.LinkSetUp(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Name: "lo", Index: 1}}); err != nil {
 		return fmt.Errorf("set lo up: %w", err)
 	}
 	return nil

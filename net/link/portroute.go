@@ -24,11 +24,6 @@ type Listener struct {
 // RouteReplies makes the packets from a listener use a routing table in place of the default route, in the calling
 // thread's network namespace. It adds two rules, with the given priority and the one before it.
 func RouteReplies(l Listener, table, priority int) error {
-	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-	if err != nil {
-		return fmt.Errorf("open netlink: %w", err)
-	}
-	defer h.Close()
 	far := netlink.NewRule()
 	far.Family = unix.AF_INET
 	far.Table = table
@@ -43,7 +38,7 @@ func RouteReplies(l Listener, table, priority int) error {
 	near.Priority = priority - 1
 	near.SuppressPrefixlen = 0
 	for _, r := range []*netlink.Rule{&near, far} {
-		if err := h.RuleAdd(r); err != nil && !errors.Is(err, unix.EEXIST) {
+		if err := netlink.RuleAdd(r); err != nil && !errors.Is(err, unix.EEXIST) {
 			return fmt.Errorf("add rule from %s: %w", l.AddrPort, err)
 		}
 	}
@@ -52,12 +47,7 @@ func RouteReplies(l Listener, table, priority int) error {
 
 // RoutedReplies returns the listeners for which [RouteReplies] was called in the thread's namespace.
 func RoutedReplies(table, priority int) (all []Listener, err error) {
-	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-	if err != nil {
-		return nil, fmt.Errorf("open netlink: %w", err)
-	}
-	defer h.Close()
-	rules, err := List(func() ([]netlink.Rule, error) { return h.RuleList(unix.AF_INET) })
+	rules, err := List(func() ([]netlink.Rule, error) { return netlink.RuleList(unix.AF_INET) })
 	if err != nil {
 		return nil, fmt.Errorf("list rules: %w", err)
 	}

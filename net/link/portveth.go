@@ -77,16 +77,6 @@ func (c *Conn) SetPort(name string, mac net.HardwareAddr) error {
 
 // setPeer sets up the peer in the thread's namespace.
 func (p PortVeth) setPeer() error {
-	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-	if err != nil {
-		return fmt.Errorf("open netlink: %w", err)
-	}
-	defer h.Close()
-	c := &Conn{h: h}
-	peer, ok, err := c.Device(p.Peer)
-	if err != nil || !ok {
-		return errors.Join(err, fmt.Errorf("find link %s: %w", p.Peer, unix.ENODEV))
-	}
 	if p.SoftwareChecksums {
 		if err := SoftwareChecksums(p.Peer); err != nil {
 			return err
@@ -95,7 +85,7 @@ func (p PortVeth) setPeer() error {
 	if err := p.solicitOften(); err != nil {
 		return err
 	}
-	return c.SetHost(peer, p.MAC, p.Addresses)
+	return onDevice(p.Peer, func(c *Conn, peer netlink.Link) error { return c.SetHost(device(peer), p.MAC, p.Addresses) })
 }
 
 // solicitOften makes the peer, in the thread's namespace, ask for a neighbour every

@@ -26,24 +26,17 @@ type SourceRoute struct {
 // EnsureSourceRoute makes what is missing of the route in the thread's namespace. It
 // reports whether anything was missing.
 func EnsureSourceRoute(s SourceRoute) (changed bool, err error) {
-	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-	if err != nil {
-		return false, fmt.Errorf("open netlink: %w", err)
-	}
-	defer h.Close()
-	c := &Conn{h: h}
-	l, err := h.LinkByName(s.Interface)
-	if err != nil {
-		return false, fmt.Errorf("find link %s: %w", s.Interface, err)
-	}
-	for _, step := range []func(netlink.Link, SourceRoute) (bool, error){c.ensureNeighbour, c.ensureRoutes, c.ensureRule} {
-		did, err := step(l, s)
-		changed = changed || did
-		if err != nil {
-			return changed, err
+	err = onDevice(s.Interface, func(c *Conn, l netlink.Link) error {
+		for _, step := range []func(netlink.Link, SourceRoute) (bool, error){c.ensureNeighbour, c.ensureRoutes, c.ensureRule} {
+			did, err := step(l, s)
+			changed = changed || did
+			if err != nil {
+				return err
+			}
 		}
-	}
-	return changed, nil
+		return nil
+	})
+	return changed, err
 }
 
 func (c *Conn) ensureNeighbour(l netlink.Link, s SourceRoute) (changed bool, err error) {

@@ -89,7 +89,7 @@ func (c *Conn) AddVeth(v NewVeth) error {
 // setPeer sets up the peer in the thread's namespace.
 func (v NewVeth) setPeer() error {
 	return onDevice(v.Peer, func(c *Conn, peer netlink.Link) error {
-		if err := loopback(c.h); err != nil {
+		if err := Loopback(); err != nil {
 			return err
 		}
 		if err := c.setUpNew(device(peer), append([]netip.Prefix{v.Address}, v.More...)); err != nil || !v.Gateway.IsValid() {
