@@ -82,7 +82,7 @@ func (w *workloads) openVolumes(context.Context) (err error) {
 }
 
 func (w *workloads) openContainers(ctx context.Context) (err error) {
-	w.standalone = newAttachmentClient(attachmentConfig{Managers: w.member.membership, Logger: w.logger.With("part", "standalone")})
+	w.standalone = newAttachmentClient(w.member.membership, w.logger.With("part", "standalone"))
 	defaults, defaultsErr := apply.ContainerDefaults(w.machine.cfg)
 	w.machine.flaws.Note(ctx, "containers.ulimits", defaultsErr)
 	w.keptLogs = logs.NewKept(w.machine.dir.Join("task-logs"), w.logger.With("part", "logs"))

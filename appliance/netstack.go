@@ -5,9 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/netip"
-	"os"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -18,6 +16,7 @@ import (
 	"skep/appliance/dataplane"
 	"skep/appliance/keeper"
 	"skep/appliance/membership"
+	"skep/appliance/nodeapi"
 	"skep/appliance/nodefile"
 	"skep/appliance/nodefile/apply"
 	"skep/exec/containers/procs"
@@ -237,16 +236,7 @@ func deviceMTU(a netip.Addr) int {
 
 // searchDomains returns the search domains of the node's resolv.conf.
 func searchDomains() []string {
-	b, err := os.ReadFile("/etc/resolv.conf")
-	if err != nil {
-		return nil
-	}
-	var domains []string
-	for line := range strings.Lines(string(b)) {
-		if f := strings.Fields(line); len(f) > 1 && f[0] == "search" {
-			domains = f[1:]
-		}
-	}
+	_, domains := nodeapi.Resolver()
 	return domains
 }
 

@@ -32,18 +32,13 @@ func Reset(ctx context.Context, path string, logs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return n.workloads.remains().Remove(ctx)
+	return n.workloads.Remove(ctx)
 }
 
 // SwarmVolumes describes what the node of a node file has of the swarm's volumes, which [Reset]
 // would delete.
 func SwarmVolumes(path string) []string {
 	return volumes.OfSwarm(filepath.Join(datadir.NamedIn(path), "volumes"))
-}
-
-// remains returns the open parts that a reset or a halt removes.
-func (w *workloads) remains() resetNode {
-	return resetNode{Dir: w.machine.dir, Containers: w.containers, Volumes: w.volumes, DestroyNetworks: w.network.Destroy, Logger: w.logger}
 }
 
 // Halt kills the containers of a stopped node and removes everything that it made in the
@@ -84,5 +79,5 @@ func halt(ctx context.Context, cfg *config.Config, logs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return n.workloads.remains().Halt(ctx)
+	return n.workloads.Halt(ctx)
 }

@@ -50,16 +50,11 @@ type attachingManagers interface {
 	ReleaseStandalone(ctx context.Context, r *wire.AttachmentRelease) error
 }
 
-// attachmentConfig is what a Client needs; all of it is required.
-type attachmentConfig struct {
-	Managers attachingManagers
-	Logger   *slog.Logger
-}
-
 // attachmentClient attaches the standalone containers of this node.
 type attachmentClient struct {
-	cfg  attachmentConfig
-	wake chan struct{} // size 1
+	managers attachingManagers
+	logger   *slog.Logger
+	wake     chan struct{} // size 1
 
 	mu sync.Mutex
 	// held has the IDs of the attachments that are in use or being requested, by container.
@@ -71,8 +66,8 @@ type attachmentClient struct {
 var _ netconf.StandaloneAttachments = (*attachmentClient)(nil)
 
 // newAttachmentClient returns a client without attachments.
-func newAttachmentClient(cfg attachmentConfig) *attachmentClient {
-	return &attachmentClient{cfg: cfg, wake: make(chan struct{}, 1), held: map[string][]string{}, released: map[string]bool{}}
+func newAttachmentClient(managers attachingManagers, logger *slog.Logger) *attachmentClient {
+	return &attachmentClient{managers: managers, logger: logger, wake: make(chan struct{}, 1), held: map[string][]string{}, released: map[string]bool{}}
 }
 
 // Attach implements [netconf.StandaloneAttachments].
@@ -105,7 +100,7 @@ func (c *attachmentClient) attach(ctx context.Context, q *wire.AttachmentRequest
 	defer cancel()
 	backoff := pace.Backoff{First: minRetry, Max: maxAttachRetry}
 	for {
-		reply, err = c.cfg.Managers.AttachStandalone(ctx, q)
+		reply, err = c.managers.AttachStandalone(ctx, q)
 		switch {
 		case errdefs.IsUnavailable(err) && pace.Pause(ctx, backoff.Next()) == nil:
 			continue

@@ -91,9 +91,7 @@ func standaloneRun(t *testing.T, do func(t *testing.T, m *managers, c *attachmen
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		m := &managers{known: map[string]string{}}
-		c := newAttachmentClient(attachmentConfig{
-			Managers: m, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
-		})
+		c := newAttachmentClient(m, slog.New(slog.NewTextHandler(t.Output(), nil)))
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		do(t, m, func() *attachmentClient {
@@ -202,7 +200,7 @@ func TestClient_GivesBackWhatItNeverHeardOf(t *testing.T) {
 func TestClient_Retain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &managers{known: map[string]string{"used": "front", "stray": "front"}, fail: errAway}
-		c := newAttachmentClient(attachmentConfig{Managers: m, Logger: slog.New(slog.DiscardHandler)})
+		c := newAttachmentClient(m, slog.New(slog.DiscardHandler))
 		c.Retain(map[string][]string{"c1": {"used"}})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)

@@ -24,20 +24,17 @@ func (c *attachmentClient) Run(ctx context.Context) error {
 		}
 		due := time.Until(compare)
 		if err != nil {
-			c.cfg.Logger.DebugContext(ctx, "did not reach a manager for containers' networks", "err", err)
+			c.logger.DebugContext(ctx, "did not reach a manager for containers' networks", "err", err)
 			due = backoff.Next()
 		} else {
 			backoff.Reset()
 		}
-		t := time.NewTimer(due)
 		select {
-		case <-t.C:
+		case <-time.After(due):
 		case <-c.wake:
 		case <-ctx.Done():
-			t.Stop()
 			return nil
 		}
-		t.Stop()
 	}
 }
 
@@ -45,7 +42,7 @@ func (c *attachmentClient) Run(ctx context.Context) error {
 // forgets them.
 func (c *attachmentClient) releaseDue(ctx context.Context) error {
 	for ids := c.due(); len(ids) > 0; ids = c.due() {
-		err := release(ctx, c.cfg.Managers, ids)
+		err := release(ctx, c.managers, ids)
 		if err != nil && !errdefs.IsNotFound(err) {
 			return err
 		}
@@ -58,7 +55,7 @@ func (c *attachmentClient) releaseDue(ctx context.Context) error {
 func (c *attachmentClient) releaseUnused(ctx context.Context) error {
 	listCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	list, err := c.cfg.Managers.ListStandalone(listCtx)
+	list, err := c.managers.ListStandalone(listCtx)
 	if errdefs.IsNotFound(err) {
 		return nil
 	}
@@ -69,8 +66,8 @@ func (c *attachmentClient) releaseUnused(ctx context.Context) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	c.cfg.Logger.InfoContext(ctx, "releasing attachments to networks that no container uses", "attachments", len(ids))
-	return release(ctx, c.cfg.Managers, ids)
+	c.logger.InfoContext(ctx, "releasing attachments to networks that no container uses", "attachments", len(ids))
+	return release(ctx, c.managers, ids)
 }
 
 func release(ctx context.Context, m attachingManagers, ids []string) error {

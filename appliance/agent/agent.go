@@ -20,7 +20,6 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
-	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -204,12 +203,12 @@ func (a *Agent) Run(ctx context.Context) error {
 
 // restoreTasks continues the tasks of the file.
 func (a *Agent) restoreTasks(ctx context.Context, g *errgroup.Group) {
-	items, found, err := a.load()
+	items, err := a.load()
 	if err != nil {
 		// The managers send the assignments again. Until then running containers stay.
 		a.cfg.Logger.ErrorContext(ctx, "stored tasks lost", "err", err, "kept", moveAside(a.cfg.File))
 	}
-	if !found || items == nil {
+	if items == nil {
 		return
 	}
 	a.mu.Lock()
@@ -334,11 +333,4 @@ func (a *Agent) forget(id string) bool {
 	delete(a.workers, id)
 	delete(a.unsent, id)
 	return true
-}
-
-// Tasks returns the IDs of the node's tasks, sorted.
-func (a *Agent) Tasks() []string {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return slices.Sorted(maps.Keys(a.workers))
 }

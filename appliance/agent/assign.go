@@ -33,21 +33,16 @@ func (s *session) receiveAssignments(ctx context.Context, part *wire.Assignments
 	}
 	set := s.pending
 	s.pending = nil
-	if err := s.agent.assign(ctx, set, tasks); err != nil {
-		return err
-	}
+	s.agent.assign(ctx, set, tasks)
 	s.version = set.ResultsIn
-	s.mu.Lock()
-	s.acknowledge = set.ResultsIn
-	s.mu.Unlock()
-	pace.Signal(s.acknowledgeChanged)
+	replace(s.acknowledge, set.ResultsIn)
 	return nil
 }
 
 // assign stores a set and applies it, also if it cannot be stored: a node with a full disk
 // must still stop tasks. An object that cannot be decoded keeps its former
 // value; a new task that cannot be decoded is rejected.
-func (a *Agent) assign(ctx context.Context, set *wire.Assignments, tasks *errgroup.Group) error {
+func (a *Agent) assign(ctx context.Context, set *wire.Assignments, tasks *errgroup.Group) {
 	a.mu.Lock()
 	had, items := a.items, map[item]wire.Item{}
 	if !set.Complete {
@@ -80,7 +75,6 @@ func (a *Agent) assign(ctx context.Context, set *wire.Assignments, tasks *errgro
 		a.retain(ctx)
 	}
 	a.apply(ctx, tasks)
-	return nil
 }
 
 // checkItem returns an error if this node cannot use an object. A task in an unknown

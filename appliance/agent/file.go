@@ -28,25 +28,14 @@ const (
 // objects that they refer to.
 type content struct{ Items []wire.Item }
 
-// load reads the task file. found reports whether it exists. With an error, items are
+// load reads the task file. items is nil if there is none. With an error, items are
 // those that could be decoded, if any.
-func (a *Agent) load() (items map[item]wire.Item, found bool, err error) {
+func (a *Agent) load() (items map[item]wire.Item, err error) {
 	a.fileMu.Lock() // Reseal ends later, and until then the file's key is kept
 	defer a.fileMu.Unlock()
-	sealed, err := os.ReadFile(a.cfg.File)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, false, nil
-	}
-	if err != nil {
-		return nil, true, fmt.Errorf("read task file: %w", err)
-	}
-	plain, err := a.cfg.Sealer.Open(domain, sealed)
-	if err != nil {
-		return nil, true, fmt.Errorf("open task file: %w", err)
-	}
 	var c content
-	if err = object.Decode(plain, &c); err != nil {
-		return nil, true, fmt.Errorf("decode task file: %w", err)
+	if found, err := a.readFile("task file", a.cfg.File, domain, &c); !found {
+		return nil, err
 	}
 	items = map[item]wire.Item{}
 	for _, i := range c.Items {
@@ -56,7 +45,26 @@ func (a *Agent) load() (items map[item]wire.Item, found bool, err error) {
 		}
 		items[item{i.Kind, i.Key}] = i
 	}
-	return items, true, err
+	return items, err
+}
+
+// readFile decodes a sealed file, and reports whether it has. A missing file is no error.
+func (a *Agent) readFile(what, path, domain string, into any) (bool, error) {
+	sealed, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("read %s: %w", what, err)
+	}
+	plain, err := a.cfg.Sealer.Open(domain, sealed)
+	if err != nil {
+		return false, fmt.Errorf("open %s: %w", what, err)
+	}
+	if err = object.Decode(plain, into); err != nil {
+		return false, fmt.Errorf("decode %s: %w", what, err)
+	}
+	return true, nil
 }
 
 // moveAside renames a damaged file, so that it is not overwritten, and returns the new
@@ -134,12 +142,7 @@ func (a *Agent) saveTasks(ctx context.Context) error {
 			return errors.Join(ctx.Err(), a.save())
 		case <-a.dirty:
 		}
-		t := time.NewTimer(saveDelay)
-		select {
-		case <-ctx.Done():
-			t.Stop()
-		case <-t.C:
-		}
+		_ = pace.Pause(ctx, saveDelay) // the loop checks ctx
 		err := a.save()
 		if err != nil && !failing && ctx.Err() == nil {
 			a.cfg.Logger.WarnContext(ctx, "could not store tasks", "err", err)

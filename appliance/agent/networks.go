@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -158,20 +156,9 @@ func (a *Agent) loadNetworks() (v *wire.NetworkView, err error) {
 	if a.cfg.NetworksFile == "" {
 		return nil, nil
 	}
-	sealed, err := os.ReadFile(a.cfg.NetworksFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read networks file: %w", err)
-	}
-	plain, err := a.cfg.Sealer.Open(networksDomain, sealed)
-	if err != nil {
-		return nil, fmt.Errorf("open networks file: %w", err)
-	}
 	var c networksContent
-	if err = object.Decode(plain, &c); err != nil {
-		return nil, fmt.Errorf("decode networks file: %w", err)
+	if found, err := a.readFile("networks file", a.cfg.NetworksFile, networksDomain, &c); !found {
+		return nil, err
 	}
 	view := wire.NewView(nil)
 	for _, part := range c.Parts {
@@ -198,12 +185,7 @@ func (a *Agent) saveNetworksWhenChanged(ctx context.Context) error {
 			a.cfg.Logger.WarnContext(ctx, "could not store networks", "err", err)
 			pace.Signal(a.networks.viewChanged)
 		}
-		t := time.NewTimer(networksSaveInterval)
-		select {
-		case <-ctx.Done():
-			t.Stop()
-		case <-t.C:
-		}
+		_ = pace.Pause(ctx, networksSaveInterval) // the loop checks ctx
 	}
 }
 

@@ -41,10 +41,8 @@ func (a *Agent) dial(ctx context.Context) (net.Conn, error) {
 	defer cancel()
 	// The goroutine ends with the attempt.
 	go func() {
-		select {
-		case <-ctx.Done():
+		if pace.Pause(ctx, minDialTime) != nil {
 			return
-		case <-time.After(minDialTime):
 		}
 		select {
 		case <-ctx.Done():

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
-	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -48,16 +47,13 @@ func (a *Agent) connect(ctx context.Context, g *errgroup.Group) error {
 			a.cfg.Refused(ctx, err)
 		}
 		pause := backoff.Next()
-		t := time.NewTimer(pause/2 + rand.N(pause/2))
 		select {
 		case <-ctx.Done():
-			t.Stop()
 			return ctx.Err()
 		case <-a.reconnectNow:
-			t.Stop()
 			backoff.Reset()
 			backoff.Next() // the attempt that follows at once counts as the first
-		case <-t.C:
+		case <-time.After(pause/2 + rand.N(pause/2)):
 		}
 	}
 }
@@ -76,13 +72,10 @@ func (a *Agent) logEnd(ctx context.Context, err error) {
 
 // session is one connection to a manager.
 type session struct {
-	agent              *Agent
-	conn               *wire.Conn
-	period             chan time.Duration // size 1: the heartbeat period that the manager wants
-	acknowledgeChanged chan struct{}      // size 1: acknowledge is set
-
-	mu          sync.Mutex
-	acknowledge string // guarded by mu: the version of the stored assignments
+	agent       *Agent
+	conn        *wire.Conn
+	period      chan time.Duration // size 1: the heartbeat period that the manager wants
+	acknowledge chan string        // size 1: the version of the stored assignments
 
 	// Owned by receive.
 	timeout     time.Duration     // how long the manager may be silent
@@ -119,7 +112,7 @@ func (a *Agent) runSession(ctx context.Context, tasks *errgroup.Group) (welcomed
 		agent:                a,
 		conn:                 wire.NewConn(conn),
 		period:               make(chan time.Duration, 1),
-		acknowledgeChanged:   make(chan struct{}, 1),
+		acknowledge:          make(chan string, 1),
 		acknowledgedStatuses: make(chan uint64, 1),
 		received:             make(chan struct{}),
 		swarm:                make(chan *wire.Swarm, 1),
@@ -233,11 +226,7 @@ func (s *session) receive(ctx context.Context, tasks *errgroup.Group) error {
 		switch {
 		case m.Swarm != nil:
 			s.agent.setPort(m.Swarm.DataPathPort)
-			select { // replace an older one
-			case <-s.swarm:
-			default:
-			}
-			s.swarm <- m.Swarm
+			replace(s.swarm, m.Swarm)
 		case m.Nodes != nil:
 			s.receiveNodes(m.Nodes)
 		case m.Networks != nil:
@@ -255,18 +244,10 @@ func (s *session) receive(ctx context.Context, tasks *errgroup.Group) error {
 		case m.Error != nil:
 			return m.Error.Err()
 		case m.Heartbeat != nil:
-			select { // replace an older one
-			case <-s.period:
-			default:
-			}
-			s.period <- m.Heartbeat.Period
+			replace(s.period, m.Heartbeat.Period)
 			s.timeout = receiveTimeout(m.Heartbeat.Period)
 		case m.Acknowledge != nil:
-			select {
-			case <-s.acknowledgedStatuses:
-			default:
-			}
-			s.acknowledgedStatuses <- m.Acknowledge.Statuses
+			replace(s.acknowledgedStatuses, m.Acknowledge.Statuses)
 		case m.Assignments != nil:
 			if err := s.receiveAssignments(ctx, m.Assignments, tasks); err != nil {
 				return err
@@ -275,6 +256,15 @@ func (s *session) receive(ctx context.Context, tasks *errgroup.Group) error {
 			s.logIgnored(ctx, errors.New("unexpected message"))
 		}
 	}
+}
+
+// replace puts v into a channel of size 1, in place of an older value. Only one goroutine may send.
+func replace[T any](c chan T, v T) {
+	select {
+	case <-c:
+	default:
+	}
+	c <- v
 }
 
 // logIgnored logs why a part of a message was ignored: once, because the manager may
@@ -307,10 +297,8 @@ func (s *session) send(ctx context.Context, sent wire.Describe) error {
 				return err
 			}
 			m.Heartbeat = &wire.Heartbeat{Keys: s.agent.keys.Load()}
-		case <-s.acknowledgeChanged:
-			s.mu.Lock()
-			m.Acknowledge = &wire.Acknowledge{ResultsIn: s.acknowledge}
-			s.mu.Unlock()
+		case version := <-s.acknowledge:
+			m.Acknowledge = &wire.Acknowledge{ResultsIn: version}
 		case seq := <-s.acknowledgedStatuses:
 			s.acknowledged(seq)
 			m.Statuses = s.nextStatuses()
@@ -341,11 +329,9 @@ func (s *session) leave(ctx context.Context, informed chan<- struct{}) error {
 	if err := s.conn.Send(&wire.Message{Leave: &wire.Leave{}}, sendTimeout); err != nil {
 		return err
 	}
-	t := time.NewTimer(sendTimeout)
-	defer t.Stop()
 	select {
 	case <-s.received:
-	case <-t.C:
+	case <-time.After(sendTimeout):
 	case <-ctx.Done():
 	}
 	return errLeft

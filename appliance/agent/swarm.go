@@ -16,16 +16,12 @@ import (
 // maxStreams limits the streams that the node serves at once. Further requests are ignored.
 const maxStreams = 256
 
-func (a *Agent) replica() *wire.Replica {
-	if a.cfg.Replica == nil {
-		return nil
-	}
-	return a.cfg.Replica()
-}
-
 // describeMessage returns the node's description for the manager.
 func (a *Agent) describeMessage(ctx context.Context, desc swarm.NodeDescription) wire.Describe {
-	d := wire.Describe{Description: desc, Replica: a.replica()}
+	d := wire.Describe{Description: desc}
+	if a.cfg.Replica != nil {
+		d.Replica = a.cfg.Replica()
+	}
 	if a.cfg.DataPath != nil {
 		d.DataPath = a.cfg.DataPath(ctx)
 	}
@@ -112,11 +108,7 @@ func (s *session) receiveNodes(n *wire.Nodes) {
 	for _, id := range slices.Sorted(maps.Keys(s.nodeAddrs)) {
 		all = append(all, wire.Peer{NodeID: id, Addr: s.nodeAddrs[id]})
 	}
-	select { // replace an older one
-	case <-s.nodes:
-	default:
-	}
-	s.nodes <- all
+	replace(s.nodes, all)
 }
 
 // sendInventory sends the manager the node's images.

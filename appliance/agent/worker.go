@@ -240,11 +240,9 @@ func (w *worker) task() *object.Task {
 
 // pause waits for [retryInterval], or until the assignment changes.
 func (w *worker) pause(ctx context.Context) {
-	t := time.NewTimer(retryInterval)
-	defer t.Stop()
 	select {
 	case <-ctx.Done():
 	case <-w.wake:
-	case <-t.C:
+	case <-time.After(retryInterval):
 	}
 }

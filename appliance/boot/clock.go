@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/appliance/boot/initctl"
+	"skep/store/pace"
 )
 
 const (
@@ -80,10 +81,8 @@ func (c *clock) keepTime(ctx context.Context, timeServers func() []string) {
 				due = time.Now().Add(time.Minute)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if pace.Pause(ctx, 10*time.Second) != nil { // the node file or a DHCP server may name others
 			return
-		case <-time.After(10 * time.Second): // the node file or a DHCP server may name others
 		}
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skep/store/pace"
 )
 
 // serial is the set of serial consoles.
@@ -77,10 +79,8 @@ func (w *watcher) run(ctx context.Context, draw func(status)) {
 			pause = 200 * time.Millisecond
 		}
 		draw(s)
-		select {
-		case <-ctx.Done():
+		if pace.Pause(ctx, pause) != nil {
 			return
-		case <-time.After(pause):
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skep/store/pace"
 )
 
 const (
@@ -60,10 +62,7 @@ func (m *machine) feedWatchdog(ctx context.Context, w *watcher) {
 		if err := unix.IoctlWatchdogKeepalive(int(f.Fd())); err != nil {
 			m.journal.log("watchdog: %v", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(watchdogPause):
-		}
+		_ = pace.Pause(ctx, watchdogPause) // the loop checks ctx
 	}
 }
 

@@ -67,10 +67,7 @@ func (c *Copier) Run(ctx context.Context, s store.Proposer) error {
 		if ch.Snapshot.Nodes.Len() > 1 {
 			needs = needsOf(ch.Snapshot, c.Index)
 		}
-		var due <-chan time.Time
-		if next := c.round(ctx, ch.Snapshot, needs, &copying); !next.IsZero() {
-			due = time.After(time.Until(next))
-		}
+		due := loop.At(c.round(ctx, ch.Snapshot, needs, &copying))
 		// A round reads all services and nodes. However large the swarm, it takes at most a fiftieth of the time.
 		if err := pace.Pause(ctx, max(time.Second, 50*time.Since(began))); err != nil {
 			return err

@@ -10,8 +10,6 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/wire"
-	"skep/appliance/wire/control"
 	"skep/exec/imagetag"
 	"skep/store"
 	"skep/store/errkind"
@@ -75,13 +73,7 @@ func (c *Client) CheckDeparture(ctx context.Context, node string) error {
 	if node == "" {
 		wait, advice = leaveWait, "Run skep pull IMAGE on another node"
 	}
-	ctx, cancel := context.WithTimeout(ctx, wait)
-	defer cancel()
-	var last *LastCopies
-	err := c.withLeader(func(leader wire.Peer) (err error) {
-		last, err = control.Call[Departure, LastCopies](ctx, c.cfg.Dialer, leader, LastCopiesPath, &Departure{Node: node})
-		return err
-	})
+	last, err := callLeader[LastCopies](ctx, c.cfg, wait, LastCopiesPath, &Departure{Node: node})
 	if err == nil && len(last.Images) > 0 {
 		return errkind.Errorf(errdefs.ErrFailedPrecondition,
 			"the node has the last copy of these images: %s. %s, or build them again and deploy. --force gives the images up",

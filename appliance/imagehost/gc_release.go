@@ -2,7 +2,6 @@ package imagehost
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -50,18 +49,8 @@ func (r Releases) Route() control.Route {
 	return control.Route{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST " + releasePath, Handler: control.Handle(r.answerRelease)}
 }
 
-func callLeader[Request, Reply any](ctx context.Context, s GCSwarm, path string, req *Request) (*Reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
-	defer cancel()
-	leader, err := s.Leader()
-	if err != nil {
-		return nil, err
-	}
-	reply, err := control.Call[Request, Reply](ctx, s.Dialer(), leader, path, req)
-	if e, ok := errors.AsType[*control.NotLeader](err); ok && e.Leader.NodeID != "" {
-		return control.Call[Request, Reply](ctx, s.Dialer(), e.Leader, path, req)
-	}
-	return reply, err
+func (r Releases) client() ClientConfig {
+	return ClientConfig{Dialer: r.Swarm.Dialer(), Leader: r.Swarm.Leader}
 }
 
 // Ask returns the leader's verdicts. Outside of a swarm there are no services and no other copies.
@@ -70,7 +59,7 @@ func (r Releases) Ask(ctx context.Context, req *NeedsRequest) (verdicts []Verdic
 		return make([]Verdict, len(req.Images)), nil
 	}
 	for some := range slices.Chunk(req.Images, maxAsked) {
-		reply, err := callLeader[NeedsRequest, []Verdict](ctx, r.Swarm, needsPath, &NeedsRequest{Images: some, Removes: req.Removes})
+		reply, err := callLeader[[]Verdict](ctx, r.client(), answerTime, needsPath, &NeedsRequest{Images: some, Removes: req.Removes})
 		switch {
 		case errdefs.IsNotFound(err):
 			return r.askEarlierVersion(ctx, req.Images)
@@ -89,7 +78,7 @@ func (r Releases) askEarlierVersion(ctx context.Context, all []GCRequest) ([]Ver
 	verdicts := make([]Verdict, len(all))
 	for i, image := range all {
 		image.Pulled = true // then the leader asks nothing else, such as whether another node has a copy
-		reply, err := callLeader[GCRequest, GCReply](ctx, r.Swarm, releasePath, &image)
+		reply, err := callLeader[GCReply](ctx, r.client(), answerTime, releasePath, &image)
 		if err != nil {
 			return nil, err
 		}

@@ -57,9 +57,9 @@ func NewClient(cfg ClientConfig) *Client {
 func (c *Client) Resolve(ctx context.Context, name string) (transfer.Found, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupWait)
 	defer cancel()
-	a, err := c.lookup(ctx, name)
+	a, err := callLeader[Answer](ctx, c.cfg, lookupWait, "/lookup", &Question{Name: name})
 	for errdefs.IsUnavailable(err) && pace.Pause(ctx, lookupPause) == nil {
-		a, err = c.lookup(ctx, name)
+		a, err = callLeader[Answer](ctx, c.cfg, lookupWait, "/lookup", &Question{Name: name})
 	}
 	if err != nil {
 		return transfer.Found{}, err
@@ -71,26 +71,26 @@ func (c *Client) Resolve(ctx context.Context, name string) (transfer.Found, erro
 	return transfer.Found{Descriptor: d, Platforms: a.Image.Platforms, Vouched: a.Vouched}, nil
 }
 
-func (c *Client) lookup(ctx context.Context, name string) (a *Answer, err error) {
-	err = c.withLeader(func(leader wire.Peer) (err error) {
-		a, err = control.Call[Question, Answer](ctx, c.cfg.Dialer, leader, "/lookup", &Question{Name: name})
-		return err
-	})
-	return a, err
-}
-
 // withLeader calls f with the leader. If that manager no longer leads and names another, f
 // is called again with that one.
-func (c *Client) withLeader(f func(leader wire.Peer) error) error {
-	leader, err := c.cfg.Leader()
+func withLeader[T any](c ClientConfig, f func(leader wire.Peer) (*T, error)) (*T, error) {
+	leader, err := c.Leader()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	err = f(leader)
+	reply, err := f(leader)
 	if e, ok := errors.AsType[*control.NotLeader](err); ok && e.Leader.NodeID != "" {
 		return f(e.Leader)
 	}
-	return err
+	return reply, err
+}
+
+func callLeader[Reply, Request any](ctx context.Context, c ClientConfig, timeout time.Duration, path string, req *Request) (*Reply, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return withLeader(c, func(leader wire.Peer) (*Reply, error) {
+		return control.Call[Request, Reply](ctx, c.Dialer, leader, path, req)
+	})
 }
 
 // Blob requests a blob from the leader. It waits while this node reads [maxPerNode] others.
@@ -133,11 +133,7 @@ func (c *Client) blob(ctx context.Context, q transfer.Query) (transfer.Part, err
 	if q.Offset > 0 {
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", q.Offset))
 	}
-	var resp *http.Response
-	err = c.withLeader(func(leader wire.Peer) (err error) {
-		resp, err = c.cfg.Dialer.Do(ctx, leader, req) //nolint:bodyclose // the part's body closes it
-		return err
-	})
+	resp, err := withLeader(c.cfg, func(leader wire.Peer) (*http.Response, error) { return c.cfg.Dialer.Do(ctx, leader, req) })
 	if err != nil {
 		return transfer.Part{}, err
 	}

@@ -95,9 +95,6 @@ func NewRelay(cfg RelayConfig) *Relay {
 	}
 }
 
-// Close closes the idle connections to nodes.
-func (r *Relay) Close() { r.transport.CloseIdleConnections() }
-
 func (r *Relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if err := r.serve(w, req); err != nil {
 		control.Refuse(w, err)
@@ -161,12 +158,10 @@ func (r *Relay) begin(ctx context.Context, from string) error {
 	if full {
 		return errBusy()
 	}
-	timer := time.NewTimer(queueWait)
-	defer timer.Stop()
 	select {
 	case r.slots <- struct{}{}:
 		return nil
-	case <-timer.C:
+	case <-time.After(queueWait):
 		r.leave(from)
 		return errBusy()
 	case <-ctx.Done():

@@ -14,6 +14,7 @@ import (
 	"skep/pki/identity"
 	"skep/pki/seal"
 	"skep/store/errkind"
+	"skep/store/pace"
 )
 
 const (
@@ -67,12 +68,8 @@ func (l *Lock) State() swarm.LocalNodeState {
 // are refused, so that nobody can guess faster than one key per [attemptPause].
 func (l *Lock) Unlock(ctx context.Context, key seal.Secret) error {
 	return l.end(ctx, func() (*identity.Keystore, error) {
-		wait := time.NewTimer(time.Until(l.nextTry))
-		defer wait.Stop()
-		select {
-		case <-wait.C:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+		if err := pace.Pause(ctx, time.Until(l.nextTry)); err != nil {
+			return nil, err
 		}
 		k, err := identity.Unlock(l.dir, key)
 		l.nextTry = time.Now().Add(attemptPause)
@@ -107,11 +104,9 @@ func (l *Lock) end(ctx context.Context, open func() (*identity.Keystore, error))
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	timeout := time.NewTimer(settleTimeout)
-	defer timeout.Stop()
 	select {
 	case <-l.settled():
-	case <-timeout.C: // the node is unlocked, but its swarm has no quorum yet
+	case <-time.After(settleTimeout): // the node is unlocked, but its swarm has no quorum yet
 	case <-ctx.Done():
 	}
 	return nil

@@ -42,7 +42,7 @@ func Network(own func(name string) bool) (n api.Network, err error) {
 			}
 		}
 	}
-	n.DNS, n.Search = resolver()
+	n.DNS, n.Search = Resolver()
 	return n, nil
 }
 
@@ -80,7 +80,8 @@ func state(a *netlink.LinkAttrs) string {
 	return "up"
 }
 
-func resolver() (servers, search []string) {
+// Resolver returns the name servers and the search domains of the node's resolv.conf.
+func Resolver() (servers, search []string) {
 	text, _ := os.ReadFile("/etc/resolv.conf") // then there are none
 	for line := range strings.Lines(string(text)) {
 		switch f := strings.Fields(line); {

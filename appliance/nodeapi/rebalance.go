@@ -17,6 +17,7 @@ import (
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 // RebalanceRoutes returns POST /skep/services/{id}/rebalance. It begins one move, which needs no format level.
@@ -59,7 +60,7 @@ func step(tx *store.Tx, svc *object.Service, detach bool, now time.Time) (reply 
 	}
 	for _, m := range moves {
 		slot := fmt.Sprintf("%s.%d", svc.Spec.Name, m.Task.Slot)
-		reply.Moves = append(reply.Moves, api.TaskMove{Slot: slot, From: name(s, m.Task.NodeID), To: name(s, m.To.ID)})
+		reply.Moves = append(reply.Moves, api.TaskMove{Slot: slot, From: volumes.NodeName(s, m.Task.NodeID), To: volumes.NodeName(s, m.To.ID)})
 	}
 	switch {
 	case detach && (len(moves) > 0 || reply.Passes):
@@ -70,11 +71,4 @@ func step(tx *store.Tx, svc *object.Service, detach bool, now time.Time) (reply 
 		reply.Begun = rebalancer.Begin(tx, svc, moves[0], now)
 	}
 	return reply
-}
-
-func name(s *store.Snapshot, node string) string {
-	if n, ok := s.Nodes.Get(node); ok {
-		return cmp.Or(n.Description.Hostname, node)
-	}
-	return node
 }

@@ -17,6 +17,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/config"
 	"skep/store/errkind"
+	"skep/store/pace"
 )
 
 // propose checks a change and stages its trial, which begins with [File.begin].
@@ -96,12 +97,7 @@ func (f *File) begin(ctx context.Context, t *trial) {
 	f.notify()
 }
 
-func (f *File) notify() {
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
-}
+func (f *File) notify() { pace.Signal(f.wake) }
 
 // waiting says why the trial cannot be confirmed yet, or returns "". After a restart, the node must first
 // have regained what it had before the change.

@@ -172,10 +172,7 @@ func (m *mirrors) snapshotOnce(ctx context.Context, homes []volumes.Held, all []
 	return taken, errors.Join(err, thaw())
 }
 
-func (m *mirrors) hasMirror(id string) bool {
-	_, err := os.Lstat(m.volumes.Mirror(id))
-	return err == nil
-}
+func (m *mirrors) hasMirror(id string) bool { return exists(m.volumes.Mirror(id)) }
 
 // DropMirror implements [volumerpc.Node].
 func (m *mirrors) DropMirror(ctx context.Context, ref volumerpc.Ref) error {

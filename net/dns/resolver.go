@@ -51,7 +51,9 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -253,9 +255,5 @@ func (r *Resolver) Check(ctx context.Context) (int, error) {
 func (r *Resolver) opened() []*server {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	out := make([]*server, 0, len(r.servers))
-	for _, s := range r.servers {
-		out = append(out, s)
-	}
-	return out
+	return slices.Collect(maps.Values(r.servers))
 }

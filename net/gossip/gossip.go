@@ -116,16 +116,6 @@ func (g *Gossip) Set(s State) {
 	pace.Signal(g.changed)
 }
 
-// Alive returns the IDs of the nodes that seem to be alive, this one too, sorted.
-// There are none while the node does not gossip.
-func (g *Gossip) Alive() []string {
-	p := g.running.Load()
-	if p == nil {
-		return nil
-	}
-	return p.alive()
-}
-
 // Peer returns a listed node's address, and the version of its program if it was seen alive.
 func (g *Gossip) Peer(node string) (addr netip.Addr, version string) {
 	if p := g.running.Load(); p != nil {

@@ -37,11 +37,6 @@ func Exists(name string) bool {
 	return ok
 }
 
-// LoadFrom is [Load] with the modules of the given directory.
-func LoadFrom(dir string, names ...string) error {
-	return (&Batch{dir: dir}).Load(names...)
-}
-
 // Batch is for several calls of [Load] in a row: it reads the database once at most.
 type Batch struct {
 	dir    string

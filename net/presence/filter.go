@@ -2,6 +2,8 @@ package presence
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -82,13 +84,10 @@ func (f *Filter) Run(ctx context.Context) error {
 	}
 }
 
-func (f *Filter) nodes() (all []string) {
+func (f *Filter) nodes() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for node := range f.suspects {
-		all = append(all, node)
-	}
-	return all
+	return slices.Collect(maps.Keys(f.suspects))
 }
 
 func (f *Filter) ask(ctx context.Context, nodes []string) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"sync"
+
+	"skep/store/pace"
 )
 
 // client learns the settings of one device from one source.
@@ -53,7 +55,7 @@ func (c client) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		err := c.serve(ctx)
 		c.update(ctx, func(d *device) { d.failures[c.source] = err })
-		pause(ctx, retryInterval)
+		_ = pace.Pause(ctx, retryInterval)
 	}
 }
 

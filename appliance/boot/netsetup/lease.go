@@ -8,6 +8,8 @@ import (
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
 	"github.com/insomniacslk/dhcp/dhcpv6"
+
+	"skep/store/pace"
 )
 
 const (
@@ -86,13 +88,13 @@ func (c client) keep(ctx context.Context, ask asker) {
 			}
 		})
 		if held == nil {
-			pause(ctx, time.Until(began.Add(retryInterval)))
+			_ = pace.Pause(ctx, time.Until(began.Add(retryInterval)))
 			continue
 		}
 		if err != nil && ctx.Err() == nil {
 			c.n.cfg.Log("network: %s: extend a DHCP lease: %v", c.d.name, err)
 		}
-		pause(ctx, held.nextRequest(began, time.Now()))
+		_ = pace.Pause(ctx, held.nextRequest(began, time.Now()))
 	}
 }
 
@@ -109,11 +111,4 @@ func request(ctx context.Context, ask asker, held *lease, anyServer bool) (*leas
 		return held, err
 	}
 	return next, err
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"skep/admin/config"
+	"skep/store/pace"
 )
 
 // Config connects a [Network] to the machine.
@@ -96,12 +97,7 @@ func (n *Network) Set(network config.Network, hostname string) {
 }
 
 // Rescan makes Run look for cards that are new or gone.
-func (n *Network) Rescan() {
-	select {
-	case n.wake <- struct{}{}:
-	default:
-	}
-}
+func (n *Network) Rescan() { pace.Signal(n.wake) }
 
 // Await waits until an interface has an address and none waits for a lease. It does not
 // wait for a card that is missing, nor for one without a carrier that the settings do not name.

@@ -196,12 +196,7 @@ func (k *keeper) start(ctx context.Context, w work) {
 
 // wait returns at the next change of the store, or with true when a job has ended or next has come.
 func (k *keeper) wait(ctx context.Context, changed <-chan struct{}, next time.Time) bool {
-	var due <-chan time.Time
-	if !next.IsZero() {
-		timer := time.NewTimer(time.Until(next))
-		defer timer.Stop()
-		due = timer.C
-	}
+	due := loop.At(next)
 	select {
 	case j := <-k.ended:
 		k.cancels[j.id]()

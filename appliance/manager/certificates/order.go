@@ -16,6 +16,7 @@ import (
 	"skep/store/httproute"
 	"skep/store/httpspec"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 // maxListed is the most orders that are read in search of one.
@@ -167,14 +168,10 @@ func (j *job) lostIfRefused(err error) error {
 
 // pause waits before the authority is asked again, for longer if it has asked for that.
 func (j *job) pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(max(d, time.Until(j.client.retryAfter)))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
+	if pace.Pause(ctx, max(d, time.Until(j.client.retryAfter))) != nil {
 		return &attemptError{text: "the authority has not finished the order yet; it is asked again", until: j.client.retryAfter}
 	}
+	return nil
 }
 
 // byDNS reports whether the job's host is validated by a DNS record. The rehearsal has left a token if not.

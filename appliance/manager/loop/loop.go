@@ -101,15 +101,18 @@ func Follow(ctx context.Context, s store.Proposer, plan Plan) error {
 	}
 }
 
+// At returns a channel that receives at a time, or never if that is zero.
+func At(t time.Time) <-chan time.Time {
+	if t.IsZero() {
+		return nil
+	}
+	return time.After(time.Until(t))
+}
+
 // Wait returns when changed is signalled or closed, at the time at unless it is zero,
 // or, with the error of ctx, when ctx ends.
 func Wait(ctx context.Context, changed <-chan struct{}, at time.Time) error {
-	var due <-chan time.Time
-	if !at.IsZero() {
-		t := time.NewTimer(time.Until(at))
-		defer t.Stop()
-		due = t.C
-	}
+	due := At(at)
 	select {
 	case <-ctx.Done():
 		return ctx.Err()

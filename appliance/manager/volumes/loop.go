@@ -104,12 +104,7 @@ func (k *keeper) turn(ctx context.Context, s *store.Snapshot) (next time.Time, e
 
 // wait returns when there may be something to decide.
 func (k *keeper) wait(ctx context.Context, ch store.Changes, next time.Time) error {
-	var due <-chan time.Time
-	if !next.IsZero() {
-		t := time.NewTimer(time.Until(next))
-		defer t.Stop()
-		due = t.C
-	}
+	due := loop.At(next)
 	for {
 		select {
 		case <-ctx.Done():

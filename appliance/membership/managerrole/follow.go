@@ -93,7 +93,7 @@ func (h *Role) follow(ctx context.Context) error {
 	for after := uint64(0); ; {
 		ch := h.Member.Since(after)
 		after = ch.Snapshot.Index
-		if ch.All || touches(ch.Keys, object.KindNode) {
+		if ch.All || slices.ContainsFunc(ch.Keys, func(k store.Key) bool { return k.Kind == object.KindNode }) {
 			h.Port.Reauthorize()
 			if all := ManagersOf(ch.Snapshot); len(all) > 0 {
 				if err := h.cfg.Session.SetManagers(all); err != nil {
@@ -107,15 +107,6 @@ func (h *Role) follow(ctx context.Context) error {
 			return nil
 		}
 	}
-}
-
-func touches(keys []store.Key, kind object.Kind) bool {
-	for _, k := range keys {
-		if k.Kind == kind {
-			return true
-		}
-	}
-	return false
 }
 
 // ManagersOf returns the managers that have an address in the store.

@@ -1,0 +1,4 @@
+package imagehost
+
+// Close closes the idle connections to nodes.
+func (r *Relay) Close() { r.transport.CloseIdleConnections() }
