@@ -30,7 +30,7 @@ const (
 // noteAnswers tests ports, traffic and health while Docker still runs a group, and returns the checks that pass.
 // Only these must pass in Skep, so that a fault which existed before does not fail the move.
 func (s *session) noteAnswers(ctx context.Context, d plan.Docker, g *plan.Group) ([]Check, error) {
-	checked := plan.Group{Services: g.Checked(s.unchecked)}
+	checked := plan.Group{Services: g.Checked(s.flags.unchecked)}
 	if len(checked.Services) == 0 {
 		return nil, nil
 	}
@@ -74,7 +74,7 @@ func (s *session) noteAnswers(ctx context.Context, d plan.Docker, g *plan.Group)
 // prove waits until the tasks of a group have settled in Skep, and all checks pass that passed in Docker. It skips
 // the services that the user has exempted with --unchecked.
 func (s *session) prove(ctx context.Context, d plan.Docker, e *entry) error {
-	checked := plan.Group{Services: e.Checked(s.unchecked)}
+	checked := plan.Group{Services: e.Checked(s.flags.unchecked)}
 	if len(checked.Services) == 0 {
 		return nil
 	}
@@ -134,7 +134,7 @@ func unsettled(g *plan.Group, side ProofSide, firstSeen map[string]time.Time, no
 
 // proveReturn waits until the published ports answer in Docker again, after a move back. It skips the other checks,
 // which may have been recorded weeks ago.
-func (s *session) proveReturn(ctx context.Context, e *entry) error {
+func (s *swarms) proveReturn(ctx context.Context, e *entry) error {
 	ports := slices.DeleteFunc(slices.Clone(e.Answers), func(c Check) bool { return c.Kind != PortCheck && c.Kind != NearPortCheck })
 	if len(ports) == 0 {
 		return nil

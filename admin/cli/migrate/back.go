@@ -52,7 +52,7 @@ func (s *session) checkInDocker(ctx context.Context, name string) error {
 		return err
 	}
 	if !slices.ContainsFunc(plan.Make(plan.Input{Docker: d}).Groups, func(g plan.Group) bool { return slices.Contains(g.Names, name) }) {
-		return fmt.Errorf("the journal in %s has no move of %s: run this on the machine where you moved it", s.journalDir, name)
+		return fmt.Errorf("the journal in %s has no move of %s: run this on the machine where you moved it", s.flags.journalDir, name)
 	}
 	s.say("%s runs in Docker.", name)
 	return nil
@@ -94,7 +94,7 @@ func (s *session) turn(ctx context.Context, e *entry) error {
 }
 
 // readPresent returns Skep's objects, to tell the user which changes since the move do not return.
-func (s *session) readPresent(ctx context.Context) (plan.Present, error) {
+func (s *swarms) readPresent(ctx context.Context) (plan.Present, error) {
 	services, servicesErr := s.skep.services(ctx)
 	networks, networksErr := s.skep.NetworkList(ctx, client.NetworkListOptions{})
 	secrets, secretsErr := s.skep.SecretList(ctx, client.SecretListOptions{})
@@ -113,7 +113,7 @@ func (s *session) readPresent(ctx context.Context) (plan.Present, error) {
 }
 
 // checkReturn fails if Docker could not take the services, or would not get the present data.
-func (s *session) checkReturn(ctx context.Context, st *state, e *entry) error {
+func (s *swarms) checkReturn(ctx context.Context, st *state, e *entry) error {
 	if err := s.docker.checkAbsent(ctx, &e.Group); err != nil {
 		return err
 	}
@@ -204,7 +204,7 @@ func (s *session) restart(ctx context.Context, st *state, e *entry) error {
 
 // drop removes Skep's volume once Docker runs on its data again. It would otherwise block a later move,
 // which never replaces a volume.
-func (s *session) drop(ctx context.Context, st *state, e *entry, v plan.Volume) error {
+func (s *swarms) drop(ctx context.Context, st *state, e *entry, v plan.Volume) error {
 	if v.PerNode {
 		// It is a local volume, which only its node can remove.
 		_, err := s.step(ctx, st, api.MigrateStep{Action: api.MigrateDrop, DockerNode: v.Node, Volume: v.Name, Round: e.Round})

@@ -33,13 +33,21 @@ type options struct {
 
 // session is one run of a command.
 type session struct {
-	options
-	out          io.Writer
-	docker, skep engine
+	*swarms
+	flags options
 	// journal is nil in a command that only reads.
 	journal *journal
 	// manager is the ID of the node of Skep that a command with a journal talks to.
 	manager string
+}
+
+// swarms reads and changes the two swarms and their machines. It knows nothing of the journal and its phases.
+type swarms struct {
+	docker, skep engine
+	out          io.Writer
+	timeout      time.Duration
+	// targets is the flag --node, with those of earlier commands.
+	targets map[string]string
 	// far has the machines of Docker by their IDs. It is empty if Skep runs on the same ones.
 	far map[string]*FarDocker
 }
@@ -99,7 +107,9 @@ func (o options) open(ctx context.Context, cli command.Cli, writes bool, run fun
 		return fmt.Errorf("--from %s: %w", o.from, err)
 	}
 	defer func() { _ = from.Close() }()
-	s := &session{options: o, out: cli.Out(), docker: engine{from, nameOfDocker}, skep: engine{cli.Client(), nameOfSkep}}
+	s := &session{flags: o, swarms: &swarms{
+		docker: engine{from, nameOfDocker}, skep: engine{cli.Client(), nameOfSkep}, out: cli.Out(), timeout: o.timeout, targets: o.targets,
+	}}
 	if writes {
 		if err = s.openJournal(ctx); err != nil {
 			return err
@@ -140,6 +150,6 @@ func connect(cli command.Cli, from string) (*client.Client, error) {
 	return client.New(settings...)
 }
 
-func (s *session) say(format string, args ...any) {
+func (s *swarms) say(format string, args ...any) {
 	_, _ = fmt.Fprintln(s.out, apiclient.Printable(fmt.Sprintf(format, args...)))
 }

@@ -146,7 +146,7 @@ type finalError struct{ error }
 
 // await calls obstacle until it returns neither a text nor an error. After the timeout it fails with the
 // last of those. Only a [finalError] ends the wait earlier.
-func (s *session) await(ctx context.Context, obstacle func(context.Context) (string, error)) error {
+func (s *swarms) await(ctx context.Context, obstacle func(context.Context) (string, error)) error {
 	return awaitFor(ctx, s.timeout, obstacle)
 }
 

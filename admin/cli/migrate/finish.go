@@ -52,7 +52,7 @@ func (s *session) finish(ctx context.Context, _ []string) error {
 	s.say("Removing Docker ends the way back, and stops its plain containers. When you have a backup from Skep, run this on each machine of Docker's:")
 	s.say("  systemctl disable --now docker.socket docker")
 	s.say("Then add unix:///run/docker.sock to admin.listen in the node files, if programs expect Docker's socket.")
-	s.say("Once you need nothing of what stayed behind, delete %s and %s to free the space.", st.Docker.Root, s.journalDir)
+	s.say("Once you need nothing of what stayed behind, delete %s and %s to free the space.", st.Docker.Root, s.flags.journalDir)
 	return nil
 }
 

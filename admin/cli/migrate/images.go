@@ -22,7 +22,7 @@ import (
 )
 
 // copyImages sets the image of each service, and brings it to the nodes where the service runs.
-func (s *session) copyImages(ctx context.Context, st *state, g *plan.Group) error {
+func (s *swarms) copyImages(ctx context.Context, st *state, g *plan.Group) error {
 	loaded := map[string]string{}
 	for i := range g.Services {
 		service := &g.Services[i]
@@ -42,7 +42,7 @@ func (s *session) copyImages(ctx context.Context, st *state, g *plan.Group) erro
 	return nil
 }
 
-func (s *session) pull(ctx context.Context, st *state, service *plan.Service) error {
+func (s *swarms) pull(ctx context.Context, st *state, service *plan.Service) error {
 	var g errgroup.Group
 	g.SetLimit(parallel)
 	for _, node := range slices.Compact(slices.Clone(service.Nodes)) {
@@ -56,7 +56,7 @@ func (s *session) pull(ctx context.Context, st *state, service *plan.Service) er
 
 // takeImage loads the image that Docker runs into Skep's manager, and pins the service to it.
 // loaded has Skep's ID for each image of Docker's that is there already.
-func (s *session) takeImage(ctx context.Context, st *state, service *plan.Service, loaded map[string]string) (err error) {
+func (s *swarms) takeImage(ctx context.Context, st *state, service *plan.Service, loaded map[string]string) (err error) {
 	source, nodes := sourceOf(st, service)
 	for _, node := range nodes { // until one of them gives it
 		if loaded[source] == "" {
@@ -106,7 +106,7 @@ func sourceOf(st *state, service *plan.Service) (image string, nodes []string) {
 }
 
 // save returns an image of a node of Docker as an archive without tags.
-func (s *session) save(ctx context.Context, st *state, node, image string) (io.ReadCloser, error) {
+func (s *swarms) save(ctx context.Context, st *state, node, image string) (io.ReadCloser, error) {
 	if d, ok := s.far[node]; ok {
 		return d.Save(ctx, image)
 	}
@@ -119,7 +119,7 @@ func (s *session) save(ctx context.Context, st *state, node, image string) (io.R
 }
 
 // load returns the ID that an image of a node of Docker has in Skep's manager.
-func (s *session) load(ctx context.Context, st *state, node, image string) (id string, err error) {
+func (s *swarms) load(ctx context.Context, st *state, node, image string) (id string, err error) {
 	archive, err := s.save(ctx, st, node, image)
 	if err != nil {
 		return "", err

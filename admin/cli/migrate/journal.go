@@ -59,7 +59,7 @@ func (s *session) openJournal(ctx context.Context) error {
 		return err
 	}
 	s.manager = to.Swarm.NodeID
-	s.journal, err = open(s.journalDir, from.Swarm.Cluster.ID, to.Swarm.Cluster.ID)
+	s.journal, err = open(s.flags.journalDir, from.Swarm.Cluster.ID, to.Swarm.Cluster.ID)
 	return err
 }
 

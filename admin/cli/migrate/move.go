@@ -51,8 +51,8 @@ func (s *session) move(ctx context.Context, names []string) (err error) {
 
 // checkUnchecked refuses the option --unchecked of a resumed move if it names nothing of the group.
 func (s *session) checkUnchecked(e *entry) error {
-	if len(s.unchecked) > 0 && len(e.Checked(s.unchecked)) == len(e.Services) {
-		return fmt.Errorf("--unchecked %s: want a stack or service of %s", strings.Join(s.unchecked, ","), title(&e.Group))
+	if len(s.flags.unchecked) > 0 && len(e.Checked(s.flags.unchecked)) == len(e.Services) {
+		return fmt.Errorf("--unchecked %s: want a stack or service of %s", strings.Join(s.flags.unchecked, ","), title(&e.Group))
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (s *session) ready(ctx context.Context, st *state, g *plan.Group, names []s
 
 // checkUnchanged fails if a service has another spec, or its volume another node, since the plan.
 // The first copy may have taken hours.
-func (s *session) checkUnchanged(ctx context.Context, g *plan.Group) error {
+func (s *swarms) checkUnchanged(ctx context.Context, g *plan.Group) error {
 	d, err := s.readDocker(ctx)
 	if err != nil {
 		return err
@@ -155,7 +155,7 @@ func (s *session) stop(ctx context.Context, st *state, e *entry) error {
 	return s.eachVolume(ctx, st, &e.Group, api.MigrateStep{Action: api.MigrateCopyIn, Round: e.Round, Last: true})
 }
 
-func (s *session) removeFromDocker(ctx context.Context, e *entry) error {
+func (s *swarms) removeFromDocker(ctx context.Context, e *entry) error {
 	for _, service := range e.Services {
 		if err := s.docker.remove(ctx, service.ID); err != nil {
 			return err
@@ -183,7 +183,7 @@ func (s *session) place(ctx context.Context, st *state, e *entry) error {
 }
 
 // adopt makes the local volume on a node a volume of the swarm.
-func (s *session) adopt(ctx context.Context, v plan.Volume, node string) error {
+func (s *swarms) adopt(ctx context.Context, v plan.Volume, node string) error {
 	list, err := s.skep.volumes(ctx)
 	if err != nil {
 		return err
@@ -222,7 +222,7 @@ func (s *session) start(ctx context.Context, st *state, e *entry) error {
 }
 
 // create creates those services of an entry that an engine lacks, and waits until all run.
-func (s *session) create(ctx context.Context, st *state, e *entry, in engine, specs []swarm.ServiceSpec) error {
+func (s *swarms) create(ctx context.Context, st *state, e *entry, in engine, specs []swarm.ServiceSpec) error {
 	there, err := in.services(ctx)
 	if err != nil {
 		return err

@@ -28,7 +28,7 @@ type answer struct {
 }
 
 // survey asks all nodes of Skep what their machines have. A node that fails has its error in its answer.
-func (s *session) survey(ctx context.Context, asked url.Values) ([]answer, error) {
+func (s *swarms) survey(ctx context.Context, asked url.Values) ([]answer, error) {
 	nodes, err := s.skep.NodeList(ctx, client.NodeListOptions{})
 	answers := make([]answer, len(nodes.Items))
 	var g errgroup.Group
@@ -55,7 +55,7 @@ func (s *session) survey(ctx context.Context, asked url.Values) ([]answer, error
 }
 
 // step carries out a step on the node of Skep that takes over from the machine step.DockerNode.
-func (s *session) step(ctx context.Context, st *state, step api.MigrateStep) (result api.MigrateResult, err error) {
+func (s *swarms) step(ctx context.Context, st *state, step api.MigrateStep) (result api.MigrateResult, err error) {
 	m, ok := st.Skep.Machines[step.DockerNode]
 	host := st.Docker.Hostname(step.DockerNode)
 	if !ok {
@@ -75,7 +75,7 @@ func (s *session) step(ctx context.Context, st *state, step api.MigrateStep) (re
 }
 
 // eachVolume does a step for all volumes of a group, and reports the copies.
-func (s *session) eachVolume(ctx context.Context, st *state, g *plan.Group, step api.MigrateStep) error {
+func (s *swarms) eachVolume(ctx context.Context, st *state, g *plan.Group, step api.MigrateStep) error {
 	results := make([]api.MigrateResult, len(g.Volumes))
 	var all errgroup.Group
 	all.SetLimit(parallel)
@@ -104,7 +104,7 @@ func size(bytes int64) string { return units.HumanSizeWithPrecision(float64(byte
 
 // awaitStopped waits until an engine has no service, task or container of a group. A machine that
 // does not answer may still write, so it is waited for.
-func (s *session) awaitStopped(ctx context.Context, st *state, e engine, g *plan.Group) error {
+func (s *swarms) awaitStopped(ctx context.Context, st *state, e engine, g *plan.Group) error {
 	if err := e.checkAbsent(ctx, g); err != nil {
 		return err
 	}

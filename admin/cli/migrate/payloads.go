@@ -30,7 +30,7 @@ func (p payloads) add(id string, a swarm.Annotations) {
 	p.origins[a.Name] = a.Labels[originLabel]
 }
 
-func (s *session) payloads(ctx context.Context) (secrets, configs payloads, err error) {
+func (s *swarms) payloads(ctx context.Context) (secrets, configs payloads, err error) {
 	secrets = newPayloads("secret")
 	configs = newPayloads("config")
 	secretList, secretErr := s.skep.SecretList(ctx, client.SecretListOptions{})

@@ -137,7 +137,7 @@ func (s *session) copyNode(ctx context.Context, old swarm.Node, id string) error
 }
 
 // copyNetwork creates a network in Skep. It accepts an existing one if that can stand in for Docker's.
-func (s *session) copyNetwork(ctx context.Context, n network.Network) error {
+func (s *swarms) copyNetwork(ctx context.Context, n network.Network) error {
 	list, err := s.skep.NetworkList(ctx, client.NetworkListOptions{})
 	if err != nil {
 		return err

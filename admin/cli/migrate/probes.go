@@ -28,7 +28,7 @@ import (
 
 // side returns a snapshot of the services, tasks and machines of one swarm. It fails if one of Docker's machines
 // does not answer.
-func (s *session) side(ctx context.Context, d plan.Docker, eng engine) (ProofSide, error) {
+func (s *swarms) side(ctx context.Context, d plan.Docker, eng engine) (ProofSide, error) {
 	services, servicesErr := eng.services(ctx)
 	tasks, tasksErr := eng.TaskList(ctx, client.TaskListOptions{})
 	answers, err := s.survey(ctx, nil)

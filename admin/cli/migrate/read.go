@@ -24,7 +24,7 @@ var errRemote = errors.New("secrets and logins are in the files of Docker's mana
 var errNotRead = errors.New("secrets and logins were not checked: prepare reads them by a container on Docker's manager")
 
 // readDocker returns the state of Docker's swarm.
-func (s *session) readDocker(ctx context.Context) (plan.Docker, error) {
+func (s *swarms) readDocker(ctx context.Context) (plan.Docker, error) {
 	info, err := s.docker.manager(ctx)
 	if err != nil {
 		return plan.Docker{}, err
@@ -43,7 +43,7 @@ func (s *session) readDocker(ctx context.Context) (plan.Docker, error) {
 	return d, nil
 }
 
-func (s *session) readNetworks(ctx context.Context, d *plan.Docker) error {
+func (s *swarms) readNetworks(ctx context.Context, d *plan.Docker) error {
 	list, err := s.docker.NetworkList(ctx, client.NetworkListOptions{})
 	for _, n := range list.Items {
 		if n.Scope == "swarm" {
@@ -67,7 +67,7 @@ func (s *session) readNetworks(ctx context.Context, d *plan.Docker) error {
 
 // readLegacy finds the services whose networks are in the field of an old API version. The client's types
 // no longer have that field, so such a service would seem to have no networks.
-func (s *session) readLegacy(ctx context.Context, d *plan.Docker) error {
+func (s *swarms) readLegacy(ctx context.Context, d *plan.Docker) error {
 	var list []struct {
 		ID   string
 		Spec struct {
@@ -84,7 +84,7 @@ func (s *session) readLegacy(ctx context.Context, d *plan.Docker) error {
 }
 
 // readSkep returns the state of Skep's swarm. query says what its nodes are asked.
-func (s *session) readSkep(ctx context.Context, query url.Values) (*plan.Skep, error) {
+func (s *swarms) readSkep(ctx context.Context, query url.Values) (*plan.Skep, error) {
 	services, err := s.skep.services(ctx)
 	if err != nil {
 		return nil, err
@@ -115,7 +115,7 @@ func (s *session) readSkep(ctx context.Context, query url.Values) (*plan.Skep, e
 }
 
 // readFit adds what decides whether Docker's networks and mounts fit into Skep.
-func (s *session) readFit(ctx context.Context, d plan.Docker, k *plan.Skep) error {
+func (s *swarms) readFit(ctx context.Context, d plan.Docker, k *plan.Skep) error {
 	networks, err := s.skep.NetworkList(ctx, client.NetworkListOptions{Filters: client.Filters{}.Add("scope", "swarm")})
 	if err != nil {
 		return err
@@ -172,14 +172,14 @@ type state struct {
 
 // read makes the plan. Without withSkep it asks only Docker.
 func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error) {
-	st = &state{Input: plan.Input{Homes: s.homes, Leave: s.left, Start: s.started, Unchecked: s.unchecked, Targets: s.targets, Unreached: s.unreached(ctx)}}
+	st = &state{Input: plan.Input{Homes: s.flags.homes, Leave: s.flags.left, Start: s.flags.started, Unchecked: s.flags.unchecked, Targets: s.targets, Unreached: s.unreached(ctx)}}
 	if st.Docker, err = s.readDocker(ctx); err != nil {
 		return nil, err
 	}
 	names := st.Docker.VolumeNames()
 	// Once a group has moved, Docker no longer has its services, and the same options may be given again.
 	someMoved := s.journal != nil && len(s.journal.Moves) > 0
-	for name := range s.homes {
+	for name := range s.flags.homes {
 		if !slices.Contains(names, name) && !someMoved {
 			return nil, fmt.Errorf("--volume %s: no service of Docker mounts that volume", name)
 		}
@@ -210,7 +210,7 @@ func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error
 }
 
 // seen returns the containers of the machines whose Docker the command reaches without a node.
-func (s *session) seen(ctx context.Context, d plan.Docker) map[string][]api.SurveyedContainer {
+func (s *swarms) seen(ctx context.Context, d plan.Docker) map[string][]api.SurveyedContainer {
 	all := map[string][]api.SurveyedContainer{}
 	if list, err := s.docker.ContainerList(ctx, client.ContainerListOptions{All: true}); err == nil {
 		all[d.Manager] = api.ActiveContainers(list.Items)

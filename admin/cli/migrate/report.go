@@ -15,10 +15,10 @@ import (
 // command returns the command line that a user would type to apply verb, such as "move" or "back", to a group.
 func (s *session) command(verb string, e *entry, options ...string) string {
 	words := []string{"skep migrate", verb}
-	if s.from != defaultFrom {
-		words = append(words, "--from", quoted(s.from))
+	if s.flags.from != defaultFrom {
+		words = append(words, "--from", quoted(s.flags.from))
 	}
-	if dir, err := filepath.Abs(s.journalDir); err == nil && dir != defaultJournal {
+	if dir, err := filepath.Abs(s.flags.journalDir); err == nil && dir != defaultJournal {
 		words = append(words, "--journal", quoted(dir))
 	}
 	return strings.Join(append(append(words, options...), title(&e.Group)), " ")

@@ -16,13 +16,13 @@ import (
 )
 
 // remote reports whether this is a move to other machines.
-func (s *session) remote() bool { return len(s.targets) > 0 }
+func (s *swarms) remote() bool { return len(s.targets) > 0 }
 
 // openFar finds the way to each machine of Docker's, in a move to other machines.
 func (s *session) openFar(ctx context.Context, cli command.Cli) error {
 	j := cmp.Or(s.journal, &journal{})
 	if len(s.targets)+len(j.Targets) == 0 {
-		if len(s.via) > 0 {
+		if len(s.flags.via) > 0 {
 			return errors.New("--via is for a move to other machines: name them with --node OLD=NEW")
 		}
 		return nil
@@ -39,7 +39,7 @@ func (s *session) openFar(ctx context.Context, cli command.Cli) error {
 		host := n.Description.Hostname
 		name := cmp.Or(j.Via[host], host)
 		if n.ID == d.Manager && j.Via[host] == "" {
-			name = s.from
+			name = s.flags.from
 		}
 		s.far[n.ID] = NewFarNode(n.ID, host, name, func() (*client.Client, error) { return connect(cli, name) })
 	}
@@ -53,7 +53,7 @@ func (s *session) remember(j *journal, nodes []swarm.Node) (err error) {
 	}
 	via := map[string]string{}
 	maps.Copy(via, j.Via)
-	for host, name := range s.via {
+	for host, name := range s.flags.via {
 		if via[host] != name && !plan.HasHost(nodes, host) {
 			return fmt.Errorf("--via %s=%s: Docker's swarm has no node %[1]s", host, name)
 		}
@@ -64,14 +64,14 @@ func (s *session) remember(j *journal, nodes []swarm.Node) (err error) {
 	return nil
 }
 
-func (s *session) closeFar() {
+func (s *swarms) closeFar() {
 	for _, d := range s.far {
 		d.Close()
 	}
 }
 
 // unreached returns why machines of Docker's cannot be worked with, by their IDs.
-func (s *session) unreached(ctx context.Context) map[string]string {
+func (s *swarms) unreached(ctx context.Context) map[string]string {
 	reasons := map[string]string{}
 	for id, d := range s.far {
 		if err := d.Check(ctx); err != nil {
@@ -82,7 +82,7 @@ func (s *session) unreached(ctx context.Context) map[string]string {
 }
 
 // surveyFar adds to the answer of each node the survey of the old machine that the node takes over from.
-func (s *session) surveyFar(ctx context.Context, answers []answer) {
+func (s *swarms) surveyFar(ctx context.Context, answers []answer) {
 	named := map[string]int{}
 	for _, a := range answers {
 		if a.err == nil {
@@ -112,7 +112,7 @@ func (s *session) surveyFar(ctx context.Context, answers []answer) {
 }
 
 // source returns the machine that a node of Skep takes over from, or nil.
-func (s *session) source(host string) *FarDocker {
+func (s *swarms) source(host string) *FarDocker {
 	for _, d := range s.far {
 		if target, ok := s.targets[d.Host]; ok && target == host {
 			return d
