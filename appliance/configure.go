@@ -40,7 +40,8 @@ func (cf *configurer) Check(ctx context.Context, from, to *config.Config) error 
 	if err != nil {
 		return err
 	}
-	m := apply.Preflight{Image: upgrade.OnImage(), Disk: hostos.Findings().Disk, Interfaces: network.Interfaces, Listening: slices.Concat(cf.front.listening, cf.front.forUsers())}
+	m := apply.Preflight{Image: upgrade.OnImage(), Disk: hostos.Findings().Disk, Interfaces: network.Interfaces}
+	m.Listening = slices.Concat(cf.front.listening, cf.front.forUsers())
 	m.Mounted = hostos.Findings().Disks
 	if cf.member.unlocked.Load() {
 		m.Addresses = func(s config.Swarm) error { return cf.member.membership.CheckFile(ctx, s) }

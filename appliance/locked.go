@@ -107,7 +107,8 @@ func (n *node) runWithoutData(ctx context.Context) (err error) {
 		return api.Reply(w, append([]problems.Problem{}, append(n.machine.flaws.Problems(), hostos.Problems()...)...))
 	}}
 	api := engine.NewLocked(engine.LockedConfig{
-		Host: n.machine.host, OS: n.machine.os(), MachineRoutes: append(n.machineRoutes(), list), Version: Version, Logger: n.logger, Instead: refusal.Error(), Warnings: n.machine.flaws.Warnings,
+		Host: n.machine.host, OS: n.machine.os(), MachineRoutes: append(n.machineRoutes(), list), Version: Version, Logger: n.logger,
+		Instead: refusal.Error(), Warnings: n.machine.flaws.Warnings,
 		State:  func() swarm.LocalNodeState { return swarm.LocalNodeStateLocked },
 		Unlock: func(context.Context, seal.Secret) error { return refusal },
 		Leave:  func(context.Context) error { return refusal },

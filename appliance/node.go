@@ -147,7 +147,7 @@ func (n *node) openRuntime(ctx context.Context) error {
 		{"kernel", n.prepareKernel},
 		{"network", n.network.Open},
 		{"images", n.images.open},
-		{"volumes", n.workloads.openVolumes},
+		{"images", n.workloads.openVolumes},
 		{"containers", n.workloads.openContainers},
 		{"builder", n.workloads.openBuilder},
 		{"room", n.workloads.openRoom},

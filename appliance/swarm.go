@@ -79,7 +79,10 @@ func (n *node) membershipParts() membership.Parts {
 			CopyImages:     n.images.copier(),
 			SaveState:      n.images.stateSaver().Run,
 		},
-		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch, n.pool.Run, n.diagnosis.reports.Watch, n.admission.access.Watch, n.member.unlessRehearsal(n.notifier().Run)},
+		WithReplica: []func(context.Context, store.Proposer) error{
+			n.journal.Watch, n.recorder.Watch, n.pool.Run, n.diagnosis.reports.Watch, n.admission.access.Watch,
+			n.member.unlessRehearsal(n.notifier().Run),
+		},
 	}
 }
 

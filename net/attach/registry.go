@@ -32,7 +32,7 @@ type registry struct {
 	events func(events.Message)
 	log    *slog.Logger
 
-	mu       sync.Mutex
+	mu       sync.Mutex               // guards all below
 	networks map[string]*nodeNetwork  // by ID
 	records  map[string]*record       // a record in it is not changed, but replaced
 	busy     map[string]chan struct{} // endpoints that a call works on; closed when it returns
