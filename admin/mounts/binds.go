@@ -45,7 +45,9 @@ func (m *Path) isBound() bool {
 func (m *Path) formerNodes(s *Swarm) []*Node {
 	return s.Where(func(n *Node) bool {
 		mayHaveIt := !n.Answered && (m.isBound() || slices.Contains(m.Earlier.Nodes, n.ID))
-		return m.Earlier.As == object.MountBind && (n.Has(m.Earlier.Data) || mayHaveIt)
+		wasBind := m.Earlier.As == object.MountBind
+		mayHoldData := n.Has(m.Earlier.Data) || mayHaveIt
+		return wasBind && mayHoldData
 	})
 }
 

@@ -75,7 +75,8 @@ func Below(path, dir string) string {
 // key returns a name for a path that does not depend on where the project is checked out, such as ./data or ~/data.
 // Messages show it, and a volume's name and labels are made from it.
 func (c Checkout) key(p *compose.Project, source string) string {
-	if p.Relative[source].FromHome && c.Home != "" && Within(source, c.Home) {
+	isInHome := c.Home != "" && Within(source, c.Home)
+	if p.Relative[source].FromHome && isInHome {
 		return "~/" + Below(source, c.Home)
 	}
 	rel, err := filepath.Rel(c.Dir, source)

@@ -83,7 +83,8 @@ func existingFolders(in Input, paths []*Path) (list []*Folder) {
 // innermost returns the innermost volume that has a path, or nil.
 func innermost(folders []*Folder, source string) (inner *Folder) {
 	for _, v := range folders {
-		if Within(source, v.Source) && (inner == nil || Within(v.Source, inner.Source)) {
+		isDeeper := inner == nil || Within(v.Source, inner.Source)
+		if Within(source, v.Source) && isDeeper {
 			inner = v
 		}
 	}

@@ -72,7 +72,9 @@ func (h *HostPath) creators(s *Swarm, all []*HostPath) []*Node {
 			return !n.Has(o.Source) && slices.ContainsFunc(nodes, func(n *Node) bool { return n.Has(o.Source) })
 		}
 		common = slices.DeleteFunc(common, func(n *Node) bool {
-			return !n.TakesTasks() || samePath && !n.Suits(o.service) || sameService && lacksExistingPath(n)
+			unfitForOther := samePath && !n.Suits(o.service)
+			lacksOtherPath := sameService && lacksExistingPath(n)
+			return !n.TakesTasks() || unfitForOther || lacksOtherPath
 		})
 	}
 	if len(common) == 0 {
@@ -104,6 +106,8 @@ func decideHostPaths(in Input, paths []*Path) ([]*HostPath, error) {
 		clean := path.Clean(h.Source)
 		isDockerSocket := dockerpath.IsSocket(h.Source)
 		h.Nodes = having(h.Source)
+		isMounted := s.RunsWith(h.service, h.Source)
+		allAnswered := len(unanswered) == 0
 		switch {
 		case isDockerSocket && s.RunsWith(h.service, compose.OwnSocket), // the service has Skep's socket already
 			isDockerSocket && len(h.Nodes) == 0 && len(having(compose.OwnSocket)) > 0: // its nodes have only Skep's
@@ -114,15 +118,15 @@ func decideHostPaths(in Input, paths []*Path) ([]*HostPath, error) {
 		case compose.IsZoneFile(clean):
 			h.outcome = "is left out, because no node has it: set the variable TZ instead"
 			h.leftOut = true
-		case s.RunsWith(h.service, h.Source) && len(unanswered) > 0: // such a node may have the data: create nothing
-		case dockerpath.InData(clean) && len(unanswered) == 0 && !s.RunsWith(h.service, h.Source):
+		case isMounted && !allAnswered: // such a node may have the data: create nothing
+		case dockerpath.InData(clean) && allAnswered && !isMounted:
 			return nil, fmt.Errorf("service %s cannot mount %s: no node has it, so it would be an empty folder. %s", h.service.Name, h.Source, dockerpath.Advice(clean))
 		case in.Project.MustExist[h.Source] != "":
 			return nil, fmt.Errorf("%s: no node has %s", in.Project.MustExist[h.Source], h.Source)
 		case path.Ext(clean) == ".sock", strings.HasPrefix(clean, "/dev/"):
 			// An empty folder cannot stand in for a socket or a device.
 			h.outcome = "is on no node, so the service cannot start until one has it"
-		case datapath.Is(clean) && len(unanswered) > 0:
+		case datapath.Is(clean) && !allAnswered:
 			return nil, fmt.Errorf("%s did not answer and may have the data of %s: bring it back, or create that folder on a node", names(unanswered), h.Source)
 		default:
 			h.Nodes = h.creators(s, all)

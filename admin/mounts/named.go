@@ -51,7 +51,8 @@ func findNamed(p *compose.Project) (list []*Named) {
 		byDefault := c.Driver == "" || c.Driver == "local" && p.Specification
 		isPlain := byDefault && len(c.DriverOpts) == 0
 		isTemplate := strings.Contains(v.Name, "{{")
-		if isPlain && len(v.users) > 0 && !isTemplate {
+		isMounted := len(v.users) > 0
+		if isPlain && isMounted && !isTemplate {
 			list = append(list, v)
 		}
 	}
@@ -71,7 +72,8 @@ func decideNamed(in Input, p Plan) ([]*Named, error) {
 		v.Record = s.Volumes[v.Name]
 		v.holders = s.Where(func(n *Node) bool { return slices.Contains(s.Local.Nodes[v.Name], n.ID) })
 		facts[i] = namedFacts{volume: v, earlier: v.standingKind(s), ofProject: in.Project.Specification}
-		if v.config.External.External && facts[i].ofProject && facts[i].earlier == "" {
+		mustExist := v.config.External.External && facts[i].ofProject
+		if mustExist && facts[i].earlier == "" {
 			return nil, v.errMissing(s)
 		}
 		v.As = firstMatch(namedRules(), facts[i])

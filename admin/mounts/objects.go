@@ -48,7 +48,8 @@ func ReadObjects(ctx context.Context, stack string, req api.StackRequest) (api.S
 // keepFiles does the part of a client with a checkout, as far as the running services have its results.
 func keepFiles(s *Swarm, plan Plan) error {
 	for _, m := range plan.Paths {
-		if m.As == object.MountFiles && !m.Kept && m.Earlier.Source == m.Key { // the folder was empty
+		lacksParts := m.As == object.MountFiles && !m.Kept
+		if lacksParts && m.Earlier.Source == m.Key { // the folder was empty
 			m.Parts, m.Size = s.Parts(m.Earlier.Service, m.Target), "0 files"
 		}
 		if inputs := s.Container(m.Service).Labels[labelspec.JobInputs]; inputs != "" {

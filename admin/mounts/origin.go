@@ -39,7 +39,8 @@ func findOrigin(in Input, paths []*Path, v *Folder) (*Origin, error) {
 	for _, m := range paths {
 		o := Origin{Path: path.Clean(m.Earlier.Data)}
 		onlyRead := m.isBound() && !o.WrittenBy(s.Container(m.Service))
-		if m.Source != v.Source || len(m.formerNodes(s)) == 0 || onlyRead {
+		wasOnNodes := m.Source == v.Source && len(m.formerNodes(s)) > 0
+		if !wasOnNodes || onlyRead {
 			continue
 		}
 		for _, o.Node = range m.UsedNodes(s) {

@@ -82,12 +82,13 @@ func (m *Path) recall(s *Swarm) object.MountDecision {
 	parts := s.Parts(d.Service, m.Target)
 	// The project may have been deployed from another folder, so only the ends of the two paths have to match.
 	suffix := path.Clean("/" + strings.TrimPrefix(m.Key, "~"))
+	endsAlike := suffix == "/" || strings.HasSuffix(path.Clean(d.Data), suffix)
 	switch {
 	case len(parts) > 0 && stored.As == object.MountFiles:
 		return stored
 	case len(parts) > 0:
 		d.As, d.Asked = object.MountFiles, s.LabelOf(parts, labelspec.FilesAsked) != ""
-	case m.running.Type == mount.TypeBind && (suffix == "/" || strings.HasSuffix(path.Clean(d.Data), suffix)):
+	case m.running.Type == mount.TypeBind && endsAlike:
 		d.As, d.Nodes = object.MountBind, stored.Nodes
 	case s.Volumes[d.Data].Exists:
 		d.As = object.MountVolume
@@ -107,12 +108,14 @@ func (m *Path) standingKind(s *Swarm, existing []*Folder) object.MountKind {
 	wasSentAsFiles := e.As == object.MountFiles && e.Source == m.Key
 	wasLocalFolder := e.As == object.MountLocal && !m.Here.IsFile()
 	hasVolume := v != nil && (v.Source == m.Source || v.Name == e.Data)
+	mayStayFiles := wasSentAsFiles && !madeWritable
+	mayStayBind := v == nil || m.isBound()
 	switch {
-	case wasSentAsFiles && !madeWritable && !m.hasMountsBelow():
+	case mayStayFiles && !m.hasMountsBelow():
 		return object.MountFiles
 	case wasLocalFolder, hasVolume:
 		return object.MountVolume
-	case len(m.formerNodes(s)) > 0 && (v == nil || m.isBound()):
+	case len(m.formerNodes(s)) > 0 && mayStayBind:
 		return object.MountBind
 	}
 	return ""

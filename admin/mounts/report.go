@@ -29,7 +29,8 @@ func (p Plan) Lines(in Input) (all, news []string) {
 	}
 	for _, h := range p.HostPaths {
 		if _, runs := s.Services[s.NameOf(h.service)]; h.outcome != "" {
-			isNews := !runs || h.Create || !h.leftOut && !s.RunsWith(h.service, h.Source)
+			isNewMount := !h.leftOut && !s.RunsWith(h.service, h.Source)
+			isNews := !runs || h.Create || isNewMount
 			add(fmt.Sprintf("%s: the node's path at %s %s", h.service.Name, plain(h.target), h.outcome), isNews)
 		}
 	}
@@ -93,7 +94,8 @@ func (v *Named) isNews(s *Swarm) bool {
 	return slices.ContainsFunc(v.users, func(user *types.ServiceConfig) bool {
 		mode := s.Services[s.NameOf(user)].Mode.Replicated
 		hadOneTask := mode != nil && (mode.Replicas == nil || *mode.Replicas <= 1)
-		return !s.RunsWith(user, v.Name) || hadOneTask && !compose.HasOneTask(user)
+		getsMoreTasks := hadOneTask && !compose.HasOneTask(user)
+		return !s.RunsWith(user, v.Name) || getsMoreTasks
 	})
 }
 
@@ -134,7 +136,8 @@ func rewriteWarnings(in Input, p Plan) {
 	}
 	for _, v := range p.Named {
 		meantLocal := v.config.Labels[labelspec.Local] == "true" || v.config.External.External || slices.ContainsFunc(v.users, isGlobal)
-		if !in.Project.Specification && v.standingKind(in.Swarm) == "" && !meantLocal {
+		isNewInStackFile := !in.Project.Specification && v.standingKind(in.Swarm) == ""
+		if isNewInStackFile && !meantLocal {
 			in.warn("volume %s is local, as in Docker: each node has its own, and its data never moves. For one volume that follows its tasks, "+
 				"write volumes: {%s: {driver: skep}}, or once it has data, run skep volume adopt %[1]s --node NODE", v.Name, v.key)
 		}
@@ -142,7 +145,8 @@ func rewriteWarnings(in Input, p Plan) {
 	// A path may have become a new volume only because the node with its data did not answer.
 	silent := in.Swarm.Where(func(n *Node) bool { return !n.Answered })
 	i := slices.IndexFunc(p.Folders, func(v *Folder) bool { return !v.Exists && v.From == nil })
-	if i >= 0 && len(silent) > 0 && !in.Swarm.Restricted {
+	lacksAnswers := len(silent) > 0 && !in.Swarm.Restricted
+	if i >= 0 && lacksAnswers {
 		in.warn("%s cannot say which paths it has. If the data of %s is there, write x-skep: {%[2]s: {as: bind}}", names(silent), p.Folders[i].Key)
 	}
 	warnOfProtection(in)

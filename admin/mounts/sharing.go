@@ -34,7 +34,8 @@ func sharings(in Input, p Plan) (list []sharing) {
 		option, hasOption := in.Project.Folders[v.Source].Options["shared"]
 		shared, _ := strconv.ParseBool(option) // the swarm refuses another word
 		allowsSharing := shared || !hasOption
-		if !v.Local && allowsSharing && !v.sharedByUser() {
+		canBeShared := !v.Local && allowsSharing
+		if canBeShared && !v.sharedByUser() {
 			list = append(list, sharing{volume: v.Name, writers: v.writers(), byAnybody: shared})
 		}
 	}
@@ -46,7 +47,8 @@ func sharings(in Input, p Plan) (list []sharing) {
 		handedOver := in.Project.Specification && !v.config.External.External && v.Options["shared"] == ""
 		madeByStack := !v.Exists || v.Labels[api.StackLabel] == in.Swarm.Stack
 		stackDecides := madeByStack || listed || handedOver
-		if v.As == object.MountVolume && !v.sharedByUser() && stackDecides {
+		canBeShared := v.As == object.MountVolume && !v.sharedByUser()
+		if canBeShared && stackDecides {
 			list = append(list, sharing{volume: v.Name, writers: writers})
 		}
 	}

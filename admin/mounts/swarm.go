@@ -144,7 +144,8 @@ func (s *Swarm) RunsWith(service *types.ServiceConfig, source string) bool {
 // runningOption returns an option that the running service's mount gives a volume.
 func (s *Swarm) runningOption(service *types.ServiceConfig, volume, key string) string {
 	for _, m := range s.Container(service).Mounts {
-		if m.Source == volume && m.VolumeOptions != nil && m.VolumeOptions.DriverConfig != nil {
+		hasDriver := m.VolumeOptions != nil && m.VolumeOptions.DriverConfig != nil
+		if m.Source == volume && hasDriver {
 			return m.VolumeOptions.DriverConfig.Options[key]
 		}
 	}

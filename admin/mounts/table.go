@@ -54,7 +54,8 @@ func pathRules() []rule[pathFacts] {
 		row("is on a node, as when you deploy from there", object.MountBind, func(f pathFacts) bool { return f.onNodes }),
 		row("is mounted with `:ro`", object.MountFiles, func(f pathFacts) bool { return f.mount.ReadOnly }),
 		row("is a file, but not an empty one, a database, a log or `acme.json`", object.MountFiles, func(f pathFacts) bool {
-			return f.mount.Here.IsFile() && !f.mount.Here.Empty && !filetree.IsState(f.mount.Key)
+			isFilledFile := f.mount.Here.IsFile() && !f.mount.Here.Empty
+			return isFilledFile && !filetree.IsState(f.mount.Key)
 		}),
 		row("is a folder with files, for a global service", object.MountFiles, func(f pathFacts) bool {
 			isFilledFolder := f.mount.Here.Dir && !f.mount.Here.Empty
@@ -89,5 +90,6 @@ func isGlobal(s *types.ServiceConfig) bool { return strings.HasPrefix(s.Deploy.M
 
 func asksForSeveralNodes(s *types.ServiceConfig) bool {
 	hasHostPort := slices.ContainsFunc(s.Ports, func(p types.ServicePortConfig) bool { return p.Mode == "host" && p.Published != 0 })
-	return isGlobal(s) || s.Deploy.Placement.MaxReplicas > 0 || hasHostPort && !compose.HasOneTask(s)
+	needsPortPerTask := hasHostPort && !compose.HasOneTask(s)
+	return isGlobal(s) || s.Deploy.Placement.MaxReplicas > 0 || needsPortPerTask
 }

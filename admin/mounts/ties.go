@@ -26,7 +26,8 @@ func excludes(ties []tie, n *Node) bool {
 // ties returns the mounts that restrict where a service can run.
 func (p Plan) ties(swarm *Swarm, s *types.ServiceConfig) (list []tie) {
 	for _, m := range p.Paths {
-		if m.As == object.MountBind && m.Service == s && len(m.Nodes) > 0 {
+		bindsToNodes := m.As == object.MountBind && len(m.Nodes) > 0
+		if m.Service == s && bindsToNodes {
 			isNew := !m.isBound() || !swarm.RunsWith(s, m.Earlier.Data)
 			list = append(list, tie{nodes: m.Nodes, isNew: isNew, asked: func(*Node) bool { return true }})
 		}

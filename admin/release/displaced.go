@@ -138,7 +138,8 @@ func lossesOf(stack string, former []mount.Mount, spec *swarm.ServiceSpec) (loss
 		// A read-only mount is a loss only if it is a volume, and other data takes its place.
 		onlyRead := old.ReadOnly && (l.Before.Volume == "" || l.Now == Place{})
 		hadNoData := l.Before == Place{}
-		if hadNoData || l.Before == l.Now || onlyRead {
+		losesNothing := hadNoData || l.Before == l.Now
+		if losesNothing || onlyRead {
 			continue
 		}
 		if i := slices.IndexFunc(mountsOf(spec), func(m mount.Mount) bool { return PlaceOf(m) == l.Before }); i >= 0 {

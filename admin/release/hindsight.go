@@ -123,6 +123,7 @@ func Lingers(last *object.Release, now State) bool {
 	}
 	return !allSent(last) || slices.ContainsFunc(judged(last), func(step *object.ReleaseStep) bool {
 		exists := now.Service(step.Name) != nil
-		return step.Fails && exists && !now.runsNow(last, *step)
+		hasRetreated := step.Fails && exists
+		return hasRetreated && !now.runsNow(last, *step)
 	})
 }

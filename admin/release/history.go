@@ -147,7 +147,9 @@ func Whole(r *object.Release, history []*object.Release) *object.Release {
 		for _, earlier := range history {
 			old := earlier.Step(step.Name)
 			hasSpec := old != nil && old.Spec != nil
-			if step.Action == object.StepLeave && earlier.Number < r.Number && hasSpec {
+			isLeftOut := step.Action == object.StepLeave
+			hasEarlierSpec := hasSpec && earlier.Number < r.Number
+			if isLeftOut && hasEarlierSpec {
 				whole.Steps[i] = *old
 			}
 		}

@@ -16,7 +16,8 @@ import (
 // actsAsJob reports whether a service is used like a job without being declared as one: it has no ports and is never
 // restarted, and its last task to end without a failure did so by itself. A server's task is stopped instead.
 func (s State) actsAsJob(live *swarm.Service) bool {
-	if live.JobStatus != nil || !runsOnce(live.Spec) || hasPorts(&live.Spec) {
+	isOneShotService := live.JobStatus == nil && runsOnce(live.Spec)
+	if !isOneShotService || hasPorts(&live.Spec) {
 		return false
 	}
 	tasks := s.tasksOf(live)
@@ -34,7 +35,8 @@ func (s State) Migrates(live *swarm.Service) bool {
 	isRetry := live.JobStatus != nil && len(t.crashed) > 0
 	isOnItsWay := func(t Task) bool {
 		isFree := t.NodeID != "" && t.Reason == object.ReasonNone
-		return t.Status.State == swarm.TaskStateStarting || isFree && !isRetry
+		isAboutToStart := isFree && !isRetry
+		return t.Status.State == swarm.TaskStateStarting || isAboutToStart
 	}
 	return len(t.running) > 0 || slices.ContainsFunc(t.pending, isOnItsWay)
 }

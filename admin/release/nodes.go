@@ -18,7 +18,8 @@ import (
 func (s State) lacksNode(step *object.ReleaseStep) string {
 	live := s.Service(step.Name)
 	updatesService := step.Action == object.StepUpdate && live != nil && live.JobStatus == nil
-	if !updatesService || wantsNoTask(step.Spec) || s.fitting(step.Spec) > 0 {
+	needsNode := updatesService && !wantsNoTask(step.Spec)
+	if !needsNode || s.fitting(step.Spec) > 0 {
 		return ""
 	}
 	if !slices.ContainsFunc(s.tasksOf(live), func(t Task) bool { return t.runs() }) {
@@ -54,7 +55,8 @@ func (s State) fitting(spec *swarm.ServiceSpec) (count uint64) {
 		reserved, capacity := t.Resources.Reservations, n.Description.Resources
 		isLargeEnough := reserved == nil || reserved.NanoCPUs <= capacity.NanoCPUs && reserved.MemoryBytes <= capacity.MemoryBytes
 		canRunIt := hasPlatform && isLargeEnough
-		if takesTasks && canRunIt && object.Match(constraints, &object.Node{Node: n}) {
+		isCandidate := takesTasks && canRunIt
+		if isCandidate && object.Match(constraints, &object.Node{Node: n}) {
 			count++
 		}
 	}

@@ -17,7 +17,8 @@ import (
 // For any other writable mount that the rollback replaces or drops, the user gets a warning.
 func (p *planner) withPresentData(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	live := p.now.Service(spec.Name)
-	if live == nil || live.Spec.TaskTemplate.ContainerSpec == nil || spec.TaskTemplate.ContainerSpec == nil {
+	runsContainers := live != nil && live.Spec.TaskTemplate.ContainerSpec != nil
+	if !runsContainers || spec.TaskTemplate.ContainerSpec == nil {
 		return spec
 	}
 	mounts := spec.TaskTemplate.ContainerSpec.Mounts

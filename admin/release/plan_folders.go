@@ -62,7 +62,8 @@ func (p *planner) addFollowers(wanted []swarm.ServiceSpec) {
 // waits for it even without depends_on, or its files would reach the services that do wait.
 func (s State) migrationInFolder(r *object.Release, step *object.ReleaseStep) string {
 	own := versionsOf(step.Spec)
-	if r.AtOnce || !s.hasOtherVersion(own) || isNeededByMigration(r, step) {
+	mayHaveToWait := !r.AtOnce && s.hasOtherVersion(own)
+	if !mayHaveToWait || isNeededByMigration(r, step) {
 		return ""
 	}
 	for i := range r.Steps {

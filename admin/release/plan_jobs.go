@@ -83,7 +83,8 @@ func (p *planner) warnOfUnseenFiles() {
 		c := cmp.Or(job.Spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{})
 		i := slices.IndexFunc(c.Mounts, func(m mount.Mount) bool { return m.Type == mount.TypeBind && datapath.Is(m.Source) })
 		isNeeded := slices.ContainsFunc(p.Release.Steps, func(s object.ReleaseStep) bool {
-			return s.Spec != nil && s.Changes() && slices.Contains(waitsFor(p.want.Stack, s.Spec), job.Name)
+			getsNewSpec := s.Spec != nil && s.Changes()
+			return getsNewSpec && slices.Contains(waitsFor(p.want.Stack, s.Spec), job.Name)
 		})
 		hasUntrackedFiles := i >= 0 && c.Labels[labelspec.JobInputs] == ""
 		if hasUntrackedFiles && isNeeded {

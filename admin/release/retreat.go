@@ -17,7 +17,8 @@ func (s State) retreat(r *object.Release, statuses map[string]serviceStatus) (ha
 	for _, step := range judged(r) {
 		name, status := step.Name, statuses[step.Name]
 		hasRetreated := step.Fails
-		if !step.Sent || hasRetreated || status.condition < silent {
+		canRetreat := step.Sent && !hasRetreated
+		if !canRetreat || status.condition < silent {
 			continue
 		}
 		if !s.returnSpec(r, step) && !s.returnName(r, step) {
@@ -53,7 +54,8 @@ func (s State) returnName(r *object.Release, step *object.ReleaseStep) bool {
 		removal := &r.Steps[i]
 		ran := s.ranBefore(r, removal.Name)
 		wasRemoved := removal.Action == object.StepRemove && removal.Sent && ran != nil
-		if wasRemoved && step.Action == object.StepCreate && s.needsRemoval(ran, step.Name) {
+		mayBeSuccessor := wasRemoved && step.Action == object.StepCreate
+		if mayBeSuccessor && s.needsRemoval(ran, step.Name) {
 			*removal = object.ReleaseStep{Name: step.Name, Action: object.StepRemove}
 			*step = again(ran, object.StepCreate)
 			r.Begun = false // the stack may have no service for a moment, and must keep its history
@@ -69,7 +71,8 @@ func (s State) keepAdded(r *object.Release) {
 		step := &r.Steps[i]
 		isPending := step.Action == object.StepRemove && !step.Sent
 		isNeeded := slices.ContainsFunc(r.Steps, func(other object.ReleaseStep) bool { return other.Unsent() && s.needsRemoval(&other, step.Name) })
-		if live := s.Service(step.Name); isPending && !isNeeded && live != nil {
+		canBeSkipped := isPending && !isNeeded
+		if live := s.Service(step.Name); canBeSkipped && live != nil {
 			*step = object.ReleaseStep{Name: step.Name, Action: object.StepKeep, Spec: new(live.Spec), Bystander: true, Restricted: step.Restricted}
 		}
 	}

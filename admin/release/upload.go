@@ -106,7 +106,9 @@ func CheckPayloads(all api.StackObjects) error {
 // previous build.
 func KeepsImage(req api.ReleaseRequest, live *swarm.ServiceSpec, spec *swarm.ServiceSpec) bool {
 	mode := cmp.Or(req.ResolveImage, api.ResolveAlways)
-	if slices.Contains(req.KeepImages, spec.Name) && live != nil && sameTag(imageOf(live), imageOf(spec)) {
+	asksToKeep := slices.Contains(req.KeepImages, spec.Name)
+	runsSameTag := live != nil && sameTag(imageOf(live), imageOf(spec))
+	if asksToKeep && runsSameTag {
 		mode = api.ResolveChanged
 	}
 	if mode == api.ResolveAlways || slices.Contains(req.Built, spec.Labels[api.ImageLabel]) {

@@ -116,7 +116,8 @@ func (v *verdict) hasFailedTooLong(name string, status serviceStatus, othersStar
 	}
 	period, seen := v.failing[name]
 	hadRecovered := now.Sub(period.last) > 2*stableTime
-	if !seen || othersStart || hadRecovered {
+	isNewFailure := !seen || hadRecovered
+	if isNewFailure || othersStart {
 		period.first = now
 	}
 	period.last = now

@@ -129,10 +129,12 @@ func privileges(h *container.HostConfig) string {
 // namespaces refuses those of every other container. It may have the host's, and its name may
 // be another container's by the next start.
 func namespaces(h *container.HostConfig) string {
+	sharesWithHost := h.PidMode.IsHost() || h.IpcMode.IsHost() || h.UTSMode.IsHost() || h.UsernsMode.IsHost() || h.CgroupnsMode.IsHost()
+	sharesWithContainer := h.PidMode.IsContainer() || h.IpcMode.IsContainer() || h.Cgroup.IsContainer()
 	switch {
-	case h.PidMode.IsHost() || h.IpcMode.IsHost() || h.UTSMode.IsHost() || h.UsernsMode.IsHost() || h.CgroupnsMode.IsHost():
+	case sharesWithHost:
 		return hostNamespace
-	case h.PidMode.IsContainer() || h.IpcMode.IsContainer() || h.Cgroup.IsContainer():
+	case sharesWithContainer:
 		return otherNamespace
 	}
 	return ""

@@ -222,7 +222,8 @@ func (a *Access) change(ctx context.Context, edit func(*record)) (settled bool) 
 	}
 	a.set(func(s *accessState) { s.record = next })
 	a.isKept = a.isKept || next.View.Stamp != ""
-	if a.isKept && (a.unsaved || !reflect.DeepEqual(old, next)) {
+	differsFromFile := a.unsaved || !reflect.DeepEqual(old, next)
+	if a.isKept && differsFromFile {
 		text, _ := json.Marshal(next) // cannot fail
 		err := durable.ReplaceFile(a.cfg.Path, a.cfg.Keys.Seal(sealDomain, text), 0o600)
 		if err != nil && !a.unsaved {

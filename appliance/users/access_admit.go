@@ -63,6 +63,7 @@ func (a *Access) hasCurrentRevocations(ctx context.Context, wait time.Duration) 
 	recently := time.Now().Add(-lease)
 	sessions, reachable := (*member).Session()
 	cutOff := !reachable && !s.failing.IsZero()
+	isLongCutOff := cutOff && time.Since(s.failing) > shortPatience
 	switch {
 	case s.View.Sole: // the only manager makes all revocations itself
 		return true
@@ -74,7 +75,7 @@ func (a *Access) hasCurrentRevocations(ctx context.Context, wait time.Duration) 
 			a.set(func(s *accessState) { s.tried = sessions + 1 })
 		}
 		return true
-	case cutOff && time.Since(s.failing) > shortPatience && wait == shortPatience:
+	case isLongCutOff && wait == shortPatience:
 		wait = 0 // a repair takes many requests, and each would wait in vain
 	case cutOff && time.Since(s.failing) > patience:
 		wait = 0 // the leader has been out of reach for longer than an election takes

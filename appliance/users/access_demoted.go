@@ -68,7 +68,8 @@ func machineAddresses() (all []netip.Addr) {
 // served returns the record's view with the certificate that the node shows.
 func (r record) served() View {
 	v, d := r.View, r.Demoted
-	if d == nil || v.Cert == "" || time.Now().After(d.Until) {
+	isNewlyDemoted := d != nil && !time.Now().After(d.Until)
+	if !isNewlyDemoted || v.Cert == "" {
 		return v
 	}
 	isNewAddress := func(name string) bool { return net.ParseIP(name) != nil && !slices.Contains(d.Names, name) }

@@ -64,18 +64,21 @@ func (a *Access) look(ctx context.Context, m Membership) time.Duration {
 	isAwaited := isWanted && time.Now().Before(s.awaited)
 	// While a request waits for the answer, we ask even without a session. Other questions wait for one.
 	needsView := isWanted || isOutdated
-	if isAwaited || reachable && (needsView || len(a.untoldUses()) > 0) {
+	asksInSession := reachable && (needsView || len(a.untoldUses()) > 0)
+	if isAwaited || asksInSession {
 		if err = a.ask(ctx, m, swarm); err != nil && isAwaited {
 			return retryInterval
 		}
 	}
 	s = a.current()
-	if isManager && reachable && s.View.Stamp != "" {
+	hasView := s.View.Stamp != ""
+	if isManager && reachable && hasView {
 		a.offer(ctx, m, state)
 	}
 	// An empty edit retries a record that could not be enforced or saved.
 	settled := a.change(ctx, func(*record) {})
-	if s.View.Stamp != "" || isOutdated || !settled {
+	hasWorkLeft := isOutdated || !settled
+	if hasView || hasWorkLeft {
 		return lookInterval
 	}
 	return 0
@@ -186,7 +189,8 @@ func (a *Access) Refresh(ctx context.Context) { a.await(ctx, time.Now(), askTime
 func (a *Access) Expect(stamp string) {
 	s := a.current()
 	hasNewAddresses := s.View.Cert != "" && a.question().Stamp == ""
-	if stamp != s.View.Stamp || s.blind || hasNewAddresses {
+	lacksView := stamp != s.View.Stamp || s.blind
+	if lacksView || hasNewAddresses {
 		a.set(func(s *accessState) { s.wanted = time.Now() })
 		pace.Signal(a.wake)
 	}

@@ -135,7 +135,8 @@ func withRequest(old *object.Access, secret *object.Secret, req api.AccessReques
 	}
 	// One name that no certificate can have would fail every handshake, on every manager.
 	isInvalid := func(host string) bool {
-		return host == "" || len(host) > 253 || strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r > '~' })
+		hasBadLength := host == "" || len(host) > 253
+		return hasBadLength || strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r > '~' })
 	}
 	if i := slices.IndexFunc(a.Hosts, isInvalid); i >= 0 {
 		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid host %.100q: want an address, or a name in ASCII", a.Hosts[i])

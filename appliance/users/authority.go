@@ -72,7 +72,9 @@ func authorityIn(s *store.Snapshot) *object.Secret {
 // sharedAuthority is like [authorityIn], but returns nil unless the swarm tells its nodes to trust that authority.
 // Otherwise only those trust it whose node files name it.
 func sharedAuthority(s *store.Snapshot) *object.Secret {
-	if o, access := authorityIn(s), s.Cluster().Access; o != nil && access != nil && access.Authority == o.ID {
+	o, access := authorityIn(s), s.Cluster().Access
+	isShared := o != nil && access != nil && access.Authority == o.ID
+	if isShared {
 		return o
 	}
 	return nil
@@ -111,7 +113,8 @@ func (l *List) issue(w http.ResponseWriter, r *http.Request, s Swarm) error {
 	admin.NameObject(r.Context(), req.User+" as "+api.UserCertificate{Role: req.Role, Exec: req.Exec}.Rights())
 	role, err := admin.ParseRole(req.Role)
 	isValidName := req.User != "" && len(req.User) <= 64
-	if err != nil || !isValidName || req.Expiry <= 0 {
+	isValidRequest := isValidName && req.Expiry > 0
+	if err != nil || !isValidRequest {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "want a user of at most 64 characters, a role and an expiry")
 	}
 	if req.Exec && role != admin.Operator {

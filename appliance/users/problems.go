@@ -76,12 +76,13 @@ func (a *Access) refusedUsers(state *store.Snapshot, s accessState, admits func(
 		return nil // there are no users, or the leader's view has not arrived yet
 	}
 	p := problems.New(problems.UsersRefused, "")
+	needsFileToUnlock := a.cfg.Encrypted && file != nil
 	switch {
 	case isShared && s.refusal != nil:
 		p = p.WithReason(s.refusal.Error()).WithDetails("Free the port, or give admin.listen another one.").WithHint("skep node-file edit")
 	case !admits(authority):
 		p = p.WithReason("its node file lacks their authority, or a listener on TCP").WithHint("skep credentials add-nodes")
-	case a.cfg.Encrypted && file != nil && !slices.Contains(file.ClientCAs, certificateOf(secret)):
+	case needsFileToUnlock && !slices.Contains(file.ClientCAs, certificateOf(secret)):
 		p = p.WithReason("after a reboot its data partition is locked, and its node file lacks their authority").WithHint("skep credentials add-nodes")
 	case isShared && file != nil && !isKnownToContexts(state, *file):
 		p = p.WithReason("its node file gives it a certificate that they do not trust").

@@ -67,10 +67,12 @@ func (l *Revocations) revoke(w http.ResponseWriter, r *http.Request, s RevokingS
 	}
 	ctx := r.Context()
 	admin.NameObject(ctx, req.User)
-	switch caller := admin.Caller(ctx); {
+	caller := admin.Caller(ctx)
+	isSelf := caller.Transport == "tcp" && caller.Name == req.User
+	switch {
 	case req.User == "" || len(req.User) > 256:
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "want the name of a user, as skep audit shows it")
-	case caller.Transport == "tcp" && caller.Name == req.User && !req.Force:
+	case isSelf && !req.Force:
 		return errkind.Errorf(errdefs.ErrConflict, "%s is you: use --force, and then make a new certificate with skep credentials", req.User)
 	}
 	at := time.Now()

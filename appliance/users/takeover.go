@@ -107,7 +107,8 @@ func withSection(old *object.Access, secret *object.Secret, file section, before
 	}
 	// An API that an admin has confined to one address is not opened on the other managers.
 	isUnconfined := file.Everywhere && hasSwarmCA
-	if a.Port == "" && (wasPrepared || isUnconfined) {
+	opensPort := wasPrepared || isUnconfined
+	if a.Port == "" && opensPort {
 		a.Port = file.Port
 	}
 	return &a

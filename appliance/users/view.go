@@ -113,7 +113,8 @@ func (v *View) certify(serverCA []byte, now time.Time) error {
 // Stamp returns the stamp of a node's view. It is empty if the node's version has no views.
 func Stamp(s *store.Snapshot, node string) string {
 	n, ok := s.Nodes.Get(node)
-	if !ok || s.Cluster() == nil || object.FormatOf(&n.Description) < object.AccessFormat {
+	knowsViews := ok && object.FormatOf(&n.Description) >= object.AccessFormat
+	if !knowsViews || s.Cluster() == nil {
 		return ""
 	}
 	return viewOf(s, n, time.Now()).Stamp

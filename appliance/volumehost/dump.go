@@ -64,7 +64,8 @@ func (w *watched) Read(p []byte) (int, error) {
 func taskOf(visits []*volumes.Visit, name string) (id string) {
 	for _, v := range visits {
 		runningTask := v.Runs && v.Task
-		if runningTask && (id == "" || v.Writes[name]) {
+		isPreferred := id == "" || v.Writes[name]
+		if runningTask && isPreferred {
 			id = v.Container
 		}
 	}

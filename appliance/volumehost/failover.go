@@ -74,7 +74,9 @@ func (l *leases) leaseStates() []lease.State {
 	defer l.leasing.Unlock()
 	all := l.dir.States()
 	for _, s := range all {
-		if home, ok := l.volumes.Slot(s.Volume, volumes.Home); ok && s.Begun && l.dir.Data(s.Volume) != home.Data {
+		home, ok := l.volumes.Slot(s.Volume, volumes.Home)
+		isLeasedHome := ok && s.Begun
+		if isLeasedHome && l.dir.Data(s.Volume) != home.Data {
 			_ = l.dir.NoteData(s.Volume, home.Data) // the next inventory tries again
 		}
 	}

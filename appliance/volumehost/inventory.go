@@ -161,7 +161,8 @@ func (s *sizes) begin(dirs []volumes.Held, now time.Time) (due []volumes.Held) {
 		}
 		// The first measurement is usually from before the first write.
 		filledSince := ok && m.Files == 0 && !dir.Empty()
-		if !ok || filledSince || now.Sub(m.at) >= measureEvery {
+		isRecent := ok && now.Sub(m.at) < measureEvery
+		if !isRecent || filledSince {
 			due = append(due, dir)
 		}
 	}

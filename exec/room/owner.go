@@ -147,7 +147,8 @@ func (o *Owner) Make(ctx context.Context, dir string, d Demand) bool {
 	space, _ := Measure(dir)
 	reach := space.Free
 	for _, s := range spares {
-		if reach < d.Free && s.Kind <= d.UpTo && !s.inGrace(time.Now()) {
+		mayGo := s.Kind <= d.UpTo && !s.inGrace(time.Now())
+		if reach < d.Free && mayGo {
 			reach += s.size(ctx)
 		}
 	}
@@ -255,7 +256,8 @@ func (l look) outdated(space Space, now time.Time) bool {
 	age := now.Sub(l.at)
 	switch free := space.usable(); {
 	case free < space.Margin():
-		return !l.short || l.free-free > space.trifle() || age >= 10*time.Second
+		hasWorsened := !l.short || l.free-free > space.trifle()
+		return hasWorsened || age >= 10*time.Second
 	case free < max(space.comfort(), space.Reserve()+2*space.forImages()): // [Owner.IsLow] needs a recent look
 		return l.short || age >= 30*time.Second
 	}

@@ -43,7 +43,8 @@ func (o *Owner) lack(dir string, written, more int64) (d Demand, lacks bool) {
 	space, err := Measure(dir)
 	until := o.waived.Load()
 	isWaived := until != nil && time.Now().Before(*until)
-	if err != nil || space.Size == 0 || isWaived {
+	isUnknown := err != nil || space.Size == 0
+	if isUnknown || isWaived {
 		return d, false // the write itself reports a disk that has failed
 	}
 	d = Demand{Free: space.Reserve() + more + step, UpTo: EarlierState}
@@ -87,7 +88,8 @@ func (o *Owner) Advice(ctx context.Context, dir string) string {
 	const command = "skep system df on that node shows more, and how much skep image prune --all would free"
 	space, _ := Measure(dir)
 	isUrgent := space.Free < space.Floor()/2 // the failed writer's files must go at once
-	if o == nil || o.Explain == nil || isUrgent {
+	canExplain := o != nil && o.Explain != nil
+	if !canExplain || isUrgent {
 		return command
 	}
 	return o.Explain(ctx, dir) + command

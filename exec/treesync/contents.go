@@ -39,7 +39,8 @@ func (ns names) match(file string) bool {
 				return strings.HasSuffix(name, suffix)
 			}
 			prefix, ok := strings.CutSuffix(pattern, "*")
-			return name == pattern || ok && strings.HasPrefix(name, prefix)
+			matchesPrefix := ok && strings.HasPrefix(name, prefix)
+			return name == pattern || matchesPrefix
 		}
 		if slices.ContainsFunc(ns, matches) {
 			return true

@@ -98,7 +98,8 @@ func (d ReplicaDir) copyShared(ctx context.Context, note []byte, c *copier) erro
 
 // sharesWith reports whether the present entry at f's path may have some of its bytes or files.
 func (f *former) sharesWith(e *fstree.Entry) bool {
-	return !f.absent && f.entry.Type() == e.Type() && (e.IsDir() || len(f.gaps()) > 0)
+	sameType := !f.absent && f.entry.Type() == e.Type()
+	return sameType && (e.IsDir() || len(f.gaps()) > 0)
 }
 
 // HandOver deletes the state with a note, after it has been restored in the directory to. The older states

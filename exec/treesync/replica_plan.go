@@ -62,10 +62,11 @@ type planner struct {
 // decide returns the step for an entry of the source, given the copy's at its path and what the
 // manifest knows. Of several names of a file in the copy, only the first is changed in place.
 func decide(e, local *fstree.Entry, known *Record) Kind {
+	hasSameType := local != nil && local.Type() == e.Type()
 	switch {
 	case e.Link != "":
 		return KindLink
-	case local == nil || local.Type() != e.Type() || local.Link != "":
+	case !hasSameType || local.Link != "":
 		return KindCreate
 	case unchangedSince(known, e, local) && alike(e, local):
 		return KindKeep

@@ -74,11 +74,12 @@ func (s *snapshot) take(ctx context.Context) (instant time.Time, err error) {
 		}
 		instant, frozen, err = s.finish(ctx, patience)
 		overdue := errors.Is(err, errOverdue)
+		usedWholePause := patience == s.maxPause || frozen >= s.maxPause
 		switch {
 		case err == nil:
 			s.remember(known.afterSuccess(rehearsal, frozen))
 			return instant, nil
-		case overdue && (patience == s.maxPause || frozen >= s.maxPause):
+		case overdue && usedWholePause:
 			s.remember(known.afterFailure(rehearsal, frozen))
 			return instant, s.tooLong("the tasks were thawed after " + s.maxPause.String())
 		case errors.Is(err, errMissed):
@@ -121,7 +122,8 @@ func (s *snapshot) finish(ctx context.Context, patience time.Duration) (instant 
 	ctx, cancel := context.WithTimeoutCause(ctx, s.maxPause, errOverdue)
 	defer cancel()
 	end, err := s.freeze(ctx)
-	if err != nil && ctx.Err() != nil && time.Since(asked) >= s.maxPause {
+	timedOut := ctx.Err() != nil && time.Since(asked) >= s.maxPause
+	if err != nil && timedOut {
 		return instant, 0, errkind.Errorf(ErrPause, "%v: the tasks did not come to a halt within max_pause (%s): %v", ErrPause, s.maxPause, err)
 	}
 	if err != nil {

@@ -52,8 +52,9 @@ func parseOptions(opts map[string]string) (*Mount, error) {
 		}
 	}
 	kind, device, o := opts["type"], opts["device"], opts["o"]
+	isPlainDirectory := kind == "" && device == "" && o == ""
 	switch {
-	case kind == "" && device == "" && o == "":
+	case isPlainDirectory:
 		return nil, nil //nolint:nilnil // no mount is an answer
 	case device == "":
 		return bad("missing required option: %q", "device")
@@ -138,7 +139,8 @@ func withoutPasswords(o string) string {
 	list := strings.Split(o, ",")
 	for i, opt := range list {
 		k, _, found := strings.Cut(opt, "=")
-		if found && (strings.Contains(k, "pass") || strings.Contains(k, "secret") || strings.Contains(k, "key")) {
+		isSecret := strings.Contains(k, "pass") || strings.Contains(k, "secret") || strings.Contains(k, "key")
+		if found && isSecret {
 			list[i] = k + "=********"
 		}
 	}

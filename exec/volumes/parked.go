@@ -41,7 +41,8 @@ func (s *Store) mayPark(v *Visit) error {
 	}
 	for _, aside := range s.Asides() {
 		for name, writes := range v.Writes {
-			if writes && aside.Data == s.Path(name) && s.cfg.Pinned(aside) {
+			writesAside := writes && aside.Data == s.Path(name)
+			if writesAside && s.cfg.Pinned(aside) {
 				return errkind.Errorf(errdefs.ErrConflict,
 					"the state before a large loss depends on the files of volume %s: mount it read-only (%[1]s:PATH:ro), or promote or discard that state first (see skep status)", name)
 			}

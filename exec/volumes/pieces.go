@@ -149,7 +149,8 @@ func (s *Store) AsideNames() (names []string) {
 // volume had.
 func (s *Store) AsideLineages() (byID, byName map[string][]descent.Lineage) {
 	for _, p := range s.localPieces() {
-		if p.Role != Aside || p.Lineage == "" || p.Empty() {
+		isTracedAside := p.Role == Aside && p.Lineage != ""
+		if !isTracedAside || p.Empty() {
 			continue
 		}
 		if byID == nil {

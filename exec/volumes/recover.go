@@ -45,11 +45,12 @@ func (s *Store) straighten(dir string, n *metadata) bool {
 // set aside: it may be the last.
 func (s *Store) loadHidden(dir string) error {
 	n, err := parseMetadata(dir)
+	hasDiverged := err == nil && n.DivergedFrom != ""
 	switch {
 	case err == nil && s.placeOf(*n) == dir:
 		s.hidden[dir] = *n
 		return nil
-	case err == nil && n.DivergedFrom != "" && s.straighten(dir, n):
+	case hasDiverged && s.straighten(dir, n):
 		s.vols[n.Name] = newEntry(*n) // it was being set aside, and now is
 		return nil
 	case !hasData(dir):

@@ -224,7 +224,8 @@ func check(req *volume.CreateRequest) error {
 func valid(name string) bool {
 	for i, r := range name {
 		letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
-		if !letter && (i == 0 || !strings.ContainsRune("_.-", r)) {
+		isInnerMark := i > 0 && strings.ContainsRune("_.-", r)
+		if !letter && !isInnerMark {
 			return false
 		}
 	}

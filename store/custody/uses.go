@@ -73,7 +73,8 @@ func UsesIn(s *store.Snapshot) Uses {
 // Services returns the services that use the object with an ID in any of the given ways, each once.
 func (all Uses) Services(id string, ways ...How) (list []*object.Service) {
 	for _, u := range all[id] {
-		if u.Service != nil && slices.Contains(ways, u.How) && !slices.Contains(list, u.Service) {
+		isAskedFor := u.Service != nil && slices.Contains(ways, u.How)
+		if isAskedFor && !slices.Contains(list, u.Service) {
 			list = append(list, u.Service)
 		}
 	}

@@ -53,8 +53,9 @@ func ofSwarm(s *store.Snapshot, tr Trace) bool {
 // running.
 func Ran(t *object.Task) bool {
 	c := t.Status.ContainerStatus
-	return t.RunningSince != 0 || t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateComplete ||
-		(c != nil && c.ExitCode > 0)
+	stateSaysSo := t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateComplete
+	hasExitCode := c != nil && c.ExitCode > 0
+	return t.RunningSince != 0 || stateSaysSo || hasExitCode
 }
 
 // active reports whether a task is on a node, and is to run there.
@@ -190,6 +191,7 @@ func WaitsForNode(s *store.Snapshot, t *object.Task) bool {
 func decidedToWait(s *store.Snapshot, svc *object.Service, volumes []string) bool {
 	decided, ok := s.StackDecisions.Get(svc.Spec.Labels[swarmvolumes.StackLabel])
 	return ok && slices.ContainsFunc(decided.Mounts, func(m object.MountDecision) bool {
-		return m.Waits && m.Service == svc.Spec.Name && slices.Contains(volumes, m.Data)
+		serviceWaits := m.Waits && m.Service == svc.Spec.Name
+		return serviceWaits && slices.Contains(volumes, m.Data)
 	})
 }

@@ -19,7 +19,9 @@ func Late(s *store.Snapshot, n *object.Node, now time.Time) bool {
 	if n.Status.State != swarm.NodeStateDown || object.NodeReasonOf(n.Status) != object.NodeLate {
 		return false
 	}
-	if c := s.Cluster(); c != nil && c.Spec.EncryptionConfig.AutoLockManagers && n.Spec.Role == swarm.NodeRoleManager {
+	c := s.Cluster()
+	locksManagers := c != nil && c.Spec.EncryptionConfig.AutoLockManagers
+	if locksManagers && n.Spec.Role == swarm.NodeRoleManager {
 		return true
 	}
 	return now.Sub(time.Unix(0, n.StateSince)).Abs() < LateTime

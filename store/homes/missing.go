@@ -25,7 +25,8 @@ func MarkMissing(s *store.Snapshot, n *object.Node, has func(volume string) bool
 			isDirectory := path.IsAbs(name) // a task whose directory is missing does not start, which shows the loss
 			isTemplate := field.MatchString(name)
 			isSwarmVolume := swarmvolumes.Named(s, name) != nil
-			if isDirectory || isTemplate || isSwarmVolume || has(name) {
+			isExempt := isDirectory || isTemplate || isSwarmVolume
+			if isExempt || has(name) {
 				continue
 			}
 			if n.Spec.Labels == nil {

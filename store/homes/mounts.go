@@ -22,7 +22,8 @@ func Volumes(spec *swarm.TaskSpec) (names []string) {
 	for _, m := range mountsOf(spec) {
 		name := dataOf(m)
 		readsDirectory := m.Type == mount.TypeBind && m.ReadOnly
-		if name != "" && !readsDirectory && !slices.Contains(names, name) {
+		holdsData := name != "" && !readsDirectory
+		if holdsData && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}

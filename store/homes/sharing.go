@@ -39,7 +39,8 @@ func NewSharing(s *store.Snapshot, drafts ...*object.Service) *Sharing {
 	var all []*object.Service
 	for svc := range s.Services.All() {
 		replaced := func(d *object.Service) bool { return d.Spec.Name == svc.Spec.Name }
-		if !svc.PendingDelete && len(mountsOf(&svc.Spec.TaskTemplate)) > 0 && !slices.ContainsFunc(drafts, replaced) {
+		mayShare := !svc.PendingDelete && len(mountsOf(&svc.Spec.TaskTemplate)) > 0
+		if mayShare && !slices.ContainsFunc(drafts, replaced) {
 			all = append(all, svc)
 		}
 	}
@@ -128,7 +129,8 @@ func (sh *Sharing) Partners(svc *object.Service) []Partner {
 // Running returns the nodes to which the tasks of a service are assigned, and on which they are to run.
 func Running(s *store.Snapshot, svc *object.Service) (nodes []string) {
 	for t := range s.Tasks.By(store.ByService, svc.ID) {
-		if active(t) && !t.IsPreDeploy() && !slices.Contains(nodes, t.NodeID) {
+		isActiveReplica := active(t) && !t.IsPreDeploy()
+		if isActiveReplica && !slices.Contains(nodes, t.NodeID) {
 			nodes = append(nodes, t.NodeID)
 		}
 	}
@@ -145,7 +147,8 @@ func (p Partner) Last(s *store.Snapshot) string {
 	}
 	var last *object.Task
 	for t := range s.Tasks.By(store.ByService, p.Service.ID) {
-		if ranWithData(t) && (last == nil || t.CreatedAt.After(last.CreatedAt)) {
+		isNewest := last == nil || t.CreatedAt.After(last.CreatedAt)
+		if ranWithData(t) && isNewest {
 			last = t
 		}
 	}
@@ -186,7 +189,8 @@ func (sh *Sharing) Splits() (all []Split) {
 		}
 		onSeveralNodes := len(split.Services) > 1
 		hasWriter := split.Home != ""
-		if placed > 1 && onSeveralNodes && hasWriter {
+		isSpread := placed > 1 && onSeveralNodes
+		if isSpread && hasWriter {
 			all = append(all, split)
 		}
 	}

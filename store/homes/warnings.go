@@ -119,12 +119,14 @@ func homesOf(s *store.Snapshot, svc *object.Service) (latest []Trace) {
 		slots[1] = nil // a new service may inherit the data of a removed one (object.Home)
 	}
 	for slot, tasks := range slots {
-		if len(tasks) > 0 && scaledAway(tasks) && !single(svc) {
+		isScaledAway := len(tasks) > 0 && scaledAway(tasks)
+		if isScaledAway && !single(svc) {
 			continue
 		}
 		seen := map[string]bool{}
 		for _, tr := range withMarks(s, svc, slot, volumes, Traces(s, slices.Values(tasks))) {
-			if slices.Contains(volumes, tr.Volume) && !seen[tr.Volume] && !givenUp(s, svc, tr) {
+			needsHome := slices.Contains(volumes, tr.Volume) && !seen[tr.Volume]
+			if needsHome && !givenUp(s, svc, tr) {
 				seen[tr.Volume] = true
 				latest = append(latest, tr)
 			}
@@ -172,7 +174,8 @@ func (sh *Sharing) splitting(svc *object.Service, name string) string {
 				labelspec.DescribeData(name), u.service.Spec.Name)
 		}
 	}
-	if len(common) > 0 || len(names) < 2 || !slices.Contains(names, svc.Spec.Name) {
+	sharesWithOthers := len(names) >= 2 && slices.Contains(names, svc.Spec.Name)
+	if len(common) > 0 || !sharesWithOthers {
 		return ""
 	}
 	slices.Sort(names)

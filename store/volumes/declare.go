@@ -204,8 +204,10 @@ func (d *declaration) setOptions(e *Edit, c Claim) error {
 		theirs := optionsIn(o.Mount)
 		hasOptions := OfDriver(o.Mount) && len(theirs) > 0
 		sameStack := stack != "" && stack == o.Service.Spec.Labels[StackLabel]
+		joinsExisting := e.Old != nil && len(former) == 0
+		hasSameOptions := hasOptions && maps.Equal(theirs, given)
 		switch {
-		case hasOptions && e.Old != nil && len(former) == 0 && maps.Equal(theirs, given):
+		case joinsExisting && hasSameOptions:
 			return nil // the service joins the other one, which has brought these options before
 		case !hasOptions || maps.Equal(theirs, given):
 			// They agree.

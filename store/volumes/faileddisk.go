@@ -41,6 +41,7 @@ func OnFailedDisk(s *store.Snapshot, node, name string) string {
 func LeftOnFailedDisk(s *store.Snapshot, t *object.Task) bool {
 	return slices.ContainsFunc(t.Volumes, func(tv object.TaskVolume) bool {
 		v, ok := s.Volumes.Get(tv.ID)
-		return ok && v.Home != t.NodeID && OnFailedDisk(s, t.NodeID, tv.Name) != ""
+		hasLeft := ok && v.Home != t.NodeID
+		return hasLeft && OnFailedDisk(s, t.NodeID, tv.Name) != ""
 	})
 }

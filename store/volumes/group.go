@@ -29,12 +29,14 @@ func (u *Usage) Protection(v *object.Volume) Protection {
 		o := OptionsOf(m)
 		// The shortest interval wins, but only among the volumes that ask for standby copies.
 		noneAskedYet := p.Copies == 1
-		if o.Copies > 1 && (noneAskedYet || o.Every < p.Every) {
+		isShortest := noneAskedYet || o.Every < p.Every
+		if o.Copies > 1 && isShortest {
 			p.Every = o.Every
 		}
 		p.Copies = max(p.Copies, o.Copies)
 		p.FailoverAfter = max(p.FailoverAfter, o.FailoverAfter)
-		if o.Failover && (!p.Failover || o.MaxLoss < p.MaxLoss) {
+		isStrictest := !p.Failover || o.MaxLoss < p.MaxLoss
+		if o.Failover && isStrictest {
 			p.Failover = true
 			p.MaxLoss = o.MaxLoss
 		}

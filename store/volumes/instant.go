@@ -27,10 +27,12 @@ const GroupFormat object.Format = 5
 func (u *Usage) Limits(v *object.Volume) (maxPause time.Duration, rate int64) {
 	for _, m := range u.Group(v) {
 		o := OptionsOf(m)
-		if _, set := m.Options["max_pause"]; set && (maxPause == 0 || o.MaxPause < maxPause) {
+		isShortest := maxPause == 0 || o.MaxPause < maxPause
+		if _, set := m.Options["max_pause"]; set && isShortest {
 			maxPause = o.MaxPause
 		}
-		if o.Rate != 0 && (rate == 0 || o.Rate < rate) {
+		isSlowest := rate == 0 || o.Rate < rate
+		if o.Rate != 0 && isSlowest {
 			rate = o.Rate
 		}
 	}
@@ -51,7 +53,8 @@ func (u *Usage) CopiedWith(v *object.Volume) *object.Volume {
 // has missed more than one. The others are not taken back to its instant, unless a user asks for that.
 func (u *Usage) lags(v *object.Volume, node string) bool {
 	own := CopyOn(v, node)
-	if own == nil || own.Error == "" || u.Uncopied(v) {
+	isFailing := own != nil && own.Error != ""
+	if !isFailing || u.Uncopied(v) {
 		return u.Uncopied(v)
 	}
 	oneRound := u.Protection(v).Every * 3 / 2
@@ -69,7 +72,9 @@ func (u *Usage) PromotedInstant(v *object.Volume, c object.VolumeCopy) int64 {
 		return taken
 	}
 	for _, m := range u.Group(v) {
-		if other := CopyOn(m, c.Node); other != nil && Usable(*other) && !u.lags(m, c.Node) {
+		other := CopyOn(m, c.Node)
+		isUsable := other != nil && Usable(*other)
+		if isUsable && !u.lags(m, c.Node) {
 			taken = min(taken, other.Taken)
 		}
 	}
@@ -81,7 +86,9 @@ func (u *Usage) PromotedInstant(v *object.Volume, c object.VolumeCopy) int64 {
 func (p *Piece) isStateOf(v *object.Volume) bool {
 	isOtherRole := slices.Contains([]Role{Mirror, Unpacked, Aside, Local}, p.Role)
 	wasBuilt := p.Key == fmt.Sprintf("%s@%d", p.ID, p.Taken) // it keeps the key of the earlier state
-	return p.ID == v.ID && p.Whole && p.Taken != 0 && (!isOtherRole || p.BeforeLoss || wasBuilt)
+	showsInstant := p.Whole && p.Taken != 0
+	countsAsState := !isOtherRole || p.BeforeLoss || wasBuilt
+	return p.ID == v.ID && showsInstant && countsAsState
 }
 
 // SameInstant returns the piece that shows what the copy of p did when it was chosen. After a round, that is an earlier state.
@@ -95,14 +102,16 @@ func (p *Promotion) statesBefore(pieces []Piece) []Piece {
 	return slices.DeleteFunc(slices.Clone(pieces), func(o Piece) bool {
 		diverged := o.Lineage != "" && p.Lineage != "" && !descent.Covers(p.Lineage, o.Lineage)
 		ofSameCopy := o.Node == p.Node && o.isStateOf(p.Volume) && o.Epoch == p.Epoch
-		return !ofSameCopy || o.Taken > p.Taken || diverged
+		isAncestor := o.Taken <= p.Taken && !diverged
+		return !ofSameCopy || !isAncestor
 	})
 }
 
 // stateAt returns the piece among states that shows the instant taken. If there are several, it prefers the copy itself.
 func stateAt(states []Piece, taken int64) (found Piece, ok bool) {
 	for _, p := range states {
-		if p.Taken == taken && (!ok || p.Role == Copy) {
+		isPreferred := !ok || p.Role == Copy
+		if p.Taken == taken && isPreferred {
 			found, ok = p, true
 		}
 	}
@@ -228,7 +237,8 @@ func align(ps []Promotion, pieces []Piece, want Choice) {
 func takenWith(named Promotion, others []*object.Volume, pieces []Piece) (ps []Promotion) {
 	for _, m := range others {
 		fitting := slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool { return !named.fits(m, &p) })
-		if p, ok := stateAt(fitting, named.Taken); ok && m.Move == nil && !m.Removing {
+		isIdle := m.Move == nil && !m.Removing
+		if p, ok := stateAt(fitting, named.Taken); ok && isIdle {
 			ps = append(ps, Promotion{Volume: m, Piece: p})
 		}
 	}
@@ -238,9 +248,11 @@ func takenWith(named Promotion, others []*object.Volume, pieces []Piece) (ps []P
 // fits reports whether o, a piece of the volume m, can be of the same instant as the piece that p promotes.
 func (p *Promotion) fits(m *object.Volume, o *Piece) bool {
 	isKept := func(piece *Piece, v *object.Volume) bool {
-		return piece.isStateOf(v) || piece.Role == Aside && piece.ID == v.ID && piece.Whole
+		isOwnAside := piece.Role == Aside && piece.ID == v.ID && piece.Whole
+		return piece.isStateOf(v) || isOwnAside
 	}
-	if o.Node != p.Node || !isKept(&p.Piece, p.Volume) || !isKept(o, m) {
+	isKeptOnSameNode := o.Node == p.Node && isKept(o, m)
+	if !isKeptOnSameNode || !isKept(&p.Piece, p.Volume) {
 		return false
 	}
 	// The caller compares the times of snapshots, but a former home has none: its Taken is 0. The volumes of a

@@ -181,10 +181,11 @@ func aboutBackups() []string {
 // lackingBase returns the option that has to be set before key has a meaning, or "" if none is lacking.
 func lackingBase(options map[string]string, key string) string {
 	copies, _ := strconv.Atoi(strings.TrimSpace(options["copies"])) // without a number there are none
+	tunesFailover := key == "max_loss" || key == "failover_after"
 	switch {
 	case slices.Contains([]string{"every", "failover", "failover_after", "max_loss"}, key) && copies < 2:
 		return "copies"
-	case (key == "max_loss" || key == "failover_after") && strings.TrimSpace(options["failover"]) != "auto":
+	case tunesFailover && strings.TrimSpace(options["failover"]) != "auto":
 		return "failover"
 	case slices.Contains(aboutBackups(), key) && options["backup"] == "":
 		return "backup"
@@ -209,7 +210,8 @@ func ParseRate(text string) (int64, error) {
 // duration reads the value of any option that is one. It has Go's syntax, and may begin with days.
 func duration(text string, least, most time.Duration) (time.Duration, error) {
 	d, ok := schedule.ParseDuration(text)
-	if !ok || d < least || d > most {
+	inRange := least <= d && d <= most
+	if !ok || !inRange {
 		return 0, fmt.Errorf("%q is not a duration from %s to %s, such as 30s or 5m", text, shortDuration(least), shortDuration(most))
 	}
 	return d, nil

@@ -80,7 +80,8 @@ func (p *Piece) Handle() string {
 
 // Serves reports whether the swarm currently uses p for v, as its home or as a copy.
 func (p *Piece) Serves(v *object.Volume) bool {
-	return p.ID == v.ID && (p.Role == Home || p.Role == Closed || p.Role == Copy)
+	isHomeOrCopy := p.Role == Home || p.Role == Closed || p.Role == Copy
+	return p.ID == v.ID && isHomeOrCopy
 }
 
 // isHomeOf reports whether p is the home of v, according to v's record.
@@ -152,7 +153,8 @@ func preferIntact(v *object.Volume, candidates, all []Piece) []Piece {
 	// A copy that refuses to shrink shows that the home has lost most of its files.
 	homeLostFiles := slices.ContainsFunc(all, func(p Piece) bool { return p.Serves(v) && p.Shrinks })
 	intact := slices.DeleteFunc(slices.Clone(candidates), func(p Piece) bool {
-		return p.Empty || (homeLostFiles && p.isHomeOf(v))
+		isShrunkHome := homeLostFiles && p.isHomeOf(v)
+		return p.Empty || isShrunkHome
 	})
 	if len(intact) == 0 {
 		return candidates
@@ -184,7 +186,8 @@ func coversAside(v *object.Volume, p Piece, all []Piece) bool {
 	}
 	return slices.ContainsFunc(all, func(aside Piece) bool {
 		sameVolume := aside.ID == v.ID || aside.Name == v.Name
-		return aside.Role == Aside && sameVolume && descent.Covers(p.Lineage, aside.Lineage)
+		isOwnAside := aside.Role == Aside && sameVolume
+		return isOwnAside && descent.Covers(p.Lineage, aside.Lineage)
 	})
 }
 
@@ -211,7 +214,8 @@ func preference(v *object.Volume, a, b *Piece) int {
 	// If the volume has an error, its home loses. The home's disk may have gone back in time, so a recent
 	// write does not show that it has the newest data.
 	var byDoubt int
-	if v.Error != "" && haveLineages && a.Lineage != b.Lineage {
+	historiesDiffer := haveLineages && a.Lineage != b.Lineage
+	if v.Error != "" && historiesDiffer {
 		byDoubt = compareBool(!a.isHomeOf(v), !b.isHomeOf(v))
 	}
 

@@ -47,8 +47,10 @@ func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 	var group, working []*object.Volume
 	usage := NewUsage(s)
 	for _, m := range usage.Group(v) {
+		copiedUnlike := usage.Uncopied(m) != usage.Uncopied(v)
+		recoversAlone := copiedUnlike && !want.namesSource()
 		switch {
-		case usage.Uncopied(m) != usage.Uncopied(v) && Lost(s, m) && !want.namesSource():
+		case recoversAlone && Lost(s, m):
 			// An old copy that a move has left must not decide the node for fresh ones. [Recover] chooses for m by itself.
 		case m == v, m.Home == v.Home && (want.Fenced || needsData(s, m, pieces)):
 			group = append(group, m)
@@ -147,19 +149,23 @@ func eligible(s *store.Snapshot, v *object.Volume, p *Piece, all []Piece, want C
 	isByProduct := !slices.Contains([]Role{Home, Closed, Copy, Aside, Local}, p.Role)
 	isLocalVolume := p.Role == Aside || p.Role == Local
 	worksBesideEarlier := besideEarlier(v) && !Lost(s, v)
+	isAvailable := p.Whole && !inUseByAnother
+	isOnHome := p.Serves(v) && p.Node == v.Home
+	hasDataOfName := p.Name == v.Name && !p.Empty
 	switch {
-	case !p.Whole || inUseByAnother || OnFailedDisk(s, p.Node, v.Name) != "":
+	case !isAvailable || OnFailedDisk(s, p.Node, v.Name) != "":
 		return false
 	case named:
 		// A user may name any other data, but a local volume only if it has this volume's name.
-		return strings.EqualFold(handle, p.Handle()) && (p.Role != Local || p.Name == v.Name)
-	case p.Serves(v) && p.Node == v.Home && homeHasFailed(s, v):
+		mayBeNamed := p.Role != Local || p.Name == v.Name
+		return strings.EqualFold(handle, p.Handle()) && mayBeNamed
+	case isOnHome && homeHasFailed(s, v):
 		return want.Node == v.Home // the leader has tried it, and goes on trying
 	case p.Serves(v):
 		// The volume's own data is the usual choice. But if the doubt is about an earlier volume's data, that
 		// is proposed instead, unless the user names the home.
 		return !worksBesideEarlier || want.Node == v.Home
-	case p.Name != v.Name || p.Empty || isByProduct:
+	case !hasDataOfName || isByProduct:
 		return false // it is taken only by its handle
 	case worksBesideEarlier && !isLocalVolume:
 		return true // it is that earlier data
@@ -167,7 +173,9 @@ func eligible(s *store.Snapshot, v *object.Volume, p *Piece, all []Piece, want C
 	// The rest was set aside, or is of an earlier volume. A user has left such data behind before,
 	// so it is proposed only on the node that was asked for, or if the volume has nothing better.
 	own := slices.DeleteFunc(slices.Clone(all), func(o Piece) bool {
-		return !o.Serves(v) || !o.Whole || o.Node == v.Home && homeHasFailed(s, v)
+		isUsable := o.Serves(v) && o.Whole
+		onFailedHome := o.Node == v.Home && homeHasFailed(s, v)
+		return !isUsable || onFailedHome
 	})
 	allEmptied := v.Doubt == object.DoubtEmptied && !slices.ContainsFunc(own, func(o Piece) bool { return !o.Empty })
 	neverOpened := v.Home == "" || v.Origin != ""
@@ -176,9 +184,11 @@ func eligible(s *store.Snapshot, v *object.Volume, p *Piece, all []Piece, want C
 	wentOn := slices.ContainsFunc(own, p.continues)
 	// A copy from before the first write is no better than what a volume of this name has had in a later swarm.
 	outdoesEmptyCopies := p.ID != v.ID && !slices.ContainsFunc(own, func(o Piece) bool {
-		return o.Role != Copy || !o.Empty || o.Taken >= p.Written
+		isEmptyCopy := o.Role == Copy && o.Empty
+		return !isEmptyCopy || o.Taken >= p.Written
 	})
-	return want.Node != "" || hasNone || wentOn || outdoesEmptyCopies
+	hasNothingBetter := hasNone || wentOn || outdoesEmptyCopies
+	return want.Node != "" || hasNothingBetter
 }
 
 // homeHasFailed reports whether v's home has a failed disk. A node of an earlier version does not report
@@ -250,7 +260,8 @@ func Promoted(s *store.Snapshot, p Promotion, pieces []Piece) *object.Volume {
 		// The user says that the home has lost its files on purpose. A copy that still has them is set
 		// aside, and a new one is made.
 		for _, o := range pieces {
-			if c := CopyOn(v, o.Node); c != nil && o.Serves(v) && o.Shrinks {
+			keepsLostFiles := o.Serves(v) && o.Shrinks
+			if c := CopyOn(v, o.Node); c != nil && keepsLostFiles {
 				c.Ahead = true
 			}
 		}

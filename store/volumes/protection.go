@@ -58,7 +58,8 @@ func EndedProtection(s *store.Snapshot, edits []*Edit) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("volume %s loses standby copies, because its option copies goes from %d to %d: "+
 				"to keep them, run skep volume update %[1]s -o copies=%[2]d", name, before.Copies, after.Copies))
 		}
-		if before.Failover && !after.Failover && after.Copies > 1 {
+		endsFailover := before.Failover && !after.Failover
+		if endsFailover && after.Copies > 1 {
 			warnings = append(warnings, fmt.Sprintf("volume %s no longer fails over by itself: to keep that, run skep volume update %[1]s -o failover=auto", name))
 		}
 	}

@@ -66,7 +66,8 @@ func (r *Recovery) StopsTask(s *store.Snapshot) bool {
 	for _, v := range r.Changed() {
 		for t := range s.Tasks.By(store.ByNode, v.Home) {
 			mounts := Mounts(t, v.ID) || slices.ContainsFunc(adopted(s, t), func(m *object.Volume) bool { return m.ID == v.ID })
-			if mounts && t.Status.State == swarm.TaskStateRunning && Up(s, v.Home) {
+			runsWithIt := mounts && t.Status.State == swarm.TaskStateRunning
+			if runsWithIt && Up(s, v.Home) {
 				return true
 			}
 		}
@@ -90,7 +91,8 @@ func Untouched(s *store.Snapshot, changed ...*object.Volume) []*object.Volume {
 func working(s *store.Snapshot, changed []*object.Volume) []*object.Volume {
 	return slices.DeleteFunc(NewUsage(s).Group(changed[0]), func(m *object.Volume) bool {
 		isChanged := slices.ContainsFunc(changed, func(v *object.Volume) bool { return v.ID == m.ID })
-		return isChanged || m.Home == "" || Lost(s, m)
+		hasIntactHome := m.Home != "" && !Lost(s, m)
+		return isChanged || !hasIntactHome
 	})
 }
 

@@ -93,7 +93,8 @@ type recovering struct {
 func (r *recovering) lost() []*object.Volume {
 	return slices.DeleteFunc(r.usage.Group(r.named), func(m *object.Volume) bool {
 		busy := m != r.named && idle(r.snap, m) != nil
-		return !Lost(r.snap, m) || Away(r.snap, m.Home) || busy
+		isSurelyLost := Lost(r.snap, m) && !Away(r.snap, m.Home)
+		return !isSurelyLost || busy
 	})
 }
 
@@ -154,7 +155,9 @@ func (r *recovering) chooseSource(m *object.Volume) error {
 	// up as well, and lose more. An empty copy may only repeat a loss, so the backup still beats that.
 	if alone := bestNode(r.snap, []*object.Volume{m}, r.pieces, Choice{}); alone != nil {
 		p := alone[0]
-		if isNewerCopy := p.Role == Copy && p.Serves(m) && !p.Empty && p.Taken >= backup.Taken; isNewerCopy {
+		isOwnCopy := p.Role == Copy && p.Serves(m)
+		hasNewerData := !p.Empty && p.Taken >= backup.Taken
+		if isOwnCopy && hasNewerData {
 			r.Promotions[i] = p
 			return nil
 		}
@@ -191,14 +194,16 @@ func (r *recovering) chooseWithoutPiece(m *object.Volume) error {
 	isNamed := m == r.named
 	fallback := r.backups[m.ID]
 	backup := fallback.Backup
+	namesNode := isNamed && r.want.Node != ""
+	isDump := backup != nil && backup.Dump
 	switch {
-	case isNamed && r.want.Node != "" && r.hasPieceElsewhere():
+	case namesNode && r.hasPieceElsewhere():
 		// The user wants a copy but has named the wrong node. A restore would be a surprise.
 		return r.noPieceErr
 	case fallback.Err != nil:
 		// The unreadable target may have a backup, so only the user may give the data up.
 		return refuse("%v. No node that is up has a copy of it. To go on without its data: skep volume promote %s --empty", fallback.Err, m.Name)
-	case backup != nil && backup.Dump && !r.canLoadDump(m):
+	case isDump && !r.canLoadDump(m):
 		return refuse("volume %s has only a dump, and no way to load it: see skep volume restore %[1]s, or go on without its data by skep volume promote %[1]s --empty", m.Name)
 	case backup != nil:
 		r.Restores = append(r.Restores, Restoration{Volume: m, Backup: *backup})
@@ -222,7 +227,8 @@ func (r *recovering) hasPieceElsewhere() bool {
 func (r *recovering) prefersBackup(backup *object.Backup, p *Promotion) bool {
 	v := p.Volume
 	busy := idle(r.snap, v) != nil
-	if r.want.namesSource() || backup.Flaw != "" || busy {
+	canRestore := backup.Flaw == "" && !busy
+	if r.want.namesSource() || !canRestore {
 		return false
 	}
 	if backup.Dump {
@@ -239,10 +245,12 @@ func (r *recovering) prefersBackup(backup *object.Backup, p *Promotion) bool {
 	if p.isHomeOf(v) {
 		// A home has no snapshot time to compare. The backup wins only if the leader has found the home to
 		// be behind it, or if the home is empty and the backup is not.
-		return v.Doubt == object.DoubtBackup || (p.Empty && backup.Size > 0)
+		onlyBackupHasData := p.Empty && backup.Size > 0
+		return v.Doubt == object.DoubtBackup || onlyBackupHasData
 	}
 	homeWrittenSince := slices.ContainsFunc(r.pieces, func(home Piece) bool {
-		return home.isHomeOf(v) && !home.Empty && home.Written > backup.Taken
+		hasNewerData := !home.Empty && home.Written > backup.Taken
+		return home.isHomeOf(v) && hasNewerData
 	})
 	if v.Doubt == object.DoubtBehind && homeWrittenSince {
 		// The backup is only an earlier state of the home, and p has already been preferred to the home.
@@ -263,12 +271,13 @@ func (r *recovering) chooseNode() error {
 	r.Node = cmp.Or(r.Node, r.want.Node)
 	hasPieces := len(r.Promotions) > 0
 	staysOnHome := hasPieces && r.Promotions[0].Volume.Home == r.Node
+	isPlaced := r.want.namesSource() || staysOnHome
 	switch {
 	case hasPieces && slices.ContainsFunc(r.Followers(r.snap), r.usage.Uncopied):
 		// A working volume without copies may be too large to follow while the tasks wait, so the data comes to it.
 		r.Node = r.Followers(r.snap)[0].Home
 		return nil
-	case hasPieces && (r.want.namesSource() || staysOnHome):
+	case hasPieces && isPlaced:
 		return nil // the data stays where the user has chosen it, or where the tasks ran before
 	case r.want.Node != "":
 		return r.checkNode(r.Node)

@@ -46,7 +46,8 @@ func Inferred(v *object.Volume, svc *object.Service, m *mount.Mount) bool {
 // allows other services to write, but not the old and the new task of one slot.
 func StopsFirst(s *store.Snapshot, svc *object.Service) string {
 	for _, use := range UsesIn(s, svc, 1) {
-		if use.Volume != nil && !use.Mount.ReadOnly && Inferred(use.Volume, svc, use.Mount) {
+		writesVolume := use.Volume != nil && !use.Mount.ReadOnly
+		if writesVolume && Inferred(use.Volume, svc, use.Mount) {
 			return use.Name
 		}
 	}
@@ -81,7 +82,9 @@ func (d *declaration) share(e *Edit, c Claim) error {
 		weAllow := saysShared || slices.Contains(partners, o.Service.Spec.Name)
 		theyAllow := slices.Contains(theirs, c.Service.Spec.Name) || slices.Contains(theirs, labelspec.Anybody)
 		usesPartners := listed || theyList
-		if isNewWriter && usesPartners && !weAllow && !theyAllow {
+		eitherAllows := weAllow || theyAllow
+		isExcluded := usesPartners && !eitherAllows
+		if isNewWriter && isExcluded {
 			return refuse("services %s and %s would both write to volume %s, and no Compose file gives it to both: remove %[1]s, as stack deploy --prune does, "+
 				"or run skep volume update %[3]s -o shared=true if the programs can share their files", o.Service.Spec.Name, c.Service.Spec.Name, c.Name)
 		}
@@ -106,7 +109,8 @@ func (e *Edit) NoteShared(claims []Claim) {
 	}
 	labels := maps.Collect(maps.All(e.New.Labels))
 	delete(labels, labelspec.SharedByUser)
-	if OptionsOf(e.New).Shared && (labels[StackLabel] != "" || slices.ContainsFunc(claims, listed)) {
+	ofStack := labels[StackLabel] != "" || slices.ContainsFunc(claims, listed)
+	if OptionsOf(e.New).Shared && ofStack {
 		labels[labelspec.SharedByUser] = "true"
 	}
 	if !maps.Equal(labels, e.New.Labels) {

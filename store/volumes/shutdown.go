@@ -67,7 +67,8 @@ func (d *Shutdown) awaits(s *store.Snapshot, usage *Usage, v *object.Volume, now
 	stopped := d.Stopped[v.ID]
 	for _, c := range v.Copies {
 		keepsFailing := stopped != 0 && c.Error != "" && c.Tried > stopped+int64(lastRoundTries)
-		if takesLastRound(s, v, c) && d.Lacks(v, &c) && !keepsFailing {
+		needsRound := takesLastRound(s, v, c) && d.Lacks(v, &c)
+		if needsRound && !keepsFailing {
 			return true
 		}
 	}
@@ -78,14 +79,17 @@ func (d *Shutdown) awaits(s *store.Snapshot, usage *Usage, v *object.Volume, now
 		})
 		leased := v.Lease != nil && v.Lease.Held && v.Lease.Standby == c.Node
 		mayMove := d.Moves(usage, v) && now.Sub(time.Unix(0, c.Tried)) < moveWait
-		return !incomplete && (mayMove || leased && v.Lease.Behind)
+		leaseLags := leased && v.Lease.Behind
+		hasLastStep := mayMove || leaseLags
+		return !incomplete && hasLastStep
 	})
 }
 
 // covers reports whether a last round of v can be sent.
 func (d *Shutdown) covers(v *object.Volume) bool {
 	_, listed := d.Stopped[v.ID]
-	return listed && Opened(v) && v.Error == "" && !v.Removing
+	isHealthy := v.Error == "" && !v.Removing
+	return listed && Opened(v) && isHealthy
 }
 
 // takesLastRound reports whether a shutdown waits for a copy. A first round may take hours.
@@ -93,7 +97,8 @@ func takesLastRound(s *store.Snapshot, v *object.Volume, c object.VolumeCopy) bo
 	n, member := s.Nodes.Get(c.Node)
 	// A node that has not reached a new leader yet is worth the wait.
 	reachable := member && n.Status.State != swarm.NodeStateDown && object.NodeReasonOf(n.Status) != object.NodeAway
-	return reachable && c.Standby() && c.Taken != 0 && OnFailedDisk(s, c.Node, v.Name) == ""
+	isWholeStandby := c.Standby() && c.Taken != 0
+	return reachable && isWholeStandby && OnFailedDisk(s, c.Node, v.Name) == ""
 }
 
 // HandsOver reports whether a node is the home of a volume whose standby would get a last round.

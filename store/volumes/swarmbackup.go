@@ -146,7 +146,8 @@ func SwarmBackupDue(s *store.Snapshot, b *object.StateBackup, saved map[string]b
 		backedUpSince := v.Backup.Error == "" && v.Backup.Tried > status.Last.Taken
 		soon := tried.Add(pause)
 		isEarlier := due.IsZero() || soon.Before(due)
-		if (begunSince || backedUpSince) && isEarlier {
+		hasNews := begunSince || backedUpSince
+		if hasNews && isEarlier {
 			due = soon
 		}
 	}

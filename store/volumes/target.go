@@ -61,7 +61,8 @@ func LastCopiesOn(s *store.Snapshot, node string) (names []string) {
 		homeHasIt := homeWorks && !copyHasMore
 		otherHasIt := slices.ContainsFunc(v.Copies, func(o object.VolumeCopy) bool {
 			asGood := o.Taken >= c.Taken && o.Shrinks == c.Shrinks
-			return o.Node != node && Up(s, o.Node) && asGood
+			isUpElsewhere := o.Node != node && Up(s, o.Node)
+			return isUpElsewhere && asGood
 		})
 		if !homeHasIt && !otherHasIt {
 			names = append(names, v.Name)
@@ -91,7 +92,9 @@ func RestoreNode(s *store.Snapshot, v *object.Volume, wanted *object.Node) (*obj
 	if wanted != nil {
 		return wanted, receives(s, usage, v, wanted)
 	}
-	if home, ok := s.Nodes.Get(v.Home); ok && receives(s, usage, v, home) == nil && !homeHasFailed(s, v) {
+	home, ok := s.Nodes.Get(v.Home)
+	canReceive := ok && receives(s, usage, v, home) == nil
+	if canReceive && !homeHasFailed(s, v) {
 		return home, nil
 	}
 	return emptiest(s, usage, v)
@@ -117,7 +120,8 @@ func emptiest(s *store.Snapshot, usage *Usage, v *object.Volume) (best *object.N
 	for n := range s.Nodes.All() {
 		isEmptier := best == nil || count[n.ID] < count[best.ID]
 		hasFailed := n.ID == v.Home && homeHasFailed(s, v)
-		if isEmptier && !hasFailed && receives(s, usage, v, n) == nil {
+		isBetter := isEmptier && !hasFailed
+		if isBetter && receives(s, usage, v, n) == nil {
 			best = n
 		}
 	}

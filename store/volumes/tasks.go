@@ -57,7 +57,8 @@ func BlocksFill(s *store.Snapshot, svc *object.Service, t *object.Task) bool {
 		}
 		return slices.ContainsFunc(mountsOf(svc), func(now mount.Mount) bool {
 			v := Named(s, now.Source)
-			if now.Type != mount.TypeVolume || v == nil || !Unfilled(v) {
+			mountsSwarmVolume := now.Type == mount.TypeVolume && v != nil
+			if !mountsSwarmVolume || !Unfilled(v) {
 				return false
 			}
 			node, dir, _ := strings.Cut(v.Labels[labelspec.From], ":")

@@ -39,7 +39,8 @@ func Named(s *store.Snapshot, name string) *object.Volume {
 // OfDriver reports whether a mount asks for a volume of the swarm by its driver.
 func OfDriver(m *mount.Mount) bool {
 	o := m.VolumeOptions
-	return m.Type == mount.TypeVolume && o != nil && o.DriverConfig != nil && o.DriverConfig.Name == object.VolumeDriver
+	namesDriver := o != nil && o.DriverConfig != nil && o.DriverConfig.Name == object.VolumeDriver
+	return m.Type == mount.TypeVolume && namesDriver
 }
 
 // Use is a mount of a volume of the swarm by the tasks of one slot.
@@ -120,7 +121,8 @@ func Outdated(s *store.Snapshot, t *object.Task) bool {
 // assignment gives it one: see [Settle].
 func Mountable(v *object.Volume) bool {
 	if v.Home == "" {
-		return !v.Removing && v.Move == nil && v.Error == ""
+		isIdle := !v.Removing && v.Move == nil
+		return isIdle && v.Error == ""
 	}
 	// Data from anywhere else must first have become the home.
 	hasDirectory := v.Origin == "" || v.Origin == object.OriginNew && !Anew(v)

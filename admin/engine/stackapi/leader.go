@@ -88,7 +88,8 @@ func reconcileWorkers(s *store.Snapshot, workers map[string]*worker) (due []*obj
 	}
 	for r := range s.Releases.All() {
 		hasWork := r.Outcome == object.Deploying || r.Outcome == object.Failed && r.Atomic
-		if hasWork && workers[r.Stack] == nil && currentVersion(s, r) != nil {
+		needsWorker := hasWork && workers[r.Stack] == nil
+		if needsWorker && currentVersion(s, r) != nil {
 			due = append(due, r)
 		}
 	}
@@ -98,7 +99,9 @@ func reconcileWorkers(s *store.Snapshot, workers map[string]*worker) (due []*obj
 // currentVersion returns r as it is stored now, or nil if r is no longer the last release of its stack. It also
 // compares the time of creation, because a stack that was removed and deployed again reuses the IDs of releases.
 func currentVersion(s *store.Snapshot, r *object.Release) *object.Release {
-	if last := s.LastRelease(r.Stack); last != nil && last.ID == r.ID && last.CreatedAt.Equal(r.CreatedAt) {
+	last := s.LastRelease(r.Stack)
+	isSameRelease := last != nil && last.ID == r.ID && last.CreatedAt.Equal(r.CreatedAt)
+	if isSameRelease {
 		return last
 	}
 	return nil
@@ -112,7 +115,8 @@ func (a *API) work(ctx context.Context, s store.Proposer, r *object.Release) {
 	} else {
 		err = a.undo(ctx, s, r)
 	}
-	if err != nil && ctx.Err() == nil && !errors.Is(err, errOver) {
+	wasStopped := ctx.Err() != nil || errors.Is(err, errOver)
+	if err != nil && !wasStopped {
 		a.State.Logger.WarnContext(ctx, "interrupted a release", "stack", r.Stack, "release", r.Number, "err", err)
 		_ = pace.Pause(ctx, retryPause) // the loop notices the end of ctx
 	}
@@ -179,7 +183,8 @@ func (a *API) undo(ctx context.Context, s store.Proposer, r *object.Release) err
 	// Nobody can be asked, so the target is named even if it is in doubt.
 	target := release.Previous(s.Snapshot().History(r.Stack), release.State{})
 	_, err := a.rollBack(asAuthor(ctx, r, false), r.Stack, api.RollbackRequest{From: r.Number, To: numberOf(target)})
-	if err == nil || ctx.Err() != nil || errdefs.IsUnavailable(err) {
+	isPassing := ctx.Err() != nil || errdefs.IsUnavailable(err)
+	if err == nil || isPassing {
 		return err
 	}
 	return updateRelease(ctx, s, r, func(stored *object.Release) {

@@ -75,13 +75,15 @@ func (a *API) findMissedEdits(ctx context.Context, s *store.Snapshot, r *object.
 	ctx = admin.WithPrincipal(ctx, admin.Principal{Name: r.By, Transport: "release", Detail: r.ID, Role: admin.Admin})
 	asked := map[string]bool{}
 	for _, step := range r.Steps {
-		if step.Spec == nil || step.Bystander || step.Spec.TaskTemplate.ContainerSpec == nil {
+		hasContainer := step.Spec != nil && step.Spec.TaskTemplate.ContainerSpec != nil
+		if !hasContainer || step.Bystander {
 			continue
 		}
 		versions, _ := labelspec.FolderVersions(step.Spec.TaskTemplate.ContainerSpec.Labels) // the plan has checked it
 		for name, version := range versions {
 			v := volumes.Named(s, name)
-			if v == nil || asked[name] || !volumes.Up(s, v.Home) {
+			homeIsUp := v != nil && volumes.Up(s, v.Home)
+			if !homeIsUp || asked[name] {
 				continue
 			}
 			asked[name] = true
@@ -121,7 +123,8 @@ func (m missedEdits) noteIn(r *object.Release, level object.Format) {
 // right to ask.
 func (a *API) stillWithheld(ctx context.Context, s *store.Snapshot, r *object.Release) missedEdits {
 	last := s.LastRelease(r.Stack)
-	if last == nil || len(last.Withheld) == 0 || slices.ContainsFunc(r.Steps, func(step object.ReleaseStep) bool { return step.Changes() }) {
+	hasWithheld := last != nil && len(last.Withheld) > 0
+	if !hasWithheld || slices.ContainsFunc(r.Steps, func(step object.ReleaseStep) bool { return step.Changes() }) {
 		return missedEdits{}
 	}
 	return a.findMissedEdits(ctx, s, r)

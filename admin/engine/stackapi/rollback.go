@@ -108,7 +108,8 @@ func targetOf(s *store.Snapshot, stack string, req api.RollbackRequest) (*object
 // same registry now, it returns nil, which keeps that login: the earlier one may have expired.
 func loginFor(s *store.Snapshot, old *object.ReleaseStep) *registry.AuthConfig {
 	live, err := swarmstate.FindService(s, old.Name)
-	if err == nil && live.Auth != nil && registryOf(&live.Spec) == registryOf(old.Spec) {
+	hasLogin := err == nil && live.Auth != nil
+	if hasLogin && registryOf(&live.Spec) == registryOf(old.Spec) {
 		return nil
 	}
 	return old.Auth

@@ -143,12 +143,13 @@ func (q restoration) loader(s *store.Snapshot, e *volumes.Edit, node string) (st
 	user, used := volumes.TrialUser(s, v)
 	const dump = "this backup of volume %s is the output of its dump command, "
 	const asFile = ", or get the dump as a file with --as NEWNAME"
+	hasIntactHome := v.Home != "" && !volumes.Lost(s, v)
 	switch {
 	case e.Old == nil, command != "" && !used:
 		return "", conflict(dump+"which the volume's service has to read: deploy the service first"+asFile, v.Name)
 	case command != "" && !volumes.TriesBackups(s, node):
 		return "", conflict("node %s runs a version of Skep that cannot load a dump: update it, or choose another with --node", volumes.NodeName(s, node))
-	case command == "" && v.Home != "" && !volumes.Lost(s, v):
+	case command == "" && hasIntactHome:
 		// A volume that is lost gets the file, so that its service no longer waits.
 		return "", conflict(dump+"and cannot replace its files: name the program that reads it with skep volume update %[1]s -o restore=COMMAND"+asFile, v.Name)
 	case command != "" && !q.ThisVolumeOnly:

@@ -113,7 +113,7 @@ func adoption(s *store.Snapshot, name, node string, options map[string]string) (
 	switch v := e.Old; {
 	case v == nil, v.Home == "" && v.Move == nil:
 		e.New = volumes.Settle(e.New, node, object.OriginLocal)
-	case v.Error != "" && v.Move == nil && (v.Origin == object.OriginNew || v.Origin == object.OriginLocal || v.Home == node):
+	case yieldsToLocal(v, node):
 		volumes.Rehome(e.New, node, object.OriginLocal)
 		volumes.Overtaken(e.New, 0)
 		volumes.Choose(s, e.New)
@@ -128,6 +128,13 @@ func adoption(s *store.Snapshot, name, node string, options map[string]string) (
 		return nil, err
 	}
 	return e, e.SetOptions(withOptions(e.New.Options, options))
+}
+
+// yieldsToLocal reports whether a local volume on a node may replace the home of v.
+func yieldsToLocal(v *object.Volume, node string) bool {
+	isStuck := v.Error != "" && v.Move == nil
+	neverOpened := v.Origin == object.OriginNew || v.Origin == object.OriginLocal
+	return isStuck && (neverOpened || v.Home == node)
 }
 
 func withOptions(old, set map[string]string) map[string]string {
@@ -182,7 +189,8 @@ func (a *API) move(w http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return err
 		}
-		if v.Home == n.ID && v.Move == nil && v.MoveError != "" { // the user accepts that it stays
+		moveHasFailed := v.Move == nil && v.MoveError != ""
+		if v.Home == n.ID && moveHasFailed { // the user accepts that it stays
 			v = object.Copy(v)
 			v.MoveError, v.MoveFailed = "", 0
 			tx.Update(v)

@@ -40,7 +40,9 @@ func (a *API) discard(w http.ResponseWriter, r *http.Request) error {
 		if v.Home == p.Node && v.Source == p.Key {
 			return conflict("the data %s has been promoted, and is about to become volume %s", id, v.Name)
 		}
-		if v.Home == p.Node && v.Source != "" && v.ID == p.ID && v.Error == "" {
+		isBeingPromoted := v.Source != "" && v.Error == ""
+		mayBuildFromIt := v.Home == p.Node && v.ID == p.ID
+		if isBeingPromoted && mayBuildFromIt {
 			return conflict("volume %s is being promoted, and its new data may be built from the data %s: wait until it is ready", v.Name, id)
 		}
 	}
@@ -54,7 +56,8 @@ func (a *API) discard(w http.ResponseWriter, r *http.Request) error {
 func findPiece(pieces []volumes.Piece, name, id string) (volumes.Piece, error) {
 	i := slices.IndexFunc(pieces, func(p volumes.Piece) bool {
 		reportedByNode := p.Key != "" // otherwise it is known only from the records
-		return p.Name == name && reportedByNode && strings.EqualFold(p.Handle(), id)
+		isNamed := p.Name == name && strings.EqualFold(p.Handle(), id)
+		return isNamed && reportedByNode
 	})
 	if i < 0 {
 		return volumes.Piece{}, errkind.Errorf(errdefs.ErrNotFound, "no node that is up has data of volume %s with the ID %s: see skep volume ls --all", name, id)

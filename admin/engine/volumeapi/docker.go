@@ -160,7 +160,9 @@ func creation(s *store.Snapshot, req volume.CreateRequest) (*volumes.Edit, error
 func (m Merged) Prune(ctx context.Context, named bool, keep func(volume.Volume) bool) (volume.PruneReport, error) {
 	s := m.replica()
 	return m.Local.Prune(ctx, named, func(v volume.Volume) bool {
-		return v.Driver == object.VolumeDriver || s != nil && volumes.Named(s, v.Name) != nil || keep(v)
+		hasRecord := s != nil && volumes.Named(s, v.Name) != nil
+		ofSwarm := v.Driver == object.VolumeDriver || hasRecord
+		return ofSwarm || keep(v)
 	})
 }
 

@@ -191,7 +191,9 @@ func raiseLevel(tx *store.Tx, edits []*volumes.Edit) error {
 		if e.Old == nil && beginsAtGroupLevel(tx.Base()) {
 			return tx.Require(volumes.GroupFormat)
 		}
-		if _, shrinks := e.New.Options["shrink"]; shrinks || volumes.NeedsTrials(e.New.Options) || volumes.Unfilled(e.New) {
+		_, shrinks := e.New.Options["shrink"]
+		hasNewerOptions := shrinks || volumes.NeedsTrials(e.New.Options)
+		if hasNewerOptions || volumes.Unfilled(e.New) {
 			return tx.Require(volumes.LineageFormat)
 		}
 		if e.Old == nil || retargets(e) {
@@ -204,7 +206,8 @@ func raiseLevel(tx *store.Tx, edits []*volumes.Edit) error {
 // beginsAtGroupLevel reports whether a swarm has no volumes yet, and all its nodes support [volumes.GroupFormat].
 // A swarm that has volumes keeps its level, so that its upgrade can be taken back.
 func beginsAtGroupLevel(s *store.Snapshot) bool {
-	if s.Volumes.Len() > 0 || s.Cluster() == nil || len(s.Behind(volumes.GroupFormat)) > 0 {
+	isFirstVolume := s.Cluster() != nil && s.Volumes.Len() == 0
+	if !isFirstVolume || len(s.Behind(volumes.GroupFormat)) > 0 {
 		return false
 	}
 	for n := range s.Nodes.All() {

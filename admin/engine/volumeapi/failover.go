@@ -54,8 +54,9 @@ func lastFailover(s *store.Snapshot, v *object.Volume) *api.Failover {
 
 // withReadiness extends the states "ready", "failed" and "home down" of a volume by whether it would fail over. f may be nil.
 func withReadiness(state string, f *api.FailoverStatus) string {
+	takesReadiness := state == "ready" || state == "failed" || state == "home down"
 	switch {
-	case f == nil || state != "ready" && state != "failed" && state != "home down":
+	case f == nil || !takesReadiness:
 		return state
 	case f.NotReady != "":
 		return state + ", but cannot fail over: " + f.NotReady

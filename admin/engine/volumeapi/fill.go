@@ -31,11 +31,12 @@ func (a *API) fill(w http.ResponseWriter, r *http.Request) error {
 	}
 	return a.change(w, r, func(tx *store.Tx, v *object.Volume) error {
 		isCopying := v.Labels[labelspec.Fill] == labelspec.FillCopying
+		endsCopy := isCopying && req.Step == labelspec.FillDone
 		switch {
 		case !volumes.Unfilled(v), isCopying && req.Step == labelspec.FillPlaced:
 			// The request comes from a repeated or concurrent deploy, and the volume is past this step.
 			return nil
-		case isCopying && req.Step == labelspec.FillDone && admin.Caller(r.Context()).Role < admin.Admin:
+		case endsCopy && admin.Caller(r.Context()).Role < admin.Admin:
 			// Only admins can copy files, so this caller cannot have completed the interrupted copy.
 			return conflict("an admin's copy to volume %s was interrupted: that admin has to deploy the stack again", v.Name)
 		}

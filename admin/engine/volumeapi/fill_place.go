@@ -30,8 +30,12 @@ func (a *API) place(ctx context.Context, name string, specs []swarm.ServiceSpec,
 	}
 	return a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
 		v, err := find(s, name)
-		if err != nil || v.Home != "" || v.Move != nil || v.Removing {
+		if err != nil {
 			return err
+		}
+		isPlaced := v.Home != "" || v.Move != nil
+		if isPlaced || v.Removing {
+			return nil
 		}
 		users := linkedTo(s, v.Name, specs)
 		if len(users) <= 1 && !forFiles {

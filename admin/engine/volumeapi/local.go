@@ -97,7 +97,9 @@ func (ed *Editor) checkNames(ctx context.Context, s *store.Snapshot, names []str
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallel)
 	for n := range s.Nodes.All() {
-		if n.ID != self && (!volumes.Up(s, n.ID) || !hasVolumes(n) || !ed.Nodes.CanConnect()) {
+		wouldAnswer := volumes.Up(s, n.ID) && hasVolumes(n)
+		canBeAsked := n.ID == self || wouldAnswer && ed.Nodes.CanConnect()
+		if !canBeAsked {
 			continue
 		}
 		g.Go(func() error {
@@ -120,8 +122,11 @@ func (ed *Editor) checkNames(ctx context.Context, s *store.Snapshot, names []str
 func checkUnused(s *store.Snapshot, name string, claims []volumes.Claim) error {
 	for _, c := range claims {
 		for t := range s.Tasks.By(store.ByService, c.Service.ID) {
-			if _, there := s.Nodes.Get(t.NodeID); there && !volumes.OfDriver(c.Mount) && (t.Slot == c.Slot || !volumes.BySlot(c.Mount)) &&
-				(homes.Ran(t) || !object.Ended(t.DesiredState)) {
+			_, there := s.Nodes.Get(t.NodeID)
+			inClaimedSlot := t.Slot == c.Slot || !volumes.BySlot(c.Mount)
+			mountsLocal := !volumes.OfDriver(c.Mount) && inClaimedSlot
+			mayHaveWritten := homes.Ran(t) || !object.Ended(t.DesiredState)
+			if there && mountsLocal && mayHaveWritten {
 				return taken(s, name, t.NodeID)
 			}
 		}

@@ -39,7 +39,8 @@ func (a *API) measure(ctx context.Context, s *store.Snapshot, list []api.Volume)
 		g.Go(func() error {
 			pieces, err := a.Pieces(ctx, node, Measured{HomesFor: measureTime})
 			for _, p := range pieces {
-				if v := byID[p.ID]; v != nil && p.Role == volumes.Home && p.Size >= 0 {
+				isMeasuredHome := p.Role == volumes.Home && p.Size >= 0
+				if v := byID[p.ID]; v != nil && isMeasuredHome {
 					v.Size, v.Files = p.Size, p.Files
 				}
 			}

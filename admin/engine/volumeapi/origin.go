@@ -40,7 +40,11 @@ func newBackupList(s *store.Snapshot, name string, backups []object.Backup) back
 // and then only the last backup is known to be the volume's.
 func (repo backupList) own(b object.Backup) bool {
 	v := repo.volume
-	return v != nil && (b.Series == v.ID || v.Backup.Last != nil && v.Backup.Last.ID == b.ID)
+	if v == nil {
+		return false
+	}
+	isLast := v.Backup.Last != nil && v.Backup.Last.ID == b.ID
+	return b.Series == v.ID || isLast
 }
 
 // view returns a backup with its origin.

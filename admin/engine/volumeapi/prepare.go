@@ -59,7 +59,8 @@ func (a *API) buildKept(ctx context.Context, s *store.Snapshot, plan *volumes.Re
 func (a *API) findStandIns(ctx context.Context, s *store.Snapshot, plan *volumes.Recovery, in standIns) error {
 	for _, p := range plan.Promotions {
 		sharesInstant := slices.ContainsFunc(plan.Promotions, func(o volumes.Promotion) bool { return isKept(o.Piece) && o.Taken == p.Taken })
-		if p.Role != volumes.Copy || !p.Serves(p.Volume) || !sharesInstant {
+		isOwnCopy := p.Role == volumes.Copy && p.Serves(p.Volume)
+		if !isOwnCopy || !sharesInstant {
 			continue
 		}
 		pieces, err := a.Pieces(ctx, p.Node, Measured{})

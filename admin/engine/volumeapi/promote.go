@@ -57,7 +57,8 @@ func (a *API) proposePromotions(w http.ResponseWriter, r *http.Request) error {
 		backups = a.fallbacks(ctx, s, edit.New, found.pieces, want)
 	}
 	plan, err := planFor(reply.Group)(s, edit.New, found.pieces, backups, want)
-	if err != nil && edit.Old == nil && !want.Replace {
+	isUnknown := edit.Old == nil && !want.Replace
+	if err != nil && isUnknown {
 		// The volume has no record, and the planner found no data to create one from. "Not found" is the clearer error.
 		_, err = find(s, name)
 	}
@@ -259,7 +260,8 @@ func unconfirmed(plan *volumes.Recovery, req api.Promotions) string {
 	}
 	for _, r := range plan.Restores {
 		shown := func(seen api.Fill) bool {
-			return seen.Volume == r.Volume.Name && seen.Backup != nil && seen.Backup.ID == r.Backup.ID
+			sameBackup := seen.Backup != nil && seen.Backup.ID == r.Backup.ID
+			return seen.Volume == r.Volume.Name && sameBackup
 		}
 		if !slices.ContainsFunc(req.Fills, shown) {
 			return r.Volume.Name

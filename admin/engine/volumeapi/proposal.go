@@ -40,7 +40,8 @@ func (a *API) fallbacks(ctx context.Context, s *store.Snapshot, v *object.Volume
 		older := func(p volumes.Piece) bool { return member.Backup.Last != nil && p.Taken < member.Backup.Last.Taken }
 		backupMayBeNewest := len(copies) == 0 || slices.ContainsFunc(copies, older)
 		givenUp := want.Empty && member == v
-		if member.Target != "" && volumes.Lost(s, member) && backupMayBeNewest && !givenUp {
+		canBeRestored := member.Target != "" && volumes.Lost(s, member)
+		if canBeRestored && backupMayBeNewest && !givenUp {
 			all[member.ID] = a.fallback(ctx, s, member)
 		}
 	}
@@ -144,7 +145,8 @@ func unreached(s *store.Snapshot, v *object.Volume) string {
 func otherPieces(s *store.Snapshot, v *object.Volume, chosen string, f inventory) (list []api.Piece) {
 	for _, o := range f.pieces {
 		isCandidate := o.Whole && o.Role != volumes.Mirror && o.Role != volumes.Earlier
-		if o.Name == v.Name && isCandidate && o.Handle() != chosen {
+		isAlternative := o.Name == v.Name && o.Handle() != chosen
+		if isCandidate && isAlternative {
 			view := pieceView(s, &o)
 			_, view.Recorded = f.unheard[o.Node]
 			list = append(list, view)
@@ -156,7 +158,8 @@ func otherPieces(s *store.Snapshot, v *object.Volume, chosen string, f inventory
 // newerBackupNote returns a note if the volume has a backup that is newer than the promoted copy.
 func newerBackupNote(now time.Time, p volumes.Promotion, fallback volumes.Fallback) []string {
 	b := cmp.Or(fallback.Backup, p.Volume.Backup.Last)
-	if b == nil || p.Taken == 0 || b.Taken <= p.Taken {
+	isBackupNewer := b != nil && b.Taken > p.Taken
+	if p.Taken == 0 || !isBackupNewer {
 		return nil
 	}
 	note := fmt.Sprintf("Volume %s has a newer backup (%s), which ", p.Volume.Name, backupSummary(now, b))
@@ -179,7 +182,8 @@ func backupSummary(now time.Time, b *object.Backup) string {
 func commonInstantNote(plan *volumes.Recovery) []string {
 	ps := plan.Promotions
 	i := slices.IndexFunc(ps, func(p volumes.Promotion) bool { return p.Role == volumes.Earlier || p.ForInstant })
-	if i < 0 || len(ps) < 2 || slices.ContainsFunc(ps, func(p volumes.Promotion) bool { return p.Taken != ps[i].Taken }) {
+	someWentBack := i >= 0 && len(ps) >= 2
+	if !someWentBack || slices.ContainsFunc(ps, func(p volumes.Promotion) bool { return p.Taken != ps[i].Taken }) {
 		return nil
 	}
 	return []string{"These volumes go on from one instant, so that they fit together. Newer copies of single ones are set aside."}
@@ -209,7 +213,8 @@ func mixedInstantsNote(plan *volumes.Recovery) []string {
 // to run there, and their local data stays on the former home.
 func obstacles(s *store.Snapshot, v *object.Volume, node string) (notes []string) {
 	n, ok := s.Nodes.Get(node)
-	if !ok || v.Home == "" || v.Home == node {
+	changesHome := v.Home != "" && v.Home != node
+	if !ok || !changesHome {
 		return nil
 	}
 	name, usage := volumes.NodeName(s, node), volumes.NewUsage(s)

@@ -30,7 +30,8 @@ func (m Merged) remove(ctx context.Context, id string) error {
 				v.Name, user.Service.Spec.Name, user.Slot)
 		}
 		markTargets(tx, v)
-		if v.Home == "" && v.Move == nil && len(v.Copies) == 0 {
+		isOnNoNode := v.Home == "" && v.Move == nil && len(v.Copies) == 0
+		if isOnNoNode {
 			tx.Delete(v)
 			return nil
 		}

@@ -117,7 +117,9 @@ func forAdmins(ctx context.Context, what string) error {
 func checkCommands(ctx context.Context, e *volumes.Edit) error {
 	for _, key := range volumes.CommandKeys() {
 		command := e.New.Options[key]
-		if command == "" || e.Inherited || e.Old != nil && e.Old.Options[key] == command {
+		isUnchanged := e.Old != nil && e.Old.Options[key] == command
+		setByCaller := !e.Inherited && !isUnchanged
+		if command == "" || !setByCaller {
 			continue
 		}
 		if err := forAdmins(ctx, "the option "+key+" of volume "+e.New.Name+" runs a command in a container, which"); err != nil {

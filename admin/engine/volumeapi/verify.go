@@ -40,7 +40,9 @@ func checkVerifiable(s *store.Snapshot, v *object.Volume) error {
 	if err := checkHasBackups(s, v); err != nil {
 		return err
 	}
-	hasSettledHome := v.Home != "" && !v.Removing && v.Rival == "" && v.Move == nil
+	hasOneHome := v.Home != "" && v.Rival == ""
+	isIdle := !v.Removing && v.Move == nil
+	hasSettledHome := hasOneHome && isIdle
 	switch {
 	case !hasSettledHome || volumes.Lost(s, v):
 		return conflict("the home of volume %s verifies its backups, and its state is %q: see skep status, or restore one with --as NEWNAME", v.Name, state(s, v))

@@ -46,6 +46,8 @@ func view(s *store.Snapshot, usage *volumes.Usage, v *object.Volume, now time.Ti
 }
 
 func state(s *store.Snapshot, v *object.Volume) string {
+	isDoubted := v.Doubt != "" && v.Error != ""
+	homeWorks := volumes.Up(s, v.Home) && v.Error == ""
 	switch {
 	case v.Removing:
 		return "removing"
@@ -53,11 +55,11 @@ func state(s *store.Snapshot, v *object.Volume) string {
 		return "restoring on " + volumes.NodeName(s, v.Move.To)
 	case v.Rival != "":
 		return "two homes"
-	case volumes.Unused(v) && v.Error != "", v.Doubt != "" && v.Error != "" && volumes.Up(s, v.Home):
+	case volumes.Unused(v) && v.Error != "", isDoubted && volumes.Up(s, v.Home):
 		return "in doubt"
 	case v.Home == "":
 		return "new"
-	case volumes.Unfilled(v) && volumes.Up(s, v.Home) && v.Error == "":
+	case volumes.Unfilled(v) && homeWorks:
 		return "not filled"
 	case volumes.Away(s, v.Home) && volumes.OnFailedDisk(s, v.Home, v.Name) != "":
 		return "failed"
@@ -82,7 +84,8 @@ func deposed(s *store.Snapshot, usage *volumes.Usage, v *object.Volume) string {
 	for _, user := range usage.Users(v) {
 		for t := range s.Tasks.By(store.ByService, user.Service.ID) {
 			mayRun := t.Status.State == swarm.TaskStateRunning && t.NodeID != v.Home && !volumes.Up(s, t.NodeID)
-			if mayRun && !volumes.Fenced(v, t) && slices.ContainsFunc(t.Volumes, earlier) {
+			mayWrite := mayRun && !volumes.Fenced(v, t)
+			if mayWrite && slices.ContainsFunc(t.Volumes, earlier) {
 				return volumes.NodeName(s, t.NodeID)
 			}
 		}
@@ -137,7 +140,9 @@ func backupStatus(s *store.Snapshot, v *object.Volume, now time.Time) *api.Backu
 	if b.Last != nil {
 		out.Last, since = new(backupView(*b.Last)), max(since, b.Last.Taken)
 	}
-	if o := volumes.OptionsOf(v); b.Since != 0 && v.Home != "" && o.Backup != "" {
+	o := volumes.OptionsOf(v)
+	isScheduled := b.Since != 0 && o.Backup != ""
+	if isScheduled && v.Home != "" {
 		out.Due = o.Schedule.Next(instant(since)).UTC()
 		out.Overdue = !out.Due.IsZero() && now.Sub(out.Due) > backupGrace
 	}

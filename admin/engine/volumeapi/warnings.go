@@ -85,7 +85,8 @@ func uncopied(svc *object.Service, edits []*volumes.Edit) (list []string) {
 	for _, data := range homes.Volumes(&svc.Spec.TaskTemplate) {
 		ofSwarm := slices.ContainsFunc(edits, func(e *volumes.Edit) bool { return e.New.Name == data })
 		isTemplate := strings.Contains(data, "{{")
-		if !ofSwarm && !isTemplate && !labelspec.DataAnywhere(svc.Spec.Labels)(data) {
+		isLocalData := !ofSwarm && !isTemplate
+		if isLocalData && !labelspec.DataAnywhere(svc.Spec.Labels)(data) {
 			list = append(list, fmt.Sprintf("service %s also has data in %s, which is not copied with volume %s and stays on a lost machine: "+
 				"keep it in a volume with the driver %s", svc.Spec.Name, labelspec.DescribeData(data), edits[i].New.Name, object.VolumeDriver))
 		}

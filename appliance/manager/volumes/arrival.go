@@ -103,13 +103,14 @@ func (mv *mover) outcome(v *object.Volume) (started bool, why string) {
 	for _, t := range tasks {
 		refused := t.Status.State == swarm.TaskStateRejected || t.Status.State == swarm.TaskStateFailed
 		unplaced := t.Status.State == swarm.TaskStatePending && t.Status.Err != ""
+		awaitsPlace := wanted(t) && unplaced
 		switch {
 		case ran[t.ServiceID]:
 			// Whatever fails after that is not the fault of the move.
 		case onNewHome(t) && refused:
 			refusals++
 			why = t.Status.Err
-		case wanted(t) && unplaced && mv.elapsed(v.Arrived, placeWithin):
+		case awaitsPlace && mv.elapsed(v.Arrived, placeWithin):
 			// The scheduler finds no place for it on the new home.
 			return false, t.Status.Err
 		case wanted(t):

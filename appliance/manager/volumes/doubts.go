@@ -90,7 +90,8 @@ func (r *reconciler) nodeAhead(v *object.Volume, home *dir) string {
 		c := rules.CopyOn(v, d.node)
 		givenUp := c != nil && c.Ahead
 		irrelevant := d.node == v.Home || d.Role == volumerpc.Unpacked || givenUp
-		if irrelevant || !d.Whole() || r.standingOf(v, home, &d) != ahead {
+		counts := !irrelevant && d.Whole()
+		if !counts || r.standingOf(v, home, &d) != ahead {
 			continue
 		}
 		// The copy only seems ahead if a round of a former leader ended after the home's inventory was

@@ -31,7 +31,9 @@ func revisionsOf(s *store.Snapshot, usage *rules.Usage, v *object.Volume) (revs 
 	for _, user := range usage.Users(v) {
 		mode := user.Service.Spec.Mode.Replicated
 		runs := mode != nil && mode.Replicas != nil && *mode.Replicas > 0
-		if rev := s.Revision(user.Service.ID, user.Service.SpecVersion); runs && rev != nil && !slices.Contains(revs, rev) {
+		rev := s.Revision(user.Service.ID, user.Service.SpecVersion)
+		wouldStart := runs && rev != nil
+		if wouldStart && !slices.Contains(revs, rev) {
 			revs = append(revs, rev)
 		}
 	}
@@ -42,7 +44,8 @@ func revisionsOf(s *store.Snapshot, usage *rules.Usage, v *object.Volume) (revs 
 func (g *guardian) imageErrands() (all []errand) {
 	for _, v := range g.drafts {
 		for _, c := range v.Copies {
-			if !c.Standby() || !g.up(c.Node) || !g.supportsFailover(c.Node) {
+			isLiveStandby := c.Standby() && g.up(c.Node)
+			if !isLiveStandby || !g.supportsFailover(c.Node) {
 				continue
 			}
 			for _, rev := range revisionsOf(g.snap, g.usage, v) {

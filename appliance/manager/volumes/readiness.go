@@ -79,8 +79,9 @@ func (g *guardian) cannotFailOver(group []*object.Volume) string {
 		restoresElsewhere := v.Move != nil && v.Move.Restore != nil && v.Move.To != home.ID
 		overtaken := haltedByMove || restoresElsewhere && g.cannotServe(group)
 		disputed := v.Rival != "" || v.Doubt != ""
+		isSettled := v.Origin == "" && v.Home == home.ID
 		switch {
-		case overtaken || v.Origin != "" || v.Home != home.ID:
+		case overtaken || !isSettled:
 			return "volume " + v.Name + " is changing its home"
 		case g.usage.Uncopied(v):
 			return "volume " + v.Name + " of the same tasks has copies: 1"

@@ -102,6 +102,7 @@ func (r *reconciler) weigh(v *object.Volume, d *dir, disputed bool) {
 	claimAddsNothing := home != nil && r.standingOf(v, home, d) != ahead
 	// A user's choice counts only until the swarm is restored, because the record may then be older than the disks.
 	homeMayBeChosen := home == nil && later && rules.Chosen(r.snap, v)
+	mayTakeOver := newerHome && !disputed
 	switch {
 	case v.Home == "":
 		// The record is from before the volume's first use.
@@ -110,7 +111,7 @@ func (r *reconciler) weigh(v *object.Volume, d *dir, disputed bool) {
 		// The home has all of that data, or a user has preferred it.
 	case homeMayBeChosen:
 		// A user may have preferred the home, whose disk cannot say so now. It is asked again.
-	case newerHome && !disputed && supersedes(d, home):
+	case mayTakeOver && supersedes(d, home):
 		// It became the home after the record was saved. But a dispute that a user has been told of
 		// is the user's to end.
 		settle(v, d)

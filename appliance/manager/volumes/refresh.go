@@ -91,7 +91,8 @@ func (cp *copier) batch(v *object.Volume, node string) []*object.Volume {
 		return []*object.Volume{v}
 	}
 	return slices.DeleteFunc(cp.peers(v), func(m *object.Volume) bool {
-		return !cp.refreshable(m, node) || lags(m) || wholeCopy(m, node) != wholeCopy(v, node)
+		keepsUp := cp.refreshable(m, node) && !lags(m)
+		return !keepsUp || wholeCopy(m, node) != wholeCopy(v, node)
 	})
 }
 

@@ -156,7 +156,8 @@ func (cp *copier) nextStandby(group []*object.Volume, chosen []string) string {
 				c := rules.CopyOn(v, n.ID)
 				return c != nil && c.Ahead
 			})
-			if len(needed) == 0 || slices.Contains(chosen, n.ID) || holdsOtherData {
+			lacksCopy := len(needed) > 0 && !slices.Contains(chosen, n.ID)
+			if !lacksCopy || holdsOtherData {
 				return "it has a copy"
 			}
 			return cp.refuses(needed, n)

@@ -137,10 +137,11 @@ func (r *round) awaited(node string) bool {
 // interval returns how soon a node is asked again, given its last answer. named is set if a record names it.
 func interval(s survey, named bool) time.Duration {
 	measuring := slices.ContainsFunc(s.Held, func(h volumerpc.Held) bool { return h.Role == volumerpc.Home && h.Size < 0 })
+	namedButSilent := s.failed && named
 	switch {
 	case s.failed && s.at.Sub(s.failing) < inventoryWait:
 		return watchAwaited
-	case measuring || s.failed && named:
+	case measuring || namedButSilent:
 		return watchTroubled
 	case s.failed || len(s.Held) > 0:
 		return watchHolder

@@ -85,7 +85,8 @@ func (mv *mover) leaveVacant(v *object.Volume) {
 		troubled := m.Error != "" || m.Rival != ""
 		changes := m.Move != nil || m.Removing || troubled
 		stillVacant := recent && !changes && m.Home == v.Home
-		return !stillVacant || m.Target != "" || rules.OptionsOf(m).Copies > 1
+		isProtected := m.Target != "" || rules.OptionsOf(m).Copies > 1
+		return !stillVacant || isProtected
 	}
 	if slices.ContainsFunc(group, mayHaveData) || len(mv.wantedTasks(group)) == 0 {
 		return

@@ -41,8 +41,9 @@ func (bp *backupPlanner) verifyDue(v *object.Volume) bool {
 	every := rules.OptionsOf(v).VerifyEvery
 	hasBackup := b.Last != nil && !rules.LastIsGone(b)
 	allowed := every != 0 && !bp.snap.Rehearsal()
+	isWanted := hasBackup && allowed
 	switch last := b.Verified; {
-	case !hasBackup || !allowed || !bp.canVerify(v):
+	case !isWanted || !bp.canVerify(v):
 		return false
 	case b.Damage != "":
 		return false // the next backup repairs the repository, and is read back in any case
