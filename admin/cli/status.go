@@ -178,7 +178,7 @@ func (v view) print(out io.Writer) error {
 	if len(v.services) > 0 {
 		fmt.Fprint(w, "\nSERVICE\tMODE\tRUNNING\tIMAGE\tPORTS\n")
 		for _, s := range v.services {
-			image, _, _ := strings.Cut(image(s), "@")
+			image, _, _ := strings.Cut(object.ImageOf(&s.Spec.TaskTemplate), "@")
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", s.Spec.Name, mode(s), v.running(s), image, ports(s))
 		}
 	}
@@ -251,13 +251,6 @@ func role(n swarm.Node) string {
 		return "leader"
 	}
 	return "manager, " + string(n.ManagerStatus.Reachability)
-}
-
-func image(s swarm.Service) string {
-	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
-		return c.Image
-	}
-	return ""
 }
 
 func mode(s swarm.Service) string {

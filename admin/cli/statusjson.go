@@ -10,6 +10,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/problems"
+	"skep/store/object"
 )
 
 // statusRecord is the output of status --format json. Fields are only added.
@@ -59,7 +60,7 @@ func (v view) printJSON(out io.Writer) error {
 		})
 	}
 	for _, service := range v.services {
-		name, _, _ := strings.Cut(image(service), "@")
+		name, _, _ := strings.Cut(object.ImageOf(&service.Spec.TaskTemplate), "@")
 		known, unknown, since := v.confirmed(service)
 		r.Services = append(r.Services, serviceRecord{service.ID, service.Spec.Name, mode(service), name, known, unknown, since})
 	}

@@ -131,14 +131,14 @@ func (s Swarm) node(n *object.Node) Node {
 
 func (s Swarm) service(o *object.Service) Service {
 	r := Service{
-		Name: o.Spec.Name, Stack: o.Spec.Labels[api.StackLabel], Image: imageOf(o.Spec.TaskTemplate), Mode: s.Mode(o.Spec.Mode),
+		Name: o.Spec.Name, Stack: o.Spec.Labels[api.StackLabel], Image: object.ImageOf(&o.Spec.TaskTemplate), Mode: s.Mode(o.Spec.Mode),
 		Version: o.Version.Index, Created: o.CreatedAt, ServiceStatus: *s.Count(s.Snapshot, o),
 		Update: o.UpdateStatus, Ports: o.Endpoint.Ports,
 	}
 	r.UnknownTasks = min(r.RunningTasks, UnconfirmedTasks(s.Snapshot)[o.ID])
 	r.RunningTasks -= r.UnknownTasks
 	if o.PreviousSpec != nil {
-		r.PreviousImage = imageOf(o.PreviousSpec.TaskTemplate)
+		r.PreviousImage = object.ImageOf(&o.PreviousSpec.TaskTemplate)
 	}
 	for _, n := range o.Spec.TaskTemplate.Networks {
 		r.Networks = append(r.Networks, n.Target)
@@ -152,13 +152,6 @@ func (s Swarm) service(o *object.Service) Service {
 		}
 	}
 	return r
-}
-
-func imageOf(t swarm.TaskSpec) string {
-	if t.ContainerSpec == nil {
-		return ""
-	}
-	return t.ContainerSpec.Image
 }
 
 func (s Swarm) networks() Table {

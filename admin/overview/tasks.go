@@ -63,7 +63,7 @@ func (s Swarm) task(t *object.Task) Task {
 	}
 	if !s.UpToDate(t) {
 		if rev := s.Revision(t.ServiceID, t.SpecVersion); rev != nil {
-			r.Outdated = imageOf(rev.Spec)
+			r.Outdated = object.ImageOf(&rev.Spec)
 		}
 	}
 	if object.Over(t) {

@@ -17,6 +17,7 @@ import (
 
 	"skep/admin/api"
 	"skep/store/datapath"
+	"skep/store/object"
 )
 
 // Place is where a mount has its data: a volume and a path inside it or, if Volume is empty, a path on the node.
@@ -57,9 +58,7 @@ func PlaceAt(spec *swarm.ServiceSpec, target string) Place {
 	return Place{}
 }
 
-func mountsOf(spec *swarm.ServiceSpec) []mount.Mount {
-	return cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Mounts
-}
+func mountsOf(spec *swarm.ServiceSpec) []mount.Mount { return object.MountsOf(&spec.TaskTemplate) }
 
 // Succession is a stack before and after a deploy. Only names, labels and mounts of the specs count.
 type Succession struct {

@@ -18,7 +18,7 @@ import (
 func (s State) lacksNode(step *object.ReleaseStep) string {
 	live := s.Service(step.Name)
 	updatesService := step.Action == object.StepUpdate && live != nil && live.JobStatus == nil
-	needsNode := updatesService && !wantsNoTask(step.Spec)
+	needsNode := updatesService && !object.ScaledToZero(step.Spec)
 	if !needsNode || s.fitting(step.Spec) > 0 {
 		return ""
 	}
@@ -37,11 +37,6 @@ func (s State) lacksNode(step *object.ReleaseStep) string {
 		needs = append(needs, "can run its image")
 	}
 	return "no active node " + and(needs)
-}
-
-func wantsNoTask(spec *swarm.ServiceSpec) bool {
-	m := spec.Mode.Replicated
-	return m != nil && m.Replicas != nil && *m.Replicas == 0
 }
 
 // fitting counts the nodes that would take a task of a spec if they had no others.

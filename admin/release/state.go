@@ -137,12 +137,7 @@ func digest(spec swarm.ServiceSpec) string {
 	return fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendf(nil, "%q", api.DiffSpecs(nil, normal(spec)))))
 }
 
-func imageOf(spec *swarm.ServiceSpec) string {
-	if c := spec.TaskTemplate.ContainerSpec; c != nil {
-		return c.Image
-	}
-	return ""
-}
+func imageOf(spec *swarm.ServiceSpec) string { return object.ImageOf(&spec.TaskTemplate) }
 
 func isScheduled(spec *swarm.ServiceSpec) bool { return spec.Labels[labelspec.Cron] != "" }
 

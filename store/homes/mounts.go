@@ -19,7 +19,7 @@ import (
 // Volumes returns the data that a spec keeps on its node from one task to the next: the names of local volumes, and the
 // paths of writable bind mounts. Templates are not expanded.
 func Volumes(spec *swarm.TaskSpec) (names []string) {
-	for _, m := range mountsOf(spec) {
+	for _, m := range object.MountsOf(spec) {
 		name := dataOf(m)
 		readsDirectory := m.Type == mount.TypeBind && m.ReadOnly
 		holdsData := name != "" && !readsDirectory
@@ -32,14 +32,7 @@ func Volumes(spec *swarm.TaskSpec) (names []string) {
 
 // MountsData reports whether a spec mounts data of its node. Unlike [Volumes], it also counts read-only bind mounts.
 func MountsData(spec *swarm.TaskSpec) bool {
-	return slices.ContainsFunc(mountsOf(spec), func(m mount.Mount) bool { return dataOf(m) != "" })
-}
-
-func mountsOf(spec *swarm.TaskSpec) []mount.Mount {
-	if spec.ContainerSpec == nil {
-		return nil
-	}
-	return spec.ContainerSpec.Mounts
+	return slices.ContainsFunc(object.MountsOf(spec), func(m mount.Mount) bool { return dataOf(m) != "" })
 }
 
 // dataOf returns the volume name or the path under which a node keeps the data of a mount. It returns "" if the data is

@@ -32,7 +32,7 @@ func overlapping(s *store.Snapshot, svc *object.Service) (all []string) {
 // writtenAlone returns the volumes and directories to which a task of svc writes, and which it does not share with replicas.
 func writtenAlone(svc *object.Service) (names []string) {
 	own := followed(svc, &svc.Spec.TaskTemplate)
-	for _, m := range mountsOf(&svc.Spec.TaskTemplate) {
+	for _, m := range object.MountsOf(&svc.Spec.TaskTemplate) {
 		m.VolumeOptions = nil // a network share counts too
 		name := dataOf(m)
 		writes := name != "" && !m.ReadOnly

@@ -39,7 +39,7 @@ func NewSharing(s *store.Snapshot, drafts ...*object.Service) *Sharing {
 	var all []*object.Service
 	for svc := range s.Services.All() {
 		replaced := func(d *object.Service) bool { return d.Spec.Name == svc.Spec.Name }
-		mayShare := !svc.PendingDelete && len(mountsOf(&svc.Spec.TaskTemplate)) > 0
+		mayShare := !svc.PendingDelete && len(object.MountsOf(&svc.Spec.TaskTemplate)) > 0
 		if mayShare && !slices.ContainsFunc(drafts, replaced) {
 			all = append(all, svc)
 		}
@@ -57,7 +57,7 @@ func NewSharing(s *store.Snapshot, drafts ...*object.Service) *Sharing {
 
 func (sh *Sharing) add(svc *object.Service) {
 	writes := map[string]bool{}
-	for _, m := range mountsOf(&svc.Spec.TaskTemplate) {
+	for _, m := range object.MountsOf(&svc.Spec.TaskTemplate) {
 		if name := sh.shared(svc, m); name != "" {
 			writes[name] = writes[name] || !m.ReadOnly
 		}
@@ -143,7 +143,7 @@ func (p Partner) Last(s *store.Snapshot) string {
 	ranWithData := func(t *object.Task) bool {
 		rev := s.Revision(t.ServiceID, t.SpecVersion)
 		isData := func(m mount.Mount) bool { return sh.shared(p.Service, m) == p.Data }
-		return rev != nil && Ran(t) && slices.ContainsFunc(mountsOf(&rev.Spec), isData)
+		return rev != nil && Ran(t) && slices.ContainsFunc(object.MountsOf(&rev.Spec), isData)
 	}
 	var last *object.Task
 	for t := range s.Tasks.By(store.ByService, p.Service.ID) {

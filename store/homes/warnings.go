@@ -186,7 +186,7 @@ func (sh *Sharing) splitting(svc *object.Service, name string) string {
 // destinations returns the nodes on which the tasks of a service may be after a deploy. A single task stays with its
 // volume of the swarm, or else with its local data. Other tasks may be on any node that they can run on.
 func (sh *Sharing) destinations(svc *object.Service) (nodes []string) {
-	if r := svc.Spec.Mode.Replicated; r != nil && r.Replicas != nil && *r.Replicas == 0 {
+	if object.ScaledToZero(&svc.Spec) {
 		return nil
 	}
 	for n := range sh.snap.Nodes.All() {

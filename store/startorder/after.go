@@ -138,7 +138,7 @@ func unmet(snap *store.Snapshot, svc *object.Service, needsHealth bool) string {
 		return lacksHealth(snap, svc)
 	case counts.Running > 0:
 		return ""
-	case scaledToZero(&svc.Spec):
+	case object.ScaledToZero(&svc.Spec):
 		return "is scaled to zero"
 	case svc.Order != nil && svc.Order.Run.State == object.PreDeployFailed:
 		return "has a failed pre-deploy command"
@@ -182,11 +182,6 @@ func hasEnded(snap *store.Snapshot, svc *object.Service) bool {
 		}
 	}
 	return false
-}
-
-func scaledToZero(spec *swarm.ServiceSpec) bool {
-	m := spec.Mode.Replicated
-	return m != nil && m.Replicas != nil && *m.Replicas == 0
 }
 
 // unmetJob waits for the current run of a job. With a schedule, any run that has succeeded is enough.

@@ -32,7 +32,7 @@ func onlyReplacesTasks(snap *store.Snapshot, svc, other *object.Service) bool {
 	last := snap.LastRelease(svc.Spec.Labels[stackLabel])
 	if last == nil {
 		// A client carries this stack's releases out, so any new container may belong to one.
-		return scaledToZero(&other.Spec)
+		return object.ScaledToZero(&other.Spec)
 	}
 	own, others := last.Step(svc.Spec.Name), last.Step(other.Spec.Name)
 	if own == nil || others == nil || !own.Changes() || !others.Changes() {
@@ -54,7 +54,7 @@ func hasStarted(snap *store.Snapshot, svc *object.Service) bool {
 	for r := range snap.Releases.By(store.ByStack, svc.Spec.Labels[stackLabel]) {
 		step := r.Step(svc.Spec.Name)
 		isOfThisService := step != nil && step.Spec != nil && step.Changes() && r.Ended.After(svc.CreatedAt)
-		if isOfThisService && r.Outcome == object.Succeeded && !scaledToZero(step.Spec) {
+		if isOfThisService && r.Outcome == object.Succeeded && !object.ScaledToZero(step.Spec) {
 			return true
 		}
 	}

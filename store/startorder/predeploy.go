@@ -37,7 +37,7 @@ func Plan(snap *store.Snapshot, svc *object.Service, now time.Time) Step {
 }
 
 func planStart(snap *store.Snapshot, svc *object.Service, now time.Time) Step {
-	if scaledToZero(&svc.Spec) {
+	if object.ScaledToZero(&svc.Spec) {
 		return Step{}
 	}
 	if w, waits := Waiting(snap, svc); waits {

@@ -14,8 +14,7 @@ import (
 // replicas the service had, so every possible slot is tried.
 func PausedUser(s *store.Snapshot, v *object.Volume) (User, bool) {
 	for svc := range s.Services.All() {
-		mode := svc.Spec.Mode.Replicated
-		paused := mode != nil && mode.Replicas != nil && *mode.Replicas == 0 && !svc.PendingDelete
+		paused := object.ScaledToZero(&svc.Spec) && !svc.PendingDelete
 		if !paused || !slices.ContainsFunc(mountsOf(svc), func(m mount.Mount) bool { return BySlot(&m) }) {
 			continue
 		}

@@ -27,7 +27,7 @@ func TrialUser(s *store.Snapshot, v *object.Volume) (User, bool) {
 		if u.ReadOnly {
 			d += 2
 		}
-		if r := u.Service.Spec.Mode.Replicated; r != nil && r.Replicas != nil && *r.Replicas == 0 {
+		if object.ScaledToZero(&u.Service.Spec) {
 			d++
 		}
 		return d

@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"github.com/docker/cli/cli/compose/types"
-	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	"skep/admin/api"
@@ -40,7 +39,7 @@ func survey(ctx context.Context, c client.APIClient, in *mounts.Input, known api
 	stack := in.Project.Name
 	hasMounts := slices.ContainsFunc(in.Project.Config.Services, func(s types.ServiceConfig) bool { return len(s.Volumes) > 0 })
 	for _, spec := range known.Services {
-		hasMounts = hasMounts || len(cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Mounts) > 0
+		hasMounts = hasMounts || len(object.MountsOf(&spec.TaskTemplate)) > 0
 	}
 	if !hasMounts {
 		in.Swarm = mounts.NewSwarm(stack, &known)

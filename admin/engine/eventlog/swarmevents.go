@@ -121,7 +121,7 @@ func describe(attributes map[string]string, old, now object.Object) {
 	switch now := now.(type) {
 	case *object.Service:
 		old := old.(*object.Service)
-		pair("image", imageOf(old), imageOf(now))
+		pair("image", object.ImageOf(&old.Spec.TaskTemplate), object.ImageOf(&now.Spec.TaskTemplate))
 		pair("replicas", replicasOf(old), replicasOf(now))
 		pair("updatestate", updateState(old), updateState(now))
 	case *object.Node:
@@ -133,13 +133,6 @@ func describe(attributes map[string]string, old, now object.Object) {
 		pair("leader", strconv.FormatBool(before.Leader), strconv.FormatBool(after.Leader))
 		pair("reachability", string(before.Reachability), string(after.Reachability))
 	}
-}
-
-func imageOf(s *object.Service) string {
-	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
-		return c.Image
-	}
-	return ""
 }
 
 func replicasOf(s *object.Service) string {

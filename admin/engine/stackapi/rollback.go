@@ -116,7 +116,7 @@ func loginFor(s *store.Snapshot, old *object.ReleaseStep) *registry.AuthConfig {
 }
 
 func registryOf(spec *swarm.ServiceSpec) string {
-	name, err := reference.ParseNormalizedNamed(cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Image)
+	name, err := reference.ParseNormalizedNamed(object.ImageOf(&spec.TaskTemplate))
 	if err != nil {
 		return ""
 	}

@@ -1,0 +1,28 @@
+package object
+
+import (
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// ImageOf returns the image of a task's container, or "" if the spec has no container.
+func ImageOf(t *swarm.TaskSpec) string {
+	if t.ContainerSpec == nil {
+		return ""
+	}
+	return t.ContainerSpec.Image
+}
+
+// MountsOf returns the mounts of a task's container, or nil if the spec has no container.
+func MountsOf(t *swarm.TaskSpec) []mount.Mount {
+	if t.ContainerSpec == nil {
+		return nil
+	}
+	return t.ContainerSpec.Mounts
+}
+
+// ScaledToZero reports whether a service is replicated, and asks for no replicas.
+func ScaledToZero(spec *swarm.ServiceSpec) bool {
+	m := spec.Mode.Replicated
+	return m != nil && m.Replicas != nil && *m.Replicas == 0
+}
