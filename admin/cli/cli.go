@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 
 	"github.com/containerd/errdefs"
@@ -116,12 +117,7 @@ func isLight(args []string) bool {
 	if len(args) == 0 || args[0] != "boot" && args[0] != "reset" && args[0] != "hello" {
 		return false
 	}
-	for _, a := range args[1:] {
-		if a == "--help" || a == "-h" {
-			return false
-		}
-	}
-	return true
+	return !slices.Contains(args, "--help") && !slices.Contains(args, "-h")
 }
 
 func (c Config) runLight(ctx context.Context, args []string) error {

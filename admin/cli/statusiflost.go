@@ -19,6 +19,9 @@ import (
 	"skep/admin/cli/apiclient"
 )
 
+// maxContinuing is how many names are listed of what outlasts a loss.
+const maxContinuing = 6
+
 // statusIfLost shows what the loss of each node would do, or of the one in args.
 func statusIfLost(ctx context.Context, docker command.Cli, args []string, format string, check bool) (err error) {
 	all := make([]api.NodeLoss, len(args))
@@ -75,7 +78,7 @@ func printLosses(out io.Writer, all []api.NodeLoss) error {
 			}
 		}
 		if well = append(well, l.Unaffected...); len(well) > 0 {
-			fmt.Fprintf(w, "  %s\t%s\n", labels[api.Continues], oneLine(firstNames(well)))
+			fmt.Fprintf(w, "  %s\t%s\n", labels[api.Continues], oneLine(firstFew(well, maxContinuing)))
 		}
 		notes = append(notes, l.Notes...)
 	}
@@ -84,12 +87,4 @@ func printLosses(out io.Writer, all []api.NodeLoss) error {
 		fmt.Fprintf(w, "\nNote: %s.\n", oneLine(note))
 	}
 	return w.Flush()
-}
-
-func firstNames(names []string) string {
-	const most = 6
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most-1], ", "), len(names)-most+1)
-	}
-	return strings.Join(names, ", ")
 }

@@ -40,11 +40,11 @@ func printPorts(w io.Writer, ports api.Ports) {
 		fmt.Fprint(w, "\nOPEN PORTS\n  none found\n")
 	}
 	for _, p := range ports.Open {
-		addresses := firstFew(p.Addresses)
+		addresses := firstFew(p.Addresses, maxInCell)
 		if p.Private {
 			addresses += " (private)"
 		}
-		row(p.Name(), p.Owner, openTo(p), firstFew(p.Nodes), addresses)
+		row(p.Name(), p.Owner, openTo(p), firstFew(p.Nodes, maxInCell), addresses)
 	}
 	for _, text := range ports.Caveats {
 		fmt.Fprintf(w, "  %s\n", oneLine(text))
@@ -57,14 +57,14 @@ func printPorts(w io.Writer, ports api.Ports) {
 			fmt.Fprintf(w, "  and %d more, which skep status --format json has\n", len(ports.Closed)-i)
 			break
 		}
-		row(p.Name(), p.Owner, firstFew(p.Addresses), p.Hint)
+		row(p.Name(), p.Owner, firstFew(p.Addresses, maxInCell), p.Hint)
 	}
 }
 
 func openTo(p api.Port) string {
 	switch p.Reach {
 	case api.ReachSome:
-		return "only " + firstFew(p.From)
+		return "only " + firstFew(p.From, maxInCell)
 	case api.ReachNodes:
 		return "only nodes"
 	case api.ReachUnknown:
@@ -74,8 +74,10 @@ func openTo(p api.Port) string {
 	}
 }
 
-func firstFew(all []string) string {
-	const few = 3
+// maxInCell is how many nodes or addresses a cell of the table lists.
+const maxInCell = 3
+
+func firstFew(all []string, few int) string {
 	if len(all) <= few {
 		return strings.Join(all, ", ")
 	}

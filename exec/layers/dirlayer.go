@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -203,11 +204,7 @@ func (c chain) writeDirLayer(root string, dirs []string) error {
 			need[dir] = true
 		}
 	}
-	var order []string
-	for dir := range need {
-		order = append(order, dir)
-	}
-	slices.Sort(order) // parents first
+	order := slices.Sorted(maps.Keys(need)) // parents first
 	for _, dir := range order {
 		p := filepath.Join(root, dir)
 		if dir != "." {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"skep/exec/logline"
+	"skep/store/pace"
 )
 
 // The swarm removes the containers of old tasks, and their logs would go with them, often including the one that
@@ -80,10 +81,7 @@ func (l *Kept) Take(dir string, labels map[string]string, started, ended time.Ti
 		return err
 	}
 	l.all[e.ID] = e
-	select {
-	case l.added <- struct{}{}:
-	default:
-	}
+	pace.Signal(l.added)
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package runspec
 
 import (
+	"cmp"
 	"maps"
 	"path"
 	"slices"
@@ -16,17 +17,13 @@ import (
 // Merge completes the request with the settings of the image.
 func Merge(req container.Config, img dockerspec.DockerOCIImageConfig) (container.Config, error) {
 	c := req
-	if c.User == "" {
-		c.User = img.User
-	}
+	c.User = cmp.Or(c.User, img.User)
 	if c.WorkingDir == "" {
 		c.WorkingDir = img.WorkingDir
 	} else {
 		c.WorkingDir = path.Clean(c.WorkingDir)
 	}
-	if c.StopSignal == "" {
-		c.StopSignal = img.StopSignal
-	}
+	c.StopSignal = cmp.Or(c.StopSignal, img.StopSignal)
 	if len(c.Shell) == 0 {
 		c.Shell = img.Shell
 	}
@@ -78,30 +75,17 @@ func overlay[M ~map[K]V, K comparable, V any](under, over M) M {
 
 func mergeHealth(req, img *container.HealthConfig) *container.HealthConfig {
 	if req == nil || img == nil {
-		if req == nil {
-			return img
-		}
-		return req
+		return cmp.Or(req, img)
 	}
 	h := *req
 	if len(h.Test) == 0 {
 		h.Test = img.Test
 	}
-	if h.Interval == 0 {
-		h.Interval = img.Interval
-	}
-	if h.Timeout == 0 {
-		h.Timeout = img.Timeout
-	}
-	if h.StartPeriod == 0 {
-		h.StartPeriod = img.StartPeriod
-	}
-	if h.StartInterval == 0 {
-		h.StartInterval = img.StartInterval
-	}
-	if h.Retries == 0 {
-		h.Retries = img.Retries
-	}
+	h.Interval = cmp.Or(h.Interval, img.Interval)
+	h.Timeout = cmp.Or(h.Timeout, img.Timeout)
+	h.StartPeriod = cmp.Or(h.StartPeriod, img.StartPeriod)
+	h.StartInterval = cmp.Or(h.StartInterval, img.StartInterval)
+	h.Retries = cmp.Or(h.Retries, img.Retries)
 	return &h
 }
 

@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/moby/moby/api/types/network"
@@ -54,9 +55,7 @@ func FillMode(m *swarm.ServiceMode) {
 }
 
 func fillTask(t *swarm.TaskSpec) {
-	if t.Runtime == "" {
-		t.Runtime = swarm.RuntimeContainer
-	}
+	t.Runtime = cmp.Or(t.Runtime, swarm.RuntimeContainer)
 	if c := t.ContainerSpec; c != nil {
 		if c.StopGracePeriod == nil {
 			c.StopGracePeriod = new(DefaultStopGracePeriod)
@@ -69,9 +68,7 @@ func fillTask(t *swarm.TaskSpec) {
 		t.RestartPolicy = new(swarm.RestartPolicy)
 	}
 	r := t.RestartPolicy
-	if r.Condition == "" {
-		r.Condition = swarm.RestartPolicyConditionAny
-	}
+	r.Condition = cmp.Or(r.Condition, swarm.RestartPolicyConditionAny)
 	if r.Delay == nil {
 		r.Delay = new(DefaultRestartDelay)
 	}
@@ -90,15 +87,9 @@ func fillUpdate(u *swarm.UpdateConfig) *swarm.UpdateConfig {
 	if u == nil {
 		u = &swarm.UpdateConfig{Parallelism: 1}
 	}
-	if u.FailureAction == "" {
-		u.FailureAction = swarm.UpdateFailureActionPause
-	}
-	if u.Monitor == 0 {
-		u.Monitor = DefaultMonitor
-	}
-	if u.Order == "" {
-		u.Order = swarm.UpdateOrderStopFirst
-	}
+	u.FailureAction = cmp.Or(u.FailureAction, swarm.UpdateFailureActionPause)
+	u.Monitor = cmp.Or(u.Monitor, DefaultMonitor)
+	u.Order = cmp.Or(u.Order, swarm.UpdateOrderStopFirst)
 	return u
 }
 
@@ -106,17 +97,11 @@ func fillEndpoint(e *swarm.EndpointSpec) *swarm.EndpointSpec {
 	if e == nil {
 		e = new(swarm.EndpointSpec)
 	}
-	if e.Mode == "" {
-		e.Mode = swarm.ResolutionModeVIP
-	}
+	e.Mode = cmp.Or(e.Mode, swarm.ResolutionModeVIP)
 	for i := range e.Ports {
 		p := &e.Ports[i]
-		if p.Protocol == "" {
-			p.Protocol = network.TCP
-		}
-		if p.PublishMode == "" {
-			p.PublishMode = swarm.PortConfigPublishModeIngress
-		}
+		p.Protocol = cmp.Or(p.Protocol, network.TCP)
+		p.PublishMode = cmp.Or(p.PublishMode, swarm.PortConfigPublishModeIngress)
 	}
 	return e
 }

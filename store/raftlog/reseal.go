@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -160,10 +162,7 @@ func (l *Log) currentAt(index uint64) error {
 func (s *Snapshots) reseal(ctx context.Context) error {
 	// Wait for snapshots that are being written: they may use an older key.
 	s.mu.Lock()
-	var open []*sink
-	for k := range s.sinks {
-		open = append(open, k)
-	}
+	open := slices.Collect(maps.Keys(s.sinks))
 	s.mu.Unlock()
 	for _, k := range open {
 		select {

@@ -120,10 +120,7 @@ func (m *Member) session(ctx context.Context, lead func(context.Context) error) 
 			<-ctx.Done()
 			return
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(delay):
-		}
+		_ = pace.Pause(ctx, delay) // the loop notices the end of ctx
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"skep/store/pace"
 )
 
 const (
@@ -37,10 +39,7 @@ func (v *clientConns) add(n int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.open += n
-	select {
-	case v.changed <- struct{}{}:
-	default:
-	}
+	pace.Signal(v.changed)
 }
 
 // count is for [http.Server.ConnState]. New connections are counted before.

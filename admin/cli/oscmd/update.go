@@ -23,6 +23,7 @@ import (
 	"skep/admin/osimage"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 const (
@@ -179,10 +180,8 @@ func (u *updating) run(cmd *cobra.Command) error {
 			last = text
 			u.say("%s", text)
 		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(pollInterval):
+		if err := pace.Pause(ctx, pollInterval); err != nil {
+			return err
 		}
 	}
 }

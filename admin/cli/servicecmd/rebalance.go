@@ -17,6 +17,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
+	"skep/store/pace"
 )
 
 const (
@@ -148,7 +149,7 @@ func (r *run) ask(ctx context.Context, name string, afterMove bool) (reply api.R
 			said = reply.Reason
 			r.say("%s: waiting, because %s", name, said)
 		}
-		if err = pause(ctx, wait); err != nil {
+		if err = pace.Pause(ctx, wait); err != nil {
 			return reply, err
 		}
 	}
@@ -184,17 +185,8 @@ func (r *run) await(ctx context.Context, id string) error {
 		default:
 			answered = time.Now()
 		}
-		if err = pause(ctx, pollInterval); err != nil {
+		if err = pace.Pause(ctx, pollInterval); err != nil {
 			return err
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
 	}
 }

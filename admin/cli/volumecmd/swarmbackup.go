@@ -14,6 +14,7 @@ import (
 
 	"skep/admin/cli/apiclient"
 	"skep/pki/backup"
+	"skep/store/pace"
 )
 
 const (
@@ -108,10 +109,7 @@ func (c swarmBackupCommands) backUp(ctx context.Context, target, verb string, bo
 		if all[i].Answered >= asked {
 			return c.report(all[i])
 		}
-		select {
-		case <-time.After(swarmBackupPollInterval):
-		case <-ctx.Done():
-		}
+		_ = pace.Pause(ctx, swarmBackupPollInterval) // the next request notices the end of ctx
 		all = nil
 	}
 	return err
