@@ -23,11 +23,7 @@ const clockError = 24 * time.Hour
 // certificates for one usage only. The admin API has two: one for its clients,
 // one for its servers.
 func NewAuthority(name string, usage x509.ExtKeyUsage, now time.Time) (*Root, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, fmt.Errorf("make authority: %w", err)
-	}
-	tmpl := &x509.Certificate{
+	return selfSigned("authority", &x509.Certificate{
 		SerialNumber:          serial(),
 		Subject:               pkix.Name{CommonName: name},
 		NotBefore:             now.Add(-clockError).UTC(),
@@ -37,16 +33,7 @@ func NewAuthority(name string, usage x509.ExtKeyUsage, now time.Time) (*Root, er
 		BasicConstraintsValid: true,
 		IsCA:                  true,
 		MaxPathLenZero:        true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), key)
-	if err != nil {
-		return nil, fmt.Errorf("make authority: %w", err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		return nil, fmt.Errorf("make authority: %w", err)
-	}
-	return &Root{Cert: cert, key: key}, nil
+	})
 }
 
 // ParseAuthority parses a CA whose certificate and key are in one text.

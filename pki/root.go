@@ -44,11 +44,7 @@ type Root struct {
 
 // NewRoot creates a CA.
 func NewRoot(now time.Time) (*Root, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, fmt.Errorf("make root: %w", err)
-	}
-	tmpl := &x509.Certificate{
+	return selfSigned("root", &x509.Certificate{
 		SerialNumber:          serial(),
 		Subject:               pkix.Name{CommonName: RootName},
 		NotBefore:             now.Add(-backdate).UTC(),
@@ -57,14 +53,22 @@ func NewRoot(now time.Time) (*Root, error) {
 		BasicConstraintsValid: true,
 		IsCA:                  true,
 		MaxPathLen:            -1, // a chain may contain cross-signed roots
+	})
+}
+
+// selfSigned creates a CA with a new key. kind names it in errors.
+func selfSigned(kind string, tmpl *x509.Certificate) (*Root, error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, fmt.Errorf("make %s: %w", kind, err)
 	}
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("make root: %w", err)
+		return nil, fmt.Errorf("make %s: %w", kind, err)
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("make root: %w", err)
+		return nil, fmt.Errorf("make %s: %w", kind, err)
 	}
 	return &Root{Cert: cert, key: key}, nil
 }

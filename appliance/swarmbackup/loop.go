@@ -109,7 +109,7 @@ func (t term) step(ctx context.Context, snap *store.Snapshot) (next time.Time, e
 // save returns both a backup and an error if the state itself was saved. It comes first, because
 // images can take hours.
 func (t term) save(ctx context.Context, snap *store.Snapshot, b *object.StateBackup, now time.Time) (*object.Backup, error) {
-	secret := volumes.SwarmBackupSecret(snap, b.ID)
+	secret := volumes.SecretNamed(snap, b.ID)
 	if secret == nil {
 		return nil, fmt.Errorf("there is no secret %s that describes the target", b.ID)
 	}

@@ -113,11 +113,6 @@ func (c *cache) forgetOlderThanMount(key string, steps []time.Time) (found bool)
 	defer c.mu.Unlock()
 	mount := c.records[key]
 	steps = slices.DeleteFunc(slices.Clone(steps), func(ran time.Time) bool { return mount != nil && ran.After(mount.Result.Created) })
-	for key, r := range c.records {
-		if !r.Mount && slices.ContainsFunc(steps, r.Result.Created.Equal) {
-			r.holder.Close()
-			delete(c.records, key)
-		}
-	}
+	c.forgetLocked(func(r *record) bool { return !r.Mount && slices.ContainsFunc(steps, r.Result.Created.Equal) })
 	return len(steps) > 0
 }

@@ -82,8 +82,12 @@ func (b *Builder) isBuildingSince(t time.Time) bool {
 func (c *cache) forget(layers map[digest.Digest]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.forgetLocked(func(r *record) bool { return r.Result.Layer != nil && layers[r.Result.Layer.DiffID] })
+}
+
+func (c *cache) forgetLocked(matches func(*record) bool) {
 	for key, r := range c.records {
-		if r.Result.Layer != nil && layers[r.Result.Layer.DiffID] {
+		if matches(r) {
 			r.holder.Close()
 			delete(c.records, key)
 		}

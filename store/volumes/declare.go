@@ -144,24 +144,17 @@ func optionsIn(m *mount.Mount) map[string]string {
 	return m.VolumeOptions.DriverConfig.Options
 }
 
-// former returns the options that the service's mounts of m's source had.
-func (d *declaration) former(m *mount.Mount) map[string]string {
-	for _, was := range mountsOf(d.old) {
-		if OfDriver(&was) && was.Source == m.Source && len(optionsIn(&was)) > 0 {
-			return optionsIn(&was)
-		}
-	}
-	return nil
+// inherits reports whether the new spec gives m's source the same options as the old one.
+func (d *declaration) inherits(m *mount.Mount) bool {
+	return maps.Equal(sourceOptions(d.old, m), sourceOptions(d.svc, m))
 }
 
-// inherits reports whether the new spec gives m's source the same options as the old one.
-func (d *declaration) inherits(m *mount.Mount) bool { return maps.Equal(d.former(m), d.given(m)) }
-
-// given returns the options that the service's mounts of m's source have.
-func (d *declaration) given(m *mount.Mount) map[string]string {
-	for _, now := range mountsOf(d.svc) {
-		if OfDriver(&now) && now.Source == m.Source && len(optionsIn(&now)) > 0 {
-			return optionsIn(&now)
+// sourceOptions returns the options that a service's mounts of m's source have. svc may be nil.
+func sourceOptions(svc *object.Service, m *mount.Mount) map[string]string {
+	for _, other := range mountsOf(svc) {
+		sameVolume := OfDriver(&other) && other.Source == m.Source
+		if sameVolume && len(optionsIn(&other)) > 0 {
+			return optionsIn(&other)
 		}
 	}
 	return nil
@@ -198,7 +191,7 @@ func (d *declaration) add(c Claim) (err error) {
 // ones. Services are updated one after the other, so it does allow a service that still has this one's
 // former options, or is in the same stack.
 func (d *declaration) setOptions(e *Edit, c Claim) error {
-	former, given := d.former(c.Mount), d.given(c.Mount)
+	former, given := sourceOptions(d.old, c.Mount), sourceOptions(d.svc, c.Mount)
 	stack := d.svc.Spec.Labels[StackLabel]
 	for _, o := range d.others[c.Name] {
 		theirs := optionsIn(o.Mount)

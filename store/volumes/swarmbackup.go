@@ -50,16 +50,6 @@ func SwarmBackupOptionsOf(b *object.StateBackup) (o SwarmBackupOptions, err erro
 	return o, nil
 }
 
-// SwarmBackupSecret returns the secret that describes a target, or nil.
-func SwarmBackupSecret(s *store.Snapshot, target string) *object.Secret {
-	for secret := range s.Secrets.By(store.ByName, target) {
-		if secret.Spec.Name == target {
-			return secret
-		}
-	}
-	return nil
-}
-
 // VolumeTargets returns the targets that volumes have.
 func VolumeTargets(s *store.Snapshot) map[string]bool {
 	targets := map[string]bool{}
@@ -120,7 +110,7 @@ func SwarmBackupScheduled(b *object.StateBackup) time.Time {
 func SwarmBackupDue(s *store.Snapshot, b *object.StateBackup, saved map[string]bool, now time.Time) time.Time {
 	status := b.Status
 	tried := time.Unix(0, status.Tried)
-	secret := SwarmBackupSecret(s, b.ID)
+	secret := SecretNamed(s, b.ID)
 	asked := status.Asked != status.Answered
 	clockWasWrong := tried.After(now.Add(time.Hour))
 	secretReplaced := secret != nil && secret.CreatedAt.After(tried) && !secret.CreatedAt.After(now)

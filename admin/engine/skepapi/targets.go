@@ -49,7 +49,7 @@ func targetStatuses(s *store.Snapshot, now time.Time) (list []backup.TargetStatu
 	for b := range s.StateBackups.All() {
 		due := volumes.SwarmBackupScheduled(b)
 		status := backup.TargetStatus{
-			Target: b.ID, Missing: volumes.SwarmBackupSecret(s, b.ID) == nil, Off: b.Schedule == volumes.SwarmBackupOff,
+			Target: b.ID, Missing: volumes.SecretNamed(s, b.ID) == nil, Off: b.Schedule == volumes.SwarmBackupOff,
 			Plan:  backup.Plan{Schedule: cmp.Or(b.Schedule, volumes.DefaultSwarmBackupSchedule), Zone: b.Zone, Keep: cmp.Or(b.Keep, volumes.DefaultSwarmBackupKeep)},
 			Asked: b.Status.Asked, Answered: b.Status.Answered, Error: b.Status.Error, Overdue: !due.IsZero() && now.Sub(due) > overdueAfter,
 		}
@@ -77,7 +77,7 @@ func findTarget(s *store.Snapshot, name string) (*object.StateBackup, error) {
 }
 
 func (a *API) storedIn(ctx context.Context, s *store.Snapshot, name string) ([]backup.Stored, error) {
-	secret := volumes.SwarmBackupSecret(s, name)
+	secret := volumes.SecretNamed(s, name)
 	if secret == nil {
 		return nil, errkind.Errorf(errdefs.ErrNotFound, "no secret %s describes the backup target: create it with docker secret create %[1]s FILE", name)
 	}
@@ -93,7 +93,7 @@ func (a *API) tryTarget(ctx context.Context, s *store.Snapshot, name string) err
 	if _, err := a.storedIn(ctx, s, name); err != nil || s.Rehearsal() { // A rehearsal writes to no target.
 		return err
 	}
-	if err := a.Targets.CheckRemoval(ctx, volumes.SwarmBackupSecret(s, name).Spec.Data); err != nil {
+	if err := a.Targets.CheckRemoval(ctx, volumes.SecretNamed(s, name).Spec.Data); err != nil {
 		return httpapi.Invalid("this manager cannot use the backup target %s: %v", name, err)
 	}
 	return nil

@@ -54,13 +54,13 @@ func (ed *Editor) localHere(ctx context.Context) (map[string]localVolume, error)
 	byName := map[string]localVolume{}
 	for _, v := range list {
 		if mounted := len(v.Options) > 0; v.Driver != object.VolumeDriver {
-			byName[v.Name] = localVolume{Empty: !mounted && isEmpty(v.Mountpoint), Mounted: mounted}
+			byName[v.Name] = localVolume{Empty: !mounted && isEmptyDir(v.Mountpoint), Mounted: mounted}
 		}
 	}
 	return byName, err
 }
 
-func isEmpty(dir string) bool {
+func isEmptyDir(dir string) bool {
 	f, err := os.Open(dir)
 	if err != nil {
 		return false
