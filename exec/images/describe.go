@@ -15,7 +15,6 @@ type Image struct {
 	catalog.Record
 	Content ocispec.Manifest          // its manifest
 	Spec    dockerspec.DockerOCIImage // its config
-	size    int64                     // of the config
 }
 
 // Read reads and checks an image's manifest and config.
@@ -31,7 +30,6 @@ func (s *Store) Read(rec catalog.Record) (Image, error) {
 	if b, err = s.blobs.Bytes(p.Content.Config.Digest, catalog.MaxDocument); err != nil {
 		return p, fmt.Errorf("read config: %w", err)
 	}
-	p.size = int64(len(b))
 	p.Spec, err = catalog.DecodeConfig(b, len(p.Content.Layers))
 	return p, err
 }

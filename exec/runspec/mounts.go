@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	initTarget = "/sbin/docker-init" // must equal InitPath in exec/shim
+	initTarget = "/sbin/docker-init" // this binary runs as init if it is started by this name: see SKEP_INIT in exec/shim/init.c
 	// DefaultShm is the size of /dev/shm, in bytes.
 	DefaultShm = 64 << 20
 )

@@ -20,10 +20,6 @@ import (
 // creator still has it: its children must be given an environment of their own.
 const Variable = C.SHIM_VARIABLE
 
-// InitPath is where this binary is mounted as a container's init. It runs as init if it is started by
-// that name.
-const InitPath = "/sbin/docker-init"
-
 // Creating reports whether this process was started to create a container.
 func Creating() bool { return C.skep_creator != 0 }
 

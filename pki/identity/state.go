@@ -13,8 +13,8 @@ import (
 // State is the content of the keystore.
 type State struct {
 	// DEKs seal the node's other files. The first is active; the others only open
-	// what they sealed. Only [Keystore.AddDEK] and [Keystore.RetireDEKs] change
-	// them.
+	// what they sealed. Only [Keystore.Lock], [Keystore.Unlocked] and
+	// [Keystore.RetireDEKs] change them.
 	DEKs []seal.Secret `cbor:"deks"`
 	// Locked is set if the keystore's own key is an unlock key.
 	Locked bool `cbor:"locked"`

@@ -1,14 +1,10 @@
 package replica
 
-import "time"
-
 // Stats describe a member for monitoring.
 type Stats struct {
 	Leading, HasLeader       bool
 	Term, Committed, Applied uint64
 	Voters                   int
-	// SlowDisk is as [Member.SlowDisk].
-	SlowDisk time.Duration
 	// Lag holds, on the leader, how many entries the other members lack, by node ID.
 	Lag map[string]uint64
 }
@@ -19,7 +15,7 @@ func (m *Member) Stats() Stats {
 		return Stats{}
 	}
 	s := Stats{
-		Leading: m.Leading(), HasLeader: m.Leader() != "", Lag: map[string]uint64{}, SlowDisk: m.SlowDisk(),
+		Leading: m.Leading(), HasLeader: m.Leader() != "", Lag: map[string]uint64{},
 		Term: m.raft.CurrentTerm(), Applied: m.raft.AppliedIndex(), Committed: m.raft.CommitIndex(),
 	}
 	contacts := m.Contacts()
