@@ -131,14 +131,14 @@ func (m *machine) dial(ctx context.Context) (net.Conn, error) {
 	var here net.Conn
 	if who.Generation == 0 {
 		var err error
-		if here, err = m.world.manager.Dial(ctx, m.name); err != nil { // as in the manager's process
+		if here, err = m.world.manager.Dispatcher.Dial(ctx, m.name); err != nil { // as in the manager's process
 			return nil, err
 		}
 	} else {
 		var there net.Conn
 		here, there = net.Pipe()
 		// It ends with the connection, which outlives the attempt to make it.
-		go func() { _ = m.world.manager.Serve(context.WithoutCancel(ctx), there, who) }()
+		go func() { _ = m.world.manager.Dispatcher.Serve(context.WithoutCancel(ctx), there, who) }()
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net"
 	"slices"
 	"time"
 
@@ -29,7 +28,6 @@ import (
 	"skep/appliance/wire/volumerpc"
 	"skep/net/lease"
 	"skep/net/presence"
-	"skep/pki"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/pace"
@@ -76,16 +74,18 @@ type Config struct {
 
 // Manager is one manager of the swarm.
 type Manager struct {
-	cfg        Config
-	dispatcher *dispatcher.Dispatcher
-	suspicion  chan struct{} // size 1: gossip has changed its mind about a node
+	// Dispatcher has the sessions and streams of the nodes.
+	Dispatcher *dispatcher.Dispatcher
+
+	cfg       Config
+	suspicion chan struct{} // size 1: gossip has changed its mind about a node
 }
 
 // New returns a manager that does not lead yet.
 func New(cfg Config) *Manager {
 	return &Manager{
 		cfg: cfg, suspicion: make(chan struct{}, 1),
-		dispatcher: dispatcher.New(dispatcher.Config{
+		Dispatcher: dispatcher.New(dispatcher.Config{
 			Store: cfg.Store, Logger: cfg.Logger, Reads: cfg.Reads, ImageInventory: cfg.ImageInventory, Ask: cfg.Ask, Outage: cfg.Outage,
 		}),
 	}
@@ -106,12 +106,12 @@ func (m *Manager) Run(ctx context.Context) error {
 		{"rebalancer", rebalancer.Run},
 		{"format level", func(ctx context.Context, s store.Proposer) error { return RaiseLevel(ctx, s, m.cfg.Logger) }},
 		{"keys", func(ctx context.Context, s store.Proposer) error {
-			return keys.Run(ctx, s, m.dispatcher.HaveKeys, m.dispatcher.HaveIPsecKeys)
+			return keys.Run(ctx, s, m.Dispatcher.HaveKeys, m.Dispatcher.HaveIPsecKeys)
 		}},
 		{"certificates", func(ctx context.Context, s store.Proposer) error {
-			return certificates.Run(ctx, certificates.Config{Store: s, Unconfirmed: m.dispatcher.Unconfirmed, Logger: m.cfg.Logger})
+			return certificates.Run(ctx, certificates.Config{Store: s, Unconfirmed: m.Dispatcher.Unconfirmed, Logger: m.cfg.Logger})
 		}},
-		{"dispatcher", func(ctx context.Context, _ store.Proposer) error { return m.dispatcher.Run(ctx) }},
+		{"dispatcher", func(ctx context.Context, _ store.Proposer) error { return m.Dispatcher.Run(ctx) }},
 	}
 	if m.cfg.Replica != nil {
 		loops = append(loops, duty{"roles", m.roles})
@@ -164,51 +164,19 @@ func (d duty) actsOutside() bool {
 
 func (m *Manager) roles(ctx context.Context, s store.Proposer) error {
 	return roles.Run(ctx, roles.Config{
-		Store: s, NodeID: m.cfg.NodeID, Replica: m.cfg.Replica, Generation: m.dispatcher.Generation, Logger: m.cfg.Logger,
+		Store: s, NodeID: m.cfg.NodeID, Replica: m.cfg.Replica, Generation: m.Dispatcher.Generation, Logger: m.cfg.Logger,
 	})
 }
 
 func (m *Manager) addresses(ctx context.Context, s store.Proposer) error {
 	return addresses.Run(ctx, addresses.Config{
-		Store: s, Subnets: m.cfg.Subnets, Contact: m.dispatcher.Contact, Suspicion: m.suspicion, Away: m.dispatcher.Away, Logger: m.cfg.Logger,
+		Store: s, Subnets: m.cfg.Subnets, Contact: m.Dispatcher.Contact, Suspicion: m.suspicion, Away: m.Dispatcher.Away, Logger: m.cfg.Logger,
 	})
 }
 
-// Serve holds a session with a node that the caller has identified.
-func (m *Manager) Serve(ctx context.Context, conn net.Conn, node pki.Node) error {
-	return m.dispatcher.Serve(ctx, conn, node)
-}
-
-// Dial connects the agent of node in the same process. It waits up to 5 s for this
-// manager to lead.
-func (m *Manager) Dial(ctx context.Context, node string) (net.Conn, error) {
-	return m.dispatcher.Dial(ctx, node)
-}
-
-// Connect opens a connection to a node's agent. This manager must lead, and the node
-// must have a session. The caller closes the connection.
-func (m *Manager) Connect(ctx context.Context, node string) (net.Conn, error) {
-	return m.dispatcher.Connect(ctx, node)
-}
-
-// Reach forwards conn, a connection from another manager, to a node's agent until
-// both directions have ended.
-func (m *Manager) Reach(ctx context.Context, node string, conn net.Conn) error {
-	return m.dispatcher.Reach(ctx, node, conn)
-}
-
-// Attach hands a stream that a node opened to the call of Connect that requested it,
-// and returns when the stream is closed.
-func (m *Manager) Attach(ctx context.Context, node, stream string, conn net.Conn) error {
-	return m.dispatcher.Attach(ctx, node, stream, conn)
-}
-
-// Sessions returns the number of nodes that have a session with this manager.
-func (m *Manager) Sessions() int { return m.dispatcher.Sessions() }
-
 // Suspect notes whether gossip takes a node for dead.
 func (m *Manager) Suspect(node string, dead bool) {
-	m.dispatcher.Suspect(node, dead)
+	m.Dispatcher.Suspect(node, dead)
 	pace.Signal(m.suspicion)
 }
 

@@ -63,7 +63,7 @@ func (s *clusterSession) dialLeader(ctx context.Context) (conn net.Conn, leader 
 	// The leader contacts a new replica only after the agent has registered it.
 	if h := s.role.Load(); h != nil && !h.IsNew() {
 		if h.AwaitLeader(ctx) == s.node {
-			conn, err = h.Manager.Dial(ctx, s.node)
+			conn, err = h.Manager.Dispatcher.Dial(ctx, s.node)
 			return conn, s.node, err
 		}
 	}
@@ -198,7 +198,7 @@ func (s *clusterSession) openStream(ctx context.Context, stream string) (net.Con
 	}
 	here, there := net.Pipe()
 	go func() { // ends with the stream
-		if err := h.Manager.Attach(ctx, s.node, stream, there); err != nil {
+		if err := h.Manager.Dispatcher.Attach(ctx, s.node, stream, there); err != nil {
 			_ = there.Close()
 		}
 	}()

@@ -62,7 +62,7 @@ func (m *Membership) Stats() *Stats {
 	}
 	stats := &Stats{Connected: s.agent.Connected(), Sessions: s.agent.Sessions()}
 	if h := s.role.Load(); h != nil {
-		stats.Raft, stats.State, stats.OpenSessions = new(h.Member.Stats()), h.Member.Snapshot(), h.Manager.Sessions()
+		stats.Raft, stats.State, stats.OpenSessions = new(h.Member.Stats()), h.Member.Snapshot(), h.Manager.Dispatcher.Sessions()
 	}
 	return stats
 }

@@ -94,7 +94,7 @@ func (m *Membership) Connect(ctx context.Context, node string) (net.Conn, error)
 		return nil, err
 	}
 	if h.Member.Leading() {
-		return h.Manager.Connect(ctx, node)
+		return h.Manager.Dispatcher.Connect(ctx, node)
 	}
 	return onLeader(ctx, s.peers, func(ctx context.Context, to wire.Peer) (net.Conn, error) {
 		return m.bulk.Stream(ctx, to, "/nodes/"+node+"/connect")

@@ -31,12 +31,12 @@ func Network(own func(name string) bool) (n api.Network, err error) {
 		i := api.Interface{Name: a.Name, MAC: mac(a), Driver: driver(l), State: state(a), MTU: a.MTU, Bond: names[a.MasterIndex]}
 		addresses, _ := link.List(func() ([]netlink.Addr, error) { return netlink.AddrList(l, netlink.FAMILY_ALL) }) // the interface may be gone
 		for _, address := range addresses {
-			i.Addresses = append(i.Addresses, prefix(address.IPNet))
+			i.Addresses = append(i.Addresses, link.Prefix(address.IPNet))
 		}
 		n.Interfaces = append(n.Interfaces, i)
 		routes, _ := link.List(func() ([]netlink.Route, error) { return netlink.RouteList(l, netlink.FAMILY_ALL) })
 		for _, r := range routes {
-			if to := prefix(r.Dst); !to.Addr().IsLinkLocalUnicast() || to.Addr().Is4() {
+			if to := link.Prefix(r.Dst); !to.Addr().IsLinkLocalUnicast() || to.Addr().Is4() {
 				via, _ := netip.AddrFromSlice(r.Gw)
 				n.Routes = append(n.Routes, api.NetworkRoute{To: to, Via: via.Unmap(), Interface: a.Name, Metric: r.Priority})
 			}
@@ -52,15 +52,6 @@ func mac(a *netlink.LinkAttrs) string {
 		return member.PermHardwareAddr.String()
 	}
 	return a.HardwareAddr.String()
-}
-
-func prefix(n *net.IPNet) netip.Prefix {
-	if n == nil {
-		return netip.Prefix{}
-	}
-	address, _ := netip.AddrFromSlice(n.IP)
-	bits, _ := n.Mask.Size()
-	return netip.PrefixFrom(address.Unmap(), bits)
 }
 
 func driver(l netlink.Link) string {

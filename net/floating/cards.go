@@ -58,7 +58,7 @@ func (c *Card) read(l netlink.Link) error {
 		return err
 	}
 	for _, a := range addresses {
-		if p := prefixOf(a.IPNet); link.IsFloating(a) {
+		if p := link.Prefix(a.IPNet); link.IsFloating(a) {
 			c.Floating = append(c.Floating, p.Addr())
 		} else if p.Addr().IsGlobalUnicast() {
 			c.Own = append(c.Own, p.Addr())
@@ -71,7 +71,7 @@ func (c *Card) read(l netlink.Link) error {
 	// An address from DHCPv6 has no prefix. A router announces the subnet, which becomes a route.
 	routes, err := link.List(func() ([]netlink.Route, error) { return netlink.RouteList(l, netlink.FAMILY_V6) })
 	for _, r := range routes {
-		if p := prefixOf(r.Dst); r.Gw == nil && slices.ContainsFunc(c.Own, p.Contains) {
+		if p := link.Prefix(r.Dst); r.Gw == nil && slices.ContainsFunc(c.Own, p.Contains) {
 			c.addSubnet(p)
 		}
 	}
@@ -82,15 +82,6 @@ func (c *Card) addSubnet(p netip.Prefix) {
 	if p.Bits() > 0 && !p.IsSingleIP() && !slices.Contains(c.Subnets, p.Masked()) {
 		c.Subnets = append(c.Subnets, p.Masked())
 	}
-}
-
-func prefixOf(n *net.IPNet) netip.Prefix {
-	if n == nil {
-		return netip.Prefix{}
-	}
-	a, _ := netip.AddrFromSlice(n.IP)
-	bits, _ := n.Mask.Size()
-	return netip.PrefixFrom(a.Unmap(), bits)
 }
 
 // For returns the card for a floating address: the one that has it, or else the one with the smallest

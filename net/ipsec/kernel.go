@@ -90,7 +90,7 @@ func (e *ESP) read() (plan, error) {
 // ours converts a policy. It returns false if the policy is not this node's.
 func (e *ESP) ours(p *netlink.XfrmPolicy) (policy, bool) {
 	out := policy{
-		dir: p.Dir, src: prefix(p.Src), dst: prefix(p.Dst), port: uint16(p.DstPort),
+		dir: p.Dir, src: link.Prefix(p.Src), dst: link.Prefix(p.Dst), port: uint16(p.DstPort),
 		block: p.Action == netlink.XFRM_POLICY_BLOCK, reqid: e.reqid,
 	}
 	if out.block {
@@ -158,14 +158,6 @@ func (s *state) kernel() *netlink.XfrmState {
 		Spi: int(s.spi), Reqid: s.reqid, ReplayWindow: window, ESN: true,
 		Aead: &netlink.XfrmStateAlgo{Name: algorithm, Key: []byte(s.material), ICVLen: icvBits},
 	}
-}
-
-func prefix(n *net.IPNet) netip.Prefix {
-	if n == nil {
-		return netip.Prefix{}
-	}
-	bits, _ := n.Mask.Size()
-	return netip.PrefixFrom(addr(n.IP), bits)
 }
 
 func addr(ip net.IP) netip.Addr {

@@ -29,28 +29,28 @@ func (d *device) wantedAddresses() (all []netip.Prefix, until map[netip.Prefix]t
 	return all, until
 }
 
-func (d *device) setAddresses(link netlink.Link, now time.Time) error {
+func (d *device) setAddresses(nic netlink.Link, now time.Time) error {
 	wanted, until := d.wantedAddresses()
 	var errs []error
 	for p := range d.addresses {
 		if !slices.Contains(wanted, p) {
-			errs = append(errs, d.removeAddress(link, p))
+			errs = append(errs, d.removeAddress(nic, p))
 		}
 	}
-	present, err := listAddresses(link)
+	present, err := listAddresses(nic)
 	if err != nil {
 		return err
 	}
 	for _, p := range wanted {
 		end, added := d.addresses[p]
-		if !added || !end.Equal(until[p]) || !slices.ContainsFunc(present, func(a netlink.Addr) bool { return prefixOf(a.IPNet) == p }) {
-			errs = append(errs, d.addAddress(link, p, until[p], now))
+		if !added || !end.Equal(until[p]) || !slices.ContainsFunc(present, func(a netlink.Addr) bool { return link.Prefix(a.IPNet) == p }) {
+			errs = append(errs, d.addAddress(nic, p, until[p], now))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (d *device) addAddress(link netlink.Link, p netip.Prefix, until, now time.Time) error {
+func (d *device) addAddress(nic netlink.Link, p netip.Prefix, until, now time.Time) error {
 	a := &netlink.Addr{IPNet: ipNet(p)}
 	if p.Addr().Is6() {
 		a.Flags = unix.IFA_F_NODAD // the node cannot listen at it during duplicate detection
@@ -59,18 +59,18 @@ func (d *device) addAddress(link netlink.Link, p netip.Prefix, until, now time.T
 		a.ValidLft = int(min(until.Sub(now), forever)/time.Second) + 1
 		a.PreferedLft = a.ValidLft
 	}
-	if err := netlink.AddrReplace(link, a); err != nil {
+	if err := netlink.AddrReplace(nic, a); err != nil {
 		return fmt.Errorf("add address %s: %w", p, err)
 	}
 	d.addresses[p] = until
 	return nil
 }
 
-func (d *device) removeAddress(link netlink.Link, p netip.Prefix) error {
+func (d *device) removeAddress(nic netlink.Link, p netip.Prefix) error {
 	// Otherwise the kernel also removes the other addresses of the subnet. If this fails,
 	// they are added again.
 	_ = os.WriteFile("/proc/sys/net/ipv4/conf/"+d.name+"/promote_secondaries", []byte("1"), 0)
-	if err := netlink.AddrDel(link, &netlink.Addr{IPNet: ipNet(p)}); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
+	if err := netlink.AddrDel(nic, &netlink.Addr{IPNet: ipNet(p)}); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
 		return fmt.Errorf("remove address %s: %w", p, err)
 	}
 	delete(d.addresses, p)
@@ -88,22 +88,22 @@ func listAddresses(of netlink.Link) ([]netlink.Addr, error) {
 
 // observe reads the carrier and the addresses from the kernel.
 func (d *device) observe(now time.Time) error {
-	link, err := netlink.LinkByIndex(d.index)
+	nic, err := netlink.LinkByIndex(d.index)
 	if err != nil {
 		return err
 	}
 	const running = unix.IFF_RUNNING | unix.IFF_LOWER_UP
-	if carrier := link.Attrs().RawFlags&running == running; carrier != d.carrier || d.since.IsZero() {
+	if carrier := nic.Attrs().RawFlags&running == running; carrier != d.carrier || d.since.IsZero() {
 		d.carrier, d.since = carrier, now
 	}
-	present, err := listAddresses(link)
+	present, err := listAddresses(nic)
 	if err != nil {
 		return err
 	}
 	d.usable = nil
 	for _, a := range present {
 		if a.Flags&unix.IFA_F_TENTATIVE == 0 {
-			d.usable = append(d.usable, prefixOf(a.IPNet).Addr())
+			d.usable = append(d.usable, link.Prefix(a.IPNet).Addr())
 		}
 	}
 	slices.SortStableFunc(d.usable, func(a, b netip.Addr) int { return cmp.Compare(a.BitLen(), b.BitLen()) })
@@ -112,14 +112,6 @@ func (d *device) observe(now time.Time) error {
 
 func ipNet(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
-}
-
-func prefixOf(n *net.IPNet) netip.Prefix {
-	if n == nil {
-		return netip.Prefix{}
-	}
-	ones, _ := n.Mask.Size()
-	return netip.PrefixFrom(addrOf(n.IP), ones)
 }
 
 func addrOf(ip net.IP) netip.Addr {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
 	"github.com/insomniacslk/dhcp/dhcpv4/nclient4"
+
+	"skep/net/link"
 )
 
 // ask4 is the [asker] of DHCPv4. Its socket is open only during the exchange, because it
@@ -74,7 +76,7 @@ func lease4(ack *dhcpv4.DHCPv4, now time.Time) (*lease, error) {
 	if mask == nil {
 		mask = ack.YourIPAddr.DefaultMask()
 	}
-	l.address = prefixOf(&net.IPNet{IP: ack.YourIPAddr, Mask: mask})
+	l.address = link.Prefix(&net.IPNet{IP: ack.YourIPAddr, Mask: mask})
 	if a := l.address.Addr(); l.address.Bits() <= 0 || !a.IsGlobalUnicast() && !a.IsLinkLocalUnicast() {
 		return nil, fmt.Errorf("the server gives %s with the mask %s, which no host can have", ack.YourIPAddr, net.IP(mask))
 	}
@@ -95,7 +97,7 @@ func lease4(ack *dhcpv4.DHCPv4, now time.Time) (*lease, error) {
 // is ignored (RFC 3442).
 func routes4(ack *dhcpv4.DHCPv4) (all []route) {
 	for _, r := range ack.ClasslessStaticRoute() {
-		if to := prefixOf(r.Dest); to.IsValid() {
+		if to := link.Prefix(r.Dest); to.IsValid() {
 			all = append(all, route{To: to.Masked(), Via: addrOf(r.Router)})
 		}
 	}

@@ -157,7 +157,7 @@ func (s *swarmed) lead(ctx context.Context, c *storetest.Cluster, name string, m
 			if s.bugs.leaky {
 				conn = &leak{conn, m}
 			}
-			wg.Go(func() { _ = mgr.Serve(ctx, conn, pki.Node{ID: node, Role: pki.Worker, Generation: 1}) }) // ends with ctx
+			wg.Go(func() { _ = mgr.Dispatcher.Serve(ctx, conn, pki.Node{ID: node, Role: pki.Worker, Generation: 1}) }) // ends with ctx
 		}
 	})
 	s.trace.Log("loops of %s begin", name)

@@ -44,10 +44,10 @@ func (h *Role) routes() []control.Route {
 			return &wire.AttachmentReleased{}, h.Standalone.Release(ctx, from.ID, req)
 		})},
 		{For: nodes, Pattern: "POST " + control.SessionPath, Handler: leaderStream(h, func(ctx context.Context, from pki.Node, _ *http.Request, conn net.Conn) error {
-			return h.Manager.Serve(ctx, conn, from)
+			return h.Manager.Dispatcher.Serve(ctx, conn, from)
 		})},
 		{For: nodes, Pattern: "POST /streams/{id}", Handler: leaderStream(h, func(ctx context.Context, from pki.Node, r *http.Request, conn net.Conn) error {
-			return h.Manager.Attach(ctx, from.ID, r.PathValue("id"), conn)
+			return h.Manager.Dispatcher.Attach(ctx, from.ID, r.PathValue("id"), conn)
 		})},
 		{For: managers, Pattern: "POST /propose", Handler: control.Handle(func(ctx context.Context, _ pki.Node, p *proposal) (*replica.Answer, error) {
 			return new(replica.NewAnswer(h.Member.Accept(ctx, p.Command))), nil
@@ -56,7 +56,7 @@ func (h *Role) routes() []control.Route {
 			return new(replica.NewAnswer(h.Member.ReadIndex(ctx))), nil
 		})},
 		{For: managers, Pattern: "POST /nodes/{id}/connect", Handler: leaderStream(h, func(ctx context.Context, _ pki.Node, r *http.Request, conn net.Conn) error {
-			return h.Manager.Reach(ctx, r.PathValue("id"), conn)
+			return h.Manager.Dispatcher.Reach(ctx, r.PathValue("id"), conn)
 		})},
 	}, h.cfg.Routes...)
 }
@@ -64,7 +64,7 @@ func (h *Role) routes() []control.Route {
 // sessions serves the sessions of agents.
 func (h *Role) sessions() *control.Sessions {
 	return &control.Sessions{Redirect: h.redirect, Serve: func(ctx context.Context, conn net.Conn, from pki.Node) error {
-		return h.Manager.Serve(ctx, conn, from)
+		return h.Manager.Dispatcher.Serve(ctx, conn, from)
 	}}
 }
 

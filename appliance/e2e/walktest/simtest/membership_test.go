@@ -118,7 +118,7 @@ func (p *process) onDuty() (d duties) {
 func (p *process) serveSession(conn net.Conn, node string) {
 	defer conn.Close()
 	if d := p.onDuty(); d.manager != nil {
-		_ = d.manager.Serve(p.ctx, conn, pki.Node{ID: node, Role: pki.Worker, Generation: 1}) // the agent dials again
+		_ = d.manager.Dispatcher.Serve(p.ctx, conn, pki.Node{ID: node, Role: pki.Worker, Generation: 1}) // the agent dials again
 	}
 }
 
