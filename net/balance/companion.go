@@ -25,7 +25,6 @@ func planCompanion(c Config, services []service) nft.Table {
 	t := baseTable(c)
 	base := &t.Chains[0]
 	base.Hook.Type, base.Hook.Priority = "filter", -150
-	base.Rules = []nft.Rule{entry(c).First().Jump(lookupChain)}
 	if c.Where == Output {
 		t.Chains = append(t.Chains, rerouteChain())
 	}

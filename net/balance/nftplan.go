@@ -33,7 +33,9 @@ func planNFT(c Config, services []service) nft.Table {
 func baseTable(c Config) nft.Table {
 	hook := nft.Chain{
 		Name: "output", Hook: &nft.Hook{Type: "nat", Point: nft.Output, Priority: -100},
-		Rules: []nft.Rule{entry(c).Jump(lookupChain)},
+		// A chain for NAT sees only first packets anyway. But the match keeps connection tracking on for both families. The
+		// rules of services would turn it on and off, and the kernel walks all connections of the machine at each start.
+		Rules: []nft.Rule{entry(c).First().Jump(lookupChain)},
 	}
 	if c.Where == Forwarded {
 		hook.Name, hook.Hook.Point = "prerouting", nft.Prerouting

@@ -33,7 +33,7 @@ func (b *Balancer) set(ctx context.Context, next []service) error {
 	first := !b.ready
 	b.ready = false
 	var before []link.Flow
-	if b.mode == IPVS && !first {
+	if mayLoseBackends := !first && !c.onlyAddsAnAddress(); b.mode == IPVS && mayLoseBackends {
 		// IPVS forgets the connections of a backend as soon as that is removed.
 		before, _ = c.doomed(false) // the second call reports a failure
 	}
@@ -65,7 +65,13 @@ type change struct {
 	// services that lost a backend, and new ones, whose clients may have reached
 	// something else at the address before.
 	stale map[key]bool
+	// added is the address of a new service for all ports, if there is one.
+	added netip.Addr
 }
+
+// onlyAddsAnAddress reports whether a new service for all ports is the only stale one. Each container of a network gets
+// such a change when a service is created. No backend has left, so no client waits for a reset.
+func (c change) onlyAddsAnAddress() bool { return c.added.IsValid() && len(c.stale) == 1 }
 
 func (b *Balancer) compare(next []service) change {
 	c := change{differs: !b.ready, next: make(map[key]service, len(next)), removed: map[key]service{}, stale: map[key]bool{}}
@@ -74,6 +80,9 @@ func (b *Balancer) compare(next []service) change {
 		old, known := b.current[s.key]
 		if !b.ready || !known || s.lacksBackendOf(old) {
 			c.stale[s.key] = true
+		}
+		if isNew := b.ready && !known; isNew && s.key == (key{address: s.key.address}) {
+			c.added = s.key.address
 		}
 		c.differs = c.differs || !known || !s.equal(old)
 	}
@@ -97,24 +106,19 @@ func (c change) doomed(cut bool) (open []link.Flow, err error) {
 		return nil, err
 	}
 	defer conn.Close()
-	// The kernel lists all connections of a family, which takes time. A family
-	// without stale services is skipped.
-	families := map[bool]bool{}
-	for k := range c.stale {
-		families[k.address.Is6()] = true
+	if cut && c.onlyAddsAnAddress() {
+		return nil, conn.ForgetUntranslated(c.added)
 	}
-	for v6 := range families {
-		err := conn.ForgetFlowsOf(v6, func(f link.Flow) bool {
-			s, ok := c.serviceOf(f)
-			astray := ok && c.stale[s.key] && !s.has(backendOf(f))
-			if astray && f.Established {
-				open = append(open, f)
-			}
-			return astray && cut
-		})
-		if err != nil {
-			return nil, fmt.Errorf("cut connections: %w", err)
+	err = conn.ForgetFlows(func(f link.Flow) bool {
+		s, ok := c.serviceOf(f)
+		astray := ok && c.stale[s.key] && !s.has(backendOf(f))
+		if astray && f.Established {
+			open = append(open, f)
 		}
+		return astray && cut
+	})
+	if err != nil {
+		return nil, fmt.Errorf("cut connections: %w", err)
 	}
 	return open, nil
 }

@@ -99,6 +99,7 @@ func suite(t *testing.T, mode balance.Mode) {
 		run("drops connections without backends", dropsConnections)
 		run("changes without refusing connections", changesUnderLoad)
 		run("serves all ports", servesAllPorts)
+		run("serves earlier clients of a new address", servesEarlierClients)
 		run("serves its own backends", servesBackends)
 		run("serves any address", servesAnyAddress)
 		run("keeps idle connections", keepsIdle)
@@ -318,6 +319,29 @@ func servesAllPorts(t *testing.T, w *world, o origin) {
 		w.set(t, w.to(addr, "", 0, 1))
 		if words, err := request(old); !cutOff(err) {
 			t.Errorf("a connection to a removed backend: %v, %v", words, err)
+		}
+	}
+}
+
+// A client has sent to an address before that became a service's.
+func servesEarlierClients(t *testing.T, w *world, o origin) {
+	if !w.hasCompanion(t) {
+		return // it has no services for all ports
+	}
+	for other, addr := range map[string]string{o.v4: w.backends[4].v4.String(), o.v6: w.backends[4].v6.String()} {
+		w.set(t, w.to(other, "", 0, 0))
+		kept, early := w.dial(t, "udp", at(other, 80)), w.dial(t, "udp", at(addr, 80))
+		mustRequest(t, kept)
+		mustRequest(t, early)
+		w.set(t, w.to(other, "", 0, ^0, 2), w.to(addr, "", 0, 1))
+		if got := mustRequest(t, kept)[0]; got != "b0" {
+			t.Errorf("%s: the client of another service has moved to %s", addr, got)
+		}
+		if o.where == balance.Forwarded && w.config.Mode == balance.IPVS {
+			continue // IPVS takes forwarded packets only for the node's own addresses
+		}
+		if got := mustRequest(t, early)[0]; got != "b1" {
+			t.Errorf("%s: the earlier client reaches %s", addr, got)
 		}
 	}
 }

@@ -3,13 +3,11 @@
 package link
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 
-	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
@@ -24,30 +22,34 @@ func (c *Conn) ForgetAddresses(addrs ...netip.Addr) error {
 	for _, a := range addrs {
 		of[a] = true
 	}
-	err := c.forget(unix.AF_INET, flow{of: of})
-	if err == nil && slices.ContainsFunc(addrs, netip.Addr.Is6) {
-		err = c.forget(unix.AF_INET6, flow{of: of})
+	has := func(t tuple) bool { return of[t.from.Addr()] || of[t.to.Addr()] }
+	match := func(t tracked) bool { return has(t.original) || has(t.reply) }
+	if slices.ContainsFunc(addrs, netip.Addr.Is6) {
+		return c.forget(unix.AF_UNSPEC, match)
 	}
-	return err
+	return c.forget(unix.AF_INET, match)
 }
 
 // ForgetPort deletes UDP connections to a port of the node that were not translated.
 // They began before the port was published, and the kernel would never translate them.
-func (c *Conn) ForgetPort(port uint16) error {
-	return c.forget(unix.AF_INET, flow{port: port})
-}
+func (c *Conn) ForgetPort(port uint16) error { return c.forget(unix.AF_INET, untranslatedUDP(port)) }
 
 // ForgetPort6 is [Conn.ForgetPort] for IPv6.
-func (c *Conn) ForgetPort6(port uint16) error {
-	return c.forget(unix.AF_INET6, flow{port: port})
+func (c *Conn) ForgetPort6(port uint16) error { return c.forget(unix.AF_INET6, untranslatedUDP(port)) }
+
+func untranslatedUDP(port uint16) func(tracked) bool {
+	return func(t tracked) bool {
+		toPort := t.original.protocol == unix.IPPROTO_UDP && t.original.to.Port() == port
+		return toPort && t.original.to.Addr() == t.reply.from.Addr()
+	}
 }
 
-func (c *Conn) forget(family netlink.InetFamily, f netlink.CustomConntrackFilter) error {
-	_, err := List(func() (uint, error) { return c.h.ConntrackDeleteFilters(netlink.ConntrackTable, family, f) })
-	if err != nil {
-		return fmt.Errorf("forget connections: %w", err)
+// ForgetUntranslated deletes the connections to an address that were not translated to another.
+func (c *Conn) ForgetUntranslated(to netip.Addr) error {
+	if to.Is4() && c.flushUntranslated(to) == nil {
+		return nil
 	}
-	return nil
+	return c.forget(unix.AF_UNSPEC, func(t tracked) bool { return t.original.to.Addr() == to && t.reply.from.Addr() == to })
 }
 
 // Flow is a connection in connection tracking.
@@ -63,67 +65,33 @@ type Flow struct {
 }
 
 // ForgetFlows deletes the matching connections, of IPv4 and IPv6. TCP connections that
-// both sides have closed are left.
+// both sides have closed are left: they are many, and the next one from their port replaces them.
 func (c *Conn) ForgetFlows(match func(Flow) bool) error {
-	return errors.Join(c.ForgetFlowsOf(false, match), c.ForgetFlowsOf(true, match))
+	return c.forget(unix.AF_UNSPEC, func(t tracked) bool {
+		return t.tcpState != nl.TCP_CONNTRACK_TIME_WAIT && match(Flow{
+			Protocol: t.original.protocol, Client: t.original.from, Destination: t.original.to, Answers: t.reply.from,
+			Established: t.tcpState == nl.TCP_CONNTRACK_ESTABLISHED,
+		})
+	})
 }
 
-// ForgetFlowsOf does as ForgetFlows for one family.
-func (c *Conn) ForgetFlowsOf(v6 bool, match func(Flow) bool) error {
-	family := netlink.InetFamily(unix.AF_INET)
-	if v6 {
-		family = unix.AF_INET6
+// forget deletes the matching connections of a family, or of both for AF_UNSPEC.
+func (c *Conn) forget(family uint8, match func(tracked) bool) error {
+	// All namespaces share one hash table. A list walks all of its buckets, which takes milliseconds
+	// even for a namespace without connections. The count costs nothing.
+	if counts, err := conntrackCounters(c.slow, ctGetStats, unix.NLM_F_ACK); err == nil && counts.sum(ctGlobalEntries) == 0 {
+		return nil
 	}
-	return c.forget(family, matching(match))
-}
-
-type matching func(Flow) bool
-
-// MatchConntrackFlow implements netlink.CustomConntrackFilter.
-func (m matching) MatchConntrackFlow(c *netlink.ConntrackFlow) bool {
-	return !closed(c) && m(flowOf(c))
-}
-
-// closed reports whether both sides have closed a TCP connection. It must not be
-// deleted: the kernel may have reused its memory, and so its ID, for the next
-// connection with the same ports, which would be deleted instead.
-func closed(c *netlink.ConntrackFlow) bool {
-	tcp, ok := c.ProtoInfo.(*netlink.ProtoInfoTCP)
-	return ok && tcp.State == nl.TCP_CONNTRACK_TIME_WAIT
-}
-
-func flowOf(c *netlink.ConntrackFlow) Flow {
-	tcp, ok := c.ProtoInfo.(*netlink.ProtoInfoTCP)
-	return Flow{
-		Client:      addrPort(c.Forward.SrcIP, c.Forward.SrcPort),
-		Established: ok && tcp.State == nl.TCP_CONNTRACK_ESTABLISHED,
-		Protocol:    c.Forward.Protocol,
-		Destination: addrPort(c.Forward.DstIP, c.Forward.DstPort),
-		Answers:     addrPort(c.Reverse.SrcIP, c.Reverse.SrcPort),
-	}
-}
-
-func addrPort(ip net.IP, port uint16) netip.AddrPort {
-	a, _ := netip.AddrFromSlice(ip)
-	return netip.AddrPortFrom(a.Unmap(), port)
-}
-
-// flow matches connections of addresses, or to a UDP port.
-type flow struct {
-	of   map[netip.Addr]bool
-	port uint16
-}
-
-// MatchConntrackFlow implements netlink.CustomConntrackFilter.
-func (f flow) MatchConntrackFlow(c *netlink.ConntrackFlow) bool {
-	if f.of == nil {
-		// The connection was not translated: replies come from its destination.
-		return c.Forward.Protocol == unix.IPPROTO_UDP && c.Forward.DstPort == f.port && c.Forward.DstIP.Equal(c.Reverse.SrcIP)
-	}
-	for _, ip := range []net.IP{c.Forward.SrcIP, c.Forward.DstIP, c.Reverse.SrcIP, c.Reverse.DstIP} {
-		if a, ok := netip.AddrFromSlice(ip); ok && f.of[a.Unmap()] {
-			return true
+	messages, err := List(func() ([][]byte, error) {
+		return conntrackRequest(c.slow, nl.IPCTNL_MSG_CT_GET, unix.NLM_F_DUMP, family).Execute(unix.NETLINK_NETFILTER, 0)
+	})
+	for _, m := range messages {
+		if match(parseTracked(m)) {
+			err = cmp.Or(err, c.deleteTracked(m)) // the others are tried all the same
 		}
 	}
-	return false
+	if err != nil {
+		return fmt.Errorf("forget connections: %w", err)
+	}
+	return nil
 }

@@ -5,12 +5,16 @@ package link_test
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"io"
 	"net"
+	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"skep/net/link"
@@ -85,7 +89,7 @@ func TestForgetFlows_LeavesAConnectionThatReusesAClosedOnesMemory(t *testing.T) 
 		}
 		defer conn.Close()
 		own = nil
-		if err := conn.ForgetFlowsOf(false, func(f link.Flow) bool {
+		if err := conn.ForgetFlows(func(f link.Flow) bool {
 			if f.Destination.Port() != service {
 				return false
 			}
@@ -109,4 +113,90 @@ func TestForgetFlows_LeavesAConnectionThatReusesAClosedOnesMemory(t *testing.T) 
 		}
 		return nil
 	})
+}
+
+// track adds a UDP connection from a port of a client to port 53 of an address, which another may answer.
+func track(port uint16, client, to, answers string) error {
+	ip := func(s string) net.IP { return netip.MustParseAddr(s).AsSlice() }
+	family := netlink.InetFamily(unix.AF_INET6)
+	if len(ip(to)) == net.IPv4len {
+		family = unix.AF_INET
+	}
+	return netlink.ConntrackCreate(netlink.ConntrackTable, family, &netlink.ConntrackFlow{
+		FamilyType: uint8(family), TimeOut: 600,
+		Forward: netlink.IPTuple{Protocol: unix.IPPROTO_UDP, SrcIP: ip(client), SrcPort: port, DstIP: ip(to), DstPort: 53},
+		Reverse: netlink.IPTuple{Protocol: unix.IPPROTO_UDP, SrcIP: ip(answers), SrcPort: 53, DstIP: ip(client), DstPort: port},
+	})
+}
+
+// trackedAfter runs f in a new namespace, and returns the clients' ports of the connections that are left.
+func trackedAfter(t *testing.T, f func(*link.Conn) error) (ports []uint16) {
+	t.Helper()
+	linktest.NewHost(t).Within(t, func() error {
+		conn, err := link.Open()
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		if err = f(conn); err != nil {
+			return err
+		}
+		flows, err := netlink.ConntrackTableList(netlink.ConntrackTable, unix.AF_UNSPEC)
+		for _, flow := range flows {
+			ports = append(ports, flow.Forward.SrcPort)
+		}
+		return err
+	})
+	slices.Sort(ports)
+	return ports
+}
+
+func TestForget_DeletesOnlyWhatItIsAskedFor(t *testing.T) {
+	v4, v6 := netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("fd00::2")
+	translated := func(f link.Flow) bool { return f.Destination != f.Answers }
+	for name, tt := range map[string]struct {
+		forget func(*link.Conn) error
+		left   []uint16
+	}{
+		"an address":        {func(c *link.Conn) error { return c.ForgetAddresses(v4) }, []uint16{5, 6, 7}},
+		"both families":     {func(c *link.Conn) error { return c.ForgetAddresses(v4, v6) }, []uint16{7}},
+		"a port":            {func(c *link.Conn) error { return c.ForgetPort(53) }, []uint16{2, 3, 5, 6, 7}},
+		"a port of IPv6":    {func(c *link.Conn) error { return c.ForgetPort6(53) }, []uint16{1, 2, 3, 4, 6}},
+		"another port":      {func(c *link.Conn) error { return c.ForgetPort(1) }, []uint16{1, 2, 3, 4, 5, 6, 7}},
+		"untranslated":      {func(c *link.Conn) error { return c.ForgetUntranslated(v4) }, []uint16{2, 3, 4, 5, 6, 7}},
+		"untranslated IPv6": {func(c *link.Conn) error { return c.ForgetUntranslated(v6) }, []uint16{1, 2, 3, 4, 6, 7}},
+		"flows":             {func(c *link.Conn) error { return c.ForgetFlows(translated) }, []uint16{1, 4, 5, 7}},
+	} {
+		left := trackedAfter(t, func(c *link.Conn) error {
+			err := errors.Join(
+				tt.forget(c), // with no connections
+				track(1, "10.0.0.1", "10.0.0.2", "10.0.0.2"), track(2, "10.0.0.1", "10.0.0.2", "10.0.0.3"),
+				track(3, "10.0.0.1", "10.0.0.3", "10.0.0.2"), track(4, "10.0.0.2", "10.0.0.3", "10.0.0.3"),
+				track(5, "fd00::1", "fd00::2", "fd00::2"), track(6, "fd00::1", "fd00::2", "fd00::3"),
+				track(7, "fd00::1", "fd00::3", "fd00::3"),
+			)
+			// The namespace is that of c, even on a thread that is in one without connections.
+			return errors.Join(err, link.WithinNew(func() error { return tt.forget(c) }))
+		})
+		if !slices.Equal(left, tt.left) {
+			t.Errorf("%s: %v are left, want %v", name, left, tt.left)
+		}
+	}
+}
+
+// Between the list and the deletion, a connection ends, and the next one from its port goes to another backend.
+func TestForgetFlows_LeavesTheNextConnectionFromAPort(t *testing.T) {
+	for range 5 { // the kernel mostly reuses the memory, and with it the ID
+		left := trackedAfter(t, func(c *link.Conn) error {
+			made := track(1, "10.0.0.1", "10.0.0.2", "10.0.0.3")
+			err := c.ForgetFlows(func(link.Flow) bool {
+				made = errors.Join(netlink.ConntrackTableFlush(netlink.ConntrackTable), track(1, "10.0.0.1", "10.0.0.2", "10.0.0.4"))
+				return true
+			})
+			return errors.Join(made, err)
+		})
+		if len(left) != 1 {
+			t.Fatal("the next connection was deleted")
+		}
+	}
 }

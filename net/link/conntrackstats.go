@@ -3,7 +3,6 @@
 package link
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 
@@ -28,33 +27,24 @@ type ConntrackStats struct{ Entries, Limit, Dropped uint64 }
 
 // ReadConntrackStats reads them in the namespace of the calling thread.
 func ReadConntrackStats() (ConntrackStats, error) {
-	global, globalErr := conntrackCounters(ctGetStats, unix.NLM_F_ACK)
-	cpus, cpusErr := conntrackCounters(ctGetStatsCPU, unix.NLM_F_DUMP)
+	global, globalErr := conntrackCounters(nil, ctGetStats, unix.NLM_F_ACK)
+	cpus, cpusErr := conntrackCounters(nil, ctGetStatsCPU, unix.NLM_F_DUMP)
 	if err := errors.Join(globalErr, cpusErr); err != nil {
 		return ConntrackStats{}, fmt.Errorf("read statistics of connection tracking: %w", err)
 	}
-	return ConntrackStats{global[ctGlobalEntries], global[ctGlobalMaxEntries], cpus[ctStatsDrop] + cpus[ctStatsEarlyDrop]}, nil
+	return ConntrackStats{global.sum(ctGlobalEntries), global.sum(ctGlobalMaxEntries), cpus.sum(ctStatsDrop) + cpus.sum(ctStatsEarlyDrop)}, nil
 }
 
-// conntrackCounters returns the sum of each attribute over the replies to a request.
-func conntrackCounters(request, flags int) (map[uint16]uint64, error) {
-	req := nl.NewNetlinkRequest(unix.NFNL_SUBSYS_CTNETLINK<<8|request, flags)
-	req.AddData(&nl.Nfgenmsg{Version: unix.NFNETLINK_V0})
-	replies, err := req.Execute(unix.NETLINK_NETFILTER, 0)
-	if err != nil {
-		return nil, err
+// counters are the replies to a request for statistics: one, or one for each processor.
+type counters [][]byte
+
+func conntrackCounters(sockets map[int]*nl.SocketHandle, kind, flags int) (counters, error) {
+	return conntrackRequest(sockets, kind, flags, unix.AF_UNSPEC).Execute(unix.NETLINK_NETFILTER, 0)
+}
+
+func (c counters) sum(kind uint16) (n uint64) {
+	for _, reply := range c {
+		n += attributes(reply[nl.SizeofNfgenmsg:]).number(kind)
 	}
-	sums := map[uint16]uint64{}
-	for _, reply := range replies {
-		attrs, err := nl.ParseRouteAttr(reply[nl.SizeofNfgenmsg:])
-		if err != nil {
-			return nil, err
-		}
-		for _, a := range attrs {
-			if len(a.Value) == 4 {
-				sums[a.Attr.Type&nl.NLA_TYPE_MASK] += uint64(binary.BigEndian.Uint32(a.Value))
-			}
-		}
-	}
-	return sums, nil
+	return n
 }

@@ -23,21 +23,23 @@ type Conn struct {
 
 // Open opens a connection to the thread's namespace.
 func Open() (*Conn, error) {
-	h, err := netlink.NewHandle(unix.NETLINK_ROUTE, unix.NETLINK_NETFILTER)
+	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, fmt.Errorf("open netlink: %w", err)
 	}
-	s, err := nl.Subscribe(unix.NETLINK_ROUTE)
-	if err != nil {
-		h.Close()
-		return nil, fmt.Errorf("open netlink: %w", err)
+	c := &Conn{h, map[int]*nl.SocketHandle{}}
+	for _, protocol := range []int{unix.NETLINK_ROUTE, unix.NETLINK_NETFILTER} {
+		s, err := nl.Subscribe(protocol)
+		if err == nil {
+			c.slow[protocol] = &nl.SocketHandle{Socket: s}
+			err = s.SetReceiveBufferSize(receiveBuffer, false)
+		}
+		if err != nil {
+			c.Close()
+			return nil, fmt.Errorf("open netlink: %w", err)
+		}
 	}
-	if err = s.SetReceiveBufferSize(receiveBuffer, false); err != nil {
-		h.Close()
-		s.Close()
-		return nil, fmt.Errorf("open netlink: %w", err)
-	}
-	return &Conn{h, map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: s}}}, nil
+	return c, nil
 }
 
 // receiveBuffer has room for the kernel's answers if it refuses all of batchSize
