@@ -89,6 +89,7 @@ func BenchmarkRestore(b *testing.B) {
 	for b.Loop() {
 		timed("restic-restore-s", func(dir string) { theirs("restore", s.ID, "--target", dir) })
 		ours("restore-s", restore)
+		timed("disk-s", func(dir string) { writeOneFile(b, dir, 1000 / *shrink) })
 		timed("restic-check-s", func(string) { theirs("check", "--read-data") })
 		ours("read-s", func(r *Repository, _ string) error {
 			_, failed := r.ReadBack(b.Context(), s.ID, nil)
@@ -99,6 +100,21 @@ func BenchmarkRestore(b *testing.B) {
 			return errors.Join(restore(r, dir), r.Compare(b.Context(), s.ID, dir))
 		})
 	}
+}
+
+// writeOneFile keeps the disk busy with some megabytes. No restore of as many can be faster.
+func writeOneFile(b *testing.B, dir string, megabytes int) {
+	b.Helper()
+	f, err := os.Create(filepath.Join(dir, "file"))
+	must(b, err)
+	data := make([]byte, 1e6)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
+	for range megabytes {
+		_, err = f.Write(data)
+		must(b, err)
+		startWriting(f, len(data))
+	}
+	must(b, f.Close())
 }
 
 func peakMiB(b *testing.B) (mib float64) {

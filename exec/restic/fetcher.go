@@ -21,14 +21,15 @@ const (
 )
 
 // fetcher runs steps in order, in batches. It reads the data blobs of a batch with few requests,
-// while the steps of the batch before run.
+// while the steps of the batch before run and those of the next are queued.
 type fetcher struct {
 	index  *index
 	steps  []func() error
 	wanted map[repofile.ID]*wantedBlob
 	bytes  int64
-	// loaded are the steps of the batch before, whose blobs are there.
-	loaded []func() error
+	// waiting are the steps of the batch before, whose blobs are loading.
+	waiting []func() error
+	loading errgroup.Group
 }
 
 type wantedBlob struct {
@@ -39,7 +40,15 @@ type wantedBlob struct {
 
 func (w *wantedBlob) end() int64 { return int64(w.Offset) + int64(w.Length) }
 
-func newFetcher(x *index) *fetcher { return &fetcher{index: x, wanted: map[repofile.ID]*wantedBlob{}} }
+// fetch calls use with a fetcher. Nothing is loading when it returns, so the index may then be freed.
+func (x *index) fetch(ctx context.Context, use func(context.Context, *fetcher) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	f := &fetcher{index: x, wanted: map[repofile.ID]*wantedBlob{}}
+	err := use(ctx, f)
+	cancel()
+	_ = f.loading.Wait() // A batch is left only if use has failed.
+	return err
+}
 
 // then queues a step.
 func (f *fetcher) then(ctx context.Context, step func() error) error {
@@ -95,35 +104,31 @@ func (f *fetcher) flush(ctx context.Context) error {
 	return f.turn(ctx)
 }
 
-// turn loads the present batch, runs the one before, and begins the next.
+// turn starts to load the present batch, runs the one before, and begins the next.
 func (f *fetcher) turn(ctx context.Context) error {
-	loading, cancel := context.WithCancel(ctx)
-	defer cancel()
-	arrived := make(chan error, 1)
-	go func() { arrived <- f.loadBatch(loading) }() // awaited below
-	for _, step := range f.loaded {
+	if err := f.loading.Wait(); err != nil {
+		return err
+	}
+	loaded, blobs := f.waiting, slices.Collect(maps.Values(f.wanted))
+	f.waiting, f.steps, f.bytes = f.steps, nil, 0
+	clear(f.wanted)
+	f.loading.Go(func() error { return f.load(ctx, blobs) })
+	for _, step := range loaded {
 		// A restore is cancelled to keep the disk from filling up, and a batch of repeated blobs writes far more than it reads.
-		err := context.Cause(ctx)
-		if err == nil {
-			err = step()
+		if err := context.Cause(ctx); err != nil {
+			return err
 		}
-		if err != nil {
-			cancel()
-			<-arrived //nolint:errcheck // It was cancelled.
+		if err := step(); err != nil {
 			return err
 		}
 	}
-	if err := <-arrived; err != nil {
-		return err
-	}
-	*f = fetcher{index: f.index, wanted: map[repofile.ID]*wantedBlob{}, loaded: f.steps}
 	return context.Cause(ctx)
 }
 
-func (f *fetcher) loadBatch(ctx context.Context) error {
+func (f *fetcher) load(ctx context.Context, blobs []*wantedBlob) error {
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(readers)
-	for _, span := range spans(slices.Collect(maps.Values(f.wanted))) {
+	for _, span := range spans(blobs) {
 		group.Go(func() error {
 			return f.index.loadSpan(running, span, func(w *wantedBlob, plain []byte) { w.plain = plain })
 		})

@@ -140,3 +140,23 @@ func writeSparse(file *os.File, data []byte, offset int64) error {
 	_, err := file.WriteAt(data[start:], offset+int64(start))
 	return err
 }
+
+// leastEarlyWrite is the size below which a request of its own costs the disk more than the early start saves.
+const leastEarlyWrite = 64 << 10
+
+// startWriting has the disk begin with a file to which some bytes were just written. The kernel would
+// otherwise leave the disk idle until the restore syncs.
+func startWriting(file *os.File, written int) {
+	if written >= leastEarlyWrite {
+		_ = unix.SyncFileRange(int(file.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // The sync reports failures.
+	}
+}
+
+// extend gives a file that ends with a hole its size. Other files are left alone, because
+// a truncation would wait for their last block, or write it again.
+func extend(file *os.File, size int64) error {
+	if end, err := file.Seek(0, io.SeekEnd); err != nil || end == size {
+		return err
+	}
+	return file.Truncate(size)
+}

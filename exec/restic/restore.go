@@ -67,7 +67,7 @@ func (r *Repository) read(ctx context.Context, id string, use func(context.Conte
 		defer x.free()
 		described, top, err := x.measure(held, s)
 		if err == nil {
-			err = use(held, newFetcher(x), described, top)
+			err = x.fetch(held, func(fetching context.Context, f *fetcher) error { return use(fetching, f, described, top) })
 		}
 		if errors.Is(err, ErrDamaged) {
 			// So the next restore takes another snapshot, and the next backup mends the repository.
@@ -178,10 +178,11 @@ func (u *unpacker) file(ctx context.Context, dir treeDir, where string, node *re
 	u.open[f] = true
 	err = u.content(ctx, rest, func(data []byte, offset int64) error {
 		defer u.advance(len(data))
+		defer startWriting(f, len(data))
 		return at(where, writeSparse(f, data, node.Size-rest.Size+offset))
 	})
 	if err != nil {
 		return err
 	}
-	return u.then(ctx, func() error { return at(where, errors.Join(f.Truncate(node.Size), u.close(f))) })
+	return u.then(ctx, func() error { return at(where, errors.Join(extend(f, node.Size), u.close(f))) })
 }
