@@ -15,6 +15,10 @@ func ofBackups() []metric {
 			value: "Restore restore-s", unit: "s", peer: "restic", peerValue: "Restore restic-restore-s", ratio: atMost(1),
 		},
 		{
+			name: "restore, beside its limit", method: "the same; the disk gets as many bytes in one file",
+			value: "Restore restore-s", unit: "s", peer: "the disk", peerValue: "Restore disk-s", why: whyRestore,
+		},
+		{
 			name: "verify without a command", method: "the same backup is read back, as each week, without a rate; restic runs `check --read-data`",
 			value: "Restore read-s", unit: "s", peer: "restic", peerValue: "Restore restic-check-s", ratio: atMost(1),
 		},
