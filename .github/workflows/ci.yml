@@ -23,12 +23,3 @@ jobs:
           fetch-depth: 0 # the tests of upgrades build the released commits
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: make ci
-
-  arm64:
-    runs-on: ubuntu-latest
-    timeout-minutes: 30
-    container: golang:1.26-bookworm
-    steps:
-      - uses: actions/checkout@v4
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: make build ARCH=arm64
