@@ -12,7 +12,7 @@ func ofBackups() []metric {
 		},
 		{
 			name: "restore", method: "the first backup, from a folder, until the files are on the disk",
-			value: "Restore restore-s", unit: "s", peer: "restic", peerValue: "Restore restic-restore-s", ratio: atMost(1),
+			value: "Restore restore-s", unit: "s", peer: "restic", peerValue: "Restore restic-restore-s", ratio: atMost(0.7), why: whyRestore,
 		},
 		{
 			name: "restore, beside its limit", method: "the same; the disk gets as many bytes in one file",

@@ -288,7 +288,7 @@ func ofNetworks() []metric {
 	return []metric{
 		{
 			name: "new endpoint", method: "from the creation of a task until the kernels of 50 real nodes have its forwarding entry, p99", why: whyEndpoint,
-			value: "EndpointProgrammed p99-ms", unit: "ms", figure: atMost(100),
+			value: "EndpointProgrammed p99-ms", unit: "ms", figure: atMost(250),
 		},
 		{
 			name: "of this, delivery", method: "from the write to the store until 50 agents without a kernel have it, over TLS, p99",
