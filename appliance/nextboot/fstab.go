@@ -11,45 +11,22 @@ import (
 
 	"skep/admin/config"
 	"skep/appliance/status"
+	"skep/exec/fstab"
 )
 
 // A provider's block storage is a line in /etc/fstab. With nofail the machine boots without that disk, or before it, and
 // without nofail it stops in emergency mode. This file reads those lines, and the mount units that can take their place.
 
-// entry is a mount that the system is set up for. A unit's has only its point.
-type entry struct {
-	device, point string
-	options       []string
-}
-
-func (e entry) has(options ...string) bool {
-	return slices.ContainsFunc(options, func(o string) bool { return slices.Contains(e.options, o) })
-}
-
 const automount = "x-systemd.automount"
 
-// fstab returns the mounts of that file, without swap space and the root directory.
-func (s systemd) fstab() (all []entry) {
-	for _, line := range linesOf(filepath.Join(s.root, "etc/fstab")) {
-		fields := strings.Fields(line)
-		if len(fields) < 2 || strings.HasPrefix(fields[0], "#") {
-			continue
-		}
-		fields = append(fields, "", "") // type and options may be left out
-		point := path.Clean(strings.ReplaceAll(fields[1], `\040`, " "))
-		if fields[2] != "swap" && point != "/" {
-			all = append(all, entry{device: fields[0], point: point, options: strings.Split(fields[3], ",")})
-		}
-	}
-	return all
-}
+func (s systemd) fstab() []fstab.Entry { return fstab.Read(filepath.Join(s.root, fstab.Path)) }
 
-// mountUnits also returns those that are not enabled, as tmp.mount often is not.
-func (s systemd) mountUnits() (all []entry) {
+// mountUnits also returns those that are not enabled, as tmp.mount often is not. Each has only its point.
+func (s systemd) mountUnits() (all []fstab.Entry) {
 	for _, unit := range s.units("*.mount") {
 		for _, line := range linesOf(unit) {
 			if key, dir, _ := strings.Cut(line, "="); strings.TrimSpace(key) == "Where" {
-				all = append(all, entry{point: path.Clean(strings.TrimSpace(dir))})
+				all = append(all, fstab.Entry{Point: path.Clean(strings.TrimSpace(dir))})
 			}
 		}
 	}
@@ -57,11 +34,11 @@ func (s systemd) mountUnits() (all []entry) {
 }
 
 // lacksDevice reports whether an entry names a block device that is known not to exist.
-func (s systemd) lacksDevice(e entry) bool {
+func (s systemd) lacksDevice(e fstab.Entry) bool {
 	if !exists(filepath.Join(s.root, "dev/disk/by-uuid")) { // there is no udev
 		return false
 	}
-	device := strings.ReplaceAll(e.device, `"`, "")
+	device := strings.ReplaceAll(e.Device, `"`, "")
 	if tag, value, isTag := strings.Cut(device, "="); isTag && !strings.Contains(tag+value, "/") {
 		device = "/dev/disk/by-" + strings.ToLower(tag) + "/" + value
 	}
@@ -81,28 +58,28 @@ func (s systemd) unlisted(points []string) []string {
 	}
 	points = slices.Clone(points)
 	for _, e := range slices.Concat(s.fstab(), s.mountUnits()) {
-		unitNeedsIt := config.Within(config.Default().DataDir, e.point) // see RequiresMountsFor in skep.service
-		isAutomatic := !e.has("noauto") || e.has(automount) || unitNeedsIt
+		unitNeedsIt := config.Within(config.Default().DataDir, e.Point) // see RequiresMountsFor in skep.service
+		isAutomatic := !e.Has("noauto") || e.Has(automount) || unitNeedsIt
 		if isAutomatic && !s.lacksDevice(e) {
-			points = slices.DeleteFunc(points, func(point string) bool { return point == e.point })
+			points = slices.DeleteFunc(points, func(point string) bool { return point == e.Point })
 		}
 	}
 	return points
 }
 
 // blocking returns the entries for whose device the next boot would wait in vain.
-func (s systemd) blocking() []entry {
+func (s systemd) blocking() []fstab.Entry {
 	if !s.ownsMounts() {
 		return nil
 	}
-	return slices.DeleteFunc(s.fstab(), func(e entry) bool { return e.has("nofail", "noauto", "_netdev", automount) || !s.lacksDevice(e) })
+	return slices.DeleteFunc(s.fstab(), func(e fstab.Entry) bool { return e.Has("nofail", "noauto", "_netdev", automount) || !s.lacksDevice(e) })
 }
 
 // Listed returns the directories on which fstab mounts something at each boot.
 func Listed() (points []string) {
 	for _, e := range (systemd{root: "/"}).fstab() {
-		if !e.has("noauto", automount) {
-			points = append(points, e.point)
+		if !e.Has("noauto", automount) {
+			points = append(points, e.Point)
 		}
 	}
 	return points
@@ -118,11 +95,11 @@ func (s systemd) checkDataDir(dir string) error {
 		return err
 	}
 	for _, e := range s.fstab() {
-		if !config.Within(status.Resolved(dir), e.point) {
+		if !config.Within(status.Resolved(dir), e.Point) {
 			continue
 		}
-		if isMounted, _ := mountinfo.Mounted(e.point); !isMounted { // it fails for a directory that does not exist
-			return fmt.Errorf("%s belongs on the disk at %s, which is not mounted: mount it, or remove its line from /etc/fstab to begin a new node", dir, e.point)
+		if isMounted, _ := mountinfo.Mounted(e.Point); !isMounted { // it fails for a directory that does not exist
+			return fmt.Errorf("%s belongs on the disk at %s, which is not mounted: mount it, or remove its line from /etc/fstab to begin a new node", dir, e.Point)
 		}
 	}
 	return nil

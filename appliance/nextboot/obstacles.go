@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"skep/admin/config"
+	"skep/exec/fstab"
 	"skep/store/object"
 )
 
@@ -24,7 +25,7 @@ type facts struct {
 	// unlisted are the mount points with the node's data that systemd would not mount.
 	unlisted []string
 	// blocking are the lines of fstab that would stop the boot.
-	blocking []entry
+	blocking []fstab.Entry
 	// disksUnsaved is set while the node has a disk that it would not miss.
 	disksUnsaved bool
 	// disabledUnit is the node's unit if systemd would not start it.
@@ -77,7 +78,7 @@ func obstacles(f facts) (all []obstacle) {
 		add("findmnt --real --output UUID,TARGET,FSTYPE  # then add the disk to /etc/fstab", "it has data on the disk at %s, which neither /etc/fstab nor a unit mounts", dir)
 	}
 	for _, e := range f.blocking {
-		add("findmnt --verify  # then correct or remove the line, or add the option nofail", "/etc/fstab needs %s for %s, and the machine has no such disk", e.device, e.point)
+		add("findmnt --verify  # then correct or remove the line, or add the option nofail", "/etc/fstab needs %s for %s, and the machine has no such disk", e.Device, e.Point)
 	}
 	if f.disksUnsaved {
 		add("skep system df  # then make room", "it cannot note in %s which disks its tasks have to wait for", f.dataDir)

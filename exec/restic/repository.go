@@ -58,6 +58,11 @@ func OpenOrInit(ctx context.Context, target backupspec.Target, name string) (*Re
 
 // Connect is Open or OpenOrInit for a caller that lacks the target's password, and has keys derived.
 func Connect(ctx context.Context, target backupspec.Target, name string, password repofile.Derive, create bool) (*Repository, error) {
+	if create { // whatever is in the folder can still be restored
+		if err := backend.CheckMounted(ctx, target); err != nil {
+			return nil, fmt.Errorf("open %s: %w", target.Address(name), err)
+		}
+	}
 	store, err := backend.Open(ctx, target, name)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", target.Address(name), err)

@@ -1,12 +1,16 @@
 package backend
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path"
 	"syscall"
+
+	"skep/exec/fstab"
+	"skep/store/backupspec"
 )
 
 // folder holds the target's directory open. If a share is unmounted during a backup, nothing is
@@ -22,6 +26,21 @@ func openFolder(dir, name string) (Backend, error) {
 		return nil, err
 	}
 	return files{folder{root}, name}, nil
+}
+
+// CheckMounted refuses a folder whose disk or share is not mounted. A backup would succeed there, and be lost together
+// with the node.
+func CheckMounted(ctx context.Context, target backupspec.Target) error {
+	if target.Kind != backupspec.Folder {
+		return nil
+	}
+	_, err := within(ctx, patience, func(context.Context) (none struct{}, err error) {
+		if e, isMissing := fstab.Unmounted(fstab.Read(fstab.Path), target.Path); isMissing {
+			err = fmt.Errorf("%s is not mounted on this node: mount it, or remove its line from %s", e.Point, fstab.Path)
+		}
+		return none, err
+	})
+	return err
 }
 
 func (f folder) create(name string, data []byte) error {

@@ -1,0 +1,58 @@
+// Package fstab reads the mounts that a machine is set up for. A directory whose disk or share is not mounted looks like
+// any other, and only this file tells that data would go to the wrong disk.
+package fstab
+
+import (
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/moby/sys/mountinfo"
+)
+
+// Path is the machine's file.
+const Path = "/etc/fstab"
+
+// Entry is a line of the file.
+type Entry struct {
+	Device, Point string
+	Options       []string
+}
+
+// Has reports whether the entry has any of the options.
+func (e Entry) Has(options ...string) bool {
+	return slices.ContainsFunc(options, func(o string) bool { return slices.Contains(e.Options, o) })
+}
+
+// Read returns the mounts of a file, without swap space and the root directory.
+func Read(file string) (all []Entry) {
+	text, _ := os.ReadFile(file) // a machine need not have one
+	for line := range strings.Lines(string(text)) {
+		fields := strings.Fields(line)
+		if len(fields) < 2 || strings.HasPrefix(fields[0], "#") {
+			continue
+		}
+		fields = append(fields, "", "") // type and options may be left out
+		point := path.Clean(strings.ReplaceAll(fields[1], `\040`, " "))
+		if fields[2] != "swap" && point != "/" {
+			all = append(all, Entry{Device: fields[0], Point: point, Options: strings.Split(fields[3], ",")})
+		}
+	}
+	return all
+}
+
+// Unmounted returns the entry that dir belongs on, if that is not mounted. It is false if dir does not exist.
+func Unmounted(entries []Entry, dir string) (Entry, bool) {
+	dir, err := filepath.EvalSymlinks(dir)
+	for ; err == nil && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if isMounted, _ := mountinfo.Mounted(dir); isMounted {
+			break // the nearest mount has the data, whatever is missing above it
+		}
+		if i := slices.IndexFunc(entries, func(e Entry) bool { return e.Point == dir }); i >= 0 {
+			return entries[i], true
+		}
+	}
+	return Entry{}, false
+}

@@ -1,0 +1,30 @@
+package fstab_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"skep/exec/fstab"
+)
+
+func TestUnmounted_FindsTheShareThatADirectoryBelongsOn(t *testing.T) {
+	top := t.TempDir()
+	in := func(name string) string { return filepath.Join(top, name) }
+	text := "# nas:/old " + in("plain") + " nfs\r\nnas:/b\t" + in(`my\040nas`) + "/ nfs nofail 0 0\r\nproc /proc\n/dev/sda1 / ext4"
+	if err := errors.Join(
+		os.MkdirAll(in("my nas/skep"), 0o700), os.Mkdir(in("plain"), 0o700), os.Mkdir(in("my nas2"), 0o700),
+		os.Symlink("my nas/skep", in("link")), os.WriteFile(in("fstab"), []byte(text), 0o600),
+	); err != nil {
+		t.Fatal(err)
+	}
+	for dir, want := range map[string]string{
+		in("my nas"): "nas:/b", in("my nas/skep"): "nas:/b", in("link"): "nas:/b",
+		in("plain"): "", in("my nas2"): "", "/proc/self": "",
+	} {
+		if e, found := fstab.Unmounted(fstab.Read(in("fstab")), dir); e.Device != want || found != (want != "") {
+			t.Errorf("%s: got %+v, %v, want %q", dir, e, found, want)
+		}
+	}
+}
