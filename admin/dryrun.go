@@ -23,6 +23,9 @@ func (r Route) checkDryRunParam(req *http.Request) error {
 	}
 	for key, values := range req.URL.Query() {
 		isKnown := r.DryRunParam && key == "dryRun"
+		if isKnown && strings.TrimSpace(values[0]) == "" { // handlers read that as false, as Docker's do
+			return errkind.Errorf(errdefs.ErrInvalidArgument, "the parameter dryRun has no value, so nothing was done: want dryRun=true or dryRun=false")
+		}
 		if !isKnown && asksForDryRun(key, values[0]) {
 			return refuseDryRun("parameter", key)
 		}
