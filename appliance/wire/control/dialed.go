@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -42,16 +43,16 @@ func openStream(ctx context.Context, path, id string, send sender) (net.Conn, er
 	var body, answer net.Conn
 	body, s.out = net.Pipe()
 	s.in, answer = net.Pipe()
-	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	life, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	s.cancel = cancel
-	stop := context.AfterFunc(ctx, cancel)
+	stop := context.AfterFunc(ctx, func() { cancel(nil) })
 	resp, l, err := send.post(life, path, http.Header{offerHeader: {id}}, body)
 	if !stop() && err == nil {
 		_ = resp.Body.Close()
 		err = context.Cause(ctx)
 	}
 	if err != nil {
-		cancel()
+		cancel(nil)
 		_ = s.out.Close()
 		return nil, fmt.Errorf("open stream %s: %w", path, err)
 	}
@@ -62,7 +63,7 @@ func openStream(ctx context.Context, path, id string, send sender) (net.Conn, er
 		body, s.out = net.Pipe()
 		go s.sendInput(life, send, path, id, body)
 	}
-	go s.receive(answer, resp.Body)
+	go s.receive(life, answer, resp.Body)
 	return s, nil
 }
 
@@ -71,7 +72,7 @@ func openStream(ctx context.Context, path, id string, send sender) (net.Conn, er
 type dialed struct {
 	in, out net.Conn
 	link    *link
-	cancel  context.CancelFunc
+	cancel  context.CancelCauseFunc
 	ended   chan struct{} // closes when err is set
 	err     error         // the error with which the other side ended, nil for a clean end
 }
@@ -81,21 +82,24 @@ func (s *dialed) sendInput(ctx context.Context, send sender, path, id string, bo
 	defer body.Close()
 	resp, _, err := send.post(ctx, path, http.Header{inputHeader: {id}}, body)
 	if err != nil {
-		s.cancel() // or else the other side would wait for its input for ever
+		s.cancel(err) // or else the other side would wait for its input for ever
 		return
 	}
 	_ = resp.Body.Close()
 }
 
 // receive copies the response body into the pipe.
-func (s *dialed) receive(pipe net.Conn, body io.ReadCloser) {
-	defer s.cancel()
+func (s *dialed) receive(ctx context.Context, pipe net.Conn, body io.ReadCloser) {
+	defer s.cancel(nil)
 	defer body.Close()
 	_, err := io.CopyBuffer(struct{ io.Writer }{pipe}, struct{ io.Reader }{body}, make([]byte, frameSize))
 	if errors.Is(err, io.ErrClosedPipe) {
 		// This side has closed the stream. Reading on keeps the request alive until the
 		// other side has seen the end, or closeTime is over.
 		_, err = io.Copy(io.Discard, body)
+	}
+	if errors.Is(err, context.Canceled) {
+		err = cmp.Or(context.Cause(ctx), err)
 	}
 	s.err = err
 	close(s.ended)
@@ -121,7 +125,7 @@ func (s *dialed) CloseWrite() error { return s.out.Close() }
 func (s *dialed) Close() error {
 	_ = s.in.Close()
 	_ = s.out.Close()
-	time.AfterFunc(closeTime, s.cancel)
+	time.AfterFunc(closeTime, func() { s.cancel(nil) })
 	return nil
 }
 

@@ -35,9 +35,10 @@ const (
 	// frameSize is the largest HTTP/2 frame between nodes. Each frame costs a switch of goroutines and a
 	// flush, so small ones slow a transfer down. A connection keeps a buffer of the largest that it has read.
 	frameSize = 128 << 10
-	// connectionWindow has room for the windows of all requests on a connection, which are what limits its memory.
-	// With less, a few streams that nobody reads would hold up all others.
-	connectionWindow = 1 << 30
+	// connectionWindow limits the unread data of a connection. Once it is full, the streams that nobody reads hold up
+	// all others, so it has room for 64 of them. net/http documents a limit of 4 MiB, but does not apply it:
+	// TestStream_UnreadOnesDoNotHoldUpOthers fails if it ever does.
+	connectionWindow = 64 << 20
 )
 
 // DialerConfig is what a dialer needs.

@@ -76,7 +76,7 @@ func TestStream_FailsIfItsInputCannotBeSent(t *testing.T) {
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(20 * time.Second))
-	if _, err := io.Copy(io.Discard, conn); !errors.Is(err, context.Canceled) {
+	if _, err := io.Copy(io.Discard, conn); !errors.Is(err, errClosed) {
 		t.Errorf("read: got %v", err)
 	}
 }

@@ -271,7 +271,7 @@ func TestDialer_StreamHeedsItsContext(t *testing.T) {
 	}
 }
 
-// Streams share a connection, and a user may leave any number of them unread, in a pager.
+// Streams share a connection, and a user may leave several of them unread, in a pager.
 func TestStream_UnreadOnesDoNotHoldUpOthers(t *testing.T) {
 	const streams, size = 12, 1 << 20 // each fills its own window
 	written := make(chan error, streams)
