@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Snapshots is what a home has learnt from the snapshots that it takes of a volume for copies and backups.
+// Snapshots is what the node with a volume's data has learnt from the snapshots that it takes for copies and backups.
+// It freezes the task for each, and gives a snapshot up if that lasts longer than MaxPause.
 type Snapshots struct {
 	Volume string
 	// Freeze is 0 unless the last freezes came near MaxPause. Cause says why they did, and Cure what helps.
@@ -21,6 +22,8 @@ func snapshots(f Facts) (all []Problem) {
 				WithHint(fmt.Sprintf("skep volume update %s -o max_pause=%s  # allows longer freezes", quoted(s.Volume), 3*s.MaxPause)))
 		}
 	}
+	// A snapshot takes only the ranges that the kernel reports as written. An audit compares all files, and has found a
+	// change that was not reported. Later snapshots have it, but backups from before the audit may lack it.
 	for _, volume := range f.Machine.MissedWrites {
 		all = append(all, New(VolumeWriteMissed, volume).
 			WithDetails("the node has compared the files since, so make a new backup", "the cause is a fault of the disk, the memory or the kernel").

@@ -37,7 +37,8 @@ func (a *Access) noteLeaver(r *http.Request, caller admin.Principal) {
 	}
 }
 
-// wasRefused is for a node that is still in its swarm. l may be nil.
+// wasRefused reports whether the request to leave is so old that it must have failed, given that the node is still in
+// its swarm. l may be nil.
 func (l *leaver) wasRefused() bool { return l != nil && time.Since(l.At).Abs() > leaveTime }
 
 // caretakerOf returns the caretaker for a node that has just left the swarm of a view, or nil if it needs none.

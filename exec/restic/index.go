@@ -15,7 +15,7 @@ const (
 	cachedWindows = 8
 )
 
-// index finds and reads blobs. It is for one goroutine.
+// index finds and reads blobs. Only lookups and loadSpan may run concurrently.
 //
 // It leaves out the blobs of packs that are missing or too short, and those of damaged index
 // files. A backup therefore stores them again, and does not depend on what is lost.

@@ -70,7 +70,8 @@ type change struct {
 }
 
 // onlyAddsAnAddress reports whether a new service for all ports is the only stale one. Each container of a network gets
-// such a change when a service is created. No backend has left, so no client waits for a reset.
+// such a change when a service is created. No backend has left, so it sends no resets: a client of a former
+// holder of the address learns of the cut with its next packet.
 func (c change) onlyAddsAnAddress() bool { return c.added.IsValid() && len(c.stale) == 1 }
 
 func (b *Balancer) compare(next []service) change {

@@ -46,6 +46,7 @@ func untranslatedUDP(port uint16) func(tracked) bool {
 
 // ForgetUntranslated deletes the connections to an address that were not translated to another.
 func (c *Conn) ForgetUntranslated(to netip.Addr) error {
+	// Some kernels invert the filter's comparison of IPv6 addresses, and would delete all other connections.
 	if to.Is4() && c.flushUntranslated(to) == nil {
 		return nil
 	}

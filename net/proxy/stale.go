@@ -10,7 +10,8 @@ import (
 // where they are now, so all that the proxy can do is to make balancers send the visitors to other nodes.
 type staleness struct {
 	nodeAway atomic.Bool
-	found    atomic.Bool
+	// found is set once a task has turned out to be gone.
+	found atomic.Bool
 }
 
 // NodeLeft tells the server that it learns of no changes until the next [Server.Set].

@@ -10,14 +10,17 @@ import (
 	swarmvolumes "skep/store/volumes"
 )
 
-// overlapping returns a warning for each volume or directory to which the old and the new task of a draft would
+// overlapping returns a warning for each volume or directory to which the old and the new task of a service would
 // both write during an update. It is no refusal, because Docker allows it, and some programs can share their files.
 func overlapping(s *store.Snapshot, svc *object.Service) (all []string) {
+	// Skep itself stops some services first, whatever their spec says.
 	startsFirst := swarmvolumes.StartsFirst(svc) && swarmvolumes.StopsFirst(s, svc) == ""
 	if !startsFirst || object.IsJob(svc.Spec.Mode) {
 		return nil
 	}
-	uses := swarmvolumes.UsesIn(s, svc, 1)
+	// Volumes of the swarm need no warning: they refuse a second writer unless the user has declared them shared.
+	const firstSlot = 1 // all slots have the same mounts
+	uses := swarmvolumes.UsesIn(s, svc, firstSlot)
 	for _, name := range writtenAlone(svc) {
 		ofSwarm := slices.ContainsFunc(uses, func(u swarmvolumes.Use) bool { return u.Mount.Source == name }) ||
 			becomesSwarmVolume([]*object.Service{svc}, name)
@@ -31,7 +34,7 @@ func overlapping(s *store.Snapshot, svc *object.Service) (all []string) {
 
 // writtenAlone returns the volumes and directories to which a task of svc writes, and which it does not share with replicas.
 func writtenAlone(svc *object.Service) (names []string) {
-	own := followed(svc, &svc.Spec.TaskTemplate)
+	own := followed(svc, &svc.Spec.TaskTemplate) // the data that ties a task to its node
 	for _, m := range object.MountsOf(&svc.Spec.TaskTemplate) {
 		m.VolumeOptions = nil // a network share counts too
 		name := dataOf(m)

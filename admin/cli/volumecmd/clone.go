@@ -23,7 +23,8 @@ options. The original volume and its tasks are not changed.`,
 			if err != nil {
 				return err
 			}
-			return c.awaitHome(cmd.Context(), v.Name, v.HomeID, 0)
+			const epochBefore = 0 // the volume is new
+			return c.awaitHome(cmd.Context(), v.Name, v.HomeID, epochBefore)
 		},
 	}
 }

@@ -17,8 +17,8 @@ import (
 type Card struct {
 	Name string
 	Addr netip.Addr
-	// A reboot may rename cards, or swap their names. MAC finds this one again, and is empty unless no other had
-	// it, as a VLAN's parent does. Requested is the name by which the user has chosen it.
+	// A reboot may rename cards, or swap their names. MAC finds this one again. It is empty if another card had the
+	// same one, as a VLAN and its parent do. Requested is the name by which the user has chosen it.
 	MAC, Requested string
 }
 
@@ -35,7 +35,7 @@ func nameOf(mac string, links []Link) string {
 	return with[0].Name
 }
 
-// Cards are those of the advertised address and of the data path. One is zero until the machine has had the
+// Cards are those of the advertised address and of the data path. A card is zero until the machine has had the
 // address, which it never does if that is a router's.
 type Cards struct{ Advertise, DataPath Card }
 
