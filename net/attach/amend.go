@@ -18,7 +18,7 @@ import (
 // stay as they were requested, and devices that it keeps are not touched. The devices of
 // overlays are added by others.
 func (a *Attach) Amend(ctx context.Context, e endpoint.Endpoint) (endpoint.Attachment, error) {
-	done, err := a.lockEndpoint(ctx, e.ID)
+	done, err := a.busy.Lock(ctx, e.ID)
 	if err != nil {
 		return endpoint.Attachment{}, err
 	}

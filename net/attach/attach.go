@@ -22,6 +22,7 @@ import (
 	"skep/net/link"
 	"skep/net/nft"
 	"skep/net/publish"
+	"skep/store/keylock"
 )
 
 // Config configures an Attach.
@@ -67,6 +68,8 @@ type Attach struct {
 	log     *slog.Logger
 
 	saving sync.Mutex // held while the next address is saved; locked before the registry
+	// busy has the endpoints that a call works on.
+	busy keylock.Set[string]
 }
 
 // Open restores the attachments of an earlier process, and makes the bridge and the
@@ -136,7 +139,7 @@ func (a *Attach) makeParts(c Config, conn *nft.Conn, definitions LocalStore) {
 	table := "skep-" + c.Scope
 	a.registry = &registry{
 		bridge: a.bridge, scope: a.scope, name: c.Name, names: c.Names, events: c.Publish, log: a.log,
-		networks: map[string]*nodeNetwork{}, records: map[string]*record{}, busy: map[string]chan struct{}{}, ports: publish.NewPorts(),
+		networks: map[string]*nodeNetwork{}, records: map[string]*record{}, ports: publish.NewPorts(),
 	}
 	a.filter = &filter{
 		registry: a.registry, bridge: a.bridge, table: table, log: a.log, writing: make(chan struct{}, 1), conn: conn,

@@ -46,7 +46,7 @@ func (a *Attach) Connect(ctx context.Context, e endpoint.Endpoint) (endpoint.Att
 	}
 	_ = a.startIPv6(ctx) // the container starts without it, and Repair reports why
 	e = withDefaultNetwork(e)
-	done, err := a.lockEndpoint(ctx, e.ID)
+	done, err := a.busy.Lock(ctx, e.ID)
 	if err != nil {
 		return endpoint.Attachment{}, err
 	}
@@ -210,7 +210,7 @@ func filtersBridges() bool {
 // Disconnect removes an endpoint and ends its connections. It is no error if the
 // endpoint does not exist.
 func (a *Attach) Disconnect(ctx context.Context, id string) error {
-	done, err := a.lockEndpoint(ctx, id)
+	done, err := a.busy.Lock(ctx, id)
 	if err != nil {
 		return err
 	}

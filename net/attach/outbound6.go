@@ -71,7 +71,7 @@ func (a *Attach) repairIPv6(ctx context.Context) error {
 	}
 	var errs []error
 	for _, id := range ids {
-		done, err := a.lockEndpoint(ctx, id)
+		done, err := a.busy.Lock(ctx, id)
 		if err != nil {
 			return err
 		}

@@ -4,7 +4,6 @@ package attach
 
 import (
 	"cmp"
-	"context"
 	"log/slog"
 	"maps"
 	"net/netip"
@@ -32,12 +31,11 @@ type registry struct {
 	events func(events.Message)
 	log    *slog.Logger
 
-	mu       sync.Mutex               // guards all below
-	networks map[string]*nodeNetwork  // by ID
-	records  map[string]*record       // a record in it is not changed, but replaced
-	busy     map[string]chan struct{} // endpoints that a call works on; closed when it returns
-	pool     *ipam.Pool               // the default bridge's
-	ports    *publish.Ports           // its system calls do not block
+	mu       sync.Mutex              // guards all below
+	networks map[string]*nodeNetwork // by ID
+	records  map[string]*record      // a record in it is not changed, but replaced
+	pool     *ipam.Pool              // the default bridge's
+	ports    *publish.Ports          // its system calls do not block
 }
 
 func (reg *registry) record(id string) *record {
@@ -82,32 +80,6 @@ func (reg *registry) Attachments() []endpoint.Attachment {
 		list = append(list, r.attachment())
 	}
 	return list
-}
-
-// lockEndpoint waits until no other call works on the endpoint. The returned function
-// unlocks it.
-func (reg *registry) lockEndpoint(ctx context.Context, id string) (func(), error) {
-	for {
-		reg.mu.Lock()
-		other, ok := reg.busy[id]
-		if !ok {
-			mine := make(chan struct{})
-			reg.busy[id] = mine
-			reg.mu.Unlock()
-			return func() {
-				reg.mu.Lock()
-				delete(reg.busy, id)
-				reg.mu.Unlock()
-				close(mine)
-			}, nil
-		}
-		reg.mu.Unlock()
-		select {
-		case <-other:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-	}
 }
 
 // minPrefix is the length of the shortest prefix of an ID that FindNetwork accepts. A

@@ -17,13 +17,13 @@ import (
 	"crypto/tls"
 	"log/slog"
 	"net/netip"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
 
 	"skep/store"
+	"skep/store/keylock"
 )
 
 // Config is the configuration of a [CA].
@@ -47,9 +47,8 @@ type CA struct {
 	nodes   *limiter[string]
 	root    atomic.Pointer[parsedRoot]
 	problem atomic.Pointer[string] // the external authority's last error
-
-	mu   sync.Mutex
-	busy map[[32]byte]chan struct{} // keys that are being recorded; closed when done
+	// busy has the keys that are being recorded, so that two requests with one key cannot create two nodes.
+	busy keylock.Set[[32]byte]
 }
 
 const (
@@ -69,6 +68,5 @@ func New(cfg Config) *CA {
 		cfg:     cfg,
 		sources: newLimiter[netip.Prefix](rate.NewLimiter(strangers, strangers)),
 		nodes:   newLimiter[string](rate.NewLimiter(rate.Inf, 0)),
-		busy:    map[[32]byte]chan struct{}{},
 	}
 }

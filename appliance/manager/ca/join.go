@@ -67,7 +67,7 @@ func (c *CA) join(ctx context.Context, source netip.Addr, req *wire.JoinRequest,
 	if err != nil {
 		return nil, err
 	}
-	done, err := c.enter(ctx, r.hash)
+	done, err := c.busy.Lock(ctx, r.hash)
 	if err != nil {
 		return nil, err
 	}

@@ -85,7 +85,7 @@ func (c *CA) replace(ctx context.Context, csr []byte, find func(*store.Snapshot,
 	if err != nil {
 		return nil, err
 	}
-	done, err := c.enter(ctx, r.hash)
+	done, err := c.busy.Lock(ctx, r.hash)
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package ca
 
 import (
-	"context"
 	"crypto"
 	"crypto/sha256"
 	"crypto/x509"
@@ -39,30 +38,4 @@ func byKey(snap *store.Snapshot, hash [32]byte) *object.Node {
 		return n
 	}
 	return nil
-}
-
-// enter waits until no other request with the same key is in progress, so that two such
-// requests cannot create two nodes.
-func (c *CA) enter(ctx context.Context, hash [32]byte) (leave func(), err error) {
-	for {
-		c.mu.Lock()
-		other, ok := c.busy[hash]
-		if !ok {
-			mine := make(chan struct{})
-			c.busy[hash] = mine
-			c.mu.Unlock()
-			return func() {
-				c.mu.Lock()
-				defer c.mu.Unlock()
-				delete(c.busy, hash)
-				close(mine)
-			}, nil
-		}
-		c.mu.Unlock()
-		select {
-		case <-other:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-	}
 }
