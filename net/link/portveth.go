@@ -23,8 +23,6 @@ type PortVeth struct {
 	MAC          net.HardwareAddr
 	MTU          int
 	Addresses    []netip.Prefix
-	// SoftwareChecksums applies the function of that name to the peer.
-	SoftwareChecksums bool
 }
 
 // AddPortVeth makes the pair, with the peer in the namespace pinned at path. When it
@@ -77,11 +75,6 @@ func (c *Conn) SetPort(name string, mac net.HardwareAddr) error {
 
 // setPeer sets up the peer in the thread's namespace.
 func (p PortVeth) setPeer() error {
-	if p.SoftwareChecksums {
-		if err := SoftwareChecksums(p.Peer); err != nil {
-			return err
-		}
-	}
 	if err := p.solicitOften(); err != nil {
 		return err
 	}

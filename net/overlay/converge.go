@@ -176,11 +176,6 @@ func (o *Overlay) setVxlan(s *segment, want layout) error {
 		return err
 	}
 	err = link.Within(s.path, func() error {
-		if o.software {
-			if err := link.SoftwareChecksums(vxlanName); err != nil {
-				return err
-			}
-		}
 		// The device answers neighbour discovery only if it has IPv6.
 		return ignoreMissing(link.EnableIPv6(vxlanName, true))
 	})
@@ -233,7 +228,7 @@ func (o *Overlay) applyPorts(s *segment, d difference) error {
 func (o *Overlay) addPort(s *segment, e endpoint) error {
 	err := s.link.AddPortVeth(link.PortVeth{
 		Name: e.Port, Bridge: bridgeName, Peer: e.Interface, MAC: e.MAC, MTU: s.net.MTU,
-		Addresses: e.Addresses, SoftwareChecksums: o.software,
+		Addresses: e.Addresses,
 	}, e.Namespace)
 	if err == nil && len(e.Sysctls) > 0 {
 		err = link.Within(e.Namespace, func() error { return link.DeviceSysctls(e.Interface, e.Sysctls) })

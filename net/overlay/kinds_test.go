@@ -220,35 +220,3 @@ func TestOverlay_LargestPacketPasses(t *testing.T) {
 		_ = c.Close()
 	}
 }
-
-func TestOverlay_SoftwareChecksums(t *testing.T) {
-	sw := linktest.NewSwitch(t)
-	n1, n2 := newNode(t, sw), newNode(t, sw)
-	n1.config.SoftwareChecksums = true
-	n1.restart(t)
-	n1.set(t, web(n1))
-	n2.set(t, web(n2))
-	c1 := n1.attach(t, "c1", webID, "10.0.9.5/24")
-	c2 := n2.attach(t, "c2", webID, "10.0.9.6/24")
-	n1.set(t, web(n1, c2.peer()))
-	n2.set(t, web(n2, c1.peer()))
-	serve(t, c2)
-	reach(t, c1, "tcp", c2.addrs()[0], 1<<20)
-	for b, want := range map[*box]bool{c1: false, c2: true} {
-		// What leaves a device that computes checksums itself is left to it.
-		if got := offloads(t, b); got != want {
-			t.Errorf("%s leaves checksums to its device: %t, want %t", b.ID, got, want)
-		}
-	}
-}
-
-// offloads reports whether a container's device computes checksums of what is sent.
-func offloads(t *testing.T, b *box) bool {
-	t.Helper()
-	var on bool
-	b.Within(t, func() (err error) {
-		on, err = txChecksums("eth0")
-		return err
-	})
-	return on
-}

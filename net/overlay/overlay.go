@@ -61,19 +61,15 @@ type Config struct {
 	// so it should be on a tmpfs.
 	RunDir string
 	// Scope distinguishes the nodes of one machine: six hexadecimal digits.
-	Scope string
-	// SoftwareChecksums is for machines whose hardware computes the checksums in
-	// tunnelled packets wrongly. It costs throughput.
-	SoftwareChecksums bool
-	Logger            *slog.Logger
+	Scope  string
+	Logger *slog.Logger
 }
 
 // Overlay is the node's part of all networks.
 type Overlay struct {
-	log      *slog.Logger
-	disk     records
-	table    string
-	software bool
+	log   *slog.Logger
+	disk  records
+	table string
 	// host is the namespace that has the UDP sockets of VXLAN.
 	host *link.Conn
 	// tunnel has them in its place while the swarm uses WireGuard.
@@ -96,7 +92,7 @@ func Open(ctx context.Context, c Config) (*Overlay, error) {
 		return nil, fmt.Errorf("open overlays: scope %q: not six hexadecimal digits", c.Scope)
 	}
 	o := &Overlay{
-		log: c.Logger, table: "skep-" + c.Scope, software: c.SoftwareChecksums,
+		log: c.Logger, table: "skep-" + c.Scope,
 		disk:     records{filepath.Join(c.RunDir, "overlay")},
 		tunnel:   link.TunnelIn(c.RunDir),
 		setLock:  make(chan struct{}, 1),

@@ -12,7 +12,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl"
 
 	"skep/appliance/e2e/nodetest"
-	"skep/net/link"
+	"skep/net/link/linktest"
 	"skep/net/nft"
 )
 
@@ -85,7 +85,7 @@ func TestHiddenWorkers_TakePartFully(t *testing.T) {
 }
 
 // segmentEarly makes a machine send single packets, as over a cable, and no batches.
-func segmentEarly() error { return link.SoftwareChecksums("eth0") }
+func segmentEarly() error { return linktest.SoftwareChecksums("eth0") }
 
 // gossips tries gossip's port of the first node, from inside the tunnel.
 func gossips(n *nodetest.Node) error {

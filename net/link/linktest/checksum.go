@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package link
+package linktest
 
 import (
 	"fmt"
@@ -11,7 +11,6 @@ import (
 )
 
 // SoftwareChecksums turns off checksum offload of a device in the thread's namespace.
-// Some hardware computes the checksums of tunnelled packets wrongly.
 func SoftwareChecksums(name string) error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
