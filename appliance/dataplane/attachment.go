@@ -14,22 +14,22 @@ import (
 
 // Attachment returns the container's attachment to the node's and the swarm's
 // networks.
-func (p *Plane) Attachment(id string) (endpoint.Attachment, bool) {
-	at, ok := p.cfg.Attach.Attachment(id)
+func (con *connector) Attachment(id string) (endpoint.Attachment, bool) {
+	at, ok := con.cfg.Attach.Attachment(id)
 	if !ok {
 		return at, false
 	}
-	return p.withOverlays(at), true
+	return con.withOverlays(at), true
 }
 
 // withOverlays adds the swarm's networks and the name server to an attachment of net/attach.
-func (p *Plane) withOverlays(at endpoint.Attachment) endpoint.Attachment {
+func (con *connector) withOverlays(at endpoint.Attachment) endpoint.Attachment {
 	e := at.Endpoint
 	if !followed(e) {
 		return at
 	}
 	at = at.Clone()
-	d := p.current()
+	d := con.reg.current()
 	at.Overlays = nil
 	for _, o := range e.Overlays {
 		oa := endpoint.OverlayAttachment{
@@ -88,12 +88,12 @@ func deviceName(e endpoint.Endpoint, id string) string {
 }
 
 // Stats returns the counters of the container's devices, by their names inside.
-func (p *Plane) Stats(id string) (map[string]container.NetworkStats, error) {
-	own, err := p.cfg.Attach.Stats(id)
-	if err != nil || p.container(id) == nil {
+func (con *connector) Stats(id string) (map[string]container.NetworkStats, error) {
+	own, err := con.cfg.Attach.Stats(id)
+	if err != nil || con.reg.container(id) == nil {
 		return own, err
 	}
-	swarms, err := p.cfg.Overlay.Stats(id)
+	swarms, err := con.cfg.Overlay.Stats(id)
 	if err != nil {
 		return nil, fmt.Errorf("read counters: %w", err)
 	}
@@ -103,6 +103,6 @@ func (p *Plane) Stats(id string) (map[string]container.NetworkStats, error) {
 }
 
 // List returns the node's own networks.
-func (p *Plane) List(ctx context.Context) ([]network.Inspect, error) {
-	return p.cfg.Attach.List(ctx)
+func (con *connector) List(ctx context.Context) ([]network.Inspect, error) {
+	return con.cfg.Attach.List(ctx)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -44,13 +43,11 @@ type observed struct {
 // kernel with the plan, looks up the endpoints' names and pings them. It changes
 // nothing.
 func (p *Plane) Check(ctx context.Context, ref string) (object.NodeCheck, error) {
-	p.mu.Lock()
-	view, d, fault := p.view, p.plan, p.planErr
-	containers := slices.SortedFunc(maps.Values(p.containers), func(a, b *attachedContainer) int { return cmp.Compare(a.endpoint.ID, b.endpoint.ID) })
-	p.mu.Unlock()
+	now := p.snapshot()
+	view, d := now.view, now.plan
 	c := object.NodeCheck{Node: p.cfg.NodeID(), Version: d.version()}
-	if fault != nil {
-		c.Faults = append(c.Faults, "the managers' configuration is not applied yet: "+fault.Error())
+	if now.planErr != nil {
+		c.Faults = append(c.Faults, "the managers' configuration is not applied yet: "+now.planErr.Error())
 	}
 	p.checkTunnel(ctx, view, &c)
 	if ref == object.TunnelCheck {
@@ -67,7 +64,8 @@ func (p *Plane) Check(ctx context.Context, ref string) (object.NodeCheck, error)
 		}
 		return c, nil
 	}
-	f := p.inspect(ctx, d, n, containers)
+	slices.SortFunc(now.containers, func(a, b *attachedContainer) int { return cmp.Compare(a.endpoint.ID, b.endpoint.ID) })
+	f := p.inspect(ctx, d, n, now.containers)
 	p.probe(ctx, n, d.input.endpointsByService(n.spec), &f)
 	r := report(&d.input, n, f)
 	c.Asker, c.Endpoints, c.Faults = r.Asker, r.Endpoints, append(c.Faults, r.Faults...)

@@ -14,11 +14,19 @@ import (
 	"skep/net/endpoint"
 	"skep/net/overlay"
 	"skep/store/errkind"
+	"skep/store/keylock"
 )
 
 // networkTimeout is how long Connect waits for the managers' view to have the
 // container's networks. Usually it has them before the task starts.
 const networkTimeout = 20 * time.Second
+
+// connector connects containers to networks, and disconnects them.
+type connector struct {
+	cfg  *Config
+	reg  *registry
+	busy keylock.Set[string] // containers that a call works on
+}
 
 // Connect connects a container to the node's own network, then to the swarm's, then
 // sets up its balancer, then its name server. If a step fails, the others are undone.
@@ -30,44 +38,44 @@ const networkTimeout = 20 * time.Second
 // Invariant: a container follows every plan that is not older than the one it was
 // connected by. Connect registers the container before it reads the current plan, and
 // Run sets the current plan before it lists the containers that are to follow it.
-func (p *Plane) Connect(ctx context.Context, e endpoint.Endpoint) (endpoint.Attachment, error) {
-	done, err := p.lockContainer(ctx, e.ID)
+func (con *connector) Connect(ctx context.Context, e endpoint.Endpoint) (endpoint.Attachment, error) {
+	done, err := con.busy.Lock(ctx, e.ID)
 	if err != nil {
 		return endpoint.Attachment{}, err
 	}
 	defer done()
-	if c := p.container(e.ID); c != nil {
-		if at, ok := c.unchanged(p, withCompleted(e, c.endpoint)); ok {
-			return p.withOverlays(at), nil
+	if c := con.reg.container(e.ID); c != nil {
+		if at, ok := c.unchanged(con.cfg, withCompleted(e, c.endpoint)); ok {
+			return con.withOverlays(at), nil
 		}
-		if err = p.disconnect(ctx, c); err != nil {
+		if err = con.disconnect(ctx, c); err != nil {
 			return endpoint.Attachment{}, err
 		}
 	}
 	if !followed(e) {
-		return p.cfg.Attach.Connect(ctx, e)
+		return con.cfg.Attach.Connect(ctx, e)
 	}
 	waiting := &attachedContainer{endpoint: e.Clone()}
-	p.add(waiting)
-	d, err := p.awaitNetworks(ctx, e)
+	con.reg.add(waiting)
+	d, err := con.reg.awaitNetworks(ctx, e)
 	if err != nil {
-		p.remove(waiting)
+		con.reg.remove(waiting)
 		return endpoint.Attachment{}, err
 	}
 	c := &attachedContainer{endpoint: completed(e, d)}
-	p.add(c)
-	if err := c.build(ctx, p); err != nil {
-		return endpoint.Attachment{}, errors.Join(err, p.disconnect(context.WithoutCancel(ctx), c))
+	con.reg.add(c)
+	if err := c.build(ctx, con); err != nil {
+		return endpoint.Attachment{}, errors.Join(err, con.disconnect(context.WithoutCancel(ctx), c))
 	}
-	return p.withOverlays(c.attachment), nil
+	return con.withOverlays(c.attachment), nil
 }
 
 // unchanged returns the container's attachment, and whether e would be connected in
 // the same way.
-func (c *attachedContainer) unchanged(p *Plane, e endpoint.Endpoint) (endpoint.Attachment, bool) {
+func (c *attachedContainer) unchanged(cfg *Config, e endpoint.Endpoint) (endpoint.Attachment, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.attachment, c.up && p.cfg.Attach.Serves(e)
+	return c.attachment, c.up && cfg.Attach.Serves(e)
 }
 
 // completed returns the endpoint with the names of its networks. If all of them are
@@ -99,16 +107,16 @@ func withCompleted(e, made endpoint.Endpoint) endpoint.Endpoint {
 
 // awaitNetworks waits until the plan has all networks of an endpoint, and returns that
 // plan.
-func (p *Plane) awaitNetworks(ctx context.Context, e endpoint.Endpoint) (*desired, error) {
-	if missing, err := p.current().missingFor(e); err == nil && missing != "" {
-		p.wake() // the ingress network is made on demand
+func (reg *registry) awaitNetworks(ctx context.Context, e endpoint.Endpoint) (*desired, error) {
+	if missing, err := reg.current().missingFor(e); err == nil && missing != "" {
+		reg.Refresh() // the ingress network is made on demand
 	}
 	enough := time.NewTimer(networkTimeout)
 	defer enough.Stop()
 	for {
-		p.mu.Lock()
-		now, changed := p.plan, p.planChanged
-		p.mu.Unlock()
+		reg.mu.Lock()
+		now, changed := reg.plan, reg.planChanged
+		reg.mu.Unlock()
 		missing, err := now.missingFor(e)
 		if err != nil || missing == "" {
 			return now, err
@@ -169,16 +177,16 @@ func (d *desired) neverEncrypts(id string) bool {
 }
 
 // build connects the container. If a step fails, the earlier ones are not undone.
-func (c *attachedContainer) build(ctx context.Context, p *Plane) (err error) {
+func (c *attachedContainer) build(ctx context.Context, con *connector) (err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.attachment, err = p.cfg.Attach.Connect(ctx, c.endpoint); err != nil {
+	if c.attachment, err = con.cfg.Attach.Connect(ctx, c.endpoint); err != nil {
 		return err
 	}
-	if err := c.connectOverlays(ctx, p); err != nil {
+	if err := c.connectOverlays(ctx, con); err != nil {
 		return err
 	}
-	if err := c.openDNSLocked(ctx, p); err != nil {
+	if err := c.openDNSLocked(ctx, con.cfg); err != nil {
 		return err
 	}
 	c.up = true
@@ -188,25 +196,25 @@ func (c *attachedContainer) build(ctx context.Context, p *Plane) (err error) {
 // connectOverlays adds the container's devices on the swarm's networks, and applies
 // the current plan to it. The caller holds c.mu, and net/attach has connected the
 // container.
-func (c *attachedContainer) connectOverlays(ctx context.Context, p *Plane) error {
-	d := p.current() // read before the devices exist: Run applies any newer plan
-	if err := c.attachDevices(ctx, p); err != nil {
+func (c *attachedContainer) connectOverlays(ctx context.Context, con *connector) error {
+	d := con.reg.current() // read before the devices exist: Run applies any newer plan
+	if err := c.attachDevices(ctx, con.cfg); err != nil {
 		return err
 	}
-	return c.followLocked(ctx, p, d)
+	return c.followLocked(ctx, con.cfg, d)
 }
 
 // attachDevices adds the container's missing devices on the swarm's networks, and
 // removes those of networks that it has left.
-func (c *attachedContainer) attachDevices(ctx context.Context, p *Plane) error {
+func (c *attachedContainer) attachDevices(ctx context.Context, cfg *Config) error {
 	var others []string
-	for _, at := range p.cfg.Overlay.Attached(c.endpoint.ID) {
+	for _, at := range cfg.Overlay.Attached(c.endpoint.ID) {
 		if _, ok := overlayOn(c.endpoint, at.Network); !ok {
 			others = append(others, at.Network)
 		}
 	}
 	if len(others) > 0 {
-		if err := p.cfg.Overlay.Detach(ctx, c.endpoint.ID, others...); err != nil {
+		if err := cfg.Overlay.Detach(ctx, c.endpoint.ID, others...); err != nil {
 			return err
 		}
 	}
@@ -215,7 +223,7 @@ func (c *attachedContainer) attachDevices(ctx context.Context, p *Plane) error {
 		if len(addrs) == 0 {
 			return fmt.Errorf("connect to network %s: no address was allocated", o.Name)
 		}
-		err := p.cfg.Overlay.Attach(ctx, overlay.Attachment{
+		err := cfg.Overlay.Attach(ctx, overlay.Attachment{
 			ID: c.endpoint.ID, Network: o.Network, Namespace: c.attachment.Namespace, Interface: deviceName(c.endpoint, o.Network),
 			Addresses: o.Addresses, MAC: endpoint.OverlayMAC(addrs), Sysctls: o.Options.Sysctls(),
 		})

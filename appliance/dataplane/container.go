@@ -40,26 +40,26 @@ type attachedContainer struct {
 }
 
 // follow applies a plan to the container's balancer and to its published ports.
-func (c *attachedContainer) follow(ctx context.Context, p *Plane, d *desired) error {
+func (c *attachedContainer) follow(ctx context.Context, cfg *Config, d *desired) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.up {
 		return nil
 	}
-	return c.followLocked(ctx, p, d)
+	return c.followLocked(ctx, cfg, d)
 }
 
-func (c *attachedContainer) followLocked(ctx context.Context, p *Plane, d *desired) error {
+func (c *attachedContainer) followLocked(ctx context.Context, cfg *Config, d *desired) error {
 	if missing, _ := d.missingFor(c.endpoint); !c.devicesChecked && missing == "" {
 		// An earlier process may have died while it changed the devices.
-		if err := c.attachDevices(ctx, p); err != nil {
+		if err := c.attachDevices(ctx, cfg); err != nil {
 			return err
 		}
 	}
-	return errors.Join(c.balance(ctx, p, d), c.joinMesh(ctx, p, d))
+	return errors.Join(c.balance(ctx, cfg, d), c.joinMesh(ctx, cfg, d))
 }
 
-func (c *attachedContainer) balance(ctx context.Context, p *Plane, d *desired) (err error) {
+func (c *attachedContainer) balance(ctx context.Context, cfg *Config, d *desired) (err error) {
 	var places []*localNetwork
 	var services []balance.Service
 	for _, o := range c.endpoint.Overlays {
@@ -72,7 +72,7 @@ func (c *attachedContainer) balance(ctx context.Context, p *Plane, d *desired) (
 		return nil
 	}
 	if c.balancer == nil {
-		if c.balancer, err = p.cfg.Balance(ctx, c.attachment.Namespace); err != nil {
+		if c.balancer, err = cfg.Balance(ctx, c.attachment.Namespace); err != nil {
 			c.balancer = nil
 			return fmt.Errorf("open balancer: %w", err)
 		}
@@ -87,7 +87,7 @@ func (c *attachedContainer) balance(ctx context.Context, p *Plane, d *desired) (
 
 // joinMesh sets up the container's namespace for the routing mesh, if its service
 // publishes ports there.
-func (c *attachedContainer) joinMesh(ctx context.Context, p *Plane, d *desired) error {
+func (c *attachedContainer) joinMesh(ctx context.Context, cfg *Config, d *desired) error {
 	o, ok := meshEndpoint(c.endpoint)
 	n := d.network(o.Network)
 	if !ok || n == nil {
@@ -102,7 +102,7 @@ func (c *attachedContainer) joinMesh(ctx context.Context, p *Plane, d *desired) 
 		return err
 	}
 	side.Namespace, side.Interface = c.attachment.Namespace, deviceName(c.endpoint, o.Network)
-	if err := p.cfg.Mesh.Join(ctx, side); err != nil {
+	if err := cfg.Mesh.Join(ctx, side); err != nil {
 		return fmt.Errorf("join routing mesh: %w", err)
 	}
 	c.meshPorts = slices.Concat([]wire.MeshPort{}, e.Ports)
@@ -137,20 +137,20 @@ func meshContainer(n *wire.NetworkMembers, o endpoint.Overlay, ports []wire.Mesh
 }
 
 // openDNS gives the container a name server, if it needs one and has none.
-func (c *attachedContainer) openDNS(ctx context.Context, p *Plane) error {
+func (c *attachedContainer) openDNS(ctx context.Context, cfg *Config) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.up {
 		return nil
 	}
-	return c.openDNSLocked(ctx, p)
+	return c.openDNSLocked(ctx, cfg)
 }
 
-func (c *attachedContainer) openDNSLocked(ctx context.Context, p *Plane) error {
+func (c *attachedContainer) openDNSLocked(ctx context.Context, cfg *Config) error {
 	if c.hasDNS || !needsDNS(c.endpoint) {
 		return nil
 	}
-	if err := p.cfg.DNS.Open(ctx, p.dnsClient(c.endpoint, c.attachment.Namespace)); err != nil {
+	if err := cfg.DNS.Open(ctx, dnsClient(c.endpoint, c.attachment.Namespace, cfg.Search())); err != nil {
 		return fmt.Errorf("open name server: %w", err)
 	}
 	c.hasDNS = true
@@ -169,8 +169,8 @@ func hasNames(o endpoint.Overlay) bool { return !o.Ingress }
 func followed(e endpoint.Endpoint) bool { return len(e.Overlays) > 0 || needsDNS(e) }
 
 // dnsClient returns the endpoint's configuration for net/dns.
-func (p *Plane) dnsClient(e endpoint.Endpoint, namespace string) dns.Client {
-	c := dns.Client{ID: e.ID, Namespace: namespace, Internal: e.Internal || e.Network == endpoint.OnlyLocals, Search: p.cfg.Search()}
+func dnsClient(e endpoint.Endpoint, namespace string, search []string) dns.Client {
+	c := dns.Client{ID: e.ID, Namespace: namespace, Internal: e.Internal || e.Network == endpoint.OnlyLocals, Search: search}
 	for _, l := range e.Locals {
 		c.Networks, c.Internal = append(c.Networks, l.Network), c.Internal && l.Internal
 	}

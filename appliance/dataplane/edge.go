@@ -12,16 +12,16 @@ import (
 
 // setEdge hands the proxy and the floating addresses their parts of the plan. The mesh has been set, so
 // that it has released the ports that the proxy takes, and the backends can be reached.
-func (p *Plane) setEdge(ctx context.Context, d *desired) error {
-	p.setAddresses(&d.input)
-	if p.cfg.Proxy == nil {
+func (ap *applier) setEdge(ctx context.Context, d *desired) error {
+	ap.setAddresses(&d.input)
+	if ap.cfg.Proxy == nil {
 		return nil
 	}
 	c := d.proxy()
 	if (c.HTTP || len(c.Relays) > 0) && d.mesh != nil {
-		c.Namespace, _ = p.cfg.Overlay.Namespace(d.meshID) // setMesh has reported a missing one
+		c.Namespace, _ = ap.cfg.Overlay.Namespace(d.meshID) // setMesh has reported a missing one
 	}
-	return p.cfg.Proxy(ctx, c)
+	return ap.cfg.Proxy(ctx, c)
 }
 
 // edge returns the view's facts about the ways into the swarm, in the order of their IDs.
@@ -32,8 +32,8 @@ func (in *input) edge() []wire.EdgeFact {
 	return byID(in.view.Edge)
 }
 
-func (p *Plane) setAddresses(in *input) {
-	if p.cfg.Addresses == nil {
+func (ap *applier) setAddresses(in *input) {
+	if ap.cfg.Addresses == nil {
 		return
 	}
 	var all []wire.Address
@@ -42,7 +42,7 @@ func (p *Plane) setAddresses(in *input) {
 			all = append(all, *f.Address)
 		}
 	}
-	p.cfg.Addresses(in.self.node, all)
+	ap.cfg.Addresses(in.self.node, all)
 }
 
 // relays returns the published ports of some services, and those that have addresses of IPv6.

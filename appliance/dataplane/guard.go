@@ -28,15 +28,15 @@ func (in *input) senders(networks []*overlay.Network) (o attach.Overlays) {
 }
 
 // setGuard keeps strangers' frames from the networks. It runs before their devices are made.
-func (p *Plane) setGuard(ctx context.Context, in *input, networks []*overlay.Network) error {
+func (ap *applier) setGuard(ctx context.Context, in *input, networks []*overlay.Network) error {
 	senders := in.senders(networks)
-	if p.cfg.Guard == nil || reflect.DeepEqual(&senders, p.guarded) {
+	if ap.cfg.Guard == nil || reflect.DeepEqual(&senders, ap.guarded) {
 		return nil
 	}
-	p.guarded = nil
-	if err := p.cfg.Guard(ctx, senders); err != nil {
+	ap.guarded = nil
+	if err := ap.cfg.Guard(ctx, senders); err != nil {
 		return err
 	}
-	p.guarded = &senders
+	ap.guarded = &senders
 	return nil
 }

@@ -21,14 +21,12 @@ func (p *Plane) Health(ctx context.Context) object.NetworkHealth {
 	if h.Firewall, err = p.cfg.Attach.Firewall(ctx); err != nil {
 		p.cfg.Logger.WarnContext(ctx, "could not look for a firewall", "err", err)
 	}
-	p.mu.Lock()
-	view, d, fault := p.view, p.plan, p.planErr
-	p.mu.Unlock()
-	if fault != nil {
-		h.Fault = oneLine(fault.Error())
+	now := p.snapshot()
+	if now.planErr != nil {
+		h.Fault = oneLine(now.planErr.Error())
 	}
-	p.addTunnel(&h, view)
-	h.Missing = d.missing(view)
+	p.addTunnel(&h, now.view)
+	h.Missing = now.plan.missing(now.view)
 	for _, c := range p.cfg.Mesh.Conflicts() {
 		h.Conflicts = append(h.Conflicts, object.PortConflict{Protocol: c.Protocol, Port: c.Port, Service: c.Service, Reason: c.Reason})
 	}
@@ -38,9 +36,8 @@ func (p *Plane) Health(ctx context.Context) object.NetworkHealth {
 // TakenPort returns the UDP port of overlay networks if something else has it, and else 0. Once
 // the node needs the port, [Plane.Health] has the networks that are missing for that.
 func (p *Plane) TakenPort() uint16 {
-	p.mu.Lock()
-	view, planned := p.view, p.plan != nil && p.planErr == nil
-	p.mu.Unlock()
+	now := p.snapshot()
+	view, planned := now.view, now.plan != nil && now.planErr == nil
 	if tunneled(view, p.cfg.NodeID()) {
 		return 0 // the tunnel has the port, or reports why not
 	}
@@ -51,13 +48,13 @@ func (p *Plane) TakenPort() uint16 {
 }
 
 // SwarmNetworks returns the networks that the managers have sent to this node.
-func (p *Plane) SwarmNetworks() (list []wire.Network) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.view == nil {
+func (reg *registry) SwarmNetworks() (list []wire.Network) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if reg.view == nil {
 		return nil
 	}
-	for _, m := range byID(p.view.Networks) {
+	for _, m := range byID(reg.view.Networks) {
 		list = append(list, m.Network)
 	}
 	return list

@@ -11,11 +11,11 @@ import (
 )
 
 // SetIPsecKeys sets the keys of encrypted networks. It does not wait for the kernel.
-func (p *Plane) SetIPsecKeys(t *wire.IPsecKeys) {
-	p.mu.Lock()
-	p.ipsec = t
-	p.mu.Unlock()
-	p.wake()
+func (reg *registry) SetIPsecKeys(t *wire.IPsecKeys) {
+	reg.mu.Lock()
+	reg.ipsec = t
+	reg.mu.Unlock()
+	reg.Refresh()
 }
 
 // Boot returns another value whenever the kernel has lost the keys of encrypted
@@ -32,10 +32,10 @@ func (p *Plane) Boot() string {
 //
 // While there are no keys, as after a restart, encrypted networks that exist stay if the
 // kernel still blocks or encrypts their traffic. It does not if they were in the tunnel.
-func (p *Plane) setIPsec(ctx context.Context, in *input, last *desired) error {
+func (ap *applier) setIPsec(ctx context.Context, in *input, last *desired) error {
 	in.existing = map[string]bool{}
-	if p.cfg.Kernel().ESP == nil {
-		in.self.noESP = p.cfg.Kernel().NoESP.Error()
+	if ap.cfg.Kernel().ESP == nil {
+		in.self.noESP = ap.cfg.Kernel().NoESP.Error()
 		return nil
 	}
 	if in.view == nil {
@@ -47,18 +47,18 @@ func (p *Plane) setIPsec(ctx context.Context, in *input, last *desired) error {
 			continue
 		}
 		wanted = true
-		_, in.existing[id] = p.cfg.Overlay.Namespace(id)
+		_, in.existing[id] = ap.cfg.Overlay.Namespace(id)
 	}
 	own := in.view.Hosts[in.self.node].Address
 	if !wanted || in.ipsec == nil || !own.IsValid() {
-		p.dropUnguarded(in)
+		ap.dropUnguarded(in)
 		return nil
 	}
-	p.encrypting = true
+	ap.encrypting = true
 	s := ipsec.State{Port: dataPort(in.view) + 1, Local: own}
 	s.Peers = in.ipsecPeers(own.Unmap())
-	if err := p.cfg.Kernel().ESP.Set(ctx, s); err != nil {
-		p.dropUnguarded(in)
+	if err := ap.cfg.Kernel().ESP.Set(ctx, s); err != nil {
+		ap.dropUnguarded(in)
 		return fmt.Errorf("encrypted networks: %w", err)
 	}
 	in.protected = true
@@ -66,8 +66,8 @@ func (p *Plane) setIPsec(ctx context.Context, in *input, last *desired) error {
 }
 
 // dropUnguarded gives up the existing encrypted networks if their frames would leave in the clear.
-func (p *Plane) dropUnguarded(in *input) {
-	if len(in.existing) > 0 && !p.cfg.Kernel().ESP.Guards() {
+func (ap *applier) dropUnguarded(in *input) {
+	if len(in.existing) > 0 && !ap.cfg.Kernel().ESP.Guards() {
 		clear(in.existing)
 	}
 }
@@ -106,14 +106,14 @@ func ipsecPeer(p wire.IPsecPair) ipsec.Peer {
 }
 
 // clearIPsec ends the encryption when there is no encrypted network any more.
-func (p *Plane) clearIPsec(ctx context.Context, d *desired) error {
-	if p.cfg.Kernel().ESP == nil || !p.encrypting || d.hasEncrypted() || d.wantsEncrypted() {
+func (ap *applier) clearIPsec(ctx context.Context, d *desired) error {
+	if ap.cfg.Kernel().ESP == nil || !ap.encrypting || d.hasEncrypted() || d.wantsEncrypted() {
 		return nil
 	}
-	if err := p.cfg.Kernel().ESP.Set(ctx, ipsec.State{}); err != nil {
+	if err := ap.cfg.Kernel().ESP.Set(ctx, ipsec.State{}); err != nil {
 		return err
 	}
-	p.encrypting = false
+	ap.encrypting = false
 	return nil
 }
 

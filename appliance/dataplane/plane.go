@@ -3,17 +3,13 @@ package dataplane
 import (
 	"context"
 	"log/slog"
-	"maps"
 	"net/netip"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"skep/appliance/wire"
 	"skep/net/attach"
 	"skep/net/balance"
 	"skep/net/proxy"
-	"skep/store/pace"
 )
 
 // Config configures a Plane. All fields are required unless they say otherwise.
@@ -78,47 +74,13 @@ type Kernel struct {
 }
 
 // Plane manages the swarm's networks on this node. Its methods may be called from any
-// goroutine.
+// goroutine. Its parts do the work, and its own methods report on it.
 type Plane struct {
-	cfg     Config
-	wakeup  chan struct{} // size 1: wakes Run
-	flushed chan struct{} // size 1: makes Run repair the mesh
-	// unreached is the last result of [Plane.WatchReach].
-	unreached atomic.Pointer[map[string][]netip.Addr]
-
-	mu         sync.Mutex
-	view       *wire.NetworkView             // guarded by mu; nil if the node is in no swarm
-	ipsec      *wire.IPsecKeys               // guarded by mu
-	viewSet    bool                          // guarded by mu; Set was called
-	suspected  map[string]bool               // guarded by mu; nodes; it is replaced, not changed
-	containers map[string]*attachedContainer // guarded by mu; by ID
-	// leaving are endpoints of this node that are in a lower state than the managers
-	// say, by task. It is replaced, not changed.
-	leaving map[string]backendState // guarded by mu
-	// roundsBegun and roundsEnded count the rounds of Run. roundEnd is closed when the
-	// next one ends.
-	roundsBegun, roundsEnded uint64                   // guarded by mu
-	roundEnd                 chan struct{}            // guarded by mu
-	busy                     map[string]chan struct{} // guarded by mu; containers that a call works on; closed when it returns
-	// plan is the current one, which containers that connect follow. Only Run replaces
-	// it.
-	plan        *desired      // guarded by mu
-	planChanged chan struct{} // guarded by mu; closed when plan is replaced
-	// adopted are the networks of containers that an earlier process connected, until
-	// there is a first plan.
-	adopted map[string]bool // guarded by mu
-	started time.Time
-	// planErr is why the last plan was not applied, nil if it was.
-	planErr error // guarded by mu
-	// repaired counts the repairs of all subsystems but net/overlay, which counts its
-	// own.
-	repaired atomic.Uint64
-	// hadNetworks is set once a plan had a network. Until then the port of the data path is not ours.
-	hadNetworks atomic.Bool
-	// encrypting is set if the kernel may encrypt. It is owned by Run.
-	encrypting bool
-	// guarded is what Guard has last applied, or nil. It is owned by Run.
-	guarded *attach.Overlays
+	cfg *Config
+	*registry
+	applier
+	connector
+	reachWatch
 }
 
 // New returns a Plane with the containers that an earlier process connected. It
@@ -136,114 +98,22 @@ func New(cfg Config) *Plane {
 	if cfg.Acked == nil {
 		cfg.Acked = func(wire.NetworksApplied) {}
 	}
-	p := &Plane{
-		cfg: cfg, wakeup: make(chan struct{}, 1), suspected: map[string]bool{}, leaving: map[string]backendState{},
-		containers: map[string]*attachedContainer{}, busy: map[string]chan struct{}{}, adopted: map[string]bool{},
-		planChanged: make(chan struct{}), roundEnd: make(chan struct{}), started: time.Now(), encrypting: true, flushed: make(chan struct{}, 1),
+	reg := &registry{
+		cfg: &cfg, wakeup: make(chan struct{}, 1), suspected: map[string]bool{}, leaving: map[string]backendState{},
+		containers: map[string]*attachedContainer{}, adopted: map[string]bool{},
+		planChanged: make(chan struct{}), roundEnd: make(chan struct{}), started: time.Now(),
 	}
 	for _, at := range cfg.Attach.Attachments() {
 		if !followed(at.Endpoint) {
 			continue
 		}
-		p.containers[at.ID] = &attachedContainer{endpoint: at.Endpoint.Clone(), attachment: at, up: true}
+		reg.containers[at.ID] = &attachedContainer{endpoint: at.Endpoint.Clone(), attachment: at, up: true}
 		for _, o := range at.Endpoint.Overlays {
-			p.adopted[o.Network] = true
+			reg.adopted[o.Network] = true
 		}
 	}
-	return p
-}
-
-// Set sets the managers' view. If it is nil, the node is in no swarm, and all its
-// networks of the swarm are removed. Set does not wait for the kernel.
-func (p *Plane) Set(v *wire.NetworkView) {
-	p.mu.Lock()
-	p.view, p.viewSet = v, true
-	if v == nil {
-		p.ipsec = nil // another swarm has others
+	return &Plane{
+		cfg: &cfg, registry: reg, connector: connector{cfg: &cfg, reg: reg}, reachWatch: reachWatch{cfg: &cfg, reg: reg},
+		applier: applier{cfg: &cfg, reg: reg, flushed: make(chan struct{}, 1), encrypting: true},
 	}
-	p.pruneLeaving()
-	p.mu.Unlock()
-	p.wake()
-}
-
-// Suspect tells that gossip suspects a node to be dead, or no longer does. While it
-// does, the node's endpoints get no connections, unless their service has no others,
-// and existing connections to them are cut.
-func (p *Plane) Suspect(node string, dead bool) {
-	p.mu.Lock()
-	next := maps.Clone(p.suspected)
-	if dead {
-		next[node] = true
-	} else {
-		delete(next, node)
-	}
-	p.suspected = next
-	p.mu.Unlock()
-	p.wake()
-}
-
-// Flushed tells that the machine's packet filter may have lost the table of the routing mesh.
-func (p *Plane) Flushed() { pace.Signal(p.flushed) }
-
-// Refresh makes a new plan from the same view. It does not block.
-func (p *Plane) Refresh() { p.wake() }
-
-// wake makes Run apply the current state.
-func (p *Plane) wake() {
-	pace.Signal(p.wakeup)
-}
-
-// input returns the input of the next plan, and the last plan. ok is false if no plan
-// is to be made yet; then in has only the node and the view.
-func (p *Plane) input() (in input, last *desired, ok bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.viewSet || p.holdsBack() {
-		return input{self: thisNode{node: p.cfg.NodeID()}, view: p.view}, nil, false
-	}
-	in = input{
-		self: thisNode{node: p.cfg.NodeID()}, view: p.view, suspected: p.suspected, leaving: p.leaving,
-		ipsec: p.ipsec, attached: map[string]bool{},
-	}
-	if in.view != nil {
-		in.self.mtu = p.cfg.MTU(in.view.Hosts[in.self.node].Address)
-	}
-	for _, c := range p.containers {
-		for _, o := range c.endpoint.Overlays {
-			in.attached[o.Network] = true
-		}
-	}
-	return in, p.plan, true
-}
-
-// storedViewTimeout is how long the networks of an earlier process are kept as they
-// are while the only view is the stored one.
-const storedViewTimeout = 30 * time.Second
-
-// holdsBack reports whether the view may be older than the networks that an earlier
-// process made for containers which still run, or than the routes of its proxy. Applying
-// such a view would disconnect them. The caller holds mu.
-func (p *Plane) holdsBack() bool {
-	if p.plan != nil || p.view == nil || !p.view.Stored || time.Since(p.started) >= storedViewTimeout {
-		return false
-	}
-	for id := range p.adopted {
-		if p.attached(id) {
-			return true
-		}
-	}
-	return p.cfg.EarlierProxy
-}
-
-// attached reports whether a container uses the network or waits for it. The caller
-// holds mu.
-func (p *Plane) attached(network string) bool {
-	for _, c := range p.containers {
-		for _, o := range c.endpoint.Overlays {
-			if o.Network == network {
-				return true
-			}
-		}
-	}
-	return false
 }

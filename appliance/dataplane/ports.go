@@ -19,9 +19,7 @@ type Ports struct {
 
 // Ports returns the ports of the current plan.
 func (p *Plane) Ports() (ports Ports) {
-	p.mu.Lock()
-	d := p.plan
-	p.mu.Unlock()
+	d := p.current()
 	if d == nil {
 		return ports
 	}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"skep/appliance/wire"
@@ -39,14 +40,21 @@ type silence struct {
 	tasks  []string
 }
 
+// reachWatch sends those pings.
+type reachWatch struct {
+	cfg       *Config
+	reg       *registry
+	unreached atomic.Pointer[map[string][]netip.Addr] // the last result
+}
+
 // WatchReach finds the nodes whose tasks do not answer, until ctx ends.
-func (p *Plane) WatchReach(ctx context.Context) error {
+func (w *reachWatch) WatchReach(ctx context.Context) error {
 	var silent map[route]silence
 	for interval := reachInterval; pace.Pause(ctx, interval) == nil; {
 		last := silent
 		silent, interval = map[route]silence{}, reachInterval
 		unreached := map[string][]netip.Addr{}
-		for r, tasks := range p.silentRoutes(ctx) {
+		for r, tasks := range w.silentRoutes(ctx) {
 			s := silence{1, tasks}
 			// Tasks that end as soon as they start are silent, too, but each only once.
 			if slices.ContainsFunc(tasks, func(id string) bool { return slices.Contains(last[r].tasks, id) }) {
@@ -57,25 +65,24 @@ func (p *Plane) WatchReach(ctx context.Context) error {
 				slices.SortFunc(unreached[r.network], netip.Addr.Compare)
 			}
 		}
-		p.unreached.Store(&unreached)
+		w.unreached.Store(&unreached)
 	}
 	return nil
 }
 
 // Unreached returns, by the name of a network, the addresses of the nodes that are up, and whose
 // tasks on that network do not answer this one.
-func (p *Plane) Unreached() map[string][]netip.Addr {
-	if nodes := p.unreached.Load(); nodes != nil {
+func (w *reachWatch) Unreached() map[string][]netip.Addr {
+	if nodes := w.unreached.Load(); nodes != nil {
 		return *nodes
 	}
 	return nil
 }
 
 // silentRoutes returns the routes on which no task answered, with the tasks that were pinged.
-func (p *Plane) silentRoutes(ctx context.Context) map[route][]string {
-	p.mu.Lock()
-	d, containers := p.plan, slices.Collect(maps.Values(p.containers))
-	p.mu.Unlock()
+func (w *reachWatch) silentRoutes(ctx context.Context) map[route][]string {
+	now := w.reg.snapshot()
+	d := now.plan
 	if d == nil {
 		return nil
 	}
@@ -85,14 +92,14 @@ func (p *Plane) silentRoutes(ctx context.Context) map[route][]string {
 		if len(targets) == 0 {
 			continue
 		}
-		from := p.reachSource(d, n, containers)
+		from := w.reachSource(d, n, now.containers)
 		if from.path == "" {
 			continue
 		}
 		bounded, cancel := context.WithTimeout(ctx, probeTimeout)
 		// What cannot be sent is not answered: this node's own links may be gone. A container that
 		// has ended meanwhile is not the source of the next round.
-		echoes, _ := p.cfg.Echo(bounded, from.path, from.sources, slices.Collect(maps.Keys(targets)))
+		echoes, _ := w.cfg.Echo(bounded, from.path, from.sources, slices.Collect(maps.Keys(targets)))
 		cancel()
 		to := func(e wire.Endpoint) route { return route{n.spec.Name, d.input.view.Hosts[e.Node].Shown()} }
 		for _, e := range targets {
@@ -124,9 +131,9 @@ func (in *input) reachTargets(n *localNetwork) map[netip.Addr]wire.Endpoint {
 }
 
 // reachSource returns the router of the mesh, or a container of this node on the network.
-func (p *Plane) reachSource(d *desired, n *localNetwork, containers []*attachedContainer) probeSource {
+func (w *reachWatch) reachSource(d *desired, n *localNetwork, containers []*attachedContainer) probeSource {
 	if n.spec.Ingress {
-		if path, ok := p.cfg.Overlay.Namespace(n.spec.ID); ok && d.mesh != nil && d.meshID == n.spec.ID {
+		if path, ok := w.cfg.Overlay.Namespace(n.spec.ID); ok && d.mesh != nil && d.meshID == n.spec.ID {
 			return probeSource{path: path, sources: []netip.Addr{ingress.RouterAddress(d.mesh.Slot)}}
 		}
 		return probeSource{}

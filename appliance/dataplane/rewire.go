@@ -15,13 +15,13 @@ import (
 // Rewire changes the networks and the DNS configuration of a connected
 // container. Other fields of e are ignored, and devices that stay are not touched.
 // Rewire waits for networks as Connect does. If it fails, everything is as it was.
-func (p *Plane) Rewire(ctx context.Context, e endpoint.Endpoint) (endpoint.Attachment, error) {
-	done, err := p.lockContainer(ctx, e.ID)
+func (con *connector) Rewire(ctx context.Context, e endpoint.Endpoint) (endpoint.Attachment, error) {
+	done, err := con.busy.Lock(ctx, e.ID)
 	if err != nil {
 		return endpoint.Attachment{}, err
 	}
 	defer done()
-	at, ok := p.cfg.Attach.Attachment(e.ID)
+	at, ok := con.cfg.Attach.Attachment(e.ID)
 	switch {
 	case !ok:
 		return at, errkind.Errorf(errdefs.ErrNotFound, "container %s is on no network", short(e.ID))
@@ -29,27 +29,27 @@ func (p *Plane) Rewire(ctx context.Context, e endpoint.Endpoint) (endpoint.Attac
 		return at, errkind.Errorf(errdefs.ErrConflict, "container %s uses the node's network", short(e.ID))
 	}
 	old := at.Endpoint.Clone()
-	c := p.container(e.ID)
+	c := con.reg.container(e.ID)
 	if c == nil {
 		c = &attachedContainer{endpoint: old, attachment: at, up: true, devicesChecked: true}
 	}
-	c = c.replaceBy(p, rewired(at, e))
-	d, err := p.awaitNetworks(ctx, c.endpoint)
+	c = c.replaceBy(con.reg, rewired(at, e))
+	d, err := con.reg.awaitNetworks(ctx, c.endpoint)
 	if err == nil {
-		c = c.replaceBy(p, completed(c.endpoint, d))
-		err = c.rebuild(ctx, p)
+		c = c.replaceBy(con.reg, completed(c.endpoint, d))
+		err = c.rebuild(ctx, con)
 	}
 	if err != nil {
-		c = c.replaceBy(p, old)
-		err = errors.Join(err, c.rebuild(context.WithoutCancel(ctx), p))
+		c = c.replaceBy(con.reg, old)
+		err = errors.Join(err, c.rebuild(context.WithoutCancel(ctx), con))
 	}
 	if !followed(c.endpoint) {
-		err = errors.Join(err, c.unfollow(p))
+		err = errors.Join(err, c.unfollow(con.reg))
 	}
 	if err != nil {
 		return endpoint.Attachment{}, err
 	}
-	return p.withOverlays(c.attachment), nil
+	return con.withOverlays(c.attachment), nil
 }
 
 // rewired returns the endpoint with the networks of e. Existing devices keep their
@@ -83,37 +83,37 @@ func rewired(at endpoint.Attachment, e endpoint.Endpoint) endpoint.Endpoint {
 
 // replaceBy registers the container anew with another endpoint, and returns it. c
 // follows no plan any more.
-func (c *attachedContainer) replaceBy(p *Plane, e endpoint.Endpoint) *attachedContainer {
+func (c *attachedContainer) replaceBy(reg *registry, e endpoint.Endpoint) *attachedContainer {
 	c.mu.Lock()
 	h := &attachedContainer{endpoint: e, attachment: c.attachment, up: c.up, devicesChecked: c.devicesChecked, balancer: c.balancer, balancedFor: c.balancedFor, meshPorts: c.meshPorts}
 	c.up, c.balancer = false, nil
 	c.mu.Unlock()
-	p.add(h)
+	reg.add(h)
 	return h
 }
 
 // rebuild applies the container's endpoint to all subsystems.
-func (c *attachedContainer) rebuild(ctx context.Context, p *Plane) error {
+func (c *attachedContainer) rebuild(ctx context.Context, con *connector) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	at, err := p.cfg.Attach.Amend(ctx, c.endpoint)
+	at, err := con.cfg.Attach.Amend(ctx, c.endpoint)
 	if err != nil {
 		return err
 	}
 	c.attachment = at
-	if err := c.connectOverlays(ctx, p); err != nil {
+	if err := c.connectOverlays(ctx, con); err != nil {
 		return err
 	}
 	c.hasDNS = false // it is opened again with the new configuration
 	if !needsDNS(c.endpoint) {
-		p.cfg.DNS.Close(c.endpoint.ID)
+		con.cfg.DNS.Close(c.endpoint.ID)
 	}
-	return c.openDNSLocked(ctx, p)
+	return c.openDNSLocked(ctx, con.cfg)
 }
 
 // unfollow unregisters a container that is not [followed] any more.
-func (c *attachedContainer) unfollow(p *Plane) error {
-	p.remove(c)
+func (c *attachedContainer) unfollow(reg *registry) error {
+	reg.remove(c)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.up = false

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"skep/appliance/wire"
+	"skep/net/attach"
 	"skep/net/ingress"
 	"skep/store/pace"
 )
@@ -26,30 +28,49 @@ const (
 	maxParallel = 8
 )
 
+// applier makes the plans, and keeps the subsystems in line with them.
+type applier struct {
+	cfg     *Config
+	reg     *registry
+	flushed chan struct{} // size 1: makes Run repair the mesh
+	// repaired counts the repairs of all subsystems but net/overlay, which counts its
+	// own.
+	repaired atomic.Uint64
+	// hadNetworks is set once a plan had a network. Until then the port of the data path is not ours.
+	hadNetworks atomic.Bool
+	// encrypting is set if the kernel may encrypt. It is owned by Run.
+	encrypting bool
+	// guarded is what Guard has last applied, or nil. It is owned by Run.
+	guarded *attach.Overlays
+}
+
+// Flushed tells that the machine's packet filter may have lost the table of the routing mesh.
+func (ap *applier) Flushed() { pace.Signal(ap.flushed) }
+
 // Run applies the managers' view until ctx ends. It logs errors and tries again.
-func (p *Plane) Run(ctx context.Context) error {
+func (ap *applier) Run(ctx context.Context) error {
 	check := time.NewTicker(checkInterval)
 	defer check.Stop()
 	retry := time.NewTimer(storedViewTimeout) // a first view that was held back
 	defer retry.Stop()
-	p.reopenLocalDNS(ctx)
-	p.cfg.Kernel() // before the first plan, and without a lock
+	ap.reopenLocalDNS(ctx)
+	ap.cfg.Kernel() // before the first plan, and without a lock
 	backoff := pace.Backoff{First: retryMin, Max: retryMax}
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-check.C:
-			p.repair(ctx)
+			ap.repair(ctx)
 			continue
-		case <-p.flushed:
-			p.repairPart(ctx, "mesh", p.cfg.Mesh.Check)
+		case <-ap.flushed:
+			ap.repairPart(ctx, "mesh", ap.cfg.Mesh.Check)
 			continue
-		case <-p.wakeup:
+		case <-ap.reg.wakeup:
 		case <-retry.C:
 		}
-		err := p.apply(ctx)
-		p.setPlanErr(err)
+		err := ap.apply(ctx)
+		ap.reg.setPlanErr(err)
 		if err == nil {
 			backoff.Reset()
 			continue
@@ -57,20 +78,18 @@ func (p *Plane) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		p.cfg.Logger.WarnContext(ctx, "could not apply the configuration of networks", "err", err)
+		ap.cfg.Logger.WarnContext(ctx, "could not apply the configuration of networks", "err", err)
 		retry.Reset(backoff.Next())
 	}
 }
 
 // reopenLocalDNS opens the name servers of the containers that an earlier process connected
 // to the users' networks of this node. Their names do not depend on the managers' view.
-func (p *Plane) reopenLocalDNS(ctx context.Context) {
-	p.mu.Lock()
-	containers := slices.Collect(maps.Values(p.containers))
-	p.mu.Unlock()
+func (ap *applier) reopenLocalDNS(ctx context.Context) {
+	containers := ap.reg.snapshot().containers
 	containers = slices.DeleteFunc(containers, func(c *attachedContainer) bool { return len(c.endpoint.Overlays) > 0 })
-	if err := eachContainer(containers, func(c *attachedContainer) error { return c.openDNS(ctx, p) }); err != nil {
-		p.cfg.Logger.WarnContext(ctx, "could not open name servers", "err", err)
+	if err := eachContainer(containers, func(c *attachedContainer) error { return c.openDNS(ctx, ap.cfg) }); err != nil {
+		ap.cfg.Logger.WarnContext(ctx, "could not open name servers", "err", err)
 	}
 }
 
@@ -79,36 +98,36 @@ func (p *Plane) reopenLocalDNS(ctx context.Context) {
 // Frames reach a new endpoint before a balancer or a name leads to it, and a removed
 // endpoint is in no balancer and has no name before frames stop reaching it.
 // Containers that connect at the same time follow the same plan, see [Plane.Connect].
-func (p *Plane) apply(ctx context.Context) error {
-	defer p.endRound(p.beginRound())
-	in, last, ok := p.input()
+func (ap *applier) apply(ctx context.Context) error {
+	defer ap.reg.endRound(ap.reg.beginRound())
+	in, last, ok := ap.reg.input()
 	if !ok {
 		if in.view != nil { // the kernel drops an address that is not renewed
-			p.setAddresses(&in)
+			ap.setAddresses(&in)
 		}
 		return nil
 	}
-	errs := []error{p.setTunnel(ctx, &in), p.setIPsec(ctx, &in, last)}
+	errs := []error{ap.setTunnel(ctx, &in), ap.setIPsec(ctx, &in, last)}
 	next := plan(last, in)
 	if len(next.networks) > 0 {
-		p.hadNetworks.Store(true)
+		ap.hadNetworks.Store(true)
 	}
 	list, more := transition(last, next)
-	errs = append(errs, p.setGuard(ctx, &in, list), p.cfg.Overlay.Set(ctx, list))
-	containers := p.setPlan(next)
-	errs = append(errs, eachContainer(containers, func(c *attachedContainer) error { return c.follow(ctx, p, next) }))
-	errs = append(errs, p.setMesh(ctx, next), p.setEdge(ctx, next))
-	p.cfg.DNS.Set(next.names())
-	errs = append(errs, eachContainer(containers, func(c *attachedContainer) error { return c.openDNS(ctx, p) }))
+	errs = append(errs, ap.setGuard(ctx, &in, list), ap.cfg.Overlay.Set(ctx, list))
+	containers := ap.reg.setPlan(next)
+	errs = append(errs, eachContainer(containers, func(c *attachedContainer) error { return c.follow(ctx, ap.cfg, next) }))
+	errs = append(errs, ap.setMesh(ctx, next), ap.setEdge(ctx, next))
+	ap.cfg.DNS.Set(next.names())
+	errs = append(errs, eachContainer(containers, func(c *attachedContainer) error { return c.openDNS(ctx, ap.cfg) }))
 	if more {
-		errs = append(errs, p.cfg.Overlay.Set(ctx, next.overlays()), p.setGuard(ctx, &in, next.overlays()))
+		errs = append(errs, ap.cfg.Overlay.Set(ctx, next.overlays()), ap.setGuard(ctx, &in, next.overlays()))
 	}
-	errs = append(errs, p.clearIPsec(ctx, next))
+	errs = append(errs, ap.clearIPsec(ctx, next))
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
 	if in.view != nil {
-		p.cfg.Acked(wire.NetworksApplied{
+		ap.cfg.Acked(wire.NetworksApplied{
 			Networks: in.view.Version, IPsecKeys: next.ipsecVersion(), Leaving: slices.Sorted(maps.Keys(in.leaving)),
 		})
 	}
@@ -116,50 +135,48 @@ func (p *Plane) apply(ctx context.Context) error {
 }
 
 // setMesh gives the routing mesh its configuration.
-func (p *Plane) setMesh(ctx context.Context, d *desired) error {
+func (ap *applier) setMesh(ctx context.Context, d *desired) error {
 	if d.mesh == nil {
-		return p.cfg.Mesh.Set(ctx, ingress.State{})
+		return ap.cfg.Mesh.Set(ctx, ingress.State{})
 	}
 	s := *d.mesh
-	path, ok := p.cfg.Overlay.Namespace(d.meshID)
+	path, ok := ap.cfg.Overlay.Namespace(d.meshID)
 	if !ok {
 		return errors.New("publish ports: the mesh's network was not made")
 	}
 	s.Namespace = path
-	return p.cfg.Mesh.Set(ctx, s)
+	return ap.cfg.Mesh.Set(ctx, s)
 }
 
 // repair repairs what other programs changed. Frames come first, since the other
 // subsystems use their devices.
-func (p *Plane) repair(ctx context.Context) {
-	p.mu.Lock()
-	containers := slices.Collect(maps.Values(p.containers))
-	p.mu.Unlock()
-	if _, err := p.cfg.Overlay.Check(ctx); err != nil && ctx.Err() == nil { // it logs and counts its repairs
-		p.cfg.Logger.WarnContext(ctx, "did not repair", "what", "frames", "err", err)
+func (ap *applier) repair(ctx context.Context) {
+	containers := ap.reg.snapshot().containers
+	if _, err := ap.cfg.Overlay.Check(ctx); err != nil && ctx.Err() == nil { // it logs and counts its repairs
+		ap.cfg.Logger.WarnContext(ctx, "did not repair", "what", "frames", "err", err)
 	}
-	p.repairPart(ctx, "mesh", p.cfg.Mesh.Check)
-	p.repairPart(ctx, "names", p.cfg.DNS.Check)
-	if p.cfg.Kernel().ESP != nil && p.encrypting {
-		p.repairPart(ctx, "encryption", p.cfg.Kernel().ESP.Check)
+	ap.repairPart(ctx, "mesh", ap.cfg.Mesh.Check)
+	ap.repairPart(ctx, "names", ap.cfg.DNS.Check)
+	if ap.cfg.Kernel().ESP != nil && ap.encrypting {
+		ap.repairPart(ctx, "encryption", ap.cfg.Kernel().ESP.Check)
 	}
 	_ = each(containers, func(c *attachedContainer) error {
-		p.repairPart(ctx, "services of "+short(c.endpoint.ID), c.check)
+		ap.repairPart(ctx, "services of "+short(c.endpoint.ID), c.check)
 		return nil
 	})
 }
 
-func (p *Plane) repairPart(ctx context.Context, what string, check func(context.Context) (int, error)) {
+func (ap *applier) repairPart(ctx context.Context, what string, check func(context.Context) (int, error)) {
 	n, err := check(ctx)
 	if ctx.Err() != nil {
 		return
 	}
 	if n > 0 {
-		p.repaired.Add(uint64(n))
-		p.cfg.Logger.WarnContext(ctx, "repaired changes of other programs", "what", what, "differences", n)
+		ap.repaired.Add(uint64(n))
+		ap.cfg.Logger.WarnContext(ctx, "repaired changes of other programs", "what", what, "differences", n)
 	}
 	if err != nil {
-		p.cfg.Logger.WarnContext(ctx, "did not repair", "what", what, "err", err)
+		ap.cfg.Logger.WarnContext(ctx, "did not repair", "what", what, "err", err)
 	}
 }
 

@@ -61,20 +61,20 @@ func (in *input) confined(n *localNetwork) *localNetwork {
 
 // setTunnel configures WireGuard. It must run before the overlay networks are set up: with a tunnel they need its
 // network namespace, and without one they need the UDP port that it releases.
-func (p *Plane) setTunnel(ctx context.Context, in *input) error {
-	if p.cfg.Tunnel == nil {
+func (ap *applier) setTunnel(ctx context.Context, in *input) error {
+	if ap.cfg.Tunnel == nil {
 		return nil
 	}
 	s := in.tunnel()
-	if p.cfg.Detours != nil {
-		detours := p.cfg.Detours()
+	if ap.cfg.Detours != nil {
+		detours := ap.cfg.Detours()
 		for i, peer := range s.Peers {
 			if a, ok := detours[peer.Node]; ok {
 				s.Peers[i].Endpoints = slices.Insert(peer.Endpoints, 0, a)
 			}
 		}
 	}
-	return p.cfg.Tunnel.Set(ctx, s)
+	return ap.cfg.Tunnel.Set(ctx, s)
 }
 
 // addTunnel adds the state of the tunnel to the node's health.
@@ -96,9 +96,7 @@ func (p *Plane) addTunnel(h *object.NetworkHealth, v *wire.NetworkView) {
 
 // RelayedManagers returns the paths to the managers that this node reaches only through another one.
 func (p *Plane) RelayedManagers() (all []object.TunnelPath) {
-	p.mu.Lock()
-	v := p.view
-	p.mu.Unlock()
+	v := p.snapshot().view
 	if !tunneled(v, p.cfg.NodeID()) {
 		return nil
 	}
