@@ -124,7 +124,7 @@ func (s *Store) emptySource(ref Ref, h Held) (metadata, error) {
 		return s.localSource(ref.Name) // which refuses it, and says why
 	case ofSwarm && hasData(s.placeOf(v.metadata)):
 		return metadata{}, refuse("this node has data of an earlier volume %s: to use it, run skep volume promote %[1]s", ref.Name)
-	case hasData(filepath.Join(s.cfg.Dir, ref.Name)):
+	case hasData(filepath.Join(s.dir, ref.Name)):
 		return metadata{}, refuse("this node has another volume %s with data: to use it, run %s", ref.Name, s.adoptHint(ref.Name))
 	case v != nil && s.vanished(v.metadata):
 		// Only its metadata is left.
@@ -143,14 +143,14 @@ func (s *Store) emptySource(ref Ref, h Held) (metadata, error) {
 func (s *Store) keptSource(name, key string) (metadata, error) {
 	for _, v := range s.vols {
 		if n := v.metadata; n.DivergedFrom != "" && s.keyOfAside(n) == key {
-			return n, s.unusedLocked(n.Name)
+			return n, s.visits.checkUnused(n.Name)
 		}
 	}
 	return metadata{}, refuse("this node no longer has the data that was chosen for volume %s: see skep volume ls --all", name)
 }
 
-func (s *Store) localSource(name string) (metadata, error) {
-	switch v := s.vols[name]; {
+func (cat *catalog) localSource(name string) (metadata, error) {
+	switch v := cat.vols[name]; {
 	case v == nil:
 		return metadata{}, refuse("this node has no local volume %s", name)
 	case len(v.metadata.Options) > 0:

@@ -32,14 +32,14 @@ func (s *Store) allows(h Held) bool {
 		return true
 	}
 	// An empty home is no loss if it was recorded as empty, or if a running container may have emptied it.
-	return s.clearance.confirmed[h.ID] && (h.LeftEmpty || !h.Empty() || s.written(h))
+	return s.clearance.confirmed[h.ID] && (h.LeftEmpty || !h.Empty() || s.visits.written(h))
 }
 
 // written reports whether a running container may write to a home, and so may have deleted its files on purpose. A
 // container cannot have removed the directory itself.
-func (s *Store) written(h Held) bool {
+func (all visits) written(h Held) bool {
 	writes := func(v *Visit) bool { return v.Runs && v.Writes[h.Name] }
-	return slices.ContainsFunc(s.visitsLocked(h.Name), writes) && !vanished(h.Data)
+	return slices.ContainsFunc(all.to(h.Name), writes) && !vanished(h.Data)
 }
 
 // bare reports whether the home of a volume has no data. That may take long, so the caller does not hold mu.
@@ -52,16 +52,16 @@ func (x *index) bare(ref Ref) bool {
 // and left in between, and the older result would make that look like a loss.
 func stillBare(h Held, wasBare bool) bool { return wasBare || h.Empty() }
 
-// noteEmpty records whether a home is left empty, if that has changed. The caller holds mu.
-func (s *Store) noteEmpty(h Held, leftEmpty bool) error {
+// noteEmpty records whether a home is left empty, if that has changed.
+func (cat *catalog) noteEmpty(h Held, leftEmpty bool) error {
 	if h.LeftEmpty == leftEmpty {
 		return nil
 	}
-	old := s.metadataOf(h)
+	old := cat.metadataOf(h)
 	updated := old
 	updated.Swarm = new(*old.Swarm)
 	updated.Swarm.LeftEmpty = leftEmpty
-	return s.recast(old, updated)
+	return cat.recast(old, updated)
 }
 
 // Observe brings [Held.LeftEmpty] of a confirmed home up to date, before its files go elsewhere.

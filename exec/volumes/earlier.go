@@ -19,18 +19,18 @@ func EarlierKey(id string, taken int64) string { return fmt.Sprintf("%s@%d", id,
 
 // keyOfAside returns the key that identifies a volume that was set aside. A restored earlier state keeps its
 // [EarlierKey].
-func (s *Store) keyOfAside(meta metadata) string {
+func (d *disk) keyOfAside(meta metadata) string {
 	if former := meta.lastClaim(); meta.Restored {
 		return EarlierKey(former.ID, former.Taken)
 	}
-	return keyOf(s.Path(meta.Name))
+	return keyOf(d.Path(meta.Name))
 }
 
 // AddEarlier creates a local volume with an earlier state of a copy. fill must put the files into the empty directory
 // data, and sync them. beforeLoss marks the state from before the volume lost most of its data.
 func (s *Store) AddEarlier(state Held, beforeLoss bool, fill func(data string) error) (err error) {
 	// The volume is built under a name for trash, so that the next start deletes it after a crash.
-	dir := filepath.Join(s.cfg.Dir, removed+randomName()[:16])
+	dir := filepath.Join(s.dir, removed+randomName()[:16])
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }() // after a success it has been renamed
 	if err = s.furnish(dir); err != nil {
 		return err

@@ -41,6 +41,9 @@ type Visit struct {
 	whole map[string]bool
 }
 
+// visits are those that have begun and not ended. Store.mu guards them.
+type visits map[*Visit]bool
+
 // noteWhole fills v.whole, at the beginning of the visit.
 func (v *Visit) noteWhole(held []Held) {
 	v.whole = map[string]bool{}
@@ -55,7 +58,7 @@ func (v *Visit) noteWhole(held []Held) {
 // Provide checks that this node is the home that g names. For a task it waits a while until the
 // home is confirmed; the error then wraps [taskerr.ErrTemporary].
 func (s *Store) Provide(ctx context.Context, g Grant) error {
-	return s.await(ctx, func() (*obstacle, error) {
+	return await(ctx, func() (*obstacle, error) {
 		_, here := s.Slot(g.ID, Home)
 		needsCreation := g.New && !here
 		if needsCreation && s.trusting() { // a leader of an earlier version leaves that to the first task
@@ -118,7 +121,7 @@ type obstacle struct {
 const patience = 5 * time.Second
 
 // await calls try until it returns no obstacle.
-func (s *Store) await(ctx context.Context, try func() (*obstacle, error)) error {
+func await(ctx context.Context, try func() (*obstacle, error)) error {
 	for {
 		o, err := try()
 		if o == nil {
@@ -145,7 +148,7 @@ func (s *Store) Enter(ctx context.Context, v *Visit) error {
 	if err := s.mayPark(v); err != nil {
 		return err
 	}
-	err := s.await(ctx, func() (*obstacle, error) { return s.tryEnter(v) })
+	err := await(ctx, func() (*obstacle, error) { return s.tryEnter(v) })
 	for _, p := range s.parkedBy(v) {
 		p.before()
 	}
@@ -165,7 +168,7 @@ func (s *Store) tryEnter(v *Visit) (*obstacle, error) {
 			return nil, takesNoWrites(name)
 		}
 		if v.Runs && writes {
-			if err := s.aloneLocked(v, g); err != nil {
+			if err := s.visits.checkAlone(v, g); err != nil {
 				return nil, err
 			}
 		}
@@ -178,7 +181,7 @@ func (s *Store) tryEnter(v *Visit) (*obstacle, error) {
 	}
 	for name, writes := range v.Writes {
 		if writes {
-			if err := s.prepareWriteLocked(name); err != nil {
+			if err := s.prepareWrite(name); err != nil {
 				return nil, err
 			}
 		}
@@ -191,11 +194,11 @@ func (s *Store) tryEnter(v *Visit) (*obstacle, error) {
 	return nil, nil //nolint:nilnil // nothing is in the way
 }
 
-func (s *Store) prepareWriteLocked(name string) error {
-	if err := s.unsealLocked(s.vols[name].metadata); err != nil {
+func (cat *catalog) prepareWrite(name string) error {
+	if err := cat.unseal(cat.vols[name].metadata); err != nil {
 		return err
 	}
-	return s.parkLocked(s.vols[name])
+	return cat.park(cat.vols[name])
 }
 
 // grant returns the grant for one of the visit's volumes. That of a local volume allows all.
@@ -206,10 +209,10 @@ func (v *Visit) grant(name string) Grant {
 	return Grant{Name: name, Shared: true}
 }
 
-// aloneLocked refuses a second writer beside a task that must be the only one. Two databases in
+// checkAlone refuses a second writer beside a task that must be the only one. Two databases in
 // one directory ruin it, whichever of them a user has started by hand.
-func (s *Store) aloneLocked(v *Visit, g Grant) error {
-	for other := range s.visits {
+func (all visits) checkAlone(v *Visit, g Grant) error {
+	for other := range all {
 		switch {
 		case !other.Runs || !other.Writes[g.Name]:
 			// The other visit is no writer of this volume.
@@ -269,7 +272,7 @@ func (s *Store) Leave(v *Visit) {
 		if err := s.noteEmpty(h, h.Empty() || h.LeftEmpty && treesync.Bare(h.Data)); err != nil {
 			s.cfg.Logger.Warn("could not note whether a volume is empty", "volume", h.Name, "err", err)
 		}
-		s.indexLocked()
+		s.reindex()
 	}
 	delete(s.visits, v)
 	for name := range v.Writes {
@@ -281,11 +284,11 @@ func (s *Store) Leave(v *Visit) {
 func (s *Store) Visits(name string) []*Visit {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.visitsLocked(name)
+	return s.visits.to(name)
 }
 
-func (s *Store) visitsLocked(name string) (list []*Visit) {
-	for v := range s.visits {
+func (all visits) to(name string) (list []*Visit) {
+	for v := range all {
 		if _, ok := v.Writes[name]; ok {
 			list = append(list, v)
 		}
@@ -305,8 +308,8 @@ func takesNoWrites(name string) error {
 	return temporary("volume %s takes no writes here now: this node shuts down, or its lease is over; skep volume ls shows where it goes on", name)
 }
 
-func (s *Store) unusedLocked(name string) error {
-	if list := s.visitsLocked(name); len(list) > 0 {
+func (all visits) checkUnused(name string) error {
+	if list := all.to(name); len(list) > 0 {
 		return errkind.Errorf(errdefs.ErrConflict, "volume %s is in use by container %.12s", name, list[0].Container)
 	}
 	return nil
@@ -321,7 +324,7 @@ func (s *Store) HoldStill(name string) (present []*Visit, release func(), err er
 	}
 	over := make(chan struct{})
 	s.still[name] = over
-	return s.visitsLocked(name), func() {
+	return s.visits.to(name), func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.still, name)

@@ -18,7 +18,7 @@ import (
 // name.
 const removed = ".removed-"
 
-// beingRemoved reports whether [Store.removeLocked] gave a directory its name.
+// beingRemoved reports whether [catalog.remove] gave a directory its name.
 func beingRemoved(name string) bool {
 	random, ok := strings.CutPrefix(name, removed)
 	return ok && len(random) == 16 && strings.Trim(random, "0123456789abcdef") == ""
@@ -27,15 +27,15 @@ func beingRemoved(name string) bool {
 // load reads the metadata of a volume. If they are missing or damaged, a directory with data
 // stays a volume, without labels and options. Any other directory is no volume, and stays as
 // it is: see [Store.Strays].
-func (s *Store) load(name string) (*metadata, error) {
-	dir := filepath.Join(s.cfg.Dir, name)
+func (d *disk) load(name string) (*metadata, error) {
+	dir := filepath.Join(d.dir, name)
 	n, err := parseMetadata(dir)
 	switch {
 	case err != nil:
 		// The metadata are missing or damaged.
-	case s.placeOf(*n) == dir:
+	case d.placeOf(*n) == dir:
 		return n, nil
-	case !s.straighten(dir, n):
+	case !d.straighten(dir, n):
 		// They belong elsewhere, but not because of a change of role. Somebody may have renamed the directory.
 		err = fmt.Errorf("its note is of %q", n.Name)
 	case n.Swarm == nil:
@@ -43,13 +43,13 @@ func (s *Store) load(name string) (*metadata, error) {
 	default:
 		return nil, nil //nolint:nilnil // it is hidden now
 	}
-	return s.salvage(name, err)
+	return d.salvage(name, err)
 }
 
 // salvage handles a directory whose metadata could not be used because of err. If it has data, it becomes a
 // local volume with new metadata. It returns nil if there is no volume.
-func (s *Store) salvage(name string, err error) (*metadata, error) {
-	dir := filepath.Join(s.cfg.Dir, name)
+func (d *disk) salvage(name string, err error) (*metadata, error) {
+	dir := filepath.Join(d.dir, name)
 	if err := unmounted(dir, true); err != nil {
 		return nil, err
 	}
@@ -77,13 +77,13 @@ func (s *Store) salvage(name string, err error) (*metadata, error) {
 			return nil, err
 		}
 	}
-	s.cfg.Logger.Warn("found a volume without its labels", "volume", name, "err", err)
+	d.log.Warn("found a volume without its labels", "volume", name, "err", err)
 	st, err := os.Stat(filepath.Join(dir, dataDir))
 	if err != nil {
 		return nil, err
 	}
 	n := &metadata{Name: name, Created: st.ModTime().UTC()}
-	return n, s.make(*n)
+	return n, d.make(*n)
 }
 
 func parseMetadata(dir string) (*metadata, error) {

@@ -51,14 +51,14 @@ func (s *Store) mayPark(v *Visit) error {
 	return nil
 }
 
-// parkLocked parks the earlier states of a volume, if it was set aside and has some.
-func (s *Store) parkLocked(v *entry) error {
+// park parks the earlier states of a volume, if it was set aside and has some.
+func (cat *catalog) park(v *entry) error {
 	if v.metadata.DivergedFrom == "" {
 		return nil
 	}
-	dir, err := s.takeWork(s.placeOf(v.metadata))
+	dir, err := cat.takeWork(cat.placeOf(v.metadata))
 	if dir != "" {
-		data := s.Path(v.metadata.Name)
+		data := cat.Path(v.metadata.Name)
 		v.parked = &parked{dir: dir, before: sync.OnceValue(func() string { return stampOf(data) })}
 	}
 	return err

@@ -137,7 +137,7 @@ func keyOf(dir string) string {
 // AsideNames returns the names of the volumes of which files were set aside.
 func (s *Store) AsideNames() (names []string) {
 	for name, from := range s.Diverged() {
-		if hasData(filepath.Join(s.cfg.Dir, name)) {
+		if hasData(filepath.Join(s.dir, name)) {
 			names = append(names, from)
 		}
 	}

@@ -4,12 +4,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
-	"strconv"
 	"time"
 
-	"github.com/moby/moby/api/types/events"
 	"golang.org/x/sys/unix"
 
 	"skep/store/durable"
@@ -19,9 +18,10 @@ import (
 // decides: [Open] moves a directory to where its metadata say. A directory on its way to be a home
 // is renamed first, and every other is written first, so none is mountable in the wrong place.
 
-// disk knows where the store's directories belong, and writes and renames them. Store.mu guards its changes.
+// disk knows where the store's directories belong, and reads, writes and renames them. Store.mu guards its changes.
 type disk struct {
 	dir string
+	log *slog.Logger
 	// trash are directories to delete once mu is released.
 	trash []string
 	// Deletions has the store's own, and those that others announce.
@@ -35,7 +35,7 @@ func (s *Store) change(f func() error) error {
 	s.mu.Lock()
 	defer s.Deletions.Begin()()
 	err := f()
-	s.indexLocked()
+	s.reindex()
 	trash := s.trash
 	s.trash = nil
 	s.mu.Unlock()
@@ -139,36 +139,6 @@ func (d *disk) tidy(left string) {
 	}
 }
 
-// recast gives the directory with the metadata old the metadata n, and moves it to their place.
-func (s *Store) recast(old, n metadata) error {
-	from, to := s.placeOf(old), s.placeOf(n)
-	// Only a copy has a journal of treesync. In any other role the files change without it. One that is set
-	// aside keeps its earlier states, since a user who has promoted one may want to try another.
-	staysCopy := n.lastClaim().Role == Copy
-	if !staysCopy {
-		if err := s.discardWork(from); err != nil {
-			return err
-		}
-	}
-	if from == to {
-		if err := s.write(to, n); err != nil {
-			return err
-		}
-		s.enter(n)
-		return nil
-	}
-	if err := unmounted(from, true); err != nil {
-		return err
-	}
-	if err := s.relocate(old, n); err != nil {
-		return err
-	}
-	s.strike(old)
-	s.enter(n)
-	s.tidy(from)
-	return nil
-}
-
 // relocate writes the metadata and renames the directory, in the order that the top of this file explains. It
 // undoes the first of the two if the second fails.
 func (d *disk) relocate(old, n metadata) error {
@@ -190,46 +160,6 @@ func (d *disk) relocate(old, n metadata) error {
 		return errors.Join(err, d.write(from, old))
 	}
 	return nil // if only the sync after the rename has failed, the metadata still decide
-}
-
-// enter notes a directory that is in its place.
-func (s *Store) enter(n metadata) {
-	switch v := s.vols[n.Name]; {
-	case n.Swarm != nil && n.Swarm.Role.hidden():
-		s.hidden[s.placeOf(n)] = n
-	case v != nil:
-		v.metadata = n
-	default:
-		s.vols[n.Name] = newEntry(n)
-		s.publish(events.ActionCreate, n)
-	}
-}
-
-// strike forgets a directory that has left its place.
-func (s *Store) strike(n metadata) {
-	if n.Swarm != nil && n.Swarm.Role.hidden() {
-		delete(s.hidden, s.placeOf(n))
-		return
-	}
-	delete(s.vols, n.Name)
-	s.publish(events.ActionDestroy, n)
-}
-
-// asideOf returns the metadata of a local volume with a free name, for data that is set aside.
-func (s *Store) asideOf(n metadata) metadata {
-	var epoch uint64
-	if n.Swarm != nil {
-		epoch = n.Swarm.Epoch
-	}
-	base := n.Name[:min(len(n.Name), 200)] + ".diverged-" + strconv.FormatUint(epoch, 10)
-	n.DivergedFrom = n.Name
-	n.Was = n.Swarm
-	n.Name = base
-	n.Swarm = nil
-	for i := 2; s.vols[n.Name] != nil || exists(s.placeOf(n)); i++ {
-		n.Name = base + "-" + strconv.Itoa(i)
-	}
-	return n
 }
 
 func fresh() metadata { return metadata{Created: time.Now().UTC().Truncate(time.Second)} }

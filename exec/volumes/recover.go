@@ -22,7 +22,7 @@ func hiddenDirs(dir string) (dirs []string) {
 
 // straighten finishes or undoes the change of role that a directory was in when the node ended, and
 // reports whether it has moved the directory.
-func (s *Store) straighten(dir string, n *metadata) bool {
+func (d *disk) straighten(dir string, n *metadata) bool {
 	// A change of role can leave only these in the wrong place: see the top of place.go.
 	isAside := n.DivergedFrom != ""
 	isHidden := n.Swarm != nil && n.Swarm.Role.hidden()
@@ -30,38 +30,38 @@ func (s *Store) straighten(dir string, n *metadata) bool {
 		return false
 	}
 	// A directory that is being removed must not return, and no other is replaced.
-	if beingRemoved(filepath.Base(dir)) || exists(s.placeOf(*n)) {
+	if beingRemoved(filepath.Base(dir)) || exists(d.placeOf(*n)) {
 		return false
 	}
-	if err := s.move(dir, s.placeOf(*n)); err != nil {
-		s.cfg.Logger.Warn("could not move a volume to its place", "dir", dir, "err", err)
+	if err := d.move(dir, d.placeOf(*n)); err != nil {
+		d.log.Warn("could not move a volume to its place", "dir", dir, "err", err)
 		return false
 	}
-	s.tidy(dir)
+	d.tidy(dir)
 	return true
 }
 
 // loadHidden reads the metadata of a copy or an unpacked backup. If they are damaged, its data is
 // set aside: it may be the last.
-func (s *Store) loadHidden(dir string) error {
+func (cat *catalog) loadHidden(dir string) error {
 	n, err := parseMetadata(dir)
 	hasDiverged := err == nil && n.DivergedFrom != ""
 	switch {
-	case err == nil && s.placeOf(*n) == dir:
-		s.hidden[dir] = *n
+	case err == nil && cat.placeOf(*n) == dir:
+		cat.hidden[dir] = *n
 		return nil
-	case hasDiverged && s.straighten(dir, n):
-		s.vols[n.Name] = newEntry(*n) // it was being set aside, and now is
+	case hasDiverged && cat.straighten(dir, n):
+		cat.vols[n.Name] = newEntry(*n) // it was being set aside, and now is
 		return nil
 	case !hasData(dir):
-		return s.discard(dir) // it has neither usable metadata nor files
+		return cat.discard(dir) // it has neither usable metadata nor files
 	}
 	// The volume's name is lost with the metadata, so the data is named after the ID in its path.
 	lost := fresh()
 	lost.Name = filepath.Base(filepath.Dir(dir))
-	lost = s.asideOf(lost)
-	if err = errors.Join(s.write(dir, lost), s.move(dir, s.placeOf(lost))); err == nil {
-		s.vols[lost.Name] = newEntry(lost)
+	lost = cat.asideOf(lost)
+	if err = errors.Join(cat.write(dir, lost), cat.move(dir, cat.placeOf(lost))); err == nil {
+		cat.vols[lost.Name] = newEntry(lost)
 	}
 	return err
 }

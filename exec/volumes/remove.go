@@ -43,7 +43,7 @@ func (s *Store) Remove(_ context.Context, name string, force bool) error {
 		ids := slices.Sorted(maps.Keys(v.users))
 		return errkind.Errorf(errdefs.ErrConflict, "remove %s: volume is in use - [%s]", name, strings.Join(ids, ", "))
 	}
-	return s.removeLocked(name)
+	return s.remove(name)
 }
 
 // RemoveAnonymous deletes the volume of a container that was removed, unless another container uses
@@ -53,19 +53,19 @@ func (s *Store) RemoveAnonymous(name string) error {
 	defer s.mu.Unlock()
 	v := s.vols[name]
 	unused := v != nil && len(v.users) == 0
-	if !unused || s.keptLocked(name) {
+	if !unused || s.kept(name) {
 		return nil
 	}
-	return s.removeLocked(name)
+	return s.remove(name)
 }
 
-// removeLocked renames the directory first, so that a crash leaves no volume with half of
+// remove renames the directory first, so that a crash leaves no volume with half of
 // its files. That is not possible if the directory has foreign files, or if the disk has no
 // room for the new name.
-func (s *Store) removeLocked(name string) error {
-	defer s.Deletions.Begin()()
-	dir := filepath.Join(s.cfg.Dir, name)
-	gone := filepath.Join(s.cfg.Dir, removed+randomName()[:16])
+func (cat *catalog) remove(name string) error {
+	defer cat.Deletions.Begin()()
+	dir := filepath.Join(cat.dir, name)
+	gone := filepath.Join(cat.dir, removed+randomName()[:16])
 	err := unmounted(dir, true)
 	if err == nil {
 		if hasForeign(dir) {
@@ -77,14 +77,14 @@ func (s *Store) removeLocked(name string) error {
 	if err != nil {
 		return fmt.Errorf("remove volume %s: %w", name, err)
 	}
-	n := s.vols[name].metadata
-	s.strike(n)
+	n := cat.vols[name].metadata
+	cat.strike(n)
 	if n.Swarm != nil || n.DivergedFrom != "" {
-		s.indexLocked()
+		cat.reindex()
 	}
 	if n.Swarm != nil {
-		err = os.RemoveAll(s.Mirror(n.Swarm.ID))
-		s.tidy(s.Mirror(n.Swarm.ID))
+		err = os.RemoveAll(cat.Mirror(n.Swarm.ID))
+		cat.tidy(cat.Mirror(n.Swarm.ID))
 	}
 	if err = errors.Join(err, os.RemoveAll(gone)); err != nil {
 		return fmt.Errorf("remove volume %s: %w", name, err)
@@ -138,20 +138,20 @@ func (s *Store) Prune(ctx context.Context, named bool, keep func(volume.Volume) 
 		_, anonymous := v.metadata.Labels[Anonymous]
 		asked := anonymous || named
 		candidate := asked && len(v.users) == 0
-		if !candidate || s.keptLocked(name) {
+		if !candidate || s.kept(name) {
 			continue
 		}
 		if keep != nil && keep(s.show(v)) {
 			continue
 		}
-		if errdefs.IsConflict(unmounted(filepath.Join(s.cfg.Dir, name), true)) {
+		if errdefs.IsConflict(unmounted(filepath.Join(s.dir, name), true)) {
 			continue // somebody has mounted a disk there, whose files are not the node's
 		}
 		size, err := diskUsage(ctx, s.Path(name))
 		if err != nil {
 			return report, fmt.Errorf("measure volume %s: %w", name, err)
 		}
-		if err := s.removeLocked(name); err != nil {
+		if err := s.remove(name); err != nil {
 			return report, err
 		}
 		report.VolumesDeleted = append(report.VolumesDeleted, name)

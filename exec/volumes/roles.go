@@ -22,9 +22,9 @@ func (s *Store) Close(ref Ref) error {
 		if err == nil && vanished(h.Data) {
 			err = lacksData(ref.Name) // the last round would have nothing to send
 		}
-		written := slices.ContainsFunc(s.visitsLocked(ref.Name), func(v *Visit) bool { return v.Writes[ref.Name] })
+		written := slices.ContainsFunc(s.visits.to(ref.Name), func(v *Visit) bool { return v.Writes[ref.Name] })
 		if err == nil && (written || !s.lapsed(ref.Name)) {
-			err = s.unusedLocked(ref.Name)
+			err = s.visits.checkUnused(ref.Name)
 		}
 		if err != nil {
 			return err
@@ -113,7 +113,7 @@ func (s *Store) vacate(n metadata) error {
 	if n.Swarm != nil && n.Swarm.Role.hidden() {
 		return nil
 	}
-	if err := s.unusedLocked(n.Name); err != nil || n.Swarm == nil {
+	if err := s.visits.checkUnused(n.Name); err != nil || n.Swarm == nil {
 		return err
 	}
 	return s.discard(s.Mirror(n.Swarm.ID))
@@ -189,22 +189,22 @@ func (s *Store) received(ref Ref, role Role, taken int64, lineage descent.Lineag
 func (s *Store) Purge() error {
 	return s.change(func() error {
 		for name := range s.vols {
-			if !s.keptLocked(name) {
+			if !s.kept(name) {
 				continue
 			}
-			if err := s.removeLocked(name); err != nil {
+			if err := s.remove(name); err != nil {
 				return err
 			}
 		}
 		clear(s.hidden)
-		return os.RemoveAll(filepath.Join(s.cfg.Dir, hiddenDir))
+		return os.RemoveAll(filepath.Join(s.dir, hiddenDir))
 	})
 }
 
-// keptLocked reports whether a volume is or was the swarm's. It is then removed only by its name, never by
+// kept reports whether a volume is or was the swarm's. It is then removed only by its name, never by
 // a prune or with a container. keepFile shows that even if the metadata were lost.
-func (s *Store) keptLocked(name string) bool {
-	n := s.vols[name].metadata
+func (cat *catalog) kept(name string) bool {
+	n := cat.vols[name].metadata
 	everOfSwarm := n.Swarm != nil || n.DivergedFrom != ""
-	return everOfSwarm || exists(filepath.Join(s.cfg.Dir, name, keepFile))
+	return everOfSwarm || exists(filepath.Join(cat.dir, name, keepFile))
 }

@@ -23,20 +23,20 @@ func (s *Store) Seal(ref Ref, seal Seal) error {
 	})
 }
 
-// unsealLocked removes a seal before a writer comes. A power cut could keep its writes, and lose their stamps.
-func (s *Store) unsealLocked(n metadata) error {
+// unseal removes a seal before a writer comes. A power cut could keep its writes, and lose their stamps.
+func (cat *catalog) unseal(n metadata) error {
 	if n.Swarm == nil || n.Swarm.Seal == (Seal{}) {
 		return nil
 	}
-	defer s.indexLocked()
-	return s.noteSeal(n, Seal{})
+	defer cat.reindex()
+	return cat.noteSeal(n, Seal{})
 }
 
-func (s *Store) noteSeal(old metadata, seal Seal) error {
+func (cat *catalog) noteSeal(old metadata, seal Seal) error {
 	updated := old
 	updated.Swarm = new(*old.Swarm)
 	updated.Swarm.Seal = seal
-	return s.recast(old, updated)
+	return cat.recast(old, updated)
 }
 
 // DemoteSealed turns a home into a whole copy of its seal's snapshot. The caller has compared the stamps.

@@ -22,10 +22,10 @@ func hasForeign(dir string) bool {
 // Strays returns the directories among the volumes with files that no container sees,
 // because they are not in _data. Typically a volume was copied back to the wrong level.
 // The store never removes such files.
-func (s *Store) Strays() (paths []string) {
-	entries, _ := os.ReadDir(s.cfg.Dir) // then there is nothing to report
+func (d *disk) Strays() (paths []string) {
+	entries, _ := os.ReadDir(d.dir) // then there is nothing to report
 	for _, e := range entries {
-		dir := filepath.Join(s.cfg.Dir, e.Name())
+		dir := filepath.Join(d.dir, e.Name())
 		if valid(e.Name()) && hasForeign(dir) {
 			paths = append(paths, dir)
 		}

@@ -126,50 +126,12 @@ func (x *index) Diverged() map[string]string { return *x.diverged.Load() }
 // Replaced reports whether a volume was set aside because a user chose other data.
 func (x *index) Replaced(name string) bool { return (*x.replaced.Load())[name] }
 
-// indexLocked publishes what [Store.Held] and [Store.Diverged] return.
-func (s *Store) indexLocked() {
-	var held []Held
-	diverged := map[string]string{}
-	replaced := map[string]bool{}
-	add := func(n metadata) {
-		if c := n.Swarm; c != nil {
-			dir := s.placeOf(n)
-			held = append(held, Held{
-				Ref: Ref{c.ID, n.Name, c.Epoch}, Role: c.Role, Taken: c.Taken, Lineage: c.Lineage, Sent: c.Sent, LeftEmpty: c.LeftEmpty, Seal: c.Seal,
-				Data: filepath.Join(dir, dataDir), Work: filepath.Join(dir, workDir),
-			})
-		}
-		if n.DivergedFrom != "" {
-			diverged[n.Name] = n.DivergedFrom
-			replaced[n.Name] = n.Replaced
-		}
-	}
-	for _, v := range s.vols {
-		add(v.metadata)
-	}
-	for _, n := range s.hidden {
-		add(n)
-	}
-	slices.SortFunc(held, func(a, b Held) int { return cmp.Compare(a.Data, b.Data) })
-	s.held.Store(&held)
-	s.replaced.Store(&replaced)
-	s.diverged.Store(&diverged)
-}
-
 // placeOf returns the directory in which metadata belong.
 func (d *disk) placeOf(n metadata) string {
 	if c := n.Swarm; c != nil && c.Role.hidden() {
 		return filepath.Join(d.dir, hiddenDir, c.ID, string(c.Role))
 	}
 	return filepath.Join(d.dir, n.Name)
-}
-
-// metadataOf returns the metadata of a directory that is held. The caller holds mu.
-func (s *Store) metadataOf(h Held) metadata {
-	if h.Role.hidden() {
-		return s.hidden[filepath.Dir(h.Data)]
-	}
-	return s.vols[h.Name].metadata
 }
 
 // as returns the metadata with another claim.

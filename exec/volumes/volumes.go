@@ -54,14 +54,11 @@ const (
 // Store is the node's local volumes. Its methods may be called from any goroutine.
 type Store struct {
 	cfg Config
-	disk
-	index
 
-	mu   sync.Mutex
-	vols map[string]*entry
-	// hidden has the copies and unpacked backups of the swarm's volumes, by directory.
-	hidden map[string]metadata
-	visits map[*Visit]bool
+	// mu is one lock for all below, so that no role changes between the check of a mount and its visit.
+	mu sync.Mutex
+	catalog
+	visits visits
 	// still has a channel for each volume that is held still, which is closed at the end of that.
 	still map[string]chan struct{}
 	// branches has the branch that this process has begun in each home, by the volume's ID.
@@ -104,9 +101,9 @@ type metadata struct {
 
 // Open finds the volumes in the directory.
 func Open(cfg Config) (*Store, error) {
-	s := &Store{cfg: cfg, vols: map[string]*entry{}, hidden: map[string]metadata{}, visits: map[*Visit]bool{}, still: map[string]chan struct{}{}}
-	s.disk = disk{dir: cfg.Dir, step: func() error { return nil }}
-	s.branches = ownBranches{}
+	s := &Store{cfg: cfg, visits: visits{}, still: map[string]chan struct{}{}, branches: ownBranches{}}
+	s.catalog = catalog{events: cfg.Publish, vols: map[string]*entry{}, hidden: map[string]metadata{}}
+	s.disk = disk{dir: cfg.Dir, log: cfg.Logger, step: func() error { return nil }}
 	if err := os.MkdirAll(cfg.Dir, 0o701); err != nil {
 		return nil, fmt.Errorf("open volumes: %w", err)
 	}
@@ -129,7 +126,7 @@ func Open(cfg Config) (*Store, error) {
 			cfg.Logger.Warn("left out the copy of a volume", "dir", dir, "err", err)
 		}
 	}
-	s.indexLocked()
+	s.reindex()
 	return s, nil
 }
 
@@ -233,12 +230,12 @@ func valid(name string) bool {
 }
 
 // make writes the metadata last: an empty directory without them is no volume.
-func (s *Store) make(n metadata) error {
+func (d *disk) make(n metadata) error {
 	b, err := json.Marshal(n)
 	if err != nil {
 		return err
 	}
-	dir := filepath.Join(s.cfg.Dir, n.Name)
+	dir := filepath.Join(d.dir, n.Name)
 	if err := os.MkdirAll(filepath.Join(dir, dataDir), 0o755); err != nil {
 		return err
 	}
@@ -283,7 +280,7 @@ func (s *Store) users(name string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if v := s.vols[name]; v != nil {
-		if s.keptLocked(name) {
+		if s.kept(name) {
 			return max(len(v.users), 1) // no prune frees it, so it must not count as reclaimable
 		}
 		return len(v.users)
@@ -291,11 +288,11 @@ func (s *Store) users(name string) int {
 	return 0
 }
 
-func (s *Store) show(v *entry) volume.Volume {
+func (d *disk) show(v *entry) volume.Volume {
 	driver, scope := v.metadata.driver()
 	return volume.Volume{
 		Name: v.metadata.Name, Driver: driver, Scope: scope,
-		Mountpoint: s.Path(v.metadata.Name), CreatedAt: v.metadata.Created.Format(time.RFC3339),
+		Mountpoint: d.Path(v.metadata.Name), CreatedAt: v.metadata.Created.Format(time.RFC3339),
 		Labels: maps.Clone(v.metadata.Labels), Options: maps.Clone(v.metadata.Options),
 	}
 }
@@ -305,19 +302,6 @@ func (n metadata) driver() (driver, scope string) {
 		return SwarmDriver, "global"
 	}
 	return "local", "local"
-}
-
-func (s *Store) publish(action events.Action, n metadata) {
-	if s.cfg.Publish == nil {
-		return
-	}
-	now := time.Now()
-	driver, _ := n.driver()
-	s.cfg.Publish(events.Message{
-		Type: events.VolumeEventType, Action: action, Scope: "local",
-		Actor: events.Actor{ID: n.Name, Attributes: map[string]string{"driver": driver}},
-		Time:  now.Unix(), TimeNano: now.UnixNano(),
-	})
 }
 
 func noSuch(name string) error {
