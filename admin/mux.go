@@ -132,15 +132,15 @@ func (m *Mux) guard(route Route) http.Handler {
 			refuse(w, http.StatusForbidden, route.refusal(caller))
 			return
 		}
-		if err := route.checkDryRunParam(r); err != nil {
-			refuse(w, http.StatusBadRequest, err.Error())
-			return
-		}
 		if !route.Stream && r.Body != nil {
 			r.Body = http.MaxBytesReader(w, r.Body, MaxBody)
 			if rec, ok := w.(*recorder); ok {
 				r.Body = tee{r.Body, rec}
 			}
+		}
+		if err := route.checkDryRun(r); err != nil {
+			refuse(w, http.StatusBadRequest, err.Error())
+			return
 		}
 		route.Handler.ServeHTTP(w, r)
 	})

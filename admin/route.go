@@ -60,10 +60,9 @@ type Route struct {
 	Mutates bool
 	// Stream removes the limit on the request's body, for archives and for
 	// connections that become streams.
-	Stream bool
-	// DryRunParam is set if the handler obeys the parameter dryRun.
-	DryRunParam bool
-	Handler     http.Handler
+	Stream  bool
+	DryRun  DryRun
+	Handler http.Handler
 }
 
 // allows reports whether a caller with a role may make a request of the route.

@@ -20,6 +20,7 @@ type Route struct {
 	Audited bool
 	// Stream removes the limit on the request's body.
 	Stream  bool
+	DryRun  admin.DryRun
 	Callers Callers
 	// Handle serves the route. If it returns an error, the error becomes the reply.
 	Handle func(http.ResponseWriter, *http.Request) error
@@ -41,14 +42,10 @@ const (
 
 // Decode reads a request's JSON body. The mux limits its size.
 func Decode[T any](r *http.Request) (v T, err error) {
-	var body json.RawMessage
-	if err = json.NewDecoder(r.Body).Decode(&body); err == nil {
-		err = json.Unmarshal(body, &v)
-	}
-	if err != nil {
+	if err = json.NewDecoder(r.Body).Decode(&v); err != nil {
 		return v, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid JSON: %v", err)
 	}
-	return v, admin.CheckDryRunField[T](r, body)
+	return v, nil
 }
 
 // Reply replies with v as JSON.

@@ -32,6 +32,9 @@ func TestTraps_ADryRunIsNeverIgnored(t *testing.T) {
 	w.do("POST /skep/stacks/shop/releases", `{"DryRun":true}`, "has no field")
 	w.do("POST /skep/volumes/pg/restore?dryRun=true", `{}`, "has no parameter")
 	w.do("POST /v1.44/skep/restore?dryrun=1", `{}`, "has no parameter")
+	w.do("POST /skep/stacks/shop/rollback", `{"DyrRun":true}`, "has no field")
+	w.do("DELETE /skep/problems/accepted/x", `{"DryRun":true}`, "has no field") // it reads no body
+	w.do("POST /skep/restore/target", `{"DryRun":true}`, "has no field")
 	w.do("POST /skep/restore?dryRun", `{}`, "has no value")
 	w.do("POST /skep/restore/images?dryRun=true", `{}`, "has no parameter")
 	w.do("POST /skep/volumes/pg/restore", `{"dry_run":false,"dryrun":true,"Later":1}`, "no volume pg")

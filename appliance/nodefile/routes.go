@@ -19,11 +19,13 @@ func (f *File) Routes() []api.Route {
 	route := func(pattern string, audited bool, handle func(http.ResponseWriter, *http.Request) error) api.Route {
 		return api.Route{Pattern: pattern, Role: admin.Admin, Audited: audited, Callers: api.TrustedCallers, Handle: handle}
 	}
+	change := route("POST /skep/node-file", true, f.change)
+	change.DryRun = admin.DryRunField
 	return []api.Route{
 		route("GET /skep/node-file", true, f.get),
 		route("GET /skep/node-file/history", false, f.history),
 		route("GET /skep/node-file/trial", false, f.trials),
-		route("POST /skep/node-file", true, f.change),
+		change,
 		route("POST /skep/node-file/confirm", true, func(_ http.ResponseWriter, r *http.Request) error {
 			f.mu.Lock()
 			defer f.mu.Unlock()

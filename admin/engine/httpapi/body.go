@@ -11,8 +11,6 @@ import (
 	"strings"
 
 	"github.com/moby/moby/api/types/registry"
-
-	"skep/admin"
 )
 
 // Decode reads the request's body as one JSON value, within the limits of [ParseJSON].
@@ -21,10 +19,7 @@ func Decode[T any](r *http.Request) (v T, err error) {
 	if err != nil {
 		return v, err
 	}
-	if v, err = ParseJSON[T](body); err != nil {
-		return v, err
-	}
-	return v, admin.CheckDryRunField[T](r, body)
+	return ParseJSON[T](body)
 }
 
 func readBody(r *http.Request) ([]byte, error) {

@@ -21,7 +21,7 @@ type Backups interface {
 
 func (a *API) backupRoutes() []admin.Route {
 	restore := httpapi.Stream(a.Router.Write(admin.Admin, "POST /skep/restore", a.restoreSwarm))
-	restore.DryRunParam = true
+	restore.DryRun = admin.DryRunParam
 	return []admin.Route{a.Router.Write(admin.Admin, "POST /skep/backup", a.backUpSwarm), restore}
 }
 

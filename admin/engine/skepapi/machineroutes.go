@@ -66,5 +66,5 @@ func (a *MachineAPI) machinePeerRoutes() (all []admin.Route) {
 }
 
 func (a *MachineAPI) machineRoute(r api.Route, h httpapi.Handler) admin.Route {
-	return admin.Route{Pattern: r.Pattern, Role: r.Role, Mutates: r.Audited, Stream: r.Stream, Handler: a.Router.Serve(h)}
+	return admin.Route{Pattern: r.Pattern, Role: r.Role, Mutates: r.Audited, Stream: r.Stream, DryRun: r.DryRun, Handler: a.Router.Serve(h)}
 }

@@ -24,7 +24,7 @@ const stepInterval = 200 * time.Millisecond
 func (a *API) restoreRoutes() []admin.Route {
 	route := func(pattern string, h httpapi.Handler) admin.Route {
 		r := httpapi.Stream(a.Router.Write(admin.Admin, pattern, h))
-		r.DryRunParam = true
+		r.DryRun = admin.DryRunParam
 		return r
 	}
 	return []admin.Route{

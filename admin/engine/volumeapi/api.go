@@ -39,6 +39,8 @@ type API struct {
 // Routes returns the routes for clients.
 func (a *API) Routes() []admin.Route {
 	const one = " /skep/volumes/{name}"
+	restore := a.Router.Write(admin.Admin, "POST"+one+"/restore", a.restore)
+	restore.DryRun = admin.DryRunField
 	return []admin.Route{
 		a.Router.Read("GET /skep/volumes", a.list),
 		a.Router.Read("GET /skep/volume-data", a.listPieces),
@@ -56,7 +58,7 @@ func (a *API) Routes() []admin.Route {
 		a.Router.Write(admin.Operator, "POST"+one+"/data/{id}/clone", a.clone),
 		a.Router.Write(admin.Operator, "POST"+one+"/backup", a.backUp),
 		a.Router.Write(admin.Operator, "POST"+one+"/verify", a.verify),
-		a.Router.Write(admin.Admin, "POST"+one+"/restore", a.restore),
+		restore,
 	}
 }
 
