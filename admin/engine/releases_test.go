@@ -53,14 +53,21 @@ func (w releaseSwarm) request(verb string, body any) (reply api.ReleaseReply) {
 	if err := json.Unmarshal([]byte(w.do("POST /skep/stacks/s/"+verb, body, "")), &reply); err != nil {
 		w.t.Fatal(err)
 	}
-	for reply.Number != 0 {
+	if reply.Number != 0 {
+		w.awaitSent()
+	}
+	return reply
+}
+
+// awaitSent returns when the leader has saved the progress of the last release.
+func (w releaseSwarm) awaitSent() {
+	for {
 		ch := w.m.store.Since(0)
 		if r := ch.Snapshot.LastRelease("s"); r.Outcome != object.Deploying || r.Begun && r.Steps[0].State != "" {
-			break
+			return
 		}
 		<-ch.Changed
 	}
-	return reply
 }
 
 func (w releaseSwarm) release(specs ...swarm.ServiceSpec) api.ReleaseReply {
@@ -70,6 +77,7 @@ func (w releaseSwarm) release(specs ...swarm.ServiceSpec) api.ReleaseReply {
 
 // end gives the last release an outcome.
 func (w releaseSwarm) end(outcome object.Outcome) {
+	w.awaitSent() // or else the leader would overwrite the outcome
 	w.m.store.Write(w.t, func(tx *store.Tx) {
 		last := object.Copy(tx.Base().LastRelease("s"))
 		last.Outcome = outcome
