@@ -28,6 +28,7 @@ func (n *node) newAPI() (*engine.API, error) {
 		Images:           n.images.pulls.ForUsers(n.images.store, n.images.transfers),
 		Volumes:          n.workloads.volumes,
 		NamedVolumes:     n.member.volumeUse().InServices,
+		VolumesElsewhere: n.member.volumeUse().Elsewhere,
 		VolumeBackups:    n.member.volumeBackups,
 		VolumePieces:     n.member.volumePieces,
 		DiscardPiece:     n.member.discardPiece,

@@ -142,6 +142,7 @@ func (n *node) controlRoutes() []control.Route {
 		n.images.releases.Route(),
 		n.images.releases.NeedsRoute(),
 		n.member.volumeUse().Route(),
+		n.member.volumeUse().ElsewhereRoute(),
 		n.images.lastCopiesRoute(),
 		status.RouteClock(),
 		usersRoute(n.member.membership),

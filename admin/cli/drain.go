@@ -37,7 +37,7 @@ func warnOfDrains(root *cobra.Command, docker command.Cli) {
 	}
 }
 
-// localData returns the local volumes and folders to which tasks have written on a node.
+// localData returns the local volumes and folders that tasks would leave on a node.
 func localData(ctx context.Context, docker command.Cli, node string) (names []string) {
 	ctx, cancel := context.WithTimeout(ctx, localDataTimeout)
 	defer cancel()
@@ -45,10 +45,8 @@ func localData(ctx context.Context, docker command.Cli, node string) (names []st
 	if err := apiclient.Get(ctx, docker.Client(), "/skep/nodes/"+url.PathEscape(node)+"/if-lost", &loss); err != nil {
 		return nil // the drain also works on servers without that route
 	}
-	for _, d := range loss.Data {
-		if d.Type == "local volume" || d.Type == "folder" {
-			names = append(names, d.Type+" "+d.Name)
-		}
+	for _, name := range loss.LeftBehind {
+		names = append(names, labelspec.DescribeData(name))
 	}
 	return names
 }

@@ -78,6 +78,8 @@ type Config struct {
 	Crowded func(*store.Snapshot, time.Time) map[string]string
 	// Routed returns the subnets that a node has routes to. It may be nil.
 	Routed func(node string) []netip.Prefix
+	// VolumesElsewhere returns those of the volumes whose data only other nodes have. It may be nil.
+	VolumesElsewhere func(ctx context.Context, volumes []string) ([]string, error)
 	// NamedVolumes returns those of the volumes that a service names. It may be nil.
 	NamedVolumes func(ctx context.Context, volumes []string) ([]string, error)
 	// Reports returns the problems that the swarm's nodes find of themselves. It may be nil.

@@ -64,7 +64,7 @@ func (a *API) addHost(c *Config) {
 	a.parts.containers = &hostapi.ContainerAPI{
 		Router: a.Router, Containers: c.Containers, Files: c.Files, Images: c.Images, Guard: a.parts.guard, State: a.State,
 		Locator: a.parts.gate.Locator, Swarm: c.Swarm, TaskLogs: c.TaskLogs, Volatile: c.Volatile, AllowMounts: merged.AllowMounts,
-		FacesInternet: c.FacesInternet, Volumes: merged, NamedVolumes: c.NamedVolumes,
+		FacesInternet: c.FacesInternet, Volumes: merged, VolumesElsewhere: c.VolumesElsewhere,
 	}
 	a.parts.folders = &volumeapi.FolderAPI{
 		Router: a.Router, State: a.State, Nodes: a.Nodes, Files: c.VolumeFiles, LocalExecOnly: c.LocalExecOnly, DockerPaths: c.DockerPaths,

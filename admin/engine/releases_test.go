@@ -16,6 +16,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/api"
+	"skep/admin/engine"
 	"skep/admin/release"
 	"skep/store"
 	"skep/store/labelspec"
@@ -25,9 +26,9 @@ import (
 // releaseSwarm is a leader that carries releases out, and has no other loop.
 type releaseSwarm struct{ *volumeSwarm }
 
-func newReleaseSwarm(t *testing.T) releaseSwarm {
+func newReleaseSwarm(t *testing.T, options ...func(*engine.Config)) releaseSwarm {
 	t.Helper()
-	w := releaseSwarm{newVolumeSwarm(t)}
+	w := releaseSwarm{newVolumeSwarm(t, options...)}
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- w.api.CarryOutReleases(ctx, w.m.store) }()

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
 	"skep/admin/engine"
 	"skep/admin/engine/hostapi"
 	"skep/store"
@@ -113,12 +114,18 @@ func TestTraps_ATaskThatMayLeaveItsDataIsNamed(t *testing.T) {
 	local := func(name string) mount.Mount { return mount.Mount{Type: mount.TypeVolume, Source: name} }
 	db := withMounts("db", 1, local("pg"))
 	warnsOf(t, w.create(db), moves)
+	silentOn(t, w.update(db), moves)
+	db.TaskTemplate.ForceUpdate++
 	warnsOf(t, w.update(db), moves) // docker stack deploy prints only the warnings of updates
 	db.Labels = map[string]string{labelspec.Anywhere: "pg"}
+	db.TaskTemplate.ForceUpdate++
 	silentOn(t, w.update(db), moves)
 	db.Labels = nil
 	db.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==wrk1"}}
 	silentOn(t, w.update(db), moves)
+	db.TaskTemplate.Placement = nil
+	warnsOf(t, w.update(db), moves)
+	silentOn(t, w.create(withMounts("off", 0, local("off"))), moves)
 	warnsOf(t, w.create(withMounts("wiki", 1, mount.Mount{Type: mount.TypeBind, Source: "/srv/wiki"})), moves)
 	silentOn(t, w.create(withMounts("replicas", 2, local("cache"))), moves)
 	silentOn(t, w.create(withMounts("tied", 1, swarmMount("rows"), local("spool"))), moves)
@@ -136,6 +143,7 @@ func TestTraps_StartFirstWarnsOfTwoWritersOnAShare(t *testing.T) {
 		spec.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
 		warnsOf(t, w.create(spec), "both write")
 		spec.Mode.Replicated.Replicas = new(uint64(2))
+		spec.TaskTemplate.ForceUpdate++
 		silentOn(t, w.update(spec), "both write")
 	}
 }
@@ -211,6 +219,15 @@ func TestTraps_ReadOnlyDoesNotCoverLaterMounts(t *testing.T) {
 	}
 }
 
+func TestTraps_AnAnonymousVolumeIsNamedBeforeItHasData(t *testing.T) {
+	w := newVolumeSwarm(t)
+	anonymous := mount.Mount{Type: mount.TypeVolume}
+	db := withMounts("db", 1, anonymous)
+	warnsOf(t, w.create(db), "anonymous")
+	silentOn(t, w.update(db), "anonymous")
+	silentOn(t, w.create(withMounts("replicas", 2, anonymous)), "anonymous")
+}
+
 // ofRichImage are containers whose image has a health check, and declares the volumes /data0 and /rows.
 type ofRichImage struct{ hostapi.Containers }
 
@@ -224,18 +241,63 @@ func (ofRichImage) Inspect(context.Context, string, bool) (container.InspectResp
 	}, nil
 }
 
-func TestTraps_AnUpdateKnowsWhatTheImageDeclares(t *testing.T) {
-	w := newVolumeSwarm(t, func(c *engine.Config) { c.Containers = ofRichImage{c.Containers} })
-	db := withMounts("db", 1, mount.Mount{Type: mount.TypeVolume, Source: "named"})
-	db.Labels = map[string]string{labelspec.Health: labelspec.HealthReport}
-	w.create(db)
-	svc := w.stored("db")
-	w.m.store.Write(t, func(tx *store.Tx) {
+// runHere gives a service a task that runs on the manager.
+func (w *volumeSwarm) runHere(name string) {
+	w.t.Helper()
+	svc := w.stored(name)
+	w.m.store.Write(w.t, func(tx *store.Tx) {
 		tx.Create(&object.Task{
 			ID: "task", ServiceID: svc.ID, SpecVersion: svc.SpecVersion, Slot: 1, NodeID: w.m.nodeID, DesiredState: swarm.TaskStateRunning,
 			Status: swarm.TaskStatus{State: swarm.TaskStateRunning, ContainerStatus: &swarm.ContainerStatus{ContainerID: "c"}},
 		})
 	})
+}
+
+func TestTraps_EachReleaseThatHarmsDataSaysSo(t *testing.T) {
+	w := newReleaseSwarm(t, func(c *engine.Config) { c.Containers = ofRichImage{c.Containers} })
+	w.do("POST /networks/create", `{"Name":"back","Driver":"overlay"}`, "")
+	db := idle("db", "1")
+	db.Mode.Replicated.Replicas = new(uint64(1))
+	db.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
+	db.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "back"}}
+	db.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "named", Target: "/data0"}}
+	expect := func(check func(*testing.T, string, string), reply api.ReleaseReply) {
+		t.Helper()
+		check(t, fmt.Sprint(reply.Warnings), "both write")
+		check(t, fmt.Sprint(reply.Warnings), "anonymous volume 4f2c81d0")
+	}
+	warnsOf(t, fmt.Sprint(w.release(db).Warnings), "both write")
+	w.runHere("s_db")
+	expect(silentOn, w.release(db))
+	db.Labels["team"] = "a"
+	expect(silentOn, w.release(db))
+	for _, variable := range []string{"A=1", "A=2"} {
+		db.TaskTemplate.ContainerSpec.Env = []string{variable}
+		expect(warnsOf, w.release(db))
+	}
+	expect(warnsOf, w.request("rollback", api.RollbackRequest{To: 1}))
+	silentOn(t, w.update(w.stored("s_db").Spec), "both write")
+}
+
+func TestTraps_ARollbackNamesTheDataThatItLeaves(t *testing.T) {
+	w := newReleaseSwarm(t)
+	db := idle("db", "1")
+	db.Mode.Replicated.Replicas = new(uint64(1))
+	db.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "pg", Target: "/data"}}
+	db.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==wrk1"}}
+	w.release(db)
+	db.TaskTemplate.Placement = nil
+	w.release(db)
+	w.runHere("s_db")
+	warnsOf(t, fmt.Sprint(w.request("rollback", api.RollbackRequest{To: 1}).Warnings), "stays behind")
+}
+
+func TestTraps_AnUpdateKnowsWhatTheImageDeclares(t *testing.T) {
+	w := newVolumeSwarm(t, func(c *engine.Config) { c.Containers = ofRichImage{c.Containers} })
+	db := withMounts("db", 1, mount.Mount{Type: mount.TypeVolume, Source: "named"})
+	db.Labels = map[string]string{labelspec.Health: labelspec.HealthReport}
+	w.create(db)
+	w.runHere("db")
 	silentOn(t, w.update(db), "anonymous")
 	db.TaskTemplate.ForceUpdate++
 	reply := w.update(db)
@@ -247,8 +309,11 @@ func TestTraps_AnUpdateKnowsWhatTheImageDeclares(t *testing.T) {
 
 func TestTraps_AWorkerSaysThatItCannotAskAboutANewVolume(t *testing.T) {
 	n := newNodeWith(t, func(c *engine.Config) {
-		c.NamedVolumes = func(context.Context, []string) ([]string, error) { return nil, context.DeadlineExceeded }
+		c.VolumesElsewhere = func(context.Context, []string) ([]string, error) { return nil, context.DeadlineExceeded }
 	})
 	_, reply := n.call(t, "POST /containers/create", `{"Image":"base","HostConfig":{"Binds":["pg:/data"]}}`)
 	warnsOf(t, reply, "new, empty volume")
+	n.call(t, "POST /volumes/create", `{"Name":"own"}`)
+	_, reply = n.call(t, "POST /containers/create", `{"Image":"base","HostConfig":{"Binds":["own:/data"]}}`)
+	warnsOf(t, reply, `"Warnings":[]`)
 }

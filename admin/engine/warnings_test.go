@@ -81,21 +81,28 @@ func TestTraps_AnUpdateWarnsIfHealthCannotStopIt(t *testing.T) {
 	}
 }
 
-func TestTraps_AWorkerWarnsOfAnEmptyVolumeWithTheNameOfAServices(t *testing.T) {
-	n := newNodeWith(t, func(c *engine.Config) {
-		c.NamedVolumes = func(_ context.Context, names []string) ([]string, error) {
-			return slices.DeleteFunc(names, func(name string) bool { return name == "own" }), nil
+func TestTraps_AContainerWarnsOfAVolumeWhoseDataIsElsewhere(t *testing.T) {
+	elsewhere := func(c *engine.Config) {
+		c.VolumesElsewhere = func(_ context.Context, names []string) ([]string, error) {
+			return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "own" }), nil
 		}
-	})
-	n.call(t, "POST /volumes/create", `{"Name":"here"}`)
-	for host, warns := range map[string]bool{
-		`{"Binds":["pg:/data"]}`: true,
-		`{"Mounts":[{"Type":"volume","Source":"wal","Target":"/data"}]}`: true,
-		`{"Binds":["here:/a","own:/b","/srv:/c"]}`:                       false,
+	}
+	for role, call := range map[string]func(testing.TB, string, string, ...string) (int, string){
+		"worker":  newNodeWith(t, elsewhere).call,
+		"manager": newVolumeSwarm(t, elsewhere).call,
 	} {
-		status, text := n.call(t, "POST /containers/create", `{"Image":"base","HostConfig":`+host+`}`)
-		if status != 201 || strings.Contains(text, "new, empty volume") != warns {
-			t.Errorf("%s: %d %s", host, status, text)
+		call(t, "POST /volumes/create", `{"Name":"twin"}`)
+		call(t, "POST /volumes/create", `{"Name":"share","DriverOpts":{"type":"nfs","o":"addr=127.0.0.1","device":":/pg"}}`)
+		for host, warns := range map[string]bool{
+			`{"Binds":["pg:/data"]}`:   true,
+			`{"Binds":["twin:/data"]}`: true,
+			`{"Mounts":[{"Type":"volume","Source":"wal","Target":"/data"}]}`: true,
+			`{"Binds":["share:/a","own:/b","/srv:/c"]}`:                      false,
+		} {
+			status, text := call(t, "POST /containers/create", `{"Image":"base","HostConfig":`+host+`}`)
+			if status != 201 || strings.Contains(text, "to reach the data") != warns {
+				t.Errorf("%s, %s: %d %s", role, host, status, text)
+			}
 		}
 	}
 }

@@ -18,22 +18,26 @@ import (
 // the data, or services that share data may land on different nodes. Both succeed without an error, so this file
 // predicts them. A draft is a service as the deploy would leave it.
 
-// Warnings returns a warning for each local volume or directory that deploying specs would leave behind, split, or give
-// two writers. It considers placement constraints and where the data is, but not the free resources of the nodes.
-func Warnings(s *store.Snapshot, specs ...swarm.ServiceSpec) (all []string) {
+// ReplacementWarnings returns a warning for each local volume or directory that a new task of spec would leave behind, or
+// write to beside the old task.
+func ReplacementWarnings(s *store.Snapshot, spec swarm.ServiceSpec) []string {
+	draft := draftOf(s, spec)
+	return append(overlapping(s, draft), leaving(s, draft)...)
+}
+
+// SplitWarnings returns a warning for each local volume or directory that deploying specs would split. It considers
+// placement constraints and where the data is, but not the free resources of the nodes.
+func SplitWarnings(s *store.Snapshot, specs ...swarm.ServiceSpec) (all []string) {
 	var drafts []*object.Service
 	for _, spec := range specs {
-		draft := draftOf(s, spec)
-		drafts = append(drafts, draft)
-		all = append(all, overlapping(s, draft)...)
+		drafts = append(drafts, draftOf(s, spec))
 	}
 	hasData := func(spec swarm.ServiceSpec) bool { return MountsData(&spec.TaskTemplate) }
 	if s.Nodes.Len() < 2 || !slices.ContainsFunc(specs, hasData) {
-		return all
+		return nil
 	}
 	sh := NewSharing(s, drafts...)
 	for _, svc := range drafts {
-		all = append(all, leaving(s, svc)...)
 		for _, name := range sh.uses[svc.Spec.Name] {
 			if becomesSwarmVolume(drafts, name) {
 				continue
@@ -95,7 +99,8 @@ func draftOf(s *store.Snapshot, spec swarm.ServiceSpec) *object.Service {
 
 // leaving returns a warning for each volume or directory that svc has on a node on which it cannot run.
 func leaving(s *store.Snapshot, svc *object.Service) (all []string) {
-	if svc.Spec.Mode.Replicated == nil {
+	canMove := svc.Spec.Mode.Replicated != nil && s.Nodes.Len() > 1
+	if !canMove || !MountsData(&svc.Spec.TaskTemplate) {
 		return nil
 	}
 	told := map[string]bool{}

@@ -32,9 +32,9 @@ type ContainerAPI struct {
 	Volatile func(path string) bool
 	// AllowMounts refuses a container because of the volumes of the swarm that it names.
 	AllowMounts func(context.Context, *container.HostConfig) error
-	// Volumes and NamedVolumes are those of [VolumeAPI].
-	Volumes      Volumes
-	NamedVolumes func(ctx context.Context, volumes []string) ([]string, error)
+	Volumes     Volumes
+	// VolumesElsewhere returns those of the volumes whose data only other nodes have. It may be nil.
+	VolumesElsewhere func(ctx context.Context, volumes []string) ([]string, error)
 
 	runs operatorRuns
 	// FacesInternet reports whether the internet may reach this machine. It may be nil.

@@ -145,7 +145,7 @@ func (a *ContainerAPI) containerCreate(w http.ResponseWriter, r *http.Request) e
 	if err = imageapi.CheckPlatform(r.Context(), a.Images, req.Image, httpapi.Param(r, "platform")); err != nil {
 		return err
 	}
-	ofVolumes := a.newVolumeWarnings(r.Context(), req.HostConfig) // before Create makes them
+	ofVolumes := a.twinWarnings(r.Context(), req.HostConfig) // before Create makes them
 	created, err := a.Containers.Create(r.Context(), httpapi.Param(r, "name"), req)
 	if err != nil {
 		return a.unlessImageMissing(r.Context(), req.Image, err)

@@ -39,7 +39,7 @@ func (p *stackPlanner) addServices(ctx context.Context, want release.Wanted) (pl
 	p.Notes = slices.Concat(p.Notes, planned.Notes)
 	p.Warnings = slices.Concat(p.Warnings, planned.Warnings)
 	p.advice = append(p.advice, planned.Advice...)
-	p.advise(homes.Warnings(p.state, want.Services...)...)
+	p.advise(homes.SplitWarnings(p.state, want.Services...)...)
 	for _, shown := range planned.Steps() {
 		if err := p.addService(ctx, planned.Release.Step(shown.Name), shown); err != nil {
 			return planned, fmt.Errorf("service %s: %w", shown.Name, err)
@@ -108,11 +108,22 @@ func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep,
 	endedProtection, advice := p.api.Volumes.Warnings(p.state, old, spec)
 	p.Warnings = append(p.Warnings, endedProtection...)
 	p.Warnings = append(p.Warnings, p.api.openedWarnings(p.state, old, spec, privateInFile)...)
+	p.Warnings = append(p.Warnings, p.harmWarnings(ctx, old, spec)...)
 	p.advise(advice...)
 	if err := cmp.Or(p.allow(ctx, old, step, spec), p.check(ctx, old, spec)); err != nil {
 		return err
 	}
 	return p.api.checkDockerPaths(ctx, p.state, old, spec)
+}
+
+// harmWarnings returns what a step does to the data of a service. That is no advice, because it happens each time. old
+// may be nil.
+func (p *stackPlanner) harmWarnings(ctx context.Context, old *object.Service, spec swarm.ServiceSpec) []string {
+	warnings := dueWarnings(p.state, old, spec, homes.ReplacementWarnings)
+	if replacesTasks(p.state, old, spec) {
+		warnings = append(warnings, anonymousWarnings(old.Spec, p.api.onlyContainer(ctx, p.state, old))...)
+	}
+	return warnings
 }
 
 // allow refuses the changes that a service, or the caller, may not make. old may be nil.

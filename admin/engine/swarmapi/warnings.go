@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/hostapi"
+	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
 	"skep/admin/release"
 	"skep/store"
@@ -28,14 +29,15 @@ func (a *API) requestWarnings(ctx context.Context, s *store.Snapshot, old *objec
 		return nil // its plan had the warnings, and nobody reads this reply
 	}
 	warnings := slices.Concat(
-		homes.Warnings(s, spec),
-		homes.MoveWarnings(s, spec),
+		dueWarnings(s, old, spec, homes.ReplacementWarnings),
+		dueWarnings(s, old, spec, homes.MoveWarnings),
+		homes.SplitWarnings(s, spec),
 		volumeapi.ServiceWarnings(s, old, spec),
 		a.openedWarnings(s, old, spec, privateByCommand),
 		a.serviceWarnings(spec),
 	)
 	if old == nil {
-		return warnings
+		return append(warnings, newAnonymousWarnings(spec)...)
 	}
 	return slices.Concat(warnings,
 		scheduleWarnings(old, spec),
@@ -44,6 +46,27 @@ func (a *API) requestWarnings(ctx context.Context, s *store.Snapshot, old *objec
 		passwordWarnings(old, spec),
 		a.replacementWarnings(ctx, s, old, spec),
 	)
+}
+
+// dueWarnings returns all risks of a spec if it replaces tasks, and otherwise only those that it adds. old may be nil.
+func dueWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, risks func(*store.Snapshot, swarm.ServiceSpec) []string) []string {
+	switch {
+	case object.ScaledToZero(&spec):
+		return nil
+	case old == nil, object.ScaledToZero(&old.Spec), replacesTasks(s, old, spec):
+		return risks(s, spec)
+	}
+	known := risks(s, old.Spec)
+	return slices.DeleteFunc(risks(s, spec), func(text string) bool { return slices.Contains(known, text) })
+}
+
+// replacesTasks reports whether a spec differs from what the tasks of a service run. old may be nil.
+func replacesTasks(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) bool {
+	if old == nil {
+		return false
+	}
+	was := swarmstate.NameNetworks(s, old.Spec) // a release has the names of networks, and the store their IDs
+	return !swarmstate.SameWork(was.TaskTemplate, was.EndpointSpec, swarmstate.NameNetworks(s, spec))
 }
 
 // serviceWarnings returns the warnings that follow from a spec alone.

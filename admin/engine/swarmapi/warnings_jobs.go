@@ -55,7 +55,7 @@ func retryWarnings(spec swarm.ServiceSpec) []string {
 			return nil
 		}
 	}
-	return []string{fmt.Sprintf("job %s is retried without end if it does not succeed: set --restart-max-attempts, or max_attempts in its restart_policy", spec.Name)}
+	return []string{fmt.Sprintf("job %s is retried without end if it does not succeed: create jobs with --restart-max-attempts, or max_attempts in their restart_policy", spec.Name)}
 }
 
 // migrationWarnings warns of a new image for a service that waits for a job. "docker stack deploy" updates services in any

@@ -28,7 +28,7 @@ func passwordWarnings(old *object.Service, spec swarm.ServiceSpec) (warnings []s
 	for name := range strings.FieldsSeq(initialPasswords) {
 		if changesValue(was, now, name) || changesSecret(was, now, name+"_FILE") {
 			warnings = append(warnings, fmt.Sprintf("service %s gets another %s, but a database keeps the password that it has: "+
-				"change it in the database too, or its clients cannot log in", spec.Name, name))
+				"if the two differ, change it in the database too", spec.Name, name))
 		}
 	}
 	return warnings

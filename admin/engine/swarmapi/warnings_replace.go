@@ -63,16 +63,37 @@ func healthWarnings(spec swarm.ServiceSpec, running container.InspectResponse) [
 		spec.Name, labelspec.Health, labelspec.HealthReport, labelspec.HealthEnforce)}
 }
 
-// anonymousWarnings names the anonymous volumes of a container of the spec old, while the user can still save their files.
+// anonymousWarnings names the anonymous volumes of a container of the spec old.
 func anonymousWarnings(old swarm.ServiceSpec, running container.InspectResponse) (warnings []string) {
 	for _, point := range running.Mounts {
 		isNamed := slices.ContainsFunc(old.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool {
-			return m.Source != "" && path.Clean(m.Target) == point.Destination
+			return !isAnonymous(m) && path.Clean(m.Target) == point.Destination
 		})
-		if point.Type == mount.TypeVolume && !isNamed {
+		if isWritten := point.Type == mount.TypeVolume && point.RW; isWritten && !isNamed {
 			warnings = append(warnings, fmt.Sprintf("the next task of service %s starts without the files at %s, which are in the anonymous volume %s "+
-				"and are deleted with the old container: to keep them, copy them to a named volume now", old.Name, point.Destination, point.Name))
+				"until the old task leaves the history (skep service ps %[1]s names its node): to keep files there, mount a named volume", old.Name, point.Destination, point.Name))
 		}
 	}
 	return warnings
+}
+
+// newAnonymousWarnings names the anonymous volumes of a new service with one task, before they have files to lose.
+func newAnonymousWarnings(spec swarm.ServiceSpec) (warnings []string) {
+	r := spec.Mode.Replicated
+	if hasOneTask := r != nil && (r.Replicas == nil || *r.Replicas == 1); !hasOneTask {
+		return nil
+	}
+	for _, m := range object.MountsOf(&spec.TaskTemplate) {
+		if isAnonymous(m) && !m.ReadOnly {
+			warnings = append(warnings, fmt.Sprintf("each task of service %s gets a new anonymous volume at %s: to keep files there, give the mount a source", spec.Name, m.Target))
+		}
+	}
+	return warnings
+}
+
+// isAnonymous reports whether a mount gives each task a new volume. With options of a driver, it may be a share instead.
+func isAnonymous(m mount.Mount) bool {
+	o := m.VolumeOptions
+	hasOptions := o != nil && o.DriverConfig != nil && len(o.DriverConfig.Options) > 0
+	return m.Type == mount.TypeVolume && m.Source == "" && !hasOptions
 }

@@ -34,6 +34,9 @@ func (l *loss) data() {
 	}
 	for t := range l.State.Tasks.By(store.ByNode, l.node.ID) {
 		for _, name := range l.localData(t) {
+			if l.movesWithoutData(t) {
+				l.out.LeftBehind = distinct(append(l.out.LeftBehind, name))
+			}
 			if path.IsAbs(name) {
 				l.lose(api.LostData{Type: "folder", Name: name})
 			} else {
@@ -48,6 +51,13 @@ func (l *loss) data() {
 	}
 	slices.SortFunc(l.out.Data, func(a, b api.LostData) int { return cmp.Or(cmp.Compare(b.Type, a.Type), cmp.Compare(a.Name, b.Name)) })
 	l.out.Data = slices.Compact(l.out.Data)
+}
+
+// movesWithoutData reports whether a task would start on another node although it needs its local data.
+func (l *loss) movesWithoutData(t *object.Task) bool {
+	needsData := wanted(t) && len(homes.VolumesOf(l.State, t)) > 0
+	isHeld := len(l.volumesHere(t)) > 0 // a volume of the swarm does not move away from local data
+	return needsData && !isHeld && fitsSomewhere(l.State, t, l.node.ID)
 }
 
 // localData returns the local volumes and folders that a task has written to.

@@ -199,6 +199,37 @@ func TestIfLost_SaysWhatThePlansDo(t *testing.T) {
 	}
 }
 
+func TestIfLost_OnlyTasksThatMoveLeaveDataBehind(t *testing.T) {
+	data := mounts(mount.TypeVolume, "d")
+	anywhere := func(s *swarm.ServiceSpec) { s.Labels = map[string]string{labelspec.Anywhere: "d"} }
+	stop := func(s *testSwarm) {
+		for task := range s.Snapshot().Tasks.All() {
+			task = object.Copy(task)
+			task.DesiredState = swarm.TaskStateShutdown
+			s.write(func(tx *store.Tx) { tx.Update(task) })
+		}
+	}
+	for name, tt := range map[string]struct {
+		with []setup
+		want string
+	}{
+		"moves":    {[]setup{app(1, data)}, "d"},
+		"global":   {with: []setup{app(0, global, data)}},
+		"anywhere": {with: []setup{app(1, anywhere, data)}},
+		"pinned":   {with: []setup{app(1, constraint("node.hostname==m1"), data)}},
+		"ended":    {with: []setup{app(1, noRestart, data), stop}},
+	} {
+		s := newSwarm(t, "m1", "w1")
+		for _, do := range tt.with {
+			do(s)
+		}
+		l, err := IfLost(t.Context(), Facts{State: s.Snapshot(), Now: s.now}, s.node("m1"))
+		if got := strings.Join(l.LeftBehind, " "); err != nil || got != tt.want {
+			t.Errorf("%s: got %q, %v; want %q", name, got, err, tt.want)
+		}
+	}
+}
+
 func TestIfLost_RunsBesideChangesOfTheStore(t *testing.T) {
 	s := newSwarm(t, "m1", "w1", "w2")
 	s.service("app", 90)

@@ -220,9 +220,10 @@ func (l *loss) missedRuns(svc *object.Service) string {
 	return l.strandedVolume(t)
 }
 
-func fitsSomewhere(s *store.Snapshot, t *object.Task) bool {
+func fitsSomewhere(s *store.Snapshot, t *object.Task, except ...string) bool {
 	for n := range s.Nodes.All() {
-		if !isDown(s, n.ID) && n.Spec.Availability == swarm.NodeAvailabilityActive && scheduler.Unfit(s, n, nil, []*object.Task{t}) == "" {
+		takesTasks := !isDown(s, n.ID) && n.Spec.Availability == swarm.NodeAvailabilityActive && !slices.Contains(except, n.ID)
+		if takesTasks && scheduler.Unfit(s, n, nil, []*object.Task{t}) == "" {
 			return true
 		}
 	}

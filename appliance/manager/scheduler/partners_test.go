@@ -178,7 +178,8 @@ func TestSharing_NamesWhatIsSplitOrLeftBehind(t *testing.T) {
 			if got := homes.Tie(s.Snapshot(), b, 1, "n2"); got != tt.tie {
 				t.Errorf("tie: %q", got)
 			}
-			got := homes.Warnings(s.Snapshot(), tt.deploy.spec("b"))
+			spec := tt.deploy.spec("b")
+			got := append(homes.ReplacementWarnings(s.Snapshot(), spec), homes.SplitWarnings(s.Snapshot(), spec)...)
 			if len(got) != min(len(tt.warning), 1) || !strings.HasPrefix(strings.Join(got, ""), tt.warning) {
 				t.Errorf("warnings: %q", got)
 			}
