@@ -95,7 +95,7 @@ func (s systemd) checkDataDir(dir string) error {
 		return err
 	}
 	for _, e := range s.fstab() {
-		if !config.Within(status.Resolved(dir), e.Point) {
+		if !config.Within(status.Resolved(dir), e.Dir()) {
 			continue
 		}
 		if isMounted, _ := mountinfo.Mounted(e.Point); !isMounted { // it fails for a directory that does not exist

@@ -26,6 +26,20 @@ func (e Entry) Has(options ...string) bool {
 	return slices.ContainsFunc(options, func(o string) bool { return slices.Contains(e.Options, o) })
 }
 
+// Dir returns the mount point without symbolic links. If it is no link itself, only its parent is looked at: a share
+// whose server is down would hang.
+func (e Entry) Dir() string {
+	parent, name := filepath.Split(e.Point)
+	if _, err := os.Readlink(e.Point); err == nil {
+		parent, name = e.Point, ""
+	}
+	parent, err := filepath.EvalSymlinks(parent)
+	if err != nil {
+		return e.Point
+	}
+	return filepath.Join(parent, name)
+}
+
 // Read returns the mounts of a file, without swap space and the root directory.
 func Read(file string) (all []Entry) {
 	text, _ := os.ReadFile(file) // a machine need not have one
@@ -50,7 +64,7 @@ func Unmounted(entries []Entry, dir string) (Entry, bool) {
 		if isMounted, _ := mountinfo.Mounted(dir); isMounted {
 			break // the nearest mount has the data, whatever is missing above it
 		}
-		if i := slices.IndexFunc(entries, func(e Entry) bool { return e.Point == dir }); i >= 0 {
+		if i := slices.IndexFunc(entries, func(e Entry) bool { return e.Dir() == dir }); i >= 0 {
 			return entries[i], true
 		}
 	}

@@ -58,17 +58,17 @@ func OpenOrInit(ctx context.Context, target backupspec.Target, name string) (*Re
 
 // Connect is Open or OpenOrInit for a caller that lacks the target's password, and has keys derived.
 func Connect(ctx context.Context, target backupspec.Target, name string, password repofile.Derive, create bool) (*Repository, error) {
-	if create { // whatever is in the folder can still be restored
-		if err := backend.CheckMounted(ctx, target); err != nil {
-			return nil, fmt.Errorf("open %s: %w", target.Address(name), err)
-		}
-	}
 	store, err := backend.Open(ctx, target, name)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", target.Address(name), err)
 	}
 	r := &Repository{store: store}
-	if err = r.open(ctx, password); create && errors.Is(err, ErrNoRepository) {
+	err = r.open(ctx, password)
+	// If its share is away, a folder must neither take backups nor seem to have lost them. Those that it has can be read.
+	if create || errors.Is(err, ErrNoRepository) {
+		err = cmp.Or(backend.CheckMounted(ctx, target), err)
+	}
+	if create && errors.Is(err, ErrNoRepository) {
 		err = r.create(ctx, password)
 	}
 	if err != nil {
