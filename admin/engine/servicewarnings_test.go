@@ -305,6 +305,11 @@ func TestTraps_AnUpdateKnowsWhatTheImageDeclares(t *testing.T) {
 	warnsOf(t, reply, "anonymous volume 4f2c81d0")
 	silentOn(t, reply, "anonymous volume named")
 	warnsOf(t, w.revert("db"), "anonymous volume 4f2c81d0")
+	db.TaskTemplate.ForceUpdate--
+	db.Mode.Replicated.Replicas = new(uint64(0))
+	reply = w.update(db)
+	warnsOf(t, reply, "anonymous volume 4f2c81d0")
+	silentOn(t, reply, "unhealthy")
 }
 
 func TestTraps_AWorkerSaysThatItCannotAskAboutANewVolume(t *testing.T) {
@@ -316,4 +321,31 @@ func TestTraps_AWorkerSaysThatItCannotAskAboutANewVolume(t *testing.T) {
 	n.call(t, "POST /volumes/create", `{"Name":"own"}`)
 	_, reply = n.call(t, "POST /containers/create", `{"Image":"base","HostConfig":{"Binds":["own:/data"]}}`)
 	warnsOf(t, reply, `"Warnings":[]`)
+}
+
+func TestTraps_DockersStackDeployLearnsOfTwoWritersBeforeItStartsThem(t *testing.T) {
+	w := newVolumeSwarm(t)
+	db := withMounts("s_db", 1, mount.Mount{Type: mount.TypeVolume, Source: "pg"})
+	db.Labels = map[string]string{api.StackLabel: "s"}
+	db.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
+	w.create(db) // that client drops this reply
+	warnsOf(t, w.update(db), "both write")
+}
+
+func TestTraps_ASecondReplicaSharesOrLacksTheData(t *testing.T) {
+	const shares = "replicas on one node"
+	w := newVolumeSwarm(t)
+	for name, tt := range map[string]struct {
+		mount mount.Mount
+		check func(*testing.T, string, string)
+	}{
+		"volume":    {mount.Mount{Type: mount.TypeVolume, Source: "pg"}, warnsOf},
+		"directory": {mount.Mount{Type: mount.TypeBind, Source: "/srv/pg"}, warnsOf},
+		"slots":     {mount.Mount{Type: mount.TypeVolume, Source: "pg{{.Task.Slot}}"}, silentOn},
+		"reader":    {mount.Mount{Type: mount.TypeVolume, Source: "pages", ReadOnly: true}, silentOn},
+	} {
+		silentOn(t, w.create(withMounts(name, 1, tt.mount)), shares)
+		tt.check(t, w.update(withMounts(name, 2, tt.mount)), shares)
+		silentOn(t, w.update(withMounts(name, 3, tt.mount)), shares)
+	}
 }

@@ -96,8 +96,9 @@ func TestTraps_AContainerWarnsOfAVolumeWhoseDataIsElsewhere(t *testing.T) {
 		for host, warns := range map[string]bool{
 			`{"Binds":["pg:/data"]}`:   true,
 			`{"Binds":["twin:/data"]}`: true,
-			`{"Mounts":[{"Type":"volume","Source":"wal","Target":"/data"}]}`: true,
-			`{"Binds":["share:/a","own:/b","/srv:/c"]}`:                      false,
+			`{"Mounts":[{"Type":"volume","Source":"wal","Target":"/data"}]}`:                                                  true,
+			`{"Mounts":[{"Type":"volume","Source":"l1","Target":"/data","VolumeOptions":{"DriverConfig":{"Name":"local"}}}]}`: true,
+			`{"Binds":["share:/a","own:/b","/srv:/c"]}`:                                                                       false,
 		} {
 			status, text := call(t, "POST /containers/create", `{"Image":"base","HostConfig":`+host+`}`)
 			if status != 201 || strings.Contains(text, "to reach the data") != warns {

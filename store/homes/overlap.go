@@ -3,6 +3,7 @@ package homes
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"skep/store"
 	"skep/store/labelspec"
@@ -18,18 +19,39 @@ func overlapping(s *store.Snapshot, svc *object.Service) (all []string) {
 	if !startsFirst || object.IsJob(svc.Spec.Mode) {
 		return nil
 	}
-	// Volumes of the swarm need no warning: they refuse a second writer unless the user has declared them shared.
-	const firstSlot = 1 // all slots have the same mounts
-	uses := swarmvolumes.UsesIn(s, svc, firstSlot)
-	for _, name := range writtenAlone(svc) {
-		ofSwarm := slices.ContainsFunc(uses, func(u swarmvolumes.Use) bool { return u.Mount.Source == name }) ||
-			becomesSwarmVolume([]*object.Service{svc}, name)
-		if !ofSwarm {
-			all = append(all, fmt.Sprintf("with start-first, the old and the new task of service %s both write to %s, which corrupts most databases: "+
-				"unless they can share their files, use the order stop-first for updates and rollbacks", svc.Spec.Name, labelspec.DescribeData(name)))
+	for _, name := range unguarded(s, svc) {
+		all = append(all, fmt.Sprintf("with start-first, the old and the new task of service %s both write to %s, which corrupts most databases: "+
+			"unless they can share their files, use the order stop-first for updates and rollbacks", svc.Spec.Name, labelspec.DescribeData(name)))
+	}
+	return all
+}
+
+// scalingUp returns a warning for each volume or directory that has had one writer, and would get replicas with draft.
+func scalingUp(s *store.Snapshot, draft *object.Service) (all []string) {
+	old, exists := s.Services.Get(draft.ID)
+	hadOneTask := exists && single(old)
+	if !hadOneTask || single(draft) {
+		return nil
+	}
+	isAnywhere := labelspec.DataAnywhere(draft.Spec.Labels)
+	for _, name := range unguarded(s, old) {
+		staysLocal := slices.Contains(Volumes(&draft.Spec.TaskTemplate), name) && !isAnywhere(name)
+		if isPerSlot := strings.Contains(name, ".Task.Slot"); staysLocal && !isPerSlot {
+			all = append(all, fmt.Sprintf("service %s has had %s to itself: replicas on one node all write to it, which corrupts most databases, "+
+				"and those on other nodes lack its data", draft.Spec.Name, labelspec.DescribeData(name)))
 		}
 	}
 	return all
+}
+
+// unguarded is [writtenAlone] without the volumes of the swarm, which refuse a second writer unless they are shared.
+func unguarded(s *store.Snapshot, svc *object.Service) []string {
+	const firstSlot = 1 // all slots have the same mounts
+	uses := swarmvolumes.UsesIn(s, svc, firstSlot)
+	return slices.DeleteFunc(writtenAlone(svc), func(name string) bool {
+		isSwarms := slices.ContainsFunc(uses, func(u swarmvolumes.Use) bool { return u.Mount.Source == name })
+		return isSwarms || becomesSwarmVolume([]*object.Service{svc}, name)
+	})
 }
 
 // writtenAlone returns the volumes and directories to which a task of svc writes, and which it does not share with replicas.

@@ -22,7 +22,7 @@ import (
 // write to beside the old task.
 func ReplacementWarnings(s *store.Snapshot, spec swarm.ServiceSpec) []string {
 	draft := draftOf(s, spec)
-	return append(overlapping(s, draft), leaving(s, draft)...)
+	return slices.Concat(overlapping(s, draft), scalingUp(s, draft), leaving(s, draft))
 }
 
 // SplitWarnings returns a warning for each local volume or directory that deploying specs would split. It considers

@@ -44,7 +44,7 @@ func (a *ContainerAPI) twinWarnings(ctx context.Context, h *container.HostConfig
 	return warnings
 }
 
-// plainVolumes returns the names of the volumes that a container mounts without a driver or its options.
+// plainVolumes returns the names of the volumes that a container mounts with the driver local, and without options.
 func plainVolumes(h *container.HostConfig) (names []string) {
 	for _, b := range h.Binds {
 		if source, _, _ := strings.Cut(b, ":"); !path.IsAbs(source) {
@@ -54,7 +54,8 @@ func plainVolumes(h *container.HostConfig) (names []string) {
 	for _, m := range h.Mounts {
 		isNamed := m.Type == mount.TypeVolume && m.Source != ""
 		hasDriver := m.VolumeOptions != nil && m.VolumeOptions.DriverConfig != nil
-		if isNamed && !hasDriver {
+		isPlain := !hasDriver || m.VolumeOptions.DriverConfig.Name == "local" && len(m.VolumeOptions.DriverConfig.Options) == 0
+		if isNamed && isPlain {
 			names = append(names, m.Source)
 		}
 	}

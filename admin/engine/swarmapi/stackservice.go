@@ -120,7 +120,8 @@ func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep,
 // may be nil.
 func (p *stackPlanner) harmWarnings(ctx context.Context, old *object.Service, spec swarm.ServiceSpec) []string {
 	warnings := dueWarnings(p.state, old, spec, homes.ReplacementWarnings)
-	if replacesTasks(p.state, old, spec) {
+	endsTasks := old != nil && object.ScaledToZero(&spec)
+	if endsTasks || replacesTasks(p.state, old, spec) {
 		warnings = append(warnings, anonymousWarnings(old.Spec, p.api.onlyContainer(ctx, p.state, old))...)
 	}
 	return warnings

@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
@@ -28,9 +29,13 @@ func (a *API) requestWarnings(ctx context.Context, s *store.Snapshot, old *objec
 	if byRelease, _ := release.IsSent(ctx); byRelease {
 		return nil // its plan had the warnings, and nobody reads this reply
 	}
+	warned := old // the version whose risks the user has seen
+	if stack := spec.Labels[api.StackLabel]; stack != "" && s.LastRelease(stack) == nil {
+		warned = nil // only Docker's client has deployed it
+	}
 	warnings := slices.Concat(
-		dueWarnings(s, old, spec, homes.ReplacementWarnings),
-		dueWarnings(s, old, spec, homes.MoveWarnings),
+		dueWarnings(s, warned, spec, homes.ReplacementWarnings),
+		dueWarnings(s, warned, spec, homes.MoveWarnings),
 		homes.SplitWarnings(s, spec),
 		volumeapi.ServiceWarnings(s, old, spec),
 		a.openedWarnings(s, old, spec, privateByCommand),

@@ -22,8 +22,11 @@ import (
 // onlyContainerTimeout is how long an update waits for a node, for the sake of a warning.
 const onlyContainerTimeout = 500 * time.Millisecond
 
-// replacementWarnings returns the warnings for an update that replaces the tasks of a service.
+// replacementWarnings returns the warnings for an update that replaces or ends the tasks of a service.
 func (a *API) replacementWarnings(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) []string {
+	if object.ScaledToZero(&spec) {
+		return anonymousWarnings(old.Spec, a.onlyContainer(ctx, s, old))
+	}
 	if spec.TaskTemplate.ContainerSpec == nil || !deploys(old, spec) {
 		return nil
 	}
