@@ -306,6 +306,11 @@ func TestTraps_AnUpdateKnowsWhatTheImageDeclares(t *testing.T) {
 	silentOn(t, reply, "anonymous volume named")
 	warnsOf(t, w.revert("db"), "anonymous volume 4f2c81d0")
 	db.TaskTemplate.ForceUpdate--
+	db.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname!=wrk1"}}
+	silentOn(t, w.update(db), "anonymous")
+	db.TaskTemplate.Placement.Constraints = []string{"node.hostname==wrk1"}
+	warnsOf(t, w.update(db), "anonymous volume 4f2c81d0")
+	db.TaskTemplate.Placement = nil
 	db.Mode.Replicated.Replicas = new(uint64(0))
 	reply = w.update(db)
 	warnsOf(t, reply, "anonymous volume 4f2c81d0")
@@ -346,6 +351,21 @@ func TestTraps_ASecondReplicaSharesOrLacksTheData(t *testing.T) {
 	} {
 		silentOn(t, w.create(withMounts(name, 1, tt.mount)), shares)
 		tt.check(t, w.update(withMounts(name, 2, tt.mount)), shares)
-		silentOn(t, w.update(withMounts(name, 3, tt.mount)), shares)
+		for _, replicas := range []uint64{3, 0, 2} {
+			silentOn(t, w.update(withMounts(name, replicas, tt.mount)), shares)
+		}
 	}
+}
+
+func TestTraps_AReleaseSaysThatATaskMayLeaveItsDirectory(t *testing.T) {
+	const moves = "starts on another node"
+	w := newReleaseSwarm(t)
+	db := idle("db", "1")
+	db.Mode.Replicated.Replicas = new(uint64(1))
+	c := db.TaskTemplate.ContainerSpec
+	c.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/srv/pg", Target: "/data"}}
+	warnsOf(t, fmt.Sprint(w.release(db).Warnings), moves)
+	w = newReleaseSwarm(t)
+	c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Source: "wal", Target: "/wal"})
+	silentOn(t, fmt.Sprint(w.release(db).Warnings), moves)
 }

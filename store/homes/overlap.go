@@ -29,7 +29,7 @@ func overlapping(s *store.Snapshot, svc *object.Service) (all []string) {
 // scalingUp returns a warning for each volume or directory that has had one writer, and would get replicas with draft.
 func scalingUp(s *store.Snapshot, draft *object.Service) (all []string) {
 	old, exists := s.Services.Get(draft.ID)
-	hadOneTask := exists && single(old)
+	hadOneTask := exists && single(old) && !object.ScaledToZero(&old.Spec)
 	if !hadOneTask || single(draft) {
 		return nil
 	}

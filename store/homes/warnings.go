@@ -85,6 +85,19 @@ func becomesSwarmVolume(drafts []*object.Service, name string) bool {
 	})
 }
 
+// Evicts reports whether spec no longer allows a running task of its service on the node that it has.
+func Evicts(s *store.Snapshot, spec swarm.ServiceSpec) bool {
+	draft := draftOf(s, spec)
+	for t := range s.Tasks.By(store.ByService, draft.ID) {
+		n, hasNode := s.Nodes.Get(t.NodeID)
+		runs := hasNode && t.Status.State == swarm.TaskStateRunning
+		if runs && !canRun(draft, n) {
+			return true
+		}
+	}
+	return false
+}
+
 // draftOf returns a copy of the stored service with its spec replaced, or a new service without an ID.
 func draftOf(s *store.Snapshot, spec swarm.ServiceSpec) *object.Service {
 	var draft object.Service

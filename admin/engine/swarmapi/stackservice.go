@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
@@ -110,6 +111,11 @@ func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep,
 	p.Warnings = append(p.Warnings, p.api.openedWarnings(p.state, old, spec, privateInFile)...)
 	p.Warnings = append(p.Warnings, p.harmWarnings(ctx, old, spec)...)
 	p.advise(advice...)
+	// A release makes a task with a named volume wait for its node, so only directories alone are at risk.
+	isNamedVolume := func(m mount.Mount) bool { return m.Type == mount.TypeVolume && m.Source != "" }
+	if !slices.ContainsFunc(object.MountsOf(&spec.TaskTemplate), isNamedVolume) {
+		p.advise(homes.MoveWarnings(p.state, spec)...)
+	}
 	if err := cmp.Or(p.allow(ctx, old, step, spec), p.check(ctx, old, spec)); err != nil {
 		return err
 	}
@@ -120,8 +126,7 @@ func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep,
 // may be nil.
 func (p *stackPlanner) harmWarnings(ctx context.Context, old *object.Service, spec swarm.ServiceSpec) []string {
 	warnings := dueWarnings(p.state, old, spec, homes.ReplacementWarnings)
-	endsTasks := old != nil && object.ScaledToZero(&spec)
-	if endsTasks || replacesTasks(p.state, old, spec) {
+	if old != nil && endsTasks(p.state, old, spec) {
 		warnings = append(warnings, anonymousWarnings(old.Spec, p.api.onlyContainer(ctx, p.state, old))...)
 	}
 	return warnings

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/homes"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -24,14 +25,19 @@ const onlyContainerTimeout = 500 * time.Millisecond
 
 // replacementWarnings returns the warnings for an update that replaces or ends the tasks of a service.
 func (a *API) replacementWarnings(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) []string {
-	if object.ScaledToZero(&spec) {
-		return anonymousWarnings(old.Spec, a.onlyContainer(ctx, s, old))
-	}
-	if spec.TaskTemplate.ContainerSpec == nil || !deploys(old, spec) {
+	if spec.TaskTemplate.ContainerSpec == nil || !endsTasks(s, old, spec) {
 		return nil
 	}
 	running := a.onlyContainer(ctx, s, old)
+	if object.ScaledToZero(&spec) {
+		return anonymousWarnings(old.Spec, running)
+	}
 	return append(healthWarnings(spec, running), anonymousWarnings(old.Spec, running)...)
+}
+
+// endsTasks reports whether a spec replaces, moves or stops the tasks of a service.
+func endsTasks(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) bool {
+	return replacesTasks(s, old, spec) || homes.Evicts(s, spec) || object.ScaledToZero(&spec)
 }
 
 // onlyContainer describes the container of a replicated service that runs one task. Otherwise the result is empty:
