@@ -73,7 +73,8 @@ func TestMesh_EveryNodePublishesAllPorts(t *testing.T) {
 		for _, addr := range []netip.Addr{n.Address, n.second} {
 			for _, proto := range protocols() {
 				answers(t, client, proto, at(addr, 8080), itself, "a", "b")
-				_, seen, own, err := get(t, client, proto, at(addr, 8080))
+				// A client may use one port again for another address, and the task must then see another. A new one cannot.
+				_, seen, own, err := get(t, w.lan.Machine(t), proto, at(addr, 8080))
 				if err != nil || seen != own {
 					t.Errorf("%s to %s: seen as %s, is %s: %v", proto, addr, seen, own, err)
 				}
