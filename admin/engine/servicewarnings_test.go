@@ -14,6 +14,7 @@ import (
 	"skep/admin/engine"
 	"skep/admin/engine/hostapi"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -247,7 +248,7 @@ func (w *volumeSwarm) runHere(name string) {
 	svc := w.stored(name)
 	w.m.store.Write(w.t, func(tx *store.Tx) {
 		tx.Create(&object.Task{
-			ID: "task", ServiceID: svc.ID, SpecVersion: svc.SpecVersion, Slot: 1, NodeID: w.m.nodeID, DesiredState: swarm.TaskStateRunning,
+			ID: ident.NewID(), ServiceID: svc.ID, SpecVersion: svc.SpecVersion, Slot: 1, NodeID: w.m.nodeID, DesiredState: swarm.TaskStateRunning,
 			Status: swarm.TaskStatus{State: swarm.TaskStateRunning, ContainerStatus: &swarm.ContainerStatus{ContainerID: "c"}},
 		})
 	})
@@ -368,4 +369,22 @@ func TestTraps_AReleaseSaysThatATaskMayLeaveItsDirectory(t *testing.T) {
 	w = newReleaseSwarm(t)
 	c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Source: "wal", Target: "/wal"})
 	silentOn(t, fmt.Sprint(w.release(db).Warnings), moves)
+}
+
+func TestTraps_AnUpdateOfReplicasKnowsTheirImagesHealthCheck(t *testing.T) {
+	w := newVolumeSwarm(t, func(c *engine.Config) { c.Containers = ofRichImage{c.Containers} })
+	for name, mode := range map[string]swarm.ServiceMode{
+		"web":   {Replicated: &swarm.ReplicatedService{Replicas: new(uint64(2))}},
+		"agent": {Global: &swarm.GlobalService{}},
+	} {
+		spec := withMounts(name, 2)
+		spec.Mode, spec.Labels = mode, map[string]string{labelspec.Health: labelspec.HealthReport}
+		w.create(spec)
+		w.runHere(name)
+		w.runHere(name)
+		spec.TaskTemplate.ForceUpdate++
+		reply := w.update(spec)
+		warnsOf(t, reply, "unhealthy")
+		silentOn(t, reply, "anonymous")
+	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
 	"skep/store/httproute"
 	"skep/store/ident"
@@ -19,15 +18,10 @@ func (a *API) checkDraft(ctx context.Context, d volumeapi.Draft, old *object.Ser
 	if err := (httproute.Draft{State: d.State, Services: d.Services, Secrets: d.Secrets}).Check(old, spec, time.Now()); err != nil {
 		return err
 	}
-	if err := (startorder.Draft{State: d.State, Services: d.Services}).Check(old, &spec, deploys(old, spec)); err != nil {
+	if err := (startorder.Draft{State: d.State, Services: d.Services}).Check(old, &spec, replacesTasks(d.State, old, spec)); err != nil {
 		return err
 	}
 	return a.Volumes.CheckService(ctx, d, old, drafted(old, spec))
-}
-
-// deploys reports whether a spec changes what a service's tasks run. old may be nil.
-func deploys(old *object.Service, spec swarm.ServiceSpec) bool {
-	return old == nil || !swarmstate.SameWork(old.Spec.TaskTemplate, old.Spec.EndpointSpec, spec)
 }
 
 // drafted returns a service as it would be with spec. old may be nil.

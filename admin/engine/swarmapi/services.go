@@ -258,7 +258,7 @@ func (a *API) updateService(w http.ResponseWriter, r *http.Request) error {
 // rollBack swaps a service's spec and its previous spec.
 func (a *API) rollBack(ctx context.Context, seen *store.Snapshot, svc *object.Service, version swarm.Version) error {
 	if svc.PreviousSpec != nil {
-		if _, err := stackhistory.Admit(ctx, seen, object.Copy(svc.PreviousSpec), deploys(svc, *svc.PreviousSpec)); err != nil {
+		if _, err := stackhistory.Admit(ctx, seen, object.Copy(svc.PreviousSpec), replacesTasks(seen, svc, *svc.PreviousSpec)); err != nil {
 			return err
 		}
 		if err := a.checkDraft(ctx, volumeapi.Draft{State: seen}, svc, *svc.PreviousSpec); err != nil {
@@ -308,7 +308,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 	if err := cmp.Or(checkChange(old, spec), CheckLabels(old, spec), guardMounts(r.Context(), s, old, spec)); err != nil {
 		return nil, err
 	}
-	if warnings, err = stackhistory.Admit(r.Context(), s, &spec, deploys(old, spec)); err != nil {
+	if warnings, err = stackhistory.Admit(r.Context(), s, &spec, replacesTasks(s, old, spec)); err != nil {
 		return nil, err
 	}
 	// Only admins may give a service access to the host. The check is skipped if the tasks
@@ -355,7 +355,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 		grantOptions(tx, old, o)
 		mark(tx)
 		hostaccess.MarkMounted(tx, old.Spec)
-		startorder.Changed(old, o, deploys(old, spec))
+		startorder.Changed(old, o, replacesTasks(s, old, spec))
 		cron.Changed(old, o, isForced(old, spec), time.Now())
 		takeBack(r.Context(), o)
 		if changesWork(s, old, spec) {

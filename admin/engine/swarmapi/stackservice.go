@@ -125,11 +125,7 @@ func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep,
 // harmWarnings returns what a step does to the data of a service. That is no advice, because it happens each time. old
 // may be nil.
 func (p *stackPlanner) harmWarnings(ctx context.Context, old *object.Service, spec swarm.ServiceSpec) []string {
-	warnings := dueWarnings(p.state, old, spec, homes.ReplacementWarnings)
-	if old != nil && endsTasks(p.state, old, spec) {
-		warnings = append(warnings, anonymousWarnings(old.Spec, p.api.onlyContainer(ctx, p.state, old))...)
-	}
-	return warnings
+	return append(dueWarnings(p.state, old, spec, homes.ReplacementWarnings), p.api.anonymousWarnings(ctx, p.state, old, spec)...)
 }
 
 // allow refuses the changes that a service, or the caller, may not make. old may be nil.
@@ -142,9 +138,7 @@ func (p *stackPlanner) allow(ctx context.Context, old *object.Service, step *obj
 		return err
 	}
 	p.Warnings = slices.Concat(p.Warnings, dormantWarnings(old, spec), scheduleWarnings(old, spec), passwordWarnings(old, spec))
-	named := *old // with its networks as the spec names them
-	named.Spec = swarmstate.NameNetworks(p.state, old.Spec)
-	if !changesWork(p.state, &named, spec) {
+	if !changesWork(p.state, old, spec) {
 		return nil
 	}
 	step.Restricted = hostaccess.Restricts(ctx, spec)

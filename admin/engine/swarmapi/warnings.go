@@ -13,7 +13,6 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/engine/hostapi"
-	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
 	"skep/admin/release"
 	"skep/store"
@@ -49,7 +48,8 @@ func (a *API) requestWarnings(ctx context.Context, s *store.Snapshot, old *objec
 		rerunWarnings(old, spec),
 		migrationWarnings(s, old, spec),
 		passwordWarnings(old, spec),
-		a.replacementWarnings(ctx, s, old, spec),
+		a.healthWarnings(ctx, s, old, spec),
+		a.anonymousWarnings(ctx, s, old, spec),
 	)
 }
 
@@ -63,15 +63,6 @@ func dueWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec,
 	}
 	known := risks(s, old.Spec)
 	return slices.DeleteFunc(risks(s, spec), func(text string) bool { return slices.Contains(known, text) })
-}
-
-// replacesTasks reports whether a spec differs from what the tasks of a service run. old may be nil.
-func replacesTasks(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) bool {
-	if old == nil {
-		return false
-	}
-	was := swarmstate.NameNetworks(s, old.Spec) // a release has the names of networks, and the store their IDs
-	return !swarmstate.SameWork(was.TaskTemplate, was.EndpointSpec, swarmstate.NameNetworks(s, spec))
 }
 
 // serviceWarnings returns the warnings that follow from a spec alone.

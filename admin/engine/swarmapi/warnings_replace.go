@@ -20,34 +20,17 @@ import (
 // An image can add a health check and volumes, which the spec does not show. Reading the image may need its registry, so
 // these warnings look at the container that the update replaces.
 
-// onlyContainerTimeout is how long an update waits for a node, for the sake of a warning.
-const onlyContainerTimeout = 500 * time.Millisecond
-
-// replacementWarnings returns the warnings for an update that replaces or ends the tasks of a service.
-func (a *API) replacementWarnings(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) []string {
-	if spec.TaskTemplate.ContainerSpec == nil || !endsTasks(s, old, spec) {
-		return nil
-	}
-	running := a.onlyContainer(ctx, s, old)
-	if object.ScaledToZero(&spec) {
-		return anonymousWarnings(old.Spec, running)
-	}
-	return append(healthWarnings(spec, running), anonymousWarnings(old.Spec, running)...)
-}
+// inspectTimeout is how long an update waits for a node, for the sake of a warning.
+const inspectTimeout = 500 * time.Millisecond
 
 // endsTasks reports whether a spec replaces, moves or stops the tasks of a service.
 func endsTasks(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) bool {
 	return replacesTasks(s, old, spec) || homes.Evicts(s, spec) || object.ScaledToZero(&spec)
 }
 
-// onlyContainer describes the container of a replicated service that runs one task. Otherwise the result is empty:
-// replicas expect to be replaced.
-func (a *API) onlyContainer(ctx context.Context, s *store.Snapshot, svc *object.Service) (c container.InspectResponse) {
-	runsOne := svc.Spec.Mode.Replicated != nil && s.CountTasks(svc.ID).Running == 1
-	if !runsOne {
-		return c
-	}
-	ctx, cancel := context.WithTimeout(ctx, onlyContainerTimeout)
+// runningContainer describes one of the containers of a service. The result is empty if none runs.
+func (a *API) runningContainer(ctx context.Context, s *store.Snapshot, svc *object.Service) (c container.InspectResponse) {
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	for t := range s.Tasks.By(store.ByService, svc.ID) {
 		serves := t.Status.State == swarm.TaskStateRunning && !t.IsPreDeploy()
@@ -60,27 +43,40 @@ func (a *API) onlyContainer(ctx context.Context, s *store.Snapshot, svc *object.
 }
 
 // healthWarnings warns of an update that the service's health check cannot stop.
-func healthWarnings(spec swarm.ServiceSpec, running container.InspectResponse) []string {
-	hasCheck := running.State != nil && running.State.Health != nil
-	if own := spec.TaskTemplate.ContainerSpec.Healthcheck; own != nil {
-		hasCheck = !slices.Equal(own.Test, []string{"NONE"})
+func (a *API) healthWarnings(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) []string {
+	if !labelspec.ReportsHealth(spec.Labels) || object.ScaledToZero(&spec) {
+		return nil
 	}
-	if !hasCheck || !labelspec.ReportsHealth(spec.Labels) {
+	if !endsTasks(s, old, spec) || !a.hasHealthCheck(ctx, s, old, spec) {
 		return nil
 	}
 	return []string{fmt.Sprintf("service %s has the label %s=%s, so this update succeeds even if the new tasks are unhealthy: check skep status afterwards, or set the label to %s",
 		spec.Name, labelspec.Health, labelspec.HealthReport, labelspec.HealthEnforce)}
 }
 
-// anonymousWarnings names the anonymous volumes of a container of the spec old.
-func anonymousWarnings(old swarm.ServiceSpec, running container.InspectResponse) (warnings []string) {
-	for _, point := range running.Mounts {
-		isNamed := slices.ContainsFunc(old.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool {
+// hasHealthCheck reports whether a spec has a health check, or else whether the service's containers have one.
+func (a *API) hasHealthCheck(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) bool {
+	if c := spec.TaskTemplate.ContainerSpec; c != nil && c.Healthcheck != nil {
+		return !slices.Equal(c.Healthcheck.Test, []string{"NONE"})
+	}
+	state := a.runningContainer(ctx, s, old).State
+	return state != nil && state.Health != nil
+}
+
+// anonymousWarnings names the anonymous volumes that an update leaves behind. old may be nil.
+func (a *API) anonymousWarnings(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) (warnings []string) {
+	// Replicas expect to be replaced.
+	runsOne := old != nil && old.Spec.Mode.Replicated != nil && s.CountTasks(old.ID).Running == 1
+	if !runsOne || !endsTasks(s, old, spec) {
+		return nil
+	}
+	for _, point := range a.runningContainer(ctx, s, old).Mounts {
+		isNamed := slices.ContainsFunc(old.Spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool {
 			return !isAnonymous(m) && path.Clean(m.Target) == point.Destination
 		})
 		if isWritten := point.Type == mount.TypeVolume && point.RW; isWritten && !isNamed {
 			warnings = append(warnings, fmt.Sprintf("the next task of service %s starts without the files at %s, which are in the anonymous volume %s "+
-				"until the old task leaves the history (skep service ps %[1]s names its node): to keep files there, mount a named volume", old.Name, point.Destination, point.Name))
+				"until the old task leaves the history (skep service ps %[1]s names its node): to keep files there, mount a named volume", old.Spec.Name, point.Destination, point.Name))
 		}
 	}
 	return warnings
