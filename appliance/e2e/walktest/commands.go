@@ -177,6 +177,7 @@ func hinderDrain(w *walk, args []string) error {
 			return err
 		}
 	}
+	w.forecast = nil // it was for the power cut alone
 	w.run(w.desk, "node", "update", "--availability", "drain", home)
 	time.Sleep(3 * time.Second) // for the move to stop the task
 	return w.judge(atLook)

@@ -104,6 +104,7 @@ func forceNewCluster(w *walk, args []string) error {
 			w.powerOff(name)
 		}
 	}
+	w.forecast = nil // it was for the old cluster
 	w.found(args[0], "--force-new-cluster")
 	return nil
 }
