@@ -83,7 +83,9 @@ type Stack struct {
 	// migrated is the version whose job need not run again.
 	migrated int
 	// good has the good deploys that no rollback has left, oldest first.
-	good []deployed
+	good []release
+	// releases counts the commands that may have made a release.
+	releases int
 	// whole is set while the last of them runs, and nothing of a later one.
 	whole bool
 	// partlyBack is what runs after a rollback that has failed, until the next deploy. It is otherwise zero.
@@ -92,6 +94,17 @@ type Stack struct {
 
 // deployed is what a rollback returns to. It has no replicas and no maintenance page (rule 14).
 type deployed struct{ code, cache, theme, password int }
+
+// release is a good deploy, with the count of releases and the migrated version when it first ran.
+type release struct {
+	deployed
+	number, migrated int
+}
+
+func sameDeploy(a, b release) bool { return a.deployed == b.deployed }
+
+// keptReleases is the length of the history (rule 13).
+const keptReleases = 10
 
 // Start is the state before the first deploy.
 func Start() State { return State{Tag: 1} }

@@ -14,6 +14,7 @@ func (s State) commit(bad bool) State {
 // deploy is skep stack deploy of the checkout.
 func (s State) deploy() Outcome {
 	s.acceptPartlyBack()
+	s.releases++
 	version := s.Checkout.Version
 	o := s.ends(!s.Checkout.Bad) // rule 11
 	o.Names = s.undone()
@@ -89,7 +90,7 @@ func (o *Outcome) sendTheme(version int) {
 
 // noteGood records a good deploy. One that brings nothing new is no further step back (rule 13).
 func (s *Stack) noteGood(d deployed) {
-	s.good = slices.Compact(append(slices.Clone(s.good), d))
+	s.good = slices.CompactFunc(append(slices.Clone(s.good), release{d, s.releases, s.migrated}), sameDeploy)
 	s.whole = true
 }
 
@@ -101,7 +102,7 @@ func (s *Stack) rotate(password int) {
 	for i := range s.good {
 		s.good[i].password = password
 	}
-	s.good = slices.Compact(s.good)
+	s.good = slices.CompactFunc(s.good, sameDeploy)
 	if s.partlyBack != (deployed{}) {
 		s.partlyBack.password = password
 	}
@@ -138,6 +139,7 @@ func (s State) deployTwo() []Outcome {
 // deployByDocker counts as a deploy, because it brings a new image (rule 13).
 func (s State) deployByDocker() Outcome {
 	s.acceptPartlyBack()
+	s.releases++
 	s.Commits++
 	s.resetWeb(s.Commits)
 	s.Worker = Service{Version: s.Commits, Replicas: WorkerReplicas}
@@ -146,19 +148,36 @@ func (s State) deployByDocker() Outcome {
 }
 
 // rollBack returns to the last good deploy before what runs (rule 13), and leaves the operating alone (rule 14).
-func (s State) rollBack() Outcome {
+func (s State) rollBack() []Outcome {
 	earlier := s.good
 	if s.whole {
 		earlier = earlier[:len(earlier)-1]
 	}
 	if len(earlier) == 0 {
-		return s.ends(false)
+		return []Outcome{s.ends(false)}
 	}
+	// What ran before a failure is always kept. A deploy before that may have left the history.
+	if age := s.releases - earlier[len(earlier)-1].number; s.whole && age >= keptReleases {
+		refused := s.ends(false)
+		refused.Names = []string{"no earlier"}
+		return []Outcome{refused, s.returnTo(earlier)}
+	}
+	return []Outcome{s.returnTo(earlier)}
+}
+
+// returnTo is a rollback to the last of the earlier deploys.
+func (s State) returnTo(earlier []release) Outcome {
+	s.releases++
 	to := earlier[len(earlier)-1]
+	themeStays := s.Theme.Customised && to.theme != s.Theme.Version // rule 6
+
+	if onlyByDocker := to.cache == 0; onlyByDocker { // the services that the project has added go again
+		s.DB, s.Cache = Service{}, Service{}
+	}
 
 	// Rule 15: an older cache does not start, and so returns to what it ran.
 	cacheStarts := to.cache == s.Cache.Version
-	o := s.ends(cacheStarts)
+	o := s.ends(cacheStarts && !themeStays)
 	if !cacheStarts {
 		o.MayRestart = []string{"cache"}
 		o.partlyBack = deployed{code: to.code, cache: s.Cache.Version, theme: to.theme, password: to.password}
@@ -169,7 +188,7 @@ func (s State) rollBack() Outcome {
 	o.Worker.Version = to.code
 	o.Password = to.password
 	o.sendTheme(to.theme)
-	if s.migrated > to.code { // rule 9: the release of that job is rolled back
+	if s.migrated != to.migrated { // rule 9: the release of that job is rolled back
 		o.migrated = 0
 	}
 	return o

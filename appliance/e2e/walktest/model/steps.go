@@ -66,7 +66,7 @@ func (s State) After(step Step) []Outcome {
 	case Docker:
 		return []Outcome{s.deployByDocker()}
 	case Rollback:
-		return []Outcome{s.rollBack()}
+		return s.rollBack()
 	case Restart, Scale, Maintenance, Rotate:
 		return []Outcome{s.operate(step)}
 	case Remove:

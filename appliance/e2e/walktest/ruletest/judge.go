@@ -46,7 +46,7 @@ func (o *observer) judge(ctx context.Context, from model.State, step model.Step,
 	return want.State, checkNamed(typed, want.Names)
 }
 
-// outcomeOf returns the allowed outcome that has the commands' exit codes.
+// outcomeOf returns the allowed outcome that has the commands' exit codes. Their output decides among several.
 func outcomeOf(typed []*command, allowed []model.Outcome) (model.Outcome, error) {
 	var succeeded []bool
 	for _, c := range typed {
@@ -55,12 +55,16 @@ func outcomeOf(typed []*command, allowed []model.Outcome) (model.Outcome, error)
 		}
 		succeeded = append(succeeded, c.succeeded)
 	}
-	for _, outcome := range allowed {
-		if slices.Equal(outcome.Succeeds, succeeded) {
+	fitting := slices.DeleteFunc(slices.Clone(allowed), func(o model.Outcome) bool { return !slices.Equal(o.Succeeds, succeeded) })
+	if len(fitting) == 0 {
+		return model.Outcome{}, fmt.Errorf("the success of the commands is %v, want %v", succeeded, allowed[0].Succeeds)
+	}
+	for _, outcome := range fitting {
+		if checkNamed(typed, outcome.Names) == nil {
 			return outcome, nil
 		}
 	}
-	return model.Outcome{}, fmt.Errorf("the success of the commands is %v, want %v", succeeded, allowed[0].Succeeds)
+	return fitting[0], nil
 }
 
 func checkNamed(typed []*command, words []string) error {
