@@ -89,7 +89,8 @@ func Previous(history []*object.Release, now State) *object.Release {
 // aimOf returns a release with the specs that a rollback is to bring back, or nil.
 func aimOf(rollback *object.Release, history []*object.Release) *object.Release {
 	for _, r := range slices.Backward(history) {
-		hasReturnedThere := r.Origin == rollback.Origin && r.Outcome == object.Succeeded
+		// A record of what a failed rollback has left has that origin too, but not all of its specs.
+		hasReturnedThere := r.Origin == rollback.Origin && r.Outcome == object.Succeeded && !r.IsRecorded()
 		if r.Number == rollback.Origin || hasReturnedThere {
 			return r
 		}
@@ -159,7 +160,8 @@ func Whole(r *object.Release, history []*object.Release) *object.Release {
 
 // Expired returns the releases to delete so that [Kept] remain. Failed retries go first, so that a deploy that is
 // repeated in a loop does not push out the releases that differ. Then the oldest go. The default target of a rollback
-// never expires, however many releases have failed since.
+// never expires, however many releases have failed since. Nor does a deploy to which a kept release has returned: only
+// it tells the file's replicas and secrets from what users had changed by the time of that rollback.
 func Expired(history []*object.Release) []*object.Release {
 	rollbackTarget := Previous(history, State{})
 	var failedRetries, others []*object.Release
@@ -173,7 +175,15 @@ func Expired(history []*object.Release) []*object.Release {
 		}
 	}
 	old := slices.Concat(failedRetries, others)[:max(0, len(history)-Kept)]
-	return slices.DeleteFunc(old, func(r *object.Release) bool { return r == rollbackTarget })
+	needed := map[*object.Release]bool{rollbackTarget: true}
+	for _, r := range history {
+		if r == rollbackTarget || !slices.Contains(old, r) {
+			for _, spec := range r.Specs() {
+				needed[State{History: history}.deployOf(r, spec.Name)] = true
+			}
+		}
+	}
+	return slices.DeleteFunc(old, func(r *object.Release) bool { return needed[r] })
 }
 
 // View returns a release as clients see it, without its specs, credentials and variables.

@@ -116,3 +116,30 @@ func TestExpired_RepeatedFailuresPushNoOtherReleaseOut(t *testing.T) {
 		t.Errorf("%d have expired, first %+v", len(got), got[0])
 	}
 }
+
+func TestExpired_SparesADeployWhileARollbackToItIsKept(t *testing.T) {
+	for later, want := range map[int]string{Kept - 1: "[2]", Kept: "[1 2 3]"} {
+		history := historyOf("ok ok ok<1" + strings.Repeat(" ok", later))
+		for _, r := range history {
+			r.By = "admin"
+		}
+		var got []uint64
+		for _, r := range Expired(history) {
+			got = append(got, r.Number)
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("%d releases after the rollback, %v have expired, want %s", later, got, want)
+		}
+	}
+}
+
+func TestPrevious_IsNotWhatAFailedRollbackHasLeft(t *testing.T) {
+	history := historyOf("ok ok bad<1 ok<1 bad<1")
+	for _, r := range history {
+		r.Role = "admin"
+	}
+	history[3].Role = "" // it is only recorded
+	if got := Previous(history, State{}); got != history[0] {
+		t.Errorf("got %+v, want release 1", got)
+	}
+}

@@ -108,14 +108,20 @@ func sameCode(a, b swarm.ServiceSpec) bool { return same(a, operationsOf(&a).app
 // stack as it was found, also have what users had changed by then, so for them an earlier release has the answer.
 // ok is false if that is no longer kept. The result is then r's own.
 func (s State) deployedIn(r *object.Release, service string) (_ operations, ok bool) {
+	source := s.deployOf(r, service)
+	return operationsOf(specIn(cmp.Or(source, r), service)), source != nil
+}
+
+// deployOf returns the deploy from which release r has a service, or nil. That may be r itself.
+func (s State) deployOf(r *object.Release, service string) *object.Release {
 	for _, earlier := range slices.Backward(s.upTo(r)) {
 		isDeploy := !earlier.IsRollback() && earlier.By != ""
 		isSource := isDeploy && earlier.Number <= cmp.Or(r.Origin, r.Number)
-		if spec := specIn(earlier, service); isSource && spec != nil {
-			return operationsOf(spec), true
+		if isSource && specIn(earlier, service) != nil {
+			return earlier
 		}
 	}
-	return operationsOf(specIn(r, service)), false
+	return nil
 }
 
 // deployed returns the operations that a service got with its present code, in last or an earlier release. Whatever

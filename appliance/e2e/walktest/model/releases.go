@@ -111,6 +111,7 @@ func (s *Stack) rotate(password int) {
 // acceptPartlyBack begins a deploy. What a failed rollback has left is the code that ran before it (rule 13).
 func (s *Stack) acceptPartlyBack() {
 	if s.partlyBack != (deployed{}) {
+		s.good = s.good[:len(s.good)-1] // it takes the place of the deploy that it was to bring back
 		s.noteGood(s.partlyBack)
 		s.partlyBack = deployed{}
 	}
