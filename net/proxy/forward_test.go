@@ -190,8 +190,20 @@ func TestForward_NeverGivesAClientWhatFollowedAnotherResponse(t *testing.T) {
 	}
 }
 
-func TestForward_GetsAroundADeadMachine(t *testing.T) {
+func TestForward_GetsAroundADeadMachine(t *testing.T) { getAroundDead(t, linktest.NewHost(t)) }
+
+// After a handshake that took a second, the kernel waits three before it repeats a packet.
+func TestForward_GetsAroundADeadMachineAfterASlowHandshake(t *testing.T) {
 	host := linktest.NewHost(t)
+	way := pt.Must(netlink.RouteGet(host.Address.AsSlice()))[0]
+	if err := netlink.RouteAdd(&netlink.Route{LinkIndex: way.LinkIndex, Dst: way.Dst, RtoMin: 3000, RtoMinLock: true}); err != nil {
+		t.Fatal(err)
+	}
+	getAroundDead(t, host)
+}
+
+func getAroundDead(t *testing.T, host *linktest.Host) {
+	t.Helper()
 	var l net.Listener
 	host.Within(t, func() (err error) {
 		l, err = net.Listen("tcp", host.Address.String()+":80")

@@ -18,6 +18,9 @@ const (
 	// three seconds nearby. The kernel would go on for a quarter of an hour.
 	deadRetransmits = 4
 	watchInterval   = 500 * time.Millisecond
+	// After a slow handshake, those repeats take 45 seconds. So half of them suffice once the kernel's pause, which
+	// doubles with each, has reached deadPause.
+	deadPause = 8 * time.Second
 	// A stream on which the proxy sends nothing is probed instead. It ends 20 seconds after its machine.
 	probeIdle     = 10 * time.Second
 	probeInterval = 2 * time.Second
@@ -76,7 +79,14 @@ func (w *watched) Read(b []byte) (int, error) {
 func (w *watched) dead() (dead bool) {
 	_ = w.raw.Control(func(fd uintptr) {
 		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-		dead = err == nil && info.Retransmits >= deadRetransmits
+		if err != nil {
+			return
+		}
+		needed := uint8(deadRetransmits)
+		if time.Duration(info.Rto)*time.Microsecond >= deadPause {
+			needed /= 2
+		}
+		dead = info.Retransmits >= needed
 	})
 	return dead
 }
