@@ -130,6 +130,9 @@ func Doubt(target *object.Release, now State) string {
 	if present.IsRollback() && Lingers(present, now) {
 		return fmt.Sprintf("the last rollback has failed, and release %d may not be a good one", target.Number)
 	}
+	if now.skipsExpired(target, present) {
+		return fmt.Sprintf("the history lacks releases between %d and %d", target.Number, present.Origin)
+	}
 	isNamedAlready := present.IsRollback() && present.Outcome != object.Succeeded
 	for _, step := range judged(target) {
 		if step.Fails && !isNamedAlready {
@@ -137,6 +140,31 @@ func Doubt(target *object.Release, now State) string {
 		}
 	}
 	return ""
+}
+
+// skipsExpired reports whether the way back from a rollback leads past expired releases, to a deploy that [Expired] has
+// spared for an earlier rollback.
+func (s State) skipsExpired(target, present *object.Release) bool {
+	i := slices.Index(s.History, target)
+	if isSpared := i < len(s.History)-Kept; !isSpared || present.Outcome != object.Succeeded {
+		return false
+	}
+	missing := target.Number + 1
+	for _, r := range s.History[i+1:] {
+		if r.Number == missing {
+			missing++
+		}
+	}
+	returnedThere := func(r *object.Release) bool { return r.IsRollback() && slices.Contains(s.deploysOf(r), target) }
+	return missing < present.Origin && slices.ContainsFunc(s.History, returnedThere)
+}
+
+// deploysOf returns the deploy of each service of a release, or nil for one that is unknown.
+func (s State) deploysOf(r *object.Release) (deploys []*object.Release) {
+	for _, spec := range r.Specs() {
+		deploys = append(deploys, s.deployOf(r, spec.Name))
+	}
+	return deploys
 }
 
 // Whole returns a copy of r with specs for the services that r left running although its file lacked them.
@@ -163,6 +191,9 @@ func Whole(r *object.Release, history []*object.Release) *object.Release {
 // never expires, however many releases have failed since. Nor does a deploy to which a kept release has returned: only
 // it tells the file's replicas and secrets from what users had changed by the time of that rollback.
 func Expired(history []*object.Release) []*object.Release {
+	if len(history) <= Kept {
+		return nil
+	}
 	rollbackTarget := Previous(history, State{})
 	var failedRetries, others []*object.Release
 	for i, r := range history {
@@ -174,16 +205,14 @@ func Expired(history []*object.Release) []*object.Release {
 			others = append(others, r)
 		}
 	}
-	old := slices.Concat(failedRetries, others)[:max(0, len(history)-Kept)]
-	needed := map[*object.Release]bool{rollbackTarget: true}
+	old := slices.Concat(failedRetries, others)[:len(history)-Kept]
+	needed := []*object.Release{rollbackTarget}
 	for _, r := range history {
 		if r == rollbackTarget || !slices.Contains(old, r) {
-			for _, spec := range r.Specs() {
-				needed[State{History: history}.deployOf(r, spec.Name)] = true
-			}
+			needed = append(needed, State{History: history}.deploysOf(r)...)
 		}
 	}
-	return slices.DeleteFunc(old, func(r *object.Release) bool { return needed[r] })
+	return slices.DeleteFunc(old, func(r *object.Release) bool { return slices.Contains(needed, r) })
 }
 
 // View returns a release as clients see it, without its specs, credentials and variables.

@@ -3,6 +3,7 @@ package release
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -141,5 +142,19 @@ func TestPrevious_IsNotWhatAFailedRollbackHasLeft(t *testing.T) {
 	history[3].Role = "" // it is only recorded
 	if got := Previous(history, State{}); got != history[0] {
 		t.Errorf("got %+v, want release 1", got)
+	}
+}
+
+func TestDoubt_OfADeployThatHasOutlivedTheReleasesAfterIt(t *testing.T) {
+	for origin, want := range map[int]bool{4: true, 5: false} {
+		history := historyOf(strings.Repeat("ok ", Kept-1) + fmt.Sprint("ok<1 ok ok ok<", origin))
+		for _, r := range history {
+			r.By, r.Role = "admin", "admin"
+		}
+		history = slices.Delete(history, 1, 3) // release 1 has stayed for the rollback to it
+		target := Previous(history, State{})
+		if doubt := Doubt(target, State{History: history}); (doubt != "") != want {
+			t.Errorf("from release %d back to %d: the doubt is %q", origin, target.Number, doubt)
+		}
 	}
 }
