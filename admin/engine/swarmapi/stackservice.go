@@ -125,7 +125,8 @@ func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep,
 // harmWarnings returns what a step does to the data of a service. That is no advice, because it happens each time. old
 // may be nil.
 func (p *stackPlanner) harmWarnings(ctx context.Context, old *object.Service, spec swarm.ServiceSpec) []string {
-	return append(dueWarnings(p.state, old, spec, homes.ReplacementWarnings), p.api.anonymousWarnings(ctx, p.state, old, spec)...)
+	running := p.api.inspectOnce(ctx, p.state, old)
+	return append(dueWarnings(p.state, old, spec, homes.ReplacementWarnings), anonymousWarnings(p.state, old, spec, running)...)
 }
 
 // allow refuses the changes that a service, or the caller, may not make. old may be nil.

@@ -43,13 +43,14 @@ func (a *API) requestWarnings(ctx context.Context, s *store.Snapshot, old *objec
 	if old == nil {
 		return append(warnings, newAnonymousWarnings(spec)...)
 	}
+	running := a.inspectOnce(ctx, s, old)
 	return slices.Concat(warnings,
 		scheduleWarnings(old, spec),
 		rerunWarnings(old, spec),
 		migrationWarnings(s, old, spec),
 		passwordWarnings(old, spec),
-		a.healthWarnings(ctx, s, old, spec),
-		a.anonymousWarnings(ctx, s, old, spec),
+		healthWarnings(s, old, spec, running),
+		anonymousWarnings(s, old, spec, running),
 	)
 }
 
@@ -58,7 +59,7 @@ func dueWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec,
 	switch {
 	case object.ScaledToZero(&spec):
 		return nil
-	case old == nil, object.ScaledToZero(&old.Spec), replacesTasks(s, old, spec):
+	case replacesTasks(s, old, spec), object.ScaledToZero(&old.Spec):
 		return risks(s, spec)
 	}
 	known := risks(s, old.Spec)

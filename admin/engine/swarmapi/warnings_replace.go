@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
@@ -28,26 +29,31 @@ func endsTasks(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) b
 	return replacesTasks(s, old, spec) || homes.Evicts(s, spec) || object.ScaledToZero(&spec)
 }
 
-// runningContainer describes one of the containers of a service. The result is empty if none runs.
-func (a *API) runningContainer(ctx context.Context, s *store.Snapshot, svc *object.Service) (c container.InspectResponse) {
-	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
-	defer cancel()
-	for t := range s.Tasks.By(store.ByService, svc.ID) {
-		serves := t.Status.State == swarm.TaskStateRunning && !t.IsPreDeploy()
-		if serves && t.Status.ContainerStatus != nil {
-			c, _ = a.Logs.inspectOn(ctx, t.NodeID, t.Status.ContainerStatus.ContainerID) // the update must work without that node
-			break
+// An inspection describes one of the containers of a service. The result is empty if none runs.
+type inspection func() container.InspectResponse
+
+// inspectOnce returns an inspection that asks a node at its first call only.
+func (a *API) inspectOnce(ctx context.Context, s *store.Snapshot, svc *object.Service) inspection {
+	return sync.OnceValue(func() (c container.InspectResponse) {
+		ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+		defer cancel()
+		for t := range s.Tasks.By(store.ByService, svc.ID) {
+			serves := t.Status.State == swarm.TaskStateRunning && !t.IsPreDeploy()
+			if serves && t.Status.ContainerStatus != nil {
+				c, _ = a.Logs.inspectOn(ctx, t.NodeID, t.Status.ContainerStatus.ContainerID) // the update must work without that node
+				break
+			}
 		}
-	}
-	return c
+		return c
+	})
 }
 
 // healthWarnings warns of an update that the service's health check cannot stop.
-func (a *API) healthWarnings(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) []string {
+func healthWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, running inspection) []string {
 	if !labelspec.ReportsHealth(spec.Labels) || object.ScaledToZero(&spec) {
 		return nil
 	}
-	if !endsTasks(s, old, spec) || !a.hasHealthCheck(ctx, s, old, spec) {
+	if !endsTasks(s, old, spec) || !hasHealthCheck(spec, running) {
 		return nil
 	}
 	return []string{fmt.Sprintf("service %s has the label %s=%s, so this update succeeds even if the new tasks are unhealthy: check skep status afterwards, or set the label to %s",
@@ -55,22 +61,22 @@ func (a *API) healthWarnings(ctx context.Context, s *store.Snapshot, old *object
 }
 
 // hasHealthCheck reports whether a spec has a health check, or else whether the service's containers have one.
-func (a *API) hasHealthCheck(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) bool {
+func hasHealthCheck(spec swarm.ServiceSpec, running inspection) bool {
 	if c := spec.TaskTemplate.ContainerSpec; c != nil && c.Healthcheck != nil {
 		return !slices.Equal(c.Healthcheck.Test, []string{"NONE"})
 	}
-	state := a.runningContainer(ctx, s, old).State
+	state := running().State
 	return state != nil && state.Health != nil
 }
 
 // anonymousWarnings names the anonymous volumes that an update leaves behind. old may be nil.
-func (a *API) anonymousWarnings(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) (warnings []string) {
+func anonymousWarnings(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec, running inspection) (warnings []string) {
 	// Replicas expect to be replaced.
 	runsOne := old != nil && old.Spec.Mode.Replicated != nil && s.CountTasks(old.ID).Running == 1
 	if !runsOne || !endsTasks(s, old, spec) {
 		return nil
 	}
-	for _, point := range a.runningContainer(ctx, s, old).Mounts {
+	for _, point := range running().Mounts {
 		isNamed := slices.ContainsFunc(old.Spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool {
 			return !isAnonymous(m) && path.Clean(m.Target) == point.Destination
 		})
