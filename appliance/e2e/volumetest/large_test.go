@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"skep/appliance/e2e/nodetest"
+	"skep/exec/room"
 )
 
 // The flags of BenchmarkVolumeDatabase.
@@ -73,9 +74,16 @@ type largeDatabase struct {
 // newLargeDatabase fills a database without copies on mgr2, which has ext4. mgr3 has the file system of the flag.
 func newLargeDatabase(b *testing.B, gigabytes float64) largeDatabase {
 	b.Helper()
+	// The disks of the home and the standby are sparse files, which fail with I/O errors if they cannot grow.
+	diskBytes := int64(4*gigabytes+10) << 30
+	space, err := room.Measure(os.TempDir())
+	must(b, err)
+	if need := diskBytes * 3 / 2; space.Free < need {
+		b.Fatalf("%s has %d GiB free, and a database of %g GB needs %d: make room, or set TMPDIR", os.TempDir(), space.Free>>30, gigabytes, need>>30)
+	}
 	r := newRig(b)
 	r.Hardware = func(name string) nodetest.Hardware {
-		h := nodetest.Hardware{FileSystem: "ext4", DiskBytes: int64(4*gigabytes+10) << 30, MemoryBytes: 1 << 30}
+		h := nodetest.Hardware{FileSystem: "ext4", DiskBytes: diskBytes, MemoryBytes: 1 << 30}
 		if name == "mgr3" && *fileSystem != "ext4" {
 			h.FileSystem, h.Preallocated, h.DiskBytes = *fileSystem, true, int64(2*gigabytes+4)<<30
 		}
@@ -182,7 +190,7 @@ awk -v n=$0 'BEGIN { for (i = 0; i < n; i++) { f = int(i / 100) "/" i; print i >
 	d.skep().Run("volume", "move", "idle", home.Name)
 	d.docker().Run("service", "create", "-q", "--no-resolve-image", "--name", "idle", "--user", "0", "--mount", "src=idle,dst=/idle",
 		image, "sh", "-c", "while date >>/idle/log; do sleep 1; done")
-	must(d.b, home.CLI(d.b, d.Docker).Command("exec", d.task(home, "idle"), "sh", "-ec", create, strconv.Itoa(*idleFiles)).Run())
+	home.CLI(d.b, d.Docker).Run("exec", d.task(home, "idle"), "sh", "-ec", create, strconv.Itoa(*idleFiles))
 	defer d.updateRows()()
 	began := time.Now()
 	d.skep().Run("volume", "update", "idle", "-o", "copies=2", "-o", "every="+every.String())
