@@ -291,3 +291,45 @@ func TestRound_ThatHangsEndsAndTheNextSucceeds(t *testing.T) {
 	hangs.Store(false)
 	must(t, copyTo(t, c, volumerpc.Instant))
 }
+
+func TestMove_ItsTargetIsPreparingUntilTheEarlierStatesCanStay(t *testing.T) {
+	c, a, b := pair(t)
+	ctx := t.Context()
+	preparing := func(mode volumerpc.Mode, move string) bool {
+		r := round(1, "a", "b", mode)
+		r.Move = move
+		sent, err := c.Copy(ctx, r, nil)
+		must(t, err)
+		return sent.Preparing
+	}
+	must(t, copyTo(t, c, volumerpc.Instant))
+	resume := b.host.StallBase("id1")
+	a.put(t, "second")
+	if preparing(volumerpc.Instant, "") || !preparing(volumerpc.Instant, "m") {
+		t.Fatal("only the round of a move should ask for time")
+	}
+	resume()
+	if preparing(volumerpc.Instant, "m") {
+		t.Fatal("the base is built, and the move still waits")
+	}
+	must(t, c.Close(ctx, "a", at(1)))
+	preparing(volumerpc.Final, "m")
+	must(t, c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy}))
+	if states := piecesOnB(t, c, rules.Earlier); len(states) == 0 {
+		t.Error("the earlier states have ended with the move")
+	}
+}
+
+func TestMove_WaitsForNoSecondTryAtABase(t *testing.T) {
+	c, _, b := pair(t)
+	must(t, copyTo(t, c, volumerpc.Instant))
+	b.host.StallBase("id1")()
+	held, _ := b.Slot("id1", volumes.Copy)
+	must(t, treesync.ReplicaDir(held.Data).Base().Delete(), copyTo(t, c, volumerpc.Instant))
+	defer b.host.StallBase("id1")()
+	r := round(1, "a", "b", volumerpc.Instant)
+	r.Move = "m"
+	if sent, err := c.Copy(t.Context(), r, nil); err != nil || sent.Preparing {
+		t.Errorf("got %+v, %v", sent, err)
+	}
+}

@@ -16,15 +16,21 @@ import (
 // standby therefore keeps a base, a second tree on which the states can stand (see treesync). When the standby becomes
 // the home, base and states are renamed to a [volumes.Past], which ages, and gives way like all earlier states.
 
-// baseWait is how long a new home waits for a base that is still being built. Its tasks wait, too.
-const baseWait = 2 * time.Second
+const (
+	// baseWait is how long a new home waits for a base that is still being built. Its tasks wait, too.
+	baseWait = 2 * time.Second
+	// roundWait is how long each round of a move waits for it. The tasks run, but the copy ages.
+	roundWait = 5 * time.Second
+)
 
 // baseBuild is a base that is being built in the background.
 type baseBuild struct {
 	// since is the instant of the copy when the build began. That state is kept until the base has been updated.
-	since  int64
-	cancel context.CancelFunc
-	done   chan struct{}
+	since int64
+	// isRetry is set if the build before it has failed, or its base has given way at once.
+	isRetry bool
+	cancel  context.CancelFunc
+	done    chan struct{}
 }
 
 // baseBuilds has the last build of each copy by the volume's ID, until the next round has seen its end.
@@ -45,6 +51,21 @@ func (bs *baseBuilds) end(id string, patience time.Duration) {
 	}
 }
 
+// holdsUpMove reports whether a move needs another round before its tasks stop, and gives the build some time. Only the
+// round after the build's end brings the base up to date. A retry is not waited for, or the move might never end.
+func (bs *baseBuilds) holdsUpMove(ctx context.Context, id string) bool {
+	b := bs.of(id)
+	if b == nil || b.isRetry {
+		return false
+	}
+	select {
+	case <-b.done:
+	case <-ctx.Done():
+	case <-time.After(roundWait):
+	}
+	return true
+}
+
 // stop cancels a build, and waits for it until ctx ends. The disk may hang.
 func (bs *baseBuilds) stop(ctx context.Context, id string) {
 	if b := bs.of(id); b != nil {
@@ -59,9 +80,10 @@ func (bs *baseBuilds) stop(ctx context.Context, id string) {
 // tendBase brings the base of a copy up to date after a round, or begins to build one. size is the copy's. The caller
 // holds the lane receiving.
 func (h *history) tendBase(ctx context.Context, held volumes.Held, size treesync.Totals) error {
-	if b := h.bases.of(held.ID); b != nil {
+	last := h.bases.of(held.ID)
+	if last != nil {
 		select {
-		case <-b.done:
+		case <-last.done:
 			h.bases.end(held.ID, 0)
 		default:
 			return nil
@@ -86,7 +108,7 @@ func (h *history) tendBase(ctx context.Context, held volumes.Held, size treesync
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	b := &baseBuild{since: held.Taken, cancel: cancel, done: make(chan struct{})}
+	b := &baseBuild{since: held.Taken, isRetry: last != nil, cancel: cancel, done: make(chan struct{})}
 	h.bases.byID.Store(held.ID, b)
 	go func() { // ends with the build, or by baseBuilds.end
 		defer close(b.done)

@@ -1,6 +1,20 @@
 package volumehost
 
-import "time"
+import (
+	"context"
+	"sync"
+	"time"
+)
 
 // AwaitBase waits until the base of a volume's copy is built.
 func (h *Host) AwaitBase(id string) { h.bases.end(id, time.Minute) }
+
+// StallBase makes the last build of a volume's base seem unfinished until resume is called.
+func (h *Host) StallBase(id string) (resume context.CancelFunc) {
+	b := *h.bases.of(id)
+	<-b.done
+	b.done = make(chan struct{})
+	b.cancel = sync.OnceFunc(func() { close(b.done) })
+	h.bases.byID.Store(id, &b)
+	return b.cancel
+}

@@ -62,6 +62,9 @@ func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 		}
 		return err
 	})
+	if precedesStop := r.Move != "" && r.Mode == volumerpc.Instant; precedesStop && err == nil {
+		res.Preparing = h.bases.holdsUpMove(ctx, ref.ID)
+	}
 	return res, err
 }
 

@@ -42,7 +42,11 @@ func (d ReplicaDir) BuildBase(ctx context.Context, since []byte, room ReplicaRoo
 	if err := errors.Join(base.Delete(), removeAll(d.file(baseDir)), os.Mkdir(d.file(baseDir), 0o700), base.prepare()); err != nil {
 		return err
 	}
-	if err := d.CopyTo(ctx, string(base), room); err != nil {
+	switch err := d.CopyTo(ctx, string(base), room); {
+	case err != nil && ctx.Err() != nil:
+		// The tasks of a new home may be waiting. Without a note the tree is no base, and it goes with the state directory.
+		return err
+	case err != nil:
 		return errors.Join(err, base.Delete())
 	}
 	return durable.ReplaceFile(base.file(noteFile), since, 0o600)

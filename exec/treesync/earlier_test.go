@@ -1,6 +1,7 @@
 package treesync_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -130,6 +131,14 @@ func TestBase_FollowsItsCopyAndTakesTheStatesOver(t *testing.T) {
 				}
 			}
 			rounds(3)
+			cancelled, cancel := context.WithCancel(t.Context())
+			cancel()
+			if err := dir.BuildBase(cancelled, []byte(want[0]), room); !errors.Is(err, context.Canceled) {
+				t.Fatalf("a cancelled build: %v", err)
+			}
+			if _, err := os.Stat(string(dir.Base())); err != nil {
+				t.Fatalf("a cancelled build has taken the time to delete: %v", err)
+			}
 			if err := dir.UpdateBase(t.Context(), room); !errors.Is(err, treesync.ErrNoBase) {
 				t.Fatalf("without a base: %v", err)
 			}

@@ -7,6 +7,8 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/appliance/wire/volumerpc"
+	"skep/store"
+	"skep/store/object"
 )
 
 // refusing is a target of an earlier version, whose copy refuses to lose most of its files.
@@ -44,5 +46,24 @@ func TestCarry_AMoveGoesOnAndAnEarlierVersionKeepsItsWholeCopy(t *testing.T) {
 		if whole := taken != 0; target.overwritten == whole {
 			t.Errorf("the copy of the instant %d is overwritten: %t", taken, target.overwritten)
 		}
+	}
+}
+
+// preparing is a target that needs some rounds to get ready.
+type preparing struct {
+	volumerpc.Nodes
+	left int
+}
+
+func (n *preparing) Copy(context.Context, volumerpc.Round, volumerpc.Progress) (volumerpc.Result, error) {
+	n.left--
+	return volumerpc.Result{Preparing: n.left > 0}, nil
+}
+
+func TestPrecopy_GoesOnWhileTheTargetPrepares(t *testing.T) {
+	target := &preparing{left: 2 * maxRounds}
+	j := &job{step: step{node: "b", move: "m"}, nodes: target, snap: store.New().Snapshot(), v: &object.Volume{Move: &object.VolumeMove{}}}
+	if _, err := j.precopy(t.Context()); err != nil || target.left != 0 {
+		t.Errorf("the tasks would stop %d rounds too early: %v", target.left, err)
 	}
 }

@@ -204,9 +204,9 @@ func (j *job) precopy(ctx context.Context) (effect, error) {
 		mode = volumerpc.Instant
 	}
 	var before time.Duration
-	for range maxRounds {
+	for left := maxRounds; left > 0; {
 		began := time.Now()
-		_, err := j.copy(ctx, mode, rate)
+		sent, err := j.copy(ctx, mode, rate)
 		noSnapshot := mode == volumerpc.Instant && err != nil && !errdefs.IsUnavailable(err)
 		if noSnapshot {
 			// The fault may be the target's, and must then end the move before any task stops.
@@ -217,6 +217,10 @@ func (j *job) precopy(ctx context.Context) (effect, error) {
 		if err != nil {
 			return nil, err
 		}
+		if sent.Preparing {
+			continue // or the stopped tasks would wait for the target, and it might lose its earlier states all the same
+		}
+		left--
 		took := time.Since(began)
 		// If a round is hardly shorter than the one before, the tasks write as fast as we copy.
 		stalls := before != 0 && took > before*3/4

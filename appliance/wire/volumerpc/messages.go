@@ -162,6 +162,9 @@ type Result struct {
 	// after a live round.
 	Taken       int64
 	Size, Files int64
+	// Preparing says that the target of a move still builds what keeps its earlier states. It has waited some seconds
+	// for that, so the round can be repeated at once. An earlier version neither sets nor reads it.
+	Preparing bool `json:",omitzero"`
 }
 
 // Repository is the restic repository of one volume.
