@@ -45,7 +45,7 @@ func (e *Engine) Freeze(ctx context.Context, volume string) (thaw func() error, 
 	running, err := awaitStarts(ctx, e.index, volume, visits)
 	for i := 0; err == nil && i < len(running); i++ {
 		var one func() error
-		if one, err = running[i].holdFrozen(e.procs); err == nil {
+		if one, err = running[i].awaitFrozen(ctx, e.procs); err == nil {
 			thaws = append(thaws, one)
 		}
 	}
@@ -73,6 +73,16 @@ func awaitStarts(ctx context.Context, ix *index, volume string, visits []*volume
 		}
 	}
 	return running, nil
+}
+
+// awaitFrozen repeats holdFrozen until the processes halt, or ctx ends. A stop gets its turn between two tries.
+func (c *instance) awaitFrozen(ctx context.Context, table *procs.Table) (thaw func() error, err error) {
+	for {
+		thaw, err = c.holdFrozen(table)
+		if !errors.Is(err, procs.ErrRestless) || ctx.Err() != nil {
+			return thaw, err
+		}
+	}
 }
 
 // holdFrozen freezes a container until thaw is called.

@@ -1,12 +1,17 @@
 package containers_test
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +23,7 @@ import (
 	"skep/exec/syspaths"
 	"skep/exec/taskerr"
 	"skep/exec/volumes"
+	"skep/store/needs"
 )
 
 var pg = volumes.Ref{ID: "id1", Name: "pg", Epoch: 1}
@@ -146,4 +152,61 @@ func TestSwarmVolume_HasOneWritingTaskAndIsNeverReplaced(t *testing.T) {
 	if err = e.Start(ctx, plain); err == nil || !strings.Contains(err.Error(), "volume pg") {
 		t.Errorf("a local volume of the same name: %v", err)
 	}
+}
+
+// waitForDisk puts a process into a freezer's cgroup that cannot be frozen, as in a long fsync, until release is called.
+// Of two writers to one open file on a halted disk, the second waits for the file's lock.
+func waitForDisk(t *testing.T, cgroup string) (release func()) {
+	t.Helper()
+	disk, image := t.TempDir(), filepath.Join(t.TempDir(), "disk")
+	run := func(args ...string) { succeed(t, exec.Command(args[0], args[1:]...).Run()) }
+	run("mkfs.ext4", "-q", image, "8M")
+	run("mount", "-o", "loop", image, disk)
+	t.Cleanup(func() { run("umount", disk) })
+	file, err := os.Create(filepath.Join(disk, "file"))
+	succeed(t, err)
+	defer file.Close()
+	run("fsfreeze", "--freeze", disk)
+	release = sync.OnceFunc(func() { run("fsfreeze", "--unfreeze", disk) })
+	for range 2 {
+		writer := exec.Command("echo")
+		writer.Stdout = file
+		t.Cleanup(func() {
+			release()
+			_ = writer.Wait()
+		})
+		succeed(t, writer.Start())
+		pid := strconv.Itoa(writer.Process.Pid)
+		succeed(t, os.WriteFile(filepath.Join(cgroup, "cgroup.procs"), []byte(pid), 0o600))
+		eventually(t, "the write hangs", func() bool {
+			call, _ := os.ReadFile("/proc/" + pid + "/syscall")
+			return strings.HasPrefix(string(call), strconv.Itoa(syscall.SYS_WRITE)+" ")
+		})
+	}
+	return release
+}
+
+func TestFreeze_WaitsForASlowDiskAsLongAsItMay(t *testing.T) {
+	w := newWorld(t)
+	e := w.engine(t)
+	id := create(t, e, onVolume("deaf"))
+	start(t, e, id)
+	cgroup := filepath.Join(syspaths.CgroupRoot, "freezer", w.cgroup(), id)
+	if _, err := os.Stat(cgroup); err != nil {
+		needs.Extra(t, "the kernel has no freezer of cgroup v1, which gives up early")
+	}
+	release := waitForDisk(t, cgroup)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	defer cancel()
+	thaw, err := e.Freeze(ctx, "pg")
+	if err == nil {
+		t.Fatalf("a process that waits for its disk was frozen; the thaw: %v", thaw())
+	}
+	if ctx.Err() == nil {
+		t.Errorf("the freeze was given up early: %v", err)
+	}
+	release()
+	thaw, err = e.Freeze(t.Context(), "pg")
+	succeed(t, err)
+	succeed(t, thaw())
 }

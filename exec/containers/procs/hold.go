@@ -13,6 +13,10 @@ import (
 // the path of the container's freezer, unless a user has paused the container, too.
 const heldFile = "frozen"
 
+// ErrRestless is the error for processes that have not come to a halt, and run again. A process that waits for its disk
+// cannot be frozen, and with cgroup v1 the library gives it only a quarter of a second.
+var ErrRestless = errors.New("a process cannot be interrupted, perhaps because it waits for a slow disk")
+
 // Hold freezes a container, and notes that no user has asked for it.
 func (t *Table) Hold(id string, paused bool) error {
 	m, err := t.cgroupManager(id)
@@ -25,6 +29,9 @@ func (t *Table) Hold(id string, paused bool) error {
 	}
 	if err == nil {
 		err = m.Freeze(cgroups.Frozen)
+	}
+	if err != nil && err.Error() == "unable to freeze" { // the library has no value for this error
+		err = ErrRestless
 	}
 	if err != nil {
 		return fmt.Errorf("freeze container %.12s: %w", id, err)
