@@ -134,7 +134,10 @@ func progressOf(ctx context.Context, t *testing.T, conn *grpc.ClientConn) (text 
 
 func TestBuildx_EveryOptionIsPassedOnOrRefused(t *testing.T) {
 	needs.Root(t) // the files become root's
-	n := newNodeWith(t, func(c *engine.Config) { c.Builder = askingBuilder{dir: t.TempDir()} })
+	withBuilder := func(c *engine.Config) { c.Builder = askingBuilder{dir: t.TempDir()} }
+	// The session of a refused build may arrive late, so a node's role cannot change between two builds.
+	asAdmin, asOperator := newNodeWith(t, withBuilder), newNodeWith(t, withBuilder)
+	asAdmin.role, asOperator.role = admin.Admin, admin.Operator
 	for _, tt := range []struct {
 		option, exporter string
 		operator         bool
@@ -165,8 +168,9 @@ func TestBuildx_EveryOptionIsPassedOnOrRefused(t *testing.T) {
 		{option: "context:lib=oci-layout://store", want: "oci-layout:// as the context lib"},
 		{exporter: "local", want: "--output type=local is not supported by the node's builder. For all of BuildKit"},
 	} {
-		if n.role = admin.Admin; tt.operator {
-			n.role = admin.Operator
+		n := asAdmin
+		if tt.operator {
+			n = asOperator
 		}
 		options := map[string]string{}
 		if key, value, ok := strings.Cut(tt.option, "="); ok {
