@@ -72,6 +72,7 @@ func TestYear_NeedsNobodyUntilTheDataOutgrowsADisk(t *testing.T) {
 	y.setUp()
 	stopWrites := y.writeWithoutFailure()
 	releases := max(2, *yearDeploys/len(yearStacks))
+	reboots := 0
 	for release := 1; release <= releases; release++ {
 		for range daysPerRelease {
 			y.nextNight()
@@ -80,7 +81,10 @@ func TestYear_NeedsNobodyUntilTheDataOutgrowsADisk(t *testing.T) {
 		y.visit()
 		if release%rebootEvery == 0 || release == releases {
 			stopWrites()
-			y.reboot(y.Nodes()[1+release/rebootEvery%3])
+			// The machines take strict turns. The notifier goes by the monotonic clock, on which reboots are minutes apart,
+			// so a leader that saw three would rightly report a service that keeps losing tasks.
+			y.reboot(y.Nodes()[1+reboots%3])
+			reboots++
 			stopWrites = y.writeWithoutFailure()
 		}
 	}
