@@ -68,29 +68,62 @@ func Previous(history []*object.Release, now State) *object.Release {
 	}
 	now.History = history
 	present := history[len(history)-1]
-	before := cmp.Or(present.Origin, present.Number) // a rollback counts as the release that it has returned to
-	isInEffect := present.Outcome != object.Failed
 	switch {
 	case len(now.unrecorded(present)) > 0:
-		before = present.Number + 1
-		isInEffect = false
+		return lastGood(history)
 	case present.IsRollback() && present.Outcome != object.Succeeded:
 		return aimOf(present, history)
+	case present.Outcome == object.Failed:
+		return lastGood(history)
 	}
+	target, _ := now.stepBack(present)
+	return target
+}
+
+func lastGood(history []*object.Release) *object.Release {
 	for _, r := range slices.Backward(history) {
-		isCandidate := r.Number < before && r.Outcome == object.Succeeded
-		if isCandidate && (!isInEffect || !now.sameDeploy(r, present)) {
+		if r.Outcome == object.Succeeded {
 			return r
 		}
 	}
 	return nil
 }
 
+// stepBack returns the last good release before the present services, or nil. A rollback counts as the release that it
+// has returned to, also once a deploy has repeated it: the next one must not go forward to what the user has left.
+// origin is the number of that release, or 0 if no rollback has brought the present services.
+func (s State) stepBack(present *object.Release) (target *object.Release, origin uint64) {
+	origin = present.Origin
+	newest := present.Number // that can be the target
+	for _, r := range slices.Backward(s.History) {
+		if r.Number >= cmp.Or(origin, present.Number) {
+			continue
+		}
+		isSame := s.sameDeploy(r, present)
+		switch {
+		case isSame && hasReturned(r):
+			origin = r.Origin
+		case isSame:
+			// A rollback that got half way has still to reach its aim. If the release before it is the same too,
+			// it got nowhere, and has left nothing.
+			newest = cmp.Or(r.Origin, r.Number)
+		case r.Outcome == object.Succeeded && r.Number <= newest:
+			return r, origin
+		}
+	}
+	return nil, origin
+}
+
+// hasReturned reports whether a release is a rollback that has brought back all specs of its origin. A record of what
+// a failed rollback has left has that origin too.
+func hasReturned(r *object.Release) bool {
+	return r.IsRollback() && r.Outcome == object.Succeeded && !r.IsRecorded()
+}
+
 // aimOf returns a release with the specs that a rollback is to bring back, or nil.
 func aimOf(rollback *object.Release, history []*object.Release) *object.Release {
 	for _, r := range slices.Backward(history) {
-		// A record of what a failed rollback has left has that origin too, but not all of its specs.
-		hasReturnedThere := r.Origin == rollback.Origin && r.Outcome == object.Succeeded && !r.IsRecorded()
+		hasReturnedThere := r.Origin == rollback.Origin && hasReturned(r)
 		if r.Number == rollback.Origin || hasReturnedThere {
 			return r
 		}
@@ -130,8 +163,8 @@ func Doubt(target *object.Release, now State) string {
 	if present.IsRollback() && Lingers(present, now) {
 		return fmt.Sprintf("the last rollback has failed, and release %d may not be a good one", target.Number)
 	}
-	if now.skipsExpired(target, present) {
-		return fmt.Sprintf("the history lacks releases between %d and %d", target.Number, present.Origin)
+	if _, origin := now.stepBack(present); present.Outcome == object.Succeeded && now.skipsExpired(target, origin) {
+		return fmt.Sprintf("the history lacks releases between %d and %d", target.Number, origin)
 	}
 	isNamedAlready := present.IsRollback() && present.Outcome != object.Succeeded
 	for _, step := range judged(target) {
@@ -142,11 +175,11 @@ func Doubt(target *object.Release, now State) string {
 	return ""
 }
 
-// skipsExpired reports whether the way back from a rollback leads past expired releases, to a deploy that [Expired] has
-// spared for an earlier rollback.
-func (s State) skipsExpired(target, present *object.Release) bool {
+// skipsExpired reports whether the way back from a rollback's origin leads past expired releases, to a deploy that
+// [Expired] has spared for an earlier rollback.
+func (s State) skipsExpired(target *object.Release, origin uint64) bool {
 	i := slices.Index(s.History, target)
-	if isSpared := i < len(s.History)-Kept; !isSpared || present.Outcome != object.Succeeded {
+	if isSpared := i < len(s.History)-Kept; !isSpared {
 		return false
 	}
 	missing := target.Number + 1
@@ -156,7 +189,7 @@ func (s State) skipsExpired(target, present *object.Release) bool {
 		}
 	}
 	returnedThere := func(r *object.Release) bool { return r.IsRollback() && slices.Contains(s.deploysOf(r), target) }
-	return missing < present.Origin && slices.ContainsFunc(s.History, returnedThere)
+	return missing < origin && slices.ContainsFunc(s.History, returnedThere)
 }
 
 // deploysOf returns the deploy of each service of a release, or nil for one that is unknown.

@@ -152,9 +152,38 @@ func TestDoubt_OfADeployThatHasOutlivedTheReleasesAfterIt(t *testing.T) {
 			r.By, r.Role = "admin", "admin"
 		}
 		history = slices.Delete(history, 1, 3) // release 1 has stayed for the rollback to it
-		target := Previous(history, State{})
-		if doubt := Doubt(target, State{History: history}); (doubt != "") != want {
-			t.Errorf("from release %d back to %d: the doubt is %q", origin, target.Number, doubt)
+		again := *history[len(history)-1]
+		again.Number, again.Origin = again.Number+1, 0
+		for _, kept := range [][]*object.Release{history, append(history, &again)} {
+			target := Previous(kept, State{})
+			if doubt := Doubt(target, State{History: kept}); (doubt != "") != want {
+				t.Errorf("from release %d back to %d, with %d kept: the doubt is %q", origin, target.Number, len(kept), doubt)
+			}
+		}
+	}
+}
+
+func TestPrevious_AfterADeployOfWhatARollbackHasBrought(t *testing.T) {
+	for name, tt := range map[string]struct {
+		history, images string
+		want            uint64
+	}{
+		"the file is changed back":   {"ok ok ok ok<2 ok", "a b c b b", 1},
+		"twice":                      {"ok ok ok ok<2 ok ok", "a b c b b b", 1},
+		"nothing came before":        {"ok ok ok<1 ok", "a b a a", 0},
+		"a rollback to that deploy":  {"ok ok ok ok<2 ok ok ok<5", "a b c b b d b", 1},
+		"another deploy in between":  {"ok ok ok ok<2 ok ok", "a b c b d b", 5},
+		"that deploy fails":          {"ok ok ok ok<2 bad", "a b c b b", 4},
+		"the rollback got half way":  {"ok ok ok bad<2 ok", "a b c half half", 2},
+		"the rollback got nowhere":   {"ok ok ok bad<1 ok", "a b c c c", 2},
+		"the deploy has finished it": {"ok ok ok bad<2 ok", "a b c b b", 1},
+	} {
+		history := historyOf(tt.history)
+		for i, image := range strings.Fields(tt.images) {
+			history[i].Role, history[i].Steps = "admin", succeeded(0, specOf("web", image)).Steps
+		}
+		if got := cmp.Or(Previous(history, State{}), &object.Release{}).Number; got != tt.want {
+			t.Errorf("%s: got %d, want %d", name, got, tt.want)
 		}
 	}
 }

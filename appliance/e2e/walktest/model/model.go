@@ -84,7 +84,7 @@ type Stack struct {
 	migrated int
 	// good has the good deploys that no rollback has left, oldest first.
 	good []release
-	// releases counts the commands that may have made a release.
+	// releases counts the releases that commands may have made.
 	releases int
 	// whole is set while the last of them runs, and nothing of a later one.
 	whole bool

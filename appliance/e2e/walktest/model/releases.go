@@ -13,9 +13,13 @@ func (s State) commit(bad bool) State {
 
 // deploy is skep stack deploy of the checkout.
 func (s State) deploy() Outcome {
+	version := s.Checkout.Version
+	wanted := deployed{code: version, cache: s.Tag, theme: version}
+	if s.partlyBack == wanted { // rule 13: the aim of the failed rollback is still the last good deploy before this one
+		s.partlyBack = deployed{}
+	}
 	s.acceptPartlyBack()
 	s.releases++
-	version := s.Checkout.Version
 	o := s.ends(!s.Checkout.Bad) // rule 11
 	o.Names = s.undone()
 
@@ -38,7 +42,7 @@ func (s State) deploy() Outcome {
 		return o
 	}
 	o.resetWeb(version)
-	o.noteGood(deployed{code: version, cache: s.Tag, theme: version})
+	o.noteGood(wanted)
 	return o
 }
 
@@ -181,6 +185,7 @@ func (s State) returnTo(earlier []release) Outcome {
 	o := s.ends(cacheStarts && !themeStays)
 	if !cacheStarts {
 		o.MayRestart = []string{"cache"}
+		o.releases++ // what it leaves is a good release of its own
 		o.partlyBack = deployed{code: to.code, cache: s.Cache.Version, theme: to.theme, password: to.password}
 	}
 	o.good = earlier
