@@ -15,6 +15,9 @@ func (s State) commit(bad bool) State {
 func (s State) deploy() Outcome {
 	version := s.Checkout.Version
 	wanted := deployed{code: version, cache: s.Tag, theme: version}
+	if s.Theme.Customised { // rule 6: these edits do not arrive, so no rollback has to bring them
+		wanted.theme = s.Theme.Version
+	}
 	if s.partlyBack == wanted { // rule 13: the aim of the failed rollback is still the last good deploy before this one
 		s.partlyBack = deployed{}
 	}
