@@ -12,6 +12,7 @@ import (
 	"skep/appliance/openports"
 	"skep/appliance/swarmbackup"
 	"skep/exec/containers/fileaccess"
+	"skep/pki/seal"
 )
 
 // newAPI connects the handlers of Docker's API to the parts of the node. Package admin may not import exec or net, so
@@ -43,7 +44,7 @@ func (n *node) newAPI() (*engine.API, error) {
 		Routed:           n.member.membership.Routed,
 		Reports:          n.diagnosis.reports.All,
 		Memory:           &n.diagnosis.reports.Memory,
-		Locks:            func() bool { return n.member.keys.State().Locked },
+		OwnKey:           func() seal.Secret { return n.member.keys.UnlockKey() },
 		NeverOlder:       n.machine.nextBoot.Levels.NeverOlder(),
 		Readdress:        n.member.membership.Readdress,
 		ReadCompose:      mounts.ReadObjects,

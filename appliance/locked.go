@@ -61,7 +61,7 @@ func (n *node) openLockedAPI(ctx context.Context, l *keystore.Lock, hint string)
 		return err
 	}
 	api := engine.NewLocked(engine.LockedConfig{
-		Host: n.machine.host, State: l.State, Unlock: l.Unlock, Leave: l.Leave, OS: n.machine.os(), MachineRoutes: n.machineRoutes(),
+		Host: n.machine.host, State: l.State, Unlock: l.Unlock, TryKey: l.TryKey, Leave: l.Leave, OS: n.machine.os(), MachineRoutes: n.machineRoutes(),
 		Hint: hint, Warnings: n.machine.flaws.Warnings, Version: Version, Logger: logger,
 	})
 	mux, err := admin.NewMux(admin.MuxConfig{
@@ -111,6 +111,7 @@ func (n *node) runWithoutData(ctx context.Context) (err error) {
 		Instead: refusal.Error(), Warnings: n.machine.flaws.Warnings,
 		State:  func() swarm.LocalNodeState { return swarm.LocalNodeStateLocked },
 		Unlock: func(context.Context, seal.Secret) error { return refusal },
+		TryKey: func(context.Context, seal.Secret) (bool, error) { return true, refusal },
 		Leave:  func(context.Context) error { return refusal },
 	})
 	mux, err := admin.NewMux(admin.MuxConfig{

@@ -27,9 +27,11 @@ import (
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
 	"skep/admin/problems"
+	"skep/admin/swarmadmin"
 	"skep/exec/dockerpath"
 	"skep/exec/imagetag"
 	"skep/exec/logline"
+	"skep/pki/seal"
 	"skep/store"
 )
 
@@ -68,8 +70,8 @@ type Config struct {
 	Connect func(ctx context.Context, node string) (net.Conn, error)
 	// NetworksPrepared reports whether Networks.Health answers at once. Nil means that it always does.
 	NetworksPrepared func() bool
-	// Locks reports whether this node would need the unlock key at its next start. It may be nil.
-	Locks func() bool
+	// OwnKey returns the unlock key that this node would need at its next start, if any. It may be nil.
+	OwnKey func() seal.Secret
 	// NeverOlder is set if this node has begun with its present format level.
 	NeverOlder bool
 	// Machine returns the problems of this machine. It may be nil.
@@ -179,6 +181,7 @@ func (a *API) Routes() []admin.Route {
 		p.buildkit.Routes(),
 		p.networks.Routes(),
 		p.cluster.Routes(),
+		swarmadmin.Routes(a.Router, p.cluster.Cluster),
 		p.stacks.Routes(),
 		p.runs.Routes(),
 		p.own.Routes(),

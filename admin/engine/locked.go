@@ -19,6 +19,7 @@ import (
 	"skep/admin/engine/remote"
 	"skep/admin/engine/skepapi"
 	"skep/admin/engine/swarmapi"
+	"skep/admin/swarmadmin"
 	"skep/pki/identity"
 	"skep/pki/seal"
 	"skep/store"
@@ -37,6 +38,8 @@ type LockedConfig struct {
 	// wrong key is an error of the kind unauthenticated, too many attempts one of
 	// the kind resource exhausted.
 	Unlock func(ctx context.Context, key seal.Secret) error
+	// TryKey is Unlock for Skep's own route.
+	TryKey swarmadmin.TryKey
 	// Leave takes the node out of its swarm without the key. It returns when that
 	// is done.
 	Leave func(ctx context.Context) error
@@ -72,7 +75,7 @@ func (l *Locked) Routes() []admin.Route {
 	member := lockedSwarm{state: l.cfg.State}
 	ping := &hostapi.PingAPI{Router: l.router, Host: l.cfg.Host, Swarm: member}
 	machines := &skepapi.MachineAPI{Router: l.router, Nodes: remote.NewClient(member, nil), OS: l.cfg.OS, MachineRoutes: l.cfg.MachineRoutes}
-	return slices.Concat(ping.Routes(), machines.Routes(), []admin.Route{
+	return slices.Concat(ping.Routes(), machines.Routes(), swarmadmin.LockedRoutes(l.router, l.cfg.State, l.cfg.TryKey), []admin.Route{
 		l.router.Read("GET /info", l.info),
 		l.router.Write(admin.Admin, "POST /swarm/unlock", l.unlock),
 		l.router.Write(admin.Admin, "POST /swarm/leave", l.leave),

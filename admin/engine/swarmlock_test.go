@@ -160,10 +160,10 @@ func (n *lockedNode) do(role admin.Role, method, path, body string) *httptest.Re
 
 const isLocked = "Swarm is encrypted and needs to be unlocked before it can be used. Please use \"docker swarm unlock\" to unlock it."
 
-// Of all routes of an open node, a locked one has five, and those of the operating system.
+// Of all routes of an open node, a locked one has five of Docker's, two of /skep/swarm, and those of the operating system.
 func TestLocked_ServesFiveRoutes(t *testing.T) {
 	n := newLocked(t)
-	served := []string{"GET /_ping", "GET /version", "GET /info", "POST /swarm/unlock", "POST /swarm/leave"}
+	served := []string{"GET /_ping", "GET /version", "GET /info", "POST /swarm/unlock", "POST /swarm/leave", "GET /skep/swarm", "POST /skep/swarm/unlock"}
 	var refused int
 	for _, r := range newNode(t).routes {
 		if slices.Contains(served, r.Pattern) || strings.Contains(r.Pattern, " /skep/os/") {

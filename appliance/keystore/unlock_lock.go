@@ -2,6 +2,7 @@ package keystore
 
 import (
 	"context"
+	"crypto/subtle"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -24,6 +25,8 @@ const (
 	settleTimeout = 5 * time.Second
 )
 
+var errWrongKey = errkind.Errorf(errdefs.ErrUnauthenticated, "swarm could not be unlocked: invalid key provided")
+
 // Lock is the state of a node whose keystore opens only with the unlock key. It ends when
 // a keystore is sent to opened.
 type Lock struct {
@@ -34,8 +37,9 @@ type Lock struct {
 	// settled returns a channel that closes when the node is back in its swarm.
 	settled func() <-chan struct{}
 
-	mu       chan struct{} // size 1, a mutex with TryLock: held while a key is tried or the node leaves
-	nextTry  time.Time     // guarded by mu: the earliest time of the next attempt
+	mu       chan struct{}      // size 1, a mutex with TryLock: held while a key is tried or the node leaves
+	nextTry  time.Time          // guarded by mu: the earliest time of the next attempt
+	keys     *identity.Keystore // guarded by mu: nil until the lock ends
 	unlocked atomic.Bool
 	opened   chan *identity.Keystore // buffered
 	booted   chan struct{}           // closed when the node serves all of its API
@@ -67,18 +71,47 @@ func (l *Lock) State() swarm.LocalNodeState {
 // Unlock tries a key, and returns when the node is back in its swarm. Concurrent attempts
 // are refused, so that nobody can guess faster than one key per [attemptPause].
 func (l *Lock) Unlock(ctx context.Context, key seal.Secret) error {
-	return l.end(ctx, func() (*identity.Keystore, error) {
-		if err := pace.Pause(ctx, time.Until(l.nextTry)); err != nil {
-			return nil, err
-		}
-		k, err := identity.Unlock(l.dir, key)
-		l.nextTry = time.Now().Add(attemptPause)
-		if errors.Is(err, identity.ErrWrongKey) {
-			l.logger.WarnContext(ctx, "refused an unlock key")
-			return nil, errkind.Errorf(errdefs.ErrUnauthenticated, "swarm could not be unlocked: invalid key provided")
-		}
-		return k, err
-	})
+	return l.end(ctx, func() (*identity.Keystore, error) { return l.open(ctx, key) })
+}
+
+// TryKey is like Unlock, but safe to repeat: concurrent attempts wait for their turn, and the right key is accepted
+// again. It returns when the node serves all of its API, which needs no quorum.
+func (l *Lock) TryKey(ctx context.Context, key seal.Secret) (wasLocked bool, err error) {
+	select {
+	case l.mu <- struct{}{}:
+	case <-ctx.Done():
+		return false, context.Cause(ctx)
+	}
+	wasLocked = !l.unlocked.Load()
+	if wasLocked {
+		err = l.take(func() (*identity.Keystore, error) { return l.open(ctx, key) })
+	} else if subtle.ConstantTimeCompare(key, l.keys.UnlockKey()) != 1 {
+		err = errWrongKey
+	}
+	<-l.mu
+	if err != nil {
+		return wasLocked, err
+	}
+	select {
+	case <-l.booted:
+		return wasLocked, nil
+	case <-ctx.Done():
+		return wasLocked, context.Cause(ctx)
+	}
+}
+
+// open opens the keystore with key, no sooner than [attemptPause] after the last attempt. The caller holds mu.
+func (l *Lock) open(ctx context.Context, key seal.Secret) (*identity.Keystore, error) {
+	if err := pace.Pause(ctx, time.Until(l.nextTry)); err != nil {
+		return nil, err
+	}
+	k, err := identity.Unlock(l.dir, key)
+	l.nextTry = time.Now().Add(attemptPause)
+	if errors.Is(err, identity.ErrWrongKey) {
+		l.logger.WarnContext(ctx, "refused an unlock key")
+		return nil, errWrongKey
+	}
+	return k, err
 }
 
 // Leave leaves the swarm without the key.
@@ -121,6 +154,7 @@ func (l *Lock) take(open func() (*identity.Keystore, error)) error {
 	if err != nil {
 		return err
 	}
+	l.keys = k
 	l.unlocked.Store(true)
 	l.opened <- k
 	return nil

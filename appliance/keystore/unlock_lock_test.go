@@ -132,3 +132,33 @@ func TestLock_EndsWhenTheNodeLeaves(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestLock_TryKeyIsRepeatableAndNeedsNoQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, key, _ := locked(t)
+		l.Booted()
+		refusesWrongKey := func() {
+			if _, err := l.TryKey(t.Context(), seal.NewSecret()); !errdefs.IsUnauthorized(err) {
+				t.Errorf("a wrong key while %s: got %v", l.State(), err)
+			}
+		}
+		began := time.Now()
+		refusesWrongKey()
+		var callers sync.WaitGroup
+		var unlocks atomic.Int32
+		for range 5 {
+			callers.Go(func() {
+				if wasLocked, err := l.TryKey(t.Context(), key); err != nil {
+					t.Error(err)
+				} else if wasLocked {
+					unlocks.Add(1)
+				}
+			})
+		}
+		callers.Wait()
+		if took := time.Since(began); unlocks.Load() != 1 || took != attemptPause {
+			t.Errorf("unlocked %d times after %s, want once after %s", unlocks.Load(), took, attemptPause)
+		}
+		refusesWrongKey()
+	})
+}

@@ -57,5 +57,6 @@ func routes() map[string]route {
 	all := serviceRoutes()
 	maps.Copy(all, dataRoutes())
 	maps.Copy(all, nodeRoutes())
+	maps.Copy(all, swarmRoutes())
 	return all
 }

@@ -19,12 +19,20 @@ type body struct {
 	value      reflect.Type
 	isStream   bool
 	isOptional bool
+	// mayBeText is set if the bare value can take the place of the JSON.
+	mayBeText bool
 }
 
 func jsonOf[T any]() body { return body{contentType: jsonType, value: reflect.TypeFor[T]()} }
 
 func streamOf[T any](contentType string) body {
 	return body{contentType: contentType, value: reflect.TypeFor[T](), isStream: true}
+}
+
+func jsonOrText[T any]() body {
+	b := jsonOf[T]()
+	b.mayBeText = true
+	return b
 }
 
 func optional(b body) body {
@@ -46,7 +54,11 @@ func (b body) content(g *schemas) map[string]mediaType {
 	case b.value != nil:
 		m.Schema = g.of(b.value)
 	}
-	return map[string]mediaType{b.contentType: m}
+	content := map[string]mediaType{b.contentType: m}
+	if b.mayBeText {
+		content[plainText.contentType] = mediaType{}
+	}
+	return content
 }
 
 type params []parameter

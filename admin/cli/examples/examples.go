@@ -120,6 +120,7 @@ func operation() map[string][]string {
 
 func machines() map[string][]string {
 	return map[string][]string{
+		"context curl":       {"skep context curl my-swarm >skep.curl"},
 		"config check":       {"skep config check /etc/swarm.yaml"},
 		"node-file get":      {"skep node-file get --node wrk1"},
 		"node-file edit":     {"skep node-file edit", "skep node-file edit --node wrk1"},

@@ -15,6 +15,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
+	"skep/pki/seal"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -25,8 +26,8 @@ type ClusterAPI struct {
 	Router *httpapi.Router
 	Swarm  Swarm
 	State  *swarmstate.State
-	// Locks reports whether this node would need the unlock key at its next start. It may be nil.
-	Locks func() bool
+	// OwnKey returns the unlock key that this node would need at its next start, if any. It may be nil.
+	OwnKey func() seal.Secret
 	// CheckDeparture refuses the loss of a node with the last copy of a needed image; "" is this node. It may be nil.
 	CheckDeparture func(ctx context.Context, node string) error
 
@@ -45,18 +46,24 @@ func (a *ClusterAPI) swarmRoutes() []admin.Route {
 	}
 }
 
+// Current returns the swarm's object. It fails without a leader, because the join tokens may have been rotated elsewhere.
+func (a *ClusterAPI) Current(ctx context.Context) (*object.Cluster, error) {
+	s, err := a.State.Read(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case swarmstate.Stale(ctx):
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "%s", swarmstate.NoLeader)
+	case s.Cluster() == nil:
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "the swarm is being set up")
+	}
+	return s.Cluster(), nil
+}
+
 func (a *ClusterAPI) inspectSwarm(w http.ResponseWriter, r *http.Request) error {
-	s, err := a.State.Read(r.Context())
+	c, err := a.Current(r.Context())
 	if err != nil {
 		return err
-	}
-	if swarmstate.Stale(r.Context()) {
-		// The reply has no field to say that its tokens may be invalid.
-		return errkind.Errorf(errdefs.ErrUnavailable, "%s", swarmstate.NoLeader)
-	}
-	c := s.Cluster()
-	if c == nil {
-		return errkind.Errorf(errdefs.ErrUnavailable, "the swarm is being set up")
 	}
 	a.versions.show(c)
 	answer := swarm.Swarm{ClusterInfo: swarmstate.ClusterInfo(c)}

@@ -1,7 +1,9 @@
 package swarmapi
 
 import (
+	"bytes"
 	"context"
+	"crypto/subtle"
 	"net/http"
 	"time"
 
@@ -35,50 +37,92 @@ func setUnlockKey(c *object.Cluster, index uint64, renew bool) {
 	c.KEKVersion = max(index, c.KEKVersion+1)
 }
 
-// unlockKey replies with an empty key if autolock is off. It shows an existing key also without a leader: the other
-// managers may be waiting for just that key.
+// unlockKey replies with an empty key if autolock is off.
 func (a *ClusterAPI) unlockKey(w http.ResponseWriter, r *http.Request) error {
-	s, err := a.State.Read(r.Context())
+	key, err := a.FetchUnlockKey(r)
 	if err != nil {
 		return err
 	}
-	c := s.Cluster()
-	if swarmstate.AwaitsUnlockKey(c) && r.Method != http.MethodHead {
-		if c, err = a.makeUnlockKey(r.Context()); err != nil {
-			return err
-		}
-	}
 	var answer swarm.UnlockKeyResponse
-	if c != nil && len(c.UnlockKey) > 0 {
-		answer.UnlockKey = identity.FormatUnlockKey(c.UnlockKey)
-		a.awaitLock(r.Context())
+	if len(key) > 0 {
+		answer.UnlockKey = identity.FormatUnlockKey(key)
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, answer)
 }
 
-// makeUnlockKey gives the swarm its first key, unless another request has done so meanwhile.
-func (a *ClusterAPI) makeUnlockKey(ctx context.Context) (c *object.Cluster, err error) {
-	err = a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
-		if c = s.Cluster(); swarmstate.AwaitsUnlockKey(c) {
-			c = swarmstate.Clone(c)
-			setUnlockKey(c, s.Index, true)
-			tx.Update(c)
+// FetchUnlockKey returns the key for the response to r, or nil if autolock is off. It returns an existing key also
+// without a leader: the other managers may be waiting for just that key.
+func (a *ClusterAPI) FetchUnlockKey(r *http.Request) (seal.Secret, error) {
+	ctx := r.Context()
+	s, err := a.State.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c := s.Cluster()
+	if c == nil {
+		return nil, nil
+	}
+	if r.Method == http.MethodHead { // the caller does not get the key
+		return c.UnlockKey, nil
+	}
+	if swarmstate.AwaitsUnlockKey(c) {
+		if c, err = a.makeUnlockKey(ctx); err != nil {
+			return nil, err
 		}
-		return nil
-	})
-	return c, err
+	}
+	if len(c.UnlockKey) > 0 {
+		a.awaitLock(ctx, c.UnlockKey)
+	}
+	return c.UnlockKey, nil
 }
 
-// awaitLock waits until this node has locked, which a script that restarts it next relies on. After a few seconds the
-// caller gets the key anyway, since the swarm has it by now.
-func (a *ClusterAPI) awaitLock(ctx context.Context) {
+// makeUnlockKey gives the swarm its first key, unless another request has done so meanwhile.
+func (a *ClusterAPI) makeUnlockKey(ctx context.Context) (*object.Cluster, error) {
+	return a.editCluster(ctx, func(s *store.Snapshot, c *object.Cluster) error {
+		setUnlockKey(c, s.Index, swarmstate.AwaitsUnlockKey(c))
+		return nil
+	})
+}
+
+// awaitLock waits until this node has locked with key, which a script that restarts it next relies on. After a few
+// seconds the caller gets the key anyway, since the swarm has it by now.
+func (a *ClusterAPI) awaitLock(ctx context.Context, key seal.Secret) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	for a.Locks != nil && !a.Locks() {
+	for a.OwnKey != nil && !bytes.Equal(a.OwnKey(), key) {
 		if pace.Pause(ctx, 10*time.Millisecond) != nil {
 			return
 		}
 	}
+}
+
+func (a *ClusterAPI) ownKey() seal.Secret {
+	if a.OwnKey == nil {
+		return nil
+	}
+	return a.OwnKey()
+}
+
+// CheckUnlockKey returns an error unless key is this node's or the swarm's. The two differ for a moment after a
+// rotation. It needs no quorum.
+func (a *ClusterAPI) CheckUnlockKey(key seal.Secret) error {
+	ofNode := a.ownKey()
+	var ofSwarm seal.Secret
+	if s, err := a.Swarm.Replica(); err == nil && s.Cluster() != nil {
+		ofSwarm = s.Cluster().UnlockKey
+	}
+	switch {
+	case len(ofNode) == 0 && len(ofSwarm) == 0:
+		return errkind.Errorf(errdefs.ErrConflict, "this node has no unlock key: only the managers of a swarm with autolock have one")
+	case subtle.ConstantTimeCompare(key, ofNode) == 1, subtle.ConstantTimeCompare(key, ofSwarm) == 1:
+		return nil
+	}
+	return errkind.Errorf(errdefs.ErrUnauthenticated, "invalid key provided: this node is already unlocked, but will need another key at its next start. Fetch it with 'skep swarm unlock-key'")
+}
+
+// ErrNoAutolock returns the refusal of a request that needs an unlock key.
+func ErrNoAutolock() error {
+	return errkind.Errorf(errdefs.ErrConflict, "the swarm has no unlock key because autolock is off: turn it on with 'skep swarm update --autolock'")
 }
 
 // unlockSwarm refuses: a locked node has another API, engine.Locked.

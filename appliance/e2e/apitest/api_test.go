@@ -67,6 +67,7 @@ func TestAPI_RespondsAsDescribed(t *testing.T) {
 		t.Errorf("want an error from a worker, got %s", reply)
 	}
 	worker.do("POST /skep/readdress?manager="+c.node.Addr.String(), "")
+	c.swarm()
 
 	routes := openapitest.Load(t).Routes()
 	for _, route := range routes {
@@ -257,4 +258,13 @@ func (c client) machine() {
 	c.get("/skep/node-file/trial")
 	c.do("POST /skep/node-file/confirm", "")
 	c.get("/skep/node-file", "/skep/node-file/history")
+}
+
+func (c client) swarm() {
+	c.cli.Run("swarm", "update", "--autolock")
+	for _, secret := range []string{"worker-token", "manager-token", "unlock-key", "ca"} {
+		c.do("POST /skep/swarm/rotate/"+secret, "")
+	}
+	c.get("/skep/swarm", "/skep/swarm/tokens/worker", "/skep/swarm/tokens/manager")
+	c.do("POST /skep/swarm/unlock", c.do("GET /skep/swarm/unlock-key", ""))
 }

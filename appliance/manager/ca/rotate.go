@@ -3,14 +3,12 @@ package ca
 import (
 	"bytes"
 	"fmt"
-	"strings"
 	"time"
-
-	"github.com/moby/moby/api/types/swarm"
 
 	"skep/pki"
 	"skep/pki/join"
 	"skep/store"
+	"skep/store/carotation"
 	"skep/store/object"
 )
 
@@ -76,17 +74,13 @@ func plan(snap *store.Snapshot, now time.Time, r renewalBatch) step {
 	}
 	deadline := time.Unix(0, rot.Deadline)
 	late := !now.Before(deadline)
+	behind := carotation.Awaited(c, snap.Nodes.All())
 	if rot.Phase == object.RotationTrust {
-		behind := missing(snap, func(n *object.Node) bool { return trusts(n, rot.Cert) })
 		if len(behind) == 0 || late {
 			return step{do: issue, nodes: behind}
 		}
 		return step{next: deadline}
 	}
-	key := publicKey(rot.Cert)
-	behind := missing(snap, func(n *object.Node) bool {
-		return bytes.Equal(n.Description.TLSInfo.CertIssuerPublicKey, key)
-	})
 	if len(behind) == 0 || late {
 		return step{do: finish, nodes: behind}
 	}
@@ -127,43 +121,6 @@ func planRetired(retired []object.RetiredRoot, now time.Time) step {
 		}
 	}
 	return s
-}
-
-// missing returns the reachable nodes for which ok is false.
-func missing(snap *store.Snapshot, ok func(*object.Node) bool) []*object.Node {
-	var list []*object.Node
-	for n := range snap.Nodes.All() {
-		if reachable(n) && !ok(n) {
-			list = append(list, n)
-		}
-	}
-	return list
-}
-
-// reachable reports whether a node can be expected to follow. That includes nodes whose
-// state a new leader does not know yet, if they ever had a session.
-func reachable(n *object.Node) bool {
-	switch n.Status.State {
-	case swarm.NodeStateReady:
-		return true
-	case swarm.NodeStateUnknown:
-		return n.Description.TLSInfo.TrustRoot != ""
-	default:
-		return false
-	}
-}
-
-func trusts(n *object.Node, root []byte) bool {
-	return strings.Contains(n.Description.TLSInfo.TrustRoot, strings.TrimSpace(string(root)))
-}
-
-// publicKey returns the public key of a root as encoded in its certificate.
-func publicKey(root []byte) []byte {
-	certs, err := pki.ParseChain(root)
-	if err != nil {
-		return nil
-	}
-	return certs[0].RawSubjectPublicKeyInfo
 }
 
 // apply adds a step to tx. It is for steps that need no external authority.
