@@ -46,8 +46,11 @@ release: ## all that is published, signed with KEY=FILE, in bin/release
 privileges:
 	@packaging/scripts/privileges
 
-demo: privileges build ## a node, a service, a page; ctrl-C cleans up
-	packaging/scripts/demo
+demo: ## three managers and a site: a node failure, an unlock, a new CA; Ctrl-C cleans up
+	@packaging/scripts/privileges --sudo
+	@command -v curl >/dev/null || packaging/scripts/need curl
+	@packaging/scripts/build
+	@packaging/scripts/demo
 
 check: ## the inner loop: the short forms of the tests, without root or installation; PACKAGES (all) selects some
 	.ci/check
