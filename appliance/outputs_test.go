@@ -83,6 +83,10 @@ func releases() []release {
 			commit: "af6d227d",
 			reads:  []string{"stack history --format json wiki", "stack services wiki", "service inspect wiki_db wiki_web"},
 		},
+		{
+			commit: "9198955f",
+			reads:  []string{"stack history shelf", "stack history --format json shelf", "service inspect shelf_web private"},
+		},
 	}
 }
 

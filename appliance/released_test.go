@@ -49,6 +49,8 @@ var told = []struct{ path, fields string }{
 	{"/skep/notifiers", "Name Format Server"},
 	{"/skep/stacks/wiki/releases", "Releases"},
 	{"/skep/stacks/wiki/file", "Compose Variables"},
+	{"/skep/stacks/shelf/releases", "Releases"},
+	{"/skep/stacks/shelf/decisions", "ReadAs DependsOn Updates Mounts"},
 }
 
 // TestReleased opens what each released version stored, with an object of every

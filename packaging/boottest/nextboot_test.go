@@ -6,14 +6,14 @@ import (
 	"skep/appliance/e2e/nodetest"
 )
 
-// TestImage_RefusesABootThatWouldFail updates the only manager from the newest release. It then tries to go back above
+// TestImage_RefusesABootThatWouldFail updates the only manager from an earlier release. It then tries to go back above
 // that release's format level, and to do without the disk of its volumes.
 func TestImage_RefusesABootThatWouldFail(t *testing.T) {
 	needsVM(t)
 	t.Parallel()
 	const disks = "disks: [{path: /dev/vdb, mount: /var/lib/skep/volumes}]\n"
 	dir, api := t.TempDir(), port(t)
-	o, disk := newOperator(t, api), unpack(t, releasedImage(t))
+	o, disk := newOperator(t, api), unpack(t, releasedImage(t, nodetest.LowerLevelRelease))
 	o.lines += tool(t, o.dir, o.binary, "os", "key", "key") + disks
 	o.writeNodeFile(disk + "@@1M")
 	update := o.nextUpdate()

@@ -10,8 +10,12 @@ import (
 	"skep/store/needs"
 )
 
-// PreviousRelease is the commit of the newest release.
-const PreviousRelease = "af6d227d"
+const (
+	// PreviousRelease is the commit of the newest release.
+	PreviousRelease = "9198955f"
+	// LowerLevelRelease is the commit of the newest release whose format level is lower than this version's.
+	LowerLevelRelease = "af6d227d"
+)
 
 // Released returns the path of the program of a released commit. The first call builds it.
 func Released(tb testing.TB, commit string) string {

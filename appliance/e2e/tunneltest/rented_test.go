@@ -124,9 +124,9 @@ func TestDetour_EndsWhenTheAdvertisedAddressAnswersAgain(t *testing.T) {
 	r.await(w1.Addr.String(), seenAt)
 	r.manager.AwaitWell(t)
 
-	t.Log("the previous release reads a keystore with both addresses")
+	t.Log("release 1.0.0 reads a keystore with both addresses")
 	w1.Stop(t)
-	w1.SetBinary(nodetest.Released(t, nodetest.PreviousRelease))
+	w1.SetBinary(nodetest.Released(t, "af6d227d"))
 	w1.Start(t)
 	r.await("skep.format:5", func() string { return r.skep("node inspect -f {{.Description.Engine.Labels}} w1") })
 }

@@ -28,24 +28,31 @@ const upgradeProject = `services:
       labels: {skep.http.host: shop.test, skep.http.port: "80", skep.http.tls: "off"}
 `
 
-// upgrade is a swarm of the previous release, with a site, a database that has a copy, and two users.
+// upgrade is a swarm of an earlier release, with a site, a database that has a copy, and two users.
 type upgrade struct {
 	server
 	dir string // has the project and the users' contexts
 }
 
 func TestUpgrade_LosesNoRequestAndNoWrite(t *testing.T) {
-	for name, order := range map[string][]string{
-		"managers first": {"mgr1", "mgr2", "mgr3", "w1", "w2"},
-		"workers first":  {"w2", "w1", "mgr3", "mgr2", "mgr1"},
+	managersFirst := []string{"mgr1", "mgr2", "mgr3", "w1", "w2"}
+	workersFirst := []string{"w2", "w1", "mgr3", "mgr2", "mgr1"}
+	for name, tt := range map[string]struct {
+		from  string
+		order []string
+	}{
+		"managers first":                    {from: nodetest.PreviousRelease, order: managersFirst},
+		"workers first":                     {from: nodetest.PreviousRelease, order: workersFirst},
+		"managers first from a lower level": {from: nodetest.LowerLevelRelease, order: managersFirst},
+		"workers first from a lower level":  {from: nodetest.LowerLevelRelease, order: workersFirst},
 	} {
 		t.Run(name, func(t *testing.T) {
-			u := newUpgrade(t)
+			u := newUpgrade(t, tt.from)
 			tasks := u.tasks()
 			stopWrites, stopVisits := u.writeWithoutFailure(), u.visitWithoutFailure()
 			u.binary = nodetest.Binary(t)
 			u.SetBinary(u.binary)
-			for _, name := range order {
+			for _, name := range tt.order {
 				t.Logf("upgrading %s", name)
 				u.node(name).Upgrade(t)
 				u.awaitRecovery()
@@ -75,10 +82,10 @@ func TestUpgrade_LosesNoRequestAndNoWrite(t *testing.T) {
 	}
 }
 
-func newUpgrade(t *testing.T) *upgrade {
+func newUpgrade(t *testing.T, release string) *upgrade {
 	t.Helper()
 	r := newRig(t)
-	r.binary = nodetest.Released(t, nodetest.PreviousRelease)
+	r.binary = nodetest.Released(t, release)
 	r.SetBinary(r.binary)
 	r.Systemd = true
 	r.form("mgr1", "mgr2", "mgr3", "w1", "w2")

@@ -28,6 +28,8 @@ var onNodes = (&walktest.Suite{Steps: 100, ProjectSteps: 100, Parallel: true, Ma
 var (
 	withSites    = flag.Bool("sites", true, "take the steps about sites, too")
 	withUpgrades = flag.Bool("upgrades", true, "begin the walk of a seed with the previous release")
+	// The default has a lower format level, so that a walk also takes steps before and after the level is raised.
+	upgradeFrom = flag.String("from", nodetest.LowerLevelRelease, "the commit of the release that a walk upgrades")
 )
 
 func TestWalk_OnRealNodes(t *testing.T) {
@@ -112,7 +114,7 @@ func newNodes(t *testing.T, dir string, script walktest.Script, amongFaults bool
 		}
 		n := w.swarm.AddBehind(t, name, "", home)
 		if script.Released {
-			w.outdated[name] = nodetest.Released(t, nodetest.PreviousRelease)
+			w.outdated[name] = nodetest.Released(t, *upgradeFrom)
 			n.SetBinary(w.outdated[name])
 		}
 		n.WriteFile(t, strings.Replace(n.FileText(), "level: debug", "level: info", 1))
