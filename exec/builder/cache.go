@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencontainers/go-digest"
@@ -45,6 +46,8 @@ type cache struct {
 	dir    string
 	images *images.Store
 	locks  sync.Map // see [cache.lock]
+	// sequence numbers the starts and ends of builds.
+	sequence atomic.Uint64
 
 	mu      sync.Mutex
 	records map[string]*record

@@ -52,7 +52,7 @@ func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(
 		Builder: b, req: req, progress: progress, work: b.cfg.Images.Workspace(),
 		built: map[int]*stage{}, opened: map[string]*images.Draft{}, declared: map[string]bool{},
 		context: &files{}, contexts: namedContexts{}, secrets: map[string][]byte{}, used: newUses(),
-		period: &period{began: time.Now()},
+		period: b.cache.beginPeriod(),
 		mounts: mountUses{large: map[string]*record{}, steps: map[string][]time.Time{}},
 	}
 	j.work.Builds = true
@@ -60,7 +60,7 @@ func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(
 	j.meter = b.cfg.Room.Meter(ctx, b.cfg.Dir)
 	b.running.Store(j, time.Now())
 	defer b.running.Delete(j)
-	defer j.period.end()
+	defer b.cache.endPeriod(j.period)
 	defer j.close(ctx)
 	if err = j.prepare(ctx); err != nil {
 		return "", err

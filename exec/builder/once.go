@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/opencontainers/go-digest"
 )
@@ -32,13 +31,16 @@ func (c *cache) lock(ctx context.Context, key string) (unlock func(), err error)
 	}
 }
 
-// period is the time in which a build runs.
+// period is the interval in which a build runs. Its bounds come from a counter, because a clock can give the start of
+// one build and the end of another the same time.
 type period struct {
-	began time.Time
-	ended atomic.Pointer[time.Time]
+	began uint64
+	ended atomic.Uint64 // zero while the build runs
 }
 
-func (p *period) end() { p.ended.Store(new(time.Now())) }
+func (c *cache) beginPeriod() *period { return &period{began: c.sequence.Add(1)} }
+
+func (c *cache) endPeriod(p *period) { p.ended.Store(c.sequence.Add(1)) }
 
 // rerun identifies a step that does not use the node's cache. It is zero for one that does.
 type rerun struct {
@@ -56,5 +58,5 @@ func (r rerun) accepts(other rerun) bool {
 		return false
 	}
 	ended := other.build.ended.Load()
-	return ended == nil || ended.After(r.build.began)
+	return ended == 0 || ended > r.build.began
 }

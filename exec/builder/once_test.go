@@ -109,6 +109,38 @@ func TestBuild_StepsThatRunAtOnce(t *testing.T) {
 	}
 }
 
+// The clock stands still in this test, so only the order of events shows which builds have overlapped.
+func TestBuild_WithoutTheCacheSharesStepsOnlyWithOverlappingBuilds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const shared = "FROM scratch\nRUN shared"
+		b := newFixture(t)
+		b.noCache = true
+		resume := make(chan error)
+		b.runs.run = func(s step) error {
+			if slices.Contains(slices.Concat(s.Entrypoint, s.Cmd), "wait") {
+				return <-resume
+			}
+			return nil
+		}
+		var slow sync.WaitGroup
+		own := *b
+		slow.Go(func() {
+			own.build(t, "Dockerfile", "FROM scratch AS slow\nRUN wait\n"+shared+"\nFROM slow\nCOPY --from=1 / /")
+		})
+		synctest.Wait()
+		b.build(t, "Dockerfile", shared)
+		resume <- nil
+		slow.Wait()
+		if runs := b.runs.count.Load(); runs != 2 {
+			t.Errorf("%d runs after two overlapping builds, want 2", runs)
+		}
+		b.build(t, "Dockerfile", shared)
+		if runs := b.runs.count.Load(); runs != 3 {
+			t.Errorf("%d runs after a later build, want 3", runs)
+		}
+	})
+}
+
 func TestBuild_RunsAStepAgainOnlyForWhatItCanSee(t *testing.T) {
 	for text, want := range map[string]int32{
 		"LABEL a=#": 1, "EXPOSE #": 1, "CMD #": 1, "ENV A=#": 2, "ARG A=#": 2, "USER #": 2, "WORKDIR /#": 2, `SHELL ["#"]`: 2, "RUN #": 4,
