@@ -9,3 +9,9 @@ func (g *Gossip) Alive() []string {
 	}
 	return p.alive()
 }
+
+// PacketConn is a UDP socket of a network.
+type PacketConn = packetConn
+
+// SetNetwork replaces the kernel's network. It must be called before Run.
+func (g *Gossip) SetNetwork(n network) { g.network = n }

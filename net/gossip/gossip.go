@@ -86,6 +86,7 @@ func (s *State) own() netip.Addr {
 // Gossip is this node's part in gossip.
 type Gossip struct {
 	cfg     Config
+	network network
 	boot    [bootSize]byte // identifies this run of the node
 	changed chan struct{}  // size 1: want has changed
 	// running is set while the node gossips. Run owns it.
@@ -103,7 +104,10 @@ func New(cfg Config) *Gossip {
 	if cfg.Port == 0 {
 		cfg.Port = Port
 	}
-	g := &Gossip{cfg: cfg, changed: make(chan struct{}, 1), suspected: map[string]bool{}, versions: map[string]string{}}
+	g := &Gossip{
+		cfg: cfg, network: sockets{cfg.Tunnel}, changed: make(chan struct{}, 1),
+		suspected: map[string]bool{}, versions: map[string]string{},
+	}
 	_, _ = rand.Read(g.boot[:]) // which never fails
 	return g
 }

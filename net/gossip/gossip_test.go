@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -14,12 +13,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"skep/net/gossip"
 )
 
-const patience = 20 * time.Second
+// patience guards against hangs.
+const patience = 2 * time.Minute
 
 // world is a swarm of gossiping nodes on addresses of the loopback.
 type world struct {
@@ -27,6 +28,8 @@ type world struct {
 	port  uint16
 	state gossip.State // for all but the node's own name
 	nodes []*node
+	// memory replaces the loopback in simulated time.
+	memory *memory
 }
 
 type node struct {
@@ -105,6 +108,16 @@ func newWorld(tb testing.TB, count int) *world {
 	return w
 }
 
+// newSimulatedWorld returns a world for a synctest bubble. In real time, a busy machine delays probes, and live nodes
+// are reported as dead.
+func newSimulatedWorld(t *testing.T, count int) *world {
+	t.Helper()
+	t.Cleanup(func() { time.Sleep(time.Minute) }) // memberlist's last probes time out
+	w := newWorld(t, count)
+	w.memory = new(memory)
+	return w
+}
+
 // start starts a node with the common state.
 func (w *world) start(n *node) {
 	w.Helper()
@@ -118,6 +131,9 @@ func (w *world) launch(n *node) {
 		Port: w.port, Version: "v1", Changed: n.changed,
 		Logger: slog.New(slog.NewTextHandler(n, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	})
+	if w.memory != nil {
+		n.SetNetwork(w.memory)
+	}
 	ctx, cancel := context.WithCancel(w.Context())
 	done := make(chan error, 1)
 	go func() { done <- n.Run(ctx) }() // waited for by stop
@@ -159,63 +175,65 @@ func (w *world) see(nodes ...*node) func() bool {
 }
 
 func TestGossip_OfTwenty(t *testing.T) {
-	w := newWorld(t, 20)
-	began := time.Now()
-	for _, n := range w.nodes {
-		w.start(n)
-	}
-	w.until("converged", w.see(w.nodes...))
-	t.Logf("converged after %v", time.Since(began))
+	synctest.Test(t, func(t *testing.T) {
+		w := newSimulatedWorld(t, 20)
+		began := time.Now()
+		for _, n := range w.nodes {
+			w.start(n)
+		}
+		w.until("converged", w.see(w.nodes...))
+		t.Logf("converged after %v", time.Since(began))
 
-	// The keys change under it, not everywhere at once.
-	old, next := w.state.Keys[0], key()
-	for _, ring := range [][][]byte{{old, next}, {next, old}, {next}} {
-		w.state.Version++
-		w.state.Keys = ring
-		for i, n := range w.nodes {
-			w.tell(n)
-			if i%4 == 0 {
-				time.Sleep(100 * time.Millisecond)
+		// The keys change under it, not everywhere at once.
+		old, next := w.state.Keys[0], key()
+		for _, ring := range [][][]byte{{old, next}, {next, old}, {next}} {
+			w.state.Version++
+			w.state.Keys = ring
+			for i, n := range w.nodes {
+				w.tell(n)
+				if i%4 == 0 {
+					time.Sleep(100 * time.Millisecond)
+				}
+			}
+			time.Sleep(time.Second)
+		}
+		for _, n := range w.nodes {
+			if e := n.heard(); len(e) > 0 {
+				t.Errorf("%s was told while the keys changed: %q", n.name, e)
 			}
 		}
-		time.Sleep(time.Second)
-	}
-	for _, n := range w.nodes {
-		if e := n.heard(); len(e) > 0 {
-			t.Errorf("%s was told while the keys changed: %q", n.name, e)
-		}
-	}
-	w.until("together with the new key", w.see(w.nodes...))
+		w.until("together with the new key", w.see(w.nodes...))
 
-	// A crash.
-	crashed, rest := w.nodes[7], append(append([]*node(nil), w.nodes[:7]...), w.nodes[8:]...)
-	began = time.Now()
-	crashed.stop()
-	w.until("seen", func() bool {
+		// A crash.
+		crashed, rest := w.nodes[7], append(append([]*node(nil), w.nodes[:7]...), w.nodes[8:]...)
+		began = time.Now()
+		crashed.stop()
+		w.until("seen", func() bool {
+			for _, n := range rest {
+				if !n.believes(crashed.name) {
+					return false
+				}
+			}
+			return true
+		})
+		t.Logf("crash known to all after %v", time.Since(began))
+		if took := time.Since(began); took > 6*time.Second {
+			t.Errorf("a crash is known to all after %v", took)
+		}
 		for _, n := range rest {
-			if !n.believes(crashed.name) {
-				return false
+			if e := n.heard(); len(e) != 1 {
+				t.Errorf("%s was told %q", n.name, e)
 			}
 		}
-		return true
-	})
-	t.Logf("crash known to all after %v", time.Since(began))
-	if took := time.Since(began); took > 6*time.Second {
-		t.Errorf("a crash is known to all after %v", took)
-	}
-	for _, n := range rest {
-		if e := n.heard(); len(e) != 1 {
-			t.Errorf("%s was told %q", n.name, e)
-		}
-	}
-	w.start(crashed)
-	w.until("back", func() bool {
-		for _, n := range rest {
-			if n.believes(crashed.name) {
-				return false
+		w.start(crashed)
+		w.until("back", func() bool {
+			for _, n := range rest {
+				if n.believes(crashed.name) {
+					return false
+				}
 			}
-		}
-		return true
+			return true
+		})
 	})
 }
 
@@ -296,119 +314,124 @@ func TestGossip_IgnoresUnlistedNodes(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			w := newWorld(t, 3)
-			w.start(w.nodes[0])
-			w.start(w.nodes[1])
-			w.until("together", w.see(w.nodes[:2]...))
-			s := w.state
-			s.NodeID = "n3"
-			tt.spoil(&s)
-			w.launch(w.nodes[2])
-			w.nodes[2].Set(s)
-			for end := time.Now().Add(2500 * time.Millisecond); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-				for _, n := range w.nodes[:2] {
-					if got := n.Alive(); !slices.Equal(got, []string{"n1", "n2"}) || len(n.heard()) > 0 {
-						t.Fatalf("%s sees %q and was told %q", n.name, got, n.heard())
+			synctest.Test(t, func(t *testing.T) {
+				w := newSimulatedWorld(t, 3)
+				w.start(w.nodes[0])
+				w.start(w.nodes[1])
+				w.until("together", w.see(w.nodes[:2]...))
+				s := w.state
+				s.NodeID = "n3"
+				tt.spoil(&s)
+				w.launch(w.nodes[2])
+				w.nodes[2].Set(s)
+				for end := time.Now().Add(2500 * time.Millisecond); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+					for _, n := range w.nodes[:2] {
+						if got := n.Alive(); !slices.Equal(got, []string{"n1", "n2"}) || len(n.heard()) > 0 {
+							t.Fatalf("%s sees %q and was told %q", n.name, got, n.heard())
+						}
 					}
 				}
-			}
+			})
 		})
 	}
 }
 
 func TestGossip_IgnoresARemovedNode(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 3)
-	for _, n := range w.nodes {
-		w.start(n)
-	}
-	w.until("together", w.see(w.nodes...))
-	// It keeps its keys and its list; the others have it on theirs no more.
-	w.state.Peers = w.state.Peers[:2]
-	w.tell(w.nodes[:2]...)
-	w.until("left alone", func() bool { return w.nodes[2].believes("n1") && w.nodes[2].believes("n2") })
-	w.until("forgotten", w.see(w.nodes[:2]...))
-	for _, n := range w.nodes[:2] {
-		if e := n.heard(); len(e) > 0 {
-			t.Errorf("%s was told %q", n.name, e)
+	synctest.Test(t, func(t *testing.T) {
+		w := newSimulatedWorld(t, 3)
+		for _, n := range w.nodes {
+			w.start(n)
 		}
-	}
+		w.until("together", w.see(w.nodes...))
+		// It keeps its keys and its list; the others have it on theirs no more.
+		w.state.Peers = w.state.Peers[:2]
+		w.tell(w.nodes[:2]...)
+		w.until("left alone", func() bool { return w.nodes[2].believes("n1") && w.nodes[2].believes("n2") })
+		w.until("forgotten", w.see(w.nodes[:2]...))
+		for _, n := range w.nodes[:2] {
+			if e := n.heard(); len(e) > 0 {
+				t.Errorf("%s was told %q", n.name, e)
+			}
+		}
+	})
 }
 
 func TestGossip_IgnoresGarbage(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 3)
-	w.start(w.nodes[0])
-	w.start(w.nodes[1])
-	w.until("together", w.see(w.nodes[:2]...))
-	// The third address is listed, so that its packets are read.
-	from := w.nodes[2].addr.AsSlice()
-	to := netip.AddrPortFrom(w.nodes[0].addr, w.port)
-	udp, err := net.DialUDP("udp", &net.UDPAddr{IP: from}, net.UDPAddrFromAddrPort(to))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer udp.Close()
-	label := append([]byte{244, 1}, 'c') // the swarm's, as it stands in front of a packet
-	for i := range 3000 {
-		b := make([]byte, i%1500)
-		_, _ = rand.Read(b)
-		if i%3 == 0 {
-			b = append(append([]byte(nil), label...), b...)
-		}
-		_, _ = udp.Write(b) // a full queue drops some
-		if i%100 == 0 {
-			time.Sleep(time.Millisecond)
-		}
-	}
-	for i := range 40 {
-		d := net.Dialer{Timeout: time.Second, LocalAddr: &net.TCPAddr{IP: from}}
-		c, err := d.DialContext(t.Context(), "tcp", to.String())
+	synctest.Test(t, func(t *testing.T) {
+		w := newSimulatedWorld(t, 3)
+		w.start(w.nodes[0])
+		w.start(w.nodes[1])
+		w.until("together", w.see(w.nodes[:2]...))
+		// The third address is listed, so that its packets are read.
+		from := w.nodes[2].addr
+		to := netip.AddrPortFrom(w.nodes[0].addr, w.port)
+		udp, _, err := w.memory.Listen(netip.AddrPortFrom(from, w.port+1))
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer c.Close()
-		b := append(append([]byte(nil), label...), make([]byte, i*100)...)
-		_, _ = rand.Read(b[3:])
-		_, _ = c.Write(b) // it may be refused
-		if i%2 == 0 {
-			_ = c.(*net.TCPConn).CloseWrite()
-			_ = c.SetReadDeadline(time.Now().Add(3 * time.Second))
-			_, _ = io.Copy(io.Discard, c)
+		defer udp.Close()
+		label := append([]byte{244, 1}, 'c') // the swarm's, as it stands in front of a packet
+		for i := range 3000 {
+			b := make([]byte, i%1500)
+			_, _ = rand.Read(b)
+			if i%3 == 0 {
+				b = append(append([]byte(nil), label...), b...)
+			}
+			_, _ = udp.WriteToUDPAddrPort(b, to) // a full queue drops some
+			if i%100 == 0 {
+				time.Sleep(time.Millisecond)
+			}
 		}
-	}
-	time.Sleep(3 * time.Second)
-	for _, n := range w.nodes[:2] {
-		if e := n.heard(); len(e) > 0 || len(n.Alive()) != 2 {
-			t.Errorf("%s was told %q and sees %q", n.name, e, n.Alive())
+		for i := range 40 {
+			c, err := w.memory.Dial(t.Context(), from, to)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			b := append(append([]byte(nil), label...), make([]byte, i*100)...)
+			_, _ = rand.Read(b[3:])
+			_, _ = c.Write(b) // it may be refused
+			if i%2 == 0 {
+				_ = c.Close()
+			}
 		}
-	}
+		time.Sleep(3 * time.Second)
+		for _, n := range w.nodes[:2] {
+			if e := n.heard(); len(e) > 0 || len(n.Alive()) != 2 {
+				t.Errorf("%s was told %q and sees %q", n.name, e, n.Alive())
+			}
+		}
+	})
 }
 
 func TestGossip_NoticesACopyOfANode(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 3)
-	w.state.Peers = w.state.Peers[:2]
-	for _, n := range w.nodes[:2] {
-		w.start(n)
-	}
-	w.until("together", w.see(w.nodes[:2]...))
-	copied := w.nodes[2]
-	copied.name = "n2"
-	// The manager lists the one that connected last, and sends the list to it.
-	list := func(n *node) {
-		w.state.Peers = []gossip.Peer{w.state.Peers[0], {NodeID: "n2", Addr: n.addr}}
-		w.tell(w.nodes[0])
-	}
-	list(copied)
-	w.start(copied)
-	w.until("the copy gossips", func() bool { return len(copied.Alive()) == 2 })
-	if w.nodes[0].logged("two nodes have the same identity") {
-		t.Error("a node that moved is taken for two")
-	}
-	list(w.nodes[1])
-	w.tell(w.nodes[1])
-	w.until("noticed", func() bool { return w.nodes[0].logged("two nodes have the same identity") })
+	synctest.Test(t, func(t *testing.T) {
+		w := newSimulatedWorld(t, 3)
+		w.state.Peers = w.state.Peers[:2]
+		for _, n := range w.nodes[:2] {
+			w.start(n)
+		}
+		w.until("together", w.see(w.nodes[:2]...))
+		copied := w.nodes[2]
+		copied.name = "n2"
+		// The manager lists the one that connected last, and sends the list to it.
+		list := func(n *node) {
+			w.state.Peers = []gossip.Peer{w.state.Peers[0], {NodeID: "n2", Addr: n.addr}}
+			w.tell(w.nodes[0])
+		}
+		list(copied)
+		w.start(copied)
+		w.until("the copy gossips", func() bool { return len(copied.Alive()) == 2 })
+		if w.nodes[0].logged("two nodes have the same identity") {
+			t.Error("a node that moved is taken for two")
+		}
+		list(w.nodes[1])
+		w.tell(w.nodes[1])
+		w.until("noticed", func() bool { return w.nodes[0].logged("two nodes have the same identity") })
+	})
 }
 
 func BenchmarkGossip_CrashKnownToAll(b *testing.B) {

@@ -58,10 +58,7 @@ func (g *Gossip) start(ctx context.Context, s *State) (*localPeer, error) {
 	if p.keyring, err = memberlist.NewKeyring(s.Keys, s.Keys[0]); err != nil {
 		return nil, err
 	}
-	err = g.cfg.Tunnel.For(p.addr.Addr(), func() (err error) {
-		p.transport, err = listen(ctx, p.addr, p.peers.Load, g.cfg.Tunnel)
-		return err
-	})
+	p.transport, err = listen(ctx, p.addr, p.peers.Load, g.network)
 	if err != nil {
 		return nil, err
 	}

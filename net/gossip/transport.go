@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
-
-	"skep/net/link"
 )
 
 const (
@@ -30,8 +28,8 @@ var errNotListed = errors.New("not the address of a listed node")
 type transport struct {
 	own     netip.AddrPort
 	peers   func() *peers
-	udp     *net.UDPConn
-	tcp     *net.TCPListener
+	udp     packetConn
+	tcp     net.Listener
 	packets chan *memberlist.Packet // when it is full, packets are dropped
 	streams chan net.Conn
 	slots   chan struct{} // holds a value for each open stream
@@ -41,7 +39,7 @@ type transport struct {
 	running sync.WaitGroup
 }
 
-func listen(ctx context.Context, own netip.AddrPort, peers func() *peers, in link.Tunnel) (*transport, error) {
+func listen(ctx context.Context, own netip.AddrPort, peers func() *peers, on network) (*transport, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	t := &transport{
 		own: own, peers: peers, done: ctx.Done(), cancel: cancel,
@@ -50,25 +48,18 @@ func listen(ctx context.Context, own netip.AddrPort, peers func() *peers, in lin
 		slots:   make(chan struct{}, maxStreams),
 	}
 	t.dial = func(addr netip.AddrPort, timeout time.Duration) (net.Conn, error) {
-		d := net.Dialer{Timeout: timeout, LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(own.Addr(), 0))}
-		var conn net.Conn
-		err := in.For(addr.Addr(), func() (err error) {
-			conn, err = d.DialContext(ctx, "tcp", addr.String())
-			return err
-		})
+		limited, stop := context.WithTimeout(ctx, timeout)
+		defer stop()
+		conn, err := on.Dial(limited, own.Addr(), addr)
 		if err != nil {
 			return nil, err
 		}
 		return &dialed{conn, context.AfterFunc(ctx, func() { _ = conn.Close() })}, nil
 	}
 	var err error
-	if t.udp, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(own)); err != nil {
+	if t.udp, t.tcp, err = on.Listen(own); err != nil {
 		cancel()
 		return nil, err
-	}
-	if t.tcp, err = net.ListenTCP("tcp", net.TCPAddrFromAddrPort(own)); err != nil {
-		cancel()
-		return nil, errors.Join(err, t.udp.Close())
 	}
 	t.running.Go(t.receive)
 	t.running.Go(t.accept)
@@ -99,7 +90,7 @@ func (t *transport) receive() {
 
 func (t *transport) accept() {
 	for {
-		conn, err := t.tcp.AcceptTCP()
+		conn, err := t.tcp.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
