@@ -35,7 +35,7 @@ func TestCall_AnswersAndRefuses(t *testing.T) {
 	)
 	w.book.set("w1", pki.Worker, 0)
 	worker, manager := dialer(t, w.Worker(t, "w1", 2)), dialer(t, w.self)
-	ctx := within(t, 10*time.Second)
+	ctx := within(t, patience)
 	for d, want := range map[*control.Dialer]string{worker: "w1:hi", manager: "m1:hi"} {
 		got, err := control.Call[ask, reply](ctx, d, w.peer, "/echo", &ask{"hi"})
 		if err != nil || got.Text != want {
@@ -70,7 +70,7 @@ func TestJoin_TrustsTheTokensRootOnly(t *testing.T) {
 		func(ctx context.Context, from pki.Node, q *ask) (*reply, error) {
 			return &reply{from.ID + q.Text + control.Source(ctx).String()}, nil
 		})})
-	ctx := within(t, 10*time.Second)
+	ctx := within(t, patience)
 	var got reply
 	if err := control.Join(ctx, w.peer.Addr, join.New(w.Root.Cert.Raw), "/join", &ask{"me@"}, &got); err != nil || got.Text != "me@127.0.0.1" {
 		t.Errorf("got %q, %v", got.Text, err)
@@ -92,7 +92,7 @@ func echoStream(ctx context.Context, _ pki.Node, r *http.Request, conn net.Conn)
 func TestStream_IsAConnection(t *testing.T) {
 	w := newWorld(t, control.Route{For: members(), Pattern: "POST /streams/{id}", Handler: control.Stream(echoStream)})
 	d := dialer(t, w.self)
-	ctx := within(t, 10*time.Second)
+	ctx := within(t, patience)
 	c, err := d.Stream(ctx, w.peer, "/streams/a")
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"skep/appliance/wire"
@@ -108,7 +109,7 @@ func TestJoin_TellsNothingToImpostors(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			s := newImpostor(t, tt.tls)
 			var resp reply
-			err := control.Join(within(t, 5*time.Second), s.addr, token, "/join", &ask{token.Text()}, &resp)
+			err := control.Join(within(t, patience), s.addr, token, "/join", &ask{token.Text()}, &resp)
 			if err == nil || !strings.Contains(err.Error(), tt.err) {
 				t.Errorf("got error %v, want %q", err, tt.err)
 			}
@@ -133,10 +134,10 @@ func TestDialer_TellsNothingToImpostors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newImpostor(t, serving(id, evil.Root.Cert.Raw, genuine.Root.Cert.Raw))
 			to := wire.Peer{NodeID: "m1", Addr: s.addr}
-			if _, err := control.Call[ask, reply](within(t, 5*time.Second), d, to, "/echo", &ask{"secret"}); err == nil {
+			if _, err := control.Call[ask, reply](within(t, patience), d, to, "/echo", &ask{"secret"}); err == nil {
 				t.Error("no error")
 			}
-			if _, err := d.Session(within(t, 5*time.Second), to); err == nil {
+			if _, err := d.Session(within(t, patience), to); err == nil {
 				t.Error("no error for a session")
 			}
 			if got := s.heard(); got != "" {
@@ -163,13 +164,25 @@ func TestPort_RefusesOtherProtocols(t *testing.T) {
 				return
 			}
 			defer conn.Close()
-			_ = conn.SetDeadline(time.Now().Add(2 * time.Second))
+			_ = conn.SetDeadline(time.Now().Add(patience))
 			_, _ = io.WriteString(conn, "POST /a/v1/join HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n")
 			if n, err := conn.Read(make([]byte, 1)); err == nil || isTimeout(err) {
 				t.Errorf("got %d bytes, %v", n, err)
 			}
 		})
 	}
+}
+
+func TestPort_EndsASilentHandshakeInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		inMemory(t)
+		mute, err := dialOf(t)(t.Context(), "tcp", newWorld(t).peer.Addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(4500 * time.Millisecond)
+		dies(t, "connection without a handshake", mute)
+	})
 }
 
 // Strangers get eight connections from one address, and a handshake that does
@@ -188,7 +201,7 @@ func TestPort_LimitsStrangers(t *testing.T) {
 			return nil, false
 		}
 		// A server that wants to talk h2 sends its settings at once.
-		_ = conn.SetDeadline(time.Now().Add(2 * time.Second))
+		_ = conn.SetDeadline(time.Now().Add(patience))
 		_, _ = io.WriteString(conn, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00")
 		_, err = conn.Read(make([]byte, 1))
 		return conn, err == nil
@@ -207,31 +220,31 @@ func TestPort_LimitsStrangers(t *testing.T) {
 	}
 	token := join.New(w.Root.Cert.Raw)
 	knock := func() error {
-		return control.Join(within(t, 5*time.Second), w.peer.Addr, token, "/join", &ask{}, new(reply))
+		return control.Join(within(t, patience), w.peer.Addr, token, "/join", &ask{}, new(reply))
 	}
 	if err := knock(); err == nil {
 		t.Error("there is room for a joiner")
 	}
 	w.book.set("w1", pki.Worker, 0)
-	_, err = control.Call[ask, reply](within(t, 5*time.Second), dialer(t, w.Worker(t, "w1", 3)), w.peer, "/nothing", &ask{})
+	_, err = control.Call[ask, reply](within(t, patience), dialer(t, w.Worker(t, "w1", 3)), w.peer, "/nothing", &ask{})
 	if err == nil || !strings.Contains(err.Error(), "this manager has no POST /w/v1/nothing") {
 		t.Errorf("a node at the same address is not served: %v", err)
 	}
 	for _, c := range open {
 		_ = c.Close()
 	}
-	for end := time.Now().Add(2 * time.Second); err != nil && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		err = knock()
 	}
 	if err != nil {
 		t.Errorf("there is no room after the others have gone: %v", err)
 	}
-	_ = mute.SetReadDeadline(began.Add(6 * time.Second))
+	_ = mute.SetReadDeadline(time.Now().Add(patience))
 	if _, err := mute.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		t.Errorf("handshake that does not come: after %s %v", time.Since(began), err)
 	}
 	// What strangers send is small.
-	if err := control.Join(within(t, 5*time.Second), w.peer.Addr, token, "/join", &ask{strings.Repeat("x", 65<<10)}, new(reply)); err == nil {
+	if err := control.Join(within(t, patience), w.peer.Addr, token, "/join", &ask{strings.Repeat("x", 65<<10)}, new(reply)); err == nil {
 		t.Error("a stranger's long request was taken")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -42,7 +43,7 @@ func newTrio(t *testing.T) *trio {
 		id := w.Manager(t, fmt.Sprintf("m%d", i+1), 1)
 		w.book.set(id.NodeID, pki.Manager, 0)
 		get := func() *control.Identity { return id }
-		d := control.NewDialer(control.DialerConfig{Identity: get, Resolve: resolve, Logger: logger(t)})
+		d := control.NewDialer(control.DialerConfig{Identity: get, Resolve: resolve, Dial: dialOf(t), Logger: logger(t)})
 		t.Cleanup(d.Close)
 		port, peer, stop := w.open(t, get, d)
 		peers.Store(id.NodeID, peer)
@@ -90,47 +91,50 @@ func (m *trio) pair(t *testing.T, from, to int) (a, b net.Conn) {
 }
 
 func TestLayer_CarriesRaft(t *testing.T) {
-	m := newTrio(t)
-	var config raft.Configuration
-	members := make([]*raft.Raft, 3)
-	for i, id := range m.ids {
-		config.Servers = append(config.Servers, raft.Server{ID: raft.ServerID("r" + id.NodeID), Address: raft.ServerAddress(id.NodeID)})
-		if got := m.layers[i].Addr().String(); got != id.NodeID {
-			t.Errorf("address of member %s: got %s", id.NodeID, got)
+	synctest.Test(t, func(t *testing.T) {
+		inMemory(t)
+		m := newTrio(t)
+		var config raft.Configuration
+		members := make([]*raft.Raft, 3)
+		for i, id := range m.ids {
+			config.Servers = append(config.Servers, raft.Server{ID: raft.ServerID("r" + id.NodeID), Address: raft.ServerAddress(id.NodeID)})
+			if got := m.layers[i].Addr().String(); got != id.NodeID {
+				t.Errorf("address of member %s: got %s", id.NodeID, got)
+			}
 		}
-	}
-	for i, s := range config.Servers {
-		c := raft.DefaultConfig()
-		c.LocalID, c.Logger = s.ID, hclog.NewNullLogger()
-		c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout, c.CommitTimeout = 200*time.Millisecond, 200*time.Millisecond, 100*time.Millisecond, 5*time.Millisecond
-		store, snaps := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
-		trans := raft.NewNetworkTransport(m.layers[i], 3, 5*time.Second, io.Discard)
-		t.Cleanup(func() { _ = trans.Close() })
-		if err := raft.BootstrapCluster(c, store, store, snaps, trans, config); err != nil {
+		for i, s := range config.Servers {
+			c := raft.DefaultConfig()
+			c.LocalID, c.Logger = s.ID, hclog.NewNullLogger()
+			c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout, c.CommitTimeout = 200*time.Millisecond, 200*time.Millisecond, 100*time.Millisecond, 5*time.Millisecond
+			store, snaps := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
+			trans := raft.NewNetworkTransport(m.layers[i], 3, 5*time.Second, io.Discard)
+			t.Cleanup(func() { _ = trans.Close() })
+			if err := raft.BootstrapCluster(c, store, store, snaps, trans, config); err != nil {
+				t.Fatal(err)
+			}
+			r, err := raft.NewRaft(c, &raft.MockFSM{}, store, store, snaps, trans)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = r.Shutdown().Error() })
+			members[i] = r
+		}
+		leader := await(t, members, nil)
+		for range 20 {
+			if err := members[leader].Apply([]byte("x"), 5*time.Second).Error(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		m.stops[leader]()
+		_ = m.layers[leader].Close()
+		next := await(t, members, members[leader])
+		if err := members[next].Apply([]byte("x"), 5*time.Second).Error(); err != nil {
 			t.Fatal(err)
 		}
-		r, err := raft.NewRaft(c, &raft.MockFSM{}, store, store, snaps, trans)
-		if err != nil {
-			t.Fatal(err)
+		if got := members[next].AppliedIndex(); got < 21 {
+			t.Errorf("applied on the new leader: got %d", got)
 		}
-		t.Cleanup(func() { _ = r.Shutdown().Error() })
-		members[i] = r
-	}
-	leader := await(t, members, nil)
-	for range 20 {
-		if err := members[leader].Apply([]byte("x"), 5*time.Second).Error(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	m.stops[leader]()
-	_ = m.layers[leader].Close()
-	next := await(t, members, members[leader])
-	if err := members[next].Apply([]byte("x"), 5*time.Second).Error(); err != nil {
-		t.Fatal(err)
-	}
-	if got := members[next].AppliedIndex(); got < 21 {
-		t.Errorf("applied on the new leader: got %d", got)
-	}
+	})
 }
 
 // await waits for a leader other than one.

@@ -40,10 +40,22 @@ func sessionStream(s *control.Sessions) control.Route {
 // bothManagers runs a test with a manager of this version, and with one that has only HTTP/2.
 func bothManagers(t *testing.T, s *control.Sessions, test func(*testing.T, *world)) {
 	t.Helper()
-	for name, w := range map[string]*world{"own connection": newWorldWith(t, s), "HTTP/2": newWorldWith(t, nil, sessionStream(s))} {
-		w.book.set("w1", pki.Worker, 0)
-		t.Run(name, func(t *testing.T) { test(t, w) })
+	for _, protocol := range protocols() {
+		t.Run(protocol, func(t *testing.T) { test(t, newSessionWorld(t, protocol, s)) })
 	}
+}
+
+func protocols() []string { return []string{"own connection", "HTTP/2"} }
+
+func newSessionWorld(t *testing.T, protocol string, s *control.Sessions) (w *world) {
+	t.Helper()
+	if protocol == "HTTP/2" {
+		w = newWorldWith(t, nil, sessionStream(s))
+	} else {
+		w = newWorldWith(t, s)
+	}
+	w.book.set("w1", pki.Worker, 0)
+	return w
 }
 
 func leading(serve func(context.Context, net.Conn, pki.Node) error) *control.Sessions {
@@ -99,29 +111,37 @@ func TestSession_NamesTheLeader(t *testing.T) {
 }
 
 func TestSession_EndsWhenItsNodeMayHaveNone(t *testing.T) {
-	bothManagers(t, leading(echoSession), func(t *testing.T, w *world) {
-		t.Helper()
-		c := begin(t, w, w.Worker(t, "w1", 1))
-		lives(t, "session", c)
-		w.book.remove("w1")
-		w.port.Reauthorize()
-		dies(t, "session", c)
-		if _, err := dialer(t, w.Worker(t, "w1", 1)).Session(t.Context(), w.peer); !errdefs.IsPermissionDenied(err) {
-			t.Errorf("the next session: %v", err)
-		}
-	})
+	for _, protocol := range protocols() {
+		t.Run(protocol, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				inMemory(t)
+				w := newSessionWorld(t, protocol, leading(echoSession))
+				c := begin(t, w, w.Worker(t, "w1", 1))
+				lives(t, "session", c)
+				w.book.remove("w1")
+				w.port.Reauthorize()
+				dies(t, "session", c)
+				if _, err := dialer(t, w.Worker(t, "w1", 1)).Session(t.Context(), w.peer); !errdefs.IsPermissionDenied(err) {
+					t.Errorf("the next session: %v", err)
+				}
+			})
+		})
+	}
 }
 
 func TestSession_EndsWithItsCertificate(t *testing.T) {
-	w := newWorld(t)
-	w.book.set("w1", pki.Worker, 0)
-	id := w.Identity(t, "w1", pki.Worker, 3, time.Hour-2*time.Second, time.Hour)
-	c := begin(t, w, id)
-	lives(t, "session before the certificate's end", c)
-	_ = c.SetReadDeadline(time.Now().Add(5 * time.Second))
-	if _, err := c.Read(make([]byte, 1)); err == nil || isTimeout(err) {
-		t.Errorf("session after the certificate's end: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		inMemory(t)
+		w := newWorld(t)
+		w.book.set("w1", pki.Worker, 0)
+		id := w.Identity(t, "w1", pki.Worker, 3, time.Hour-2*time.Second, time.Hour)
+		c := begin(t, w, id)
+		lives(t, "session before the certificate's end", c)
+		_ = c.SetReadDeadline(time.Now().Add(5 * time.Second))
+		if _, err := c.Read(make([]byte, 1)); err == nil || isTimeout(err) {
+			t.Errorf("session after the certificate's end: %v", err)
+		}
+	})
 }
 
 // A node enrols again after this error.

@@ -3,7 +3,6 @@ package control_test
 import (
 	"context"
 	"log/slog"
-	"net"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -103,10 +102,7 @@ func (w *world) open(tb testing.TB, id func() *control.Identity, d *control.Dial
 	if err != nil {
 		tb.Fatal(err)
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		tb.Fatal(err)
-	}
+	ln, addr := listen(tb)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- p.Serve(ctx, ln) }()
@@ -117,16 +113,19 @@ func (w *world) open(tb testing.TB, id func() *control.Identity, d *control.Dial
 		}
 	})
 	tb.Cleanup(stop)
-	return p, wire.Peer{NodeID: id().NodeID, Addr: ln.Addr().String()}, stop
+	return p, wire.Peer{NodeID: id().NodeID, Addr: addr}, stop
 }
 
 // dialer is that of a node.
 func dialer(tb testing.TB, id *control.Identity) *control.Dialer {
 	tb.Helper()
-	d := control.NewDialer(control.DialerConfig{Identity: func() *control.Identity { return id }, Logger: logger(tb)})
+	d := control.NewDialer(control.DialerConfig{Identity: func() *control.Identity { return id }, Dial: dialOf(tb), Logger: logger(tb)})
 	tb.Cleanup(d.Close)
 	return d
 }
+
+// patience guards against hangs.
+const patience = time.Minute
 
 func within(tb testing.TB, d time.Duration) context.Context {
 	tb.Helper()

@@ -6,13 +6,14 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/grpc/test/bufconn"
 
 	"skep/store/errkind"
 	"skep/store/object"
@@ -59,10 +60,12 @@ func (l lossy) Close() error {
 
 func clientOf(t *testing.T, h http.Handler, cut *atomic.Bool) *Client {
 	t.Helper()
-	server := httptest.NewServer(h)
-	t.Cleanup(server.Close)
+	ln := bufconn.Listen(1 << 20) // a socket would keep synctest's clock from advancing
+	server := &http.Server{Handler: h}
+	go func() { _ = server.Serve(ln) }()
+	t.Cleanup(func() { _ = server.Close() })
 	return NewClient(func(ctx context.Context, _ string) (net.Conn, error) {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", server.Listener.Addr().String())
+		conn, err := ln.DialContext(ctx)
 		if err == nil {
 			t.Cleanup(func() { conn.Close() })
 		}
@@ -90,22 +93,24 @@ func TestClient_NamesANodeOfAnOlderVersion(t *testing.T) {
 }
 
 func TestRequest_EndsOnBothSides(t *testing.T) {
-	for _, silent := range []bool{false, true} {
-		ctx, cancel := context.WithCancel(t.Context())
-		cut, ended := new(atomic.Bool), make(chan struct{})
-		c := clientOf(t, handler{patience: 2 * time.Second, node: fake{work: func(work context.Context) error {
-			defer close(ended)
-			if cut.Store(silent); !silent {
-				cancel()
+	synctest.Test(t, func(t *testing.T) {
+		for _, silent := range []bool{false, true} {
+			ctx, cancel := context.WithCancel(t.Context())
+			cut, ended := new(atomic.Bool), make(chan struct{})
+			c := clientOf(t, handler{patience: 2 * time.Second, node: fake{work: func(work context.Context) error {
+				defer close(ended)
+				if cut.Store(silent); !silent {
+					cancel()
+				}
+				<-work.Done()
+				return work.Err()
+			}}}, cut)
+			c.patience = 2 * time.Second
+			if err := c.Close(ctx, "n", Ref{}); errdefs.IsUnavailable(err) != silent || errors.Is(err, context.Canceled) == silent {
+				t.Errorf("silent %v: got %v", silent, err)
 			}
-			<-work.Done()
-			return work.Err()
-		}}}, cut)
-		c.patience = 2 * time.Second
-		if err := c.Close(ctx, "n", Ref{}); errdefs.IsUnavailable(err) != silent || errors.Is(err, context.Canceled) == silent {
-			t.Errorf("silent %v: got %v", silent, err)
+			<-ended
+			cancel()
 		}
-		<-ended
-		cancel()
-	}
+	})
 }
