@@ -25,8 +25,17 @@ func TestFailover(t *testing.T) {
 	did, runs := map[string]int{}, max(seedCount()/33, 2) // each is long
 	t.Cleanup(func() {
 		t.Log(did)
+		// A few seeds may draw only harmless faults. The first subtest does not depend on chance.
 		if runs >= 16 && (did["failover"] == 0 || did["fence"] == 0) {
 			t.Errorf("no simulation came to a failover, or to the end of a lease: %v", did)
+		}
+	})
+	t.Run("the home is cut off", func(t *testing.T) {
+		t.Parallel()
+		s := simulateFailover(t, *first, (*swarmed).cutOffHome, "data", "wal")
+		s.trace.Report(t, *first, s.history)
+		if did := s.storage.did; did["failover"] == 0 || did["fence"] == 0 {
+			t.Errorf("want a failover and a fenced task, got %v", did)
 		}
 	})
 	for seed := *first; seed < *first+runs; seed++ {
@@ -79,6 +88,15 @@ func simulateFailover(t *testing.T, seed uint64, faults func(*swarmed), names ..
 		faults(s)
 	})
 	return s
+}
+
+// cutOffHome isolates the node that runs the task for longer than its lease.
+func (s *swarmed) cutOffHome() {
+	s.leases.harmed.Store(true)
+	s.cluster.Partition(slices.IndexFunc(s.workers, func(w *worker) bool { return len(w.running()) > 0 }))
+	time.Sleep(2 * time.Minute)
+	s.mendMachines()
+	s.rest()
 }
 
 func (s *swarmed) harmAndMend() {
