@@ -63,7 +63,7 @@ func result(t *testing.T, done <-chan error) error {
 	select {
 	case err := <-done:
 		return err
-	case <-time.After(20 * time.Second):
+	case <-time.After(soon):
 		t.Fatal("it did not end")
 		return nil
 	}
@@ -275,7 +275,7 @@ func TestExec_Detached(t *testing.T) {
 	e := w.engine(t)
 	id := create(t, e, request("deaf"))
 	start(t, e, id)
-	x, err := e.CreateExec(t.Context(), id, container.ExecCreateRequest{Cmd: []string{"/testbox", "ms", "100", "exit", "6"}})
+	x, err := e.CreateExec(t.Context(), id, container.ExecCreateRequest{Cmd: []string{"/testbox", "await", "/tmp/go", "exit", "6"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -288,6 +288,8 @@ func TestExec_Detached(t *testing.T) {
 	if err := e.StartExec(t.Context(), x, true, 0, 0, stdio.Streams{}); !errdefs.IsConflict(err) {
 		t.Errorf("second start: %v", err)
 	}
+	_, err = execute(t, e, id, container.ExecCreateRequest{Cmd: []string{"/testbox", "write", "/tmp/go", "x"}}, stdio.Streams{})
+	succeed(t, err)
 	eventually(t, "end of exec", func() bool {
 		i, err := e.InspectExec(t.Context(), x)
 		return err == nil && i.ExitCode != nil && *i.ExitCode == 6

@@ -15,6 +15,7 @@ import (
 
 	"skep/exec/containers"
 	"skep/exec/containers/netconf"
+	"skep/exec/containers/record"
 	"skep/exec/logline"
 	"skep/store/object/fieldtest"
 )
@@ -195,7 +196,7 @@ func checked(want container.HealthStatus) outcome {
 
 // stopped stops a container that ignores SIGTERM, and wants it to end soon and so.
 func stopped(code int) outcome {
-	return func(t *testing.T, _ *world, e *containers.Engine, f field) {
+	return func(t *testing.T, w *world, e *containers.Engine, f field) {
 		t.Helper()
 		id := create(t, e, f.request(t, "deaf"))
 		start(t, e, id)
@@ -203,12 +204,23 @@ func stopped(code int) outcome {
 			out, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1})
 			return out == "deaf\n"
 		})
-		begin := time.Now()
 		if err := e.Stop(t.Context(), id, "", nil); err != nil {
 			t.Error(err)
 		}
-		if got, took := inspect(t, e, id).State.ExitCode, time.Since(begin); got != code || took > 9*time.Second {
-			t.Errorf("ended with %d after %v, want %d at once", got, took, code)
+		if got := inspect(t, e, id).State.ExitCode; got != code {
+			t.Errorf("ended with %d, want %d", got, code)
+		}
+		// Only the time between the signals counts: on a busy machine, the exit and the cleanup can take long.
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		var signals []int64
+		for _, m := range w.events {
+			if m.Actor.ID == id && m.Action == "kill" {
+				signals = append(signals, m.TimeNano)
+			}
+		}
+		if len(signals) == 0 || signals[0] == 0 || time.Duration(signals[len(signals)-1]-signals[0]) >= record.DefaultGrace {
+			t.Errorf("signals at %v, want no wait for the default grace period", signals)
 		}
 	}
 }

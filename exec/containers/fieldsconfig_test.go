@@ -32,7 +32,7 @@ func configFields() []field {
 		{"OpenStdin", `{"OpenStdin":true}`, shownBy("TestAttach_Stdin")},
 		{"Shell", `{"Shell":["/testbox","exists"],"Healthcheck":{"Test":["CMD-SHELL","/testbox"],"Interval":20000000}}`, checked(container.Healthy)},
 		{"StdinOnce", `{"StdinOnce":true}`, shownBy("TestAttach_Stdin")},
-		{"StopSignal", `{"StopSignal":"SIGQUIT"}`, stopped(2)},
+		{"StopSignal", `{"StopSignal":"SIGQUIT","StopTimeout":60}`, stopped(2)},
 		{"StopTimeout", `{"StopTimeout":0}`, stopped(137)},
 		{"Tty", `{"Tty":true}`, sees("size", "true")},
 		{"User", `{"User":"7"}`, sees("id", "7 0 [0]\n")},

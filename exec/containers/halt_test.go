@@ -15,7 +15,9 @@ func TestHalt_EndsAllAfterRun(t *testing.T) {
 	e, stop := w.open(t)
 	willing := request("term", "0")
 	willing.HostConfig.RestartPolicy.Name = "always"
-	ids := []string{create(t, e, willing), create(t, e, request("deaf"))}
+	unwilling := request("deaf")
+	unwilling.StopTimeout = new(3600)
+	ids := []string{create(t, e, willing), create(t, e, unwilling)}
 	for i, id := range ids {
 		start(t, e, id)
 		eventually(t, "output", func() bool {
@@ -25,10 +27,8 @@ func TestHalt_EndsAllAfterRun(t *testing.T) {
 	}
 	stop()
 	begin := time.Now()
-	if err := e.Halt(t.Context(), time.Second); err != nil {
-		t.Fatal(err)
-	}
-	if took := time.Since(begin); took < time.Second || took > 5*time.Second {
+	quickly(t, "the halt", func() error { return e.Halt(t.Context(), time.Second) })
+	if took := time.Since(begin); took < time.Second {
 		t.Errorf("took %v; want the deaf one killed after a second", took)
 	}
 	e = w.engine(t)

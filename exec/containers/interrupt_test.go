@@ -272,7 +272,6 @@ func TestStop_IsInterruptedWhileItDrains(t *testing.T) {
 	w := newWorld(t)
 	w.standalone = &standalone{}
 	e := w.engine(t)
-	const grace = 15 * time.Second
 	for name, interrupt := range map[string]func(id string) error{
 		"removal": func(id string) error { return e.Remove(t.Context(), id, true, true) },
 		"stop":    func(id string) error { return e.Stop(t.Context(), id, "", new(time.Duration(0))) },
@@ -280,16 +279,16 @@ func TestStop_IsInterruptedWhileItDrains(t *testing.T) {
 		r := request("deaf")
 		r.HostConfig.NetworkMode = "front"
 		id := startDeaf(t, e, r)
-		begin, done := time.Now(), make(chan error, 1)
-		go func() { done <- e.Stop(t.Context(), id, "", new(grace)) }()
+		done := make(chan error, 1)
+		go func() { done <- e.Stop(t.Context(), id, "", new(time.Hour)) }()
 		eventually(t, "draining", func() bool {
 			w.nets.mu.Lock()
 			defer w.nets.mu.Unlock()
 			return !w.nets.withdrawn[id].IsZero()
 		})
-		second := interrupt(id)
-		if err := <-done; err != nil || time.Since(begin) >= grace {
-			t.Errorf("%s: it took %v: %v, %v", name, time.Since(begin), err, second)
-		}
+		quickly(t, "the stop that is interrupted by a "+name, func() error {
+			_ = interrupt(id) // a second stop finds the container stopped
+			return <-done
+		})
 	}
 }

@@ -89,18 +89,13 @@ func TestLife(t *testing.T) {
 
 func TestStop_KillsTheDeaf(t *testing.T) {
 	e := newWorld(t).engine(t)
-	id := create(t, e, request("deaf"))
-	start(t, e, id)
-	eventually(t, "output", func() bool {
-		out, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1})
-		return out == "deaf\n"
-	})
+	r := request("deaf")
+	r.StopTimeout = new(3600)
+	id := startDeaf(t, e, r)
 	grace := 100 * time.Millisecond
 	begin := time.Now()
-	if err := e.Stop(t.Context(), id, "", &grace); err != nil {
-		t.Error(err)
-	}
-	if took := time.Since(begin); took < grace || took > 5*time.Second {
+	quickly(t, "the stop", func() error { return e.Stop(t.Context(), id, "", &grace) })
+	if took := time.Since(begin); took < grace {
 		t.Errorf("stop took %v", took)
 	}
 	if code := wait(t, e, id); code != 137 {

@@ -297,7 +297,7 @@ func start(tb testing.TB, e *containers.Engine, id string) {
 
 func wait(tb testing.TB, e *containers.Engine, id string) int {
 	tb.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), soon)
 	defer cancel()
 	f, err := e.Wait(ctx, id, container.WaitConditionNotRunning)
 	if err != nil {
@@ -339,7 +339,7 @@ func output(tb testing.TB, e *containers.Engine, id string, q logline.Query) (st
 // eventually waits until a condition holds.
 func eventually(tb testing.TB, what string, ok func() bool) {
 	tb.Helper()
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(soon); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		if ok() {
 			return
 		}

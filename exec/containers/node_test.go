@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 
 	"skep/exec/containers"
 	"skep/exec/logline"
+	"skep/exec/shim"
 	"skep/exec/stdio"
 )
 
@@ -135,26 +137,25 @@ func TestNode_IsKilledAndContainersGoOn(t *testing.T) {
 	tty.Tty, tty.OpenStdin = true, true
 	ids := map[string]string{
 		"ticks": n.run(t, request("tick", "100", "20", "exit", "3")),
-		"ends":  n.run(t, request("ms", "400", "out", "bye", "exit", "9")),
+		"ends":  n.run(t, request("await", "/tmp/go", "out", "bye", "exit", "9")),
 		"term":  n.run(t, request("term", "7")),
 		"tty":   n.run(t, tty),
 		"dies":  n.run(t, request("deaf")),
 	}
 	n.kill(t)
-	time.Sleep(600 * time.Millisecond) // "ends" ends while no node runs
-	pid, err := os.ReadFile(filepath.Join(w.dir, "run", "containers", ids["dies"], "pid"))
-	if err != nil {
-		t.Fatal(err)
+	pidOf := func(name string) int {
+		pid, err := shim.ReadPID(filepath.Join(w.dir, "run", "containers", ids[name]))
+		succeed(t, err)
+		return pid
 	}
-	if n, err := strconv.Atoi(string(pid)); err != nil {
-		t.Fatal(err)
-	} else if p, err := os.FindProcess(n); err != nil || p.Kill() != nil {
-		t.Fatal("killed nothing")
+	// Two containers exit while no node runs.
+	succeed(t, os.WriteFile(fmt.Sprintf("/proc/%d/root/tmp/go", pidOf("ends")), nil, 0o644), syscall.Kill(pidOf("dies"), syscall.SIGKILL))
+	for _, name := range []string{"ends", "dies"} {
+		eventually(t, "exit noted", func() bool {
+			_, err := os.Stat(filepath.Join(w.dir, "run", "containers", ids[name], "exit"))
+			return err == nil
+		})
 	}
-	eventually(t, "exit noted", func() bool {
-		_, err := os.Stat(filepath.Join(w.dir, "run", "containers", ids["dies"], "exit"))
-		return err == nil
-	})
 
 	e := w.engine(t)
 	for name, want := range map[string]int{"ends": 9, "dies": 137} {

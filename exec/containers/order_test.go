@@ -59,7 +59,7 @@ func TestHealth_IsStartingWheneverARunBegins(t *testing.T) {
 	id := create(t, e, r)
 	started := make(chan error, 1)
 	go func() { started <- e.Start(t.Context(), id) }()
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); {
+	for end := time.Now().Add(soon); time.Now().Before(end); {
 		c, err := e.Inspect(t.Context(), id, false)
 		if err != nil {
 			t.Fatal(err)

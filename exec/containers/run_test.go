@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/go-units"
@@ -416,7 +415,7 @@ func TestRun_LogIsFollowed(t *testing.T) {
 	r.HostConfig.LogConfig = container.LogConfig{Type: "local", Config: map[string]string{"max-size": "2k", "max-file": "4"}}
 	id := create(t, e, r)
 	start(t, e, id)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), soon)
 	defer cancel()
 	var got strings.Builder
 	for l, err := range e.Logs(ctx, id, logline.Query{Stdout: true, Follow: true, Tail: -1}) {

@@ -369,14 +369,17 @@ func TestStop_LeadsNothingMoreToTheContainerFirst(t *testing.T) {
 func TestOverlays_ATemporaryErrorOfATaskIsTheAgentsAffair(t *testing.T) {
 	w := newWorld(t)
 	e := w.engine(t)
-	w.nets.refuse = func(endpoint.Endpoint) error { return errkind.Errorf(taskerr.ErrTemporary, "not yet") }
+	attempts := 0
+	w.nets.refuse = func(endpoint.Endpoint) error {
+		attempts++
+		return errkind.Errorf(taskerr.ErrTemporary, "not yet")
+	}
 	c, err := e.CreateWith(t.Context(), "", request("deaf"), containers.Extra{Overlays: []endpoint.Overlay{{Network: "n1", Task: "x"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	began := time.Now()
-	if err := e.Start(t.Context(), c.ID); !errors.Is(err, taskerr.ErrTemporary) || time.Since(began) > 5*time.Second {
-		t.Errorf("after %v: %v", time.Since(began), err)
+	if err := e.Start(t.Context(), c.ID); !errors.Is(err, taskerr.ErrTemporary) || attempts != 1 {
+		t.Errorf("after %d attempts: %v", attempts, err)
 	}
 	if s := inspect(t, e, c.ID).State; s.Status != container.StateCreated {
 		t.Errorf("state: %+v", s)

@@ -172,7 +172,7 @@ func debians(t *testing.T) string {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait() // killed
 	})
-	for range 200 {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); {
 		if c, err := net.Dial("tcp", host); err == nil {
 			_ = c.Close()
 			return host

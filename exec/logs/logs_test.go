@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -113,13 +114,17 @@ func TestRead_FollowsThroughRotation(t *testing.T) {
 	write(t, dir, "log", rec(1, "stdout", "F", "old"))
 	ended := make(chan struct{})
 	lines := make(chan string, 100) // more than the test writes
+	var watches atomic.Bool
 	go func() {
 		defer close(lines)
 		for l, err := range logs.Read(context.Background(), dir, both(logline.Query{Follow: true}), ended) {
 			if err != nil {
 				t.Error(err)
 			}
-			lines <- string(l.Text)
+			watches.Store(true)
+			if string(l.Text) != "probe\n" {
+				lines <- string(l.Text)
+			}
 		}
 	}()
 	expect := func(want string) {
@@ -129,11 +134,14 @@ func TestRead_FollowsThroughRotation(t *testing.T) {
 			if got != want {
 				t.Errorf("got %q, want %q", got, want)
 			}
-		case <-time.After(10 * time.Second):
+		case <-time.After(time.Minute):
 			t.Fatalf("waited in vain for %q", want)
 		}
 	}
-	time.Sleep(50 * time.Millisecond) // until it watches: "old" is not asked for
+	// The reader skips what was written before it started, so write until it returns a line.
+	for probing := time.Tick(10 * time.Millisecond); !watches.Load(); <-probing {
+		add(t, dir, rec(1, "stdout", "F", "probe"))
+	}
 	add(t, dir, rec(2, "stdout", "F", "a"))
 	expect("a\n")
 	whole := rec(3, "stderr", "F", "b")

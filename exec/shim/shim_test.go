@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -199,15 +200,22 @@ func TestShim_EndsWithoutItsDirectory(t *testing.T) {
 }
 
 func TestShim_EndsWithAGrandchildOnItsPipe(t *testing.T) {
-	p := plan(t, "sleep 5 & echo $!; exit 0")
+	p := plan(t, "sleep 600 & echo $!; exit 0")
+	p.Wants = []shim.Want{shim.WantStdout}
+	began := time.Now()
 	proc := begin(t, p)
-	begin := time.Now()
-	if _, _, exit := finish(t, proc.Conns[0]); !strings.HasPrefix(exit, "0 0 ") {
+	out, _, exit := finish(t, proc.Conns[0])
+	if !strings.HasPrefix(exit, "0 0 ") {
 		t.Errorf("exit %q", exit)
 	}
 	proc.Reap()
-	if took := time.Since(begin); took < time.Second || took > 4*time.Second {
-		t.Errorf("shim waited %v for the pipe, want two seconds", took)
+	grandchild, err := strconv.Atoi(strings.TrimSpace(out))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = unix.Kill(grandchild, unix.SIGKILL)
+	if took := time.Since(began); took < time.Second || took >= 600*time.Second {
+		t.Errorf("shim waited %v for the pipe, want a moment, and not until the grandchild exits", took)
 	}
 }
 
@@ -230,7 +238,8 @@ func TestShim_StdinGoesWithItsClient(t *testing.T) {
 
 // A process that does not read its stdin keeps one client waiting, not the others.
 func TestShim_StdinBacklogHoldsUpNobodyElse(t *testing.T) {
-	p := plan(t, "sleep 1; echo done")
+	stop := filepath.Join(t.TempDir(), "stop")
+	p := plan(t, "until [ -e "+stop+" ]; do echo tick; sleep 0.05; done; echo done")
 	p.Wants = append(p.Wants, 0)
 	proc := begin(t, p)
 	go func() {
@@ -244,7 +253,17 @@ func TestShim_StdinBacklogHoldsUpNobodyElse(t *testing.T) {
 	if err := late.Hello(shim.WantStdout); err != nil {
 		t.Fatal(err)
 	}
-	if out, _, _ := finish(t, late); out != "done\n" {
+	for gotOutput := false; !gotOutput; {
+		kind, _, err := late.Read()
+		if err != nil {
+			t.Fatal(err)
+		}
+		gotOutput = kind == shim.Stdout
+	}
+	if err := os.WriteFile(stop, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, _, _ := finish(t, late); strings.ReplaceAll(out, "tick\n", "") != "done\n" {
 		t.Errorf("late client got %q", out)
 	}
 	proc.Reap()

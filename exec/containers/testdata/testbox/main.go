@@ -61,6 +61,11 @@ func do(a []string) int {
 	case "ms":
 		time.Sleep(time.Duration(num(arg(1))) * time.Millisecond)
 		return 2
+	case "await": // wait until a file exists
+		for _, err := os.Stat(arg(1)); err != nil; _, err = os.Stat(arg(1)) {
+			time.Sleep(10 * time.Millisecond)
+		}
+		return 2
 	case "term": // wait for SIGTERM and exit with a code
 		c := make(chan os.Signal, 1)
 		signal.Notify(c, syscall.SIGTERM)
