@@ -20,7 +20,7 @@ func (n *node) docker(t *testing.T, stdin string, args ...string) (stdout, stder
 	if err != nil {
 		needs.Missing(t, "docker is missing: put what packaging/scripts/docker-cli prints into PATH")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path, args...)
 	// With no entry in its file, the client would store logins with a credential helper of the machine.

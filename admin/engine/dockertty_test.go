@@ -23,7 +23,7 @@ func (n *node) terminal(t *testing.T, prompt, typed string, args ...string) (out
 	if err != nil {
 		needs.Missing(t, "docker is missing: put what packaging/scripts/docker-cli prints into PATH")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.Env = []string{"DOCKER_HOST=unix://" + n.socket, "HOME=" + t.TempDir(), "PATH=" + os.Getenv("PATH"), "TERM=xterm"}

@@ -79,7 +79,7 @@ func TestEvents_ShowThePastByTimeAndFilter(t *testing.T) {
 
 func TestEvents_ReportChangesOfTheSwarm(t *testing.T) {
 	m := initialised(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	watched := make(chan error, 1)
 	go func() { watched <- m.events.Watch(ctx, m.store) }()

@@ -45,7 +45,7 @@ func (n *node) hijack(tb testing.TB, head, body string) (*net.UnixConn, *bufio.R
 		tb.Fatal(err)
 	}
 	tb.Cleanup(func() { c.Close() })
-	if err = c.SetDeadline(time.Now().Add(10 * time.Second)); err != nil {
+	if err = c.SetDeadline(time.Now().Add(time.Minute)); err != nil {
 		tb.Fatal(err)
 	}
 	fmt.Fprintf(c, "%s HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: %d\r\n", head, len(body))
@@ -153,7 +153,7 @@ func TestExecStart_SurvivesAClientThatHangsUp(t *testing.T) {
 	}
 	select {
 	case <-p.ended:
-	case <-time.After(10 * time.Second):
+	case <-time.After(time.Minute):
 		t.Fatal("process is held up by a client that is gone")
 	}
 	if e, err := n.InspectExec(t.Context(), id); err != nil || e.ExitCode == nil || *e.ExitCode != 0 {

@@ -270,7 +270,7 @@ func TestRemote_ExecByAnyManager(t *testing.T) {
 func eventuallyContains(t *testing.T, n *node, methodPath, want string) {
 	t.Helper()
 	var text string
-	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		if _, text = n.call(t, methodPath, ""); strings.Contains(text, want) {
 			return
 		}

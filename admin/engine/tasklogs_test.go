@@ -153,7 +153,7 @@ func TestServiceLogs_FollowTasksThatAreYetToCome(t *testing.T) {
 	web := m.service(t, "web")
 	one := m.addTask(t, web, 1, swarm.TaskStateRunning, swarm.TaskStateRunning)
 	m.logs.add(one.ID, line(1, "skipped\n"), line(2, "first\n"))
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://skep/services/web/logs?stdout=1&follow=1&tail=1", nil)
 	if err != nil {

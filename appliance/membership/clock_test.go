@@ -40,10 +40,9 @@ func TestJoin_SaysThatAClockIsWrong(t *testing.T) {
 			}(c)
 		}
 	}()
-	began := time.Now()
 	err = w1.Join(t.Context(), swarm.JoinRequest{JoinToken: join.New(s.Root.Cert.Raw).Text(), RemoteAddrs: []string{l.Addr().String()}})
-	if err == nil || !strings.Contains(err.Error(), "off or more, set it and try again") || time.Since(began) > 5*time.Second {
-		t.Errorf("got %v after %v", err, time.Since(began))
+	if err == nil || !strings.Contains(err.Error(), "off or more, set it and try again") || strings.Contains(err.Error(), "Timeout was reached") {
+		t.Errorf("got %v", err)
 	}
 	if st := w1.Info(t.Context()).LocalNodeState; st != swarm.LocalNodeStateInactive {
 		t.Errorf("the node is %s", st)

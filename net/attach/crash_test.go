@@ -48,6 +48,12 @@ func TestCrash(t *testing.T) {
 		for lines.Scan() && lines.Text() != "ready" {
 			continue
 		}
+		// Every fifth round counts from its first connection, so that a slow machine gets that far, too.
+		for waits := round%5 == 4; waits && lines.Scan(); {
+			verb, id, _ := strings.Cut(lines.Text(), " ")
+			connected[id] = verb == "connected"
+			waits = !connected[id]
+		}
 		time.AfterFunc(time.Duration(r.IntN(120))*time.Millisecond, func() { _ = cmd.Process.Kill() })
 		for lines.Scan() {
 			verb, id, _ := strings.Cut(lines.Text(), " ")

@@ -183,7 +183,7 @@ func TestRepair_ChangesOfOtherPrograms(t *testing.T) {
 			}
 			// Refused at once where the rules are gone: the port's reservation
 			// takes no connection.
-			_, err := dialWithin(t, here{}, "tcp", "127.0.0.1:8080", patience/4)
+			_, err := dialWithin(t, here{}, "tcp", "127.0.0.1:8080", silence)
 			if err == nil || (name != "bridge deleted" && !errors.Is(err, syscall.ECONNREFUSED)) {
 				t.Fatalf("harm was done, but: %v", err)
 			}

@@ -224,7 +224,12 @@ func serve(tb testing.TB, at netns, name string, port int) {
 	})
 }
 
-const patience = 2 * time.Second
+const (
+	// patience guards against hangs where a reply is expected.
+	patience = 30 * time.Second
+	// silence is how long a test waits where no reply is expected.
+	silence = 500 * time.Millisecond
+)
 
 // dial connects from a namespace.
 func dial(tb testing.TB, from netns, proto, to string) (net.Conn, error) {
@@ -235,7 +240,7 @@ func dial(tb testing.TB, from netns, proto, to string) (net.Conn, error) {
 // blocked fails if there is a way.
 func blocked(tb testing.TB, from netns, to string) {
 	tb.Helper()
-	c, err := dialWithin(tb, from, "tcp", to, patience/4)
+	c, err := dialWithin(tb, from, "tcp", to, silence)
 	if err == nil {
 		tb.Errorf("%s was reached", to)
 		_ = c.Close()

@@ -201,14 +201,17 @@ func TestResolver_QueriesTheUsersServersFromTheContainer(t *testing.T) {
 }
 
 func TestResolver_DoesNotForwardForInternalClients(t *testing.T) {
-	w := newWorld(t, serveUpstream(t, own, answering("198.51.100.7")))
+	forbidden := func(network string, m *wire.Msg) *wire.Msg {
+		t.Errorf("%s was forwarded", m.Question[0].Name)
+		return answering("198.51.100.7")(network, m)
+	}
+	w := newWorld(t, serveUpstream(t, own, forbidden))
 	w.Set(state(shop()))
 	ns := container(t)
 	c := client(ns, "n1")
 	c.Internal = true
-	c.Upstreams = []netip.AddrPort{serveUpstream(t, ns, answering("198.51.100.8"))}
+	c.Upstreams = []netip.AddrPort{serveUpstream(t, ns, forbidden)}
 	w.open(t, c)
-	start := time.Now()
 	for name, want := range map[string]string{
 		"web": "NOERROR 60:10.0.1.2", "example.com": "SERVFAIL", "nobody": "SERVFAIL", "tasks.nobody": "NXDOMAIN",
 	} {
@@ -217,9 +220,6 @@ func TestResolver_DoesNotForwardForInternalClients(t *testing.T) {
 				t.Errorf("%s by %s: got %s, want %s", name, network, got, want)
 			}
 		}
-	}
-	if took := time.Since(start); took > dns.NextServerAfter {
-		t.Errorf("took %v", took)
 	}
 }
 
@@ -321,8 +321,9 @@ func TestResolver_LimitsConnections(t *testing.T) {
 			return err
 		}
 		defer more.Close()
-		_ = more.SetReadDeadline(time.Now().Add(5 * time.Second))
-		if _, err = more.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
+		_ = (&wire.Conn{Conn: more}).WriteMsg(new(wire.Msg).SetQuestion("web.", wire.TypeA)) // it may be closed already
+		_ = more.SetReadDeadline(time.Now().Add(time.Minute))
+		if _, err = more.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			return errors.New("one connection more than is allowed stays open")
 		}
 		return nil
@@ -362,8 +363,8 @@ func TestResolver_LimitsForwardedQueriesOfAContainer(t *testing.T) {
 		if _, err := conn.Write(last); err != nil {
 			return err
 		}
-		// The others get an error only after the timeout.
-		_ = conn.SetReadDeadline(time.Now().Add(dns.AskTimeout / 2))
+		// The others get an error only after the timeout, so the first reply must be for the last query.
+		_ = conn.SetReadDeadline(time.Now().Add(time.Minute))
 		n, err := conn.Read(b)
 		if err != nil {
 			return err

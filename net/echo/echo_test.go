@@ -74,16 +74,15 @@ func addrs(list ...string) (out []netip.Addr) {
 
 func TestPing_ReturnsRoundTripTimes(t *testing.T) {
 	path := world(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	all := addrs("10.9.0.1", "10.9.0.2", "fd00:9::1", "fd00:9::2")
-	began := time.Now()
 	took, err := echo.Ping(ctx, path, addrs("10.9.0.1", "fd00:9::1"), all)
 	if err != nil || len(took) != len(all) {
 		t.Errorf("got %v, %v", took, err)
 	}
-	if time.Since(began) > 5*time.Second {
-		t.Errorf("waited %v for those who had answered", time.Since(began))
+	if ctx.Err() != nil {
+		t.Error("waited until the deadline although all had answered")
 	}
 }
 

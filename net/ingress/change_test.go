@@ -94,7 +94,7 @@ func TestMesh_WithoutBackends(t *testing.T) {
 	w.set()
 	w.drain(a)
 	for _, port := range []uint16{8080, 8081} {
-		_, err := dialWithin(t, client, netip.AddrPort{}, "tcp", at(w.nodes[0].Address, port), patience/4)
+		_, err := dialWithin(t, client, netip.AddrPort{}, "tcp", at(w.nodes[0].Address, port), 2*silence)
 		if failed := net.Error(nil); !errors.As(err, &failed) || !failed.Timeout() {
 			t.Errorf("port %d: want silence: %v", port, err)
 		}

@@ -111,7 +111,7 @@ func TestMesh_RoutersAreProtected(t *testing.T) {
 		})
 	})
 	for _, to := range []netip.Addr{outside.Address, standalone.near, w.nodes[0].Address} {
-		if c, err := dialWithin(t, a, at(a.address, 0), "tcp", at(to, 80), patience/8); err == nil {
+		if c, err := dialWithin(t, a, at(a.address, 0), "tcp", at(to, 80), silence); err == nil {
 			t.Errorf("reached %s by a router", to)
 			_ = c.Close()
 		}

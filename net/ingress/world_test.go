@@ -461,7 +461,12 @@ func echoUDP(u net.PacketConn, name string) {
 	}
 }
 
-const patience = 2 * time.Second
+const (
+	// patience guards against hangs where a reply is expected.
+	patience = 30 * time.Second
+	// silence is how long a test waits where no reply is expected.
+	silence = 250 * time.Millisecond
+)
 
 // netns is a network namespace in which a test can run functions.
 type netns interface {

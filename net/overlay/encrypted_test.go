@@ -215,18 +215,18 @@ func TestEncrypted_FramesInClearAreDropped(t *testing.T) {
 			return err
 		})
 	}
-	arrives := func(at *box) func() bool {
+	arrives := func(at *box, limit time.Duration) func() bool {
 		w := tap(t, at)
 		return func() bool {
-			return w.await(t, 300*time.Millisecond, func(f []byte) bool { return bytes.Contains(f, []byte(marked)) })
+			return w.await(t, limit, func(f []byte) bool { return bytes.Contains(f, []byte(marked)) })
 		}
 	}
-	inClear := arrives(b.w2)
+	inClear := arrives(b.w2, time.Minute)
 	inject(stranger, 4789, 4097, b.w1, b.w2)
 	if !inClear() {
 		t.Error("not even a network in clear takes these frames: they prove nothing")
 	}
-	guarded := arrives(b.c2)
+	guarded := arrives(b.c2, 300*time.Millisecond)
 	inject(stranger, encryptedPort, 5000, b.c1, b.c2)
 	if guarded() {
 		t.Error("a stranger's frame in clear arrived")

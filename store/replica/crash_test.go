@@ -111,7 +111,9 @@ func TestMember_KeepsWhatItAcknowledgedThroughKills(t *testing.T) {
 	dir := t.TempDir()
 	r := rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 0))
 	acked := map[string]bool{}
-	for round := range rounds {
+	// A busy machine writes less before each kill, and gets further rounds.
+	round := 0
+	for ; round < rounds || len(acked) < rounds && round < 20*rounds; round++ {
 		have, acks, stderr := crashOnce(t, dir, time.Duration(r.IntN(120))*time.Millisecond)
 		if have == nil {
 			if stderr != "" {
@@ -128,7 +130,7 @@ func TestMember_KeepsWhatItAcknowledgedThroughKills(t *testing.T) {
 			acked[id] = true
 		}
 	}
-	t.Logf("%d kills, %d acknowledged writes", rounds, len(acked))
+	t.Logf("%d kills, %d acknowledged writes", round, len(acked))
 	if len(acked) < rounds {
 		t.Errorf("only %d writes were acknowledged: nothing is tested", len(acked))
 	}

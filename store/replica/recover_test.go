@@ -66,7 +66,11 @@ func TestRecover_KeepsItsStateWhenOldMembersReturn(t *testing.T) {
 				_, ok := m.Snapshot().Secrets.Get("new")
 				return ok && m.Leading() && m.Snapshot().Secrets.Len() == 6
 			}
-			for end := time.Now().Add(4 * time.Second); time.Now().Before(end) && kept(); {
+			watch := 4 * time.Second
+			if !check {
+				watch = time.Minute // the loop ends with the expected loss
+			}
+			for end := time.Now().Add(watch); time.Now().Before(end) && kept(); {
 				<-time.After(50 * time.Millisecond)
 			}
 			if kept() != check {

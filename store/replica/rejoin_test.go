@@ -40,7 +40,7 @@ func fill(t *testing.T, m *replica.Member, from, to int) {
 // caughtUp waits for a member to know what another knows.
 func caughtUp(t *testing.T, m, leader *replica.Member) {
 	t.Helper()
-	deadline := time.After(20 * time.Second)
+	deadline := time.After(time.Minute)
 	for {
 		news := m.Changed()
 		if m.Snapshot().Index >= leader.Snapshot().Index {

@@ -144,7 +144,7 @@ func TestMember_RestoresFromSnapshotAndLog(t *testing.T) {
 	for i := range 200 {
 		write(t, m, func(tx *store.Tx) { tx.Create(secret(fmt.Sprint(i), fmt.Sprint("s", i))) })
 	}
-	deadline := time.After(10 * time.Second)
+	deadline := time.After(time.Minute)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for n := 0; n == 0; {

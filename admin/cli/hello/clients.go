@@ -56,9 +56,9 @@ func (v *clientConns) none() bool {
 }
 
 // wait returns when all connections are closed and no new one opens, or after
-// [keepAliveTimeout].
-func (v *clientConns) wait() {
-	enough := time.NewTimer(keepAliveTimeout)
+// the timeout.
+func (v *clientConns) wait(timeout time.Duration) {
+	enough := time.NewTimer(timeout)
 	defer enough.Stop()
 	quiet := time.NewTimer(quietTime)
 	defer quiet.Stop()

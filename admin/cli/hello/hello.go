@@ -48,7 +48,9 @@ func (e *ExitError) Error() string { return "asked to exit with code " + strconv
 
 // Run serves until ctx ends. Then it completes open requests and closes idle
 // connections. If a request ends the server, the error is an [ExitError].
-func Run(ctx context.Context, c Config) error {
+func Run(ctx context.Context, c Config) error { return run(ctx, c, keepAliveTimeout, grace) }
+
+func run(ctx context.Context, c Config, keepAlive, grace time.Duration) error {
 	tcp, udp, err := listen(ctx, c.Listen)
 	if err != nil {
 		return fmt.Errorf("listen on %s: %w", c.Listen, err)
@@ -74,7 +76,7 @@ func Run(ctx context.Context, c Config) error {
 	g.Go(func() error { return failed(echoPackets(udp), end) })
 	g.Go(func() error {
 		<-ctx.Done()
-		open.wait()
+		open.wait(keepAlive)
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), grace)
 		defer cancel()
 		err := web.Shutdown(last) // closes split, and tcp with it

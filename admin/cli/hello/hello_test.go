@@ -44,11 +44,18 @@ type running struct {
 
 func start(t *testing.T) running {
 	t.Helper()
+	return startWith(t, time.Second)
+}
+
+// startWith starts a server that serves idle connections for keepAlive after its shutdown has begun. Open requests
+// get an hour, so a shutdown that finishes has not run into that timeout.
+func startWith(t *testing.T, keepAlive time.Duration) running {
+	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
 	addr := make(chan string, 1)
 	r := running{stop: stop, done: make(chan error, 1), out: &lockedBuffer{}}
 	go func() {
-		r.done <- hello.Run(ctx, hello.Config{Listen: "127.0.0.1:0", Out: r.out, Ready: func(a string) { addr <- a }})
+		r.done <- hello.RunWithTimeouts(ctx, hello.Config{Listen: "127.0.0.1:0", Out: r.out, Ready: func(a string) { addr <- a }}, keepAlive, time.Hour)
 	}()
 	select {
 	case r.addr = <-addr:
@@ -107,13 +114,13 @@ func TestRun_RepliesWithTheClientsAddress(t *testing.T) {
 func TestRun_EchoesOnUDPAndWhatIsNotHTTP(t *testing.T) {
 	r := start(t)
 	for _, network := range []string{"udp", "tcp"} {
-		c, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(t.Context(), network, r.addr)
+		c, err := (&net.Dialer{Timeout: time.Minute}).DialContext(t.Context(), network, r.addr)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, text := range []string{"GETTING on", "x"} {
 			buf := make([]byte, len(text))
-			_ = c.SetDeadline(time.Now().Add(5 * time.Second))
+			_ = c.SetDeadline(time.Now().Add(time.Minute))
 			if _, err := io.WriteString(c, text); err != nil {
 				t.Fatal(err)
 			}
@@ -134,7 +141,7 @@ func TestRun_EchoesOnUDPAndWhatIsNotHTTP(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(5 * time.Second):
+	case <-time.After(time.Minute):
 		t.Error("open connections hold up the end")
 	}
 }
@@ -169,7 +176,7 @@ func TestRun_CompletesRequestsBeforeItEnds(t *testing.T) {
 // A request that is on its way while the end is asked for, on a connection that
 // is kept alive, is answered too.
 func TestRun_ClosesKeepAliveConnectionsAfterAReply(t *testing.T) {
-	r := start(t)
+	r := startWith(t, time.Hour)
 	web := &http.Transport{}
 	defer web.CloseIdleConnections()
 	ask := func() (status int, last bool) {
@@ -201,12 +208,14 @@ func TestRun_ClosesKeepAliveConnectionsAfterAReply(t *testing.T) {
 // Who had connected when the end was asked for, and says something only then, is
 // answered too.
 func TestRun_ServesNewConnectionsDuringShutdown(t *testing.T) {
-	r := start(t)
+	r := startWith(t, time.Hour)
 	c, err := net.Dial("tcp", r.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
+	// Connections are accepted in order, so after this reply the server knows of c.
+	r.get(t, "/")
 	r.stop()
 	select {
 	case err := <-r.done:

@@ -49,7 +49,7 @@ func TestTry_WaitsAsLongAsItIsTold(t *testing.T) {
 		Zone: "a.test", Kind: dns01.Hetzner, Credentials: map[string]string{dns01.CredentialFile: "token"},
 		Options: map[string]string{dns01.OptionServer: api.URL, dns01.OptionNameServers: a.DNS.Servers[0]},
 	}
-	lag.Store(2)
+	lag.Store(1 << 30)
 	if got := fmt.Sprint(a.try(t.Context(), zone, 50*time.Millisecond)); !strings.Contains(got, "more than 50ms, give a longer --timeout") {
 		t.Errorf("got %s", got)
 	}
