@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"skep/admin/engine/swarmapi"
 	"skep/admin/problems"
 	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
@@ -40,8 +41,9 @@ type diagnosis struct {
 	logger    *slog.Logger
 
 	// files has the problems that are found by reading the disks.
-	files  status.LastKnown[problems.Machine]
-	clocks status.ClockOffsets
+	files        status.LastKnown[problems.Machine]
+	clocks       status.ClockOffsets
+	unfetchedKey swarmapi.UnfetchedKey
 	// reporter sends the node's problems to the leader, through reports.
 	reporter *status.Reporter
 	reports  *status.Exchange
@@ -73,6 +75,7 @@ func (d *diagnosis) facts() problems.Machine {
 	m.LostManagers = d.member.membership.UnreachedManagers()
 	m.RelayedManagers = d.network.Plane.RelayedManagers()
 	m.SlowWrite = d.member.membership.SlowDisk()
+	m.UnfetchedKey = d.unfetchedKey.Is(d.member.keys.State().KEKVersion)
 	m.Certificate = certificateOf(d.member.keys.State())
 	return m
 }

@@ -8,20 +8,24 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// explainUnlock adds to Docker's "swarm is not locked", which is true only of the one manager that a context reaches.
-func explainUnlock(root *cobra.Command, docker command.Cli) {
+// extendUnlock adds --all, and explains Docker's "swarm is not locked", which is true only of the one manager that a context reaches.
+func extendUnlock(root *cobra.Command, docker command.Cli) {
 	cmd, _, err := root.Find([]string{"swarm", "unlock"})
 	if err != nil {
 		return
 	}
+	all := cmd.Flags().Bool("all", false, "Unlock every manager of the context, and report each")
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *all {
+			return unlockAll(cmd.Context(), docker)
+		}
 		err := run(cmd, args)
 		host := docker.DockerEndpoint().Host
 		isUnlocked := err != nil && strings.HasSuffix(err.Error(), "swarm is not locked")
 		if !isUnlocked || !strings.HasPrefix(host, "tcp://") {
 			return err
 		}
-		return fmt.Errorf("%w at %s. Each manager has its own lock: for another, add -H tcp://ADDRESS:2376 and --context NAME", err, host)
+		return fmt.Errorf("%w at %s. Each manager has its own lock: for another, add -H tcp://ADDRESS:2376 and --context NAME, or unlock them all with --all", err, host)
 	}
 }

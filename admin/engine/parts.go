@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -86,9 +87,12 @@ func (a *API) addSwarm(c *Config) {
 	}
 	a.parts.cluster = &swarmapi.API{
 		Router: a.Router, Swarm: c.Swarm, State: a.State, Networks: a.parts.networks, Guard: a.parts.guard,
-		Logs:    &swarmapi.LogAPI{Swarm: c.Swarm, State: a.State, TaskLogs: c.TaskLogs, KeptLogs: c.KeptLogs, Containers: c.Containers, Nodes: a.Nodes},
-		Cluster: &swarmapi.ClusterAPI{Router: a.Router, Swarm: c.Swarm, State: a.State, OwnKey: c.OwnKey, CheckDeparture: c.CheckDeparture},
-		Nodes:   a.Nodes, Volumes: a.parts.swarmVolumes,
+		Logs: &swarmapi.LogAPI{Swarm: c.Swarm, State: a.State, TaskLogs: c.TaskLogs, KeptLogs: c.KeptLogs, Containers: c.Containers, Nodes: a.Nodes},
+		Cluster: &swarmapi.ClusterAPI{
+			Router: a.Router, Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, CheckDeparture: c.CheckDeparture,
+			OwnKey: c.OwnKey, Unfetched: cmp.Or(c.UnfetchedKey, new(swarmapi.UnfetchedKey)),
+		},
+		Nodes: a.Nodes, Volumes: a.parts.swarmVolumes,
 		ResolveImage: c.resolveImage, TaggedAt: c.TaggedAt, DeclaredVolumes: c.DeclaredVolumes,
 		ReadCompose: c.ReadCompose, Volatile: c.Volatile, DockerPaths: c.DockerPaths, FacesInternet: c.FacesInternet,
 	}

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"reflect"
@@ -140,6 +141,30 @@ func TestSwarmAdmin_WithoutALeader(t *testing.T) {
 	} {
 		if got := m.curl(route, "*/*", "").Body.String(); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", route, got, want)
+		}
+	}
+}
+
+func TestSwarmUpdate_KeepsWhatTheBodyOmits(t *testing.T) {
+	for name, c := range map[string]struct {
+		query, body string
+		keepsSpec   bool
+	}{
+		"worker token":    {query: "&rotateWorkerToken=true", body: `{}`, keepsSpec: true},
+		"manager token":   {query: "&rotateManagerToken=1", body: `{"Name":"default","Labels":null}`, keepsSpec: true},
+		"unlock key":      {query: "&rotateManagerUnlockKey=1", body: `{}`, keepsSpec: true},
+		"another setting": {body: `{"Orchestration":{"TaskHistoryRetentionLimit":7}}`},
+		"empty sections":  {body: `{"CAConfig":{},"EncryptionConfig":{}}`},
+	} {
+		m, _ := autolocked(t)
+		old := m.store.Snapshot().Cluster()
+		m.ok(t, "POST", fmt.Sprint("/swarm/update?version=", old.Version.Index, c.query), c.body, nil)
+		got := m.store.Snapshot().Cluster()
+		if len(got.UnlockKey) == 0 || got.RootDue() {
+			t.Errorf("%s: autolock is off, or the CA rotates: %+v", name, got.Spec)
+		}
+		if reflect.DeepEqual(old.Spec, got.Spec) != c.keepsSpec {
+			t.Errorf("%s: the spec was %+v and is %+v", name, old.Spec, got.Spec)
 		}
 	}
 }

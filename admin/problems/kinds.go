@@ -33,6 +33,7 @@ const (
 	NoSwarm              Kind = "no-swarm"
 	NodeRemoved          Kind = "node-removed"
 	NodeLocked           Kind = "node-locked"
+	RotatedKeyUnfetched  Kind = "rotated-key-unfetched"
 	NotJoined            Kind = "not-joined"
 	MembershipError      Kind = "membership-error"
 	NodeIsolated         Kind = "node-isolated"

@@ -180,6 +180,8 @@ type Machine struct {
 	Gossip string
 	// Foreign is the address at which the managers see the node, if the machine does not have it.
 	Foreign netip.Addr
+	// UnfetchedKey is set if this manager has rotated the unlock key, and nobody has fetched the new one.
+	UnfetchedKey bool
 }
 
 // Pull is an image that could not be pulled, and why.
@@ -209,6 +211,7 @@ func checks() []check {
 		{find: rehearsal, brief: true},
 		{find: leader},
 		{find: unprotected, brief: true},
+		{find: unfetchedKey, brief: true, own: true},
 		{find: address, brief: true, own: true},
 		{find: alone, brief: true, own: true},
 		{find: lostManagers, own: true},

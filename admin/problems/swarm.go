@@ -237,3 +237,10 @@ func unprotected(f Facts) []Problem {
 	}
 	return []Problem{New(UnlockKeyUnfetched, "").WithHint("skep swarm unlock-key  # keep it elsewhere: from then on, each manager needs it at every start")}
 }
+
+func unfetchedKey(f Facts) []Problem {
+	if !f.Machine.UnfetchedKey {
+		return nil
+	}
+	return []Problem{New(RotatedKeyUnfetched, "").WithHint("skep swarm unlock-key  # store it safely: each manager needs it at its next start")}
+}

@@ -120,6 +120,11 @@ var machineGroups = []group{
 			Meaning:  "The node was removed from its swarm.",
 		},
 		{
+			Kind: RotatedKeyUnfetched, Severity: Warning, Subject: OfNode,
+			Sentence: "nobody has fetched the new unlock key, and the old one no longer unlocks the managers",
+			Meaning:  "The [unlock key](access.md#unlock-a-node) was rotated through Docker's API on this manager. Fetch it before the managers restart.",
+		},
+		{
 			Kind: NodeLocked, Severity: Critical, Subject: OfNode,
 			Sentence: "this node is locked",
 			Meaning:  "The node waits for its unlock key.",

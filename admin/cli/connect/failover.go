@@ -61,7 +61,7 @@ func ask(ctx context.Context, n *node) answer {
 // whose error the user then sees.
 func (c *CLI) pick(ctx context.Context, first *node, s scope) *node {
 	name, host := c.CurrentContext(), first.endpoint.Host
-	if name == command.DefaultContextName || !strings.HasPrefix(host, "tcp://") {
+	if s == eachManager || name == command.DefaultContextName || !strings.HasPrefix(host, "tcp://") {
 		return first
 	}
 	meta, err := c.ContextStore().GetMetadata(name)
@@ -84,7 +84,7 @@ func (c *CLI) pick(ctx context.Context, first *node, s scope) *node {
 	}
 	if a.works() && a.node.isSkep.Load() {
 		// A configuration that is read-only must not fail the command.
-		_ = learn(c.ContextStore(), name, addressesOf(a.info.RemoteManagers, host))
+		_ = learn(c.ContextStore(), name, AddressesOf(a.info.RemoteManagers, host))
 	}
 	return a.node
 }

@@ -35,16 +35,23 @@ func Listed(meta store.Metadata, field string) []string {
 	return hosts
 }
 
+// Managers returns the host of the command line, followed by the other managers that its context knows.
+func Managers(cli command.Cli) []string {
+	host := cli.DockerEndpoint().Host
+	meta, _ := cli.ContextStore().GetMetadata(cli.CurrentContext()) // the host was read from it
+	return append([]string{host}, othersOf(meta, host)...)
+}
+
 // othersOf returns a context's managers without the one at host. Those that the user has named come first.
 func othersOf(meta store.Metadata, host string) []string {
 	all := config.Union(Listed(meta, HostsField), Listed(meta, learnedField)...)
 	return slices.DeleteFunc(all, func(other string) bool { return other == host })
 }
 
-// addressesOf returns the managers' addresses for a context with that host. There
+// AddressesOf returns the managers' addresses for a context with that host. There
 // are none if the host is on loopback: it is then a tunnel or a forwarded port, and
 // the swarm's addresses may mean other machines here.
-func addressesOf(peers []swarm.Peer, host string) []string {
+func AddressesOf(peers []swarm.Peer, host string) []string {
 	name, port, err := net.SplitHostPort(strings.TrimPrefix(host, "tcp://"))
 	if err != nil || isLoopback(name) {
 		return nil

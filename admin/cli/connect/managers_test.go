@@ -18,7 +18,7 @@ func TestAddressesOf_TakeTheContextsPortAndNoTunnel(t *testing.T) {
 		"tcp://mgr1.example.com:443": "tcp://10.0.0.1:443 tcp://[fd00::2]:443",
 		"tcp://127.0.0.1:2376":       "", "tcp://[::1]:2376": "", "tcp://localhost:2376": "", "tcp://0.0.0.0:2376": "",
 	} {
-		if got := strings.Join(addressesOf(peers, host), " "); got != want {
+		if got := strings.Join(AddressesOf(peers, host), " "); got != want {
 			t.Errorf("%s: got %q", host, got)
 		}
 	}

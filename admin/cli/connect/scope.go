@@ -22,6 +22,8 @@ const (
 	readsMachine
 	// wholeSwarm commands have the same effect on every manager.
 	wholeSwarm
+	// eachManager commands connect to every manager themselves.
+	eachManager
 )
 
 // words returns a command's path without the program's name.
@@ -45,6 +47,8 @@ func scopeOf(cmd *cobra.Command) scope {
 		return cmd.Flags().Lookup(name).Value.String()
 	}
 	switch {
+	case flag("all") == "true" && among(cmd, "swarm unlock"):
+		return eachManager
 	// Docker's own --all, as of prune, means all objects of one machine.
 	case flag("node") != "", flag("all") == "true" && among(cmd, "os", "node-file", "audit"),
 		flag("driver") == "overlay" && among(cmd, "network create"),

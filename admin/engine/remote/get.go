@@ -17,12 +17,22 @@ import (
 )
 
 // Get requests a path of another node and decodes at most limit bytes of its reply.
-func Get[T any](ctx context.Context, cl *Client, node, path string, limit int64) (v T, err error) {
+func Get[T any](ctx context.Context, cl *Client, node, path string, limit int64) (T, error) {
+	return call[T](ctx, cl, http.MethodGet, node, path, limit)
+}
+
+// Notify posts to a path of another node, which responds with an empty object.
+func Notify(ctx context.Context, cl *Client, node, path string) error {
+	_, err := call[struct{}](ctx, cl, http.MethodPost, node, path, httpapi.MaxJSON)
+	return err
+}
+
+func call[T any](ctx context.Context, cl *Client, method, node, path string, limit int64) (v T, err error) {
 	if cl.connect == nil {
 		return v, errors.New("this node cannot connect to other nodes")
 	}
 	u := url.URL{Scheme: "http", Host: net.JoinHostPort(node, "80"), Path: "/v" + httpapi.VersionString(PeerVersion) + path}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, method, u.String(), http.NoBody)
 	if err != nil {
 		return v, err
 	}

@@ -14,6 +14,7 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
 	"skep/pki/seal"
 	"skep/store"
@@ -23,9 +24,11 @@ import (
 
 // ClusterAPI serves the routes of the swarm itself and of its nodes.
 type ClusterAPI struct {
-	Router *httpapi.Router
-	Swarm  Swarm
-	State  *swarmstate.State
+	Router    *httpapi.Router
+	Swarm     Swarm
+	State     *swarmstate.State
+	Nodes     *remote.Client
+	Unfetched *UnfetchedKey
 	// OwnKey returns the unlock key that this node would need at its next start, if any. It may be nil.
 	OwnKey func() seal.Secret
 	// CheckDeparture refuses the loss of a node with the last copy of a needed image; "" is this node. It may be nil.
@@ -166,48 +169,4 @@ func (a *ClusterAPI) leaveSwarm(_ http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return a.Swarm.Leave(r.Context(), httpapi.Flag(r, "force"))
-}
-
-func (a *ClusterAPI) updateSwarm(_ http.ResponseWriter, r *http.Request) error {
-	spec, err := httpapi.Decode[swarm.Spec](r)
-	if err != nil {
-		return err
-	}
-	version, err := objectVersion(r, "swarm")
-	if err != nil {
-		return err
-	}
-	spec.Name = cmp.Or(spec.Name, "default") // the only valid name; many clients leave it out
-	if err = object.ValidateSwarm(spec); err != nil {
-		return err
-	}
-	return a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
-		old := s.Cluster()
-		switch {
-		case old == nil:
-			return errkind.Errorf(errdefs.ErrUnavailable, "the swarm is being set up")
-		case spec.Name != old.Spec.Name:
-			return httpapi.Invalid("modification of cluster name is not allowed")
-		case !a.versions.current(old, version):
-			return store.ErrSequence
-		}
-		if err := checkDefaults(&old.Spec, &spec); err != nil {
-			return err
-		}
-		c := swarmstate.Clone(old)
-		if err := a.changeCA(r.Context(), c, &spec.CAConfig); err != nil {
-			return err
-		}
-		if err := rotateTokens(c, httpapi.Flag(r, "rotateWorkerToken"), httpapi.Flag(r, "rotateManagerToken")); err != nil {
-			return err
-		}
-		c.Spec = spec
-		hasKey := len(c.UnlockKey) > 0 // else the first one is made when it is fetched
-		setUnlockKey(c, s.Index, hasKey && httpapi.Flag(r, "rotateManagerUnlockKey"))
-		if reflect.DeepEqual(old, c) {
-			return nil
-		}
-		tx.Update(c)
-		return nil
-	})
 }

@@ -56,6 +56,10 @@ func (a *ClusterAPI) FetchUnlockKey(r *http.Request) (seal.Secret, error) {
 	ctx := r.Context()
 	s, err := a.State.Read(ctx)
 	if err != nil {
+		// A manager that has had no leader since it started cannot read the state, but has the key that unlocked it.
+		if key := a.ownKey(); len(key) > 0 {
+			return key, nil
+		}
 		return nil, err
 	}
 	c := s.Cluster()
@@ -72,6 +76,7 @@ func (a *ClusterAPI) FetchUnlockKey(r *http.Request) (seal.Secret, error) {
 	}
 	if len(c.UnlockKey) > 0 {
 		a.awaitLock(ctx, c.UnlockKey)
+		a.noteFetched(ctx, s)
 	}
 	return c.UnlockKey, nil
 }

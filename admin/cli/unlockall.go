@@ -1,0 +1,166 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+	"skep/admin/cli/connect"
+	"skep/pki/identity"
+)
+
+const (
+	// reachTimeout limits the wait for a manager that may be switched off. One that is starting needs up to five seconds.
+	reachTimeout = 10 * time.Second
+	// unlockTimeout limits all requests to one manager.
+	unlockTimeout = time.Minute
+)
+
+// unlockResult is what happened at one address.
+type unlockResult struct {
+	host    string
+	outcome string
+	// info is the manager's view after it was unlocked. It is empty if err is set.
+	info swarm.Info
+	err  error
+}
+
+// unlockAll unlocks the managers of the context. The context may not know them all, so it continues with those that the
+// unlocked ones name.
+func unlockAll(ctx context.Context, docker command.Cli) error {
+	key, err := readUnlockKey(docker)
+	if err != nil {
+		return err
+	}
+	var results []unlockResult
+	isTried := func(host string) bool {
+		return slices.ContainsFunc(results, func(r unlockResult) bool { return r.host == host })
+	}
+	for hosts := connect.Managers(docker); len(hosts) > 0; {
+		results = append(results, unlockEach(ctx, docker, hosts, key)...)
+		hosts = slices.DeleteFunc(connect.AddressesOf(remainingManagers(results), docker.DockerEndpoint().Host), isTried)
+	}
+	return unlockVerdict(results)
+}
+
+func readUnlockKey(docker command.Cli) (key string, err error) {
+	if docker.In().IsTerminal() {
+		key, err = apiclient.PromptSecret(docker, "Enter unlock key: ")
+	} else {
+		var file []byte
+		file, err = io.ReadAll(io.LimitReader(docker.In(), api.MaxKeyFile))
+		key = api.UnlockKeyIn(file)
+	}
+	if err != nil {
+		return "", fmt.Errorf("read the unlock key: %w", err)
+	}
+	if _, err := identity.ParseUnlockKey(key); err != nil {
+		return "", fmt.Errorf("%w: want the whole key that 'skep swarm unlock-key' printed, starting with SWMKEY-1-", err)
+	}
+	return key, nil
+}
+
+// unlockEach works on all hosts at once, so that one that is down delays no other, and prints a line for each.
+func unlockEach(ctx context.Context, docker command.Cli, hosts []string, key string) []unlockResult {
+	ctx, cancel := context.WithTimeout(ctx, unlockTimeout)
+	defer cancel()
+	results := make([]unlockResult, len(hosts))
+	var running sync.WaitGroup
+	for i, host := range hosts {
+		running.Go(func() { results[i] = unlockAt(ctx, docker, host, key) })
+	}
+	running.Wait()
+	for _, r := range results {
+		if r.err != nil {
+			r.outcome = "failed: " + r.err.Error()
+		}
+		_, _ = fmt.Fprintln(docker.Out(), apiclient.Printable(r.host+": "+r.outcome))
+	}
+	return results
+}
+
+func unlockAt(ctx context.Context, docker command.Cli, host, key string) unlockResult {
+	c, err := connect.At(docker, host)
+	if err != nil {
+		return unlockResult{host: host, err: err}
+	}
+	defer func() { _ = c.Close() }()
+	outcome, err := sendUnlockKey(ctx, c, key)
+	if err != nil {
+		return unlockResult{host: host, err: err}
+	}
+	after, err := c.Info(ctx, client.InfoOptions{})
+	return unlockResult{host: host, outcome: outcome, info: after.Info.Swarm, err: err}
+}
+
+func sendUnlockKey(ctx context.Context, c client.APIClient, key string) (outcome string, err error) {
+	reach, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	var before struct{ Swarm swarm.Info }
+	if err := apiclient.Get(reach, c, "/info", &before); err != nil {
+		return "", err
+	}
+	if before.Swarm.LocalNodeState == swarm.LocalNodeStateInactive {
+		return "", errors.New("the node is not part of a swarm")
+	}
+	var reply api.SwarmUnlocked
+	err = apiclient.Post(ctx, c, "/skep/swarm/unlock", swarm.UnlockRequest{UnlockKey: key}, &reply)
+	// Releases up to 1.1.0 do not have that route. They respond with 503 while they are locked, and with 404 afterwards.
+	refusal, isRefused := errors.AsType[*apiclient.ServerError](err)
+	mayBeOlder := errors.Is(err, apiclient.ErrNoRoute) || isRefused && refusal.Status == http.StatusServiceUnavailable
+	switch {
+	case mayBeOlder && before.Swarm.LocalNodeState == swarm.LocalNodeStateLocked:
+		_, err = c.SwarmUnlock(ctx, client.SwarmUnlockOptions{Key: key})
+		return "unlocked", err
+	case mayBeOlder:
+		return "already unlocked (this release cannot check the key)", nil
+	case reply.WasLocked:
+		return "unlocked", err
+	}
+	return "already unlocked", err
+}
+
+// remainingManagers returns the managers that an unlocked one has named, and that are not known to be unlocked.
+func remainingManagers(results []unlockResult) (remaining []swarm.Peer) {
+	seen := map[string]bool{}
+	for _, r := range results {
+		seen[r.info.NodeID] = true
+	}
+	for _, r := range results {
+		for _, peer := range r.info.RemoteManagers {
+			if !seen[peer.NodeID] {
+				seen[peer.NodeID] = true
+				remaining = append(remaining, peer)
+			}
+		}
+	}
+	return remaining
+}
+
+// unlockVerdict counts managers and not addresses: a context may also have the address of a removed manager, or a
+// private address next to the public one.
+func unlockVerdict(results []unlockResult) error {
+	if !slices.ContainsFunc(results, func(r unlockResult) bool { return r.err == nil }) {
+		return errors.New("no manager was unlocked")
+	}
+	var addresses []string
+	for _, peer := range remainingManagers(results) {
+		addresses = append(addresses, apiclient.Printable(peer.Addr))
+	}
+	if len(addresses) > 0 {
+		return fmt.Errorf("these managers may still be locked: %s. Try again when this context can reach them, or run 'skep swarm unlock' on each", strings.Join(addresses, ", "))
+	}
+	return nil
+}
