@@ -20,33 +20,34 @@ func TestImage_IsRunByCurl(t *testing.T) {
 	shell := func(line string) func(context.Context) (string, error) {
 		return func(ctx context.Context) (string, error) { return page.Try(ctx, here.Replace(line)) }
 	}
-	for _, file := range []string{"swarm.yaml", "skep.curl"} {
-		page.Save(file, here.Replace(page.File(file)))
-	}
-	for _, command := range []string{"skep credentials", "skep image write", "cp -r"} {
+	page.Save("swarm.yaml", here.Replace(page.File("swarm.yaml")))
+	for _, command := range []string{"skep credentials", "skep image write", "skep context curl"} {
 		page.Laptop(here.Replace(page.Take(command)))
 	}
 	m := startPlugged(t, network.PlugEmulated(t, "mgr1"), "52:54:00:00:00:21", dir, "mgr1", "-m", roomy, "-drive", "if=virtio,format=raw,file="+dir+"/disk.img")
-	m.until("^active", shell(page.Take("/info")))
+	m.until(`"State":"active"`, shell(page.Take("/skep/swarm")))
 	m.until(`(?s)Problem +the swarm is not protected yet.*Next .*swarm unlock-key`, shell("cat "+m.log))
 
-	m.once("", shell(page.Take("/unlockkey")))
+	saveKey := shell(page.Take("/unlock-key"))
+	m.once("", saveKey)
 	m.once("", shell(page.Take("/reboot")))
-	m.until("^locked", shell(page.Take("/info")))
-	m.once("", shell(page.Take("/swarm/unlock")))
+	m.until(`"State":"locked"`, shell(page.Take("/skep/swarm")))
+	if _, err := saveKey(t.Context()); err == nil { // the next command shows that the file has survived
+		t.Error("a locked node returned its key")
+	}
+	m.once(`"WasLocked":true`, shell(page.Take("/swarm/unlock")))
 
-	read, token := shell(page.Take("-o swarm.json")), shell(page.Take("JoinTokens"))
-	root := shell("jq -r .TLSInfo.TrustRoot swarm.json")
-	m.until("", read)
+	token := shell(page.Take("/tokens/worker"))
+	root := shell("curl -K skep.curl https://10.0.0.1:2376/swarm | jq -r .TLSInfo.TrustRoot")
 	firstToken, firstRoot := m.until("^SWMTKN", token), m.until("CERTIFICATE", root)
-	m.once("", shell(page.Take("rotateWorkerToken")))
-	m.once("", shell(page.Take("-o swarm.json")))
+	m.once("SWMTKN", shell(page.Take("/rotate/worker-token")))
 	if m.until("^SWMTKN", token) == firstToken {
 		t.Error("the token is the same")
 	}
-	m.once("", shell(page.Take("ForceRotate")))
-	m.until("^false", shell(page.Take("RootRotationInProgress")))
-	m.once("", read)
+	m.once("", shell(page.Take("/rotate/unlock-key")))
+	m.once("^SWMKEY", shell("grep -vFf unlock.key new.key"))
+	m.once(`"InProgress":true.*mgr1`, shell(page.Take("/rotate/ca")))
+	m.until(`"InProgress":false`, shell(page.Take("/skep/swarm")))
 	if m.until("CERTIFICATE", root) == firstRoot || len(page.Left()) > 0 {
 		t.Errorf("the CA is the same, or these commands were not typed: %q", page.Left())
 	}
