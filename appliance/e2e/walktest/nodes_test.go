@@ -148,9 +148,10 @@ func (w *nodes) Run(ctx context.Context, machine string, args ...string) (string
 	return string(out), err
 }
 
-func (w *nodes) RunOutside(ctx context.Context, args ...string) (string, error) {
+func (w *nodes) RunOutside(ctx context.Context, stdin string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, w.binary, args...)
 	cmd.Env = []string{"DOCKER_CONFIG=" + w.outside.Path("client")}
+	cmd.Stdin = strings.NewReader(stdin)
 	var out []byte
 	err := w.outside.DoInNetwork(func() (err error) {
 		out, err = cmd.CombinedOutput()

@@ -11,7 +11,7 @@ import (
 // Laptop is a [World] that also has a computer which is no node, from which a user can connect to the swarm.
 type Laptop interface {
 	// RunOutside runs skep there, and returns what it has printed.
-	RunOutside(ctx context.Context, args ...string) (string, error)
+	RunOutside(ctx context.Context, stdin string, args ...string) (string, error)
 }
 
 const admitsUsers = "a user's context opens the swarm until the user is revoked"
@@ -93,7 +93,7 @@ func (w *walk) outside(laptop Laptop, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(w.ctx, commandLimit)
 	defer cancel()
 	w.note("laptop$ skep %s", strings.Join(args, " "))
-	out, err := laptop.RunOutside(ctx, args...)
+	out, err := laptop.RunOutside(ctx, "", args...)
 	w.note("  %s", strings.TrimSpace(out))
 	return out, err
 }

@@ -182,6 +182,9 @@ func (w *walk) all() error {
 		left -= length
 	}
 	if w.Steps > 0 {
+		if err := w.take(Line{Step: "rotate-and-unlock"}); err != nil && !errors.Is(err, errSkip) {
+			return err
+		}
 		return w.tryForecast(rand.New(rand.NewPCG(w.Seed, math.MaxUint64-1)))
 	}
 	return w.take(Line{Step: "mend"})

@@ -94,10 +94,14 @@ const (
 )
 
 // get reads a reply of a machine's API.
-func get[T any](w *walk, machine, path string) (reply T, err error) {
+func get[T any](w *walk, machine, path string) (T, error) {
+	return request[T](w, machine, http.MethodGet, path, "")
+}
+
+func request[T any](w *walk, machine, method, path, body string) (reply T, err error) {
 	ctx, cancel := context.WithTimeout(w.ctx, requestLimit)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://skep"+path, nil)
+	req, err := http.NewRequestWithContext(ctx, method, "http://skep"+path, strings.NewReader(body))
 	if err != nil {
 		return reply, err
 	}
@@ -107,7 +111,7 @@ func get[T any](w *walk, machine, path string) (reply T, err error) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return reply, fmt.Errorf("GET %s on %s: %s", path, machine, resp.Status)
+		return reply, fmt.Errorf("%s %s on %s: %s", method, path, machine, resp.Status)
 	}
 	err = json.NewDecoder(resp.Body).Decode(&reply)
 	return reply, err
