@@ -32,7 +32,8 @@ func TestFailover(t *testing.T) {
 	})
 	t.Run("the home is cut off", func(t *testing.T) {
 		t.Parallel()
-		s := simulateFailover(t, *first, (*swarmed).cutOffHome, "data", "wal")
+		// One volume: if the cut falls between the syncs of two, their copies differ in age and are not promoted.
+		s := simulateFailover(t, *first, (*swarmed).cutOffHome, "data")
 		s.trace.Report(t, *first, s.history)
 		if did := s.storage.did; did["failover"] == 0 || did["fence"] == 0 {
 			t.Errorf("want a failover and a fenced task, got %v", did)
