@@ -14,10 +14,15 @@ import (
 
 const cgroupRoot = "/sys/fs/cgroup"
 
+func isV2Mounted() bool {
+	_, err := os.Stat(cgroupRoot + "/cgroup.controllers")
+	return err == nil
+}
+
 // cgroupParents returns the directories in which the machines get their cgroups, one for each hierarchy.
 func cgroupParents() ([]string, error) {
 	// With cgroup v2, children of our own cgroup could have no controllers, because it has processes.
-	if _, err := os.Stat(cgroupRoot + "/cgroup.controllers"); err == nil {
+	if isV2Mounted() {
 		return []string{cgroupRoot}, nil
 	}
 	return unshareCgroups() // cgroup v1, or a chroot in which none are mounted
@@ -30,12 +35,14 @@ func unshareCgroups() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	// A v2 host may have a few v1 hierarchies, such as a VPN's net_cls. Containers on v1 need "devices".
+	useV2 := isV2Mounted() || !strings.Contains(string(own), ":devices:")
+
 	_ = unix.Unmount("/sys", unix.MNT_DETACH) // a chroot may have none
 	if err = errors.Join(unix.Unshare(unix.CLONE_NEWCGROUP), mount("sysfs", "/sys", "")); err != nil {
 		return nil, err
 	}
-	// A v2 host may have some v1 hierarchy, such as a VPN's net_cls. Containers on v1 need this one.
-	if isV1 := strings.Contains(string(own), ":devices:"); !isV1 {
+	if useV2 {
 		return []string{cgroupRoot}, mount("cgroup2", cgroupRoot, "")
 	}
 	var dirs []string

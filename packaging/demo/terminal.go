@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -77,7 +78,7 @@ func (t *terminal) attempt(ctx context.Context, command, want string) (string, e
 	raw, err := cmd.CombinedOutput()
 	out := strings.TrimSpace(string(raw))
 	if err != nil {
-		return "", fmt.Errorf("%s: %w\n%s", command, err, out)
+		return "", fmt.Errorf("%s: %w\n%s", command, cmp.Or(ctx.Err(), err), out)
 	}
 	if !regexp.MustCompile(want).MatchString(out) {
 		return "", fmt.Errorf("%s: the output does not match %s\n%s", command, want, out)
