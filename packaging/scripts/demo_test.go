@@ -31,6 +31,7 @@ type demo struct {
 // startDemo returns at the start of the first step.
 func startDemo(t *testing.T, env ...string) *demo {
 	t.Helper()
+	needs.Long(t)
 	needs.Root(t)
 	needs.Program(t, "curl")
 	cmd := exec.CommandContext(t.Context(), "./demo")
