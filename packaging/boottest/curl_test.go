@@ -46,6 +46,8 @@ func TestImage_IsRunByCurl(t *testing.T) {
 	}
 	m.once("", shell(page.Take("/rotate/unlock-key")))
 	m.once("^SWMKEY", shell("grep -vFf unlock.key new.key"))
+	// A rotation does not wait for a node that has yet to reconnect after its reboot.
+	m.until(`"State":"ready"`, shell("curl -K skep.curl https://10.0.0.1:2376/nodes"))
 	m.once(`"InProgress":true.*mgr1`, shell(page.Take("/rotate/ca")))
 	m.until(`"InProgress":false`, shell(page.Take("/skep/swarm")))
 	if m.until("CERTIFICATE", root) == firstRoot || len(page.Left()) > 0 {
