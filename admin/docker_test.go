@@ -23,10 +23,7 @@ import (
 // TestServer_SpeaksWithDockerOverMutualTLS goes the whole way of an operator at
 // another machine: the real client, its certificate, the role in it, a mux.
 func TestServer_SpeaksWithDockerOverMutualTLS(t *testing.T) {
-	docker, err := exec.LookPath("docker")
-	if err != nil {
-		needs.Missing(t, "docker is missing: put what packaging/scripts/docker-cli prints into PATH")
-	}
+	docker := needs.Program(t, "docker")
 	certPEM, keyPEM, err := pki.SelfSigned([]string{"127.0.0.1"}, time.Now(), time.Hour)
 	if err != nil {
 		t.Fatal(err)

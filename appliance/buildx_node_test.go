@@ -35,7 +35,7 @@ const buildxPlugin = `
 func onWorkstations(t *testing.T, test func(workstation)) {
 	t.Helper()
 	if *buildx == "" || *composes == "" {
-		needs.Extra(t, "it needs -buildx and -build-composes")
+		needs.Extra(t, "it needs -buildx and -build-composes: run make test-tools")
 	}
 	for i, program := range strings.Split(*buildx, ",") {
 		t.Run(fmt.Sprint("version", i), func(t *testing.T) {

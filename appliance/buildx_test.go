@@ -20,7 +20,7 @@ var (
 // TestBuildx builds an image with the driver docker-container, and runs it.
 func TestBuildx(t *testing.T) {
 	if *buildx == "" || *buildkit == "" {
-		needs.Extra(t, "it needs -buildx and -buildkit")
+		needs.Extra(t, "it needs -buildx and -buildkit: run make test-tools")
 	}
 	s := nodetest.NewSwarm(t, nodeBinary(t), dockerCLI(t))
 	s.Form(t, "m1")

@@ -18,7 +18,7 @@ var compose = flag.String("compose", "", "path of the program docker-compose, ve
 // TestCompose brings up the project in testdata/compose with Docker Compose, and takes it down.
 func TestCompose(t *testing.T) {
 	if *compose == "" {
-		needs.Extra(t, "needs Docker Compose: -compose PATH")
+		needs.Extra(t, "needs Docker Compose: -compose PATH: run make test-tools")
 	}
 	n := nodetest.New(t, nodeBinary(t), "compose", nodetest.File)
 	n.Start(t)

@@ -54,7 +54,7 @@ func (d workDir) shell(line string) {
 
 func TestMonitoring_DocumentedAlertsFire(t *testing.T) {
 	if *prometheusDir == "" {
-		needs.Extra(t, "needs -prometheus DIR")
+		needs.Extra(t, "needs -prometheus DIR: run make test-tools")
 	}
 	cases, err := os.ReadFile("testdata/alerts_test.yml")
 	if err != nil {
@@ -82,7 +82,7 @@ const containersJob = `  - job_name: containers
 // The stack of docs/monitor.md, with this machine's program in place of the image.
 func TestMonitoring_PrometheusFindsNodesTasksAndContainers(t *testing.T) {
 	if *prometheusDir == "" {
-		needs.Extra(t, "needs -prometheus DIR")
+		needs.Extra(t, "needs -prometheus DIR: run make test-tools")
 	}
 	skep, dir := nodeBinary(t), workDir{t, t.TempDir()}
 	s := nodetest.NewSwarm(t, skep, dockerCLI(t))
@@ -128,7 +128,7 @@ func TestMonitoring_PrometheusFindsNodesTasksAndContainers(t *testing.T) {
 
 func TestMonitoring_TraefikFindsServicesAndContainers(t *testing.T) {
 	if *traefikPath == "" {
-		needs.Extra(t, "needs -traefik PATH")
+		needs.Extra(t, "needs -traefik PATH: run make test-tools")
 	}
 	s := nodetest.NewSwarm(t, nodeBinary(t), dockerCLI(t))
 	s.Form(t, "m1", "w1")

@@ -10,11 +10,13 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/api/openapitest"
+	"skep/store/needs"
 )
 
 // The test reads the source. From the row that defines a route, it follows the functions that take the
 // request or its query, in that package and in admin/api. It misses a wrapper that the row does not name.
 func TestRoutes_ReadOnlyDescribedQueryParameters(t *testing.T) {
+	needs.Slow(t)
 	description, sources := openapitest.Load(t), serverSources(t)
 	source := handlerSource{named: namedValues(sources), functions: requestFunctions(sources)}
 	definedIn := routeDefinitions(t)

@@ -17,6 +17,15 @@ func TestScripts(t *testing.T) {
 	scripttest.Scripts(t, "testdata", nodeBinary(t), dockerCLI(t))
 }
 
+// TestBasics is the part of make test that runs real nodes. Its scripts need only the binary, which
+// is also their client and, as skep/hello, their image.
+func TestBasics(t *testing.T) {
+	t.Parallel()
+	needs.Containers(t)
+	binary := nodetest.Binary(t)
+	scripttest.SwarmScripts(t, "testdata/basics", binary, binary)
+}
+
 // nodeBinary is the path of the binary under test, for those who can run a node.
 func nodeBinary(tb testing.TB) string {
 	tb.Helper()

@@ -14,6 +14,7 @@ import (
 
 	"skep/store"
 	"skep/store/ident"
+	"skep/store/needs"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -329,6 +330,7 @@ func TestStore_SinceReturnsTheChangedKeys(t *testing.T) {
 }
 
 func TestStore_SinceReturnsAllIfTooFarBehind(t *testing.T) {
+	needs.Slow(t)
 	db := storetest.New(t)
 	first := db.Write(t, func(tx *store.Tx) { tx.Create(task("a", "", "")) })
 	for range 40 {

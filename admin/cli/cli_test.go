@@ -173,6 +173,7 @@ func TestRun_UsageIsAsUsualUnderOurName(t *testing.T) {
 }
 
 func TestRun_HelpNamesSkepAndNeverPanics(t *testing.T) {
+	needs.Slow(t)
 	t.Setenv("DOCKER_HOST", "unix:///nonexistent/skep.sock")
 	var visit func(path []string)
 	visit = func(path []string) {
@@ -446,10 +447,7 @@ func TestRun_StatusOfANodeInNoSwarm(t *testing.T) {
 // TestRun_MisuseEndsAsWithTheRealClient compares with the docker client of the
 // machine, in its exit code and, but for the name, in its words.
 func TestRun_MisuseEndsAsWithTheRealClient(t *testing.T) {
-	docker, err := exec.LookPath("docker")
-	if err != nil {
-		needs.Missing(t, "docker is missing: put what packaging/scripts/docker-cli prints into PATH")
-	}
+	docker := needs.Program(t, "docker")
 	is, err := exec.CommandContext(t.Context(), docker, "--version").Output()
 	if err != nil || !strings.Contains(string(is), "version 28.") && !strings.Contains(string(is), "version 29.") {
 		needs.Missing(t, "older clients say other things: %s %v", is, err)

@@ -15,11 +15,14 @@ import (
 	"github.com/docker/cli/cli/command/commands"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"skep/store/needs"
 )
 
 // Each command of docker and skep in the documents is one that there is, with
 // flags that it has. No command is run.
 func TestDocs_CommandsExist(t *testing.T) {
+	needs.Slow(t)
 	const root = "../.."
 	spans := regexp.MustCompile("(?m)^ *[$#] ((?:docker|skep) .*)$|`((?:docker|skep) [^`\n]+)`")
 	found := 0

@@ -23,6 +23,7 @@ func times(n int, text string) string {
 const web = "services:\n  web:\n    image: web\n"
 
 func TestRead_RefusesBeforeItSpendsMemory(t *testing.T) {
+	needs.Slow(t)
 	needs.NoRace(t, "the detector changes what is allocated")
 	large, doubling := strings.Repeat("x", 100<<10), "x-0: &0 [a, a]\n"
 	for i := range 30 {

@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"io/fs"
 	"testing"
+
+	"skep/store/needs"
 )
 
 // A deployment hands the printed file to docker's loader, so what that loses no task gets.
 func TestPrint_KeepsEveryText(t *testing.T) {
+	needs.Slow(t)
 	texts := []string{
 		"\n  a\n  b\n", "\na", "\n", "\n\n", "\ta\nb", "\n\ta\n", " a\nb", "a\n\n", "a \nb", "a\r\nb", "a\n\tb\n", "\u2028a\nb", "a\u0085b\n",
 		"a: b, [c]", "a:b", "yes", "1:30", "010", "null", "", "2024-05-01", "# a", "<<", "it's",

@@ -226,6 +226,7 @@ f:1:37: swarm.labels.d: is a list; want a string (put it in quotes)`},
 }
 
 func TestParse_RefusesBombsQuickly(t *testing.T) {
+	needs.Slow(t)
 	needs.NoRace(t, "the detector takes ten times the processor time")
 	laughs := "a: &a [x,x,x,x,x,x,x,x,x]\n"
 	for c := 'b'; c < 'z'; c++ {

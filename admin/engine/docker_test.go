@@ -16,23 +16,20 @@ import (
 // docker runs the real command line against the node.
 func (n *node) docker(t *testing.T, stdin string, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
-	path, err := exec.LookPath("docker")
-	if err != nil {
-		needs.Missing(t, "docker is missing: put what packaging/scripts/docker-cli prints into PATH")
-	}
+	path := needs.Program(t, "docker")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path, args...)
 	// With no entry in its file, the client would store logins with a credential helper of the machine.
 	home := t.TempDir()
-	if err = os.WriteFile(home+"/config.json", []byte(`{"auths":{"none.invalid":{}}}`), 0o600); err != nil {
+	if err := os.WriteFile(home+"/config.json", []byte(`{"auths":{"none.invalid":{}}}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	cmd.Env = []string{"DOCKER_HOST=unix://" + n.socket, "HOME=" + home, "DOCKER_CONFIG=" + home, "PATH=" + os.Getenv("PATH")}
 	cmd.Stdin = strings.NewReader(stdin)
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
-	err = cmd.Run()
+	err := cmd.Run()
 	if ctx.Err() != nil {
 		t.Fatalf("docker %s hung; stdout %q, stderr %q", strings.Join(args, " "), out.String(), errs.String())
 	}

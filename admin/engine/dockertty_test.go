@@ -19,10 +19,7 @@ import (
 // prompt was printed. It returns all output.
 func (n *node) terminal(t *testing.T, prompt, typed string, args ...string) (output string, code int) {
 	t.Helper()
-	path, err := exec.LookPath("docker")
-	if err != nil {
-		needs.Missing(t, "docker is missing: put what packaging/scripts/docker-cli prints into PATH")
-	}
+	path := needs.Program(t, "docker")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path, args...)

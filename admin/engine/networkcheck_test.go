@@ -18,6 +18,7 @@ import (
 	"skep/store"
 	"skep/store/ident"
 	"skep/store/labelspec"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -118,6 +119,7 @@ func TestNetworkCheck_CoversAllNodesOnTheNetwork(t *testing.T) {
 }
 
 func TestNetworkCheck_NamesUnavailableNodesWithoutWaiting(t *testing.T) {
+	needs.Slow(t)
 	release := make(chan struct{})
 	defer close(release)
 	p, _, _ := checkPair(t, func(ctx context.Context, _ string) (object.NodeCheck, error) {

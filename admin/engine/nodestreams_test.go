@@ -18,6 +18,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"skep/exec/logline"
+	"skep/store/needs"
 )
 
 // start makes and starts a container.
@@ -330,6 +331,7 @@ func TestLogs_FollowUntilTheContainerEnds(t *testing.T) {
 }
 
 func TestStats_IncludeThePreviousSample(t *testing.T) {
+	needs.Slow(t)
 	n := newNode(t)
 	p := n.start(t, "web", false, "sleep")
 	read := func(query string, count int) (all []container.StatsResponse) {

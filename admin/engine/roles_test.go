@@ -15,6 +15,7 @@ import (
 	"skep/admin"
 	"skep/admin/api"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -146,6 +147,7 @@ func (w *roleWalk) breach(svc *object.Service) string {
 }
 
 func TestRoles_NoSequenceOfAllowedStepsReachesWhatIsAnAdmins(t *testing.T) {
+	needs.Slow(t)
 	for seed := range uint64(12) {
 		w := &roleWalk{volumeSwarm: newVolumeSwarm(t), rand: rand.New(rand.NewPCG(seed, 0))}
 		w.role = admin.Admin

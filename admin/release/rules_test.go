@@ -13,10 +13,12 @@ import (
 	"skep/admin/api"
 	"skep/exec/filetree"
 	"skep/store/labelspec"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
 func TestRule8_ARunningMigrationIsNeverCut(t *testing.T) {
+	needs.Slow(t)
 	sameJob := []swarm.ServiceSpec{shop("3")[0], shop("2")[1], shop("2")[2]}
 	for name, tt := range map[string]struct {
 		want  Wanted

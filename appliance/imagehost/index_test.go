@@ -15,6 +15,7 @@ import (
 
 	"skep/appliance/imagehost"
 	"skep/appliance/wire"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -146,6 +147,7 @@ func TestComplete_WhenAllToldOrHadTheTime(t *testing.T) {
 }
 
 func TestSet_RefusesWhatIsTooMuchOrWrong(t *testing.T) {
+	needs.Slow(t)
 	many := func(n int) (names []string) {
 		for i := range n {
 			names = append(names, fmt.Sprintf("app:%d", i))

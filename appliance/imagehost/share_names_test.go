@@ -13,6 +13,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skep/exec/imagetag"
+	"skep/store/needs"
 )
 
 // names is a swarm beside a registry. All its images have one tag, ref.
@@ -89,6 +90,7 @@ func (s *names) do(steps string) {
 
 // TestNames_MeanWhatTheManualSays is the first table of docs/names.md.
 func TestNames_MeanWhatTheManualSays(t *testing.T) {
+	needs.Slow(t)
 	const publishOld, publishNew = "w9 makes old, w9 pushes, w9 prunes", "w9 makes new, w9 pushes, w9 prunes"
 	for _, tt := range []struct{ name, steps, answers, otherwise string }{
 		{"on no node", "m2 prunes", "new", "none"},

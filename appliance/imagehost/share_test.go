@@ -21,6 +21,7 @@ import (
 	"skep/appliance/imagehost"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
+	"skep/store/needs"
 )
 
 func TestShare_ImageOfOneNodeIsEveryNodes(t *testing.T) {
@@ -100,6 +101,7 @@ func TestShare_BrokenTransferGoesOnAtTheSameNode(t *testing.T) {
 
 // A backup over a slow line reads with pauses, in which the other node gives up.
 func TestExport_GoesOnAfterABrokenTransfer(t *testing.T) {
+	needs.Slow(t)
 	s := newSwarm(t)
 	w1, w2 := s.add("w1"), s.add("w2")
 	p := paint(t, "app:1", 4<<20)
@@ -118,6 +120,7 @@ func TestExport_GoesOnAfterABrokenTransfer(t *testing.T) {
 // TestShare_NewLeaderIsGivenTime breaks a transfer off because another manager
 // leads, who does not know yet what the nodes have.
 func TestShare_NewLeaderIsGivenTime(t *testing.T) {
+	needs.Slow(t)
 	s := newSwarm(t)
 	w1, w2, w3 := s.add("w1"), s.add("w2"), s.add("w3")
 	p := paint(t, "app:1", 4<<20)

@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -18,6 +19,7 @@ import (
 // lets it rest. No slot ever runs in two places. At the end every service runs
 // as it is to, and nothing is left of anything else.
 func TestSwarm_LivesThroughAnything(t *testing.T) {
+	needs.Slow(t)
 	for seed := range uint64(10) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 	"skep/appliance/manager/orchestrator"
 	"skep/appliance/manager/reaper"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -210,7 +211,7 @@ func (w *workbench) changeAnything(mode int) {
 // writes that failed.
 func TestLoops_DecideAsWithALookAtEverything(t *testing.T) {
 	seeds := *loopSeeds
-	if testing.Short() {
+	if needs.Short() {
 		seeds = 5
 	}
 	for seed := range seeds {
@@ -287,6 +288,7 @@ func TestLoops_DrainGoesOnInARollbackOfAllTasksAtOnce(t *testing.T) {
 
 // The memory that the loops allocate stands for their work, since it does not depend on the machine.
 func TestLoops_WorkDoesNotGrowWithTheService(t *testing.T) {
+	needs.Slow(t)
 	for mode, name := range []string{"update", "global update", "job"} {
 		if small, large := workOfSteps(t, mode, 100), workOfSteps(t, mode, 4000); large > 2*small {
 			t.Errorf("%s: %d bytes with 100 slots, %d with 4,000", name, small, large)

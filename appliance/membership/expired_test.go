@@ -9,6 +9,7 @@ import (
 
 	"skep/pki"
 	"skep/pki/identity"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -74,6 +75,7 @@ func (n *node) valid() bool {
 // TestSwarm_OutlivesItsCertificates leaves all nodes of a swarm without power
 // until none has a valid certificate any more.
 func TestSwarm_OutlivesItsCertificates(t *testing.T) {
+	needs.Slow(t)
 	tests := []struct {
 		name     string
 		managers []string

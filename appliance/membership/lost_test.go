@@ -8,11 +8,14 @@ import (
 	"testing"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/needs"
 )
 
 // TestReplica_ThatLostItsDiskComesBackAsAnother: one that forgot what it voted
 // and stored would break the promises that it made under its name.
 func TestReplica_ThatLostItsDiskComesBackAsAnother(t *testing.T) {
+	needs.Slow(t)
 	w := &world{T: t}
 	m1, m2, m3 := w.add("m1"), w.add("m2"), w.add("m3")
 	m1.init()

@@ -11,6 +11,7 @@ import (
 	"skep/appliance/wire/control/controltest"
 	"skep/pki"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -40,6 +41,7 @@ func authorised() []string {
 }
 
 func TestMatrix(t *testing.T) {
+	needs.Slow(t)
 	w := &world{T: t}
 	m1 := w.add("m1")
 	m1.init()

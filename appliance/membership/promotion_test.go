@@ -7,12 +7,14 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/needs"
 	"skep/store/object"
 )
 
 // A new replica hears of a leader only after the node's agent has registered it, so the agent
 // must not wait for that.
 func TestSwarm_PromotedNodeRegainsItsSessionAtOnce(t *testing.T) {
+	needs.Slow(t)
 	const leaderWait = 5 * time.Second // how long a replica waits for a leader
 	w := &world{T: t}
 	m1, w1 := w.add("m1"), w.add("w1")

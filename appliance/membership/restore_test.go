@@ -12,6 +12,7 @@ import (
 	"skep/pki"
 	"skep/pki/backup"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -36,6 +37,7 @@ func (n *node) restore(file []byte) backup.Summary {
 }
 
 func TestRestore_TakesBackNodesThatAreAheadOfTheBackup(t *testing.T) {
+	needs.Slow(t)
 	w := &world{T: t}
 	m1, m2, w1, late := w.add("m1"), w.add("m2"), w.add("w1"), w.add("late")
 	m1.init()

@@ -6,6 +6,7 @@ import (
 
 	"skep/pki"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -60,6 +61,7 @@ func (w *world) trusts(at *node, nodes ...*node) func() bool {
 }
 
 func TestSwarm_ChangesItsRoot(t *testing.T) {
+	needs.Slow(t)
 	w := &world{T: t}
 	m1, m2, w1, w2 := w.add("m1"), w.add("m2"), w.add("w1"), w.add("w2")
 	m1.init()

@@ -23,6 +23,7 @@ import (
 	"skep/pki/identity"
 	"skep/store"
 	"skep/store/labelspec"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -346,6 +347,7 @@ func TestSwarm_OfThreeManagersAndAWorker(t *testing.T) {
 }
 
 func TestSwarm_IsRecoveredByForce(t *testing.T) {
+	needs.Slow(t)
 	w := &world{T: t}
 	m1, m2, m3, w1 := w.add("m1"), w.add("m2"), w.add("m3"), w.add("w1")
 	m1.init()

@@ -6,11 +6,14 @@ import (
 	"testing"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/needs"
 )
 
 // TestManager_WhosePortIsTaken says so and goes on when it is free: a process that
 // ended over it would leave its user without a command that leads out.
 func TestManager_WhosePortIsTaken(t *testing.T) {
+	needs.Slow(t)
 	w := &world{T: t}
 	m := w.add("m")
 	taken := func() net.Listener {

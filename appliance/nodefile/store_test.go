@@ -9,6 +9,7 @@ import (
 
 	"skep/admin/api"
 	"skep/appliance/nodefile"
+	"skep/store/needs"
 )
 
 func TestConfirm_OnAFullDiskLeavesTheFormerFiles(t *testing.T) {
@@ -79,6 +80,7 @@ func TestChoose_CompletesACommitAfterACrashAtEachStep(t *testing.T) {
 }
 
 func TestHistory_IsLimited(t *testing.T) {
+	needs.Slow(t)
 	for _, c := range []struct {
 		name                string
 		changes, size, want int

@@ -16,12 +16,14 @@ import (
 	"skep/pki/backup"
 	"skep/pki/seal"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 	"skep/store/storetest"
 	"skep/store/volumes"
 )
 
 func TestSaver_FollowsVolumesAndTheSchedule(t *testing.T) {
+	needs.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := storetest.New(t)
 		dir := t.TempDir() + "/share"

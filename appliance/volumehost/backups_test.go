@@ -33,6 +33,7 @@ func backupRequest(t *testing.T) volumerpc.BackupRequest {
 }
 
 func TestBackup_IsRestoredBesideThePresentData(t *testing.T) {
+	needs.Slow(t)
 	c, a, _ := pair(t)
 	ctx, req := t.Context(), backupRequest(t)
 	none, err := c.Backups(ctx, "b", req.Repository)
@@ -58,6 +59,7 @@ func TestBackup_IsRestoredBesideThePresentData(t *testing.T) {
 }
 
 func TestBackup_KeepsItsInstantAndDelaysNoCopy(t *testing.T) {
+	needs.Slow(t)
 	c, a, b := pair(t)
 	ctx, req := t.Context(), backupRequest(t)
 	big, path := bytes.Repeat([]byte("0123456789"), 1<<20), filepath.Join(a.Path("pg"), "big")
@@ -81,6 +83,7 @@ func TestBackup_KeepsItsInstantAndDelaysNoCopy(t *testing.T) {
 }
 
 func TestDump_IsSavedOnlyIfItSucceeds(t *testing.T) {
+	needs.Slow(t)
 	needs.Root(t) // a restored dump belongs to root
 	c, a, b := pair(t)
 	ctx, req := t.Context(), backupRequest(t)
@@ -130,6 +133,7 @@ func TestDump_ThatHangsIsKilledAndHoldsUpNoCopy(t *testing.T) {
 }
 
 func TestVerify_FindsDamageThatTheNextBackupMends(t *testing.T) {
+	needs.Slow(t)
 	c, a, _ := pair(t)
 	ctx, req := t.Context(), backupRequest(t)
 	a.put(t, rand.Text()+strings.Repeat("x", 1000))
@@ -159,6 +163,7 @@ func TestVerify_FindsDamageThatTheNextBackupMends(t *testing.T) {
 }
 
 func TestBackup_WithoutTheServicesDataIsNeverProved(t *testing.T) {
+	needs.Slow(t)
 	c, a, _ := pair(t)
 	ctx, req := t.Context(), backupRequest(t)
 	must(t, os.MkdirAll(a.Path("inner"), 0o700), os.WriteFile(a.Path("inner")+"/rows", []byte("1"), 0o600), os.Remove(a.Path("pg")+"/f"))
@@ -214,6 +219,7 @@ func (m *machine) onSmallDisk(t *testing.T, c *volumerpc.Client) {
 }
 
 func TestUnpack_TakesTheRoomOfTheMirror(t *testing.T) {
+	needs.Slow(t)
 	c, a, _ := pair(t)
 	ctx, req := t.Context(), backupRequest(t)
 	a.onSmallDisk(t, c)
@@ -226,6 +232,7 @@ func TestUnpack_TakesTheRoomOfTheMirror(t *testing.T) {
 
 // The watch of the disk deletes mirrors just when a restore needs their room.
 func TestUnpack_WaitsForTheRoomOfAMirrorThatIsBeingDeleted(t *testing.T) {
+	needs.Slow(t)
 	c, a, _ := pair(t)
 	ctx, req := t.Context(), backupRequest(t)
 	a.onSmallDisk(t, c)

@@ -12,6 +12,7 @@ import (
 
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/room"
+	"skep/store/needs"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
@@ -65,6 +66,7 @@ func TestBuild_GivesItsRoomToARoundAndCostsNoState(t *testing.T) {
 }
 
 func TestPromotion_CostsOtherStatesOnlyIfThatMakesTheRoom(t *testing.T) {
+	needs.Slow(t)
 	c, a, b := pair(t)
 	b.useSmallDisk(t)
 	const size = 12 << 20

@@ -16,6 +16,7 @@ import (
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
+	"skep/store/needs"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
@@ -293,6 +294,7 @@ func TestRound_ThatHangsEndsAndTheNextSucceeds(t *testing.T) {
 }
 
 func TestMove_ItsTargetIsPreparingUntilTheEarlierStatesCanStay(t *testing.T) {
+	needs.Slow(t)
 	c, a, b := pair(t)
 	ctx := t.Context()
 	preparing := func(mode volumerpc.Mode, move string) bool {

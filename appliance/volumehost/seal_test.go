@@ -12,10 +12,12 @@ import (
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/volumes"
 	"skep/net/lease"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
 func TestSetAside_KeepsAFormerHomeOnlyIfItMayHaveChangedAfterItsLastRound(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		after func(t *testing.T, a *machine, mapped []byte)

@@ -14,6 +14,7 @@ import (
 
 	"skep/exec/buildspec"
 	"skep/exec/rootfs"
+	"skep/store/needs"
 )
 
 // optionCases are instructions with one option in «». With it, the build must end otherwise than without it.
@@ -109,6 +110,7 @@ func (b *fixture) outcome(t *testing.T, text string) string {
 }
 
 func TestBuild_NoOptionIsSilentlyIgnored(t *testing.T) {
+	needs.Slow(t)
 	b, option := newFixture(t), regexp.MustCompile("«(.*)»")
 	for text := range strings.SplitSeq(optionCases, "\n") {
 		plain := option.ReplaceAllString(text, "")

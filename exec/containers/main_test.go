@@ -93,10 +93,8 @@ var built = sync.OnceValues(func() (dir string, err error) {
 
 func need(tb testing.TB) {
 	tb.Helper()
-	needs.Root(tb)
-	if _, err := os.Stat("/sys/fs/cgroup"); err != nil {
-		needs.Missing(tb, "cgroups are missing: mount them at /sys/fs/cgroup")
-	}
+	needs.Containers(tb)
+	needs.Slow(tb) // two programs are built first
 	if os.Getenv("SKEP_TEST_BUILT") == "" {
 		needs.Libseccomp(tb)
 	}

@@ -137,6 +137,7 @@ func tryCredentials(t *testing.T, kind string, guard func(http.Handler) http.Han
 // debians is the registry of Debian's package docker-registry, with a password.
 func debians(t *testing.T) string {
 	t.Helper()
+	needs.Slow(t)
 	binary, err := exec.LookPath("docker-registry")
 	if err != nil {
 		needs.Extra(t, "docker-registry is missing: apt install docker-registry")

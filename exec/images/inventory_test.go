@@ -23,6 +23,7 @@ import (
 	"skep/exec/images/transfer"
 	registries "skep/exec/registry"
 	"skep/store/errkind"
+	"skep/store/needs"
 )
 
 // held are the names of what a node holds whole; an image without one is its digest.
@@ -166,6 +167,7 @@ func (noRoom) Blob(context.Context, transfer.Query) (transfer.Part, error) {
 }
 
 func TestPull_BlamesNoRegistryForAFullDisk(t *testing.T) {
+	needs.Slow(t)
 	n := open(t, func(c *options) {
 		c.transfers.Source, c.transfers.Transport = noRoom{&neighbour{node: open(t)}}, nothing{}
 	})
@@ -247,6 +249,7 @@ func TestPull_FromNeighbourCanGoOn(t *testing.T) {
 
 // The registry knows what a tag is now; another node may have what it was.
 func TestPull_SilentMirrorMakesNoOlderImageBeTaken(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	host := serve(t)
 	push(t, host+"/app:1", image(t, runtime.GOARCH, layer(t, file{name: "old"})))
@@ -281,6 +284,7 @@ func (d dying) Blob(ctx context.Context, q transfer.Query) (transfer.Part, error
 }
 
 func TestPull_SaysThatANodeHasStoppedSending(t *testing.T) {
+	needs.Slow(t)
 	first := &neighbour{node: open(t)}
 	if err := first.Load(t.Context(), bytes.NewReader(saved(t, "app:1", image(t, runtime.GOARCH))), nil); err != nil {
 		t.Fatal(err)

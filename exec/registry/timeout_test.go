@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/exec/registry"
+	"skep/store/needs"
 )
 
 // bound returns a socket that is bound to an address of this machine and does not listen.
@@ -63,6 +64,7 @@ func deaf(t *testing.T) string {
 }
 
 func TestMirror_ThatIsSilentCostsLittle(t *testing.T) {
+	needs.Slow(t)
 	host := serve(t, plain)
 	push(t, host+"/app:1")
 	c := registry.New(registry.Config{Hosts: []registry.Host{{Host: host, Mirrors: []string{"http://" + deaf(t)}}}})

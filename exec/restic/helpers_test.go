@@ -51,6 +51,7 @@ type fixture struct {
 
 func open(tb testing.TB, text string) fixture {
 	tb.Helper()
+	needs.Slow(tb) // deriving a repository's key is slow by design
 	target := restictest.Parse(tb, text)
 	r, err := OpenOrInit(tb.Context(), target, repoName)
 	must(tb, err)

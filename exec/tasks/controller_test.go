@@ -22,6 +22,7 @@ import (
 	registries "skep/exec/registry"
 	"skep/exec/taskerr"
 	"skep/store/labelspec"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -184,6 +185,7 @@ func socket(t *testing.T) (port uint32, stop func()) {
 }
 
 func TestStart_WaitsUntilTheTaskListens(t *testing.T) {
+	needs.Slow(t)
 	open, _ := socket(t)
 	closed, stop := socket(t)
 	stop()
@@ -235,6 +237,7 @@ func runs(err error) bool {
 }
 
 func TestStart_WaitsWithoutALimitForWhatIsNeeded(t *testing.T) {
+	needs.Slow(t)
 	open, _ := socket(t)
 	closed, stop := socket(t)
 	stop()

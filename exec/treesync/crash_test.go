@@ -16,6 +16,7 @@ import (
 
 	"skep/exec/treesync"
 	"skep/exec/treesync/treetest"
+	"skep/store/needs"
 )
 
 // faulty breaks a connection after a number of bytes, or damages the next one.
@@ -131,6 +132,7 @@ func cutPower(dir string) error {
 }
 
 func TestWholeCopy_SurvivesPowerCuts(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	p, image := newPair(t, memory(t, "")), format(t, "ext4", 24<<20)
 	p.to = filepath.Join(mount(t, image), "to")

@@ -12,6 +12,7 @@ import (
 
 	"skep/exec/treesync"
 	"skep/exec/treesync/treetest"
+	"skep/store/needs"
 )
 
 // stepping calls step whenever work asks whether it is cancelled, which a restore does for each path and each span.
@@ -60,6 +61,7 @@ func restoreBeside(t *testing.T, dir, note string, overlap bool, when func() boo
 }
 
 func TestRestore_IsExactWhileRoundsAndMergesGoOn(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"skep/exec/treesync"
 	"skep/exec/treesync/treetest"
+	"skep/store/needs"
 )
 
 func keeping(needed bool) *treesync.Keeping {
@@ -35,6 +36,7 @@ func wantStates(t *testing.T, dir string, states map[string]treetest.Description
 }
 
 func TestEarlier_StatesComeBackAfterRandomChangesAndMerges(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	for seed, kind := range []string{"ext4", "xfs"} {
 		t.Run(kind, func(t *testing.T) {
@@ -110,6 +112,7 @@ func TestEarlier_ARoundWithoutRoomGoesOnUnlessTheStateIsNeeded(t *testing.T) {
 }
 
 func TestBase_FollowsItsCopyAndTakesTheStatesOver(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	for seed, kind := range []string{"ext4", "xfs"} {
 		t.Run(kind, func(t *testing.T) {

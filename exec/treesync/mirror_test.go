@@ -17,6 +17,7 @@ import (
 	"skep/exec/treesync"
 	"skep/exec/treesync/treetest"
 	"skep/exec/writes"
+	"skep/store/needs"
 )
 
 const databaseSize = 16 << 20
@@ -94,6 +95,7 @@ func bytesRead(t *testing.T, work func()) int64 {
 }
 
 func TestRound_ReadsOnlyWhatWasWritten(t *testing.T) {
+	needs.Slow(t)
 	s := newStandby(t, treetest.Traced(t))
 	w := s.database("database")
 	s.refresh(nil)
@@ -125,6 +127,7 @@ func TestRound_ReadsOnlyWhatWasWritten(t *testing.T) {
 }
 
 func TestSnapshot_IsOfOneInstantUnderEveryKindOfWrite(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	s := newStandby(t, treetest.Traced(t))
 	var running sync.RWMutex
@@ -149,7 +152,7 @@ func TestSnapshot_IsOfOneInstantUnderEveryKindOfWrite(t *testing.T) {
 	defer writers.Wait()
 	defer stop.Store(true)
 	rounds := 10
-	if testing.Short() {
+	if needs.Short() {
 		rounds = 4
 	}
 	for i := range rounds {
@@ -174,6 +177,7 @@ func TestSnapshot_IsOfOneInstantUnderEveryKindOfWrite(t *testing.T) {
 }
 
 func TestAudit_FindsAWriteThatWasNotReported(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	s := newStandby(t, treetest.Traced(t))
 	w := s.database("database")
@@ -224,6 +228,7 @@ func TestRound_MendsACopyThatHasChanged(t *testing.T) {
 }
 
 func TestRound_ReachesACopyThatHasMissedSnapshots(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	s := newStandby(t, treetest.Traced(t))
 	w := s.database("database")
@@ -241,6 +246,7 @@ func TestRound_ReachesACopyThatHasMissedSnapshots(t *testing.T) {
 }
 
 func TestView_KeepsItsInstantWhileSnapshotsGoOn(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	for _, kind := range []string{"ext4", "xfs"} {
 		s := newStandby(t, disk(t, kind))
@@ -268,6 +274,7 @@ func TestView_KeepsItsInstantWhileSnapshotsGoOn(t *testing.T) {
 }
 
 func TestSnapshot_DoesNotWalkManyFilesInTheFreeze(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	s := newStandby(t, disk(t, "ext4"))
 	idle := func(dir, file int) string { return filepath.Join(s.from, "idle", fmt.Sprint(dir), fmt.Sprint(file)) }
@@ -321,6 +328,7 @@ func TestSnapshot_GivesUpAFreezeThatShouldHaveBeenBrief(t *testing.T) {
 }
 
 func TestSnapshot_NamesTheCauseBeforeAndInsteadOfAFreezeInVain(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	s := newStandby(t, memory(t, ""))
 	must(t, errors.Join(os.RemoveAll(s.from), os.Mkdir(s.from, 0o700), os.WriteFile(s.from+"/database", make([]byte, 256<<20), 0o600)))

@@ -16,6 +16,7 @@ import (
 
 	"skep/exec/fstree"
 	"skep/exec/treesync/treetest"
+	"skep/store/needs"
 )
 
 // change makes one random change within dir. Many cannot be made, and that is as good.
@@ -99,6 +100,7 @@ func edit(r *rand.Rand, path string) {
 func settle() { <-time.After(fstree.Margin + 20*time.Millisecond) }
 
 func TestRounds_FollowRandomChanges(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	for _, kind := range []string{"ext4", "xfs"} {
 		t.Run(kind, func(t *testing.T) {

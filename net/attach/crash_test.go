@@ -17,6 +17,7 @@ import (
 	"skep/net/attach"
 	"skep/net/endpoint"
 	"skep/net/link"
+	"skep/store/needs"
 )
 
 const crashDir = "SKEP_ATTACH_CRASH_DIR"
@@ -24,6 +25,7 @@ const crashDir = "SKEP_ATTACH_CRASH_DIR"
 // A process is killed at any moment while it connects and disconnects. What it
 // said was connected is whole for the next one, and nothing else is left.
 func TestCrash(t *testing.T) {
+	needs.Slow(t)
 	if dir := os.Getenv(crashDir); dir != "" {
 		untilKilled(t, dir)
 		return

@@ -88,9 +88,7 @@ func TestGuardOverlays_TakesFramesOnlyFromNodes(t *testing.T) {
 }
 
 func TestGuardOverlays_TakesNoFramesAtTheWrongCard(t *testing.T) {
-	if _, err := exec.LookPath("ip"); err != nil {
-		needs.Missing(t, "ip: apt-get install iproute2")
-	}
+	needs.Program(t, "ip")
 	for family, addresses := range map[string][4]string{
 		"IPv4": {"10.9.0.1", "10.9.0.2", "203.0.113.1", "/24"},
 		"IPv6": {"fd09::1", "fd09::2", "2001:db8::1", "/64 nodad"},

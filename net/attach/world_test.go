@@ -25,6 +25,7 @@ import (
 	"skep/net/link"
 	"skep/net/link/linktest"
 	"skep/net/nft"
+	"skep/store/needs"
 )
 
 func TestMain(m *testing.M) { linktest.Main(m) }
@@ -37,6 +38,7 @@ type node struct {
 
 func newNode(tb testing.TB, scope string) *node {
 	tb.Helper()
+	needs.Modules(tb)
 	dir := tb.TempDir()
 	n := &node{config: attach.Config{
 		Dir: filepath.Join(dir, "networks"), RunDir: filepath.Join(dir, "run"), Scope: scope,

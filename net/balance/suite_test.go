@@ -20,6 +20,7 @@ import (
 
 // The suite tests what holds in every mode. It runs in each mode that the kernel has.
 func TestSuite(t *testing.T) {
+	needs.Slow(t)
 	for _, mode := range modes(t) {
 		t.Run(string(mode), func(t *testing.T) { suite(t, mode) })
 	}

@@ -21,6 +21,7 @@ import (
 
 	"skep/net/balance"
 	"skep/net/link"
+	"skep/store/needs"
 )
 
 // world is a network of machines. The node balances its own connections, or those of
@@ -55,6 +56,7 @@ const (
 // vip4 and vip6 or, if connections are forwarded, at node4 and node6.
 func newWorld(tb testing.TB, mode balance.Mode, where balance.Where, backends int) *world {
 	tb.Helper()
+	needs.Modules(tb)
 	bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "switch", TxQLen: -1}}
 	try(tb, netlink.LinkAdd(bridge))
 	try(tb, netlink.LinkSetUp(bridge))

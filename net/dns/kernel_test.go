@@ -18,7 +18,7 @@ import (
 	wire "github.com/miekg/dns"
 
 	"skep/net/dns"
-	"skep/net/link/linktest"
+	"skep/store/needs"
 )
 
 // client is the container c1 on the networks.
@@ -81,7 +81,7 @@ func serveUpstream(tb testing.TB, path string, u upstream) netip.AddrPort {
 const own = "/proc/self/ns/net"
 
 func TestResolver_AnswersBesideTheContainersOwnServer(t *testing.T) {
-	linktest.Root(t)
+	needs.Root(t)
 	w := newWorld(t)
 	w.Set(state(shop()))
 	ns := container(t)

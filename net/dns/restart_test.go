@@ -16,11 +16,11 @@ import (
 
 	"skep/net/dns"
 	"skep/net/link"
-	"skep/net/link/linktest"
+	"skep/store/needs"
 )
 
 func TestResolver_AnswersAfterARestartAtTheSamePort(t *testing.T) {
-	linktest.Root(t)
+	needs.Root(t)
 	w := newWorld(t)
 	w.Set(state(shop()))
 	ns := container(t)

@@ -14,14 +14,14 @@ import (
 
 	"skep/net/dns"
 	"skep/net/link"
-	"skep/net/link/linktest"
 	"skep/net/nft"
+	"skep/store/needs"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
 
 func TestResolver_TracksNoConnection(t *testing.T) {
-	linktest.Root(t)
+	needs.Root(t)
 	w := newWorld(t)
 	w.Set(state(shop()))
 	ns := container(t)
@@ -77,7 +77,7 @@ func (w *world) port(tb testing.TB) string {
 }
 
 func TestResolver_ProgramsTheTable(t *testing.T) {
-	linktest.Root(t)
+	needs.Root(t)
 	golden := filepath.Join("testdata", "table.nft")
 	planned := dns.Plan(40001).String()
 	if *update {
@@ -101,7 +101,7 @@ func TestResolver_ProgramsTheTable(t *testing.T) {
 }
 
 func TestCheck_RepairsTheTable(t *testing.T) {
-	linktest.Root(t)
+	needs.Root(t)
 	w := newWorld(t)
 	w.Set(state(shop()))
 	ns := container(t)

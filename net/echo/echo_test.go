@@ -14,6 +14,7 @@ import (
 	"skep/net/echo"
 	"skep/net/link"
 	"skep/net/link/linktest"
+	"skep/store/needs"
 )
 
 func TestMain(m *testing.M) { linktest.Main(m) }
@@ -87,6 +88,7 @@ func TestPing_ReturnsRoundTripTimes(t *testing.T) {
 }
 
 func TestPing_WaitsUntilItsContextEnds(t *testing.T) {
+	needs.Slow(t)
 	path := world(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()

@@ -31,11 +31,8 @@ func after(t *testing.T, script string) (rules *firewall.Ruleset) {
 
 func TestAdmits_FollowsRealRules(t *testing.T) {
 	needs.Root(t)
-	for _, program := range []string{"nft", "iptables-nft"} {
-		if _, err := exec.LookPath(program); err != nil {
-			needs.Missing(t, "nft and iptables-nft: apt-get install nftables iptables")
-		}
-	}
+	needs.Program(t, "nft")
+	needs.Program(t, "iptables-nft")
 	nft := func(rules string) string {
 		return "nft 'table inet fw { chain empty { }; chain web { tcp dport 80 accept; }; chain in { type filter hook input priority 0; policy drop; " + rules + "; }; }'"
 	}

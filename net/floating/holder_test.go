@@ -19,6 +19,7 @@ import (
 
 	"skep/net/link"
 	"skep/net/link/linktest"
+	"skep/store/needs"
 )
 
 func TestMain(m *testing.M) { linktest.Main(m) }
@@ -189,6 +190,7 @@ func TestHolder_LetsGoWithoutASessionWhenACardAnnounces(t *testing.T) {
 }
 
 func TestHolder_LeavesAnAddressThatAnswersIfItsViewIsOld(t *testing.T) {
+	needs.Slow(t)
 	inBothFamilies(t, func(r *rig) {
 		s := r.peerSegment()
 		r.await("a probe finds the peer", func() bool {

@@ -13,9 +13,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/net/link/linktest"
 	"skep/net/nft"
 	"skep/store/labelspec"
+	"skep/store/needs"
 )
 
 func meshConfig() Config {
@@ -110,7 +110,7 @@ func golden(t *testing.T, name, got string) {
 
 // The kernel holds what the text says.
 func TestMeshPlan_KernelAgrees(t *testing.T) {
-	linktest.Root(t)
+	needs.Root(t)
 	c, s := meshConfig(), meshState()
 	conn, err := nft.Open()
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/net/ingress"
+	"skep/store/needs"
 )
 
 // route leads an address by another, in a namespace.
@@ -33,6 +34,7 @@ func route(tb testing.TB, from netns, to, by netip.Addr) {
 // On the ingress network a container is reached by the mesh only, and only at
 // the ports that are published.
 func TestMesh_ContainersAreProtected(t *testing.T) {
+	needs.Slow(t)
 	w := newWorld(t, 2)
 	a, other, far := w.run(w.nodes[0], "a"), w.attachedContainer(w.nodes[0], "other"), w.attachedContainer(w.nodes[1], "far")
 	other.join(t)

@@ -28,6 +28,7 @@ import (
 	"skep/net/nft"
 	"skep/net/overlay"
 	"skep/net/publish"
+	"skep/store/needs"
 )
 
 // fabric is the ingress network of the tests.
@@ -50,7 +51,7 @@ type world struct {
 
 func newWorld(tb testing.TB, nodes int) *world {
 	tb.Helper()
-	linktest.Root(tb)
+	needs.Root(tb)
 	w := &world{tb: tb, lan: linktest.NewSwitch(tb), last: 9}
 	for range nodes {
 		w.nodes = append(w.nodes, w.newNode())

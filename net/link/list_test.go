@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/net/link"
+	"skep/store/needs"
 )
 
 func TestList_RetriesWhenInterrupted(t *testing.T) {
@@ -59,6 +60,7 @@ var libraries = regexp.MustCompile(`^"github.com/(vishvananda/netlink|mdlayher/n
 // Every list is asked for by List: a machine on which another program makes
 // containers interrupts one of twenty.
 func TestList_IsUsedForAllLists(t *testing.T) {
+	needs.Slow(t)
 	found := 0
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
 		switch {

@@ -13,6 +13,7 @@ import (
 
 	"skep/net/link/linktest"
 	"skep/net/nft"
+	"skep/store/needs"
 )
 
 func TestMain(m *testing.M) { linktest.Main(m) }
@@ -135,7 +136,7 @@ func TestTable_Prints(t *testing.T) {
 // The kernel holds what the text says, whether the table is made whole or by
 // the difference from another.
 func TestConn_KernelAgrees(t *testing.T) {
-	linktest.Root(t)
+	needs.Root(t)
 	c, err := nft.Open()
 	if err != nil {
 		t.Fatal(err)

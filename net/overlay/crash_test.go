@@ -20,6 +20,7 @@ import (
 	"skep/net/link"
 	"skep/net/link/linktest"
 	"skep/net/overlay"
+	"skep/store/needs"
 )
 
 const crashNode = "SKEP_OVERLAY_CRASH_NODE"
@@ -28,6 +29,7 @@ const crashNode = "SKEP_OVERLAY_CRASH_NODE"
 // detaches containers. What it said was there is whole for the next process,
 // and what it said was gone is gone; nothing else is left.
 func TestCrash(t *testing.T) {
+	needs.Slow(t)
 	if at := os.Getenv(crashNode); at != "" {
 		untilKilled(t, at)
 		return

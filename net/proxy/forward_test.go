@@ -19,6 +19,7 @@ import (
 	"skep/net/link/linktest"
 	"skep/net/proxy"
 	pt "skep/net/proxy/proxytest"
+	"skep/store/needs"
 )
 
 // eachProtocol runs a test with both versions of HTTP on both sides.
@@ -194,6 +195,7 @@ func TestForward_GetsAroundADeadMachine(t *testing.T) { getAroundDead(t, linktes
 
 // After a handshake that took a second, the kernel waits three before it repeats a packet.
 func TestForward_GetsAroundADeadMachineAfterASlowHandshake(t *testing.T) {
+	needs.Slow(t)
 	host := linktest.NewHost(t)
 	way := pt.Must(netlink.RouteGet(host.Address.AsSlice()))[0]
 	if err := netlink.RouteAdd(&netlink.Route{LinkIndex: way.LinkIndex, Dst: way.Dst, RtoMin: 3000, RtoMinLock: true}); err != nil {

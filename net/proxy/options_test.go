@@ -16,6 +16,7 @@ import (
 	"skep/net/proxy"
 	pt "skep/net/proxy/proxytest"
 	"skep/store/httpspec"
+	"skep/store/needs"
 )
 
 // labelled returns a route with the options of some labels, each KEY=VALUE.
@@ -150,6 +151,7 @@ func TestOptions_SpeakTLSToTasks(t *testing.T) {
 }
 
 func TestOptions_AskAnotherRouteWhoIsAdmitted(t *testing.T) {
+	needs.Slow(t)
 	authorizer := pt.Backend(t, func(w http.ResponseWriter, r *http.Request) {
 		switch r.Header.Get("Cookie") {
 		case "good":
@@ -274,6 +276,7 @@ func TestForward_GivesARequestThatCrashesATaskToNoOther(t *testing.T) {
 
 // With the kernel's default, the proxy would have to wait until the client has taken a megabyte.
 func TestForward_KeepsASlowSteadyDownload(t *testing.T) {
+	needs.Slow(t)
 	const size = 12 << 20
 	b := pt.Backend(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, size)) })
 	serve(t, plain(pt.Route("a.test", "/", b)), func(l *proxy.Limits) { l.Stall = 2 * time.Second })
@@ -294,6 +297,7 @@ func TestForward_KeepsASlowSteadyDownload(t *testing.T) {
 }
 
 func TestForward_WaitsWhileAClientEmptiesItsBuffer(t *testing.T) {
+	needs.Slow(t)
 	const size = 12 << 20
 	b := pt.Backend(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, size)) })
 	serve(t, plain(pt.Route("a.test", "/", b)), func(l *proxy.Limits) { l.Stall = time.Second })

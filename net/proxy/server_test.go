@@ -23,6 +23,7 @@ import (
 	"skep/net/proxy"
 	pt "skep/net/proxy/proxytest"
 	"skep/store/httpspec"
+	"skep/store/needs"
 )
 
 func TestMain(m *testing.M) { linktest.Main(m) }
@@ -242,6 +243,7 @@ func TestServer_RefusesWithoutMemory(t *testing.T) {
 }
 
 func TestServer_GivesUpOnSlowClients(t *testing.T) {
+	needs.Slow(t)
 	b := pt.Backend(t, func(w http.ResponseWriter, r *http.Request) {
 		_, err := io.Copy(io.Discard, r.Body)
 		for chunk := make([]byte, 1<<16); err == nil; {

@@ -46,7 +46,7 @@ func TestDebian_PackageLives(t *testing.T) {
 // TestOthers_LiveAsWell does much of that with the packages for other systems.
 func TestOthers_LiveAsWell(t *testing.T) {
 	if *others == "" {
-		needs.Missing(t, "takes packages of two versions: -args -others FOLDER")
+		needs.Missing(t, "takes packages of two versions: make test-image, or -args -others FOLDER")
 	}
 	root := clean(t, "others", "rpm")
 	output(t, "sh", "-ec", `n=0; for f in "$0"/*.rpm; do n=$((n + 1)); cp "$f" "$1/$n.rpm"; done; cp "$0"/*.tar.gz "$1/skep.tar.gz"`, *others, root+"/test")

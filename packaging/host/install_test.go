@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	"skep/appliance/e2e/nodetest"
+	"skep/store/needs"
 )
 
 func TestInstall_PutsTheUnitWhereSystemdLooks(t *testing.T) {
+	needs.Slow(t)
 	unpacked := t.TempDir()
 	if err := os.CopyFS(unpacked, os.DirFS(".")); err != nil {
 		t.Fatal(err)

@@ -9,9 +9,12 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"skep/store/needs"
 )
 
 func TestReplace_TakesOnlyAWholeProgram(t *testing.T) {
+	needs.Slow(t)
 	old, next := []byte("preinit"), make([]byte, 1<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(next)
 	encoder, err := zstd.NewWriter(nil)

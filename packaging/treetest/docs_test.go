@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"skep/store/needs"
 )
 
 // sources are the texts of all files of a kind, by their paths.
@@ -110,6 +112,7 @@ func TestDocs_LimitsNameWhatIsRefused(t *testing.T) {
 
 // The figures in the page of limits are those of the code.
 func TestDocs_LimitsAreTheCodes(t *testing.T) {
+	needs.Slow(t)
 	t.Chdir(root)
 	page, code := sources(t, ".md")["docs/limits.md"], ""
 	for _, text := range sources(t, ".go") {

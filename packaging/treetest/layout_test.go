@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"skep/store/needs"
 )
 
 const module = "skep"
@@ -80,7 +82,8 @@ func may() map[string][]string {
 func top() []string {
 	return []string{
 		"main.go", "appliance", "store", "exec", "net", "pki", "admin", "packaging", "docs",
-		"go.mod", "go.sum", "README.md", "DESIGN.md", "CONTRIBUTING.md", "SECURITY.md", "LICENSE", "Makefile", "bin",
+		"go.mod", "go.sum", "README.md", "DESIGN.md", "CONTRIBUTING.md", "SECURITY.md", "LICENSE", "Makefile",
+		"bin", "skep", // the outputs of make and of go build
 	}
 }
 
@@ -89,6 +92,17 @@ type listed struct {
 	Imports               []string
 	GoFiles, CgoFiles     []string
 }
+
+// packages lists the packages of the tree. That takes seconds, so the tests share one list.
+func packages(t *testing.T) []listed {
+	t.Helper()
+	if treePackages == nil {
+		treePackages = goList(t, "./...")
+	}
+	return treePackages
+}
+
+var treePackages []listed
 
 func goList(t *testing.T, args ...string) (ps []listed) {
 	t.Helper()
@@ -111,6 +125,7 @@ func goList(t *testing.T, args ...string) (ps []listed) {
 
 // While a released version is unpacked in bin, its files are incomplete and it has no go.mod yet.
 func TestLayout_NothingInBinIsAPackage(t *testing.T) {
+	needs.Slow(t)
 	t.Chdir(root)
 	if err := os.MkdirAll("bin", 0o755); err != nil {
 		t.Fatal(err)
@@ -149,7 +164,7 @@ func partOf(table map[string][]string, p string) string {
 func TestLayout_ImportsFollowTheTable(t *testing.T) {
 	t.Chdir(root)
 	table := may()
-	for _, p := range goList(t, "./...") {
+	for _, p := range packages(t) {
 		rel := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
 		from := partOf(table, rel)
 		for _, imp := range p.Imports {
@@ -182,7 +197,7 @@ func folderLevel(pkg string) int {
 
 func TestLayout_ImportsPointDown(t *testing.T) {
 	t.Chdir(root)
-	for _, p := range goList(t, "./...") {
+	for _, p := range packages(t) {
 		from := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
 		for _, imp := range p.Imports {
 			to, ours := strings.CutPrefix(imp, module+"/")
@@ -205,7 +220,7 @@ func TestLayout_PackagesSayWhatTheyAreAndHideNoStandardName(t *testing.T) {
 			std[p.Name] = true
 		}
 	}
-	for _, p := range goList(t, "./...") {
+	for _, p := range packages(t) {
 		rel := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
 		if len(p.GoFiles)+len(p.CgoFiles) == 0 {
 			continue // tests only
@@ -251,7 +266,7 @@ func TestLayout_FewPlacesReadAllTasks(t *testing.T) {
 		"store/counts.go":                         "a restore",
 	}
 	scan := regexp.MustCompile(`\bTasks\.(All\(|Ordered\((store\.)?By)`)
-	for _, p := range goList(t, "./...") {
+	for _, p := range packages(t) {
 		for _, name := range p.GoFiles {
 			file := path.Join(".", strings.TrimPrefix(p.ImportPath, module), name)
 			text, err := os.ReadFile(file)

@@ -31,7 +31,7 @@ func TestDocs_MapsHaveEveryPackage(t *testing.T) {
 		}
 	}
 	forTests := regexp.MustCompile(`test(/|$)`)
-	for _, p := range goList(t, "./...") {
+	for _, p := range packages(t) {
 		dir, isBelowTop := strings.CutPrefix(p.ImportPath, module+"/")
 		if isBelowTop && !forTests.MatchString(dir) && !mapped[dir] {
 			folder, _, _ := strings.Cut(dir, "/")

@@ -17,10 +17,9 @@ import (
 func maySkip() map[string]string {
 	return map[string]string{
 		"admin/engine/nodefuzz_test.go t.Skip()":                                               "an input of the fuzzer that is no request",
-		`appliance/wire/control/bench_test.go t.Skip("part of a benchmark")`:                   "the second process of a benchmark",
+		`appliance/wire/control/bench_test.go t.Skip("part of a benchmark of make bench")`:     "the second process of a benchmark",
 		`net/balance/suite_test.go t.Skip("forwarded connections do not come from a backend")`: "a cell of a table that has no meaning",
 		`net/ingress/vm_test.go t.Skip("runs in a virtual machine: see TestInVM")`:             "it runs there",
-		`store/replica/bare_test.go t.Skip("takes a while")`:                                   "only with -short",
 		"appliance/testdata/swarm/overlaykinds.txtar [encrypts] stop":                          "the rest is what a kernel without IPsec must refuse",
 	}
 }
@@ -47,7 +46,7 @@ func TestSkips_GoThroughNeeds(t *testing.T) {
 		for _, skip := range skipsOf(t, path) {
 			place := path + " " + skip
 			if found[place] = true; allowed[place] == "" {
-				t.Errorf("%s: use needs.Missing, so that make test fails where the test cannot run", place)
+				t.Errorf("%s: use needs.Missing, so that CI fails where the test cannot run", place)
 			}
 		}
 		return nil

@@ -10,6 +10,7 @@ import (
 	"skep/pki/backup"
 	"skep/pki/identity"
 	"skep/pki/seal"
+	"skep/store/needs"
 )
 
 const content = "the state of the swarm"
@@ -43,6 +44,7 @@ func read(file []byte, key string) (string, error) {
 func unlockKey() string { return identity.FormatUnlockKey(seal.NewSecret()) }
 
 func TestPassphrase_OpensInAnyEncodingOfAccents(t *testing.T) {
+	needs.Slow(t)
 	file := write(t, backup.Passphrase, "caf\u00e9 au lait")
 	if got, err := read(file, "cafe\u0301 au lait"); got != content || err != nil {
 		t.Errorf("got %q, %v", got, err)

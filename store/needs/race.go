@@ -13,18 +13,10 @@ func Race() bool {
 }
 
 // NoRace ends a test that cannot hold under the race detector, and says why. It skips in no
-// other build, so `make test` runs the test.
+// other build, so another target runs the test.
 func NoRace(tb testing.TB, why string) {
 	tb.Helper()
 	if Race() {
 		tb.Skip("not under the race detector: " + why)
-	}
-}
-
-// Long ends a test that -short leaves out. `make test` does not give -short.
-func Long(tb testing.TB) {
-	tb.Helper()
-	if testing.Short() {
-		tb.Skip("too long for -short")
 	}
 }

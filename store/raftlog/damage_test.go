@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"skep/store/needs"
 	"skep/store/raftlog"
 )
 
@@ -61,7 +62,7 @@ func TestLog_DamageIsNeverSilent(t *testing.T) {
 		},
 	}
 	rounds := 80
-	if testing.Short() {
+	if needs.Short() {
 		rounds = 20
 	}
 	for name, damage := range ways {
@@ -180,6 +181,7 @@ func TestSnapshots_DamageIsNeverSilent(t *testing.T) {
 }
 
 func TestLog_GivesUpDamagedEntriesThatASnapshotCovers(t *testing.T) {
+	needs.Slow(t)
 	cfg := config(t, t.TempDir())
 	l, s := open(t, cfg)
 	store(t, l, 1, 300)

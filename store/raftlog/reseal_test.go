@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"skep/pki/seal"
+	"skep/store/needs"
 	"skep/store/raftlog"
 )
 
@@ -131,6 +132,7 @@ func TestReseal_LeavesNothingToTheOldKey(t *testing.T) {
 // moments: with both keys all is readable each time, and in the end with the
 // new one.
 func TestReseal_SurvivesKills(t *testing.T) {
+	needs.Slow(t)
 	cfg := config(t, t.TempDir())
 	ring, err := seal.NewKeyring(oldKey())
 	if err != nil {

@@ -8,11 +8,13 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"skep/store/needs"
 	"skep/store/raftlog"
 )
 
 // A leader lists its snapshots again and again for a follower that is down.
 func TestSnapshots_AreListedWhileOldOnesAreDeleted(t *testing.T) {
+	needs.Slow(t)
 	l, s := open(t, config(t, t.TempDir()))
 	defer shut(t, l)
 	var done atomic.Bool

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"skep/store/needs"
 	"skep/store/replica"
 )
 
@@ -104,9 +105,7 @@ func (l *flakyLog) StoreLogs(logs []*raft.Log) error {
 // gets another one through hashicorp/raft's pipeline. (Our members end at the first
 // failure, but there may be other ways into it.)
 func TestTransport_DoesNotWedgeAFollower(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes a while")
-	}
+	needs.Long(t)
 	for _, tt := range []struct {
 		inFlight, rounds int
 		wedges           bool

@@ -17,6 +17,7 @@ import (
 
 	"skep/pki/seal"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 	"skep/store/replica"
 )
@@ -105,7 +106,7 @@ func writeForEver(dir string) error {
 // random moments, again and again. What it acknowledged is there after each.
 func TestMember_KeepsWhatItAcknowledgedThroughKills(t *testing.T) {
 	rounds := 110
-	if testing.Short() {
+	if needs.Short() {
 		rounds = 10
 	}
 	dir := t.TempDir()

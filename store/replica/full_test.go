@@ -23,6 +23,7 @@ const fullDisk = "SKEP_TEST_FULL_DISK"
 // TestMember_LosesNothingToAFullDisk fills a small file system until the log
 // cannot be written, and gives it room again.
 func TestMember_LosesNothingToAFullDisk(t *testing.T) {
+	needs.Slow(t)
 	needs.Root(t)
 	if os.Getenv(fullDisk) == "" {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")

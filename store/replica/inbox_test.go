@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/replica"
 	"skep/store/storetest"
 )
@@ -48,6 +49,7 @@ func (l *lossy) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, req *ra
 // answers of it. It has all, as a follower, after a restart and as the leader, and
 // gets the snapshot no more often than it says nothing to it.
 func TestMember_BearsLostAnswers(t *testing.T) {
+	needs.Slow(t)
 	for name, lost := range map[string]struct{ snapshots, entries int32 }{
 		"none": {0, 0}, "to entries": {0, 1}, "to many": {0, 5}, "to the snapshot": {1, 0}, "to both": {2, 3},
 	} {
@@ -191,6 +193,7 @@ func (m *measured) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *r
 
 // TestMember_SendsLargeEntriesInPieces lets a member in that lacks 40 MB.
 func TestMember_SendsLargeEntriesInPieces(t *testing.T) {
+	needs.Slow(t)
 	storetest.Bubble(t, func(t *testing.T) {
 		t.Helper()
 		wires := make([]*raft.InmemTransport, 2)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"skep/store/needs"
 	"skep/store/replica"
 	"skep/store/storetest"
 )
@@ -12,6 +13,7 @@ import (
 // TestInbox_IsNeeded simulates members that lack a part of the inbox, one after
 // another: each is missed.
 func TestInbox_IsNeeded(t *testing.T) {
+	needs.Slow(t)
 	const tries = 200 // as many as TestSimulation has; one in ten finds it
 	for name, past := range map[string]func(m *replica.Member, command any) bool{
 		"entries that a member has": func(_ *replica.Member, command any) bool {

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/replica"
 )
 
@@ -16,6 +17,7 @@ import (
 // transport refuses members of another epoch the new group is safe; where it
 // does not, it is not.
 func TestRecover_KeepsItsStateWhenOldMembersReturn(t *testing.T) {
+	needs.Slow(t)
 	for _, check := range []bool{true, false} {
 		t.Run(fmt.Sprint("epoch=", check), func(t *testing.T) {
 			dir, net := t.TempDir(), new(mesh)

@@ -10,6 +10,7 @@ import (
 
 	"skep/store"
 	"skep/store/ident"
+	"skep/store/needs"
 	"skep/store/replica"
 )
 
@@ -71,6 +72,7 @@ func different(a, b *replica.Member) string {
 }
 
 func TestMember_ThatIsFarBehindGetsASnapshot(t *testing.T) {
+	needs.Slow(t)
 	g, net, configs := onDisks(t)
 	l := g.leader()
 	behind := (l + 1) % 3

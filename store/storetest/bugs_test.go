@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/replica"
 	"skep/store/storetest"
 )
@@ -37,6 +38,7 @@ func (h hasty) Read(ctx context.Context) (*store.Snapshot, error) {
 // TestSimulation_CatchesBugs simulates clusters with a bug in them. A
 // simulation that does not notice proves nothing without.
 func TestSimulation_CatchesBugs(t *testing.T) {
+	needs.Slow(t)
 	const tries = 200 // as many as TestSimulation has; most find it among the first few
 	bugs := map[string]storetest.Bug{
 		"nothing is synced": {Prepare: func(c *storetest.Cluster) {

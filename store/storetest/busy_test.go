@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"skep/store/needs"
 	"skep/store/replica"
 	"skep/store/storetest"
 )
@@ -15,6 +16,7 @@ import (
 // TestCluster_KeepsABusyLeader has members that are slow and alive: the one
 // that leads goes on to.
 func TestCluster_KeepsABusyLeader(t *testing.T) {
+	needs.Slow(t)
 	for _, tt := range []struct {
 		name          string
 		network, disk time.Duration

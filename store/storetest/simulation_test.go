@@ -6,6 +6,7 @@ import (
 	"runtime/debug"
 	"testing"
 
+	"skep/store/needs"
 	"skep/store/storetest"
 )
 
@@ -17,7 +18,7 @@ var (
 
 // seedCount returns how many simulations run: with -short, only a few.
 func seedCount() uint64 {
-	if testing.Short() {
+	if needs.Short() {
 		return min(*seeds, 5)
 	}
 	return *seeds

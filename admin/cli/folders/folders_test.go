@@ -261,6 +261,7 @@ func TestParts_ChangeOnlyWithTheFiles(t *testing.T) {
 }
 
 func TestPlan_NamesTheLargestFilesBeyondALimit(t *testing.T) {
+	needs.Slow(t)
 	w := world{dir: newFolder(t)}
 	noise := make([]byte, filetree.MaxPacked)
 	_, _ = rand.Read(noise)

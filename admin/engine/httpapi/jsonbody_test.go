@@ -62,6 +62,7 @@ func TestParse_RefusesBeforeItSpendsMemory(t *testing.T) {
 }
 
 func TestParse_AcceptsWhatIsWithinTheLimits(t *testing.T) {
+	needs.Slow(t)
 	ports := `{"ExposedPorts":{` + times(60_000, `"#/udp":{}`) + `},"HostConfig":{"PortBindings":{` + times(60_000, `"#/udp":[{"HostPort":"#"}]`) + `}}}`
 	for _, text := range []string{ports, `{"Env":[` + times(20_000, `"A#=b"`) + `]}`, `{"Env":["` + strings.Repeat(`\n`, 128<<10) + `"]}`, " null "} {
 		if err := parse[container.CreateRequest]([]byte(text)); err != nil {

@@ -145,6 +145,7 @@ func TestTPM_AnotherOneOpensNothing(t *testing.T) {
 }
 
 func TestSeal_SurvivesACutAtEachWrite(t *testing.T) {
+	needs.Slow(t)
 	d, c, made := create(t)
 	const writes = 4 // the new keyslot, two headers, the old keyslot
 	for first := range writes {
@@ -174,6 +175,7 @@ func TestCreateWithTPM_LeavesNoVolumeWithoutATPM(t *testing.T) {
 }
 
 func TestCreateWithKey(t *testing.T) {
+	needs.Slow(t)
 	d, key := newDisk(t), "Twelve Chars"
 	if _, err := crypt.CreateWithKey(d, key[1:]); err == nil {
 		t.Error("a short key is accepted")

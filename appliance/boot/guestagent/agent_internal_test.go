@@ -100,7 +100,7 @@ func TestAgent_AnswersTheHost(t *testing.T) {
 
 func TestFreezer_ThawsByItself(t *testing.T) {
 	needs.Root(t)
-	linktest.Root(t)
+	needs.Root(t)
 	image, dir := filepath.Join(t.TempDir(), "image"), t.TempDir()
 	for _, args := range [][]string{{"mkfs.ext4", "-q", image, "4M"}, {"mount", "-o", "loop", image, dir}} {
 		if out, err := exec.CommandContext(t.Context(), needs.Program(t, args[0]), args[1:]...).CombinedOutput(); err != nil {

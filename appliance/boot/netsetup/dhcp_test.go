@@ -11,6 +11,8 @@ import (
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
 	"github.com/mdlayher/ndp"
+
+	"skep/store/needs"
 )
 
 func TestDHCP_LeaseSurvivesOtherChanges(t *testing.T) {
@@ -52,6 +54,7 @@ func TestDHCP_LeaseSurvivesOtherChanges(t *testing.T) {
 }
 
 func TestDHCP_RenewsAndRebindsWithAnotherServer(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	card, s := served(t, "d1", "10.18.0.1/24")
 	pool := []string{"--dhcp-range=10.18.0.2,10.18.0.2", "--dhcp-authoritative", "--dhcp-option=option:T1,3", "--dhcp-option=option:T2,4"}
@@ -75,6 +78,7 @@ func TestDHCP_RenewsAndRebindsWithAnotherServer(t *testing.T) {
 }
 
 func TestIPv6Only_TakesNameServersFromAdvertisements(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	card, s := served(t, "d2", "2001:db8:2::1/64")
 	s.dnsmasq(t, "--dhcp-range=2001:db8:2::,ra-only", "--dhcp-option=option6:dns-server,[2001:db8:2::53]", "--dhcp-option=option6:domain-search,ra.example")

@@ -140,7 +140,7 @@ var newHost sync.Mutex
 // served makes a card and a server with the given addresses.
 func served(t *testing.T, name string, addresses ...string) (Card, server) {
 	t.Helper()
-	linktest.Root(t)
+	needs.Root(t)
 	newHost.Lock()
 	defer newHost.Unlock()
 	card, far := cable(t, name)

@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"skep/net/link/linktest"
+	"skep/store/needs"
 )
 
 func TestGuard_KeepsContainersFromAllButDNS(t *testing.T) {
-	linktest.Root(t)
+	needs.Root(t)
 	check(t, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0))
 	container, service := linktest.NewHost(t), linktest.NewHost(t)
 	for _, port := range []string{":80", ":53"} {

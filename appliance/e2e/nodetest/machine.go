@@ -155,7 +155,20 @@ func (m *machine) enter() error {
 	if err := unix.Unshare(unix.CLONE_FS); err != nil {
 		return err
 	}
-	return unix.Setns(m.pidfd, namespaces)
+	// Setns also moves the thread to the root of the mount namespace. If the tests run in a
+	// chroot, that is not the machine's root directory.
+	root, err := os.Open(fmt.Sprintf("/proc/%d/root", m.init.Process.Pid))
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if err := unix.Setns(m.pidfd, namespaces); err != nil {
+		return err
+	}
+	if err := unix.Fchdir(int(root.Fd())); err != nil {
+		return err
+	}
+	return unix.Chroot(".")
 }
 
 // command returns a command that enters the machine's cgroups and then executes a program.

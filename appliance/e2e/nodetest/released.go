@@ -20,6 +20,7 @@ const (
 // Released returns the path of the program of a released commit. The first call builds it.
 func Released(tb testing.TB, commit string) string {
 	tb.Helper()
+	needs.Slow(tb)
 	if exec.Command("git", "cat-file", "-e", commit).Run() != nil {
 		needs.Missing(tb, "the checkout lacks the released commit %s: git fetch --unshallow", commit)
 	}

@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"skep/appliance/e2e/nodetest"
+	"skep/store/needs"
 )
 
 func TestRent_OutsidersReachOnlyPublicAddressesThatUfwAllows(t *testing.T) {
+	needs.Slow(t)
 	t.Parallel()
 	s := nodetest.NewSwarm(t, "", "")
 	s.Rent(t, nodetest.Rental{Ufw: true})

@@ -37,6 +37,7 @@ func Binary(tb testing.TB) string {
 	if path := os.Getenv("SKEP_BINARY"); path != "" {
 		return path
 	}
+	needs.Slow(tb)
 	needs.Libseccomp(tb)
 	path, err := built()
 	if err != nil {
@@ -114,7 +115,7 @@ func (n *Node) Beside(tb testing.TB, name, file string) *Node {
 
 func newNode(tb testing.TB, ns netns.NsHandle, binary, name, file string) *Node {
 	tb.Helper()
-	needs.Root(tb)
+	needs.Containers(tb)
 	n := &Node{Name: name, binary: binary, ns: ns}
 	n.prepare(tb, file)
 	return n

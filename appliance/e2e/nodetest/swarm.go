@@ -65,7 +65,7 @@ type Swarm struct {
 // NewSwarm returns a swarm without machines.
 func NewSwarm(tb testing.TB, binary, docker string) *Swarm {
 	tb.Helper()
-	needs.Root(tb)
+	needs.Containers(tb)
 	net, err := newSwitch()
 	if err != nil {
 		tb.Fatal(err)

@@ -46,7 +46,7 @@ type Project struct {
 func Load(tb testing.TB, dir string) (all []*Project) {
 	tb.Helper()
 	if os.Getenv("SKEP_COMPOSE") == "" {
-		needs.Extra(tb, "needs Docker Compose: SKEP_COMPOSE=$(packaging/scripts/compose)")
+		needs.Extra(tb, "needs Docker Compose: run make test-projects, or set SKEP_COMPOSE=$(packaging/scripts/compose)")
 	}
 	needs.Root(tb)
 	entries, err := os.ReadDir(dir)

@@ -14,6 +14,7 @@ import (
 
 	"skep/appliance/manager/allocator"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -456,6 +457,7 @@ func TestPlan_StandaloneContainers(t *testing.T) {
 }
 
 func TestPlan_SlotsInTurn(t *testing.T) {
+	needs.Slow(t)
 	s := storetest.New(t)
 	node := func(id string) {
 		n := &object.Node{}

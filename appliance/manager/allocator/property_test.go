@@ -14,6 +14,7 @@ import (
 	"skep/appliance/manager/allocator"
 	"skep/appliance/manager/loop"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -329,6 +330,7 @@ func (l *life) step() {
 // whatever order things come, change and go, and leaders with them, nothing is
 // given to two; what can be given is given; and in the end all is free again.
 func TestPlan_GivesNothingTwiceAndLosesNothing(t *testing.T) {
+	needs.Slow(t)
 	for seed := range uint64(30) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"skep/appliance/manager/ca"
 	"skep/appliance/wire"
 	"skep/pki"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -99,6 +100,7 @@ const retirement = 30 * 24 * time.Hour
 
 // TestRotation_AsksAFewAtATime: 30 nodes per 3 s.
 func TestRotation_AsksAFewAtATime(t *testing.T) {
+	needs.Slow(t)
 	bubble(t, 1, 99, func(f *fleet) {
 		t := f.t
 		f.start()
@@ -282,8 +284,9 @@ func (f *fleet) reach(t *testing.T, phase object.RotationPhase) {
 // TestRotation_SurvivesEveryCrash is SEC-CA: the leader crashes before or
 // after each of the four commands, and another one goes on.
 func TestRotation_SurvivesEveryCrash(t *testing.T) {
+	needs.Slow(t)
 	seeds := 13
-	if testing.Short() {
+	if needs.Short() {
 		seeds = 3
 	}
 	for edge := range 8 {
@@ -371,6 +374,7 @@ func TestRotation_WithNodesThatJoin(t *testing.T) {
 // TestRenewals_KeepASwarmForADay is SEC-ROT: certificates of an hour, six
 // nodes, a day.
 func TestRenewals_KeepASwarmForADay(t *testing.T) {
+	needs.Slow(t)
 	bubble(t, 3, 3, func(f *fleet) {
 		t := f.t
 		f.change(func(c *object.Cluster) { c.Spec.CAConfig.NodeCertExpiry = time.Hour })

@@ -15,6 +15,7 @@ import (
 	"skep/appliance/manager/certificates/pebbletest"
 	"skep/store"
 	"skep/store/httproute"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -38,6 +39,7 @@ func TestRun_OrdersOnceAndBadNamesHarmNoOther(t *testing.T) {
 
 // The leader ends when the authority has done a step, before the store knows of that.
 func TestRun_NewLeaderContinuesTheOrder(t *testing.T) {
+	needs.Slow(t)
 	for writes := range int32(9) {
 		t.Run(fmt.Sprint(writes), func(t *testing.T) {
 			r := newRig(t, 0)

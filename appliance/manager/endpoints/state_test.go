@@ -12,6 +12,7 @@ import (
 
 	"skep/appliance/wire"
 	"skep/store/labelspec"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -235,7 +236,7 @@ func TestState_TellsEverythingToWhoIsFarBehind(t *testing.T) {
 // begins anew, of a state that begins anew.
 func TestState_FollowsAsIfItBeganAnew(t *testing.T) {
 	seeds := uint64(60)
-	if testing.Short() {
+	if needs.Short() {
 		seeds = 6
 	}
 	for seed := range seeds {

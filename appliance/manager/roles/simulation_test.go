@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/roles"
+	"skep/store/needs"
 	"skep/store/storetest"
 )
 
@@ -23,7 +24,7 @@ var (
 
 // seedCount returns how many simulations run: with -short, only a few.
 func seedCount() uint64 {
-	if testing.Short() {
+	if needs.Short() {
 		return min(*seeds, 5)
 	}
 	return *seeds
@@ -144,6 +145,7 @@ func (g *machines) expectLeader() {
 // TestDeaths lets managers die at moments at which others have just joined or come
 // back, or are about to get or lose a vote. Most are left, and go on.
 func TestDeaths(t *testing.T) {
+	needs.Slow(t)
 	tests := map[string]func(t *testing.T, g *machines){
 		"the first when the third has joined": func(t *testing.T, g *machines) {
 			t.Helper()

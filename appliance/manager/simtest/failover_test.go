@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 	"skep/store/storetest"
 	"skep/store/volumes"
@@ -21,6 +22,7 @@ import (
 // TestFailover lets volumes fail over by themselves, with nobody typing. See [leases] for what must hold.
 // With every third seed only processes fail. In the end the service runs, and is ready to fail over.
 func TestFailover(t *testing.T) {
+	needs.Slow(t)
 	var mu sync.Mutex
 	did, runs := map[string]int{}, max(seedCount()/33, 2) // each is long
 	t.Cleanup(func() {

@@ -10,6 +10,7 @@ import (
 
 	"skep/store"
 	"skep/store/labelspec"
+	"skep/store/needs"
 	"skep/store/object"
 	"skep/store/volumes"
 )
@@ -17,6 +18,7 @@ import (
 // TestHandOver checks where the task runs a while after an event. Unless a case says that a machine was harmed,
 // [leases] also fails it for a lost write and for a killed task.
 func TestHandOver(t *testing.T) {
+	needs.Slow(t)
 	const untouched, waits, elsewhere = "runs on", "waits", "runs elsewhere"
 	others := func(s *swarmed, home int) (all []int) {
 		for i := range s.workers {

@@ -17,6 +17,7 @@ import (
 
 	"skep/appliance/manager/replace"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -28,7 +29,7 @@ var (
 
 // seedCount returns how many simulations run: with -short, only a few.
 func seedCount() uint64 {
-	if testing.Short() {
+	if needs.Short() {
 		return min(*seeds, 5)
 	}
 	return *seeds
@@ -41,6 +42,7 @@ func seedCount() uint64 {
 // for; and when all is well again, each service runs as it is to, on nodes that are there
 // and have each other's addresses.
 func TestSimulation(t *testing.T) {
+	needs.Slow(t)
 	var answered atomic.Int64 // one swarm may be without a leader most of the time, not all
 	t.Cleanup(func() {
 		if n := answered.Load(); n < 50*int64(seedCount()) {
@@ -65,6 +67,7 @@ type bugs struct {
 }
 
 func TestSimulation_Catches(t *testing.T) {
+	needs.Slow(t)
 	for _, test := range []struct {
 		name string
 		bugs bugs

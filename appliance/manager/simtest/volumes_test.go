@@ -14,6 +14,7 @@ import (
 
 	"skep/appliance/wire/volumerpc"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 	"skep/store/storetest"
 	"skep/store/volumes"
@@ -49,6 +50,7 @@ func TestVolumes(t *testing.T) {
 }
 
 func TestVolumes_CatchesALazyMove(t *testing.T) {
+	needs.Slow(t)
 	for seed := range uint64(20) {
 		for _, bad := range simulateVolumes(t, seed+1, bugs{lazy: true}).trace.Violations() {
 			if strings.Contains(bad, "writes, and epoch") {

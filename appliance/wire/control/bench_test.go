@@ -194,7 +194,7 @@ func (w *world) save(b *testing.B, dir, id string) error {
 func TestIdleCallers(t *testing.T) {
 	f := strings.Fields(os.Getenv("CONTROL_CALLERS"))
 	if len(f) == 0 {
-		t.Skip("part of a benchmark")
+		t.Skip("part of a benchmark of make bench")
 	}
 	var all []*wire.Conn
 	for i := range idleAgents {

@@ -18,6 +18,7 @@ import (
 	"skep/appliance/wire/control/controltest"
 	"skep/pki"
 	"skep/pki/join"
+	"skep/store/needs"
 )
 
 // impostor is a server that keeps what it is told.
@@ -188,6 +189,7 @@ func TestPort_EndsASilentHandshakeInTime(t *testing.T) {
 // Strangers get eight connections from one address, and a handshake that does
 // not come ends.
 func TestPort_LimitsStrangers(t *testing.T) {
+	needs.Slow(t)
 	w := newWorld(t, control.Route{For: []control.Class{control.Anonymous}, Pattern: "POST /join", Handler: control.Handle(echo)})
 	mute, err := net.Dial("tcp", w.peer.Addr)
 	if err != nil {

@@ -9,7 +9,6 @@ package linktest
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"net"
 	"net/netip"
@@ -17,7 +16,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"syscall"
 	"testing"
 
@@ -51,7 +49,7 @@ func Main(m *testing.M) {
 func again(m *testing.M) int {
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
-	cmd.Env = append(os.Environ(), inside+"="+strconv.Itoa(os.Geteuid()))
+	cmd.Env = append(os.Environ(), inside+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL,
 	}
@@ -70,26 +68,11 @@ func again(m *testing.M) int {
 	return 0
 }
 
-// refused runs no test if it is only that this user may not make namespaces.
+// refused skips all tests, because they could change the machine's own network. Kernels, seccomp
+// filters and security modules each refuse namespaces with a different error.
 func refused(m *testing.M, err error) int {
 	fmt.Fprintln(os.Stderr, err)
-	if !errors.Is(err, os.ErrPermission) || needs.All() {
-		return 1
-	}
-	fmt.Fprintln(os.Stderr, "the tests are skipped: run them as root, on a machine or in a container with --privileged")
-	if err := flag.Set("test.skip", "."); err != nil {
-		return 1
-	}
-	return m.Run()
-}
-
-// Root ends a test that needs more than users may do in namespaces of their own, such
-// as packet filter rules that change packets.
-func Root(tb testing.TB) {
-	tb.Helper()
-	if uid := os.Getenv(inside); uid != "" && uid != "0" {
-		needs.Missing(tb, "needs root, not only namespaces: run go test as root")
-	}
+	return needs.MissingForAll(m, "needs to create network namespaces")
 }
 
 func prepare() error {
@@ -112,6 +95,7 @@ type Host struct {
 // default route, it gets one by the cable, too.
 func NewHost(tb testing.TB) *Host {
 	tb.Helper()
+	needs.Modules(tb)
 	n := freeCable(tb)
 	h := &Host{
 		Path:    filepath.Join(tb.TempDir(), "ns"),

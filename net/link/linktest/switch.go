@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/net/link"
+	"skep/store/needs"
 )
 
 // Switch is a bridge that connects machines with each other and nothing else.
@@ -28,6 +29,7 @@ type Switch struct {
 // NewSwitch makes a switch without machines.
 func NewSwitch(tb testing.TB) *Switch {
 	tb.Helper()
+	needs.Modules(tb)
 	if !slices.ContainsFunc(apart(), func(name string) bool { return os.Getenv(name) != "" }) {
 		tb.Fatal("this would change the machine's own network: TestMain has to call linktest.Main")
 	}

@@ -18,7 +18,6 @@ import (
 	"testing"
 	"time"
 
-	"skep/net/link/linktest"
 	"skep/net/proxy"
 	pt "skep/net/proxy/proxytest"
 	"skep/store/needs"
@@ -31,7 +30,7 @@ const benchBackend = "127.0.0.1:8080"
 // BenchmarkProxy measures the proxy of SKEP_BINARY, Traefik and nginx, one after the other on port 443 of
 // the tests' namespace. Each writes its access log. The backend is another nginx.
 func BenchmarkProxy(b *testing.B) {
-	linktest.Root(b)
+	needs.Root(b)
 	if os.Getenv("SKEP_BINARY") == "" {
 		needs.Extra(b, "needs SKEP_BINARY, Traefik and nginx: run make bench")
 	}

@@ -26,6 +26,7 @@ import (
 	"skep/net/proxy"
 	pt "skep/net/proxy/proxytest"
 	"skep/net/publish"
+	"skep/store/needs"
 )
 
 func TestMain(m *testing.M) {
@@ -44,7 +45,7 @@ type node struct {
 
 func newNode(t *testing.T, dir string) *node {
 	t.Helper()
-	linktest.Root(t)
+	needs.Root(t)
 	n := &node{}
 	n.Supervisor = New(Config{RunDir: dir, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), Confine: func(pid int) error {
 		n.pid.Store(int64(pid))
@@ -77,7 +78,7 @@ func (n *node) set(t *testing.T, c proxy.Config) int {
 // site returns a Config whose backend is in a namespace of its own.
 func site(t *testing.T, h http.HandlerFunc) proxy.Config {
 	t.Helper()
-	linktest.Root(t)
+	needs.Root(t)
 	path := filepath.Join(t.TempDir(), "ns")
 	if err := link.Create(path, link.Loopback); err != nil {
 		t.Fatal(err)
@@ -258,6 +259,7 @@ func TestSupervisor_ReportsFaults(t *testing.T) {
 }
 
 func TestSupervisor_ReplacesAProxyThatHangs(t *testing.T) {
+	needs.Slow(t)
 	c, n := site(t, pt.Says("ok")), newNode(t, t.TempDir())
 	pid := n.set(t, c)
 	_ = unix.Kill(pid, unix.SIGSTOP)

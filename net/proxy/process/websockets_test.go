@@ -11,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"skep/net/link/linktest"
 	pt "skep/net/proxy/proxytest"
 	"skep/store/needs"
 )
@@ -21,7 +20,7 @@ var websockets = flag.Int("websockets", 10000, "how many websockets BenchmarkPro
 // BenchmarkProxyWebsockets opens idle websockets over TLS, and counts those that work after another site
 // has answered.
 func BenchmarkProxyWebsockets(b *testing.B) {
-	linktest.Root(b)
+	needs.Root(b)
 	if os.Getenv("SKEP_BINARY") == "" {
 		needs.Extra(b, "needs SKEP_BINARY: run make bench")
 	}

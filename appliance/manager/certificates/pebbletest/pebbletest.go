@@ -18,6 +18,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"skep/store/needs"
 )
 
 const (
@@ -60,6 +62,7 @@ type Pebble struct {
 // Start starts Pebble and its DNS server, and waits until both answer.
 func Start(tb testing.TB, cfg Config) *Pebble {
 	tb.Helper()
+	needs.Slow(tb) // Pebble is downloaded and built first
 	if cfg.Within == nil {
 		cfg.Within = onThread
 	}
