@@ -24,6 +24,7 @@ import (
 	"skep/exec/embedded"
 	"skep/exec/images"
 	"skep/exec/logs"
+	"skep/exec/reexec"
 	"skep/exec/shim"
 	"skep/exec/tasks"
 	"skep/exec/volumes"
@@ -55,7 +56,11 @@ type workloads struct {
 
 // install installs the program that starts containers: the small one embedded in this
 // binary, or else the binary itself.
-func (w *workloads) install(context.Context) (err error) {
+func (w *workloads) install(ctx context.Context) (err error) {
+	// The node still starts, because it can serve as a manager.
+	if err := reexec.CheckBuild(); err != nil {
+		w.logger.ErrorContext(ctx, "this node cannot start containers", "err", err)
+	}
 	var program shim.Program = shim.Self{}
 	if p, ok := embedded.Find(); ok {
 		program = p

@@ -18,6 +18,9 @@ import (
 // create makes a container without starting its process. It runs in a mount namespace that only
 // the container will share.
 func (j *Job) create() (*libcontainer.Container, error) {
+	if err := CheckBuild(); err != nil && j.Root.Spec.Linux.Seccomp != nil {
+		return nil, err
+	}
 	root := j.Root.Spec.Root.Path
 	if err := j.Root.mountWith(root, (*Volume).mountInTime); err != nil {
 		return nil, err

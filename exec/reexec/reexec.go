@@ -9,6 +9,7 @@ import (
 	_ "github.com/opencontainers/cgroups/devices" // or no container starts: device rules
 	"github.com/opencontainers/runc/libcontainer"
 	_ "github.com/opencontainers/runc/libcontainer/nsenter" // enters namespaces before Go starts
+	"github.com/opencontainers/runc/libcontainer/seccomp"
 
 	"skep/exec/shim"
 )
@@ -24,6 +25,15 @@ func Main() (code int, taken bool) {
 		return 0, false
 	}
 	return creator(), true
+}
+
+// CheckBuild returns an error if this binary cannot apply seccomp filters, which containers have
+// by default. libcontainer needs a build tag and libseccomp for them, and a plain go build has neither.
+func CheckBuild() error {
+	if seccomp.Enabled {
+		return nil
+	}
+	return errors.New("this binary was built without seccomp support: run 'make build' in the source tree, and use bin/skep")
 }
 
 func creator() int {
