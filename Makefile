@@ -8,10 +8,10 @@ export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
 NOT_INLINED = skep/admin/cli github.com/docker/cli/cli/command go.opentelemetry.io/otel/sdk github.com/gogo/protobuf github.com/russross/blackfriday
 GOFLAGS += $(foreach p,$(NOT_INLINED),'-gcflags=$(p)/...=-l -dwarf=false')
 
-.PHONY: help ci nightly build clients image packages install demo check test test-nodes test-race test-image test-clients test-volumes test-sites test-migrate test-projects test-upgrades test-declarative test-tools walk walk-sim compare soak chaos bench reference lint fuzz
+.PHONY: help ci nightly build clients image packages install demo check test test-full test-plain test-nodes test-race test-image test-clients test-volumes test-sites test-migrate test-projects test-upgrades test-declarative test-tools walk walk-sim compare soak chaos bench reference lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
-	packaging/scripts/build
+	@packaging/scripts/build
 
 help: ## this list
 	@echo 'While you work, run make check. Before you commit, make test. Before you merge, make ci.'
@@ -52,11 +52,17 @@ demo: ## three managers and a site: a node failure, an unlock, a new CA; Ctrl-C 
 	@packaging/scripts/build
 	@packaging/scripts/demo
 
-check: ## the inner loop: the short forms of the tests, without root or installation; PACKAGES (all) selects some
-	.ci/check
+test: ## the quick tests, for any user; with root's privileges also real nodes; PACKAGES (all) selects some
+	@.ci/quick test
 
-test: privileges build ## all packages, and four scripts of real nodes
+check: ## the same without real nodes, and only the packages that a change affects
+	@.ci/quick check
+
+test-full: privileges build ## the tests of all packages in their long forms, and with other programs, which it installs
 	.ci/test
+
+test-plain: ## go build, go vet and go test, without the flags of this file
+	.ci/test-plain
 
 test-nodes: privileges build ## the tests in other kernels, and all tests of real nodes in appliance
 	.ci/test nodes
