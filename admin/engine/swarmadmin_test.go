@@ -147,21 +147,23 @@ func TestSwarmAdmin_WithoutALeader(t *testing.T) {
 
 func TestSwarmUpdate_KeepsWhatTheBodyOmits(t *testing.T) {
 	for name, c := range map[string]struct {
-		query, body string
-		keepsSpec   bool
+		query, body                        string
+		keepsSpec, rotatesCA, endsAutolock bool
 	}{
-		"worker token":    {query: "&rotateWorkerToken=true", body: `{}`, keepsSpec: true},
-		"manager token":   {query: "&rotateManagerToken=1", body: `{"Name":"default","Labels":null}`, keepsSpec: true},
-		"unlock key":      {query: "&rotateManagerUnlockKey=1", body: `{}`, keepsSpec: true},
-		"another setting": {body: `{"Orchestration":{"TaskHistoryRetentionLimit":7}}`},
-		"empty sections":  {body: `{"CAConfig":{},"EncryptionConfig":{}}`},
+		"worker token":  {query: "&rotateWorkerToken=true", body: `{}`, keepsSpec: true},
+		"manager token": {query: "&rotateManagerToken=1", body: `{"Name":"default","Labels":null}`, keepsSpec: true},
+		"unlock key":    {query: "&rotateManagerUnlockKey=1", body: `{}`, keepsSpec: true},
+		"CA":            {body: `{"CAConfig":{"ForceRotate":99}}`, rotatesCA: true},
+		// Without a rotation the body replaces the spec, as in Docker and in every release.
+		"another setting": {body: `{"Orchestration":{"TaskHistoryRetentionLimit":7}}`, endsAutolock: true},
+		"empty sections":  {body: `{"CAConfig":{},"EncryptionConfig":{}}`, endsAutolock: true},
 	} {
 		m, _ := autolocked(t)
 		old := m.store.Snapshot().Cluster()
 		m.ok(t, "POST", fmt.Sprint("/swarm/update?version=", old.Version.Index, c.query), c.body, nil)
 		got := m.store.Snapshot().Cluster()
-		if len(got.UnlockKey) == 0 || got.RootDue() {
-			t.Errorf("%s: autolock is off, or the CA rotates: %+v", name, got.Spec)
+		if (len(got.UnlockKey) == 0) != c.endsAutolock || got.RootDue() != c.rotatesCA {
+			t.Errorf("%s: got %+v, want %+v", name, got.Spec, c)
 		}
 		if reflect.DeepEqual(old.Spec, got.Spec) != c.keepsSpec {
 			t.Errorf("%s: the spec was %+v and is %+v", name, old.Spec, got.Spec)

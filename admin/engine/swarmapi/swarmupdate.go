@@ -39,8 +39,9 @@ func (a *ClusterAPI) updateSwarm(_ http.ResponseWriter, r *http.Request) error {
 			return store.ErrSequence
 		}
 		spec := sent
-		present.keepSecurity(&spec, &c.Spec)
-		if rotateWorker || rotateManager || rotateKey {
+		present.keepRoot(&spec, &c.Spec)
+		rotateCA := spec.CAConfig.ForceRotate != c.Spec.CAConfig.ForceRotate
+		if rotateWorker || rotateManager || rotateKey || rotateCA {
 			present.keepSections(&spec, &c.Spec)
 		}
 		if err := checkDefaults(&c.Spec, &spec); err != nil {
@@ -69,11 +70,8 @@ type presentFields struct {
 	EncryptionConfig struct{ AutoLockManagers *bool }
 }
 
-// keepSecurity ensures that omitting a field neither turns autolock off nor rotates the CA.
-func (p presentFields) keepSecurity(spec, old *swarm.Spec) {
-	if p.EncryptionConfig.AutoLockManagers == nil {
-		spec.EncryptionConfig = old.EncryptionConfig
-	}
+// keepRoot ensures that omitting a field does not rotate the CA.
+func (p presentFields) keepRoot(spec, old *swarm.Spec) {
 	if p.CAConfig == nil || p.CAConfig.ForceRotate == nil {
 		spec.CAConfig.ForceRotate = old.CAConfig.ForceRotate
 	}
@@ -81,6 +79,9 @@ func (p presentFields) keepSecurity(spec, old *swarm.Spec) {
 
 // keepSections keeps all omitted sections. A request that rotates a secret has a body only because the route needs one.
 func (p presentFields) keepSections(spec, old *swarm.Spec) {
+	if p.EncryptionConfig.AutoLockManagers == nil {
+		spec.EncryptionConfig = old.EncryptionConfig
+	}
 	if spec.Labels == nil {
 		spec.Labels = old.Labels
 	}
