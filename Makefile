@@ -55,7 +55,7 @@ demo: ## three managers and a site: a node failure, an unlock, a new CA; Ctrl-C 
 test: ## the quick tests, for any user; with root's privileges also real nodes; PACKAGES (all) selects some
 	@.ci/quick test
 
-check: ## the same without real nodes, and only the packages that a change affects
+check: ## the inner loop: the quick tests of every package that a change affects, without real nodes
 	@.ci/quick check
 
 test-full: privileges build ## the tests of all packages in their long forms, and with other programs, which it installs

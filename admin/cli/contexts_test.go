@@ -23,6 +23,7 @@ import (
 	"skep/admin/cli"
 	"skep/admin/config"
 	"skep/pki"
+	"skep/store/needs"
 )
 
 // operator returns a configuration directory, and a function that runs command
@@ -146,6 +147,7 @@ func TestContext_FailsOverWhereThatIsSafe(t *testing.T) {
 }
 
 func TestContext_PassesOverAManagerThatHangs(t *testing.T) {
+	needs.Slow(t)
 	_, do := operator(t)
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -207,6 +209,7 @@ func deadAddress(t *testing.T) string {
 }
 
 func TestContext_GivesUpOnADeadMachineAtOnce(t *testing.T) {
+	needs.Slow(t)
 	_, do := operator(t)
 	dead, second := deadAddress(t), newTLSNode(t, "mgr2", do("credentials prod").out)
 	do("credentials prod --host %s --host %s", dead, second.addr)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"skep/admin/cli/examples"
+	"skep/store/needs"
 )
 
 func TestExamples_EverydayCommandsHaveOne(t *testing.T) {
@@ -27,6 +28,7 @@ func TestExamples_EverydayCommandsHaveOne(t *testing.T) {
 
 // No command is run.
 func TestExamples_AreAcceptedByTheirCommands(t *testing.T) {
+	needs.Slow(t)
 	for path, lines := range examples.All() {
 		for _, line := range lines {
 			cmd, rest, err := skepTree(t).Traverse(arguments(line)[1:]) // a new tree, because flags keep their values

@@ -13,9 +13,11 @@ import (
 
 	"skep/admin/api"
 	"skep/store/labelspec"
+	"skep/store/needs"
 )
 
 func TestLoad_RunsServicesAsComposeDoes(t *testing.T) {
+	needs.Slow(t)
 	const subnet = "\nnetworks: {default: {ipam: {config: [subnet: 172.28.0.0/24]}}}"
 	runs := func(image string, mounts ...mount.Mount) *swarm.ServiceSpec {
 		spec := &swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Mounts: mounts}}}

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -62,6 +63,7 @@ func mustLoad(t *testing.T, o Options) Project {
 }
 
 func TestRule1_ANewKeyIsAppliedAndTheTextIsReadAsBefore(t *testing.T) {
+	needs.Slow(t)
 	before := mustLoad(t, optionsFor(object.SwarmStackFile, differentByKind))
 	for _, tt := range []struct{ added, override, want, not string }{
 		{added: "mem_limit: 1k", want: `memory: "1024"`},

@@ -76,6 +76,7 @@ func growing() []struct{ name, head, entry string } {
 }
 
 func TestRead_CostsInProportion(t *testing.T) {
+	needs.Slow(t)
 	for _, kind := range growing() {
 		costtest.Linear(t, 50, func(n int) func() {
 			req := api.StackRequest{Compose: kind.head + times(n, kind.entry)}

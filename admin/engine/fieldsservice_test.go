@@ -17,6 +17,7 @@ import (
 	"skep/exec/containers"
 	"skep/exec/tasks"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 	"skep/store/object/fieldtest"
 )
@@ -27,6 +28,7 @@ const ordinaryService = `{"TaskTemplate":{"ContainerSpec":{"Image":"nginx@sha256
 // that run it, or is refused by name: of a new service, and when one is changed.
 // What containers make of their part is shown in exec/containers.
 func TestFields_Service(t *testing.T) {
+	needs.Slow(t)
 	m := initialised(t)
 	m.store.Write(t, func(tx *store.Tx) {
 		secret, config, front := new(object.Secret), new(object.Config), new(object.Network)

@@ -10,6 +10,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/compose"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -49,6 +50,7 @@ func (w world) expect(t *testing.T, text, want string) {
 }
 
 func TestRule3_AMountIsDecidedOnce(t *testing.T) {
+	needs.Slow(t)
 	for _, file := range []string{
 		web("./app.conf:/c, ./init:/i:ro, ./data:/d, ./app.db:/db, vol:/v") + "volumes: {vol: }",
 		web(".:/app, ./app.conf:/c, ./data:/d"),

@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -214,6 +215,7 @@ func TestRun_NamesABystanderAndSucceeds(t *testing.T) {
 }
 
 func TestRun_LetsAMigrationEndBeforeItFails(t *testing.T) {
+	needs.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeSwarm{State: stateOf(shop("1")...), after: func(service string, since time.Duration) []string {
 			return append(only("s_migrate", long, "running")(service, since), only("s_side", 0, "failed")(service, since)...)

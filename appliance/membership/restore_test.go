@@ -93,6 +93,7 @@ func TestRestore_TakesBackNodesThatAreAheadOfTheBackup(t *testing.T) {
 
 // People keep backups for longer than a version.
 func TestRestore_ReadsFormat1(t *testing.T) {
+	needs.Slow(t)
 	file, err := os.ReadFile("testdata/format1.backup")
 	if err != nil {
 		t.Fatal(err)

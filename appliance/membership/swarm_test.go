@@ -387,6 +387,7 @@ func TestSwarm_IsRecoveredByForce(t *testing.T) {
 }
 
 func TestSwarm_RefusesWhoHasNoPlaceInIt(t *testing.T) {
+	needs.Slow(t)
 	w := &world{T: t}
 	m1, other, w1 := w.add("m1"), w.add("other"), w.add("w1")
 	m1.init()

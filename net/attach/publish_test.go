@@ -22,6 +22,7 @@ import (
 )
 
 func TestPublish_ReachesTheContainerFromEverywhere(t *testing.T) {
+	needs.Modules(t)
 	for _, bridged := range []string{"0", "1"} {
 		t.Run("bridge-nf-call-iptables="+bridged, func(t *testing.T) {
 			if err := os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-iptables", []byte(bridged), 0); err != nil {

@@ -24,6 +24,7 @@ import (
 	"skep/net/link"
 	"skep/net/link/linktest"
 	"skep/net/nft"
+	"skep/store/needs"
 )
 
 func TestRestart_TrafficContinues(t *testing.T) {
@@ -211,6 +212,7 @@ func TestOpen_RefusesABadScope(t *testing.T) {
 }
 
 func TestOpen_FindsASubnetIfTheUsersAreInUse(t *testing.T) {
+	needs.Modules(t)
 	a, err := attach.Open(t.Context(), attach.Config{
 		Dir: t.TempDir(), RunDir: t.TempDir(), Scope: "bbbbbb", Logger: slog.New(slog.DiscardHandler),
 		Ranges: []ipam.Range{{Base: netip.MustParsePrefix("127.0.0.0/16"), Bits: 24}},
@@ -229,6 +231,7 @@ func TestOpen_FindsASubnetIfTheUsersAreInUse(t *testing.T) {
 
 // Two nodes that start at once choose different subnets.
 func TestOpen_NodesStartTogether(t *testing.T) {
+	needs.Modules(t)
 	nodes := make([]*node, 4)
 	var wg sync.WaitGroup
 	for i := range nodes {

@@ -17,6 +17,7 @@ import (
 
 	"skep/net/balance"
 	"skep/net/nft"
+	"skep/store/needs"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -180,6 +181,7 @@ func TestPlanNFT_LeavesOutInvalidServices(t *testing.T) {
 // What is read back from the kernel equals the plan, whether the table was written as a
 // whole or as the difference from another.
 func TestPlanNFT_KernelAgrees(t *testing.T) {
+	needs.Modules(t)
 	c, err := nft.Open()
 	if err != nil {
 		t.Fatal(err)

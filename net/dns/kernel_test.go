@@ -82,6 +82,7 @@ const own = "/proc/self/ns/net"
 
 func TestResolver_AnswersBesideTheContainersOwnServer(t *testing.T) {
 	needs.Root(t)
+	needs.Modules(t)
 	w := newWorld(t)
 	w.Set(state(shop()))
 	ns := container(t)

@@ -21,6 +21,7 @@ import (
 
 func TestResolver_AnswersAfterARestartAtTheSamePort(t *testing.T) {
 	needs.Root(t)
+	needs.Modules(t)
 	w := newWorld(t)
 	w.Set(state(shop()))
 	ns := container(t)

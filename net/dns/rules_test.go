@@ -22,6 +22,7 @@ var update = flag.Bool("update", false, "write the golden files")
 
 func TestResolver_TracksNoConnection(t *testing.T) {
 	needs.Root(t)
+	needs.Modules(t)
 	w := newWorld(t)
 	w.Set(state(shop()))
 	ns := container(t)
@@ -78,6 +79,7 @@ func (w *world) port(tb testing.TB) string {
 
 func TestResolver_ProgramsTheTable(t *testing.T) {
 	needs.Root(t)
+	needs.Modules(t)
 	golden := filepath.Join("testdata", "table.nft")
 	planned := dns.Plan(40001).String()
 	if *update {
@@ -102,6 +104,7 @@ func TestResolver_ProgramsTheTable(t *testing.T) {
 
 func TestCheck_RepairsTheTable(t *testing.T) {
 	needs.Root(t)
+	needs.Modules(t)
 	w := newWorld(t)
 	w.Set(state(shop()))
 	ns := container(t)

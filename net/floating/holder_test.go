@@ -132,6 +132,7 @@ func (r *rig) lifetime() int {
 }
 
 func TestHolder_RedirectsNeighboursAndIsNoSource(t *testing.T) {
+	needs.Modules(t)
 	inBothFamilies(t, func(r *rig) {
 		entry := &netlink.Neigh{IP: r.floats.AsSlice(), HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 9}, State: netlink.NUD_STALE}
 		entry.LinkIndex = r.peerSegment().card.Index
@@ -160,6 +161,7 @@ func TestHolder_RedirectsNeighboursAndIsNoSource(t *testing.T) {
 }
 
 func TestHolder_RenewsWhatAnEarlierProcessHasLeft(t *testing.T) {
+	needs.Modules(t)
 	inBothFamilies(t, func(r *rig) {
 		_, stop := r.hold()
 		stop()
@@ -178,6 +180,7 @@ func TestHolder_RenewsWhatAnEarlierProcessHasLeft(t *testing.T) {
 }
 
 func TestHolder_LetsGoWithoutASessionWhenACardAnnounces(t *testing.T) {
+	needs.Modules(t)
 	inBothFamilies(t, func(r *rig) {
 		r.hold()
 		r.session.Store(false)
@@ -208,6 +211,7 @@ func TestHolder_LeavesAnAddressThatAnswersIfItsViewIsOld(t *testing.T) {
 }
 
 func TestHolder_NeverTouchesAnOwnAddress(t *testing.T) {
+	needs.Modules(t)
 	inBothFamilies(t, func(r *rig) {
 		h, _ := r.run()
 		h.Set(map[netip.Addr]uint64{r.own: 1})

@@ -110,6 +110,7 @@ func golden(t *testing.T, name, got string) {
 
 // The kernel holds what the text says.
 func TestMeshPlan_KernelAgrees(t *testing.T) {
+	needs.Modules(t)
 	needs.Root(t)
 	c, s := meshConfig(), meshState()
 	conn, err := nft.Open()

@@ -23,6 +23,7 @@ import (
 	"skep/net/ipsec"
 	"skep/net/link/linktest"
 	"skep/net/link/umltest"
+	"skep/store/needs"
 )
 
 func TestMain(m *testing.M) { umltest.Main(m, linktest.Main) }
@@ -34,6 +35,7 @@ func TestInUML(t *testing.T) {
 
 // TestProbe_SaysWhatTheKernelLacks runs where it lacks something, or else has it.
 func TestProbe_SaysWhatTheKernelLacks(t *testing.T) {
+	needs.Modules(t)
 	if err := ipsec.Probe(); err != nil && !strings.Contains(err.Error(), "the kernel ") {
 		t.Errorf("got %v, want what the kernel lacks", err)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"skep/net/link"
 	"skep/net/link/linktest"
+	"skep/store/needs"
 )
 
 // tunnel makes a namespace with a VXLAN device in it, whose socket is here.
@@ -76,6 +77,7 @@ func entriesOf(t *testing.T, c *link.Conn, d link.Device) []string {
 }
 
 func TestProgram_AsManyAsNeeded(t *testing.T) {
+	needs.Modules(t)
 	c, d := tunnel(t)
 	var set []link.Entry
 	for i := range 1000 {
@@ -120,6 +122,7 @@ func TestProgram_AsManyAsNeeded(t *testing.T) {
 
 // The error names the entry; others are programmed, also if very many are refused.
 func TestProgram_ReturnsRefusals(t *testing.T) {
+	needs.Modules(t)
 	c, d := tunnel(t)
 	good := func(i byte) link.Entry {
 		return link.Entry{Table: link.VxlanFDB, MAC: link.MAC{2, 0, 0, 0, 0, i}, Address: netip.MustParseAddr("192.0.2.9")}

@@ -19,6 +19,7 @@ import (
 	"skep/net/ipam"
 	"skep/net/link"
 	"skep/net/link/linktest"
+	"skep/store/needs"
 )
 
 func TestMain(m *testing.M) { linktest.Main(m) }
@@ -127,6 +128,7 @@ func TestCreate_LeavesNothingWhenSetupFails(t *testing.T) {
 }
 
 func TestPlug_BridgeAndPair(t *testing.T) {
+	needs.Modules(t)
 	c := open(t)
 	bridge(t, c)
 	if made, err := c.EnsureBridge(wanted()); made || err != nil {

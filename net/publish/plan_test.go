@@ -21,6 +21,7 @@ import (
 	"skep/net/link/vmtest"
 	"skep/net/nft"
 	"skep/net/publish"
+	"skep/store/needs"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -87,6 +88,7 @@ func TestPlan_Golden(t *testing.T) {
 // The kernel holds what the text says, whether the table is made whole or by
 // the difference from any other.
 func TestPlan_KernelAgrees(t *testing.T) {
+	needs.Modules(t)
 	c, err := nft.Open()
 	if err != nil {
 		t.Fatal(err)
@@ -133,6 +135,8 @@ func TestPlan_KernelAgrees(t *testing.T) {
 // However endpoints come, change and go: the difference that is applied leads
 // to the table that is planned.
 func TestPlan_KernelFollowsAnySequence(t *testing.T) {
+	needs.Slow(t)
+	needs.Modules(t)
 	c, err := nft.Open()
 	if err != nil {
 		t.Fatal(err)
@@ -190,6 +194,7 @@ func many(n int) []publish.Endpoint {
 }
 
 func TestPlan_LargeTableIsOneTransaction(t *testing.T) {
+	needs.Modules(t)
 	c, err := nft.Open()
 	if err != nil {
 		t.Fatal(err)

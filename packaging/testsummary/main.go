@@ -4,12 +4,20 @@
 package main
 
 import (
+	"flag"
 	"fmt"
 	"os"
 )
 
 func main() {
+	omitted := flag.String("omitted", "", "a `file` that lists the packages which were left out of the run")
+	flag.Parse()
 	r, err := read(os.Stdin, os.Stdout)
+	// A run without any test must not pass because of these.
+	ranNothing := !r.ok() && len(r.failed) == 0
+	if err == nil && *omitted != "" && !ranNothing {
+		err = r.countOmitted(os.DirFS("."), *omitted)
+	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "testsummary:", err)
 		os.Exit(1)

@@ -70,7 +70,7 @@ func (r results) listSkips(w io.Writer) (total int) {
 	for s, n := range r.skipped {
 		total += n
 		counts[s.reason] += n
-		targets[s.reason] = append(targets[s.reason], s.target)
+		targets[s.reason] = append(targets[s.reason], strings.Fields(s.target)...)
 	}
 	byCount := func(a, b string) int { return cmp.Or(counts[b]-counts[a], strings.Compare(a, b)) }
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -79,7 +79,7 @@ func (r results) listSkips(w io.Writer) (total int) {
 	for _, reason := range slices.SortedFunc(maps.Keys(counts), byCount) {
 		slices.Sort(targets[reason])
 		left := fmt.Sprintf("%7d\t%s", counts[reason], reason)
-		for some := range slices.Chunk(targets[reason], 3) {
+		for some := range slices.Chunk(slices.Compact(targets[reason]), 3) {
 			fmt.Fprintf(table, "%s\tmake %s\n", left, strings.Join(some, " "))
 			left = "\t"
 		}

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"skep/store/needs"
 )
@@ -65,5 +66,29 @@ func TestSummary_AnInterruptedRunFails(t *testing.T) {
 	r, err := read(strings.NewReader(events), t.Output())
 	if err != nil || r.ok() {
 		t.Errorf("got %+v and %v, want a failed package", r, err)
+	}
+}
+
+func TestSummary_CountsOmittedPackages(t *testing.T) {
+	source := &fstest.MapFile{Data: []byte("func TestMain(m *testing.M) {}\nfunc TestA(t *testing.T) {}\nfunc FuzzB(f *testing.F) {}\n")}
+	tree := fstest.MapFS{
+		"list":                 {Data: []byte("# a comment\na test-full\nb test-full nightly\n")},
+		"stale":                {Data: []byte("gone test-full\n")},
+		"a/below/x_test.go":    source,
+		"a/testdata/x_test.go": source,
+		"b/x_test.go":          source,
+		"c/x_test.go":          source,
+	}
+	r := results{skipped: map[skip]int{}}
+	if err := r.countOmitted(tree, "list"); err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	r.summarise(&out)
+	if want := " 4  is in a package of list  make nightly test-full\n"; !strings.Contains(out.String(), want) {
+		t.Errorf("want %q in:\n%s", want, &out)
+	}
+	if r.countOmitted(tree, "stale") == nil {
+		t.Error("a directory that does not exist was accepted")
 	}
 }

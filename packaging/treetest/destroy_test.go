@@ -62,7 +62,7 @@ func destroyingFunctions(t *testing.T) map[string]bool {
 		if err != nil {
 			return err
 		}
-		if isNoSource(path, d) || d.IsDir() && (path == "packaging" || d.Name() == "testdata" || strings.HasSuffix(path, "test")) {
+		if isNoSource(path, d) || d.IsDir() && (path == "packaging" || path == "store/needs" || d.Name() == "testdata" || strings.HasSuffix(path, "test")) {
 			return fs.SkipDir
 		}
 		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {

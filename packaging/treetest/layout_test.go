@@ -236,6 +236,7 @@ func TestLayout_PackagesSayWhatTheyAreAndHideNoStandardName(t *testing.T) {
 }
 
 func TestLayout_TopLevelIsFixed(t *testing.T) {
+	needs.Slow(t)
 	t.Chdir(root)
 	entries, err := os.ReadDir(".")
 	if err != nil {

@@ -18,6 +18,10 @@ func Root(tb testing.TB) {
 	if !privileged() {
 		Missing(tb, "needs root with full privileges")
 	}
+	// Many tests for root unpack or mount layers, which fails in some privileged containers.
+	if Quick() && probeOverlay() != nil {
+		tb.Skip(probeOverlay())
+	}
 }
 
 var privileged = sync.OnceValue(func() bool {

@@ -123,6 +123,7 @@ func edit(t *testing.T, name string) {
 }
 
 func TestRule6_EditsArriveOrAreNamed(t *testing.T) {
+	needs.Slow(t)
 	file, one := web("./init:/d"), []string{"1.sql"}
 	merges := func(c filetree.Change) func(*world) {
 		return func(w *world) { w.state.Version, w.state.Change = "", &c }

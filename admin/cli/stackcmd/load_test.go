@@ -20,6 +20,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/compose"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -145,6 +146,7 @@ func deployed(t *testing.T, extended bool, args ...string) string {
 }
 
 func TestDeploy_SendsWhatDockerSends(t *testing.T) {
+	needs.Slow(t)
 	t.Setenv("TAG", "1")
 	t.Setenv("PASSED", "a$b ${c}")
 	t.Setenv("FILLED", "yes")

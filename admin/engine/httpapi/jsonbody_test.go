@@ -32,6 +32,7 @@ func parse[T any](text []byte) error {
 }
 
 func TestParse_RefusesBeforeItSpendsMemory(t *testing.T) {
+	needs.Slow(t)
 	needs.NoRace(t, "the detector changes what is allocated")
 	create, long := parse[container.CreateRequest], strings.Repeat("x", 128<<10)
 	for _, tt := range []struct {

@@ -12,9 +12,11 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"skep/net/link/vmtest"
+	"skep/store/needs"
 )
 
 func TestSet_IsUndoneByTheOldSettings(t *testing.T) {
+	needs.Modules(t)
 	const (
 		a = `{match: {name: s0}, addresses: [203.0.113.7/32, 10.1.0.1/24, 10.1.0.2/24, "2001:db8::7/64"], gateway: [203.0.113.1, "fe80::1"],
 			routes: [{to: 10.2.0.0/16, via: 10.1.0.9, metric: 7}, {to: 10.3.0.0/16}], dns: ["fe80::53"], search: [a.example]}`
@@ -46,6 +48,7 @@ func TestSet_IsUndoneByTheOldSettings(t *testing.T) {
 }
 
 func TestRescan_FindsANewCard(t *testing.T) {
+	needs.Modules(t)
 	r := start(t, `{match: {name: n0}, addresses: [10.4.0.1/24]}`, Card{Name: "n0"})
 	plugged(t, "n0")
 	r.Rescan()
@@ -96,6 +99,7 @@ func TestSet_MakesAndRemovesBondsAndVLANs(t *testing.T) {
 }
 
 func TestCards_AreLinksWithADevice(t *testing.T) {
+	needs.Modules(t)
 	root := t.TempDir()
 	for path, text := range map[string]string{
 		"eth0/device": "", "eth0/address": "02:00:00:00:00:01\n",

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"skep/store/needs"
 )
 
 const droplet = `{"hostname": "wrk1", "user_data": "swarm: {init: }\n", "dns": {"nameservers": ["192.0.2.53"]}, "interfaces": {
@@ -175,6 +177,7 @@ func TestFromVMware_ReadsGuestInfo(t *testing.T) {
 }
 
 func TestBootstrap_IsLinkLocalOnlyWithoutDHCP(t *testing.T) {
+	needs.Modules(t)
 	network := Cloud{Platform: DigitalOcean}.Bootstrap()
 	want{interfaces: "{match: {name: eth0}, addresses: [169.254.0.1/16]}"}.compare(t, Seed{Network: &network})
 	for _, c := range []Cloud{{Platform: AWS}, {DigitalOcean, "192.0.2.1:80"}} {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/appliance/e2e/nodetest"
+	"skep/store/needs"
 )
 
 // reaches says whether a packet from one machine is answered by another.
@@ -30,6 +31,7 @@ func reaches(from, to *nodetest.Node) bool {
 }
 
 func TestSwarm_MachinesAreApart(t *testing.T) {
+	needs.Modules(t)
 	s := nodetest.NewSwarm(t, "/bin/false", "/bin/false")
 	began := time.Now()
 	for _, name := range []string{"m1", "m2", "w1"} {
@@ -57,6 +59,7 @@ func TestSwarm_MachinesAreApart(t *testing.T) {
 }
 
 func TestSwarm_PartitionsAndHeals(t *testing.T) {
+	needs.Modules(t)
 	s := nodetest.NewSwarm(t, "/bin/false", "/bin/false")
 	for _, name := range []string{"m1", "m2", "w1"} {
 		s.Add(t, name, "")
@@ -94,6 +97,7 @@ func TestSwarm_PartitionsAndHeals(t *testing.T) {
 }
 
 func TestSwarm_LeavesNothing(t *testing.T) {
+	needs.Modules(t)
 	var id string
 	t.Run("swarm", func(t *testing.T) {
 		s := nodetest.NewSwarm(t, "/bin/false", "/bin/false")
@@ -115,6 +119,7 @@ func TestSwarm_LeavesNothing(t *testing.T) {
 }
 
 func TestSwarm_FrozenMachineStandsStill(t *testing.T) {
+	needs.Modules(t)
 	s := nodetest.NewSwarm(t, "/bin/false", "/bin/false")
 	n := s.Add(t, "m1", "")
 	file := filepath.Join(t.TempDir(), "count")
@@ -154,6 +159,7 @@ func TestSwarm_FrozenMachineStandsStill(t *testing.T) {
 }
 
 func TestSwarm_LosesPowerWithAFrozenContainer(t *testing.T) {
+	needs.Modules(t)
 	n := nodetest.NewSwarm(t, "/bin/false", "/bin/false").Add(t, "m1", "")
 	const freeze = `sleep 3456 >/dev/null 2>&1 &
 		group=/sys/fs/cgroup/freezer/container file=freezer.state frozen=FROZEN

@@ -204,6 +204,7 @@ func TestRotation_LetsThoseBackInWhoWereAway(t *testing.T) {
 
 // TestRotation_Overlap: a change of root in the middle of another replaces it.
 func TestRotation_Overlap(t *testing.T) {
+	needs.Slow(t)
 	for _, at := range []object.RotationPhase{object.RotationTrust, object.RotationIssue} {
 		bubble(t, 2, 3, func(f *fleet) {
 			t := f.t

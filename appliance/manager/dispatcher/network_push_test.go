@@ -14,6 +14,7 @@ import (
 	"skep/appliance/manager/endpoints"
 	"skep/appliance/wire"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -347,6 +348,7 @@ func TestNetworkPush_GathersNewsForABusyNode(t *testing.T) {
 
 // What a node is told first may be more than fits a frame, and it beats meanwhile.
 func TestNetworkPush_TellsManyEndpointsInParts(t *testing.T) {
+	needs.Slow(t)
 	run(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
 		w.networked()
 		for i := 0; i < 12000; i += 1000 {

@@ -235,6 +235,7 @@ func TestState_TellsEverythingToWhoIsFarBehind(t *testing.T) {
 // histories. However far apart a node looks, it knows what one is told that
 // begins anew, of a state that begins anew.
 func TestState_FollowsAsIfItBeganAnew(t *testing.T) {
+	needs.Slow(t)
 	seeds := uint64(60)
 	if needs.Short() {
 		seeds = 6

@@ -13,6 +13,7 @@ import (
 
 	"skep/appliance/manager/roles"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 	"skep/store/replica"
 	"skep/store/storetest"
@@ -224,6 +225,7 @@ func TestStatuses(t *testing.T) {
 // TestPlan_ComesToRestAndKeepsTheQuorum takes groups of chance from step to step, and
 // then asks whether what is shown of the managers is true.
 func TestPlan_ComesToRestAndKeepsTheQuorum(t *testing.T) {
+	needs.Slow(t)
 	for seed := range uint64(1000) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		pick := func(s ...string) string { return s[r.IntN(len(s))] }

@@ -37,6 +37,7 @@ const patience = 5 * time.Second
 // random moments. Whenever most of those that are shown are up and connected,
 // somebody leads them within 5 s. A third of the seeds have slow and full disks, too.
 func TestSimulation(t *testing.T) {
+	needs.Slow(t)
 	for seed := *first; seed < *first+seedCount(); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

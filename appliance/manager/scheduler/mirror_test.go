@@ -13,12 +13,14 @@ import (
 	"skep/appliance/manager/loop"
 	"skep/appliance/manager/scheduler"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 	"skep/store/storetest"
 )
 
 // Whatever changes, and whichever writes fail.
 func TestPlan_AfterChangesIsThatOfANewScheduler(t *testing.T) {
+	needs.Slow(t)
 	assigned := func(c loop.Changes) map[string]string {
 		nodes := map[string]string{}
 		for _, o := range c.Update {

@@ -28,6 +28,7 @@ func check(t *testing.T, err error) {
 }
 
 func TestSetSysctls_GivesBackWhatIsNoLongerWanted(t *testing.T) {
+	needs.Modules(t)
 	const ttl, ports = "net.ipv4.ip_default_ttl", "net.ipv4.ip_local_port_range"
 	values := func() string {
 		a, _ := os.ReadFile(apply.SysctlPath(ttl))
@@ -52,6 +53,7 @@ func TestSetSysctls_GivesBackWhatIsNoLongerWanted(t *testing.T) {
 }
 
 func TestSetImageSysctls_KeepsHalfClosedConnections(t *testing.T) {
+	needs.Modules(t)
 	const name = "net.netfilter.nf_conntrack_tcp_timeout_close_wait"
 	if _, err := os.Stat(apply.SysctlPath(name)); err != nil {
 		needs.Extra(t, "the kernel's connection tracking is missing: %v", err)

@@ -216,6 +216,7 @@ func TestProxy_IsReplacedWithoutAFailedRequest(t *testing.T) {
 }
 
 func TestProxy_FinishesARequestAfterItWasReplaced(t *testing.T) {
+	needs.Slow(t)
 	rest := make(chan string, 1)
 	c := site(t, func(w http.ResponseWriter, r *http.Request) {
 		w.(http.Flusher).Flush()
