@@ -237,15 +237,19 @@ func (f *fleet) lead(c *ca.CA) (stop func() error) {
 func (f *fleet) settled(t *testing.T, within time.Duration) time.Duration {
 	t.Helper()
 	start := time.Now()
-	for c := f.cluster(); c.RootCA.Rotation != nil || c.RootDue(); c = f.cluster() {
+	for {
+		// The state and the channel come from one call, or a change between them would be missed.
 		ch := f.store.Since(0)
+		c := ch.Snapshot.Cluster()
+		if c.RootCA.Rotation == nil && !c.RootDue() {
+			return time.Since(start)
+		}
 		select {
 		case <-ch.Changed:
 		case <-time.After(within - time.Since(start)):
 			t.Fatalf("the root is still being changed: %+v", c.RootCA.Rotation)
 		}
 	}
-	return time.Since(start)
 }
 
 // rotate asks for a new root.
