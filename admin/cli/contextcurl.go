@@ -18,6 +18,8 @@ import (
 // saved key with an error message.
 const curlDefaults = `header = "Content-Type: application/json"
 no-progress-meter
+# curl opens the file of -o only after the request, when a rotation has already happened.
+create-dirs
 # An error leaves the file of -o as it is. To read the error's message, add --no-fail.
 fail
 `

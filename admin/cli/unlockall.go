@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,11 +29,13 @@ const (
 	unlockTimeout = time.Minute
 )
 
+var errOtherKey = errors.New("invalid key, but this manager is already unlocked. 'skep swarm unlock-key' prints the key for its next start")
+
 // unlockResult is what happened at one address.
 type unlockResult struct {
 	host    string
 	outcome string
-	// info is the manager's view after it was unlocked. It is empty if err is set.
+	// info is the manager's view of the swarm. It is empty unless the manager is known to be unlocked.
 	info swarm.Info
 	err  error
 }
@@ -98,11 +101,11 @@ func unlockAt(ctx context.Context, docker command.Cli, host, key string) unlockR
 	}
 	defer func() { _ = c.Close() }()
 	outcome, err := sendUnlockKey(ctx, c, key)
-	if err != nil {
+	if err != nil && !errors.Is(err, errOtherKey) {
 		return unlockResult{host: host, err: err}
 	}
-	after, err := c.Info(ctx, client.InfoOptions{})
-	return unlockResult{host: host, outcome: outcome, info: after.Info.Swarm, err: err}
+	after, infoErr := c.Info(ctx, client.InfoOptions{})
+	return unlockResult{host: host, outcome: outcome, info: after.Info.Swarm, err: cmp.Or(err, infoErr)}
 }
 
 func sendUnlockKey(ctx context.Context, c client.APIClient, key string) (outcome string, err error) {
@@ -120,8 +123,14 @@ func sendUnlockKey(ctx context.Context, c client.APIClient, key string) (outcome
 	// Releases up to 1.1.0 do not have that route. They respond with 503 while they are locked, and with 404 afterwards.
 	refusal, isRefused := errors.AsType[*apiclient.ServerError](err)
 	mayBeOlder := errors.Is(err, apiclient.ErrNoRoute) || isRefused && refusal.Status == http.StatusServiceUnavailable
+	wasLocked := before.Swarm.LocalNodeState == swarm.LocalNodeStateLocked
+	isWrongKey := isRefused && refusal.Status == http.StatusUnauthorized
 	switch {
-	case mayBeOlder && before.Swarm.LocalNodeState == swarm.LocalNodeStateLocked:
+	case isWrongKey && !wasLocked:
+		return "", errOtherKey
+	case isWrongKey:
+		return "", fmt.Errorf("%w (a manager that was down during a key rotation needs the previous key)", err)
+	case mayBeOlder && wasLocked:
 		_, err = c.SwarmUnlock(ctx, client.SwarmUnlockOptions{Key: key})
 		return "unlocked", err
 	case mayBeOlder:
@@ -160,7 +169,7 @@ func unlockVerdict(results []unlockResult) error {
 		addresses = append(addresses, apiclient.Printable(peer.Addr))
 	}
 	if len(addresses) > 0 {
-		return fmt.Errorf("these managers may still be locked: %s. Try again when this context can reach them, or run 'skep swarm unlock' on each", strings.Join(addresses, ", "))
+		return fmt.Errorf("these managers may still be locked: %s. Try again with a tcp:// context that reaches them and the key that they need, or run 'skep swarm unlock' on each", strings.Join(addresses, ", "))
 	}
 	return nil
 }

@@ -62,7 +62,7 @@ func bootManagers(ctx context.Context, t *terminal) {
 	t.run(ctx, "skep context curl demo >skep.curl", "^$")
 	t.boot(ctx, t.sandbox.machines[0])
 	t.await(ctx, curl, `"State":"leader"`)
-	t.run(ctx, curl+"/unlock-key >unlock.key", "^$")
+	t.run(ctx, curl+"/unlock-key -o unlock.key", "^$")
 	t.run(ctx, curl+"/tokens/manager"+bareValue+" >manager.token", "^$")
 	for _, m := range t.sandbox.machines[1:] {
 		t.save(m.name()+".yaml", fmt.Sprintf(joiningNodeFile, m.name(), t.sandbox.workDir()))

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"strings"
 
+	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
@@ -32,12 +34,33 @@ func Agrees(docker command.Cli, question string) bool {
 	return answer == "y" || answer == "yes"
 }
 
-// PromptSecret reads a line from the terminal without showing it.
+// PromptSecret reads a line from the terminal without showing it. Ctrl-C cancels it.
 func PromptSecret(docker command.Cli, prompt string) (string, error) {
+	fd := int(docker.In().FD())
+	before, err := term.GetState(fd)
+	if err != nil {
+		return "", err
+	}
+	interrupts := make(chan os.Signal, 1)
+	signal.Notify(interrupts, os.Interrupt)
+	defer signal.Stop(interrupts)
+
 	_, _ = fmt.Fprint(docker.Err(), prompt)
-	b, err := term.ReadPassword(int(docker.In().FD()))
-	_, _ = fmt.Fprintln(docker.Err())
-	return string(b), err
+	defer func() { _, _ = fmt.Fprintln(docker.Err()) }()
+	var line []byte
+	read := make(chan error, 1)
+	go func() { // the read cannot be interrupted, so after Ctrl-C it lasts until the process exits
+		var err error
+		line, err = term.ReadPassword(fd)
+		read <- err
+	}()
+	select {
+	case err := <-read:
+		return string(line), err
+	case <-interrupts:
+		_ = term.Restore(fd, before) // turns the echo back on
+		return "", dockercli.StatusError{Status: "interrupted", StatusCode: 130}
+	}
 }
 
 // ReadText reads a key's file in any of the encodings in which editors save it.

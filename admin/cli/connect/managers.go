@@ -52,8 +52,9 @@ func othersOf(meta store.Metadata, host string) []string {
 // are none if the host is on loopback: it is then a tunnel or a forwarded port, and
 // the swarm's addresses may mean other machines here.
 func AddressesOf(peers []swarm.Peer, host string) []string {
-	name, port, err := net.SplitHostPort(strings.TrimPrefix(host, "tcp://"))
-	if err != nil || isLoopback(name) {
+	address, isTCP := strings.CutPrefix(host, "tcp://")
+	name, port, err := net.SplitHostPort(address)
+	if !isTCP || err != nil || isLoopback(name) {
 		return nil
 	}
 	var hosts []string

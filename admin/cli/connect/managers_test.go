@@ -17,6 +17,7 @@ func TestAddressesOf_TakeTheContextsPortAndNoTunnel(t *testing.T) {
 	for host, want := range map[string]string{
 		"tcp://mgr1.example.com:443": "tcp://10.0.0.1:443 tcp://[fd00::2]:443",
 		"tcp://127.0.0.1:2376":       "", "tcp://[::1]:2376": "", "tcp://localhost:2376": "", "tcp://0.0.0.0:2376": "",
+		"unix:///run/skep.sock": "", "ssh://mgr1": "", "vsock://3": "",
 	} {
 		if got := strings.Join(AddressesOf(peers, host), " "); got != want {
 			t.Errorf("%s: got %q", host, got)
