@@ -22,6 +22,7 @@ func TestScripts(t *testing.T) {
 func TestBasics(t *testing.T) {
 	t.Parallel()
 	needs.Containers(t)
+	nodetest.NeedNetworks(t)
 	binary := nodetest.Binary(t)
 	scripttest.SwarmScripts(t, "testdata/basics", binary, binary)
 }

@@ -278,6 +278,7 @@ func TestVanishedData_LeavesItsNameToANewVolume(t *testing.T) {
 }
 
 func TestClose_WorksOnAFullDisk(t *testing.T) {
+	needs.Root(t)
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"); err != nil {
 		needs.Missing(t, "cannot mount a tmpfs, which needs root: %v", err)

@@ -136,7 +136,6 @@ func TestTable_Prints(t *testing.T) {
 // The kernel holds what the text says, whether the table is made whole or by
 // the difference from another.
 func TestConn_KernelAgrees(t *testing.T) {
-	needs.Modules(t)
 	needs.Root(t)
 	needs.Modules(t)
 	c, err := nft.Open()

@@ -106,7 +106,7 @@ var treePackages []listed
 
 func goList(t *testing.T, args ...string) (ps []listed) {
 	t.Helper()
-	args = append([]string{"list", "-json=ImportPath,Name,Doc,Imports,GoFiles,CgoFiles"}, args...)
+	args = append([]string{"list", "-buildvcs=false", "-json=ImportPath,Name,Doc,Imports,GoFiles,CgoFiles"}, args...)
 	list := exec.CommandContext(t.Context(), "go", args...)
 	list.Stderr = t.Output()
 	out, err := list.Output()

@@ -293,6 +293,10 @@ func makeCgroups(name string, nestMemory bool) ([]cgroup, error) {
 	}
 	var groups []cgroup
 	for _, i := range infos {
+		// A host with cgroup v2 may have other hierarchies that nodes ignore, such as a VPN's net_cls.
+		if cgroups.IsCgroup2UnifiedMode() && i.Mountpoint != "/sys/fs/cgroup" {
+			continue
+		}
 		g := cgroup{dir: filepath.Join(i.Mountpoint, name), name: filepath.Base(i.Mountpoint), options: "-"}
 		if i.FSType == "cgroup" {
 			g.options = v1Options(i.VFSOptions)

@@ -37,7 +37,9 @@ func Binary(tb testing.TB) string {
 	if path := os.Getenv("SKEP_BINARY"); path != "" {
 		return path
 	}
-	needs.Slow(tb)
+	if needs.Quick() {
+		needs.Missing(tb, "needs SKEP_BINARY, from make build")
+	}
 	needs.Libseccomp(tb)
 	path, err := built()
 	if err != nil {
