@@ -32,8 +32,8 @@ func TestRecover_KeepsItsStateWhenOldMembersReturn(t *testing.T) {
 				write(t, g.members[0], func(tx *store.Tx) { tx.Create(secret(fmt.Sprint("both", n), fmt.Sprint("both", n))) })
 			}
 			const cut = 2
-			for g.members[cut].Snapshot().Index < g.members[0].Snapshot().Index {
-				<-g.members[cut].Changed()
+			for news := g.members[cut].Changed(); g.members[cut].Snapshot().Index < g.members[0].Snapshot().Index; news = g.members[cut].Changed() {
+				<-news
 			}
 			net.isolate(nodeName(cut), true)
 			l := g.leader(cut)
