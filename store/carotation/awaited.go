@@ -14,7 +14,7 @@ import (
 	"skep/store/object"
 )
 
-// Awaited returns the reachable nodes that have not completed the current phase. It is empty if there is no rotation.
+// Awaited returns the nodes that have yet to complete the current phase. It is empty if there is no rotation.
 func Awaited(c *object.Cluster, nodes iter.Seq[*object.Node]) (awaited []*object.Node) {
 	var isDone func(swarm.TLSInfo) bool
 	switch rot := c.RootCA.Rotation; {
@@ -29,10 +29,25 @@ func Awaited(c *object.Cluster, nodes iter.Seq[*object.Node]) (awaited []*object
 		key := publicKey(rot.Cert)
 		isDone = func(info swarm.TLSInfo) bool { return bytes.Equal(info.CertIssuerPublicKey, key) }
 	}
+	var managers int
+	var absentManagers []*object.Node
 	for n := range nodes {
-		if reachable(n) && !isDone(n.Description.TLSInfo) {
-			awaited = append(awaited, n)
+		isManager := n.ManagerStatus != nil && n.ManagerStatus.Reachability != "" // a member of Raft
+		if isManager {
+			managers++
 		}
+		switch {
+		case isDone(n.Description.TLSInfo):
+		case reachable(n):
+			awaited = append(awaited, n)
+		case isManager:
+			absentManagers = append(absentManagers, n)
+		}
+	}
+	// A manager can vote while its session is down, as it is for a moment after each rotation. If it is left behind,
+	// Raft refuses its certificate, and only a leader can issue a new one. So a majority must not be left behind.
+	if quorumFollows := managers-len(absentManagers) > managers/2; !quorumFollows {
+		awaited = append(awaited, absentManagers...)
 	}
 	return awaited
 }

@@ -26,8 +26,8 @@ import (
 // few at a time. finish makes the new root the only one; nodes with certificates of the old
 // one can still enrol again for a while.
 const (
-	// trustGrace and issueGrace are how long a rotation waits for reachable nodes to
-	// follow. Other nodes are not waited for.
+	// trustGrace and issueGrace are how long a rotation waits for the nodes that
+	// [carotation.Awaited] returns.
 	trustGrace = 5 * time.Minute
 	issueGrace = 10 * time.Minute
 	// retirement is how long nodes with a certificate of a former root can enrol again.
