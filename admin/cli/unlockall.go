@@ -29,7 +29,7 @@ const (
 	unlockTimeout = time.Minute
 )
 
-var errOtherKey = errors.New("invalid key, but this manager is already unlocked. 'skep swarm unlock-key' prints the key for its next start")
+var errOtherKey = errors.New("invalid key, but this manager is already unlocked. Keep your key until the swarm has a leader: then 'skep swarm unlock-key' prints the current one")
 
 // unlockResult is what happened at one address.
 type unlockResult struct {
@@ -129,7 +129,7 @@ func sendUnlockKey(ctx context.Context, c client.APIClient, key string) (outcome
 	case isWrongKey && !wasLocked:
 		return "", errOtherKey
 	case isWrongKey:
-		return "", fmt.Errorf("%w (a manager that was down during a key rotation needs the previous key)", err)
+		return "", fmt.Errorf("%w (after a key rotation, a manager needs the new key, or the previous key if it was down at the time)", err)
 	case mayBeOlder && wasLocked:
 		_, err = c.SwarmUnlock(ctx, client.SwarmUnlockOptions{Key: key})
 		return "unlocked", err

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -146,6 +147,7 @@ func TestSwarmAdmin_WithoutALeader(t *testing.T) {
 }
 
 func TestSwarmUpdate_KeepsWhatTheBodyOmits(t *testing.T) {
+	root, key := authority(t, time.Now())
 	for name, c := range map[string]struct {
 		query, body                        string
 		keepsSpec, rotatesCA, endsAutolock bool
@@ -154,6 +156,7 @@ func TestSwarmUpdate_KeepsWhatTheBodyOmits(t *testing.T) {
 		"manager token": {query: "&rotateManagerToken=1", body: `{"Name":"default","Labels":null}`, keepsSpec: true},
 		"unlock key":    {query: "&rotateManagerUnlockKey=1", body: `{}`, keepsSpec: true},
 		"CA":            {body: `{"CAConfig":{"ForceRotate":99}}`, rotatesCA: true},
+		"own CA":        {body: fmt.Sprintf(`{"CAConfig":{"SigningCACert":%q,"SigningCAKey":%q}}`, root.PEM(), key), rotatesCA: true},
 		// Without a rotation the body replaces the spec, as in Docker and in every release.
 		"another setting": {body: `{"Orchestration":{"TaskHistoryRetentionLimit":7}}`, endsAutolock: true},
 		"empty sections":  {body: `{"CAConfig":{},"EncryptionConfig":{}}`, endsAutolock: true},

@@ -122,7 +122,7 @@ func (a *ClusterAPI) CheckUnlockKey(key seal.Secret) error {
 	case subtle.ConstantTimeCompare(key, ofNode) == 1, subtle.ConstantTimeCompare(key, ofSwarm) == 1:
 		return nil
 	}
-	return errkind.Errorf(errdefs.ErrUnauthenticated, "invalid key provided: this node is already unlocked, but will need another key at its next start. Fetch it with 'skep swarm unlock-key'")
+	return errkind.Errorf(errdefs.ErrUnauthenticated, "invalid key provided: this node is already unlocked, and has a different key. Keep yours until the swarm has a leader, because this node may have missed a rotation. Then run 'skep swarm unlock-key'")
 }
 
 // ErrNoAutolock returns the refusal of a request that needs an unlock key.

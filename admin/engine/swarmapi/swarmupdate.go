@@ -40,7 +40,7 @@ func (a *ClusterAPI) updateSwarm(_ http.ResponseWriter, r *http.Request) error {
 		}
 		spec := sent
 		present.keepRoot(&spec, &c.Spec)
-		rotateCA := spec.CAConfig.ForceRotate != c.Spec.CAConfig.ForceRotate
+		rotateCA := spec.CAConfig.ForceRotate != c.Spec.CAConfig.ForceRotate || spec.CAConfig.SigningCACert != ""
 		if rotateWorker || rotateManager || rotateKey || rotateCA {
 			present.keepSections(&spec, &c.Spec)
 		}
