@@ -147,7 +147,11 @@ func (w *walk) reboot() {
 	home.PowerOff(w.tb)
 	w.manager.AwaitNamed(w.tb, home.Name)
 	home.Start(w.tb)
-	w.next("--label-rm skep.maintenance", home.Name)
+	// As the page says, the maintenance may have ended automatically. Only then may the command fail.
+	end := strings.Replace(w.Take("--label-rm skep.maintenance"), "mgr3", home.Name, 1)
+	hasEnded := `test "$(skep node inspect -f '{{.Spec.Availability}} {{len .Spec.Labels}}' ` + home.Name + `)" = 'active 0'`
+	w.Shell(w.manager, end+" || "+hasEnded)
+	w.Shell(w.manager, hasEnded)
 	w.db.verify(loss{})
 	if now := w.home(pg); now != home {
 		w.tb.Errorf("the maintenance of %s moved the volume to %s", home.Name, now.Name)
