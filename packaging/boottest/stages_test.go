@@ -13,6 +13,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"skep/store/needs"
 )
 
 const (
@@ -166,7 +168,7 @@ func run(stage, cgroup string) (code int, err error) {
 		return 0, err
 	}
 	pid, err := syscall.ForkExec(self, []string{self, "-test.v", "-test.run=^TestMachine_"}, &syscall.ProcAttr{
-		Env:   []string{stageVariable + "=" + stage, "PATH=/bin:/usr/bin:/usr/sbin:/sbin", "HOME=/tmp"},
+		Env:   []string{stageVariable + "=" + stage, "PATH=/bin:/usr/bin:/usr/sbin:/sbin", "HOME=/tmp", needs.Setting()},
 		Files: []uintptr{0, 1, 2},
 		Sys:   sys,
 	})

@@ -45,16 +45,16 @@ func hasCapabilities() bool {
 	return err == nil && sets[0].Effective&wanted == wanted
 }
 
-// Containers skips a test unless containers can run from the temporary directory.
+// Containers is [Root] for a test that runs containers. A quick run also skips it without cgroups.
 func Containers(tb testing.TB) {
 	tb.Helper()
 	Root(tb)
+	if !Quick() {
+		return // a node may load the modules and mount the cgroups itself, and some tests check that
+	}
 	const version1, version2 = "/sys/fs/cgroup/pids/cgroup.procs", "/sys/fs/cgroup/cgroup.procs"
 	if unix.Access(version1, unix.W_OK) != nil && unix.Access(version2, unix.W_OK) != nil {
 		Missing(tb, "needs writable cgroups at /sys/fs/cgroup")
-	}
-	if err := probeOverlay(); err != nil {
-		Missing(tb, "%v", err)
 	}
 }
 
