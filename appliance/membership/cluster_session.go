@@ -97,6 +97,9 @@ func (m *Membership) participateOnce(ctx context.Context, pending *call) error {
 	}
 	m.session.Store(s)
 	defer func() {
+		if s.isAccepted() {
+			m.unfinished.Store(nil)
+		}
 		m.session.Store(nil)
 		if m.parts.Gossip != nil {
 			m.parts.Gossip(Gossip{})
@@ -196,6 +199,15 @@ func (s *clusterSession) resolve(node string) string {
 
 // markAccepted notes that the swarm has accepted the node.
 func (s *clusterSession) markAccepted() { s.acceptOnce.Do(func() { close(s.accepted) }) }
+
+func (s *clusterSession) isAccepted() bool {
+	select {
+	case <-s.accepted:
+		return true
+	default:
+		return false
+	}
+}
 
 // awaitAcceptance answers the pending request once the swarm has accepted the node. A
 // worker that starts again is settled at once: it works with or without a manager.

@@ -25,12 +25,15 @@ type entrance struct {
 	joinedAt []string
 	// trying is the joining in progress, nil if there is none.
 	trying atomic.Pointer[attempt]
+	// unfinished is the latest join, until a cluster session ends in which the swarm accepted the node.
+	unfinished atomic.Pointer[joining]
 	// refused is why the node file's init cannot be carried out, while that is so.
 	refused atomic.Pointer[string]
 }
 
 // enter founds, restores or joins the swarm and writes the node's identity to the disk.
 func (e *entrance) enter(ctx context.Context, c *call) error {
+	e.unfinished.Store(c.join)
 	if issues := c.init != nil || c.restore != nil; issues && e.cfg.AwaitClock != nil {
 		e.cfg.AwaitClock(ctx)
 	}

@@ -34,12 +34,10 @@ func (m *Membership) Healthy(ctx context.Context) error {
 		}
 		return err
 	}
-	select {
-	case <-s.accepted:
-		return nil
-	default:
+	if !s.isAccepted() {
 		return errors.New("no manager has taken the node up since it started")
 	}
+	return nil
 }
 
 // Stats describe the node's part in its swarm, for monitoring.

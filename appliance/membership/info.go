@@ -46,19 +46,30 @@ func (m *Membership) Init(ctx context.Context, req swarm.InitRequest) (string, e
 	return m.cfg.Keys.State().NodeID, nil
 }
 
-// checkFree returns an error while the node is in a swarm or joins one.
+var errMember = errkind.Errorf(errdefs.ErrUnavailable, `This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.`)
+
+// checkFree returns an error while the node is in a swarm. A join that is still being retried
+// does not count: the next request replaces it.
 func (m *Membership) checkFree() error {
-	if m.isMember() || m.session.Load() != nil || m.trying.Load() != nil {
-		return errkind.Errorf(errdefs.ErrUnavailable, `This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.`)
+	if m.isMember() || m.session.Load() != nil {
+		return errMember
 	}
 	return nil
 }
 
 func (m *Membership) ask(ctx context.Context, c *call) error {
-	select {
-	case m.calls <- c:
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	for sent := false; !sent; {
+		select {
+		case m.calls <- c:
+			sent = true
+		case <-time.After(minRetry):
+			// An earlier request may have succeeded meanwhile, and a member takes no calls.
+			if err := m.checkFree(); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
 	}
 	select {
 	case err := <-c.reply:
@@ -73,7 +84,9 @@ func (m *Membership) Join(ctx context.Context, req swarm.JoinRequest) error {
 	if s := m.session.Load(); s != nil && s.mayRejoin(req.JoinToken) {
 		return s.rejoin(ctx, req.RemoteAddrs)
 	}
-	if err := m.checkFree(); err != nil {
+	s := m.session.Load()
+	resumes := s != nil && m.isUnfinished(s, req.JoinToken)
+	if err := m.checkFree(); err != nil && !resumes {
 		return err
 	}
 	j, err := m.joiningOf(req)
@@ -82,7 +95,11 @@ func (m *Membership) Join(ctx context.Context, req swarm.JoinRequest) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinWait)
 	defer cancel()
-	err = m.ask(ctx, &call{join: j, reply: make(chan error, 1)})
+	if resumes {
+		err = m.resumeJoin(ctx, s, j)
+	} else {
+		err = m.ask(ctx, &call{join: j, reply: make(chan error, 1)})
+	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return errkind.Errorf(errdefs.ErrUnavailable, "%s", `Timeout was reached before node joined. The attempt to join the swarm will continue in the background. Use the "docker info" command to see the current swarm status of your node.`+m.joinProgress())
 	}
@@ -182,10 +199,8 @@ func (m *Membership) Info(ctx context.Context) swarm.Info {
 	for _, p := range s.peers.list() {
 		info.RemoteManagers = append(info.RemoteManagers, swarm.Peer{NodeID: p.NodeID, Addr: p.Addr})
 	}
-	select {
-	case <-s.accepted:
+	if s.isAccepted() {
 		info.LocalNodeState = swarm.LocalNodeStateActive
-	default:
 	}
 	if h := s.role.Load(); h != nil && h.IsReady() {
 		info.LocalNodeState, info.ControlAvailable = swarm.LocalNodeStateActive, true

@@ -202,12 +202,7 @@ func (m *Membership) Run(ctx context.Context, parts Parts) error {
 		}
 	}
 	for {
-		if pending != nil {
-			if err := m.enter(ctx, pending); err != nil {
-				pending.answer(err)
-				pending = nil
-			}
-		}
+		pending = m.enterLatest(ctx, pending)
 		if m.isMember() {
 			if err := m.participate(ctx, pending); !errors.Is(err, errLeft) {
 				return err
