@@ -3,6 +3,9 @@ package admin_test
 import (
 	"bufio"
 	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -87,7 +90,7 @@ func (g *gated) trust(roots ...*pki.Root) {
 	for _, root := range roots {
 		bundle = append(bundle, root.PEM()...)
 	}
-	server, err := g.root.Server([]string{"127.0.0.1"})
+	server, err := g.root.Server(newMachineKey(t), []string{"127.0.0.1"})
 	g.check(err)
 	c, err := admin.ServerTLS(server, bundle)
 	g.check(err)
@@ -218,4 +221,13 @@ func TestGate_AsksBeforeItChecks(t *testing.T) {
 	g.gets(g.dial(g.root, "bob", time.Now()), "/doubtful", http.StatusForbidden)
 	alice := g.gets(g.dial(g.root, "alice", time.Now()), "/doubtful", http.StatusServiceUnavailable)
 	g.gets(alice, "/", http.StatusOK)
+}
+
+func newMachineKey(t *testing.T) *ecdsa.PrivateKey {
+	t.Helper()
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return key
 }

@@ -340,7 +340,7 @@ func TestListen_TCPShowsACertificateForEachAddress(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server, err := admin.IssuingTLS(nodes, []string{"mgr1"}, operators.pem())
+	server, err := admin.IssuingTLS(nodes, admin.Identity{Key: newMachineKey(t)}, []string{"mgr1"}, operators.pem())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"crypto"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -30,21 +31,32 @@ func ServerTLS(server tls.Certificate, clientCA []byte) (*tls.Config, error) {
 	}, nil
 }
 
+// Identity distinguishes a machine from the others that have the same server CA.
+type Identity struct {
+	// Key is the machine key.
+	Key crypto.Signer
+	// NodeCertificate returns the node's certificate in its swarm, or nil if it is locked or in none.
+	NodeCertificate func() *tls.Certificate
+}
+
 // IssuingTLS does the same as ServerTLS, but issues a server certificate for each
 // connection, for the address that the client connected to. So a new address of
 // the node works at once.
-func IssuingTLS(authority *pki.Root, hosts []string, clientCA []byte) (*tls.Config, error) {
+func IssuingTLS(authority *pki.Root, id Identity, hosts []string, clientCA []byte) (*tls.Config, error) {
 	c, err := ServerTLS(tls.Certificate{}, clientCA)
 	if err != nil {
 		return nil, err
 	}
 	c.Certificates = nil
 	c.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+		if hello.ServerName == pki.ManagerProofName {
+			return id.NodeCertificate(), nil // nil fails the handshake
+		}
 		names := append([]string{"localhost", "127.0.0.1"}, hosts...)
 		if at, err := netip.ParseAddrPort(hello.Conn.LocalAddr().String()); err == nil {
 			names = append(names, at.Addr().Unmap().WithZone("").String())
 		}
-		cert, err := authority.Server(names)
+		cert, err := authority.Server(id.Key, names)
 		return &cert, err
 	}
 	return c, nil

@@ -133,7 +133,7 @@ func (w *workloads) openContainers(ctx context.Context) (err error) {
 		LeadMesh:      w.network.mesh.LeadTo,
 		Confined:      w.member.membership.Rehearsal,
 		Description: func(context.Context) (swarm.NodeDescription, error) {
-			return w.machine.disks.Describe(w.machine.host.Describe(w.member.membership.TLSInfo())), nil
+			return w.machine.disks.Describe(w.machine.describe(w.member.membership.TLSInfo())), nil
 		},
 		Logger: w.logger.With("part", "tasks"),
 	}

@@ -23,6 +23,8 @@ type front struct {
 	Config *config.Admin
 	Flaws  *nodefile.Flaws
 	Logger *slog.Logger
+	// Identity may be called once the pre-unlock identity is open.
+	Identity func() admin.Identity
 
 	handler   atomic.Pointer[http.Handler]
 	gate      admin.Gate

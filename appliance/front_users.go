@@ -78,7 +78,7 @@ func (f *front) setTLS() (port string, err error) {
 	t := &f.tcp
 	section, port := t.view.Extend(*t.file)
 	hosts := slices.Concat(t.hosts, section.Hosts[len(t.file.Hosts):])
-	c, err := apply.ServerTLS(section, hosts, t.own)
+	c, err := apply.ServerTLS(section, f.Identity(), hosts, t.own)
 	if err != nil {
 		return "", err
 	}

@@ -60,6 +60,7 @@ func (m *machine) openPreUnlock(context.Context) (err error) {
 		m.logger.Warn("started without a damaged file", "lost", lost)
 		m.lost = append(m.lost, lost)
 	}
+	m.showFingerprint()
 	m.host, err = status.ReadHost(status.Build{Version: Version, Commit: Commit}, m.dir.Path(), m.cfg)
 	return err
 }

@@ -63,7 +63,7 @@ func newNode(cfg *config.Config, logs io.Writer) *node {
 	}
 	m.flaws = nodefile.Flaws{Unused: func() string { return m.file.Problem() }, Logger: logger}
 	m.links = machineLinks{network: n.network, unlocked: &n.member.unlocked, logger: logger}
-	n.front = &front{Config: &cfg.Admin, Flaws: &m.flaws, Logger: logger.With("part", "admin")}
+	n.front = &front{Config: &cfg.Admin, Flaws: &m.flaws, Identity: n.apiIdentity, Logger: logger.With("part", "admin")}
 	n.front.tcp.opened = make(chan net.Listener, 1)
 	n.admission = &admission{machine: m, front: n.front, logger: logger}
 	n.images = &imageParts{machine: m, member: n.member, journal: n.journal, logger: logger.With("part", "images")}

@@ -59,7 +59,7 @@ func (n *node) membershipParts() membership.Parts {
 		TunnelKey:  n.network.Tunnel.PublicKey,
 		Rerouted:   n.network.Plane.Refresh,
 		Leaving:    n.workloads.leaveSwarm,
-		Describe:   n.machine.host.Describe,
+		Describe:   n.machine.describe,
 		Serve:      n.serveManagers,
 		SendImages: sendImages(n.images.store),
 		Gossip:     func(m membership.Gossip) { n.network.Gossip.Set(gossipAs(m)) },

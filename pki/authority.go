@@ -4,7 +4,6 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
-	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -23,6 +22,10 @@ const clockError = 24 * time.Hour
 // certificates for one usage only. The admin API has two: one for its clients,
 // one for its servers.
 func NewAuthority(name string, usage x509.ExtKeyUsage, now time.Time) (*Root, error) {
+	intermediates := 0
+	if usage == x509.ExtKeyUsageServerAuth {
+		intermediates = 1 // see [AllowsMachineCAs]
+	}
 	return selfSigned("authority", &x509.Certificate{
 		SerialNumber:          serial(),
 		Subject:               pkix.Name{CommonName: name},
@@ -32,7 +35,8 @@ func NewAuthority(name string, usage x509.ExtKeyUsage, now time.Time) (*Root, er
 		ExtKeyUsage:           []x509.ExtKeyUsage{usage},
 		BasicConstraintsValid: true,
 		IsCA:                  true,
-		MaxPathLenZero:        true,
+		MaxPathLen:            intermediates,
+		MaxPathLenZero:        intermediates == 0,
 	})
 }
 
@@ -90,16 +94,6 @@ func Issued(cert *x509.Certificate) time.Time {
 		return at
 	}
 	return cert.NotBefore
-}
-
-// Server creates a certificate for a server's names and addresses. It is valid as
-// long as the CA, because the server's clock may be wrong.
-func (r *Root) Server(hosts []string) (tls.Certificate, error) {
-	cert, key, err := r.ServerUntil(hosts, r.Cert.NotAfter)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	return tls.X509KeyPair(cert, key)
 }
 
 // ServerUntil creates a key and a certificate for a server that must not have the CA's key.

@@ -1,6 +1,9 @@
 package pki_test
 
 import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/x509"
 	"strings"
 	"testing"
@@ -31,7 +34,11 @@ func TestAuthority_SignsForOneUsageOnly(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		server, err := a.Server([]string{"mgr1", "10.0.0.1", "fd00::1"})
+		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+		if err != nil {
+			t.Fatal(err)
+		}
+		server, err := a.Server(key, []string{"mgr1", "10.0.0.1", "fd00::1"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -41,8 +48,13 @@ func TestAuthority_SignsForOneUsageOnly(t *testing.T) {
 		if (err == nil) != (usage == x509.ExtKeyUsageClientAuth) {
 			t.Errorf("authority of %v: a client's certificate: %v", usage, err)
 		}
+		intermediates := x509.NewCertPool()
+		for _, der := range server.Certificate[1:] {
+			cert, _ := x509.ParseCertificate(der)
+			intermediates.AddCert(cert)
+		}
 		for _, host := range []string{"mgr1", "10.0.0.1", "fd00::1"} {
-			_, err = server.Leaf.Verify(x509.VerifyOptions{Roots: roots, DNSName: host})
+			_, err = server.Leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, DNSName: host})
 			if (err == nil) != (usage == x509.ExtKeyUsageServerAuth) {
 				t.Errorf("authority of %v: the certificate of server %s: %v", usage, host, err)
 			}

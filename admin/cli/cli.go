@@ -167,6 +167,9 @@ func (c Config) docker(ctx context.Context, args []string) error {
 	}
 	root.SetArgs(rest)
 	err = root.ExecuteContext(ctx)
+	if err == nil {
+		connection.Finish(ctx, cmd)
+	}
 	return connection.Explain(suggest(root, rest, withOwnHints(cmd, err)))
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/apiclient"
+	"skep/admin/cli/connect"
 )
 
 // curlDefaults ends every configuration. With fail-with-body in place of fail, "curl -o unlock.key" would overwrite a
@@ -96,7 +97,11 @@ func curlCertificates(contexts store.Store, name string) (options string, err er
 			lines.WriteString(curlOption("key", path))
 		}
 	}
-	return lines.String(), nil
+	pins, err := connect.UnanchoredPins(contexts, name)
+	if len(pins) > 0 {
+		lines.WriteString("# Create this file again when the managers change.\n" + curlOption("pinnedpubkey", strings.Join(pins, ";")))
+	}
+	return lines.String(), err
 }
 
 // curlOption returns a line of a configuration. It cannot use %q, because curl knows fewer escapes than Go.

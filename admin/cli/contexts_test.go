@@ -1,6 +1,9 @@
 package cli_test
 
 import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
@@ -42,10 +45,36 @@ func operator(t *testing.T) (string, func(format string, args ...any) result) {
 // tlsNode serves a little of the API on loopback, with the TLS of a node.
 type tlsNode struct {
 	*httptest.Server
-	addr  string
-	state atomic.Pointer[swarm.Info]
+	addr     string
+	file     config.TLS
+	gate     admin.Gate
+	key      pki.MachineKey
+	managers atomic.Pointer[[]swarm.Node]
+	state    atomic.Pointer[swarm.Info]
 	// changes counts the requests that would change something.
 	changes atomic.Int32
+}
+
+func (n *tlsNode) host() string { return "tcp://" + n.addr }
+
+// reinstall gives the node a new machine key.
+func (n *tlsNode) reinstall(t *testing.T) {
+	t.Helper()
+	authority, err := pki.ParseAuthority([]byte(n.file.ServerCA))
+	if err != nil {
+		t.Fatal(err)
+	}
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := admin.Identity{Key: key, NodeCertificate: func() *tls.Certificate { return nil }}
+	conf, err := admin.IssuingTLS(authority, id, nil, []byte(n.file.ClientCA))
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.key = pki.MachineKeyOf(key)
+	n.gate.SetTLS(conf)
 }
 
 func newTLSNode(t *testing.T, name, section string) *tlsNode {
@@ -54,18 +83,12 @@ func newTLSNode(t *testing.T, name, section string) *tlsNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	authority, err := pki.ParseAuthority([]byte(c.Admin.TLS.ServerCA))
-	if err != nil {
-		t.Fatal(err)
-	}
-	conf, err := admin.IssuingTLS(authority, nil, []byte(c.Admin.TLS.ClientCA))
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := &tlsNode{}
+	n := &tlsNode{file: c.Admin.TLS}
+	n.reinstall(t)
 	n.state.Store(&swarm.Info{LocalNodeState: swarm.LocalNodeStateActive, ControlAvailable: true})
 	n.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Api-Version", "1.51")
+		w.Header().Set("Server", "Skep/test")
 		if r.Method == http.MethodPost {
 			n.changes.Add(1)
 		}
@@ -73,6 +96,10 @@ func newTLSNode(t *testing.T, name, section string) *tlsNode {
 		case "_ping":
 		case "info":
 			_ = json.NewEncoder(w).Encode(system.Info{Name: name, Swarm: *n.state.Load()})
+		case "nodes":
+			_ = json.NewEncoder(w).Encode(n.managers.Load())
+		case "version":
+			_, _ = fmt.Fprint(w, "{}")
 		case "configs":
 			_ = json.NewEncoder(w).Encode([]swarm.Config{{ID: name}})
 		default:
@@ -80,7 +107,7 @@ func newTLSNode(t *testing.T, name, section string) *tlsNode {
 		}
 	}))
 	n.Config.ErrorLog = log.New(t.Output(), "", 0)
-	n.Listener = tls.NewListener(n.Listener, conf)
+	n.Listener = tls.NewListener(n.Listener, n.gate.TLS())
 	n.addr = n.Listener.Addr().String()
 	n.Start()
 	t.Cleanup(n.Close)

@@ -20,6 +20,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/apiclient"
+	"skep/admin/cli/connect"
 	"skep/admin/config"
 )
 
@@ -124,8 +125,12 @@ func makeCredentials(cli command.Cli, stdout io.Writer, swarm string, o credenti
 	if err != nil && o.output == "" {
 		return err
 	}
+	isSameSwarm := err == nil
 	if len(addresses) > 0 {
 		c = credentialsFor(addresses)
+	}
+	if o.output != "" && isSameSwarm {
+		c.fields = connect.WithPinsOf(cli.ContextStore(), swarm, c.fields)
 	}
 	if o.output != "" && c.host == "" {
 		return errors.New("--output: the address of a manager is not known yet; give it with --host. For a swarm that runs already, use skep credentials add USER")

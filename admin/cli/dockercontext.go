@@ -43,8 +43,8 @@ func credentialsFor(addresses []string) credentials {
 func (c credentials) addresses() (all []string) {
 	meta, _ := c.GetMetadata("") // cannot fail
 	for _, host := range append([]string{c.host}, connect.Listed(meta, connect.HostsField)...) {
-		if host != "" {
-			all = append(all, strings.TrimPrefix(host, "tcp://"))
+		if address, isTCP := strings.CutPrefix(host, "tcp://"); isTCP {
+			all = append(all, address)
 		}
 	}
 	return all
@@ -89,11 +89,15 @@ func (c credentials) export(name, path string) error {
 	return errors.Join(err, f.Close())
 }
 
-// save stores the credentials. They replace the context of that name.
-func (c credentials) save(name string, s store.Writer) error {
+// save stores the credentials. They replace the context of that name, which keeps its swarm.
+func (c credentials) save(name string, s store.Store) error {
+	c.fields = connect.WithSwarmOf(s, name, c.fields)
 	from := store.Export(name, c)
 	defer func() { _ = from.Close() }()
-	return store.Import(name, s, from)
+	if err := store.Import(name, s, from); err != nil {
+		return err
+	}
+	return connect.WriteTrustAnchors(s, name)
 }
 
 // formerCredentials returns the managers of the context with that name, or nothing if there
@@ -107,7 +111,7 @@ func formerCredentials(s store.Reader, name string, serverCA []byte) (credential
 	if err != nil {
 		return credentials{}, fmt.Errorf("context %s: %w", name, err)
 	}
-	tls, err := dockercontext.LoadTLSData(s, name, docker.DockerEndpoint)
+	tls, err := connect.LoadKeys(s, name)
 	if err != nil {
 		return credentials{}, err
 	}

@@ -22,6 +22,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
+	"skep/admin/cli/connect"
 	"skep/admin/config"
 	"skep/store/tunnel"
 )
@@ -84,6 +85,7 @@ func (o credentialsOptions) invite(ctx context.Context, docker command.Cli) erro
 		addresses = o.withPort(given, nodes.port)
 	}
 	c := credentialsFor(addresses)
+	c.fields = connect.WithPinsOf(docker.ContextStore(), docker.CurrentContext(), c.fields)
 	c.tls = dockercontext.TLSData{CA: []byte(strings.Join(nodes.serverCerts, ""))}
 	if err := o.handOver(ctx, docker, c); err != nil {
 		return err

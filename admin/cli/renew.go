@@ -87,7 +87,7 @@ func (o credentialsOptions) renew(ctx context.Context, cli command.Cli) error {
 	about, _ := meta.Metadata.(command.DockerContext)
 	about.Description = "Skep, " + holderOf(made)
 	meta.Metadata = about
-	return contexts.CreateOrUpdate(meta)
+	return errors.Join(contexts.CreateOrUpdate(meta), connect.WriteTrustAnchors(contexts, name))
 }
 
 // signAgain replaces the certificate and the key of c, by the authority that has signed the old one.
@@ -121,7 +121,7 @@ func importOverContexts(root *cobra.Command, cli command.Cli) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		name, path := args[0], args[1]
-		old, _ := dockercontext.LoadTLSData(cli.ContextStore(), name, docker.DockerEndpoint) // docker's command reports an error
+		old, _ := connect.LoadKeys(cli.ContextStore(), name) // docker's command reports an error
 		if name == command.DefaultContextName || connect.Certificate(old) == nil {
 			return run(cmd, args)
 		}
@@ -151,7 +151,7 @@ func importOver(cli command.Cli, name string, old *dockercontext.TLSData, file i
 	if err != nil {
 		return err
 	}
-	next, err := dockercontext.LoadTLSData(staged, name, docker.DockerEndpoint)
+	next, err := connect.LoadKeys(staged, name)
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,10 @@ func importOver(cli command.Cli, name string, old *dockercontext.TLSData, file i
 		return err
 	}
 	was, is := hostOfContext(cli.ContextStore(), name), hostOfContext(staged, name)
-	if err = cli.ContextStore().CreateOrUpdate(meta); err != nil {
+	about, _ := meta.Metadata.(command.DockerContext)
+	about.AdditionalFields = connect.WithSwarmOf(cli.ContextStore(), name, about.AdditionalFields)
+	meta.Metadata = about
+	if err = errors.Join(cli.ContextStore().CreateOrUpdate(meta), connect.WriteTrustAnchors(cli.ContextStore(), name)); err != nil {
 		return err
 	}
 	note(cli, "Successfully replaced context %q", name)

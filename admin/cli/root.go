@@ -87,7 +87,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	for parent, own := range map[string][]*cobra.Command{
 		"config": {checkCommand(docker), showCommand(docker), servicecmd.PayloadCommand(docker, "config")}, "network": {networkCheckCommand(docker)},
 		"image":       {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},
-		"context":     {contextCurlCommand(docker)},
+		"context":     {contextCurlCommand(docker), contextTrustCommand(docker)},
 		"secret":      {servicecmd.PayloadCommand(docker, "secret")},
 		"service":     {servicecmd.RebalanceCommand(docker)},
 		"credentials": {inviteCommand(docker), addNodesCommand(docker), renewCommand(docker), usersCommand(docker, func() []api.UserCertificate { return issuedHere(docker) }), revokeCommand(docker)},

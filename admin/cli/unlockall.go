@@ -47,12 +47,16 @@ func unlockAll(ctx context.Context, docker command.Cli) error {
 	if err != nil {
 		return err
 	}
+	known, err := connect.OpenSwarm(docker, docker.CurrentContext(), nil)
+	if err != nil {
+		return err
+	}
 	var results []unlockResult
 	isTried := func(host string) bool {
 		return slices.ContainsFunc(results, func(r unlockResult) bool { return r.host == host })
 	}
-	for hosts := connect.Managers(docker); len(hosts) > 0; {
-		results = append(results, unlockEach(ctx, docker, hosts, key)...)
+	for hosts := known.Managers(docker.DockerEndpoint().Host); len(hosts) > 0; {
+		results = append(results, unlockEach(ctx, docker, known, hosts, key)...)
 		hosts = slices.DeleteFunc(connect.AddressesOf(remainingManagers(results), docker.DockerEndpoint().Host), isTried)
 	}
 	return unlockVerdict(results)
@@ -76,13 +80,12 @@ func readUnlockKey(docker command.Cli) (key string, err error) {
 }
 
 // unlockEach works on all hosts at once, so that one that is down delays no other, and prints a line for each.
-func unlockEach(ctx context.Context, docker command.Cli, hosts []string, key string) []unlockResult {
-	ctx, cancel := context.WithTimeout(ctx, unlockTimeout)
-	defer cancel()
+func unlockEach(ctx context.Context, docker command.Cli, known *connect.Swarm, hosts []string, key string) []unlockResult {
 	results := make([]unlockResult, len(hosts))
 	var running sync.WaitGroup
+	var terminal sync.Mutex
 	for i, host := range hosts {
-		running.Go(func() { results[i] = unlockAt(ctx, docker, host, key) })
+		running.Go(func() { results[i] = unlockAt(ctx, known, &terminal, host, key) })
 	}
 	running.Wait()
 	for _, r := range results {
@@ -94,13 +97,29 @@ func unlockEach(ctx context.Context, docker command.Cli, hosts []string, key str
 	return results
 }
 
-func unlockAt(ctx context.Context, docker command.Cli, host, key string) unlockResult {
-	c, err := connect.At(docker, host)
+// logIn opens the ssh connection of a client. Logins take turns, because each may prompt on the terminal.
+func logIn(ctx context.Context, c client.APIClient, terminal *sync.Mutex) error {
+	terminal.Lock()
+	defer terminal.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, connect.LoginTimeout)
+	defer cancel()
+	return apiclient.Get(ctx, c, "/info", new(any))
+}
+
+func unlockAt(ctx context.Context, known *connect.Swarm, terminal *sync.Mutex, host, key string) unlockResult {
+	c, err := known.Manager(host)
 	if err != nil {
 		return unlockResult{host: host, err: err}
 	}
 	defer func() { _ = c.Close() }()
-	outcome, err := sendUnlockKey(ctx, c, key)
+	if connect.IsSSH(host) {
+		if err = logIn(ctx, c, terminal); err != nil {
+			return unlockResult{host: host, err: err}
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, unlockTimeout)
+	defer cancel()
+	outcome, err := sendUnlockKey(ctx, c, known.ID(), key)
 	if err != nil && !errors.Is(err, errOtherKey) {
 		return unlockResult{host: host, err: err}
 	}
@@ -108,7 +127,7 @@ func unlockAt(ctx context.Context, docker command.Cli, host, key string) unlockR
 	return unlockResult{host: host, outcome: outcome, info: after.Info.Swarm, err: cmp.Or(err, infoErr)}
 }
 
-func sendUnlockKey(ctx context.Context, c client.APIClient, key string) (outcome string, err error) {
+func sendUnlockKey(ctx context.Context, c client.APIClient, swarmID, key string) (outcome string, err error) {
 	reach, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	var before struct{ Swarm swarm.Info }
@@ -117,6 +136,9 @@ func sendUnlockKey(ctx context.Context, c client.APIClient, key string) (outcome
 	}
 	if before.Swarm.LocalNodeState == swarm.LocalNodeStateInactive {
 		return "", errors.New("the node is not part of a swarm")
+	}
+	if cluster := before.Swarm.Cluster; cluster != nil && swarmID != "" && cluster.ID != swarmID {
+		return "", errors.New("the address now serves another swarm, so the key was not sent")
 	}
 	var reply api.SwarmUnlocked
 	err = apiclient.Post(ctx, c, "/skep/swarm/unlock", swarm.UnlockRequest{UnlockKey: key}, &reply)
@@ -169,7 +191,7 @@ func unlockVerdict(results []unlockResult) error {
 		addresses = append(addresses, apiclient.Printable(peer.Addr))
 	}
 	if len(addresses) > 0 {
-		return fmt.Errorf("these managers may still be locked: %s. Try again with a tcp:// context that reaches them and the key that they need, or run 'skep swarm unlock' on each", strings.Join(addresses, ", "))
+		return fmt.Errorf("these managers may still be locked: %s. Try again with a context that reaches them and the key that they need, or run 'skep swarm unlock' on each", strings.Join(addresses, ", "))
 	}
 	return nil
 }

@@ -19,6 +19,7 @@ import (
 // status is what the screen shows.
 type status struct {
 	version, hostname string
+	fingerprint       string
 	addresses         []string // as "10.0.0.1 (eth0)"
 	// api is the URL of the API for clients on other machines, or empty.
 	api      string
@@ -85,6 +86,8 @@ func (i swarmInfo) state() state {
 func (m *machine) requestStatus(ctx context.Context) (status, error) {
 	s := status{version: m.version, state: starting, addresses: m.net.network.Addresses()}
 	s.hostname, _ = os.Hostname()
+	fingerprint, _ := os.ReadFile(initctl.FingerprintFile) // missing until the node has started
+	s.fingerprint = string(fingerprint)
 	s.api = remoteAPI(m.net.currentSettings().Listen, s.addresses)
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -156,6 +159,7 @@ func (s status) text() string {
 	line("Node", s.hostname)
 	line("Address", cmp.Or(strings.Join(s.addresses, ", "), "none yet"))
 	line("API", cmp.Or(s.api, "not on the network"))
+	line("Key", s.fingerprint)
 	line("State", strings.TrimSuffix(string(s.state)+": "+s.reason, ": "))
 	for _, p := range s.problems {
 		line("Problem", p)

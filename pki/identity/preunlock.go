@@ -2,6 +2,10 @@ package identity
 
 import (
 	"bytes"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/hkdf"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -30,9 +34,10 @@ const serverLife = 10 * 365 * 24 * time.Hour
 // can impersonate the node to its operator, but opens nothing else with it.
 type PreUnlockIdentity struct {
 	folder
-	ring  *seal.Keyring
-	state server
-	lost  string
+	ring       *seal.Keyring
+	machineKey *ecdsa.PrivateKey
+	state      server
+	lost       string
 }
 
 // server is the certificate, in PEM, of the admin API on tcp. It is used when the
@@ -81,6 +86,9 @@ func (f *PreUnlockIdentity) open() error {
 	if f.ring, err = seal.NewKeyring(key); err != nil {
 		return err
 	}
+	if f.machineKey, err = deriveMachineKey(key); err != nil {
+		return err
+	}
 	sealed, err := f.read(preUnlockName)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -96,6 +104,19 @@ func (f *PreUnlockIdentity) open() error {
 	f.lose(preUnlockName, err)
 	return f.setAside(preUnlockName)
 }
+
+// deriveMachineKey needs no file of its own, so the key survives a rollback to a release that does not know it.
+func deriveMachineKey(secret []byte) (*ecdsa.PrivateKey, error) {
+	scalar, err := hkdf.Key(sha256.New, secret, nil, "skep machine key", 32)
+	if err != nil {
+		return nil, err
+	}
+	scalar[0] &= 0x7f // keeps it below the order of the curve
+	return ecdsa.ParseRawPrivateKey(elliptic.P256(), scalar)
+}
+
+// MachineKey returns the key by which clients recognise this machine. Only a reset changes it.
+func (f *PreUnlockIdentity) MachineKey() *ecdsa.PrivateKey { return f.machineKey }
 
 func (f *PreUnlockIdentity) lose(name string, why error) {
 	if f.lost == "" {

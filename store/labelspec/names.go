@@ -257,6 +257,9 @@ const (
 	// LowDisk is `true` while the node has little room for new images.
 	// See: docs/disk.md#placement
 	LowDisk = "skep.low-disk"
+	// MachineKey is the public key by which clients recognise the machine.
+	// See: docs/access.md#how-a-context-recognises-its-swarm
+	MachineKey = "skep.machine-key"
 )
 
 // AllVolumes is the value of [FailedVolumes] if the disk has the node's directory of volumes.

@@ -1,12 +1,19 @@
 package connect
 
 import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/csv"
+	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/docker/cli/cli/command"
@@ -19,7 +26,7 @@ import (
 const headersVariable = "DOCKER_CUSTOM_HEADERS"
 
 // At returns a client for another address, such as tcp://10.0.0.2:2376, with the
-// certificates of the command line. The caller closes it.
+// certificates of the command line. It accepts any machine. The caller closes it.
 func At(cli command.Cli, host string) (client.APIClient, error) {
 	headers, err := headersOf(cli.ConfigFile().HTTPHeaders)
 	if err != nil {
@@ -27,35 +34,56 @@ func At(cli command.Cli, host string) (client.APIClient, error) {
 	}
 	at := cli.DockerEndpoint()
 	at.Host = host
-	n, err := newNode(at, headers)
+	n, err := newNode(at, headers, nil)
 	if err != nil {
 		return nil, fmt.Errorf("host %s: %w", host, err)
 	}
 	return n.client, nil
 }
 
+func isTCP(host string) bool { return strings.HasPrefix(host, "tcp://") }
+
+// IsSSH reports whether a host is reached over ssh.
+func IsSSH(host string) bool { return strings.HasPrefix(host, "ssh://") }
+
 // node is a server that a command may talk to.
 type node struct {
 	endpoint docker.Endpoint
-	headers  map[string]string
 	client   *client.Client
 	// isSkep is set once a reply has shown that the server is not Docker.
 	isSkep atomic.Bool
+	// keys is the set of machine keys that the address has presented.
+	keys sync.Map
+	// recognize calls [Swarm.recognize] for the address once. Only [Swarm.dial] sets it.
+	recognize func()
+	// loginError fails further ssh connections, which would repeat the prompts or the wait for a dead host.
+	loginError atomic.Pointer[error]
 }
 
-// newNode makes a client without connecting.
-func newNode(at docker.Endpoint, headers map[string]string) (*node, error) {
-	n := &node{endpoint: at, headers: headers}
+// newNode makes a client without connecting. adjustTLS may be nil.
+func newNode(at docker.Endpoint, headers map[string]string, adjustTLS func(*tls.Config)) (*node, error) {
+	n := &node{endpoint: at}
 	options, err := at.ClientOpts()
 	if err != nil {
 		return nil, err
 	}
-	if strings.HasPrefix(at.Host, "ssh://") {
+	if IsSSH(at.Host) {
 		dial, err := sshDialer(at.Host)
 		if err != nil {
 			return nil, err
 		}
-		options = append(options, client.WithDialContext(dial))
+		options = append(options, client.WithDialContext(func(ctx context.Context, network, address string) (net.Conn, error) {
+			if failure := n.loginError.Load(); failure != nil {
+				return nil, *failure
+			}
+			return dial(ctx, network, address)
+		}))
+	}
+	if isTCP(at.Host) && at.TLSData != nil && adjustTLS != nil {
+		config := tlsConfigOf(at)
+		adjustTLS(config)
+		own := &http.Client{Transport: &http.Transport{TLSClientConfig: config}, CheckRedirect: client.CheckRedirect}
+		options = append(options, client.WithHTTPClient(own), client.WithHost(at.Host)) // WithHost completes the transport
 	}
 	n.client, err = client.New(append(options,
 		client.WithHTTPHeaders(headers), client.WithUserAgent("skep/"+version.Version),
@@ -63,6 +91,28 @@ func newNode(at docker.Endpoint, headers map[string]string) (*node, error) {
 	)...)
 	return n, err
 }
+
+// tlsConfigOf returns the TLS settings of an endpoint, which docker does not export. ClientOpts has validated the keys.
+func tlsConfigOf(at docker.Endpoint) *tls.Config {
+	config := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: at.SkipTLSVerify}
+	if at.TLSData.CA != nil {
+		config.RootCAs = x509.NewCertPool()
+		config.RootCAs.AppendCertsFromPEM(at.TLSData.CA)
+	}
+	if pair, err := tls.X509KeyPair(at.TLSData.Cert, at.TLSData.Key); err == nil {
+		config.Certificates = []tls.Certificate{pair}
+	}
+	return config
+}
+
+// noteFailedLogin keeps the cause of a request's error, unless the server has responded.
+func (n *node) noteFailedLogin(err error) {
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		n.loginError.Store(&failed.Err)
+	}
+}
+
+func (n *node) close() { _ = n.client.Close() }
 
 // headersOf returns the headers that docker sends with every request, in a new map.
 func headersOf(configured map[string]string) (map[string]string, error) {

@@ -2,12 +2,14 @@
 //
 // Hosts and contexts are docker's. The package adds the node on this machine as
 // the default, ssh:// to a machine that has only skep, a context's certificates
-// for another address, and a context's other managers. The node is chosen before
+// for another address, and a context's other managers. It remembers a context's
+// swarm and machines, and notices when an address leads to others. The node is chosen before
 // the first request, and again only if a command that waits asks for it, so no
 // change is ever sent to two nodes.
 package connect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +43,8 @@ type CLI struct {
 	others   []string
 	// first is the context's own host. It is nil if the command must not use another.
 	first *node
+	// swarm is the current context. It is nil until choose has run.
+	swarm *Swarm
 
 	// instead is the client of [CLI.Intercept], or nil.
 	instead client.APIClient
@@ -88,7 +92,7 @@ func (c *CLI) replaceHost(hosts []string) error {
 	if err != nil {
 		return err
 	}
-	if at.TLSData == nil {
+	if at.TLSData == nil && !IsSSH(hosts[0]) {
 		return fmt.Errorf("context %s has no certificates for the address of --host; give only one of --context and --host", c.CurrentContext())
 	}
 	c.address, err = opts.ParseHost(true, hosts[0])
@@ -111,21 +115,14 @@ func (c *CLI) resolve() (docker.Endpoint, error) {
 // connect gives docker's command line its client. If the settings allow none,
 // docker's own attempt fails in the same way and reports it.
 func (c *CLI) connect(ctx context.Context, cmd *cobra.Command) {
-	at, err := c.resolve()
-	if err != nil {
-		return
-	}
-	headers, err := headersOf(c.ConfigFile().HTTPHeaders)
-	if err != nil {
+	var err error
+	if c.swarm, err = OpenSwarm(c.DockerCli, c.CurrentContext(), nil); err != nil || len(c.swarm.Hosts()) == 0 {
 		return
 	}
 	if takesTasks(cmd) {
-		headers[tasksHeader] = "1"
+		c.swarm.headers[tasksHeader] = "1"
 	}
-	if c.address != "" {
-		at.Host = c.address
-	}
-	first, err := newNode(at, headers)
+	first, err := c.swarm.dial(ctx, cmp.Or(c.address, c.swarm.Hosts()[0]), strictnessOf(cmd))
 	if err != nil {
 		return
 	}

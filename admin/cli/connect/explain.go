@@ -111,6 +111,8 @@ func (f failure) hint() string {
 	down := f.unreachable || f.says("Cannot connect to the Docker daemon", "connect to the docker API", "error during connect", "request to "+f.host,
 		"dial tcp "+strings.TrimPrefix(f.host, "tcp://"))
 	switch {
+	case f.says(" context trust'"): // the error has its own advice
+		return ""
 	case f.says("needs to be unlocked"):
 		return "The node is locked. Unlock it: " + f.unlock()
 	case f.expired != "" && (down || f.says("tls:", "connection reset", "broken pipe")):

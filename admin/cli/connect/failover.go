@@ -2,79 +2,34 @@ package connect
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http/httptrace"
-	"strings"
-	"sync"
-	"sync/atomic"
-	"time"
+	"slices"
 
 	"github.com/docker/cli/cli/command"
-	"github.com/moby/moby/api/types/swarm"
-	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
 )
-
-// patience limits how long a manager may take to answer before another is asked.
-const patience = 3 * time.Second
-
-// answer is what a node says of its swarm.
-type answer struct {
-	node *node
-	info swarm.Info
-	err  error
-	// silent is set if the machine neither accepted nor refused a connection in time.
-	silent bool
-}
-
-func (a answer) isManager() bool { return a.err == nil && a.info.ControlAvailable }
-
-// works reports whether the node is a manager that has a leader.
-func (a answer) works() bool { return a.isManager() && a.info.Error == "" }
-
-// lack says why a node cannot run a command of that scope. It is empty if it can.
-func (a answer) lack(s scope) string {
-	switch {
-	case a.err != nil:
-		return "does not answer"
-	case s != wholeSwarm || a.works():
-		return ""
-	case a.info.LocalNodeState == swarm.LocalNodeStateLocked:
-		return "is locked"
-	case a.isManager():
-		return "has no leader"
-	}
-	return "is not a manager"
-}
-
-func ask(ctx context.Context, n *node) answer {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	var connected atomic.Bool
-	trace := &httptrace.ClientTrace{ConnectDone: func(_, _ string, err error) { connected.CompareAndSwap(false, err == nil) }}
-	r, err := n.client.Info(httptrace.WithClientTrace(ctx, trace), client.InfoOptions{})
-	return answer{node: n, info: r.Info.Swarm, err: err, silent: errors.Is(ctx.Err(), context.DeadlineExceeded) && !connected.Load()}
-}
 
 // pick returns the node for a command: the context's host, or another manager if
 // the command allows it. If none can run the command, it is the context's host,
 // whose error the user then sees.
 func (c *CLI) pick(ctx context.Context, first *node, s scope) *node {
-	name, host := c.CurrentContext(), first.endpoint.Host
-	if s == eachManager || name == command.DefaultContextName || !strings.HasPrefix(host, "tcp://") {
+	if s == eachManager || c.CurrentContext() == command.DefaultContextName {
 		return first
 	}
-	meta, err := c.ContextStore().GetMetadata(name)
-	if err != nil {
-		return first
-	}
-	c.others = othersOf(meta, host)
-	a := ask(ctx, first)
-	if why := a.lack(s); why != "" && s != oneMachine {
-		if other, ok := c.askOthers(ctx, first); ok {
-			_, _ = fmt.Fprintf(c.Err(), "%s %s; using the manager at %s\n", host, why, other.node.endpoint.Host)
-			a, c.others = other, nil
+	host := first.endpoint.Host
+	c.others = c.swarm.hostsExcept(host)
+	a := c.askFirst(ctx, first)
+	if a.foreign {
+		a = c.avoidForeign(ctx, a, s)
+	} else if why := a.lack(s); why != "" && s != oneMachine {
+		others := c.askOthers(ctx)
+		if i := slices.IndexFunc(others, answer.works); i >= 0 {
+			a = others[i]
+			_, _ = fmt.Fprintf(c.Err(), "%s %s; using the manager at %s\n", host, why, a.node.endpoint.Host)
 		}
+	}
+	if a.node != first {
+		c.others = nil
 	}
 	c.silent = a.silent
 	if a.silent && s == oneMachine && len(c.others) > 0 {
@@ -82,11 +37,61 @@ func (c *CLI) pick(ctx context.Context, first *node, s scope) *node {
 		c.aborted = true
 		c.abort()
 	}
-	if a.works() && a.node.isSkep.Load() {
-		// A configuration that is read-only must not fail the command.
-		_ = learn(c.ContextStore(), name, AddressesOf(a.info.RemoteManagers, host))
+	if a.works() {
+		c.swarm.learn(ctx, a)
 	}
 	return a.node
+}
+
+func (c *CLI) askFirst(ctx context.Context, first *node) answer {
+	first.loginError.Store(nil)
+	a := c.swarm.ask(ctx, first)
+	if mayBeNewManager := a.unverified && (a.err != nil || a.info.ControlAvailable); mayBeNewManager {
+		first.recognize() // this can take longer than ask waits
+		a = c.swarm.ask(ctx, first)
+	}
+	first.noteFailedLogin(a.err)
+	return a
+}
+
+func (c *CLI) askOthers(ctx context.Context) []answer {
+	return c.swarm.askAll(ctx, c.others, func(host string) (*node, error) { return c.swarm.dial(ctx, host, managersOnly) })
+}
+
+// avoidForeign warns that the context's host manages another swarm, and returns the node to use.
+func (c *CLI) avoidForeign(ctx context.Context, first answer, s scope) answer {
+	host := first.node.endpoint.Host
+	known := c.swarm.known()
+	warn := func(format string, args ...any) {
+		_, _ = fmt.Fprintf(c.Err(), "WARNING: %s now serves another swarm (%q) than context %s knows (%q). %s\n",
+			host, first.swarmID(), c.swarm.name, known.ID, fmt.Sprintf(format, args...))
+	}
+	var others []answer
+	// A user who has given the context another host wants the swarm there.
+	if hostWasEdited := known.Host != "" && known.Host != host; !hostWasEdited {
+		others = c.askOthers(ctx)
+	}
+	i := slices.IndexFunc(others, answer.works)
+	if i < 0 {
+		// The command fails on a locked manager, which is better than succeeding in the wrong swarm.
+		i = slices.IndexFunc(others, answer.isWaiting)
+	}
+	mayReturn := slices.ContainsFunc(others, func(a answer) bool { return a.err != nil })
+	switch {
+	case i >= 0 && s != oneMachine:
+		warn("Using the manager at %s.", others[i].node.endpoint.Host)
+		return others[i]
+	case i >= 0:
+		warn("This command acts on one machine, so it runs in the other swarm. For the context's swarm, add '--context %s -H %s'.", c.swarm.name, others[i].node.endpoint.Host)
+	case mayReturn || first.unverified:
+		// The old managers may only be switched off, so the context remembers them.
+		warn("No other manager responds, so this command uses the new swarm. To keep using it, run '%s'.", c.swarm.trustCommand(host))
+	default:
+		warn("The context now belongs to the new swarm.")
+		_ = c.swarm.follow(first.swarmID()) // a read-only configuration warns each time
+		first.foreign = false
+	}
+	return first
 }
 
 // Reconnect chooses the manager again, for a command that has lost its own while it waits for the swarm.
@@ -96,27 +101,13 @@ func (c *CLI) Reconnect(ctx context.Context) {
 	}
 }
 
-// askOthers asks the other managers at once, and returns the first that can work.
-func (c *CLI) askOthers(ctx context.Context, first *node) (answer, bool) {
-	var asking sync.WaitGroup
-	defer asking.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	answers := make(chan answer, len(c.others))
-	for _, host := range c.others {
-		at := first.endpoint
-		at.Host = host
-		n, err := newNode(at, first.headers)
-		if err != nil {
-			answers <- answer{err: err}
-			continue
-		}
-		asking.Go(func() { answers <- ask(ctx, n) })
+// Finish updates the context after a command that has changed the managers. They may be locked by the next command, and
+// docker and curl never update it.
+func (c *CLI) Finish(ctx context.Context, cmd *cobra.Command) {
+	if c.swarm == nil || len(c.swarm.known().Machines) == 0 || !changesManagers(cmd) {
+		return
 	}
-	for range c.others {
-		if a := <-answers; a.works() {
-			return a, true
-		}
+	if !c.swarm.refresh(ctx, []string{c.endpoint.Host}) {
+		c.swarm.recognize(ctx, c.endpoint.Host)
 	}
-	return answer{}, false
 }

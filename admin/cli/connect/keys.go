@@ -29,6 +29,9 @@ const formerSuffix = ".former"
 // files before it writes the new ones, so a full disk would lock the user out.
 func ReplaceKeys(s store.Store, name string, keys *dockercontext.TLSData) error {
 	dir := s.GetStorageInfo(name).TLSPath
+	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
+		return err
+	}
 	scratch, err := os.MkdirTemp(filepath.Dir(dir), ".new-")
 	if err != nil {
 		return err
@@ -43,7 +46,11 @@ func ReplaceKeys(s store.Store, name string, keys *dockercontext.TLSData) error 
 		return err
 	}
 	// Former keys are a leftover only once the context has keys. Otherwise they are its only ones.
-	if err = recoverKeys(s, name); err != nil {
+	err = recoverKeys(s, name)
+	if errors.Is(err, os.ErrNotExist) { // these are the context's first keys
+		return errors.Join(os.Rename(next, dir), durable.SyncDir(filepath.Dir(dir)))
+	}
+	if err != nil {
 		return err
 	}
 	if err = errors.Join(os.RemoveAll(dir+formerSuffix), os.Rename(dir, dir+formerSuffix)); err != nil {
@@ -71,7 +78,7 @@ func recoverKeys(s store.Store, name string) error {
 // WithKeys returns a client for an endpoint that uses other keys. The caller closes it.
 func WithKeys(at docker.Endpoint, keys *dockercontext.TLSData) (client.APIClient, error) {
 	at.TLSData = keys
-	n, err := newNode(at, nil)
+	n, err := newNode(at, nil, nil)
 	if err != nil {
 		return nil, err
 	}

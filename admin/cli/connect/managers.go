@@ -6,26 +6,25 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/context/store"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/config"
 )
 
-// Fields of a context's metadata. Docker keeps them and does not use them. Each is
-// a list of addresses such as tcp://10.0.0.2:2376.
+// Fields of a context's metadata. Docker keeps them and does not use them.
 const (
-	// HostsField has the further managers that the user named.
+	// HostsField has the further managers that the user named, such as tcp://10.0.0.2:2376.
 	HostsField = "SkepHosts"
 	// learnedField has the managers that a manager last reported.
 	learnedField = "SkepManagers"
+	// swarmField has a [record].
+	swarmField = "SkepSwarm"
 )
 
 // Listed returns the addresses in a field of a context's metadata.
 func Listed(meta store.Metadata, field string) []string {
-	c, _ := meta.Metadata.(command.DockerContext)
-	values, _ := c.AdditionalFields[field].([]any)
+	values, _ := fieldsOf(meta)[field].([]any)
 	var hosts []string
 	for _, v := range values {
 		if host, _ := v.(string); strings.HasPrefix(host, "tcp://") {
@@ -35,17 +34,13 @@ func Listed(meta store.Metadata, field string) []string {
 	return hosts
 }
 
-// Managers returns the host of the command line, followed by the other managers that its context knows.
-func Managers(cli command.Cli) []string {
-	host := cli.DockerEndpoint().Host
-	meta, _ := cli.ContextStore().GetMetadata(cli.CurrentContext()) // the host was read from it
-	return append([]string{host}, othersOf(meta, host)...)
-}
-
-// othersOf returns a context's managers without the one at host. Those that the user has named come first.
-func othersOf(meta store.Metadata, host string) []string {
-	all := config.Union(Listed(meta, HostsField), Listed(meta, learnedField)...)
-	return slices.DeleteFunc(all, func(other string) bool { return other == host })
+// Managers returns host, followed by the context's other managers. It leaves out a demoted manager over ssh, where no
+// handshake checks the role.
+func (s *Swarm) Managers(host string) []string {
+	return slices.DeleteFunc(config.Union([]string{host}, s.Hosts()...), func(host string) bool {
+		added, ok := s.known().addedAt(host)
+		return ok && !added.Manager && IsSSH(host)
+	})
 }
 
 // AddressesOf returns the managers' addresses for a context with that host. There
@@ -73,22 +68,4 @@ func isLoopback(name string) bool {
 		return ip.IsLoopback() || ip.IsUnspecified()
 	}
 	return name == "" || strings.HasSuffix("."+strings.ToLower(strings.TrimSuffix(name, ".")), ".localhost")
-}
-
-// learn stores the managers' addresses in a context, if they have changed.
-func learn(s store.Store, name string, hosts []string) error {
-	meta, err := s.GetMetadata(name)
-	if err != nil || len(hosts) == 0 || slices.Equal(hosts, Listed(meta, learnedField)) {
-		return err
-	}
-	c, err := command.GetDockerContext(meta)
-	if err != nil {
-		return err
-	}
-	if c.AdditionalFields == nil {
-		c.AdditionalFields = map[string]any{}
-	}
-	c.AdditionalFields[learnedField] = hosts
-	meta.Metadata = c
-	return s.CreateOrUpdate(meta)
 }

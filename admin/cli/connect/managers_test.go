@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/context/docker"
 	"github.com/docker/cli/cli/context/store"
 	"github.com/moby/moby/api/types/swarm"
 )
@@ -25,17 +26,18 @@ func TestAddressesOf_TakeTheContextsPortAndNoTunnel(t *testing.T) {
 	}
 }
 
-func TestLearn_WritesOnlyChanges(t *testing.T) {
+func TestUpdate_WritesOnlyChanges(t *testing.T) {
 	dir := t.TempDir()
 	s := store.New(dir, command.DefaultContextStoreConfig())
 	named := command.DockerContext{Description: "ours", AdditionalFields: map[string]any{HostsField: []string{"tcp://c:1"}}}
-	if err := s.CreateOrUpdate(store.Metadata{Name: "x", Metadata: named}); err != nil {
+	if err := s.CreateOrUpdate(store.Metadata{Name: "x", Metadata: named, Endpoints: map[string]any{docker.DockerEndpoint: docker.EndpointMeta{Host: "tcp://a:1"}}}); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(s.GetStorageInfo("x").MetadataPath, "meta.json")
+	known := &Swarm{contexts: s, name: "x"}
 	var first os.FileInfo
-	for _, hosts := range [][]string{{"tcp://a:1", "tcp://b:1"}, {"tcp://a:1", "tcp://b:1"}, nil} {
-		if err := learn(s, "x", hosts); err != nil {
+	for _, hosts := range [][]string{{"tcp://a:1", "tcp://b:1"}, {"tcp://a:1", "tcp://b:1"}} {
+		if err := known.update(func(r record) record { r.Learned = hosts; return r }); err != nil {
 			t.Fatal(err)
 		}
 		now, err := os.Stat(file)
@@ -46,8 +48,8 @@ func TestLearn_WritesOnlyChanges(t *testing.T) {
 			t.Errorf("%v: written again, %v", hosts, err)
 		}
 	}
-	meta, err := s.GetMetadata("x")
-	if got := othersOf(meta, "tcp://a:1"); err != nil || !slices.Equal(got, []string{"tcp://c:1", "tcp://b:1"}) {
+	err := known.load()
+	if got := known.hostsExcept("tcp://a:1"); err != nil || !slices.Equal(got, []string{"tcp://c:1", "tcp://b:1"}) {
 		t.Errorf("got %v, %v", got, err)
 	}
 }

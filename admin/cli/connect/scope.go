@@ -47,7 +47,7 @@ func scopeOf(cmd *cobra.Command) scope {
 		return cmd.Flags().Lookup(name).Value.String()
 	}
 	switch {
-	case flag("all") == "true" && among(cmd, "swarm unlock"):
+	case flag("all") == "true" && among(cmd, "swarm unlock"), among(cmd, "context trust"):
 		return eachManager
 	// Docker's own --all, as of prune, means all objects of one machine.
 	case flag("node") != "", flag("all") == "true" && among(cmd, "os", "node-file", "audit"),
@@ -69,4 +69,23 @@ func scopeOf(cmd *cobra.Command) scope {
 // takesTasks reports whether a command takes a service or a task for a container.
 func takesTasks(cmd *cobra.Command) bool {
 	return slices.Contains([]string{"exec", "logs", "cp", "attach", "top"}, strings.TrimPrefix(words(cmd), "container "))
+}
+
+// strictnessOf returns which machines may get the requests of a command whose flags are parsed.
+func strictnessOf(cmd *cobra.Command) strictness {
+	switch {
+	case among(cmd, "swarm unlock", "swarm unlock-key", "swarm join-token", "swarm ca", "backup", "secret create", "secret update", "stack deploy"):
+		return managersOnly
+	// These can carry a token or the unlock key, and also work on other nodes. A real restore expects a new machine.
+	case among(cmd, "swarm join", "node-file"), among(cmd, "restore") && (cmd.Flags().Changed("dry-run") || cmd.Flags().Changed("images-only")):
+		return refuseIfChanged
+	case among(cmd, "os unlock"): // the machine key is on the partition that this command unlocks
+		return anyMachine
+	}
+	return warnIfChanged
+}
+
+// changesManagers reports whether a command can add or remove a manager. A rehearsal only plays one.
+func changesManagers(cmd *cobra.Command) bool {
+	return among(cmd, "node promote", "node demote", "node update", "node rm", "swarm init", "swarm join", "swarm ca", "restore") && !cmd.Flags().Changed("rehearse")
 }

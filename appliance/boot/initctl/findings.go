@@ -17,6 +17,8 @@ const (
 	ConfigDir = "/boot/config"
 	// RecoveryKey is the file with the recovery key of a data partition that the TPM opens.
 	RecoveryKey = "/run/skep/init/recovery-key"
+	// FingerprintFile is where the node leaves the fingerprint of its machine key for the screen.
+	FingerprintFile = "/run/skep/fingerprint"
 	// NoTimeServer is the part of the problem that the machine knows no time server.
 	NoTimeServer = "time server"
 	// FileProblem begins those of the node's problems that the screen shows.

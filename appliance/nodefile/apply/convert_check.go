@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 
+	"skep/admin"
 	"skep/admin/config"
 	"skep/admin/osimage"
 )
@@ -17,7 +18,7 @@ func CheckFiles(c *config.Config) error {
 	_, registriesErr := RegistryHosts(c.Registries)
 	_, keysErr := TrustPolicy(c.Images.Trust)
 	_, authoritiesErr := Authorities(c.Authorities)
-	_, certificatesErr := ServerTLS(c.Admin, nil, func() (tls.Certificate, error) { return tls.Certificate{}, nil })
+	_, certificatesErr := ServerTLS(c.Admin, admin.Identity{}, nil, func() (tls.Certificate, error) { return tls.Certificate{}, nil })
 	return errors.Join(registriesErr, keysErr, authoritiesErr, certificatesErr)
 }
 

@@ -12,7 +12,7 @@ import (
 
 // ServerTLS returns the configuration of the tcp listeners, nil if there are none. own makes the
 // server's certificate if the node file has none.
-func ServerTLS(a config.Admin, hosts []string, own func() (tls.Certificate, error)) (*tls.Config, error) {
+func ServerTLS(a config.Admin, id admin.Identity, hosts []string, own func() (tls.Certificate, error)) (*tls.Config, error) {
 	if !slices.ContainsFunc(a.Listen, func(l config.Listener) bool { return l.Network == "tcp" }) {
 		return nil, nil
 	}
@@ -25,7 +25,7 @@ func ServerTLS(a config.Admin, hosts []string, own func() (tls.Certificate, erro
 		if err != nil {
 			return nil, fmt.Errorf("admin.tls.server_ca: %w", err)
 		}
-		return admin.IssuingTLS(authority, hosts, clientCA)
+		return admin.IssuingTLS(authority, id, hosts, clientCA)
 	}
 	if a.TLS.Cert != "" {
 		own = func() (tls.Certificate, error) { return givenCertificate(a.TLS) }
