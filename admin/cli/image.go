@@ -4,6 +4,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -29,12 +30,14 @@ const (
 type imageFiles struct {
 	config, clientCA string
 	files            []string
+	machine          machineSettings
 }
 
 func (o *imageFiles) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&o.config, "config", "", "The node file")
 	cmd.Flags().StringVar(&o.clientCA, "client-ca", "", "The authority of the operators' certificates, for a node file without an admin section")
 	cmd.Flags().StringArrayVar(&o.files, "file", nil, "A file that the node file names as "+config.FilesDir+"/NAME")
+	o.machine.flags(cmd)
 }
 
 func imageConfigCommand() *cobra.Command {
@@ -46,8 +49,8 @@ func imageConfigCommand() *cobra.Command {
 		Annotations: map[string]string{apiclient.Local: ""},
 
 		DisableFlagsInUseLine: true,
-		RunE: func(_ *cobra.Command, args []string) error {
-			files, check, err := o.read()
+		RunE: func(cmd *cobra.Command, args []string) error {
+			files, check, err := o.read(cmd.ErrOrStderr())
 			if err != nil {
 				return err
 			}
@@ -84,7 +87,10 @@ func configureImage(path string, files []diskimage.File, check func([]string) er
 
 // read reads the files. It also returns the check for the names of all files on
 // the partition.
-func (o *imageFiles) read() (files []diskimage.File, check func(names []string) error, err error) {
+func (o *imageFiles) read(warnings io.Writer) (files []diskimage.File, check func(names []string) error, err error) {
+	if err = o.machine.check(); err != nil {
+		return nil, nil, err
+	}
 	for _, path := range o.files {
 		data, failed := os.ReadFile(path)
 		if failed != nil {
@@ -101,6 +107,9 @@ func (o *imageFiles) read() (files []diskimage.File, check func(names []string) 
 		if o.clientCA != "" {
 			return nil, nil, errors.New("--client-ca goes with --config")
 		}
+		if o.machine.isSet() {
+			return nil, nil, errors.New("--hostname and --address need --config")
+		}
 		return files, check, nil
 	}
 	text, err := os.ReadFile(o.config)
@@ -110,7 +119,14 @@ func (o *imageFiles) read() (files []diskimage.File, check func(names []string) 
 	if config.HasHidden(text) {
 		return nil, nil, fmt.Errorf("%s has placeholders for hidden secrets; want the file with its secrets: see skep node-file get --help", o.config)
 	}
-	c, err := config.Parse(text, o.config)
+	name := o.config
+	if o.machine.isSet() {
+		if text, err = o.machine.apply(text, warnings); err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", name, err)
+		}
+		name += " (with the flags applied)"
+	}
+	c, err := config.Parse(text, name)
 	if err != nil {
 		return nil, nil, dockercli.StatusError{Cause: err, StatusCode: 2}
 	}

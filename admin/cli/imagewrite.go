@@ -40,6 +40,9 @@ The image is the .img, the .img.zst, the .qcow2 or the .iso. A new file has the
 format of its ending: .qcow2, .vhd (fixed), .vmdk, or else raw. The ISO is written
 to an .iso or a disk.
 
+All machines can share one node file. --hostname and --address change only the
+copy that this machine gets.
+
 A disk is /dev/sdX on Linux, /dev/diskN on macOS, \\.\PhysicalDriveN on Windows.
 One that is in use is refused. All that is on the disk is lost.`,
 		Args:        dockercli.ExactArgs(2),
@@ -55,7 +58,7 @@ One that is in use is refused. All that is on the disk is lost.`,
 }
 
 func (w *imageWriting) run(cmd *cobra.Command, source, target string) error {
-	files, check, err := w.read()
+	files, check, err := w.read(w.docker.Err())
 	if err != nil {
 		return err
 	}
