@@ -54,7 +54,11 @@ func resetCommand(c Config) *cobra.Command {
 				return errors.New("reset is not part of this build")
 			case keep:
 				return ended(cmd.Context(), c.Halt(cmd.Context(), path))
-			case !force:
+			}
+			if text, err := config.ReadText(path); err == nil { // the reset reports a missing file
+				_, _ = fmt.Fprintln(c.Stderr, config.AfterReset(text))
+			}
+			if !force {
 				return errors.New("this removes the node's containers, volumes, images and its part in its swarm for good; use --force to confirm" + swarmVolumesLost(c, path))
 			}
 			return ended(cmd.Context(), c.Reset(cmd.Context(), path))

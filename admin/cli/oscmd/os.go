@@ -17,7 +17,9 @@ import (
 	"github.com/moby/moby/api/types/jsonstream"
 	"github.com/spf13/cobra"
 
+	"skep/admin/api"
 	"skep/admin/cli/apiclient"
+	"skep/admin/config"
 	"skep/admin/osimage"
 	"skep/store/object"
 )
@@ -193,6 +195,12 @@ func osResetCommand(docker command.Cli) *cobra.Command {
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			var file api.NodeFile
+			if err := apiclient.Get(cmd.Context(), docker.Client(), "/skep/node-file", &file); err == nil {
+				_, _ = fmt.Fprintln(docker.Err(), config.AfterReset([]byte(file.Text)))
+			} else { // a damaged node must still be reset
+				_, _ = fmt.Fprintln(docker.Err(), "The node file could not be read. If it has swarm.init or swarm.join, this machine creates or joins a swarm at its next boot.")
+			}
 			if !force {
 				return errors.New("this removes the node's containers, volumes, images and its part in its swarm for good; use --force to confirm")
 			}
