@@ -1,12 +1,14 @@
 package swarmadmin
 
 import (
+	"bytes"
 	"io"
 	"mime"
 	"net/http"
 	"strconv"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
@@ -14,6 +16,7 @@ import (
 	"skep/admin/engine/swarmapi"
 	"skep/pki/identity"
 	"skep/pki/seal"
+	"skep/store/errkind"
 )
 
 func (h handlers) token(role swarm.NodeRole) httpapi.Handler {
@@ -33,6 +36,11 @@ func (h handlers) unlockKey(w http.ResponseWriter, r *http.Request) error {
 	}
 	if len(key) == 0 { // a script would save an empty response as its key
 		return swarmapi.ErrNoAutolock()
+	}
+	// A script saves the response over its copy of the key, which may be newer than that of a manager without a leader.
+	if current, err := h.cluster.Current(r.Context()); err != nil || !bytes.Equal(current.UnlockKey, key) {
+		return errkind.Errorf(errdefs.ErrUnavailable, "this manager cannot confirm its unlock key with a leader, and may have missed a rotation: "+
+			"keep your saved key, and try again. 'skep swarm unlock-key' and GET /swarm/unlockkey show this manager's key without a leader")
 	}
 	return writeKey(w, r, key)
 }
