@@ -73,6 +73,7 @@ func (d *diagnosis) facts() problems.Machine {
 	m.Address = d.lackedAddress()
 	m.Routing = d.machine.links.routingFacts()
 	m.LostManagers = d.member.membership.UnreachedManagers()
+	m.OtherSwarms = d.member.membership.OtherSwarms()
 	m.RelayedManagers = d.network.Plane.RelayedManagers()
 	m.SlowWrite = d.member.membership.SlowDisk()
 	m.UnfetchedKey = d.unfetchedKey.Is(d.member.keys.State().KEKVersion)

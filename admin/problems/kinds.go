@@ -20,6 +20,7 @@ const (
 
 	// Nodes, as the managers see them.
 	NodeAbsent     Kind = "node-absent"
+	NodeOtherSwarm Kind = "node-other-swarm"
 	NodeCopied     Kind = "node-copied"
 	NodeBelowLevel Kind = "node-below-level"
 	NodeLacksPorts Kind = "node-lacks-ports"

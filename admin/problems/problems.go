@@ -172,6 +172,8 @@ type Machine struct {
 	Routing Routing
 	// LostManagers has the addresses of the managers that the leader reaches and this node does not, by name.
 	LostManagers map[string][]string
+	// OtherSwarms has, by node ID, the ID of another swarm that responds at a member's address.
+	OtherSwarms map[string]string
 	// DataPort is the UDP port of overlay networks if something else has it.
 	DataPort uint16
 	// Accepted are the acceptances of this node's problems, as the leader has last sent them.
@@ -245,6 +247,7 @@ func checks() []check {
 		{find: fallbacks, own: true},
 		{find: dockerMounts, own: true},
 		{find: nodes},
+		{find: otherSwarms},
 		{find: belowLevel},
 		{find: floating},
 		{find: copies},

@@ -131,6 +131,22 @@ func nodes(f Facts) (all []Problem) {
 	return all
 }
 
+// otherSwarms finds members at whose address a manager of another swarm responds.
+func otherSwarms(f Facts) (all []Problem) {
+	for _, n := range f.Nodes {
+		id := f.Machine.OtherSwarms[n.ID]
+		if isBack := !f.Stale && n.Status.State == swarm.NodeStateReady; id == "" || isBack {
+			continue
+		}
+		all = append(all, New(NodeOtherSwarm, name(n), id).OnNode(name(n)).WithDetails(
+			"docker and curl use that swarm at "+n.Status.Addr+" without a warning",
+			"a reinstalled machine creates a swarm if its node file has swarm.init",
+			"if that swarm is not needed, run 'skep swarm leave --force' there, and add the machine again with 'skep node add'").
+			WithHint(fmt.Sprintf("on %s: skep service ls  # shows what was deployed to the other swarm", name(n))))
+	}
+	return all
+}
+
 func unreachableManager(n swarm.Node) Problem {
 	m := n.ManagerStatus
 	p := New(NodeAbsent, name(n), "manager", m.Reachability).OnNode(name(n))

@@ -68,6 +68,11 @@ var machineGroups = []group{
 			Meaning:  "A node is down or not ready, or the other managers do not reach a manager. See [Lost node](recover.md#lost-node).",
 		},
 		{
+			Kind: NodeOtherSwarm, Severity: Warning, Subject: OfNode,
+			Sentence: "the address of node {} now serves another swarm, %q",
+			Meaning:  "A member's machine has created [a second swarm](access.md#how-a-context-recognises-its-swarm), usually after a reinstall with `swarm.init` in its node file.",
+		},
+		{
 			Kind: NodeCopied, Severity: Warning, Subject: OfNode,
 			Sentence: "the machine at %s is a copy of node {} (%s), and is kept out of the swarm",
 			Meaning:  "A second machine has the identity of a node.",

@@ -143,6 +143,7 @@ func (s *clusterSession) run(ctx context.Context, pending *call) error {
 	g.Go(func() error { return s.credentials.renew(gctx) })
 	g.Go(func() error { return s.addressing.followAddress(gctx) })
 	g.Go(func() error { s.survey.followAnnouncements(gctx); return nil })
+	g.Go(func() error { s.survey.watchOtherSwarms(gctx); return nil })
 	g.Go(func() error { s.survey.run(gctx); return nil })
 	g.Go(func() error { return s.awaitAcceptance(gctx, pending) })
 	g.Go(func() error {

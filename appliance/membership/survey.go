@@ -54,6 +54,8 @@ type survey struct {
 	news chan struct{}
 	// unreached is the result of [Membership.UnreachedManagers].
 	unreached watched[map[string][]string]
+	// otherSwarms is the result of [Membership.OtherSwarms].
+	otherSwarms watched[map[string]string]
 
 	// The rest is owned by run.
 	failingSince map[string]time.Time // by node ID

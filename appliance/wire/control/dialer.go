@@ -146,6 +146,19 @@ func (i *Identity) Identify(ctx context.Context, addr string) (pki.Node, error) 
 	return pki.Subject(conn.ConnectionState().PeerCertificates[0])
 }
 
+// SwarmAt returns the ID of the swarm whose manager listens at addr, or "". The ID is not verified, so it is only for reports.
+func SwarmAt(ctx context.Context, addr string) string {
+	own := newLinks()
+	defer own.closeAll()
+	anonymous := &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{protoH2}, InsecureSkipVerify: true}
+	conn, err := shake(ctx, new(net.Dialer).DialContext, own, addr, anonymous)
+	if err != nil {
+		return ""
+	}
+	n, _ := pki.Subject(conn.ConnectionState().PeerCertificates[0]) // then it is no node
+	return n.Cluster
+}
+
 // shake connects and completes the TLS handshake.
 func shake(ctx context.Context, dial dialFunc, in *links, addr string, cfg *tls.Config) (*tls.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTime)
