@@ -90,7 +90,7 @@ func (g *gated) trust(roots ...*pki.Root) {
 	for _, root := range roots {
 		bundle = append(bundle, root.PEM()...)
 	}
-	server, err := g.root.Server(newMachineKey(t), []string{"127.0.0.1"})
+	server, err := g.root.Server(newMachineKey(g.t), []string{"127.0.0.1"})
 	g.check(err)
 	c, err := admin.ServerTLS(server, bundle)
 	g.check(err)

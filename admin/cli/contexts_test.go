@@ -45,12 +45,13 @@ func operator(t *testing.T) (string, func(format string, args ...any) result) {
 // tlsNode serves a little of the API on loopback, with the TLS of a node.
 type tlsNode struct {
 	*httptest.Server
-	addr     string
-	file     config.TLS
-	gate     admin.Gate
-	key      pki.MachineKey
-	managers atomic.Pointer[[]swarm.Node]
-	state    atomic.Pointer[swarm.Info]
+	addr        string
+	file        config.TLS
+	gate        admin.Gate
+	key         pki.MachineKey
+	managers    atomic.Pointer[[]swarm.Node]
+	state       atomic.Pointer[swarm.Info]
+	certificate atomic.Pointer[tls.Certificate]
 	// changes counts the requests that would change something.
 	changes atomic.Int32
 }
@@ -68,7 +69,7 @@ func (n *tlsNode) reinstall(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	id := admin.Identity{Key: key, NodeCertificate: func() *tls.Certificate { return nil }}
+	id := admin.Identity{Key: key, NodeCertificate: n.certificate.Load}
 	conf, err := admin.IssuingTLS(authority, id, nil, []byte(n.file.ClientCA))
 	if err != nil {
 		t.Fatal(err)

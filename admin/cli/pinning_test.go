@@ -1,18 +1,33 @@
 package cli_test
 
 import (
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/cli/cli/command"
 	dockercontext "github.com/docker/cli/cli/context"
 	"github.com/docker/cli/cli/flags"
 	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/client"
 
+	"skep/admin/api"
+	"skep/admin/cli"
 	"skep/admin/cli/connect"
+	"skep/pki"
+	"skep/pki/identity"
+	"skep/pki/seal"
+	"skep/store/ident"
 	"skep/store/labelspec"
 	"skep/store/needs"
 )
@@ -128,6 +143,7 @@ func TestContext_StaysWithItsSwarm(t *testing.T) {
 func TestContext_FollowsARecreatedSwarmOrANewHostWithOneWarning(t *testing.T) {
 	r := newContextRig(t)
 	manage("recreated", r.first, r.second)
+	r.do("--context prod __complete config rm n") // nobody sees this warning
 	r.want("config ls -q", "n1\n", "now belongs to the new swarm")
 	r.want("config ls -q", "n1\n", "")
 
@@ -210,4 +226,105 @@ func TestPinning_SendsNoSecretToAChangedMachine(t *testing.T) {
 	}
 	r.do("--context prod context trust %s", r.first.key.Fingerprint())
 	r.wantManager(r.first, true)
+}
+
+func TestPinning_CoversCurlWithAnOlderServerCA(t *testing.T) {
+	dir, do := operator(t)
+	do("credentials prod")
+	older, err := pki.NewAuthority("without intermediates", x509.ExtKeyUsageAny, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	keyPEM, _ := older.KeyPEM()
+	key, _ := pki.ParseKey(keyPEM)
+	older.Cert.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+	older.Cert.Raw, err = x509.CreateCertificate(rand.Reader, older.Cert, older.Cert, key.Public(), key)
+	if err = errors.Join(err, os.WriteFile(filepath.Join(dir, "skep", "prod", "server-ca.pem"), append(older.PEM(), keyPEM...), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	section := do("credentials prod").out
+	manager := newTLSNode(t, "n1", section)
+	do("credentials prod --host %s", manager.addr)
+	manage("old", manager)
+	r := &contextRig{T: t, dir: dir, do: do}
+	r.add("prod", manager.host(), true)
+	r.wantManager(manager, true)
+	r.wantManager(newTLSNode(t, "n2", section), false)
+}
+
+func TestContext_FailsOverAndUnlocksOverSSH(t *testing.T) {
+	needs.Slow(t)
+	self, err := os.Executable()
+	far := t.TempDir()
+	if err = errors.Join(err, os.Symlink(self, filepath.Join(far, "skep"))); err != nil {
+		t.Fatal(err)
+	}
+	server := "ssh://" + serveSSH(t, fmt.Sprintf("PATH=%[1]s HOME=%[1]s", far))
+	var hosts []string
+	for _, id := range []string{"new", "old"} {
+		info := system.Info{Swarm: swarm.Info{NodeID: id, LocalNodeState: swarm.LocalNodeStateActive, ControlAvailable: true, Cluster: &swarm.ClusterInfo{ID: id}}}
+		serveAPI(t, map[string]any{"/info": info, "/configs": []swarm.Config{{ID: id}}, "/skep/swarm/unlock": api.SwarmUnlocked{WasLocked: true}})
+		hosts = append(hosts, server+strings.TrimPrefix(os.Getenv("DOCKER_HOST"), "unix://"))
+	}
+	dir, do := operator(t)
+	r := &contextRig{T: t, dir: dir, do: do}
+	for _, host := range append([]string{server + "/nonexistent"}, hosts...) {
+		r.add("prod", host, true)
+	}
+	r.want("config ls -q", "old\n", "using the manager at "+hosts[1])
+	r.want("-H "+hosts[0]+" config ls -q", "new\n", "")
+
+	var out strings.Builder
+	key := io.NopCloser(strings.NewReader(identity.FormatUnlockKey(seal.NewSecret())))
+	cli.Run(t.Context(), cli.Config{Stdin: key, Stdout: &out, Stderr: t.Output()}, []string{"--config", dir, "--context", "prod", "swarm", "unlock", "--all"})
+	if !strings.Contains(out.String(), "the key was not sent") || !strings.Contains(out.String(), hosts[1]+": unlocked") {
+		t.Errorf("got %s", &out)
+	}
+}
+
+func TestPinning_AcceptsAManagersCertificateOnlyIfNoKnownManagerResponds(t *testing.T) {
+	r := newContextRig(t)
+	id := ident.NewID()
+	root, err := pki.NewRoot(time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	manage(id, r.first)
+	manage(id, r.third)
+	r.second.Close()
+	r.first.state.Load().Cluster.TLSInfo.TrustRoot = string(root.PEM())
+	r.do("--context prod context trust %s", r.first.key.Fingerprint())
+	isAcceptedAs := func(role string) bool {
+		cert, key, err := root.Enroll(pki.Node{ID: ident.NewID(), Cluster: id, Role: role}, time.Now(), time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pair, _ := tls.X509KeyPair(cert, key)
+		r.third.certificate.Store(&pair)
+		return !strings.Contains(r.do("--context prod -H %s swarm unlock", r.third.host()).stderr, "does not recognise")
+	}
+	if isAcceptedAs(pki.Manager) {
+		t.Error("a removed manager is accepted")
+	}
+	r.first.Close()
+	if isAcceptedAs(pki.Worker) {
+		t.Error("a worker is accepted")
+	}
+	if !isAcceptedAs(pki.Manager) {
+		t.Error("a restored manager is refused")
+	}
+}
+
+func TestContext_TriesAFailingLoginOnce(t *testing.T) {
+	dir, do := operator(t)
+	const ssh = "#!/bin/sh\ncase \" $* \" in *' -G '*) exit;; esac\necho login >>\"$0.log\"; echo timed out >&2; exit 255\n"
+	if err := os.WriteFile(filepath.Join(dir, "ssh"), []byte(ssh), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir)
+	do("context create prod --docker host=ssh://127.0.0.1")
+	got := do("--context prod node ls")
+	if logins, _ := os.ReadFile(filepath.Join(dir, "ssh.log")); string(logins) != "login\n" || got.code != 1 {
+		t.Errorf("got %q, %+v", logins, got)
+	}
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
-	"github.com/moby/moby/client"
 )
 
 const (
@@ -81,8 +80,8 @@ func (s *Swarm) ask(ctx context.Context, n *node) answer {
 	defer cancel()
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{ConnectDone: func(_, _ string, err error) { connected.CompareAndSwap(false, err == nil) }}
-	r, err := n.client.Info(httptrace.WithClientTrace(ctx, trace), client.InfoOptions{})
-	a := answer{node: n, info: r.Info.Swarm, err: err, unverified: !s.isVerified(n)}
+	info, err := n.swarmInfo(httptrace.WithClientTrace(ctx, trace))
+	a := answer{node: n, info: info, err: err, unverified: !s.isVerified(n)}
 	a.silent = errors.Is(ctx.Err(), context.DeadlineExceeded) && !connected.Load()
 	a.foreign = s.ID() != "" && a.swarmID() != "" && a.swarmID() != s.ID()
 	return a

@@ -5,12 +5,12 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/csv"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"strings"
 	"sync"
@@ -19,7 +19,10 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/context/docker"
 	"github.com/docker/cli/cli/version"
+	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
+
+	"skep/admin/cli/apiclient"
 )
 
 // headersVariable replaces the headers of docker's config.json.
@@ -87,7 +90,7 @@ func newNode(at docker.Endpoint, headers map[string]string, adjustTLS func(*tls.
 	}
 	n.client, err = client.New(append(options,
 		client.WithHTTPHeaders(headers), client.WithUserAgent("skep/"+version.Version),
-		client.WithHTTPResponseHook(func(r *http.Response) { n.isSkep.Store(strings.HasPrefix(r.Header.Get("Server"), "Skep/")) }),
+		client.WithHTTPResponseHook(n.noteServer),
 	)...)
 	return n, err
 }
@@ -105,11 +108,30 @@ func tlsConfigOf(at docker.Endpoint) *tls.Config {
 	return config
 }
 
-// noteFailedLogin keeps the cause of a request's error, unless the server has responded.
-func (n *node) noteFailedLogin(err error) {
-	if failed, ok := errors.AsType[*url.Error](err); ok {
-		n.loginError.Store(&failed.Err)
+// swarmInfo asks the node about its swarm.
+func (n *node) swarmInfo(ctx context.Context) (swarm.Info, error) {
+	if !IsSSH(n.endpoint.Host) {
+		r, err := n.client.Info(ctx, client.InfoOptions{})
+		return r.Info.Swarm, err
 	}
+	// Docker's client would try a failing login three times, because it negotiates the API version first.
+	n.loginError.Store(nil)
+	reply, err := apiclient.Request(ctx, n.client, http.MethodGet, "/info", http.NoBody)
+	if err != nil {
+		if cause := errors.Unwrap(err); cause != nil { // a server's refusal wraps nothing
+			n.loginError.Store(&cause)
+		}
+		return swarm.Info{}, err
+	}
+	defer func() { _ = reply.Body.Close() }()
+	n.noteServer(reply)
+	var info struct{ Swarm swarm.Info }
+	err = json.NewDecoder(reply.Body).Decode(&info)
+	return info.Swarm, err
+}
+
+func (n *node) noteServer(r *http.Response) {
+	n.isSkep.Store(strings.HasPrefix(r.Header.Get("Server"), "Skep/"))
 }
 
 func (n *node) close() { _ = n.client.Close() }

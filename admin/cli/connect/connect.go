@@ -49,6 +49,9 @@ type CLI struct {
 	// instead is the client of [CLI.Intercept], or nil.
 	instead client.APIClient
 
+	// completing is set for shell completion, which discards warnings.
+	completing bool
+
 	abort   func()
 	aborted bool
 	// silent is set if the chosen machine neither accepts nor refuses connections.
@@ -126,6 +129,7 @@ func (c *CLI) connect(ctx context.Context, cmd *cobra.Command) {
 	if err != nil {
 		return
 	}
+	c.completing = !cmd.HasParent() // cobra adds its completion command later
 	chosen := first
 	if c.address == "" && !cmd.Flags().Changed("help") {
 		chosen = c.pick(ctx, first, scopeOf(cmd))

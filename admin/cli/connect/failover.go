@@ -44,13 +44,11 @@ func (c *CLI) pick(ctx context.Context, first *node, s scope) *node {
 }
 
 func (c *CLI) askFirst(ctx context.Context, first *node) answer {
-	first.loginError.Store(nil)
 	a := c.swarm.ask(ctx, first)
 	if mayBeNewManager := a.unverified && (a.err != nil || a.info.ControlAvailable); mayBeNewManager {
 		first.recognize() // this can take longer than ask waits
 		a = c.swarm.ask(ctx, first)
 	}
-	first.noteFailedLogin(a.err)
 	return a
 }
 
@@ -83,7 +81,7 @@ func (c *CLI) avoidForeign(ctx context.Context, first answer, s scope) answer {
 		return others[i]
 	case i >= 0:
 		warn("This command acts on one machine, so it runs in the other swarm. For the context's swarm, add '--context %s -H %s'.", c.swarm.name, others[i].node.endpoint.Host)
-	case mayReturn || first.unverified:
+	case mayReturn || first.unverified || c.completing:
 		// The old managers may only be switched off, so the context remembers them.
 		warn("No other manager responds, so this command uses the new swarm. To keep using it, run '%s'.", c.swarm.trustCommand(host))
 	default:

@@ -84,12 +84,15 @@ func (s *Swarm) Record(m *Machine, swarmID string, isManager bool) error {
 	if err := s.storeNewKeys(); err != nil {
 		return fmt.Errorf("store the keys of context %s: %w", s.name, err)
 	}
-	added := knownMachine{Host: m.Host, NodeID: s.ask(ctx, m.node).info.NodeID, Key: m.key, Manager: isManager}
+	info := s.ask(ctx, m.node).info
+	// A context of an earlier release has a swarm and no ID. It keeps its host when a further manager joins.
+	isOnlyManager := isManager && len(info.RemoteManagers) <= 1
+	added := knownMachine{Host: m.Host, NodeID: info.NodeID, Key: m.key, Manager: isManager}
 	err := s.update(func(r record) record {
 		if r.ID != "" && r.ID != swarmID {
 			r = record{}
 		}
-		if isFirstManager := isManager && r.ID == ""; isFirstManager || s.endpoint.Host == "" {
+		if isFirstManager := isOnlyManager && r.ID == ""; isFirstManager || s.endpoint.Host == "" {
 			s.endpoint.Host = m.Host
 			r.Pinned = isManager && m.key != ""
 		}
