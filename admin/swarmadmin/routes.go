@@ -22,6 +22,7 @@ func Routes(rt *httpapi.Router, cluster *swarmapi.ClusterAPI) []admin.Route {
 	return []admin.Route{
 		rt.Read("GET /skep/swarm", h.state),
 		rt.Write(admin.Admin, "POST /skep/swarm/unlock", unlock(h.checkKey)),
+		rt.Write(admin.Admin, "POST /skep/swarm/autolock", h.autolock),
 		rt.Write(admin.Admin, "GET /skep/swarm/tokens/worker", h.token(swarm.NodeRoleWorker)),
 		rt.Write(admin.Admin, "GET /skep/swarm/tokens/manager", h.token(swarm.NodeRoleManager)),
 		rt.Write(admin.Admin, "GET /skep/swarm/unlock-key", h.unlockKey),

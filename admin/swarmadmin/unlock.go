@@ -16,16 +16,11 @@ import (
 // caller may be about to unlock the other managers.
 type TryKey func(ctx context.Context, key seal.Secret) (wasLocked bool, err error)
 
-// unlock ignores the content type, because curl labels every body as a form without encoding it as one.
 func unlock(try TryKey) httpapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
-		body, err := readBody(r)
+		key, err := readKey(r)
 		if err != nil {
 			return err
-		}
-		key, err := identity.ParseUnlockKey(api.UnlockKeyIn(body))
-		if err != nil { // the message must not quote the body, which may be nearly the key
-			return httpapi.Invalid(`the body is not an unlock key: send SWMKEY-1-... or {"UnlockKey": "SWMKEY-1-..."}, for example with curl --data-binary @FILE`)
 		}
 		wasLocked, err := try(r.Context(), key)
 		if err != nil {
@@ -38,6 +33,31 @@ func unlock(try TryKey) httpapi.Handler {
 // checkKey is the [TryKey] of an unlocked node.
 func (h handlers) checkKey(_ context.Context, key seal.Secret) (wasLocked bool, err error) {
 	return false, h.cluster.CheckUnlockKey(key)
+}
+
+// autolock turns autolock on with the caller's key, which the caller can therefore save before any manager needs it.
+func (h handlers) autolock(w http.ResponseWriter, r *http.Request) error {
+	key, err := readKey(r)
+	if err != nil {
+		return err
+	}
+	if err := h.cluster.LockWith(r.Context(), key); err != nil {
+		return err
+	}
+	return h.state(w, r)
+}
+
+// readKey ignores the content type, because curl labels every body as a form without encoding it as one.
+func readKey(r *http.Request) (seal.Secret, error) {
+	body, err := readBody(r)
+	if err != nil {
+		return nil, err
+	}
+	key, err := identity.ParseUnlockKey(api.UnlockKeyIn(body))
+	if err != nil { // the message must not quote the body, which may be nearly the key
+		return nil, httpapi.Invalid(`the body is not an unlock key: send SWMKEY-1-... or {"UnlockKey": "SWMKEY-1-..."}, for example with curl --data-binary @FILE`)
+	}
+	return key, nil
 }
 
 // readBody reads the body of a POST. It refuses a query: other routes take ?node=, and to ignore that would report

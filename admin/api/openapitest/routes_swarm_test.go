@@ -24,6 +24,12 @@ func swarmRoutes() map[string]route {
 			takes:   jsonOrText[swarm.UnlockRequest](),
 			returns: jsonOf[api.SwarmUnlocked](),
 		},
+		"POST /skep/swarm/autolock": {
+			summary: "Turn autolock on with your own key",
+			details: "The key is `SWMKEY-1-` and 32 random bytes in Base64 without padding. The status is 409 if the swarm has another key.",
+			takes:   jsonOrText[swarm.UnlockRequest](),
+			returns: jsonOf[api.SwarmState](),
+		},
 		"GET /skep/swarm/tokens/worker": {
 			summary: "Show the join token for workers",
 			details: bare,

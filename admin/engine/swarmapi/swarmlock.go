@@ -89,6 +89,25 @@ func (a *ClusterAPI) makeUnlockKey(ctx context.Context) (*object.Cluster, error)
 	})
 }
 
+// LockWith turns autolock on with a key that the caller has made. It never replaces an existing key.
+func (a *ClusterAPI) LockWith(ctx context.Context, key seal.Secret) error {
+	_, err := a.editCluster(ctx, func(s *store.Snapshot, c *object.Cluster) error {
+		if len(c.UnlockKey) == 0 {
+			c.Spec.EncryptionConfig.AutoLockManagers = true
+			setUnlockKey(c, s.Index, true)
+			c.UnlockKey = key
+		}
+		if subtle.ConstantTimeCompare(key, c.UnlockKey) == 0 {
+			return errkind.Errorf(errdefs.ErrConflict, "the swarm already has another unlock key: 'skep swarm unlock-key' prints it")
+		}
+		return nil
+	})
+	if err == nil {
+		a.awaitLock(ctx, key)
+	}
+	return err
+}
+
 // awaitLock waits until this node has locked with key, which a script that restarts it next relies on. After a few
 // seconds the caller gets the key anyway, since the swarm has it by now.
 func (a *ClusterAPI) awaitLock(ctx context.Context, key seal.Secret) {
