@@ -18,6 +18,7 @@ import (
 
 	"skep/admin/cli/connect"
 	"skep/admin/cli/hello"
+	"skep/admin/cli/sshconn"
 	"skep/admin/config"
 )
 
@@ -36,6 +37,8 @@ type Config struct {
 	SwarmVolumes func(configPath string) []string
 	// Halt stops the containers of a stopped node and keeps its data.
 	Halt func(ctx context.Context, configPath string) error
+	// Unit and NodeFile are the packages' systemd unit and node file, which skep node add uploads with the binary.
+	Unit, NodeFile string
 	// Stdin, Stdout and Stderr are the process's own, except in tests.
 	Stdin          io.ReadCloser
 	Stdout, Stderr io.Writer
@@ -131,6 +134,7 @@ func (c Config) runLight(ctx context.Context, args []string) error {
 func (c Config) docker(ctx context.Context, args []string) error {
 	ctx, abort := context.WithCancel(ctx)
 	defer abort()
+	defer sshconn.CloseAll()
 	version.Version, version.GitCommit, version.BuildTime = c.Version, c.Commit, c.Built
 	docker, err := command.NewDockerCli(
 		command.WithBaseContext(ctx),
@@ -170,7 +174,7 @@ func (c Config) docker(ctx context.Context, args []string) error {
 	if err == nil {
 		connection.Finish(ctx, cmd)
 	}
-	return connection.Explain(suggest(root, rest, withOwnHints(cmd, err)))
+	return sshconn.Reword(connection.Explain(suggest(root, rest, withOwnHints(cmd, err))))
 }
 
 // output returns the output stream of a command. In some commands' output it

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/cli/sshconn"
 )
 
 const (
@@ -75,6 +77,9 @@ func (s *Swarm) ask(ctx context.Context, n *node) answer {
 	limit := patience
 	if IsSSH(n.endpoint.Host) {
 		limit = LoginTimeout
+	}
+	if len(s.Hosts()) > 1 {
+		ctx = sshconn.WithAlternative(ctx)
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
