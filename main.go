@@ -5,10 +5,19 @@ package main
 
 import (
 	"context"
+	_ "embed"
 	"os"
 
 	"skep/admin/cli"
 	"skep/appliance/program"
+)
+
+// skep node add installs these with the binary.
+var (
+	//go:embed packaging/host/skep.service
+	unit string
+	//go:embed packaging/host/swarm.yaml
+	nodeFile string
 )
 
 func main() {
@@ -17,7 +26,7 @@ func main() {
 	}
 	version, commit := program.Version()
 	os.Exit(cli.Run(context.Background(), cli.Config{
-		Version: version, Commit: commit,
+		Version: version, Commit: commit, Unit: unit, NodeFile: nodeFile,
 		Boot: program.Boot, Reset: program.Reset, Halt: program.Halt, SwarmVolumes: program.SwarmVolumes,
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr,
 	}, os.Args[1:]))

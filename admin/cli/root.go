@@ -82,12 +82,14 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	warnOfTakenPorts(root, docker)
 	warnOfDrains(root, docker)
 	addWireGuardFlags(root, docker)
+	multiplexDialStdio(root, docker)
 	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker, c.Stdout), oscmd.Command(docker))
 	root.AddCommand(nodefilecmd.Command(docker), auditCommand(docker), notifyCommand(docker), httpcmd.Command(docker), manualCommand(c.Version))
 	for parent, own := range map[string][]*cobra.Command{
 		"config": {checkCommand(docker), showCommand(docker), servicecmd.PayloadCommand(docker, "config")}, "network": {networkCheckCommand(docker)},
 		"image":       {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},
 		"context":     {contextCurlCommand(docker), contextTrustCommand(docker)},
+		"node":        {nodeAddCommand(c, docker)},
 		"secret":      {servicecmd.PayloadCommand(docker, "secret")},
 		"service":     {servicecmd.RebalanceCommand(docker)},
 		"credentials": {inviteCommand(docker), addNodesCommand(docker), renewCommand(docker), usersCommand(docker, func() []api.UserCertificate { return issuedHere(docker) }), revokeCommand(docker)},

@@ -120,8 +120,12 @@ func operation() map[string][]string {
 
 func machines() map[string][]string {
 	return map[string][]string{
-		"context curl":       {"skep context curl my-swarm >skep.curl"},
-		"config check":       {"skep config check /etc/swarm.yaml"},
+		"context curl": {"skep context curl my-swarm >skep.curl"},
+		"config check": {"skep config check /etc/swarm.yaml"},
+		"node add": {
+			"skep node add --name prod --email ops@example.com ssh://root@203.0.113.7",
+			"skep node add --name prod --manager --autolock 10.0.0.1 10.0.0.2 10.0.0.3",
+		},
 		"node-file get":      {"skep node-file get --node wrk1"},
 		"node-file edit":     {"skep node-file edit", "skep node-file edit --node wrk1"},
 		"node-file apply":    {"skep node-file apply --node wrk1 wrk1.yaml", "skep node-file apply --all --dry-run patch.yaml"},

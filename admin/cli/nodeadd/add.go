@@ -1,0 +1,236 @@
+package nodeadd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/moby/moby/client"
+
+	"skep/admin/cli/apiclient"
+	"skep/store/pace"
+)
+
+// run is one invocation of the command.
+type run struct {
+	docker   command.Cli
+	cfg      Config
+	options  options
+	machines []*machine
+	swarm    *cluster
+	// otherServers are the managers that were not listed, but whose firewalls are to be opened.
+	otherServers []*machine
+}
+
+func (r *run) add(ctx context.Context) error {
+	defer func() {
+		for _, m := range slices.Concat(r.machines, r.otherServers) {
+			m.close()
+		}
+	}()
+	if err := r.check(ctx); err != nil {
+		return fmt.Errorf("%w\nNothing was changed", err)
+	}
+	if r.options.dryRun {
+		r.say("Dry run: nothing was changed.")
+		return nil
+	}
+	for _, step := range []func(context.Context) error{
+		r.each("replace the old entry", r.confirmReplacement),
+		r.each("install Skep", r.install),
+		r.checkStarted,
+		r.each("give the login user access", r.grantAccess),
+		r.openFirewalls,
+		r.createSwarm,
+		r.each("join the swarm", r.join),
+		r.each("replace the old entry", r.removeOldEntry),
+		r.enableProxy,
+		r.verify,
+		r.lock, // last, because a user who fixes a failed step may well reboot
+		r.finish,
+	} {
+		if err := step(ctx); err != nil {
+			return fmt.Errorf("%w\nRun the same command again to finish", err)
+		}
+	}
+	return nil
+}
+
+// each returns a step that handles one machine after another, and stops at the first error.
+func (r *run) each(step string, do func(context.Context, *machine) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		for _, m := range r.machines {
+			if err := do(ctx, m); err != nil {
+				return m.failed(step, err)
+			}
+		}
+		return nil
+	}
+}
+
+// check inspects the machines and the swarm without changing them, and returns all problems together.
+func (r *run) check(ctx context.Context) error {
+	if err := r.swarm.checkNamed(ctx); err != nil {
+		return err
+	}
+	errs := make([]error, len(r.machines))
+	var booting sync.WaitGroup
+	for i, m := range r.machines {
+		if m.server == nil {
+			booting.Go(func() { errs[i] = m.failed("connect", m.awaitBoot(ctx, r.swarm.stored, r.options.timeout)) })
+		}
+	}
+	booting.Wait()
+	// One login at a time, because each may ask for a password.
+	for i, m := range r.machines {
+		if m.server != nil {
+			errs[i] = m.failed("connect", m.logIn(ctx, r.swarm.stored))
+		}
+	}
+	if r.options.openFirewall {
+		r.logInToManagers(ctx)
+	}
+	var reached []*machine
+	for i, m := range r.machines {
+		if errs[i] == nil {
+			reached = append(reached, m)
+		}
+	}
+	if err := r.swarm.find(ctx, r.machines); err != nil {
+		return errors.Join(append(errs, err)...)
+	}
+	for _, m := range reached {
+		errs = append(errs, m.failed("check", r.choosePackage(m)))
+	}
+	if err := errors.Join(errors.Join(errs...), r.plan(ctx, reached), checkKeyFile(r.options.keyFile)); err != nil {
+		return err
+	}
+	for _, m := range r.machines {
+		m.say("checks passed (%s, %s, Linux %s); %s", m.facts.hostname, m.facts.arch, m.facts.kernel, m.plan)
+		if m.plan.entry == nil && m.facts.fingerprint != "" {
+			m.say("its key, which its console also shows, is %s", m.facts.fingerprint)
+		}
+		r.showOldEntry(ctx, m)
+	}
+	return nil
+}
+
+// plan gives each machine its plan, and returns the problems.
+func (r *run) plan(ctx context.Context, machines []*machine) error {
+	var all []facts
+	for _, m := range machines {
+		all = append(all, m.facts)
+	}
+	var plans []plan
+	// The managers need a few seconds to notice that a machine which was just reset is down.
+	_ = retry(ctx, min(r.options.timeout, settleTime), func(ctx context.Context) error {
+		plans = makePlans(all, r.swarm.state, r.options)
+		for _, p := range plans {
+			if p.isOldEntryUp {
+				return errors.Join(errors.New("an old entry is not down yet"), r.swarm.refresh(ctx))
+			}
+		}
+		return nil
+	})
+	var errs []error
+	for i, m := range machines {
+		m.plan = plans[i]
+		for _, problem := range m.plan.problems {
+			errs = append(errs, m.failed("check", errors.New(problem)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// checkStarted repeats the checks with what the nodes say that were not running before. One may turn out to be in a swarm.
+func (r *run) checkStarted(ctx context.Context) error {
+	if r.swarm.manager == nil {
+		if err := r.swarm.find(ctx, r.machines); err != nil {
+			return err
+		}
+	}
+	return r.plan(ctx, r.machines)
+}
+
+func (r *run) finish(ctx context.Context) error {
+	if err := r.swarm.refresh(ctx); err != nil {
+		return err
+	}
+	managers := len(r.swarm.state.managers())
+	r.say("The swarm is ready, with %s and %s.", count(managers, "manager"), count(len(r.swarm.state.nodes)-managers, "worker"))
+	if managers == 2 {
+		r.warn("with two managers, the loss of either one stops all changes to the swarm. Add a third with 'skep node add --manager'.")
+	}
+	r.showProblems(ctx)
+	if r.options.name == "" {
+		return nil
+	}
+	file := r.docker.ConfigFile()
+	file.CurrentContext = r.options.name
+	if err := file.Save(); err != nil {
+		return fmt.Errorf("make %s the current context: %w", r.options.name, err)
+	}
+	r.say("The current context of skep and docker is now %q.", r.options.name)
+	for _, variable := range []string{client.EnvOverrideHost, command.EnvOverrideContext} {
+		if value := os.Getenv(variable); value != "" && value != r.options.name {
+			r.warn("%s overrides the current context: unset it, or use 'skep --context %s'.", variable, r.options.name)
+		}
+	}
+	return nil
+}
+
+func (r *run) say(format string, args ...any) {
+	fmt.Fprintln(r.docker.Out(), printable(fmt.Sprintf(format, args...)))
+}
+
+func (r *run) warn(format string, args ...any) {
+	fmt.Fprintln(r.docker.Err(), "WARNING:", printable(fmt.Sprintf(format, args...)))
+}
+
+// printable defuses control characters in text from another machine, and indents all lines but the first.
+func printable(text string) string {
+	var lines []string
+	for line := range strings.Lines(text) {
+		lines = append(lines, apiclient.Printable(strings.TrimRight(line, "\r\n")))
+	}
+	return strings.Join(lines, "\n  ")
+}
+
+func count(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// settleTime limits the wait for what a working swarm does within seconds, such as programming a network.
+const settleTime = 20 * time.Second
+
+// finalError stops [retry].
+type finalError struct{ error }
+
+// retry calls try until it succeeds or the time is over, and returns its last meaningful error.
+func retry(ctx context.Context, limit time.Duration, try func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	backoff := pace.Backoff{First: 20 * time.Millisecond, Max: 200 * time.Millisecond}
+	last := fmt.Errorf("no response within %s", limit)
+	for {
+		err := try(ctx)
+		if _, isFinal := errors.AsType[finalError](err); err == nil || isFinal {
+			return err
+		}
+		if ctx.Err() == nil { // otherwise the error only says that the time is over
+			last = err
+		}
+		if pace.Pause(ctx, backoff.Next()) != nil {
+			return last
+		}
+	}
+}

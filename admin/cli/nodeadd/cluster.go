@@ -1,0 +1,249 @@
+package nodeadd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+	"skep/admin/cli/connect"
+	"skep/admin/cli/sshconn"
+	"skep/store/pace"
+)
+
+// cluster is the swarm of the context.
+type cluster struct {
+	// name is the context's.
+	name   string
+	stored *connect.Swarm
+	// manager is nil while there is no swarm. host is its URL.
+	manager client.APIClient
+	host    string
+	state   swarmState
+}
+
+// swarmState is what a manager says. It is empty while there is no swarm.
+type swarmState struct {
+	id, managerID string
+	nodes         []swarm.Node
+	dataPort      uint32
+	autolock      bool
+	proxy         api.HTTPStatus
+	clockAhead    time.Duration
+}
+
+func (s swarmState) overlayPort() uint32 { return cmp.Or(s.dataPort, 4789) }
+
+// node returns nil if the swarm has no node with that ID.
+func (s swarmState) node(id string) *swarm.Node {
+	if i := slices.IndexFunc(s.nodes, func(n swarm.Node) bool { return n.ID == id }); i >= 0 {
+		return &s.nodes[i]
+	}
+	return nil
+}
+
+// managers returns the managers, the leader first.
+func (s swarmState) managers() (all []swarm.Node) {
+	for _, n := range s.nodes {
+		switch {
+		case n.ManagerStatus == nil:
+		case n.ManagerStatus.Leader:
+			all = slices.Insert(all, 0, n)
+		default:
+			all = append(all, n)
+		}
+	}
+	return all
+}
+
+// isLocal reports whether the context is the default one or a local socket. Those can use a swarm, but not store one.
+func (c *cluster) isLocal() bool {
+	hosts := c.stored.Hosts()
+	isSocket := len(hosts) > 0 && !strings.HasPrefix(hosts[0], "tcp://") && !strings.HasPrefix(hosts[0], "ssh://")
+	return c.name == command.DefaultContextName || isSocket
+}
+
+// checkNamed finds the swarm of a local context, so that a missing --name is reported before any login.
+func (c *cluster) checkNamed(ctx context.Context) error {
+	if !c.isLocal() {
+		return nil
+	}
+	for _, host := range c.stored.Hosts() {
+		manager, info, err := c.ask(ctx, host, nil)
+		if err == nil && info.LocalNodeState != swarm.LocalNodeStateInactive {
+			return c.use(ctx, host, manager)
+		}
+	}
+	return fmt.Errorf("context %q reaches no swarm: name a new or an existing one, as in 'skep node add --name prod MACHINE'", c.name)
+}
+
+// find connects to a manager that has a leader. It leaves manager nil only if the context certainly has no swarm, because
+// the command then creates one.
+func (c *cluster) find(ctx context.Context, machines []*machine) error {
+	if c.manager != nil {
+		return nil
+	}
+	id := c.stored.ID()
+	mayHaveSwarm := id != ""
+	var reasons []string
+	advice := fmt.Sprintf("Start its managers. If that swarm is gone for good, remove the context with 'skep context rm --force %s' to create a new one", c.name)
+	elected := time.Now().Add(electionTime)
+	for _, host := range c.stored.Hosts() {
+		manager, info, err := c.ask(ctx, host, machines)
+		for isWaitingForLeader(info) && time.Now().Before(elected) && pace.Pause(ctx, time.Second/4) == nil {
+			manager, info, err = c.ask(ctx, host, machines)
+		}
+		if info.LocalNodeState == swarm.LocalNodeStateLocked {
+			advice = fmt.Sprintf("Unlock it with 'skep --context %s swarm unlock --all'", c.name)
+		}
+		if err == nil {
+			if err = whyUnusable(info, id); err == nil {
+				return c.use(ctx, host, manager)
+			}
+		}
+		// A context from an older release or from "skep credentials" has no ID. Any host that is silent may hold its swarm.
+		mayHaveSwarm = mayHaveSwarm || info.LocalNodeState != swarm.LocalNodeStateInactive
+		reasons = append(reasons, host+": "+remoteMessage(err))
+	}
+	// A listed machine may be a manager that the context does not know: on a second computer, or after an address has changed.
+	for _, m := range machines {
+		isUsable := m.node != nil && whyUnusable(m.facts.swarm, id) == nil
+		// Any member can claim a swarm's ID, so for an existing swarm the machine must also pass the context's verification.
+		if isUsable && id != "" {
+			if manager, _, err := c.ask(ctx, m.host, machines); err == nil {
+				return c.use(ctx, m.host, manager)
+			}
+		}
+		if isUsable && !mayHaveSwarm {
+			m.say("is a manager of swarm %s, which context %q will use", m.facts.swarm.Cluster.ID, c.name)
+			return c.use(ctx, m.host, m.node.Client)
+		}
+	}
+	if !mayHaveSwarm {
+		return nil
+	}
+	return errors.New(printable(fmt.Sprintf("cannot use the swarm of context %q:\n%s", c.name, strings.Join(reasons, "\n"))) + "\n" + advice)
+}
+
+// electionTime is how long managers get to elect a leader, as just after they were unlocked.
+const electionTime = 10 * time.Second
+
+func isWaitingForLeader(info swarm.Info) bool {
+	return info.NodeID != "" && (info.LocalNodeState == swarm.LocalNodeStatePending || info.ControlAvailable && info.Error != "")
+}
+
+func (c *cluster) ask(ctx context.Context, host string, machines []*machine) (client.APIClient, swarm.Info, error) {
+	for _, m := range machines {
+		if m.host != host || m.node != nil {
+			continue
+		}
+		// This has been tried a moment ago, and another attempt would be another login.
+		if m.server != nil && m.server.survey != nil && !m.server.survey.is("binary") {
+			return nil, swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive}, errors.New("it has no Skep installed")
+		}
+		return nil, swarm.Info{}, errors.New("its node does not respond")
+	}
+	manager, err := c.stored.Manager(host)
+	if err != nil {
+		return nil, swarm.Info{}, err
+	}
+	if !strings.HasPrefix(host, "ssh://") { // ssh has its own timeout, and may be asking for a password
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, 10*time.Second)
+		defer cancel()
+	}
+	if len(c.stored.Hosts()) > 1 {
+		ctx = sshconn.WithAlternative(ctx)
+	}
+	var info struct{ Swarm swarm.Info }
+	err = apiclient.Get(ctx, manager, "/info", &info)
+	return manager, info.Swarm, err
+}
+
+// whyUnusable returns nil for a working manager of the swarm with that ID, or of any swarm if id is empty.
+func whyUnusable(info swarm.Info, id string) error {
+	switch {
+	case info.LocalNodeState == swarm.LocalNodeStateLocked:
+		return errors.New("it is locked")
+	case info.LocalNodeState == swarm.LocalNodeStateInactive:
+		return errors.New("it is in no swarm")
+	case info.Error != "":
+		return errors.New(info.Error)
+	case info.Cluster == nil:
+		return errors.New("it is not a manager")
+	case id != "" && info.Cluster.ID != id:
+		return errors.New("it belongs to another swarm")
+	}
+	return nil
+}
+
+func (c *cluster) use(ctx context.Context, host string, manager client.APIClient) error {
+	c.host = host
+	c.manager = manager
+	return c.refresh(ctx)
+}
+
+func (c *cluster) refresh(ctx context.Context) error {
+	state, err := readState(ctx, c.manager)
+	if err != nil {
+		return fmt.Errorf("read the swarm's state from %s: %s", c.host, printable(remoteMessage(err)))
+	}
+	c.state = state
+	return nil
+}
+
+func readState(ctx context.Context, manager client.APIClient) (s swarmState, err error) {
+	result, err := manager.Info(ctx, client.InfoOptions{})
+	info := result.Info.Swarm
+	if err = cmp.Or(err, whyUnusable(info, "")); err != nil {
+		return s, err
+	}
+	s = swarmState{
+		id: info.Cluster.ID, managerID: info.NodeID, dataPort: info.Cluster.DataPathPort,
+		autolock: info.Cluster.Spec.EncryptionConfig.AutoLockManagers, clockAhead: clockAhead(result.Info.SystemTime),
+	}
+	if err = apiclient.Get(ctx, manager, "/nodes", &s.nodes); err != nil {
+		return s, err
+	}
+	if err = apiclient.Get(ctx, manager, api.HTTPStatusPath, &s.proxy); errors.Is(err, apiclient.ErrNoRoute) {
+		return s, errors.New("it runs Docker, or a release of Skep before 1.0.0: choose another context with --name")
+	}
+	return s, err
+}
+
+// record stores a member in the context.
+func (c *cluster) record(m *machine) error {
+	if c.isLocal() {
+		return nil
+	}
+	if err := c.stored.Record(m.node, c.state.id, m.plan.role == swarm.NodeRoleManager); err != nil {
+		return fmt.Errorf("save context %s: %w", c.name, err)
+	}
+	return nil
+}
+
+// editNode retries, because a node's version also changes with its status.
+func (c *cluster) editNode(ctx context.Context, id string, edit func(*swarm.NodeSpec)) error {
+	return retry(ctx, settleTime, func(ctx context.Context) error {
+		current, err := c.manager.NodeInspect(ctx, id, client.NodeInspectOptions{})
+		if err != nil {
+			return err
+		}
+		spec := current.Node.Spec
+		if spec.Labels == nil {
+			spec.Labels = map[string]string{}
+		}
+		edit(&spec)
+		_, err = c.manager.NodeUpdate(ctx, id, client.NodeUpdateOptions{Version: current.Node.Version, Spec: spec})
+		return err
+	})
+}

@@ -1,0 +1,100 @@
+package nodeadd
+
+import (
+	"bytes"
+	"context"
+	_ "embed"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"time"
+
+	"skep/admin/cli/apiclient"
+	"skep/store/pace"
+)
+
+//go:embed install.sh
+var installScript string
+
+// lockTimeout is enough for the unattended upgrades that a rented server runs after its first boot.
+const lockTimeout = 15 * time.Minute
+
+// choosePackage decides what to upload. An installed Skep is replaced only by a newer one that the user has named.
+func (r *run) choosePackage(m *machine) error {
+	s := m.server
+	if s == nil && r.options.packagePath != "" {
+		m.say("--package applies only to ssh:// machines; 'skep os update' updates the OS image")
+	}
+	if s == nil || s.survey.is("binary") && r.options.packagePath == "" {
+		return nil
+	}
+	p, err := choosePayload(r.options.packagePath, s.survey)
+	if err != nil {
+		return err
+	}
+	if s.survey.is("binary") {
+		if why := p.whyKeep(s.survey, r.swarm.state.autolock && m.facts.swarm.ControlAvailable); why != "" {
+			m.say("keeping Skep %s, because %s", s.survey.get("version"), why)
+			return nil
+		}
+	}
+	s.upload = &p
+	return nil
+}
+
+// install makes Skep run on a server, now and after each boot.
+func (r *run) install(ctx context.Context, m *machine) error {
+	s := m.server
+	if s == nil || s.upload == nil && m.node != nil && !s.survey.is("staged") {
+		return nil
+	}
+	start := "start"
+	if s.upload != nil {
+		if err := m.upload(ctx); err != nil {
+			return fmt.Errorf("upload: %w", err)
+		}
+		if err := m.unpack(ctx); err != nil {
+			return err
+		}
+		if s.upload.kind != "deb" { // that package restarts the node itself
+			start = "restart"
+		}
+	}
+	if _, err := s.shell.Run(ctx, installScript, "start", r.cfg.Unit, r.cfg.NodeFile, start); err != nil {
+		return err
+	}
+	m.say("started skep.service")
+	return m.attach(ctx, r.swarm.stored)
+}
+
+func (m *machine) upload(ctx context.Context) error {
+	p := m.server.upload
+	data, sum, err := p.read()
+	if err != nil {
+		return err
+	}
+	size := int64(len(data))
+	m.say("uploading %s (%d MiB)", filepath.Base(p.path), size>>20)
+	progress := apiclient.NewProgress(m.docker, m.name, size)
+	defer progress.End()
+	_, err = m.server.shell.Feed(ctx, progress.Reader(bytes.NewReader(data)), size, installScript, "receive", p.kind, sum)
+	return err
+}
+
+// unpack installs the upload. dpkg and rpm fail at once if another program holds their lock, so it tries again.
+func (m *machine) unpack(ctx context.Context) error {
+	isLocked := regexp.MustCompile(`locked by another process|transaction lock.*temporarily unavailable`).MatchString
+	deadline := time.Now().Add(lockTimeout)
+	for attempt := 0; ; attempt++ {
+		out, err := m.server.shell.Run(ctx, installScript, m.server.upload.kind)
+		if err == nil || !isLocked(out) || time.Now().After(deadline) {
+			return err
+		}
+		if attempt == 0 {
+			m.say("waiting for another program to release the package manager's lock")
+		}
+		if err := pace.Pause(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,133 @@
+package nodeadd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+	"skep/pki/identity"
+	"skep/pki/seal"
+)
+
+// lock turns autolock on. A swarm that locks before the user has the key is lost at the next power cut, so the key is made
+// here, and sent only after it has been saved or shown.
+func (r *run) lock(ctx context.Context) error {
+	if !r.options.autolock {
+		return nil
+	}
+	if err := r.setKey(ctx); err != nil {
+		return fmt.Errorf("%s: turn on autolock: %s", r.swarm.host, printable(remoteMessage(err)))
+	}
+	for _, m := range r.machines {
+		if m.plan.role != swarm.NodeRoleManager {
+			continue
+		}
+		// A manager responds to this once it has encrypted its own keystore with the key.
+		if _, err := m.node.Client.SwarmGetUnlockKey(ctx); err != nil {
+			return m.failed("turn on autolock", err)
+		}
+	}
+	r.say("Autolock is on. After a manager restarts, run 'skep --context %s swarm unlock --all'.", r.swarm.name)
+	return nil
+}
+
+func (r *run) setKey(ctx context.Context) error {
+	saved, err := readKeyFile(r.options.keyFile)
+	if err != nil {
+		return err
+	}
+	if r.swarm.state.autolock {
+		current, err := r.swarm.manager.SwarmGetUnlockKey(ctx)
+		if err != nil {
+			return err
+		}
+		return r.handOver(current.Key, saved)
+	}
+	key := saved // from an interrupted run
+	if key == "" {
+		key = identity.FormatUnlockKey(seal.NewSecret())
+	}
+	if err := r.handOver(key, saved); err != nil {
+		return err
+	}
+	return sendKey(ctx, r.swarm.manager, key)
+}
+
+func sendKey(ctx context.Context, manager client.APIClient, key string) error {
+	err := apiclient.Post(ctx, manager, "/skep/swarm/autolock", swarm.UnlockRequest{UnlockKey: key}, nil)
+	if errors.Is(err, apiclient.ErrNoRoute) {
+		return errors.New("this manager's release cannot take a key. Discard that one, and run 'skep swarm update --autolock'")
+	}
+	return err
+}
+
+// handOver gives the key to the user. saved is the one that is already in the user's file, if any.
+func (r *run) handOver(key, saved string) error {
+	path := r.options.keyFile
+	switch {
+	case path == "":
+		_, err := fmt.Fprintf(r.docker.Out(), "Store this unlock key in a password manager. No manager can restart without it:\n\n    %s\n\n", key)
+		return err
+	case saved == "":
+		if err := writeKeyFile(path, key); err != nil {
+			return err
+		}
+	case saved != key:
+		return fmt.Errorf("%s has another key than the swarm, and was not overwritten: choose another --unlock-key-file", path)
+	}
+	r.say("The unlock key is in %s. Keep it safe: no manager can restart without it.", path)
+	return nil
+}
+
+// checkKeyFile finds a wrong path before anything is changed.
+func checkKeyFile(path string) error {
+	key, err := readKeyFile(path)
+	if err != nil || key != "" || path == "" {
+		return err
+	}
+	probe, err := os.CreateTemp(filepath.Dir(path), ".skep-")
+	if err != nil {
+		return fmt.Errorf("--unlock-key-file: cannot create %s: %w", path, errors.Unwrap(err))
+	}
+	return errors.Join(probe.Close(), os.Remove(probe.Name()))
+}
+
+// readKeyFile returns "" if the file is missing or empty.
+func readKeyFile(path string) (string, error) {
+	info, err := os.Stat(path)
+	switch {
+	case path == "" || errors.Is(err, fs.ErrNotExist):
+		return "", nil
+	case err != nil:
+		return "", fmt.Errorf("--unlock-key-file: %w", err)
+	case !info.Mode().IsRegular() || info.Size() > api.MaxKeyFile:
+		return "", fmt.Errorf("--unlock-key-file: %s is not a key file: want the name of a new file", path)
+	}
+	text, err := os.ReadFile(path)
+	if err != nil || len(text) == 0 {
+		return "", err
+	}
+	key := api.UnlockKeyIn(text)
+	if _, err := identity.ParseUnlockKey(key); err != nil {
+		return "", fmt.Errorf("--unlock-key-file: %s contains something other than an unlock key: want the name of a new file", path)
+	}
+	return key, nil
+}
+
+func writeKeyFile(path, key string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.WriteString(f, key+"\n")
+	return errors.Join(err, f.Sync(), f.Close())
+}

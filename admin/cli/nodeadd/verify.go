@@ -1,0 +1,112 @@
+package nodeadd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+	"skep/admin/problems"
+	"skep/store/object"
+)
+
+// verify tests the members, and returns all failures together.
+func (r *run) verify(ctx context.Context) error {
+	errs := []error{r.verifyOverlay(ctx)}
+	for _, m := range r.machines {
+		hasProxy := r.swarm.state.proxy.Enabled &&
+			slices.ContainsFunc(r.swarm.state.proxy.Nodes, func(n api.HTTPNode) bool { return n.ID == m.facts.swarm.NodeID })
+		var proxyErr error
+		if hasProxy {
+			proxyErr = retry(ctx, min(r.options.timeout, settleTime), m.checkProxy)
+		}
+		firewallErr := r.verifyFirewall(ctx, m, hasProxy)
+		if hasProxy && proxyErr == nil && firewallErr == nil {
+			m.say("the proxy listens on ports 80 and 443")
+			r.visit(ctx, m)
+		}
+		errs = append(errs, m.failed("test the proxy", proxyErr), m.failed("test the firewall", firewallErr))
+	}
+	return errors.Join(errs...)
+}
+
+func (m *machine) checkProxy(ctx context.Context) error {
+	var traffic api.HTTPTraffic
+	var found []problems.Problem
+	if err := errors.Join(apiclient.Get(ctx, m.node.Client, api.HTTPTrafficPath, &traffic), apiclient.Get(ctx, m.node.Client, "/skep/problems", &found)); err != nil {
+		return err
+	}
+	for _, p := range found {
+		if p.Kind == problems.ProxyFault && p.Node == m.facts.hostname {
+			return errors.New(describe(p))
+		}
+	}
+	if !traffic.Running {
+		return errors.New("the proxy has not started: see 'skep status'")
+	}
+	return nil
+}
+
+// verifyFirewall asks the node whether its machine's own rules block containers or the proxy.
+func (r *run) verifyFirewall(ctx context.Context, m *machine, hasProxy bool) error {
+	var health object.NetworkHealth
+	if err := apiclient.Get(ctx, m.node.Client, "/skep/networks", &health); err != nil {
+		return err
+	}
+	var blocked []string
+	if health.Firewall != "" {
+		blocked = append(blocked, health.Firewall)
+	}
+	var ports api.Ports
+	if hasProxy {
+		if err := apiclient.Get(ctx, m.node.Client, api.PortsPath, &ports); err != nil {
+			return err
+		}
+	}
+	for _, p := range ports.Closed {
+		isOfProxy := p.Name() == "80/tcp" || p.Name() == "443/tcp"
+		if isOfProxy && slices.Contains(p.Nodes, m.facts.hostname) {
+			blocked = append(blocked, strings.TrimSuffix(fmt.Sprintf("port %s of the proxy is closed: %s", p.Name(), p.Hint), ": "))
+		}
+	}
+	if len(blocked) == 0 {
+		return nil
+	}
+	return errors.New(strings.Join(slices.Compact(blocked), "\n") + r.openFirewallHint(m))
+}
+
+// visit connects to the proxy from here, because a node cannot see its provider's firewall. It only warns: that firewall
+// may admit just a CDN or a load balancer.
+func (r *run) visit(ctx context.Context, m *machine) {
+	if !m.facts.given.IsValid() || m.server != nil && !m.server.isDirect {
+		return
+	}
+	for _, port := range []uint16{80, 443} {
+		address := netip.AddrPortFrom(m.facts.given, port).String()
+		c, err := (&net.Dialer{Timeout: 3 * time.Second}).DialContext(ctx, "tcp", address)
+		if err != nil {
+			r.warn("this computer cannot connect to %s. If visitors should, open TCP 80 and 443 in your provider's firewall or your router.", address)
+			return
+		}
+		_ = c.Close()
+	}
+}
+
+// showProblems prints what "skep status" would, such as a volume that has lost its node.
+func (r *run) showProblems(ctx context.Context) {
+	var found []problems.Problem
+	_ = apiclient.Get(ctx, r.swarm.manager, "/skep/problems", &found) // the work is done
+	hasTwoManagers := len(r.swarm.state.managers()) == 2
+	for _, p := range found {
+		isSaid := p.Kind == problems.QuorumAtRisk && hasTwoManagers
+		if p.Severity != problems.Info && !isSaid {
+			r.warn("%s", describe(p))
+		}
+	}
+}
