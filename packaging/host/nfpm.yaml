@@ -17,7 +17,9 @@ recommends: [ca-certificates]
 contents:
   - {src: bin/stage/usr/, dst: /usr}
   - {src: bin/stage/usr/share/zsh/site-functions/_skep, dst: /usr/share/zsh/vendor-completions/_skep, packager: deb}
-  - {src: bin/stage/etc/swarm.yaml, dst: /etc/swarm.yaml, type: config|noreplace, file_info: {mode: 0600}}
+  - {src: bin/stage/etc/swarm.yaml, dst: /etc/swarm.yaml, type: config|noreplace, file_info: {mode: 0600}, packager: rpm}
+  # postinstall copies this. If it were a conffile, dpkg would stop to ask about the file of an earlier skep node add.
+  - {src: bin/stage/etc/swarm.yaml, dst: /usr/share/skep/swarm.yaml, file_info: {mode: 0644}, packager: deb}
 scripts:
   postinstall: packaging/host/postinstall
   preremove: packaging/host/preremove
