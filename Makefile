@@ -8,7 +8,7 @@ export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
 NOT_INLINED = skep/admin/cli github.com/docker/cli/cli/command go.opentelemetry.io/otel/sdk github.com/gogo/protobuf github.com/russross/blackfriday
 GOFLAGS += $(foreach p,$(NOT_INLINED),'-gcflags=$(p)/...=-l -dwarf=false')
 
-.PHONY: help ci nightly build clients image packages install demo check test test-full test-plain test-nodes test-race test-image test-clients test-volumes test-sites test-migrate test-projects test-upgrades test-declarative test-tools walk walk-sim compare soak chaos bench reference lint fuzz
+.PHONY: help ci nightly build clients image packages install demo check test test-full test-plain test-nodes test-race test-image test-clients test-volumes test-sites test-setup test-migrate test-projects test-upgrades test-declarative test-tools walk walk-sim compare soak chaos bench reference lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
 	@packaging/scripts/build
@@ -81,6 +81,9 @@ test-volumes: build ## backups against a real S3 server, restic and sshd; Postgr
 
 test-sites: build ## HTTPS on real nodes through renewals and faults; the five pages of the guide
 	.ci/test-sites
+
+test-setup: build ## skep node add, on Debian servers with systemd and sshd; RELEASE=bin/release installs from there
+	.ci/test-setup
 
 test-migrate: build ## a swarm of Debian's dockerd moves to real nodes, back, and again
 	.ci/test-migrate

@@ -19,6 +19,8 @@ type feltFigure struct{ title, prefix, method string }
 
 func felt() []feltFigure {
 	return []feltFigure{
+		{"A bare server serves a site", "from a bare server to a responding site |", "`skep node add` over ssh and a deploy, on a local link"},
+		{"Three booted machines become a locked swarm", "from three booted machines to a locked swarm |", "`skep node add`, with its test of the overlay network"},
 		{"A container starts", "container start | the same by the API", "From the API's create to the first output, on the default bridge"},
 		{"A service of 100 tasks starts", "100 tasks |", "Until the API shows all running"},
 		{"A rebuild by buildx", "rebuild by buildx |", "One of 10,000 copied files has changed"},

@@ -57,6 +57,7 @@ func single() []benchmark {
 		{"appliance", "^BenchmarkBuild$/^run$", "5x"},
 		{"appliance", "^BenchmarkRebuild$", "7x"},
 		{"appliance", "^BenchmarkDeploy$", "1x"},
+		{"appliance/e2e/setuptest", "^BenchmarkSetup$", "5x"},
 		{"admin/dashboard", "^Benchmark(FirstPicture|Watching)$", "5s"},
 		{"exec/restic", "^BenchmarkMemory$", "1x"},
 		{"packaging/boottest", "^BenchmarkImage$", "1x"},

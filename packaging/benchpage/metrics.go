@@ -14,6 +14,7 @@ const (
 func sections() []section {
 	return []section{
 		{"Containers and services", ofContainers()},
+		{"Setup", ofSetup()},
 		{"Deploys", ofDeploys()},
 		{"Failures and updates", ofFailures()},
 		{"Networks", ofNetworks()},

@@ -1,5 +1,5 @@
 #!/bin/bash
-# boot.sh ROOT: runs systemd of the system at ROOT in namespaces and cgroups of its own.
+# boot.sh ROOT [keep-network]: runs systemd of the system at ROOT in namespaces and cgroups of its own.
 set -e
 if [ -z "$inside" ]; then
 	for d in /sys/fs/cgroup /sys/fs/cgroup/*/; do
@@ -8,7 +8,9 @@ if [ -z "$inside" ]; then
 		for f in cpuset.cpus cpuset.mems; do [ ! -e "$d/$f" ] || cat "$d/$f" >"$d/skep-debian/$f"; done
 		echo $$ >"$d/skep-debian/cgroup.procs"
 	done
-	inside=1 exec unshare --cgroup --mount --pid --fork --kill-child --net --uts --ipc "$0" "$1"
+	network=(--net)
+	[ "$2" != keep-network ] || network=()
+	inside=1 exec unshare --cgroup --mount --pid --fork --kill-child "${network[@]}" --uts --ipc "$0" "$1"
 fi
 mount --make-rprivate /
 mount --bind "$1" "$1"
@@ -32,7 +34,8 @@ else
 fi
 mount -t tmpfs -o mode=755 tmpfs dev
 for d in null zero full random urandom tty; do touch dev/$d && mount --bind /dev/$d dev/$d; done
-mkdir dev/pts dev/shm
+mkdir dev/pts dev/shm dev/net
+mknod dev/net/tun c 10 200
 mount -t devpts -o newinstance,ptmxmode=0666 devpts dev/pts
 ln -s pts/ptmx dev/ptmx
 ln -s /proc/self/fd dev/fd

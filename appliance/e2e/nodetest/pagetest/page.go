@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -50,6 +51,16 @@ func (p *Page) Turn(name string) {
 			p.commands = append(p.commands, strings.TrimSpace(command))
 		}
 	}
+}
+
+// SSH gives the reader a key and an ssh that uses it.
+func (p *Page) SSH() *nodetest.SSH { return nodetest.NewSSH(p.tb, p.workDir) }
+
+// Section keeps only the commands below a heading of the second level.
+func (p *Page) Section(heading string) {
+	p.tb.Helper()
+	section, _, _ := strings.Cut(p.Find(p.text, "(?s)\n## "+regexp.QuoteMeta(heading)+"(.*)"), "\n## ")
+	p.commands = slices.DeleteFunc(p.commands, func(command string) bool { return !strings.Contains(section, "$ "+command) })
 }
 
 // Left returns the commands that were not taken yet.

@@ -26,7 +26,7 @@ fi
 exec postgres -c 'listen_addresses=*' -c unix_socket_directories=/tmp -c jit=off`
 )
 
-// Counter is a command for [PostgresArchive]: the application of docs/first-site.md.
+// Counter is a command for [PostgresArchive]: the application of docs/grow.md.
 // It counts its visits in the database.
 const Counter = `mkdir -p /tmp/www/cgi-bin
 cat >/tmp/www/cgi-bin/index.cgi <<'END'
