@@ -20,7 +20,7 @@ import (
 	"skep/appliance/manager/certificates/pebbletest"
 )
 
-// siteReader follows docs/first-site.md from a laptop, with machines of the image.
+// siteReader follows docs/grow.md from a laptop, with machines of the image.
 type siteReader struct {
 	*pagetest.Page
 	t *testing.T
@@ -65,7 +65,7 @@ func newSiteReader(t *testing.T) *siteReader {
 	r.operator.lines += tool(t, r.operator.dir, r.operator.binary, "os", "key", "key")
 	r.network = nodetest.NewSwarm(t, r.operator.binary, r.operator.binary)
 	r.laptop = r.network.Add(t, "laptop", "")
-	r.Page = pagetest.Open(t, "first-site.md", r.laptop, r.operator.binary, r.operator.binary)
+	r.Page = pagetest.Open(t, "grow.md", r.laptop, r.operator.binary, r.operator.binary)
 
 	floating, stack := netip.MustParseAddr("10.77.0.50"), r.File("compose.yaml")
 	site := r.Find(stack, `skep.http.host: ([\w.]+)`)
@@ -164,19 +164,15 @@ func (r *siteReader) setUp() {
 	for name, m := range r.machines {
 		m.until("inactive", r.on(name, "skep info --format {{.Swarm.LocalNodeState}}"))
 	}
-	r.next("swarm init", "is now a manager")
-	r.next("http enable", "")
+	r.once("is now a manager", "skep swarm init")
+	r.once("", r.here.Replace("skep http enable --email ops@example.com"))
 	r.next("notify add", "")
 }
 
 func (r *siteReader) grow() {
-	join := r.Find(r.until("SWMTKN", r.Take("join-token manager")), `(skep swarm join .*)`)
-	for _, name := range []string{"mgr2", "mgr3"} {
-		r.Take("swarm join --token")
-		// The command waits for 20 seconds, which an emulated machine may exceed.
-		r.machines[name].once("as a manager|will continue in the background", r.on(name, join+" || true"))
-		r.until(name+" +Ready +Active +Reachable", "skep node ls")
-	}
+	// The released command line has no node add, so this one adds the released nodes.
+	add := strings.NewReplacer("skep ", r.operator.binary+" --context image ", "ssh://root@mgr2", siteMachines["mgr2"], "ssh://root@mgr3", siteMachines["mgr3"])
+	r.once("3 managers", add.Replace(r.Take("node add"))+" --timeout 5m")
 	r.next("address add", "")
 	r.repoint()
 	r.Save("compose.yaml", strings.Replace(r.Edited("compose.yaml", "driver_opts"), "failover: auto, ", "", 1)) // the released image gets it after its update

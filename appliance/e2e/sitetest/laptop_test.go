@@ -28,9 +28,9 @@ func (w *walk) awaitVersion(pattern string) {
 	w.awaitPage(w.floating, "https://"+w.site+"/", pattern)
 }
 
-func (w *walk) connectLaptop() {
+func (w *walk) connectColleague() {
 	w.manager = w.node("mgr1")
-	w.next("credentials add")
+	w.onLaptop("credentials add")
 	w.onLaptop("context import")
 	w.onLaptop("context use")
 	w.expect(`(?s)mgr1 +Ready.*mgr2 +Ready.*mgr3 +Ready`, w.onLaptop("node ls"))
@@ -43,7 +43,7 @@ func (w *walk) release() {
 	w.expect(`update +service shop_web`, w.onLaptop("stack diff"))
 	w.onLaptop("stack deploy")
 	w.awaitVersion(`new visit \d`)
-	w.expect(`\n3 .* alice +succeeded +web`, w.onLaptop("stack history"))
+	w.expect(`\n3 .* uid 0 +succeeded +web`, w.onLaptop("stack history"))
 	w.onLaptop("stack rollback")
 	w.awaitVersion(` 200 visit \d`)
 	w.expect("^"+before+"$", w.skep(databaseTask))
@@ -95,7 +95,8 @@ func (w *walk) replaceMachine() {
 	w.expect("shop_pg has failed over from "+lost, w.onLaptop("skep status"))
 	w.onLaptop("node demote", lost)
 	w.onLaptop("node rm", lost)
-	w.join(w.Laptop("skep swarm join-token manager"), "mgr7")
+	w.machine("mgr7")
+	w.Laptop("skep node add --manager --open-firewall ssh://root@mgr7")
 	w.awaitCopy()
 }
 
@@ -133,6 +134,7 @@ func (w *walk) checkWithRestic() {
 // lookAround uses the context from before the restore.
 func (w *walk) lookAround() {
 	w.await(`shop_web +replicated +2/2`, func() string { return w.skep("service ls") })
+	w.Laptop("skep --context prod node add --open-firewall ssh://root@mgr4; skep --context prod node ls")
 	w.expect(`shop_db +replicated +1/1`, w.onLaptop("skep status"))
 	w.expect(`shop_db +1/1`, w.onLaptop("stats --services"))
 	w.expect("ready to accept connections", w.onLaptop("stack logs"))

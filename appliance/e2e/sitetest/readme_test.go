@@ -18,49 +18,45 @@ import (
 
 func TestWalk_LeadsThroughTheReadme(t *testing.T) {
 	onlyLong(t)
+	t.Parallel()
 	r := newRig(t, 0)
 	page := pagetest.Open(t, "../README.md", r.outside, r.binary, r.Docker)
-	stack := page.File("compose.yaml")
-	site := page.Find(stack, `skep.http.host: ([\w.]+)`)
-	image := webServerArchive(t, page.Find(stack, `image: (\S+)`))
-	page.Save("compose.yaml", stack)
-	page.Save("site/index.html", "my first page\n")
-	page.Save("roots.pem", string(r.pebble.Root(t)))
-	machine := func(name string) *nodetest.Node {
+	page.Section("Or rent a server")
+	ssh := page.SSH()
+	server := func(name string) *nodetest.Node {
 		n := r.Add(t, name, "")
-		r.connect(n)
-		n.Start(t)
-		n.CLI(t, r.Docker).Run("load", "-q", "-i", image)
+		n.InstallDebian(t, ssh)
+		must(t, os.WriteFile(n.Path("debian/etc/resolv.conf"), fmt.Appendf(nil, "nameserver %s\n", r.outside.Addr), 0o644))
 		return n
 	}
-	r.manager = machine("first")
-	r.pebble.SetAddresses(t, site, r.manager.Addr)
+	r.manager = server("first")
+	url := r.firstSite(page)
 
-	readme, err := os.ReadFile("../../../README.md")
-	must(t, err)
-	here := strings.NewReplacer(
-		"http enable", "http enable "+r.authority(),
-		"curl ", fmt.Sprintf("curl -q --noproxy '*' --cacert roots.pem --resolve %s:443:%s ", site, r.manager.Addr),
-	)
-	var printed string
-	for line := range strings.Lines(page.Find(string(readme), "(?s)\n# apt install [^\n]*\n(.*?)```")) { // make test-image installs
-		if strings.HasPrefix(line, "# curl") {
-			r.awaitPage(r.manager.Addr, "https://"+site+"/", " 200 ") // the certificate takes a moment
-		}
-		printed = page.Shell(r.manager, here.Replace(strings.TrimSpace(strings.TrimPrefix(line, "# "))))
-	}
-	r.expect("my first page", printed)
-
-	// The folder follows the tasks to a machine that joins. The rig's machines share their files,
-	// so it has to go, or a bind mount would find it there.
-	page.Shell(r.manager, "rm -r site")
-	second := machine("second")
-	page.Shell(second, page.Find(r.skep("swarm join-token worker"), `(skep swarm join .*)`))
-	r.skep("node update --availability drain first")
+	// The folder and the image follow the tasks to a machine that joins.
+	second := server("second")
+	page.Laptop("skep node add ssh://root@" + second.Addr.String() + "; skep node update --availability drain first")
 	r.await(`^(second Running.*\n){2}$`, func() string {
-		return page.Shell(r.manager, "skep service ps -f desired-state=running --format '{{.Node}} {{.CurrentState}}' www_web")
+		return page.Laptop("skep service ps -f desired-state=running --format '{{.Node}} {{.CurrentState}}' www_web")
 	})
-	r.awaitPage(second.Addr, "https://"+site+"/", "my first page")
+	r.awaitPage(second.Addr, url, "my first page")
+}
+
+// firstSite types the two commands of the README or the guide for the manager's machine, and returns the site's URL.
+func (r *rig) firstSite(page *pagetest.Page) string {
+	stack := page.File("compose.yaml")
+	site := page.Find(stack, `skep.http.host: ([\w.]+)`)
+	page.Save("compose.yaml", stack)
+	page.Save("site/index.html", "my first page\n")
+	r.pebble.SetAddresses(r.tb, site, r.manager.Addr)
+	page.Laptop(strings.Replace(page.Take("node add"), "203.0.113.7", r.manager.Addr.String(), 1))
+	// These take the place of Let's Encrypt and Docker Hub.
+	page.Laptop("skep http enable " + r.authority() + "; skep load -q -i " + webServerArchive(r.tb, page.Find(stack, `image: (\S+)`)))
+	page.Laptop(page.Take("stack deploy"))
+	if left := page.Left(); len(left) > 0 {
+		r.tb.Errorf("the first site takes more than two commands: %q", left)
+	}
+	r.awaitPage(r.manager.Addr, "https://"+site+"/", "my first page")
+	return "https://" + site + "/"
 }
 
 // webServerArchive returns the path of an archive with an image that serves the folder that nginx serves.

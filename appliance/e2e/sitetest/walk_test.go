@@ -26,6 +26,7 @@ type walk struct {
 	here     *strings.Replacer
 	floating netip.Addr
 	site     string
+	ssh      *nodetest.SSH
 	// stack is the reader's compose.yaml, and images are the archives that stand in for the registry.
 	stack  string
 	images []string
@@ -37,18 +38,20 @@ type walk struct {
 // TestWalk_TypesTheGuide types the five pages in order, on the same rented machines.
 func TestWalk_TypesTheGuide(t *testing.T) {
 	onlyLong(t)
+	t.Parallel()
 	r := newEmptyRig(t)
 	r.Rent(t, nodetest.Rental{})
 	r.addOutside(pebbletest.Config{})
 	r.Rent(t, nodetest.Rental{Ufw: true})
-	w := &walk{rig: r, Page: pagetest.Open(t, "first-site.md", r.outside, r.binary, r.Docker), floating: netip.MustParseAddr("10.0.0.50")}
+	w := &walk{rig: r, Page: pagetest.Open(t, "grow.md", r.outside, r.binary, r.Docker), floating: netip.MustParseAddr("10.0.0.50")}
 	if n := len(w.Left()); n > 15 {
-		t.Errorf("the first site takes %d commands", n)
+		t.Errorf("the shop takes %d commands", n)
 	}
 	w.prepare()
 	w.read("install.md", func() { w.Find(w.next("status"), `(mgr1)`) })
-	w.read("first-site.md", w.deploy, w.grow, w.pullPlug)
-	w.read("deploy.md", w.connectLaptop, w.release)
+	w.read("first-site.md", func() { w.firstSite(w.Page) })
+	w.read("grow.md", w.deploy, w.grow, w.pullPlug)
+	w.read("deploy.md", w.release, w.connectColleague)
 	w.read("ci.md", w.deployFromCI)
 	w.read("volumes.md", w.moveDatabase, w.maintain, w.replaceMachine, w.restoreSwarm, w.checkWithRestic)
 	w.read("trouble.md", w.lookAround)
@@ -71,7 +74,7 @@ func (w *walk) prepare() {
 	w.stack = stack
 	w.site = w.Find(stack, `skep.http.host: ([\w.]+)`)
 	w.CreateBucket("offsite.env")
-	w.Save("compose.yaml", stack)
+	w.ssh = w.SSH()
 	w.Save("roots.pem", string(w.pebble.Root(w.tb)))
 	phone := w.Listen("8090")
 	go func() { _ = http.Serve(phone, http.HandlerFunc(w.notice)) }()
@@ -86,7 +89,6 @@ func (w *walk) prepare() {
 	w.here = strings.NewReplacer(
 		"192.168.1.50", w.floating.String(),
 		"https://ntfy.sh/", "--format ntfy http://"+phone.Addr().String()+"/",
-		"http enable", "http enable "+w.authority(),
 		"curl ", fmt.Sprintf("curl -q --noproxy '*' --cacert roots.pem --resolve %s:443:%s ", w.site, w.manager.Addr),
 	)
 }
@@ -97,6 +99,8 @@ func (w *walk) machine(name string) *nodetest.Node {
 	n.UsePrivateCard(w.tb)
 	w.connect(n)
 	n.Start(w.tb)
+	n.ServeSSH(w.tb, w.ssh)
+	w.ssh.Configure(w.tb, "Host "+name+"\nHostName "+n.Addr.String())
 	for _, archive := range w.images {
 		n.CLI(w.tb, w.Docker).Run("load", "-q", "-i", archive)
 	}
@@ -129,33 +133,30 @@ func (w *walk) next(part string) string {
 
 // deploy brings the site up on one server, of which status has nothing to say.
 func (w *walk) deploy() {
-	w.next("swarm init")
-	w.next("http enable")
-	w.next("notify add")
-	w.next("secret create offsite")
-	w.next("secret create db_password")
-	w.next("stack deploy")
+	w.Save("compose.yaml", w.stack)
+	w.onLaptop("notify add")
+	w.onLaptop("secret create offsite")
+	w.onLaptop("secret create db_password")
+	w.onLaptop("stack deploy")
 	w.awaitPage(w.manager.Addr, "https://"+w.site+"/", `visit \d`)
-	w.Find(w.next("http ls"), `(shop_web:8080 +2 .* auto, valid until)`)
-	w.Find(w.next("curl"), `(visit \d)`)
+	w.Find(w.onLaptop("http ls"), `(shop_web:8080 +2 .* auto, valid until)`)
+	w.Find(w.onLaptop("curl"), `(visit \d)`)
 	w.manager.AwaitWell(w.tb)
 	w.skep("volume backup shop_pg") // as the schedule does at night
 	w.Find(w.Shell(w.manager, "skep status --check && skep status --if-lost"), `(volume shop_pg: the changes since its backup)`)
 }
 
 func (w *walk) grow() {
-	join := w.Find(w.next("join-token manager"), `(skep swarm join .*)`)
-	for _, name := range []string{"mgr2", "mgr3"} {
-		w.Take("swarm join --token")
-		w.Shell(w.machine(name), join)
-	}
-	w.next("address add")
+	w.machine("mgr2")
+	w.machine("mgr3")
+	w.onLaptop("node add")
+	w.onLaptop("address add")
 	w.pebble.SetAddresses(w.tb, w.site, w.floating)
 	w.stack = w.Edited("compose.yaml", "driver_opts")
 	w.Save("compose.yaml", w.stack)
 	w.keepsVisits(func() {
-		w.next("stack deploy")
-		w.Find(w.next("service rebalance"), `(moved 1 task)`)
+		w.onLaptop("stack deploy")
+		w.Find(w.onLaptop("service rebalance"), `(moved 1 task)`)
 	})
 	w.manager.AwaitWell(w.tb)
 }
@@ -205,7 +206,7 @@ func (w *walk) loseHome() (home *nodetest.Node) {
 
 func (w *walk) pullPlug() {
 	w.awaitCopy()
-	w.Find(w.next("status --if-lost"), `(?s)(recovers by itself.*volume shop_pg fails over.*shop_web: keeps 1 task)`)
+	w.Find(w.onLaptop("status --if-lost"), `(?s)(recovers by itself.*volume shop_pg fails over.*shop_web: keeps 1 task)`)
 	home := w.loseHome()
 	w.awaitNotice("volume shop_pg has failed over from " + home.Name)
 	w.switchOn(home)
@@ -215,5 +216,6 @@ func (w *walk) switchOn(n *nodetest.Node) {
 	n.PowerOn(w.tb)
 	w.connect(n)
 	n.Start(w.tb)
+	n.ServeSSH(w.tb, w.ssh)
 	w.await(n.Name+` +Ready +\w+ +(Reachable|Leader)`, func() string { return w.skep("node ls") })
 }

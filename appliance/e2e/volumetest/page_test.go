@@ -17,7 +17,7 @@ type page struct {
 // openPage begins with the page that describes the bucket.
 func openPage(r *rig) *page {
 	r.tb.Helper()
-	return &page{r, pagetest.Open(r.tb, "first-site.md", r.outside, r.binary, r.Docker)}
+	return &page{r, pagetest.Open(r.tb, "grow.md", r.outside, r.binary, r.Docker)}
 }
 
 // next types the page's next command. The scheduler chooses other nodes than the page's example, so
