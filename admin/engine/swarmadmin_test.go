@@ -136,8 +136,7 @@ func TestSwarmAdmin_WithoutALeader(t *testing.T) {
 	m.leaderless = true
 	for route, want := range map[string]string{
 		"GET /skep/swarm":               `"State":"unknown"`,
-		"GET /swarm/unlockkey":          key,
-		"GET /skep/swarm/unlock-key":    "keep your saved key",
+		"GET /skep/swarm/unlock-key":    key,
 		"GET /skep/swarm/tokens/worker": "does not have a leader",
 		"POST /skep/swarm/rotate/ca":    "does not have a leader",
 	} {

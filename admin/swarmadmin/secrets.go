@@ -1,7 +1,6 @@
 package swarmadmin
 
 import (
-	"bytes"
 	"io"
 	"mime"
 	"net/http"
@@ -37,9 +36,10 @@ func (h handlers) unlockKey(w http.ResponseWriter, r *http.Request) error {
 	if len(key) == 0 { // a script would save an empty response as its key
 		return swarmapi.ErrNoAutolock()
 	}
-	// A script saves the response over its copy of the key, which may be newer than that of a manager without a leader.
-	if current, err := h.cluster.Current(r.Context()); err != nil || !bytes.Equal(current.UnlockKey, key) {
-		return errkind.Errorf(errdefs.ErrUnavailable, "this manager cannot confirm its unlock key with a leader, and may have missed a rotation: "+
+	// A script saves the response over its copy of the key, which may be newer than that of a manager that was down. Until
+	// such a manager has had a leader, it knows only the key that unlocked it.
+	if _, err := h.cluster.Swarm.Replica(); err != nil {
+		return errkind.Errorf(errdefs.ErrUnavailable, "this manager has had no leader since it started, and may have missed a key rotation: "+
 			"keep your saved key, and try again. 'skep swarm unlock-key' and GET /swarm/unlockkey show this manager's key without a leader")
 	}
 	return writeKey(w, r, key)

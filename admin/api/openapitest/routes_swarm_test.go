@@ -52,7 +52,7 @@ func swarmRoutes() map[string]route {
 		},
 		"GET /skep/swarm/unlock-key": {
 			summary: "Show the unlock key",
-			details: "The first request creates the key, and the managers lock with it. The status is 503 without a leader, because the key may be outdated. " + needsAutolock + bare,
+			details: "The first request creates the key, and the managers lock with it. The status is 503 if the manager has had no leader since it started, because its key may be outdated. " + needsAutolock + bare,
 			returns: jsonOrText[swarm.UnlockKeyResponse](),
 		},
 		"POST /skep/swarm/rotate/unlock-key": {
