@@ -57,6 +57,8 @@ func (h *proxyHost) Traffic(ctx context.Context) (api.HTTPTraffic, error) {
 		t.Routes = append(t.Routes, api.RouteTraffic(r))
 	}
 	t.Unlogged = s.Unlogged
+	t.Disabled = !h.TriedHTTP()
+	t.Fault = h.NoSites()
 	return t, err
 }
 

@@ -74,6 +74,10 @@ type HTTPNode struct {
 	Outdated []string `json:",omitempty"`
 	// Error is why the counts lack those of a node that is up.
 	Error string `json:",omitempty"`
+	// Starting is set until the node has tried to bind the ports 80 and 443.
+	Starting bool `json:",omitempty"`
+	// Fault is why the node cannot serve sites, such as a port that another program has.
+	Fault string `json:",omitempty"`
 	// Lacks says which settings and labels its version can't follow.
 	Lacks []string `json:",omitempty"`
 }

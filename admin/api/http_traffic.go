@@ -47,6 +47,10 @@ type HTTPTraffic struct {
 	Routes []RouteTraffic `json:",omitempty"`
 	// Unlogged counts the requests that the access log lacks.
 	Unlogged uint64 `json:",omitempty"`
+	// Disabled is set until the node has tried to bind the ports 80 and 443.
+	Disabled bool `json:",omitempty"`
+	// Fault is why the node cannot serve sites, such as a port that another program has.
+	Fault string `json:",omitempty"`
 }
 
 // RouteTraffic has the times that a route's tasks took to begin their responses.

@@ -135,14 +135,36 @@ func optionsInUse(s *api.HTTPSettings) (lines string) {
 	return lines
 }
 
+// whereItRuns names the nodes that serve sites, and warns of those that cannot. A taken port is no
+// error: users enable the proxy before they stop the web server that it replaces.
 func whereItRuns(nodes []api.HTTPNode) string {
+	var serving []api.HTTPNode
+	var lines []string
+	for _, n := range nodes {
+		if n.Fault == "" {
+			serving = append(serving, n)
+		} else {
+			lines = append(lines, apiclient.Printable(fmt.Sprintf("WARNING: on %s, %s.", n.Name, n.Fault)))
+		}
+	}
+	if len(lines) == 0 {
+		return whoHasPorts(serving)
+	}
+	lines = append(lines, "The proxy is enabled and keeps trying. If another program has a port, find it with 'ss -lntp' on that node, and stop it.")
+	if len(serving) > 0 {
+		lines = append(lines, whoHasPorts(serving))
+	}
+	return strings.Join(lines, "\n")
+}
+
+func whoHasPorts(nodes []api.HTTPNode) string {
 	const most = 10
 	if len(nodes) == 0 || len(nodes) > most {
 		return fmt.Sprintf("The proxy has the ports 80 and 443 on %d nodes.", len(nodes))
 	}
 	var names []string
 	for _, n := range nodes {
-		if !n.Up {
+		if !n.Up || n.Starting {
 			n.Name += " (not ready)"
 		}
 		names = append(names, apiclient.Printable(n.Name))

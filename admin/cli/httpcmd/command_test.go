@@ -13,3 +13,10 @@ func TestOptionsInUse_SayWhatATrustedProxyMustDo(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestWhereItRuns_ClaimsNoPortThatIsTaken(t *testing.T) {
+	got := whereItRuns([]api.HTTPNode{{Name: "m1", Up: true, Fault: "port 80 is in use"}, {Name: "w1", Up: true}})
+	if !strings.Contains(got, "on m1, port 80 is in use") || !strings.Contains(got, "80 and 443 on w1.") {
+		t.Errorf("got %q", got)
+	}
+}

@@ -3,6 +3,7 @@ package skepapi
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"skep/store/errkind"
 	"skep/store/latency"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 const (
@@ -27,6 +29,8 @@ const (
 	askTimeout = 2 * time.Second
 	maxAsks    = 32
 	maxTraffic = 8 << 20
+	// bindTimeout limits how long enabling the proxy waits for the nodes.
+	bindTimeout = 10 * time.Second
 )
 
 // Proxy is this node's HTTP proxy, which passes the requests for a host name and a path (an HTTP route) to a service.
@@ -70,7 +74,7 @@ func (a *HTTPAPI) status(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	status := HTTPView(s, time.Now())
-	if len(status.Routes) > 0 && !swarmstate.Stale(r.Context()) {
+	if (status.Enabled || len(status.Routes) > 0) && !swarmstate.Stale(r.Context()) {
 		recent, times := a.gather(r.Context(), status.Nodes)
 		for i, route := range status.Routes {
 			status.Routes[i].Recent = recent[route.Service]
@@ -80,10 +84,22 @@ func (a *HTTPAPI) status(w http.ResponseWriter, r *http.Request) error {
 	return api.Reply(w, status)
 }
 
+// awaitPorts waits briefly until the nodes have tried to bind the proxy's ports, and notes the results in nodes.
+func (a *HTTPAPI) awaitPorts(ctx context.Context, nodes []api.HTTPNode) {
+	backoff := pace.Backoff{First: 20 * time.Millisecond, Max: time.Second}
+	for began := time.Now(); time.Since(began) < bindTimeout; {
+		a.gather(ctx, nodes)
+		starting := slices.ContainsFunc(nodes, func(n api.HTTPNode) bool { return n.Starting })
+		if !starting || pace.Pause(ctx, backoff.Next()) != nil {
+			return
+		}
+	}
+}
+
 type routeKey struct{ service, name string }
 
 // gather asks the nodes for their recent traffic. It returns the counts of requests by service, and the response
-// times by route. It sets Error in the entry of each node that does not answer.
+// times by route. It also notes the state of each node's proxy in nodes.
 func (a *HTTPAPI) gather(ctx context.Context, nodes []api.HTTPNode) (map[string]api.HTTPCounts, map[routeKey]latency.Histogram) {
 	self := a.State.Info(ctx).NodeID
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
@@ -102,6 +118,7 @@ func (a *HTTPAPI) gather(ctx context.Context, nodes []api.HTTPNode) (map[string]
 			if err != nil {
 				nodes[i].Error = err.Error()
 			}
+			nodes[i].Starting, nodes[i].Fault = t.Disabled, t.Fault
 			mu.Lock()
 			defer mu.Unlock()
 			for service, counts := range t.Recent {

@@ -70,7 +70,9 @@ func (a *HTTPAPI) enable(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return api.Reply(w, HTTPView(s, time.Now()))
+	status := HTTPView(s, time.Now())
+	a.awaitPorts(r.Context(), status.Nodes)
+	return api.Reply(w, status)
 }
 
 func (a *HTTPAPI) disable(w http.ResponseWriter, r *http.Request) error {

@@ -41,6 +41,7 @@ func (s *Supervisor) report(ctx context.Context) {
 		}
 	}
 	s.faults.Store(&now)
+	s.triedHTTP.Store(s.config.HTTP)
 }
 
 // adopt takes over the proxies of earlier processes, and their sockets.

@@ -30,13 +30,14 @@ type Config struct {
 
 // Supervisor is the node's side of its proxy. It may be used by several goroutines.
 type Supervisor struct {
-	cfg      Config
-	dir      string
-	program  string
-	wake     chan struct{} // size 1
-	logWake  chan struct{} // size 1
-	faults   atomic.Pointer[[]Fault]
-	troubles atomic.Pointer[proxy.Troubles] // as of the last probe
+	cfg       Config
+	dir       string
+	program   string
+	wake      chan struct{} // size 1
+	logWake   chan struct{} // size 1
+	faults    atomic.Pointer[[]Fault]
+	triedHTTP atomic.Bool
+	troubles  atomic.Pointer[proxy.Troubles] // as of the last probe
 	// current is changed under mu. It is nil if no proxy serves the sockets.
 	current atomic.Pointer[instance]
 
@@ -153,6 +154,7 @@ func (s *Supervisor) Destroy() error {
 	defer s.mu.Unlock()
 	s.config, s.health, s.adopted = proxy.Config{}, health{}, true
 	s.faults.Store(nil)
+	s.triedHTTP.Store(false)
 	s.endAll()
 	for _, in := range s.earlier() {
 		in.kill()
@@ -194,3 +196,6 @@ func (s *Supervisor) Faults() []Fault {
 	}
 	return nil
 }
+
+// TriedHTTP reports whether [Supervisor.Faults] has the result of an attempt to serve HTTP.
+func (s *Supervisor) TriedHTTP() bool { return s.triedHTTP.Load() }
