@@ -18,6 +18,8 @@ type Interface struct {
 	MTU       int
 	MAC       string
 	Addresses []netip.Addr
+	// HostOnly is set for a bridge that connects only local containers or VMs, such as docker0 or virbr0.
+	HostOnly bool
 }
 
 // Interfaces returns the devices of the thread's namespace, in the kernel's order. In
@@ -31,10 +33,17 @@ func Interfaces() ([]Interface, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
+	hasUplink := map[int]bool{}
+	for _, l := range links {
+		if kind := l.Type(); kind != "veth" && kind != "tuntap" && kind != "dummy" {
+			hasUplink[l.Attrs().MasterIndex] = true
+		}
+	}
 	out := make([]Interface, 0, len(links))
 	for _, l := range links {
 		a := l.Attrs()
 		i := Interface{Name: a.Name, Up: a.Flags&net.FlagUp != 0, MTU: a.MTU, MAC: a.HardwareAddr.String()}
+		i.HostOnly = l.Type() == "bridge" && !hasUplink[a.Index]
 		for _, has := range addrs {
 			if p, ok := prefix(has.IPNet); ok && has.LinkIndex == a.Index && !IsFloating(has) {
 				i.Addresses = append(i.Addresses, p.Addr())

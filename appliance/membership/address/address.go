@@ -31,6 +31,8 @@ type Link struct {
 	Name  string
 	Addrs []netip.Addr
 	MAC   string
+	// HostOnly is as in [link.Interface].
+	HostOnly bool
 }
 
 // MachineLinks lists the interfaces that are up, other than those that the
@@ -43,7 +45,7 @@ func MachineLinks(own func(name string) bool) ([]Link, error) {
 	var links []Link
 	for _, i := range interfaces {
 		if i.Up && !own(i.Name) {
-			links = append(links, Link{Name: i.Name, MAC: i.MAC, Addrs: slices.DeleteFunc(i.Addresses, netip.Addr.IsLinkLocalUnicast)})
+			links = append(links, Link{Name: i.Name, MAC: i.MAC, HostOnly: i.HostOnly, Addrs: slices.DeleteFunc(i.Addresses, netip.Addr.IsLinkLocalUnicast)})
 		}
 	}
 	return links, nil
@@ -140,8 +142,17 @@ func ofInterface(name string, links []Link, usage string) (netip.Addr, error) {
 	return netip.Addr{}, Invalid("%s", usage)
 }
 
-// OnlyOf returns the machine's only address beside loopback, IPv4 first.
+// OnlyOf returns the machine's only address beside loopback, IPv4 first. Other machines cannot
+// reach a bridge such as docker0, so it counts only if there is nothing else.
 func OnlyOf(links []Link) (netip.Addr, error) {
+	outward := slices.DeleteFunc(slices.Clone(links), func(l Link) bool { return l.HostOnly })
+	if addr, err := onlyOf(outward); addr.IsValid() {
+		return addr, err
+	}
+	return onlyOf(links)
+}
+
+func onlyOf(links []Link) (netip.Addr, error) {
 	for _, is := range []func(netip.Addr) bool{netip.Addr.Is4, netip.Addr.Is6} {
 		var found netip.Addr
 		var on string

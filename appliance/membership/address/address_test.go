@@ -81,3 +81,13 @@ func TestResolveDataPath(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyOf_PrefersAnyAddressToThatOfAHostOnlyBridge(t *testing.T) {
+	docker := Link{Name: "docker0", HostOnly: true, Addrs: []netip.Addr{netip.MustParseAddr("172.17.0.1")}}
+	for other, want := range map[string]string{"10.0.0.1": "10.0.0.1", "fd00::1": "fd00::1", "127.0.0.1": "172.17.0.1"} {
+		got, err := OnlyOf([]Link{docker, {Name: "other", Addrs: []netip.Addr{netip.MustParseAddr(other)}}})
+		if err != nil || got.String() != want {
+			t.Errorf("next to %s: got %s, %v", other, got, err)
+		}
+	}
+}
