@@ -19,6 +19,7 @@ import (
 // admission has the node's files about users.
 type admission struct {
 	machine *machine
+	member  *member
 	front   *front
 	logger  *slog.Logger
 
@@ -41,6 +42,7 @@ func (a *admission) open(ctx context.Context) error {
 		Path: a.machine.dir.Join("access"), Keys: a.machine.preUnlock.Keyring(), Blind: hostos.Findings().Locked,
 		Encrypted: a.machine.cfg.Encryption != "", OnTrial: a.machine.file.OnTrial,
 		Revoked: a.revoked, List: a.users, Enforce: a.front.SetUsers, Logger: a.logger.With("part", "users"),
+		Public: func(ctx context.Context) map[string]string { return a.member.membership.PublicAddresses(ctx) },
 	})
 	if err != nil {
 		return err

@@ -65,7 +65,7 @@ func newNode(cfg *config.Config, logs io.Writer) *node {
 	m.links = machineLinks{network: n.network, unlocked: &n.member.unlocked, logger: logger}
 	n.front = &front{Config: &cfg.Admin, Flaws: &m.flaws, Identity: n.apiIdentity, Logger: logger.With("part", "admin")}
 	n.front.tcp.opened = make(chan net.Listener, 1)
-	n.admission = &admission{machine: m, front: n.front, logger: logger}
+	n.admission = &admission{machine: m, member: n.member, front: n.front, logger: logger}
 	n.images = &imageParts{machine: m, member: n.member, journal: n.journal, logger: logger.With("part", "images")}
 	n.workloads = &workloads{machine: m, member: n.member, network: n.network, images: n.images, journal: n.journal, logger: logger}
 	n.images.inUse = n.workloads.usersOf

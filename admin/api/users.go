@@ -67,6 +67,8 @@ type AccessReply struct {
 	// Orphaned is set if the swarm had signed certificates without keeping the authority that their
 	// contexts trust.
 	Orphaned bool
+	// Public has a public IPv4 address of each manager that has one, by node ID.
+	Public map[string]string `json:",omitempty"`
 }
 
 // IssuedCertificate is the reply to a [NewUser].

@@ -54,7 +54,7 @@ context works after a restore. Other certificates keep working.`,
 			return o.invite(cmd.Context(), docker)
 		},
 	}
-	cmd.Flags().StringArrayVar(&o.hosts, "host", nil, "Address or name under which the person reaches a manager; repeat it for more (default: the managers' own)")
+	cmd.Flags().StringArrayVar(&o.hosts, "host", nil, "Address or name under which the person reaches a manager; repeat it for more (default: the managers' own, open public ones first)")
 	cmd.Flags().StringVar(&o.role, "role", "admin", `What they may do ("admin", "operator", "viewer")`)
 	cmd.Flags().BoolVar(&o.exec, "exec", false, "Let an operator run commands in the containers of services that have no access to the host")
 	o.expiryFlag(cmd)
@@ -76,13 +76,9 @@ func (o credentialsOptions) invite(ctx context.Context, docker command.Cli) erro
 	if err != nil {
 		return err
 	}
-	var addresses []string
-	if own, viaTCP := strings.CutPrefix(docker.Client().DaemonHost(), "tcp://"); viaTCP && !isLoopback(own) {
-		addresses = []string{own} // the address in use comes first: it may be a floating or public one
-	}
-	addresses = config.Union(addresses, nodes.addresses...)
-	if len(given) > 0 {
-		addresses = o.withPort(given, nodes.port)
+	addresses := o.withPort(given, nodes.port)
+	if len(given) == 0 {
+		addresses = defaultAddresses(ctx, docker, nodes)
 	}
 	c := credentialsFor(addresses)
 	c.fields = connect.WithPinsOf(docker.ContextStore(), docker.CurrentContext(), c.fields)
@@ -90,10 +86,47 @@ func (o credentialsOptions) invite(ctx context.Context, docker command.Cli) erro
 	if err := o.handOver(ctx, docker, c); err != nil {
 		return err
 	}
+	if len(given) == 0 && !mayBePublic(addresses[0]) {
+		note(docker, "\n%s is a private address. For a computer outside that network, run this command with '--host PUBLIC-ADDRESS'.", addresses[0])
+	}
 	if slices.ContainsFunc(addresses, mayBePublic) { // no node can see its provider's firewall
 		note(docker, "\nFirewalls, also the provider's, must let them reach TCP port %[1]s. With ufw, run on each manager: ufw allow %[1]s/tcp", nodes.port)
 	}
 	return nil
+}
+
+// defaultAddresses returns the managers' addresses for a new context. Docker uses only the first.
+func defaultAddresses(ctx context.Context, docker command.Cli, nodes prepared) []string {
+	var first []string
+	if own, viaTCP := strings.CutPrefix(docker.Client().DaemonHost(), "tcp://"); viaTCP && !isLoopback(own) {
+		first = []string{own} // it is known to work, and may be a floating address
+	}
+	var ports api.Ports
+	if len(nodes.public) > 0 {
+		_ = apiclient.Get(ctx, docker.Client(), api.PortsPath, &ports) // without the list, private addresses come first
+	}
+	// A public address works for a laptop and for the machines next to the swarm. But if a firewall
+	// closes it, the users come through the private network.
+	for _, at := range nodes.public {
+		if slices.ContainsFunc(ports.Open, func(p api.Port) bool { return admitsOutsiders(p, at) }) {
+			first = config.Union(first, at)
+		}
+	}
+	return config.Union(first, slices.Concat(nodes.addresses, nodes.public)...)
+}
+
+// admitsOutsiders reports whether p is the TCP port at host:port, and may be reached from a public address.
+func admitsOutsiders(p api.Port, at string) bool {
+	to, _ := netip.ParseAddrPort(at) // an invalid address matches nothing
+	hasPort := p.Protocol == "tcp" && p.Port <= to.Port() && to.Port() <= max(p.Port, p.Last)
+	if !hasPort || !slices.Contains(p.Addresses, to.Addr().String()) {
+		return false
+	}
+	return p.Reach == api.ReachAnyone || p.Reach == api.ReachUnknown || slices.ContainsFunc(p.From, func(subnet string) bool {
+		host, _, _ := strings.Cut(subnet, "/")
+		from, _ := netip.ParseAddr(host)
+		return tunnel.IsPublic(from)
+	})
 }
 
 // mayBePublic reports whether host:port has a public address or a DNS name.

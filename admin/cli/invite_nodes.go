@@ -30,6 +30,7 @@ import (
 // prepared is the result of prepareNodes: what a context needs in order to reach the nodes.
 type prepared struct {
 	addresses   []string // of the managers
+	public      []string // of the managers that advertise a private address, and also have a public one
 	port        string   // of the server
 	serverCerts []string // the certificates by which a client verifies the nodes
 	// isShared is set if nodes get the users from the swarm.
@@ -74,7 +75,7 @@ func prepareNodes(ctx context.Context, docker command.Cli, given []string, creat
 	if section, err = section.completed(ctx, docker.Client(), reply); err != nil {
 		return p, err
 	}
-	return patchNodeFiles(ctx, docker, section, members, reply.Shared)
+	return patchNodeFiles(ctx, docker, section, members, reply)
 }
 
 // sectionFor returns the admin section that the nodes need, still without the swarm's CA for users. It takes the CA for nodes
@@ -132,7 +133,8 @@ func (s adminSection) completed(ctx context.Context, c client.APIClient, reply a
 
 // patchNodeFiles adds the section to the files of the nodes that do not get it from the swarm, and collects what a context
 // needs. A failure is an error for a manager whose file was read, and only a warning for other nodes.
-func patchNodeFiles(ctx context.Context, docker command.Cli, section adminSection, members []member, isShared bool) (prepared, error) {
+func patchNodeFiles(ctx context.Context, docker command.Cli, section adminSection, members []member, reply api.AccessReply) (prepared, error) {
+	isShared := reply.Shared
 	p := prepared{isShared: isShared}
 	if isShared {
 		p.serverCerts = []string{section.serverCert}
@@ -169,6 +171,10 @@ func patchNodeFiles(ctx context.Context, docker command.Cli, section adminSectio
 		}
 		if m.isManager {
 			p.addresses = config.Union(p.addresses, way.at(m.address))
+			listensEverywhere := way.host == ""
+			if public := reply.Public[m.id]; public != "" && listensEverywhere && !mayBePublic(way.at(m.address)) {
+				p.public = append(p.public, way.at(public))
+			}
 		}
 		if p.port == "" {
 			p.port = way.port

@@ -136,6 +136,29 @@ func (ad *addressing) controlAddresses(ctx context.Context) []netip.AddrPort {
 	return append(public, private...)
 }
 
+// PublicAddresses returns a public IPv4 address of each manager that has reported one, by node ID.
+// IPv6 is left out, because machines on a home or office network have such addresses, too.
+func (m *Membership) PublicAddresses(ctx context.Context) map[string]string {
+	s, h, err := m.managerSession()
+	if err != nil {
+		return nil
+	}
+	public := map[string]string{}
+	for n := range h.Member.Snapshot().Managers() {
+		report, _ := s.reports.machines.get(n.ID)
+		if n.ID == s.node {
+			report = s.reports.machine(ctx)
+		}
+		for _, at := range report.Addresses {
+			if at.Addr().Is4() && tunnel.IsPublic(at.Addr()) {
+				public[n.ID] = at.Addr().String()
+				break
+			}
+		}
+	}
+	return public
+}
+
 func (r *reports) machineRoute() control.Route {
 	return control.Route{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST " + machinePath, Handler: control.Handle(r.takeMachine)}
 }

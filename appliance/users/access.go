@@ -45,7 +45,9 @@ type AccessConfig struct {
 	List    *List
 	// Enforce makes the listeners follow a view. After an error it is called again.
 	Enforce func(context.Context, View) error
-	Logger  *slog.Logger
+	// Public returns the public addresses of managers, by node ID. It may be nil.
+	Public func(context.Context) map[string]string
+	Logger *slog.Logger
 }
 
 // Membership connects [Access] to the node's swarm.

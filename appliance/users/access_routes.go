@@ -60,6 +60,9 @@ func (a *Access) share(w http.ResponseWriter, r *http.Request, s RevokingSwarm) 
 		a.await(ctx, time.Now(), patience)
 		a.cfg.Revoked.spread(ctx, s, state) // each node asks for its view then
 	}
+	if a.cfg.Public != nil {
+		reply.Public = a.cfg.Public(r.Context())
+	}
 	return api.Reply(w, reply)
 }
 
