@@ -18,20 +18,56 @@ import (
 )
 
 const (
-	// clockFile has the time of the last correction as its modification time. A machine
-	// without a hardware clock starts with that time.
-	clockFile = stateDir + "/clock"
+	// clockFile has the time of the last correction as its modification time, and lastRunFile
+	// the last time at which the machine ran, with or without a time server.
+	clockFile    = stateDir + "/clock"
+	lastRunFile  = stateDir + "/last-run"
+	saveInterval = 15 * time.Minute
 	// stepThreshold is the offset from which on the clock is set at once. A smaller
 	// offset is corrected slowly, so that time does not go back for programs.
 	stepThreshold = 500 * time.Millisecond
 )
 
-// restoreClock advances a clock that is behind its last correction.
+// restoreClock advances a clock that has lost its time, as on a machine without a battery.
 func restoreClock(context.Context) error {
-	if fi, err := os.Stat(clockFile); err == nil && fi.ModTime().After(time.Now()) {
-		return setClock(fi.ModTime())
+	now := time.Now()
+	if at := startTime(now, modTime(clockFile), modTime(lastRunFile)); at.After(now) {
+		return setClock(at)
 	}
 	return nil
+}
+
+// startTime returns the time with which a machine starts whose hardware clock says now.
+func startTime(now, corrected, lastRun time.Time) time.Time {
+	// A hardware clock that was reset shows a date before this code was written, or at least before
+	// its last correction.
+	const earliestYear = 2026
+	if wasReset := now.Year() < earliestYear || now.Before(corrected); wasReset {
+		return slices.MaxFunc([]time.Time{now, corrected, lastRun}, time.Time.Compare)
+	}
+	// No time server has confirmed lastRun. If it is later, the user has corrected a clock that was ahead.
+	return now
+}
+
+// modTime returns the zero time for a file that is missing.
+func modTime(path string) time.Time {
+	fi, err := os.Stat(path)
+	if err != nil {
+		return time.Time{}
+	}
+	return fi.ModTime()
+}
+
+func saveClock() error { return writeFile(lastRunFile, nil, 0o644) }
+
+// saveRegularly saves the time until ctx ends, so that a power cut loses little of it.
+func (c *clock) saveRegularly(ctx context.Context) {
+	for ctx.Err() == nil {
+		if err := saveClock(); err != nil {
+			c.journal.log("clock: %v", err)
+		}
+		_ = pace.Pause(ctx, saveInterval) // the loop checks ctx
+	}
 }
 
 type clock struct {
@@ -112,7 +148,7 @@ func correct(offset time.Duration) error {
 	} else if _, err := unix.Adjtimex(&unix.Timex{Modes: unix.ADJ_OFFSET_SINGLESHOT, Offset: offset.Microseconds()}); err != nil {
 		return fmt.Errorf("adjust: %w", err)
 	}
-	return errors.Join(writeFile(clockFile, nil, 0o644), setRTC(time.Now().UTC()))
+	return errors.Join(writeFile(clockFile, nil, 0o644), saveClock(), setRTC(time.Now().UTC()))
 }
 
 func setClock(t time.Time) error {

@@ -150,6 +150,7 @@ func (m *machine) moveToVault(ctx context.Context) {
 			}
 			return m.storage.orMemory(m.storage.mountVault(ctx))
 		}},
+		{name: "clock", run: restoreClock},
 		{name: "identity", run: m.net.identify},
 		{name: "disks", run: m.storage.mountDisks},
 		{name: "findings", run: m.publishFindings},

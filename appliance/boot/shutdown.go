@@ -44,6 +44,7 @@ func (m *machine) shutDown(a action) {
 	m.ending.runEndSteps(a, []endStep{
 		{name: "stop the node", timeout: initctl.LongestGrace + nodeTimeout + stepTimeout, run: m.stopNode},
 		{name: "end all processes", timeout: stepTimeout, run: endProcesses},
+		{name: "save the time", timeout: time.Second, run: saveClock},
 		// The disks come first, because sync(2) gets no further than the first dead server.
 		{name: "flush the disks", timeout: flushTimeout, run: func() error { return flush(dataMounts()) }},
 		{name: "flush other file systems", timeout: stepTimeout, run: flushAll},

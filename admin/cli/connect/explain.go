@@ -117,6 +117,10 @@ func (f failure) hint() string {
 		return "The node is locked. Unlock it: " + f.unlock()
 	case f.expired != "" && (down || f.says("tls:", "connection reset", "broken pipe")):
 		return f.expired
+	case down && f.says("tls: expired certificate", "certificate has expired or is not yet valid"):
+		// The user's certificate has not expired by this computer's clock, so a new one would not help.
+		return "The node's clock or this computer's is probably wrong: compare them with 'date'. On the OS image, set the clock in the firmware, " +
+			"or make a time server reachable (network.ntp in the node file). If both are right, a certificate in the node's admin.tls has expired."
 	case down && f.signedBySwarm && f.says("remote error: tls:", "certificate signed by unknown authority"):
 		return "The node is not of this swarm, or does not have its users. An admin sees why with skep status. Below format level 5, the remedy is: skep credentials add-nodes"
 	case down && f.signedBySwarm && f.says("x509: certificate is", "x509: cannot validate"):

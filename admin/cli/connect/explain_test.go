@@ -27,6 +27,8 @@ func TestHint_NamesTheNextCommand(t *testing.T) {
 		{failure{host: host, context: "x", unreachable: true, silent: true, others: []string{"tcp://10.0.0.2:2376"}}, "ufw allow 2376/tcp"},
 		{failure{host: "tcp://203.0.113.1:2376", unreachable: true, others: []string{host, "tcp://203.0.113.2:2376"}}, "are tcp://203.0.113.2:2376. For"},
 		{failure{host: "tcp://203.0.113.1:2376", unreachable: true, others: []string{host}}, "-H tcp://ADDRESS:2376"},
+		{failure{host: host, context: "x", unreachable: true, signedBySwarm: true, text: "remote error: tls: expired certificate"}, "clock"},
+		{failure{host: host, context: "x", unreachable: true, text: "x509: certificate has expired or is not yet valid"}, "clock"},
 		{failure{host: DefaultHost, text: "pull: x509: certificate signed by unknown authority"}, ""},
 	} {
 		if got := tt.failure.hint(); !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
