@@ -18,7 +18,6 @@ import (
 	"skep/admin/problems"
 	"skep/appliance/hostos"
 	"skep/appliance/keystore"
-	"skep/appliance/nodefile"
 	"skep/exec/containers/record"
 	"skep/pki/identity"
 	"skep/pki/seal"
@@ -129,14 +128,10 @@ func (n *node) runWithoutData(ctx context.Context) (err error) {
 }
 
 // prepareRestart takes the node's last error, and returns [nodefile.ErrRestart] if the process is to
-// start again. A change of the node file does not lock a manager.
+// start again.
 func (n *node) prepareRestart(err error) error {
 	if n.machine.dir == nil { // another node may have the directory
 		return err
 	}
-	err = n.machine.file.Failed(err)
-	if errors.Is(err, nodefile.ErrRestart) && n.member.keys != nil {
-		keystore.HandOver(n.machine.dir, n.member.keys)
-	}
-	return err
+	return n.machine.file.Failed(err)
 }

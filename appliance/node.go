@@ -48,6 +48,8 @@ type node struct {
 	peers http.Handler
 	pool  *pool.Pool
 
+	// handed is the unlock key of the previous process, until the keystore has been tried with it.
+	handed seal.Secret
 	// fatal receives an error after which the process must end at once.
 	fatal chan error
 }
@@ -238,7 +240,13 @@ func run(ctx context.Context, parts []part) error {
 }
 
 func (n *node) openKeys(context.Context) (err error) {
-	n.member.keys, err = keystore.Open(n.machine.dir, n.machine.cfg)
+	if key := keystore.TakeOver(n.machine.dir.Join("run")); key != nil {
+		n.handed = key // from version 1.1 or earlier, whose binary was replaced while it ran
+	}
+	n.member.keys, err = keystore.Open(n.machine.dir, n.machine.cfg, n.handed)
+	if err == nil || errors.Is(err, identity.ErrLocked) {
+		n.handed = nil
+	}
 	if errors.Is(err, seal.ErrDamaged) {
 		return fmt.Errorf("%w: put the file back from a backup, or begin anew with skep reset", err)
 	}

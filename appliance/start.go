@@ -7,28 +7,66 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"time"
 
 	"skep/admin/config"
 	"skep/appliance/boot/initctl"
 	"skep/appliance/boot/upgrade"
 	"skep/appliance/datadir"
 	"skep/appliance/hostos"
+	"skep/appliance/keystore"
 	"skep/appliance/nodefile"
 	"skep/appliance/nodefile/apply"
+	"skep/store/pace"
 )
 
 // Boot runs the node that the file at path describes, until ctx ends. It logs to logs. If the
 // file has problems and the node has never had a good one, they are returned unchanged.
 func Boot(ctx context.Context, path string, logs io.Writer) error {
+	key := keystore.Inherit()
+	if upgrade.OnImage() {
+		key = keystore.TakeOver(initctl.Dir)
+	}
 	env := os.Environ()
+	began := time.Now()
 	adoptChildren()
+	n, err := configureNode(ctx, path, logs)
+	if err == nil {
+		n.handed = key
+		err = n.live(ctx)
+		key = n.unlockKey()
+	}
+	planned := errors.Is(err, nodefile.ErrRestart)
+	switch {
+	case err == nil || ctx.Err() != nil:
+		return err // the user has stopped the node, which locks it
+	case upgrade.OnImage():
+		return exitToSupervisor(err, key)
+	case !planned && key == nil:
+		return err // a service manager may start the node again
+	case !planned:
+		// An exit would lose the key, so the node does the service manager's job.
+		logger := slog.New(slog.NewTextHandler(logs, nil))
+		if n != nil {
+			logger = n.logger
+		}
+		logger.ErrorContext(ctx, "the node failed, and restarts without locking", "err", err)
+		if pace.Pause(ctx, restartInterval-time.Since(began)) != nil {
+			return err
+		}
+	}
+	return restartProcess(env, key)
+}
+
+// configureNode reads the node file, and returns a node of which no part is open yet.
+func configureNode(ctx context.Context, path string, logs io.Writer) (*node, error) {
 	store, run, err := locateNodeFile(path)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	start, err := nodefile.Choose(store, run, apply.CheckFiles)
 	if err != nil && !upgrade.OnImage() {
-		return err
+		return nil, err
 	}
 	cfg := start.Config()
 	n := newNode(cfg, logs)
@@ -38,18 +76,12 @@ func Boot(ctx context.Context, path string, logs io.Writer) error {
 	}
 	raisePriority(ctx, n.logger)
 	if err = hostos.Adapt(cfg); err != nil {
-		return err
+		return nil, err
 	}
 	// This comes before the node reads its name and its addresses. [configurer.Configure] reports a failure.
 	_ = hostos.Configure(ctx, cfg)
 	datadir.NoteStart(cfg.DataDir, path)
-	switch err = n.live(ctx); {
-	case !errors.Is(err, nodefile.ErrRestart) || ctx.Err() != nil:
-		return err
-	case upgrade.OnImage():
-		return restarting{}
-	}
-	return restartProcess(env)
+	return n, nil
 }
 
 // locateNodeFile returns the store of a node file, and the directory for its trials.

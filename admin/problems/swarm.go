@@ -47,16 +47,23 @@ func membership(f Facts) (all []Problem) {
 	case swarm.LocalNodeStatePending, swarm.LocalNodeStateError:
 		all = append(all, New(NotJoined, "", s.LocalNodeState))
 	}
-	if f.Info.Error != "" && !f.Stale {
+	if f.Info.Error != "" && (!f.Stale || hasOwnFault(f)) {
 		all = append(all, New(MembershipError, "", f.Info.Error))
 	}
 	return all
 }
 
+// hasOwnFault reports whether the node knows that its own disk, clock or certificate keeps it out of the swarm.
+func hasOwnFault(f Facts) bool { return f.Info.LocalNodeState == swarm.LocalNodeStateError }
+
 // leader reports that there is no leader, and names the other managers.
 func leader(f Facts) []Problem {
 	if !f.Stale {
 		return nil
+	}
+	if hasOwnFault(f) {
+		// The others probably have a leader. A forced recovery here would split the swarm, with an old state.
+		return []Problem{New(NoLeader, "").WithHint("on another manager: skep status  # the swarm may be working without this node")}
 	}
 	var others []string
 	for _, n := range f.Nodes {

@@ -65,3 +65,16 @@ func TestFind_SuspectsNewAddressesBeforeLostManagers(t *testing.T) {
 		}
 	}
 }
+
+func TestFind_AdvisesNoForcedRecoveryToAManagerWithItsOwnFault(t *testing.T) {
+	f := well()
+	f.Stale = true
+	f.Info.LocalNodeState, f.Info.Error = swarm.LocalNodeStateError, "the disk does not respond"
+	var text strings.Builder
+	for _, p := range problems.Find(f) {
+		text.WriteString(p.What + p.Hint + "\n")
+	}
+	if got := text.String(); strings.Contains(got, "--force-new-cluster") || !strings.Contains(got, f.Info.Error) {
+		t.Errorf("got %s", got)
+	}
+}

@@ -58,12 +58,21 @@ func TestRunEndSteps_LeavesAStepThatHangsBehind(t *testing.T) {
 		if reached != 10*time.Minute {
 			t.Errorf("the second step began after %v", reached)
 		}
-		if err := checkAlive(began, m.endBy.get()); err != nil {
+		if err := checkAlive(began, m.endBy.get(), false); err != nil {
 			t.Errorf("the watchdog cuts a shutdown short: %v", err)
 		}
 		time.Sleep(time.Minute)
-		if checkAlive(began, m.endBy.get()) == nil {
+		if checkAlive(began, m.endBy.get(), true) == nil {
 			t.Error("the watchdog is fed although the shutdown gets no further")
 		}
 	})
+}
+
+func TestWatchdog_DoesNotLockASilentManager(t *testing.T) {
+	answered := time.Now().Add(-2 * nodeSilence)
+	for _, rebootLocks := range []bool{false, true} {
+		if err := checkAlive(answered, time.Time{}, rebootLocks); (err == nil) != rebootLocks {
+			t.Errorf("a reboot locks: %t; got %v", rebootLocks, err)
+		}
+	}
 }

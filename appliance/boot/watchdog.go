@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skep/appliance/boot/initctl"
 	"skep/store/pace"
 )
 
@@ -54,7 +55,7 @@ func (m *machine) feedWatchdog(ctx context.Context, w *watcher) {
 	}
 	m.journal.log("watchdog: restarts the machine if it hangs")
 	for ctx.Err() == nil {
-		if err := checkAlive(w.answered.get(), m.ending.endBy.get()); err != nil {
+		if err := checkAlive(w.answered.get(), m.ending.endBy.get(), initctl.RebootLocks()); err != nil {
 			m.journal.log("watchdog: %v; the machine restarts", err)
 			requestEnd(unix.SIGTERM)
 			return
@@ -68,11 +69,14 @@ func (m *machine) feedWatchdog(ctx context.Context, w *watcher) {
 
 // checkAlive returns an error if the machine hangs. During a shutdown the node need not answer, and the
 // deadline endBy counts instead. A node that has never answered is left alone.
-func checkAlive(answered, endBy time.Time) error {
+func checkAlive(answered, endBy time.Time, rebootLocks bool) error {
 	shutsDown := !endBy.IsZero()
 	switch {
 	case shutsDown && time.Now().After(endBy):
 		return errors.New("the shutdown hangs")
+	case rebootLocks:
+		// The node may only be waiting for its disk. After a reboot it would certainly wait for
+		// an operator, and without its containers.
 	case !shutsDown && !answered.IsZero() && time.Since(answered) > nodeSilence:
 		return fmt.Errorf("the node has not answered for %v", nodeSilence)
 	}

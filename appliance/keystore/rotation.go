@@ -30,7 +30,7 @@ type Rotation struct {
 	Keys *identity.Keystore
 	// Parts are those of the node itself, whatever its part in a swarm.
 	Parts []membership.Sealed
-	// Changed is called after each change of the keystore's key. It may be nil.
+	// Changed is called when Run starts, and after each change of the keystore's key. It may be nil.
 	Changed func()
 	Logger  *slog.Logger
 }
@@ -42,6 +42,9 @@ func (r *Rotation) Run(ctx context.Context, p membership.Follower, stale func(),
 	parts = append(parts, r.Parts...)
 	if r.Keys.State().StaleKey { // the last run did not finish this
 		stale()
+	}
+	if r.Changed != nil {
+		r.Changed() // leaving an earlier swarm has changed the key, too
 	}
 	for index := uint64(0); ; {
 		var want kek // a worker's: no key, and version 0

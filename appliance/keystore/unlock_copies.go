@@ -10,47 +10,41 @@ import (
 
 	"skep/admin/config"
 	"skep/admin/osimage"
+	"skep/appliance/boot/initctl"
 	"skep/appliance/datadir"
 	"skep/appliance/hostos"
 	"skep/appliance/nodefile"
 	"skep/pki/identity"
+	"skep/pki/seal"
 	"skep/store/durable"
 )
 
-const (
-	// handedKey is the file in the run directory in which a process that restarts for its node file
-	// leaves the unlock key. It is in memory, and the next process removes it.
-	handedKey = "unlock-key"
-	// keptKey has the unlock key if the node file has "unlock: tpm". It is on the data partition,
-	// which only the TPM and the recovery key open.
-	keptKey = osimage.LogDir + "/unlock-key"
-)
+// keptKey has the unlock key if the node file has "unlock: tpm". It is on the data partition,
+// which only the TPM and the recovery key open.
+const keptKey = osimage.LogDir + "/unlock-key"
 
 // Open opens the keystore. If that is locked, it tries a copy of the unlock key: the one that the last
-// process has handed over, or else the one that is kept for "unlock: tpm".
-func Open(dir *datadir.Dir, file *config.Config) (*identity.Keystore, error) {
-	handed, _ := os.ReadFile(dir.Join("run", handedKey)) // there is seldom one
-	_ = os.Remove(dir.Join("run", handedKey))            // it serves one start, even if that does not need it
+// process has handed over, which may be nil, and the one that is kept for "unlock: tpm".
+func Open(dir *datadir.Dir, file *config.Config, handed seal.Secret) (*identity.Keystore, error) {
 	keys, err := dir.OpenKeystore()
 	if !errors.Is(err, identity.ErrLocked) {
 		return keys, err
 	}
-	if handed == nil && file.Unlock == config.ByTPM {
-		handed, _ = os.ReadFile(keptKey)
-	}
 	if handed != nil {
-		if unlocked, err := identity.Unlock(dir.Path(), handed); err == nil {
-			return unlocked, nil
+		// After an error of the disk the key may still be right, and the next process tries it again.
+		unlocked, err := identity.Unlock(dir.Path(), handed)
+		if !errors.Is(err, identity.ErrWrongKey) && !errors.Is(err, seal.ErrDamaged) {
+			return unlocked, err
+		}
+	}
+	if file.Unlock == config.ByTPM {
+		if kept, _ := os.ReadFile(keptKey); kept != nil {
+			if unlocked, err := identity.Unlock(dir.Path(), kept); err == nil {
+				return unlocked, nil
+			}
 		}
 	}
 	return nil, err // without a key that fits, the node waits for the operator's
-}
-
-// HandOver leaves the unlock key, if there is one, for the next process's [Open].
-func HandOver(dir *datadir.Dir, keys *identity.Keystore) {
-	if key := keys.UnlockKey(); key != nil {
-		_ = os.WriteFile(dir.Join("run", handedKey), key, 0o600) // else the node waits for its key
-	}
 }
 
 // Keeper keeps a copy of the unlock key on the data partition if the node file has "unlock: tpm".
@@ -74,7 +68,9 @@ func (k *Keeper) Update() {
 	wanted := key != nil && k.File.Config().Unlock == config.ByTPM
 	var err error
 	// On a partition that the TPM does not protect, the copy would defeat the lock.
-	if wanted && hostos.OpensItself(f) {
+	keeps := wanted && hostos.OpensItself(f)
+	initctl.NoteRebootLocks(key != nil && !keeps)
+	if keeps {
 		if kept, _ := os.ReadFile(keptKey); bytes.Equal(kept, key) {
 			return
 		}

@@ -110,6 +110,7 @@ func (s *clusterSession) refused(err error) {
 // takeSwarm applies what the leader sends about the swarm.
 func (s *clusterSession) takeSwarm(_ context.Context, received wire.Swarm) error {
 	s.denied.Store(0)
+	s.credentials.refusal.set(nil)
 	if old, _ := s.problem.get(); old != nil && !errors.Is(old, wire.ErrSuperseded) {
 		s.problem.set(nil)
 	}

@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -234,6 +235,12 @@ func (s *clusterSession) awaitAcceptance(ctx context.Context, pending *call) err
 func (s *clusterSession) trouble() error {
 	if err, _ := s.problem.get(); err != nil {
 		return err
+	}
+	if err, _ := s.credentials.refusal.get(); err != nil {
+		return err
+	}
+	if h := s.role.Load(); h != nil && h.Member.Stalled() {
+		return fmt.Errorf("the disk with %s does not respond: this manager rejoins the others as soon as it does", s.cfg.Dir)
 	}
 	err, _ := s.unfit.get()
 	return err

@@ -210,7 +210,7 @@ func (m *Membership) Info(ctx context.Context) swarm.Info {
 	if err := s.trouble(); err != nil {
 		info.LocalNodeState, info.Error = swarm.LocalNodeStateError, err.Error()
 	}
-	if s.credentials.expired() {
+	if refusal, _ := s.credentials.refusal.get(); refusal == nil && s.credentials.expired() {
 		info.LocalNodeState = swarm.LocalNodeStateError
 		info.Error = "Swarm certificates have expired, or are not valid yet. If this machine's clock is wrong, set it: the node then renews them."
 	}

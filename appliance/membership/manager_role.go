@@ -78,7 +78,7 @@ type unfitError struct{ error }
 func (e *unfitError) Unwrap() error { return e.error }
 
 func unfit(err error) error {
-	if errors.Is(err, replica.ErrDisk) || errors.Is(err, replica.ErrStalled) {
+	if errors.Is(err, replica.ErrDisk) {
 		return err // what is on the disk is for another process to find out
 	}
 	return &unfitError{err}

@@ -5,11 +5,14 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/containerd/errdefs"
 
 	"skep/appliance/agent"
 	"skep/appliance/membership/managerrole"
@@ -33,6 +36,8 @@ type credentials struct {
 	identity watched[*control.Identity]
 	// renewal requests a new certificate; size 1.
 	renewal chan struct{}
+	// refusal is set while the leader refuses to replace a certificate that no longer works.
+	refusal watched[error]
 	// yielded is set when the node has handed over the leadership because of its certificate.
 	yielded atomic.Bool
 }
@@ -93,6 +98,7 @@ func (c *credentials) renew(ctx context.Context) error {
 		switch {
 		case err == nil:
 			failed = 0
+			c.refusal.set(nil)
 		case errors.Is(err, errKeystore):
 			return err
 		default:
@@ -243,6 +249,10 @@ func (c *credentials) reenrol(ctx context.Context, csr []byte) (certificate, roo
 		defer cancel()
 		return control.CallAnonymous[wire.ReenrolRequest, wire.JoinReply](ctx, c.dialer, to, "/reenrol", req)
 	})
+	if errdefs.IsPermissionDenied(err) {
+		c.refusal.set(fmt.Errorf("the swarm has a leader, but no longer accepts this node's certificate, as after a restore from an old VM snapshot or disk image. "+
+			"Run 'skep swarm leave --force' here, which keeps volumes, remove node %s on a manager, and join again (%w)", st.NodeID, err))
+	}
 	if err != nil {
 		return nil, nil, err
 	}

@@ -57,6 +57,9 @@ func (m *Member) LeaderChanged() <-chan struct{} {
 // observe reads the current leader from Raft.
 func (m *Member) observe() {
 	address, id := m.raft.LeaderWithID()
+	if m.Stalled() {
+		id = "" // Raft cannot learn of a new leader while it waits for the disk
+	}
 	if id == "" {
 		address = ""
 	}

@@ -110,7 +110,8 @@ type Member struct {
 	terms         termGuard
 	tuning        sync.Mutex    // held while Raft's settings are changed
 	lag           lag           // of the followers; owned by the leader's session
-	kicked        time.Time     // when a member last failed because the disk hung
+	stalls        atomic.Int32  // the number of writes that hang
+	stallsChanged chan struct{} // size 1
 	changing      chan struct{} // holds a token while the configuration is changed
 	failed        chan error    // the first failure that ends the member
 	failOnce      sync.Once
@@ -134,7 +135,7 @@ type Member struct {
 func Open(cfg Config) (*Member, error) {
 	m := &Member{
 		Store: store.New(), cfg: cfg, changing: make(chan struct{}, 1), saving: make(chan struct{}, 1),
-		pace:   pacer{slowed: make(chan struct{}, 1)},
+		pace: pacer{slowed: make(chan struct{}, 1)}, stallsChanged: make(chan struct{}, 1),
 		failed: make(chan error, 1), ready: make(chan struct{}), started: make(chan struct{}), over: make(chan struct{}),
 	}
 	transport := cfg.Transport
@@ -145,7 +146,6 @@ func Open(cfg Config) (*Member, error) {
 	m.peers.superseded, m.peers.voted = m.superseded, m.voteTook
 	m.peers.beat, m.peers.awaitPresent = m.heartbeat, m.awaitPresent
 	m.peers.notices = &commitNotices{send: transport.AppendEntries, committed: m.committedIn, pending: map[raft.ServerID]*notice{}}
-	m.kicked = lastKick(cfg.Dir)
 	if cfg.Stores != nil {
 		m.stores = *cfg.Stores
 		return m, nil

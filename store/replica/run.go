@@ -38,34 +38,41 @@ func (m *Member) Run(ctx context.Context, lead func(ctx context.Context) error) 
 	m.observe()
 
 	var (
-		wg     sync.WaitGroup
-		cancel = func(error) {} // of the leadership
-		before = make(chan struct{})
-		err    error
+		wg      sync.WaitGroup
+		cancel  = func(error) {} // of the leadership
+		before  = make(chan struct{})
+		elected bool
+		err     error
 	)
 	close(before)
 	for err == nil && ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
+			continue
 		case err = <-m.failed:
+			continue
 		case <-observed:
 			m.observe()
-		case leads := <-notify:
-			m.observe()
-			cancel(errLostLeadership)
-			m.leading.Store(false)
-			if leads {
-				m.peers.forget()
-				var lctx context.Context
-				lctx, cancel = context.WithCancelCause(ctx)
-				last, done := before, make(chan struct{})
-				before = done
-				wg.Go(func() {
-					defer close(done)
-					<-last // one at a time
-					m.session(lctx, lead)
-				})
-			}
+			continue
+		case elected = <-notify:
+		case <-m.stallsChanged:
+			// Raft cannot step down while it waits for the disk. The session ends
+			// without it, so that the nodes look for the new leader.
+		}
+		m.observe()
+		cancel(errLostLeadership)
+		m.leading.Store(false)
+		if elected && !m.Stalled() {
+			m.peers.forget()
+			var lctx context.Context
+			lctx, cancel = context.WithCancelCause(ctx)
+			last, done := before, make(chan struct{})
+			before = done
+			wg.Go(func() {
+				defer close(done)
+				<-last // one at a time
+				m.session(lctx, lead)
+			})
 		}
 	}
 	cancel(errShutdown)

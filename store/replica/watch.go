@@ -3,39 +3,24 @@ package replica
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"skep/store/pace"
 )
 
 // Raft does not detect a disk that hangs: the heartbeats continue, and a leader that
 // cannot write would lead for ever. So every write is timed. If one takes too long,
-// this member is cut off from the others, which then elect another leader, and it
-// fails. Only the end of the process may end a write that hangs in the kernel.
-
-// ErrStalled is returned if a write to the disk took too long. The process must
-// end: nothing else ends a write that hangs.
-var ErrStalled error = stall{}
-
-type stall struct{}
-
-func (stall) Error() string { return "the disk does not answer" }
-
-// ExitStatus is the exit code for the process.
-func (stall) ExitStatus() int { return 75 }
+// this member is cut off from the others, which then elect another leader. It waits
+// for the write however long that takes, and then rejoins. A restart would not help:
+// a process cannot exit while it waits for a disk, and its successor needs the same disk.
 
 const (
 	// stallLimit limits a write. stallGrace is added in case the process itself
 	// was stopped.
 	stallLimit = 4500 * time.Millisecond
 	stallGrace = 500 * time.Millisecond
-	// stallPause is the time between two such failures: a disk that stalls now
-	// and then is better than a member that is never up. A member without others
-	// waits that long for its disk.
-	stallPause = 10 * time.Minute
-	stallMark  = "stalled"
 )
 
 // timed begins a write. The caller calls end after it.
@@ -52,25 +37,27 @@ func (m *Member) stalled(what string, done <-chan struct{}) {
 	if within(done, stallGrace) {
 		return
 	}
-	m.peers.cut.Add(1)
-	wait := time.Until(m.kicked.Add(stallPause))
-	if m.alone() {
-		wait = stallPause
+	if !m.alone() { // otherwise no other member could lead
+		m.addStalls(1)
+		defer m.addStalls(-1)
 	}
-	if wait > 0 && wait <= stallPause {
-		m.cfg.Logger.Warn("the disk does not answer; this manager waits for it", "write", what)
-		if within(done, wait) {
-			m.peers.cut.Add(-1)
-			return
-		}
+	// This comes second, because the log may be on the same disk.
+	m.cfg.Logger.Warn("the disk does not respond; this manager waits for it", "write", what)
+	select {
+	case <-done:
+		m.cfg.Logger.Info("the disk responds again")
+	case <-m.over:
 	}
-	if m.disk != nil {
-		// Do not wait for it: it may hang as well.
-		go func() { _ = os.WriteFile(filepath.Join(m.cfg.Dir, stallMark), nil, 0o600) }()
-	}
-	m.fail(fmt.Errorf("%w: to %s takes more than %s", ErrStalled, what, stallLimit+stallGrace))
-	_ = m.peers.Close() // the member is already cut off
 }
+
+func (m *Member) addStalls(n int32) {
+	m.peers.cut.Add(n)
+	m.stalls.Add(n)
+	pace.Signal(m.stallsChanged)
+}
+
+// Stalled reports whether this member has withdrawn from its group until a write returns.
+func (m *Member) Stalled() bool { return m.stalls.Load() > 0 }
 
 // within reports whether done closes in time.
 func within(done <-chan struct{}, d time.Duration) bool {
@@ -82,16 +69,6 @@ func within(done <-chan struct{}, d time.Duration) bool {
 	case <-t.C:
 		return false
 	}
-}
-
-// lastKick returns when a member in this directory last failed because of its
-// disk.
-func lastKick(dir string) time.Time {
-	info, err := os.Stat(filepath.Join(dir, stallMark))
-	if err != nil {
-		return time.Time{}
-	}
-	return info.ModTime()
 }
 
 // A follower can respond to heartbeats and still not get any entries, because of a

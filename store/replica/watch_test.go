@@ -3,8 +3,6 @@ package replica_test
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 	"skep/store/replica"
 	"skep/store/storetest"
@@ -88,61 +87,69 @@ func TestMember_LeavesTheLeadToOthersWhenItsDiskHangs(t *testing.T) {
 		start := time.Now()
 		tx := store.Begin(g.members[old].Snapshot())
 		tx.Create(secret("2", "two"))
-		if i, err := g.members[old].Propose(t.Context(), tx); !errors.Is(err, replica.ErrUnknownOutcome) {
-			t.Errorf("proposed to a disk that hangs: %d, %v", i, err)
-		}
-		if err := <-g.done[old]; !errors.Is(err, replica.ErrStalled) {
-			t.Errorf("ended with %v", err)
-		}
-		t.Logf("ended %s after the stall", time.Since(start))
+		proposed := make(chan error, 1)
+		go func() { // waits for the disk until its deadline
+			_, err := g.members[old].Propose(t.Context(), tx)
+			proposed <- err
+		}()
 		fresh := g.leader(old)
 		write(t, g.members[fresh], func(tx *store.Tx) { tx.Create(secret("3", "three")) })
 		t.Logf("another leader wrote %s after the stall", time.Since(start))
+		if m := g.members[old]; m.Leading() || m.Leader() != "" {
+			t.Errorf("the stalled member still leads, or follows %q", m.Leader())
+		}
 		if time.Since(start) > 10*time.Second {
 			t.Error("took too long")
+		}
+		if err := <-proposed; !errors.Is(err, replica.ErrUnknownOutcome) {
+			t.Errorf("proposed to a disk that hangs: %v", err)
 		}
 	})
 }
 
-// TestMember_WhoseDiskHangsNowAndThenStays: it failed over it a moment ago, and
-// there are others to lead.
-func TestMember_WhoseDiskHangsNowAndThenStays(t *testing.T) {
-	storetest.Bubble(t, func(t *testing.T) {
-		t.Helper()
-		mark := filepath.Join(t.TempDir(), "stalled")
-		if err := errors.Join(os.WriteFile(mark, nil, 0o600), os.Chtimes(mark, time.Now(), time.Now())); err != nil {
-			t.Fatal(err)
+func TestMember_RejoinsAfterItsDiskHasHung(t *testing.T) {
+	needs.Long(t)
+	// Members are counted from the leader.
+	for name, hanging := range map[string][]int{"leader": {0}, "follower": {1}, "both followers": {1, 2}, "all": {0, 1, 2}} {
+		for _, pause := range []time.Duration{5100 * time.Millisecond, 15 * time.Second, 11 * time.Minute} {
+			t.Run(fmt.Sprint(name, " ", pause), func(t *testing.T) {
+				storetest.Bubble(t, func(t *testing.T) {
+					t.Helper()
+					pauseDisks(t, hanging, pause)
+				})
+			})
 		}
-		logs := make([]*stallingLog, 3)
-		g := newGroup(t, 3, inMemory(make([]*raft.InmemTransport, 3), func(i int, cfg *replica.Config) {
-			logs[i] = &stallingLog{LogStore: cfg.Stores.Log, stall: make(chan struct{})}
-			cfg.Stores.Log, cfg.Dir = logs[i], filepath.Dir(mark)
-			cfg.Space = func() (replica.Space, error) { return replica.Space{Free: 1 << 40}, nil }
-		}))
-		defer g.endInBubble()
-		old := g.leader()
-		logs[old].on.Store(true)
-		tx := store.Begin(g.members[old].Snapshot())
-		tx.Create(secret("1", "one"))
-		if _, err := g.members[old].Propose(t.Context(), tx); !errors.Is(err, replica.ErrUnknownOutcome) {
-			t.Errorf("got %v", err)
+	}
+}
+
+func pauseDisks(t *testing.T, hanging []int, pause time.Duration) {
+	t.Helper()
+	logs := make([]*stallingLog, 3)
+	resume := make(chan struct{})
+	g := newGroup(t, 3, inMemory(make([]*raft.InmemTransport, 3), func(i int, cfg *replica.Config) {
+		logs[i] = &stallingLog{LogStore: cfg.Stores.Log, stall: resume}
+		cfg.Stores.Log = logs[i]
+	}))
+	defer g.endInBubble()
+	old := g.leader()
+	for _, i := range hanging {
+		logs[(old+i)%3].on.Store(true)
+	}
+	time.AfterFunc(pause, func() { close(resume) })
+	tx := store.Begin(g.members[old].Snapshot())
+	tx.Create(secret("1", "one"))
+	if _, err := g.members[old].Propose(t.Context(), tx); err != nil && !errors.Is(err, replica.ErrUnknownOutcome) {
+		t.Errorf("got %v", err)
+	}
+	<-resume
+	time.Sleep(10 * time.Second)
+	write(t, g.members[g.leader()], func(tx *store.Tx) { tx.Create(secret("2", "two")) })
+	time.Sleep(time.Second)
+	for i, m := range g.members {
+		if _, ok := m.Snapshot().Secrets.Get("2"); !ok || m.Leader() == "" {
+			t.Errorf("member %d did not come back", i)
 		}
-		fresh := g.leader(old)
-		write(t, g.members[fresh], func(tx *store.Tx) { tx.Create(secret("2", "two")) })
-		logs[old].on.Store(false)
-		close(logs[old].stall)
-		time.Sleep(10 * time.Second)
-		select {
-		case err := <-g.done[old]:
-			t.Fatalf("ended: %v", err)
-		default:
-		}
-		write(t, g.members[g.leader()], func(tx *store.Tx) { tx.Create(secret("3", "three")) })
-		time.Sleep(time.Second)
-		if _, ok := g.members[old].Snapshot().Secrets.Get("3"); !ok {
-			t.Error("it did not come back")
-		}
-	})
+	}
 }
 
 // TestMember_WaitsForItsDiskIfNoOtherCanLead: an old disk or a memory card may
@@ -157,13 +164,13 @@ func TestMember_WaitsForItsDiskIfNoOtherCanLead(t *testing.T) {
 		defer g.endInBubble()
 		only := g.members[g.leader()]
 		log.on.Store(true)
-		time.AfterFunc(time.Minute, func() { log.on.Store(false); close(log.stall) })
+		time.AfterFunc(11*time.Minute, func() { log.on.Store(false); close(log.stall) })
 		tx := store.Begin(only.Snapshot())
 		tx.Create(secret("1", "one"))
 		if _, err := only.Propose(t.Context(), tx); err != nil && !errors.Is(err, replica.ErrUnknownOutcome) {
 			t.Errorf("got %v", err)
 		}
-		time.Sleep(2 * time.Minute)
+		time.Sleep(12 * time.Minute)
 		select {
 		case err := <-g.done[0]:
 			t.Fatalf("ended: %v", err)

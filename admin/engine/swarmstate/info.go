@@ -1,6 +1,7 @@
 package swarmstate
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/pem"
@@ -65,14 +66,14 @@ func (st *State) Info(ctx context.Context) swarm.Info {
 	}
 	s, err := st.Read(ctx)
 	if err != nil {
-		info.Error = err.Error()
+		info.Error = cmp.Or(info.Error, err.Error())
 		return info
 	}
 	if c := s.Cluster(); c != nil {
 		info.Cluster = new(ClusterInfo(c))
 	}
 	if Stale(ctx) {
-		info.Error = NoLeader
+		info.Error = cmp.Or(info.Error, NoLeader) // the node's own fault says why it has no leader
 		info.Warnings = append(info.Warnings, "WARNING: This manager knows of no leader. What it tells of the swarm may be old, and nothing can be changed.")
 	}
 	info.Nodes = s.Nodes.Len()

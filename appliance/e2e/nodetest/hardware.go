@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -74,6 +75,22 @@ func (n *Node) mountDisk() error {
 func (n *Node) FailDisk(tb testing.TB) {
 	tb.Helper()
 	const shutdown, withoutFlush = 0x8004587d, 2 // FS_IOC_SHUTDOWN
+	n.controlDisk(tb, shutdown, withoutFlush)
+}
+
+// PauseDisk makes every write to the node's disk wait, as during a snapshot of a VM. It needs [Swarm.Hardware].
+func (n *Node) PauseDisk(tb testing.TB) (resume func()) {
+	tb.Helper()
+	const freeze, thaw = 0xc0045877, 0xc0045878 // FIFREEZE, FITHAW
+	n.controlDisk(tb, freeze, 0)
+	resume = sync.OnceFunc(func() { n.controlDisk(tb, thaw, 0) })
+	tb.Cleanup(resume) // a process that waits for the disk cannot be killed
+	return resume
+}
+
+// controlDisk sends an ioctl to the file system on the node's device.
+func (n *Node) controlDisk(tb testing.TB, request uint, value int) {
+	tb.Helper()
 	if n.device == "" {
 		tb.Fatal("only a disk of the machine's own can fail")
 	}
@@ -87,7 +104,7 @@ func (n *Node) FailDisk(tb testing.TB) {
 	if err = errors.Join(unix.Fstat(int(dir.Fd()), &mounted), unix.Stat(n.Dir, &parent)); err != nil || mounted.Dev == parent.Dev {
 		tb.Fatalf("the disk of %s is not mounted: %v", n.Name, err)
 	}
-	if err = unix.IoctlSetPointerInt(int(dir.Fd()), shutdown, withoutFlush); err != nil {
+	if err = unix.IoctlSetPointerInt(int(dir.Fd()), request, value); err != nil {
 		tb.Fatal(err)
 	}
 }

@@ -160,7 +160,8 @@ func (h *Role) replicate(ctx context.Context, end context.CancelCauseFunc) error
 	switch {
 	case IsDiskFull(err):
 		end(err) // before the loops that fail with the replica
-	case errors.Is(err, replica.ErrStalled) || errors.Is(err, replica.ErrDisk):
+	case errors.Is(err, replica.ErrHangs) || errors.Is(err, replica.ErrDisk):
+		// The replica may still have its files, so only another process can open them.
 		h.cfg.Fatal(err)
 	}
 	return err

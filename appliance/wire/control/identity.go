@@ -157,5 +157,6 @@ func joinTLS(token join.Token) *tls.Config {
 type FingerprintError struct{ Expected [32]byte }
 
 func (e *FingerprintError) Error() string {
-	return "remote CA does not match fingerprint. Expected: " + hex.EncodeToString(e.Expected[:])
+	return "remote CA does not match fingerprint. Expected: " + hex.EncodeToString(e.Expected[:]) +
+		". The token is from before a CA rotation, or belongs to another swarm: get the current one with 'skep swarm join-token' on a manager"
 }

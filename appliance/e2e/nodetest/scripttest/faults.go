@@ -12,11 +12,11 @@ func wordsOfFaults() (begins, ends map[string]string) {
 	begins = map[string]string{
 		"poweroff": "process", "node kill": "process", "node stop": "process", "freeze": "freeze",
 		"partition": "cut", "cut": "cut", "readdress": "address", "wreck": "kernel", "forget": "kernel",
-		"fill": "disk", "protect": "disk", "slow": "speed", "jump": "clock", "occupy": "port",
+		"fill": "disk", "protect": "disk", "slow": "speed", "stall": "speed", "jump": "clock", "occupy": "port",
 	}
 	ends = map[string]string{
 		"boot": "process", "node start": "process", "unlock": "process", "thaw": "freeze", "heal": "cut",
-		"unfill": "disk", "unprotect": "disk", "fast": "speed", "setclock": "clock", "vacate": "port",
+		"unfill": "disk", "unprotect": "disk", "fast": "speed", "unstall": "speed", "setclock": "clock", "vacate": "port",
 	}
 	return begins, ends
 }

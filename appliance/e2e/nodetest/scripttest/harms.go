@@ -16,6 +16,8 @@ import (
 // harmCommands are the words for faults of a machine's disk, clock and ports.
 //
 //	smalldisks              machines that are made from now on have disks of 300 MB
+//	realdisks               or block devices with ext4
+//	stall|unstall NAME      writes to such a device wait, and no longer
 //	dhcp                    their node files name no address
 //	fill|unfill NAME        takes all free space of such a disk, and frees it
 //	mount NAME DIR PATH     a directory of the script is a disk below the node's data, until the power is cut
@@ -42,6 +44,11 @@ func harmCommands() map[string]command {
 		"mount": at(func(ts *testscript.TestScript, n *nodetest.Node, args []string) {
 			n.Shell(failing(ts), fmt.Sprintf("mount --bind %q %q", ts.MkAbs(args[0]), n.Path("data", args[1])))
 		}),
+		"realdisks": func(ts *testscript.TestScript, _ bool, _ []string) {
+			onStage(ts).swarm.Hardware = func(string) nodetest.Hardware { return nodetest.Hardware{FileSystem: "ext4", DiskBytes: 1 << 30} }
+		},
+		"stall":     at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { until(ts, n, n.PauseDisk(failing(ts))) }),
+		"unstall":   undo,
 		"fast":      undo,
 		"protect":   at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { n.ProtectVolumes(failing(ts), true) }),
 		"unprotect": at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { n.ProtectVolumes(failing(ts), false) }),
