@@ -79,6 +79,8 @@ func fill(full bool) func(*walk, []string) error {
 type RealDisks interface {
 	// KillDisk makes every access to a machine's disk fail, also the test's. revive ends that, once the machine is off.
 	KillDisk(machine string) (revive func())
+	// PauseDisk makes every write to a machine's disk wait.
+	PauseDisk(machine string) (resume func())
 	// AttachDisk mounts a read-only disk of its own on a machine's volumes, which the next boot does not.
 	AttachDisk(machine string)
 }

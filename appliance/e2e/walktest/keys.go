@@ -17,7 +17,7 @@ func keySteps() []step {
 		_, ok := w.world.(Laptop)
 		return ok
 	}
-	return []step{{name: "rotate-and-unlock", applies: hasLaptop, do: rotateAndUnlock}}
+	return []step{{name: "rotate-and-unlock", applies: hasLaptop, do: rotateAndUnlock}, pauseStep()}
 }
 
 type swarmSecret struct{ Token, UnlockKey string }
@@ -82,11 +82,9 @@ func (w *walk) restartAndUnlock() (err error) {
 			return err
 		}
 	}
-	var secret swarmSecret
-	for _, name := range aManager(w.names) { // each responds once it has locked with the key
-		if secret, err = get[swarmSecret](w, name, "/skep/swarm/unlock-key"); err != nil {
-			return err
-		}
+	secret, err := w.awaitUnlockKey()
+	if err != nil {
+		return err
 	}
 	for _, name := range aManager(w.names) {
 		w.harm(name)
@@ -97,6 +95,16 @@ func (w *walk) restartAndUnlock() (err error) {
 		}
 	}
 	return w.await(patience, func() error { return unlock(secret.UnlockKey) })
+}
+
+// awaitUnlockKey asks every manager, because each responds once it has locked its keystore with the key.
+func (w *walk) awaitUnlockKey() (secret swarmSecret, err error) {
+	for _, name := range aManager(w.names) {
+		if secret, err = get[swarmSecret](w, name, "/skep/swarm/unlock-key"); err != nil {
+			break
+		}
+	}
+	return secret, err
 }
 
 func (w *walk) unlockEach(key string) error {

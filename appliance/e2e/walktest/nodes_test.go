@@ -264,6 +264,8 @@ func (w *nodes) KillDisk(machine string) (revive func()) {
 	return func() { n.RepairDisk(w.t) }
 }
 
+func (w *nodes) PauseDisk(machine string) (resume func()) { return w.node(machine).PauseDisk(w.t) }
+
 // StallBackups takes leases on the repository's snapshots, among which a backup looks for its parent.
 // The kernel then lets each open wait, by default for 45 seconds.
 func (w *nodes) StallBackups(repository string) (resume func()) {

@@ -182,8 +182,11 @@ func (w *walk) all() error {
 		left -= length
 	}
 	if w.Steps > 0 {
-		if err := w.take(Line{Step: "rotate-and-unlock"}); err != nil && !errors.Is(err, errSkip) {
-			return err
+		rng := rand.New(rand.NewPCG(w.Seed, math.MaxUint64-2))
+		for _, s := range keySteps() {
+			if err := w.take(Line{Step: s.name, Args: s.draw(rng, w.names).Args}); err != nil && !errors.Is(err, errSkip) {
+				return err
+			}
 		}
 		return w.tryForecast(rand.New(rand.NewPCG(w.Seed, math.MaxUint64-1)))
 	}
