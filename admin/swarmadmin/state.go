@@ -52,7 +52,7 @@ func (h handlers) addSwarm(ctx context.Context, state *api.SwarmState) {
 		return
 	}
 	hasLeader := !swarmstate.Stale(ctx)
-	if !hasLeader {
+	if !hasLeader && state.Error == "" {
 		state.Error = swarmstate.NoLeader
 	}
 	state.ID = c.ID

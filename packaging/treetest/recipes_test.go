@@ -16,6 +16,7 @@ func TestDocs_RecipesAreScripts(t *testing.T) {
 	for _, script := range []string{
 		"appliance/testdata/swarm/recipes.txtar", "appliance/testdata/swarm/aside.txtar", "appliance/testdata/reset.txtar",
 		"appliance/testdata/swarm/fixedaddress.txtar", "appliance/testdata/swarm/wrongroot.txtar", "appliance/testdata/swarm/faileddisk.txtar",
+		"appliance/testdata/swarm/old-snapshot.txtar",
 	} {
 		text, err := os.ReadFile(script)
 		if err != nil {
