@@ -8,7 +8,6 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
-	"golang.zx2c4.com/wireguard/conn"
 	wg "golang.zx2c4.com/wireguard/device"
 	"golang.zx2c4.com/wireguard/tun"
 
@@ -96,7 +95,7 @@ func open(port string) (*wg.Device, net.Listener, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	dev := wg.NewDevice(tunDevice{t}, conn.NewDefaultBind(), wg.NewLogger(wg.LogLevelSilent, ""))
+	dev := wg.NewDevice(tunDevice{t}, newBind(), wg.NewLogger(wg.LogLevelSilent, ""))
 	if err = errors.Join(dev.IpcSet("listen_port="+port+"\n"), dev.Up()); err != nil {
 		return nil, nil, err
 	}
