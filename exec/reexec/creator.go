@@ -37,6 +37,10 @@ func (j *Job) create() (*libcontainer.Container, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The label restricts nothing, so the container starts without it if the host has locked its policy.
+	if ensureAppArmorNamespace(j.Process.ApparmorProfile) {
+		cfg.AppArmorProfile = j.Process.ApparmorProfile
+	}
 	if j.Root.Spec.Hooks != nil {
 		// Hooks look for config.json in the bundle, which the runtime takes to be the working directory.
 		cfg.Labels = slices.DeleteFunc(cfg.Labels, func(l string) bool { return strings.HasPrefix(l, "bundle=") })
@@ -60,6 +64,8 @@ func (j *Job) join() (*libcontainer.Container, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The process gets the label that the container was started with, whose namespace may have been removed since.
+	ensureAppArmorNamespace(ctr.Config().AppArmorProfile)
 	state, err := ctr.State()
 	if err != nil {
 		return nil, err

@@ -72,6 +72,11 @@ type Machine struct {
 	// ReadOnlyTrees says that a mount can be read-only with all that is mounted
 	// below it (Linux 5.12).
 	ReadOnlyTrees bool
+	// AppArmor says that the host's profiles would attach to programs in containers.
+	AppArmor bool
+	// RestrictsUserNamespaces says that an unprivileged process needs an AppArmor profile to
+	// create a user namespace, as on Ubuntu 24.04.
+	RestrictsUserNamespaces bool
 	// Masked are paths of this machine to hide from containers, in addition to
 	// [syspaths.MaskedPaths].
 	Masked []string

@@ -50,10 +50,15 @@ func (in *Input) secure(s *specs.Spec) error {
 			return errkind.Errorf(errdefs.ErrInvalidArgument, "invalid --security-opt 2: %q", opt)
 		}
 	}
+	in.avoidHostProfiles(s.Process, profile)
 	if in.Host.Privileged && profile == "" {
 		return nil
 	}
 	return filter(s, profile)
+}
+
+func isDefaultSeccomp(profile string) bool {
+	return profile == "" || profile == "builtin" || profile == "default"
 }
 
 // filter sets the container's seccomp profile.
@@ -69,7 +74,7 @@ func filter(s *specs.Spec, profile string) (err error) {
 	if err != nil {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
 	}
-	if s.Linux.Seccomp == nil || profile != "" && profile != "builtin" && profile != "default" {
+	if s.Linux.Seccomp == nil || !isDefaultSeccomp(profile) {
 		return nil
 	}
 	closeSocketcall(s.Linux.Seccomp)

@@ -32,7 +32,7 @@ func TestMachine_RunsScripts(t *testing.T) {
 	}
 	k := vmtest.FindKernel(t)
 	initrd := machine(t, k)
-	for _, list := range []string{"bare,service,delegated", "swarm"} {
+	for _, list := range []string{"bare,service,delegated", "swarm", "apparmor"} {
 		t.Run(list, func(t *testing.T) {
 			t.Parallel() // each has one processor
 			passStages(t, k, initrd, list)
@@ -65,7 +65,7 @@ func passStages(t *testing.T, k vmtest.Kernel, initrd, list string) {
 // tools are the programs that the machines of a swarm and its script need. applets are the
 // programs of busybox.
 var (
-	tools   = []string{"sh", "unshare", "ip", "ipvsadm"}
+	tools   = []string{"sh", "unshare", "ip", "ipvsadm", "apparmor_parser"}
 	applets = []string{"cat", "grep", "mkdir", "mount", "nsenter", "sleep", "umount"}
 )
 

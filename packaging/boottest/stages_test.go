@@ -38,6 +38,8 @@ var stages = []struct {
 	// In a container the node's cgroup is the root that it sees. The node must leave it
 	// before its children can have controllers.
 	{"delegated", "delegated", nil},
+	// The host has an AppArmor profile for a path that containers have too.
+	{"apparmor", "apparmor", nil},
 	// Several nodes, each in namespaces and cgroups of its own.
 	{"swarm", "swarm", nil},
 	// The same, with a tunnel between them.

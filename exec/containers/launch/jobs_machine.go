@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -34,9 +35,24 @@ func ProbeMachine(cgroupParent string) runspec.Machine {
 	}
 	m.SwapLimit, m.BlockWeight = CanLimitSwap(), anyMatch(weight)
 	m.ReadOnlyTrees = setsMountAttributes()
+	m.AppArmor = unconfinedByAppArmor()
+	m.RestrictsUserNamespaces = readSetting("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") == "1"
 	// The count of a processor's overheating reveals the load of other containers.
 	m.Masked, _ = filepath.Glob("/sys/devices/system/cpu/cpu[0-9]*/thermal_throttle") // the pattern is well formed
 	return m
+}
+
+// unconfinedByAppArmor reports whether AppArmor is enabled and does not confine the node. A confined node may be
+// forbidden to change profiles. In an LXD container it appears unconfined, but is stacked with an outer profile.
+func unconfinedByAppArmor() bool {
+	label := cmp.Or(readSetting("/proc/self/attr/apparmor/current"), readSetting("/proc/self/attr/current"))
+	return label == "unconfined" && readSetting("/sys/kernel/security/apparmor/.stacked") == "no"
+}
+
+// readSetting returns the value in one of the kernel's files, or "" if the kernel has no such setting.
+func readSetting(path string) string {
+	value, _ := os.ReadFile(path)
+	return strings.TrimSpace(string(value))
 }
 
 // CanLimitSwap reports whether the kernel limits the swap of containers.
