@@ -19,6 +19,7 @@ import (
 	"skep/appliance/nodeapi"
 	"skep/appliance/nodefile"
 	"skep/appliance/notify"
+	"skep/appliance/openports"
 	"skep/appliance/status"
 	"skep/appliance/volumehost"
 	"skep/exec/containers"
@@ -42,6 +43,7 @@ type diagnosis struct {
 
 	// files has the problems that are found by reading the disks.
 	files        status.LastKnown[problems.Machine]
+	bypass       openports.Bypass
 	clocks       status.ClockOffsets
 	unfetchedKey swarmapi.UnfetchedKey
 	// reporter sends the node's problems to the leader, through reports.
@@ -64,6 +66,7 @@ func (d *diagnosis) facts() problems.Machine {
 	m.Cgroups = status.NoCgroups()
 	m.BrokenCDI = d.machine.host.Devices().Broken
 	m.System = slices.Concat(d.machine.flaws.Problems(), hostos.Problems(), d.addresses().Problems(), d.network.Proxy.Problems(), d.images.copies.Problems(), m.System)
+	m.System = append(m.System, d.bypass.Problems(&openports.Survey{Name: d.machine.host.Name, Own: d.network.Own, Plane: d.network.Plane})...)
 	m.Clocks = d.clocks.Ahead()
 	m.Fallbacks = fallbacksOf(d.workloads.tasks)
 	m.OldImages = d.machine.room.Failure()

@@ -78,6 +78,7 @@ const (
 
 	// Networks.
 	FirewallBlocks  Kind = "firewall-blocks"
+	UfwBypassed     Kind = "ufw-bypassed"
 	DataPortTaken   Kind = "data-port-taken"
 	GossipOff       Kind = "gossip-off"
 	TrafficInClear  Kind = "traffic-in-clear"
@@ -119,6 +120,7 @@ const (
 	ProxyFault      Kind = "proxy-fault"
 	ProxyRefuses    Kind = "proxy-refuses"
 	ProxyLimits     Kind = "proxy-limits-client"
+	RedirectLoop    Kind = "redirect-loop"
 	ProxyTooOld     Kind = "proxy-too-old"
 	AccessLogFails  Kind = "access-log-fails"
 	RouteFailing    Kind = "route-failing"

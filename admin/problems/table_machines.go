@@ -337,6 +337,11 @@ var machineGroups = []group{
 			Meaning:  "Another firewall on the machine drops the traffic of containers.",
 		},
 		{
+			Kind: UfwBypassed, Severity: Warning, Subject: OfNode,
+			Sentence: "published ports bypass ufw, because Docker is or was installed on this machine: %s",
+			Meaning:  "Published ports are open although ufw does not allow them. See [Next to Docker](firewall.md#next-to-docker).",
+		},
+		{
 			Kind: DataPortTaken, Severity: Critical, Subject: OfNode,
 			Sentence: "UDP port %d is in use by another program or VXLAN device, such as Docker's: overlay networks and published ports will not work on this node",
 			Meaning:  "Another program has the UDP port of overlay networks.",

@@ -113,6 +113,11 @@ var serviceGroups = []group{
 			Meaning:  "In the last minute the proxy has refused visitors because of a limit, or a balancer without the PROXY protocol.",
 		},
 		{
+			Kind: RedirectLoop, Severity: Warning, Subject: OfNode,
+			Sentence: "visitors get a redirect loop, because a CDN or load balancer forwards HTTPS requests as plain HTTP: %s",
+			Meaning:  "In the last minute the proxy has redirected visitors to HTTPS who already use it at a [CDN or load balancer](http-options.md#behind-a-balancer).",
+		},
+		{
 			Kind: ProxyLimits, Severity: Warning, Subject: OfNode,
 			Sentence: "the proxy refuses some requests: %s",
 			Meaning:  "In the last minute one client, or the passwords of one route, have reached a limit of the proxy, or rate limits have refused ten requests.",

@@ -145,7 +145,7 @@ func (a *Attach) makeParts(c Config, conn *nft.Conn, definitions LocalStore) {
 		registry: a.registry, bridge: a.bridge, table: table, log: a.log, writing: make(chan struct{}, 1), conn: conn,
 		confinement: confinement{ask: c.Confined},
 		guard:       overlayGuard{rules: readGuard(conn, table)},
-		guest:       guest{chain: "SKEP-" + c.Scope, bridge: a.bridge.Name, besideDocker: filepath.Join(c.Dir, besideDockerFile), link: a.link, networks: a.allNetworks},
+		guest:       guest{chain: nft.GuestPrefix + c.Scope, bridge: a.bridge.Name, besideDocker: filepath.Join(c.Dir, besideDockerFile), link: a.link, networks: a.allNetworks},
 	}
 	a.definer = &definer{
 		registry: a.registry, filter: a.filter, bridge: a.bridge, link: a.link, scope: a.scope, log: a.log,

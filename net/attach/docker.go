@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"skep/net/link"
 	"skep/net/nft"
@@ -18,6 +19,9 @@ import (
 // only its own bridges pass. No rule in another table can undo a drop. So on a machine with Docker
 // the node adds a chain of its own to the end of FORWARD. Every rule of the administrator's comes
 // first, and the node's own table still drops what is not published.
+//
+// ufw denies by the same policy, so the chain lets published ports bypass ufw, as Docker's ports do. The node
+// therefore removes its chain while ufw has the manual's rule for the node's bridges.
 
 // dockersChain is a chain that every dockerd makes.
 const dockersChain = "DOCKER-USER"
@@ -25,6 +29,11 @@ const dockersChain = "DOCKER-USER"
 // besideDockerFile exists once the node has added its chain. It then keeps the chain when Docker
 // is gone, because ufw sets the same policy, and the ports would close at the next boot.
 const besideDockerFile = "beside-docker"
+
+// yieldsToUfw is the content of [besideDockerFile] once the node has seen the firewall without the manual's ufw rule.
+// Up to version 1.1.0 the file was empty and that rule had no effect. A machine that already had the rule then may
+// depend on ports that it never allowed, so it keeps the chain, and status reports those ports.
+const yieldsToUfw = "yields to ufw\n"
 
 // guest manages the node's one chain in the tables of iptables, which belong to other programs.
 type guest struct {
@@ -35,7 +44,12 @@ type guest struct {
 	besideDocker string
 	link         *link.Conn
 	networks     func() []*nodeNetwork
+	// overridesUfw is set while the chain exists in a table that also has ufw's rules.
+	overridesUfw atomic.Bool
 }
+
+// OverridesUfw reports whether the node accepts packets that ufw's default policy would drop.
+func (f *filter) OverridesUfw() bool { return f.guest.overridesUfw.Load() }
 
 // repairGuest adds, repairs or removes the node's chain in iptables.
 func (f *filter) repairGuest(ctx context.Context) error {
@@ -43,43 +57,69 @@ func (f *filter) repairGuest(ctx context.Context) error {
 		return err
 	}
 	defer f.unlock()
-	for _, family := range []nft.Family{nft.IPv4, nft.IPv6} {
-		if err := f.guest.repairIn(f.conn, family); err != nil {
-			return err
-		}
+	overrides4, err := f.guest.repairIn(f.conn, nft.IPv4)
+	if err != nil {
+		return err
 	}
-	return nil
+	overrides6, err := f.guest.repairIn(f.conn, nft.IPv6)
+	f.guest.overridesUfw.Store(overrides4 || overrides6)
+	return err
 }
 
-func (g *guest) repairIn(c *nft.Conn, family nft.Family) error {
+// ufwRoutes returns the chain with the rules of 'ufw route'. It exists only while ufw is enabled.
+func ufwRoutes(family nft.Family) string {
+	if family == nft.IPv6 {
+		return "ufw6-user-forward"
+	}
+	return "ufw-user-forward"
+}
+
+func (g *guest) repairIn(c *nft.Conn, family nft.Family) (overridesUfw bool, err error) {
 	t, err := c.Iptables(family)
 	if err != nil {
-		return err
+		return false, err
 	}
-	wanted, err := g.wantsChain(c, t)
+	wanted, err := g.wantsChain(c, t, family)
 	if err != nil {
-		return err
+		return false, err
 	}
 	chain := nft.Chain{Name: g.chain}
 	if wanted {
 		devices, err := g.link.Names("")
 		if err != nil {
-			return err
+			return false, err
 		}
 		chain.Rules = guestRules(g.bridgePatterns(), devices)
 	}
-	return c.SetGuest(t, chain)
+	return wanted && t.Has(ufwRoutes(family)), c.SetGuest(t, chain)
 }
 
-// wantsChain reports whether the node needs its chain: FORWARD drops by default, and Docker is the cause. The first time
-// that it finds so, it creates besideDockerFile.
-func (g *guest) wantsChain(c *nft.Conn, t nft.Iptables) (bool, error) {
+// wantsChain reports whether the node needs its chain: FORWARD drops by default, Docker is or was the cause, and the
+// administrator has not taken over. It keeps besideDockerFile up to date.
+func (g *guest) wantsChain(c *nft.Conn, t nft.Iptables, family nft.Family) (bool, error) {
 	if !t.Drops {
-		return false, nil
+		// The chain has no effect now. 'ufw reload' passes through this state, and must neither open nor close ports.
+		return t.Has(g.chain), nil
 	}
-	if _, err := os.Stat(g.besideDocker); err == nil {
+	marker, err := os.ReadFile(g.besideDocker)
+	if err != nil {
+		return g.wantsFirstChain(c, t)
+	}
+	ufwDecides, err := c.HasRule(t, ufwRoutes(family), nft.Rule{}.IfPattern(g.bridge+"+").Accept())
+	switch {
+	case err != nil:
+		return false, err
+	case string(marker) == yieldsToUfw:
+		return !ufwDecides, nil
+	case ufwDecides || family == nft.IPv6: // with IPV6=no, ufw has the rule for IPv4 only
 		return true, nil
 	}
+	_ = g.mark() // a full disk must not close the ports; the next repair tries again
+	return true, nil
+}
+
+// wantsFirstChain decides for a node that has never had its chain.
+func (g *guest) wantsFirstChain(c *nft.Conn, t nft.Iptables) (bool, error) {
 	if !t.Has(dockersChain) {
 		return false, nil // without Docker, the administrator has set the policy on purpose
 	}
@@ -87,8 +127,10 @@ func (g *guest) wantsChain(c *nft.Conn, t nft.Iptables) (bool, error) {
 	if ruled, err := c.Mentions(t, g.bridge); ruled || err != nil {
 		return false, err
 	}
-	return true, durable.ReplaceFile(g.besideDocker, nil, 0o600)
+	return true, g.mark()
 }
+
+func (g *guest) mark() error { return durable.ReplaceFile(g.besideDocker, []byte(yieldsToUfw), 0o600) }
 
 // bridgePatterns returns patterns of iptables for all bridges of the node.
 func (g *guest) bridgePatterns() []string {

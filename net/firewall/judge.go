@@ -3,8 +3,12 @@
 package firewall
 
 import (
+	"strings"
+
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+
+	"skep/net/nft"
 )
 
 // Verdict is what a firewall does with a packet.
@@ -54,7 +58,7 @@ func (r *Ruleset) judge(p Packet, named *sources) Verdict {
 		if !ok {
 			continue
 		}
-		w := walk{packet: seen, table: c.table, named: named, mark: mark}
+		w := walk{packet: seen, table: c.table, named: named, mark: mark, skipGuests: r.skipGuests}
 		switch w.chain(c).replace(returns, c.policy()) {
 		case accepts:
 		case drops:
@@ -101,12 +105,16 @@ type walk struct {
 	named  *sources
 	depth  int
 	// mark is the packet's mark, or nil once a rule may have changed it.
-	mark []byte
+	mark       []byte
+	skipGuests bool
 }
 
 func (w *walk) chain(c *chain) outcomes {
 	if c == nil || c.unread || w.depth > maxDepth {
 		return accepts | drops | returns
+	}
+	if w.skipGuests && strings.HasPrefix(c.spec.Name, nft.GuestPrefix) {
+		return returns
 	}
 	w.depth++
 	defer func() { w.depth-- }()

@@ -33,6 +33,7 @@ type Ruleset struct {
 	hooked []*chain // in the order in which packets pass them
 	// legacy4 and legacy6 are set if iptables-legacy filters. Its rules are not in nftables.
 	legacy4, legacy6 bool
+	skipGuests       bool
 }
 
 type table struct {
@@ -88,6 +89,13 @@ func Read() (*Ruleset, error) {
 func (r *Ruleset) Only(table, name string) *Ruleset {
 	other := func(c *chain) bool { return c.spec.Table.Name != table || c.spec.Name != name }
 	return &Ruleset{hooked: slices.DeleteFunc(slices.Clone(r.hooked), other)}
+}
+
+// WithoutGuests returns the rules as they would be without the chains that Skep adds to iptables next to Docker.
+func (r *Ruleset) WithoutGuests() *Ruleset {
+	without := *r
+	without.skipGuests = true
+	return &without
 }
 
 // Legacy reports whether iptables-legacy has a table "filter" for the family "ip" or "ip6".

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -21,6 +22,9 @@ const (
 	iptablesFilter  = "filter"
 	iptablesForward = "FORWARD"
 )
+
+// GuestPrefix starts the name of every guest chain. Several nodes may share a machine.
+const GuestPrefix = "SKEP-"
 
 // Iptables is the table "filter" of iptables-nft, for one address family. The table is not Skep's, so Skep adds only one
 // chain of its own, the guest chain, and one rule at the end of FORWARD that jumps to it.
@@ -65,26 +69,42 @@ func (c *Conn) rulesOf(t Iptables, chain string) ([]*nftables.Rule, error) {
 	return rules, nil
 }
 
-// Mentions reports whether a rule of the table names a device whose name begins with prefix.
+// HasRule reports whether a chain of the table has a rule.
+func (c *Conn) HasRule(t Iptables, chain string, want Rule) (bool, error) {
+	rules, err := c.rulesOf(t, chain)
+	return slices.ContainsFunc(rules, func(r *nftables.Rule) bool { return sameRule(r, want) }), err
+}
+
+// Mentions reports whether another program's rule names a device that starts with prefix. REJECT rules do not count:
+// they are how firewalld closes ports, and they work whatever follows them.
 func (c *Conn) Mentions(t Iptables, prefix string) (bool, error) {
 	names := func(e expr.Any) bool {
 		compared, ok := e.(*expr.Cmp)
 		return ok && bytes.HasPrefix(compared.Data, []byte(prefix))
+	}
+	counts := func(r *nftables.Rule) bool {
+		return slices.ContainsFunc(r.Exprs, names) && !slices.ContainsFunc(r.Exprs, rejects)
 	}
 	for _, chain := range t.chains {
 		rules, err := c.rulesOf(t, chain)
 		if err != nil {
 			return false, err
 		}
-		if slices.ContainsFunc(rules, func(r *nftables.Rule) bool { return slices.ContainsFunc(r.Exprs, names) }) {
+		if !strings.HasPrefix(chain, GuestPrefix) && slices.ContainsFunc(rules, counts) {
 			return true, nil
 		}
 	}
 	return false, nil
 }
 
-// SetGuest makes the table have the guest chain with exactly its rules, and one jump to it, in one transaction. It
-// writes nothing if that is so already. A guest chain without rules is removed, with its jump.
+func rejects(e expr.Any) bool {
+	target, ok := e.(*expr.Target)
+	return ok && target.Name == "REJECT"
+}
+
+// SetGuest makes the table have the guest chain with exactly its rules, and one jump to it after all rules of other
+// programs, in one transaction. It writes nothing if that is so already. A guest chain without rules is removed, with
+// its jump.
 func (c *Conn) SetGuest(t Iptables, guest Chain) error {
 	if len(guest.Rules) == 0 && !t.Has(guest.Name) {
 		return nil
@@ -98,8 +118,11 @@ func (c *Conn) SetGuest(t Iptables, guest Chain) error {
 		return err
 	}
 	jump := Rule{}.Jump(guest.Name)
-	jumps := slices.DeleteFunc(forward, func(r *nftables.Rule) bool { return !sameRule(r, jump) })
-	upToDate := len(guest.Rules) > 0 && len(jumps) == 1 && slices.EqualFunc(have, guest.Rules, sameRule)
+	isJump := func(r *nftables.Rule) bool { return sameRule(r, jump) }
+	// A firewall that starts later appends its rules, which would never see the packets that the guest chain accepts.
+	isLast := !slices.ContainsFunc(forward[slices.IndexFunc(forward, isJump)+1:], isForeign)
+	jumps := slices.DeleteFunc(forward, func(r *nftables.Rule) bool { return !isJump(r) })
+	upToDate := len(guest.Rules) > 0 && len(jumps) == 1 && isLast && slices.EqualFunc(have, guest.Rules, sameRule)
 	if upToDate {
 		return nil
 	}
@@ -122,6 +145,14 @@ func (c *Conn) SetGuest(t Iptables, guest Chain) error {
 		return fmt.Errorf("write chain %s of iptables: %w", guest.Name, err)
 	}
 	return nil
+}
+
+// isForeign reports whether a rule is anything but the jump to a guest chain.
+func isForeign(r *nftables.Rule) bool {
+	return !slices.ContainsFunc(r.Exprs, func(e expr.Any) bool {
+		verdict, ok := e.(*expr.Verdict)
+		return ok && strings.HasPrefix(verdict.Chain, GuestPrefix)
+	})
 }
 
 // sameRule ignores counters, which iptables-restore adds to every rule.

@@ -3,6 +3,7 @@
 package migratetest
 
 import (
+	"fmt"
 	"regexp"
 	"testing"
 )
@@ -35,6 +36,26 @@ func TestBoot_WithUfw(t *testing.T) {
 		r.run(n, "ufw reload")
 	}
 	r.verifySite()
+}
+
+func TestBoot_WithUfwAfterDockerAndSkep(t *testing.T) {
+	r := newBootedRig(t, defaultRoute+"cp -a /etc/ufw /run/ufw; mount --bind /run/ufw /etc/ufw", "mgr1")
+	r.deploySite()
+	r.formSkep(initSkep)
+	r.run(r.manager, "skep migrate move site")
+	awaitClosed := func(port int) {
+		t.Helper()
+		r.eventually(r.outside, fmt.Sprintf("! busybox nc -w 1 %s %d </dev/null", r.manager.Addr, port))
+	}
+
+	r.run(r.manager, "ufw --force enable; ufw route deny 8081/tcp")
+	awaitClosed(8081)
+	r.awaitHello(r.manager, 8080)
+	r.eventually(r.manager, "skep status | grep 'bypass ufw.*: 8080/tcp'")
+
+	r.run(r.manager, "ufw route allow in on sk"+r.manager.Scope()+"+; ufw route allow 8081/tcp; ufw reload")
+	awaitClosed(8080)
+	r.awaitHello(r.manager, 8081)
 }
 
 func TestBoot_WithIptablesLegacy(t *testing.T) {

@@ -64,6 +64,27 @@ func TestUfw_OpensExactlyTheListedPorts(t *testing.T) {
 	r.awaitOpen(80, 443, 8080, 8082, 8084)
 }
 
+func TestUfw_AnUpgradeNextToDockerClosesOnlyDeniedPorts(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, nodetest.Rental{Ufw: true})
+	r.run(create + "--name web -p 5432:80 -p 8080:80 -p 8082:80" + server(80))
+	r.manager.Stop(t)
+	// Version 1.1.0 left this state if it started after Docker and before ufw.
+	r.manager.Shell(t, fmt.Sprintf(`: >data/network/beside-docker
+iptables -N SKEP-%[1]s; iptables -A SKEP-%[1]s -i sk%[1]s+ -j ACCEPT; iptables -A SKEP-%[1]s -o sk%[1]s+ -j ACCEPT
+iptables -I FORWARD -j SKEP-%[1]s; ufw route allow in on sk%[1]s+; ufw route deny 5432/tcp`, r.manager.Scope()))
+	r.manager.Start(t)
+	r.awaitOpen(8080, 8082)
+	r.manager.AwaitNamed(t, "bypass ufw.*: 8080/tcp, 8082/tcp")
+
+	status := r.run("skep status")
+	r.manager.Shell(t, r.page.Find(status, "to keep 8080/tcp open, first run: (.*)"))
+	r.manager.Shell(t, r.page.Find(status, "to close all .* run: (.*)"))
+	r.awaitOpen(8080)
+	r.reachOut("bridge")
+	r.manager.AwaitWell(t)
+}
+
 func TestDeploy_SaysOnceWhatItOpens(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, nodetest.Rental{})
