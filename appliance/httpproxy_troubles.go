@@ -45,6 +45,9 @@ func explain(r proxy.Refusal) (kind problems.Kind, why, advice string) {
 	case proxy.RefusedBalancer:
 		return problems.ProxyRefuses, r.Who + " sends no valid header of the PROXY protocol",
 			"turn that on at the balancer, or take the address out of --proxy-protocol of skep http enable"
+	case proxy.RefusedLoop:
+		return problems.RedirectLoop, r.Who,
+			"make it connect with HTTPS (at Cloudflare, the SSL mode 'Full (strict)'), or let it send X-Forwarded-Proto and list its addresses in 'skep http enable --trusted-proxies'"
 	case proxy.RefusedShare:
 		return problems.ProxyRefuses, "service " + r.Who + " has used up its share, and the rest is kept for other services", spread
 	case proxy.RefusedMemory:

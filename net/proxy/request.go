@@ -144,6 +144,7 @@ func (x *exchange) serveSite(s *site) {
 	}
 	switch {
 	case s.certificate != "" && !x.secure():
+		x.noteLoop()
 		x.redirect(x.name)
 	case ambiguous:
 		x.refuse(RefusedMalformed, http.StatusBadRequest, "The path is ambiguous.")

@@ -23,6 +23,7 @@ const (
 	RefusedShare     = "share"     // too many of one service, in a crowded proxy
 	RefusedFiles     = "files"     // too many open files
 	RefusedBalancer  = "balancer"  // a balancer without a valid header of the PROXY protocol
+	RefusedLoop      = "loop"      // a redirect to HTTPS for a visitor who already uses it at a CDN
 )
 
 // StatusGone is the status of a request whose client left before the answer.
@@ -109,6 +110,7 @@ type journal struct {
 	refused  map[string]uint64          // guarded by mu
 	refusals map[string]Refusal         // guarded by mu
 	routes   map[routeKey]*routeCounter // guarded by mu
+	redirect lastRedirect               // guarded by mu
 	spool    spool                      // guarded by mu
 	unlogged uint64                     // guarded by mu
 	ring     []line                     // guarded by mu

@@ -92,7 +92,8 @@ func (s *Server) Troubles() (t Troubles) {
 	}
 	for _, r := range s.journal.refusals {
 		// A rate limit that stops a few requests does its job. Many may mean that it is too low.
-		few := r.Reason == RefusedRate && r.Count < minErrors
+		// Scanners forge the headers that indicate a loop, but a browser in a real one tries about 20 times.
+		few := (r.Reason == RefusedRate || r.Reason == RefusedLoop) && r.Count < minErrors
 		if now.Sub(r.last) <= refusalTime && !few {
 			t.Refusals = append(t.Refusals, r)
 		}

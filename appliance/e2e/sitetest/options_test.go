@@ -3,6 +3,7 @@ package sitetest
 import (
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -50,6 +51,22 @@ func TestSites_FollowTheirOptions(t *testing.T) {
 	r.awaitPage(r.node("w1").Addr, "https://private.lan/", "200 name=private")
 	r.checkOptions()
 	r.checkDelivery()
+}
+
+func TestSites_ReportACDNThatUsesPlainHTTP(t *testing.T) {
+	onlyLong(t)
+	r := newRig(t, 0)
+	r.form("m1")
+	r.skep("http enable " + r.authority())
+	r.docker(private)
+	visit := func() string { return r.get(r.manager.Addr, "http://private.lan/", "X-Forwarded-Proto: https") }
+	for range 20 {
+		r.await(" 301", visit)
+	}
+	r.manager.AwaitNamed(t, "(?s)redirect loop.*private.lan.*--trusted-proxies")
+	cdn := regexp.MustCompile(`private.lan through (\S+)`).FindStringSubmatch(r.skep("status"))[1]
+	r.skep("http enable --trusted-proxies " + cdn)
+	r.await("200 name=private", visit)
 }
 
 // checkDelivery updates a site behind its maintenance page, and then limits and compresses it.
