@@ -30,6 +30,7 @@ import (
 	"skep/exec/volumes"
 	"skep/net/link"
 	"skep/store/devicespec"
+	"skep/store/labelspec"
 )
 
 // workloads has the parts that run containers, and keep their volumes and logs.
@@ -133,7 +134,11 @@ func (w *workloads) openContainers(ctx context.Context) (err error) {
 		LeadMesh:      w.network.mesh.LeadTo,
 		Confined:      w.member.membership.Rehearsal,
 		Description: func(context.Context) (swarm.NodeDescription, error) {
-			return w.machine.disks.Describe(w.machine.describe(w.member.membership.TLSInfo())), nil
+			d := w.machine.disks.Describe(w.machine.describe(w.member.membership.TLSInfo()))
+			if w.machine.links.withoutIPv4() {
+				d.Engine.Labels[labelspec.IPv6Only] = "true"
+			}
+			return d, nil
 		},
 		Logger: w.logger.With("part", "tasks"),
 	}

@@ -56,6 +56,13 @@ func (l *machineLinks) routingFacts() problems.Routing {
 	return r
 }
 
+// withoutIPv4 is [onlyIPv6], but also reports true on a private network that has only IPv6.
+func (l *machineLinks) withoutIPv4() bool {
+	r := l.routing()
+	onlySubnets6 := len(r.Subnets) > 0 && !slices.ContainsFunc(r.Subnets, func(p netip.Prefix) bool { return p.Addr().Is4() })
+	return !r.Default4 && (onlySubnets6 || onlyIPv6())
+}
+
 // onlyIPv6 reports whether the machine reaches the internet by nothing else. After an error it reports false.
 func onlyIPv6() bool {
 	if uplink, err := link.DefaultDevice(); err != nil || uplink != nil { // the usual case is decided cheaply

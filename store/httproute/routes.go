@@ -50,7 +50,14 @@ func Bindings(s *store.Snapshot, svc *object.Service) []labelspec.Binding {
 
 // Relayed reports whether a service has published ports that answer at all addresses of IPv6.
 func Relayed(s *store.Snapshot, svc *object.Service) bool {
-	on, _ := httpspec.IPv6(svc.Spec.Labels, Proxy(s) != nil) // a wrong value counts as false
+	return relayed(s, svc, Proxy(s) != nil)
+}
+
+// RelayedWithoutIPv4 is [Relayed] for the nodes that are [object.Node.WithoutIPv4].
+func RelayedWithoutIPv4(s *store.Snapshot, svc *object.Service) bool { return relayed(s, svc, true) }
+
+func relayed(s *store.Snapshot, svc *object.Service, byDefault bool) bool {
+	on, _ := httpspec.IPv6(svc.Spec.Labels, byDefault) // a wrong value counts as false
 	return on && slices.ContainsFunc(svc.Endpoint.Ports, func(p swarm.PortConfig) bool {
 		return object.InMesh(p) && labelspec.Addresses(Bindings(s, svc), p) == nil
 	})

@@ -27,7 +27,8 @@ const (
 	//
 	// The value is [SourcePreserve] or [SourceSNAT].
 	IngressSource = "skep.ingress.source"
-	// IngressIPv6 chooses whether published ports answer on IPv6. Without it they do while the proxy is enabled.
+	// IngressIPv6 chooses whether published ports answer on IPv6. Without it they do while the proxy is enabled,
+	// and on nodes without IPv4.
 	// See: docs/networks.md#published-ports-on-ipv6
 	IngressIPv6 = "skep.ingress.ipv6"
 	// HTTPPrefix defines routes of the HTTP proxy, as `skep.http.KEY` or `skep.http.NAME.KEY`.
@@ -260,6 +261,9 @@ const (
 	// MachineKey is the public key by which clients recognise the machine.
 	// See: docs/access.md#how-a-context-recognises-its-swarm
 	MachineKey = "skep.machine-key"
+	// IPv6Only is `true` while the node's machine reaches other networks only by IPv6.
+	// See: docs/networks.md#machines-with-only-ipv6
+	IPv6Only = "skep.ipv6-only"
 )
 
 // AllVolumes is the value of [FailedVolumes] if the disk has the node's directory of volumes.

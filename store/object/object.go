@@ -210,6 +210,12 @@ func (n *Node) SeenAddr() netip.Addr {
 	return a.Unmap()
 }
 
+// WithoutIPv4 reports whether a node's published ports would reach nobody on IPv4. That excludes a node with an IPv4
+// address in the swarm: its ports serve that private network, and must not open to the internet unasked.
+func (n *Node) WithoutIPv4() bool {
+	return n.Description.Engine.Labels[labelspec.IPv6Only] != "" && n.DataAddr().Is6()
+}
+
 // DataAddr returns the node's address for traffic between containers: its
 // DataPath or, without one, the address that its session comes from. The result
 // is invalid if neither is a unicast address.

@@ -13,6 +13,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/store/httpspec"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -27,6 +29,8 @@ type vantage struct {
 	host    string
 	// runsOn has a node that runs a task, by the ID of the service.
 	runsOn map[string]swarm.Node
+	// proxied is set if the HTTP proxy is enabled. It is only looked up if host is reached by IPv6.
+	proxied bool
 }
 
 func (f *follower) vantage(ctx context.Context) vantage {
@@ -41,6 +45,11 @@ func (f *follower) vantage(ctx context.Context) vantage {
 	}
 	v := vantage{manager: byID[info.Info.Swarm.NodeID], runsOn: map[string]swarm.Node{}}
 	v.host = hostOf(f.docker.DockerEndpoint().Host, v.manager)
+	if v.usesIPv6() {
+		var status api.HTTPStatus
+		_ = apiclient.Get(ctx, c, api.HTTPStatusPath, &status)
+		v.proxied = status.Enabled
+	}
 	for _, t := range tasks.Items {
 		if t.Status.State == swarm.TaskStateRunning && v.runsOn[t.ServiceID].ID != v.manager.ID {
 			v.runsOn[t.ServiceID] = byID[t.NodeID]
@@ -50,8 +59,8 @@ func (f *follower) vantage(ctx context.Context) vantage {
 }
 
 // hostOf returns the host in the address of a manager's API. For a socket or a forwarded port it is the manager's own.
-func hostOf(api string, manager swarm.Node) string {
-	u, err := url.Parse(api)
+func hostOf(endpoint string, manager swarm.Node) string {
+	u, err := url.Parse(endpoint)
 	remote := err == nil && slices.Contains([]string{"tcp", "ssh"}, u.Scheme)
 	if !remote || u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback() {
 		return manager.Status.Addr
@@ -71,11 +80,34 @@ func (v vantage) addresses(s swarm.Service) (list []string) {
 	}
 	bound, _ := labelspec.Bindings(s.Spec.Labels)
 	for _, p := range s.Endpoint.Ports {
-		if p.PublishedPort != 0 {
-			list = append(list, v.address(p, labelspec.Addresses(bound, p), v.runsOn[s.ID]))
+		at := labelspec.Addresses(bound, p)
+		needsRelay := len(at) == 0 && v.usesIPv6()
+		switch {
+		case p.PublishedPort == 0:
+		case needsRelay && !object.InMesh(p):
+			list = append(list, fmt.Sprintf("port %d (IPv4 only; for IPv6, publish it in ingress mode)", p.PublishedPort))
+		case needsRelay && !v.relays(s):
+			list = append(list, fmt.Sprintf("port %d (IPv4 only; for IPv6, set %s=true in deploy.labels)", p.PublishedPort, labelspec.IngressIPv6))
+		default:
+			list = append(list, v.address(p, at, v.runsOn[s.ID]))
 		}
 	}
 	return list
+}
+
+// usesIPv6 reports whether this computer reaches the manager's host only by IPv6.
+func (v vantage) usesIPv6() bool {
+	if a, err := netip.ParseAddr(v.host); err == nil {
+		return a.Is6()
+	}
+	return v.manager.Description.Engine.Labels[labelspec.IPv6Only] != ""
+}
+
+// relays reports whether a service's ports in ingress mode respond on IPv6 at the manager.
+func (v vantage) relays(s swarm.Service) bool {
+	manager := object.Node{Node: v.manager}
+	on, _ := httpspec.IPv6(s.Spec.Labels, v.proxied || manager.WithoutIPv4())
+	return on
 }
 
 // address describes a port that is bound to some addresses, or to none, and has a task on node.

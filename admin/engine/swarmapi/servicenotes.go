@@ -42,11 +42,21 @@ func publishedAs(s *store.Snapshot, o *object.Service) *serviceNotes {
 	if len(bound) > 0 {
 		notes.Addresses = fmt.Sprintf("these ports answer at no other address: %v", bound)
 	}
-	if httproute.Relayed(s, o) || slices.ContainsFunc(bound, func(b labelspec.Binding) bool { return b.Address.Is6() }) {
+	onSomeNodes := httproute.RelayedWithoutIPv4(s, o) && hasNodeWithoutIPv4(s)
+	if httproute.Relayed(s, o) || onSomeNodes || slices.ContainsFunc(bound, func(b labelspec.Binding) bool { return b.Address.Is6() }) {
 		notes.IPv6 = "relayed: for clients on IPv6 the service sees an address in 169.254.64.0/22"
 	}
 	if notes == (serviceNotes{}) {
 		return nil
 	}
 	return &notes
+}
+
+func hasNodeWithoutIPv4(s *store.Snapshot) bool {
+	for n := range s.Nodes.All() {
+		if n.WithoutIPv4() {
+			return true
+		}
+	}
+	return false
 }

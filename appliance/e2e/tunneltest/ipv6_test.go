@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"golang.org/x/net/dns/dnsmessage"
@@ -45,6 +46,27 @@ func TestOnlyIPv6_TasksReachAServerByItsName(t *testing.T) {
 		r.await(r.manager.Public6().String(), func() string { return r.skep(container + " timeout 20 wget -qO- http://pay.test/") })
 	}
 	r.manager.AwaitWell(t)
+}
+
+func TestOnlyIPv6_AWorkerAmongIPv4WorkersServesPublishedPorts(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.Rent(t, nodetest.Rental{})
+	r.found("--wireguard")
+	w1 := r.join("w1", nil)
+	w6 := r.Add(t, "w6", "")
+	w6.WriteFile(t, strings.ReplaceAll(w6.FileText(), "{{addr}}", w6.Public6().String()))
+	w6.Shell(t, "ip -4 address flush dev eth0; ip -4 address flush dev eth1")
+	w6.Start(t)
+	token := strings.TrimSpace(r.skep("swarm join-token -q worker"))
+	w6.CLI(t, r.binary).Run("swarm", "join", "--token", token, netip.AddrPortFrom(r.manager.Public6(), 2377).String())
+	r.skep("network create -d overlay shop")
+	r.serve(w1, 8000)
+	r.awaitCheck(`w6 +m1 +direct`)
+	r.awaitPage(r.manager.Client(), netip.AddrPortFrom(w6.Public6(), 8000).String())
+	if _, err := fetch(t.Context(), r.manager.Client(), netip.AddrPortFrom(w1.Public6(), 8000).String()); err == nil {
+		t.Error("the port has also opened on IPv6 at a node with IPv4")
+	}
 }
 
 // resolveAllTo is a name server until c is closed.

@@ -3,6 +3,7 @@ package endpoints
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"skep/appliance/wire"
 	"skep/store"
@@ -26,6 +27,9 @@ type edge struct {
 	// olderRoutes has the facts of routes for the nodes below optionsFormat, and plainRoutes for the
 	// others below deliveryFormat.
 	olderRoutes, plainRoutes feed
+	// relays has the facts for the nodes in withoutIPv4. It is empty while the proxy is enabled, when all nodes relay.
+	relays      feed
+	withoutIPv4 map[string]bool
 	// facts has the keys of the facts that each object gave.
 	facts map[store.Key][]factKey
 	// settings are those that the facts were derived with; nil while the proxy is not enabled.
@@ -38,6 +42,7 @@ type edge struct {
 func newEdge() edge {
 	return edge{
 		common: newFeed(), routes: newFeed(), olderRoutes: newFeed(), plainRoutes: newFeed(),
+		relays: newFeed(), withoutIPv4: map[string]bool{},
 		facts: map[store.Key][]factKey{}, proxies: map[string]bool{}, guarded: map[store.Key]bool{},
 	}
 }
@@ -57,6 +62,7 @@ func (r *round) followEdge(keys []store.Key) {
 		switch k.Kind {
 		case object.KindNode:
 			r.proxyOn(k.ID)
+			r.followFamily(k.ID)
 		case object.KindSecret:
 			everyService = everyService || r.edge.settings != nil
 		case object.KindService:
@@ -109,12 +115,36 @@ func (r *round) proxyOn(node string) {
 	}
 }
 
+// followFamily updates whether a node is without IPv4.
+func (r *round) followFamily(node string) {
+	n, ok := r.snap.Nodes.Get(node)
+	without := ok && n.WithoutIPv4()
+	if without != r.edge.withoutIPv4[node] {
+		r.changed.Nodes[node] = true
+	}
+	delete(r.edge.withoutIPv4, node)
+	if without {
+		r.edge.withoutIPv4[node] = true
+	}
+}
+
+// announce notes that a fact has changed. Most swarms have no node without IPv4, and then wake no session for its facts.
+func (r *round) announce(k factKey) {
+	if k.kind == kindIPv6Only {
+		maps.Copy(r.changed.Nodes, r.edge.withoutIPv4)
+	} else {
+		r.changed.All = true
+	}
+}
+
 // setEdge replaces the facts of an object.
 func (r *round) setEdge(of store.Key, facts []wire.EdgeFact) {
 	var now []factKey
 	for i := range facts {
 		k := factKey{kindRoute, facts[i].ID}
-		if facts[i].Relay != nil || facts[i].Address != nil || facts[i].Bound != nil {
+		if strings.HasSuffix(k.id, ipv6OnlyRelay) {
+			k.kind = kindIPv6Only
+		} else if facts[i].Relay != nil || facts[i].Address != nil || facts[i].Bound != nil {
 			k.kind = kindCommon
 		}
 		item, err := wire.NetworkItem{Edge: &facts[i]}.Encoded()
@@ -126,7 +156,9 @@ func (r *round) setEdge(of store.Key, facts []wire.EdgeFact) {
 			continue
 		}
 		now = append(now, k)
-		r.changed.All = r.edge.feedOf(k).set(k, item, r.version) || r.changed.All
+		if r.edge.feedOf(k).set(k, item, r.version) {
+			r.announce(k)
+		}
 	}
 	for _, k := range r.edge.facts[of] {
 		if !slices.Contains(now, k) {
@@ -134,7 +166,7 @@ func (r *round) setEdge(of store.Key, facts []wire.EdgeFact) {
 			r.edge.feedOf(k).drop(k, deletion, r.version)
 			r.edge.olderRoutes.drop(k, deletion, r.version)
 			r.edge.plainRoutes.drop(k, deletion, r.version)
-			r.changed.All = true
+			r.announce(k)
 		}
 	}
 	if r.edge.facts[of] = now; len(now) == 0 {
@@ -159,10 +191,14 @@ func (r *round) setOlder(k factKey, f wire.EdgeFact, item wire.NetworkItem) (err
 }
 
 func (e *edge) feedOf(k factKey) *feed {
-	if k.kind == kindCommon {
+	switch k.kind {
+	case kindCommon:
 		return &e.common
+	case kindIPv6Only:
+		return &e.relays
+	default:
+		return &e.routes
 	}
-	return &e.routes
 }
 
 // edgeFeeds returns the feeds that the node of a session is sent. The first is always the common one.
@@ -176,6 +212,8 @@ func (b *State) edgeFeeds(node string, c *Cursor) []*feed {
 		return []*feed{&b.edge.common, &b.edge.plainRoutes}
 	case b.edge.proxies[node]:
 		return []*feed{&b.edge.common, &b.edge.routes}
+	case b.edge.withoutIPv4[node]:
+		return []*feed{&b.edge.common, &b.edge.relays}
 	case len(b.edge.common.facts) > 0:
 		return []*feed{&b.edge.common}
 	}

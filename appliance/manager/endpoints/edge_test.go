@@ -75,6 +75,34 @@ func TestState_SendsKeysToProxiesAlone(t *testing.T) {
 	}
 }
 
+func ipv6Node(id string) *object.Node {
+	n := edgeNode(id, "yes")
+	n.DataPath = "2001:db8::" + id[1:]
+	n.Description.Engine.Labels["skep.ipv6-only"] = "true"
+	return n
+}
+
+func TestState_RelaysByDefaultOnlyOnNodesWithoutIPv4(t *testing.T) {
+	w := edgeWorld(t)
+	dualStack, private := ipv6Node("n2"), ipv6Node("n3")
+	delete(dualStack.Description.Engine.Labels, "skep.ipv6-only")
+	private.DataPath = "10.1.0.3"
+	web, webRevision := site("web", "a.test")
+	db, dbRevision := site("db", "b.test")
+	db.Spec.Labels["skep.ingress.ipv6"] = "false"
+	w.put(ipv6Node("n1"), dualStack, private, web, webRevision, db, dbRevision)
+	w.follow()
+	for node, want := range map[string][]string{"n1": {"web"}, "n2": nil, "n3": nil} {
+		var got []string
+		for _, f := range currentFollower(node).hear(t, w.state).Edge {
+			got = append(got, f.Relay.Service)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s relays %v, want %v", node, got, want)
+		}
+	}
+}
+
 func TestState_ClosesRoutesWithOptionsForOlderProxies(t *testing.T) {
 	w := edgeWorld(t)
 	s, r := site("s", "a.test")
@@ -146,7 +174,8 @@ func TestState_FollowsTheEdgeAsItWouldBegin(t *testing.T) {
 			{s, r},
 			{ordered(id, map[bool]string{true: "token"}[either])},
 			{&object.Address{ID: "192.0.2.5" + id, Epoch: uint64(step)}},
-		}[rng.IntN(5)]
+			{ipv6Node(followers[rng.IntN(2)].node)},
+		}[rng.IntN(6)]
 		if o := changes[0]; rng.IntN(3) == 0 && o.Kind() != object.KindNode && w.store.Snapshot().Get(o.Kind(), o.Key()) != nil {
 			w.remove(o.Kind(), o.Key())
 		} else {

@@ -10,6 +10,9 @@ import (
 	"skep/store/object"
 )
 
+// ipv6OnlyRelay ends the ID of a relay that only the nodes without IPv4 get.
+const ipv6OnlyRelay = "/ipv6-only-relay"
+
 // edgeFacts returns the facts that an object gives. Their IDs are of this object alone.
 func edgeFacts(snap *store.Snapshot, k store.Key) []wire.EdgeFact {
 	id := string(k.Kind) + "/" + k.ID
@@ -43,6 +46,8 @@ func edgeFacts(snap *store.Snapshot, k store.Key) []wire.EdgeFact {
 func serviceFacts(snap *store.Snapshot, id string, svc *object.Service) (facts []wire.EdgeFact) {
 	if httproute.Relayed(snap, svc) {
 		facts = append(facts, wire.EdgeFact{ID: id + "/relay", Relay: &wire.Relay{Service: svc.ID}})
+	} else if httproute.RelayedWithoutIPv4(snap, svc) {
+		facts = append(facts, wire.EdgeFact{ID: id + ipv6OnlyRelay, Relay: &wire.Relay{Service: svc.ID}})
 	}
 	if ports := boundPorts(snap, svc); len(ports) > 0 {
 		facts = append(facts, wire.EdgeFact{ID: id + "/bound", Bound: &wire.Bound{Service: svc.ID, Ports: ports}})

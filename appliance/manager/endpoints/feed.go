@@ -19,8 +19,9 @@ const (
 	kindHost kind = iota
 	kindService
 	kindEndpoint
-	kindCommon // a [wire.EdgeFact] for all nodes
-	kindRoute  // one for the nodes that run the proxy
+	kindCommon   // a [wire.EdgeFact] for all nodes
+	kindRoute    // one for the nodes that run the proxy
+	kindIPv6Only // one for the nodes without IPv4
 )
 
 type factKey struct {

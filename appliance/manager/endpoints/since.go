@@ -20,8 +20,8 @@ type Cursor struct {
 	hosts bool
 	// networks are those that the node was sent, with their born versions.
 	networks map[string]uint64
-	// edge is how many of the feeds of edgeFeeds the node was sent.
-	edge int
+	// edge has the feeds of edgeFeeds that the node was sent.
+	edge []*feed
 }
 
 // knows reports whether the node was sent the facts of a network.
@@ -37,7 +37,7 @@ func (c *Cursor) knows(b *State, network string) bool {
 func (b *State) Since(node string, c *Cursor) []*wire.Networks {
 	want, edge := b.wanted(node), b.edgeFeeds(node, c)
 	needsHosts := len(want) > 0 || b.snap.WireGuard() && !b.unconnected[node]
-	if c.begun && !needsHosts && len(c.networks)+len(edge)+c.edge == 0 && !c.hosts {
+	if c.begun && !needsHosts && len(c.networks)+len(edge)+len(c.edge) == 0 && !c.hosts {
 		c.version = b.version // as for most nodes of a swarm without networks
 		return nil
 	}
@@ -78,19 +78,20 @@ func (b *State) Since(node string, c *Cursor) []*wire.Networks {
 
 // outOfStep reports whether the node has facts that only a complete set can take from it.
 func (c *Cursor) outOfStep(edge []*feed) bool {
-	return len(edge) < c.edge || slices.ContainsFunc(edge[:c.edge], func(f *feed) bool { return c.version < f.base })
+	keepsFeeds := len(edge) >= len(c.edge) && slices.Equal(edge[:len(c.edge)], c.edge)
+	return !keepsFeeds || slices.ContainsFunc(c.edge, func(f *feed) bool { return c.version < f.base })
 }
 
 // appendEdge appends what the node lacks of the feeds.
 func (c *Cursor) appendEdge(to []wire.NetworkItem, edge []*feed) []wire.NetworkItem {
 	for i, f := range edge {
-		if i < c.edge {
+		if i < len(c.edge) {
 			to = slices.AppendSeq(to, f.since(c.version))
 		} else {
 			to = f.appendAll(to)
 		}
 	}
-	c.edge = len(edge)
+	c.edge = edge
 	return to
 }
 
