@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/grpc/test/bufconn"
 
 	"skep/store/replica"
 )
@@ -138,6 +139,9 @@ func inMemory(wires []*raft.InmemTransport, wrap func(i int, cfg *replica.Config
 // mesh connects nodes over TCP on loopback, each connection begins with a
 // line that names the swarm's epoch.
 type mesh struct {
+	// simulated replaces TCP with pipes, for a test in simulated time. There, a busy machine causes no election.
+	simulated bool
+
 	mu    sync.Mutex
 	nodes map[string]*layer // guarded by mu
 }
@@ -155,10 +159,11 @@ type layer struct {
 
 func (m *mesh) layer(tb testing.TB, id string) *layer {
 	tb.Helper()
-	l, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", "127.0.0.1:0")
+	l, err := m.listen(tb.Context())
 	if err != nil {
 		tb.Fatal(err)
 	}
+	tb.Cleanup(func() { _ = l.Close() })
 	n := &layer{Listener: l, mesh: m, id: id, check: true, conns: map[net.Conn]bool{}}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -167,6 +172,20 @@ func (m *mesh) layer(tb testing.TB, id string) *layer {
 	}
 	m.nodes[id] = n
 	return n
+}
+
+func (m *mesh) listen(ctx context.Context) (net.Listener, error) {
+	if m.simulated {
+		return bufconn.Listen(64 << 10), nil
+	}
+	return new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
+}
+
+func dial(l net.Listener, timeout time.Duration) (net.Conn, error) {
+	if pipes, ok := l.(*bufconn.Listener); ok {
+		return pipes.Dial()
+	}
+	return net.DialTimeout("tcp", l.Addr().String(), timeout)
 }
 
 // isolate cuts a node off, or lets it talk again.
@@ -202,7 +221,7 @@ func (n *layer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, er
 	if down {
 		return nil, errCut
 	}
-	c, err := net.DialTimeout("tcp", peer.Listener.Addr().String(), timeout)
+	c, err := dial(peer.Listener, timeout)
 	if err != nil {
 		return nil, err
 	}

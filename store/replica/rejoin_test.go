@@ -12,19 +12,20 @@ import (
 	"skep/store/ident"
 	"skep/store/needs"
 	"skep/store/replica"
+	"skep/store/storetest"
 )
 
-// onDisks is a group of three on real files and TCP whose leader's log is short.
-func onDisks(t *testing.T) (*group, *mesh, []replica.Config) {
+// onDisks is a group of three on real files whose leader's log is short.
+func onDisks(t *testing.T, net *mesh) (*group, []replica.Config) {
 	t.Helper()
-	dir, net := t.TempDir(), new(mesh)
+	dir := t.TempDir()
 	configs := make([]replica.Config, 3)
 	g := newGroup(t, 3, func(i int) replica.Config {
 		configs[i] = onDisk(t, net, dir, i)
 		configs[i].Timing = replica.Timing{SnapshotThreshold: 50, SnapshotInterval: 50 * time.Millisecond, TrailingLogs: 10}
 		return configs[i]
 	})
-	return g, net, configs
+	return g, configs
 }
 
 func fill(t *testing.T, m *replica.Member, from, to int) {
@@ -73,7 +74,8 @@ func different(a, b *replica.Member) string {
 
 func TestMember_ThatIsFarBehindGetsASnapshot(t *testing.T) {
 	needs.Slow(t)
-	g, net, configs := onDisks(t)
+	net := new(mesh)
+	g, configs := onDisks(t, net)
 	l := g.leader()
 	behind := (l + 1) % 3
 	fill(t, g.members[l], 0, 20)
@@ -110,7 +112,14 @@ func TestMember_ThatIsFarBehindGetsASnapshot(t *testing.T) {
 }
 
 func TestMember_WithADamagedLogIsReplacedByAnother(t *testing.T) {
-	g, net, configs := onDisks(t)
+	storetest.Bubble(t, replaceDamagedMember)
+}
+
+func replaceDamagedMember(t *testing.T) {
+	t.Helper()
+	net := &mesh{simulated: true}
+	g, configs := onDisks(t, net)
+	defer g.endInBubble()
 	l := g.leader()
 	bad := (l + 1) % 3
 	fill(t, g.members[l], 0, 30)

@@ -17,7 +17,12 @@ import (
 // TestMember_RefusesCommandsThatNoVersionCanDecode starts a member whose log holds an entry
 // that no version can decode. It goes on, others follow it, and all agree.
 func TestMember_RefusesCommandsThatNoVersionCanDecode(t *testing.T) {
-	net, dir := new(mesh), t.TempDir()
+	storetest.Bubble(t, refuseUndecodableCommand)
+}
+
+func refuseUndecodableCommand(t *testing.T) {
+	t.Helper()
+	net, dir := &mesh{simulated: true}, t.TempDir()
 	timing := replica.Timing{SnapshotInterval: 50 * time.Millisecond, SnapshotThreshold: 30}
 	member := func(i int) replica.Config {
 		cfg := onDisk(t, net, dir, i)
@@ -25,6 +30,7 @@ func TestMember_RefusesCommandsThatNoVersionCanDecode(t *testing.T) {
 		return cfg
 	}
 	g := newGroup(t, 1, member)
+	defer g.endInBubble()
 	write(t, g.members[0], func(tx *store.Tx) { tx.Create(secret("1", "before")) })
 	g.stop(0)
 
@@ -65,6 +71,7 @@ func TestMember_RefusesCommandsThatNoVersionCanDecode(t *testing.T) {
 	for i := range 50 { // enough for a snapshot
 		write(t, g.members[g.leader()], func(tx *store.Tx) { tx.Create(secret(fmt.Sprint("later", i), fmt.Sprint("later", i))) })
 	}
+	time.Sleep(3 * timing.SnapshotInterval) // simulated; it lets the members take that snapshot
 	for i := range 2 {
 		g.stop(i)
 		g.start(i, member(i))
