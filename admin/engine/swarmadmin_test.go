@@ -131,6 +131,23 @@ func TestSwarmAdmin_RespondsWithTextOnlyIfPreferred(t *testing.T) {
 	}
 }
 
+func TestSwarmAdmin_LocksWithTheCallersKeyAndNeverReplacesIt(t *testing.T) {
+	_, key := autolocked(t)
+	_, other := autolocked(t)
+	m := initialised(t)
+	for _, step := range []struct {
+		body   string
+		status int
+	}{{"SWMKEY-1-short", 400}, {key + "\r\n", 200}, {key, 200}, {other, 409}} {
+		if got := m.curl("POST /skep/swarm/autolock", "*/*", step.body); got.Code != step.status {
+			t.Errorf("got %d %s, want %d", got.Code, got.Body, step.status)
+		}
+	}
+	if got := m.curl("GET /skep/swarm/unlock-key", "text/plain", "").Body.String(); got != key+"\n" {
+		t.Errorf("the key is %s, want %s", got, key)
+	}
+}
+
 func TestSwarmAdmin_WithoutALeader(t *testing.T) {
 	m, key := autolocked(t)
 	m.leaderless = true

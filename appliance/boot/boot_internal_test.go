@@ -28,7 +28,7 @@ func TestStatus_SaysWhatIsNext(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", d)
 	}
 	s.api = remoteAPI([]config.Listener{{Network: "unix", Address: "/x"}, {Network: "tcp", Address: "0.0.0.0:2376"}}, s.addresses)
-	for state, next := range map[state]string{waiting: "swarm init", locked: "swarm unlock", manager: "node ls", starting: "wait a moment", installing: "wait a moment", dataLocked: "os unlock"} {
+	for state, next := range map[state]string{waiting: "node add --name SWARM 10.0.0.1", locked: "swarm unlock", manager: "node ls", starting: "wait a moment", installing: "wait a moment", dataLocked: "os unlock"} {
 		s.state = state
 		if text := s.text(); !strings.Contains(text, "tcp://10.0.0.1:2376") || !strings.HasSuffix(text, next+"\n") {
 			t.Errorf("%s:\n%s", state, text)

@@ -182,7 +182,7 @@ func (s status) next() string {
 	case s.api == "":
 		return "on your computer: skep credentials SWARM --host " + cmp.Or(address, "ADDRESS") + "\nand put the lines that it prints into the node file"
 	case s.state == waiting:
-		return docker + "swarm init"
+		return "on your computer: skep node add --name SWARM " + cmp.Or(address, "ADDRESS")
 	case s.state == dataLocked:
 		return "skep --context SWARM os unlock"
 	case s.state == locked:

@@ -95,7 +95,7 @@ func (c *cluster) find(ctx context.Context, machines []*machine) error {
 	id := c.stored.ID()
 	mayHaveSwarm := id != ""
 	var reasons []string
-	advice := fmt.Sprintf("Start its managers. If that swarm is gone for good, remove the context with 'skep context rm --force %s' to create a new one", c.name)
+	advice := fmt.Sprintf("Start its managers. If they are gone for good, use 'skep restore' with a backup, or 'skep context rm --force %s' to start over", c.name)
 	elected := time.Now().Add(electionTime)
 	for _, host := range c.stored.Hosts() {
 		manager, info, err := c.ask(ctx, host, machines)
@@ -143,6 +143,9 @@ func isWaitingForLeader(info swarm.Info) bool {
 
 func (c *cluster) ask(ctx context.Context, host string, machines []*machine) (client.APIClient, swarm.Info, error) {
 	for _, m := range machines {
+		if m.host == host && m.facts.swarm.LocalNodeState == swarm.LocalNodeStateInactive {
+			return nil, m.facts.swarm, errors.New("it is in no swarm")
+		}
 		if m.host != host || m.node != nil {
 			continue
 		}
