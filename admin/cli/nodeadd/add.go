@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"skep/admin/cli/apiclient"
+	"skep/admin/cli/sshconn"
 	"skep/store/pace"
 )
 
@@ -223,7 +224,7 @@ func retry(ctx context.Context, limit time.Duration, try func(context.Context) e
 	last := fmt.Errorf("no response within %s", limit)
 	for {
 		err := try(ctx)
-		if _, isFinal := errors.AsType[finalError](err); err == nil || isFinal {
+		if _, isFinal := errors.AsType[finalError](err); err == nil || isFinal || sshconn.IsDisconnected(err) {
 			return err
 		}
 		if ctx.Err() == nil { // otherwise the error only says that the time is over

@@ -198,7 +198,7 @@ func (c *cluster) use(ctx context.Context, host string, manager client.APIClient
 func (c *cluster) refresh(ctx context.Context) error {
 	state, err := readState(ctx, c.manager)
 	if err != nil {
-		return fmt.Errorf("read the swarm's state from %s: %s", c.host, printable(remoteMessage(err)))
+		return fmt.Errorf("read the swarm's state from %s: %w", c.host, err)
 	}
 	c.state = state
 	return nil

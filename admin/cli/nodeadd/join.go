@@ -16,6 +16,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
+	"skep/admin/cli/sshconn"
 	"skep/admin/config"
 )
 
@@ -77,6 +78,9 @@ func (r *run) join(ctx context.Context, m *machine) (err error) {
 		return err
 	}
 	err = retry(ctx, r.options.timeout, func(ctx context.Context) error { return r.checkReady(ctx, m) })
+	if sshconn.IsDisconnected(err) || client.IsErrConnectionFailed(err) {
+		return err
+	}
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, r.firewallAdvice(ctx, m, r.swarm.state.nodes))
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"skep/admin/cli/apiclient"
+	"skep/admin/cli/sshconn"
 	"skep/store/object"
 )
 
@@ -57,6 +58,8 @@ func (r *run) ping(ctx context.Context, test overlayTest, tested []*machine, nod
 		switch {
 		case err == nil:
 			peers = append(peers, n)
+		case sshconn.IsDisconnected(err):
+			return tested[0].failed("test the overlay network", err)
 		case i >= 0:
 			return tested[i].failed("start a test container of skep/hello", err)
 		default: // a broken member must not keep the user from adding its successor
@@ -75,7 +78,7 @@ func (r *run) ping(ctx context.Context, test overlayTest, tested []*machine, nod
 		}
 		return nil
 	})
-	if len(peers) < 2 || len(check.Nodes) == 0 {
+	if len(peers) < 2 || len(check.Nodes) == 0 || sshconn.IsDisconnected(err) {
 		return tested[0].failed("test the overlay network", cmp.Or(err, errors.New("no other node runs the test container")))
 	}
 	var errs []error

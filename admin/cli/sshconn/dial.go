@@ -1,6 +1,7 @@
 package sshconn
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -46,7 +47,7 @@ func (t Target) Dial(ctx context.Context) (net.Conn, error) {
 		if l.session != nil {
 			s, err := l.session.OpenStream(ctx)
 			if err != nil {
-				return nil, err
+				return nil, cmp.Or(ctx.Err(), error(errLost))
 			}
 			return stream{s}, nil
 		}

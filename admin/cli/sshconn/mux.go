@@ -70,12 +70,12 @@ type stream struct{ *yamux.Stream }
 
 func (s stream) Read(b []byte) (int, error) {
 	n, err := s.Stream.Read(b)
-	return n, explainReset(err)
+	return n, s.explain(err)
 }
 
 func (s stream) Write(b []byte) (int, error) {
 	n, err := s.Stream.Write(b)
-	return n, explainReset(err)
+	return n, s.explain(err)
 }
 
 // Close lets the peer read what was sent, and fails its writes, as a socket does. After yamux's own Close, they would block.
@@ -84,13 +84,15 @@ func (s stream) Close() error {
 	return s.Reset()
 }
 
-func explainReset(err error) error {
+func (s stream) explain(err error) error {
 	reset, ok := errors.AsType[*yamux.StreamError](err)
 	switch {
 	case ok && reset.ErrorCode == codeNoSocket:
 		return errors.New("the node is not running")
 	case ok && !reset.Remote:
 		return net.ErrClosed
+	case err != nil && !errors.Is(err, io.EOF) && s.Session().IsClosed():
+		return errLost
 	}
 	return err
 }

@@ -63,7 +63,7 @@ func (s *Shell) Feed(ctx context.Context, input io.Reader, size int64, script st
 	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
 	if _, err := io.CopyN(s.in, input, size); err != nil {
 		_ = s.Close()
-		return "", fmt.Errorf("the ssh connection was lost: %w", err)
+		return "", errLost
 	}
 	return result(s.await(ctx))
 }
@@ -166,7 +166,7 @@ func (s *Shell) ShareLogin(ctx context.Context, t Target) error {
 	}
 	s.shared = l
 	s.in = first
-	s.out = bufio.NewReader(first)
+	s.out = bufio.NewReader(stream{first})
 	logins.Lock()
 	defer logins.Unlock()
 	logins.to[t] = l

@@ -15,7 +15,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -199,24 +198,8 @@ func (p *process) explain(err error) error {
 	}
 	// Docker's client replaces any error that contains these words with its own, which hides the cause.
 	message = strings.NewReplacer("dial unix", "connect to", "connection refused", "Connection refused").Replace(message)
-	return fmt.Errorf("ssh to %s failed: %s", p.host, message)
+	return loginError(fmt.Sprintf("ssh to %s failed: %s", p.host, message))
 }
-
-// placeholder matches the made-up URL in the errors of Docker's client for an ssh:// host.
-var placeholder = regexp.MustCompile(`(\w+ "|request to )http://docker\.example\.com\S*: `)
-
-// Reword removes that URL from an error, which may be nil.
-func Reword(err error) error {
-	if err == nil || !placeholder.MatchString(err.Error()) {
-		return err
-	}
-	return rewordedError{err}
-}
-
-type rewordedError struct{ error }
-
-func (e rewordedError) Error() string { return placeholder.ReplaceAllString(e.error.Error(), "") }
-func (e rewordedError) Unwrap() error { return e.error }
 
 func (p *process) Write(b []byte) (int, error) { return p.stdin.Write(b) }
 

@@ -16,7 +16,8 @@ import (
 
 // SSH is a user's key and ssh configuration.
 type SSH struct {
-	// Dir has a program "ssh" that uses them and lists the process IDs of its logins in "logins". The public key is "key.pub".
+	// Dir has a program "ssh" that uses them and lists the process IDs of its logins in "logins". It fails while a file
+	// "offline" exists. The public key is "key.pub".
 	Dir string
 }
 
@@ -35,6 +36,7 @@ LogLevel ERROR
 END
 cat >ssh <<END
 #!/bin/sh
+[ ! -e $1/offline ] || exit 255
 [ "\$1" != -T ] || echo \$\$ >>$1/logins
 exec $2 -F $1/ssh_config "\$@"
 END

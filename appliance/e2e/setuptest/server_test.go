@@ -2,6 +2,7 @@ package setuptest
 
 import (
 	"bufio"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -118,18 +119,23 @@ func TestServer_ARunThatIsCutAfterAnyStepIsFinishedByTheNext(t *testing.T) {
 		var isCut bool
 		r.ssh.Logins()
 		err := r.watch(add, "", func(line string) {
+			if strings.Contains(line, "firewall") {
+				t.Error("a lost connection is blamed on a firewall")
+			}
 			step := regexp.MustCompile(`\d+ of \d+ MiB.*`).ReplaceAllString(line, "")
 			if isCut || seen[step] {
 				return
 			}
 			seen[step] = true
 			isCut = true
+			must(t, os.WriteFile(r.laptop.Path("offline"), nil, 0o600))
 			for _, login := range r.ssh.Logins() {
 				pid, _ := strconv.Atoi(login)
 				_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited
 			}
 		})
-		if err == nil && runs > 5 {
+		must(t, os.RemoveAll(r.laptop.Path("offline")))
+		if err == nil {
 			break
 		}
 		if !isCut || runs == 40 {
