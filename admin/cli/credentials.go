@@ -176,7 +176,7 @@ func (o credentialsOptions) issue(cli command.Cli, swarm string, all authorities
 		todo, given = o.nodeFile+" has the admin section.", "With "+o.nodeFile+" as the node file"
 	}
 	if c.host == "" {
-		note(cli, "\n%s When the node's console shows its address:\n\n    skep credentials %s --host ADDRESS", todo, swarm)
+		note(cli, "\n%s When the node's console shows its address:\n\n    skep node add --name %s ADDRESS\n\nOr, for only a context: skep credentials %[2]s --host ADDRESS", todo, swarm)
 		return nil
 	}
 	c.tls = dockercontext.TLSData{CA: all.servers.PEM()}

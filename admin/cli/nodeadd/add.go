@@ -213,6 +213,8 @@ func count(n int, noun string) string {
 // settleTime limits the wait for what a working swarm does within seconds, such as programming a network.
 const settleTime = 20 * time.Second
 
+var errSilent = errors.New("no response")
+
 // finalError stops [retry].
 type finalError struct{ error }
 
@@ -221,7 +223,7 @@ func retry(ctx context.Context, limit time.Duration, try func(context.Context) e
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	backoff := pace.Backoff{First: 20 * time.Millisecond, Max: 200 * time.Millisecond}
-	last := fmt.Errorf("no response within %s", limit)
+	last := errSilent
 	for {
 		err := try(ctx)
 		if _, isFinal := errors.AsType[finalError](err); err == nil || isFinal || sshconn.IsDisconnected(err) {

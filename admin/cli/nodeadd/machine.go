@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -106,18 +107,21 @@ func (m *machine) awaitBoot(ctx context.Context, stored *connect.Swarm, limit ti
 	defer notice.Stop()
 	err := retry(ctx, limit, func(ctx context.Context) error {
 		err := m.inspect(ctx, stored)
-		dial, isNetwork := errors.AsType[*net.OpError](err)
-		mayBeBooting := isNetwork && dial.Op == "dial" || ctx.Err() != nil
-		if err != nil && !mayBeBooting {
-			return finalError{err}
+		switch {
+		case err == nil || ctx.Err() != nil || hasStatus(err, http.StatusServiceUnavailable):
+			return err
+		case strings.Contains(err.Error(), "tls: "): // crypto/tls does not export the type of a peer's alert
+			return finalError{fmt.Errorf("%w\nIts node file must have the section that 'skep credentials' prints for this context, a DNS name must be in admin.hosts, and its clock must be right", err)}
+		case client.IsErrConnectionFailed(err):
+			return errSilent
 		}
-		return err
+		return finalError{err}
 	})
-	if _, isFinal := errors.AsType[finalError](err); err == nil || isFinal {
+	if !errors.Is(err, errSilent) {
 		return err
 	}
-	return fmt.Errorf("%w\nCheck that the machine is on, that its node file has the section from 'skep credentials', and that TCP port %s is open.\n"+
-		"For a Linux server, use ssh://USER@%s", err, port, host)
+	return fmt.Errorf("%w on TCP port %s within %s. Check that the machine is on, that its node file has the section from 'skep credentials', and that the port is open.\n"+
+		"For a Linux server, use ssh://USER@%s", errSilent, port, limit, host)
 }
 
 // inspect adds what the running node says to the facts.

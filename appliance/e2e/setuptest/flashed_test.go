@@ -62,7 +62,14 @@ func TestFlashed_ALostSwarmIsNotCreatedAgain(t *testing.T) {
 	r := newTestRig(t)
 	first := r.flashed("m1")
 	r.fails("skep node add $m1", "--name")
-	r.run("skep node add --name prod $m1")
+	r.fails("skep credentials other >/dev/null; skep node add --name other $m1", "Its node file must have")
+	first.Stop(t)
+	r.fails("skep node add --name prod --timeout 1s $m1", "no response", "use ssh://")
+	must(t, r.watch("skep node add --name prod $m1", "", func(line string) {
+		if strings.Contains(line, "waiting up to") {
+			first.Start(t)
+		}
+	}))
 	stranger := r.flashed("m2")
 	r.run("skep -H " + stranger.Host() + " swarm init --advertise-addr $m2 >/dev/null")
 	r.fails("skep node add $m2", "another swarm")
