@@ -36,6 +36,29 @@ func TestImage_IsUpdatedWhileLocked(t *testing.T) {
 	m.powerOff()
 }
 
+// TestImage_LocksOnlyAtABoot has no time server, and boots the second time with a dead clock battery. The
+// machine accepts its operator's certificate only if it has saved the time.
+func TestImage_LocksOnlyAtABoot(t *testing.T) {
+	needsVM(t)
+	t.Parallel()
+	dir, api := t.TempDir(), port(t)
+	o := newOperator(t, api)
+	file := o.save("swarm: {advertise: eth0, init: {autolock: true}}\n")
+	hardware := append(ownDisk(t, dir, imageDisk(t, "-cloud")), "-fw_cfg", "name=opt/skep/swarm.yaml,file="+file,
+		"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376", api), "-device", "virtio-net-pci,netdev=u,romfile=")
+	m := start(t, dir, "first", hardware...)
+	key := m.until("SWMKEY", o.skep("swarm", "unlock-key", "-q"))
+	m.once("(?s)restart.*The change is kept", o.typing("log: {format: json}", "node-file", "apply", "--patch", "-"))
+	m.until("Ready +Active +Leader", o.skep("node", "ls"))
+	m.powerOff()
+
+	m = start(t, dir, "second", append(hardware, "-rtc", "base=2010-01-01")...)
+	m.until("^locked", o.skep("info", "--format", "{{.Swarm.LocalNodeState}}"))
+	m.once("", o.typing(key, "swarm", "unlock"))
+	m.until("Ready +Active +Leader", o.skep("node", "ls"))
+	m.powerOff()
+}
+
 // TestImage_GetsTheTimeByACardThatIsPluggedInLater starts a machine without a network and
 // with a clock of years ago, at which it accepts no operator's certificate.
 func TestImage_GetsTheTimeByACardThatIsPluggedInLater(t *testing.T) {
