@@ -17,7 +17,7 @@ func keySteps() []step {
 		_, ok := w.world.(Laptop)
 		return ok
 	}
-	return []step{{name: "rotate-and-unlock", applies: hasLaptop, do: rotateAndUnlock}, pauseStep()}
+	return []step{{name: "rotate-and-unlock", applies: hasLaptop, do: rotateAndUnlock}, pauseStep(), nodeAddStep()}
 }
 
 type swarmSecret struct{ Token, UnlockKey string }

@@ -17,6 +17,8 @@ import (
 // turning to docs/recover.md.
 const returnTime = 20 * time.Second
 
+var errNoLeader = errors.New("no manager has a leader")
+
 func isManager(name string) bool { return strings.HasPrefix(name, "m") }
 
 func roleOf(name string) string {
@@ -179,7 +181,7 @@ func (w *walk) regainLeader(overdue bool) error {
 	case overdue:
 		w.found(survivors[0], "--force-new-cluster")
 	}
-	return errors.New("no manager has a leader")
+	return errNoLeader
 }
 
 // gather returns nil if nodes, the swarm's list, has exactly the test's machines, ready, active and in their roles.

@@ -252,6 +252,18 @@ func (w *nodes) Upgrade(machine string) {
 	}
 }
 
+// SetAdminTLS keeps the machine's own socket, which the test needs.
+func (w *nodes) SetAdminTLS(machine, section string) {
+	n := w.node(machine)
+	before, _, _ := strings.Cut(n.FileText(), "\nadmin:")
+	_, keys, _ := strings.Cut(section, "\n  tls:")
+	n.WriteFile(w.t, before+"\nadmin:\n  listen: ['unix://{{dir}}/skep.sock', 'tcp://:2376']\n  tls:"+keys)
+	n.Stop(w.t)
+	w.Start(machine)
+}
+
+func (w *nodes) Address(machine string) string { return w.node(machine).Addr.String() }
+
 func (w *nodes) Kill(machine string) { w.node(machine).Kill(w.t) }
 
 func (w *nodes) PowerOff(machine string) { w.node(machine).PowerOff(w.t) }
