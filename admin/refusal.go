@@ -100,6 +100,7 @@ func actions() map[string]string {
 		"/skep/secrets":                "change secrets",
 		"/skep/services":               "change services",
 		"/skep/stacks":                 "deploy stacks, roll them back or run commands in them",
+		"/skep/swarm/autolock":         "turn autolock on",
 		"/skep/swarm/rotate":           "rotate join tokens, the unlock key or the CA",
 		"/skep/swarm/tokens":           "see join tokens",
 		"/skep/swarm/unlock":           "unlock a node",

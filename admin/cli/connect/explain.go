@@ -113,6 +113,8 @@ func (f failure) hint() string {
 	switch {
 	case f.says(" context trust'"): // the error has its own advice
 		return ""
+	case f.says("needs to be unlocked") && len(f.others) > 0:
+		return fmt.Sprintf("The node is locked. Unlock it: %s\nOr unlock all managers: skep --context %s swarm unlock --all", f.unlock(), f.context)
 	case f.says("needs to be unlocked"):
 		return "The node is locked. Unlock it: " + f.unlock()
 	case f.expired != "" && (down || f.says("tls:", "connection reset", "broken pipe")):

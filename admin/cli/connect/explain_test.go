@@ -18,6 +18,7 @@ func TestHint_NamesTheNextCommand(t *testing.T) {
 	}{
 		{failure{host: DefaultHost, unreachable: true}, "No node runs on this machine"},
 		{failure{host: DefaultHost, text: "request to " + DefaultHost + ": permission denied"}, "as root"},
+		{failure{host: host, context: "x", others: []string{"tcp://b:2376"}, text: "needs to be unlocked"}, "skep --context x swarm unlock --all"},
 		{failure{host: DefaultHost, text: "needs to be unlocked"}, "Unlock it: skep swarm unlock"},
 		{failure{host: host, context: "x", text: "needs to be unlocked"}, "skep --context x -H " + host + " swarm unlock"},
 		{failure{host: host, context: "x", unreachable: true, expired: "It has ended."}, "It has ended."},

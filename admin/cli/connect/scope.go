@@ -53,7 +53,10 @@ func scopeOf(cmd *cobra.Command) scope {
 	case flag("node") != "", flag("all") == "true" && among(cmd, "os", "node-file", "audit"),
 		flag("driver") == "overlay" && among(cmd, "network create"),
 		among(cmd, "service", "stack", "node", "secret", "config", "status", "dashboard", "backup", "credentials revoke", "credentials add", "credentials ls", "credentials renew",
-			"address", "network check", "swarm ca", "swarm join-token", "swarm level", "swarm unlock-key", "swarm update"):
+			"address", "network check", "swarm ca", "swarm join-token", "swarm level", "swarm unlock-key", "swarm update", "swarm backup", "notify"),
+		among(cmd, "http") && !among(cmd, "http logs"), // each node has its own log
+		// The other volume commands also work on a machine's local volumes.
+		among(cmd, "volume backup", "volume backups", "volume clone", "volume discard", "volume move", "volume promote", "volume restore", "volume update", "volume verify"):
 		return wholeSwarm
 	case among(cmd, "audit trim"):
 		return oneMachine

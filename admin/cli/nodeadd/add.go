@@ -42,8 +42,10 @@ func (r *run) add(ctx context.Context) error {
 		r.say("Dry run: nothing was changed.")
 		return nil
 	}
+	if err := r.each("replace the old entry", r.confirmReplacement)(ctx); err != nil {
+		return fmt.Errorf("%w\nNothing was changed", err)
+	}
 	for _, step := range []func(context.Context) error{
-		r.each("replace the old entry", r.confirmReplacement),
 		r.each("install Skep", r.install),
 		r.checkStarted,
 		r.each("give the login user access", r.grantAccess),

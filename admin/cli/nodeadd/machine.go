@@ -168,7 +168,8 @@ func (m *machine) inspectNewNode(ctx context.Context) error {
 	}
 	m.facts.faults = nil
 	for _, p := range found {
-		if p.Severity == problems.Critical && p.Kind != problems.NotJoined {
+		// Problems of an earlier membership or of its volumes can be resolved only after it has joined.
+		if slices.Contains([]problems.Kind{problems.NoControlGroups, problems.DiskFailed, problems.DiskFull}, p.Kind) {
 			m.facts.faults = append(m.facts.faults, describe(p))
 		}
 	}

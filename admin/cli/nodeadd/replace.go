@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -33,8 +34,8 @@ func (r *run) showOldEntry(ctx context.Context, m *machine) {
 	for _, data := range loss.Data {
 		lines = append(lines, fmt.Sprintf("It held %s %s. Lost with its disk: %s", data.Type, data.Name, data.Lost))
 	}
-	for _, name := range loss.LeftBehind {
-		lines = append(lines, "It held "+name+", which its tasks have left behind.")
+	if slices.ContainsFunc(loss.Data, func(d api.LostData) bool { return d.Type == "local volume" }) {
+		lines = append(lines, "Services that wait for a local volume will start with an EMPTY one. To restore their data first, scale them to 0.")
 	}
 	if err != nil {
 		lines = append(lines, "Its data is unknown: "+remoteMessage(err))

@@ -48,7 +48,9 @@ func TestFlashed_ThreeManagersSurviveAPowerCutAndADeadDisk(t *testing.T) {
 
 	r.reflash(managers[0])
 	r.await("skep node ls", "m1 +Down")
-	r.fails("skep node add $m1", "old entry .* manager m1", "local volume rows", "--replace")
+	r.run("skep http ls; skep notify ls", "using the manager at")
+	r.fails("skep volume promote none", "using the manager at")
+	r.fails("skep node add $m1", "old entry .* manager m1", "local volume rows", "EMPTY", "--replace")
 	r.run("skep node add --replace $m1 $w1", "3 managers and 1 worker")
 	r.run("docker node inspect -f '{{.Spec.Labels}} {{.Spec.Role}}' m1", `^map\[disk:ssd\] manager`)
 	for _, n := range managers {
