@@ -19,7 +19,9 @@ import (
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/admin/cli/connect"
+	"skep/admin/cli/sshconn"
 	"skep/pki/identity"
+	"skep/store/pace"
 )
 
 const (
@@ -59,7 +61,32 @@ func unlockAll(ctx context.Context, docker command.Cli) error {
 		results = append(results, unlockEach(ctx, docker, known, hosts, key)...)
 		hosts = slices.DeleteFunc(connect.AddressesOf(remainingManagers(results), docker.DockerEndpoint().Host), isTried)
 	}
+	if len(remainingManagers(results)) > 0 {
+		awaitCurrentViews(ctx, known, results)
+	}
 	return unlockVerdict(results)
+}
+
+// awaitCurrentViews updates the results of managers that get a leader soon. While a manager replays its Raft log, it
+// also names managers that were removed long ago.
+func awaitCurrentViews(ctx context.Context, known *connect.Swarm, results []unlockResult) {
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	for i, r := range results {
+		if r.info.NodeID == "" || r.info.ControlAvailable {
+			continue
+		}
+		c, err := known.Manager(r.host)
+		if err != nil {
+			continue
+		}
+		for !results[i].info.ControlAvailable && pace.Pause(ctx, 100*time.Millisecond) == nil {
+			if now, err := c.Info(ctx, client.InfoOptions{}); err == nil && now.Info.Swarm.ControlAvailable {
+				results[i].info = now.Info.Swarm
+			}
+		}
+		_ = c.Close()
+	}
 }
 
 func readUnlockKey(docker command.Cli) (key string, err error) {
@@ -90,7 +117,7 @@ func unlockEach(ctx context.Context, docker command.Cli, known *connect.Swarm, h
 	running.Wait()
 	for _, r := range results {
 		if r.err != nil {
-			r.outcome = "failed: " + r.err.Error()
+			r.outcome = "failed: " + sshconn.Reword(r.err).Error()
 		}
 		_, _ = fmt.Fprintln(docker.Out(), apiclient.Printable(r.host+": "+r.outcome))
 	}

@@ -148,7 +148,7 @@ func otherSwarms(f Facts) (all []Problem) {
 		all = append(all, New(NodeOtherSwarm, name(n), id).OnNode(name(n)).WithDetails(
 			"docker and curl use that swarm at "+n.Status.Addr+" without a warning",
 			"a reinstalled machine creates a swarm if its node file has swarm.init",
-			"if that swarm is not needed, run 'skep swarm leave --force' there, and add the machine again with 'skep node add'").
+			"if that swarm is not needed, run 'skep --context NAME -H HOST swarm leave --force' with that machine as HOST, and add the machine again with 'skep node add'").
 			WithHint(fmt.Sprintf("on %s: skep service ls  # shows what was deployed to the other swarm", name(n))))
 	}
 	return all

@@ -7,6 +7,8 @@ import (
 
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
+
+	"skep/admin/cli/sshconn"
 )
 
 // pick returns the node for a command: the context's host, or another manager if
@@ -24,8 +26,8 @@ func (c *CLI) pick(ctx context.Context, first *node, s scope) *node {
 	} else if why := a.lack(s); why != "" && s != oneMachine {
 		others := c.askOthers(ctx)
 		if i := slices.IndexFunc(others, answer.works); i >= 0 {
+			c.noteFailover(a, why, others[i].node.endpoint.Host)
 			a = others[i]
-			_, _ = fmt.Fprintf(c.Err(), "%s %s; using the manager at %s\n", host, why, a.node.endpoint.Host)
 		}
 	}
 	if a.node != first {
@@ -41,6 +43,17 @@ func (c *CLI) pick(ctx context.Context, first *node, s scope) *node {
 		c.swarm.learn(ctx, a)
 	}
 	return a.node
+}
+
+func (c *CLI) noteFailover(first answer, why, manager string) {
+	host := first.node.endpoint.Host
+	_, _ = fmt.Fprintf(c.Err(), "%s %s; using the manager at %s\n", host, why, manager)
+	switch {
+	case c.swarm.known().isFormerManager(host):
+		_, _ = fmt.Fprintf(c.Err(), "It is no longer a manager. To stop trying it, run 'skep context update %s --docker host=%s'.\n", c.swarm.name, manager)
+	case sshconn.IsDisconnected(first.err): // it may be a changed host key
+		_, _ = fmt.Fprintln(c.Err(), sshconn.Reword(first.err))
+	}
 }
 
 func (c *CLI) askFirst(ctx context.Context, first *node) answer {

@@ -114,6 +114,19 @@ func (s *Swarm) Record(m *Machine, swarmID string, isManager bool) error {
 	return nil
 }
 
+// LeaveFormerManager makes manager the context's host if the present host has been demoted or removed, and reports whether
+// it did. Other commands never do that: the user's next one may be a "swarm leave" that is meant for the present host.
+func (s *Swarm) LeaveFormerManager(ctx context.Context, manager string) (moved bool, err error) {
+	s.refresh(ctx, []string{manager})
+	err = s.update(func(r record) record {
+		if moved = r.isFormerManager(s.endpoint.Host); moved {
+			s.endpoint.Host = manager
+		}
+		return r
+	})
+	return moved, err
+}
+
 // storeNewKeys runs before the metadata is written, so that a crash leaves no tcp:// context without keys.
 func (s *Swarm) storeNewKeys() error {
 	s.mu.Lock()

@@ -86,6 +86,11 @@ func (r record) addedAt(host string) (knownMachine, bool) {
 	return r.Machines[i], true
 }
 
+func (r record) isFormerManager(host string) bool {
+	added, ok := r.addedAt(host)
+	return ok && !added.Manager
+}
+
 // withMachine replaces the entries of the same machine and of the same address.
 func (r record) withMachine(added knownMachine) record {
 	var machines []knownMachine

@@ -48,15 +48,17 @@ func (r *run) add(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{
 		r.each("install Skep", r.install),
 		r.checkStarted,
+		r.each("replace the old entry", r.confirmReplacement),
 		r.each("give the login user access", r.grantAccess),
-		r.openFirewalls,
 		r.createSwarm,
+		r.openFirewalls,
 		r.each("join the swarm", r.join),
 		r.each("replace the old entry", r.removeOldEntry),
 		r.enableProxy,
 		r.verify,
 		r.lock, // last, because a user who fixes a failed step may well reboot
-		r.finish,
+		r.summarize,
+		r.useContext,
 	} {
 		if err := step(ctx); err != nil {
 			return fmt.Errorf("%w\nRun the same command again to finish", err)
@@ -111,7 +113,7 @@ func (r *run) check(ctx context.Context) error {
 	for _, m := range reached {
 		errs = append(errs, m.failed("check", r.choosePackage(m)))
 	}
-	if err := errors.Join(errors.Join(errs...), r.plan(ctx, reached), checkKeyFile(r.options.keyFile)); err != nil {
+	if err := errors.Join(errors.Join(errs...), r.plan(ctx, reached), checkKeyFile(r.options.keyFile, r.swarm.manager != nil)); err != nil {
 		return err
 	}
 	for _, m := range r.machines {
@@ -119,7 +121,9 @@ func (r *run) check(ctx context.Context) error {
 		if m.plan.entry == nil && m.facts.fingerprint != "" {
 			m.say("its key, which its console also shows, is %s", m.facts.fingerprint)
 		}
-		r.showOldEntry(ctx, m)
+		if r.options.dryRun {
+			r.showOldEntry(ctx, m)
+		}
 	}
 	return nil
 }
@@ -128,6 +132,7 @@ func (r *run) check(ctx context.Context) error {
 func (r *run) plan(ctx context.Context, machines []*machine) error {
 	var all []facts
 	for _, m := range machines {
+		m.facts.command = m.command(r.swarm)
 		all = append(all, m.facts)
 	}
 	var plans []plan
@@ -161,7 +166,7 @@ func (r *run) checkStarted(ctx context.Context) error {
 	return r.plan(ctx, r.machines)
 }
 
-func (r *run) finish(ctx context.Context) error {
+func (r *run) summarize(ctx context.Context) error {
 	if err := r.swarm.refresh(ctx); err != nil {
 		return err
 	}
@@ -171,6 +176,25 @@ func (r *run) finish(ctx context.Context) error {
 		r.warn("with two managers, the loss of either one stops all changes to the swarm. Add a third with 'skep node add --manager'.")
 	}
 	r.showProblems(ctx)
+	return nil
+}
+
+// useContext leaves the user with a context that reaches a manager.
+func (r *run) useContext(ctx context.Context) error {
+	if !r.swarm.isLocal() && r.swarm.host != r.swarm.stored.Hosts()[0] {
+		moved, err := r.swarm.stored.LeaveFormerManager(ctx, r.swarm.host)
+		if err != nil {
+			return fmt.Errorf("save context %s: %w", r.swarm.name, err)
+		}
+		if moved {
+			r.say("Context %q now connects to %s, because its previous host is no longer a manager.", r.swarm.name, r.swarm.host)
+		}
+	}
+	for _, m := range r.machines {
+		if m.server != nil && m.server.shell.Greets && m.host == r.swarm.host {
+			r.warn("the login shell on %s prints text. skep ignores it, but the docker CLI cannot use this context until you remove it.", m.name)
+		}
+	}
 	if r.options.name == "" {
 		return nil
 	}

@@ -153,6 +153,9 @@ func (c *cluster) ask(ctx context.Context, host string, machines []*machine) (cl
 		if m.server != nil && m.server.survey != nil && !m.server.survey.is("binary") {
 			return nil, swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive}, errors.New("it has no Skep installed")
 		}
+		if m.facts.isStopped {
+			return nil, swarm.Info{}, errors.New("its Skep is stopped: run 'systemctl start skep' there")
+		}
 		return nil, swarm.Info{}, errors.New("its node does not respond")
 	}
 	manager, err := c.stored.Manager(host)

@@ -12,10 +12,9 @@ import (
 	"github.com/moby/moby/client"
 
 	"skep/admin/cli/sshconn"
+	"skep/admin/config"
 	"skep/store/tunnel"
 )
-
-// The rules here are those of docs/firewall.md.
 
 const activeFirewall = `
 if ufw status 2>/dev/null | grep -q '^Status: active'; then echo ufw
@@ -30,28 +29,46 @@ type openings struct {
 	proxy  bool
 }
 
-// commands returns the commands for "ufw" or "firewalld".
-func (o openings) commands(firewall string) (all [][]string) {
-	add := func(ufw []string, firewalld ...string) {
-		if firewall == "firewalld" {
-			all = append(all, append([]string{"firewall-cmd", "--permanent"}, firewalld...))
-		} else {
-			all = append(all, append([]string{"ufw"}, ufw...))
+// commands returns the commands for "firewalld", or else for ufw.
+func (o openings) commands(firewall string, s swarmState) (all [][]string) {
+	add := func(format string, args ...any) { all = append(all, strings.Fields(fmt.Sprintf(format, args...))) }
+	if firewall == "firewalld" {
+		for _, peer := range o.peers {
+			add("firewall-cmd --permanent --zone=trusted --add-source=%s", peer)
 		}
+		if o.proxy {
+			add("firewall-cmd --permanent --add-service=http --add-service=https")
+		}
+		if o.bridge != "" {
+			add("firewall-cmd --permanent --zone=trusted --add-interface=%s+", o.bridge)
+		}
+		add("firewall-cmd --reload")
+		return all
 	}
+	// Only the swarm's ports, because a provider gives the address of a retired server to a stranger.
 	for _, peer := range o.peers {
-		add([]string{"allow", "from", peer.String()}, "--zone=trusted", "--add-source="+peer.String())
+		add("ufw allow from %s to any port %s,7946 proto tcp", peer, s.managerPorts())
+		add("ufw allow from %s to any port %s,%d,7946 proto udp", peer, s.managerPorts(), s.overlayPort())
+		add("ufw allow from %s proto esp", peer)
 	}
 	if o.proxy {
-		add([]string{"allow", "80,443/tcp"}, "--add-service=http", "--add-service=https")
+		add("ufw allow 80,443/tcp")
 	}
 	if o.bridge != "" {
-		add([]string{"route", "allow", "in", "on", o.bridge + "+"}, "--zone=trusted", "--add-interface="+o.bridge+"+")
-	}
-	if firewall == "firewalld" {
-		all = append(all, []string{"firewall-cmd", "--reload"})
+		add("ufw route allow in on %s+", o.bridge)
 	}
 	return all
+}
+
+// managerPorts returns the default port of managers and those in use, separated by commas.
+func (s swarmState) managerPorts() string {
+	ports := []string{"2377"}
+	for _, n := range s.managers() {
+		if address, err := netip.ParseAddrPort(n.ManagerStatus.Addr); err == nil {
+			ports = config.Union(ports, fmt.Sprint(address.Port()))
+		}
+	}
+	return strings.Join(ports, ",")
 }
 
 // firewall returns "ufw" or "firewalld" if the machine is a server on which that is active.
@@ -63,13 +80,13 @@ func (m *machine) firewall(ctx context.Context) string {
 	return name
 }
 
-func (m *machine) open(ctx context.Context, o openings) error {
+func (r *run) open(ctx context.Context, m *machine, o openings) error {
 	firewall := m.firewall(ctx)
 	if firewall == "" {
 		m.say("no active ufw or firewalld to change")
 		return nil
 	}
-	for _, command := range o.commands(firewall) {
+	for _, command := range o.commands(firewall, r.swarm.state) {
 		m.say("%s", strings.Join(command, " "))
 		if _, err := m.server.shell.Run(ctx, `exec "$@"`, command...); err != nil {
 			return err
@@ -94,7 +111,7 @@ func (r *run) openFirewalls(ctx context.Context) error {
 	for _, m := range r.machines {
 		bridge, err := m.node.Client.NetworkInspect(ctx, "bridge", client.NetworkInspectOptions{})
 		if err == nil {
-			err = m.open(ctx, openings{
+			err = r.open(ctx, m, openings{
 				peers: peersOf(m.facts, all), bridge: bridge.Network.Options["com.docker.network.bridge.name"],
 				proxy: r.options.email != "" || r.swarm.state.proxy.Enabled,
 			})
@@ -104,7 +121,7 @@ func (r *run) openFirewalls(ctx context.Context) error {
 		}
 	}
 	for _, m := range r.otherServers {
-		if err := m.open(ctx, openings{peers: peersOf(m.facts, listed)}); err != nil {
+		if err := r.open(ctx, m, openings{peers: peersOf(m.facts, listed)}); err != nil {
 			return m.failed("open the firewall", err)
 		}
 	}
@@ -136,9 +153,6 @@ func peersOf(f facts, all []netip.Addr) []netip.Addr {
 // sourceAddress returns the address from which the other nodes get a machine's packets, or will get them.
 func (r *run) sourceAddress(ctx context.Context, m *machine) netip.Addr {
 	manager := r.swarm.leaderAddress()
-	if first := r.machines[0]; !manager.IsValid() && m != first {
-		manager = r.sourceAddress(ctx, first)
-	}
 	chosen := cmp.Or(m.facts.swarm.NodeAddr, r.options.advertise, m.facts.file.Swarm.Advertise)
 	own := addressIn(chosen)
 	if i := slices.IndexFunc(m.facts.addresses, func(a deviceAddress) bool { return a.device == chosen }); i >= 0 {
@@ -156,10 +170,11 @@ func (r *run) sourceAddress(ctx context.Context, m *machine) netip.Addr {
 
 // firewallAdvice returns the rules that let a machine and some nodes reach each other.
 func (r *run) firewallAdvice(ctx context.Context, m *machine, nodes []swarm.Node) string {
-	lines := []string{fmt.Sprintf("All firewalls between the nodes, including your provider's, must pass TCP 2377, UDP %d, and TCP and UDP 7946:", r.swarm.state.overlayPort())}
+	lines := []string{fmt.Sprintf("All firewalls between the nodes, including your provider's, must pass TCP %s, UDP %d, and TCP and UDP 7946:",
+		r.swarm.state.managerPorts(), r.swarm.state.overlayPort())}
 	firewall := m.firewall(ctx)
 	add := func(node string, peers ...netip.Addr) {
-		for _, command := range (openings{peers: peers}).commands(firewall) {
+		for _, command := range (openings{peers: peers}).commands(firewall, r.swarm.state) {
 			lines = append(lines, fmt.Sprintf("  on %s: %s", node, strings.Join(command, " ")))
 		}
 	}

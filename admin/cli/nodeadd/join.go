@@ -57,6 +57,7 @@ func (r *run) create(ctx context.Context, m *machine) error {
 	if err := retry(ctx, r.options.timeout, func(ctx context.Context) error { return r.swarm.use(ctx, m.host, m.node.Client) }); err != nil {
 		return err
 	}
+	m.facts.swarm.NodeAddr = r.swarm.leaderAddress().String()
 	m.say("created swarm %s", r.swarm.state.id)
 	return r.swarm.record(m)
 }

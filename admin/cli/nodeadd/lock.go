@@ -55,6 +55,8 @@ func (r *run) setKey(ctx context.Context) error {
 	key := saved // from an interrupted run
 	if key == "" {
 		key = identity.FormatUnlockKey(seal.NewSecret())
+	} else {
+		r.warn("using the key that is already in %s. If another swarm has it too, run 'skep swarm unlock-key --rotate'.", r.options.keyFile)
 	}
 	if err := r.handOver(key, saved); err != nil {
 		return err
@@ -89,8 +91,11 @@ func (r *run) handOver(key, saved string) error {
 }
 
 // checkKeyFile finds a wrong path before anything is changed.
-func checkKeyFile(path string) error {
+func checkKeyFile(path string, hasSwarm bool) error {
 	key, err := readKeyFile(path)
+	if key != "" && !hasSwarm {
+		return fmt.Errorf("--unlock-key-file: %s has the key of another swarm: want the name of a new file", path)
+	}
 	if err != nil || key != "" || path == "" {
 		return err
 	}

@@ -33,6 +33,10 @@ type facts struct {
 	overSSH     bool
 	// hasNewIdentity is set if the context knew another machine at this address.
 	hasNewIdentity bool
+	// command starts the hints that are for this machine.
+	command string
+	// isStopped is set if Skep is installed but not running.
+	isStopped bool
 	// swarm and file are empty while Skep is not running there.
 	swarm swarm.Info
 	file  nodeFile
@@ -51,8 +55,8 @@ type nodeFile struct {
 // plan is what to do with a machine.
 type plan struct {
 	role swarm.NodeRole
-	// creates is set if it creates the swarm.
-	creates bool
+	// creates is set if it creates the swarm. startsFirst is set if the rest can be planned only once its node runs.
+	creates, startsFirst bool
 	// entry is its node in the swarm, or nil. old is the node that it was before it was reinstalled, or nil.
 	entry, old *swarm.Node
 	// problems stop the command. If isOldEntryUp is set, one of them may go away in a few seconds.
@@ -62,6 +66,8 @@ type plan struct {
 
 func (p plan) String() string {
 	switch {
+	case p.startsFirst:
+		return "its Skep is stopped, and will be started and checked"
 	case p.creates:
 		return "it will create the swarm"
 	case p.entry == nil:
@@ -84,6 +90,11 @@ func makePlans(machines []facts, s swarmState, o options) []plan {
 	plans := make([]plan, len(machines))
 	for i, f := range machines {
 		p := &plans[i]
+		if f.isStopped { // it may be a member, whose proxy and networks still have their ports
+			p.startsFirst = true
+			p.problems = f.unfit
+			continue
+		}
 		p.creates = i == 0 && s.id == ""
 		if p.creates {
 			s.dataPort = f.file.Swarm.DataPath.Port
@@ -91,11 +102,11 @@ func makePlans(machines []facts, s swarmState, o options) []plan {
 		p.findEntries(f, s)
 		p.chooseRole(o)
 		if f.swarm.LocalNodeState == swarm.LocalNodeStateLocked {
-			p.refuse("it is a locked manager: unlock it first with 'skep swarm unlock --all'")
+			p.refuse("it is a locked manager: unlock it first with '%s swarm unlock'", f.command)
 			continue
 		}
 		if p.entry == nil && f.swarm.NodeID != "" {
-			p.refuse("it belongs to another swarm, or was removed from this one. To give up that membership, run 'skep swarm leave --force' on it")
+			p.refuse("it belongs to another swarm, or was removed from this one. To give up that membership, run '%s swarm leave --force'", f.command)
 			continue
 		}
 		if p.entry != nil && !f.isMachineOf(p.entry) {

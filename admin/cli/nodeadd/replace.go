@@ -32,10 +32,10 @@ func (r *run) showOldEntry(ctx context.Context, m *machine) {
 	var loss api.NodeLoss
 	err := apiclient.Get(ctx, r.swarm.manager, "/skep/nodes/"+old.ID+"/if-lost", &loss)
 	for _, data := range loss.Data {
-		lines = append(lines, fmt.Sprintf("It held %s %s. Lost with its disk: %s", data.Type, data.Name, data.Lost))
+		lines = append(lines, fmt.Sprintf("It held %s %s. Lost if its disk is gone: %s", data.Type, data.Name, data.Lost))
 	}
 	if slices.ContainsFunc(loss.Data, func(d api.LostData) bool { return d.Type == "local volume" }) {
-		lines = append(lines, "Services that wait for a local volume will start with an EMPTY one. To restore their data first, scale them to 0.")
+		lines = append(lines, "Services that wait for a local volume will start, with an EMPTY one if it is gone. To restore their data first, scale them to 0.")
 	}
 	if err != nil {
 		lines = append(lines, "Its data is unknown: "+remoteMessage(err))
@@ -46,19 +46,19 @@ func (r *run) showOldEntry(ctx context.Context, m *machine) {
 	m.say("%s", strings.Join(lines, "\n"))
 }
 
-func (r *run) confirmReplacement(_ context.Context, m *machine) error {
+func (r *run) confirmReplacement(ctx context.Context, m *machine) error {
 	old := m.plan.old
-	if old == nil {
+	if old == nil || old.ID == m.asked {
 		return nil
 	}
+	m.asked = old.ID
+	r.showOldEntry(ctx, m)
 	question := printable(fmt.Sprintf("Replace the old %s with the machine at %s?", old.Description.Hostname, m.name))
 	switch {
 	case r.options.replace, r.docker.In().IsTerminal() && apiclient.Agrees(r.docker, question):
 		m.confirmed = old.ID
 	case m.plan.entry != nil: // it has joined, so the old entry is in nobody's way
 		m.say("keeping the old entry; --replace removes it")
-	case m.server != nil && m.server.survey.is("binary") && m.node == nil:
-		// Its node is only stopped, and will probably come back as that entry.
 	default:
 		return errNotConfirmed
 	}

@@ -137,6 +137,7 @@ func (s survey) facts() facts {
 	f := facts{
 		hostname: s.get("hostname"), arch: goArch(s.get("arch")), kernel: s.get("kernel"),
 		clockAhead: clockAhead(s.get("time")), ports: map[string]string{}, unfit: s.unfit(), overSSH: true,
+		isStopped: s.is("binary") && !s.is("running"),
 	}
 	for _, line := range s["address"] {
 		device, address, _ := strings.Cut(line, " ")
@@ -148,7 +149,8 @@ func (s survey) facts() facts {
 		if parts := strings.Split(line, `"`); len(parts) > 1 {
 			owner = parts[1]
 		}
-		if !strings.HasPrefix(owner, "skep") {
+		// A node starts its other processes as /proc/self/exe.
+		if isOwn := s.is("binary") && (strings.HasPrefix(owner, "skep") || owner == "exe"); !isOwn {
 			f.ports[port] = owner
 		}
 	}

@@ -17,6 +17,9 @@ import (
 // a status. A shell may read ahead, so data for a command is sent only after a marker has shown that the command runs.
 // Every command is enclosed in braces, so that the shell does not run half of one if the connection breaks.
 type Shell struct {
+	// Greets is set if the user's login scripts print text.
+	Greets bool
+
 	process *process
 	marker  string
 	// in and out are the process itself, or a stream in it after ShareLogin.
@@ -34,10 +37,12 @@ func (t Target) OpenShell(ctx context.Context) (*Shell, error) {
 	}
 	s := &Shell{process: p, marker: rand.Text(), in: p, out: p.stdout}
 	// The output up to the first marker is that of the user's login scripts.
-	if _, _, err := s.exchange(ctx, s.report("0")); err != nil {
+	greeting, _, err := s.exchange(ctx, s.report("0"))
+	if err != nil {
 		_ = p.Close()
 		return nil, err
 	}
+	s.Greets = greeting != ""
 	return s, nil
 }
 

@@ -2,6 +2,7 @@ package setuptest
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -14,6 +15,17 @@ func (r *rig) reflash(n *nodetest.Node) {
 	n.PowerOff(r.tb)
 	must(r.tb, os.RemoveAll(n.Path("data")))
 	n.Start(r.tb)
+}
+
+func (r *rig) cutPower(managers []*nodetest.Node) {
+	r.tb.Helper()
+	for _, n := range managers {
+		n.PowerOff(r.tb)
+	}
+	for _, n := range managers {
+		n.Launch(r.tb)
+		r.await("skep -H "+n.Host()+" info", "Swarm: locked")
+	}
 }
 
 func TestFlashed_ThreeManagersSurviveAPowerCutAndADeadDisk(t *testing.T) {
@@ -34,13 +46,7 @@ func TestFlashed_ThreeManagersSurviveAPowerCutAndADeadDisk(t *testing.T) {
 	r.run("skep node update --label-add disk=ssd m1; skep service create -d --name db --constraint node.labels.disk==ssd --mount src=rows,dst=/rows skep/hello")
 	r.await("skep service ls", "1/1")
 
-	for _, n := range managers {
-		n.PowerOff(t)
-	}
-	for _, n := range managers {
-		n.Launch(t)
-		r.await("skep -H "+n.Host()+" info", "Swarm: locked")
-	}
+	r.cutPower(managers)
 	r.flashed("w1")
 	r.fails("skep node add $w1", "is locked", "Nothing was changed")
 	r.run("skep swarm unlock --all <unlock.key")
@@ -53,6 +59,10 @@ func TestFlashed_ThreeManagersSurviveAPowerCutAndADeadDisk(t *testing.T) {
 	r.fails("skep node add $m1", "old entry .* manager m1", "local volume rows", "EMPTY", "--replace")
 	r.run("skep node add --replace $m1 $w1", "3 managers and 1 worker")
 	r.run("docker node inspect -f '{{.Spec.Labels}} {{.Spec.Role}}' m1", `^map\[disk:ssd\] manager`)
+	for range 3 { // the Raft log still has the old m1
+		r.cutPower(managers)
+		r.run("skep swarm unlock --all <unlock.key")
+	}
 	for _, n := range managers {
 		if log := n.Log(); strings.Contains(log, "SWMTKN") || strings.Contains(log, "SWMKEY") {
 			t.Errorf("the log of %s has a token or the key", n.Name)
@@ -74,11 +84,13 @@ func TestFlashed_ALostSwarmIsNotCreatedAgain(t *testing.T) {
 	}))
 	stranger := r.flashed("m2")
 	r.run("skep -H " + stranger.Host() + " swarm init --advertise-addr $m2 >/dev/null")
-	r.fails("skep node add $m2", "another swarm")
+	hint := regexp.MustCompile(`skep .*leave --force`).FindString(r.fails("skep node add $m2", "another swarm"))
+	r.run(hint+"; skep node add --autolock --unlock-key-file unlock.key $m2", "1 manager and 1 worker")
 	r.reflash(first)
 	r.fails("skep node add --replace $m1", "skep context rm --force prod")
 	r.run("skep -H "+first.Host()+" info", "Swarm: inactive")
-	r.run("skep context rm --force prod; skep node add --name prod $m1; skep node ls", "Leader")
+	r.fails("skep context rm --force prod; skep node add --name prod --autolock --unlock-key-file unlock.key $m1", "key of another swarm")
+	r.run("skep node add --name prod $m1; skep node ls", "Leader")
 }
 
 func TestFlashed_ABlockedOverlayPortFailsTheCommand(t *testing.T) {

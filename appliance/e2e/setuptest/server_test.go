@@ -88,6 +88,7 @@ func TestServer_ASwarmGrowsBehindFirewallsAndAJumpHost(t *testing.T) {
 	// The printed rules are enough.
 	for _, step := range []string{"join the swarm", "test the firewall"} {
 		out := r.fails("skep node add --manager ssh://ci@s2", "s2: "+step)
+		r.run("skep node add --dry-run ssh://ci@s2") // a pending join is no obstacle
 		for _, rule := range regexp.MustCompile(`(?:on (s\d): )?(ufw (?:route )?allow .*)`).FindAllStringSubmatch(out, -1) {
 			if rule[1] == "" {
 				rule[1] = "s2"
@@ -106,6 +107,11 @@ func TestServer_ASwarmGrowsBehindFirewallsAndAJumpHost(t *testing.T) {
 	first.BootDebian(t)
 	r.await("skep swarm unlock --all <key.txt", "s1: unlocked")
 	r.await("skep status --check", "")
+
+	r.run("skep node demote s1")
+	r.await("skep node ls", "no longer a manager")
+	r.run("ssh root@s1 systemctl stop skep; skep node add ssh://root@s1", "Skep is stopped", "now connects to ssh://")
+	r.run("docker node ls", "s1 +Ready")
 }
 
 func TestServer_ARunThatIsCutAfterAnyStepIsFinishedByTheNext(t *testing.T) {
