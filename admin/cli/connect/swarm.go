@@ -123,6 +123,9 @@ func (s *Swarm) known() record {
 // ID returns the stored ID of the swarm, or "".
 func (s *Swarm) ID() string { return s.known().ID }
 
+// HasAddedMachines reports whether [Swarm.Record] has stored a machine in the context.
+func (s *Swarm) HasAddedMachines() bool { return len(s.known().Machines) > 0 }
+
 // Hosts returns the context's host, and then its other managers. It is empty if the context does not exist.
 func (s *Swarm) Hosts() []string {
 	s.mu.Lock()

@@ -47,9 +47,9 @@ func (r *run) add(ctx context.Context) error {
 	}
 	for _, step := range []func(context.Context) error{
 		r.each("install Skep", r.install),
+		r.each("give the login user access", r.grantAccess),
 		r.checkStarted,
 		r.each("replace the old entry", r.confirmReplacement),
-		r.each("give the login user access", r.grantAccess),
 		r.createSwarm,
 		r.openFirewalls,
 		r.each("join the swarm", r.join),
@@ -116,6 +116,9 @@ func (r *run) check(ctx context.Context) error {
 	if err := errors.Join(errors.Join(errs...), r.plan(ctx, reached), checkKeyFile(r.options.keyFile, r.swarm.manager != nil)); err != nil {
 		return err
 	}
+	if s := r.swarm.state; s.id != "" {
+		r.say("Context %q has swarm %s, with %s.", r.swarm.name, s.id, count(len(s.nodes), "node"))
+	}
 	for _, m := range r.machines {
 		m.say("checks passed (%s, %s, Linux %s); %s", m.facts.hostname, m.facts.arch, m.facts.kernel, m.plan)
 		if m.plan.entry == nil && m.facts.fingerprint != "" {
@@ -132,7 +135,7 @@ func (r *run) check(ctx context.Context) error {
 func (r *run) plan(ctx context.Context, machines []*machine) error {
 	var all []facts
 	for _, m := range machines {
-		m.facts.command = m.command(r.swarm)
+		m.facts.command = r.swarm.command(m.host)
 		all = append(all, m.facts)
 	}
 	var plans []plan

@@ -95,7 +95,7 @@ func (c *cluster) find(ctx context.Context, machines []*machine) error {
 	id := c.stored.ID()
 	mayHaveSwarm := id != ""
 	var reasons []string
-	advice := fmt.Sprintf("Start its managers. If they are gone for good, use 'skep restore' with a backup, or 'skep context rm --force %s' to start over", c.name)
+	var locked, leaderless string
 	elected := time.Now().Add(electionTime)
 	for _, host := range c.stored.Hosts() {
 		manager, info, err := c.ask(ctx, host, machines)
@@ -103,7 +103,9 @@ func (c *cluster) find(ctx context.Context, machines []*machine) error {
 			manager, info, err = c.ask(ctx, host, machines)
 		}
 		if info.LocalNodeState == swarm.LocalNodeStateLocked {
-			advice = fmt.Sprintf("Unlock it with 'skep --context %s swarm unlock --all'", c.name)
+			locked = host
+		} else if isWaitingForLeader(info) {
+			leaderless = host
 		}
 		if err == nil {
 			if err = whyUnusable(info, id); err == nil {
@@ -131,7 +133,26 @@ func (c *cluster) find(ctx context.Context, machines []*machine) error {
 	if !mayHaveSwarm {
 		return nil
 	}
-	return errors.New(printable(fmt.Sprintf("cannot use the swarm of context %q:\n%s", c.name, strings.Join(reasons, "\n"))) + "\n" + advice)
+	return errors.New(printable(fmt.Sprintf("cannot use the swarm of context %q:\n%s", c.name, strings.Join(reasons, "\n"))) + "\n" + c.advice(locked, leaderless))
+}
+
+// advice returns the way back to a working swarm that loses the least. Each argument is a manager in that state, or empty.
+func (c *cluster) advice(locked, leaderless string) string {
+	switch {
+	case locked != "":
+		return fmt.Sprintf("Unlock it with 'skep --context %s swarm unlock --all'", c.name)
+	case leaderless != "":
+		return fmt.Sprintf("Start the other managers. If they are gone for good, '%s status' says how to continue with this one", c.command(leaderless))
+	}
+	return fmt.Sprintf("Start its managers. If they are gone for good, use 'skep restore' with a backup, or 'skep context rm --force %s' to start over", c.name)
+}
+
+// command returns the start of a command line that acts on one machine. A plain "skep" would act on the context's host.
+func (c *cluster) command(host string) string {
+	if connect.IsSSH(host) || c.isLocal() {
+		return "skep -H " + host
+	}
+	return fmt.Sprintf("skep --context %s -H %s", c.name, host)
 }
 
 // electionTime is how long managers get to elect a leader, as just after they were unlocked.
@@ -153,7 +174,7 @@ func (c *cluster) ask(ctx context.Context, host string, machines []*machine) (cl
 		if m.server != nil && m.server.survey != nil && !m.server.survey.is("binary") {
 			return nil, swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive}, errors.New("it has no Skep installed")
 		}
-		if m.facts.isStopped {
+		if m.facts.isUninspected && !m.server.survey.is("running") {
 			return nil, swarm.Info{}, errors.New("its Skep is stopped: run 'systemctl start skep' there")
 		}
 		return nil, swarm.Info{}, errors.New("its node does not respond")

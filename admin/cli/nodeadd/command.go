@@ -73,6 +73,9 @@ func Command(docker command.Cli, cfg Config) *cobra.Command {
 			if err != nil && cmd.Context().Err() != nil {
 				return dockercli.StatusError{StatusCode: 130, Status: "interrupted: run the same command again to finish"}
 			}
+			if current := docker.CurrentContext(); err != nil && current != name && current != command.DefaultContextName {
+				return fmt.Errorf("%w\nThe current context is still %q", err, current)
+			}
 			return err
 		},
 	}

@@ -33,7 +33,7 @@ func (r *run) choosePackage(m *machine) error {
 		return err
 	}
 	if s.survey.is("binary") {
-		if why := p.whyKeep(s.survey, r.swarm.state.autolock && m.facts.swarm.ControlAvailable); why != "" {
+		if why := p.whyKeep(s.survey, s.survey.is("autolock") || r.swarm.state.autolock && m.facts.swarm.ControlAvailable); why != "" {
 			m.say("keeping Skep %s, because %s", s.survey.get("version"), why)
 			return nil
 		}
@@ -45,7 +45,7 @@ func (r *run) choosePackage(m *machine) error {
 // install makes Skep run on a server, now and after each boot.
 func (r *run) install(ctx context.Context, m *machine) error {
 	s := m.server
-	if s == nil || s.upload == nil && m.node != nil && !s.survey.is("staged") {
+	if s == nil || s.upload == nil && s.survey.is("running") && !s.survey.is("staged") {
 		return nil
 	}
 	start := "start"

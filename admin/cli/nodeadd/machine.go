@@ -90,14 +90,6 @@ func remoteMessage(err error) string {
 	return strings.ReplaceAll(sshconn.Reword(err).Error(), "Error response from daemon: ", "")
 }
 
-// command returns the start of a command line that acts on this machine. A plain "skep" would act on a manager.
-func (m *machine) command(c *cluster) string {
-	if m.server != nil || c.isLocal() {
-		return "skep -H " + m.host
-	}
-	return fmt.Sprintf("skep --context %s -H %s", c.name, m.host)
-}
-
 func (m *machine) close() {
 	if m.node != nil {
 		_ = m.node.Client.Close()
@@ -147,7 +139,7 @@ func (m *machine) inspect(ctx context.Context, stored *connect.Swarm) (err error
 	info := result.Info
 	f := &m.facts
 	f.swarm = info.Swarm
-	f.isStopped = false
+	f.isUninspected = false
 	f.fingerprint = m.node.Fingerprint
 	f.hasNewIdentity = m.node.Changed
 	if info.Swarm.LocalNodeState == swarm.LocalNodeStateLocked {

@@ -35,8 +35,8 @@ type facts struct {
 	hasNewIdentity bool
 	// command starts the hints that are for this machine.
 	command string
-	// isStopped is set if Skep is installed but not running.
-	isStopped bool
+	// isUninspected is set if Skep is installed, but is stopped or does not admit the login user.
+	isUninspected bool
 	// swarm and file are empty while Skep is not running there.
 	swarm swarm.Info
 	file  nodeFile
@@ -67,7 +67,7 @@ type plan struct {
 func (p plan) String() string {
 	switch {
 	case p.startsFirst:
-		return "its Skep is stopped, and will be started and checked"
+		return "its Skep is stopped or not accessible, and will be started and checked"
 	case p.creates:
 		return "it will create the swarm"
 	case p.entry == nil:
@@ -90,7 +90,7 @@ func makePlans(machines []facts, s swarmState, o options) []plan {
 	plans := make([]plan, len(machines))
 	for i, f := range machines {
 		p := &plans[i]
-		if f.isStopped { // it may be a member, whose proxy and networks still have their ports
+		if f.isUninspected { // it may be a member, whose proxy and networks still have their ports
 			p.startsFirst = true
 			p.problems = f.unfit
 			continue

@@ -42,7 +42,7 @@ func TestMakePlans(t *testing.T) {
 		"poses as reflashed":     {machine: facts{hostname: "x", given: addressIn("10.0.0.1"), hasNewIdentity: true}, want: "m1 is still up"},
 		"promoted":               {machine: facts{hostname: "w1", swarm: swarm.Info{NodeID: "id-w1"}}, options: options{manager: true}, want: "promoted to manager$"},
 		"of another swarm":       {machine: facts{hostname: "x", swarm: swarm.Info{NodeID: "other"}}, want: "another swarm"},
-		"stopped":                {machine: facts{hostname: "m1", given: addressIn("10.0.0.1"), isStopped: true, ports: busy}, want: "started and checked$"},
+		"stopped":                {machine: facts{hostname: "m1", given: addressIn("10.0.0.1"), isUninspected: true, ports: busy}, want: "started and checked$"},
 		"locked":                 {machine: facts{swarm: swarm.Info{LocalNodeState: swarm.LocalNodeStateLocked}}, want: "unlock it first"},
 		"reflashed, new name":    {machine: facts{hostname: "x", given: addressIn("10.0.0.2")}, want: "as a manager; replaces m2$"},
 		"reflashed, new address": {machine: facts{hostname: "m2", given: addressIn("10.0.0.4")}, want: "as a manager; replaces m2$"},

@@ -120,11 +120,14 @@ func (m *machine) askPassword(isRetry bool) (string, error) {
 
 // attach inspects the running node through the shell's login.
 func (m *machine) attach(ctx context.Context, stored *connect.Swarm) error {
+	m.facts.isUninspected = false
 	err := m.server.shell.ShareLogin(ctx, m.server.target)
 	if errors.Is(err, sshconn.ErrNotShared) {
+		// An older release serves the API only as the login user, who may not have access yet.
 		_, err = m.openRootShell(ctx)
+		m.facts.isUninspected = err == nil && !m.server.isRoot && m.server.target.CheckNewLogin(ctx) != nil
 	}
-	if err != nil {
+	if err != nil || m.facts.isUninspected {
 		return err
 	}
 	return m.inspect(ctx, stored)
@@ -137,7 +140,7 @@ func (s survey) facts() facts {
 	f := facts{
 		hostname: s.get("hostname"), arch: goArch(s.get("arch")), kernel: s.get("kernel"),
 		clockAhead: clockAhead(s.get("time")), ports: map[string]string{}, unfit: s.unfit(), overSSH: true,
-		isStopped: s.is("binary") && !s.is("running"),
+		isUninspected: s.is("binary") && !s.is("running"),
 	}
 	for _, line := range s["address"] {
 		device, address, _ := strings.Cut(line, " ")

@@ -32,4 +32,5 @@ if has skep; then
 	if DOCKER_CONTEXT=default skep ${1:+"--host=unix://$1"} system dial-stdio </dev/null >/dev/null 2>&1; then echo "running"; fi
 fi
 [ ! -d /var/cache/skep-upload ] || echo "staged" # an installation was interrupted
+[ ! -e /var/lib/skep/locked ] || echo "autolock"
 echo "time $(date -u +%Y-%m-%dT%H:%M:%SZ)"

@@ -188,3 +188,16 @@ func TestServer_APackageWaitsForTheLockAndReplacesAnUpload(t *testing.T) {
 	r.run("skep node add --package $RELEASE ssh://root@s3", `uploading skep_.*\.deb`, "2 workers")
 	r.visit(third)
 }
+
+func TestServer_OfThePreviousReleaseIsAddedByASudoUser(t *testing.T) {
+	needs.Long(t)
+	r := newTestRig(t)
+	r.server("s1")
+	second := r.server("s2")
+	r.run("install " + nodetest.Released(t, nodetest.PreviousRelease) + " " + second.Path("debian/usr/bin/skep"))
+	r.run("skep node add --name prod --email ops@example.com ssh://root@s1 ssh://ci@s2", "1 manager and 1 worker")
+	r.deploySite(second)
+
+	// The server's own context now points to the server, as if the command had been run there.
+	r.run("tar -c .docker | ssh root@s1 tar -x; skep node ls; docker node ls")
+}
