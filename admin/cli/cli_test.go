@@ -453,7 +453,8 @@ func TestRun_MisuseEndsAsWithTheRealClient(t *testing.T) {
 		needs.Missing(t, "older clients say other things: %s %v", is, err)
 	}
 	t.Setenv("DOCKER_HOST", "unix:///nonexistent/skep.sock")
-	name := strings.NewReplacer("docker", "X", "Docker", "X", "skep", "X", "Skep", "X")
+	const ownCommand = "  add         Create a swarm from machines, or add them to one\n"
+	name := strings.NewReplacer("docker", "X", "Docker", "X", "skep", "X", "Skep", "X", ownCommand, "")
 	for _, line := range []string{
 		"service create", "service create --replicas x img", "service create --nope img", "node", "xyzzy", "service xyzzy", "run",
 		"run --memory xx img", "swarm join", "node ls x", "stack deploy", "exec", "--nope", "secret create a /nonexistent",

@@ -121,7 +121,7 @@ func makeCredentials(cli command.Cli, stdout io.Writer, swarm string, o credenti
 	if err != nil {
 		return err
 	}
-	c, err := formerCredentials(cli.ContextStore(), swarm, all.servers.PEM())
+	c, err := formerCredentials(cli.ContextStore(), swarm, all.servers.PEM(), len(addresses) == 0)
 	if err != nil && o.output == "" {
 		return err
 	}

@@ -103,7 +103,7 @@ func (c credentials) save(name string, s store.Store) error {
 // formerCredentials returns the managers of the context with that name, or nothing if there
 // is none. A context with another authority is an error, because it must not be
 // replaced.
-func formerCredentials(s store.Reader, name string, serverCA []byte) (credentials, error) {
+func formerCredentials(s store.Reader, name string, serverCA []byte, keepsHost bool) (credentials, error) {
 	meta, err := s.GetMetadata(name)
 	if errdefs.IsNotFound(err) {
 		return credentials{}, nil
@@ -115,10 +115,13 @@ func formerCredentials(s store.Reader, name string, serverCA []byte) (credential
 	if err != nil {
 		return credentials{}, err
 	}
+	at, err := docker.EndpointFromContext(meta)
+	if tls == nil && connect.IsSSH(at.Host) && keepsHost {
+		return credentials{}, nil // it gets its certificate when a flashed machine is added
+	}
 	if tls == nil || !bytes.Equal(tls.CA, serverCA) {
 		return credentials{}, fmt.Errorf("there is another docker context %s: remove it with docker context rm %s, or take another name", name, name)
 	}
-	at, err := docker.EndpointFromContext(meta)
 	c, _ := meta.Metadata.(command.DockerContext)
 	return credentials{host: at.Host, fields: c.AdditionalFields}, err
 }

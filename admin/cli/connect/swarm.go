@@ -126,6 +126,16 @@ func (s *Swarm) ID() string { return s.known().ID }
 // HasAddedMachines reports whether [Swarm.Record] has stored a machine in the context.
 func (s *Swarm) HasAddedMachines() bool { return len(s.known().Machines) > 0 }
 
+// HostOf returns the address at which a node was added, or "".
+func (s *Swarm) HostOf(nodeID string) string {
+	for _, m := range s.known().Machines {
+		if m.NodeID == nodeID {
+			return m.Host
+		}
+	}
+	return ""
+}
+
 // Hosts returns the context's host, and then its other managers. It is empty if the context does not exist.
 func (s *Swarm) Hosts() []string {
 	s.mu.Lock()

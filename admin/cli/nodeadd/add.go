@@ -25,8 +25,10 @@ type run struct {
 	options  options
 	machines []*machine
 	swarm    *cluster
-	// otherServers are the managers that were not listed, but whose firewalls are to be opened.
+	// otherServers are the members that were not listed, but whose firewalls are to be opened.
 	otherServers []*machine
+	// tried has their hosts, and those at which the login has failed.
+	tried []string
 }
 
 func (r *run) add(ctx context.Context) error {
@@ -45,24 +47,45 @@ func (r *run) add(ctx context.Context) error {
 	if err := r.each("replace the old entry", r.confirmReplacement)(ctx); err != nil {
 		return fmt.Errorf("%w\nNothing was changed", err)
 	}
-	for _, step := range []func(context.Context) error{
+	for _, step := range r.steps() {
+		if err := step(ctx); err != nil {
+			return fmt.Errorf("%w\nRun the same command again to finish", err)
+		}
+	}
+	return nil
+}
+
+// steps returns those that follow the checks.
+func (r *run) steps() []func(context.Context) error {
+	installation := []func(context.Context) error{
 		r.each("install Skep", r.install),
 		r.each("give the login user access", r.grantAccess),
 		r.checkStarted,
-		r.each("replace the old entry", r.confirmReplacement),
+	}
+	if r.options.installOnly {
+		return append(installation, r.suggestRestore)
+	}
+	return append(installation,
+		r.each("replace the old entry", r.confirmReplacement), // for a node that has only just started
 		r.createSwarm,
 		r.openFirewalls,
 		r.each("join the swarm", r.join),
 		r.each("replace the old entry", r.removeOldEntry),
 		r.enableProxy,
 		r.verify,
-		r.lock, // last, because a user who fixes a failed step may well reboot
+		r.lock, // after the tests, because a user who fixes a failed one may well reboot
 		r.summarize,
 		r.useContext,
-	} {
-		if err := step(ctx); err != nil {
-			return fmt.Errorf("%w\nRun the same command again to finish", err)
+	)
+}
+
+func (r *run) suggestRestore(context.Context) error {
+	for _, m := range r.machines {
+		restore := r.swarm.command(m.host) + " restore"
+		if m.facts.given.IsValid() && m.facts.file.Swarm.Advertise == "" {
+			restore += " --advertise-addr " + m.facts.given.String()
 		}
+		m.say("Skep runs, and is in no swarm. To restore one, run '%s FILE', and then 'skep node add %s'.", restore, m.host)
 	}
 	return nil
 }
@@ -99,7 +122,7 @@ func (r *run) check(ctx context.Context) error {
 		}
 	}
 	if r.options.openFirewall {
-		r.logInToManagers(ctx)
+		r.logInToOthers(ctx, r.swarm.stored.Hosts()) // now, so that the requests to a manager share this login
 	}
 	var reached []*machine
 	for i, m := range r.machines {

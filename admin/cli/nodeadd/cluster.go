@@ -25,6 +25,8 @@ type cluster struct {
 	// name is the context's.
 	name   string
 	stored *connect.Swarm
+	// isIgnored is set for --install-only, which must work when the swarm is lost.
+	isIgnored bool
 	// manager is nil while there is no swarm. host is its URL.
 	manager client.APIClient
 	host    string
@@ -74,7 +76,7 @@ func (c *cluster) isLocal() bool {
 
 // checkNamed finds the swarm of a local context, so that a missing --name is reported before any login.
 func (c *cluster) checkNamed(ctx context.Context) error {
-	if !c.isLocal() {
+	if !c.isLocal() || c.isIgnored {
 		return nil
 	}
 	for _, host := range c.stored.Hosts() {
@@ -89,7 +91,7 @@ func (c *cluster) checkNamed(ctx context.Context) error {
 // find connects to a manager that has a leader. It leaves manager nil only if the context certainly has no swarm, because
 // the command then creates one.
 func (c *cluster) find(ctx context.Context, machines []*machine) error {
-	if c.manager != nil {
+	if c.manager != nil || c.isIgnored {
 		return nil
 	}
 	id := c.stored.ID()
@@ -144,7 +146,8 @@ func (c *cluster) advice(locked, leaderless string) string {
 	case leaderless != "":
 		return fmt.Sprintf("Start the other managers. If they are gone for good, '%s status' says how to continue with this one", c.command(leaderless))
 	}
-	return fmt.Sprintf("Start its managers. If they are gone for good, use 'skep restore' with a backup, or 'skep context rm --force %s' to start over", c.name)
+	return fmt.Sprintf("Start its managers. If they are gone for good, prepare a machine for a backup with 'skep node add --install-only MACHINE',\n"+
+		"or use 'skep context rm --force %s' to start over", c.name)
 }
 
 // command returns the start of a command line that acts on one machine. A plain "skep" would act on the context's host.

@@ -7,15 +7,21 @@ package nodeadd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/mail"
+	"net/url"
+	"os"
+	"path/filepath"
 	"time"
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
+	dockerconfig "github.com/docker/cli/cli/config"
 	dockercontext "github.com/docker/cli/cli/context"
 	"github.com/docker/cli/cli/context/store"
+	"github.com/gofrs/flock"
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/apiclient"
@@ -32,9 +38,9 @@ type Config struct {
 
 // options are the flags.
 type options struct {
-	name, email, packagePath, advertise, keyFile     string
-	manager, autolock, dryRun, replace, openFirewall bool
-	timeout                                          time.Duration
+	name, email, packagePath, advertise, keyFile                  string
+	manager, autolock, dryRun, replace, openFirewall, installOnly bool
+	timeout                                                       time.Duration
 }
 
 const help = `Create a swarm from machines, or add them to one.
@@ -64,11 +70,12 @@ func Command(docker command.Cli, cfg Config) *cobra.Command {
 				return err
 			}
 			name := cmp.Or(o.name, docker.CurrentContext())
+			defer lockContext(cmd.Context(), docker, name)()
 			stored, err := connect.OpenSwarm(docker, name, func() (*dockercontext.TLSData, error) { return cfg.NewKeys(name) })
 			if err != nil {
 				return err
 			}
-			r := &run{docker: docker, cfg: cfg, options: o, machines: machines, swarm: &cluster{name: name, stored: stored}}
+			r := &run{docker: docker, cfg: cfg, options: o, machines: machines, swarm: &cluster{name: name, stored: stored, isIgnored: o.installOnly}}
 			err = r.add(cmd.Context())
 			if err != nil && cmd.Context().Err() != nil {
 				return dockercli.StatusError{StatusCode: 130, Status: "interrupted: run the same command again to finish"}
@@ -91,7 +98,23 @@ func Command(docker command.Cli, cfg Config) *cobra.Command {
 	flags.BoolVar(&o.replace, "replace", false, "Replace the old entry of a reinstalled machine without asking")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "Only check the machines")
 	flags.DurationVar(&o.timeout, "timeout", time.Minute, "How long to wait for a machine to boot, to join, or to start a container")
+	flags.BoolVar(&o.installOnly, "install-only", false, "Install and start Skep without a swarm, as 'skep restore' needs it")
+	for _, other := range []string{"name", "manager", "autolock", "email", "advertise-addr", "open-firewall", "replace"} {
+		cmd.MarkFlagsMutuallyExclusive("install-only", other)
+	}
 	return cmd
+}
+
+// lockContext makes commands for one context take turns. Otherwise each of several could create a swarm.
+func lockContext(ctx context.Context, docker command.Cli, name string) (unlock func()) {
+	// Errors are ignored, because a configuration that cannot be written cannot get a new swarm either.
+	_ = os.MkdirAll(dockerconfig.Dir(), 0o700)
+	lock := flock.New(filepath.Join(dockerconfig.Dir(), ".skep-"+url.PathEscape(name)+".lock"))
+	if locked, err := lock.TryLock(); err == nil && !locked {
+		fmt.Fprintf(docker.Out(), "Waiting for another 'skep node add' with context %q.\n", name)
+		_, _ = lock.TryLockContext(ctx, 100*time.Millisecond)
+	}
+	return func() { _ = lock.Close() }
 }
 
 func (o options) check(cmd *cobra.Command, machines int) error {
@@ -101,12 +124,12 @@ func (o options) check(cmd *cobra.Command, machines int) error {
 		}
 	}
 	global := cmd.Root().Flags()
-	context, _ := global.GetString("context")
+	chosen, _ := global.GetString("context")
 	_, mailErr := mail.ParseAddress(o.email)
 	switch {
-	case o.name != "" && context != "" && context != o.name:
+	case o.name != "" && chosen != "" && chosen != o.name:
 		return errors.New("--name and --context name different contexts: give only one")
-	case global.Changed("host") && (o.name != "" || context != ""):
+	case global.Changed("host") && (o.name != "" || chosen != ""):
 		return errors.New("--host cannot be combined with a context here: list that manager among the machines instead")
 	case o.keyFile != "" && !o.autolock:
 		return errors.New("--unlock-key-file needs --autolock")

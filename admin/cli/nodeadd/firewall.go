@@ -102,11 +102,19 @@ func (r *run) openFirewalls(ctx context.Context) error {
 	}
 	var listed []netip.Addr
 	for _, m := range r.machines {
-		listed = append(listed, r.sourceAddress(ctx, m))
+		listed = append(listed, r.sourceAddress(ctx, m), r.routeSource(ctx, m))
 	}
 	all := slices.Clone(listed)
 	for _, n := range r.swarm.state.nodes {
 		all = append(all, addressOf(n))
+		if n.Status.State == swarm.NodeStateReady {
+			r.logInToOthers(ctx, []string{r.swarm.stored.HostOf(n.ID)})
+		}
+	}
+	// The context may still list a machine that has left.
+	members := slices.DeleteFunc(slices.Clone(r.otherServers), func(m *machine) bool { return r.swarm.state.node(m.facts.swarm.NodeID) == nil })
+	for _, m := range members {
+		all = append(all, r.sourceAddress(ctx, m), r.routeSource(ctx, m))
 	}
 	for _, m := range r.machines {
 		bridge, err := m.node.Client.NetworkInspect(ctx, "bridge", client.NetworkInspectOptions{})
@@ -120,7 +128,7 @@ func (r *run) openFirewalls(ctx context.Context) error {
 			return m.failed("open the firewall", err)
 		}
 	}
-	for _, m := range r.otherServers {
+	for _, m := range members {
 		if err := r.open(ctx, m, openings{peers: peersOf(m.facts, listed)}); err != nil {
 			return m.failed("open the firewall", err)
 		}
@@ -128,13 +136,15 @@ func (r *run) openFirewalls(ctx context.Context) error {
 	return nil
 }
 
-// logInToManagers reaches the context's managers that were not listed, whose firewalls must admit the new machines.
-func (r *run) logInToManagers(ctx context.Context) {
-	for _, host := range r.swarm.stored.Hosts() {
+// logInToOthers reaches members that were not listed, whose firewalls must admit the new machines.
+func (r *run) logInToOthers(ctx context.Context, hosts []string) {
+	for _, host := range hosts {
+		isKnown := slices.Contains(r.tried, host) || slices.ContainsFunc(r.machines, func(listed *machine) bool { return listed.host == host })
 		m, err := parseMachine(r.docker, host)
-		if err != nil || m.server == nil || slices.ContainsFunc(r.machines, func(listed *machine) bool { return listed.host == host }) {
+		if err != nil || m.server == nil || isKnown {
 			continue
 		}
+		r.tried = append(r.tried, host)
 		if err := m.logIn(ctx, r.swarm.stored); err != nil {
 			r.warn("the firewall of %s stays as it is: %v", m.name, sshconn.Reword(err))
 			m.close()
@@ -158,14 +168,23 @@ func (r *run) sourceAddress(ctx context.Context, m *machine) netip.Addr {
 	if i := slices.IndexFunc(m.facts.addresses, func(a deviceAddress) bool { return a.device == chosen }); i >= 0 {
 		own = m.facts.addresses[i].address
 	}
-	if !own.IsValid() && manager.IsValid() && m.server != nil {
-		source, _ := m.server.shell.Run(ctx, `ip route get "$1" | sed -n 's/.* src \([^ ]*\).*/\1/p'`, manager.String())
-		own = addressIn(source)
+	if !own.IsValid() {
+		own = r.routeSource(ctx, m)
 	}
 	if isBehindNAT := tunnel.IsPublic(manager) && !tunnel.IsPublic(own); isBehindNAT {
 		return cmp.Or(m.facts.given, own)
 	}
 	return cmp.Or(own, m.facts.given)
+}
+
+// routeSource returns a server's own address on its route to the leader. Behind a provider's NAT, its neighbours see this
+// address as well as the public one.
+func (r *run) routeSource(ctx context.Context, m *machine) netip.Addr {
+	if m.server == nil {
+		return netip.Addr{}
+	}
+	source, _ := m.server.shell.Run(ctx, `ip route get "$1" | sed -n 's/.* src \([^ ]*\).*/\1/p'`, r.swarm.leaderAddress().String())
+	return addressIn(source)
 }
 
 // firewallAdvice returns the rules that let a machine and some nodes reach each other.

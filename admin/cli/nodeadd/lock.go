@@ -10,13 +10,14 @@ import (
 	"path/filepath"
 
 	"github.com/moby/moby/api/types/swarm"
-	"github.com/moby/moby/client"
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/pki/identity"
 	"skep/pki/seal"
 )
+
+const autolockPath = "/skep/swarm/autolock"
 
 // lock turns autolock on. A swarm that locks before the user has the key is lost at the next power cut, so the key is made
 // here, and sent only after it has been saved or shown.
@@ -52,6 +53,9 @@ func (r *run) setKey(ctx context.Context) error {
 		}
 		return r.handOver(current.Key, saved)
 	}
+	if err := apiclient.Get(ctx, r.swarm.manager, "/skep/swarm", new(api.SwarmState)); errors.Is(err, apiclient.ErrNoRoute) {
+		return errors.New("this manager's release cannot take a key: run 'skep swarm update --autolock' first")
+	}
 	key := saved // from an interrupted run
 	if key == "" {
 		key = identity.FormatUnlockKey(seal.NewSecret())
@@ -61,15 +65,7 @@ func (r *run) setKey(ctx context.Context) error {
 	if err := r.handOver(key, saved); err != nil {
 		return err
 	}
-	return sendKey(ctx, r.swarm.manager, key)
-}
-
-func sendKey(ctx context.Context, manager client.APIClient, key string) error {
-	err := apiclient.Post(ctx, manager, "/skep/swarm/autolock", swarm.UnlockRequest{UnlockKey: key}, nil)
-	if errors.Is(err, apiclient.ErrNoRoute) {
-		return errors.New("this manager's release cannot take a key. Discard that one, and run 'skep swarm update --autolock'")
-	}
-	return err
+	return apiclient.Post(ctx, r.swarm.manager, autolockPath, swarm.UnlockRequest{UnlockKey: key}, nil)
 }
 
 // handOver gives the key to the user. saved is the one that is already in the user's file, if any.

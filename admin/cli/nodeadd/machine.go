@@ -111,7 +111,8 @@ func (m *machine) awaitBoot(ctx context.Context, stored *connect.Swarm, limit ti
 		case err == nil || ctx.Err() != nil || hasStatus(err, http.StatusServiceUnavailable):
 			return err
 		case strings.Contains(err.Error(), "tls: "): // crypto/tls does not export the type of a peer's alert
-			return finalError{fmt.Errorf("%w\nIts node file must have the section that 'skep credentials' prints for this context, a DNS name must be in admin.hosts, and its clock must be right", err)}
+			return finalError{fmt.Errorf("%w\nIts node file must have the section that 'skep credentials' prints for this context, on the computer that has ~/.docker/skep/CONTEXT. "+
+				"A DNS name must be in admin.hosts, and the machine's clock must be right", err)}
 		case client.IsErrConnectionFailed(err):
 			return errSilent
 		}

@@ -68,6 +68,8 @@ func (p plan) String() string {
 	switch {
 	case p.startsFirst:
 		return "its Skep is stopped or not accessible, and will be started and checked"
+	case p.role == "":
+		return "it will join no swarm"
 	case p.creates:
 		return "it will create the swarm"
 	case p.entry == nil:
@@ -100,9 +102,15 @@ func makePlans(machines []facts, s swarmState, o options) []plan {
 			s.dataPort = f.file.Swarm.DataPath.Port
 		}
 		p.findEntries(f, s)
-		p.chooseRole(o)
+		if !o.installOnly {
+			p.chooseRole(o)
+		}
 		if f.swarm.LocalNodeState == swarm.LocalNodeStateLocked {
 			p.refuse("it is a locked manager: unlock it first with '%s swarm unlock'", f.command)
+			continue
+		}
+		if o.installOnly && f.swarm.NodeID != "" {
+			p.refuse("it is already in a swarm: omit --install-only")
 			continue
 		}
 		if p.entry == nil && f.swarm.NodeID != "" {
@@ -133,7 +141,7 @@ func (f facts) isMachineOf(n *swarm.Node) bool {
 	return f.overSSH || reported == "" || reported.Fingerprint() == f.fingerprint
 }
 
-const renameAdvice = "Give each machine its own host name, with 'hostnamectl set-hostname' or the node file's 'hostname'"
+const renameAdvice = "Give each machine its own host name, with 'hostnamectl set-hostname NAME; systemctl try-restart skep' or the node file's 'hostname'"
 
 func (p *plan) findEntries(f facts, s swarmState) {
 	p.entry = s.node(f.swarm.NodeID)
@@ -176,6 +184,11 @@ func (p *plan) checkNewMachine(f facts, s swarmState, o options) {
 	}
 	if skew := (f.clockAhead - s.clockAhead).Abs(); skew > maxClockSkew {
 		p.refuse("its clock differs from %s by %s: turn on NTP, with 'timedatectl set-ntp true' or the node file's 'network.ntp'", reference, skew.Round(time.Second))
+	}
+	device, _, _ := strings.Cut(o.advertise, ":")
+	namesDevice := o.advertise != "" && !addressIn(o.advertise).IsValid()
+	if namesDevice && len(f.addresses) > 0 && !slices.ContainsFunc(f.addresses, func(a deviceAddress) bool { return a.device == device }) {
+		p.refuse("--advertise-addr: it has no network interface %s with an address; want one such as %s", device, f.addresses[0].device)
 	}
 	if inFile := f.file.Swarm.Advertise; o.advertise != "" && inFile != "" && inFile != o.advertise {
 		p.refuse("its node file sets swarm.advertise to %s: change it there, or omit --advertise-addr", inFile)

@@ -48,6 +48,7 @@ func TestMakePlans(t *testing.T) {
 		"reflashed, new address": {machine: facts{hostname: "m2", given: addressIn("10.0.0.4")}, want: "as a manager; replaces m2$"},
 		"half replaced":          {machine: facts{hostname: "m3"}, want: "as a manager; replaces m3$"},
 		"behind another router":  {machine: facts{hostname: "x", addresses: []deviceAddress{{"eth0", addressIn("10.0.0.3")}}}, want: "as a worker$"},
+		"no such interface":      {machine: facts{addresses: []deviceAddress{{device: "eth0"}}}, options: options{advertise: "ens10"}, want: "no network interface ens10"},
 		"everything is wrong": {
 			machine: facts{hostname: "W1", clockAhead: -time.Hour, ports: busy, unfit: []string{"no cgroups"}}, options: options{manager: true, email: "a@b"},
 			want: "already has a node named W1.*no cgroups.*clock differs from the manager's by 1h.*2377/tcp is in use by dockerd.*80/tcp is in use by nginx",

@@ -108,3 +108,10 @@ func TestFlashed_ABlockedOverlayPortFailsTheCommand(t *testing.T) {
 	hint := regexp.MustCompile(`skep --context .* status`).FindString(r.fails("skep node add --replace $w1"))
 	r.run(hint, "--force-new-cluster")
 }
+
+func TestFlashed_CommandsAtOnceCreateOneSwarm(t *testing.T) {
+	r := newTestRig(t)
+	r.flashed("m1")
+	r.flashed("m2")
+	r.run("skep node add --name prod $m1 & skep node add --name prod $m2; wait $!", "1 manager and 1 worker")
+}

@@ -201,3 +201,34 @@ func TestServer_OfThePreviousReleaseIsAddedByASudoUser(t *testing.T) {
 	// The server's own context now points to the server, as if the command had been run there.
 	r.run("tar -c .docker | ssh root@s1 tar -x; skep node ls; docker node ls")
 }
+
+func TestServer_TakesAFlashedWorkerAndIsRestoredAfterItsLoss(t *testing.T) {
+	needs.Long(t)
+	r := newTestRig(t)
+	n := r.server("s1")
+	r.run("skep node add --name prod --email ops@example.com ssh://ci@s1")
+	r.flashed("w1")
+	r.run("skep node add $w1; docker node ls", "1 manager and 1 worker")
+	r.deploySite(n)
+	r.run("echo 'a long passphrase' >passphrase; skep backup --passphrase-file passphrase FILE")
+
+	n.PowerOff(t)
+	n.InstallDebian(t, r.ssh)
+	r.fails("skep node add ssh://ci@s1", "--install-only")
+	hints := regexp.MustCompile(`'(skep .*?)'`).FindAllStringSubmatch(r.run("skep node add --install-only ssh://ci@s1"), 2)
+	r.run(hints[0][1] + " --passphrase-file passphrase")
+	r.run(hints[1][1], "already a manager")
+	r.visit(n)
+}
+
+func TestServer_WorkersBehindNATAndUfwAreAddedOneByOneAndPromoted(t *testing.T) {
+	needs.Long(t)
+	r := newTestRig(t)
+	r.Rent(t, nodetest.Rental{NAT: true})
+	for _, name := range []string{"s1", "s2", "s3"} {
+		r.server(name)
+		r.run("ssh root@" + name + " 'ufw allow ssh; ufw --force enable'; skep node add --name prod --open-firewall ssh://root@" + name)
+	}
+	r.run("ssh root@s2 ufw status", `10\.0\.0\.14`)
+	r.run("skep node add --manager ssh://root@s2 ssh://root@s3", "3 managers")
+}
