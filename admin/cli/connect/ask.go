@@ -85,6 +85,9 @@ func (s *Swarm) ask(ctx context.Context, n *node) answer {
 	defer cancel()
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{ConnectDone: func(_, _ string, err error) { connected.CompareAndSwap(false, err == nil) }}
+	if limit == LoginTimeout && len(s.Hosts()) > 1 { // only the login may take that long
+		trace.GotConn = func(httptrace.GotConnInfo) { time.AfterFunc(3*patience, cancel) }
+	}
 	info, err := n.swarmInfo(httptrace.WithClientTrace(ctx, trace))
 	a := answer{node: n, info: info, err: err, unverified: !s.isVerified(n)}
 	a.silent = errors.Is(ctx.Err(), context.DeadlineExceeded) && !connected.Load()

@@ -199,7 +199,7 @@ func (r *run) summarize(ctx context.Context) error {
 	managers := len(r.swarm.state.managers())
 	r.say("The swarm is ready, with %s and %s.", count(managers, "manager"), count(len(r.swarm.state.nodes)-managers, "worker"))
 	if managers == 2 {
-		r.warn("with two managers, the loss of either one stops all changes to the swarm. Add a third with 'skep node add --manager'.")
+		r.warn("with two managers, the loss of one can still stop all changes to the swarm. Add a third with 'skep node add --manager'.")
 	}
 	r.showProblems(ctx)
 	return nil

@@ -37,6 +37,7 @@ func (r *run) choosePackage(m *machine) error {
 			m.say("keeping Skep %s, because %s", s.survey.get("version"), why)
 			return nil
 		}
+		m.say("%s will replace Skep %s, which restarts the node but not its containers", filepath.Base(p.path), s.survey.get("version"))
 	}
 	s.upload = &p
 	return nil
@@ -44,8 +45,19 @@ func (r *run) choosePackage(m *machine) error {
 
 // install makes Skep run on a server, now and after each boot.
 func (r *run) install(ctx context.Context, m *machine) error {
+	if m.server == nil {
+		return nil
+	}
+	if err := r.start(ctx, m); err != nil {
+		return err
+	}
+	_, err := m.server.shell.Run(ctx, installScript, "link")
+	return err
+}
+
+func (r *run) start(ctx context.Context, m *machine) error {
 	s := m.server
-	if s == nil || s.upload == nil && s.survey.is("running") && !s.survey.is("staged") {
+	if s.upload == nil && s.survey.is("running") && !s.survey.is("staged") {
 		return nil
 	}
 	start := "start"

@@ -38,13 +38,15 @@ binary)
 	fi
 	mv -f $prefix/bin/skep.upload $prefix/bin/skep
 	;;
+link) # "docker -H ssh://" runs docker here. A package of Docker overwrites the link.
+	bin=$(dirname "$(command -v skep)")
+	command -v docker >/dev/null || [ ! -w "$bin" ] || ln -sf skep "$bin/docker"
+	;;
 start) # UNIT NODE_FILE start|restart
 	skep=$(readlink -f "$(command -v skep)")
 	[ -e /etc/swarm.yaml ] || printf %s "$3" | put 600 /etc/swarm.yaml
 	[ -e $units/skep.service ] || [ -e /etc/systemd/system/skep.service ] || [ -e /usr/local/lib/systemd/system/skep.service ] ||
 		printf %s "$2" | sed "s|/usr/bin/skep|$skep|g" | put 644 $units/skep.service
-	# "docker -H ssh://" runs docker here. A package of Docker overwrites the link.
-	command -v docker >/dev/null || ln -sf skep "$(dirname "$skep")/docker"
 	systemctl daemon-reload
 	systemctl --quiet enable skep
 	rm -rf $stage

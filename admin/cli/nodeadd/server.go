@@ -75,7 +75,7 @@ func (m *machine) logIn(ctx context.Context, stored *connect.Swarm) error {
 	// The docker CLI runs "docker" on the server. If that is Docker's own, only a path in the URL leads it to Skep.
 	const socket = "/run/skep.sock"
 	known := stored.Hosts()
-	needsPath := s.survey.hasTool("docker") && s.target.Socket() == "" && !s.survey.is("running")
+	needsPath := s.survey.hasTool("docker") && s.target.Socket() == "" && (s.survey.is("default-socket") || !s.survey.is("running"))
 	if slices.Contains(known, m.host+socket) || needsPath && !slices.Contains(known, m.host) {
 		m.host += socket
 		s.target = s.target.WithSocket(socket)

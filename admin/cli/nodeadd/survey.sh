@@ -33,4 +33,5 @@ if has skep; then
 fi
 [ ! -d /var/cache/skep-upload ] || echo "staged" # an installation was interrupted
 [ ! -e /var/lib/skep/locked ] || echo "autolock"
+[ ! -S /run/skep.sock ] || echo "default-socket"
 echo "time $(date -u +%Y-%m-%dT%H:%M:%SZ)"

@@ -105,7 +105,8 @@ func (r *run) showProblems(ctx context.Context) {
 	hasTwoManagers := len(r.swarm.state.managers()) == 2
 	for _, p := range found {
 		isSaid := p.Kind == problems.QuorumAtRisk && hasTwoManagers
-		if p.Severity != problems.Info && !isSaid {
+		isRetested := p.Kind == problems.TasksUnreached // the report may be older than this command's test
+		if p.Severity != problems.Info && !isSaid && !isRetested {
 			r.warn("%s", describe(p))
 		}
 	}

@@ -1,8 +1,11 @@
 package sshconn
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"regexp"
+	"strings"
 )
 
 // loginError means that a login has failed, or that its connection was lost.
@@ -11,6 +14,17 @@ type loginError string
 func (e loginError) Error() string { return string(e) }
 
 const errLost = loginError("the ssh connection was lost")
+
+// failure describes an ssh that has exited with an error.
+func failure(host string, stderr tail, err error) error {
+	message := cmp.Or(strings.TrimSpace(strings.ReplaceAll(string(stderr), "\r", "")), err.Error())
+	if strings.Contains(message, "Host key verification failed") {
+		message += " Log in once with ssh in a terminal to check the host key."
+	}
+	// Docker's client replaces any error that contains these words with its own, which hides the cause.
+	message = strings.NewReplacer("dial unix", "connect to", "connection refused", "Connection refused").Replace(message)
+	return loginError(fmt.Sprintf("ssh to %s failed: %s", host, message))
+}
 
 // IsDisconnected reports whether a request has failed because of ssh, and not because of the node.
 func IsDisconnected(err error) bool {

@@ -6,20 +6,12 @@
 package sshconn
 
 import (
-	"bufio"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"net"
-	"os"
 	"os/exec"
-	"runtime"
-	"slices"
 	"strings"
-	"syscall"
-	"time"
 
 	"github.com/docker/cli/cli/connhelper/ssh"
 )
@@ -118,115 +110,3 @@ func Quote(words ...string) string {
 	}
 	return strings.Join(quoted, " ")
 }
-
-// process is a connection to the standard input and output of a remote command.
-type process struct {
-	withoutDeadlines
-	host   string
-	stdin  io.WriteCloser
-	stdout *bufio.Reader
-	stderr tail
-	stop   func()
-	// exited is closed when err and stderr may be read.
-	exited chan struct{}
-	err    error
-}
-
-// start runs a remote command until Close is called. It outlives ctx, because later requests use the same login.
-func (t Target) start(ctx context.Context, remote string) (*process, error) {
-	path, err := exec.LookPath("ssh")
-	if err != nil {
-		return nil, fmt.Errorf("install an OpenSSH client to use ssh:// addresses: %w", err)
-	}
-	options := []string{"-T", "-a", "-o", "ConnectTimeout=" + t.connectTimeout(ctx), "-o", "ServerAliveInterval=30", "-o", "RemoteCommand=none"}
-	line := slices.Concat([]string{path}, t.args(options...), []string{remote})
-	if runtime.GOOS != "windows" {
-		// ssh keeps the terminal, to ask for a password or about a new host key. It must survive Ctrl-C there, because
-		// commands still send requests afterwards, for example to pass the signal to a container.
-		line = append([]string{"/bin/sh", "-c", `trap '' INT QUIT; exec "$@"`, "sh"}, line...)
-	}
-	// Wait would close the pipe of Cmd.StdoutPipe while it still has unread output.
-	stdout, childStdout, err := os.Pipe()
-	if err != nil {
-		return nil, err
-	}
-	defer childStdout.Close()
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	p := &process{host: t.Name(), stdout: bufio.NewReader(stdout), exited: make(chan struct{})}
-	p.stop = func() {
-		cancel()
-		_ = stdout.Close()
-	}
-	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
-	cmd.Stdout = childStdout
-	cmd.Stderr = &p.stderr
-	cmd.WaitDelay = time.Second // a ProxyCommand can keep the standard error open
-	if runtime.GOOS != "windows" {
-		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // lets it restore the terminal
-	}
-	if p.stdin, err = cmd.StdinPipe(); err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		p.stop()
-		return nil, fmt.Errorf("start ssh: %w", err)
-	}
-	go func() {
-		p.err = cmd.Wait()
-		close(p.exited)
-	}()
-	return p, nil
-}
-
-// Read returns ssh's message in place of io.EOF if ssh or the remote command has failed.
-func (p *process) Read(b []byte) (int, error) {
-	n, err := p.stdout.Read(b)
-	return n, p.explain(err)
-}
-
-func (p *process) explain(err error) error {
-	if !errors.Is(err, io.EOF) {
-		return err
-	}
-	<-p.exited
-	if p.err == nil || errors.Is(p.err, exec.ErrWaitDelay) {
-		return err
-	}
-	message := cmp.Or(strings.TrimSpace(strings.ReplaceAll(string(p.stderr), "\r", "")), p.err.Error())
-	if strings.Contains(message, "Host key verification failed") {
-		message += " Log in once with ssh in a terminal to check the host key."
-	}
-	// Docker's client replaces any error that contains these words with its own, which hides the cause.
-	message = strings.NewReplacer("dial unix", "connect to", "connection refused", "Connection refused").Replace(message)
-	return loginError(fmt.Sprintf("ssh to %s failed: %s", p.host, message))
-}
-
-func (p *process) Write(b []byte) (int, error) { return p.stdin.Write(b) }
-
-func (p *process) CloseWrite() error { return p.stdin.Close() }
-
-func (p *process) Close() error {
-	_ = p.stdin.Close()
-	p.stop()
-	<-p.exited
-	return nil
-}
-
-// tail keeps the last few kilobytes that are written to it.
-type tail []byte
-
-func (t *tail) Write(b []byte) (int, error) {
-	*t = append(*t, b...)
-	*t = (*t)[max(0, len(*t)-4096):]
-	return len(b), nil
-}
-
-// withoutDeadlines completes a pair of pipes to a net.Conn. Pipes have no deadlines on Windows; ssh's keepalives detect a
-// dead peer instead.
-type withoutDeadlines struct{}
-
-func (withoutDeadlines) LocalAddr() net.Addr              { return &net.UnixAddr{Name: "ssh"} }
-func (withoutDeadlines) RemoteAddr() net.Addr             { return &net.UnixAddr{Name: "ssh"} }
-func (withoutDeadlines) SetDeadline(time.Time) error      { return nil }
-func (withoutDeadlines) SetReadDeadline(time.Time) error  { return nil }
-func (withoutDeadlines) SetWriteDeadline(time.Time) error { return nil }

@@ -50,7 +50,7 @@ func newHost(t *testing.T, program string) host {
 	t.Setenv("SOCKET", dir+"/socket")
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	// An installed skep must not stand in for the missing one.
-	const script = "#!/bin/sh\necho >>%[1]s/logins; printf 'Hello\\nHTTP'; for command; do :; done\ncase $command in *dial-stdio) PATH=%[1]s; esac\nexec /bin/sh -c \"$command\"\n"
+	const script = "#!/bin/sh\n[ $1 = -T ] || exit\necho >>%[1]s/logins; printf 'Hello\\nHTTP'; for command; do :; done\ncase $command in *dial-stdio) PATH=%[1]s; esac\nexec /bin/sh -c \"$command\"\n"
 	must(t, errors.Join(os.Symlink(self, filepath.Join(dir, program)), os.WriteFile(dir+"/ssh", fmt.Appendf(nil, script, dir), 0o700)))
 	t.Cleanup(func() {
 		CloseAll()

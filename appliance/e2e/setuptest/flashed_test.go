@@ -103,8 +103,11 @@ func TestFlashed_ABlockedOverlayPortFailsTheCommand(t *testing.T) {
 	r.run("skep --context prod service ls -q", "^$")
 	walled.Shell(t, "iptables -F INPUT")
 	r.run("skep node add --name prod --manager $m1 $w1", "will be promoted", "WARNING: with two managers")
+	third := r.flashed("m3")
+	r.run("skep node add --manager $m3")
+	third.PowerOff(t)
 	r.reflash(walled)
-	r.await("skep info", "no leader")
+	r.await("skep status", "--force-new-cluster")
 	hint := regexp.MustCompile(`skep --context .* status`).FindString(r.fails("skep node add --replace $w1"))
 	r.run(hint, "--force-new-cluster")
 }

@@ -198,6 +198,10 @@ func TestServer_OfThePreviousReleaseIsAddedByASudoUser(t *testing.T) {
 	r.run("skep node add --name prod --email ops@example.com ssh://root@s1 ssh://ci@s2", "1 manager and 1 worker")
 	r.deploySite(second)
 
+	// A second computer finds a server that has got Docker since.
+	r.run("ssh root@s1 ln -sf false /usr/bin/docker; export DOCKER_CONFIG=second; skep node add --name prod ssh://root@s1; skep context ls", "s1/run/skep.sock")
+	r.run("ssh root@s1 rm /usr/bin/docker; skep node add ssh://root@s1")
+
 	// The server's own context now points to the server, as if the command had been run there.
 	r.run("tar -c .docker | ssh root@s1 tar -x; skep node ls; docker node ls")
 }
@@ -231,4 +235,29 @@ func TestServer_WorkersBehindNATAndUfwAreAddedOneByOneAndPromoted(t *testing.T) 
 	}
 	r.run("ssh root@s2 ufw status", `10\.0\.0\.14`)
 	r.run("skep node add --manager ssh://root@s2 ssh://root@s3", "3 managers")
+}
+
+func TestServer_GetsCtrlCAlsoThroughAControlMaster(t *testing.T) {
+	needs.Long(t)
+	r := newTestRig(t)
+	n := r.flashed("s1")
+	n.ServeSSH(t, r.ssh)
+	n.CLI(t, r.Docker).LoadBusybox()
+	// The second run starts the master, and the third finds it.
+	for _, config := range []string{"", "ControlMaster auto\nControlPersist 30\nControlPath " + r.laptop.Path("master"), ""} {
+		r.ssh.Configure(t, config)
+		cmd := r.command(`exec skep -H ssh://root@$s1 run --rm busybox sh -c 'trap "exit 3" INT; echo started; sleep 99 & wait'`)
+		var terminal *os.File
+		must(t, r.laptop.DoInNetwork(func() (err error) {
+			terminal, err = pty.Start(cmd)
+			return err
+		}))
+		line, _ := bufio.NewReader(terminal).ReadString('\n')
+		_, _ = terminal.WriteString("\x03")
+		if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 3 {
+			t.Errorf("with %q: %s%v; want the container's status 3", config, line, err)
+		}
+		_ = terminal.Close()
+	}
+	r.run("ssh -O exit root@$s1")
 }
