@@ -267,4 +267,5 @@ func (c client) swarm() {
 	}
 	c.get("/skep/swarm", "/skep/swarm/tokens/worker", "/skep/swarm/tokens/manager")
 	c.do("POST /skep/swarm/unlock", c.do("GET /skep/swarm/unlock-key", ""))
+	c.do("POST /skep/swarm/autolock", c.do("GET /skep/swarm/unlock-key", ""))
 }
