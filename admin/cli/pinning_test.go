@@ -328,3 +328,46 @@ func TestContext_TriesAFailingLoginOnce(t *testing.T) {
 		t.Errorf("got %q, %+v", logins, got)
 	}
 }
+
+func TestTrust_DoesNotLeaveASwarmThatResponds(t *testing.T) {
+	r := newContextRig(t)
+	r.add("prod", r.first.host(), true)
+	for _, id := range []string{"other", "old"} { // a rehearsal has the ID of the real swarm
+		manage(id, r.third)
+		r.want("-H "+r.third.host()+" context trust "+r.third.key.Fingerprint(), "", "a context of its own")
+		r.want("config ls -q", "n1\n", "")
+	}
+}
+
+func TestContext_WithANewHostDoesNotReturnToItsOldSwarm(t *testing.T) {
+	r := newContextRig(t)
+	r.add("staging", r.first.host(), true)
+	r.third.state.Store(&swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive})
+	r.do("context update staging --docker host=%s", r.third.host())
+	for range 2 {
+		if got := r.do("--context staging config ls -q"); got.out != "n3\n" {
+			t.Errorf("got %+v", got)
+		}
+		manage("new", r.third)
+	}
+}
+
+func TestContext_OfAnotherUserKnowsItsSwarmBeforeItsFirstUse(t *testing.T) {
+	r := newContextRig(t)
+	file := filepath.Join(t.TempDir(), "context")
+	r.do("credentials prod --host %s --host %s -o %s", r.first.addr, r.second.addr, file)
+	manage("new", r.first)
+	r.do("context import ci %s", file)
+	if got := r.do("--context ci config ls -q"); got.out != "n2\n" {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestContext_NamesLockedManagersIfItsHostIsEmptyOrDown(t *testing.T) {
+	r := newContextRig(t)
+	r.first.state.Store(&swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive})
+	r.second.state.Store(&swarm.Info{LocalNodeState: swarm.LocalNodeStateLocked})
+	r.want("config ls -q", "n2\n", "swarm unlock --all")
+	r.first.Close()
+	r.want("config ls -q", "n2\n", "swarm unlock --all")
+}

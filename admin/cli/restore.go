@@ -225,7 +225,7 @@ func describeRestore(s backup.Summary) string {
 // describeNext says what is left to do after the list.
 func describeNext(s backup.Summary) string {
 	if s.Rehearsal {
-		return "\nThe rehearsal goes on, so that you can look at the services. To end it, run \"skep swarm leave --force\".\n" +
+		return "\nThe rehearsal goes on, so that you can look at the services. To end it, run 'swarm leave --force' with the same --context and -H as this command.\n" +
 			"The restored data stays on this node until \"skep reset\".\n"
 	}
 	var lost []string

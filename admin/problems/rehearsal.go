@@ -13,7 +13,7 @@ func rehearsal(f Facts) []Problem {
 	return []Problem{New(Rehearsal, "").WithDetails(
 		"it makes no backups, posts nothing, orders no certificates, holds no floating address and runs no scheduled job",
 		"its containers reach nothing outside this node, and their bind mounts are read-only",
-		"to end it, run skep swarm leave --force; the restored data stays on this node until skep reset",
+		"to end it, run 'swarm leave --force' with the same --context and -H as this command; the restored data stays on this node until skep reset",
 	)}
 }
 

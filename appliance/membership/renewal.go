@@ -251,7 +251,7 @@ func (c *credentials) reenrol(ctx context.Context, csr []byte) (certificate, roo
 	})
 	if errdefs.IsPermissionDenied(err) {
 		c.refusal.set(fmt.Errorf("the swarm has a leader, but no longer accepts this node's certificate, as after a restore from an old VM snapshot or disk image. "+
-			"Run 'skep swarm leave --force' here, which keeps volumes, remove node %s on a manager, and join again (%w)", st.NodeID, err))
+			"Run 'skep --context NAME -H HOST swarm leave --force' with that machine as HOST, which keeps volumes, remove node %s on a manager, and join again (%w)", st.NodeID, err))
 	}
 	if err != nil {
 		return nil, nil, err

@@ -108,20 +108,22 @@ func WithSwarmOf(s store.Reader, name string, fields map[string]any) map[string]
 	return merged
 }
 
-// WithPinsOf returns the metadata fields of another user's context, plus the pinned managers of an existing context.
-// It leaves out addresses, which may have this user's ssh login.
+// WithPinsOf returns the metadata fields of another user's context, plus the swarm and the pinned managers of an existing
+// context. It leaves out the addresses at which they were added, which may have this user's ssh login.
 func WithPinsOf(s store.Reader, name string, fields map[string]any) map[string]any {
 	r, _, err := loadRecordAndKeys(s, name)
-	if err != nil || !r.Pinned {
+	if err != nil || r.ID == "" {
 		return fields
 	}
-	shared := record{ID: r.ID, Pinned: true, Root: r.Root}
+	shared := record{ID: r.ID, Pinned: r.Pinned, Root: r.Root}
 	for _, key := range r.managerKeys() {
 		shared.Machines = append(shared.Machines, knownMachine{Key: key, Manager: true})
 	}
 	merged := map[string]any{}
 	maps.Copy(merged, fields)
 	merged[swarmField] = shared
-	delete(merged, learnedField)
+	if r.Pinned && len(r.Learned) > 0 { // these can vouch for a new manager, and are there if a floating address is not
+		merged[learnedField] = r.Learned
+	}
 	return merged
 }

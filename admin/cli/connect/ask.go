@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
 
 	"skep/admin/cli/sshconn"
 )
@@ -54,6 +55,14 @@ func (a answer) isWaiting() bool {
 	return a.mayBeOurs() && isManager && !a.works()
 }
 
+func (a answer) isLocked() bool {
+	return a.mayBeOurs() && a.info.LocalNodeState == swarm.LocalNodeStateLocked
+}
+
+func (a answer) isEmptyOrDown() bool {
+	return a.err != nil || a.info.LocalNodeState == swarm.LocalNodeStateInactive
+}
+
 // lack says why a node cannot run a command of that scope. It is empty if it can.
 func (a answer) lack(s scope) string {
 	switch {
@@ -88,8 +97,8 @@ func (s *Swarm) ask(ctx context.Context, n *node) answer {
 	if limit == LoginTimeout && len(s.Hosts()) > 1 { // only the login may take that long
 		trace.GotConn = func(httptrace.GotConnInfo) { time.AfterFunc(3*patience, cancel) }
 	}
-	info, err := n.swarmInfo(httptrace.WithClientTrace(ctx, trace))
-	a := answer{node: n, info: info, err: err, unverified: !s.isVerified(n)}
+	r, err := n.client.Info(httptrace.WithClientTrace(ctx, trace), client.InfoOptions{})
+	a := answer{node: n, info: r.Info.Swarm, err: err, unverified: !s.isVerified(n)}
 	a.silent = errors.Is(ctx.Err(), context.DeadlineExceeded) && !connected.Load()
 	a.foreign = s.ID() != "" && a.swarmID() != "" && a.swarmID() != s.ID()
 	return a

@@ -1,15 +1,11 @@
 package connect
 
 import (
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/csv"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"net/http"
 	"os"
 	"strings"
@@ -19,10 +15,7 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/context/docker"
 	"github.com/docker/cli/cli/version"
-	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
-
-	"skep/admin/cli/apiclient"
 )
 
 // headersVariable replaces the headers of docker's config.json.
@@ -59,8 +52,6 @@ type node struct {
 	keys sync.Map
 	// recognize calls [Swarm.recognize] for the address once. Only [Swarm.dial] sets it.
 	recognize func()
-	// loginError fails further ssh connections, which would repeat the prompts or the wait for a dead host.
-	loginError atomic.Pointer[error]
 }
 
 // newNode makes a client without connecting. adjustTLS may be nil.
@@ -75,12 +66,7 @@ func newNode(at docker.Endpoint, headers map[string]string, adjustTLS func(*tls.
 		if err != nil {
 			return nil, err
 		}
-		options = append(options, client.WithDialContext(func(ctx context.Context, network, address string) (net.Conn, error) {
-			if failure := n.loginError.Load(); failure != nil {
-				return nil, *failure
-			}
-			return dial(ctx, network, address)
-		}))
+		options = append(options, client.WithDialContext(dial))
 	}
 	if isTCP(at.Host) && at.TLSData != nil && adjustTLS != nil {
 		config := tlsConfigOf(at)
@@ -106,28 +92,6 @@ func tlsConfigOf(at docker.Endpoint) *tls.Config {
 		config.Certificates = []tls.Certificate{pair}
 	}
 	return config
-}
-
-// swarmInfo asks the node about its swarm.
-func (n *node) swarmInfo(ctx context.Context) (swarm.Info, error) {
-	if !IsSSH(n.endpoint.Host) {
-		r, err := n.client.Info(ctx, client.InfoOptions{})
-		return r.Info.Swarm, err
-	}
-	// Docker's client would try a failing login three times, because it negotiates the API version first.
-	n.loginError.Store(nil)
-	reply, err := apiclient.Request(ctx, n.client, http.MethodGet, "/info", http.NoBody)
-	if err != nil {
-		if cause := errors.Unwrap(err); cause != nil { // a server's refusal wraps nothing
-			n.loginError.Store(&cause)
-		}
-		return swarm.Info{}, err
-	}
-	defer func() { _ = reply.Body.Close() }()
-	n.noteServer(reply)
-	var info struct{ Swarm swarm.Info }
-	err = json.NewDecoder(reply.Body).Decode(&info)
-	return info.Swarm, err
 }
 
 func (n *node) noteServer(r *http.Response) {

@@ -28,6 +28,11 @@ func (c *CLI) pick(ctx context.Context, first *node, s scope) *node {
 		if i := slices.IndexFunc(others, answer.works); i >= 0 {
 			c.noteFailover(a, why, others[i].node.endpoint.Host)
 			a = others[i]
+		} else if i = slices.IndexFunc(others, answer.isLocked); i >= 0 && s == wholeSwarm && a.isEmptyOrDown() {
+			// Its own error would advise a firewall rule or 'swarm init', although the swarm only needs its key.
+			c.noteFailover(a, why, others[i].node.endpoint.Host)
+			_, _ = fmt.Fprintf(c.Err(), "The swarm is locked. Unlock it with 'skep --context %s swarm unlock --all'.\n", c.swarm.name)
+			a = others[i]
 		}
 	}
 	if a.node != first {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/containerd/errdefs"
@@ -121,6 +122,7 @@ func (s *Swarm) LeaveFormerManager(ctx context.Context, manager string) (moved b
 	err = s.update(func(r record) record {
 		if moved = r.isFormerManager(s.endpoint.Host); moved {
 			s.endpoint.Host = manager
+			r.Host = manager
 		}
 		return r
 	})
@@ -154,6 +156,9 @@ func (s *Swarm) Trust(ctx context.Context, host, fingerprint string) error {
 	switch {
 	case a.err != nil:
 		return a.err
+	case s.isContradicted(ctx, a):
+		return fmt.Errorf("%s manages another swarm or a rehearsal, and the swarm of context %s still responds. Give it a context of its own: "+
+			"'skep context create NAME --from %[2]s', then 'skep context update NAME --docker host=%[1]s'", host, s.name)
 	case fingerprint != "" && fingerprint != presented:
 		return fmt.Errorf("the machine at %s has the fingerprint %s, not %s: check the address", host, presented, fingerprint)
 	case fingerprint == "" && a.unverified:
@@ -164,6 +169,22 @@ func (s *Swarm) Trust(ctx context.Context, host, fingerprint string) error {
 		return s.follow(id)
 	}
 	return s.Record(m, id, a.info.ControlAvailable || a.info.LocalNodeState == swarm.LocalNodeStateLocked)
+}
+
+// isContradicted reports whether the context's managers are alive, and the manager that gave an answer is not one of them.
+func (s *Swarm) isContradicted(ctx context.Context, a answer) bool {
+	if !a.info.ControlAvailable || a.mayBeOurs() || s.known().isEdited(s.Hosts()[0]) {
+		return false
+	}
+	others := s.askAll(ctx, s.hostsExcept(a.node.endpoint.Host), func(host string) (*node, error) { return s.dial(ctx, host, anyMachine) })
+	for _, other := range others {
+		defer other.node.close()
+		if other.works() {
+			s.learn(ctx, other) // the context may only be out of date
+			return a.foreign || !s.isVerified(a.node)
+		}
+	}
+	return a.foreign && slices.ContainsFunc(others, answer.isWaiting)
 }
 
 // follow makes the context belong to a swarm. Its machines stay, until a manager reports their roles in that swarm.

@@ -86,6 +86,12 @@ func (r record) addedAt(host string) (knownMachine, bool) {
 	return r.Machines[i], true
 }
 
+// isEdited reports whether the user has given the context a host that has not responded as a manager of its swarm yet.
+func (r record) isEdited(host string) bool {
+	_, isAdded := r.addedAt(host)
+	return r.Host != "" && r.Host != host && !isAdded
+}
+
 func (r record) isFormerManager(host string) bool {
 	added, ok := r.addedAt(host)
 	return ok && !added.Manager

@@ -84,7 +84,10 @@ func (s *Swarm) update(change func(record) record) error {
 	}
 	before := s.record
 	s.record = change(before)
-	s.record.Host = s.endpoint.Host
+	// What the old managers report must not hide that the user has chosen another host.
+	if s.record.ID != before.ID || !s.record.isEdited(s.endpoint.Host) {
+		s.record.Host = s.endpoint.Host
+	}
 	if keys := s.endpoint.TLSData; keys != nil && len(s.record.Machines) > 0 {
 		s.record.ServerCA = string(keys.CA)
 	}
@@ -145,7 +148,7 @@ func (s *Swarm) Hosts() []string {
 	}
 	hosts := config.Union([]string{s.endpoint.Host}, Listed(s.meta, HostsField)...)
 	for _, m := range s.record.Machines {
-		if m.Manager && m.Host != "" {
+		if m.Manager && m.Host != "" && !s.record.isEdited(s.endpoint.Host) {
 			hosts = config.Union(hosts, m.Host)
 		}
 	}

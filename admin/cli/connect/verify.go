@@ -182,6 +182,9 @@ func (s *Swarm) learn(ctx context.Context, a answer) {
 	}
 	_ = s.update(func(r record) record {
 		r.ID = cmp.Or(r.ID, a.swarmID())
+		if a.node.endpoint.Host == s.endpoint.Host {
+			r.Host = s.endpoint.Host
+		}
 		if hosts := AddressesOf(a.info.RemoteManagers, s.endpoint.Host); len(hosts) > 0 {
 			r.Learned = hosts
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/docker/cli/cli/command"
+	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	"skep/admin/cli/apiclient"
@@ -162,8 +163,8 @@ func (r *run) plan(ctx context.Context, machines []*machine) error {
 		all = append(all, m.facts)
 	}
 	var plans []plan
-	// The managers need a few seconds to notice that a machine which was just reset is down.
-	_ = retry(ctx, min(r.options.timeout, settleTime), func(ctx context.Context) error {
+	// The managers need a few seconds to notice that a machine which was just reset is down, and half a minute after their own start.
+	_ = retry(ctx, r.options.timeout, func(ctx context.Context) error {
 		plans = makePlans(all, r.swarm.state, r.options)
 		for _, p := range plans {
 			if p.isOldEntryUp {
@@ -217,6 +218,12 @@ func (r *run) useContext(ctx context.Context) error {
 		}
 	}
 	for _, m := range r.machines {
+		if m.confirmed != "" && m.plan.role == swarm.NodeRoleManager && m.server == nil {
+			r.warn("%s has a new key. On other computers, run 'skep node ls' once with this context, or docker and curl will refuse it.", m.name)
+		}
+		if m.server != nil && m.server.survey.is("no-roots") {
+			r.warn("%s has no CA certificates, so pulls and Let's Encrypt will fail: install ca-certificates there, and restart skep.", m.name)
+		}
 		if m.server != nil && m.server.shell.Greets && m.host == r.swarm.host {
 			r.warn("the login shell on %s prints text. skep ignores it, but the docker CLI cannot use this context until you remove it.", m.name)
 		}

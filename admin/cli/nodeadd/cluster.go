@@ -123,9 +123,11 @@ func (c *cluster) find(ctx context.Context, machines []*machine) error {
 		isUsable := m.node != nil && whyUnusable(m.facts.swarm, id) == nil
 		// Any member can claim a swarm's ID, so for an existing swarm the machine must also pass the context's verification.
 		if isUsable && id != "" {
-			if manager, _, err := c.ask(ctx, m.host, machines); err == nil {
-				return c.use(ctx, m.host, manager)
+			manager, _, err := c.ask(ctx, m.host, machines)
+			if err != nil {
+				return m.failed("verify the manager", err)
 			}
+			return c.use(ctx, m.host, manager)
 		}
 		if isUsable && !mayHaveSwarm {
 			m.say("is a manager of swarm %s, which context %q will use", m.facts.swarm.Cluster.ID, c.name)

@@ -11,8 +11,10 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"skep/admin/cli/apiclient"
 	"skep/admin/cli/sshconn"
 	"skep/admin/config"
+	"skep/store/object"
 	"skep/store/tunnel"
 )
 
@@ -117,10 +119,10 @@ func (r *run) openFirewalls(ctx context.Context) error {
 		all = append(all, r.sourceAddress(ctx, m), r.routeSource(ctx, m))
 	}
 	for _, m := range r.machines {
-		bridge, err := m.node.Client.NetworkInspect(ctx, "bridge", client.NetworkInspectOptions{})
+		bridge, err := m.blockedBridge(ctx)
 		if err == nil {
 			err = r.open(ctx, m, openings{
-				peers: peersOf(m.facts, all), bridge: bridge.Network.Options["com.docker.network.bridge.name"],
+				peers: peersOf(m.facts, all), bridge: bridge,
 				proxy: r.options.email != "" || r.swarm.state.proxy.Enabled,
 			})
 		}
@@ -134,6 +136,17 @@ func (r *run) openFirewalls(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// blockedBridge returns the default bridge if the firewall keeps containers in, and otherwise "". Next to Docker they
+// already get out, and a rule for the bridge would make ufw close the published ports that work today.
+func (m *machine) blockedBridge(ctx context.Context) (string, error) {
+	var health object.NetworkHealth
+	if err := apiclient.Get(ctx, m.node.Client, "/skep/networks", &health); err != nil || health.Firewall == "" {
+		return "", err
+	}
+	bridge, err := m.node.Client.NetworkInspect(ctx, "bridge", client.NetworkInspectOptions{})
+	return bridge.Network.Options["com.docker.network.bridge.name"], err
 }
 
 // logInToOthers reaches members that were not listed, whose firewalls must admit the new machines.

@@ -79,7 +79,8 @@ func (r *run) join(ctx context.Context, m *machine) (err error) {
 		return err
 	}
 	err = retry(ctx, r.options.timeout, func(ctx context.Context) error { return r.checkReady(ctx, m) })
-	if sshconn.IsDisconnected(err) || client.IsErrConnectionFailed(err) {
+	knowsItsFault := err != nil && m.facts.swarm.LocalNodeState == swarm.LocalNodeStateError
+	if knowsItsFault || sshconn.IsDisconnected(err) || client.IsErrConnectionFailed(err) {
 		return err
 	}
 	if err != nil {

@@ -34,4 +34,5 @@ fi
 [ ! -d /var/cache/skep-upload ] || echo "staged" # an installation was interrupted
 [ ! -e /var/lib/skep/locked ] || echo "autolock"
 [ ! -S /run/skep.sock ] || echo "default-socket"
+[ -n "$(ls -A /etc/ssl/certs/ 2>/dev/null)" ] || [ -e /etc/pki/tls/certs/ca-bundle.crt ] || echo "no-roots"
 echo "time $(date -u +%Y-%m-%dT%H:%M:%SZ)"

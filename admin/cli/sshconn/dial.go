@@ -24,6 +24,7 @@ var logins = struct {
 
 // login is one run of ssh.
 type login struct {
+	// process is nil if ssh could not be started.
 	process *process
 	// done is closed when the fields below are set.
 	done chan struct{}
@@ -66,6 +67,9 @@ func (t Target) sharedLogin(ctx context.Context) (l *login, isOwn bool, err erro
 	}
 	p, err := t.start(ctx, t.apiCommand())
 	if err != nil {
+		l = &login{done: make(chan struct{}), err: err, finished: time.Now()}
+		close(l.done)
+		logins.to[t] = l
 		return nil, false, err
 	}
 	logins.to[t] = newLogin(p)
@@ -131,7 +135,9 @@ func CloseAll() {
 	logins.Lock()
 	defer logins.Unlock()
 	for _, l := range logins.to {
-		_ = l.process.Close()
+		if l.process != nil {
+			_ = l.process.Close()
+		}
 	}
 	clear(logins.to)
 }

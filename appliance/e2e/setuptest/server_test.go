@@ -261,3 +261,16 @@ func TestServer_GetsCtrlCAlsoThroughAControlMaster(t *testing.T) {
 	}
 	r.run("ssh -O exit root@$s1")
 }
+
+func TestServer_OpeningTheFirewallNextToDockerClosesNoPort(t *testing.T) {
+	needs.Long(t)
+	r := newTestRig(t)
+	n := r.server("s1")
+	r.run("ssh root@s1 'ufw allow ssh; ufw --force enable; iptables -N DOCKER-USER; iptables -I FORWARD -j DOCKER-USER'")
+	r.run("skep node add --name prod ssh://root@s1; skep service create -d -p 8080:80 skep/hello", "no CA certificates")
+	visit := "curl -qfsS -m 5 http://" + n.Public().String() + ":8080/"
+	r.await(visit, "path: /")
+	r.run("skep node add --email ops@example.com --open-firewall ssh://root@s1")
+	r.run("ssh root@s1 systemctl restart skep") // the node reads ufw's rules at once
+	r.await(visit, "path: /")
+}
