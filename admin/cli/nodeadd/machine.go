@@ -83,8 +83,19 @@ func (m *machine) failed(step string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return errors.New(printable(fmt.Sprintf("%s: %s: %s", m.name, step, remoteMessage(err))))
+	return stepError{machine: m.name, step: step, cause: err}
 }
+
+type stepError struct {
+	machine, step string
+	cause         error
+}
+
+func (e stepError) Error() string {
+	return printable(fmt.Sprintf("%s: %s: %s", e.machine, e.step, remoteMessage(e.cause)))
+}
+
+func (e stepError) Unwrap() error { return e.cause }
 
 func remoteMessage(err error) string {
 	return strings.ReplaceAll(sshconn.Reword(err).Error(), "Error response from daemon: ", "")

@@ -12,6 +12,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
+	"skep/admin/cli/sshconn"
 	"skep/admin/problems"
 	"skep/store/object"
 )
@@ -19,6 +20,9 @@ import (
 // verify tests the members, and returns all failures together.
 func (r *run) verify(ctx context.Context) error {
 	errs := []error{r.verifyOverlay(ctx)}
+	if sshconn.IsDisconnected(errs[0]) {
+		return errs[0]
+	}
 	for _, m := range r.machines {
 		hasProxy := r.swarm.state.proxy.Enabled &&
 			slices.ContainsFunc(r.swarm.state.proxy.Nodes, func(n api.HTTPNode) bool { return n.ID == m.facts.swarm.NodeID })
@@ -27,6 +31,9 @@ func (r *run) verify(ctx context.Context) error {
 			proxyErr = retry(ctx, min(r.options.timeout, settleTime), m.checkProxy)
 		}
 		firewallErr := r.verifyFirewall(ctx, m, hasProxy)
+		if sshconn.IsDisconnected(firewallErr) { // that says nothing about the proxy or the firewall
+			return errors.Join(append(errs, m.failed("test the node", firewallErr))...)
+		}
 		if hasProxy && proxyErr == nil && firewallErr == nil {
 			m.say("the proxy listens on ports 80 and 443")
 			r.visit(ctx, m)
