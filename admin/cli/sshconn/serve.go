@@ -42,7 +42,7 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer, dial func(context.C
 		s, err := session.AcceptStream()
 		switch {
 		case err != nil:
-			return nil //nolint:nilerr // the client has logged out
+			return nil // the client has logged out
 		case isShell:
 			go serveShell(ctx, stream{s})
 		default:
