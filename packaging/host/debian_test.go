@@ -33,12 +33,13 @@ func TestDebian_PackageLives(t *testing.T) {
 		needs.Missing(t, "takes a package: make test-image, or make packages and -args -deb $PWD/bin/skep_*.deb")
 	}
 	root := clean(t, "life")
-	// The newer one differs in its version, and in the last byte of the binary.
+	// The newer one differs in its version, and in the last byte of the binary. nfpm writes an empty list of conffiles as
+	// one blank line, which dpkg installs but dpkg-deb packs only with --nocheck.
 	output(t, "sh", "-ec", `dpkg-deb -R "$0" "$1/deb"
 		for v in 1 2; do
 			printf x >>"$1/deb/usr/bin/skep"
 			sed -i "s/^Version: .*/Version: $v/" "$1/deb/DEBIAN/control"
-			dpkg-deb --root-owner-group -Zgzip -z1 -b "$1/deb" "$1/test/$v.deb"
+			dpkg-deb --nocheck --root-owner-group -Zgzip -z1 -b "$1/deb" "$1/test/$v.deb"
 		done`, *pkg, root)
 	live(t, root, "life")
 }
