@@ -15,7 +15,7 @@ import (
 )
 
 func nodeAddCommand(c Config, docker command.Cli) *cobra.Command {
-	return nodeadd.Command(docker, nodeadd.Config{Unit: c.Unit, NodeFile: c.NodeFile, NewKeys: firstKeys})
+	return nodeadd.Command(docker, nodeadd.Config{Unit: c.Unit, NodeFile: c.NodeFile, Version: c.Version, NewKeys: firstKeys})
 }
 
 // firstKeys issues an admin's certificate for a context that does not exist yet, because "skep credentials" had no address.

@@ -202,6 +202,7 @@ func (r *run) summarize(ctx context.Context) error {
 	if managers == 2 {
 		r.warn("with two managers, the loss of one can still stop all changes to the swarm. Add a third with 'skep node add --manager'.")
 	}
+	r.warnOfClosedAPIs(ctx)
 	r.showProblems(ctx)
 	return nil
 }

@@ -32,6 +32,8 @@ import (
 type Config struct {
 	// Unit and NodeFile are the systemd unit and the node file that the packages install.
 	Unit, NodeFile string
+	// Version is this binary's.
+	Version string
 	// NewKeys issues a client certificate with the CAs that "skep credentials CONTEXT" has created.
 	NewKeys func(context string) (*dockercontext.TLSData, error)
 }

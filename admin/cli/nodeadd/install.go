@@ -25,10 +25,19 @@ func (r *run) choosePackage(m *machine) error {
 	if s == nil && r.options.packagePath != "" {
 		m.say("--package applies only to ssh:// machines; 'skep os update' updates the OS image")
 	}
-	if s == nil || s.survey.is("binary") && r.options.packagePath == "" {
+	if s == nil {
 		return nil
 	}
 	p, err := choosePayload(r.options.packagePath, s.survey)
+	if p.isThisBinary() {
+		p.version = releaseNumber(r.cfg.Version)
+	}
+	if s.survey.is("binary") && r.options.packagePath == "" {
+		if err == nil && p.whyKeep(s.survey, false) == "" {
+			m.say("keeping Skep %s; to upgrade it to %s, add '--package %s'", s.survey.get("version"), p.version, p.path)
+		}
+		return nil
+	}
 	if err != nil {
 		return err
 	}

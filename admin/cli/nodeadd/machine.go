@@ -24,6 +24,9 @@ import (
 	"skep/admin/problems"
 )
 
+// apiPort is the default TCP port of the admin API.
+const apiPort = "2376"
+
 // machine is an argument of the command.
 type machine struct {
 	docker command.Cli
@@ -61,7 +64,7 @@ func parseMachine(docker command.Cli, arg string) (*machine, error) {
 	name := strings.TrimPrefix(arg, "tcp://")
 	address := name
 	if _, _, err := net.SplitHostPort(address); err != nil {
-		address = net.JoinHostPort(strings.Trim(address, "[]"), "2376")
+		address = net.JoinHostPort(strings.Trim(address, "[]"), apiPort)
 	}
 	if !config.IsHostPort(address) {
 		return nil, fmt.Errorf("invalid machine %q: want ssh://USER@HOST for a Linux server, or an address such as 10.0.0.1 for the OS image", arg)

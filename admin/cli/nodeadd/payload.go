@@ -96,6 +96,14 @@ func payloadFor(path string, s survey) (payload, error) {
 	return p, nil
 }
 
+// isThisBinary reports whether the payload is the running program, whose file name has no version.
+func (p payload) isThisBinary() bool {
+	path, _ := os.Executable() // Stat fails for an empty path
+	self, selfErr := os.Stat(path)
+	file, fileErr := os.Stat(p.path)
+	return selfErr == nil && fileErr == nil && os.SameFile(self, file)
+}
+
 func binaryArch(path string) (string, error) {
 	f, err := elf.Open(path)
 	if err != nil {

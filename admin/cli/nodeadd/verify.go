@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/admin/cli/sshconn"
@@ -102,6 +104,29 @@ func (r *run) visit(ctx context.Context, m *machine) {
 			return
 		}
 		_ = c.Close()
+	}
+}
+
+// warnOfClosedAPIs names the managers whose firewall blocks the API port that other managers have open for users. It opens
+// nothing, because only the user knows from which addresses people may connect.
+func (r *run) warnOfClosedAPIs(ctx context.Context) {
+	firewalled := slices.DeleteFunc(slices.Clone(r.machines), func(m *machine) bool {
+		return m.plan.role != swarm.NodeRoleManager || len(r.swarm.state.managers()) == 1 || m.firewall(ctx) == ""
+	})
+	var ports api.Ports
+	if len(firewalled) == 0 || apiclient.Get(ctx, r.swarm.manager, api.PortsPath, &ports) != nil {
+		return
+	}
+	var open []string
+	for _, p := range ports.Open {
+		if p.Name() == apiPort+"/tcp" && p.Reach != api.ReachNodes {
+			open = append(open, p.Nodes...)
+		}
+	}
+	for _, m := range firewalled {
+		if len(open) > 0 && !slices.Contains(open, m.facts.hostname) {
+			r.warn("users can connect to TCP port %s on %s, but the firewall of %s blocks it. Open it there too, as with 'ufw allow %[1]s/tcp'.", apiPort, open[0], m.name)
+		}
 	}
 }
 

@@ -198,6 +198,12 @@ func TestServer_OfThePreviousReleaseIsAddedByASudoUser(t *testing.T) {
 	r.run("skep node add --name prod --email ops@example.com ssh://root@s1 ssh://ci@s2", "1 manager and 1 worker")
 	r.deploySite(second)
 
+	// An uploaded binary is upgraded by the command line's own.
+	r.run("printf '#!/bin/sh\\n[ $1 = --version ] && echo skep version 1.0.0 || exec skep.real \"$@\"' | ssh root@s2 'cd /usr/bin; mv skep skep.real; cat >skep; chmod +x skep'")
+	upgrade := regexp.MustCompile(`--package [^']*`).FindString(r.run("skep node add ssh://ci@s2", "keeping Skep 1.0.0"))
+	r.run("skep node add " + upgrade + " ssh://ci@s2; ssh root@s2 cat /usr/bin/skep | cmp - skep")
+	r.visit(second)
+
 	// A second computer finds a server that has got Docker since.
 	r.run("ssh root@s1 ln -sf false /usr/bin/docker; export DOCKER_CONFIG=second; skep node add --name prod ssh://root@s1; skep context ls", "s1/run/skep.sock")
 	r.run("ssh root@s1 rm /usr/bin/docker; skep node add ssh://root@s1")
@@ -234,7 +240,11 @@ func TestServer_WorkersBehindNATAndUfwAreAddedOneByOneAndPromoted(t *testing.T) 
 		r.run("ssh root@" + name + " 'ufw allow ssh; ufw --force enable'; skep node add --name prod --open-firewall ssh://root@" + name)
 	}
 	r.run("ssh root@s2 ufw status", `10\.0\.0\.14`)
-	r.run("skep node add --manager ssh://root@s2 ssh://root@s3", "3 managers")
+	r.run("skep credentials add bob; for s in s1 s3; do ssh root@$s ufw allow 2376/tcp; done")
+	out := r.run("skep node add --manager ssh://root@s2 ssh://root@s3", "3 managers", "the firewall of s2 blocks it")
+	if strings.Contains(out, "the firewall of s3") {
+		t.Error("a warning names a firewall that admits the users")
+	}
 }
 
 func TestServer_GetsCtrlCAlsoThroughAControlMaster(t *testing.T) {
