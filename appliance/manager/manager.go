@@ -97,6 +97,9 @@ func (m *Manager) Run(ctx context.Context) error {
 	if err := m.repair(ctx); err != nil {
 		return fmt.Errorf("begin to lead: %w", err)
 	}
+	if err := keepRoutesOpen(ctx, m.cfg.Store); err != nil {
+		return fmt.Errorf("take over from an older leader: %w", err)
+	}
 	loops := []duty{
 		{"orchestrator", orchestrator.Run},
 		{"allocator", func(ctx context.Context, s store.Proposer) error { return allocator.Run(ctx, s, m.cfg.Routed) }},

@@ -73,6 +73,15 @@ func shareMaintenance(routes []Route, labels map[string]string) {
 	}
 }
 
+// SharingMaintenance returns the named routes that show a maintenance page only because the route without a name does.
+func SharingMaintenance(labels map[string]string) []Route {
+	routes, _ := Parse(labels) // wrong labels give no routes
+	return slices.DeleteFunc(routes, func(r Route) bool {
+		_, hasOwnLabel := labels[r.Label("maintenance")]
+		return hasOwnLabel || r.Maintenance == ""
+	})
+}
+
 func isDeliveryKey(key string) bool {
 	return slices.Contains([]string{"compress", "rate-limit", "maintenance", "maintenance-allow"}, key)
 }

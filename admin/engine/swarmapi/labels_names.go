@@ -107,7 +107,8 @@ func sameLetters(a, b string) bool {
 	return slices.Equal(slices.Sorted(slices.Values([]byte(a))), slices.Sorted(slices.Values([]byte(b))))
 }
 
-// LabelWarnings names the labels of a spec that begin like Skep's own, and mean nothing to it.
+// LabelWarnings names the labels of a spec that begin like Skep's own, and mean nothing to it, or more than their
+// names suggest.
 func LabelWarnings(spec swarm.ServiceSpec) (list []string) {
 	all := known()
 	for _, labels := range []map[string]string{spec.Labels, containerOf(spec).Labels} {
@@ -116,6 +117,10 @@ func LabelWarnings(spec swarm.ServiceSpec) (list []string) {
 				list = append(list, fmt.Sprintf("service %s: label %.80q has no effect, and a later version may give it one: names that begin with %s are Skep's", spec.Name, label, prefix))
 			}
 		}
+	}
+	for _, route := range httpspec.SharingMaintenance(spec.Labels) {
+		list = append(list, fmt.Sprintf("service %s: the maintenance page also covers its route %s. To keep that open, add the label %s=false",
+			spec.Name, route.Name, route.Label("maintenance")))
 	}
 	return list
 }
