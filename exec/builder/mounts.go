@@ -127,6 +127,11 @@ func (s *stage) makeMounts(ctx context.Context, mounts []*instructions.Mount, sc
 func (s *stage) cacheMount(ctx context.Context, m *instructions.Mount) (cacheMount, error) {
 	c := cacheMount{id: cmp.Or(m.CacheID, s.absolute(m.Target)), uid: valueOr(m.UID, 0), gid: valueOr(m.GID, 0), mode: valueOr(m.Mode, 0o755)}
 	c.sharing = m.CacheSharing
+	// Steps run in parallel, and apt fails instead of waiting if another step has its lock.
+	target := s.absolute(m.Target) + "/"
+	if isOfApt := strings.HasPrefix(target, "/var/cache/apt/") || strings.HasPrefix(target, "/var/lib/apt/"); isOfApt && c.isShared() {
+		c.sharing = instructions.MountSharingLocked
+	}
 	if s.noCache {
 		c.step.build = s.period
 	}

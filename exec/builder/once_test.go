@@ -69,6 +69,7 @@ func TestBuild_StepsThatRunAtOnce(t *testing.T) {
 		"a shared mount":    {text: cache + " #", atOnce: 3, runs: 3, mounts: 1},
 		"an emptied mount":  {text: cache + " #", noCache: true, atOnce: 3, runs: 3, mounts: 1},
 		"a locked mount":    {text: cache + ",sharing=locked #", atOnce: 1, runs: 3, mounts: 1},
+		"a mount for apt":   {text: "RUN --mount=type=cache,target=/var/lib/apt/lists #", atOnce: 1, runs: 3, mounts: 1},
 		"a private mount":   {text: cache + ",sharing=private #", atOnce: 3, runs: 3, mounts: 3},
 	} {
 		t.Run(name, func(t *testing.T) {

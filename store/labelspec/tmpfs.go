@@ -10,22 +10,22 @@ import (
 )
 
 // The options of a tmpfs reach runc, for which some are instructions of its own: tmpcopyup copies files as root.
-// Anyone who may start a container can set them, so only those that Docker accepts are passed on.
+// Anyone who may start a container can set them, so only those of Docker and of the kernel's tmpfs are passed on.
 
-// IsTmpfsOption reports whether Docker accepts an option of --tmpfs.
+// IsTmpfsOption reports whether an option of --tmpfs is Docker's or the kernel's.
 func IsTmpfsOption(option string) bool {
 	if key, value, hasValue := strings.Cut(option, "="); hasValue {
-		isKnown := slices.Contains([]string{"size", "mode", "uid", "gid", "nr_inodes", "nr_blocks", "mpol"}, key)
+		isKnown := slices.Contains([]string{"size", "mode", "uid", "gid", "nr_inodes", "nr_blocks", "mpol", "huge"}, key)
 		return isKnown && !strings.Contains(value, ",")
 	}
 	switches := []string{"suid", "dev", "exec", "mand", "atime", "diratime", "relatime", "strictatime"}
 	propagations := []string{"bind", "unbindable", "private", "shared", "slave"}
-	return slices.Contains([]string{"defaults", "ro", "rw", "sync", "async", "dirsync", "remount"}, option) ||
+	return slices.Contains([]string{"defaults", "ro", "rw", "sync", "async", "dirsync", "remount", "noswap", "inode32", "inode64"}, option) ||
 		slices.Contains(switches, strings.TrimPrefix(option, "no")) ||
 		slices.Contains(propagations, strings.TrimPrefix(option, "r"))
 }
 
-// TmpfsErrors returns an error for each option that Docker refuses, by its mount and its text. short has the options
+// TmpfsErrors returns an error for each other option, by its mount and its text. short has the options
 // of --tmpfs or of the label [Tmpfs] by their paths, and long the mounts of --mount.
 func TmpfsErrors(short map[string]string, long []mount.Mount) map[string]error {
 	refused := map[string]error{}
@@ -35,7 +35,7 @@ func TmpfsErrors(short map[string]string, long []mount.Mount) map[string]error {
 	for target, options := range short {
 		for option := range strings.SplitSeq(options, ",") {
 			if option != "" && !IsTmpfsOption(option) {
-				refuse(target, option, "a flag such as ro or exec, or a value for size, mode, uid, gid, nr_inodes, nr_blocks or mpol")
+				refuse(target, option, "a flag such as ro or exec, or a value for size, mode, uid, gid, nr_inodes, nr_blocks, mpol or huge")
 			}
 		}
 	}
