@@ -74,6 +74,8 @@ type RollbackRequest struct {
 	From uint64
 	// StopJobs ends running migrations, instead of waiting for them.
 	StopJobs bool `json:",omitzero"`
+	// SwitchVolumes lets a service return to the volume that it had in that release, if it uses another one now.
+	SwitchVolumes bool `json:",omitzero"`
 }
 
 // ReleaseReply says what a release changes, and who carries it out.

@@ -290,3 +290,62 @@ func TestRollback_KeepsItsWarningsForThoseWhoFollowIt(t *testing.T) {
 		t.Errorf("the rollback warns of %q", said)
 	}
 }
+
+func TestRule13_ARollbackSwitchesAVolumeOnlyOnRequest(t *testing.T) {
+	w := newReleaseSwarm(t)
+	w.m.store.Write(t, func(tx *store.Tx) { // no other node is asked for its volumes
+		tx.Delete(tx.Base().Get(object.KindNode, "wrk1id"))
+	})
+	for _, version := range []string{"16", "17"} {
+		db := idle("db", version)
+		db.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "pg" + version, Target: "/data"}}
+		w.release(db)
+	}
+	mounted := func() string { return w.service("db").Spec.TaskTemplate.ContainerSpec.Mounts[0].Source }
+	w.do("POST /skep/stacks/s/rollback", api.RollbackRequest{}, "skep stack rollback --switch-volumes s 1")
+	if mounted() != "pg17" {
+		t.Error("a refused rollback has switched the volume")
+	}
+	if w.request("rollback", api.RollbackRequest{To: 1, SwitchVolumes: true}); mounted() != "pg16" {
+		t.Error("a confirmed rollback has not switched the volume")
+	}
+}
+
+func TestRelease_NamesWhatAPruneAndARollbackLeave(t *testing.T) {
+	w := newReleaseSwarm(t)
+	w.release(idle("web", "1"), idle("debug", "1"))
+	pruning := api.ReleaseRequest{Services: []swarm.ServiceSpec{idle("web", "2")}, ResolveImage: api.ResolveNever, Prune: true, Inactive: []string{"s_debug"}}
+	warnsOf(t, fmt.Sprint(w.request("releases", pruning).Warnings), "skep service rm s_debug")
+	w.end(object.Succeeded)
+
+	scaled := object.Copy(w.service("web"))
+	scaled.Spec.Mode.Replicated.Replicas = new(uint64(3))
+	w.m.store.Write(t, func(tx *store.Tx) { tx.Update(scaled) })
+	warnsOf(t, fmt.Sprint(w.request("rollback", api.RollbackRequest{}).Notes), "s_web stays scaled to 3")
+}
+
+func TestRelease_OfAnOperatorIsNotShownAsTheAuthorOfAnAdminsFile(t *testing.T) {
+	w := newReleaseSwarm(t)
+	deploy := func(version string) {
+		file := api.StackFile{Compose: "secrets: {} # " + version, Variables: map[string]string{"KEY": hush}}
+		w.request("releases", api.ReleaseRequest{Services: []swarm.ServiceSpec{idle("web", version)}, ResolveImage: api.ResolveNever, File: file})
+		w.end(object.Succeeded)
+	}
+	check := func(when string) {
+		var file api.StackFile
+		err := json.Unmarshal([]byte(w.do("GET /skep/stacks/s/file", "", "")), &file)
+		isLatest := file.Deployed.Equal(w.m.store.Snapshot().LastRelease("s").CreatedAt)
+		if err != nil || !strings.HasSuffix(file.Compose, "# first") || isLatest || len(file.Since) != 1 {
+			t.Errorf("%s: got %+v, %v", when, file, err)
+		}
+	}
+	deploy("first")
+	w.role = admin.Operator
+	for i := range release.Kept + 1 {
+		deploy(fmt.Sprint(i))
+		check(fmt.Sprint("after deploy ", i))
+	}
+	w.role = admin.Admin
+	w.request("rollback", api.RollbackRequest{})
+	check("after an admin's rollback")
+}

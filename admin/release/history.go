@@ -63,21 +63,41 @@ func Joins(last, next *object.Release) bool {
 // Previous returns the release that a rollback returns to by default: the last good one with other services than the
 // present one. It is nil if there is none.
 func Previous(history []*object.Release, now State) *object.Release {
-	if len(history) == 0 {
-		return nil
-	}
 	now.History = history
-	present := history[len(history)-1]
+	target, _ := RollbackTarget(now)
+	return target
+}
+
+// RollbackTarget is [Previous], and also says why the swarm cannot be sure that target is the last good deploy. If it is
+// sure, doubt is empty.
+func RollbackTarget(now State) (target *object.Release, doubt string) {
+	if len(now.History) == 0 {
+		return nil, ""
+	}
+	present := now.History[len(now.History)-1]
+	isUnfinishedRollback := present.IsRollback() && present.Outcome != object.Succeeded
+	var origin uint64
 	switch {
 	case len(now.unrecorded(present)) > 0:
-		return lastGood(history)
-	case present.IsRollback() && present.Outcome != object.Succeeded:
-		return aimOf(present, history)
+		target = lastGood(now.History)
+	case isUnfinishedRollback:
+		target = aimOf(present, now.History)
 	case present.Outcome == object.Failed:
-		return lastGood(history)
+		target = lastGood(now.History)
+	default:
+		target, origin = now.stepBack(present)
 	}
-	target, _ := now.stepBack(present)
-	return target
+	switch {
+	case target == nil:
+		return nil, ""
+	case present.IsRollback() && Lingers(present, now):
+		doubt = fmt.Sprintf("the last rollback has failed, and release %d may not be a good one", target.Number)
+	case present.Outcome == object.Succeeded && now.skipsExpired(target, origin):
+		doubt = fmt.Sprintf("the history lacks releases between %d and %d", target.Number, origin)
+	case !isUnfinishedRollback: // otherwise the user has chosen the target already
+		doubt = whyNotGood(target)
+	}
+	return target, cmp.Or(now.missingVersions(present), doubt)
 }
 
 func lastGood(history []*object.Release) *object.Release {
@@ -149,27 +169,23 @@ func (s State) sameDeploy(target, present *object.Release) bool {
 	return sameServices && !slices.ContainsFunc(present.Specs(), differs)
 }
 
-// Doubt says why the swarm cannot know whether target, the result of [Previous], is the last good deploy. It returns ""
-// if it is.
-func Doubt(target *object.Release, now State) string {
-	present := now.History[len(now.History)-1]
-	for _, live := range now.unrecorded(present) {
+// missingVersions names a service that has run versions since the present release that no release has recorded, or returns "".
+func (s State) missingVersions(present *object.Release) string {
+	for _, live := range s.unrecorded(present) {
 		// Only the spec before the present one is known. If that is the release's, nothing has run in between.
 		if live.PreviousSpec == nil || !sameCode(*live.PreviousSpec, *specIn(present, live.Spec.Name)) {
 			return fmt.Sprintf("service %s was changed more than once since release %d, and the history lacks those versions (skep service rollback %[1]s takes the last change back)",
 				live.Spec.Name, present.Number)
 		}
 	}
-	if present.IsRollback() && Lingers(present, now) {
-		return fmt.Sprintf("the last rollback has failed, and release %d may not be a good one", target.Number)
-	}
-	if _, origin := now.stepBack(present); present.Outcome == object.Succeeded && now.skipsExpired(target, origin) {
-		return fmt.Sprintf("the history lacks releases between %d and %d", target.Number, origin)
-	}
-	isNamedAlready := present.IsRollback() && present.Outcome != object.Succeeded
-	for _, step := range judged(target) {
-		if step.Fails && !isNamedAlready {
-			return fmt.Sprintf("service %s was crashing at the end of release %d", step.Name, target.Number)
+	return ""
+}
+
+// whyNotGood names a service that failed after its release had succeeded, or returns "".
+func whyNotGood(r *object.Release) string {
+	for _, step := range judged(r) {
+		if step.Fails {
+			return fmt.Sprintf("service %s was crashing at the end of release %d", step.Name, r.Number)
 		}
 	}
 	return ""
@@ -219,7 +235,7 @@ func Whole(r *object.Release, history []*object.Release) *object.Release {
 	return &whole
 }
 
-// Expired returns the releases to delete so that [Kept] remain. Failed retries go first, so that a deploy that is
+// Expired returns the releases to delete so that [Kept] remain. Failed retries go first, so that a deploy or rollback that is
 // repeated in a loop does not push out the releases that differ. Then the oldest go. The default target of a rollback
 // never expires, however many releases have failed since. Nor does a deploy to which a kept release has returned: only
 // it tells the file's replicas and secrets from what users had changed by the time of that rollback.
@@ -232,7 +248,7 @@ func Expired(history []*object.Release) []*object.Release {
 	for i, r := range history {
 		isFailedRetry := r.Retry && r.Outcome == object.Failed
 		isNewest := i == len(history)-1
-		if isFailedRetry && !isNewest {
+		if isFailedRetry && !isNewest || isEarlierAttempt(r, history[i+1:]) {
 			failedRetries = append(failedRetries, r)
 		} else {
 			others = append(others, r)
@@ -246,6 +262,13 @@ func Expired(history []*object.Release) []*object.Release {
 		}
 	}
 	return slices.DeleteFunc(old, func(r *object.Release) bool { return slices.Contains(needed, r) })
+}
+
+// isEarlierAttempt reports whether r belongs to a failed rollback that was typed again. Each attempt takes two releases: the
+// rollback, and the record of what it left running. later are the releases after r.
+func isEarlierAttempt(r *object.Release, later []*object.Release) bool {
+	isAttempt := r.IsRollback() && !hasReturned(r)
+	return isAttempt && len(later) >= 2 && later[0].Origin == r.Origin && later[1].Origin == r.Origin
 }
 
 // View returns a release as clients see it, without its specs, credentials and variables.

@@ -155,8 +155,7 @@ func TestDoubt_OfADeployThatHasOutlivedTheReleasesAfterIt(t *testing.T) {
 		again := *history[len(history)-1]
 		again.Number, again.Origin = again.Number+1, 0
 		for _, kept := range [][]*object.Release{history, append(history, &again)} {
-			target := Previous(kept, State{})
-			if doubt := Doubt(target, State{History: kept}); (doubt != "") != want {
+			if target, doubt := RollbackTarget(State{History: kept}); (doubt != "") != want {
 				t.Errorf("from release %d back to %d, with %d kept: the doubt is %q", origin, target.Number, len(kept), doubt)
 			}
 		}
@@ -185,5 +184,18 @@ func TestPrevious_AfterADeployOfWhatARollbackHasBrought(t *testing.T) {
 		if got := cmp.Or(Previous(history, State{}), &object.Release{}).Number; got != tt.want {
 			t.Errorf("%s: got %d, want %d", name, got, tt.want)
 		}
+	}
+}
+
+func TestExpired_RepeatsOfAFailingRollbackPushOutNoDeploy(t *testing.T) {
+	history := historyOf("ok ok ok ok " + strings.Repeat("bad<3 ok<3 ", 6))
+	for _, r := range history {
+		if isRecord := r.IsRollback() && r.Outcome == object.Succeeded; !isRecord {
+			r.By, r.Role = "admin", "admin"
+		}
+	}
+	expired := Expired(history)
+	if len(expired) != len(history)-Kept || slices.ContainsFunc(expired, func(r *object.Release) bool { return !r.IsRollback() }) {
+		t.Errorf("%d releases expire, starting with %d", len(expired), expired[0].Number)
 	}
 }

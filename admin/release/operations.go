@@ -143,6 +143,16 @@ func (s State) restored(r *object.Release, service string) swarm.ServiceSpec {
 	return s.withArrivedFiles(r, deployed.appliedTo(*specIn(r, service)))
 }
 
+// withOperations is [State.asOperated], with a note if the service keeps another number of replicas than the release had.
+func (p *planner) withOperations(earlier swarm.ServiceSpec) swarm.ServiceSpec {
+	spec := p.now.asOperated(p.last, earlier)
+	before, after := operationsOf(&earlier).mode.Replicated, operationsOf(&spec).mode.Replicated
+	if before != nil && after != nil && *before.Replicas != *after.Replicas {
+		p.Notes = append(p.Notes, fmt.Sprintf("%s stays scaled to %d. To undo that too, run 'skep service scale %[1]s=%[3]d'", spec.Name, *after.Replicas, *before.Replicas))
+	}
+	return spec
+}
+
 // asOperated returns the spec of an earlier release with what users have done to its service since the last deploy.
 func (s State) asOperated(last *object.Release, spec swarm.ServiceSpec) swarm.ServiceSpec {
 	live := s.Service(spec.Name)

@@ -97,7 +97,7 @@ func (p *planner) specs() (specs []swarm.ServiceSpec) {
 		p.Release.AtOnce = true // these services have run together before
 		for i := range back.Steps {
 			if old := &back.Steps[i]; old.Spec != nil {
-				specs = append(specs, p.withPresentData(p.now.asOperated(p.last, p.withoutRun(old))))
+				specs = append(specs, p.withPresentData(p.withOperations(p.withoutRun(old))))
 			}
 		}
 		return specs
@@ -119,6 +119,10 @@ func (p *planner) addOthers(wanted []swarm.ServiceSpec) (removed []string) {
 		case slices.ContainsFunc(wanted, func(s swarm.ServiceSpec) bool { return s.Name == step.Name }):
 			continue
 		case slices.Contains(p.want.Inactive, step.Name): // the file has it, so it stays
+			if p.want.Prune {
+				p.warn("service %s keeps running: its profile is not active, and --prune removes only services that are not in the file. "+
+					"To remove it, run 'skep service rm %[1]s'", step.Name)
+			}
 		case !isRollback && p.want.Prune, isRollback && p.wasAddedByFile(step.Name):
 			removed = append(removed, step.Name)
 			continue

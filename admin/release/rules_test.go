@@ -177,8 +177,8 @@ func TestRule13_AReleaseThatCrashesLaterIsNoWayBack(t *testing.T) {
 		second.Ended = time.Unix(10, 0).Add(-tt.age)
 		closed := Closed(second, now, time.Unix(30, 0).Add(tt.up))
 		later := State{History: []*object.Release{succeeded(1, specOf("worker", "1")), closed, succeeded(3, specOf("worker", "3"))}}
-		if got := Previous(later.History, later); got.Number != tt.want || (Doubt(got, later) != "") != tt.inDoubt {
-			t.Errorf("%s: release %d, doubt %q", name, got.Number, Doubt(got, later))
+		if got, doubt := RollbackTarget(later); got.Number != tt.want || (doubt != "") != tt.inDoubt {
+			t.Errorf("%s: release %d, doubt %q", name, got.Number, doubt)
 		}
 	}
 }
@@ -188,7 +188,7 @@ func TestRule13_ARollbackAsksIfTheHistoryLacksVersions(t *testing.T) {
 	now.History = []*object.Release{succeeded(1, specOf("web", "1"))}
 	for previous, want := range map[string]bool{"1": false, "3": true} {
 		now.Services[0].PreviousSpec = new(specOf("web", previous))
-		if got := Doubt(Previous(now.History, now), now); (got != "") != want {
+		if _, got := RollbackTarget(now); (got != "") != want {
 			t.Errorf("after version %s: %q", previous, got)
 		}
 	}
@@ -318,7 +318,7 @@ func TestRule13_ARollbackAsksAfterOneWhoseTargetDoesNotRun(t *testing.T) {
 	now.setTasks("s_web", "failed", "ready")
 	back.Origin, back.Outcome, back.Steps[0].Fails = 2, object.Failed, true
 	now.History = []*object.Release{succeeded(1, specOf("web", "1")), succeeded(2, specOf("web", "2")), back}
-	if Doubt(Previous(now.History, now), now) == "" {
+	if _, doubt := RollbackTarget(now); doubt == "" {
 		t.Error("it would return to the same release again")
 	}
 }

@@ -20,7 +20,7 @@ import (
 // rollback is a new release with the specs of an earlier one, so its progress is shown like that of a deployment.
 func rollbackCommand(docker command.Cli) *cobra.Command {
 	f := &follower{docker: docker, warn: func(warnings ...string) { warn(docker, warnings...) }}
-	var stopJobs bool
+	var request api.RollbackRequest
 	cmd := &cobra.Command{
 		Use:   "rollback [OPTIONS] STACK [RELEASE]",
 		Short: "Return a stack to an earlier release",
@@ -33,9 +33,10 @@ func rollbackCommand(docker command.Cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			request.To = number
 			f.stack = args[0]
 			var reply api.ReleaseReply
-			if err = apiclient.Post(cmd.Context(), docker.Client(), route(f.stack, "rollback"), api.RollbackRequest{To: number, StopJobs: stopJobs}, &reply); err != nil {
+			if err = apiclient.Post(cmd.Context(), docker.Client(), route(f.stack, "rollback"), request, &reply); err != nil {
 				listChoices(cmd.Context(), docker, f.stack)
 				return orNoReleases(err)
 			}
@@ -45,7 +46,8 @@ func rollbackCommand(docker command.Cli) *cobra.Command {
 	}
 	cmd.Flags().BoolVarP(&f.detach, "detach", "d", false, "Exit without waiting for the result")
 	cmd.Flags().BoolVarP(&f.quiet, "quiet", "q", false, "Suppress progress output")
-	addStopJobs(cmd, &stopJobs)
+	cmd.Flags().BoolVar(&request.SwitchVolumes, "switch-volumes", false, "Let a service return to the volume that it had in that release, which has older data")
+	addStopJobs(cmd, &request.StopJobs)
 	return cmd
 }
 

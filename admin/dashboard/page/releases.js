@@ -2,6 +2,7 @@
 
 import { button } from './actions.js';
 import { call } from './api.js';
+import { bind } from './controls.js';
 import { openDialog } from './dialog.js';
 import { h } from './dom.js';
 import { skep } from './format.js';
@@ -49,13 +50,14 @@ export function historyOf(stack, version) {
  */
 export const rollBack = (stack, history, to) => button('Roll back', () => {
   // The node refuses this if another release has come since.
-  const request = { From: history.Releases.at(-1)?.Number, To: to };
+  const request = { From: history.Releases.at(-1)?.Number, To: to, SwitchVolumes: false };
   openDialog('Roll back', stack, {
-    body: () => [
+    body: (redraw) => [
       h('p', `Returns all services to release ${to}, with its images and files. Scaling, maintenance pages and updated secrets stay.`),
       h('p.warning', 'The data in volumes stays as it is, and no job runs again. A migration is not undone.'),
+      bind(request, redraw).check('SwitchVolumes', 'If a service had another volume in that release, switch back to it and its older data'),
     ],
-    line: () => skep('stack', 'rollback', stack, String(to)),
+    line: () => skep('stack', 'rollback', ...(request.SwitchVolumes ? ['--switch-volumes'] : []), stack, String(to)),
     run: async () => {
       const { Warnings } = await call('POST', stackPath(stack, 'rollback'), request);
       isChanging = true;

@@ -24,7 +24,7 @@ export function origin(file) {
   if (file.NotKept) return h('p.origin', `This swarm does not keep the Compose files of stacks yet: ${file.NotKept}.`);
   if (!file.Compose) return h('p.origin', 'This stack has no Compose file. It keeps one when you deploy it here or with "skep stack deploy"; docker sends none.');
   return [
-    h('p.origin', `Deployed from its Compose file by ${file.By} `, when(new Date(file.Deployed ?? 0)), '.'),
+    file.By && h('p.origin', `Deployed from its Compose file by ${file.By} `, when(new Date(file.Deployed ?? 0)), '.'),
     file.Since && h('p.warning', `The stack was changed in another way since, so its file may be out of date: ${byHand(file.Since)}.`),
   ];
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -42,13 +43,44 @@ func (a *API) showFile(w http.ResponseWriter, r *http.Request) error {
 		file = api.StackFile{Compose: o.Compose, By: o.By, Deployed: o.UpdatedAt, Since: changes(o.Services, current)}
 		file.Variables, file.Missing = variablesFor(o.Variables, role)
 	} else if last := release.LastOfFile(s.History(name)); last != nil {
-		file = api.StackFile{Compose: last.Compose, By: last.By, Deployed: last.CreatedAt, Since: release.ByHand(last, swarmstate.Stack(s, name))}
+		file = fileOf(s, last)
 		file.Variables, file.Missing = variablesFor(last.Variables, role)
 	}
 	if role < admin.Admin && hasSecretData(file.Compose) {
 		file = api.StackFile{NotKept: "it has the content of a secret, so only admins see it"}
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, file)
+}
+
+// fileOf returns the file of a release. A release whose author may not replace the file has that of an earlier one, so
+// the author, the time and the changes since come from there.
+func fileOf(s *store.Snapshot, last *object.Release) api.StackFile {
+	file := api.StackFile{Compose: last.Compose}
+	newest := last.Number
+	for _, r := range slices.Backward(s.History(last.Stack)) {
+		if r.Number > newest || r.IsRecorded() && r != last {
+			continue
+		}
+		if r.Compose != last.Compose {
+			break
+		}
+		role, err := admin.ParseRole(r.Role)
+		hasOrigin := r.IsRollback() && whyNotReplaced(s, r.Stack, admin.Operator) != "" // even an admin's rollback may return to such a release
+		isInherited := err == nil && r.Number > 1 && whyNotReplaced(s, r.Stack, role) != ""
+		if hasOrigin {
+			newest = r.Origin
+		} else if !isInherited {
+			file.By = r.By
+			file.Deployed = r.CreatedAt
+			file.Since = release.ByHand(r, swarmstate.Stack(s, r.Stack))
+			return file
+		}
+	}
+	// The release that brought the file has expired, so every service may have changed since.
+	for _, spec := range last.Specs() {
+		file.Since = append(file.Since, api.StackStep{Kind: "service", Name: spec.Name, Action: api.StepUpdate})
+	}
+	return file
 }
 
 // keepFile stores the file of a stack that was deployed without a release. The reply says if it did not.

@@ -54,7 +54,7 @@ func (a *API) showHistory(w http.ResponseWriter, r *http.Request) error {
 		}
 		lookups.Wait()
 	}
-	if previous := release.Previous(releases, now); previous != nil && release.Doubt(previous, now) == "" {
+	if previous, doubt := release.RollbackTarget(now); previous != nil && doubt == "" {
 		history.Previous = previous.Number
 	}
 	if len(releases) > 0 {

@@ -182,7 +182,9 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 func (a *API) undo(ctx context.Context, s store.Proposer, r *object.Release) error {
 	// Nobody can be asked, so the target is named even if it is in doubt.
 	target := release.Previous(s.Snapshot().History(r.Stack), release.State{})
-	_, err := a.rollBack(asAuthor(ctx, r, false), r.Stack, api.RollbackRequest{From: r.Number, To: numberOf(target)})
+	// If the release has switched a volume, --atomic has asked to undo that too.
+	request := api.RollbackRequest{From: r.Number, To: numberOf(target), SwitchVolumes: true}
+	_, err := a.rollBack(asAuthor(ctx, r, false), r.Stack, request)
 	isPassing := ctx.Err() != nil || errdefs.IsUnavailable(err)
 	if err == nil || isPassing {
 		return err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
@@ -49,6 +50,11 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 		return reply, overtaken(stack) // the target was chosen from a history that has changed since
 	}
 	r := plan.Release
+	if switches := release.VolumeSwitches(r, swarmstate.Stack(plan.State, stack)); len(switches) > 0 && !req.SwitchVolumes {
+		return reply, errkind.Errorf(errdefs.ErrFailedPrecondition, "nothing is rolled back: %s, which is missing everything written since. "+
+			"To keep the current data, deploy the earlier code with the current volumes. To use the old data, run 'skep stack rollback --switch-volumes %s %d'",
+			strings.Join(switches, ", and "), stack, target.Number)
+	}
 	r.Compose, r.Variables, r.Mounts = target.Compose, target.Variables, target.Mounts
 	r.Commit = target.Commit
 	plan.Warnings = slices.DeleteFunc(plan.Warnings, func(text string) bool { return slices.Contains(plan.Advice, text) })
@@ -85,9 +91,8 @@ func targetOf(s *store.Snapshot, stack string, req api.RollbackRequest) (*object
 		return nil, overtaken(stack)
 	}
 	if req.To == 0 {
-		now := swarmstate.Stack(s, stack)
-		if previous := release.Previous(history, now); previous != nil {
-			if doubt := release.Doubt(previous, now); doubt != "" {
+		if previous, doubt := release.RollbackTarget(swarmstate.Stack(s, stack)); previous != nil {
+			if doubt != "" {
 				return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "nothing is rolled back, because %s. Name a release: skep stack rollback %s RELEASE", doubt, stack)
 			}
 			return previous, nil

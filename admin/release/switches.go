@@ -1,0 +1,64 @@
+package release
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
+)
+
+// The usual way to upgrade a database is a new volume, into which a dump is loaded. The old volume stays as it was on
+// that day. A rollback that mounts it again would run the database on old data, and everything would look healthy.
+
+// dataMount is a mount in which a service keeps data.
+type dataMount struct {
+	service string
+	mount.Mount
+}
+
+// VolumeSwitches describes each place where a planned rollback would replace the data that a service uses with other data.
+func VolumeSwitches(r *object.Release, now State) (switches []string) {
+	var present, wanted []dataMount
+	for _, step := range r.Steps {
+		live := now.Service(step.Name)
+		if live != nil {
+			present = append(present, dataMountsOf(&live.Spec)...)
+		}
+		switch {
+		case step.Spec != nil:
+			wanted = append(wanted, dataMountsOf(step.Spec)...)
+		case step.Action == object.StepLeave && live != nil:
+			wanted = append(wanted, dataMountsOf(&live.Spec)...)
+		}
+	}
+	for _, from := range present {
+		for _, to := range wanted {
+			// The path may have changed with the version, or the service may have been renamed.
+			isRenamed := r.Step(from.service).Action == object.StepRemove && r.Step(to.service).Action == object.StepCreate
+			takesItsPlace := from.service == to.service || isRenamed && from.Target == to.Target
+			isCopyUnfinished := now.Unfilled[from.Source] // the earlier source then still has the newest data
+			isOtherData := from.Source != to.Source && !hasSource(wanted, from) && !hasSource(present, to)
+			if takesItsPlace && isOtherData && !isCopyUnfinished {
+				switches = append(switches, fmt.Sprintf("service %s would switch from %s to %s", to.service, from.Source, to.Source))
+			}
+		}
+	}
+	return switches
+}
+
+func dataMountsOf(spec *swarm.ServiceSpec) (all []dataMount) {
+	for _, m := range object.MountsOf(&spec.TaskTemplate) {
+		if holdsData(m) && m.Source != "" {
+			all = append(all, dataMount{service: spec.Name, Mount: m})
+		}
+	}
+	return all
+}
+
+// hasSource reports whether the service of m mounts its source in all, at any path.
+func hasSource(all []dataMount, m dataMount) bool {
+	return slices.ContainsFunc(all, func(other dataMount) bool { return other.service == m.service && other.Source == m.Source })
+}
