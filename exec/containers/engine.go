@@ -64,6 +64,9 @@ type Config struct {
 	// Deadline returns the file with the deadline of a volume's lease, by the volume's ID: see
 	// [shim.Fence]. It may be nil.
 	Deadline func(volumeID string) string
+	// Within runs f on a thread in the network namespace at a path. If it is nil, the network of a stopped container
+	// is removed without waiting for its data to be sent.
+	Within func(path string, f func() error) error
 	// ExecIDSuffix returns the hexadecimal digits with which the IDs of new execs end. It may be nil.
 	ExecIDSuffix func() string
 	// Started is called after a container has started. It must not block, and may be nil.

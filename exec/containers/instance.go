@@ -50,6 +50,8 @@ type instance struct {
 	removed   bool
 	// abort cancels the start that is under way.
 	abort context.CancelCauseFunc
+	// graceEnds is the end of the grace period of the stop that is under way, and zero without one.
+	graceEnds time.Time
 	// killBy has the times by which those that wait for op want a stop to kill.
 	killBy []*time.Time
 	conn   *shim.Conn    // control connection, while it runs

@@ -26,26 +26,6 @@ type signaller struct {
 	runner *runner
 }
 
-// never is the time of a kill that does not come.
-var never = time.Unix(1<<40, 0)
-
-// waitStop waits until the container ends or its grace period does, and reports whether
-// the container ended. A negative grace has no end.
-func (sg *signaller) waitStop(c *instance, grace time.Duration) (ended bool, err error) {
-	until := never
-	if grace >= 0 {
-		until = time.Now().Add(grace)
-	}
-	return sg.waitEnd(c, func() time.Time {
-		for _, at := range c.killBy {
-			if at.Before(until) {
-				until = *at
-			}
-		}
-		return until
-	})
-}
-
 // waitKilled waits for the end of a container that was killed.
 func (sg *signaller) waitKilled(c *instance) error {
 	wait := func() (bool, error) {

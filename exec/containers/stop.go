@@ -11,8 +11,10 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"golang.org/x/sys/unix"
 
+	"skep/exec/containers/netconf"
 	"skep/exec/containers/record"
 	"skep/store/errkind"
+	"skep/store/pace"
 )
 
 // Stop sends a container its stop signal, and kills it if it has not ended after timeout.
@@ -54,17 +56,18 @@ func (e *Engine) stop(ctx context.Context, c *instance, sig string, timeout *tim
 	}
 	defer c.melt(e.procs)()
 	e.nets.Drain(ctx, c.id, c.Status().Pid, e.runner.stopped)
+	grace := r.Grace()
+	if timeout != nil {
+		grace = *timeout
+	}
+	defer c.beginGrace(grace)()
 	if err = e.signals.signal(c, s); err != nil {
 		return err
 	}
 	if err = e.signals.thaw(c); err != nil {
 		return err
 	}
-	grace := r.Grace()
-	if timeout != nil {
-		grace = *timeout
-	}
-	ended, err := e.signals.waitStop(c, grace)
+	ended, err := e.signals.waitEnd(c, c.killTimeLocked)
 	if err == nil && !ended {
 		if err = e.signals.signal(c, unix.SIGKILL); err != nil {
 			return err
@@ -76,6 +79,55 @@ func (e *Engine) stop(ctx context.Context, c *instance, sig string, timeout *tim
 	}
 	e.events.Container(c, events.ActionStop)
 	return nil
+}
+
+// never is the time of a kill that does not come.
+var never = time.Unix(1<<40, 0)
+
+// beginGrace begins the grace period of a stop. A negative one has no end. The caller calls done when the stop is over.
+func (c *instance) beginGrace(grace time.Duration) (done func()) {
+	set := func(end time.Time) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.graceEnds = end
+	}
+	if grace < 0 {
+		set(never)
+	} else {
+		set(time.Now().Add(grace))
+	}
+	return func() { set(time.Time{}) }
+}
+
+// killTimeLocked returns when the stop that is under way stops waiting, and zero without one.
+func (c *instance) killTimeLocked() time.Time {
+	for _, at := range c.killBy {
+		if at.Before(c.graceEnds) {
+			c.graceEnds = *at // it stays, also if the second stop gives up
+		}
+	}
+	return c.graceEnds
+}
+
+// awaitSent keeps the network of a container that has exited on a stop signal, until its sockets have sent their data
+// or the grace period ends. A program regards a response as finished once the kernel has taken it, which may be
+// megabytes ahead of a slow client.
+func (e *Engine) awaitSent(ctx context.Context, c *instance) {
+	const poll = 20 * time.Millisecond
+	at, hasOwn := e.cfg.Networks.Attachment(c.id)
+	if !hasOwn || e.cfg.Within == nil {
+		return
+	}
+	hasTime := func() bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return time.Now().Before(c.killTimeLocked())
+	}
+	for wait := poll; hasTime() && netconf.HasUnsentData(e.cfg.Within, at.Namespace); wait = min(2*wait, 10*poll) {
+		if pace.Pause(ctx, wait) != nil {
+			return
+		}
+	}
 }
 
 // killSooner shortens to grace every stop that has op before the caller: a second stop or a

@@ -73,6 +73,7 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 		e.noteKills(c)
 	}
 	e.mergeLogs(ctx, c)
+	e.awaitSent(ctx, c)
 	e.clean(ctx, c.id)
 	e.forgetKills(c.id)
 	e.execs.EndAll(c)

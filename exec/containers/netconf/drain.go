@@ -2,8 +2,10 @@ package netconf
 
 import (
 	"context"
+	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/prometheus/procfs"
@@ -74,6 +76,37 @@ func hasUnreadRequests(pid int) bool {
 	for _, s := range sockets {
 		isServers := served[s.LocalPort] && (s.St == listening || s.St == established)
 		if isServers && s.RxQueue > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// HasUnsentData reports whether a TCP socket in the network namespace at a path has data that its peer has yet to
+// acknowledge. A peer that has stopped acknowledging does not count: it may have been removed at the same time.
+func HasUnsentData(within func(path string, f func() error) error, namespace string) (has bool) {
+	_ = within(namespace, func() error { // a namespace that is gone sends nothing
+		v4, _ := os.ReadFile("/proc/thread-self/net/tcp")
+		v6, _ := os.ReadFile("/proc/thread-self/net/tcp6") // the kernel may lack IPv6
+		has = listsUnsentData(string(v4) + string(v6))
+		return nil
+	})
+	return has
+}
+
+// listsUnsentData reads the kernel's tables of TCP sockets. Package procfs leaves out their retransmissions.
+func listsUnsentData(tables string) bool {
+	const queuesColumn, retransmissionsColumn = 4, 6
+	const givenUp = 4 // retransmissions in a row, which take at least three seconds
+	for line := range strings.Lines(tables) {
+		columns := strings.Fields(line)
+		if len(columns) <= retransmissionsColumn {
+			continue
+		}
+		sendQueue, _, _ := strings.Cut(columns[queuesColumn], ":")
+		unsent, _ := strconv.ParseUint(sendQueue, 16, 64) // 0 in the heading
+		retransmissions, _ := strconv.ParseUint(columns[retransmissionsColumn], 16, 64)
+		if unsent > 1 && retransmissions < givenUp { // the FIN counts as one byte
 			return true
 		}
 	}

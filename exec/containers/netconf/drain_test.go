@@ -76,3 +76,21 @@ func TestHasUnreadRequests_CountsOnlyWhatAServerHasYetToRead(t *testing.T) {
 	must(err)
 	expect("a request that is read", false)
 }
+
+func TestListsUnsentData(t *testing.T) {
+	const heading = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n"
+	for name, tt := range map[string]struct {
+		queues, retransmissions string
+		want                    bool
+	}{
+		"a slow client":       {queues: "0002F000:00000000", retransmissions: "00000000", want: true},
+		"only the FIN":        {queues: "00000001:00000000", retransmissions: "00000000"},
+		"unread data":         {queues: "00000000:00000200", retransmissions: "00000000"},
+		"a peer that is gone": {queues: "00000200:00000000", retransmissions: "00000005"},
+	} {
+		table := heading + "   0: 0500000A:0050 0740FEA9:C350 04 " + tt.queues + " 01:00000014 " + tt.retransmissions + " 0 0 0\n"
+		if got := listsUnsentData(table); got != tt.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
