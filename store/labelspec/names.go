@@ -36,6 +36,10 @@ const (
 	//
 	// Package httpspec reads them.
 	HTTPPrefix = "skep.http."
+	// Expose lists the TCP ports of `expose` in a Compose file, for which an update waits.
+	//
+	// Managers refuse the labels below [Prefix] that they do not know, and earlier ones have to store this one.
+	Expose = "io.skep.expose"
 	// Health chooses whether an unhealthy container is stopped.
 	// See: docs/services.md#health-that-is-only-reported
 	Health = "skep.health"
@@ -258,6 +262,9 @@ const (
 	// LowDisk is `true` while the node has little room for new images.
 	// See: docs/disk.md#placement
 	LowDisk = "skep.low-disk"
+	// Unreached lists the IDs of the nodes whose tasks do not answer this one, with spaces between them.
+	// See: docs/placement.md#nodes-that-others-cannot-reach
+	Unreached = "skep.unreached"
 	// MachineKey is the public key by which clients recognise the machine.
 	// See: docs/access.md#how-a-context-recognises-its-swarm
 	MachineKey = "skep.machine-key"

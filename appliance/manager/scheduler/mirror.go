@@ -24,6 +24,8 @@ type candidateNode struct {
 	failures map[group][]time.Time
 	// untrusted has, by image or repository, when the node's trust rules last refused it.
 	untrusted map[string]time.Time
+	// unreached is the result of [unreachedBy].
+	unreached []string
 }
 
 // use adds n times what a task needs to what is used of the node.
@@ -120,6 +122,7 @@ func (m *mirror) forget(r *object.Revision) {
 func (m *mirror) addNode(n *object.Node, at int) {
 	c := &candidateNode{node: n, format: object.FormatOf(&n.Description), free: Have(&n.Description.Resources), ports: map[hostPort]int{}}
 	c.lowDisk = LowDisk(n)
+	c.unreached = unreachedBy(n)
 	m.nodes[n.ID], m.order = c, slices.Insert(m.order, at, c)
 }
 
@@ -131,6 +134,7 @@ func (m *mirror) setNode(id string) {
 		c.free.Take(new(Have(&n.Description.Resources)), -1)
 		c.node = n
 		c.lowDisk = LowDisk(n)
+		c.unreached = unreachedBy(n)
 		c.format = object.FormatOf(&n.Description)
 		return
 	}

@@ -19,14 +19,18 @@ const (
 // candidate is a node that fits a group, with the values that rank it.
 type candidate struct {
 	*candidateNode
-	failures, same, total int // failures of the group; active tasks of the service; of all
-	at                    int // in the order of IDs
+	failures, same, total int  // failures of the group; active tasks of the service; of all
+	at                    int  // in the order of IDs
+	cutOff                bool // see [mirror.cutOff]
 }
 
-// better reports whether a ranks before b: by recent failures if either has many, then by
-// tasks of the service, then by room for images, then by all tasks. Replicas are spread before room counts: the image
+// better reports whether a ranks before b: by whether other nodes reach it, then by recent failures if either has many,
+// then by tasks of the service, then by room for images, then by all tasks. Replicas are spread before room counts: the image
 // may well fit or be there, and if not, one rejection sends the task elsewhere.
 func better(a, b *candidate) bool {
+	if a.cutOff != b.cutOff {
+		return b.cutOff
+	}
 	if a.failures != b.failures && max(a.failures, b.failures) >= flaky {
 		return a.failures < b.failures
 	}
@@ -68,6 +72,7 @@ func (m *mirror) grow(g group, d *demand, why *tally, now time.Time) *branch {
 	if len(d.descriptors) == 0 {
 		root.nodes.items = make([]candidate, 0, len(m.order))
 	}
+	cutOff := m.cutOff()
 	kids := map[*branch]map[string]*branch{}
 	for at, n := range m.order {
 		same := d.active[n]
@@ -94,7 +99,7 @@ func (m *mirror) grow(g group, d *demand, why *tally, now time.Time) *branch {
 			why[f]++
 			continue
 		}
-		b.nodes.items = append(b.nodes.items, candidate{n, n.avoidance(g, d, now), same, n.total, at})
+		b.nodes.items = append(b.nodes.items, candidate{n, n.avoidance(g, d, now), same, n.total, at, cutOff[n]})
 	}
 	root.ripen()
 	return root
