@@ -108,6 +108,7 @@ func (w *workloads) openContainers(ctx context.Context) (err error) {
 		Defaults:              defaults,
 		CDIDirs:               cdi.Dirs(),
 		DockerPaths:           w.dockerPaths(),
+		Within:                link.Within,
 		TakeLog:               w.keptLogs.Take,
 		Publish:               w.journal.Publish,
 		Deadline:              w.machine.leases().Deadline,
@@ -131,12 +132,16 @@ func (w *workloads) openContainers(ctx context.Context) (err error) {
 		Resources:     w.machine.host.GenericResources(),
 		Devices:       func() devicespec.Inventory { return cdi.Read(cdi.Dirs()).Inventory },
 		Within:        link.Within,
+		Unreached:     w.unreachedNetwork,
 		LeadMesh:      w.network.mesh.LeadTo,
 		Confined:      w.member.membership.Rehearsal,
 		Description: func(context.Context) (swarm.NodeDescription, error) {
 			d := w.machine.disks.Describe(w.machine.describe(w.member.membership.TLSInfo()))
 			if w.machine.links.withoutIPv4() {
 				d.Engine.Labels[labelspec.IPv6Only] = "true"
+			}
+			if nodes := w.network.Plane.SilentNodes(); nodes != "" {
+				d.Engine.Labels[labelspec.Unreached] = nodes
 			}
 			return d, nil
 		},
@@ -152,6 +157,15 @@ func (w *workloads) openContainers(ctx context.Context) (err error) {
 	w.maintenance = &hostos.Maintenance{Swarm: w.member.membership, Containers: w.containers, Volumes: w.volumeHost, HasAddress: w.network.Floating.Assigned, Logger: w.logger}
 	w.logs = logstream.NewServer(w.tasks, w.logger.With("part", "logs"))
 	return nil
+}
+
+// unreachedNetwork is for [tasks.Executor.Unreached]. A manager passes: if it gets no answer from a worker, the
+// scheduler blames the worker, and the service must be able to move away from there.
+func (w *workloads) unreachedNetwork(ctx context.Context, container string) string {
+	if w.member.membership.IsManager(w.member.membership.NodeID()) {
+		return ""
+	}
+	return w.network.Plane.UnreachedNetwork(ctx, container)
 }
 
 func (w *workloads) openBuilder(ctx context.Context) error {

@@ -202,7 +202,7 @@ func (n *node) parts() []part {
 		{"packet filter", func(ctx context.Context) error { return n.network.Own.WatchFlushes(ctx, n.network.Plane.Flushed) }},
 		{"tunnel", n.network.Tunnel.Run},
 		{"floating addresses", n.network.Floating.Run},
-		{"reach", n.network.Plane.WatchReach},
+		{"reach", func(ctx context.Context) error { return n.network.Plane.WatchReach(ctx, n.member.describeAgain) }},
 		{"proxy", n.network.Proxy.Run},
 		{"suspects", n.network.Suspects.Run},
 		{"keeper", n.network.Keeper.Run},

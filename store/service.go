@@ -14,6 +14,7 @@ import (
 	"skep/store/ident"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/object/ready"
 )
 
 // CreateService adds a service and its first revision. The spec must be valid
@@ -66,7 +67,7 @@ func UpdateService(tx *Tx, old *object.Service, spec swarm.ServiceSpec, auth *re
 // isStuck reports whether a service's update waits for a new task that has something wrong with it.
 func isStuck(s *Snapshot, svc *object.Service) bool {
 	for t := range s.Tasks.By(ByService, svc.ID) {
-		wrong := t.Reason == object.ReasonUnplaceable || t.Reason == object.ReasonNotServing || t.Reason.InDoubt()
+		wrong := t.Reason == object.ReasonUnplaceable || t.Reason == object.ReasonDoubtful || ready.Of(ready.Stored(t)) == ready.NotServing
 		if wrong && t.SpecVersion == svc.SpecVersion && !object.Ended(t.DesiredState) {
 			return true
 		}

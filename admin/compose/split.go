@@ -6,7 +6,7 @@ import (
 )
 
 // translated are the keys of a service that docker's converter does not use, and [reader.translate] does.
-const translated = `build container_name links depends_on network_mode restart platform pull_policy scale
+const translated = `build expose container_name links depends_on network_mode restart platform pull_policy scale
 	mem_limit mem_reservation cpus cpu_quota cpu_period pids_limit`
 
 // gap is something that a stack cannot have.
@@ -102,7 +102,6 @@ type extras map[string]map[string]any
 
 func (r *reader) takeExtras(services map[string]any, at keyPath) {
 	service, taken := section(services[at.key()]), map[string]any{}
-	delete(service, "expose") // all ports are open to the services on the same network
 	for key, value := range service {
 		if containerLabel(key) != "" || slices.Contains(strings.Fields(translated), key) {
 			taken[key] = value

@@ -2,7 +2,9 @@ package compose
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/docker/cli/cli/compose/schema"
@@ -38,6 +40,7 @@ func (r *reader) translate() {
 		nets.networkMode(s, keys)
 		s.Ports = unique(s.Ports)
 		labels.label(&s.Deploy.Labels, labelspec.PublishAddress, r.ports.labelFor(s), keys.at.to("ports"))
+		labelExposed(s, keys)
 		if build := keys.values["build"]; build != nil {
 			images.addBuild(s, build, keys.at.to("build"))
 		}
@@ -97,4 +100,16 @@ func unique[T comparable](list []T) (out []T) {
 		}
 	}
 	return out
+}
+
+// labelExposed records the key expose. All ports are open to the services on the same network, so it only tells an
+// update which of them to wait for.
+func labelExposed(s *types.ServiceConfig, keys serviceKeys) {
+	var ports []string
+	for _, port := range items(keys.values["expose"]) {
+		ports = append(ports, fmt.Sprint(port))
+	}
+	if len(ports) > 0 {
+		setLabel(&s.Deploy.Labels, labelspec.Expose, strings.Join(ports, ","))
+	}
 }

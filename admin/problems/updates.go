@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/object"
+	"skep/store/object/ready"
 )
 
 // The checks in this file find changes that have not taken effect: the update of a service whose new tasks do not
@@ -36,7 +37,9 @@ func heldUpdate(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 }
 
 // isSilent reports whether a task runs, but has answered none of the requests that it was sent.
-func isSilent(t swarm.Task) bool { return object.ReasonOf(t.Status) == object.ReasonSilent }
+func isSilent(t swarm.Task) bool {
+	return t.Status.State == swarm.TaskStateRunning && ready.Of(ready.Shown(t.Status)) == ready.NotServing
+}
 
 // orRollBack returns a comment for a hint that suggests a rollback, if the service is being updated, and else "".
 func orRollBack(s swarm.Service) string {

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/object"
+	"skep/store/object/ready"
 	"skep/store/rollout"
 )
 
@@ -43,6 +44,8 @@ type serviceStatus struct {
 	condition condition
 	// state describes the condition to the user.
 	state string
+	// awaits is what a silent service has yet to do.
+	awaits string
 	// culprit is the ID of a task whose log shows why the service fails, or "".
 	culprit string
 	// monitored is set while the swarm is still updating the service or rolling it back.
@@ -90,9 +93,9 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 	case object.RunSkipped(live):
 		return serviceStatus{state: "not run again"}
 	}
-	status := s.byTasks(live, t)
-	if status.condition == settled && live.JobStatus == nil {
-		status = byPorts(step, t, status)
+	status := s.byTasks(live, t, step.MustAnswer && live.JobStatus == nil)
+	if status.completed && live.JobStatus == nil && hasPorts(step.Spec) {
+		status = endedServer(step, t)
 	}
 	// An earlier release may have left the update paused. That is no failure if this release does not change
 	// the service, and all tasks run its spec by now.
@@ -117,21 +120,29 @@ func hasSpecOf(live *swarm.Service, step *object.ReleaseStep) bool {
 	return !isUndone && sameCode(live.Spec, *step.Spec)
 }
 
-// byPorts returns the status of a service whose tasks have settled. With a port or a route it must answer there.
-func byPorts(step *object.ReleaseStep, t tally, status serviceStatus) serviceStatus {
-	deaf := slices.IndexFunc(t.running, Task.isDeaf)
-	switch {
-	case hasPorts(step.Spec) && status.completed:
-		ended := serviceStatus{condition: failed, state: "does not serve: its program has ended with code 0", culprit: t.completed[0].ID}
-		if normal(*step.Spec).TaskTemplate.RestartPolicy.Condition == swarm.RestartPolicyConditionAny {
-			ended.condition = failing // the swarm is about to replace the task
-		}
-		return ended
-	case step.MustAnswer && deaf >= 0:
-		const state = "does not serve: it listens on none of its ports. Make it listen on 0.0.0.0, or correct or remove the ports in the file"
-		return serviceStatus{condition: silent, state: state, culprit: t.running[deaf].ID}
+// endedServer returns the status of a service that has a port or a route, and whose tasks have completed.
+func endedServer(step *object.ReleaseStep, t tally) serviceStatus {
+	ended := serviceStatus{condition: failed, state: "does not serve: its program has ended with code 0", culprit: t.completed[0].ID}
+	if normal(*step.Spec).TaskTemplate.RestartPolicy.Condition == swarm.RestartPolicyConditionAny {
+		ended.condition = failing // the swarm is about to replace the task
 	}
-	return status
+	return ended
+}
+
+// notServing returns the status of a service with a task that is [ready.NotServing].
+func notServing(t Task) serviceStatus {
+	why := t.Status.Err
+	var remedy string
+	switch {
+	case why != "":
+	case t.Response == object.RespondsNot:
+		why = "it does not respond on its route"
+		remedy = ". If it never responds at that path, name another with the label skep.http.check"
+	default:
+		why = "it listens on none of its ports"
+		remedy = ". Make it listen on 0.0.0.0, or correct or remove the ports in the file"
+	}
+	return serviceStatus{condition: silent, state: "does not serve: " + why + remedy, awaits: why, culprit: t.ID}
 }
 
 // hasPorts reports whether a service has a route or a published port.
@@ -179,7 +190,7 @@ func whyUpdateFailed(t tally) []Task {
 
 // byTasks returns the status of a service according to its tasks, ignoring the status of its update. The cases are
 // ordered from the worst condition to the best, and the first that applies decides.
-func (s State) byTasks(live *swarm.Service, t tally) serviceStatus {
+func (s State) byTasks(live *swarm.Service, t tally, mustAnswer bool) serviceStatus {
 	// current are the running tasks that have the service's present spec.
 	wanted := s.wantedTasks(live)
 	current := slices.DeleteFunc(slices.Clone(t.running), func(t Task) bool { return !t.UpToDate })
@@ -189,30 +200,28 @@ func (s State) byTasks(live *swarm.Service, t tally) serviceStatus {
 	}
 	lacksTasks := uint64(len(current)+len(t.completed)) < wanted
 	lostSlot := lacksTasks && len(t.givenUp) > 0 // a task has died, and has no replacement
-	unhealthy := withReason(current, object.ReasonUnhealthy, object.ReasonFailsRequests)
+	readiness := byReadiness(slices.Concat(t.pending, current), mustAnswer)
 	unplaceable := withReason(t.pending, object.ReasonUnplaceable)
 	delayed := withReason(t.pending, object.ReasonDelayed)
 	held := withReason(t.pending, object.ReasonHeld)
-	notServing := slices.Concat(withReason(t.pending, object.ReasonNotServing), withReason(current, object.ReasonNotServing, object.ReasonSilent))
 	hasOldTasks := len(current) < len(t.running)
-	awaitsCheck := len(withReason(current, object.ReasonUnchecked)) > 0
-	isStarting := len(t.pending) > 0 || hasOldTasks || awaitsCheck
+	isStarting := len(t.pending) > 0 || hasOldTasks || len(readiness[ready.Unproven]) > 0
 	jobRunning := live.JobStatus != nil && len(current) > 0
 	unfinished := lacksTasks || jobRunning
 	switch {
 	case lostSlot && t.givenUp[0].isNeverRestarted():
 		return blame(failed, "failed", t.givenUp)
-	case len(t.crashed) >= crashLimit && unfinished:
+	case len(t.crashed) >= crashLimit && (unfinished || len(readiness[ready.NotServing]) > 0):
 		return blame(failing, "keeps failing", t.crashed)
 	case lostSlot:
 		// This is not final, because the swarm may be about to replace the task.
 		return blame(failing, "failed", t.givenUp)
-	case len(unhealthy) > 0:
-		return blame(failing, "unhealthy", unhealthy)
+	case len(readiness[ready.Failing]) > 0:
+		return blame(failing, "unhealthy", readiness[ready.Failing])
 	case len(unplaceable) > 0:
 		return serviceStatus{condition: failing, state: "pending: " + unplaceable[0].Status.Err}
-	case len(notServing) > 0:
-		return blame(silent, "does not serve", notServing)
+	case len(readiness[ready.NotServing]) > 0:
+		return notServing(readiness[ready.NotServing][0])
 	case len(held) > 0:
 		return serviceStatus{condition: waiting, state: held[0].Status.Err}
 	case len(delayed) > 0:

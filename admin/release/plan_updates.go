@@ -16,12 +16,29 @@ import (
 // is down during each deploy. This file gives sites safer defaults, where that can do no harm. They are also faster:
 // each old task stops while the next new one starts.
 
-// withSafeUpdates returns a wanted spec with its defaults. They are decided when the service first is a site.
+// withSafeUpdates returns a wanted spec with the settings for its updates.
 func (p *planner) withSafeUpdates(spec swarm.ServiceSpec) swarm.ServiceSpec {
-	if !isSite(&spec) || !takesDefaults(&spec) {
+	live := p.now.Service(spec.Name)
+	exposed := spec.Labels[labelspec.Expose]
+	if live == nil || exposed == "" || live.Spec.Labels[labelspec.Expose] != "" {
+		return p.withUpdateDefaults(spec)
+	}
+	// Earlier versions have not set this label. It matters only to new tasks, so it is no reason to change a service.
+	delete(spec.Labels, labelspec.Expose)
+	spec = p.withUpdateDefaults(spec)
+	if !same(live.Spec, spec) {
+		spec.Labels[labelspec.Expose] = exposed
+	}
+	return spec
+}
+
+// withUpdateDefaults returns a wanted spec with its defaults. They are decided when the service first is a site, and
+// stay when its port is no longer published: other services then are its clients.
+func (p *planner) withUpdateDefaults(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	defaults, isDecided := p.now.updateDefaults(p.last, spec.Name)
+	if !takesDefaults(&spec) || !isSite(&spec) && !p.now.keepsDefaults(&spec) {
 		return spec
 	}
-	defaults, isDecided := p.now.updateDefaults(p.last, spec.Name)
 	if !isDecided {
 		defaults = object.UpdateDefaults{StartFirst: true, RollBack: true}
 	}
@@ -50,9 +67,22 @@ func (p *planner) withSafeUpdates(spec swarm.ServiceSpec) swarm.ServiceSpec {
 
 // KeepSafeUpdates gives a spec that is sent through Docker's API the defaults that its stack has decided.
 func KeepSafeUpdates(last *object.Release, now State, spec *swarm.ServiceSpec) {
-	if defaults, isDecided := now.updateDefaults(last, spec.Name); isDecided && takesDefaults(spec) {
+	defaults, isDecided := now.updateDefaults(last, spec.Name)
+	isServer := hasRoutes(spec) || hasReplicasBehindPort(spec) || now.keepsDefaults(spec)
+	if isDecided && isServer && takesDefaults(spec) {
 		now.applyDefaults(spec, defaults)
 	}
+}
+
+// keepsDefaults reports whether a service that is no site any more has had its defaults until now. One that has lost
+// them under an earlier version stays as it is.
+func (s State) keepsDefaults(spec *swarm.ServiceSpec) bool {
+	live := s.Service(spec.Name)
+	if live == nil || live.Spec.UpdateConfig == nil {
+		return false
+	}
+	_, isStored := s.Updates[spec.Name]
+	return isStored || isSite(&live.Spec)
 }
 
 // updateDefaults returns the stored defaults of a service. A site that has stored none keeps the settings that it has.
@@ -122,13 +152,16 @@ func isSite(spec *swarm.ServiceSpec) bool {
 // takesDefaults reports whether a site's defaults apply to a spec. Without a route, an update_config has Docker's
 // meaning also in the settings that it leaves open.
 func takesDefaults(spec *swarm.ServiceSpec) bool {
-	return hasRoutes(spec) || hasReplicasBehindPort(spec) && spec.UpdateConfig == nil
+	return hasRoutes(spec) || hasReplicas(spec) && spec.UpdateConfig == nil
+}
+
+func hasReplicas(spec *swarm.ServiceSpec) bool {
+	r := spec.Mode.Replicated
+	return r != nil && r.Replicas != nil && *r.Replicas > 1
 }
 
 func hasReplicasBehindPort(spec *swarm.ServiceSpec) bool {
-	r := spec.Mode.Replicated
-	hasSeveral := r != nil && r.Replicas != nil && *r.Replicas > 1
-	return hasSeveral && slices.ContainsFunc(object.PortsOf(spec.EndpointSpec), object.InMesh)
+	return hasReplicas(spec) && slices.ContainsFunc(object.PortsOf(spec.EndpointSpec), object.InMesh)
 }
 
 func hasRoutes(spec *swarm.ServiceSpec) bool {

@@ -45,3 +45,29 @@ func TestRule11_ReplicasBehindAPortGetSafeUpdates(t *testing.T) {
 		}
 	}
 }
+
+func TestRule11_SafeUpdatesOutlastThePublishedPort(t *testing.T) {
+	replicas := func(s *swarm.ServiceSpec) {
+		s.Labels[labelspec.Compose] = "true"
+		s.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(2))}
+	}
+	planned := plan(nil, State{}, specOf("api", "1", replicas, published))
+	for _, version := range []string{"2", "3"} {
+		now := stateOf(*planned.Release.Steps[0].Spec)
+		now.Updates = planned.Updates
+		planned = plan(nil, now, specOf("api", version, replicas))
+		if got := settingsOf(planned.Release.Steps[0].Spec); !got.StartFirst || !got.RollBack {
+			t.Errorf("version %s: %+v", version, got)
+		}
+	}
+}
+
+func TestRule11_ExposeAloneChangesNoService(t *testing.T) {
+	expose := func(s *swarm.ServiceSpec) { s.Labels[labelspec.Expose] = "8000" }
+	for version, want := range map[string]string{"1": "", "2": "8000"} {
+		step := plan(nil, stateOf(specOf("api", "1")), specOf("api", version, expose)).Release.Steps[0]
+		if got := step.Spec.Labels[labelspec.Expose]; got != want || step.Changes() != (want != "") {
+			t.Errorf("version %s: %s with the label %q", version, step.Action, got)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/store/object"
+	"skep/store/object/ready"
 	"skep/store/pace"
 )
 
@@ -173,12 +174,20 @@ func recordStatuses(r *object.Release, statuses map[string]serviceStatus) {
 		step := r.Step(name)
 		step.State = status.state
 		step.Completed = status.completed
-		step.Routine = status.condition <= silent && !status.isHeldUp
+		step.Routine = status.condition < silent && !status.isHeldUp
 		if status.condition == silent {
 			// Many good programs take a while to answer. If this one never does, [end] says so.
-			step.State = "is starting, and does not answer yet"
+			step.State = fmt.Sprintf("is starting, and does not answer yet: %s. It has up to %s (deploy.update_config.monitor changes that)",
+				status.awaits, minutesOrSeconds(ready.Limit(step.Spec)))
 		}
 	}
+}
+
+func minutesOrSeconds(d time.Duration) string {
+	if d%time.Minute == 0 {
+		return fmt.Sprintf("%.0f minutes", d.Minutes())
+	}
+	return fmt.Sprintf("%.0f seconds", d.Seconds())
 }
 
 // Progress returns a copy of a release that is deploying, with the present states of its services.

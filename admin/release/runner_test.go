@@ -14,10 +14,11 @@ import (
 
 	"skep/store/needs"
 	"skep/store/object"
+	"skep/store/object/ready"
 )
 
 // long is longer than all limits of a verdict.
-const long = 2 * slowStart
+const long = 2 * stuckTime
 
 // fakeSwarm takes the requests of a runner in simulated time.
 type fakeSwarm struct {
@@ -107,11 +108,20 @@ func TestRun_SendsEachStepOnceAndInOrder(t *testing.T) {
 		},
 		"a server that never listens": {
 			swarm: fakeSwarm{after: only("s_app", 0, "old running", "starting not-serving")},
-			sent:  "db migrate app", outcome: object.Failed, why: "service s_app: does not serve", least: slowStart, longest: slowStart + time.Second,
+			sent:  "db migrate app", outcome: object.Failed, why: "service s_app: does not serve", least: ready.DefaultLimit, longest: ready.DefaultLimit + time.Second,
+		},
+		"a migration in the entrypoint": {
+			swarm: fakeSwarm{after: only("s_app", 9*time.Minute, "starting not-serving")},
+			sent:  "db migrate app", outcome: object.Succeeded, least: 9 * time.Minute, longest: ready.DefaultLimit,
+		},
+		"a server that never listens, with a limit": {
+			swarm: fakeSwarm{after: only("s_db", 0, "old running", "starting not-serving")},
+			more:  []option{func(s *swarm.ServiceSpec) { s.UpdateConfig = &swarm.UpdateConfig{Monitor: 2 * time.Minute} }},
+			sent:  "db", outcome: object.Failed, why: "service s_db: does not serve", least: 2 * time.Minute, longest: 3 * time.Minute,
 		},
 		"a wait for a service that never comes": {
 			swarm: fakeSwarm{after: only("s_app", 0, "old running", "ready held")},
-			sent:  "db migrate app", outcome: object.Failed, why: "service s_app: error of t1", least: slowStart, longest: slowStart + time.Second,
+			sent:  "db migrate app", outcome: object.Failed, why: "service s_app: error of t1", least: stuckTime, longest: stuckTime + time.Second,
 		},
 		"no node for the database": {
 			more:    []option{constraint("node.hostname==n9")},

@@ -40,7 +40,9 @@ type Task struct {
 	UpToDate bool
 	// PreDeploy is set if it runs the service's pre-deploy command.
 	PreDeploy bool
-	Serving   object.Serving
+	// Serving and Response are as in [ready.Evidence].
+	Serving  object.Serving
+	Response object.Response
 }
 
 // Look returns the present state.

@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/object"
+	"skep/store/object/ready"
 )
 
 // The swarm keeps the ended tasks of a service beside the live ones. This file sorts them into the groups by which a
@@ -46,8 +47,24 @@ func (t Task) lifetime(at time.Time) time.Duration {
 	return t.Status.Timestamp.Sub(t.CreatedAt)
 }
 
-// isDeaf reports whether the task runs without listening on any of its ports.
-func (t Task) isDeaf() bool { return t.runs() && t.Serving == object.ServesNoPorts }
+func (t Task) evidence() ready.Evidence {
+	return ready.Evidence{State: t.Status.State, Reason: t.Reason, Serving: t.Serving, Response: t.Response}
+}
+
+// isDeaf reports whether the task runs without serving anything.
+func (t Task) isDeaf() bool { return t.runs() && t.evidence().ServesNothing() }
+
+// byReadiness groups tasks. mustAnswer is as in [ready.Evidence].
+func byReadiness(tasks []Task, mustAnswer bool) map[ready.State][]Task {
+	groups := map[ready.State][]Task{}
+	for _, t := range tasks {
+		e := t.evidence()
+		e.MustAnswer = mustAnswer
+		state := ready.Of(e)
+		groups[state] = append(groups[state], t)
+	}
+	return groups
+}
 
 // isCutOff reports whether the swarm has stopped the present run of a job, because its node is down or drained.
 func (t Task) isCutOff() bool {

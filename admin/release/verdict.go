@@ -6,16 +6,17 @@ import (
 	"time"
 
 	"skep/store/object"
+	"skep/store/object/ready"
 )
 
 const (
 	// failureGrace is how long a service may fail while no other is starting. Programs often fail until the database
 	// that they need has set itself up.
 	failureGrace = 30 * time.Second
-	// slowStart is how long a task may run without serving, unless its update monitors it for longer.
-	slowStart = 90 * time.Second
+	// stuckTime is how long services may wait for others while none is starting.
+	stuckTime = 90 * time.Second
 	// stableTime is how long all services must have run for a release to succeed.
-	stableTime = 10 * time.Second
+	stableTime = ready.DefaultMonitor
 )
 
 // verdict decides when a release has succeeded or failed. One look at the services cannot tell, because
@@ -86,7 +87,7 @@ func (v *verdict) hasFailed(r *object.Release, statuses map[string]serviceStatus
 	if !isStuck {
 		v.lastProgress = now
 	}
-	hasFailed := now.Sub(v.lastProgress) >= slowStart
+	hasFailed := now.Sub(v.lastProgress) >= stuckTime
 	// The loop does not stop at the first failure, because it has to update the timers of every service.
 	for name, status := range statuses {
 		step := r.Step(name)
@@ -134,9 +135,5 @@ func (v *verdict) isSilentTooLong(step *object.ReleaseStep, status serviceStatus
 	if _, seen := v.silentSince[step.Name]; !seen {
 		v.silentSince[step.Name] = now
 	}
-	limit := slowStart
-	if u := step.Spec.UpdateConfig; u != nil {
-		limit = max(limit, u.Monitor)
-	}
-	return now.Sub(v.silentSince[step.Name]) >= limit
+	return now.Sub(v.silentSince[step.Name]) >= ready.Limit(step.Spec)
 }

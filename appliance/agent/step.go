@@ -38,9 +38,10 @@ func step(ctx context.Context, t *object.Task, c Controller) (swarm.TaskStatus, 
 		if err := c.Shutdown(ctx); err != nil {
 			return keepState(s, err), errAgain
 		}
-		message := "shutdown"
+		// The message goes on saying what the task has served, so that the leader asks no more of its successor.
+		message := object.ServedOf(s).AppendTo("shutdown")
 		if object.ServingOf(s).LacksPorts() {
-			message = s.Message // the leader asks no more of its successor
+			message = s.Message
 		}
 		return end(ctx, s, swarm.TaskStateShutdown, message, c), nil
 	}
@@ -140,10 +141,19 @@ func fail(ctx context.Context, s swarm.TaskStatus, state swarm.TaskState, err er
 		cs.PID, cs.ExitCode = 0, exit.Code
 		s.ContainerStatus = &cs
 		if exit.Detail != "" {
-			s.Message = exit.Detail
+			s.Message = lastResponse(s).AppendTo(exit.Detail)
 		}
 	}
 	return s, nil
+}
+
+// lastResponse returns what a task that has failed goes on saying: only that it had not responded well. Its update
+// then fails, even after the monitor period.
+func lastResponse(s swarm.TaskStatus) object.Served {
+	if response := object.ServedOf(s).Response; response > object.RespondsWell {
+		return object.Served{Response: response}
+	}
+	return object.Served{}
 }
 
 // addContainerStatus adds the container's status, which the API shows.

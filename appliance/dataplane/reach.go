@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +22,9 @@ const (
 	// do so before it is named.
 	reachRetry  = 3 * time.Second
 	reachMisses = 3
+	// avoidMisses is how often it may do so before the scheduler is told. That only steers new tasks, and a deploy may
+	// follow a join within seconds.
+	avoidMisses = 2
 	// reachTasks is how many tasks of a node are pinged on one network, and reachNodes how many
 	// nodes. One answer is enough.
 	reachTasks = 2
@@ -32,6 +36,7 @@ const (
 type route struct {
 	network string // its name
 	node    netip.Addr
+	nodeID  string
 }
 
 // silence is how often in a row a route has not answered, and the tasks that were pinged last.
@@ -42,32 +47,115 @@ type silence struct {
 
 // reachWatch sends those pings.
 type reachWatch struct {
-	cfg       *Config
-	reg       *registry
-	unreached atomic.Pointer[map[string][]netip.Addr] // the last result
+	cfg         *Config
+	reg         *registry
+	unreached   atomic.Pointer[map[string][]netip.Addr] // the last result
+	silentNodes atomic.Pointer[string]
 }
 
-// WatchReach finds the nodes whose tasks do not answer, until ctx ends.
-func (w *reachWatch) WatchReach(ctx context.Context) error {
+// WatchReach finds the nodes whose tasks do not answer, until ctx ends. It calls changed when
+// [reachWatch.SilentNodes] has.
+func (w *reachWatch) WatchReach(ctx context.Context, changed func()) error {
 	var silent map[route]silence
-	for interval := reachInterval; pace.Pause(ctx, interval) == nil; {
+	for interval := reachRetry; pace.Pause(ctx, interval) == nil; {
 		last := silent
-		silent, interval = map[route]silence{}, reachInterval
+		silent = map[route]silence{}
 		unreached := map[string][]netip.Addr{}
+		var avoided []string
 		for r, tasks := range w.silentRoutes(ctx) {
 			s := silence{1, tasks}
 			// Tasks that end as soon as they start are silent, too, but each only once.
 			if slices.ContainsFunc(tasks, func(id string) bool { return slices.Contains(last[r].tasks, id) }) {
 				s.misses += last[r].misses
 			}
-			if silent[r], interval = s, reachRetry; s.misses >= reachMisses {
+			silent[r] = s
+			if s.misses >= avoidMisses {
+				avoided = append(avoided, r.nodeID)
+			}
+			if s.misses >= reachMisses {
 				unreached[r.network] = append(unreached[r.network], r.node)
 				slices.SortFunc(unreached[r.network], netip.Addr.Compare)
 			}
 		}
 		w.unreached.Store(&unreached)
+		if w.setSilentNodes(avoided) {
+			changed()
+		}
+		interval = reachInterval
+		if len(silent) > 0 {
+			interval = reachRetry
+		} else if w.awaitPeers(ctx) {
+			interval = time.Second // for the others to learn of this node
+		}
 	}
 	return nil
+}
+
+// awaitPeers returns when the plan has a network and another node, and reports whether it has had to wait.
+func (w *reachWatch) awaitPeers(ctx context.Context) (hasWaited bool) {
+	for ctx.Err() == nil {
+		w.reg.mu.Lock()
+		roundEnd := w.reg.roundEnd
+		w.reg.mu.Unlock()
+		if d := w.reg.snapshot().plan; d != nil && len(d.networks) > 0 && len(d.input.view.Hosts) > 1 {
+			break
+		}
+		hasWaited = true
+		select {
+		case <-roundEnd:
+		case <-ctx.Done():
+		}
+	}
+	return hasWaited
+}
+
+func (w *reachWatch) setSilentNodes(ids []string) (hasChanged bool) {
+	const most = 8 // enough to show which end is at fault
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+	list := strings.Join(ids[:min(len(ids), most)], " ")
+	hasChanged = list != w.SilentNodes()
+	w.silentNodes.Store(&list)
+	return hasChanged
+}
+
+// SilentNodes returns the value of the label [labelspec.Unreached].
+func (w *reachWatch) SilentNodes() string {
+	if list := w.silentNodes.Load(); list != nil {
+		return *list
+	}
+	return ""
+}
+
+// UnreachedNetwork returns a network of a container on which other nodes have tasks, none of which answers, or "".
+func (w *reachWatch) UnreachedNetwork(ctx context.Context, id string) string {
+	const timeout = 500 * time.Millisecond // the caller tries again, and one dead task must not hold it up for long
+	c := w.reg.container(id)
+	d := w.reg.snapshot().plan
+	if c == nil || d == nil {
+		return ""
+	}
+	for _, n := range byID(d.networks) {
+		from := c.sourceOn(n.spec.ID)
+		if from.path != "" && n.spec.Ingress {
+			from = w.reachSource(d, n, nil) // tasks may not talk to each other there
+		}
+		targets := slices.Collect(maps.Keys(d.input.reachTargets(n)))
+		if from.path == "" || len(targets) == 0 {
+			continue
+		}
+		bounded, cancel := context.WithTimeout(ctx, timeout)
+		echoes, err := w.cfg.Echo(bounded, from.path, from.sources, targets)
+		cancel()
+		hasAnswered := func(target netip.Addr) bool {
+			_, ok := echoes[target]
+			return ok
+		}
+		if err == nil && !slices.ContainsFunc(targets, hasAnswered) {
+			return n.spec.Name
+		}
+	}
+	return ""
 }
 
 // Unreached returns, by the name of a network, the addresses of the nodes that are up, and whose
@@ -101,7 +189,7 @@ func (w *reachWatch) silentRoutes(ctx context.Context) map[route][]string {
 		// has ended meanwhile is not the source of the next round.
 		echoes, _ := w.cfg.Echo(bounded, from.path, from.sources, slices.Collect(maps.Keys(targets)))
 		cancel()
-		to := func(e wire.Endpoint) route { return route{n.spec.Name, d.input.view.Hosts[e.Node].Shown()} }
+		to := func(e wire.Endpoint) route { return route{n.spec.Name, d.input.view.Hosts[e.Node].Shown(), e.Node} }
 		for _, e := range targets {
 			silent[to(e)] = append(silent[to(e)], e.ID)
 		}

@@ -29,7 +29,7 @@ func reachWorld(t *testing.T) (w *world, replace func(version uint64)) {
 	if _, err := w.Connect(t.Context(), inFront("a", "10.0.1.3/24")); err != nil {
 		t.Fatal(err)
 	}
-	go func() { _ = w.WatchReach(t.Context()) }() // it has no error
+	go func() { _ = w.WatchReach(t.Context(), func() {}) }() // it has no error
 	return w, replace
 }
 
@@ -40,9 +40,12 @@ func TestReach_NamesOneNetworkThatIsBroken(t *testing.T) {
 		if got := fmt.Sprint(w.Unreached()); got != "map[Front:[192.0.2.2]]" {
 			t.Errorf("got %s", got)
 		}
+		if nodes, network := w.SilentNodes(), w.UnreachedNetwork(t.Context(), "a"); nodes != "n2" || network != "Front" {
+			t.Errorf("the scheduler is told of %q, and a new task of %q", nodes, network)
+		}
 		w.Set(view(2, members(front(), nil)))
 		<-time.After(2 * reachRetry)
-		if got := w.Unreached(); len(got) > 0 {
+		if got := w.Unreached(); len(got) > 0 || w.SilentNodes() != "" {
 			t.Errorf("without the task: %v", got)
 		}
 	})

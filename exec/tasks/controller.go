@@ -63,6 +63,8 @@ type Controller struct {
 	heard  hearing // of Start and Wait
 	// cutOff is when a pull from another node first broke off.
 	cutOff time.Time
+	// isReached is set once [Controller.awaitPath] has succeeded.
+	isReached bool
 }
 
 // inspect describes the task's container. One that a user restarts has not ended, so it waits for that.
@@ -166,13 +168,15 @@ func (c *Controller) Start(ctx context.Context) error {
 			return c.startFailed(ctx, in, err)
 		}
 	}
-	checked := in.Config != nil && hasHealthcheck(in.Config.Healthcheck)
-	if checked {
+	if err := c.awaitPath(ctx, in.ID); err != nil {
+		return err
+	}
+	if in.Config != nil && hasHealthcheck(in.Config.Healthcheck) {
 		if err := c.awaitHealth(ctx); err != nil {
 			return err
 		}
 	}
-	return c.awaitServing(ctx, checked)
+	return c.awaitServing(ctx, in.Config)
 }
 
 // awaitHealth returns nil when the container is healthy, and an error when it has ended or is unhealthy.
@@ -265,12 +269,11 @@ func (c *Controller) Wait(ctx context.Context) error {
 	if in.Config == nil || !hasHealthcheck(in.Config.Healthcheck) {
 		tick.Stop()
 	}
-	since := time.Now()
-	look, news := c.watchPorts(ctx, since)
+	look, news := c.watchPorts(ctx, in.Config)
 	for news == nil {
 		select {
 		case <-look:
-			look, news = c.watchPorts(ctx, since)
+			look, news = c.watchPorts(ctx, in.Config)
 		case err = <-exits:
 			if err != nil {
 				return err

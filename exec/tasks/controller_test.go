@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"os"
 	"regexp"
 	"strings"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/jsonstream"
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
@@ -359,5 +361,35 @@ func TestStoppedWithMachine_IsNoSuccessOfAServer(t *testing.T) {
 	}
 	if a.Task.JobIteration = new(swarm.Version); stoppedWithMachine(a, at(booted.Add(-time.Minute)), booted) {
 		t.Error("a job would run twice")
+	}
+}
+
+func TestStart_WaitsForADeclaredPortOnWhichTheOldTaskListened(t *testing.T) {
+	const port = 8000
+	inImage := network.PortSet{network.MustParsePort("8000/tcp"): {}}
+	socketAt := func(number uint16) Sockets { return Sockets{{Number: number, Address: netip.IPv4Unspecified()}} }
+	for name, tt := range map[string]struct {
+		image         network.PortSet
+		expose        string
+		old           uint16
+		open          Sockets
+		isLate, waits bool
+	}{
+		"of the image":                     {image: inImage, old: port, isLate: true, waits: true},
+		"of expose":                        {expose: "53/udp,7990-8010", old: port, isLate: true, waits: true},
+		"it is open":                       {image: inImage, old: port, open: socketAt(port)},
+		"the old task never opened it":     {image: inImage, old: 9100},
+		"it is not declared":               {old: port},
+		"another port comes first":         {image: inImage, old: port, open: socketAt(9000), waits: true},
+		"the program has moved to another": {image: inImage, old: port, open: socketAt(9000), isLate: true},
+		"a random port is no move":         {image: inImage, old: port, open: socketAt(40000), isLate: true, waits: true},
+	} {
+		a := assignment()
+		a.Task.Await = &object.Await{TCP: []uint16{tt.old}}
+		a.Revision.Service.Labels = map[string]string{labelspec.Expose: tt.expose}
+		d := demandsOf(a, false, tt.image)
+		if lacks := d.lacksExposed(tt.open, tt.isLate); (lacks != "") != tt.waits {
+			t.Errorf("%s: %q", name, lacks)
+		}
 	}
 }

@@ -3,10 +3,13 @@ package tasks
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/network"
 
 	"skep/net/endpoint"
+	"skep/store/httpspec"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -22,21 +25,31 @@ type demands struct {
 	routed []ServedPort
 	// needs are groups of ports. One port of each group must be served, however long that takes.
 	needs [][]ServedPort
+	// exposed are ports that only the image or "expose" declares, and that the old task has listened on.
+	exposed []ServedPort
+	// before are the TCP ports of [object.Await].
+	before []uint16
 	// checks are HTTP requests that it must answer.
 	checks []object.Check
+	// probes are requests for the routes that have no check. Any response will do.
+	probes []object.Check
 	// address is the task's address in the routing mesh, if it has one.
 	address netip.Addr
+	// healthy is set if the task has a health check.
+	healthy bool
 	// named is set if the task is on a network on which other tasks can look it up by DNS.
 	named bool
 }
 
 // demandsOf returns the demands on a task. healthy is set if it has passed a health check. We trust that
-// check, so the only ports that such a task needs are routed ones that its predecessor served.
-func demandsOf(a *object.Assignment, healthy bool) (d demands) {
+// check, so the only ports that such a task needs are routed ones that its predecessor served. inImage are the ports
+// that its image exposes.
+func demandsOf(a *object.Assignment, healthy bool, inImage network.PortSet) (d demands) {
 	if networkMode(a) != network.NetworkBridge {
 		return d // on the host's network we cannot tell the task's sockets from others
 	}
 	host, mesh := splitPorts(a)
+	d.healthy = healthy
 	d.address = meshAddress(a)
 	d.named = len(a.Revision.Spec.Networks) > 0
 	d.ports = slices.Concat(servable(host, netip.Addr{}), servable(mesh, d.address))
@@ -51,6 +64,7 @@ func demandsOf(a *object.Assignment, healthy bool) (d demands) {
 		candidates = d.ports
 		// One is enough, so that a route with a wrong port does not keep the others down.
 		d.need(d.routed)
+		d.probes = probesOf(a, d.routed)
 	}
 	// In an update, Await has the ports that the replaced task served. The new task must serve them, too.
 	await := a.Task.Await
@@ -63,6 +77,10 @@ func demandsOf(a *object.Assignment, healthy bool) (d demands) {
 		}
 		return !slices.Contains(await.TCP, p.Number)
 	})
+	if !healthy {
+		d.before = await.TCP
+		d.exposed = exposedOf(a, inImage, d.ports)
+	}
 	switch {
 	case !await.Any:
 		for _, p := range inherited {
@@ -72,6 +90,39 @@ func demandsOf(a *object.Assignment, healthy bool) (d demands) {
 		d.need(inherited)
 	}
 	return d
+}
+
+// exposedOf returns the ports of the task's [object.Await] that it declares, but neither publishes nor has a route to.
+func exposedOf(a *object.Assignment, inImage network.PortSet, published []ServedPort) (exposed []ServedPort) {
+	for _, number := range a.Task.Await.TCP {
+		port, _ := network.PortFrom(number, network.TCP)
+		_, isInImage := inImage[port]
+		isDeclared := isInImage || labelspec.Exposes(a.Revision.Service.Labels, number)
+		isPublished := slices.ContainsFunc(published, func(p ServedPort) bool { return p.Number == number && !p.UDP })
+		if isDeclared && !isPublished {
+			exposed = append(exposed, ServedPort{Number: number})
+		}
+	}
+	return exposed
+}
+
+// probesOf returns one request for each routed port that has no check, as a visitor of its first route would send it.
+func probesOf(a *object.Assignment, routed []ServedPort) (probes []object.Check) {
+	routes, _ := httpspec.Parse(a.Revision.Service.Labels) // wrong labels give no routes
+	for _, p := range routed {
+		isChecked := slices.ContainsFunc(a.Revision.Checks, func(c object.Check) bool { return c.Port == p.Number })
+		i := slices.IndexFunc(routes, func(r httpspec.Route) bool { return r.Port == p.Number && !r.Unjudged })
+		if isChecked || i < 0 {
+			continue
+		}
+		r := &routes[i]
+		probe := object.Check{Port: r.Port, Host: strings.Replace(r.Hosts[0], "*", "check", 1), Path: r.Path, Protocol: r.Protocol()}
+		if r.Strip {
+			probe.Path = "/"
+		}
+		probes = append(probes, probe)
+	}
+	return probes
 }
 
 // need adds a group of ports, of which one must be served.
@@ -111,4 +162,32 @@ func (d *demands) serving(open Sockets) object.Serving {
 		return object.ServesSomePorts
 	}
 	return object.ServesNoPorts
+}
+
+// lacksExposed returns an exposed port that the task has yet to open, as the end of a sentence, or "".
+//
+// A version may move to another port while its image goes on exposing the old one. So once the task has had its time
+// for all ports (isLate), a port that the old task did not have stands in for those that are missing.
+func (d *demands) lacksExposed(open Sockets, isLate bool) string {
+	missing := slices.IndexFunc(d.exposed, func(p ServedPort) bool { return !open.Serve(p) })
+	hasNewPort := slices.ContainsFunc(open.Listening(), func(port uint16) bool {
+		return port < firstEphemeralPort && !slices.Contains(d.before, port)
+	})
+	if missing < 0 || isLate && hasNewPort {
+		return ""
+	}
+	return open.Instead(d.exposed[missing])
+}
+
+// mustRespond reports whether the old task has responded on a route, so that the new one has to.
+func (d *demands) mustRespond() bool {
+	return slices.ContainsFunc(d.probes, func(c object.Check) bool { return slices.Contains(d.before, c.Port) })
+}
+
+// lacksResponse says that the task has yet to respond, as the end of a sentence, or returns "".
+func (d *demands) lacksResponse(response object.Response) string {
+	if response != object.RespondsNot || !d.mustRespond() {
+		return ""
+	}
+	return "has been sent HTTP requests, and has answered none"
 }

@@ -52,6 +52,8 @@ type Executor struct {
 	Within func(path string, f func() error) error
 	// LeadMesh leads the routing mesh to a socket of the container in that namespace. It may be nil.
 	LeadMesh func(ctx context.Context, namespace string, udp bool, socket netip.AddrPort) error
+	// Unreached returns a network on which a container gets no answer from any other node, or "". It may be nil.
+	Unreached func(ctx context.Context, container string) (network string)
 
 	// choosing is held from the choice of a task's resources until its container exists.
 	choosing sync.Mutex

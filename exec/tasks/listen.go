@@ -1,16 +1,20 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
 	"slices"
 	"time"
 
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+
 	"skep/exec/taskerr"
 	"skep/store/errkind"
 	"skep/store/object"
-	"skep/store/pace"
+	"skep/store/object/ready"
 )
 
 // The interval of looks at a starting container grows from listenFirst to listenLast. That of
@@ -33,8 +37,8 @@ const nameAfter = 500 * time.Millisecond
 
 // hearing is what a controller knows of its container's ports and health.
 type hearing struct {
-	// began is when it first waited for them.
-	began time.Time
+	// began is when it first waited for them, and watched when it first looked at the running container.
+	began, watched time.Time
 	// saidNotYet is set once the status says that it waits for its ports.
 	saidNotYet bool
 	// led are the sockets that the mesh was led to, in the namespace of the process pid.
@@ -44,6 +48,10 @@ type hearing struct {
 	lacks string
 	// serving is what the task's status says of its ports.
 	serving object.Serving
+	// served is what it says beyond that, for the task's successor.
+	served object.Served
+	// probe has the requests by which the node learns whether the task responds on its routes.
+	probe prober
 	// health is what the status of the running task says of its health, and trouble its error for that.
 	health  object.Reason
 	trouble string
@@ -54,6 +62,8 @@ func hearingOf(t *object.Task) (h hearing) {
 	if serving := object.ServingOf(t.Status); serving.LacksPorts() {
 		h.serving = serving
 	}
+	h.served = object.ServedOf(t.Status)
+	h.probe.response = h.served.Response
 	if reason := object.ReasonOf(t.Status); reason.LacksHealth() {
 		h.health = reason
 		h.trouble = t.Status.Err
@@ -63,14 +73,14 @@ func hearingOf(t *object.Task) (h hearing) {
 
 // news returns the error by which a running task gets what was heard into its status.
 func (h *hearing) news() error {
-	return &taskerr.RunningError{Message: h.serving.Message(), Trouble: h.trouble}
+	return &taskerr.RunningError{Message: h.served.AppendTo(h.serving.Message()), Trouble: h.trouble}
 }
 
 // awaitServing returns when the container meets its demands, or has ended. Its error is temporary,
 // or a *taskerr.StartingError, if it only has news of what the container lacks.
-func (c *Controller) awaitServing(ctx context.Context, healthy bool) error {
-	d := demandsOf(c.a, healthy)
-	if len(d.ports) == 0 || healthy && len(d.needs)+len(d.checks) == 0 {
+func (c *Controller) awaitServing(ctx context.Context, config *container.Config) error {
+	d := c.demands(config)
+	if len(d.ports)+len(d.before) == 0 || d.healthy && len(d.needs)+len(d.checks) == 0 {
 		return nil
 	}
 	if c.heard.began.IsZero() {
@@ -81,13 +91,17 @@ func (c *Controller) awaitServing(ctx context.Context, healthy bool) error {
 		if err != nil {
 			return err
 		}
-		left, serving := listenTimeout-time.Since(c.heard.began), d.serving(open)
-		if patient := left > 0 && !healthy; serving == object.ServesAsAsked || !patient {
-			lacks := d.unmet(ctx, ServingContainer{PID: pid, Within: c.x.Within}, open)
+		box := ServingContainer{PID: pid, Within: c.x.Within}
+		left := listenTimeout - time.Since(c.heard.began)
+		isLate := left <= 0
+		response := c.heard.probe.next(ctx, box, &d, open)
+		if isLate || d.healthy || c.servesAll(&d, open, response) {
+			lacks := cmp.Or(d.unmet(ctx, box, open), d.lacksExposed(open, isLate), d.lacksResponse(response))
 			switch {
 			case lacks == "":
-				return c.announce(serving)
-			case left <= 0 && lacks != c.heard.lacks:
+				c.heard.probe.recheckUntil = time.Now().Add(ready.DefaultMonitor)
+				return c.announce(&d, open, response)
+			case isLate && lacks != c.heard.lacks && !c.heard.probe.hasJustBegun():
 				c.heard.lacks = lacks
 				return errkind.Errorf(taskerr.ErrTemporary, "%s%s", object.NotServing, lacks)
 			case len(d.checks) > 0:
@@ -98,13 +112,28 @@ func (c *Controller) awaitServing(ctx context.Context, healthy bool) error {
 			c.heard.saidNotYet = true
 			return &taskerr.StartingError{Message: object.ServesNotYet.Message()}
 		}
-		if left > 0 {
+		if !isLate {
 			wait = min(wait, left)
 		}
-		if err = pace.Pause(ctx, wait); err != nil {
+		if err = c.heard.probe.pause(ctx, wait); err != nil {
 			return err
 		}
 	}
+}
+
+// demands returns those on the task's container, whose configuration may be nil.
+func (c *Controller) demands(config *container.Config) demands {
+	config = cmp.Or(config, &container.Config{})
+	return demandsOf(c.a, hasHealthcheck(config.Healthcheck), config.ExposedPorts)
+}
+
+// servesAll reports whether a starting task also serves what it need not, so that there is nothing to wait for.
+func (c *Controller) servesAll(d *demands, open Sockets, response object.Response) bool {
+	// The old task may have listened on a port that nothing declares, or that the new one has moved.
+	awaitsAnyPort := len(d.ports) == 0 && len(open.Listening()) == 0
+	oldWasSilent := c.a.Task.Await != nil && !d.mustRespond()
+	awaitsResponse := response == object.RespondsNot && !oldWasSilent
+	return d.serving(open) == object.ServesAsAsked && !awaitsAnyPort && !awaitsResponse
 }
 
 // sockets returns those of the container, or how it has ended.
@@ -167,27 +196,45 @@ func (d *demands) unmet(ctx context.Context, box ServingContainer, open Sockets)
 }
 
 // announce returns the error by which a running task gets another message, or nil if it has that.
-func (c *Controller) announce(serving object.Serving) error {
-	if serving == c.heard.serving {
+func (c *Controller) announce(d *demands, open Sockets, response object.Response) error {
+	before := c.heard.served.AppendTo(c.heard.serving.Message())
+	c.heard.serving = d.serving(open)
+	c.heard.served = object.Served{Ports: open.Listening(), Response: response}
+	if c.heard.served.AppendTo(c.heard.serving.Message()) == before {
 		return nil
 	}
-	c.heard.serving = serving
 	return c.heard.news()
 }
 
-// watchPorts looks at a running container that has not been seen to serve all of its ports, so that
-// the leader knows what to ask of its successor. It returns when to look again, or nil for never.
-func (c *Controller) watchPorts(ctx context.Context, since time.Time) (again <-chan time.Time, news error) {
-	d := demandsOf(c.a, false)
-	if len(d.ports) == 0 {
+// watchPorts looks at a running container, so that the leader knows what to ask of its successor. It returns when to
+// look again, or nil for never. A program has opened its ports within [ready.DefaultLimit], so after that only a missing
+// published port is worth further looks.
+func (c *Controller) watchPorts(ctx context.Context, config *container.Config) (again <-chan time.Time, news error) {
+	if networkMode(c.a) != network.NetworkBridge || c.a.Task.JobIteration != nil {
 		return nil, nil
 	}
-	_, open, err := c.sockets(ctx)
+	pid, open, err := c.sockets(ctx)
 	if err != nil {
 		return nil, nil //nolint:nilerr // it has ended, and the caller hears how
 	}
-	if news = c.announce(d.serving(open)); news != nil || c.heard.serving == object.ServesAsAsked {
+	if c.heard.watched.IsZero() {
+		c.heard.watched = time.Now()
+	}
+	age := time.Since(c.heard.watched)
+	isYoung := age < ready.DefaultLimit
+	d := c.demands(config)
+	response := c.heard.served.Response
+	if isYoung {
+		response = c.heard.probe.next(ctx, ServingContainer{PID: pid, Within: c.x.Within}, &d, open)
+	}
+	if news = c.announce(&d, open, response); news != nil {
 		return nil, news
 	}
-	return time.After(min(watchFirst+time.Since(since)/20, watchLast)), nil
+	switch {
+	case c.heard.serving.LacksPorts(), isYoung && response != object.NotAsked && !c.heard.probe.isDone():
+		return time.After(min(watchFirst+age/20, watchLast)), nil
+	case isYoung:
+		return time.After(watchFirst + age/3), nil
+	}
+	return nil, nil
 }

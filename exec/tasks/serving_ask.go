@@ -9,15 +9,22 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"sync/atomic"
 	"syscall"
 	"time"
+
+	"skep/store/object"
 )
 
 // Before a task gets traffic, the node checks that it accepts connections and answers the HTTP checks of its routes.
 // This file sends those probes, from inside the container's network namespace.
 
-// answerTimeout limits one connection or request.
-const answerTimeout = 5 * time.Second
+const (
+	// answerTimeout limits one connection or check.
+	answerTimeout = 5 * time.Second
+	// probeTimeout is longer, because a home page may be slow, above all for its first visitor.
+	probeTimeout = time.Minute
+)
 
 // ServingContainer probes the container whose main process has the ID PID.
 type ServingContainer struct {
@@ -57,9 +64,59 @@ func (box ServingContainer) Connect(ctx context.Context, to netip.AddrPort) (pro
 func (box ServingContainer) Ask(ctx context.Context, at netip.Addr, c ServingCheck) (problem string) {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
+	status, _, err := box.get(ctx, at, c)
+	switch {
+	case err != nil:
+		return fmt.Sprintf("does not answer its check %s: %s", c.Path, cause(err))
+	case status >= http.StatusBadRequest:
+		return fmt.Sprintf("answers its check %s with status %d", c.Path, status)
+	}
+	return ""
+}
+
+// Probe sends a request that nobody has chosen as a check, so the program may well refuse it. A refusal shows that the
+// program is up, even one below HTTP: a gRPC server may reset the stream, and a TLS server may want a certificate.
+func (box ServingContainer) Probe(ctx context.Context, at netip.Addr, c ServingCheck) object.Response {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	status, hasSpoken, err := box.get(ctx, at, c)
+	switch {
+	case err != nil && (!hasSpoken || ctx.Err() != nil):
+		return object.RespondsNot
+	case status < http.StatusInternalServerError, status == http.StatusServiceUnavailable:
+		return object.RespondsWell
+	case status == http.StatusBadGateway, status == http.StatusGatewayTimeout:
+		return object.RespondsBadGateway
+	}
+	return object.RespondsWithError
+}
+
+// watchedConn notes whether its peer has sent anything.
+type watchedConn struct {
+	net.Conn
+	hasRead *atomic.Bool
+}
+
+func (c watchedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if n > 0 {
+		c.hasRead.Store(true)
+	}
+	return n, err
+}
+
+// get sends a request and returns the status of its response. hasSpoken is set if the container has sent anything.
+func (box ServingContainer) get(ctx context.Context, at netip.Addr, c ServingCheck) (status int, hasSpoken bool, _ error) {
+	var hasRead atomic.Bool
 	to, scheme := netip.AddrPortFrom(at, c.Port), "http"
 	transport := &http.Transport{
-		DialContext:       func(context.Context, string, string) (net.Conn, error) { return box.dial(ctx, to) },
+		DialContext: func(context.Context, string, string) (net.Conn, error) {
+			conn, err := box.dial(ctx, to)
+			if err != nil {
+				return nil, err
+			}
+			return watchedConn{Conn: conn, hasRead: &hasRead}, nil
+		},
 		DisableKeepAlives: true, MaxResponseHeaderBytes: 1 << 20, Protocols: new(http.Protocols),
 	}
 	defer transport.CloseIdleConnections()
@@ -75,7 +132,7 @@ func (box ServingContainer) Ask(ctx context.Context, at netip.Addr, c ServingChe
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+to.String()+c.Path, http.NoBody)
 	if err != nil {
-		return fmt.Sprintf("cannot be asked for %s: %s", c.Path, cause(err))
+		return 0, false, err
 	}
 	req.Host = c.Host
 	req.Header.Set("User-Agent", "skep-check")
@@ -83,13 +140,10 @@ func (box ServingContainer) Ask(ctx context.Context, at netip.Addr, c ServingChe
 	req.Header.Set("X-Forwarded-Proto", "https")
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return fmt.Sprintf("does not answer its check %s: %s", c.Path, cause(err))
+		return 0, hasRead.Load(), err
 	}
 	_ = resp.Body.Close()
-	if resp.StatusCode >= http.StatusBadRequest {
-		return fmt.Sprintf("answers its check %s with status %d", c.Path, resp.StatusCode)
-	}
-	return ""
+	return resp.StatusCode, true, nil
 }
 
 // cause describes an error without its addresses. The source port differs in each attempt, and each new text in a task's

@@ -45,6 +45,22 @@ func (all Sockets) Serve(p ServedPort) bool {
 	})
 }
 
+// firstEphemeralPort begins the range from which the kernel picks a port for a program that names none.
+const firstEphemeralPort = 32768
+
+// Listening returns the lowest of the TCP ports on which other containers can connect, sorted.
+func (all Sockets) Listening() (ports []uint16) {
+	const most = 16 // they become part of the task's status
+	for _, s := range all {
+		if !s.UDP && !s.Address.IsLoopback() {
+			ports = append(ports, s.Number)
+		}
+	}
+	slices.Sort(ports)
+	ports = slices.Compact(ports)
+	return ports[:min(len(ports), most)]
+}
+
 // Instead explains why a port is not served, in words that continue "its container " in the task's status.
 func (all Sockets) Instead(p ServedPort) string {
 	const most = 5

@@ -102,5 +102,5 @@ func busy(pid int) bool {
 // serves reports whether a TCP socket listens beyond loopback in the network namespace of a process.
 func serves(pid int) bool {
 	open, _ := ReadSockets(pid) // sockets that cannot be read count as not listening
-	return slices.ContainsFunc(open, func(s ServedPort) bool { return !s.UDP && !s.Address.IsLoopback() })
+	return len(open.Listening()) > 0
 }

@@ -79,7 +79,7 @@ func (t *Task) Explain(r Reason, detail string) {
 // SetServing records what a running task serves.
 func (t *Task) SetServing(s Serving) {
 	t.Serving = s
-	t.Status.Message = s.Message()
+	t.Status.Message = ServedOf(t.Status).AppendTo(s.Message())
 }
 
 // sentencesOf returns the fixed texts of a reason: its status message, and the beginning of its error. Either may be

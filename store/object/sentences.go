@@ -6,7 +6,9 @@ package object
 // sentences, so their wording must not change.
 
 import (
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -131,7 +133,7 @@ func (t *Task) RejectedForRoom() bool {
 // ServingOf returns what the message of a status says that the task serves. For a stored task, use
 // [Task.Serving].
 func ServingOf(s swarm.TaskStatus) Serving {
-	switch s.Message {
+	switch WithoutServed(s).Message {
 	case messageServesNotYet:
 		return ServesNotYet
 	case messageServesSome:
@@ -143,6 +145,49 @@ func ServingOf(s swarm.TaskStatus) Serving {
 	default:
 		return ServesAsAsked
 	}
+}
+
+// A task's [Served] follows its message, as in "started; serves: 80 9100 http-ok". It is no field, because it has to
+// reach the leader and be stored at every format level. The API leaves it out.
+const servedMark = "; serves:"
+
+func responseWords() []string {
+	return []string{RespondsWell: "http-ok", RespondsBadGateway: "http-bad-gateway", RespondsWithError: "http-error", RespondsNot: "http-silent"}
+}
+
+// AppendTo returns a status message that also says s.
+func (s Served) AppendTo(message string) string {
+	var words strings.Builder
+	for _, port := range s.Ports {
+		fmt.Fprintf(&words, " %d", port)
+	}
+	if s.Response != NotAsked {
+		words.WriteString(" " + responseWords()[s.Response])
+	}
+	// Earlier leaders would no longer recognise the messages for missing ports.
+	if words.Len() == 0 || message == messageServesSome || message == messageServesNone {
+		return message
+	}
+	return message + servedMark + words.String()
+}
+
+// ServedOf returns what [Served.AppendTo] has written into the message of a status.
+func ServedOf(s swarm.TaskStatus) (served Served) {
+	_, words, _ := strings.Cut(s.Message, servedMark)
+	for word := range strings.FieldsSeq(words) {
+		if port, err := strconv.ParseUint(word, 10, 16); err == nil {
+			served.Ports = append(served.Ports, uint16(port))
+		} else if i := slices.Index(responseWords(), word); i >= 0 {
+			served.Response = Response(i)
+		}
+	}
+	return served
+}
+
+// WithoutServed returns a status as users see it.
+func WithoutServed(s swarm.TaskStatus) swarm.TaskStatus {
+	s.Message, _, _ = strings.Cut(s.Message, servedMark)
+	return s
 }
 
 // SameSentences reports whether two statuses read the same.

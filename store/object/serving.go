@@ -38,8 +38,36 @@ func (s Serving) Message() string {
 	}
 }
 
-// Await lists the ports on which a new task must listen before it counts as running, because the task that it replaces
-// in an update did.
+// Served is what a task's node has last seen it serve. It is empty if that node is of version 1.1.0 or earlier.
+type Served struct {
+	// Ports are the TCP ports on which it listens for other containers, sorted.
+	Ports []uint16
+	// Response is the worst on any of its routes.
+	Response Response
+}
+
+// Response classifies the response of a task to a request that its node has sent for a route.
+type Response int
+
+// The values of Response, from the best to the worst.
+const (
+	// NotAsked means that the task has no route, or that a check of the user's decides.
+	NotAsked Response = iota
+	// RespondsWell is any status below 500, and also 503, which a program sends on purpose.
+	RespondsWell
+	// RespondsBadGateway is 502 or 504. A web server sends that while the program behind it starts.
+	RespondsBadGateway
+	// RespondsWithError is any other status from 500.
+	RespondsWithError
+	// RespondsNot means that the connection has ended without a response, or is still waiting for one.
+	RespondsNot
+)
+
+// IsError reports whether r is a server error.
+func (r Response) IsError() bool { return r == RespondsBadGateway || r == RespondsWithError }
+
+// Await lists the ports that a new task must serve before it counts as running, because the task that it replaces in an
+// update did. The node ignores those that the new task does not declare. On the port of a route, to serve is to respond.
 type Await struct {
 	TCP, UDP []uint16 `cbor:",omitempty"`
 	// Any is set if one of the ports is enough.

@@ -118,7 +118,7 @@ func privateInFile(_ swarm.ServiceSpec, ports []swarm.PortConfig) string {
 		}
 		entries = append(entries, `"`+entry+`"`)
 	}
-	return "remove it from ports, which other services don't need, or write there: " + strings.Join(entries, ", ")
+	return "move it from ports to expose, which is enough for other services, or write in ports: " + strings.Join(entries, ", ")
 }
 
 // privateByCommand names only the opened ports, so that the command stays right after other changes.

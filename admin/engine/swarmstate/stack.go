@@ -30,7 +30,10 @@ func Stack(s *store.Snapshot, name string) release.State {
 		}
 		state.Services = append(state.Services, shown)
 		for t := range s.Tasks.By(store.ByService, o.ID) {
-			state.Tasks = append(state.Tasks, release.Task{Task: TaskWithReason(s, t), UpToDate: UpToDate(s, t, known), PreDeploy: t.IsPreDeploy(), Serving: t.Serving})
+			state.Tasks = append(state.Tasks, release.Task{
+				Task: TaskWithReason(s, t), UpToDate: UpToDate(s, t, known), PreDeploy: t.IsPreDeploy(),
+				Serving: t.Serving, Response: object.ServedOf(t.Status).Response,
+			})
 		}
 	}
 	for v := range s.Volumes.All() {

@@ -20,22 +20,25 @@ import (
 
 // withAwait returns t with the ports that it has to serve before it counts as running. Without this, an update would
 // stop the next old task while the new one still refuses connections. The ports are those of its HTTP routes and
-// those that its predecessor published.
+// those that its predecessor published or listened on.
 //
 // The task has to serve all of them only if the predecessor did, no port moves, and another task serves meanwhile.
 // Otherwise any one of them is enough.
 func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision, nodeLevel object.Format) *object.Task {
 	starts := object.Rank(t.Status.State) < object.Rank(swarm.TaskStateRunning)
-	if !starts || len(t.Ports)+len(rev.Routed) == 0 || nodeLevel < awaitFormat {
+	if !starts || nodeLevel < awaitFormat {
 		return t
 	}
 	svc, ok := snap.Services.Get(t.ServiceID)
 	if !ok || !replace.UpdateActive(svc.UpdateStatus) {
 		return t
 	}
-	old := predecessor(snap, t)
+	old := replace.Predecessor(snap.TasksIn(t.ServiceID, store.SlotOf(t)), t)
 	if old == nil || old.Serving == object.ServesNoPorts {
 		return t
+	}
+	if n, ok := snap.Nodes.Get(old.NodeID); !ok || object.FormatOf(&n.Description) < awaitFormat {
+		return t // its node is gone, or too old to report served ports
 	}
 	// A port that the update publishes for the first time may be one that nothing ever listens on.
 	await := &object.Await{TCP: slices.Clone(rev.Routed), Any: old.Serving == object.ServesSomePorts || !othersServe(snap, svc, t)}
@@ -46,15 +49,34 @@ func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision, nodeL
 			await.TCP = append(await.TCP, uint16(p.TargetPort))
 		}
 	}
+	served := object.ServedOf(old.Status)
+	await.TCP = append(await.TCP, keptPorts(served.Ports, snap.Revision(old.ServiceID, old.SpecVersion), rev)...)
 	if movesPort(old, t) {
 		for _, p := range t.Ports {
 			await.TCP = append(await.TCP, uint16(p.TargetPort))
 		}
 		await.Any = true
 	}
+	if served.Response == object.RespondsNot {
+		await.TCP = slices.DeleteFunc(await.TCP, func(port uint16) bool { return slices.Contains(rev.Routed, port) })
+	}
+	if len(await.TCP)+len(await.UDP) == 0 {
+		return t
+	}
 	sent := *t
 	sent.Await = await
 	return &sent
+}
+
+// keptPorts returns the ports on which an old task has listened, without those from which the update moves a route
+// away. The new image may well go on exposing them, as by its base image. before may be nil.
+func keptPorts(listened []uint16, before, after *object.Revision) []uint16 {
+	if before == nil || len(after.Routed) == 0 {
+		return listened
+	}
+	return slices.DeleteFunc(listened, func(port uint16) bool {
+		return slices.Contains(before.Routed, port) && !slices.Contains(after.Routed, port)
+	})
 }
 
 // othersServe reports whether another task of the service goes on running while t starts.
@@ -109,22 +131,4 @@ func movesPort(old, t *object.Task) bool {
 			return before.PublishedPort != 0 && after.PublishedPort == before.PublishedPort && after.Protocol == before.Protocol && after.TargetPort != before.TargetPort
 		})
 	})
-}
-
-// predecessor returns the newest task of another revision in t's slot that runs, or has run and was shut
-// down. It returns nil if there is none, or if that task's node is gone or too old to report served ports.
-func predecessor(snap *store.Snapshot, t *object.Task) (newest *object.Task) {
-	for o := range snap.TasksIn(t.ServiceID, store.SlotOf(t)) {
-		served := o.RunningSince != 0 && (o.Status.State == swarm.TaskStateRunning || o.Status.State == swarm.TaskStateShutdown)
-		if served && o.SpecVersion != t.SpecVersion && (newest == nil || o.RunningSince > newest.RunningSince) {
-			newest = o
-		}
-	}
-	if newest == nil {
-		return nil
-	}
-	if n, ok := snap.Nodes.Get(newest.NodeID); !ok || object.FormatOf(&n.Description) < awaitFormat {
-		return nil
-	}
-	return newest
 }

@@ -55,6 +55,7 @@ func TestWithAwait_AsksOfANewTaskWhatTheOldOneServed(t *testing.T) {
 		"no other task serves":    {func(s *succession) { s.other.DesiredState = swarm.TaskStateShutdown }, "&{[80] [] true}"},
 		"the old one served some": {func(s *succession) { s.old.SetServing(object.ServesSomePorts) }, "&{[80] [] true}"},
 		"the old one served none": {func(s *succession) { s.old.SetServing(object.ServesNoPorts) }, nothing},
+		"the old one had more":    {func(s *succession) { s.old.Status.Message = object.Served{Ports: []uint16{9000}}.AppendTo("shutdown") }, "&{[80 9000] [] false}"},
 		"the old one never ran":   {func(s *succession) { s.old.RunningSince = 0 }, nothing},
 		"no update":               {func(s *succession) { s.service.UpdateStatus = nil }, nothing},
 		"it runs already":         {func(s *succession) { s.next.Status.State = swarm.TaskStateRunning }, nothing},

@@ -12,6 +12,7 @@ import (
 	"skep/store"
 	"skep/store/httproute"
 	"skep/store/object"
+	"skep/store/object/ready"
 )
 
 // This file selects the tasks of a rolling update that need a verdict, and turns the comparison of their HTTP errors
@@ -204,14 +205,22 @@ func (tr *trial) judge(t *object.Task, e *evidence, unvisited bool) {
 	if tr.quiet < age+patience {
 		longestDoubt += patience
 	}
+	// The node's own request stands in for visitors, until enough of those have shown that the task serves them.
+	servesVisitors := result.requests >= enoughRequests && !result.worse
+	patienceWithError, hasNewError := tr.newError(t)
+	hasNewError = hasNewError && !servesVisitors
+	// A stack that never becomes quiet must not put the verdict off for ever.
+	errorIsFinal := min(age, tr.quiet) >= patienceWithError || age >= patienceWithError+patience
 	switch {
 	case fails && t.Reason.InDoubt():
 		// A task fails only if it was in doubt in an earlier pass: a fault that all tasks share reaches one first.
 		t.Explain(object.ReasonFailsRequests, result.String())
-	case e.silent():
+	case hasNewError && t.Reason.InDoubt() && errorIsFinal:
+		t.Explain(object.ReasonFailsRequests, "it responds on its route with a server error or not at all, and the old task responded well")
+	case e.silent(), hasNewError && ready.Stored(t).Response == object.RespondsNot:
 		// It may be slow to start, or hang. Only the visitors who give up count against it.
 		t.Explain(object.ReasonSilent, "")
-	case result.worse && tr.overtime(t) < longestDoubt:
+	case hasNewError, result.worse && tr.overtime(t) < longestDoubt:
 		t.Explain(object.ReasonDoubtful, "")
 	default:
 		if t.Reason.InDoubt() {
@@ -222,4 +231,16 @@ func (tr *trial) judge(t *object.Task, e *evidence, unvisited bool) {
 			t.SetServing(object.ServesRequests)
 		}
 	}
+}
+
+// newError reports whether a task responds to its node's requests with a server error or no longer at all, whereas its
+// predecessor has responded well. limit is how long that may last while the rest of the stack is quiet.
+func (tr *trial) newError(t *object.Task) (limit time.Duration, has bool) {
+	response := object.ServedOf(t.Status).Response
+	old := replace.Predecessor(slices.Values(tr.tasks), t)
+	has = response > object.RespondsWell && old != nil && object.ServedOf(old.Status).Response == object.RespondsWell
+	if response != object.RespondsWithError { // its program, or the one behind its web server, may be running a migration
+		return ready.Limit(&tr.service.Spec), has
+	}
+	return doubtTime, has
 }

@@ -57,6 +57,8 @@ type scene struct {
 	oldEnded, released bool
 	// age is that of the new task, by default a second. quiet is that of the stack, by default for ever.
 	age, quiet time.Duration
+	// oldResponse is how the old tasks have responded to their nodes.
+	oldResponse object.Response
 }
 
 func one(texts ...string) [][]string { return [][]string{texts} }
@@ -89,6 +91,7 @@ func (s scene) look(task *object.Task) *object.Task {
 	}
 	for i := range s.proxies[0][1:] {
 		old := taskAt(byte(i+1), 1)
+		old.Status.Message = object.Served{Response: s.oldResponse}.AppendTo("started")
 		if s.oldEnded {
 			old.Status.State = swarm.TaskStateShutdown
 		}
@@ -248,6 +251,33 @@ func TestTrials_SeeTheStackAndTheEndOfAnUpdate(t *testing.T) {
 		}
 		if changed := all[0].verdicts(nil); c.moot && (len(changed) != 1 || changed[0].(*object.Task).Status.Err != "") {
 			t.Errorf("%s: the doubt stays: %+v", name, changed)
+		}
+	}
+}
+
+func TestVerdicts_TheNodesRequestStandsInForVisitors(t *testing.T) {
+	const well, broken, gateway = object.RespondsWell, object.RespondsWithError, object.RespondsBadGateway
+	for name, c := range map[string]struct {
+		old, next object.Response
+		visits    string
+		age       time.Duration
+		want      string
+	}{
+		"both respond":                   {old: well, next: well, want: passes},
+		"a new error":                    {old: well, next: broken, want: doubtful},
+		"it lasts":                       {old: well, next: broken, age: time.Minute, want: fails},
+		"the old task had it too":        {old: broken, next: broken, age: time.Minute, want: passes},
+		"nothing is known of that":       {next: broken, age: time.Minute, want: passes},
+		"visitors are served regardless": {old: well, next: broken, visits: "............", age: time.Minute, want: passes},
+		"its backend is starting":        {old: well, next: gateway, age: 9 * time.Minute, want: doubtful},
+		"its backend never starts":       {old: well, next: gateway, age: 11 * time.Minute, want: fails},
+		"it has stopped responding":      {old: well, next: object.RespondsNot, age: time.Minute, want: silent},
+	} {
+		task := newTask()
+		task.Status.Message = object.Served{Response: c.next}.AppendTo("started")
+		s := scene{proxies: one(c.visits, ""), oldResponse: c.old, age: c.age}
+		if got := verdictOn(s.look(s.look(task))); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"skep/appliance/manager/replace"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/object/ready"
 	"skep/store/rollout"
 )
 
@@ -88,7 +89,9 @@ func (r *round) shaky(s *slot, i int) bool {
 	a := s.attempts[i]
 	restarted := i > 0 && replace.Died(s.attempts[i-1].Task) && s.attempts[i-1].SpecVersion == a.SpecVersion
 	young := a.RunningSince > r.svc.UpdatedAt.Add(-recently).UnixNano()
-	return restarted && young || a.Reason == object.ReasonUnhealthy || a.Reason.InDoubt() || a.Serving == object.ServesNoPorts
+	evidence := ready.Stored(a.Task)
+	evidence.MustAnswer = true
+	return restarted && young || ready.Of(evidence) != ready.Ready
 }
 
 // stopReplaced stops the other tasks of a slot that has an up-to-date task. With stop-first, one

@@ -1,9 +1,8 @@
 package replace
 
 import (
+	"slices"
 	"time"
-
-	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/loop"
 	"skep/store/object"
@@ -31,7 +30,26 @@ func retried(tasks []*object.Task, started time.Time) *object.Task {
 	return nil
 }
 
-// addRetried counts a task that [retried] has returned: as failed again, as unproven, or not at all if it has passed.
+// restarted returns the task that tests the revision in a slot whose new task has died after its monitor period: the
+// first restart that has died before it ran, or else the latest. It returns nil for other slots.
+func restarted(tasks []*object.Task, started time.Time) *object.Task {
+	first := Deciding(tasks, started)
+	if first == nil || !Died(first) {
+		return nil
+	}
+	var latest *object.Task
+	for _, t := range tasks[slices.Index(tasks, first)+1:] {
+		if Died(t) && t.RunningSince == 0 {
+			return t
+		}
+		if !object.Ended(t.DesiredState) {
+			latest = t
+		}
+	}
+	return latest
+}
+
+// addRetried counts a task that [retried] or [restarted] has returned: as failed again, as unproven, or not at all if it has passed.
 func (p *progress) addRetried(svc *object.Service, t *object.Task, now time.Time) {
 	monitor := UpdateConfig(svc).Monitor
 	// If the task is still starting, at is its deadline. Otherwise at becomes the end of its monitor period,
@@ -50,7 +68,7 @@ func (p *progress) addRetried(svc *object.Service, t *object.Task, now time.Time
 		}
 	case Died(t):
 		// It ended after its monitor period, or was meant to end. Neither counts against the revision.
-	case t.Reason.InDoubt() && t.Status.State == swarm.TaskStateRunning, at.IsZero():
+	case isHeldBack(svc, t), at.IsZero():
 		p.unproven++ // it waits for a verdict on its requests, or has not begun to start
 	case at.After(now) && !clockWentBack: // it is starting, or in its monitor period
 		p.unproven++

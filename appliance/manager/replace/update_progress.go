@@ -9,6 +9,7 @@ import (
 	"skep/appliance/manager/loop"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/object/ready"
 	"skep/store/rollout"
 )
 
@@ -28,7 +29,7 @@ type Counts struct {
 	monitored int // slots in the monitor period after their change
 	failures  int // slots whose change failed
 	broken    int // dirty slots without a working task
-	// These slots had the new revision before the update: see [retried].
+	// These slots test the new revision with a task that this update has not created: see [retried] and [restarted].
 	unproven, failedAgain int
 }
 
@@ -106,7 +107,7 @@ func progressOf(svc *object.Service, slots []Slot, started, now time.Time) progr
 			p.addChanged(svc, t, judged, now)
 		}
 		countedAsFailed := p.failures != failuresBefore
-		if t := retried(s.New, started); t != nil && !s.Dirty && !countedAsFailed {
+		if t := cmp.Or(restarted(s.New, started), retried(s.New, started)); t != nil && !s.Dirty && !countedAsFailed {
 			p.addRetried(svc, t, now)
 		}
 	}
@@ -120,8 +121,8 @@ func (p *progress) addChanged(svc *object.Service, t *object.Task, judged bool, 
 	p.changed++
 	// If ok is set, at is when the task began to run or ended. Otherwise at is the deadline for its start.
 	at, ok := done(t, timeout)
-	if judged && t.Reason.InDoubt() {
-		at, ok = at.Add(timeout), false // until package judge has a verdict, it counts as still starting
+	if isHeldBack(svc, t) {
+		at, ok = at.Add(timeout), false // until it is ready or has failed, it counts as still starting
 	}
 	if ok && at.Sub(now) > Skew {
 		at = now.Add(-cfg.Monitor - cfg.Delay) // the clock was set back, and how long ago is not known
@@ -195,10 +196,11 @@ func startTimeout(svc *object.Service) time.Duration {
 }
 
 // failed reports whether a task ended by itself before it ran, or within the
-// monitor period after that, or has failed its requests.
+// monitor period after that, or while it did not respond, or has failed its requests.
 func failed(t *object.Task, monitor time.Duration) bool {
 	if t.Reason == object.ReasonFailsRequests {
 		return true
 	}
-	return Died(t) && (t.RunningSince == 0 || t.AppliedAt-t.RunningSince <= int64(monitor))
+	wasMonitored := t.RunningSince == 0 || t.AppliedAt-t.RunningSince <= int64(monitor)
+	return Died(t) && (wasMonitored || ready.Stored(t).Response > object.RespondsWell)
 }

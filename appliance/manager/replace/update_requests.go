@@ -1,13 +1,16 @@
 package replace
 
 import (
+	"iter"
 	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store"
 	"skep/store/httpspec"
 	"skep/store/object"
+	"skep/store/object/ready"
 )
 
 // A new task can run and still answer every request with an error. For a service with HTTP routes, package judge
@@ -36,6 +39,29 @@ func hasJudgedRoutes(svc *object.Service) bool {
 // JudgedByRoutes reports whether the updates of a service with these routes are judged.
 func JudgedByRoutes(routes []httpspec.Route) bool {
 	return len(routes) > 0 && !slices.ContainsFunc(routes, func(r httpspec.Route) bool { return r.Unjudged })
+}
+
+// Predecessor returns the newest task of another revision in t's slot that runs, or has run and was shut down. It
+// returns nil if tasks has none.
+func Predecessor(tasks iter.Seq[*object.Task], t *object.Task) (newest *object.Task) {
+	for o := range tasks {
+		served := o.RunningSince != 0 && (o.Status.State == swarm.TaskStateRunning || o.Status.State == swarm.TaskStateShutdown)
+		isEarlier := o.SpecVersion != t.SpecVersion && store.SlotOf(o) == store.SlotOf(t)
+		if served && isEarlier && (newest == nil || o.RunningSince > newest.RunningSince) {
+			newest = o
+		}
+	}
+	return newest
+}
+
+// isHeldBack reports whether a new task runs, but is not ready and has not failed its update either.
+// A health check that is only reported holds up no update: it may need the other new tasks to pass.
+func isHeldBack(svc *object.Service, t *object.Task) bool {
+	isReady := ready.Of(ready.Stored(t)) == ready.Ready
+	if isReady || t.Status.State != swarm.TaskStateRunning || t.Reason == object.ReasonFailsRequests {
+		return false
+	}
+	return !t.Reason.LacksHealth() && Judged(svc)
 }
 
 // pauseAfter returns how long the next slots wait after a task has begun to run.

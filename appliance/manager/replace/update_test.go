@@ -46,6 +46,11 @@ func TestPlan(t *testing.T) {
 	behind.CreatedAt = now
 	scaled := fresh(swarm.TaskStatePending, 0, 1)
 	scaled.Replaces = ""
+	hung := fresh(swarm.TaskStateFailed, 2, 17)
+	hung.Status.Message = object.Served{Response: object.RespondsNot}.AppendTo("started")
+	paused := replace.Decision{Status: &swarm.UpdateStatus{
+		State: "paused", StartedAt: &updateStart, Message: "update paused due to failure or early termination of task t",
+	}}
 	tests := []struct {
 		name   string
 		config *swarm.UpdateConfig
@@ -150,6 +155,17 @@ func TestPlan(t *testing.T) {
 			slots: []replace.Slot{{New: []*object.Task{fresh(swarm.TaskStateFailed, 2, 9)}}, dirty},
 			want:  replace.Decision{Replace: []int{1}},
 		},
+		{
+			name: "waits while a task that died late is restarted", status: updating,
+			slots: []replace.Slot{{New: []*object.Task{fresh(swarm.TaskStateFailed, 2, 9), fresh(swarm.TaskStateStarting, 0, 19)}}, dirty},
+			want:  replace.Decision{Replace: []int{}, Next: updateAt(19).Add(time.Hour)},
+		},
+		{
+			name: "pauses when that restart dies before it runs", status: updating,
+			slots: []replace.Slot{{New: []*object.Task{fresh(swarm.TaskStateFailed, 2, 9), fresh(swarm.TaskStateFailed, 0, 19)}}, dirty},
+			want:  paused,
+		},
+		{name: "pauses when a task dies late without responding", status: updating, slots: []replace.Slot{{New: []*object.Task{hung}}}, want: paused},
 		{
 			name: "failures that are tolerated", status: updating, config: &swarm.UpdateConfig{Parallelism: 1, MaxFailureRatio: 0.5},
 			slots: []replace.Slot{failing, dirty}, want: replace.Decision{Replace: []int{0}},

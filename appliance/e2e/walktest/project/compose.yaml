@@ -35,6 +35,9 @@ services:
       replicas: 2
       placement: {constraints: {{.Constraints "web"}}}
       labels: {skep.http.host: web.test, skep.http.port: "8080", skep.http.tls: "off"}
+      {{- if eq (.FaultOf "web") "deaf"}}
+      update_config: {monitor: 11s} # the shortest limit, in place of ten minutes
+      {{- end}}
 
   api:
     <<: *app
@@ -43,6 +46,9 @@ services:
     deploy:
       placement: {constraints: {{.Constraints "api"}}}
       labels: {skep.http.host: api.test, skep.http.port: "8080", skep.http.tls: "off"}
+      {{- if eq (.FaultOf "api") "deaf"}}
+      update_config: {monitor: 11s} # the shortest limit, in place of ten minutes
+      {{- end}}
 
   {{.FeedService}}:
     <<: *app
