@@ -9,7 +9,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"path"
+	"slices"
 	"strings"
 )
 
@@ -25,8 +27,30 @@ type Manifest struct {
 	Sums map[string]string
 	// Ignore is nil if the version was sent without its rules.
 	Ignore *Ignore `json:",omitzero"`
-	// LeftOut is [Change.LeftOut] of the merge that has brought the version. Only a node sets it.
-	LeftOut []string `json:",omitzero"`
+	// LeftOut and Spared are from the [Change] that has brought the version. Only a node sets them.
+	LeftOut, Spared []string `json:",omitzero"`
+}
+
+// arrived returns the sums of the files that were not left out.
+func (m Manifest) arrived() map[string]string {
+	sums := map[string]string{}
+	maps.Copy(sums, m.Sums)
+	for _, name := range m.LeftOut {
+		delete(sums, name)
+	}
+	return sums
+}
+
+// tracked returns the files that git tracked, or nil if that is not known.
+func (m Manifest) tracked() map[string]bool {
+	if m.Ignore == nil || len(m.Ignore.Tracked) != len(m.Sums)/8+1 {
+		return nil
+	}
+	tracked := map[string]bool{}
+	for i, name := range slices.Sorted(maps.Keys(m.Sums)) {
+		tracked[name] = m.Ignore.Tracked[i/8]&(1<<(i%8)) != 0
+	}
+	return tracked
 }
 
 // NewManifest returns the manifest of these files.

@@ -7,7 +7,7 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync"
+	"time"
 )
 
 // A folder's volume has two authors: deploys bring the user's edits, and tasks write uploads, logs and databases. An
@@ -35,6 +35,10 @@ type Found struct {
 	Sent string
 	// Adopted is set if a task has written the file, and a deploy has only come with the same content since.
 	Adopted bool
+	// Imported is set if the file is from the volume's first copy.
+	Imported bool
+	// Changed is the time of the file's last modification.
+	Changed time.Time
 }
 
 // Unreadable is the sum of what no deploy can have sent, such as a socket or a huge file.
@@ -48,12 +52,17 @@ type Change struct {
 	Adopt []string `json:",omitzero"`
 	// Conflicts are the edits that meet a task's change. If there is one, nothing may be changed.
 	Conflicts []string `json:",omitzero"`
-	// LeftOut are the edits that do not count, because .gitignore names them and a task has written to the volume.
+	// LeftOut are the edits that do not count, because they are to ignored paths that are the tasks' data.
 	LeftOut []string `json:",omitzero"`
+	// Data has those paths: a directory if all of it is data, or else the file.
+	Data []string `json:",omitzero"`
 	// Stale are those of them that the volume has as an earlier deploy has sent them. They are probably not data.
 	Stale []string `json:",omitzero"`
-	// Spared are the files that the version has dropped, and that stay because a task has made them.
+	// Spared are the files that the version has dropped, and that stay because they may be data. An ignored
+	// directory of which the version has nothing stands for its files.
 	Spared []string `json:",omitzero"`
+	// Guarded is always set. A node of version 1.1.0 lacks it: it removes files that may be data, and leaves out vendor.
+	Guarded bool `json:",omitzero"`
 }
 
 // MaxNamed is how many files a message names.
@@ -83,29 +92,49 @@ func StaleWarning(folder string, stale []string) string {
 		". If they are code or settings, put them into the image, or give them a mount of their own with x-skep's as: files"
 }
 
+// SparedWarning returns the warning for a folder whose merge has spared files.
+func SparedWarning(folder string, spared []string) string {
+	return "the volume of " + folder + " keeps files that this version lacks, because they may be data: " + Some(spared) +
+		". If they are not, remove them with 'skep exec SERVICE rm PATH'"
+}
+
 // Merge decides how a volume that was last given base gets to next.
 func Merge(base, next Manifest, v Volume) Change {
 	m := merger{
-		base: base.Sums, next: next.Sums, volume: v, nextDirs: map[string]bool{},
-		ignored: cmp.Or(next.Ignore, base.Ignore).Matcher(), wasIgnored: base.Ignore.Matcher(),
-		written: sync.OnceValue(func() bool { return isWritten(base, v) }),
+		sent: base.arrived(), next: next.Sums, volume: v, filledDirs: map[string]bool{},
+		rules: cmp.Or(next.Ignore, base.Ignore).Rules(), wasIgnored: base.Ignore.Matcher(),
+		tracked: base.tracked(), writtenDirs: map[string]bool{}, dataDirs: map[string]bool{},
+		change: Change{Guarded: true},
 	}
+	if next.Ignore != nil {
+		m.deleted = slices.Sorted(slices.Values(next.Ignore.Deleted))
+		m.recallBuilt(next.Ignore.Created)
+	}
+	nextTracked := next.tracked()
 	for name := range next.Sums {
+		if nextTracked[name] || IsPlaceholder(name) || InCache(name) {
+			continue
+		}
 		for dir := range Parents(name) {
-			m.nextDirs[dir] = true
+			m.filledDirs[dir] = true
 		}
 	}
-	names := slices.AppendSeq(slices.Collect(maps.Keys(base.Sums)), maps.Keys(next.Sums))
+	names := slices.AppendSeq(slices.Collect(maps.Keys(m.sent)), maps.Keys(next.Sums))
 	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
+	m.names = slices.Compact(names)
+	for _, name := range m.names {
 		m.judge(name)
 	}
-	for _, name := range m.change.Place {
+	c := &m.change
+	for _, name := range c.Place {
 		if m.isBlocked(name) {
-			m.change.Conflicts = append(m.change.Conflicts, name)
+			c.Conflicts = append(c.Conflicts, name)
 		}
 	}
-	slices.Sort(m.change.Conflicts)
+	for _, list := range []*[]string{&c.Conflicts, &c.Data, &c.Spared} {
+		slices.Sort(*list)
+		*list = slices.Compact(*list)
+	}
 	return m.change
 }
 
@@ -119,13 +148,23 @@ func Parents(name string) iter.Seq[string] {
 }
 
 type merger struct {
-	base, next          map[string]string
-	nextDirs            map[string]bool
-	ignored, wasIgnored Matcher
-	volume              Volume
-	// written reads the whole volume, so it is called only if the answer matters.
-	written func() bool
-	change  Change
+	// sent has the sums of the files that the last version has put into the volume, and next those of the next version.
+	sent, next map[string]string
+	// names are the paths of both, sorted.
+	names []string
+	// filledDirs are the directories in which the next version has more than a fresh clone may have.
+	filledDirs map[string]bool
+	rules      *Rules
+	// wasIgnored has the rules of the last version.
+	wasIgnored Matcher
+	// tracked has the files of the last version that git tracked, and is nil if that is not known.
+	tracked map[string]bool
+	// deleted is [Ignore.Deleted] of the next version, sorted.
+	deleted []string
+	volume  Volume
+	// writtenDirs and dataDirs remember results that take a walk through a directory.
+	writtenDirs, dataDirs map[string]bool
+	change                Change
 }
 
 // isAsSent reports whether no task has made, changed or removed a file, whose sum in the last version is was.
@@ -133,8 +172,8 @@ func (f Found) isAsSent(was string) bool { return f.Sum == was || f.Sent != "" &
 
 // judge adds one path to the change, if it is edited.
 func (m *merger) judge(name string) {
-	was, want := m.base[name], m.next[name]
-	ignored := m.ignored(name, false)
+	was, want := m.sent[name], m.next[name]
+	ignored := m.rules.Ignores(name, false)
 	if !ignored && m.wasIgnored(name, false) {
 		was = "" // it may have been left out so far
 	}
@@ -142,32 +181,50 @@ func (m *merger) judge(name string) {
 		return
 	}
 	have, c := m.volume.Look(name), &m.change
-	removes, asSent := want == "", have.isAsSent(was)
+	asSent := have.isAsSent(was)
 	switch {
-	case have.Sum == want && (removes || asSent || ignored):
+	case have.Sum == want && (want == "" || asSent || ignored):
 		// The volume has the edit already, for example after a crash halfway.
+	case want == "":
+		m.judgeRemoval(name, have)
 	case have.Sum == want:
 		c.Adopt = append(c.Adopt, name)
-	case !asSent && !removes && (sameContent(want, was) || sameContent(want, have.Sent)):
+	case !asSent && (sameContent(want, was) || sameContent(want, have.Sent)):
 		// Only the task has changed the content.
 	case have.Adopted && !ignored && sameContent(want, have.Sent):
 		// The version is from before a checkout took over the task's change, and must not undo that.
 		c.Conflicts = append(c.Conflicts, name)
-	case removes && have.Adopted && have.Sent == was:
-		// Somebody had fetched a file that a task has made, such as an upload, into their checkout. Others lack it.
-		c.Spared = append(c.Spared, name)
-	case removes && ignored && (m.lacksWhole(name) || m.written()):
-	case ignored && m.written():
+	case ignored && m.dataAt(name) != "":
 		c.LeftOut = append(c.LeftOut, name)
+		c.Data = append(c.Data, m.dataAt(name))
 		if asSent && have.Sum != "" {
 			c.Stale = append(c.Stale, name)
 		}
 	case !asSent, m.isOfUsedDatabase(name):
 		c.Conflicts = append(c.Conflicts, name)
-	case removes:
-		c.Remove = append(c.Remove, name)
 	default:
 		c.Place = append(c.Place, name)
+	}
+}
+
+// judgeRemoval adds a file that the volume has, and that the next version has dropped.
+func (m *merger) judgeRemoval(name string, have Found) {
+	c := &m.change
+	ignored := m.rules.Ignores(name, false)
+	switch {
+	case ignored && m.dataAt(name) != "":
+		// A client leaves the tasks' data out of its versions.
+	case ignored && m.lackedPath(name) != "":
+		c.Spared = append(c.Spared, m.lackedPath(name))
+	case have.Adopted && have.Sent == m.sent[name]:
+		// Somebody had fetched a file that a task has made, such as an upload, into their checkout. Others lack it.
+		c.Spared = append(c.Spared, name)
+	case !m.isCode(name) && m.mayBeData(name, have):
+		c.Spared = append(c.Spared, name)
+	case !have.isAsSent(m.sent[name]), m.isOfUsedDatabase(name):
+		c.Conflicts = append(c.Conflicts, name)
+	default:
+		c.Remove = append(c.Remove, name)
 	}
 }
 
@@ -178,33 +235,33 @@ func sameContent(a, b string) bool {
 	return contentA == contentB
 }
 
-// lacksWhole reports whether the next version has nothing of the ignored directory that contains an ignored file. It
-// then comes from a fresh clone, which lacks vendor or .env without anybody having deleted them.
-func (m *merger) lacksWhole(name string) bool {
+// lackedPath returns the ignored directory around an ignored file, or the file itself, if the next version has nothing
+// of it. The version then comes from a fresh clone, which lacks vendor or .env without anybody having deleted them.
+func (m *merger) lackedPath(name string) string {
+	lacked := name
 	for dir := range Parents(name) {
-		if m.nextDirs[dir] && m.ignored(dir, true) {
-			return false
+		if !m.rules.Ignores(dir, true) {
+			break
 		}
+		if m.filledDirs[dir] {
+			return ""
+		}
+		lacked = dir
 	}
-	return !m.ignored(".", true)
+	if m.rules.Ignores(".", true) {
+		return ""
+	}
+	return lacked
 }
 
 // isOfUsedDatabase reports whether a file belongs to an SQLite database that a task has written to. The newest rows
 // may be in the log alone, and a log that meets another database corrupts it. So these files count as one.
 func (m *merger) isOfUsedDatabase(name string) bool {
-	suffixes := []string{"", "-wal", "-shm", "-journal"}
-	for _, suffix := range suffixes {
-		name = strings.TrimSuffix(name, suffix)
-	}
-	return slices.ContainsFunc(suffixes, func(suffix string) bool {
+	name = databaseOf(name)
+	return slices.ContainsFunc(sqliteSuffixes(), func(suffix string) bool {
 		part := m.volume.Look(name + suffix)
-		return !part.isAsSent(m.base[name+suffix]) || part.Adopted && IsState(name)
+		return !part.isAsSent(m.sent[name+suffix]) || part.Adopted && IsState(name)
 	})
-}
-
-// IsState reports whether the name of a file says that a program keeps its state in it.
-func IsState(name string) bool {
-	return path.Base(name) == "acme.json" || slices.Contains(strings.Fields(".db .sqlite .sqlite3 .bolt .rdb .aof .log"), strings.ToLower(path.Ext(name)))
 }
 
 // isBlocked reports whether a file that stays is in the way of a new one: in the place of one of its directories, or
@@ -222,18 +279,6 @@ func (m *merger) isBlocked(name string) bool {
 	if m.volume.Look(name).Dir {
 		for inner := range m.volume.Below(name) {
 			if stays(inner) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// isWritten reports whether a task has made, changed or removed any file of a volume.
-func isWritten(base Manifest, v Volume) bool {
-	for _, names := range []iter.Seq[string]{v.Below("."), maps.Keys(base.Sums)} {
-		for name := range names {
-			if have := v.Look(name); have.Adopted || !have.isAsSent(base.Sums[name]) {
 				return true
 			}
 		}

@@ -38,10 +38,7 @@ func look(source string) (mounts.Entry, error) {
 		return mounts.Entry{Exists: true, Empty: info.Size() == 0, Special: !info.Mode().IsRegular()}, nil
 	}
 	names, err := os.ReadDir(source)
-	// Files such as .gitkeep only make git keep an empty folder, so they do not count as content.
-	isContent := func(e fs.DirEntry) bool {
-		return !slices.Contains([]string{".gitkeep", ".keep", ".gitignore"}, e.Name())
-	}
+	isContent := func(e fs.DirEntry) bool { return !filetree.IsPlaceholder(e.Name()) }
 	return mounts.Entry{Exists: true, Dir: true, Empty: err == nil && !slices.ContainsFunc(names, isContent)}, nil
 }
 

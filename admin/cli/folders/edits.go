@@ -66,9 +66,6 @@ func (v *volume) warnOfOmissions(in mounts.Input, change filetree.Change) {
 	case len(change.LeftOut) > 0:
 		in.Project.Warnings = append(in.Project.Warnings, fmt.Sprintf("tasks have written to volume %s, so the files of %s that .gitignore names are left out: %s", v.Name, v.Key, filetree.Some(change.LeftOut)))
 	}
-	if len(change.Spared) > 0 {
-		in.Project.Warnings = append(in.Project.Warnings, fmt.Sprintf("volume %s keeps files that %s lacks, because tasks have made them: %s", v.Name, v.Key, filetree.Some(change.Spared)))
-	}
 }
 
 // describeEdits returns what follows "your edits".

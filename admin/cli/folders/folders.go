@@ -102,6 +102,8 @@ func plan(ctx context.Context, in mounts.Input, ask asker) (_ *Plan, err error) 
 			return nil, err
 		}
 		p.Withheld = append(p.Withheld, v.report(ctx, in, ask)...)
+		p.Withheld = append(p.Withheld, v.editsOfOmitted(ctx, ask)...)
+		v.warnOfSpared(in)
 	}
 	mounts.Rewrite(in, p.mounts)
 	if in.Swarm.AllHave(mounts.VersionsLevel) {

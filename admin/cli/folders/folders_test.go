@@ -126,8 +126,16 @@ func TestRule6_EditsArriveOrAreNamed(t *testing.T) {
 	needs.Slow(t)
 	file, one := web("./init:/d"), []string{"1.sql"}
 	merges := func(c filetree.Change) func(*world) {
+		c.Guarded = true
 		return func(w *world) { w.state.Version, w.state.Change = "", &c }
 	}
+	unguarded := func(c filetree.Change) func(*world) {
+		return func(w *world) {
+			put(t, w.dir+"/.gitignore", []byte("vendor"))
+			w.state.Version, w.state.Change = "", &c
+		}
+	}
+	library := []string{"vendor/a"}
 	unversioned := func(w *world) {
 		c := w.known.Services["s_web"].TaskTemplate.ContainerSpec
 		c.Labels, c.Secrets = map[string]string{api.StackLabel: "s"}, nil
@@ -145,6 +153,10 @@ func TestRule6_EditsArriveOrAreNamed(t *testing.T) {
 		"ignored":                  {change: merges(filetree.Change{LeftOut: one}), edited: true, want: ".gitignore names are left out: 1.sql"},
 		"ignored code":             {change: merges(filetree.Change{LeftOut: one, Stale: one}), edited: true, want: "stay as they were: 1.sql"},
 		"removed":                  {change: merges(filetree.Change{Remove: one}), edited: true, restarts: true, want: "they remove 1.sql"},
+		"spared":                   {change: merges(filetree.Change{Spared: one}), edited: true, want: "because they may be data: 1.sql"},
+		"1.1.0 merges":             {change: unguarded(filetree.Change{Place: one}), edited: true, restarts: true, want: "which gets your edits: 1.sql"},
+		"1.1.0 leaves vendor out":  {change: unguarded(filetree.Change{Place: one, LeftOut: library, Stale: library}), edited: true, want: "runs an earlier version: 1.sql"},
+		"1.1.0 removes an upload":  {change: unguarded(filetree.Change{Remove: []string{"a.jpg"}}), edited: true, want: "because they may be data: a.jpg"},
 		"an earlier node":          {change: func(*world) {}, edited: true, restarts: true, want: "which gets your edits"},
 		"an earlier node, written": {change: func(w *world) { w.state.Version = "written" }, edited: true, want: "runs an earlier version: 1.sql"},
 		"without a version":        {change: unversioned},
@@ -176,6 +188,8 @@ func TestVersion_TravelsWithoutLargeIgnoredFiles(t *testing.T) {
 	w := world{dir: newFolder(t)}
 	put(t, w.dir+"/.gitignore", []byte("# data\r\n/init/uploads/\r\n"))
 	put(t, w.dir+"/init/cache/.gitignore", []byte("*\n!.gitignore\n"))
+	put(t, w.dir+"/init/.gitignore", []byte("vendor"))
+	put(t, w.dir+"/init/vendor/lib", []byte("a"))
 	putHuge(t, w.dir+"/init/uploads/film")
 	putHuge(t, w.dir+"/init/cache/page")
 	p, _, err := w.plan(t, web("./init:/d"))
@@ -183,11 +197,24 @@ func TestVersion_TravelsWithoutLargeIgnoredFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	m, err := filetree.ManifestOf(p.parts.unsent[p.Unsent()[0]], p.volumes[0].here.version)
-	if got := slices.Sorted(maps.Keys(m.Sums)); err != nil || !slices.Equal(got, []string{"1.sql", "cache/.gitignore"}) || !m.Ignore.Matcher()("uploads/new", false) {
+	if got := slices.Sorted(maps.Keys(m.Sums)); err != nil || !slices.Equal(got, []string{".gitignore", "1.sql", "cache/.gitignore", "vendor/lib"}) || !m.Ignore.Matcher()("uploads/new", false) {
 		t.Errorf("the node gets %v with the rules %v: %v", got, m.Ignore, err)
 	}
-	if p.volumes[0].size.files != 4 {
+	if p.volumes[0].size.files != 6 {
 		t.Errorf("the first copy has only %s", p.volumes[0].size.describe())
+	}
+}
+
+func TestVersion_NamesLibrariesThatAreTooLarge(t *testing.T) {
+	w := world{dir: newFolder(t)}.deployed(t, web("./init:/d"))
+	put(t, w.dir+"/.gitignore", []byte("vendor"))
+	putHuge(t, w.dir+"/init/vendor/huge")
+	edit(t, w.dir+"/init/vendor/lib")
+	if got := w.outcome(t, web("./init:/d")); !strings.Contains(got, "./init/vendor changed but was not deployed") {
+		t.Errorf("got %s", got)
+	}
+	if got := w.outcome(t, web("./init:/d, /d/vendor")); strings.Contains(got, "not deployed") {
+		t.Errorf("with a volume over it: %s", got)
 	}
 }
 

@@ -56,13 +56,6 @@ func dirsAbove(folder, project string) (dirs []string) {
 	return []string{folder}
 }
 
-// withoutIgnored returns the archive of a folder without the files that git ignores.
-func (a archive) withoutIgnored() archive {
-	skip, ignored := a.skip, a.ignore.Matcher()
-	a.skip = func(rel string, isDir bool) bool { return skip(rel, isDir) || ignored(rel, isDir) }
-	return a
-}
-
 // ignoredIn returns the topmost paths in a folder that git ignores, and that have files. A fresh clone lacks them.
 func ignoredIn(a archive, project string) (paths []string) {
 	const most = 64

@@ -45,14 +45,20 @@ type volume struct {
 	content archive
 	size    totals
 	// travelling has the files of this machine's version, and here lists them. partial is set if they are without
-	// those that git ignores.
+	// some that git ignores.
 	travelling archive
 	here       listing
 	partial    bool
+	// tracked has the files that git tracks. It is nil without git or a repository.
+	tracked map[string]bool
+	// parts are the ignored parts that the version still has, and omitted the others. Both are nil until it is too large.
+	parts, omitted []ignoredPart
 	// state is the home's description of the volume. obstacle is the error that prevented reading it, or the folder.
 	state      filetree.State
 	obstacle   error
 	comparison comparison
+	// spared are the files that the folder lacks, and that stay because they may be data.
+	spared []string
 	// sent is set if this deploy gives a service a new version.
 	sent bool
 	// targetComesLater is set if its backup target is a secret of this stack, which the release creates. The volume
@@ -70,8 +76,9 @@ func (v *volume) compare(ctx context.Context, in mounts.Input, ask asker) compar
 	if v.list(in); v.obstacle != nil {
 		return notCompared
 	}
+	v.tracked = trackedIn(ctx, v.dir())
 	if v.Filled {
-		v.state, v.obstacle = ask(ctx, v.Name, v.question())
+		v.askHome(ctx, ask)
 	}
 	switch change := v.state.Change; {
 	case v.obstacle != nil:
@@ -92,13 +99,51 @@ func (v *volume) compare(ctx context.Context, in mounts.Input, ask asker) compar
 	return arrives
 }
 
+// askHome finds out what this machine's version would change.
+func (v *volume) askHome(ctx context.Context, ask asker) {
+	v.state, v.obstacle = ask(ctx, v.Name, v.question())
+	switch change := v.state.Change; {
+	case v.obstacle != nil, change == nil:
+	case !change.Guarded:
+		v.guardEarlierNode(ctx, ask)
+	case v.noteDeleted(ctx, change.Spared):
+		v.state, v.obstacle = ask(ctx, v.Name, v.question())
+	}
+	if v.state.Change != nil {
+		v.spared = v.state.Change.Spared
+	}
+}
+
+// guardEarlierNode treats a node of version 1.1.0 like one that cannot merge, if it would bring code without its
+// libraries, or remove files that may be data.
+func (v *volume) guardEarlierNode(ctx context.Context, ask asker) {
+	change, rules := v.state.Change, v.travelling.ignore.Rules()
+	lacksLibrary := slices.ContainsFunc(change.Stale, func(name string) bool { return rules.IsBuilt(rules.IgnoredDir(name)) && !filetree.InCache(name) })
+	v.noteDeleted(ctx, change.Remove)
+	inDoubt := slices.DeleteFunc(slices.Clone(change.Remove), func(name string) bool { return slices.Contains(v.travelling.ignore.Deleted, name) })
+	if len(inDoubt) > 0 && ask.content(ctx, v.Name) != mounts.HasData {
+		inDoubt = nil
+	}
+	if lacksLibrary || len(inDoubt) > 0 {
+		v.state.Change = nil
+		v.spared = inDoubt
+	}
+}
+
+// warnOfSpared names the files that stay in the volume although the folder lacks them. They are no withheld edits.
+func (v *volume) warnOfSpared(in mounts.Input) {
+	if len(v.spared) > 0 {
+		alert(in, "%s", filetree.SparedWarning(v.Key, v.spared))
+	}
+}
+
 // list chooses the files of this machine's version.
 func (v *volume) list(in mounts.Input) {
 	v.travelling = v.content
 	v.travelling.ignore = readIgnore(v.Source, in.Checkout.Dir, v.File)
 	v.here, v.obstacle = v.travelling.list()
 	if v.here.version == "" { // it is too large or unreadable, perhaps only because of uploads or a database
-		v.leaveOutIgnored(in.Swarm)
+		v.shrink(in.Swarm)
 	}
 	if own := umaskOf(in.Checkout); own&0o004 != 0 { // a version says whether all may read a file
 		usual := own.as(usualUmask, v.travelling)
@@ -109,20 +154,6 @@ func (v *volume) list(in mounts.Input) {
 	}
 }
 
-// leaveOutIgnored takes the files that git ignores out of the version, and reports whether it did. It does not if a
-// node would take them for deleted: one that cannot merge, or any if the whole folder is ignored.
-func (v *volume) leaveOutIgnored(s *mounts.Swarm) bool {
-	if v.partial || !s.AllHave(filetree.MergeLevel) || v.isIgnored() {
-		return false
-	}
-	tracked := v.travelling.withoutIgnored()
-	listed, _ := tracked.list() // after an error it has no version
-	if v.partial = listed.version != "" && listed.version != v.here.version; v.partial {
-		v.travelling, v.here, v.obstacle = tracked, listed, nil
-	}
-	return v.partial
-}
-
 // isIgnored reports whether git ignores the whole folder.
 func (v *volume) isIgnored() bool { return v.travelling.ignore.Matcher()(v.content.top, !v.File) }
 
@@ -130,7 +161,7 @@ func (v *volume) isIgnored() bool { return v.travelling.ignore.Matcher()(v.conte
 func (v *volume) question() filetree.Question {
 	q := filetree.Question{Version: v.here.version, Merge: true}
 	if v.here.version != "" {
-		m := filetree.Manifest{Sums: map[string]string{}, Ignore: v.travelling.ignore}
+		m := filetree.Manifest{Sums: map[string]string{}, Ignore: v.gitFacts()}
 		for _, f := range v.here.files {
 			m.Sums[f.Path] = f.Sum
 		}
@@ -156,8 +187,9 @@ func (v *volume) needsVersion(swarm *mounts.Swarm, s *types.ServiceConfig) bool 
 
 // carry packs the version of this machine for the services that need it.
 func (v *volume) carry(in mounts.Input, p parts) (err error) {
-	if change := v.state.Change; change != nil && len(change.LeftOut) > 0 {
-		v.leaveOutIgnored(in.Swarm) // they would not arrive, and a program here may be writing them
+	if change := v.state.Change; change != nil {
+		// They would not arrive, and a program here may be writing them.
+		v.leaveOut(in.Swarm, v.dataIn(*change))
 	}
 	updated := slices.DeleteFunc(v.Services(), func(s *types.ServiceConfig) bool { return !v.needsVersion(in.Swarm, s) })
 	var names []string
@@ -167,7 +199,7 @@ func (v *volume) carry(in mounts.Input, p parts) (err error) {
 		}
 	}
 	if slices.ContainsFunc(updated, func(s *types.ServiceConfig) bool { return !p.fits(s, names) }) {
-		if v.leaveOutIgnored(in.Swarm) {
+		if v.shrink(in.Swarm) {
 			return v.carry(in, p)
 		}
 		updated = nil // all keep the version that they have
@@ -194,6 +226,7 @@ func (v *volume) pack(p parts) ([]string, error) {
 	}
 	a := v.travelling
 	a.top = path.Join(filetree.Top, a.top)
+	a.ignore = v.gitFacts()
 	a.timeless = true
 	a.belowTop = v.File
 	names, err := p.pack(a)

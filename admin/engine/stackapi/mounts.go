@@ -62,7 +62,7 @@ func (a *API) createVolumes(ctx context.Context, wanted api.StackObjects) error 
 type missedEdits struct {
 	// volumes have met a task's change, and withheld has a sentence for each.
 	volumes, withheld []string
-	// warnings name the ignored files that were left out.
+	// warnings name the ignored files that were left out, and the files that were not removed.
 	warnings []string
 }
 
@@ -88,8 +88,11 @@ func (a *API) findMissedEdits(ctx context.Context, s *store.Snapshot, r *object.
 			}
 			asked[name] = true
 			folder := cmp.Or(v.Labels[labelspec.Folder], v.Labels[labelspec.File], name)
-			switch change := a.tryMerge(ctx, name, version); {
-			case change == nil:
+			change := cmp.Or(a.tryMerge(ctx, name, version), &filetree.Change{})
+			if len(change.Spared) > 0 && len(change.Conflicts) == 0 {
+				missed.warnings = append(missed.warnings, filetree.SparedWarning(folder, change.Spared))
+			}
+			switch {
 			case len(change.Conflicts) > 0:
 				missed.volumes = append(missed.volumes, name)
 				missed.withheld = append(missed.withheld, filetree.Withheld(folder, change.Conflicts))

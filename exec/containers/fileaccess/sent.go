@@ -31,6 +31,8 @@ import (
 
 const (
 	sentAttr = "user.skep.sent"
+	// importedAttr marks the files of a volume's first copy. A deploy that replaces one removes the mark with it.
+	importedAttr = "user.skep.first"
 	// keptManifests is how many manifests a volume keeps beside that of its present version.
 	keptManifests = 4
 )
@@ -46,20 +48,29 @@ func markSent(root *rootfs.Root, name, sum string, adopted bool) {
 	}
 }
 
-// sentMark reads a file's sentAttr. sum is empty if it has none.
-func sentMark(root *rootfs.Root, name string) (sum string, adopted bool) {
+// markImported gives a file importedAttr.
+func markImported(root *rootfs.Root, name string) {
+	if f := openRegular(root, name); f != nil {
+		defer f.Close()
+		_ = unix.Fsetxattr(int(f.Fd()), importedAttr, []byte("1"), 0) // without it, the file counts as sent later
+	}
+}
+
+// marksOf reads a file's attributes. The result is zero if it has none.
+func marksOf(root *rootfs.Root, name string) filetree.Found {
 	f := openRegular(root, name)
 	if f == nil {
-		return "", false
+		return filetree.Found{}
 	}
 	defer f.Close()
 	value := make([]byte, 128)
 	n, _ := unix.Fgetxattr(int(f.Fd()), sentAttr, value) // n is negative after an error
 	fields := strings.Fields(string(value[:max(n, 0)]))
 	if len(fields) != 3 || fields[0] != pathTag(name) {
-		return "", false
+		return filetree.Found{}
 	}
-	return fields[1], fields[2] == "true"
+	_, err := unix.Fgetxattr(int(f.Fd()), importedAttr, nil)
+	return filetree.Found{Sent: fields[1], Adopted: fields[2] == "true", Imported: err == nil}
 }
 
 // openRegular opens a regular file. It returns nil for anything else.
@@ -129,7 +140,7 @@ func (v opened) base(ctx context.Context) (filetree.Manifest, error) {
 	}
 	m := filetree.NewManifest(nil)
 	for name := range newView(v.Root).Below(".") {
-		if sum, _ := sentMark(v.Root, name); sum != "" {
+		if sum := marksOf(v.Root, name).Sent; sum != "" {
 			m.Sums[name] = sum
 		}
 		if ctx.Err() != nil {
@@ -159,13 +170,16 @@ func (v view) Look(name string) filetree.Found {
 	case err == nil && info.IsDir():
 		found.Dir = true
 	default:
+		found = marksOf(v.root, name)
+		if err == nil {
+			found.Changed = info.ModTime()
+		}
 		if err == nil && info.Size() <= filetree.MaxSize {
 			found.Sum = sumOf(v.root, name)
 		}
 		if found.Sum == "" {
 			found.Sum = filetree.Unreadable
 		}
-		found.Sent, found.Adopted = sentMark(v.root, name)
 	}
 	v.seen[name] = found
 	return found

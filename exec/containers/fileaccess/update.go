@@ -27,7 +27,8 @@ import (
 // node, or from a release of Skep that kept no manifests.
 func (f *Files) Remember(volume, version string, packed []byte) error {
 	v := opened{name: volume, dir: f.Volumes.Path(volume), manifests: f.manifests(volume)} // no file of it is opened
-	if _, known := v.manifest(version); known {
+	// The manifest of a first copy lacks what git says of the files, which only the archive has.
+	if m, _ := v.manifest(version); m.Ignore != nil {
 		return nil
 	}
 	m, err := filetree.ManifestOf(packed, version)
@@ -78,6 +79,7 @@ func (v opened) update(ctx context.Context, staging, version string, packed []by
 	}
 	expected := filetree.Merge(base, next, newView(v.Root))
 	next.LeftOut = expected.LeftOut
+	next.Spared = expected.Spared
 	if err = v.keepManifest(next); err != nil || len(expected.Conflicts) > 0 {
 		return err
 	}
@@ -122,7 +124,7 @@ func (v opened) isNew() bool {
 func (v opened) markUnmarked(base filetree.Manifest) {
 	ignored := base.Ignore.Matcher()
 	for name, sum := range base.Sums {
-		if sent, _ := sentMark(v.Root, name); sent == "" && !ignored(name, false) {
+		if marksOf(v.Root, name).Sent == "" && !ignored(name, false) {
 			markSent(v.Root, name, sum, false)
 		}
 	}

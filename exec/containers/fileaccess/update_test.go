@@ -42,7 +42,14 @@ func (f folder) packed(t *testing.T) []byte {
 	var b bytes.Buffer
 	zipped := gzip.NewWriter(&b)
 	w := tar.NewWriter(zipped)
-	rules, _ := json.Marshal(filetree.Ignore{Files: []filetree.IgnoreFile{{Text: "vendor/\n*.local"}}})
+	tracked := map[string]bool{}
+	for name := range f {
+		tracked[name] = !strings.HasPrefix(name, "vendor/") && path.Ext(name) != ".jpg"
+	}
+	rules, _ := json.Marshal(filetree.Ignore{
+		Files:   []filetree.IgnoreFile{{Text: "vendor/\n*.local"}},
+		Tracked: filetree.TrackedBits(slices.Collect(maps.Keys(f)), tracked),
+	})
 	err := w.WriteHeader(&tar.Header{Name: filetree.Top, Typeflag: tar.TypeDir, Mode: 0o755, Uid: 1000, PAXRecords: map[string]string{filetree.IgnoreRecord: string(rules)}})
 	for _, name := range slices.Sorted(maps.Keys(f)) {
 		if dir := path.Dir(name); dir != "." {
@@ -136,7 +143,7 @@ func TestRule6_EditsArriveTogetherOrNotAtAll(t *testing.T) {
 		"nothing written":             {more: folder{"vendor/lib": gone, "vendor/next": "2"}},
 		"an upload":                   {task: folder{"b/photo": "x"}},
 		"changes of other files":      {task: folder{"app.db": "rows", "same": gone}},
-		"ignored files":               {task: folder{"x.local": "x"}, leftOut: folder{"vendor/lib": "2", "x.local": "2"}},
+		"ignored files":               {task: folder{"x.local": "x"}, more: folder{"vendor/lib": "2"}, leftOut: folder{"x.local": "2"}},
 		"a fresh clone":               {leftOut: folder{"vendor/lib": gone}},
 		"both change a file":          {task: folder{"index": "x"}, conflict: "index"},
 		"both make a file":            {task: folder{"b/new": "x"}, conflict: "b/new"},
@@ -191,7 +198,31 @@ func TestUpdate_WorksWithEitherRecordOfWhatWasSent(t *testing.T) {
 			}
 			s.must(s.files.Remember("data", one.version(), one.packed(t)))
 		}
-		s.update(two, two.with(written).with(folder{"copy": "1"}))
+		want := two.with(written).with(folder{"copy": "1"})
+		if restored { // the attributes do not say that git tracked it
+			want["old"] = "1"
+		}
+		s.update(two, want)
+	}
+}
+
+func TestUpdate_KeepsUntrackedFilesOfTheFirstCopy(t *testing.T) {
+	store, first, clone := withVolume(t), folder{"index": "1", "old": "1", "1.jpg": "1"}, folder{"index": "2"}
+	s := site{t: t, files: &fileaccess.Files{Volumes: store}, dir: store.Path("data")}
+	var archive bytes.Buffer
+	w := tar.NewWriter(&archive)
+	for name, text := range first {
+		s.must(w.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: int64(len(text))}))
+		_, _ = io.WriteString(w, text)
+	}
+	s.must(w.Close())
+	_, err := s.files.Fill(t.Context(), "data", &archive, func() {})
+	s.must(err, s.files.Remember("data", first.version(), first.packed(t)))
+	s.update(first.with(folder{"draft.jpg": "1"}), first.with(folder{"draft.jpg": "1"}))
+	s.update(clone, clone.with(folder{"1.jpg": "1"}))
+	state, err := s.files.Compare(t.Context(), "data", filetree.Question{Version: clone.version(), Merge: true})
+	if got := cmp.Or(state.Change, &filetree.Change{}).Spared; err != nil || !slices.Equal(got, []string{"1.jpg"}) {
+		t.Errorf("the node names %v, %v", got, err)
 	}
 }
 

@@ -131,8 +131,8 @@ func (f *Files) Compare(ctx context.Context, volume string, q filetree.Question)
 	err = f.with(ctx, volume, mayWrite, func(v opened) (err error) {
 		s = v.given()
 		if q.Version != "" && s.Given == q.Version {
-			if m, _ := v.manifest(q.Version); q.Merge && len(q.Manifest) == 0 && len(m.LeftOut) > 0 {
-				s.Change = &filetree.Change{LeftOut: m.LeftOut} // the leader asks at the end of a release
+			if m, _ := v.manifest(q.Version); q.Merge && len(q.Manifest) == 0 && len(m.LeftOut)+len(m.Spared) > 0 {
+				s.Change = &filetree.Change{LeftOut: m.LeftOut, Spared: m.Spared} // the leader asks at the end of a release
 			}
 			return nil // the folder has not changed since the volume got it
 		}

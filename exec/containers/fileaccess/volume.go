@@ -249,6 +249,7 @@ func (v opened) noteAllSent(ctx context.Context) (string, error) {
 	}
 	for _, f := range files {
 		markSent(v.Root, f.Path, f.Sum, false)
+		markImported(v.Root, f.Path)
 	}
 	return version, v.keepManifest(filetree.NewManifest(files))
 }
