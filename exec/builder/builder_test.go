@@ -3,6 +3,7 @@ package builder_test
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -32,6 +33,8 @@ type fixture struct {
 	tags    []string
 	pull    bool
 	noCache bool
+	deploy  buildspec.Deploy
+	mode    int64 // of the files in the context, if it is not 0644
 	runs    *fakeContainers
 	refusal error             // of downloads
 	inputs  []buildspec.Input // beside the main context
@@ -63,11 +66,11 @@ func (b *fixture) build(t *testing.T, files ...string) string {
 	var context, shown bytes.Buffer
 	_ = rootfs.WriteTar(&context, func(to rootfs.Sink) error {
 		for i := 0; i < len(files); i += 2 {
-			_ = to(&tar.Header{Name: files[i], Typeflag: tar.TypeReg, Mode: 0o644, Uid: 9, Size: int64(len(files[i+1]))}, strings.NewReader(files[i+1]))
+			_ = to(&tar.Header{Name: files[i], Typeflag: tar.TypeReg, Mode: cmp.Or(b.mode, 0o644), Uid: 9, Size: int64(len(files[i+1]))}, strings.NewReader(files[i+1]))
 		}
 		return nil
 	})
-	req := buildspec.Build{Context: &context, Tags: b.tags, Pull: b.pull, NoCache: b.noCache, AllowHost: func(string) error { return b.refusal }}
+	req := buildspec.Build{Context: &context, Tags: b.tags, Pull: b.pull, NoCache: b.noCache, Deploy: b.deploy, AllowHost: func(string) error { return b.refusal }}
 	if b.inputs != nil {
 		var body bytes.Buffer
 		_ = buildspec.WriteInputs(&body, append(b.inputs, buildspec.Input{Kind: buildspec.MainContext, Data: &context}))

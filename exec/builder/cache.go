@@ -120,6 +120,13 @@ func (c *cache) put(keys []string, description string, r result, by rerun) {
 	c.add(keys[len(keys)-1], &record{Result: r, Description: fmt.Sprintf("%.200s", description), Used: r.Created, Uses: 1, madeBy: by})
 }
 
+// has reports whether the cache has a record.
+func (c *cache) has(key string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.records[key] != nil
+}
+
 // get returns the result of a step, and adds its layer to a workspace.
 func (c *cache) get(key string, w *images.Workspace, step rerun) (result, bool) {
 	c.mu.Lock()

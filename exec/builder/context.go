@@ -14,13 +14,14 @@ import (
 	"github.com/moby/patternmatcher"
 	"golang.org/x/sys/unix"
 
+	"skep/exec/buildspec"
 	"skep/exec/rootfs"
 )
 
 const (
 	defaultDockerfile = "Dockerfile"
 	ignoreFile        = ".dockerignore"
-	maxDockerfile     = 4 << 20
+	maxDockerfile     = buildspec.MaxDockerfile
 )
 
 // unpackContext unpacks the request's tar, or what its URL has. All files belong to root.

@@ -23,6 +23,8 @@ type transfer struct {
 	chown, chmod string
 	exclude      []string
 	link         bool
+	// fromContext is set unless the files are from a stage, an image or a named context.
+	fromContext bool
 	// find returns the sources of one of SourcePaths.
 	find func(name string, excluded func(string) bool) ([]source, error)
 }
@@ -34,6 +36,7 @@ func (s *stage) copy(ctx context.Context, line string, c *instructions.CopyComma
 	}
 	return s.withFiles(ctx, c.From, localSources(c.SourcePaths), func(root *rootfs.Root) error {
 		t := transfer{SourcesAndDest: c.SourcesAndDest, chown: c.Chown, chmod: c.Chmod, exclude: c.ExcludePatterns, link: c.Link}
+		t.fromContext = c.From == ""
 		t.find = func(name string, excluded func(string) bool) ([]source, error) {
 			if isHTTP(name) {
 				return nil, invalid("source can't be a URL for COPY: use ADD")
@@ -54,6 +57,7 @@ func (s *stage) add(ctx context.Context, line string, c *instructions.AddCommand
 		return err
 	}
 	t := transfer{SourcesAndDest: c.SourcesAndDest, chown: c.Chown, chmod: c.Chmod, exclude: c.ExcludePatterns, link: c.Link}
+	t.fromContext = true
 	t.find = func(name string, excluded func(string) bool) (found []source, err error) {
 		remote := isHTTP(name) || isGit(name)
 		switch {
@@ -103,16 +107,19 @@ func (s *stage) transfer(ctx context.Context, line string, t transfer) error {
 		return err
 	}
 	hasHardLinks := false
-	watched := make([]source, len(sources))
-	for i, src := range sources {
-		watched[i] = src.edited(func(h *tar.Header) { hasHardLinks = hasHardLinks || h.Typeflag == tar.TypeLink })
-	}
-	sum, err := fingerprint(watched...)
+	keyed, err := s.lineFor(t.fromContext, func(asChecked func(source) source) (string, error) {
+		watched := make([]source, len(sources))
+		for i, src := range sources {
+			watched[i] = asChecked(src).edited(func(h *tar.Header) { hasHardLinks = hasHardLinks || h.Typeflag == tar.TypeLink })
+		}
+		sum, err := fingerprint(watched...)
+		return line + sum, err
+	})
 	if err != nil {
 		return err
 	}
 	dest := s.absolute(t.DestPath)
-	return s.changeOverlay(ctx, line+sum, func(overlay *rootfs.Overlay) (err error) {
+	return s.changeOverlay(ctx, keyed, func(overlay *rootfs.Overlay) (err error) {
 		root := overlay.Merged
 		o := s.writing(rootfs.WriteOptions{Owner: s.lookupOwner(root, t.chown), KeepKinds: true, Top: t.chmod != ""})
 		if len(sources) == 1 && sources[0].whole != nil && !hasHardLinks {

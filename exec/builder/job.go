@@ -52,7 +52,7 @@ func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(
 		Builder: b, req: req, progress: progress, work: b.cfg.Images.Workspace(),
 		built: map[int]*stage{}, opened: map[string]*images.Draft{}, declared: map[string]bool{},
 		context: &files{}, contexts: namedContexts{}, secrets: map[string][]byte{}, used: newUses(),
-		period: b.cache.beginPeriod(),
+		period: b.cache.beginPeriod(req.Deploy.ID),
 		mounts: mountUses{large: map[string]*record{}, steps: map[string][]time.Time{}},
 	}
 	j.work.Builds = true

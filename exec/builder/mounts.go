@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/moby/buildkit/frontend/dockerfile/instructions"
@@ -12,10 +13,8 @@ import (
 	"skep/exec/rootfs"
 )
 
-// checkMounts refuses the mounts of RUN that are not supported. It returns the fingerprints of
-// the files that the others have.
-func (s *stage) checkMounts(ctx context.Context, mounts []*instructions.Mount) (_ string, err error) {
-	var sums strings.Builder
+// checkMounts refuses the mounts of RUN that are not supported.
+func (s *stage) checkMounts(ctx context.Context, mounts []*instructions.Mount) (err error) {
 	for _, m := range mounts {
 		if option := pointlessOption(m); option != "" {
 			s.warn("RUN --mount=type=%s: %s has no effect", m.Type, option)
@@ -30,18 +29,35 @@ func (s *stage) checkMounts(ctx context.Context, mounts []*instructions.Mount) (
 		case m.Type == instructions.MountTypeSecret:
 		case s.absolute(m.Target) == "/":
 			err = invalid("RUN --mount needs a target other than /: give it one, or set WORKDIR")
-		case mountsFiles(m):
-			err = s.withBound(ctx, m, func(src source) error {
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// runLine returns the line of a RUN, which has the fingerprints of its mounted files between before and after.
+func (s *stage) runLine(ctx context.Context, mounts []*instructions.Mount, before, after string) (string, error) {
+	mounts = slices.DeleteFunc(slices.Clone(mounts), func(m *instructions.Mount) bool { return !mountsFiles(m) })
+	isOfContext := func(m *instructions.Mount) bool { return m.From == "" }
+	return s.lineFor(slices.ContainsFunc(mounts, isOfContext), func(asChecked func(source) source) (string, error) {
+		var sums strings.Builder
+		for _, m := range mounts {
+			err := s.withBound(ctx, m, func(src source) error {
+				if isOfContext(m) {
+					src = asChecked(src)
+				}
 				sum, err := fingerprint(src)
 				sums.WriteString(sum)
 				return err
 			})
+			if err != nil {
+				return "", err
+			}
 		}
-		if err != nil {
-			return "", err
-		}
-	}
-	return sums.String(), nil
+		return before + sums.String() + after, nil
+	})
 }
 
 // pointlessOption returns an option that the parser accepts and that means nothing for the mount's type, or "".

@@ -10,7 +10,8 @@ import (
 
 // Compose and bake start one build for each service. A stage that they share must run once, or their images disagree
 // about what it has made. So a step locks its key, and the other builds then find it in the cache. If the first fails
-// or is cancelled, the next one runs the step. Builds without the cache still take each other's results.
+// or is cancelled, the next one runs the step. Builds without the cache still take each other's results if
+// they overlap, or belong to one deploy, which builds its services in turn.
 
 // lock waits until nobody else has a key. unlock may be called again.
 func (c *cache) lock(ctx context.Context, key string) (unlock func(), err error) {
@@ -36,9 +37,13 @@ func (c *cache) lock(ctx context.Context, key string) (unlock func(), err error)
 type period struct {
 	began uint64
 	ended atomic.Uint64 // zero while the build runs
+	// deploy is the ID of the deploy that has started the build, or "".
+	deploy string
 }
 
-func (c *cache) beginPeriod() *period { return &period{began: c.sequence.Add(1)} }
+func (c *cache) beginPeriod(deploy string) *period {
+	return &period{began: c.sequence.Add(1), deploy: deploy}
+}
 
 func (c *cache) endPeriod(p *period) { p.ended.Store(c.sequence.Add(1)) }
 
@@ -58,5 +63,7 @@ func (r rerun) accepts(other rerun) bool {
 		return false
 	}
 	ended := other.build.ended.Load()
-	return ended == 0 || ended > r.build.began
+	overlaps := ended == 0 || ended > r.build.began
+	sameDeploy := r.build.deploy != "" && r.build.deploy == other.build.deploy
+	return overlaps || sameDeploy
 }

@@ -142,6 +142,42 @@ func TestBuild_WithoutTheCacheSharesStepsOnlyWithOverlappingBuilds(t *testing.T)
 	})
 }
 
+func TestBuild_WithoutTheCacheRunsAStepOnceInADeploy(t *testing.T) {
+	b := newFixture(t)
+	b.noCache = true
+	for _, tt := range []struct {
+		deploy string
+		runs   int32
+	}{{deploy: "a", runs: 1}, {deploy: "a", runs: 1}, {deploy: "b", runs: 2}, {runs: 3}, {runs: 4}} {
+		b.deploy.ID = tt.deploy
+		if b.build(t, "Dockerfile", "FROM scratch\nRUN shared"); b.runs.count.Load() != tt.runs {
+			t.Errorf("%+v: %d runs", tt, b.runs.count.Load())
+		}
+	}
+}
+
+func TestBuild_OfADeployIsTheSameWithAnotherUmask(t *testing.T) {
+	for _, text := range []string{"COPY a /\nRUN a", "RUN --mount=source=a,target=/a a"} {
+		b := newFixture(t)
+		for _, tt := range []struct {
+			umask, mode int64
+			runs        int32
+		}{
+			{umask: 0o002, mode: 0o664, runs: 1},
+			{umask: 0o022, mode: 0o644, runs: 1},
+			{umask: 0o077, mode: 0o600, runs: 1},
+			{umask: 0o022, mode: 0o600, runs: 2},
+			{umask: 0o022, mode: 0o666, runs: 3},
+		} {
+			b.deploy = buildspec.ParseDeploy(buildspec.Deploy{ID: "a", Umask: tt.umask}.String())
+			b.mode = tt.mode
+			if got := b.build(t, "Dockerfile", "FROM scratch\n"+text, "a", "text"); b.runs.count.Load() != tt.runs {
+				t.Errorf("%q with umask %03o and mode %03o: %d runs: %s", text, tt.umask, tt.mode, b.runs.count.Load(), got)
+			}
+		}
+	}
+}
+
 func TestBuild_RunsAStepAgainOnlyForWhatItCanSee(t *testing.T) {
 	for text, want := range map[string]int32{
 		"LABEL a=#": 1, "EXPOSE #": 1, "CMD #": 1, "ENV A=#": 2, "ARG A=#": 2, "USER #": 2, "WORKDIR /#": 2, `SHELL ["#"]`: 2, "RUN #": 4,

@@ -35,7 +35,10 @@ func (s *stage) run(ctx context.Context, line string, c *instructions.RunCommand
 	if err != nil {
 		return err
 	}
-	mounted, err := s.checkMounts(ctx, instructions.GetMounts(c))
+	if err = s.checkMounts(ctx, instructions.GetMounts(c)); err != nil {
+		return err
+	}
+	keyed, err := s.runLine(ctx, instructions.GetMounts(c), line+s.args.comment(), heredocs(c.Files))
 	if err != nil {
 		return err
 	}
@@ -47,7 +50,7 @@ func (s *stage) run(ctx context.Context, line string, c *instructions.RunCommand
 	if err != nil {
 		return err
 	}
-	err = s.addStepWith(ctx, line+s.args.comment()+mounted+heredocs(c.Files), secretsSum, func(w io.Writer) error {
+	err = s.addStepWith(ctx, keyed, secretsSum, func(w io.Writer) error {
 		secrets, secretsErr := s.secretsOf(ctx, instructions.GetMounts(c))
 		if secretsErr != nil {
 			return secretsErr

@@ -34,11 +34,7 @@ func (s *stage) addStep(ctx context.Context, line string, write func(io.Writer) 
 
 // addStepWith is addStep with [rerun.secrets].
 func (s *stage) addStepWith(ctx context.Context, line string, secrets digest.Digest, write func(io.Writer) error) error {
-	// Version 1.0.0 has stored layers under the first key, too. They come first, so that its images stay the same.
-	keys := []string{digest.FromString(s.image.ID().String() + line).Encoded()}
-	if write != nil {
-		keys = append(keys, layerKey(s.image, line))
-	}
+	keys := s.keysOf(line, write != nil)
 	unlock, err := s.cache.lock(ctx, keys[len(keys)-1])
 	if err != nil {
 		return err
@@ -66,6 +62,16 @@ func (s *stage) addStepWith(ctx context.Context, line string, secrets digest.Dig
 	}
 	s.image.Append(ocispec.History{Created: &r.Created, CreatedBy: line}, r.Layer)
 	return nil
+}
+
+// keysOf returns the keys under which the cache may have a step.
+func (s *stage) keysOf(line string, hasLayer bool) []string {
+	// Version 1.0.0 has stored layers under the first key, too. They come first, so that its images stay the same.
+	keys := []string{digest.FromString(s.image.ID().String() + line).Encoded()}
+	if hasLayer {
+		keys = append(keys, layerKey(s.image, line))
+	}
+	return keys
 }
 
 // layerKey returns the key of a step that makes a layer. It has only what the step can see of the image, so that a

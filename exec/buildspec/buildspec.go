@@ -24,6 +24,8 @@ type Build struct {
 	Tags             []string
 	// ByDeploy is set if the request has [DeployID].
 	ByDeploy bool
+	// Deploy is zero unless the request has [DeployHeader].
+	Deploy Deploy
 	// Args are the values of ARG; nil keeps the Dockerfile's.
 	Args   map[string]*string
 	Labels map[string]string
@@ -77,6 +79,9 @@ type Prune struct {
 	// and the disk has MinFree. Zero means that the value is not given.
 	Reserved, MaxUsed, MinFree int64
 }
+
+// MaxDockerfile limits the bytes of a Dockerfile and of a .dockerignore.
+const MaxDockerfile = 4 << 20
 
 // DeployID is the parameter buildid of the builds of skep stack deploy. Docker and earlier versions ignore it.
 const DeployID = "skep-deploy"

@@ -57,6 +57,7 @@ func (a *API) imageBuild(w http.ResponseWriter, r *http.Request) error {
 		req.Session = &buildspec.Session{Client: a.SessionClient(id)}
 	}
 	req.ByDeploy = httpapi.Param(r, "buildid") == buildspec.DeployID
+	req.Deploy = buildspec.ParseDeploy(r.Header.Get(buildspec.DeployHeader))
 	admin.NameObject(r.Context(), strings.Join(req.Tags, " "))
 	p, quiet := httpapi.NewProgress(w), httpapi.Flag(r, "q")
 	var unsent []jsonstream.Message

@@ -1,0 +1,25 @@
+package buildspec
+
+import "fmt"
+
+// DeployHeader is the header of POST /build that has a [Deploy]. Docker and earlier versions ignore it.
+const DeployHeader = "Skep-Deploy"
+
+// Deploy describes the skep stack deploy that a build belongs to.
+type Deploy struct {
+	// ID is random. The builds of one deploy run a shared step once, even without the cache.
+	ID string
+	// Umask is that of the checkout. Modes that follow from it are no reason to run a step again.
+	Umask int64
+}
+
+// String returns the value of [DeployHeader].
+func (d Deploy) String() string { return fmt.Sprintf("%s %03o", d.ID, d.Umask) }
+
+// ParseDeploy is the reverse of [Deploy.String]. It returns the zero Deploy for any other text.
+func ParseDeploy(text string) (d Deploy) {
+	if _, err := fmt.Sscanf(text, "%64s %o", &d.ID, &d.Umask); err != nil {
+		return Deploy{}
+	}
+	return d
+}
