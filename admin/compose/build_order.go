@@ -52,6 +52,12 @@ func (r *builds) order(services map[string]*types.ServiceConfig, dependsOn map[s
 			ordered = append(ordered, r.list[i])
 		}
 	}
+	// Builds without the cache come first. The others then get the stages that those have just renewed.
+	for _, b := range r.list {
+		if slices.ContainsFunc(b.Args, func(arg string) bool { return strings.EqualFold(arg, "--no-cache=true") }) {
+			visit(b.Service)
+		}
+	}
 	for _, b := range r.list {
 		visit(b.Service)
 	}

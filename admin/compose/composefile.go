@@ -62,6 +62,13 @@ type Project struct {
 	// Used has the variables that the files refer to and that are set, and Unset names the others.
 	Used  map[string]Variable
 	Unset []string
+	// Emptied names the variables that are not set, and that leave something empty.
+	Emptied []string
+	// Supplied has the names of the variables that each env file and override file gives a value. Its keys are paths
+	// within the project.
+	Supplied map[string][]string
+	// OptionalEnvFiles are the paths of the entries of env_file that are not required.
+	OptionalEnvFiles []string
 	// Notes say what mounts have become. News are those of them that this deploy decides.
 	Notes, News []string
 	// Specification is set if the files were read by the Compose Specification.
@@ -121,6 +128,9 @@ func (r *reader) finish(err error) (Project, error) {
 	r.out.KindNote = kindNote(r.Options, r.out)
 	r.out.Alerts = append(r.out.Alerts, r.report.alerts...)
 	r.out.Unset = sortedKeys(r.documents.uses.unset)
+	r.out.Emptied = r.emptied()
+	r.out.Supplied = r.supplied()
+	r.out.OptionalEnvFiles = r.optionalEnvFiles()
 	r.out.Warnings = slices.Compact(slices.Sorted(slices.Values(r.report.warnings)))
 	return r.out, cmp.Or(r.budget.spend(0), r.report.failed())
 }

@@ -26,9 +26,15 @@ type disk struct {
 	readFile func(path string, optional bool) ([]byte, error)
 	budget   *budget
 	opened   int
+	// supplied has the names that each file of variables gives a value.
+	supplied map[string][]string
+	// optionalEnvFiles are the entries of env_file that are not required.
+	optionalEnvFiles []string
 }
 
-func newDisk(o Options) *disk { return &disk{readFile: o.ReadFile, budget: &budget{}} }
+func newDisk(o Options) *disk {
+	return &disk{readFile: o.ReadFile, budget: &budget{}, supplied: map[string][]string{}}
+}
 
 // file returns the data of a file, or nothing for an optional one that is missing.
 func (r *disk) file(name string, optional bool) ([]byte, error) {
@@ -100,6 +106,7 @@ func (r *disk) dotEnv(name string, optional bool, variables map[string]string) (
 			return value, ok
 		}, "")
 	})
+	r.noteSupplied(name, values)
 	return values, cmp.Or(r.budget.spend(0), err)
 }
 
@@ -124,5 +131,6 @@ func (r *disk) rawEnv(name string, optional bool, variables map[string]string) (
 		key, value, _ := strings.Cut(line, "=")
 		values[key] = value
 	}
+	r.noteSupplied(name, values)
 	return values, nil
 }

@@ -94,6 +94,9 @@ func (r envFiles) envFile(entry any, at keyPath, known map[string]string) (map[s
 	if !r.isProject && name != "" && !filepath.IsAbs(name) { // the paths of a project are resolved already
 		name = filepath.Join(r.top.dir, name)
 	}
+	if optional {
+		r.disk.optionalEnvFiles = append(r.disk.optionalEnvFiles, name)
+	}
 	switch format := text(long["format"]); {
 	case name == "" || unknownKey(long, "path required format") != "" || format != "" && format != "raw":
 		return nil, errors.New("an entry is a path, or has path, required and format: raw")

@@ -49,7 +49,7 @@ func newDocuments(o Options, isProject bool) *documents {
 	d := newDisk(o)
 	return &documents{
 		report: &report{lenient: !isProject}, budget: d.budget, disk: d, isProject: isProject,
-		uses: variableUses{set: map[string]Variable{}, unset: map[string]bool{}},
+		uses: variableUses{set: map[string]Variable{}, unset: map[string]bool{}, emptied: map[serviceVariable]bool{}},
 	}
 }
 

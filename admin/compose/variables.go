@@ -33,6 +33,8 @@ type variableUses struct {
 	set map[string]Variable
 	// unset has those without a value, and whether that has been reported.
 	unset map[string]bool
+	// emptied has those that are not set, and have no default either.
+	emptied map[serviceVariable]bool
 }
 
 // interpolator replaces the variables of one file.
@@ -119,6 +121,7 @@ func (in interpolator) lookup(name, s string, at keyPath) (string, bool) {
 		return value, true
 	}
 	in.budget.bytes += len(s)
+	in.noteEmptied(name, s, at)
 	reported := in.uses.unset[name]
 	in.uses.unset[name] = reported
 	for _, operator := range []string{":", "-", "+", "?"} {

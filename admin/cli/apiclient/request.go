@@ -56,11 +56,7 @@ func RequestWith(ctx context.Context, c client.APIClient, method, path string, h
 		return nil, err
 	}
 	req.Header = header
-	transport := &http.Transport{
-		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return c.Dialer()(ctx) },
-		DisableKeepAlives: true,
-	}
-	resp, err := transport.RoundTrip(req)
+	resp, err := transportOf(c).RoundTrip(req)
 	if err != nil {
 		return nil, fmt.Errorf("request to %s: %w", c.DaemonHost(), err)
 	}
@@ -69,6 +65,19 @@ func RequestWith(ctx context.Context, c client.APIClient, method, path string, h
 	}
 	defer func() { _ = resp.Body.Close() }()
 	return nil, refusalOf(resp)
+}
+
+// WithHeader returns a client for the same server that adds a header to its requests.
+func WithHeader(c client.APIClient, name, value string) (*client.Client, error) {
+	return client.New(client.WithHost("tcp://"+hostOf(c)), client.WithHTTPClient(&http.Client{Transport: transportOf(c)}),
+		client.WithAPIVersion(c.ClientVersion()), client.WithHTTPHeaders(map[string]string{name: value}))
+}
+
+func transportOf(c client.APIClient) *http.Transport {
+	return &http.Transport{
+		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return c.Dialer()(ctx) },
+		DisableKeepAlives: true,
+	}
 }
 
 // hostOf returns the name that the server expects in requests.

@@ -1,6 +1,7 @@
 package folders
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -11,9 +12,13 @@ import (
 	"skep/store/plaintext"
 )
 
+// maxIgnoreFile limits the bytes of a .gitignore. A tar's header, in which it is sent, can have no more.
+const maxIgnoreFile = 1 << 20
+
 // readIgnore returns the .gitignore files that apply to a folder: those in it, and those above it up to the top of the
-// repository or, without one, of the project. One that cannot be read ignores nothing.
-func readIgnore(folder, project string, isFile bool) *filetree.Ignore {
+// repository or, without one, of the project. One that cannot be read ignores nothing, and one that is too large is an
+// error. The result is never nil.
+func readIgnore(folder, project string, isFile bool) (_ *filetree.Ignore, tooLarge error) {
 	if isFile {
 		folder = filepath.Dir(folder)
 	}
@@ -21,7 +26,11 @@ func readIgnore(folder, project string, isFile bool) *filetree.Ignore {
 	rules := &filetree.Ignore{Folder: mounts.Below(folder, above[0])}
 	ignored := rules.Matcher()
 	add := func(dir, file string) {
-		if text, err := os.ReadFile(filepath.Join(dir, file)); err == nil {
+		text, err := plaintext.ReadFile(filepath.Join(dir, file), maxIgnoreFile)
+		if errors.Is(err, plaintext.ErrTooLarge) {
+			tooLarge = err
+		}
+		if err == nil {
 			rules.Files = append(rules.Files, filetree.IgnoreFile{Dir: mounts.Below(dir, above[0]), Text: string(plaintext.Normalize(text))})
 			ignored = rules.Matcher()
 		}
@@ -39,7 +48,7 @@ func readIgnore(folder, project string, isFile bool) *filetree.Ignore {
 		}
 		return nil
 	})
-	return rules
+	return rules, tooLarge
 }
 
 // dirsAbove returns the directories from the top of the checkout down to a folder.
@@ -57,9 +66,8 @@ func dirsAbove(folder, project string) (dirs []string) {
 }
 
 // ignoredIn returns the topmost paths in a folder that git ignores, and that have files. A fresh clone lacks them.
-func ignoredIn(a archive, project string) (paths []string) {
+func ignoredIn(a archive, ignored filetree.Matcher) (paths []string) {
 	const most = 64
-	ignored := readIgnore(a.source, project, false).Matcher()
 	if ignored(".", true) {
 		return nil // a checkout has all of it or nothing
 	}

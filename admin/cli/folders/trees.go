@@ -65,7 +65,11 @@ func (t treePacker) pack(m *mounts.Path) error {
 	}
 	m.Size = size.describe()
 	if !m.Kept {
-		noteIgnored(m, asHere, t.project)
+		rules, tooLarge := readIgnore(m.Source, t.project, false)
+		if tooLarge != nil {
+			return tooLarge
+		}
+		noteIgnored(m, asHere, rules.Matcher())
 	}
 	sent := t.umask.as(t.umask|usualUmask, asHere) // nobody can write to these files anyway
 	sum, err := sent.sum(t.project)
@@ -94,9 +98,9 @@ func (t treePacker) pack(m *mounts.Path) error {
 }
 
 // noteIgnored notes the ignored paths that a mount has now, and those of its last deploy that this checkout lacks.
-func noteIgnored(m *mounts.Path, a archive, project string) {
+func noteIgnored(m *mounts.Path, a archive, ignored filetree.Matcher) {
 	before := m.Ignored
-	m.Ignored = ignoredIn(a, project)
+	m.Ignored = ignoredIn(a, ignored)
 	for _, name := range before {
 		// A build replaces a file such as app.1a2b.js with a new one beside it.
 		isSuccessor := func(other string) bool {

@@ -26,6 +26,9 @@ func umaskOf(c mounts.Checkout) umask {
 	return lacking | (lacking&0o044)>>2 // who may not read may not search either
 }
 
+// UmaskOf returns the umask of a checkout.
+func UmaskOf(c mounts.Checkout) int64 { return int64(umaskOf(c)) }
+
 // as returns an archive as a checkout with another umask would have it.
 func (u umask) as(other umask, a archive) archive {
 	a.amend = func(h *tar.Header) {

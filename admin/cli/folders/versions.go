@@ -57,6 +57,8 @@ type volume struct {
 	state      filetree.State
 	obstacle   error
 	comparison comparison
+	// rulesErr refuses the deploy because of a .gitignore.
+	rulesErr error
 	// spared are the files that the folder lacks, and that stay because they may be data.
 	spared []string
 	// sent is set if this deploy gives a service a new version.
@@ -140,7 +142,7 @@ func (v *volume) warnOfSpared(in mounts.Input) {
 // list chooses the files of this machine's version.
 func (v *volume) list(in mounts.Input) {
 	v.travelling = v.content
-	v.travelling.ignore = readIgnore(v.Source, in.Checkout.Dir, v.File)
+	v.travelling.ignore, v.rulesErr = readIgnore(v.Source, in.Checkout.Dir, v.File)
 	v.here, v.obstacle = v.travelling.list()
 	if v.here.version == "" { // it is too large or unreadable, perhaps only because of uploads or a database
 		v.shrink(in.Swarm)
@@ -187,6 +189,9 @@ func (v *volume) needsVersion(swarm *mounts.Swarm, s *types.ServiceConfig) bool 
 
 // carry packs the version of this machine for the services that need it.
 func (v *volume) carry(in mounts.Input, p parts) (err error) {
+	if v.rulesErr != nil {
+		return v.rulesErr
+	}
 	if change := v.state.Change; change != nil {
 		// They would not arrive, and a program here may be writing them.
 		v.leaveOut(in.Swarm, v.dataIn(*change))

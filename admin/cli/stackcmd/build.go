@@ -56,6 +56,8 @@ type buildCli struct {
 	inline map[string][]byte
 	// id is the parameter buildid.
 	id string
+	// sender sends the request in place of the usual client. It may be nil.
+	sender client.APIClient
 }
 
 func (c *buildCli) Client() client.APIClient { return buildClient{c.Cli.Client(), c} }
@@ -67,6 +69,9 @@ type buildClient struct {
 
 func (c buildClient) ImageBuild(ctx context.Context, mainContext io.Reader, o client.ImageBuildOptions) (client.ImageBuildResult, error) {
 	o.BuildID = c.flags.id
+	if c.flags.sender != nil {
+		c.APIClient = c.flags.sender
+	}
 	if len(c.flags.secrets)+len(c.flags.contexts)+len(c.flags.inline) == 0 {
 		return c.APIClient.ImageBuild(ctx, mainContext, o)
 	}

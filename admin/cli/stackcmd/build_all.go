@@ -2,6 +2,8 @@ package stackcmd
 
 import (
 	"context"
+	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -13,13 +15,18 @@ import (
 	"github.com/docker/cli/cli/streams"
 	"github.com/moby/moby/client"
 
+	"skep/admin/cli/apiclient"
+	"skep/admin/cli/folders"
 	"skep/admin/compose"
+	"skep/admin/mounts"
 	"skep/exec/buildspec"
+	"skep/store/plaintext"
 )
 
 // buildAll builds the images of a project's services, and returns the warnings of the builds. project.Builds is
 // already sorted so that an image comes after those that it uses. Without --build, it only warns of each build.
-func (d *deployer) buildAll(ctx context.Context, project compose.Project) (advice []string, _ error) {
+func (d *deployer) buildAll(ctx context.Context, checkout mounts.Checkout, project compose.Project) (advice []string, _ error) {
+	deploy := buildspec.Deploy{ID: rand.Text(), Umask: folders.UmaskOf(checkout)}
 	for _, b := range project.Builds {
 		if !d.build {
 			advice = append(advice, b.Place+": the service gets "+b.Image+" as it is: --build builds it first")
@@ -33,7 +40,7 @@ func (d *deployer) buildAll(ctx context.Context, project compose.Project) (advic
 		}
 		fmt.Fprintln(d.docker.Out(), "Building image", b.Image)
 		log := newBuildLog(d.docker.Out())
-		id, err := d.buildOne(ctx, b, project.Inline, log)
+		id, err := d.buildOne(ctx, b, deploy, project.Inline, log)
 		advice = append(advice, log.end(err != nil)...)
 		if err != nil {
 			warn(d.docker, b.Place+": the build has failed, so nothing is deployed")
@@ -45,7 +52,10 @@ func (d *deployer) buildAll(ctx context.Context, project compose.Project) (advic
 }
 
 // buildOne runs the build command, and returns the ID of the image. inline is [compose.Project.Inline].
-func (d *deployer) buildOne(ctx context.Context, b compose.Build, inline map[string][]byte, log io.Writer) (id string, _ error) {
+func (d *deployer) buildOne(ctx context.Context, b compose.Build, deploy buildspec.Deploy, inline map[string][]byte, log io.Writer) (id string, _ error) {
+	if err := checkBuildFiles(b); err != nil {
+		return "", err
+	}
 	scratch, err := os.MkdirTemp("", "skep-build-")
 	if err != nil {
 		return "", err
@@ -54,6 +64,9 @@ func (d *deployer) buildOne(ctx context.Context, b compose.Build, inline map[str
 	idFile := filepath.Join(scratch, "id")
 	args := []string{"--iidfile=" + idFile}
 	c := &buildCli{Cli: loggedCli{Cli: d.docker, out: streams.NewOut(log)}, inline: map[string][]byte{}, id: buildspec.DeployID}
+	if c.sender, err = apiclient.WithHeader(d.docker.Client(), buildspec.DeployHeader, deploy.String()); err != nil {
+		return "", err
+	}
 	// A build secret with a file is passed by its path. One without a file is passed in memory.
 	for _, id := range slices.Sorted(maps.Keys(b.Secrets)) {
 		if data, hasNoFile := inline[b.Secrets[id]]; hasNoFile {
@@ -69,4 +82,22 @@ func (d *deployer) buildOne(ctx context.Context, b compose.Build, inline map[str
 	}
 	text, err := os.ReadFile(idFile)
 	return string(text), err
+}
+
+// checkBuildFiles refuses a Dockerfile or a .dockerignore that is too large. The command build reads them into memory.
+func checkBuildFiles(b compose.Build) error {
+	dir := b.Args[len(b.Args)-1]
+	dockerfile := filepath.Join(dir, "Dockerfile")
+	for _, arg := range b.Args {
+		if name, isFile := strings.CutPrefix(arg, "--file="); isFile {
+			dockerfile = name
+		}
+	}
+	for _, name := range []string{dockerfile, dockerfile + ".dockerignore", filepath.Join(dir, ".dockerignore")} {
+		// The build reports other errors, such as a file that is missing.
+		if _, err := plaintext.ReadFile(name, buildspec.MaxDockerfile); errors.Is(err, plaintext.ErrTooLarge) {
+			return err
+		}
+	}
+	return nil
 }

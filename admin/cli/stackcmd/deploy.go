@@ -93,7 +93,7 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	if err != nil {
 		return nil, err
 	}
-	buildAdvice, err := d.buildAll(ctx, project)
+	buildAdvice, err := d.buildAll(ctx, p.checkout, project)
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/admin/compose"
+	"skep/store/object"
 	"skep/store/plaintext"
 )
 
@@ -49,6 +50,7 @@ func fileOf(o compose.Options, p compose.Project) (file api.StackFile, err error
 			file.Missing = append(file.Missing, name)
 		}
 	}
+	file.Missing = append(file.Missing, object.JoinSupplied(p.Supplied)...)
 	if mayKeep {
 		file.Compose = string(text)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"skep/admin/cli/apiclient"
 	"skep/admin/compose"
+	"skep/store/plaintext"
 )
 
 const (
@@ -59,9 +60,9 @@ func (in *input) options(cmd *cobra.Command, stdin io.Reader, name string) (o co
 		source := compose.Source{Name: path}
 		if path == "-" {
 			source.Name = stdinName
-			source.Text, err = io.ReadAll(stdin)
+			source.Text, err = plaintext.ReadAll(stdin, stdinName, compose.MaxExpanded)
 		} else {
-			source.Text, err = os.ReadFile(path)
+			source.Text, err = readFile(path, false)
 		}
 		if err != nil {
 			return o, err
@@ -85,7 +86,7 @@ func readFile(path string, optional bool) ([]byte, error) {
 	if info, err := os.Stat(path); optional && err == nil && info.IsDir() { // .env is also a name for Python's environments
 		return nil, fs.ErrNotExist
 	}
-	return os.ReadFile(path)
+	return plaintext.ReadFile(path, compose.MaxExpanded)
 }
 
 // defaultFiles returns the files that Compose takes from the current directory.

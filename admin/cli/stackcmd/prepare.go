@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -29,7 +28,8 @@ import (
 // prepared is a Compose project that has been read and adapted for one server.
 type prepared struct {
 	compose.Project
-	server target
+	server   target
+	checkout mounts.Checkout
 	// folders says which local files and folders become secrets or volumes, since the nodes cannot
 	// read the user's disk.
 	folders *folders.Plan
@@ -99,27 +99,37 @@ func (s target) prepare(ctx context.Context, o compose.Options, lookup imageLook
 		return nil, err
 	}
 	p := &prepared{
-		Project: project,
-		server:  s,
-		isNew:   known != nil && len(known.Services) == 0,
+		Project:  project,
+		server:   s,
+		checkout: checkoutOf(o),
+		isNew:    known != nil && len(known.Services) == 0,
 	}
 	local := folders.Project{
 		Project:    &p.Project, // folders.Prepare changes it in place
-		Checkout:   mounts.Checkout{Dir: o.Dir, Home: o.Variables["HOME"]},
+		Checkout:   p.checkout,
 		Known:      known,
 		AllowEmpty: s.allowEmpty,
-	}
-	if name := o.Files[0].Name; name != stdinName {
-		local.Checkout.File = filepath.Join(o.Dir, filepath.Base(name))
 	}
 	p.folders, err = folders.Prepare(ctx, s.docker.Client(), local)
 	if err != nil {
 		return nil, err
 	}
-	if known != nil {
-		p.Warnings = append(p.Warnings, p.consequences(known.Services)...)
+	if known == nil {
+		return p, nil
 	}
-	return p, nil
+	p.Warnings = append(p.Warnings, p.consequences(known.Services)...)
+	if o.Activate != "" { // a command that runs once changes no service
+		return p, nil
+	}
+	return p, p.checkSupplied(ctx, known.Services)
+}
+
+func checkoutOf(o compose.Options) mounts.Checkout {
+	c := mounts.Checkout{Dir: o.Dir, Home: o.Variables["HOME"]}
+	if name := o.Files[0].Name; name != stdinName {
+		c.File = filepath.Join(o.Dir, filepath.Base(name))
+	}
+	return c
 }
 
 // request builds the request for a plan. A node can read neither the user's disk nor their environment.
@@ -151,7 +161,7 @@ func (p *prepared) request() (api.StackRequest, error) {
 	attach := func(_ string, payload *types.FileObjectConfig) (err error) {
 		data, isInline := inline[payload.File]
 		if !isInline {
-			data, err = os.ReadFile(payload.File)
+			data, err = readFile(payload.File, false)
 		}
 		payload.File = fmt.Sprint("file", len(req.Files))
 		req.Files[payload.File] = data

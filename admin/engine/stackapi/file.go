@@ -46,8 +46,9 @@ func (a *API) showFile(w http.ResponseWriter, r *http.Request) error {
 		file = fileOf(s, last)
 		file.Variables, file.Missing = variablesFor(last.Variables, role)
 	}
+	file.Missing, file.Supplied = object.SplitSupplied(file.Missing)
 	if role < admin.Admin && hasSecretData(file.Compose) {
-		file = api.StackFile{NotKept: "it has the content of a secret, so only admins see it"}
+		file = api.StackFile{NotKept: "it has the content of a secret, so only admins see it", Supplied: file.Supplied}
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, file)
 }

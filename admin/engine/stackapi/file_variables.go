@@ -31,7 +31,9 @@ func variablesOf(sent api.StackFile, by admin.Role) (_ *object.StackVariables, n
 	// may turn a value into a secret that only admins may know, such as the password of the backups. Searching the
 	// text for these words errs on the safe side.
 	mayMakeSecrets := strings.Contains(sent.Compose, "secrets") || strings.Contains(sent.Compose, "include")
-	return &object.StackVariables{Values: sent.Variables, Missing: sent.Missing, AdminOnly: by >= admin.Admin && mayMakeSecrets}, ""
+	names, _ := object.SplitSupplied(sent.Missing)
+	adminOnly := by >= admin.Admin && mayMakeSecrets && len(sent.Variables)+len(names) > 0
+	return &object.StackVariables{Values: sent.Variables, Missing: sent.Missing, AdminOnly: adminOnly}, ""
 }
 
 // variablesFor returns the values that a role may see, and the names of all other variables.

@@ -1,0 +1,113 @@
+package stackcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/docker/cli/cli/compose/types"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+	"skep/admin/compose"
+	"skep/admin/mounts"
+	"skep/store/object"
+)
+
+// A colleague's checkout or that of CI may lack the .env or the override file of the last deploy. The database would
+// then restart with an empty password, or a folder's backups would stop. This file refuses such a deploy.
+
+// checkSupplied returns an error if the checkout lacks a file that the last deploy read, and the stack would lose
+// something by that. With --allow-empty it only warns.
+func (p *prepared) checkSupplied(ctx context.Context, running map[string]swarm.ServiceSpec) error {
+	gap := gapOf(p.Project, running)
+	if len(running) == 0 || len(gap.emptied)+len(gap.dropped)+len(gap.volumes) == 0 {
+		return nil
+	}
+	var last api.StackFile
+	if err := apiclient.Get(ctx, p.server.docker.Client(), route(p.Name, "file"), &last); err != nil && !errors.Is(err, apiclient.ErrNoRoute) {
+		return fmt.Errorf("ask which files the last deploy read: %w", err)
+	}
+	_, supplied := object.SplitSupplied(last.Missing) // an earlier server leaves them there
+	maps.Copy(supplied, last.Supplied)
+	losses := gap.losses(supplied, p.OptionalEnvFiles, func(file string) bool {
+		_, err := os.Stat(filepath.Join(p.checkout.Dir, filepath.FromSlash(file)))
+		return errors.Is(err, fs.ErrNotExist)
+	})
+	if len(losses) > 0 && !p.server.allowEmpty {
+		return fmt.Errorf("nothing is deployed, because %s. Copy the file into this checkout, provide its settings in another way, or give --allow-empty",
+			apiclient.Printable(strings.Join(losses, "; ")))
+	}
+	p.Alerts = append(p.Alerts, losses...)
+	return nil
+}
+
+// gap is what a deploy would take from a stack, whether or not the user means that.
+type gap struct {
+	// emptied are the variables that the files use and that are not set. dropped are those that a service has now, and
+	// would no longer have.
+	emptied, dropped []string
+	// volumes are those whose backups would stop.
+	volumes []string
+}
+
+func gapOf(p compose.Project, running map[string]swarm.ServiceSpec) gap {
+	g := gap{emptied: p.Emptied}
+	for _, s := range p.Config.Services {
+		now := running[p.Name+"_"+s.Name].TaskTemplate.ContainerSpec
+		if now == nil {
+			continue
+		}
+		for _, pair := range now.Env {
+			name, value, _ := strings.Cut(pair, "=")
+			if next := s.Environment[name]; value != "" && (next == nil || *next == "") {
+				g.dropped = append(g.dropped, name)
+			}
+		}
+		for _, m := range now.Mounts {
+			hasNoBackup := func(v types.ServiceVolumeConfig) bool {
+				return mounts.VolumeOf(&p, v) == m.Source && p.Config.Volumes[v.Source].DriverOpts["backup"] == ""
+			}
+			if hasBackup(m) && slices.ContainsFunc(s.Volumes, hasNoBackup) && !slices.Contains(g.volumes, m.Source) {
+				g.volumes = append(g.volumes, m.Source)
+			}
+		}
+	}
+	return g
+}
+
+func hasBackup(m mount.Mount) bool {
+	return m.VolumeOptions != nil && m.VolumeOptions.DriverConfig != nil && m.VolumeOptions.DriverConfig.Options["backup"] != ""
+}
+
+// losses returns a sentence for each file that is missing, and that has supplied a part of the gap. optional is
+// [compose.Project.OptionalEnvFiles].
+func (g gap) losses(supplied map[string][]string, optional []string, isMissing func(file string) bool) (losses []string) {
+	for _, file := range slices.Sorted(maps.Keys(supplied)) {
+		// .env only fills in what the Compose file asks for, so a variable that a service drops was removed on purpose.
+		setsEnvironment := slices.Contains(optional, file) || slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(file))
+		names := slices.DeleteFunc(slices.Clone(supplied[file]), func(name string) bool {
+			isLost := slices.Contains(g.emptied, name) || setsEnvironment && slices.Contains(g.dropped, name)
+			return !isLost
+		})
+		var effects []string
+		if len(names) > 0 {
+			effects = append(effects, strings.Join(names, ", ")+" would become empty")
+		}
+		if len(g.volumes) > 0 && slices.Contains(supplied[file], compose.SuppliesBackups) {
+			effects = append(effects, "the backups of volume "+strings.Join(g.volumes, ", ")+" would stop")
+		}
+		if len(effects) > 0 && isMissing(file) {
+			losses = append(losses, "this checkout lacks "+file+", which the last deploy read: "+strings.Join(effects, ", and "))
+		}
+	}
+	return losses
+}
