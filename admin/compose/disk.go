@@ -93,6 +93,9 @@ func (r *disk) withEnvFiles(variables map[string]string, names []string, dir str
 func (r *disk) dotEnv(name string, optional bool, variables map[string]string) (map[string]string, error) {
 	data, err := r.file(name, optional)
 	data = plaintext.Normalize(data)
+	if bytes.Count(data, []byte("\n")) > maxValues { // the parser would take many seconds
+		return nil, fmt.Errorf("%s has more than %d lines: check that it is the right file", name, maxValues)
+	}
 	if err = cmp.Or(err, r.budget.spend(substitutionCost(string(data)))); err != nil {
 		return nil, err
 	}

@@ -43,10 +43,16 @@ func (m *merger) isDataDir(dir string) bool {
 	if m.rules.IsBuilt(dir) {
 		is = slices.ContainsFunc(m.namesBelow(dir), m.isInstalledByTask)
 	} else {
-		is = slices.ContainsFunc(m.namesBelow(dir), MarksDatabase) || m.isWritten(dir)
+		is = m.databaseDirs[dir] || m.isWritten(dir)
 	}
 	m.dataDirs[dir] = is
 	return is
+}
+
+// isOfDatabase reports whether an ignored file is certainly data, so that nobody expects it to be sent.
+func (m *merger) isOfDatabase(name string) bool {
+	dir := m.rules.IgnoredDir(name)
+	return !m.rules.IsBuilt(dir) && (IsState(databaseOf(name)) || dir != "" && m.databaseDirs[dir])
 }
 
 // isInstalledByTask reports whether an edit in a directory such as vendor meets a task's change. The tasks then install

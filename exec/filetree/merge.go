@@ -95,7 +95,7 @@ func StaleWarning(folder string, stale []string) string {
 // SparedWarning returns the warning for a folder whose merge has spared files.
 func SparedWarning(folder string, spared []string) string {
 	return "the volume of " + folder + " keeps files that this version lacks, because they may be data: " + Some(spared) +
-		". If they are not, remove them with 'skep exec SERVICE rm PATH'"
+		". If one is no longer needed, delete it with 'skep exec SERVICE rm PATH'"
 }
 
 // Merge decides how a volume that was last given base gets to next.
@@ -103,7 +103,7 @@ func Merge(base, next Manifest, v Volume) Change {
 	m := merger{
 		sent: base.arrived(), next: next.Sums, volume: v, filledDirs: map[string]bool{},
 		rules: cmp.Or(next.Ignore, base.Ignore).Rules(), wasIgnored: base.Ignore.Matcher(),
-		tracked: base.tracked(), writtenDirs: map[string]bool{}, dataDirs: map[string]bool{},
+		tracked: base.tracked(), writtenDirs: map[string]bool{}, dataDirs: map[string]bool{}, databaseDirs: map[string]bool{},
 		change: Change{Guarded: true},
 	}
 	if next.Ignore != nil {
@@ -122,6 +122,11 @@ func Merge(base, next Manifest, v Volume) Change {
 	names := slices.AppendSeq(slices.Collect(maps.Keys(m.sent)), maps.Keys(next.Sums))
 	slices.Sort(names)
 	m.names = slices.Compact(names)
+	for _, name := range m.names {
+		if MarksDatabase(name) {
+			m.databaseDirs[m.rules.IgnoredDir(name)] = true
+		}
+	}
 	for _, name := range m.names {
 		m.judge(name)
 	}
@@ -162,6 +167,8 @@ type merger struct {
 	// deleted is [Ignore.Deleted] of the next version, sorted.
 	deleted []string
 	volume  Volume
+	// databaseDirs are the ignored directories in which either version has a database.
+	databaseDirs map[string]bool
 	// writtenDirs and dataDirs remember results that take a walk through a directory.
 	writtenDirs, dataDirs map[string]bool
 	change                Change
@@ -197,7 +204,7 @@ func (m *merger) judge(name string) {
 	case ignored && m.dataAt(name) != "":
 		c.LeftOut = append(c.LeftOut, name)
 		c.Data = append(c.Data, m.dataAt(name))
-		if asSent && have.Sum != "" {
+		if asSent && have.Sum != "" && !m.isOfDatabase(name) {
 			c.Stale = append(c.Stale, name)
 		}
 	case !asSent, m.isOfUsedDatabase(name):
