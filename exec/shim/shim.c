@@ -15,6 +15,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/close_range.h>
+#include <malloc.h>
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
@@ -693,6 +694,10 @@ static void shim(const char *args)
 
 __attribute__((constructor)) static void entry_point(void)
 {
+#ifdef M_ARENA_MAX
+	// Each thread's arena reserves 64 MB of addresses that Go never uses. Under ulimit -v no command could start.
+	mallopt(M_ARENA_MAX, 1);
+#endif
 	const char *args = getenv(SHIM_VARIABLE);
 	if (args && !getenv("_LIBCONTAINER_INITPIPE"))
 		shim(args);
