@@ -218,6 +218,16 @@ func TestVersion_NamesLibrariesThatAreTooLarge(t *testing.T) {
 	}
 }
 
+func TestPlan_RefusesAHugeGitignore(t *testing.T) {
+	w := world{dir: newFolder(t)}
+	putHuge(t, w.dir+"/.gitignore")
+	for _, mount := range []string{"./init:/d", "./init:/d:ro"} {
+		if got := w.outcome(t, web(mount)); !strings.Contains(got, ".gitignore is too large") {
+			t.Errorf("%s: got %s", mount, got)
+		}
+	}
+}
+
 func TestFiles_AreTheSameWithAnotherUmask(t *testing.T) {
 	file, dir := web("./init:/i:ro, ./app.conf:/c, ./sites:/s"), newFolder(t)
 	checkOut := func(mask fs.FileMode) {
