@@ -91,7 +91,10 @@ func (m *merger) recallBuilt(created time.Time) {
 				m.sent[name] = have.Sent
 			case have.Changed.Before(created):
 				m.sent[name] = have.Sum
+			default:
+				continue
 			}
+			m.change.Unversioned = append(m.change.Unversioned, name)
 		}
 	}
 }

@@ -61,6 +61,9 @@ type Change struct {
 	// Spared are the files that the version has dropped, and that stay because they may be data. An ignored
 	// directory of which the version has nothing stands for its files.
 	Spared []string `json:",omitzero"`
+	// Unversioned are the files that deploys have put into a directory such as vendor, if the next version has that
+	// directory and the last one lacked it. It is empty if only ignored files change: these then complete the last version.
+	Unversioned []string `json:"-"`
 	// Guarded is always set. A node of version 1.1.0 lacks it: it removes files that may be data, and leaves out vendor.
 	Guarded bool `json:",omitzero"`
 }
@@ -135,6 +138,9 @@ func Merge(base, next Manifest, v Volume) Change {
 		if m.isBlocked(name) {
 			c.Conflicts = append(c.Conflicts, name)
 		}
+	}
+	if !slices.ContainsFunc(slices.Concat(c.Place, c.Remove), func(name string) bool { return !m.rules.Ignores(name, false) }) {
+		c.Unversioned = nil
 	}
 	for _, list := range []*[]string{&c.Conflicts, &c.Data, &c.Spared} {
 		slices.Sort(*list)

@@ -69,7 +69,7 @@ func (f *Files) Update(ctx context.Context, g volumes.Grant, version string, pac
 // are on the disk before the volume is touched, so a full disk changes nothing. After a crash among the renames, the
 // task's next start makes the remaining ones.
 func (v opened) update(ctx context.Context, staging, version string, packed []byte) error {
-	next, err := filetree.ManifestOf(packed, version)
+	own, err := filetree.ManifestOf(packed, version)
 	if err != nil {
 		return fmt.Errorf("read the service's secrets: %w: deploy it again with skep stack deploy", err)
 	}
@@ -77,14 +77,23 @@ func (v opened) update(ctx context.Context, staging, version string, packed []by
 	if err != nil {
 		return err
 	}
+	next, inherited, err := v.withInherited(ctx, own, version)
+	if err != nil {
+		return err
+	}
 	expected := filetree.Merge(base, next, newView(v.Root))
-	next.LeftOut = expected.LeftOut
-	next.Spared = expected.Spared
-	if err = v.keepManifest(next); err != nil || len(expected.Conflicts) > 0 {
+	own.LeftOut = expected.LeftOut
+	own.Spared = expected.Spared
+	if err = v.keepManifest(own); err != nil || len(expected.Conflicts) > 0 {
 		return err
 	}
 	defer os.RemoveAll(staging)
-	if err = errors.Join(stage(staging, next, packed), v.sync(unix.Syncfs)); err != nil {
+	tree := filepath.Join(staging, filetree.Top)
+	if err = stage(staging, own, packed); err != nil {
+		return err
+	}
+	_ = v.keepInherited(expected.Unversioned) // without them a rollback leaves that directory alone, and says so
+	if err = errors.Join(linkFiles(v.inheritedDir(version), tree, inherited), v.sync(unix.Syncfs)); err != nil {
 		return err
 	}
 	v.markUnmarked(base)
@@ -98,7 +107,7 @@ func (v opened) update(ctx context.Context, staging, version string, packed []by
 		return err
 	}
 	defer root.Close()
-	u := update{root: root, tree: filepath.Join(staging, filetree.Top), first: packed != nil && v.isNew(), ignored: next.Ignore.Matcher()}
+	u := update{root: root, tree: tree, first: packed != nil && v.isNew(), ignored: next.Ignore.Matcher()}
 	if err = u.apply(change); err != nil {
 		return err
 	}

@@ -51,8 +51,10 @@ func (f folder) packed(t *testing.T) []byte {
 		Tracked: filetree.TrackedBits(slices.Collect(maps.Keys(f)), tracked),
 	})
 	err := w.WriteHeader(&tar.Header{Name: filetree.Top, Typeflag: tar.TypeDir, Mode: 0o755, Uid: 1000, PAXRecords: map[string]string{filetree.IgnoreRecord: string(rules)}})
+	written := map[string]bool{".": true}
 	for _, name := range slices.Sorted(maps.Keys(f)) {
-		if dir := path.Dir(name); dir != "." {
+		if dir := path.Dir(name); !written[dir] {
+			written[dir] = true
 			err = errors.Join(err, w.WriteHeader(&tar.Header{Name: path.Join(filetree.Top, dir), Typeflag: tar.TypeDir, Mode: 0o755, Uid: 1000}))
 		}
 		err = errors.Join(err, w.WriteHeader(&tar.Header{Name: path.Join(filetree.Top, name), Mode: 0o644, Uid: 1000, Size: int64(len(f[name]))}))
@@ -224,6 +226,23 @@ func TestUpdate_KeepsUntrackedFilesOfTheFirstCopy(t *testing.T) {
 	if got := cmp.Or(state.Change, &filetree.Change{}).Spared; err != nil || !slices.Equal(got, []string{"1.jpg"}) {
 		t.Errorf("the node names %v, %v", got, err)
 	}
+}
+
+func TestUpdate_BringsBackTheVendorThatACloneRanWith(t *testing.T) {
+	one, clone := folder{"index": "1", "vendor/a": "1", "vendor/b": "1"}, folder{"index": "2"}
+	next, log := folder{"index": "3", "vendor/a": "3", "vendor/c": "3"}, folder{"log": "x"}
+	s := newSite(t, one)
+	s.write(log)
+	for range 2 {
+		s.update(clone, one.with(clone).with(log))
+		s.update(next, next.with(log))
+	}
+	// A vendor that comes without other edits completes the clone, so deploying that again keeps it.
+	other := folder{"index": "4"}
+	s.update(other, next.with(other).with(log))
+	completed := next.with(other).with(folder{"vendor/d": "4"})
+	s.update(completed, completed.with(log))
+	s.update(other, completed.with(log))
 }
 
 func TestUpdate_KeepsOwnersAndChecksTheVersion(t *testing.T) {
