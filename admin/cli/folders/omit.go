@@ -173,9 +173,9 @@ func (v *volume) editsOfOmitted(ctx context.Context, ask asker) (withheld []stri
 		}
 		edited, _ := edits(newer, describe, func(f localFile, theirs time.Time) bool { return f.Changed.After(theirs) }) // an operator may not ask
 		if len(edited) > 0 {
-			withheld = append(withheld, fmt.Sprintf("%[1]s/%[2]s changed but was not deployed, because it is too large: %[3]s. "+
-				"Copy it with 'skep volume cp %[1]s/%[2]s %[4]s:%[5]s', or put it into the image and mount a volume over it",
-				v.Key, part.path, filetree.Some(edited), v.Name, path.Dir("/"+part.path)))
+			// The remedy is not volume cp, which would overwrite what tasks have written there.
+			withheld = append(withheld, fmt.Sprintf("%s/%s changed but was not deployed, because it is too large: %s. "+
+				"Put it into the image and mount a volume over it, or remove it from this checkout if no task needs it", v.Key, part.path, filetree.Some(edited)))
 		}
 	}
 	return withheld
