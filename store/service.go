@@ -67,7 +67,8 @@ func UpdateService(tx *Tx, old *object.Service, spec swarm.ServiceSpec, auth *re
 // isStuck reports whether a service's update waits for a new task that has something wrong with it.
 func isStuck(s *Snapshot, svc *object.Service) bool {
 	for t := range s.Tasks.By(ByService, svc.ID) {
-		wrong := t.Reason == object.ReasonUnplaceable || t.Reason == object.ReasonDoubtful || ready.Of(ready.Stored(t)) == ready.NotServing
+		state := ready.Of(ready.Stored(t))
+		wrong := t.Reason == object.ReasonUnplaceable || state != ready.Absent && state != ready.Ready
 		if wrong && t.SpecVersion == svc.SpecVersion && !object.Ended(t.DesiredState) {
 			return true
 		}

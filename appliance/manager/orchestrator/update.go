@@ -60,7 +60,7 @@ func (r *round) rollBack(reason string) {
 
 // describe returns what the updater needs to know about a slot.
 func (r *round) describe(s *slot) replace.Slot {
-	u := replace.Slot{Dirty: true, Live: s.running()}
+	u := replace.Slot{Dirty: true, Live: s.running(), HasReadyOld: r.hasReadyOld(s)}
 	for i, a := range s.attempts {
 		if a.wanted() && a.Reason == object.ReasonFailsRequests {
 			u.Failing = true
@@ -80,6 +80,12 @@ func (r *round) describe(s *slot) replace.Slot {
 		u.Dirty = false // the new task has ended, and the restart policy does not replace it
 	}
 	return u
+}
+
+func (r *round) hasReadyOld(s *slot) bool {
+	return slices.ContainsFunc(s.attempts, func(a *attempt) bool {
+		return a.runs() && r.dirty(a.Task) && ready.Of(ready.Stored(a.Task)) == ready.Ready
+	})
 }
 
 // shaky reports whether the slot's i-th task, which runs, is worth less than others that do. One that
@@ -142,7 +148,7 @@ func (r *round) onTrial(s *slot, next *attempt) bool {
 	if !next.runs() || !slices.ContainsFunc(s.attempts, serves) {
 		return false
 	}
-	onTrial, until := replace.OnTrial(r.svc, next.Task, r.now)
+	onTrial, until := replace.OnTrial(r.svc, next.Task, r.hasReadyOld(s), r.now)
 	s.dueAt(until)
 	return onTrial
 }

@@ -39,6 +39,8 @@ type Slot struct {
 	Failing bool
 	// Shaky: the task that runs is unhealthy, serves no port, or has only just been restarted.
 	Shaky bool
+	// HasReadyOld: a task of an earlier revision is ready, and is not being stopped.
+	HasReadyOld bool
 	// New are the slot's tasks of the new revision, ended ones included, the oldest first.
 	New []*object.Task
 }

@@ -50,7 +50,7 @@ func restarted(tasks []*object.Task, started time.Time) *object.Task {
 }
 
 // addRetried counts a task that [retried] or [restarted] has returned: as failed again, as unproven, or not at all if it has passed.
-func (p *progress) addRetried(svc *object.Service, t *object.Task, now time.Time) {
+func (p *progress) addRetried(svc *object.Service, t *object.Task, isHeldBack bool, now time.Time) {
 	monitor := UpdateConfig(svc).Monitor
 	// If the task is still starting, at is its deadline. Otherwise at becomes the end of its monitor period,
 	// or stays zero if the task is held back or waits for a node.
@@ -68,7 +68,7 @@ func (p *progress) addRetried(svc *object.Service, t *object.Task, now time.Time
 		}
 	case Died(t):
 		// It ended after its monitor period, or was meant to end. Neither counts against the revision.
-	case isHeldBack(svc, t), at.IsZero():
+	case isHeldBack, at.IsZero():
 		p.unproven++ // it waits for a verdict on its requests, or has not begun to start
 	case at.After(now) && !clockWentBack: // it is starting, or in its monitor period
 		p.unproven++

@@ -104,25 +104,24 @@ func progressOf(svc *object.Service, slots []Slot, started, now time.Time) progr
 		p.addDirty(s)
 		failuresBefore := p.failures
 		if t := Deciding(s.New, started); t != nil {
-			p.addChanged(svc, t, judged, now)
+			p.addChanged(svc, t, heldBack(svc, t, s.HasReadyOld), judged, now)
 		}
 		countedAsFailed := p.failures != failuresBefore
 		if t := cmp.Or(restarted(s.New, started), retried(s.New, started)); t != nil && !s.Dirty && !countedAsFailed {
-			p.addRetried(svc, t, now)
+			p.addRetried(svc, t, heldBack(svc, t, s.HasReadyOld) > 0, now)
 		}
 	}
 	return p
 }
 
-// addChanged counts a task that [Deciding] has returned.
-func (p *progress) addChanged(svc *object.Service, t *object.Task, judged bool, now time.Time) {
+// addChanged counts a task that [Deciding] has returned. held is the result of [heldBack].
+func (p *progress) addChanged(svc *object.Service, t *object.Task, held time.Duration, judged bool, now time.Time) {
 	cfg := UpdateConfig(svc)
-	timeout := startTimeout(svc)
 	p.changed++
 	// If ok is set, at is when the task began to run or ended. Otherwise at is the deadline for its start.
-	at, ok := done(t, timeout)
-	if isHeldBack(svc, t) {
-		at, ok = at.Add(timeout), false // until it is ready or has failed, it counts as still starting
+	at, ok := done(t, startTimeout(svc))
+	if held > 0 {
+		at, ok = at.Add(held), false // until it is ready or has failed, it counts as still starting
 	}
 	if ok && at.Sub(now) > Skew {
 		at = now.Add(-cfg.Monitor - cfg.Delay) // the clock was set back, and how long ago is not known

@@ -54,14 +54,24 @@ func Predecessor(tasks iter.Seq[*object.Task], t *object.Task) (newest *object.T
 	return newest
 }
 
-// isHeldBack reports whether a new task runs, but is not ready and has not failed its update either.
-// A health check that is only reported holds up no update: it may need the other new tasks to pass.
-func isHeldBack(svc *object.Service, t *object.Task) bool {
-	isReady := ready.Of(ready.Stored(t)) == ready.Ready
-	if isReady || t.Status.State != swarm.TaskStateRunning || t.Reason == object.ReasonFailsRequests {
-		return false
+// heldBack returns for how long an update waits for a new task that runs, but is not ready and has not failed either.
+// It returns 0 if the update does not wait. hasReadyOld is as in [Slot].
+func heldBack(svc *object.Service, t *object.Task, hasReadyOld bool) time.Duration {
+	state := ready.Of(ready.Stored(t))
+	switch {
+	case t.Status.State != swarm.TaskStateRunning, state == ready.Ready, t.Reason == object.ReasonFailsRequests:
+		return 0
+	case t.Reason.LacksHealth():
+		// Its health is only reported, and the check may be wrong, or need the other new tasks. So it counts only
+		// against an old task that does better, in a service that has asked to go back if an update fails.
+		goesBack := UpdateConfig(svc).FailureAction == swarm.UpdateFailureActionRollback && !rollingBack(svc.UpdateStatus)
+		if hasReadyOld && goesBack {
+			return ready.Limit(&svc.Spec)
+		}
+	case Judged(svc):
+		return startTimeout(svc)
 	}
-	return !t.Reason.LacksHealth() && Judged(svc)
+	return 0
 }
 
 // pauseAfter returns how long the next slots wait after a task has begun to run.
@@ -75,7 +85,11 @@ func pauseAfter(t *object.Task, cfg swarm.UpdateConfig, judged bool) time.Durati
 
 // OnTrial reports whether the old task of a slot has to keep running beside t, its running successor, so that their
 // answers can be compared. until is when that ends without a verdict, or zero if it lasts until the verdict changes.
-func OnTrial(svc *object.Service, t *object.Task, now time.Time) (onTrial bool, until time.Time) {
+// hasReadyOld is as in [Slot].
+func OnTrial(svc *object.Service, t *object.Task, hasReadyOld bool, now time.Time) (onTrial bool, until time.Time) {
+	if UpdateActive(svc.UpdateStatus) && heldBack(svc, t, hasReadyOld) > 0 {
+		return true, until
+	}
 	if rollingBack(svc.UpdateStatus) || !hasJudgedRoutes(svc) {
 		return false, until
 	}

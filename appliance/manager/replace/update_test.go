@@ -291,3 +291,30 @@ func TestPlan_ReplacesATaskThatFailsItsRequestsFirst(t *testing.T) {
 		t.Errorf("got %v", d.Replace)
 	}
 }
+
+func TestPlan_KeepsAHealthyTaskBesideAnUnhealthyOne(t *testing.T) {
+	for name, c := range map[string]struct {
+		action            swarm.FailureAction
+		hasReadyOld       bool
+		now               int
+		goesOn, rollsBack bool
+	}{
+		"it waits":                     {action: swarm.UpdateFailureActionRollback, hasReadyOld: true, now: 500},
+		"but not for ever":             {action: swarm.UpdateFailureActionRollback, hasReadyOld: true, now: 700, rollsBack: true},
+		"the old one is unhealthy too": {action: swarm.UpdateFailureActionRollback, now: 2, goesOn: true},
+		"the service never goes back":  {action: swarm.UpdateFailureActionPause, hasReadyOld: true, now: 2, goesOn: true},
+	} {
+		svc := &object.Service{}
+		svc.Spec.UpdateConfig = &swarm.UpdateConfig{Parallelism: 1, FailureAction: c.action}
+		svc.PreviousSpec = &swarm.ServiceSpec{}
+		svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: &updateStart}
+		task := fresh(swarm.TaskStateRunning, 1, 1)
+		task.Reason = object.ReasonUnhealthy
+		slots := []replace.Slot{{Live: true, HasReadyOld: c.hasReadyOld, New: []*object.Task{task}}, {Dirty: true, Live: true}}
+		d := replace.PlanUpdate(svc, slots, replace.Counts{}, updateAt(c.now))
+		keepsOld, _ := replace.OnTrial(svc, task, c.hasReadyOld, updateAt(c.now))
+		if (len(d.Replace) == 1) != c.goesOn || (d.Rollback != "") != c.rollsBack || keepsOld == c.goesOn {
+			t.Errorf("%s: %+v, and the old task stays: %v", name, d, keepsOld)
+		}
+	}
+}
