@@ -39,24 +39,24 @@ type Traffic func(ctx context.Context, node string) (api.HTTPTraffic, error)
 
 // Run judges until ctx ends or the store fails.
 func Run(ctx context.Context, s store.Proposer, traffic Traffic, logger *slog.Logger) error {
-	var lastAsked time.Time
+	lastAsked := time.Now().Add(-failedInterval)
+	var lastMonitored []string
 	for {
 		ch := s.Since(s.Snapshot().Index)
 		services := trials(ch.Snapshot, time.Now())
-		// An update waits for the verdict on these tasks. Tasks that have failed already are checked less often.
-		urgent := slices.ContainsFunc(services, func(tr trial) bool { return len(tr.monitored)+len(tr.moot) > 0 })
-		var due time.Time
-		if len(services) > 0 {
-			due = lastAsked.Add(failedInterval)
-		}
-		if len(services) == 0 || !urgent && time.Now().Before(due) {
+		monitored := monitoredIDs(services)
+		// The update of a site without visitors goes on at the first verdict, so a new task gets that at once.
+		hasNewTask := slices.ContainsFunc(monitored, func(id string) bool { return !slices.Contains(lastMonitored, id) })
+		due := nextPass(services, lastAsked)
+		if !hasNewTask && (due.IsZero() || time.Now().Before(due)) {
 			if err := awaitChange(ctx, ch.Changed, due); err != nil {
 				return err
 			}
 			continue
 		}
-		lastAsked = time.Now()
+		lastMonitored = monitored
 		proxies := ask(ctx, ch.Snapshot, traffic)
+		lastAsked = time.Now()
 		var c loop.Changes
 		for _, tr := range services {
 			c.Update = append(c.Update, tr.verdicts(proxies)...)
@@ -67,10 +67,29 @@ func Run(ctx context.Context, s store.Proposer, traffic Traffic, logger *slog.Lo
 		case !errors.Is(err, store.ErrSequence): // after a conflict, the next pass decides again
 			return err
 		}
-		if err := loop.Wait(ctx, nil, time.Now().Add(interval)); err != nil {
-			return err
+	}
+}
+
+func monitoredIDs(services []trial) (ids []string) {
+	for _, tr := range services {
+		for _, t := range tr.monitored {
+			ids = append(ids, t.ID)
 		}
 	}
+	return ids
+}
+
+// nextPass returns when to ask the proxies again, or zero if there is nothing to judge.
+func nextPass(services []trial, lastAsked time.Time) time.Time {
+	// An update waits for the verdict on these tasks. Tasks that have failed already are checked less often.
+	isUrgent := slices.ContainsFunc(services, func(tr trial) bool { return len(tr.monitored)+len(tr.moot) > 0 })
+	switch {
+	case isUrgent:
+		return lastAsked.Add(interval)
+	case len(services) > 0:
+		return lastAsked.Add(failedInterval)
+	}
+	return time.Time{}
 }
 
 // logFailures logs the verdicts, because a rollback removes them from the tasks.
@@ -88,7 +107,7 @@ func awaitChange(ctx context.Context, changed <-chan struct{}, until time.Time) 
 	if err := loop.Wait(ctx, changed, until); err != nil {
 		return err
 	}
-	return loop.Wait(ctx, nil, time.Now().Add(interval/5))
+	return loop.Wait(ctx, nil, time.Now().Add(interval/10))
 }
 
 // ask returns the counters of the proxies that answer.
