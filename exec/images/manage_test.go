@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -313,10 +314,30 @@ func TestDistribution_AnswersFromTheStoreFirst(t *testing.T) {
 	}
 }
 
+func TestDistribution_WaitsForASlowNameServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var resolving sync.Once
+		n := open(t, func(c *options) {
+			c.transfers.Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
+				resolving.Do(func() {
+					trace := httptrace.ContextClientTrace(r.Context())
+					trace.DNSStart(httptrace.DNSStartInfo{})
+					time.Sleep(11 * time.Second)
+					trace.DNSDone(httptrace.DNSDoneInfo{})
+				})
+				return &http.Response{StatusCode: http.StatusNotFound, Body: http.NoBody, Request: r}, r.Context().Err()
+			})
+		})
+		if _, _, err := n.Resolve(t, "registry.test/app:1"); !errdefs.IsNotFound(err) {
+			t.Errorf("got %v, want the registry's response", err)
+		}
+	})
+}
+
 // Who creates a service waits for this answer, and can do without it.
 func TestDistribution_DoesNotWaitForASilentRegistry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for said, want := range map[bool]time.Duration{false: 5 * time.Second, true: 10 * time.Second} {
+		for said, want := range map[bool]time.Duration{false: 5 * time.Second, true: 15 * time.Second} {
 			n := open(t, func(c *options) {
 				c.transfers.Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
 					if said {

@@ -9,8 +9,9 @@
 // to a mirror. One that fails is not used for the rest of the pull. A mirror has 3 s to accept
 // a connection and 15 s to begin its answer, and an equal share of the time if that is short.
 //
-// Temporary errors are retried. A busy registry can choose when (Retry-After), three times and
-// 30 s at most. A blob whose transfer breaks off is continued with a range request.
+// Temporary errors are retried, and an outage is waited out for 10 s. A busy registry can choose
+// when (Retry-After), three times and 30 s at most. A blob whose transfer breaks off is continued
+// with a range request.
 package registry
 
 import (
@@ -23,6 +24,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
@@ -133,6 +135,10 @@ type endpoint struct {
 	gone atomic.Bool
 	// challenge is set once, if the registry asks for a token after its [handshake].
 	challenge atomic.Pointer[string]
+	// hasResponded is set by the first connection.
+	hasResponded atomic.Bool
+	// renewAt is when the client's token is about to expire, or nil if it has none.
+	renewAt atomic.Pointer[time.Time]
 
 	mu     sync.Mutex
 	client *http.Client // nil until connected
@@ -217,15 +223,15 @@ func (c *Client) mirror(mirror string, named reference.Named) (*endpoint, error)
 	}, nil
 }
 
-// connect finds out the scheme and the kind of credentials: once, and again after a challenge.
+// connect finds out the scheme and the kind of credentials: once, and again after a challenge or for a new token.
 func (e *endpoint) connect(ctx context.Context) (*http.Client, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	challenge := e.challenge.Load()
-	if e.client != nil && e.met == challenge {
+	if e.client != nil && e.met == challenge && !e.tokenExpires() {
 		return e.client, nil
 	}
-	next := e.base
+	var next http.RoundTripper = &tokenWatcher{next: e.base, renewAt: &e.renewAt}
 	if e.path != "" { // a login has no repository, and depends on the true response
 		next = &handshake{next: next, host: e.registry.RegistryStr(), late: &e.challenge}
 	}
@@ -239,6 +245,7 @@ func (e *endpoint) connect(ctx context.Context) (*http.Client, error) {
 		return nil, err
 	}
 	e.client, e.met = &http.Client{Transport: rt}, challenge
+	e.hasResponded.Store(true)
 	return e.client, nil
 }
 

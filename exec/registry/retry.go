@@ -16,8 +16,13 @@ import (
 	"skep/store/pace"
 )
 
-// attempts is how often a request is tried at one endpoint.
-const attempts = 4
+const (
+	// attempts is how often a request is tried at one endpoint.
+	attempts = 4
+	// patience is how long a registry may have an outage, such as a restart behind a load balancer. A request is tried
+	// beyond its attempts for that long.
+	patience = 10 * time.Second
+)
 
 // each calls f for the endpoints, first the mirrors and then the registry itself, until one
 // succeeds. Temporary errors are retried at the same endpoint. If all fail, it returns the
@@ -40,7 +45,7 @@ func (r *Repository) each(ctx context.Context, f func(ctx context.Context, e *en
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		if status, ok := errors.AsType[*transport.Error](err); !ok || status.StatusCode != http.StatusNotFound {
+		if !hasStatus(err, http.StatusNotFound) {
 			e.gone.Store(true)
 		}
 	}
@@ -55,6 +60,8 @@ func (e *endpoint) tryEndpoint(ctx context.Context, others int, f func(context.C
 		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/time.Duration(others+1))
 		defer cancel()
 	}
+	var failsSince time.Time
+	isRenewed := false
 	for n := 1; ; n++ {
 		known := e.challenge.Load()
 		client, err := e.connect(ctx)
@@ -66,7 +73,21 @@ func (e *endpoint) tryEndpoint(ctx context.Context, others int, f func(context.C
 		if denied(err) && (e.challenge.Load() != known || e.useSpare()) {
 			continue
 		}
-		if err == nil || n >= attempts || ctx.Err() != nil || !isTemporary(err) || others > 0 && isTimeout(err) {
+		// Some registries refuse an expired token with 400, for which the library gets no new one.
+		if hasStatus(err, http.StatusBadRequest) && !isRenewed && e.dropToken() {
+			isRenewed = true
+			continue
+		}
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		if failsSince.IsZero() {
+			failsSince = time.Now()
+		}
+		isLast := others == 0
+		hasAttempts := n < attempts && isTemporary(err) && (isLast || !isTimeout(err))
+		awaitsOutage := isLast && e.hasOutage(err) && time.Since(failsSince) < patience
+		if !hasAttempts && !awaitsOutage {
 			return err
 		}
 		if err := backoff(ctx, n); err != nil {
@@ -75,15 +96,36 @@ func (e *endpoint) tryEndpoint(ctx context.Context, others int, f func(context.C
 	}
 }
 
-// backoff pauses before the n-th repetition: 0.2 s at first, doubled each time, with jitter.
+// backoff pauses before the n-th repetition: 0.2 s at first, doubled up to 1.6 s, with jitter.
 func backoff(ctx context.Context, n int) error {
-	b := pace.Backoff{First: 200 * time.Millisecond, Max: 6400 * time.Millisecond}
+	b := pace.Backoff{First: 200 * time.Millisecond, Max: 1600 * time.Millisecond}
 	d := b.After(n - 1)
 	return pace.Pause(ctx, d/2+rand.N(d))
 }
 
 // outages are the statuses that are temporary whatever error code comes with them.
-var outages = []int{http.StatusRequestTimeout, http.StatusInternalServerError, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
+var outages = []int{http.StatusRequestTimeout, http.StatusInternalServerError, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
+
+func hasStatus(err error, codes ...int) bool {
+	status, ok := errors.AsType[*transport.Error](err)
+	return ok && slices.Contains(codes, status.StatusCode)
+}
+
+// hasOutage reports whether a registry, or its name server, exists and does not work at the moment. A machine
+// without a network gets other errors, and must not wait.
+func (e *endpoint) hasOutage(err error) bool {
+	if _, isBusy := errors.AsType[*busyError](err); isBusy {
+		return false // the request has waited already
+	}
+	if dns, ok := errors.AsType[*net.DNSError](err); ok {
+		return dns.IsTimeout || dns.Err == serverFailure
+	}
+	hasStopped := e.hasResponded.Load() && errors.Is(err, syscall.ECONNREFUSED)
+	return hasStopped || hasStatus(err, outages...)
+}
+
+// serverFailure is how package net reports SERVFAIL. It exports no error for that.
+const serverFailure = "server misbehaving"
 
 // isTemporary reports whether a request may succeed at the next try.
 func isTemporary(err error) bool {

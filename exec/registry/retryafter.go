@@ -14,7 +14,7 @@ import (
 const (
 	// maxPause is the longest Retry-After that is followed.
 	maxPause = 30 * time.Second
-	// maxPauses is how often it is followed for one request.
+	// maxPauses is how often it is followed for one request, except during an outage.
 	maxPauses = 3
 )
 
@@ -22,6 +22,7 @@ const (
 type busyRetrier struct{ next http.RoundTripper }
 
 func (p *busyRetrier) RoundTrip(r *http.Request) (*http.Response, error) {
+	began := time.Now()
 	for n := 0; ; n++ {
 		resp, err := p.next.RoundTrip(r)
 		if err != nil {
@@ -32,7 +33,11 @@ func (p *busyRetrier) RoundTrip(r *http.Request) (*http.Response, error) {
 			return resp, nil
 		}
 		until, limited := r.Context().Deadline()
-		if n >= maxPauses || pause > maxPause || limited && time.Until(until) < pause {
+		awaitsOutage := resp.StatusCode == http.StatusServiceUnavailable && time.Since(began) < patience
+		if n >= maxPauses {
+			pause = max(pause, time.Second)
+		}
+		if n >= maxPauses && !awaitsOutage || pause > maxPause || limited && time.Until(until) < pause {
 			err := transport.CheckError(resp)
 			_ = resp.Body.Close()
 			return nil, &busyError{err, pause}

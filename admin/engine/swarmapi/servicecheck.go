@@ -23,7 +23,7 @@ import (
 )
 
 // pinTimeout limits how long a service waits for a registry to return a digest.
-const pinTimeout = 15 * time.Second
+const pinTimeout = 25 * time.Second
 
 // checkService refuses a spec that can never run, and resolves its networks. id
 // is the service that the spec is for, empty for a new one.

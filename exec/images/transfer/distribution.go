@@ -3,6 +3,7 @@ package transfer
 import (
 	"context"
 	"net/http/httptrace"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -40,18 +41,36 @@ func (s *Service) Tags(ctx context.Context, name string, auth *apiregistry.AuthC
 	return repo.Tags(ctx)
 }
 
+// lookupTimeout limits the lookup of a tag. It outlasts a brief outage of the registry, or two queries that a name
+// server leaves unanswered.
+const lookupTimeout = 15 * time.Second
+
 // remote asks the registry. Clients wait for this before they create a service, and can do
-// without: so the registry has half of registryTimeout for its first byte, and all of it for
-// the rest.
+// without: so the registry has half of registryTimeout for its first byte.
 func (s *Service) remote(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {
+	return s.askUnlessSilent(ctx, named, auth, registryTimeout/2)
+}
+
+// askUnlessSilent is [Service.ask], but gives up on a registry that has not begun to respond after silence. The time
+// that the name server takes does not count.
+func (s *Service) askUnlessSilent(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, silence time.Duration) (apiregistry.DistributionInspect, error) {
 	late := errkind.Errorf(errdefs.ErrUnavailable, "registry %s does not answer", reference.Domain(named))
-	ctx, cancel := context.WithTimeoutCause(ctx, registryTimeout, late)
+	ctx, cancel := context.WithTimeoutCause(ctx, lookupTimeout, late)
 	defer cancel()
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
-	silent := time.AfterFunc(registryTimeout/2, func() { giveUp(late) })
+	var hasResponded atomic.Bool
+	silent := time.AfterFunc(silence, func() {
+		if !hasResponded.Load() {
+			giveUp(late)
+		}
+	})
 	defer silent.Stop()
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotFirstResponseByte: func() { silent.Stop() }})
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		DNSStart:             func(httptrace.DNSStartInfo) { silent.Stop() },
+		DNSDone:              func(httptrace.DNSDoneInfo) { silent.Reset(silence) },
+		GotFirstResponseByte: func() { hasResponded.Store(true) },
+	})
 	d, err := s.ask(ctx, named, auth)
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)

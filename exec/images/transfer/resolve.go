@@ -16,7 +16,7 @@ import (
 	"skep/exec/imagetag"
 )
 
-// compareTimeout is how long a registry may take for a tag that was made in the swarm.
+// compareTimeout is how long a registry may be silent about a tag that was made in the swarm.
 const compareTimeout = 2 * time.Second
 
 // Distribution is [Service.Resolve] without its warning.
@@ -117,9 +117,7 @@ func (s *Service) resolveMade(ctx context.Context, named reference.Named, auth *
 	if !isOwnName(named, auth) && !s.registry.Load().Configured(reference.Domain(named)) {
 		return made
 	}
-	soon, cancel := context.WithTimeout(ctx, compareTimeout)
-	defer cancel()
-	remote, err := s.ask(soon, named, auth)
+	remote, err := s.askUnlessSilent(ctx, named, auth, compareTimeout)
 	if err != nil || remote.Descriptor.Digest == made.Descriptor.Digest {
 		made.Unchecked = err != nil
 		return made
