@@ -1,11 +1,14 @@
 package api
 
 import (
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/exec/filetree"
 	"skep/store/object"
 )
 
@@ -48,7 +51,7 @@ type ReleaseRequest struct {
 	Unset []string `json:",omitempty"`
 	// Mounts has a sentence for each mount, which the stack's history prints.
 	Mounts []string `json:",omitempty"`
-	// Withheld has a sentence for each folder whose edits do not arrive.
+	// Withheld has a sentence for each folder whose edits do not arrive. With Atomic, the request is then refused.
 	Withheld []string `json:",omitempty"`
 	// Decided is what the client has settled, and the stack is to store.
 	Decided object.Decisions `json:",omitzero"`
@@ -64,6 +67,20 @@ type ReleaseRequest struct {
 	Prune        bool     `json:",omitzero"`
 	// Atomic and AtOnce are the fields of [object.Release].
 	Atomic, AtOnce bool `json:",omitzero"`
+}
+
+// FolderComparison is the body of POST /skep/stacks/{name}/compare, with which an operator's deploy finds the edits
+// that would not be applied. The reply has the size and hash of a file only if the request has them too.
+type FolderComparison struct {
+	// Volume is the volume of one of the stack's folders. Without it, Files are compared with those on Node, and must be
+	// within the stack's bind mounts.
+	Volume, Node string `json:",omitempty"`
+	filetree.Question
+}
+
+// RefuseIncomplete returns the error of a deploy with --atomic for which something would be withheld.
+func RefuseIncomplete(withheld, remedies []string) error {
+	return fmt.Errorf("--atomic deploys everything or nothing, and %s", strings.Join(append([]string{strings.Join(withheld, "\n")}, remedies...), "\n"))
 }
 
 // RollbackRequest is the body of POST /skep/stacks/{name}/rollback.
@@ -82,6 +99,8 @@ type RollbackRequest struct {
 type ReleaseReply struct {
 	Steps           []StackStep
 	Notes, Warnings []string
+	// Withheld is that of [object.Release], which a swarm below format level 6 cannot store.
+	Withheld []string `json:",omitempty"`
 	// Number is that of the release, which the leader carries out unless Run is set. It is 0 if the
 	// swarm does not store the release, and NotStored then says why.
 	Number    uint64

@@ -102,6 +102,9 @@ type StackPlan struct {
 	Steps []StackStep
 	// Notes say what Skep decides for the user.
 	Notes []string `json:",omitempty"`
+	// Withheld has a sentence for each part of the request that would not be deployed, such as an image whose tag its
+	// registry does not resolve.
+	Withheld []string `json:",omitempty"`
 	// Digest is [DigestOf] the steps.
 	Digest string `json:",omitempty"`
 }

@@ -71,3 +71,30 @@ func TestRelease_MarksFilesThatExceedOneTransaction(t *testing.T) {
 		}
 	}
 }
+
+func TestRule7_AnAtomicReleaseLacksNothing(t *testing.T) {
+	w := newReleaseSwarm(t)
+	req := api.ReleaseRequest{Services: []swarm.ServiceSpec{idle("db", "unknown")}, Atomic: true}
+	w.do("POST /skep/stacks/s/releases", req, "its registry has not resolved the tag")
+	if w.m.store.Snapshot().LastRelease("s") != nil {
+		t.Error("the refused release is stored")
+	}
+	req.Atomic = false
+	if reply := w.request("releases", req); len(reply.Withheld) != 1 {
+		t.Errorf("without --atomic it withholds %q", reply.Withheld)
+	}
+}
+
+func TestCompare_KeepsAnOperatorToTheStacksMounts(t *testing.T) {
+	w := newReleaseSwarm(t)
+	spec := idle("web", "1")
+	spec.Labels[labelspec.Compose] = "true"
+	spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/srv/shop/app", Target: "/app"}}
+	w.release(spec)
+	w.role = admin.Operator
+	for _, path := range []string{"/srv/shop/.env", "/srv/shop/app/../.env", "/srv/shop/application", "/srv/shop/app/"} {
+		req := api.FolderComparison{Question: filetree.Question{Files: []filetree.File{{Path: path}}}}
+		w.do("POST /skep/stacks/s/compare", req, "only an admin may compare it")
+	}
+	w.do("POST /skep/stacks/s/compare", api.FolderComparison{Volume: "other"}, "only an admin may compare it")
+}

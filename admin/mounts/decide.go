@@ -81,7 +81,9 @@ func (p Plan) Decisions(s *Swarm) (list []object.MountDecision) {
 	// A node's folder keeps its data when the file stops mounting it, and nothing else records where it is.
 	const maxUnmounted = 32
 	unmounted := slices.DeleteFunc(slices.Clone(s.Decided), func(old object.MountDecision) bool {
-		return old.As != object.MountBind || slices.ContainsFunc(list, func(d object.MountDecision) bool { return d.Source == old.Source })
+		isOfLeader := old.Source == old.Data // it has only the node's name for the path
+		replaces := func(d object.MountDecision) bool { return d.Source == old.Source || isOfLeader && d.Data == old.Data }
+		return old.As != object.MountBind || slices.ContainsFunc(list, replaces)
 	})
 	return append(list, unmounted[:min(len(unmounted), maxUnmounted)]...)
 }

@@ -27,6 +27,10 @@ func (p Plan) Lines(in Input) (all, news []string) {
 	for _, m := range p.Paths {
 		add(fmt.Sprintf("%s: %s at %s %s", m.Service.Name, m.Key, plain(m.Target), m.outcome()), m.isNews(s))
 	}
+	isNewBind := func(m *Path) bool { return m.IsOnNodes() && m.chosen == "" && m.Here.HasFiles() && m.isNews(s) }
+	if i := slices.IndexFunc(p.Paths, isNewBind); i >= 0 && in.Project.Specification {
+		news = append(news, "A bind mount gets no edits from other computers. "+p.Remedy(in, p.Paths[i])+".")
+	}
 	for _, h := range p.HostPaths {
 		if _, runs := s.Services[s.NameOf(h.service)]; h.outcome != "" {
 			isNewMount := !h.leftOut && !s.RunsWith(h.service, h.Source)

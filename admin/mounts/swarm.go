@@ -32,6 +32,8 @@ type Swarm struct {
 	Secrets map[string]swarm.Secret
 	// Local says which nodes have the volumes of [NamedVolumes] as local ones.
 	Local api.VolumeHolders
+	// Created is when the oldest of the services was, or zero.
+	Created time.Time
 	// Restricted is set if the deploy may neither see the nodes' paths nor write to volumes.
 	Restricted bool
 }
@@ -84,9 +86,12 @@ type Node struct {
 // Has reports whether the node is known to have a path.
 func (n *Node) Has(path string) bool { return slices.Contains(n.Paths.Existing, path) }
 
+// IsReady reports whether the node is connected.
+func (n *Node) IsReady() bool { return n.member.Status.State == swarm.NodeStateReady }
+
 // TakesTasks reports whether the node is ready and active.
 func (n *Node) TakesTasks() bool {
-	return n.member.Status.State == swarm.NodeStateReady && n.member.Spec.Availability == swarm.NodeAvailabilityActive
+	return n.IsReady() && n.member.Spec.Availability == swarm.NodeAvailabilityActive
 }
 
 // Suits reports whether the constraints of a service let it run on the node.

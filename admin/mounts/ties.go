@@ -13,7 +13,7 @@ import (
 // tie is a path or a local volume that a service mounts, and that only some nodes have.
 type tie struct {
 	nodes []*Node
-	// isNew is set if the running service does not mount it yet.
+	// isNew is set if the running service does not mount it yet, or cannot be placed without constraints.
 	isNew bool
 	// asked reports whether the node's absence from nodes counts as a sign that it lacks the data.
 	asked func(*Node) bool
@@ -29,7 +29,9 @@ func (p Plan) ties(swarm *Swarm, s *types.ServiceConfig) (list []tie) {
 		bindsToNodes := m.As == object.MountBind && len(m.Nodes) > 0
 		if m.Service == s && bindsToNodes {
 			isNew := !m.isBound() || !swarm.RunsWith(s, m.Earlier.Data)
-			list = append(list, tie{nodes: m.Nodes, isNew: isNew, asked: func(*Node) bool { return true }})
+			// The swarm places a service by the stored nodes. Without them, a global one gets a task on every node.
+			needsConstraints := isGlobal(s) && len(m.Earlier.Nodes) == 0
+			list = append(list, tie{nodes: m.Nodes, isNew: isNew || needsConstraints, asked: func(*Node) bool { return true }})
 		}
 	}
 	for _, h := range p.HostPaths {

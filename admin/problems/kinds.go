@@ -100,6 +100,7 @@ const (
 	ServiceUnhealthy  Kind = "service-unhealthy"
 	UpdateHeld        Kind = "update-held"
 	ReplicasOnOneNode Kind = "replicas-on-one-node"
+	ReleaseIncomplete Kind = "release-incomplete"
 	ReleaseFailed     Kind = "release-failed"
 	UpdatePaused      Kind = "update-paused"
 	TasksWait         Kind = "tasks-wait"

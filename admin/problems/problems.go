@@ -64,6 +64,8 @@ type Facts struct {
 	FormerUses []FormerUse
 	// FailedReleases are empty on workers.
 	FailedReleases []FailedRelease
+	// IncompleteReleases are the last releases that have succeeded, but for which something was withheld.
+	IncompleteReleases []*object.Release
 	// HTTP is the state of the proxy; nil on workers.
 	HTTP *api.HTTPStatus
 	// Unmoved are the records of the pool whose last step failed.
@@ -268,6 +270,7 @@ func checks() []check {
 		{find: unreached, own: true},
 		{find: reported, reported: true},
 		{find: failedReleases},
+		{find: incompleteReleases},
 		{find: services},
 		{find: crowded},
 		{find: fillingHomes},

@@ -32,3 +32,14 @@ func failedReleases(f Facts) (all []Problem) {
 	}
 	return all
 }
+
+// incompleteReleases reports what the last releases lack. A deploy without --atomic says that, and still exits with 0.
+func incompleteReleases(f Facts) (all []Problem) {
+	for _, r := range f.IncompleteReleases {
+		all = append(all, New(ReleaseIncomplete, r.Stack, r.Number).
+			WithSince(r.Ended).
+			WithDetails(r.Withheld[:min(len(r.Withheld), maxReasons)]...).
+			WithHint(fmt.Sprintf("skep stack diff %s  # in the project's folder: it says what to do; then deploy again", r.Stack)))
+	}
+	return all
+}

@@ -31,6 +31,11 @@ var serviceGroups = []group{
 			Meaning:  "The stack's last [release](deploy.md) has failed, and a service lacks its version or does not run. It ends with a rollback, another deploy, or when the service recovers.",
 		},
 		{
+			Kind: ReleaseIncomplete, Severity: Info, Subject: OfStack,
+			Sentence: "stack {}: release %d is incomplete",
+			Meaning:  "The stack's last [release](deploy.md) lacks the edits of a folder, or has an image that its registry has not confirmed. It ends with a deploy that lacks nothing.",
+		},
+		{
 			Kind: UpdatePaused, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: its update is paused",
 			Meaning:  "An update or a rollback is paused.",

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/object"
@@ -33,6 +34,9 @@ func (s State) lacksNode(step *object.ReleaseStep) string {
 	if t.Resources.Reservations != nil {
 		needs = append(needs, "is large enough for its reservations")
 	}
+	if slices.ContainsFunc(object.MountsOf(&t), func(m mount.Mount) bool { return len(object.NodesOfBind(s.Mounts, m)) > 0 }) {
+		needs = append(needs, "has the paths of its bind mounts")
+	}
 	if len(needs) == 0 {
 		needs = append(needs, "can run its image")
 	}
@@ -49,7 +53,11 @@ func (s State) fitting(spec *swarm.ServiceSpec) (count uint64) {
 			slices.ContainsFunc(t.Placement.Platforms, func(p swarm.Platform) bool { return object.PlatformMatches(p, n.Description.Platform) })
 		reserved, capacity := t.Resources.Reservations, n.Description.Resources
 		isLargeEnough := reserved == nil || reserved.NanoCPUs <= capacity.NanoCPUs && reserved.MemoryBytes <= capacity.MemoryBytes
-		canRunIt := hasPlatform && isLargeEnough
+		lacksPath := slices.ContainsFunc(object.MountsOf(&t), func(m mount.Mount) bool {
+			listed := object.NodesOfBind(s.Mounts, m)
+			return len(listed) > 0 && !slices.Contains(listed, n.ID)
+		})
+		canRunIt := hasPlatform && isLargeEnough && !lacksPath
 		isCandidate := takesTasks && canRunIt
 		if isCandidate && object.Match(constraints, &object.Node{Node: n}) {
 			count++

@@ -29,6 +29,8 @@ type State struct {
 	History []*object.Release
 	// Updates is [object.Decisions.Updates].
 	Updates map[string]object.UpdateDefaults
+	// Mounts is [object.Decisions.Mounts].
+	Mounts []object.MountDecision
 	// Rotated has the IDs of the secrets that the services have from "secret update".
 	Rotated map[string]bool
 }

@@ -14,6 +14,7 @@ import (
 	"io"
 	"io/fs"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -36,6 +37,12 @@ func Sum(mode fs.FileMode, content io.Reader) (string, error) {
 	h := sha256.New()
 	_, err := io.Copy(h, content)
 	return fmt.Sprintf("%o-%.16x", uint32(counted), h.Sum(nil)), err
+}
+
+// SameContent reports whether two results of [Sum] are for the same content, whatever the modes are.
+func SameContent(a, b string) bool {
+	_, hash, _ := strings.Cut(a, "-")
+	return hash != "" && strings.HasSuffix(b, "-"+hash)
 }
 
 // Version returns the version of a folder with these files, in any order.

@@ -97,6 +97,8 @@ type Resolution struct {
 	Refusal error
 	// Unchecked is set if the source is Made, and the tag's registry was asked in vain for a newer image.
 	Unchecked bool
+	// Cause is the error of the lookup, if the source is Stale or Unchecked is set.
+	Cause string
 	// Pulled is set if the source is Fixed, and a node has the image from a registry.
 	Pulled bool
 	// Warning is for the user, if the registry may have a newer image.

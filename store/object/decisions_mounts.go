@@ -1,5 +1,7 @@
 package object
 
+import "github.com/moby/moby/api/types/mount"
+
 // MountKind is what a mount of a Compose file becomes in the swarm.
 type MountKind string
 
@@ -31,4 +33,15 @@ type MountDecision struct {
 	Ignored []string `json:",omitempty"`
 	// Waits is set for a local volume whose only task waits for a node that is down.
 	Waits bool `json:",omitzero"`
+}
+
+// NodesOfBind returns the IDs of the nodes that a stack lists for a bind mount's path. It is empty for another mount,
+// and for a path that the stack has not stored.
+func NodesOfBind(decided []MountDecision, m mount.Mount) (nodes []string) {
+	for _, d := range decided {
+		if m.Type == mount.TypeBind && d.As == MountBind && d.Data == m.Source {
+			nodes = append(nodes, d.Nodes...)
+		}
+	}
+	return nodes
 }

@@ -40,7 +40,7 @@ type Release struct {
 	Mounts []string
 	// Warnings are those of the plan of a rollback, which with Atomic has no client to hear them.
 	Warnings []string
-	// Withheld has a sentence for each folder whose edits do not arrive with the release.
+	// Withheld has a sentence for each folder whose edits, and each tag whose image, the release lacks.
 	Withheld []string `cbor:",omitempty" format:"6"`
 	// Unarrived names the volumes that have not got the version of their folder which the steps carry.
 	Unarrived []string `cbor:",omitempty" format:"6"`

@@ -9,6 +9,7 @@ import (
 	"skep/admin/engine/skepapi"
 	"skep/admin/overview"
 	"skep/admin/problems"
+	"skep/exec/filetree"
 	"skep/store/object"
 )
 
@@ -158,6 +159,11 @@ func serviceRoutes() map[string]route {
 			summary: "Return to an earlier release",
 			takes:   jsonOf[api.RollbackRequest](),
 			returns: jsonOf[api.ReleaseReply](),
+		},
+		"POST /skep/stacks/{name}/compare": {
+			summary: "Compare a checkout with a folder that the stack mounts",
+			takes:   jsonOf[api.FolderComparison](),
+			returns: jsonOf[filetree.State](),
 		},
 		"GET /skep/stacks/{name}/decisions": {
 			summary: "Show what the deploys of a stack have decided",

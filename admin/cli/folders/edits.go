@@ -4,18 +4,11 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/moby/moby/client"
-
-	"skep/admin/api"
-	"skep/admin/cli/apiclient"
 	"skep/admin/mounts"
 	"skep/exec/filetree"
-	"skep/store/object"
 )
 
 // A user who edits a file and deploys must learn whether the edit has arrived. This file names the edits that do, and
@@ -49,12 +42,24 @@ func (v *volume) report(ctx context.Context, in mounts.Input, ask asker) (withhe
 		// a failed release may have brought another version, or the tasks are yet to start.
 		alert(in, "volume %s gets the files of %s only when a task starts: if none does, run skep service update --force %s", v.Name, v.Key, in.Swarm.NameOf(first))
 	case v.comparison == conflicts && change != nil:
-		in.Project.Warnings = append(in.Project.Warnings, "you and the tasks have changed the same files of "+v.Key+". "+filetree.ConflictAdvice)
 		return []string{filetree.Withheld(v.Key, change.Conflicts)}
 	case v.comparison != unknown || v.here.version == "" || v.Carried[first].ID != v.here.version:
 		return v.unmerged(ctx, ask)
 	}
 	return nil
+}
+
+// remedy says what makes the edits of a folder arrive, if they are withheld.
+func (v *volume) remedy() string {
+	switch {
+	case v.comparison == conflicts && v.state.Change != nil:
+		return "you and the tasks have changed the same files of " + v.Key + ". " + filetree.ConflictAdvice
+	case v.comparison == tooLarge:
+		return "Name the data in " + v.Key + " in .gitignore, or put its code into an image"
+	case v.comparison == notCompared:
+		return "Make " + v.Key + " readable, or name it in .gitignore if it is data"
+	}
+	return "Deploy again when the node of volume " + v.Name + " is up and runs this version of Skep"
 }
 
 // warnOfOmissions names the edits that do not count. Ignored files are usually a laptop's own data, so that is only
@@ -108,7 +113,7 @@ func (v *volume) unmerged(ctx context.Context, ask asker) []string {
 	case err != nil:
 		return []string{fmt.Sprintf("no edit of %s arrives, because %s. They cannot be listed: %v", v.Key, why, err)}
 	case len(edited) > 0:
-		return []string{fmt.Sprintf("no edit of %s arrives, because %s: %s", v.Key, why, filetree.Some(edited))}
+		return []string{fmt.Sprintf("no edit of %s arrives, because %s: %s", v.Key, why, filetree.Some(pathsOf(edited)))}
 	}
 	return nil
 }
@@ -128,75 +133,72 @@ func (p *Plan) Missed(ctx context.Context) (warnings []string) {
 	return warnings
 }
 
-// editsOfBinds returns a sentence for each node's folder that lacks newer files of this machine. A bind mount shows
-// the node's folder, so they have no effect. A node that cannot be asked is passed over.
-func editsOfBinds(ctx context.Context, c client.APIClient, s *mounts.Swarm, paths []*mounts.Path) (withheld []string) {
-	seen := map[string]bool{}
-	for _, m := range paths {
-		if m.As != object.MountBind || !m.Here.HasFiles() || seen[m.Source] {
-			continue
-		}
-		seen[m.Source] = true
-		for _, n := range m.UsedNodes(s) {
-			if edited := newerThanOn(ctx, c, n, m); len(edited) > 0 {
-				withheld = append(withheld, fmt.Sprintf("no edit of %s arrives, because %s mounts %s on %s: %s", m.Key, m.Service.Name, m.NodePath, n.Name, filetree.Some(edited)))
-			}
-		}
-	}
-	return withheld
+// editedFile is a file of this machine that a node lacks, or has with other content. theirs is the time of the node's file,
+// or zero.
+type editedFile struct {
+	localFile
+	theirs time.Time
 }
 
-// newerThanOn returns the local files of a mount that were added or changed after the node's copy was.
-func newerThanOn(ctx context.Context, c client.APIClient, n *mounts.Node, m *mounts.Path) []string {
-	describe := func(files []filetree.File) (theirs []filetree.File, _ error) {
-		err := apiclient.Post(ctx, c, apiclient.Query(api.HostFilesPath, "node", n.ID), files, &theirs)
-		return theirs, err
-	}
-	info, err := os.Stat(m.Source)
-	if err != nil || !n.Has(m.NodePath) {
-		return nil
-	}
-	top, err := describe([]filetree.File{{Path: m.NodePath}})
-	if err != nil || len(top) == 0 {
-		return nil
-	}
-	// The same path with the same time is taken to be the same folder, as when the command runs on that node.
-	if m.NodePath == filepath.ToSlash(m.Source) && top[0].Changed.Equal(info.ModTime()) {
-		return nil
-	}
-	here, _ := archive{source: m.Source, top: m.NodePath, skip: isGit}.list() // after an error, the files so far count
-	paths, _ := edits(here.files, describe, func(f localFile, theirs time.Time) bool {
-		return f.Changed.After(theirs) && (!theirs.IsZero() || f.Changed.After(top[0].Changed))
-	})
-	for i, name := range paths {
-		paths[i] = m.Key + name[len(m.NodePath):]
+func pathsOf(edited []editedFile) (paths []string) {
+	for _, e := range edited {
+		paths = append(paths, e.Path)
 	}
 	return paths
 }
 
-// edits returns the files that a node lacks or has with other content, as far as a message names them. isNewer gets
-// the time of the node's file, which is zero if it has none.
-func edits(files []localFile, describe func([]filetree.File) ([]filetree.File, error), isNewer func(localFile, time.Time) bool) (paths []string, _ error) {
+// edits compares files with a node's. One that differs counts if isNewer, which gets the time of the node's file.
+func edits(files []localFile, describe describer, isNewer func(localFile, time.Time) bool) (edited []editedFile, _ error) {
+	// A file with the same size and time is not read. That keeps a large folder quick on the node that has it.
+	var doubtful []localFile
+	err := compareEach(files, describe, func(f localFile) filetree.File { return filetree.File{Path: f.Path, Size: -1} }, func(f localFile, theirs filetree.File, has bool) {
+		switch isSame := has && f.Changed.Equal(theirs.Changed) && f.Size == theirs.Size; {
+		case isSame, !isNewer(f, theirs.Changed):
+		case has:
+			doubtful = append(doubtful, f)
+		default:
+			edited = append(edited, editedFile{localFile: f})
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	withSum := func(f localFile) filetree.File {
+		asked := filetree.File{Path: f.Path, Size: f.Size}
+		if f.Size <= filetree.MaxSize {
+			asked.Sum, _ = f.sum() // a file that cannot be read differs
+		}
+		return asked
+	}
+	err = compareEach(doubtful, describe, withSum, func(f localFile, theirs filetree.File, has bool) {
+		if !has || f.differs(theirs) {
+			edited = append(edited, editedFile{localFile: f, theirs: theirs.Changed})
+		}
+	})
+	return edited, err
+}
+
+// compareEach asks for files in the form that question gives them, and calls visit with each and the node's description.
+func compareEach(files []localFile, describe describer, question func(localFile) filetree.File, visit func(f localFile, theirs filetree.File, has bool)) error {
 	for batch := range batches(files) {
 		var asked []filetree.File
 		for _, f := range batch {
-			asked = append(asked, filetree.File{Path: f.Path, Size: f.Size})
+			asked = append(asked, question(f))
 		}
 		described, err := describe(asked)
-		if err != nil || len(paths) > filetree.MaxNamed {
-			return paths, err
+		if err != nil {
+			return err
 		}
 		byPath := map[string]filetree.File{}
 		for _, f := range described {
 			byPath[f.Path] = f
 		}
 		for _, f := range batch {
-			if theirs, has := byPath[f.Path]; isNewer(f, theirs.Changed) && (!has || f.differs(theirs)) {
-				paths = append(paths, f.Path)
-			}
+			theirs, has := byPath[f.Path]
+			visit(f, theirs, has)
 		}
 	}
-	return paths, nil
+	return nil
 }
 
 // batches divides files into groups that are small enough for a node to hash within seconds.

@@ -38,9 +38,9 @@ type Project struct {
 type Plan struct {
 	// Lines has a line for each mount, and News those that are newly decided or edited.
 	Lines, News []string
-	// Withheld has a sentence for each folder whose edits do not arrive.
-	Withheld  []string
-	Decisions []object.MountDecision
+	// Withheld has a sentence for each folder whose edits do not arrive, and Remedies say what to do about them.
+	Withheld, Remedies []string
+	Decisions          []object.MountDecision
 
 	client  client.APIClient
 	swarm   *mounts.Swarm
@@ -65,18 +65,17 @@ func Prepare(ctx context.Context, c client.APIClient, project Project) (*Plan, e
 	if err := survey(ctx, c, &in, *project.Known); err != nil {
 		return nil, err
 	}
-	p, err := plan(ctx, in, homeAsker(c, in.Swarm))
+	p, err := plan(ctx, in, homeAsker(c, in.Swarm), nodeDescribers(ctx, c, in.Swarm))
 	if err != nil {
 		return nil, err
 	}
 	p.client = c
-	p.Withheld = append(p.Withheld, editsOfBinds(ctx, c, in.Swarm, p.mounts.Paths)...)
 	p.moves, err = planMoves(ctx, c, in)
 	return p, err
 }
 
 // plan decides, packs the files, rewrites the project, and checks that no data is left behind.
-func plan(ctx context.Context, in mounts.Input, ask asker) (_ *Plan, err error) {
+func plan(ctx context.Context, in mounts.Input, ask asker, onNode describers) (_ *Plan, err error) {
 	p := &Plan{swarm: in.Swarm, parts: newParts(in.Swarm)}
 	if p.mounts, err = mounts.Decide(in); err != nil {
 		return nil, err
@@ -101,10 +100,17 @@ func plan(ctx context.Context, in mounts.Input, ask asker) (_ *Plan, err error) 
 		if err = v.measureFirstFiles(in); err != nil {
 			return nil, err
 		}
-		p.Withheld = append(p.Withheld, v.report(ctx, in, ask)...)
-		p.Withheld = append(p.Withheld, v.editsOfOmitted(ctx, ask)...)
+		for _, text := range v.report(ctx, in, ask) {
+			p.withhold(text, v.remedy())
+		}
+		p.Withheld = append(p.Withheld, v.editsOfOmitted(ctx, ask)...) // each has its remedy
 		v.warnOfSpared(in)
 	}
+	if err = p.compareTaken(in, onNode); err != nil {
+		return nil, err
+	}
+	p.compareBinds(in, onNode)
+	findLeftBehind(in, p.mounts.Paths, onNode)
 	mounts.Rewrite(in, p.mounts)
 	if in.Swarm.AllHave(mounts.VersionsLevel) {
 		for i := range in.Project.Config.Services {
@@ -118,9 +124,19 @@ func plan(ctx context.Context, in mounts.Input, ask asker) (_ *Plan, err error) 
 	for _, loss := range losses {
 		alert(in, "%s. The data stays where it is", loss)
 	}
-	p.Lines, p.News = p.mounts.Lines(in)
+	lines, news := p.mounts.Lines(in)
+	p.Lines = lines
+	p.News = append(news, p.News...)
 	p.Decisions = p.mounts.Decisions(in.Swarm)
 	return p, ctx.Err()
+}
+
+// withhold notes that edits do not arrive, and what to do about it.
+func (p *Plan) withhold(text, remedy string) {
+	p.Withheld = append(p.Withheld, text)
+	if !slices.Contains(p.Remedies, remedy) {
+		p.Remedies = append(p.Remedies, remedy)
+	}
 }
 
 // alert warns of something that this deploy does or leaves undone.

@@ -71,7 +71,7 @@ func (w world) plan(t *testing.T, text string) (*Plan, *compose.Project, error) 
 	if err != nil || lookAtCheckout(&in) != nil {
 		t.Fatal(err)
 	}
-	p, err := plan(t.Context(), in, func(context.Context, string, filetree.Question) (filetree.State, error) { return w.state, w.silent })
+	p, err := plan(t.Context(), in, func(context.Context, string, filetree.Question) (filetree.State, error) { return w.state, w.silent }, onThisMachine)
 	return p, &project, err
 }
 
@@ -82,7 +82,7 @@ func (w world) outcome(t *testing.T, text string) string {
 	if err != nil {
 		return "refused: " + err.Error()
 	}
-	return strings.Join(slices.Concat(p.News, p.Withheld, project.Alerts, project.Warnings), "\n")
+	return strings.Join(slices.Concat(p.News, p.Withheld, p.Remedies, project.Alerts, project.Warnings), "\n")
 }
 
 // deployed returns the world after a deploy.

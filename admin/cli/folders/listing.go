@@ -78,7 +78,7 @@ func (f localFile) sum() (string, error) {
 	return filetree.Sum(f.mode, content)
 }
 
-// differs reports whether f differs from a node's copy of it. A file that cannot be read differs.
+// differs reports whether f has other content than a node's copy of it. A file that cannot be read differs.
 func (f localFile) differs(theirs filetree.File) bool {
 	switch {
 	case f.Size != theirs.Size:
@@ -87,5 +87,5 @@ func (f localFile) differs(theirs filetree.File) bool {
 		return f.Changed.Sub(theirs.Changed).Abs() > time.Second
 	}
 	sum, err := f.sum()
-	return err != nil || sum != theirs.Sum
+	return err != nil || !filetree.SameContent(sum, theirs.Sum)
 }

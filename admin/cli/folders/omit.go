@@ -171,11 +171,11 @@ func (v *volume) editsOfOmitted(ctx context.Context, ask asker) (withheld []stri
 			theirs, err := ask(ctx, v.Name, filetree.Question{Files: files})
 			return theirs.Files, err
 		}
-		edited, _ := edits(newer, describe, func(f localFile, theirs time.Time) bool { return f.Changed.After(theirs) }) // an operator may not ask
+		edited, _ := edits(newer, describe, func(f localFile, theirs time.Time) bool { return f.Changed.After(theirs) }) // after an error, none is known
 		if len(edited) > 0 {
 			// The remedy is not volume cp, which would overwrite what tasks have written there.
 			withheld = append(withheld, fmt.Sprintf("%s/%s changed but was not deployed, because it is too large: %s. "+
-				"Put it into the image and mount a volume over it, or remove it from this checkout if no task needs it", v.Key, part.path, filetree.Some(edited)))
+				"Put it into the image and mount a volume over it, or remove it from this checkout if no task needs it", v.Key, part.path, filetree.Some(pathsOf(edited))))
 		}
 	}
 	return withheld

@@ -98,7 +98,7 @@ func (p *Plan) declare(ctx context.Context, v *volume) error {
 
 // prepareFilled gives a volume a version if it has none, and the paths that are newly mounted from it.
 func (p *Plan) prepareFilled(ctx context.Context, v *volume) error {
-	if v.comparison == unedited && v.state.Given == "" {
+	if v.comparison == unedited && v.state.Given == "" && !p.swarm.Restricted {
 		sentUntil := v.Created
 		if v.Takes() { // all of its files are from a node, where tasks may have written them
 			sentUntil = time.Time{}

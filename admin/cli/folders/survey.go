@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -86,13 +87,16 @@ func askNodes(ctx context.Context, c client.APIClient, s *mounts.Swarm, paths []
 	})
 }
 
-// findTasks notes which of the stack's services each node runs.
+// findTasks notes which of the stack's services each node runs, and when the first was created.
 func findTasks(ctx context.Context, c client.APIClient, s *mounts.Swarm) error {
 	services, servicesErr := c.ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(s.Stack)})
 	tasks, tasksErr := c.TaskList(ctx, client.TaskListOptions{Filters: ofStack(s.Stack).Add("desired-state", "running")})
 	names, onNode := map[string]string{}, map[string][]string{}
 	for _, service := range services.Items {
 		names[service.ID] = service.Spec.Name
+		if s.Created.IsZero() || service.CreatedAt.Before(s.Created) {
+			s.Created = service.CreatedAt
+		}
 	}
 	for _, t := range tasks.Items {
 		onNode[t.NodeID] = append(onNode[t.NodeID], names[t.ServiceID])
@@ -112,7 +116,7 @@ func homeAsker(c client.APIClient, s *mounts.Swarm) asker {
 		case s.Volumes[volume].Homeless && s.AllHave(mounts.VersionsLevel):
 			return filetree.State{Version: filetree.Version(nil)}, nil
 		case s.Restricted:
-			return state, errors.New("that is for admins")
+			return askAsOperator(ctx, c, s, api.FolderComparison{Volume: volume, Question: q})
 		}
 		err := apiclient.Post(ctx, c, apiclient.Query(api.VolumeComparePath, "volume", volume), q, &state)
 		if errors.Is(err, apiclient.ErrNoRoute) {
@@ -120,6 +124,15 @@ func homeAsker(c client.APIClient, s *mounts.Swarm) asker {
 		}
 		return state, err
 	}
+}
+
+// askAsOperator has the manager compare a folder, for a user who may not ask the node.
+func askAsOperator(ctx context.Context, c client.APIClient, s *mounts.Swarm, req api.FolderComparison) (state filetree.State, _ error) {
+	err := apiclient.Post(ctx, c, "/skep/stacks/"+url.PathEscape(s.Stack)+"/compare", req, &state)
+	if errors.Is(err, apiclient.ErrNoRoute) {
+		err = fmt.Errorf("that is for admins until Skep is updated on the managers: %w", err)
+	}
+	return state, err
 }
 
 func (ask asker) content(ctx context.Context, volume string) mounts.Content {

@@ -3,7 +3,10 @@ package folders
 import (
 	"context"
 	"fmt"
+	"path"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/mount"
@@ -38,18 +41,46 @@ func (f filler) take(ctx context.Context, v *volume) error {
 	}
 	// Take copies nothing if the volume has data, and that needs no warning: the data is from a restore, or from a
 	// complete copy whose client ended before the last step.
-	if _, err := (apiclient.VolumeFiles{APIClient: f.client}).Take(ctx, v.Name, v.From.Path); err != nil {
+	isCopied, err := (apiclient.VolumeFiles{APIClient: f.client}).Take(ctx, v.Name, v.From.Path)
+	if err != nil {
+		return err
+	}
+	if err = f.applyFirstEdits(ctx, v, isCopied); err != nil {
 		return err
 	}
 	for _, m := range v.Mounts {
 		if m.Folder != v.Folder {
 			continue
 		}
-		if err := createSubpath(ctx, f.client, m); err != nil {
+		if err = createSubpath(ctx, f.client, m); err != nil {
 			return err
 		}
 	}
 	return f.step(ctx, v.Name, labelspec.FillDone)
+}
+
+// applyFirstEdits writes the checkout's edits over a fresh copy of the node's folder, which itself keeps the former files.
+func (f filler) applyFirstEdits(ctx context.Context, v *volume, isCopied bool) error {
+	if len(v.firstEdits) > 0 && !isCopied { // the volume has other files than those that were compared
+		fmt.Fprintf(f.out.Err(), "Volume %s had data already, and has not got your edits: deploy again\n", v.Name)
+		return nil
+	}
+	for _, e := range v.firstEdits {
+		rel := strings.TrimPrefix(e.Path, v.From.Path)
+		source := filepath.Join(v.Source, filepath.FromSlash(rel))
+		content := archive{source: source, top: v.Subpath(source)}
+		if e.link != "" { // an archive follows a link at its source
+			content = archive{source: filepath.Dir(source), top: path.Dir(v.Subpath(source))}
+			content.skip = func(name string, _ bool) bool { return name != filepath.Base(source) }
+		}
+		reader := content.reader()
+		_, err := apiclient.VolumeFiles{APIClient: f.client}.CopyToContainer(ctx, v.Name, client.CopyToContainerOptions{DestinationPath: "/", Content: reader})
+		_ = reader.Close() // the copy has any error
+		if err != nil {
+			return fmt.Errorf("copy %s%s: %w", v.Key, rel, err)
+		}
+	}
+	return nil
 }
 
 // awaitWriters waits until none of the volume's services writes to the node's folder, or can start a task that does.

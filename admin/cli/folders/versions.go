@@ -63,6 +63,8 @@ type volume struct {
 	spared []string
 	// sent is set if this deploy gives a service a new version.
 	sent bool
+	// firstEdits are applied to the files that the volume takes from a node.
+	firstEdits []editedFile
 	// targetComesLater is set if its backup target is a secret of this stack, which the release creates. The volume
 	// then gets its options from the services' mounts.
 	targetComesLater bool

@@ -35,7 +35,7 @@ func extendDeploy(cmd *cobra.Command, docker command.Cli) {
 	d := &deployer{docker: docker, dockerRun: cmd.RunE, built: map[string]string{}, warned: map[string]bool{}}
 	d.addFlags(cmd)
 	cmd.Flags().BoolVar(&d.build, "build", false, "Build the images of services that have build (default true for a Compose project, false for a plain stack file)")
-	cmd.Flags().BoolVar(&d.atomic, "atomic", false, "Roll the stack back if the release fails; waits for the result unless --detach is given")
+	cmd.Flags().BoolVar(&d.atomic, "atomic", false, "Deploy everything or nothing, and roll the stack back if the release fails; waits for the result unless --detach is given")
 	addStopJobs(cmd, &d.stopJobs)
 	cmd.RunE = d.run
 }
@@ -89,6 +89,9 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	if err != nil {
 		return nil, err
 	}
+	if d.atomic && len(p.folders.Withheld) > 0 { // before the build, which takes long
+		return nil, fmt.Errorf("nothing is deployed: %w", api.RefuseIncomplete(p.folders.Withheld, p.folders.Remedies))
+	}
 	checked, err := p.check(ctx, isSet(cmd, "prune"))
 	if err != nil {
 		return nil, err
@@ -106,9 +109,10 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	p.checkedSteps = checked.Steps
 	p.Warnings = append(p.Warnings, buildAdvice...)
 	d.warn(p.Alerts...)
-	if s.levels.Level < api.DecisionsLevel { // the release cannot store them for its last line
+	if s.levels.Level < api.DecisionsLevel { // the release cannot store them
 		d.warn(p.folders.Withheld...)
 	}
+	d.warn(p.folders.Remedies...)
 	if !s.takesWholeRelease() { // otherwise its reply has those that are new
 		d.warn(slices.Concat(p.Warnings, checked.Warnings)...)
 	}
@@ -159,11 +163,15 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 		return fmt.Errorf("no service is changed: %w", err)
 	}
 	d.announceLevel(ctx, p.server)
+	if len(reply.Withheld) == 0 { // an older server does not repeat them
+		reply.Withheld = req.Withheld
+	}
 	f := &follower{
 		docker: d.docker, stack: p.Name, warn: d.warn, quiet: isSet(cmd, "quiet"),
 		detach:   isSet(cmd, "detach") && (!d.atomic || cmd.Flags().Changed("detach")),
 		untilAll: req.AtOnce,
 		fills:    p.folders.Awaited(),
+		atomic:   d.atomic,
 		allSent:  func() error { return p.folders.Finish(ctx, d.docker) },
 	}
 	followErr := f.follow(ctx, reply)

@@ -40,7 +40,7 @@ func diffCommand(docker command.Cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			warn(docker, slices.Compact(slices.Sorted(slices.Values(append(warnings, plan.Warnings...))))...)
+			warn(docker, slices.Compact(slices.Sorted(slices.Values(slices.Concat(warnings, plan.Warnings, plan.Withheld))))...)
 			printLines(docker.Out(), plan.Notes)
 			printSteps(docker.Out(), plan.Steps)
 			if in.hasBuilds {
@@ -66,7 +66,7 @@ func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (r
 		return req, nil, err
 	}
 	printLines(docker.Out(), p.folders.Lines)
-	p.Warnings = append(p.Warnings, p.folders.Withheld...)
+	p.Warnings = slices.Concat(p.Warnings, p.folders.Withheld, p.folders.Remedies)
 	if warning := p.mayRaiseLevel(); warning != "" {
 		p.Warnings = append(p.Warnings, warning)
 	}

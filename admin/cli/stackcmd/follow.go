@@ -15,6 +15,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/admin/release"
+	"skep/exec/filetree"
 	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/pace"
@@ -40,6 +41,8 @@ type follower struct {
 	// detach ends the command as soon as the release has begun. With untilAll it also waits until all steps
 	// are sent. quiet suppresses the progress.
 	detach, untilAll, quiet bool
+	// atomic makes it an error that a release lacks edits. A task can write to a folder after the plan has compared it.
+	atomic bool
 	// allSent is called once, when all steps are sent. It may be nil.
 	allSent func() error
 	// fills has the names of the new volumes to which allSent copies their first files.
@@ -47,6 +50,8 @@ type follower struct {
 
 	// steps is the plan of the release.
 	steps []api.StackStep
+	// withheld is what the plan leaves out.
+	withheld []string
 	// shown is the release as it was printed last, and isSent says whether all its steps are sent.
 	shown  api.Release
 	isSent bool
@@ -59,6 +64,7 @@ func isUnsent(s api.ReleaseService) bool { return s.Action != object.StepKeep &&
 // follow prints the plan of a release and its progress, and returns an error unless it succeeds or is left to the swarm.
 func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 	f.steps = reply.Steps
+	f.withheld = reply.Withheld
 	f.warn(reply.Warnings...)
 	printLines(f.docker.Out(), reply.Notes)
 	f.printUploads()
@@ -81,6 +87,8 @@ func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 	// The leader clears Atomic when it stores the rollback, which may be before we have seen the failure.
 	goesBack := r.Atomic || history.Releases[len(history.Releases)-1].Origin != 0
 	switch {
+	case err == nil && f.atomic && len(r.Withheld) > 0:
+		return fmt.Errorf("release %d of %s runs%s. %s", r.Number, f.stack, withheld(r), filetree.ConflictAdvice)
 	case err == nil:
 		f.printLastLine(fmt.Sprintf("Release %d of %s has succeeded", r.Number, f.stack), r)
 	case r.Origin != 0:
@@ -110,7 +118,15 @@ func (f *follower) printLastLine(result string, r api.Release) {
 	}
 }
 
-// withheld returns the clause about the edits that a release lacks, or "".
+// complete adds what the plan leaves out to a release that the swarm has stored without that list.
+func (f *follower) complete(r api.Release) api.Release {
+	if len(r.Withheld) == 0 {
+		r.Withheld = f.withheld
+	}
+	return r
+}
+
+// withheld returns the clause about the edits and images that a release lacks, or "".
 func withheld(r api.Release) string {
 	if len(r.Withheld) == 0 {
 		return ""
@@ -134,7 +150,7 @@ func (f *follower) carryOut(ctx context.Context, r *object.Release) error {
 	if err := runner.Run(ctx, r); err != nil {
 		return err
 	}
-	result := release.View(r)
+	result := f.complete(release.View(r))
 	if r.Outcome != object.Deploying {
 		if err := f.report(ctx, result); err != nil {
 			return err
@@ -159,7 +175,7 @@ func (f *follower) await(ctx context.Context, number uint64) (r api.Release, his
 		if i < 0 {
 			return r, history, fmt.Errorf("stack %s was removed during release %d", f.stack, number)
 		}
-		r = history.Releases[i]
+		r = f.complete(history.Releases[i])
 		if err = f.show(r); err != nil {
 			return r, history, err
 		}

@@ -61,7 +61,7 @@ func TestPrintHistory_HasImagesAndCommits(t *testing.T) {
 	}}
 	var out strings.Builder
 	err := printHistory(&out, "s", api.History{Releases: []api.Release{r}}, time.Time{})
-	if got := strings.Join(strings.Fields(out.String()), " "); err != nil || !strings.HasSuffix(got, "1a2b3c4d web:2@01234567 ci succeeded web; edits withheld ./site lacks its edits") {
+	if got := strings.Join(strings.Fields(out.String()), " "); err != nil || !strings.HasSuffix(got, "1a2b3c4d web:2@01234567 ci succeeded web; changes withheld ./site lacks its edits") {
 		t.Errorf("printed %q, %v", got, err)
 	}
 }

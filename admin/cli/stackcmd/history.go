@@ -122,7 +122,7 @@ func changesOf(stack string, r api.Release) string {
 	}
 	list := cmp.Or(strings.Join(names, ", "), "no service")
 	if len(r.Withheld) > 0 {
-		list += "; edits withheld"
+		list += "; changes withheld"
 	}
 	switch {
 	case r.By == "" && len(names) == 0:

@@ -3,6 +3,7 @@ package stackcmd
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
@@ -49,6 +50,12 @@ func (s *remoteStack) look(ctx context.Context) (now release.State, _ error) {
 		now.Tasks = append(now.Tasks, release.Task{Task: t, UpToDate: upToDate[t.ID]})
 	}
 	now.Services, now.Nodes = services.Items, nodes.Items
+	// A global service has no task on a node that lacks the path of a bind mount.
+	if slices.ContainsFunc(now.Services, func(service swarm.Service) bool { return object.IsGlobal(service.Spec.Mode) }) {
+		var decided object.Decisions
+		_ = apiclient.Get(ctx, s.client, route(s.name, "decisions"), &decided) // not every server stores them
+		now.Mounts = decided.Mounts
+	}
 	for i := range now.Services {
 		if now.Services[i].Spec, err = s.nameNetworks(ctx, now.Services[i].Spec); err != nil {
 			return now, err

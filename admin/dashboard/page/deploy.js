@@ -144,12 +144,12 @@ customElements.define('skep-deploy', class extends View {
 
   result() {
     if (!this.plan) return !this.error && empty(this.busy ? 'Comparing…' : 'The preview shows what would change. It changes nothing.');
-    const { Steps, Files, Warnings, Notes } = this.plan;
+    const { Steps, Files, Warnings, Withheld, Notes } = this.plan;
     if (!Steps) return empty(`Choose the files that the Compose file refers to, and preview again: ${this.paths.filter((path) => !Files[path]).join(', ')}`);
     const changes = Steps.filter(isChange).length;
     const onclick = () => this.work(() => this.deploy());
     return [
-      Warnings?.map((text) => h('p.warning', text)),
+      [...Withheld ?? [], ...Warnings ?? []].map((text) => h('p.warning', text)),
       Notes?.map((text) => h('p.origin', text)),
       stepList(Steps),
       h('.actions', h('small', changes ? count(changes, 'change') : 'Nothing changes'),

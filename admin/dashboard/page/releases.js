@@ -103,7 +103,7 @@ function changesOf(stack, r) {
   /** @param {string} name */
   const short = (name) => (name.startsWith(`${stack}_`) ? name.slice(stack.length + 1) : name);
   const names = (r.Services ?? []).filter((step) => step.Action in signs).map((step) => signs[step.Action] + short(step.Name)).join(', ');
-  const list = `${names || 'no service'}${r.Withheld ? '; edits withheld' : ''}`;
+  const list = `${names || 'no service'}${r.Withheld ? '; changes withheld' : ''}`;
   if (!r.By) return names ? `changed by hand: ${list}` : 'the stack as it was found';
   if (r.Origin) return `rollback to ${r.Origin}: ${list}`;
   return r.Recorded ? `by Docker's API: ${list}` : list;

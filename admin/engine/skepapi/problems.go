@@ -210,6 +210,7 @@ func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 		f.AddressesInUse = s.AddressesInUse()
 		f.FormerUses = formerUses(s)
 		f.FailedReleases = failedReleases(s)
+		f.IncompleteReleases = incompleteReleases(s)
 		f.HTTP = new(HTTPView(s, f.Now))
 		f.Unmoved = slices.DeleteFunc(slices.Collect(s.PoolRecords()), func(p *object.PoolContainer) bool { return p.Error == "" })
 	}

@@ -24,3 +24,13 @@ func failedReleases(s *store.Snapshot) (all []problems.FailedRelease) {
 	}
 	return all
 }
+
+// incompleteReleases returns the last releases that have succeeded without all that they were to bring.
+func incompleteReleases(s *store.Snapshot) (all []*object.Release) {
+	for r := range s.Releases.All() {
+		if r.Outcome == object.Succeeded && len(r.Withheld) > 0 && s.LastRelease(r.Stack) == r {
+			all = append(all, r)
+		}
+	}
+	return all
+}

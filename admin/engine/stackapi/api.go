@@ -40,6 +40,7 @@ func (a *API) Routes() []admin.Route {
 		a.Router.Read("GET /skep/stacks/{name}/decisions", a.showDecisions),
 		a.Router.Read("GET /skep/stacks/{name}/releases", a.showHistory),
 		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/releases", replying(a.submit)),
+		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/compare", a.compare),
 		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/deploy", replying(a.deployFile)),
 		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/rollback", replying(a.rollBack)),
 	}

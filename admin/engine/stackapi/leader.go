@@ -36,11 +36,12 @@ type worker struct {
 }
 
 // CarryOut runs the last release of each stack until it has an outcome, and rolls back the failed releases that are
-// atomic. It returns when ctx ends.
+// atomic. It also finds the nodes that have the paths of bind mounts. It returns when ctx ends.
 func (a *API) CarryOut(ctx context.Context, s store.Proposer) error {
 	workers := map[string]*worker{}
 	var running sync.WaitGroup
 	defer running.Wait()
+	running.Go(func() { a.locatePaths(ctx, s) })
 	ended := make(chan struct{}, 1)
 	var after uint64
 	// The releases are scanned at the start, after a worker has ended, and whenever one of them has changed.

@@ -1,12 +1,9 @@
 package stackapi
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"time"
@@ -135,18 +132,7 @@ func (a *API) stillWithheld(ctx context.Context, s *store.Snapshot, r *object.Re
 
 // tryMerge returns what a version would still change in a volume. It is nil if the volume has all of it, or after an error.
 func (a *API) tryMerge(ctx context.Context, volume, version string) *filetree.Change {
-	body, _ := json.Marshal(filetree.Question{Version: version, Merge: true}) //nolint:errchkjson // texts cannot fail
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, api.VolumeComparePath+"?volume="+url.QueryEscape(volume), bytes.NewReader(body))
-	if err != nil {
-		return nil
-	}
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := inProcess{a.Self}.RoundTrip(req)
-	if err != nil {
-		return nil
-	}
-	defer resp.Body.Close()
 	var state filetree.State
-	_ = json.NewDecoder(resp.Body).Decode(&state) // the body of an error has no change
+	_ = a.post(ctx, api.VolumeComparePath+"?volume="+url.QueryEscape(volume), filetree.Question{Version: version, Merge: true}, &state) // state stays empty
 	return state.Change
 }

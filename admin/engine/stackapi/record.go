@@ -66,7 +66,7 @@ func (a *API) record(ctx context.Context, plan swarmapi.CheckedPlan, decided *ob
 		if err := keepPayloads(tx, planned); err != nil {
 			return err
 		}
-		reply = api.ReleaseReply{Steps: plan.Steps, Notes: plan.Notes, Warnings: plan.Warnings}
+		reply = api.ReleaseReply{Steps: plan.Steps, Notes: plan.Notes, Warnings: plan.Warnings, Withheld: planned.Withheld}
 		var stored stackhistory.Stored
 		if a.Self != nil {
 			stored = stackhistory.Store(tx, planned)

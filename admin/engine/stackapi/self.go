@@ -2,6 +2,9 @@ package stackapi
 
 import (
 	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -21,6 +24,33 @@ func (a *API) client() (client.APIClient, error) {
 	}
 	return client.New(client.WithHost("tcp://localhost"), client.WithAPIVersion(client.MaxAPIVersion),
 		client.WithHTTPClient(&http.Client{Transport: inProcess{a.Self}}))
+}
+
+// post sends a request with a body of JSON to this node's own API, and decodes the reply.
+func (a *API) post(ctx context.Context, path string, body, reply any) error {
+	if a.Self == nil {
+		return errkind.Errorf(errdefs.ErrNotImplemented, "this server asks no nodes")
+	}
+	data, err := json.Marshal(body)
+	if err != nil {
+		return err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, path, bytes.NewReader(data))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := inProcess{a.Self}.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusOK {
+		return json.NewDecoder(resp.Body).Decode(reply)
+	}
+	var refusal struct{ Message string }
+	_ = json.NewDecoder(resp.Body).Decode(&refusal) // the status is enough
+	return errkind.Errorf(errdefs.ErrUnavailable, "%s", cmp.Or(refusal.Message, http.StatusText(resp.StatusCode)))
 }
 
 // inProcess passes requests to a handler. It is for short replies, which it holds in memory.

@@ -41,6 +41,10 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 	if err != nil {
 		return api.ReleaseReply{}, err
 	}
+	missed := a.stillWithheld(ctx, plan.State, plan.Release)
+	if err = checkComplete(req, plan, missed); err != nil {
+		return api.ReleaseReply{}, err
+	}
 	ctx = context.WithoutCancel(ctx) // everything is there, so the client is no longer needed
 	a.storing.Lock()
 	defer a.storing.Unlock()
@@ -55,8 +59,9 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 		}
 	}
 	notKept := attachFile(plan.State, r, req.File, admin.Caller(ctx).Role)
-	r.Withheld, r.Commit = req.Withheld, req.Commit
-	a.stillWithheld(ctx, plan.State, r).noteIn(r, plan.State.Cluster().Level())
+	r.Withheld = slices.Concat(req.Withheld, plan.Withheld)
+	r.Commit = req.Commit
+	missed.noteIn(r, plan.State.Cluster().Level())
 	specs := map[string]swarm.ServiceSpec{}
 	for _, spec := range req.Services {
 		specs[spec.Name] = spec
@@ -74,6 +79,20 @@ func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseReque
 	}
 	reply.Warnings = withoutRepeats(plan.State, stack, slices.Concat(req.Advice, reply.Warnings))
 	return reply, err
+}
+
+// checkComplete refuses an atomic release that would lack a part of its request.
+func checkComplete(req api.ReleaseRequest, plan swarmapi.CheckedPlan, missed missedEdits) error {
+	withheld := slices.Concat(req.Withheld, plan.Withheld, missed.withheld)
+	if !req.Atomic || len(withheld) == 0 {
+		return nil
+	}
+	var remedies []string
+	if len(plan.Withheld) > 0 {
+		remedies = []string{"Deploy again when the registry has the image and responds, with '--with-registry-auth' if it needs a login. " +
+			"To use the images that the swarm has, add '--resolve-image never'"}
+	}
+	return errkind.Errorf(errdefs.ErrFailedPrecondition, "%v", api.RefuseIncomplete(withheld, remedies))
 }
 
 // upload stores the networks, secrets and configs of a checked plan, and returns the plan with their IDs. The specs of

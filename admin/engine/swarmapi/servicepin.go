@@ -59,6 +59,9 @@ type pinner struct {
 	taken *imagetag.Resolution
 	// isUnknown is set if the image could not be looked up.
 	isUnknown bool
+	// isUnresolved is set if the service may not get the image that the tag's registry has now. cause says why.
+	isUnresolved bool
+	cause        string
 }
 
 func (a *API) pinner(s *store.Snapshot, old *object.Service, spec *swarm.ServiceSpec, auth *registry.AuthConfig) *pinner {
@@ -122,6 +125,7 @@ func (p *pinner) pin(ctx context.Context) []string {
 	found, err := p.resolve(ctx)
 	if err != nil {
 		p.isUnknown = true
+		p.isUnresolved, p.cause = true, err.Error()
 		return p.keep(fmt.Sprintf("unable to pin image %s to digest: %v", p.spec.TaskTemplate.ContainerSpec.Image, err))
 	}
 	return p.take(ctx, found)
@@ -211,11 +215,15 @@ func (p *pinner) resolve(ctx context.Context) (imagetag.Resolution, error) {
 // take pins the image, unless it is stale and the service may have a newer one.
 func (p *pinner) take(ctx context.Context, found imagetag.Resolution) []string {
 	changes := p.running != "" && p.running != found.Descriptor.Digest
+	if found.Source == imagetag.Stale {
+		p.isUnresolved, p.cause = true, found.Cause
+	}
 	if changes && found.Source == imagetag.Stale && !found.At.After(p.old.UpdatedAt) {
 		return p.keep(found.Warning)
 	}
 	if changes && found.Unchecked && !found.At.After(p.old.UpdatedAt) && p.runsPulled(ctx) {
 		// The registry's image has taken the place of this build, which an outage must not bring back.
+		p.isUnresolved, p.cause = true, found.Cause
 		return p.keep(fmt.Sprintf("image %s could not be looked up in its registry", p.name.tag))
 	}
 	p.taken = &found

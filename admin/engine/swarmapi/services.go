@@ -335,7 +335,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 			auth = old.PreviousAuth
 		}
 	}
-	warnings = slices.Concat(warnings, a.pinner(s, old, &spec, auth).settle(r), dormantWarnings(old, spec))
+	warnings = append(warnings, a.pinner(s, old, &spec, auth).settle(r)...)
 	warnings = append(warnings, a.requestWarnings(r.Context(), s, old, spec)...)
 	return warnings, a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		old, err := swarmstate.FindService(s, ref)

@@ -29,20 +29,29 @@ const maxPins = 16
 // findTimeout limits the search for the images of a rollback.
 const findTimeout = time.Minute
 
+// pinResult is what the lookup of one image has to say. withheld is set if the service may not get the registry's image.
+type pinResult struct {
+	warnings []string
+	withheld string
+}
+
 // pinAll gives each spec the digest of its image.
 func (p *stackPlanner) pinAll(ctx context.Context, specs []swarm.ServiceSpec, req api.ReleaseRequest) error {
-	warnings := make([][]string, len(specs))
+	results := make([]pinResult, len(specs))
 	var g errgroup.Group
 	g.SetLimit(maxPins)
 	for i := range specs {
 		g.Go(func() (err error) {
-			warnings[i], err = p.pin(ctx, &specs[i], req)
+			results[i], err = p.pin(ctx, &specs[i], req)
 			return err
 		})
 	}
 	err := g.Wait()
-	p.Warnings = append(p.Warnings, slices.Concat(warnings...)...)
 	for i := range specs {
+		p.Warnings = append(p.Warnings, results[i].warnings...)
+		if results[i].withheld != "" {
+			p.Withheld = append(p.Withheld, results[i].withheld)
+		}
 		if note := p.movedTag(&specs[i], req); note != "" {
 			p.Notes = append(p.Notes, note)
 		}
@@ -70,10 +79,10 @@ func (p *stackPlanner) movedTag(spec *swarm.ServiceSpec, req api.ReleaseRequest)
 
 // pin gives one spec the digest of its image, unless --resolve-image says to skip the lookup. The label
 // [labelspec.UnconfirmedImage] records that the registry could not confirm the digest.
-func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api.ReleaseRequest) (warnings []string, _ error) {
+func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api.ReleaseRequest) (result pinResult, _ error) {
 	c := spec.TaskTemplate.ContainerSpec
 	if c == nil {
-		return nil, httpapi.Invalid("service %.200s: it has no container", spec.Name)
+		return result, httpapi.Invalid("service %.200s: it has no container", spec.Name)
 	}
 	var live *swarm.ServiceSpec
 	old := p.existing(spec.Name)
@@ -86,16 +95,21 @@ func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api
 		if live != nil && splitImage(live) == splitImage(spec) && live.Labels[labelspec.UnconfirmedImage] != "" {
 			spec.Labels[labelspec.UnconfirmedImage] = live.Labels[labelspec.UnconfirmedImage]
 		}
-		return nil, nil
+		return result, nil
 	}
 	fillSpec(spec)
 	pinner := p.api.pinner(p.state, old, spec, req.Logins.For(c.Image))
 	if id := req.BuiltIDs[spec.Labels[api.ImageLabel]]; id != "" {
-		warnings = pinner.pinBuilt(ctx, id)
+		result.warnings = pinner.pinBuilt(ctx, id)
 	} else {
-		warnings = pinner.pin(ctx)
+		result.warnings = pinner.pin(ctx)
 	}
 	pinner.mark(ctx)
+	// With pull_policy: missing, any image that a node has under the name will do.
+	takesAny := slices.Contains(req.KeepImages, spec.Name) && !pinner.isUnknown
+	if pinner.isUnresolved && !takesAny {
+		result.withheld = fmt.Sprintf("%s may not get the newest %s, because its registry has not resolved the tag: %s", spec.Name, pinner.name.tag, pinner.cause)
+	}
 	// If the client sends the steps itself, the handler of its request needs the result of this lookup.
 	if pinner.taken != nil {
 		p.api.lookups.add(pinner.name.tag, *pinner.taken)
@@ -104,14 +118,15 @@ func (p *stackPlanner) pin(ctx context.Context, spec *swarm.ServiceSpec, req api
 	// An image that cannot be looked up is only a warning, unless running tasks would be stopped for it.
 	risksOutage := pinner.isUnknown && hasOtherImage && stopsFirst(spec) && p.state.CountTasks(old.ID).Running != 0
 	if !risksOutage {
-		return warnings, nil
+		return result, nil
 	}
 	why := fmt.Sprintf("service %s: its tasks would stop for the image %s, which no node has and no registry confirms", spec.Name, pinner.name.tag)
 	// A preview only warns, because the real deploy may build the image first, or bring a login for its registry.
 	if isPreview := len(req.Services) == 0; isPreview {
-		return append(warnings, why), nil
+		result.warnings = append(result.warnings, why)
+		return result, nil
 	}
-	return nil, httpapi.Invalid("%s (%s): correct the name, push the image, or deploy with --resolve-image never", why, strings.Join(warnings, "; "))
+	return result, httpapi.Invalid("%s (%s): correct the name, push the image, or deploy with --resolve-image never", why, strings.Join(result.warnings, "; "))
 }
 
 // FindImages returns an error if a plan would give a service a pinned image that neither a node nor its registry has.

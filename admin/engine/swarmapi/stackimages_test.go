@@ -90,3 +90,29 @@ func TestRule15_ARestartTakesOnlyALaterBuild(t *testing.T) {
 		}
 	}
 }
+
+func TestRule7_ATagThatItsRegistryDoesNotResolveIsWithheld(t *testing.T) {
+	for name, tt := range map[string]struct {
+		found        imagetag.Resolution
+		err          error
+		req          api.ReleaseRequest
+		wantWithheld bool
+	}{
+		"resolved":              {},
+		"refused":               {found: imagetag.Resolution{Source: imagetag.Stale}, wantWithheld: true},
+		"unknown":               {err: errors.New("not found"), wantWithheld: true},
+		"built in the swarm":    {found: imagetag.Resolution{Source: imagetag.Made, Unchecked: true}},
+		"--resolve-image never": {err: errors.New("not found"), req: api.ReleaseRequest{ResolveImage: api.ResolveNever}},
+		"pull_policy: missing":  {err: errors.New("not found"), req: api.ReleaseRequest{KeepImages: []string{"s_app"}}},
+	} {
+		p := movedSwarm(t, 200)
+		tt.found.Descriptor.Digest = digest.FromString("old")
+		p.api.ResolveImage = func(context.Context, string, *registry.AuthConfig) (imagetag.Resolution, error) {
+			return tt.found, tt.err
+		}
+		err := p.pinAll(t.Context(), []swarm.ServiceSpec{appSpec("app:1")}, tt.req)
+		if err != nil || len(p.Withheld) > 0 != tt.wantWithheld {
+			t.Errorf("%s: got %q, %v", name, p.Withheld, err)
+		}
+	}
+}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
@@ -95,8 +94,8 @@ func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep,
 		return nil
 	}
 	spec := object.Copy(*step.Spec)
-	p.advise(p.api.serviceWarnings(spec)...)
 	if step.Action == object.StepKeep {
+		p.advise(p.api.serviceWarnings(spec)...)
 		p.Steps = append(p.Steps, shown)
 		return nil
 	}
@@ -106,27 +105,13 @@ func (p *stackPlanner) addService(ctx context.Context, step *object.ReleaseStep,
 	}
 	shown.Body = spec // the dashboard of an earlier version sends it
 	p.Steps = append(p.Steps, shown)
-	endedProtection, advice := p.api.Volumes.Warnings(p.state, old, spec)
-	p.Warnings = append(p.Warnings, endedProtection...)
-	p.Warnings = append(p.Warnings, p.api.openedWarnings(p.state, old, spec, privateInFile)...)
-	p.Warnings = append(p.Warnings, p.harmWarnings(ctx, old, spec)...)
+	warnings, advice := p.api.changeWarnings(ctx, p.state, serviceChange{old: old, spec: spec, byRelease: true})
+	p.Warnings = append(p.Warnings, warnings...)
 	p.advise(advice...)
-	// A release makes a task with a named volume wait for its node, so only directories alone are at risk.
-	isNamedVolume := func(m mount.Mount) bool { return m.Type == mount.TypeVolume && m.Source != "" }
-	if !slices.ContainsFunc(object.MountsOf(&spec.TaskTemplate), isNamedVolume) {
-		p.advise(homes.MoveWarnings(p.state, spec)...)
-	}
 	if err := cmp.Or(p.allow(ctx, old, step, spec), p.check(ctx, old, spec)); err != nil {
 		return err
 	}
 	return p.api.checkDockerPaths(ctx, p.state, old, spec)
-}
-
-// harmWarnings returns what a step does to the data of a service. That is no advice, because it happens each time. old
-// may be nil.
-func (p *stackPlanner) harmWarnings(ctx context.Context, old *object.Service, spec swarm.ServiceSpec) []string {
-	running := p.api.inspectOnce(ctx, p.state, old)
-	return append(dueWarnings(p.state, old, spec, homes.ReplacementWarnings), anonymousWarnings(p.state, old, spec, running)...)
 }
 
 // allow refuses the changes that a service, or the caller, may not make. old may be nil.
@@ -138,7 +123,6 @@ func (p *stackPlanner) allow(ctx context.Context, old *object.Service, step *obj
 	if err := cmp.Or(checkChange(old, spec), CheckLabels(old, spec)); err != nil {
 		return err
 	}
-	p.Warnings = slices.Concat(p.Warnings, dormantWarnings(old, spec), scheduleWarnings(old, spec), passwordWarnings(old, spec))
 	if !changesWork(p.state, old, spec) {
 		return nil
 	}

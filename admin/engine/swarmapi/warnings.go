@@ -23,35 +23,56 @@ import (
 // Docker accepts some requests whose result surprises most users. Refusing them would break scripts, so the reply has a
 // warning. "docker stack deploy" drops the warnings of a new service, so an update repeats those about the spec.
 
+// serviceChange gives a service a spec, by a request or by a step of a release.
+type serviceChange struct {
+	// old is nil for a new service.
+	old  *object.Service
+	spec swarm.ServiceSpec
+	// byRelease is set for a step. Its plan also warns of what several services do together.
+	byRelease bool
+}
+
+// changeWarnings is the list of warnings for requests and releases alike. advice has those that would be the same at
+// every deploy of the spec.
+func (a *API) changeWarnings(ctx context.Context, s *store.Snapshot, c serviceChange) (warnings, advice []string) {
+	old, spec := c.old, c.spec
+	warned := old // the version whose risks the user has seen
+	if stack := spec.Labels[api.StackLabel]; !c.byRelease && stack != "" && s.LastRelease(stack) == nil {
+		warned = nil // only Docker's client has deployed it
+	}
+	running := a.inspectOnce(ctx, s, old)
+	warnings = dueWarnings(s, warned, spec, homes.ReplacementWarnings)
+	advice = a.serviceWarnings(spec)
+	if c.byRelease {
+		endedProtection, ofVolumes := a.Volumes.Warnings(s, old, spec)
+		warnings = slices.Concat(endedProtection, a.openedWarnings(s, old, spec, privateInFile), warnings)
+		advice = append(advice, ofVolumes...)
+		// A release makes a task with a named volume wait for its node, so only directories alone are at risk.
+		isNamedVolume := func(m mount.Mount) bool { return m.Type == mount.TypeVolume && m.Source != "" }
+		if !slices.ContainsFunc(object.MountsOf(&spec.TaskTemplate), isNamedVolume) {
+			advice = append(advice, homes.MoveWarnings(s, spec)...)
+		}
+	} else {
+		warnings = slices.Concat(warnings, dueWarnings(s, warned, spec, homes.MoveWarnings), homes.SplitWarnings(s, spec),
+			volumeapi.ServiceWarnings(s, old, spec), a.openedWarnings(s, old, spec, privateByCommand))
+	}
+	if old == nil {
+		return warnings, append(advice, newAnonymousWarnings(spec)...)
+	}
+	warnings = slices.Concat(warnings, dormantWarnings(old, spec), scheduleWarnings(old, spec), passwordWarnings(old, spec), anonymousWarnings(s, old, spec, running))
+	if !c.byRelease { // a release runs only the jobs that are due, in their order, and waits for the outcome
+		warnings = slices.Concat(warnings, rerunWarnings(old, spec), migrationWarnings(s, old, spec), healthWarnings(s, old, spec, running))
+	}
+	return warnings, advice
+}
+
 // requestWarnings returns the warnings for a request that gives a service spec. old is nil for a new service.
 func (a *API) requestWarnings(ctx context.Context, s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) []string {
 	if byRelease, _ := release.IsSent(ctx); byRelease {
 		return nil // its plan had the warnings, and nobody reads this reply
 	}
-	warned := old // the version whose risks the user has seen
-	if stack := spec.Labels[api.StackLabel]; stack != "" && s.LastRelease(stack) == nil {
-		warned = nil // only Docker's client has deployed it
-	}
-	warnings := slices.Concat(
-		dueWarnings(s, warned, spec, homes.ReplacementWarnings),
-		dueWarnings(s, warned, spec, homes.MoveWarnings),
-		homes.SplitWarnings(s, spec),
-		volumeapi.ServiceWarnings(s, old, spec),
-		a.openedWarnings(s, old, spec, privateByCommand),
-		a.serviceWarnings(spec),
-	)
-	if old == nil {
-		return append(warnings, newAnonymousWarnings(spec)...)
-	}
-	running := a.inspectOnce(ctx, s, old)
-	return slices.Concat(warnings,
-		scheduleWarnings(old, spec),
-		rerunWarnings(old, spec),
-		migrationWarnings(s, old, spec),
-		passwordWarnings(old, spec),
-		healthWarnings(s, old, spec, running),
-		anonymousWarnings(s, old, spec, running),
-	)
+	warnings, advice := a.changeWarnings(ctx, s, serviceChange{old: old, spec: spec})
+	return append(warnings, advice...)
 }
 
 // dueWarnings returns all risks of a spec if it replaces tasks, and otherwise only those that it adds. old may be nil.

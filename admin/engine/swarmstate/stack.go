@@ -17,6 +17,7 @@ func Stack(s *store.Snapshot, name string) release.State {
 	state.History = s.History(name)
 	if decided, ok := s.StackDecisions.Get(name); ok {
 		state.Updates = decided.Updates
+		state.Mounts = decided.Mounts
 	}
 	known := map[string]bool{} // the cache of UpToDate
 	for o := range s.Services.All() {

@@ -118,6 +118,7 @@ func (c client) releases() {
 	c.do("POST "+stack+"/releases", `{"Services": [`+idle+`]}`)
 	c.do("POST "+stack+"/rollback", `{"To": 1}`)
 	c.do("POST "+stack+"/file", object("Compose", shop))
+	c.do("POST "+stack+"/compare", `{}`)
 	c.get(stack+"/file", stack+"/releases", stack+"/decisions")
 	c.do("POST "+stack+"/services/web/run", `{}`, "Connection", "Upgrade", "Upgrade", "tcp")
 }

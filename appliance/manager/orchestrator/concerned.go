@@ -9,6 +9,7 @@ import (
 	"skep/appliance/manager/loop"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 // concerned adds the slots to decide on: those of changed services and tasks, those of global
@@ -19,6 +20,7 @@ func concerned(agenda loop.Agenda, before *store.Snapshot, ch store.Changes) {
 		agenda.AddTasks(was, is)
 	}
 	concernedByVolumes(agenda, before, ch)
+	concernedByPaths(agenda, ch)
 	var nodes []string
 	for _, k := range ch.Keys {
 		if k.Kind != object.KindNode {
@@ -37,6 +39,24 @@ func concerned(agenda loop.Agenda, before *store.Snapshot, ch store.Changes) {
 		if object.IsGlobal(s.Spec.Mode) {
 			for _, id := range nodes {
 				agenda.Add(s.ID, store.SlotKey{Node: id})
+			}
+		}
+	}
+}
+
+// concernedByPaths adds the global services of the stacks whose decisions have changed. They list the nodes that have
+// the paths of bind mounts.
+func concernedByPaths(agenda loop.Agenda, ch store.Changes) {
+	for _, k := range ch.Keys {
+		if k.Kind != object.KindStackDecisions {
+			continue
+		}
+		for s := range ch.Snapshot.Services.All() {
+			if !object.IsGlobal(s.Spec.Mode) || s.Spec.Labels[volumes.StackLabel] != k.ID {
+				continue
+			}
+			for n := range ch.Snapshot.Nodes.All() {
+				agenda.Add(s.ID, store.SlotKey{Node: n.ID})
 			}
 		}
 	}

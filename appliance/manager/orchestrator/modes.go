@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/bindpaths"
 	"skep/store/object"
 	"skep/store/rollout"
 )
@@ -225,7 +226,21 @@ func (r *round) nodes(yield func(*object.Node) bool) {
 func (r *round) fit(n *object.Node) bool {
 	return n.Spec.Availability != swarm.NodeAvailabilityDrain &&
 		n.Status.State != swarm.NodeStateDown &&
-		r.placeable(n)
+		r.placeable(n) && !r.lacksPath(n)
+}
+
+// lacksPath reports whether a task could not start on a node for want of a bind mount's path. A task that runs there
+// has its mounts, and stays.
+func (r *round) lacksPath(n *object.Node) bool {
+	if !bindpaths.Of(r.snap, r.svc.Spec.Labels, &r.svc.Spec.TaskTemplate).Exclude(n.ID) {
+		return false
+	}
+	for t := range r.snap.TasksIn(r.svc.ID, store.SlotKey{Node: n.ID}) {
+		if t.Status.State == swarm.TaskStateRunning {
+			return false
+		}
+	}
+	return true
 }
 
 // placeable reports whether the service's placement allows a node.

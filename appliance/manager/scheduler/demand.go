@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/bindpaths"
 	"skep/store/homes"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -103,6 +104,9 @@ type demand struct {
 	format      object.Format // the level that a node needs to decode the revision
 	// image is that of the revision, and repository its name in full, without tag and digest.
 	image, repository string
+	// paths are the sources of a project's bind mounts. mayLackPaths is set if their nodes are not stored.
+	paths        bindpaths.Paths
+	mayLackPaths func(*object.Node) bool
 	// active counts on each node the tasks of the whole service that are to run.
 	active map[*candidateNode]int
 }

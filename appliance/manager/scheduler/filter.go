@@ -22,6 +22,7 @@ const (
 	olderFormat
 	noConstraint
 	noPlatform
+	noPath
 	devicesReserved
 	devicesShared
 	portInUse
@@ -54,6 +55,8 @@ func (d *demand) checkAvailable(n *candidateNode) filter {
 		return noConstraint
 	case !d.runsOn(n.node):
 		return noPlatform
+	case d.paths.Exclude(n.node.ID):
+		return noPath
 	}
 	if f := d.devices.conflict(n); f != fit {
 		return f
@@ -138,6 +141,8 @@ func (f filter) explain(n int) string {
 		return "scheduling constraints not satisfied on " + nodes
 	case noPlatform:
 		return "unsupported platform on " + nodes
+	case noPath:
+		return "the path of a bind mount is missing on " + nodes
 	case portInUse:
 		return "host-mode port already in use on " + nodes
 	case tooManyReplicas:

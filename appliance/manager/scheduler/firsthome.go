@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/bindpaths"
 	"skep/store/homes"
 	"skep/store/object"
 	"skep/store/volumes"
@@ -69,6 +70,9 @@ func offerOf(s *store.Snapshot, node *object.Node, users, expected []swarm.Servi
 	for _, spec := range users {
 		if f := demandOf(spec).check(n); f != fit {
 			return o, f
+		}
+		if bindpaths.Of(s, spec.Labels, &spec.TaskTemplate).Exclude(node.ID) {
+			return o, noPath
 		}
 		if hasLocalData(s, spec, node) {
 			o.withData++

@@ -102,6 +102,8 @@ func (m *mirror) follow(ch store.Changes, now time.Time) {
 		switch k.Kind {
 		case object.KindNode:
 			m.setNode(k.ID)
+		case object.KindStackDecisions:
+			m.refreshPaths()
 		case object.KindRevision:
 			if old, ok := before.Revisions.Get(k.ID); ok && s.Get(k.Kind, k.ID) == nil {
 				m.forget(old)
@@ -236,6 +238,10 @@ func (m *mirror) account(t *object.Task, by int) {
 	}
 }
 
+func (m *mirror) revision(g group) *object.Revision {
+	return m.snap.Revision(g.service, swarm.Version{Index: g.version})
+}
+
 func (m *mirror) demand(g group) *demand {
 	s := m.services[g.service]
 	if s == nil {
@@ -244,7 +250,9 @@ func (m *mirror) demand(g group) *demand {
 	}
 	d := s.demands[g.version]
 	if d == nil {
-		d = newDemand(m.snap.Revision(g.service, swarm.Version{Index: g.version}))
+		rev := m.revision(g)
+		d = newDemand(rev)
+		m.setPaths(d, rev)
 		d.active, s.demands[g.version] = s.active, d
 	}
 	return d

@@ -144,7 +144,9 @@ func (s *Scheduler) suitsAll(d *demand, partners []homes.Partner) func(*candidat
 	reserved.Take(&d.reserved, -1) // taking -1 times adds, so this becomes the sum of all reservations
 	var others []*demand
 	for _, p := range partners {
-		other := newDemand(s.mirror.snap.Revision(p.Service.ID, p.Service.SpecVersion))
+		rev := s.mirror.snap.Revision(p.Service.ID, p.Service.SpecVersion)
+		other := newDemand(rev)
+		s.mirror.setPaths(other, rev)
 		reserved.Take(&other.reserved, -1)
 		others = append(others, other)
 	}

@@ -60,5 +60,8 @@ func (n *candidateNode) avoidance(g group, d *demand, now time.Time) int {
 	if len(n.untrusted) > 0 && (now.Sub(n.untrusted[d.image]) < distrust || now.Sub(n.untrusted[d.repository]) < distrust) {
 		count += flaky
 	}
+	if d.mayLackPaths != nil && d.mayLackPaths(n.node) {
+		count += unprovenPaths
+	}
 	return count
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path"
 	"strconv"
 	"strings"
@@ -182,13 +183,37 @@ func (v opened) tryMerge(ctx context.Context, q filetree.Question) (_ *filetree.
 }
 
 // OfNode describes those of the asked files that exist on this node's own file system. Their paths are absolute.
+// One that ends in a slash stands for the first files below that directory, which are not read.
 func (*Files) OfNode(asked []filetree.File) ([]filetree.File, error) {
 	root, err := rootfs.Open("/")
 	if err != nil {
 		return nil, err
 	}
 	defer root.Close()
-	return describe(root, asked), nil
+	files := describe(root, asked)
+	for _, f := range asked {
+		if strings.HasSuffix(f.Path, "/") {
+			files = append(files, filesBelow(f.Path)...)
+		}
+	}
+	return files, nil
+}
+
+// filesBelow lists the files in a directory of this node and below it, except those of a git repository.
+func filesBelow(dir string) (files []filetree.File) {
+	const most = 50000
+	_ = fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error { // what cannot be read is left out
+		switch {
+		case len(files) == most:
+			return fs.SkipAll
+		case err == nil && d.IsDir() && d.Name() == ".git":
+			return fs.SkipDir
+		case err == nil && !d.IsDir():
+			files = append(files, filetree.File{Path: dir + name})
+		}
+		return nil
+	})
+	return files
 }
 
 // describe returns those of the asked files that exist below root. It hashes a file only if it has the asked size,

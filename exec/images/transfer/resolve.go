@@ -101,6 +101,7 @@ func (s *Service) resolveHeld(ctx context.Context, named reference.Named, auth *
 // stale marks r as the last that is known of a tag whose lookup has failed with err.
 func stale(r imagetag.Resolution, named reference.Named, err error) imagetag.Resolution {
 	r.Source, r.Warning = imagetag.Stale, staleWarning(named, err)
+	r.Cause = err.Error()
 	if errdefs.IsNotFound(err) {
 		r.Refusal = err
 	}
@@ -119,17 +120,24 @@ func (s *Service) resolveMade(ctx context.Context, named reference.Named, auth *
 	}
 	remote, err := s.askUnlessSilent(ctx, named, auth, compareTimeout)
 	if err != nil || remote.Descriptor.Digest == made.Descriptor.Digest {
-		made.Unchecked = err != nil
-		return made
+		return uncheckedIf(made, err)
 	}
 	built, err := s.builtAt(ctx, named, remote.Descriptor.Digest, auth)
 	// A date in the future would win over every new build.
 	if isOwnName(named, auth) && built.After(made.At) && built.Before(time.Now()) {
 		return imagetag.Resolution{DistributionInspect: remote}
 	}
-	made.Unchecked = err != nil
+	made = uncheckedIf(made, err)
 	made.Warning = fmt.Sprintf("image %[1]s means the one that was built, loaded or tagged in the swarm, but its registry has another: "+
 		"push it, or take the registry's with docker pull %[1]s", reference.FamiliarString(named))
+	return made
+}
+
+// uncheckedIf notes the error, if there is one, that has prevented the comparison with the registry's image.
+func uncheckedIf(made imagetag.Resolution, err error) imagetag.Resolution {
+	if err != nil {
+		made.Unchecked, made.Cause = true, err.Error()
+	}
 	return made
 }
 

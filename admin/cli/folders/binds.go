@@ -1,0 +1,180 @@
+package folders
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/client"
+
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+	"skep/admin/mounts"
+	"skep/exec/filetree"
+)
+
+// A bind mount shows a node's folder, so a deploy from another computer does not bring its edits there. This file finds
+// those edits. A file that only the node has is no edit.
+
+// describer returns those of some files that a node or a volume has.
+type describer func([]filetree.File) ([]filetree.File, error)
+
+// describers returns the describer of a node, given its ID.
+type describers func(node string) describer
+
+// nodeDescribers asks nodes about their own files. An operator has the manager do that.
+func nodeDescribers(ctx context.Context, c client.APIClient, s *mounts.Swarm) describers {
+	return func(node string) describer {
+		return func(files []filetree.File) (theirs []filetree.File, _ error) {
+			if s.Restricted {
+				state, err := askAsOperator(ctx, c, s, api.FolderComparison{Node: node, Question: filetree.Question{Files: files}})
+				return state.Files, err
+			}
+			err := apiclient.Post(ctx, c, apiclient.Query(api.HostFilesPath, "node", node), files, &theirs)
+			return theirs, err
+		}
+	}
+}
+
+// compareBinds withholds the edits that the folders of bind mounts lack.
+func (p *Plan) compareBinds(in mounts.Input, onNode describers) {
+	seen := map[string]bool{}
+	for _, m := range p.mounts.Paths {
+		if !m.IsOnNodes() || !m.Here.HasFiles() {
+			continue
+		}
+		for _, n := range m.UsedNodes(in.Swarm) {
+			if seen[n.ID+m.Source] || !n.IsReady() {
+				continue
+			}
+			seen[n.ID+m.Source] = true
+			folder := nodeFolder{source: m.Source, path: m.NodePath, isWritten: p.mounts.Writes(m.Source)}
+			edited, err := folder.edits(in.Checkout.Dir, onNode(n.ID))
+			where := fmt.Sprintf("%s mounts %s on %s", m.Service.Name, m.NodePath, n.Name)
+			switch {
+			case errors.Is(err, apiclient.ErrNoRoute):
+				alert(in, "%s, and edits of %s are neither deployed nor detected until Skep is updated on the managers", where, m.Key)
+			case err != nil:
+				p.withhold(fmt.Sprintf("no edit of %s arrives, because %s, which cannot be compared: %v", m.Key, where, err),
+					fmt.Sprintf("Deploy again when %s responds. %s", n.Name, p.mounts.Remedy(in, m)))
+			case len(edited) > 0:
+				p.withhold(fmt.Sprintf("no edit of %s arrives, because %s: %s", m.Key, where, folder.name(m.Key, edited)),
+					"A bind mount needs the edits on its node. "+p.mounts.Remedy(in, m))
+			}
+		}
+	}
+}
+
+// compareTaken compares the checkout with the node's folders that become volumes. An edit is applied to the copy if
+// the node's file is older than the stack, because then none of its tasks has changed that file.
+func (p *Plan) compareTaken(in mounts.Input, onNode describers) error {
+	for _, v := range p.volumes {
+		if v.From == nil {
+			continue
+		}
+		folder := nodeFolder{source: v.Source, path: v.From.Path, isWritten: true}
+		edited, err := folder.edits(in.Checkout.Dir, onNode(v.From.Node.ID))
+		if err != nil {
+			return fmt.Errorf("compare %s with %s on %s: %w", v.Key, v.From.Path, v.From.Node.Name, err)
+		}
+		conflicts := slices.DeleteFunc(slices.Clone(edited), func(e editedFile) bool { return e.theirs.IsZero() || e.theirs.Before(in.Swarm.Created) })
+		if len(conflicts) > 0 {
+			p.withhold(fmt.Sprintf("no edit of %s arrives, because tasks may have changed the same files on %s: %s", v.Key, v.From.Node.Name, folder.name(v.Key, conflicts)),
+				fmt.Sprintf("Make those files the same in %s and in %s on %s, or name them in .gitignore if they are data", v.Key, v.From.Path, v.From.Node.Name))
+			continue
+		}
+		v.firstEdits = edited
+		if len(edited) > 0 {
+			p.News = append(p.News, fmt.Sprintf("Volume %s also gets your edits: %s", v.Name, folder.name(v.Key, edited)))
+		}
+	}
+	return nil
+}
+
+// findLeftBehind looks for the files that only a node has in the folders that are about to become read-only files.
+// Those that git ignores are usually keys or settings, and count as a loss. The others may have been deleted on purpose.
+func findLeftBehind(in mounts.Input, paths []*mounts.Path, onNode describers) {
+	for _, m := range paths {
+		if !m.StopsBeingBound() || !m.Here.Dir || m.Here.Empty {
+			continue
+		}
+		rules, _ := readIgnore(m.Source, in.Checkout.Dir, false) // without a rule, a file is still named
+		ignored := rules.Matcher()
+		dir := path.Clean(m.Earlier.Data) + "/"
+		for _, n := range m.UsedNodes(in.Swarm) {
+			files, _ := onNode(n.ID)([]filetree.File{{Path: dir}}) // the node keeps them in any case
+			var others []string
+			for _, f := range files {
+				rel := strings.TrimPrefix(f.Path, dir)
+				_, err := os.Lstat(filepath.Join(m.Source, filepath.FromSlash(rel)))
+				switch {
+				case !errors.Is(err, fs.ErrNotExist), slices.ContainsFunc(strings.Split(rel, "/"), isLitter):
+				case ignored(rel, false):
+					m.Lacking = append(m.Lacking, rel)
+				default:
+					others = append(others, rel)
+				}
+			}
+			if len(others) > 0 {
+				alert(in, "%s no longer gets the files that only %s on %s has, and that stay there: %s", m.Service.Name, m.Earlier.Data, n.Name, filetree.Some(others))
+			}
+		}
+	}
+}
+
+// nodeFolder is a folder or file of this machine, source, and the path that stands for it on a node.
+type nodeFolder struct {
+	source, path string
+	// isWritten is set if a task may write there, so that it can hold data.
+	isWritten bool
+}
+
+// name lists edits as paths of the project.
+func (d nodeFolder) name(key string, edited []editedFile) string {
+	var paths []string
+	for _, e := range edited {
+		paths = append(paths, key+strings.TrimPrefix(e.Path, d.path))
+	}
+	return filetree.Some(paths)
+}
+
+// edits returns the files of this machine that the node lacks, or has with other content. In a folder that tasks
+// write, a file is data and no edit if git ignores it, if it is a database or a log, or if the node's is newer.
+func (d nodeFolder) edits(project string, describe describer) ([]editedFile, error) {
+	info, err := os.Stat(d.source)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // this user has not edited it
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	top, err := describe([]filetree.File{{Path: d.path}})
+	if err != nil || len(top) == 0 {
+		return nil, err
+	}
+	// The same path with the same time is taken to be the same folder, as when the command runs on that node. Its
+	// files cannot be compared while tasks write them.
+	if d.isWritten && d.path == filepath.ToSlash(d.source) && top[0].Changed.Equal(info.ModTime()) {
+		return nil, nil
+	}
+	rules, _ := readIgnore(d.source, project, !info.IsDir()) // without a rule, more files count as edits
+	ignored := rules.Matcher()
+	if d.isWritten && !info.IsDir() && (ignored(info.Name(), false) || filetree.IsState(info.Name())) {
+		return nil, nil
+	}
+	a := archive{source: d.source, top: d.path}
+	a.skip = func(rel string, isDir bool) bool {
+		isData := d.isWritten && (ignored(rel, isDir) || filetree.IsState(rel))
+		isPlaceholder := slices.Contains([]string{".gitkeep", ".keep", ".gitignore"}, path.Base(rel))
+		return isData || isPlaceholder || isGit(rel, isDir) || isLitter(path.Base(rel))
+	}
+	here, _ := a.list() // after an error, the files so far count
+	return edits(here.files, describe, func(f localFile, theirs time.Time) bool { return !d.isWritten || f.Changed.After(theirs) })
+}

@@ -1,0 +1,132 @@
+package stackapi
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin"
+	"skep/admin/api"
+	"skep/admin/engine/httpapi"
+	"skep/exec/filetree"
+	"skep/store"
+	"skep/store/bindpaths"
+	"skep/store/errkind"
+	"skep/store/labelspec"
+	"skep/store/volumes"
+)
+
+// Only an admin may read the files of nodes and volumes, but an operator's deploy must also know whether its edits will
+// be applied. The manager therefore compares for it, within the stack's own mounts. Like a plan, which says whether a
+// secret has the data that was sent, a comparison is audited.
+
+// compare replies how a checkout compares with one of a stack's folders.
+func (a *API) compare(w http.ResponseWriter, r *http.Request) error {
+	req, err := httpapi.Decode[api.FolderComparison](r)
+	if err != nil {
+		return err
+	}
+	stack := r.PathValue("name")
+	admin.NameObject(r.Context(), stack)
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	caller := admin.Caller(r.Context())
+	caller.Role = admin.Admin
+	ctx := admin.WithPrincipal(r.Context(), caller)
+	var state filetree.State
+	if req.Volume != "" {
+		state, err = a.compareVolume(ctx, s, stack, req)
+	} else {
+		state.Files, err = a.compareBind(ctx, s, stack, req)
+	}
+	if err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, state)
+}
+
+func (a *API) compareVolume(ctx context.Context, s *store.Snapshot, stack string, req api.FolderComparison) (state filetree.State, _ error) {
+	v := volumes.Named(s, req.Volume)
+	isFolder := v != nil && (v.Labels[labelspec.Folder] != "" || v.Labels[labelspec.File] != "")
+	if !isFolder || v.Labels[api.StackLabel] != stack {
+		return state, errkind.Errorf(errdefs.ErrPermissionDenied, "volume %.200s is no folder of stack %.200s, so only an admin may compare it", req.Volume, stack)
+	}
+	if req.Record || !req.Since.IsZero() {
+		return state, errkind.Errorf(errdefs.ErrPermissionDenied, "only an admin may record the version of a volume")
+	}
+	err := a.post(ctx, api.VolumeComparePath+"?volume="+url.QueryEscape(req.Volume), req.Question, &state)
+	state.Files = onlyConfirmed(state.Files, req.Files)
+	return state, err
+}
+
+func (a *API) compareBind(ctx context.Context, s *store.Snapshot, stack string, req api.FolderComparison) ([]filetree.File, error) {
+	var sources, listable []string
+	for svc := range s.Services.All() {
+		if svc.Spec.Labels[api.StackLabel] == stack {
+			for _, p := range bindpaths.Of(s, svc.Spec.Labels, &svc.Spec.TaskTemplate) {
+				sources = append(sources, path.Clean(p.Source))
+				if p.ReadOnly { // the names of uploads may be secret
+					listable = append(listable, path.Clean(p.Source)+"/")
+				}
+			}
+		}
+	}
+	route := api.HostFilesPath + "?node=" + url.QueryEscape(req.Node)
+	var files []filetree.File
+	if len(req.Files) == 1 && slices.Contains(listable, req.Files[0].Path) {
+		err := a.post(ctx, route, req.Files, &files)
+		return files, err
+	}
+	// The node is also asked for the directories between a mount and each file, which a task may have made links.
+	asked := slices.Clone(req.Files)
+	between := map[string]bool{}
+	for _, f := range req.Files {
+		i := slices.IndexFunc(sources, func(source string) bool { return strings.HasPrefix(f.Path+"/", source+"/") })
+		if i < 0 || f.Path != path.Clean(f.Path) {
+			return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "stack %.200s does not mount %.200s, so only an admin may compare it", stack, f.Path)
+		}
+		for dir := path.Dir(f.Path); len(dir) > len(sources[i]) && !between[dir]; dir = path.Dir(dir) {
+			between[dir] = true
+			asked = append(asked, filetree.File{Path: dir})
+		}
+	}
+	if err := a.post(ctx, route, asked, &files); err != nil {
+		return nil, err
+	}
+	for _, f := range slices.Clone(files) {
+		if isLink := strings.HasPrefix(f.Sum, fmt.Sprintf("%o-", uint32(fs.ModeSymlink))); isLink && between[f.Path] {
+			files = slices.DeleteFunc(files, func(other filetree.File) bool { return strings.HasPrefix(other.Path, f.Path+"/") })
+		}
+	}
+	return onlyConfirmed(files, req.Files), nil
+}
+
+// onlyConfirmed returns the asked files among those of a node. Each has its size and hash only if the caller knows them.
+func onlyConfirmed(files, asked []filetree.File) (confirmed []filetree.File) {
+	known := map[string]filetree.File{}
+	for _, f := range asked {
+		known[f.Path] = f
+	}
+	for _, f := range files {
+		theirs, isAsked := known[f.Path]
+		if f.Size != theirs.Size {
+			f.Size = -1
+		}
+		if !filetree.SameContent(f.Sum, theirs.Sum) {
+			f.Sum = ""
+		}
+		if isAsked {
+			confirmed = append(confirmed, f)
+		}
+	}
+	return confirmed
+}
