@@ -76,25 +76,31 @@ func (p *project) checkNamedEdits(a attempt) error {
 	if err != nil {
 		return violated(arrives, "cannot look: %v", err)
 	}
-	for _, e := range []struct {
-		site, service, folder, target, file string
-		edited                              bool
-		version                             int
-	}{
-		{site: "feed", service: a.FeedService, folder: "uploads", target: "/uploads", file: "logo", edited: last.logo != a.logo, version: a.logo},
-		{site: "web", service: "web", folder: a.ConfigFolder, target: "/config", file: "config", edited: last.config != a.config, version: a.config},
-		{site: "web", service: "web", folder: a.PublicFolder, target: "/public", file: "public", edited: last.public != a.public, version: a.public},
-	} {
-		if !e.edited {
+	for i, e := range a.folders() {
+		if isEdited := e.version != last.folders()[i].version; !isEdited {
 			continue
 		}
 		wantInOutput := e.file + ".txt"
 		if state[e.service].mountAt(e.target).Type == "bind" {
-			wantInOutput = "./" + e.folder
+			wantInOutput = "./" + e.name
 		}
 		got, viewErr := p.view(p.names[0], e.site, "/")
 		if got[e.file] != strconv.Itoa(e.version) && !strings.Contains(a.out, wantInOutput) {
 			return violated(arrives, "%s shows %v (error: %v), and the deploy has not named %s, which was edited", e.site, got, viewErr, wantInOutput)
+		}
+	}
+	return nil
+}
+
+// checkComplete checks from outside that a successful --atomic has deployed every file of its checkout, whatever its
+// mounts are. The previous release did not promise that.
+func (p *project) checkComplete(a attempt) error {
+	if !a.isAtomic() || len(p.outdated()) > 0 || p.upgrading {
+		return nil
+	}
+	for _, site := range projectSites() {
+		if got, err := p.view(p.names[len(p.names)-1], site, "/"); !got.has(a.page(site)) {
+			return violated(arrives, "--atomic has succeeded, and %s shows %v, not %v (error: %v)", site, got, a.page(site), err)
 		}
 	}
 	return nil

@@ -119,6 +119,20 @@ func (c checkout) page(site string) page {
 	return p
 }
 
+// folder is a folder of the project. The page of site shows the version in its file.
+type folder struct {
+	name, site, service, target, file string
+	version                           int
+}
+
+func (c checkout) folders() []folder {
+	return []folder{
+		{name: "uploads", site: "feed", service: c.FeedService, target: "/uploads", file: "logo", version: c.logo},
+		{name: c.ConfigFolder, site: "web", service: "web", target: "/config", file: "config", version: c.config},
+		{name: c.PublicFolder, site: "web", service: "web", target: "/public", file: "public", version: c.public},
+	}
+}
+
 // ofDatabase returns the parts of the checkout that the service db is made from.
 func (c checkout) ofDatabase() checkout {
 	return checkout{engine: c.engine, Option: c.Option, Backups: c.Backups, StartFirst: c.StartFirst, names: names{DataVolume: c.DataVolume}}

@@ -111,10 +111,17 @@ func (w *walk) walkProject() error {
 
 // takeAll takes the lines of the script, and then the steps of the seed.
 func (p *project) takeAll() error {
+	lines := p.Script.Lines
+	if startsOnServer := p.Steps > 0 && p.Seed%4 == 3; startsOnServer {
+		lines = append(lines, Line{Step: "push", Args: []string{onNode}}, Line{Step: "join"})
+	}
+	if slices.ContainsFunc(lines, func(l Line) bool { return l.Step == "join" }) {
+		p.names = p.names[:1]
+	}
 	if err := p.setUp(); err != nil {
 		return err
 	}
-	for _, l := range p.Script.Lines {
+	for _, l := range lines {
 		if err := p.take(l); err != nil && !errors.Is(err, errSkip) {
 			return err
 		}

@@ -37,7 +37,7 @@ func projectTable() []projectStep {
 	place := oneOf(onLaptop, onLaptop, onLaptop, onNode)
 	part := oneOf("code", "code", "config", "public", "logo", "env", "engine", "option", "backups", "listener", "order")
 	fault := oneOf("crash:web", "crash:api", "deaf:web", "deaf:api", "errors:web", "errors:api",
-		"migration:migrate", "migration:migrate", "constraint:web", "constraint:api", "constraint:db")
+		"migration:migrate", "hang:web", "constraint:web", "constraint:api", "constraint:db")
 	return []projectStep{
 		// Changes of the checkout.
 		{name: "edit", args: []argument{part}, weight: 16, applies: always, do: edit},
@@ -57,6 +57,9 @@ func projectTable() []projectStep {
 		{name: "rollback", weight: 24, applies: hasFailed, do: rollBack},
 		{name: "rollback-by", args: []argument{oneOf("1", "2", "3")}, weight: 2, applies: hasEarlier, do: rollBackBy},
 		{name: "protect", weight: 2, applies: lacksProtection, do: protect},
+
+		// A walk that has this step starts with only its first machine.
+		{name: "join", applies: always, do: joinOthers},
 
 		// The steps of docs/upgrade.md. Between them, the client carries out the deploys.
 		{name: "upgrade", applies: hasOutdated, do: upgradeAll},
@@ -152,6 +155,11 @@ func fix(p *project, _ []string) error {
 		p.edited.names = p.good().names
 	}
 	return nil
+}
+
+func joinOthers(p *project, _ []string) error {
+	p.names = p.Script.Machines
+	return p.reunite()
 }
 
 func upgradeAll(p *project, _ []string) error {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -21,6 +22,8 @@ const (
 	// settleTime is how long all nodes may take to show what a command has reported as done.
 	settleTime = 5 * time.Second
 	allowEmpty = "--allow-empty"
+	// switchVolumes confirms a rollback past a renamed volume or folder.
+	switchVolumes = "--switch-volumes"
 )
 
 // attempt is a deploy that was typed.
@@ -33,6 +36,8 @@ type attempt struct {
 
 func (a attempt) askedToAllow() bool { return a.exit > 0 && strings.Contains(a.out, allowEmpty) }
 
+func (a attempt) isAtomic() bool { return slices.Contains(a.options, "--atomic") }
+
 // mayFail reports whether the deploy of the edited checkout is allowed to fail: it is broken, or it turns off a
 // listener that the old task has, which Skep cannot tell from a fault.
 func (p *project) mayFail() bool {
@@ -44,6 +49,22 @@ func (p *project) mayFail() bool {
 // mayRefuse reports whether a deploy has a reason to refuse the edited checkout, and has named it.
 func (p *project) mayRefuse(a attempt) bool {
 	return a.askedToAllow() && hasRenamed(p) || a.StartFirst && strings.Contains(a.out, "start-first")
+}
+
+// refusesMissedEdit reports whether --atomic has named an edit that cannot reach its bind mount.
+func (p *project) refusesMissedEdit(a attempt, before stackState) bool {
+	return a.isAtomic() && slices.ContainsFunc(p.missedEdits(a.checkout, before), func(folder string) bool { return strings.Contains(a.out, folder) })
+}
+
+// missedEdits returns the folders that a service mounts from the node's checkout, which has other files there than c.
+func (p *project) missedEdits(c checkout, state stackState) (folders []string) {
+	for _, f := range c.folders() {
+		version, bound, _ := p.onNode(state[f.service], f.target, f.file) // a missing file differs, too
+		if bound && version != strconv.Itoa(f.version) {
+			folders = append(folders, "./"+f.name)
+		}
+	}
+	return folders
 }
 
 func hasRenamed(p *project) bool { return len(p.worked) > 0 && p.edited.names != p.good().names }
@@ -118,7 +139,7 @@ func (p *project) succeeded(a attempt, before stackState) error {
 	if slices.Contains(a.options, allowEmpty) {
 		p.giveUpData(a.names)
 	}
-	if err := cmp.Or(p.checkArrived(arrives, a.checkout, settleTime), p.checkNamedEdits(a), p.checkUntouched(a, before)); err != nil {
+	if err := cmp.Or(p.checkArrived(arrives, a.checkout, settleTime), p.checkNamedEdits(a), p.checkComplete(a), p.checkUntouched(a, before)); err != nil {
 		return err
 	}
 	if p.listen(); !p.migrations.done[a.code] {
@@ -147,7 +168,7 @@ func (p *project) failed(a attempt, before stackState) error {
 	switch {
 	case err != nil:
 		return err
-	case p.mayRefuse(a) && after.specs() == before.specs():
+	case (p.mayRefuse(a) || p.refusesMissedEdit(a, before)) && after.specs() == before.specs():
 		return nil
 	case a.killed() && p.hasReleases:
 		return violated(arrives, "the deploy has not ended within %v", deployLimit)
@@ -156,7 +177,7 @@ func (p *project) failed(a attempt, before stackState) error {
 	}
 	p.whole = false
 	p.repeatable = false
-	if !slices.Contains(a.options, "--atomic") {
+	if !a.isAtomic() {
 		return nil
 	}
 	return p.cameBack(p.good().checkout)

@@ -88,6 +88,10 @@ func (p *project) rollBack(to release, number ...string) error {
 	args := append([]string{"stack", "rollback", "--detach=false", projectName}, number...)
 	var r result
 	p.underVisits(func() { r = p.typeCommand(p.command(onLaptop, args...), deployLimit) })
+	if r.exit != 0 && strings.Contains(r.out, switchVolumes) && (p.last.names != to.names || p.good().names != to.names) {
+		p.listen()
+		p.underVisits(func() { r = p.typeCommand(p.command(onLaptop, append(args, switchVolumes)...), deployLimit) })
+	}
 	p.said += r.out
 	if r.exit != 0 {
 		return violated(comesBack, "the rollback has failed")

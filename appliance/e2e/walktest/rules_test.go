@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -42,7 +43,7 @@ func walkRules(t *testing.T, c ruletest.Config, steps ruletest.Sequence) error {
 	c.Poll = 250 * time.Millisecond
 	c.Linger = time.Second
 	machines := []string{"m1", "w1"}
-	w := shopNodes{nodes: newNodes(t, c.Shared, walktest.Script{Machines: machines}, false)}
+	w := shopNodes{refuses: new(atomic.Bool), nodes: newNodes(t, c.Shared, walktest.Script{Machines: machines}, false)}
 	docker, err := exec.Command("../../../packaging/scripts/docker-cli").Output()
 	w.must(err)
 	w.programs = map[string]string{"skep": w.binary, "docker": strings.TrimSpace(string(docker))}
@@ -61,11 +62,19 @@ type shopNodes struct {
 	*nodes
 	// programs has the paths of skep and docker.
 	programs map[string]string
+	refuses  *atomic.Bool
 }
 
 // serveRegistry serves one registry on the loopback of each machine.
 func (w shopNodes) serveRegistry(machines []string) {
-	server := &http.Server{Handler: registry.New(registry.Logger(log.New(io.Discard, "", 0)))}
+	images := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
+	server := &http.Server{Handler: http.HandlerFunc(func(reply http.ResponseWriter, r *http.Request) {
+		if w.refuses.Load() && strings.HasSuffix(r.URL.Path, "/store/manifests/7") {
+			http.Error(reply, `{"errors": [{"code": "TOOMANYREQUESTS", "message": "pull rate limit"}]}`, http.StatusTooManyRequests)
+			return
+		}
+		images.ServeHTTP(reply, r)
+	})}
 	w.t.Cleanup(func() { _ = server.Close() })
 	for _, machine := range machines {
 		var l net.Listener
@@ -84,6 +93,8 @@ func (w shopNodes) Publish(version int) {
 	w.must(err)
 	w.must(remote.Write(tag, image, remote.WithTransport(w.node("m1").Client().Transport)))
 }
+
+func (w shopNodes) Refuse(on bool) { w.refuses.Store(on) }
 
 func (w shopNodes) API() *http.Client { return w.nodes.API("m1") }
 

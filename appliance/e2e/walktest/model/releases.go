@@ -49,6 +49,31 @@ func (s State) deploy() Outcome {
 	return o
 }
 
+// deployPartly is a deploy of a new commit of which something may be missing (rule 7): the image of a tag that is not
+// resolved, or the edits of a customised theme.
+func (s State) deployPartly(isAtomic, isUnresolved bool) Outcome {
+	var missing []string
+	if isUnresolved {
+		missing = append(missing, "store:7")
+	}
+	if s.Theme.Customised && !isUnresolved { // a deploy that is refused need not name every reason
+		missing = append(missing, "theme")
+	}
+	if isAtomic && len(missing) > 0 {
+		refused := s.ends(false)
+		refused.Names = missing
+		return refused
+	}
+	published := s.Tag
+	if isUnresolved { // cache keeps the image that it has
+		s.Tag = s.Cache.Version
+	}
+	o := s.deploy()
+	o.Tag = published
+	o.Names = append(o.Names, missing...)
+	return o
+}
+
 // undone returns words for the operating that a deploy undoes, and so has to name (rule 14).
 func (s State) undone() (words []string) {
 	if s.Maintenance {

@@ -26,11 +26,16 @@ const (
 	Rotate Step = "rotate"
 	// MoveTag publishes a later image under the tag of db and cache.
 	MoveTag Step = "move-tag"
-	Remove  Step = "rm"
+	// Refused deploys a new commit while the registry refuses to resolve that tag, and RefusedAtomic does so with --atomic.
+	Refused       Step = "refused"
+	RefusedAtomic Step = "refused-atomic"
+	Remove        Step = "rm"
 
 	// Upload has the task of blog add a file to its folder, and Customise has it change one that a deploy has sent.
 	Upload    Step = "upload"
 	Customise Step = "customise"
+	// Atomic deploys a new commit with --atomic.
+	Atomic Step = "atomic"
 	// Clone deploys the last commit from a new checkout, in which the operator then stays.
 	Clone Step = "clone"
 	// BareClone deploys it from a checkout that lacks the ignored folder.
@@ -39,17 +44,19 @@ const (
 
 // Steps returns the steps that need no folders.
 func Steps() []Step {
-	return []Step{Deploy, Bad, Again, Docker, Two, Interrupt, Rollback, Restart, Scale, Maintenance, Rotate, MoveTag, Remove}
+	return []Step{Deploy, Bad, Again, Docker, Two, Interrupt, Rollback, Restart, Scale, Maintenance, Rotate, MoveTag, Refused, RefusedAtomic, Remove}
 }
 
 // FolderSteps returns the others. They need a stack that skep stack deploy has made.
-func FolderSteps() []Step { return []Step{Upload, Customise, Clone, BareClone} }
+func FolderSteps() []Step { return []Step{Upload, Customise, Atomic, Clone, BareClone} }
 
 // After returns the outcomes that the rules allow for a step. Most steps have one.
 func (s State) After(step Step) []Outcome {
 	switch step {
 	case Deploy, Bad:
 		return []Outcome{s.commit(step == Bad).deploy()}
+	case Atomic, Refused, RefusedAtomic:
+		return []Outcome{s.commit(false).deployPartly(step != Refused, step != Atomic && s.RegistryMayRefuse())}
 	case Again, Clone: // rule 3: the computer makes no difference
 		return []Outcome{s.deploy()}
 	case BareClone: // rule 5: the deploy keeps the files that run, or is refused
@@ -81,6 +88,10 @@ func (s State) After(step Step) []Outcome {
 	}
 	return []Outcome{{State: s}}
 }
+
+// RegistryMayRefuse reports whether the registry refuses in the steps for that. It does not for a new service, whose
+// tasks would wait for their image.
+func (s State) RegistryMayRefuse() bool { return s.Cache.Exists() }
 
 // operate changes what runs, and makes no release (rule 14).
 func (s State) operate(step Step) Outcome {

@@ -28,7 +28,7 @@ func (o *observer) judge(ctx context.Context, from model.State, step model.Step,
 	idle := func() error { return o.checkIdle(ctx) }
 
 	// Only a release that has reported its success must be there already.
-	waits := slices.Contains([]model.Step{model.Deploy, model.Again, model.Clone, model.Two, model.Rollback}, step)
+	waits := slices.Contains([]model.Step{model.Deploy, model.Again, model.Atomic, model.Refused, model.RefusedAtomic, model.Clone, model.Two, model.Rollback}, step)
 	limit := settleTime
 	if !waits || !typed[len(typed)-1].succeeded {
 		limit = patience / 3

@@ -50,6 +50,13 @@ func (op *operator) take(ctx context.Context, step model.Step, s model.State) ([
 	switch step {
 	case model.Deploy, model.Bad:
 		err = next.write(dir)
+	case model.Atomic, model.Refused, model.RefusedAtomic:
+		err = next.write(dir)
+		if step != model.Refused {
+			line = "skep stack deploy --atomic shop"
+		}
+		op.world.Refuse(step != model.Atomic && s.RegistryMayRefuse())
+		defer op.world.Refuse(false)
 	case model.Again:
 		err = last.write(dir)
 	case model.Clone:

@@ -43,6 +43,8 @@ type World interface {
 	Visit(port int, path string) (string, error)
 	// Publish puts an image with the variable VERSION under the tag StoreImage.
 	Publish(version int)
+	// Refuse makes the registry respond to requests for that tag with status 429, or ends that.
+	Refuse(on bool)
 }
 
 // Saver is a [World] that can return to an earlier moment, any number of times.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -29,6 +30,9 @@ type images struct {
 	noImages
 	imageapi.Builder
 
+	// refuses is set while the registry resolves no tag.
+	refuses atomic.Bool
+
 	mu sync.Mutex
 	// named has the images by their tags and by their digests.
 	named map[string]shopImage
@@ -46,6 +50,9 @@ func (s *images) plugInto(c *engine.Config) {
 	c.Builder = s
 	c.ResolveImage = func(_ context.Context, ref string, _ *registry.AuthConfig) (imagetag.Resolution, error) {
 		i, err := s.find(ref)
+		if i.Source == imagetag.Registry && s.refuses.Load() {
+			return imagetag.Resolution{}, errkind.Errorf(errdefs.ErrResourceExhausted, "toomanyrequests: pull rate limit")
+		}
 		return i.Resolution, err
 	}
 	c.TaggedAt = func(_ context.Context, ref string) time.Time {

@@ -76,6 +76,8 @@ func (w shopWorld) Publish(version int) {
 	w.images.add(shopImage{version: version}, imagetag.Registry, ruletest.StoreImage)
 }
 
+func (w shopWorld) Refuse(on bool) { w.images.refuses.Store(on) }
+
 // Type changes the directory of the whole process. Commands that run at the same time have the same one.
 func (w shopWorld) Type(ctx context.Context, dir string, out io.Writer, words ...string) bool {
 	w.t.Chdir(dir)
