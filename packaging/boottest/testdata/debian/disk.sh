@@ -21,9 +21,9 @@ systemctl --quiet --root "$root" enable shell.socket systemd-networkd
 # These would only take the emulated processor's time, as compressed packages would.
 systemctl --quiet --root "$root" mask getty.target timers.target ldconfig.service e2scrub_reap.service
 [ "$3" != --server ] || exec mkfs.ext4 -q -d "$root" "$1/disk" 8G
-dpkg-deb -R "$2" "$package"
-dpkg-deb -Znone -b "$package" "$root/new.deb"
+dpkg-deb -R "$2" "$package" # --nocheck accepts the blank list of conffiles that nfpm writes
+dpkg-deb --nocheck -Znone -b "$package" "$root/new.deb"
 cp "$3" "$package/usr/bin/skep"
 sed -i 's/^Version: .*/Version: 0~0/' "$package/DEBIAN/control"
-dpkg-deb -Znone -b "$package" "$root/old.deb"
+dpkg-deb --nocheck -Znone -b "$package" "$root/old.deb"
 mkfs.ext4 -q -d "$root" "$1/disk" 8G
