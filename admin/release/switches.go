@@ -19,8 +19,18 @@ type dataMount struct {
 	mount.Mount
 }
 
-// VolumeSwitches describes each place where a planned rollback would replace the data that a service uses with other data.
-func VolumeSwitches(r *object.Release, now State) (switches []string) {
+// VolumeSwitch says that a service would get the volume or host directory To in place of From.
+type VolumeSwitch struct {
+	Service  string
+	From, To mount.Mount
+}
+
+func (s VolumeSwitch) String() string {
+	return fmt.Sprintf("service %s would switch from %s to %s", s.Service, s.From.Source, s.To.Source)
+}
+
+// VolumeSwitches returns each place where a planned rollback would replace the data that a service uses with other data.
+func VolumeSwitches(r *object.Release, now State) (switches []VolumeSwitch) {
 	var present, wanted []dataMount
 	for _, step := range r.Steps {
 		live := now.Service(step.Name)
@@ -42,7 +52,7 @@ func VolumeSwitches(r *object.Release, now State) (switches []string) {
 			isCopyUnfinished := now.Unfilled[from.Source] // the earlier source then still has the newest data
 			isOtherData := from.Source != to.Source && !hasSource(wanted, from) && !hasSource(present, to)
 			if takesItsPlace && isOtherData && !isCopyUnfinished {
-				switches = append(switches, fmt.Sprintf("service %s would switch from %s to %s", to.service, from.Source, to.Source))
+				switches = append(switches, VolumeSwitch{Service: to.service, From: from.Mount, To: to.Mount})
 			}
 		}
 	}

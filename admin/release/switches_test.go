@@ -1,6 +1,7 @@
 package release
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -39,7 +40,7 @@ func TestRule13_ARollbackFindsEverySwitchToOtherData(t *testing.T) {
 		present := service(tt.present)
 		now := stateOf(present)
 		planned := Plan(succeeded(2, present), Wanted{Stack: "s", BackTo: succeeded(1, service(tt.earlier))}, now)
-		if got := strings.Join(VolumeSwitches(planned.Release, now), "; "); got != tt.want {
+		if got := fmt.Sprint(VolumeSwitches(planned.Release, now)); got != "["+tt.want+"]" {
 			t.Errorf("%s: got %q", name, got)
 		}
 	}

@@ -4,17 +4,22 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin"
 	"skep/admin/api"
+	"skep/admin/engine/swarmapi"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/release"
+	"skep/exec/filetree"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -50,10 +55,10 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 		return reply, overtaken(stack) // the target was chosen from a history that has changed since
 	}
 	r := plan.Release
-	if switches := release.VolumeSwitches(r, swarmstate.Stack(plan.State, stack)); len(switches) > 0 && !req.SwitchVolumes {
-		return reply, errkind.Errorf(errdefs.ErrFailedPrecondition, "nothing is rolled back: %s, which is missing everything written since. "+
-			"To keep the current data, deploy the earlier code with the current volumes. To use the old data, run 'skep stack rollback --switch-volumes %s %d'",
-			strings.Join(switches, ", and "), stack, target.Number)
+	if !req.SwitchVolumes {
+		if err = a.refuseSwitches(ctx, plan, target.Number); err != nil {
+			return reply, err
+		}
 	}
 	r.Compose, r.Variables, r.Mounts = target.Compose, target.Variables, target.Mounts
 	r.Commit = target.Commit
@@ -78,6 +83,35 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 		reply.Warnings = append(reply.Warnings, fmt.Sprintf("release %d has never been seen to work: its outcome is %q", target.Number, target.Outcome))
 	}
 	return reply, err
+}
+
+// refuseSwitches returns an error if a rollback would take a service from its data to older data.
+func (a *API) refuseSwitches(ctx context.Context, plan swarmapi.CheckedPlan, target uint64) error {
+	stack := plan.Release.Stack
+	var switches []string
+	for _, s := range release.VolumeSwitches(plan.Release, swarmstate.Stack(plan.State, stack)) {
+		if s.From.Type != mount.TypeVolume || !a.isUnwritten(ctx, s.From.Source) {
+			switches = append(switches, s.String())
+		}
+	}
+	if len(switches) == 0 {
+		return nil
+	}
+	return errkind.Errorf(errdefs.ErrFailedPrecondition, "nothing is rolled back: %s, which is missing everything written since. "+
+		"To keep the current data, deploy the earlier code with the current volumes. To use the old data, run 'skep stack rollback --switch-volumes %s %d'",
+		strings.Join(switches, ", and "), stack, target)
+}
+
+// isUnwritten reports whether a volume is known to have nothing but what a deploy has put there, as a folder of code has.
+func (a *API) isUnwritten(ctx context.Context, volume string) bool {
+	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
+	defer cancel()
+	// Only admins may compare a volume. The question changes nothing, and an operator learns only this result.
+	caller := admin.Caller(ctx)
+	caller.Role = admin.Admin
+	var state filetree.State
+	err := a.post(admin.WithPrincipal(ctx, caller), api.VolumeComparePath+"?volume="+url.QueryEscape(volume), filetree.Question{}, &state)
+	return err == nil && state.Unwritten()
 }
 
 // targetOf returns the release that a rollback returns to.
