@@ -23,6 +23,9 @@ import (
 // A bind mount shows a node's folder, so a deploy from another computer does not bring its edits there. This file finds
 // those edits. A file that only the node has is no edit.
 
+// maxOwnEntries limits how much of a folder is compared with what is probably itself, such as a library of media.
+const maxOwnEntries = 20000
+
 // describer returns those of some files that a node or a volume has.
 type describer func([]filetree.File) ([]filetree.File, error)
 
@@ -159,9 +162,10 @@ func (d nodeFolder) edits(project string, describe describer) ([]editedFile, err
 	if err != nil || len(top) == 0 {
 		return nil, err
 	}
-	// The same path with the same time is taken to be the same folder, as when the command runs on that node. Its
-	// files cannot be compared while tasks write them.
-	if d.isWritten && d.path == filepath.ToSlash(d.source) && top[0].Changed.Equal(info.ModTime()) {
+	// The same path with the same time is usually the same folder, because the command runs on that node. Its files
+	// cannot be compared while tasks write them. Others are, because rsync also keeps the time of a folder.
+	seemsSame := d.path == filepath.ToSlash(d.source) && top[0].Changed.Equal(info.ModTime())
+	if seemsSame && d.isWritten {
 		return nil, nil
 	}
 	rules, _ := readIgnore(d.source, project, !info.IsDir()) // without a rule, more files count as edits
@@ -170,7 +174,12 @@ func (d nodeFolder) edits(project string, describe describer) ([]editedFile, err
 		return nil, nil
 	}
 	a := archive{source: d.source, top: d.path}
+	entries := 0
 	a.skip = func(rel string, isDir bool) bool {
+		entries++
+		if seemsSame && entries > maxOwnEntries {
+			return true
+		}
 		isData := d.isWritten && (ignored(rel, isDir) || filetree.IsState(rel))
 		isPlaceholder := slices.Contains([]string{".gitkeep", ".keep", ".gitignore"}, path.Base(rel))
 		return isData || isPlaceholder || isGit(rel, isDir) || isLitter(path.Base(rel))
