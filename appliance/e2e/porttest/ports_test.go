@@ -102,7 +102,7 @@ func TestDeploy_SaysOnceWhatItOpens(t *testing.T) {
 	const deploy = "skep stack deploy --detach --resolve-image never -c stack.yml shop"
 	const file = "services: {db: {image: '" + image + "', init: true, command: httpd -f -p 5432, ports: [%s], deploy: {placement: {constraints: [node.role==manager]}}}}"
 	r.page.Save("stack.yml", fmt.Sprintf(file, `"5432:5432"`))
-	entry := r.page.Find(r.run(deploy), `service shop_db opens port 5432/tcp .* write there: (.*)`)
+	entry := r.page.Find(r.run(deploy), `service shop_db opens port 5432/tcp .* write in ports: (.*)`)
 	command := r.page.Find(r.run(create+"--name web --constraint node.role==manager -p 8080:80 -p 80 -p mode=host,published=8082,target=80"+server(80)), `opens .*port 8080/tcp.* run: (.*)`)
 	r.awaitOpen(2377, 5432, 7946, 8080, 8082, 30000)
 	silently(deploy)
