@@ -382,6 +382,7 @@ func TestStart_WaitsForADeclaredPortOnWhichTheOldTaskListened(t *testing.T) {
 		"it is not declared":               {old: port},
 		"another port comes first":         {image: inImage, old: port, open: socketAt(9000), waits: true},
 		"the program has moved to another": {image: inImage, old: port, open: socketAt(9000), isLate: true},
+		"to a high port of its image":      {image: network.PortSet{network.MustParsePort("8000"): {}, network.MustParsePort("50051"): {}}, old: port, open: socketAt(50051), isLate: true},
 		"a random port is no move":         {image: inImage, old: port, open: socketAt(40000), isLate: true, waits: true},
 	} {
 		a := assignment()

@@ -27,6 +27,8 @@ type demands struct {
 	needs [][]ServedPort
 	// exposed are ports that only the image or "expose" declares, and that the old task has listened on.
 	exposed []ServedPort
+	// inImage are the ports that the image exposes.
+	inImage network.PortSet
 	// before are the TCP ports of [object.Await].
 	before []uint16
 	// checks are HTTP requests that it must answer.
@@ -79,6 +81,7 @@ func demandsOf(a *object.Assignment, healthy bool, inImage network.PortSet) (d d
 	})
 	if !healthy {
 		d.before = await.TCP
+		d.inImage = inImage
 		d.exposed = exposedOf(a, inImage, d.ports)
 	}
 	switch {
@@ -170,8 +173,11 @@ func (d *demands) serving(open Sockets) object.Serving {
 // for all ports (isLate), a port that the old task did not have stands in for those that are missing.
 func (d *demands) lacksExposed(open Sockets, isLate bool) string {
 	missing := slices.IndexFunc(d.exposed, func(p ServedPort) bool { return !open.Serve(p) })
-	hasNewPort := slices.ContainsFunc(open.Listening(), func(port uint16) bool {
-		return port < firstEphemeralPort && !slices.Contains(d.before, port)
+	hasNewPort := slices.ContainsFunc(open.Listening(), func(number uint16) bool {
+		port, _ := network.PortFrom(number, network.TCP)
+		_, isInImage := d.inImage[port]
+		isChosen := number < firstEphemeralPort || isInImage // the kernel picks random ports from there on
+		return isChosen && !slices.Contains(d.before, number)
 	})
 	if missing < 0 || isLate && hasNewPort {
 		return ""

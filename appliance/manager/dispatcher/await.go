@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/moby/moby/api/types/network"
@@ -50,7 +51,7 @@ func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision, nodeL
 		}
 	}
 	served := object.ServedOf(old.Status)
-	await.TCP = append(await.TCP, keptPorts(served.Ports, snap.Revision(old.ServiceID, old.SpecVersion), rev)...)
+	await.TCP = withoutMovedPorts(append(await.TCP, served.Ports...), old, t, snap.Revision(old.ServiceID, old.SpecVersion), rev)
 	if movesPort(old, t) {
 		for _, p := range t.Ports {
 			await.TCP = append(await.TCP, uint16(p.TargetPort))
@@ -68,14 +69,29 @@ func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision, nodeL
 	return &sent
 }
 
-// keptPorts returns the ports on which an old task has listened, without those from which the update moves a route
-// away. The new image may well go on exposing them, as by its base image. before may be nil.
-func keptPorts(listened []uint16, before, after *object.Revision) []uint16 {
-	if before == nil || len(after.Routed) == 0 {
-		return listened
+// declaredPorts returns the ports that a task publishes or has routes to.
+func declaredPorts(t *object.Task, rev *object.Revision) []uint16 {
+	ports := slices.Clone(rev.Routed)
+	for _, p := range t.Ports {
+		ports = append(ports, uint16(p.TargetPort))
 	}
-	return slices.DeleteFunc(listened, func(port uint16) bool {
-		return slices.Contains(before.Routed, port) && !slices.Contains(after.Routed, port)
+	return ports
+}
+
+// withoutMovedPorts removes the ports that an update may have moved away from. If it declares a port that the old task's
+// spec did not, only those count that it still declares: the image may expose the old port for ever, as one that is based
+// on nginx does. before may be nil.
+func withoutMovedPorts(ports []uint16, old, next *object.Task, before, after *object.Revision) []uint16 {
+	before = cmp.Or(before, &object.Revision{})
+	had, has := declaredPorts(old, before), declaredPorts(next, after)
+	exposed := after.Service.Labels[labelspec.Expose]
+	exposesOthers := exposed != "" && exposed != before.Service.Labels[labelspec.Expose]
+	declaresNewPort := slices.ContainsFunc(has, func(port uint16) bool { return !slices.Contains(had, port) })
+	if !declaresNewPort && !exposesOthers {
+		return ports
+	}
+	return slices.DeleteFunc(ports, func(port uint16) bool {
+		return !slices.Contains(has, port) && !labelspec.Exposes(after.Service.Labels, port)
 	})
 }
 

@@ -21,6 +21,7 @@ type succession struct {
 	other     object.Task
 	oldNode   object.Node
 	format    object.Format
+	revision  object.Revision
 }
 
 func newSuccession() *succession {
@@ -42,6 +43,13 @@ func newSuccession() *succession {
 	return s
 }
 
+// unpublish takes the port from the new task, and returns that task's revision.
+func (s *succession) unpublish() *object.Revision {
+	s.next.Ports = nil
+	s.revision.Service.Labels = map[string]string{}
+	return &s.revision
+}
+
 func TestWithAwait_AsksOfANewTaskWhatTheOldOneServed(t *testing.T) {
 	const nothing = "<nil>"
 	for name, c := range map[string]struct {
@@ -50,12 +58,16 @@ func TestWithAwait_AsksOfANewTaskWhatTheOldOneServed(t *testing.T) {
 	}{
 		"the same port":           {func(*succession) {}, "&{[80] [] false}"},
 		"a port that is new":      {func(s *succession) { s.next.Ports = append(s.next.Ports, swarm.PortConfig{TargetPort: 81}) }, "&{[80] [] false}"},
-		"a port that is moved":    {func(s *succession) { s.next.Ports[0].TargetPort = 81 }, "&{[80 81] [] true}"},
+		"a port that is moved":    {func(s *succession) { s.next.Ports[0].TargetPort = 81 }, "&{[81] [] true}"},
 		"UDP":                     {func(s *succession) { s.old.Ports[0].Protocol = network.UDP }, "&{[] [80] false}"},
 		"no other task serves":    {func(s *succession) { s.other.DesiredState = swarm.TaskStateShutdown }, "&{[80] [] true}"},
 		"the old one served some": {func(s *succession) { s.old.SetServing(object.ServesSomePorts) }, "&{[80] [] true}"},
 		"the old one served none": {func(s *succession) { s.old.SetServing(object.ServesNoPorts) }, nothing},
 		"the old one had more":    {func(s *succession) { s.old.Status.Message = object.Served{Ports: []uint16{9000}}.AppendTo("shutdown") }, "&{[80 9000] [] false}"},
+		"a route replaces it":     {func(s *succession) { s.unpublish().Routed = []uint16{81} }, "&{[81] [] false}"},
+		"another is exposed":      {func(s *succession) { s.unpublish().Service.Labels[labelspec.Expose] = "50051" }, nothing},
+		"it is only exposed now":  {func(s *succession) { s.unpublish().Service.Labels[labelspec.Expose] = "80" }, "&{[80] [] false}"},
+		"it is only unpublished":  {func(s *succession) { s.unpublish() }, "&{[80] [] false}"},
 		"the old one never ran":   {func(s *succession) { s.old.RunningSince = 0 }, nothing},
 		"no update":               {func(s *succession) { s.service.UpdateStatus = nil }, nothing},
 		"it runs already":         {func(s *succession) { s.next.Status.State = swarm.TaskStateRunning }, nothing},
@@ -71,7 +83,7 @@ func TestWithAwait_AsksOfANewTaskWhatTheOldOneServed(t *testing.T) {
 				tx.Create(&s.old)
 				tx.Create(&s.other)
 			})
-			sent := dispatcher.WithAwait(local.Snapshot(), &s.next, &object.Revision{}, s.format)
+			sent := dispatcher.WithAwait(local.Snapshot(), &s.next, &s.revision, s.format)
 			if got := fmt.Sprint(sent.Await); got != c.want {
 				t.Errorf("got %s, want %s", got, c.want)
 			}

@@ -208,7 +208,9 @@ func (tr *trial) judge(t *object.Task, e *evidence, unvisited bool) {
 	// The node's own request stands in for visitors, until enough of those have shown that the task serves them.
 	servesVisitors := result.requests >= enoughRequests && !result.worse
 	patienceWithError, hasNewError := tr.newError(t)
-	hasNewError = hasNewError && !servesVisitors
+	// The node asked the old task only at its start. If that has since begun to fail, this release may be the fix.
+	mayBeOldError := ready.Stored(t).Response.IsError() && e.oldFailAnyPath()
+	hasNewError = hasNewError && !servesVisitors && !mayBeOldError
 	// A stack that never becomes quiet must not put the verdict off for ever.
 	errorIsFinal := min(age, tr.quiet) >= patienceWithError || age >= patienceWithError+patience
 	switch {
@@ -216,7 +218,8 @@ func (tr *trial) judge(t *object.Task, e *evidence, unvisited bool) {
 		// A task fails only if it was in doubt in an earlier pass: a fault that all tasks share reaches one first.
 		t.Explain(object.ReasonFailsRequests, result.String())
 	case hasNewError && t.Reason.InDoubt() && errorIsFinal:
-		t.Explain(object.ReasonFailsRequests, "it responds on its route with a server error or not at all, and the old task responded well")
+		t.Explain(object.ReasonFailsRequests, "it responds on its route with a server error or not at all, and the old task responded well. "+
+			"If that is expected, name a better path with the label skep.http.check, or set skep.http.judge=false")
 	case e.silent(), hasNewError && ready.Stored(t).Response == object.RespondsNot:
 		// It may be slow to start, or hang. Only the visitors who give up count against it.
 		t.Explain(object.ReasonSilent, "")

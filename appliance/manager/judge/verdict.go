@@ -72,6 +72,18 @@ func (e *evidence) shared(path uint16) bool {
 	return latestFailed(atPath, depth) || e.oldAreDown()
 }
 
+// oldFailAnyPath reports whether the latest response of the old tasks for some path was an error.
+func (e *evidence) oldFailAnyPath() bool {
+	seen := map[uint16]bool{}
+	for _, a := range e.allOld.answers {
+		if a.failed && !seen[a.path] {
+			return true
+		}
+		seen[a.path] = true
+	}
+	return false
+}
+
 func (e *evidence) oldAreDown() bool {
 	return len(e.allOld.answers) >= 2 && latestFailed(e.allOld.answers, 2)
 }

@@ -260,6 +260,7 @@ func TestVerdicts_TheNodesRequestStandsInForVisitors(t *testing.T) {
 	for name, c := range map[string]struct {
 		old, next object.Response
 		visits    string
+		oldVisits string
 		age       time.Duration
 		want      string
 	}{
@@ -267,6 +268,8 @@ func TestVerdicts_TheNodesRequestStandsInForVisitors(t *testing.T) {
 		"a new error":                    {old: well, next: broken, want: doubtful},
 		"it lasts":                       {old: well, next: broken, age: time.Minute, want: fails},
 		"the old task had it too":        {old: broken, next: broken, age: time.Minute, want: passes},
+		"the old task has it by now":     {old: well, next: broken, oldVisits: "..xo", age: time.Minute, want: passes},
+		"it has recovered from that":     {old: well, next: broken, oldVisits: "x.o", age: time.Minute, want: fails},
 		"nothing is known of that":       {next: broken, age: time.Minute, want: passes},
 		"visitors are served regardless": {old: well, next: broken, visits: "............", age: time.Minute, want: passes},
 		"its backend is starting":        {old: well, next: gateway, age: 9 * time.Minute, want: doubtful},
@@ -275,7 +278,7 @@ func TestVerdicts_TheNodesRequestStandsInForVisitors(t *testing.T) {
 	} {
 		task := newTask()
 		task.Status.Message = object.Served{Response: c.next}.AppendTo("started")
-		s := scene{proxies: one(c.visits, ""), oldResponse: c.old, age: c.age}
+		s := scene{proxies: one(c.visits, c.oldVisits), oldResponse: c.old, age: c.age}
 		if got := verdictOn(s.look(s.look(task))); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
