@@ -25,11 +25,11 @@ import (
 // A colleague's checkout or that of CI may lack the .env or the override file of the last deploy. The database would
 // then restart with an empty password, or a folder's backups would stop. This file refuses such a deploy.
 
-// checkSupplied returns an error if the checkout lacks a file that the last deploy read, and the stack would lose
-// something by that. With --allow-empty it only warns.
+// checkSupplied returns an error if the checkout lacks a file that an earlier deploy read, and the stack would lose
+// something by that. With --allow-empty it only warns. It also adds to p.Supplied what the next deploy has to know.
 func (p *prepared) checkSupplied(ctx context.Context, running map[string]swarm.ServiceSpec) error {
 	gap := gapOf(p.Project, running)
-	if len(running) == 0 || len(gap.emptied)+len(gap.dropped)+len(gap.volumes) == 0 {
+	if len(running) == 0 || len(gap.emptied)+len(gap.dropped)+len(gap.volumes)+len(p.Used) == 0 {
 		return nil
 	}
 	var last api.StackFile
@@ -38,16 +38,29 @@ func (p *prepared) checkSupplied(ctx context.Context, running map[string]swarm.S
 	}
 	_, supplied := object.SplitSupplied(last.Missing) // an earlier server leaves them there
 	maps.Copy(supplied, last.Supplied)
-	losses := gap.losses(supplied, p.OptionalEnvFiles, func(file string) bool {
+	isMissing := func(file string) bool {
 		_, err := os.Stat(filepath.Join(p.checkout.Dir, filepath.FromSlash(file)))
 		return errors.Is(err, fs.ErrNotExist)
-	})
+	}
+	inheritSupplied(&p.Project, supplied, isMissing)
+	losses := gap.losses(supplied, p.OptionalEnvFiles, isMissing)
 	if len(losses) > 0 && !p.server.allowEmpty {
 		return fmt.Errorf("nothing is deployed, because %s. Copy the file into this checkout, provide its settings in another way, or give --allow-empty",
 			apiclient.Printable(strings.Join(losses, "; ")))
 	}
 	p.Alerts = append(p.Alerts, losses...)
 	return nil
+}
+
+// inheritSupplied keeps the record of a missing file for the variables that this deploy gets in another way, as CI does
+// from its environment. Otherwise one such deploy would let the next one empty them.
+func inheritSupplied(p *compose.Project, supplied map[string][]string, isMissing func(file string) bool) {
+	for file, names := range supplied {
+		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return p.Used[name].Value == "" })
+		if len(names) > 0 && isMissing(file) {
+			p.Supplied[file] = names
+		}
+	}
 }
 
 // gap is what a deploy would take from a stack, whether or not the user means that.
@@ -106,7 +119,7 @@ func (g gap) losses(supplied map[string][]string, optional []string, isMissing f
 			effects = append(effects, "the backups of volume "+strings.Join(g.volumes, ", ")+" would stop")
 		}
 		if len(effects) > 0 && isMissing(file) {
-			losses = append(losses, "this checkout lacks "+file+", which the last deploy read: "+strings.Join(effects, ", and "))
+			losses = append(losses, "this checkout lacks "+file+", which an earlier deploy read: "+strings.Join(effects, ", and "))
 		}
 	}
 	return losses

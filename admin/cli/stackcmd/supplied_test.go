@@ -26,7 +26,7 @@ func TestRule5_AMissingFileOfTheLastDeployIsALoss(t *testing.T) {
 		shellThen, shell map[string]string
 		want             string
 	}{
-		".env":                {first: byVariable, files: dotEnv, want: ".env, which the last deploy read: PW would become empty"},
+		".env":                {first: byVariable, files: dotEnv, want: ".env, which an earlier deploy read: PW would become empty"},
 		"by name":             {first: db("environment: [PW]"), files: dotEnv, want: "PW would become empty"},
 		"an empty default":    {first: db("command: 'a ${PW:-}'"), files: dotEnv, want: "PW would become empty"},
 		"optional env_file":   {first: db("env_file: [{path: .env, required: false}]"), files: dotEnv, want: "PW would become empty"},
@@ -36,7 +36,7 @@ func TestRule5_AMissingFileOfTheLastDeployIsALoss(t *testing.T) {
 		"from the shell then": {first: byVariable, shellThen: map[string]string{"PW": "secret"}},
 		"no longer used":      {first: db("environment: {PW: '${PW}'}"), next: db(""), files: dotEnv},
 		"an inactive profile": {first: "services: {db: {image: db}, tool: {image: '${PW}a', profiles: [a]}}", files: dotEnv},
-		"an override":         {first: db(""), files: map[string]string{override: "services: {db: {environment: [A=1]}}"}, want: override + ", which the last deploy read: A would"},
+		"an override":         {first: db(""), files: map[string]string{override: "services: {db: {environment: [A=1]}}"}, want: override + ", which an earlier deploy read: A would"},
 		"moved into the file": {first: db(""), next: db("environment: [A=2]"), files: map[string]string{override: "services: {db: {environment: [A=1]}}"}},
 		"removed from it":     {first: db("environment: [B=1]"), next: db("environment: [A=1]"), files: map[string]string{override: "services: {db: {environment: [A=1]}}"}},
 		"backups":             {first: db(""), files: map[string]string{override: "volumes: {data: {driver_opts: {backup: offsite}}}"}, want: "the backups of volume s_data would stop"},
