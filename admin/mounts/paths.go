@@ -140,6 +140,14 @@ func (m *Path) Unchanged(running []string) {
 // Asked reports whether the file has asked for read-only files, so that this kind is not a guess.
 func (m *Path) Asked() bool { return m.ReadOnly || m.chosen != "" }
 
+// knownNodes returns m.Nodes without those that could not be asked, and did not have the path at the last deploy.
+func (m *Path) knownNodes() []*Node {
+	return slices.DeleteFunc(slices.Clone(m.Nodes), func(n *Node) bool {
+		mayHaveHadIt := len(m.Earlier.Nodes) == 0 || slices.Contains(m.Earlier.Nodes, n.ID)
+		return !n.Answered && !mayHaveHadIt
+	})
+}
+
 func (m *Path) decision(s *Swarm) object.MountDecision {
 	d := object.MountDecision{Service: s.NameOf(m.Service), Target: m.Target, Source: m.Key, As: m.As}
 	switch {
@@ -148,11 +156,8 @@ func (m *Path) decision(s *Swarm) object.MountDecision {
 		d.Ignored = m.Ignored
 	case m.As == object.MountBind:
 		d.Data = m.NodePath
-		for _, n := range m.Nodes {
-			mayHaveHadIt := len(m.Earlier.Nodes) == 0 || slices.Contains(m.Earlier.Nodes, n.ID)
-			if n.Answered || mayHaveHadIt {
-				d.Nodes = append(d.Nodes, n.ID)
-			}
+		for _, n := range m.knownNodes() {
+			d.Nodes = append(d.Nodes, n.ID)
 		}
 	case m.Folder.Local:
 		d.As, d.Data = object.MountLocal, m.Folder.Name

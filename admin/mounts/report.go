@@ -67,8 +67,10 @@ func (m *Path) outcome() string {
 		return "travels with the stack, read-only (" + m.Size + ")"
 	case m.As == object.MountBind && len(m.Nodes) == 0:
 		return "is a bind mount of " + m.NodePath + ", which no node has"
+	case m.As == object.MountBind && len(m.knownNodes()) == 0:
+		return "is a bind mount of " + m.NodePath
 	case m.As == object.MountBind:
-		return "is a bind mount of " + m.NodePath + " on " + names(m.Nodes)
+		return "is a bind mount of " + m.NodePath + " on " + names(m.knownNodes())
 	case m.Source != m.Folder.Source:
 		return "is in " + m.Folder.outcome()
 	}

@@ -32,6 +32,8 @@ type Swarm struct {
 	Secrets map[string]swarm.Secret
 	// Local says which nodes have the volumes of [NamedVolumes] as local ones.
 	Local api.VolumeHolders
+	// Running has the tasks whose containers run, by the full names of their services.
+	Running map[string][]swarm.Task
 	// Created is when the oldest of the services was, or zero.
 	Created time.Time
 	// Restricted is set if the deploy may neither see the nodes' paths nor write to volumes.

@@ -59,6 +59,10 @@ func (p *Plan) compareBinds(in mounts.Input, onNode describers) {
 			}
 			seen[n.ID+m.Source] = true
 			folder := nodeFolder{source: m.Source, path: m.NodePath, isWritten: p.mounts.Writes(m.Source)}
+			folder.isUnused = func(dir string) bool { // tasks that run without node_modules do not need a laptop's
+				theirs, err := onNode(n.ID)([]filetree.File{{Path: path.Join(m.NodePath, dir)}})
+				return isCoveredIn(m, dir) || err == nil && len(theirs) == 0
+			}
 			edited, err := folder.edits(in.Checkout.Dir, onNode(n.ID))
 			where := fmt.Sprintf("%s mounts %s on %s", m.Service.Name, m.NodePath, n.Name)
 			switch {
@@ -76,24 +80,32 @@ func (p *Plan) compareBinds(in mounts.Input, onNode describers) {
 }
 
 // compareTaken compares the checkout with the node's folders that become volumes. An edit is applied to the copy if
-// the node's file is older than the stack, because then none of its tasks has changed that file.
-func (p *Plan) compareTaken(in mounts.Input, onNode describers) error {
+// the node's file is older than the stack, because then none of its tasks has changed that file. Neither has
+// one if git has the node's content, which is then from a pull.
+func (p *Plan) compareTaken(ctx context.Context, in mounts.Input, onNode describers) error {
 	for _, v := range p.volumes {
 		if v.From == nil {
 			continue
 		}
-		folder := nodeFolder{source: v.Source, path: v.From.Path, isWritten: true}
+		folder := nodeFolder{source: v.Source, path: v.From.Path, isWritten: true, isUnused: v.isCovered}
 		edited, err := folder.edits(in.Checkout.Dir, onNode(v.From.Node.ID))
 		if err != nil {
 			return fmt.Errorf("compare %s with %s on %s: %w", v.Key, v.From.Path, v.From.Node.Name, err)
 		}
 		conflicts := slices.DeleteFunc(slices.Clone(edited), func(e editedFile) bool { return e.theirs.IsZero() || e.theirs.Before(in.Swarm.Created) })
+		// One conflict withholds all edits, so git is not asked about the files after it.
+		for len(conflicts) > 0 && isCommitted(ctx, conflicts[0], onNode(v.From.Node.ID)) {
+			conflicts = conflicts[1:]
+		}
 		if len(conflicts) > 0 {
 			p.withhold(fmt.Sprintf("no edit of %s arrives, because tasks may have changed the same files on %s: %s", v.Key, v.From.Node.Name, folder.name(v.Key, conflicts)),
-				fmt.Sprintf("Make those files the same in %s and in %s on %s, or name them in .gitignore if they are data", v.Key, v.From.Path, v.From.Node.Name))
+				fmt.Sprintf("Before volume %s exists, make those files the same in %s and in %s on %s, or name them in .gitignore if they are data. "+
+					"Afterwards, deploy once with the node's version of those files, and then with your edits", v.Name, v.Key, v.From.Path, v.From.Node.Name))
 			continue
 		}
 		v.firstEdits = edited
+		v.list(in) // for the record of its first version
+		v.tracked = trackedIn(ctx, v.dir())
 		if len(edited) > 0 {
 			p.News = append(p.News, fmt.Sprintf("Volume %s also gets your edits: %s", v.Name, folder.name(v.Key, edited)))
 		}
@@ -137,6 +149,8 @@ type nodeFolder struct {
 	source, path string
 	// isWritten is set if a task may write there, so that it can hold data.
 	isWritten bool
+	// isUnused reports whether the tasks do without a directory such as vendor.
+	isUnused func(dir string) bool
 }
 
 // name lists edits as paths of the project.
@@ -148,8 +162,24 @@ func (d nodeFolder) name(key string, edited []editedFile) string {
 	return filetree.Some(paths)
 }
 
+// libraries returns a matcher for the ignored paths that the tasks use as code.
+func (d nodeFolder) libraries(rules *filetree.Rules) filetree.Matcher {
+	isUsed := map[string]bool{}
+	return func(rel string, isDir bool) bool {
+		if isDir {
+			rel = path.Join(rel, "any name")
+		}
+		dir := rules.IgnoredDir(rel)
+		if _, known := isUsed[dir]; !known {
+			isUsed[dir] = rules.IsBuilt(dir) && !d.isUnused(dir)
+		}
+		return isUsed[dir] && !filetree.InCache(rel)
+	}
+}
+
 // edits returns the files of this machine that the node lacks, or has with other content. In a folder that tasks
 // write, a file is data and no edit if git ignores it, if it is a database or a log, or if the node's is newer.
+// An ignored directory such as vendor is code.
 func (d nodeFolder) edits(project string, describe describer) ([]editedFile, error) {
 	info, err := os.Stat(d.source)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // this user has not edited it
@@ -173,6 +203,7 @@ func (d nodeFolder) edits(project string, describe describer) ([]editedFile, err
 	if d.isWritten && !info.IsDir() && (ignored(info.Name(), false) || filetree.IsState(info.Name())) {
 		return nil, nil
 	}
+	isLibrary := d.libraries(rules.Rules())
 	a := archive{source: d.source, top: d.path}
 	entries := 0
 	a.skip = func(rel string, isDir bool) bool {
@@ -180,7 +211,7 @@ func (d nodeFolder) edits(project string, describe describer) ([]editedFile, err
 		if seemsSame && entries > maxOwnEntries {
 			return true
 		}
-		isData := d.isWritten && (ignored(rel, isDir) || filetree.IsState(rel))
+		isData := d.isWritten && (ignored(rel, isDir) && !isLibrary(rel, isDir) || filetree.IsState(rel))
 		isPlaceholder := slices.Contains([]string{".gitkeep", ".keep", ".gitignore"}, path.Base(rel))
 		return isData || isPlaceholder || isGit(rel, isDir) || isLitter(path.Base(rel))
 	}

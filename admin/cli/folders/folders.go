@@ -70,6 +70,7 @@ func Prepare(ctx context.Context, c client.APIClient, project Project) (*Plan, e
 		return nil, err
 	}
 	p.client = c
+	p.restartForReplaced(ctx, in, nodeDescribers(ctx, c, in.Swarm))
 	p.moves, err = planMoves(ctx, c, in)
 	return p, err
 }
@@ -104,9 +105,10 @@ func plan(ctx context.Context, in mounts.Input, ask asker, onNode describers) (_
 			p.withhold(text, v.remedy())
 		}
 		p.Withheld = append(p.Withheld, v.editsOfOmitted(ctx, ask)...) // each has its remedy
+		p.Withheld = append(p.Withheld, v.editsOfTaken()...)
 		v.warnOfSpared(in)
 	}
-	if err = p.compareTaken(in, onNode); err != nil {
+	if err = p.compareTaken(ctx, in, onNode); err != nil {
 		return nil, err
 	}
 	p.compareBinds(in, onNode)

@@ -218,6 +218,19 @@ func TestVersion_NamesLibrariesThatAreTooLarge(t *testing.T) {
 	}
 }
 
+func TestVersion_NamesLibrariesThatACopyOfANodesFolderLacks(t *testing.T) {
+	w := world{dir: newFolder(t)}.deployed(t, web("./init:/d"))
+	put(t, w.dir+"/.gitignore", []byte("vendor"))
+	edit(t, w.dir+"/init/vendor/lib")
+	w.known.Volumes[0].Labels[labelspec.From] = "a:/srv/init"
+	w.state.Change = &filetree.Change{Guarded: true, LeftOut: []string{"vendor/lib"}}
+	for mounts, want := range map[string]int{"./init:/d": 1, "./init:/d, /d/vendor": 0} {
+		if p, _, err := w.plan(t, web(mounts)); err != nil || len(p.Withheld) != want {
+			t.Errorf("%s: got %+v (%v)", mounts, p, err)
+		}
+	}
+}
+
 func TestPlan_RefusesAHugeGitignore(t *testing.T) {
 	w := world{dir: newFolder(t)}
 	putHuge(t, w.dir+"/.gitignore")

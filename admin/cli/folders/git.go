@@ -1,6 +1,7 @@
 package folders
 
 import (
+	"bytes"
 	"context"
 	"os/exec"
 	"path/filepath"
@@ -37,6 +38,29 @@ func (v *volume) dir() string {
 // trackedIn returns the files that git tracks in a directory, or nil if it cannot tell.
 func trackedIn(ctx context.Context, dir string) map[string]bool {
 	return gitPaths(ctx, dir, "ls-files", "-z", "--recurse-submodules")
+}
+
+// isCommitted reports whether a node's content of an edited file is that of one of its last commits.
+func isCommitted(ctx context.Context, e editedFile, describe describer) bool {
+	if e.onDisk == "" {
+		return false
+	}
+	dir, name := filepath.Dir(e.onDisk), "./"+filepath.Base(e.onDisk)
+	for commit := range gitPaths(ctx, dir, "log", "-z", "--format=%H", "--max-count=20", "--", name) {
+		if commit == "" {
+			continue
+		}
+		content, err := exec.CommandContext(ctx, "git", "-C", dir, "cat-file", "blob", commit+":"+name).Output()
+		if err != nil { // that commit has deleted it
+			continue
+		}
+		sum, _ := filetree.Sum(0, bytes.NewReader(content))                               // bytes cannot fail
+		theirs, _ := describe([]filetree.File{{Path: e.Path, Size: int64(len(content))}}) // after an error, it is not known
+		if len(theirs) == 1 && filetree.SameContent(sum, theirs[0].Sum) {
+			return true
+		}
+	}
+	return false
 }
 
 // gitFacts returns what git says of the files of the version.

@@ -183,9 +183,29 @@ func (v *volume) editsOfOmitted(ctx context.Context, ask asker) (withheld []stri
 
 // isCovered reports whether no task sees a directory of the volume, because another mount is in its place.
 func (v *volume) isCovered(dir string) bool {
-	return !slices.ContainsFunc(v.Mounts, func(m *mounts.Path) bool {
-		target := path.Join(m.Target, dir)
-		isOver := func(other types.ServiceVolumeConfig) bool { return path.Clean(other.Target) == target }
-		return m.Source == v.Source && !slices.ContainsFunc(m.Service.Volumes, isOver)
+	return !slices.ContainsFunc(v.Mounts, func(m *mounts.Path) bool { return m.Source == v.Source && !isCoveredIn(m, dir) })
+}
+
+// isCoveredIn reports whether the service of a mount has another one in the place of one of its directories.
+func isCoveredIn(m *mounts.Path, dir string) bool {
+	target := path.Join(m.Target, dir)
+	return slices.ContainsFunc(m.Service.Volumes, func(other types.ServiceVolumeConfig) bool { return path.Clean(other.Target) == target })
+}
+
+// editsOfTaken returns a sentence if edits of a directory such as vendor are left out of a volume that was copied from
+// a node. Nothing shows whether tasks or a user have installed it there, so the new code may well need those edits.
+func (v *volume) editsOfTaken() []string {
+	if !v.Takes() || v.state.Change == nil {
+		return nil
+	}
+	rules := v.travelling.ignore.Rules()
+	libraries := slices.DeleteFunc(slices.Clone(v.state.Change.LeftOut), func(name string) bool {
+		dir := rules.IgnoredDir(name)
+		return !rules.IsBuilt(dir) || filetree.InCache(name) || v.isCovered(dir)
 	})
+	if len(libraries) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("libraries in %s changed but were not deployed, because tasks may have installed those in volume %s: %s. "+
+		"Put them into the image and mount a volume over their directory, or remove it from this checkout if tasks install it", v.Key, v.Name, filetree.Some(libraries))}
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/docker/cli/cli/compose/types"
+	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	"skep/admin/api"
@@ -98,8 +99,13 @@ func findTasks(ctx context.Context, c client.APIClient, s *mounts.Swarm) error {
 			s.Created = service.CreatedAt
 		}
 	}
+	s.Running = map[string][]swarm.Task{}
 	for _, t := range tasks.Items {
-		onNode[t.NodeID] = append(onNode[t.NodeID], names[t.ServiceID])
+		name := names[t.ServiceID]
+		onNode[t.NodeID] = append(onNode[t.NodeID], name)
+		if t.Status.State == swarm.TaskStateRunning && t.Status.ContainerStatus != nil && t.Spec.ContainerSpec != nil {
+			s.Running[name] = append(s.Running[name], t)
+		}
 	}
 	for _, n := range s.Nodes {
 		n.Runs = onNode[n.ID]

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 
 	"skep/admin/cli/apiclient"
 	"skep/admin/mounts"
+	"skep/exec/filetree"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -48,6 +48,10 @@ func (f filler) take(ctx context.Context, v *volume) error {
 	if err = f.applyFirstEdits(ctx, v, isCopied); err != nil {
 		return err
 	}
+	if isCopied && v.here.version != "" && f.swarm.AllHave(filetree.MergeLevel) {
+		// Without a record, the next edit would look like a conflict with a task.
+		_ = v.record(ctx, homeAsker(f.client, f.swarm), time.Time{}) // the next deploy without edits tries again
+	}
 	for _, m := range v.Mounts {
 		if m.Folder != v.Folder {
 			continue
@@ -65,20 +69,23 @@ func (f filler) applyFirstEdits(ctx context.Context, v *volume, isCopied bool) e
 		fmt.Fprintf(f.out.Err(), "Volume %s had data already, and has not got your edits: deploy again\n", v.Name)
 		return nil
 	}
+	if len(v.firstEdits) == 0 {
+		return nil
+	}
+	// The tasks are waiting, and vendor may have thousands of edits, so all go in one archive.
+	wanted := map[string]bool{}
 	for _, e := range v.firstEdits {
-		rel := strings.TrimPrefix(e.Path, v.From.Path)
-		source := filepath.Join(v.Source, filepath.FromSlash(rel))
-		content := archive{source: source, top: v.Subpath(source)}
-		if e.link != "" { // an archive follows a link at its source
-			content = archive{source: filepath.Dir(source), top: path.Dir(v.Subpath(source))}
-			content.skip = func(name string, _ bool) bool { return name != filepath.Base(source) }
+		rel := strings.TrimPrefix(strings.TrimPrefix(e.Path, v.From.Path), "/")
+		wanted[rel] = true
+		for dir := range filetree.Parents(rel) {
+			wanted[dir] = true
 		}
-		reader := content.reader()
-		_, err := apiclient.VolumeFiles{APIClient: f.client}.CopyToContainer(ctx, v.Name, client.CopyToContainerOptions{DestinationPath: "/", Content: reader})
-		_ = reader.Close() // the copy has any error
-		if err != nil {
-			return fmt.Errorf("copy %s%s: %w", v.Key, rel, err)
-		}
+	}
+	content := archive{source: v.Source, top: path.Clean(v.Subpath(v.Source)), skip: func(rel string, _ bool) bool { return !wanted[rel] }}.reader()
+	defer content.Close()
+	_, err := apiclient.VolumeFiles{APIClient: f.client}.CopyToContainer(ctx, v.Name, client.CopyToContainerOptions{DestinationPath: "/", Content: content})
+	if err != nil {
+		return fmt.Errorf("copy the edits: %w", err)
 	}
 	return nil
 }

@@ -170,7 +170,8 @@ func (v opened) tryMerge(ctx context.Context, q filetree.Question) (_ *filetree.
 	if err != nil {
 		return nil, err
 	}
-	change := filetree.Merge(base, next, newView(v.Root))
+	present := newView(v.Root)
+	change := filetree.Merge(base, next, present)
 	hasEdits := len(change.Place)+len(change.Remove)+len(change.Conflicts) > 0
 	if !q.Record || hasEdits || v.given().Given != "" {
 		return &change, nil
@@ -178,6 +179,14 @@ func (v opened) tryMerge(ctx context.Context, q filetree.Question) (_ *filetree.
 	for _, name := range change.Adopt {
 		info, err := v.Lstat(name)
 		markSent(v.Root, name, next.Sums[name], err != nil || info.ModTime().After(q.Since))
+	}
+	// The next version may come from a clone without vendor. Only these marks then show that it is not the tasks' own.
+	rules := next.Ignore.Rules()
+	for name, sum := range next.Sums {
+		isLibrary := rules.IsBuilt(rules.IgnoredDir(name)) && !filetree.InCache(name)
+		if isLibrary && present.Look(name).Sum == sum {
+			markSent(v.Root, name, sum, false)
+		}
 	}
 	return &change, errors.Join(v.keepManifest(next), v.noteGiven(q.Version, time.Now()))
 }
