@@ -54,6 +54,8 @@ type serviceStatus struct {
 	hasNewTask bool
 	// jobRunning is set while the service runs a migration, or waits for that of an earlier release.
 	jobRunning bool
+	// mayMigrate is set while a new task's program is alive and not ready yet. Many migrate their database at that time.
+	mayMigrate bool
 	// isHeldUp is set if it starts later than usual, for a reason that the user should know.
 	isHeldUp bool
 	// completed is set if the service's tasks have done their work and ended.
@@ -105,6 +107,8 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 	}
 	status.monitored = updateState(live) == swarm.UpdateStateUpdating || updateState(live) == swarm.UpdateStateRollbackStarted
 	status.jobRunning = status.condition == starting && s.Migrates(live)
+	hasStartedProgram := slices.ContainsFunc(t.pending, func(t Task) bool { return t.UpToDate && t.Status.State == swarm.TaskStateStarting })
+	status.mayMigrate = status.condition == silent || status.condition == starting && hasStartedProgram
 	status.hasNewTask = slices.ContainsFunc(t.running, func(t Task) bool { return t.Version.Index > r.Since })
 	return status
 }

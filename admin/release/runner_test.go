@@ -242,6 +242,27 @@ func TestRun_LetsAMigrationEndBeforeItFails(t *testing.T) {
 	})
 }
 
+func TestRule8_AnAtomicReleaseLetsAnEntrypointFinishBeforeItFails(t *testing.T) {
+	needs.Slow(t)
+	const migration = time.Minute
+	for _, task := range []string{"starting", "starting not-serving"} {
+		synctest.Test(t, func(t *testing.T) {
+			services := func(version string) []swarm.ServiceSpec {
+				return []swarm.ServiceSpec{specOf("web", version), specOf("worker", version, neverRestarted)}
+			}
+			f := &fakeSwarm{State: stateOf(services("1")...), after: func(service string, since time.Duration) []string {
+				return append(only("s_web", migration, task)(service, since), only("s_worker", 0, "failed")(service, since)...)
+			}}
+			planned := plan(nil, f.State, services("2")...)
+			planned.Release.Atomic = true
+			f.run(t, planned)
+			if took := time.Since(f.began); f.saved.Outcome != object.Failed || took < migration || took > 2*migration {
+				t.Errorf("with a task that is %s: ended as %s after %v", task, f.saved.Outcome, took)
+			}
+		})
+	}
+}
+
 func TestRun_WaitsForTheMigrationOfAnEarlierRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeSwarm{State: stateOf(shop("1")...), after: only("s_migrate", 0, "running")}

@@ -66,6 +66,8 @@ func (v *verdict) outcome(r *object.Release, statuses map[string]serviceStatus, 
 		return object.Superseded
 	case hasFailed && jobIsRunning:
 		return object.Deploying // the outcome of the migration belongs to the result
+	case hasFailed && r.Atomic && v.mayCutMigration(r, statuses, now):
+		return object.Deploying // the rollback would follow at once
 	case hasFailed:
 		return object.Failed
 	case anyIn(statuses, waiting, starting, silent, failing):
@@ -98,6 +100,16 @@ func (v *verdict) hasFailed(r *object.Release, statuses map[string]serviceStatus
 		hasFailed = hasFailed || isFinal || isOverdue || isTooSlow
 	}
 	return hasFailed
+}
+
+// mayCutMigration reports whether a new task may be migrating, and has time left for that.
+func (v *verdict) mayCutMigration(r *object.Release, statuses map[string]serviceStatus, now time.Time) bool {
+	for name, status := range statuses {
+		if status.mayMigrate && !v.isSilentTooLong(r.Step(name), status, now) {
+			return true
+		}
+	}
+	return false
 }
 
 // anyIn reports whether a service is in one of the conditions.

@@ -64,6 +64,9 @@ func taskEndpoints(snap *store.Snapshot, t *object.Task, unserved bool) (out []w
 			Network: n.ID, ID: t.ID, Service: t.ServiceID, Node: t.NodeID, State: s,
 			Addresses: addresses(n.Addresses), Names: ownNames(names, service, n.Aliases), Aliases: n.Aliases,
 		}
+		if waitsForPrivatePorts(t, rev) {
+			e.Names = slices.Concat(e.Names, peerNames(service, n.Aliases))
+		}
 		if t.IsPreDeploy() { // like a container without a name, it gets none of the service's traffic
 			e.Service, e.Names = "", nil
 		}

@@ -21,6 +21,22 @@ func waitsForPorts(t *object.Task) bool {
 	return waits && t.Status.State == swarm.TaskStateStarting
 }
 
+// waitsForPrivatePorts reports whether a task waits for its ports, none of which is published or has a route. The replicas
+// of a clustered program often listen only once they have found each other and themselves in DNS. Such a task is therefore
+// listed under [peerNames], while the service's own name and its virtual address still lead to the tasks that are ready.
+func waitsForPrivatePorts(t *object.Task, rev *object.Revision) bool {
+	return waitsForPorts(t) && rev != nil && len(t.Ports) == 0 && len(rev.Routed) == 0
+}
+
+// peerNames returns the names that list the tasks of a service.
+func peerNames(service string, aliases []string) []string {
+	names := []string{"tasks." + service}
+	for _, alias := range aliases {
+		names = append(names, "tasks."+alias)
+	}
+	return names
+}
+
 // mayServeSome reports whether a task that waits for its ports might already serve connections from outside.
 // That takes several ports, since at least one is not served. If the user has given a route a check, the
 // task gets no connections early.

@@ -236,11 +236,20 @@ func (tr *trial) judge(t *object.Task, e *evidence, unvisited bool) {
 	}
 }
 
+// hasOnlyFailed reports whether no task of t's revision has responded well or passed its trial. Such a revision is no
+// standard for the next one, which is usually meant to fix it.
+func (tr *trial) hasOnlyFailed(t *object.Task) bool {
+	return object.ServedOf(t.Status).Response.IsError() && !slices.ContainsFunc(tr.tasks, func(o *object.Task) bool {
+		wasGood := object.ServedOf(o.Status).Response == object.RespondsWell || o.Serving == object.ServesRequests
+		return o.SpecVersion == t.SpecVersion && wasGood
+	})
+}
+
 // newError reports whether a task responds to its node's requests with a server error or no longer at all, whereas its
 // predecessor has responded well. limit is how long that may last while the rest of the stack is quiet.
 func (tr *trial) newError(t *object.Task) (limit time.Duration, has bool) {
 	response := object.ServedOf(t.Status).Response
-	old := replace.Predecessor(slices.Values(tr.tasks), t)
+	old := replace.Predecessor(slices.Values(slices.DeleteFunc(slices.Clone(tr.tasks), tr.hasOnlyFailed)), t)
 	has = response > object.RespondsWell && old != nil && object.ServedOf(old.Status).Response == object.RespondsWell
 	if response != object.RespondsWithError { // its program, or the one behind its web server, may be running a migration
 		return ready.Limit(&tr.service.Spec), has

@@ -284,3 +284,21 @@ func TestVerdicts_TheNodesRequestStandsInForVisitors(t *testing.T) {
 		}
 	}
 }
+
+func TestNewError_AFailedReleaseIsNoStandardForItsFix(t *testing.T) {
+	for _, hasPassed := range []bool{false, true} {
+		tr := trial{service: &object.Service{}}
+		for i, response := range []object.Response{object.RespondsWell, object.RespondsWithError, object.RespondsWithError} {
+			task := taskAt(byte(i), uint64(i+1))
+			task.RunningSince = int64(i + 1)
+			task.Status.Message = object.Served{Response: response}.AppendTo("started")
+			tr.tasks = append(tr.tasks, task)
+		}
+		if hasPassed {
+			tr.tasks[1].Serving = object.ServesRequests
+		}
+		if _, isNew := tr.newError(tr.tasks[2]); isNew == hasPassed {
+			t.Errorf("the release before it has passed: %t, and the error is new: %t", hasPassed, isNew)
+		}
+	}
+}
