@@ -105,7 +105,7 @@ func plan(ctx context.Context, in mounts.Input, ask asker, onNode describers) (_
 			p.withhold(text, v.remedy())
 		}
 		p.Withheld = append(p.Withheld, v.editsOfOmitted(ctx, ask)...) // each has its remedy
-		p.Withheld = append(p.Withheld, v.editsOfTaken()...)
+		p.Withheld = append(p.Withheld, v.reportLibraries(in)...)
 		v.warnOfSpared(in)
 	}
 	if err = p.compareTaken(ctx, in, onNode); err != nil {

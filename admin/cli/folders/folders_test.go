@@ -231,6 +231,16 @@ func TestVersion_NamesLibrariesThatACopyOfANodesFolderLacks(t *testing.T) {
 	}
 }
 
+func TestVersion_NamesLibrariesNextToAStaleFile(t *testing.T) {
+	w := world{dir: newFolder(t)}.deployed(t, web("./init:/d"))
+	put(t, w.dir+"/.gitignore", []byte("vendor\n.env"))
+	edit(t, w.dir+"/init/vendor/lib")
+	w.state.Change = &filetree.Change{Guarded: true, LeftOut: []string{".env", "vendor/lib"}, Stale: []string{".env"}}
+	if got := w.outcome(t, web("./init:/d")); !strings.Contains(got, "libraries in ./init changed but were not deployed") {
+		t.Errorf("got %s", got)
+	}
+}
+
 func TestPlan_RefusesAHugeGitignore(t *testing.T) {
 	w := world{dir: newFolder(t)}
 	putHuge(t, w.dir+"/.gitignore")

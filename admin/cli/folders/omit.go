@@ -192,10 +192,10 @@ func isCoveredIn(m *mounts.Path, dir string) bool {
 	return slices.ContainsFunc(m.Service.Volumes, func(other types.ServiceVolumeConfig) bool { return path.Clean(other.Target) == target })
 }
 
-// editsOfTaken returns a sentence if edits of a directory such as vendor are left out of a volume that was copied from
-// a node. Nothing shows whether tasks or a user have installed it there, so the new code may well need those edits.
-func (v *volume) editsOfTaken() []string {
-	if !v.Takes() || v.state.Change == nil {
+// reportLibraries names the edits of a directory such as vendor that are left out. They count as withheld if the volume
+// was copied from a node, where a user has probably installed it. Otherwise a task has, and may do so at each start.
+func (v *volume) reportLibraries(in mounts.Input) (withheld []string) {
+	if v.state.Change == nil {
 		return nil
 	}
 	rules := v.travelling.ignore.Rules()
@@ -206,6 +206,11 @@ func (v *volume) editsOfTaken() []string {
 	if len(libraries) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("libraries in %s changed but were not deployed, because tasks may have installed those in volume %s: %s. "+
-		"Put them into the image and mount a volume over their directory, or remove it from this checkout if tasks install it", v.Key, v.Name, filetree.Some(libraries))}
+	text := fmt.Sprintf("libraries in %s changed but were not deployed, because tasks may have installed those in volume %s: %s. "+
+		"Put them into the image and mount a volume over their directory, or remove it from this checkout if tasks install it", v.Key, v.Name, filetree.Some(libraries))
+	if v.Takes() {
+		return []string{text}
+	}
+	alert(in, "%s", text)
+	return nil
 }
