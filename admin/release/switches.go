@@ -50,7 +50,9 @@ func VolumeSwitches(r *object.Release, now State) (switches []VolumeSwitch) {
 			isRenamed := r.Step(from.service).Action == object.StepRemove && r.Step(to.service).Action == object.StepCreate
 			takesItsPlace := from.service == to.service || isRenamed && from.Target == to.Target
 			isCopyUnfinished := now.Unfilled[from.Source] // the earlier source then still has the newest data
-			isOtherData := from.Source != to.Source && !hasSource(wanted, from) && !hasSource(present, to)
+			// pg_upgrade needs both volumes, so the old one may still be mounted, at another path.
+			isMountedAgain := !hasSource(present, to) || from.Target == to.Target
+			isOtherData := from.Source != to.Source && !hasSource(wanted, from) && isMountedAgain
 			if takesItsPlace && isOtherData && !isCopyUnfinished {
 				switches = append(switches, VolumeSwitch{Service: to.service, From: from.Mount, To: to.Mount})
 			}

@@ -27,6 +27,7 @@ func TestRule13_ARollbackFindsEverySwitchToOtherData(t *testing.T) {
 	for name, tt := range map[string]struct{ earlier, present, want string }{
 		"a new volume":              {earlier: "db pg16:/d", present: "db pg17:/d", want: "service s_db would switch from pg17 to pg16"},
 		"at a new path":             {earlier: "db pg17:/pg/data", present: "db pg18:/pg", want: "service s_db would switch from pg18 to pg17"},
+		"next to the old volume":    {earlier: "db pg16:/d", present: "db pg16:/old pg17:/d", want: "service s_db would switch from pg17 to pg16"},
 		"under a new name":          {earlier: "db pg16:/d", present: "db17 pg17:/d", want: "service s_db would switch from pg17 to pg16"},
 		"another directory":         {earlier: "db /srv/a:/d", present: "db /srv/b:/d", want: "service s_db would switch from /srv/b to /srv/a"},
 		"the same volume elsewhere": {earlier: "db pg:/a", present: "db pg:/b"},

@@ -92,6 +92,8 @@ type Resolution struct {
 	Source Source
 	// At is that of the claim, if the source is Made or Stale.
 	At time.Time
+	// ByDeploy is that of the claim, if the source is Made.
+	ByDeploy bool
 	// Refusal is the error of a registry that has answered, if the source is Stale: it wants
 	// a login, or has no such tag.
 	Refusal error

@@ -189,6 +189,9 @@ func (p *pinner) force(ctx context.Context) []string {
 // isFresh reports whether an image was made after the last change of the service's tasks, and not for a release. That
 // release may have been rolled back, have failed before it reached the service, or be another stack's.
 func (p *pinner) isFresh(found imagetag.Resolution) bool {
+	if found.ByDeploy { // a deploy that was refused after its builds has left no release
+		return false
+	}
 	for r := range p.state.Releases.All() {
 		hasImage := slices.ContainsFunc(r.Specs(), func(spec *swarm.ServiceSpec) bool { return splitImage(spec).digest == found.Descriptor.Digest })
 		if hasImage && !r.IsRecorded() {

@@ -37,7 +37,7 @@ func projectTable() []projectStep {
 	place := oneOf(onLaptop, onLaptop, onLaptop, onNode)
 	part := oneOf("code", "code", "config", "public", "logo", "env", "engine", "option", "backups", "listener", "order")
 	fault := oneOf("crash:web", "crash:api", "deaf:web", "deaf:api", "errors:web", "errors:api",
-		"migration:migrate", "hang:web", "constraint:web", "constraint:api", "constraint:db")
+		"hang:web", "migration:migrate", "constraint:web", "constraint:api", "constraint:db")
 	return []projectStep{
 		// Changes of the checkout.
 		{name: "edit", args: []argument{part}, weight: 16, applies: always, do: edit},

@@ -205,12 +205,8 @@ func (tr *trial) judge(t *object.Task, e *evidence, unvisited bool) {
 	if tr.quiet < age+patience {
 		longestDoubt += patience
 	}
-	// The node's own request stands in for visitors, until enough of those have shown that the task serves them.
-	servesVisitors := result.requests >= enoughRequests && !result.worse
 	patienceWithError, hasNewError := tr.newError(t)
-	// The node asked the old task only at its start. If that has since begun to fail, this release may be the fix.
-	mayBeOldError := ready.Stored(t).Response.IsError() && e.oldFailAnyPath()
-	hasNewError = hasNewError && !servesVisitors && !mayBeOldError
+	hasNewError = hasNewError && !tr.visitorsOverrule(t, e, result)
 	// A stack that never becomes quiet must not put the verdict off for ever.
 	errorIsFinal := min(age, tr.quiet) >= patienceWithError || age >= patienceWithError+patience
 	switch {
@@ -234,6 +230,18 @@ func (tr *trial) judge(t *object.Task, e *evidence, unvisited bool) {
 			t.SetServing(object.ServesRequests)
 		}
 	}
+}
+
+// visitorsOverrule reports whether the responses to visitors count for more than an error that a task has sent its node.
+func (tr *trial) visitorsOverrule(t *object.Task, e *evidence, result finding) bool {
+	hasEnoughVisits := result.requests >= enoughRequests
+	if old := replace.Predecessor(slices.Values(tr.tasks), t); old != nil && tr.hasOnlyFailed(old) {
+		// Being no worse than a release that has failed is not enough.
+		return hasEnoughVisits && count(e.own.within(tr.age(t))).share() <= margin
+	}
+	// The node asked the old task only at its start. If that has since begun to fail, this release may be the fix.
+	mayBeOldError := ready.Stored(t).Response.IsError() && e.oldFailAnyPath()
+	return hasEnoughVisits && !result.worse || mayBeOldError
 }
 
 // hasOnlyFailed reports whether no task of t's revision has responded well or passed its trial. Such a revision is no

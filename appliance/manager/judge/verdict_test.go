@@ -297,7 +297,10 @@ func TestNewError_AFailedReleaseIsNoStandardForItsFix(t *testing.T) {
 		if hasPassed {
 			tr.tasks[1].Serving = object.ServesRequests
 		}
-		if _, isNew := tr.newError(tr.tasks[2]); isNew == hasPassed {
+		failures := history{answers: slices.Repeat([]answer{{failed: true}}, enoughRequests)}
+		_, isNew := tr.newError(tr.tasks[2])
+		isNew = isNew && !tr.visitorsOverrule(tr.tasks[2], &evidence{own: failures, allOld: failures}, finding{requests: enoughRequests})
+		if isNew == hasPassed {
 			t.Errorf("the release before it has passed: %t, and the error is new: %t", hasPassed, isNew)
 		}
 	}

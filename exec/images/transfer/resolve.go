@@ -84,7 +84,7 @@ func (s *Service) resolveFixed(ctx context.Context, named reference.Named, auth 
 
 // resolveHeld decides between the registry and the image that a node has under a tag.
 func (s *Service) resolveHeld(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, h holder, held apiregistry.DistributionInspect) imagetag.Resolution {
-	r := imagetag.Resolution{DistributionInspect: held, Source: imagetag.Made, At: h.claim.At}
+	r := imagetag.Resolution{DistributionInspect: held, Source: imagetag.Made, At: h.claim.At, ByDeploy: h.claim.Deploy}
 	if h.Vouched && !h.claim.Registry && !h.claim.At.IsZero() {
 		return s.resolveMade(ctx, named, auth, r)
 	}

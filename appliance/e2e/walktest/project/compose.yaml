@@ -35,7 +35,7 @@ services:
       replicas: 2
       placement: {constraints: {{.Constraints "web"}}}
       labels: {skep.http.host: web.test, skep.http.port: "8080", skep.http.tls: "off"}
-      {{- if eq (.FaultOf "web") "deaf"}}
+      {{- if eq (.FaultOf "web") "deaf" "hang"}}
       update_config: {monitor: 11s} # the shortest limit, in place of ten minutes
       {{- end}}
 

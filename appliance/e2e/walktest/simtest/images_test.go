@@ -116,7 +116,9 @@ func (s *images) Build(ctx context.Context, req buildspec.Build, _ func(buildspe
 		return "", fmt.Errorf("the Dockerfile lacks %s", imageVariables)
 	}
 	version, _ := strconv.Atoi(match[1]) // these are digits
-	id := s.add(shopImage{version: version, bad: match[2] == "true"}, imagetag.Made, req.Tags...)
+	built := shopImage{version: version, bad: match[2] == "true"}
+	built.ByDeploy = req.Deploy.ID != ""
+	id := s.add(built, imagetag.Made, req.Tags...)
 	return id, takeTime(ctx)
 }
 
