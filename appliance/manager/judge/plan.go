@@ -225,11 +225,25 @@ func (tr *trial) judge(t *object.Task, e *evidence, unvisited bool) {
 		if t.Reason.InDoubt() {
 			t.Explain(object.ReasonNone, "")
 		}
+		// Without visitors, it takes some seconds to see that a task has crashed or hung after its first response. So the
+		// last old tasks stay for as long as the update waits for a verdict.
+		isProven := result.requests >= enoughRequests || unvisited && !tr.replacesLastOld(e)
 		// Serving must go on showing that ports are missing: it decides which ports the task's successor waits for.
-		if (result.requests >= enoughRequests || unvisited) && !t.Serving.LacksPorts() {
+		if isProven && !t.Serving.LacksPorts() {
 			t.SetServing(object.ServesRequests)
 		}
 	}
+}
+
+// replacesLastOld reports whether no old task would be left running if all new tasks that await a verdict passed.
+func (tr *trial) replacesLastOld(e *evidence) bool {
+	awaiting := 0
+	for _, t := range tr.monitored {
+		if t.Serving != object.ServesRequests {
+			awaiting++
+		}
+	}
+	return e.oldRun && len(e.old) <= awaiting
 }
 
 // visitorsOverrule reports whether the responses to visitors count for more than an error that a task has sent its node.

@@ -140,7 +140,9 @@ func TestVerdicts(t *testing.T) {
 		"no task has run before":            {scene{proxies: one(bad)}, passes},
 		"visitors change the proxy":         {scene{proxies: [][]string{{"", good}, {third, ""}}}, fails},
 		"while the database is away":        {scene{proxies: [][]string{{"", bad}, {bad, ""}}}, passes},
-		"nobody visits":                     {scene{proxies: one("", "")}, passes},
+		"nobody visits":                     {scene{proxies: one("", "", "")}, passes},
+		"and one old task is left":          {scene{proxies: one("", "")}, waits},
+		"until that has been stopped":       {scene{proxies: one("", ""), oldEnded: true}, passes},
 		"errors of long ago excuse nothing": {scene{proxies: one(third, bad+"|"+good[:20])}, fails},
 		"it hangs":                          {scene{proxies: one("?", good)}, silent},
 		"until its visitors give up":        {scene{proxies: one("xxxxx?", good)}, fails},
@@ -278,7 +280,7 @@ func TestVerdicts_TheNodesRequestStandsInForVisitors(t *testing.T) {
 	} {
 		task := newTask()
 		task.Status.Message = object.Served{Response: c.next}.AppendTo("started")
-		s := scene{proxies: one(c.visits, c.oldVisits), oldResponse: c.old, age: c.age}
+		s := scene{proxies: one(c.visits, c.oldVisits, ""), oldResponse: c.old, age: c.age}
 		if got := verdictOn(s.look(s.look(task))); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
