@@ -79,7 +79,7 @@ func TestHoldings_ChangeWithNews(t *testing.T) {
 }
 
 // TestHoldings_AreWhole has the same layer in two forms: from the compressed one
-// the other can be made, and not the other way round.
+// the other can be made, and the compressed one has to be downloaded.
 func TestHoldings_AreWhole(t *testing.T) {
 	host := serve(t)
 	files := []file{{name: "f", body: "the layer"}}
@@ -94,7 +94,7 @@ func TestHoldings_AreWhole(t *testing.T) {
 	push(t, host+"/plain:1", plain)
 	for _, tt := range []struct{ pulled, want []string }{
 		{[]string{"/packed:1", "/plain:1"}, []string{host + "/packed:1", host + "/plain:1"}},
-		{[]string{"/plain:1", "/packed:1"}, []string{host + "/plain:1"}},
+		{[]string{"/plain:1", "/packed:1"}, []string{host + "/packed:1", host + "/plain:1"}},
 	} {
 		n := open(t)
 		for _, name := range tt.pulled {

@@ -387,11 +387,10 @@ func (p *puller) layer(ctx context.Context, diffID digest.Digest, desc ocispec.D
 	return nil
 }
 
-// shareable reports whether the blob of an unpacked layer need not be fetched: the store has
-// it or can make it, or the image is from a registry, where other nodes find it, too. An image
-// that came from another node must be complete, so that the next node can fetch it here.
+// shareable reports whether the blob of an unpacked layer need not be fetched, because the store has it or can make it.
+// Other nodes can fetch only a complete image from this one, and need to when its registry is down or refuses them.
 func (p *puller) shareable(diffID digest.Digest, desc ocispec.Descriptor) bool {
-	return !p.fromPeers() || p.s.blobs.Has(desc.Digest) || p.s.store.CanMake(diffID, desc.Digest)
+	return p.s.blobs.Has(desc.Digest) || p.s.store.CanMake(diffID, desc.Digest)
 }
 
 // keepLayer fetches the blob of a layer that is unpacked already.
