@@ -234,8 +234,8 @@ func (r *round) supervise(s *slot) {
 	}
 	switch newest := s.newest(); {
 	case ended == nil:
-		if newest == nil || (r.dirty(newest.Task) && !r.paused() && !replace.Displaced(newest.Task)) {
-			return // an empty slot, or one that the updater will change
+		if newest == nil || r.isLeftToUpdate(newest) {
+			return
 		}
 		ended = newest
 	case ended.moving:
@@ -264,6 +264,14 @@ func (r *round) supervise(s *slot) {
 		t.NotBefore = ended.NotBefore
 	}
 	r.create(s, t)
+}
+
+// isLeftToUpdate reports whether the updater, and not the restart policy, replaces the stopped last task of a slot.
+func (r *round) isLeftToUpdate(last *attempt) bool {
+	// A displaced task does not wait for its turn. But if all were replaced before the update began, it would never
+	// begin, and nothing would judge the new revision. A job has no updates.
+	skipsTurn := replace.Displaced(last.Task) && (replace.UpdateActive(r.svc.UpdateStatus) || object.IsJob(r.svc.Spec.Mode))
+	return r.dirty(last.Task) && !r.paused() && !skipsTurn
 }
 
 // stopped stops the slot's tasks that ended or lost their node. It returns the last of
