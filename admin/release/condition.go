@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -56,6 +57,10 @@ type serviceStatus struct {
 	jobRunning bool
 	// mayMigrate is set while a new task's program is alive and not ready yet. Many migrate their database at that time.
 	mayMigrate bool
+	// closedSince is when a new task began to run that exposes a port, and listens on none yet. It is zero without one.
+	closedSince time.Time
+	// response is the worst that a new task sends its node on a route.
+	response object.Response
 	// isHeldUp is set if it starts later than usual, for a reason that the user should know.
 	isHeldUp bool
 	// completed is set if the service's tasks have done their work and ended.
@@ -109,7 +114,16 @@ func (s State) statusOf(r *object.Release, step *object.ReleaseStep) serviceStat
 	status.jobRunning = status.condition == starting && s.Migrates(live)
 	hasStartedProgram := slices.ContainsFunc(t.pending, func(t Task) bool { return t.UpToDate && t.Status.State == swarm.TaskStateStarting })
 	status.mayMigrate = status.condition == silent || status.condition == starting && hasStartedProgram
-	status.hasNewTask = slices.ContainsFunc(t.running, func(t Task) bool { return t.Version.Index > r.Since })
+	for _, task := range t.running {
+		if task.Version.Index <= r.Since {
+			continue
+		}
+		status.hasNewTask = true
+		status.response = max(status.response, task.Served.Response)
+		if task.Served.IsClosed {
+			status.closedSince = task.Status.Timestamp
+		}
+	}
 	return status
 }
 
@@ -139,7 +153,7 @@ func notServing(t Task) serviceStatus {
 	var remedy string
 	switch {
 	case why != "":
-	case t.Response == object.RespondsNot:
+	case t.Served.Response == object.RespondsNot:
 		why = "it does not respond on its route"
 		remedy = ". If it never responds at that path, name another with the label skep.http.check"
 	default:

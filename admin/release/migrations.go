@@ -3,10 +3,12 @@ package release
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/object"
+	"skep/store/object/ready"
 )
 
 // A migration that is cut halfway can leave a database that only a person can mend. Updating or removing its job would
@@ -41,15 +43,23 @@ func (s State) Migrates(live *swarm.Service) bool {
 	return len(t.running) > 0 || slices.ContainsFunc(t.pending, isOnItsWay)
 }
 
+// mayMigrateAtStart reports whether a task of a service may be running a migration in its entrypoint, and has time left
+// for that. This is a guess, so it only delays a release. Other clients, which cannot wait, are not refused for it.
+func (s State) mayMigrateAtStart(live *swarm.Service, now time.Time) bool {
+	return slices.ContainsFunc(s.tasksOf(live), func(t Task) bool {
+		return !t.isStopping() && object.MayBeMigrating(t.Status) && now.Sub(t.Status.Timestamp) < ready.Limit(&live.Spec)
+	})
+}
+
 // awaitedMigration returns the service whose migration keeps a release from sending its steps, or "".
-func (s State) awaitedMigration(r *object.Release) string {
+func (s State) awaitedMigration(r *object.Release, now time.Time) string {
 	if r.StopsJobs || allSent(r) {
 		return ""
 	}
 	for i := range r.Steps {
 		step := &r.Steps[i]
 		live := s.Service(step.Name)
-		if live == nil || !s.Migrates(live) {
+		if live == nil || !s.Migrates(live) && !s.mayMigrateAtStart(live, now) {
 			continue
 		}
 		isOwn := step.Changes() && (step.Sent || s.hasArrived(step))
@@ -70,7 +80,7 @@ func concerns(r *object.Release, live *swarm.Service) bool {
 	return isMigration || slices.ContainsFunc(r.Steps, isChanged)
 }
 
-// awaiting returns the status of a service whose step waits for a migration. The wait has no time limit.
+// awaiting returns the status of a service whose step waits for a migration. For a job, the wait has no time limit.
 func awaiting(r *object.Release, migration string) serviceStatus {
 	way := "deploy again with --stop-jobs"
 	if r.IsRollback() {

@@ -3,6 +3,7 @@ package release
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -14,7 +15,7 @@ import (
 // other step waits for. The steps are sorted with dependencies first, so a single pass is enough.
 
 // evaluate returns the status of each service of a release, by name, and the steps to send now, in order.
-func (s State) evaluate(r *object.Release) (statuses map[string]serviceStatus, due []*object.ReleaseStep) {
+func (s State) evaluate(r *object.Release, now time.Time) (statuses map[string]serviceStatus, due []*object.ReleaseStep) {
 	statuses = map[string]serviceStatus{}
 	// If the new tasks of one service fit no node, no step is sent. Otherwise the stack would be left with
 	// only a part of the release.
@@ -27,7 +28,7 @@ func (s State) evaluate(r *object.Release) (statuses map[string]serviceStatus, d
 			}
 		}
 	}
-	migration := s.awaitedMigration(r)
+	migration := s.awaitedMigration(r, now)
 	for i := range r.Steps {
 		step := &r.Steps[i]
 		_, isJudged := statuses[step.Name]

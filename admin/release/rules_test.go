@@ -66,7 +66,7 @@ func TestRule8_OnlyAMigrationHoldsAFixBack(t *testing.T) {
 	} {
 		now := stateOf(export, specOf("web", "1"))
 		tt.harm(&now)
-		if _, due := now.evaluate(plan(nil, now, export, specOf("web", "2")).Release); (len(due) == 0) != tt.waits {
+		if _, due := now.evaluate(plan(nil, now, export, specOf("web", "2")).Release, time.Now()); (len(due) == 0) != tt.waits {
 			t.Errorf("%s: %d steps are due", name, len(due))
 		}
 	}
@@ -425,7 +425,7 @@ func TestRule8_AServiceThatHasEndedBeforeIsAMigration(t *testing.T) {
 	for lastEnd, want := range map[string]string{"complete": "s_migrate", "shutdown": ""} {
 		now := stateOf(stack("2")...)
 		now.setTasks("s_migrate", lastEnd, "running")
-		if got := now.awaitedMigration(plan(nil, now, stack("3")...).Release); got != want {
+		if got := now.awaitedMigration(plan(nil, now, stack("3")...).Release, time.Now()); got != want {
 			t.Errorf("after a task that is %s, the release waits for %q", lastEnd, got)
 		}
 	}

@@ -92,7 +92,7 @@ func (cur *run) round(ctx context.Context) (hasSent bool, _ error) {
 		}
 		return false, nil // the next round tries again
 	}
-	statuses, due := state.evaluate(r)
+	statuses, due := state.evaluate(r, time.Now())
 	if len(due) > 0 && !cannotSucceed(r, statuses) {
 		return cur.sendAll(ctx, due, statuses, state)
 	}
@@ -193,7 +193,7 @@ func minutesOrSeconds(d time.Duration) string {
 // Progress returns a copy of a release that is deploying, with the present states of its services.
 func Progress(r *object.Release, now State) *object.Release {
 	r = object.Copy(r)
-	statuses, _ := now.evaluate(r)
+	statuses, _ := now.evaluate(r, time.Now())
 	recordStatuses(r, statuses)
 	return r
 }
@@ -229,7 +229,23 @@ func end(r *object.Release, outcome object.Outcome, statuses map[string]serviceS
 			if step.Action == object.StepCreate {
 				step.State = "not created"
 			}
+		case outcome == object.Succeeded && status.response > object.RespondsWell:
+			r.Warnings = append(r.Warnings, badResponseWarning(step.Name, status.response))
 		}
 	}
 	r.Error = strings.Join(lines, "\n")
+}
+
+// badResponseWarning describes a response that has not failed its release: the program may send it on purpose, or no
+// earlier task is known to have done better.
+func badResponseWarning(service string, response object.Response) string {
+	what := "responds on its route with a server error"
+	switch response {
+	case object.RespondsUnavailable:
+		what = "responds on its route with status 503"
+	case object.RespondsNot:
+		what = "does not respond on its route"
+	default:
+	}
+	return fmt.Sprintf("service %s %s. See 'skep service logs %[1]s'. If that is expected, name a path that works with the label skep.http.check", service, what)
 }

@@ -275,3 +275,86 @@ func TestRun_WaitsForTheMigrationOfAnEarlierRelease(t *testing.T) {
 		}
 	})
 }
+
+func TestRule8_TheNextReleaseWaitsForAMigrationInAnEntrypoint(t *testing.T) {
+	needs.Slow(t)
+	const notListening = object.NotServing + "does not listen on port 80 yet"
+	for name, tt := range map[string]struct {
+		err       string
+		stopsJobs bool
+		want      time.Duration
+	}{
+		"it may be migrating":   {err: notListening + object.MayMigrate, want: ready.DefaultLimit},
+		"the user ends that":    {err: notListening + object.MayMigrate, stopsJobs: true},
+		"it is stuck otherwise": {err: notListening},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fakeSwarm{State: stateOf(specOf("web", "2"))}
+			f.setTasks("s_web", "starting not-serving")
+			f.Tasks[0].Status.Err = tt.err
+			f.Tasks[0].Status.Timestamp = time.Now()
+			planned := plan(nil, f.State, specOf("web", "3"))
+			planned.Release.StopsJobs = tt.stopsJobs
+			f.run(t, planned)
+			if waited := f.sentAt["s_web"].Sub(f.began).Round(time.Second); waited != tt.want {
+				t.Errorf("%s: waited %v, want %v", name, waited, tt.want)
+			}
+		})
+	}
+}
+
+// lookWith returns a runner whose looks show the tasks of a service as change leaves them.
+func (f *fakeSwarm) lookWith(service string, change func(*Task)) *Runner {
+	runner := f.runner()
+	look := runner.Look
+	runner.Look = func(ctx context.Context) (State, error) {
+		state, err := look(ctx)
+		for i := range state.Tasks {
+			if state.Tasks[i].ServiceID == service {
+				change(&state.Tasks[i])
+			}
+		}
+		return state, err
+	}
+	return runner
+}
+
+func TestRun_AServiceMayFailUntilItsDatabaseListens(t *testing.T) {
+	needs.Slow(t)
+	const setup = 2 * time.Minute
+	for name, tt := range map[string]struct {
+		options []option
+		want    object.Outcome
+	}{
+		"it depends on the database": {options: []option{after("db")}, want: object.Succeeded},
+		"it does not":                {want: object.Failed},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fakeSwarm{State: stateOf(), after: only("s_web", setup, "failed", "failed", "failed", "ready")}
+			runner := f.lookWith("s_db", func(db *Task) {
+				db.Status.Timestamp = f.began
+				db.Served.IsClosed = time.Since(f.began) < setup
+			})
+			err := runner.Run(t.Context(), plan(nil, f.State, specOf("db", "1"), specOf("web", "1", tt.options...)).Release)
+			if err != nil || f.saved.Outcome != tt.want {
+				t.Errorf("%s: ended as %s: %v", name, f.saved.Outcome, err)
+			}
+		})
+	}
+}
+
+func TestRun_WarnsOfASiteThatRespondsWithErrors(t *testing.T) {
+	for response, want := range map[object.Response]string{
+		object.RespondsWell: "", object.RespondsUnavailable: "with status 503", object.RespondsWithError: "with a server error",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fakeSwarm{State: stateOf()}
+			runner := f.lookWith("s_web", func(web *Task) { web.Served.Response = response })
+			err := runner.Run(t.Context(), plan(nil, f.State, specOf("web", "1")).Release)
+			warnings := strings.Join(f.saved.Warnings, "\n")
+			if err != nil || f.saved.Outcome != object.Succeeded || !strings.Contains(warnings, want) || (want == "") != (warnings == "") {
+				t.Errorf("with response %d: ended as %s, %v, and warns %q", response, f.saved.Outcome, err, warnings)
+			}
+		})
+	}
+}

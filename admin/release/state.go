@@ -42,9 +42,9 @@ type Task struct {
 	UpToDate bool
 	// PreDeploy is set if it runs the service's pre-deploy command.
 	PreDeploy bool
-	// Serving and Response are as in [ready.Evidence].
-	Serving  object.Serving
-	Response object.Response
+	// Serving and Served are what its node has seen it serve. Docker's API shows neither.
+	Serving object.Serving
+	Served  object.Served
 }
 
 // Look returns the present state.

@@ -48,7 +48,7 @@ func (t Task) lifetime(at time.Time) time.Duration {
 }
 
 func (t Task) evidence() ready.Evidence {
-	return ready.Evidence{State: t.Status.State, Reason: t.Reason, Serving: t.Serving, Response: t.Response}
+	return ready.Evidence{State: t.Status.State, Reason: t.Reason, Serving: t.Serving, Response: t.Served.Response}
 }
 
 // isDeaf reports whether the task runs without serving anything.

@@ -95,11 +95,20 @@ func (v *verdict) hasFailed(r *object.Release, statuses map[string]serviceStatus
 		step := r.Step(name)
 		// The failure of a service that the release does not change counts only once the others have started.
 		isFinal := status.condition == failed && (step.Changes() || !someStart)
-		isOverdue := v.hasFailedTooLong(name, status, someStart, now)
+		isOverdue := v.hasFailedTooLong(name, status, someStart || mayAwaitDependency(r, step, statuses, now), now)
 		isTooSlow := v.isSilentTooLong(step, status, now)
 		hasFailed = hasFailed || isFinal || isOverdue || isTooSlow
 	}
 	return hasFailed
+}
+
+// mayAwaitDependency reports whether a service depends on one that runs, and has time left to open its port. A database
+// counts as running at once, and may then take minutes to create its files.
+func mayAwaitDependency(r *object.Release, step *object.ReleaseStep, statuses map[string]serviceStatus, now time.Time) bool {
+	return step.Spec != nil && slices.ContainsFunc(waitsFor(r.Stack, step.Spec), func(name string) bool {
+		since := statuses[name].closedSince
+		return !since.IsZero() && now.Sub(since) < ready.Limit(r.Step(name).Spec)
+	})
 }
 
 // mayCutMigration reports whether a new task may be migrating, and has time left for that.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/jsonstream"
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
@@ -391,6 +392,31 @@ func TestStart_WaitsForADeclaredPortOnWhichTheOldTaskListened(t *testing.T) {
 		d := demandsOf(a, false, tt.image)
 		if lacks := d.lacksExposed(tt.open, tt.isLate); (lacks != "") != tt.waits {
 			t.Errorf("%s: %q", name, lacks)
+		}
+	}
+}
+
+func TestMayMigrate_NeedsAProgramThatListensNowhereAndHasData(t *testing.T) {
+	const port = 8000
+	loopback := netip.MustParseAddr("127.0.0.1")
+	for name, tt := range map[string]struct {
+		mounts             []mount.Mount
+		open               Sockets
+		isConnected, wants bool
+	}{
+		"a volume":               {mounts: []mount.Mount{{Type: mount.TypeVolume}}, wants: true},
+		"a connection":           {isConnected: true, wants: true},
+		"only the resolver":      {isConnected: true, open: Sockets{{Number: 53, Address: loopback}}, wants: true},
+		"nothing to write to":    {mounts: []mount.Mount{{Type: mount.TypeBind, ReadOnly: true}, {Type: mount.TypeTmpfs}}},
+		"it listens on loopback": {isConnected: true, open: Sockets{{Number: port, Address: loopback}}},
+		"or on another port":     {isConnected: true, open: Sockets{{Number: 9000, Address: netip.IPv4Unspecified()}}},
+	} {
+		a := assignment()
+		a.Revision.Spec.ContainerSpec.Mounts = tt.mounts
+		d := demandsOf(a, false, nil)
+		d.ports = []ServedPort{{Number: port}}
+		if got := d.mayMigrate(tt.open, tt.isConnected); got != tt.wants {
+			t.Errorf("%s: got %t", name, got)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
 
 	"skep/net/endpoint"
@@ -39,6 +40,10 @@ type demands struct {
 	address netip.Addr
 	// healthy is set if the task has a health check.
 	healthy bool
+	// exposesAny is set if its image or "expose" declares a port.
+	exposesAny bool
+	// writesMount is set if it can write to a volume or a bind mount.
+	writesMount bool
 	// named is set if the task is on a network on which other tasks can look it up by DNS.
 	named bool
 }
@@ -52,6 +57,10 @@ func demandsOf(a *object.Assignment, healthy bool, inImage network.PortSet) (d d
 	}
 	host, mesh := splitPorts(a)
 	d.healthy = healthy
+	d.exposesAny = len(inImage) > 0 || a.Revision.Service.Labels[labelspec.Expose] != ""
+	d.writesMount = slices.ContainsFunc(a.Revision.Spec.ContainerSpec.Mounts, func(m mount.Mount) bool {
+		return !m.ReadOnly && m.Type != mount.TypeTmpfs
+	})
 	d.address = meshAddress(a)
 	d.named = len(a.Revision.Spec.Networks) > 0
 	d.ports = slices.Concat(servable(host, netip.Addr{}), servable(mesh, d.address))
@@ -196,4 +205,14 @@ func (d *demands) lacksResponse(response object.Response) string {
 		return ""
 	}
 	return "has been sent HTTP requests, and has answered none"
+}
+
+// mayMigrate reports whether a task that does not serve may be running a migration. A program that listens at the wrong
+// address or port is past that, and one without a connection or a writable mount has no data to change.
+func (d *demands) mayMigrate(open Sockets, hasConnected bool) bool {
+	isWanted := func(socket ServedPort) bool {
+		return slices.ContainsFunc(slices.Concat(d.ports, d.exposed), func(p ServedPort) bool { return p.Number == socket.Number })
+	}
+	listens := len(open.Listening()) > 0 || slices.ContainsFunc(open, isWanted)
+	return !listens && (hasConnected || d.writesMount)
 }

@@ -46,6 +46,8 @@ type hearing struct {
 	pid int
 	// lacks is the error that the status of the starting task was last given.
 	lacks string
+	// hasConnected is set once the starting container has been seen with a connection.
+	hasConnected bool
 	// serving is what the task's status says of its ports.
 	serving object.Serving
 	// served is what it says beyond that, for the task's successor.
@@ -97,6 +99,13 @@ func (c *Controller) awaitServing(ctx context.Context, config *container.Config)
 		response := c.heard.probe.next(ctx, box, &d, open)
 		if isLate || d.healthy || c.servesAll(&d, open, response) {
 			lacks := cmp.Or(d.unmet(ctx, box, open), d.lacksExposed(open, isLate), d.lacksResponse(response))
+			if lacks != "" && isLate {
+				// A migration may connect once for each of its steps, so one connection counts from then on.
+				c.heard.hasConnected = c.heard.hasConnected || hasConnection(pid)
+				if d.mayMigrate(open, c.heard.hasConnected) {
+					lacks += object.MayMigrate
+				}
+			}
 			switch {
 			case lacks == "":
 				c.heard.probe.recheckUntil = time.Now().Add(ready.DefaultMonitor)
@@ -132,7 +141,7 @@ func (c *Controller) servesAll(d *demands, open Sockets, response object.Respons
 	// The old task may have listened on a port that nothing declares, or that the new one has moved.
 	awaitsAnyPort := len(d.ports) == 0 && len(open.Listening()) == 0
 	oldWasSilent := c.a.Task.Await != nil && !d.mustRespond()
-	awaitsResponse := response == object.RespondsNot && !oldWasSilent
+	awaitsResponse := response == object.RespondsNot && !oldWasSilent || response == object.RespondsUnavailable
 	return d.serving(open) == object.ServesAsAsked && !awaitsAnyPort && !awaitsResponse
 }
 
@@ -199,7 +208,8 @@ func (d *demands) unmet(ctx context.Context, box ServingContainer, open Sockets)
 func (c *Controller) announce(d *demands, open Sockets, response object.Response) error {
 	before := c.heard.served.AppendTo(c.heard.serving.Message())
 	c.heard.serving = d.serving(open)
-	c.heard.served = object.Served{Ports: open.Listening(), Response: response}
+	listening := open.Listening()
+	c.heard.served = object.Served{Ports: listening, IsClosed: d.exposesAny && len(listening) == 0, Response: response}
 	if c.heard.served.AppendTo(c.heard.serving.Message()) == before {
 		return nil
 	}

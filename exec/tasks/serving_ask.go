@@ -83,8 +83,10 @@ func (box ServingContainer) Probe(ctx context.Context, at netip.Addr, c ServingC
 	switch {
 	case err != nil && (!hasSpoken || ctx.Err() != nil):
 		return object.RespondsNot
-	case status < http.StatusInternalServerError, status == http.StatusServiceUnavailable:
+	case status < http.StatusInternalServerError:
 		return object.RespondsWell
+	case status == http.StatusServiceUnavailable:
+		return object.RespondsUnavailable
 	case status == http.StatusBadGateway, status == http.StatusGatewayTimeout:
 		return object.RespondsBadGateway
 	}

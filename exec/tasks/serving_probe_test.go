@@ -27,7 +27,7 @@ func TestProbe_TakesAnyRefusalForAResponse(t *testing.T) {
 		"not found":               {handler: status(404), want: object.RespondsWell},
 		"a password":              {handler: status(401), want: object.RespondsWell},
 		"a redirect":              {handler: status(302), want: object.RespondsWell},
-		"maintenance":             {handler: status(503), want: object.RespondsWell},
+		"maintenance":             {handler: status(503), want: object.RespondsUnavailable},
 		"an error":                {handler: status(500), want: object.RespondsWithError},
 		"no backend":              {handler: status(502), want: object.RespondsBadGateway},
 		"a worker that dies":      {handler: abort, want: object.RespondsNot},

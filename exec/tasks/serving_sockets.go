@@ -88,8 +88,11 @@ func (all Sockets) Instead(p ServedPort) string {
 	return fmt.Sprintf("does not listen on port %s yet", p)
 }
 
-// tcpListen is the kernel's state TCP_LISTEN.
-const tcpListen = 10
+// The kernel's states TCP_ESTABLISHED and TCP_LISTEN.
+const (
+	tcpEstablished = 1
+	tcpListen      = 10
+)
 
 // ReadSockets returns the sockets in the network namespace of a process. There are none if it has ended.
 func ReadSockets(pid int) (all Sockets, err error) {
@@ -119,6 +122,24 @@ func ReadSockets(pid int) (all Sockets, err error) {
 		}
 	}
 	return all, err
+}
+
+// hasConnection reports whether the network namespace of a process has a TCP connection to another one.
+//
+//nolint:staticcheck // as in ReadSockets
+func hasConnection(pid int) bool {
+	proc, err := procfs.NewFS("/proc/" + strconv.Itoa(pid))
+	if err != nil {
+		return false // it has ended
+	}
+	v4, _ := proc.NetTCP()
+	v6, _ := proc.NetTCP6() // the kernel may lack IPv6
+	for _, s := range slices.Concat(v4, v6) {
+		if s.St == tcpEstablished && !s.RemAddr.IsLoopback() {
+			return true
+		}
+	}
+	return false
 }
 
 // unlessMissing returns nil for the errors of a file in /proc that does not exist: the process has

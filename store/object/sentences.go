@@ -41,6 +41,9 @@ const (
 	MayBeOld = "may be old: "
 )
 
+// MayMigrate ends a [NotServing] error if the program listens nowhere yet, and has data that it could be changing.
+const MayMigrate = ", and may be running a migration"
+
 // The message of a failed task begins with one of these if it says why the container ended. The
 // task's error stays Docker's text, which clients compare.
 const (
@@ -56,12 +59,19 @@ func LastWords(s swarm.TaskStatus) string {
 	return ""
 }
 
+// MayBeMigrating reports whether stopping a task could cut a migration that its program runs before it listens. A task
+// that has only just started counts too, because its node says more only after some seconds.
+func MayBeMigrating(s swarm.TaskStatus) bool {
+	hasJustStarted := s.Err == "" && ServingOf(s) == ServesNotYet
+	return s.State == swarm.TaskStateStarting && (hasJustStarted || strings.HasSuffix(s.Err, MayMigrate))
+}
+
 // ReasonOf returns the reason that the sentences of a status give. For a stored task, use [Task.Reason].
 func ReasonOf(s swarm.TaskStatus) Reason {
 	switch {
 	case s.Message == messageEvicted || s.Err == errorEvicted:
 		return ReasonEvicted
-	case s.Message == messageDisplaced:
+	case WithoutServed(s).Message == messageDisplaced:
 		return ReasonDisplaced
 	case s.Message == messageFailsRequests:
 		return ReasonFailsRequests
@@ -149,10 +159,16 @@ func ServingOf(s swarm.TaskStatus) Serving {
 
 // A task's [Served] follows its message, as in "started; serves: 80 9100 http-ok". It is no field, because it has to
 // reach the leader and be stored at every format level. The API leaves it out.
-const servedMark = "; serves:"
+const (
+	servedMark = "; serves:"
+	closedWord = "no-port"
+)
 
 func responseWords() []string {
-	return []string{RespondsWell: "http-ok", RespondsBadGateway: "http-bad-gateway", RespondsWithError: "http-error", RespondsNot: "http-silent"}
+	return []string{
+		RespondsWell: "http-ok", RespondsUnavailable: "http-unavailable", RespondsBadGateway: "http-bad-gateway",
+		RespondsWithError: "http-error", RespondsNot: "http-silent",
+	}
 }
 
 // AppendTo returns a status message that also says s.
@@ -164,8 +180,12 @@ func (s Served) AppendTo(message string) string {
 	if s.Response != NotAsked {
 		words.WriteString(" " + responseWords()[s.Response])
 	}
-	// Earlier leaders would no longer recognise the messages for missing ports.
-	if words.Len() == 0 || message == messageServesSome || message == messageServesNone {
+	if s.IsClosed {
+		words.WriteString(" " + closedWord)
+	}
+	// Leaders of 1.1.0 recognise the messages for missing ports only as they are. Only a bad response is worth losing that.
+	staysPlain := message == messageServesNone || message == messageServesSome && s.Response <= RespondsWell
+	if words.Len() == 0 || staysPlain {
 		return message
 	}
 	return message + servedMark + words.String()
@@ -179,6 +199,8 @@ func ServedOf(s swarm.TaskStatus) (served Served) {
 			served.Ports = append(served.Ports, uint16(port))
 		} else if i := slices.Index(responseWords(), word); i >= 0 {
 			served.Response = Response(i)
+		} else if word == closedWord {
+			served.IsClosed = true
 		}
 	}
 	return served

@@ -42,6 +42,8 @@ func (s Serving) Message() string {
 type Served struct {
 	// Ports are the TCP ports on which it listens for other containers, sorted.
 	Ports []uint16
+	// IsClosed is set if it exposes a port and listens on none, like a database that is still setting itself up.
+	IsClosed bool
 	// Response is the worst on any of its routes.
 	Response Response
 }
@@ -53,8 +55,10 @@ type Response int
 const (
 	// NotAsked means that the task has no route, or that a check of the user's decides.
 	NotAsked Response = iota
-	// RespondsWell is any status below 500, and also 503, which a program sends on purpose.
+	// RespondsWell is any status below 500.
 	RespondsWell
+	// RespondsUnavailable is 503. A program sends that on purpose: while it warms up, or during maintenance.
+	RespondsUnavailable
 	// RespondsBadGateway is 502 or 504. A web server sends that while the program behind it starts.
 	RespondsBadGateway
 	// RespondsWithError is any other status from 500.

@@ -170,6 +170,7 @@ func (a *API) run(ctx context.Context, s store.Proposer, r *object.Release) erro
 				missed.noteIn(stored, s.Snapshot().Cluster().Level())
 				stored.Steps, stored.Begun, stored.Since = object.Copy(r.Steps), r.Begun, r.Since
 				stored.Outcome, stored.Error, stored.Ended = r.Outcome, r.Error, r.Ended
+				stored.Warnings = slices.Concat(stored.Warnings, r.Warnings[len(before.Warnings):]) // those of the outcome
 				mayNeedRollback := r.Outcome == object.Deploying || r.Outcome == object.Failed
 				stored.Atomic = stored.Atomic && mayNeedRollback
 			})

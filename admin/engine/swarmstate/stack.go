@@ -33,7 +33,7 @@ func Stack(s *store.Snapshot, name string) release.State {
 		for t := range s.Tasks.By(store.ByService, o.ID) {
 			state.Tasks = append(state.Tasks, release.Task{
 				Task: TaskWithReason(s, t), UpToDate: UpToDate(s, t, known), PreDeploy: t.IsPreDeploy(),
-				Serving: t.Serving, Response: object.ServedOf(t.Status).Response,
+				Serving: t.Serving, Served: object.ServedOf(t.Status),
 			})
 		}
 	}

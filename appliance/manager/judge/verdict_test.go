@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
+	"skep/appliance/manager/replace"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/storetest"
@@ -276,6 +277,9 @@ func TestVerdicts_TheNodesRequestStandsInForVisitors(t *testing.T) {
 		"visitors are served regardless": {old: well, next: broken, visits: "............", age: time.Minute, want: passes},
 		"its backend is starting":        {old: well, next: gateway, age: 9 * time.Minute, want: doubtful},
 		"its backend never starts":       {old: well, next: gateway, age: 11 * time.Minute, want: fails},
+		"it is warming up":               {old: well, next: object.RespondsUnavailable, visits: "............", want: doubtful},
+		"or in maintenance":              {old: well, next: object.RespondsUnavailable, age: time.Minute, want: passes},
+		"an error after maintenance":     {old: object.RespondsUnavailable, next: broken, age: time.Minute, want: fails},
 		"it has stopped responding":      {old: well, next: object.RespondsNot, age: time.Minute, want: silent},
 	} {
 		task := newTask()
@@ -304,6 +308,35 @@ func TestNewError_AFailedReleaseIsNoStandardForItsFix(t *testing.T) {
 		isNew = isNew && !tr.visitorsOverrule(tr.tasks[2], &evidence{own: failures, allOld: failures}, finding{requests: enoughRequests})
 		if isNew == hasPassed {
 			t.Errorf("the release before it has passed: %t, and the error is new: %t", hasPassed, isNew)
+		}
+	}
+}
+
+func TestNewError_IsSeenWhateverElseTheStatusSays(t *testing.T) {
+	well := object.Served{Ports: []uint16{80}, Response: object.RespondsWell}
+	broken := object.Served{Ports: []uint16{80}, Response: object.RespondsWithError}
+	report := func(task *object.Task, state swarm.TaskState, message string) {
+		task.SetStatus(replace.Reported(task, swarm.TaskStatus{State: state, Message: message}))
+	}
+	for name, prepare := range map[string]func(old, next *object.Task){
+		"a published port is never opened": func(old, next *object.Task) {
+			report(old, swarm.TaskStateRunning, well.AppendTo(object.ServesSomePorts.Message()))
+			report(next, swarm.TaskStateRunning, broken.AppendTo(object.ServesSomePorts.Message()))
+		},
+		"the old task was stopped for its volume": func(old, next *object.Task) {
+			replace.Displace(old, time.Now())
+			report(old, swarm.TaskStateShutdown, well.AppendTo("shutdown"))
+			report(next, swarm.TaskStateRunning, broken.AppendTo("started"))
+			if !replace.Displaced(old) {
+				t.Error("the old task no longer counts as displaced")
+			}
+		},
+	} {
+		old, next := taskAt(1, 1), newTask()
+		prepare(old, next)
+		tr := trial{service: &object.Service{}, tasks: []*object.Task{old, next}}
+		if _, has := tr.newError(next); !has {
+			t.Errorf("%s: the error is not seen", name)
 		}
 	}
 }

@@ -26,7 +26,12 @@ func Evicted(t *object.Task) bool { return t.Reason == object.ReasonEvicted }
 func Reported(t *object.Task, status swarm.TaskStatus) swarm.TaskStatus {
 	runsOn := status.State == swarm.TaskStateRunning && status.Err == ""
 	hasVerdict := runsOn && t.Reason == object.ReasonFailsRequests
-	if Displaced(t) || hasVerdict {
+	switch {
+	case Displaced(t) && object.Ended(status.State):
+		// Its successor is compared with what it served. Before its end, a leader of 1.1.0 could still get a report, and
+		// would not recognise the longer message.
+		status.Message = object.ServedOf(status).AppendTo(object.WithoutServed(t.Status).Message)
+	case Displaced(t), hasVerdict:
 		status.Message = t.Status.Message
 	}
 	if hasVerdict || runsOn && t.Reason.InDoubt() {
