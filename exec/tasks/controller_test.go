@@ -420,3 +420,38 @@ func TestMayMigrate_NeedsAProgramThatListensNowhereAndHasData(t *testing.T) {
 		}
 	}
 }
+
+func TestLacksAccept_UntilTheProgramTakesAConnection(t *testing.T) {
+	listener, err := net.Listen("tcp", ":0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	port := uint16(listener.Addr().(*net.TCPAddr).Port)
+	here := ServingContainer{PID: os.Getpid(), Within: func(_ string, f func() error) error { return f() }}
+	open := Sockets{{Number: port, Address: netip.IPv6Unspecified()}}
+	d := demands{exposed: []ServedPort{{Number: port}}}
+	var heard hearing
+	if lacks := heard.lacksAccept(t.Context(), here, &d, open); lacks != "" {
+		t.Errorf("without an old task: %s", lacks)
+	}
+	d.before = []uint16{port}
+	for range 2 { // the second look must not connect again
+		if heard.lacksAccept(t.Context(), here, &d, open) == "" {
+			t.Fatal("it passes before it has accepted")
+		}
+	}
+	conn, err := listener.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	visitor, err := net.Dial("tcp", conn.LocalAddr().String()) // a busy server always has a queue
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer visitor.Close()
+	if lacks := heard.lacksAccept(t.Context(), here, &d, open); lacks != "" {
+		t.Errorf("after it has accepted: %s", lacks)
+	}
+}

@@ -48,6 +48,8 @@ type hearing struct {
 	lacks string
 	// hasConnected is set once the starting container has been seen with a connection.
 	hasConnected bool
+	// clientPorts has the client's port of each connection that [hearing.lacksAccept] has made, by the container's port.
+	clientPorts map[uint16]uint16
 	// serving is what the task's status says of its ports.
 	serving object.Serving
 	// served is what it says beyond that, for the task's successor.
@@ -99,6 +101,9 @@ func (c *Controller) awaitServing(ctx context.Context, config *container.Config)
 		response := c.heard.probe.next(ctx, box, &d, open)
 		if isLate || d.healthy || c.servesAll(&d, open, response) {
 			lacks := cmp.Or(d.unmet(ctx, box, open), d.lacksExposed(open, isLate), d.lacksResponse(response))
+			if lacks == "" {
+				lacks = c.heard.lacksAccept(ctx, box, &d, open)
+			}
 			if lacks != "" && isLate {
 				// A migration may connect once for each of its steps, so one connection counts from then on.
 				c.heard.hasConnected = c.heard.hasConnected || hasConnection(pid)

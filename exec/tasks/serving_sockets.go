@@ -88,9 +88,10 @@ func (all Sockets) Instead(p ServedPort) string {
 	return fmt.Sprintf("does not listen on port %s yet", p)
 }
 
-// The kernel's states TCP_ESTABLISHED and TCP_LISTEN.
+// The kernel's states of a TCP socket.
 const (
 	tcpEstablished = 1
+	tcpCloseWait   = 8
 	tcpListen      = 10
 )
 
@@ -124,18 +125,35 @@ func ReadSockets(pid int) (all Sockets, err error) {
 	return all, err
 }
 
-// hasConnection reports whether the network namespace of a process has a TCP connection to another one.
+// tcpSockets returns the TCP sockets in the network namespace of a process, or none if it has ended.
 //
 //nolint:staticcheck // as in ReadSockets
-func hasConnection(pid int) bool {
+func tcpSockets(pid int) procfs.NetTCP {
 	proc, err := procfs.NewFS("/proc/" + strconv.Itoa(pid))
 	if err != nil {
-		return false // it has ended
+		return nil
 	}
 	v4, _ := proc.NetTCP()
 	v6, _ := proc.NetTCP6() // the kernel may lack IPv6
-	for _, s := range slices.Concat(v4, v6) {
+	return slices.Concat(v4, v6)
+}
+
+// hasConnection reports whether the network namespace of a process has a TCP connection to another one.
+func hasConnection(pid int) bool {
+	for _, s := range tcpSockets(pid) {
 		if s.St == tcpEstablished && !s.RemAddr.IsLoopback() {
+			return true
+		}
+	}
+	return false
+}
+
+// isQueued reports whether the connection from clientPort to port waits for the program to accept it. Until then its
+// socket has no inode.
+func isQueued(pid int, port, clientPort uint16) bool {
+	for _, s := range tcpSockets(pid) {
+		isOpen := s.St == tcpEstablished || s.St == tcpCloseWait
+		if isOpen && s.LocalPort == uint64(port) && s.RemPort == uint64(clientPort) && s.Inode == 0 {
 			return true
 		}
 	}
