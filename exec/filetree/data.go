@@ -24,7 +24,7 @@ func (m *merger) dataAt(name string) string {
 		return dir
 	case m.rules.IsBuilt(dir):
 		// A library may keep its cache among its own files.
-		if InCache(name) && (m.isTouched(name) || m.hasWrittenFile(path.Dir(name))) {
+		if mayBeCache(name) && m.isTouched(name) || InCache(name) && m.hasWrittenFile(path.Dir(name)) {
 			return name
 		}
 	case IsState(databaseOf(name)):
@@ -59,7 +59,7 @@ func (m *merger) isOfDatabase(name string) bool {
 // that directory themselves, and two installations must not be mixed.
 func (m *merger) isInstalledByTask(name string) bool {
 	was, want := m.sent[name], m.next[name]
-	if was == want || InCache(name) {
+	if was == want || mayBeCache(name) {
 		return false
 	}
 	have := m.volume.Look(name)
@@ -196,8 +196,21 @@ func databaseOf(name string) string {
 	return name
 }
 
-// InCache reports whether the path of a file says that a program writes it as it runs.
+// InCache reports whether a file is in a cache whose name no library has, such as .cache or __pycache__.
 func InCache(name string) bool {
+	for dir := range Parents(name) {
+		base := path.Base(dir)
+		isHidden := strings.HasPrefix(base, ".") || strings.HasPrefix(base, "__")
+		if isHidden && strings.Contains(base, "cache") || strings.HasSuffix(dir, ".next/cache") {
+			return true
+		}
+	}
+	return false
+}
+
+// mayBeCache reports whether the path of a file suggests that a program writes it as it runs. Libraries such as
+// psr/log and lru-cache have such paths too, so this alone is no reason to leave a file out.
+func mayBeCache(name string) bool {
 	for dir := range strings.SplitSeq(strings.ToLower(path.Dir(name)), "/") {
 		if strings.Contains(dir, "cache") || slices.Contains([]string{"tmp", "temp", "log", "logs"}, dir) {
 			return true

@@ -115,7 +115,7 @@ func Merge(base, next Manifest, v Volume) Change {
 	}
 	nextTracked := next.tracked()
 	for name := range next.Sums {
-		if nextTracked[name] || IsPlaceholder(name) || InCache(name) {
+		if nextTracked[name] || IsPlaceholder(name) || mayBeCache(name) {
 			continue
 		}
 		for dir := range Parents(name) {

@@ -87,7 +87,9 @@ func TestRule6_CodeIsSentAndDataStays(t *testing.T) {
 		"a new library":                {task: log, edits: library, want: withLibrary},
 		"ignored by its content":       {task: log, edits: library, gitignore: "vendor/*", want: withLibrary},
 		"ignored with all else":        {task: log, edits: library.with(files{".env": "2"}), gitignore: "/*\n!*.jpg", want: withLibrary + " data[.]"},
-		"a library's cache":            {task: files{"vendor/a/cache/x": "x"}, edits: library.with(files{"vendor/a/cache/y": "2"}), want: withLibrary + " data[vendor/a/cache/y]"},
+		"a library's cache":            {task: files{"vendor/a/.cache/x": "x"}, edits: library.with(files{"vendor/a/.cache/y": "2"}), want: withLibrary + " data[vendor/a/.cache/y]"},
+		"a cache file that both have":  {task: files{"vendor/a/tmp/x": "x"}, edits: library.with(files{"vendor/a/tmp/x": "2"}), want: withLibrary + " data[vendor/a/tmp/x]"},
+		"a library called log":         {task: files{"vendor/psr/log/old.php": "x"}, edits: files{"vendor/psr/log/new.php": "2"}, want: "place[vendor/psr/log/new.php]"},
 		"a library's other files":      {task: files{"vendor/a/fonts": "x"}, edits: library, want: withLibrary},
 		"tasks install the libraries":  {task: files{"vendor/autoload.php": "x"}, edits: library, want: "data[vendor]"},
 		"a library is dropped":         {task: log, edits: files{"vendor/a/a.php": ""}, want: "remove[vendor/a/a.php]"},
@@ -130,5 +132,17 @@ func TestMerge_BringsWhatAnEarlierNodeLeftOut(t *testing.T) {
 	next.Ignore.Created = time.Unix(1, 0)
 	if got := describe(filetree.Merge(filetree.Manifest{}, next, unrecorded)); got != "place[vendor/a vendor/b] remove[vendor/dropped]" {
 		t.Errorf("without a record: got %s", got)
+	}
+}
+
+func TestInCache_TakesNoLibraryForACache(t *testing.T) {
+	for name, want := range map[string]bool{
+		"vendor/psr/log/a.php": false, "vendor/symfony/cache/a.php": false, "vendor/cache/adapter/a.php": false,
+		"node_modules/tmp/a.js": false, "node_modules/.pnpm/lru-cache@1/a.js": false, ".venv/lib/cachetools/a.py": false,
+		"node_modules/.cache/a": true, ".venv/lib/__pycache__/a.pyc": true, ".next/cache/images/a": true,
+	} {
+		if got := filetree.InCache(name); got != want {
+			t.Errorf("%s: got %v", name, got)
+		}
 	}
 }

@@ -40,15 +40,17 @@ func TestNodeFolder_TellsEditsFromData(t *testing.T) {
 		"a laptop's own data":         {here: files{".gitignore": "a", "a": "2", "app.db": "2"}, there: files{"a": "1", "app.db": "1"}, isWritten: true},
 		"a new file next to uploads":  {here: files{"b": "1"}, there: files{"upload": "1"}, isWritten: true, isOlderHere: true, want: "./b"},
 		"an edit next to the uploads": {here: files{"a": "2"}, there: files{"a": "1"}, isWritten: true, want: "./a"},
+		"a library called log": {
+			here:  files{".gitignore": "vendor", "vendor/psr/log/a": "1", "vendor/.cache/a": "1"},
+			there: files{"vendor/b": "1"}, isWritten: true, want: "./vendor/psr/log/a",
+		},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			create := func(all files, age time.Duration) string {
 				dir, changed := t.TempDir(), time.Now().Add(-age)
 				for name, text := range all {
-					if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-						t.Fatal(err)
-					}
+					put(t, filepath.Join(dir, name), []byte(text))
 					if err := os.Chtimes(filepath.Join(dir, name), changed, changed); err != nil {
 						t.Fatal(err)
 					}
@@ -60,6 +62,7 @@ func TestNodeFolder_TellsEditsFromData(t *testing.T) {
 				age = 2 * time.Hour
 			}
 			d := nodeFolder{source: create(tt.here, age), path: create(tt.there, time.Hour), isWritten: tt.isWritten}
+			d.isUnused = func(string) bool { return false }
 			edited, err := d.edits(d.source, onThisMachine(""))
 			if got := d.name(".", edited); err != nil || got != tt.want {
 				t.Errorf("got %q (%v), want %q", got, err, tt.want)
