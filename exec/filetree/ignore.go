@@ -97,6 +97,11 @@ func (r *Rules) IgnoredDir(name string) string {
 
 // IsBuilt reports whether an ignored directory has a name that package managers and build tools give to their output.
 func (r *Rules) IsBuilt(dir string) bool {
+	return dir != "" && IsBuiltName(path.Base(path.Join(r.folder, dir)))
+}
+
+// IsBuiltName is [Rules.IsBuilt] for the last element of a path.
+func IsBuiltName(name string) bool {
 	const names = "vendor node_modules bower_components venv .venv site-packages dist build _build .next .nuxt .output .svelte-kit"
-	return dir != "" && slices.Contains(strings.Fields(names), path.Base(path.Join(r.folder, dir)))
+	return slices.Contains(strings.Fields(names), name)
 }

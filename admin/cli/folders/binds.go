@@ -72,6 +72,7 @@ func (p *Plan) compareBinds(in mounts.Input, onNode describers) {
 				p.withhold(fmt.Sprintf("no edit of %s arrives, because %s, which cannot be compared: %v", m.Key, where, err),
 					fmt.Sprintf("Deploy again when %s responds. %s", n.Name, p.mounts.Remedy(in, m)))
 			case len(edited) > 0:
+				p.behind = append(p.behind, m.Source)
 				p.withhold(fmt.Sprintf("no edit of %s arrives, because %s: %s", m.Key, where, folder.name(m.Key, edited)),
 					"A bind mount needs the edits on its node. "+p.mounts.Remedy(in, m))
 			}

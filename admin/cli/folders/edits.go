@@ -151,7 +151,7 @@ func pathsOf(edited []editedFile) (paths []string) {
 func edits(files []localFile, describe describer, isNewer func(localFile, time.Time) bool) (edited []editedFile, _ error) {
 	// A file with the same size and time is not read. That keeps a large folder quick on the node that has it.
 	var doubtful []localFile
-	err := compareEach(files, describe, func(f localFile) filetree.File { return filetree.File{Path: f.Path, Size: -1} }, func(f localFile, theirs filetree.File, has bool) {
+	err := compareEach(files, describe, withoutSum, func(f localFile, theirs filetree.File, has bool) {
 		switch isSame := has && f.Changed.Equal(theirs.Changed) && f.Size == theirs.Size; {
 		case isSame, !isNewer(f, theirs.Changed):
 		case has:
@@ -177,6 +177,9 @@ func edits(files []localFile, describe describer, isNewer func(localFile, time.T
 	})
 	return edited, err
 }
+
+// withoutSum asks for a file in such a way that the node does not read it.
+func withoutSum(f localFile) filetree.File { return filetree.File{Path: f.Path, Size: -1} }
 
 // compareEach asks for files in the form that question gives them, and calls visit with each and the node's description.
 func compareEach(files []localFile, describe describer, question func(localFile) filetree.File, visit func(f localFile, theirs filetree.File, has bool)) error {

@@ -48,6 +48,10 @@ type Plan struct {
 	volumes []*volume
 	parts   parts
 	moves   []move
+	// behind has the sources of the bind mounts whose nodes lack edits.
+	behind []string
+	// isRolledBack asks the server, see [endsWithRollback].
+	isRolledBack func() bool
 }
 
 // Prepare makes the plan for a project, and rewrites the project by it.
@@ -70,7 +74,8 @@ func Prepare(ctx context.Context, c client.APIClient, project Project) (*Plan, e
 		return nil, err
 	}
 	p.client = c
-	p.restartForReplaced(ctx, in, nodeDescribers(ctx, c, in.Swarm))
+	p.isRolledBack = func() bool { return endsWithRollback(ctx, c, in.Swarm.Stack) }
+	p.restartOutdated(ctx, in, nodeDescribers(ctx, c, in.Swarm))
 	p.moves, err = planMoves(ctx, c, in)
 	return p, err
 }

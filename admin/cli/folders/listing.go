@@ -32,9 +32,8 @@ type localFile struct {
 	arrived time.Time
 }
 
-// list returns the listing of the files that the archive would have.
-func (a archive) list() (l listing, _ error) {
-	var size int64
+// stat returns the listing of the files that the archive would have, without hashes, and their size.
+func (a archive) stat() (l listing, size int64, _ error) {
 	dirs := map[string]time.Time{}
 	err := a.walk(func(h *tar.Header, file string) error {
 		l.entries++
@@ -47,6 +46,12 @@ func (a archive) list() (l listing, _ error) {
 		l.files = append(l.files, localFile{File: f, mode: h.FileInfo().Mode(), onDisk: file, link: h.Linkname, arrived: dirs[path.Dir(h.Name)]})
 		return nil
 	})
+	return l, size, err
+}
+
+// list returns the listing of the files that the archive would have.
+func (a archive) list() (listing, error) {
+	l, size, err := a.stat()
 	if err != nil || !(filetree.Usage{Size: size, Entries: l.entries + 1}).Fits() {
 		return l, err
 	}
