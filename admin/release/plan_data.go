@@ -8,6 +8,9 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/labelspec"
+	"skep/store/object"
 )
 
 // withPresentData adjusts the spec of an earlier release for a rollback. A rollback restores specs and never data, so
@@ -21,6 +24,7 @@ func (p *planner) withPresentData(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	if !runsContainers || spec.TaskTemplate.ContainerSpec == nil {
 		return spec
 	}
+	p.withholdEarlierFiles(&spec, &live.Spec)
 	mounts := spec.TaskTemplate.ContainerSpec.Mounts
 	for _, present := range live.Spec.TaskTemplate.ContainerSpec.Mounts {
 		if present.Type == mount.TypeTmpfs || present.Source == "" {
@@ -48,6 +52,38 @@ func (p *planner) withPresentData(spec swarm.ServiceSpec) swarm.ServiceSpec {
 		}
 	}
 	return spec
+}
+
+// withholdEarlierFiles notes the code that a rollback cannot restore, because the earlier spec carries no version of it.
+// A folder that no deploy has edited since, such as that of a database, has no such code.
+func (p *planner) withholdEarlierFiles(earlier, live *swarm.ServiceSpec) {
+	if object.IsJob(live.Mode) {
+		return
+	}
+	was, is := earlier.TaskTemplate.ContainerSpec, live.TaskTemplate.ContainerSpec
+	// A deploy changes this label when it finds new code in a bind mount, or edits the copy of one.
+	hasNewCode := is.Labels[labelspec.JobInputs] != "" && is.Labels[labelspec.JobInputs] != was.Labels[labelspec.JobInputs]
+	for _, present := range is.Mounts {
+		i := slices.IndexFunc(was.Mounts, func(m mount.Mount) bool { return m.Target == present.Target })
+		if i < 0 || p.now.Unfilled[present.Source] {
+			continue
+		}
+		wasBind, isSame := was.Mounts[i].Type == mount.TypeBind, was.Mounts[i].Source == present.Source
+		isCopy := wasBind && present.Type == mount.TypeVolume
+		hasFirstVersion := versionsOf(live)[present.Source] != "" && versionsOf(earlier)[present.Source] == ""
+		var text string
+		switch {
+		case isCopy && hasNewCode, (isCopy || isSame) && hasFirstVersion:
+			text = "volume " + present.Source + ". To run the earlier code, check it out and deploy it"
+		case wasBind && isSame && hasNewCode:
+			text = "its bind mounts. To run the earlier code, check it out on the node and deploy it"
+		default:
+			continue
+		}
+		if text = "service " + live.Name + " keeps the newer files in " + text; !slices.Contains(p.Release.Withheld, text) {
+			p.Release.Withheld = append(p.Release.Withheld, text)
+		}
+	}
 }
 
 // protectsMore reports whether a mount gives its volume backups that an earlier one does not, or else more copies.

@@ -62,6 +62,12 @@ func (p *Plan) codeLabel(ctx context.Context, in mounts.Input, s *types.ServiceC
 		return t.Spec.ContainerSpec.Labels[labelspec.JobInputs] != running
 	})
 	label := running
+	for _, v := range p.volumes {
+		// No version carries these edits, so only the label tells a rollback that it cannot take them back.
+		if mayRestart && len(v.firstEdits) > 0 && slices.Contains(v.Services(), s) {
+			label = v.Name
+		}
+	}
 	for _, c := range code {
 		task, changed := p.findOutdated(ctx, in.Swarm, c, tasks, onNode)
 		if len(changed) == 0 {

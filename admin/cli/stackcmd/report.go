@@ -17,7 +17,6 @@ import (
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/admin/release"
-	"skep/exec/filetree"
 	"skep/store/object"
 )
 
@@ -33,7 +32,7 @@ func (f *follower) report(ctx context.Context, r api.Release) error {
 			f.warn("unchanged " + line)
 		}
 		if r.Origin != 0 && len(r.Withheld) > 0 { // the code that the user wants to be rid of still runs
-			return fmt.Errorf("the services of stack %s are rolled back%s. %s", f.stack, withheld(r), filetree.ConflictAdvice)
+			return fmt.Errorf("the services of stack %s are rolled back%s", f.stack, withheld(r))
 		}
 		return nil
 	}
@@ -50,9 +49,6 @@ func (f *follower) report(ctx context.Context, r api.Release) error {
 		}
 	}
 	why := printableLines(strings.Join(append([]string{r.Error}, r.Withheld...), "\n"))
-	if r.Origin != 0 && len(r.Withheld) > 0 {
-		why += "\n" + filetree.ConflictAdvice
-	}
 	switch {
 	case r.Outcome == object.Superseded:
 		return fmt.Errorf("stack %s was changed again before this release had a result:\n%s", f.stack, why)

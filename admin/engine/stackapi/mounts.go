@@ -92,7 +92,11 @@ func (a *API) findMissedEdits(ctx context.Context, s *store.Snapshot, r *object.
 			switch {
 			case len(change.Conflicts) > 0:
 				missed.volumes = append(missed.volumes, name)
-				missed.withheld = append(missed.withheld, filetree.Withheld(folder, change.Conflicts))
+				text := filetree.Withheld(folder, change.Conflicts)
+				if r.IsRollback() { // a deploy's client has the remedy
+					text += ". " + filetree.ConflictAdvice
+				}
+				missed.withheld = append(missed.withheld, text)
 			case len(change.LeftOut) > 0:
 				missed.warnings = append(missed.warnings, filetree.StaleWarning(folder, change.LeftOut))
 			}
