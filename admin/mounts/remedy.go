@@ -22,6 +22,11 @@ func (m *Path) IsOnNodes() bool { return m.As == object.MountBind && !m.isEmpty(
 // StopsBeingBound reports whether read-only files take the place of a running service's bind mount.
 func (m *Path) StopsBeingBound() bool { return m.As == object.MountFiles && m.isBound() }
 
+// BecomesVolume reports whether a new volume takes the place of a running service's writable bind mount.
+func (m *Path) BecomesVolume() bool {
+	return m.isBound() && !m.running.ReadOnly && m.Folder != nil && !m.Folder.Exists && !m.Folder.Local
+}
+
 func overlap(a, b string) bool { return Within(a, b) || Within(b, a) }
 
 // Writes reports whether a service may write to a path of the checkout, or to a part of it.

@@ -9,6 +9,7 @@
 package folders
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -50,6 +51,8 @@ type Plan struct {
 	moves   []move
 	// behind has the sources of the bind mounts whose nodes lack edits.
 	behind []string
+	// bindRemedies are for [Plan.Explain].
+	bindRemedies map[string]string
 	// isRolledBack asks the server, see [endsWithRollback].
 	isRolledBack func() bool
 }
@@ -118,6 +121,7 @@ func plan(ctx context.Context, in mounts.Input, ask asker, onNode describers) (_
 	}
 	p.compareBinds(in, onNode)
 	findLeftBehind(in, p.mounts.Paths, onNode)
+	p.bindRemedies = bindRemedies(in, p.mounts)
 	mounts.Rewrite(in, p.mounts)
 	if in.Swarm.AllHave(mounts.VersionsLevel) {
 		for i := range in.Project.Config.Services {
@@ -126,7 +130,7 @@ func plan(ctx context.Context, in mounts.Input, ask asker, onNode describers) (_
 	}
 	losses := mounts.Losses(in, p.mounts, func(volume string) mounts.Content { return ask.content(ctx, volume) })
 	if len(losses) > 0 && !in.AllowEmpty {
-		return nil, release.RefuseLosses(losses, "give --allow-empty")
+		return nil, cmp.Or(refuseCopy(in, p.mounts), release.RefuseLosses(losses, "give --allow-empty"))
 	}
 	for _, loss := range losses {
 		alert(in, "%s. The data stays where it is", loss)

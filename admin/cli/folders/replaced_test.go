@@ -2,6 +2,7 @@ package folders
 
 import (
 	"context"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/admin/compose"
 	"skep/admin/mounts"
 	"skep/store/labelspec"
@@ -54,11 +56,11 @@ func (s *server) commit(t *testing.T) {
 	}
 }
 
-// deploy returns what a deploy does about the task: "restart", "withhold", "warn" or "".
-func (s *server) deploy(t *testing.T) string {
+// input returns what a deploy of a Compose file knows.
+func (s *server) input(t *testing.T, text string) mounts.Input {
 	t.Helper()
 	project, err := compose.Load(compose.Options{
-		Files: []compose.Source{{Text: []byte(web(s.volume))}}, Dir: s.dir, Stack: "s", Specification: true,
+		Files: []compose.Source{{Text: []byte(text)}}, Dir: s.dir, Stack: "s", Specification: true,
 		ReadFile: func(string, bool) ([]byte, error) { return nil, os.ErrNotExist },
 	})
 	node := swarm.Node{ID: "n", Status: swarm.NodeStatus{State: swarm.NodeStateReady}, Spec: swarm.NodeSpec{Availability: swarm.NodeAvailabilityActive}}
@@ -73,7 +75,16 @@ func (s *server) deploy(t *testing.T) string {
 		task := swarm.Task{ID: s.age.String(), NodeID: "n", Spec: s.spec.TaskTemplate, Status: swarm.TaskStatus{ContainerStatus: &swarm.ContainerStatus{}}}
 		in.Swarm.Services, in.Swarm.Running = map[string]swarm.ServiceSpec{"s_web": *s.spec}, map[string][]swarm.Task{"s_web": {task}}
 		in.Swarm.Restricted = s.isOperator
+		in.Swarm.Nodes[0].Answered = !s.isOperator
 	}
+	return in
+}
+
+// deploy returns what a deploy does about the task: "restart", "withhold", "warn" or "".
+func (s *server) deploy(t *testing.T) string {
+	t.Helper()
+	in := s.input(t, web(s.volume))
+	project, source := in.Project, filepath.Join(s.dir, "app")
 	before := in.Swarm.Container(&project.Config.Services[0]).Labels[labelspec.JobInputs]
 	p, err := plan(t.Context(), in, nil, onThisMachine)
 	if err != nil {
@@ -152,5 +163,25 @@ func TestRule7_NoTaskKeepsCodeThatHasChangedOnItsNode(t *testing.T) {
 				t.Errorf("the next deploy: got %q, want %q", got, tt.again)
 			}
 		})
+	}
+}
+
+func TestPlan_TellsAnOperatorTheRemedyThatWorks(t *testing.T) {
+	s := &server{dir: t.TempDir(), volume: "./app:/app", isOperator: true}
+	s.write(t, "app/code", "1", time.Hour)
+	s.deploy(t)
+	p, err := plan(t.Context(), s.input(t, web(s.volume)), nil, onThisMachine)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]bool{"the mount of " + s.dir + "/app gives access": true, "a privileged process gives access": false} {
+		got := p.Explain(&apiclient.ServerError{Status: http.StatusForbidden, Text: text}).Error()
+		if strings.Contains(got, "x-skep: {./app: {as: volume}}") != want {
+			t.Errorf("got %s", got)
+		}
+	}
+	_, err = plan(t.Context(), s.input(t, web(s.volume)+"x-skep: {./app: {as: volume}}"), nil, onThisMachine)
+	if err == nil || !strings.Contains(err.Error(), "Deploy once as an admin") || strings.Contains(err.Error(), "--allow-empty") {
+		t.Errorf("with that line: %v", err)
 	}
 }

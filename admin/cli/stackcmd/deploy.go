@@ -160,7 +160,7 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 	reply, err := p.server.submit(ctx, p.Name, req, objects, p.checkedSteps)
 	if err != nil {
 		d.warn(p.Warnings...) // one of them may be the cause
-		return fmt.Errorf("no service is changed: %w", err)
+		return fmt.Errorf("no service is changed: %w", p.folders.Explain(err))
 	}
 	d.announceLevel(ctx, p.server)
 	if len(reply.Withheld) == 0 { // an older server does not repeat them

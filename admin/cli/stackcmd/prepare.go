@@ -219,7 +219,7 @@ func (p *prepared) check(ctx context.Context, prune bool) (api.StackPlan, error)
 	// A server has stricter limits on a Compose file than the client has. If it cannot read the request,
 	// the steps may still be valid, so the deploy continues without the check.
 	if err != nil && !isUnreadableRequest(err) {
-		return plan, fmt.Errorf("nothing is deployed: %w", err)
+		return plan, fmt.Errorf("nothing is deployed: %w", p.folders.Explain(err))
 	}
 	return plan, nil
 }
