@@ -81,7 +81,7 @@ func Some(paths []string) string {
 
 // Withheld returns the sentence for a folder whose merge has conflicts.
 func Withheld(folder string, conflicts []string) string {
-	return "no edit of " + folder + " arrives, because tasks have changed the same files: " + Some(conflicts)
+	return "changes to " + folder + " are not deployed, because tasks have changed the same files: " + Some(conflicts)
 }
 
 // ConflictAdvice says how to end a conflict. It names no files: to ignore only those would let the other half of a
@@ -97,8 +97,8 @@ func StaleWarning(folder string, stale []string) string {
 
 // SparedWarning returns the warning for a folder whose merge has spared files.
 func SparedWarning(folder string, spared []string) string {
-	return "the volume of " + folder + " keeps files that this version lacks, because they may be data: " + Some(spared) +
-		". If one is no longer needed, delete it with 'skep exec SERVICE rm PATH'"
+	return "the volume of " + folder + " keeps paths that this version lacks, because its tasks may need them: " + Some(spared) +
+		". If one is no longer needed, delete it with 'skep exec SERVICE rm -r PATH'"
 }
 
 // Merge decides how a volume that was last given base gets to next.

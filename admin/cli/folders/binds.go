@@ -64,17 +64,17 @@ func (p *Plan) compareBinds(in mounts.Input, onNode describers) {
 				return isCoveredIn(m, dir) || err == nil && len(theirs) == 0
 			}
 			edited, err := folder.edits(in.Checkout.Dir, onNode(n.ID))
-			where := fmt.Sprintf("%s mounts %s on %s", m.Service.Name, m.NodePath, n.Name)
+			where := fmt.Sprintf("service %s bind-mounts %s on node %s", m.Service.Name, m.NodePath, n.Name)
 			switch {
 			case errors.Is(err, apiclient.ErrNoRoute):
 				alert(in, "%s, and edits of %s are neither deployed nor detected until Skep is updated on the managers", where, m.Key)
 			case err != nil:
-				p.withhold(fmt.Sprintf("no edit of %s arrives, because %s, which cannot be compared: %v", m.Key, where, err),
+				p.withhold(fmt.Sprintf("changes to %s are not deployed, because %s, which cannot be compared: %v", m.Key, where, err),
 					fmt.Sprintf("Deploy again when %s responds. %s", n.Name, p.mounts.Remedy(in, m)))
 			case len(edited) > 0:
 				p.behind = append(p.behind, m.Source)
-				p.withhold(fmt.Sprintf("no edit of %s arrives, because %s: %s", m.Key, where, folder.name(m.Key, edited)),
-					"A bind mount needs the edits on its node. "+p.mounts.Remedy(in, m))
+				p.withhold(fmt.Sprintf("changes to %s are not deployed: %s", folder.name(m.Key, edited), where),
+					"Apply the changes on that node, and deploy again. "+p.mounts.Remedy(in, m))
 			}
 		}
 	}
@@ -99,7 +99,7 @@ func (p *Plan) compareTaken(ctx context.Context, in mounts.Input, onNode describ
 			conflicts = conflicts[1:]
 		}
 		if len(conflicts) > 0 {
-			p.withhold(fmt.Sprintf("no edit of %s arrives, because tasks may have changed the same files on %s: %s", v.Key, v.From.Node.Name, folder.name(v.Key, conflicts)),
+			p.withhold(fmt.Sprintf("changes to %s are not deployed, because tasks may have changed the same files on %s: %s", v.Key, v.From.Node.Name, folder.name(v.Key, conflicts)),
 				fmt.Sprintf("Before volume %s exists, make those files the same in %s and in %s on %s, or name them in .gitignore if they are data. "+
 					"Afterwards, deploy once with the node's version of those files, and then with your edits", v.Name, v.Key, v.From.Path, v.From.Node.Name))
 			continue

@@ -27,7 +27,7 @@ func (v *volume) report(ctx context.Context, in mounts.Input, ask asker) (withhe
 	case !v.Filled, v.comparison == unedited:
 	case v.comparison == notCompared:
 		if v.obstacle != nil && !v.isIgnored() {
-			return []string{fmt.Sprintf("no edit of %s arrives, because it cannot be read: %v", v.Key, v.obstacle)}
+			return []string{fmt.Sprintf("changes to %s are not deployed, because it cannot be read: %v", v.Key, v.obstacle)}
 		}
 	case v.sent:
 		v.Edits = "your edits"
@@ -111,9 +111,9 @@ func (v *volume) unmerged(ctx context.Context, ask asker) []string {
 	edited, err := edits(candidates, describe, func(f localFile, theirs time.Time) bool { return f.Changed.After(since) || !theirs.After(since) })
 	switch {
 	case err != nil:
-		return []string{fmt.Sprintf("no edit of %s arrives, because %s. They cannot be listed: %v", v.Key, why, err)}
+		return []string{fmt.Sprintf("changes to %s are not deployed, because %s. They cannot be listed: %v", v.Key, why, err)}
 	case len(edited) > 0:
-		return []string{fmt.Sprintf("no edit of %s arrives, because %s: %s", v.Key, why, filetree.Some(pathsOf(edited)))}
+		return []string{fmt.Sprintf("changes to %s are not deployed, because %s: %s", v.Key, why, filetree.Some(pathsOf(edited)))}
 	}
 	return nil
 }
@@ -127,7 +127,7 @@ func (p *Plan) Missed(ctx context.Context) (warnings []string) {
 		}
 		now, err := homeAsker(p.client, p.swarm)(ctx, v.Name, filetree.Question{Version: v.here.version})
 		if err == nil && now.Given != v.here.version && !now.Unwritten() {
-			warnings = append(warnings, fmt.Sprintf("no edit of %s has arrived, because a task has written to volume %s meanwhile", v.Key, v.Name))
+			warnings = append(warnings, fmt.Sprintf("changes to %s were not deployed, because a task has written to volume %s meanwhile", v.Key, v.Name))
 		}
 	}
 	return warnings

@@ -109,10 +109,7 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, proj
 	p.checkedSteps = checked.Steps
 	p.Warnings = append(p.Warnings, buildAdvice...)
 	d.warn(p.Alerts...)
-	if s.levels.Level < api.DecisionsLevel { // the release cannot store them
-		d.warn(p.folders.Withheld...)
-	}
-	d.warn(p.folders.Remedies...)
+	d.warn(slices.Concat(p.folders.Withheld, p.folders.Remedies)...)
 	if !s.takesWholeRelease() { // otherwise its reply has those that are new
 		d.warn(slices.Concat(p.Warnings, checked.Warnings)...)
 	}

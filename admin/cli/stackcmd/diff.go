@@ -40,7 +40,12 @@ func diffCommand(docker command.Cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			warn(docker, slices.Compact(slices.Sorted(slices.Values(slices.Concat(warnings, plan.Warnings, plan.Withheld))))...)
+			all := slices.Concat(warnings, plan.Warnings, plan.Withheld)
+			for i, text := range all {
+				if slices.Index(all, text) == i { // the server repeats some
+					warn(docker, text)
+				}
+			}
 			printLines(docker.Out(), plan.Notes)
 			printSteps(docker.Out(), plan.Steps)
 			if in.hasBuilds {
