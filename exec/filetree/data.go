@@ -91,8 +91,9 @@ func (m *merger) recallBuilt(created time.Time) {
 				m.sent[name] = have.Sent
 			case have.Changed.Before(created):
 				m.sent[name] = have.Sum
-			default:
+			case m.next[name] == "":
 				continue
+			default: // it has no record, but the last version runs with it, so a rollback must not delete it
 			}
 			m.change.Unversioned = append(m.change.Unversioned, name)
 		}

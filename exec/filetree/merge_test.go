@@ -146,3 +146,14 @@ func TestInCache_TakesNoLibraryForACache(t *testing.T) {
 		}
 	}
 }
+
+// A rollback deletes the files of vendor that are not among those that the earlier version has inherited.
+func TestMerge_CountsUnmarkedLibrariesAsInherited(t *testing.T) {
+	libraries := files{"vendor/sent": "1", "vendor/copied": "1"}
+	clone := files{"index.php": "1"}
+	v := volume{sent: clone.with(files{"vendor/sent": "1"}), now: clone.with(libraries)}
+	got := filetree.Merge(clone.manifest("vendor", true), libraries.with(files{"index.php": "2"}).manifest("vendor", true), v)
+	if !slices.Equal(got.Unversioned, []string{"vendor/copied", "vendor/sent"}) {
+		t.Errorf("got %v", got.Unversioned)
+	}
+}
