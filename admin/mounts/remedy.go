@@ -22,9 +22,9 @@ func (m *Path) IsOnNodes() bool { return m.As == object.MountBind && !m.isEmpty(
 // StopsBeingBound reports whether read-only files take the place of a running service's bind mount.
 func (m *Path) StopsBeingBound() bool { return m.As == object.MountFiles && m.isBound() }
 
-// BecomesVolume reports whether a new volume takes the place of a running service's writable bind mount.
+// BecomesVolume reports whether a volume takes the place of a running service's writable bind mount.
 func (m *Path) BecomesVolume() bool {
-	return m.isBound() && !m.running.ReadOnly && m.Folder != nil && !m.Folder.Exists && !m.Folder.Local
+	return m.isBound() && !m.running.ReadOnly && m.Folder != nil && !m.Folder.Local
 }
 
 func overlap(a, b string) bool { return Within(a, b) || Within(b, a) }

@@ -70,10 +70,11 @@ func (p *planner) withholdEarlierFiles(earlier, live *swarm.ServiceSpec) {
 		}
 		wasBind, isSame := was.Mounts[i].Type == mount.TypeBind, was.Mounts[i].Source == present.Source
 		isCopy := wasBind && present.Type == mount.TypeVolume
-		hasFirstVersion := versionsOf(live)[present.Source] != "" && versionsOf(earlier)[present.Source] == ""
+		version := versionsOf(live)[present.Source]
+		hasFirstVersion := version != "" && versionsOf(earlier)[present.Source] == ""
 		var text string
 		switch {
-		case isCopy && hasNewCode, (isCopy || isSame) && hasFirstVersion:
+		case isCopy && hasNewCode, isCopy && version != "" && version != p.now.copiedVersion(live.Name, present.Source), isSame && hasFirstVersion:
 			text = "volume " + present.Source + ". To run the earlier code, check it out and deploy it"
 		case wasBind && isSame && hasNewCode:
 			text = "its bind mounts. To run the earlier code, check it out on the node and deploy it"
@@ -84,6 +85,17 @@ func (p *planner) withholdEarlierFiles(earlier, live *swarm.ServiceSpec) {
 			p.Release.Withheld = append(p.Release.Withheld, text)
 		}
 	}
+}
+
+// copiedVersion returns the version of a folder in the first release in which a service mounts its volume, or "".
+func (s State) copiedVersion(service, volume string) string {
+	isVolume := func(m mount.Mount) bool { return m.Source == volume }
+	for _, r := range s.History {
+		if spec := specIn(r, service); spec != nil && slices.ContainsFunc(object.MountsOf(&spec.TaskTemplate), isVolume) {
+			return versionsOf(spec)[volume]
+		}
+	}
+	return ""
 }
 
 // protectsMore reports whether a mount gives its volume backups that an earlier one does not, or else more copies.

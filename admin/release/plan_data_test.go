@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/labelspec"
+	"skep/store/object"
 )
 
 func TestRule6_ARollbackNamesTheCodeThatStays(t *testing.T) {
@@ -27,6 +28,7 @@ func TestRule6_ARollbackNamesTheCodeThatStays(t *testing.T) {
 		"edits with the copy":      {earlier: []option{bind}, present: []option{volume, changed}, want: inVolume},
 		"an unfinished copy":       {earlier: []option{bind}, present: []option{volume, changed}, isUnfilled: true},
 		"edits after the copy":     {earlier: []option{bind}, present: []option{volume, v2}, want: inVolume},
+		"the version of the copy":  {earlier: []option{bind}, present: []option{volume, v1}},
 		"no earlier version":       {earlier: []option{volume}, present: []option{volume, v2}, want: inVolume},
 		"an earlier version":       {earlier: []option{volume, v1}, present: []option{volume, v2}},
 		"a pull on the node":       {earlier: []option{bind}, present: []option{bind, changed}, want: onNode},
@@ -36,7 +38,8 @@ func TestRule6_ARollbackNamesTheCodeThatStays(t *testing.T) {
 		present := specOf("web", "2", tt.present...)
 		now := stateOf(present)
 		now.Unfilled = map[string]bool{"s_dir": tt.isUnfilled}
-		planned := Plan(succeeded(2, present), Wanted{Stack: "s", BackTo: succeeded(1, specOf("web", "1", tt.earlier...))}, now)
+		now.History = []*object.Release{succeeded(2, specOf("web", "2", volume, v1))}
+		planned := Plan(succeeded(3, present), Wanted{Stack: "s", BackTo: succeeded(1, specOf("web", "1", tt.earlier...))}, now)
 		if got := strings.Join(planned.Release.Withheld, "\n"); !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
 			t.Errorf("%s: got %q", name, got)
 		}

@@ -204,7 +204,7 @@ func (m *merger) judge(name string) {
 		c.Adopt = append(c.Adopt, name)
 	case !asSent && (sameContent(want, was) || sameContent(want, have.Sent)):
 		// Only the task has changed the content.
-	case have.Adopted && !ignored && sameContent(want, have.Sent):
+	case have.Adopted && !ignored && sameContent(want, have.Sent) && !sameContent(want, was):
 		// The version is from before a checkout took over the task's change, and must not undo that.
 		c.Conflicts = append(c.Conflicts, name)
 	case ignored && m.dataAt(name) != "":

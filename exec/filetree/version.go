@@ -45,6 +45,11 @@ func SameContent(a, b string) bool {
 	return hash != "" && strings.HasSuffix(b, "-"+hash)
 }
 
+// IsExecutable reports whether a result of [Sum] is for a file that its owner may execute.
+func IsExecutable(sum string) bool {
+	return strings.HasPrefix(sum, "100-") || strings.HasPrefix(sum, "104-")
+}
+
 // Version returns the version of a folder with these files, in any order.
 func Version(files []File) string {
 	h := sha256.New()
@@ -75,6 +80,9 @@ type Question struct {
 	// Record asks that a volume without a version counts as given Version, provided that the merge has no edits.
 	// Files that have changed after Since count as written by tasks.
 	Record bool `json:",omitzero"`
+	// Taken makes Record apply to a copy of a node's folder even if the merge has edits. The files that differ then
+	// count as changed by tasks. A node of version 1.1.0 ignores it.
+	Taken bool `json:",omitzero"`
 }
 
 // State is the answer to a [Question].

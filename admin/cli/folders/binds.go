@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -88,7 +89,7 @@ func (p *Plan) compareTaken(ctx context.Context, in mounts.Input, onNode describ
 		if v.From == nil {
 			continue
 		}
-		folder := nodeFolder{source: v.Source, path: v.From.Path, isWritten: true, isUnused: v.isCovered}
+		folder := nodeFolder{source: v.Source, path: v.From.Path, isWritten: true, isTaken: true, isUnused: v.isCovered}
 		edited, err := folder.edits(in.Checkout.Dir, onNode(v.From.Node.ID))
 		if err != nil {
 			return fmt.Errorf("compare %s with %s on %s: %w", v.Key, v.From.Path, v.From.Node.Name, err)
@@ -107,6 +108,7 @@ func (p *Plan) compareTaken(ctx context.Context, in mounts.Input, onNode describ
 		v.firstEdits = edited
 		v.list(in) // for the record of its first version
 		v.tracked = trackedIn(ctx, v.dir())
+		v.carryFirst(in, p.parts)
 		if len(edited) > 0 {
 			p.News = append(p.News, fmt.Sprintf("Volume %s also gets your edits: %s", v.Name, folder.name(v.Key, edited)))
 		}
@@ -150,6 +152,9 @@ type nodeFolder struct {
 	source, path string
 	// isWritten is set if a task may write there, so that it can hold data.
 	isWritten bool
+	// isTaken is set if the edits are applied to a copy of it. A .gitignore and a file that has become executable
+	// then count too.
+	isTaken bool
 	// isUnused reports whether the tasks do without a directory such as vendor.
 	isUnused func(dir string) bool
 }
@@ -213,9 +218,12 @@ func (d nodeFolder) edits(project string, describe describer) ([]editedFile, err
 			return true
 		}
 		isData := d.isWritten && (ignored(rel, isDir) && !isLibrary(rel, isDir) || filetree.IsState(rel))
-		isPlaceholder := slices.Contains([]string{".gitkeep", ".keep", ".gitignore"}, path.Base(rel))
+		isPlaceholder := filetree.IsPlaceholder(rel) && !d.isTaken
 		return isData || isPlaceholder || isGit(rel, isDir) || isLitter(path.Base(rel))
 	}
 	here, _ := a.list() // after an error, the files so far count
+	for i, f := range here.files {
+		here.files[i].mustRun = d.isTaken && f.mode.IsRegular() && f.mode&0o100 != 0 && runtime.GOOS != "windows" // which has no such bit
+	}
 	return edits(here.files, describe, func(f localFile, theirs time.Time) bool { return !d.isWritten || f.Changed.After(theirs) })
 }

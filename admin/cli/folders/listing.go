@@ -30,6 +30,8 @@ type localFile struct {
 	// arrived is when the file's directory last changed. Moving a file keeps its own time, so only this shows that
 	// the file may be new in the folder.
 	arrived time.Time
+	// mustRun is set if a copy differs unless it is executable.
+	mustRun bool
 }
 
 // stat returns the listing of the files that the archive would have, without hashes, and their size.
@@ -92,5 +94,5 @@ func (f localFile) differs(theirs filetree.File) bool {
 		return f.Changed.Sub(theirs.Changed).Abs() > time.Second
 	}
 	sum, err := f.sum()
-	return err != nil || !filetree.SameContent(sum, theirs.Sum)
+	return err != nil || !filetree.SameContent(sum, theirs.Sum) || f.mustRun && !filetree.IsExecutable(theirs.Sum)
 }

@@ -1,7 +1,9 @@
 package folders
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
@@ -20,13 +22,18 @@ import (
 	"skep/admin/cli/apiclient"
 	"skep/admin/compose"
 	"skep/admin/mounts"
+	"skep/exec/filetree"
 	"skep/store/labelspec"
 )
 
 // server is a node that has a project in dir, and on which the project is deployed.
 type server struct {
 	client.APIClient
-	dir, volume              string
+	dir, volume string
+	// onNode is the path of ./app on the node, if the deploy is from another checkout.
+	onNode string
+	// volumes are those of the swarm.
+	volumes                  map[string]mounts.Record
 	isOperator, isRolledBack bool
 	// spec is nil before the first deploy. Its task has started at now - age.
 	spec *swarm.ServiceSpec
@@ -69,7 +76,9 @@ func (s *server) input(t *testing.T, text string) mounts.Input {
 	if err != nil || lookAtCheckout(&in) != nil {
 		t.Fatal(err)
 	}
-	source := filepath.Join(s.dir, "app")
+	source := cmp.Or(s.onNode, filepath.Join(s.dir, "app"))
+	maps.Copy(in.Swarm.Volumes, s.volumes)
+	in.Swarm.Created = time.Now()
 	in.Swarm.Nodes[0].Answered, in.Swarm.Nodes[0].Paths.Existing = true, []string{source}
 	if s.spec != nil {
 		task := swarm.Task{ID: s.age.String(), NodeID: "n", Spec: s.spec.TaskTemplate, Status: swarm.TaskStatus{ContainerStatus: &swarm.ContainerStatus{}}}
@@ -183,5 +192,37 @@ func TestPlan_TellsAnOperatorTheRemedyThatWorks(t *testing.T) {
 	_, err = plan(t.Context(), s.input(t, web(s.volume)+"x-skep: {./app: {as: volume}}"), nil, onThisMachine)
 	if err == nil || !strings.Contains(err.Error(), "Deploy once as an admin") || strings.Contains(err.Error(), "--allow-empty") {
 		t.Errorf("with that line: %v", err)
+	}
+}
+
+func TestPlan_CopiesANodesFolderWithAVersion(t *testing.T) {
+	const file = "services: {web: {image: web, volumes: ['./app:/app']}}\nx-skep: {./app: {as: volume}}"
+	s := &server{dir: t.TempDir(), volume: "./app:/app"}
+	write := func(ignored string, age time.Duration) {
+		s.write(t, "app/.gitignore", ignored, age)
+		s.write(t, "app/run.sh", "1", age)
+	}
+	write("*.db", time.Hour)
+	s.deploy(t)
+	if p, err := plan(t.Context(), s.input(t, file), nil, onThisMachine); err != nil || len(p.volumes[0].Carried) > 0 {
+		t.Errorf("a node's own folder without git may be a database, and is sent (%v)", err)
+	}
+	s.onNode, s.dir = s.dir+"/app", t.TempDir()
+	write("*.db\nuploads", time.Minute)
+	s.write(t, "app/app.db", "1", time.Minute)
+	if err := os.Chmod(s.dir+"/app/run.sh", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	p, err := plan(t.Context(), s.input(t, file), nil, onThisMachine)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if v := p.volumes[0]; len(v.firstEdits) != 2 || len(v.Carried) != 1 || len(v.here.files) != 2 {
+		t.Errorf("the edits are %v, and the services carry %v with %v", pathsOf(v.firstEdits), v.Carried, v.here.files)
+	}
+	s.volumes = map[string]mounts.Record{"s_dir.app": {Exists: true, Filled: true, Labels: map[string]string{labelspec.From: "n:" + s.onNode}}}
+	ask := func(context.Context, string, filetree.Question) (filetree.State, error) { return filetree.State{}, nil }
+	if _, err = plan(t.Context(), s.input(t, file), ask, onThisMachine); err == nil || !strings.Contains(err.Error(), "skep volume rm s_dir.app") {
+		t.Errorf("with an earlier copy: %v", err)
 	}
 }

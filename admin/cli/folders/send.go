@@ -126,6 +126,7 @@ func (p *Plan) prepareFilled(ctx context.Context, v *volume) error {
 func (v *volume) record(ctx context.Context, ask asker, sentUntil time.Time) error {
 	q := v.question()
 	q.Record, q.Since = true, sentUntil
+	q.Taken = v.From != nil
 	_, err := ask(ctx, v.Name, q)
 	return err
 }

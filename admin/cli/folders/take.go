@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -26,6 +27,33 @@ import (
 
 // patienceForWriters is how long the update may take to reach the services that write to a node's folder, and to stop them.
 const patienceForWriters = 30 * time.Minute
+
+// carryFirst gives the services the version with which the copy is recorded, so that a rollback of the next release
+// can return to it. It does nothing for a folder that may be a database: a rollback must not bring such files back.
+func (v *volume) carryFirst(in mounts.Input, p parts) {
+	isOwn := v.From.Path == filepath.ToSlash(v.Source)
+	isTracked := func(f localFile) bool { return v.tracked[f.Path] && !filetree.IsPlaceholder(f.Path) }
+	if !in.Swarm.AllHave(filetree.MergeLevel) || v.isIgnored() || isOwn && !slices.ContainsFunc(v.here.files, isTracked) {
+		return
+	}
+	isState := func(f localFile) bool { return filetree.IsState(f.Path) || filetree.MarksDatabase(f.Path) }
+	var data []string
+	for _, part := range v.travelling.ignoredParts() {
+		if part.isData {
+			data = append(data, part.path)
+		}
+	}
+	for _, f := range v.here.files {
+		if isState(f) {
+			data = append(data, f.Path)
+		}
+	}
+	v.leaveOut(in.Swarm, data) // only as far as git ignores it
+	if v.here.version != "" && !slices.ContainsFunc(v.here.files, isState) {
+		v.comparison = arrives
+		_ = v.carry(in, p) // the copy does not need it, and the next edit warns that it is missing
+	}
+}
 
 // take has the node copy its folder into the volume, and then lets the volume's tasks start.
 func (f filler) take(ctx context.Context, v *volume) error {

@@ -305,3 +305,18 @@ func TestUpdate_APluginThatHasUpdatedItselfIsRemovedButNeverMixed(t *testing.T) 
 	s.update(one, fetched)
 	s.update(folder{"index": "2"}, folder{"index": "2"})
 }
+
+func TestUpdate_ReachesACopyOfANodesFolder(t *testing.T) {
+	store := withVolume(t)
+	s := site{t: t, files: &fileaccess.Files{Volumes: store}, dir: store.Path("data")}
+	checkout, node := folder{"index": "1", "private": "1", "settings": "1", "seed": "1"}, folder{"index": "1", "private": "1", "settings": "of a task"}
+	s.write(node)
+	s.must(os.Chmod(s.dir+"/index", 0o644), os.Chmod(s.dir+"/private", 0o600))
+	m, err := filetree.ManifestOf(checkout.packed(t), checkout.version())
+	s.must(err)
+	_, err = s.files.Compare(t.Context(), "data", filetree.Question{Version: checkout.version(), Merge: true, Manifest: m.Encode(), Record: true, Taken: true})
+	s.must(err)
+	edits := folder{"index": "2", "private": "2", "seed": "2"}
+	s.update(checkout.with(edits), node.with(edits))
+	s.update(checkout.with(folder{"settings": "2"}), node.with(edits))
+}

@@ -173,13 +173,19 @@ func (v opened) tryMerge(ctx context.Context, q filetree.Question) (_ *filetree.
 	present := newView(v.Root)
 	change := filetree.Merge(base, next, present)
 	hasEdits := len(change.Place)+len(change.Remove)+len(change.Conflicts) > 0
-	if !q.Record || hasEdits || v.given().Given != "" {
+	if !q.Record || hasEdits && !q.Taken || v.given().Given != "" {
 		return &change, nil
 	}
 	for _, name := range change.Adopt {
 		info, err := v.Lstat(name)
 		markSent(v.Root, name, next.Sums[name], err != nil || info.ModTime().After(q.Since))
 	}
+	for _, name := range change.Conflicts {
+		if have := present.Look(name).Sum; filetree.SameContent(next.Sums[name], have) { // only the mode differs
+			markSent(v.Root, name, have, true)
+		}
+	}
+	next.LeftOut = change.Place // the volume lacks them, and no task has removed them
 	// The next version may come from a clone without vendor. Only these marks then show that it is not the tasks' own.
 	rules := next.Ignore.Rules()
 	for name, sum := range next.Sums {

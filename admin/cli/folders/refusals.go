@@ -10,8 +10,8 @@ import (
 	"skep/admin/mounts"
 )
 
-// An operator may neither change a service that has a bind mount, nor copy a node's folder into a volume. This file
-// gives both refusals their remedies.
+// An operator may not change a service that has a bind mount, and a node's folder is copied only by an admin and only
+// into a new volume. This file gives these refusals their remedies.
 
 // bindRemedies returns the remedy for each bind mount of the project, by its path on the nodes.
 func bindRemedies(in mounts.Input, p mounts.Plan) map[string]string {
@@ -43,10 +43,15 @@ func (p *Plan) Explain(err error) error {
 	return err
 }
 
-// refuseCopy returns an error if an operator's deploy would replace a node's folder with a volume that lacks its data.
+// refuseCopy returns an error if a deploy would replace a node's folder with a volume that lacks its data.
 func refuseCopy(in mounts.Input, p mounts.Plan) error {
 	for _, m := range p.Paths {
-		if in.Swarm.Restricted && m.BecomesVolume() {
+		switch {
+		case !m.BecomesVolume():
+		case m.Folder.Filled && m.Folder.Takes(): // the service has returned to the folder after a failed release
+			return fmt.Errorf("nothing is deployed, because volume %s is an earlier copy of %s, and is missing what service %s has written since. "+
+				"If you need nothing in that volume, run 'skep volume rm %[1]s', and deploy again as an admin", m.Folder.Name, m.Earlier.Data, m.Service.Name)
+		case in.Swarm.Restricted && !m.Folder.Exists:
 			return fmt.Errorf("nothing is deployed, because only an admin can copy %s from its node into volume %s. "+
 				"Deploy once as an admin. Operators can deploy after that", m.Earlier.Data, m.Folder.Name)
 		}
