@@ -97,8 +97,11 @@ func StaleWarning(folder string, stale []string) string {
 
 // SparedWarning returns the warning for a folder whose merge has spared files.
 func SparedWarning(folder string, spared []string) string {
-	return "the volume of " + folder + " keeps paths that this version lacks, because its tasks may need them: " + Some(spared) +
-		". If one is no longer needed, delete it with 'skep exec SERVICE rm -r PATH'"
+	text := "the volume of " + folder + " keeps paths that this version lacks, because its tasks may need them: " + Some(spared)
+	if !slices.ContainsFunc(spared, func(name string) bool { return !IsBuiltName(path.Base(name)) }) {
+		return text // a fresh clone lacks vendor, and the tasks need it
+	}
+	return text + ". If one is no longer needed, delete it with 'skep exec SERVICE rm -r PATH'"
 }
 
 // Merge decides how a volume that was last given base gets to next.

@@ -157,3 +157,9 @@ func TestMerge_CountsUnmarkedLibrariesAsInherited(t *testing.T) {
 		t.Errorf("got %v", got.Unversioned)
 	}
 }
+
+func TestSparedWarning_DoesNotSuggestDeletingLibraries(t *testing.T) {
+	if got := filetree.SparedWarning(".", []string{"vendor"}); strings.Contains(got, "delete") {
+		t.Error(got)
+	}
+}
