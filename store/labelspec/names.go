@@ -207,7 +207,7 @@ const (
 	// See: docs/folders.md#folders-that-services-write
 	Versions = "skep.folder-versions"
 	// JobInputs is a sum of the project's files that a job mounts from its node. The job runs again when they change.
-	// On another service, it changes when a task has an earlier version of a bind-mounted file.
+	// On another service, it changes when a deploy finds new code in a bind mount, or edits the copy of one.
 	// Set by: `skep stack deploy`
 	JobInputs = "skep.job-inputs"
 	// GenericResources lists the named resources that a task has received, as `kind=name,kind=name`.
