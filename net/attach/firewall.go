@@ -89,6 +89,10 @@ func (p *prober) findBlockage(ctx context.Context) (found *blockage, err error) 
 	if err = p.filter.repairGuest(ctx); err != nil {
 		p.log.WarnContext(ctx, "did not add the node's chain to iptables", "err", err)
 	}
+	// Read before the probe, so that a rule which is added during it makes the result outdated.
+	if generation, err = c.Generation(); err != nil {
+		return nil, err
+	}
 	closed, err := p.probe(ctx, c, gates)
 	if err != nil {
 		return nil, fmt.Errorf("look for a firewall: %w", err)
@@ -101,11 +105,8 @@ func (p *prober) findBlockage(ctx context.Context) (found *blockage, err error) 
 	if found != nil {
 		found.ufw = slices.ContainsFunc(chains, func(c nft.Other) bool { return strings.HasPrefix(c.Name, "ufw-") })
 	}
-	// The probe itself has changed the generation.
-	if generation, err = c.Generation(); err != nil {
-		return nil, err
-	}
-	p.lastProbe = probeResult{time.Now(), generation, found}
+	const ownChanges = 2 // the probe has added and deleted its table
+	p.lastProbe = probeResult{time.Now(), generation + ownChanges, found}
 	return found, nil
 }
 

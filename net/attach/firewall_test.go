@@ -6,6 +6,7 @@ import (
 	"context"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -86,6 +87,11 @@ func TestFirewall_NamesTheBlockingProgram(t *testing.T) {
 	corp := newFilter(t, nftables.TableFamilyINet, "corp", "gate", 10, drop)
 	iptables := newFilter(t, nftables.TableFamilyIPv4, "filter", "FORWARD", 0, drop)
 	is("with two", "iptables -I FORWARD -i skfa11e1+ -j ACCEPT && iptables -I FORWARD -o skfa11e1+ -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT")
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := n.Firewall(ended); err != nil {
+		t.Errorf("it probes again although no rule has changed: %v", err)
+	}
 	iptables.rule("skfa11e1", expr.VerdictAccept)
 	is("with the second", "nft insert rule inet corp gate iifname 'skfa11e1*' accept && nft insert rule inet corp gate oifname 'skfa11e1*' ct state established,related accept")
 	corp.rule("skfa11e1", expr.VerdictAccept)
@@ -97,6 +103,37 @@ func TestFirewall_NamesTheBlockingProgram(t *testing.T) {
 	is("with a rule that drops", "firewall-cmd --permanent --zone=trusted --add-interface=skfa11e1")
 	if left := devices(t, "vfa11e1"); len(left) > 0 {
 		t.Errorf("devices are left: %s", left)
+	}
+}
+
+// watchedContext is a context that calls a function whenever somebody waits for it.
+type watchedContext struct {
+	context.Context //nolint:containedctx // it wraps one
+	call            func()
+}
+
+func (c watchedContext) Done() <-chan struct{} {
+	var outside sync.WaitGroup
+	outside.Go(c.call) // the caller's thread may be in another namespace
+	outside.Wait()
+	return c.Context.Done()
+}
+
+func TestFirewall_SeesARuleThatWasAddedDuringTheProbe(t *testing.T) {
+	n := newNode(t, "fa11e5")
+	wayOut(t)
+	filter := newFilter(t, nftables.TableFamilyINet, "corp", "gate", 0, nftables.ChainPolicyDrop)
+	allow := sync.OnceFunc(func() { filter.rule("skfa11e5", expr.VerdictAccept) })
+	allowDuringProbe := func() {
+		if len(devices(t, "vfa11e5")) > 0 {
+			allow()
+		}
+	}
+	if problem, err := n.Firewall(watchedContext{Context: t.Context(), call: allowDuringProbe}); err != nil || problem == "" {
+		t.Fatalf("the first probe: got %q, %v", problem, err)
+	}
+	if problem, err := n.Firewall(t.Context()); err != nil || problem != "" {
+		t.Errorf("got %q, %v", problem, err)
 	}
 }
 
