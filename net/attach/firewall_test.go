@@ -108,8 +108,8 @@ func TestFirewall_NamesTheBlockingProgram(t *testing.T) {
 
 // watchedContext is a context that calls a function whenever somebody waits for it.
 type watchedContext struct {
-	context.Context //nolint:containedctx // it wraps one
-	call            func()
+	context.Context
+	call func()
 }
 
 func (c watchedContext) Done() <-chan struct{} {
