@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"slices"
 
@@ -47,6 +48,7 @@ func (n *node) forecasts() nodeapi.Forecasts {
 	const maxReply = 16 << 20
 	return nodeapi.Forecasts{
 		State: &swarmstate.State{Swarm: n.member.membership, Logger: n.logger}, Leading: n.member.membership.Leading, Index: n.images.index, Reports: n.diagnosis.reports.All,
+		Lookup: net.DefaultResolver.LookupNetIP,
 		AskLeader: func(ctx context.Context, node string) (map[string]forecast.Image, error) {
 			return remote.Get[map[string]forecast.Image](ctx, n.api.Nodes, node, nodeapi.ImageHoldersPath, maxReply)
 		},

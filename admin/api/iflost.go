@@ -37,11 +37,12 @@ const (
 
 // LossEffect is what the loss of a node would do to one object.
 type LossEffect struct {
-	// Type is "swarm", "service", "address", "worker" or "container". The swarm has no Name.
+	// Type is "swarm", "service", "site", "address", "worker" or "container". The swarm has no Name.
 	Type, Name string
 	Outcome    Outcome
 	Reason     string
-	// Degraded is set for a service that would run with fewer tasks until a person acts.
+	// Degraded is set for a service that would run with fewer tasks until a person acts, and for a site that some
+	// visitors may not reach.
 	Degraded bool `json:",omitempty"`
 }
 

@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/swarm"
+	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
 	"skep/admin/api"
@@ -28,6 +31,9 @@ const (
 	ImageHoldersPath = "/skep/image-holders"
 	// maxForecast limits the objects that one request for all nodes reads: the forecast for each reads the whole swarm.
 	maxForecast = 2_000_000
+	// lookupTimeout limits the DNS lookups of all sites together, and maxLookups how many run at a time.
+	lookupTimeout = time.Second
+	maxLookups    = 16
 )
 
 // Forecasts serves what would happen if a node were lost. Each manager works that out itself.
@@ -42,6 +48,8 @@ type Forecasts struct {
 	// AskLeader gets [ImageHoldersPath] from a node.
 	AskLeader func(ctx context.Context, node string) (map[string]forecast.Image, error)
 	Reports   func(context.Context) problems.Reports
+	// Lookup resolves a host name.
+	Lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
 // Routes returns the routes for clients, and the one for other managers.
@@ -115,6 +123,7 @@ func (a Forecasts) facts(ctx context.Context, s *store.Snapshot) (f forecast.Fac
 	}
 	f = forecast.Facts{State: s, Now: time.Now(), Images: found, Unreached: map[string][]string{}, Relayed: map[string][]string{}}
 	reports := a.Reports(ctx)
+	f.DNS = a.lookUpSites(ctx, s)
 	if reports.Unknown != "" {
 		unchecked = append(unchecked, "workers behind NAT were not checked: "+reports.Unknown)
 	}
@@ -129,6 +138,29 @@ func (a Forecasts) facts(ctx context.Context, s *store.Snapshot) (f forecast.Fac
 		}
 	}
 	return f, unchecked
+}
+
+// lookUpSites returns the addresses of the sites' host names. It leaves out those that do not resolve in time.
+func (a Forecasts) lookUpSites(ctx context.Context, s *store.Snapshot) map[string][]netip.Addr {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	found := map[string][]netip.Addr{}
+	var mu sync.Mutex
+	var g errgroup.Group
+	g.SetLimit(maxLookups)
+	for host := range forecast.Sites(s) {
+		g.Go(func() error {
+			addrs, _ := a.Lookup(ctx, "ip", host) // the forecast then says what it depends on
+			mu.Lock()
+			defer mu.Unlock()
+			for _, addr := range addrs {
+				found[host] = append(found[host], addr.Unmap())
+			}
+			return nil
+		})
+	}
+	_ = g.Wait() // no function returns an error
+	return found
 }
 
 func (a Forecasts) images(ctx context.Context, s *store.Snapshot) (map[string]forecast.Image, error) {

@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -34,6 +35,8 @@ type Facts struct {
 	Unreached map[string][]string
 	// Relayed has those that it can connect to, but that its tunnel reaches only through another manager.
 	Relayed map[string][]string
+	// DNS has the addresses of the host names in [Sites], as far as they could be looked up.
+	DNS map[string][]netip.Addr
 }
 
 // Image says where an image can be had.
@@ -86,15 +89,19 @@ func IfLost(ctx context.Context, f Facts, node *object.Node) (api.NodeLoss, erro
 	l.addresses()
 	l.services(l.down)
 	l.containers()
+	l.sites()
 	l.data()
-	worstFirst := []api.Outcome{api.Waits, api.Recovers, api.Continues}
 	slices.SortStableFunc(l.out.Effects, func(a, b api.LossEffect) int {
-		return cmp.Compare(slices.Index(worstFirst, a.Outcome), slices.Index(worstFirst, b.Outcome))
+		return cmp.Compare(severity(b.Outcome), severity(a.Outcome))
 	})
 	if len(l.out.Effects) > 0 {
 		l.out.Outcome = l.out.Effects[0].Outcome
 	}
 	return l.out, nil
+}
+
+func severity(o api.Outcome) int {
+	return slices.Index([]api.Outcome{api.Continues, api.Recovers, api.Waits}, o)
 }
 
 func (l *loss) add(kind, name string, outcome api.Outcome, reason string) {

@@ -3,6 +3,7 @@ package forecast
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"regexp"
 	"strings"
 	"sync"
@@ -67,6 +68,29 @@ func image(i Image) setup {
 
 func address(candidates ...string) setup {
 	return func(s *testSwarm) { s.create(&object.Address{ID: "10.0.0.50", Holder: "m1", Candidates: candidates}) }
+}
+
+func site(constraints ...string) setup {
+	return func(s *testSwarm) {
+		s.create(&object.Proxy{ID: object.ProxyID, Enabled: true, Constraints: constraints})
+	}
+}
+
+func routed(s *swarm.ServiceSpec) {
+	s.Labels = map[string]string{"skep.http.host": "shop.test", "skep.http.port": "80"}
+}
+
+// dns points the site to the managers with these numbers.
+func dns(managers ...byte) setup {
+	return func(s *testSwarm) {
+		s.facts.DNS = map[string][]netip.Addr{}
+		for _, i := range managers {
+			n, addr := object.Copy(s.node(fmt.Sprint("m", i))), netip.AddrFrom4([4]byte{10, 0, 0, i})
+			n.Status.Addr = addr.String()
+			s.write(func(tx *store.Tx) { tx.Update(n) })
+			s.facts.DNS["shop.test"] = append(s.facts.DNS["shop.test"], addr)
+		}
+	}
 }
 
 func hidden(unreached ...string) setup {
@@ -137,51 +161,59 @@ func TestIfLost_SaysWhatThePlansDo(t *testing.T) {
 		with []setup
 		want string
 	}{
-		"elsewhere":      {[]setup{app(1, constraint("node.hostname==m2"))}, `^continues\n.*2 of 3 managers keep.*unaffected \[app`},
-		"replicas":       {[]setup{app(2)}, `^continues.*app continues: keeps 1 task; restarts 1 task on m3\n`},
-		"one task":       {[]setup{app(1)}, `^recovers\napp recovers: restarts 1 task on m2\n`},
-		"constraint":     {[]setup{app(1, here)}, `^waits\napp waits: .*constraints`},
-		"reservation":    {[]setup{app(3, reserve(3e9))}, `app continues: keeps 2 tasks; lacks 1 task: .*insufficient`},
-		"host port":      {[]setup{app(3, publish(80, swarm.PortConfigPublishModeHost))}, `lacks 1 task: .*port`},
-		"no restart":     {[]setup{app(1, noRestart)}, `app waits: its restart policy`},
-		"global":         {[]setup{app(0, global)}, `app continues: keeps 2 tasks\n`},
-		"global on one":  {[]setup{app(0, global, here)}, `app waits: it runs on no other node`},
-		"running job":    {[]setup{app(0, job)}, `app recovers`},
-		"cron":           {[]setup{app(0, job, nightly)}, `unaffected \[app`},
-		"pinned cron":    {[]setup{app(0, job, nightly, here)}, `app waits: its next run cannot start: no other node suits`},
-		"cron's image":   {[]setup{app(0, job, nightly), image(Image{Nodes: []string{"m1"}})}, `next run .* image`},
-		"no quorum":      {[]setup{app(2), down("m3")}, `^waits\n waits: 1 of 3 .*app continues: keeps 1 task; lacks 1 task: nothing is replaced`},
-		"already down":   {[]setup{app(1, constraint("node.hostname==m3")), down("m3")}, `app has no running task now.*unaffected \[\]`},
-		"autolock":       {[]setup{autolock}, `skep swarm unlock`},
-		"local volume":   {[]setup{app(1, mounts(mount.TypeVolume, "d"))}, `app recovers: .*without the data in d\n.*local volume d loses all`},
-		"folder":         {[]setup{app(1, mounts(mount.TypeBind, "/srv/d"))}, `if /srv/d exists there.*folder /srv/d loses all`},
-		"only image":     {[]setup{app(1), image(Image{Nodes: []string{"m1"}})}, `app waits: no other node has its image.*image \S+ loses all`},
-		"image by ID":    {[]setup{app(1, byID)}, `app waits: .* names by ID`},
-		"pulled image":   {[]setup{app(1), image(Image{Nodes: []string{"m1"}, InRegistry: true})}, `app recovers: .*if the registry`},
-		"copied image":   {[]setup{app(1), image(Image{Nodes: []string{"m1", "m3"}})}, `app recovers: restarts 1 task on m2\n`},
-		"low disk":       {[]setup{app(1), lowDisk("m2")}, `app recovers: restarts 1 task on m3\n`},
-		"low disks":      {[]setup{app(1), lowDisk("m2", "m3")}, `on m2; if its image fits on m2`},
-		"low, but there": {[]setup{app(1), lowDisk("m2", "m3"), image(Image{Nodes: []string{"m1", "m3", "m2"}})}, `1 task on m2\n`},
-		"low, but apart": {[]setup{app(2), lowDisk("m3")}, `restarts 1 task on m3; if its image fits`},
-		"bare volume":    {[]setup{database(object.Volume{})}, `app waits: volume pg has no copy.*volume pg loses all`},
-		"vacant volume":  {[]setup{database(object.Volume{Vacant: ago(time.Minute)})}, `app recovers.*quorum\nunaffected`},
-		"backup":         {[]setup{database(object.Volume{Backup: object.BackupStatus{Last: backup}})}, `since its backup, 9 hours ago`},
-		"damaged backup": {[]setup{database(object.Volume{Backup: object.BackupStatus{Last: backup, Damage: "a pack"}})}, `pg loses all`},
-		"copy":           {[]setup{database(object.Volume{Copies: copies})}, `app waits: .*promote pg.*since its copy, 40 seconds ago`},
-		"copy is down":   {[]setup{database(object.Volume{Copies: copies}), down("m3")}, `pg loses all`},
-		"failover":       {[]setup{database(ready)}, `app recovers: restarts 1 task on m3; volume pg fails over.*40 seconds ago`},
-		"old standby":    {[]setup{database(behind)}, `app waits: volume pg cannot fail over: the copy is too old`},
-		"unfit standby":  {[]setup{database(ready, here)}, `app waits: volume pg cannot fail over: m3 is refused`},
-		"nobody decides": {[]setup{database(ready), down("m2")}, `app waits: nothing is replaced`},
-		"address":        {[]setup{address("m1", "m3")}, `50 recovers: it moves to m3`},
-		"lone address":   {[]setup{address("m1")}, `50 waits: no other node`},
-		"stuck address":  {[]setup{address("m1", "m3"), down("m2")}, `50 waits: it cannot move`},
-		"hidden worker":  {[]setup{hidden("m2", "m3"), app(1, constraint("node.role==worker"))}, `w1 waits: it reaches no other manager\napp waits`},
-		"hidden address": {[]setup{hidden("m2", "m3"), addressAtWorker}, `50 waits: no other node`},
-		"hidden home":    {[]setup{hidden("m2", "m3"), database(atWorker(ready))}, `app recovers: .*pg fails over.*40 seconds ago`},
-		"only relay":     {[]setup{relayed("m2", "m3")}, `w1 waits: its tasks go on, but`},
-		"second relay":   {[]setup{relayed("m2")}, `^continues`},
-		"half hidden":    {[]setup{hidden("m3")}, `w1 waits: it is cut off if m3 becomes`},
+		"elsewhere":            {[]setup{app(1, constraint("node.hostname==m2"))}, `^continues\n.*2 of 3 managers keep.*unaffected \[app`},
+		"replicas":             {[]setup{app(2)}, `^continues.*app continues: keeps 1 task; restarts 1 task on m3\n`},
+		"one task":             {[]setup{app(1)}, `^recovers\napp recovers: restarts 1 task on m2\n`},
+		"constraint":           {[]setup{app(1, here)}, `^waits\napp waits: .*constraints`},
+		"reservation":          {[]setup{app(3, reserve(3e9))}, `app continues: keeps 2 tasks; lacks 1 task: .*insufficient`},
+		"host port":            {[]setup{app(3, publish(80, swarm.PortConfigPublishModeHost))}, `lacks 1 task: .*port`},
+		"no restart":           {[]setup{app(1, noRestart)}, `app waits: its restart policy`},
+		"global":               {[]setup{app(0, global)}, `app continues: keeps 2 tasks\n`},
+		"global on one":        {[]setup{app(0, global, here)}, `app waits: it runs on no other node`},
+		"running job":          {[]setup{app(0, job)}, `app recovers`},
+		"cron":                 {[]setup{app(0, job, nightly)}, `unaffected \[app`},
+		"pinned cron":          {[]setup{app(0, job, nightly, here)}, `app waits: its next run cannot start: no other node suits`},
+		"cron's image":         {[]setup{app(0, job, nightly), image(Image{Nodes: []string{"m1"}})}, `next run .* image`},
+		"no quorum":            {[]setup{app(2), down("m3")}, `^waits\n waits: 1 of 3 .*app continues: keeps 1 task; lacks 1 task: nothing is replaced`},
+		"already down":         {[]setup{app(1, constraint("node.hostname==m3")), down("m3")}, `app has no running task now.*unaffected \[\]`},
+		"autolock":             {[]setup{autolock}, `skep swarm unlock`},
+		"local volume":         {[]setup{app(1, mounts(mount.TypeVolume, "d"))}, `^waits\napp waits: restarts 1 task on m2; without the data in d\n.*local volume d loses all`},
+		"folder":               {[]setup{app(1, mounts(mount.TypeBind, "/srv/d"))}, `if /srv/d exists there.*folder /srv/d loses all`},
+		"only image":           {[]setup{app(1), image(Image{Nodes: []string{"m1"}})}, `app waits: no other node has its image.*image \S+ loses all`},
+		"image by ID":          {[]setup{app(1, byID)}, `app waits: .* names by ID`},
+		"pulled image":         {[]setup{app(1), image(Image{Nodes: []string{"m1"}, InRegistry: true})}, `app recovers: .*if the registry`},
+		"copied image":         {[]setup{app(1), image(Image{Nodes: []string{"m1", "m3"}})}, `app recovers: restarts 1 task on m2\n`},
+		"low disk":             {[]setup{app(1), lowDisk("m2")}, `app recovers: restarts 1 task on m3\n`},
+		"low disks":            {[]setup{app(1), lowDisk("m2", "m3")}, `on m2; if its image fits on m2`},
+		"low, but there":       {[]setup{app(1), lowDisk("m2", "m3"), image(Image{Nodes: []string{"m1", "m3", "m2"}})}, `1 task on m2\n`},
+		"low, but apart":       {[]setup{app(2), lowDisk("m3")}, `restarts 1 task on m3; if its image fits`},
+		"bare volume":          {[]setup{database(object.Volume{})}, `app waits: volume pg has no copy.*volume pg loses all`},
+		"vacant volume":        {[]setup{database(object.Volume{Vacant: ago(time.Minute)})}, `app recovers.*quorum\nunaffected`},
+		"backup":               {[]setup{database(object.Volume{Backup: object.BackupStatus{Last: backup}})}, `since its backup, 9 hours ago`},
+		"damaged backup":       {[]setup{database(object.Volume{Backup: object.BackupStatus{Last: backup, Damage: "a pack"}})}, `pg loses all`},
+		"copy":                 {[]setup{database(object.Volume{Copies: copies})}, `app waits: .*promote pg.*since its copy, 40 seconds ago`},
+		"copy is down":         {[]setup{database(object.Volume{Copies: copies}), down("m3")}, `pg loses all`},
+		"failover":             {[]setup{database(ready)}, `app recovers: restarts 1 task on m3; volume pg fails over.*40 seconds ago`},
+		"old standby":          {[]setup{database(behind)}, `app waits: volume pg cannot fail over: the copy is too old`},
+		"unfit standby":        {[]setup{database(ready, here)}, `app waits: volume pg cannot fail over: m3 is refused`},
+		"nobody decides":       {[]setup{database(ready), down("m2")}, `app waits: nothing is replaced`},
+		"address":              {[]setup{address("m1", "m3")}, `50 recovers: it moves to m3`},
+		"lone address":         {[]setup{address("m1")}, `50 waits: no other node`},
+		"stuck address":        {[]setup{address("m1", "m3"), down("m2")}, `50 waits: it cannot move`},
+		"site, no DNS":         {[]setup{site(), app(2, routed)}, `^continues.*shop.test continues: visitors reach it on m2, m3, but only if DNS`},
+		"site at a lost node":  {[]setup{site(), app(2, routed), dns(1)}, `^waits\nshop.test waits: its DNS record points to m1: change that to m2, m3`},
+		"site at all nodes":    {[]setup{site(), app(2, routed), dns(1, 2, 3)}, `^continues.*on m2, m3, and some wait until you remove the DNS record of m1`},
+		"site at another node": {[]setup{site(), app(2, routed), dns(2)}, `shop.test continues: visitors reach it on m2, m3\n`},
+		"only proxy":           {[]setup{site("node.hostname==m1"), app(2, routed)}, `^waits\nshop.test waits: no other node runs the proxy`},
+		"floating site":        {[]setup{site(), app(2, routed), address("m1", "m3")}, `shop.test recovers: visitors reach it at 10.0.0.50: it moves to m3`},
+		"unused address":       {[]setup{site(), app(2, routed), address("m1", "m3"), dns(1)}, `shop.test waits: its DNS record`},
+		"site of a lost task":  {[]setup{site(), app(1, routed, here), dns(2)}, `shop.test waits: it depends on service app; visitors reach`},
+		"hidden worker":        {[]setup{hidden("m2", "m3"), app(1, constraint("node.role==worker"))}, `w1 waits: it reaches no other manager\napp waits`},
+		"hidden address":       {[]setup{hidden("m2", "m3"), addressAtWorker}, `50 waits: no other node`},
+		"hidden home":          {[]setup{hidden("m2", "m3"), database(atWorker(ready))}, `app recovers: .*pg fails over.*40 seconds ago`},
+		"only relay":           {[]setup{relayed("m2", "m3")}, `w1 waits: its tasks go on, but`},
+		"second relay":         {[]setup{relayed("m2")}, `^continues`},
+		"half hidden":          {[]setup{hidden("m3")}, `w1 waits: it is cut off if m3 becomes`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSwarm(t, "m1", "m2", "m3")

@@ -74,6 +74,7 @@ func (l *loss) volumesHere(t *object.Task) (here []*object.Volume) {
 // fate describes a service that loses tasks.
 func (l *loss) fate(svc *object.Service, lost []*object.Task) api.LossEffect {
 	var targets, obstacles, caveats []string
+	lacksData := false
 	for _, t := range lost {
 		next := l.successor(t)
 		if why := l.obstacle(svc, t, next); why != "" {
@@ -82,6 +83,7 @@ func (l *loss) fate(svc *object.Service, lost []*object.Task) api.LossEffect {
 		}
 		targets = append(targets, l.name(next.NodeID))
 		caveats = append(caveats, l.caveats(t, next.NodeID)...)
+		lacksData = lacksData || len(homes.VolumesOf(l.State, t)) > 0
 	}
 	e := api.LossEffect{Type: "service", Name: svc.Spec.Name, Outcome: api.Waits}
 	var parts []string
@@ -94,6 +96,8 @@ func (l *loss) fate(svc *object.Service, lost []*object.Task) api.LossEffect {
 		parts = slices.Insert(parts, 0, "keeps "+tasks(kept))
 	}
 	switch {
+	case e.Outcome == api.Recovers && lacksData:
+		e.Outcome = api.Waits // a database that starts empty is not back
 	case e.Outcome == api.Waits:
 		parts = obstacles[:1]
 	case len(obstacles) > 0 && !object.IsGlobal(svc.Spec.Mode):
@@ -165,6 +169,7 @@ func (l *loss) strandedVolume(t *object.Task) string {
 		case now.Home != v.Home:
 		case l.held[v.ID] != "":
 			return "volume " + v.Name + " cannot fail over: " + l.held[v.ID]
+		case v.Vacant != 0 && len(l.volumesHere(t)) > 1: // another volume holds it back
 		case l.newestCopy(v) != nil:
 			return "it needs skep volume promote " + v.Name
 		default:
