@@ -22,8 +22,8 @@ import (
 //go:embed writer.sh
 var writerScript []byte
 
-// stackFile takes the walk's directory, the volume's name, and its options for copies. The bind mount
-// is read-only, so that it holds no data that the task would have to stay with. The volume spool has no
+// stackFile takes the walk's directory, the volume's name, and its options for copies. The bind mounts
+// are read-only, so that they hold no data that the task would have to stay with. The volume spool has no
 // options, and its files come and go.
 const stackFile = `version: "3.8"
 services:
@@ -31,7 +31,7 @@ services:
     image: busybox
     command: [sh, /walk/writer.sh]
     environment: {VOLUME: %[2]s, NODE: "{{.Node.Hostname}}", TASK: "{{.Task.ID}}"}
-    volumes: ["data:/data", "spool:/spool", "%[1]s:/walk:ro"]
+    volumes: ["data:/data", "spool:/spool", "%[1]s:/walk:ro", "%[1]s/db.conf:/etc/db.conf:ro"]
     deploy: {restart_policy: {delay: 200ms}}
 volumes:
   data:
@@ -72,7 +72,9 @@ func (w *walk) writeTarget() error {
 
 // begin forms the swarm, and deploys the first stack.
 func (w *walk) begin() error {
-	if err := errors.Join(os.WriteFile(w.path("writer.sh"), writerScript, 0o644), w.writeTarget()); err != nil {
+	// The unit is a record. With its holes, the table is large enough for a node to trace its writes.
+	config := os.WriteFile(w.path("db.conf"), []byte("slots=127 stride=4201\n"), 0o644)
+	if err := errors.Join(config, os.WriteFile(w.path("writer.sh"), writerScript, 0o644), w.writeTarget()); err != nil {
 		return err
 	}
 	w.copies[stacks()[0]] = "2"

@@ -6,7 +6,9 @@
 # A record never crosses a page, so a full disk does not tear it.
 set -eu
 trap 'rm -f /spool/*; exit' TERM
-slots=127 stride=4201 # in records: with its holes, the table is large enough for a node to trace its writes
+# shellcheck source=/dev/null
+. /etc/db.conf
+: "${slots:?}" "${stride:?}"
 cd /data
 id=$(head -c 8 /proc/sys/kernel/random/uuid)
 if [ ! -e records ]; then
