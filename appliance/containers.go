@@ -3,6 +3,7 @@ package appliance
 import (
 	"context"
 	"log/slog"
+	"os"
 	"slices"
 	"strings"
 
@@ -15,6 +16,7 @@ import (
 	"skep/appliance/hostos"
 	"skep/appliance/logstream"
 	"skep/appliance/nodefile/apply"
+	"skep/appliance/status"
 	"skep/appliance/volumehost"
 	"skep/exec/builder"
 	"skep/exec/cdi"
@@ -148,7 +150,14 @@ func (w *workloads) openContainers(ctx context.Context) (err error) {
 		Logger: w.logger.With("part", "tasks"),
 	}
 	w.machine.host.OnNewDevices(w.member.describeAgain)
+	var paths status.HostPaths
 	w.volumeHost = volumehost.New(volumehost.Config{
+		LacksPath: func(ctx context.Context, source string) bool {
+			return paths.Lacks(ctx, source, func() bool {
+				_, err := os.Stat(w.dockerPaths().Source(source))
+				return err != nil
+			})
+		},
 		Volumes: w.volumes, Containers: w.containers, Tasks: w.tasks, Pull: w.images.fetch, Room: w.machine.room,
 		Leases: w.machine.leases(), NeedsKeeper: w.network.Keeper.MayBeNeeded,
 		Fence:  w.containers.Fence,

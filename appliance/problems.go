@@ -91,7 +91,7 @@ func (d *diagnosis) readFiles() problems.Machine {
 		Earlier:  d.machine.dir.Glob(managerrole.EarlierPrefix + "*"),
 		System:   slices.Concat(migrateapi.Problems(d.machine.dir.Join("migrate")), d.admission.access.Problems(d.front.Admits), d.machine.nextBoot.Problems()),
 		Strays:   d.workloads.volumes.Strays(),
-		Diverged: divergedVolumes(d.workloads.volumes),
+		Diverged: divergedVolumes(d.workloads.volumes, d.workloads.volumeHost),
 		Losses:   volumeLosses(d.workloads.volumeHost),
 		Lost:     slices.Concat(d.machine.lost, d.workloads.containers.Warnings()),
 		Unsent:   d.workloads.containers.LogProblems(),
@@ -140,10 +140,10 @@ func fallbacksOf(x *tasks.Executor) (all []problems.Fallback) {
 }
 
 // divergedVolumes returns the volumes that were set aside.
-func divergedVolumes(s *volumes.Store) (list []problems.Diverged) {
+func divergedVolumes(s *volumes.Store, host *volumehost.Host) (list []problems.Diverged) {
 	from := maps.Clone(s.Diverged())
 	// One without data has nothing that its volume could lack.
-	maps.DeleteFunc(from, func(name, _ string) bool { return volumehost.Vacant(s.Path(name)) })
+	maps.DeleteFunc(from, func(name, _ string) bool { return host.HasNoData(s.Path(name)) })
 	for _, name := range slices.Sorted(maps.Keys(from)) {
 		list = append(list, problems.Diverged{Name: name, From: from[name], Path: s.Path(name), Replaced: s.Replaced(name)})
 	}

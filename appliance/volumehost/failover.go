@@ -20,7 +20,7 @@ import (
 // standby node for renewals, called promises, and kills the tasks if it gets none. The leader can then safely start
 // them on the standby. The node's keeper, a second process that outlives this one, exchanges those messages.
 //
-// This file has the two requests by which the leader prepares a node for a failover.
+// This file has the requests by which the leader prepares a node for a failover.
 
 // firstPromise is how long a home waits for the leader's first promise.
 const firstPromise = 5 * lease.Interval
@@ -101,4 +101,9 @@ func (h *Host) Fetch(ctx context.Context, rev *object.Revision) error {
 		return errors.New("the request names no image")
 	}
 	return h.pull(ctx, rev)
+}
+
+// LacksPath implements [volumerpc.Node].
+func (h *Host) LacksPath(ctx context.Context, source string) bool {
+	return h.lacksPath != nil && h.lacksPath(ctx, source)
 }

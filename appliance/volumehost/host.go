@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"skep/appliance/wire/volumerpc"
+	"skep/exec/containers/fileaccess"
 	"skep/exec/room"
 	"skep/exec/stdio"
 	"skep/exec/tasks"
@@ -41,6 +42,8 @@ type Config struct {
 	Tasks *tasks.Executor
 	// Pull fetches the image of a revision, unless the node has it.
 	Pull func(context.Context, *object.Revision) error
+	// LacksPath reports whether the source of a bind mount is known to be missing. It may be nil.
+	LacksPath func(ctx context.Context, source string) bool
 	// Leases are those that the node holds or promises for. NeedsKeeper is called when one begins.
 	Leases      lease.Dir
 	NeedsKeeper func()
@@ -60,19 +63,22 @@ type Host struct {
 	*scratches
 	*restorer
 
-	volumes *volumes.Store
-	lanes   *lanes
-	disk    *disk
-	sizes   sizes
-	pull    func(context.Context, *object.Revision) error
-	log     *slog.Logger
+	volumes   *volumes.Store
+	lanes     *lanes
+	disk      *disk
+	sizes     sizes
+	pull      func(context.Context, *object.Revision) error
+	lacksPath func(ctx context.Context, source string) bool
+	uploads   fileaccess.Uploads
+	log       *slog.Logger
 }
 
 var _ volumerpc.Node = (*Host)(nil)
 
 // New returns a host.
 func New(c Config) *Host {
-	h := &Host{volumes: c.Volumes, pull: c.Pull, log: c.Logger}
+	h := &Host{volumes: c.Volumes, pull: c.Pull, lacksPath: c.LacksPath, log: c.Logger}
+	h.uploads.IsTransient = isTransient
 	h.lanes = &lanes{volumes: h.volumes, turns: map[laneKey]*turn{}}
 	h.disk = &disk{volumes: h.volumes, owner: c.Room}
 	h.mirrors = &mirrors{volumes: h.volumes, containers: c.Containers, lanes: h.lanes, disk: h.disk, log: h.log, open: map[string]*treesync.Mirror{}}

@@ -33,7 +33,7 @@ func Vacant(dir string) bool {
 			switch {
 			case e.IsDir():
 				dirs = append(dirs, filepath.Join(dirs[0], e.Name()))
-			case e.Type()&(fs.ModeSocket|fs.ModeNamedPipe) == 0 && !isLock(e):
+			case !isTransient(e):
 				return false
 			}
 		}
@@ -50,6 +50,16 @@ func firstEntries(dir string, n int) ([]fs.DirEntry, bool) {
 	defer f.Close()
 	entries, err := f.ReadDir(n)
 	return entries, err == nil || errors.Is(err, io.EOF)
+}
+
+// HasNoData reports whether a directory is [Vacant], or has only the files that a deploy has uploaded.
+func (h *Host) HasNoData(dir string) bool {
+	return Vacant(dir) || h.uploads.Unchanged(dir) != ""
+}
+
+// isTransient reports whether a file is a socket, a pipe or a lock, which mean nothing once their process has exited.
+func isTransient(e fs.DirEntry) bool {
+	return e.Type()&(fs.ModeSocket|fs.ModeNamedPipe) != 0 || isLock(e)
 }
 
 func isLock(e fs.DirEntry) bool {

@@ -44,18 +44,17 @@ func Of(s *store.Snapshot, labels map[string]string, spec *swarm.TaskSpec) (path
 	isProject := labels[labelspec.Compose] != "" || decided.ReadAs == object.ComposeProject
 	for _, m := range object.MountsOf(spec) {
 		p := Path{Source: m.Source, Target: m.Target, ReadOnly: m.ReadOnly, Nodes: object.NodesOfBind(decided.Mounts, m)}
-		if len(p.Nodes) > 0 || isProject && mayBeMissing(m) {
+		if len(p.Nodes) > 0 || isProject && MayBeMissing(m) {
 			paths = append(paths, p)
 		}
 	}
 	return paths
 }
 
-// mayBeMissing reports whether a mount needs a fixed path that not every machine has.
-func mayBeMissing(m mount.Mount) bool {
-	isCreated := m.BindOptions != nil && m.BindOptions.CreateMountpoint
+// MayBeMissing reports whether a mount needs a fixed path that not every machine has.
+func MayBeMissing(m mount.Mount) bool {
 	isTemplate := strings.Contains(m.Source, "{{")
-	return m.Type == mount.TypeBind && datapath.Is(m.Source) && !isCreated && !isTemplate
+	return mustExist(m) && datapath.Is(m.Source) && !isTemplate
 }
 
 // Exclude reports whether a node is missing from the stored nodes of a path.

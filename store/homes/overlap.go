@@ -44,6 +44,13 @@ func scalingUp(s *store.Snapshot, draft *object.Service) (all []string) {
 	return all
 }
 
+// LocalData returns the local volumes and directories to which the tasks of svc write, and without which they must not
+// start on another node. svc may be a draft.
+func LocalData(s *store.Snapshot, svc *object.Service) []string {
+	tied := followed(svc, &svc.Spec.TaskTemplate)
+	return slices.DeleteFunc(unguarded(s, svc), func(name string) bool { return !slices.Contains(tied, name) })
+}
+
 // unguarded is [writtenAlone] without the volumes of the swarm, which refuse a second writer unless they are shared.
 func unguarded(s *store.Snapshot, svc *object.Service) []string {
 	const firstSlot = 1 // all slots have the same mounts

@@ -71,6 +71,7 @@ func BlocksFill(s *store.Snapshot, svc *object.Service, t *object.Task) bool {
 // Fenced reports whether a task is known to have stopped, although its node cannot be asked: it ran on the former
 // home, with the volume as it was before the failover (an earlier epoch), so it ended with that home's lease.
 func Fenced(v *object.Volume, t *object.Task) bool {
-	return v.FailedOver != nil && v.FailedOver.From == t.NodeID &&
+	hadLease := v.FailedOver != nil && v.FailedOver.Fenced != 0
+	return hadLease && v.FailedOver.From == t.NodeID &&
 		slices.ContainsFunc(t.Volumes, func(tv object.TaskVolume) bool { return tv.ID == v.ID && tv.Epoch < v.FailedOver.Epoch })
 }

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -18,23 +19,35 @@ import (
 
 // Get requests a path of another node and decodes at most limit bytes of its reply.
 func Get[T any](ctx context.Context, cl *Client, node, path string, limit int64) (T, error) {
-	return call[T](ctx, cl, http.MethodGet, node, path, limit)
+	return call[T](ctx, cl, http.MethodGet, node, path, limit, http.NoBody)
 }
 
 // Notify posts to a path of another node, which responds with an empty object.
 func Notify(ctx context.Context, cl *Client, node, path string) error {
-	_, err := call[struct{}](ctx, cl, http.MethodPost, node, path, httpapi.MaxJSON)
+	_, err := call[struct{}](ctx, cl, http.MethodPost, node, path, httpapi.MaxJSON, http.NoBody)
 	return err
 }
 
-func call[T any](ctx context.Context, cl *Client, method, node, path string, limit int64) (v T, err error) {
+// Post sends a request as JSON to a path of another node, and decodes its reply.
+func Post[T any](ctx context.Context, cl *Client, node, path string, request any) (reply T, _ error) {
+	body, err := json.Marshal(request)
+	if err != nil {
+		return reply, err
+	}
+	return call[T](ctx, cl, http.MethodPost, node, path, httpapi.MaxJSON, bytes.NewReader(body))
+}
+
+func call[T any](ctx context.Context, cl *Client, method, node, path string, limit int64, body io.Reader) (v T, err error) {
 	if cl.connect == nil {
 		return v, errors.New("this node cannot connect to other nodes")
 	}
 	u := url.URL{Scheme: "http", Host: net.JoinHostPort(node, "80"), Path: "/v" + httpapi.VersionString(PeerVersion) + path}
-	req, err := http.NewRequestWithContext(ctx, method, u.String(), http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, method, u.String(), body)
 	if err != nil {
 		return v, err
+	}
+	if body != http.NoBody {
+		req.Header.Set("Content-Type", "application/json")
 	}
 	cl.setCaller(ctx, req)
 	resp, err := cl.transport.RoundTrip(req)

@@ -12,6 +12,7 @@ import (
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
+	"skep/admin/release"
 	"skep/store"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -52,6 +53,14 @@ func (ed *Editor) CheckService(ctx context.Context, d Draft, old, svc *object.Se
 	}
 	if err = ed.try(ctx, d, edits); err != nil {
 		return err
+	}
+	// A release was checked when it was planned, and its rollback must not be refused.
+	if ofRelease, _ := release.IsSent(ctx); !ofRelease {
+		for _, e := range edits {
+			if err = ed.checkFailover(ctx, d.State, e.New, svc); err != nil {
+				return err
+			}
+		}
 	}
 	if d.Volumes != nil {
 		for _, e := range edits {
@@ -134,6 +143,13 @@ func (ed *Editor) edit(ctx context.Context, plan func(*store.Snapshot) (*volumes
 	}
 	if err = ed.try(ctx, Draft{State: s}, edits); err != nil {
 		return err
+	}
+	for _, e := range edits {
+		for _, c := range claimsOn(s, e.New.Name) {
+			if err = ed.checkFailover(ctx, s, e.New, c.Service); err != nil {
+				return err
+			}
+		}
 	}
 	return ed.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
 		if edits, err = planned(s); err != nil {

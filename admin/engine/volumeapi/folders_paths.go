@@ -36,13 +36,16 @@ func (a *FolderAPI) paths(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	var reply api.HostPaths
-	for _, path := range req.Paths {
+	return httpapi.WriteJSON(w, http.StatusOK, existingPaths(a.DockerPaths, req.Paths))
+}
+
+func existingPaths(docker dockerpath.Node, paths []string) (reply api.HostPaths) {
+	for _, path := range paths {
 		mounted := path
 		// A mount of a path in Docker's data directory gets another source on this node, so look there. Docker's socket
 		// needs no such translation, because the client asks for the node's own socket instead.
 		if dockerpath.InData(path) {
-			mounted = a.DockerPaths.Source(path)
+			mounted = docker.Source(path)
 		}
 		info, err := os.Stat(mounted)
 		if err != nil || !filepath.IsAbs(path) {
@@ -55,5 +58,5 @@ func (a *FolderAPI) paths(w http.ResponseWriter, r *http.Request) error {
 			reply.Empty = append(reply.Empty, path)
 		}
 	}
-	return httpapi.WriteJSON(w, http.StatusOK, reply)
+	return reply
 }

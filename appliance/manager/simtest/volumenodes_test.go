@@ -197,3 +197,7 @@ func (n volumeNodes) Pieces(ctx context.Context, node string, _ volumerpc.Measur
 func (n volumeNodes) Fetch(ctx context.Context, node string, _ *object.Revision) error {
 	return n.call(ctx, node, 100*time.Millisecond, func() error { return nil })
 }
+
+func (n volumeNodes) LacksPath(ctx context.Context, node, _ string) (bool, error) {
+	return false, n.call(ctx, node, 0, func() error { return nil })
+}

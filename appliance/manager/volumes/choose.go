@@ -7,7 +7,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/manager/scheduler"
 	"skep/store/homes"
 	"skep/store/object"
 	rules "skep/store/volumes"
@@ -67,7 +66,7 @@ func (e *evidence) nextHome(group []*object.Volume) (node, why string) {
 		return "", why
 	}
 	cs, why := e.candidates(group, func(n *object.Node) string {
-		return cmp.Or(e.refuses(group, n), e.unfit(group, n.ID))
+		return cmp.Or(e.refuses(group, n), e.cannotStart(group, n.ID, e.arrivals(group, n.ID)))
 	})
 	return best(cs), fmt.Sprintf("no node can take it from %s: %s", e.name(group[0].Home), why)
 }
@@ -96,22 +95,11 @@ func (e *evidence) refuses(group []*object.Volume, n *object.Node) string {
 	return ""
 }
 
-// unfit returns why the scheduler would not start the tasks of a group of volumes on a node, or nothing.
-func (e *evidence) unfit(group []*object.Volume, node string) string {
-	n, ok := e.snap.Nodes.Get(node)
-	if !ok {
-		return "it is not in the swarm"
-	}
-	var before []*object.Volume
-	for _, v := range e.drafts {
-		if !slices.Contains(group, v) && arrivesBefore(v, group[0], node) {
-			before = append(before, v)
-		}
-	}
-	elsewhere := func(vs []*object.Volume) []*object.Task {
-		return slices.DeleteFunc(e.wantedTasks(vs), func(t *object.Task) bool { return t.NodeID == node })
-	}
-	return scheduler.Unfit(e.snap, n, elsewhere(before), elsewhere(group))
+// arrivals returns the tasks of other groups that get a node's resources before those of a group that moves there.
+func (e *evidence) arrivals(group []*object.Volume, node string) []*object.Task {
+	return e.wantedTasks(slices.DeleteFunc(slices.Clone(e.drafts), func(v *object.Volume) bool {
+		return slices.Contains(group, v) || !arrivesBefore(v, group[0], node)
+	}))
 }
 
 // arrivesBefore reports whether the tasks of v get a node's resources before those of other. They do if v is

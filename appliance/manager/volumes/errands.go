@@ -3,6 +3,7 @@ package volumes
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"skep/appliance/wire/volumerpc"
@@ -14,7 +15,8 @@ import (
 
 // The loop makes two kinds of requests to nodes. Steps change directories, so they must not overlap. Errands, which
 // this file runs, change none and wait for no step. They prepare a failover, by giving nodes their part in a volume's
-// lease (leases.go) and having standbys pull images (images.go), and they carry the failover out (failover.go).
+// lease (leases.go) and having standbys pull images (images.go) and look for paths (canstart.go), and they carry
+// the failover out (failover.go).
 //
 // Each round of the loop computes anew which errands are needed. The loop keeps only the last result of each, to pace
 // the retries and to explain why a volume cannot fail over.
@@ -25,10 +27,11 @@ type purpose string
 const (
 	setLease   purpose = "set a lease"
 	fetchImage purpose = "fetch an image"
+	findPath   purpose = "look for a path"
 	failOver   purpose = "fail over"
 )
 
-// errandKey identifies an errand. subject is the ID of a volume, or the key of a revision.
+// errandKey identifies an errand. subject is the ID of a volume, the key of a revision, or a path.
 type errandKey struct {
 	purpose       purpose
 	node, subject string
@@ -39,7 +42,7 @@ type errand struct {
 	errandKey
 	// again is the pause after a success, if the errand is still due then.
 	again time.Duration
-	// Exactly one of these is set: change for setLease, revision for fetchImage, takeover for failOver.
+	// At most one of these is set: change for setLease, revision for fetchImage, takeover for failOver.
 	change   volumerpc.LeaseChange
 	revision *object.Revision
 	takeover *takeover
@@ -51,6 +54,8 @@ type result struct {
 	// err is empty after a success. failures counts those in a row.
 	err      string
 	failures int
+	// missing is the last answer to findPath.
+	missing bool
 }
 
 const (
@@ -66,6 +71,9 @@ const (
 
 // next returns when e may run again after this result.
 func (res result) next(e *errand) time.Time {
+	if res.failures == 0 && res.missing {
+		return res.at.Add(missAgain)
+	}
 	if res.failures == 0 {
 		return res.at.Add(e.again)
 	}
@@ -74,7 +82,7 @@ func (res result) next(e *errand) time.Time {
 
 // errands returns the errands that the records ask for. It is called only if decide has changed nothing.
 func (g *guardian) errands() []errand {
-	return append(append(g.takeovers(), g.leaseErrands()...), g.imageErrands()...)
+	return slices.Concat(g.takeovers(), g.leaseErrands(), g.pathErrands(), g.imageErrands())
 }
 
 // runErrands begins the errands that are due, and forgets the results of those that are no longer needed.
@@ -98,11 +106,12 @@ func (k *keeper) runErrands(ctx context.Context, g *guardian) {
 func (k *keeper) beginErrand(ctx context.Context, s *store.Snapshot, e *errand) {
 	k.running[e.errandKey] = true
 	k.spawn(ctx, func() func() error {
-		err := k.perform(ctx, s, e)
+		missing, err := k.perform(ctx, s, e)
 		return func() error {
 			delete(k.running, e.errandKey)
-			res := result{at: time.Now(), err: text(err)}
+			res := result{at: time.Now(), err: text(err), missing: missing}
 			if err != nil {
+				res.missing = k.results[e.errandKey].missing
 				res.failures = k.results[e.errandKey].failures + 1
 			}
 			if res.failures == 1 && ctx.Err() == nil {
@@ -117,7 +126,8 @@ func (k *keeper) beginErrand(ctx context.Context, s *store.Snapshot, e *errand) 
 	})
 }
 
-func (k *keeper) perform(ctx context.Context, s *store.Snapshot, e *errand) error {
+// perform makes the request of an errand. missing is the answer to findPath.
+func (k *keeper) perform(ctx context.Context, s *store.Snapshot, e *errand) (missing bool, _ error) {
 	limit := errandTimeout
 	if e.purpose == fetchImage {
 		limit = pullTimeout
@@ -126,15 +136,17 @@ func (k *keeper) perform(ctx context.Context, s *store.Snapshot, e *errand) erro
 	defer cancel()
 	switch e.purpose {
 	case fetchImage:
-		return k.Nodes.Fetch(ctx, e.node, e.revision)
+		return false, k.Nodes.Fetch(ctx, e.node, e.revision)
+	case findPath:
+		return lacksPath(ctx, k.Nodes, e.node, e.subject)
 	case failOver:
-		return k.failOver(ctx, s, e.takeover)
+		return false, k.failOver(ctx, s, e.takeover)
 	default:
 		// Have a quorum confirm the leadership: a deposed leader could end a lease on which its successor relies.
 		if err := k.Leads(ctx); err != nil {
-			return err
+			return false, err
 		}
-		return k.Nodes.SetLease(ctx, e.node, e.change)
+		return false, k.Nodes.SetLease(ctx, e.node, e.change)
 	}
 }
 

@@ -25,6 +25,8 @@ type evidence struct {
 	// drafts are copies of the records, which the parts of the round change. byID has the same ones.
 	drafts []*object.Volume
 	byID   map[string]*object.Volume
+	// results has the last result of each errand.
+	results map[errandKey]result
 }
 
 // nodesOf returns the nodes that a record names: the home, on which the tasks run, a rival that also claims to be the

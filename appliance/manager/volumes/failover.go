@@ -124,13 +124,10 @@ func (g *guardian) leaseLapsed(v *object.Volume) bool {
 // failOver promotes the standby's copies. It changes nothing if a record has changed since s.
 func (k *keeper) failOver(ctx context.Context, s *store.Snapshot, t *takeover) error {
 	first := t.group[0]
-	usage := rules.NewUsage(s)
 	node := first.Lease.Standby
 	for _, v := range t.group {
-		for _, rev := range revisionsOf(s, usage, v) {
-			if err := k.Nodes.Fetch(ctx, node, rev); err != nil {
-				return fmt.Errorf("%s cannot get the image of service %s: %w", rules.NodeName(s, node), rev.Service.Name, err)
-			}
+		if err := prepare(ctx, k.Nodes, s, v, node); err != nil {
+			return err
 		}
 	}
 	pieces, err := k.Nodes.Pieces(ctx, node, volumerpc.Measure{})

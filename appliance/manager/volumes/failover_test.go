@@ -30,6 +30,9 @@ type leased struct {
 	shutdown *rules.Shutdown
 	// age is that of the inventories.
 	age time.Duration
+	// more adds further objects, and results are those of the errands.
+	more    func(*testing.T, *storetest.Local)
+	results map[errandKey]result
 }
 
 func (l *leased) Hearing(string, time.Time) lease.Hearing { return l.leader }
@@ -91,8 +94,12 @@ func (l *leased) outcome(t *testing.T) string {
 		}
 		tx.Create(l.v)
 	})
+	if l.more != nil {
+		l.more(t, s)
+	}
 	for range 5 {
 		r := newRound(s.Snapshot(), d, noon)
+		r.results = forRevision(r, l.results)
 		r.guardian.promises = l
 		r.guardian.newKey = func() []byte { return []byte("second") }
 		if tx := r.decide(); !tx.Empty() {

@@ -28,6 +28,11 @@ type twoVolumes struct {
 	ran    time.Duration
 	// old is set if the home runs an earlier version.
 	old bool
+	// uploaded is the version of a folder that the home of pg has unchanged, and spec changes the service.
+	uploaded string
+	spec     func(*swarm.ServiceSpec)
+	// results are those of the errands.
+	results map[errandKey]result
 }
 
 // settle decides until nothing changes. The disks have what the records said at first.
@@ -41,7 +46,7 @@ func (g twoVolumes) settle(t *testing.T) *round {
 		for _, v := range []*object.Volume{&g.pg, &g.wal} {
 			v.Home, v.Epoch = "a", 2
 			tx.Create(v)
-			has["a"] = append(has["a"], volumerpc.Held{Ref: refOf(v), Role: volumerpc.Home, Vacant: strings.Contains(g.vacant, v.Name)})
+			has["a"] = append(has["a"], volumerpc.Held{Ref: refOf(v), Role: volumerpc.Home, Vacant: strings.Contains(g.vacant, v.Name), Uploaded: g.uploaded})
 			for _, c := range v.Copies {
 				has[c.Node] = append(has[c.Node], volumerpc.Held{Ref: refOf(v), Role: volumerpc.Copy, Taken: c.Taken})
 			}
@@ -62,6 +67,9 @@ func (g twoVolumes) settle(t *testing.T) *round {
 	service(func(spec *swarm.ServiceSpec) {
 		c := spec.TaskTemplate.ContainerSpec
 		c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Source: "wal", Target: "/wal"})
+		if g.spec != nil {
+			g.spec(spec)
+		}
 	}, swarm.TaskStateRunning)(t, s)
 	s.Write(t, func(tx *store.Tx) {
 		task, _ := tx.Base().Tasks.Get("t0")
@@ -71,6 +79,7 @@ func (g twoVolumes) settle(t *testing.T) *round {
 	})
 	for range 5 {
 		r := newRound(s.Snapshot(), d, noon)
+		r.results = forRevision(r, g.results)
 		tx := r.decide()
 		if tx.Empty() {
 			return r
@@ -163,7 +172,7 @@ func TestRound_OnlyVacantVolumesLeaveALostNode(t *testing.T) {
 		want bool
 	}{
 		"neither has data":          {twoVolumes{vacant: "pg wal"}, true},
-		"one has":                   {twoVolumes{vacant: "pg", wal: object.Volume{Vacant: ago(time.Minute)}}, false},
+		"both have":                 {twoVolumes{wal: object.Volume{Vacant: ago(time.Minute)}}, false},
 		"the task has just started": {twoVolumes{vacant: "pg wal", ran: time.Second}, false},
 		"a user wants copies":       {twoVolumes{vacant: "pg wal", pg: object.Volume{Options: map[string]string{"copies": "2"}}}, false},
 	} {

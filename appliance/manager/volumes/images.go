@@ -1,12 +1,9 @@
 package volumes
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/containerd/errdefs"
 
 	"skep/store"
 	"skep/store/object"
@@ -40,46 +37,51 @@ func revisionsOf(s *store.Snapshot, usage *rules.Usage, v *object.Volume) (revs 
 	return revs
 }
 
-// imageErrands returns an errand for each image that a standby needs.
+// imageErrands returns an errand for each image that a standby needs. If a standby cannot start the tasks, the other
+// nodes try the images in turn, until one can take its place.
 func (g *guardian) imageErrands() (all []errand) {
+	add := func(v *object.Volume, node string) {
+		if !g.up(node) || !g.supportsFailover(node) {
+			return
+		}
+		for _, rev := range revisionsOf(g.snap, g.usage, v) {
+			all = append(all, errand{errandKey: errandKey{fetchImage, node, rev.Key()}, again: fetchAgain, revision: rev})
+		}
+	}
 	for _, v := range g.drafts {
-		for _, c := range v.Copies {
-			isLiveStandby := c.Standby() && g.up(c.Node)
-			if !isLiveStandby || !g.supportsFailover(c.Node) {
-				continue
-			}
-			for _, rev := range revisionsOf(g.snap, g.usage, v) {
-				all = append(all, errand{errandKey: errandKey{fetchImage, c.Node, rev.Key()}, again: fetchAgain, revision: rev})
+		standbys := standbyNodes([]*object.Volume{v})
+		for _, node := range standbys {
+			add(v, node)
+		}
+		if len(standbys) == 0 || !slices.ContainsFunc(standbys, func(node string) bool { return g.isUseless(g.group(v), node) }) {
+			continue
+		}
+		for _, node := range g.substitutes(g.group(v), standbys) {
+			add(v, node)
+			if g.missingImage(g.group(v), node) == "" {
+				break
 			}
 		}
 	}
 	return all
 }
 
-// lacksImage returns why a node lacks an image that a group of volumes needs, or "". A failed pull is always a
-// reason. A pull that has not ended yet is one only if mustHavePulled is set.
-func (g *guardian) lacksImage(group []*object.Volume, node string, mustHavePulled bool) string {
-	for _, v := range group {
-		for _, rev := range revisionsOf(g.snap, g.usage, v) {
-			res, ended := g.results[errandKey{fetchImage, node, rev.Key()}]
-			switch {
-			case res.err != "":
-				return fmt.Sprintf("%s cannot get the image of service %s: %s", g.name(node), rev.Service.Name, res.err)
-			case !ended && mustHavePulled:
-				return fmt.Sprintf("%s is still pulling the image of service %s", g.name(node), rev.Service.Name)
-			}
+// missingImage returns why a node has failed to pull an image that a group of volumes needs, or "".
+func (e *evidence) missingImage(group []*object.Volume, node string) string {
+	for _, rev := range e.revisions(group) {
+		if res := e.results[errandKey{fetchImage, node, rev.Key()}]; res.err != "" {
+			return fmt.Sprintf("it cannot get the image of service %s: %s", rev.Service.Name, res.err)
 		}
 	}
 	return ""
 }
 
-// fetchImages has the target of a move pull the images while the tasks still run.
-func (j *job) fetchImages(ctx context.Context) error {
-	for _, rev := range revisionsOf(j.snap, rules.NewUsage(j.snap), j.v) {
-		// A node of an earlier version pulls when the task starts.
-		if err := j.nodes.Fetch(ctx, j.node, rev); err != nil && !errdefs.IsNotImplemented(err) {
-			return fmt.Errorf("%s cannot get the image of service %s: %w", rules.NodeName(j.snap, j.node), rev.Service.Name, err)
+// pendingImage names an image of a group's services for which a node has no result yet, or returns "".
+func (e *evidence) pendingImage(group []*object.Volume, node string) string {
+	for _, rev := range e.revisions(group) {
+		if _, ended := e.results[errandKey{fetchImage, node, rev.Key()}]; !ended {
+			return fmt.Sprintf("%s is still pulling the image of service %s", e.name(node), rev.Service.Name)
 		}
 	}
-	return nil
+	return ""
 }

@@ -195,7 +195,7 @@ func (j *job) copy(ctx context.Context, mode volumerpc.Mode, rate int64) (volume
 // A whole copy is the fallback if the home is lost now, so it is only given snapshots. If none
 // can be taken, the last round makes up for it.
 func (j *job) precopy(ctx context.Context) (effect, error) {
-	if err := j.fetchImages(ctx); err != nil {
+	if err := prepare(ctx, j.nodes, j.snap, j.v, j.node); err != nil {
 		return nil, err
 	}
 	rate := cmp.Or(j.v.Move.Rate, rules.OptionsOf(j.v).Rate)

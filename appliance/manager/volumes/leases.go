@@ -26,6 +26,9 @@ import (
 // session, before it gets a new term.
 const unheard = 8 * time.Second
 
+// unreadyGrace equals readyGrace in admin/problems.
+const unreadyGrace = 5 * time.Minute
+
 // guardian is the part of a round that decides about leases and failovers. It does no I/O either.
 type guardian struct {
 	*evidence
@@ -34,8 +37,6 @@ type guardian struct {
 	mover *mover
 	// recheck is [round.recheck].
 	recheck map[string]bool
-	// results has the last result of each errand.
-	results map[errandKey]result
 	// promises says when this leader last renewed a term.
 	promises interface {
 		Hearing(term string, now time.Time) lease.Hearing
@@ -75,6 +76,10 @@ func (g *guardian) guard(v *object.Volume) {
 		why = cmp.Or(v.NoFailover, why) // keep the reason that the volume had when its home was lost
 	}
 	g.noteUnready(v, why)
+	if why != "" && g.mountsRuleOut(group) {
+		// Only a user can change that, so status is to report it without the usual grace.
+		v.NoFailoverSince = min(v.NoFailoverSince, g.now.Add(-unreadyGrace).UnixNano())
+	}
 }
 
 // hasOpenLease reports whether v has a lease that is not being ended.
@@ -94,8 +99,7 @@ func (g *guardian) waived(v *object.Volume) bool {
 // time, it would never be reported. So time spent ready only cancels an equal time spent not ready. While
 // the volume is ready, NoFailoverSince is the instant at which all of that time will have been cancelled.
 func (g *guardian) noteUnready(v *object.Volume, why string) {
-	// This equals readyGrace in admin/problems. With more, one slow copy after a repair would be reported.
-	const most = int64(5 * time.Minute)
+	const most = int64(unreadyGrace) // with more, one slow copy after a repair would be reported
 	switch now := g.now.UnixNano(); {
 	case why == "" && v.NoFailover != "":
 		v.NoFailoverSince = now + min(max(now-v.NoFailoverSince, 0), most)

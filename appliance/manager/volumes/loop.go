@@ -85,7 +85,7 @@ func (k *keeper) turn(ctx context.Context, s *store.Snapshot) (next time.Time, e
 	k.forgetAbsent(s.Nodes.Get)
 	k.grant(ctx, s)
 	r := newRound(s, k.disks, time.Now())
-	r.guardian.results = k.results
+	r.results = k.results
 	r.guardian.promises = k.grantor
 	r.guardian.newKey = func() []byte { return []byte(rand.Text()) }
 	if tx := r.decide(); !tx.Empty() {

@@ -141,7 +141,8 @@ func (mv *mover) strands(v *object.Volume) string {
 	if n, ok := mv.snap.Nodes.Get(v.Move.To); ok && n.Spec.Availability != swarm.NodeAvailabilityActive {
 		return mv.name(n.ID) + " takes no tasks"
 	}
-	if why := mv.unfit(members, v.Move.To); why != "" {
+	// A user may have only just copied a path to the node, so the move asks for paths and images itself (prepare).
+	if why := mv.unschedulable(members, v.Move.To, mv.arrivals(members, v.Move.To)); why != "" {
 		return mv.name(v.Move.To) + " is refused because " + why
 	}
 	return ""

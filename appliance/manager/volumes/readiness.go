@@ -8,7 +8,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/manager/scheduler"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
@@ -18,7 +17,7 @@ import (
 // the user while the home is up, and hold the failover back once it is lost.
 //
 // There are three checks: whether the group may fail over at all (cannotFailOver), whether a standby could run its
-// tasks (cannotTakeOver, longBehind, lacksImage), and whether the lease that stops the old home's tasks is in force
+// tasks (cannotTakeOver, longBehind), and whether the lease that stops the old home's tasks is in force
 // (unready; see leases.go). Each returns its reason as text for the user, or "" if there is no obstacle.
 
 // leastManagers is the size of the smallest swarm that keeps its quorum without any one node.
@@ -50,13 +49,19 @@ func (g *guardian) successor(group []*object.Volume) (node, why string) {
 		}
 	}
 	for i, candidate := range nodes {
+		reason := cmp.Or(g.cannotTakeOver(group, candidate), g.longBehind(group, candidate))
 		// A new leader has not asked for the images yet, and that is no reason to end a lease.
-		mustHaveImages := i >= leased
-		reason := cmp.Or(g.cannotTakeOver(group, candidate), g.longBehind(group, candidate), g.lacksImage(group, candidate, mustHaveImages))
+		if isNew := i >= leased; isNew {
+			reason = cmp.Or(reason, g.pendingImage(group, candidate), g.pendingPath(group, candidate))
+		}
 		if reason == "" {
 			return candidate, ""
 		}
 		why = cmp.Or(why, reason)
+	}
+	if why == "" && g.mountsRuleOut(group) { // a deploy's constraints keep copies off the nodes that lack a path
+		other := g.possibleHomes(group[0])[0]
+		why = g.name(other) + " is refused because " + g.missingPath(group, other)
 	}
 	return "", cmp.Or(why, "no other node has a standby copy")
 }
@@ -137,11 +142,8 @@ func (g *guardian) cannotTakeOver(group []*object.Volume, node string) string {
 		if !wholeStandby || c.Epoch != v.Epoch {
 			return fmt.Sprintf("%s has no whole copy of volume %s yet", name, v.Name)
 		}
-		if why := g.usage.Unfit(v, n); why != "" {
-			return name + " is refused because " + why
-		}
 	}
-	if why := scheduler.Unfit(g.snap, n, g.tasksAhead(group, node), g.wantedTasks(group)); why != "" {
+	if why := g.cannotStart(group, node, g.tasksAhead(group, node)); why != "" {
 		return name + " is refused because " + why
 	}
 	// If losing the standby also cost the quorum, nothing would renew the home's lease, and its tasks would stop.
@@ -161,7 +163,14 @@ func (g *guardian) tasksAhead(group []*object.Volume, node string) []*object.Tas
 		alongside := earlierOnHome && sameStandby
 		return slices.Contains(group, v) || !alongside && !arrivesBefore(v, first, node)
 	})
-	return slices.DeleteFunc(g.wantedTasks(ahead), func(t *object.Task) bool { return t.NodeID == node })
+	return g.wantedTasks(ahead)
+}
+
+// mountsRuleOut reports whether a mount of a group's tasks keeps them from starting on any other node.
+func (g *guardian) mountsRuleOut(group []*object.Volume) bool {
+	others := g.possibleHomes(group[0])
+	hasPaths := func(node string) bool { return g.missingPath(group, node) == "" }
+	return len(others) > 0 && (g.leftBehind(group) != "" || !slices.ContainsFunc(others, hasPaths))
 }
 
 // longBehind returns a reason if a node's copies are far older than max_loss allows, and otherwise "". No failover

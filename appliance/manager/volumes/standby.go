@@ -49,7 +49,7 @@ func (cp *copier) chooseStandbys(v *object.Volume) {
 		cp.noteOccupied(m)
 	}
 	want := cp.usage.Protection(v).Copies - 1
-	chosen := cp.suitingStandbys(group)
+	chosen := cp.withSubstitutes(group, cp.suitingStandbys(group), want)
 	for len(chosen) < want {
 		node := cp.nextStandby(group, chosen)
 		if node == "" {
@@ -150,25 +150,69 @@ func (cp *copier) suits(v *object.Volume, n *object.Node) bool {
 func (cp *copier) nextStandby(group []*object.Volume, chosen []string) string {
 	asking := slices.DeleteFunc(slices.Clone(group), func(v *object.Volume) bool { return rules.OptionsOf(v).Copies < 2 })
 	for _, needed := range [][]*object.Volume{group, asking} {
-		cs, _ := cp.candidates(group, func(n *object.Node) string {
-			// Such a copy must be set aside before the node can take another.
-			holdsOtherData := slices.ContainsFunc(needed, func(v *object.Volume) bool {
-				c := rules.CopyOn(v, n.ID)
-				return c != nil && c.Ahead
-			})
-			lacksCopy := len(needed) > 0 && !slices.Contains(chosen, n.ID)
-			if !lacksCopy || holdsOtherData {
-				return "it has a copy"
-			}
-			return cp.refuses(needed, n)
-		})
+		cs := cp.standbyCandidates(group, needed, chosen)
 		// A copy on a node that has no place for the tasks now is still better than none.
-		fit := slices.DeleteFunc(slices.Clone(cs), func(c candidate) bool { return cp.unfit(group, c.node) != "" })
+		fit := slices.DeleteFunc(slices.Clone(cs), func(c candidate) bool { return cp.isUseless(group, c.node) })
 		if node := cmp.Or(best(fit), best(cs)); node != "" {
 			return node
 		}
 	}
 	return ""
+}
+
+// standbyCandidates returns the nodes, other than the chosen ones, that can take copies of the needed volumes of a group.
+func (e *evidence) standbyCandidates(group, needed []*object.Volume, chosen []string) []candidate {
+	cs, _ := e.candidates(group, func(n *object.Node) string {
+		// Such a copy must be set aside before the node can take another.
+		holdsOtherData := slices.ContainsFunc(needed, func(v *object.Volume) bool {
+			c := rules.CopyOn(v, n.ID)
+			return c != nil && c.Ahead
+		})
+		lacksCopy := len(needed) > 0 && !slices.Contains(chosen, n.ID)
+		if !lacksCopy || holdsOtherData {
+			return "it has a copy"
+		}
+		return e.refuses(needed, n)
+	})
+	return cs
+}
+
+// isUseless reports whether the tasks of a group could not start on a node's copies.
+func (e *evidence) isUseless(group []*object.Volume, node string) bool {
+	return e.cannotStart(group, node, e.arrivals(group, node)) != ""
+}
+
+// substitutes returns the nodes that could replace one of a group's standbys if they can get the images.
+func (e *evidence) substitutes(group []*object.Volume, standbys []string) (nodes []string) {
+	for _, c := range e.standbyCandidates(group, group, standbys) {
+		if e.missingPath(group, c.node) == "" && e.unschedulable(group, c.node, e.arrivals(group, c.node)) == "" {
+			nodes = append(nodes, c.node)
+		}
+	}
+	return nodes
+}
+
+// withSubstitutes puts the standbys on which the tasks could not start last, and other nodes before them. Such a node
+// must have answered for the images and paths. Otherwise the copy would go from node to node while a registry is down.
+func (cp *copier) withSubstitutes(group []*object.Volume, standbys []string, want int) []string {
+	var useful, useless []string
+	for _, node := range standbys {
+		if cp.isUseless(group, node) {
+			useless = append(useless, node)
+		} else {
+			useful = append(useful, node)
+		}
+	}
+	if len(useless) == 0 {
+		return standbys
+	}
+	for _, node := range cp.substitutes(group, standbys) {
+		isProven := cmp.Or(cp.pendingImage(group, node), cp.missingImage(group, node), cp.pendingPath(group, node)) == ""
+		if isProven && len(useful) < want {
+			useful = append(useful, node)
+		}
+	}
+	return append(useful, useless...)
 }
 
 // entry returns the entry of a node's copy, which it adds if there is none.

@@ -8,13 +8,15 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/homes"
+	"skep/store/labelspec"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
 
 // If a volume's home, the node with its data, is lost, its tasks normally wait. But many volumes never hold data: an
 // image declares one that its program does not use, or two services share a socket. We call such a volume vacant, and
-// start it empty on another node instead.
+// start it empty on another node instead. A project's folder that no task has changed is vacant, too: the next task
+// fills it from its spec.
 //
 // A database that has yet to write its first file must not be mistaken for this. So while the home is up, the leader
 // records a volume as vacant only if the home reports no data after the tasks have run for a while (noteVacancy).
@@ -35,12 +37,25 @@ const (
 // mayBeVacant reports whether v's home has no data, and no user has asked to protect what it will get.
 func (mv *mover) mayBeVacant(v *object.Volume) bool {
 	home := mv.openHome(v)
-	mayHaveData := home == nil || !home.Vacant
+	mayHaveData := home == nil || !home.Vacant && !mv.isInRelease(v, home.Uploaded)
 	if mayHaveData || mv.snap.Cluster().Level() < rules.GroupFormat { // a lower level cannot record it
 		return false
 	}
 	onlyOnHome := v.Target == "" && len(v.Copies) == 0
 	return onlyOnHome && len(mv.usage.Users(v)) > 0 && mv.usage.Protection(v).Copies < 2
+}
+
+// isInRelease reports whether the services of v can fill it again with the files of a version. Whichever task starts
+// first must find files there, so each of them has to carry some version.
+func (mv *mover) isInRelease(v *object.Volume, version string) (found bool) {
+	for _, user := range mv.usage.Users(v) {
+		carried, _ := labelspec.FolderVersions(user.Service.Spec.TaskTemplate.ContainerSpec.Labels) // a wrong label carries none
+		if carried[v.Name] == "" {
+			return false
+		}
+		found = found || carried[v.Name] == version
+	}
+	return found
 }
 
 // groupMayBeVacant is mayBeVacant for all volumes of v's group.
@@ -58,7 +73,7 @@ func (mv *mover) noteVacancy(v *object.Volume) {
 		return t.Status.State != swarm.TaskStateRunning || inventoryTime.Sub(time.Unix(0, t.RunningSince)) < settling
 	}
 	v.Vacant = 0 // unless it is set again below
-	if !mv.confirmed(v) || !mv.groupMayBeVacant(v) {
+	if !mv.confirmed(v) || !mv.mayBeVacant(v) {
 		return
 	}
 	if tasks := mv.wantedTasks([]*object.Volume{v}); len(tasks) > 0 && !slices.ContainsFunc(tasks, unsettled) {
@@ -91,10 +106,15 @@ func (mv *mover) leaveVacant(v *object.Volume) {
 	if slices.ContainsFunc(group, mayHaveData) || len(mv.wantedTasks(group)) == 0 {
 		return
 	}
-	candidates, _ := mv.candidates(group, func(n *object.Node) string { return cmp.Or(mv.refuses(group, n), mv.unfit(group, n.ID)) })
+	candidates, _ := mv.candidates(group, func(n *object.Node) string {
+		return cmp.Or(mv.refuses(group, n), mv.cannotStart(group, n.ID, mv.arrivals(group, n.ID)))
+	})
 	if node := best(candidates); node != "" {
 		for _, m := range group {
+			from := m.Home
 			rules.StartAnew(mv.snap, m, node)
+			// No user has chosen this, so status warns if the node returns with writes. No lease has stopped its tasks.
+			m.FailedOver = &object.Failover{From: from, Epoch: m.Epoch, Taken: lostAt.UnixNano(), Heard: lostAt.UnixNano(), At: mv.now.UnixNano()}
 		}
 	}
 }

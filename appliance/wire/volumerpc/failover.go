@@ -35,6 +35,12 @@ func (c *Client) Fetch(ctx context.Context, node string, rev *object.Revision) e
 	return err
 }
 
+// LacksPath implements [Nodes].
+func (c *Client) LacksPath(ctx context.Context, node, source string) (bool, error) {
+	r, err := c.do(ctx, node, request{Op: opLacksPath, Path: source})
+	return r.Lacks, err
+}
+
 // imageOf returns a revision with only the fields that a pull needs. The others, such as environment variables, may
 // be secret, and are sent only to nodes that run the service's tasks.
 func imageOf(rev *object.Revision) *object.Revision {

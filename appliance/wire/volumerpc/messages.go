@@ -63,6 +63,8 @@ type Held struct {
 	Unconfirmed, Found bool `json:",omitzero"`
 	// Vacant is set if it has no data now: nothing but folders, sockets and their lock files.
 	Vacant bool `json:",omitzero"`
+	// Uploaded is the version of a project's folder, if it has exactly the files that a deploy has uploaded.
+	Uploaded string `json:",omitzero"`
 	// LeftEmpty is set if it had no data when a task last left it, or when it was last looked at.
 	LeftEmpty bool `json:",omitzero"`
 	// Mirrored is set if it has a mirror.
@@ -243,6 +245,8 @@ type Nodes interface {
 	SetLease(ctx context.Context, node string, change LeaseChange) error
 	// Fetch has a node pull the image of a revision, unless it has it.
 	Fetch(ctx context.Context, node string, rev *object.Revision) error
+	// LacksPath reports whether a bind mount of source would fail on a node.
+	LacksPath(ctx context.Context, node, source string) (bool, error)
 	// DropMirror deletes the mirror of a home.
 	DropMirror(ctx context.Context, node string, ref Ref) error
 	// Backup makes a backup on the home. If only a mend, the check or the removal of old backups has

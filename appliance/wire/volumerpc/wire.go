@@ -44,6 +44,7 @@ const (
 	opVerify     = "verify"
 	opSetLease   = "set-lease"
 	opFetch      = "fetch"
+	opLacksPath  = "lacks-path"
 )
 
 // request has the arguments of all operations. Op says which operation it is, and the fields that it does not use are
@@ -69,6 +70,7 @@ type request struct {
 	Trial      Trial            `json:",omitzero"`
 	Lease      LeaseChange      `json:",omitzero"`
 	Image      *object.Revision `json:",omitzero"`
+	Path       string           `json:",omitzero"`
 	// Earlier is set in each request for pieces by a manager that knows earlier states.
 	Earlier bool `json:",omitzero"`
 }
@@ -85,6 +87,7 @@ type reply struct {
 	Backups   []object.Backup `json:",omitzero"`
 	Key       string          `json:",omitzero"`
 	Proof     Proof           `json:",omitzero"`
+	Lacks     bool            `json:",omitzero"`
 	// Error is the text of an error, and Kind a key of kinds.
 	Error, Kind string `json:",omitzero"`
 }

@@ -1,0 +1,148 @@
+package volumes
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/wire/volumerpc"
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+// forRevision gives the results for images the key of the only service's revision.
+func forRevision(r *round, results map[errandKey]result) map[errandKey]result {
+	keyed := map[errandKey]result{}
+	for key, res := range results {
+		if key.purpose == fetchImage {
+			key.subject = r.revisions(r.drafts)[0].Key()
+		}
+		keyed[key] = res
+	}
+	return keyed
+}
+
+func withConfig(spec *swarm.ServiceSpec) {
+	c := spec.TaskTemplate.ContainerSpec
+	c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeBind, Source: "/srv/{{.Service.Name}}.conf", Target: "/conf", ReadOnly: true})
+}
+
+// answers returns the results of nodes that are "fit", or have "no path" or "no image".
+func answers(nodes map[string]string) map[errandKey]result {
+	all := map[errandKey]result{}
+	for node, answer := range nodes {
+		all[errandKey{findPath, node, "/srv/db.conf"}] = result{missing: answer == "no path"}
+		all[errandKey{fetchImage, node, ""}] = result{err: map[string]string{"no image": "denied"}[answer]}
+	}
+	return all
+}
+
+func TestRule_AStandbyIsANodeWhereTheTaskCanStart(t *testing.T) {
+	type nodes = map[string]string
+	onB := object.Volume{Options: map[string]string{"copies": "2"}, Copies: copiedTo("b", time.Minute, "")}
+	for name, c := range map[string]struct {
+		pg      object.Volume
+		answers nodes
+		want    string
+	}{
+		"the first has the path":       {object.Volume{Options: onB.Options}, nodes{"b": "no path", "c": "fit"}, "c"},
+		"it is replaced for a path":    {onB, nodes{"b": "no path", "c": "fit"}, "b c"},
+		"it is replaced for an image":  {onB, nodes{"b": "no image", "c": "fit"}, "b c"},
+		"not by an unproven node":      {onB, nodes{"b": "no image"}, "b"},
+		"nor while a registry is down": {onB, nodes{"b": "no image", "c": "no image"}, "b"},
+		"a copy is better than none":   {object.Volume{Options: onB.Options}, nodes{"b": "no path", "c": "no path"}, "b"},
+	} {
+		r := twoVolumes{pg: c.pg, spec: withConfig, results: answers(c.answers)}.settle(t)
+		if got := strings.Join(standbyNodes([]*object.Volume{r.byID["id"]}), " "); got != c.want {
+			t.Errorf("%s: the standbys are %q, want %q", name, got, c.want)
+		}
+	}
+
+	r := twoVolumes{pg: onB, spec: withConfig, results: answers(nodes{"b": "no image"})}.settle(t)
+	if !slices.ContainsFunc(r.guardian.errands(), func(e errand) bool { return e.purpose == fetchImage && e.node == "c" }) {
+		t.Error("no other node tries the image")
+	}
+	r = twoVolumes{nodes: nodes{"a": "drain"}, spec: withConfig, results: answers(nodes{"b": "no path"})}.settle(t)
+	if move := r.byID["id"].Move; move == nil || move.To != "c" {
+		t.Errorf("a drain moves it by %+v, want to c", move)
+	}
+
+	for answer, want := range map[string]string{"fit": "fails over", "no path": "b is refused because it does not have /srv/db.conf", "no image": "denied"} {
+		l := newLeased()
+		l.more = service(withConfig, swarm.TaskStateRunning)
+		l.results = answers(nodes{"b": answer})
+		l.lose()
+		if got := l.outcome(t); !strings.Contains(got, want) {
+			t.Errorf("with %s on the standby: got %q, want %q", answer, got, want)
+		}
+	}
+}
+
+func TestGuard_ReportsAMountThatRulesAFailoverOutAtOnce(t *testing.T) {
+	pg := object.Volume{Options: map[string]string{"copies": "2", "failover": "auto"}}
+	for onC, atOnce := range map[string]bool{"no path": true, "fit": false} {
+		v := twoVolumes{pg: pg, spec: withConfig, results: answers(map[string]string{"b": "no path", "c": onC})}.settle(t).byID["id"]
+		if got := v.NoFailoverSince <= ago(unreadyGrace); got != atOnce {
+			t.Errorf("with %s on c, status reports at once: %t", onC, got)
+		}
+	}
+}
+
+type pathNodes struct {
+	volumerpc.Nodes
+	lacks bool
+	err   error
+}
+
+func (n pathNodes) LacksPath(context.Context, string, string) (bool, error) { return n.lacks, n.err }
+
+func (pathNodes) Fetch(context.Context, string, *object.Revision) error { return nil }
+
+func TestPrepare_AsksForThePathsAgain(t *testing.T) {
+	r := twoVolumes{spec: withConfig}.settle(t)
+	for name, c := range map[string]struct {
+		nodes pathNodes
+		fails bool
+	}{
+		"it has the path":     {},
+		"the path is gone":    {nodes: pathNodes{lacks: true}, fails: true},
+		"it does not respond": {nodes: pathNodes{err: errdefs.ErrUnavailable}, fails: true},
+		"it runs 1.1.0":       {nodes: pathNodes{err: errdefs.ErrNotImplemented}},
+	} {
+		if err := prepare(t.Context(), c.nodes, r.snap, r.byID["id"], "b"); (err != nil) != c.fails {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestRule_WhatADeployUploadedIsNotDataUntilATaskChangesIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		carried, uploaded string
+		vacant            bool
+	}{
+		"unchanged":                     {carried: "pg=v1", uploaded: "v1", vacant: true},
+		"a task has written":            {carried: "pg=v1"},
+		"the release has other files":   {carried: "pg=v2", uploaded: "v1"},
+		"the release has no such files": {uploaded: "v1"},
+	} {
+		carry := func(spec *swarm.ServiceSpec) {
+			spec.TaskTemplate.ContainerSpec.Labels = map[string]string{labelspec.Versions: c.carried}
+		}
+		r := twoVolumes{uploaded: c.uploaded, spec: carry}.settle(t)
+		if pg, wal := r.byID["id"].Vacant != 0, r.byID["wal"].Vacant != 0; pg != c.vacant || wal {
+			t.Errorf("%s: the folder is vacant: %t, and the other volume: %t", name, pg, wal)
+		}
+	}
+	// Nobody has agreed to lose what the task wrote in its last seconds.
+	recent := object.Volume{Vacant: ago(time.Hour + time.Minute)}
+	r := twoVolumes{pg: recent, wal: recent, nodes: map[string]string{"a": "down"}}.settle(t)
+	if j := (&job{snap: r.snap, v: r.byID["id"], step: step{ref: volumerpc.Ref{Epoch: 2}}}); j.v.Home != "b" || j.replacedByUser() {
+		t.Errorf("the home is %s, and the old files count as replaced by a user: %t", j.v.Home, j.replacedByUser())
+	}
+}

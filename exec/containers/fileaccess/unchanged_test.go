@@ -1,0 +1,41 @@
+package fileaccess_test
+
+import (
+	"io/fs"
+	"path"
+	"testing"
+
+	"skep/exec/containers/fileaccess"
+)
+
+func TestUploads_AreUnchangedUntilATaskWrites(t *testing.T) {
+	first := folder{"site.conf": "one", "sub/page": "two", "yarn.lock": "three"}
+	isLock := func(e fs.DirEntry) bool { return path.Ext(e.Name()) == ".lock" }
+	for name, c := range map[string]struct {
+		writes    folder
+		unchanged bool
+	}{
+		"nothing":                  {unchanged: true},
+		"a lock":                   {writes: folder{"app.lock": "7"}, unchanged: true},
+		"the same content":         {writes: folder{"site.conf": "one"}, unchanged: true},
+		"an edit of the same size": {writes: folder{"site.conf": "six"}},
+		"an edit of a sent lock":   {writes: folder{"yarn.lock": "four"}},
+		"an upload":                {writes: folder{"sub/photo": "jpeg"}},
+		"an empty file":            {writes: folder{"installed": ""}},
+		"a deletion":               {writes: folder{"sub/page": gone}},
+	} {
+		s, uploads := newSite(t, first), &fileaccess.Uploads{IsTransient: isLock}
+		s.write(c.writes)
+		if got := uploads.Unchanged(s.dir); (got == first.version()) != c.unchanged {
+			t.Errorf("after %s: got version %q", name, got)
+		}
+	}
+
+	s, uploads := newSite(t, first), &fileaccess.Uploads{IsTransient: isLock}
+	uploads.Unchanged(s.dir)
+	second := first.with(folder{"site.conf": "edited"})
+	s.update(second, second)
+	if got := uploads.Unchanged(s.dir); got != second.version() {
+		t.Errorf("after a deploy: got version %q, want %q", got, second.version())
+	}
+}
