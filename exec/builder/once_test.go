@@ -33,6 +33,8 @@ type fakeContainers struct {
 	builder.Containers
 	run   func(step) error
 	count atomic.Int32
+	// oomKilled says that each container loses a process, and still exits with 0.
+	oomKilled bool
 }
 
 func (f *fakeContainers) CreateWithSecrets(_ context.Context, req container.CreateRequest, files []reexec.File, env []string) (made container.CreateResponse, err error) {
@@ -47,6 +49,10 @@ func (*fakeContainers) Remove(context.Context, string, bool, bool) error    { re
 
 func (*fakeContainers) Wait(context.Context, string, container.WaitCondition) (func(context.Context) (container.WaitResponse, error), error) {
 	return func(context.Context) (container.WaitResponse, error) { return container.WaitResponse{}, nil }, nil
+}
+
+func (f *fakeContainers) Inspect(context.Context, string, bool) (container.InspectResponse, error) {
+	return container.InspectResponse{State: &container.State{OOMKilled: f.oomKilled}}, nil
 }
 
 func (*fakeContainers) Commit(_ context.Context, _ string, _ []string, w io.Writer) error {

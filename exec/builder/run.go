@@ -1,6 +1,7 @@
 package builder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -17,8 +18,6 @@ import (
 	"github.com/moby/moby/api/types/events"
 
 	"skep/exec/buildspec"
-	"skep/exec/taskerr"
-	"skep/store/errkind"
 	"skep/store/labelspec"
 )
 
@@ -160,17 +159,19 @@ func (s *stage) runContainer(ctx context.Context, cfg *container.Config, host *c
 	}
 	s.tell(buildspec.ContainerMade, made.ID)
 	code, err := s.followWithinRoom(ctx, made.ID)
-	if err == nil && code == 0 {
+	var failure error
+	if err == nil {
+		failure = s.failureOf(ctx, made.ID, cfg.Cmd, code)
+	}
+	if err == nil && failure == nil {
 		var mountPoints []string
 		for _, m := range host.Mounts {
 			mountPoints = append(mountPoints, m.Target)
 		}
 		err = s.cfg.Containers.Commit(ctx, made.ID, mountPoints, layer)
 	}
-	keep := err == nil && !secrets.given && (code == 0 && s.req.KeepSucceeded || code != 0 && s.req.KeepFailed)
-	if code != 0 {
-		err = errkind.Errorf(&taskerr.ExitError{Code: code}, "The command '%s' returned a non-zero code: %d", strings.Join(cfg.Cmd, " "), code)
-	}
+	keep := err == nil && !secrets.given && (failure == nil && s.req.KeepSucceeded || failure != nil && s.req.KeepFailed)
+	err = cmp.Or(failure, err)
 	if keep {
 		return errors.Join(err, s.work.Save(ctx, image, events.ActionCreate))
 	}

@@ -37,7 +37,7 @@ func (b *Builder) FailedSteps(ctx context.Context) (spares []room.Spare, _ error
 		if !isEndedStep || b.isBuildingSince(created) {
 			continue
 		}
-		if found, err := b.cfg.Containers.Inspect(ctx, c.ID, false); err != nil || found.State.ExitCode == 0 {
+		if found, err := b.cfg.Containers.Inspect(ctx, c.ID, false); err != nil || found.State.ExitCode == 0 && !found.State.OOMKilled {
 			continue // the user has asked for it, with --rm=false
 		}
 		spares = append(spares, room.Spare{

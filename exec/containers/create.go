@@ -182,5 +182,9 @@ func (e *Engine) CreateWithSecrets(ctx context.Context, req container.CreateRequ
 	if err := netconf.CheckRequest(req); err != nil {
 		return container.CreateResponse{}, err
 	}
+	if req.HostConfig != nil {
+		req.HostConfig = new(*req.HostConfig)
+		e.limitStepMemory(req.HostConfig)
+	}
 	return e.CreateWith(ctx, "", req, Extra{Files: files, Env: env})
 }

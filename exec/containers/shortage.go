@@ -67,6 +67,9 @@ func (s *shortage) recent(now time.Time) map[string]time.Time {
 // noteKills reads a container's total of kills from its cgroup, and records it.
 func (s *shortage) noteKills(c *instance) {
 	r := c.Record()
+	if r.RunsBuildStep() {
+		return // the build fails and says why, and no service was harmed
+	}
 	hasLimit := r.Host.Memory > 0
 	s.note(c.id, r.Name, s.procs.KilledForMachine(c.id, hasLimit), time.Now())
 }

@@ -29,7 +29,11 @@ func (e *Engine) supervise(ctx context.Context, c *instance) {
 	healthDone := make(chan struct{})
 	go func() { // ends with stopHealth, awaited below
 		defer close(healthDone)
-		e.checkHealth(health, c)
+		if r := c.Record(); r.RunsBuildStep() { // it has no health check
+			e.stopStepAtFirstKill(health, c)
+		} else {
+			e.checkHealth(health, c)
+		}
 	}()
 
 	kind, _, err := conn.Read()

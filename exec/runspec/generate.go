@@ -31,6 +31,9 @@ func Generate(in *Input) (_ *specs.Spec, warnings []string, err error) {
 		return nil, nil, err
 	}
 	proc.OOMScoreAdj = in.oomScore(warn)
+	if in.Background {
+		in.lowerPriority(proc, res)
+	}
 	s := &specs.Spec{
 		Version:    specs.Version,
 		Process:    proc,

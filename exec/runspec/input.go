@@ -13,6 +13,9 @@ type Input struct {
 	Host    container.HostConfig
 	Paths   Paths
 	Machine Machine
+	// Background is set for work that can be repeated, such as a build. It gets memory, processor time and disk
+	// bandwidth after other containers.
+	Background bool
 }
 
 // Paths has the files, mounts and devices that were prepared for the container.
@@ -62,6 +65,8 @@ type Machine struct {
 	// says that they can have a swappiness and be exempt from the OOM killer, which
 	// cgroups of version 2 do not support.
 	BlockWeight, MemoryTuning bool
+	// CPUWeight says that containers can have shares of processor time.
+	CPUWeight bool
 	// NoSoftLimit says that the kernel takes a memory reservation and ignores it.
 	NoSoftLimit bool
 	// Raise says that the node may raise resource limits (CAP_SYS_RESOURCE).

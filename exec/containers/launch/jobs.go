@@ -128,7 +128,7 @@ func (b *Builder) ExecJob(r *record.Container, req *container.ExecCreateRequest,
 // Input returns the input for the container's specification.
 func (b *Builder) Input(r *record.Container, netns string) *runspec.Input {
 	in := &runspec.Input{
-		ID: r.ID, Config: r.Config, Host: r.Host, Machine: b.Machine,
+		ID: r.ID, Config: r.Config, Host: r.Host, Machine: b.Machine, Background: r.Builds(),
 		Paths: runspec.Paths{
 			Rootfs: filepath.Join(b.Dirs.Dir(r.ID), "rootfs"), Netns: netns, Cgroup: b.Procs.Cgroup(r.ID), Init: b.Exe,
 			Hostname: filepath.Join(b.Dirs.Dir(r.ID), "hostname"), Hosts: filepath.Join(b.Dirs.Dir(r.ID), "hosts"),

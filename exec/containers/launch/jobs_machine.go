@@ -34,12 +34,21 @@ func ProbeMachine(cgroupParent string) runspec.Machine {
 		m.MemoryTuning, m.NoSoftLimit = true, ignoresSoftLimit(cgroupParent)
 	}
 	m.SwapLimit, m.BlockWeight = CanLimitSwap(), anyMatch(weight)
+	m.CPUWeight = hasCPUWeights()
 	m.ReadOnlyTrees = setsMountAttributes()
 	m.AppArmor = unconfinedByAppArmor()
 	m.RestrictsUserNamespaces = readSetting("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") == "1"
 	// The count of a processor's overheating reveals the load of other containers.
 	m.Masked, _ = filepath.Glob("/sys/devices/system/cpu/cpu[0-9]*/thermal_throttle") // the pattern is well formed
 	return m
+}
+
+// hasCPUWeights reports whether the node has the cgroup controller that divides processor time.
+func hasCPUWeights() bool {
+	if cgroups.IsCgroup2UnifiedMode() {
+		return slices.Contains(strings.Fields(readSetting(syspaths.CgroupRoot+"/cgroup.controllers")), "cpu")
+	}
+	return anyMatch(syspaths.CgroupRoot + "/cpu/cpu.shares")
 }
 
 // unconfinedByAppArmor reports whether AppArmor is enabled and does not confine the node. A confined node may be

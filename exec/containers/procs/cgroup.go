@@ -157,7 +157,7 @@ func counters(file string) map[string]int {
 	all := map[string]int{}
 	b, _ := os.ReadFile(file)
 	for line := range strings.Lines(string(b)) {
-		if f := strings.Fields(line); len(f) == 2 {
+		if f := strings.Fields(line); len(f) >= 2 {
 			all[f[0]], _ = strconv.Atoi(f[1])
 		}
 	}

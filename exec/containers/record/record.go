@@ -104,6 +104,17 @@ func (r *Container) IsSpentTask(s Status) bool {
 // IsBuildStep reports whether the container runs a step of a build.
 func (r *Container) IsBuildStep() bool { return r.Config.Labels[labelspec.BuildStep] != "" }
 
+// RunsBuildStep is like [Container.IsBuildStep], but false for a user's container that has inherited the label from the
+// image of a step.
+func (r *Container) RunsBuildStep() bool {
+	return r.IsBuildStep() && r.Config.Labels[labelspec.BuildStep] == r.ImageID
+}
+
+// Builds reports whether the container builds images: it runs a step, or BuildKit for 'docker buildx create'.
+func (r *Container) Builds() bool {
+	return r.RunsBuildStep() || strings.HasPrefix(r.Name, "buildx_buildkit_") && r.Config.Labels["com.docker.swarm.task.id"] == ""
+}
+
 // State returns the state as the API names it.
 func (s *Status) State() container.ContainerState {
 	switch {
