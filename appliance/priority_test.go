@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"testing"
 
@@ -57,4 +58,26 @@ func priority(t *testing.T, id int) int {
 		t.Fatal(err)
 	}
 	return p
+}
+
+// 'docker buildx create' runs BuildKit in a container whose name has this prefix.
+func TestBuild_GetsMemoryProcessorAndDiskAfterServices(t *testing.T) {
+	t.Parallel()
+	_, skep := oneServer(t, func(*nodetest.Swarm) {})
+	const show = `echo score=$(cat /proc/self/oom_score_adj) io=$(ionice) cpu=$(cat /sys/fs/cgroup/cpu/cpu.shares /sys/fs/cgroup/cpu.weight 2>/dev/null).`
+	last := regexp.MustCompile(`score=1000 io=idle cpu=(32|\d)\.`)
+	project := t.TempDir()
+	writeFiles(t, project, "Dockerfile", "FROM "+baseImage+"\nRUN "+show)
+	for _, tt := range []struct {
+		args   []string
+		isLast bool
+	}{
+		{args: []string{"build", project}, isLast: true},
+		{args: []string{"run", "--rm", "--name", "buildx_buildkit_skep0", baseImage, "sh", "-c", show}, isLast: true},
+		{args: []string{"run", "--rm", baseImage, "sh", "-c", show}},
+	} {
+		if out := skep.Run(tt.args...); last.MatchString(out) != tt.isLast {
+			t.Errorf("%q prints %s", tt.args, out)
+		}
+	}
 }

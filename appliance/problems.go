@@ -43,6 +43,7 @@ type diagnosis struct {
 
 	// files has the problems that are found by reading the disks.
 	files        status.LastKnown[problems.Machine]
+	stopped      status.LastKnown[[]problems.StoppedContainer]
 	bypass       openports.Bypass
 	clocks       status.ClockOffsets
 	unfetchedKey swarmapi.UnfetchedKey
@@ -61,7 +62,7 @@ func (d *diagnosis) facts() problems.Machine {
 	m.Rehearsal = d.member.membership.Rehearsal()
 	m.Unreached = d.network.Plane.Unreached()
 	m.Alone = d.reporter.Isolated()
-	m.Disks = d.machine.growth.Foresee(d.machine.disks.List())
+	m.Disks = d.disks()
 	m.Accepted = d.reporter.Accepted()
 	m.Cgroups = status.NoCgroups()
 	m.BrokenCDI = d.machine.host.Devices().Broken

@@ -156,6 +156,9 @@ func TestRoom_CacheMountsAndFailedStepsGiveWayToABuild(t *testing.T) {
 	if left := skep.Run("ps", "-a", "--filter", "label=skep.build", "--format", "{{.Names}}"); left != "mine\n" {
 		t.Errorf("of a failed step and the user's container from its image, %q are left", left)
 	}
+	if out := skep.Run("status", "--check"); !strings.Contains(out, "deleted within a day to free space") {
+		t.Errorf("status has no note about the build cache:\n%s", out)
+	}
 	if log := skep.Run("logs", "chatty"); !strings.HasPrefix(log, "first") {
 		t.Error("a log has gone before the build cache")
 	}

@@ -31,7 +31,7 @@ func (n *node) routes(mon monitor) []admin.Route {
 func (n *node) featureRoutes() []api.Route {
 	return slices.Concat(
 		n.machineRoutes(),
-		[]api.Route{n.audits.trimRoute()},
+		[]api.Route{n.audits.trimRoute(), n.machine.deletionsRoute()},
 		nodeapi.AddressRoutes(n.member.membership, n.member.membership.Connect, n.logger.With("part", "addresses")),
 		n.workloads.diskSurvey().Routes(),
 		n.workloads.migrateRoutes(),

@@ -71,6 +71,9 @@ func (v view) notes() []string {
 			out = append(out, fmt.Sprintf("service %s is not served on %s", s.Spec.Name, unserved))
 		}
 	}
+	for _, d := range v.deleted {
+		out = append(out, oneLine(fmt.Sprintf("on this node, deleted within a day to free space in %s: %s", d.Path, d)))
+	}
 	if h := v.network; h != nil {
 		for _, l := range h.Lacks {
 			out = append(out, "on this node, "+apiclient.Printable(l))

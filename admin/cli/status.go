@@ -60,6 +60,7 @@ func statusCommand(docker command.Cli) *cobra.Command {
 				return err
 			}
 			v.ports = v.findPorts(cmd.Context(), docker.Client())
+			_ = apiclient.Get(cmd.Context(), docker.Client(), api.DeletionsPath, &v.deleted) // a locked or older node has no such route
 			if err = show(v, docker.Out()); err != nil {
 				return err
 			}
@@ -90,6 +91,7 @@ type view struct {
 	ports    api.Ports
 	problems []problems.Problem
 	accepted []problems.Accepted
+	deleted  []api.Deletion
 }
 
 func (v view) locked() bool { return v.info.Swarm.LocalNodeState == swarm.LocalNodeStateLocked }

@@ -34,6 +34,12 @@ type Disk struct {
 	// FullIn is set if the disk will soon be full, although the node deletes what it can. Growth is then the bytes a day.
 	FullIn time.Duration
 	Growth uint64
+	// Short is set if the disk is below the threshold at which the node deletes data, and that has not helped.
+	Short bool
+	// Deleted is what the node has deleted from it within a day, the most valuable kind first.
+	Deleted []Deletion
+	// Stopped are the users' own stopped containers on a disk that is short, the largest first.
+	Stopped []StoppedContainer
 	// Errors counts the errors that the file system has recorded since it was last checked.
 	Errors uint64
 	// FirstError is when it recorded the first of those; zero if that is not known.
@@ -72,7 +78,7 @@ func (d Disk) Failed() string {
 // disks returns the problems of all disks. Those of other disks than the main one are told apart by the disk's path.
 func disks(f Facts) (all []Problem) {
 	for _, d := range f.Machine.Disks {
-		for _, p := range slices.Concat(diskHealth(f, d), diskRoom(f, d)) {
+		for _, p := range slices.Concat(diskHealth(f, d), withCauses(diskRoom(f, d), d), diskDeletions(d)) {
 			if !d.Main {
 				p = p.WithPart(d.Path)
 			}
@@ -106,7 +112,8 @@ func diskHealth(f Facts, d Disk) []Problem {
 }
 
 // diskRoom reports a disk that is full or nearly full. It counts as full when less than a reserve is free, or less
-// than 1% of its inodes, and as nearly full below twice the reserve.
+// than 1% of its inodes, and as nearly full when the node cannot keep the free space for which it deletes data. On a disk
+// where the node deletes nothing, or has not done so yet, that is assumed below twice the reserve.
 func diskRoom(f Facts, d Disk) []Problem {
 	if d.Size == 0 || d.Failure != "" {
 		return nil
@@ -123,6 +130,9 @@ func diskRoom(f Facts, d Disk) []Problem {
 		effects = append(effects, "writes may fail")
 		reserve = min(reserve, d.Size/20) // the usual reserve could be most of a small disk for one volume
 	}
+	// The node's threshold is at least 160 MiB, which says little about a small disk for volumes.
+	isShort := d.Short && reserve == durable.SpaceForChanges(d.Size)
+	lacksInodes := d.FreeFiles < d.Files/10
 	switch {
 	case d.Free < reserve:
 		text := size(d.Free) + " left"
@@ -132,8 +142,13 @@ func diskRoom(f Facts, d Disk) []Problem {
 		return []Problem{New(DiskFull, "", d.Path, text).WithHint(hint)}
 	case d.Files > 0 && d.FreeFiles < max(d.Files/100, 1):
 		return []Problem{New(DiskFull, "", d.Path, fmt.Sprintf("room for %d more files", d.FreeFiles)).WithHint(hint)}
-	case d.Free < 2*reserve:
+	case d.Free < 2*reserve, isShort && !lacksInodes:
 		return []Problem{New(DiskNearlyFull, "", d.Path, size(d.Free), size(d.Size)).WithHint(hint)}
+	case lacksInodes:
+		if !f.Machine.Image { // the OS image has no shell
+			hint = "du --inodes -x -d 3 " + quoted(d.Path) + " | sort -n | tail  # shows where the files are"
+		}
+		return []Problem{New(DiskNearlyFull, "", d.Path, fmt.Sprint(d.FreeFiles), fmt.Sprintf("%d inodes", d.Files)).WithHint(hint)}
 	case d.FullIn > 0:
 		// The figures are details, so that the problem stays the same while they change.
 		days := max(d.FullIn.Round(24*time.Hour)/(24*time.Hour), 1)

@@ -49,6 +49,8 @@ const (
 	DiskFull             Kind = "disk-full"
 	DiskNearlyFull       Kind = "disk-nearly-full"
 	DiskFilling          Kind = "disk-filling"
+	TaskFilesDeleted     Kind = "task-files-deleted"
+	EarlierStatesDeleted Kind = "earlier-states-deleted"
 	DiskSlow             Kind = "disk-slow"
 	ImagesNotRemoved     Kind = "images-not-removed"
 	OutOfMemory          Kind = "out-of-memory"

@@ -197,12 +197,22 @@ var machineGroups = []group{
 		{
 			Kind: DiskNearlyFull, Severity: Warning, Subject: OfNode,
 			Sentence: "the disk is nearly full: %s has %s of %s left",
-			Meaning:  "Such a disk will soon be full.",
+			Meaning:  "Such a disk is [short of space or inodes](disk.md#warnings), although Skep has deleted what it can.",
 		},
 		{
 			Kind: DiskFilling, Severity: Warning, Subject: OfNode,
 			Sentence: "the disk is filling up: %s will be full within about two weeks",
 			Meaning:  "At [its present rate](disk.md#warnings), a disk will be full although Skep deletes what it can.",
+		},
+		{
+			Kind: TaskFilesDeleted, Severity: Info, Subject: OfNode,
+			Sentence: "the disk was nearly full, so the files of finished tasks were deleted from %s",
+			Meaning:  "Within the last day, the node has deleted the [writable layers of finished tasks](disk.md#finished-tasks).",
+		},
+		{
+			Kind: EarlierStatesDeleted, Severity: Warning, Subject: OfNode,
+			Sentence: "the disk was nearly full, so earlier states of volumes were deleted from %s",
+			Meaning:  "Within the last day, the node has deleted earlier states of volumes [to free disk space](disk.md#what-a-node-deletes).",
 		},
 		{
 			Kind: DiskSlow, Severity: Warning, Subject: OfNode,

@@ -23,9 +23,10 @@ import (
 
 // The parts of a disk that have spare data.
 const (
-	imagesPart = "images and build cache"
-	logsPart   = "logs"
-	statesPart = "earlier states of volumes"
+	imagesPart     = "images and build cache"
+	containersPart = "containers"
+	logsPart       = "logs"
+	statesPart     = "earlier states of volumes"
 )
 
 // DiskSurvey finds out what uses the disks of the data directory.
@@ -105,6 +106,8 @@ func largestLogs(sizes map[string]int64) string {
 
 func partOfSpare(kind room.Kind) string {
 	switch {
+	case kind == room.TaskLayer:
+		return containersPart
 	case kind < room.OldLog:
 		return imagesPart
 	case kind == room.OldLog:
@@ -122,7 +125,7 @@ func partOf(top, path string) string {
 		if _, below, _ := strings.Cut(path, "/"); strings.HasPrefix(below, "logs/") {
 			return logsPart
 		}
-		return "containers"
+		return containersPart
 	case "task-logs":
 		return logsPart
 	case "raft":

@@ -39,6 +39,7 @@ func (fa *fileAccess) CopyFrom(ctx context.Context, ref, name string, begin func
 // container's user, if it has one. keepKinds is that of [rootfs.WriteOptions].
 func (fa *fileAccess) CopyTo(ctx context.Context, ref, dir string, asUser, keepKinds bool, archive io.Reader) error {
 	return fa.withFiles(ctx, ref, writing, func(c *instance, root *rootfs.Root) error {
+		defer c.layer.Store(nil)
 		err := fileaccess.Extract(ctx, root, new(c.Record()), ref, dir, asUser, keepKinds, archive)
 		if err == nil {
 			fa.events.Container(c, events.ActionExtractToDir)

@@ -67,10 +67,13 @@ func (fa *fileAccess) withFiles(ctx context.Context, ref string, access mountAcc
 		return err
 	}
 	defer root.Close()
-	if err = f(c, root); err == nil && c.isRemoved() {
+	if err = f(c, root); err != nil {
+		return err
+	}
+	if c.isRemoved() {
 		return errkind.Errorf(errdefs.ErrConflict, "container %s was removed while its files were copied", ref)
 	}
-	return err
+	return fa.layers.CheckLayer(new(c.Record())) // a task may have finished and lost its layer during the copy
 }
 
 // runningFiles returns the files that a container's process sees, or [os.ErrProcessDone].
@@ -97,6 +100,9 @@ func (fa *fileAccess) stoppedFiles(ctx context.Context, c *instance, withMounts 
 		return nil, errkind.Errorf(errdefs.ErrNotFound, "No such container: %s", c.id)
 	}
 	r := c.Record()
+	if err := fa.layers.CheckLayer(&r); err != nil {
+		return nil, err
+	}
 	return fa.layers.MountStopped(ctx, &r, withMounts)
 }
 

@@ -35,6 +35,8 @@ type instance struct {
 	// visit is set from the start of a container with volumes until its processes have ended.
 	visit atomic.Pointer[volumes.Visit]
 	frost frost
+	// layer is nil until the writable layer has been measured.
+	layer atomic.Pointer[measuredLayer]
 	// everStopped is set once somebody has asked it to end, also if it has been started since.
 	everStopped atomic.Bool
 	// ending is held from the events of its end until st has that end.

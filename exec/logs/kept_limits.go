@@ -40,7 +40,7 @@ func (l *Kept) Spares(context.Context) (spares []room.Spare, _ error) {
 		sizes[e.ID] = e.Size
 	}
 	for _, task := range surplus(all, 0, time.Now()) {
-		spares = append(spares, room.Spare{Kind: room.OldLog, Name: task, Size: sizes[task], Drop: func(context.Context) error { return l.remove(task) }})
+		spares = append(spares, room.Spare{Kind: room.OldLog, Name: task, Size: sizes[task], Files: 2, Drop: func(context.Context) error { return l.remove(task) }})
 	}
 	return spares, nil
 }

@@ -29,7 +29,7 @@ func Rotated(all []Local) (spares []room.Spare) {
 		}
 		for name := range names(l.Dir) {
 			if info, err := os.Stat(filepath.Join(l.Dir, name)); err == nil && name != "log" {
-				spares = append(spares, room.Spare{Kind: room.OldLog, Name: l.Owner, Used: info.ModTime(), Size: info.Size(), Drop: l.trim})
+				spares = append(spares, room.Spare{Kind: room.OldLog, Name: l.Owner, Used: info.ModTime(), Size: info.Size(), Files: 1, Drop: l.trim})
 			}
 		}
 	}

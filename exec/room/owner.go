@@ -43,6 +43,10 @@ type Owner struct {
 	mu sync.Mutex
 	// failures has the error of each disk's last tidying, by the directory of its first source.
 	failures map[string]error
+	// short has, by the same directory, whether the last tidying has left the disk below its margin.
+	short map[string]bool
+	// deleted has the recent deletions, the oldest first.
+	deleted []Deletion
 }
 
 type source struct {
@@ -53,7 +57,7 @@ type source struct {
 
 // NewOwner returns an owner without sources.
 func NewOwner(logger *slog.Logger) *Owner {
-	return &Owner{logger: logger, turn: make(chan struct{}, 1), failures: map[string]error{}}
+	return &Owner{logger: logger, turn: make(chan struct{}, 1), failures: map[string]error{}, short: map[string]bool{}}
 }
 
 // Add adds a source. It must be called before the owner is used.
@@ -169,6 +173,7 @@ func (o *Owner) carryOut(ctx context.Context, dir string, spares []Spare, d Dema
 		s := spares[i]
 		spares = slices.Delete(spares, i, i+1)
 		if err = s.Drop(ctx); err == nil {
+			o.record(dir, s, time.Now())
 			o.logger.InfoContext(ctx, "deleted spare data to make room", "what", s.Kind.String(), "name", s.Name, "free", space.Free)
 		} else if !errors.Is(err, ErrKept) {
 			o.logger.WarnContext(ctx, "could not delete spare data", "what", s.Kind.String(), "name", s.Name, "err", err)
@@ -195,6 +200,12 @@ func (o *Owner) Tidy(ctx context.Context, dir string) {
 	if err != nil && space.usable() >= space.Reserve() {
 		d.UpTo = BuildCache // images may be spare once there is a leader again, so dearer data waits for that
 	}
+	var soonFree int64 // a fresh build is no reason to warn, because it can go in a moment
+	for _, s := range spares {
+		if s.inGrace(time.Now()) {
+			soonFree += s.Size
+		}
+	}
 	err = cmp.Or(err, o.carryOut(ctx, dir, spares, d))
 	if space, _ = Measure(dir); space.usable() >= space.Margin() {
 		err = nil
@@ -202,6 +213,7 @@ func (o *Owner) Tidy(ctx context.Context, dir string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.failures[dir] = err
+	o.short[dir] = space.Size > 0 && space.usable()+soonFree < space.Margin()
 }
 
 // Failure returns why spare data could not be deleted from a disk that is short of room, or nil.
@@ -239,9 +251,18 @@ func (o *Owner) watch(ctx context.Context, dir string) {
 			space, _ = Measure(dir)
 			last = look{at: time.Now(), free: space.usable(), short: space.usable() < space.Margin()}
 		}
-		// A task that writes 500 MB a second must not get from here to the floor unseen.
-		pause = time.Second * time.Duration(min(max((space.usable()-space.Floor())/500e6, 1), 10))
+		pause = pauseAt(space)
 	}
+}
+
+// pauseAt returns the time until the next look at a disk. A task that writes a gigabyte or 100,000 files a second must
+// not get from here to the floor unseen.
+func pauseAt(space Space) time.Duration {
+	seconds := float64(space.Free-space.Floor()) / 1e9
+	if space.Files > 0 {
+		seconds = min(seconds, float64(space.FreeFiles-space.Files/100)/1e5)
+	}
+	return time.Duration(min(max(seconds, 0.1), 10) * float64(time.Second))
 }
 
 // look is the state of a disk after a tidying.
@@ -256,8 +277,8 @@ func (l look) outdated(space Space, now time.Time) bool {
 	age := now.Sub(l.at)
 	switch free := space.usable(); {
 	case free < space.Margin():
-		hasWorsened := !l.short || l.free-free > space.trifle()
-		return hasWorsened || age >= 10*time.Second
+		hasWorsened := l.free-free > space.trifle() && age >= time.Second
+		return !l.short || hasWorsened || age >= 10*time.Second
 	case free < max(space.comfort(), space.Reserve()+2*space.forImages()): // [Owner.IsLow] needs a recent look
 		return l.short || age >= 30*time.Second
 	}

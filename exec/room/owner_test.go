@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
@@ -125,5 +126,31 @@ func TestIsLow_CountsSparesAsRoomAndDoesNotFlap(t *testing.T) {
 		if low = o.IsLow(d.dir, low); low != step.want {
 			t.Errorf("%+v: low: %t", step, low)
 		}
+	}
+}
+
+func TestRule_OneThresholdGovernsDeletingAndWarning(t *testing.T) {
+	o := room.NewOwner(slog.New(slog.DiscardHandler))
+	d := newDisk(t, o, room.TaskLayer)
+	anywhere := func(string) bool { return true }
+	for _, step := range []struct {
+		database, deleted int
+		short             bool
+	}{
+		{database: 10},             // exactly the margin is free
+		{database: 11, deleted: 1}, // the deletion helps
+		{database: 40, deleted: 1},
+		{database: 41, deleted: 1, short: true},
+		{database: 40, deleted: 1},
+	} {
+		d.put(t, "database", step.database)
+		o.Tidy(t.Context(), d.dir)
+		deleted := o.Deleted(time.Now(), anywhere)
+		if len(deleted) != step.deleted || d.hasSpare() != (step.deleted == 0) || (len(o.Short()) > 0) != step.short {
+			t.Errorf("%+v: deleted: %+v; the spare is left: %t; short: %q", step, deleted, d.hasSpare(), o.Short())
+		}
+	}
+	if deleted := o.Deleted(time.Now().Add(25*time.Hour), anywhere); len(deleted) > 0 {
+		t.Errorf("reported after a day: %+v", deleted)
 	}
 }

@@ -15,6 +15,8 @@ const (
 	OldBuild
 	// PulledImage is an unused image that a registry or another node has.
 	PulledImage
+	// TaskLayer is the writable layer of a finished task. No task uses it again, but it cannot be made again either.
+	TaskLayer
 	// ReleaseImage is an image of an old release or of ended tasks, but not the target of the next rollback.
 	ReleaseImage
 	// OldLog is the log of a task whose container was removed, or an older file of a container's log.
@@ -30,7 +32,7 @@ const (
 
 func (k Kind) String() string {
 	return [...]string{
-		"build cache", "old build", "pulled image", "image of an old release", "old log",
+		"build cache", "old build", "pulled image", "writable layer of a finished task", "image of an old release", "old log",
 		"base of earlier states", "earlier state", "last earlier state", "mirror",
 	}[k]
 }
@@ -59,6 +61,8 @@ type Spare struct {
 	// zero and Measure is set.
 	Size    int64
 	Measure func(context.Context) int64
+	// Files is how many inodes it frees, or zero if that is unknown.
+	Files int64
 	// Surplus is set if it is beyond a limit of its source, and so goes however much room there is.
 	Surplus bool
 	// Drop deletes it. It returns [ErrKept] if it has become needed meanwhile.
@@ -95,15 +99,16 @@ func (s Spare) inGrace(now time.Time) bool {
 
 // Next returns the index of the spare to delete next, or -1. spares are those of one disk, ordered by kind.
 func Next(spares []Spare, space Space, d Demand, now time.Time) int {
-	var totals [Mirror + 1]int64
+	var bytes, files [Mirror + 1]int64
 	for _, s := range spares {
-		totals[s.Kind] += s.Size
+		bytes[s.Kind] += s.Size
+		files[s.Kind] += s.Files
 	}
 	free := space.usable()
 	canWait := free >= max(d.Free, space.Reserve())
 	for i, s := range spares {
 		// On a disk that is full of other things, the last few logs are worth more than their room.
-		isTrifle := s.Measure == nil && totals[s.Kind] < space.trifle()
+		isTrifle := s.Measure == nil && space.isTrifle(bytes[s.Kind], files[s.Kind])
 		switch {
 		case s.Kind > d.UpTo:
 			return -1

@@ -24,6 +24,7 @@ func TestNext_TakesTheCheapestLossAndNoMore(t *testing.T) {
 		spare("state", room.EarlierState, 50, week), spare("last", room.LastState, 50, week), spare("mirror", room.Mirror, 50, week),
 	}
 	fresh := []room.Spare{spare("fresh", room.OldBuild, 900, time.Second), spare("state", room.EarlierState, 50, week)}
+	manyAndLarge := []room.Spare{{Name: "many", Kind: room.TaskLayer, Files: 500}, {Name: "large", Kind: room.OldLog, Size: 900 * mb, Files: 1}}
 	for name, tt := range map[string]struct {
 		spares          []room.Spare
 		free, freeFiles int64
@@ -36,7 +37,10 @@ func TestNext_TakesTheCheapestLossAndNoMore(t *testing.T) {
 		"copies go on within the reserve": {spares: usual, free: 900, want: "cold warm build pulled release log state"},
 		"the tasks get all":               {spares: usual, want: "cold warm build pulled release log state last mirror"},
 		"a demand has its limit":          {spares: usual, free: 5000, demand: room.Demand{Free: 9000 * mb, UpTo: room.OldBuild}, want: "cold warm build"},
-		"inodes count":                    {spares: usual, free: 9000, freeFiles: 30, want: "cold build pulled"},
+		"inodes count":                    {spares: usual, free: 9000, freeFiles: 99, want: "cold warm build pulled release log state"},
+		"enough inodes":                   {spares: usual, free: 9000, freeFiles: 100},
+		"empty files free inodes":         {spares: manyAndLarge, free: 9000, freeFiles: 30, want: "many"},
+		"but no bytes":                    {spares: manyAndLarge, free: 1700, want: "large"},
 		"a fresh build is waited for":     {spares: fresh, free: 1700},
 		"but not within the reserve":      {spares: fresh, free: 1500, want: "state"},
 		"the last logs stay":              {spares: []room.Spare{spare("big", room.OldLog, 90, week), spare("crash", room.OldLog, 1, 0)}, want: "big"},
@@ -44,7 +48,7 @@ func TestNext_TakesTheCheapestLossAndNoMore(t *testing.T) {
 	} {
 		space := room.Space{Size: 16000 * mb, Free: tt.free * mb}
 		if tt.freeFiles > 0 {
-			space.Files, space.FreeFiles = 1000, tt.freeFiles
+			space.Files, space.FreeFiles = 100_000, tt.freeFiles*100
 		}
 		if tt.demand.Free == 0 {
 			tt.demand.UpTo = room.Mirror
@@ -58,6 +62,15 @@ func TestNext_TakesTheCheapestLossAndNoMore(t *testing.T) {
 		}
 		if got := strings.Join(taken, " "); got != tt.want {
 			t.Errorf("%s: took %q, want %q", name, got, tt.want)
+		}
+	}
+}
+
+func TestNext_LeavesEarlierStatesOnALargeDiskUntilItsMargin(t *testing.T) {
+	states := []room.Spare{{Kind: room.EarlierState, Size: 100 * mb}}
+	for free, want := range map[int64]int{4400: -1, 2560: -1, 2559: 0} {
+		if got := room.Next(states, room.Space{Size: 40_000 * mb, Free: free * mb}, room.Demand{UpTo: room.Mirror}, time.Now()); got != want {
+			t.Errorf("with %d MB free: %d, want %d", free, got, want)
 		}
 	}
 }

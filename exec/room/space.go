@@ -44,12 +44,12 @@ func (s Space) SameDisk(other Space) bool { return s.id == other.id && s.Size ==
 // Floor is the free space below which the disk counts as full. A manager takes no more changes then.
 func (s Space) Floor() int64 { return int64(durable.SpaceForChanges(uint64(s.Size))) }
 
-// Reserve is the free space that builds, pulls and copies leave to the tasks. Status warns below it.
+// Reserve is the free space that builds, pulls and copies leave to the tasks.
 func (s Space) Reserve() int64 { return 2 * s.Floor() }
 
-// Margin is the free space that the node keeps by deleting spares. It is above the reserve, so that the node has done
-// what it can before a user is warned.
-func (s Space) Margin() int64 { return max(min(s.Size/8, 10<<30), s.Reserve()+s.Floor()/2) }
+// Margin is the one threshold for deleting and for warning: below it the node deletes spares, and status warns if that
+// is not enough. It is above the reserve, so that the warning comes before builds, pulls and copies fail.
+func (s Space) Margin() int64 { return s.Reserve() + s.Floor()/2 }
 
 // comfort is the free space that the node keeps if that costs only idle spares which it can get again.
 func (s Space) comfort() int64 { return max(s.Size/5, s.Margin()) }
@@ -60,11 +60,30 @@ func (s Space) forImages() int64 { return min(s.Size/10, 1<<30) }
 // trifle is an amount that is not worth a deletion.
 func (s Space) trifle() int64 { return s.Floor() / 32 }
 
-// usable returns the free bytes, or fewer if inodes run out first. It equals the floor when 1% of the inodes are left,
-// at which status calls the disk full, too.
-func (s Space) usable() int64 {
-	if isScarce := s.FreeFiles < s.Files/10; isScarce {
-		return min(s.Free, int64(float64(s.Floor())*100*float64(s.FreeFiles)/float64(s.Files)))
+// isTrifle reports whether spares with so many bytes and inodes are not worth a deletion. files is zero if it is unknown.
+func (s Space) isTrifle(bytes, files int64) bool {
+	if s.lacksInodes() && files > 0 {
+		if freesInodes := files >= s.Files/1000; freesInodes {
+			return false
+		}
+		if lacksOnlyInodes := s.Free >= s.Margin(); lacksOnlyInodes {
+			return true
+		}
 	}
-	return s.Free
+	return bytes < s.trifle()
+}
+
+func (s Space) lacksInodes() bool { return s.FreeFiles < s.Files/10 }
+
+// usable returns the free bytes, or fewer if inodes run out first, so that the same thresholds hold for both. It is at
+// the margin when 10% of the inodes are left, at the reserve with 2%, and at the floor with 1%.
+func (s Space) usable() int64 {
+	if !s.lacksInodes() {
+		return s.Free
+	}
+	percent := 100 * float64(s.FreeFiles) / float64(s.Files)
+	if percent < 2 {
+		return min(s.Free, int64(float64(s.Floor())*percent))
+	}
+	return min(s.Free, s.Reserve()+int64(float64(s.Margin()-s.Reserve())*(percent-2)/8))
 }

@@ -56,6 +56,11 @@ func serviceRoutes() map[string]route {
 			params:  params{node},
 			returns: jsonOf[[]api.DiskUsage](),
 		},
+		"GET /skep/disk/deleted": {
+			summary: "List what the node has deleted within a day to free disk space",
+			params:  params{node},
+			returns: jsonOf[[]api.Deletion](),
+		},
 		"GET /skep/ports": {
 			summary: "List the ports that answer at public addresses",
 			returns: jsonOf[api.Ports](),
