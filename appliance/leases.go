@@ -3,6 +3,7 @@ package appliance
 import (
 	"context"
 
+	"skep/appliance/keeper"
 	"skep/net/gossip"
 	"skep/net/lease"
 )
@@ -40,4 +41,15 @@ func (m *machine) announceEnd(ctx context.Context, handOver func()) {
 	sending, cancel := context.WithTimeout(ctx, 3*lease.Interval)
 	defer cancel()
 	_ = lease.NewWarden(m.leases()).Run(sending, gossip.Port, tunnelOf(m.dir)) // it ends only with an error
+}
+
+// announceStop is called when a signal has stopped the node, for the case that its machine is powered off next. The
+// node's parts must have ended: the leader would answer the notice of a running node with a new term.
+func (m *machine) announceStop(ctx context.Context) {
+	if m.dir == nil {
+		return // another process may have the data directory
+	}
+	if err := keeper.AnnounceStop(ctx, m.dir.Join("run")); err != nil {
+		m.logger.WarnContext(ctx, "could not note the stop in the leases of volumes", "err", err)
+	}
 }

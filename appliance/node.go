@@ -89,6 +89,8 @@ func (n *node) live(ctx context.Context) error {
 		err := n.boot(ctx)
 		if ctx.Err() == nil {
 			err = n.prepareRestart(err)
+		} else {
+			n.machine.announceStop(ctx)
 		}
 		n.close()
 		ended <- err

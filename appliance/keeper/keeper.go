@@ -20,7 +20,9 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"os/signal"
 	"sync"
+	"syscall"
 	"time"
 
 	"skep/exec/containers/procs"
@@ -63,7 +65,19 @@ func Main(ctx context.Context) (code int, taken bool) {
 		return 1, true
 	}
 	k := &keeper{dir: dir, servers: map[string]message{}, containers: containers{runDir: dir}}
-	k.run(ctx, node, listener)
+	terminated := make(chan os.Signal, 1)
+	signal.Notify(terminated, syscall.SIGTERM)
+	ended := make(chan struct{})
+	go func() { // ends with the process
+		k.run(ctx, node, listener)
+		close(ended)
+	}()
+	select {
+	case <-ended:
+	case <-terminated:
+		// This is the last signal of a shutdown. If the node's process was killed or has failed, it has announced nothing.
+		_ = AnnounceStop(ctx, dir) // a keeper has no log
+	}
 	return 0, true
 }
 
