@@ -163,7 +163,10 @@ func (w *workloads) openContainers(ctx context.Context) (err error) {
 		Fence:  w.containers.Fence,
 		Logger: w.logger.With("part", "volumes"),
 	})
-	w.maintenance = &hostos.Maintenance{Swarm: w.member.membership, Containers: w.containers, Volumes: w.volumeHost, HasAddress: w.network.Floating.Assigned, Logger: w.logger}
+	w.maintenance = &hostos.Maintenance{
+		Swarm: w.member.membership, Containers: w.containers, Volumes: w.volumeHost, HasAddress: w.network.Floating.Assigned,
+		RebootMark: w.machine.dir.RebootMark(), Logger: w.logger,
+	}
 	w.logs = logstream.NewServer(w.tasks, w.logger.With("part", "logs"))
 	return nil
 }

@@ -116,14 +116,18 @@ func (d *Dir) mountRun() error {
 		return nil
 	}
 	const flags = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC
-	if unix.Mount("tmpfs", run, "tmpfs", flags, "mode=0700,noswap") == nil {
-		return nil
+	if err = unix.Mount("tmpfs", run, "tmpfs", flags, "mode=0700,noswap"); err != nil {
+		err = unix.Mount("tmpfs", run, "tmpfs", flags, "mode=0700")
 	}
-	if err := unix.Mount("tmpfs", run, "tmpfs", flags, "mode=0700"); err != nil {
+	if err != nil {
 		return fmt.Errorf("mount tmpfs on %s: %w", run, err)
 	}
-	return nil
+	return os.WriteFile(d.RebootMark(), nil, 0o600)
 }
+
+// RebootMark returns the path of a file that the first process after a boot of the machine creates. It exists until the
+// swarm has been told that the machine is back, which a later process may have to do.
+func (d *Dir) RebootMark() string { return filepath.Join(d.Join("run"), "rebooted") }
 
 // Close unlocks the directory. run stays mounted for the containers.
 func (d *Dir) Close() error { return d.lock.Close() }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
+	"os"
 	"sync"
 	"time"
 
@@ -58,6 +60,8 @@ type Maintenance struct {
 	Volumes    MaintenanceVolumes
 	// HasAddress reports whether the node holds a floating address. It may be nil.
 	HasAddress func() bool
+	// RebootMark is the path of a file that exists while the node has yet to end the maintenance of a reboot.
+	RebootMark string
 	Logger     *slog.Logger
 
 	// mu is held during a request, so that the managers get them in order.
@@ -128,7 +132,15 @@ func (n *Maintenance) requestMaintenance(ctx context.Context, m maintenance) (*m
 		return &m, nil
 	}
 	n.begun = m.Begin
-	return askManagers(ctx, n.Swarm, "/maintenance", &m, n.answerMaintenance)
+	if m.Begin {
+		// If the shutdown is cancelled, the next process ends this maintenance. Without the mark, status says how to.
+		_ = os.WriteFile(n.RebootMark, nil, 0o600)
+	}
+	answer, err := askManagers(ctx, n.Swarm, "/maintenance", &m, n.answerMaintenance)
+	if !m.Begin && err == nil {
+		_ = os.Remove(n.RebootMark) // it is in memory, so this fails only if it is gone
+	}
+	return answer, err
 }
 
 // askManagers sends a request to the managers until one accepts it, and first to this node itself, whose handler is own.
@@ -206,8 +218,12 @@ func (n *Maintenance) drain(ctx context.Context) error {
 	}
 }
 
-// End informs the managers that the node is back. It retries until one has accepted that.
+// End informs the managers that the node is back from a reboot. It retries until one has accepted that.
 func (n *Maintenance) End(ctx context.Context) error {
+	if _, err := os.Stat(n.RebootMark); errors.Is(err, fs.ErrNotExist) {
+		// Only the process has restarted, as in an upgrade. Any maintenance is a user's, whose work is not done yet.
+		return nil
+	}
 	select {
 	case <-ctx.Done():
 		return nil

@@ -2,6 +2,8 @@ package hostos
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,10 +40,31 @@ func (s *askedSwarm) Info(context.Context) swarm.Info {
 
 func TestEnd_LeavesTheMaintenanceOfTheNextRebootAlone(t *testing.T) {
 	s := &askedSwarm{settled: make(chan struct{})}
-	n := &Maintenance{Swarm: s}
+	n := &Maintenance{Swarm: s, RebootMark: filepath.Join(t.TempDir(), "rebooted")}
 	n.Begin(t.Context())
 	close(s.settled)
 	if err := n.End(t.Context()); err != nil || s.requests != 1 {
 		t.Errorf("%d requests, %v; want only that which begins maintenance", s.requests, err)
 	}
+}
+
+func TestEnd_EndsMaintenanceOnlyOnceAfterEachReboot(t *testing.T) {
+	mark := filepath.Join(t.TempDir(), "rebooted")
+	s := &askedSwarm{settled: make(chan struct{})}
+	close(s.settled)
+	wantRequests := func(after string, want int) {
+		t.Helper()
+		s.requests = 0
+		if err := (&Maintenance{Swarm: s, RebootMark: mark}).End(t.Context()); err != nil || s.requests != want {
+			t.Errorf("after %s: %d requests, %v; want %d", after, s.requests, err, want)
+		}
+	}
+	wantRequests("an upgrade", 0)
+	if err := os.WriteFile(mark, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	wantRequests("a reboot", 1)
+	wantRequests("a restart of the process", 0)
+	(&Maintenance{Swarm: s, RebootMark: mark}).Begin(t.Context())
+	wantRequests("a shutdown that was cancelled", 1)
 }
