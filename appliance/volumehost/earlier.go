@@ -65,6 +65,8 @@ type history struct {
 	builds stateBuilds
 	// prepared has when each piece was prepared for a promotion that has not arrived yet, by its key.
 	prepared sync.Map
+	// joinTried has when the join of each past began, by its directory.
+	joinTried sync.Map
 	// listed is when a user last asked for all data.
 	listed atomic.Pointer[time.Time]
 }

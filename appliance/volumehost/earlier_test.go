@@ -335,3 +335,51 @@ func TestMove_WaitsForNoSecondTryAtABase(t *testing.T) {
 		t.Errorf("got %+v, %v", sent, err)
 	}
 }
+
+func TestPast_IsJoinedToTheNextCopyAndItsStatesOutlastEachMove(t *testing.T) {
+	needs.Slow(t)
+	c, a, b := pair(t)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	nodes, from, to := map[string]*machine{"a": a, "b": b}, "a", "b"
+	texts := map[int64]string{} // what b has received, by instant
+	for epoch := uint64(1); epoch <= 5; epoch++ {
+		send := func(mode volumerpc.Mode, text string) int64 {
+			piecesOnB(t, c, rules.Earlier) // which keeps them all
+			sent, err := c.Copy(ctx, round(epoch, from, to, mode), nil)
+			must(t, err)
+			if to == "b" {
+				texts[sent.Taken] = text
+			}
+			return sent.Taken
+		}
+		var text string
+		for i := range 3 {
+			text = fmt.Sprint("epoch ", epoch, ", round ", i)
+			nodes[from].put(t, text)
+			send(volumerpc.Instant, text)
+			nodes[to].host.AwaitBase("id1")
+		}
+		if nodes[to].host.AwaitJoin(ctx); len(nodes[to].Pasts()) > 0 {
+			t.Fatalf("in epoch %d, the standby has a copy, a base and %v", epoch, nodes[to].Pasts())
+		}
+		must(t, c.Close(ctx, from, at(epoch)))
+		taken := send(volumerpc.Final, text)
+		must(t, c.Activate(ctx, to, at(epoch+1), volumerpc.Source{Origin: object.OriginCopy, Continues: true}), c.Demote(ctx, from, at(epoch), taken))
+		from, to = to, from
+	}
+	for i, state := range piecesOnB(t, c, rules.Earlier) {
+		want, received := texts[state.Taken]
+		if !received {
+			continue // b was the home then
+		}
+		clone := volumerpc.Ref{ID: fmt.Sprint("clone", i), Name: fmt.Sprint("clone", i), Epoch: 1}
+		key, err := c.Prepare(ctx, "b", state.Key, clone)
+		must(t, err, c.Activate(ctx, "b", clone, volumerpc.Source{Origin: object.OriginKept, Key: key}))
+		b.has(t, clone.Name, "f", want)
+		delete(texts, state.Taken)
+	}
+	if len(texts) > 0 {
+		t.Errorf("these states are lost: %v", texts)
+	}
+}

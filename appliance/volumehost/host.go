@@ -102,6 +102,7 @@ func (h *Host) Stop() {
 	}
 	for _, held := range h.volumes.Held() {
 		h.bases.stop(ctx, held.ID)
+		_ = h.alone(ctx, held.ID, []lane{joining}, func() error { return nil }) // else the next start repeats it
 	}
 }
 
@@ -116,6 +117,7 @@ func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, from volumerpc.Sou
 		return activate()
 	}
 	return h.alone(ctx, ref.ID, []lane{backingUp, mirroring, sending, receiving, unpacking}, func() error {
+		h.lanes.cancel(ref.ID, joining, errSuperseded)
 		// A copy that becomes the home must first finish its interrupted round. With any other origin the
 		// copy only makes way, and its failure must not prevent the activation.
 		// The state from before the volume became empty must stand on its own by then.
@@ -248,6 +250,7 @@ func (h *Host) changeRole(ctx context.Context, ref volumes.Ref, role volumes.Rol
 		concerned = []lane{unpacking}
 	}
 	return h.alone(ctx, ref.ID, concerned, func() error {
+		h.lanes.cancel(ref.ID, joining, errSuperseded)
 		h.bases.end(ref.ID, 0)
 		return change()
 	})

@@ -34,6 +34,8 @@ const (
 	verifying
 	// basing is for work on the base of a copy (past.go).
 	basing
+	// joining is for the join of a past to a copy (past_join.go).
+	joining
 )
 
 var errSuperseded = errkind.Errorf(errdefs.ErrAborted, "another request for the volume has taken its place")

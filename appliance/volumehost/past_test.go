@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"skep/store/pace"
 )
 
 // AwaitBase waits until the base of a volume's copy is built.
@@ -17,4 +19,10 @@ func (h *Host) StallBase(id string) (resume context.CancelFunc) {
 	b.cancel = sync.OnceFunc(func() { close(b.done) })
 	h.bases.byID.Store(id, &b)
 	return b.cancel
+}
+
+// AwaitJoin waits until a join that a round has begun has deleted its past, or until ctx ends.
+func (h *Host) AwaitJoin(ctx context.Context) {
+	for len(h.volumes.Pasts()) > 0 && pace.Pause(ctx, time.Millisecond) == nil {
+	}
 }

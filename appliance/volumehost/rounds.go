@@ -119,6 +119,7 @@ func (h *history) tendStates(ctx context.Context, held volumes.Held, mode volume
 	err = errors.Join(err, h.rescue(ctx, held.ID))
 	if mode == volumerpc.Instant { // in the last round of a move the tasks are waiting
 		err = errors.Join(err, h.thin(ctx, held))
+		h.beginJoin(ctx, held, size)
 	}
 	if err != nil && ctx.Err() == nil {
 		h.log.WarnContext(ctx, "could not tend the earlier states of a volume", "volume", held.Name, "err", err)

@@ -147,14 +147,19 @@ func (d ReplicaDir) addEarlier(dir string) (added string, err error) {
 		if err := removeEach(stray); err != nil {
 			return err
 		}
-		var last uint64
-		if len(chain) > 0 {
-			last, _ = strconv.ParseUint(filepath.Base(chain[len(chain)-1].dir), 10, 64) // we have named it
-		}
-		added = filepath.Join(d.file(earlierDir), fmt.Sprintf("%016d", last+1))
+		added = d.nextDir(chain)
 		return os.Rename(dir, added)
 	})
 	return added, err
+}
+
+// nextDir returns the directory for a state that follows a chain.
+func (d ReplicaDir) nextDir(chain []Earlier) string {
+	var last uint64
+	if len(chain) > 0 {
+		last, _ = strconv.ParseUint(filepath.Base(chain[len(chain)-1].dir), 10, 64) // a joined state counts as 0
+	}
+	return filepath.Join(d.file(earlierDir), fmt.Sprintf("%016d", last+1))
 }
 
 // forgetEarlier deletes all earlier states.

@@ -162,3 +162,54 @@ func TestBase_FollowsItsCopyAndTakesTheStatesOver(t *testing.T) {
 		})
 	}
 }
+
+func TestJoin_KeepsTheDetachedStatesAndCanBeRepeated(t *testing.T) {
+	needs.Slow(t)
+	t.Parallel()
+	ctx, r := t.Context(), rand.New(rand.NewPCG(1, 2))
+	p := newPair(t, t.TempDir())
+	p.receive.Keep = keeping(true)
+	dir, room := treesync.ReplicaDir(p.to), treesync.ReplicaRoom{Dir: p.from, Reserve: -1}
+	states := map[string]treetest.Description{}
+	var want []string
+	rounds := func(life int) {
+		for i := range 3 {
+			for range 25 {
+				change(r, p.from)
+			}
+			note := fmt.Sprint("life ", life, ", round ", i)
+			p.round(t, note)
+			states[note] = treetest.Describe(t, p.to)
+			want = append(want, note)
+		}
+	}
+	rounds(0)
+	for life := 1; life <= 2; life++ { // the second past begins with joined states
+		detached := fmt.Sprint(p.to, "-past", life)
+		must(t, dir.BuildBase(ctx, []byte(want[len(want)-1]), room))
+		must(t, dir.Detach(ctx, detached, room))
+		must(t, dir.Delete())
+		past, ofPast := treesync.Detached(detached), slices.Clone(want)
+		rounds(life)
+
+		// A join fails at its last step if the state is not the copy's oldest.
+		if err := dir.Join(ctx, past, dir.Earlier()[1].Note, room); !errors.Is(err, treesync.ErrNoState) {
+			t.Fatalf("a join in the middle of the chain: %v", err)
+		}
+		if got := wantStates(t, string(past), states); !slices.Equal(got, ofPast) {
+			t.Fatalf("after a failure the past has %q, want %q", got, ofPast)
+		}
+		must(t, dir.Thin(ctx, func(chain []treesync.Earlier) [][]byte { return [][]byte{chain[0].Note} }))
+		want = slices.Delete(want, len(ofPast), len(ofPast)+1)
+		uncommitted := filepath.Join(dir.State(), "earlier", "0000000000000099") // as of a round that is under way
+		must(t, os.Mkdir(uncommitted, 0o700))
+		for range 2 {
+			must(t, dir.Join(ctx, past, dir.Earlier()[0].Note, room))
+		}
+		must(t, os.Remove(uncommitted))
+		must(t, os.RemoveAll(detached))
+		if got := wantStates(t, p.to, states); !slices.Equal(got, want[:len(want)-1]) {
+			t.Fatalf("the copy has the states %q, want %q", got, want[:len(want)-1])
+		}
+	}
+}
