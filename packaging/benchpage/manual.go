@@ -36,6 +36,8 @@ func felt() []feltFigure {
 		{"That database commits", "commits during the rounds |", "With `every: 10s`; the client does not make up for a pause"},
 		{"A task with 200,000 idle files is frozen", "longest freeze with idle files |", "The longest of ten rounds, beside that database"},
 		{"A database pauses while its volume moves", "pause of a move |", "1 GB in 10,000 files, to its standby, with 1 % changed"},
+		{"Disk that a database with `copies: 2` takes in the swarm", "disk at rest |", "PostgreSQL on three nodes with ext4: the home, its mirror, the standby and its base"},
+		{"The same after a drain, a shutdown and a failover", "disk after three changes of the home |", "For 27 hours, while former standbys keep their earlier states; without data that is set aside"},
 		{"The first backup", "first backup |", "1 GB in 10,000 files, to a folder"},
 		{"The proxy serves requests over HTTPS", "requests over TLS, kept connections |", "wrk with 64 kept connections; the access log is on"},
 		{"Requests that fail in a rolling update", "failed requests in an update |", "POSTs to three nodes, by HTTP/1.1 and HTTP/2"},

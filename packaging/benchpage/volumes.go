@@ -36,6 +36,14 @@ func ofVolumes() []metric {
 			value: "VolumeFailover leader-s", unit: "s", figure: atMost(60),
 		},
 		{
+			name: "disk at rest", method: "all that a PostgreSQL with `copies: 2` takes on three nodes with ext4",
+			value: "VolumeSpace rest-x", unit: "times its size",
+		},
+		{
+			name: "disk after three changes of the home", method: "the same after a drain, a shutdown and a failover, without data that is set aside",
+			value: "VolumeSpace failover-x", unit: "times its size", figure: atMost(5), why: whySpace,
+		},
+		{
 			name: "commits with `every: 10s`", method: "pgbench at scale 10 with four clients, twice 30 s; all three nodes share the processors and the disk",
 			value: "VolumeCommits copied-tps", unit: "/s", peer: "the same without copies", peerValue: "VolumeCommits alone-tps", ratio: atLeast(0.9),
 		},

@@ -1,0 +1,106 @@
+package volumetest
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"skep/admin/api"
+	"skep/appliance/e2e/nodetest"
+)
+
+// BenchmarkVolumeSpace reports the disk space that a PostgreSQL with copies: 2 takes on three nodes with ext4, as a
+// multiple of its size: at rest, and after a drain, a shutdown and a failover. Each machine returns afterwards.
+func BenchmarkVolumeSpace(b *testing.B) {
+	s := newServer(newRig(b), postgreSQL(b), 8<<30)
+	s.ask(s.engine.client, fmt.Sprintf("CREATE TABLE bulk AS SELECT i, repeat('x', 1000) FROM generate_series(1, %d) i; CHECKPOINT;", 100_000 / *shrink))
+	b.ReportMetric(s.settledSpace("at rest"), "rest-x")
+
+	home := s.home("data")
+	s.manager = s.other("mgr", home)
+	s.docker().Run("node", "update", "--availability", "drain", home.Name)
+	s.awaitOtherHome(home)
+	s.docker().Run("node", "update", "--availability", "active", home.Name)
+	b.ReportMetric(s.settledSpace("after a drain"), "drain-x")
+
+	home = s.home("data")
+	s.manager = s.other("mgr", home)
+	home.ShutDown(b, "poweroff")
+	s.awaitOtherHome(home)
+	home.Start(b)
+	b.ReportMetric(s.settledSpace("after a shutdown"), "shutdown-x")
+
+	home = s.home("data")
+	s.manager = s.other("mgr", home)
+	home.PowerOff(b)
+	s.awaitOtherHome(home)
+	home.Start(b)
+	s.awaitSetAside()
+	b.ReportMetric(s.settledSpace("after a failover"), "failover-x")
+}
+
+func (s server) awaitSetAside() {
+	s.tb.Helper()
+	if !nodetest.Eventually(func() bool { return strings.Contains(s.skep().Run("volume", "ls", "--all"), "set aside") }) {
+		s.tb.Fatal("the former home's data is not set aside")
+	}
+}
+
+// settledSpace returns the space of the volume in the swarm, without data that is set aside, as a multiple of its size. It
+// first writes to the database, and waits for a few rounds, so that the standby has finished its work.
+func (s server) settledSpace(when string) float64 {
+	s.tb.Helper()
+	s.awaitAnswer()
+	s.ask(s.engine.client, "UPDATE counts SET n = n + 1 WHERE id < 100; CHECKPOINT;")
+	for range 5 {
+		s.awaitCopy("data", time.Now())
+	}
+	s.await("data", "is ready to fail over", func(v api.Volume) bool { return v.State == "ready to fail over" })
+	used := map[string]int64{}
+	for _, n := range s.Nodes()[1:] {
+		for kind, bytes := range spaceByKind(n.Path("data", "volumes")) {
+			used[n.Name+" "+kind] = bytes
+		}
+	}
+	size := float64(used[s.home("data").Name+" home"])
+	var total float64
+	var parts []string
+	for _, part := range slices.Sorted(maps.Keys(used)) {
+		times := float64(used[part]) / size
+		parts = append(parts, fmt.Sprintf("%s %.2f", part, times))
+		if !strings.HasSuffix(part, "set aside") {
+			total += times
+		}
+	}
+	s.tb.Logf("%s, %.0f MB take %.2f times their size: %s", when, size/1e6, total, strings.Join(parts, ", "))
+	return total
+}
+
+// spaceByKind returns the allocated bytes below a node's directory of volumes, by what they are for.
+func spaceByKind(dir string) map[string]int64 {
+	// The first part that a path contains decides.
+	kinds := []struct{ part, kind string }{
+		{"/earlier/", "earlier states"}, {"/past-", "past"}, {".sync/base/", "base"}, {"/mirror", "mirror"},
+		{"/.swarm/", "copy"}, {".diverged-", "set aside"}, {"/", "home"},
+	}
+	used, seen := map[string]int64{}, map[uint64]bool{}
+	_ = filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+		if err != nil || info.IsDir() {
+			return nil //nolint:nilerr // rounds go on, and remove their scratch files
+		}
+		stat := info.Sys().(*syscall.Stat_t)
+		if !seen[stat.Ino] {
+			seen[stat.Ino] = true
+			i := slices.IndexFunc(kinds, func(k struct{ part, kind string }) bool { return strings.Contains(path[len(dir):], k.part) })
+			used[kinds[i].kind] += stat.Blocks * 512
+		}
+		return nil
+	})
+	return used
+}
