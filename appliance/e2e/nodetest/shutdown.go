@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// timeoutStop is the unit's TimeoutStopSec.
+const timeoutStop = 16 * time.Minute
+
 // systemctl stands in for systemd's. A file in the machine's own /run has the target of a shutdown.
 const systemctl = `#!/bin/sh
 [ -e /run/target ] || exit 0
@@ -32,7 +35,6 @@ func (n *Node) unitEnvironment(tb testing.TB) []string {
 // The target is poweroff or reboot. It needs [Swarm.Systemd].
 func (n *Node) ShutDown(tb testing.TB, target string) {
 	tb.Helper()
-	const timeoutStop = 16 * time.Minute // the unit's
 	if !n.swarm.Systemd {
 		tb.Fatal("only a machine with systemd can be shut down")
 	}
@@ -51,6 +53,18 @@ func (n *Node) ShutDown(tb testing.TB, target string) {
 		}
 	case <-time.After(timeoutStop):
 		tb.Fatalf("the containers of %s do not stop", n.Name)
+	}
+	n.PowerOff(tb)
+}
+
+// AwaitHalt waits until the systemd of [Node.BootDebian] has finished a shutdown, and leaves the machine off.
+func (n *Node) AwaitHalt(tb testing.TB) {
+	tb.Helper()
+	select {
+	case <-n.ended: // its status says only whether it was a reboot
+		n.cmd = nil
+	case <-time.After(timeoutStop):
+		tb.Fatalf("%s does not shut down\n%s", n.Name, n.Log())
 	}
 	n.PowerOff(tb)
 }

@@ -3,11 +3,15 @@ package volumetest
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -285,6 +289,49 @@ func TestHandOver_ALockedHomeIsWaitedFor(t *testing.T) {
 	}
 	b.first.ShutDown(t, "poweroff")
 	b.manager.AwaitNamed(t, "does not fail over by itself: mgr3 was shut down")
+}
+
+func TestHandOver_AHomeWithoutSystemdIsWaitedForAfterASignal(t *testing.T) {
+	t.Parallel()
+	for name, stop := range map[string]func(*testing.T, *nodetest.Node){
+		"SIGTERM": func(t *testing.T, n *nodetest.Node) { t.Helper(); n.Stop(t) },
+		"SIGKILL": func(t *testing.T, n *nodetest.Node) { t.Helper(); n.Kill(t); terminateKeeper(t, n) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newNotebook(t, "mgr3", "-o", "failover=auto")
+			b.Systemd = false
+			b.first.Stop(t)
+			b.first.Start(t)
+			b.manager.AwaitWell(t)
+			b.ready()
+			b.write("last")
+			stop(t, b.first)
+			b.first.PowerOff(t)
+			b.manager.AwaitNamed(t, "does not fail over by itself: mgr3 .* Skep stopped")
+			b.first.Start(t)
+			b.write("back")
+		})
+	}
+}
+
+// terminateKeeper sends the last signal of a shutdown to a node's keeper, and waits for its exit.
+func terminateKeeper(t *testing.T, n *nodetest.Node) {
+	t.Helper()
+	isKeeper := func(environ string) bool {
+		variables, _ := os.ReadFile(environ) // it is empty once the process has exited
+		return strings.Contains(string(variables), "_SKEP_KEEPER="+n.Path("data", "run")+"\x00")
+	}
+	all, err := filepath.Glob("/proc/[0-9]*/environ")
+	i := slices.IndexFunc(all, isKeeper)
+	if i < 0 {
+		t.Fatal("no keeper runs", err)
+	}
+	pid, err := strconv.Atoi(filepath.Base(filepath.Dir(all[i])))
+	must(t, err)
+	must(t, syscall.Kill(pid, syscall.SIGTERM))
+	if !nodetest.Eventually(func() bool { return !isKeeper(all[i]) }) {
+		t.Fatal("the keeper does not exit")
+	}
 }
 
 func TestHandOver_TheTaskOutlastsAFlapAndTheRebootOfAllOthers(t *testing.T) {
