@@ -307,7 +307,7 @@ func TestHandOver_AHomeWithoutSystemdIsWaitedForAfterASignal(t *testing.T) {
 			b.write("last")
 			stop(t, b.first)
 			b.first.PowerOff(t)
-			b.manager.AwaitNamed(t, "does not fail over by itself: mgr3 .* Skep stopped")
+			b.manager.AwaitNamed(t, "does not fail over by itself: mgr3 .* Skep was stopped")
 			b.first.Start(t)
 			b.write("back")
 		})

@@ -213,7 +213,7 @@ func (g *guardian) unready(group []*object.Volume) string {
 		case !v.Lease.Held:
 			return "its lease has not begun yet"
 		case v.Lease.Behind && g.losesNothing(v):
-			return fmt.Sprintf("%s was shut down, is in maintenance or has had Skep stopped, and the copy of volume %s on %s lacks its last writes", home, v.Name, name)
+			return fmt.Sprintf("%s was shut down or is in maintenance, or Skep was stopped there, and the copy of volume %s on %s lacks its last writes", home, v.Name, name)
 		case v.Lease.Behind:
 			return tooOld(v, name)
 		case v.Error != "" && !g.cannotServe(group):
