@@ -61,7 +61,7 @@ func (n *Node) ShutDown(tb testing.TB, target string) {
 func (n *Node) AwaitHalt(tb testing.TB) {
 	tb.Helper()
 	select {
-	case <-n.ended: // its status says only whether it was a reboot
+	case <-n.ended: //nolint:errcheck // its status says only whether it was a reboot
 		n.cmd = nil
 	case <-time.After(timeoutStop):
 		tb.Fatalf("%s does not shut down\n%s", n.Name, n.Log())

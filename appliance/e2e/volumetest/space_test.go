@@ -86,8 +86,13 @@ func (s server) settledSpace(when string) float64 {
 func spaceByKind(dir string) map[string]int64 {
 	// The first part that a path contains decides.
 	kinds := []struct{ part, kind string }{
-		{"/earlier/", "earlier states"}, {"/past-", "past"}, {".sync/base/", "base"}, {"/mirror", "mirror"},
-		{"/.swarm/", "copy"}, {".diverged-", "set aside"}, {"/", "home"},
+		{"/earlier/", "earlier states"},
+		{"/past-", "past"},
+		{".sync/base/", "base"},
+		{"/mirror", "mirror"},
+		{"/.swarm/", "copy"},
+		{".diverged-", "set aside"},
+		{"/", "home"},
 	}
 	used, seen := map[string]int64{}, map[uint64]bool{}
 	_ = filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
