@@ -64,7 +64,8 @@ func (d *diagnosis) disks() []problems.Disk {
 }
 
 func (d *diagnosis) stoppedContainers() (all []problems.StoppedContainer) {
-	for name, u := range d.workloads.containers.StoppedContainers(context.Background()) {
+	ctx := context.Background() //nolint:forbidigo // the measurement outlasts the request that began it, and serves the next
+	for name, u := range d.workloads.containers.StoppedContainers(ctx) {
 		all = append(all, problems.StoppedContainer{Name: name, Bytes: uint64(u.Bytes), Files: uint64(u.Files)})
 	}
 	// A file counts as a block, so that a container that has used up the inodes is among the first.

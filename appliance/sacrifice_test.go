@@ -28,24 +28,19 @@ func oneServer(t *testing.T, configure func(*nodetest.Swarm)) (*nodetest.Node, *
 	return n, skep
 }
 
-func TestRule_WhatCanBeMadeAgainIsSacrificedFirst(t *testing.T) {
+func TestRule_WhatCanBeMadeAgainIsSacrificedFirstForMemory(t *testing.T) {
 	t.Parallel()
-	for name, test := range map[string]func(*testing.T){
-		"memory":                           func(t *testing.T) { buildBesideDatabase(t, 0) },
-		"memory with a raised OOM score":   func(t *testing.T) { buildBesideDatabase(t, 900) },
-		"disk space":                       finishedTasksBesideDatabase,
-		"inodes":                           finishedJobsUseInodes,
-		"earlier states on their own disk": earlierStatesOnAFullDisk,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			test(t)
-		})
-	}
+	buildBesideDatabase(t, 0)
+}
+
+func TestBuild_IsKilledBeforeAServiceWithARaisedOOMScore(t *testing.T) {
+	t.Parallel()
+	buildBesideDatabase(t, 900)
 }
 
 // The build's workers together need more memory than is left, and each is smaller than the database.
 func buildBesideDatabase(t *testing.T, score int) {
+	t.Helper()
 	n, skep := oneServer(t, func(s *nodetest.Swarm) {
 		s.Hardware = func(string) nodetest.Hardware { return nodetest.Hardware{MemoryBytes: 640 << 20} }
 	})
@@ -77,8 +72,9 @@ func buildBesideDatabase(t *testing.T, score int) {
 			t.Errorf("%s: %v: %s", step, err, out)
 		}
 	}
+	// A build that fits still succeeds.
 	writeFiles(t, project, "Dockerfile", "FROM "+baseImage+"\nRUN dd if=/dev/zero of=/dev/null bs=100M count=1")
-	skep.Run("build", project) // it fits
+	skep.Run("build", project)
 	if out := skep.Run("top", db); strings.Count(out, "root ") != 3 { // the shell, dd and sleep
 		t.Errorf("the database has lost its process:\n%s", out)
 	}
@@ -86,7 +82,8 @@ func buildBesideDatabase(t *testing.T, score int) {
 }
 
 // The disk has room for two of the worker's tasks above its margin.
-func finishedTasksBesideDatabase(t *testing.T) {
+func TestRule_WhatCanBeMadeAgainIsSacrificedFirstForDisk(t *testing.T) {
+	t.Parallel()
 	n, skep := oneServer(t, func(s *nodetest.Swarm) { s.SmallDisks = true })
 	skep.Run("run", "-d", "--name", "db", "-v", "db:/d", baseImage, "sh", "-c", "while usleep 20000; do printf %01024d 1 >>/d/wal || exit 1; done")
 	skep.Run("run", "--name", "mine", baseImage, "sh", "-c", "head -c 9000000 /dev/zero >/scratch")
@@ -165,7 +162,8 @@ func leaveFree(t *testing.T, dir string, want func(room.Space) int64) {
 }
 
 // Each run of the job leaves empty files that take nearly a third of the inodes.
-func finishedJobsUseInodes(t *testing.T) {
+func TestRoom_FinishedJobsGiveWayForInodes(t *testing.T) {
+	t.Parallel()
 	n, skep := oneServer(t, func(s *nodetest.Swarm) { s.SmallDisks = true })
 	space, err := room.Measure(n.Path("data"))
 	if err == nil {
@@ -191,7 +189,8 @@ func finishedJobsUseInodes(t *testing.T) {
 }
 
 // The standby keeps its volumes on a disk of their own, which other data fills.
-func earlierStatesOnAFullDisk(t *testing.T) {
+func TestRoom_StatusReportsDeletedEarlierStates(t *testing.T) {
+	t.Parallel()
 	s := nodetest.NewSwarm(t, nodeBinary(t), dockerCLI(t))
 	s.Form(t, "m1", "w1")
 	m1, w1 := s.Node(t, "m1"), s.Node(t, "w1")
@@ -218,7 +217,7 @@ func earlierStatesOnAFullDisk(t *testing.T) {
 	m1.AwaitWell(t)
 
 	leaveFree(t, fmt.Sprintf("/proc/%d/root%s", w1.PID(), disk), func(s room.Space) int64 { return s.Reserve() - 10<<20 }) // deleting the base is not enough
-	skep.Run("exec", "web", "rm", "/d/p3") // the newest state is kept longer than the others
+	skep.Run("exec", "web", "rm", "/d/p3")                                                                                 // the newest state is kept longer than the others
 	m1.AwaitNamed(t, "node w1: .*earlier states of volumes were deleted from "+disk)
 	if out := skep.Run("status"); !strings.Contains(out, "of uploads)") {
 		t.Errorf("status does not name the volume:\n%s", out)

@@ -24,6 +24,9 @@ func DiskOf(disks []problems.Disk, dir string) int {
 
 // WithDeletions returns the disks with what their owner has deleted, and whether that was enough.
 func WithDeletions(disks []problems.Disk, owner *room.Owner, now time.Time) []problems.Disk {
+	reportedAs := map[room.Kind]problems.Kind{
+		room.TaskLayer: problems.TaskFilesDeleted, room.EarlierState: problems.EarlierStatesDeleted, room.LastState: problems.EarlierStatesDeleted,
+	}
 	for i := range disks {
 		isHere := func(dir string) bool { return DiskOf(disks, dir) == i }
 		disks[i].Short = slices.ContainsFunc(owner.Short(), isHere)
@@ -32,11 +35,7 @@ func WithDeletions(disks []problems.Disk, owner *room.Owner, now time.Time) []pr
 			if hasOwner := d.Kind == room.TaskLayer || d.Kind >= room.Base; hasOwner { // the others are named by digests and IDs
 				next.Names = d.Names
 			}
-			if d.Kind == room.TaskLayer {
-				next.Problem = problems.TaskFilesDeleted
-			} else if d.Kind == room.EarlierState || d.Kind == room.LastState {
-				next.Problem = problems.EarlierStatesDeleted
-			}
+			next.Problem = reportedAs[d.Kind]
 			disks[i].Deleted = append(disks[i].Deleted, next)
 		}
 	}
