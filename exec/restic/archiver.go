@@ -26,6 +26,9 @@ type archiver struct {
 	// progress and estimate are as in [Options].
 	progress func(done, estimate int64)
 	estimate int64
+	// skips is set for a draft, and skipped is [Draft.Skipped].
+	skips   func(error) bool
+	skipped int64
 
 	tally
 	index   *index
@@ -71,10 +74,14 @@ func (a *archiver) saveEntry(ctx context.Context, w *sourceWalk, old *repofile.N
 		return nil, err
 	}
 	node := nodeOf(e)
+	save := a.saveFile
+	if a.skips != nil {
+		save = a.draftFile
+	}
 	if a.unchanged(node, old) {
 		node.Content = old.Content
 		node.Attributes = old.Attributes
-	} else if err = a.saveFile(ctx, w, e, node); err == nil && e.IsDir() {
+	} else if err = save(ctx, w, e, node); err == nil && e.IsDir() {
 		node.Subtree, err = a.saveDir(ctx, w, e.Path, old)
 	}
 	a.count(node)

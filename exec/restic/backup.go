@@ -39,18 +39,27 @@ type Options struct {
 	Source *backupspec.Source
 	// Mend mends the repository first, also if no damage is noted in it.
 	Mend bool
+	// Boot, if set, names this boot of the machine. Files that were read in another boot are read again, because a power
+	// cut can change a file's data and keep its times.
+	Boot string
+	// Draft takes the place of the series' last snapshot, unless it is the zero value.
+	Draft Draft
 }
 
 // BackupTree saves a tree that does not change meanwhile. It does not read files that have the
 // same inode, size and times as in the last snapshot of the series.
 func (r *Repository) BackupTree(ctx context.Context, tree fstree.Source, opts Options) (Snapshot, error) {
-	return r.save(ctx, topName, append([]string{ownTag}, opts.Tags...), opts, func(running context.Context, a *archiver, old *repofile.Node) (*repofile.Node, error) {
+	return r.save(ctx, topName, append([]string{ownTag}, opts.Tags...), opts, treeSource(tree))
+}
+
+func treeSource(tree fstree.Source) source {
+	return func(running context.Context, a *archiver, old *repofile.Node) (*repofile.Node, error) {
 		w := &sourceWalk{Source: tree, next: tree.List()}
 		if _, err := w.take(); err != nil {
 			return nil, err
 		}
 		return a.saveEntry(running, w, old)
-	})
+	}
 }
 
 // BackupStream saves src as one file. It writes no snapshot if src ends in an error. The caller
@@ -132,6 +141,9 @@ func (o Options) originTags() (tags []string) {
 	if o.Node != "" {
 		tags = append(tags, nodeTag+o.Node)
 	}
+	if o.Boot != "" {
+		tags = append(tags, bootTag+o.Boot)
+	}
 	return tags
 }
 
@@ -149,9 +161,10 @@ func (r *Repository) saveSnapshot(ctx context.Context, name string, tags []strin
 			return err
 		}
 		defer x.free()
-		if err = x.saveTree(held, &s.Snapshot, earlier.latest(), name, src, opts.Progress); err != nil {
+		if err = x.saveTree(held, &s.Snapshot, opts.parent(earlier.latest()), name, src, opts.Progress); err != nil {
 			return err
 		}
+		s.Summary.Added += opts.Draft.added
 		s.Tags = append(s.Tags, earlier.judge(s.content(), opts)...)
 		s.file, err = r.saveDocument(held, snapshotsDir, s.Snapshot)
 		return err

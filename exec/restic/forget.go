@@ -1,6 +1,7 @@
 package restic
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -40,6 +41,27 @@ func (r *Repository) Forget(ctx context.Context, keep backupspec.Keep, zone *tim
 	}))
 }
 
+// Retained returns the snapshots of a series that Forget would keep and remove, or with ahead those that
+// [Repository.MakeRoom] would. latest is as for Forget. If it is empty, that is the newest of the series.
+func (r *Repository) Retained(ctx context.Context, series string, keep backupspec.Keep, zone *time.Location, ahead bool, latest string, spared ...string) (kept, gone []Snapshot, err error) {
+	known, err := r.loadNotes(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	all, err := r.loadSeries(ctx, series)
+	if err != nil || len(all) == 0 {
+		return nil, nil, err
+	}
+	plan, err := retention{keep: keep, zone: zone, latest: cmp.Or(latest, all.latest().id.String()), spared: spared, ahead: ahead}.plan(all, known)
+	for _, s := range plan.kept {
+		kept = append(kept, s.describe())
+	}
+	for _, s := range plan.gone {
+		gone = append(gone, s.describe())
+	}
+	return kept, gone, err
+}
+
 // retention has the arguments of Forget.
 type retention struct {
 	keep   backupspec.Keep
@@ -68,6 +90,10 @@ func (r *Repository) planForget(ctx context.Context, want retention) (plan forge
 	if err != nil {
 		return plan, err
 	}
+	return want.plan(all, known)
+}
+
+func (want retention) plan(all []snapshotFile, known notes) (plan forgetPlan, err error) {
 	for i := range all {
 		all[i].standing = known.standingOf(all[i].id.String())
 	}

@@ -23,9 +23,10 @@ const (
 	dumpTag = "dump"
 	// shrunkTag marks a snapshot that holds a fraction of the last one without that tag.
 	shrunkTag = "shrunk"
-	// swarmTag and nodeTag are followed by a value.
+	// swarmTag, nodeTag and bootTag are followed by a value.
 	swarmTag = "swarm="
 	nodeTag  = "node="
+	bootTag  = "boot="
 )
 
 // Snapshot describes a backup.

@@ -24,6 +24,8 @@ type Mirror struct {
 	state state
 	whole bool
 
+	// partial is nil if the mirror has the content of all files.
+	partial *partial
 	reflink bool
 	large   largeFiles
 	scope   scope
@@ -88,7 +90,7 @@ func (m *Mirror) meet(identity string) error {
 	m.Close(errors.New("the directory of the volume was replaced"))
 	clear(m.large.byPath)
 	m.scope.close()
-	if err := errors.Join(m.copy.prepare(), removeAll(m.copy.file(viewsDir))); err != nil {
+	if err := errors.Join(m.partial.reset(m.copy), m.copy.prepare(), removeAll(m.copy.file(viewsDir))); err != nil {
 		return err
 	}
 	m.identity, m.reflink = identity, canClone(m.dir, m.copy.State())

@@ -16,6 +16,8 @@ type pass struct {
 	began time.Time
 	// only is nil if the pass walks the whole tree.
 	only *fstree.Selection
+	// placeholders counts the new files whose content is left out.
+	placeholders int64
 
 	source       *fstree.Root
 	round        *Round
@@ -82,7 +84,7 @@ func (p *pass) plan(ctx context.Context) (err error) {
 	if p.only = m.scope.next(m.dir, p.live); p.only != nil {
 		m.large.addDoubted(p.only)
 	}
-	if p.round, err = m.copy.Begin(ReplicaOptions{Source: identity, Live: p.live, Only: p.only, Review: p.review}); err != nil {
+	if p.round, err = m.copy.Begin(ReplicaOptions{Source: identity, Live: p.live, Reserve: m.partial.reserve(m.dir), Only: p.only, Review: p.review}); err != nil {
 		return err
 	}
 	walker := p.source.WalkOnly(p.only)
@@ -105,7 +107,12 @@ func (p *pass) review(kind Kind, e, local *fstree.Entry) (Kind, error) {
 	} else {
 		delete(m.scope.settled, e.Path)
 	}
-	m.large.see(kind, e, p.began, p.live)
+	if p.leavesOut(e) {
+		return p.reviewIdle(kind, e, local), nil
+	}
+	if staysPlaceholder := kind == KindKeep && m.partial.isPlaceholder(local); !staysPlaceholder {
+		m.large.see(kind, e, p.began, p.live)
+	}
 	return kind, nil
 }
 
@@ -127,7 +134,10 @@ func (p *pass) apply(ctx context.Context) (err error) {
 	if m.reflink {
 		times = 0
 	}
-	if err = p.round.CheckRoom(times); err != nil {
+	if p.round.Growth > littleData {
+		p.round.Room.Reserve = 0 // the usual one
+	}
+	if err = p.round.checkRoom(times, p.placeholders); err != nil {
 		return err
 	}
 	if p.applier, err = NewApplier(string(m.copy), Hasher{}); err != nil {
@@ -150,6 +160,11 @@ func (p *pass) fetch(ctx context.Context, step *Record, to Sink) (*Record, error
 	if err = to.Put(done); err != nil {
 		return nil, err
 	}
+	if p.leavesOut(from.Entry) {
+		done.Flag, err = p.leaveOut(from, p.applier.Node())
+		return done, err
+	}
+	p.beginCopy(p.applier.Node())
 	c := &fileCopy{pass: p, from: from, to: p.applier.Node(), large: p.mirror.large.of(from.Entry, p.began, p.live)}
 	if done.Flag, err = c.run(ctx, p.applier.SizeBefore); err != nil {
 		return nil, err

@@ -112,8 +112,11 @@ func (r *Round) Plan(ctx context.Context, next func() (*Record, error)) error {
 }
 
 // CheckRoom fails unless the new files fit, with their data that many times.
-func (r *Round) CheckRoom(times int64) error {
-	if err := r.Room.Check(times*r.Growth + r.Created*entryCost); err != nil {
+func (r *Round) CheckRoom(times int64) error { return r.checkRoom(times, 0) }
+
+// checkRoom is CheckRoom if some of the new files are placeholders.
+func (r *Round) checkRoom(times, placeholders int64) error {
+	if err := r.Room.Check(times*r.Growth + (r.Created-placeholders)*entryCost + placeholders*placeholderCost); err != nil {
 		return err
 	}
 	return r.Room.checkFiles(r.Created)

@@ -23,6 +23,8 @@ type View struct {
 	dir    string
 	// listing has the mirror's entries. Local is the stamp of the original, if Flag says that it is known.
 	listing *RecordFile
+	// originals is nil unless the mirror is partial.
+	originals *originals
 
 	mu    sync.Mutex
 	stash *stash
@@ -36,7 +38,7 @@ func (m *Mirror) View(ctx context.Context) (v *View, err error) {
 	if !m.whole {
 		return nil, errors.New("the mirror is of no one instant")
 	}
-	v = &View{mirror: m, state: m.state, pasts: map[string]past{}, cancel: func(error) {}}
+	v = &View{mirror: m, state: m.state, pasts: map[string]past{}, originals: m.partial.newOriginals(), cancel: func(error) {}}
 	for path, f := range m.large.byPath {
 		v.pasts[path] = f.past
 	}
@@ -49,6 +51,7 @@ func (m *Mirror) View(ctx context.Context) (v *View, err error) {
 	if v.stash, err = newStash(string(m.copy), v.dir); err != nil {
 		return nil, errors.Join(err, removeAll(v.dir))
 	}
+	v.stash.room.Reserve = m.partial.reserve(m.dir)
 	if err = v.list(ctx); err != nil {
 		v.Close()
 		return nil, err
@@ -66,16 +69,22 @@ func (v *View) list(ctx context.Context) (err error) {
 		return err
 	}
 	defer tree.Close()
-	originals := v.mirror.copy.openManifest(v.mirror.identity)
-	defer originals.close()
+	stamps := v.mirror.copy.openManifest(v.mirror.identity)
+	defer stamps.close()
 	err = walk(ctx, tree, func(e *fstree.Entry) error {
-		v.stash.unread[e.Stamp.Inode] = e.Size
 		r := &Record{Kind: KindListed, Entry: e, Offset: int64(e.Filesystem), Length: int64(e.Names)}
-		if known := originals.find(e.Path); known != nil && known.Local == e.Stamp {
+		if known := stamps.find(e.Path); known != nil && known.Local == e.Stamp {
 			r.Flag, r.Local = true, known.Entry.Stamp
 		}
-		return v.listing.Put(r)
+		isPlaceholder, err := v.originals.substitute(r)
+		if !isPlaceholder {
+			v.stash.unread[e.Stamp.Inode] = e.Size
+		}
+		return errors.Join(err, v.listing.Put(r))
 	})
+	if err == nil {
+		v.originals.finish()
+	}
 	return errors.Join(err, v.listing.End())
 }
 
@@ -147,6 +156,9 @@ func (v *View) List() func() (*fstree.Entry, error) {
 
 // Open implements [fstree.Source]. A name can be opened once.
 func (v *View) Open(listed *fstree.Entry) (e *fstree.Entry, content fstree.Content, err error) {
+	if v.originals.isLeftOut(listed) {
+		return v.openLeftOut(listed)
+	}
 	err = v.locked(func() error {
 		f := &viewedFile{view: v, listed: listed}
 		e, f.present, err = v.stash.open(listed)
