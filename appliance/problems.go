@@ -99,10 +99,11 @@ func (d *diagnosis) readFiles() problems.Machine {
 		Killed:   d.workloads.containers.OutOfMemory(),
 		Pulls:    d.images.pulls.List(time.Now(), d.images.store.Complete),
 
-		Snapshots:    snapshotsOf(d.workloads.volumeHost.MirrorHealth()),
-		MissedWrites: d.workloads.volumeHost.MissedWrites(time.Now()),
-		DockerMounts: dockerMounts(d.workloads.containers),
-		AuditSize:    d.audits.size(),
+		MirrorShortages: shortagesOf(d.workloads.volumeHost.MirrorShortages(time.Now())),
+		Snapshots:       snapshotsOf(d.workloads.volumeHost.MirrorHealth()),
+		MissedWrites:    d.workloads.volumeHost.MissedWrites(time.Now()),
+		DockerMounts:    dockerMounts(d.workloads.containers),
+		AuditSize:       d.audits.size(),
 	}
 }
 
@@ -178,6 +179,13 @@ func certificateOf(s identity.State) *x509.Certificate {
 		return nil
 	}
 	return cert.Leaf
+}
+
+func shortagesOf(found []volumehost.MirrorShortage) (all []problems.MirrorShortage) {
+	for _, s := range found {
+		all = append(all, problems.MirrorShortage(s))
+	}
+	return all
 }
 
 func snapshotsOf(byVolume map[string]treesync.Health) (all []problems.Snapshots) {

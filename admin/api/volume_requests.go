@@ -101,8 +101,17 @@ type RestoreRequest struct {
 	Node, As, From string
 	// ThisVolumeOnly loads a dump although the service writes to other volumes of the swarm, too.
 	ThisVolumeOnly bool `json:",omitempty"`
+	// Together also restores the volumes that are backed up with this one, from the same instant.
+	Together bool `json:",omitempty"`
 	// DryRun only resolves the request.
 	DryRun bool
+}
+
+// RestoredWith is a further volume that a restore replaces. Epoch is its epoch before the restore.
+type RestoredWith struct {
+	Volume string
+	Backup VolumeBackup
+	Epoch  uint64
 }
 
 // VolumeRestore is a resolved [RestoreRequest].
@@ -119,6 +128,10 @@ type VolumeRestore struct {
 	Command string `json:",omitempty"`
 	// PassedOver are the newer backups that were not chosen, because they have a flaw.
 	PassedOver []VolumeBackup `json:",omitempty"`
+	// Unshared are the newer backups that were not chosen, because another volume of the task has no good one of their instant.
+	Unshared []VolumeBackup `json:",omitempty"`
+	// With has the other volumes of a request with Together.
+	With []RestoredWith `json:",omitempty"`
 	// Notes are sentences on what else the user should know before agreeing.
 	Notes []string `json:",omitempty"`
 }

@@ -50,6 +50,38 @@ func TestVolumeRestore_TakesItsOwnNewestGoodBackup(t *testing.T) {
 	w.wouldRestore("", "good")
 }
 
+func TestRule_ARestorePicksBackupsThatBelongTogether(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.target("offsite", "right", "")
+	w.put(withMounts("db", 1, swarmMount("pg", "backup=offsite"), swarmMount("wal", "backup=offsite"), swarmMount("weekly", "backup=offsite", "schedule=0 3 * * 0")), "")
+	for _, name := range []string{"pg", "wal", "weekly"} {
+		w.settle(name, "wrk1id")
+	}
+	pg, wal := w.record("pg").ID, w.record("wal").ID
+	w.backupsOf = map[string][]object.Backup{
+		"pg":  {{ID: "pg1", Series: pg, Taken: 1}, {ID: "pg2", Series: pg, Taken: 2}, {ID: "pg3", Series: pg, Taken: 3}},
+		"wal": {{ID: "wal1", Series: wal, Taken: 1}, {ID: "wal2", Series: wal, Taken: 2, Flaw: object.FlawDamaged}},
+	}
+	if answer := w.wouldRestore("", "pg1"); !strings.Contains(answer, "Backup wal1 of volume wal is from the same instant") {
+		t.Errorf("got %s", answer)
+	}
+	w.wouldRestore(`,"As":"copy"`, "pg1")
+	w.wouldRestore(`,"Snapshot":"pg3"`, "pg3")
+	w.do("POST /skep/volumes/pg/restore", `{"Together":true,"Snapshot":"pg2"}`, "volume wal has no intact backup")
+	w.do("POST /skep/volumes/pg/restore", `{"Together":true,"As":"copy"}`, "cannot be combined")
+	w.do("POST /skep/volumes/weekly/restore", `{"Together":true}`, "backup")
+
+	w.loseWorker()
+	if answer := w.do("GET /skep/volumes/pg/promotions?group=1", "", ""); !strings.Contains(answer, `"pg1"`) || !strings.Contains(answer, `"wal1"`) {
+		t.Errorf("a promotion proposes %s", answer)
+	}
+	w.do("POST /skep/volumes/pg/restore", `{"Together":true}`, "")
+	table, log := w.record("pg").Move, w.record("wal").Move
+	if table.ID != log.ID || table.Restore.Snapshot != "pg1" || log.Restore.Snapshot != "wal1" || w.record("weekly").Move != nil {
+		t.Errorf("got %+v and %+v", table, log)
+	}
+}
+
 func TestVolumeRestore_LoadsADumpWithTheVolumesCommand(t *testing.T) {
 	w := withBackups(t, "dump=pg_dumpall")
 	w.backups = []object.Backup{{ID: "aa11", Series: w.record("pg").ID, Dump: true}}

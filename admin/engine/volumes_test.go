@@ -34,6 +34,8 @@ type volumeSwarm struct {
 	t       *testing.T
 	m       *membership
 	backups []object.Backup
+	// backupsOf takes the place of backups for the volumes that it names.
+	backupsOf map[string][]object.Backup
 }
 
 func newVolumeSwarm(t *testing.T, more ...func(*engine.Config)) *volumeSwarm {
@@ -43,9 +45,12 @@ func newVolumeSwarm(t *testing.T, more ...func(*engine.Config)) *volumeSwarm {
 		c.Swarm, c.ReadCompose = w.m, mounts.ReadObjects
 		c.Images = &catalogue{}
 		c.DockerPaths = dockerpath.Node{Root: t.TempDir(), Volumes: t.TempDir(), HasVolume: func(string) bool { return false }}
-		c.VolumeBackups = func(_ context.Context, _ string, target []byte, _ string, _ bool) ([]object.Backup, error) {
+		c.VolumeBackups = func(_ context.Context, _ string, target []byte, volume string, _ bool) ([]object.Backup, error) {
 			if strings.Contains(string(target), "wrong") {
 				return nil, errors.New("wrong password")
+			}
+			if list, ok := w.backupsOf[volume]; ok {
+				return list, nil
 			}
 			return w.backups, nil
 		}

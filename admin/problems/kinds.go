@@ -168,6 +168,7 @@ const (
 
 	// Backups of volumes.
 	BackupTargetMissing Kind = "backup-target-missing"
+	BackupNeedsSpace    Kind = "backup-needs-space"
 	BackupFailed        Kind = "backup-failed"
 	BackupOverdue       Kind = "backup-overdue"
 	BackupEmpty         Kind = "backup-empty"

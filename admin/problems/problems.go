@@ -142,6 +142,8 @@ type Machine struct {
 	Earlier []string
 	// Snapshots describe those of the volumes whose home the node is.
 	Snapshots []Snapshots
+	// MirrorShortages are the volumes on the node whose backups are running out of local disk space.
+	MirrorShortages []MirrorShortage
 	// MissedWrites names the volumes that have changed on the node without a report by the kernel.
 	MissedWrites []string
 	// Strays are directories among the volumes with files that are in no volume.

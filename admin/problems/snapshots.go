@@ -3,6 +3,8 @@ package problems
 import (
 	"fmt"
 	"time"
+
+	"github.com/docker/go-units"
 )
 
 // Snapshots is what the node with a volume's data has learnt from the snapshots that it takes for copies and backups.
@@ -14,7 +16,20 @@ type Snapshots struct {
 	Cause, Cure      string
 }
 
+// MirrorShortage is a volume whose changing files will not fit in the mirror that a backup needs, or soon will not.
+type MirrorShortage struct {
+	Volume              string
+	Changing, Available int64
+}
+
 func snapshots(f Facts) (all []Problem) {
+	for _, s := range f.Machine.MirrorShortages {
+		size := func(bytes int64) string { return units.HumanSizeWithPrecision(float64(bytes), 3) }
+		all = append(all, New(BackupNeedsSpace, s.Volume).
+			WithDetails(fmt.Sprintf("a backup copies the files that keep changing (%s) to a mirror, and the disk has %s for it", size(s.Changing), size(s.Available)),
+				"free disk space, or back the database up with the option 'dump', which needs no mirror").
+			WithHint(fmt.Sprintf("skep volume update %s -o dump=COMMAND -o restore=COMMAND  # such as pg_dump and psql", quoted(s.Volume))))
+	}
 	for _, s := range f.Machine.Snapshots {
 		if s.Freeze > 0 {
 			all = append(all, New(VolumeFreezesLong, s.Volume, s.MaxPause, s.Cause).

@@ -154,6 +154,11 @@ var volumeGroups = []group{
 			Meaning:  "The secret that describes the volume's target is missing.",
 		},
 		{
+			Kind: BackupNeedsSpace, Severity: Warning, Subject: OfVolume,
+			Sentence: "volume {} is getting too large for the mirror that its backups need: use the option 'dump', or free disk space",
+			Meaning:  "The files that keep changing [do not fit on the disk a second time](backups.md#disk-space-on-the-node), or will not once they have grown by a tenth.",
+		},
+		{
 			Kind: BackupFailed, Severity: Warning, Subject: OfVolume,
 			Sentence: "the backup of volume {} failed: %s",
 			Meaning:  "The last backup has failed.",

@@ -63,7 +63,8 @@ func TestBackup_KeepsItsInstantAndDelaysNoCopy(t *testing.T) {
 	c, a, b := pair(t)
 	ctx, req := t.Context(), backupRequest(t)
 	big, path := bytes.Repeat([]byte("0123456789"), 1<<20), filepath.Join(a.Path("pg"), "big")
-	must(t, os.WriteFile(path, big, 0o600))
+	_, err := c.Copy(ctx, round(1, "a", "b", volumerpc.Instant), nil) // The backup shares the mirror of the copies.
+	must(t, err, os.WriteFile(path, big, 0o600))
 	withoutWire(t, &req)
 	copyMeanwhile := sync.OnceValue(func() error {
 		changed := errors.Join(os.WriteFile(path, make([]byte, 7<<20), 0o600), os.Remove(filepath.Join(a.Path("pg"), "f")))

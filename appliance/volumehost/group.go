@@ -24,7 +24,7 @@ func (sn *sender) snapshotGroup(ctx context.Context, r volumerpc.Round) (own *sn
 	refs := append([]volumerpc.Ref{r.Ref}, r.With...)
 	slices.SortStableFunc(refs, func(a, b volumerpc.Ref) int { return cmp.Compare(a.ID, b.ID) })
 	refs = slices.CompactFunc(refs, func(a, b volumerpc.Ref) bool { return a.ID == b.ID })
-	err = sn.lanes.onHomes(ctx, refs, nil, func(ctx context.Context, homes []volumes.Held) error {
+	err = sn.lanes.onHomes(ctx, refs, mirroring, nil, func(ctx context.Context, homes []volumes.Held) error {
 		all, err := sn.snapshotForCopies(ctx, homes, r.MaxPause)
 		if err != nil {
 			closeAll(all)
@@ -74,7 +74,7 @@ func (sn *sender) snapshotUnlessStill(ctx context.Context, homes []volumes.Held,
 	if still && slices.ContainsFunc(homes, func(home volumes.Held) bool { return !sn.mirrors.hasMirror(home.ID) }) {
 		return time.Now(), false, nil
 	}
-	taken, err = sn.mirrors.snapshotAll(ctx, homes, maxPause)
+	taken, err = sn.mirrors.snapshotAll(ctx, homes, nil, maxPause)
 	if still && errors.Is(err, treesync.ErrNoRoom) {
 		return time.Now(), false, nil
 	}

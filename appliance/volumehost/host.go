@@ -67,6 +67,7 @@ type Host struct {
 	lanes     *lanes
 	disk      *disk
 	sizes     sizes
+	churn     churn
 	pull      func(context.Context, *object.Revision) error
 	lacksPath func(ctx context.Context, source string) bool
 	uploads   fileaccess.Uploads
@@ -81,7 +82,7 @@ func New(c Config) *Host {
 	h.uploads.IsTransient = isTransient
 	h.lanes = &lanes{volumes: h.volumes, turns: map[laneKey]*turn{}}
 	h.disk = &disk{volumes: h.volumes, owner: c.Room}
-	h.mirrors = &mirrors{volumes: h.volumes, containers: c.Containers, lanes: h.lanes, disk: h.disk, log: h.log, open: map[string]*treesync.Mirror{}}
+	h.mirrors = &mirrors{volumes: h.volumes, containers: c.Containers, lanes: h.lanes, disk: h.disk, log: h.log, open: map[mirrorKey]*treesync.Mirror{}}
 	h.history = &history{volumes: h.volumes, lanes: h.lanes, disk: h.disk, log: h.log}
 	h.leases = &leases{volumes: h.volumes, dir: c.Leases, needsKeeper: c.NeedsKeeper, fence: c.Fence}
 	h.sender = &sender{volumes: h.volumes, lanes: h.lanes, disk: h.disk, mirrors: h.mirrors, leases: h.leases, log: h.log}

@@ -17,7 +17,7 @@ const measureEvery = 5 * time.Minute
 
 // List implements [volumerpc.Node]. It returns the node's inventory, in which the sizes are those of the
 // last measurement. confirms is false for a leader of an earlier version, which never confirms a home.
-func (h *Host) List(ctx context.Context, confirms bool) (volumerpc.Inventory, error) {
+func (h *Host) List(ctx context.Context, confirms bool, backedUp ...string) (volumerpc.Inventory, error) {
 	// Data that a rehearsal has restored must not be reported as a home of the real volume.
 	if err := h.volumes.EndRehearsal(); err != nil {
 		return volumerpc.Inventory{}, fmt.Errorf("set the volumes of a rehearsal aside: %w", err)
@@ -38,6 +38,7 @@ func (h *Host) List(ctx context.Context, confirms bool) (volumerpc.Inventory, er
 			go h.tendSpares(context.WithoutCancel(ctx)) // ends when it has walked them
 		}
 	}
+	h.churn.watch(backedUp)
 	var measurable []volumes.Held
 	for _, held := range h.volumes.Present() {
 		d := h.describe(held)

@@ -155,14 +155,14 @@ func (ls *lanes) onHome(ctx context.Context, ref volumerpc.Ref, role volumes.Rol
 	})
 }
 
-// onHomes calls work while it holds the lane mirroring, the lock on the mirror, of every volume in refs. It takes one
-// lane in each recursive call, and collects the volumes' directories in held.
-func (ls *lanes) onHomes(ctx context.Context, refs []volumerpc.Ref, held []volumes.Held, work func(context.Context, []volumes.Held) error) error {
+// onHomes calls work while it holds a lane of every volume in refs, which are sorted by ID. It takes one lane in each
+// recursive call, and collects the volumes' directories in held.
+func (ls *lanes) onHomes(ctx context.Context, refs []volumerpc.Ref, l lane, held []volumes.Held, work func(context.Context, []volumes.Held) error) error {
 	if len(refs) == 0 {
 		return work(ctx, held)
 	}
-	return ls.onHome(ctx, refs[0], volumes.Home, mirroring, func(ctx context.Context, home volumes.Held) error {
-		return ls.onHomes(ctx, refs[1:], append(held, home), work)
+	return ls.onHome(ctx, refs[0], volumes.Home, l, func(ctx context.Context, home volumes.Held) error {
+		return ls.onHomes(ctx, refs[1:], l, append(held, home), work)
 	})
 }
 

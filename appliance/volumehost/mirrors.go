@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -25,6 +26,10 @@ import (
 // takes. So the volume's home, the directory that the tasks use, has a mirror: a second directory on the same disk. A
 // snapshot freezes the tasks only to bring the mirror up to date, and the transfer then reads a view of it, which later
 // snapshots do not change.
+//
+// A copy needs a mirror with all files. A backup shares that mirror if there is one. Otherwise it uses a partial mirror,
+// which has only the files that change. That is in another directory, so that nothing, not even an earlier version,
+// takes it for the volume's data.
 //
 // A mirror can always be made again, so it is deleted when the disk fills up or it goes unused. Each volume has a
 // lock for its mirror, the lane mirroring (lanes.go).
@@ -49,9 +54,17 @@ type mirrors struct {
 	tracers writes.Tracers
 
 	mu sync.Mutex
-	// open has the mirrors that this process has used, by the volume's ID.
-	open map[string]*treesync.Mirror
+	// open has the mirrors that this process has used.
+	open map[mirrorKey]*treesync.Mirror
 }
+
+type mirrorKey struct {
+	id      string
+	partial bool
+}
+
+// partialDir returns the directory that has a volume's partial mirror and its state.
+func (m *mirrors) partialDir(id string) string { return filepath.Join(m.volumes.Mirror(id), "partial") }
 
 func (m *mirrors) takenOf(id string) int64 {
 	stored, _ := m.taken.Load(id)
@@ -59,46 +72,80 @@ func (m *mirrors) takenOf(id string) int64 {
 	return taken
 }
 
-// opened returns nil unless the mirror is open.
-func (m *mirrors) opened(id string) *treesync.Mirror {
+// opened returns the mirror with all files of a volume, or nil unless that is open.
+func (m *mirrors) opened(id string) *treesync.Mirror { return m.openedAs(mirrorKey{id: id}) }
+
+func (m *mirrors) openedAs(key mirrorKey) *treesync.Mirror {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.open[id]
+	return m.open[key]
 }
 
-func (m *mirrors) all() map[string]*treesync.Mirror {
+func (m *mirrors) all() map[mirrorKey]*treesync.Mirror {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return maps.Clone(m.open)
 }
 
-// of opens the mirror of a home, unless it is open.
-func (m *mirrors) of(home volumes.Held, path string) *treesync.Mirror {
+// of opens a mirror of a home, unless it is open.
+func (m *mirrors) of(home volumes.Held, partial bool) (*treesync.Mirror, error) {
+	// The modification time of the mirror's directory is that of its last use: see expireMirror.
+	parent, now := m.volumes.Mirror(home.ID), time.Now()
+	newMirror, path := treesync.NewMirror, m.volumes.MirrorData(home.ID)
+	if partial {
+		newMirror, path = treesync.NewPartialMirror, filepath.Join(m.partialDir(home.ID), "data")
+	}
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.Chtimes(parent, now, now)); err != nil {
+		return nil, err
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.open[home.ID] == nil {
-		m.open[home.ID] = treesync.NewMirror(home.Data, path, &m.tracers)
+	key := mirrorKey{home.ID, partial}
+	if m.open[key] == nil {
+		m.open[key] = newMirror(home.Data, path, &m.tracers)
 	}
-	return m.open[home.ID]
+	return m.open[key], nil
 }
 
-// close fails the transfers that read a mirror. The caller holds the lane mirroring.
+// close fails the transfers that read a volume's mirrors. The caller holds the lane mirroring.
 func (m *mirrors) close(id string, cause error) {
+	m.closeOne(mirrorKey{id: id}, cause)
+	m.closeOne(mirrorKey{id: id, partial: true}, cause)
+}
+
+func (m *mirrors) closeOne(key mirrorKey, cause error) {
 	m.mu.Lock()
-	mirror := m.open[id]
-	delete(m.open, id)
+	mirror := m.open[key]
+	delete(m.open, key)
 	m.mu.Unlock()
 	if mirror != nil {
 		mirror.Close(cause)
 	}
 }
 
+// dropUnused deletes the kind of mirror that a backup is not going to use, unless copies need it. The caller holds the
+// lane mirroring.
+func (m *mirrors) dropUnused(ctx context.Context, id string, partial, uncopied bool) error {
+	switch {
+	case !partial:
+		// The volume has got copies since its last backup.
+		m.closeOne(mirrorKey{id: id, partial: true}, errSuperseded)
+		return os.RemoveAll(m.partialDir(id))
+	case uncopied && exists(m.volumes.MirrorData(id)):
+		// An earlier version, a move or copies have left it. The home has all of its data.
+		defer m.volumes.Deletions.Await(ctx)
+		return m.dropMirror(id, errSuperseded)
+	}
+	return nil
+}
+
 // MirrorHealth returns what the snapshots of this node's homes have shown, by the volume's name.
 func (m *mirrors) MirrorHealth() map[string]treesync.Health {
 	all := map[string]treesync.Health{}
-	for id, mirror := range m.all() {
-		if home, ok := m.volumes.Slot(id, volumes.Home); ok {
-			all[home.Name] = mirror.Health()
+	for key, mirror := range m.all() {
+		home, ok := m.volumes.Slot(key.id, volumes.Home)
+		if h := mirror.Health(); ok && h.Freeze >= all[home.Name].Freeze {
+			all[home.Name] = h
 		}
 	}
 	return all
@@ -121,18 +168,20 @@ func (m *mirrors) dropMirror(id string, cause error) error {
 }
 
 // snapshotAll brings the mirrors of homes to one instant, and returns it. The containers that mount the volumes are
-// frozen for at most maxPause. The caller holds the lane mirroring of each.
-func (m *mirrors) snapshotAll(ctx context.Context, homes []volumes.Held, maxPause time.Duration) (taken time.Time, err error) {
-	var all []*treesync.Mirror
-	for _, home := range homes {
-		// The modification time of the mirror's directory is that of its last use: see expireMirror.
-		parent := m.volumes.Mirror(home.ID)
-		now := time.Now()
-		m.taken.Delete(home.ID) // until the snapshot has succeeded, the mirror mixes two instants
-		if err = errors.Join(os.MkdirAll(parent, 0o700), os.Chtimes(parent, now, now)); err != nil {
+// frozen for at most maxPause. The volumes in idleSince use their partial mirrors, which leave out the files that are
+// unchanged since that time. The caller holds the lane mirroring of each.
+func (m *mirrors) snapshotAll(ctx context.Context, homes []volumes.Held, idleSince map[string]time.Time, maxPause time.Duration) (taken time.Time, err error) {
+	all := make([]*treesync.Mirror, len(homes))
+	for i, home := range homes {
+		since, partial := idleSince[home.ID]
+		if all[i], err = m.of(home, partial); err != nil {
 			return taken, err
 		}
-		all = append(all, m.of(home, m.volumes.MirrorData(home.ID)))
+		if partial {
+			all[i].LeaveOut(since)
+		} else {
+			m.taken.Delete(home.ID) // until the snapshot has succeeded, the mirror mixes two instants
+		}
 	}
 	for range 3 { // a volume that grows meanwhile needs more than was freed for it
 		taken, err = m.snapshotOnce(ctx, homes, all, maxPause)
@@ -144,8 +193,8 @@ func (m *mirrors) snapshotAll(ctx context.Context, homes []volumes.Held, maxPaus
 	}
 	for i, home := range homes {
 		m.noteMiss(ctx, home.Ref, all[i])
-		switch {
-		case err == nil:
+		switch _, partial := idleSince[home.ID]; {
+		case err == nil && !partial:
 			m.taken.Store(home.ID, taken.UnixNano())
 		case errors.Is(err, treesync.ErrNoRoom):
 			// The tasks need the room more. The home has the data, and the next snapshot makes a new mirror.
@@ -200,8 +249,8 @@ func (m *mirrors) expireMirror(ctx context.Context, id string) error {
 
 // closeRemovedMirrors ends the tracing for volumes that were removed without a request of the leader.
 func (m *mirrors) closeRemovedMirrors(ctx context.Context) {
-	for id := range m.all() {
-		if !m.hasMirror(id) && !m.lanes.busy(id, mirroring) {
+	for key := range m.all() {
+		if id := key.id; !m.hasMirror(id) && !m.lanes.busy(id, mirroring) {
 			_ = m.alone(ctx, id, []lane{mirroring}, func() error { return nil }) // It fails only when the node stops.
 		}
 	}

@@ -33,7 +33,7 @@ func (m *mirrors) spareMirrors() (all []room.Spare) {
 		if isLeaving || !m.hasMirror(home.ID) {
 			continue
 		}
-		all = append(all, spare(room.Mirror, home.Name, m.volumes.MirrorData(home.ID), func(ctx context.Context) error {
+		all = append(all, spare(room.Mirror, home.Name, m.volumes.Mirror(home.ID), func(ctx context.Context) error {
 			// lanes.alone cancels the work that reads the mirror too, but with an error that does not name the full disk.
 			m.lanes.cancel(home.ID, mirroring, errDiskFull)
 			return m.lanes.alone(ctx, home.ID, []lane{mirroring}, func() error { return m.dropMirror(home.ID, errDiskFull) })

@@ -34,6 +34,8 @@ type trial struct {
 	from     *restic.Repository
 	snapshot restic.Snapshot
 	progress volumerpc.Progress
+	// companions are the backups of the service's other volumes that the container gets, too.
+	companions []companion
 	// patient is set if an earlier attempt has failed too early.
 	patient bool
 }
@@ -41,10 +43,13 @@ type trial struct {
 // tryWithRetry runs attempt, and repeats it once, with a longer wait for the service, if a command in it has failed
 // too early. The first attempt may have changed the data, so each has its own scratch space.
 func (t *trial) tryWithRetry(ctx context.Context, hasRoom func(context.Context) error, attempt func(context.Context, tasks.Scratch) error) error {
-	err := t.scratches.withScratch(ctx, t.Name, hasRoom, attempt)
+	once := func() error {
+		return t.withCompanions(ctx, t.companions, map[string]string{}, hasRoom, attempt)
+	}
+	err := once()
 	if cameEarly(err) {
 		t.patient = true
-		err = t.scratches.withScratch(ctx, t.Name, hasRoom, attempt)
+		err = once()
 	}
 	return err
 }
@@ -177,7 +182,7 @@ func (t *trial) timeFor(bytes int64) time.Duration {
 
 // open calls work, within the time limit, once the trial has its repository and snapshot.
 func (t *trial) open(ctx context.Context, work func(context.Context) error) error {
-	return withRepository(ctx, t.Repository, false, func(from *restic.Repository) (err error) {
+	return withRepository(ctx, t.Repository, func(from *restic.Repository) (err error) {
 		t.from = from
 		if t.snapshot, err = from.Find(ctx, t.Snapshot); err != nil {
 			return err

@@ -70,7 +70,7 @@ func (rs *restorer) Unpack(ctx context.Context, r volumerpc.Ref, repo volumerpc.
 // just listed the target's backups, so its address is right, and the outage is likely to end.
 func whenReached(ctx context.Context, repo volumerpc.Repository, use func(*restic.Repository) error) error {
 	for began := time.Now(); ; {
-		err := withRepository(ctx, repo, false, use)
+		err := withRepository(ctx, repo, use)
 		worthRetry := errors.Is(err, backend.ErrAway) && time.Since(began) <= backend.LongOutage
 		if !worthRetry {
 			return err

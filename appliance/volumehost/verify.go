@@ -87,6 +87,9 @@ func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
 		}
 		return volumerpc.Proof{}, fmt.Errorf("its data is whole, but it could not be tried out: %w", obstacle)
 	}
+	if err := t.findCompanions(ctx); err != nil {
+		return volumerpc.Proof{}, err
+	}
 	attempt := t.tryFiles
 	if t.snapshot.Dump && hasCommands {
 		attempt = t.tryDump

@@ -34,6 +34,8 @@ type Scratch struct {
 	// Labels are the container's labels.
 	Name, Replaces string
 	Labels         map[string]string
+	// Others has the scratch volumes that stand for further volumes of the swarm, by the names of those.
+	Others map[string]string
 }
 
 // CreateTrial makes the container of a trial. The caller removes it, with its anonymous volumes.
@@ -97,18 +99,22 @@ func isolate(req container.CreateRequest, scratch Scratch) {
 }
 
 // standIn returns the mount that a trial has in place of a task's mount m. The tested volume becomes the scratch volume,
-// other volumes become empty anonymous ones, and no bind mount stays writable.
+// other volumes become their own scratch volumes or empty anonymous ones, and no bind mount stays writable.
 func standIn(m mount.Mount, scratch Scratch) mount.Mount {
 	empty := mount.Mount{Type: mount.TypeVolume, Target: m.Target}
+	restored := scratch.Others[m.Source]
+	if m.Source == scratch.Replaces {
+		restored = scratch.Name
+	}
 	switch {
 	case m.Type == mount.TypeTmpfs:
 		return m
-	case m.Type == mount.TypeVolume && m.Source == scratch.Replaces:
+	case m.Type == mount.TypeVolume && restored != "":
 		var o mount.VolumeOptions
 		if given := m.VolumeOptions; given != nil {
 			o = mount.VolumeOptions{NoCopy: given.NoCopy, Subpath: given.Subpath}
 		}
-		return mount.Mount{Type: mount.TypeVolume, Source: scratch.Name, Target: m.Target, VolumeOptions: &o}
+		return mount.Mount{Type: mount.TypeVolume, Source: restored, Target: m.Target, VolumeOptions: &o}
 	case m.Type == mount.TypeVolume:
 		return empty
 	}

@@ -39,6 +39,7 @@ func felt() []feltFigure {
 		{"Disk that a database with `copies: 2` takes in the swarm", "disk at rest |", "PostgreSQL on three nodes with ext4: the home, its mirror, the standby and its base"},
 		{"The same after a drain, a shutdown and a failover", "disk after three changes of the home |", "For 27 hours, while former standbys keep their earlier states; without data that is set aside"},
 		{"The first backup", "first backup |", "1 GB in 10,000 files, to a folder"},
+		{"1 GB with backups takes on its node", "disk space with backups |", "10,000 files that do not change, on ext4"},
 		{"The proxy serves requests over HTTPS", "requests over TLS, kept connections |", "wrk with 64 kept connections; the access log is on"},
 		{"Requests that fail in a rolling update", "failed requests in an update |", "POSTs to three nodes, by HTTP/1.1 and HTTP/2"},
 		{"A TCP stream between two nodes", "overlay |", "Between containers on an overlay network"},

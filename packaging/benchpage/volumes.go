@@ -28,6 +28,10 @@ func ofVolumes() []metric {
 			value: "VolumePause/10GB rewrite-s", unit: "s", peer: "the pause with 1 GB", peerValue: "VolumePause/1GB pause-s",
 		},
 		{
+			name: "disk space with backups", method: "1 GB in 10,000 unchanging files of a running service, after a backup; all that its node's volumes take",
+			value: "VolumeBackupSpace GB", unit: "GB", figure: atMost(1.1),
+		},
+		{
 			name: "failover", method: "from the power cut of PostgreSQL's home, under pgbench, to its next commit; three managers",
 			value: "VolumeFailover follower-s", unit: "s", figure: atMost(60),
 		},

@@ -35,8 +35,8 @@ func TrialUser(s *store.Snapshot, v *object.Volume) (User, bool) {
 	return slices.MinFunc(users, func(a, b User) int { return penalty(a) - penalty(b) }), true
 }
 
-// AlsoWritten returns the names of the swarm's other volumes that a user of v can write to. A trial
-// has empty directories in their place, and keeps nothing of them.
+// AlsoWritten returns the names of the swarm's other volumes that a user of v can write to. The trial
+// that loads a dump has empty directories in their place, and keeps nothing of them.
 func AlsoWritten(s *store.Snapshot, v *object.Volume, user User) (names []string) {
 	for _, use := range UsesIn(s, user.Service, max(user.Slot, 1)) {
 		if use.Name != v.Name && !use.Mount.ReadOnly {
@@ -45,6 +45,21 @@ func AlsoWritten(s *store.Snapshot, v *object.Volume, user User) (names []string
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// TrialCompanions returns the names of the other volumes of v's backup set that [TrialUser] mounts.
+func TrialCompanions(s *store.Snapshot, v *object.Volume) (names []string) {
+	user, used := TrialUser(s, v)
+	if !used {
+		return nil
+	}
+	uses := UsesIn(s, user.Service, max(user.Slot, 1))
+	for _, m := range NewUsage(s).BackupSet(v)[1:] {
+		if slices.ContainsFunc(uses, func(use Use) bool { return use.Name == m.Name }) {
+			names = append(names, m.Name)
+		}
+	}
+	return names
 }
 
 // TrialTask returns a task of [TrialUser] with its secrets and configs, in the form in which a node gets its tasks. It

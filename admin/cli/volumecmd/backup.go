@@ -2,6 +2,7 @@ package volumecmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -20,7 +21,7 @@ func (c commands) backup() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup [OPTIONS] VOLUME",
 		Short: "Back a volume of the swarm up now",
-		Long:  "Back a volume of the swarm up now, to the target in its option backup, and wait for the result.",
+		Long:  "Back a volume of the swarm up now, to the target in its option backup, and wait for the result. Other volumes of its task with the same target and schedule are backed up with it.",
 		Args:  cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v, err := c.post(cmd.Context(), args[0], "backup", req)
@@ -137,6 +138,9 @@ The command shows the age of the backup and asks. A node unpacks it while the ta
 restart with the restored data, and the data that they had is kept as a local volume. With --from
 the volume need not exist.
 
+If a task has several volumes that are backed up together, the command chooses the newest instant of
+which all have a good backup. With --together it restores all of them at once.
+
 A dump is read by the command in the volume's option restore, in a container of the service that has
 no network. Only this volume gets data that way.`,
 		Args: cli.ExactArgs(1),
@@ -146,6 +150,7 @@ no network. Only this volume gets data that way.`,
 	cmd.Flags().StringVar(&req.Node, "node", "", "The node that gets the data (default: the home, if it is up)")
 	cmd.Flags().StringVar(&req.As, "as", "", "Restore into a new volume of this name")
 	cmd.Flags().StringVar(&req.From, "from", "", fromUsage)
+	cmd.Flags().BoolVar(&req.Together, "together", false, "Also restore the volumes that are backed up with this one, from the same instant")
 	cmd.Flags().BoolVar(&req.ThisVolumeOnly, "this-volume-only", false, "Load a dump although the service writes to other volumes of the swarm, too")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not ask")
 	return cmd
@@ -156,6 +161,9 @@ func (c commands) runRestore(ctx context.Context, name string, req api.RestoreRe
 	req.DryRun = true
 	if err := apiclient.Post(ctx, c.docker.Client(), path(name, "restore"), req, &r); err != nil {
 		return explain(err)
+	}
+	if req.Together && len(r.With) == 0 {
+		return errors.New("the manager runs a version of Skep without '--together': update it, or stop the service and restore each volume by itself")
 	}
 	c.describe(name, r)
 	if r.Replaces && req.Snapshot == "" {
@@ -169,6 +177,11 @@ func (c commands) runRestore(ctx context.Context, name string, req api.RestoreRe
 		return err
 	}
 	err := c.awaitHome(ctx, r.Volume, r.NodeID, r.Epoch)
+	for _, other := range r.With {
+		if err == nil {
+			err = c.awaitHome(ctx, other.Volume, r.NodeID, other.Epoch)
+		}
+	}
 	switch {
 	case err != nil || !r.Backup.Dump || r.Command != "":
 	case r.Volume != name: // the option restore is not used for a new volume
@@ -193,6 +206,12 @@ func (c commands) describe(name string, r api.VolumeRestore) {
 	if n := len(r.PassedOver); n > 0 {
 		newest := r.PassedOver[n-1]
 		c.say("Newer backups with a flaw are passed over (%d). The newest, %s, is %s; --snapshot takes it anyway.", n, newest.ShortID(), newest.Flaw)
+	}
+	if n := len(r.Unshared); n > 0 {
+		c.say("Newer backups are passed over (%d), because another volume of the task has no good backup from their instant. '--snapshot %s' takes the newest anyway.", n, r.Unshared[n-1].ShortID())
+	}
+	for _, other := range r.With {
+		c.say("Volume %s is also replaced, with its backup %s from the same instant (%d files, %s).", other.Volume, other.Backup.ShortID(), other.Backup.Files, size(other.Backup.Size))
 	}
 	switch {
 	case r.Command != "":

@@ -108,6 +108,9 @@ func restoredFrom(name string, plan api.VolumeRestore) backup.Outcome {
 		o.Detail += fmt.Sprintf("; the newer backup %s, %s old, %s, was passed over because it is marked as %s: skep volume restore --snapshot %[1]s %[5]s takes it",
 			newest.ShortID(), api.Age(plan.Now, newest.Taken), size(newest.Size), standing(newest), name)
 	}
+	if n := len(plan.Unshared); n > 0 {
+		o.Detail += fmt.Sprintf("; the newer backup %s was passed over because another volume of the task has no good backup from its instant", plan.Unshared[n-1].ShortID())
+	}
 	return o
 }
 

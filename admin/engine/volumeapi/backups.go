@@ -119,8 +119,8 @@ func (q restoration) place(s *store.Snapshot) (e *volumes.Edit, n *object.Node, 
 	return e, n, err
 }
 
-// choose returns the backup that the request names or implies, and newer ones that have a flaw.
-func (q restoration) choose(repo backupList, into *object.Volume) (b object.Backup, passedOver []object.Backup, err error) {
+// choose returns the backup that the request names or implies, and the newer ones that it passes over.
+func (q restoration) choose(repo backupList, into *object.Volume, others []companion) (b object.Backup, passedOver []object.Backup, err error) {
 	if q.Snapshot != "" {
 		b, err = repo.named(q.Snapshot)
 		return b, nil, err
@@ -129,7 +129,7 @@ func (q restoration) choose(repo backupList, into *object.Volume) (b object.Back
 	if err != nil {
 		return b, nil, err
 	}
-	return repo.newestGood(list)
+	return repo.newestShared(list, others)
 }
 
 // loader returns the command that reads a dump into the volume of e on a node. Without one, the
@@ -167,6 +167,9 @@ func (a *API) restore(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	ctx, q := r.Context(), restoration{req, r.PathValue("name")}
+	if q.Together && q.As != "" {
+		return httpapi.Invalid("'--together' cannot be combined with '--as': restore each volume under its new name by itself")
+	}
 	reply, from, err := a.resolveRestore(ctx, q)
 	if err != nil {
 		return err
@@ -179,8 +182,8 @@ func (a *API) restore(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, reply)
 }
 
-// resolveRestore finds the node and the backup. That node lists the backups, so it can reach them.
-func (a *API) resolveRestore(ctx context.Context, q restoration) (reply api.VolumeRestore, from object.VolumeRestore, err error) {
+// resolveRestore finds the node and the backups, the named volume's first. That node lists them, so it can reach them.
+func (a *API) resolveRestore(ctx context.Context, q restoration) (reply api.VolumeRestore, from []object.VolumeRestore, err error) {
 	s, err := a.State.Read(ctx)
 	if err != nil {
 		return reply, from, err
@@ -201,33 +204,52 @@ func (a *API) resolveRestore(ctx context.Context, q restoration) (reply api.Volu
 		return reply, from, err
 	}
 	repo := newBackupList(s, q.source, list)
-	b, passedOver, err := q.choose(repo, e.New)
-	from = object.VolumeRestore{Target: target, Volume: q.source, Snapshot: b.ID}
+	others := a.companions(ctx, s, repo.volume, n.ID, target)
+	b, passedOver, err := q.choose(repo, e.New, others)
+	from = []object.VolumeRestore{{Target: target, Volume: q.source, Snapshot: b.ID}}
 	if err == nil && b.Dump {
-		from.Command, err = q.loader(s, e, n.ID)
+		from[0].Command, err = q.loader(s, e, n.ID)
 	}
 	reply = api.VolumeRestore{
 		Now: time.Now(), Backup: repo.view(b), Node: volumes.NodeName(s, n.ID), NodeID: n.ID, Volume: e.New.Name, Replaces: e.New.Home != "", Epoch: e.New.Epoch,
-		Command: from.Command,
+		Command: from[0].Command,
+	}
+	changed := []*object.Volume{e.New}
+	if err == nil && q.Together {
+		var more []object.VolumeRestore
+		more, err = addCompanions(&reply, target, b, others)
+		from = append(from, more...)
+		for _, c := range others {
+			changed = append(changed, c.volume)
+		}
 	}
 	if reply.Replaces && !b.Dump { // a dump has a rule of its own for the other volumes
-		reply.Notes = untouchedNotes(volumes.Untouched(s, e.New))
+		reply.Notes = untouchedNotes(volumes.Untouched(s, changed...))
 	}
-	for _, flawed := range passedOver {
-		reply.PassedOver = append(reply.PassedOver, repo.view(flawed))
+	if !q.Together && q.As == "" && !b.Dump {
+		reply.Notes = append(reply.Notes, companionNotes(b, others)...)
+	}
+	for _, newer := range passedOver {
+		if newer.Flaw != "" {
+			reply.PassedOver = append(reply.PassedOver, repo.view(newer))
+		} else {
+			reply.Unshared = append(reply.Unshared, repo.view(newer))
+		}
 	}
 	return reply, from, err
 }
 
-func (q restoration) begin(tx *store.Tx, from object.VolumeRestore) error {
+func (q restoration) begin(tx *store.Tx, from []object.VolumeRestore) error {
 	e, n, err := q.place(tx.Base())
 	switch {
 	case err != nil:
 		return err
+	case q.Together:
+		return volumes.RestoreTogether(tx, n, from, time.Now())
 	case e.Old != nil:
-		return volumes.Restore(tx, e.Old, n, from, time.Now())
+		return volumes.Restore(tx, e.Old, n, from[0], time.Now())
 	}
-	e.New.Move = volumes.RestoreMove(n.ID, from, time.Now())
+	e.New.Move = volumes.RestoreMove(n.ID, from[0], time.Now())
 	tx.Create(e.New)
 	return checkEdit(tx.Base(), e)
 }

@@ -66,7 +66,9 @@ func (a *API) fallback(ctx context.Context, s *store.Snapshot, v *object.Volume)
 		}
 		return volumes.Fallback{}
 	}
-	b, _, err := repo.newestGood(own)
+	// A volume that keeps its present data is no reason to go back to an older backup.
+	others := slices.DeleteFunc(a.companions(ctx, s, v, a.State.Swarm.Info(ctx).NodeID, v.Target), func(c companion) bool { return !volumes.Lost(s, c.volume) })
+	b, _, err := repo.newestShared(own, others)
 	if err != nil {
 		return volumes.Fallback{Err: err}
 	}

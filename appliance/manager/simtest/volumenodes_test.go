@@ -67,7 +67,7 @@ func (n volumeNodes) change(ctx context.Context, what, node string, ref volumerp
 	return err
 }
 
-func (n volumeNodes) List(ctx context.Context, node string) (inv volumerpc.Inventory, err error) {
+func (n volumeNodes) List(ctx context.Context, node string, _ ...string) (inv volumerpc.Inventory, err error) {
 	err = n.call(ctx, node, 50*time.Millisecond, func() error {
 		inv.Free = 1 << 30
 		if n.s.leases != nil {

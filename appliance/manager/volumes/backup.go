@@ -2,8 +2,8 @@ package volumes
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,7 +11,6 @@ import (
 
 	"skep/appliance/wire/volumerpc"
 	"skep/store"
-	"skep/store/backupspec"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
@@ -52,13 +51,12 @@ func (s step) onBackups() bool { return s.action == backup || s.action == verify
 
 // backupSteps returns the backup and the verification that are due.
 func (bp *backupPlanner) backupSteps(v *object.Volume) (steps []step) {
-	outOfService := rules.Halted(v) || restoresOnHome(v)
-	if !bp.confirmed(v) || outOfService {
+	if !bp.inService(v) {
 		return nil
 	}
 	due := bp.backupDue(v)
 	if due {
-		steps = append(steps, step{action: backup, ref: refOf(v), node: v.Home, terms: termsOf(v, backup)})
+		steps = append(steps, bp.backupStep(v))
 	}
 	// A verification that no user has asked for waits while a backup is due. That backup replaces the
 	// newest one, and may remove it.
@@ -66,6 +64,25 @@ func (bp *backupPlanner) backupSteps(v *object.Volume) (steps []step) {
 		steps = append(steps, step{action: verify, ref: refOf(v), node: v.Home, terms: termsOf(v, verify)})
 	}
 	return steps
+}
+
+func (bp *backupPlanner) inService(v *object.Volume) bool {
+	return bp.confirmed(v) && !rules.Halted(v) && !restoresOnHome(v)
+}
+
+// backupStep returns the step that backs up v with the rest of its backup set. If several of them are due, each has such
+// a step, and admitsBackup lets only the first run.
+func (bp *backupPlanner) backupStep(v *object.Volume) step {
+	s := step{action: backup, ref: refOf(v), node: v.Home, terms: termsOf(v, backup)}
+	var with []string
+	for _, m := range bp.usage.BackupSet(v)[1:] {
+		if m = bp.byID[m.ID]; m.Home == v.Home && bp.surveyed(m) && bp.inService(m) {
+			with = append(with, m.ID)
+			s.terms += termsOf(m, backup)
+		}
+	}
+	s.with = strings.Join(with, " ")
+	return s
 }
 
 // termsOf returns the settings of a backup or a verification as one string. If it changes, the running
@@ -81,9 +98,16 @@ func termsOf(v *object.Volume, a action) string {
 }
 
 // backupObsolete reports whether a backup or a verification is to be interrupted.
-func backupObsolete(v *object.Volume, s step) bool {
-	givesWay := s.action == verify && v.Move != nil
-	return rules.Halted(v) || givesWay || s.terms != termsOf(v, s.action)
+func backupObsolete(batch []*object.Volume, s step) bool {
+	var terms strings.Builder
+	for _, v := range batch {
+		if v == nil || rules.Halted(v) {
+			return true
+		}
+		terms.WriteString(termsOf(v, s.action))
+	}
+	givesWay := s.action == verify && batch[0].Move != nil
+	return givesWay || s.terms != terms.String()
 }
 
 // backupDue reports whether a backup is asked for, is due, or is to be tried again. Due times that
@@ -127,7 +151,7 @@ func (k *keeper) admitsBackup(r *round, s step) bool {
 		if o.node != s.node || o.action != s.action {
 			continue
 		}
-		if o.ref.ID == s.ref.ID {
+		if slices.ContainsFunc(o.ids(), func(id string) bool { return slices.Contains(s.ids(), id) }) {
 			return false
 		}
 		// A backup that has used up its turn no longer counts.
@@ -149,65 +173,6 @@ func turnOf(v *object.Volume) time.Duration {
 	return filesTurn
 }
 
-// backup makes a backup, and returns how the record changes.
-func (j *job) backup(ctx context.Context) (effect, error) {
-	var made *object.Backup
-	req, err := j.backupRequest()
-	before := j.v.Backup
-	noteBefore := noChange
-	noteAfter := noChange
-	// The target is checked for lost backups first. Afterwards that could not be seen: a backup makes a new
-	// repository in a target that was emptied, and retention may remove the last backup.
-	if err == nil && before.Last != nil {
-		noteBefore, err = j.lookAtTarget(ctx, req.Repository, before)
-	}
-	if err == nil {
-		req.Progress = j.progress
-		made, err = j.nodes.Backup(ctx, j.node, req)
-	}
-	if errors.Is(err, volumerpc.ErrUnconfirmed) {
-		return nil, err // nothing was tried, and the backup is still due when the home is confirmed
-	}
-	// A mend, and the discovery of damage, change the flaws of earlier backups.
-	if mended := req.Mend && made != nil; mended || isDamage(err) {
-		noteAfter, _ = j.lookAtTarget(ctx, req.Repository, object.BackupStatus{Last: made, Proved: before.Proved})
-	}
-	return func(v *object.Volume, now time.Time) {
-		v.Backup.Done = 0
-		v.Backup.Total = 0
-		if v.Target != j.v.Target {
-			return // the outcome is of a target that the volume no longer has
-		}
-		noteBefore(v, now)
-		b := &v.Backup
-		b.Answered = before.Asked
-		b.Tried = now.UnixNano()
-		b.Error = j.text(err)
-		b.Failures++
-		if err == nil {
-			b.Failures = 0
-		}
-		if made != nil {
-			// A node that reports the series has mended the repository as asked, and read the backup back.
-			mended := req.Mend && made.Series != ""
-			damagedAgain := b.DamageFound != before.DamageFound || isDamage(err)
-			if mended && !damagedAgain {
-				b.Damage = ""
-				b.DamageFound = 0
-			}
-			b.Emptied = !req.Accept && rules.Shrunk(made, b)
-			b.Last = new(*made)
-		}
-		noteDamage(b, err, now)
-		noteAfter(v, now)
-		recordKeepsGone := j.snap.Cluster().Level() >= rules.LineageFormat
-		madeAfterLoss := b.Gone != nil && err == nil
-		if madeAfterLoss && !recordKeepsGone {
-			b.Error = "it was made, but the target has lost the earlier backups"
-		}
-	}, err
-}
-
 func noChange(*object.Volume, time.Time) {}
 
 // lookAtTarget compares the backups that the target has with those that a status names. Damage is no
@@ -221,33 +186,6 @@ func (j *job) lookAtTarget(ctx context.Context, repo volumerpc.Repository, known
 		return noChange, err
 	}
 	return func(v *object.Volume, now time.Time) { rules.NoteHistory(v, known, list, now) }, nil
-}
-
-func (j *job) backupRequest() (volumerpc.BackupRequest, error) {
-	o := rules.OptionsOf(j.v)
-	b := j.v.Backup
-	repo, err := repository(j.snap, j.v.Target, j.v.Name)
-	req := volumerpc.BackupRequest{
-		Ref: j.ref, Repository: repo, MaxPause: o.MaxPause, Keep: o.Keep, Zone: o.Zone, Dump: o.Dump,
-		Node: rules.NodeName(j.snap, j.node), Timeout: o.Timeout, Silence: o.Silence, Accept: b.Accepted > b.Answered, Mend: b.Damage != "",
-	}
-	if c := j.snap.Cluster(); c != nil {
-		req.Swarm = c.ID
-	}
-	for v := range j.snap.Volumes.All() {
-		if v.Home == j.node && v.Target != "" {
-			req.BackedUp = append(req.BackedUp, v.Name)
-		}
-	}
-	if b.Proved != nil {
-		req.Proved = b.Proved.ID
-	}
-	// A node of an earlier version cannot tell good backups from others, so it removes none while that matters.
-	someAreBetter := b.Emptied || b.Damage != "" || b.Proved != nil
-	if !rules.TriesBackups(j.snap, j.node) && someAreBetter {
-		req.Keep = backupspec.Keep{}
-	}
-	return req, err
 }
 
 // isDamage reports whether an error says that the repository is damaged. Nodes of an earlier version

@@ -24,7 +24,7 @@ func (j *job) carry(ctx context.Context, round volumerpc.Round) (volumerpc.Resul
 	// the inventory is empty, and the round's own error is returned.
 	listCtx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
-	inventory, _ := j.nodes.List(listCtx, j.node)
+	inventory, _ := j.nodes.List(listCtx, j.node, backedUpOn(j.snap, j.node)...)
 	refusedToShrink := func(h volumerpc.Held) bool { return h.ID == j.ref.ID && h.Shrinks }
 	i := slices.IndexFunc(inventory.Held, refusedToShrink)
 	if i < 0 {

@@ -27,7 +27,7 @@ func (n *refusing) Copy(_ context.Context, r volumerpc.Round, _ volumerpc.Progre
 	return volumerpc.Result{Taken: 9}, nil
 }
 
-func (n *refusing) List(context.Context, string) (volumerpc.Inventory, error) {
+func (n *refusing) List(context.Context, string, ...string) (volumerpc.Inventory, error) {
 	return volumerpc.Inventory{Held: []volumerpc.Held{n.held}}, nil
 }
 
@@ -39,7 +39,7 @@ func (n *refusing) SetAside(_ context.Context, _ string, ref volumerpc.Ref, role
 func TestCarry_AMoveGoesOnAndAnEarlierVersionKeepsItsWholeCopy(t *testing.T) {
 	for _, taken := range []int64{0, 5} {
 		target := &refusing{held: volumerpc.Held{Ref: volumerpc.Ref{ID: "id", Epoch: 1}, Role: volumerpc.Copy, Taken: taken}}
-		j := &job{step: step{ref: volumerpc.Ref{ID: "id", Epoch: 2}, node: "b", move: "m"}, nodes: target}
+		j := &job{step: step{ref: volumerpc.Ref{ID: "id", Epoch: 2}, node: "b", move: "m"}, snap: store.New().Snapshot(), nodes: target}
 		if sent, err := j.carry(t.Context(), volumerpc.Round{Mode: volumerpc.Final}); err != nil || sent.Taken == 0 {
 			t.Errorf("to a copy of the instant %d: %+v, %v", taken, sent, err)
 		}

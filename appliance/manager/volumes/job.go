@@ -149,7 +149,7 @@ func (j *job) drop(ctx context.Context) (effect, error) {
 func (j *job) checkHome(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
-	inventory, err := j.nodes.List(limited, j.v.Home)
+	inventory, err := j.nodes.List(limited, j.v.Home, backedUpOn(j.snap, j.v.Home)...)
 	if err != nil {
 		return fmt.Errorf("ask the home: %w", err)
 	}

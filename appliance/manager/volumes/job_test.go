@@ -17,7 +17,7 @@ type changedHome struct {
 	dropped bool
 }
 
-func (n *changedHome) List(context.Context, string) (volumerpc.Inventory, error) {
+func (n *changedHome) List(context.Context, string, ...string) (volumerpc.Inventory, error) {
 	return volumerpc.Inventory{Held: n.has}, n.err
 }
 

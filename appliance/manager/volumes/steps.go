@@ -35,7 +35,7 @@ type step struct {
 	// role is that of the directory to set aside or delete, and move the ID of the step's move.
 	role volumerpc.Role
 	move string
-	// with has the IDs of the volumes that are copied to a standby together with ref's, between spaces.
+	// with has the IDs of the volumes that are copied to a standby, or backed up, together with ref's, between spaces.
 	with string
 	// last is set for the round after the tasks have stopped for a shutdown. No option slows it down.
 	last bool
@@ -174,7 +174,7 @@ func (r *round) obsolete(s step) bool {
 	case s.action == refresh:
 		return r.copier.refreshObsolete(s) || !s.last && r.lastRoundDue(r.volumesOf(s), s.node)
 	default:
-		return s.onBackups() && backupObsolete(v, s)
+		return s.onBackups() && backupObsolete(r.volumesOf(s), s)
 	}
 }
 

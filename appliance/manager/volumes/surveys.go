@@ -186,7 +186,7 @@ func (k *keeper) survey(ctx context.Context, node string) {
 	k.spawn(ctx, func() func() error {
 		limited, cancel := context.WithTimeout(ctx, surveyTimeout)
 		defer cancel()
-		inventory, err := k.Nodes.List(limited, node)
+		inventory, err := k.Nodes.List(limited, node, backedUpOn(k.Store.Snapshot(), node)...)
 		return func() error {
 			delete(k.asking, node)
 			k.disks.put(node, survey{Inventory: inventory, began: began, asked: asked, at: time.Now(), failed: err != nil})

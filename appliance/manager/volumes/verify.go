@@ -76,6 +76,7 @@ func (j *job) verify(ctx context.Context) (effect, error) {
 	}
 	if o.Restore != "" || o.Verify != "" {
 		req.Service = rules.TrialTask(j.snap, j.v, j.node)
+		req.With = rules.TrialCompanions(j.snap, j.v)
 	}
 	var proof volumerpc.Proof
 	var err error

@@ -215,7 +215,7 @@ func (k *keeper) withProgress(ctx context.Context, j *job) (e effect, err error)
 			return e, err
 		case <-tick.C:
 			// If the store fails, so does the loop's next write.
-			_ = k.apply(ctx, j.step, j.noteProgress)
+			_ = k.applyAll(ctx, j, j.noteProgress)
 		}
 	}
 }

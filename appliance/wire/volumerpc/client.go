@@ -19,8 +19,8 @@ import (
 var _ Nodes = (*Client)(nil)
 
 // List implements [Nodes].
-func (c *Client) List(ctx context.Context, node string) (Inventory, error) {
-	r, err := c.do(ctx, node, request{Op: opList, Confirms: true})
+func (c *Client) List(ctx context.Context, node string, backedUp ...string) (Inventory, error) {
+	r, err := c.do(ctx, node, request{Op: opList, Confirms: true, BackedUp: backedUp})
 	return r.Inventory, err
 }
 
@@ -99,6 +99,11 @@ func (c *Client) Prepare(ctx context.Context, node, key string, clone Ref) (stri
 // Backup implements [Nodes].
 func (c *Client) Backup(ctx context.Context, node string, req BackupRequest) (*object.Backup, error) {
 	r, err := c.doAt(ctx, node, request{Op: opBackup, Backup: req}, req.Repository, req.Progress)
+	for id, outcome := range r.With {
+		if req.Report != nil {
+			req.Report(id, outcome.Backup, outcome.err())
+		}
+	}
 	return r.Backup, err
 }
 

@@ -205,6 +205,16 @@ type BackupRequest struct {
 	Proved string
 	// BackedUp are the names of the home's volumes that have backups of their own.
 	BackedUp []string `json:",omitzero"`
+	// Uncopied says that no copy or move needs a mirror with all files of the volume.
+	Uncopied bool `json:",omitzero"`
+
+	// With has the requests for further volumes of the home, whose files are backed up as of the same instant. They
+	// have the target, Timeout, MaxPause and Progress of this request. An earlier version ignores them.
+	With []BackupRequest `json:",omitzero"`
+	// Optional is set in those of With that are not due themselves. They are left out if all others fail.
+	Optional bool `json:",omitzero"`
+	// Report gets the outcome of each of With that was tried, before the call returns.
+	Report func(volumeID string, made *object.Backup, err error) `json:"-"`
 }
 
 // Progress is called with the number of bytes that are done, and the total.
@@ -213,7 +223,8 @@ type Progress func(done, total int64)
 // Nodes reaches the nodes of the swarm by their IDs.
 type Nodes interface {
 	// List returns what a node has. It does not wait for a measurement or another request.
-	List(ctx context.Context, node string) (Inventory, error)
+	// backedUp has the IDs of the node's homes whose files are backed up. The node watches their need for disk space.
+	List(ctx context.Context, node string, backedUp ...string) (Inventory, error)
 	// Activate makes a node the home at an epoch, with the data of origin. It succeeds if the node
 	// is that already, and fails if the disk has a higher epoch, lacks the data, or has a copy that
 	// is not whole. For OriginCopy a closed home is as good as a copy. Other data that has the name

@@ -23,7 +23,7 @@ const (
 	// maxCost is the highest cost N of scrypt that a manager derives a key with. It is restic's.
 	// Backups of the state have a higher one, so no node can have their key derived.
 	maxCost = 1 << 15
-	// maxQuestions and maxQuestionBytes bound what a node may ask in one request.
+	// maxQuestions and maxQuestionBytes bound what a node may ask about one repository.
 	maxQuestions     = 32
 	maxQuestionBytes = 64 << 10
 	keySize          = 64
@@ -128,8 +128,9 @@ func (c *Client) doAt(ctx context.Context, node string, req request, repo Reposi
 	if err != nil {
 		return reply{}, err
 	}
-	questions := json.NewDecoder(io.LimitReader(k, maxQuestionBytes))
-	for range maxQuestions {
+	repositories := 1 + len(req.Backup.With) + len(req.Trial.With)
+	questions := json.NewDecoder(io.LimitReader(k, int64(repositories)*maxQuestionBytes))
+	for range repositories * maxQuestions {
 		var q question
 		if err = questions.Decode(&q); err == nil {
 			err = json.NewEncoder(k).Encode(q.answer(target.Password))

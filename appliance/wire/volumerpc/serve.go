@@ -23,7 +23,7 @@ const progressEvery = 250 * time.Millisecond
 // Node is a node's side of [Nodes], which describes the methods.
 type Node interface {
 	// List is told whether the leader confirms homes.
-	List(ctx context.Context, confirms bool) (Inventory, error)
+	List(ctx context.Context, confirms bool, backedUp ...string) (Inventory, error)
 	Pieces(ctx context.Context, m Measure) []volumes.Piece
 	Activate(ctx context.Context, ref Ref, from Source) error
 	Confirm(ctx context.Context, ref Ref, seen Seen) error
@@ -111,7 +111,7 @@ func (h handler) answer(serving context.Context, l *link, req request) {
 func (h handler) carryOut(ctx context.Context, l *link, req request) (r reply, err error) {
 	switch req.Op {
 	case opList:
-		r.Inventory, err = h.node.List(ctx, req.Confirms)
+		r.Inventory, err = h.node.List(ctx, req.Confirms, req.BackedUp...)
 	case opPieces:
 		r.Pieces = h.node.Pieces(ctx, req.Measure)
 		if !req.Earlier { // that manager would take them for standbys
@@ -171,6 +171,14 @@ func (h handler) atRepository(ctx context.Context, l *link, req request) (r repl
 	switch req.Op {
 	case opBackup:
 		req.Backup.Progress = progressTo(l)
+		r.With = map[string]reply{}
+		req.Backup.Report = func(id string, made *object.Backup, err error) {
+			outcome := reply{Backup: made}
+			if err != nil {
+				outcome.setError(err)
+			}
+			r.With[id] = outcome
+		}
 		r.Backup, err = h.node.Backup(ctx, req.Backup)
 	case opBackups:
 		r.Backups, err = h.node.Backups(ctx, req.Repository)

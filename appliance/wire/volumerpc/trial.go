@@ -18,6 +18,8 @@ type Trial struct {
 	Service *object.Assignment
 	// Restore is a shell command that reads a dump, and Verify one that judges the restored data.
 	Restore, Verify string
+	// With names the service's other volumes. For Verify, those with a backup of the same instant in the target get it.
+	With []string `json:",omitzero"`
 	// Scratch asks for the files to be restored although no command needs them, if there is room.
 	Scratch bool
 	// Rate is the most bytes to read in a second; 0 is no limit.

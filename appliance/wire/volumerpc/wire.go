@@ -73,6 +73,8 @@ type request struct {
 	Path       string           `json:",omitzero"`
 	// Earlier is set in each request for pieces by a manager that knows earlier states.
 	Earlier bool `json:",omitzero"`
+	// BackedUp is that of [Nodes.List].
+	BackedUp []string `json:",omitzero"`
 }
 
 // reply reports progress, until the last one has the outcome.
@@ -88,6 +90,8 @@ type reply struct {
 	Key       string          `json:",omitzero"`
 	Proof     Proof           `json:",omitzero"`
 	Lacks     bool            `json:",omitzero"`
+	// With has the outcomes for [BackupRequest.With], by the volume's ID.
+	With map[string]reply `json:",omitzero"`
 	// Error is the text of an error, and Kind a key of kinds.
 	Error, Kind string `json:",omitzero"`
 }

@@ -1,0 +1,98 @@
+package volumeapi
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"skep/admin/api"
+	"skep/store"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// The volumes of a task are backed up as of one instant ([volumes.Usage.BackupSet]). This file makes a restore choose
+// backups of one instant, whether the volumes are restored together or one after the other.
+
+// companion is another volume of a backup set, with the backups that a restore may choose.
+type companion struct {
+	backupList
+	choices []object.Backup
+	// err is why its backups could not be listed.
+	err error
+}
+
+// companions lists the backups of the other volumes of v's set, as a node sees them. v may be nil.
+func (a *API) companions(ctx context.Context, s *store.Snapshot, v *object.Volume, node, target string) (all []companion) {
+	if v == nil {
+		return nil
+	}
+	usage := volumes.NewUsage(s)
+	set := usage.BackupSet(v)
+	if v.Target == "" {
+		set = usage.Group(v) // In a new swarm, the volumes may get their backup options only after the restore.
+	}
+	for _, m := range set[1:] {
+		list, err := a.backupsOn(ctx, Draft{State: s}, node, target, m.Name)
+		c := companion{backupList: newBackupList(s, m.Name, list), err: err}
+		c.choices, _ = c.candidates(false, true) // A volume with nothing to choose from has no say in the instant.
+		all = append(all, c)
+	}
+	return all
+}
+
+// newestShared is [backupList.newestGood], but prefers a backup whose instant the companions have, too. Backups that
+// were made one by one, as by an earlier version, share none.
+func (repo backupList) newestShared(list []object.Backup, others []companion) (b object.Backup, passedOver []object.Backup, err error) {
+	var lists [][]object.Backup
+	for _, c := range others {
+		lists = append(lists, c.choices)
+	}
+	if i := volumes.SharedBackup(list, lists); i >= 0 {
+		return list[i], list[i+1:], nil
+	}
+	return repo.newestGood(list)
+}
+
+// at returns the companion's backup of the same instant as b, or nil.
+func (c companion) at(b object.Backup) *object.Backup {
+	i := slices.IndexFunc(c.backups, func(o object.Backup) bool { return o.Taken == b.Taken && b.Taken != 0 && !o.Dump })
+	if i < 0 {
+		return nil
+	}
+	return &c.backups[i]
+}
+
+// addCompanions adds to a reply the backups that are restored with b, and returns their sources.
+func addCompanions(reply *api.VolumeRestore, target string, b object.Backup, others []companion) (from []object.VolumeRestore, err error) {
+	if len(others) == 0 {
+		return nil, conflict("no other volume is backed up together with volume %s: leave out '--together'", reply.Volume)
+	}
+	for _, c := range others {
+		match := c.at(b)
+		if c.err != nil {
+			return nil, c.err
+		}
+		if match == nil || match.Flaw == object.FlawDamaged {
+			return nil, conflict("volume %s has no intact backup from the same instant as backup %.8s of volume %s: choose another with '--snapshot', or restore each volume by itself", c.name, b.ID, reply.Volume)
+		}
+		reply.With = append(reply.With, api.RestoredWith{Volume: c.name, Backup: c.view(*match), Epoch: c.volume.Epoch})
+		from = append(from, object.VolumeRestore{Target: target, Volume: c.name, Snapshot: match.ID})
+	}
+	return from, nil
+}
+
+// companionNotes tell a user who restores only the backup b how to get the other volumes to its instant.
+func companionNotes(b object.Backup, others []companion) (notes []string) {
+	for _, c := range others {
+		switch match := c.at(b); {
+		case c.err != nil:
+			notes = append(notes, fmt.Sprintf("The backups of volume %s could not be compared with this one: %v.", c.name, c.err))
+		case match != nil:
+			notes = append(notes, fmt.Sprintf("Backup %.8s of volume %s is from the same instant. Unless you have just restored it, add '--together' to restore both at once.", match.ID, c.name))
+		case len(c.backups) > 0:
+			notes = append(notes, fmt.Sprintf("Volume %s has no backup from the same instant.", c.name))
+		}
+	}
+	return notes
+}
