@@ -139,6 +139,10 @@ func TestRule_WhatADeployUploadedIsNotDataUntilATaskChangesIt(t *testing.T) {
 			t.Errorf("%s: the folder is vacant: %t, and the other volume: %t", name, pg, wal)
 		}
 	}
+	watched := object.Volume{Vacant: ago(time.Minute)}
+	if (twoVolumes{pg: watched, wal: watched, nodes: map[string]string{"a": "stopped"}}).settle(t).byID["id"].Vacant != 0 {
+		t.Error("it stays vacant while its tasks run without Skep")
+	}
 	// Nobody has agreed to lose what the task wrote in its last seconds.
 	recent := object.Volume{Vacant: ago(time.Hour + time.Minute)}
 	r := twoVolumes{pg: recent, wal: recent, nodes: map[string]string{"a": "down"}}.settle(t)

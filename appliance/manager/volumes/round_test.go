@@ -55,6 +55,8 @@ func (w *world) node(id string) *object.Node {
 		n.Status.State = swarm.NodeStateDown
 	case "away":
 		n.Status.State, n.StateSince = swarm.NodeStateDisconnected, ago(time.Second)
+	case "stopped":
+		n.Status = swarm.NodeStatus{State: swarm.NodeStateDisconnected, Message: string(object.NodeAway)}
 	case "failed":
 		n.Description.Engine.Labels[labelspec.FailedVolumes] = labelspec.AllVolumes
 		fallthrough

@@ -65,6 +65,9 @@ func (mv *mover) groupMayBeVacant(v *object.Volume) bool {
 
 // noteVacancy records whether a volume is vacant. Without an answer of its home the record stays as it is.
 func (mv *mover) noteVacancy(v *object.Volume) {
+	if n, member := mv.snap.Nodes.Get(v.Home); member && object.NodeReasonOf(n.Status) == object.NodeAway {
+		v.Vacant = 0 // Skep is stopped there, so its tasks write unobserved, and a poweroff may follow
+	}
 	if !mv.up(v.Home) || !mv.disks.known(place{v.ID, v.Home}) {
 		return
 	}
