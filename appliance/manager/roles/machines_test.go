@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,6 +29,8 @@ type machines struct {
 	runs  sync.WaitGroup
 	// slowest is the longest write that a disk was set to.
 	slowest time.Duration
+	// reconnected is set once all nodes have sessions with their latest certificates.
+	reconnected atomic.Bool
 
 	mu  sync.Mutex
 	all map[string]*machine // guarded by mu; by node
@@ -205,7 +208,7 @@ func (g *machines) lead(ctx context.Context, self string, m *replica.Member) err
 	}
 	return roles.Run(ctx, roles.Config{
 		Store: m, Replica: told{m, g.trace}, NodeID: self, Logger: slog.New(slog.DiscardHandler),
-		Generation: func(string) (uint64, bool) { return 0, false },
+		Generation: func(string) (uint64, bool) { return 0, g.reconnected.Load() },
 	})
 }
 

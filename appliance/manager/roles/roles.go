@@ -123,7 +123,7 @@ func (r *run) round(ctx context.Context, snap *store.Snapshot) (next time.Time, 
 	switch {
 	case v.unsettled():
 		return v.Now.Add(fastInterval), nil
-	case len(v.Servers) > 1 || step.Do != Rest:
+	case len(v.Servers) > 1 || step.Do != Rest || v.awaitsSession():
 		return v.Now.Add(interval), nil
 	}
 	return next, nil

@@ -13,7 +13,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/roles"
+	"skep/store"
 	"skep/store/needs"
+	"skep/store/object"
 	"skep/store/storetest"
 )
 
@@ -275,6 +277,31 @@ func TestRun_ShowsASilentManagerAsUnreachableBeforeItLosesItsVote(t *testing.T) 
 		}
 		if n, _ := g.up("a").Snapshot().Nodes.Get("d"); roles.Counts(n) {
 			trace.Violate("the spare counts before it has the vote")
+		}
+	})
+	trace.Report(t, 0, storetest.NewHistory())
+}
+
+// A new session changes nothing in the store if its node was ready all along.
+func TestRun_TheLastManagerCompletesADemotionWithoutAChangeOfTheStore(t *testing.T) {
+	var trace storetest.Trace
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
+		g := newMachines(t, &trace)
+		g.awaitLeader(5 * time.Second)
+		g.found(t, "b")
+		err := g.change(func(s *store.Snapshot, tx *store.Tx) {
+			n, _ := s.Nodes.Get("b")
+			n = object.Copy(n)
+			n.Spec.Role = swarm.NodeRoleWorker
+			n.CertRole = swarm.NodeRoleWorker
+			tx.Update(n)
+		})
+		<-time.After(time.Minute)
+		g.reconnected.Store(true)
+		<-time.After(time.Minute)
+		if n, _ := g.up("a").Snapshot().Nodes.Get("b"); err != nil || n.RaftID != "" {
+			trace.Violate("the demoted node has the Raft ID %q (%v)", n.RaftID, err)
 		}
 	})
 	trace.Report(t, 0, storetest.NewHistory())

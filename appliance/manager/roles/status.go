@@ -97,3 +97,14 @@ func (v View) outside(n *object.Node) {
 		n.RaftID, n.MinGeneration = "", max(n.MinGeneration, n.Generation)
 	}
 }
+
+// awaitsSession reports whether a demoted node is up, and has yet to open a session with its new certificate. That may
+// change nothing in the store, so the loop has to look again.
+func (v View) awaitsSession() bool {
+	for n := range v.Snapshot.Managers() {
+		if n.Spec.Role != swarm.NodeRoleManager && n.Status.State == swarm.NodeStateReady {
+			return true
+		}
+	}
+	return false
+}
