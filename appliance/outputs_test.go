@@ -243,6 +243,7 @@ var passing = []struct {
 	{regexp.MustCompile(`"Recent":\[[\d,]*\]`), `"Recent":[]`},
 	{regexp.MustCompile(`(site_web:80 +\d+) +\d+ +\d+`), "$1  REQUESTS  ERRORS"},
 	{regexp.MustCompile(`(GET \S+ 200) \d+`), "$1 BYTES"},
+	{regexp.MustCompile(`site_default,ingress`), "ingress,site_default"}, // Docker's command line prints a map
 	{regexp.MustCompile(`(?m) +$`), ""},
 	{regexp.MustCompile(`(\S)  +`), "$1  "}, // a column is as wide as its cells
 }

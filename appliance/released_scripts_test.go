@@ -50,7 +50,11 @@ func TestReleasedScripts(t *testing.T) {
 			isEmpty = false
 		}
 		if !isEmpty {
-			run(t, dir, binary, docker)
+			// Both groups have a script called volumes, and subtests need different names.
+			t.Run(path.Base("testdata/"+strings.TrimPrefix(group, ".")), func(t *testing.T) {
+				t.Parallel()
+				run(t, dir, binary, docker)
+			})
 		}
 	}
 }
