@@ -127,7 +127,7 @@ func (m *machine) awaitBoot(ctx context.Context, stored *connect.Swarm, limit ti
 		case strings.Contains(err.Error(), "tls: "): // crypto/tls does not export the type of a peer's alert
 			return finalError{fmt.Errorf("%w\nIts node file must have the section that 'skep credentials' prints for this context, on the computer that has ~/.docker/skep/CONTEXT. "+
 				"A DNS name must be in admin.hosts, and the machine's clock must be right", err)}
-		case client.IsErrConnectionFailed(err):
+		case isUnreachable(err):
 			return errSilent
 		}
 		return finalError{err}
@@ -137,6 +137,13 @@ func (m *machine) awaitBoot(ctx context.Context, stored *connect.Swarm, limit ti
 	}
 	return fmt.Errorf("%w on TCP port %s within %s. Check that the machine is on, that its node file has the section from 'skep credentials', and that the port is open.\n"+
 		"For a Linux server, use ssh://USER@%s", errSilent, port, limit, host)
+}
+
+// isUnreachable reports whether no connection came about. Docker's client does not count a timeout as that, but it is
+// what a machine that is still booting gives while its old address is in the neighbour table, or behind a router.
+func isUnreachable(err error) bool {
+	netErr, isNetErr := errors.AsType[net.Error](err)
+	return client.IsErrConnectionFailed(err) || isNetErr && netErr.Timeout()
 }
 
 // inspect adds what the running node says to the facts.
