@@ -50,6 +50,20 @@ func TestVolumeRestore_TakesItsOwnNewestGoodBackup(t *testing.T) {
 	w.wouldRestore("", "good")
 }
 
+func TestRestore_IsNotSentBackByAQueueThatHasEmptied(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.target("offsite", "right", "")
+	w.put(withMounts("db", 1, swarmMount("pg", "backup=offsite"), swarmMount("spool", "backup=offsite", "shrink=allow")), "")
+	w.settle("pg", "wrk1id")
+	w.settle("spool", "wrk1id")
+	pg, spool := w.record("pg").ID, w.record("spool").ID
+	w.backupsOf = map[string][]object.Backup{
+		"pg":    {{ID: "pg1", Series: pg, Taken: 1}, {ID: "pg2", Series: pg, Taken: 2}},
+		"spool": {{ID: "spool1", Series: spool, Taken: 1}, {ID: "spool2", Series: spool, Taken: 2, Flaw: object.FlawShrunk}},
+	}
+	w.wouldRestore("", "pg2")
+}
+
 func TestRule_ARestorePicksBackupsThatBelongTogether(t *testing.T) {
 	w := newVolumeSwarm(t)
 	w.target("offsite", "right", "")

@@ -75,7 +75,8 @@ func unreliableBackups(f Facts, v *api.Volume) (all []Problem) {
 	if b.Emptied { // the last backup is empty, or much smaller than earlier ones
 		all = append(all, emptied(v).
 			WithDetails("check that the service still has its data, and that a dump command prints it",
-				"no older backup is removed meanwhile; if it is right, run skep volume backup --accept "+v.Name).
+				"no older backup is removed meanwhile; if it is right, run skep volume backup --accept "+v.Name,
+				"until then, a restore of a volume that is backed up with it also picks an older backup, unless this one has the option shrink=allow").
 			WithHint("skep volume backups "+v.Name))
 	}
 	// A backup can also lack data without having shrunk, for example if it has always been empty.

@@ -126,7 +126,7 @@ func (b *backups) snapshot(ctx context.Context, set backupSet, idleSince map[str
 	err = b.lanes.onHomes(ctx, set.refs(), mirroring, nil, func(ctx context.Context, homes []volumes.Held) (err error) {
 		if taken, err = b.mirrors.snapshotAll(ctx, homes, idleSince, maxPause); err != nil {
 			if errors.Is(err, treesync.ErrNoRoom) {
-				err = fmt.Errorf("%w. The files that change during a backup must fit on the disk a second time: free space, or back a database up with the option 'dump'", err)
+				err = fmt.Errorf("%w. A backup needs space for a second copy of the files that change, and a second inode for every file: enlarge the disk, or back a database up with the option 'dump'", err)
 			}
 			return err
 		}

@@ -101,6 +101,7 @@ func (b *backups) backUp(ctx context.Context, set backupSet, homes []volumes.Hel
 			}
 		}
 	}
+	b.attemptSingly(ctx, set)
 	spared, known := set.halvesToKeep(ctx, false)
 	for _, m := range set {
 		if errors.Is(m.err, backend.ErrFull) {
@@ -111,6 +112,30 @@ func (b *backups) backUp(ctx context.Context, set backupSet, homes []volumes.Hel
 		}
 		if m.made != nil && m.err == nil {
 			m.err = m.maintain(ctx, spared[m.ID], known)
+		}
+	}
+}
+
+// attemptSingly backs up each member by itself if their common snapshot has failed, so that a database which is too large
+// for its mirror does not cost the uploads their backups. It also shows which volume is the cause.
+func (b *backups) attemptSingly(ctx context.Context, set backupSet) {
+	failed := slices.DeleteFunc(slices.Clone(set), func(m *member) bool {
+		return !errors.Is(m.err, treesync.ErrNoRoom) && !errors.Is(m.err, treesync.ErrPause)
+	})
+	if len(failed) < 2 {
+		return
+	}
+	together := failed[0].err
+	for _, m := range failed {
+		m.err = nil
+		b.attempt(ctx, backupSet{m})
+	}
+	if !slices.ContainsFunc(failed, func(m *member) bool { return m.err != nil }) {
+		// Each fits alone. These backups are better than none, but a database may not start from them.
+		for _, m := range failed {
+			if m.made != nil {
+				m.err = fmt.Errorf("%w; it was backed up without the task's other volumes", together)
+			}
 		}
 	}
 }

@@ -170,6 +170,19 @@ func TestRule_ABackupNeedsLocalSpaceOnlyForFilesThatChange(t *testing.T) {
 	treetest.Equal(t, a.Path("pg"), restored(t, c, b, req, made.ID))
 }
 
+func TestBackupSet_GoesOnWithoutAVolumeWhoseMirrorDoesNotFit(t *testing.T) {
+	c, a, b := pair(t)
+	a.onExt4(t, c)
+	req, log := withLog(t, c)
+	must(t, os.WriteFile(a.Path("wal")+"/f", []byte("log"), 0o600))
+	a.fillShare(t, "database", 55)
+	a.freeze = func(context.Context) error { return os.Chtimes(a.Path("pg")+"/database", time.Now(), time.Now()) }
+	if _, err := c.Backup(t.Context(), "a", req); err == nil || log.err != nil {
+		t.Fatalf("the database has %v and the other volume %v, want only the first to fail", err, log.err)
+	}
+	treetest.Equal(t, a.Path("wal"), restored(t, c, b, req.With[0], log.made.ID))
+}
+
 func TestBackup_StoresEveryFileAsItWasAtTheFreeze(t *testing.T) {
 	for _, phase := range []string{"while it is read", "just before the freeze", "after the freeze"} {
 		t.Run(phase, func(t *testing.T) { changeIdleFiles(t, phase) })
@@ -254,5 +267,19 @@ func TestMirrorShortages_NameADatabaseThatWillNotFit(t *testing.T) {
 	_, err = c.List(t.Context(), "a")
 	if got := measure(); err != nil || len(got) > 0 {
 		t.Errorf("with a dump: %+v, %v", got, err)
+	}
+}
+
+func TestMirrorShortages_NameAVolumeWithTooManyFiles(t *testing.T) {
+	c, a, _ := pair(t)
+	a.onExt4(t, c)
+	_, listErr := c.List(t.Context(), "a", at(1).ID)
+	space, err := room.Measure(a.Dir())
+	must(t, listErr, err)
+	for i := range space.Files / 2 {
+		must(t, os.WriteFile(fmt.Sprint(a.Path("pg"), "/", i), nil, 0o600))
+	}
+	if got := a.host.MeasureShortages(t.Context(), time.Now()); len(got) != 1 || !got[0].Inodes {
+		t.Errorf("got %+v", got)
 	}
 }

@@ -26,6 +26,8 @@ type MirrorShortage struct {
 	Volume string
 	// Changing is the size of those files, with those of the task's other volumes. Available is the space for them.
 	Changing, Available int64
+	// Inodes is set if they count inodes instead. The mirror needs one for every file.
+	Inodes bool
 }
 
 // churn watches the homes whose files are backed up.
@@ -76,10 +78,11 @@ func (h *Host) MirrorShortages(now time.Time) (all []MirrorShortage) {
 func (h *Host) findShortages(ctx context.Context, ids []string, now time.Time) map[string]MirrorShortage {
 	space, err := room.Measure(h.volumes.Dir())
 	free := max(space.Free-space.Reserve(), 0)
+	found := h.inodeShortages(ctx, ids, space)
 	anyVolumeFits := fitsWithMargin(space.Used, free)
 	if err != nil || anyVolumeFits || treesync.CanClone(h.volumes.Dir()) {
 		h.churn.files = nil
-		return nil
+		return found
 	}
 	// Images and earlier states give way to a mirror.
 	free += h.disk.owner.LastKnown(h.volumes.Dir()) + h.sizes.spare.Load()
@@ -99,7 +102,6 @@ func (h *Host) findShortages(ctx context.Context, ids []string, now time.Time) m
 		running = append(running, home)
 	}
 	h.churn.files = files
-	found := map[string]MirrorShortage{}
 	for _, home := range running {
 		// The volumes of a task need their mirrors at the same time. The one that needs most is named.
 		sum, needsMost := MirrorShortage{Volume: home.Name, Available: free}, true
@@ -112,6 +114,24 @@ func (h *Host) findShortages(ctx context.Context, ids []string, now time.Time) m
 		}
 		if needsMost && !fitsWithMargin(sum.Changing, sum.Available) {
 			found[home.ID] = sum
+		}
+	}
+	return found
+}
+
+// inodeShortages returns the volumes that have more files than their mirrors can get inodes for, by ID.
+func (h *Host) inodeShortages(ctx context.Context, ids []string, space room.Space) map[string]MirrorShortage {
+	found := map[string]MirrorShortage{}
+	if fitsWithMargin(space.Files-space.FreeFiles, space.FreeFiles) { // also without a limit, where both are 0
+		return found
+	}
+	for _, id := range ids {
+		if home, ok := h.volumes.Slot(id, volumes.Home); ok {
+			own, _ := treesync.Measure(ctx, home.Data)                 // A home that has gone has no files.
+			mirrored, _ := treesync.Measure(ctx, h.volumes.Mirror(id)) // It may have no mirror yet.
+			if available := space.FreeFiles + mirrored.Files; !fitsWithMargin(own.Files, available) {
+				found[id] = MirrorShortage{Volume: home.Name, Changing: own.Files, Available: available, Inodes: true}
+			}
 		}
 	}
 	return found

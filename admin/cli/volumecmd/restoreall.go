@@ -38,7 +38,7 @@ const (
 // RestoreAll restores the volumes of a swarm that has just been restored, one after the other, and returns an
 // outcome for each. It skips the volumes whose data has survived on a node.
 func RestoreAll(ctx context.Context, docker command.Cli, s backup.Summary) (outcomes []backup.Outcome) {
-	c := commands{docker}
+	c := commands{docker: docker}
 	began := time.Now()
 	hadOtherManagers := slices.ContainsFunc(s.Managers, func(m backup.Manager) bool { return m.ID != s.Restored.ID })
 	if !s.Rehearsal && len(s.Volumes) > 0 && hadOtherManagers {
@@ -84,6 +84,7 @@ func (c commands) bringBack(ctx context.Context, name string, rehearsal bool, be
 		return c.restoreAside(ctx, name, err)
 	}
 	if err == nil {
+		c.restoresAll = true
 		err = c.runRestore(ctx, name, api.RestoreRequest{Snapshot: plan.Backup.ID}, true)
 	}
 	if err == nil && plan.Backup.Dump && plan.Command == "" {

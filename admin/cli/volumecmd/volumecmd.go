@@ -20,7 +20,7 @@ func Extend(root *cobra.Command, docker command.Cli) {
 	if err != nil {
 		return
 	}
-	c := commands{docker}
+	c := commands{docker: docker}
 	for _, sub := range parent.Commands() {
 		switch sub.Name() {
 		case "ls":
@@ -39,7 +39,11 @@ func Extend(root *cobra.Command, docker command.Cli) {
 	}
 }
 
-type commands struct{ docker command.Cli }
+type commands struct {
+	docker command.Cli
+	// restoresAll is set while every volume is restored in turn, so that notes on a task's other volumes do not apply.
+	restoresAll bool
+}
 
 func path(name, verb string) string {
 	return strings.TrimSuffix("/skep/volumes/"+url.PathEscape(name)+"/"+verb, "/")

@@ -46,12 +46,27 @@ func (a *API) companions(ctx context.Context, s *store.Snapshot, v *object.Volum
 func (repo backupList) newestShared(list []object.Backup, others []companion) (b object.Backup, passedOver []object.Backup, err error) {
 	var lists [][]object.Backup
 	for _, c := range others {
-		lists = append(lists, c.choices)
+		lists = append(lists, c.excused(c.choices))
 	}
-	if i := volumes.SharedBackup(list, lists); i >= 0 {
+	if i := volumes.SharedBackup(repo.excused(list), lists); i >= 0 {
 		return list[i], list[i+1:], nil
 	}
 	return repo.newestGood(list)
+}
+
+// excused returns backups without the flaw of being small, if their volume may shrink. A queue that has emptied must not
+// send the database of its task back to the day on which it was last full.
+func (repo backupList) excused(list []object.Backup) []object.Backup {
+	if repo.volume == nil || !volumes.OptionsOf(repo.volume).MayShrink {
+		return list
+	}
+	list = slices.Clone(list)
+	for i, b := range list {
+		if b.Flaw == object.FlawShrunk || b.Flaw == object.FlawEmpty {
+			list[i].Flaw = ""
+		}
+	}
+	return list
 }
 
 // at returns the companion's backup of the same instant as b, or nil.

@@ -55,7 +55,7 @@ func (bp *backupPlanner) backupSteps(v *object.Volume) (steps []step) {
 		return nil
 	}
 	due := bp.backupDue(v)
-	if due {
+	if due && !slices.ContainsFunc(bp.usage.BackupSet(v), bp.isBeingChecked) {
 		steps = append(steps, bp.backupStep(v))
 	}
 	// A verification that no user has asked for waits while a backup is due. That backup replaces the
@@ -68,6 +68,13 @@ func (bp *backupPlanner) backupSteps(v *object.Volume) (steps []step) {
 
 func (bp *backupPlanner) inService(v *object.Volume) bool {
 	return bp.confirmed(v) && !rules.Halted(v) && !restoresOnHome(v)
+}
+
+// isBeingChecked reports whether a volume is out of service only until its home's next inventory, as after each step of
+// a move. Its set waits for that, because a backup without it would have no counterpart.
+func (bp *backupPlanner) isBeingChecked(stored *object.Volume) bool {
+	v := bp.byID[stored.ID]
+	return bp.healthy(v) && (!bp.surveyed(v) || !bp.confirmed(v))
 }
 
 // backupStep returns the step that backs up v with the rest of its backup set. If several of them are due, each has such

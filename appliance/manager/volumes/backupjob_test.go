@@ -60,3 +60,15 @@ func TestBackup_OfASetGivesEachVolumeItsOwnOutcome(t *testing.T) {
 		}
 	}
 }
+
+func TestBackupSteps_WaitForTheInventoryOfTheOtherVolume(t *testing.T) {
+	v := object.Volume{Target: "offsite", Options: map[string]string{"backup": "offsite"}, Backup: object.BackupStatus{Asked: 1}}
+	r := twoVolumes{pg: v, wal: v}.settle(t)
+	if steps := r.backups.backupSteps(r.byID["id"]); len(steps) != 1 || steps[0].with != "wal" {
+		t.Fatalf("got %+v, want one step with wal", steps)
+	}
+	delete(r.dirs, "wal")
+	if steps := r.backups.backupSteps(r.byID["id"]); len(steps) > 0 {
+		t.Errorf("got %+v while wal is unknown", steps)
+	}
+}
