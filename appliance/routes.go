@@ -11,10 +11,13 @@ import (
 	"skep/admin/dashboard"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/volumeapi"
 	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
 	"skep/appliance/manager/forecast"
 	"skep/appliance/nodeapi"
+	"skep/store"
+	"skep/store/object"
 )
 
 // routes returns every route that an unlocked node serves to its clients. mon supplies the health check and the
@@ -46,8 +49,12 @@ func (n *node) featureRoutes() []api.Route {
 
 func (n *node) forecasts() nodeapi.Forecasts {
 	const maxReply = 16 << 20
+	state := &swarmstate.State{Swarm: n.member.membership, Logger: n.logger}
 	return nodeapi.Forecasts{
-		State: &swarmstate.State{Swarm: n.member.membership, Logger: n.logger}, Leading: n.member.membership.Leading, Index: n.images.index, Reports: n.diagnosis.reports.All,
+		State: state, Leading: n.member.membership.Leading, Index: n.images.index, Reports: n.diagnosis.reports.All,
+		MissingPaths: func(ctx context.Context, s *store.Snapshot, services ...*object.Service) map[string][]string {
+			return (&volumeapi.Editor{State: state, Nodes: n.api.Nodes}).MissingPaths(ctx, s, services...) // n.api is set after the routes
+		},
 		Lookup: net.DefaultResolver.LookupNetIP,
 		AskLeader: func(ctx context.Context, node string) (map[string]forecast.Image, error) {
 			return remote.Get[map[string]forecast.Image](ctx, n.api.Nodes, node, nodeapi.ImageHoldersPath, maxReply)

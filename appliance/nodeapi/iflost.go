@@ -31,7 +31,8 @@ const (
 	ImageHoldersPath = "/skep/image-holders"
 	// maxForecast limits the objects that one request for all nodes reads: the forecast for each reads the whole swarm.
 	maxForecast = 2_000_000
-	// lookupTimeout limits the DNS lookups of all sites together, and maxLookups how many run at a time.
+	// lookupTimeout limits the search for all sites in DNS and all paths on the nodes. maxLookups is how many DNS
+	// lookups run at a time.
 	lookupTimeout = time.Second
 	maxLookups    = 16
 )
@@ -48,6 +49,8 @@ type Forecasts struct {
 	// AskLeader gets [ImageHoldersPath] from a node.
 	AskLeader func(ctx context.Context, node string) (map[string]forecast.Image, error)
 	Reports   func(context.Context) problems.Reports
+	// MissingPaths asks the nodes for [forecast.Facts.Missing].
+	MissingPaths func(context.Context, *store.Snapshot, ...*object.Service) map[string][]string
 	// Lookup resolves a host name.
 	Lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
@@ -123,7 +126,12 @@ func (a Forecasts) facts(ctx context.Context, s *store.Snapshot) (f forecast.Fac
 	}
 	f = forecast.Facts{State: s, Now: time.Now(), Images: found, Unreached: map[string][]string{}, Relayed: map[string][]string{}}
 	reports := a.Reports(ctx)
-	f.DNS = a.lookUpSites(ctx, s)
+	ctx, cancel = context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	var lookups sync.WaitGroup
+	lookups.Go(func() { f.DNS = a.lookUpSites(ctx, s) })
+	f.Missing = a.MissingPaths(ctx, s, slices.Collect(s.Services.All())...)
+	lookups.Wait()
 	if reports.Unknown != "" {
 		unchecked = append(unchecked, "workers behind NAT were not checked: "+reports.Unknown)
 	}
@@ -142,8 +150,6 @@ func (a Forecasts) facts(ctx context.Context, s *store.Snapshot) (f forecast.Fac
 
 // lookUpSites returns the addresses of the sites' host names. It leaves out those that do not resolve in time.
 func (a Forecasts) lookUpSites(ctx context.Context, s *store.Snapshot) map[string][]netip.Addr {
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
 	found := map[string][]netip.Addr{}
 	var mu sync.Mutex
 	var g errgroup.Group

@@ -54,7 +54,8 @@ func firstEntries(dir string, n int) ([]fs.DirEntry, bool) {
 
 // HasNoData reports whether a directory is [Vacant], or has only the files that a deploy has uploaded.
 func (h *Host) HasNoData(dir string) bool {
-	return Vacant(dir) || h.uploads.Unchanged(dir) != ""
+	version, _ := h.uploads.Unchanged(dir)
+	return version != "" || Vacant(dir)
 }
 
 // isTransient reports whether a file is a socket, a pipe or a lock, which mean nothing once their process has exited.

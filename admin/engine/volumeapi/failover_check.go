@@ -2,6 +2,7 @@ package volumeapi
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 
@@ -47,47 +48,59 @@ func (ed *Editor) checkFailover(ctx context.Context, s *store.Snapshot, v *objec
 // soleSource returns the source of a service's bind mount that exactly one node has, and that node. It returns nothing
 // unless all nodes respond.
 func (ed *Editor) soleSource(ctx context.Context, s *store.Snapshot, svc *object.Service) (source, node string) {
-	// The route is for admins, but the paths are only those that this service mounts.
-	ctx = admin.WithPrincipal(ctx, admin.Principal{Name: "manager", Transport: "failover check", Role: admin.Admin})
-	ctx, cancel := context.WithTimeout(ctx, localTimeout)
-	defer cancel()
-	self := ed.State.Swarm.Info(ctx).NodeID
-	var asked []string
+	missing := ed.MissingPaths(ctx, s, svc)
+	if len(missing) < s.Nodes.Len() {
+		return "", "" // the silent node may have them all
+	}
 	for _, m := range object.MountsOf(&svc.Spec.TaskTemplate) {
-		if bindpaths.MayBeMissing(m) && !dockerpath.InData(m.Source) {
-			asked = append(asked, m.Source)
+		holders := slices.DeleteFunc(slices.Collect(maps.Keys(missing)), func(id string) bool { return slices.Contains(missing[id], m.Source) })
+		if len(holders) == 1 {
+			return m.Source, holders[0]
+		}
+	}
+	return "", ""
+}
+
+// MissingPaths asks the nodes that are up for the sources of some services' bind mounts. It returns those that a node
+// does not have, by its ID. A node that does not respond has no entry.
+func (ed *Editor) MissingPaths(ctx context.Context, s *store.Snapshot, services ...*object.Service) map[string][]string {
+	var asked []string
+	for _, svc := range services {
+		for _, m := range object.MountsOf(&svc.Spec.TaskTemplate) {
+			if bindpaths.MayBeMissing(m) && !dockerpath.InData(m.Source) && !slices.Contains(asked, m.Source) {
+				asked = append(asked, m.Source)
+			}
 		}
 	}
 	if len(asked) == 0 {
-		return "", ""
+		return nil
 	}
+	// The route is for admins, but the paths are only those that the services mount.
+	ctx = admin.WithPrincipal(ctx, admin.Principal{Name: "manager", Transport: "bind mounts", Role: admin.Admin})
+	ctx, cancel := context.WithTimeout(ctx, localTimeout)
+	defer cancel()
+	self := ed.State.Swarm.Info(ctx).NodeID
 	var mu sync.Mutex
-	holders := map[string][]string{} // by path
+	missing := map[string][]string{}
 	var g errgroup.Group
 	g.SetLimit(parallel)
 	for n := range s.Nodes.All() {
+		if !volumes.Up(s, n.ID) {
+			continue
+		}
 		g.Go(func() (err error) {
 			var has api.HostPaths
 			if n.ID == self {
 				has = existingPaths(dockerpath.Node{}, asked)
-			} else {
-				has, err = remote.Post[api.HostPaths](ctx, ed.Nodes, n.ID, api.HostPathsPath, api.HostPathsRequest{Paths: asked})
+			} else if has, err = remote.Post[api.HostPaths](ctx, ed.Nodes, n.ID, api.HostPathsPath, api.HostPathsRequest{Paths: asked}); err != nil {
+				return err
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			for _, path := range slices.Compact(slices.Sorted(slices.Values(has.Existing))) {
-				holders[path] = append(holders[path], n.ID)
-			}
-			return err
+			missing[n.ID] = slices.DeleteFunc(slices.Clone(asked), func(path string) bool { return slices.Contains(has.Existing, path) })
+			return nil
 		})
 	}
-	if g.Wait() != nil {
-		return "", "" // the silent node may have them all
-	}
-	for _, path := range asked {
-		if len(holders[path]) == 1 {
-			return path, holders[path][0]
-		}
-	}
-	return "", ""
+	_ = g.Wait() // the node that has failed has no entry
+	return missing
 }

@@ -35,6 +35,9 @@ type Facts struct {
 	Unreached map[string][]string
 	// Relayed has those that it can connect to, but that its tunnel reaches only through another manager.
 	Relayed map[string][]string
+	// Missing has the sources of bind mounts that a node has said it does not have, by its ID. A node that has not
+	// answered has no entry.
+	Missing map[string][]string
 	// DNS has the addresses of the host names in [Sites], as far as they could be looked up.
 	DNS map[string][]netip.Addr
 }

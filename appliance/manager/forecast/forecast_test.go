@@ -70,6 +70,20 @@ func address(candidates ...string) setup {
 	return func(s *testSwarm) { s.create(&object.Address{ID: "10.0.0.50", Holder: "m1", Candidates: candidates}) }
 }
 
+func config(s *swarm.ServiceSpec) {
+	s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/srv/conf", Target: "/conf", ReadOnly: true}}
+}
+
+// without has all nodes answer, and these say that they lack the source of config.
+func without(nodes ...string) setup {
+	return func(s *testSwarm) {
+		s.facts.Missing = map[string][]string{"m1": nil, "m2": nil, "m3": nil}
+		for _, name := range nodes {
+			s.facts.Missing[name] = []string{"/srv/conf"}
+		}
+	}
+}
+
 func site(constraints ...string) setup {
 	return func(s *testSwarm) {
 		s.create(&object.Proxy{ID: object.ProxyID, Enabled: true, Constraints: constraints})
@@ -179,6 +193,8 @@ func TestIfLost_SaysWhatThePlansDo(t *testing.T) {
 		"autolock":             {[]setup{autolock}, `skep swarm unlock`},
 		"local volume":         {[]setup{app(1, mounts(mount.TypeVolume, "d"))}, `^waits\napp waits: restarts 1 task on m2; without the data in d\n.*local volume d loses all`},
 		"folder":               {[]setup{app(1, mounts(mount.TypeBind, "/srv/d"))}, `if /srv/d exists there.*folder /srv/d loses all`},
+		"only path":            {[]setup{app(1, config), without("m2", "m3")}, `^waits\napp waits: no other node that suits it has /srv/conf`},
+		"second path":          {[]setup{app(1, config), without("m3")}, `^recovers\napp recovers: restarts 1 task on m2\n`},
 		"only image":           {[]setup{app(1), image(Image{Nodes: []string{"m1"}})}, `app waits: no other node has its image.*image \S+ loses all`},
 		"image by ID":          {[]setup{app(1, byID)}, `app waits: .* names by ID`},
 		"pulled image":         {[]setup{app(1), image(Image{Nodes: []string{"m1"}, InRegistry: true})}, `app recovers: .*if the registry`},

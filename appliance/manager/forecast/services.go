@@ -12,6 +12,7 @@ import (
 	"skep/admin/api"
 	"skep/appliance/manager/scheduler"
 	"skep/store"
+	"skep/store/bindpaths"
 	"skep/store/datapath"
 	"skep/store/homes"
 	"skep/store/object"
@@ -147,6 +148,8 @@ func (l *loss) obstacle(svc *object.Service, lost, next *object.Task) string {
 		return noQuorum
 	case next == nil:
 		return "its restart policy does not replace the task"
+	case l.missingEverywhere(lost) != "":
+		return "no other node that suits it has " + l.missingEverywhere(lost)
 	case assigned(next) && l.lacksImageByID(next):
 		return "no other node can fetch its image, which it names by ID"
 	case next.Status.State == swarm.TaskStateRunning:
@@ -160,6 +163,28 @@ func (l *loss) obstacle(svc *object.Service, lost, next *object.Task) string {
 		return "it " + wait.String()
 	}
 	return "" // it has a node, and only its restart delay has yet to pass
+}
+
+// missingEverywhere returns the source of a task's bind mount if each node that could otherwise take the task is missing
+// one, or "". A task that is rejected for that is tried on the next node, so one node with all of them is enough.
+func (l *loss) missingEverywhere(t *object.Task) (source string) {
+	rev := l.State.Revision(t.ServiceID, t.SpecVersion)
+	if rev == nil || !bindpaths.HasAny(&rev.Spec) {
+		return ""
+	}
+	suits := scheduler.Suits(rev)
+	for n := range l.after.Nodes.All() {
+		if !suits(n) {
+			continue
+		}
+		sources := bindpaths.SourcesOn(rev.Service, &rev.Spec, n)
+		i := slices.IndexFunc(sources, func(s string) bool { return slices.Contains(l.Missing[n.ID], s) })
+		if i < 0 {
+			return ""
+		}
+		source = sources[i]
+	}
+	return source
 }
 
 // strandedVolume describes a volume of a task that has stayed on the lost node, or returns "".
@@ -192,8 +217,10 @@ func (l *loss) caveats(t *object.Task, node string) (all []string) {
 		all = append(all, "without the data in "+homes.Name(l.State, homes.Trace{Task: t, Volume: name}))
 	}
 	if rev := l.State.Revision(t.ServiceID, t.SpecVersion); rev != nil && rev.Spec.ContainerSpec != nil {
+		missing, hasAnswered := l.Missing[node]
 		for _, m := range rev.Spec.ContainerSpec.Mounts {
-			if m.Type == mount.TypeBind && datapath.Is(m.Source) {
+			isThere := hasAnswered && bindpaths.MayBeMissing(m) && !slices.Contains(missing, m.Source)
+			if m.Type == mount.TypeBind && datapath.Is(m.Source) && !isThere {
 				all = append(all, "if "+m.Source+" exists there")
 			}
 		}

@@ -38,7 +38,7 @@ func (l *loss) simulate(ctx context.Context) error {
 	}
 	l.held = map[string]string{}
 	for _, n := range l.down {
-		tx, held := volumes.Foresee(f.Snapshot(), n.ID, l.Now)
+		tx, held := volumes.Foresee(f.Snapshot(), n.ID, l.Missing, l.Now)
 		maps.Copy(l.held, held)
 		if _, err := f.Propose(ctx, tx); err != nil {
 			return err

@@ -139,6 +139,27 @@ func TestRule_WhatADeployUploadedIsNotDataUntilATaskChangesIt(t *testing.T) {
 			t.Errorf("%s: the folder is vacant: %t, and the other volume: %t", name, pg, wal)
 		}
 	}
+	carry := func(spec *swarm.ServiceSpec) {
+		spec.TaskTemplate.ContainerSpec.Labels = map[string]string{labelspec.Versions: "pg=v1"}
+	}
+	carryInJob := func(spec *swarm.ServiceSpec) {
+		carry(spec)
+		spec.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}
+	}
+	moved := object.Volume{Copies: []object.VolumeCopy{{Node: "b", Epoch: 2, Taken: ago(time.Hour), Until: ago(-time.Hour)}}}
+	for name, c := range map[string]struct {
+		twoVolumes
+		vacant bool
+	}{
+		"a drain has left a copy":  {twoVolumes{pg: moved, uploaded: "v1", spec: carry}, true},
+		"an entrypoint runs chown": {twoVolumes{uploaded: "v1", reowned: true, spec: carry}, true},
+		"a job has run chown":      {twoVolumes{uploaded: "v1", reowned: true, spec: carryInJob}, false},
+		"a job has not":            {twoVolumes{uploaded: "v1", spec: carryInJob}, true},
+	} {
+		if got := c.settle(t).byID["id"].Vacant != 0; got != c.vacant {
+			t.Errorf("%s: the folder is vacant: %t", name, got)
+		}
+	}
 	watched := object.Volume{Vacant: ago(time.Minute)}
 	if (twoVolumes{pg: watched, wal: watched, nodes: map[string]string{"a": "stopped"}}).settle(t).byID["id"].Vacant != 0 {
 		t.Error("it stays vacant while its tasks run without Skep")

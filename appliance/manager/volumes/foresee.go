@@ -13,8 +13,15 @@ import (
 // other nodes did what they are asked. held says why volumes that are to fail over would not, by their IDs.
 //
 // It asks no node. What the leader has learnt of leases, images and the age of copies is in the records.
-func Foresee(s *store.Snapshot, lost string, now time.Time) (tx *store.Tx, held map[string]string) {
+// missing has the sources of bind mounts that nodes are known to lack, by the node's ID.
+func Foresee(s *store.Snapshot, lost string, missing map[string][]string, now time.Time) (tx *store.Tx, held map[string]string) {
 	r := newRound(s, newDisks(), now)
+	r.results = map[errandKey]result{}
+	for node, sources := range missing {
+		for _, source := range sources {
+			r.results[errandKey{findPath, node, source}] = result{missing: true}
+		}
+	}
 	held = map[string]string{}
 	var failing []*object.Volume
 	for _, v := range r.drafts {

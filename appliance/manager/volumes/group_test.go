@@ -30,6 +30,7 @@ type twoVolumes struct {
 	old bool
 	// uploaded is the version of a folder that the home of pg has unchanged, and spec changes the service.
 	uploaded string
+	reowned  bool
 	spec     func(*swarm.ServiceSpec)
 	// results are those of the errands.
 	results map[errandKey]result
@@ -46,7 +47,7 @@ func (g twoVolumes) settle(t *testing.T) *round {
 		for _, v := range []*object.Volume{&g.pg, &g.wal} {
 			v.Home, v.Epoch = "a", 2
 			tx.Create(v)
-			has["a"] = append(has["a"], volumerpc.Held{Ref: refOf(v), Role: volumerpc.Home, Vacant: strings.Contains(g.vacant, v.Name), Uploaded: g.uploaded})
+			has["a"] = append(has["a"], volumerpc.Held{Ref: refOf(v), Role: volumerpc.Home, Vacant: strings.Contains(g.vacant, v.Name), Uploaded: g.uploaded, Reowned: g.reowned})
 			for _, c := range v.Copies {
 				has[c.Node] = append(has[c.Node], volumerpc.Held{Ref: refOf(v), Role: volumerpc.Copy, Taken: c.Taken})
 			}

@@ -37,25 +37,35 @@ const (
 // mayBeVacant reports whether v's home has no data, and no user has asked to protect what it will get.
 func (mv *mover) mayBeVacant(v *object.Volume) bool {
 	home := mv.openHome(v)
-	mayHaveData := home == nil || !home.Vacant && !mv.isInRelease(v, home.Uploaded)
+	mayHaveData := home == nil || !home.Vacant && !mv.isInRelease(v, home)
 	if mayHaveData || mv.snap.Cluster().Level() < rules.GroupFormat { // a lower level cannot record it
 		return false
 	}
-	onlyOnHome := v.Target == "" && len(v.Copies) == 0
-	return onlyOnHome && len(mv.usage.Users(v)) > 0 && mv.usage.Protection(v).Copies < 2
+	// The spare copy that a move leaves for a day does not count. It is set aside if the volume starts again.
+	isUnprotected := v.Target == "" && len(standbyNodes([]*object.Volume{v})) == 0
+	return isUnprotected && len(mv.usage.Users(v)) > 0 && mv.usage.Protection(v).Copies < 2
 }
 
-// isInRelease reports whether the services of v can fill it again with the files of a version. Whichever task starts
+// isInRelease reports whether the services of v can fill it again with the files of its home. Whichever task starts
 // first must find files there, so each of them has to carry some version.
-func (mv *mover) isInRelease(v *object.Volume, version string) (found bool) {
+func (mv *mover) isInRelease(v *object.Volume, home *dir) (found bool) {
 	for _, user := range mv.usage.Users(v) {
 		carried, _ := labelspec.FolderVersions(user.Service.Spec.TaskTemplate.ContainerSpec.Labels) // a wrong label carries none
-		if carried[v.Name] == "" {
+		// An entrypoint repeats its chown on the next node, but a job does not.
+		mayHaveReowned := home.Reowned && !user.ReadOnly && runsJobs(user.Service)
+		if carried[v.Name] == "" || mayHaveReowned {
 			return false
 		}
-		found = found || carried[v.Name] == version
+		found = found || carried[v.Name] == home.Uploaded
 	}
 	return found
+}
+
+// runsJobs reports whether a service has tasks that run to completion, and do not start again after the loss of a node.
+func runsJobs(svc *object.Service) bool {
+	policy := svc.Spec.TaskTemplate.RestartPolicy
+	isNeverRestarted := policy != nil && policy.Condition == swarm.RestartPolicyConditionNone
+	return object.IsJob(svc.Spec.Mode) || isNeverRestarted || svc.Spec.Labels[labelspec.PreDeploy] != ""
 }
 
 // groupMayBeVacant is mayBeVacant for all volumes of v's group.

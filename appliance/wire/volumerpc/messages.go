@@ -65,6 +65,8 @@ type Held struct {
 	Vacant bool `json:",omitzero"`
 	// Uploaded is the version of a project's folder, if it has exactly the files that a deploy has uploaded.
 	Uploaded string `json:",omitzero"`
+	// Reowned is set if those files have got other owners or write permissions since.
+	Reowned bool `json:",omitzero"`
 	// LeftEmpty is set if it had no data when a task last left it, or when it was last looked at.
 	LeftEmpty bool `json:",omitzero"`
 	// Mirrored is set if it has a mirror.

@@ -43,17 +43,19 @@ type uploadAnswer struct {
 	// given is what the volume had been given at the time, and version that of its files, or "" if they are data.
 	given   filetree.State
 	version string
+	reowned bool
 	// stamp stands for the metadata of the files. It is empty if they must be hashed again.
 	stamp string
 	until time.Time
 }
 
 // Unchanged returns the version that a deploy has put into a volume's directory, if its files are still exactly those.
-// It returns "" if they are not, or if it cannot tell.
-func (u *Uploads) Unchanged(dir string) string {
+// It returns "" if they are not, or if it cannot tell. reowned is set if they have other owners or write permissions
+// than at first.
+func (u *Uploads) Unchanged(dir string) (version string, reowned bool) {
 	given := opened{dir: dir}.given()
 	if given.Given == "" {
-		return ""
+		return "", false
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -72,15 +74,17 @@ func (u *Uploads) Unchanged(dir string) string {
 		u.answers[dir] = answer
 	}
 	if answer.version != given.Given {
-		return ""
+		return "", false
 	}
-	return given.Given
+	return given.Given, answer.reowned
 }
 
 // update brings an answer up to date with the files in dir.
 func (u *Uploads) update(a *uploadAnswer, dir string) {
-	files, transient, stamp, ok := u.list(dir)
-	if ok && stamp != "" && stamp == a.stamp {
+	l, ok := listUploads(dir, u.IsTransient)
+	files := l.files
+	a.reowned = l.owners.differFromFirst(dir)
+	if ok && l.stamp != "" && l.stamp == a.stamp {
 		return
 	}
 	a.version = ""
@@ -96,7 +100,7 @@ func (u *Uploads) update(a *uploadAnswer, dir string) {
 	if !ok || slices.ContainsFunc(files, isByTask) {
 		return
 	}
-	for _, f := range transient {
+	for _, f := range l.transient {
 		if isSent(f) { // a project's small yarn.lock looks like a task's lock
 			files = append(files, f)
 		}
@@ -105,23 +109,30 @@ func (u *Uploads) update(a *uploadAnswer, dir string) {
 		files[i].Sum = sumOf(root, files[i].Path)
 	}
 	a.version = filetree.Version(files)
-	a.stamp = stamp
+	a.stamp = l.stamp
 }
 
-// list returns the files below dir, and their stamp unless one has only just changed. ok is false if they cannot be
-// listed, or are more than a deploy can upload.
-func (u *Uploads) list(dir string) (files, transient []filetree.File, stamp string, ok bool) {
+// uploadList describes the files of a volume without their content.
+type uploadList struct {
+	files, transient []filetree.File
+	owners           owners
+	// stamp is empty if a file has only just changed.
+	stamp string
+}
+
+// listUploads lists the files below dir. ok is false if that fails, or if they are more than a deploy can upload.
+func listUploads(dir string, isTransient func(fs.DirEntry) bool) (l uploadList, ok bool) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return nil, nil, "", false
+		return l, false
 	}
 	defer root.Close()
 	var used filetree.Usage
 	var newest time.Time
 	hash := sha256.New()
+	l.owners = owners{}
 	err = fs.WalkDir(root.FS(), ".", func(name string, d fs.DirEntry, err error) error {
-		used.Entries++
-		if err != nil || d.IsDir() {
+		if err != nil {
 			return err
 		}
 		info, err := d.Info()
@@ -129,13 +140,19 @@ func (u *Uploads) list(dir string) (files, transient []filetree.File, stamp stri
 			return err
 		}
 		f := fileOf(name, info)
-		if used.Size += f.Size; !used.Fits() {
+		used.Entries++
+		used.Size += f.Size
+		switch {
+		case !used.Fits():
 			return fs.SkipAll
-		}
-		if u.IsTransient(d) {
-			transient = append(transient, f)
-		} else {
-			files = append(files, f)
+		case d.IsDir():
+			l.owners.add(info)
+			return nil
+		case isTransient(d):
+			l.transient = append(l.transient, f)
+		default:
+			l.owners.add(info)
+			l.files = append(l.files, f)
 		}
 		stat, _ := info.Sys().(*syscall.Stat_t) // on Linux it is nothing else
 		changed := time.Unix(stat.Ctim.Unix())
@@ -146,7 +163,7 @@ func (u *Uploads) list(dir string) (files, transient []filetree.File, stamp stri
 		return err
 	})
 	if time.Since(newest) > settled {
-		stamp = string(hash.Sum(nil))
+		l.stamp = string(hash.Sum(nil))
 	}
-	return files, transient, stamp, err == nil && used.Fits()
+	return l, err == nil && used.Fits()
 }

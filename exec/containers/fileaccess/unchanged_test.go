@@ -2,6 +2,7 @@ package fileaccess_test
 
 import (
 	"io/fs"
+	"os"
 	"path"
 	"testing"
 
@@ -26,7 +27,7 @@ func TestUploads_AreUnchangedUntilATaskWrites(t *testing.T) {
 	} {
 		s, uploads := newSite(t, first), &fileaccess.Uploads{IsTransient: isLock}
 		s.write(c.writes)
-		if got := uploads.Unchanged(s.dir); (got == first.version()) != c.unchanged {
+		if got, _ := uploads.Unchanged(s.dir); (got == first.version()) != c.unchanged {
 			t.Errorf("after %s: got version %q", name, got)
 		}
 	}
@@ -35,7 +36,11 @@ func TestUploads_AreUnchangedUntilATaskWrites(t *testing.T) {
 	uploads.Unchanged(s.dir)
 	second := first.with(folder{"site.conf": "edited"})
 	s.update(second, second)
-	if got := uploads.Unchanged(s.dir); got != second.version() {
+	if got, reowned := uploads.Unchanged(s.dir); got != second.version() || reowned {
 		t.Errorf("after a deploy: got version %q, want %q", got, second.version())
+	}
+	s.must(os.Chmod(s.dir+"/sub", 0o777))
+	if got, reowned := (&fileaccess.Uploads{IsTransient: isLock}).Unchanged(s.dir); got == "" || !reowned {
+		t.Errorf("after a chmod: got version %q, and other permissions: %t", got, reowned)
 	}
 }

@@ -111,6 +111,9 @@ func (v opened) update(ctx context.Context, staging, version string, packed []by
 	if err = u.apply(change); err != nil {
 		return err
 	}
+	if u.first {
+		v.noteOwners()
+	}
 	for _, name := range change.Adopt {
 		markSent(v.Root, name, cmp.Or(base.Sums[name], next.Sums[name]), true)
 	}

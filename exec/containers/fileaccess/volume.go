@@ -251,6 +251,7 @@ func (v opened) noteAllSent(ctx context.Context) (string, error) {
 		markSent(v.Root, f.Path, f.Sum, false)
 		markImported(v.Root, f.Path)
 	}
+	v.noteOwners()
 	return version, v.keepManifest(filetree.NewManifest(files))
 }
 
