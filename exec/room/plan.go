@@ -99,16 +99,20 @@ func (s Spare) inGrace(now time.Time) bool {
 
 // Next returns the index of the spare to delete next, or -1. spares are those of one disk, ordered by kind.
 func Next(spares []Spare, space Space, d Demand, now time.Time) int {
-	var bytes, files [Mirror + 1]int64
+	var bytes, files, count [Mirror + 1]int64
 	for _, s := range spares {
 		bytes[s.Kind] += s.Size
 		files[s.Kind] += s.Files
+		count[s.Kind]++
 	}
 	free := space.usable()
 	canWait := free >= max(d.Free, space.Reserve())
 	for i, s := range spares {
 		// On a disk that is full of other things, the last few logs are worth more than their room.
 		isTrifle := s.Measure == nil && space.isTrifle(bytes[s.Kind], files[s.Kind])
+		// One large file frees nothing if only inodes are short, and others of its kind have far more.
+		hasFewFiles := s.Files > 0 && s.Files < files[s.Kind]/count[s.Kind]/10
+		isTrifle = isTrifle || hasFewFiles && space.Free >= max(d.Free, s.mark(space, now))
 		switch {
 		case s.Kind > d.UpTo:
 			return -1

@@ -40,6 +40,7 @@ func TestNext_TakesTheCheapestLossAndNoMore(t *testing.T) {
 		"inodes count":                    {spares: usual, free: 9000, freeFiles: 99, want: "cold warm build pulled release log state"},
 		"enough inodes":                   {spares: usual, free: 9000, freeFiles: 100},
 		"empty files free inodes":         {spares: manyAndLarge, free: 9000, freeFiles: 30, want: "many"},
+		"one large file frees no inodes":  {spares: []room.Spare{{Name: "dump", Kind: room.TaskLayer, Size: 200 * mb, Files: 5}, manyAndLarge[0]}, free: 9000, freeFiles: 30, want: "many"},
 		"but no bytes":                    {spares: manyAndLarge, free: 1700, want: "large"},
 		"a fresh build is waited for":     {spares: fresh, free: 1700},
 		"but not within the reserve":      {spares: fresh, free: 1500, want: "state"},
