@@ -7,7 +7,9 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 // HasAny reports whether a spec has a bind mount whose source must exist.
@@ -33,4 +35,24 @@ func SourcesOn(service swarm.Annotations, spec *swarm.TaskSpec, n *object.Node) 
 		}
 	}
 	return sources
+}
+
+// ExcludedByDeploy reports whether a service has the constraint by which a deploy keeps it off a node that was missing
+// one of its paths. Only the next deploy removes that.
+func ExcludedByDeploy(svc *object.Service, node string) bool {
+	spec := &svc.Spec.TaskTemplate
+	isProjectWithPaths := svc.Spec.Labels[volumes.StackLabel] != "" && HasAny(spec)
+	return isProjectWithPaths && spec.Placement != nil && slices.Contains(spec.Placement.Constraints, "node.id!="+node)
+}
+
+// Key returns a bind mount's source as a stack's Compose file has it, such as ./data, or "" if no deploy has stored that.
+func Key(s *store.Snapshot, svc *object.Service, source string) string {
+	if stored, ok := s.StackDecisions.Get(svc.Spec.Labels[volumes.StackLabel]); ok {
+		for _, d := range stored.Mounts {
+			if d.As == object.MountBind && d.Data == source {
+				return d.Source
+			}
+		}
+	}
+	return ""
 }

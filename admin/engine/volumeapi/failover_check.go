@@ -1,8 +1,11 @@
 package volumeapi
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"sync"
 
@@ -32,33 +35,56 @@ func (ed *Editor) checkFailover(ctx context.Context, s *store.Snapshot, v *objec
 	if hadOption || !volumes.OptionsOf(v).Failover || s.Nodes.Len() < 2 {
 		return nil
 	}
-	if data := homes.LocalData(s, svc); len(data) > 0 {
-		return conflict("volume %s cannot fail over: service %s also writes to %s, which would stay on the lost node. "+
-			"Keep that data in a volume with the driver %s, or list it in the service's label %s if the service can start without it",
-			v.Name, svc.Spec.Name, labelspec.DescribeData(data[0]), object.VolumeDriver, labelspec.Anywhere)
-	}
-	if source, node := ed.soleSource(ctx, s, svc); source != "" {
-		return conflict("volume %s cannot fail over: service %s bind-mounts %s, which only %s has. "+
-			"Copy it to the same path on another node, or upload it with the stack by adding 'x-skep: {./PATH: {as: files}}' to the Compose file. Then deploy again",
-			v.Name, svc.Spec.Name, source, volumes.NodeName(s, node))
+	if why := cmp.Or(localDataObstacle(s, svc), ed.pathObstacle(ctx, s, svc)); why != "" {
+		return conflict("volume %s cannot fail over: service %s %s", v.Name, svc.Spec.Name, why)
 	}
 	return nil
 }
 
-// soleSource returns the source of a service's bind mount that exactly one node has, and that node. It returns nothing
-// unless all nodes respond.
-func (ed *Editor) soleSource(ctx context.Context, s *store.Snapshot, svc *object.Service) (source, node string) {
+// localDataObstacle describes data that a service keeps on its node, with the remedy, or returns "".
+func localDataObstacle(s *store.Snapshot, svc *object.Service) string {
+	data := homes.LocalData(s, svc)
+	switch {
+	case len(data) == 0:
+		return ""
+	case path.IsAbs(data[0]) && svc.Spec.Labels[volumes.StackLabel] != "":
+		return fmt.Sprintf("bind-mounts %s without ':ro', and that would stay on the lost node. Add 'x-skep: {%s: {as: files}}' to the Compose file "+
+			"if the service only reads it, or 'x-skep: {%[2]s: {as: volume}}' if it writes there. Then deploy again", data[0], composeKey(s, svc, data[0]))
+	case path.IsAbs(data[0]):
+		return fmt.Sprintf("bind-mounts %s writable, and that would stay on the lost node. Keep its data in a volume with the driver %s. "+
+			"If the service only reads it, mount it read-only and copy it to another node", data[0], object.VolumeDriver)
+	}
+	return fmt.Sprintf("also writes to volume %s, which would stay on the lost node. Convert it with 'skep volume adopt %[1]s --node NODE', "+
+		"or list it in the service's label %s if the service can start without it", data[0], labelspec.Anywhere)
+}
+
+func composeKey(s *store.Snapshot, svc *object.Service, source string) string {
+	return cmp.Or(bindpaths.Key(s, svc, source), "./PATH")
+}
+
+// pathObstacle describes a bind mount of a service that only one node can provide, with the remedy. It returns "" if
+// there is none, or if a node does not respond.
+func (ed *Editor) pathObstacle(ctx context.Context, s *store.Snapshot, svc *object.Service) string {
 	missing := ed.MissingPaths(ctx, s, svc)
 	if len(missing) < s.Nodes.Len() {
-		return "", "" // the silent node may have them all
+		return "" // the silent node may have them all
 	}
 	for _, m := range object.MountsOf(&svc.Spec.TaskTemplate) {
 		holders := slices.DeleteFunc(slices.Collect(maps.Keys(missing)), func(id string) bool { return slices.Contains(missing[id], m.Source) })
-		if len(holders) == 1 {
-			return m.Source, holders[0]
+		allowed := slices.DeleteFunc(slices.Clone(holders), func(id string) bool { return bindpaths.ExcludedByDeploy(svc, id) })
+		switch {
+		case len(holders) == 1 && svc.Spec.Labels[volumes.StackLabel] != "":
+			return fmt.Sprintf("bind-mounts %s, which only %s has. Copy it to the same path on another node, or upload it with the stack by adding "+
+				"'x-skep: {%s: {as: files}}' to the Compose file. Then deploy again", m.Source, volumes.NodeName(s, holders[0]), composeKey(s, svc, m.Source))
+		case len(holders) == 1:
+			return fmt.Sprintf("bind-mounts %s, which only %s has. Copy it to the same path on another node, or make it a config or a secret",
+				m.Source, volumes.NodeName(s, holders[0]))
+		case len(allowed) == 1:
+			return fmt.Sprintf("is limited to %s, because the other nodes did not have its bind mounts at the last deploy. Deploy the stack again",
+				volumes.NodeName(s, allowed[0]))
 		}
 	}
-	return "", ""
+	return ""
 }
 
 // MissingPaths asks the nodes that are up for the sources of some services' bind mounts. It returns those that a node
@@ -97,7 +123,7 @@ func (ed *Editor) MissingPaths(ctx context.Context, s *store.Snapshot, services 
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			missing[n.ID] = slices.DeleteFunc(slices.Clone(asked), func(path string) bool { return slices.Contains(has.Existing, path) })
+			missing[n.ID] = slices.DeleteFunc(slices.Clone(asked), func(source string) bool { return slices.Contains(has.Existing, source) })
 			return nil
 		})
 	}

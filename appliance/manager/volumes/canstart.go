@@ -74,6 +74,21 @@ func (e *evidence) missingPath(group []*object.Volume, node string) string {
 	return ""
 }
 
+// missingMount is missingPath, but also names a node that a deploy has excluded for a path, and that has it by now.
+func (e *evidence) missingMount(group []*object.Volume, node string) string {
+	if why := e.missingPath(group, node); why != "" {
+		return why
+	}
+	for _, v := range group {
+		for _, user := range e.usage.Users(v) {
+			if bindpaths.ExcludedByDeploy(user.Service, node) {
+				return "it did not have a bind mount of service " + user.Service.Spec.Name + " at the last deploy: deploy the stack again"
+			}
+		}
+	}
+	return ""
+}
+
 // pendingPath names a bind mount's source for which a node has not been asked yet, or returns "".
 func (e *evidence) pendingPath(group []*object.Volume, node string) string {
 	for _, rev := range e.revisions(group) {

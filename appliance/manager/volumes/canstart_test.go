@@ -94,6 +94,21 @@ func TestGuard_ReportsAMountThatRulesAFailoverOutAtOnce(t *testing.T) {
 	}
 }
 
+func TestSuccessor_SaysThatOnlyADeployAdmitsANodeThatHasGotThePath(t *testing.T) {
+	l := newLeased()
+	l.v.Copies[0].Until = ago(-time.Hour)
+	l.v.Lease = nil
+	l.results = answers(map[string]string{"b": "no path", "c": "fit"})
+	l.more = service(func(spec *swarm.ServiceSpec) {
+		withConfig(spec)
+		spec.Labels = map[string]string{"com.docker.stack.namespace": "shop"}
+		spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id!=b", "node.id!=c"}}
+	}, swarm.TaskStateRunning)
+	if got := l.outcome(t); !strings.Contains(got, "c is refused because it did not have") {
+		t.Errorf("got %q", got)
+	}
+}
+
 type pathNodes struct {
 	volumerpc.Nodes
 	lacks bool

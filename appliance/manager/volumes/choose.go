@@ -128,6 +128,8 @@ func (e *evidence) wantedTasks(vs []*object.Volume) (tasks []*object.Task) {
 	return tasks
 }
 
+const orForce = ", or use skep volume move --force"
+
 // leftBehind returns which local data the tasks of a group of volumes would lose by a move, or nothing.
 func (e *evidence) leftBehind(group []*object.Volume) string {
 	for _, t := range e.wantedTasks(group) {
@@ -136,7 +138,7 @@ func (e *evidence) leftBehind(group []*object.Volume) string {
 			continue
 		}
 		if data := homes.Tie(e.snap, svc, t.Slot, group[0].Home); data != "" {
-			return fmt.Sprintf("service %s also has data in %s, which would stay on %s: keep that in a volume of the swarm, too, or use skep volume move --force",
+			return fmt.Sprintf("service %s also has data in %s, which would stay on %s: keep that in a volume of the swarm, too"+orForce,
 				svc.Spec.Name, data, e.name(group[0].Home))
 		}
 	}

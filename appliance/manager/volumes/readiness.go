@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -60,8 +61,10 @@ func (g *guardian) successor(group []*object.Volume) (node, why string) {
 		why = cmp.Or(why, reason)
 	}
 	if why == "" && g.mountsRuleOut(group) { // a deploy's constraints keep copies off the nodes that lack a path
-		other := g.possibleHomes(group[0])[0]
-		why = g.name(other) + " is refused because " + g.missingPath(group, other)
+		others := g.possibleHomes(group[0])
+		// A node that has got the paths since is the closest to being a standby.
+		other := others[max(slices.IndexFunc(others, func(node string) bool { return g.missingPath(group, node) == "" }), 0)]
+		why = g.name(other) + " is refused because " + g.missingMount(group, other)
 	}
 	return "", cmp.Or(why, "no other node has a standby copy")
 }
@@ -94,7 +97,8 @@ func (g *guardian) cannotFailOver(group []*object.Volume) string {
 			return "volume " + v.Name + " needs a user's choice"
 		}
 	}
-	return g.leftBehind(group)
+	// A move can be forced, but a failover cannot.
+	return strings.TrimSuffix(g.leftBehind(group), orForce)
 }
 
 // lacksQuorum returns why the managers would have no quorum after losing the node lost, or "". If assumedUp
@@ -169,7 +173,7 @@ func (g *guardian) tasksAhead(group []*object.Volume, node string) []*object.Tas
 // mountsRuleOut reports whether a mount of a group's tasks keeps them from starting on any other node.
 func (g *guardian) mountsRuleOut(group []*object.Volume) bool {
 	others := g.possibleHomes(group[0])
-	hasPaths := func(node string) bool { return g.missingPath(group, node) == "" }
+	hasPaths := func(node string) bool { return g.missingMount(group, node) == "" }
 	return len(others) > 0 && (g.leftBehind(group) != "" || !slices.ContainsFunc(others, hasPaths))
 }
 
