@@ -31,7 +31,8 @@ func TestNodeAdd_InstallsAnEmulatedDebian(t *testing.T) {
 	tool(t, "", "testdata/debian/disk.sh", m.dir, "", "--server", ssh.Dir+"/key")
 	m.switchOn(t, "first")
 	m.until("^active", m.shell("systemctl is-active ssh"))
-	m.once("", m.shell("echo alice:y | chpasswd && ufw limit ssh && ufw --force enable")) // the laptop's terminal answers y
+	// The laptop's terminal answers y, and port 23 has this test's shell.
+	m.once("", m.shell("echo alice:y | chpasswd && ufw limit ssh && ufw allow 23 && ufw --force enable"))
 	const add = "skep node add --timeout 2m ssh://alice@debian"
 	m.once("(?s)password for alice.*UDP port 4789 do not pass.*on debian: ufw allow from "+manager.Addr.String(), failing(typed(add)))
 	m.once("1 manager and 1 worker", typed(add+" --open-firewall"))
