@@ -3,7 +3,6 @@ package appliance
 import (
 	"context"
 	"log/slog"
-	"os"
 	"slices"
 	"strings"
 
@@ -18,6 +17,7 @@ import (
 	"skep/appliance/nodefile/apply"
 	"skep/appliance/status"
 	"skep/appliance/volumehost"
+	"skep/appliance/wire/volumerpc"
 	"skep/exec/builder"
 	"skep/exec/cdi"
 	"skep/exec/containers"
@@ -152,11 +152,8 @@ func (w *workloads) openContainers(ctx context.Context) (err error) {
 	w.machine.host.OnNewDevices(w.member.describeAgain)
 	var paths status.HostPaths
 	w.volumeHost = volumehost.New(volumehost.Config{
-		LacksPath: func(ctx context.Context, source string) bool {
-			return paths.Lacks(ctx, source, func() bool {
-				_, err := os.Stat(w.dockerPaths().Source(source))
-				return err != nil
-			})
+		Stat: func(ctx context.Context, source string) volumerpc.PathKind {
+			return paths.Kind(ctx, source, w.dockerPaths().Source)
 		},
 		Volumes: w.volumes, Containers: w.containers, Tasks: w.tasks, Pull: w.images.fetch, Room: w.machine.room,
 		Leases: w.machine.leases(), NeedsKeeper: w.network.Keeper.MayBeNeeded,

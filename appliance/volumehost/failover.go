@@ -103,7 +103,10 @@ func (h *Host) Fetch(ctx context.Context, rev *object.Revision) error {
 	return h.pull(ctx, rev)
 }
 
-// LacksPath implements [volumerpc.Node].
-func (h *Host) LacksPath(ctx context.Context, source string) bool {
-	return h.lacksPath != nil && h.lacksPath(ctx, source)
+// Stat implements [volumerpc.Node].
+func (h *Host) Stat(ctx context.Context, source string) volumerpc.PathKind {
+	if h.stat == nil {
+		return ""
+	}
+	return h.stat(ctx, source)
 }

@@ -42,8 +42,8 @@ type Config struct {
 	Tasks *tasks.Executor
 	// Pull fetches the image of a revision, unless the node has it.
 	Pull func(context.Context, *object.Revision) error
-	// LacksPath reports whether the source of a bind mount is known to be missing. It may be nil.
-	LacksPath func(ctx context.Context, source string) bool
+	// Stat says what the source of a bind mount is. It may be nil.
+	Stat func(ctx context.Context, source string) volumerpc.PathKind
 	// Leases are those that the node holds or promises for. NeedsKeeper is called when one begins.
 	Leases      lease.Dir
 	NeedsKeeper func()
@@ -63,22 +63,22 @@ type Host struct {
 	*scratches
 	*restorer
 
-	volumes   *volumes.Store
-	lanes     *lanes
-	disk      *disk
-	sizes     sizes
-	churn     churn
-	pull      func(context.Context, *object.Revision) error
-	lacksPath func(ctx context.Context, source string) bool
-	uploads   fileaccess.Uploads
-	log       *slog.Logger
+	volumes *volumes.Store
+	lanes   *lanes
+	disk    *disk
+	sizes   sizes
+	churn   churn
+	pull    func(context.Context, *object.Revision) error
+	stat    func(ctx context.Context, source string) volumerpc.PathKind
+	uploads fileaccess.Uploads
+	log     *slog.Logger
 }
 
 var _ volumerpc.Node = (*Host)(nil)
 
 // New returns a host.
 func New(c Config) *Host {
-	h := &Host{volumes: c.Volumes, pull: c.Pull, lacksPath: c.LacksPath, log: c.Logger}
+	h := &Host{volumes: c.Volumes, pull: c.Pull, stat: c.Stat, log: c.Logger}
 	h.uploads.IsTransient = isTransient
 	h.lanes = &lanes{volumes: h.volumes, turns: map[laneKey]*turn{}}
 	h.disk = &disk{volumes: h.volumes, owner: c.Room}

@@ -130,3 +130,25 @@ func (ed *Editor) MissingPaths(ctx context.Context, s *store.Snapshot, services 
 	_ = g.Wait() // the node that has failed has no entry
 	return missing
 }
+
+// startObstacles returns the notes for a promotion whose tasks may not start on their new node. The user is about to
+// give up writes, and should know if that does not bring the service back.
+func (ed *Editor) startObstacles(ctx context.Context, s *store.Snapshot, v *object.Volume, node string) (notes []string) {
+	if v.Home == "" || v.Home == node {
+		return nil
+	}
+	var services []*object.Service
+	usage := volumes.NewUsage(s)
+	for _, m := range usage.Group(v) {
+		for _, user := range usage.Users(m) {
+			services = append(services, user.Service)
+		}
+	}
+	for _, source := range ed.MissingPaths(ctx, s, services...)[node] {
+		notes = append(notes, fmt.Sprintf("The tasks cannot start on %s until it has %s, which they bind-mount.", volumes.NodeName(s, node), source))
+	}
+	if v.NoFailover != "" && !volumes.Up(s, v.Home) { // only the leader knows about images
+		notes = append(notes, "It has not failed over by itself: "+v.NoFailover+".")
+	}
+	return notes
+}

@@ -66,6 +66,7 @@ func (a *API) proposePromotions(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	describeRecovery(&reply, s, edit.New, plan, found, backups)
+	reply.Notes = append(reply.Notes, a.startObstacles(ctx, s, edit.New, plan.Node)...)
 	return httpapi.WriteJSON(w, http.StatusOK, reply)
 }
 

@@ -198,6 +198,6 @@ func (n volumeNodes) Fetch(ctx context.Context, node string, _ *object.Revision)
 	return n.call(ctx, node, 100*time.Millisecond, func() error { return nil })
 }
 
-func (n volumeNodes) LacksPath(ctx context.Context, node, _ string) (bool, error) {
-	return false, n.call(ctx, node, 0, func() error { return nil })
+func (n volumeNodes) Stat(ctx context.Context, node, _ string) (volumerpc.PathKind, error) {
+	return volumerpc.PathFile, n.call(ctx, node, 0, func() error { return nil })
 }

@@ -66,8 +66,13 @@ func (e *evidence) revisions(group []*object.Volume) (all []*object.Revision) {
 func (e *evidence) missingPath(group []*object.Volume, node string) string {
 	for _, rev := range e.revisions(group) {
 		for _, source := range sourcesOn(e.snap, rev, node) {
-			if e.results[errandKey{findPath, node, source}].missing {
+			there, atHome := e.results[errandKey{findPath, node, source}].found, e.results[errandKey{findPath, group[0].Home, source}].found
+			bothKnown := there != "" && atHome != "" && atHome != volumerpc.PathMissing
+			switch {
+			case there == volumerpc.PathMissing:
 				return noPath(rev, source)
+			case bothKnown && there != atHome: // docker run -v makes a directory in place of a missing file
+				return fmt.Sprintf("it has %s at %s, where service %s bind-mounts %s: replace that", there, source, rev.Service.Name, atHome)
 			}
 		}
 	}
@@ -121,7 +126,11 @@ func (e *evidence) pathErrands() (all []errand) {
 		if len(revs) == 0 {
 			continue
 		}
-		for _, node := range e.possibleHomes(v) {
+		nodes := e.possibleHomes(v)
+		if len(nodes) > 0 && e.up(v.Home) {
+			nodes = append(nodes, v.Home) // it shows which paths are files
+		}
+		for _, node := range nodes {
 			for _, rev := range revs {
 				for _, source := range sourcesOn(e.snap, rev, node) {
 					all = append(all, errand{errandKey: errandKey{findPath, node, source}, again: findAgain})
@@ -144,13 +153,13 @@ func (e *evidence) possibleHomes(v *object.Volume) (nodes []string) {
 	return nodes
 }
 
-// lacksPath asks a node for a path. Version 1.1.0 cannot be asked, and is taken to have it.
-func lacksPath(ctx context.Context, nodes volumerpc.Nodes, node, source string) (bool, error) {
-	lacks, err := nodes.LacksPath(ctx, node, source)
+// statPath asks a node for a path. Version 1.1.0 cannot be asked, and is taken to have it.
+func statPath(ctx context.Context, nodes volumerpc.Nodes, node, source string) (volumerpc.PathKind, error) {
+	found, err := nodes.Stat(ctx, node, source)
 	if errdefs.IsNotImplemented(err) {
-		return false, nil
+		return "", nil
 	}
-	return lacks, err
+	return found, err
 }
 
 // prepare has a node pull the images of a volume's services, and fails unless it also has their bind mounts' sources.
@@ -158,11 +167,11 @@ func prepare(ctx context.Context, nodes volumerpc.Nodes, s *store.Snapshot, v *o
 	name := rules.NodeName(s, node)
 	for _, rev := range revisionsOf(s, rules.NewUsage(s), v) {
 		for _, source := range sourcesOn(s, rev, node) {
-			lacks, err := lacksPath(ctx, nodes, node, source)
+			found, err := statPath(ctx, nodes, node, source)
 			if err != nil {
 				return fmt.Errorf("look for %s on %s: %w", source, name, err)
 			}
-			if lacks {
+			if found == volumerpc.PathMissing {
 				return fmt.Errorf("%s is refused because %s", name, noPath(rev, source))
 			}
 		}

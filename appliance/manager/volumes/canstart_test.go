@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -33,11 +34,12 @@ func withConfig(spec *swarm.ServiceSpec) {
 	c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeBind, Source: "/srv/{{.Service.Name}}.conf", Target: "/conf", ReadOnly: true})
 }
 
-// answers returns the results of nodes that are "fit", or have "no path" or "no image".
+// answers returns the results of nodes that are "fit", or have "no path", "a directory" or "no image".
 func answers(nodes map[string]string) map[errandKey]result {
 	all := map[errandKey]result{}
+	kinds := map[string]volumerpc.PathKind{"no path": volumerpc.PathMissing, "a directory": volumerpc.PathDirectory}
 	for node, answer := range nodes {
-		all[errandKey{findPath, node, "/srv/db.conf"}] = result{missing: answer == "no path"}
+		all[errandKey{findPath, node, "/srv/db.conf"}] = result{found: cmp.Or(kinds[answer], volumerpc.PathFile)}
 		all[errandKey{fetchImage, node, ""}] = result{err: map[string]string{"no image": "denied"}[answer]}
 	}
 	return all
@@ -51,12 +53,13 @@ func TestRule_AStandbyIsANodeWhereTheTaskCanStart(t *testing.T) {
 		answers nodes
 		want    string
 	}{
-		"the first has the path":       {object.Volume{Options: onB.Options}, nodes{"b": "no path", "c": "fit"}, "c"},
-		"it is replaced for a path":    {onB, nodes{"b": "no path", "c": "fit"}, "b c"},
-		"it is replaced for an image":  {onB, nodes{"b": "no image", "c": "fit"}, "b c"},
-		"not by an unproven node":      {onB, nodes{"b": "no image"}, "b"},
-		"nor while a registry is down": {onB, nodes{"b": "no image", "c": "no image"}, "b"},
-		"a copy is better than none":   {object.Volume{Options: onB.Options}, nodes{"b": "no path", "c": "no path"}, "b"},
+		"the first has the path":         {object.Volume{Options: onB.Options}, nodes{"b": "no path", "c": "fit"}, "c"},
+		"it is replaced for a path":      {onB, nodes{"b": "no path", "c": "fit"}, "b c"},
+		"it is replaced for a directory": {onB, nodes{"a": "fit", "b": "a directory", "c": "fit"}, "b c"},
+		"it is replaced for an image":    {onB, nodes{"b": "no image", "c": "fit"}, "b c"},
+		"not by an unproven node":        {onB, nodes{"b": "no image"}, "b"},
+		"nor while a registry is down":   {onB, nodes{"b": "no image", "c": "no image"}, "b"},
+		"a copy is better than none":     {object.Volume{Options: onB.Options}, nodes{"b": "no path", "c": "no path"}, "b"},
 	} {
 		r := twoVolumes{pg: c.pg, spec: withConfig, results: answers(c.answers)}.settle(t)
 		if got := strings.Join(standbyNodes([]*object.Volume{r.byID["id"]}), " "); got != c.want {
@@ -73,6 +76,11 @@ func TestRule_AStandbyIsANodeWhereTheTaskCanStart(t *testing.T) {
 		t.Errorf("a drain moves it by %+v, want to c", move)
 	}
 
+	deployed := newLeased()
+	deployed.more = service(nil, swarm.TaskStateRunning)
+	if got, want := deployed.outcome(t), "first is held: b is still pulling"; !strings.HasPrefix(got, want) {
+		t.Errorf("after a deploy: got %q, want %q", got, want)
+	}
 	for answer, want := range map[string]string{"fit": "fails over", "no path": "b is refused because it does not have /srv/db.conf", "no image": "denied"} {
 		l := newLeased()
 		l.more = service(withConfig, swarm.TaskStateRunning)
@@ -111,11 +119,13 @@ func TestSuccessor_SaysThatOnlyADeployAdmitsANodeThatHasGotThePath(t *testing.T)
 
 type pathNodes struct {
 	volumerpc.Nodes
-	lacks bool
+	found volumerpc.PathKind
 	err   error
 }
 
-func (n pathNodes) LacksPath(context.Context, string, string) (bool, error) { return n.lacks, n.err }
+func (n pathNodes) Stat(context.Context, string, string) (volumerpc.PathKind, error) {
+	return n.found, n.err
+}
 
 func (pathNodes) Fetch(context.Context, string, *object.Revision) error { return nil }
 
@@ -126,7 +136,7 @@ func TestPrepare_AsksForThePathsAgain(t *testing.T) {
 		fails bool
 	}{
 		"it has the path":     {},
-		"the path is gone":    {nodes: pathNodes{lacks: true}, fails: true},
+		"the path is gone":    {nodes: pathNodes{found: volumerpc.PathMissing}, fails: true},
 		"it does not respond": {nodes: pathNodes{err: errdefs.ErrUnavailable}, fails: true},
 		"it runs 1.1.0":       {nodes: pathNodes{err: errdefs.ErrNotImplemented}},
 	} {

@@ -54,8 +54,8 @@ type result struct {
 	// err is empty after a success. failures counts those in a row.
 	err      string
 	failures int
-	// missing is the last answer to findPath.
-	missing bool
+	// found is the last answer to findPath.
+	found volumerpc.PathKind
 }
 
 const (
@@ -71,7 +71,7 @@ const (
 
 // next returns when e may run again after this result.
 func (res result) next(e *errand) time.Time {
-	if res.failures == 0 && res.missing {
+	if res.failures == 0 && res.found == volumerpc.PathMissing {
 		return res.at.Add(missAgain)
 	}
 	if res.failures == 0 {
@@ -106,12 +106,12 @@ func (k *keeper) runErrands(ctx context.Context, g *guardian) {
 func (k *keeper) beginErrand(ctx context.Context, s *store.Snapshot, e *errand) {
 	k.running[e.errandKey] = true
 	k.spawn(ctx, func() func() error {
-		missing, err := k.perform(ctx, s, e)
+		found, err := k.perform(ctx, s, e)
 		return func() error {
 			delete(k.running, e.errandKey)
-			res := result{at: time.Now(), err: text(err), missing: missing}
+			res := result{at: time.Now(), err: text(err), found: found}
 			if err != nil {
-				res.missing = k.results[e.errandKey].missing
+				res.found = k.results[e.errandKey].found
 				res.failures = k.results[e.errandKey].failures + 1
 			}
 			if res.failures == 1 && ctx.Err() == nil {
@@ -126,8 +126,8 @@ func (k *keeper) beginErrand(ctx context.Context, s *store.Snapshot, e *errand) 
 	})
 }
 
-// perform makes the request of an errand. missing is the answer to findPath.
-func (k *keeper) perform(ctx context.Context, s *store.Snapshot, e *errand) (missing bool, _ error) {
+// perform makes the request of an errand. found is the answer to findPath.
+func (k *keeper) perform(ctx context.Context, s *store.Snapshot, e *errand) (found volumerpc.PathKind, _ error) {
 	limit := errandTimeout
 	if e.purpose == fetchImage {
 		limit = pullTimeout
@@ -136,17 +136,17 @@ func (k *keeper) perform(ctx context.Context, s *store.Snapshot, e *errand) (mis
 	defer cancel()
 	switch e.purpose {
 	case fetchImage:
-		return false, k.Nodes.Fetch(ctx, e.node, e.revision)
+		return "", k.Nodes.Fetch(ctx, e.node, e.revision)
 	case findPath:
-		return lacksPath(ctx, k.Nodes, e.node, e.subject)
+		return statPath(ctx, k.Nodes, e.node, e.subject)
 	case failOver:
-		return false, k.failOver(ctx, s, e.takeover)
+		return "", k.failOver(ctx, s, e.takeover)
 	default:
 		// Have a quorum confirm the leadership: a deposed leader could end a lease on which its successor relies.
 		if err := k.Leads(ctx); err != nil {
-			return false, err
+			return "", err
 		}
-		return false, k.Nodes.SetLease(ctx, e.node, e.change)
+		return "", k.Nodes.SetLease(ctx, e.node, e.change)
 	}
 }
 

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,7 +55,8 @@ func (g *guardian) verdict(group []*object.Volume) (due *takeover, why string) {
 	case node != first.Lease.Standby:
 		return nil, "its standby " + g.name(first.Lease.Standby) + " cannot take over, and no other one has a lease"
 	case !g.cannotServe(group):
-		return nil, ""
+		// After a deploy the lease stays, but the standby is not ready until it has the new image.
+		return nil, cmp.Or(g.pendingImage(group, node), g.pendingPath(group, node))
 	}
 	standby, _ := g.leaseOn(first, node)
 	lostFor := standby.Hearing.Silence

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"skep/appliance/wire/volumerpc"
 	"skep/store"
 	"skep/store/object"
 	rules "skep/store/volumes"
@@ -19,7 +20,7 @@ func Foresee(s *store.Snapshot, lost string, missing map[string][]string, now ti
 	r.results = map[errandKey]result{}
 	for node, sources := range missing {
 		for _, source := range sources {
-			r.results[errandKey{findPath, node, source}] = result{missing: true}
+			r.results[errandKey{findPath, node, source}] = result{found: volumerpc.PathMissing}
 		}
 	}
 	held = map[string]string{}

@@ -35,10 +35,20 @@ func (c *Client) Fetch(ctx context.Context, node string, rev *object.Revision) e
 	return err
 }
 
-// LacksPath implements [Nodes].
-func (c *Client) LacksPath(ctx context.Context, node, source string) (bool, error) {
-	r, err := c.do(ctx, node, request{Op: opLacksPath, Path: source})
-	return r.Lacks, err
+// PathKind is what a node has at a path. It is empty if the node cannot tell, as when a network share hangs.
+type PathKind string
+
+// The values of [PathKind].
+const (
+	PathMissing   PathKind = "nothing"
+	PathFile      PathKind = "a file"
+	PathDirectory PathKind = "a directory"
+)
+
+// Stat implements [Nodes].
+func (c *Client) Stat(ctx context.Context, node, source string) (PathKind, error) {
+	r, err := c.do(ctx, node, request{Op: opStat, Path: source})
+	return r.PathKind, err
 }
 
 // imageOf returns a revision with only the fields that a pull needs. The others, such as environment variables, may

@@ -258,8 +258,8 @@ type Nodes interface {
 	SetLease(ctx context.Context, node string, change LeaseChange) error
 	// Fetch has a node pull the image of a revision, unless it has it.
 	Fetch(ctx context.Context, node string, rev *object.Revision) error
-	// LacksPath reports whether a bind mount of source would fail on a node.
-	LacksPath(ctx context.Context, node, source string) (bool, error)
+	// Stat says what a bind mount of source would get on a node.
+	Stat(ctx context.Context, node, source string) (PathKind, error)
 	// DropMirror deletes the mirror of a home.
 	DropMirror(ctx context.Context, node string, ref Ref) error
 	// Backup makes a backup on the home. If only a mend, the check or the removal of old backups has

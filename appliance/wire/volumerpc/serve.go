@@ -30,7 +30,7 @@ type Node interface {
 	DropMirror(ctx context.Context, ref Ref) error
 	SetLease(ctx context.Context, change LeaseChange) error
 	Fetch(ctx context.Context, rev *object.Revision) error
-	LacksPath(ctx context.Context, source string) bool
+	Stat(ctx context.Context, source string) PathKind
 	Close(ctx context.Context, ref Ref) error
 	Demote(ctx context.Context, ref Ref, taken int64) error
 	SetAside(ctx context.Context, ref Ref, role Role, replaced bool) error
@@ -127,8 +127,8 @@ func (h handler) carryOut(ctx context.Context, l *link, req request) (r reply, e
 		err = h.node.SetLease(ctx, req.Lease)
 	case opFetch:
 		err = h.node.Fetch(ctx, req.Image)
-	case opLacksPath:
-		r.Lacks = h.node.LacksPath(ctx, req.Path)
+	case opStat:
+		r.PathKind = h.node.Stat(ctx, req.Path)
 	case opClose:
 		err = h.node.Close(ctx, req.Ref)
 	case opDemote:

@@ -44,7 +44,7 @@ const (
 	opVerify     = "verify"
 	opSetLease   = "set-lease"
 	opFetch      = "fetch"
-	opLacksPath  = "lacks-path"
+	opStat       = "stat"
 )
 
 // request has the arguments of all operations. Op says which operation it is, and the fields that it does not use are
@@ -89,7 +89,7 @@ type reply struct {
 	Backups   []object.Backup `json:",omitzero"`
 	Key       string          `json:",omitzero"`
 	Proof     Proof           `json:",omitzero"`
-	Lacks     bool            `json:",omitzero"`
+	PathKind  PathKind        `json:",omitzero"`
 	// With has the outcomes for [BackupRequest.With], by the volume's ID.
 	With map[string]reply `json:",omitzero"`
 	// Error is the text of an error, and Kind a key of kinds.
