@@ -191,6 +191,13 @@ func TestRule_WhatADeployUploadedIsNotDataUntilATaskChangesIt(t *testing.T) {
 	}
 	// Nobody has agreed to lose what the task wrote in its last seconds.
 	recent := object.Volume{Vacant: ago(time.Hour + time.Minute)}
+	withLocalData := func(spec *swarm.ServiceSpec) {
+		c := spec.TaskTemplate.ContainerSpec
+		c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Source: "rows", Target: "/rows"})
+	}
+	if home := (twoVolumes{pg: recent, wal: recent, spec: withLocalData, nodes: map[string]string{"a": "down"}}).settle(t).byID["id"].Home; home != "a" {
+		t.Errorf("the task has left its local volume for %s", home)
+	}
 	r := twoVolumes{pg: recent, wal: recent, nodes: map[string]string{"a": "down"}}.settle(t)
 	if j := (&job{snap: r.snap, v: r.byID["id"], step: step{ref: volumerpc.Ref{Epoch: 2}}}); j.v.Home != "b" || j.replacedByUser() {
 		t.Errorf("the home is %s, and the old files count as replaced by a user: %t", j.v.Home, j.replacedByUser())

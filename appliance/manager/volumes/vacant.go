@@ -119,6 +119,9 @@ func (mv *mover) leaveVacant(v *object.Volume) {
 	if slices.ContainsFunc(group, mayHaveData) || len(mv.wantedTasks(group)) == 0 {
 		return
 	}
+	if mv.leftBehind(group) != "" {
+		return // a database on a local volume would start empty, and its folder would then keep it on the new node
+	}
 	candidates, _ := mv.candidates(group, func(n *object.Node) string {
 		return cmp.Or(mv.refuses(group, n), mv.cannotStart(group, n.ID, mv.arrivals(group, n.ID)))
 	})
