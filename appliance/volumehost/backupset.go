@@ -126,9 +126,12 @@ func (b *backups) attemptSingly(ctx context.Context, set backupSet) {
 		return
 	}
 	together := failed[0].err
-	for _, m := range failed {
+	anyIsSaved := false
+	for _, m := range failed { // those that are due come first
 		m.err = nil
+		m.Optional = m.Optional && !anyIsSaved // it may be the cause, and is then to report that
 		b.attempt(ctx, backupSet{m})
+		anyIsSaved = anyIsSaved || m.made != nil
 	}
 	if !slices.ContainsFunc(failed, func(m *member) bool { return m.err != nil }) {
 		// Each fits alone. These backups are better than none, but a database may not start from them.

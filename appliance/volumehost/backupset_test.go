@@ -181,6 +181,14 @@ func TestBackupSet_GoesOnWithoutAVolumeWhoseMirrorDoesNotFit(t *testing.T) {
 		t.Fatalf("the database has %v and the other volume %v, want only the first to fail", err, log.err)
 	}
 	treetest.Equal(t, a.Path("wal"), restored(t, c, b, req.With[0], log.made.ID))
+
+	// A user asks for the small volume alone. The error belongs to the large one.
+	small := req.With[0]
+	req.With, req.Optional = nil, true
+	small.MaxPause, small.Report, small.With = req.MaxPause, req.Report, []volumerpc.BackupRequest{req}
+	if _, err := c.Backup(t.Context(), "a", small); err != nil || log.err == nil {
+		t.Errorf("the small volume has %v and the database %v, want only the second to fail", err, log.err)
+	}
 }
 
 func TestBackup_StoresEveryFileAsItWasAtTheFreeze(t *testing.T) {
