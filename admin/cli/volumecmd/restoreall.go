@@ -110,7 +110,8 @@ func restoredFrom(name string, plan api.VolumeRestore) backup.Outcome {
 			newest.ShortID(), api.Age(plan.Now, newest.Taken), size(newest.Size), standing(newest), name)
 	}
 	if n := len(plan.Unshared); n > 0 {
-		o.Detail += fmt.Sprintf("; the newer backup %s was passed over because another volume of the task has no good backup from its instant", plan.Unshared[n-1].ShortID())
+		o.Detail += fmt.Sprintf("; the newer backup %s was passed over because another volume of the task has no good backup from its instant: "+
+			"skep volume restore --snapshot %[1]s %[2]s takes it", plan.Unshared[n-1].ShortID(), name)
 	}
 	return o
 }

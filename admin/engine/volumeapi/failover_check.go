@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/moby/moby/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
@@ -33,6 +34,12 @@ func (ed *Editor) checkFailover(ctx context.Context, s *store.Snapshot, v *objec
 	hadOption := stored != nil && volumes.OptionsOf(stored).Failover
 	// On a single node the option only prepares for the nodes that will join.
 	if hadOption || !volumes.OptionsOf(v).Failover || s.Nodes.Len() < 2 {
+		return nil
+	}
+	// A job, or a service that is stopped or runs once, does not have to start on the standby.
+	policy := svc.Spec.TaskTemplate.RestartPolicy
+	runsOnce := policy != nil && policy.Condition == swarm.RestartPolicyConditionNone
+	if object.IsJob(svc.Spec.Mode) || object.ScaledToZero(&svc.Spec) || runsOnce {
 		return nil
 	}
 	if why := cmp.Or(localDataObstacle(s, svc), ed.pathObstacle(ctx, s, svc)); why != "" {

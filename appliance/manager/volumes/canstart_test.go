@@ -76,6 +76,15 @@ func TestRule_AStandbyIsANodeWhereTheTaskCanStart(t *testing.T) {
 		t.Errorf("a drain moves it by %+v, want to c", move)
 	}
 
+	seeded := newLeased()
+	seeded.more = service(func(spec *swarm.ServiceSpec) {
+		withConfig(spec)
+		spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+	}, swarm.TaskStateComplete)
+	seeded.results = map[errandKey]result{{findPath, "b", "/srv/db.conf"}: {found: volumerpc.PathMissing}}
+	if got, want := seeded.outcome(t), "first is held: ready"; got != want {
+		t.Errorf("with a service that has completed: got %q, want %q", got, want)
+	}
 	deployed := newLeased()
 	deployed.more = service(nil, swarm.TaskStateRunning)
 	if got, want := deployed.outcome(t), "first is held: b is still pulling"; !strings.HasPrefix(got, want) {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"skep/store"
 	"skep/store/object"
 	rules "skep/store/volumes"
@@ -29,12 +31,25 @@ func revisionsOf(s *store.Snapshot, usage *rules.Usage, v *object.Volume) (revs 
 		mode := user.Service.Spec.Mode.Replicated
 		runs := mode != nil && mode.Replicas != nil && *mode.Replicas > 0
 		rev := s.Revision(user.Service.ID, user.Service.SpecVersion)
-		wouldStart := runs && rev != nil
+		wouldStart := runs && rev != nil && !hasCompleted(s, user.Service)
 		if wouldStart && !slices.Contains(revs, rev) {
 			revs = append(revs, rev)
 		}
 	}
 	return revs
+}
+
+// hasCompleted reports whether the tasks of a service have run to their end, and its restart policy starts no others.
+func hasCompleted(s *store.Snapshot, svc *object.Service) bool {
+	policy := svc.Spec.TaskTemplate.RestartPolicy
+	if policy == nil || policy.Condition != swarm.RestartPolicyConditionNone && policy.Condition != swarm.RestartPolicyConditionOnFailure {
+		return false
+	}
+	tasks := slices.Collect(s.Tasks.By(store.ByService, svc.ID))
+	isComplete := func(t *object.Task) bool {
+		return t.Status.State == swarm.TaskStateComplete && t.SpecVersion == svc.SpecVersion
+	}
+	return slices.ContainsFunc(tasks, isComplete) && !slices.ContainsFunc(tasks, wanted)
 }
 
 // imageErrands returns an errand for each image that a standby needs. If a standby cannot start the tasks, the other
