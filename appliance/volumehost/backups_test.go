@@ -3,11 +3,11 @@ package volumehost_test
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -20,6 +20,7 @@ import (
 
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/room"
+	"skep/exec/treesync/treetest"
 	"skep/exec/volumes"
 	"skep/store/backupspec"
 	"skep/store/needs"
@@ -137,7 +138,7 @@ func TestVerify_FindsDamageThatTheNextBackupMends(t *testing.T) {
 	needs.Slow(t)
 	c, a, _ := pair(t)
 	ctx, req := t.Context(), backupRequest(t)
-	a.put(t, rand.Text()+strings.Repeat("x", 1000))
+	a.put(t, string(treetest.Bytes(1, 64<<10)))
 	made, err := c.Backup(ctx, "a", req)
 	must(t, err)
 	trial := volumerpc.Trial{Ref: req.Ref, Repository: req.Repository, Snapshot: made.ID, Scratch: true}
@@ -147,7 +148,13 @@ func TestVerify_FindsDamageThatTheNextBackupMends(t *testing.T) {
 	target, err := backupspec.ParseTarget(req.Target)
 	must(t, err)
 	packs, _ := filepath.Glob(target.Path + "/volumes/pg/data/*/*")
-	must(t, os.Truncate(packs[0], 20))
+	// The largest pack has the file's data. The next backup does not repeat the trees if the file has become idle since.
+	size := func(name string) int64 {
+		info, err := os.Stat(name)
+		must(t, err)
+		return info.Size()
+	}
+	must(t, os.Truncate(slices.MaxFunc(packs, func(a, b string) int { return int(size(a) - size(b)) }), 20))
 	if proof, failed := c.Verify(ctx, "a", trial); !errdefs.IsDataLoss(failed) || proof.Backup.Flaw != object.FlawDamaged {
 		t.Fatalf("got %+v, %v", proof, failed)
 	}
