@@ -50,8 +50,8 @@ type uploadAnswer struct {
 }
 
 // Unchanged returns the version that a deploy has put into a volume's directory, if its files are still exactly those.
-// It returns "" if they are not, or if it cannot tell. reowned is set if they have other owners or write permissions
-// than at first.
+// It returns "" if they are not, or if it cannot tell. reowned is set if they have other owners, write permissions or
+// empty directories than at first.
 func (u *Uploads) Unchanged(dir string) (version string, reowned bool) {
 	given := opened{dir: dir}.given()
 	if given.Given == "" {
@@ -146,12 +146,12 @@ func listUploads(dir string, isTransient func(fs.DirEntry) bool) (l uploadList, 
 		case !used.Fits():
 			return fs.SkipAll
 		case d.IsDir():
-			l.owners.add(info)
+			l.owners.add(name, info)
 			return nil
 		case isTransient(d):
 			l.transient = append(l.transient, f)
 		default:
-			l.owners.add(info)
+			l.owners.add(name, info)
 			l.files = append(l.files, f)
 		}
 		stat, _ := info.Sys().(*syscall.Stat_t) // on Linux it is nothing else

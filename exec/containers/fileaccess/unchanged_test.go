@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"syscall"
 	"testing"
 
 	"skep/exec/containers/fileaccess"
@@ -39,8 +40,15 @@ func TestUploads_AreUnchangedUntilATaskWrites(t *testing.T) {
 	if got, reowned := uploads.Unchanged(s.dir); got != second.version() || reowned {
 		t.Errorf("after a deploy: got version %q, want %q", got, second.version())
 	}
-	s.must(os.Chmod(s.dir+"/sub", 0o777))
-	if got, reowned := (&fileaccess.Uploads{IsTransient: isLock}).Unchanged(s.dir); got == "" || !reowned {
-		t.Errorf("after a chmod: got version %q, and other permissions: %t", got, reowned)
+	for name, change := range map[string]func(dir string) error{
+		"a chmod":         func(dir string) error { return os.Chmod(dir+"/sub", 0o777) },
+		"a mkdir":         func(dir string) error { return os.Mkdir(dir+"/cache", 0o755) },
+		"a fill by 1.1.0": func(dir string) error { return syscall.Removexattr(dir, "user.skep.owners") },
+	} {
+		s = newSite(t, first)
+		s.must(change(s.dir))
+		if got, reowned := (&fileaccess.Uploads{IsTransient: isLock}).Unchanged(s.dir); got == "" || !reowned {
+			t.Errorf("after %s: got version %q, and other owners: %t", name, got, reowned)
+		}
 	}
 }
