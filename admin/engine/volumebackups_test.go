@@ -62,6 +62,12 @@ func TestRestore_IsNotSentBackByAQueueThatHasEmptied(t *testing.T) {
 		"spool": {{ID: "spool1", Series: spool, Taken: 1}, {ID: "spool2", Series: spool, Taken: 2, Flaw: object.FlawShrunk}},
 	}
 	w.wouldRestore("", "pg2")
+
+	// Nor by one whose backups have failed for days, unless both are to be restored.
+	const day = 24 * 3600 * 1e9
+	w.backupsOf["pg"] = append(w.backupsOf["pg"], object.Backup{ID: "pg3", Series: pg, Taken: day}, object.Backup{ID: "pg4", Series: pg, Taken: 2 * day})
+	w.wouldRestore("", "pg4")
+	w.wouldRestore(`,"Together":true`, "pg2")
 }
 
 func TestRule_ARestorePicksBackupsThatBelongTogether(t *testing.T) {

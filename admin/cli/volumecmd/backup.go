@@ -165,9 +165,6 @@ func (c commands) runRestore(ctx context.Context, name string, req api.RestoreRe
 	if req.Together && len(r.With) == 0 {
 		return errors.New("the manager runs a version of Skep without '--together': update it, or stop the service and restore each volume by itself")
 	}
-	if c.restoresAll {
-		r.Notes = nil
-	}
 	c.describe(name, r)
 	if r.Replaces && req.Snapshot == "" {
 		c.offerNewer(ctx, r.Volume, r.Backup.Taken)

@@ -84,7 +84,6 @@ func (c commands) bringBack(ctx context.Context, name string, rehearsal bool, be
 		return c.restoreAside(ctx, name, err)
 	}
 	if err == nil {
-		c.restoresAll = true
 		err = c.runRestore(ctx, name, api.RestoreRequest{Snapshot: plan.Backup.ID}, true)
 	}
 	if err == nil && plan.Backup.Dump && plan.Command == "" {

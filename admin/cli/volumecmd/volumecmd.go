@@ -39,11 +39,7 @@ func Extend(root *cobra.Command, docker command.Cli) {
 	}
 }
 
-type commands struct {
-	docker command.Cli
-	// restoresAll is set while every volume is restored in turn, so that notes on a task's other volumes do not apply.
-	restoresAll bool
-}
+type commands struct{ docker command.Cli }
 
 func path(name, verb string) string {
 	return strings.TrimSuffix("/skep/volumes/"+url.PathEscape(name)+"/"+verb, "/")

@@ -129,7 +129,7 @@ func (q restoration) choose(repo backupList, into *object.Volume, others []compa
 	if err != nil {
 		return b, nil, err
 	}
-	return repo.newestShared(list, others)
+	return repo.newestShared(list, others, q.Together)
 }
 
 // loader returns the command that reads a dump into the volume of e on a node. Without one, the

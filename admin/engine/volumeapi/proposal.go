@@ -68,7 +68,7 @@ func (a *API) fallback(ctx context.Context, s *store.Snapshot, v *object.Volume)
 	}
 	// A volume that keeps its present data is no reason to go back to an older backup.
 	others := slices.DeleteFunc(a.companions(ctx, s, v, a.State.Swarm.Info(ctx).NodeID, v.Target), func(c companion) bool { return !volumes.Lost(s, c.volume) })
-	b, _, err := repo.newestShared(own, others)
+	b, _, err := repo.newestShared(own, others, false)
 	if err != nil {
 		return volumes.Fallback{Err: err}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"skep/admin/api"
 	"skep/store"
@@ -42,16 +43,24 @@ func (a *API) companions(ctx context.Context, s *store.Snapshot, v *object.Volum
 }
 
 // newestShared is [backupList.newestGood], but prefers a backup whose instant the companions have, too. Backups that
-// were made one by one, as by an earlier version, share none.
-func (repo backupList) newestShared(list []object.Backup, others []companion) (b object.Backup, passedOver []object.Backup, err error) {
+// were made one by one, as by an earlier version, share none. Unless mustShare is set, it does not go back far: a
+// companion whose backups have failed for weeks must not cost a database those weeks.
+func (repo backupList) newestShared(list []object.Backup, others []companion, mustShare bool) (b object.Backup, passedOver []object.Backup, err error) {
 	var lists [][]object.Backup
 	for _, c := range others {
 		lists = append(lists, c.excused(c.choices))
 	}
-	if i := volumes.SharedBackup(repo.excused(list), lists); i >= 0 {
+	if i := volumes.SharedBackup(repo.excused(list), lists); i >= 0 && (mustShare || !isLongOutdated(list[i], list[i+1:])) {
 		return list[i], list[i+1:], nil
 	}
 	return repo.newestGood(list)
+}
+
+// isLongOutdated reports whether several of the newer backups are good, and one is more than a missed night ahead of b.
+func isLongOutdated(b object.Backup, newer []object.Backup) bool {
+	const missedNight = 36 * time.Hour
+	good := slices.DeleteFunc(slices.Clone(newer), func(n object.Backup) bool { return n.Flaw != "" })
+	return len(good) > 1 && time.Duration(good[len(good)-1].Taken-b.Taken) > missedNight
 }
 
 // excused returns backups without the flaw of being small, if their volume may shrink. A queue that has emptied must not
