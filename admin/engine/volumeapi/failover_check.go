@@ -71,7 +71,7 @@ func composeKey(s *store.Snapshot, svc *object.Service, source string) string {
 
 // pathObstacle describes a bind mount of a service that only one node can provide, with the remedy. It returns "" if
 // there is none, or if a node does not respond.
-func (ed *Editor) pathObstacle(ctx context.Context, s *store.Snapshot, svc *object.Service) string {
+func (ed *Editor) pathObstacle(ctx context.Context, s *store.Snapshot, svc *object.Service) (excluded string) {
 	missing := ed.MissingPaths(ctx, s, svc)
 	if len(missing) < s.Nodes.Len() {
 		return "" // the silent node may have them all
@@ -86,12 +86,12 @@ func (ed *Editor) pathObstacle(ctx context.Context, s *store.Snapshot, svc *obje
 		case len(holders) == 1:
 			return fmt.Sprintf("bind-mounts %s, which only %s has. Copy it to the same path on another node, or make it a config or a secret",
 				m.Source, volumes.NodeName(s, holders[0]))
-		case len(allowed) == 1:
-			return fmt.Sprintf("is limited to %s, because the other nodes did not have its bind mounts at the last deploy. Deploy the stack again",
+		case len(allowed) == 1: // a deploy helps only if no later mount has one of the obstacles above
+			excluded = fmt.Sprintf("is limited to %s, because the other nodes did not have its bind mounts at the last deploy. Deploy the stack again",
 				volumes.NodeName(s, allowed[0]))
 		}
 	}
-	return ""
+	return excluded
 }
 
 // MissingPaths asks the nodes that are up for the sources of some services' bind mounts. It returns those that a node
