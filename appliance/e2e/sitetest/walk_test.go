@@ -152,6 +152,7 @@ func (w *walk) grow() {
 	w.onLaptop("node add")
 	w.onLaptop("address add")
 	w.pebble.SetAddresses(w.tb, w.site, w.floating)
+	w.pebble.SetAddresses(w.tb, "www.example.com", w.floating) // the README's site
 	w.stack = w.Edited("compose.yaml", "driver_opts")
 	w.Save("compose.yaml", w.stack)
 	w.keepsVisits(func() {
