@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -31,6 +32,7 @@ import (
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/room"
 	"skep/exec/volumes"
+	"skep/store"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
@@ -95,6 +97,9 @@ func (m *machine) boot() {
 	config.MachineRoutes = nodeapi.Forecasts{
 		State: &swarmstate.State{Swarm: config.Swarm, Logger: p.logger}, Leading: func() error { return nil }, Index: noImages{},
 		Reports: func(context.Context) problems.Reports { return problems.Reports{} },
+		// All simulated machines have the same paths, and there is no DNS.
+		MissingPaths: func(context.Context, *store.Snapshot, ...*object.Service) map[string][]string { return nil },
+		Lookup:       func(context.Context, string, string) ([]netip.Addr, error) { return nil, nil },
 	}.Routes()
 	api, err := engine.New(config)
 	must(t, err)
