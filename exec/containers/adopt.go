@@ -83,6 +83,7 @@ func (e *Engine) adopt(ctx context.Context, c *instance) bool {
 		return false
 	}
 	c.conn, c.over = conn, make(chan struct{})
+	e.skipEarlierKills(c.id)
 	c.resumeVisit(e.cfg.Volumes)
 	e.procs.Release(c.id, c.st.Paused)
 	if c.st.Running && !c.st.Restarting && c.st.Pid == pid { // as nearly always; the runtime's state is slow to read

@@ -154,7 +154,7 @@ func newEngine(cfg Config, m runspec.Machine) *Engine {
 		procs: e.procs, nets: e.nets, mounts: e.mounts, jobs: e.jobs, shims: e.shims,
 	}
 	e.sqliteLogs = sqliteLogs{dirs: dirs, index: e.index, procs: e.procs, volumes: cfg.Volumes, logger: cfg.Logger}
-	e.shortage = &shortage{index: e.index, procs: e.procs, machine: procs.MachineKills()} // earlier kills are not news
+	e.shortage = &shortage{index: e.index, procs: e.procs, events: e.events, wake: make(chan struct{}, 1), machine: procs.MachineKills()}
 	e.signals = &signaller{dirs: dirs, procs: e.procs, events: e.events, runner: e.runner}
 	e.execs = &execs.Executor{
 		Dirs: dirs, Procs: e.procs, Nets: e.nets, Jobs: e.jobs, Shims: e.shims,
@@ -200,6 +200,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	if os.Getpid() == 1 {
 		wg.Go(func() { shim.ReapOrphans(ctx) })
 	}
+	wg.Go(func() { e.watchKills(ctx) })
 	for _, c := range e.found {
 		wg.Go(func() { e.resume(ctx, c) })
 		wg.Go(func() { e.resumeLog(ctx, c) })

@@ -24,6 +24,7 @@ func (e *Engine) supervise(ctx context.Context, c *instance) {
 	c.mu.Unlock()
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
+	defer e.beginWatch()()
 
 	health, stopHealth := context.WithCancel(ctx)
 	healthDone := make(chan struct{})
@@ -73,9 +74,7 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 		e.cfg.Logger.ErrorContext(ctx, "could not kill a container", "container", c.id[:12], "err", err)
 	}
 	oom := e.procs.OOMKilled(c.id)
-	if oom {
-		e.noteKills(c)
-	}
+	hasNewKills := oom && e.noteLastKills(c)
 	e.mergeLogs(ctx, c)
 	e.awaitSent(ctx, c)
 	e.clean(ctx, c.id)
@@ -97,7 +96,7 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 		e.cfg.Logger.WarnContext(ctx, "could not save the end of a container", "container", c.id[:12], "err", err)
 	}
 	c.ending.Lock()
-	if oom {
+	if hasNewKills {
 		e.events.Container(c, events.ActionOOM)
 	}
 	e.events.Die(c, next)

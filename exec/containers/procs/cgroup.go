@@ -1,6 +1,7 @@
 package procs
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/opencontainers/cgroups"
+	"github.com/opencontainers/cgroups/fscommon"
 	"github.com/opencontainers/cgroups/manager"
 	"github.com/opencontainers/runc/libcontainer"
 
@@ -129,28 +131,35 @@ func (t *Table) OOMKilled(id string) bool {
 	return counters(filepath.Join(dir, file))["oom_kill"] > 0
 }
 
-// KilledForMachine returns how many processes of a container the kernel has killed because the machine's
-// memory ran out. Those that the container's own limit has cost are not counted. limited says that it has one.
-func (t *Table) KilledForMachine(id string, limited bool) int {
+// Kills returns how many processes of a container the OOM killer has killed since the container's start, and whether
+// the cause was its own memory limit rather than the machine's memory. limit is 0 if it has none.
+func (t *Table) Kills(id string, limit int64) (count int, atLimit bool) {
 	m, err := t.cgroupManager(id)
 	if err != nil {
-		return 0
+		return 0, false
 	}
-	if !cgroups.IsCgroup2UnifiedMode() {
-		if limited { // version 1 does not tell the two causes apart
-			return 0
-		}
-		return counters(filepath.Join(m.Path("memory"), "memory.oom_control"))["oom_kill"]
+	if cgroups.IsCgroup2UnifiedMode() {
+		events := counters(filepath.Join(m.Path(""), "memory.events"))
+		return events["oom_kill"], events["oom"] > 0
 	}
-	events := counters(filepath.Join(m.Path(""), "memory.events"))
-	if events["oom"] > 0 { // it has reached its limit
-		return 0
+	dir := m.Path("memory")
+	count = counters(filepath.Join(dir, "memory.oom_control"))["oom_kill"]
+	if count == 0 || limit <= 0 {
+		return count, false
 	}
-	return events["oom_kill"]
+	// Version 1 does not record the cause. A container that was never near its limit was not killed for it.
+	peak, err := fscommon.GetCgroupParamInt(dir, "memory.max_usage_in_bytes")
+	return count, err != nil || peak >= limit/4*3
 }
 
 // MachineKills returns how many processes the kernel has killed for memory since its start.
-func MachineKills() int { return counters("/proc/vmstat")["oom_kill"] }
+func MachineKills() int {
+	b, _ := os.ReadFile("/proc/vmstat") // it is read every second, so the other 200 lines are not parsed
+	_, rest, _ := bytes.Cut(b, []byte("\noom_kill "))
+	number, _, _ := bytes.Cut(rest, []byte("\n"))
+	count, _ := strconv.Atoi(string(number))
+	return count
+}
 
 // counters reads a file with a name and a number in each line. One that cannot be read has none.
 func counters(file string) map[string]int {
