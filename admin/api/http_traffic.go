@@ -43,7 +43,7 @@ type HTTPTraffic struct {
 	Refused map[string]uint64
 	// Tasks are by the name of the service and the task's address. A task stays a while after its end.
 	Tasks map[string]map[netip.Addr]HTTPOutcomes `json:",omitempty"`
-	// Routes are those whose tasks have answered.
+	// Routes are those that have had requests.
 	Routes []RouteTraffic `json:",omitempty"`
 	// Unlogged counts the requests that the access log lacks.
 	Unlogged uint64 `json:",omitempty"`
@@ -53,10 +53,12 @@ type HTTPTraffic struct {
 	Fault string `json:",omitempty"`
 }
 
-// RouteTraffic has the times that a route's tasks took to begin their responses.
+// RouteTraffic has the times that a route's tasks took to begin their responses, and counts its requests.
 type RouteTraffic struct {
 	Service, Name string
 	Total, Recent latency.Histogram
+	// Errors are the requests with a status of 500 or above, and those for which the client waited in vain.
+	Requests, Errors uint64 `json:",omitempty"`
 }
 
 // HTTPOutcomes are those of the latest requests that one task has had from one proxy.

@@ -16,10 +16,12 @@ import (
 // status" reports a failing route. A few errors must not cause that report, and it must not flap, hence the thresholds
 // and delays below.
 
-// RouteStats has the times that a route's tasks took to begin their responses.
+// RouteStats has the times that a route's tasks took to begin their responses, and counts its requests.
 type RouteStats struct {
 	Service, Name string
 	Total, Recent latency.Histogram
+	// Errors are the requests with a status of 500 or above, and those for which the client waited in vain.
+	Requests, Errors uint64 `json:",omitempty"`
 }
 
 type routeKey struct{ service, name string }
@@ -29,6 +31,8 @@ type routeCounter struct {
 	backends []netip.AddrPort
 	times    *routeTimes // nil until the first response
 	health   routeHealth
+
+	requests, errors uint64
 }
 
 // routeTimes has one histogram for each of the last minutes, and one for the minute that has begun.

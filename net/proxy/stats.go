@@ -51,7 +51,7 @@ type Stats struct {
 	Services map[string]ServiceStats
 	// Refused counts connections, requests and datagrams by reason, such as [RefusedFull].
 	Refused map[string]uint64
-	// Routes are those whose tasks have answered.
+	// Routes are those that have had requests.
 	Routes []RouteStats `json:",omitempty"`
 	// Unlogged counts the requests that the access log lacks, because the node did not fetch them in time.
 	Unlogged uint64 `json:",omitempty"`
@@ -161,6 +161,12 @@ func (j *journal) record(e *entry) {
 	defer j.mu.Unlock()
 	c.add(class, period)
 	c.tasks.add(r)
+	if e.own != nil {
+		e.own.requests++
+		if failure(r) != "" && !r.impatient() {
+			e.own.errors++
+		}
+	}
 	if e.tried && !r.impatient() {
 		e.own.health.add(r.Time, failure(r))
 	}
@@ -222,9 +228,15 @@ func (j *journal) stats(now time.Time) Stats {
 		s.Services[name] = c.stats(j.period(now), now)
 	}
 	for key, c := range j.routes {
-		if c.times != nil {
-			s.Routes = append(s.Routes, RouteStats{Service: key.service, Name: key.name, Total: c.times.total, Recent: c.times.recent(j.minute(now))})
+		if c.requests == 0 {
+			continue
 		}
+		route := RouteStats{Service: key.service, Name: key.name, Requests: c.requests, Errors: c.errors}
+		if c.times != nil {
+			route.Total = c.times.total
+			route.Recent = c.times.recent(j.minute(now))
+		}
+		s.Routes = append(s.Routes, route)
 	}
 	s.Unlogged = j.unlogged
 	return s
