@@ -77,7 +77,10 @@ func (n monitor) sampleContainers() ([]exporter.Container, error) {
 	usages, err := n.Containers.Usages()
 	all := make([]exporter.Container, len(usages))
 	for i, u := range usages {
-		all[i] = exporter.Container(u)
+		all[i] = exporter.Container{
+			Name: u.Name, Labels: u.Labels, State: u.State, Health: u.Health, Started: u.Started, Restarts: u.Restarts, CPULimited: u.CPULimited,
+			Measured: u.Measured, CPU: u.CPU, Throttled: u.Throttled, Memory: u.Memory, MemoryLimit: u.MemoryLimit, Network: u.Network,
+		}
 	}
 	return all, err
 }

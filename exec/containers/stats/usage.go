@@ -31,6 +31,8 @@ type Usage struct {
 	Measured            bool
 	CPU, Throttled      time.Duration
 	Memory, MemoryLimit uint64 // bytes; the limit is 0 if there is none
+	// Read and Written are bytes of disk I/O. They are 0 if the kernel does not count them.
+	Read, Written uint64
 	// Network is the sum of its devices, nil without a network namespace of its own.
 	Network *container.NetworkStats
 }
@@ -62,6 +64,7 @@ func (r *usageReader) usage(t Target) (Usage, error) {
 	}
 	r.err = nil
 	r.readCgroup(t.Cgroup, &u)
+	r.readIO(t.Cgroup, &u)
 	if !mode.IsHost() && !mode.IsContainer() {
 		devices, err := interfaces(pid)
 		u.Network = sumOfDevices(devices)
@@ -91,6 +94,31 @@ func (r *usageReader) readCgroup(cgroup string, u *Usage) {
 		inactive = counterIn(r.read(r.root+"/memory"+cgroup+"/memory.stat"), "total_inactive_file ")
 	}
 	u.Memory -= min(inactive, u.Memory)
+}
+
+// readIO adds up the I/O on all devices. The controller is optional, so a missing file is no error.
+func (r *usageReader) readIO(cgroup string, u *Usage) {
+	defer func(earlier error) { r.err = earlier }(r.err)
+	if r.unified {
+		text := r.read(r.root + cgroup + "/io.stat")
+		u.Read = sumAfter(text, " rbytes=")
+		u.Written = sumAfter(text, " wbytes=")
+		return
+	}
+	text := r.read(r.root + "/blkio" + cgroup + "/blkio.throttle.io_service_bytes_recursive")
+	u.Read = sumAfter(text, " Read ")
+	u.Written = sumAfter(text, " Write ")
+}
+
+// sumAfter adds up the numbers that follow key, one per line.
+func sumAfter(text []byte, key string) (sum uint64) {
+	for line := range bytes.Lines(text) {
+		if _, rest, ok := bytes.Cut(line, []byte(key)); ok {
+			digits, _, _ := bytes.Cut(rest, []byte(" "))
+			sum += counterIn(digits, "")
+		}
+	}
+	return sum
 }
 
 // read returns a file's content, which is valid until the next call. os.ReadFile would
