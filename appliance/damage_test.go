@@ -60,6 +60,7 @@ func files() []file {
 		{"raft/*/raft.db", refuses, refuses, "raft"},
 		{"raft/*/snapshots/*", whole, whole, "raft"}, // the log has all of a young swarm
 		{"tasks", whole, tells, ""},
+		{"usage-history/*", whole, whole, ""},
 		{"volumes/*/volume.json", whole, tells, ""},
 	}
 }

@@ -42,6 +42,7 @@ type node struct {
 	workloads  *workloads
 	diagnosis  *diagnosis
 	configurer *configurer
+	history    *history
 
 	api *engine.API
 	// peers serves the part of the API that managers may use.
@@ -166,6 +167,7 @@ func (n *node) openUnlocked(ctx context.Context) error {
 	return n.open(ctx, []step{
 		{"keeper", n.network.TakeOverNames},
 		{"gossip", n.network.OpenGossip},
+		{"history", n.openHistory},
 		{"admin API", n.openAPI},
 		{"mounted sockets", func(ctx context.Context) error {
 			return remountSockets(ctx, n.workloads.containers, n.machine.cfg.Admin, n.logger)
@@ -224,6 +226,7 @@ func (n *node) parts() []part {
 		{"users", n.admission.access.Run},
 		{"starts of problems", n.diagnosis.startsFile().Run},
 		{"maintenance", n.workloads.endMaintenance},
+		{"usage history", n.history.usage.Run},
 	}
 }
 

@@ -39,6 +39,7 @@ func (n *node) featureRoutes() []api.Route {
 		n.workloads.diskSurvey().Routes(),
 		n.workloads.migrateRoutes(),
 		n.forecasts().Routes(),
+		n.history.routes(),
 		nodeapi.RebalanceRoutes(n.member.membership, n.logger),
 		n.admission.revoked.Routes(n.member.membership, n.admission.access.Refresh),
 		n.admission.access.Routes(n.member.membership),

@@ -94,6 +94,7 @@ func (n *node) newKeyRotation() *keystore.Rotation {
 		Parts: []membership.Sealed{
 			{Name: "containers", Reseal: n.workloads.containers.Reseal},
 			{Name: "audit", Reseal: func(ctx context.Context) error { return n.audits.main.Reseal(ctx) }},
+			n.sealedHistory(),
 		},
 		Changed: n.member.unlockKey.Update,
 		Logger:  n.logger.With("part", "keys"),

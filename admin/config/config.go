@@ -35,10 +35,15 @@ type Config struct {
 	OS         OS
 	Log        Log
 	Proxy      Proxy
+	// History is nil unless the file has the key, which older versions reject. See [Config.KeepsHistory].
+	History *bool
 	// Authorities sign the certificates of servers, besides those of the system.
 	Authorities []Material
 	Machine
 }
+
+// KeepsHistory reports whether the node records its usage and events.
+func (c *Config) KeepsHistory() bool { return c.History == nil || *c.History }
 
 // Swarm says how the node takes part in a swarm.
 type Swarm struct {

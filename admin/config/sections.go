@@ -32,6 +32,11 @@ func (d *decoder) config(c *Config) value {
 		{name: "network", value: d.network(&c.Network)},
 		{name: "os", effect: AtOnce, value: d.os(&c.OS)},
 		{name: "log", value: d.log(&c.Log)},
+		{
+			name: "history", effect: AtRestart, form: "true or false", byDefault: "true",
+			help:  "Whether the node records 14 days of [usage and events](history.md).",
+			value: d.optionalBoolean(&c.History),
+		},
 		{name: "proxy", effect: AtRestart, value: d.proxy(&c.Proxy)},
 		{
 			name: "authorities", effect: AtRestart, form: "[material]", byDefault: "none",

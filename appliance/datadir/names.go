@@ -22,6 +22,7 @@ func ownNames() []string {
 	return []string{
 		"access", "access-log", "admin-users", "audit", "audit-locked", "bin", "build", "containers", "front", "front.key", "growth", "images", "kek", "keystore",
 		"lock", "locked", "migrate", "network", "networks", "node-file", "os", "problems", "raft", "revoked", "run", "task-logs", "tasks",
+		"usage-history",
 	}
 }
 

@@ -51,6 +51,18 @@ func serviceRoutes() map[string]route {
 			summary: "Say what would happen if a node were lost now",
 			returns: jsonOf[api.NodeLoss](),
 		},
+		"GET /skep/history/usage": {
+			summary: "Show the resource usage of nodes, services, containers and HTTP routes in a period",
+			params: params{
+				text("since", "The start, as seconds since 1970 or RFC 3339, within the last 14 days. The default is an hour before the end."),
+				text("until", "The end. The default is now."),
+				text("node", "Only this node, by name or ID."),
+				text("name", "Only this service with its routes, or this container."),
+				text("step", "1m, 15m or 1h. The default is the shortest that suits a chart."),
+				integer("top", "The number of services, of containers and of routes. The default is 10."),
+			},
+			returns: jsonOf[api.UsageHistory](),
+		},
 		"GET /skep/disk": {
 			summary: "Show what uses the disks of the data directory",
 			params:  params{node},

@@ -19,12 +19,17 @@ import (
 
 // Get requests a path of another node and decodes at most limit bytes of its reply.
 func Get[T any](ctx context.Context, cl *Client, node, path string, limit int64) (T, error) {
-	return call[T](ctx, cl, http.MethodGet, node, path, limit, http.NoBody)
+	return Query[T](ctx, cl, node, path, nil, limit)
+}
+
+// Query is [Get] with parameters.
+func Query[T any](ctx context.Context, cl *Client, node, path string, query url.Values, limit int64) (T, error) {
+	return call[T](ctx, cl, http.MethodGet, node, url.URL{Path: path, RawQuery: query.Encode()}, limit, http.NoBody)
 }
 
 // Notify posts to a path of another node, which responds with an empty object.
 func Notify(ctx context.Context, cl *Client, node, path string) error {
-	_, err := call[struct{}](ctx, cl, http.MethodPost, node, path, httpapi.MaxJSON, http.NoBody)
+	_, err := call[struct{}](ctx, cl, http.MethodPost, node, url.URL{Path: path}, httpapi.MaxJSON, http.NoBody)
 	return err
 }
 
@@ -34,14 +39,14 @@ func Post[T any](ctx context.Context, cl *Client, node, path string, request any
 	if err != nil {
 		return reply, err
 	}
-	return call[T](ctx, cl, http.MethodPost, node, path, httpapi.MaxJSON, bytes.NewReader(body))
+	return call[T](ctx, cl, http.MethodPost, node, url.URL{Path: path}, httpapi.MaxJSON, bytes.NewReader(body))
 }
 
-func call[T any](ctx context.Context, cl *Client, method, node, path string, limit int64, body io.Reader) (v T, err error) {
+func call[T any](ctx context.Context, cl *Client, method, node string, target url.URL, limit int64, body io.Reader) (v T, err error) {
 	if cl.connect == nil {
 		return v, errors.New("this node cannot connect to other nodes")
 	}
-	u := url.URL{Scheme: "http", Host: net.JoinHostPort(node, "80"), Path: "/v" + httpapi.VersionString(PeerVersion) + path}
+	u := url.URL{Scheme: "http", Host: net.JoinHostPort(node, "80"), Path: "/v" + httpapi.VersionString(PeerVersion) + target.Path, RawQuery: target.RawQuery}
 	req, err := http.NewRequestWithContext(ctx, method, u.String(), body)
 	if err != nil {
 		return v, err
@@ -64,9 +69,17 @@ func call[T any](ctx context.Context, cl *Client, method, node, path string, lim
 	return v, nil
 }
 
+// ReplyError is an error that another node has replied with.
+type ReplyError struct {
+	Status  int
+	Message string
+}
+
+func (e ReplyError) Error() string { return e.Message }
+
 // replyError returns the error that another node replied with.
 func replyError(resp *http.Response) error {
 	var refusal common.ErrorResponse
 	_ = json.NewDecoder(io.LimitReader(resp.Body, httpapi.MaxJSON)).Decode(&refusal) // else the status is the text
-	return errors.New(cmp.Or(refusal.Message, resp.Status))
+	return ReplyError{Status: resp.StatusCode, Message: cmp.Or(refusal.Message, resp.Status)}
 }
