@@ -21,7 +21,7 @@ func groups() []group {
 			"status", "stack deploy", "stack rollback", "stack logs", "stack", "service", "stats", "exec", "volume", "secret", "http", "node", "dashboard",
 		}},
 		{"Operating Commands", []string{
-			"credentials", "context", "audit", "backup", "restore", "notify", "address", "node-file", "os", "network check",
+			"usage", "timeline", "credentials", "context", "audit", "backup", "restore", "notify", "address", "node-file", "os", "network check",
 		}},
 		{"Setup Commands", []string{"swarm", "migrate", "image write", "image config", "config check", "boot", "reset"}},
 	}

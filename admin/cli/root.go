@@ -12,6 +12,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/cli/examples"
+	"skep/admin/cli/historycmd"
 	"skep/admin/cli/httpcmd"
 	"skep/admin/cli/migrate"
 	"skep/admin/cli/nodefilecmd"
@@ -69,7 +70,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	servicecmd.ExtendUpdate(root, docker)
 	servicecmd.KeepLogOptions(root, docker)
 	root.AddCommand(dashboardCommand(docker), httpcmd.AddressCommand(docker))
-	root.AddCommand(migrate.Command(docker))
+	root.AddCommand(migrate.Command(docker), historycmd.UsageCommand(docker), historycmd.TimelineCommand(docker))
 	refuseSwapUpdates(root)
 	refuseHiddenTokens(root, docker)
 	extendUnlock(root, docker)

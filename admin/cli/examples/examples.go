@@ -100,6 +100,8 @@ func operation() map[string][]string {
 		"status":       {"skep status", "skep status --check --format json", "skep status --if-lost mgr2"},
 		"status ack":   {"skep status ack 3fa9c1d2", "skep status ack --for 7d disk-nearly-full", "skep status ack --list"},
 		"status unack": {"skep status unack 3fa9c1d2"},
+		"usage":        {"skep usage", "skep usage --since 02:00 --until 04:00", "skep usage shop_web --since 14d", "skep usage --node wrk1 --format json"},
+		"timeline":     {"skep timeline", "skep timeline shop_db --since 7d", "skep timeline --kind crash,oom"},
 		"dashboard":    {"skep dashboard", "skep dashboard --port 8080"},
 		"notify add":   {"skep notify add https://ntfy.sh/YOUR-TOPIC", "skep notify add --heartbeat https://hc-ping.com/YOUR-CHECK"},
 		"notify test":  {"skep notify test ntfy"},

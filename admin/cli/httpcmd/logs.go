@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	dockercli "github.com/docker/cli/cli"
@@ -91,8 +90,8 @@ func logsCommand(docker command.Cli) *cobra.Command {
 
 func (l *logs) choose(since, until, status, tail string, now time.Time) error {
 	var errs [6]error
-	l.filter.Since, errs[0] = parseTime("since", since, now)
-	l.filter.Until, errs[1] = parseTime("until", until, now)
+	l.filter.Since, errs[0] = apiclient.ParseTime("since", since, now)
+	l.filter.Until, errs[1] = apiclient.ParseTime("until", until, now)
 	l.filter.Statuses, errs[2] = api.ParseHTTPStatuses(status)
 	if l.filter.Slow < 0 {
 		errs[3] = errors.New("slow: want a duration such as 1s")
@@ -114,28 +113,6 @@ func parseTail(text string) (int, error) {
 		return 0, fmt.Errorf("tail: %.20q is not a number, or all", text)
 	}
 	return n, nil
-}
-
-// parseTime reads a time as docker logs does. One without a zone is local.
-func parseTime(option, text string, now time.Time) (time.Time, error) {
-	if text == "" {
-		return time.Time{}, nil
-	}
-	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
-		return now.Add(-ago), nil
-	}
-	if days, err := strconv.ParseUint(strings.TrimSuffix(text, "d"), 10, 16); err == nil && strings.HasSuffix(text, "d") {
-		return now.AddDate(0, 0, -int(days)), nil
-	}
-	if seconds, err := strconv.ParseUint(text, 10, 32); err == nil {
-		return time.Unix(int64(seconds), 0), nil
-	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateTime, time.DateOnly} {
-		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
-			return t, nil
-		}
-	}
-	return time.Time{}, fmt.Errorf("%s: %.40q is not a time such as 2026-12-27T09:30:00Z, or a duration such as 10m, 2h or 7d", option, text)
 }
 
 func (l *logs) open(ctx context.Context) error {

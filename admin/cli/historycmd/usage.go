@@ -1,0 +1,204 @@
+package historycmd
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+)
+
+// shownEvents is how many of the newest events the table ends with.
+const shownEvents = 20
+
+// usageReport is the output of "skep usage --format json". Fields are only added.
+type usageReport struct {
+	api.UsageHistory
+	Timeline api.Timeline
+}
+
+// UsageCommand returns "skep usage".
+func UsageCommand(docker command.Cli) *cobra.Command {
+	var o options
+	var step string
+	var top int
+	cmd := &cobra.Command{
+		Use:   "usage [OPTIONS] [SERVICE|CONTAINER]",
+		Short: "Show past CPU, memory, disk and request figures, busiest first",
+		Long: "Show past CPU, memory, disk and request figures, busiest first.\n\n" +
+			"Nodes keep 14 days, and the last two by the minute. With a name or --node, the figures are also listed over time. " +
+			"For a service or container, 100% is one CPU. For a node it is all CPUs.",
+		Args: dockercli.RequiresMaxArgs(1),
+
+		DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			now := time.Now()
+			pairs, err := o.parse(args, now)
+			if err != nil {
+				return err
+			}
+			var r usageReport
+			if err = get(cmd.Context(), docker, api.UsageHistoryPath, append(pairs, "step", step, "top", strconv.Itoa(top)), &r.UsageHistory); err != nil {
+				return err
+			}
+			if o.format == "table" {
+				pairs = append(pairs, "limit", strconv.Itoa(shownEvents))
+			}
+			if err = get(cmd.Context(), docker, api.TimelinePath, pairs, &r.Timeline); err != nil {
+				return err
+			}
+			if o.format == "json" {
+				return printJSON(docker.Out(), r)
+			}
+			r.print(docker.Out(), o, now)
+			return nil
+		},
+	}
+	o.addFlags(cmd)
+	cmd.Flags().StringVar(&step, "step", "", "Resolution: 1m, 15m or 1h. The default depends on the period")
+	cmd.Flags().IntVar(&top, "top", 10, "Number of services, of containers and of routes to show")
+	return cmd
+}
+
+func (r usageReport) print(out io.Writer, o options, now time.Time) {
+	c := clockFor(r.Since, now)
+	p := period{since: r.Since, step: time.Duration(r.StepSeconds) * time.Second, clock: c}
+	p.first, p.end = recordedSteps(r.Series)
+	switch {
+	case len(r.Series) > 0:
+		fmt.Fprintf(out, "Usage from %s to %s (%s), in steps of %d min. The charts show peaks.\n",
+			c.minute(p.start(p.first)), c.minute(p.start(p.end)), now.Format("MST"), r.StepSeconds/60)
+	case o.name != "":
+		fmt.Fprintf(out, "No service or container named %q was recorded from %s to %s. 'skep usage' lists the names.\n", o.name, c.minute(r.Since), c.minute(r.Until))
+	default:
+		fmt.Fprintf(out, "No samples from %s to %s. A node takes its first one within 20 seconds of its start.\n", c.minute(r.Since), c.minute(r.Until))
+	}
+	for _, t := range tables() {
+		series := slices.DeleteFunc(slices.Clone(r.Series), func(s api.UsageSeries) bool { return s.Kind != t.kind })
+		t.printSummary(out, p, series)
+		if n := r.Omitted[t.kind]; n > 0 {
+			fmt.Fprintf(out, "%d less busy ones are not shown: raise '--top'.\n", n)
+		}
+		isDetailed := o.name != "" || o.node != "" && (t.kind == api.SeriesNode || t.kind == api.SeriesDisk)
+		for _, s := range series {
+			if isDetailed {
+				t.printOverTime(out, p, s)
+			}
+		}
+	}
+	fmt.Fprintln(out)
+	printEvents(out, c, r.Timeline, "'skep timeline' lists all")
+	printGaps(out, c, r.Gaps, r.OnlyNode)
+}
+
+// period is the part of a reply that is shown: the steps from first to before end.
+type period struct {
+	since      time.Time
+	step       time.Duration
+	first, end int
+	clock      clock
+}
+
+func (p period) start(step int) time.Time { return p.since.Add(time.Duration(step) * p.step) }
+
+// recordedSteps leaves out the empty steps at both ends, so that a young swarm has charts that can be read.
+func recordedSteps(all []api.UsageSeries) (first, end int) {
+	first = -1
+	for _, s := range all {
+		for _, m := range s.Metrics {
+			for step, value := range m.Values {
+				if value != nil && (first < 0 || step < first) {
+					first = step
+				}
+				if value != nil {
+					end = max(end, step+1)
+				}
+			}
+		}
+	}
+	return max(first, 0), end
+}
+
+// groupSize returns how many steps to combine so that the period has at most n groups.
+func (p period) groupSize(n int) int { return max(1, (p.end-p.first+n-1)/n) }
+
+// peaks returns the highest value of each group of steps, or nil where a group has none.
+func (p period) peaks(m api.UsageMetric, size int) (all []*float64) {
+	points := m.Peaks
+	if points == nil {
+		points = m.Values
+	}
+	for start := p.first; start < p.end; start += size {
+		var peak *float64
+		for step := start; step < min(start+size, p.end, len(points)); step++ {
+			if points[step] != nil && (peak == nil || *points[step] > *peak) {
+				peak = points[step]
+			}
+		}
+		all = append(all, peak)
+	}
+	return all
+}
+
+func (t table) printSummary(out io.Writer, p period, series []api.UsageSeries) {
+	if len(series) == 0 {
+		return
+	}
+	fmt.Fprintln(out)
+	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	header := []string{strings.ToUpper(string(t.kind))}
+	for _, col := range t.summary {
+		header = append(header, col.title)
+	}
+	printRow(w, header...)
+	for _, s := range series {
+		cells := []string{title(s)}
+		for _, col := range t.summary {
+			cells = append(cells, col.cell(p, s))
+		}
+		printRow(w, cells...)
+	}
+	_ = w.Flush() // fails only if the output is closed
+}
+
+// printOverTime prints the peaks of one series in rows that fit a screen.
+func (t table) printOverTime(out io.Writer, p period, s api.UsageSeries) {
+	const maxRows = 30
+	size := p.groupSize(maxRows)
+	fmt.Fprintf(out, "\nPeaks of %s %s, by %d min:\n", t.kind, title(s), size*int(p.step/time.Minute))
+	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	metrics := slices.DeleteFunc(slices.Clone(t.overTime), func(name api.MetricName) bool { return s.Metrics[name].Values == nil })
+	header := []string{"TIME"}
+	var peaks [][]*float64
+	for _, name := range metrics {
+		header = append(header, strings.ToUpper(string(name)))
+		peaks = append(peaks, p.peaks(s.Metrics[name], size))
+	}
+	printRow(w, header...)
+	for row := 0; p.first+row*size < p.end; row++ {
+		cells := []string{p.clock.minute(p.start(p.first + row*size))}
+		for i, name := range metrics {
+			cells = append(cells, formatPoint(name, peaks[i][row]))
+		}
+		printRow(w, cells...)
+	}
+	_ = w.Flush() // fails only if the output is closed
+}
+
+// title adds the node to a name that other nodes may have, too.
+func title(s api.UsageSeries) string {
+	name := s.Name
+	if s.Kind == api.SeriesDisk || s.Kind == api.SeriesContainer {
+		name += " on " + strings.Join(s.Nodes, ", ")
+	}
+	return apiclient.Printable(name)
+}
