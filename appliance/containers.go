@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/config"
@@ -42,6 +43,8 @@ type workloads struct {
 	network *netStack
 	images  *imageParts
 	journal *eventlog.Journal
+	// publish takes the events of containers.
+	publish func(events.Message)
 	logger  *slog.Logger
 
 	exe         string // path of the program that starts containers
@@ -112,7 +115,7 @@ func (w *workloads) openContainers(ctx context.Context) (err error) {
 		DockerPaths:           w.dockerPaths(),
 		Within:                link.Within,
 		TakeLog:               w.keptLogs.Take,
-		Publish:               w.journal.Publish,
+		Publish:               w.publish,
 		Deadline:              w.machine.leases().Deadline,
 		ExecIDSuffix:          func() string { return swarmstate.NodeTag(w.member.membership.NodeID()) },
 		Started:               w.network.Keeper.MayBeNeeded,

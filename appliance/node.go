@@ -71,6 +71,7 @@ func newNode(cfg *config.Config, logs io.Writer) *node {
 	n.admission = &admission{machine: m, member: n.member, front: n.front, logger: logger}
 	n.images = &imageParts{machine: m, member: n.member, journal: n.journal, logger: logger.With("part", "images")}
 	n.workloads = &workloads{machine: m, member: n.member, network: n.network, images: n.images, journal: n.journal, logger: logger}
+	n.history = newHistory(n.workloads)
 	n.images.inUse = n.workloads.usersOf
 	n.diagnosis = &diagnosis{
 		machine: m, member: n.member, front: n.front, admission: n.admission, audits: n.audits,
@@ -227,6 +228,7 @@ func (n *node) parts() []part {
 		{"starts of problems", n.diagnosis.startsFile().Run},
 		{"maintenance", n.workloads.endMaintenance},
 		{"usage history", n.history.usage.Run},
+		{"timeline", n.history.timeline.Run},
 	}
 }
 

@@ -78,7 +78,6 @@ func TestRoutes_AreTheTableInReview(t *testing.T) {
 func nodeWithRoutes(t *testing.T) *node {
 	t.Helper()
 	n := newNode(&config.Config{}, io.Discard)
-	n.history = new(history)
 	n.machine.dir, n.machine.host, n.diagnosis.reports = new(datadir.Dir), new(status.Host), new(status.Exchange)
 	n.machine.nextBoot = &nextboot.Checker{Levels: new(nextboot.Levels)}
 	var err error

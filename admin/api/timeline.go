@@ -58,3 +58,10 @@ const (
 	EventProblem  EventKind = "problem"
 	EventResolved EventKind = "resolved"
 )
+
+// EventKinds returns all kinds of events.
+func EventKinds() []EventKind {
+	return []EventKind{
+		EventRelease, EventCrash, EventOOM, EventReboot, EventNode, EventElection, EventFailover, EventBackup, EventJob, EventDeletion, EventProblem, EventResolved,
+	}
+}

@@ -32,6 +32,8 @@ type Source struct {
 type Owner struct {
 	// Explain, unless it is nil, says what uses the disk of a directory.
 	Explain func(ctx context.Context, dir string) string
+	// OnDelete, unless it is nil, is told of each spare that was deleted for lack of space. It must not block.
+	OnDelete func(dir string, s Spare)
 
 	logger  *slog.Logger
 	sources []*source

@@ -43,6 +43,9 @@ func (o *Owner) record(dir string, s Spare, now time.Time) {
 	if s.Surplus {
 		return // it was beyond a limit of its source, which says nothing about the disk
 	}
+	if o.OnDelete != nil {
+		o.OnDelete(dir, s)
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.forgetLocked(now)

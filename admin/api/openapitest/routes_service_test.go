@@ -63,6 +63,18 @@ func serviceRoutes() map[string]route {
 			},
 			returns: jsonOf[api.UsageHistory](),
 		},
+		"GET /skep/history/timeline": {
+			summary: "List the releases, crashes, reboots, backups, problems and other events of a period",
+			params: params{
+				text("since", "The start, as seconds since 1970 or RFC 3339, within the last 14 days. The default is an hour before the end."),
+				text("until", "The end. The default is now."),
+				text("node", "Only the events that concern this node, by name or ID."),
+				text("name", "Only the events that concern this service, stack, container or volume."),
+				text("kind", "Only events of these kinds, separated by commas."),
+				integer("limit", "The number of events, of which the newest are kept. The default is 500, and the maximum 10000."),
+			},
+			returns: jsonOf[api.Timeline](),
+		},
 		"GET /skep/disk": {
 			summary: "Show what uses the disks of the data directory",
 			params:  params{node},

@@ -1,0 +1,213 @@
+package timeline
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+	"skep/store"
+	"skep/store/object"
+	"skep/store/pace"
+	"skep/store/replica"
+	"skep/store/volumes"
+)
+
+const (
+	// followInterval is the least time between two looks at the replica. It limits their cost in a busy swarm.
+	followInterval = 100 * time.Millisecond
+	// electionTime is how long a follower may be without a leader, and still know when the next one was elected.
+	electionTime = 20 * time.Second
+)
+
+// Replica is a manager's member of the Raft group.
+type Replica interface {
+	Since(after uint64) store.Changes
+	Read(context.Context) (*store.Snapshot, error)
+	Leader() string
+	LeaderChanged() <-chan struct{}
+	Stats() replica.Stats
+}
+
+// Follow records the events of the swarm until ctx ends. It runs on every manager.
+func (r *Recorder) Follow(ctx context.Context, member Replica) error {
+	if r.config.Disabled {
+		<-ctx.Done()
+	}
+	if err := r.awaitLoad(ctx); err != nil {
+		return err
+	}
+	// A replica that has just started replays its log, and passes through states that are long past.
+	for _, err := member.Read(ctx); err != nil; _, err = member.Read(ctx) {
+		if err := pace.Pause(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+	var leaders elections
+	state := newSwarmState()
+	for pace.Pause(ctx, followInterval) == nil {
+		leaderChanged := member.LeaderChanged()
+		changes := member.Since(state.snap.Index)
+		now := time.Now()
+		r.journal.add(now, state.advance(changes)...)
+		r.journal.add(now, leaders.observe(changes.Snapshot, member.Leader(), member.Stats().Term, r.config.Name(), now)...)
+		select {
+		case <-changes.Changed:
+		case <-leaderChanged:
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
+}
+
+// elections finds the elections in what one manager knows of the leader.
+type elections struct {
+	term uint64
+	// leader is the ID of the last leader. lost is since when there has been none, or zero.
+	leader string
+	lost   time.Time
+}
+
+// observe returns the record of a new term. An election has no time in the store, so each manager uses its own clock,
+// and the earliest counts. A follower that was stopped or cut off does not know the time, and records nothing.
+func (e *elections) observe(snap *store.Snapshot, leader string, term uint64, self string, now time.Time) []record {
+	if leader == "" && e.lost.IsZero() {
+		e.lost = now
+	}
+	if leader == "" || snap.Cluster() == nil {
+		return nil
+	}
+	before := *e
+	*e = elections{term: term, leader: leader}
+	name := volumes.NodeName(snap, leader)
+	hasWitnessed := before.term != 0 && (before.lost.IsZero() || now.Sub(before.lost) < electionTime)
+	if term == before.term || !hasWitnessed && name != self {
+		return nil
+	}
+	r := record{ID: identity("election", snap.Cluster().ID, snap.Cluster().Epoch, term), Revision: -now.UnixNano(), Shared: true}
+	r.TimelineEvent = api.TimelineEvent{Time: now, Kind: api.EventElection, Node: name, Text: fmt.Sprintf("manager %s was elected leader", name)}
+	if before.leader != "" && before.leader != leader {
+		r.OtherNodes = []string{volumes.NodeName(snap, before.leader)}
+		r.Text += " in place of " + r.OtherNodes[0]
+	}
+	if before.term != 0 && !before.lost.IsZero() && now.Sub(before.lost) >= time.Second {
+		r.Text += fmt.Sprintf(", after %s without a leader", lasted(before.lost, now))
+	}
+	return []record{r}
+}
+
+// swarmState derives records from the changes of the swarm's objects. Identities and times come from the objects, so
+// every manager derives the same records, and deriving one again changes nothing. The first changes are those from an
+// empty store: they yield the events that the objects still show.
+type swarmState struct {
+	snap *store.Snapshot
+	// lost has since when nodes are lost, by ID. An election makes such a node's state unknown before it returns.
+	lost map[string]time.Time
+}
+
+func newSwarmState() *swarmState {
+	return &swarmState{snap: store.New().Snapshot(), lost: map[string]time.Time{}}
+}
+
+func (s *swarmState) advance(changes store.Changes) (all []record) {
+	before, snap := s.snap, changes.Snapshot
+	s.snap = snap
+	for n := range changed(changes, object.KindNode, snap.Nodes) {
+		all = append(all, s.nodeRecords(n)...)
+	}
+	for release := range changed(changes, object.KindRelease, snap.Releases) {
+		all = append(all, releaseRecord(release))
+	}
+	for service := range changed(changes, object.KindService, snap.Services) {
+		was, _ := before.Services.Get(service.ID)
+		all = append(all, serviceRecords(snap, was, service, before.Index == 0)...)
+		all = append(all, jobRecords(snap, was, service)...)
+	}
+	for volume := range changed(changes, object.KindVolume, snap.Volumes) {
+		was, _ := before.Volumes.Get(volume.ID)
+		all = append(all, volumeRecords(snap, was, volume)...)
+	}
+	for b := range changed(changes, object.KindStateBackup, snap.StateBackups) {
+		all = append(all, backupRecords(record{Source: b.ID}, "the swarm's state to "+b.ID, b.Status)...)
+	}
+	for i := range all {
+		all[i].Shared = true
+		if all[i].Failed {
+			all[i].Result = redact(snap, all[i].Services, all[i].Result)
+		}
+	}
+	return all
+}
+
+// changed returns the objects of a table that were created or updated.
+func changed[T object.Object](changes store.Changes, kind object.Kind, table *store.Table[T]) iter.Seq[T] {
+	if changes.All {
+		return table.All()
+	}
+	return func(yield func(T) bool) {
+		for _, key := range changes.Keys {
+			if key.Kind != kind {
+				continue
+			}
+			if o, exists := table.Get(key.ID); exists && !yield(o) {
+				return
+			}
+		}
+	}
+}
+
+func (s *swarmState) nodeRecords(n *object.Node) []record {
+	name, since := volumes.NodeName(s.snap, n.ID), time.Unix(0, n.StateSince)
+	r := record{ID: identity("node", n.ID, n.StateSince), Source: name}
+	r.TimelineEvent = api.TimelineEvent{Time: since, Kind: api.EventNode, Node: name}
+	lostAt, wasLost := s.lost[n.ID]
+	switch state := n.Status.State; {
+	case state == swarm.NodeStateDown, state == swarm.NodeStateDisconnected:
+		if !wasLost {
+			s.lost[n.ID] = since
+		}
+		r.Text = fmt.Sprintf("node %s is %s", name, state)
+		r.Result = string(object.NodeReasonOf(n.Status))
+		r.Failed = object.NodeReasonOf(n.Status) != object.NodeLeft
+	case state == swarm.NodeStateReady && wasLost:
+		delete(s.lost, n.ID)
+		r.Text = fmt.Sprintf("node %s is ready again after %s", name, lasted(lostAt, since))
+	default:
+		return nil
+	}
+	return []record{r}
+}
+
+// redact hides the swarm's secrets, and the environment of some services, in an error. That may quote the output of a
+// user's command, such as a dump or a health check.
+func redact(snap *store.Snapshot, services []string, text string) string {
+	if snap == nil || text == "" {
+		return text
+	}
+	hide := func(value string) {
+		const shortest = 6 // shorter values, such as "true", would hide ordinary words
+		if value = strings.Trim(value, "\"' \r\n"); len(value) >= shortest {
+			text = strings.ReplaceAll(text, value, "[hidden]")
+		}
+	}
+	for secret := range snap.Secrets.All() {
+		for line := range strings.Lines(string(secret.Spec.Data)) {
+			hide(line)
+			_, value, _ := strings.Cut(line, "=")
+			hide(value)
+		}
+	}
+	for _, name := range services {
+		if s, err := snap.Services.Find(name); err == nil {
+			for _, variable := range containerOf(&s.Spec).Env {
+				_, value, _ := strings.Cut(variable, "=")
+				hide(value)
+			}
+		}
+	}
+	return text
+}
