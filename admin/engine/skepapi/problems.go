@@ -95,7 +95,7 @@ func factsOf(s *store.Snapshot, id string) *serviceFacts {
 	}
 	f, status := &serviceFacts{service: o.Service, left: homes.Left(s, o), cron: o.Cron}, swarmstate.ServiceStatus(s, o)
 	f.service.ServiceStatus = status
-	f.updated = rollout.Paused(o.UpdateStatus) && allUpToDate(s, id)
+	f.updated = rollout.Paused(o.UpdateStatus) && allUpToDate(s, o)
 	// In an update, old tasks may make the number up while new ones fail.
 	settled := o.UpdateStatus == nil || o.UpdateStatus.CompletedAt != nil
 	// Only such a service has tasks that run although they are unhealthy.
@@ -119,15 +119,31 @@ func factsOf(s *store.Snapshot, id string) *serviceFacts {
 	return f
 }
 
-// allUpToDate reports whether every task of a service that is to run has its current spec.
-func allUpToDate(s *store.Snapshot, service string) bool {
+// allUpToDate reports whether the update of a service has no task left to replace.
+func allUpToDate(s *store.Snapshot, o *object.Service) bool {
 	known := map[string]bool{}
-	for t := range s.Tasks.By(store.ByService, service) {
-		if !object.Ended(t.DesiredState) && !swarmstate.UpToDate(s, t, known) {
+	for t := range s.Tasks.By(store.ByService, o.ID) {
+		if object.Ended(t.DesiredState) {
+			continue
+		}
+		// UpToDate ignores the placement, but an update also replaces the tasks on nodes that the new one excludes.
+		misplaced := t.SpecVersion != o.SpecVersion && !allowsNode(s, o.Spec.TaskTemplate.Placement, t.NodeID)
+		if misplaced || !swarmstate.UpToDate(s, t, known) {
 			return false
 		}
 	}
 	return true
+}
+
+// allowsNode reports whether a node has the constraints and one of the platforms of a placement, which may be nil.
+func allowsNode(s *store.Snapshot, p *swarm.Placement, node string) bool {
+	n, ok := s.Nodes.Get(node)
+	if p == nil || !ok {
+		return ok
+	}
+	constraints, _ := object.ParseConstraints(p.Constraints) // the API has validated them
+	hasPlatform := slices.ContainsFunc(p.Platforms, func(want swarm.Platform) bool { return object.PlatformMatches(want, n.Description.Platform) })
+	return object.Match(constraints, n) && (hasPlatform || len(p.Platforms) == 0)
 }
 
 func (s *serviceFacts) addTo(f *problems.Facts) {
