@@ -88,6 +88,11 @@ func TestMetrics_ShowTheSample(t *testing.T) {
 			tx.Create(&object.Task{ID: id, ServiceID: "job", NodeID: id, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}})
 		}
 	})
+	kept := leader()
+	kept.Membership.State = storetest.New(t).Write(t, func(tx *store.Tx) {
+		tx.Create(&object.Node{Node: swarm.Node{ID: "down", Status: swarm.NodeStatus{State: swarm.NodeStateDown}}})
+		tx.Create(&object.Task{ID: "kept", ServiceID: "db", NodeID: "down", DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}})
+	})
 	for _, c := range []struct{ text, prefix, want string }{
 		{scrape(leader(), nil), "skep_container_start_time_seconds{name=\"shop", `_web.1",service="shop_web",stack="shop"} 2`},
 		{scrape(leader(), nil), "skep_container_restarts_total", `{name="own",stack="a\"\n?"} 4`},
@@ -96,6 +101,8 @@ func TestMetrics_ShowTheSample(t *testing.T) {
 		{scrape(leader(), errors.New("no cgroup")), "skep_service_running_tasks", `{service="job"} 2`},
 		{scrape(Sample{}, errors.New("no cgroup")), "skep_scrape_complete", " 0"},
 		{scrape(unheard, nil), "skep_service_unknown_tasks", `{service="job"} 1`},
+		{scrape(kept, nil), `skep_swarm_tasks{state="running"}`, " 0"},
+		{scrape(kept, nil), `skep_swarm_tasks{state="pending"}`, " 1"},
 		{scrape(leader(), nil), "skep_volume_backup_failed", `{volume="pg"} 1`},
 		{scrape(leader(), nil), `skep_http_requests_total{service="web",code="5xx"}`, " 3"},
 		{scrape(follower, nil), "skep_service", ""},

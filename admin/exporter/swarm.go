@@ -85,7 +85,12 @@ func (f *families) tasks(s *store.Snapshot, now time.Time) {
 			longest = max(longest, now.Sub(t.CreatedAt))
 		}
 	}
-	byState(f, "skep_swarm_tasks", "Tasks by `state`, including the task history.", s.CountStates(),
+	counts := s.CountStates()
+	if cutOff := len(s.CutOff()); cutOff > 0 { // as in the list of tasks
+		counts[swarm.TaskStateRunning] -= cutOff
+		counts[swarm.TaskStatePending] += cutOff
+	}
+	byState(f, "skep_swarm_tasks", "Tasks by `state`, including the task history.", counts,
 		swarm.TaskStateNew, swarm.TaskStatePending, swarm.TaskStateAssigned, swarm.TaskStateAccepted, swarm.TaskStatePreparing,
 		swarm.TaskStateReady, swarm.TaskStateStarting, swarm.TaskStateRunning, swarm.TaskStateComplete, swarm.TaskStateShutdown,
 		swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateOrphaned)

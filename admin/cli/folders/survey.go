@@ -91,7 +91,8 @@ func askNodes(ctx context.Context, c client.APIClient, s *mounts.Swarm, paths []
 // findTasks notes which of the stack's services each node runs, and when the first was created.
 func findTasks(ctx context.Context, c client.APIClient, s *mounts.Swarm) error {
 	services, servicesErr := c.ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(s.Stack)})
-	tasks, tasksErr := c.TaskList(ctx, client.TaskListOptions{Filters: ofStack(s.Stack).Add("desired-state", "running")})
+	// Unlike Docker's list, this one has a task that is kept on a node that is down as running. It may still have old code.
+	tasks, tasksErr := apiclient.Tasks(ctx, c, ofStack(s.Stack).Add("desired-state", "running"))
 	names, onNode := map[string]string{}, map[string][]string{}
 	for _, service := range services.Items {
 		names[service.ID] = service.Spec.Name
@@ -100,11 +101,11 @@ func findTasks(ctx context.Context, c client.APIClient, s *mounts.Swarm) error {
 		}
 	}
 	s.Running = map[string][]swarm.Task{}
-	for _, t := range tasks.Items {
+	for _, t := range tasks {
 		name := names[t.ServiceID]
 		onNode[t.NodeID] = append(onNode[t.NodeID], name)
 		if t.Status.State == swarm.TaskStateRunning && t.Status.ContainerStatus != nil && t.Spec.ContainerSpec != nil {
-			s.Running[name] = append(s.Running[name], t)
+			s.Running[name] = append(s.Running[name], t.Task)
 		}
 	}
 	for _, n := range s.Nodes {

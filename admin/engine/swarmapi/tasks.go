@@ -5,6 +5,7 @@ import (
 	"iter"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -29,26 +30,44 @@ func (a *API) taskRoutes() []admin.Route {
 // adds that the task's state may be old.
 func showTask(ctx context.Context, s *store.Snapshot, t *object.Task) api.Task {
 	shown := swarmstate.TaskWithReason(s, t)
-	runs := t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning
 	switch {
 	case t.Status.Err != "":
 	case swarmstate.Stale(ctx):
 		shown.Status.Err, shown.Reason = object.MayBeOld+swarmstate.NoLeader, t.Reason
-	case runs && swarmstate.IsDown(s, t.NodeID):
+	case isCutOff(s, t):
 		shown.Status.Err = object.MayBeOld + "its node is down"
 	}
 	return shown
 }
 
+// showDockerTask returns a task for Docker's routes. One that is kept on a node that is down is pending there, as its
+// replacement would be: nobody reaches it, and scripts count the running tasks.
+func showDockerTask(ctx context.Context, s *store.Snapshot, t *object.Task) swarm.Task {
+	shown := showTask(ctx, s, t).Task
+	if n, ok := s.Nodes.Get(t.NodeID); ok && isCutOff(s, t) {
+		shown.Status.State = swarm.TaskStatePending
+		if n.StateSince != 0 {
+			shown.Status.Timestamp = time.Unix(0, n.StateSince).UTC()
+		}
+	}
+	return shown
+}
+
+// isCutOff reports whether a task is among [store.Snapshot.CutOff].
+func isCutOff(s *store.Snapshot, t *object.Task) bool {
+	return t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning && swarmstate.IsDown(s, t.NodeID)
+}
+
 func (a *API) listDockerTasks(w http.ResponseWriter, r *http.Request) error {
-	return listTasks(a, w, r, func(t api.Task) swarm.Task { return t.Task })
+	return listTasks(a, w, r, showDockerTask)
 }
 
+// listTasksWithReasons shows the states that the nodes last reported, because clients judge a release by them.
 func (a *API) listTasksWithReasons(w http.ResponseWriter, r *http.Request) error {
-	return listTasks(a, w, r, func(t api.Task) api.Task { return t })
+	return listTasks(a, w, r, showTask)
 }
 
-func listTasks[T any](a *API, w http.ResponseWriter, r *http.Request, form func(api.Task) T) error {
+func listTasks[T any](a *API, w http.ResponseWriter, r *http.Request, show func(context.Context, *store.Snapshot, *object.Task) T) error {
 	f, err := httpapi.FilterBy(r, "_up-to-date", "desired-state", "id", "label", "name", "node", "runtime", "service")
 	if err != nil {
 		return err
@@ -75,7 +94,7 @@ func listTasks[T any](a *API, w http.ResponseWriter, r *http.Request, form func(
 			f.Exact("desired-state", string(t.ShownDesiredState())) && f.Exact("runtime", string(swarm.RuntimeContainer)) &&
 			(!f.Has("name") || f.Prefix("name", swarmstate.TaskName(s, t))) && taskLabels(s, f, t) &&
 			(!current || swarmstate.UpToDate(s, t, same))
-	}, func(t *object.Task) T { return form(showTask(r.Context(), s, t)) }))
+	}, func(t *object.Task) T { return show(r.Context(), s, t) }))
 }
 
 // candidates returns the tasks of the services or nodes in the filter, else those with its ID,
@@ -165,5 +184,5 @@ func (a *API) inspectTask(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return httpapi.WriteJSON(w, http.StatusOK, showTask(r.Context(), s, t).Task)
+	return httpapi.WriteJSON(w, http.StatusOK, showDockerTask(r.Context(), s, t))
 }
