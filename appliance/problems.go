@@ -97,6 +97,7 @@ func (d *diagnosis) readFiles() problems.Machine {
 		Lost:     slices.Concat(d.machine.lost, d.workloads.containers.Warnings()),
 		Unsent:   d.workloads.containers.LogProblems(),
 		Killed:   d.workloads.containers.OutOfMemory(),
+		Failing:  failingOf(d.workloads.containers),
 		Pulls:    d.images.pulls.List(time.Now(), d.images.store.Complete),
 
 		MirrorShortages: shortagesOf(d.workloads.volumeHost.MirrorShortages(time.Now())),
@@ -105,6 +106,17 @@ func (d *diagnosis) readFiles() problems.Machine {
 		DockerMounts:    dockerMounts(d.workloads.containers),
 		AuditSize:       d.audits.size(),
 	}
+}
+
+func failingOf(e *containers.Engine) (all []problems.Failing) {
+	for _, f := range e.Failing() {
+		all = append(all, problems.Failing{
+			Name: f.Name, IsService: f.Service != "", Spec: f.Spec, Elsewhere: f.Elsewhere,
+			Killed: f.Killed, Limit: f.Limit, Cause: f.Cause, GaveUp: f.GaveUp,
+			Since: f.Since, Last: f.At, Until: f.At.Add(f.Quiet),
+		})
+	}
+	return all
 }
 
 func dockerMounts(e *containers.Engine) (all []problems.DockerMount) {

@@ -59,7 +59,7 @@ func Find(f Facts) []Problem { return Open(All(f)) }
 // All returns all problems, also the accepted ones.
 func All(f Facts) []Problem {
 	all := []Problem{}
-	for _, p := range runChecks(f, scope{own: true, swarm: true}) {
+	for _, p := range runChecks(withoutFailuresElsewhere(f), scope{own: true, swarm: true}) {
 		if p.own {
 			p.Problem = p.foundBy(f, f.Machine.Name)
 		}

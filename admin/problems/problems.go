@@ -118,6 +118,8 @@ type Machine struct {
 	KernelDate time.Time
 	// Killed has when containers last lost a process because the machine's memory ran out, by name.
 	Killed map[string]time.Time
+	// Failing are the containers and services that keep crashing, or lose processes to their own memory limit.
+	Failing []Failing
 	// Rehearsal is set if the node's swarm was restored for practice.
 	Rehearsal bool
 	// Alone is how long the node has had no session with a leader, once that is a problem.
@@ -270,6 +272,7 @@ func checks() []check {
 		{find: silentPeers, own: true},
 		{find: relayedManagers, own: true},
 		{find: unreached, own: true},
+		{find: failing, own: true}, // the last of the node's own, because a report is cut at its end
 		{find: reported, reported: true},
 		{find: failedReleases},
 		{find: incompleteReleases},

@@ -138,6 +138,9 @@ func (r Report) of(f Facts, n swarm.Node) (all []Problem) {
 		if p.Kind == TunnelSilent && knownDown(f, p.Subject.Part) {
 			continue
 		}
+		if isServiceFailure(p) { // see [serviceFailures]
+			continue
+		}
 		if r.Outdated {
 			p.What += fmt.Sprintf(" (reported %s ago)", age)
 		}

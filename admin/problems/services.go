@@ -56,6 +56,7 @@ func services(f Facts) (all []Problem) {
 	for _, t := range f.Tasks {
 		tasks[t.ServiceID] = append(tasks[t.ServiceID], t)
 	}
+	failures := reportedFailures(f)
 	for _, s := range f.Services {
 		if w, ok := f.Waits[s.ID]; ok {
 			all = append(all, waiting(s, w, f.Now)...)
@@ -69,7 +70,8 @@ func services(f Facts) (all []Problem) {
 			all = append(all, job(s, tasks[s.ID])...)
 			continue
 		}
-		all = append(all, service(f, s, tasks[s.ID])...)
+		failed := serviceFailures(s, tasks[s.ID], failures[s.Spec.Name], f.Now)
+		all = append(all, withFailures(service(f, s, tasks[s.ID]), failed, f.Now)...)
 		all = append(all, unhealthy(s, tasks[s.ID])...)
 	}
 	return all
@@ -80,13 +82,13 @@ func service(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	if len(all) == 0 {
 		all = heldUpdate(f, s, tasks)
 	}
-	failing := failedRequests(tasks)
-	if !rollout.Paused(s.UpdateStatus) || len(all)+len(failing) == 0 && slices.Contains(f.Updated, s.ID) {
+	failed := failedRequests(tasks)
+	if !rollout.Paused(s.UpdateStatus) || len(all)+len(failed) == 0 && slices.Contains(f.Updated, s.ID) {
 		return all
 	}
 	p := New(UpdatePaused, s.Spec.Name).WithReason(s.UpdateStatus.Message)
 	if len(all) == 0 {
-		p.Details = append(updateFailures(s, tasks, f.Now), failing...)
+		p.Details = append(updateFailures(s, tasks, f.Now), failed...)
 	}
 	switch {
 	case len(all) == 0 && len(p.Details) == 0:

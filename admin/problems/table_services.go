@@ -11,6 +11,16 @@ var serviceGroups = []group{
 			Meaning:  "Fewer tasks run than should, or they keep ending.",
 		},
 		{
+			Kind: ServiceCrashes, Severity: Warning, Subject: OfService,
+			Sentence: "service {}: its tasks keep crashing",
+			Meaning:  "Its tasks [have crashed three times](#crashes-and-oom-kills) within a day, and the task history shows no faster loop.",
+		},
+		{
+			Kind: ServiceOOMKilled, Severity: Warning, Subject: OfService,
+			Sentence: "service {}: processes of its tasks are OOM-killed at their memory limit",
+			Meaning:  "A task keeps running, but the kernel [has killed one of its processes](#crashes-and-oom-kills).",
+		},
+		{
 			Kind: ServiceUnhealthy, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: its task runs, but fails its health check",
 			Meaning:  "A task fails its health check, and [is left running](services.md#health-that-is-only-reported).",
@@ -84,6 +94,16 @@ var serviceGroups = []group{
 			Kind: JobSkipped, Severity: Warning, Subject: OfService,
 			Sentence: "job {}: %s",
 			Meaning:  "A scheduled run was skipped, missed or stopped.",
+		},
+		{
+			Kind: ContainerCrashes, Severity: Warning, Subject: OfContainer,
+			Sentence: "container {} keeps crashing",
+			Meaning:  "A container that belongs to no service [has crashed three times](#crashes-and-oom-kills) within a day, or until its restart policy gave up.",
+		},
+		{
+			Kind: ContainerOOMKilled, Severity: Warning, Subject: OfContainer,
+			Sentence: "container {}: its processes are OOM-killed at its memory limit",
+			Meaning:  "The container keeps running, but the kernel [has killed one of its processes](#crashes-and-oom-kills).",
 		},
 		{
 			Kind: ContainerUnmoved, Severity: Critical, Subject: OfContainer,

@@ -47,24 +47,30 @@ func starting(tasks []swarm.Task, now time.Time) (n uint64) {
 // from its second end on, until the next end is well overdue. Tasks from before the last update
 // do not count, nor those that were ended from outside.
 func crashLoop(s swarm.Service, tasks []swarm.Task, now time.Time) time.Duration {
-	ends := map[string][]time.Time{}
-	for _, t := range tasks {
-		if !died(t) || beforeUpdate(s, t) || endedFromOutside(t) {
-			continue
-		}
-		ends[slotOf(t)] = append(ends[slotOf(t)], t.Status.Timestamp)
-	}
 	var every time.Duration
-	for _, at := range ends {
+	for _, at := range endsBySlot(s, tasks) {
 		if len(at) < 2 {
 			continue
 		}
-		slices.SortFunc(at, func(a, b time.Time) int { return b.Compare(a) })
 		if gap := at[0].Sub(at[1]); gap <= maxCrashGap && now.Sub(at[0]).Abs() < gap+gap/2+10*time.Second {
 			every = max(every, gap.Round(time.Second), time.Second)
 		}
 	}
 	return every
+}
+
+// endsBySlot returns when the tasks of each slot ended by themselves since the last update, the newest first.
+func endsBySlot(s swarm.Service, tasks []swarm.Task) map[string][]time.Time {
+	ends := map[string][]time.Time{}
+	for _, t := range tasks {
+		if died(t) && !beforeUpdate(s, t) && !endedFromOutside(t) {
+			ends[slotOf(t)] = append(ends[slotOf(t)], t.Status.Timestamp)
+		}
+	}
+	for _, at := range ends {
+		slices.SortFunc(at, func(a, b time.Time) int { return b.Compare(a) })
+	}
+	return ends
 }
 
 // endedFromOutside reports whether the end of a task says nothing about its program.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/moby/moby/api/types/events"
 
+	"skep/exec/containers/crashes"
 	"skep/exec/containers/execs"
 	"skep/exec/containers/fileaccess"
 	"skep/exec/containers/launch"
@@ -35,8 +36,8 @@ type Images interface {
 // Config is what an Engine needs. All of it is required unless it says otherwise.
 type Config struct {
 	// Dir has a directory per container: sealed configuration, log, and writable layer.
-	// RunDir has the files that are void after a reboot, in "containers" and
-	// "libcontainer"; it belongs on a tmpfs.
+	// RunDir has the files that are void after a reboot, in "containers",
+	// "libcontainer" and "crashes"; it belongs on a tmpfs.
 	Dir, RunDir string
 	// Exe is the program that shims run from. ExeReady, if it is not nil, is called before each
 	// use. See shim.Install.
@@ -95,6 +96,8 @@ type Extra struct {
 	PlainVolumes bool
 	// Volumes are the swarm's volumes among the container's. It starts with no others of their names.
 	Volumes []volumes.Grant
+	// Spec is the fingerprint of a task's spec. The crashes of containers with the same one are counted together.
+	Spec string
 }
 
 // File is a file that is given to a container.
@@ -104,6 +107,7 @@ type File = reexec.File
 // It takes containers from their creation to their removal itself, and leaves other jobs to the embedded parts.
 type Engine struct {
 	sqliteLogs
+	failures
 	*shortage
 	*fileAccess
 	*execAccess
@@ -154,7 +158,11 @@ func newEngine(cfg Config, m runspec.Machine) *Engine {
 		procs: e.procs, nets: e.nets, mounts: e.mounts, jobs: e.jobs, shims: e.shims,
 	}
 	e.sqliteLogs = sqliteLogs{dirs: dirs, index: e.index, procs: e.procs, volumes: cfg.Volumes, logger: cfg.Logger}
-	e.shortage = &shortage{index: e.index, procs: e.procs, events: e.events, wake: make(chan struct{}, 1), machine: procs.MachineKills()}
+	e.failures = failures{index: e.index, ledger: crashes.Open(filepath.Join(cfg.RunDir, "crashes"))}
+	e.shortage = &shortage{
+		index: e.index, procs: e.procs, events: e.events, ledger: e.failures.ledger,
+		wake: make(chan struct{}, 1), machine: procs.MachineKills(), pending: map[string]crashes.Failure{},
+	}
 	e.signals = &signaller{dirs: dirs, procs: e.procs, events: e.events, runner: e.runner}
 	e.execs = &execs.Executor{
 		Dirs: dirs, Procs: e.procs, Nets: e.nets, Jobs: e.jobs, Shims: e.shims,

@@ -116,6 +116,7 @@ func (e *Engine) remove(ctx context.Context, c *instance, volumes bool) error {
 	}
 	c.wakeLocked()
 	c.mu.Unlock()
+	e.forgetFailures(c.id)
 	e.events.Container(c, events.ActionDestroy)
 	return nil
 }

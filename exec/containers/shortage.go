@@ -9,6 +9,7 @@ import (
 
 	"github.com/moby/moby/api/types/events"
 
+	"skep/exec/containers/crashes"
 	"skep/exec/containers/execs"
 	"skep/exec/containers/procs"
 	"skep/store/pace"
@@ -19,6 +20,8 @@ const (
 	shortageTime = time.Hour
 	// killWatchEvery is how often the machine's total of OOM kills is read while containers run.
 	killWatchEvery = time.Second
+	// survivalTime is how long a container must outlive a kill for that to be the loss of a child, and not its crash.
+	survivalTime = 3 * time.Second
 )
 
 // shortage watches for the kernel's OOM kills in containers. Most containers keep running after one, as a server does
@@ -30,6 +33,7 @@ type shortage struct {
 	index  *index
 	procs  *procs.Table
 	events execs.Publisher
+	ledger *crashes.Ledger
 	// watched counts the running containers, and wake tells the watcher of a new one.
 	watched atomic.Int64
 	wake    chan struct{}
@@ -37,6 +41,8 @@ type shortage struct {
 	// checking is held from reading a cgroup until its event is published, so that each kill has one event, and that
 	// precedes the container's end.
 	checking sync.Mutex
+	// pending is guarded by checking. It has the kills at a container's own limit until survivalTime has passed.
+	pending map[string]crashes.Failure
 
 	mu sync.Mutex // guards what follows
 	// machine is the machine's total of OOM kills at the last check. The cgroups are read only if it has changed.
@@ -111,9 +117,16 @@ func (s *shortage) noteKillsLocked(c *instance) bool {
 	if s.added(c.id, count) == 0 {
 		return false
 	}
-	// A build fails and says why, and no service was harmed.
-	if !atLimit && !r.RunsBuildStep() {
+	_, isPending := s.pending[c.id]
+	switch {
+	case r.RunsBuildStep(): // the build fails and says why, and no service was harmed
+	case !atLimit:
 		s.noteLoss(r.Name, time.Now())
+	case r.Host.Memory > 0 && !isPending: // without a limit, it was that of a cgroup which the container has made
+		f := failureOf(&r, time.Now())
+		f.Killed = true
+		f.Limit = r.Host.Memory
+		s.pending[c.id] = f
 	}
 	return true
 }
@@ -122,6 +135,7 @@ func (s *shortage) noteKillsLocked(c *instance) bool {
 func (s *shortage) noteLastKills(c *instance) bool {
 	s.checking.Lock()
 	defer s.checking.Unlock()
+	defer delete(s.pending, c.id)
 	return s.noteKillsLocked(c)
 }
 
@@ -129,6 +143,12 @@ func (s *shortage) noteLastKills(c *instance) bool {
 func (s *shortage) checkKills() {
 	s.checking.Lock()
 	defer s.checking.Unlock()
+	for id, f := range s.pending {
+		if time.Since(f.At) >= survivalTime {
+			s.ledger.Add(f)
+			delete(s.pending, id)
+		}
+	}
 	if !s.changed(procs.MachineKills()) {
 		return
 	}

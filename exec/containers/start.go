@@ -100,6 +100,8 @@ func (e *Engine) start(ctx context.Context, c *instance) error {
 	c.over = make(chan struct{})
 	c.cancelRestart = nil
 	c.mu.Unlock()
+	c.signalled.Store(nil)
+	e.noteStart(new(c.Record()), c.Status())
 	at, _ := e.cfg.Networks.Attachment(c.id)
 	s := c.update(func(s *record.Status) {
 		s.Overlays = netconf.OverlaysOf(at)

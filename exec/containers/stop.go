@@ -209,6 +209,7 @@ func (e *Engine) Kill(_ context.Context, ref, sig string) error {
 		c.update(func(s *record.Status) { s.Stopped = true })
 		defer c.melt(e.procs)()
 	}
+	c.signalled.Store(new(time.Now()))
 	if err := e.signals.signal(c, s); err != nil {
 		return err
 	}

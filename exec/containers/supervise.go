@@ -85,12 +85,16 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 	c.mu.Lock()
 	again, wait := c.restartsLocked(exit)
 	next := c.st
+	witnessed := c.conn != nil // else it has ended while the node was away, perhaps with the machine
 	c.mu.Unlock()
 	next.Running, next.Restarting, next.Paused = again, again, false
 	next.Pid, next.ExitCode, next.FinishedAt = 0, exit.Code, exit.Time
 	next.OOMKilled, next.Error = oom, text
 	if again {
 		next.Restarts++
+	}
+	if witnessed && text == "" {
+		e.noteExit(c, next)
 	}
 	if err := e.store.SaveState(c.id, &next); err != nil {
 		e.cfg.Logger.WarnContext(ctx, "could not save the end of a container", "container", c.id[:12], "err", err)

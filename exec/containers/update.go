@@ -54,6 +54,9 @@ func (e *Engine) Update(ctx context.Context, ref string, u container.UpdateConfi
 	if r.Host.RestartPolicy.IsNone() && c.Status().Restarting {
 		e.cancelRestart(ctx, c)
 	}
+	if r.Host.Memory != old.Host.Memory || r.Host.MemorySwap != old.Host.MemorySwap {
+		e.forgetFailures(c.id)
+	}
 	e.events.Container(c, events.ActionUpdate)
 	return slices.DeleteFunc(warnings, func(w string) bool { return slices.Contains(known, w) }), nil
 }

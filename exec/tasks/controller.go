@@ -109,6 +109,7 @@ func (c *Controller) Prepare(ctx context.Context) error {
 		StopGrace:    c.grace(),
 		PlainVolumes: c.a.Revision.Restricted,
 		Volumes:      grants(c.a.Task),
+		Spec:         specOf(c.a),
 	})
 	if errdefs.IsConflict(err) || errdefs.IsAlreadyExists(err) {
 		return nil

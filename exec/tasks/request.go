@@ -15,6 +15,7 @@ import (
 	"skep/store/errkind"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/object/fingerprint"
 )
 
 // Labels of a task's container. The docker CLI and other clients find it by them.
@@ -80,6 +81,14 @@ func addOptions(rev *object.Revision, req container.CreateRequest) error {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
 	return nil
+}
+
+// specOf returns the fingerprint under which a task's crashes are counted. A task that runs once has none.
+func specOf(a *object.Assignment) string {
+	if a.Task.JobIteration != nil || a.Task.IsPreDeploy() {
+		return ""
+	}
+	return fingerprint.Of(a.Task.ServiceID, a.Revision.Spec)
 }
 
 func labels(a *object.Assignment) map[string]string {

@@ -157,6 +157,7 @@ type Extra struct {
 	// PlainVolumes is not saved: a volume keeps its options for as long as a container has it.
 	PlainVolumes bool            `json:"-"`
 	Volumes      []volumes.Grant `json:",omitempty"`
+	Spec         string          `json:",omitempty"`
 }
 
 func invalid(format string, args ...any) error {
