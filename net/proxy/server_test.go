@@ -148,6 +148,14 @@ func TestServer_AnswersByHostAndPort(t *testing.T) {
 	pt.Await(t, "all have ended", func() bool { return s.Stats().OpenRequests == 0 })
 	pt.Equal(t, "all counts", s.Stats().Services["a.test/"].Total, proxy.Counts{0, 2, 7})
 	pt.Equal(t, "recent counts", s.Stats().Services["a.test/"].Recent, proxy.Counts{0, 2, 7})
+	var requests, failed uint64
+	for _, r := range s.Stats().Routes {
+		if r.Service == "a.test/" || r.Service == "empty.test/" {
+			requests += r.Requests
+			failed += r.Errors
+		}
+	}
+	pt.Equal(t, "requests and errors of a route that works and one without tasks", [2]uint64{requests, failed}, [2]uint64{11, 2})
 	pt.Equal(t, "handshakes", s.Stats().Refused[proxy.RefusedHandshake], 6)
 	lines := s.Requests(0)
 	if text := fmt.Sprint(lines); strings.Contains(text, "secret") || !strings.Contains(text, "/%C3%A4") {

@@ -44,6 +44,8 @@ func felt() []feltFigure {
 		{"Requests that fail in a rolling update", "failed requests in an update |", "POSTs to three nodes, by HTTP/1.1 and HTTP/2"},
 		{"A TCP stream between two nodes", "overlay |", "Between containers on an overlay network"},
 		{"The same with WireGuard", "overlay with WireGuard |", "By wireguard-go, if the machine's kernel has no WireGuard"},
+		{"The usage history costs", "recording, CPU |", "100 services on one node, beside a node with `history: false`"},
+		{"It writes", "recording, disk writes |", "The same, with the journal of ext4"},
 		{"Memory of an idle node", "memory of an idle node |", "Proportional set size, most of it the binary in the page cache"},
 	}
 }

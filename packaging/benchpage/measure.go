@@ -78,6 +78,7 @@ func single() []benchmark {
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeBackupSpace$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeMemory$", "1x"},
 		{"appliance/e2e/volumetest", "^BenchmarkVolumeDatabase$", "1x"},
+		{"appliance/e2e/historytest", "^BenchmarkHistory(Recording|Series)$", "1x"},
 		{"appliance/e2e/migratetest", "^BenchmarkMigratePause$", "1x"},
 		{"appliance/e2e/growthtest", "^BenchmarkGrowth$//^tasks=100000?$", "1x"},
 		{"appliance/e2e/growthtest", "^BenchmarkGrowth$//^tasks=1000000$", "1x"},

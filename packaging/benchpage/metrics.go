@@ -23,6 +23,7 @@ func sections() []section {
 		{"A large database with a standby copy", ofDatabase()},
 		{"Copies of volumes", ofCopies()},
 		{"One node", ofNodes()},
+		{"The usage history", ofHistory()},
 		{"Backups", ofBackups()},
 		{"Three managers", ofManagers()},
 		{"Large swarms", ofLargeSwarms()},

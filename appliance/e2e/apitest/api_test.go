@@ -144,6 +144,7 @@ func (c client) sites() {
 func (c client) services() {
 	c.get("/skep/services/shop_web/usage", "/skep/nodes/m1/usage", "/skep/image-volumes?image=skep/hello", "/skep/trust?image=skep/hello")
 	c.get("/skep/if-lost", "/skep/nodes/m1/if-lost", "/skep/history/timeline")
+	c.await("/skep/history/usage", `"Metrics"`)
 	c.do("POST /skep/services/shop_web/rebalance", "")
 	c.cli.Run("service", "create", "-d", "--name=job", "--mode=replicated-job", "--constraint=node.role==manager", "--no-resolve-image", "busybox", "true")
 	c.await("/skep/services/job/history", `"State"`)

@@ -97,7 +97,7 @@ func steps() []step {
 }
 
 func stepNamed(name string) (step, bool) {
-	return findStep(slices.Concat(steps(), siteSteps(), upgradeSteps(), tunnelSteps(), forecastSteps(), keySteps()), name)
+	return findStep(slices.Concat(steps(), siteSteps(), upgradeSteps(), tunnelSteps(), forecastSteps(), keySteps(), historySteps()), name)
 }
 
 // step returns a step of the script's kind of walk.
