@@ -245,7 +245,8 @@ var passing = []struct {
 	{regexp.MustCompile(`(GET \S+ 200) \d+`), "$1 BYTES"},
 	{regexp.MustCompile(`site_default,ingress`), "ingress,site_default"}, // Docker's command line prints a map
 	{regexp.MustCompile(`(?m) +$`), ""},
-	{regexp.MustCompile(`(\S)  +`), "$1  "}, // a column is as wide as its cells
+	{regexp.MustCompile(`Runtimes: runc (\S+)`), "Runtimes: $1 runc"}, // Docker's client prints them in the order of a map
+	{regexp.MustCompile(`(\S)  +`), "$1  "},                           // a column is as wide as its cells
 }
 
 func steady(out string) string {
