@@ -54,7 +54,7 @@ func (a *API) addSkep(c *Config) {
 	a.parts.monitor = &skepapi.MonitorAPI{
 		Router: a.Router, Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Host: c.Host, Networks: c.Networks,
 		NetworksPrepared: c.NetworksPrepared, Machine: c.Machine, Reports: c.Reports, Memory: c.Memory, Usages: c.Usages, Version: c.Version,
-		Routed: c.Routed, Crowded: c.Crowded, Ports: c.Ports, FacesInternet: c.FacesInternet,
+		Routed: c.Routed, Crowded: c.Crowded, Ports: c.Ports, FacesInternet: c.FacesInternet, Containers: c.Containers,
 	}
 }
 

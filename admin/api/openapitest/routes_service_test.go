@@ -89,6 +89,10 @@ func serviceRoutes() map[string]route {
 			summary: "List the ports that answer at public addresses",
 			returns: jsonOf[api.Ports](),
 		},
+		"GET /skep/containers": {
+			summary: "List the containers that belong to no service, on all nodes",
+			returns: jsonOf[api.PlainContainers](),
+		},
 		"GET /skep/load": {
 			summary: "Show this machine's CPU and memory usage",
 			returns: jsonOf[overview.Load](),

@@ -37,6 +37,7 @@ type MonitorAPI struct {
 	Networks interface {
 		Health(ctx context.Context) object.NetworkHealth
 	}
+	Containers Containers
 	// NetworksPrepared reports whether Networks.Health answers at once. Nil means that it always does.
 	NetworksPrepared func() bool
 	// Machine returns the problems of this machine. It may be nil.
@@ -75,11 +76,12 @@ func (a *MonitorAPI) Routes() []admin.Route {
 		a.Router.Read("GET /skep/services/{id}/usage", a.serviceUsage),
 		a.Router.Read("GET /skep/nodes/{id}/usage", a.nodeUsage),
 		a.Router.Read("GET "+api.PortsPath, a.listPorts),
+		a.Router.Read("GET "+api.PlainContainersPath, a.listContainers),
 		a.loadRoute(),
 	}
 }
 
 // PeerRoutes returns the routes for managers.
 func (a *MonitorAPI) PeerRoutes() []admin.Route {
-	return []admin.Route{a.loadRoute(), a.usageRoute(), a.nodePortsRoute()}
+	return []admin.Route{a.loadRoute(), a.usageRoute(), a.nodePortsRoute(), a.nodeContainersRoute()}
 }

@@ -41,23 +41,27 @@ func (a *MonitorAPI) nodePortsRoute() admin.Route {
 	})
 }
 
-// ownPorts returns when ctx ends, even if a disk that hangs holds up the list of containers.
 func (a *MonitorAPI) ownPorts(ctx context.Context) (api.Ports, error) {
 	if a.Ports == nil {
 		return api.Ports{}, nil
 	}
-	var ports api.Ports
+	return untilDone(ctx, a.Ports)
+}
+
+// untilDone calls read, and returns when ctx ends even if a disk that hangs holds up the list of containers.
+func untilDone[T any](ctx context.Context, read func(context.Context) (T, error)) (none T, _ error) {
+	var value T
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		ports, err = a.Ports(ctx)
+		value, err = read(ctx)
 		done <- err
 	}()
 	select {
 	case err := <-done:
-		return ports, err
+		return value, err
 	case <-ctx.Done():
-		return api.Ports{}, context.Cause(ctx)
+		return none, context.Cause(ctx)
 	}
 }
 

@@ -224,7 +224,7 @@ func (c client) migration() {
 func (c client) monitoring() {
 	c.await("/skep/problems", "migration-unfinished")
 	c.do("POST /skep/problems/accepted", `{"Problem": "migration-unfinished"}`)
-	c.get("/skep/problems/accepted", "/skep/overview", "/skep/health", "/skep/load", "/skep/ports", "/skep/disk", "/skep/disk/deleted", "/skep/format")
+	c.get("/skep/problems/accepted", "/skep/overview", "/skep/health", "/skep/load", "/skep/ports", "/skep/containers", "/skep/disk", "/skep/disk/deleted", "/skep/format")
 	c.do("DELETE /skep/problems/accepted/migration-unfinished", "")
 
 	var listener net.Listener
