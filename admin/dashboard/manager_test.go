@@ -46,6 +46,8 @@ type manager struct {
 	auditDir   string
 	role       atomic.Int64
 	leaderless atomic.Bool
+	isWorker   atomic.Bool
+	fixtures   sync.Map               // by path, the func(http.ResponseWriter, *http.Request) error that replies to it
 	sites      atomic.Pointer[string] // the reply to GET /skep/http
 	sent       atomic.Int64           // bytes, with those of TLS
 }
@@ -70,6 +72,12 @@ func newManager(tb testing.TB) *manager {
 			fmt.Fprint(w, *reply)
 			return
 		}
+		if reply, ok := m.fixtures.Load(strings.TrimPrefix(r.URL.Path, "/v1.51")); ok {
+			if err := reply.(func(http.ResponseWriter, *http.Request) error)(w, r); err != nil {
+				http.Error(w, err.Error(), http.StatusInternalServerError)
+			}
+			return
+		}
 		handler.ServeHTTP(w, r.WithContext(admin.WithPrincipal(r.Context(), admin.Principal{Name: "alice", Transport: "tcp", Role: admin.Role(m.role.Load())})))
 	}))
 	m.Listener = countingListener{m.Listener, &m.sent}
@@ -88,7 +96,12 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func (m *manager) Replica() (*store.Snapshot, error) { return m.state.Snapshot(), nil }
+func (m *manager) Replica() (*store.Snapshot, error) {
+	if m.isWorker.Load() {
+		return nil, errors.New("this node is not a swarm manager")
+	}
+	return m.state.Snapshot(), nil
+}
 
 func (m *manager) Info(context.Context) swarm.Info {
 	return swarm.Info{NodeID: "self", LocalNodeState: swarm.LocalNodeStateActive, ControlAvailable: true}

@@ -50,6 +50,7 @@ func TestSwarm(t *testing.T) {
 	b.part(t, "the command line keeps and compares files", s.commandLine)
 	b.part(t, "the form does what its command does", s.form)
 	b.part(t, "routes", s.routes)
+	b.part(t, "history", s.history)
 	b.part(t, "volume actions", s.volumeActions)
 	b.part(t, "service actions", s.serviceActions)
 	b.part(t, "node actions", s.nodeActions)
@@ -145,6 +146,24 @@ func (s realSwarm) logs(b *browser) {
 	b.fill("[name=task]", s.taskOn("w1"))
 	b.count(".line", 1)
 	b.see(".line", "@w1 cache is cold")
+}
+
+// history has a plain container on a worker. The services have run for some samples by now.
+func (s realSwarm) history(b *browser) {
+	w1 := s.Node(b, "w1").CLI(b, s.Docker)
+	w1.LoadBusybox()
+	w1.Run("run", "-d", "--name", "flaky", "--restart", "on-failure:2", "busybox", "false")
+	b.open("Containers")
+	b.see("tr:has([data-title=Restarts] .warn)", "flakyw1busybox")
+	b.count("tbody tr", 1)
+	b.look("containers-real")
+	w1.Run("rm", "-f", "flaky")
+	b.open("History")
+	b.see("[data-chart='Memory by node'] th", "m1", "w1", "w2")
+	b.lookAtAll("history-real")
+	b.press(memoryChart+"a", "shop_web")
+	b.press(".heading a", "Logs of this period")
+	b.see(".line", "@w1 open up sesame")
 }
 
 func (s realSwarm) taskOn(node string) string {

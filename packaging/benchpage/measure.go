@@ -59,6 +59,7 @@ func single() []benchmark {
 		{"appliance", "^BenchmarkDeploy$", "1x"},
 		{"appliance/e2e/setuptest", "^BenchmarkSetup$", "5x"},
 		{"admin/dashboard", "^Benchmark(FirstPicture|Watching)$", "5s"},
+		{"admin/dashboard", "^BenchmarkChart$", "10x"},
 		{"exec/restic", "^BenchmarkMemory$", "1x"},
 		{"packaging/boottest", "^BenchmarkImage$", "1x"},
 		{"appliance", "^Benchmark(LeaderLost|BusyManagers|ChangesUnderLoad)$", "1x"},

@@ -165,6 +165,14 @@ func ofNodes() []metric {
 			name: "dashboard, manager's load", method: "the same, ten changes a second",
 			value: "Watching %core", unit: "% of a core", figure: atMost(5),
 		},
+		{
+			name: "dashboard, charts of 14 days", method: "Chromium, without a cache; one node has recorded 100 services",
+			value: "Chart/series=100 ms/chart", unit: "ms", peer: "its overview", peerValue: "Chart/series=100 ms/overview", ratio: atMost(2),
+		},
+		{
+			name: "dashboard, charts of 14 days", method: "the same with 1,000 services",
+			value: "Chart/series=1000 ms/chart", unit: "ms", peer: "its overview", peerValue: "Chart/series=1000 ms/overview", ratio: atMost(2),
+		},
 	}
 }
 

@@ -9,6 +9,7 @@ export function h(selector, ...children) {
   return { selector, props, children };
 }
 
+const svgTags = new Set(['svg', 'g', 'path']);
 const described = new WeakMap();
 const keyOf = (child) => (child.selector ? `${child.selector} ${child.props.key ?? ''}` : '');
 const isSet = (value) => value !== undefined && value !== null && value !== false;
@@ -28,7 +29,7 @@ export function render(parent, ...children) {
 function create({ selector }) {
   if (!selector) return new Text();
   const [tag, ...classes] = selector.split('.');
-  const element = document.createElement(tag || 'div');
+  const element = svgTags.has(tag) ? document.createElementNS('http://www.w3.org/2000/svg', tag) : document.createElement(tag || 'div');
   element.classList.add(...classes);
   return element;
 }

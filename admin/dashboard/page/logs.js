@@ -6,7 +6,8 @@ import { h, View } from './dom.js';
 import { contains, count, skep } from './format.js';
 import { entries } from './logstream.js';
 import { choice, command, failure, search } from './parts.js';
-import { param } from './route.js';
+import { periodText, stamp, zoom } from './period.js';
+import { param, pushParams } from './route.js';
 import { swarm, taskName } from './swarm.js';
 
 // The last maxKept lines that match are kept, and the last maxShown of those are in the document.
@@ -27,7 +28,7 @@ customElements.define('skep-logs', class extends View {
   start(signal) {
     const update = () => {
       // A search reads the logs anew, so it waits for a pause in the typing.
-      const wanted = JSON.stringify([this.task, ...['hours', 'q', 'stream'].map(param)]);
+      const wanted = JSON.stringify([this.task, ...['hours', 'since', 'until', 'q', 'stream'].map(param)]);
       if (wanted !== this.opened && wanted === (this.wanted ?? wanted)) this.open(signal, wanted);
       this.wanted = wanted;
       if (this.drawn !== this.serial) this.redraw();
@@ -38,19 +39,21 @@ customElements.define('skep-logs', class extends View {
     update();
   }
 
-  // Without a filter, the last lines of each task fill the view. A filter has to see all of them.
+  // Without a filter, the last lines of each task fill the view. A filter or a period has to see all of them.
   open(signal, opened) {
     this.reading?.abort();
     const last = this.task ? maxShown : Math.max(10, Math.floor(maxShown / (this.service.tasks.length || 1)));
-    const tail = param('q') || param('stream') ? 'all' : last;
-    this.set({ reading: new AbortController(), opened, matches: filter(), searched: 0, hours: param('hours'), tail, lines: [], paused: null });
+    const period = zoom();
+    const tail = period || param('q') || param('stream') ? 'all' : last;
+    this.set({ reading: new AbortController(), opened, matches: filter(), searched: 0, hours: param('hours'), period, tail, lines: [], paused: null });
     follow((ended) => this.read(ended), (error) => this.set({ error: error.message }), AbortSignal.any([signal, this.reading.signal]));
   }
 
   async read(signal) {
-    const source = this.task ? `/tasks/${encodeURIComponent(this.task)}` : `/services/${this.service.id}`;
-    const since = Number(this.hours) > 0 ? `&since=${Math.floor(Date.now() / 1000 - this.hours * 3600)}` : '';
-    const reply = await request('GET', `${source}/logs?follow=1&stdout=1&stderr=1&timestamps=1&details=1&tail=${this.tail}${since}`, undefined, signal);
+    const source = this.task ? `/tasks/${encodeURIComponent(this.task)}` : `/services/${encodeURIComponent(this.service.id)}`;
+    const recent = Number(this.hours) > 0 ? `&since=${Math.floor(Date.now() / 1000 - this.hours * 3600)}` : '';
+    const period = this.period ? `&since=${stamp(this.period.since)}&until=${stamp(this.period.until)}` : recent;
+    const reply = await request('GET', `${source}/logs?follow=1&stdout=1&stderr=1&timestamps=1&details=1&tail=${this.tail}${period}`, undefined, signal);
     this.set({ lines: [], searched: 0, error: '', gaps: new Set() });
     for await (const line of entries(reply)) {
       if (signal.aborted) return;
@@ -60,8 +63,8 @@ customElements.define('skep-logs', class extends View {
       else if (tellsOfGap(line) && this.gaps.size < maxGaps) this.gaps.add(line.text);
       if (this.lines.length > 2 * maxKept) this.trim();
     }
-    // The log of one task ends with the task.
-    if (this.task) await new Promise((resolve) => signal.addEventListener('abort', resolve));
+    // The log of one task ends with the task, and that of a period with the period.
+    if (this.task || this.period) await new Promise((resolve) => signal.addEventListener('abort', resolve));
   }
 
   trim() {
@@ -104,14 +107,21 @@ customElements.define('skep-logs', class extends View {
       h('.filters',
         search('Search'),
         choice('task', 'All tasks', [...this.tasks.values()].filter((t) => t.Node).map((t) => [t.id, `${this.source(t.id, t.Node)} (${t.State})`])),
-        choice('hours', 'Tasks of the history', [['24', 'All tasks of the last day'], ['336', 'All tasks of the last 14 days']]),
+        this.period
+          ? h('button', { title: 'Show the newest lines instead', onclick: () => pushParams({ since: '', until: '' }) }, `${periodText(this.period)} ✕`)
+          : choice('hours', 'Tasks of the history', [['24', 'All tasks of the last day'], ['336', 'All tasks of the last 14 days']]),
         choice('stream', 'Both streams', ['stdout', 'stderr']),
         h('button', { onclick: () => this.set({ paused: this.paused ? null : [...this.lines] }) }, this.paused ? 'Follow' : 'Pause'),
         h('small', found.length > maxShown && `The last ${maxShown.toLocaleString('en')} of `, found.length >= maxKept && 'at least ', count(found.length, 'line'), scope)),
       failure(this.error || [...this.gaps].join('; ')),
       h('.card.log', { tabindex: 0, role: 'region', 'aria-label': 'Log', onscroll: (e) => this.scrolled(e.target) }, found.slice(-maxShown).map((line) => this.row(line, q))),
-      command(skep('service', 'logs', '--follow', '--timestamps', '--tail', String(this.tail), this.hours ? ['--since', `${this.hours}h`] : [], this.task || this.service.Name)),
+      command(skep('service', 'logs', this.flags(), this.task || this.service.Name)),
     ];
+  }
+
+  flags() {
+    if (this.period) return ['--timestamps', '--since', stamp(this.period.since)]; // the command has no --until
+    return ['--follow', '--timestamps', '--tail', String(this.tail), ...(this.hours ? ['--since', `${this.hours}h`] : [])];
   }
 });
 

@@ -11,13 +11,17 @@ import { paint, status, swarm, watch } from './swarm.js';
 // Each section has a title and its views. A view is the default export of the module of its name.
 const sections = [
   ['Overview', '', 'node'],
+  ['History', 'history'],
   ['Services', 'services', 'service', 'edit', 'terminal'],
   ['Stacks', 'stacks', 'deploy'],
+  ['Containers', 'containers'],
   ['Routes', 'routes'],
   ['Networks', 'networks'],
   ['Volumes', 'volumes'],
   ['Secrets & configs', 'secrets'],
 ];
+// These views need no state of the swarm, so they also work on a worker.
+const nodeViews = ['history', 'containers'];
 const views = new Map([['', overview]]);
 const redraw = perFrame(draw);
 
@@ -51,13 +55,14 @@ function header(name, s) {
 }
 
 function content(name, args, s) {
+  const view = viewOf(name); // its module loads while the page connects
   if (!s) return !swarm.error && empty('Connecting…');
-  if (s.Unavailable) return [problems(s.Problems), empty(s.Unavailable)];
+  if (s.Unavailable && !nodeViews.includes(name)) return [problems(s.Problems), empty(s.Unavailable)];
   const services = [...swarm.services.values()];
   paint(services);
   // A stack that is shown alone can use all hues.
   if (param('stack')) paint(services.filter((service) => service.Stack === param('stack')));
-  return viewOf(name)(...args);
+  return view(...args);
 }
 
 function draw() {

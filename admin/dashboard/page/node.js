@@ -6,6 +6,7 @@ import { bytes, cpus } from './format.js';
 import { problemsOf } from './health.js';
 import { lossDetails } from './iflost.js';
 import { empty, facts, heading, list, meters, nodeBadges, section } from './parts.js';
+import { historyLink } from './period.js';
 import { swarm } from './swarm.js';
 import { taskTable } from './tasks.js';
 import { usageColumns } from './usage.js';
@@ -13,8 +14,9 @@ import { usageColumns } from './usage.js';
 export default function node(id) {
   const n = swarm.nodes.get(id);
   if (!n) return empty('There is no such node.');
+  const isOnlyOfItsName = [...swarm.nodes.values()].every((other) => other === n || other.Name !== n.Name);
   return [
-    heading(n.Name, nodeBadges(n), nodeActions(n)),
+    heading(n.Name, nodeBadges(n), [h('a', { href: historyLink({ node: isOnlyOfItsName ? n.Name : id }) }, 'Charts and events'), nodeActions(n)]),
     problemsOf('node', id),
     facts({
       'In use': meters([n]),

@@ -28,10 +28,29 @@ export function warnings() {
   return arrival.warnings ?? [];
 }
 
+/**
+ * withParams adds the parameters that have a value to a path. The colons of times stay readable.
+ * @param {string} base
+ * @param {Record<string, string | null | undefined | false>} params
+ */
+export function withParams(base, params) {
+  const query = String(new URLSearchParams(Object.entries(params).filter(([, value]) => value))).replaceAll('%3A', ':');
+  return query ? `${base}?${query}` : base;
+}
+
+/** @param {Record<string, string>} values */
+const addressWith = (values) => withParams(`#${address().pathname}`, { ...Object.fromEntries(address().searchParams), ...values });
+
 export function setParam(name, value) {
-  const url = address();
-  if (value) url.searchParams.set(name, value);
-  else url.searchParams.delete(name);
-  history.replaceState(null, '', `#${url.pathname}${url.search}`);
+  history.replaceState(null, '', addressWith({ [name]: value }));
+  changed();
+}
+
+/**
+ * pushParams sets several parameters, as a step that the browser's Back button undoes.
+ * @param {Record<string, string>} values
+ */
+export function pushParams(values) {
+  if (addressWith(values) !== location.hash) history.pushState(null, '', addressWith(values));
   changed();
 }

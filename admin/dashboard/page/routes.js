@@ -3,6 +3,7 @@
 import { h } from './dom.js';
 import { contains, count, skep, sum } from './format.js';
 import { badge, command, empty, failure, heading, list, search, section, serviceLink, table } from './parts.js';
+import { historyLink } from './period.js';
 import { param } from './route.js';
 import { fetched, swarm } from './swarm.js';
 
@@ -10,6 +11,7 @@ import { fetched, swarm } from './swarm.js';
  * @typedef {object} Route
  * @property {string} Service
  * @property {string} ServiceID
+ * @property {string} [Name]
  * @property {string[]} Hosts
  * @property {string[] | null} Redirects
  * @property {string} Path
@@ -78,6 +80,7 @@ function routeColumns({ Enabled, Certificates }) {
     '4xx': (r) => Enabled && share(r.Recent, 3),
     'Errors (5xx)': (r) => Enabled && (r.Recent[4] ? badge(share(r.Recent, 4), 'bad') : share(r.Recent, 4)),
     'Latency (p50, p95)': (r) => Enabled && (r.Latency ? `${milliseconds(r.Latency.P50)}, ${milliseconds(r.Latency.P95)}` : '–'),
+    Open: (r) => h('a', { href: historyLink({ name: r.Name ? `${r.Service}/${r.Name}` : r.Service }) }, 'Charts'),
   };
 }
 

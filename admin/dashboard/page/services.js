@@ -5,6 +5,7 @@ import { h } from './dom.js';
 import { contains, port, withoutDigest } from './format.js';
 import { replicas, updateState } from './health.js';
 import { badge, heading, list, search, serviceLink, stackLink, table } from './parts.js';
+import { historyLink } from './period.js';
 import { go, href, param } from './route.js';
 import { sorted, swarm } from './swarm.js';
 
@@ -21,6 +22,6 @@ export function serviceTable(records) {
     Image: (s) => h('code', { title: s.Image }, withoutDigest(s.Image)),
     Ports: (s) => list(s.Ports?.map((p) => h('code', port(p)))),
     Stack: (s) => stackLink(s.Stack),
-    Open: (s) => h('a', { href: href('service', s.id, 'logs') }, 'Logs'),
+    Open: (s) => list([h('a', { href: href('service', s.id, 'logs') }, 'Logs'), h('a', { href: historyLink({ name: s.Name }) }, 'Charts')]),
   }, 'No services.');
 }

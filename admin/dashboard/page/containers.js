@@ -1,0 +1,56 @@
+// The list of plain containers: those of no service, on all nodes (api.PlainContainers).
+
+import { h } from './dom.js';
+import { contains, distinct, withoutDigest } from './format.js';
+import { badge, empty, failure, heading, list, nodeLink, search, table } from './parts.js';
+import { historyLink } from './period.js';
+import { param } from './route.js';
+import { fetched, swarm } from './swarm.js';
+
+/**
+ * @typedef {{IP?: string, PrivatePort: number, PublicPort?: number, Type: string}} Port
+ * @typedef {{ID: string, Name: string, Node: string, NodeID?: string, Image: string, State: string, Status: string, Restarts: number, Ports?: Port[]}} Container
+ * @typedef {{Containers: Container[], Unlisted?: {Node: string, Reason: string}[], OnlyNode?: string}} Reply
+ */
+
+// Each request makes the manager ask all nodes.
+const interval = 10000;
+/** @type {Record<string, string>} */
+const tones = { running: 'good', restarting: 'bad', dead: 'bad', paused: 'warn' };
+
+/** @param {Port} port */
+function portText({ IP = '', PublicPort, PrivatePort, Type }) {
+  const address = ['', '0.0.0.0', '::'].includes(IP) ? '' : `${IP.includes(':') ? `[${IP}]` : IP}:`;
+  return `${PublicPort ? `${address}${PublicPort}→` : ''}${PrivatePort}/${Type}`;
+}
+
+/** @type {Record<string, (c: Container) => unknown>} */
+const columns = {
+  Container: (c) => h('span', { title: c.ID }, c.Name),
+  Node: (c) => (swarm.nodes.has(c.NodeID) ? nodeLink(c.NodeID) : c.Node),
+  Image: (c) => h('code.long', { title: c.Image }, withoutDigest(c.Image)),
+  State: (c) => [badge(c.State, tones[c.State]), ' ', h('small', c.Status)],
+  Restarts: (c) => (c.Restarts ? badge(String(c.Restarts), 'warn') : '0'),
+  Ports: (c) => list(distinct((c.Ports ?? []).map(portText)).map((text) => h('code', text))),
+  Open: (c) => h('a', { href: historyLink({ name: c.Name, node: c.Node }) }, 'Charts'),
+};
+
+export default function containers() {
+  /** @type {{value?: Reply, error?: string}} */
+  const { value, error } = fetched('/skep/containers', Math.floor(Date.now() / interval));
+  const top = heading('Containers', h('small', 'that belong to no service'), search('Name, node or image'));
+  if (error === 'page not found') return [top, empty("This node runs an older version of Skep, which has no such list. Run 'skep ps' on each node.")];
+  if (!value) return [top, failure(error) || empty('Loading…')];
+  const shown = value.Containers.filter((c) => contains(`${c.Name} ${c.Node} ${c.Image}`, param('q')));
+  const unlisted = value.Unlisted ?? [];
+  /** @param {string} reason */
+  const nodesWith = (reason) => unlisted.filter((n) => n.Reason === reason).map((n) => n.Node).join(', ');
+  const none = unlisted.length > 0 ? 'The nodes that responded have no plain containers.' : "No plain containers. 'skep run' starts one.";
+  return [
+    top,
+    failure(error),
+    value.OnlyNode && h('p.warning', `${value.OnlyNode} is not a manager, so these are only its own containers.`),
+    distinct(unlisted.map((n) => n.Reason)).map((reason) => h('p.warning', `The containers of ${nodesWith(reason)} are not listed: ${reason}.`)),
+    table(shown.map((c) => ({ id: c.Node + c.ID, ...c })), columns, value.Containers.length > 0 ? 'No container matches.' : none),
+  ];
+}
