@@ -159,6 +159,9 @@ func TestRoom_CacheMountsAndFailedStepsGiveWayToABuild(t *testing.T) {
 	if out := skep.Run("status", "--check"); !strings.Contains(out, "deleted within a day to free space") {
 		t.Errorf("status has no note about the build cache:\n%s", out)
 	}
+	if out := skep.Run("timeline", "--kind", "deletion"); !strings.Contains(out, "deleted build cache") {
+		t.Errorf("the timeline has no event for the build cache:\n%s", out)
+	}
 	if log := skep.Run("logs", "chatty"); !strings.HasPrefix(log, "first") {
 		t.Error("a log has gone before the build cache")
 	}

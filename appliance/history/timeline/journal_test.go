@@ -135,6 +135,24 @@ func TestJournal_KeepsRareEventsThroughFloods(t *testing.T) {
 	expect(t, query(f, j), fmt.Sprintf("^crash x%d container loop", minutes))
 }
 
+func TestQuery_JoinsRepetitionsBeforeItOmitsEvents(t *testing.T) {
+	x, j := testExits(), newJournal()
+	for hour := range 10 {
+		at := epoch.Add(time.Duration(hour) * time.Hour)
+		name := "hourly"
+		if hour < 2 {
+			name = "rare-" + strconv.Itoa(hour)
+		}
+		j.add(at, x.observe(containerEvent(events.ActionDie, at, "exitCode", "1", "name", name))...)
+	}
+	f := everything()
+	if got := len(query(f, j)); got != 10 {
+		t.Errorf("within the limit there are %d events, want 10", got)
+	}
+	f.Limit = 2
+	expect(t, query(f, j), "rare-1", "^crash x8 container hourly")
+}
+
 func TestRecord_FitsItsSlotAndHasNoCredentials(t *testing.T) {
 	r := record{ID: "id", Result: strings.Repeat("&", 500)}
 	r.Text = strings.Repeat("<é", 2000)
@@ -183,8 +201,11 @@ func (m *machine) start(t *testing.T) (r *Recorder, stop func()) {
 	r = NewRecorder()
 	r.Configure(m.config)
 	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error)
-	go func() { done <- r.Run(ctx) }()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_ = r.Run(ctx) // it never fails
+	}()
 	synctest.Wait()
 	return r, func() {
 		cancel()

@@ -18,6 +18,8 @@ import (
 const (
 	// seriesGap is the longest pause within repetitions that are shown as one event.
 	seriesGap = 30 * time.Minute
+	// crowdedGap takes its place if there are more events than the limit. It joins hourly events, but not nightly ones.
+	crowdedGap = 12 * time.Hour
 	// maxRelated limits the names in a filter, and so the length of a request.
 	maxRelated = 200
 )
@@ -97,7 +99,7 @@ func (j *journal) reply(f filter) (reply nodeRecords) {
 		return r.Problem != "" && !r.Time.After(f.Until) && f.matchesNode(r) && f.matchesName(r)
 	})
 	shared := j.find(func(r *record) bool { return r.Problem == "" && r.Shared && f.matches(r) })
-	own := joinSeries(j.find(func(r *record) bool { return r.ID != processID && !r.Shared && f.matches(r) }))
+	own := joinSeries(j.find(func(r *record) bool { return r.ID != processID && !r.Shared && f.matches(r) }), false)
 	own, reply.Omitted = newest(own, f.Limit)
 	for i := range own {
 		own[i] = own[i].fitted() // joining may have made it longer
@@ -144,7 +146,7 @@ func (m *merger) add(reply nodeRecords) {
 
 // events returns the result. ongoing has records that no node has stored yet.
 func (m *merger) events(ongoing []record) (events []api.TimelineEvent, omitted int) {
-	all := slices.Concat(m.own, ongoing, joinSeries(slices.Collect(maps.Values(m.shared))))
+	all := slices.Concat(m.own, ongoing, joinSeries(slices.Collect(maps.Values(m.shared)), false))
 	for _, span := range mergeSpans(m.spans) {
 		all = append(all, eventsOfSpan(span)...)
 	}
@@ -179,13 +181,14 @@ func runningJobs(snap *store.Snapshot, f filter) (running []record) {
 }
 
 // joinSeries joins the hours of each series that keeps repeating, such as a crash loop.
-func joinSeries(records []record) (joined []record) {
+func joinSeries(records []record, isCrowded bool) (joined []record) {
 	slices.SortFunc(records, func(a, b record) int { return a.Time.Compare(b.Time) })
 	latest := map[string]int{}
 	for _, r := range records {
 		if i, ok := latest[r.Series]; ok && r.Series != "" {
 			isRepeating := joined[i].Count > 1 || r.Count > 1
-			if isRepeating && r.Time.Sub(joined[i].last()) <= seriesGap {
+			gap := r.Time.Sub(joined[i].last())
+			if isRepeating && gap <= seriesGap || isCrowded && gap <= crowdedGap {
 				joined[i] = joined[i].followedBy(r)
 				continue
 			}
@@ -196,8 +199,12 @@ func joinSeries(records []record) (joined []record) {
 	return joined
 }
 
-// newest keeps the records that end last, and counts the others.
+// newest keeps the records that end last, and counts the others. It first joins repetitions, so that they do not
+// displace rarer events.
 func newest(records []record, limit int) (kept []record, omitted int) {
+	if len(records) > limit {
+		records = joinSeries(records, true)
+	}
 	slices.SortStableFunc(records, func(a, b record) int { return cmp.Or(a.last().Compare(b.last()), cmp.Compare(a.ID, b.ID)) })
 	omitted = max(len(records)-limit, 0)
 	return records[omitted:], omitted

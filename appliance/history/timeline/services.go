@@ -171,6 +171,7 @@ func changesBetween(was, s *object.Service) string {
 	note("other environment", a.Env, b.Env)
 	note("other mounts", a.Mounts, b.Mounts)
 	note("other secrets or configs", object.PayloadIDs(a), object.PayloadIDs(b))
+	note("other constraints", constraintsOf(was), constraintsOf(s))
 	note("other resource limits", limitsOf(was), limitsOf(s))
 	return strings.Join(changes, "; ")
 }
@@ -245,6 +246,10 @@ func limitsOf(s *object.Service) swarm.Limit {
 		return *r.Limits
 	}
 	return swarm.Limit{}
+}
+
+func constraintsOf(s *object.Service) string {
+	return strings.Join(cmp.Or(s.Spec.TaskTemplate.Placement, new(swarm.Placement)).Constraints, ",")
 }
 
 func replicasOf(s *object.Service) uint64 {
