@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/moby/moby/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
@@ -37,9 +36,7 @@ func (ed *Editor) checkFailover(ctx context.Context, s *store.Snapshot, v *objec
 		return nil
 	}
 	// A job, or a service that is stopped or runs once, does not have to start on the standby.
-	policy := svc.Spec.TaskTemplate.RestartPolicy
-	runsOnce := policy != nil && policy.Condition == swarm.RestartPolicyConditionNone
-	if object.IsJob(svc.Spec.Mode) || object.ScaledToZero(&svc.Spec) || runsOnce {
+	if volumes.RunsOnce(&svc.Spec) || object.ScaledToZero(&svc.Spec) {
 		return nil
 	}
 	if why := cmp.Or(localDataObstacle(s, svc), ed.pathObstacle(ctx, s, svc)); why != "" {

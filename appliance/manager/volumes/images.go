@@ -41,8 +41,7 @@ func revisionsOf(s *store.Snapshot, usage *rules.Usage, v *object.Volume) (revs 
 
 // hasCompleted reports whether the tasks of a service have run to their end, and its restart policy starts no others.
 func hasCompleted(s *store.Snapshot, svc *object.Service) bool {
-	policy := svc.Spec.TaskTemplate.RestartPolicy
-	if policy == nil || policy.Condition != swarm.RestartPolicyConditionNone && policy.Condition != swarm.RestartPolicyConditionOnFailure {
+	if !rules.MayComplete(&svc.Spec) {
 		return false
 	}
 	tasks := slices.Collect(s.Tasks.By(store.ByService, svc.ID))

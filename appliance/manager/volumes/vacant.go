@@ -63,9 +63,7 @@ func (mv *mover) isInRelease(v *object.Volume, home *dir) (found bool) {
 
 // runsJobs reports whether a service has tasks that run to completion, and do not start again after the loss of a node.
 func runsJobs(svc *object.Service) bool {
-	policy := svc.Spec.TaskTemplate.RestartPolicy
-	isNeverRestarted := policy != nil && policy.Condition == swarm.RestartPolicyConditionNone
-	return object.IsJob(svc.Spec.Mode) || isNeverRestarted || svc.Spec.Labels[labelspec.PreDeploy] != ""
+	return rules.RunsOnce(&svc.Spec) || svc.Spec.Labels[labelspec.PreDeploy] != ""
 }
 
 // groupMayBeVacant is mayBeVacant for all volumes of v's group.
