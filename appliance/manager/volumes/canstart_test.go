@@ -212,3 +212,18 @@ func TestRule_WhatADeployUploadedIsNotDataUntilATaskChangesIt(t *testing.T) {
 		t.Errorf("the home is %s, and the old files count as replaced by a user: %t", j.v.Home, j.replacedByUser())
 	}
 }
+
+func TestLeftBehind_AdvisesToForceOnlyAMove(t *testing.T) {
+	withLocal := func(spec *swarm.ServiceSpec) {
+		c := spec.TaskTemplate.ContainerSpec
+		c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Source: "uploads", Target: "/uploads"})
+	}
+	r := twoVolumes{pg: object.Volume{Options: map[string]string{"copies": "2", "failover": "auto"}}, spec: withLocal}.settle(t)
+	group := []*object.Volume{r.byID["id"]}
+	if why := r.guardian.leftBehind(group); !strings.HasSuffix(why, "keep that in a volume of the swarm, too") {
+		t.Errorf("of a failover: %q", why)
+	}
+	if _, why := r.guardian.nextHome(group); !strings.HasSuffix(why, "too, or use skep volume move --force") {
+		t.Errorf("of a move: %q", why)
+	}
+}

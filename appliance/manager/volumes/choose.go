@@ -62,7 +62,7 @@ func (e *evidence) candidates(group []*object.Volume, refuse func(*object.Node) 
 
 // nextHome chooses where a group of volumes moves, or says why there is no such node.
 func (e *evidence) nextHome(group []*object.Volume) (node, why string) {
-	if why = cmp.Or(e.leftBehind(group), e.visited(group)); why != "" {
+	if why = cmp.Or(e.blocksMove(group), e.visited(group)); why != "" {
 		return "", why
 	}
 	cs, why := e.candidates(group, func(n *object.Node) string {
@@ -128,7 +128,13 @@ func (e *evidence) wantedTasks(vs []*object.Volume) (tasks []*object.Task) {
 	return tasks
 }
 
-const orForce = ", or use skep volume move --force"
+// blocksMove is [evidence.leftBehind] for a move, which unlike a failover can be forced.
+func (e *evidence) blocksMove(group []*object.Volume) string {
+	if why := e.leftBehind(group); why != "" {
+		return why + ", or use skep volume move --force"
+	}
+	return ""
+}
 
 // leftBehind returns which local data the tasks of a group of volumes would lose by a move, or nothing.
 func (e *evidence) leftBehind(group []*object.Volume) string {
@@ -138,7 +144,7 @@ func (e *evidence) leftBehind(group []*object.Volume) string {
 			continue
 		}
 		if data := homes.Tie(e.snap, svc, t.Slot, group[0].Home); data != "" {
-			return fmt.Sprintf("service %s also has data in %s, which would stay on %s: keep that in a volume of the swarm, too"+orForce,
+			return fmt.Sprintf("service %s also has data in %s, which would stay on %s: keep that in a volume of the swarm, too",
 				svc.Spec.Name, data, e.name(group[0].Home))
 		}
 	}

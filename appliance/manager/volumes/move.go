@@ -135,7 +135,7 @@ func (mv *mover) obstacle(v *object.Volume) (why string, silently bool) {
 // strands returns why the tasks of a move could not run after it as they do now, or nothing.
 func (mv *mover) strands(v *object.Volume) string {
 	members := mv.members(v)
-	if why := mv.leftBehind(members); why != "" && !v.Move.Force {
+	if why := mv.blocksMove(members); why != "" && !v.Move.Force {
 		return why
 	}
 	if n, ok := mv.snap.Nodes.Get(v.Move.To); ok && n.Spec.Availability != swarm.NodeAvailabilityActive {

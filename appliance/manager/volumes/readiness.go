@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -97,8 +96,7 @@ func (g *guardian) cannotFailOver(group []*object.Volume) string {
 			return "volume " + v.Name + " needs a user's choice"
 		}
 	}
-	// A move can be forced, but a failover cannot.
-	return strings.TrimSuffix(g.leftBehind(group), orForce)
+	return g.leftBehind(group)
 }
 
 // lacksQuorum returns why the managers would have no quorum after losing the node lost, or "". If assumedUp
