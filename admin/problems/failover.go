@@ -40,7 +40,9 @@ func failovers(f Facts, v *api.Volume) (all []Problem) {
 				WithHint(api.CopyHint(status.Uncopied)+"  # copies that data, too"))
 		}
 	case status.NotReady != "" && f.Now.Sub(status.NotReadySince) > readyGrace:
-		all = append(all, New(VolumeCannotFailOver, v.Name, status.NotReady).WithSince(status.NotReadySince).
+		// The problem starts when the grace ends. NotReadySince itself may be before the cause: for one that only a user
+		// can remove, the leader skips the grace by setting that time back.
+		all = append(all, New(VolumeCannotFailOver, v.Name, status.NotReady).WithSince(status.NotReadySince.Add(readyGrace)).
 			WithDetails("if its home is lost now, its tasks wait for skep volume promote").
 			WithHint("skep volume ls; skep node ls"))
 	}

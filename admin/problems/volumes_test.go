@@ -166,3 +166,12 @@ func TestFind_AVolumeWithoutCopiesThatPreventsAFailoverIsReportedAtOnce(t *testi
 		t.Errorf("got %+v", all)
 	}
 }
+
+func TestFind_AVolumeThatCannotFailOverIsAProblemFromTheEndOfItsGrace(t *testing.T) {
+	f := withVolume()
+	found := now().Add(-time.Second)
+	f.Volumes[0].Failover = &api.FailoverStatus{NotReady: "a missing path", NotReadySince: found.Add(-5 * time.Minute)}
+	if all := problems.Find(f); len(all) != 1 || !all[0].Since.Equal(found) {
+		t.Errorf("got %+v", all)
+	}
+}
