@@ -227,7 +227,7 @@ func (a *API) resolveRestore(ctx context.Context, q restoration) (reply api.Volu
 		reply.Notes = untouchedNotes(volumes.Untouched(s, changed...))
 	}
 	if !q.Together && q.As == "" && !b.Dump {
-		reply.Notes = append(reply.Notes, companionNotes(b, others)...)
+		reply.Notes = append(reply.Notes, companionNotes(reply.Volume, b, others)...)
 	}
 	for _, newer := range passedOver {
 		if newer.Flaw != "" {

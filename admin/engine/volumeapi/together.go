@@ -106,14 +106,16 @@ func addCompanions(reply *api.VolumeRestore, target string, b object.Backup, oth
 	return from, nil
 }
 
-// companionNotes tell a user who restores only the backup b how to get the other volumes to its instant.
-func companionNotes(b object.Backup, others []companion) (notes []string) {
+// companionNotes tell a user who restores only the backup b of a volume how to get the other volumes to its instant.
+// They name the whole command, because 'skep restore --volumes' prints them, too.
+func companionNotes(volume string, b object.Backup, others []companion) (notes []string) {
 	for _, c := range others {
 		switch match := c.at(b); {
 		case c.err != nil:
 			notes = append(notes, fmt.Sprintf("The backups of volume %s could not be compared with this one: %v.", c.name, c.err))
 		case match != nil:
-			notes = append(notes, fmt.Sprintf("Backup %.8s of volume %s is from the same instant. Unless you have just restored it, add '--together' to restore both at once.", match.ID, c.name))
+			notes = append(notes, fmt.Sprintf("Backup %.8s of volume %s is from the same instant. Unless you restore that, too, use 'skep volume restore --together %s' to restore both at once.",
+				match.ID, c.name, volume))
 		case len(c.backups) > 0:
 			notes = append(notes, fmt.Sprintf("Volume %s has no backup from the same instant.", c.name))
 		}
