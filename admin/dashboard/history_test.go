@@ -120,7 +120,7 @@ func (p historyPage) culprits(b *browser) {
 	b.see(cpuChart+"tbody tr:first-child", "shop_report", "288%")
 	b.see(memoryChart+"tbody tr:first-child", "shop_apilogs", "+871 MiB1 GiB")
 	b.see("[data-chart=Latency] tbody tr:first-child", "shop_web")
-	b.see("[data-chart='Disk space'] tbody tr:first-child", "/var/lib/skep on w1", "+24 GiB40 GiB")
+	b.see("[data-chart='Disk space'] tbody tr:first-child", "w1: /var/lib/skep", "+24 GiB40 GiB")
 	b.see(".lane-texts li", "node w2 booted", "OOM-killed", "release 13")
 	b.see(".band-label", "w2: no samples")
 	b.see(".footnotes", "3 less busy services", "Zero for the whole period: Disk reads by service")

@@ -57,7 +57,7 @@ async function load(signal) {
  * @param {Data} data of the default range
  */
 function fittingRange({ subject, usage, steps, marks }) {
-  if (usage.Series.length === 0) return subject.name ? '14d' : range();
+  if (usage.Series.length === 0 && subject.name) return '14d';
   const first = Math.min(steps.since + firstStep(usage) * steps.step, marks.find((mark) => mark.event)?.since ?? Infinity);
   const age = Math.min(Date.now() - first, ranges.get(range()) ?? 0);
   return [...ranges].find(([, length]) => length >= age)?.[0] ?? range();

@@ -128,8 +128,9 @@ export function growth(points) {
 
 /** @type {(series: Series, spec: Spec) => Line[]} */
 function linesOf(series, spec) {
-  const isOnOneNode = ['disk', 'container'].includes(series.Kind);
-  const name = isOnOneNode ? `${series.Name} on ${series.Nodes[0]}` : series.Name;
+  // The legend may cut a long path off, so a disk's node comes first.
+  const [node] = series.Nodes;
+  const name = { disk: `${node}: ${series.Name}`, container: `${series.Name} on ${node}` }[series.Kind] ?? series.Name;
   const limit = spec.isLevel ? series.Metrics.limit : undefined;
   return spec.metrics.flatMap((key) => {
     const metric = series.Metrics[key];
