@@ -1,6 +1,7 @@
 package historycmd
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -47,7 +48,8 @@ func UsageCommand(docker command.Cli) *cobra.Command {
 				return err
 			}
 			var r usageReport
-			if err = get(cmd.Context(), docker, api.UsageHistoryPath, append(pairs, "step", step, "top", strconv.Itoa(top)), &r.UsageHistory); err != nil {
+			mayZoom := o.format == "table" && step == ""
+			if r.UsageHistory, err = getUsage(cmd.Context(), docker, append(pairs, "step", step, "top", strconv.Itoa(top)), mayZoom); err != nil {
 				return err
 			}
 			if o.format == "table" {
@@ -69,8 +71,40 @@ func UsageCommand(docker command.Cli) *cobra.Command {
 	return cmd
 }
 
+// getUsage requests the usage. pairs starts with since. If only the end of the period has samples, as in a new swarm or
+// for a new service, and mayZoom is set, it returns that part in shorter steps.
+func getUsage(ctx context.Context, docker command.Cli, pairs []string, mayZoom bool) (whole api.UsageHistory, err error) {
+	if err = get(ctx, docker, api.UsageHistoryPath, pairs, &whole); err != nil {
+		return whole, err
+	}
+	step := time.Duration(whole.StepSeconds) * time.Second
+	first, _ := recordedSteps(whole.Series)
+	start := whole.Since.Add(time.Duration(first) * step)
+	isMostlyEmpty := start.Sub(whole.Since) > whole.Until.Sub(start)
+	if !mayZoom || !isMostlyEmpty || step == time.Minute {
+		return whole, nil
+	}
+	var part api.UsageHistory
+	if err = get(ctx, docker, api.UsageHistoryPath, append([]string{"since", start.Format(time.RFC3339)}, pairs[2:]...), &part); err != nil {
+		return whole, err
+	}
+	earlier := slices.DeleteFunc(whole.Gaps, func(g api.HistoryGap) bool { return g.Reason != api.GapNotRecorded || !g.Since.Before(start) })
+	for i := range earlier {
+		earlier[i].Until = slices.MinFunc([]time.Time{earlier[i].Until, start}, time.Time.Compare)
+	}
+	part.Gaps = append(earlier, part.Gaps...)
+	return part, nil
+}
+
 func (r usageReport) print(out io.Writer, o options, now time.Time) {
-	c := clockFor(r.Since, now)
+	oldest := r.Since
+	if len(r.Gaps) > 0 && r.Gaps[0].Since.Before(oldest) {
+		oldest = r.Gaps[0].Since
+	}
+	if events := r.Timeline.Events; len(events) > 0 && events[0].Time.Before(oldest) {
+		oldest = events[0].Time
+	}
+	c := clockFor(oldest, now)
 	p := period{since: r.Since, step: time.Duration(r.StepSeconds) * time.Second, clock: c}
 	p.first, p.end = recordedSteps(r.Series)
 	switch {
