@@ -27,9 +27,9 @@ type column struct {
 // tables returns the tables in the order in which they are printed.
 func tables() []table {
 	// The floors of the charts keep those of idle objects flat.
-	const cpuFloor = 10
+	const cpuFloor, memoryFloor = 10, 64 << 20
 	cpu := []column{mean("CPU", api.MetricCPU), peak("PEAK", api.MetricCPU), peakAt(api.MetricCPU), chart("CPU CHART", api.MetricCPU, cpuFloor)}
-	memory := []column{ofLimit("PEAK MEMORY", api.MetricMemory), chart("MEMORY CHART", api.MetricMemory, 1)}
+	memory := []column{ofLimit("PEAK MEMORY", api.MetricMemory), chart("MEMORY CHART", api.MetricMemory, memoryFloor)}
 	io := []column{peak("PEAK READ", api.MetricRead), peak("PEAK WRITE", api.MetricWritten)}
 	workload := table{
 		summary:  slices.Concat(cpu, memory, io),
@@ -55,7 +55,7 @@ func tables() []table {
 		},
 		{
 			kind:     api.SeriesDisk,
-			summary:  []column{ofLimit("PEAK USE", api.MetricUsed), peakAt(api.MetricUsed), change(api.MetricUsed), chart("CHART", api.MetricUsed, 1)},
+			summary:  []column{ofLimit("PEAK USE", api.MetricUsed), peakAt(api.MetricUsed), change(api.MetricUsed), diskChart()},
 			overTime: []api.MetricName{api.MetricUsed, api.MetricLimit},
 		},
 	}
@@ -120,6 +120,13 @@ func errorShare() column {
 			return noValue
 		}
 		return percent(100 * s.Metrics[api.MetricErrors].Mean / requests)
+	}}
+}
+
+// diskChart draws how full a disk is.
+func diskChart() column {
+	return column{"CHART", func(p period, s api.UsageSeries) string {
+		return chart("", api.MetricUsed, max(s.Metrics[api.MetricLimit].Max, 1)).cell(p, s)
 	}}
 }
 

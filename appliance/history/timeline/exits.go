@@ -16,7 +16,8 @@ import (
 )
 
 // The engine's event "die" does not say why a container has exited. The events around it do: "kill" precedes an
-// orderly stop, "oom" a kill by the kernel, and "destroy" follows a forced removal.
+// orderly stop, "oom" a kill by the kernel, and "destroy" follows a forced removal. If the stop signal is SIGKILL, only
+// "stop" tells a stop from a kill.
 
 const (
 	serviceLabel = "com.docker.swarm.service.name"
@@ -31,7 +32,7 @@ func concernsExits(m events.Message) bool {
 		return false
 	}
 	switch m.Action {
-	case events.ActionDie, events.ActionOOM, events.ActionKill, events.ActionDestroy,
+	case events.ActionDie, events.ActionOOM, events.ActionKill, events.ActionStop, events.ActionDestroy,
 		events.ActionHealthStatusHealthy, events.ActionHealthStatusUnhealthy:
 		step := m.Actor.Attributes[labelspec.BuildStep]
 		return step == "" || step != m.Actor.Attributes["image"] // a build reports its own failure
@@ -54,6 +55,8 @@ type containerState struct {
 	// stopSignal is the first signal that was sent to end the container, or 0.
 	stopSignal  unix.Signal
 	isUnhealthy bool
+	// isStopped is set if "stop" has overtaken "die".
+	isStopped bool
 }
 
 type undecided struct {
@@ -84,6 +87,13 @@ func (x *exits) observe(m events.Message) (decided []record) {
 	case events.ActionDie:
 		delete(x.running, id)
 		return x.exited(m, state)
+	case events.ActionStop:
+		if state.stopSignal != 0 {
+			state.isStopped = true
+			x.running[id] = state
+			return nil
+		}
+		return slices.DeleteFunc(x.take(id), func(r record) bool { return r.Kind == api.EventCrash })
 	case events.ActionDestroy:
 		delete(x.running, id)
 		return slices.DeleteFunc(x.take(id), func(r record) bool { return r.Kind == api.EventCrash })
@@ -109,7 +119,7 @@ func (x *exits) exited(m events.Message, state containerState) []record {
 		return append(earlier, x.recordOf(m, api.EventCrash, code, "crashed with "+exit))
 	case state.stopSignal != 0 && isTask && state.isUnhealthy:
 		return append(earlier, x.recordOf(m, api.EventCrash, "unhealthy", "failed its health check and was stopped, with "+exit))
-	case state.stopSignal == unix.SIGKILL && isTask: // either 'docker kill', or the removal of the task
+	case state.stopSignal == unix.SIGKILL && isTask && !state.isStopped: // either 'docker kill', or the removal of the task
 		x.undecided[id] = undecided{x.recordOf(m, api.EventCrash, "killed", "was killed through the API, with "+exit), timeOf(m).Add(removalWait)}
 	}
 	return earlier

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"skep/admin/api"
-	"skep/appliance/history/ring"
+	"skep/appliance/history/ringfile"
 )
 
 // journal has a node's records. They are in memory, so that only the goroutine that writes waits for the disk. Record n
@@ -30,7 +30,7 @@ func newJournal() *journal {
 }
 
 // load reads the intact records of a file. It must be called before add.
-func (j *journal) load(file ring.File) {
+func (j *journal) load(file ringfile.File) {
 	for n, text := range file.Range(0, slots) {
 		var r record
 		if json.Unmarshal(text, &r) != nil || r.ID == "" {
@@ -136,7 +136,7 @@ func (j *journal) find(matches func(*record) bool) (found []record) {
 
 // save writes the unsaved records, but those with only new repetitions only if all is set. It reports whether any
 // are left.
-func (j *journal) save(file ring.File, all bool) (isPending bool, err error) {
+func (j *journal) save(file ringfile.File, all bool) (isPending bool, err error) {
 	for slot, r := range j.takeUnsaved(all) {
 		if err == nil {
 			err = file.Write(int64(slot), r.encode())

@@ -19,7 +19,7 @@ import (
 
 	"skep/admin/api"
 	"skep/admin/problems"
-	"skep/appliance/history/ring"
+	"skep/appliance/history/ringfile"
 	"skep/exec/room"
 	"skep/pki/seal"
 	"skep/store"
@@ -82,6 +82,8 @@ func TestExits_AreRecordedUnlessOrderly(t *testing.T) {
 		"crash after restart":  {steps: "kill=15 die=143 die=1", want: []string{"exit code 1 "}},
 		"crash with --rm":      {steps: "die=1 destroy", want: []string{"crashed"}},
 		"killed task":          {steps: "kill=9 die=137", isTask: true, want: []string{"a task of service web .* killed through the API"}},
+		"stop signal KILL":     {steps: "kill=9 die=137 stop", isTask: true},
+		"stop before die":      {steps: "kill=9 stop die=137", isTask: true},
 		"removed task":         {steps: "kill=9 die=137 destroy", isTask: true},
 		"unhealthy task":       {steps: "unhealthy kill=15 die=0", isTask: true, want: []string{"failed its health check"}},
 		"recovered task":       {steps: "unhealthy healthy kill=15 die=0", isTask: true},
@@ -160,7 +162,7 @@ func TestRecord_FitsItsSlotAndHasNoCredentials(t *testing.T) {
 		r.Services = append(r.Services, "service-"+strconv.Itoa(i))
 	}
 	r = r.fitted()
-	if size := len(r.encode()); size == 0 || size > slotSize-ring.Overhead {
+	if size := len(r.encode()); size == 0 || size > slotSize-ringfile.Overhead {
 		t.Errorf("the record has %d bytes", size)
 	}
 	if got := clean("Get \"https://me:p@ss@s3.example.com/bucket/key?sig=1\":\n\x1brefused"); got != `Get "https://s3.example.com": refused` {

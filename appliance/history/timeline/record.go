@@ -17,7 +17,7 @@ import (
 	"unicode"
 
 	"skep/admin/api"
-	"skep/appliance/history/ring"
+	"skep/appliance/history/ringfile"
 )
 
 const (
@@ -112,7 +112,7 @@ func (r record) fitted() record {
 	r.Text = shorten(clean(r.Text), maxText)
 	r.Result = shorten(clean(r.Result), maxResult)
 	r.Source = shorten(r.Source, 64)
-	for len(r.encode()) > slotSize-ring.Overhead {
+	for len(r.encode()) > slotSize-ringfile.Overhead {
 		switch {
 		case len(r.OtherNodes) > 0:
 			r.OtherNodes = r.OtherNodes[:len(r.OtherNodes)/2]

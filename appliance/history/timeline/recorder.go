@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 
 	"skep/admin/problems"
-	"skep/appliance/history/ring"
+	"skep/appliance/history/ringfile"
 	"skep/pki/seal"
 	"skep/store"
 	"skep/store/pace"
@@ -168,8 +168,8 @@ func (r *Recorder) Reseal(ctx context.Context) error {
 	}
 }
 
-func (r *Recorder) file() ring.File {
-	return ring.File{Path: filepath.Join(r.config.Dir, "timeline"), Slots: slots, SlotSize: slotSize, Keys: r.config.Keys}
+func (r *Recorder) file() ringfile.File {
+	return ringfile.File{Path: filepath.Join(r.config.Dir, "timeline"), Slots: slots, SlotSize: slotSize, Keys: r.config.Keys}
 }
 
 func (r *Recorder) awaitLoad(ctx context.Context) error {

@@ -10,7 +10,7 @@ import (
 
 	"skep/admin/api"
 	"skep/appliance/history/gather"
-	"skep/appliance/history/ring"
+	"skep/appliance/history/ringfile"
 	"skep/pki/seal"
 	"skep/store/pace"
 )
@@ -120,7 +120,7 @@ func (r *Recorder) flush(ctx context.Context) {
 	var errs []error
 	for _, t := range tiers {
 		n := t.number(r.minute)
-		errs = append(errs, r.file(t).Write(n, r.withPending(t, n).encodeWithin(slotSize-ring.Overhead)))
+		errs = append(errs, r.file(t).Write(n, r.withPending(t, n).encodeWithin(slotSize-ringfile.Overhead)))
 	}
 	r.pending = newFrame()
 	err := cmp.Or(errs...)
@@ -140,8 +140,8 @@ func (r *Recorder) withPending(t tier, n int64) frame {
 	return f
 }
 
-func (r *Recorder) file(t tier) ring.File {
-	return ring.File{Path: filepath.Join(r.config.Dir, "usage-"+t.name), Slots: t.slots(), SlotSize: slotSize, Keys: r.config.Keys}
+func (r *Recorder) file(t tier) ringfile.File {
+	return ringfile.File{Path: filepath.Join(r.config.Dir, "usage-"+t.name), Slots: t.slots(), SlotSize: slotSize, Keys: r.config.Keys}
 }
 
 func (r *Recorder) locked(ctx context.Context, do func()) error {

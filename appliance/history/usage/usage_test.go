@@ -20,7 +20,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/problems"
 	"skep/appliance/history/gather"
-	"skep/appliance/history/ring"
+	"skep/appliance/history/ringfile"
 	"skep/exec/containers/stats"
 	"skep/net/proxy"
 	"skep/pki/seal"
@@ -428,7 +428,7 @@ func FuzzFrame(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		decoded := encoded(b).decode(everyKey)
 		again := decoded.encode()
-		if string(again.decode(everyKey).encode()) != string(again) || len(decoded.encodeWithin(slotSize-ring.Overhead)) > slotSize-ring.Overhead {
+		if string(again.decode(everyKey).encode()) != string(again) || len(decoded.encodeWithin(slotSize-ringfile.Overhead)) > slotSize-ringfile.Overhead {
 			t.Errorf("%x changes when it is encoded again, or does not fit", b)
 		}
 		q := query{tier: tiers[0], first: 1, steps: 1}
