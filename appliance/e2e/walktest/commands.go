@@ -202,7 +202,7 @@ func promoteEmpty(w *walk, args []string) error {
 }
 
 func restore(w *walk, args []string) error {
-	w.confirm(volumeOf(args[0]), w.desk, []string{"volume", "restore", volumeOf(args[0])}, false)
+	w.confirm(volumeOf(args[0]), w.desk, append([]string{"volume", "restore", volumeOf(args[0])}, args[1:]...), false)
 	return nil
 }
 
