@@ -36,7 +36,7 @@ func (a *API) submit(ctx context.Context, stack string, req api.ReleaseRequest) 
 
 func (a *API) planDeploy(ctx context.Context, stack string, req api.ReleaseRequest) (api.ReleaseReply, error) {
 	want := release.Wanted{Stack: stack, Services: object.Copy(req.Services), Prune: req.Prune, Inactive: req.Inactive, Unset: req.Unset, StopJobs: req.StopJobs}
-	others := api.StackObjects{Networks: req.Networks, Secrets: req.Secrets, Configs: req.Configs, Decided: req.Decided}
+	others := api.StackObjects{Networks: req.Networks, Secrets: req.Secrets, Configs: req.Configs}
 	plan, err := a.Services.PlanStack(ctx, want, others, req)
 	if err != nil {
 		return api.ReleaseReply{}, err

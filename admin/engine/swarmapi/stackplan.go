@@ -125,7 +125,6 @@ func (a *API) Replan(ctx context.Context, earlier CheckedPlan, want release.Want
 	p.objects = a.Guard.SwarmObjects(ctx, p.state)
 	p.draft = volumeapi.Draft{
 		State: p.state, Services: map[string]*object.Service{}, Secrets: map[string][]byte{}, Volumes: map[string]*object.Volume{},
-		Mounts: others.Decided.Mounts,
 	}
 	if err = p.addObjects(ctx, others); err != nil {
 		return CheckedPlan{}, err

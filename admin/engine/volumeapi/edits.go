@@ -32,8 +32,6 @@ type Draft struct {
 	// Volumes has the records of volumes by their names, as the earlier steps would leave them. For example, the second
 	// writer of a volume makes it shared. Unless it is nil, [API.CheckService] adds those of the service that it admits.
 	Volumes map[string]*object.Volume
-	// Mounts are the decisions of a deploy, which State has only once that is accepted.
-	Mounts []object.MountDecision
 }
 
 // Editor changes the records of volumes, once it has tried their names on the nodes, and their backup targets.
@@ -59,7 +57,7 @@ func (ed *Editor) CheckService(ctx context.Context, d Draft, old, svc *object.Se
 	// A release was checked when it was planned, and its rollback must not be refused.
 	if ofRelease, _ := release.IsSent(ctx); !ofRelease {
 		for _, e := range edits {
-			if err = ed.checkFailover(ctx, d, e.New, svc); err != nil {
+			if err = ed.checkFailover(ctx, d.State, e.New, svc); err != nil {
 				return err
 			}
 		}
@@ -148,7 +146,7 @@ func (ed *Editor) edit(ctx context.Context, plan func(*store.Snapshot) (*volumes
 	}
 	for _, e := range edits {
 		for _, c := range claimsOn(s, e.New.Name) {
-			if err = ed.checkFailover(ctx, Draft{State: s}, e.New, c.Service); err != nil {
+			if err = ed.checkFailover(ctx, s, e.New, c.Service); err != nil {
 				return err
 			}
 		}

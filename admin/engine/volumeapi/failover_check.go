@@ -28,8 +28,7 @@ import (
 // must stay deployable: the leader reports it instead.
 
 // checkFailover refuses the record v if it turns failover on, and a mount of its service svc rules that out.
-func (ed *Editor) checkFailover(ctx context.Context, d Draft, v *object.Volume, svc *object.Service) error {
-	s := d.State
+func (ed *Editor) checkFailover(ctx context.Context, s *store.Snapshot, v *object.Volume, svc *object.Service) error {
 	stored := volumes.Named(s, v.Name)
 	hadOption := stored != nil && volumes.OptionsOf(stored).Failover
 	// On a single node the option only prepares for the nodes that will join.
@@ -40,21 +39,21 @@ func (ed *Editor) checkFailover(ctx context.Context, d Draft, v *object.Volume, 
 	if volumes.RunsOnce(&svc.Spec) || object.ScaledToZero(&svc.Spec) {
 		return nil
 	}
-	if why := cmp.Or(localDataObstacle(d, svc), ed.pathObstacle(ctx, d, svc)); why != "" {
+	if why := cmp.Or(localDataObstacle(s, svc), ed.pathObstacle(ctx, s, svc)); why != "" {
 		return conflict("volume %s cannot fail over: service %s %s", v.Name, svc.Spec.Name, why)
 	}
 	return nil
 }
 
 // localDataObstacle describes data that a service keeps on its node, with the remedy, or returns "".
-func localDataObstacle(d Draft, svc *object.Service) string {
-	data := homes.LocalData(d.State, svc)
+func localDataObstacle(s *store.Snapshot, svc *object.Service) string {
+	data := homes.LocalData(s, svc)
 	switch {
 	case len(data) == 0:
 		return ""
 	case path.IsAbs(data[0]) && svc.Spec.Labels[volumes.StackLabel] != "":
 		return fmt.Sprintf("bind-mounts %s without ':ro', and that would stay on the lost node. Add 'x-skep: {%s: {as: files}}' to the Compose file "+
-			"if the service only reads it, or 'x-skep: {%[2]s: {as: volume}}' if it writes there. Then deploy again", data[0], d.composeKey(svc, data[0]))
+			"if the service only reads it, or 'x-skep: {%[2]s: {as: volume}}' if it writes there. Then deploy again", data[0], composeKey(s, svc, data[0]))
 	case path.IsAbs(data[0]):
 		return fmt.Sprintf("bind-mounts %s writable, and that would stay on the lost node. Keep its data in a volume with the driver %s. "+
 			"If the service only reads it, mount it read-only and copy it to another node", data[0], object.VolumeDriver)
@@ -63,20 +62,15 @@ func localDataObstacle(d Draft, svc *object.Service) string {
 		"or list it in the service's label %s if the service can start without it", data[0], labelspec.Anywhere)
 }
 
-// composeKey returns the source of a bind mount as the Compose file has it, or else its path on the nodes.
-func (d Draft) composeKey(svc *object.Service, source string) string {
-	for _, m := range d.Mounts {
-		if m.As == object.MountBind && m.Data == source {
-			return m.Source
-		}
-	}
-	return cmp.Or(bindpaths.Key(d.State, svc, source), source)
+// composeKey returns the key under x-skep for the source of a bind mount. Before a stack's first deploy, only the
+// absolute path is known, which is a valid key, too.
+func composeKey(s *store.Snapshot, svc *object.Service, source string) string {
+	return cmp.Or(bindpaths.Key(s, svc, source), source)
 }
 
 // pathObstacle describes a bind mount of a service that only one node can provide, with the remedy. It returns "" if
 // there is none, or if a node does not respond.
-func (ed *Editor) pathObstacle(ctx context.Context, d Draft, svc *object.Service) (excluded string) {
-	s := d.State
+func (ed *Editor) pathObstacle(ctx context.Context, s *store.Snapshot, svc *object.Service) (excluded string) {
 	missing := ed.MissingPaths(ctx, s, svc)
 	if len(missing) < s.Nodes.Len() {
 		return "" // the silent node may have them all
@@ -87,7 +81,7 @@ func (ed *Editor) pathObstacle(ctx context.Context, d Draft, svc *object.Service
 		switch {
 		case len(holders) == 1 && svc.Spec.Labels[volumes.StackLabel] != "":
 			return fmt.Sprintf("bind-mounts %s, which only %s has. Copy it to the same path on another node, or upload it with the stack by adding "+
-				"'x-skep: {%s: {as: files}}' to the Compose file. Then deploy again", m.Source, volumes.NodeName(s, holders[0]), d.composeKey(svc, m.Source))
+				"'x-skep: {%s: {as: files}}' to the Compose file. Then deploy again", m.Source, volumes.NodeName(s, holders[0]), composeKey(s, svc, m.Source))
 		case len(holders) == 1:
 			return fmt.Sprintf("bind-mounts %s, which only %s has. Copy it to the same path on another node, or make it a config or a secret",
 				m.Source, volumes.NodeName(s, holders[0]))
