@@ -202,7 +202,21 @@ func promoteEmpty(w *walk, args []string) error {
 }
 
 func restore(w *walk, args []string) error {
-	w.confirm(volumeOf(args[0]), w.desk, append([]string{"volume", "restore", volumeOf(args[0])}, args[1:]...), false)
+	w.confirm(volumeOf(args[0]), w.desk, []string{"volume", "restore", volumeOf(args[0])}, false)
+	return nil
+}
+
+// restoreTogether gives the spool backups for as long as it takes to restore both volumes of a task from one instant.
+func restoreTogether(w *walk, args []string) error {
+	volume, spool := volumeOf(args[0]), args[0]+"_spool"
+	if _, ok := w.run(w.desk, "volume", "update", spool, "-o", "backup=offsite"); !ok {
+		return nil
+	}
+	defer w.run(w.desk, "volume", "update", spool, "--rm", "backup")
+	if err := backUp(w, args); err != nil {
+		return err
+	}
+	w.confirm(volume, w.desk, []string{"volume", "restore", "--together", volume}, false)
 	return nil
 }
 

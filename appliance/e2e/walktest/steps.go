@@ -48,7 +48,7 @@ func steps() []step {
 		{name: "backup", args: stack, weight: 3, applies: deployed, do: backUp},
 		{name: "backup-accept", args: []argument{aStack, oneOf("--accept")}, weight: 1, applies: upToDate, do: backUp},
 		{name: "restore", args: stack, weight: 1, applies: deployed, do: restore},
-		{name: "restore-together", args: []argument{aStack, oneOf("--together")}, weight: 1, applies: deployed, do: restore},
+		{name: "restore-together", args: stack, weight: 1, applies: deployed, do: restoreTogether},
 		{name: "restart", args: stack, weight: 2, applies: homeRuns, do: restart},
 		{name: "maintain", args: machine, weight: 2, applies: atDesk, do: maintain},
 		{name: "failover", args: stack, weight: 2, applies: mayFailOver, do: failOver},
