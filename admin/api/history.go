@@ -91,7 +91,8 @@ const (
 
 // UsageMetric is one metric over a period.
 type UsageMetric struct {
-	// Mean is the average over the recorded part of the period, or the percentile of all its requests.
+	// Mean is the average over the recorded part of the period, or the percentile of all its requests. For memory it
+	// covers only the steps in which the object existed.
 	Mean float64
 	// Max is the highest peak or percentile, and MaxAt the start of its step.
 	Max   float64

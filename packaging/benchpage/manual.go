@@ -46,6 +46,7 @@ func felt() []feltFigure {
 		{"The same with WireGuard", "overlay with WireGuard |", "By wireguard-go, if the machine's kernel has no WireGuard"},
 		{"The usage history costs", "recording, CPU |", "100 services on one node, beside a node with `history: false`"},
 		{"It writes", "recording, disk writes |", "The same, with the journal of ext4"},
+		{"A chart of 14 days loads", "dashboard, charts of 14 days |", "In Chromium, with 100 services"},
 		{"Memory of an idle node", "memory of an idle node |", "Proportional set size, most of it the binary in the page cache"},
 	}
 }

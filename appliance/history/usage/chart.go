@@ -53,12 +53,6 @@ func (c *chart) add(step int, r row, millis uint64) {
 func (c *chart) series(q query, cover coverage) api.UsageSeries {
 	l := layouts[c.key.kind()]
 	s := api.UsageSeries{Kind: l.name, Name: c.key.name(), Nodes: c.nodes, Metrics: map[api.MetricName]api.UsageMetric{}}
-	// A service that did not run in a recorded step has used nothing then, which lowers its mean. A machine without a row
-	// is unknown.
-	weights := cover.millis
-	if c.key.kind() == kindNode || c.key.kind() == kindDisk {
-		weights = c.millis
-	}
 	if c.key.kind() == kindNode {
 		s.Name = c.nodes[0]
 	}
@@ -69,6 +63,12 @@ func (c *chart) series(q query, cover coverage) api.UsageSeries {
 	for i, column := range l.columns {
 		if column.isOptional && slices.Max(c.peaks[i]) == 0 {
 			continue
+		}
+		// A job has used no CPU between its runs, which lowers its mean. Its memory, or anything of a node that was down,
+		// has no value then.
+		weights := cover.millis
+		if column.isGauge || c.key.kind() == kindNode {
+			weights = c.millis
 		}
 		m := api.UsageMetric{Values: points(c.means[i], column.unit, isKnown), Peaks: points(c.peaks[i], column.unit, isKnown)}
 		m.Mean = rounded(weightedMean(c.means[i], weights) * column.unit)

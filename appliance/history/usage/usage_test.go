@@ -153,6 +153,17 @@ func TestUsage_APeakOfFifteenSecondsIsKeptForFourteenDays(t *testing.T) {
 	}
 }
 
+func TestUsage_TheMeanMemoryIsThatWhileAServiceRan(t *testing.T) {
+	n := newTestNode(t, midnight)
+	n.run(3*time.Minute, idle)
+	job := n.start("job.1", "job")
+	n.run(time.Minute, func() { job.CPU += sampleInterval; job.Memory = 1 << 20 })
+	h := history(t, midnight, n.now, "", 10, n)
+	if cpu, memory := metric(t, h, "job", api.MetricCPU), metric(t, h, "job", api.MetricMemory); cpu.Mean != 25 || memory.Mean != 1<<20 {
+		t.Errorf("the mean CPU is %v, and the mean memory %v", cpu.Mean, memory.Mean)
+	}
+}
+
 func TestUsage_CountersThatStartAgainMakeNoSpike(t *testing.T) {
 	n := newTestNode(t, midnight)
 	old := n.start("web.1", "web")
