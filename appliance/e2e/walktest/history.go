@@ -9,11 +9,11 @@ const historyIsKept = "after any faults, usage has figures for every node, and t
 
 // historySteps end a random walk, after its faults and key rotations.
 func historySteps() []step {
-	return []step{{name: "history", applies: hasHistory, do: readHistory}}
+	return []step{{name: "history", applies: recordsUsage, do: readHistory}}
 }
 
-// hasHistory is false in the simulated world, and while a node runs an earlier version.
-func hasHistory(w *walk, _ []string) bool {
+// recordsUsage is false in the simulated world, and while a node runs an earlier version.
+func recordsUsage(w *walk, _ []string) bool {
 	if _, ok := w.findDesk(); !ok || len(w.outdated()) > 0 {
 		return false
 	}
