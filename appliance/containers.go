@@ -23,6 +23,7 @@ import (
 	"skep/exec/cdi"
 	"skep/exec/containers"
 	"skep/exec/containers/fileaccess"
+	"skep/exec/containers/stats"
 	"skep/exec/dockerpath"
 	"skep/exec/embedded"
 	"skep/exec/images"
@@ -45,7 +46,9 @@ type workloads struct {
 	journal *eventlog.Journal
 	// publish takes the events of containers.
 	publish func(events.Message)
-	logger  *slog.Logger
+	// exited takes the last counters of a container. It may be nil.
+	exited func(stats.Usage)
+	logger *slog.Logger
 
 	exe         string // path of the program that starts containers
 	exeReady    func() error
@@ -116,6 +119,7 @@ func (w *workloads) openContainers(ctx context.Context) (err error) {
 		Within:                link.Within,
 		TakeLog:               w.keptLogs.Take,
 		Publish:               w.publish,
+		Exited:                w.exited,
 		Deadline:              w.machine.leases().Deadline,
 		ExecIDSuffix:          func() string { return swarmstate.NodeTag(w.member.membership.NodeID()) },
 		Started:               w.network.Keeper.MayBeNeeded,

@@ -14,6 +14,7 @@ import (
 	"skep/appliance/history/timeline"
 	"skep/appliance/history/usage"
 	"skep/appliance/membership"
+	"skep/exec/containers/stats"
 	"skep/store"
 	"skep/store/replica"
 )
@@ -26,11 +27,22 @@ type history struct {
 	swarm    gather.Swarm
 	usage    *usage.Recorder
 	timeline *timeline.Recorder
+	// exited has the last counters of containers until the next sample. If it is full, further ones are dropped.
+	exited chan stats.Usage
 }
 
-// newHistory connects the timeline to the parts that have events before the history is open.
+// newHistory connects the parts that have events before the history is open.
 func newHistory(w *workloads) *history {
-	h := &history{timeline: timeline.NewRecorder()}
+	const maxExited = 512
+	h := &history{timeline: timeline.NewRecorder(), exited: make(chan stats.Usage, maxExited)}
+	if w.machine.cfg.KeepsHistory() {
+		w.exited = func(u stats.Usage) {
+			select {
+			case h.exited <- u:
+			default:
+			}
+		}
+	}
 	w.machine.room.OnDelete = h.timeline.Deleted
 	w.publish = func(m events.Message) {
 		w.journal.Publish(m)
@@ -45,7 +57,8 @@ func (n *node) openHistory(context.Context) error {
 	n.history.usage = usage.NewRecorder(usage.Config{
 		Dir: n.machine.dir.Join(historyDir), Keys: n.member.keys.Keyring(), Disabled: !n.machine.cfg.KeepsHistory(),
 		Read: (&usage.Sources{
-			Containers: n.workloads.containers.Usages, Disks: n.machine.disks.List, Proxy: n.network.Proxy.Stats, IsOwnLink: n.machine.links.hides,
+			Containers: n.workloads.containers.Usages, Exited: n.history.exited,
+			Disks: n.machine.disks.List, Proxy: n.network.Proxy.Stats, IsOwnLink: n.machine.links.hides,
 		}).Read,
 		Logger: n.logger.With("part", "history"),
 	})

@@ -18,6 +18,7 @@ import (
 	"skep/exec/containers/netconf"
 	"skep/exec/containers/procs"
 	"skep/exec/containers/record"
+	"skep/exec/containers/stats"
 	"skep/exec/dockerpath"
 	"skep/exec/images"
 	"skep/exec/logs"
@@ -72,6 +73,8 @@ type Config struct {
 	ExecIDSuffix func() string
 	// Started is called after a container has started. It must not block, and may be nil.
 	Started func()
+	// Exited takes the last counters of a container that has exited. It must not block, and may be nil.
+	Exited func(stats.Usage)
 	// TakeLog may move the log of a container that is being removed. It may be nil.
 	TakeLog func(dir string, labels map[string]string, started, ended time.Time) error
 	// Publish takes the events of containers; it may be nil.

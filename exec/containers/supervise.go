@@ -12,6 +12,7 @@ import (
 
 	"skep/exec/containers/procs"
 	"skep/exec/containers/record"
+	"skep/exec/containers/stats"
 	"skep/exec/shim"
 	"skep/exec/taskerr"
 )
@@ -75,6 +76,9 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 	}
 	oom := e.procs.OOMKilled(c.id)
 	hasNewKills := oom && e.noteLastKills(c)
+	if e.cfg.Exited != nil {
+		e.cfg.Exited(stats.Final(c.usageTarget(e.procs.Cgroup(c.id))))
+	}
 	e.mergeLogs(ctx, c)
 	e.awaitSent(ctx, c)
 	e.clean(ctx, c.id)

@@ -71,6 +71,10 @@ func (c *chart) series(q query, cover coverage) api.UsageSeries {
 			weights = c.millis
 		}
 		m := api.UsageMetric{Values: points(c.means[i], column.unit, isKnown), Peaks: points(c.peaks[i], column.unit, isKnown)}
+		if column.metric == api.MetricLimit { // its mean would dip whenever a task restarts
+			c.means[i] = c.peaks[i]
+			m.Values = m.Peaks
+		}
 		m.Mean = rounded(weightedMean(c.means[i], weights) * column.unit)
 		m.Max, m.MaxAt = highest(q, m.Peaks)
 		s.Metrics[column.metric] = m

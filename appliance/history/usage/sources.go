@@ -24,8 +24,11 @@ const (
 // Sources are the collectors that metrics and status use, too. One that fails leaves its series out of a snapshot.
 type Sources struct {
 	Containers func() ([]stats.Usage, error)
-	Disks      func() []problems.Disk
-	Proxy      func(context.Context) (proxy.Stats, error)
+	// Exited has the last counters of the containers that have exited since the previous snapshot. Without them, a job of
+	// a few seconds would never be seen. It may be nil.
+	Exited <-chan stats.Usage
+	Disks  func() []problems.Disk
+	Proxy  func(context.Context) (proxy.Stats, error)
 	// IsOwnLink reports whether the node has created a network interface, for its containers.
 	IsOwnLink func(name string) bool
 
@@ -39,6 +42,9 @@ func (s *Sources) Read(ctx context.Context, now time.Time) Snapshot {
 	snap.addMachine()
 	snap.addLinks(s.IsOwnLink)
 	containers, _ := s.Containers() // a container that cannot be measured is not marked as measured
+	for range len(s.Exited) {
+		containers = append(containers, <-s.Exited)
+	}
 	snap.addContainers(containers)
 	for _, d := range s.Disks() {
 		if d.Size > 0 {

@@ -160,6 +160,18 @@ func sumOfDevices(devices map[string]container.NetworkStats) *container.NetworkS
 	return &sum
 }
 
+// Final reads the CPU time and the I/O of a container that has exited, while its cgroup still exists.
+func Final(t Target) Usage {
+	r := &usageReader{root: syspaths.CgroupRoot, unified: cgroups.IsCgroup2UnifiedMode()}
+	u := t.Known
+	r.readCgroup(t.Cgroup, &u)
+	r.readIO(t.Cgroup, &u)
+	u.Memory = 0 // only caches are left
+	u.MemoryLimit = 0
+	u.Measured = r.err == nil
+	return u
+}
+
 // Measure measures n containers. It calls target for each just before, from several goroutines.
 func Measure(n int, target func(i int) Target) ([]Usage, error) {
 	out, errs := make([]Usage, n), make([]error, n)
