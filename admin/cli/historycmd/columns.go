@@ -27,10 +27,10 @@ type column struct {
 // tables returns the tables in the order in which they are printed.
 func tables() []table {
 	// The floors of the charts keep those of idle objects flat.
-	const cpuFloor, memoryFloor = 10, 64 << 20
+	const cpuFloor, memoryFloor, writeFloor = 10, 64 << 20, 1 << 20
 	cpu := []column{mean("CPU", api.MetricCPU), peak("PEAK", api.MetricCPU), peakAt(api.MetricCPU), chart("CPU CHART", api.MetricCPU, cpuFloor)}
 	memory := []column{ofLimit("PEAK MEMORY", api.MetricMemory), chart("MEMORY CHART", api.MetricMemory, memoryFloor)}
-	io := []column{peak("PEAK READ", api.MetricRead), peak("PEAK WRITE", api.MetricWritten)}
+	io := []column{peak("PEAK READ", api.MetricRead), peak("PEAK WRITE", api.MetricWritten), chart("WRITE CHART", api.MetricWritten, writeFloor)}
 	workload := table{
 		summary:  slices.Concat(cpu, memory, io),
 		overTime: []api.MetricName{api.MetricCPU, api.MetricThrottled, api.MetricMemory, api.MetricLimit, api.MetricRead, api.MetricWritten},
@@ -132,7 +132,7 @@ func diskChart() column {
 
 // chart draws peaks as bars that start at zero. The highest bar stands for the highest peak, or for floor if that is more.
 func chart(title string, name api.MetricName, floor float64) column {
-	const width = 16
+	const width = 12
 	bars := []rune("▁▂▃▄▅▆▇█")
 	return ofMetric(title, name, func(p period, m api.UsageMetric) string {
 		var b strings.Builder

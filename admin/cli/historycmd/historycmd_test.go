@@ -13,7 +13,8 @@ func TestOptions_ReadTheWaysToSayLastNight(t *testing.T) {
 	for _, c := range []struct{ since, until, want string }{
 		{want: "since 2027-01-02T09:30:00+01:00"},
 		{since: "22:00", until: "6:00", want: "since 2027-01-02T22:00:00+01:00 node  name  until 2027-01-03T06:00:00+01:00"},
-		{since: "09:00", until: "11:00", want: "since 2027-01-02T09:00:00+01:00 node  name  until 2027-01-02T11:00:00+01:00"},
+		{since: "09:00", until: "11:00", want: "since 2027-01-03T09:00:00+01:00 node  name  until 2027-01-03T11:00:00+01:00"},
+		{since: "10:00", until: "11:00", want: "since 2027-01-02T10:00:00+01:00 node  name  until 2027-01-02T11:00:00+01:00"},
 		{since: "02:15:30", want: "since 2027-01-03T02:15:30+01:00"},
 		{since: "14d", want: "since 2026-12-20T09:30:00+01:00"},
 		{until: "330h", want: "since 2026-12-20T09:30:00+01:00"},
@@ -50,7 +51,7 @@ func TestUsage_PrintsPeaksGapsAndNamesAsText(t *testing.T) {
 	r.print(&out, options{name: "job"}, since.Add(time.Hour))
 	words := strings.Join(strings.Fields(out.String()), " ")
 	for _, want := range []string{
-		"from 02:01 to 02:05", "67% 200% 02:03 ▁·█▁", "7 less busy", "TIME CPU 02:01 0% 02:02 - 02:03 200% 02:04 <0.1%",
+		"from 02:00 to 02:05", "67% 200% 02:03 ·▁·█▁", "7 less busy", "TIME CPU 02:00 - 02:01 0% 02:02 - 02:03 200% 02:04 <0.1%",
 		"02:00:00 crash job exited (3 times, until 02:01:00)", "w1, 02:02 to 02:03: no samples",
 	} {
 		if !strings.Contains(words, want) || strings.Contains(words, "\x1b") {

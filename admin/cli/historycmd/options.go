@@ -43,15 +43,19 @@ func (o *options) parse(args []string, now time.Time) ([]string, error) {
 	if len(args) > 0 {
 		o.name = args[0]
 	}
-	until, err := parseTime("until", o.until, now, now)
+	until, err := parseTime("until", o.until, now)
 	if err != nil {
 		return nil, err
+	}
+	since, err := parseTime("since", o.since, now)
+	if err != nil {
+		return nil, err
+	}
+	// "14:00 to 16:00" at 15:00 means today, although the last 16:00 was yesterday.
+	if _, isTimeOfDay := timeOfDay(o.until); isTimeOfDay && until.Before(since) {
+		until = until.AddDate(0, 0, 1)
 	}
 	end := cmp.Or(until, now)
-	since, err := parseTime("since", o.since, now, end)
-	if err != nil {
-		return nil, err
-	}
 	if since.IsZero() {
 		since = end.Add(-min(defaultPeriod, max(api.HistoryKept-now.Sub(end), time.Minute)))
 	}
@@ -62,21 +66,25 @@ func (o *options) parse(args []string, now time.Time) ([]string, error) {
 	return pairs, nil
 }
 
-// parseTime also reads a time of day, which means its last occurrence before latest.
-func parseTime(option, text string, now, latest time.Time) (time.Time, error) {
-	for _, layout := range []string{"15:04", time.TimeOnly} {
-		clock, err := time.Parse(layout, text)
-		if err != nil {
-			continue
-		}
-		day := latest.In(now.Location())
-		t := time.Date(day.Year(), day.Month(), day.Day(), clock.Hour(), clock.Minute(), clock.Second(), 0, now.Location())
-		if t.After(latest) {
-			t = t.AddDate(0, 0, -1)
-		}
-		return t, nil
+// parseTime also reads a time of day, which means its last occurrence.
+func parseTime(option, text string, now time.Time) (time.Time, error) {
+	clock, ok := timeOfDay(text)
+	if !ok {
+		return apiclient.ParseTime(option, text, now)
 	}
-	return apiclient.ParseTime(option, text, now)
+	t := time.Date(now.Year(), now.Month(), now.Day(), clock.Hour(), clock.Minute(), clock.Second(), 0, now.Location())
+	if t.After(now) {
+		t = t.AddDate(0, 0, -1)
+	}
+	return t, nil
+}
+
+func timeOfDay(text string) (time.Time, bool) {
+	clock, err := time.Parse("15:04", text)
+	if err != nil {
+		clock, err = time.Parse(time.TimeOnly, text)
+	}
+	return clock, err == nil
 }
 
 func get(ctx context.Context, docker command.Cli, path string, pairs []string, to any) error {

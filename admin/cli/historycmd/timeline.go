@@ -50,7 +50,7 @@ func TimelineCommand(docker command.Cli) *cobra.Command {
 	}
 	o.addFlags(cmd)
 	cmd.Flags().StringSliceVar(&kinds, "kind", nil,
-		"Only these kinds: release, crash, oom, reboot, node, election, failover, backup, job, deletion, problem or resolved")
+		"Only these kinds: release, crash, oom, reboot, start, node, election, failover, backup, job, deletion, problem or resolved")
 	cmd.Flags().IntVarP(&limit, "limit", "n", 500, "Show at most this many of the newest events")
 	return cmd
 }

@@ -107,6 +107,9 @@ func (r usageReport) print(out io.Writer, o options, now time.Time) {
 	c := clockFor(oldest, now)
 	p := period{since: r.Since, step: time.Duration(r.StepSeconds) * time.Second, clock: c}
 	p.first, p.end = recordedSteps(r.Series)
+	if o.name != "" { // the means also cover the steps in which it did not run
+		p.first, p.end = 0, int(r.Until.Sub(r.Since)/p.step)
+	}
 	switch {
 	case len(r.Series) > 0:
 		fmt.Fprintf(out, "Usage from %s to %s (%s), in steps of %d min. The charts show peaks.\n",
