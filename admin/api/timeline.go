@@ -44,8 +44,9 @@ const (
 	EventRelease EventKind = "release"
 	EventCrash   EventKind = "crash"
 	EventOOM     EventKind = "oom"
-	// EventReboot is a boot of a machine, or a restart of Skep on it.
+	// EventReboot is a boot of a machine, and EventStart any other start of Skep on it.
 	EventReboot EventKind = "reboot"
+	EventStart  EventKind = "start"
 	// EventNode is a node that was lost or has returned.
 	EventNode     EventKind = "node"
 	EventElection EventKind = "election"
@@ -62,6 +63,7 @@ const (
 // EventKinds returns all kinds of events.
 func EventKinds() []EventKind {
 	return []EventKind{
-		EventRelease, EventCrash, EventOOM, EventReboot, EventNode, EventElection, EventFailover, EventBackup, EventJob, EventDeletion, EventProblem, EventResolved,
+		EventRelease, EventCrash, EventOOM, EventReboot, EventStart, EventNode, EventElection, EventFailover,
+		EventBackup, EventJob, EventDeletion, EventProblem, EventResolved,
 	}
 }

@@ -25,9 +25,6 @@ func (f *families) proxy(t api.HTTPTraffic) {
 		}
 	}
 	for _, r := range t.Routes {
-		if r.Total.Count() == 0 {
-			continue // no task has responded yet
-		}
 		f.add("skep_http_response_seconds", "The time until a task's response began. The route of `skep.http.host` has no name.", dto.MetricType_HISTOGRAM,
 			&dto.Metric{Label: labels("service", r.Service, "route", r.Name), Histogram: histogramOf(r.Total)})
 	}

@@ -14,7 +14,7 @@ import { historyLink, minute, periodText, placed, position, timeText, zoomTo } f
  * @typedef {Period & {kind: string, text: string, tone: string, label?: string, event?: Event}} Mark an event or a gap
  */
 
-export const eventKinds = ['release', 'crash', 'oom', 'reboot', 'node', 'election', 'failover', 'backup', 'job', 'deletion', 'problem', 'resolved'];
+export const eventKinds = ['release', 'crash', 'oom', 'reboot', 'start', 'node', 'election', 'failover', 'backup', 'job', 'deletion', 'problem', 'resolved'];
 /** @type {Record<string, string>} */
 const gapLabels = { down: 'down', 'older-version': 'older version', 'no-response': 'no response', disabled: 'history off' };
 

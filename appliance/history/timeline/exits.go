@@ -25,6 +25,10 @@ const (
 	oomWait, removalWait = 3 * time.Second, 10 * time.Second
 	// killedCode is the exit code of a process that SIGKILL has ended.
 	killedCode = 128 + int(unix.SIGKILL)
+	// lostCode is the exit code of a container whose end nobody saw.
+	lostCode = 255
+	// signalEffect is how long after a signal an exit is put down to it.
+	signalEffect = 10 * time.Second
 )
 
 func concernsExits(m events.Message) bool {
@@ -45,6 +49,8 @@ func concernsExits(m events.Message) bool {
 type exits struct {
 	node        func() string
 	memoryLimit func(container string) int64
+	// booted is the start of this process if it is the first since the machine booted, and else zero.
+	booted time.Time
 	// running has what is known of containers that have not exited yet, by ID.
 	running map[string]containerState
 	// undecided has the records that the container's next event may still withdraw, by its ID.
@@ -54,6 +60,7 @@ type exits struct {
 type containerState struct {
 	// stopSignal is the first signal that was sent to end the container, or 0.
 	stopSignal  unix.Signal
+	lastSignal  time.Time
 	isUnhealthy bool
 	// isStopped is set if "stop" has overtaken "die".
 	isStopped bool
@@ -78,6 +85,7 @@ func (x *exits) observe(m events.Message) (decided []record) {
 		isReload := slices.Contains([]unix.Signal{unix.SIGHUP, unix.SIGUSR1, unix.SIGUSR2}, unix.Signal(number))
 		if !isReload {
 			state.stopSignal = cmp.Or(state.stopSignal, unix.Signal(number))
+			state.lastSignal = timeOf(m)
 		}
 		x.running[id] = state
 	case events.ActionOOM:
@@ -112,13 +120,19 @@ func (x *exits) exited(m events.Message, state containerState) []record {
 	isTask := attributes[serviceLabel] != ""
 	earlier := x.take(id)
 	hasOOM := len(earlier) > 0 && earlier[0].Kind == api.EventOOM
+	// A program may survive a signal, as Java does SIGQUIT, and crash days later.
+	hasSurvived := state.stopSignal != 0 && !state.isStopped && timeOf(m).Sub(state.lastSignal) > signalEffect
+	predatesBoot := timeOf(m).Add(-time.Duration(seconds) * time.Second).Before(x.booted)
 	switch {
-	case hasOOM && state.stopSignal == 0 && code == killedCode:
+	case code == lostCode && predatesBoot: // it has ended with the machine, and the reboot is the event
+	case hasOOM && (state.stopSignal == 0 || hasSurvived) && code == killedCode:
 		return []record{x.recordOf(m, api.EventOOM, "main", "was killed by the OOM killer, with "+exit+x.limitOf(id))}
 	case state.stopSignal == 0 && code != 0:
 		return append(earlier, x.recordOf(m, api.EventCrash, code, "crashed with "+exit))
 	case state.stopSignal != 0 && isTask && state.isUnhealthy:
 		return append(earlier, x.recordOf(m, api.EventCrash, "unhealthy", "failed its health check and was stopped, with "+exit))
+	case hasSurvived && code != 0: // either a crash, or the end of a slow stop
+		x.undecided[id] = undecided{x.recordOf(m, api.EventCrash, code, "crashed with "+exit), timeOf(m).Add(removalWait)}
 	case state.stopSignal == unix.SIGKILL && isTask && !state.isStopped: // either 'docker kill', or the removal of the task
 		x.undecided[id] = undecided{x.recordOf(m, api.EventCrash, "killed", "was killed through the API, with "+exit), timeOf(m).Add(removalWait)}
 	}

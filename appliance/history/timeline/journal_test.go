@@ -74,31 +74,43 @@ func TestExits_AreRecordedUnlessOrderly(t *testing.T) {
 		isTask bool
 		want   []string
 	}{
-		"success":              {steps: "die=0"},
-		"crash":                {steps: "die=3", want: []string{`^crash x1 container db \(image postgres:17\) on node n1 crashed with exit code 3 after running for 1m30s$`}},
-		"stop":                 {steps: "kill=15 die=143"},
-		"slow stop":            {steps: "kill=15 kill=9 die=137", isTask: true},
-		"crash after a reload": {steps: "kill=1 die=1", want: []string{"crashed"}},
-		"crash after restart":  {steps: "kill=15 die=143 die=1", want: []string{"exit code 1 "}},
-		"crash with --rm":      {steps: "die=1 destroy", want: []string{"crashed"}},
-		"killed task":          {steps: "kill=9 die=137", isTask: true, want: []string{"a task of service web .* killed through the API"}},
-		"stop signal KILL":     {steps: "kill=9 die=137 stop", isTask: true},
-		"stop before die":      {steps: "kill=9 stop die=137", isTask: true},
-		"removed task":         {steps: "kill=9 die=137 destroy", isTask: true},
-		"unhealthy task":       {steps: "unhealthy kill=15 die=0", isTask: true, want: []string{"failed its health check"}},
-		"recovered task":       {steps: "unhealthy healthy kill=15 die=0", isTask: true},
-		"OOM":                  {steps: "oom die=137", want: []string{"^oom x1 .* was killed by the OOM killer.* limit is 64MiB"}},
-		"OOM of children":      {steps: "oom oom", want: []string{"^oom x2 .* lost a process.* 64MiB"}},
-		"OOM, then a stop":     {steps: "oom kill=15 kill=9 die=137", want: []string{"lost a process"}},
+		"success":                   {steps: "die=0"},
+		"crash":                     {steps: "die=3", want: []string{`^crash x1 container db \(image postgres:17\) on node n1 crashed with exit code 3 after running for 1m30s$`}},
+		"stop":                      {steps: "kill=15 die=143"},
+		"slow stop":                 {steps: "kill=15 kill=9 die=137", isTask: true},
+		"crash after a reload":      {steps: "kill=1 die=1", want: []string{"crashed"}},
+		"crash after restart":       {steps: "kill=15 die=143 die=1", want: []string{"exit code 1 "}},
+		"crash with --rm":           {steps: "die=1 destroy", want: []string{"crashed"}},
+		"killed task":               {steps: "kill=9 die=137", isTask: true, want: []string{"a task of service web .* killed through the API"}},
+		"stop signal KILL":          {steps: "kill=9 die=137 stop", isTask: true},
+		"stop before die":           {steps: "kill=9 stop die=137", isTask: true},
+		"crash long after a signal": {steps: "kill=3 later die=3", want: []string{"crashed with exit code 3"}},
+		"OOM long after a signal":   {steps: "kill=28 later oom die=137", want: []string{"was killed by the OOM killer"}},
+		"stop with a long grace":    {steps: "kill=15 later die=143 stop", isTask: true},
+		"lost with the machine":     {steps: "boot die=255", isTask: true},
+		"code 255 after a boot":     {steps: "boot later later die=255", want: []string{"exit code 255"}},
+		"removed task":              {steps: "kill=9 die=137 destroy", isTask: true},
+		"unhealthy task":            {steps: "unhealthy kill=15 die=0", isTask: true, want: []string{"failed its health check"}},
+		"recovered task":            {steps: "unhealthy healthy kill=15 die=0", isTask: true},
+		"OOM":                       {steps: "oom die=137", want: []string{"^oom x1 .* was killed by the OOM killer.* limit is 64MiB"}},
+		"OOM of children":           {steps: "oom oom", want: []string{"^oom x2 .* lost a process.* 64MiB"}},
+		"OOM, then a stop":          {steps: "oom kill=15 kill=9 die=137", want: []string{"lost a process"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			x, j := testExits(), newJournal()
+			now := epoch
 			for step := range strings.FieldsSeq(c.steps) {
+				switch step {
+				case "later":
+					now = now.Add(time.Minute)
+				case "boot":
+					x.booted = now
+				}
 				action, number, _ := strings.Cut(step, "=")
 				if strings.HasSuffix(action, "healthy") {
 					action = "health_status: " + action
 				}
-				m := containerEvent(events.Action(action), epoch, "signal", number, "exitCode", number)
+				m := containerEvent(events.Action(action), now, "signal", number, "exitCode", number)
 				if c.isTask {
 					m.Actor.Attributes[serviceLabel] = "web"
 				}
@@ -106,7 +118,7 @@ func TestExits_AreRecordedUnlessOrderly(t *testing.T) {
 					j.add(epoch, x.observe(m)...)
 				}
 			}
-			j.add(epoch, x.settle(epoch.Add(time.Minute))...)
+			j.add(epoch, x.settle(now.Add(time.Minute))...)
 			expect(t, query(everything(), j), c.want...)
 		})
 	}
@@ -131,7 +143,7 @@ func TestJournal_KeepsRareEventsThroughFloods(t *testing.T) {
 	}
 	f := everything()
 	f.Until = epoch.Add(time.Second)
-	expect(t, query(f, j), "^reboot", "container rare")
+	expect(t, query(f, j), "^(reboot|start)", "container rare")
 	f = everything()
 	f.Name = "loop"
 	expect(t, query(f, j), fmt.Sprintf("^crash x%d container loop", minutes))

@@ -22,10 +22,13 @@ func startRecords(previous []record, node, version string, hasBooted bool, now t
 	process.Time = now
 	process.Text = processID
 	start = record{ID: identity("start", now.UnixNano())}
-	start.TimelineEvent = api.TimelineEvent{Time: now, Kind: api.EventReboot, Node: node}
+	start.TimelineEvent = api.TimelineEvent{Time: now, Kind: api.EventStart, Node: node}
 	if len(previous) == 0 {
 		start.Text = fmt.Sprintf("Skep %s started on node %s, and began to record its history", version, node)
 		return process, start
+	}
+	if hasBooted {
+		start.Kind = api.EventReboot
 	}
 	before := previous[0]
 	process.Revision = before.Revision + 1
@@ -74,8 +77,11 @@ func (r *Recorder) Deleted(dir string, s room.Spare) {
 }
 
 // watchNode records the queued events until ctx ends.
-func (r *Recorder) watchNode(ctx context.Context) {
+func (r *Recorder) watchNode(ctx context.Context, hasBooted bool) {
 	exits := newExits(r.config.Name, func(id string) int64 { return r.config.MemoryLimit(ctx, id) })
+	if hasBooted {
+		exits.booted = r.started
+	}
 	var settled <-chan time.Time
 	for ctx.Err() == nil || len(r.containerEvents)+len(r.deletions) > 0 {
 		select {

@@ -198,7 +198,7 @@ func spanOf(p problems.Problem, l look, lastEnd time.Time) record {
 func mergeSpans(spans []record) (merged []record) {
 	slices.SortFunc(spans, func(a, b record) int {
 		// Of spans with one start, the one that knows most about the end comes last.
-		return cmp.Or(cmp.Compare(a.Problem, b.Problem), a.Time.Compare(b.Time), cmp.Compare(a.Revision, b.Revision), b.End.Compare(a.End))
+		return cmp.Or(cmp.Compare(a.Problem, b.Problem), a.Time.Compare(b.Time), cmp.Compare(a.Revision, b.Revision), b.End.Compare(a.End), cmp.Compare(a.Text, b.Text))
 	})
 	for _, next := range spans {
 		if len(merged) == 0 {

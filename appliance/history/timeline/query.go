@@ -80,7 +80,7 @@ func (f filter) matchesNode(r *record) bool {
 func (f filter) matchesName(r *record) bool {
 	isNamed := f.Name == r.Stack || f.Name == r.Container || f.Name == r.Volume || slices.Contains(r.Services, f.Name)
 	isOfWholeStack := f.Stack != "" && r.Stack == f.Stack && (r.Kind == api.EventRelease || len(r.Services) == 0)
-	isOfHost := (r.Kind == api.EventReboot || r.Kind == api.EventNode) && slices.Contains(f.Hosts, r.Node)
+	isOfHost := slices.Contains([]api.EventKind{api.EventReboot, api.EventStart, api.EventNode}, r.Kind) && slices.Contains(f.Hosts, r.Node)
 	return f.Name == "" || isNamed || isOfWholeStack || isOfHost
 }
 

@@ -95,12 +95,13 @@ func (r *Recorder) record(ctx context.Context) {
 	r.journal.load(r.file())
 	<-r.fileLock
 	previous := r.journal.find(func(r *record) bool { return r.ID == processID })
-	process, start := startRecords(previous, r.config.Name(), r.config.Version, r.isFirstSinceBoot(), r.started)
+	hasBooted := r.isFirstSinceBoot()
+	process, start := startRecords(previous, r.config.Name(), r.config.Version, hasBooted, r.started)
 	r.journal.add(time.Now(), process, start)
 	close(r.loaded)
 
 	var observers sync.WaitGroup
-	observers.Go(func() { r.watchNode(ctx) })
+	observers.Go(func() { r.watchNode(ctx, hasBooted) })
 	go r.watchProblems(ctx) // a look that waits for another part must not delay the record of the stop
 	r.saveChanges(ctx)
 	observers.Wait()

@@ -171,7 +171,10 @@ func (s *swarmState) nodeRecords(n *object.Node) []record {
 			s.lost[n.ID] = since
 		}
 		r.Text = fmt.Sprintf("node %s is %s", name, state)
-		r.Result = string(object.NodeReasonOf(n.Status))
+		// Docker's reason for a broken connection claims that the node is looking for a manager, even if it has no power.
+		if reason := object.NodeReasonOf(n.Status); state == swarm.NodeStateDown || reason == object.NodeAway {
+			r.Result = string(reason)
+		}
 		r.Failed = object.NodeReasonOf(n.Status) != object.NodeLeft
 	case state == swarm.NodeStateReady && wasLost:
 		delete(s.lost, n.ID)
@@ -182,9 +185,12 @@ func (s *swarmState) nodeRecords(n *object.Node) []record {
 	return []record{r}
 }
 
-// redact hides the swarm's secrets, and the environment of some services, in an error. That may quote the output of a
-// user's command, such as a dump or a health check.
+// redact removes from an error the quoted output of a user's command, such as a dump or a health check, which may
+// contain anything. In the rest it hides the swarm's secrets, and the environment of some services.
 func redact(snap *store.Snapshot, services []string, text string) string {
+	if before, _, quotesOutput := strings.Cut(text, `: "`); quotesOutput {
+		text = before
+	}
 	if snap == nil || text == "" {
 		return text
 	}

@@ -106,7 +106,7 @@ func TestSwarm_ShowsAReleaseOnceAndForEachServiceOfItsStack(t *testing.T) {
 		edit(m, m.store.Snapshot().Releases, "shop/1", func(r *object.Release) {
 			r.Outcome = object.Failed
 			r.Ended = time.Now()
-			r.Error = "unhealthy: cannot log in with hunter2-app:1"
+			r.Error = `unhealthy: cannot log in with hunter2-app:1: "GET /reset/token: row (ann, secret)"`
 		})
 		m.write(func(tx *store.Tx) { store.CreateService(tx, db, nil) })
 		m.write(func(tx *store.Tx) { store.CreateService(tx, specOf("other", "x"), nil) })
