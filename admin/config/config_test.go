@@ -197,7 +197,7 @@ f:7:17: network.interfaces[4].vlan.id: 4095; want a number from 1 to 4094`},
 		{"types", "hostname: 5\nswarm: [x]\nimages: {preload: /x}\nswarm.listen: x\nregistries: {}\n", `f:1:11: hostname: is a number; want a host name (put it in quotes)
 f:2:8: swarm: is a list; want a mapping (key: value)
 f:3:19: images.preload: is a string; want a list
-f:4:1: swarm.listen: unknown key; want one of hostname, data_dir, swarm, admin, registries, images, containers, pool, network, os, log, proxy, authorities, sysctls, modules, disks, encryption, unlock, install, metadata
+f:4:1: swarm.listen: unknown key; want one of hostname, data_dir, swarm, admin, registries, images, containers, pool, network, os, log, history, proxy, authorities, sysctls, modules, disks, encryption, unlock, install, metadata
 f:5:13: registries: is a mapping; want a list`},
 		{"labels", "swarm: {labels: {a: 1, 'b c': x, d: [1]}}", `f:1:21: swarm.labels.a: is a number; want a string (put it in quotes)
 f:1:24: swarm.labels.b c: a label's name is not empty and has neither spaces nor =
@@ -206,7 +206,7 @@ f:1:37: swarm.labels.d: is a list; want a string (put it in quotes)`},
 		{"no managers", "swarm: {join: {token: /t}}", `f:1:15: swarm.join: managers is missing; want at least one HOST:PORT`},
 		{"alias", "a: &a [1]\nb: *a\n", `f:1:4: anchors and aliases are not allowed; write the value out`},
 		{"tag", "hostname: !!str x", `f:1:11: tags are not allowed; write the plain value`},
-		{"merge", "<<: {hostname: x}", `f:1:1: <<: unknown key; want one of hostname, data_dir, swarm, admin, registries, images, containers, pool, network, os, log, proxy, authorities, sysctls, modules, disks, encryption, unlock, install, metadata`},
+		{"merge", "<<: {hostname: x}", `f:1:1: <<: unknown key; want one of hostname, data_dir, swarm, admin, registries, images, containers, pool, network, os, log, history, proxy, authorities, sysctls, modules, disks, encryption, unlock, install, metadata`},
 		{"second document", "hostname: a\n---\nhostname: b\n", `f:2:1: a second document; want one`},
 		{"not yaml", "hostname: a\n  b: [", `f:2:1: not YAML: mapping values are not allowed in this context`},
 		{"scalar", "hello", `f:1:1: is a string; want a mapping (key: value)`},

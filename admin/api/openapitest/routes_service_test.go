@@ -57,7 +57,7 @@ func serviceRoutes() map[string]route {
 				text("since", "The start, as seconds since 1970 or RFC 3339, within the last 14 days. The default is an hour before the end."),
 				text("until", "The end. The default is now."),
 				text("node", "Only this node, by name or ID."),
-				text("name", "Only this service with its routes, or this container."),
+				text("name", "Only this stack or service with its routes, or this container."),
 				text("step", "1m, 15m or 1h. The default is the shortest that suits a chart."),
 				integer("top", "The number of services, of containers and of routes. The default is 10."),
 			},

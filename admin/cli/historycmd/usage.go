@@ -21,6 +21,9 @@ import (
 // shownEvents is how many of the newest events the table ends with.
 const shownEvents = 20
 
+// maxDetailed is the most series of one kind that are each listed over time.
+const maxDetailed = 3
+
 // usageReport is the output of "skep usage --format json". Fields are only added.
 type usageReport struct {
 	api.UsageHistory
@@ -33,7 +36,7 @@ func UsageCommand(docker command.Cli) *cobra.Command {
 	var step string
 	var top int
 	cmd := &cobra.Command{
-		Use:   "usage [OPTIONS] [SERVICE|CONTAINER]",
+		Use:   "usage [OPTIONS] [STACK|SERVICE|CONTAINER]",
 		Short: "Show past CPU, memory, disk and request figures, busiest first",
 		Long: "Show past CPU, memory, disk and request figures, busiest first.\n\n" +
 			"Nodes keep 14 days, and the last two by the minute. With a name or --node, the figures are also listed over time. " +
@@ -81,14 +84,16 @@ func getUsage(ctx context.Context, docker command.Cli, pairs []string, mayZoom b
 	first, _ := recordedSteps(whole.Series)
 	start := whole.Since.Add(time.Duration(first) * step)
 	isMostlyEmpty := start.Sub(whole.Since) > whole.Until.Sub(start)
-	if !mayZoom || !isMostlyEmpty || step == time.Minute {
+	// The rest of the period may only seem empty, because the node that has its samples is missing.
+	allReplied := !slices.ContainsFunc(whole.Gaps, func(g api.HistoryGap) bool { return g.Reason != api.GapNotRecorded })
+	if !mayZoom || !isMostlyEmpty || !allReplied || step == time.Minute {
 		return whole, nil
 	}
 	var part api.UsageHistory
 	if err = get(ctx, docker, api.UsageHistoryPath, append([]string{"since", start.Format(time.RFC3339)}, pairs[2:]...), &part); err != nil {
 		return whole, err
 	}
-	earlier := slices.DeleteFunc(whole.Gaps, func(g api.HistoryGap) bool { return g.Reason != api.GapNotRecorded || !g.Since.Before(start) })
+	earlier := slices.DeleteFunc(whole.Gaps, func(g api.HistoryGap) bool { return !g.Since.Before(start) })
 	for i := range earlier {
 		earlier[i].Until = slices.MinFunc([]time.Time{earlier[i].Until, start}, time.Time.Compare)
 	}
@@ -114,6 +119,8 @@ func (r usageReport) print(out io.Writer, o options, now time.Time) {
 	case len(r.Series) > 0:
 		fmt.Fprintf(out, "Usage from %s to %s (%s), in steps of %d min. The charts show peaks.\n",
 			c.minute(p.start(p.first)), c.minute(p.start(p.end)), now.Format("MST"), r.StepSeconds/60)
+	case slices.ContainsFunc(r.Gaps, func(g api.HistoryGap) bool { return g.Reason != api.GapNotRecorded }):
+		fmt.Fprintln(out, "Nothing was found, but the data of some nodes is missing.")
 	case o.name != "":
 		fmt.Fprintf(out, "No service or container named %q was recorded from %s to %s. 'skep usage' lists the names.\n", o.name, c.minute(r.Since), c.minute(r.Until))
 	default:
@@ -125,7 +132,7 @@ func (r usageReport) print(out io.Writer, o options, now time.Time) {
 		if n := r.Omitted[t.kind]; n > 0 {
 			fmt.Fprintf(out, "%d less busy ones are not shown: raise '--top'.\n", n)
 		}
-		isDetailed := o.name != "" || o.node != "" && (t.kind == api.SeriesNode || t.kind == api.SeriesDisk)
+		isDetailed := o.name != "" && len(series) <= maxDetailed || o.node != "" && (t.kind == api.SeriesNode || t.kind == api.SeriesDisk)
 		for _, s := range series {
 			if isDetailed {
 				t.printOverTime(out, p, s)
@@ -133,6 +140,9 @@ func (r usageReport) print(out io.Writer, o options, now time.Time) {
 		}
 	}
 	fmt.Fprintln(out)
+	if len(r.Timeline.Events) == 0 {
+		c = clockFor(r.Timeline.Since, now)
+	}
 	printEvents(out, c, r.Timeline, "'skep timeline' lists all")
 	printGaps(out, c, r.Gaps, r.OnlyNode)
 }

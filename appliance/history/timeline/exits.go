@@ -85,8 +85,8 @@ func (x *exits) observe(m events.Message) (decided []record) {
 		isReload := slices.Contains([]unix.Signal{unix.SIGHUP, unix.SIGUSR1, unix.SIGUSR2}, unix.Signal(number))
 		if !isReload {
 			state.stopSignal = cmp.Or(state.stopSignal, unix.Signal(number))
-			state.lastSignal = timeOf(m)
 		}
+		state.lastSignal = timeOf(m)
 		x.running[id] = state
 	case events.ActionOOM:
 		decided = x.take(id)
@@ -96,7 +96,7 @@ func (x *exits) observe(m events.Message) (decided []record) {
 		delete(x.running, id)
 		return x.exited(m, state)
 	case events.ActionStop:
-		if state.stopSignal != 0 {
+		if !state.lastSignal.IsZero() {
 			state.isStopped = true
 			x.running[id] = state
 			return nil
@@ -127,11 +127,12 @@ func (x *exits) exited(m events.Message, state containerState) []record {
 	case code == lostCode && predatesBoot: // it has ended with the machine, and the reboot is the event
 	case hasOOM && (state.stopSignal == 0 || hasSurvived) && code == killedCode:
 		return []record{x.recordOf(m, api.EventOOM, "main", "was killed by the OOM killer, with "+exit+x.limitOf(id))}
-	case state.stopSignal == 0 && code != 0:
+	case state.lastSignal.IsZero() && code != 0:
 		return append(earlier, x.recordOf(m, api.EventCrash, code, "crashed with "+exit))
 	case state.stopSignal != 0 && isTask && state.isUnhealthy:
 		return append(earlier, x.recordOf(m, api.EventCrash, "unhealthy", "failed its health check and was stopped, with "+exit))
-	case hasSurvived && code != 0: // either a crash, or the end of a slow stop
+	case (hasSurvived || state.stopSignal == 0) && !state.isStopped && code != 0:
+		// Either a crash, or a stop that was slow, or whose signal usually means "reload".
 		x.undecided[id] = undecided{x.recordOf(m, api.EventCrash, code, "crashed with "+exit), timeOf(m).Add(removalWait)}
 	case state.stopSignal == unix.SIGKILL && isTask && !state.isStopped: // either 'docker kill', or the removal of the task
 		x.undecided[id] = undecided{x.recordOf(m, api.EventCrash, "killed", "was killed through the API, with "+exit), timeOf(m).Add(removalWait)}

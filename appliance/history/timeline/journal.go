@@ -138,10 +138,9 @@ func (j *journal) find(matches func(*record) bool) (found []record) {
 // are left.
 func (j *journal) save(file ringfile.File, all bool) (isPending bool, err error) {
 	for slot, r := range j.takeUnsaved(all) {
-		if err == nil {
-			err = file.Write(int64(slot), r.encode())
-		}
-		if err != nil {
+		// On a full disk the slots that have been written before still can be, such as that of the process.
+		if writeErr := file.Write(int64(slot), r.encode()); writeErr != nil {
+			err = writeErr
 			j.mu.Lock()
 			j.unsaved[slot] = false // it is tried again with the repetitions
 			j.mu.Unlock()

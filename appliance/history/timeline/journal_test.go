@@ -89,6 +89,7 @@ func TestExits_AreRecordedUnlessOrderly(t *testing.T) {
 		"stop with a long grace":    {steps: "kill=15 later die=143 stop", isTask: true},
 		"lost with the machine":     {steps: "boot die=255", isTask: true},
 		"code 255 after a boot":     {steps: "boot later later die=255", want: []string{"exit code 255"}},
+		"stop signal USR1":          {steps: "kill=10 die=138 stop"},
 		"removed task":              {steps: "kill=9 die=137 destroy", isTask: true},
 		"unhealthy task":            {steps: "unhealthy kill=15 die=0", isTask: true, want: []string{"failed its health check"}},
 		"recovered task":            {steps: "unhealthy healthy kill=15 die=0", isTask: true},

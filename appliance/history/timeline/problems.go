@@ -14,6 +14,7 @@ import (
 	"skep/store"
 	"skep/store/labelspec"
 	"skep/store/pace"
+	"skep/store/volumes"
 )
 
 // Every manager records each problem that it sees as a span, and every node does so for its own problems. No node has
@@ -83,6 +84,20 @@ func (l look) knows(node string, isOwn bool) bool {
 	return (l.seesSwarm || node == l.self) && !l.unheard[node]
 }
 
+// hides reports whether status would leave out a problem because its subject has a worse one now. A disk that is full
+// is no longer "nearly full", and a volume whose node is down has no failed backup.
+func (l look) hides(r record) bool {
+	if l.snap != nil && r.Volume != "" {
+		if v := volumes.Named(l.snap, r.Volume); v != nil && v.Home != "" && !volumes.Up(l.snap, v.Home) {
+			return true
+		}
+	}
+	_, subject, _ := strings.Cut(r.Source, " ")
+	return slices.ContainsFunc(l.present, func(p problems.Problem) bool {
+		return p.Severity == problems.Critical && subject != "" && p.Subject.Name == subject && p.Since.After(r.Time)
+	})
+}
+
 // problemWatch turns looks into spans.
 type problemWatch struct {
 	open map[string]*openProblem // by key
@@ -136,7 +151,7 @@ func (w *problemWatch) observe(l look) (changed []record) {
 	for key, o := range w.open {
 		switch {
 		case present[key]:
-		case !l.knows(o.record.Node, o.record.IsOwn):
+		case !l.knows(o.record.Node, o.record.IsOwn), l.hides(o.record):
 			*o = openProblem{record: o.record}
 		default:
 			o.absences++

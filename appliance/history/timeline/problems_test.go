@@ -131,3 +131,23 @@ func TestLook_KnowsOnlyWhatWasReported(t *testing.T) {
 		t.Errorf("without a leader, the look is %+v", l)
 	}
 }
+
+func TestProblems_AreNotResolvedByAWorseOne(t *testing.T) {
+	j := newJournal()
+	w := newProblemWatch(nil)
+	now := epoch
+	see := func(present ...problems.Problem) {
+		for range unwatchedLooks {
+			j.add(now, w.observe(look{now: now, self: "m1", seesSwarm: true, present: present, snap: store.New().Snapshot()})...)
+			now = now.Add(lookInterval)
+		}
+	}
+	warning := problems.New(problems.DiskFull, "w1", "/data", "1GB").OnNode("w1").WithSince(now)
+	warning.Kind = "disk-nearly-full"
+	warning.Severity = problems.Warning
+	see(warning)
+	see(problems.New(problems.DiskFull, "w1", "/data", "0B").OnNode("w1").WithSince(now))
+	expect(t, query(everything(), j), "^problem .*1GB", "^problem .*0B")
+	see()
+	expect(t, query(everything(), j), "^problem", "^problem", "^resolved", "^resolved")
+}

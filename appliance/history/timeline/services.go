@@ -65,10 +65,6 @@ func serviceRecords(snap *store.Snapshot, was, s *object.Service, isFound bool) 
 	r := aboutService(s, api.EventRelease, s.UpdatedAt)
 	r.ID = identity("service", s.ID, s.Version.Index)
 	switch {
-	case s.PendingDelete && was != nil && !was.PendingDelete:
-		r.ID = identity("removal", s.ID)
-		r.Text = fmt.Sprintf("service %s was removed", s.Spec.Name)
-		return []record{r}
 	case s.PendingDelete:
 		return nil
 	case was != nil && replicasOf(was) != replicasOf(s) && !isReleased(snap, s, s.UpdatedAt):
@@ -108,6 +104,22 @@ func serviceRecords(snap *store.Snapshot, was, s *object.Service, isFound bool) 
 		return all
 	}
 	return append(all, r)
+}
+
+// removalRecords returns the records of the services that are gone. A removal has no time in the store, so each
+// manager uses its own clock, and the earliest counts.
+func removalRecords(before *store.Snapshot, changes store.Changes, now time.Time) (all []record) {
+	for s := range changed(changes, object.KindService, before.Services) {
+		if _, exists := changes.Snapshot.Services.Get(s.ID); exists || labelspec.IsRun(s.Spec.Annotations) {
+			continue
+		}
+		r := aboutService(s, api.EventRelease, now)
+		r.ID = identity("removal", s.ID)
+		r.Revision = -now.UnixNano()
+		r.Text = fmt.Sprintf("service %s was removed", s.Spec.Name)
+		all = append(all, r)
+	}
+	return all
 }
 
 // interruptedUpdate returns the result of an update that a newer revision has ended, if it was still under way.

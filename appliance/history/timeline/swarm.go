@@ -53,7 +53,7 @@ func (r *Recorder) Follow(ctx context.Context, member Replica) error {
 		leaderChanged := member.LeaderChanged()
 		changes := member.Since(state.snap.Index)
 		now := time.Now()
-		r.journal.add(now, state.advance(changes)...)
+		r.journal.add(now, state.advance(changes, now)...)
 		r.journal.add(now, leaders.observe(changes.Snapshot, member.Leader(), member.Stats().Term, r.config.Name(), now)...)
 		select {
 		case <-changes.Changed:
@@ -113,12 +113,16 @@ func newSwarmState() *swarmState {
 	return &swarmState{snap: store.New().Snapshot(), lost: map[string]time.Time{}}
 }
 
-func (s *swarmState) advance(changes store.Changes) (all []record) {
+func (s *swarmState) advance(changes store.Changes, now time.Time) (all []record) {
 	before, snap := s.snap, changes.Snapshot
 	s.snap = snap
 	for n := range changed(changes, object.KindNode, snap.Nodes) {
 		all = append(all, s.nodeRecords(n)...)
+		if was, existed := before.Nodes.Get(n.ID); existed && was.Spec.Availability != n.Spec.Availability {
+			all = append(all, availabilityRecord(snap, n))
+		}
 	}
+	all = append(all, removalRecords(before, changes, now)...)
 	for release := range changed(changes, object.KindRelease, snap.Releases) {
 		all = append(all, releaseRecord(release))
 	}
@@ -183,6 +187,15 @@ func (s *swarmState) nodeRecords(n *object.Node) []record {
 		return nil
 	}
 	return []record{r}
+}
+
+func availabilityRecord(snap *store.Snapshot, n *object.Node) record {
+	name := volumes.NodeName(snap, n.ID)
+	// Another manager may see this change together with a later one of the node, a moment after it.
+	r := record{ID: identity("availability", n.ID, n.Spec.Availability, n.UpdatedAt.Unix()/10), Source: name}
+	r.TimelineEvent = api.TimelineEvent{Time: n.UpdatedAt, Kind: api.EventNode, Node: name}
+	r.Text = fmt.Sprintf("the availability of node %s was set to %s", name, n.Spec.Availability)
+	return r
 }
 
 // redact removes from an error the quoted output of a user's command, such as a dump or a health check, which may

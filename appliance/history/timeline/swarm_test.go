@@ -43,8 +43,8 @@ func newManagers(t *testing.T) *managers {
 func (m *managers) write(do func(tx *store.Tx)) {
 	time.Sleep(10 * time.Second)
 	m.store.Write(m.t, do)
-	m.steady.add(time.Now(), m.state.advance(m.store.Since(m.state.snap.Index))...)
-	m.restarted.add(time.Now(), newSwarmState().advance(m.store.Since(0))...)
+	m.steady.add(time.Now(), m.state.advance(m.store.Since(m.state.snap.Index), time.Now())...)
+	m.restarted.add(time.Now(), newSwarmState().advance(m.store.Since(0), time.Now())...)
 }
 
 func (m *managers) expect(f filter, patterns ...string) {
@@ -197,5 +197,16 @@ func TestElections_AreRecordedByTheirWitnesses(t *testing.T) {
 				t.Errorf("an hour later, a manager records %v", got)
 			}
 		}
+	})
+}
+
+func TestSwarm_ShowsDrainsAndRemovedServices(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newManagers(t)
+		m.write(func(tx *store.Tx) { store.CreateService(tx, specOf("web", "app:1"), nil) })
+		edit(m, m.store.Snapshot().Nodes, "n2", func(n *object.Node) { n.Spec.Availability = swarm.NodeAvailabilityDrain })
+		web, _ := m.store.Snapshot().Services.Find("web")
+		m.write(func(tx *store.Tx) { tx.Delete(web) })
+		m.expect(everything(), "service web was created", "availability of node n2 was set to drain", "service web was removed")
 	})
 }

@@ -148,10 +148,7 @@ func isMissing(q query, reply gather.Reply[nodeFrames], step int) bool {
 
 // gapsOf returns the periods for which a node has replied without frames.
 func gapsOf(q query, reply gather.Reply[nodeFrames], now time.Time) (gaps []api.HistoryGap) {
-	text := "no samples: the machine or Skep was down, locked, or not recording"
-	if reply.Value.WriteError != "" {
-		text = "no samples: the node cannot write them: " + reply.Value.WriteError
-	}
+	const text = "no samples: the machine or Skep was down, locked, or not recording"
 	for step := range q.steps {
 		// The first sample of a step is taken some seconds after its start.
 		isDue := now.Sub(q.start(step)) > minSample+2*sampleInterval
@@ -163,6 +160,10 @@ func gapsOf(q query, reply gather.Reply[nodeFrames], now time.Time) (gaps []api.
 			continue
 		}
 		gaps = append(gaps, api.HistoryGap{Node: reply.Node.Name, Since: q.start(step), Until: q.start(step + 1), Reason: api.GapNotRecorded, Text: text})
+	}
+	// The error is the present one, so it explains only a gap that lasts until now.
+	if last := len(gaps) - 1; last >= 0 && reply.Value.WriteError != "" && now.Sub(gaps[last].Until) < 2*time.Minute {
+		gaps[last].Text = "no samples: the node cannot write them: " + reply.Value.WriteError
 	}
 	return gaps
 }

@@ -89,15 +89,19 @@ func parseParams(r *http.Request) (query, error) {
 	return query{tier: tiers[t], first: int64(first), steps: steps, name: httpapi.Param(r, "name")}, nil
 }
 
-// selects reports whether a key is that of the query's service or container, or of one of that service's routes.
+// selects reports whether a key is that of the query's service, container or route, or of a route of that service. The
+// name of a stack selects its services.
 func (q query) selects(k []byte) bool {
 	name := k[1:]
+	isInStack := bytes.HasPrefix(name, []byte(q.name+"_"))
 	switch kind(k[0]) {
-	case kindService, kindContainer:
+	case kindContainer:
 		return string(name) == q.name
+	case kindService:
+		return string(name) == q.name || isInStack
 	case kindRoute:
 		service, _, _ := bytes.Cut(name, []byte("/"))
-		return string(service) == q.name || string(name) == q.name
+		return string(service) == q.name || string(name) == q.name || isInStack
 	default:
 		return false
 	}
