@@ -57,6 +57,8 @@ func TestHistory(t *testing.T) {
 	b.part(t, "the swarm's page shows each culprit", p.culprits)
 	b.part(t, "all charts share the cursor", p.cursor)
 	b.part(t, "zoom", p.zoom)
+	b.part(t, "the period of the address", p.address)
+	b.part(t, "a short leak, and overlapping gaps", p.shortIncidents)
 	b.part(t, "a period links to its logs", p.logs)
 	b.part(t, "a range refreshes itself", p.refresh)
 	b.part(t, "many nodes, and names that are markup", p.manyNodes)
@@ -120,6 +122,8 @@ func (p historyPage) culprits(b *browser) {
 	b.see(cpuChart+"tbody tr:first-child", "shop_report", "288%")
 	b.see(memoryChart+"tbody tr:first-child", "shop_apilogs", "+871 MiB1 GiB")
 	b.see("[data-chart=Latency] tbody tr:first-child", "shop_web")
+	b.see("[data-chart=Latency] thead", "Worst step")
+	b.see(memoryChart+"h2", "sums over all tasks")
 	b.see("[data-chart='Disk space'] tbody tr:first-child", "w1: /var/lib/skep", "+24 GiB40 GiB")
 	b.see(".lane-texts li", "node w2 booted", "OOM-killed", "release 13")
 	b.see(".band-label", "w2: no samples")
@@ -187,6 +191,7 @@ func (p historyPage) zoom(b *browser) {
 		b.until("location.hash === %q", "#/history?range=24h&"+p.period(from, to))
 		b.loaded()
 	}
+	eval[bool](b, "((now) => (Date.now = () => now() - 6 * 3600000, true))(Date.now)") // a wrong clock, until the reload
 	b.visit("#/history?range=24h")
 	b.loaded()
 	p.mouse(b, "mousePressed", 1, 7.9)
@@ -217,6 +222,8 @@ func (p historyPage) zoom(b *browser) {
 	touch("touchStart", jobStart-0.125)
 	touch("touchEnd")
 	b.see(cpuChart+"tr", "230%288%")
+	b.until("[...document.querySelectorAll('.values .name')].every((e) => e.scrollWidth <= e.clientWidth)")
+	b.until("((tip) => tip.offsetParent.offsetHeight - tip.offsetTop - tip.offsetHeight < 8)(document.querySelector('.tip'))") // it grows away from the legend
 	b.shoot("history-tap-phone", "dark")
 	touch("touchStart", 6.125)
 	touch("touchMove", 9)
@@ -234,11 +241,55 @@ func (p historyPage) zoom(b *browser) {
 	zoomed(12, 11.75)
 }
 
+func (p historyPage) address(b *browser) {
+	const steps = "document.querySelector('skep-history:not([aria-busy])')?.data?.steps"
+	withOffset := p.in.ago(2).In(time.FixedZone("", 3600)).Format(time.RFC3339)
+	b.visit("#/history?name=cache&since=" + withOffset)
+	b.until("%s?.since === %d", steps, p.in.ago(2).UnixMilli())
+	b.visit("#/history?name=cache&range=1h&until=" + withOffset)
+	b.until("%s?.since === %d", steps, p.in.ago(3).UnixMilli())
+	b.visit("#/history?" + p.period(1, 2))
+	b.see(".failure", "The period in the address is invalid")
+
+	// The buttons keep the present, and the length.
+	hasHours := func(hours int) {
+		b.Helper()
+		b.until("((p) => Date.parse(p.get('until')) - Date.parse(p.get('since')))(new URLSearchParams(location.hash)) === %d * 3600000", hours)
+	}
+	b.visit("#/history?name=cache&range=3d")
+	b.loaded()
+	b.press("button", "+")
+	hasHours(36)
+	b.until("%s?.step === 15 * 60000 && %[1]s.until >= %d", steps, p.in.now.UnixMilli())
+	b.press("button", "‹")
+	hasHours(36)
+
+	b.visit("#/history?name=cach")
+	b.see("[aria-pressed=true]", "14d")
+	b.see(".empty", "No usage of cach was recorded")
+	b.fill("[type=search]", "cache")
+	b.until("location.hash === '#/history?name=cache&range=24h'")
+	b.fill("[name=node]", "w2")
+	eval[bool](b, "(history.back(), true)")
+	b.until("location.hash === '#/history?name=cache&range=24h'")
+}
+
+func (p historyPage) shortIncidents(b *browser) {
+	p.serve(func(h *api.UsageHistory) {
+		*h.Series[0].Metrics[api.MetricMemory].Peaks[10] += 500 * mib
+		h.Gaps = append(h.Gaps, api.HistoryGap{Node: "m1", Since: p.in.ago(rebootStart), Until: p.in.ago(rebootEnd - 1), Reason: api.GapNotRecorded})
+	})
+	defer p.serve(nil)
+	b.visit("#/history?range=24h")
+	b.see("[data-chart='Memory by node'] tr", "+500 MiB")
+	b.see(".band-label", "m1, w2: no samples")
+}
+
 func (p historyPage) logs(b *browser) {
 	queries := make(chan url.Values, 100)
 	p.fixtures.Store("/services/shop_report/logs", func(w http.ResponseWriter, r *http.Request) error {
 		queries <- r.URL.Query()
-		_, err := fmt.Fprintln(w, "2026-01-01T00:00:00Z  report written")
+		_, err := fmt.Fprint(w, strings.Repeat(p.in.ago(11).UTC().Format(time.RFC3339)+"  report written\n", 1001))
 		return err
 	})
 	b.visit("#/history?" + p.period(12, 10))
@@ -253,6 +304,9 @@ func (p historyPage) logs(b *browser) {
 	b.look("history-logs")
 	b.press(".heading a", "Charts and events")
 	b.until("location.hash.endsWith(%q)", p.period(12, 10))
+	b.press(".heading a", "Logs of this period")
+	b.press(".filters button", "Earlier lines")
+	b.until("location.hash.endsWith(%q)", strings.TrimSuffix(p.period(12, 11), "Z")+".001Z")
 
 	b.visit("#/history?name=shop_web&range=6h")
 	b.press(".heading a", "Logs of this period")
@@ -291,13 +345,18 @@ func (p historyPage) manyNodes(b *browser) {
 			metrics := map[api.MetricName]api.UsageMetric{api.MetricCPU: cpu}
 			h.Series = append(h.Series, api.UsageSeries{Kind: api.SeriesNode, Name: name, Nodes: []string{name}, Metrics: metrics})
 		}
-		h.Gaps = append(h.Gaps, api.HistoryGap{Node: hostile, Since: h.Since, Until: h.Until, Reason: api.GapNoResponse, Text: hostile})
+		text := hostile + ": dial one\ndial another"
+		h.Gaps = append(h.Gaps, api.HistoryGap{Node: hostile, Since: p.in.ago(30), Until: h.Until, Reason: api.GapNoResponse, Text: text})
 	})
 	b.visit("#/history?range=7d")
 	b.count("[data-chart='CPU by node'] [data-line]", 8)
 	b.press("[data-chart='CPU by node'] button", "Show 42 more")
 	b.count("[data-chart='CPU by node'] [data-line]", 50)
-	b.see(".band", hostile+": no response")
+	// A node that does not respond now may have run all the time. Only the reboot is a gap.
+	b.see(".band.lasting", hostile+": history not available")
+	b.count(cpuChart+".band-label", 1)
+	b.count(".records .badge.warn", 1)
+	b.see(".warning", "No history of "+hostile+": "+hostile+".")
 	b.lookAtAll("history-large")
 	b.look("history-hostile")
 	b.press(".values a", hostile+"7")
@@ -315,8 +374,12 @@ func (p historyPage) missing(b *browser) {
 	b.do(chromedp.Reload())
 	b.visit("#/history")
 	b.see(".warning", "w1 is not a manager", "No history of w1: the history is turned off in the node file.")
-	b.see(".empty", "No usage was recorded")
+	b.see(".empty", "No usage can be shown without the history of w1.")
 	b.look("history-off")
+	p.serve(nil)
+	b.visit("#/history?name=shop_web&range=1h")
+	b.loaded()
+	b.count("a.logs", 0)
 	p.isWorker.Store(false)
 
 	// A swarm that is 20 minutes old gets the shortest range.
@@ -335,18 +398,25 @@ func (p historyPage) missing(b *browser) {
 	b.visit("#/history?since=2020-01-01T00:00:00Z&until=2020-01-02T00:00:00Z")
 	b.see(".failure", "more than 14 days ago")
 	p.fixtures.Delete(api.UsageHistoryPath)
-	b.visit("#/history?range=never&since=then")
+	b.visit("#/history?range=never")
 	b.see(".empty", "older version of Skep, which keeps no history")
 	p.serve(nil)
 }
 
 func (p historyPage) containers(b *browser) {
 	ports := []container.PortSummary{{PrivatePort: 6379, PublicPort: 16379, Type: "tcp"}}
+	var portRange []container.PortSummary
+	for i := range uint16(31) {
+		portRange = append(portRange, container.PortSummary{PrivatePort: 9000 + i, PublicPort: 19000 + i, Type: "tcp"})
+	}
 	p.fixtures.Store(api.PlainContainersPath, func(w http.ResponseWriter, _ *http.Request) error {
 		return api.Reply(w, api.PlainContainers{
 			Containers: []api.PlainContainer{
 				{ID: "1", Name: "cache", Node: "w2", Image: "redis:8", State: "running", Status: "Up 14 hours", Ports: slices.Repeat(ports, 2)},
 				{ID: "2", Name: "loop", Node: "m1", Image: hostile, State: "restarting", Status: "Restarting (1) 4 seconds ago", Restarts: 17},
+				{ID: "3", Name: strings.Repeat("long", 40), Node: "m1", Image: "app", State: "running", Status: "Up 1 hour (unhealthy)", Ports: portRange},
+				{ID: "4", Name: "failed", Node: "m1", Image: "app", State: "exited", Status: "Exited (2) 1 hour ago"},
+				{ID: "5", Name: "done", Node: "m1", Image: "app", State: "exited", Status: "Exited (0) 1 hour ago"},
 			},
 			Unlisted: []api.UnlistedNode{{Node: "w1", Reason: "the node is down"}},
 		})
@@ -354,6 +424,9 @@ func (p historyPage) containers(b *browser) {
 	b.open("Containers")
 	b.see("tr", "cachew2redis:8running Up 14 hours016379→6379/tcpCharts", hostile+"restarting Restarting (1) 4 seconds ago17")
 	b.see(".warning", "The containers of w1 are not listed: the node is down.")
+	b.see("tr", "(unhealthy)019000-19030→9000-9030/tcpCharts")
+	b.count(".records .badge.bad", 3)
+	b.until("((e) => e.scrollWidth === e.clientWidth)(document.querySelector('.scroll'))")
 	b.look("containers")
 	b.press("td a", "Charts")
 	b.see("[data-chart=Memory] tr", "cache on w2", "64 MiB")
@@ -370,6 +443,7 @@ func (p historyPage) withoutLeader(b *browser) {
 	b.open("History")
 	b.see(".warning", "The swarm has no leader, so")
 	b.loaded()
+	b.until("getComputedStyle(document.querySelector('[data-old] .values')).filter === 'none'") // the colours identify the lines
 }
 
 // lookAtAll saves a screenshot of a view that is longer than a screen, if the flag asks for it.

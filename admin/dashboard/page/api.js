@@ -4,6 +4,10 @@ import { loginHeader } from './logins.js';
 
 const prefix = 'v1.51';
 const retryDelay = 2000;
+let clockOffset = 0;
+
+// now returns the time by the node's clock, to a second. The browser's clock may be wrong.
+export const now = () => Date.now() + clockOffset;
 
 // openSession exchanges the token in the address for a key. If that fails, the next request says why.
 export async function openSession() {
@@ -20,6 +24,7 @@ const urlOf = (method, path) => (method === 'POST' && path.startsWith('/services
 export async function request(method, path, body, signal) {
   const headers = { 'Content-Type': 'application/json', 'Skep-Session': localStorage.session ?? '', ...loginHeader(path, body) };
   const reply = await fetch(urlOf(method, path), { method, headers, signal, cache: 'no-store', body: JSON.stringify(body) });
+  clockOffset = Date.parse(reply.headers.get('Date')) - Date.now() || 0;
   if (reply.ok) return reply;
   const { message = reply.statusText } = await reply.json().catch(() => ({}));
   throw Object.assign(new Error(message), { status: reply.status });

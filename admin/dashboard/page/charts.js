@@ -4,7 +4,7 @@ import { h } from './dom.js';
 import { periodText, position, ticks, timeText } from './period.js';
 import { coloursFor, drawing, legend, nameCell } from './plot.js';
 import { chartsOf } from './series.js';
-import { laneDrawing, lanesOf, laneTexts, marksAt, overlay } from './timeline.js';
+import { laneDrawing, lanesOf, laneTexts, marksAt, overlay, unreadNodes } from './timeline.js';
 
 /**
  * @typedef {import('./series.js').Chart} Chart
@@ -35,7 +35,7 @@ export class Charts {
     this.chosen = chosen;
     this.lanes = lanesOf(marks);
     this.laneDrawing = laneDrawing(this.lanes, steps);
-    this.overlay = overlay(marks, steps);
+    this.overlay = overlay(marks, steps, unreadNodes(usage.Gaps ?? []));
     this.axis = h('.x-axis', ticks(steps).map(({ time, text }) => h('span', { '--x': `${position(steps, time)}%` }, text)));
     const all = chartsOf(usage, subject);
     const busy = all.filter((chart) => chart.lines.some((line) => line.metric.Max > 0));

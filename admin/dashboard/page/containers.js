@@ -17,21 +17,34 @@ import { fetched, swarm } from './swarm.js';
 const interval = 10000;
 /** @type {Record<string, string>} */
 const tones = { running: 'good', restarting: 'bad', dead: 'bad', paused: 'warn' };
+const failing = /\(unhealthy\)|^Exited \((?!0\))/;
 
-/** @param {Port} port */
-function portText({ IP = '', PublicPort, PrivatePort, Type }) {
+/**
+ * portText describes a port, or the range with some more ports after it.
+ * @param {Port} port
+ */
+function portText({ IP = '', PublicPort, PrivatePort, Type }, more = 0) {
   const address = ['', '0.0.0.0', '::'].includes(IP) ? '' : `${IP.includes(':') ? `[${IP}]` : IP}:`;
-  return `${PublicPort ? `${address}${PublicPort}→` : ''}${PrivatePort}/${Type}`;
+  const range = (/** @type {number} */ first) => (more ? `${first}-${first + more}` : first);
+  return `${PublicPort ? `${address}${range(PublicPort)}→` : ''}${range(PrivatePort)}/${Type}`;
+}
+
+/** @param {Port[]} ports */
+function portRanges(ports) {
+  const all = new Set(ports.map((port) => portText(port)));
+  /** @type {(port: Port, offset: number) => boolean} */
+  const has = (port, offset) => all.has(portText({ ...port, PrivatePort: port.PrivatePort + offset, PublicPort: port.PublicPort && port.PublicPort + offset }));
+  return distinct(ports.filter((port) => !has(port, -1)).map((first) => portText(first, ports.findIndex((_, i) => !has(first, i + 1)))));
 }
 
 /** @type {Record<string, (c: Container) => unknown>} */
 const columns = {
-  Container: (c) => h('span', { title: c.ID }, c.Name),
+  Container: (c) => h('.reason', { title: c.ID }, c.Name),
   Node: (c) => (swarm.nodes.has(c.NodeID) ? nodeLink(c.NodeID) : c.Node),
   Image: (c) => h('code.long', { title: c.Image }, withoutDigest(c.Image)),
-  State: (c) => [badge(c.State, tones[c.State]), ' ', h('small', c.Status)],
+  State: (c) => [badge(c.State, failing.test(c.Status) ? 'bad' : tones[c.State]), ' ', h('small', c.Status)],
   Restarts: (c) => (c.Restarts ? badge(String(c.Restarts), 'warn') : '0'),
-  Ports: (c) => list(distinct((c.Ports ?? []).map(portText)).map((text) => h('code', text))),
+  Ports: (c) => list(portRanges(c.Ports ?? []).map((text) => h('code', text))),
   Open: (c) => h('a', { href: historyLink({ name: c.Name, node: c.Node }) }, 'Charts'),
 };
 

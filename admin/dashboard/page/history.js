@@ -1,16 +1,16 @@
 // The view of the history: charts and events of the swarm, or of the node and the name in the address.
 
-import { request } from './api.js';
+import { now, request } from './api.js';
 import { Charts } from './charts.js';
 import { Cursor } from './cursor.js';
 import { h, View } from './dom.js';
 import { count, distinct, skep } from './format.js';
 import { choice, command, empty, failure, heading, section } from './parts.js';
-import { historyLink, kept, logsLink, minute, periodText, range, ranges, showRange, stamp, zoom, zoomBy } from './period.js';
+import { historyLink, kept, logsLink, minute, period, periodError, periodText, range, ranges, showRange, stamp, zoom, zoomBy } from './period.js';
 import { href, param, pushParams, setParam, withParams } from './route.js';
 import { firstStep, serviceIn, serviceOf } from './series.js';
 import { sorted, status, swarm } from './swarm.js';
-import { eventKinds, eventTable, marksOf, missingNodes } from './timeline.js';
+import { eventKinds, eventTable, marksOf, missingNodes, unreadNodes } from './timeline.js';
 
 /**
  * @typedef {import('./series.js').Usage} Usage
@@ -35,11 +35,10 @@ const subject = () => ({ name: param('name'), node: param('node') });
  */
 async function load(signal) {
   const wanted = subject();
-  const zoomed = zoom();
-  const now = Date.now();
-  if (zoomed && zoomed.until <= now - kept) throw new Error('This period is more than 14 days ago, and nodes keep only 14 days.');
-  const since = Math.max(now - kept, zoomed?.since ?? now - (ranges.get(range()) ?? 0));
-  const params = { ...wanted, since: stamp(since), until: zoomed && stamp(zoomed.until) };
+  const { since, until } = period();
+  if (periodError()) throw new Error(periodError());
+  if (until <= now() - kept) throw new Error('This period is more than 14 days ago, and nodes keep only 14 days.');
+  const params = { ...wanted, since: stamp(Math.max(now() - kept, since)), until: param('until') && stamp(until) };
   /** @type {(route: string, more?: object) => Promise<any>} */
   const get = async (route, more) => (await request('GET', withParams(`/skep/history/${route}`, { ...params, ...more }), undefined, signal)).json();
   /** @type {[Usage, Timeline]} */
@@ -59,7 +58,7 @@ async function load(signal) {
 function fittingRange({ subject, usage, steps, marks }) {
   if (usage.Series.length === 0 && subject.name) return '14d';
   const first = Math.min(steps.since + firstStep(usage) * steps.step, marks.find((mark) => mark.event)?.since ?? Infinity);
-  const age = Math.min(Date.now() - first, ranges.get(range()) ?? 0);
+  const age = Math.min(now() - first, ranges.get(range()) ?? 0);
   return [...ranges].find(([, length]) => length >= age)?.[0] ?? range();
 }
 
@@ -88,7 +87,7 @@ customElements.define('skep-history', class extends View {
   }
 
   update() {
-    const wanted = JSON.stringify([subject(), zoom() ?? range(), param('kind')]);
+    const wanted = JSON.stringify([subject(), range(), ...['since', 'until', 'kind'].map(param)]);
     const isDue = !this.loading && !document.hidden && Date.now() >= this.refreshAt;
     if (wanted !== this.requested || isDue) this.request(wanted);
     this.redraw();
@@ -110,9 +109,11 @@ customElements.define('skep-history', class extends View {
       this.set({ error: result.message, data: isRefresh ? this.data : null, refreshAt: Date.now() + minRefresh, ariaBusy: null });
       return;
     }
-    if (!param('range') && !zoom()) setParam('range', fittingRange(result));
+    const isComplete = missingNodes(result.usage.Gaps ?? []).length === 0;
+    // No range fits a node whose history is not available.
+    if (!param('range') && !zoom() && (isComplete || !result.subject.node)) setParam('range', fittingRange(result));
     if (this.requested !== wanted) return; // the fitting range is being loaded
-    const isOver = zoom() && result.steps.until < Date.now() && !result.timeline.error && missingNodes(result.usage.Gaps ?? []).length === 0;
+    const isOver = param('until') && result.steps.until < now() && !result.timeline.error && isComplete;
     const pause = Math.min(maxRefresh, Math.max(minRefresh, result.steps.step / 2));
     this.set({ error: '', data: result, described: null, refreshAt: isOver ? Infinity : Date.now() + pause, ariaBusy: null });
   }
@@ -127,11 +128,13 @@ customElements.define('skep-history', class extends View {
       this.described = { charts, events: eventTable(data.marks), address: location.hash };
     }
     const { charts, events } = this.described;
+    const unread = unreadNodes(data.usage.Gaps ?? []);
+    const noUsage = unread ? `can be shown without the history of ${unread}` : 'was recorded in this period';
     return [
       title(data), toolbar(data),
       failure(error && `The charts could not be refreshed: ${error}`),
       caveats(data).map((text) => h('p.warning', text)),
-      data.usage.Series.length === 0 && empty(`No usage${data.subject.name && ` of ${data.subject.name}`} was recorded in this period.`),
+      data.usage.Series.length === 0 && empty(`No usage${data.subject.name && ` of ${data.subject.name}`} ${noUsage}.`),
       h('.card.graphs', charts.view(this.cursor)),
       footnotes(data, charts.idle),
       section('Events',
@@ -152,7 +155,9 @@ function title(data) {
   const isManager = !status()?.Unavailable;
   const logged = isManager && name && (service?.Name ?? data?.usage.Series.map(serviceOf).find(Boolean));
   const names = distinct([...sorted(swarm.services).map((s) => s.Name), ...(data?.usage.Series ?? []).filter((s) => !['node', 'disk'].includes(s.Kind)).map((s) => s.Name)]);
-  const rename = (/** @type {{target: HTMLInputElement}} */ { target }) => pushParams({ name: target.value.trim() });
+  // A mistyped name has got the longest range, so the next name gets one that fits again.
+  const nextRange = data?.usage.Series.length === 0 && range() === '14d' ? '' : param('range');
+  const rename = (/** @type {{target: HTMLInputElement}} */ { target }) => pushParams({ name: target.value.trim(), range: nextRange });
   return heading(`History of ${[name, nodeName].filter(Boolean).join(' on ') || (data?.usage.OnlyNode ?? 'the swarm')}`, [
     logged && !service && h('small', 'This service has been removed.'),
     logged && data && h('a', { href: logsLink(logged, data.steps) }, 'Logs of this period'),
@@ -162,23 +167,23 @@ function title(data) {
   ], [
     h('input', { type: 'search', list: 'history-names', placeholder: 'Service or container  ( / )', 'aria-label': 'Service or container', '.value': name, onchange: rename }),
     h('datalist', { id: 'history-names' }, names.map((value) => h('option', { key: value, value }))),
-    isManager && choice('node', 'All nodes', distinct(sorted(swarm.nodes).map((n) => n.Name))),
+    isManager && choice('node', 'All nodes', distinct(sorted(swarm.nodes).map((n) => n.Name)), (key, value) => pushParams({ [key]: value })),
   ]);
 }
 
 /** @param {Data | null} data */
 function toolbar(data) {
   const steps = data?.steps;
-  /** @type {(text: string, label: string, act: (period: import('./period.js').Period) => void) => unknown} */
-  const button = (text, label, act) => h('button', { title: label, 'aria-label': label, disabled: !steps, onclick: () => steps && act(steps) }, text);
-  /** @type {(direction: number) => (period: import('./period.js').Period) => void} */
-  const pan = (direction) => (period) => zoomBy(period, 1, direction < 0 ? period.since : period.until);
+  /** @type {(text: string, label: string, act: (shown: import('./period.js').Period) => void) => unknown} */
+  const button = (text, label, act) => h('button', { title: label, 'aria-label': label, disabled: !steps, onclick: () => act(period()) }, text);
   return h('.periods',
     h('.joined', { role: 'group', 'aria-label': 'Range' }, [...ranges.keys()].map((name) =>
       h('button', { 'aria-pressed': String(!zoom() && name === range()), onclick: () => showRange(name) }, name))),
     h('.joined', { role: 'group', 'aria-label': 'Zoom' },
-      button('‹', 'Earlier', pan(-1)), button('−', 'Zoom out', (period) => zoomBy(period, 2)),
-      button('+', 'Zoom in', (period) => zoomBy(period, 0.5)), button('›', 'Later', pan(1))),
+      button('‹', 'Earlier', (shown) => zoomBy(shown, 1, shown.since)), button('−', 'Zoom out', (shown) => zoomBy(shown, 2)),
+      // A period that ends now keeps its end.
+      button('+', 'Zoom in', (shown) => zoomBy(shown, 0.5, shown.until > now() - minute ? shown.until : undefined)),
+      button('›', 'Later', (shown) => zoomBy(shown, 1, shown.until))),
     steps && h('span', periodText(steps), h('small', ` in steps of ${steps.step / minute} min`)),
     zoom() ? h('button', { onclick: () => showRange(range()) }, 'Reset zoom') : h('small.hint', 'Drag across a chart to zoom.'));
 }
@@ -205,7 +210,7 @@ function footnotes({ usage }, idle) {
     omitted.length > 0 && h('p', `Not shown: ${omitted.join(', ')}. Enter a name or choose a node to see its charts.`),
     idle.length > 0 && h('p', `Zero for the whole period: ${idle.join(', ')}.`),
     h('p', { id: 'chart-help' }, 'A strong line is the mean of each step, a faint one its peak, and a dashed one a limit. ',
-      'Growth is the largest increase. Times are local. ',
+      'Growth is the largest increase from a mean to a peak. Times are local. ',
       'In a chart, the arrow keys move the cursor, Shift selects, Enter zooms to the selection, and + and - zoom in and out.'));
 }
 

@@ -6,7 +6,7 @@ import { h, View } from './dom.js';
 import { contains, count, skep } from './format.js';
 import { entries } from './logstream.js';
 import { choice, command, failure, search } from './parts.js';
-import { periodText, stamp, zoom } from './period.js';
+import { periodError, periodText, stamp, zoom } from './period.js';
 import { param, pushParams } from './route.js';
 import { swarm, taskName } from './swarm.js';
 
@@ -112,11 +112,17 @@ customElements.define('skep-logs', class extends View {
           : choice('hours', 'Tasks of the history', [['24', 'All tasks of the last day'], ['336', 'All tasks of the last 14 days']]),
         choice('stream', 'Both streams', ['stdout', 'stderr']),
         h('button', { onclick: () => this.set({ paused: this.paused ? null : [...this.lines] }) }, this.paused ? 'Follow' : 'Pause'),
+        this.period && found.length > maxShown && h('button', { onclick: () => this.endAt(found.at(-maxShown)) }, 'Earlier lines'),
         h('small', found.length > maxShown && `The last ${maxShown.toLocaleString('en')} of `, found.length >= maxKept && 'at least ', count(found.length, 'line'), scope)),
-      failure(this.error || [...this.gaps].join('; ')),
+      failure(periodError() || this.error || [...this.gaps].join('; ')),
       h('.card.log', { tabindex: 0, role: 'region', 'aria-label': 'Log', onscroll: (e) => this.scrolled(e.target) }, found.slice(-maxShown).map((line) => this.row(line, q))),
       command(skep('service', 'logs', this.flags(), this.task || this.service.Name)),
     ];
+  }
+
+  // endAt ends the period after a line. Its time has nanoseconds, which Date.parse cuts off.
+  endAt(line) {
+    pushParams({ since: stamp(this.period.since), until: stamp(Date.parse(line.time) + 1) });
   }
 
   flags() {

@@ -42,11 +42,11 @@ export const search = (label) => h('input', {
   type: 'search', placeholder: `${label}  ( / )`, 'aria-label': label, '.value': param('q'), oninput: (e) => setParam('q', e.target.value),
 });
 
-export function choice(name, none, options) {
+export function choice(name, none, options, set = setParam) {
   const chosen = param(name);
   const all = [['', none], ...options.map((option) => (Array.isArray(option) ? option : [option, option]))];
   if (!all.some(([value]) => value === chosen)) all.push([chosen, chosen]);
-  return h('select', { name, 'aria-label': name, 'data-set': Boolean(chosen), '.value': chosen, onchange: (e) => setParam(name, e.target.value) },
+  return h('select', { name, 'aria-label': name, 'data-set': Boolean(chosen), '.value': chosen, onchange: (e) => set(name, e.target.value) },
     all.map(([value, text]) => h('option', { key: value, value }, text)));
 }
 

@@ -1,5 +1,6 @@
 // The period that charts and logs show. The address holds it: range=24h ends now, and since and until are a zoom.
 
+import { now } from './api.js';
 import { href, param, pushParams, withParams } from './route.js';
 
 /** @typedef {{since: number, until: number}} Period in milliseconds since 1970 */
@@ -14,11 +15,23 @@ const minZoom = 5 * minute;
 export const ranges = new Map([['1h', hour], ['6h', 6 * hour], ['24h', day], ['3d', 3 * day], ['7d', 7 * day], ['14d', kept]]);
 export const range = () => (ranges.has(param('range')) ? param('range') : '24h');
 
-/** @returns {Period | null} */
-export function zoom() {
-  const [since, until] = ['since', 'until'].map((name) => Date.parse(param(name)));
-  return since < until ? { since, until } : null;
+const endOfMinute = () => Math.ceil(now() / minute) * minute;
+
+/**
+ * period returns the period of the address, which may be invalid. Without until it ends now, and without since it has the
+ * length of the range.
+ * @returns {Period}
+ */
+export function period() {
+  // The plus sign of an offset is read as a space if it was typed into the address.
+  const time = (/** @type {string} */ name) => Date.parse(param(name).replace(/(T\S+) (?=\d)/, '$1+'));
+  const until = param('until') ? time('until') : endOfMinute();
+  return { since: param('since') ? time('since') : until - (ranges.get(range()) ?? 0), until };
 }
+
+export const periodError = () => (period().since < period().until ? ''
+  : 'The period in the address is invalid: since must be before until, and both must be times such as 2026-12-29T02:00:00Z.');
+export const zoom = () => ((param('since') || param('until')) && !periodError() ? period() : null);
 
 /** @param {number} time */
 export const stamp = (time) => new Date(time).toISOString().replace('.000Z', 'Z');
@@ -30,10 +43,10 @@ const stamps = ({ since, until }) => ({ since: stamp(since), until: stamp(until)
  * @param {Period} period
  */
 export function zoomTo({ since, until }) {
-  const now = Math.ceil(Date.now() / minute) * minute;
+  const end = endOfMinute();
   const length = Math.min(kept, Math.max(minZoom, Math.round((until - since) / minute) * minute));
   const centred = Math.round((since + until - length) / 2 / minute) * minute;
-  const start = Math.max(now - kept, Math.min(centred, now - length));
+  const start = Math.max(end - kept, Math.min(centred, end - length));
   pushParams(stamps({ since: start, until: start + length }));
 }
 

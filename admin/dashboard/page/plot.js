@@ -4,6 +4,7 @@
 import { h } from './dom.js';
 import { historyLink, logsLink } from './period.js';
 import { growth, percent, serviceOf, subjectOf } from './series.js';
+import { status } from './swarm.js';
 
 /**
  * @typedef {import('./series.js').Chart} Chart
@@ -131,9 +132,9 @@ function valueColumns({ unit, lines, isLevel, isShare }, step) {
   /** @type {[string, (line: Line) => string | false][]} */
   const columns = [
     [hasPeaks ? 'Mean' : 'Value', ({ metric }) => text(step === null ? metric.Mean : metric.Values[step])],
-    ['Peak', ({ metric }) => (step === null ? text(metric.Max) : hasPeaks && text(metric.Peaks?.[step]))],
+    [hasPeaks ? 'Peak' : 'Worst step', ({ metric }) => (step === null ? text(metric.Max) : hasPeaks && text(metric.Peaks?.[step]))],
   ];
-  if (isLevel) columns.push(['Growth', (line) => signed(step === null ? line.growth : growth(line.metric.Values.slice(0, step + 1)))]);
+  if (isLevel) columns.push(['Growth', (line) => signed(step === null ? line.growth : growth(line.metric, step))]);
   if (lines.some((line) => line.limit)) {
     columns.push([isShare ? 'Size' : 'Limit', ({ limit }) => text((step === null ? limit?.Values.findLast(Boolean) : limit?.Values[step]) || null)]);
   }
@@ -147,7 +148,7 @@ function valueColumns({ unit, lines, isLevel, isShare }, step) {
  */
 export function nameCell({ label, series }, { colour, isAlone, toggle, period }) {
   const subject = subjectOf(series);
-  const service = serviceOf(series);
+  const service = !status()?.Unavailable && serviceOf(series); // only a manager serves logs
   const title = `Show only ${label}`;
   return h('th', { scope: 'row' }, h('div',
     h('button.swatch', { title, 'aria-label': title, 'aria-pressed': String(isAlone), '--colour': colour, onclick: toggle }),

@@ -64,7 +64,7 @@ function specsFor({ name, node }) {
   const byNode = node ? ' of the node' : ' by node';
   const services = [
     { title: `CPU${byService}`, note: '100% is one CPU', kinds: workloads, metrics: ['cpu'], unit: percent },
-    { title: `Memory${byService}`, kinds: workloads, metrics: ['memory'], unit: size, isLevel: true },
+    { title: `Memory${byService}`, note: 'usage and limit are sums over all tasks', kinds: workloads, metrics: ['memory'], unit: size, isLevel: true },
     { title: 'Latency', note: name ? '' : 'p95, by route', kinds: ['route'], metrics: name ? ['p99', 'p95', 'p50'] : ['p95'], unit: duration },
     { title: 'Errors', note: 'status 500 and above, or the client gave up', kinds: ['route'], metrics: ['errors'], unit: rate },
   ];
@@ -111,17 +111,18 @@ function mostNotableFirst(lines) {
 }
 
 /**
- * growth returns the largest increase from one point to a later one. The last point minus the first would miss a leak
- * that has ended in an OOM kill.
- * @param {Points} points
+ * growth returns the largest increase from a step's mean to its own peak or a later one. The last point minus the first
+ * would miss a leak that has ended in an OOM kill, and the means alone one that is shorter than a step.
+ * @param {Metric} metric
+ * @param {number} lastStep
  */
-export function growth(points) {
+export function growth({ Values, Peaks }, lastStep = Infinity) {
   let lowest = Infinity;
   let largest = 0;
-  for (const value of points) {
+  for (const [step, value] of Values.slice(0, lastStep + 1).entries()) {
     if (value === null) continue;
     lowest = Math.min(lowest, value);
-    largest = Math.max(largest, value - lowest);
+    largest = Math.max(largest, (Peaks?.[step] ?? value) - lowest);
   }
   return largest;
 }
@@ -138,7 +139,7 @@ function linesOf(series, spec) {
     const label = spec.metrics.length > 1 ? `${name} ${metricNames[key] ?? key}` : name;
     // A short peak and a steady load both make a line worth showing.
     const height = (metric.Max + metric.Mean) / (spec.isShare && limit ? limit.Max : 1);
-    return [{ label, series, metric, limit, height, growth: spec.isLevel ? growth(metric.Values) : 0 }];
+    return [{ label, series, metric, limit, height, growth: spec.isLevel ? growth(metric) : 0 }];
   });
 }
 

@@ -11,12 +11,10 @@ import { historyLink, minute, periodText, placed, position, timeText, zoomTo } f
  * @typedef {import('./series.js').Gap} Gap
  * @typedef {{Time: string, End?: string, Kind: string, Text: string, Failed?: boolean, Count?: number, Node?: string, Services?: string[], Container?: string}} Event
  * @typedef {{Events: Event[] | null, Omitted?: number, Gaps?: Gap[]}} Timeline
- * @typedef {Period & {kind: string, text: string, tone: string, label?: string, event?: Event}} Mark an event or a gap
+ * @typedef {Period & {kind: string, text: string, tone: string, gaps?: Gap[], event?: Event}} Mark an event or a gap
  */
 
 export const eventKinds = ['release', 'crash', 'oom', 'reboot', 'start', 'node', 'election', 'failover', 'backup', 'job', 'deletion', 'problem', 'resolved'];
-/** @type {Record<string, string>} */
-const gapLabels = { down: 'down', 'older-version': 'older version', 'no-response': 'no response', disabled: 'history off' };
 
 const maxNames = 5;
 const maxBands = 100;
@@ -42,15 +40,25 @@ function nodesOf(gaps) {
 }
 
 /**
+ * isUnread reports whether a node's history could not be read. Such a gap tells of now, and not of the period that it covers.
+ * @param {Gap} gap
+ */
+const isUnread = (gap) => gap.Reason !== 'not-recorded';
+/** @param {Gap[]} gaps */
+export const unreadNodes = (gaps) => nodesOf(gaps.filter(isUnread));
+
+/**
  * missingNodes returns a sentence for each reason why nodes have contributed nothing.
  * @param {Gap[]} gaps
  */
 export function missingNodes(gaps) {
-  return groupBy(gaps.filter((gap) => gap.Reason !== 'not-recorded'), (gap) => gap.Text).map((same) => `No history of ${nodesOf(same)}: ${same[0].Text}.`);
+  // Details of several lines list each failed way to a node, in changing order.
+  const reason = (/** @type {Gap} */ gap) => gap.Text.replace(/:.*\n[^]*/, '');
+  return groupBy(gaps.filter(isUnread), reason).map((same) => `No history of ${nodesOf(same)}: ${reason(same[0])}.`);
 }
 
 /**
- * marksOf returns the events and gaps, the oldest first. Nodes with the same gap share one mark.
+ * marksOf returns the events and the gaps in the samples, the oldest first. Nodes with the same gap share one mark.
  * @param {Event[]} events
  * @param {Gap[]} gaps
  * @returns {Mark[]}
@@ -61,9 +69,9 @@ export function marksOf(events, gaps) {
     since: Date.parse(event.Time), until: Date.parse(event.End ?? event.Time), kind: event.Kind, event,
     text: event.Text + (event.Count ? ` (${count(event.Count, 'time')})` : ''), tone: event.Failed ? 'bad' : 'plain',
   }));
-  const ofGaps = groupBy(gaps, (gap) => [gap.Since, gap.Until, gap.Text].join()).map((same) => ({
+  const ofGaps = groupBy(gaps.filter((gap) => !isUnread(gap)), (gap) => [gap.Since, gap.Until, gap.Text].join()).map((same) => ({
     since: Date.parse(same[0].Since), until: Date.parse(same[0].Until), kind: 'gap', tone: 'warn',
-    text: `${nodesOf(same)}: ${same[0].Text}`, label: `${nodesOf(same)}: ${gapLabels[same[0].Reason] ?? 'no samples'}`,
+    text: `${nodesOf(same)}: ${same[0].Text}`, gaps: same,
   }));
   return ofEvents.concat(ofGaps).sort((a, b) => a.since - b.since);
 }
@@ -82,23 +90,27 @@ export function marksAt(marks, period, at) {
  * overlay returns the bands and markers that every chart has.
  * @param {Mark[]} marks
  * @param {Period} period
+ * @param {string} unread the nodes whose history could not be read
  */
-export function overlay(marks, period) {
+export function overlay(marks, period, unread) {
   /** @param {Mark} mark */
   const width = (mark) => position(period, mark.until) - position(period, mark.since);
   const longest = marks.filter((mark) => !mark.event).sort((a, b) => width(b) - width(a)).slice(0, maxBands);
   // A node that is missing all the time would cover the shorter gaps of the others, so it gets a strip of its own.
   const lasting = longest.filter((gap) => width(gap) > 90);
   const bands = longest.filter((gap) => !lasting.includes(gap)).sort((a, b) => a.since - b.since);
+  const label = (/** @type {Mark[]} */ some) => some.length > 0 && `${nodesOf(some.flatMap((mark) => mark.gaps ?? []))}: no samples`;
+  const strip = [unread && `${unread}: history not available`, label(lasting)].filter(Boolean).join('; ');
   const events = marks.filter((mark) => mark.event);
   /** @type {(tone: string, length: number) => string} */
   const lines = (tone, length) => distinct(events.filter((e) => e.tone === tone).map((e) => `M${position(period, e.since).toFixed(1)} 0v${length}`)).join('');
   return h('.overlay',
-    lasting.length > 0 && h('.band.lasting', h('span', lasting.map((gap) => gap.label).join('; '))),
+    strip && h('.band.lasting', h('span', strip)),
     bands.map((gap, i) => {
-      // A label may be wider than its band, and ends at the next one.
+      // A label may be wider than its band, and ends at the next one. So it also names the earlier bands that go on.
       const end = bands[i + 1]?.since ?? period.until;
-      return [h('.band', placed(period, gap)), h('span.band-label', placed(period, { since: gap.since, until: end }), gap.label)];
+      const overlapping = bands.filter(({ since, until }) => since <= gap.since && until > gap.since);
+      return [h('.band', placed(period, gap)), h('span.band-label', placed(period, { since: gap.since, until: end }), label(overlapping))];
     }),
     h('svg', { viewBox: '0 0 100 100', preserveAspectRatio: 'none', 'aria-hidden': true }, ['plain', 'bad'].map((tone) => [
       events.length <= maxMarkerLines && h(`path.marker.${tone}`, { d: lines(tone, 100) }),
@@ -157,5 +169,5 @@ export function eventTable(marks) {
       event.Node && h('a', { href: historyLink({ node: event.Node }) }, event.Node),
     ].filter(Boolean)),
   };
-  return table(marks.toReversed(), columns, 'No events in this period.');
+  return table(marks.toReversed(), columns, 'No events are known for this period.');
 }
