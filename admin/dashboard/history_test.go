@@ -64,6 +64,7 @@ func TestHistory(t *testing.T) {
 	b.part(t, "many nodes, and names that are markup", p.manyNodes)
 	b.part(t, "says what is missing", p.missing)
 	b.part(t, "plain containers", p.containers)
+	b.part(t, "a machine that has joined again", p.rejoined)
 	b.part(t, "without a leader", p.withoutLeader)
 }
 
@@ -418,12 +419,12 @@ func (p historyPage) containers(b *browser) {
 				{ID: "4", Name: "failed", Node: "m1", Image: "app", State: "exited", Status: "Exited (2) 1 hour ago"},
 				{ID: "5", Name: "done", Node: "m1", Image: "app", State: "exited", Status: "Exited (0) 1 hour ago"},
 			},
-			Unlisted: []api.UnlistedNode{{Node: "w1", Reason: "the node is down"}},
+			Unlisted: []api.UnlistedNode{{Node: "w1", Reason: "the node is down"}, {Node: "w3", Reason: "not asked: dial one\ndial another"}},
 		})
 	})
 	b.open("Containers")
 	b.see("tr", "cachew2redis:8running Up 14 hours016379→6379/tcpCharts", hostile+"restarting Restarting (1) 4 seconds ago17")
-	b.see(".warning", "The containers of w1 are not listed: the node is down.")
+	b.see(".warning", "The containers of w1 are not listed: the node is down.", "w3 are not listed: not asked.")
 	b.see("tr", "(unhealthy)019000-19030→9000-9030/tcpCharts")
 	b.count(".records .badge.bad", 3)
 	b.until("((e) => e.scrollWidth === e.clientWidth)(document.querySelector('.scroll'))")
@@ -431,6 +432,23 @@ func (p historyPage) containers(b *browser) {
 	b.press("td a", "Charts")
 	b.see("[data-chart=Memory] tr", "cache on w2", "64 MiB")
 	b.see(".command", "skep logs --timestamps --since 2")
+}
+
+func (p historyPage) rejoined(b *browser) {
+	old, joined := newNode("again"), newNode("again")
+	old.Status.State = swarm.NodeStateDown
+	p.state.Write(b, func(tx *store.Tx) {
+		tx.Create(old)
+		tx.Create(joined)
+	})
+	b.count("option[value=again]", 1)
+	p.fixtures.Store(api.UsageHistoryPath, func(w http.ResponseWriter, r *http.Request) error {
+		w.WriteHeader(http.StatusNotFound)
+		return api.Reply(w, map[string]string{"message": "asked for " + r.FormValue("node")})
+	})
+	defer p.serve(nil)
+	b.fill("[name=node]", "again")
+	b.see(".failure", "asked for "+joined.ID)
 }
 
 func (p historyPage) withoutLeader(b *browser) {

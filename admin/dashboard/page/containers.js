@@ -1,7 +1,7 @@
 // The list of plain containers: those of no service, on all nodes (api.PlainContainers).
 
 import { h } from './dom.js';
-import { contains, distinct, withoutDigest } from './format.js';
+import { contains, distinct, withoutAttempts, withoutDigest } from './format.js';
 import { badge, empty, failure, heading, list, nodeLink, search, table } from './parts.js';
 import { historyLink } from './period.js';
 import { param } from './route.js';
@@ -55,7 +55,7 @@ export default function containers() {
   if (error === 'page not found') return [top, empty("This node runs an older version of Skep, which has no such list. Run 'skep ps' on each node.")];
   if (!value) return [top, failure(error) || empty('Loading…')];
   const shown = value.Containers.filter((c) => contains(`${c.Name} ${c.Node} ${c.Image}`, param('q')));
-  const unlisted = value.Unlisted ?? [];
+  const unlisted = (value.Unlisted ?? []).map((n) => ({ ...n, Reason: withoutAttempts(n.Reason) }));
   /** @param {string} reason */
   const nodesWith = (reason) => unlisted.filter((n) => n.Reason === reason).map((n) => n.Node).join(', ');
   const none = unlisted.length > 0 ? 'The nodes that responded have no plain containers.' : "No plain containers. 'skep run' starts one.";

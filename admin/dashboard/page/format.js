@@ -8,6 +8,8 @@ export const count = (n, noun) => `${n.toLocaleString('en')} ${noun}${n === 1 ? 
 export const contains = (text, part) => text.toLowerCase().includes(part.toLowerCase());
 export const cpus = (nano) => count(Number((nano / 1e9).toFixed(2)), 'CPU');
 export const withoutDigest = (image) => image.replace(/@sha256:\w+$/, '');
+// withoutAttempts cuts details of several lines off an error. They list each failed way to a node, in changing order.
+export const withoutAttempts = (text) => text.replace(/:.*\n[^]*/, '');
 export const port = (p) => `${p.PublishedPort ?? '*'}→${p.TargetPort}/${p.Protocol ?? 'tcp'}${p.PublishMode === 'host' ? ' (host)' : ''}`;
 
 export function bytes(n) {

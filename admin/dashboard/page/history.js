@@ -29,6 +29,15 @@ export default () => h('skep-history');
 const subject = () => ({ name: param('name'), node: param('node') });
 
 /**
+ * nodeRef returns the ID of the ready node if a name is ambiguous. A machine that joins again leaves a down node of its name.
+ * @param {string} name
+ */
+function nodeRef(name) {
+  const named = sorted(swarm.nodes).filter((n) => n.Name === name);
+  return (named.length > 1 && named.find((n) => n.State === 'ready')?.id) || name;
+}
+
+/**
  * load requests what the address asks for. The charts do not depend on the timeline, so its error is only noted.
  * @param {AbortSignal} signal
  * @returns {Promise<Data>}
@@ -38,7 +47,7 @@ async function load(signal) {
   const { since, until } = period();
   if (periodError()) throw new Error(periodError());
   if (until <= now() - kept) throw new Error('This period is more than 14 days ago, and nodes keep only 14 days.');
-  const params = { ...wanted, since: stamp(Math.max(now() - kept, since)), until: param('until') && stamp(until) };
+  const params = { name: wanted.name, node: nodeRef(wanted.node), since: stamp(Math.max(now() - kept, since)), until: param('until') && stamp(until) };
   /** @type {(route: string, more?: object) => Promise<any>} */
   const get = async (route, more) => (await request('GET', withParams(`/skep/history/${route}`, { ...params, ...more }), undefined, signal)).json();
   /** @type {[Usage, Timeline]} */
@@ -150,7 +159,7 @@ customElements.define('skep-history', class extends View {
 function title(data) {
   const { name, node } = subject();
   const service = sorted(swarm.services).find((s) => s.Name === serviceIn(name));
-  const machine = sorted(swarm.nodes).find((n) => n.Name === node || n.id === node);
+  const machine = sorted(swarm.nodes).find((n) => [n.Name, n.id].includes(nodeRef(node)));
   const nodeName = machine?.Name ?? node;
   const isManager = !status()?.Unavailable;
   const logged = isManager && name && (service?.Name ?? data?.usage.Series.map(serviceOf).find(Boolean));

@@ -2,7 +2,7 @@
 // markers and bands in them, and as a list.
 
 import { h } from './dom.js';
-import { count, distinct } from './format.js';
+import { count, distinct, withoutAttempts } from './format.js';
 import { badge, list, table } from './parts.js';
 import { historyLink, minute, periodText, placed, position, timeText, zoomTo } from './period.js';
 
@@ -52,8 +52,7 @@ export const unreadNodes = (gaps) => nodesOf(gaps.filter(isUnread));
  * @param {Gap[]} gaps
  */
 export function missingNodes(gaps) {
-  // Details of several lines list each failed way to a node, in changing order.
-  const reason = (/** @type {Gap} */ gap) => gap.Text.replace(/:.*\n[^]*/, '');
+  const reason = (/** @type {Gap} */ gap) => withoutAttempts(gap.Text);
   return groupBy(gaps.filter(isUnread), reason).map((same) => `No history of ${nodesOf(same)}: ${reason(same[0])}.`);
 }
 
