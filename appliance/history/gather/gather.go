@@ -65,7 +65,7 @@ func (s Swarm) Nodes(ref string) (nodes []Node, onlyNode string, err error) {
 		return []Node{{ID: s.ID(), Name: s.Name(), isSelf: true}}, s.Name(), nil
 	}
 	if ref != "" {
-		n, err := snap.Nodes.Find(ref)
+		n, err := find(snap, ref)
 		if err != nil {
 			return nil, "", err
 		}
@@ -79,6 +79,24 @@ func (s Swarm) Nodes(ref string) (nodes []Node, onlyNode string, err error) {
 	}
 	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
 	return nodes, "", nil
+}
+
+// find looks a node up. Series and events have only its name, and a machine that joins again leaves an entry with that
+// name behind. The newest entry is the machine with the files.
+func find(snap *store.Snapshot, ref string) (*object.Node, error) {
+	found, err := snap.Nodes.Find(ref)
+	if err == nil {
+		return found, nil
+	}
+	for n := range snap.Nodes.All() {
+		if n.Description.Hostname == ref && (found == nil || n.CreatedAt.After(found.CreatedAt)) {
+			found = n
+		}
+	}
+	if found == nil {
+		return nil, err
+	}
+	return found, nil
 }
 
 func (s Swarm) nodeOf(n *object.Node) Node {
@@ -176,6 +194,8 @@ func explain(err error) (api.GapReason, string) {
 		return api.GapOlder, "the node runs an older version of Skep, which keeps no history"
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, remote.ErrNoAnswer):
 		return api.GapNoResponse, fmt.Sprintf("the node did not respond within %s", timeout)
+	case refusal.Status != 0:
+		return api.GapNoResponse, "the node responded with an error: " + refusal.Message
 	}
-	return api.GapNoResponse, "the node could not be asked: " + err.Error()
+	return api.GapNoResponse, "the node cannot be reached, or the swarm has no leader through which to reach it"
 }
