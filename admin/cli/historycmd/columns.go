@@ -91,21 +91,33 @@ func peakAt(name api.MetricName) column {
 func ofLimit(title string, name api.MetricName) column {
 	return column{title, func(_ period, s api.UsageSeries) string {
 		text := format(name, s.Metrics[name].Max)
-		if limit := s.Metrics[api.MetricLimit].Max; limit > 0 {
-			text += " / " + format(name, limit)
+		// The median, because an update that starts a task before it stops the old one doubles the limit for a moment.
+		limits := slices.DeleteFunc(known(s.Metrics[api.MetricLimit]), func(limit float64) bool { return limit == 0 })
+		if slices.Sort(limits); len(limits) > 0 {
+			text += " / " + format(name, limits[(len(limits)-1)/2])
 		}
 		return text
 	}}
 }
 
+// known returns the values of the steps that have one.
+func known(m api.UsageMetric) (values []float64) {
+	for _, v := range m.Values {
+		if v != nil {
+			values = append(values, *v)
+		}
+	}
+	return values
+}
+
 // change shows the difference between the last step and the first.
 func change(name api.MetricName) column {
 	return ofMetric("CHANGE", name, func(_ period, m api.UsageMetric) string {
-		known := slices.DeleteFunc(slices.Clone(m.Values), func(v *float64) bool { return v == nil })
-		if len(known) == 0 {
+		values := known(m)
+		if len(values) == 0 {
 			return noValue
 		}
-		growth := *known[len(known)-1] - *known[0]
+		growth := values[len(values)-1] - values[0]
 		if growth < 0 {
 			return "-" + format(name, -growth)
 		}

@@ -40,7 +40,9 @@ func TestUsage_PrintsPeaksGapsAndNamesAsText(t *testing.T) {
 		UsageHistory: api.UsageHistory{
 			Since: since, Until: since.Add(5 * time.Minute), StepSeconds: 60,
 			Series: []api.UsageSeries{{Kind: api.SeriesService, Name: "job\x1b[2J\n", Metrics: map[api.MetricName]api.UsageMetric{
-				api.MetricCPU: {Mean: 66.7, Max: 200, MaxAt: since.Add(3 * time.Minute), Values: points, Peaks: points},
+				api.MetricCPU:    {Mean: 66.7, Max: 200, MaxAt: since.Add(3 * time.Minute), Values: points, Peaks: points},
+				api.MetricMemory: {Max: 58 << 20},
+				api.MetricLimit:  {Max: 128 << 20, Values: []*float64{nil, new(64.0 * (1 << 20)), nil, new(128.0 * (1 << 20)), new(64.0 * (1 << 20))}},
 			}}},
 			Omitted: map[api.SeriesKind]int{api.SeriesService: 7},
 			Gaps:    []api.HistoryGap{{Node: "w1", Since: since.Add(2 * time.Minute), Until: since.Add(3 * time.Minute), Text: "no samples"}},
@@ -51,7 +53,8 @@ func TestUsage_PrintsPeaksGapsAndNamesAsText(t *testing.T) {
 	r.print(&out, options{name: "job"}, since.Add(time.Hour))
 	words := strings.Join(strings.Fields(out.String()), " ")
 	for _, want := range []string{
-		"from 02:00 to 02:05", "67% 200% 02:03 ·▁·█▁", "7 less busy", "TIME CPU 02:00 - 02:01 0% 02:02 - 02:03 200% 02:04 <0.1%",
+		"from 02:00 to 02:05", "67% 200% 02:03 ·▁·█▁", "58MiB / 64MiB", "7 less busy",
+		"TIME CPU LIMIT 02:00 - - 02:01 0% 64MiB 02:02 - - 02:03 200% 128MiB 02:04 <0.1% 64MiB",
 		"02:00:00 crash job exited (3 times, until 02:01:00)", "w1, 02:02 to 02:03: no samples",
 	} {
 		if !strings.Contains(words, want) || strings.Contains(words, "\x1b") {
