@@ -75,7 +75,11 @@ func (s Swarm) Nodes(ref string) (nodes []Node, onlyNode string, err error) {
 		return nil, "", httpapi.Invalid("cannot show the history of more than %d nodes at once: name one node", maxNodes)
 	}
 	for n := range snap.Nodes.All() {
-		nodes = append(nodes, s.nodeOf(n))
+		// The entry that a machine has left behind would be a gap under the name of a node that responds.
+		node := s.nodeOf(n)
+		if current, err := find(snap, node.Name); !node.isDown || err != nil || current.ID == n.ID {
+			nodes = append(nodes, node)
+		}
 	}
 	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
 	return nodes, "", nil

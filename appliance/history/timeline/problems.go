@@ -103,6 +103,8 @@ type problemWatch struct {
 	open map[string]*openProblem // by key
 	// ended has the end of the last span of each key.
 	ended map[string]time.Time
+	// lastLook is by the wall clock.
+	lastLook time.Time
 }
 
 type openProblem struct {
@@ -128,6 +130,13 @@ func newProblemWatch(stored []record) *problemWatch {
 
 // observe returns the spans that a look has opened or closed.
 func (w *problemWatch) observe(l look) (changed []record) {
+	// After a jump of the clock, or a pause of the machine, this node cannot date an end. Other nodes may.
+	if gap := l.now.Round(0).Sub(w.lastLook); gap < 0 || gap > unwatchedLooks*lookInterval {
+		for _, o := range w.open {
+			*o = openProblem{record: o.record}
+		}
+	}
+	w.lastLook = l.now.Round(0)
 	present := map[string]bool{}
 	for _, p := range l.present {
 		key := p.Key()

@@ -151,3 +151,18 @@ func TestProblems_AreNotResolvedByAWorseOne(t *testing.T) {
 	see()
 	expect(t, query(everything(), j), "^problem", "^problem", "^resolved", "^resolved")
 }
+
+func TestProblems_EndOnTimeAlthoughOneManagersClockJumps(t *testing.T) {
+	wrong := newJournal()
+	w := newProblemWatch(nil)
+	p := problems.New(problems.DiskFull, "w1", "/data", "0B").OnNode("w1").WithSince(epoch)
+	p.What = "node w1: " + p.What
+	l := look{now: epoch, self: "m2", seesSwarm: true, present: []problems.Problem{p}, snap: store.New().Snapshot()}
+	wrong.add(epoch, w.observe(l)...)
+	l.present = nil
+	for i := range unwatchedLooks {
+		l.now = epoch.Add(3*time.Hour + time.Duration(i)*lookInterval)
+		wrong.add(epoch, w.observe(l)...)
+	}
+	expect(t, query(everything(), wrong, watch("##....", "##....")), "^problem", "resolved after 30s")
+}

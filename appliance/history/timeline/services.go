@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -106,7 +107,7 @@ func serviceRecords(snap *store.Snapshot, was, s *object.Service, isFound bool) 
 	return append(all, r)
 }
 
-// removalRecords returns the records of the services that are gone. A removal has no time in the store, so each
+// removalRecords returns the records of the services and nodes that are gone. A removal has no time in the store, so each
 // manager uses its own clock, and the earliest counts.
 func removalRecords(before *store.Snapshot, changes store.Changes, now time.Time) (all []record) {
 	for s := range changed(changes, object.KindService, before.Services) {
@@ -117,6 +118,15 @@ func removalRecords(before *store.Snapshot, changes store.Changes, now time.Time
 		r.ID = identity("removal", s.ID)
 		r.Revision = -now.UnixNano()
 		r.Text = fmt.Sprintf("service %s was removed", s.Spec.Name)
+		all = append(all, r)
+	}
+	for n := range changed(changes, object.KindNode, before.Nodes) {
+		if _, exists := changes.Snapshot.Nodes.Get(n.ID); exists {
+			continue
+		}
+		r := record{ID: identity("removal", n.ID), Revision: -now.UnixNano(), Source: volumes.NodeName(before, n.ID)}
+		r.TimelineEvent = api.TimelineEvent{Time: now, Kind: api.EventNode, Node: r.Source}
+		r.Text = fmt.Sprintf("node %s was removed from the swarm, so its usage and its own events are no longer shown", r.Node)
 		all = append(all, r)
 	}
 	return all
@@ -239,7 +249,15 @@ func finishedRun(r record, end time.Time, outcome string, failed bool) record {
 		r.Result = ""
 	}
 	if end.Sub(r.Time) < briefRun {
-		return repeating(r, r.Source, r.Volume, outcome)
+		cause := strings.Map(withoutDigits, r.Result) // ports, sizes and times differ between failures with one cause
+		return repeating(r, r.Source, r.Volume, outcome, cause)
+	}
+	return r
+}
+
+func withoutDigits(r rune) rune {
+	if unicode.IsDigit(r) {
+		return -1
 	}
 	return r
 }

@@ -200,13 +200,15 @@ func TestElections_AreRecordedByTheirWitnesses(t *testing.T) {
 	})
 }
 
-func TestSwarm_ShowsDrainsAndRemovedServices(t *testing.T) {
+func TestSwarm_ShowsDrainsAndRemovals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newManagers(t)
 		m.write(func(tx *store.Tx) { store.CreateService(tx, specOf("web", "app:1"), nil) })
 		edit(m, m.store.Snapshot().Nodes, "n2", func(n *object.Node) { n.Spec.Availability = swarm.NodeAvailabilityDrain })
 		web, _ := m.store.Snapshot().Services.Find("web")
 		m.write(func(tx *store.Tx) { tx.Delete(web) })
-		m.expect(everything(), "service web was created", "availability of node n2 was set to drain", "service web was removed")
+		n2, _ := m.store.Snapshot().Nodes.Find("n2")
+		m.write(func(tx *store.Tx) { tx.Delete(n2) })
+		m.expect(everything(), "service web was created", "availability of node n2 was set to drain", "service web was removed", "node n2 was removed")
 	})
 }
