@@ -90,11 +90,16 @@ func peakAt(name api.MetricName) column {
 // ofLimit shows a peak, and the limit or size that it has to stay below.
 func ofLimit(title string, name api.MetricName) column {
 	return column{title, func(_ period, s api.UsageSeries) string {
-		text := format(name, s.Metrics[name].Max)
-		// The median, because an update that starts a task before it stops the old one doubles the limit for a moment.
-		limits := slices.DeleteFunc(known(s.Metrics[api.MetricLimit]), func(limit float64) bool { return limit == 0 })
-		if slices.Sort(limits); len(limits) > 0 {
-			text += " / " + format(name, limits[(len(limits)-1)/2])
+		m, isMeasured := s.Metrics[name]
+		if !isMeasured {
+			return noValue
+		}
+		text := format(name, m.Max)
+		// A limit may have been raised, and it doubles for a moment in an update that starts a task before it stops the old
+		// one. The lowest that the peak fits under is the one that it came close to.
+		limits := slices.DeleteFunc(known(s.Metrics[api.MetricLimit]), func(limit float64) bool { return limit < m.Max })
+		if len(limits) > 0 {
+			text += " / " + format(name, slices.Min(limits))
 		}
 		return text
 	}}

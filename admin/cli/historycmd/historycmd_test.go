@@ -42,7 +42,7 @@ func TestUsage_PrintsPeaksGapsAndNamesAsText(t *testing.T) {
 			Series: []api.UsageSeries{{Kind: api.SeriesService, Name: "job\x1b[2J\n", Metrics: map[api.MetricName]api.UsageMetric{
 				api.MetricCPU:    {Mean: 66.7, Max: 200, MaxAt: since.Add(3 * time.Minute), Values: points, Peaks: points},
 				api.MetricMemory: {Max: 58 << 20},
-				api.MetricLimit:  {Max: 128 << 20, Values: []*float64{nil, new(64.0 * (1 << 20)), nil, new(128.0 * (1 << 20)), new(64.0 * (1 << 20))}},
+				api.MetricLimit:  {Max: 128 << 20, Values: []*float64{nil, new(32.0 * (1 << 20)), nil, new(128.0 * (1 << 20)), new(64.0 * (1 << 20))}},
 			}}},
 			Omitted: map[api.SeriesKind]int{api.SeriesService: 7},
 			Gaps:    []api.HistoryGap{{Node: "w1", Since: since.Add(2 * time.Minute), Until: since.Add(3 * time.Minute), Text: "no samples"}},
@@ -54,7 +54,7 @@ func TestUsage_PrintsPeaksGapsAndNamesAsText(t *testing.T) {
 	words := strings.Join(strings.Fields(out.String()), " ")
 	for _, want := range []string{
 		"from 02:00 to 02:05", "67% 200% 02:03 ·▁·█▁", "58MiB / 64MiB", "7 less busy",
-		"TIME CPU LIMIT 02:00 - - 02:01 0% 64MiB 02:02 - - 02:03 200% 128MiB 02:04 <0.1% 64MiB",
+		"TIME CPU LIMIT 02:00 - - 02:01 0% 32MiB 02:02 - - 02:03 200% 128MiB 02:04 <0.1% 64MiB",
 		"02:00:00 crash job exited (3 times, until 02:01:00)", "w1, 02:02 to 02:03: no samples",
 	} {
 		if !strings.Contains(words, want) || strings.Contains(words, "\x1b") {

@@ -21,6 +21,7 @@ import (
 
 const (
 	serviceLabel = "com.docker.swarm.service.name"
+	projectLabel = "com.docker.compose.project"
 	// oomWait is how long "die" may follow "oom", and removalWait how long "destroy" may follow "die".
 	oomWait, removalWait = 3 * time.Second, 10 * time.Second
 	// killedCode is the exit code of a process that SIGKILL has ended.
@@ -174,7 +175,8 @@ func (x *exits) recordOf(m events.Message, kind api.EventKind, cause any, what s
 	attributes := m.Actor.Attributes
 	name, image := attributes["name"], imageName(attributes["image"])
 	r := record{Source: image} // containers that are run once have ever new names
-	r.TimelineEvent = api.TimelineEvent{Time: timeOf(m), Kind: kind, Failed: true, Node: x.node(), Container: name, Stack: attributes[labelspec.Stack]}
+	r.TimelineEvent = api.TimelineEvent{Time: timeOf(m), Kind: kind, Failed: true, Node: x.node(), Container: name}
+	r.Stack = cmp.Or(attributes[labelspec.Stack], attributes[projectLabel])
 	subject := "container " + name
 	if service := attributes[serviceLabel]; service != "" {
 		subject = "a task of service " + service

@@ -110,7 +110,7 @@ func (r record) fitted() record {
 	r.Time = r.Time.UTC()
 	r.End = r.End.UTC()
 	r.Text = shorten(clean(r.Text), maxText)
-	r.Result = shorten(clean(r.Result), maxResult)
+	r.Result = shortenMiddle(clean(r.Result), maxResult)
 	r.Source = shorten(r.Source, 64)
 	for len(r.encode()) > slotSize-ringfile.Overhead {
 		switch {
@@ -150,6 +150,14 @@ func shorten(text string, limit int) string {
 		return text
 	}
 	return strings.ToValidUTF8(text[:max(limit-3, 0)], "") + "..."[:min(limit, 3)]
+}
+
+// shortenMiddle keeps the end of a text too, because that is where a wrapped error has its cause.
+func shortenMiddle(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	return shorten(text, limit/2) + strings.ToValidUTF8(text[len(text)-limit/2:], "")
 }
 
 // sortedSet sorts names in place, and removes empty and repeated ones.

@@ -201,7 +201,7 @@ func availabilityRecord(snap *store.Snapshot, n *object.Node) record {
 // redact removes from an error the quoted output of a user's command, such as a dump or a health check, which may
 // contain anything. In the rest it hides the swarm's secrets, and the environment of some services.
 func redact(snap *store.Snapshot, services []string, text string) string {
-	if before, _, quotesOutput := strings.Cut(text, `: "`); quotesOutput {
+	if before, _, isQuoted := strings.Cut(text, `: "`); isQuoted && !strings.HasSuffix(before, "exec") { // Go's exec quotes only a program's name
 		text = before
 	}
 	if snap == nil || text == "" {

@@ -212,3 +212,11 @@ func TestSwarm_ShowsDrainsAndRemovals(t *testing.T) {
 		m.expect(everything(), "service web was created", "availability of node n2 was set to drain", "service web was removed", "node n2 was removed")
 	})
 }
+
+func TestRecord_KeepsTheCauseOfALongError(t *testing.T) {
+	cause := `exec: "nosuchprog": executable file not found in $PATH`
+	r := record{Result: redact(nil, nil, "failed: "+strings.Repeat("unable to start: ", 30)+cause)}
+	if got := r.fitted().Result; !strings.HasPrefix(got, "failed: ") || !strings.HasSuffix(got, cause) || len(got) > maxResult {
+		t.Errorf("the result is %q", got)
+	}
+}

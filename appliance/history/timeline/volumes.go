@@ -57,12 +57,10 @@ func homeRecords(snap *store.Snapshot, r record, was, v *object.Volume) []record
 		r.OtherNodes = []string{volumes.NodeName(snap, f.From)}
 		r.Text = fmt.Sprintf("volume %s failed over from node %s to node %s", v.Name, r.OtherNodes[0], r.Node)
 		r.Text += fmt.Sprintf(", with a copy from %s before the former was last heard", lasted(time.Unix(0, f.Taken), time.Unix(0, f.Heard)))
-	case was == nil || was.Home == "":
-		return nil
-	case was.Move != nil && was.Move.Restore != nil:
+	case was != nil && was.Move != nil && was.Move.Restore != nil:
 		r.Kind = api.EventBackup
 		r.Text = fmt.Sprintf("volume %s was restored on node %s from backup %.8s", v.Name, r.Node, was.Move.Restore.Snapshot)
-	case was.Home != v.Home && v.Home != "":
+	case was != nil && was.Home != "" && was.Home != v.Home && v.Home != "":
 		r.OtherNodes = []string{volumes.NodeName(snap, was.Home)}
 		r.Text = fmt.Sprintf("volume %s moved from node %s to node %s", v.Name, r.OtherNodes[0], r.Node)
 	default:

@@ -66,11 +66,20 @@ func (c *chart) series(q query, cover coverage) api.UsageSeries {
 		}
 		// A job has used no CPU between its runs, which lowers its mean. Its memory, or anything of a node that was down,
 		// has no value then.
-		weights := cover.millis
+		weights, hasValue := cover.millis, isKnown
 		if column.isGauge || c.key.kind() == kindNode {
-			weights = c.millis
+			weights = slices.Clone(c.millis)
 		}
-		m := api.UsageMetric{Values: points(c.means[i], column.unit, isKnown), Peaks: points(c.peaks[i], column.unit, isKnown)}
+		if column.isGauge && column.isOptional {
+			// A container that has lived only between two samples has a row, but its memory was never read.
+			hasValue = func(step int) bool { return c.peaks[i][step] > 0 }
+			for step := range weights {
+				if !hasValue(step) {
+					weights[step] = 0
+				}
+			}
+		}
+		m := api.UsageMetric{Values: points(c.means[i], column.unit, hasValue), Peaks: points(c.peaks[i], column.unit, hasValue)}
 		if column.metric == api.MetricLimit { // its mean would dip whenever a task restarts
 			c.means[i] = c.peaks[i]
 			m.Values = m.Peaks

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -89,14 +90,17 @@ func parseParams(r *http.Request) (query, error) {
 	return query{tier: tiers[t], first: int64(first), steps: steps, name: httpapi.Param(r, "name")}, nil
 }
 
+var composeSuffix = regexp.MustCompile(`^.+-\d+$`)
+
 // selects reports whether a key is that of the query's service, container or route, or of a route of that service. The
 // name of a stack selects its services.
 func (q query) selects(k []byte) bool {
 	name := k[1:]
 	isInStack := bytes.HasPrefix(name, []byte(q.name+"_"))
 	switch kind(k[0]) {
-	case kindContainer:
-		return string(name) == q.name
+	case kindContainer: // Compose names the containers of a project PROJECT-SERVICE-NUMBER
+		inProject, hasPrefix := bytes.CutPrefix(name, []byte(q.name+"-"))
+		return string(name) == q.name || hasPrefix && composeSuffix.Match(inProject)
 	case kindService:
 		return string(name) == q.name || isInStack
 	case kindRoute:

@@ -4,12 +4,14 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"skep/admin"
 	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/appliance/history/gather"
+	"skep/store"
 )
 
 const (
@@ -69,7 +71,21 @@ func (a *API) usage(w http.ResponseWriter, r *http.Request) error {
 	h := a.collect(r.Context(), q, nodes, top, now)
 	<-a.running // before the reply, which a slow client may take long to read
 	h.OnlyNode = onlyNode
+	if snap, err := a.swarm.Replica(); err == nil && q.name != "" {
+		h.Series = slices.DeleteFunc(h.Series, func(s api.UsageSeries) bool { return isOfOtherStack(snap, s, q.name) })
+	}
 	return api.Reply(w, h)
+}
+
+// isOfOtherStack reports whether a series only starts like the services of a stack, as shop_staging_web does for shop.
+// Nodes cannot tell, because they store only names.
+func isOfOtherStack(snap *store.Snapshot, s api.UsageSeries, stack string) bool {
+	name, _, _ := strings.Cut(s.Name, "/")
+	if s.Kind == api.SeriesContainer || name == stack || s.Name == stack {
+		return false
+	}
+	service, err := snap.Services.Find(name)
+	return err == nil && service.Spec.Labels[api.StackLabel] != stack
 }
 
 func (a *API) collect(ctx context.Context, q query, nodes []gather.Node, top int, now time.Time) api.UsageHistory {

@@ -98,7 +98,7 @@ var layouts = [kindCount]layout{
 
 var containerColumns = []column{
 	{metric: api.MetricCPU, unit: millisecond, ranks: true},
-	{metric: api.MetricMemory, unit: page, isGauge: true, ranks: true},
+	{metric: api.MetricMemory, unit: page, isGauge: true, ranks: true, isOptional: true},
 	{metric: api.MetricLimit, unit: page, isGauge: true, isOptional: true},
 	{metric: api.MetricWritten, unit: kibibyte, ranks: true},
 	{metric: api.MetricRead, unit: kibibyte, ranks: true},

@@ -17,6 +17,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"skep/admin/api"
 	"skep/admin/problems"
 	"skep/appliance/history/gather"
@@ -25,6 +27,7 @@ import (
 	"skep/net/proxy"
 	"skep/pki/seal"
 	"skep/store"
+	"skep/store/storetest"
 )
 
 // testNode is a node whose containers and proxy the test controls.
@@ -33,6 +36,7 @@ type testNode struct {
 	config     Config
 	recorder   *Recorder
 	containers map[string]*stats.Usage
+	exited     chan stats.Usage
 	proxy      proxy.Stats
 	proxyErr   error
 	now        time.Time
@@ -45,8 +49,9 @@ func newTestNode(t *testing.T, start time.Time) *testNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &testNode{t: t, containers: map[string]*stats.Usage{}, now: start}
+	n := &testNode{t: t, containers: map[string]*stats.Usage{}, exited: make(chan stats.Usage, 1), now: start}
 	sources := &Sources{
+		Exited: n.exited,
 		Containers: func() (all []stats.Usage, _ error) {
 			for _, u := range n.containers {
 				all = append(all, *u)
@@ -161,6 +166,35 @@ func TestUsage_TheMeanMemoryIsThatWhileAServiceRan(t *testing.T) {
 	h := history(t, midnight, n.now, "", 10, n)
 	if cpu, memory := metric(t, h, "job", api.MetricCPU), metric(t, h, "job", api.MetricMemory); cpu.Mean != 25 || memory.Mean != 1<<20 {
 		t.Errorf("the mean CPU is %v, and the mean memory %v", cpu.Mean, memory.Mean)
+	}
+}
+
+func TestUsage_AContainerThatLivesBetweenTwoSamplesHasCPUButNoMemory(t *testing.T) {
+	n := newTestNode(t, midnight)
+	n.exited <- stats.Usage{Name: "brief", Measured: true, Started: midnight.Add(time.Second), CPU: 6 * time.Second}
+	n.run(time.Minute, idle)
+	h := history(t, midnight, n.now, "", 10, n)
+	if cpu, memory := metric(t, h, "brief", api.MetricCPU), metric(t, h, "brief", api.MetricMemory); cpu.Mean != 10 || memory.Values != nil {
+		t.Errorf("the mean CPU is %v, and the memory %s", cpu.Mean, text(memory.Values))
+	}
+}
+
+func TestQuery_ANameSelectsItsStackOrProject(t *testing.T) {
+	state := storetest.New(t)
+	state.Write(t, func(tx *store.Tx) {
+		var spec swarm.ServiceSpec
+		spec.Name = "shop_staging_web"
+		spec.Labels = map[string]string{api.StackLabel: "shop_staging"}
+		store.CreateService(tx, spec, nil)
+	})
+	for k, want := range map[key]bool{
+		keyOf(kindService, "shop"): true, keyOf(kindService, "shop_web"): true, keyOf(kindRoute, "shop_web/api"): true, keyOf(kindContainer, "shop-db-1"): true,
+		keyOf(kindService, "shopping"): false, keyOf(kindContainer, "shop-tool"): false, keyOf(kindRoute, "shop_staging_web/api"): false,
+	} {
+		series := api.UsageSeries{Kind: layouts[k.kind()].name, Name: k.name()}
+		if got := (query{name: "shop"}).selects([]byte(k)) && !isOfOtherStack(state.Snapshot(), series, "shop"); got != want {
+			t.Errorf("%s %s: selected: %t", series.Kind, series.Name, got)
+		}
 	}
 }
 
