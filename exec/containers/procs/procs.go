@@ -91,6 +91,9 @@ func (t *Table) Kill(ctx context.Context, id string) error {
 		}
 		t.Thaw(id) // a frozen process does not end
 		for _, pid := range pids {
+			if pid <= 0 {
+				continue // it is in another PID namespace, and kill(0) would end the node's own process group
+			}
 			if err := unix.Kill(pid, unix.SIGKILL); err != nil && !errors.Is(err, unix.ESRCH) {
 				return fmt.Errorf("kill process %d: %w", pid, err)
 			}
