@@ -162,7 +162,7 @@ function title(data) {
   const machine = sorted(swarm.nodes).find((n) => [n.Name, n.id].includes(nodeRef(node)));
   const nodeName = machine?.Name ?? node;
   const isManager = !status()?.Unavailable;
-  const logged = isManager && name && (service?.Name ?? data?.usage.Series.map(serviceOf).find(Boolean));
+  const logged = isManager && name && (service?.Name ?? data?.usage.Series.map(serviceOf).find((recorded) => recorded === serviceIn(name)));
   const names = distinct([...sorted(swarm.services).map((s) => s.Name), ...(data?.usage.Series ?? []).filter((s) => !['node', 'disk'].includes(s.Kind)).map((s) => s.Name)]);
   // A mistyped name has got the longest range, so the next name gets one that fits again.
   const nextRange = data?.usage.Series.length === 0 && range() === '14d' ? '' : param('range');

@@ -121,8 +121,11 @@ export function growth({ Values, Peaks }, lastStep = Infinity) {
   let largest = 0;
   for (const [step, value] of Values.slice(0, lastStep + 1).entries()) {
     if (value === null) continue;
-    lowest = Math.min(lowest, value);
-    largest = Math.max(largest, (Peaks?.[step] ?? value) - lowest);
+    const peak = Peaks?.[step] ?? value;
+    // The mean is too low in a step in which the service has started or stopped.
+    const isWholeStep = typeof Values[step - 1] === 'number' && typeof Values[step + 1] === 'number';
+    lowest = Math.min(lowest, isWholeStep ? value : peak);
+    largest = Math.max(largest, peak - lowest);
   }
   return largest;
 }
