@@ -94,6 +94,11 @@ func (h *history) followSwarm(ctx context.Context, s store.Proposer) error {
 	return h.timeline.Follow(ctx, s.(*replica.Member))
 }
 
+// inheritEvents runs while the node is a manager.
+func (h *history) inheritEvents(ctx context.Context, _ store.Proposer) error {
+	return timeline.NewAPI(h.timeline, h.swarm).Inherit(ctx)
+}
+
 func (h *history) routes() []api.Route {
 	return slices.Concat(usage.NewAPI(h.usage, h.swarm).Routes(), timeline.NewAPI(h.timeline, h.swarm).Routes())
 }

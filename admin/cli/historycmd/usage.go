@@ -85,20 +85,23 @@ func getUsage(ctx context.Context, docker command.Cli, pairs []string, mayZoom b
 	start := whole.Since.Add(time.Duration(first) * step)
 	isMostlyEmpty := start.Sub(whole.Since) > whole.Until.Sub(start)
 	// The rest of the period may only seem empty, because the node that has its samples is missing.
-	allReplied := !slices.ContainsFunc(whole.Gaps, func(g api.HistoryGap) bool { return g.Reason != api.GapNotRecorded })
-	if !mayZoom || !isMostlyEmpty || !allReplied || step == time.Minute {
+	if !mayZoom || !isMostlyEmpty || slices.ContainsFunc(whole.Gaps, isUnreachable) || step == time.Minute {
 		return whole, nil
 	}
 	var part api.UsageHistory
 	if err = get(ctx, docker, api.UsageHistoryPath, append([]string{"since", start.Format(time.RFC3339)}, pairs[2:]...), &part); err != nil {
 		return whole, err
 	}
-	earlier := slices.DeleteFunc(whole.Gaps, func(g api.HistoryGap) bool { return !g.Since.Before(start) })
+	earlier := slices.DeleteFunc(whole.Gaps, func(g api.HistoryGap) bool { return g.Reason != api.GapNotRecorded || !g.Since.Before(start) })
 	for i := range earlier {
 		earlier[i].Until = slices.MinFunc([]time.Time{earlier[i].Until, start}, time.Time.Compare)
 	}
 	part.Gaps = append(earlier, part.Gaps...)
 	return part, nil
+}
+
+func isUnreachable(g api.HistoryGap) bool {
+	return g.Reason == api.GapDown || g.Reason == api.GapNoResponse
 }
 
 func (r usageReport) print(out io.Writer, o options, now time.Time) {
@@ -119,7 +122,7 @@ func (r usageReport) print(out io.Writer, o options, now time.Time) {
 	case len(r.Series) > 0:
 		fmt.Fprintf(out, "Usage from %s to %s (%s), in steps of %d min. The charts show peaks.\n",
 			c.minute(p.start(p.first)), c.minute(p.start(p.end)), now.Format("MST"), r.StepSeconds/60)
-	case slices.ContainsFunc(r.Gaps, func(g api.HistoryGap) bool { return g.Reason != api.GapNotRecorded }):
+	case slices.ContainsFunc(r.Gaps, isUnreachable):
 		fmt.Fprintln(out, "Nothing was found, but the data of some nodes is missing.")
 	case o.name != "":
 		fmt.Fprintf(out, "No service or container named %q was recorded from %s to %s. 'skep usage' lists the names.\n", o.name, c.minute(r.Since), c.minute(r.Until))

@@ -191,6 +191,7 @@ func spanOf(p problems.Problem, l look, lastEnd time.Time) record {
 		start = l.now
 	}
 	r := record{ID: identity("problem", p.Key(), start.UnixNano()), Shared: true, Problem: p.Key(), IsOwn: isOwn(p), Source: string(p.Kind) + " " + p.Subject.Name}
+	r.Swarm = swarmID(l.snap)
 	r.TimelineEvent = api.TimelineEvent{Time: start, Kind: api.EventProblem, Node: p.Node, Failed: p.Severity != problems.Info}
 	switch name := p.Subject.Name; p.Subject.Type {
 	case problems.OfNode:

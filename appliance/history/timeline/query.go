@@ -37,6 +37,11 @@ type filter struct {
 	Name  string   `json:",omitempty"`
 	Stack string   `json:",omitempty"`
 	Hosts []string `json:",omitempty"`
+	// Swarm is the ID of the asking manager's swarm, and empty if a node asks only itself.
+	Swarm string `json:",omitempty"`
+
+	// atManager is set if the replying node is a manager.
+	atManager bool
 }
 
 // addRelated adds the objects whose events may explain the behaviour of the filter's node or name.
@@ -70,6 +75,12 @@ func (f filter) matches(r *record) bool {
 	return isInPeriod && isOfKind && f.matchesNode(r) && f.matchesName(r)
 }
 
+// isCurrent is false for what a node has recorded as a manager of another swarm, and for a problem that was open when
+// the node was demoted, because it cannot see the end of that.
+func (f filter) isCurrent(r *record) bool {
+	return r.Swarm == "" || r.Swarm == f.Swarm && (f.atManager || !r.isOpenProblem())
+}
+
 func (f filter) matchesNode(r *record) bool {
 	if f.Node == "" || r.Node == f.Node || slices.Contains(r.OtherNodes, f.Node) {
 		return true
@@ -96,9 +107,9 @@ type nodeRecords struct {
 func (j *journal) reply(f filter) (reply nodeRecords) {
 	// Another node's span may be wrong about the end of a problem. To correct it, the period must not hide this one.
 	spans := j.find(func(r *record) bool {
-		return r.Problem != "" && !r.Time.After(f.Until) && f.matchesNode(r) && f.matchesName(r)
+		return r.Problem != "" && f.isCurrent(r) && !r.Time.After(f.Until) && f.matchesNode(r) && f.matchesName(r)
 	})
-	shared := j.find(func(r *record) bool { return r.Problem == "" && r.Shared && f.matches(r) })
+	shared := j.find(func(r *record) bool { return r.Problem == "" && r.Shared && f.isCurrent(r) && f.matches(r) })
 	own := joinSeries(j.find(func(r *record) bool { return r.ID != processID && !r.Shared && f.matches(r) }), false)
 	own, reply.Omitted = newest(own, f.Limit)
 	for i := range own {

@@ -18,6 +18,7 @@ import (
 
 	"skep/admin/api"
 	"skep/appliance/history/ringfile"
+	"skep/store"
 )
 
 const (
@@ -35,6 +36,8 @@ type record struct {
 	Revision int64 `json:",omitempty"`
 	// Shared is set if other nodes may have a record with the same ID.
 	Shared bool `json:",omitempty"`
+	// Swarm is the ID of the swarm whose manager has made the record, and is empty for a node's own.
+	Swarm string `json:",omitempty"`
 	// Series is set if the record stands for all repetitions of an event within one hour. See [repeating].
 	Series string `json:",omitempty"`
 	// Source names what has caused the event, such as a service. A source with many records loses them first.
@@ -57,6 +60,21 @@ func repeating(r record, series ...any) record {
 	r.Series = identity(append(series, r.Kind)...)
 	r.ID = identity(r.Series, r.Time.Unix()/3600)
 	return r
+}
+
+// inSwarm marks records as those of a manager.
+func inSwarm(snap *store.Snapshot, records []record) []record {
+	for i := range records {
+		records[i].Swarm = swarmID(snap)
+	}
+	return records
+}
+
+func swarmID(snap *store.Snapshot) string {
+	if snap == nil || snap.Cluster() == nil {
+		return ""
+	}
+	return snap.Cluster().ID
 }
 
 func identity(parts ...any) string {

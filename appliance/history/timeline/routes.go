@@ -61,6 +61,7 @@ func (a *API) timeline(w http.ResponseWriter, r *http.Request) error {
 	}
 	var ongoing []record
 	if snap, err := a.swarm.Replica(); err == nil {
+		f.Swarm = swarmID(snap)
 		f.addRelated(snap, nodeID)
 		if !a.recorder.config.Disabled {
 			ongoing = runningJobs(snap, f)
@@ -92,13 +93,17 @@ func (a *API) withManagers(node gather.Node) []gather.Node {
 	return nodes
 }
 
-func (a *API) collect(ctx context.Context, f filter, nodes []gather.Node, ongoing []record) api.Timeline {
+func (a *API) ask(ctx context.Context, f filter, nodes []gather.Node) ([]gather.Reply[nodeRecords], []api.HistoryGap) {
 	encoded, _ := json.Marshal(f) // its times were checked
-	replies, gaps := gather.Ask(ctx, a.swarm, nodes, gather.Request[nodeRecords]{
+	return gather.Ask(ctx, a.swarm, nodes, gather.Request[nodeRecords]{
 		Since: f.Since, Until: f.Until,
 		Path: recordsPath, Params: url.Values{"filter": {string(encoded)}}, MaxReply: maxReply,
-		Own: func(ctx context.Context) (nodeRecords, error) { return a.recorder.reply(ctx, f) },
+		Own: func(ctx context.Context) (nodeRecords, error) { return a.reply(ctx, f) },
 	})
+}
+
+func (a *API) collect(ctx context.Context, f filter, nodes []gather.Node, ongoing []record) api.Timeline {
+	replies, gaps := a.ask(ctx, f, nodes)
 	m := merger{filter: f, shared: map[string]record{}}
 	for _, reply := range replies {
 		m.add(reply.Value)
@@ -138,11 +143,17 @@ func (a *API) ownRecords(w http.ResponseWriter, r *http.Request) error {
 	if err := json.Unmarshal([]byte(httpapi.Param(r, "filter")), &f); err != nil || f.Limit < 1 {
 		return httpapi.Invalid("invalid filter")
 	}
-	reply, err := a.recorder.reply(r.Context(), f)
+	reply, err := a.reply(r.Context(), f)
 	if err != nil {
 		return err
 	}
 	return api.Reply(w, reply)
+}
+
+func (a *API) reply(ctx context.Context, f filter) (nodeRecords, error) {
+	_, err := a.swarm.Replica()
+	f.atManager = err == nil
+	return a.recorder.reply(ctx, f)
 }
 
 func (r *Recorder) reply(ctx context.Context, f filter) (nodeRecords, error) {

@@ -53,8 +53,9 @@ func (r *Recorder) Follow(ctx context.Context, member Replica) error {
 		leaderChanged := member.LeaderChanged()
 		changes := member.Since(state.snap.Index)
 		now := time.Now()
-		r.journal.add(now, state.advance(changes, now)...)
-		r.journal.add(now, leaders.observe(changes.Snapshot, member.Leader(), member.Stats().Term, r.config.Name(), now)...)
+		records := state.advance(changes, now)
+		records = append(records, leaders.observe(changes.Snapshot, member.Leader(), member.Stats().Term, r.config.Name(), now)...)
+		r.journal.add(now, inSwarm(changes.Snapshot, records)...)
 		select {
 		case <-changes.Changed:
 		case <-leaderChanged:
@@ -118,8 +119,12 @@ func (s *swarmState) advance(changes store.Changes, now time.Time) (all []record
 	s.snap = snap
 	for n := range changed(changes, object.KindNode, snap.Nodes) {
 		all = append(all, s.nodeRecords(n)...)
-		if was, existed := before.Nodes.Get(n.ID); existed && was.Spec.Availability != n.Spec.Availability {
-			all = append(all, availabilityRecord(snap, n))
+		was, existed := before.Nodes.Get(n.ID)
+		if existed && was.Spec.Availability != n.Spec.Availability {
+			all = append(all, settingRecord(snap, n, "availability", string(n.Spec.Availability)))
+		}
+		if existed && was.Spec.Role != n.Spec.Role {
+			all = append(all, settingRecord(snap, n, "role", string(n.Spec.Role)))
 		}
 	}
 	all = append(all, removalRecords(before, changes, now)...)
@@ -189,18 +194,23 @@ func (s *swarmState) nodeRecords(n *object.Node) []record {
 	return []record{r}
 }
 
-func availabilityRecord(snap *store.Snapshot, n *object.Node) record {
+func settingRecord(snap *store.Snapshot, n *object.Node, setting, value string) record {
 	name := volumes.NodeName(snap, n.ID)
 	// Another manager may see this change together with a later one of the node, a moment after it.
-	r := record{ID: identity("availability", n.ID, n.Spec.Availability, n.UpdatedAt.Unix()/10), Source: name}
+	r := record{ID: identity(setting, n.ID, value, n.UpdatedAt.Unix()/10), Source: name}
 	r.TimelineEvent = api.TimelineEvent{Time: n.UpdatedAt, Kind: api.EventNode, Node: name}
-	r.Text = fmt.Sprintf("the availability of node %s was set to %s", name, n.Spec.Availability)
+	r.Text = fmt.Sprintf("the %s of node %s was set to %s", setting, name, value)
 	return r
 }
 
 // redact removes from an error the quoted output of a user's command, such as a dump or a health check, which may
 // contain anything. In the rest it hides the swarm's secrets, and the environment of some services.
 func redact(snap *store.Snapshot, services []string, text string) string {
+	for _, output := range []string{object.LastLogLine, object.HealthCheckOutput} {
+		if before, _, found := strings.Cut(text, output); found {
+			text = strings.TrimRight(before, " (;,:")
+		}
+	}
 	if before, _, isQuoted := strings.Cut(text, `: "`); isQuoted && !strings.HasSuffix(before, "exec") { // Go's exec quotes only a program's name
 		text = before
 	}

@@ -220,3 +220,40 @@ func TestRecord_KeepsTheCauseOfALongError(t *testing.T) {
 		t.Errorf("the result is %q", got)
 	}
 }
+
+func TestRedact_DropsTheLastWordsOfATask(t *testing.T) {
+	for _, words := range []string{object.LastLogLine, object.HealthCheckOutput} {
+		if got := redact(nil, nil, "task: non-zero exit (1); "+words+"GET /reset/token"); got != "task: non-zero exit (1)" {
+			t.Errorf("got %q", got)
+		}
+	}
+}
+
+func TestJournal_ANewManagerInheritsTheSwarmsEventsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newManagers(t)
+		m.write(func(tx *store.Tx) { store.CreateService(tx, specOf("web", "app:1"), nil) })
+		web, _ := m.store.Snapshot().Services.Find("web")
+		m.write(func(tx *store.Tx) { tx.Delete(web) })
+		m.steady.add(time.Now(), testExits().observe(containerEvent("die", time.Now(), "exitCode", "1"))...)
+		successor := newJournal()
+		for range 2 {
+			successor.inherit(time.Now(), m.steady.reply(everything()))
+		}
+		expect(t, query(everything(), successor), "x1 service web was created", "x1 service web was removed")
+	})
+}
+
+func TestJournal_ShowsNoEventsOfAFormerSwarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newManagers(t)
+		m.write(func(tx *store.Tx) { store.CreateService(tx, specOf("web", "app:1"), nil) })
+		j := newJournal()
+		j.add(time.Now(), inSwarm(m.store.Snapshot(), newSwarmState().advance(m.store.Since(0), time.Now()))...)
+		f := everything()
+		for id, want := range map[string][]string{"swarm": {"web was created"}, "another": nil, "": nil} {
+			f.Swarm = id
+			expect(t, query(f, j), want...)
+		}
+	})
+}
