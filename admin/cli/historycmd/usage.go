@@ -127,7 +127,7 @@ func (r usageReport) print(out io.Writer, o options, now time.Time) {
 	case o.name != "":
 		fmt.Fprintf(out, "No service or container named %q was recorded from %s to %s. 'skep usage' lists the names.\n", o.name, c.minute(r.Since), c.minute(r.Until))
 	default:
-		fmt.Fprintf(out, "No samples from %s to %s. A node takes its first one within 20 seconds of its start.\n", c.minute(r.Since), c.minute(r.Until))
+		fmt.Fprintf(out, "No samples from %s to %s. A node takes its first one within 25 seconds of its start.\n", c.minute(r.Since), c.minute(r.Until))
 	}
 	for _, t := range tables() {
 		series := slices.DeleteFunc(slices.Clone(r.Series), func(s api.UsageSeries) bool { return s.Kind != t.kind })

@@ -151,7 +151,7 @@ func gapsOf(q query, reply gather.Reply[nodeFrames], now time.Time) (gaps []api.
 	const text = "no samples: the machine or Skep was down, locked, or not recording"
 	for step := range q.steps {
 		// The first sample of a step is taken some seconds after its start.
-		isDue := now.Sub(q.start(step)) > minSample+2*sampleInterval
+		isDue := now.Sub(q.start(step)) > startDelay+minSample+2*sampleInterval
 		if !isDue || !isMissing(q, reply, step) {
 			continue
 		}

@@ -17,6 +17,7 @@ import (
 
 const (
 	sampleInterval = 15 * time.Second
+	startDelay     = 3 * time.Second
 	// A shorter sample would have noisy peaks. A longer one means that the machine or the process was paused.
 	minSample, maxSample = 5 * time.Second, 2 * time.Minute
 	// slotSize holds about 500 series. With the slots of all tiers it limits the files to 57 MB.
@@ -70,10 +71,15 @@ func NewRecorder(c Config) *Recorder {
 	return &Recorder{config: c, lock: make(chan struct{}, 1), pending: newFrame()}
 }
 
-// Run records until ctx ends. It never fails: an error only costs samples.
+// Run records until ctx ends. An error of the disk only costs samples.
 func (r *Recorder) Run(ctx context.Context) error {
 	if r.config.Disabled {
 		return nil
+	}
+	// Until the node has found its running proxy again, a snapshot has no routes, and the first sample would show their
+	// requests as zero.
+	if err := pace.Pause(ctx, startDelay); err != nil {
+		return err
 	}
 	before := r.config.Read(ctx, time.Now())
 	for pace.Pause(ctx, untilNextSample(time.Now())) == nil {
