@@ -75,7 +75,7 @@ func (p historyPage) serve(change func(*api.UsageHistory)) {
 	p.fixtures.Store(api.TimelinePath, in.timeline)
 }
 
-// visit opens an address, and waits until its view is drawn anew.
+// visit opens an address, and waits until its view is drawn again.
 func (b *browser) visit(address string) {
 	b.Helper()
 	eval[string](b, "location.hash = '#/volumes'")

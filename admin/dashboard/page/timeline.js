@@ -106,7 +106,7 @@ export function overlay(marks, period, unread) {
   return h('.overlay',
     strip && h('.band.lasting', h('span', strip)),
     bands.map((gap, i) => {
-      // A label may be wider than its band, and ends at the next one. So it also names the earlier bands that go on.
+      // A label may be wider than its band, and ends at the next one. So it also names the earlier bands that continue.
       const end = bands[i + 1]?.since ?? period.until;
       const overlapping = bands.filter(({ since, until }) => since <= gap.since && until > gap.since);
       return [h('.band', placed(period, gap)), h('span.band-label', placed(period, { since: gap.since, until: end }), label(overlapping))];
