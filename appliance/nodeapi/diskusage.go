@@ -132,8 +132,6 @@ func partOf(top, path string) string {
 		return "state of the swarm"
 	case "audit", "audit-locked":
 		return "audit log"
-	case "usage-history":
-		return "usage history"
 	case "volumes":
 		return partOfVolumes(path)
 	}
