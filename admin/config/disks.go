@@ -78,7 +78,7 @@ func (d *decoder) disk(disk *Disk) value {
 		},
 		{
 			name: "path", form: "path",
-			help:  "Selects a disk by its [device path](disks.md#name-a-disk). Prefer `serial`.",
+			help:  "Selects a disk by its [device path](os-disks.md#name-a-disk). Prefer `serial`.",
 			value: d.str("a device such as /dev/sdb", &disk.Path, isDevice),
 		},
 		{
@@ -88,7 +88,7 @@ func (d *decoder) disk(disk *Disk) value {
 		},
 		{
 			name:  "blank",
-			help:  "What the disk contains when it is new: `zeros`, which is assumed without this key, or `random` for a volume that its provider [encrypts](disks.md#add-a-disk).",
+			help:  "What the disk contains when it is new: `zeros`, which is assumed without this key, or `random` for a volume that its provider [encrypts](os-disks.md#add-a-disk).",
 			value: d.oneOf(&disk.Blank, "zeros", BlankRandom),
 		},
 	})

@@ -60,7 +60,7 @@ func (d *decoder) machine(m *Machine) []field {
 		{name: "disks", effect: AtReboot, value: d.disks(&m.Disks)},
 		{
 			name: "encryption", effect: AtReset, byDefault: "none",
-			help:  "How the [encrypted data partition](disks.md#encrypt-the-data-partition) is unlocked: `tpm` or `key`.",
+			help:  "How the [encrypted data partition](os-disks.md#encrypt-the-data-partition) is unlocked: `tpm` or `key`.",
 			value: d.oneOf(&m.Encryption, ByTPM, ByKey),
 		},
 		{

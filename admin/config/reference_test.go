@@ -11,7 +11,7 @@ import (
 	"skep/store/pagetest"
 )
 
-var update = flag.Bool("update", false, "rewrite the generated parts of docs/node-file.md and docs/change.md")
+var update = flag.Bool("update", false, "rewrite the generated parts of docs/node-file.md and docs/configure-node.md")
 
 func TestReference_IsCurrent(t *testing.T) {
 	tables := map[string]string{}
@@ -41,7 +41,7 @@ func TestReference_IsCurrent(t *testing.T) {
 		pagetest.Row("Only before the node's first swarm", keys(AtFirstSwarm)) +
 		pagetest.Row("Never", keys(WhileStopped)+". Stop the node, move the directory, and edit the file by hand.") +
 		pagetest.Row("After Skep restarts itself", "All other keys. Containers keep running, and the node stays unlocked.")
-	pagetest.Check(t, "../../docs/change.md", map[string]string{"effects": effects}, *update)
+	pagetest.Check(t, "../../docs/configure-node.md", map[string]string{"effects": effects}, *update)
 }
 
 // walk visits each field with its path, and then the fields below it.

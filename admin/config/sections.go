@@ -57,7 +57,7 @@ func (d *decoder) images(i *Images) value {
 		},
 		{
 			name: "keep", effect: AtOnce,
-			help:  "Never [remove unused images](names.md#old-images), no matter how full the disk is.",
+			help:  "Never [remove unused images](image-tags.md#old-images), no matter how full the disk is.",
 			value: d.boolean(&i.Keep),
 		},
 		{name: "trust", effect: AtOnce, value: d.trust(&i.Trust)},

@@ -197,22 +197,22 @@ var machineGroups = []group{
 		{
 			Kind: DiskNearlyFull, Severity: Warning, Subject: OfNode,
 			Sentence: "the disk is nearly full: %s has %s of %s left",
-			Meaning:  "Such a disk is [short of space or inodes](disk.md#warnings), although Skep has deleted what it can.",
+			Meaning:  "Such a disk is [short of space or inodes](disk-space.md#warnings), although Skep has deleted what it can.",
 		},
 		{
 			Kind: DiskFilling, Severity: Warning, Subject: OfNode,
 			Sentence: "the disk is filling up: %s will be full within about two weeks",
-			Meaning:  "At [its present rate](disk.md#warnings), a disk will be full although Skep deletes what it can.",
+			Meaning:  "At [its present rate](disk-space.md#warnings), a disk will be full although Skep deletes what it can.",
 		},
 		{
 			Kind: TaskFilesDeleted, Severity: Info, Subject: OfNode,
 			Sentence: "the disk was nearly full, so the files of finished tasks were deleted from %s",
-			Meaning:  "Within the last day, the node has deleted the [writable layers of finished tasks](disk.md#finished-tasks).",
+			Meaning:  "Within the last day, the node has deleted the [writable layers of finished tasks](disk-space.md#finished-tasks).",
 		},
 		{
 			Kind: EarlierStatesDeleted, Severity: Warning, Subject: OfNode,
 			Sentence: "the disk was nearly full, so earlier states of volumes were deleted from %s",
-			Meaning:  "Within the last day, the node has deleted earlier states of volumes [to free disk space](disk.md#what-a-node-deletes).",
+			Meaning:  "Within the last day, the node has deleted earlier states of volumes [to free disk space](disk-space.md#what-a-node-deletes).",
 		},
 		{
 			Kind: DiskSlow, Severity: Warning, Subject: OfNode,
@@ -287,7 +287,7 @@ var machineGroups = []group{
 		{
 			Kind: NoTimeServer, Severity: Warning, Subject: OfNode,
 			Sentence: "the machine has no time server, so its clock drifts",
-			Meaning:  "Neither the node file nor DHCP names a [time server](image.md#set-the-time) for a machine with the OS image.",
+			Meaning:  "Neither the node file nor DHCP names a [time server](os-image.md#set-the-time) for a machine with the OS image.",
 		},
 		{
 			Kind: MachineFault, Severity: Warning, Subject: OfNode,
@@ -297,7 +297,7 @@ var machineGroups = []group{
 		{
 			Kind: NextBootFails, Severity: Warning, Subject: OfNode,
 			Sentence: "this machine would not come back from a reboot with its swarm and its data: %s",
-			Meaning:  "The node works now, but not after [its next boot](change.md#the-next-boot).",
+			Meaning:  "The node works now, but not after [its next boot](configure-node.md#the-next-boot).",
 		},
 		{
 			Kind: RecoveryKeyUnfetched, Severity: Warning, Subject: OfNode,

@@ -78,7 +78,7 @@ var serviceGroups = []group{
 		{
 			Kind: ImageNotCopied, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: its image cannot be copied to a node that could run it",
-			Meaning:  "The image of a service should be [on two nodes](names.md#copies), and the copy keeps failing.",
+			Meaning:  "The image of a service should be [on two nodes](image-tags.md#copies), and the copy keeps failing.",
 		},
 		{
 			Kind: FormerVersion, Severity: Info, Subject: OfService,

@@ -59,7 +59,7 @@ var volumeGroups = []group{
 		{
 			Kind: VolumeHomeDown, Severity: Critical, Subject: OfVolume,
 			Sentence: "volume {} is on %s, which is down",
-			Meaning:  "The volume's home is down. See [Keep a database safe](volumes.md).",
+			Meaning:  "The volume's home is down. See [Keep a database safe](database.md).",
 		},
 		{
 			Kind: VolumeUnusable, Severity: Critical, Subject: OfVolume,
@@ -89,7 +89,7 @@ var volumeGroups = []group{
 		{
 			Kind: VolumeShrinks, Severity: Critical, Subject: OfVolume,
 			Sentence: "volume {} has lost most of its files %s, and %s still has them",
-			Meaning:  "The volume has [become empty](volume-options.md#files-that-vanish), and a node still has its files.",
+			Meaning:  "The volume has [become empty](swarm-volumes.md#files-that-vanish), and a node still has its files.",
 		},
 		{
 			Kind: VolumeTwoWriters, Severity: Warning, Subject: OfVolume,

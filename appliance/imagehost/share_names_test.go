@@ -88,7 +88,7 @@ func (s *names) do(steps string) {
 	}
 }
 
-// TestNames_MeanWhatTheManualSays is the first table of docs/names.md.
+// TestNames_MeanWhatTheManualSays is the first table of docs/image-tags.md.
 func TestNames_MeanWhatTheManualSays(t *testing.T) {
 	needs.Slow(t)
 	const publishOld, publishNew = "w9 makes old, w9 pushes, w9 prunes", "w9 makes new, w9 pushes, w9 prunes"

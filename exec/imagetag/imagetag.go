@@ -2,7 +2,7 @@
 //
 // Nodes may have different images under one tag. Each records a [Claim] with its tags and
 // reports it to the leader, so that the newest image can be chosen and a tag that came from a
-// registry is looked up there again. docs/names.md has the resulting rules.
+// registry is looked up there again. docs/image-tags.md has the resulting rules.
 package imagetag
 
 import (

@@ -69,7 +69,7 @@ func TestImage_KeepsNamelessDisksApart(t *testing.T) {
 // recipe returns the script by which the manual moves volumes to another disk.
 func recipe(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/disks.md")
+	page, err := os.ReadFile("../../docs/os-disks.md")
 	found := regexp.MustCompile(`skep os debug alpine sh -c '(.*)'`).FindSubmatch(page)
 	if found == nil {
 		t.Fatalf("the page has no such command: %v", err)

@@ -100,7 +100,7 @@ const (
 	// UnconfirmedImage marks an image that was chosen while the registry could not be asked for its tag.
 	// On: a service or container
 	// Set by: Skep
-	// See: docs/names.md
+	// See: docs/image-tags.md
 	//
 	// On a service the value is that image, a space and the cause. It is a label so that it works at
 	// every format level, and follows a rollback. On a container the value is the cause alone, which so
@@ -224,7 +224,7 @@ const (
 // On: a node
 const (
 	// Maintenance marks a node that has no tasks because it restarts. Tasks with data wait for it.
-	// See: docs/operate.md#reboot-a-node
+	// See: docs/maintenance.md#reboot-a-node
 	//
 	// Its value is the availability that the node gets back afterwards.
 	Maintenance = "skep.maintenance"
@@ -261,7 +261,7 @@ const (
 	// See: docs/recover.md#failed-disk
 	FailedVolumes = "skep.failed-disk.volumes"
 	// LowDisk is `true` while the node has little room for new images.
-	// See: docs/disk.md#placement
+	// See: docs/disk-space.md#placement
 	LowDisk = "skep.low-disk"
 	// Unreached lists the IDs of the nodes whose tasks do not answer this one, with spaces between them.
 	// See: docs/placement.md#nodes-that-others-cannot-reach

@@ -44,7 +44,7 @@ func splitImage(spec *swarm.ServiceSpec) (name imageName) {
 	return name
 }
 
-// pinner decides which image a new spec gets; docs/names.md has the rules. Its methods return
+// pinner decides which image a new spec gets; docs/image-tags.md has the rules. Its methods return
 // warnings.
 type pinner struct {
 	api   *API

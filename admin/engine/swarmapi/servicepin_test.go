@@ -18,7 +18,7 @@ import (
 	"skep/store/object"
 )
 
-// TestPinner_FollowsTheManual is the second table of docs/names.md.
+// TestPinner_FollowsTheManual is the second table of docs/image-tags.md.
 func TestPinner_FollowsTheManual(t *testing.T) {
 	deployed := time.Now()
 	running, other := "app:1@"+digest.FromString("running").String(), "app:1@"+digest.FromString("other").String()

@@ -53,8 +53,8 @@ func TestWalk_TypesTheGuide(t *testing.T) {
 	w.read("grow.md", w.deploy, w.grow, w.pullPlug)
 	w.read("deploy.md", w.release, w.connectColleague)
 	w.read("ci.md", w.deployFromCI)
-	w.read("volumes.md", w.moveDatabase, w.maintain, w.replaceMachine, w.restoreSwarm, w.checkWithRestic)
-	w.read("trouble.md", w.lookAround)
+	w.read("database.md", w.moveDatabase, w.maintain, w.replaceMachine, w.restoreSwarm, w.checkWithRestic)
+	w.read("troubleshooting.md", w.lookAround)
 }
 
 // read takes the steps of a page, which must type all its commands.

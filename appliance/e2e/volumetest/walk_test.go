@@ -30,7 +30,7 @@ volumes:
     driver_opts: {copies: 2, every: 3s, backup: offsite}
 `
 
-// walk is the state of a reader of docs/volumes.md.
+// walk is the state of a reader of docs/database.md.
 type walk struct {
 	*page
 	db       *database
@@ -38,12 +38,12 @@ type walk struct {
 	stopLoad func()
 }
 
-// TestWalk_KeepsADatabaseSafe types docs/volumes.md, with PostgreSQL under load.
+// TestWalk_KeepsADatabaseSafe types docs/database.md, with PostgreSQL under load.
 func TestWalk_KeepsADatabaseSafe(t *testing.T) {
 	w := &walk{page: openPage(newRig(t))}
 	w.archive = pagetest.PostgresArchive(t, "postgres:17", "")
 	w.CreateBucket("offsite.env")
-	w.Turn("volumes.md")
+	w.Turn("database.md")
 	w.deploy()
 	w.move()
 	w.update()

@@ -25,7 +25,7 @@ func (s *Service) Distribution(ctx context.Context, ref string, auth *apiregistr
 	return r.DistributionInspect, err
 }
 
-// Resolve returns the image that a name means for a service; docs/names.md has the rules.
+// Resolve returns the image that a name means for a service; docs/image-tags.md has the rules.
 // skep/hello is made if it does not exist.
 func (s *Service) Resolve(ctx context.Context, ref string, auth *apiregistry.AuthConfig) (imagetag.Resolution, error) {
 	named, err := catalog.ParseName(ref)
