@@ -82,6 +82,7 @@ func (r *Recorder) Run(ctx context.Context) error {
 		return err
 	}
 	before := r.config.Read(ctx, time.Now())
+	before.startup = startDelay
 	for pace.Pause(ctx, untilNextSample(time.Now())) == nil {
 		after := r.config.Read(ctx, time.Now())
 		if elapsed := after.at.Sub(before.at); elapsed > 0 && elapsed <= maxSample {

@@ -9,6 +9,8 @@ import (
 type Snapshot struct {
 	at       time.Time
 	readings map[source]reading
+	// startup is set in a recorder's first snapshot, to how long the recorder had been running.
+	startup time.Duration
 }
 
 // source is something that has counters, such as a container or a network interface. A series is the sum of its sources.
@@ -33,7 +35,7 @@ func sampleBetween(before, after Snapshot) frame {
 		earlier, wasRead := before.readings[src]
 		switch {
 		case wasRead:
-		case now.started.After(before.at):
+		case now.started.After(before.at.Add(-before.startup)):
 			earlier.values = make([]uint64, len(now.values))
 		default:
 			// Its counters may cover days, which would all seem to belong to this sample.

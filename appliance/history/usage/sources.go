@@ -34,6 +34,8 @@ type Sources struct {
 
 	// lastProxy has the proxy's counters in the previous snapshot.
 	lastProxy proxy.Stats
+	// hasBaseline is set after the first snapshot.
+	hasBaseline bool
 }
 
 // Read returns a snapshot. It must not be called concurrently.
@@ -42,9 +44,13 @@ func (s *Sources) Read(ctx context.Context, now time.Time) Snapshot {
 	snap.addMachine()
 	snap.addLinks(s.IsOwnLink)
 	containers, _ := s.Containers() // a container that cannot be measured is not marked as measured
-	for range len(s.Exited) {
-		containers = append(containers, <-s.Exited)
+	// The first snapshot is only the baseline of a sample. Containers that have exited already are left for the second.
+	if s.hasBaseline {
+		for range len(s.Exited) {
+			containers = append(containers, <-s.Exited)
+		}
 	}
+	s.hasBaseline = true
 	snap.addContainers(containers)
 	for _, d := range s.Disks() {
 		if d.Size > 0 {

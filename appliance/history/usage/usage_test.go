@@ -41,6 +41,7 @@ type testNode struct {
 	proxyErr   error
 	now        time.Time
 	before     Snapshot
+	sources    *Sources
 }
 
 func newTestNode(t *testing.T, start time.Time) *testNode {
@@ -50,7 +51,7 @@ func newTestNode(t *testing.T, start time.Time) *testNode {
 		t.Fatal(err)
 	}
 	n := &testNode{t: t, containers: map[string]*stats.Usage{}, exited: make(chan stats.Usage, 1), now: start}
-	sources := &Sources{
+	n.sources = &Sources{
 		Exited: n.exited,
 		Containers: func() (all []stats.Usage, _ error) {
 			for _, u := range n.containers {
@@ -62,7 +63,7 @@ func newTestNode(t *testing.T, start time.Time) *testNode {
 		Proxy:     func(context.Context) (proxy.Stats, error) { return n.proxy, n.proxyErr },
 		IsOwnLink: func(string) bool { return false },
 	}
-	n.config = Config{Dir: t.TempDir(), Keys: keys, Read: sources.Read, Logger: slog.New(slog.DiscardHandler)}
+	n.config = Config{Dir: t.TempDir(), Keys: keys, Read: n.sources.Read, Logger: slog.New(slog.DiscardHandler)}
 	n.restart()
 	return n
 }
@@ -413,6 +414,26 @@ func TestRecorder_RunKeepsItsSamplesThroughARestartAndAKeyRotation(t *testing.T)
 		}
 		if got := text(metric(t, h, "web", api.MetricMemory).Values); got != "[1048576,1048576,1048576]" {
 			t.Errorf("has %s", got)
+		}
+	})
+}
+
+func TestRecorder_RunCountsAContainerThatExitsRightAfterTheStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newTestNode(t, time.Now())
+		n.sources.hasBaseline = false
+		n.exited <- stats.Usage{Name: "brief", Measured: true, Started: n.now.Add(time.Second), CPU: time.Second}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := n.recorder.Run(ctx); err != nil {
+			t.Fatal(err)
+		}
+		h, err := request(t, n.recorder, fmt.Sprint("name=brief&since=", n.now.Unix()))
+		if err != nil || len(h.Series) != 1 {
+			t.Fatalf("%+v, %v", h, err)
+		}
+		if cpu := metric(t, h, "brief", api.MetricCPU); cpu.Max == 0 {
+			t.Errorf("the container has used no CPU: %+v", cpu)
 		}
 	})
 }
