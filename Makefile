@@ -64,7 +64,7 @@ test-full: privileges build ## the tests of all packages in their long forms, an
 test-plain: ## go build, go vet and go test, without the flags of this file
 	.ci/test-plain
 
-test-nodes: privileges build ## the tests in other kernels, and all tests of real nodes in appliance
+test-nodes: privileges build ## the tests in other kernels, and all tests of real nodes in appliance/e2e/swarmtest
 	.ci/test nodes
 
 test-race: ## all packages, and real nodes in some scripts, under the race detector

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	commands  = "appliance/testdata/swarm/commands.txtar"
-	addresses = "appliance/testdata/swarm/addresses.txtar"
+	commands  = "appliance/e2e/swarmtest/testdata/swarm/commands.txtar"
+	addresses = "appliance/e2e/swarmtest/testdata/swarm/addresses.txtar"
 )
 
 // forms wants a request to reach what makes a node part of a swarm, whole; a script
@@ -36,7 +36,7 @@ func forms(url, always, script, word string) outcome {
 }
 
 const (
-	autolock = "appliance/testdata/autolock.txtar"
+	autolock = "appliance/e2e/swarmtest/testdata/autolock.txtar"
 	signing  = "beginning a swarm with a given root certificate"
 )
 
@@ -51,7 +51,7 @@ func TestFields_Swarm(t *testing.T) {
 		{"DataPathAddr", `{"DataPathAddr":"eth0"}`, takes(addresses, "--data-path-addr")},
 		{"DataPathPort", `{"DataPathPort":7777}`, takes(addresses, "--data-path-port")},
 		{"DefaultAddrPool", `{"DefaultAddrPool":["10.30.0.0/16"]}`, takes(addresses, "--default-addr-pool")},
-		{"ForceNewCluster", `{"ForceNewCluster":true}`, takes("appliance/testdata/swarm/newcluster.txtar", "--force-new-cluster")},
+		{"ForceNewCluster", `{"ForceNewCluster":true}`, takes("appliance/e2e/swarmtest/testdata/swarm/newcluster.txtar", "--force-new-cluster")},
 		{"ListenAddr", `{"ListenAddr":"0.0.0.0:2399"}`, takes(addresses, "--listen-addr")},
 		{"SubnetSize", `{"SubnetSize":26}`, takes(addresses, "--default-addr-pool-mask-length")},
 	}
@@ -72,7 +72,7 @@ func TestFields_Join(t *testing.T) {
 		{"AdvertiseAddr", `{"AdvertiseAddr":"192.0.2.1"}`, takes(commands, "--advertise-addr")},
 		{"Availability", `{"Availability":"drain"}`, takes(commands, "--availability")},
 		{"DataPathAddr", `{"DataPathAddr":"eth0"}`, takes(addresses, "--data-path-addr")},
-		{"JoinToken", `{"JoinToken":"x"}`, takes("appliance/testdata/swarm/tokens.txtar", "--token")},
+		{"JoinToken", `{"JoinToken":"x"}`, takes("appliance/e2e/swarmtest/testdata/swarm/tokens.txtar", "--token")},
 		{"ListenAddr", `{"ListenAddr":"0.0.0.0:2399"}`, takes(addresses, "--listen-addr")},
 		{"RemoteAddrs", `{"RemoteAddrs":["192.0.2.1:2377"]}`, takes(commands, "10.77.0.11:2377")},
 	})
@@ -139,7 +139,7 @@ func specFields(takes func(script, word string) outcome, refuses func(text strin
 		// Managers choose by themselves when to make a snapshot and how much of the log
 		// to keep. What was asked for can be read again, as tools check that it can.
 		{"Raft.*", `{"Raft":{"SnapshotInterval":5000,"KeepOldSnapshots":2,"LogEntriesForSlowFollowers":7,"ElectionTick":10,"HeartbeatTick":1}}`, takes(commands, "--snapshot-interval")},
-		{"TaskDefaults.LogDriver.Name", `{"TaskDefaults":{"LogDriver":{"Name":"local"}}}`, takes("appliance/logdrivers_test.go", "TaskDefaults")},
+		{"TaskDefaults.LogDriver.Name", `{"TaskDefaults":{"LogDriver":{"Name":"local"}}}`, takes("appliance/e2e/swarmtest/logdrivers_test.go", "TaskDefaults")},
 		{"TaskDefaults.LogDriver.Options", `{"TaskDefaults":{"LogDriver":{"Options":{"a":"b"}}}}`, refuses("unknown log opt 'a'")},
 	}
 }

@@ -22,12 +22,12 @@ func TestFields_Network(t *testing.T) {
 	}
 	no := func(text string) outcome { return refused(m, url, `{"Name":"x","Driver":"overlay"}`, text) }
 	everyField[network.CreateRequest](t, "fieldsnetwork_test.go", []field{
-		{"Attachable", `{"Attachable":true}`, shownIn("appliance/testdata/swarm/guests.txtar", "--attachable")},
-		{"ConfigFrom.Network", `{"ConfigFrom":{"Network":"x"}}`, shownIn("appliance/testdata/bridgeoptions.txtar", "--config-from")},
-		{"ConfigOnly", `{"ConfigOnly":true}`, shownIn("appliance/testdata/bridgeoptions.txtar", "--config-only")},
-		{"Driver", `{"Driver":"macvlan"}`, shownIn("appliance/testdata/bridgeoptions.txtar", "-d macvlan")},
+		{"Attachable", `{"Attachable":true}`, shownIn("appliance/e2e/swarmtest/testdata/swarm/guests.txtar", "--attachable")},
+		{"ConfigFrom.Network", `{"ConfigFrom":{"Network":"x"}}`, shownIn("appliance/e2e/swarmtest/testdata/bridgeoptions.txtar", "--config-from")},
+		{"ConfigOnly", `{"ConfigOnly":true}`, shownIn("appliance/e2e/swarmtest/testdata/bridgeoptions.txtar", "--config-only")},
+		{"Driver", `{"Driver":"macvlan"}`, shownIn("appliance/e2e/swarmtest/testdata/bridgeoptions.txtar", "-d macvlan")},
 		{"EnableIPv4", `{"EnableIPv4":false}`, no("IPv4 cannot be disabled")},
-		{"EnableIPv6", `{"EnableIPv6":true}`, shownIn("appliance/testdata/swarm/overlaykinds.txtar", "--ipv6")},
+		{"EnableIPv6", `{"EnableIPv6":true}`, shownIn("appliance/e2e/swarmtest/testdata/swarm/overlaykinds.txtar", "--ipv6")},
 		{"IPAM.Config[].AuxiliaryAddresses", `{"IPAM":{"Config":[{"Subnet":"10.61.0.0/24","AuxiliaryAddresses":{"r":"10.61.0.9"}}]}}`, on(`"Auxiliary":{"r":"10.61.0.9"}`)},
 		{"IPAM.Config[].Gateway", `{"IPAM":{"Config":[{"Subnet":"10.62.0.0/24","Gateway":"10.62.0.9"}]}}`, on(`"Gateway":"10.62.0.9"`)},
 		{"IPAM.Config[].IPRange", `{"IPAM":{"Config":[{"Subnet":"10.63.0.0/24","IPRange":"10.63.0.128/25"}]}}`, on(`"Range":"10.63.0.128/25"`)},
@@ -35,7 +35,7 @@ func TestFields_Network(t *testing.T) {
 		{"IPAM.Driver", `{"IPAM":{"Driver":"odd"}}`, no(`plugin "odd" not found`)},
 		{"IPAM.Options", `{"IPAM":{"Options":{"a":"b"}}}`, no(`unknown option "a" of the default IPAM driver`)},
 		{"Ingress", `{"Ingress":true,"Attachable":true}`, no("ingress network cannot be attachable")},
-		{"Internal", `{"Internal":true}`, shownIn("appliance/testdata/swarm/overlaykinds.txtar", "--internal")},
+		{"Internal", `{"Internal":true}`, shownIn("appliance/e2e/swarmtest/testdata/swarm/overlaykinds.txtar", "--internal")},
 		{"Labels", `{"Labels":{"a":"b"}}`, on(`"Labels":{"a":"b"}`)}, // for whoever reads them
 		{"Name", `{"Name":"named"}`, on(`"Name":"named"`)},
 		{"Options", `{"Options":{"encrypt":""}}`, no(`unknown option "encrypt" of an overlay network`)},

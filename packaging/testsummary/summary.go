@@ -36,7 +36,7 @@ func newSkip(pkg, test, message string) skip {
 		return skip{reason: "boots another kernel", target: "test-nodes"}
 	case pkg == "skep/packaging/boottest":
 		return skip{reason: message, target: "test-image"}
-	case pkg == "skep/appliance":
+	case pkg == "skep/appliance/e2e/swarmtest":
 		return skip{reason: message, target: "test-nodes"}
 	default:
 		return skip{reason: message, target: "test-full"}

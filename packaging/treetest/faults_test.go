@@ -34,7 +34,7 @@ func TestScripts_PickContainersByTheStartOfTheirNames(t *testing.T) {
 func nodeScripts(t *testing.T) map[string]string {
 	t.Helper()
 	texts := map[string]string{}
-	for _, dir := range []string{"appliance/testdata", "appliance/testdata/basics", "appliance/testdata/swarm", "appliance/testdata/reboot", "appliance/testdata/upgrades", "packaging/boottest/testdata"} {
+	for _, dir := range []string{"appliance/e2e/swarmtest/testdata", "appliance/e2e/swarmtest/testdata/basics", "appliance/e2e/swarmtest/testdata/swarm", "appliance/e2e/swarmtest/testdata/reboot", "appliance/e2e/swarmtest/testdata/upgrades", "packaging/boottest/testdata"} {
 		scripts, _ := filepath.Glob(dir + "/*.txtar")
 		if len(scripts) == 0 {
 			t.Fatalf("found no script in %s", dir)

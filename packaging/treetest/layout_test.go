@@ -78,6 +78,58 @@ func may() map[string][]string {
 	}
 }
 
+// additions lists the packages of the features that a swarm can run without, each with the packages below it. All other
+// packages are the core: the swarm and its OS.
+func additions() map[string][]string {
+	return map[string][]string{
+		"proxy":     {"admin/cli/httpcmd", "appliance/manager/certificates", "net/proxy", "pki/dns01", "store/httproute"},
+		"volumes":   {"admin/cli/volumecmd", "admin/engine/volumeapi", "appliance/manager/volumes", "appliance/volumehost", "appliance/wire/volumerpc", "exec/restic", "exec/treesync", "exec/writes", "net/lease", "store/homes", "store/volumes"},
+		"releases":  {"admin/cli/folders", "admin/cli/stackcmd", "admin/compose", "admin/engine/stackapi", "admin/engine/stackhistory", "admin/mounts", "admin/release", "appliance/manager/judge"},
+		"builder":   {"admin/engine/buildkitapi", "exec/builder"},
+		"migration": {"admin/cli/migrate", "appliance/migrateapi"},
+		"dashboard": {"admin/dashboard"},
+		"history":   {"admin/cli/historycmd", "appliance/history"},
+	}
+}
+
+// coreImports lists every import of an addition by a core package. Before you extend it, consider an interface in the
+// core package instead, which package appliance connects to the addition.
+func coreImports() map[string][]string {
+	return map[string][]string{
+		"admin/cli":                        {"admin/cli/historycmd", "admin/cli/httpcmd", "admin/cli/migrate", "admin/cli/stackcmd", "admin/cli/volumecmd", "admin/dashboard"},
+		"admin/engine":                     {"admin/engine/buildkitapi", "admin/engine/stackapi", "admin/engine/volumeapi"},
+		"admin/engine/hostaccess":          {"store/httproute/dnsjob", "store/volumes"},
+		"admin/engine/runapi":              {"store/homes", "store/volumes"},
+		"admin/engine/skepapi":             {"admin/engine/volumeapi", "admin/release", "pki/dns01", "store/homes", "store/httproute", "store/httproute/dnsjob", "store/volumes"},
+		"admin/engine/swarmapi":            {"admin/engine/stackhistory", "admin/engine/volumeapi", "admin/release", "store/homes", "store/httproute", "store/httproute/dnsjob", "store/volumes"},
+		"admin/engine/swarmstate":          {"admin/release", "store/volumes"},
+		"appliance":                        {"admin/dashboard", "admin/engine/volumeapi", "admin/mounts", "appliance/history/gather", "appliance/history/timeline", "appliance/history/usage", "appliance/migrateapi", "appliance/volumehost", "appliance/wire/volumerpc", "exec/builder", "exec/treesync", "net/lease", "net/proxy", "net/proxy/process", "store/volumes"},
+		"appliance/dataplane":              {"net/proxy"},
+		"appliance/hostos":                 {"store/volumes"},
+		"appliance/imagehost":              {"admin/release", "store/volumes"},
+		"appliance/keeper":                 {"net/lease"},
+		"appliance/manager":                {"appliance/manager/certificates", "appliance/manager/judge", "appliance/manager/volumes", "appliance/wire/volumerpc", "net/lease"},
+		"appliance/manager/endpoints":      {"store/httproute"},
+		"appliance/manager/forecast":       {"appliance/manager/volumes", "store/homes", "store/httproute", "store/volumes"},
+		"appliance/manager/orchestrator":   {"store/homes", "store/volumes"},
+		"appliance/manager/reaper":         {"store/homes"},
+		"appliance/manager/replace":        {"store/volumes"},
+		"appliance/manager/scheduler":      {"store/homes", "store/volumes"},
+		"appliance/membership/managerrole": {"store/homes", "store/volumes"},
+		"appliance/nodeapi":                {"store/volumes"},
+		"appliance/openports":              {"net/proxy"},
+		"appliance/program":                {"appliance/migrateapi", "net/proxy/process"},
+		"appliance/status":                 {"appliance/wire/volumerpc", "store/homes"},
+		"appliance/swarmbackup":            {"exec/restic", "exec/restic/backend", "store/volumes"},
+		"appliance/users":                  {"store/volumes"},
+		"exec/volumes":                     {"exec/treesync"},
+		"store/bindpaths":                  {"store/volumes"},
+		"store/custody":                    {"store/httproute", "store/httproute/dnsjob", "store/volumes"},
+		"store/holders":                    {"store/httproute"},
+		"store/startorder":                 {"store/homes", "store/volumes"},
+	}
+}
+
 // top is everything that may lie at the top of the tree, beside dot files.
 func top() []string {
 	return []string{
@@ -184,6 +236,56 @@ func TestLayout_ImportsFollowTheTable(t *testing.T) {
 			}
 			if !slices.ContainsFunc(table[from], allowed) {
 				t.Errorf("%s may not import %s", p.ImportPath, to)
+			}
+		}
+	}
+}
+
+func isAddition(pkg string) bool {
+	for _, parts := range additions() {
+		if slices.ContainsFunc(parts, func(part string) bool { return within(pkg, part) }) {
+			return true
+		}
+	}
+	return false
+}
+
+func TestLayout_TheCoreImportsOnlyListedAdditions(t *testing.T) {
+	t.Chdir(root)
+	forTests := regexp.MustCompile(`test(/|$)`)
+	unused := coreImports()
+	for _, p := range packages(t) {
+		from := strings.TrimPrefix(p.ImportPath, module+"/")
+		if isAddition(from) || forTests.MatchString(from) {
+			continue
+		}
+		for _, imp := range p.Imports {
+			to, ours := strings.CutPrefix(imp, module+"/")
+			if !ours || !isAddition(to) {
+				continue
+			}
+			if !slices.Contains(unused[from], to) {
+				t.Errorf("the core package %s imports the addition %s: remove the import, or add it to coreImports", from, to)
+			}
+			unused[from] = slices.DeleteFunc(unused[from], func(listed string) bool { return listed == to })
+		}
+	}
+	for from, imports := range unused {
+		if len(imports) > 0 {
+			t.Errorf("%s no longer imports %v: remove that from coreImports", from, imports)
+		}
+	}
+}
+
+func TestLayout_TheDesignNamesTheAdditions(t *testing.T) {
+	t.Chdir(root)
+	design := sources(t, ".md")["DESIGN.md"]
+	_, section, _ := strings.Cut(design, "\n## The core and its additions\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for feature, parts := range additions() {
+		for _, part := range parts {
+			if !strings.Contains(section, "]("+part+")") {
+				t.Errorf("DESIGN.md does not link to %s in the row for %s", part, feature)
 			}
 		}
 	}

@@ -14,9 +14,9 @@ func TestDocs_RecipesAreScripts(t *testing.T) {
 	t.Chdir(root)
 	typed := map[string][]string{}
 	for _, script := range []string{
-		"appliance/testdata/swarm/recipes.txtar", "appliance/testdata/swarm/aside.txtar", "appliance/testdata/reset.txtar",
-		"appliance/testdata/swarm/fixedaddress.txtar", "appliance/testdata/swarm/wrongroot.txtar", "appliance/testdata/swarm/faileddisk.txtar",
-		"appliance/testdata/swarm/old-snapshot.txtar",
+		"appliance/e2e/swarmtest/testdata/swarm/recipes.txtar", "appliance/e2e/swarmtest/testdata/swarm/aside.txtar", "appliance/e2e/swarmtest/testdata/reset.txtar",
+		"appliance/e2e/swarmtest/testdata/swarm/fixedaddress.txtar", "appliance/e2e/swarmtest/testdata/swarm/wrongroot.txtar", "appliance/e2e/swarmtest/testdata/swarm/faileddisk.txtar",
+		"appliance/e2e/swarmtest/testdata/swarm/old-snapshot.txtar",
 	} {
 		text, err := os.ReadFile(script)
 		if err != nil {

@@ -20,7 +20,7 @@ func maySkip() map[string]string {
 		`appliance/wire/control/bench_test.go t.Skip("part of a benchmark of make bench")`:     "the second process of a benchmark",
 		`net/balance/suite_test.go t.Skip("forwarded connections do not come from a backend")`: "a cell of a table that has no meaning",
 		`net/ingress/vm_test.go t.Skip("runs in a virtual machine: see TestInVM")`:             "it runs there",
-		"appliance/testdata/swarm/overlaykinds.txtar [encrypts] stop":                          "the rest is what a kernel without IPsec must refuse",
+		"appliance/e2e/swarmtest/testdata/swarm/overlaykinds.txtar [encrypts] stop":            "the rest is what a kernel without IPsec must refuse",
 	}
 }
 
