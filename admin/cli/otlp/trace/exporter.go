@@ -18,6 +18,12 @@ func WithEndpoint(string) Option { return Option{} }
 // WithInsecure returns an option.
 func WithInsecure() Option { return Option{} }
 
+// RetryConfig is the argument of [WithRetry].
+type RetryConfig struct{ Enabled bool }
+
+// WithRetry returns an option.
+func WithRetry(RetryConfig) Option { return Option{} }
+
 // New always fails.
 func New(context.Context, ...Option) (trace.SpanExporter, error) {
 	return nil, errors.New("skep exports no telemetry")
