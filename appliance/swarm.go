@@ -82,6 +82,7 @@ func (n *node) membershipParts() membership.Parts {
 		WithReplica: []func(context.Context, store.Proposer) error{
 			n.journal.Watch, n.recorder.Watch, n.pool.Run, n.diagnosis.reports.Watch, n.admission.access.Watch,
 			n.member.unlessRehearsal(n.notifier().Run), n.history.followSwarm, n.history.inheritEvents,
+			func(ctx context.Context, _ store.Proposer) error { return n.api.UpdateAcceptedWording(ctx) },
 		},
 	}
 }

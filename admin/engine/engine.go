@@ -222,6 +222,11 @@ func (a *API) CarryOutReleases(ctx context.Context, s store.Proposer) error {
 	return a.parts.stacks.CarryOut(ctx, s)
 }
 
+// UpdateAcceptedWording is a loop of each manager; see [skepapi.MonitorAPI.UpdateAcceptedWording].
+func (a *API) UpdateAcceptedWording(ctx context.Context) error {
+	return a.parts.monitor.UpdateAcceptedWording(ctx)
+}
+
 // Facts returns what the checks for problems need; see [skepapi.MonitorAPI.Facts].
 func (a *API) Facts(ctx context.Context, info swarm.Info) problems.Facts {
 	return a.parts.monitor.Facts(ctx, info)

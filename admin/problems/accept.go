@@ -73,7 +73,8 @@ func covers(a object.Acceptance, p Problem, now time.Time) bool {
 	}
 	// The acceptance has no time limit, so it holds only for the same occurrence, with the same values.
 	recurred := p.Since.After(unixTime(a.Since))
-	return !recurred && unchanged(a, p)
+	reworded := hasOlderWording(a) && !p.FromOtherVersion
+	return !recurred && (reworded || unchanged(a, p))
 }
 
 // marked sets the ID of each problem, and its acceptance if one is in force. It returns all.
@@ -81,6 +82,7 @@ func marked(f Facts, all []Problem) []Problem {
 	for i := range all {
 		p, key := &all[i], all[i].Key()
 		p.ID = idOf(key)
+		p.FromOtherVersion = isFromOtherVersion(f, *p)
 		for _, a := range f.Accepted {
 			if a.Key == key && covers(a, *p, f.Now) {
 				p.Accepted = new(shown(a))
@@ -120,21 +122,25 @@ func Acceptances(f Facts, all []Problem) []Accepted {
 func Accept(stored []object.Acceptance, all []Problem, req AcceptRequest, user string, now time.Time) ([]object.Acceptance, Accepted, error) {
 	const longest = 10 * 365 * 24 * time.Hour
 	if req.For < 0 || req.For > longest {
-		return nil, Accepted{}, errkind.Errorf(errdefs.ErrInvalidArgument, "cannot accept a problem for %v: want a time of up to ten years", req.For)
+		return nil, Accepted{}, errkind.Errorf(errdefs.ErrInvalidArgument, "cannot acknowledge a problem for %v: the duration must be between 0 and ten years", req.For)
 	}
 	p, err := pick(all, req.Problem, func(p Problem) (string, Kind) { return p.ID, p.Kind })
 	if err != nil {
 		return nil, Accepted{}, err
 	}
 	if p.Severity == Critical {
-		return nil, Accepted{}, errkind.Errorf(errdefs.ErrConflict, "problem %s is critical, and only warnings can be accepted: %s", p.ID, p.What)
+		return nil, Accepted{}, errkind.Errorf(errdefs.ErrConflict, "problem %s is critical, and only warnings can be acknowledged: %s", p.ID, p.What)
 	}
 	a := object.Acceptance{
 		Key: p.Key(), Kind: string(p.Kind), What: Shorten([]Problem{p})[0].What, Node: p.Node,
 		Since: cmp.Or(p.Since, now).UnixNano(), Code: p.Code, Statement: statement(p), By: user, At: now.UnixNano(),
 	}
+	accepted := shown(a)
 	if req.For != 0 {
 		a.Until = now.Add(req.For).UnixNano()
+		accepted = shown(a)
+	} else if !p.FromOtherVersion {
+		a.What = currentWording
 	}
 	next := slices.DeleteFunc(slices.Clone(stored), func(o object.Acceptance) bool { return o.Key == a.Key || expired(o, now) })
 	if len(next) >= maxAcceptances {
@@ -145,9 +151,9 @@ func Accept(stored []object.Acceptance, all []Problem, req AcceptRequest, user s
 		})
 	}
 	if len(next) >= maxAcceptances {
-		return nil, Accepted{}, errkind.Errorf(errdefs.ErrConflict, "the swarm has %d accepted problems, and that is the limit: undo one with skep status unack", maxAcceptances)
+		return nil, Accepted{}, errkind.Errorf(errdefs.ErrConflict, "the swarm already has the maximum of %d acknowledged problems: remove one with 'skep status unack ID'", maxAcceptances)
 	}
-	return append(next, a), shown(a), nil
+	return append(next, a), accepted, nil
 }
 
 // Unaccept removes the acceptance with the given ID or kind. It returns the new list to store, and the removed
@@ -155,7 +161,7 @@ func Accept(stored []object.Acceptance, all []Problem, req AcceptRequest, user s
 func Unaccept(stored []object.Acceptance, inForce []Accepted, name string) ([]object.Acceptance, Accepted, error) {
 	a, err := pick(inForce, name, func(a Accepted) (string, Kind) { return a.ID, a.Kind })
 	if errdefs.IsNotFound(err) {
-		err = errkind.Errorf(errdefs.ErrNotFound, "no accepted problem has the ID or kind %q: skep status ack --list shows them", name)
+		err = errkind.Errorf(errdefs.ErrNotFound, "no acknowledged problem has the ID or kind %q: list them with 'skep status ack --list'", name)
 	}
 	if err != nil {
 		return nil, a, err
@@ -174,9 +180,9 @@ func pick[T any](all []T, name string, namesOf func(T) (id string, kind Kind)) (
 	}
 	switch len(ids) {
 	case 0:
-		return found, errkind.Errorf(errdefs.ErrNotFound, "no problem has the ID or kind %q: skep status shows the ID of each warning", name)
+		return found, errkind.Errorf(errdefs.ErrNotFound, "no problem has the ID or kind %q: 'skep status' shows the ID of each warning", name)
 	case 1:
 		return found, nil
 	}
-	return found, errkind.Errorf(errdefs.ErrInvalidArgument, "%d problems are of the kind %s: name one by its ID (%s)", len(ids), name, strings.Join(ids, ", "))
+	return found, errkind.Errorf(errdefs.ErrInvalidArgument, "%d problems are of the kind %s: specify one by its ID (%s)", len(ids), name, strings.Join(ids, ", "))
 }

@@ -12,7 +12,8 @@ import (
 )
 
 // An accepted problem opens again when it changes. [Problem.Key] says which problem it is, and [Problem.Code] what
-// state it is in. Neither depends on the sentence of its kind, so a release can reword that.
+// state it is in. Neither depends on the sentence of its kind. The code does depend on the words of the reason: see
+// reworded.go before you change those.
 
 // CodesFormat is the format level of the first version whose problems and acceptances have codes.
 const CodesFormat object.Format = 6

@@ -38,6 +38,8 @@ type Problem struct {
 	// ID is the name by which a user accepts it, and Accepted is set if one has. Nodes send neither.
 	ID       string    `cbor:"-" json:",omitempty"`
 	Accepted *Accepted `cbor:"-" json:"-"`
+	// FromOtherVersion is set if the node that reports it runs another version, whose wording may differ.
+	FromOtherVersion bool `cbor:"-" json:"-"`
 }
 
 // Subject is the object that has a problem.

@@ -4,6 +4,7 @@ package object
 // Package admin/problems decides whether an acceptance still covers a problem. All times are Unix nanoseconds.
 type Acceptance struct {
 	// Key identifies the problem. Kind, What and Node are its kind, its text and its node when it was accepted.
+	// Without a time limit, What may instead name the wording from which Code and Statement were made.
 	Key              string
 	Kind, What, Node string
 	// Since is when the problem began, and Code its code. They show whether it has ended and returned, or has changed.
