@@ -43,14 +43,14 @@ func (r addresses) fixAddress(s *types.ServiceConfig, network, option, value str
 	if value == "" {
 		return
 	}
-	const instead = ": remove it, and let the others use the service's name"
+	const instead = ": remove it, and let other services connect by the service's name"
 	options := map[string]string{option: value}
 	list, err := labelspec.FixedAddresses(options)
 	switch {
 	case !r.isProject:
 		r.ignore(at, howToSwitch)
 	case err != nil:
-		r.fail(at, "%.100q is not such an address", value)
+		r.fail(at, "%.100q is not a valid address for this key", value)
 	case r.earlier: // the server would ignore the option
 		r.refuse(at, noLabels+instead)
 	case !HasOneTask(s) || startsFirst(s):
@@ -80,7 +80,7 @@ func (r addresses) reserve(name string, a netip.Addr, at keyPath) {
 	case !subnet.IsValid():
 		r.refuse(at, "networks."+name+".ipam.config has no subnet with that address")
 	case a == subnet.Addr() || a == subnet.Addr().Next():
-		r.refuse(at, "the first two addresses of a subnet are the network's own: choose another")
+		r.refuse(at, "the first two addresses of a subnet are reserved for the network: choose another")
 	case r.taken[name+" "+a.String()]:
 		r.refuse(at, "another service has that address")
 	default:

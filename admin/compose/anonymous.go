@@ -91,7 +91,7 @@ func (r *anonymous) anonymousTargets(s *types.ServiceConfig, image *declared) (t
 			}
 		}
 	case image.err != nil:
-		r.warn(keyPath{"services", s.Name, "image"}, "if it declares volumes, their data is lost whenever the task is replaced, because it cannot be looked into: %v", image.err)
+		r.warn(keyPath{"services", s.Name, "image"}, "cannot inspect the image, so if it declares volumes, their data is lost whenever the task is replaced: %v", image.err)
 	}
 	var options container.HostConfig
 	_ = labelspec.Apply(s.Labels, &container.Config{}, &options) // the swarm refuses a wrong label
@@ -133,17 +133,17 @@ func (r *anonymous) nameVolume(s *types.ServiceConfig, target string) {
 	switch {
 	case overlaps && alreadyNamed:
 		r.fail(at, "its data at %s is in volume %s, to which two containers would write with start-first or skep.pre-deploy: "+
-			"define that volume as external and mount it there, or mount a tmpfs there if the data may go", target, first)
+			"define that volume as external and mount it there, or mount a tmpfs there if the data need not be kept", target, first)
 		return
 	case overlaps:
-		r.warn(at, emptied+", because the next container starts beside it", target)
+		r.warn(at, emptied+", because the new container starts while the old one still runs", target)
 		return
 	case ofSwarm || local: // a volume of that name exists already, and the service gets its data back
 	case wasAnonymous && r.keepsTask(s, target, deployedMount): // naming the volume would replace the task, and lose its data
 		r.warn(at, emptied+". To keep its data, mount a named volume there, and copy the files to it", target)
 		return
 	case wasAnonymous:
-		r.warn(at, "what its present task has at %s is lost with that task, because the volume is kept only from now on", target)
+		r.warn(at, "the data that its current task has at %s is lost when that task is replaced, because the volume is kept only from this deploy on", target)
 	}
 	config := types.VolumeConfig{Name: name + perSlot}
 	switch {

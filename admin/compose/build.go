@@ -83,7 +83,7 @@ func (r *builds) buildFlags(v any, at keyPath) (flags []string) {
 		r.ignore(at, "the node builds one image for its own platform, and keeps its own cache")
 	default:
 		if !strings.HasPrefix(key, "x-") {
-			r.refuse(at, "the node's builder does not have it")
+			r.refuse(at, "the node's builder does not support it")
 		}
 	}
 	return flags

@@ -24,7 +24,7 @@ func splitCommands(r *report, tree map[string]any) {
 			return
 		}
 		if parser.Position >= 0 { // the parser has stopped at a shell operator
-			r.warn(at, "no shell reads it, so it ends at the first ; & | < or > outside of quotes, as under Compose: to run all of it, write sh -c '...'")
+			r.warn(at, "it is not run by a shell, so it is cut off at the first ; & | < or > outside of quotes, as in Docker Compose: to run all of it, write sh -c '...'")
 		}
 		list := make([]any, len(words))
 		for i, word := range words {

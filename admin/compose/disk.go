@@ -47,7 +47,7 @@ func (r *disk) file(name string, optional bool) ([]byte, error) {
 
 func (r *disk) open(name string) (Source, error) {
 	if strings.Contains(name, "://") {
-		return Source{}, fmt.Errorf("%s is not a file: download it, and give its path", name)
+		return Source{}, fmt.Errorf("%s is not a file: download it, and specify its path", name)
 	}
 	if r.opened++; r.opened > maxOpened {
 		return Source{}, fmt.Errorf("include and extends read more than %d files", maxOpened)

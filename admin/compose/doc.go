@@ -1,5 +1,6 @@
 // Package compose translates Compose files into a single file in the format of docker stack deploy. A key that this
-// format lacks becomes a label that Skep's nodes obey, or else is reported with its file and line.
+// format does not support becomes a label that Skep's nodes act on, or else is reported with its file and line. [Load]
+// is the entry point for the command line, and [ReadObjects] the one for a server.
 //
 // A Swarm stack file is read by the rules of docker stack deploy, so that it gives the same specs as with Docker. A
 // Compose project is read by the Compose Specification. kind.go says which of the two a stack is.

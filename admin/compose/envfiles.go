@@ -99,7 +99,7 @@ func (r envFiles) envFile(entry any, at keyPath, known map[string]string) (map[s
 	}
 	switch format := text(long["format"]); {
 	case name == "" || unknownKey(long, "path required format") != "" || format != "" && format != "raw":
-		return nil, errors.New("an entry is a path, or has path, required and format: raw")
+		return nil, errors.New("an entry must be a path, or a mapping with path and optionally required and format: raw")
 	case format == "raw":
 		return r.disk.rawEnv(name, optional, r.top.variables)
 	case r.isProject:

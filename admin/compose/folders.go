@@ -72,7 +72,7 @@ func (r paths) takeFolders(tree map[string]any) {
 		if !slices.Contains([]string{"files", "volume", "bind"}, f.As) {
 			r.fail(at.to(name, "as"), "%.100q is not files, volume or bind", f.As)
 		} else if f.As != "volume" && len(options) > 0 {
-			r.fail(at.to(name, sortedKeys(options)[0]), "it is an option of a volume, and this path has as: %s", f.As)
+			r.fail(at.to(name, sortedKeys(options)[0]), "this option applies only to a volume, but the path is set to 'as: %s'", f.As)
 		}
 		r.folders[source] = f
 	}

@@ -71,10 +71,10 @@ func gpuRequest(r *report, item any, at keyPath) string {
 		return r.word(item, at)
 	}
 	if key := unknownKey(long, "driver count device_ids capabilities options"); key != "" {
-		r.forbid(at, "the key "+key+" is unknown: want driver, count, device_ids or capabilities")
+		r.forbid(at, "the key "+key+" is unknown: expected driver, count, device_ids or capabilities")
 	}
 	if options, _ := pairs(long["options"]); len(options) > 0 {
-		r.forbid(at, "a request for devices takes no options: the node's CDI file says what a device comes with")
+		r.forbid(at, "a device request does not support options: devices are configured by the node's CDI file")
 	}
 	var fields []string
 	add := func(name string, value any) {

@@ -25,7 +25,7 @@ func (s scope) enter(name string) (scope, error) {
 	s.chain = append(slices.Clone(s.chain), name)
 	switch {
 	case circle:
-		return s, fmt.Errorf("it goes in a circle: %s", strings.Join(s.chain, " -> "))
+		return s, fmt.Errorf("it forms a cycle: %s", strings.Join(s.chain, " -> "))
 	case len(s.chain) > maxDepth:
 		return s, fmt.Errorf("it is nested deeper than %d levels", maxDepth)
 	}
@@ -136,7 +136,7 @@ func (r *documents) included(entry any, outer scope) (sources []Source, s scope,
 		long = map[string]any{"path": entry}
 	}
 	if key := unknownKey(long, "path project_directory env_file"); key != "" || len(items(long["path"])) == 0 {
-		return nil, s, fmt.Errorf("%s: an entry has a path, and may have project_directory and env_file", cmp.Or(key, "no path"))
+		return nil, s, fmt.Errorf("%s: an entry must have a path, and may have project_directory and env_file", cmp.Or(key, "no path"))
 	}
 	s = outer
 	for _, name := range outer.resolveAll(long["path"]) {

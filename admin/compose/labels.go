@@ -55,9 +55,9 @@ func (r *labeler) label(labels *types.Labels, name, value string, at keyPath) {
 	case r.noLabels:
 		r.refuse(at, noLabels)
 	case r.noDevices && len(labelspec.DeviceRequests(map[string]string{name: value})) > 0:
-		r.refuse(at, "the server has an older version of Skep, which gives tasks no CDI devices")
+		r.refuse(at, "the server has an older version of Skep, which does not support CDI devices for tasks")
 	case set && own != value:
-		r.ignore(at, "the label "+name+" is set too")
+		r.ignore(at, "the label "+name+" is also set, and takes precedence")
 	case *labels == nil:
 		*labels = types.Labels{name: value}
 	default:

@@ -28,8 +28,8 @@ func fitted(prefix, name string) string {
 }
 
 const (
-	renamedText  = "it is called %s: a swarm takes only names without dots, of at most 63 characters"
-	collidesText = "it would be called %s, as another one is, because a swarm takes no dots in a name: rename one of them"
+	renamedText  = "it is renamed to %s, because names in a swarm must have no dots and at most 63 characters"
+	collidesText = "names in a swarm cannot have dots, so it would be renamed to %s, which is already used: rename one of the two"
 )
 
 // ServiceName returns the name that a service of a file has in the swarm.

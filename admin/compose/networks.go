@@ -41,13 +41,13 @@ func (r networks) networkMode(s *types.ServiceConfig, keys serviceKeys) {
 	case strings.Contains(mode, ":"):
 		r.refuseIsolation(s, at, insteadOfSharing(s.Name, mode))
 	case len(s.Networks) > 0:
-		r.refuse(at, "the service has networks too")
+		r.refuse(at, "it cannot be combined with the service's networks key")
 	case mode == "host":
 		r.useHostNetwork(s)
 	case mode == "bridge", mode == "default":
 		r.ignore(at, "the service is on the stack's default network")
 	default:
-		r.refuse(at, "name the network under networks instead")
+		r.refuse(at, "list the network under the service's networks key instead")
 	}
 	if name, _ := keys.get("container_name"); name != "" {
 		addAlias(s, name)
@@ -91,9 +91,9 @@ func (d deployedStack) lastFile() map[string]any {
 func insteadOfSharing(service, mode string) string {
 	_, other, _ := strings.Cut(mode, ":")
 	return fmt.Sprintf("each task has a network stack of its own. Remove this line, and move the ports that %[1]s serves from %[2]s to %[1]s. "+
-		"Where one of them says localhost to reach the other, write %[1]s or %[2]s. "+
-		"If %[2]s is a VPN, turn on its proxy and give %[1]s that, as in environment: {HTTPS_PROXY: \"http://%[2]s:8888\"}, "+
-		"and put %[1]s only on a network with internal: true, so that nothing goes around it", service, other)
+		"Where one of them uses localhost to reach the other, use %[1]s or %[2]s. "+
+		"If %[2]s is a VPN, turn on its proxy and point %[1]s to it, as in environment: {HTTPS_PROXY: \"http://%[2]s:8888\"}, "+
+		"and put %[1]s only on a network with internal: true, so that no traffic bypasses the VPN", service, other)
 }
 
 func (r networks) useHostNetwork(s *types.ServiceConfig) {
@@ -134,7 +134,7 @@ func (r networks) tidyAliases(s *types.ServiceConfig) {
 		}
 		n.Aliases = unique(n.Aliases)
 		if target := r.config.Networks[name].Name; (target == "host" || target == "bridge") && len(n.Aliases) > 0 {
-			r.warn(keyPath{"services", s.Name, "networks", name}, "a service has no other names on the network %s", target)
+			r.warn(keyPath{"services", s.Name, "networks", name}, "aliases are not supported on the network %s", target)
 			n.Aliases = nil
 		}
 	}

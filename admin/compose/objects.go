@@ -85,11 +85,11 @@ func (r *objectsReader) load(adapt func(*Project) error) (*types.Config, error) 
 		r.out.Decided, r.out.KindNote = p.Decided(), p.KindNote
 	}
 	for _, b := range p.Builds {
-		advice := fmt.Sprintf(`images are not built here: in the file's folder, type "skep stack deploy --build -c FILE %s"`, p.Name)
+		advice := fmt.Sprintf("images are not built here: in the Compose file's directory, run 'skep stack deploy --build -c FILE %s'", p.Name)
 		if !b.Named {
 			return nil, fmt.Errorf("%s: %s", b.Place, advice)
 		}
-		r.out.Warnings = append(r.out.Warnings, fmt.Sprintf("%s: the service gets %s as it is, because %s", b.Place, b.Image, advice))
+		r.out.Warnings = append(r.out.Warnings, fmt.Sprintf("%s: the service uses the existing image %s, because %s", b.Place, b.Image, advice))
 	}
 	return p.Config, nil
 }
@@ -158,7 +158,7 @@ func completeContainer(c *swarm.ContainerSpec) error {
 	}
 	for _, m := range c.Mounts {
 		if m.Type == "bind" && !path.IsAbs(m.Source) {
-			return fmt.Errorf("volume %q is a relative path: give its absolute path on the nodes, or run skep stack deploy in the project's folder, which brings it along", m.Source)
+			return fmt.Errorf("volume %q is a relative path: specify its absolute path on the nodes, or run 'skep stack deploy' in the project directory to upload it", m.Source)
 		}
 	}
 	return nil

@@ -38,7 +38,7 @@ func TestRead_RefusesBeforeItSpendsMemory(t *testing.T) {
 		{"files", web + "configs:\n" + times(200, "  c#: {file: large}\n"), "more than 16777216 bytes"},
 		{"defaults", web + "name: a\nx-a: " + strings.Repeat("${A:-}", 50_000), "more than 16777216 bytes"},
 		{"env file", web + "    env_file: doubling\nname: a", "more than 16777216 bytes"},
-		{"circle", "include: [circle]", "it goes in a circle: circle -> circle"},
+		{"circle", "include: [circle]", "it forms a cycle: circle -> circle"},
 		{"ports", web + `    ports: ["1-65535:1-65535"]`, "more than 20000 ports"},
 	} {
 		var err error

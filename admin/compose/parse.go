@@ -157,7 +157,7 @@ func (b parser) mapping(n *yaml.Node, at position) (map[string]any, error) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, line := resolved(n.Content[i]), n.Content[i].Line
 		if key.Kind != yaml.ScalarNode {
-			return nil, b.errorf(line, "a key must be a text")
+			return nil, b.errorf(line, "a key must be a string")
 		}
 		if first, twice := lines[key.Value]; twice {
 			return nil, b.errorf(line, "mapping key %.200q already defined at line %d", key.Value, first)
@@ -199,7 +199,7 @@ func (b parser) merge(into map[string]any, n *yaml.Node, at position) error {
 	for _, item := range list {
 		from, ok := item.(map[string]any)
 		if !ok {
-			return b.errorf(n.Line, "<< takes a mapping, or a list of mappings")
+			return b.errorf(n.Line, "<< must be a mapping, or a list of mappings")
 		}
 		for key, value := range from {
 			if _, has := into[key]; !has {

@@ -47,7 +47,7 @@ func (r *payloads) fileOf(o map[string]any, at keyPath) string {
 	content, inline := scalar(o["content"])
 	switch {
 	case inline && o["file"] != nil:
-		r.fail(at, "it takes only one of file, content and environment")
+		r.fail(at, "it must have only one of file, content and environment")
 	case inline:
 		key := inlinePrefix + strings.Join(at, "-")
 		o["file"], r.inline[key] = key, []byte(content)

@@ -91,7 +91,7 @@ func (r *portAddresses) splitLongPort(long map[string]any, at keyPath) binding {
 	}
 	if ports, err := network.ParsePortRange(b.published); err == nil {
 		if count(b.published) > 1 {
-			r.warn(at.to("published"), "the first port of the range is taken")
+			r.warn(at.to("published"), "only the first port of the range is published")
 		}
 		long["published"], b.published = int(ports.Start()), fmt.Sprint(ports.Start())
 	}
@@ -118,7 +118,7 @@ func (r *portAddresses) bind(bound map[string][]string, b binding, at keyPath) {
 	ports, err := network.ParsePortRange(b.published)
 	if err != nil || ports.Start() == 0 {
 		if !address.IsUnspecified() && (err == nil || b.published == "") { // a wrong number is named elsewhere
-			r.refuse(at, "a port answers at "+b.address+" alone only if you give its published number")
+			r.refuse(at, "to bind a port to "+b.address+", specify its published port number")
 		}
 		return
 	}

@@ -60,7 +60,7 @@ func (r *report) forbid(at keyPath, why string) { r.fail(at, "it cannot be deplo
 func (r *report) word(v any, at keyPath) string {
 	s, ok := scalar(v)
 	if !ok && v != nil {
-		r.fail(at, "it must be a text or a number")
+		r.fail(at, "it must be a string or a number")
 	}
 	return s
 }

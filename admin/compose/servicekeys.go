@@ -111,12 +111,12 @@ func (r serviceKeys) keepsImage() bool {
 	case policy == "missing", policy == "if_not_present":
 		return true
 	case policy == "never":
-		r.warn(at, "it is taken as missing: a node that lacks the image gets it from another node or from its registry")
+		r.warn(at, "it is treated as 'missing': a node that does not have the image gets it from another node or from its registry")
 		return true
 	case policy == "daily", policy == "weekly", policy == "refresh", strings.HasPrefix(policy, "every_"):
-		r.ignore(at, "every deploy looks the tag up, unless you write missing")
+		r.ignore(at, "every deploy looks up the tag in the registry, unless the policy is 'missing'")
 	case policy != "" && policy != "always" && policy != "build":
-		r.ignore(at, "want always, missing, never or build")
+		r.ignore(at, "expected always, missing, never or build")
 	}
 	return false
 }

@@ -22,16 +22,16 @@ type gap struct {
 
 func gaps() []gap {
 	return []gap{
-		{patterns: inServices("volumes_from volume_driver"), why: "define a volume at the top, and mount it in each service", needed: true},
+		{patterns: inServices("volumes_from volume_driver"), why: "define a top-level volume, and mount it in each service", needed: true},
 		{patterns: inServices("pre_start post_start pre_stop"), why: "services have no hooks: use the entrypoint, or the label skep.pre-deploy", needed: true},
-		{patterns: "models " + inServices("models provider"), why: "it needs a plugin of Compose", needed: true},
+		{patterns: "models " + inServices("models provider"), why: "it needs a Docker Compose plugin", needed: true},
 		{patterns: "jobs", why: "use a service with deploy.mode: replicated-job", needed: true},
-		{patterns: inServices("use_api_socket"), why: "mount the node's socket", needed: true, harmless: "false"},
+		{patterns: inServices("use_api_socket"), why: "bind-mount the node's API socket instead", needed: true, harmless: "false"},
 		{patterns: inServices("umask"), why: "set it in the entrypoint", needed: true},
 		{patterns: inServices("userns_mode"), why: "containers have no user namespace", needed: true, dockerDrops: true, harmless: "host"},
 		{patterns: "networks.*.enable_ipv4", why: "overlay networks always have IPv4", harmless: "true"},
-		{patterns: "networks.*.enable_ipv6", why: "a network has IPv6 if ipam gives it such a subnet", harmless: "false"},
-		{patterns: "networks.*.ipam.options networks.*.ipam.config.*.gateway networks.*.ipam.config.*.ip_range networks.*.ipam.config.*.aux_addresses", why: "a stack's network takes only subnets"},
+		{patterns: "networks.*.enable_ipv6", why: "a network has IPv6 if its ipam section has an IPv6 subnet", harmless: "false"},
+		{patterns: "networks.*.ipam.options networks.*.ipam.config.*.gateway networks.*.ipam.config.*.ip_range networks.*.ipam.config.*.aux_addresses", why: "a stack's network supports only subnets in ipam"},
 		{patterns: inServices("external_links"), why: "services on one network reach each other by name"},
 		{patterns: inServices("develop attach"), why: "it is for docker compose up and watch"},
 		{patterns: inServices("depends_on.*.restart"), why: "a service is not restarted with the one that it depends on", harmless: "false"},
@@ -39,7 +39,7 @@ func gaps() []gap {
 		{patterns: inServices(`annotations blkio_config cpu_count cpu_percent cpu_rt_period cpu_rt_runtime dns_opt mac_address mem_swappiness
 			memswap_limit oom_kill_disable oom_score_adj pull_refresh_after storage_opt ports.*.name ports.*.app_protocol
 			networks.*.priority networks.*.gw_priority networks.*.interface_name networks.*.link_local_ips networks.*.mac_address
-			volumes.*.bind.recursive volumes.*.tmpfs.mode volumes.*.volume.labels`), why: "a stack cannot set it"},
+			volumes.*.bind.recursive volumes.*.tmpfs.mode volumes.*.volume.labels`), why: "stacks do not support it"},
 	}
 }
 

@@ -22,7 +22,7 @@ func (r *reader) readStackFiles() error {
 			return err
 		}
 		if r.budget.tagged {
-			return errors.New("docker knows neither !reset nor !override")
+			return errors.New("a Swarm stack file supports neither !reset nor !override")
 		}
 		d.places.inherit(r.report.places)
 		r.report.places = d.places

@@ -71,7 +71,7 @@ func explain(name string, text []byte, err error) error {
 	for line := range bytes.Lines(text) {
 		indent := line[:len(line)-len(bytes.TrimLeft(line, " \t"))]
 		if number++; (number == at.line || number == at.line+1) && bytes.Contains(indent, []byte("\t")) {
-			return fmt.Errorf("%s: the line is indented with a tab; YAML takes only spaces", place{file: name, line: number})
+			return fmt.Errorf("%s: the line is indented with a tab; YAML allows only spaces", place{file: name, line: number})
 		}
 		if (number == at.line || number == at.line-1) && bytes.Contains(line, []byte("\u00a0")) {
 			return fmt.Errorf("%s: the line has a no-break space; type a plain one instead", place{file: name, line: number})

@@ -86,7 +86,7 @@ func dropRepeated(r *report, s *types.ServiceConfig) {
 	}
 	s.Volumes = slices.DeleteFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool {
 		if left[v.Target]--; left[v.Target] > 0 {
-			r.warn(keyPath{"services", s.Name, "volumes"}, "of the mounts at %s, only the last counts", v.Target)
+			r.warn(keyPath{"services", s.Name, "volumes"}, "there are several mounts at %s, and only the last one is used", v.Target)
 		}
 		return left[v.Target] > 0
 	})

@@ -1,10 +1,12 @@
-// Package mounts decides what the mounts of a Compose file become in a swarm, whose nodes cannot read the user's disk.
+// Package mounts decides what the mounts of a Compose file become in a swarm. The nodes cannot read the user's disk, so
+// a mount such as ./data:/data must become read-only files that are uploaded with the stack, a swarm volume, a local
+// volume on each node, or a bind mount on the nodes that have the path. [Rewrite] applies the result to the project.
 //
-// [Decide] does no I/O. It gets the file, what earlier deploys have decided, and facts about the checkout and the
+// [Decide] does no I/O. It gets the file, the decisions of earlier deploys, and facts about the checkout and the
 // nodes, and applies the tables in table.go. The command line and the server both call it, so the result does not
 // depend on the client. Package cli/folders collects the facts of a checkout, and sends its files.
 //
-// A wrong guess loses nothing. Files are mounted read-only, so a write to them fails and does not vanish, and a
+// A wrong guess loses no data. Files are mounted read-only, so a write to them fails and does not vanish, and a
 // volume keeps all that is written to it.
 package mounts
 

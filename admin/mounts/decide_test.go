@@ -154,11 +154,11 @@ func TestDecide_SaysWhatEachMountBecomes(t *testing.T) {
 		world
 		text, want string
 	}{
-		{text: web("./app.conf:/c"), want: "./app.conf at /c travels with the stack, read-only (SIZE) version"},
+		{text: web("./app.conf:/c"), want: "./app.conf at /c is uploaded with the stack, read-only (SIZE) version"},
 		{text: web("./init:/docker-entrypoint-initdb.d"), want: "the new volume s_dir.init"},
-		{text: web("./data:/d:ro"), want: "travels with the stack, read-only"},
+		{text: web("./data:/d:ro"), want: "is uploaded with the stack, read-only"},
 		{text: web(dir + "/app.conf:/c"), want: "./app.conf at /c travels"},
-		{text: web("./none.conf:/c:ro"), want: "./none.conf does not exist, so web gets an empty folder at /c"},
+		{text: web("./none.conf:/c:ro"), want: "./none.conf does not exist, so web gets an empty directory at /c"},
 		{text: web("./data:/d"), want: "the new volume s_dir.data"},
 		{text: web("./none:/d"), want: "is the new, empty volume s_dir.none version"},
 		{text: web("./kept:/etc/conf.d"), want: "the new volume s_dir.kept"},
@@ -179,7 +179,7 @@ func TestDecide_SaysWhatEachMountBecomes(t *testing.T) {
 		},
 		{text: web("./data:/d") + other + "[./data/rows:/r:ro]}", want: "read_only: true volume: nocopy: true subpath: rows"},
 		{text: web("./certs:/c:ro") + other + "[./certs/live:/l]}", want: "source: s_dir.certs.live target: /c/live read_only: true"},
-		{text: web(".:/app, ./app.conf:/c:ro, ./data:/d"), want: "/c travels with the stack, read-only (SIZE) web: ./data at /d is in the new volume s_dir,"},
+		{text: web(".:/app, ./app.conf:/c:ro, ./data:/d"), want: "/c is uploaded with the stack, read-only (SIZE) web: ./data at /d is in the new volume s_dir,"},
 
 		// The user's word.
 		{text: web("./data:/d") + "x-skep: {./data: {as: files}}", want: "travels"},
@@ -187,8 +187,8 @@ func TestDecide_SaysWhatEachMountBecomes(t *testing.T) {
 		{text: web("./data:/d") + "x-skep: {./data: {as: bind}}", want: "is a bind mount of /DIR/data, which no node has"},
 		{text: web("./data:/d") + "x-skep: {./dat: {as: bind}}", want: "line 3: x-skep../dat: it has no effect: no service mounts"},
 		{text: web("./data:/d") + "x-skep: {./data: {as: copy}}", want: `refused: line 3: x-skep../data.as: "copy" is not files, volume or bind`},
-		{text: web("./data:/d") + "x-skep: {./data: {as: files, copies: 2}}", want: "it is an option of a volume"},
-		{text: "services: {web: {image: w, volumes: [./none:/d], deploy: {mode: global}}}", want: "the local volume s_dir.none of each node"},
+		{text: web("./data:/d") + "x-skep: {./data: {as: files, copies: 2}}", want: "this option applies only to a volume"},
+		{text: "services: {web: {image: w, volumes: [./none:/d], deploy: {mode: global}}}", want: "the local volume s_dir.none on each node"},
 		{text: "services: {web: {image: w, volumes: [./data:/d], deploy: {mode: global}}}", want: "travels"},
 		{text: "services: {web: {image: w, volumes: [./app.db:/d], deploy: {mode: global}}}", want: "refused: the global service web"},
 
@@ -197,37 +197,37 @@ func TestDecide_SaysWhatEachMountBecomes(t *testing.T) {
 		{world: world{onA: []string{"compose.yaml"}}, text: web("./none:/d"), want: "is a bind mount of /DIR/none on a"},
 		{world: world{onA: []string{"."}}, text: web("./none:/d"), want: "the new, empty volume"},
 		{world: world{onA: []string{"compose.yaml"}}, text: web("./app.conf:/c"), want: "travels"},
-		{world: world{aIsDown: true}, text: web("./data:/d"), want: "a cannot say which paths it has"},
+		{world: world{aIsDown: true}, text: web("./data:/d"), want: "cannot check which paths exist on a."},
 
 		{text: web("{type: bind, source: ./none, target: /d, bind: {create_host_path: false}}"), want: "create_host_path: ./none does not exist"},
 
 		// The paths of nodes.
 		{world: world{onA: []string{"/srv"}}, text: web("/srv:/d"), want: "constraints: - node.id!=B image: web volumes: - type: bind source: /srv"},
-		{text: web("/srv:/d"), want: "is a new, empty folder on a version: \"3.13\" services: web: deploy: placement: constraints: - node.id!=B"},
-		{text: web("/run/dbus:/d"), want: "is a new, empty folder on a, b"},
-		{world: world{aIsDown: true}, text: web("/srv:/d"), want: "refused: a did not answer"},
-		{world: world{onA: []string{"/srv"}}, text: "services: {web: {image: w, volumes: [/srv:/d], deploy: {placement: {constraints: [node.hostname!=a]}}}}", want: "is a new, empty folder on b"},
+		{text: web("/srv:/d"), want: "is a new, empty directory on a version: \"3.13\" services: web: deploy: placement: constraints: - node.id!=B"},
+		{text: web("/run/dbus:/d"), want: "is a new, empty directory on a, b"},
+		{world: world{aIsDown: true}, text: web("/srv:/d"), want: "refused: node a did not respond"},
+		{world: world{onA: []string{"/srv"}}, text: "services: {web: {image: w, volumes: [/srv:/d], deploy: {placement: {constraints: [node.hostname!=a]}}}}", want: "is a new, empty directory on b"},
 		{text: web("{type: bind, source: /srv, target: /d, bind: {create_host_path: false}}"), want: "create_host_path: no node has /srv"},
 		{text: web("/var/lib/docker/containers:/d:ro"), want: "refused: service web cannot mount /var/lib/docker/containers"},
-		{text: web("/etc/timezone:/t:ro"), want: "is left out"},
+		{text: web("/etc/timezone:/t:ro"), want: "is not mounted"},
 		{world: world{onA: []string{compose.OwnSocket}}, text: web("/var/run/docker.sock:/s"), want: "source: /run/skep.sock"},
 
 		// Named volumes.
 		{text: "services: {x: {image: w, volumes: [xx:/d], deploy: {placement: {constraints: [node.hostname==a]}}}, z: {image: w, volumes: [xx:/x, yy:/y]}," +
-			"y: {image: w, volumes: [yy:/d], deploy: {placement: {constraints: [node.hostname!=a]}}}}\nvolumes: {xx: , yy: }", want: "s_xx is a local volume of each node that runs its tasks y, z: s_yy is a local"},
-		{text: web("vol:/d") + "volumes: {vol: }", want: "web: s_vol is a new volume of the swarm"},
+			"y: {image: w, volumes: [yy:/d], deploy: {placement: {constraints: [node.hostname!=a]}}}}\nvolumes: {xx: , yy: }", want: "s_xx is a local volume on each node that runs its tasks y, z: s_yy is a local"},
+		{text: web("vol:/d") + "volumes: {vol: }", want: "web: s_vol is a new swarm volume"},
 		{text: web("vol:/d") + "volumes: {vol: {driver: local}}", want: "volumes: vol: {}"},
 		{text: web("vol:/d") + "volumes: {vol: {labels: [skep.local=true]}}", want: "s_vol is a local volume"},
-		{world: world{running: local, volumes: []volume.Volume{{Name: "s_vol"}}}, text: web("vol:/d") + "volumes: {vol: {driver: local}}", want: "s_vol is a volume of the swarm"},
+		{world: world{running: local, volumes: []volume.Volume{{Name: "s_vol"}}}, text: web("vol:/d") + "volumes: {vol: {driver: local}}", want: "s_vol is a swarm volume"},
 		{world: world{running: local}, text: web("vol:/d") + "volumes: {vol: {driver: local}}", want: "driver: local"},
-		{text: "services: {web: {image: w, volumes: [vol:/d], scale: 2, ports: [{target: 1, published: 1, mode: host}]}}\nvolumes: {vol: }", want: "s_vol is a local volume of each node"},
+		{text: "services: {web: {image: w, volumes: [vol:/d], scale: 2, ports: [{target: 1, published: 1, mode: host}]}}\nvolumes: {vol: }", want: "s_vol is a local volume on each node"},
 		{text: web("vol:/d") + "  jobs: {image: w, volumes: [vol:/d], scale: 2}\nvolumes: {vol: }", want: "so all replicas run on its node and share its files"},
-		{text: web("vol:/d") + "  agent: {image: w, volumes: [vol:/d], deploy: {mode: global}}\nvolumes: {vol: }", want: "s_vol is a local volume of each node"},
+		{text: web("vol:/d") + "  agent: {image: w, volumes: [vol:/d], deploy: {mode: global}}\nvolumes: {vol: }", want: "s_vol is a local volume on each node"},
 		{
 			text: web("vol:/d") + "  jobs: {image: w, volumes: [vol:/d], deploy: {replicas: 2, placement: {max_replicas_per_node: 1}}}\nvolumes: {vol: }",
-			want: "s_vol is a local volume of each node",
+			want: "s_vol is a local volume on each node",
 		},
-		{world: world{localOnA: "s_vol"}, text: web("vol:/d") + "volumes: {vol: }", want: "only after skep volume adopt s_vol --node a"},
+		{world: world{localOnA: "s_vol"}, text: web("vol:/d") + "volumes: {vol: }", want: "run 'skep volume adopt s_vol --node a'"},
 		{world: world{running: moved}, text: web("vol:/d") + "volumes: {vol: {name: old}}", want: "old is a local volume"},
 		{text: web("vol:/d") + "volumes: {vol: {external: true}}", want: "refused: the external volume vol does not exist"},
 		{world: world{localOnA: "vol"}, text: web("vol:/d") + "volumes: {vol: {external: true}}", want: "constraints: - node.id!=B"},

@@ -192,7 +192,7 @@ func (v *Folder) setOptions(in Input) error {
 	for _, m := range v.Mounts {
 		isSubpath := m.Folder == v && m.Source != v.Source
 		if settings := in.Project.Folders[m.Source]; isSubpath && len(settings.Options) > 0 {
-			return fmt.Errorf("%s: this path is in the volume of %s: give the options there", settings.Place, v.Key)
+			return fmt.Errorf("%s: this path is stored in the volume of %s: set the options for that path instead", settings.Place, v.Key)
 		}
 	}
 	options := in.Project.Folders[v.Source].Options
@@ -206,7 +206,7 @@ func (v *Folder) setOptions(in Input) error {
 		})
 		mayHaveData := v.Exists || v.From != nil || needsFiles
 		if mayHaveData || len(options) > 0 {
-			return fmt.Errorf("the global service %s runs on all nodes, but the data of %s would be on one: add :ro if nothing writes to it, or give the service one replica",
+			return fmt.Errorf("the global service %s runs on all nodes, but the data of %s would be on only one: add :ro if nothing writes to it, or run the service with one replica",
 				v.Services()[i].Name, v.Key)
 		}
 		v.Local = true

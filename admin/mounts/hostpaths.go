@@ -111,27 +111,27 @@ func decideHostPaths(in Input, paths []*Path) ([]*HostPath, error) {
 		switch {
 		case isDockerSocket && s.RunsWith(h.service, compose.OwnSocket), // the service has Skep's socket already
 			isDockerSocket && len(h.Nodes) == 0 && len(having(compose.OwnSocket)) > 0: // its nodes have only Skep's
-			h.outcome = "is the node's socket " + compose.OwnSocket
+			h.outcome = "is replaced by Skep's socket " + compose.OwnSocket
 			h.Source = compose.OwnSocket
 			h.Nodes = having(compose.OwnSocket)
 		case len(h.Nodes) > 0: // the mount stays as it is; all cases below are for a path that was not found
 		case compose.IsZoneFile(clean):
-			h.outcome = "is left out, because no node has it: set the variable TZ instead"
+			h.outcome = "is not mounted, because no node has it: set the environment variable TZ instead"
 			h.leftOut = true
 		case isMounted && !allAnswered: // such a node may have the data: create nothing
 		case dockerpath.InData(clean) && allAnswered && !isMounted:
-			return nil, fmt.Errorf("service %s cannot mount %s: no node has it, so it would be an empty folder. %s", h.service.Name, h.Source, dockerpath.Advice(clean))
+			return nil, fmt.Errorf("service %s cannot mount %s: no node has it, so it would be an empty directory. %s", h.service.Name, h.Source, dockerpath.Advice(clean))
 		case in.Project.MustExist[h.Source] != "":
 			return nil, fmt.Errorf("%s: no node has %s", in.Project.MustExist[h.Source], h.Source)
 		case path.Ext(clean) == ".sock", strings.HasPrefix(clean, "/dev/"):
 			// An empty folder cannot stand in for a socket or a device.
-			h.outcome = "is on no node, so the service cannot start until one has it"
+			h.outcome = "does not exist on any node, so the service cannot start until it does"
 		case datapath.Is(clean) && !allAnswered:
-			return nil, fmt.Errorf("%s did not answer and may have the data of %s: bring it back, or create that folder on a node", names(unanswered), h.Source)
+			return nil, fmt.Errorf("node %s did not respond and may have the data in %s: bring the node back online, or create that directory on another node", names(unanswered), h.Source)
 		default:
 			h.Nodes = h.creators(s, all)
 			h.Create = true
-			h.outcome = "is a new, empty folder on " + names(h.Nodes)
+			h.outcome = "is a new, empty directory on " + names(h.Nodes)
 		}
 	}
 	return all, nil

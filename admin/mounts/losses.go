@@ -85,9 +85,9 @@ func Losses(in Input, p Plan, inspect func(volume string) Content) (losses []str
 		leavesFolder := !m.isBound() && len(m.formerNodes(in.Swarm)) > 0 && getsNewVolume
 		switch {
 		case hadFiles && m.isEmpty():
-			losses = append(losses, fmt.Sprintf("%s has files at %s, and would get an empty folder there, because %s is missing or empty", m.Service.Name, plain(m.Target), m.Key))
+			losses = append(losses, fmt.Sprintf("%s has files at %s, and would get an empty directory there, because %s is missing or empty", m.Service.Name, plain(m.Target), m.Key))
 		case len(m.Lacking) > 0:
-			losses = append(losses, fmt.Sprintf("%s has files at %s that git ignores and this checkout's %s lacks: %s", m.Service.Name, plain(m.Target), m.Key, filetree.Some(m.Lacking)))
+			losses = append(losses, fmt.Sprintf("%s has files at %s that git ignores and that are missing from %s in this checkout: %s", m.Service.Name, plain(m.Target), m.Key, filetree.Some(m.Lacking)))
 		case leavesFolder:
 			losses = append(losses, fmt.Sprintf("%s had its data at %s in %s on %s, and would get volume %s there", m.Service.Name, plain(m.Target), m.Earlier.Data, names(m.Nodes), m.Folder.Name))
 		}
@@ -132,7 +132,7 @@ func remark(l release.Loss, before Record) string {
 	switch {
 	case l.MovedTo != "", l.Now == release.Place{}, l.Now.Volume == l.Before.Volume: // the description says it all
 	case l.Before.Volume == "":
-		return " (a new volume takes over the folder that it stands for only in an admin's deployment, from a single node that is up and runs this version)"
+		return " (a bind-mounted directory is copied into its new volume only if an admin deploys, and only from a single node that is up and runs this version of Skep)"
 	case hasBackups && hasCopies:
 		return ", which does not inherit the options backup and copies"
 	case hasBackups:

@@ -102,9 +102,9 @@ func (v *Named) standingKind(s *Swarm) object.MountKind {
 }
 
 func (v *Named) errMissing(s *Swarm) error {
-	err := fmt.Errorf("the external volume %s does not exist: create it with skep volume create -d skep %[1]s", v.Name)
+	err := fmt.Errorf("the external volume %s does not exist: create it with 'skep volume create -d skep %[1]s'", v.Name)
 	if silent := s.Where(func(n *Node) bool { return slices.Contains(s.Local.Unheard, n.ID) }); len(silent) > 0 {
-		return fmt.Errorf("%w, unless it is on %s, which did not answer", err, names(silent))
+		return fmt.Errorf("%w, unless it is on %s, which did not respond", err, names(silent))
 	}
 	return err
 }

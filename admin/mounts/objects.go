@@ -58,7 +58,7 @@ func keepFiles(s *Swarm, plan Plan) error {
 		lacksFiles := m.As == object.MountFiles && len(m.Parts) == 0
 		awaitsFiles := m.Folder != nil && !m.Folder.Filled && !m.Folder.Local
 		if lacksFiles || awaitsFiles {
-			return fmt.Errorf("service %s needs the files of %s: run skep stack deploy in the project's folder, which brings them along", m.Service.Name, m.Key)
+			return fmt.Errorf("service %s needs the files of %s: run 'skep stack deploy' in the project directory to upload them", m.Service.Name, m.Key)
 		}
 	}
 	return nil

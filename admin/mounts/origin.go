@@ -58,7 +58,7 @@ func findOrigin(in Input, paths []*Path, v *Folder) (*Origin, error) {
 	for _, name := range slices.Sorted(maps.Keys(s.Services)) {
 		inFile := slices.ContainsFunc(services(in.Project), func(o *types.ServiceConfig) bool { return s.NameOf(o) == name })
 		if !inFile && found[0].WrittenBy(s.Services[name].TaskTemplate.ContainerSpec) {
-			return nil, fmt.Errorf("%s cannot become a volume while service %s writes to it, which the file does not have: remove that service first", v.Key, name)
+			return nil, fmt.Errorf("%s cannot become a volume while service %s, which is not in the Compose file, writes to it: remove that service first", v.Key, name)
 		}
 	}
 	return &found[0], nil
@@ -72,7 +72,7 @@ func recallOrigin(s *Swarm, v *Folder) (*Origin, error) {
 	}
 	nodes := s.Where(func(n *Node) bool { return n.ID == id && n.Answered })
 	if len(nodes) == 0 {
-		return nil, fmt.Errorf("volume %s waits for the files of %s on node %s, which cannot be asked: deploy as an admin while that node is up", v.Name, dir, id)
+		return nil, fmt.Errorf("volume %s waits for the files of %s on node %s, which cannot be queried: deploy as an admin while that node is up", v.Name, dir, id)
 	}
 	return &Origin{Node: nodes[0], Path: dir}, nil
 }

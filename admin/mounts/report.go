@@ -29,7 +29,7 @@ func (p Plan) Lines(in Input) (all, news []string) {
 	}
 	isNewBind := func(m *Path) bool { return m.IsOnNodes() && m.chosen == "" && m.Here.HasFiles() && m.isNews(s) }
 	if i := slices.IndexFunc(p.Paths, isNewBind); i >= 0 && in.Project.Specification {
-		news = append(news, "A bind mount gets no edits from other computers. "+p.Remedy(in, p.Paths[i])+".")
+		news = append(news, "A bind mount is not updated when you deploy from another computer. "+p.Remedy(in, p.Paths[i])+".")
 	}
 	for _, h := range p.HostPaths {
 		if _, runs := s.Services[s.NameOf(h.service)]; h.outcome != "" {
@@ -62,9 +62,9 @@ func (m *Path) isNews(s *Swarm) bool {
 func (m *Path) outcome() string {
 	switch {
 	case m.Kept:
-		return "keeps the read-only files that it has"
+		return "keeps its current read-only files"
 	case m.As == object.MountFiles:
-		return "travels with the stack, read-only (" + m.Size + ")"
+		return "is uploaded with the stack, read-only (" + m.Size + ")"
 	case m.As == object.MountBind && len(m.Nodes) == 0:
 		return "is a bind mount of " + m.NodePath + ", which no node has"
 	case m.As == object.MountBind && len(m.knownNodes()) == 0:
@@ -80,7 +80,7 @@ func (m *Path) outcome() string {
 func (v *Folder) outcome() string {
 	switch {
 	case v.Local:
-		return "the local volume " + v.Name + " of each node"
+		return "the local volume " + v.Name + " on each node"
 	case v.From != nil:
 		return "the new volume " + v.Name + ", which gets the files of " + v.From.Path + " on " + v.From.Node.Name
 	case v.Edits != "":
@@ -90,9 +90,9 @@ func (v *Folder) outcome() string {
 	case v.Size == "":
 		return "the new, empty volume " + v.Name
 	case len(v.Carried) > 0:
-		return "the new volume " + v.Name + ", which follows your edits (" + v.Size + ")"
+		return "the new volume " + v.Name + ", which each deploy updates with your changes (" + v.Size + ")"
 	}
-	return "the new volume " + v.Name + ", which is filled once from here (" + v.Size + ")"
+	return "the new volume " + v.Name + ", which gets a one-time copy of your files (" + v.Size + ")"
 }
 
 // isNews reports whether a service begins to mount the volume, or to have several replicas on it.
@@ -108,15 +108,15 @@ func (v *Named) isNews(s *Swarm) bool {
 func (v *Named) outcome() string {
 	switch ofSwarm := v.As == object.MountVolume; {
 	case ofSwarm && slices.ContainsFunc(v.users, func(s *types.ServiceConfig) bool { return !compose.HasOneTask(s) }):
-		return "is a volume of the swarm, so all replicas run on its node and share its files"
+		return "is a swarm volume, so all replicas run on its node and share its files"
 	case ofSwarm && v.Exists:
-		return "is a volume of the swarm"
+		return "is a swarm volume"
 	case ofSwarm:
-		return "is a new volume of the swarm"
+		return "is a new swarm volume"
 	case len(v.holders) == 1:
-		return fmt.Sprintf("is a local volume of %s, which moves with its tasks only after skep volume adopt %s --node %[1]s", v.holders[0].Name, v.Name)
+		return fmt.Sprintf("is a local volume on %s; to let it move with its tasks, run 'skep volume adopt %s --node %[1]s'", v.holders[0].Name, v.Name)
 	}
-	return "is a local volume of each node that runs its tasks"
+	return "is a local volume on each node that runs its tasks"
 }
 
 func (in Input) warn(format string, args ...any) {
@@ -132,7 +132,7 @@ func rewriteWarnings(in Input, p Plan) {
 			in.Project.Warnings = slices.DeleteFunc(in.Project.Warnings, func(w string) bool { return slices.Contains(obsolete, w) })
 		}
 		if expectsContent := m.As == object.MountFiles || m.looksLikeFile(); expectsContent && !m.Here.Exists && m.isCreated() {
-			in.warn("%s does not exist, so %s gets an empty folder at %s", m.Key, m.Service.Name, plain(m.Target))
+			in.warn("%s does not exist, so %s gets an empty directory at %s", m.Key, m.Service.Name, plain(m.Target))
 		}
 	}
 	for _, source := range slices.Sorted(maps.Keys(in.Project.Folders)) {
@@ -145,7 +145,7 @@ func rewriteWarnings(in Input, p Plan) {
 		isNewInStackFile := !in.Project.Specification && v.standingKind(in.Swarm) == ""
 		if isNewInStackFile && !meantLocal {
 			in.warn("volume %s is local, as in Docker: each node has its own, and its data never moves. For one volume that follows its tasks, "+
-				"write volumes: {%s: {driver: skep}}, or once it has data, run skep volume adopt %[1]s --node NODE", v.Name, v.key)
+				"write volumes: {%s: {driver: skep}}, or once it has data, run 'skep volume adopt %[1]s --node NODE'", v.Name, v.key)
 		}
 	}
 	// A path may have become a new volume only because the node with its data did not answer.
@@ -153,7 +153,7 @@ func rewriteWarnings(in Input, p Plan) {
 	i := slices.IndexFunc(p.Folders, func(v *Folder) bool { return !v.Exists && v.From == nil })
 	lacksAnswers := len(silent) > 0 && !in.Swarm.Restricted
 	if i >= 0 && lacksAnswers {
-		in.warn("%s cannot say which paths it has. If the data of %s is there, write x-skep: {%[2]s: {as: bind}}", names(silent), p.Folders[i].Key)
+		in.warn("cannot check which paths exist on %s. If the data of %s is there, add this to the Compose file: x-skep: {%[2]s: {as: bind}}", names(silent), p.Folders[i].Key)
 	}
 	warnOfProtection(in)
 }
@@ -178,7 +178,7 @@ func warnOfProtection(in Input) {
 			runsWithIt := slices.ContainsFunc(services(in.Project), func(s *types.ServiceConfig) bool { return in.Swarm.runningOption(s, name, option) == value })
 			lacksOption := record.Exists && value != "" && record.Options[option] == ""
 			if lacksOption && runsWithIt {
-				in.warn("volume %s lacks the option %s, which the file names: to turn it on again, run skep volume update %[1]s -o %[2]s=%[3]s", name, option, value)
+				in.warn("volume %s does not have the option %s, although the Compose file sets it: to turn it on again, run 'skep volume update %[1]s -o %[2]s=%[3]s'", name, option, value)
 			}
 		}
 	}

@@ -157,9 +157,9 @@ func TestRule5_NoDataIsSwappedForSomethingEmpty(t *testing.T) {
 		{web("./init:/d"), web("./data:/d"), "web has its data at /d in volume s_dir.init, and would get volume s_dir.data there"},
 		{web("./init:/d"), web("./init:/e"), "would have it at /e"},
 		{web("./init:/d"), web("./init/sub:/d"), "would get sub in volume s_dir.init there"},
-		{web("./init:/d"), web("./init:/d") + "x-skep: {./init: {as: files}}", "would no longer mount that"},
+		{web("./init:/d"), web("./init:/d") + "x-skep: {./init: {as: files}}", "would no longer mount it"},
 		{web("./init:/d"), web("./init:/d") + "x-skep: {./init: {as: bind}}", "would get /DIR/init on a node there"},
-		{web("./init:/d"), web(""), "would no longer mount that"},
+		{web("./init:/d"), web(""), "would no longer mount it"},
 		{web("./init:/d"), "services: {renamed: {image: 'web:2', volumes: [./data:/d]}}", "renamed has its data at /d in volume s_dir.init"},
 		{web("vol:/d") + named, web("new:/d") + named, "would get volume s_new there"},
 	} {
@@ -175,13 +175,13 @@ func TestRule5_NoDataIsSwappedForSomethingEmpty(t *testing.T) {
 }
 
 func TestRule5_NoFilesAreSwappedForSomethingEmpty(t *testing.T) {
-	const emptied = "loses: web has files at /d, and would get an empty folder"
+	const emptied = "loses: web has files at /d, and would get an empty directory"
 	w := world{}.deployed(t, web("./init:/d:ro"))
 	w.expect(t, web("./typo:/d:ro"), emptied)
 	w.expect(t, web("./kept:/d:ro"), emptied)
 	w.lacks = "init"
-	w.expect(t, web("./init:/d:ro"), "keeps the read-only files")
-	w.expect(t, "services: {renamed: {image: web, volumes: [./init:/e:ro]}}", "keeps the read-only files")
+	w.expect(t, web("./init:/d:ro"), "keeps its current read-only files")
+	w.expect(t, "services: {renamed: {image: web, volumes: [./init:/e:ro]}}", "keeps its current read-only files")
 	w.expect(t, web("./init:/d"), emptied)
 	w.allowEmpty = true
 	w.expect(t, web("./init:/d:ro"), emptied)

@@ -22,8 +22,8 @@ type rule[Facts any] struct {
 // row returns the rule that a mount has a kind if a condition holds.
 func row[Facts any](when string, kind object.MountKind, applies func(Facts) bool) rule[Facts] {
 	texts := map[object.MountKind]string{
-		object.MountFiles: "read-only files", object.MountVolume: "one volume of the swarm",
-		object.MountBind: "a bind mount on that node", object.MountLocal: "a local volume of each node",
+		object.MountFiles: "read-only files", object.MountVolume: "a swarm volume",
+		object.MountBind: "a bind mount on that node", object.MountLocal: "a local volume on each node",
 	}
 	return rule[Facts]{when: when, then: texts[kind], kind: func(f Facts) object.MountKind {
 		if applies(f) {
@@ -49,15 +49,15 @@ type pathFacts struct {
 
 func pathRules() []rule[pathFacts] {
 	return []rule[pathFacts]{
-		{when: "is named under `x-skep`", then: "what you say there", kind: func(f pathFacts) object.MountKind { return f.mount.chosen }},
-		{when: "has been deployed before", then: "what it was", kind: func(f pathFacts) object.MountKind { return f.earlier }},
-		row("is on a node, as when you deploy from there", object.MountBind, func(f pathFacts) bool { return f.onNodes }),
+		{when: "is listed under `x-skep`", then: "the kind that you set there", kind: func(f pathFacts) object.MountKind { return f.mount.chosen }},
+		{when: "has been deployed before", then: "the same kind as before", kind: func(f pathFacts) object.MountKind { return f.earlier }},
+		row("exists on a node, for example because you deploy on that node", object.MountBind, func(f pathFacts) bool { return f.onNodes }),
 		row("is mounted with `:ro`", object.MountFiles, func(f pathFacts) bool { return f.mount.ReadOnly }),
 		row("is a file, but not an empty one, a database, a log or `acme.json`", object.MountFiles, func(f pathFacts) bool {
 			isFilledFile := f.mount.Here.IsFile() && !f.mount.Here.Empty
 			return isFilledFile && !filetree.IsState(f.mount.Key)
 		}),
-		row("is a folder with files, for a global service", object.MountFiles, func(f pathFacts) bool {
+		row("is a directory with files, and a global service mounts it", object.MountFiles, func(f pathFacts) bool {
 			isFilledFolder := f.mount.Here.Dir && !f.mount.Here.Empty
 			return isFilledFolder && isGlobal(f.mount.Service) && !f.mount.hasMountsBelow()
 		}),
@@ -75,7 +75,7 @@ type namedFacts struct {
 
 func namedRules() []rule[namedFacts] {
 	return []rule[namedFacts]{
-		{when: "exists already", then: "what it is", kind: func(f namedFacts) object.MountKind { return f.earlier }},
+		{when: "already exists", then: "the kind that it already is", kind: func(f namedFacts) object.MountKind { return f.earlier }},
 		row("is in a Swarm stack file", object.MountLocal, func(f namedFacts) bool { return !f.ofProject }),
 		row("has the label `skep.local=true`", object.MountLocal, func(f namedFacts) bool { return f.volume.config.Labels[labelspec.Local] == "true" }),
 		row("is mounted by a service that is global, has `max_replicas_per_node`, or has replicas with a host port", object.MountLocal, func(f namedFacts) bool {

@@ -74,7 +74,7 @@ func blame(c condition, state string, culprits []Task) serviceStatus {
 	}
 	why := cmp.Or(culprits[0].Status.Err, culprits[0].Status.Message)
 	if culprits[0].Reason == object.ReasonLost {
-		why = "its task was cut off, as by a restart of its node, and may have done only a part of its work"
+		why = "its task was interrupted, for example by a restart of its node, and may have done only part of its work"
 	}
 	return serviceStatus{condition: c, state: state + ": " + why, culprit: culprits[0].ID}
 }
@@ -140,7 +140,7 @@ func hasSpecOf(live *swarm.Service, step *object.ReleaseStep) bool {
 
 // endedServer returns the status of a service that has a port or a route, and whose tasks have completed.
 func endedServer(step *object.ReleaseStep, t tally) serviceStatus {
-	ended := serviceStatus{condition: failed, state: "does not serve: its program has ended with code 0", culprit: t.completed[0].ID}
+	ended := serviceStatus{condition: failed, state: "does not serve: its process exited with code 0", culprit: t.completed[0].ID}
 	if normal(*step.Spec).TaskTemplate.RestartPolicy.Condition == swarm.RestartPolicyConditionAny {
 		ended.condition = failing // the swarm is about to replace the task
 	}
@@ -155,10 +155,10 @@ func notServing(t Task) serviceStatus {
 	case why != "":
 	case t.Served.Response == object.RespondsNot:
 		why = "it does not respond on its route"
-		remedy = ". If it never responds at that path, name another with the label skep.http.check"
+		remedy = ". If it never responds at that path, set another path with the label skep.http.check"
 	default:
 		why = "it listens on none of its ports"
-		remedy = ". Make it listen on 0.0.0.0, or correct or remove the ports in the file"
+		remedy = ". Make it listen on 0.0.0.0, or correct or remove the ports in the Compose file"
 	}
 	return serviceStatus{condition: silent, state: "does not serve: " + why + remedy, awaits: why, culprit: t.ID}
 }
@@ -179,7 +179,7 @@ func withOtherSpec(live *swarm.Service, t tally) serviceStatus {
 	case swarm.UpdateStateRollbackPaused:
 		return whyRolledBack("its rollback is paused", live, t)
 	default:
-		return serviceStatus{condition: replaced, state: "was changed in another way"}
+		return serviceStatus{condition: replaced, state: "was changed outside this release"}
 	}
 }
 
@@ -195,7 +195,7 @@ func whyRolledBack(state string, live *swarm.Service, t tally) serviceStatus {
 	case len(t.dropped) > 0:
 		// The new task did not crash, but was stopped. Stopping it has overwritten the error that counted
 		// its failed requests, so only a general reason can be given.
-		status.state += ": its new task has failed requests, or has not answered them"
+		status.state += ": its new task returned errors to requests, or did not respond to them"
 		status.culprit = t.dropped[0].ID
 	}
 	return status

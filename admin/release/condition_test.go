@@ -27,7 +27,7 @@ func TestStandingOf_TellsFailingFromStarting(t *testing.T) {
 		{tasks: []string{"failed", "rejected", "failed", "ready"}, condition: failing, state: "keeps failing: error of t2"},
 		{tasks: []string{"failed", "failed", "failed", "ready"}, isEarlier: true, condition: starting, state: "0/1 running"},
 		{tasks: []string{"failed"}, condition: failing, state: "failed: error of t0"},
-		{tasks: []string{"complete", "complete", "complete", "ready"}, condition: failing, state: "keeps failing: its program ends with code 0"},
+		{tasks: []string{"complete", "complete", "complete", "ready"}, condition: failing, state: "keeps failing: its process exits with code 0"},
 		{tasks: []string{"pending unplaceable"}, condition: failing, state: "pending: error of t0"},
 		{tasks: []string{"pending delayed"}, condition: starting, state: "pending: error of t0"},
 		{tasks: []string{"running unhealthy"}, condition: failing, state: "unhealthy: error of t0"},
@@ -36,9 +36,9 @@ func TestStandingOf_TellsFailingFromStarting(t *testing.T) {
 		{tasks: []string{"failed", "running"}, image: "1", update: swarm.UpdateStateRollbackCompleted, condition: failed, state: "rolled back: error of t0"},
 		{
 			tasks: []string{"running", "old shutdown"}, image: "1", update: swarm.UpdateStateRollbackCompleted,
-			condition: failed, state: "rolled back: its new task has failed requests, or has not answered them",
+			condition: failed, state: "rolled back: its new task returned errors to requests, or did not respond to them",
 		},
-		{tasks: []string{"running"}, image: "3", condition: replaced, state: "was changed in another way"},
+		{tasks: []string{"running"}, image: "3", condition: replaced, state: "was changed outside this release"},
 	} {
 		now := stateOf(specOf("web", "1"))
 		r := plan(nil, now, specOf("web", "2")).Release

@@ -155,7 +155,7 @@ func (l Loss) String() string {
 	case l.MovedTo != "":
 		instead = "would have it at " + l.MovedTo
 	case l.Now == Place{}:
-		instead = "would no longer mount that"
+		instead = "would no longer mount it"
 	}
 	return fmt.Sprintf("%s has its data at %s in %s, and %s", l.Service, l.Target, l.Before, instead)
 }

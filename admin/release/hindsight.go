@@ -35,7 +35,7 @@ func Closed(last *object.Release, now State, at time.Time) *object.Release {
 			r.Outcome = object.Succeeded
 		default:
 			r.Outcome = object.Superseded
-			r.Error = "a later release has taken its place"
+			r.Error = "a later release superseded it"
 		}
 	case object.Succeeded:
 		for _, step := range judged(r) {
@@ -54,7 +54,7 @@ func (s State) noteCrashes(r *object.Release, step *object.ReleaseStep, at time.
 	if len(crashes) == 0 || wasKilledOnce {
 		return
 	}
-	status := blame(failing, "has crashed since", crashes)
+	status := blame(failing, "crashed after the release", crashes)
 	step.Fails = true
 	step.State = status.state
 	step.Task = status.culprit

@@ -93,7 +93,7 @@ func RollbackTarget(now State) (target *object.Release, doubt string) {
 	case present.IsRollback() && Lingers(present, now):
 		doubt = fmt.Sprintf("the last rollback has failed, and release %d may not be a good one", target.Number)
 	case present.Outcome == object.Succeeded && now.skipsExpired(target, origin):
-		doubt = fmt.Sprintf("the history lacks releases between %d and %d", target.Number, origin)
+		doubt = fmt.Sprintf("releases between %d and %d are no longer in the history", target.Number, origin)
 	case !isUnfinishedRollback: // otherwise the user has chosen the target already
 		doubt = whyNotGood(target)
 	}
@@ -174,7 +174,7 @@ func (s State) missingVersions(present *object.Release) string {
 	for _, live := range s.unrecorded(present) {
 		// Only the spec before the present one is known. If that is the release's, nothing has run in between.
 		if live.PreviousSpec == nil || !sameCode(*live.PreviousSpec, *specIn(present, live.Spec.Name)) {
-			return fmt.Sprintf("service %s was changed more than once since release %d, and the history lacks those versions (skep service rollback %[1]s takes the last change back)",
+			return fmt.Sprintf("service %s was changed more than once since release %d, and those versions are not in the history ('skep service rollback %[1]s' undoes the last change)",
 				live.Spec.Name, present.Number)
 		}
 	}

@@ -84,8 +84,8 @@ func concerns(r *object.Release, live *swarm.Service) bool {
 func awaiting(r *object.Release, migration string) serviceStatus {
 	way := "deploy again with --stop-jobs"
 	if r.IsRollback() {
-		way = fmt.Sprintf("type skep stack rollback --stop-jobs %s", r.Stack)
+		way = fmt.Sprintf("run 'skep stack rollback --stop-jobs %s'", r.Stack)
 	}
-	state := fmt.Sprintf("waits until the migration of %s has ended: to stop that halfway, %s", migration, way)
+	state := fmt.Sprintf("waits until the migration of %s has finished: to interrupt the migration, %s", migration, way)
 	return serviceStatus{condition: starting, state: state, jobRunning: true, isHeldUp: true}
 }

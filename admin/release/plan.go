@@ -127,7 +127,7 @@ func (p *planner) addOthers(wanted []swarm.ServiceSpec) (removed []string) {
 			removed = append(removed, step.Name)
 			continue
 		case !isRollback:
-			p.advise("service %s is not in the file and keeps running", step.Name)
+			p.advise("service %s is not in the Compose file and keeps running", step.Name)
 		}
 		p.Release.Steps = append(p.Release.Steps, step)
 	}
@@ -176,7 +176,7 @@ func (p *planner) changes(step *object.ReleaseStep, live *swarm.Service) []api.S
 		return p.jobChanges(step, live, changes)
 	case len(changes) == 0 && isPaused:
 		// Sending the spec again resumes the update. The updater takes no good task while new ones fail.
-		return []api.StackChange{{Field: "Update", From: "paused", To: "goes on"}}
+		return []api.StackChange{{Field: "Update", From: "paused", To: "resumed"}}
 	}
 	return changes
 }
@@ -184,11 +184,11 @@ func (p *planner) changes(step *object.ReleaseStep, live *swarm.Service) []api.S
 // warnOfUndoing names the changes by hand that a service loses by returning to the file.
 func (p *planner) warnOfUndoing(live *swarm.Service, spec *swarm.ServiceSpec) {
 	if undone := p.now.undoneBy(p.last, live, spec); len(undone) > 0 {
-		p.warn("service %s returns to the file, which undoes %s", spec.Name, and(undone))
+		p.warn("service %s is reset to match the Compose file, which undoes %s", spec.Name, and(undone))
 	}
 	filed := LastOfFile(p.now.upTo(p.last))
 	if filed != nil && p.now.hasOtherCode(filed, live) {
-		p.warn("service %s was changed in another way since release %d, and now becomes what the file says", spec.Name, filed.Number)
+		p.warn("service %s was changed by other commands since release %d, and is now reset to match the Compose file", spec.Name, filed.Number)
 	}
 }
 

@@ -44,11 +44,11 @@ func (p *planner) withPresentData(spec swarm.ServiceSpec) swarm.ServiceSpec {
 			// The copy into the volume has not finished, so the folder still has the newest data. Return to it.
 		case folderBecameVolume:
 			// The service has used the volume since the copy, so the folder is out of date. Keep the volume.
-			p.Notes = append(p.Notes, spec.Name+" keeps volume "+present.Source+" at "+present.Target+", which has taken the place of "+mounts[i].Source)
+			p.Notes = append(p.Notes, spec.Name+" keeps volume "+present.Source+" at "+present.Target+", which replaced "+mounts[i].Source)
 			mounts[i] = present
 			dropExclusions(&spec, &live.Spec)
 		case holdsData(present):
-			p.warn("service %s no longer mounts %s at %s: what it has written there stays behind", spec.Name, present.Source, present.Target)
+			p.warn("service %s no longer mounts %s at %s: the data that it wrote there is kept, but the service no longer sees it", spec.Name, present.Source, present.Target)
 		}
 	}
 	return spec
@@ -75,9 +75,9 @@ func (p *planner) withholdEarlierFiles(earlier, live *swarm.ServiceSpec) {
 		var text string
 		switch {
 		case isCopy && hasNewCode, isCopy && version != "" && version != p.now.copiedVersion(live.Name, present.Source), isSame && hasFirstVersion:
-			text = "volume " + present.Source + ". To run the earlier code, check it out and deploy it"
+			text = "volume " + present.Source + ". To run the older code, check it out and deploy it"
 		case wasBind && isSame && hasNewCode:
-			text = "its bind mounts. To run the earlier code, check it out on the node and deploy it"
+			text = "its bind mounts. To run the older code, check it out on the node and deploy it"
 		default:
 			continue
 		}

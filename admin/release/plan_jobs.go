@@ -56,7 +56,7 @@ func (p *planner) jobChanges(step *object.ReleaseStep, live *swarm.Service, chan
 		return nil
 	}
 	if isStopped {
-		p.warn("job %s is still running, and is stopped", step.Name)
+		p.warn("job %s is still running, and will be stopped", step.Name)
 	}
 	// Only the leader can update a job without running it. An earlier release shows that the swarm stores releases,
 	// and so that the leader sends this one.
@@ -88,7 +88,7 @@ func (p *planner) warnOfUnseenFiles() {
 		})
 		hasUntrackedFiles := i >= 0 && c.Labels[labelspec.JobInputs] == ""
 		if hasUntrackedFiles && isNeeded {
-			p.warn("job %s is unchanged, and does not run. If its files in %s have changed, run it with: skep service update --force %[1]s", job.Name, c.Mounts[i].Source)
+			p.warn("job %s is unchanged, and does not run. If its files in %s have changed, run it with 'skep service update --force %[1]s'", job.Name, c.Mounts[i].Source)
 		}
 	}
 }
@@ -120,9 +120,9 @@ func (p *planner) withoutRun(old *object.ReleaseStep) swarm.ServiceSpec {
 		return restored
 	}
 	if t := tallyOf(live, p.now.tasksOf(live), 0); !isJob && len(t.pending)+len(t.running) > 0 {
-		p.warn("service %s has not ended, so it runs once more as release %d had it", old.Name, p.want.BackTo.Number)
+		p.warn("service %s has not finished, so it runs again with its spec from release %d", old.Name, p.want.BackTo.Number)
 		return restored
 	}
-	p.Notes = append(p.Notes, old.Name+" has run and ended, and stays as it is")
+	p.Notes = append(p.Notes, old.Name+" has already run to completion, so it is not rolled back")
 	return live.Spec
 }

@@ -38,9 +38,9 @@ func TestPlan_TouchesOnlyWhatDiffers(t *testing.T) {
 		"a job that still runs": {harm: func(s *State) { s.setTasks("s_migrate", "failed", "running") }, steps: "keep db, keep migrate, keep a-web"},
 		"a change by hand": {
 			harm:  func(s *State) { s.put(specOf("db", "db:hotfix")) },
-			steps: "update db, keep migrate, keep a-web", warning: "s_db was changed in another way since release 1",
+			steps: "update db, keep migrate, keep a-web", warning: "s_db was changed by other commands since release 1",
 		},
-		"a service that the file lacks": {want: Wanted{Services: []swarm.ServiceSpec{db}}, steps: "leave a-web, leave migrate, keep db", warning: "s_a-web is not in the file"},
+		"a service that the file lacks": {want: Wanted{Services: []swarm.ServiceSpec{db}}, steps: "leave a-web, leave migrate, keep db", warning: "s_a-web is not in the Compose file"},
 		"prune":                         {want: Wanted{Services: []swarm.ServiceSpec{db}, Prune: true}, steps: "keep db, remove a-web, remove migrate"},
 		"a constraint that no node meets": {
 			want:  Wanted{Services: []swarm.ServiceSpec{specOf("db", "db:1", constraint("node.hostname==n9")), migrate, web}},

@@ -53,7 +53,7 @@ func (p *planner) withUpdateDefaults(spec swarm.ServiceSpec) swarm.ServiceSpec {
 		news = append(news, "starts each new task before it stops the old one")
 	}
 	if applied.RollBack && !before.RollBack {
-		news = append(news, "goes back if it fails")
+		news = append(news, "rolls back if it fails")
 	}
 	if len(news) > 0 {
 		has := " has several replicas behind a port"

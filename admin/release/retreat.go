@@ -25,7 +25,7 @@ func (s State) retreat(r *object.Release, statuses map[string]serviceStatus) (ha
 			continue
 		}
 		step.Task = status.culprit
-		r.Error = strings.TrimSpace(fmt.Sprintf("%s\nservice %s does not start in its old version, and returns to what it ran: %s", r.Error, name, status.state))
+		r.Error = strings.TrimSpace(fmt.Sprintf("%s\nservice %s does not start in its old version, so it returns to the version from before the rollback: %s", r.Error, name, status.state))
 		r.Since = s.newestTaskVersion()
 		hasSteps = true
 	}

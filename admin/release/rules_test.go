@@ -349,7 +349,7 @@ func TestRule9_AJobWhoseNodeHasDiedFailsAndRunsAgain(t *testing.T) {
 	now, r := stateOf(migrate), succeeded(1, migrate)
 	now.setTasks("s_migrate", "running")
 	now.Tasks[0].DesiredState = swarm.TaskStateShutdown
-	if got := now.statusOf(r, &r.Steps[0]); got.condition != failed || !strings.Contains(got.state, "was cut off") {
+	if got := now.statusOf(r, &r.Steps[0]); got.condition != failed || !strings.Contains(got.state, "was interrupted") {
 		t.Errorf("it is %+v", got)
 	}
 	if step := plan(r, now, migrate).Release.Steps[0]; !step.Changes() || step.Skips {

@@ -177,7 +177,7 @@ func recordStatuses(r *object.Release, statuses map[string]serviceStatus) {
 		step.Routine = status.condition < silent && !status.isHeldUp
 		if status.condition == silent {
 			// Many good programs take a while to answer. If this one never does, [end] says so.
-			step.State = fmt.Sprintf("is starting, and does not answer yet: %s. It has up to %s (deploy.update_config.monitor changes that)",
+			step.State = fmt.Sprintf("is starting, and does not respond yet: %s. It has up to %s (deploy.update_config.monitor changes that)",
 				status.awaits, minutesOrSeconds(ready.Limit(step.Spec)))
 		}
 	}
@@ -247,5 +247,5 @@ func badResponseWarning(service string, response object.Response) string {
 		what = "does not respond on its route"
 	default:
 	}
-	return fmt.Sprintf("service %s %s. See 'skep service logs %[1]s'. If that is expected, name a path that works with the label skep.http.check", service, what)
+	return fmt.Sprintf("service %s %s. See 'skep service logs %[1]s'. If that is expected, set the label skep.http.check to a path that works", service, what)
 }

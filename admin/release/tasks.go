@@ -119,7 +119,7 @@ func tallyOf(s *swarm.Service, tasks []Task, since uint64) (t tally) {
 			if task.JobIteration != nil || !hasSuccessor(tasks, task) {
 				t.completed = append(t.completed, task)
 			} else if isNew { // the swarm has restarted it, so it was meant to keep running
-				task.Status.Err = "its program ends with code 0"
+				task.Status.Err = "its process exits with code 0"
 				t.crashed = append(t.crashed, task)
 			}
 		case task.isCutOff() && !hasSuccessor(tasks, task):

@@ -68,7 +68,7 @@ func (p *Plan) compareBinds(in mounts.Input, onNode describers) {
 			where := fmt.Sprintf("service %s bind-mounts %s on node %s", m.Service.Name, m.NodePath, n.Name)
 			switch {
 			case errors.Is(err, apiclient.ErrNoRoute):
-				alert(in, "%s, and edits of %s are neither deployed nor detected until Skep is updated on the managers", where, m.Key)
+				alert(in, "%s, and changes to %s are neither deployed nor detected until Skep is updated on the managers", where, m.Key)
 			case err != nil:
 				p.withhold(fmt.Sprintf("changes to %s are not deployed, because %s, which cannot be compared: %v", m.Key, where, err),
 					fmt.Sprintf("Deploy again when %s responds. %s", n.Name, p.mounts.Remedy(in, m)))
@@ -101,8 +101,8 @@ func (p *Plan) compareTaken(ctx context.Context, in mounts.Input, onNode describ
 		}
 		if len(conflicts) > 0 {
 			p.withhold(fmt.Sprintf("changes to %s are not deployed, because tasks may have changed the same files on %s: %s", v.Key, v.From.Node.Name, folder.name(v.Key, conflicts)),
-				fmt.Sprintf("Before volume %s exists, make those files the same in %s and in %s on %s, or name them in .gitignore if they are data. "+
-					"Afterwards, deploy once with the node's version of those files, and then with your edits", v.Name, v.Key, v.From.Path, v.From.Node.Name))
+				fmt.Sprintf("Before volume %s exists, make those files the same in %s and in %s on %s, or list them in .gitignore if they are data. "+
+					"Afterwards, deploy once with the node's version of those files, and then with your changes", v.Name, v.Key, v.From.Path, v.From.Node.Name))
 			continue
 		}
 		v.firstEdits = edited
@@ -110,7 +110,7 @@ func (p *Plan) compareTaken(ctx context.Context, in mounts.Input, onNode describ
 		v.tracked = trackedIn(ctx, v.dir())
 		v.carryFirst(in, p.parts)
 		if len(edited) > 0 {
-			p.News = append(p.News, fmt.Sprintf("Volume %s also gets your edits: %s", v.Name, folder.name(v.Key, edited)))
+			p.News = append(p.News, fmt.Sprintf("Volume %s also gets your changes: %s", v.Name, folder.name(v.Key, edited)))
 		}
 	}
 	return nil
@@ -141,7 +141,7 @@ func findLeftBehind(in mounts.Input, paths []*mounts.Path, onNode describers) {
 				}
 			}
 			if len(others) > 0 {
-				alert(in, "%s no longer gets the files that only %s on %s has, and that stay there: %s", m.Service.Name, m.Earlier.Data, n.Name, filetree.Some(others))
+				alert(in, "%s no longer sees the files that exist only in %s on %s; they remain on that node: %s", m.Service.Name, m.Earlier.Data, n.Name, filetree.Some(others))
 			}
 		}
 	}

@@ -74,14 +74,14 @@ func (v *volume) measureFirstFiles(in mounts.Input) (err error) {
 	}
 	// A copy of an SQLite database without its write-ahead log would lack the latest transactions.
 	if log, _ := look(v.Source + "-wal"); v.File && log.HasFiles() && !log.Empty {
-		return fmt.Errorf("%s-wal has changes that %s lacks: open and close the database with sqlite3 first, or mount the folder that has both", v.Source, v.Key)
+		return fmt.Errorf("%s-wal has changes that are not in %s yet: open and close the database with sqlite3 first, or mount the directory that contains both files", v.Source, v.Key)
 	}
 	if file := v.size.openDatabase; file != "" { // it is no refusal, because a crash leaves that file too
-		in.Project.Alerts = append(in.Project.Alerts, fmt.Sprintf("%s belongs to a database that seems to run, so the copy of %s may be damaged: "+
-			"stop the database before the folder is copied", file, v.Key))
+		in.Project.Alerts = append(in.Project.Alerts, fmt.Sprintf("%s belongs to a database that seems to be running, so the copy of %s may be damaged: "+
+			"stop the database before the directory is copied", file, v.Key))
 	}
 	if travelsWhole := v.comparison == arrives && !v.partial; in.Swarm.Restricted && v.size.entries > 1 && !travelsWhole {
-		return fmt.Errorf("only an admin may copy %s to its volume, which the first deployment does", v.Key)
+		return fmt.Errorf("only an admin may copy %s to its volume: an admin must run the first deploy", v.Key)
 	}
 	return nil
 }

@@ -30,17 +30,17 @@ func (v *volume) report(ctx context.Context, in mounts.Input, ask asker) (withhe
 			return []string{fmt.Sprintf("changes to %s are not deployed, because it cannot be read: %v", v.Key, v.obstacle)}
 		}
 	case v.sent:
-		v.Edits = "your edits"
+		v.Edits = "your changes"
 		if change != nil {
 			v.Edits += describeEdits(*change)
 		}
 		if v.comparison == unknown && !in.Swarm.AllHave(filetree.MergeLevel) { // otherwise the release has the outcome
-			alert(in, "the edits of %s reach volume %s only if no task has written to it, and its node cannot be asked: %v", v.Key, v.Name, v.obstacle)
+			alert(in, "changes to %s are applied to volume %s only if no task has written to it, and its home node cannot be queried to check that: %v", v.Key, v.Name, v.obstacle)
 		}
 	case v.comparison == arrives:
 		// The services already carry this version, so no task is replaced, but the volume lacks it. A job of
 		// a failed release may have brought another version, or the tasks are yet to start.
-		alert(in, "volume %s gets the files of %s only when a task starts: if none does, run skep service update --force %s", v.Name, v.Key, in.Swarm.NameOf(first))
+		alert(in, "volume %s gets the files of %s only when a task starts: if none does, run 'skep service update --force %s'", v.Name, v.Key, in.Swarm.NameOf(first))
 	case v.comparison == conflicts && change != nil:
 		return []string{filetree.Withheld(v.Key, change.Conflicts)}
 	case v.comparison != unknown || v.here.version == "" || v.Carried[first].ID != v.here.version:
@@ -55,11 +55,11 @@ func (v *volume) remedy() string {
 	case v.comparison == conflicts && v.state.Change != nil:
 		return "you and the tasks have changed the same files of " + v.Key + ". " + filetree.ConflictAdvice
 	case v.comparison == tooLarge:
-		return "Name the data in " + v.Key + " in .gitignore, or put its code into an image"
+		return "List the data files of " + v.Key + " in .gitignore, or put its code into an image"
 	case v.comparison == notCompared:
-		return "Make " + v.Key + " readable, or name it in .gitignore if it is data"
+		return "Make " + v.Key + " readable, or list it in .gitignore if it is data"
 	}
-	return "Deploy again when the node of volume " + v.Name + " is up and runs this version of Skep"
+	return "Deploy again when the home node of volume " + v.Name + " is up and runs this version of Skep"
 }
 
 // warnOfOmissions names the edits that do not count. Ignored files are usually a laptop's own data, so that is only
@@ -69,33 +69,33 @@ func (v *volume) warnOfOmissions(in mounts.Input, change filetree.Change) {
 	case len(change.Stale) > 0 && !v.isIgnored():
 		alert(in, "%s", filetree.StaleWarning(v.Key, change.Stale))
 	case len(change.LeftOut) > 0:
-		in.Project.Warnings = append(in.Project.Warnings, fmt.Sprintf("tasks have written to volume %s, so the files of %s that .gitignore names are left out: %s", v.Name, v.Key, filetree.Some(change.LeftOut)))
+		in.Project.Warnings = append(in.Project.Warnings, fmt.Sprintf("tasks have written to volume %s, so the files of %s that match .gitignore are not uploaded: %s", v.Name, v.Key, filetree.Some(change.LeftOut)))
 	}
 }
 
-// describeEdits returns what follows "your edits".
+// describeEdits returns what follows "your changes".
 func describeEdits(change filetree.Change) (text string) {
 	if edited := slices.Concat(change.Place, change.Adopt); len(edited) > 0 {
 		text = ": " + filetree.Some(edited)
 	}
 	if len(change.Remove) > 0 {
-		text += "; they remove " + filetree.Some(change.Remove)
+		text += "; removed: " + filetree.Some(change.Remove)
 	}
 	return text
 }
 
 // unmerged returns a sentence if a folder that the home cannot merge seems to be edited.
 func (v *volume) unmerged(ctx context.Context, ask asker) []string {
-	why := "tasks may have written to its volume, whose node runs an earlier version"
+	why := "tasks may have written to its volume, whose home node runs an older version of Skep"
 	describe := func(files []filetree.File) ([]filetree.File, error) {
 		theirs, err := ask(ctx, v.Name, filetree.Question{Files: files})
 		return theirs.Files, err
 	}
 	switch v.comparison {
 	case tooLarge:
-		why = "it is too large to travel with the stack, even without the files that .gitignore names"
+		why = "it is too large to upload with the stack, even without the files that match .gitignore"
 	case unknown:
-		why = fmt.Sprintf("the node of its volume cannot be asked (%v)", v.obstacle)
+		why = fmt.Sprintf("the home node of its volume cannot be queried (%v)", v.obstacle)
 		describe = func([]filetree.File) ([]filetree.File, error) { return nil, nil }
 	default:
 	}
@@ -127,7 +127,7 @@ func (p *Plan) Missed(ctx context.Context) (warnings []string) {
 		}
 		now, err := homeAsker(p.client, p.swarm)(ctx, v.Name, filetree.Question{Version: v.here.version})
 		if err == nil && now.Given != v.here.version && !now.Unwritten() {
-			warnings = append(warnings, fmt.Sprintf("changes to %s were not deployed, because a task has written to volume %s meanwhile", v.Key, v.Name))
+			warnings = append(warnings, fmt.Sprintf("changes to %s were not deployed, because a task wrote to volume %s during the deploy", v.Key, v.Name))
 		}
 	}
 	return warnings

@@ -153,7 +153,7 @@ func (f filler) mustCopy(v *volume) bool {
 // upload copies the folder of this machine into its volume.
 func (f filler) upload(ctx context.Context, v *volume) error {
 	if f.specs == nil && !v.hasTasks() {
-		fmt.Fprintf(f.out.Err(), "Warning: volume %s is filled when a service with replicas mounts it: deploy the stack again then\n", v.Name)
+		fmt.Fprintf(f.out.Err(), "Warning: volume %s gets its files only when a service with at least one replica mounts it: deploy the stack again at that point\n", v.Name)
 		return nil
 	}
 	home, err := f.awaitHome(ctx, v)
@@ -194,11 +194,11 @@ func (f filler) awaitHome(ctx context.Context, v *volume) (string, error) {
 		}
 		switch {
 		case view.Error != "":
-			return "", fmt.Errorf("%s: see skep status", apiclient.Printable(view.Error))
+			return "", fmt.Errorf("%s: see 'skep status'", apiclient.Printable(view.Error))
 		case view.Home != "" && view.Origin == "" && view.HomeUp:
 			return view.Home, nil
 		case time.Now().After(deadline):
-			return "", fmt.Errorf("no node has it after %v: %s", patience, apiclient.Printable(f.whyWaiting(ctx, v)))
+			return "", fmt.Errorf("the volume is still not available on any node after %v: %s", patience, apiclient.Printable(f.whyWaiting(ctx, v)))
 		}
 		select {
 		case <-ctx.Done():
@@ -219,7 +219,7 @@ func (f filler) whyWaiting(ctx context.Context, v *volume) (why string) {
 			}
 		}
 	}
-	return cmp.Or(why, "see skep status")
+	return cmp.Or(why, "see 'skep status'")
 }
 
 // reader returns the archive as a tar. The caller closes it.

@@ -1,8 +1,10 @@
-// Package folders brings the files of a Compose project to a swarm, whose nodes cannot read the user's disk.
+// Package folders uploads the files that a Compose project mounts, such as ./conf or ./data. Under Docker Compose these
+// are bind mounts, but the nodes of a swarm cannot read the user's disk.
 //
-// It collects the facts from which package mounts decides what each mount becomes, and then does the work. Read-only
-// files "travel" with the stack: they are packed into secrets, and each node unpacks them for its tasks. A folder that
-// services write is copied to a volume, whose node is its "home", and later versions of it travel in the same way.
+// The package inspects the checkout and the nodes, lets package mounts decide what each mount becomes, and then does
+// the work. Read-only files are packed into secrets, and each node unpacks them for its tasks; the code says that such
+// files "travel" with the stack. A directory that services write to is copied to a swarm volume. Later changes to it
+// are also sent as secrets, and the volume's home node applies them when a task starts.
 //
 // [Prepare] only reads. [Plan.Send] is called before the release is submitted, and changes no service. In names,
 // "here" means the machine that runs the command.
@@ -61,7 +63,7 @@ type Plan struct {
 func Prepare(ctx context.Context, c client.APIClient, project Project) (*Plan, error) {
 	if project.Known == nil {
 		for _, source := range slices.Sorted(maps.Keys(project.Folders)) {
-			project.Warnings = append(project.Warnings, project.Folders[source].Place+": it has no effect: the server is not Skep, or runs an earlier version")
+			project.Warnings = append(project.Warnings, project.Folders[source].Place+": it has no effect: the server is not Skep, or runs an older version")
 		}
 		return &Plan{}, nil
 	}
@@ -104,7 +106,7 @@ func plan(ctx context.Context, in mounts.Input, ask asker, onNode describers) (_
 	}
 	for _, v := range p.volumes {
 		if err = v.carry(in, p.parts); err != nil {
-			return nil, fmt.Errorf("%s cannot travel with the stack: %w", v.Key, err)
+			return nil, fmt.Errorf("%s cannot be uploaded with the stack: %w", v.Key, err)
 		}
 		if err = v.measureFirstFiles(in); err != nil {
 			return nil, err
@@ -130,7 +132,7 @@ func plan(ctx context.Context, in mounts.Input, ask asker, onNode describers) (_
 	}
 	losses := mounts.Losses(in, p.mounts, func(volume string) mounts.Content { return ask.content(ctx, volume) })
 	if len(losses) > 0 && !in.AllowEmpty {
-		return nil, cmp.Or(refuseCopy(in, p.mounts), release.RefuseLosses(losses, "give --allow-empty"))
+		return nil, cmp.Or(refuseCopy(in, p.mounts), release.RefuseLosses(losses, "add --allow-empty"))
 	}
 	for _, loss := range losses {
 		alert(in, "%s. The data stays where it is", loss)

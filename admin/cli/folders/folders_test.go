@@ -148,21 +148,21 @@ func TestRule6_EditsArriveOrAreNamed(t *testing.T) {
 	}{
 		"unedited":                 {change: func(*world) {}},
 		"missing here":             {change: func(w *world) { _ = os.RemoveAll(w.dir + "/init") }},
-		"edited":                   {change: merges(filetree.Change{Place: one}), edited: true, restarts: true, want: "which gets your edits: 1.sql"},
+		"edited":                   {change: merges(filetree.Change{Place: one}), edited: true, restarts: true, want: "which gets your changes: 1.sql"},
 		"in conflict":              {change: merges(filetree.Change{Conflicts: one}), edited: true, want: "changes to ./init are not deployed, because tasks have changed the same files: 1.sql"},
-		"ignored":                  {change: merges(filetree.Change{LeftOut: one}), edited: true, want: ".gitignore names are left out: 1.sql"},
+		"ignored":                  {change: merges(filetree.Change{LeftOut: one}), edited: true, want: "match .gitignore are not uploaded: 1.sql"},
 		"ignored code":             {change: merges(filetree.Change{LeftOut: one, Stale: one}), edited: true, want: "stay as they were: 1.sql"},
-		"removed":                  {change: merges(filetree.Change{Remove: one}), edited: true, restarts: true, want: "they remove 1.sql"},
+		"removed":                  {change: merges(filetree.Change{Remove: one}), edited: true, restarts: true, want: "removed: 1.sql"},
 		"spared":                   {change: merges(filetree.Change{Spared: one}), edited: true, want: "because its tasks may need them: 1.sql"},
-		"1.1.0 merges":             {change: unguarded(filetree.Change{Place: one}), edited: true, restarts: true, want: "which gets your edits: 1.sql"},
-		"1.1.0 leaves vendor out":  {change: unguarded(filetree.Change{Place: one, LeftOut: library, Stale: library}), edited: true, want: "runs an earlier version: 1.sql"},
+		"1.1.0 merges":             {change: unguarded(filetree.Change{Place: one}), edited: true, restarts: true, want: "which gets your changes: 1.sql"},
+		"1.1.0 leaves vendor out":  {change: unguarded(filetree.Change{Place: one, LeftOut: library, Stale: library}), edited: true, want: "runs an older version of Skep: 1.sql"},
 		"1.1.0 removes an upload":  {change: unguarded(filetree.Change{Remove: []string{"a.jpg"}}), edited: true, want: "because its tasks may need them: a.jpg"},
-		"an earlier node":          {change: func(*world) {}, edited: true, restarts: true, want: "which gets your edits"},
-		"an earlier node, written": {change: func(w *world) { w.state.Version = "written" }, edited: true, want: "runs an earlier version: 1.sql"},
+		"an earlier node":          {change: func(*world) {}, edited: true, restarts: true, want: "which gets your changes"},
+		"an earlier node, written": {change: func(w *world) { w.state.Version = "written" }, edited: true, want: "runs an older version of Skep: 1.sql"},
 		"without a version":        {change: unversioned},
-		"no answer":                {change: func(w *world) { w.silent = errors.New("down") }, edited: true, restarts: true, want: "which gets your edits"},
+		"no answer":                {change: func(w *world) { w.silent = errors.New("down") }, edited: true, restarts: true, want: "which gets your changes"},
 		"no answer, no version":    {change: func(w *world) { unversioned(w); w.silent = errors.New("down") }, edited: true, want: "(down): 1.sql"},
-		"too large by now":         {change: func(w *world) { putHuge(t, w.dir+"/init/huge") }, edited: true, want: "too large to travel"},
+		"too large by now":         {change: func(w *world) { putHuge(t, w.dir+"/init/huge") }, edited: true, want: "too large to upload"},
 	} {
 		w := world{dir: newFolder(t)}.deployed(t, file)
 		tt.change(&w)
@@ -277,7 +277,7 @@ func TestFiles_AreTheSameWithAnotherUmask(t *testing.T) {
 }
 
 func TestPlan_RefusesADatabaseWithoutItsLog(t *testing.T) {
-	if got := (world{dir: newFolder(t)}).outcome(t, web("./open.db:/app.db")); !strings.Contains(got, "open.db-wal has changes that ./open.db lacks") {
+	if got := (world{dir: newFolder(t)}).outcome(t, web("./open.db:/app.db")); !strings.Contains(got, "open.db-wal has changes that are not in ./open.db yet") {
 		t.Error(got)
 	}
 }
@@ -384,7 +384,7 @@ func TestRule5_AFreshCloneDoesNotStripIgnoredFiles(t *testing.T) {
 	first, _, _ := w.plan(t, file)
 	w = w.deployed(t, file)
 	w.known.Decided.Mounts = first.Decisions
-	if w.dir = checkout(); !strings.Contains(w.outcome(t, file), "lacks: app.1.js, config.php, vendor.") {
+	if w.dir = checkout(); !strings.Contains(w.outcome(t, file), "in this checkout: app.1.js, config.php, vendor.") {
 		t.Errorf("a fresh clone: %s", w.outcome(t, file))
 	}
 	if w.dir = checkout("vendor/other", "config.php", "app.2.js"); strings.Contains(w.outcome(t, file), "refused") {

@@ -76,5 +76,5 @@ func (m move) begin(ctx context.Context, c client.APIClient, out command.Streams
 		fmt.Fprintln(out.Err(), apiclient.Printable(fmt.Sprintf("Warning: volume %s stays on %s, where its service may not run: %v", m.volume.Name, m.volume.Home, err)))
 		return
 	}
-	fmt.Fprintln(out.Out(), apiclient.Printable(fmt.Sprintf("Moving volume %s to %s, where its service is to run", m.volume.Name, m.to.Name)))
+	fmt.Fprintln(out.Out(), apiclient.Printable(fmt.Sprintf("Moving volume %s to %s, where its service will run", m.volume.Name, m.to.Name)))
 }

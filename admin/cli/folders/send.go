@@ -170,7 +170,7 @@ func createSubpath(ctx context.Context, c client.APIClient, m *mounts.Path) erro
 	// The volume has the newest data, and a task may have deleted these files on purpose, so the user must decide.
 	// After a copy from a node's folder there is no such error, because the tasks are already waiting.
 	if m.Here.HasFiles() && v.From == nil {
-		return fmt.Errorf("volume %s lacks it, and is not filled again: copy it there with skep volume cp %s %[1]s:%[3]s, or remove it here",
+		return fmt.Errorf("the path is missing from volume %s, and this deploy does not copy it: run 'skep volume cp %s %[1]s:%[3]s', or remove the path from this checkout",
 			v.Name, m.Key, path.Dir("/"+subpath))
 	}
 	content := archive{source: m.Source, top: subpath, skip: func(string, bool) bool { return true }}.reader()

@@ -127,7 +127,7 @@ func homeAsker(c client.APIClient, s *mounts.Swarm) asker {
 		}
 		err := apiclient.Post(ctx, c, apiclient.Query(api.VolumeComparePath, "volume", volume), q, &state)
 		if errors.Is(err, apiclient.ErrNoRoute) {
-			err = errors.New("it or the server runs an earlier version")
+			err = errors.New("the node or the server runs an older version of Skep")
 		}
 		return state, err
 	}
@@ -137,7 +137,7 @@ func homeAsker(c client.APIClient, s *mounts.Swarm) asker {
 func askAsOperator(ctx context.Context, c client.APIClient, s *mounts.Swarm, req api.FolderComparison) (state filetree.State, _ error) {
 	err := apiclient.Post(ctx, c, "/skep/stacks/"+url.PathEscape(s.Stack)+"/compare", req, &state)
 	if errors.Is(err, apiclient.ErrNoRoute) {
-		err = fmt.Errorf("that is for admins until Skep is updated on the managers: %w", err)
+		err = fmt.Errorf("only admins can do that until Skep is updated on the managers: %w", err)
 	}
 	return state, err
 }

@@ -57,7 +57,7 @@ func (v *volume) carryFirst(in mounts.Input, p parts) {
 
 // take has the node copy its folder into the volume, and then lets the volume's tasks start.
 func (f filler) take(ctx context.Context, v *volume) error {
-	fmt.Fprintln(f.out.Out(), apiclient.Printable(fmt.Sprintf("Copying %s on %s to volume %s, once the tasks that write to it have ended", v.From.Path, v.From.Node.Name, v.Name)))
+	fmt.Fprintln(f.out.Out(), apiclient.Printable(fmt.Sprintf("Copying %s on %s to volume %s, once the tasks that write to it have stopped", v.From.Path, v.From.Node.Name, v.Name)))
 	if err := f.awaitWriters(ctx, v); err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (f filler) take(ctx context.Context, v *volume) error {
 // applyFirstEdits writes the checkout's edits over a fresh copy of the node's folder, which itself keeps the former files.
 func (f filler) applyFirstEdits(ctx context.Context, v *volume, isCopied bool) error {
 	if len(v.firstEdits) > 0 && !isCopied { // the volume has other files than those that were compared
-		fmt.Fprintf(f.out.Err(), "Volume %s had data already, and has not got your edits: deploy again\n", v.Name)
+		fmt.Fprintf(f.out.Err(), "Volume %s already had data, so your changes were not applied: deploy again\n", v.Name)
 		return nil
 	}
 	if len(v.firstEdits) == 0 {
@@ -113,7 +113,7 @@ func (f filler) applyFirstEdits(ctx context.Context, v *volume, isCopied bool) e
 	defer content.Close()
 	_, err := apiclient.VolumeFiles{APIClient: f.client}.CopyToContainer(ctx, v.Name, client.CopyToContainerOptions{DestinationPath: "/", Content: content})
 	if err != nil {
-		return fmt.Errorf("copy the edits: %w", err)
+		return fmt.Errorf("copy your changes: %w", err)
 	}
 	return nil
 }

@@ -39,10 +39,10 @@ func packTrees(in mounts.Input, paths []*mounts.Path, p parts) error {
 			continue
 		}
 		if err := t.pack(m); err != nil {
-			return fmt.Errorf("%s cannot travel with the stack: %w", m.Key, err)
+			return fmt.Errorf("%s cannot be uploaded with the stack: %w", m.Key, err)
 		}
 		if m.Kept {
-			alert(in, "%s is missing or empty here, so %s keeps the files that it has. With --allow-empty it gets an empty folder", m.Key, m.Service.Name)
+			alert(in, "%s is missing or empty in this checkout, so %s keeps its current files. With --allow-empty it gets an empty directory", m.Key, m.Service.Name)
 		}
 		p.give(m.Service, m.Parts)
 	}
@@ -134,8 +134,8 @@ func (t treePacker) label(m *mounts.Path, sum string) {
 }
 
 func errTooLarge(m *mounts.Path, total totals) error {
-	return fmt.Errorf("service %s reads %s, but only %d MiB in %d entries can travel with it, or %d MiB when compressed. The largest are %s. "+
-		"Put them into the image, or have the folder copied to a volume with x-skep: {%s: {as: volume}}",
+	return fmt.Errorf("service %s reads %s, but only %d MiB in %d entries can be uploaded for one service, or %d MiB when compressed. The largest are %s. "+
+		"Put them into the image, or have the directory copied to a volume with x-skep: {%s: {as: volume}}",
 		m.Service.Name, total.describe(), filetree.MaxSize>>20, filetree.MaxEntries, filetree.MaxPacked>>20, total.listLargest(), m.Key)
 }
 

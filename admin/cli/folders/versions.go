@@ -216,7 +216,7 @@ func (v *volume) carry(in mounts.Input, p parts) (err error) {
 	}
 	for _, s := range updated {
 		if _, hadOne := v.Carried[s]; !hadOne && v.Filled && in.Swarm.RunsWith(s, v.Name) {
-			alert(in, "%s has had no version of %s so far, so a rollback to before this deployment keeps the new files", s.Name, v.Key)
+			alert(in, "service %s has no earlier version of %s on record, so a rollback of this deploy keeps the new files", s.Name, v.Key)
 		}
 		v.Carried[s] = mounts.Version{ID: v.here.version, Parts: names}
 		v.sent = true

@@ -29,7 +29,7 @@ func (p *prepared) consequences(running map[string]swarm.ServiceSpec) (list []st
 			access := rights.Labels(map[string]string{label: options[label]})
 			isNew := deployed != nil && deployed.Labels[label] != options[label]
 			if access != "" && isNew {
-				list = append(list, fmt.Sprintf("service %s gets access to the host that it has not had so far: %s (%s)", s.Name, access, label))
+				list = append(list, fmt.Sprintf("service %s gets access to the host that it did not have before: %s (%s)", s.Name, access, label))
 			}
 		}
 	}

@@ -29,7 +29,7 @@ func (d *deployer) buildAll(ctx context.Context, checkout mounts.Checkout, proje
 	deploy := buildspec.Deploy{ID: rand.Text(), Umask: folders.UmaskOf(checkout)}
 	for _, b := range project.Builds {
 		if !d.build {
-			advice = append(advice, b.Place+": the service gets "+b.Image+" as it is: --build builds it first")
+			advice = append(advice, b.Place+": the service uses the existing image "+b.Image+"; add --build to build it first")
 			continue
 		}
 		// This build may begin with an earlier one, whose name the deploy of another stack may have taken since.

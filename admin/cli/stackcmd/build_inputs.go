@@ -21,7 +21,7 @@ import (
 // an error.
 func parseInputs(secrets, contexts []string, warnings io.Writer) (inputs []buildspec.Input, err error) {
 	if len(secrets)+len(contexts) > buildspec.MaxInputs {
-		return nil, fmt.Errorf("a build takes at most %d secrets and named contexts", buildspec.MaxInputs)
+		return nil, fmt.Errorf("a build accepts at most %d secrets and named contexts", buildspec.MaxInputs)
 	}
 	for _, text := range secrets {
 		in, err := readSecret(text, warnings)
@@ -45,7 +45,7 @@ type secret struct{ id, variable, file string }
 
 // parseSecret reads the value of --secret. An ID alone is a variable if that is set, else a file.
 func parseSecret(text string) (secret, error) {
-	malformed := errors.New("want id=NAME,src=FILE or id=NAME,env=VARIABLE")
+	malformed := errors.New("expected id=NAME,src=FILE or id=NAME,env=VARIABLE")
 	fields, err := csv.NewReader(strings.NewReader(text)).Read()
 	if err != nil {
 		return secret{}, malformed
@@ -103,7 +103,7 @@ func (s secret) read(warnings io.Writer) ([]byte, error) {
 func openContext(text string) (in buildspec.Input, err error) {
 	name, value, _ := strings.Cut(text, "=")
 	if name == "" || value == "" {
-		return in, errors.New("want NAME=DIRECTORY, NAME=docker-image://IMAGE or NAME=URL")
+		return in, errors.New("expected NAME=DIRECTORY, NAME=docker-image://IMAGE or NAME=URL")
 	}
 	if in.Name, err = buildspec.ContextName(name); err != nil {
 		return in, fmt.Errorf("invalid name: %w", err)
@@ -117,9 +117,9 @@ func openContext(text string) (in buildspec.Input, err error) {
 	case scheme == "http", scheme == "https":
 		in.Kind, in.Data = buildspec.URLContext, strings.NewReader(value)
 	case scheme == "oci-layout":
-		err = errors.New("OCI layouts are not supported: load the image, and name it with docker-image://")
+		err = errors.New("OCI layouts are not supported: load the image, and refer to it with docker-image://")
 	default:
-		err = errors.New("want a directory, docker-image://IMAGE or the URL of a tar; clone a Git repository first")
+		err = errors.New("expected a directory, docker-image://IMAGE or the URL of a tar archive; to use a Git repository, clone it first")
 	}
 	return in, err
 }

@@ -52,9 +52,9 @@ func TestFlags_HaveTheFormsOfBuildx(t *testing.T) {
 		"id=a,env=NOT_SET":        "its variable is not set\nsecret a=;",
 		"id=a":                    "--secret: open a",
 		"id=large":                "larger than 512000 bytes",
-		"src=key":                 "want id=NAME",
-		"id=a,value=x":            "want id=NAME",
-		"":                        "want id=NAME",
+		"src=key":                 "expected id=NAME",
+		"id=a,value=x":            "expected id=NAME",
+		"":                        "expected id=NAME",
 	} {
 		if got := sent(t, []string{text}, nil); !strings.Contains(got, want) {
 			t.Errorf("--secret %s: got %q, want %q", text, got, want)
@@ -66,9 +66,9 @@ func TestFlags_HaveTheFormsOfBuildx(t *testing.T) {
 		"a=.":                                           "files a=TOKEN",
 		"a=key":                                         "is not a directory",
 		"a=oci-layout://x":                              "load the image",
-		"a=git@git.example:a.git":                       "clone a Git repository first",
+		"a=git@git.example:a.git":                       "to use a Git repository, clone it first",
 		"A=.":                                           "invalid name",
-		"a":                                             "want NAME=DIRECTORY",
+		"a":                                             "expected NAME=DIRECTORY",
 	} {
 		if got := sent(t, nil, []string{text}); !strings.Contains(got, want) {
 			t.Errorf("--build-context %s: got %.100q, want %q", text, got, want)

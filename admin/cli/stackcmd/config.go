@@ -21,7 +21,7 @@ func extendConfig(cmd *cobra.Command, docker command.Cli) {
 	var in input
 	var dir string
 	in.addFlags(cmd)
-	cmd.Flags().StringVar(&dir, "data-dir", "", "Write the data of secrets and configs that have no file to this folder")
+	cmd.Flags().StringVar(&dir, "data-dir", "", "Write the data of secrets and configs that have no file to this directory")
 	cmd.Use, cmd.Args = "config [OPTIONS] [STACK]", dockercli.RequiresMaxArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		o, err := in.options(cmd, docker.In(), strings.Join(args, ""))
@@ -50,7 +50,7 @@ func translated(ctx context.Context, docker command.Cli, o compose.Options, dir 
 	}
 	warn(docker, slices.Concat(p.Alerts, p.Warnings)...)
 	for _, b := range p.Builds {
-		warn(docker, b.Place+": the result only names the image "+b.Image+", which skep stack deploy --build builds")
+		warn(docker, b.Place+": the output only refers to the image "+b.Image+"; to build it, run 'skep stack deploy --build'")
 	}
 	if dir != "" {
 		err = writeInline(p, dir)
@@ -58,7 +58,7 @@ func translated(ctx context.Context, docker command.Cli, o compose.Options, dir 
 		err = eachPayload(p.Config, func(name string, payload *types.FileObjectConfig) error {
 			if _, inline := p.Inline[payload.File]; inline {
 				*payload = types.FileObjectConfig{Name: cmp.Or(payload.Name, p.Name+"_"+name), External: types.External{External: true}}
-				warn(docker, name+" has no file, so the result expects that "+payload.Name+" exists: --data-dir writes a file for it")
+				warn(docker, name+" has no file, so the output expects that "+payload.Name+" already exists; use --data-dir to write a file for it")
 			}
 			return nil
 		})

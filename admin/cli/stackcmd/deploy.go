@@ -34,14 +34,14 @@ type deployer struct {
 func extendDeploy(cmd *cobra.Command, docker command.Cli) {
 	d := &deployer{docker: docker, dockerRun: cmd.RunE, built: map[string]string{}, warned: map[string]bool{}}
 	d.addFlags(cmd)
-	cmd.Flags().BoolVar(&d.build, "build", false, "Build the images of services that have build (default true for a Compose project, false for a plain stack file)")
+	cmd.Flags().BoolVar(&d.build, "build", false, "Build the images of services that have a build section (default true for a Compose project, false for a plain stack file)")
 	cmd.Flags().BoolVar(&d.atomic, "atomic", false, "Deploy everything or nothing, and roll the stack back if the release fails; waits for the result unless --detach is given")
 	addStopJobs(cmd, &d.stopJobs)
 	cmd.RunE = d.run
 }
 
 func addStopJobs(cmd *cobra.Command, value *bool) {
-	cmd.Flags().BoolVar(value, "stop-jobs", false, "Stop a running migration halfway, instead of waiting for it")
+	cmd.Flags().BoolVar(value, "stop-jobs", false, "Interrupt a running migration job instead of waiting for it to finish")
 }
 
 func (d *deployer) run(cmd *cobra.Command, args []string) error {
@@ -178,7 +178,7 @@ func (d *deployer) deploy(cmd *cobra.Command, o compose.Options, p *prepared) er
 	if reply.Number == 0 && f.isSent {
 		d.finishUnstored(ctx, p, reply, file, fileErr)
 	} else if fileErr != nil && reply.Number != 0 {
-		d.warn("the release does not keep its file for the dashboard: " + fileErr.Error())
+		d.warn("the Compose file is not stored for the dashboard: " + fileErr.Error())
 	}
 	return followErr
 }
@@ -214,12 +214,12 @@ func (d *deployer) addImages(req *api.ReleaseRequest, p *prepared, login bool) e
 // finishUnstored does what a swarm does by itself for the releases that it stores.
 func (d *deployer) finishUnstored(ctx context.Context, p *prepared, reply api.ReleaseReply, file api.StackFile, unfit error) {
 	if err := p.folders.Tidy(ctx); err != nil {
-		d.warn("the swarm keeps files of earlier deployments: " + err.Error())
+		d.warn("cannot delete the files uploaded by earlier deploys: " + err.Error())
 	}
 	if reply.NotStored != "" {
 		fmt.Fprintln(d.docker.Err(), "The swarm keeps no history of this stack:", apiclient.Printable(reply.NotStored))
 	}
 	if err := keep(ctx, d.docker, p.Name, file, unfit); err != nil {
-		fmt.Fprintln(d.docker.Err(), "The stack is deployed, but does not keep its file for the dashboard:", apiclient.Printable(err.Error()))
+		fmt.Fprintln(d.docker.Err(), "The stack is deployed, but its Compose file is not stored for the dashboard:", apiclient.Printable(err.Error()))
 	}
 }

@@ -35,7 +35,7 @@ func diffCommand(docker command.Cli) *cobra.Command {
 			var plan api.StackPlan
 			err = apiclient.Post(cmd.Context(), docker.Client(), route(args[0], "plan"), req, &plan)
 			if errors.Is(err, apiclient.ErrNoRoute) {
-				return errors.New("the server cannot compare stacks: it is not a Skep node, or an older one")
+				return errors.New("the server cannot compare stacks: it is not a Skep node, or runs an older version")
 			}
 			if err != nil {
 				return err
@@ -49,7 +49,7 @@ func diffCommand(docker command.Cli) *cobra.Command {
 			printLines(docker.Out(), plan.Notes)
 			printSteps(docker.Out(), plan.Steps)
 			if in.hasBuilds {
-				fmt.Fprintln(docker.Out(), "The services with a build change, too, if their images do.")
+				fmt.Fprintln(docker.Out(), "Services with a build section also change if the build produces a new image.")
 			}
 			return nil
 		},
@@ -77,7 +77,7 @@ func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (r
 	}
 	in.hasBuilds = len(p.Builds) > 0
 	for _, b := range p.Builds {
-		p.Warnings = append(p.Warnings, b.Place+": nothing is built for the comparison, which takes "+b.Image+" as it is")
+		p.Warnings = append(p.Warnings, b.Place+": nothing is built for the comparison, which uses the existing image "+b.Image)
 	}
 	req, err = p.request()
 	return req, slices.Concat(p.Alerts, p.Warnings), err

@@ -76,7 +76,7 @@ func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 	case err != nil:
 		return err
 	case r.Outcome == object.Deploying:
-		fmt.Fprintf(f.docker.Err(), "The swarm goes on with release %d%s. skep stack history %s shows its result, and --detach=false waits for that.\n", r.Number, withheld(r), f.stack)
+		fmt.Fprintf(f.docker.Err(), "Release %d is deploying in the background%s. Check it with 'skep stack history %s', or deploy with --detach=false to wait for it.\n", r.Number, withheld(r), f.stack)
 		return nil
 	case f.detach && f.isSent && r.Outcome != object.Succeeded: // the exit code must not depend on how soon the outcome is known
 		f.warn(fmt.Sprintf("release %d has not succeeded: %s", r.Number, r.Error))
@@ -96,7 +96,7 @@ func (f *follower) follow(ctx context.Context, reply api.ReleaseReply) error {
 	case r.Outcome == object.Failed && goesBack:
 		return f.followRollback(ctx, r, err)
 	case r.Outcome == object.Failed && history.Previous != 0:
-		return fmt.Errorf("%w\nTo return to release %d, type: skep stack rollback %s", err, history.Previous, f.stack)
+		return fmt.Errorf("%w\nTo return to release %d, run: skep stack rollback %s", err, history.Previous, f.stack)
 	}
 	return err
 }
@@ -169,7 +169,7 @@ func (f *follower) carryOut(ctx context.Context, r *object.Release) error {
 func (f *follower) await(ctx context.Context, number uint64) (r api.Release, history api.History, err error) {
 	for {
 		if history, err = f.next(ctx, history.Version); err != nil {
-			return r, history, fmt.Errorf("the swarm goes on with release %d, and skep stack history %s shows its result: %w", number, f.stack, err)
+			return r, history, fmt.Errorf("cannot follow release %d, which continues in the background (check it with 'skep stack history %s'): %w", number, f.stack, err)
 		}
 		i := slices.IndexFunc(history.Releases, func(r api.Release) bool { return r.Number == number })
 		if i < 0 {
@@ -230,7 +230,7 @@ func (f *follower) followRollback(ctx context.Context, failed api.Release, failu
 			// The leader could not roll back: it has cleared Atomic, and appended the reason to Error.
 			return fmt.Errorf("%w%s", failure, printableLines(strings.TrimPrefix(last.Error, failed.Error)))
 		case last.Origin == 0: // the newer release is not a rollback
-			return fmt.Errorf("%w\nIt is not rolled back, because release %d has taken its place", failure, last.Number)
+			return fmt.Errorf("%w\nIt is not rolled back, because release %d has superseded it", failure, last.Number)
 		default:
 			fmt.Fprintf(f.docker.Out(), "\nRelease %d has failed. %s\n", failed.Number, goingBack(f.stack, last.Origin))
 			f.warn(last.Warnings...)
@@ -258,7 +258,7 @@ func (f *follower) show(r api.Release) error {
 		retreats := r.Outcome == object.Deploying && s.Fails
 		switch {
 		case retreats && !before.Fails:
-			fmt.Fprintf(f.docker.Out(), "The old version does not start, so service %s returns to what it ran\n", s.Name)
+			fmt.Fprintf(f.docker.Out(), "The old version does not start, so service %s returns to the version from before the rollback\n", s.Name)
 		case s.Sent && !before.Sent && s.Action != object.StepKeep && !retreats:
 			fmt.Fprintln(f.docker.Out(), f.sentLine(s))
 		}

@@ -66,7 +66,7 @@ func historyOf(ctx context.Context, docker command.Cli, stack string, number uin
 	}
 	history.Releases = slices.DeleteFunc(history.Releases, func(r api.Release) bool { return number != 0 && r.Number != number })
 	if len(history.Releases) == 0 {
-		return history, fmt.Errorf("stack %s has no release %d: skep stack history %[1]s shows those that it keeps", stack, number)
+		return history, fmt.Errorf("stack %s has no release %d: run 'skep stack history %[1]s' to list its releases", stack, number)
 	}
 	return history, nil
 }
@@ -103,10 +103,10 @@ func printHistory(w io.Writer, stack string, history api.History, now time.Time)
 		}
 	}
 	if len(lost) > 0 {
-		fmt.Fprintf(w, "\nNo rollback can return to release %s: an image is gone or out of reach.\n", strings.Join(lost, ", "))
+		fmt.Fprintf(w, "\nCannot roll back to release %s: an image was deleted or is unreachable.\n", strings.Join(lost, ", "))
 	}
 	if history.Previous != 0 && !slices.Contains(lost, fmt.Sprint(history.Previous)) {
-		fmt.Fprintf(w, "\nskep stack rollback %s returns to release %d.\n", stack, history.Previous)
+		fmt.Fprintf(w, "\nTo return to release %d, run 'skep stack rollback %s'.\n", history.Previous, stack)
 	}
 	return nil
 }
@@ -172,7 +172,7 @@ func printRelease(w io.Writer, r api.Release) error {
 	}
 	printLines(w, r.Withheld)
 	if r.Lost != "" {
-		fmt.Fprintln(w, "No rollback can return to it:", apiclient.Printable(r.Lost))
+		fmt.Fprintln(w, "Cannot roll back to this release:", apiclient.Printable(r.Lost))
 	}
 	if r.Error != "" {
 		fmt.Fprintln(w, printableLines(r.Error))

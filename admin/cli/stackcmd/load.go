@@ -25,7 +25,7 @@ const (
 	stdinName = "standard input"
 )
 
-var errNoFile = errors.New("specify a Compose file (with --compose-file): this folder has no compose.yaml")
+var errNoFile = errors.New("specify a Compose file (with --compose-file): this directory has no compose.yaml")
 
 // input has the flags that say what to read, beside docker's own for the files.
 type input struct {
@@ -36,10 +36,10 @@ type input struct {
 }
 
 func (in *input) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&in.envFiles, "env-file", nil, "File with variables, instead of .env")
+	cmd.Flags().StringArrayVar(&in.envFiles, "env-file", nil, "Read variables from this file instead of .env")
 	cmd.Flags().StringArrayVar(&in.profiles, "profile", nil, "Include the services of a profile")
 	if cmd.Name() != "config" { // which looks at no mounts
-		cmd.Flags().BoolVar(&in.allowEmpty, "allow-empty", false, "Let a service start without the data that it has now")
+		cmd.Flags().BoolVar(&in.allowEmpty, "allow-empty", false, "Deploy even if a service would start without its current data, files or settings")
 	}
 }
 

@@ -48,10 +48,10 @@ func logsCommand(docker command.Cli) *cobra.Command {
 			return readLogs(ctx, c, services, o, linePrinter(ctx, docker, lineFormat{withTimes: withTimes}))
 		},
 	}
-	cmd.Flags().BoolVarP(&o.Follow, "follow", "f", false, "Follow the logs of the services that the stack has now, and show lines as they come")
-	cmd.Flags().StringVar(&o.Since, "since", "", "Show the logs since a time, such as 24h or 2026-01-02T13:00:00Z, with those of ended tasks")
+	cmd.Flags().BoolVarP(&o.Follow, "follow", "f", false, "Follow the log output of the stack's current services")
+	cmd.Flags().StringVar(&o.Since, "since", "", "Show the logs since a time, such as 24h or 2026-01-02T13:00:00Z, including those of stopped tasks")
 	cmd.Flags().StringVar(&o.Until, "until", "", "Show the logs up to a time")
-	cmd.Flags().StringVarP(&o.Tail, "tail", "n", "all", "How many of the last lines of each task to show")
+	cmd.Flags().StringVarP(&o.Tail, "tail", "n", "all", "Number of lines to show from the end of each task's log")
 	cmd.Flags().BoolVarP(&withTimes, "timestamps", "t", false, "Show the time of each line")
 	return cmd
 }
@@ -109,7 +109,7 @@ func servicesOf(ctx context.Context, c client.APIClient, name string, only []str
 	case err != nil:
 		return nil, err
 	case len(list.Items) == 0:
-		return nil, fmt.Errorf("there is no stack %s: skep stack ls lists them", name)
+		return nil, fmt.Errorf("there is no stack %s: run 'skep stack ls' to list the stacks", name)
 	case len(only) == 0:
 		return list.Items, nil
 	}
@@ -117,7 +117,7 @@ func servicesOf(ctx context.Context, c client.APIClient, name string, only []str
 	for _, want := range only {
 		i := slices.IndexFunc(list.Items, func(s swarm.Service) bool { return s.Spec.Name == want || s.Spec.Name == name+"_"+want })
 		if i < 0 {
-			return nil, fmt.Errorf("stack %s has no service %s: skep stack services %[1]s lists them", name, want)
+			return nil, fmt.Errorf("stack %s has no service %s: run 'skep stack services %[1]s' to list its services", name, want)
 		}
 		chosen = append(chosen, list.Items[i])
 	}

@@ -84,7 +84,7 @@ func (s target) deployPreview(ctx context.Context, stack string, req api.StackRe
 	case err != nil:
 		return reply, err
 	case len(plan.Steps) == 0:
-		return reply, errors.New("the request lacks files that the Compose file refers to")
+		return reply, errors.New("the request is missing files that the Compose file refers to")
 	case req.Digest != plan.Digest:
 		return reply, errors.New("nothing is deployed: the stack has changed since the preview")
 	}
@@ -111,7 +111,7 @@ func (s target) deployPreview(ctx context.Context, stack string, req api.StackRe
 	reply.Run = nil // it contains registry logins, which must not reach the page
 	reply.Warnings = append(reply.Warnings, reply.Notes...)
 	if err := keep(ctx, s.docker, stack, api.StackFile{Compose: req.Compose, Variables: req.Variables}, nil); err != nil {
-		reply.Warnings = append(reply.Warnings, "the stack does not keep its file: "+err.Error())
+		reply.Warnings = append(reply.Warnings, "the Compose file is not stored with the stack: "+err.Error())
 	}
 	return reply, nil
 }

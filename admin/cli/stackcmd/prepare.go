@@ -83,7 +83,7 @@ func (s target) load(ctx context.Context, o compose.Options, lookup imageLookup)
 		return project, known, err
 	}
 	if len(project.KeepImages) > 0 && s.levels.Highest == api.ReleaseLevel { // which plans releases itself, without that list
-		project.Alerts = append(project.Alerts, "pull_policy has no effect until Skep is updated on the managers: --resolve-image=changed keeps all images")
+		project.Alerts = append(project.Alerts, "pull_policy has no effect until Skep is updated on the managers; to keep all current images, use --resolve-image=changed")
 	}
 	if project.Specification && s.runsAsCompose() {
 		keepExecutable(&project, known.Services)

@@ -24,7 +24,7 @@ func rollbackCommand(docker command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rollback [OPTIONS] STACK [RELEASE]",
 		Short: "Return a stack to an earlier release",
-		Long: "Return all services of a stack to an earlier release, by default to the last good one before the present.\n" +
+		Long: "Return all services of a stack to an earlier release, by default to the last good one before the current one.\n" +
 			"Data, scaling, maintenance pages and updated secrets stay as they are, and no job runs again.",
 		Args:                  dockercli.RequiresRangeArgs(1, 2),
 		DisableFlagsInUseLine: true,
@@ -46,7 +46,7 @@ func rollbackCommand(docker command.Cli) *cobra.Command {
 	}
 	cmd.Flags().BoolVarP(&f.detach, "detach", "d", false, "Exit without waiting for the result")
 	cmd.Flags().BoolVarP(&f.quiet, "quiet", "q", false, "Suppress progress output")
-	cmd.Flags().BoolVar(&request.SwitchVolumes, "switch-volumes", false, "Let a service return to the volume that it had in that release, which has older data")
+	cmd.Flags().BoolVar(&request.SwitchVolumes, "switch-volumes", false, "Allow a service to switch back to the volume that it used in that release, which has older data")
 	addStopJobs(cmd, &request.StopJobs)
 	return cmd
 }
@@ -77,7 +77,7 @@ func releaseNumber(args []string) (uint64, error) {
 	}
 	number, err := strconv.ParseUint(args[1], 10, 64)
 	if err != nil || number == 0 {
-		return 0, fmt.Errorf("%q is not a release: want a number from skep stack history %s", args[1], args[0])
+		return 0, fmt.Errorf("%q is not a release number: run 'skep stack history %s' to list the releases", args[1], args[0])
 	}
 	return number, nil
 }
@@ -85,7 +85,7 @@ func releaseNumber(args []string) (uint64, error) {
 // orNoReleases replaces the error for an unknown route with one that tells the user what to do.
 func orNoReleases(err error) error {
 	if errors.Is(err, apiclient.ErrNoRoute) {
-		return errors.New("the server keeps no releases: it is not a Skep node, or an older one. skep service rollback takes one service back")
+		return errors.New("the server keeps no releases: it is not a Skep node, or runs an older version. To roll back a single service, run 'skep service rollback'")
 	}
 	return err
 }

@@ -44,8 +44,8 @@ func runCommand(docker command.Cli) *cobra.Command {
 		Use:   "run [OPTIONS] STACK SERVICE [COMMAND] [ARG...]",
 		Short: "Run one command in a new container of a stack's service",
 		Long: "Run one command in a new container with the image, variables, secrets and networks of a service.\n" +
-			"The container gets none of the service's traffic, and is removed when the command ends.\n" +
-			"A service of an inactive profile is read from the Compose file, and built if it has build.",
+			"The container gets none of the service's traffic, and is removed when the command exits.\n" +
+			"A service of an inactive profile is read from the Compose file, and built if it has a build section.",
 		Args:                  dockercli.RequiresMinArgs(2),
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -88,12 +88,12 @@ func runCommand(docker command.Cli) *cobra.Command {
 	flags.StringArrayVarP(&env, "env", "e", nil, "Set environment variables")
 	flags.StringVarP(&req.User, "user", "u", "", "Run as this user (name or UID[:GID])")
 	flags.StringVarP(&req.Dir, "workdir", "w", "", "Working directory inside the container")
-	flags.BoolVarP(&interactive, "interactive", "i", true, "Pass the standard input on")
-	flags.BoolVarP(&req.TTY, "tty", "t", false, "Allocate a terminal (default: if input and output are one)")
-	flags.BoolVarP(&noTTY, "no-tty", "T", false, "Allocate no terminal")
-	flags.BoolVar(&req.Write, "write", false, "Let the command write to the service's volumes, even while the service does")
+	flags.BoolVarP(&interactive, "interactive", "i", true, "Pass standard input to the command")
+	flags.BoolVarP(&req.TTY, "tty", "t", false, "Allocate a terminal (default true if standard input and output are terminals)")
+	flags.BoolVarP(&noTTY, "no-tty", "T", false, "Do not allocate a terminal")
+	flags.BoolVar(&req.Write, "write", false, "Let the command write to the service's volumes, even while the service writes to them")
 	flags.BoolVar(&withInit, "init", true, "Run an init that forwards signals, unless the service says otherwise")
-	flags.BoolVar(&remove, "rm", true, "Remove the container when the command ends, which always happens")
+	flags.BoolVar(&remove, "rm", true, "Remove the container when the command exits (cannot be turned off)")
 	inactive.addFlags(cmd)
 	return cmd
 }
@@ -118,7 +118,7 @@ func withValues(variables []string) (all []string) {
 func runOnce(ctx context.Context, docker command.Cli, path string, req api.RunRequest, interactive bool) (int, error) {
 	conn, in, err := apiclient.Upgrade(ctx, docker.Client(), path, req)
 	if errors.Is(err, apiclient.ErrNoRoute) {
-		return 0, errors.New("the server cannot run commands of stacks: it is not a Skep node, or an older one. skep exec runs one in a task of the service")
+		return 0, errors.New("the server does not support 'skep stack run': it is not a Skep node, or runs an older version. Use 'skep exec' to run the command in a task of the service")
 	}
 	if err != nil {
 		return 0, err
@@ -140,7 +140,7 @@ func runOnce(ctx context.Context, docker command.Cli, path string, req api.RunRe
 		_ = conn.SetReadDeadline(time.Now().Add(api.RunSilence)) // fails over ssh, which has no deadlines
 		kind, data, receiveErr := stream.Receive()
 		if receiveErr != nil {
-			return 0, fmt.Errorf("the connection to the manager broke off, so the swarm stops the command: %w", receiveErr)
+			return 0, fmt.Errorf("the connection to the manager was lost, so the swarm stops the command: %w", receiveErr)
 		}
 		if kind == api.RunEnd {
 			return api.ExitCodeOf(data)

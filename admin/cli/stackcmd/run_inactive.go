@@ -27,8 +27,8 @@ type inactiveService struct {
 
 func (i *inactiveService) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringSliceP(filesFlag, "c", nil, "Path to a Compose file, for a service that is not deployed")
-	cmd.Flags().StringArrayVar(&i.in.envFiles, "env-file", nil, "File with the variables of that file, instead of .env")
-	cmd.Flags().BoolVar(&i.login, "with-registry-auth", false, "Send the registry's login for a service that is not deployed")
+	cmd.Flags().StringArrayVar(&i.in.envFiles, "env-file", nil, "Read the Compose file's variables from this file instead of .env")
+	cmd.Flags().BoolVar(&i.login, "with-registry-auth", false, "Send registry authentication details for a service that is not deployed")
 }
 
 // complete adds the task of a service to a request. It returns notFound if the files here lack the service too.
@@ -48,7 +48,7 @@ func (i *inactiveService) complete(cmd *cobra.Command, docker command.Cli, stack
 	case s.levels.Highest < api.DecisionsLevel:
 		return fmt.Errorf("%w. To run a service of an inactive profile, update Skep on the managers", notFound)
 	case project.Decided().ReadAs != known.Decided.ReadAs:
-		return fmt.Errorf("stack %s is a Swarm stack file: name that file with -c, and leave --env-file out", stack)
+		return fmt.Errorf("stack %s was deployed from a Swarm stack file: specify that file with -c, and omit --env-file", stack)
 	}
 	o.Activate = service
 	p, err := s.prepare(ctx, o, skipImages)
@@ -67,7 +67,7 @@ func (i *inactiveService) send(ctx context.Context, docker command.Cli, p *prepa
 		return err
 	}
 	if p.folders.Pending() {
-		return errors.New("the file moves data of the stack: deploy it first")
+		return errors.New("the Compose file has changes that copy or move the stack's data: run 'skep stack deploy' first")
 	}
 	all := converted.objects
 	spec := all.Services[slices.IndexFunc(all.Services, func(s swarm.ServiceSpec) bool { return s.Name == name })]

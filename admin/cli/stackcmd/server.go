@@ -67,7 +67,7 @@ func (s target) takesWholeRelease() bool { return s.levels.Highest >= api.Decisi
 func (s target) checkAtomic(atomic bool) error {
 	isBehind := func(n object.NodeFormat) bool { return n.Role == swarm.NodeRoleManager && n.Level < api.ReleaseLevel }
 	if atomic && (s.levels.Highest < api.ReleaseLevel || slices.ContainsFunc(s.levels.Nodes, isBehind)) {
-		return fmt.Errorf("--atomic needs managers that store releases (format level %d): update Skep on them, or leave the option out", api.ReleaseLevel)
+		return fmt.Errorf("--atomic needs managers that store releases (format level %d): update Skep on them, or omit the option", api.ReleaseLevel)
 	}
 	return nil
 }

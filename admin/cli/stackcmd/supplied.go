@@ -45,7 +45,7 @@ func (p *prepared) checkSupplied(ctx context.Context, running map[string]swarm.S
 	inheritSupplied(&p.Project, supplied, isMissing)
 	losses := gap.losses(supplied, p.OptionalEnvFiles, isMissing)
 	if len(losses) > 0 && !p.server.allowEmpty {
-		return fmt.Errorf("nothing is deployed, because %s. Copy the file into this checkout, provide its settings in another way, or give --allow-empty",
+		return fmt.Errorf("nothing is deployed, because %s. Copy the file into this checkout, provide its settings in another way, or add --allow-empty",
 			apiclient.Printable(strings.Join(losses, "; ")))
 	}
 	p.Alerts = append(p.Alerts, losses...)
@@ -119,7 +119,7 @@ func (g gap) losses(supplied map[string][]string, optional []string, isMissing f
 			effects = append(effects, "the backups of volume "+strings.Join(g.volumes, ", ")+" would stop")
 		}
 		if len(effects) > 0 && isMissing(file) {
-			losses = append(losses, "this checkout lacks "+file+", which an earlier deploy read: "+strings.Join(effects, ", and "))
+			losses = append(losses, "this checkout is missing "+file+", which an earlier deploy read: "+strings.Join(effects, ", and "))
 		}
 	}
 	return losses

@@ -58,7 +58,7 @@ func (a *API) compareVolume(ctx context.Context, s *store.Snapshot, stack string
 	v := volumes.Named(s, req.Volume)
 	isFolder := v != nil && (v.Labels[labelspec.Folder] != "" || v.Labels[labelspec.File] != "")
 	if !isFolder || v.Labels[api.StackLabel] != stack {
-		return state, errkind.Errorf(errdefs.ErrPermissionDenied, "volume %.200s is no folder of stack %.200s, so only an admin may compare it", req.Volume, stack)
+		return state, errkind.Errorf(errdefs.ErrPermissionDenied, "volume %.200s does not hold a project directory of stack %.200s, so only an admin may compare it", req.Volume, stack)
 	}
 	if req.Record || !req.Since.IsZero() {
 		return state, errkind.Errorf(errdefs.ErrPermissionDenied, "only an admin may record the version of a volume")

@@ -48,7 +48,7 @@ func (a *API) showFile(w http.ResponseWriter, r *http.Request) error {
 	}
 	file.Missing, file.Supplied = object.SplitSupplied(file.Missing)
 	if role < admin.Admin && hasSecretData(file.Compose) {
-		file = api.StackFile{NotKept: "it has the content of a secret, so only admins see it", Supplied: file.Supplied}
+		file = api.StackFile{NotKept: "it contains the value of a secret, so only admins can see it", Supplied: file.Supplied}
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, file)
 }
@@ -91,7 +91,7 @@ func (a *API) keepFile(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if sent.Compose == "" {
-		return httpapi.Invalid("Compose is empty: want the text of the stack's file")
+		return httpapi.Invalid("Compose is empty: expected the text of the stack's Compose file")
 	}
 	name := r.PathValue("name")
 	admin.NameObject(r.Context(), name)
@@ -131,7 +131,7 @@ func whyNotReplaced(s *store.Snapshot, name string, role admin.Role) string {
 	kept := swarmstate.StackVariables(s, name)
 	hasAdminsValues := kept != nil && kept.AdminOnly
 	if role < admin.Admin && (hasAdminsValues || hostaccess.IsAdminsStack(s, name)) {
-		return "the stack has access to the host or an admin's variables, so only admins replace its file"
+		return "the stack has access to the host or an admin's variables, so only admins can replace its Compose file"
 	}
 	return ""
 }
@@ -157,7 +157,7 @@ func whyNotKept(s *store.Snapshot, text string) string {
 
 func tooLong(text string) string {
 	if len(text) > api.MaxStackFile {
-		return fmt.Sprintf("it has more than %d KiB", api.MaxStackFile>>10)
+		return fmt.Sprintf("it is larger than %d KiB", api.MaxStackFile>>10)
 	}
 	return ""
 }
@@ -168,6 +168,6 @@ func levelTooLow(s *store.Snapshot, what string, o object.Object) string {
 	if has >= needs {
 		return ""
 	}
-	return fmt.Sprintf("%s need format level %d, and the swarm has level %d. The level rises when all managers have run this version for a week, "+
-		"or at once with \"skep swarm level --raise\", after which you cannot downgrade", what, needs, has)
+	return fmt.Sprintf("storing %s needs format level %d, and the swarm has level %d. The level rises when all managers have run this version for a week, "+
+		"or immediately with 'skep swarm level --raise', after which you cannot downgrade", what, needs, has)
 }

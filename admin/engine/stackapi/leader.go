@@ -118,7 +118,7 @@ func (a *API) work(ctx context.Context, s store.Proposer, r *object.Release) {
 	}
 	wasStopped := ctx.Err() != nil || errors.Is(err, errOver)
 	if err != nil && !wasStopped {
-		a.State.Logger.WarnContext(ctx, "interrupted a release", "stack", r.Stack, "release", r.Number, "err", err)
+		a.State.Logger.WarnContext(ctx, "release interrupted by an error; retrying", "stack", r.Stack, "release", r.Number, "err", err)
 		_ = pace.Pause(ctx, retryPause) // the loop notices the end of ctx
 	}
 }

@@ -32,10 +32,10 @@ func progressOf(s *store.Snapshot, stack string) string {
 }
 
 // errOvertaken is the cause of a refusal that a new plan may not meet.
-var errOvertaken = errkind.Errorf(errdefs.ErrConflict, "came first")
+var errOvertaken = errkind.Errorf(errdefs.ErrConflict, "changed the stack first")
 
 func overtaken(stack string) error {
-	return fmt.Errorf("another release of stack %s %w: look at skep stack history %[1]s, and try again", stack, errOvertaken)
+	return fmt.Errorf("another release of stack %s %w: check 'skep stack history %[1]s', and try again", stack, errOvertaken)
 }
 
 // maxPlans limits how often a deploy or a rollback is planned while others overtake it.

@@ -80,7 +80,7 @@ func (a *API) planRollback(ctx context.Context, stack string, req api.RollbackRe
 	reply, err = a.record(ctx, plan, nil)
 	reply.To = target.Number
 	if target.Outcome != object.Succeeded {
-		reply.Warnings = append(reply.Warnings, fmt.Sprintf("release %d has never been seen to work: its outcome is %q", target.Number, target.Outcome))
+		reply.Warnings = append(reply.Warnings, fmt.Sprintf("release %d is not known to work: its outcome is %q", target.Number, target.Outcome))
 	}
 	return reply, err
 }
@@ -98,7 +98,7 @@ func (a *API) refuseSwitches(ctx context.Context, plan swarmapi.CheckedPlan, tar
 		return nil
 	}
 	return errkind.Errorf(errdefs.ErrFailedPrecondition, "nothing is rolled back: %s, which is missing everything written since. "+
-		"To keep the current data, deploy the earlier code with the current volumes. To use the old data, run 'skep stack rollback --switch-volumes %s %d'",
+		"To keep the current data, deploy the older code with the current volumes. To use the old data, run 'skep stack rollback --switch-volumes %s %d'",
 		strings.Join(switches, ", and "), stack, target)
 }
 
@@ -119,7 +119,7 @@ func targetOf(s *store.Snapshot, stack string, req api.RollbackRequest) (*object
 	history := s.History(stack)
 	if len(history) == 0 {
 		why := cmp.Or(whyNotStored(s), api.NoReleases)
-		return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %.200s has no releases: %s. skep service rollback takes one service back", stack, why)
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %.200s has no releases: %s. To roll back a single service, run 'skep service rollback'", stack, why)
 	}
 	if req.From != 0 && req.From != history[len(history)-1].Number {
 		return nil, overtaken(stack)
@@ -127,20 +127,20 @@ func targetOf(s *store.Snapshot, stack string, req api.RollbackRequest) (*object
 	if req.To == 0 {
 		if previous, doubt := release.RollbackTarget(swarmstate.Stack(s, stack)); previous != nil {
 			if doubt != "" {
-				return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "nothing is rolled back, because %s. Name a release: skep stack rollback %s RELEASE", doubt, stack)
+				return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "nothing is rolled back, because %s. Specify a release with 'skep stack rollback %s RELEASE'", doubt, stack)
 			}
 			return previous, nil
 		}
 		why := "has no earlier release that worked"
 		if last := history[len(history)-1]; last.Origin != 0 && last.Outcome == object.Succeeded {
-			why = fmt.Sprintf("is already as in release %d, and keeps no earlier one that worked", last.Origin)
+			why = fmt.Sprintf("is already rolled back to release %d, and its history has no earlier release that worked", last.Origin)
 		}
-		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "stack %s %s: skep stack history %[1]s shows those that you can name", stack, why)
+		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "stack %s %s: run 'skep stack history %[1]s' to list the releases that you can specify", stack, why)
 	}
 	if r, ok := s.Releases.Get(object.ReleaseID(stack, req.To)); ok {
 		return r, nil
 	}
-	return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %s has no release %d: skep stack history %[1]s shows those that it keeps", stack, req.To)
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "stack %s has no release %d: run 'skep stack history %[1]s' to list its releases", stack, req.To)
 }
 
 // loginFor returns the registry login to send with the spec of an earlier step. If the service has a login for the

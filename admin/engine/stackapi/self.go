@@ -20,7 +20,7 @@ import (
 // principal in their context.
 func (a *API) client() (client.APIClient, error) {
 	if a.Self == nil {
-		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "this server carries out no releases")
+		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "this server cannot run releases")
 	}
 	return client.New(client.WithHost("tcp://localhost"), client.WithAPIVersion(client.MaxAPIVersion),
 		client.WithHTTPClient(&http.Client{Transport: inProcess{a.Self}}))
@@ -29,7 +29,7 @@ func (a *API) client() (client.APIClient, error) {
 // post sends a request with a body of JSON to this node's own API, and decodes the reply.
 func (a *API) post(ctx context.Context, path string, body, reply any) error {
 	if a.Self == nil {
-		return errkind.Errorf(errdefs.ErrNotImplemented, "this server asks no nodes")
+		return errkind.Errorf(errdefs.ErrNotImplemented, "this server cannot query nodes")
 	}
 	data, err := json.Marshal(body)
 	if err != nil {

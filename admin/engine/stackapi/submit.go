@@ -128,12 +128,12 @@ func checkRequest(stack string, req api.ReleaseRequest) error {
 		return httpapi.Invalid("a release needs at least one service")
 	}
 	if len(req.Commit) > maxCommit {
-		return httpapi.Invalid("Commit: want the ID of a commit, with at most %d characters", maxCommit)
+		return httpapi.Invalid("Commit: expected the ID of a commit, with at most %d characters", maxCommit)
 	}
 	seen := map[string]bool{}
 	for _, spec := range req.Services {
 		if spec.Labels[api.StackLabel] != stack || seen[spec.Name] {
-			return httpapi.Invalid("service %.200s: want each service once, with the label %s=%.200s", spec.Name, api.StackLabel, stack)
+			return httpapi.Invalid("service %.200s: each service must appear only once, and have the label %s=%.200s", spec.Name, api.StackLabel, stack)
 		}
 		seen[spec.Name] = true
 	}
@@ -144,16 +144,16 @@ func checkRequest(stack string, req api.ReleaseRequest) error {
 func attachFile(s *store.Snapshot, r *object.Release, sent api.StackFile, role admin.Role) (warnings []string) {
 	if why := whyNotReplaced(s, r.Stack, role); why != "" {
 		r.Compose, r.Variables = s.StackFile(r.Stack), swarmstate.StackVariables(s, r.Stack)
-		return []string{"the release keeps the earlier file: " + why}
+		return []string{"the stored Compose file is not updated: " + why}
 	}
 	if why := tooLong(sent.Compose); why != "" {
-		warnings = append(warnings, "the release does not keep its file: "+why)
+		warnings = append(warnings, "the Compose file is not stored with the release: "+why)
 	} else {
 		r.Compose = sent.Compose
 	}
 	var why string
 	if r.Variables, why = variablesOf(sent, role); why != "" {
-		warnings = append(warnings, "the release does not keep its variables: "+why)
+		warnings = append(warnings, "the variables are not stored with the release: "+why)
 	}
 	return warnings
 }
@@ -166,7 +166,7 @@ func (a *API) deployFile(ctx context.Context, stack string, req api.StackRequest
 	case err != nil:
 		return reply, err
 	case len(wanted.Services) == 0:
-		return reply, httpapi.Invalid("the request lacks files that the Compose file refers to")
+		return reply, httpapi.Invalid("the request is missing files that the Compose file refers to")
 	case req.Digest != "" && req.Digest != plan.Digest:
 		return reply, errkind.Errorf(errdefs.ErrConflict, "nothing is deployed: the stack has changed since the preview")
 	}
@@ -221,10 +221,10 @@ func (a *API) sendNow(ctx context.Context, self client.APIClient, reply api.Rele
 	}
 	kept, err := a.keep(ctx, r.Stack, file)
 	if kept.NotKept != "" {
-		reply.Warnings = append(reply.Warnings, "the stack does not keep its file: "+kept.NotKept)
+		reply.Warnings = append(reply.Warnings, "the Compose file is not stored with the stack: "+kept.NotKept)
 	}
 	if kept.VariablesNotKept != "" {
-		reply.Warnings = append(reply.Warnings, "the stack does not keep its variables: "+kept.VariablesNotKept)
+		reply.Warnings = append(reply.Warnings, "the variables are not stored with the stack: "+kept.VariablesNotKept)
 	}
 	return reply, err
 }

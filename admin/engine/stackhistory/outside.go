@@ -43,14 +43,14 @@ func Admit(ctx context.Context, s *store.Snapshot, spec *swarm.ServiceSpec, repl
 	switch live := now.Service(spec.Name); {
 	case live == nil:
 	case now.Migrates(live) && cutsUnasked(live, spec, replacesTasks):
-		return nil, errkind.Errorf(errdefs.ErrConflict, "service %s is running a migration, which this would stop halfway: try again when it has ended. "+
-			"skep stack deploy and skep stack rollback wait for it, or stop it with --stop-jobs", spec.Name)
+		return nil, errkind.Errorf(errdefs.ErrConflict, "service %s is running a migration, which this change would interrupt: try again when it has finished. "+
+			"'skep stack deploy' and 'skep stack rollback' wait for the migration, or stop it if you add --stop-jobs", spec.Name)
 	case !now.IsPending(last, spec.Name):
 	case now.IsDeploy(last, swarmstate.NameNetworks(s, *spec)):
-		return nil, errkind.Errorf(errdefs.ErrConflict, "release %d of stack %s is about to change service %s: try again when it has ended, "+
-			"or put the change into the file and run skep stack deploy", last.Number, last.Stack, spec.Name)
+		return nil, errkind.Errorf(errdefs.ErrConflict, "release %d of stack %s is about to change service %s: try again when the release has finished, "+
+			"or make the change in the Compose file and run 'skep stack deploy'", last.Number, last.Stack, spec.Name)
 	case !last.IsRollback() && !replacesTasks:
-		return []string{fmt.Sprintf("release %d is about to return service %s to the file, so repeat this when it has ended", last.Number, spec.Name)}, nil
+		return []string{fmt.Sprintf("release %d is about to reset service %s to match the Compose file, so repeat this change when the release has finished", last.Number, spec.Name)}, nil
 	}
 	return nil, nil
 }

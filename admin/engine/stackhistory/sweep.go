@@ -43,7 +43,7 @@ func Sweep(ctx context.Context, state *swarmstate.State) {
 		return nil
 	})
 	if err != nil {
-		state.Logger.WarnContext(ctx, "kept the file of a removed stack", "err", err)
+		state.Logger.WarnContext(ctx, "cannot delete the Compose file and history of a removed stack", "err", err)
 	}
 }
 
