@@ -135,7 +135,7 @@ func (s adminSection) missingIn(keys adminKeys) (patch string, err error) {
 	case tls.ClientCA+tls.ServerCA+tls.Cert == "":
 		patch += s.tls()
 	case !strings.Contains(tls.ClientCA, strings.TrimSpace(s.clientCA)) || !strings.Contains(tls.ServerCA, strings.TrimSpace(s.serverCert)):
-		return "", errors.New("admin.tls has other authorities; name the swarm that they were made for, or remove admin.tls to replace them")
+		return "", errors.New("admin.tls in the node file has the CAs of another swarm; specify that swarm's name, or remove admin.tls to replace them")
 	}
 	return patch, nil
 }

@@ -46,9 +46,9 @@ func auditCommand(docker command.Cli) *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
 		Use:   "audit [OPTIONS]",
-		Short: "Show who changed what, and verify that record",
-		Long: "Show who changed what, and verify that record.\n\n" +
-			"Each node records the requests that it gets, and the command reads all managers. The whole chain is verified, whatever is shown; if it is broken, the command exits with code 1.",
+		Short: "Show who changed what, and verify the audit log",
+		Long: "Show who changed what, and verify the audit log.\n\n" +
+			"Each node logs the API requests that it receives, and this command reads the logs of all managers. Each log is a hash chain, which is verified in full even if only some records are shown. If a chain is broken, the command exits with code 1.",
 		Args: dockercli.NoArgs,
 
 		DisableFlagsInUseLine: true,
@@ -59,11 +59,11 @@ func auditCommand(docker command.Cli) *cobra.Command {
 			return o.run(cmd.Context(), docker)
 		},
 	}
-	cmd.Flags().StringVar(&o.node, "node", "", "Read only this node, which may be a worker")
+	cmd.Flags().StringVar(&o.node, "node", "", "Read only the log of this node, which may be a worker")
 	cmd.Flags().BoolVar(&o.wide, "wide", false, "Also show the name of each object, and which node recorded the request")
 	cmd.Flags().StringVar(&o.user, "user", "", "Show only the requests of this user")
-	cmd.Flags().DurationVar(&o.since, "since", 0, "Show only the requests of this recent period, such as 24h")
-	cmd.Flags().IntVarP(&o.tail, "tail", "n", 100, "How many of the last records to show; 0 shows all")
+	cmd.Flags().DurationVar(&o.since, "since", 0, "Show only requests newer than this duration, such as 24h")
+	cmd.Flags().IntVarP(&o.tail, "tail", "n", 100, "Number of recent records to show; 0 shows all")
 	cmd.Flags().StringVar(&o.format, "format", "table", `Format of the output: "table", or "json" with a record on each line`)
 	cmd.AddCommand(auditTrimCommand(docker))
 	return cmd
@@ -76,7 +76,7 @@ func auditTrimCommand(docker command.Cli) *cobra.Command {
 		Use:   "trim [OPTIONS]",
 		Short: "Delete the oldest records of a node's audit log",
 		Long: "Delete the oldest records of a node's audit log.\n\n" +
-			"The log records who deleted which records, and the rest can still be verified. With both options, a record stays if either keeps it.",
+			"The log records who deleted which records, and the rest can still be verified. If you specify both --keep and --older-than, a record is deleted only if both allow it.",
 		Args: dockercli.NoArgs,
 
 		DisableFlagsInUseLine: true,
@@ -93,8 +93,8 @@ func auditTrimCommand(docker command.Cli) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&node, "node", "", "Trim the log of this node (default: the one that you are connected to)")
-	cmd.Flags().Uint64Var(&req.Keep, "keep", 0, "Keep this many of the last records")
-	cmd.Flags().Func("older-than", "Keep the records of this recent `duration`, such as 365d", func(text string) (err error) {
+	cmd.Flags().Uint64Var(&req.Keep, "keep", 0, "Keep this many of the newest records")
+	cmd.Flags().Func("older-than", "Delete only records older than this `duration`, such as 365d", func(text string) (err error) {
 		req.OlderThan, err = parsePeriod(text)
 		return err
 	})
@@ -109,7 +109,7 @@ func (o options) run(ctx context.Context, docker command.Cli) error {
 		return err
 	}
 	if len(records) == 0 && o.user != "" {
-		_, _ = fmt.Fprintf(docker.Err(), "No record is of %s: skep credentials ls lists the users.\n", apiclient.Printable(o.user))
+		_, _ = fmt.Fprintf(docker.Err(), "No audit records found for user %s. Run 'skep credentials ls' to list the users.\n", apiclient.Printable(o.user))
 	}
 	if o.wide || o.forPerson {
 		o.names = objectNames(ctx, docker.Client())
@@ -131,7 +131,7 @@ func (o options) collect(ctx context.Context, c client.APIClient, notes io.Write
 		if err != nil && i == 0 {
 			return nil, nil, err
 		} else if err != nil {
-			n.missed(notes, "records", err)
+			n.missed(notes, "audit records", err)
 		}
 		for _, v := range own {
 			if i > 0 {
@@ -177,7 +177,7 @@ func (o options) readNode(ctx context.Context, c client.APIClient, n node) (reco
 		case errors.Is(err, io.EOF):
 			return records, verdicts, nil
 		case err != nil:
-			return nil, nil, fmt.Errorf("the node broke off: %w", err)
+			return nil, nil, fmt.Errorf("cannot read the rest of the node's audit log: %w", err)
 		case line.Verdict != nil:
 			verdicts = append(verdicts, *line.Verdict)
 		case line.Record != nil && o.shows(line.Record):
@@ -228,7 +228,7 @@ func reportVerdicts(notes io.Writer, verdicts []api.AuditVerdict) (err error) {
 	for _, v := range verdicts {
 		switch log := apiclient.Printable(v.Log); {
 		case v.Damage != "":
-			err = errors.Join(err, fmt.Errorf("%s: the chain is broken, and later records are not shown: %s", log, apiclient.Printable(v.Damage)))
+			err = errors.Join(err, fmt.Errorf("%s: the audit log's hash chain is broken, and later records are not shown: %s", log, apiclient.Printable(v.Damage)))
 		case v.Last > 0:
 			_, _ = fmt.Fprintf(notes, "%s: records %d to %d are verified\n", log, v.First, v.Last)
 		}

@@ -41,7 +41,7 @@ func nodesOf(ctx context.Context, c client.APIClient, wanted func(swarm.Node) bo
 }
 
 func (n node) missed(notes io.Writer, what string, err error) {
-	_, _ = fmt.Fprintln(notes, apiclient.Printable(fmt.Sprintf("WARNING: the %s of %s are missing: %v", what, n.name, err)))
+	_, _ = fmt.Fprintln(notes, apiclient.Printable(fmt.Sprintf("WARNING: cannot read the %s of %s: %v", what, n.name, err)))
 }
 
 // objectNames maps the IDs in audit records to names, for the objects that still exist and that the server lists in time.

@@ -27,13 +27,13 @@ func revokeCommand(docker command.Cli) *cobra.Command {
 		Use:   "revoke [OPTIONS] USER",
 		Short: "Revoke a user's access to all nodes of the swarm",
 		Long: "Revoke a user's access to all nodes of the swarm.\n\n" +
-			"All certificates that were made for USER until now are refused, and their connections are closed. A certificate that is made later works.",
+			"All certificates issued to USER so far are rejected, and their connections are closed. Certificates that are issued later are not affected.",
 		Args: dockercli.RequiresMaxArgs(1),
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if list == (len(args) == 1) {
-				return errors.New("want the name of a user, or --list")
+				return errors.New("specify either a user name or --list")
 			}
 			if list {
 				return listRevoked(cmd.Context(), docker)
@@ -43,20 +43,20 @@ func revokeCommand(docker command.Cli) *cobra.Command {
 			if err := apiclient.Post(cmd.Context(), docker.Client(), revocations, api.Revoke{User: args[0], Time: time.Now(), Force: force}, &result); err != nil {
 				return err
 			}
-			_, _ = fmt.Fprintf(docker.Out(), "%s is shut out of %d of %d nodes.\n", args[0], result.Nodes, result.Nodes+len(result.Missed))
+			_, _ = fmt.Fprintf(docker.Out(), "Revoked the access of %s on %d of %d nodes.\n", args[0], result.Nodes, result.Nodes+len(result.Missed))
 			for _, name := range slices.Sorted(maps.Keys(result.Missed)) {
 				_, _ = fmt.Fprintln(docker.Err(), apiclient.Printable(name+": "+result.Missed[name]))
 			}
 			if result.Restricted {
-				_, _ = fmt.Fprintf(docker.Err(), "Until it has reached the leader, such a node admits only admins. If %s is one, close its API port in the firewall until then.\n", args[0])
+				_, _ = fmt.Fprintf(docker.Err(), "The nodes listed above accept only admins until they reconnect to the leader. If %s is an admin, block their API port in the firewall until then.\n", args[0])
 			} else if len(result.Missed) > 0 {
-				_, _ = fmt.Fprintf(docker.Err(), "WARNING: such a node admits %s until it has reached a manager. To rule that out, close its API port in the firewall until then.\n", args[0])
+				_, _ = fmt.Fprintf(docker.Err(), "WARNING: the nodes listed above still accept %s until they reconnect to a manager. To prevent that, block their API port in the firewall until then.\n", args[0])
 			}
 			if slices.Contains(roles, "admin") {
 				_, _ = fmt.Fprintf(docker.Err(), keptByAdmin, apiclient.Printable(args[0]))
 			}
 			if len(roles) == 0 {
-				_, _ = fmt.Fprintf(docker.Err(), "WARNING: no node that answered has seen %s. If that is a typo, the user is not shut out: skep credentials ls shows the names.\n", args[0])
+				_, _ = fmt.Fprintf(docker.Err(), "WARNING: no node that responded knows a user named %s. If that is a typo, the user still has access; run 'skep credentials ls' to list the names.\n", args[0])
 			}
 			return nil
 		},
@@ -67,7 +67,7 @@ func revokeCommand(docker command.Cli) *cobra.Command {
 }
 
 // keptByAdmin names what still lets a revoked admin in.
-const keptByAdmin = `As an admin, %[1]s may have kept these, which still work. Replace them:
+const keptByAdmin = `As an admin, %[1]s may have kept the following credentials, which still work. Replace them:
   the join tokens              skep swarm join-token --rotate manager; skep swarm join-token --rotate worker
   the unlock key, if any       skep swarm unlock-key --rotate
   the root CA, from a backup   skep swarm ca --rotate

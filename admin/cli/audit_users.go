@@ -73,7 +73,7 @@ func certificates(ctx context.Context, c client.APIClient, notes io.Writer, all 
 			defer mu.Unlock()
 			switch {
 			case errors.Is(err, apiclient.ErrNoRoute) && n.ref == "":
-				failed = errors.New("this node's version of Skep keeps no list of users: update it first")
+				failed = errors.New("this node's version of Skep cannot list users: update it first")
 			case err != nil:
 				n.missed(notes, "users", err)
 			}

@@ -45,7 +45,7 @@ func openAuthorities(dir, swarm string, now time.Time) (a authorities, fresh boo
 func readAuthority(path string) (*pki.Root, error) {
 	text, err := config.Material(path).Read()
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("%s is missing: put it back, or remove %s to begin with new authorities", path, filepath.Dir(path))
+		return nil, fmt.Errorf("%s is missing: restore the file, or remove %s to start over with new CAs", path, filepath.Dir(path))
 	}
 	if err != nil {
 		return nil, err

@@ -30,10 +30,10 @@ func backupCommand(docker command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup [OPTIONS] FILE|-",
 		Short: "Save the swarm's state to an encrypted file",
-		Long: `Save the swarm's state to an encrypted file, from any manager while it runs.
+		Long: `Save the swarm's state to an encrypted file. This works on any running manager.
 
-The file has services, networks, secrets, configs, nodes, join tokens and the root
-CA. It has no images and no volumes. Without --passphrase-file it is sealed with
+The file contains services, networks, secrets, configs, nodes, join tokens and the
+root CA, but no images or volumes. Without --passphrase-file it is encrypted with
 the unlock key; if the swarm has none, you are asked for a passphrase.`,
 		Args: dockercli.ExactArgs(1),
 
@@ -49,10 +49,10 @@ the unlock key; if the swarm has none, you are asked for a passphrase.`,
 
 func saveBackup(ctx context.Context, docker command.Cli, path, keyFile string) error {
 	if path == "-" && docker.Out().IsTerminal() {
-		return errors.New("the standard output is a terminal: name a file, or redirect it")
+		return errors.New("cannot write a backup to a terminal: specify a file, or redirect the output")
 	}
 	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
-		return fmt.Errorf(`%s is not a regular file: name one, or "-" for the standard output`, path)
+		return fmt.Errorf(`%s is not a regular file: specify one, or "-" for the standard output`, path)
 	}
 	kind, passphrase, err := newBackupKey(ctx, docker, keyFile)
 	if err != nil {
@@ -69,7 +69,7 @@ func saveBackup(ctx context.Context, docker command.Cli, path, keyFile string) e
 	if err = durable.ReplaceFile(path, file, 0o600); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(docker.Out(), "Saved the swarm to %s (%s). Keep the %s: the backup does not open without it.\n",
+	_, err = fmt.Fprintf(docker.Out(), "Saved the swarm to %s (%s). Keep the %s: the backup cannot be decrypted without it.\n",
 		path, units.HumanSize(float64(len(file))), kind.Name())
 	return err
 }
@@ -91,7 +91,7 @@ func newBackupKey(ctx context.Context, docker command.Cli, keyFile string) (back
 	}
 	again, err := apiclient.PromptSecret(docker, "Enter it again: ")
 	if err == nil && strings.TrimSpace(again) != passphrase {
-		err = errors.New("the passphrases differ")
+		err = errors.New("the passphrases do not match")
 	}
 	return backup.Passphrase, passphrase, err
 }
@@ -103,7 +103,7 @@ func readBackupKey(docker command.Cli, kind backup.Kind, path string) (string, e
 	switch path {
 	case "":
 		if !docker.In().IsTerminal() {
-			return "", fmt.Errorf("the backup needs its %s: name a file with it by --passphrase-file", kind.Name())
+			return "", fmt.Errorf("cannot ask for the backup's %s without a terminal: use --passphrase-file", kind.Name())
 		}
 		text, err := apiclient.PromptSecret(docker, "Enter the backup's "+kind.Name()+": ")
 		return strings.TrimSpace(text), err
@@ -118,7 +118,7 @@ func readBackupKey(docker command.Cli, kind backup.Kind, path string) (string, e
 	}
 	text, err := io.ReadAll(io.LimitReader(from, maxKeyFile+1))
 	if len(text) > maxKeyFile {
-		return "", fmt.Errorf("--passphrase-file: %s has more than %d bytes; want only the %s in it", path, maxKeyFile, kind.Name())
+		return "", fmt.Errorf("--passphrase-file: %s has more than %d bytes; the file must contain only the %s", path, maxKeyFile, kind.Name())
 	}
 	return strings.TrimSpace(string(plaintext.Normalize(text))), err
 }
@@ -128,7 +128,7 @@ func sendWithKey(ctx context.Context, docker command.Cli, path, key string, body
 	header := http.Header{backup.KeyHeader: {base64.StdEncoding.EncodeToString([]byte(key))}}
 	resp, err := apiclient.RequestWith(ctx, docker.Client(), http.MethodPost, path, header, body)
 	if errors.Is(err, apiclient.ErrNoRoute) {
-		return nil, errors.New("the server has no backups: it is not a Skep node, or needs an update")
+		return nil, errors.New("the server does not support backups: it is not a Skep node, or needs an update")
 	}
 	return resp, err
 }

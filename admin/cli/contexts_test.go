@@ -163,7 +163,7 @@ func TestContext_FailsOverWhereThatIsSafe(t *testing.T) {
 	want("info -f {{.Name}}", "mgr1\n", "")
 
 	first.Close()
-	want("info -f {{.Name}}", "mgr2\n", "does not answer")
+	want("info -f {{.Name}}", "mgr2\n", "does not respond")
 	want("-H tcp://"+first.addr+" config ls -q", "", "Cannot connect")
 	for _, line := range []string{"os reboot", "system prune --all --force", "swarm leave", "network create x"} {
 		want(line, "", "other managers are tcp://"+second.addr)
@@ -193,7 +193,7 @@ func TestContext_OfAnotherSwarmNamesCredentials(t *testing.T) {
 	_, do := operator(t)
 	do("credentials prod --host %s", newTLSNode(t, "mgr1", do("credentials other").out).addr)
 	for _, line := range []string{"node ls", "os status"} {
-		if got := do("--context prod %s", line); got.code != 1 || !strings.Contains(got.stderr, "lacks the lines of: skep credentials prod") {
+		if got := do("--context prod %s", line); got.code != 1 || !strings.Contains(got.stderr, "is missing the admin section printed by: skep credentials prod") {
 			t.Errorf("%s: got %+v", line, got)
 		}
 	}
@@ -242,7 +242,7 @@ func TestContext_GivesUpOnADeadMachineAtOnce(t *testing.T) {
 	dead, second := deadAddress(t), newTLSNode(t, "mgr2", do("credentials prod").out)
 	do("credentials prod --host %s --host %s", dead, second.addr)
 	got := do("--context prod volume create x")
-	if want := "tcp://" + dead + " does not answer\nThe context's other managers are"; got.code != 1 || !strings.HasPrefix(got.stderr, want) {
+	if want := "tcp://" + dead + " does not respond\nThe context's other managers are"; got.code != 1 || !strings.HasPrefix(got.stderr, want) {
 		t.Errorf("got %+v", got)
 	}
 }

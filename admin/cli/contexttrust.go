@@ -15,11 +15,11 @@ import (
 func contextTrustCommand(cli command.Cli) *cobra.Command {
 	return &cobra.Command{
 		Use:   "trust [FINGERPRINT]",
-		Short: "Accept the machine and the swarm that are now at the context's address",
-		Long: `Accept the machine and the swarm that are now at the context's address.
+		Short: "Trust the machine and the swarm that are now at the context's address",
+		Long: `Trust the machine and the swarm that are now at the context's address.
 
 For another address, add --context NAME -H tcp://ADDRESS:2376. If the context
-pins its managers, give the fingerprint from the machine's console or log.`,
+pins its managers, specify the fingerprint from the machine's console or log.`,
 		Args:        dockercli.RequiresMaxArgs(1),
 		Annotations: map[string]string{apiclient.Local: ""},
 
@@ -27,7 +27,7 @@ pins its managers, give the fingerprint from the machine's console or log.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name := cli.CurrentContext()
 			if name == command.DefaultContextName {
-				return errors.New("the default context stores nothing: choose another with 'skep --context NAME'")
+				return errors.New("the default context cannot store trusted machines: choose another with 'skep --context NAME'")
 			}
 			swarm, err := connect.OpenSwarm(cli, name, nil)
 			if err != nil {

@@ -39,25 +39,25 @@ func credentialsCommand(docker command.Cli, stdout io.Writer) *cobra.Command {
 	var o credentialsOptions
 	cmd := &cobra.Command{
 		Use:   "credentials [OPTIONS] SWARM",
-		Short: "Give people access from their computers, list them, and revoke their access",
-		Long: `Make a certificate for the admin API on tcp, and a context that uses it.
+		Short: "Grant, list and revoke users' remote access to the swarm",
+		Long: `Create a certificate for the admin API over TCP, and a context that uses it.
 
-For a swarm that runs already, use skep credentials add. This command prepares
-the node files of a new one. The lines for them go to the standard output, so that
-they can be appended to one:
+This command prepares the node files of a new swarm. For a swarm that is already
+running, use 'skep credentials add' instead. The node file's admin section is
+printed to the standard output, so that you can append it:
 
   skep credentials my-swarm --host 10.0.0.1 >>swarm.yaml
 
-A file that has them already is updated, as with --node-file.
+If the file already has that section, it is updated, as with --node-file.
 
-They are the same for all nodes of the swarm. Do it again for a certificate that
-ends, for another address, or with --output for another person. The authorities
-that sign are kept in the directory of docker's configuration, in skep/SWARM.`,
+The section is the same for all nodes of the swarm. Run the command again to replace
+an expiring certificate, to use another address, or with --output for another user.
+The CAs are stored in skep/SWARM, below docker's configuration directory.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			// Who sends the output to a file prepares a node file, whatever the swarm's name.
 			mistyped := len(args) == 1 && !isRegularFile(stdout) && isMistypedCommand(cmd, args[0])
 			if len(args) > 1 || mistyped {
-				return fmt.Errorf("skep credentials has no command %s: it has add, add-nodes, ls, renew and revoke. For a swarm of that name, give the name alone, and add --user", args[0])
+				return fmt.Errorf("'skep credentials' has no command %s: expected add, add-nodes, ls, renew or revoke. If that is the name of a swarm, pass it as the only argument, and add --user", args[0])
 			}
 			return dockercli.ExactArgs(1)(cmd, args)
 		},
@@ -69,13 +69,13 @@ that sign are kept in the directory of docker's configuration, in skep/SWARM.`,
 			return makeCredentials(docker, stdout, args[0], o)
 		},
 	}
-	cmd.Flags().StringArrayVar(&o.hosts, "host", nil, "Address or name of a manager, and the port that nodes are to listen on if that is not "+apiPort+"; repeat it for more managers")
-	cmd.Flags().StringVar(&o.nodeFile, "node-file", "", "Add or update the admin section of this node file, and print nothing")
-	cmd.Flags().StringVar(&o.user, "user", "", "Whom the certificate is for, as the audit names them (default: you)")
-	cmd.Flags().StringVar(&o.role, "role", "admin", `What they may do ("admin", "operator", "viewer")`)
+	cmd.Flags().StringArrayVar(&o.hosts, "host", nil, "Address or DNS name of a manager, with :PORT if the nodes should not listen on "+apiPort+"; repeat it for more managers")
+	cmd.Flags().StringVar(&o.nodeFile, "node-file", "", "Add or update the admin section of this node file instead of printing it")
+	cmd.Flags().StringVar(&o.user, "user", "", "User name for the certificate, as shown in the audit log (default: your login name)")
+	cmd.Flags().StringVar(&o.role, "role", "admin", `Role of the user ("admin", "operator", "viewer")`)
 	o.expiryFlag(cmd)
-	cmd.Flags().StringVarP(&o.output, "output", "o", "", "Write the context to a file for docker context import, and add none here")
-	cmd.Flags().BoolVar(&o.vsock, "vsock", false, "Let nodes listen for their hypervisor too, whose root user is then an admin")
+	cmd.Flags().StringVarP(&o.output, "output", "o", "", "Write the context to a file for 'skep context import' instead of adding it on this computer")
+	cmd.Flags().BoolVar(&o.vsock, "vsock", false, "Also serve the API on vsock, which makes root on a node's hypervisor an admin")
 	cmd.MarkFlagsMutuallyExclusive("output", "node-file")
 	return cmd
 }
@@ -133,7 +133,7 @@ func makeCredentials(cli command.Cli, stdout io.Writer, swarm string, o credenti
 		c.fields = connect.WithPinsOf(cli.ContextStore(), swarm, c.fields)
 	}
 	if o.output != "" && c.host == "" {
-		return errors.New("--output: the address of a manager is not known yet; give it with --host. For a swarm that runs already, use skep credentials add USER")
+		return errors.New("--output: the address of a manager is not known yet; specify it with --host. For a swarm that is already running, use 'skep credentials add USER'")
 	}
 	if o.output == "" {
 		if o.nodeFile == "" {
@@ -144,10 +144,10 @@ func makeCredentials(cli command.Cli, stdout io.Writer, swarm string, o credenti
 		}
 	}
 	if fresh {
-		note(cli, "Made the authorities of %s in %s: keep them, they sign the next certificates.", swarm, dir)
+		note(cli, "Created the CAs of %s in %s. Keep them: they are needed to sign further certificates.", swarm, dir)
 	}
 	if fresh && o.output != "" {
-		note(cli, "WARNING: no node trusts these new authorities yet. For a swarm that runs already, use skep credentials add USER.")
+		note(cli, "WARNING: no node trusts these new CAs yet. For a swarm that is already running, use 'skep credentials add USER'.")
 	}
 	return o.issue(cli, swarm, all, c)
 }
@@ -176,7 +176,7 @@ func (o credentialsOptions) issue(cli command.Cli, swarm string, all authorities
 		todo, given = o.nodeFile+" has the admin section.", "With "+o.nodeFile+" as the node file"
 	}
 	if c.host == "" {
-		note(cli, "\n%s When the node's console shows its address:\n\n    skep node add --name %s ADDRESS\n\nOr, for only a context: skep credentials %[2]s --host ADDRESS", todo, swarm)
+		note(cli, "\n%s When the node's console shows its address:\n\n    skep node add --name %s ADDRESS\n\nOr, to create only a context: skep credentials %[2]s --host ADDRESS", todo, swarm)
 		return nil
 	}
 	c.tls = dockercontext.TLSData{CA: all.servers.PEM()}
@@ -186,12 +186,12 @@ func (o credentialsOptions) issue(cli command.Cli, swarm string, all authorities
 	}
 	if o.output != "" {
 		if err = c.export(swarm, o.output); err == nil {
-			note(cli, "%s is for %s, and secret. They add it with\n\n    skep context import %s %s", o.output, o.user, swarm, filepath.Base(o.output))
+			note(cli, "Keep %s secret: it contains the key of user %s, who can import it with\n\n    skep context import %s %s", o.output, o.user, swarm, filepath.Base(o.output))
 		}
 		return err
 	}
 	if err = c.save(swarm, cli.ContextStore()); err == nil {
-		note(cli, "The context %s is %s, %s. %s:\n\n    skep --context %s node ls", swarm, c.host, holderOf(made), given, swarm)
+		note(cli, "The context %s connects to %s %s. %s, try:\n\n    skep --context %s node ls", swarm, c.host, holderOf(made), given, swarm)
 	}
 	return err
 }

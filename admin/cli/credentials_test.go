@@ -70,13 +70,13 @@ func TestCredentials_TouchNothingOfOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, tt := range []struct{ args, want string }{
-		{"other --host 10.0.0.1", "there is another docker context other: remove it with docker context rm other, or take another name"},
-		{"half", missing + " is missing: put it back, or remove " + filepath.Dir(missing) + " to begin with new authorities"},
+		{"other --host 10.0.0.1", "a different context named other already exists: remove it with 'skep context rm other', or choose another name"},
+		{"half", missing + " is missing: restore the file, or remove " + filepath.Dir(missing) + " to start over with new CAs"},
 		{"a/b", `context name "a/b" is invalid`},
 		{"new --host 10.0.0.256", `--host: "10.0.0.256"; want an address or a name`},
 		{"new --role root", `--role: "root"; want admin, operator or viewer`},
 		{"new --expiry 1m", "--expiry: 1m0s is too short; want at least 1h"},
-		{"new --output " + dir + "/x", "--output: the address of a manager is not known yet; give it with --host"},
+		{"new --output " + dir + "/x", "--output: the address of a manager is not known yet; specify it with --host"},
 	} {
 		got := do(append([]string{"credentials"}, strings.Fields(tt.args)...)...)
 		if got.code != 1 || got.out != "" || !strings.Contains(got.stderr, tt.want) {
@@ -88,7 +88,7 @@ func TestCredentials_TouchNothingOfOthers(t *testing.T) {
 func TestCredentials_MakeNoAuthoritiesForATypo(t *testing.T) {
 	_, do := operator(t)
 	for _, typo := range []string{"lss", "ad", "add-node", "revok", "help", "rm bob", "ad dave"} {
-		if got := do("credentials %s", typo); got.code == 0 || !strings.Contains(got.stderr, "it has add, add-nodes, ls, renew and revoke") {
+		if got := do("credentials %s", typo); got.code == 0 || !strings.Contains(got.stderr, "expected add, add-nodes, ls, renew or revoke") {
 			t.Errorf("%s: %+v", typo, got)
 		}
 	}
@@ -139,7 +139,7 @@ func TestCredentials_UpdateTheNodeFile(t *testing.T) {
 	if err != nil || strings.Join(c.Admin.Hosts, " ") != "10.0.0.1 mgr2" || !strings.Contains(string(before), "# the first") {
 		t.Fatalf("%v in\n%s", err, before)
 	}
-	if got := do("credentials other --node-file %s", path); !strings.Contains(got.stderr, "admin.tls has other authorities") || appendTo("other") != 1 {
+	if got := do("credentials other --node-file %s", path); !strings.Contains(got.stderr, "admin.tls in the node file has the CAs of another swarm") || appendTo("other") != 1 {
 		t.Errorf("got %+v", got)
 	}
 	if after, _ := os.ReadFile(path); string(after) != string(before) {
@@ -181,7 +181,7 @@ func TestContext_IsReplacedOnlyByItsSuccessor(t *testing.T) {
 	do("context import mine first")
 	first := key()
 	for line, want := range map[string]string{
-		"context import mine older":                  "is older",
+		"context import mine older":                  "has an older certificate",
 		"context import mine bobs":                   "another user",
 		"context import mine foreign":                "another swarm",
 		"context import mine skep/one/client-ca.pem": "tar",

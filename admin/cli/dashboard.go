@@ -24,7 +24,7 @@ func dashboardCommand(docker command.Cli) *cobra.Command {
 	var port uint16
 	cmd := &cobra.Command{
 		Use:   "dashboard [OPTIONS]",
-		Short: "Show the swarm in a browser, with the rights of this command line",
+		Short: "Show the swarm in a browser, with your current permissions",
 		Args:  dockercli.NoArgs,
 
 		DisableFlagsInUseLine: true,
@@ -56,7 +56,7 @@ func serveDashboard(ctx context.Context, docker command.Cli, port uint16) error 
 	defer transport.CloseIdleConnections()
 	gateway := dashboard.NewGateway(resp.Request.URL.Host, transport)
 	gateway.Node = stackcmd.ForOlderNodes(docker, gateway.Node)
-	_, _ = fmt.Fprintln(docker.Err(), "Open this address in a browser. It works once; ctrl-C ends the session.")
+	_, _ = fmt.Fprintln(docker.Err(), "Open this address in a browser. The link works only once. Press Ctrl-C to stop the dashboard.")
 	_, _ = fmt.Fprintln(docker.Out(), gateway.URL(l.Addr().String()))
 	return gateway.Run(ctx, l)
 }

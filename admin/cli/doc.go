@@ -5,7 +5,7 @@
 // the configuration directory are docker's, so that credentials and contexts are shared.
 //
 // The files audit*.go have skep audit, and skep credentials ls and revoke; invite*.go and wayin.go have skep credentials add.
-// notify*.go have skep notify, which manages the URLs that are told of the swarm's problems. Its errors never repeat an
+// notify*.go have skep notify, which manages the webhooks that receive the swarm's alerts. Its errors never repeat an
 // argument, which may be a URL or a header with a secret.
 //
 // The package links all of docker/cli, so only main may import it.

@@ -120,7 +120,7 @@ func formerCredentials(s store.Reader, name string, serverCA []byte, keepsHost b
 		return credentials{}, nil // it gets its certificate when a flashed machine is added
 	}
 	if tls == nil || !bytes.Equal(tls.CA, serverCA) {
-		return credentials{}, fmt.Errorf("there is another docker context %s: remove it with docker context rm %s, or take another name", name, name)
+		return credentials{}, fmt.Errorf("a different context named %s already exists: remove it with 'skep context rm %s', or choose another name", name, name)
 	}
 	c, _ := meta.Metadata.(command.DockerContext)
 	return credentials{host: at.Host, fields: c.AdditionalFields}, err

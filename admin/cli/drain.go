@@ -31,7 +31,7 @@ func warnOfDrains(root *cobra.Command, docker command.Cli) {
 			return
 		}
 		if data := localData(cmd.Context(), docker, args[0]); len(data) > 0 {
-			fmt.Fprintf(docker.Err(), "WARNING: tasks that move start without the data that stays on %s: %s. skep status shows how to move them back.\n",
+			fmt.Fprintf(docker.Err(), "WARNING: tasks that move to another node start without this data, which stays on %s: %s. Run 'skep status' to see how to move them back.\n",
 				args[0], oneLine(strings.Join(data, ", ")))
 		}
 	}

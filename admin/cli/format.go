@@ -22,7 +22,7 @@ func swarmLevelCommand(docker command.Cli) *cobra.Command {
 		Use:   "level [OPTIONS]",
 		Short: "Show the format levels of the swarm and its nodes",
 		Long: "Show the format levels of the swarm and its nodes.\n\n" +
-			"A manager can go back to an earlier version of Skep as long as that version has the swarm's level. " +
+			"The format level is the version of the swarm's stored state. A manager can be downgraded to an older version of Skep only if that version supports the swarm's level. " +
 			"The level is raised when a feature needs it, a week after all managers were updated, or with --raise.",
 		Args: dockercli.NoArgs,
 

@@ -35,8 +35,8 @@ type imageFiles struct {
 
 func (o *imageFiles) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&o.config, "config", "", "The node file")
-	cmd.Flags().StringVar(&o.clientCA, "client-ca", "", "The authority of the operators' certificates, for a node file without an admin section")
-	cmd.Flags().StringArrayVar(&o.files, "file", nil, "A file that the node file names as "+config.FilesDir+"/NAME")
+	cmd.Flags().StringVar(&o.clientCA, "client-ca", "", "CA certificate that verifies API clients, for a node file without an admin section")
+	cmd.Flags().StringArrayVar(&o.files, "file", nil, "An extra file, which the node file refers to as "+config.FilesDir+"/NAME")
 	o.machine.flags(cmd)
 }
 
@@ -44,7 +44,7 @@ func imageConfigCommand() *cobra.Command {
 	var o imageFiles
 	cmd := &cobra.Command{
 		Use:         "config [OPTIONS] IMAGE",
-		Short:       "Put a node file and the files that it names into an image of the OS",
+		Short:       "Add a node file, and the files that it refers to, to an OS image",
 		Args:        dockercli.ExactArgs(1),
 		Annotations: map[string]string{apiclient.Local: ""},
 
@@ -55,7 +55,7 @@ func imageConfigCommand() *cobra.Command {
 				return err
 			}
 			if len(files) == 0 {
-				return errors.New("nothing to do; want --config or --file")
+				return errors.New("nothing to do; specify --config or --file")
 			}
 			return configureImage(args[0], files, check)
 		},
@@ -75,9 +75,9 @@ func configureImage(path string, files []diskimage.File, check func([]string) er
 	case err != nil:
 		return err
 	case !info.Mode().IsRegular():
-		return fmt.Errorf("%s is not a file; want an image, or skep image write", path)
+		return fmt.Errorf("%s is not a regular file; specify an image file, or use 'skep image write' for a disk", path)
 	case diskimage.Compressed(f):
-		return fmt.Errorf("%s is compressed; unpack it first, or use skep image write %s NEW.img --config FILE", path, path)
+		return fmt.Errorf("%s is compressed; unpack it first, or use 'skep image write %s NEW.img --config FILE'", path, path)
 	}
 	if err = diskimage.ConfigureFile(f, files, check); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
@@ -105,7 +105,7 @@ func (o *imageFiles) read(warnings io.Writer) (files []diskimage.File, check fun
 	check = func([]string) error { return nil }
 	if o.config == "" {
 		if o.clientCA != "" {
-			return nil, nil, errors.New("--client-ca goes with --config")
+			return nil, nil, errors.New("--client-ca needs --config")
 		}
 		if o.machine.isSet() {
 			return nil, nil, errors.New("--hostname and --address need --config")
@@ -117,7 +117,7 @@ func (o *imageFiles) read(warnings io.Writer) (files []diskimage.File, check fun
 		return nil, nil, err
 	}
 	if config.HasHidden(text) {
-		return nil, nil, fmt.Errorf("%s has placeholders for hidden secrets; want the file with its secrets: see skep node-file get --help", o.config)
+		return nil, nil, fmt.Errorf("%s has placeholders for hidden secrets; use a copy that includes the secrets (see 'skep node-file get --help')", o.config)
 	}
 	name := o.config
 	if o.machine.isSet() {
@@ -142,7 +142,7 @@ func (o *imageFiles) read(warnings io.Writer) (files []diskimage.File, check fun
 	}
 	check = func(names []string) error {
 		if missing := c.Missing(names); len(missing) > 0 {
-			return fmt.Errorf("%s names %s, which the machine will not have: add each file with --file, and name it %s/NAME",
+			return fmt.Errorf("%s refers to %s, which will not exist on the machine: add each file with --file, and refer to it as %s/NAME",
 				o.config, strings.Join(missing, ", "), config.FilesDir)
 		}
 		return nil
@@ -157,7 +157,7 @@ func withClientCA(text []byte, name string) ([]byte, *config.Config, error) {
 		DefaultHost, "vsock://:2375", "tcp://:"+apiPort, config.FilesDir, operatorsFile)...)
 	c, err := config.Parse(text, name)
 	if err != nil {
-		return nil, nil, fmt.Errorf("--client-ca: %s has an admin section: write tls: {client_ca: %s/%s} there, and use --file", name, config.FilesDir, operatorsFile)
+		return nil, nil, fmt.Errorf("--client-ca: %s already has an admin section: add 'tls: {client_ca: %s/%s}' to it, and pass the certificate with --file", name, config.FilesDir, operatorsFile)
 	}
 	return text, c, nil
 }

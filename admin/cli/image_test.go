@@ -30,18 +30,18 @@ func TestImage_SaysWhatIsWrongBeforeItTouchesADisk(t *testing.T) {
 		args, want string
 		code       int
 	}{
-		{"config disk.img", "nothing to do; want --config or --file", 1},
+		{"config disk.img", "nothing to do; specify --config or --file", 1},
 		{"config disk.img --config bad.yaml", "bad.yaml:1:1: x: unknown key", 2},
 		{"write disk.img new.img --config bad.yaml", "bad.yaml:1:1: x: unknown key", 2},
 		{"config disk.img --config good.yaml", "disk.img: not an image of the OS", 1},
 		{"write disk.img new.img --config good.yaml", "disk.img: not an image of the OS", 1},
-		{"config packed --config good.yaml", "packed is compressed; unpack it first, or use skep image write packed NEW.img --config FILE", 1},
+		{"config packed --config good.yaml", "packed is compressed; unpack it first, or use 'skep image write packed NEW.img --config FILE'", 1},
 		{"write disk.img new.img --config hidden.yaml", "hidden.yaml has placeholders for hidden secrets", 1},
 		{"write disk.img new.vdi", "cannot write .vdi; want .img (raw), .qcow2, .vhd, .vmdk or a disk", 1},
 		{"config . --config good.yaml", "open .: is a directory", 1},
-		{"config disk.img --config admin.yaml --client-ca " + ca, "--client-ca: admin.yaml has an admin section", 1},
+		{"config disk.img --config admin.yaml --client-ca " + ca, "--client-ca: admin.yaml already has an admin section", 1},
 		{"config disk.img --config good.yaml --client-ca no.pem", "--client-ca: no.pem: no certificate in it", 1},
-		{"config disk.img --client-ca " + ca, "--client-ca goes with --config", 1},
+		{"config disk.img --client-ca " + ca, "--client-ca needs --config", 1},
 		{"config disk.img --config good.yaml --file good.yaml --file good.yaml", "there is another file of that name", 1},
 	} {
 		got := run(t, cli.Config{}, append([]string{"image"}, strings.Fields(tt.args)...)...)

@@ -33,18 +33,18 @@ func imageWriteCommand(docker command.Cli) *cobra.Command {
 	w := imageWriting{docker: docker, room: 32 << 30}
 	cmd := &cobra.Command{
 		Use:   "write [OPTIONS] IMAGE DISK|FILE",
-		Short: "Write an image of the OS to a disk or a new file, with a node file",
-		Long: `Write an image of the OS to a disk or a new file, with a node file.
+		Short: "Write an OS image to a disk or a new file, with a node file",
+		Long: `Write an OS image to a disk or a new file, with a node file.
 
-The image is the .img, the .img.zst, the .qcow2 or the .iso. A new file has the
-format of its ending: .qcow2, .vhd (fixed), .vmdk, or else raw. The ISO is written
-to an .iso or a disk.
+IMAGE is an .img, .img.zst, .qcow2 or .iso file. The extension of a new file sets
+its format: .qcow2, .vhd (fixed), .vmdk, or else raw. The ISO can be written only
+to an .iso file or a disk.
 
 All machines can share one node file. --hostname and --address change only the
 copy that this machine gets.
 
 A disk is /dev/sdX on Linux, /dev/diskN on macOS, \\.\PhysicalDriveN on Windows.
-One that is in use is refused. All that is on the disk is lost.`,
+A disk that is in use is refused. All data on the disk is erased.`,
 		Args:        dockercli.ExactArgs(2),
 		Annotations: map[string]string{apiclient.Local: ""},
 
@@ -52,7 +52,7 @@ One that is in use is refused. All that is on the disk is lost.`,
 		RunE:                  func(cmd *cobra.Command, args []string) error { return w.run(cmd, args[0], args[1]) },
 	}
 	w.flags(cmd)
-	cmd.Flags().Var(&w.room, "size", "The size of a new file; it takes room only as the machine fills it")
+	cmd.Flags().Var(&w.room, "size", "Size of a new file; it uses disk space only as the machine fills it")
 	cmd.Flags().BoolVarP(&w.force, "force", "f", false, "Do not ask before a disk is overwritten")
 	return cmd
 }
@@ -68,7 +68,7 @@ func (w *imageWriting) run(cmd *cobra.Command, source, target string) error {
 	}
 	defer func() { _ = image.Close() }()
 	if image.ISO && cmd.Flags().Changed("size") {
-		return errors.New("--size is for disk images: the ISO has no room for data")
+		return errors.New("--size applies only to disk images: the ISO has no data partition")
 	}
 	write := w.writeFile
 	if diskimage.IsDevice(target) {
@@ -89,7 +89,7 @@ func (w *imageWriting) measure(ctx context.Context, image *diskimage.Image) erro
 
 func (w *imageWriting) writeFile(ctx context.Context, image *diskimage.Image, path string) (int64, error) {
 	if _, err := os.Stat(path); err == nil {
-		return 0, fmt.Errorf("%s is there already; want a disk or a new file", path)
+		return 0, fmt.Errorf("%s already exists; specify a disk or a new file", path)
 	} else if !errors.Is(err, os.ErrNotExist) || diskimage.IsDevicePath(path) {
 		return 0, err
 	}
@@ -103,7 +103,7 @@ func (w *imageWriting) writeFile(ctx context.Context, image *diskimage.Image, pa
 	if image.ISO {
 		size = image.Size
 	} else if size < image.Size+minRoom {
-		return 0, fmt.Errorf("--size leaves no room for data; want at least %d MiB", (image.Size+minRoom)>>20)
+		return 0, fmt.Errorf("--size leaves no space for data; it must be at least %d MiB", (image.Size+minRoom)>>20)
 	}
 	progress := apiclient.NewProgress(w.docker, "Writing "+path, image.Size)
 	defer progress.End()

@@ -31,12 +31,12 @@ func inviteCommand(docker command.Cli) *cobra.Command {
 	var o credentialsOptions
 	cmd := &cobra.Command{
 		Use:   "add [OPTIONS] USER",
-		Short: "Give a person a context file that works at once",
-		Long: `Give a person a context file that works at once.
+		Short: "Add a user, and write a context file for them to import",
+		Long: `Add a user, and write a context file for them to import.
 
 Run it as an admin of a running swarm, for example as root on a manager. From
-then on all nodes listen on port ` + apiPort + `, also those that join later, and the
-context works after a restore. Other certificates keep working.`,
+then on all nodes listen on port ` + apiPort + `, including nodes that join later.
+The context still works after a restore. Other certificates keep working.`,
 		Args: dockercli.ExactArgs(1),
 
 		DisableFlagsInUseLine: true,
@@ -46,7 +46,7 @@ context works after a restore. Other certificates keep working.`,
 				return errors.New("the name of the user is empty")
 			}
 			if o.exec && o.role != "operator" {
-				return errors.New("--exec needs --role operator: an admin may exec anyway, and a viewer changes nothing")
+				return errors.New("--exec needs --role operator: admins can always use exec, and viewers never can")
 			}
 			if o.output == "" {
 				o.output = regexp.MustCompile(`^[.-]|[^\pL\d@._-]`).ReplaceAllString(o.user, "_") + ".dockercontext"
@@ -54,8 +54,8 @@ context works after a restore. Other certificates keep working.`,
 			return o.invite(cmd.Context(), docker)
 		},
 	}
-	cmd.Flags().StringArrayVar(&o.hosts, "host", nil, "Address or name under which the person reaches a manager; repeat it for more (default: the managers' own, open public ones first)")
-	cmd.Flags().StringVar(&o.role, "role", "admin", `What they may do ("admin", "operator", "viewer")`)
+	cmd.Flags().StringArrayVar(&o.hosts, "host", nil, "Address or DNS name at which the user reaches a manager; repeat it for more (default: the managers' addresses, reachable public ones first)")
+	cmd.Flags().StringVar(&o.role, "role", "admin", `Role of the user ("admin", "operator", "viewer")`)
 	cmd.Flags().BoolVar(&o.exec, "exec", false, "Let an operator run commands in the containers of services that have no access to the host")
 	o.expiryFlag(cmd)
 	cmd.Flags().StringVarP(&o.output, "output", "o", "", "The file to write (default: USER.dockercontext)")
@@ -90,7 +90,7 @@ func (o credentialsOptions) invite(ctx context.Context, docker command.Cli) erro
 		note(docker, "\n%s is a private address. For a computer outside that network, run this command with '--host PUBLIC-ADDRESS'.", addresses[0])
 	}
 	if slices.ContainsFunc(addresses, mayBePublic) { // no node can see its provider's firewall
-		note(docker, "\nFirewalls, also the provider's, must let them reach TCP port %[1]s. With ufw, run on each manager: ufw allow %[1]s/tcp", nodes.port)
+		note(docker, "\nAll firewalls, including your provider's, must let the user reach TCP port %[1]s. With ufw, run on each manager: ufw allow %[1]s/tcp", nodes.port)
 	}
 	return nil
 }
@@ -143,8 +143,8 @@ func addNodesCommand(docker command.Cli) *cobra.Command {
 		Short: "Make new nodes accept the users' contexts",
 		Long: `Make new nodes accept the users' contexts.
 
-Most nodes get the users from the swarm. This changes the node files of the
-others: nodes with an encrypted data partition or admin.local_exec_only, and
+Most nodes get the users from the swarm. This command updates the node files of
+those that do not: nodes with an encrypted data partition or admin.local_exec_only, and
 all nodes until an upgrade to 1.0 is complete.`,
 		Args: dockercli.NoArgs,
 
@@ -154,9 +154,9 @@ all nodes until an upgrade to 1.0 is complete.`,
 			switch {
 			case err != nil:
 			case nodes.isShared && nodes.changed == 0:
-				_, err = fmt.Fprintln(docker.Out(), "There is nothing to do: nodes get the users from the swarm. skep status names a manager that refuses them.")
+				_, err = fmt.Fprintln(docker.Out(), "There is nothing to do: nodes get the users from the swarm. If a manager rejects users, 'skep status' reports it.")
 			default:
-				_, err = fmt.Fprintf(docker.Out(), "The node files of %d nodes were checked. All managers among them take the contexts of skep credentials add.\n", nodes.checked)
+				_, err = fmt.Fprintf(docker.Out(), "The node files of %d nodes were checked. All managers among them accept contexts from 'skep credentials add'.\n", nodes.checked)
 			}
 			return err
 		},
@@ -167,7 +167,7 @@ all nodes until an upgrade to 1.0 is complete.`,
 func canCreate(path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return fmt.Errorf("%w: name another file with --output", err)
+		return fmt.Errorf("%w: specify another file with --output", err)
 	}
 	return errors.Join(f.Close(), os.Remove(path))
 }
@@ -198,7 +198,7 @@ func (o credentialsOptions) handOver(ctx context.Context, docker command.Cli, c 
 		return err
 	}
 	if o.exec && !made.Certificate.Exec {
-		return errors.New("this manager's version of Skep cannot grant exec: update it first")
+		return errors.New("this manager's version of Skep does not support --exec: update it first")
 	}
 	c.description, c.tls.Cert, c.tls.Key = "Skep, "+holderOf(made.Certificate), made.Cert, made.Key
 	if err := c.export("skep", o.output); err != nil {
@@ -208,12 +208,12 @@ func (o credentialsOptions) handOver(ctx context.Context, docker command.Cli, c 
 	_ = apiclient.Get(ctx, docker.Client(), revocations, &revoked) // an error can only cause a needless warning
 	earlier := accessOf(known, revoked, time.Now())
 	if i := slices.IndexFunc(earlier, func(a access) bool { return a.Rights() != made.Certificate.Rights() && a.State == "valid" }); i >= 0 {
-		note(docker, "WARNING: this does not end an earlier certificate %s. To change a role, run skep credentials revoke first.", apiclient.Printable(holderOf(earlier[i].UserCertificate)))
+		note(docker, "WARNING: an older certificate still grants access %s. To change a role, run 'skep credentials revoke' first.", apiclient.Printable(holderOf(earlier[i].UserCertificate)))
 	}
 	if len(known) > 0 {
-		note(docker, "The import replaces their earlier context. With docker or Skep 1.0.0, they must remove that first.")
+		note(docker, "Importing the file replaces the user's existing context. With docker or Skep 1.0.0, the user must remove that context first.")
 	}
-	_, err := fmt.Fprintf(docker.Out(), "%s is secret. It opens %s %s. On their computer:\n\n    skep context import my-swarm %s\n    skep context use my-swarm\n",
+	_, err := fmt.Fprintf(docker.Out(), "Keep %s secret: it grants access to %s %s. On the user's computer, run:\n\n    skep context import my-swarm %s\n    skep context use my-swarm\n",
 		o.output, c.host, holderOf(made.Certificate), filepath.Base(o.output))
 	return err
 }

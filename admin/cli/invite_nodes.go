@@ -39,7 +39,7 @@ type prepared struct {
 	checked, changed int
 }
 
-const orphanedContexts = "the contexts that exist trust an authority that was only in the node files, and no manager that answers has it, as after a restore"
+const orphanedContexts = "existing contexts trust a CA that was stored only in the node files, and no reachable manager has that CA (this happens after a restore)"
 
 // prepareNodes makes all nodes accept the certificates that the swarm signs. given are further addresses at which clients reach
 // the managers. With create, the swarm may raise its format level, and store a new CA for its nodes' certificates.
@@ -62,10 +62,10 @@ func prepareNodes(ctx context.Context, docker command.Cli, given []string, creat
 		return p, err
 	}
 	if reply.Raised {
-		note(docker, "The swarm keeps its users from now on. That has raised its format level to %d.", object.AccessFormat)
+		note(docker, "Users are now stored in the swarm. This raised the swarm's format level to %d.", object.AccessFormat)
 	}
 	if isLost := reply.Orphaned && len(req.Proofs) == 0; isLost && !create {
-		return p, errors.New(orphanedContexts + ". Put the former admin section into this manager's node file, or give each user a new context: skep credentials add USER")
+		return p, errors.New(orphanedContexts + ". Put the previous admin section into this manager's node file, or give each user a new context with 'skep credentials add USER'")
 	} else if isLost {
 		note(docker, "WARNING: %s. Each user needs a new context.", orphanedContexts)
 	}
@@ -153,7 +153,7 @@ func patchNodeFiles(ctx context.Context, docker command.Cli, section adminSectio
 		// A worker never gets the key of server_ca here: any worker can claim to need it, and could then pose as a manager.
 		getsKey := strings.Contains(way.patch, indented(section.serverBundle))
 		if isShared && needsFile && getsKey && !m.isManager {
-			err = errors.New("it needs an admin section in its node file, as skep credentials SWARM makes it. Then run skep credentials add-nodes")
+			err = errors.New("its node file needs the admin section that 'skep credentials SWARM' prints. Add it, then run 'skep credentials add-nodes'")
 		}
 		if err == nil && needsFile && way.patch != "" {
 			note(docker, "Changing the admin section in the node file of %s.", m.name)
@@ -203,7 +203,7 @@ func (m member) needsFile() bool {
 }
 
 func (m member) leftOut(docker command.Cli, why error) {
-	note(docker, "WARNING: %s is left out, and may refuse the certificate: %v", m.name, why)
+	note(docker, "WARNING: node %s was skipped, and may reject the user's certificate: %v", m.name, why)
 }
 
 // readMembers returns the nodes with their node files. The server comes first, and only its file must be readable.

@@ -16,10 +16,10 @@ import (
 )
 
 const overview = `Skep runs containers, and forms a swarm with other machines. Its commands are docker's, and a few more;
-they speak with the node of this machine at /run/skep.sock unless told otherwise.
+by default they connect to the node on this machine, at /run/skep.sock.
 
-The node is the service skep.service, which is skep-boot(1). Its file is ` + nodeFile + `: see skep config check and skep config show.
-What it has to say is in its journal (journalctl -u skep), and what is wrong in skep-status(1).`
+The node runs as skep.service, which starts skep-boot(1). It is configured by ` + nodeFile + `: see 'skep config check' and 'skep config show'.
+Its log is in the journal (journalctl -u skep), and skep-status(1) shows its problems.`
 
 // manualCommand writes a manual page for each command. It is hidden, because only
 // the packages' build needs it.

@@ -23,11 +23,11 @@ func networkCheckCommand(docker command.Cli) *cobra.Command {
 	var problems bool
 	cmd := &cobra.Command{
 		Use:   "check [OPTIONS] [NETWORK]",
-		Short: "Check a network of the swarm on all of its nodes",
-		Long: "Check a network of the swarm on all of its nodes.\n\n" +
-			"Every node compares what its kernel and its name servers have with the endpoints of the network, and sends an " +
-			"echo request to each. Nothing is changed or repaired. Exits with code 1 if anything is wrong.\n\n" +
-			"If the swarm uses WireGuard, the paths between the nodes are checked too. Without a network, only those are.",
+		Short: "Check a swarm network on all of its nodes",
+		Long: "Check a swarm network on all of its nodes.\n\n" +
+			"Every node compares its kernel state and its DNS records with the network's endpoints, and sends an " +
+			"echo request (ping) to each endpoint. Nothing is changed or repaired. Exits with code 1 if anything is wrong.\n\n" +
+			"If the swarm uses WireGuard, the paths between the nodes are checked too. Without NETWORK, only those paths are checked.",
 		Args: dockercli.RequiresMaxArgs(1),
 
 		DisableFlagsInUseLine: true,
@@ -57,7 +57,7 @@ func networkCheckCommand(docker command.Cli) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&format, "format", "table", `Format output ("table" or "json")`)
-	cmd.Flags().BoolVar(&problems, "problems", false, "Show only what is wrong (table)")
+	cmd.Flags().BoolVar(&problems, "problems", false, "Show only problems (table format only)")
 	return cmd
 }
 
@@ -95,7 +95,7 @@ func hostname(n object.NodeCheck) string {
 // printNodes prints a line for each node, and its problems.
 func printNodes(w io.Writer, c object.NetworkCheck) {
 	if len(c.Nodes) == 0 {
-		fmt.Fprint(w, "\nno node has anything on this network\n")
+		fmt.Fprint(w, "\nno node has an endpoint on this network\n")
 		return
 	}
 	fmt.Fprint(w, "\nNODE\tOK\tASKED BY\tPROBLEMS\n")

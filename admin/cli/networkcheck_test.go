@@ -86,7 +86,7 @@ func TestRun_NetworkCheckSaysWhyNot(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"front"}, "the server does not know this question\n"},
+		{[]string{"front"}, "the server does not support this request\n"},
 		{[]string{"--format", "xml", "front"}, "invalid format \"xml\": want table or json\n"},
 	} {
 		if got := run(t, cli.Config{}, append([]string{"network", "check"}, tt.args...)...); got.code != 1 || got.stderr != tt.want {
@@ -120,11 +120,11 @@ func TestRun_StatusShowsNetworks(t *testing.T) {
 	})
 	got := run(t, cli.Config{}, "status")
 	for _, want := range []string{
-		"NETWORKS    balanced by nft, encryption impossible, 1 repair\n",
-		"\nNOTES\n  service api does not see its clients' addresses: snat: the label skep.ingress.source says so\n" +
-			"  service web does not see its clients' addresses: snat on all but the first 40 published ports\n" +
+		"NETWORKS    load balancer: nft, encryption unavailable, 1 repair\n",
+		"\nNOTES\n  service api does not see its clients' IP addresses: snat: the label skep.ingress.source says so\n" +
+			"  service web does not see its clients' IP addresses: snat on all but the first 40 published ports\n" +
 			"  on this node, this kernel has no VXLAN: no networks\n" +
-			"  on this node, nft balances and not ipvs: this kernel has no IPVS\n\n",
+			"  on this node, load balancing uses nft because IPVS is not available: this kernel has no IPVS\n\n",
 		"  the swarm's networks are not as they should be on this node: frames: no\n" +
 			"  network back is missing on this node: the network is not made yet\n" +
 			"  service web: port 8080/tcp on this node: address already in use\n",

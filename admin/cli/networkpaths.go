@@ -69,7 +69,7 @@ func fullSizeOf(p object.TunnelPath) string {
 	case p.LargeEcho == 0:
 		return "no"
 	case p.Narrow:
-		return "yes, in parts"
+		return "yes, fragmented"
 	}
 	return "yes"
 }
@@ -77,11 +77,11 @@ func fullSizeOf(p object.TunnelPath) string {
 func resultOf(from string, p object.TunnelPath) string {
 	switch {
 	case p.Down:
-		return "not asked: it is down"
+		return "not tested: the node is down"
 	case p.Echo == 0:
-		return fmt.Sprintf("no answer: if that lasts, see that UDP port %d passes between %s and %s", p.Port, cmp.Or(p.Relay, from), p.To)
+		return fmt.Sprintf("no response: if this persists, check that UDP port %d is open between %s and %s", p.Port, cmp.Or(p.Relay, from), p.To)
 	case p.LargeEcho == 0:
-		return "large packets are lost: the way must carry 1280 bytes"
+		return "large packets are lost: the path needs an MTU of at least 1280 bytes"
 	}
 	return "ok"
 }

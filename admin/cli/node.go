@@ -59,14 +59,14 @@ func resetCommand(c Config) *cobra.Command {
 				_, _ = fmt.Fprintln(c.Stderr, config.AfterReset(text))
 			}
 			if !force {
-				return errors.New("this removes the node's containers, volumes, images and its part in its swarm for good; use --force to confirm" + swarmVolumesLost(c, path))
+				return errors.New("this permanently deletes the node's containers, volumes, images and swarm membership; use --force to confirm" + swarmVolumesLost(c, path))
 			}
 			return ended(cmd.Context(), c.Reset(cmd.Context(), path))
 		},
 	}
 	cmd.Flags().StringVar(&path, "config", nodeFile, "The node file")
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Confirm the reset")
-	cmd.Flags().BoolVar(&keep, "keep-data", false, "Stop the containers and remove the networks, as a shutdown of the machine does; all is there again when the node starts")
+	cmd.Flags().BoolVar(&keep, "keep-data", false, "Only stop the containers and remove the networks, as a shutdown would; they come back when the node starts")
 	return cmd
 }
 
@@ -79,7 +79,7 @@ func swarmVolumesLost(c Config, path string) string {
 	if len(lost) == 0 {
 		return ""
 	}
-	return "\nIt deletes data of the swarm's volumes: " + strings.Join(lost, ", ") + ". Drain the node first to move them."
+	return "\nIt also deletes this node's data of these swarm volumes: " + strings.Join(lost, ", ") + ". Drain the node first to move them."
 }
 
 func helloCommand(c Config) *cobra.Command {
@@ -130,9 +130,9 @@ func checkCommand(docker command.Cli) *cobra.Command {
 func showCommand(docker command.Cli) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show [FILE]",
-		Short: "Show a node file with its defaults filled in and its secrets left out",
-		Long: "Show a node file with its defaults filled in and its secrets left out.\n\n" +
-			"The file is " + nodeFile + " unless another is given. The output is a node file, too.",
+		Short: "Show a node file with its defaults filled in and its secrets hidden",
+		Long: "Show a node file with its defaults filled in and its secrets hidden.\n\n" +
+			"The file is " + nodeFile + " by default. The output is itself a node file.",
 		Args:        dockercli.RequiresMaxArgs(1),
 		Annotations: map[string]string{apiclient.Local: ""},
 

@@ -22,7 +22,7 @@ func nodeAddCommand(c Config, docker command.Cli) *cobra.Command {
 func firstKeys(swarm string) (*dockercontext.TLSData, error) {
 	dir := filepath.Join(dockerconfig.Dir(), "skep", swarm)
 	if _, err := os.Stat(dir); err != nil {
-		return nil, fmt.Errorf("this computer has no credentials named %[1]q. Flash the machine with the node file from 'skep credentials %[1]s', or use ssh://USER@HOST for a Linux server", swarm)
+		return nil, fmt.Errorf("this computer has no credentials named %[1]q. Write the OS image to the machine with the node file from 'skep credentials %[1]s', or use ssh://USER@HOST for a Linux server", swarm)
 	}
 	all, _, err := openAuthorities(dir, swarm, time.Now())
 	if err != nil {

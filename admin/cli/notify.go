@@ -26,7 +26,7 @@ func notifyCommand(docker command.Cli) *cobra.Command {
 		Short: "Post the swarm's problems to ntfy, Slack or a webhook",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return errors.New("unknown command: want skep notify add, ls, rm or test")
+				return errors.New("unknown command for 'skep notify': expected add, ls, rm or test")
 			}
 			return nil
 		},
@@ -96,7 +96,7 @@ func test(ctx context.Context, docker command.Cli, names []string) error {
 		}
 	}
 	if len(names) == 0 {
-		return errors.New("the swarm has no notifier: add one with skep notify add URL")
+		return errors.New("the swarm has no notifier: add one with 'skep notify add URL'")
 	}
 	return each(ctx, docker, names, testOne)
 }

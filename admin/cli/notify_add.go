@@ -29,7 +29,7 @@ func addCommand(docker command.Cli) *cobra.Command {
 	var headers []string
 	cmd := &cobra.Command{
 		Use:   "add [OPTIONS] URL",
-		Short: "Post each problem that lasts a minute, and its end, to a URL; or ping one while all is well",
+		Short: "Notify a URL when a problem lasts a minute and when it is resolved, or send it heartbeats",
 		Args:  dockercli.RequiresMaxArgs(1),
 
 		DisableFlagsInUseLine: true,
@@ -57,7 +57,7 @@ func addCommand(docker command.Cli) *cobra.Command {
 	cmd.Flags().StringVar(&req.Format, "format", "", "json, ntfy or slack (default: guessed from the host, or json)")
 	cmd.Flags().StringVar(&file, "template", "", "File with a Go template for the body, in place of a format")
 	cmd.Flags().StringArrayVar(&headers, "header", nil, "Header of the requests, as NAME=VALUE")
-	cmd.Flags().BoolFunc("heartbeat", "Send no problems, but ping the URL of a monitor while all is well", func(value string) error {
+	cmd.Flags().BoolFunc("heartbeat", "Instead of posting problems, ping a monitoring URL regularly while the swarm is healthy", func(value string) error {
 		heartbeat = value
 		return nil
 	})
@@ -73,9 +73,9 @@ func setTarget(cmd *cobra.Command, req *api.NewNotifier, heartbeat string, args 
 	}
 	switch {
 	case len(args) != 1:
-		return errors.New("want one URL: skep notify add [OPTIONS] URL")
+		return errors.New("expected exactly one URL, as in 'skep notify add [OPTIONS] URL'")
 	case flags.Changed("heartbeat") && (flags.Changed("format") || flags.Changed("template")):
-		return errors.New("a heartbeat has neither a format nor a template")
+		return errors.New("--heartbeat cannot be combined with --format or --template")
 	case flags.Changed("interval") && req.Interval <= 0:
 		return errors.New("invalid --interval: want 10s to 24h")
 	case flags.Changed("heartbeat"):
@@ -94,7 +94,7 @@ func parseHeaders(all []string) (map[string]string, error) {
 			return nil, errors.New("invalid --header: want NAME=VALUE")
 		}
 		if _, twice := headers[h[:i]]; twice {
-			return nil, errors.New("a header is given twice")
+			return nil, errors.New("the same --header is specified twice")
 		}
 		headers[h[:i]] = h[i+1:]
 	}

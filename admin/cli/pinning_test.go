@@ -334,7 +334,7 @@ func TestTrust_DoesNotLeaveASwarmThatResponds(t *testing.T) {
 	r.add("prod", r.first.host(), true)
 	for _, id := range []string{"other", "old"} { // a rehearsal has the ID of the real swarm
 		manage(id, r.third)
-		r.want("-H "+r.third.host()+" context trust "+r.third.key.Fingerprint(), "", "a context of its own")
+		r.want("-H "+r.third.host()+" context trust "+r.third.key.Fingerprint(), "", "Create a separate context")
 		r.want("config ls -q", "n1\n", "")
 	}
 }

@@ -26,7 +26,7 @@ func checkPortRanges(cmd *cobra.Command, args []string) error {
 		}
 		ports, err := network.ParsePortRange(value[strings.LastIndex(value, ":")+1:])
 		if count := int(ports.End()) - int(ports.Start()) + 1; err == nil && count > maxPortRange {
-			tooLong = fmt.Errorf("--%s %s has %d ports, and a service can publish %d on all nodes: use --network host", flag.Name, value, count, maxPortRange)
+			tooLong = fmt.Errorf("--%s %s has %d ports, but a service can publish at most %d through the routing mesh: use --network host", flag.Name, value, count, maxPortRange)
 		}
 		return nil
 	})

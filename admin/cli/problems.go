@@ -48,7 +48,7 @@ func lines(all []problems.Problem) (out []string) {
 			out = append(out, "  -> "+oneLine(renamed(p.Hint)))
 		}
 		if p.Severity == problems.Warning && p.ID != "" {
-			out = append(out, "  to accept it: "+oneLine(renamed("skep status ack "+p.ID)))
+			out = append(out, "  to acknowledge it: "+oneLine(renamed("skep status ack "+p.ID)))
 		}
 	}
 	return out
@@ -65,21 +65,21 @@ func (v view) notes() []string {
 	for _, s := range v.services {
 		source, unserved := object.PublishedAs(s.Spec.Labels, s.Endpoint.Ports)
 		if source != "" {
-			out = append(out, fmt.Sprintf("service %s does not see its clients' addresses: %s", s.Spec.Name, source))
+			out = append(out, fmt.Sprintf("service %s does not see its clients' IP addresses: %s", s.Spec.Name, source))
 		}
 		if unserved != "" {
-			out = append(out, fmt.Sprintf("service %s is not served on %s", s.Spec.Name, unserved))
+			out = append(out, fmt.Sprintf("service %s is not reachable on %s", s.Spec.Name, unserved))
 		}
 	}
 	for _, d := range v.deleted {
-		out = append(out, oneLine(fmt.Sprintf("on this node, deleted within a day to free space in %s: %s", d.Path, d)))
+		out = append(out, oneLine(fmt.Sprintf("on this node, Skep deleted the following in the last 24 hours to free disk space in %s: %s", d.Path, d)))
 	}
 	if h := v.network; h != nil {
 		for _, l := range h.Lacks {
 			out = append(out, "on this node, "+apiclient.Printable(l))
 		}
 		if h.Balancer != "" && h.BalancerReason != "" {
-			out = append(out, apiclient.Printable(fmt.Sprintf("on this node, %s balances and not ipvs: %s", h.Balancer, h.BalancerReason)))
+			out = append(out, apiclient.Printable(fmt.Sprintf("on this node, load balancing uses %s because IPVS is not available: %s", h.Balancer, h.BalancerReason)))
 		}
 	}
 	return out

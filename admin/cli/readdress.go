@@ -17,15 +17,15 @@ func swarmReaddressCommand(docker command.Cli) *cobra.Command {
 	var managers []string
 	cmd := &cobra.Command{
 		Use:   "readdress [OPTIONS]",
-		Short: "Tell this node its new address, or those of its managers",
-		Long: "Tell this node its new address, or those of its managers.\n\n" +
-			"The node keeps its identity and its tasks. The swarm need not have a leader.",
+		Short: "Change this node's advertised address, or the addresses of its managers",
+		Long: "Change this node's advertised address, or the addresses of its managers.\n\n" +
+			"The node keeps its identity and its tasks. This also works while the swarm has no leader.",
 		Args: dockercli.NoArgs,
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if advertise == "" && len(managers) == 0 {
-				return errors.New("want --advertise-addr or --manager")
+				return errors.New("specify --advertise-addr or --manager")
 			}
 			query := url.Values{"advertise": {advertise}, "manager": managers}
 			resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodPost, "/skep/readdress?"+query.Encode(), http.NoBody)

@@ -30,12 +30,12 @@ func renewCommand(cli command.Cli) *cobra.Command {
 	var o credentialsOptions
 	cmd := &cobra.Command{
 		Use:   "renew [OPTIONS]",
-		Short: "Replace the certificate of your own context",
-		Long: `Replace the certificate of your own context.
+		Short: "Renew the certificate of your current context",
+		Long: `Renew the certificate of your current context.
 
-You must be an admin, or have the authorities of skep credentials SWARM. The
+You must be an admin, or have the CAs that 'skep credentials SWARM' created. The
 context changes only after a node has accepted the new certificate. The old one
-stays valid until its end.`,
+stays valid until it expires.`,
 		Args: dockercli.NoArgs,
 
 		DisableFlagsInUseLine: true,
@@ -43,7 +43,7 @@ stays valid until its end.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cert := connect.Certificate(cli.DockerEndpoint().TLSData)
 			if cert == nil || cli.CurrentContext() == command.DefaultContextName {
-				return errors.New("this needs a context with a certificate: choose one with skep --context NAME, or make one with skep credentials add USER")
+				return errors.New("this command needs a context with a certificate: choose one with 'skep --context NAME', or create one with 'skep credentials add USER'")
 			}
 			old := api.UserCertificateOf(cert)
 			o.user, o.role, o.exec = old.User, old.Role, old.Exec
@@ -79,7 +79,7 @@ func (o credentialsOptions) renew(ctx context.Context, cli command.Cli) error {
 	if err = connect.ReplaceKeys(contexts, name, &next.tls); err != nil {
 		return fmt.Errorf("store the certificate of context %s: %w", name, err)
 	}
-	_, _ = fmt.Fprintf(cli.Out(), "The context %s now works %s.\n", name, holderOf(made))
+	_, _ = fmt.Fprintf(cli.Out(), "The context %s now grants access %s.\n", name, holderOf(made))
 	meta, err := contexts.GetMetadata(name)
 	if err != nil {
 		return err
@@ -104,7 +104,7 @@ func (o credentialsOptions) signAgain(ctx context.Context, cli command.Cli, c *c
 		}
 	}
 	if old.Issuer.CommonName != api.UsersAuthorityName || o.role != "admin" {
-		return api.UserCertificate{}, errors.New("only an admin whom the swarm has added can renew their own certificate. " + connect.NewContextAdvice(old, cli.CurrentContext()))
+		return api.UserCertificate{}, errors.New("only an admin who was added with 'skep credentials add' can renew their own certificate. " + connect.NewContextAdvice(old, cli.CurrentContext()))
 	}
 	var made api.IssuedCertificate
 	err := apiclient.Post(ctx, cli.Client(), api.UsersPath, api.NewUser{User: o.user, Role: o.role, Expiry: o.expiry}, &made)
@@ -156,7 +156,7 @@ func importOver(cli command.Cli, name string, old *dockercontext.TLSData, file i
 		return err
 	}
 	if why := whyNoSuccessor(old, cmp.Or(next, &dockercontext.TLSData{})); why != "" {
-		return fmt.Errorf("context %q already exists, and the file %s: take another name, or first run skep context rm --force %[1]s", name, why)
+		return fmt.Errorf("context %q already exists, and the file %s: choose another name, or first run 'skep context rm --force %[1]s'", name, why)
 	}
 	if err = connect.ReplaceKeys(cli.ContextStore(), name, next); err != nil {
 		return err
@@ -190,13 +190,13 @@ func whyNoSuccessor(old, next *dockercontext.TLSData) string {
 	isTrusted := func(ca string) bool { return slices.Contains(pki.CertificatesIn(old.CA), ca) }
 	switch {
 	case err != nil:
-		return "has no certificate with its key"
+		return "has no valid certificate and key"
 	case !slices.ContainsFunc(pki.CertificatesIn(next.CA), isTrusted):
 		return "is for another swarm"
 	case pair.Leaf.Subject.CommonName != was.Subject.CommonName:
 		return "is for another user"
 	case pki.Issued(pair.Leaf).Before(pki.Issued(was)):
-		return "is older"
+		return "has an older certificate"
 	}
 	return ""
 }

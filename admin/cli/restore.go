@@ -35,16 +35,16 @@ func restoreCommand(docker command.Cli) *cobra.Command {
 	var keyFile, target string
 	cmd := &cobra.Command{
 		Use:   "restore [OPTIONS] FILE|-|--from TARGETFILE",
-		Short: "Bring back a swarm that has lost all managers, from a backup",
-		Long: `Bring back a swarm that has lost all managers, from a file of skep backup, or from
-a backup target.
+		Short: "Restore a swarm that has lost all managers, from a backup",
+		Long: `Restore a swarm that has lost all managers, from a file that 'skep backup' wrote or
+from a backup target.
 
-The node must be in no swarm. It becomes the only manager, and the workers connect
-to it. What changed after the backup is lost. The command ends with a list of what
-came back and what did not.
+The node must not be in a swarm. It becomes the only manager, and the workers connect
+to it. Changes made after the backup are lost. At the end, the command lists what
+was restored and what was not.
 
-With --rehearse, a spare node plays the restore with all volumes, and touches nothing
-outside itself. The real swarm may keep running.`,
+With --rehearse, a spare node tests the restore, including all volumes, and changes
+nothing outside that node. The real swarm can keep running.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if target != "" {
 				return dockercli.NoArgs(cmd, args)
@@ -60,7 +60,7 @@ outside itself. The real swarm may keep running.`,
 			}
 			for _, name := range []string{"snapshot", "rehearse", "images-only", "secret"} {
 				if cmd.Flags().Changed(name) {
-					return fmt.Errorf("--%s is for a backup in a target, and needs --from", name)
+					return fmt.Errorf("--%s applies only to a restore from a backup target, and needs --from", name)
 				}
 			}
 			return restoreFile(cmd.Context(), docker, args[0], keyFile, o)
@@ -71,17 +71,17 @@ outside itself. The real swarm may keep running.`,
 	flags.StringVar(&target, "from", "", `File that describes a backup target ("-" for the standard input)`)
 	flags.StringVar(&o.snapshot, "snapshot", "", "The ID of the backup in the target (default: the newest)")
 	cmd.MarkFlagsMutuallyExclusive("from", "passphrase-file")
-	flags.BoolVar(&o.DryRun, "dry-run", false, "Only verify the backup and show what it has; works on any node")
-	flags.BoolVar(&o.Rehearse, "rehearse", false, "Practise on a spare node: restore everything, and touch nothing outside")
+	flags.BoolVar(&o.DryRun, "dry-run", false, "Only verify the backup and show its contents; works on any node")
+	flags.BoolVar(&o.Rehearse, "rehearse", false, "Test the restore on a spare node: restore everything there, and change nothing elsewhere")
 	flags.BoolVar(&o.volumes, "volumes", false, "Also restore the volumes whose nodes are lost, and wait for the services")
 	flags.BoolVar(&o.imagesOnly, "images-only", false, "Only load the backup's images; works on any node")
-	flags.StringVar(&o.Secret, "secret", "", "The swarm's secret that the target's file replaces (default: the one that got the backup)")
+	flags.StringVar(&o.Secret, "secret", "", "Secret of the restored swarm to replace with the --from file (default: that of the target the backup was written to)")
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "rehearse", "images-only")
 	for _, name := range []string{"volumes", "secret"} {
 		cmd.MarkFlagsMutuallyExclusive("dry-run", "images-only", name)
 	}
 	for name, value := range map[string]*string{"advertise-addr": &o.AdvertiseAddr, "listen-addr": &o.ListenAddr, "data-path-addr": &o.DataPathAddr} {
-		flags.StringVar(value, name, "", "Address or interface, as for swarm init")
+		flags.StringVar(value, name, "", "Address or interface, as for 'skep swarm init'")
 		cmd.MarkFlagsMutuallyExclusive("dry-run", "rehearse", "images-only", name)
 	}
 	return cmd
@@ -121,7 +121,7 @@ func restoreFromTarget(ctx context.Context, docker command.Cli, path string, o r
 		return fmt.Errorf("--from: %w", err)
 	}
 	if len(text) > maxTargetFile {
-		return fmt.Errorf("--from: %s has more than %d bytes; want the file that describes a backup target", path, maxTargetFile)
+		return fmt.Errorf("--from: %s has more than %d bytes; expected the file that describes a backup target", path, maxTargetFile)
 	}
 	query := restoreQuery(o)
 	query.Set("snapshot", o.snapshot)
@@ -185,7 +185,7 @@ func finishRestore(ctx context.Context, docker command.Cli, reply io.Reader, o r
 	case o.imagesOnly:
 		return volumecmd.ListSwarmBackups(docker.Out(), s.Outcomes, false)
 	case s.Restored == nil:
-		say("\nThe backup is complete. Nothing was changed.\n")
+		say("\nThe backup is intact. Nothing was changed.\n")
 		return nil
 	}
 	say("\n" + describeRestore(s))
@@ -211,13 +211,13 @@ func describeBackup(s backup.Summary) string {
 func describeRestore(s backup.Summary) string {
 	replaced := apiclient.Printable(s.Restored.Hostname)
 	text := fmt.Sprintf("Swarm restored: this node replaces %s and is the only manager, at %s.\n", replaced, s.Restored.Addr) +
-		"Workers reconnect by themselves. On one that does not, run the command that \"skep swarm join-token worker\" prints.\n" +
-		"If the address is new, users give it to their contexts: skep context update NAME --docker host=tcp://ADDRESS:2376\n"
+		"Workers reconnect automatically. On a worker that does not, run the command that 'skep swarm join-token worker' prints.\n" +
+		"If the address has changed, users must update their contexts: skep context update NAME --docker host=tcp://ADDRESS:2376\n"
 	if s.Rehearsal {
-		text = fmt.Sprintf("Rehearsal: this node plays %s, with the labels of all nodes. It touches nothing outside itself.\n", replaced)
+		text = fmt.Sprintf("Restore test: this node acts as %s, with the labels of all nodes. Nothing outside this node is changed.\n", replaced)
 	}
 	if s.Autolock {
-		text += "Autolock is on: after a restart this node needs the key that \"skep swarm unlock-key\" prints.\n"
+		text += "Autolock is on: after a restart this node needs the key that 'skep swarm unlock-key' prints.\n"
 	}
 	return text
 }
@@ -225,8 +225,8 @@ func describeRestore(s backup.Summary) string {
 // describeNext says what is left to do after the list.
 func describeNext(s backup.Summary) string {
 	if s.Rehearsal {
-		return "\nThe rehearsal goes on, so that you can look at the services. To end it, run 'swarm leave --force' with the same --context and -H as this command.\n" +
-			"The restored data stays on this node until \"skep reset\".\n"
+		return "\nThe restore test keeps running, so that you can inspect the services. To stop it, run 'swarm leave --force' with the same --context and -H as this command.\n" +
+			"The restored data stays on this node until you run 'skep reset'.\n"
 	}
 	var lost []string
 	for _, m := range s.Managers {
@@ -237,5 +237,5 @@ func describeNext(s backup.Summary) string {
 	if len(lost) == 0 {
 		return ""
 	}
-	return "\nTo remove the lost managers, once their volumes have another home:\n\n    skep node rm " + strings.Join(lost, " ") + "\n"
+	return "\nTo remove the lost managers, once their volumes have a new home node:\n\n    skep node rm " + strings.Join(lost, " ") + "\n"
 }

@@ -32,7 +32,7 @@ func statusCommand(docker command.Cli) *cobra.Command {
 	var check, ifLost bool
 	cmd := &cobra.Command{
 		Use:   "status [OPTIONS] [--if-lost [NODE]]",
-		Short: "Show the node, its swarm, what runs and what is wrong, on one screen",
+		Short: "Show an overview of the node, its swarm, services and problems",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if ifLost {
 				return dockercli.RequiresMaxArgs(1)(cmd, args)
@@ -71,8 +71,8 @@ func statusCommand(docker command.Cli) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&format, "format", "table", `Format of the output: "table" or "json"`)
-	cmd.Flags().BoolVar(&check, "check", false, "Exit with code 1 if there is a problem that is not accepted, or with --if-lost if you would have to act")
-	cmd.Flags().BoolVar(&ifLost, "if-lost", false, "Show what would happen if a machine died now: each one, or NODE")
+	cmd.Flags().BoolVar(&check, "check", false, "Exit with code 1 if there is an unacknowledged problem or, with --if-lost, if a failure would need manual action")
+	cmd.Flags().BoolVar(&ifLost, "if-lost", false, "Simulate what would happen if a node failed now, for each node or only for NODE")
 	cmd.AddCommand(ackCommand(docker), unackCommand(docker))
 	return cmd
 }
@@ -192,7 +192,7 @@ func (v view) print(out io.Writer) error {
 		}
 	}
 	if len(v.accepted) > 0 {
-		fmt.Fprint(w, "\nACCEPTED\n")
+		fmt.Fprint(w, "\nACKNOWLEDGED\n")
 		for _, a := range v.accepted {
 			fmt.Fprintf(w, "  %s\n    by %s until %s; to undo that: %s\n", oneLine(a.What), oneLine(a.By), endOf(a), oneLine(renamed("skep status unack "+a.ID)))
 		}
@@ -227,15 +227,15 @@ func (v view) swarm() string {
 // networks returns the state of the node's part of the swarm's networks in one
 // line.
 func networks(h *object.NetworkHealth) string {
-	encryption := "encryption impossible"
+	encryption := "encryption unavailable"
 	if h.Encrypts {
-		encryption = "encryption possible"
+		encryption = "encryption available"
 	}
 	if h.WireGuard {
 		encryption = "encrypted by WireGuard"
 	}
-	return fmt.Sprintf("balanced by %s, %s, %d %s",
-		cmp.Or(h.Balancer, "nobody"), encryption, h.Repaired, plural(int(h.Repaired), "repair", "repairs"))
+	return fmt.Sprintf("load balancer: %s, %s, %d %s",
+		cmp.Or(h.Balancer, "none"), encryption, h.Repaired, plural(int(h.Repaired), "repair", "repairs"))
 }
 
 func plural(n int, one, many string) string {

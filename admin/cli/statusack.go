@@ -26,7 +26,7 @@ func ackCommand(docker command.Cli) *cobra.Command {
 	var listOnly bool
 	cmd := &cobra.Command{
 		Use:   "ack [OPTIONS] PROBLEM [PROBLEM...]",
-		Short: "Accept warnings, by their ID or kind, so that nothing alerts on them",
+		Short: "Acknowledge warnings, by ID or kind, so that they trigger no alerts",
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -34,13 +34,13 @@ func ackCommand(docker command.Cli) *cobra.Command {
 			length, valid := schedule.ParseDuration(period)
 			switch {
 			case listOnly && (len(names) > 0 || timed):
-				return errors.New("--list takes no problem and no --for")
+				return errors.New("--list cannot be combined with a problem or with --for")
 			case listOnly:
 				return listAccepted(cmd.Context(), docker)
 			case len(names) == 0:
-				return errors.New("name a problem: skep status shows the ID of each warning, and skep status ack --list those that are accepted")
+				return errors.New("specify a problem: 'skep status' shows the ID of each warning, and 'skep status ack --list' shows the acknowledged ones")
 			case timed && (!valid || length <= 0):
-				return fmt.Errorf("invalid --for %q: want a time such as 12h or 7d", period)
+				return fmt.Errorf("invalid --for %q: expected a duration such as 12h or 7d", period)
 			}
 			var failures []error
 			for _, name := range names {
@@ -49,15 +49,15 @@ func ackCommand(docker command.Cli) *cobra.Command {
 			return errors.Join(failures...)
 		},
 	}
-	cmd.Flags().StringVar(&period, "for", "", "Accept it for this long, such as 12h or 7d (default: until it changes)")
-	cmd.Flags().BoolVar(&listOnly, "list", false, "List the accepted problems")
+	cmd.Flags().StringVar(&period, "for", "", "Acknowledge for this long, such as 12h or 7d (default: until the problem changes)")
+	cmd.Flags().BoolVar(&listOnly, "list", false, "List the acknowledged problems")
 	return cmd
 }
 
 // unackCommand returns skep status unack.
 func unackCommand(docker command.Cli) *cobra.Command {
 	return &cobra.Command{
-		Use: "unack PROBLEM [PROBLEM...]", Short: "Stop accepting warnings", Args: dockercli.RequiresMinArgs(1),
+		Use: "unack PROBLEM [PROBLEM...]", Short: "Remove the acknowledgement of warnings", Args: dockercli.RequiresMinArgs(1),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			var failures []error
 			for _, name := range names {
@@ -73,13 +73,13 @@ func accept(ctx context.Context, docker command.Cli, req problems.AcceptRequest)
 	if err := apiclient.Post(ctx, docker.Client(), acceptedRoute, req, &a); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(docker.Out(), "%s is accepted until %s: %s\n", oneLine(a.ID), endOf(a), oneLine(a.What))
+	_, err := fmt.Fprintf(docker.Out(), "%s is acknowledged until %s: %s\n", oneLine(a.ID), endOf(a), oneLine(a.What))
 	return err
 }
 
 func unaccept(ctx context.Context, docker command.Cli, name string) error {
 	if name == "" {
-		return errors.New("the name of a problem is empty: skep status ack --list shows the IDs")
+		return errors.New("the name of a problem is empty: run 'skep status ack --list' to see the IDs")
 	}
 	resp, err := apiclient.Request(ctx, docker.Client(), http.MethodDelete, acceptedRoute+"/"+url.PathEscape(name), http.NoBody)
 	if err != nil {
@@ -99,7 +99,7 @@ func listAccepted(ctx context.Context, docker command.Cli) error {
 	for _, a := range all {
 		what := oneLine(a.What)
 		if a.Absent {
-			what += " (absent now)"
+			what += " (not occurring now)"
 		}
 		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", oneLine(a.ID), oneLine(string(a.Kind)), oneLine(a.By), endOf(a), what)
 	}

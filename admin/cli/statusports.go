@@ -22,7 +22,7 @@ func (v view) findPorts(ctx context.Context, c client.APIClient) (ports api.Port
 		return ports
 	}
 	if err := apiclient.Get(ctx, c, api.PortsPath, &ports); err != nil && !errors.Is(err, apiclient.ErrNoRoute) {
-		ports.Caveats = []string{"the ports are not listed: " + err.Error()}
+		ports.Caveats = []string{"cannot list the ports: " + err.Error()}
 	}
 	return ports
 }
@@ -54,7 +54,7 @@ func printPorts(w io.Writer, ports api.Ports) {
 	}
 	for i, p := range ports.Closed {
 		if i == maxClosed {
-			fmt.Fprintf(w, "  and %d more, which skep status --format json has\n", len(ports.Closed)-i)
+			fmt.Fprintf(w, "  and %d more; run 'skep status --format json' to see all\n", len(ports.Closed)-i)
 			break
 		}
 		row(p.Name(), p.Owner, firstFew(p.Addresses, maxInCell), p.Hint)

@@ -39,11 +39,11 @@ func printDisks(w io.Writer, disks []api.DiskUsage) error {
 		for _, p := range d.Parts {
 			what := apiclient.Printable(p.What)
 			if p.Spare > 0 {
-				what += fmt.Sprintf(" (Skep deletes %s of that when it needs the room)", size(p.Spare))
+				what += fmt.Sprintf(" (Skep deletes %s of that when it needs the space)", size(p.Spare))
 			}
 			fmt.Fprintf(table, "  %s\t%s\n", size(p.Size), what)
 		}
-		fmt.Fprintf(table, "  %s\tfree (builds, pulls and copies leave %s)\n", size(d.Free), size(d.Reserve))
+		fmt.Fprintf(table, "  %s\tfree (builds, pulls and volume copies leave %s free for tasks)\n", size(d.Free), size(d.Reserve))
 	}
 	return table.Flush()
 }

@@ -14,7 +14,7 @@ import (
 func imageTrustCommand(docker command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "trust",
-		Short: "Explain which images a node runs",
+		Short: "Show which images a node is allowed to run",
 		Args:  dockercli.NoArgs,
 		RunE:  command.ShowHelp(docker.Err()),
 
@@ -28,9 +28,9 @@ func trustCheckCommand(docker command.Cli) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{
 		Use:   "check [OPTIONS] IMAGE",
-		Short: "Show whether a node runs an image, by which rule, and why",
-		Long: "Show whether a node runs an image, by which rule, and why.\n\n" +
-			"The rules are images.trust of the node file. The image is not pulled. Exits with code 1 if the node refuses it.",
+		Short: "Show whether a node may run an image, by which rule, and why",
+		Long: "Show whether a node may run an image, by which rule, and why.\n\n" +
+			"The rules are set by images.trust in the node file. The image is not pulled. Exits with code 1 if the node refuses it.",
 		Args: dockercli.ExactArgs(1),
 
 		DisableFlagsInUseLine: true,

@@ -14,7 +14,7 @@ func extendUnlock(root *cobra.Command, docker command.Cli) {
 	if err != nil {
 		return
 	}
-	all := cmd.Flags().Bool("all", false, "Unlock every manager of the context, and report each")
+	all := cmd.Flags().Bool("all", false, "Unlock every manager of the context, and report the result for each")
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *all {
@@ -26,6 +26,6 @@ func extendUnlock(root *cobra.Command, docker command.Cli) {
 		if !isUnlocked || !strings.HasPrefix(host, "tcp://") {
 			return err
 		}
-		return fmt.Errorf("%w at %s. Each manager has its own lock: for another, add -H tcp://ADDRESS:2376 and --context NAME, or unlock them all with --all", err, host)
+		return fmt.Errorf("%w at %s. Each manager is unlocked separately: for another one, add -H tcp://ADDRESS:2376 and --context NAME, or unlock them all with --all", err, host)
 	}
 }

@@ -101,7 +101,7 @@ func readUnlockKey(docker command.Cli) (key string, err error) {
 		return "", fmt.Errorf("read the unlock key: %w", err)
 	}
 	if _, err := identity.ParseUnlockKey(key); err != nil {
-		return "", fmt.Errorf("%w: want the whole key that 'skep swarm unlock-key' printed, starting with SWMKEY-1-", err)
+		return "", fmt.Errorf("%w: expected the whole key that 'skep swarm unlock-key' printed, starting with SWMKEY-1-", err)
 	}
 	return key, nil
 }

@@ -76,11 +76,11 @@ func parseGuest(s string) (cid, port uint32, err error) {
 	}
 	c, err := strconv.ParseUint(id, 10, 32)
 	if err != nil {
-		return 0, 0, fmt.Errorf("%q is no context ID of a virtual machine; want a number as in vsock://3:%s", id, vsockPort)
+		return 0, 0, fmt.Errorf("%q is not a vsock context ID (CID) of a virtual machine; expected a number as in vsock://3:%s", id, vsockPort)
 	}
 	p, err := strconv.ParseUint(number, 10, 32)
 	if err != nil {
-		return 0, 0, fmt.Errorf("%q is no port; want a number as in vsock://%s:%s", number, id, vsockPort)
+		return 0, 0, fmt.Errorf("%q is not a port; expected a number as in vsock://%s:%s", number, id, vsockPort)
 	}
 	return uint32(c), uint32(p), nil
 }
@@ -91,7 +91,7 @@ func relay(ctx context.Context, c net.Conn, cid, port uint32) {
 	defer func() { _ = c.Close() }()
 	guest, err := dialGuest(ctx, cid, port)
 	if err != nil {
-		text := fmt.Sprintf(`{"message": %q}`, fmt.Sprintf("reach the virtual machine %d: %v", cid, err))
+		text := fmt.Sprintf(`{"message": %q}`, fmt.Sprintf("cannot reach the virtual machine %d: %v", cid, err))
 		_, _ = fmt.Fprintf(c, "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", len(text), text)
 		return
 	}

@@ -8,5 +8,5 @@ import (
 )
 
 func dialGuest(context.Context, uint32, uint32) (guestConn, error) {
-	return nil, errors.New("vsock:// needs a hypervisor with Linux; use a context of skep credentials")
+	return nil, errors.New("vsock:// works only on a Linux hypervisor; use a context from 'skep credentials' instead")
 }

@@ -63,9 +63,9 @@ func TestVsock_ReachesAMachine(t *testing.T) {
 
 func TestVsock_RefusesWhatIsNoMachine(t *testing.T) {
 	for host, want := range map[string]string{
-		"vsock://web":  `host vsock://web: "web" is no context ID of a virtual machine; want a number as in vsock://3:2375` + "\n",
-		"vsock://3:x":  `host vsock://3:x: "x" is no port; want a number as in vsock://3:2375` + "\n",
-		"vsock://:237": `host vsock://:237: "" is no context ID of a virtual machine; want a number as in vsock://3:2375` + "\n",
+		"vsock://web":  `host vsock://web: "web" is not a vsock context ID (CID) of a virtual machine; expected a number as in vsock://3:2375` + "\n",
+		"vsock://3:x":  `host vsock://3:x: "x" is not a port; expected a number as in vsock://3:2375` + "\n",
+		"vsock://:237": `host vsock://:237: "" is not a vsock context ID (CID) of a virtual machine; expected a number as in vsock://3:2375` + "\n",
 	} {
 		if r := run(t, cli.Config{}, "-H", host, "node", "ls"); r.code != 1 || r.stderr != want {
 			t.Errorf("%s: got %+v", host, r)

@@ -43,8 +43,8 @@ func (s adminSection) wayInto(keys adminKeys) (wayIn, error) {
 		s.hosts = config.Union(slices.Clone(s.otherHosts), s.hosts...)
 		w.patch, w.proof = s.tls(), s.serverCert
 	case w.proof == "" || len(trusted) == 0:
-		return w, errors.New("admin.tls names files, or leaves the node's certificate to the node. Have the authority of client_ca sign a certificate, " +
-			"or put the text of client_ca and of server_ca or cert into the node file")
+		return w, errors.New("cannot add users, because admin.tls refers to files, or the node generates its own certificate. Sign the user's certificate with the CA in client_ca yourself, " +
+			"or put the PEM text of client_ca, and of server_ca or cert, into the node file")
 	case !slices.Contains(trusted, s.clientCA): // only the CA for users is missing
 		w.patch = "  tls:\n    client_ca: |\n" + indented(strings.Join(trusted, "")+s.clientCA)
 	}

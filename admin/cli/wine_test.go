@@ -104,7 +104,7 @@ func TestWindows_ManagesASwarm(t *testing.T) {
 	want("credentials prod --node-file swarm.yaml", "swarm.yaml has the admin section")
 	section, _ := os.ReadFile("swarm.yaml")
 	first, second := newTLSNode(t, "mgr1", string(section)), newTLSNode(t, "mgr2", string(section))
-	want("credentials prod --node-file swarm.yaml --host "+first.addr+" --host "+second.addr, "The context prod is")
+	want("credentials prod --node-file swarm.yaml --host "+first.addr+" --host "+second.addr, "The context prod connects to")
 	want("context use prod", "prod")
 	want("config ls -q", "mgr1")
 	first.Close()

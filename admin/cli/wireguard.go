@@ -47,13 +47,13 @@ func setWireGuard(cmd *cobra.Command, docker command.Cli, enabled bool) error {
 	err := apiclient.Post(cmd.Context(), docker.Client(), "/skep/wireguard", api.WireGuardRequest{Enabled: &enabled}, nil)
 	switch {
 	case errors.Is(err, apiclient.ErrNoRoute):
-		return fmt.Errorf("this node's version of Skep has no WireGuard, so the swarm is without it: update the nodes first: %w", err)
+		return fmt.Errorf("this node's version of Skep does not support WireGuard, so the swarm does not use it: update the nodes first: %w", err)
 	case err != nil:
 		return fmt.Errorf("change WireGuard: %w", err)
 	case enabled:
 		fmt.Fprintln(docker.Out(), "WireGuard is on. To see the paths between the nodes, run: skep network check")
 	default:
-		fmt.Fprintln(docker.Out(), "WireGuard is off. Only networks with the option encrypted are encrypted, and no network reaches a node behind NAT.")
+		fmt.Fprintln(docker.Out(), "WireGuard is off. Only networks created with '--opt encrypted' are encrypted, and overlay networks cannot reach nodes behind NAT.")
 	}
 	return nil
 }

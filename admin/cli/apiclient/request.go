@@ -18,7 +18,7 @@ import (
 
 // ErrNoRoute is returned if the server does not have the route: it is not a Skep
 // node, or an older one.
-var ErrNoRoute = errors.New("the server does not know this question")
+var ErrNoRoute = errors.New("the server does not support this request")
 
 // Interceptor is a command line whose client can be replaced.
 type Interceptor interface {

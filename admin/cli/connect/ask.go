@@ -71,7 +71,7 @@ func (a answer) lack(s scope) string {
 	case a.unverified && s == wholeSwarm:
 		return "is not a manager of this swarm"
 	case a.err != nil:
-		return "does not answer"
+		return "does not respond"
 	case s != wholeSwarm || a.works():
 		return ""
 	case a.info.LocalNodeState == swarm.LocalNodeStateLocked:

@@ -1,11 +1,16 @@
 // Package connect decides which node a command talks to, and how.
 //
-// Hosts and contexts are docker's. The package adds the node on this machine as
-// the default, ssh:// to a machine that has only skep, a context's certificates
-// for another address, and a context's other managers. It remembers a context's
-// swarm and machines, and notices when an address leads to others. The node is chosen before
-// the first request, and again only if a command that waits asks for it, so no
-// change is ever sent to two nodes.
+// A Docker context has one address, but a swarm has several managers, and any of them can be down or be replaced. This
+// package uses Docker's hosts and contexts, and adds:
+//
+//   - the node on this machine as the default host;
+//   - ssh:// to a machine that has skep but no docker;
+//   - using a context's certificates for another address (--context with -H);
+//   - failover to the context's other managers;
+//   - a record of the context's swarm and machines, to detect that an address now points to a different one.
+//
+// The node is chosen before the first request, and again only if a long-running command asks for that, so a change is
+// never sent to two nodes. [CLI] makes that choice for a command, and [OpenSwarm] reads what a context has recorded.
 package connect
 
 import (
@@ -96,7 +101,7 @@ func (c *CLI) replaceHost(hosts []string) error {
 		return err
 	}
 	if at.TLSData == nil && !IsSSH(hosts[0]) {
-		return fmt.Errorf("context %s has no certificates for the address of --host; give only one of --context and --host", c.CurrentContext())
+		return fmt.Errorf("context %s has no certificates for the address of --host; specify only one of --context and --host", c.CurrentContext())
 	}
 	c.address, err = opts.ParseHost(true, hosts[0])
 	return err

@@ -22,7 +22,7 @@ import (
 // node's state.
 func (c *CLI) Explain(err error) error {
 	if c.aborted {
-		err = fmt.Errorf("%s does not answer", c.endpoint.Host)
+		err = fmt.Errorf("%s does not respond", c.endpoint.Host)
 	}
 	if err == nil || c.endpoint.Host == "" {
 		return err
@@ -124,28 +124,28 @@ func (f failure) hint() string {
 		return "The node's clock or this computer's is probably wrong: compare them with 'date'. On the OS image, set the clock in the firmware, " +
 			"or make a time server reachable (network.ntp in the node file). If both are right, a certificate in the node's admin.tls has expired."
 	case down && f.signedBySwarm && f.says("remote error: tls:", "certificate signed by unknown authority"):
-		return "The node is not of this swarm, or does not have its users. An admin sees why with skep status. Below format level 5, the remedy is: skep credentials add-nodes"
+		return "The node is not part of this swarm, or has not received the swarm's users. An admin can see why with 'skep status'. If the swarm's format level is below 5, an admin must run: skep credentials add-nodes"
 	case down && f.signedBySwarm && f.says("x509: certificate is", "x509: cannot validate"):
-		return "The node does not know this name. A worker answers only at the address that skep node inspect shows.\n" +
-			"For a manager, an admin adds the name, and makes a context for it: skep credentials add USER --host NAME"
+		return "The node's certificate does not include this name or address. A worker can be reached only at the address that 'skep node inspect' shows.\n" +
+			"For a manager, an admin can add the name and create a context for it: skep credentials add USER --host NAME"
 	case down && f.says("remote error: tls:"):
-		return "The node refuses your certificate. Its node file needs the lines of: " + renew + "\nThat command also makes a new certificate."
+		return "The node rejects your certificate. Its node file needs the admin section printed by: " + renew + "\nThat command also issues a new certificate."
 	case down && f.says("certificate signed by unknown authority"):
-		return "The node is not of this swarm, or its node file lacks the lines of: " + renew
+		return "The node is not part of this swarm, or its node file is missing the admin section printed by: " + renew
 	case down && f.says("x509: certificate is"):
-		return "The node does not know this name. Its node file needs it in admin.hosts: " + renew + " --host NAME"
+		return "The node's certificate does not include this name or address. Add it to admin.hosts in the node file with: " + renew + " --host NAME"
 	case down && f.host == DefaultHost && f.says("permission denied"):
-		return "Run the command as root, or join a group in admin.groups of the node file."
+		return "Run the command as root, or join a group that is listed in admin.groups in the node file."
 	case down && f.host == DefaultHost:
-		return "No node runs on this machine. Start one (systemctl start skep, or skep boot), or choose a swarm: skep context ls, skep context use NAME"
+		return "No node runs on this machine. Start one with 'systemctl start skep' or 'skep boot', or choose a swarm with 'skep context ls' and 'skep context use NAME'."
 	case down && len(f.others) > 0:
 		return strings.TrimSpace(f.otherManagers() + "\n" + f.firewall())
 	case down && f.firewall() != "":
 		return f.firewall()
 	case down && f.signedBySwarm:
-		return "The node is down, a firewall is in between, or the node has just joined. Below format level 5, an admin then runs: skep credentials add-nodes"
+		return "The node is down, a firewall blocks the connection, or the node has just joined. For a new node in a swarm below format level 5, an admin must run: skep credentials add-nodes"
 	case down && f.context != "" && strings.HasPrefix(f.host, "tcp://"):
-		return "The node is down, a firewall is in between, or its node file has no admin section. As root on a manager, this adds one to each node, and writes a context: skep credentials add USER"
+		return "The node is down, a firewall blocks the connection, or its node file has no admin section. To add one to each node and get a context, run as root on a manager: skep credentials add USER"
 	}
 	return ""
 }
@@ -175,7 +175,7 @@ func (f failure) firewall() string {
 	if !f.silent || !strings.HasPrefix(f.host, "tcp://") {
 		return ""
 	}
-	return fmt.Sprintf("The machine is off, or its firewall or its provider's closes TCP port %[1]s. With ufw, run there: ufw allow %[1]s/tcp", f.port())
+	return fmt.Sprintf("The machine is off, or its own or its provider's firewall blocks TCP port %[1]s. With ufw, run there: ufw allow %[1]s/tcp", f.port())
 }
 
 func (f failure) unlock() string {

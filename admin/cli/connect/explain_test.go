@@ -22,7 +22,7 @@ func TestHint_NamesTheNextCommand(t *testing.T) {
 		{failure{host: DefaultHost, text: "needs to be unlocked"}, "Unlock it: skep swarm unlock"},
 		{failure{host: host, context: "x", text: "needs to be unlocked"}, "skep --context x -H " + host + " swarm unlock"},
 		{failure{host: host, context: "x", unreachable: true, expired: "It has ended."}, "It has ended."},
-		{failure{host: host, context: "x", unreachable: true, text: "remote error: tls: unknown certificate authority"}, "refuses your certificate"},
+		{failure{host: host, context: "x", unreachable: true, text: "remote error: tls: unknown certificate authority"}, "rejects your certificate"},
 		{failure{host: host, context: "x", unreachable: true, signedBySwarm: true, expired: "It has ended.", text: "remote error: tls:"}, "It has ended."},
 		{failure{host: host, context: "x", unreachable: true, signedBySwarm: true, text: "certificate signed by unknown authority"}, "credentials add-nodes"},
 		{failure{host: host, context: "x", unreachable: true, silent: true, others: []string{"tcp://10.0.0.2:2376"}}, "ufw allow 2376/tcp"},
@@ -47,7 +47,7 @@ func TestEndNotice_SaysHowToGetTheNextCertificate(t *testing.T) {
 	}{
 		{"admin", 365 * day, 31 * day, ""},
 		{"admin", 365 * day, 29 * day, "skep --context x credentials renew"},
-		{"admin", 365 * day, -day, "root on a manager, makes a new one: skep credentials add --role admin --expiry 365d ann  # with --host as before\nThen run here: skep context import x FILE"},
+		{"admin", 365 * day, -day, "root on a manager, can issue a new one: skep credentials add --role admin --expiry 365d ann  # with --host as before\nThen run here: skep context import x FILE"},
 		{"operator", 12 * time.Hour, 4 * time.Hour, ""},
 		{"operator", 12 * time.Hour, 2 * time.Hour, "--role operator --expiry 12h ann"},
 	} {

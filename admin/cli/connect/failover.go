@@ -79,7 +79,7 @@ func (c *CLI) avoidForeign(ctx context.Context, first answer, s scope) answer {
 	host := first.node.endpoint.Host
 	known := c.swarm.known()
 	warn := func(format string, args ...any) {
-		_, _ = fmt.Fprintf(c.Err(), "WARNING: %s now serves another swarm (%q) than context %s knows (%q). %s\n",
+		_, _ = fmt.Fprintf(c.Err(), "WARNING: %s now serves another swarm (%q), not the one that context %s knows (%q). %s\n",
 			host, first.swarmID(), c.swarm.name, known.ID, fmt.Sprintf(format, args...))
 	}
 	var others []answer

@@ -92,23 +92,23 @@ func endNotice(cert *x509.Certificate, context string, now time.Time) string {
 	if c.Expires.Sub(now) > c.Notice() {
 		return ""
 	}
-	verb := "ends"
+	verb := "expires"
 	if now.After(c.Expires) {
-		verb = "ended"
+		verb = "expired"
 	}
 	way := NewContextAdvice(cert, context)
 	swarmRenews := cert.Issuer.CommonName == api.UsersAuthorityName && c.Role == "admin" && now.Before(c.Expires)
 	if context != "" && (swarmRenews || AuthoritiesOf(cert) != "") {
-		way = fmt.Sprintf("Replace it: skep --context %s credentials renew", context)
+		way = fmt.Sprintf("Renew it: skep --context %s credentials renew", context)
 	}
 	return fmt.Sprintf("Your certificate %s on %s. %s", verb, c.Expires.Local().Format("2006-01-02 15:04 MST"), way)
 }
 
 // NewContextAdvice tells the holder of a certificate who cannot renew it how to get another.
 func NewContextAdvice(cert *x509.Certificate, context string) string {
-	advice := "An admin, or root on a manager, makes a new one: " + api.UserCertificateOf(cert).AddCommand() + "  # with --host as before"
+	advice := "An admin, or root on a manager, can issue a new one: " + api.UserCertificateOf(cert).AddCommand() + "  # with --host as before"
 	if cert.Issuer.CommonName != api.UsersAuthorityName {
-		advice += fmt.Sprintf("\nSo can the owner of the authority %q.", cert.Issuer.CommonName)
+		advice += fmt.Sprintf("\nThe owner of the CA %q can also issue one.", cert.Issuer.CommonName)
 	}
 	return fmt.Sprintf("%s\nThen run here: skep context import %s FILE", advice, cmp.Or(context, "NAME"))
 }

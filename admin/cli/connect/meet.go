@@ -157,7 +157,7 @@ func (s *Swarm) Trust(ctx context.Context, host, fingerprint string) error {
 	case a.err != nil:
 		return a.err
 	case s.isContradicted(ctx, a):
-		return fmt.Errorf("%s manages another swarm or a rehearsal, and the swarm of context %s still responds. Give it a context of its own: "+
+		return fmt.Errorf("%s manages another swarm or a restore test, and the swarm of context %s still responds. Create a separate context for it: "+
 			"'skep context create NAME --from %[2]s', then 'skep context update NAME --docker host=%[1]s'", host, s.name)
 	case fingerprint != "" && fingerprint != presented:
 		return fmt.Errorf("the machine at %s has the fingerprint %s, not %s: check the address", host, presented, fingerprint)

@@ -89,7 +89,7 @@ func (s *Swarm) unknownMachine(host string, key pki.MachineKey) error {
 		return fmt.Errorf("context %s does not know %s as a manager. If it was promoted, run '%s'", s.name, host, s.trustCommand(host))
 	}
 	return fmt.Errorf("context %s does not recognise the machine at %s (fingerprint: %s): it is new, was reinstalled, or is posing as another. "+
-		"Add it with 'skep node add', or accept it as it is with '%s'", s.name, host, cmp.Or(key.Fingerprint(), noFingerprint), s.trustCommand(host))
+		"Add it with 'skep node add', or trust it as it is with '%s'", s.name, host, cmp.Or(key.Fingerprint(), noFingerprint), s.trustCommand(host))
 }
 
 func (s *Swarm) trustCommand(host string) string {

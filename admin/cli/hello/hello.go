@@ -3,7 +3,7 @@
 //
 // On TCP it serves HTTP. The reply to any path is plain text, with a "key: value" in
 // each line: hostname, client, server, path, then the request's headers by name.
-// /slow?ms=N delays the reply, and /exit?code=N ends the server. Anything else on
+// /slow?ms=N delays the reply, and /exit?code=N stops the server. Anything else on
 // TCP is echoed, and so is everything on UDP at the same port.
 package hello
 

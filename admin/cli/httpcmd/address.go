@@ -29,14 +29,14 @@ const (
 // AddressCommand returns skep address.
 func AddressCommand(docker command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "address", Short: "Manage floating addresses, which move to a node that works",
+		Use: "address", Short: "Manage floating IPs, which fail over to a healthy node",
 		Args: dockercli.NoArgs, RunE: command.ShowHelp(docker.Err()), DisableFlagsInUseLine: true,
 	}
 	cmd.AddCommand(addCommand(docker), &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List floating addresses and their holders", Args: dockercli.NoArgs,
+		Use: "ls", Aliases: []string{"list"}, Short: "List floating IPs and the nodes that hold them", Args: dockercli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return listAddresses(c.Context(), docker) },
 	}, &cobra.Command{
-		Use: "rm ADDRESS [ADDRESS...]", Aliases: []string{"remove"}, Short: "Remove floating addresses", Args: dockercli.RequiresMinArgs(1),
+		Use: "rm ADDRESS [ADDRESS...]", Aliases: []string{"remove"}, Short: "Remove floating IPs", Args: dockercli.RequiresMinArgs(1),
 		RunE: func(c *cobra.Command, all []string) (err error) {
 			for _, a := range all {
 				err = errors.Join(err, remove(c.Context(), docker, a))
@@ -50,13 +50,13 @@ func AddressCommand(docker command.Cli) *cobra.Command {
 func addCommand(docker command.Cli) *cobra.Command {
 	var constraints []string
 	cmd := &cobra.Command{
-		Use: "add [OPTIONS] ADDRESS", Short: "Add a floating address: an unused one in the subnet of the nodes",
+		Use: "add [OPTIONS] ADDRESS", Short: "Add a floating IP, which must be an unused address in the nodes' subnet",
 		Args: dockercli.ExactArgs(1), DisableFlagsInUseLine: true,
 		RunE: func(c *cobra.Command, args []string) error {
 			return add(c.Context(), docker, api.NewAddress{Address: args[0], Constraints: constraints})
 		},
 	}
-	cmd.Flags().StringArrayVar(&constraints, "constraint", nil, "Limit the nodes that may hold the address, as for a service")
+	cmd.Flags().StringArrayVar(&constraints, "constraint", nil, "Placement constraint for the nodes that may hold the floating IP")
 	return cmd
 }
 
@@ -66,12 +66,12 @@ func add(ctx context.Context, docker command.Cli, request api.NewAddress) error 
 		return err
 	}
 	if at, err := netip.ParseAddr(a.Address); err == nil && tunnel.IsPublic(at) {
-		a.Notes = append(a.Notes, "the address opens its holder's ports to the internet, unless a firewall blocks that (see skep status)")
+		a.Notes = append(a.Notes, "this public address exposes the ports of the node that holds it to the internet, unless a firewall blocks them (see 'skep status')")
 	}
 	for _, note := range a.Notes {
 		_, _ = fmt.Fprintln(docker.Err(), "WARNING:", apiclient.Printable(note))
 	}
-	text := a.Address + " was added, and no node has confirmed it yet: see skep address ls"
+	text := a.Address + " was added, but no node has confirmed it yet: check with 'skep address ls'"
 	if a.Card != "" {
 		text = fmt.Sprintf("%s is on %s (%s). Candidates: %s.", a.Address, a.Holder, a.Card, names(a.Candidates))
 	}
@@ -110,7 +110,7 @@ func names(all []string) string {
 func remove(ctx context.Context, docker command.Cli, address string) error {
 	a, err := netip.ParseAddr(address)
 	if err != nil || a.Zone() != "" {
-		return fmt.Errorf("%q is not an IP address: skep address ls shows the floating addresses", address)
+		return fmt.Errorf("%q is not an IP address: run 'skep address ls' to list the floating IPs", address)
 	}
 	resp, err := apiclient.Request(ctx, docker.Client(), http.MethodDelete, addresses+"/"+a.String(), http.NoBody)
 	if err != nil {

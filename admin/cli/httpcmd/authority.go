@@ -23,8 +23,8 @@ const maxCredentials = 1 << 20
 
 // authorityFlags adds the options of skep http enable that [withAuthority] reads.
 func authorityFlags(cmd *cobra.Command) {
-	cmd.Flags().String("eab-kid", "", "ID of the key of your account with the authority (external account binding); '' for none")
-	cmd.Flags().String("eab-hmac-file", "", "File with that key, or - for standard input")
+	cmd.Flags().String("eab-kid", "", "Key ID of your account with the CA (external account binding); '' for none")
+	cmd.Flags().String("eab-hmac-file", "", "File with the HMAC key for --eab-kid, or - for standard input")
 	cmd.Flags().BoolP("yes", "y", false, "Do not ask before another --directory replaces valid certificates")
 }
 
@@ -33,7 +33,7 @@ func withAuthority(cmd *cobra.Command, docker command.Cli, change api.HTTPChange
 	flags := cmd.Flags()
 	id, file := flags.Lookup("eab-kid").Value.String(), flags.Lookup("eab-hmac-file").Value.String()
 	if (id == "") != (file == "") {
-		return change, errors.New("give both --eab-kid and --eab-hmac-file")
+		return change, errors.New("specify both --eab-kid and --eab-hmac-file")
 	}
 	if flags.Changed("eab-kid") {
 		change.Binding = &api.ACMEBinding{KeyID: id}
@@ -59,7 +59,7 @@ func readCredentials(docker command.Cli, flag, file string) (string, error) {
 	}
 	text, err := apiclient.ReadText(file)
 	if err != nil {
-		return "", fmt.Errorf("--%s: want a file that can be read, or - for standard input: %s", flag, strings.ReplaceAll(err.Error(), " "+file+":", ":"))
+		return "", fmt.Errorf("--%s: expected a readable file, or - for standard input: %s", flag, strings.ReplaceAll(err.Error(), " "+file+":", ":"))
 	}
 	return text, nil
 }
@@ -80,7 +80,7 @@ func postChange(ctx context.Context, docker command.Cli, change api.HTTPChange, 
 		err = apiclient.Post(ctx, docker.Client(), api.HTTPEnablePath, change, status)
 	}
 	if options := ignored(change, status.Settings); err == nil && len(options) > 0 {
-		return fmt.Errorf("the server runs an earlier version, which has ignored %s, and applied the other options: upgrade it", strings.Join(options, ", "))
+		return fmt.Errorf("the server runs an older version of Skep, which ignored %s but applied the other options: upgrade it", strings.Join(options, ", "))
 	}
 	return err
 }

@@ -20,10 +20,10 @@ import (
 func Command(docker command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "http",
-		Short: "Serve sites with HTTPS, by the labels of services",
+		Short: "Manage the HTTPS proxy, which routes requests by service labels",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return fmt.Errorf("unknown command %q: want skep http enable, disable, ls, logs, renew, dns or ca", args[0])
+				return fmt.Errorf("unknown command %q for 'skep http': expected enable, disable, ls, logs, renew, dns or ca", args[0])
 			}
 			return nil
 		},
@@ -35,7 +35,7 @@ func Command(docker command.Cli) *cobra.Command {
 		Use: "disable", Short: "Stop the proxy on all nodes, and keep its settings and certificates", Args: dockercli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return disable(c.Context(), docker) },
 	}, &cobra.Command{
-		Use: "ca", Short: "Print the certificate that verifies routes with skep.http.tls=internal", Args: dockercli.NoArgs,
+		Use: "ca", Short: "Print the CA certificate that verifies routes with skep.http.tls=internal", Args: dockercli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return printRoot(c.Context(), docker) },
 	})
 	return cmd
@@ -47,8 +47,8 @@ func enableCommand(docker command.Cli) *cobra.Command {
 	var logSize opts.MemBytes
 	cmd := &cobra.Command{
 		Use:   "enable [OPTIONS]",
-		Short: "Run the proxy on the ports 80 and 443, or change its settings",
-		Long: "Run the proxy on the ports 80 and 443, or change its settings. An option that is left out keeps its value.\n" +
+		Short: "Run the proxy on ports 80 and 443, or change its settings",
+		Long: "Run the proxy on ports 80 and 443, or change its settings. An option that is left out keeps its value.\n" +
 			"This accepts the terms of the certificate authority.",
 		Args: dockercli.NoArgs,
 
@@ -72,15 +72,15 @@ func enableCommand(docker command.Cli) *cobra.Command {
 	}
 	authorityFlags(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&s.Email, "email", "", "Address at which the certificate authority can reach you")
+	flags.StringVar(&s.Email, "email", "", "Email address at which the certificate authority can reach you")
 	flags.StringVar(&s.Directory, "directory", "", "URL of the ACME directory (default: that of Let's Encrypt)")
-	flags.StringVar(&rootsFile, "directory-ca", "", "File with the certificates that verify a private directory's server")
-	flags.StringArrayVar(&s.Constraints, "constraint", nil, "Run the proxy only on nodes that meet this; '' for all nodes")
-	flags.StringSliceVar(&s.Trusted, "trusted-proxies", nil, "Addresses and ranges whose X-Forwarded headers are believed; '' for none")
-	flags.StringSliceVar(&s.Balancers, "proxy-protocol", nil, "Addresses and ranges of balancers that speak the PROXY protocol; '' for none")
-	flags.StringVar(&s.HealthPath, "health-path", "", "Path at which each node answers a balancer's health check; '' for none")
-	flags.Var(&logSize, "access-log", "Room for the access log on each node's disk, such as 100MB; 0 removes the log")
-	flags.BoolVar(&s.SelfCheck, "self-check", true, "Check that a name leads to the swarm before a certificate is ordered")
+	flags.StringVar(&rootsFile, "directory-ca", "", "File with the CA certificates that verify a private ACME server")
+	flags.StringArrayVar(&s.Constraints, "constraint", nil, "Run the proxy only on nodes that meet this constraint; '' for all nodes")
+	flags.StringSliceVar(&s.Trusted, "trusted-proxies", nil, "Addresses and ranges whose X-Forwarded headers are trusted; '' for none")
+	flags.StringSliceVar(&s.Balancers, "proxy-protocol", nil, "Addresses and ranges of load balancers that use the PROXY protocol; '' for none")
+	flags.StringVar(&s.HealthPath, "health-path", "", "Path at which each node responds to a load balancer's health check; '' for none")
+	flags.Var(&logSize, "access-log", "Disk space for the access log on each node, such as 100MB; 0 removes the log")
+	flags.BoolVar(&s.SelfCheck, "self-check", true, "Check that a DNS name points to the swarm before ordering its certificate")
 	return cmd
 }
 
@@ -112,7 +112,7 @@ func enable(cmd *cobra.Command, docker command.Cli, change api.HTTPChange) error
 		return err
 	}
 	_, err = fmt.Fprintf(docker.Out(), "%s\nCertificates come from %s, whose terms you accept.\n"+
-		"The published ports of services now answer on IPv6, too, unless a service has the label skep.ingress.ipv6=false.\n%s",
+		"The published ports of services are now also reachable over IPv6, unless a service has the label skep.ingress.ipv6=false.\n%s",
 		whereItRuns(status.Nodes), apiclient.Printable(status.Settings.Directory), optionsInUse(&status.Settings))
 	return err
 }
@@ -120,17 +120,17 @@ func enable(cmd *cobra.Command, docker command.Cli, change api.HTTPChange) error
 // optionsInUse returns a line for each option that is off by default, and on now.
 func optionsInUse(s *api.HTTPSettings) (lines string) {
 	if len(s.Trusted) > 0 {
-		lines += fmt.Sprintf("X-Forwarded-For is believed from %s. A balancer that only forwards TCP belongs in --proxy-protocol instead, "+
+		lines += fmt.Sprintf("X-Forwarded-For is trusted from %s. A load balancer that only forwards TCP belongs in --proxy-protocol instead, "+
 			"or its clients can claim any address.\n", apiclient.Printable(strings.Join(s.Trusted, ", ")))
 	}
 	if len(s.Balancers) > 0 {
 		lines += fmt.Sprintf("The PROXY protocol is expected from %s.\n", apiclient.Printable(strings.Join(s.Balancers, ", ")))
 	}
 	if s.HealthPath != "" {
-		lines += fmt.Sprintf("A balancer's health check is answered at %s.\n", apiclient.Printable(s.HealthPath))
+		lines += fmt.Sprintf("Load balancers can check each node's health at %s.\n", apiclient.Printable(s.HealthPath))
 	}
 	if s.LogSize > 0 {
-		lines += fmt.Sprintf("The access log takes up to %s on each node.\n", new(opts.MemBytes(s.LogSize)))
+		lines += fmt.Sprintf("The access log uses up to %s on each node.\n", new(opts.MemBytes(s.LogSize)))
 	}
 	return lines
 }
@@ -150,7 +150,7 @@ func whereItRuns(nodes []api.HTTPNode) string {
 	if len(lines) == 0 {
 		return whoHasPorts(serving)
 	}
-	lines = append(lines, "The proxy is enabled and keeps trying. If another program has a port, find it with 'ss -lntp' on that node, and stop it.")
+	lines = append(lines, "The proxy is enabled and keeps trying. If another program is using a port, find it with 'ss -lntp' on that node, and stop it.")
 	if len(serving) > 0 {
 		lines = append(lines, whoHasPorts(serving))
 	}
@@ -160,7 +160,7 @@ func whereItRuns(nodes []api.HTTPNode) string {
 func whoHasPorts(nodes []api.HTTPNode) string {
 	const most = 10
 	if len(nodes) == 0 || len(nodes) > most {
-		return fmt.Sprintf("The proxy has the ports 80 and 443 on %d nodes.", len(nodes))
+		return fmt.Sprintf("The proxy listens on ports 80 and 443 on %d nodes.", len(nodes))
 	}
 	var names []string
 	for _, n := range nodes {
@@ -169,7 +169,7 @@ func whoHasPorts(nodes []api.HTTPNode) string {
 		}
 		names = append(names, apiclient.Printable(n.Name))
 	}
-	return "The proxy has the ports 80 and 443 on " + strings.Join(names, ", ") + "."
+	return "The proxy listens on ports 80 and 443 on " + strings.Join(names, ", ") + "."
 }
 
 func disable(ctx context.Context, docker command.Cli) error {

@@ -23,7 +23,7 @@ import (
 // (ACME's DNS-01 challenge), through the DNS provider that these commands set for a zone.
 func dnsCommand(docker command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "dns", Short: "Get certificates by DNS records, for wildcards and private networks",
+		Use: "dns", Short: "Get certificates through DNS challenges, for wildcards and private networks",
 		Args: dockercli.NoArgs, RunE: command.ShowHelp(docker.Err()),
 
 		DisableFlagsInUseLine: true,
@@ -50,14 +50,14 @@ func addDNSCommand(docker command.Cli) *cobra.Command {
 	var domains, nameServers []string
 	cmd := &cobra.Command{
 		Use:   "add [OPTIONS] ZONE [-- COMMAND [ARG...]]",
-		Short: "Try a DNS provider, and let it validate the names of a zone",
-		Long:  "Try a DNS provider, and let it validate the names of a zone. This replaces the provider that the zone has.",
+		Short: "Test a DNS provider, and use it for the DNS challenges of a zone",
+		Long:  "Test a DNS provider, and use it for the DNS challenges of a zone. This replaces the zone's current provider.",
 		Args:  dockercli.RequiresMinArgs(1),
 
 		DisableFlagsInUseLine: true,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if req.Kind == "" {
-				return errors.New("give --provider: rfc2136, cloudflare, hetzner or command")
+				return errors.New("specify --provider: rfc2136, cloudflare, hetzner or command")
 			}
 			req.Zone = args[0]
 			req.Options = map[string]string{
@@ -77,24 +77,24 @@ func addDNSCommand(docker command.Cli) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&req.Kind, "provider", "", "rfc2136, cloudflare, hetzner or command")
 	flags.StringVar(&file, "credentials", "", "File with the key or the API token, or - for standard input")
-	flags.StringVar(&server, "server", "", "For rfc2136, the primary name server; else another URL of the provider's API")
-	flags.StringVar(&image, "image", "", "For command, the image that has it")
-	flags.StringVar(&constraint, "constraint", "", "For command, the nodes that may run it (default: the managers)")
+	flags.StringVar(&server, "server", "", "For rfc2136, the primary name server; for other providers, an alternative API URL")
+	flags.StringVar(&image, "image", "", "For --provider command, the image that contains the command")
+	flags.StringVar(&constraint, "constraint", "", "For --provider command, the nodes that may run it (default: the managers)")
 	flags.StringSliceVar(&domains, "for", nil, "Other domains, whose _acme-challenge records are aliases (CNAME) into this zone")
-	flags.StringSliceVar(&nameServers, "name-servers", nil, "Name servers that must have a record before the authority is asked (default: the zone's)")
-	flags.DurationVar(&req.Timeout, "timeout", api.DNSTrialTime, "How long the name servers may take for the record that tries the provider")
+	flags.StringSliceVar(&nameServers, "name-servers", nil, "Name servers that must serve the challenge record before the CA is asked to validate it (default: the zone's)")
+	flags.DurationVar(&req.Timeout, "timeout", api.DNSTrialTime, "How long to wait for the test record to appear on the name servers")
 	return cmd
 }
 
 // addDNS sends a provider to the server, which tests it with a TXT record before it stores it.
 func addDNS(ctx context.Context, docker command.Cli, req api.NewDNSProvider) error {
-	_, _ = fmt.Fprintln(docker.Err(), "Trying the provider with a TXT record. This can take a few minutes.")
+	_, _ = fmt.Fprintln(docker.Err(), "Testing the provider with a TXT record. This can take a few minutes.")
 	var added api.DNSProvider
 	if err := post(ctx, docker, api.DNSAddPath, req, &added); err != nil {
 		return err
 	}
 	domains := strings.TrimSuffix(added.Zone+","+added.Options["for"], ",")
-	_, err := fmt.Fprintf(docker.Out(), "The provider works. Names in %s now get their certificates by DNS, and may be wildcards.\n",
+	_, err := fmt.Fprintf(docker.Out(), "The provider works. Names in %s now get their certificates through DNS challenges, and may be wildcards.\n",
 		apiclient.Printable(strings.ReplaceAll(domains, ",", ", ")))
 	return err
 }

@@ -79,12 +79,12 @@ func logsCommand(docker command.Cli) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "Keep showing new requests")
-	cmd.Flags().StringVarP(&tail, "tail", "n", "100", "Number of requests to begin with, or all, which is the default with --since")
+	cmd.Flags().StringVarP(&tail, "tail", "n", "100", "Number of recent requests to show, or all, which is the default with --since")
 	cmd.Flags().StringVar(&since, "since", "", "Only requests since a time (2026-12-27T09:30:00Z), or of the last 10m, 2h or 7d")
-	cmd.Flags().StringVar(&until, "until", "", "Only requests before such a time")
+	cmd.Flags().StringVar(&until, "until", "", "Only requests before this time (same formats as --since)")
 	cmd.Flags().StringVar(&status, "status", "", "Only requests with these codes or classes, such as 404,5xx")
 	cmd.Flags().DurationVar(&l.filter.Slow, "slow", 0, "Only requests that took at least this long, such as 1s")
-	cmd.Flags().BoolVar(&l.wide, "wide", false, "Also show the task of each request, and why the proxy has answered itself")
+	cmd.Flags().BoolVar(&l.wide, "wide", false, "Also show the task that served each request, or why the proxy responded itself")
 	return cmd
 }
 
@@ -97,7 +97,7 @@ func (l *logs) choose(since, until, status, tail string, now time.Time) error {
 		errs[3] = errors.New("slow: want a duration such as 1s")
 	}
 	if !l.filter.Until.IsZero() && !l.filter.Since.Before(l.filter.Until) {
-		errs[4] = errors.New("until: want a time after that of --since")
+		errs[4] = errors.New("until: must be later than --since")
 	}
 	l.tail, errs[5] = parseTail(tail)
 	return errors.Join(errs[:]...)
@@ -121,13 +121,13 @@ func (l *logs) open(ctx context.Context) error {
 		return err
 	}
 	if !status.Enabled {
-		return errors.New("the proxy is not enabled: run skep http enable")
+		return errors.New("the proxy is not enabled: run 'skep http enable'")
 	}
 	l.onDisk = status.Settings.LogSize > 0
 	service := l.filter.Service
 	routed := slices.ContainsFunc(status.Routes, func(r api.HTTPRoute) bool { return r.Service == service })
 	if service != "" && !routed {
-		err := fmt.Errorf("no service %q has a route: skep http ls shows those that do", service)
+		err := fmt.Errorf("no service %q has a route: run 'skep http ls' to list the routes", service)
 		if !l.onDisk {
 			return err
 		}
@@ -156,7 +156,7 @@ func (l *logs) print(ctx context.Context) error {
 	_ = g.Wait() // no function returns an error
 	for i, s := range l.sources {
 		if failures[i] != nil && !s.failing && ctx.Err() == nil {
-			_, _ = fmt.Fprintln(l.docker.Err(), apiclient.Printable(fmt.Sprintf("the requests of %s are missing: %v", s.Name, failures[i])))
+			_, _ = fmt.Fprintln(l.docker.Err(), apiclient.Printable(fmt.Sprintf("cannot read the access log of %s: %v", s.Name, failures[i])))
 		}
 		s.failing = failures[i] != nil
 	}

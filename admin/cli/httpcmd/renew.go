@@ -22,20 +22,20 @@ func renewCommand(docker command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "renew [OPTIONS] [HOST|SERVICE...]",
 		Short: "Get new certificates now, and wait for them",
-		Long: "Get new certificates now, within the limits of the authority, and wait for them.\n" +
-			"Without names, this is for the certificates that are missing, failing or about to expire.",
+		Long: "Get new certificates now, within the CA's rate limits, and wait for them.\n" +
+			"Without arguments, this renews the certificates that are missing, failing or about to expire.",
 
 		DisableFlagsInUseLine: true,
 		RunE: func(c *cobra.Command, names []string) error {
 			if req.All && len(names) > 0 {
-				return errors.New("give either names or --all")
+				return errors.New("specify either names or --all")
 			}
 			req.Names = names
 			return renew(c.Context(), docker, req, timeout)
 		},
 	}
-	cmd.Flags().BoolVar(&req.All, "all", false, "Renew all certificates, also the valid ones")
-	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Minute, "How long to wait; the attempts go on afterwards")
+	cmd.Flags().BoolVar(&req.All, "all", false, "Renew all certificates, including valid ones")
+	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Minute, "How long to wait; renewal continues in the background afterwards")
 	return cmd
 }
 
@@ -47,7 +47,7 @@ func renew(ctx context.Context, docker command.Cli, req api.Renewal, timeout tim
 		return err
 	}
 	if len(pending) == 0 {
-		_, err := fmt.Fprintln(docker.Out(), "No certificate is missing, failing or about to expire. To renew a valid one, name its host.")
+		_, err := fmt.Fprintln(docker.Out(), "No certificate is missing, failing or about to expire. To renew a valid one, specify its host name.")
 		return err
 	}
 	var failures []error
@@ -73,7 +73,7 @@ func renew(ctx context.Context, docker command.Cli, req api.Renewal, timeout tim
 		}
 	}
 	for _, r := range pending {
-		failures = append(failures, errors.New(apiclient.Printable(r.Host)+": the attempt has not ended yet; skep http ls will show its outcome"))
+		failures = append(failures, errors.New(apiclient.Printable(r.Host)+": the renewal is still in progress; check the result with 'skep http ls'"))
 	}
 	return errors.Join(append(failures, err)...)
 }
@@ -85,7 +85,7 @@ func outcome(docker command.Cli, r api.Renewing, status api.HTTPStatus) (done bo
 	}
 	i := slices.IndexFunc(status.Certificates, func(c api.HTTPCertificate) bool { return c.Host == r.Host })
 	if i < 0 {
-		return true, "it is no longer served"
+		return true, "the proxy no longer serves this host"
 	}
 	c := status.Certificates[i]
 	switch {
@@ -103,7 +103,7 @@ func outcome(docker command.Cli, r api.Renewing, status api.HTTPStatus) (done bo
 func post(ctx context.Context, docker command.Cli, path string, sent, to any) error {
 	err := apiclient.Post(ctx, docker.Client(), path, sent, to)
 	if errors.Is(err, apiclient.ErrNoRoute) {
-		return errors.New("the server lacks this command: it is not a Skep node, or runs an earlier version")
+		return errors.New("the server does not support this command: it is not a Skep node, or runs an older version")
 	}
 	return err
 }

@@ -86,7 +86,7 @@ func (r *run) suggestRestore(context.Context) error {
 		if m.facts.given.IsValid() && m.facts.file.Swarm.Advertise == "" {
 			restore += " --advertise-addr " + m.facts.given.String()
 		}
-		m.say("Skep runs, and is in no swarm. To restore one, run '%s FILE', and then 'skep node add %s'.", restore, m.host)
+		m.say("Skep is running, and is not in a swarm. To restore one, run '%s FILE', and then 'skep node add %s'.", restore, m.host)
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func (r *run) check(ctx context.Context) error {
 	for _, m := range r.machines {
 		m.say("checks passed (%s, %s, Linux %s); %s", m.facts.hostname, m.facts.arch, m.facts.kernel, m.plan)
 		if m.plan.entry == nil && m.facts.fingerprint != "" {
-			m.say("its key, which its console also shows, is %s", m.facts.fingerprint)
+			m.say("its key fingerprint, which its console also shows, is %s", m.facts.fingerprint)
 		}
 		if r.options.dryRun {
 			r.showOldEntry(ctx, m)

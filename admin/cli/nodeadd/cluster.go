@@ -85,7 +85,7 @@ func (c *cluster) checkNamed(ctx context.Context) error {
 			return c.use(ctx, host, manager)
 		}
 	}
-	return fmt.Errorf("context %q reaches no swarm: name a new or an existing one, as in 'skep node add --name prod MACHINE'", c.name)
+	return fmt.Errorf("context %q does not reach a swarm: specify a new or an existing context, as in 'skep node add --name prod MACHINE'", c.name)
 }
 
 // find connects to a manager that has a leader. It leaves manager nil only if the context certainly has no swarm, because
@@ -170,19 +170,19 @@ func isWaitingForLeader(info swarm.Info) bool {
 func (c *cluster) ask(ctx context.Context, host string, machines []*machine) (client.APIClient, swarm.Info, error) {
 	for _, m := range machines {
 		if m.host == host && m.facts.swarm.LocalNodeState == swarm.LocalNodeStateInactive {
-			return nil, m.facts.swarm, errors.New("it is in no swarm")
+			return nil, m.facts.swarm, errors.New("the node is not in a swarm")
 		}
 		if m.host != host || m.node != nil {
 			continue
 		}
 		// This has been tried a moment ago, and another attempt would be another login.
 		if m.server != nil && m.server.survey != nil && !m.server.survey.is("binary") {
-			return nil, swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive}, errors.New("it has no Skep installed")
+			return nil, swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive}, errors.New("Skep is not installed")
 		}
 		if m.facts.isUninspected && !m.server.survey.is("running") {
-			return nil, swarm.Info{}, errors.New("its Skep is stopped: run 'systemctl start skep' there")
+			return nil, swarm.Info{}, errors.New("Skep is stopped: run 'systemctl start skep' there")
 		}
-		return nil, swarm.Info{}, errors.New("its node does not respond")
+		return nil, swarm.Info{}, errors.New("the node does not respond")
 	}
 	manager, err := c.stored.Manager(host)
 	if err != nil {
@@ -205,15 +205,15 @@ func (c *cluster) ask(ctx context.Context, host string, machines []*machine) (cl
 func whyUnusable(info swarm.Info, id string) error {
 	switch {
 	case info.LocalNodeState == swarm.LocalNodeStateLocked:
-		return errors.New("it is locked")
+		return errors.New("the node is locked")
 	case info.LocalNodeState == swarm.LocalNodeStateInactive:
-		return errors.New("it is in no swarm")
+		return errors.New("the node is not in a swarm")
 	case info.Error != "":
 		return errors.New(info.Error)
 	case info.Cluster == nil:
-		return errors.New("it is not a manager")
+		return errors.New("the node is not a manager")
 	case id != "" && info.Cluster.ID != id:
-		return errors.New("it belongs to another swarm")
+		return errors.New("the node belongs to another swarm")
 	}
 	return nil
 }
@@ -247,7 +247,7 @@ func readState(ctx context.Context, manager client.APIClient) (s swarmState, err
 		return s, err
 	}
 	if err = apiclient.Get(ctx, manager, api.HTTPStatusPath, &s.proxy); errors.Is(err, apiclient.ErrNoRoute) {
-		return s, errors.New("it runs Docker, or a release of Skep before 1.0.0: choose another context with --name")
+		return s, errors.New("the server runs Docker, or a release of Skep before 1.0.0: choose another context with --name")
 	}
 	return s, err
 }

@@ -53,7 +53,7 @@ node file from 'skep credentials CONTEXT'.
 
 If the context has no swarm yet, the first machine creates one. The others join it.
 The command checks all machines before it changes any, and tests the network between
-them afterwards. Running it again is safe, and finishes what is missing.`
+them afterwards. Running it again is safe, and completes any unfinished steps.`
 
 // Command returns skep node add.
 func Command(docker command.Cli, cfg Config) *cobra.Command {
@@ -97,10 +97,10 @@ func Command(docker command.Cli, cfg Config) *cobra.Command {
 	flags.StringVar(&o.packagePath, "package", "", "Install this .deb, .rpm, .tar.gz or binary, or the matching one from a release directory (default: this binary)")
 	flags.StringVar(&o.advertise, "advertise-addr", "", "Network interface, or for a single machine the address, at which other nodes reach it")
 	flags.BoolVar(&o.openFirewall, "open-firewall", false, "Add the rules that the swarm needs to ufw or firewalld, over ssh")
-	flags.BoolVar(&o.replace, "replace", false, "Replace the old entry of a reinstalled machine without asking")
+	flags.BoolVar(&o.replace, "replace", false, "Replace the old node entry of a reinstalled machine without asking")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "Only check the machines")
 	flags.DurationVar(&o.timeout, "timeout", time.Minute, "How long to wait for a machine to boot, to join, or to start a container")
-	flags.BoolVar(&o.installOnly, "install-only", false, "Install and start Skep without a swarm, as 'skep restore' needs it")
+	flags.BoolVar(&o.installOnly, "install-only", false, "Install and start Skep without creating or joining a swarm, to prepare for 'skep restore'")
 	for _, other := range []string{"name", "manager", "autolock", "email", "advertise-addr", "open-firewall", "replace"} {
 		cmd.MarkFlagsMutuallyExclusive("install-only", other)
 	}
@@ -130,7 +130,7 @@ func (o options) check(cmd *cobra.Command, machines int) error {
 	_, mailErr := mail.ParseAddress(o.email)
 	switch {
 	case o.name != "" && chosen != "" && chosen != o.name:
-		return errors.New("--name and --context name different contexts: give only one")
+		return errors.New("--name and --context name different contexts: specify only one")
 	case global.Changed("host") && (o.name != "" || chosen != ""):
 		return errors.New("--host cannot be combined with a context here: list that manager among the machines instead")
 	case o.keyFile != "" && !o.autolock:
@@ -138,7 +138,7 @@ func (o options) check(cmd *cobra.Command, machines int) error {
 	case o.email != "" && mailErr != nil:
 		return fmt.Errorf("--email: %q; want an address such as ops@example.com", o.email)
 	case machines > 1 && addressIn(o.advertise).IsValid():
-		return errors.New("--advertise-addr: several machines cannot share an address; want a network interface such as eth1")
+		return errors.New("--advertise-addr: several machines cannot share an address; specify a network interface such as eth1")
 	case o.timeout < time.Second:
 		return fmt.Errorf("--timeout: %s; want at least 1s", o.timeout)
 	}

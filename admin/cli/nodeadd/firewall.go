@@ -159,7 +159,7 @@ func (r *run) logInToOthers(ctx context.Context, hosts []string) {
 		}
 		r.tried = append(r.tried, host)
 		if err := m.logIn(ctx, r.swarm.stored); err != nil {
-			r.warn("the firewall of %s stays as it is: %v", m.name, sshconn.Reword(err))
+			r.warn("cannot change the firewall of %s: %v", m.name, sshconn.Reword(err))
 			m.close()
 			continue
 		}
@@ -202,7 +202,7 @@ func (r *run) routeSource(ctx context.Context, m *machine) netip.Addr {
 
 // firewallAdvice returns the rules that let a machine and some nodes reach each other.
 func (r *run) firewallAdvice(ctx context.Context, m *machine, nodes []swarm.Node) string {
-	lines := []string{fmt.Sprintf("All firewalls between the nodes, including your provider's, must pass TCP %s, UDP %d, and TCP and UDP 7946:",
+	lines := []string{fmt.Sprintf("All firewalls between the nodes, including your provider's, must allow TCP %s, UDP %d, and TCP and UDP 7946:",
 		r.swarm.state.managerPorts(), r.swarm.state.overlayPort())}
 	firewall := m.firewall(ctx)
 	add := func(node string, peers ...netip.Addr) {

@@ -167,7 +167,7 @@ func (r *run) checkReady(ctx context.Context, m *machine) error {
 	}
 	votes := entry.ManagerStatus != nil && entry.ManagerStatus.Reachability == swarm.ReachabilityReachable
 	if !votes || !own.ControlAvailable {
-		return fmt.Errorf("the other managers do not reach it at %s", own.NodeAddr)
+		return fmt.Errorf("the other managers cannot reach this node at %s", own.NodeAddr)
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ func (r *run) setKey(ctx context.Context) error {
 		return r.handOver(current.Key, saved)
 	}
 	if err := apiclient.Get(ctx, r.swarm.manager, "/skep/swarm", new(api.SwarmState)); errors.Is(err, apiclient.ErrNoRoute) {
-		return errors.New("this manager's release cannot take a key: run 'skep swarm update --autolock' first")
+		return errors.New("this manager's version of Skep does not accept an unlock key from the client: run 'skep swarm update --autolock' first")
 	}
 	key := saved // from an interrupted run
 	if key == "" {
@@ -80,7 +80,7 @@ func (r *run) handOver(key, saved string) error {
 			return err
 		}
 	case saved != key:
-		return fmt.Errorf("%s has another key than the swarm, and was not overwritten: choose another --unlock-key-file", path)
+		return fmt.Errorf("%s contains a key that is not this swarm's unlock key, and was not overwritten: choose another --unlock-key-file", path)
 	}
 	r.say("The unlock key is in %s. Keep it safe: no manager can restart without it.", path)
 	return nil
@@ -90,7 +90,7 @@ func (r *run) handOver(key, saved string) error {
 func checkKeyFile(path string, hasSwarm bool) error {
 	key, err := readKeyFile(path)
 	if key != "" && !hasSwarm {
-		return fmt.Errorf("--unlock-key-file: %s has the key of another swarm: want the name of a new file", path)
+		return fmt.Errorf("--unlock-key-file: %s has the key of another swarm: specify a new file", path)
 	}
 	if err != nil || key != "" || path == "" {
 		return err
@@ -111,7 +111,7 @@ func readKeyFile(path string) (string, error) {
 	case err != nil:
 		return "", fmt.Errorf("--unlock-key-file: %w", err)
 	case !info.Mode().IsRegular() || info.Size() > api.MaxKeyFile:
-		return "", fmt.Errorf("--unlock-key-file: %s is not a key file: want the name of a new file", path)
+		return "", fmt.Errorf("--unlock-key-file: %s is not a key file: specify a new file", path)
 	}
 	text, err := os.ReadFile(path)
 	if err != nil || len(text) == 0 {
@@ -119,7 +119,7 @@ func readKeyFile(path string) (string, error) {
 	}
 	key := api.UnlockKeyIn(text)
 	if _, err := identity.ParseUnlockKey(key); err != nil {
-		return "", fmt.Errorf("--unlock-key-file: %s contains something other than an unlock key: want the name of a new file", path)
+		return "", fmt.Errorf("--unlock-key-file: %s contains something other than an unlock key: specify a new file", path)
 	}
 	return key, nil
 }

@@ -49,7 +49,7 @@ func parseMachines(docker command.Cli, args []string) (all []*machine, err error
 			return nil, err
 		}
 		if slices.ContainsFunc(all, func(other *machine) bool { return other.host == m.host }) {
-			return nil, fmt.Errorf("%s is given twice", arg)
+			return nil, fmt.Errorf("%s is specified twice", arg)
 		}
 		all = append(all, m)
 	}

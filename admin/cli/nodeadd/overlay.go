@@ -91,14 +91,14 @@ func (r *run) ping(ctx context.Context, test overlayTest, tested []*machine, nod
 func (r *run) reportPings(ctx context.Context, m *machine, check object.NetworkCheck, peers []swarm.Node) error {
 	silent := unreached(check, m.facts.swarm.NodeID, peers)
 	if len(silent) == 0 {
-		m.say("overlay packets pass to and from %s", count(len(peers)-1, "node"))
+		m.say("the overlay network works to and from %s", count(len(peers)-1, "node"))
 		return nil
 	}
 	var names []string
 	for _, n := range silent {
 		names = append(names, n.Description.Hostname)
 	}
-	lines := []string{fmt.Sprintf("packets on UDP port %d do not pass between %s and %s", r.swarm.state.overlayPort(), m.facts.hostname, strings.Join(names, ", "))}
+	lines := []string{fmt.Sprintf("packets on UDP port %d do not get through between %s and %s", r.swarm.state.overlayPort(), m.facts.hostname, strings.Join(names, ", "))}
 	for _, n := range check.Nodes {
 		if fault := cmp.Or(n.Unavailable, strings.Join(n.Faults, "; ")); fault != "" {
 			lines = append(lines, n.Hostname+": "+fault)
@@ -161,7 +161,7 @@ func (t overlayTest) checkRunning(ctx context.Context, node string) error {
 	if err != nil {
 		return err
 	}
-	err = errors.New("it has not started in time: allow more with --timeout")
+	err = errors.New("the container did not start in time: increase --timeout")
 	for _, task := range tasks.Items {
 		if task.Status.State == swarm.TaskStateRunning {
 			return nil

@@ -35,11 +35,11 @@ const maxPayload = 512 << 20
 func choosePayload(path string, s survey) (p payload, err error) {
 	arch := goArch(s.get("arch"))
 	if arch != "amd64" && arch != "arm64" {
-		return p, fmt.Errorf("its architecture is %s, but nodes need amd64 or arm64", arch)
+		return p, fmt.Errorf("the machine's architecture is %s, but nodes need amd64 or arm64", arch)
 	}
 	if path == "" {
 		if runtime.GOOS != "linux" || runtime.GOARCH != arch {
-			return p, fmt.Errorf("its architecture is linux/%s, but this binary is for %s/%s: give a release's package or directory with --package", arch, runtime.GOOS, runtime.GOARCH)
+			return p, fmt.Errorf("the machine's architecture is linux/%s, but this binary is for %s/%s: specify a release's package or directory with --package", arch, runtime.GOOS, runtime.GOARCH)
 		}
 		if path, err = os.Executable(); err != nil {
 			return p, err
@@ -59,7 +59,7 @@ func choosePayload(path string, s survey) (p payload, err error) {
 		}
 	}
 	if len(fitting) == 0 {
-		return p, fmt.Errorf("%s has no package or binary of Skep for its architecture, linux/%s", path, arch)
+		return p, fmt.Errorf("%s has no package or binary of Skep for the machine's architecture, linux/%s", path, arch)
 	}
 	preference := []string{"deb", "rpm", "tar.gz", "binary"}
 	return slices.MinFunc(fitting, func(a, b payload) int {
@@ -89,9 +89,9 @@ func payloadFor(path string, s survey) (payload, error) {
 	case err != nil:
 		return p, err
 	case p.arch != "" && p.arch != arch:
-		return p, fmt.Errorf("its architecture is %s, but %s is for %s", arch, name, p.arch)
+		return p, fmt.Errorf("the machine's architecture is %s, but %s is for %s", arch, name, p.arch)
 	case installer != "" && !s.hasTool(installer):
-		return p, fmt.Errorf("it has no %s to install %s: use the release's .tar.gz, or its directory", installer, name)
+		return p, fmt.Errorf("the machine has no %s to install %s: use the release's .tar.gz, or its directory", installer, name)
 	}
 	return p, nil
 }
@@ -111,7 +111,7 @@ func binaryArch(path string) (string, error) {
 	}
 	defer f.Close()
 	if slices.ContainsFunc(f.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP }) {
-		return "", fmt.Errorf("%s is not a static binary: use the one from 'make build', or give a release with --package", path)
+		return "", fmt.Errorf("%s is not a static binary: use the one from 'make build', or specify a release with --package", path)
 	}
 	return goArch(strings.ToLower(strings.TrimPrefix(f.Machine.String(), "EM_"))), nil
 }

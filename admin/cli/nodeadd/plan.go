@@ -67,9 +67,9 @@ type plan struct {
 func (p plan) String() string {
 	switch {
 	case p.startsFirst:
-		return "its Skep is stopped or not accessible, and will be started and checked"
+		return "Skep is stopped or not accessible there, and will be started and checked"
 	case p.role == "":
-		return "it will join no swarm"
+		return "it will not join a swarm"
 	case p.creates:
 		return "it will create the swarm"
 	case p.entry == nil:
@@ -106,19 +106,19 @@ func makePlans(machines []facts, s swarmState, o options) []plan {
 			p.chooseRole(o)
 		}
 		if f.swarm.LocalNodeState == swarm.LocalNodeStateLocked {
-			p.refuse("it is a locked manager: unlock it first with '%s swarm unlock'", f.command)
+			p.refuse("the machine is a locked manager: unlock it first with '%s swarm unlock'", f.command)
 			continue
 		}
 		if o.installOnly && f.swarm.NodeID != "" {
-			p.refuse("it is already in a swarm: omit --install-only")
+			p.refuse("the machine is already in a swarm: omit --install-only")
 			continue
 		}
 		if p.entry == nil && f.swarm.NodeID != "" {
-			p.refuse("it belongs to another swarm, or was removed from this one. To give up that membership, run '%s swarm leave --force'", f.command)
+			p.refuse("the machine belongs to another swarm, or was removed from this one. To give up that membership, run '%s swarm leave --force'", f.command)
 			continue
 		}
 		if p.entry != nil && !f.isMachineOf(p.entry) {
-			p.refuse("it claims to be node %s, but does not have that node's machine key: check that no two machines use this address", p.entry.Description.Hostname)
+			p.refuse("the machine claims to be node %s, but does not have that node's machine key: check that no two machines use this address", p.entry.Description.Hostname)
 		}
 		if p.entry == nil {
 			p.checkNewMachine(f, s, o)
@@ -128,7 +128,7 @@ func makePlans(machines []facts, s swarmState, o options) []plan {
 		}
 		for _, port := range p.newPorts(f, s, o) {
 			if owner := f.ports[port]; owner != "" {
-				p.refuse("port %s is in use by %s: stop that, or move it to another port", port, owner)
+				p.refuse("port %s is in use by %s: stop that program, or move it to another port", port, owner)
 			}
 		}
 	}
@@ -183,15 +183,15 @@ func (p *plan) checkNewMachine(f facts, s swarmState, o options) {
 		reference = "the manager's"
 	}
 	if skew := (f.clockAhead - s.clockAhead).Abs(); skew > maxClockSkew {
-		p.refuse("its clock differs from %s by %s: turn on NTP, with 'timedatectl set-ntp true' or the node file's 'network.ntp'", reference, skew.Round(time.Second))
+		p.refuse("the machine's clock differs from %s by %s: turn on NTP, with 'timedatectl set-ntp true' or the node file's 'network.ntp'", reference, skew.Round(time.Second))
 	}
 	device, _, _ := strings.Cut(o.advertise, ":")
 	namesDevice := o.advertise != "" && !addressIn(o.advertise).IsValid()
 	if namesDevice && len(f.addresses) > 0 && !slices.ContainsFunc(f.addresses, func(a deviceAddress) bool { return a.device == device }) {
-		p.refuse("--advertise-addr: it has no network interface %s with an address; want one such as %s", device, f.addresses[0].device)
+		p.refuse("--advertise-addr: the machine has no network interface %s with an address; specify one such as %s", device, f.addresses[0].device)
 	}
 	if inFile := f.file.Swarm.Advertise; o.advertise != "" && inFile != "" && inFile != o.advertise {
-		p.refuse("its node file sets swarm.advertise to %s: change it there, or omit --advertise-addr", inFile)
+		p.refuse("the machine's node file sets swarm.advertise to %s: change it there, or omit --advertise-addr", inFile)
 	}
 }
 

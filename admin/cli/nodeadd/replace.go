@@ -27,7 +27,7 @@ func (r *run) showOldEntry(ctx context.Context, m *machine) {
 	if old == nil {
 		return
 	}
-	lines := []string{fmt.Sprintf("the swarm has an old entry for this machine: %s %s (%s) at %s, which is down",
+	lines := []string{fmt.Sprintf("the swarm has an old node entry for this machine: %s %s (%s) at %s, which is down",
 		old.Spec.Role, old.Description.Hostname, old.ID, addressOf(*old))}
 	var loss api.NodeLoss
 	err := apiclient.Get(ctx, r.swarm.manager, "/skep/nodes/"+old.ID+"/if-lost", &loss)
@@ -38,7 +38,7 @@ func (r *run) showOldEntry(ctx context.Context, m *machine) {
 		lines = append(lines, "Services that wait for a local volume will start, with an EMPTY one if it is gone. To restore their data first, scale them to 0.")
 	}
 	if err != nil {
-		lines = append(lines, "Its data is unknown: "+remoteMessage(err))
+		lines = append(lines, "Cannot determine which data it held: "+remoteMessage(err))
 	}
 	if len(lines) == 1 {
 		lines = append(lines, "No service had its only copy of any data there.")
@@ -86,7 +86,7 @@ func (r *run) demoteOldEntry(ctx context.Context, m *machine) error {
 	return retry(ctx, r.options.timeout, func(ctx context.Context) error {
 		err := r.swarm.refresh(ctx)
 		if now := r.swarm.state.node(old.ID); err == nil && now != nil && now.ManagerStatus != nil {
-			return errors.New("the old entry is still a member of Raft")
+			return errors.New("the old node entry is still a member of Raft")
 		}
 		return err
 	})
@@ -113,7 +113,7 @@ func (r *run) removeOldEntry(ctx context.Context, m *machine) error {
 	}
 	m.say("removed the old entry %s, and kept its labels", old.ID)
 	if old.Spec.Availability != swarm.NodeAvailabilityActive {
-		m.say("the old entry took no tasks; to keep that, run 'skep node update --availability %s %s'", old.Spec.Availability, m.facts.swarm.NodeID)
+		m.say("the old node was drained or paused; to do the same with the new one, run 'skep node update --availability %s %s'", old.Spec.Availability, m.facts.swarm.NodeID)
 	}
 	return r.swarm.refresh(ctx)
 }

@@ -163,20 +163,20 @@ func (s survey) facts() facts {
 // unfit returns the reasons why the server cannot be a node.
 func (s survey) unfit() (reasons []string) {
 	if system := s.get("system"); system != "Linux" {
-		return []string{fmt.Sprintf("it runs %s, but nodes need Linux", system)}
+		return []string{fmt.Sprintf("the machine runs %s, but nodes need Linux", system)}
 	}
 	if !s.hasTool("systemd") && !s.is("running") {
-		reasons = append(reasons, "it does not run systemd: install the binary and start 'skep boot' with its init system first")
+		reasons = append(reasons, "the machine does not run systemd: install the binary and start 'skep boot' with its init system first")
 	}
 	if s.is("no-feature") {
-		reasons = append(reasons, fmt.Sprintf("its kernel %s does not provide %s: if the kernel was just upgraded, reboot. A container such as LXC may not allow them",
+		reasons = append(reasons, fmt.Sprintf("the machine's kernel %s does not provide %s: if the kernel was just upgraded, reboot. A container such as LXC may not allow them",
 			s.get("kernel"), s.get("no-feature")))
 	}
 	if s.is("no-program") {
 		reasons = append(reasons, "install these programs first: "+s.get("no-program"))
 	}
 	if free, err := strconv.Atoi(s.get("free-kb")); err == nil && free>>10 < minFreeMiB {
-		reasons = append(reasons, fmt.Sprintf("the disk of /var/lib/skep has %d MiB free; want at least %d MiB", free>>10, minFreeMiB))
+		reasons = append(reasons, fmt.Sprintf("the disk of /var/lib/skep has %d MiB free, but a node needs at least %d MiB", free>>10, minFreeMiB))
 	}
 	return reasons
 }

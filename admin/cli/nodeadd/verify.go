@@ -100,7 +100,7 @@ func (r *run) visit(ctx context.Context, m *machine) {
 		address := netip.AddrPortFrom(m.facts.given, port).String()
 		c, err := (&net.Dialer{Timeout: 3 * time.Second}).DialContext(ctx, "tcp", address)
 		if err != nil {
-			r.warn("this computer cannot connect to %s. If visitors should, open TCP 80 and 443 in your provider's firewall or your router.", address)
+			r.warn("this computer cannot connect to %s. If the sites should be public, open TCP 80 and 443 in your provider's firewall or your router.", address)
 			return
 		}
 		_ = c.Close()

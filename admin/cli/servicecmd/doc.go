@@ -1,4 +1,4 @@
-// Package servicecmd has the commands about running services that Docker lacks.
+// Package servicecmd has Skep's additions to Docker's commands for running services.
 //
 // payload_update.go has skep secret update and skep config update, which give a secret or config new data.
 //

@@ -48,8 +48,8 @@ func PayloadCommand(docker command.Cli, kind string) *cobra.Command {
 	u := &update{docker: docker, kind: kind, formers: map[string]bool{}}
 	cmd := &cobra.Command{
 		Use:   fmt.Sprintf("update [OPTIONS] %s [FILE|-]", strings.ToUpper(kind)),
-		Short: fmt.Sprintf("Give a %s new data, and update the services that use it", kind),
-		Long:  fmt.Sprintf("Give a %s new data, and update the services that use it. Without a file, only update those that have earlier data.", kind),
+		Short: fmt.Sprintf("Replace the data of a %s, and update the services that use it", kind),
+		Long:  fmt.Sprintf("Replace the data of a %s, and update the services that use it. Without a file, only update the services that still use older data.", kind),
 		Args:  dockercli.RequiresRangeArgs(1, 2),
 
 		DisableFlagsInUseLine: true,
@@ -90,7 +90,7 @@ func (u *update) replace(ctx context.Context, path string) error {
 	}
 	verb := "has new data"
 	if u.current.ID == was {
-		verb = "has this data already"
+		verb = "already has this data"
 	}
 	_, err = fmt.Fprintf(u.docker.Out(), "The %s %s %s.\n", u.kind, apiclient.Printable(u.current.Spec.Name), verb)
 	return err
@@ -115,11 +115,11 @@ func (u *update) roll(ctx context.Context) error {
 		switch {
 		case !u.switchOver(&s.Spec):
 		case s.JobStatus != nil && !cron.Scheduled(&s.Spec):
-			_, _ = fmt.Fprintf(u.docker.Out(), "Job %s keeps the earlier data, because an update would run it again.\n", s.Spec.Name)
+			_, _ = fmt.Fprintf(u.docker.Out(), "Job %s keeps the old data, because an update would run it again.\n", s.Spec.Name)
 		default:
 			_, _ = fmt.Fprintln(u.docker.Out(), "Updating service", s.Spec.Name)
 			if err := u.updateService(ctx, s.ID); err != nil {
-				failures = append(failures, fmt.Errorf("service %s keeps the earlier data: %w", s.Spec.Name, err))
+				failures = append(failures, fmt.Errorf("service %s keeps the old data: %w", s.Spec.Name, err))
 			} else if !u.detach && s.JobStatus == nil {
 				rolling = append(rolling, s.ID)
 			}

@@ -19,14 +19,14 @@ import (
 // whereas --label-add replaces it, and so opens the ports that it does not repeat.
 func ExtendUpdate(root *cobra.Command, docker command.Cli) {
 	update, _, _ := root.Find([]string{"service", "update"}) // Docker has it
-	ports := update.Flags().StringSlice("publish-private", nil, "Let a published port (PORT[/udp]) answer only at 127.0.0.1")
+	ports := update.Flags().StringSlice("publish-private", nil, "Make a published port (PORT[/udp]) listen only on 127.0.0.1")
 	run := update.RunE
 	update.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(*ports) == 0 {
 			return run(cmd, args)
 		}
 		if namesAddresses(cmd.Flag("label-add")) || namesAddresses(cmd.Flag("label-rm")) {
-			return fmt.Errorf("--publish-private changes the label %s: give only one of the two", labelspec.PublishAddress)
+			return fmt.Errorf("--publish-private changes the label %s, so it cannot be combined with --label-add or --label-rm for that label", labelspec.PublishAddress)
 		}
 		found, err := docker.Client().ServiceInspect(cmd.Context(), args[0], client.ServiceInspectOptions{})
 		if err != nil {

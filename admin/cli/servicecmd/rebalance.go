@@ -35,8 +35,8 @@ func RebalanceCommand(docker command.Cli) *cobra.Command {
 		Use:   "rebalance [OPTIONS] [SERVICE...]",
 		Short: "Spread the tasks of services evenly over the nodes",
 		Long: "Spread the tasks of services evenly over the nodes. Without arguments, all services are rebalanced.\n\n" +
-			"Tasks move one at a time, in the order of the service's updates. Tasks with volumes stay where they are. " +
-			"If you interrupt the command, the move in progress is finished and no other begins.",
+			"Tasks move one at a time, following the service's update order (stop-first or start-first). Tasks with volumes stay where they are. " +
+			"If you interrupt the command, the move in progress is finished and no other is started.",
 		DisableFlagsInUseLine: true,
 		RunE:                  func(cmd *cobra.Command, args []string) error { return r.services(cmd.Context(), args) },
 	}
@@ -143,7 +143,7 @@ func (r *run) ask(ctx context.Context, name string, afterMove bool) (reply api.R
 			return reply, err
 		}
 		if time.Now().After(deadline) {
-			return reply, fmt.Errorf("not rebalanced, because %s: see skep service ps %s", apiclient.Printable(reply.Reason), name)
+			return reply, fmt.Errorf("not rebalanced, because %s: see 'skep service ps %s'", apiclient.Printable(reply.Reason), name)
 		}
 		if reply.Reason != said && wait > time.Second {
 			said = reply.Reason
@@ -174,7 +174,7 @@ func (r *run) await(ctx context.Context, id string) error {
 		found, err := r.docker.Client().TaskInspect(ctx, id, client.TaskInspectOptions{})
 		switch t := found.Task; {
 		case errdefs.IsNotFound(err):
-			return errors.New("the new task has ended")
+			return errors.New("the new task no longer exists")
 		case err != nil && time.Since(answered) > leaderTimeout:
 			return err
 		case err != nil:

@@ -30,9 +30,9 @@ func ExtendStats(root *cobra.Command, docker command.Cli) {
 	if err != nil {
 		return
 	}
-	cmd.Short = "Show what uses CPU and memory"
-	cmd.Long = cmd.Short + ".\n\nWith --services it shows the services of the whole swarm, or those that you name, and else the containers of one node. " +
-		"In a terminal, a manager shows its services unless you name containers or give --containers."
+	cmd.Short = "Show the CPU and memory usage of services or containers"
+	cmd.Long = cmd.Short + ".\n\nWith --services it shows the services of the whole swarm, or those that you name. Otherwise it shows the containers of one node. " +
+		"In a terminal, a manager shows its services unless you name containers or specify --containers."
 	byService := cmd.Flags().BoolP("services", "s", false, "Show the services of the whole swarm")
 	byContainer := cmd.Flags().Bool("containers", false, "Show the containers of this node")
 	for _, other := range []string{"containers", "all", "no-trunc"} {
@@ -81,7 +81,7 @@ func show(ctx context.Context, docker command.Cli, names []string, asJSON, once 
 		before = now
 	}
 	if errors.Is(err, apiclient.ErrNoRoute) {
-		return errors.New("this server does not measure services: use skep stats --containers")
+		return errors.New("this server does not support statistics for services: use 'skep stats --containers'")
 	}
 	return err
 }
