@@ -126,7 +126,7 @@ func (b *backups) snapshot(ctx context.Context, set backupSet, idleSince map[str
 	err = b.lanes.onHomes(ctx, set.refs(), mirroring, nil, func(ctx context.Context, homes []volumes.Held) (err error) {
 		if taken, err = b.mirrors.snapshotAll(ctx, homes, idleSince, maxPause); err != nil {
 			if errors.Is(err, treesync.ErrNoRoom) {
-				err = fmt.Errorf("%w. A backup needs space for a second copy of the files that change, and a second inode for every file: enlarge the disk, or back a database up with the option 'dump'", err)
+				err = fmt.Errorf("%w. A backup needs space for a second copy of the files that change, and a second inode for every file: enlarge the disk, or use the 'dump' option if the volume holds a database", err)
 			}
 			return err
 		}
@@ -150,7 +150,7 @@ func (b *backups) noteSaved(m *member, s restic.Snapshot, err error) error {
 	// The home records the time of the backup. If this disk later returns from an older image, the leader sees that the
 	// backup has data which the disk lacks.
 	if _, err = b.volumes.HandOut(m.home.Ref, s.Time.UnixNano()); err != nil {
-		return fmt.Errorf("note the backup on the home: %w", err)
+		return fmt.Errorf("record the backup on the home node: %w", err)
 	}
 	m.made = new(backupOf(s))
 	return s.Unmended // If the repository is still damaged, no old backup is removed.

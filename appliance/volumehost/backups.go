@@ -99,7 +99,7 @@ func within(ctx context.Context, limit time.Duration, work func(context.Context)
 	if limit <= 0 {
 		return work(ctx)
 	}
-	late := fmt.Errorf("it did not end within %v: if it needs longer, raise the volume's option timeout", limit.Round(time.Second))
+	late := fmt.Errorf("it did not finish within %v: if it needs longer, raise the volume's 'timeout' option", limit.Round(time.Second))
 	limited, cancel := context.WithTimeoutCause(ctx, limit, late)
 	defer cancel()
 	err := work(limited)

@@ -50,7 +50,7 @@ func newBackupSet(req volumerpc.BackupRequest) (set backupSet, err error) {
 		r.Progress = req.Progress
 		m := &member{BackupRequest: r}
 		if m.zone, err = time.LoadLocation(r.Zone); err != nil {
-			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%q is no time zone", r.Zone)
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%q is not a time zone", r.Zone)
 		}
 		isRepeated := slices.ContainsFunc(set, func(o *member) bool { return o.ID == r.ID })
 		if isRepeated || r.Dump != "" && len(req.With) > 0 {
@@ -105,7 +105,7 @@ func (b *backups) backUp(ctx context.Context, set backupSet, homes []volumes.Hel
 	spared, known := set.halvesToKeep(ctx, false)
 	for _, m := range set {
 		if errors.Is(m.err, backend.ErrFull) {
-			m.err = fmt.Errorf("%w: give the target more room, or keep fewer backups with skep volume update %s -o keep=COUNT", m.err, m.Name)
+			m.err = fmt.Errorf("%w: free up space on the backup target, or keep fewer backups with 'skep volume update %s -o keep=COUNT'", m.err, m.Name)
 		}
 		if m.made != nil {
 			b.mirrors.forgetMisses(ctx, func(miss volumes.Miss) bool { return miss.ID == m.ID && miss.Found.Before(began) })

@@ -11,7 +11,7 @@ import (
 	"skep/store/errkind"
 )
 
-var errCopyNeedsRoom = errkind.Errorf(errdefs.ErrResourceExhausted, "a copy on that node needs the room: free some space there, and try again")
+var errCopyNeedsRoom = errkind.Errorf(errdefs.ErrResourceExhausted, "a standby copy on that node needs the disk space: free some space there, and try again")
 
 // stateBuild is an earlier state that is being built as a tree.
 type stateBuild struct {

@@ -43,7 +43,7 @@ type exitError struct {
 }
 
 func (e *exitError) Error() string {
-	return fmt.Sprintf("%s ended with code %d: %q", e.what, e.code, e.output)
+	return fmt.Sprintf("%s exited with code %d: %q", e.what, e.code, e.output)
 }
 
 // run executes a command in the container id, and returns nil only if it has ended with code 0. A
@@ -73,7 +73,7 @@ func (c command) run(ctx context.Context, containers Containers, id string) erro
 		return fmt.Errorf("run %s: %w", c.what, err)
 	case end.ExitCode == nil || end.Running:
 		// Without an exit code, nothing says that a dump is complete.
-		return errors.Join(fmt.Errorf("the output of %s ended before its command did", c.what), containers.KillExec(exec))
+		return errors.Join(fmt.Errorf("the output of %s was closed before the command exited", c.what), containers.KillExec(exec))
 	case *end.ExitCode != 0:
 		return &exitError{what: c.what, code: *end.ExitCode, output: strings.TrimSpace(string(output))}
 	}

@@ -73,5 +73,5 @@ func (t *trial) withCompanions(ctx context.Context, rest []companion, restored m
 
 // companionError does not wrap err, because damage in another repository says nothing about the verified backup.
 func companionError(volume string, err error) error {
-	return fmt.Errorf("restore the backup of volume %s from the same instant: %s", volume, err.Error())
+	return fmt.Errorf("restore the backup of volume %s from the same point in time: %s", volume, err.Error())
 }

@@ -53,7 +53,7 @@ type watched struct {
 func (w *watched) Read(p []byte) (int, error) {
 	if w.silence > 0 {
 		defer time.AfterFunc(w.silence, func() {
-			w.in.CloseWithError(fmt.Errorf("the dump printed nothing for %v, and was killed: if it needs longer, raise the volume's option timeout", w.silence))
+			w.in.CloseWithError(fmt.Errorf("the dump printed nothing for %v, and was killed: if it needs longer, raise the volume's 'timeout' option", w.silence))
 		}).Stop()
 	}
 	return w.out.Read(p)

@@ -193,7 +193,7 @@ func (h *Host) SetAside(ctx context.Context, r volumerpc.Ref, role volumerpc.Rol
 		if err = h.demoteSealed(ctx, home); err == nil || ctx.Err() != nil {
 			return err
 		}
-		h.log.InfoContext(ctx, "a former home cannot become a copy", "volume", r.Name, "err", err)
+		h.log.InfoContext(ctx, "cannot reuse the volume's data on its former home node as a standby copy; keeping it as a local volume", "volume", r.Name, "err", err)
 	}
 	return h.setAside(ctx, r, role, replaced)
 }

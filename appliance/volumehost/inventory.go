@@ -20,7 +20,7 @@ const measureEvery = 5 * time.Minute
 func (h *Host) List(ctx context.Context, confirms bool, backedUp ...string) (volumerpc.Inventory, error) {
 	// Data that a rehearsal has restored must not be reported as a home of the real volume.
 	if err := h.volumes.EndRehearsal(); err != nil {
-		return volumerpc.Inventory{}, fmt.Errorf("set the volumes of a rehearsal aside: %w", err)
+		return volumerpc.Inventory{}, fmt.Errorf("convert the volumes of a restore test to local volumes: %w", err)
 	}
 	h.volumes.Trust(!confirms)
 	free, err := treesync.Room(h.volumes.Dir())
@@ -94,7 +94,7 @@ func (h *Host) tend(ctx context.Context, dirs []volumes.Held) {
 			_ = h.volumes.Observe(held.Ref) // It may be no home any more. The next measurement tries again.
 		}
 		if err = h.expireMirror(ctx, held.ID); err != nil {
-			h.log.WarnContext(ctx, "could not delete an unused mirror", "volume", held.Name, "err", err)
+			h.log.WarnContext(ctx, "could not delete an unused local snapshot (mirror) of a volume", "volume", held.Name, "err", err)
 		}
 	}
 }

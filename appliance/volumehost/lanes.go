@@ -38,7 +38,7 @@ const (
 	joining
 )
 
-var errSuperseded = errkind.Errorf(errdefs.ErrAborted, "another request for the volume has taken its place")
+var errSuperseded = errkind.Errorf(errdefs.ErrAborted, "cancelled by another request for the same volume")
 
 type laneKey struct {
 	id   string

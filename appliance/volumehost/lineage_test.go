@@ -51,7 +51,7 @@ func TestReceive_RefusesAnOlderDisk(t *testing.T) {
 	must(t, copyTo(t, c, volumerpc.Instant))
 	a.restart(t, image)
 	for range 3 {
-		if err := copyTo(t, c, volumerpc.Instant); err == nil || !strings.Contains(err.Error(), "has writes that its home lacks") {
+		if err := copyTo(t, c, volumerpc.Instant); err == nil || !strings.Contains(err.Error(), "has writes that are missing on the home node") {
 			t.Fatalf("a standby round: %v", err)
 		}
 	}

@@ -37,7 +37,7 @@ import (
 // mirrorLife is how long an unused mirror is kept. A monthly backup still finds it.
 const mirrorLife = 35 * 24 * time.Hour
 
-var errDiskFull = errkind.Errorf(errdefs.ErrResourceExhausted, "the home's disk is full, so there is no room for a snapshot of the volume")
+var errDiskFull = errkind.Errorf(errdefs.ErrResourceExhausted, "the home node's disk is full, so there is no space for a snapshot of the volume")
 
 // mirrors takes the snapshots of homes, and deletes their mirrors.
 type mirrors struct {
@@ -202,7 +202,7 @@ func (m *mirrors) snapshotAll(ctx context.Context, homes []volumes.Held, idleSin
 		}
 	}
 	if errors.Is(err, treesync.ErrNoRoom) {
-		err = fmt.Errorf("take a snapshot of the volume on its home: %w", err)
+		err = fmt.Errorf("take a snapshot of the volume on its home node: %w", err)
 	}
 	return taken, err
 }

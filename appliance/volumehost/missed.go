@@ -15,7 +15,7 @@ const missLife = 7 * 24 * time.Hour
 func (m *mirrors) noteMiss(ctx context.Context, ref volumes.Ref, mirror *treesync.Mirror) {
 	if mirror != nil && mirror.TakeMiss() {
 		err := m.volumes.NoteMiss(ref)
-		m.log.WarnContext(ctx, "a volume has changed without a report by the kernel", "volume", ref.Name, "err", err)
+		m.log.WarnContext(ctx, "found a change in a volume that the kernel did not report", "volume", ref.Name, "err", err)
 	}
 }
 
@@ -26,7 +26,7 @@ func (m *mirrors) forgetMisses(ctx context.Context, over func(volumes.Miss) bool
 			continue
 		}
 		if err := m.volumes.ForgetMiss(miss); err != nil {
-			m.log.WarnContext(ctx, "could not end the warning about a missed write", "volume", miss.Name, "err", err)
+			m.log.WarnContext(ctx, "could not clear the warning about an unreported change in a volume", "volume", miss.Name, "err", err)
 		}
 	}
 }

@@ -115,7 +115,7 @@ func (h *history) tendBase(ctx context.Context, held volumes.Held, size treesync
 		defer cancel()
 		err := h.lanes.run(ctx, held.ID, basing, false, func(ctx context.Context) error { return dir.BuildBase(ctx, since, guard) })
 		if err != nil && ctx.Err() == nil {
-			h.log.WarnContext(ctx, "could not build the base for the earlier states of a volume", "volume", held.Name, "err", err)
+			h.log.WarnContext(ctx, "could not build the base snapshot that preserves a volume's earlier states", "volume", held.Name, "err", err)
 		}
 	}()
 	return nil
@@ -156,7 +156,7 @@ func (h *history) keepPast(ctx context.Context, ref volumes.Ref) {
 		return dir.Detach(context.WithoutCancel(ctx), h.volumes.PastDir(ref), treesync.ReplicaRoom{Dir: h.volumes.Dir()})
 	})
 	if err != nil {
-		h.log.WarnContext(ctx, "could not keep the earlier states of a copy that becomes the home", "volume", ref.Name, "err", err)
+		h.log.WarnContext(ctx, "could not keep the earlier states of a standby copy while promoting it", "volume", ref.Name, "err", err)
 	}
 }
 

@@ -43,7 +43,7 @@ func (h *history) beginJoin(ctx context.Context, held volumes.Held, size treesyn
 			return h.builds.run(ctx, states[0], true, func(ctx context.Context) error { return h.join(ctx, past, states[0], guard) })
 		})
 		if err != nil {
-			h.log.InfoContext(ctx, "could not join the earlier states of a former home to its copy", "volume", held.Name, "err", err)
+			h.log.InfoContext(ctx, "could not attach a volume's earlier states to the standby copy on its former home node", "volume", held.Name, "err", err)
 		}
 	}()
 }

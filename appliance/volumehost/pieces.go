@@ -33,7 +33,7 @@ func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Pie
 		h.listed.Store(new(time.Now())) // see timeToChoose
 	}
 	if err := h.volumes.EndRehearsal(); err != nil {
-		h.log.WarnContext(ctx, "could not set the volumes of a rehearsal aside", "err", err)
+		h.log.WarnContext(ctx, "could not convert the volumes of a restore test to local volumes", "err", err)
 	}
 	for _, p := range h.volumes.Pieces() {
 		out := rules.Piece{
@@ -79,7 +79,7 @@ func (h *Host) prepareForPromotion(ctx context.Context, ref volumes.Ref, key str
 		// Only this volume's own mirror can be used: we hold its lane, so no snapshot changes it now.
 		consistent := p.ID == ref.ID && h.takenOf(p.ID) != 0
 		if !consistent {
-			return errkind.Errorf(errdefs.ErrFailedPrecondition, "the mirror of volume %s is no longer of one instant", p.Name)
+			return errkind.Errorf(errdefs.ErrFailedPrecondition, "the mirror of volume %s is no longer a consistent snapshot", p.Name)
 		}
 		// A mirror is never synced, and a home must survive a power cut.
 		if err := durable.SyncDisk(p.Data); err != nil {
@@ -116,7 +116,7 @@ func (h *history) Discard(ctx context.Context, key string) error {
 	case !found:
 		return nil
 	case p.Role != volumes.Aside:
-		return errkind.Errorf(errdefs.ErrFailedPrecondition, "that data of volume %s is not set aside, so it is not deleted", p.Name)
+		return errkind.Errorf(errdefs.ErrFailedPrecondition, "cannot delete that data of volume %s: only data of the kind 'set aside' or 'before a loss' can be discarded", p.Name)
 	}
 	return h.volumes.Remove(ctx, p.Volume, false)
 }

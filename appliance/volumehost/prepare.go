@@ -19,7 +19,7 @@ import (
 // preparedFor is how long prepared data cannot be discarded. By then the record names it, and protects it.
 const preparedFor = time.Minute
 
-var errPieceGone = errkind.Errorf(errdefs.ErrNotFound, "this node no longer has that data: see skep volume ls --all")
+var errPieceGone = errkind.Errorf(errdefs.ErrNotFound, "this node no longer has that data; run 'skep volume ls --all'")
 
 // Prepare implements [volumerpc.Node].
 func (h *history) Prepare(ctx context.Context, key string, clone volumerpc.Ref) (string, error) {

@@ -79,13 +79,13 @@ func descends(encoded []byte, held volumes.Held) error {
 	}
 	var sent note
 	if err := json.Unmarshal(encoded, &sent); err != nil {
-		return fmt.Errorf("read the note of volume %s: %w", held.Name, err)
+		return fmt.Errorf("read the sync metadata of volume %s: %w", held.Name, err)
 	}
 	if sent.Lineage == "" || held.Lineage == "" {
 		return nil // an earlier version keeps no lineage, so the check of the epochs in MayReceive has to do
 	}
 	if !descent.Covers(sent.Lineage, held.Lineage) {
-		return errkind.Errorf(errdefs.ErrFailedPrecondition, "the copy of volume %s has writes that its home lacks, so it is not replaced", held.Name)
+		return errkind.Errorf(errdefs.ErrFailedPrecondition, "the copy of volume %s has writes that are missing on the home node, so it is not overwritten", held.Name)
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (h *history) tendStates(ctx context.Context, held volumes.Held, mode volume
 		h.beginJoin(ctx, held, size)
 	}
 	if err != nil && ctx.Err() == nil {
-		h.log.WarnContext(ctx, "could not tend the earlier states of a volume", "volume", held.Name, "err", err)
+		h.log.WarnContext(ctx, "could not update the earlier states kept for a volume", "volume", held.Name, "err", err)
 	}
 }
 
@@ -151,7 +151,7 @@ func (h *Host) prepareCopy(ref volumes.Ref, mode volumerpc.Mode) (volumes.Held, 
 	// A whole copy is the fallback if the home is lost, and a live round would leave it inconsistent.
 	spoilsWholeCopy := mode == volumerpc.Live && held.Taken != 0
 	if err == nil && spoilsWholeCopy {
-		err = errkind.Errorf(errdefs.ErrFailedPrecondition, "the copy of volume %s is whole, and a live round would spoil it", ref.Name)
+		err = errkind.Errorf(errdefs.ErrFailedPrecondition, "the copy of volume %s is complete, and a sync without a snapshot would make it inconsistent", ref.Name)
 	}
 	return held, err
 }

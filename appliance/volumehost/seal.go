@@ -33,7 +33,7 @@ func (sn *sender) stampsForSeals(ctx context.Context, homes []volumes.Held) map[
 			continue
 		}
 		if digest, err := settledStamps(ctx, home.Data); err != nil {
-			sn.log.InfoContext(ctx, "could not seal a volume", "volume", home.Name, "err", err)
+			sn.log.InfoContext(ctx, "could not record a volume's fingerprint at shutdown, so its data cannot be reused as a copy after a failover", "volume", home.Name, "err", err)
 		} else {
 			all[home.ID] = digest
 		}
@@ -66,7 +66,7 @@ func (sn *sender) seal(ctx context.Context, s *snapshot, stamps string) {
 		return
 	}
 	if err := sn.volumes.Seal(s.home.Ref, volumes.Seal{Taken: s.note.Taken, Lineage: s.note.Lineage, Stamps: stamps}); err != nil {
-		sn.log.InfoContext(ctx, "could not seal a volume", "volume", s.home.Name, "err", err)
+		sn.log.InfoContext(ctx, "could not record a volume's fingerprint at shutdown, so its data cannot be reused as a copy after a failover", "volume", s.home.Name, "err", err)
 	}
 }
 
@@ -78,7 +78,7 @@ func (h *Host) demoteSealed(ctx context.Context, home volumes.Held) error {
 			return err
 		}
 		if digest != home.Seal.Stamps {
-			return errors.New("its files have changed since its last round")
+			return errors.New("its files have changed since its last sync")
 		}
 		last := note{Epoch: home.Epoch, Taken: home.Seal.Taken, Lineage: home.Seal.Lineage, Bare: home.LeftEmpty}
 		if err = treesync.Adopt(home.Data, last.encode()); err != nil {

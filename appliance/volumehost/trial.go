@@ -136,7 +136,7 @@ func (t *trial) feed(ctx context.Context, s service, c command, mustReadAll bool
 	case err != nil:
 		return err
 	case mustReadAll && leftUnread:
-		return fmt.Errorf("%s ended before it had read the whole dump, which is its standard input", c.what)
+		return fmt.Errorf("%s exited before it had read the whole dump, which is its standard input", c.what)
 	}
 	return readErr
 }

@@ -83,7 +83,7 @@ func (q UseQuery) requestVolumes(ctx context.Context, path string, answer useAns
 	if info.ControlAvailable {
 		return answer(ctx, pki.Node{ID: info.NodeID}, req)
 	}
-	err = errors.New("this node knows no manager")
+	err = errors.New("this node does not know the address of any manager")
 	for _, m := range info.RemoteManagers {
 		limited, cancel := context.WithTimeout(ctx, volumesTimeout)
 		reply, err = control.Call[UsedNames, UsedNames](limited, q.Swarm.Dialer(), wire.Peer{NodeID: m.NodeID, Addr: m.Addr}, path, req)

@@ -56,7 +56,7 @@ func (t *trial) judge(ctx context.Context, outcome error) object.Backup {
 	}
 	// The swarm's record has the outcome too, so a target that can only be read is no failure.
 	if err := t.from.Record(ctx, s.ID, outcome); err != nil {
-		t.log.WarnContext(ctx, "could not note the verification of a backup in its repository", "volume", t.Name, "err", err)
+		t.log.WarnContext(ctx, "could not record the verification of a backup in its repository", "volume", t.Name, "err", err)
 	}
 	return backupOf(s)
 }
@@ -85,7 +85,7 @@ func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
 		if err := t.readBack(ctx); err != nil || !hasCommands {
 			return volumerpc.Proof{}, err
 		}
-		return volumerpc.Proof{}, fmt.Errorf("its data is whole, but it could not be tried out: %w", obstacle)
+		return volumerpc.Proof{}, fmt.Errorf("the backup's data is intact, but the restore test could not run: %w", obstacle)
 	}
 	if err := t.findCompanions(ctx); err != nil {
 		return volumerpc.Proof{}, err

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-var errAddress = errors.New("write s3:https://HOST/BUCKET, sftp:USER@HOST:/PATH, sftp://USER@HOST:PORT//PATH, or the absolute path of a folder")
+var errAddress = errors.New("expected s3:https://HOST/BUCKET, sftp:USER@HOST:/PATH, sftp://USER@HOST:PORT//PATH, or the absolute path of a directory")
 
 // setAddress reads the value of RESTIC_REPOSITORY. Its errors do not repeat the value, which may
 // hold a password by mistake.
@@ -42,7 +42,7 @@ func parseURL(text string) (*url.URL, error) {
 		return nil, errors.New("the port is not a number from 1 to 65535")
 	}
 	if _, has := u.User.Password(); has {
-		return nil, errors.New("it contains a password, which belongs in a variable of its own")
+		return nil, errors.New("the address contains a password, which belongs in a variable of its own")
 	}
 	return u, nil
 }
@@ -63,7 +63,7 @@ func (t *Target) setS3Address(address string) error {
 	t.PlainHTTP = u.Scheme == "http"
 	t.Bucket, t.Path, _ = strings.Cut(path.Clean("/" + u.Path)[1:], "/")
 	if t.Bucket == "" {
-		return errors.New("it lacks the host or the bucket: write s3:https://HOST/BUCKET")
+		return errors.New("the host or the bucket is missing: expected s3:https://HOST/BUCKET")
 	}
 	return nil
 }
@@ -87,10 +87,10 @@ func (t *Target) setSFTPAddress(address string) error {
 	t.User = u.User.Username()
 	t.Path = path.Clean(cmp.Or(dir, strings.TrimPrefix(u.Path, "/")))
 	if t.User == "" {
-		return errors.New("it lacks the user: write sftp:USER@HOST:/PATH")
+		return errors.New("the user is missing: expected sftp:USER@HOST:/PATH")
 	}
 	if strings.HasPrefix(t.Path, "~") {
-		return errors.New("SFTP does not know ~: a path without a leading slash is in the user's home")
+		return errors.New("SFTP does not expand ~: for a path in the user's home directory, omit the leading slash")
 	}
 	return nil
 }

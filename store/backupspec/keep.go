@@ -1,4 +1,6 @@
-// Package backupspec reads what users write about backups: where they go, and which are kept.
+// Package backupspec parses the backup settings that users write: the backup target, which says where backups are
+// stored ([ParseTarget]), and the retention policy ([ParseKeep]). It also detects backups that have succeeded but are
+// probably missing data ([Content.Shrunk], [Content.Gaps]).
 package backupspec
 
 import (

@@ -155,7 +155,7 @@ func (t *Target) setS3Credentials(vars map[string]string) error {
 		return fmt.Errorf("%s does not apply to http: use https, or remove it", varCACert)
 	}
 	if t.CACert != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(t.CACert)) {
-		return fmt.Errorf("%s is not a certificate: give the text of a PEM file, in single quotes", varCACert)
+		return fmt.Errorf("%s is not a certificate: specify the contents of a PEM file, in single quotes", varCACert)
 	}
 	return require(vars, varAccessKey, varSecretKey)
 }
@@ -167,12 +167,12 @@ func (t *Target) setSFTPCredentials(vars map[string]string) error {
 		return fmt.Errorf("%s or %s is missing", varSSHKey, varSSHPassword)
 	}
 	if _, err := ssh.ParsePrivateKey([]byte(t.SSHKey)); t.SSHKey != "" && err != nil {
-		return fmt.Errorf("%s is not a private key without a passphrase: give the text of its file, in single quotes", varSSHKey)
+		return fmt.Errorf("%s is not a private key without a passphrase: specify the contents of the key file, in single quotes", varSSHKey)
 	}
 	var err error
 	if t.HostKeys, err = parseHostKeys(vars[varSSHHostKey]); err != nil {
 		host, port, _ := net.SplitHostPort(t.Host)
-		return fmt.Errorf("%s %w: give the output of `ssh-keyscan -p %s %s`, in single quotes", varSSHHostKey, err, port, host)
+		return fmt.Errorf("%s %w: specify the output of `ssh-keyscan -p %s %s`, in single quotes", varSSHHostKey, err, port, host)
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ func readValue(text string) (value, rest string, err error) {
 	case !closed:
 		return "", "", errors.New("has no closing quote")
 	case strings.TrimSpace(comment.ReplaceAllString(tail, "")) != "":
-		return "", "", errors.New("goes on after its closing quote")
+		return "", "", errors.New("has text after its closing quote")
 	case text[0] == '"' && strings.ContainsAny(value, "$`\\"):
 		return "", "", errors.New("has a character that is special to a shell: put it in single quotes (')")
 	}

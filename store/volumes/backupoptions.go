@@ -65,7 +65,7 @@ func interval(text string) (time.Duration, error) {
 	}
 	d, err := duration(text, time.Second, 366*day)
 	if err != nil {
-		return 0, fmt.Errorf("%q is neither never nor a duration from 1s to 366d, such as 12h or 7d", text)
+		return 0, fmt.Errorf("%q must be 'never' or a duration from 1s to 366d, such as 12h or 7d", text)
 	}
 	return d, nil
 }

@@ -147,11 +147,11 @@ func movable(s *store.Snapshot, usage *Usage, v *object.Volume, to *object.Node)
 	}
 	switch {
 	case v.Rival != "":
-		return refuse("volume %s is on %s and on %s: choose one with skep volume promote %[1]s --node NODE", v.Name, NodeName(s, v.Home), NodeName(s, v.Rival))
+		return refuse("volume %s has conflicting data on %s and on %s; choose one with 'skep volume promote %[1]s --node NODE'", v.Name, NodeName(s, v.Home), NodeName(s, v.Rival))
 	case Away(s, v.Home):
-		return refuse("volume %s is on %s, which is not connected: wait for it", v.Name, NodeName(s, v.Home))
+		return refuse("volume %s is on %s, which is not connected; wait for the node to reconnect", v.Name, NodeName(s, v.Home))
 	case v.Home != "" && !Up(s, v.Home):
-		return refuse("volume %s is on %s, which is down: wait for it, or see skep volume promote %[1]s", v.Name, NodeName(s, v.Home))
+		return refuse("volume %s is on %s, which is down; wait for the node, or run 'skep volume promote %[1]s' to use a copy or a backup", v.Name, NodeName(s, v.Home))
 	}
 	return receives(s, usage, v, to)
 }
@@ -162,7 +162,7 @@ func idle(s *store.Snapshot, v *object.Volume) error {
 	case v.Removing:
 		return refuse("volume %s is being removed", v.Name)
 	case v.Move != nil:
-		return refuse("volume %s is on its way to %s: wait, or run skep volume move --cancel %[1]s", v.Name, NodeName(s, v.Move.To))
+		return refuse("volume %s has a move or restore to %s in progress; wait, or run 'skep volume move --cancel %[1]s'", v.Name, NodeName(s, v.Move.To))
 	}
 	return nil
 }
@@ -177,7 +177,7 @@ func receives(s *store.Snapshot, usage *Usage, v *object.Volume, to *object.Node
 		why = "its availability is " + string(to.Spec.Availability)
 	}
 	if why != "" {
-		return refuse("volume %s cannot go to %s: %s", v.Name, NodeName(s, to.ID), why)
+		return refuse("volume %s cannot be placed on %s: %s", v.Name, NodeName(s, to.ID), why)
 	}
 	return nil
 }
@@ -189,7 +189,7 @@ func Cancel(tx *store.Tx, v *object.Volume, now time.Time) error {
 	case v.Move == nil:
 		return refuse("volume %s is not being moved or restored", v.Name)
 	case v.Move.Drain:
-		return refuse("volume %s moves because %s is drained: run docker node update --availability active %[2]s", v.Name, NodeName(s, v.Home))
+		return refuse("volume %s moves because %s is drained; to cancel the move, run 'docker node update --availability active %[2]s'", v.Name, NodeName(s, v.Home))
 	}
 	for m := range s.Volumes.All() {
 		if m.Move != nil && m.Move.ID == v.Move.ID {

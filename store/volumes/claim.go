@@ -77,7 +77,7 @@ var validName = sync.OnceValue(func() *regexp.Regexp {
 // CheckName refuses a name that a new volume cannot have.
 func CheckName(name string) error {
 	if !validName().MatchString(name) {
-		return invalid("%q is no name for a volume of the swarm: use 2 to 200 letters, digits and _.-, and begin with a letter or digit", name)
+		return invalid("%q is not a valid name for a swarm volume: use 2 to 200 letters, digits and _.-, and start with a letter or digit", name)
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func CheckName(name string) error {
 // checkSource refuses a mount whose volume the managers cannot name before its task exists.
 func checkSource(svc *object.Service, m *mount.Mount) error {
 	if m.Source == "" {
-		return invalid("the volume at %s has the driver %s and no name: give it one", m.Target, object.VolumeDriver)
+		return invalid("the volume at %s uses the driver %s, so it must have a name", m.Target, object.VolumeDriver)
 	}
 	one, err := scopeOf(svc, 1, "").ExpandFields(m.Source)
 	if err != nil {
@@ -97,7 +97,7 @@ func checkSource(svc *object.Service, m *mount.Mount) error {
 	tooMany := mode != nil && mode.Replicas != nil && *mode.Replicas > MaxVolumes
 	switch {
 	case one != other:
-		return invalid("volume %s: the name of a volume of the swarm may use only {{.Task.Slot}} and the fields of .Service", m.Source)
+		return invalid("volume %s: the name of a swarm volume may use only {{.Task.Slot}} and the fields of .Service", m.Source)
 	case BySlot(m) && object.IsJob(svc.Spec.Mode):
 		return invalid("volume %s: a job cannot have a volume for each slot", m.Source)
 	case BySlot(m) && tooMany:
@@ -108,7 +108,7 @@ func checkSource(svc *object.Service, m *mount.Mount) error {
 
 // CheckWriters refuses the claims of one volume if they cannot be met, or let two tasks write at a time.
 func CheckWriters(v *object.Volume, claims []Claim) error {
-	const mend = "mount it read-only, or set its option shared: true if the programs can share their files"
+	const remedy = "mount it read-only, or set the volume option 'shared: true' if the programs can safely share their files"
 	var first *Claim
 	for i, c := range claims {
 		spec := &c.Service.Spec
@@ -121,16 +121,16 @@ func CheckWriters(v *object.Volume, claims []Claim) error {
 		case OptionsOf(v).Shared:
 			// Any number may write.
 		case n > 1:
-			return invalid("%d tasks of service %s would write to volume %s at a time: give each its own by {{.Task.Slot}} in the name, %s", n, spec.Name, v.Name, mend)
+			return invalid("%d tasks of service %s would write to volume %s at a time: put {{.Task.Slot}} in the volume name to give each task its own, %s", n, spec.Name, v.Name, remedy)
 		case overlapsInSlot(v, c):
-			return invalid("with the order start-first, two tasks of service %s would write to volume %s at a time: use stop-first, %s", spec.Name, v.Name, mend)
+			return invalid("with the update order start-first, two tasks of service %s would write to volume %s at a time: use stop-first, %s", spec.Name, v.Name, remedy)
 		case first == nil:
 			first = &claims[i]
 		case first.Service != c.Service:
-			return refuse("services %s and %s would both write to volume %s: let one %s", first.Service.Spec.Name, spec.Name, v.Name, mend)
+			return refuse("services %s and %s would both write to volume %s: let one %s", first.Service.Spec.Name, spec.Name, v.Name, remedy)
 		case first.Slot != c.Slot && (BySlot(first.Mount) || BySlot(c.Mount)):
 			// Without a slot in either name, n has counted the tasks of all slots already.
-			return invalid("slots %d and %d of service %s would both write to volume %s: %s", first.Slot, c.Slot, spec.Name, v.Name, mend)
+			return invalid("slots %d and %d of service %s would both write to volume %s: %s", first.Slot, c.Slot, spec.Name, v.Name, remedy)
 		}
 	}
 	return nil
@@ -170,7 +170,7 @@ func checkTogether(s *store.Snapshot, together []*object.Volume) error {
 		case first == nil:
 			first = v
 		case first.Home != v.Home:
-			return refuse("one task mounts volume %s, which is on %s, and volume %s, which is on %s: first run skep volume move %[3]s %[2]s",
+			return refuse("one task mounts volume %s, which is on %s, and volume %s, which is on %s: first run 'skep volume move %[3]s %[2]s'",
 				first.Name, NodeName(s, first.Home), v.Name, NodeName(s, v.Home))
 		}
 	}
@@ -187,7 +187,7 @@ func CheckCompanions(s *store.Snapshot, v *object.Volume, claims []Claim) error 
 			}
 			// A lost companion is no obstacle: it gets its new home where the others are.
 			if elsewhere := o.Home != "" && o.Home != v.Home; elsewhere && !Lost(s, o) {
-				return refuse("service %s mounts volume %s together with volume %s, which is on %s: first run skep volume move %[3]s %[5]s",
+				return refuse("service %s mounts volume %s together with volume %s, which is on %s: first run 'skep volume move %[3]s %[5]s'",
 					c.Service.Spec.Name, v.Name, o.Name, NodeName(s, o.Home), NodeName(s, v.Home))
 			}
 		}

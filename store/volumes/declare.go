@@ -68,7 +68,7 @@ func Write(tx *store.Tx, edits []*Edit) {
 // CheckRoom refuses n more volumes if the swarm would have too many.
 func CheckRoom(s *store.Snapshot, n int) error {
 	if n > 0 && s.Volumes.Len()+n > MaxVolumes {
-		return refuse("a swarm has at most %d volumes, and this one has %d: remove some with docker volume rm", MaxVolumes, s.Volumes.Len())
+		return refuse("a swarm has at most %d volumes, and this one has %d: remove some with 'docker volume rm'", MaxVolumes, s.Volumes.Len())
 	}
 	return nil
 }
@@ -207,7 +207,7 @@ func (d *declaration) setOptions(e *Edit, c Claim) error {
 		case len(given) == 0:
 			return nil // a mount without options leaves those of the other service alone
 		case !maps.Equal(theirs, former) && !sameStack:
-			return refuse("service %s mounts volume %s with other options: give both the same, or this one none", o.Service.Spec.Name, c.Name)
+			return refuse("service %s mounts volume %s with different options: specify the same options in both services, or none in this one", o.Service.Spec.Name, c.Name)
 		}
 	}
 	if stack != "" {
@@ -262,7 +262,7 @@ func (d *declaration) checkVolume(e *Edit, mine []Claim) error {
 		case len(options) == 0:
 			continue
 		case !OfDriver(c.Mount):
-			return refuse("volume %s is a volume of the swarm, so its options need the driver %s", name, object.VolumeDriver)
+			return refuse("volume %s is a swarm volume, so a mount that sets its options must use the driver %s", name, object.VolumeDriver)
 		case given != nil && !maps.Equal(given, options):
 			return invalid("two mounts of volume %s have different options", name)
 		}

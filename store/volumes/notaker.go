@@ -33,10 +33,10 @@ func noTaker(s *store.Snapshot, usage *Usage, v *object.Volume) error {
 		reasons = append(reasons, fmt.Sprintf("%s: %s", NodeName(s, n.ID), why))
 	}
 	if len(reasons) == 0 {
-		return refuse("no node can take volume %s, because none is up: see docker node ls", v.Name)
+		return refuse("no node can take volume %s, because none is up; run 'docker node ls'", v.Name)
 	}
 	slices.Sort(reasons)
-	return refuse("no node that is up and active can take volume %s: %s. Join a node that can, or change one with docker node update",
+	return refuse("no node that is up and active can take volume %s: %s. Join a node that can, or change one with 'docker node update'",
 		v.Name, strings.Join(reasons[:min(len(reasons), maxReasons)], "; "))
 }
 

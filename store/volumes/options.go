@@ -97,7 +97,7 @@ func (o *Options) set(key, value string) (err error) {
 	case "shrink":
 		o.MayShrink = value == "allow"
 		if !o.MayShrink && value != "ask" {
-			return fmt.Errorf("%q is neither ask nor allow", value)
+			return fmt.Errorf("%q must be 'ask' or 'allow'", value)
 		}
 	case "copies":
 		o.Copies, err = strconv.Atoi(value)
@@ -123,14 +123,14 @@ func (o *Options) set(key, value string) (err error) {
 	case "failover":
 		o.Failover = value == "auto"
 		if !o.Failover && value != "manual" {
-			return fmt.Errorf("%q is neither auto nor manual", value)
+			return fmt.Errorf("%q must be 'auto' or 'manual'", value)
 		}
 	case "failover_after":
 		o.FailoverAfter, err = duration(value, time.Second, day)
 	case "max_loss":
 		o.MaxLoss, err = duration(value, time.Second, 60*day)
 	default:
-		return errors.New("the driver " + object.VolumeDriver + " has only " + known)
+		return errors.New("the driver " + object.VolumeDriver + " supports only " + known)
 	}
 	return err
 }
@@ -139,7 +139,7 @@ func (o *Options) set(key, value string) (err error) {
 func (o *Options) complete(given map[string]string) (err error) {
 	for _, key := range aboutBackups() {
 		if _, ok := given[key]; ok && o.Backup == "" {
-			return fmt.Errorf("option %q needs the option backup, which names the secret with the target", key)
+			return fmt.Errorf("option %q needs the option backup, which names the secret that describes the backup target", key)
 		}
 	}
 	if _, ok := given["every"]; ok && o.Copies < 2 {
@@ -166,7 +166,7 @@ func (o *Options) completeFailover() error {
 	case o.MaxLoss != 0 && !o.Failover:
 		return errors.New(`option "max_loss" is the age of the oldest copy to fail over to, and needs failover: auto`)
 	case o.MaxLoss != 0 && o.MaxLoss <= o.Every:
-		return fmt.Errorf(`option "max_loss" must be longer than "every", which is %s: a copy gets that old before each round`, o.Every)
+		return fmt.Errorf(`option "max_loss" must be longer than "every", which is %s: a copy gets that old before each sync`, o.Every)
 	case o.Failover && o.MaxLoss == 0:
 		o.MaxLoss = 2 * o.Every
 	}
@@ -202,7 +202,7 @@ func ParseRate(text string) (int64, error) {
 	}
 	n, err := parse(size)
 	if err != nil || n < minRate {
-		return 0, fmt.Errorf("%q is not a number of bytes in a second from 1kB on, such as 20MB", text)
+		return 0, fmt.Errorf("%q is not a rate of at least 1kB per second, such as 20MB", text)
 	}
 	return n, nil
 }
@@ -226,7 +226,7 @@ func shortDuration(d time.Duration) string {
 
 func filled(text string) (string, error) {
 	if text == "" {
-		return "", errors.New("it is empty")
+		return "", errors.New("the value is empty")
 	}
 	return text, nil
 }

@@ -46,8 +46,8 @@ func TestParseOptions_ReadsDaysInEveryDuration(t *testing.T) {
 
 func TestParseOptions_RefusesByName(t *testing.T) {
 	for given, want := range map[string]string{
-		"copy=2":                             `"copy": the driver skep has only backup, copies`,
-		"failover=10m":                       "neither auto nor manual",
+		"copy=2":                             `"copy": the driver skep supports only backup, copies`,
+		"failover=10m":                       "must be 'auto' or 'manual'",
 		"failover=auto":                      "needs copies: 2",
 		"copies=2;max_loss=1h":               "needs failover: auto",
 		"copies=2;failover=auto;max_loss=1m": `longer than "every", which is 5m`,

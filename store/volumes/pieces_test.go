@@ -94,7 +94,7 @@ func TestPromotions(t *testing.T) {
 		"unless a user prefers it":                   {v: behind, pieces: pieces{image, standby}, choice: volumes.Choice{Node: "a"}, want: "image home"},
 		"it is not proposed while the copy is down":  {v: copied, states: states{"b": swarm.NodeStateDown}, pieces: pieces{image}, want: "bring that node back"},
 		"but can be chosen then":                     {v: copied, states: states{"b": swarm.NodeStateDown}, pieces: pieces{image}, choice: volumes.Choice{Node: "a"}, want: "image home"},
-		"a missing directory cannot be chosen":       {v: behind, pieces: pieces{standby}, choice: volumes.Choice{Node: "a"}, want: "has no whole copy"},
+		"a missing directory cannot be chosen":       {v: behind, pieces: pieces{standby}, choice: volumes.Choice{Node: "a"}, want: "has no complete copy"},
 		"a copy that is held back is proposed":       {v: onA, pieces: pieces{home, held}, want: "held copy"},
 		"agreeing with the home restarts nothing":    {v: onA, pieces: pieces{home, held}, choice: volumes.Choice{Node: "a"}, want: "home ."},
 		"what was set aside is not proposed":         {v: onA, states: down, pieces: pieces{home, aside}, want: "ls --all"},

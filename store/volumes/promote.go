@@ -63,13 +63,13 @@ func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 		return nil, noDataError{noData(s, v, want)}
 	}
 	if best[0].Stays(s) && !needsData(s, v, pieces) {
-		return nil, refuse("that is the data which volume %s has now", v.Name)
+		return nil, refuse("volume %s already uses that data", v.Name)
 	}
 	// The home is known to be behind, and the newer copy is out of reach. To go on with the home loses those
 	// writes, so it is never proposed: the user has to name it.
 	proposesOldHome := best[0].isHomeOf(v) && !want.namesSource()
 	if node := absentWitness(s, v); node != "" && proposesOldHome {
-		return nil, refuse("the data of volume %s on %s is not its newest, and %s has a copy but is not up: bring that node back, or go on without its data by --node %[2]s",
+		return nil, refuse("the data of volume %s on %s is not its newest, and %s has a copy but is not up: bring that node back, or specify '--node %[2]s' to continue without that copy",
 			v.Name, NodeName(s, v.Home), NodeName(s, node))
 	}
 	best = atOneInstant(s, best, pieces, want)
@@ -112,7 +112,7 @@ func promotable(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 		return nil
 	case !want.Replace:
 		// The home works, so a promotion would give up its latest writes for nothing.
-		return refuse("volume %s is on %s, which is up: skep volume move %[1]s NODE moves it and loses nothing. To replace its data, see skep volume ls --all and use --data", v.Name, home)
+		return refuse("volume %s is on %s, which is up: 'skep volume move %[1]s NODE' moves it and loses nothing. To replace its data, find an ID with 'skep volume ls --all' and use --data", v.Name, home)
 	}
 	return idle(s, v)
 }
@@ -203,10 +203,10 @@ func besideEarlier(v *object.Volume) bool { return v.Doubt == object.DoubtEarlie
 
 func noData(s *store.Snapshot, v *object.Volume, want Choice) error {
 	if handle, named := want.Data[v.Name]; named {
-		return refuse("no node that is up has data with the ID %s that is whole and can be given to volume %s: see skep volume ls --all", handle, v.Name)
+		return refuse("no node that is up has complete data with the ID %s that volume %s can use; run 'skep volume ls --all'", handle, v.Name)
 	}
 	if v.Home == "" {
-		return refuse("no node that is up has data of volume %s: see skep volume ls --all", v.Name)
+		return refuse("no node that is up has data of volume %s; run 'skep volume ls --all'", v.Name)
 	}
 	where := "no node that is up has a"
 	if want.Node != "" {
@@ -218,12 +218,12 @@ func noData(s *store.Snapshot, v *object.Volume, want Choice) error {
 	}
 	if homeHasFailed(s, v) {
 		where = strings.Replace(where, "no node", "no other node", 1)
-		next = "mend the disk of " + NodeName(s, v.Home)
+		next = "repair the disk of " + NodeName(s, v.Home)
 	}
 	if v.Target != "" {
-		next += ", or see skep volume backups " + v.Name
+		next += ", or list its backups with 'skep volume backups " + v.Name + "'"
 	}
-	return refuse("%s whole copy of volume %s: %s. skep volume ls --all shows all data", where, v.Name, next)
+	return refuse("%s complete copy of volume %s: %s. Run 'skep volume ls --all' to list all data", where, v.Name, next)
 }
 
 // Stays reports whether a promotion chooses a home that works, so that its tasks need not stop.

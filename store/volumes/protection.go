@@ -51,16 +51,16 @@ func EndedProtection(s *store.Snapshot, edits []*Edit) (warnings []string) {
 		name := e.Old.Name
 		before, after := OptionsOf(e.Old), OptionsOf(e.New)
 		if before.Backup != "" && after.Backup == "" {
-			warnings = append(warnings, fmt.Sprintf("the backups of volume %s end%s, because its mount no longer has the option backup: "+
-				"to keep them, run skep volume update %[1]s -o backup=%[3]s", name, withSwarmBackups(s, edits, e.Old.Target), before.Backup))
+			warnings = append(warnings, fmt.Sprintf("the backups of volume %s stop%s, because its mount no longer has the option backup: "+
+				"to keep them, run 'skep volume update %[1]s -o backup=%[3]s'", name, withSwarmBackups(s, edits, e.Old.Target), before.Backup))
 		}
 		if after.Copies < before.Copies {
 			warnings = append(warnings, fmt.Sprintf("volume %s loses standby copies, because its option copies goes from %d to %d: "+
-				"to keep them, run skep volume update %[1]s -o copies=%[2]d", name, before.Copies, after.Copies))
+				"to keep them, run 'skep volume update %[1]s -o copies=%[2]d'", name, before.Copies, after.Copies))
 		}
 		endsFailover := before.Failover && !after.Failover
 		if endsFailover && after.Copies > 1 {
-			warnings = append(warnings, fmt.Sprintf("volume %s no longer fails over by itself: to keep that, run skep volume update %[1]s -o failover=auto", name))
+			warnings = append(warnings, fmt.Sprintf("volume %s no longer fails over automatically: to keep automatic failover, run 'skep volume update %[1]s -o failover=auto'", name))
 		}
 	}
 	return warnings
@@ -84,5 +84,5 @@ func withSwarmBackups(s *store.Snapshot, edits []*Edit, target string) string {
 	if b, ok := s.StateBackups.Get(target); ok && b.Chosen {
 		return ""
 	}
-	return ", and with them those of the swarm to " + target
+	return ", and so do the backups of the swarm's state to " + target
 }

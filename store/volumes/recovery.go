@@ -54,7 +54,7 @@ func Recover(s *store.Snapshot, v *object.Volume, pieces []Piece, backups map[st
 		return nil, err
 	}
 	if want.Empty && !Lost(s, v) {
-		return nil, refuse("volume %s has its data, and only a new or a lost volume can start empty: to begin anew, remove its services, run docker volume rm %[1]s, and deploy again", v.Name)
+		return nil, refuse("volume %s still has its data, and only a new or a lost volume can start empty: to start over, remove its services, run 'docker volume rm %[1]s', and deploy again", v.Name)
 	}
 	r := &recovering{snap: s, usage: NewUsage(s), named: v, pieces: pieces, backups: backups, want: want}
 	if want.Empty {
@@ -202,13 +202,13 @@ func (r *recovering) chooseWithoutPiece(m *object.Volume) error {
 		return r.noPieceErr
 	case fallback.Err != nil:
 		// The unreadable target may have a backup, so only the user may give the data up.
-		return refuse("%v. No node that is up has a copy of it. To go on without its data: skep volume promote %s --empty", fallback.Err, m.Name)
+		return refuse("%v. No node that is up has a copy of it. To continue without its data, run: skep volume promote %s --empty", fallback.Err, m.Name)
 	case isDump && !r.canLoadDump(m):
-		return refuse("volume %s has only a dump, and no way to load it: see skep volume restore %[1]s, or go on without its data by skep volume promote %[1]s --empty", m.Name)
+		return refuse("volume %s has only a dump as its backup, and no restore command or service to load it: see 'skep volume restore %[1]s', or continue without its data with 'skep volume promote %[1]s --empty'", m.Name)
 	case backup != nil:
 		r.Restores = append(r.Restores, Restoration{Volume: m, Backup: *backup})
 	case isNamed:
-		return refuse("%v. To go on without its data: skep volume promote %s --empty", r.noPieceErr, m.Name)
+		return refuse("%v. To continue without its data, run: skep volume promote %s --empty", r.noPieceErr, m.Name)
 	default:
 		// No data of this volume is within reach, and the tasks cannot start without a directory for it.
 		r.Empty = append(r.Empty, m)

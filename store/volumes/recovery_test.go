@@ -212,7 +212,7 @@ func TestRecover(t *testing.T) {
 		"on a node of their choice":                     {choice: volumes.Choice{Empty: true, Node: "c"}, want: "pg on c empty, wal on c empty"},
 		"but not while it works":                        {change: homeIsUp, pieces: homes, choice: volumes.Choice{Empty: true}, want: "which is up"},
 		"a failed home is passed over":                  {change: readOnly, pieces: append(homes, both...), want: "pg on b at 5, wal on b at 5"},
-		"also if nothing else is there":                 {change: readOnly, pieces: homes, want: "mend the disk of a"},
+		"also if nothing else is there":                 {change: readOnly, pieces: homes, want: "repair the disk of a"},
 		"and for a start without data":                  {change: readOnly, choice: volumes.Choice{Empty: true}, want: "pg on b empty, wal on b empty"},
 		"a paused standby hands them on": {
 			change: func(o object.Object) {

@@ -85,8 +85,8 @@ func (d *declaration) share(e *Edit, c Claim) error {
 		eitherAllows := weAllow || theyAllow
 		isExcluded := usesPartners && !eitherAllows
 		if isNewWriter && isExcluded {
-			return refuse("services %s and %s would both write to volume %s, and no Compose file gives it to both: remove %[1]s, as stack deploy --prune does, "+
-				"or run skep volume update %[3]s -o shared=true if the programs can share their files", o.Service.Spec.Name, c.Service.Spec.Name, c.Name)
+			return refuse("services %s and %s would both write to volume %s, and no Compose file mounts it in both: remove %[1]s, as 'stack deploy --prune' does, "+
+				"or run 'skep volume update %[3]s -o shared=true' if the programs can safely share their files", o.Service.Spec.Name, c.Service.Spec.Name, c.Name)
 		}
 	}
 	if !listed {

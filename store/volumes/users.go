@@ -119,10 +119,10 @@ func (u *Usage) Group(v *object.Volume) []*object.Volume {
 // empty if the node can.
 func (u *Usage) Unfit(v *object.Volume, n *object.Node) string {
 	if object.FormatOf(&n.Description) < Format {
-		return "it runs a version of Skep without volumes of the swarm"
+		return "it runs a version of Skep that does not support swarm volumes"
 	}
 	if why := FailedDisk(n); why != "" {
-		return "a disk of it has failed: " + why
+		return "one of its disks has failed: " + why
 	}
 	for _, user := range u.Users(v) {
 		p := user.Service.Spec.TaskTemplate.Placement

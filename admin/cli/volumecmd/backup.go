@@ -14,14 +14,14 @@ import (
 	"skep/admin/cli/apiclient"
 )
 
-const fromUsage = "The secret of the backup target (default: the volume's own)"
+const fromUsage = "Secret that describes the backup target (default: the volume's own target)"
 
 func (c commands) backup() *cobra.Command {
 	var req api.BackupRequest
 	cmd := &cobra.Command{
 		Use:   "backup [OPTIONS] VOLUME",
-		Short: "Back a volume of the swarm up now",
-		Long:  "Back a volume of the swarm up now, to the target in its option backup, and wait for the result. Other volumes of its task with the same target and schedule are backed up with it.",
+		Short: "Back up a swarm volume now",
+		Long:  "Back up a swarm volume now to the target named in its 'backup' option, and wait for the result. Other volumes of the same task are backed up with it if they have the same target and schedule.",
 		Args:  cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v, err := c.post(cmd.Context(), args[0], "backup", req)
@@ -36,8 +36,8 @@ func (c commands) backup() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&req.Accept, "accept", false, "Take the backup as right, although it is empty, has shrunk or seems to lack data")
-	cmd.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "Give up the earlier backups that skep status reports as gone")
+	cmd.Flags().BoolVar(&req.Accept, "accept", false, "Treat the backup as good even if it is empty, has shrunk or seems to be missing data")
+	cmd.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "Acknowledge the loss of the older backups that 'skep status' reports as gone")
 	return cmd
 }
 
@@ -47,7 +47,7 @@ func (c commands) backedUp(asked, v api.Volume) (bool, error) {
 	case b == nil || asked.Backup == nil || b.Target != asked.Backup.Target:
 		return false, fmt.Errorf("the backup target of volume %s has changed: run the command again", v.Name)
 	case b.Answered < asked.Backup.Asked && (!v.HomeUp || v.Error != ""):
-		return false, fmt.Errorf("the backup of volume %s waits for its home: see skep status", v.Name)
+		return false, fmt.Errorf("the backup of volume %s is pending because the volume is unavailable on its home node; run 'skep status'", v.Name)
 	case b.Answered < asked.Backup.Asked:
 		return false, nil
 	case b.Error != "" || b.Last == nil:
@@ -59,14 +59,14 @@ func (c commands) backedUp(asked, v api.Volume) (bool, error) {
 		c.say("No older backup was removed, because %s", api.ShrunkBackup(v.Name))
 	}
 	if why, remedy := last.Gap(); why != "" {
-		c.say("It may lack the service's data: %s.", apiclient.Printable(why))
-		c.say("To mend that, %s; %s.", remedy, api.AcceptGap(v.Name))
+		c.say("The backup may be missing the service's data: %s.", apiclient.Printable(why))
+		c.say("To fix this, %s; %s.", remedy, api.AcceptGap(v.Name))
 	}
 	if v.Backup.Gone != nil {
-		c.say("The target has lost earlier backups. Put them back, or run skep volume backup --accept-loss %s", v.Name)
+		c.say("Older backups are missing from the backup target. Put them back, or acknowledge the loss with 'skep volume backup --accept-loss %s'.", v.Name)
 	}
 	if asked.Backup.Damage != "" && v.Backup.Damage == "" {
-		c.say("The repository is mended. skep volume backups --wide %s shows whether older backups have lost data.", v.Name)
+		c.say("The backup repository was repaired. Run 'skep volume backups --wide %s' to see whether older backups have lost data.", v.Name)
 	}
 	return true, nil
 }
@@ -77,7 +77,7 @@ func (c commands) backups() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backups [OPTIONS] VOLUME",
 		Short: "List the backups of a volume",
-		Long:  "List the backups of a volume, the oldest first. With --from the volume need not exist.",
+		Long:  "List the backups of a volume, oldest first. With --from, the volume need not exist.",
 		Args:  cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var list []api.VolumeBackup
@@ -134,25 +134,25 @@ func (c commands) restore() *cobra.Command {
 		Short: "Restore a volume from a backup",
 		Long: `Restore a volume from a backup.
 
-The command shows the age of the backup and asks. A node unpacks it while the tasks run. Then they
-restart with the restored data, and the data that they had is kept as a local volume. With --from
-the volume need not exist.
+The command shows the age of the backup and asks for confirmation. A node unpacks the backup while
+the tasks keep running. The tasks then restart with the restored data, and their previous data is
+kept as a local volume. With --from, the volume need not exist.
 
-If a task has several volumes that are backed up together, the command chooses the newest instant of
-which all have a good backup. With --together it restores all of them at once.
+If a task has several volumes that are backed up together, the command chooses the latest point in
+time for which all of them have a good backup. With --together, it restores all of them at once.
 
-A dump is read by the command in the volume's option restore, in a container of the service that has
-no network. Only this volume gets data that way.`,
+If the backup is a database dump, the command in the volume's 'restore' option loads it, in a
+container of the service that has no network. Only what it writes to this volume is kept.`,
 		Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return c.runRestore(cmd.Context(), args[0], req, yes) },
 	}
 	cmd.Flags().StringVar(&req.Snapshot, "snapshot", "", "The ID of the backup (default: the volume's newest without a problem)")
-	cmd.Flags().StringVar(&req.Node, "node", "", "The node that gets the data (default: the home, if it is up)")
+	cmd.Flags().StringVar(&req.Node, "node", "", "Node to restore the data on (default: the volume's home node, if it is up)")
 	cmd.Flags().StringVar(&req.As, "as", "", "Restore into a new volume of this name")
 	cmd.Flags().StringVar(&req.From, "from", "", fromUsage)
-	cmd.Flags().BoolVar(&req.Together, "together", false, "Also restore the volumes that are backed up with this one, from the same instant")
-	cmd.Flags().BoolVar(&req.ThisVolumeOnly, "this-volume-only", false, "Load a dump although the service writes to other volumes of the swarm, too")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not ask")
+	cmd.Flags().BoolVar(&req.Together, "together", false, "Also restore the volumes that are backed up with this one, to the same point in time")
+	cmd.Flags().BoolVar(&req.ThisVolumeOnly, "this-volume-only", false, "Load a database dump even if the service also writes to other swarm volumes")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not prompt for confirmation")
 	return cmd
 }
 
@@ -185,10 +185,10 @@ func (c commands) runRestore(ctx context.Context, name string, req api.RestoreRe
 	switch {
 	case err != nil || !r.Backup.Dump || r.Command != "":
 	case r.Volume != name: // the option restore is not used for a new volume
-		c.say("It has one file, the output of the dump command. Feed it to the database's client.")
+		c.say("The volume contains one file, the output of the dump command. Load it with the database's client.")
 	default:
-		c.say("It has one file, the output of the dump command. Feed it to the database's client, or name that client with")
-		c.say("skep volume update %s -o restore=COMMAND, and restore again.", name)
+		c.say("The volume contains one file, the output of the dump command. Load it with the database's client, or set a restore command with")
+		c.say("'skep volume update %s -o restore=COMMAND' and restore again.", name)
 	}
 	return err
 }
@@ -198,34 +198,34 @@ func (c commands) describe(name string, r api.VolumeRestore) {
 	c.say("Backup %s of volume %s is %s old (%s), and has %d files and %s.",
 		b.ShortID(), name, api.Age(r.Now, b.Taken), b.Taken.Local().Format(time.DateTime), b.Files, size(b.Size))
 	if b.Origin != "" && !b.Own {
-		c.say("It is not this volume's own: its origin is %s.", b.Origin)
+		c.say("The backup was not made from this volume: its origin is %s.", b.Origin)
 	}
 	if b.Flaw != "" {
-		c.say("It is marked as %s.", b.Flaw)
+		c.say("The backup is marked as %s.", b.Flaw)
 	}
 	if n := len(r.PassedOver); n > 0 {
 		newest := r.PassedOver[n-1]
-		c.say("Newer backups with a flaw are passed over (%d). The newest, %s, is %s; --snapshot takes it anyway.", n, newest.ShortID(), newest.Flaw)
+		c.say("Newer backups with a problem are skipped (%d). The newest, %s, is %s; use --snapshot to restore it anyway.", n, newest.ShortID(), newest.Flaw)
 	}
 	if n := len(r.Unshared); n > 0 {
-		c.say("Newer backups are passed over (%d), because another volume of the task has no good backup from their instant. '--snapshot %s' takes the newest anyway.", n, r.Unshared[n-1].ShortID())
+		c.say("Newer backups are skipped (%d), because another volume of the task has no good backup from the same point in time. Use '--snapshot %s' to restore the newest anyway.", n, r.Unshared[n-1].ShortID())
 	}
 	for _, other := range r.With {
-		c.say("Volume %s is also replaced, with its backup %s from the same instant (%d files, %s).", other.Volume, other.Backup.ShortID(), other.Backup.Files, size(other.Backup.Size))
+		c.say("Volume %s is also replaced, with its backup %s from the same point in time (%d files, %s).", other.Volume, other.Backup.ShortID(), other.Backup.Files, size(other.Backup.Size))
 	}
 	switch {
 	case r.Command != "":
-		c.say("It is a dump. The service starts on empty data, without a network, and reads it with: %s", r.Command)
-		c.say("Only what that writes to this volume is kept. The service's other volumes stay as they are.")
+		c.say("The backup is a dump. The service starts on an empty volume, without a network, and loads it with: %s", r.Command)
+		c.say("Only what that command writes to this volume is kept. The service's other volumes stay as they are.")
 	case b.Dump:
-		c.say("It is a dump, and is not loaded: the volume gets it as the file dump, and nothing else.")
+		c.say("The backup is a dump and will not be loaded: the volume will contain only one file, named 'dump'.")
 	}
 	for _, note := range r.Notes {
 		c.say("%s", note)
 	}
 	if r.Replaces {
-		c.say("It replaces the data of volume %s, on %s. The tasks restart, and their present data is set aside.", r.Volume, r.Node)
+		c.say("The backup replaces the data of volume %s, on %s. The tasks restart, and their current data is kept as a local volume.", r.Volume, r.Node)
 		return
 	}
-	c.say("It becomes volume %s, on %s.", r.Volume, r.Node)
+	c.say("The backup is restored as volume %s, on %s.", r.Volume, r.Node)
 }

@@ -12,11 +12,11 @@ import (
 func (c commands) clone() *cobra.Command {
 	return &cobra.Command{
 		Use:   "clone VOLUME ID NEW_VOLUME",
-		Short: "Make a new volume from an earlier state, or from data that was set aside",
-		Long: `Make a new volume from an earlier state, or from data that was set aside.
+		Short: "Create a volume from an earlier state of a volume, or from its replaced data",
+		Long: `Create a volume from an earlier state of a volume, or from its replaced data.
 
-skep volume ls --all shows the IDs. The new volume is on the node that has the data, and has no
-options. The original volume and its tasks are not changed.`,
+Run 'skep volume ls --all' to find the ID. The new volume is created on the node that has the data,
+and has no options. The original volume and its tasks are not changed.`,
 		Args: cli.ExactArgs(3),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v, err := c.post(cmd.Context(), args[0], "data/"+url.PathEscape(args[1])+"/clone", api.CloneRequest{Name: args[2]})

@@ -26,11 +26,11 @@ func (c commands) cp(dockerCp *cobra.Command) *cobra.Command {
 		Args:  dockercli.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if inVolume(args[0]) == inVolume(args[1]) {
-				return errors.New("give one path as VOLUME:PATH, and the other as a path on this machine")
+				return errors.New("specify one path as VOLUME:PATH, and the other as a path on this machine")
 			}
 			cli, ok := c.docker.(apiclient.Interceptor)
 			if !ok {
-				return errors.New("this command line cannot copy the files of volumes")
+				return errors.New("this client does not support copying files to or from volumes")
 			}
 			files := apiclient.VolumeFiles{APIClient: c.docker.Client(), Node: node}
 			if err := checkPlace(cmd.Context(), files, args); err != nil {
@@ -42,7 +42,7 @@ func (c commands) cp(dockerCp *cobra.Command) *cobra.Command {
 	}
 	cmd.Flags().AddFlag(dockerCp.Flag("follow-link"))
 	cmd.Flags().AddFlag(dockerCp.Flag("quiet"))
-	cmd.Flags().StringVar(&node, "node", "", "The node that has the volume, for a local one")
+	cmd.Flags().StringVar(&node, "node", "", "Node that has the volume (for local volumes)")
 	return cmd
 }
 

@@ -20,16 +20,18 @@ func (c commands) discard() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "discard [OPTIONS] VOLUME ID",
-		Short: "Delete data of a volume that was set aside, or kept before a loss",
-		Long: `Delete data of a volume that was set aside, or kept before a loss.
+		Short: "Delete old data that Skep has kept for a volume",
+		Long: `Delete old data that Skep has kept for a volume.
 
-skep volume ls --all shows the IDs. The volume and its copies are not changed.`,
+When a volume's data is replaced, or most of its files disappear, Skep keeps the previous data.
+'skep volume ls --all' lists it as "set aside" or "before a loss", with its ID. The volume and its
+copies are not changed.`,
 		Args: cli.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.runDiscard(cmd.Context(), args[0], args[1], yes)
 		},
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not prompt for confirmation")
 	return cmd
 }
 
@@ -43,7 +45,7 @@ func (c commands) runDiscard(ctx context.Context, name, id string, yes bool) err
 	// A piece that is only Recorded is on a node that has not answered, so it cannot be deleted now.
 	i := slices.IndexFunc(all.Pieces, func(p api.Piece) bool { return p.Volume == name && !p.Recorded && strings.EqualFold(p.ID, id) })
 	if i < 0 {
-		return fmt.Errorf("no node that is up has data of volume %s with the ID %s: see skep volume ls --all", name, id)
+		return fmt.Errorf("no node that is up has data of volume %s with the ID %s; run 'skep volume ls --all'", name, id)
 	}
 	p := all.Pieces[i]
 	c.say("The data %s of volume %s is on %s (%s). Once deleted, it cannot be brought back.", p.ID, name, p.Node, summary(all.Now, p))

@@ -1,8 +1,8 @@
-// Package volumecmd adds the commands for the swarm's volumes to Docker's "volume" commands. Such a volume has its
-// data on one node, its home, and may have copies on other nodes and backups outside the swarm.
+// Package volumecmd adds the commands for swarm volumes to Docker's "volume" commands ([Extend]). A swarm volume has
+// its data on one node, its home node, and may have copies on other nodes and backups outside the swarm.
 //
 // A command asks a manager to change the volume's record in the store, and then polls that record until the change
-// has been carried out. The swarm carries on if the command is interrupted.
+// has been carried out. The operation continues if the command is interrupted.
 //
 // The files swarmrestore*.go and restoreall.go finish the command skep restore. They wait for the restored swarm,
 // restore its volumes, and list what came back and what did not.

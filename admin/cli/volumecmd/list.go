@@ -21,10 +21,10 @@ import (
 // extendList gives the list more columns if it has no flags and the swarm has volumes.
 func (c commands) extendList(cmd *cobra.Command) {
 	plain := cmd.RunE
-	cmd.Long = "List volumes.\n\nWithout options, a manager also shows the home, size, users, copies, last backup and state\nof each volume of the swarm."
+	cmd.Long = "List volumes.\n\nWithout options, a manager also shows the home node, size, services, copies, last backup and state\nof each swarm volume."
 	var all, wide bool
 	cmd.Flags().BoolVar(&wide, "wide", false, "Also show when a backup of each volume was last verified")
-	cmd.Flags().BoolVarP(&all, "all", "a", false, "Show all data of volumes on all nodes: homes, copies, mirrors, and what was set aside or left behind")
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "Show every data directory on every node: live data, standby copies, snapshots, and old data that was kept")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if all {
 			return c.listAll(cmd.Context(), cmd)
@@ -32,7 +32,7 @@ func (c commands) extendList(cmd *cobra.Command) {
 		var list []api.Volume
 		if wide {
 			if cmd.Flags().NFlag() > 1 {
-				return errors.New("--wide takes no other option")
+				return errors.New("--wide cannot be combined with other options")
 			}
 			if err := c.get(cmd.Context(), "/skep/volumes?measure=1", &list); err != nil {
 				return err

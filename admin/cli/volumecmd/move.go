@@ -16,8 +16,8 @@ func (c commands) move() *cobra.Command {
 	var detach, cancel, force bool
 	cmd := &cobra.Command{
 		Use:   "move [OPTIONS] VOLUME [NODE]",
-		Short: "Move a volume of the swarm to another node, with its tasks",
-		Long: `Move a volume of the swarm to another node, with its tasks.
+		Short: "Move a swarm volume to another node, with its tasks",
+		Long: `Move a swarm volume to another node, with its tasks.
 
 The data is copied while the tasks run. Then they stop, the rest is sent, and they start on the new
 node. Volumes that a task mounts together move together. If the move fails, or the tasks do not start
@@ -26,19 +26,19 @@ on the new node, they run on the old one again, and nothing is lost.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case cancel && (len(args) > 1 || rate != "" || force):
-				return errors.New("--cancel takes only the name of the volume")
+				return errors.New("--cancel accepts only the name of the volume")
 			case cancel:
 				return c.cancel(cmd.Context(), args[0])
 			case len(args) < 2:
-				return errors.New("name the node that the volume is to move to")
+				return errors.New("specify the node to move the volume to")
 			}
 			return c.runMove(cmd.Context(), args[0], api.MoveRequest{Node: args[1], Rate: rate, Force: force}, detach)
 		},
 	}
-	cmd.Flags().StringVar(&rate, "rate", "", "The most to send in a second while the tasks run, such as 20MB")
-	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "Do not wait for the move to end")
-	cmd.Flags().BoolVar(&force, "force", false, "Move although the tasks leave local volumes or bind mounts behind")
-	cmd.Flags().BoolVar(&cancel, "cancel", false, "End the move or restore that is under way")
+	cmd.Flags().StringVar(&rate, "rate", "", "Maximum bytes per second to send while the tasks run, such as 20MB")
+	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "Do not wait for the move to finish")
+	cmd.Flags().BoolVar(&force, "force", false, "Move even if the tasks leave local volumes or bind mounts behind")
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "Cancel the move or restore that is in progress")
 	return cmd
 }
 
@@ -61,7 +61,7 @@ func (c commands) runMove(ctx context.Context, name string, req api.MoveRequest,
 	case err != nil:
 		return err
 	case detach && v.Move != nil:
-		c.say("Volume %s is on its way to %s.", name, v.Move.To)
+		c.say("Volume %s is moving to %s in the background.", name, v.Move.To)
 		return nil
 	}
 	return c.awaitHome(ctx, name, to.ID, 0)

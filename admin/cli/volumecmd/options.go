@@ -16,11 +16,11 @@ func (c commands) adopt() *cobra.Command {
 	var pairs []string
 	cmd := &cobra.Command{
 		Use:   "adopt [OPTIONS] VOLUME --node NODE",
-		Short: "Make a node's local volume a volume of the swarm",
-		Long: `Make a node's local volume a volume of the swarm.
+		Short: "Convert a node's local volume into a swarm volume",
+		Long: `Convert a node's local volume into a swarm volume.
 
-The data stays where it is, and the node becomes the volume's home. From then on the name means this
-volume in all services, whatever driver their mounts name.`,
+The data stays where it is, and the node becomes the volume's home node. From then on, the name
+refers to this volume in all services, whichever driver their mounts specify.`,
 		Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			options, err := parseOptions(pairs)
@@ -28,7 +28,7 @@ volume in all services, whatever driver their mounts name.`,
 				return err
 			}
 			if node == "" {
-				return errors.New("name the node that has the data with --node")
+				return errors.New("specify the node that has the data with --node")
 			}
 			v, err := c.post(cmd.Context(), args[0], "adopt", api.AdoptRequest{Node: node, Options: options})
 			if err != nil {
@@ -46,7 +46,7 @@ volume in all services, whatever driver their mounts name.`,
 func (c commands) extendUpdate(cmd *cobra.Command) {
 	var pairs, remove []string
 	dockers := cmd.RunE
-	cmd.Short = "Change the options of a volume of the swarm"
+	cmd.Short = "Change the options of a swarm volume"
 	cmd.Long = cmd.Short + ".\n\nThe change lasts until a service mounts the volume with new options."
 	optionsFlag(cmd, &pairs)
 	cmd.Flags().StringSliceVar(&remove, "rm", nil, "Remove an option, so that its default applies")
@@ -55,7 +55,7 @@ func (c commands) extendUpdate(cmd *cobra.Command) {
 		case len(pairs)+len(remove) == 0:
 			return dockers(cmd, args)
 		case cmd.Flags().Changed("availability"):
-			return errors.New("a volume of the swarm has no availability")
+			return errors.New("--availability does not apply to swarm volumes")
 		}
 		options, err := parseOptions(pairs)
 		if err != nil {

@@ -25,14 +25,14 @@ func (c commands) listAll(ctx context.Context, cmd *cobra.Command) error {
 		allowed++
 	}
 	if cmd.Flags().NFlag() > allowed {
-		return errors.New("--all takes no other option than --format json")
+		return errors.New("--all can only be combined with --format json")
 	}
 	var all api.Pieces
 	if err := c.get(ctx, "/skep/volume-data", &all); err != nil {
 		return err
 	}
 	for _, u := range all.Unheard {
-		_, _ = fmt.Fprintln(c.docker.Err(), apiclient.Printable(fmt.Sprintf("Node %s may have more data, and was not asked: %s.", u.Node, u.Why)))
+		_, _ = fmt.Fprintln(c.docker.Err(), apiclient.Printable(fmt.Sprintf("Node %s may have more volume data, but could not be queried: %s.", u.Node, u.Why)))
 	}
 	if format == "json" {
 		return c.printLines(all.Pieces)

@@ -36,25 +36,25 @@ func (c commands) promote() *cobra.Command {
 		Short: "Make a copy or a backup the volume's data",
 		Long: `Make a copy or a backup the volume's data.
 
-Use it when the home is lost or has come back with older data, or when a node has the data of a
-former swarm. The command proposes the newest data, which may be a backup, shows its age and size,
-and asks. With --data it takes any of the data that skep volume ls --all shows. The data that it
-replaces is kept as a local volume.
+Use this command when the volume's home node is lost or has come back with older data, or when a
+node has data from a former swarm. It proposes the newest data, which may be a backup, shows its age
+and size, and asks for confirmation. With --data, you can choose any data directory that
+'skep volume ls --all' lists. The replaced data is kept as a local volume.
 
-The volumes that a task mounts together are promoted together. One that has no copy gets its backup,
-or starts empty.`,
+The volumes that a task mounts together are promoted together. A volume without a copy is restored
+from its backup, or starts empty.`,
 		Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.empty && o.data != "" {
-				return errors.New("--empty takes no data, so it cannot be used with --data")
+				return errors.New("--empty cannot be used with --data")
 			}
 			return c.runPromote(cmd.Context(), args[0], o)
 		},
 	}
-	cmd.Flags().StringVar(&o.node, "node", "", "The node with the data (default: the one with the newest)")
-	cmd.Flags().StringVar(&o.data, "data", "", "The ID of the data, from skep volume ls --all")
-	cmd.Flags().BoolVar(&o.empty, "empty", false, "Let a new or a lost volume start empty, and keep its earlier data aside")
-	cmd.Flags().BoolVarP(&o.yes, "yes", "y", false, "Do not ask")
+	cmd.Flags().StringVar(&o.node, "node", "", "Node whose data to promote (default: the node with the newest data)")
+	cmd.Flags().StringVar(&o.data, "data", "", "ID of the data directory to promote, from 'skep volume ls --all'")
+	cmd.Flags().BoolVar(&o.empty, "empty", false, "Start a new or lost volume empty; any older data is kept as a local volume")
+	cmd.Flags().BoolVarP(&o.yes, "yes", "y", false, "Do not prompt for confirmation")
 	return cmd
 }
 
@@ -81,13 +81,13 @@ func (c commands) runPromote(ctx context.Context, name string, o promoteOptions)
 	unproposed := o.empty && len(proposal.Fills) == 0 && (err == nil || c.isNew(ctx, name))
 	switch {
 	case unproposed && o.node != "":
-		return errors.New("--node is for a lost volume: a new one starts on the node of its first task")
+		return errors.New("--node applies only to a lost volume: a new volume starts on the node of its first task")
 	case unproposed:
 		return c.startEmpty(ctx, name, o.yes)
 	case err != nil:
 		return err
 	case o.data != "" && !proposal.Replace:
-		return errors.New("this manager runs an earlier version, which has no --data: update it, or ask another")
+		return errors.New("this manager runs an older version of Skep that does not support --data: update it, or use another manager")
 	}
 	c.explainProposal(proposal)
 	if err = c.confirm("Promote?", o.yes); err != nil {
@@ -95,7 +95,7 @@ func (c commands) runPromote(ctx context.Context, name string, o promoteOptions)
 	}
 	isEarlier := func(p api.Promotion) bool { return p.Data != nil && p.Data.Kind == api.PieceEarlier }
 	if slices.ContainsFunc(proposal.Copies, isEarlier) {
-		c.say("Building the earlier state. That takes as long as copying the volume.")
+		c.say("Reconstructing the earlier state of the volume. This takes as long as copying the volume.")
 	}
 	v, err := c.post(ctx, name, "promote", proposal)
 	if err != nil {
@@ -123,7 +123,7 @@ func (c commands) awaitGroup(ctx context.Context, proposal api.Promotions, node 
 		// If the backup cannot be restored, older data on a node that answers may still help.
 		i := slices.IndexFunc(f.Others, func(o api.Piece) bool { return !o.Recorded })
 		if err != nil && f.Backup != nil && i >= 0 {
-			return fmt.Errorf("%w. To go on with its older data: skep volume promote %s --node %s", err, f.Volume, apiclient.Printable(f.Others[i].Node))
+			return fmt.Errorf("%w. To continue with the volume's older data, run: skep volume promote %s --node %s", err, f.Volume, apiclient.Printable(f.Others[i].Node))
 		}
 		if err != nil {
 			return err
@@ -155,23 +155,23 @@ func (c commands) explainProposal(proposal api.Promotions) {
 		c.say("%s", note)
 	}
 	if unreached != "" {
-		c.say("If %s is only cut off, its task still answers and writes there. Switch that machine off first.", unreached)
+		c.say("If %s is only disconnected, its task still serves requests and writes data there. Switch that machine off first.", unreached)
 	}
 }
 
 // explainFill describes a volume that gets a backup or starts empty.
 func (c commands) explainFill(ps api.Promotions, f api.Fill) {
 	if b := f.Backup; b != nil {
-		c.say("Volume %s gets its backup %s on %s, which is %s old (%s) and has %d files and %s. What was written since then is not in it.",
+		c.say("Volume %s is restored from backup %s on %s. The backup is %s old (%s) and has %d files and %s. Later writes are not in it.",
 			f.Volume, b.ShortID(), ps.Node, api.Age(ps.Now, b.Taken), b.Taken.Local().Format(time.DateTime), b.Files, size(b.Size))
 		if b.Flaw != "" {
-			c.say("  It is marked as %s.", b.Flaw)
+			c.say("  The backup is marked as %s.", b.Flaw)
 		}
 		if b.Dump {
-			c.say("  It is a dump. Only what the option restore writes to this volume is kept.")
+			c.say("  The backup is a dump. Only what the 'restore' command writes to this volume is kept.")
 		}
 	} else {
-		c.say("Volume %s starts empty on %s. Its data is set aside if it returns.", f.Volume, ps.Node)
+		c.say("Volume %s starts empty on %s. If its old data reappears, it is kept as a local volume.", f.Volume, ps.Node)
 	}
 	if f.Backup == nil && f.Files > 0 { // a measurement without files may be from before the first write
 		c.say("  It had %d files and %s when it was last measured.", f.Files, size(f.Size))
@@ -183,20 +183,20 @@ func (c commands) explainFill(ps api.Promotions, f api.Fill) {
 func (c commands) explainPromotion(now time.Time, p api.Promotion) {
 	switch {
 	case p.Stays:
-		c.say("Volume %s goes on with the data on %s. Other data that it lacks is set aside.", p.Volume, p.Node)
+		c.say("Volume %s continues with the data on %s. Other data that is not part of it is kept as a local volume.", p.Volume, p.Node)
 	case !p.Taken.IsZero():
-		c.say("The copy of volume %s on %s is %s old (%s). What was written since then is not in it.",
+		c.say("The copy of volume %s on %s is %s old (%s). Later writes are not in it.",
 			p.Volume, p.Node, api.Age(now, p.Taken), p.Taken.Local().Format(time.DateTime))
 	case p.Data == nil:
-		c.say("Volume %s goes on with the data on %s. What other nodes have written is set aside.", p.Volume, p.Node)
+		c.say("Volume %s continues with the data on %s. Data written on other nodes is kept there as a local volume.", p.Volume, p.Node)
 	default:
-		c.say("Volume %s goes on with the data on %s (%s). What other nodes have written is set aside.", p.Volume, p.Node, summary(now, *p.Data))
+		c.say("Volume %s continues with the data on %s (%s). Data written on other nodes is kept there as a local volume.", p.Volume, p.Node, summary(now, *p.Data))
 	}
 	if !p.Taken.IsZero() && p.Data != nil && p.Data.Files >= 0 {
 		c.say("  It has %d files and %s.", p.Data.Files, size(p.Data.Size))
 	}
 	if p.Taken.IsZero() && p.Data != nil && !p.Data.Taken.IsZero() {
-		c.say("  It is %s old (%s). What was written since then is not in it.", api.Age(now, p.Data.Taken), p.Data.Taken.Local().Format(time.DateTime))
+		c.say("  It is %s old (%s). Later writes are not in it.", api.Age(now, p.Data.Taken), p.Data.Taken.Local().Format(time.DateTime))
 	}
 	c.explainOthers(now, p.Others)
 }
@@ -207,7 +207,7 @@ func (c commands) explainOthers(now time.Time, others []api.Piece) {
 		if !o.Recorded {
 			c.say("  Not chosen: %s on %s (%s).", o.ID, o.Node, summary(now, o))
 		} else if !o.Taken.IsZero() {
-			c.say("  %s does not answer, and has a copy that is %s old.", o.Node, api.Age(now, o.Taken))
+			c.say("  %s does not respond, and has a copy that is %s old.", o.Node, api.Age(now, o.Taken))
 		}
 	}
 }
@@ -228,6 +228,6 @@ func (c commands) offerNewer(ctx context.Context, name string, backup time.Time)
 	}
 	p := ps.Copies[0]
 	if p.Data != nil && !p.Stays && p.Data.LastWrite.After(backup) {
-		c.say("%s has data that was written after this backup (%s). To take that instead: skep volume promote %s", p.Node, summary(ps.Now, *p.Data), name)
+		c.say("%s has data that was written after this backup (%s). To use that data instead, run: skep volume promote %s", p.Node, summary(ps.Now, *p.Data), name)
 	}
 }

@@ -42,7 +42,7 @@ func RestoreAll(ctx context.Context, docker command.Cli, s backup.Summary) (outc
 	began := time.Now()
 	hadOtherManagers := slices.ContainsFunc(s.Managers, func(m backup.Manager) bool { return m.ID != s.Restored.ID })
 	if !s.Rehearsal && len(s.Volumes) > 0 && hadOtherManagers {
-		c.say("Waiting %v for the other former managers, which may have newer data. To bring one back, let it leave and join again.", formerWait)
+		c.say("Waiting %v for the other former managers, which may have newer data. To bring one back, make it leave the swarm and join again.", formerWait)
 		_ = pace.Pause(ctx, formerWait) // the requests that follow fail with ctx
 	}
 	for _, name := range s.Volumes {
@@ -88,7 +88,7 @@ func (c commands) bringBack(ctx context.Context, name string, rehearsal bool, be
 	}
 	if err == nil && plan.Backup.Dump && plan.Command == "" {
 		return backup.Outcome{
-			Detail:  "its dump was restored, but no option restore names the program that loads it",
+			Detail:  "its dump was restored, but was not loaded because the volume has no 'restore' option",
 			Command: "skep volume update " + name + " -o restore=COMMAND  # then restore it again",
 		}, nil
 	}
@@ -105,12 +105,12 @@ func restoredFrom(name string, plan api.VolumeRestore) backup.Outcome {
 	}
 	if n := len(plan.PassedOver); n > 0 {
 		newest := plan.PassedOver[n-1]
-		o.Detail += fmt.Sprintf("; the newer backup %s, %s old, %s, was passed over because it is marked as %s: skep volume restore --snapshot %[1]s %[5]s takes it",
+		o.Detail += fmt.Sprintf("; the newer backup %s, %s old, %s, was skipped because it is marked as %s; to use it, run 'skep volume restore --snapshot %[1]s %[5]s'",
 			newest.ShortID(), api.Age(plan.Now, newest.Taken), size(newest.Size), standing(newest), name)
 	}
 	if n := len(plan.Unshared); n > 0 {
-		o.Detail += fmt.Sprintf("; the newer backup %s was passed over because another volume of the task has no good backup from its instant: "+
-			"skep volume restore --snapshot %[1]s %[2]s takes it", plan.Unshared[n-1].ShortID(), name)
+		o.Detail += fmt.Sprintf("; the newer backup %s was skipped because another volume of the task has no good backup from the same point in time; "+
+			"to use it, run 'skep volume restore --snapshot %[1]s %[2]s'", plan.Unshared[n-1].ShortID(), name)
 	}
 	return o
 }
@@ -122,7 +122,7 @@ func (c commands) restoreAside(ctx context.Context, name string, refusal error) 
 	if c.runRestore(ctx, name, api.RestoreRequest{As: aside}, true) != nil {
 		return backup.Outcome{}, refusal
 	}
-	return backup.Outcome{Detail: fmt.Sprintf("its backup is whole, and was restored as %s, but: %v", aside, refusal)}, nil
+	return backup.Outcome{Detail: fmt.Sprintf("its backup is intact and was restored as %s, but the volume itself could not be restored: %v", aside, refusal)}, nil
 }
 
 // survivor returns a node that answers and has usable files of a volume: as its home, as a standby (a copy that is
@@ -171,7 +171,7 @@ func (c commands) settled(ctx context.Context, name string, began time.Time) (v 
 		case known:
 			return v, nil
 		case time.Since(began) > homeWait+surveyWait && state != swarm.NodeStateReady:
-			return v, fmt.Errorf("it is not known yet whether %s still has its data: see skep status", v.Home)
+			return v, fmt.Errorf("it is not known yet whether %s still has its data; run 'skep status'", v.Home)
 		}
 		if err = pace.Pause(ctx, pollInterval); err != nil {
 			return v, err

@@ -108,7 +108,7 @@ func TestRestoreAll_WaitsForNodesThatMayHaveNewerData(t *testing.T) {
 
 func TestRestoreAll_NamesTheNewerBackupThatItPassedOver(t *testing.T) {
 	plan := api.VolumeRestore{Backup: api.VolumeBackup{ID: "older"}, PassedOver: []api.VolumeBackup{{ID: "newer", Flaw: "shrunk"}}}
-	if got := restoredFrom("pg", plan); !got.Back || !strings.Contains(got.Detail, "marked as shrunk: skep volume restore --snapshot newer pg") {
+	if got := restoredFrom("pg", plan); !got.Back || !strings.Contains(got.Detail, "marked as shrunk; to use it, run 'skep volume restore --snapshot newer pg'") {
 		t.Errorf("got %+v", got)
 	}
 }

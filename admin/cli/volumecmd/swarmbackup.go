@@ -44,29 +44,30 @@ func (c swarmBackupCommands) enable() *cobra.Command {
 	var plan backup.Plan
 	cmd := &cobra.Command{
 		Use:   "enable [OPTIONS] TARGET",
-		Short: "Back the swarm's state up to a target, now and on a schedule",
-		Long: `Back the swarm's state up to a target, now and on a schedule.
+		Short: "Back up the swarm's state to a backup target, now and on a schedule",
+		Long: `Back up the swarm's state to a backup target, now and on a schedule.
 
-TARGET is the secret that describes it. An option that is left out stays as it is.`,
+TARGET is the name of the secret that describes the backup target. Options that you omit keep their
+current values.`,
 		Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return c.backUp(cmd.Context(), args[0], "enable", plan) },
 	}
-	cmd.Flags().StringVar(&plan.Schedule, "schedule", "", `When backups are made, in cron's syntax (at first "0 4 * * *")`)
-	cmd.Flags().StringVar(&plan.Zone, "zone", "", "The time zone of the schedule (at first UTC)")
-	cmd.Flags().StringVar(&plan.Keep, "keep", "", `Which backups are kept (at first "5,24h,7d,4w,6m")`)
+	cmd.Flags().StringVar(&plan.Schedule, "schedule", "", `Backup schedule, in cron syntax (initially "0 4 * * *")`)
+	cmd.Flags().StringVar(&plan.Zone, "zone", "", "Time zone of the schedule (initially UTC)")
+	cmd.Flags().StringVar(&plan.Keep, "keep", "", `Which backups to keep (initially "5,24h,7d,4w,6m")`)
 	return cmd
 }
 
 func (c swarmBackupCommands) disable() *cobra.Command {
 	return &cobra.Command{
 		Use:   "disable TARGET",
-		Short: "Stop backing the swarm's state up to a target",
+		Short: "Stop backing up the swarm's state to a backup target",
 		Args:  cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := c.post(cmd.Context(), args[0], "disable", struct{}{}); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(c.docker.Out(), "The swarm's state is no longer backed up to %s. The backups that are there stay.\n", args[0])
+			_, err := fmt.Fprintf(c.docker.Out(), "The swarm's state is no longer backed up to %s. Existing backups are kept.\n", args[0])
 			return err
 		},
 	}
@@ -75,7 +76,7 @@ func (c swarmBackupCommands) disable() *cobra.Command {
 func (c swarmBackupCommands) now() *cobra.Command {
 	return &cobra.Command{
 		Use:   "now TARGET",
-		Short: "Back the swarm's state up now, and wait for the result",
+		Short: "Back up the swarm's state now, and wait for the result",
 		Args:  cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.backUp(cmd.Context(), args[0], "now", struct{}{})
@@ -90,7 +91,7 @@ func (c swarmBackupCommands) post(ctx context.Context, target, verb string, body
 
 func explainSwarmBackup(err error) error {
 	if errors.Is(err, apiclient.ErrNoRoute) {
-		return errors.New("the server has no backup targets: it is not a Skep node, or needs an update")
+		return errors.New("the server does not support backup targets: it is not a Skep node, or needs an update")
 	}
 	return err
 }

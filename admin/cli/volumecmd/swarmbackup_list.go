@@ -21,7 +21,7 @@ func (c swarmBackupCommands) list() *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls [TARGET]",
 		Aliases: []string{"list"},
-		Short:   "List the targets of the swarm's state, or the backups in one",
+		Short:   "List the backup targets for the swarm's state, or the backups in one target",
 		Args:    cli.RequiresMaxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			table := tabwriter.NewWriter(c.docker.Out(), 0, 0, 3, ' ', 0)

@@ -23,7 +23,7 @@ func ReadRestoreReply(docker command.Streams, reply io.Reader) (backup.Summary, 
 		var step backup.Step
 		switch err := lines.Decode(&step); {
 		case err != nil:
-			return backup.Summary{}, fmt.Errorf("the node's reply broke off; skep status shows whether it has restored the swarm: %w", err)
+			return backup.Summary{}, fmt.Errorf("the node's response was cut off; run 'skep status' to see whether the swarm was restored: %w", err)
 		case step.Error != "":
 			return backup.Summary{}, errors.New(apiclient.Printable(step.Error))
 		case step.Summary != nil:

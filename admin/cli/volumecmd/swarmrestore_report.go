@@ -43,7 +43,7 @@ func volumeOutcomes(ctx context.Context, docker command.Cli, s backup.Summary, r
 		}
 	}
 	for _, name := range s.Unprotected {
-		outcomes = append(outcomes, backup.Outcome{Kind: "volume", Name: name, Detail: "it has no backups, and needs its node or a copy"})
+		outcomes = append(outcomes, backup.Outcome{Kind: "volume", Name: name, Detail: "it has no backups; its data can only come from its home node or a standby copy"})
 	}
 	return outcomes
 }

@@ -20,10 +20,10 @@ func (c commands) verify() *cobra.Command {
 		Short: "Verify that a backup of a volume can be restored",
 		Long: `Verify that a backup of a volume can be restored.
 
-The volume's home restores the backup to scratch space, and compares it with what was saved. If the
-volume has the option verify, the service's image then starts on that data, without a network, and
-the command runs in it. A dump is first loaded by the command in the option restore. The volume and
-its tasks are not touched.`,
+The volume's home node restores the backup to a temporary volume, and compares it with what was
+saved. If the volume has the 'verify' option, a container of the service then starts on that data,
+without a network, and runs the command in that option. A database dump is first loaded by the
+command in the 'restore' option. The volume and its tasks are not affected.`,
 		Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v, err := c.post(cmd.Context(), args[0], "verify", req)
@@ -47,7 +47,7 @@ func (c commands) verified(asked, v api.Volume) (bool, error) {
 	}
 	switch pending := b.VerifyAnswered < asked.Backup.VerifyAsked; {
 	case pending && (!v.HomeUp || v.Error != ""):
-		return false, fmt.Errorf("the verification of volume %s waits for its home: see skep status", v.Name)
+		return false, fmt.Errorf("the verification of volume %s is pending because the volume is unavailable on its home node; run 'skep status'", v.Name)
 	case pending:
 		return false, nil
 	case b.Reply == nil || b.Reply.Snapshot != asked.Backup.VerifySnapshot:
@@ -57,19 +57,19 @@ func (c commands) verified(asked, v api.Volume) (bool, error) {
 	name := fmt.Sprintf("%.8s of volume %s", r.Snapshot, v.Name)
 	switch {
 	case r.Flaw == object.FlawDamaged:
-		return false, fmt.Errorf("backup %s cannot be restored: %s; skep volume backup %s stores the data anew", name, apiclient.Printable(r.Error), v.Name)
+		return false, fmt.Errorf("backup %s cannot be restored: %s; run 'skep volume backup %s' to make a new backup", name, apiclient.Printable(r.Error), v.Name)
 	case r.Error != "":
-		return false, fmt.Errorf("backup %s is not proved: %s", name, apiclient.Printable(r.Error))
+		return false, fmt.Errorf("backup %s is not verified: %s", name, apiclient.Printable(r.Error))
 	case r.Flaw == object.FlawShrunk:
 		return false, fmt.Errorf("backup %s can be restored, but %s", name, api.ShrunkBackup(v.Name))
 	case r.Flaw != "":
-		return false, fmt.Errorf("backup %s is not proved, although it can be restored: %s", name, lacking(v, r))
+		return false, fmt.Errorf("backup %s is not verified, although it can be restored: %s", name, lacking(v, r))
 	case r.Checked:
-		c.say("Backup %s is proved: it was restored, and the verify command has accepted it.", name)
+		c.say("Backup %s is verified: it was restored, and the verify command succeeded.", name)
 	case r.Restored:
-		c.say("Backup %s is proved: it was restored, and is as it was saved.", name)
+		c.say("Backup %s is verified: it was restored, and matches what was saved.", name)
 	default:
-		c.say("Backup %s is proved: it was read back, and is as it was saved. %s has no room to restore it beside the volume.", name, v.Home)
+		c.say("Backup %s is verified: it was read back, and matches what was saved. %s does not have enough disk space for a test restore.", name, v.Home)
 	}
 	return true, nil
 }

@@ -57,7 +57,7 @@ func (c commands) post(ctx context.Context, name, verb string, req any) (v api.V
 
 func explain(err error) error {
 	if errors.Is(err, apiclient.ErrNoRoute) {
-		return errors.New("the server has no volumes of the swarm: it is not a Skep node, or runs an earlier version")
+		return errors.New("the server does not support swarm volumes: it is not a Skep node, or runs an older version")
 	}
 	return err
 }
@@ -81,7 +81,7 @@ func (c commands) confirm(question string, yes bool) error {
 }
 
 func optionsFlag(cmd *cobra.Command, pairs *[]string) {
-	cmd.Flags().StringArrayVarP(pairs, "opt", "o", nil, "Set an option of the driver skep, as KEY=VALUE")
+	cmd.Flags().StringArrayVarP(pairs, "opt", "o", nil, "Set an option of the skep volume driver, as KEY=VALUE")
 }
 
 func parseOptions(pairs []string) (map[string]string, error) {

@@ -18,7 +18,7 @@ func (c commands) await(ctx context.Context, name string, done func(api.Volume) 
 	for {
 		var v api.Volume
 		if err := c.get(ctx, path(name, ""), &v); err != nil {
-			return fmt.Errorf("stopped waiting for volume %s; skep volume ls shows how it goes on: %w", name, err)
+			return fmt.Errorf("stopped waiting for volume %s; run 'skep volume ls' to check its progress: %w", name, err)
 		}
 		if ok, err := done(v); ok || err != nil {
 			return err
@@ -52,9 +52,9 @@ func (c commands) awaitHome(ctx context.Context, name, node string, after uint64
 		case v.Error != "":
 			return false, fmt.Errorf("volume %s on %s: %s", name, apiclient.Printable(v.Home), apiclient.Printable(v.Error))
 		case v.HomeAway:
-			return false, fmt.Errorf("volume %s is on %s, which is not connected: see skep status", name, apiclient.Printable(v.Home))
+			return false, fmt.Errorf("volume %s is on %s, which is not connected; run 'skep status'", name, apiclient.Printable(v.Home))
 		case !v.HomeUp:
-			return false, fmt.Errorf("volume %s is on %s, which is down: see skep status", name, apiclient.Printable(v.Home))
+			return false, fmt.Errorf("volume %s is on %s, which is down; run 'skep status'", name, apiclient.Printable(v.Home))
 		case v.Origin != "" && (v.Origin != object.OriginNew || v.Epoch > 1):
 			return false, nil
 		}
@@ -111,7 +111,7 @@ func activity(m api.VolumeMove) string {
 	case m.Phase == object.MoveStopping && m.Restore:
 		return "Stopping its tasks"
 	case m.Phase == object.MoveStopping:
-		return "Stopping its tasks, and sending the rest to " + m.To
+		return "Stopping its tasks, and sending the remaining data to " + m.To
 	case m.Restore:
 		return "Unpacking on " + m.To
 	}

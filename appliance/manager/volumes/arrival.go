@@ -76,7 +76,7 @@ func (mv *mover) closedHome(v *object.Volume) string {
 
 // reopen makes the node that a move has left the home again.
 func (mv *mover) reopen(v *object.Volume, old string) {
-	why := fmt.Sprintf("%s could not open it: %s", mv.name(v.Home), cmp.Or(v.Error, "that node is not connected"))
+	why := fmt.Sprintf("%s could not open the volume: %s", mv.name(v.Home), cmp.Or(v.Error, "that node is not connected"))
 	rules.Rehome(v, old, object.OriginHome)
 	// The other node may have begun its epoch without the leader hearing of it. Marking the old home as
 	// chosen has that directory set aside, and no user is asked.

@@ -215,7 +215,7 @@ func repository(s *store.Snapshot, target, volume string) (volumerpc.Repository,
 	for secret := range s.Secrets.By(store.ByName, target) {
 		return volumerpc.Repository{Target: secret.Spec.Data, Volume: volume}, nil
 	}
-	return volumerpc.Repository{}, fmt.Errorf("there is no secret %s that describes the target", target)
+	return volumerpc.Repository{}, fmt.Errorf("there is no secret %s that describes the backup target", target)
 }
 
 // noteProgress writes the bytes of a move or a backup into the record.

@@ -141,7 +141,7 @@ func (j *job) noteBackup(a *backupAttempt, v *object.Volume, now time.Time) {
 	recordKeepsGone := j.snap.Cluster().Level() >= rules.LineageFormat
 	madeAfterLoss := b.Gone != nil && a.err == nil
 	if madeAfterLoss && !recordKeepsGone {
-		b.Error = "it was made, but the target has lost the earlier backups"
+		b.Error = "the backup was made, but older backups are missing from the backup target"
 	}
 }
 

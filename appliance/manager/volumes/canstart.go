@@ -72,7 +72,7 @@ func (e *evidence) missingPath(group []*object.Volume, node string) string {
 			case there == volumerpc.PathMissing:
 				return noPath(rev, source)
 			case bothKnown && there != atHome: // docker run -v makes a directory in place of a missing file
-				return fmt.Sprintf("it has %s at %s, where service %s bind-mounts %s: replace that", there, source, rev.Service.Name, atHome)
+				return fmt.Sprintf("it has %s at %s, where service %s bind-mounts %s: replace that path on the node", there, source, rev.Service.Name, atHome)
 			}
 		}
 	}
@@ -87,7 +87,7 @@ func (e *evidence) missingMount(group []*object.Volume, node string) string {
 	for _, v := range group {
 		for _, user := range e.usage.Users(v) {
 			if bindpaths.ExcludedByDeploy(user.Service, node) {
-				return "it did not have a bind mount of service " + user.Service.Spec.Name + " at the last deploy: deploy the stack again"
+				return "it did not have the source of a bind mount of service " + user.Service.Spec.Name + " at the last deploy: deploy the stack again"
 			}
 		}
 	}
@@ -107,7 +107,7 @@ func (e *evidence) pendingPath(group []*object.Volume, node string) string {
 }
 
 func noPath(rev *object.Revision, source string) string {
-	return fmt.Sprintf("it does not have %s, which service %s bind-mounts: copy that there, or deploy it with the service", source, rev.Service.Name)
+	return fmt.Sprintf("it does not have %s, which service %s bind-mounts: copy that path to the node, or deploy it with the service", source, rev.Service.Name)
 }
 
 // sourcesOn returns the sources that the bind mounts of a revision have on a node.
@@ -172,7 +172,7 @@ func prepare(ctx context.Context, nodes volumerpc.Nodes, s *store.Snapshot, v *o
 				return fmt.Errorf("look for %s on %s: %w", source, name, err)
 			}
 			if found == volumerpc.PathMissing {
-				return fmt.Errorf("%s is refused because %s", name, noPath(rev, source))
+				return fmt.Errorf("%s is not eligible because %s", name, noPath(rev, source))
 			}
 		}
 		// A node of an earlier version pulls when the task starts.

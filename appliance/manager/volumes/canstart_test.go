@@ -90,7 +90,7 @@ func TestRule_AStandbyIsANodeWhereTheTaskCanStart(t *testing.T) {
 	if got, want := deployed.outcome(t), "first is held: b is still pulling"; !strings.HasPrefix(got, want) {
 		t.Errorf("after a deploy: got %q, want %q", got, want)
 	}
-	for answer, want := range map[string]string{"fit": "fails over", "no path": "b is refused because it does not have /srv/db.conf", "no image": "denied"} {
+	for answer, want := range map[string]string{"fit": "fails over", "no path": "b is not eligible because it does not have /srv/db.conf", "no image": "denied"} {
 		l := newLeased()
 		l.more = service(withConfig, swarm.TaskStateRunning)
 		l.results = answers(nodes{"b": answer})
@@ -121,7 +121,7 @@ func TestSuccessor_SaysThatOnlyADeployAdmitsANodeThatHasGotThePath(t *testing.T)
 		spec.Labels = map[string]string{"com.docker.stack.namespace": "shop"}
 		spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id!=b", "node.id!=c"}}
 	}, swarm.TaskStateRunning)
-	if got := l.outcome(t); !strings.Contains(got, "c is refused because it did not have") {
+	if got := l.outcome(t); !strings.Contains(got, "c is not eligible because it did not have") {
 		t.Errorf("got %q", got)
 	}
 }
@@ -220,10 +220,10 @@ func TestLeftBehind_AdvisesToForceOnlyAMove(t *testing.T) {
 	}
 	r := twoVolumes{pg: object.Volume{Options: map[string]string{"copies": "2", "failover": "auto"}}, spec: withLocal}.settle(t)
 	group := []*object.Volume{r.byID["id"]}
-	if why := r.guardian.leftBehind(group); !strings.HasSuffix(why, "keep that in a volume of the swarm, too") {
+	if why := r.guardian.leftBehind(group); !strings.HasSuffix(why, "keep that data in a swarm volume, too") {
 		t.Errorf("of a failover: %q", why)
 	}
-	if _, why := r.guardian.nextHome(group); !strings.HasSuffix(why, "too, or use skep volume move --force") {
+	if _, why := r.guardian.nextHome(group); !strings.HasSuffix(why, "too, or use 'skep volume move --force'") {
 		t.Errorf("of a move: %q", why)
 	}
 }

@@ -46,7 +46,7 @@ func (e *evidence) candidates(group []*object.Volume, refuse func(*object.Node) 
 			continue
 		}
 		if reason := refuse(n); reason != "" {
-			why = cmp.Or(why, e.name(n.ID)+" is refused because "+reason)
+			why = cmp.Or(why, e.name(n.ID)+" is not eligible because "+reason)
 			continue
 		}
 		c := candidate{node: n.ID, load: load[n.ID]}
@@ -68,7 +68,7 @@ func (e *evidence) nextHome(group []*object.Volume) (node, why string) {
 	cs, why := e.candidates(group, func(n *object.Node) string {
 		return cmp.Or(e.refuses(group, n), e.cannotStart(group, n.ID, e.arrivals(group, n.ID)))
 	})
-	return best(cs), fmt.Sprintf("no node can take it from %s: %s", e.name(group[0].Home), why)
+	return best(cs), fmt.Sprintf("no node can take the volume from %s: %s", e.name(group[0].Home), why)
 }
 
 // refuses returns why a node cannot have the data of volumes, or nothing.
@@ -90,7 +90,7 @@ func (e *evidence) refuses(group []*object.Volume, n *object.Node) string {
 		}
 	}
 	if size >= e.disks.free(n.ID) {
-		return "its disk has no room for the data"
+		return "it does not have enough disk space for the data"
 	}
 	return ""
 }
@@ -131,7 +131,7 @@ func (e *evidence) wantedTasks(vs []*object.Volume) (tasks []*object.Task) {
 // blocksMove is [evidence.leftBehind] for a move, which unlike a failover can be forced.
 func (e *evidence) blocksMove(group []*object.Volume) string {
 	if why := e.leftBehind(group); why != "" {
-		return why + ", or use skep volume move --force"
+		return why + ", or use 'skep volume move --force'"
 	}
 	return ""
 }
@@ -144,7 +144,7 @@ func (e *evidence) leftBehind(group []*object.Volume) string {
 			continue
 		}
 		if data := homes.Tie(e.snap, svc, t.Slot, group[0].Home); data != "" {
-			return fmt.Sprintf("service %s also has data in %s, which would stay on %s: keep that in a volume of the swarm, too",
+			return fmt.Sprintf("service %s also has data in %s, which would stay on %s: keep that data in a swarm volume, too",
 				svc.Spec.Name, data, e.name(group[0].Home))
 		}
 	}
@@ -155,7 +155,7 @@ func (e *evidence) leftBehind(group []*object.Volume) string {
 func (e *evidence) visited(group []*object.Volume) string {
 	for _, v := range group {
 		if home := e.openHome(v); home != nil && home.Visitor != "" {
-			return fmt.Sprintf("container %.12s on %s has volume %s mounted, and is no task: stop it first", home.Visitor, e.name(v.Home), v.Name)
+			return fmt.Sprintf("container %.12s on %s has volume %s mounted, and does not belong to a service: stop it first", home.Visitor, e.name(v.Home), v.Name)
 		}
 	}
 	return ""

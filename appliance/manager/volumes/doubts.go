@@ -71,14 +71,14 @@ func (r *reconciler) behind(v *object.Volume, home *dir) string {
 	name := r.name(v.Home)
 	switch {
 	case home.Role == volumerpc.Copy:
-		return name + " has only a copy of it: its disk is older than the swarm's record, or newer"
+		return name + " is its home node but has only a standby copy: the node's disk or the swarm's state may have been restored from an older backup"
 	case home.Epoch != v.Epoch:
-		return fmt.Sprintf("%s has it at epoch %d, and the swarm at epoch %d", name, home.Epoch, v.Epoch)
+		return fmt.Sprintf("its data on %s is at epoch %d, but the swarm expects epoch %d: the node's disk or the swarm's state may have been restored from an older backup", name, home.Epoch, v.Epoch)
 	case home.Role == volumerpc.Closed && !rules.Halted(v):
 		return "it was closed on " + name + " for a move that the swarm has no record of"
 	}
 	if node := cmp.Or(r.nodeAhead(v, home), r.continuedUnderOtherID(v, home)); node != "" {
-		return fmt.Sprintf("%s has data that %s lacks, so %[2]s may have come back with an older disk", r.name(node), name)
+		return fmt.Sprintf("%s has data that is missing on %s, so %[2]s may have come back with an older disk", r.name(node), name)
 	}
 	return ""
 }
@@ -140,7 +140,7 @@ func (r *reconciler) behindBackup(v *object.Volume, home *dir) string {
 	// from the future was timed by a clock that has been corrected since.
 	sameClock := last.Node == name && home.Lineage != "" && last.Taken <= r.now.UnixNano()
 	if sameClock && last.Taken > home.Sent {
-		return fmt.Sprintf("its last backup has data that %s lacks, so %[1]s may have come back with an older disk", name)
+		return fmt.Sprintf("its last backup has data that is missing on %s, so %[1]s may have come back with an older disk", name)
 	}
 	chosenSince := rules.Chosen(r.snap, v) && (!sameClock || home.Sent > last.Taken)
 	emptied := home.Empty && last.Size > 0

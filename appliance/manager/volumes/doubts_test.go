@@ -41,7 +41,7 @@ func inEpoch(epoch uint64, h volumerpc.Held) volumerpc.Held {
 }
 
 func TestRound_TheNewestDataWins(t *testing.T) {
-	const lacks = "! b has data that a lacks, so a may have come back with an older disk"
+	const lacks = "! b has data that is missing on a, so a may have come back with an older disk"
 	due := func() object.Volume {
 		return object.Volume{Options: map[string]string{"copies": "2"}, Files: 100, Copies: []object.VolumeCopy{{Node: "b", Epoch: 2, Taken: ago(time.Minute)}}}
 	}
@@ -56,7 +56,7 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 	doubted.Error, doubted.Doubt = "behind", object.DoubtBehind
 	emptied := with(restarted("r:9"), func(h *volumerpc.Held) { h.Empty = true })
 	former := with(homeAt("f:3"), func(h *volumerpc.Held) { h.ID = "old" })
-	const earlier = "! c has data of an earlier volume of this name; skep volume promote pg takes it"
+	const earlier = "! c has data of an earlier volume of this name; to use that data, run 'skep volume promote pg'"
 	backedUp := object.Volume{Backup: object.BackupStatus{Last: &object.Backup{Node: "a", Taken: ago(time.Second), Size: 1}}}
 	fresh := object.Volume{Epoch: 1, Origin: object.OriginNew}
 	waiting := object.Volume{Epoch: 1, Origin: object.OriginNew, Doubt: object.DoubtEarlier, EarlierOn: "c", Error: "it waits"}
@@ -119,13 +119,13 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 		},
 		"also if its copy has left the swarm": {
 			world{v: object.Volume{Options: map[string]string{"copies": "2"}, Files: 100, Size: 1}, held: held{"a": emptied}, nodes: states{"b": "removed", "c": "removed"}},
-			"a/2; ! its directory on a is empty, and was not when it was last measured",
+			"a/2; ! its directory on a is empty, but had data when it was last measured",
 		},
 		"also without copies, beside what was set aside": {
-			world{v: object.Volume{Files: 100, Size: 1}, aside: "b", held: held{"a": emptied}}, "a/2; ! its directory on a is empty, and what b has set aside is not",
+			world{v: object.Volume{Files: 100, Size: 1}, aside: "b", held: held{"a": emptied}}, "a/2; ! its directory on a is empty, but b has kept older data of the volume",
 		},
 		"also if it was never measured with files": {
-			world{aside: "b", held: held{"a": emptied}}, "a/2; ! its directory on a is empty, and what b has set aside is not",
+			world{aside: "b", held: held{"a": emptied}}, "a/2; ! its directory on a is empty, but b has kept older data of the volume",
 		},
 		"unless a user has chosen it since": {
 			world{aside: "b", held: held{"a": with(emptied, func(h *volumerpc.Held) { h.Lineage = "r:9 p:1:77" })}}, "a/2; confirm on a",
@@ -137,7 +137,7 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 			world{v: due(), held: held{"a": with(emptied, func(h *volumerpc.Held) { h.LeftEmpty = true }), "b": copyAt("r:8")}}, "a/2; standby b; confirm on a",
 		},
 		"unless it may shrink":         {world{v: mayShrink, held: held{"a": emptied, "b": copyAt("r:8")}}, "a/2; standby b; confirm on a"},
-		"a backup shows an older disk": {world{v: backedUp, level: 4, held: held{"a": restarted("r:5")}}, "a/2; ! its last backup has data that a lacks, so a may have come back with an older disk"},
+		"a backup shows an older disk": {world{v: backedUp, level: 4, held: held{"a": restarted("r:5")}}, "a/2; ! its last backup has data that is missing on a, so a may have come back with an older disk"},
 		"and an emptied one":           {world{v: object.Volume{Backup: object.BackupStatus{Last: &object.Backup{Size: 1}}}, held: held{"a": emptied}}, "a/2; ! its directory on a is empty, and its last backup is not"},
 		"or no node has more":          {world{held: held{"a": emptied}}, "a/2; confirm on a"},
 		"an ancestor expires":          {world{v: expired(), held: held{"a": homeAt("r:9"), "b": copyAt("r:8")}}, "a/2; spare b; delete on b"},

@@ -21,7 +21,7 @@ import (
 // checkUnused holds a new volume back while a node has data of an earlier volume of its name.
 func (r *reconciler) checkUnused(v *object.Volume) {
 	if node := r.earlierData(v); node != "" {
-		v.Error = fmt.Sprintf("%s has data of an earlier volume of this name; skep volume promote %s takes it", r.name(node), v.Name)
+		v.Error = fmt.Sprintf("%s has data of an earlier volume of this name; to use that data, run 'skep volume promote %s'", r.name(node), v.Name)
 		v.Doubt = object.DoubtEarlier
 		v.EarlierOn = node
 		return

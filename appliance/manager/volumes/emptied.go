@@ -25,14 +25,14 @@ func (r *reconciler) emptied(v *object.Volume, home *dir) string {
 			return fmt.Sprintf("its directory on %s is empty, and its copy on %s is not", r.name(v.Home), r.name(n.ID))
 		}
 		if r.hasSetFilesAside(v, home, n.ID) {
-			return fmt.Sprintf("its directory on %s is empty, and what %s has set aside is not", r.name(v.Home), r.name(n.ID))
+			return fmt.Sprintf("its directory on %s is empty, but %s has kept older data of the volume", r.name(v.Home), r.name(n.ID))
 		}
 	}
 	// The volume should have a copy, and had data when it was last measured. The node with the copy may
 	// have been removed from the swarm, and may join again with the files.
 	copyIsMissing := rules.OptionsOf(v).Copies > 1 && !slices.ContainsFunc(v.Copies, rules.Usable)
 	if copyIsMissing && v.Size > 0 {
-		return fmt.Sprintf("its directory on %s is empty, and was not when it was last measured", r.name(v.Home))
+		return fmt.Sprintf("its directory on %s is empty, but had data when it was last measured", r.name(v.Home))
 	}
 	return ""
 }

@@ -115,7 +115,7 @@ func (k *keeper) beginErrand(ctx context.Context, s *store.Snapshot, e *errand) 
 				res.failures = k.results[e.errandKey].failures + 1
 			}
 			if res.failures == 1 && ctx.Err() == nil {
-				k.Logger.WarnContext(ctx, "could not make a request for a volume", "request", string(e.purpose), "for", e.subject, "node", e.node, "err", err)
+				k.Logger.WarnContext(ctx, "a request to a node for volume failover failed", "request", string(e.purpose), "for", e.subject, "node", e.node, "err", err)
 			}
 			k.results[e.errandKey] = res
 			if e.purpose == setLease {
@@ -167,7 +167,7 @@ func (k *keeper) grant(ctx context.Context, s *store.Snapshot) {
 	k.spawn(ctx, func() func() error {
 		err := k.grantor.Run(ctx, k.Listen)
 		if ctx.Err() == nil {
-			k.Logger.WarnContext(ctx, "cannot renew the leases of volumes", "err", err)
+			k.Logger.WarnContext(ctx, "cannot renew the failover leases of volumes", "err", err)
 			_ = pace.Pause(ctx, 10*errandPause) // the next turn listens again
 		}
 		return func() error {

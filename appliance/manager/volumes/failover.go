@@ -53,7 +53,7 @@ func (g *guardian) verdict(group []*object.Volume) (due *takeover, why string) {
 	case why != "":
 		return nil, why
 	case node != first.Lease.Standby:
-		return nil, "its standby " + g.name(first.Lease.Standby) + " cannot take over, and no other one has a lease"
+		return nil, "its standby " + g.name(first.Lease.Standby) + " cannot take over, and no other standby takes part in its failover lease"
 	case !g.cannotServe(group):
 		// After a deploy the lease stays, but the standby is not ready until it has the new image.
 		return nil, cmp.Or(g.pendingImage(group, node), g.pendingPath(group, node))
@@ -86,9 +86,9 @@ func (g *guardian) stillHeard(v *object.Volume) string {
 	standby, answered := g.leaseOn(v, v.Lease.Standby)
 	switch own := g.hearing(v); {
 	case answered && standby.Hearing.Silence < recent:
-		return fmt.Sprintf("%s still hears %s, so the tasks there may go on", g.name(v.Lease.Standby), g.name(v.Home))
+		return fmt.Sprintf("%s still receives heartbeats from %s, so the tasks there may still be running", g.name(v.Lease.Standby), g.name(v.Home))
 	case own.Heard != 0 && own.Silence < recent:
-		return fmt.Sprintf("the leader still hears %s, so the tasks there may go on", g.name(v.Home))
+		return fmt.Sprintf("the leader still receives heartbeats from %s, so the tasks there may still be running", g.name(v.Home))
 	}
 	return ""
 }
@@ -150,7 +150,7 @@ func (k *keeper) failOver(ctx context.Context, s *store.Snapshot, t *takeover) e
 		return nil // a record or the home's node has changed, so the next round decides again
 	}
 	if err == nil {
-		k.Logger.WarnContext(ctx, "failed a volume over", "volume", first.Name, "from", rules.NodeName(s, first.Home), "to", rules.NodeName(s, node))
+		k.Logger.WarnContext(ctx, "volume failed over to its standby", "volume", first.Name, "from", rules.NodeName(s, first.Home), "to", rules.NodeName(s, node))
 	}
 	return err
 }
@@ -171,11 +171,11 @@ func (t *takeover) promote(s *store.Snapshot, pieces []rules.Piece, now time.Tim
 		i := slices.IndexFunc(promotions, func(p rules.Promotion) bool { return p.Volume.ID == v.ID })
 		hasCopy := i >= 0 && promotions[i].Taken != 0
 		if !hasCopy || promotions[i].Taken < t.oldest {
-			return nil, fmt.Errorf("%s has no copy of volume %s that max_loss allows", rules.NodeName(s, first.Lease.Standby), v.Name)
+			return nil, fmt.Errorf("%s has no copy of volume %s that is recent enough for max_loss", rules.NodeName(s, first.Lease.Standby), v.Name)
 		}
 		// A database might not recover from a log that is older than its data.
 		if promotions[i].Taken != promotions[0].Taken {
-			return nil, fmt.Errorf("%s has no copies of the volumes %s and %s that show one instant", rules.NodeName(s, first.Lease.Standby), first.Name, v.Name)
+			return nil, fmt.Errorf("%s has no copies of the volumes %s and %s from the same point in time", rules.NodeName(s, first.Lease.Standby), first.Name, v.Name)
 		}
 		promoted := rules.Promoted(s, promotions[i], own)
 		heard := max(t.heard, promotions[i].Taken+1)

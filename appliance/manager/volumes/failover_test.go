@@ -160,11 +160,11 @@ func TestGuard_KeepsALeaseOnlyWhileAFailoverIsPossible(t *testing.T) {
 		"the standby is down":         {down("b"), "first ends: too many managers are down"},
 		"the standby is away":         {func(l *leased) { l.nodes["b"].Status.State = swarm.NodeStateDisconnected }, "first ends: its standby b is not up"},
 		"maintenance":                 {func(l *leased) { l.nodes["a"].Spec.Labels = map[string]string{labelspec.Maintenance: "active"} }, "first is held: a was shut down or is in maintenance"},
-		"it has just failed over":     {func(l *leased) { l.v.Copies[0].Epoch = 1 }, "first ends: b has no whole copy"},
-		"the lease has lapsed":        {func(l *leased) { l.home.Lapsed = true }, "first ends: its lease has not begun"},
-		"no question arrives":         {func(l *leased) { l.leader.Silence = unheard }, "first ends: its lease has not begun"},
+		"it has just failed over":     {func(l *leased) { l.v.Copies[0].Epoch = 1 }, "first ends: b has no complete copy"},
+		"the lease has lapsed":        {func(l *leased) { l.home.Lapsed = true }, "first ends: its failover lease is not active"},
+		"no question arrives":         {func(l *leased) { l.leader.Silence = unheard }, "first ends: its failover lease is not active"},
 		"it may just have lost power": {func(l *leased) { l.leader.Silence, l.age = unheard, time.Second }, "first is held: ready"},
-		"the home has rebooted":       {func(l *leased) { l.home = lease.State{} }, "second: its lease has not begun"},
+		"the home has rebooted":       {func(l *leased) { l.home = lease.State{} }, "second: its failover lease is not active"},
 		"the copy is old":             {func(l *leased) { l.v.Copies[0].Taken = ago(3 * time.Minute) }, "first is held: the copy of volume pg"},
 		"the standby hears nothing":   {func(l *leased) { l.standby.Hearing = lease.Hearing{} }, "first is held: b has not heard from a"},
 		"the option goes while the home's process is away": {func(l *leased) {
@@ -192,17 +192,17 @@ func TestTakeovers_WaitForTheEndOfTheLease(t *testing.T) {
 		"the new leader has waited":       {func(l *leased) { l.leader = lease.Hearing{Silence: lease.Wait} }, "fails over"},
 		"the standby has promised later":  {func(l *leased) { l.standby.Hearing.Silence-- }, "ready"},
 		"the silences are not the same":   {func(l *leased) { l.age = time.Second }, "ready"},
-		"the standby hears the home":      {func(l *leased) { l.standby.Hearing.Silence = time.Second }, "b still hears a"},
-		"both hear the home":              {func(l *leased) { l.standby.Hearing.Silence, l.leader.Silence = time.Second, time.Second }, "still hears a"},
+		"the standby hears the home":      {func(l *leased) { l.standby.Hearing.Silence = time.Second }, "b still receives heartbeats from a"},
+		"both hear the home":              {func(l *leased) { l.standby.Hearing.Silence, l.leader.Silence = time.Second, time.Second }, "still receives heartbeats from a"},
 		"the standby may have waived":     {func(l *leased) { l.standby = lease.State{} }, "first ends: its standby b was shut down"},
 		"the standby has rebooted":        {func(l *leased) { l.standby.Hearing = lease.Hearing{} }, "b has not heard from a"},
 		"the home is only away":           {func(l *leased) { l.nodes["a"].Status.State = swarm.NodeStateDisconnected }, "ready"},
 		"the home has left":               {func(l *leased) { l.nodes["a"].Status.Message = string(object.NodeLeft) }, "a was shut down"},
-		"the home was never fenced":       {func(l *leased) { l.v.Lease.Held = false }, "has not begun"},
+		"the home was never fenced":       {func(l *leased) { l.v.Lease.Held = false }, "lease is not active"},
 		"it ran on without a leader":      {func(l *leased) { l.leader.Heard, l.v.Copies[0].Taken = 0, ago(time.Hour) }, "older than max_loss"},
 		"a former leader found it behind": {func(l *leased) { l.leader.Heard, l.v.Lease.Behind = 0, true }, "older than max_loss"},
 		"it is in maintenance":            {func(l *leased) { l.nodes["a"].Spec.Labels = map[string]string{labelspec.Maintenance: "active"} }, "maintenance"},
-		"the standby is drained":          {func(l *leased) { l.nodes["b"].Spec.Availability = swarm.NodeAvailabilityDrain }, "takes no tasks"},
+		"the standby is drained":          {func(l *leased) { l.nodes["b"].Spec.Availability = swarm.NodeAvailabilityDrain }, "does not accept tasks"},
 	} {
 		l := newLeased()
 		l.lose()
@@ -214,7 +214,7 @@ func TestTakeovers_WaitForTheEndOfTheLease(t *testing.T) {
 }
 
 func TestVerdict_FollowsWhatTheHomeHasSaid(t *testing.T) {
-	const lacks = "lacks its last writes"
+	const lacks = "is missing the last writes"
 	copied := newLeased().v.Copies[0].Taken
 	for name, c := range map[string]struct {
 		// toStandby is heard only by the standby, and toBoth by the leader, too.
@@ -266,7 +266,7 @@ func TestUnready_WhileTheCopiesOfAGroupShowDifferentInstants(t *testing.T) {
 		apart int64
 		lost  bool
 		want  string
-	}{{}, {apart: 1, want: "the copies of the volumes pg and wal on b do not show one instant yet"}, {apart: 1, lost: true}} {
+	}{{}, {apart: 1, want: "the copies of the volumes pg and wal on b are not yet from the same point in time"}, {apart: 1, lost: true}} {
 		l, s := newLeased(), storetest.New(t)
 		if c.lost {
 			l.lose()
@@ -315,8 +315,8 @@ func TestTakeover_PromotesOnlyOneInstantWithinMaxLoss(t *testing.T) {
 	}{
 		"one instant":            {[]rules.Piece{piece(l.v, rules.Copy, time.Minute), piece(wal, rules.Copy, time.Minute)}, ""},
 		"lost within a round":    {[]rules.Piece{piece(l.v, rules.Copy, 0), piece(l.v, rules.Earlier, time.Minute), piece(wal, rules.Copy, time.Minute)}, ""},
-		"no state before":        {[]rules.Piece{piece(l.v, rules.Copy, 0), piece(wal, rules.Copy, time.Minute)}, "that show one instant"},
-		"too old":                {[]rules.Piece{piece(l.v, rules.Copy, time.Hour), piece(wal, rules.Copy, time.Hour)}, "that max_loss allows"},
+		"no state before":        {[]rules.Piece{piece(l.v, rules.Copy, 0), piece(wal, rules.Copy, time.Minute)}, "pg and wal from the same point in time"},
+		"too old":                {[]rules.Piece{piece(l.v, rules.Copy, time.Hour), piece(wal, rules.Copy, time.Hour)}, "that is recent enough for max_loss"},
 		"one was only set aside": {[]rules.Piece{piece(l.v, rules.Copy, 0), piece(wal, rules.Aside, 0)}, "no copy of volume wal"},
 	} {
 		group := []*object.Volume{rules.Named(snap, "pg"), rules.Named(snap, "wal")}

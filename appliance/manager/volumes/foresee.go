@@ -53,7 +53,7 @@ func (g *guardian) foreseenObstacle(group []*object.Volume) string {
 	for _, v := range group {
 		held := v.Lease != nil && v.Lease.Held
 		if v.NoFailover != "" || !held {
-			return cmp.Or(v.NoFailover, "its lease has not begun yet")
+			return cmp.Or(v.NoFailover, "its failover lease is not active yet")
 		}
 	}
 	return cmp.Or(g.cannotFailOver(group), g.cannotTakeOver(group, group[0].Lease.Standby))

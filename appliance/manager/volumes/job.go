@@ -151,7 +151,7 @@ func (j *job) checkHome(ctx context.Context) error {
 	defer cancel()
 	inventory, err := j.nodes.List(limited, j.v.Home, backedUpOn(j.snap, j.v.Home)...)
 	if err != nil {
-		return fmt.Errorf("ask the home: %w", err)
+		return fmt.Errorf("query the home node: %w", err)
 	}
 	confirmed := func(h volumerpc.Held) bool {
 		isHome := h.Role == volumerpc.Home || h.Role == volumerpc.Closed
@@ -159,7 +159,7 @@ func (j *job) checkHome(ctx context.Context) error {
 		return isHome && sameEpoch && !h.Unconfirmed
 	}
 	if !slices.ContainsFunc(inventory.Held, confirmed) {
-		return errors.New("the home has changed since its last inventory")
+		return errors.New("the volume's state on its home node has changed since the node last reported it")
 	}
 	return nil
 }

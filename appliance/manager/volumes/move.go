@@ -113,13 +113,13 @@ func (mv *mover) obstacle(v *object.Volume) (why string, silently bool) {
 	case sending && v.Error != "":
 		return v.Error, false
 	case m.Phase == object.MoveSent && !arrived:
-		return mv.name(m.To) + " has lost what it was sent", false
+		return mv.name(m.To) + " has lost the data that was copied to it", false
 	case rules.Halted(v) && mv.longAway(m.To):
 		return mv.name(m.To) + " is not connected", false // the tasks are stopped, and must not wait for it
 	case rules.Halted(v):
 		return "", false // going on is the quickest way to running tasks
 	case shutdown != nil && (sending || shutdown.Moves(mv.usage, v)):
-		return mv.name(v.Home) + " shuts down", m.Drain // its last round and its hand-over come first
+		return mv.name(v.Home) + " is shutting down", m.Drain // its last round and its hand-over come first
 	case m.Back != "":
 		return "", false
 	case m.Drain && !mv.drained(v.Home):
@@ -139,11 +139,11 @@ func (mv *mover) strands(v *object.Volume) string {
 		return why
 	}
 	if n, ok := mv.snap.Nodes.Get(v.Move.To); ok && n.Spec.Availability != swarm.NodeAvailabilityActive {
-		return mv.name(n.ID) + " takes no tasks"
+		return mv.name(n.ID) + " does not accept tasks"
 	}
 	// A user may have only just copied a path to the node, so the move asks for paths and images itself (prepare).
 	if why := mv.unschedulable(members, v.Move.To, mv.arrivals(members, v.Move.To)); why != "" {
-		return mv.name(v.Move.To) + " is refused because " + why
+		return mv.name(v.Move.To) + " is not eligible because " + why
 	}
 	return ""
 }

@@ -68,18 +68,18 @@ func TestRound_AMoveEndsWithARunningTask(t *testing.T) {
 		want string
 	}{
 		"the tasks stop":                {world{v: moving(object.VolumeMove{}), held: home, more: service(nil, running)}, "a/2; stopping to b"},
-		"not for a node without room":   {world{v: moving(object.VolumeMove{}), held: home, more: service(greedy, running)}, "a/2; ! b is refused because service db cannot run there (insufficient"},
+		"not for a node without room":   {world{v: moving(object.VolumeMove{}), held: home, more: service(greedy, running)}, "a/2; ! b is not eligible because service db cannot run there (insufficient"},
 		"nor for one that is away":      {world{v: moving(object.VolumeMove{}), held: home, nodes: states{"b": "away"}}, "a/2; copied to b"},
 		"nor beside a plain container":  {world{v: moving(object.VolumeMove{}), held: visited}, "a/2; ! container abc on a has volume pg mounted"},
 		"nor without their other data":  {world{v: moving(object.VolumeMove{}), held: home, more: service(local, running)}, "a/2; ! service db also has data in volume uploads"},
 		"unless a user agrees":          {world{v: moving(object.VolumeMove{Force: true}), held: home, more: service(local, running)}, "a/2; stopping to b"},
-		"a drain asks the scheduler":    {world{held: home, nodes: drained, more: service(greedy, running)}, "a/2; ! no node can take it from a: b is refused because service db"},
+		"a drain asks the scheduler":    {world{held: home, nodes: drained, more: service(greedy, running)}, "a/2; ! no node can take the volume from a: b is not eligible because service db"},
 		"a drain leaves no data behind": {world{held: home, nodes: drained, more: service(local, running)}, "a/2; ! service db also has data in volume uploads"},
 		"a drain waits for a container": {world{held: visited, nodes: drained}, "a/2; ! container abc"},
 		"not for a user's refused move": {world{v: object.Volume{MoveError: "no", MoveFailed: ago(time.Second)}, held: home, nodes: drained}, "a/2; copying to b"},
 		"failed drains back off":        {world{v: object.Volume{MoveError: "no", MoveFailed: ago(15 * time.Minute), MoveFailures: 3}, held: home, nodes: drained}, "a/2; ! no"},
 
-		"a target that dies before it opens": {world{v: arrived(object.OriginCopy), held: held{"b": closed}, nodes: states{"a": "down"}}, "b/3 home; ! a could not open it"},
+		"a target that dies before it opens": {world{v: arrived(object.OriginCopy), held: held{"b": closed}, nodes: states{"a": "down"}}, "b/3 home; ! a could not open the volume"},
 		"one refusal is bad luck":            {world{v: arrived(""), held: both, more: service(nil, rejected, swarm.TaskStateAssigned)}, "a/2; spare b"},
 		"two take the volume back":           {world{v: arrived(""), held: both, more: service(nil, rejected, rejected, swarm.TaskStateAssigned)}, "a/2; copying to b"},
 		"also to a drained node":             {world{v: arrived(""), held: both, nodes: states{"b": "drain"}, more: service(nil, rejected)}, "a/2; copying to b"},

@@ -63,7 +63,7 @@ func (g *guardian) successor(group []*object.Volume) (node, why string) {
 		others := g.possibleHomes(group[0])
 		// A node that has got the paths since is the closest to being a standby.
 		other := others[max(slices.IndexFunc(others, func(node string) bool { return g.missingPath(group, node) == "" }), 0)]
-		why = g.name(other) + " is refused because " + g.missingMount(group, other)
+		why = g.name(other) + " is not eligible because " + g.missingMount(group, other)
 	}
 	return "", cmp.Or(why, "no other node has a standby copy")
 }
@@ -72,13 +72,13 @@ func (g *guardian) successor(group []*object.Volume) (node, why string) {
 func (g *guardian) cannotFailOver(group []*object.Volume) string {
 	home, member := g.snap.Nodes.Get(group[0].Home)
 	if !member {
-		return "its home has left the swarm"
+		return "its home node has left the swarm"
 	}
 	if why := g.lacksQuorum(home.ID, ""); why != "" {
 		return why
 	}
 	if !g.supportsFailover(home.ID) {
-		return g.name(home.ID) + " runs an earlier version of Skep"
+		return g.name(home.ID) + " runs an older version of Skep"
 	}
 	for _, v := range group {
 		// A move may copy for hours while the tasks run, and ends if their home is lost. A restore elsewhere goes on.
@@ -89,11 +89,11 @@ func (g *guardian) cannotFailOver(group []*object.Volume) string {
 		isSettled := v.Origin == "" && v.Home == home.ID
 		switch {
 		case overtaken || !isSettled:
-			return "volume " + v.Name + " is changing its home"
+			return "volume " + v.Name + " is changing its home node"
 		case g.usage.Uncopied(v):
-			return "volume " + v.Name + " of the same tasks has copies: 1"
+			return "volume " + v.Name + ", which the same tasks mount, has the option 'copies: 1'"
 		case v.Removing || disputed:
-			return "volume " + v.Name + " needs a user's choice"
+			return "volume " + v.Name + " has a problem that a user must resolve first"
 		}
 	}
 	return g.leftBehind(group)
@@ -133,20 +133,20 @@ func (g *guardian) cannotTakeOver(group []*object.Volume, node string) string {
 	case !member || !g.up(node):
 		return "its standby " + name + " is not up"
 	case n.Spec.Availability != swarm.NodeAvailabilityActive:
-		return "its standby " + name + " takes no tasks"
+		return "its standby " + name + " does not accept tasks"
 	case !g.supportsFailover(node):
-		return "its standby " + name + " runs an earlier version of Skep"
+		return "its standby " + name + " runs an older version of Skep"
 	}
 	for _, v := range group {
 		c := rules.CopyOn(v, node)
 		wholeStandby := c != nil && c.Standby() && c.Taken != 0
 		// A copy of an earlier epoch is from before the last failover, or move.
 		if !wholeStandby || c.Epoch != v.Epoch {
-			return fmt.Sprintf("%s has no whole copy of volume %s yet", name, v.Name)
+			return fmt.Sprintf("%s has no complete copy of volume %s yet", name, v.Name)
 		}
 	}
 	if why := g.cannotStart(group, node, g.tasksAhead(group, node)); why != "" {
-		return name + " is refused because " + why
+		return name + " is not eligible because " + why
 	}
 	// If losing the standby also cost the quorum, nothing would renew the home's lease, and its tasks would stop.
 	if home := group[0].Home; g.up(home) {
@@ -204,32 +204,32 @@ func (g *guardian) supportsFailover(node string) bool {
 func (g *guardian) unready(group []*object.Volume) string {
 	for _, v := range group {
 		if v.Lease == nil || v.Lease.Standby != group[0].Lease.Standby {
-			return "its lease has not begun yet"
+			return "its failover lease is not active yet"
 		}
 		home, name := g.name(v.Home), g.name(v.Lease.Standby)
 		state, answered := g.leaseOn(v, v.Lease.Standby)
 		refusal := g.results[errandKey{setLease, v.Home, v.ID}].err
 		switch {
 		case !v.Lease.Held && refusal != "":
-			return home + " cannot hold a lease: " + refusal
+			return home + " cannot hold a failover lease: " + refusal
 		case !v.Lease.Held:
-			return "its lease has not begun yet"
+			return "its failover lease is not active yet"
 		case v.Lease.Behind && g.losesNothing(v):
-			return fmt.Sprintf("%s was shut down or is in maintenance, or Skep was stopped there, and the copy of volume %s on %s lacks its last writes", home, v.Name, name)
+			return fmt.Sprintf("%s was shut down or is in maintenance, or Skep was stopped there, and the copy of volume %s on %s is missing the last writes", home, v.Name, name)
 		case v.Lease.Behind:
 			return tooOld(v, name)
 		case v.Error != "" && !g.cannotServe(group):
 			// The lease is kept, because the home's keeper may be about to report a failed disk.
-			return "volume " + v.Name + " needs a user's choice"
+			return "volume " + v.Name + " has a problem that a user must resolve first"
 		case g.up(v.Home) && !g.cannotServe(group) && takenOn(v, v.Lease.Standby) != takenOn(group[0], v.Lease.Standby):
 			// Once the home is lost, the standby's earlier states may still have a common instant, and are tried.
-			return fmt.Sprintf("the copies of the volumes %s and %s on %s do not show one instant yet", group[0].Name, v.Name, name)
+			return fmt.Sprintf("the copies of the volumes %s and %s on %s are not yet from the same point in time", group[0].Name, v.Name, name)
 		case answered && state.Hearing.Heard == 0:
 			// The age of the copy is then unknown. Before it restarted, the standby may have renewed the lease for
 			// hours while there was no leader to make copies.
 			unheard := fmt.Sprintf("%s has not heard from %s since it started or became the standby", name, home)
 			if g.up(v.Home) && !g.snap.WireGuard() { // otherwise no closed port is the cause
-				unheard += ": they need gossip's UDP port"
+				unheard += ": the gossip UDP port must be open between them"
 			}
 			return unheard
 		}

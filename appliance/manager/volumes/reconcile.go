@@ -40,7 +40,7 @@ func (r *reconciler) reconcile(v *object.Volume) {
 	// user to decide on the earlier data, which the user cannot do during a move.
 	movesNothing := v.Origin == object.OriginNew && v.Move != nil && v.Move.Restore == nil
 	if movesNothing && r.earlierData(v) != "" {
-		rules.Abandon(v, "its data has not been chosen yet", r.now)
+		rules.Abandon(v, "a node has data of an earlier volume of this name; first run 'skep volume promote' to decide which data to use", r.now)
 	}
 	switch failure := rules.OnFailedDisk(r.snap, v.Home, v.Name); {
 	case failure != "":

@@ -190,7 +190,7 @@ func TestRound(t *testing.T) {
 		"the highest epoch wins":         {world{disks: "a:home/2 b:home/5"}, "b/5; set aside on a"},
 		"but not against a user":         {world{v: object.Volume{Chosen: 1}, disks: "a:home/2 b:home/5 c:copy/5"}, "a/2; spare c; set aside on b; set aside on c"},
 		"equal epochs wait for a user":   {world{disks: "a:home/2 b:home/2"}, "a/2; ! b"},
-		"a later copy stops an old home": {world{disks: "a:home/2 b:copy/3"}, "a/2; spare b; ! b has data that a lacks, so a may have come back with an older disk"},
+		"a later copy stops an old home": {world{disks: "a:home/2 b:copy/3"}, "a/2; spare b; ! b has data that is missing on a, so a may have come back with an older disk"},
 		"an unknown move stops it":       {world{disks: "a:closed/2"}, "a/2; ! it was closed on a for a move that the swarm has no record of"},
 
 		"a container on a former home does not keep the copy away": {
@@ -222,11 +222,11 @@ func TestRound(t *testing.T) {
 
 		"a drain prefers the standby": {world{v: object.Volume{Options: two, Copies: standbyOnB}, disks: "a:home/2 b:copy/2", nodes: nodes{"a": "drain"}}, "a/2; copying to b; standby b; copy for a move on b"},
 		"a restart moves nothing":     {world{disks: "a:home/2", nodes: nodes{"a": "restart"}}, "a/2"},
-		"a drain waits for a reboot":  {world{disks: "a:home/2", nodes: nodes{"a": "drain"}, ending: "a"}, "a/2; ! a shuts down"},
-		"a drain checks the room":     {world{disks: "a:home/2", nodes: nodes{"a": "drain", "b": "full", "c": "down"}}, "a/2; ! no node can take it from a: b is refused because its disk has no room for the data"},
+		"a drain waits for a reboot":  {world{disks: "a:home/2", nodes: nodes{"a": "drain"}, ending: "a"}, "a/2; ! a is shutting down"},
+		"a drain checks the room":     {world{disks: "a:home/2", nodes: nodes{"a": "drain", "b": "full", "c": "down"}}, "a/2; ! no node can take the volume from a: b is not eligible because it does not have enough disk space for the data"},
 		"a dead target reopens":       {world{v: object.Volume{Move: move(object.MoveStopping)}, disks: "a:closed/2", nodes: nodes{"b": "down"}}, "a/3 home; ! b is down; activate on a"},
 		"a dead source is not needed": {world{v: object.Volume{Move: move(object.MoveSent), Copies: standbyOnB}, disks: "b:copy/2", nodes: nodes{"a": "down"}}, "b/3 copy; spare a; activate on b"},
-		"a lost copy is no new home":  {world{v: object.Volume{Move: move(object.MoveSent), Copies: standbyOnB}, disks: "a:closed/2"}, "a/3 home; standby b; ! b has lost what it was sent; activate on a"},
+		"a lost copy is no new home":  {world{v: object.Volume{Move: move(object.MoveSent), Copies: standbyOnB}, disks: "a:closed/2"}, "a/3 home; standby b; ! b has lost the data that was copied to it; activate on a"},
 
 		"a backup waits for its time":  {world{v: backups(object.BackupStatus{}), disks: "a:home/2"}, "a/2"},
 		"missed backups become one":    {world{v: backups(object.BackupStatus{Since: ago(100 * time.Hour)}), disks: "a:home/2"}, "a/2; back up on a"},

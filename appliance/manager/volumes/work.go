@@ -226,10 +226,10 @@ func (k *keeper) log(ctx context.Context, j *job, interrupted bool, err error) {
 	routine := err == nil && j.action == refresh
 	switch {
 	case interrupted || repeatedFailure || routine:
-		logger.DebugContext(ctx, "ended a step for a volume", "interrupted", interrupted, "err", err)
+		logger.DebugContext(ctx, "volume operation ended", "interrupted", interrupted, "err", err)
 	case err != nil:
-		logger.WarnContext(ctx, "could not make a step for a volume", "err", err)
+		logger.WarnContext(ctx, "volume operation failed", "err", err)
 	default:
-		logger.InfoContext(ctx, "made a step for a volume")
+		logger.InfoContext(ctx, "volume operation succeeded")
 	}
 }
