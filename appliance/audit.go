@@ -35,7 +35,7 @@ func (l *auditLogs) open(name string, seal admin.Sealer) (*admin.Audit, error) {
 	if renameErr := os.Rename(dir, aside); renameErr != nil {
 		return nil, errors.Join(err, renameErr)
 	}
-	l.machine.logger.Warn("started a new audit log", "damaged", dir, "err", err, "kept", aside)
+	l.machine.logger.Warn("the audit log is damaged; renamed it and started a new one", "damaged", dir, "err", err, "kept", aside)
 	return admin.OpenAudit(dir, seal)
 }
 
@@ -53,7 +53,7 @@ func (l *auditLogs) trimRoute() api.Route {
 			return err
 		}
 		if req.OlderThan < 0 || req == (api.AuditTrim{}) {
-			return errkind.Errorf(errdefs.ErrInvalidArgument, "want a period or a number of records to keep, above zero")
+			return errkind.Errorf(errdefs.ErrInvalidArgument, "specify a maximum age or a number of records to keep; it must be greater than zero")
 		}
 		trimming.Lock()
 		defer trimming.Unlock()

@@ -53,7 +53,7 @@ func (cf *configurer) Check(ctx context.Context, from, to *config.Config) error 
 // checkCaller refuses a change that its author could not confirm.
 func checkCaller(caller admin.Principal, to *config.Config) error {
 	if caller.Transport == "swarm" && to.Admin.LocalExecOnly {
-		return errors.New("admin.local_exec_only: with it no manager can reach this node's file; set it at the node's own address")
+		return errors.New("admin.local_exec_only cannot be set through a manager, because managers could then no longer reach this node's node file; connect to the node directly to set it")
 	}
 	return nil
 }
@@ -61,7 +61,7 @@ func checkCaller(caller admin.Principal, to *config.Config) error {
 // Healthy implements [nodefile.Node].
 func (cf *configurer) Healthy(ctx context.Context) error {
 	if !cf.member.unlocked.Load() {
-		return errors.New("it is locked")
+		return errors.New("the node is locked")
 	}
 	return cf.member.membership.Healthy(ctx)
 }
@@ -69,7 +69,7 @@ func (cf *configurer) Healthy(ctx context.Context) error {
 // OwnAddress implements [nodefile.Node].
 func (cf *configurer) OwnAddress(ctx context.Context) error {
 	if !cf.member.unlocked.Load() {
-		return errors.New("it is locked")
+		return errors.New("the node is locked")
 	}
 	return cf.member.membership.OwnAddress(ctx)
 }
@@ -118,10 +118,10 @@ func (cf *configurer) configureProcess(ctx context.Context) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(apply.ImageKeys(cf.machine.cfg))) {
 		if key == "network" {
-			cf.logger.WarnContext(ctx, "the node file's network section has no effect: this machine's own system configures its network")
+			cf.logger.WarnContext(ctx, "ignoring the network section of the node file: the host operating system configures this machine's network")
 			continue
 		}
-		cf.machine.flaws.Note(ctx, key, fmt.Errorf("%s has no effect: only the OS image has it", key))
+		cf.machine.flaws.Note(ctx, key, fmt.Errorf("%s has no effect: it is supported only on Skep's OS image", key))
 	}
 }
 

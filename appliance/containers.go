@@ -82,7 +82,7 @@ func (w *workloads) install(ctx context.Context) (err error) {
 func (w *workloads) installEarly(ctx context.Context) error {
 	w.network.Kernel() // a node with one processor answers first
 	if err := w.exeReady(); err != nil {
-		w.logger.WarnContext(ctx, "could not install the program that starts containers", "err", err)
+		w.logger.WarnContext(ctx, "could not install the binary that starts containers", "err", err)
 	}
 	return nil
 }

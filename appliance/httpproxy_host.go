@@ -98,13 +98,13 @@ func (h *proxyHost) Problems() (all []problems.Problem) {
 	for _, f := range h.Faults() {
 		p := problems.New(problems.ProxyFault, "", f.String()).WithPart(partOf(f)).WithHint("skep http ls  # shows routes and certificates")
 		if f.Kind == process.FaultPort {
-			p.Details = []string{"the node takes the port a few seconds after it is free"}
-			p.Hint = "ss -lntup  # shows which program has it; docker ps shows the ports of containers"
+			p.Details = []string{"the proxy starts listening a few seconds after the port becomes free"}
+			p.Hint = "ss -lntup  # shows which program uses the port; 'docker ps' shows the ports of containers"
 		}
 		all = append(all, p)
 	}
 	if err := h.log.Err(); err != nil {
-		all = append(all, problems.New(problems.AccessLogFails, "", err).WithHint("skep system df  # shows what fills the disk"))
+		all = append(all, problems.New(problems.AccessLogFails, "", err).WithHint("skep system df  # shows what uses the disk space"))
 	}
 	return append(all, troubles(h.Troubles())...)
 }

@@ -17,7 +17,7 @@ func (m *machine) leases() lease.Dir { return lease.In(m.dir.Join("run")) }
 func (w *workloads) leaveSwarm(ctx context.Context) {
 	w.containers.LeaveSwarm(ctx)
 	if err := w.machine.leases().Clear(); err != nil {
-		w.logger.WarnContext(ctx, "could not end the leases of volumes", "err", err)
+		w.logger.WarnContext(ctx, "could not release this node's volume leases", "err", err)
 	}
 }
 
@@ -31,7 +31,7 @@ func (w *workloads) closedToWriters(id string) bool {
 func (m *machine) announceEnd(ctx context.Context, handOver func()) {
 	news, err := m.leases().NoteShutdown()
 	if err != nil {
-		m.logger.WarnContext(ctx, "could not note the shutdown in the leases of volumes", "err", err)
+		m.logger.WarnContext(ctx, "could not record the shutdown in the volume leases", "err", err)
 	}
 	handOver()
 	if !news {
@@ -50,6 +50,6 @@ func (m *machine) announceStop(ctx context.Context) {
 		return // another process may have the data directory
 	}
 	if err := keeper.AnnounceStop(ctx, m.dir.Join("run")); err != nil {
-		m.logger.WarnContext(ctx, "could not note the stop in the leases of volumes", "err", err)
+		m.logger.WarnContext(ctx, "could not record in the volume leases that the node is stopping", "err", err)
 	}
 }

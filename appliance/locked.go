@@ -34,9 +34,9 @@ func (n *node) runLocked(ctx context.Context, why error) error {
 		return fmt.Errorf("admin API: %w", err)
 	}
 	if err := n.newKeeperLink().StartAlone(); err != nil {
-		n.logger.WarnContext(ctx, "the managers will take this locked node for lost", "err", err)
+		n.logger.WarnContext(ctx, "could not start the keeper process; the managers will consider this locked node down", "err", err)
 	}
-	n.logger.WarnContext(ctx, "the swarm is locked: unlock it with docker swarm unlock", "hint", hint)
+	n.logger.WarnContext(ctx, "the swarm is locked: unlock it with 'docker swarm unlock'", "hint", hint)
 	return run(ctx, append(n.lockedParts(), part{"node", func(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
@@ -65,7 +65,7 @@ func (n *node) openLockedAPI(ctx context.Context, l *keystore.Lock, hint string)
 	})
 	mux, err := admin.NewMux(admin.MuxConfig{
 		Routes: append(append(api.Routes(), dashboard.Routes()...), observed.LockedMetrics(l.State, logger), admin.Health(func() error {
-			return errors.New(strings.TrimSpace(`the swarm is locked: unlock it with "docker swarm unlock" ` + hint))
+			return errors.New(strings.TrimSpace("the swarm is locked: unlock it with 'docker swarm unlock' " + hint))
 		})),
 		Other:  api.Refuse,
 		Audit:  n.audits.locked,
@@ -83,7 +83,7 @@ func (n *node) openLockedAPI(ctx context.Context, l *keystore.Lock, hint string)
 // lost keys open: the swarm's state, the audit log, and the containers' configurations.
 // The engine then removes these containers, which include standalone ones.
 func (m *machine) abandon() (*identity.Keystore, error) {
-	m.logger.Warn("leaving the swarm without its key")
+	m.logger.Warn("leaving the locked swarm without the unlock key")
 	if err := record.Discard(m.dir.Join("containers")); err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (m *machine) abandon() (*identity.Keystore, error) {
 // runWithoutData runs a node whose data partition waits for its key. Its data directory is in memory,
 // and it serves only the routes about the machine. The first process ends it when it has the key.
 func (n *node) runWithoutData(ctx context.Context) (err error) {
-	refusal := errkind.Errorf(errdefs.ErrUnavailable, `the data partition of this machine is locked: unlock it with "skep os unlock"`)
+	refusal := errkind.Errorf(errdefs.ErrUnavailable, "the data partition of this machine is locked: unlock it with 'skep os unlock'")
 	if n.audits.locked, err = n.audits.open("audit-locked", n.machine.preUnlock.Keyring()); err != nil {
 		return err
 	}

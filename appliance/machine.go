@@ -57,7 +57,7 @@ func (m *machine) openPreUnlock(context.Context) (err error) {
 		return err
 	}
 	if lost := m.preUnlock.Lost(); lost != "" {
-		m.logger.Warn("started without a damaged file", "lost", lost)
+		m.logger.Warn("replaced a damaged file at startup", "lost", lost)
 		m.lost = append(m.lost, lost)
 	}
 	m.showFingerprint()
@@ -75,6 +75,6 @@ func (m *machine) addRemedy(err error) error {
 
 func (m *machine) logClose(part string, err error) {
 	if err != nil {
-		m.logger.Warn("could not close", "part", part, "err", err)
+		m.logger.Warn("could not close a component", "part", part, "err", err)
 	}
 }

@@ -88,7 +88,7 @@ func (n monitor) sampleContainers() ([]exporter.Container, error) {
 // Healthy is the answer of /skep/health. A worker that reaches no manager takes no tasks.
 func (n monitor) Healthy() error {
 	if s, alone := n.Membership.Stats(), n.Reporter.Isolated(); alone > 0 && s != nil && s.Raft == nil {
-		return fmt.Errorf("this node has reached no manager for %s", alone.Round(time.Second))
+		return fmt.Errorf("this node has not reached any manager for %s", alone.Round(time.Second))
 	}
 	return n.ready()
 }

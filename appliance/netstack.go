@@ -101,7 +101,7 @@ func (p *netStack) prepareSwarmKernel(ctx context.Context) (k dataplane.Kernel) 
 		Scope: p.cfg.Dir.Scope(), File: p.cfg.Dir.Join("run", "tunnels"), Lost: p.cfg.Membership.Refresh, Logger: p.cfg.Logger.With("part", "network"),
 	})
 	if k.NoESP != nil {
-		k.Lacks = append(k.Lacks, "there are no encrypted networks: "+k.NoESP.Error())
+		k.Lacks = append(k.Lacks, "encrypted networks are not available: "+k.NoESP.Error())
 		return k
 	}
 	k.ESP = p.ipsec
@@ -110,7 +110,7 @@ func (p *netStack) prepareSwarmKernel(ctx context.Context) (k dataplane.Kernel) 
 
 func (p *netStack) logLacks(ctx context.Context, lacks []kernel.Lack) (lines []string) {
 	for _, l := range lacks {
-		p.cfg.Logger.WarnContext(ctx, "found a part of the kernel missing", "part", l.Part, "err", l.Err, "without", l.Without)
+		p.cfg.Logger.WarnContext(ctx, "a kernel feature is missing", "part", l.Part, "err", l.Err, "without", l.Without)
 		lines = append(lines, l.String())
 	}
 	return lines
@@ -244,7 +244,7 @@ func searchDomains() []string {
 func (p *netStack) TakeOverNames(ctx context.Context) error {
 	if err := p.Keeper.TakeOver(); err != nil {
 		// The name servers get new sockets.
-		p.cfg.Logger.WarnContext(ctx, "could not take over the containers' name servers", "err", err)
+		p.cfg.Logger.WarnContext(ctx, "could not take over the containers' DNS sockets from the keeper process", "err", err)
 	}
 	return nil
 }

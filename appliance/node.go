@@ -255,7 +255,7 @@ func (n *node) openKeys(context.Context) (err error) {
 		n.handed = nil
 	}
 	if errors.Is(err, seal.ErrDamaged) {
-		return fmt.Errorf("%w: put the file back from a backup, or begin anew with skep reset", err)
+		return fmt.Errorf("%w: restore the file from a backup, or erase the node's data with 'skep reset'", err)
 	}
 	return err
 }

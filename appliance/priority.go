@@ -28,7 +28,7 @@ func raisePriority(ctx context.Context, logger *slog.Logger) {
 		_ = os.WriteFile(score, []byte(killedLast), 0) // a node in a container may not, and has its limits
 	}
 	if err := niceThreads(); err != nil {
-		logger.WarnContext(ctx, "the node has no priority over its containers", "err", err)
+		logger.WarnContext(ctx, "could not give the node process a higher CPU priority than its containers", "err", err)
 	}
 	if sid, err := unix.Getsid(0); err != nil || sid != os.Getpid() {
 		return // the session's other processes would get the priority, too

@@ -35,7 +35,7 @@ func remountSockets(ctx context.Context, all *containers.Engine, api config.Admi
 				err = remountSocket(in.State.Pid, m)
 			}
 			if err != nil {
-				logger.WarnContext(ctx, "could not mount the API's socket again: restart the container", "container", c.ID, "err", err)
+				logger.WarnContext(ctx, "could not remount the API socket in a container; restart the container", "container", c.ID, "err", err)
 			}
 		}
 	}

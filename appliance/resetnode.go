@@ -26,7 +26,7 @@ func (w *workloads) Remove(ctx context.Context) error {
 		return fmt.Errorf("remove volumes: %w", err)
 	}
 	if lost := volumes.OfSwarm(w.machine.dir.Join("volumes")); len(lost) > 0 {
-		w.logger.WarnContext(ctx, "removing data of the swarm's volumes", "volumes", strings.Join(lost, ", "))
+		w.logger.WarnContext(ctx, "deleting the data of swarm volumes", "volumes", strings.Join(lost, ", "))
 	}
 	if _, err := w.volumes.Prune(ctx, true, nil); err != nil {
 		return fmt.Errorf("remove volumes: %w", err)
@@ -36,7 +36,7 @@ func (w *workloads) Remove(ctx context.Context) error {
 	}
 	left, err := w.machine.dir.Remove()
 	if len(left) > 0 {
-		w.logger.WarnContext(ctx, "kept what Skep did not make", "dir", w.machine.dir.Path(), "names", strings.Join(left, " "))
+		w.logger.WarnContext(ctx, "kept files in the data directory that Skep did not create", "dir", w.machine.dir.Path(), "names", strings.Join(left, " "))
 	}
 	return err
 }

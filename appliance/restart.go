@@ -58,7 +58,7 @@ func restartProcess(env []string, key seal.Secret) error {
 	if path, err := os.Executable(); err == nil {
 		_ = syscall.Exec(path, os.Args, env)
 	}
-	return fmt.Errorf("start the node again: %w", syscall.Exec("/proc/self/exe", os.Args, env))
+	return fmt.Errorf("restart the node: %w", syscall.Exec("/proc/self/exe", os.Args, env))
 }
 
 // adoptChildren waits in the background for the children that the process had before [restartProcess]: shims

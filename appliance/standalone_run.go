@@ -24,7 +24,7 @@ func (c *attachmentClient) Run(ctx context.Context) error {
 		}
 		due := time.Until(compare)
 		if err != nil {
-			c.logger.DebugContext(ctx, "did not reach a manager for containers' networks", "err", err)
+			c.logger.DebugContext(ctx, "could not reach a manager to release unused network attachments", "err", err)
 			due = backoff.Next()
 		} else {
 			backoff.Reset()

@@ -50,7 +50,7 @@ func Boot(ctx context.Context, path string, logs io.Writer) error {
 		if n != nil {
 			logger = n.logger
 		}
-		logger.ErrorContext(ctx, "the node failed, and restarts without locking", "err", err)
+		logger.ErrorContext(ctx, "the node failed; restarting it with the unlock key, so that it stays unlocked", "err", err)
 		if pace.Pause(ctx, restartInterval-time.Since(began)) != nil {
 			return err
 		}

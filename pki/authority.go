@@ -52,7 +52,7 @@ func ParseAuthority(text []byte) (*Root, error) {
 		}
 	}
 	if cert == nil || key == nil {
-		return nil, errors.New("want a certificate and its private key, both in PEM")
+		return nil, errors.New("expected a certificate and its private key, both in PEM format")
 	}
 	return ParseRoot(cert, key)
 }

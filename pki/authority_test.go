@@ -72,7 +72,7 @@ func TestParseAuthority_WantsBothHalves(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, text := range []string{"", string(a.PEM()), string(key)} {
-		if _, err := pki.ParseAuthority([]byte(text)); err == nil || !strings.Contains(err.Error(), "want a certificate and its private key") {
+		if _, err := pki.ParseAuthority([]byte(text)); err == nil || !strings.Contains(err.Error(), "expected a certificate and its private key") {
 			t.Errorf("%.30q: got %v", text, err)
 		}
 	}

@@ -43,7 +43,7 @@ func CheckSuccessor(certPEM []byte, old *x509.Certificate, now time.Time) (*x509
 // certificates of the other root are valid under this one.
 func (r *Root) CrossSign(other *x509.Certificate, now time.Time) ([]byte, error) {
 	if r.key == nil {
-		return nil, errors.New("cross-sign root: the root's key is not known")
+		return nil, errors.New("cross-sign root: the root CA's private key is not available")
 	}
 	end := other.NotAfter
 	if r.Cert.NotAfter.Before(end) {
@@ -75,7 +75,7 @@ func CheckCross(crossPEM []byte, root, old *x509.Certificate) error {
 	c := certs[0]
 	switch {
 	case len(certs) != 1, !c.IsCA, !samePublicKey(c.PublicKey, root.PublicKey), string(c.RawSubject) != string(root.RawSubject):
-		return errors.New("check cross-signed root: it is not that of the new root")
+		return errors.New("check cross-signed root: the certificate does not match the new root CA")
 	}
 	if err := c.CheckSignatureFrom(old); err != nil {
 		return fmt.Errorf("check cross-signed root: %w", err)

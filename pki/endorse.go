@@ -42,7 +42,7 @@ func CheckEndorsement(csrPEM, signature []byte, former *x509.Certificate) error 
 		ok = ed25519.Verify(key, msg, signature)
 	}
 	if !ok {
-		return errors.New("the former key did not sign this request")
+		return errors.New("the certificate request is not signed with the node's previous key")
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ type Node struct {
 func (n Node) check() error {
 	switch {
 	case n.ID == "" || n.Cluster == "":
-		return errors.New("a node without an ID or a cluster")
+		return errors.New("the node ID or the cluster ID is missing")
 	case n.Role != Manager && n.Role != Worker:
 		return fmt.Errorf("unknown role %q", n.Role)
 	}
@@ -77,7 +77,7 @@ func CheckExpiry(expiry time.Duration) error {
 // than the root.
 func (r *Root) Issue(n Node, key crypto.PublicKey, now time.Time, expiry time.Duration) (certPEM []byte, err error) {
 	if r.key == nil {
-		return nil, errors.New("issue certificate: the root's key is not known")
+		return nil, errors.New("issue certificate: the root CA's private key is not available")
 	}
 	if err = errors.Join(n.check(), CheckExpiry(expiry), checkKey(key)); err != nil {
 		return nil, fmt.Errorf("issue certificate: %w", err)
@@ -87,7 +87,7 @@ func (r *Root) Issue(n Node, key crypto.PublicKey, now time.Time, expiry time.Du
 		end = r.Cert.NotAfter
 	}
 	if !now.Before(end) {
-		return nil, errors.New("issue certificate: the root has expired")
+		return nil, errors.New("issue certificate: the root CA certificate has expired")
 	}
 	// A worker's certificate is not valid for a server, so a worker cannot
 	// impersonate a manager.
@@ -141,7 +141,7 @@ func (n Node) uri() *url.URL {
 // that Issue creates.
 func Verify(chain, roots []*x509.Certificate, now time.Time) (Node, error) {
 	if len(chain) == 0 {
-		return Node{}, errors.New("verify certificate: there is none")
+		return Node{}, errors.New("verify certificate: no certificate was presented")
 	}
 	leaf := chain[0]
 	n, err := Subject(leaf)
@@ -193,10 +193,10 @@ type ClockError struct{ NotBefore, NotAfter, Now time.Time }
 func (e *ClockError) Error() string {
 	if e.Now.Before(e.NotBefore) {
 		// The issuer's clock was ahead by at least that much.
-		return fmt.Sprintf("it is not valid before %s, and this machine's clock says %s: a clock is %s off or more, set it and try again",
+		return fmt.Sprintf("the certificate is not valid before %s, but this machine's clock says %s: this clock or the issuer's is wrong by at least %s; correct it and try again",
 			e.NotBefore.UTC().Format(time.RFC3339), e.Now.UTC().Format(time.RFC3339), e.NotBefore.Add(backdate).Sub(e.Now).Round(time.Second))
 	}
-	return fmt.Sprintf("it expired at %s, and this machine's clock says %s", e.NotAfter.UTC().Format(time.RFC3339), e.Now.UTC().Format(time.RFC3339))
+	return fmt.Sprintf("the certificate expired at %s, and this machine's clock says %s", e.NotAfter.UTC().Format(time.RFC3339), e.Now.UTC().Format(time.RFC3339))
 }
 
 // Subject returns the node that a leaf was issued for. It refuses what Issue
@@ -204,7 +204,7 @@ func (e *ClockError) Error() string {
 func Subject(leaf *x509.Certificate) (Node, error) {
 	s := leaf.Subject
 	if len(s.OrganizationalUnit) != 1 || len(s.Organization) != 1 {
-		return Node{}, errors.New("not a node's: it has no unit or no organisation")
+		return Node{}, errors.New("not a node certificate: its subject must have one organizational unit and one organization")
 	}
 	n := Node{ID: s.CommonName, Cluster: s.Organization[0], Role: s.OrganizationalUnit[0]}
 	if err := n.check(); err != nil {
@@ -217,11 +217,11 @@ func Subject(leaf *x509.Certificate) (Node, error) {
 	serves := slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 	switch {
 	case leaf.IsCA:
-		return Node{}, errors.New("an authority's, not a node's")
+		return Node{}, errors.New("this is a CA certificate, not a node certificate")
 	case !slices.Equal(leaf.DNSNames, n.names()), len(leaf.URIs) != 1, leaf.URIs[0].String() != n.uri().String():
-		return Node{}, errors.New("its names are not those of its subject")
+		return Node{}, errors.New("the certificate's alternative names do not match its subject")
 	case serves != (n.Role == Manager), !slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageClientAuth):
-		return Node{}, errors.New("its usage is not that of its role")
+		return Node{}, errors.New("the certificate's key usage does not match the node's role")
 	}
 	return n, checkKey(leaf.PublicKey)
 }

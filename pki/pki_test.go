@@ -237,8 +237,8 @@ func TestVerify_ReportsWrongClocks(t *testing.T) {
 		at   time.Duration
 		want string
 	}{
-		{-5 * time.Hour, "verify certificate: it is not valid before 2026-11-21T11:00:00Z, and this machine's clock says 2026-11-21T07:00:00Z: a clock is 5h0m0s off or more, set it and try again"},
-		{2 * time.Hour, "verify certificate: it expired at 2026-11-21T13:00:00Z, and this machine's clock says 2026-11-21T14:00:00Z"},
+		{-5 * time.Hour, "verify certificate: the certificate is not valid before 2026-11-21T11:00:00Z, but this machine's clock says 2026-11-21T07:00:00Z: this clock or the issuer's is wrong by at least 5h0m0s; correct it and try again"},
+		{2 * time.Hour, "verify certificate: the certificate expired at 2026-11-21T13:00:00Z, and this machine's clock says 2026-11-21T14:00:00Z"},
 	} {
 		_, err := pki.Verify(chain, []*x509.Certificate{root.Cert}, now.Add(tt.at))
 		if _, ok := errors.AsType[*pki.ClockError](err); !ok || err.Error() != tt.want {

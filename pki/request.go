@@ -18,15 +18,15 @@ import (
 func NewRequest() (csrPEM, keyPEM []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make request: %w", err)
+		return nil, nil, fmt.Errorf("create certificate request: %w", err)
 	}
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make request: %w", err)
+		return nil, nil, fmt.Errorf("create certificate request: %w", err)
 	}
 	keyPEM, err = encodeKey(key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make request: %w", err)
+		return nil, nil, fmt.Errorf("create certificate request: %w", err)
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}), keyPEM, nil
 }
@@ -34,11 +34,11 @@ func NewRequest() (csrPEM, keyPEM []byte, err error) {
 // Request returns a request to another CA to sign this root's key.
 func (r *Root) Request() (csrPEM []byte, err error) {
 	if r.key == nil {
-		return nil, errors.New("make request: the root's key is not known")
+		return nil, errors.New("create certificate request: the root CA's private key is not available")
 	}
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{RawSubject: r.Cert.RawSubject}, r.key)
 	if err != nil {
-		return nil, fmt.Errorf("make request: %w", err)
+		return nil, fmt.Errorf("create certificate request: %w", err)
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}), nil
 }
@@ -47,21 +47,21 @@ func (r *Root) Request() (csrPEM []byte, err error) {
 // has the private key. Everything else in the request is ignored.
 func ParseRequest(csrPEM []byte) (crypto.PublicKey, error) {
 	if len(csrPEM) > maxPEM {
-		return nil, fmt.Errorf("parse request: %d bytes", len(csrPEM))
+		return nil, fmt.Errorf("parse certificate request: too large (%d bytes)", len(csrPEM))
 	}
 	block, _ := pem.Decode(csrPEM)
 	if block == nil || block.Type != "CERTIFICATE REQUEST" {
-		return nil, errors.New("parse request: no certificate request in PEM")
+		return nil, errors.New("parse certificate request: no CERTIFICATE REQUEST block in the PEM data")
 	}
 	csr, err := x509.ParseCertificateRequest(block.Bytes)
 	if err != nil {
-		return nil, fmt.Errorf("parse request: %w", err)
+		return nil, fmt.Errorf("parse certificate request: %w", err)
 	}
 	if err := checkKey(csr.PublicKey); err != nil {
-		return nil, fmt.Errorf("parse request: %w", err)
+		return nil, fmt.Errorf("parse certificate request: %w", err)
 	}
 	if err := csr.CheckSignature(); err != nil {
-		return nil, fmt.Errorf("parse request: %w", err)
+		return nil, fmt.Errorf("parse certificate request: %w", err)
 	}
 	return csr.PublicKey, nil
 }
@@ -73,11 +73,11 @@ func checkKey(key crypto.PublicKey) error {
 		if k.Curve == elliptic.P256() {
 			return nil
 		}
-		return fmt.Errorf("an ECDSA key on %s; want P-256", k.Curve.Params().Name)
+		return fmt.Errorf("unsupported ECDSA curve %s: expected P-256", k.Curve.Params().Name)
 	case ed25519.PublicKey:
 		return nil
 	case *rsa.PublicKey:
-		return errors.New("an RSA key; want ECDSA P-256 or Ed25519")
+		return errors.New("RSA keys are not supported: expected ECDSA P-256 or Ed25519")
 	}
-	return fmt.Errorf("a key of type %T; want ECDSA P-256 or Ed25519", key)
+	return fmt.Errorf("unsupported key type %T: expected ECDSA P-256 or Ed25519", key)
 }

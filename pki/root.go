@@ -84,7 +84,7 @@ func ParseRoot(certPEM, keyPEM []byte) (*Root, error) {
 	}
 	r := &Root{Cert: certs[0]}
 	if !r.Cert.IsCA || !r.Cert.BasicConstraintsValid {
-		return nil, errors.New("parse root: not the certificate of an authority")
+		return nil, errors.New("parse root: not a CA certificate")
 	}
 	if err = r.Cert.CheckSignatureFrom(r.Cert); err != nil {
 		return nil, fmt.Errorf("parse root: %w", err)
@@ -97,7 +97,7 @@ func ParseRoot(certPEM, keyPEM []byte) (*Root, error) {
 		return nil, fmt.Errorf("parse root: %w", err)
 	}
 	if !samePublicKey(key.Public(), r.Cert.PublicKey) {
-		return nil, errors.New("parse root: certificate and key are not a pair")
+		return nil, errors.New("parse root: the private key does not match the certificate")
 	}
 	r.key = key
 	return r, nil
@@ -119,7 +119,7 @@ func (r *Root) KeyPEM() ([]byte, error) {
 // ParseChain parses certificates, the leaf first. It returns at least one.
 func ParseChain(chainPEM []byte) ([]*x509.Certificate, error) {
 	if len(chainPEM) > maxPEM {
-		return nil, fmt.Errorf("certificates of %d bytes", len(chainPEM))
+		return nil, fmt.Errorf("the certificate chain is too large (%d bytes)", len(chainPEM))
 	}
 	var certs []*x509.Certificate
 	for rest := chainPEM; ; {
@@ -128,7 +128,7 @@ func ParseChain(chainPEM []byte) ([]*x509.Certificate, error) {
 			break
 		}
 		if block.Type != "CERTIFICATE" {
-			return nil, fmt.Errorf("a PEM block is %q; want CERTIFICATE", block.Type)
+			return nil, fmt.Errorf("unexpected PEM block %q: expected CERTIFICATE", block.Type)
 		}
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
@@ -145,7 +145,7 @@ func ParseChain(chainPEM []byte) ([]*x509.Certificate, error) {
 // ParseKey parses a private key in PKCS #8 or SEC 1.
 func ParseKey(keyPEM []byte) (crypto.Signer, error) {
 	if len(keyPEM) > maxPEM {
-		return nil, fmt.Errorf("a key of %d bytes", len(keyPEM))
+		return nil, fmt.Errorf("the key is too large (%d bytes)", len(keyPEM))
 	}
 	block, _ := pem.Decode(keyPEM)
 	if block == nil {

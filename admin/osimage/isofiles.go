@@ -46,7 +46,7 @@ func ReadISOFiles(iso io.ReaderAt) (map[string][]byte, error) {
 	}
 	files, err := decode(io.NewSectionReader(iso, at, MaxISOFiles))
 	if err != nil {
-		return nil, fmt.Errorf("read the files behind the ISO's volume: %w", err)
+		return nil, fmt.Errorf("read the files appended to the ISO: %w", err)
 	}
 	return files, nil
 }
@@ -64,11 +64,11 @@ func decode(r io.Reader) (map[string][]byte, error) {
 		case h.Typeflag == tar.TypeDir && h.Name == "./":
 			continue
 		case h.Size > left:
-			return nil, fmt.Errorf("%q: the files have more than %d MiB", h.Name, MaxISOFiles>>20)
+			return nil, fmt.Errorf("%q: the files total more than %d MiB", h.Name, MaxISOFiles>>20)
 		}
 		name := strings.TrimPrefix(h.Name, "./")
 		if h.Typeflag != tar.TypeReg || !isName(name) {
-			return nil, fmt.Errorf("%q: want a plain file at the top of the archive", h.Name)
+			return nil, fmt.Errorf("%q: expected a regular file at the top level of the archive", h.Name)
 		}
 		left -= h.Size
 		if files[name], err = io.ReadAll(archive); err != nil {
@@ -88,7 +88,7 @@ func EncodeISOFiles(files map[string][]byte) ([]byte, error) {
 	archive := tar.NewWriter(&b)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if !isName(name) {
-			return nil, fmt.Errorf("%q cannot be the name of a file of the ISO; want a name without slashes", name)
+			return nil, fmt.Errorf("invalid name %q for a file on the ISO: it must be a plain file name without slashes", name)
 		}
 		if err := archive.WriteHeader(&tar.Header{Name: name, Mode: 0o600, Size: int64(len(files[name]))}); err != nil {
 			return nil, err
@@ -102,7 +102,7 @@ func EncodeISOFiles(files map[string][]byte) ([]byte, error) {
 	}
 	b.Write(make([]byte, (sector-b.Len()%sector)%sector))
 	if b.Len() > MaxISOFiles {
-		return nil, fmt.Errorf("the files take %d KiB; an ISO has room for %d MiB", b.Len()>>10, MaxISOFiles>>20)
+		return nil, fmt.Errorf("the files total %d KiB, but at most %d MiB can be added to an ISO", b.Len()>>10, MaxISOFiles>>20)
 	}
 	return b.Bytes(), nil
 }

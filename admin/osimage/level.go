@@ -46,7 +46,7 @@ func LevelOf(initramfs io.Reader, enough uint) (uint, error) {
 		})
 	})
 	if err == nil && level == 0 {
-		err = errors.New("the initramfs has no program")
+		err = errors.New("the initramfs does not contain the Skep binary")
 	}
 	return level, err
 }

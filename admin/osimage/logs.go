@@ -73,7 +73,7 @@ func CopyLog(w io.Writer, dir, kind string) error {
 	case "crashes":
 		return copyCrashes(w, filepath.Join(dir, crashDir))
 	}
-	return fmt.Errorf("no log %q", kind)
+	return fmt.Errorf("unknown log %q", kind)
 }
 
 // copyFile copies a file to w. A missing file is empty.

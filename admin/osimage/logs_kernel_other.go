@@ -7,4 +7,4 @@ import (
 	"io"
 )
 
-func copyKernel(io.Writer) error { return errors.New("read the kernel's log: a node needs Linux") }
+func copyKernel(io.Writer) error { return errors.New("read the kernel's log: supported only on Linux") }

@@ -69,7 +69,7 @@ func (m Manifest) checkArchitecture() error {
 	return nil
 }
 
-var errNoKey = errors.New("no key to check the update with: this build has none, and neither the node file (os.update_key) nor the request names one")
+var errNoKey = errors.New("no public key to verify the update with: this build has none built in; set os.update_key in the node file, or specify --key")
 
 // verify returns nil if one of the keys signed the message.
 func verify(keys []minisign.PublicKey, message, signature []byte) error {
@@ -81,14 +81,14 @@ func verify(keys []minisign.PublicKey, message, signature []byte) error {
 	}
 	var s minisign.Signature
 	if err := s.UnmarshalText(signature); err != nil {
-		return fmt.Errorf("%s is no signature of minisign: %w", signatureName, err)
+		return fmt.Errorf("%s is not a minisign signature: %w", signatureName, err)
 	}
 	var known []string
 	for _, k := range keys {
 		if k.ID() == s.KeyID {
-			return fmt.Errorf("the signature does not fit %s: it was changed after key %016X had signed it", ManifestName, s.KeyID)
+			return fmt.Errorf("the signature does not match %s: the file was changed after it was signed with key %016X", ManifestName, s.KeyID)
 		}
 		known = append(known, fmt.Sprintf("%016X", k.ID()))
 	}
-	return fmt.Errorf("the update is signed with key %016X, and this node trusts %v", s.KeyID, known)
+	return fmt.Errorf("the update is signed with key %016X, but this node trusts only %v", s.KeyID, known)
 }

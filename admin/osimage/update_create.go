@@ -91,7 +91,7 @@ func checkMicrocode(path string) error {
 	return joined([]string{path}, func(r io.Reader, _ int64) error {
 		var magic [6]byte
 		if _, err := io.ReadFull(r, magic[:]); err != nil || string(magic[:]) != "070701" {
-			return fmt.Errorf("%s is no uncompressed cpio archive: want microcode.cpio of make image, before the initramfs", path)
+			return fmt.Errorf("%s is not an uncompressed cpio archive: specify the microcode.cpio from 'make image', followed by the initramfs", path)
 		}
 		return nil
 	})

@@ -42,7 +42,7 @@ func TestCreate_PutsMicrocodeBeforeTheInitramfs(t *testing.T) {
 		t.Errorf("got %q, %v", got, err)
 	}
 	err := osimage.CreateUpdate(&out, osimage.UpdateSource{Version: "v1", Kernel: "k", Microcode: "i", Initramfs: "m", Key: private})
-	if err == nil || !strings.Contains(err.Error(), "i is no uncompressed cpio") {
+	if err == nil || !strings.Contains(err.Error(), "i is not an uncompressed cpio") {
 		t.Errorf("with swapped files: %v", err)
 	}
 }

@@ -32,7 +32,7 @@ func ParseKey(text string) (minisign.PublicKey, error) {
 	var key minisign.PublicKey
 	line := lastLine(text)
 	if err := key.UnmarshalText([]byte(line)); err != nil || line == "" {
-		return key, fmt.Errorf("%.80q is no public key of minisign: want its line that begins with RW, or its file minisign.pub", line)
+		return key, fmt.Errorf("%.80q is not a minisign public key: expected the line that starts with RW, or the file minisign.pub", line)
 	}
 	return key, nil
 }
@@ -47,12 +47,12 @@ func ParsePrivateKey(text, password string) (minisign.PrivateKey, error) {
 	if minisign.IsEncrypted(line) {
 		opened, err := minisign.DecryptKey(password, line)
 		if err != nil {
-			return key, errors.New("the password does not open the key")
+			return key, errors.New("wrong password for the key")
 		}
 		return opened, nil
 	}
 	if err := key.UnmarshalText(line); err != nil {
-		return key, errors.New("this is no private key of minisign: want the file that skep os key or minisign -G makes")
+		return key, errors.New("not a minisign private key: expected a file created by 'skep os key' or 'minisign -G'")
 	}
 	return key, nil
 }

@@ -119,19 +119,19 @@ func TestUnpack_RefusesAllElse(t *testing.T) {
 		keys []minisign.PublicKey
 		want string
 	}{
-		{"no key", good, nil, "no key to check the update with"},
-		{"another key", good, []minisign.PublicKey{other.pub}, "and this node trusts"},
-		{"empty", nil, nil, "this is no update"},
-		{"no tar", []byte("slot=A, and a page of text"), nil, "this is no update"},
+		{"no key", good, nil, "no public key to verify the update with"},
+		{"another key", good, []minisign.PublicKey{other.pub}, "but this node trusts"},
+		{"empty", nil, nil, "not an OS update"},
+		{"no tar", []byte("slot=A, and a page of text"), nil, "not an OS update"},
 		{"changed manifest", change(func(m []member) []member {
 			m[0].text = strings.Replace(m[0].text, "v2", "v3", 1)
 			return m
-		}), nil, "it was changed after"},
-		{"changed kernel", change(func(m []member) []member { m[2].text = "a kernel"; return m }), nil, "vmlinuz is not the one that was signed"},
+		}), nil, "the file was changed after"},
+		{"changed kernel", change(func(m []member) []member { m[2].text = "a kernel"; return m }), nil, "vmlinuz does not match its signed checksum"},
 		{"no initramfs", change(func(m []member) []member { return m[:3] }), nil, "initrd.zst is missing"},
 		{"no signature", change(func(m []member) []member { return append(m[:1], m[2:]...) }), nil, "manifest.json.minisig is missing"},
-		{"one twice", change(func(m []member) []member { return append(m, m[2]) }), nil, "vmlinuz is in it twice"},
-		{"a path", change(func(m []member) []member { return append(m, member{"../grubenv", "x"}) }), nil, "../grubenv does not belong in it"},
+		{"one twice", change(func(m []member) []member { return append(m, m[2]) }), nil, "contains vmlinuz twice"},
+		{"a path", change(func(m []member) []member { return append(m, member{"../grubenv", "x"}) }), nil, "unexpected file ../grubenv"},
 		{"another machine's", create(t, k.priv, "s390x"), nil, "the update is for s390x"},
 	}
 	for _, n := range []int{600, 1600, 2700, 5000, len(good) - 2000} {
@@ -140,7 +140,7 @@ func TestUnpack_RefusesAllElse(t *testing.T) {
 			b    []byte
 			keys []minisign.PublicKey
 			want string
-		}{"cut", good[:n], nil, "too early"})
+		}{"cut", good[:n], nil, "is truncated"})
 	}
 	for _, tt := range tests {
 		if tt.keys == nil && tt.name != "no key" {

@@ -49,7 +49,7 @@ func UnpackUpdate(r io.Reader, dir string, keys []minisign.PublicKey) (Manifest,
 		case h.Typeflag == tar.TypeDir:
 			continue
 		case h.Typeflag != tar.TypeReg:
-			return Manifest{}, fmt.Errorf("read update: %s is no plain file", h.Name)
+			return Manifest{}, fmt.Errorf("read update: %s is not a regular file", h.Name)
 		}
 		if err := u.take(path.Clean(h.Name), archive); err != nil {
 			return Manifest{}, err
@@ -57,12 +57,12 @@ func UnpackUpdate(r io.Reader, dir string, keys []minisign.PublicKey) (Manifest,
 	}
 }
 
-var errTruncated = errors.New("the update ends too early: fetch it again")
+var errTruncated = errors.New("the update file is truncated: download it again")
 
 // take reads one file.
 func (u *unpacking) take(name string, r io.Reader) error {
 	if u.text[name] != nil || u.sums[name] != "" {
-		return fmt.Errorf("read update: %s is in it twice", name)
+		return fmt.Errorf("read update: the archive contains %s twice", name)
 	}
 	switch name {
 	case ManifestName, signatureName:
@@ -83,7 +83,7 @@ func (u *unpacking) take(name string, r io.Reader) error {
 		u.sums[name] = sum
 		return nil
 	}
-	return fmt.Errorf("read update: %s does not belong in it", name)
+	return fmt.Errorf("read update: unexpected file %s in the archive", name)
 }
 
 // readError returns [errTruncated] if the bundle ended too early, and else err with context.
@@ -124,14 +124,14 @@ func (u *unpacking) end() (Manifest, error) {
 		case "":
 			return Manifest{}, missing(name)
 		default:
-			return Manifest{}, fmt.Errorf("%s is not the one that was signed: fetch the update again", name)
+			return Manifest{}, fmt.Errorf("%s does not match its signed checksum: download the update again", name)
 		}
 	}
 	return *u.manifest, os.WriteFile(filepath.Join(u.dir, ManifestName), u.text[ManifestName], 0o600)
 }
 
 func missing(name string) error {
-	return fmt.Errorf("%s is missing: the update ends too early, or is none of skep os sign", name)
+	return fmt.Errorf("%s is missing: the update file is truncated, or was not created by 'skep os sign'", name)
 }
 
 // save writes a file and returns its hash.
@@ -209,4 +209,4 @@ func ReadManifest(r io.Reader) (Manifest, error) {
 	}
 }
 
-var errNoUpdate = errors.New("this is no update: want the file that skep os sign makes")
+var errNoUpdate = errors.New("not an OS update: expected a file created by 'skep os sign'")

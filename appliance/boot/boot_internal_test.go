@@ -21,7 +21,7 @@ func TestStatus_SaysWhatIsNext(t *testing.T) {
              The node waits.
 
   Next       on your computer: skep credentials SWARM --host 10.0.0.1
-             and put the lines that it prints into the node file
+             and add the lines that it prints to the node file
 `
 	s.problems = []string{"node file: swarm.yaml:2:1: x: unknown key\nThe node waits."}
 	if d := cmp.Diff(want, s.text()); d != "" {

@@ -108,7 +108,7 @@ func (c *clock) keepTime(ctx context.Context, timeServers func() []string) {
 		case len(servers) == 0:
 			asked = nil
 			c.problems.set("clock", "")
-			c.problems.set(initctl.NoTimeServer, "there is none, so the clock drifts: name one in network.ntp of the node file")
+			c.problems.set(initctl.NoTimeServer, "none is configured, so the clock will drift: set network.ntp in the node file")
 		case !slices.Equal(servers, asked) || time.Now().After(due):
 			asked = servers
 			c.problems.set(initctl.NoTimeServer, "")
@@ -146,7 +146,7 @@ func correct(offset time.Duration) error {
 			return err
 		}
 	} else if _, err := unix.Adjtimex(&unix.Timex{Modes: unix.ADJ_OFFSET_SINGLESHOT, Offset: offset.Microseconds()}); err != nil {
-		return fmt.Errorf("adjust: %w", err)
+		return fmt.Errorf("adjust the clock: %w", err)
 	}
 	return errors.Join(writeFile(clockFile, nil, 0o644), saveClock(), setRTC(time.Now().UTC()))
 }
@@ -154,7 +154,7 @@ func correct(offset time.Duration) error {
 func setClock(t time.Time) error {
 	tv := unix.NsecToTimeval(t.UnixNano())
 	if err := unix.Settimeofday(&tv); err != nil {
-		return fmt.Errorf("set: %w", err)
+		return fmt.Errorf("set the clock: %w", err)
 	}
 	return nil
 }

@@ -130,10 +130,10 @@ func (st *storage) createData(ctx context.Context) (err error) {
 		// It has data, or cannot be used.
 	case st.file.expectsFile:
 		// The file may ask for encryption, which cannot be added later.
-		err = errors.New("the data partition is not formatted until the node file is there")
+		err = errors.New("the data partition will not be formatted until the node file has been fetched")
 	case st.file.cfg.Encryption == config.ByKey:
 		d.state = waitsForKey
-		err = errors.New("the data partition waits for its first key")
+		err = errors.New("the new data partition is waiting for its encryption key")
 	case st.file.cfg.Encryption == config.ByTPM:
 		if d.vault, err = crypt.CreateWithTPM(d.partition, crypt.OpenTPM); err == nil {
 			err = st.mountVault(ctx)
@@ -148,9 +148,9 @@ func (st *storage) createData(ctx context.Context) (err error) {
 
 func encryptionDiffers(actual, wanted string) string {
 	if actual == "" {
-		return "the data partition is not encrypted, although the node file asks for it: that acts only after skep os reset, which removes all data"
+		return "the node file asks for encryption, but the data partition is not encrypted; the setting takes effect only after 'skep os reset', which removes all data"
 	}
-	return fmt.Sprintf("the data partition was made with encryption: %s, and the node file has %q; write that into it", actual, wanted)
+	return fmt.Sprintf("the data partition was created with 'encryption: %s', but the node file has %q; change the node file to match", actual, wanted)
 }
 
 // mountData mounts the file system on a device of size bytes on /var.

@@ -211,7 +211,7 @@ func (hw *hardware) await(ctx context.Context, timeout time.Duration, found func
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("not there after %v", timeout)
+			return fmt.Errorf("not found after %v", timeout)
 		case <-next:
 		case <-time.After(500 * time.Millisecond):
 		}

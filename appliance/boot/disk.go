@@ -34,7 +34,7 @@ const (
 	// partition is never formatted, even if it looks empty.
 	wasUsed = 1 << 48
 
-	keepsNothing = "this machine keeps nothing when it is switched off, so it neither founds nor joins a swarm"
+	keepsNothing = "no persistent storage: this node will not create or join a swarm"
 )
 
 // disk is the disk that the machine booted from.
@@ -62,14 +62,14 @@ func (st *storage) findDisk(ctx context.Context) error {
 		st.disk = candidates[0]
 	}
 	if len(candidates) > 1 {
-		return fmt.Errorf("%s and %s both have the image, and the boot loader does not tell them apart; %[1]s is used: take the other one out", candidates[0].name, candidates[1].name)
+		return fmt.Errorf("both %s and %s contain the OS image, and the boot loader cannot tell them apart; using %[1]s: disconnect the other disk", candidates[0].name, candidates[1].name)
 	}
 	if err != nil && st.args["skep.live"] == "1" {
 		return nil
 	}
 	if err != nil {
 		st.noData = true
-		return fmt.Errorf("the disk that the machine started from, with a partition %s, was not found (%w); %s", configPartition, err, keepsNothing)
+		return fmt.Errorf("cannot find the boot disk, which has a partition %s (%w); %s", configPartition, err, keepsNothing)
 	}
 	return nil
 }
@@ -200,7 +200,7 @@ func (d *disk) notifyKernel(f *os.File, op int, p gpt.Partition) error {
 	part := unix.BlkpgPartition{Start: start, Length: length, Pno: int32(p.Number)}
 	arg := unix.BlkpgIoctlArg{Op: int32(op), Datalen: int32(unsafe.Sizeof(part)), Data: (*byte)(unsafe.Pointer(&part))}
 	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), unix.BLKPG, uintptr(unsafe.Pointer(&arg))); errno != 0 {
-		return fmt.Errorf("tell the kernel of partition %d: %w", p.Number, errno)
+		return fmt.Errorf("notify the kernel of partition %d: %w", p.Number, errno)
 	}
 	return nil
 }

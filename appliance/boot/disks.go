@@ -73,7 +73,7 @@ func (st *storage) mountDisk(ctx context.Context, devices []blockdev.Device, d c
 		return err
 	}
 	if files, _ := os.ReadDir(dir); len(files) > 0 {
-		return fmt.Errorf("it is not mounted, because it would hide the files in %s", d.Mount)
+		return fmt.Errorf("not mounted, because that would hide the existing files in %s", d.Mount)
 	}
 	device, err := blockdev.ToMount(devices, d, st.diskName())
 	err = cmp.Or(blockdev.CheckNotTaken(devices, d, all), err)
@@ -93,7 +93,7 @@ func (st *storage) mountDevice(ctx context.Context, device blockdev.Device, d co
 	switch device.Kind {
 	case "":
 		// blockdev.ToMount returns a device without a kind only if it is blank, or half formatted by us.
-		st.journal.log("disk %s: formatting the empty %s", d, device.Name)
+		st.journal.log("disk %s: formatting the empty device %s", d, device.Name)
 		if err = format(device.Path()); err != nil {
 			return err
 		}

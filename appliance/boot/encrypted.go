@@ -35,12 +35,12 @@ func (st *storage) openVault(ctx context.Context) error {
 	d := &st.data
 	if d.vault.Mode() != config.ByTPM {
 		d.state = waitsForKey
-		return errors.New("the data partition waits for its key")
+		return errors.New("the data partition is locked and waiting for its key")
 	}
 	anyState, err := d.vault.OpenWithTPM()
 	if err != nil {
 		d.state = waitsForKey
-		return fmt.Errorf("the data partition waits for its recovery key: %w", err)
+		return fmt.Errorf("the data partition is locked and waiting for its recovery key: %w", err)
 	}
 	if anyState {
 		// Before it replaced a boot loader, the last run allowed any state. That must end with this start.
@@ -51,7 +51,7 @@ func (st *storage) openVault(ctx context.Context) error {
 
 func (st *storage) sealForThisState() {
 	if err := st.data.vault.Seal(false); err != nil {
-		st.problems.set("TPM", "it has no key for the present Secure Boot state: "+err.Error())
+		st.problems.set("TPM", "cannot seal the data partition's key for the current Secure Boot state: "+err.Error())
 	}
 }
 
@@ -67,7 +67,7 @@ func (d *data) sealForAnyState() error {
 func (st *storage) mountVault(ctx context.Context) error {
 	d := &st.data
 	if st.hardware.loader == nil {
-		return errors.New("the kernel's modules are missing")
+		return errors.New("the kernel modules are missing")
 	}
 	_ = st.hardware.loader.Load("aesni_intel", "aes_ce_blk") // a processor has one of them at most
 	if err := st.hardware.loader.Load("dm_crypt", "xts"); err != nil {
@@ -118,7 +118,7 @@ func (m *machine) unlock(ctx context.Context, key string) (err error) {
 	defer debug.FreeOSMemory() // of the key's derivation
 	switch {
 	case m.unlocked || d.state != waitsForKey:
-		return errors.New("the data partition does not wait for a key")
+		return errors.New("the data partition is not locked")
 	case d.vault == nil:
 		// The partition is new, and the operator's first key becomes its key.
 		d.vault, err = crypt.CreateWithKey(d.partition, key)
@@ -126,7 +126,7 @@ func (m *machine) unlock(ctx context.Context, key string) (err error) {
 		err = d.vault.OpenWithKey(key)
 	}
 	if errors.Is(err, crypt.ErrWrongKey) {
-		return errors.New("the key does not open the data partition")
+		return errors.New("wrong key for the data partition")
 	} else if err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ func (n *networking) nameLocked() error {
 	}
 	leased, err := rememberName(leasedName, n.network.Hostname())
 	if err != nil {
-		n.journal.log("keep the host name: %v", err) // a full disk must not keep the node from starting
+		n.journal.log("save the host name: %v", err) // a full disk must not keep the node from starting
 	}
 	return setHostname(cmp.Or(leased, "skep-"+n.id[:8]))
 }

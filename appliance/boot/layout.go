@@ -94,7 +94,7 @@ func (d *disk) addData(f medium) (*gpt.Partition, error) {
 	}
 	start, length := d.table.Extent(*p)
 	if length < minDataSize {
-		return nil, fmt.Errorf("disk %s has %d MB behind the system; want at least %d MB for data", d.name, length>>20, minDataSize>>20)
+		return nil, fmt.Errorf("disk %s is too small: it has %d MB free after the system partitions, and the data partition needs at least %d MB", d.name, length>>20, minDataSize>>20)
 	}
 	if !d.isFresh() {
 		switch found, err := hasHeader(d.content(f, *p)); {

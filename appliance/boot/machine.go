@@ -127,7 +127,7 @@ func (m *machine) publishFindings(context.Context) error {
 	m.problems.publishTo(func(all []initctl.Problem) {
 		f.Problems = all
 		if err := initctl.WriteFindings(initctl.FindingsFile, f); err != nil {
-			m.journal.log("tell the node of the machine's problems: %v", err)
+			m.journal.log("report the machine's problems to the node: %v", err)
 		}
 	})
 	return nil

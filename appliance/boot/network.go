@@ -57,7 +57,7 @@ func (n *networking) awaitNetwork(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, networkTimeout)
 	defer cancel()
 	if n.network.Await(ctx) != nil {
-		n.journal.log("network: not all cards have an address yet")
+		n.journal.log("network: not all interfaces have an address yet")
 	}
 }
 
@@ -66,7 +66,7 @@ func (n *networking) awaitAddresses(ctx context.Context) error {
 	n.awaitNetwork(ctx)
 	go n.takeLateName(ctx) // until DHCP has sent a name
 	if len(netsetup.PhysicalCards()) == 0 {
-		return errors.New("this machine has no network card, or none that the system knows")
+		return errors.New("this machine has no network interface, or none that the OS image has a driver for")
 	}
 	return n.follow(n.file.settingsOfFile())
 }

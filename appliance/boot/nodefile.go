@@ -75,7 +75,7 @@ func (st *storage) mountConfig() (err error) {
 		if err = unix.Mount(device, dir, "vfat", safe|unix.MS_RDONLY, "umask=0077,utf8"); err == nil {
 			return nil
 		}
-		err = fmt.Errorf("mount %s (%s): %w; changes of the node file are lost at a reboot", device, configPartition, err)
+		err = fmt.Errorf("mount %s (%s): %w; changes to the node file will be lost at the next reboot", device, configPartition, err)
 	}
 	return errors.Join(err, unix.Mount("tmpfs", dir, "tmpfs", safe|unix.MS_RDONLY, "mode=0700,size=16m"))
 }

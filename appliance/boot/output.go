@@ -108,8 +108,8 @@ func (d *display) writeLog() func(string) {
 // nodeEnded reports that the node ended by itself, and saves the end of its output.
 func (d *display) nodeEnded(ctx context.Context, why string, ran time.Duration) {
 	last := d.tail.last(1)
-	d.journal.log("the node ended: %s, after %v; it is started again", why, ran.Round(time.Second))
-	text := "ended: " + why
+	d.journal.log("the node exited: %s, after %v; restarting it", why, ran.Round(time.Second))
+	text := "exited: " + why
 	if len(last) > 0 {
 		text += "\n" + last[0]
 	}
@@ -117,7 +117,7 @@ func (d *display) nodeEnded(ctx context.Context, why string, ran time.Duration) 
 	after(ctx, stableAfter, func() { d.problems.set("node", "") })
 	report := fmt.Sprintf("%s: %s, after %v\n%s\n", time.Now().UTC().Format(time.RFC3339), why, ran, strings.Join(d.tail.last(keptLines), "\n"))
 	if err := osimage.KeepLog(osimage.LogDir, "node", []byte(report)); err != nil {
-		d.journal.log("save the report of the crash: %v", err)
+		d.journal.log("save the crash report: %v", err)
 	}
 }
 
@@ -153,11 +153,11 @@ func (d *display) saveKernelCrashes() error {
 	}
 	n, err := saveCrashes(pstore)
 	if err != nil {
-		return fmt.Errorf("save the reports of the kernel's crash: %w", err)
+		return fmt.Errorf("save the kernel crash reports: %w", err)
 	}
 	if n > 0 {
-		d.journal.log("the kernel crashed before this start")
-		d.problems.set("kernel", "it crashed before this start; see skep os logs crashes")
+		d.journal.log("the kernel crashed before this boot")
+		d.problems.set("kernel", "crashed before this boot; see 'skep os logs crashes'")
 		time.AfterFunc(24*time.Hour, func() { d.problems.set("kernel", "") })
 	}
 	return nil

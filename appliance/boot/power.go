@@ -46,7 +46,7 @@ func requestEnd(s unix.Signal) { _ = unix.Kill(os.Getpid(), s) }
 func askFirst(a action, s unix.Signal) int {
 	_, _ = fmt.Fprintln(os.Stdout, "The machine will stop its containers and", a) // the kernel gives it no output
 	if err := unix.Kill(1, s); err != nil {
-		fmt.Fprintln(os.Stderr, "signal the first process:", err)
+		fmt.Fprintln(os.Stderr, "signal the init process:", err)
 		return 1
 	}
 	return 0

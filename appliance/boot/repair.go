@@ -28,7 +28,7 @@ func (st *storage) mountChecked(ctx context.Context, device, dir string) error {
 		err = mount()
 	}
 	if err != nil {
-		return fmt.Errorf("the file system on disk %s (%s) is damaged, and not safe to repair here (%w)", device, dir, err)
+		return fmt.Errorf("the file system on disk %s (%s) is damaged, and cannot be repaired automatically without risking data (%w)", device, dir, err)
 	}
 	return nil
 }

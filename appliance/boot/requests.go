@@ -19,7 +19,7 @@ func (m *machine) serveRequests(ctx context.Context) error {
 		return err
 	}
 	go func() { // until the machine ends
-		m.journal.log("requests of the node: %v", initctl.Serve(l, func(r initctl.Request) error { return m.carryOut(ctx, r) }))
+		m.journal.log("stopped serving requests from the node: %v", initctl.Serve(l, func(r initctl.Request) error { return m.carryOut(ctx, r) }))
 	}()
 	return nil
 }

@@ -43,13 +43,13 @@ func (m *machine) shutDown(a action) {
 	}
 	m.ending.runEndSteps(a, []endStep{
 		{name: "stop the node", timeout: initctl.LongestGrace + nodeTimeout + stepTimeout, run: m.stopNode},
-		{name: "end all processes", timeout: stepTimeout, run: endProcesses},
+		{name: "stop all processes", timeout: stepTimeout, run: endProcesses},
 		{name: "save the time", timeout: time.Second, run: saveClock},
 		// The disks come first, because sync(2) gets no further than the first dead server.
 		{name: "flush the disks", timeout: flushTimeout, run: func() error { return flush(dataMounts()) }},
 		{name: "flush other file systems", timeout: stepTimeout, run: flushAll},
 		{name: "unmount /var", timeout: stepTimeout, run: unmountData},
-		{name: "protect what is still mounted", timeout: stepTimeout, run: func() error { return remountReadOnly(dataMounts()) }},
+		{name: "remount remaining file systems read-only", timeout: stepTimeout, run: func() error { return remountReadOnly(dataMounts()) }},
 	})
 	m.ending.end(a)
 }
@@ -63,7 +63,7 @@ type ending struct {
 // restart restarts the machine after an error that leaves no other choice. The next
 // start may work, or the boot loader may choose the other slot.
 func (e *ending) restart(delay time.Duration) {
-	e.journal.log("restart in %v", delay)
+	e.journal.log("rebooting in %v", delay)
 	<-time.After(delay)
 	_ = within(stepTimeout, flushAll)
 	e.end(reboot)
@@ -128,7 +128,7 @@ func endProcesses() error {
 	if reapAll(2 * time.Second) {
 		return nil
 	}
-	return errors.New("some hang in the kernel")
+	return errors.New("some processes are stuck in the kernel")
 }
 
 // flush writes file systems to their disks, side by side, so that one that hangs keeps no other from it.

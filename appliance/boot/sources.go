@@ -63,7 +63,7 @@ func (nf *nodeFile) localOffers(ctx context.Context) (all []seed.Offer) {
 			s, err = readISO(iso)
 			all = nf.offer(all, "ISO", s, err)
 		} else if fromISO {
-			nf.problems.set("ISO", "the medium that the machine started from was not found, so a node file on it is not used")
+			nf.problems.set("ISO", "cannot find the CD or USB drive that the machine booted from, so any node file on it is ignored")
 		}
 	}
 	offered := slices.ContainsFunc(all, func(o seed.Offer) bool { return o.NodeFile != nil })
@@ -213,7 +213,7 @@ func firstMAC() string {
 func (m *machine) awaitFile(ctx context.Context) {
 	for pace.Pause(ctx, fetchPause) == nil && !m.file.hasFile() {
 		if _, ok := m.remoteOffers(ctx); ok {
-			m.journal.log("the source of the node file answers now; the machine restarts")
+			m.journal.log("the server with the node file now responds; rebooting to use the file")
 			requestEnd(unix.SIGTERM)
 			return
 		}
@@ -229,7 +229,7 @@ func (m *machine) reportReady(ctx context.Context) {
 			m.problems.set("cloud", "")
 			return
 		}
-		m.problems.set("cloud", "it has not been told that the machine is ready: "+err.Error())
+		m.problems.set("cloud", "cannot report to the cloud provider that the machine is ready: "+err.Error())
 		if pace.Pause(ctx, fetchPause) != nil {
 			return
 		}

@@ -36,10 +36,10 @@ type state string
 const (
 	starting   state = "starting"
 	waiting    state = "waiting: not in a swarm"
-	locked     state = "locked: it waits for the swarm's unlock key"
-	dataLocked state = "locked: it waits for the key of its data partition"
+	locked     state = "locked: waiting for the swarm's unlock key"
+	dataLocked state = "locked: waiting for the key of the data partition"
 	installing state = "installing itself"
-	joining    state = "entering its swarm"
+	joining    state = "connecting to its swarm"
 	manager    state = "manager"
 	worker     state = "worker"
 	failing    state = "in a swarm, with an error"
@@ -121,7 +121,7 @@ func requestInfo(ctx context.Context, socket string) (info swarmInfo, err error)
 	}
 	defer func() { _ = res.Body.Close() }()
 	if res.StatusCode != http.StatusOK {
-		return info, fmt.Errorf("the node answers %s", res.Status)
+		return info, fmt.Errorf("the node responded with %s", res.Status)
 	}
 	return info, json.NewDecoder(res.Body).Decode(&info)
 }
@@ -180,7 +180,7 @@ func (s status) next() string {
 	case s.state == starting, s.state == installing, s.state == joining:
 		return "wait a moment"
 	case s.api == "":
-		return "on your computer: skep credentials SWARM --host " + cmp.Or(address, "ADDRESS") + "\nand put the lines that it prints into the node file"
+		return "on your computer: skep credentials SWARM --host " + cmp.Or(address, "ADDRESS") + "\nand add the lines that it prints to the node file"
 	case s.state == waiting:
 		return "on your computer: skep node add --name SWARM " + cmp.Or(address, "ADDRESS")
 	case s.state == dataLocked:

@@ -178,6 +178,6 @@ func (s *supervisor) stop(busy func() bool) error {
 	s.signal(unix.SIGKILL)
 	return within(processTimeout, func() error {
 		<-s.done
-		return errors.New("it had to be killed")
+		return errors.New("the node did not stop in time and was killed")
 	})
 }

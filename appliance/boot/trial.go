@@ -19,7 +19,7 @@ const (
 	trial = 5 * time.Minute
 )
 
-var errIncomplete = errors.New("the system is not complete: it is damaged, or the machine has too little memory")
+var errIncomplete = errors.New("the OS image was not loaded completely: it is damaged, or the machine has too little memory")
 
 // watchTrial restarts a machine that has a new version of the system on trial, if the
 // initramfs is not complete or the node does not become healthy in time. The boot loader
@@ -38,7 +38,7 @@ func (m *machine) watchTrial(ctx context.Context) error {
 	}
 	after(ctx, trial, func() {
 		if _, err := os.Stat(healthy); err != nil {
-			m.journal.log("trial: the node is not healthy after %v", trial)
+			m.journal.log("trial: the node is not healthy %v after booting the update; rebooting", trial)
 			requestEnd(unix.SIGTERM)
 		}
 	})

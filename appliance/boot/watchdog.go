@@ -53,10 +53,10 @@ func (m *machine) feedWatchdog(ctx context.Context, w *watcher) {
 	if err := unix.IoctlSetPointerInt(int(f.Fd()), unix.WDIOC_SETTIMEOUT, watchdogTimeout); err != nil {
 		m.journal.log("watchdog: set the timeout: %v", err)
 	}
-	m.journal.log("watchdog: restarts the machine if it hangs")
+	m.journal.log("watchdog: enabled; it reboots the machine if it hangs")
 	for ctx.Err() == nil {
 		if err := checkAlive(w.answered.get(), m.ending.endBy.get(), initctl.RebootLocks()); err != nil {
-			m.journal.log("watchdog: %v; the machine restarts", err)
+			m.journal.log("watchdog: %v; rebooting the machine", err)
 			requestEnd(unix.SIGTERM)
 			return
 		}
@@ -78,7 +78,7 @@ func checkAlive(answered, endBy time.Time, rebootLocks bool) error {
 		// The node may only be waiting for its disk. After a reboot it would certainly wait for
 		// an operator, and without its containers.
 	case !shutsDown && !answered.IsZero() && time.Since(answered) > nodeSilence:
-		return fmt.Errorf("the node has not answered for %v", nodeSilence)
+		return fmt.Errorf("the node has not responded for %v", nodeSilence)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func Open(path string) (*Dir, error) {
 	if err := unix.Flock(int(d.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		d.lock.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, fmt.Errorf("data directory %s is in use by another skep; stop that first, as with systemctl stop skep", path)
+			return nil, fmt.Errorf("data directory %s is in use by another Skep process; stop that process first, for example with 'systemctl stop skep'", path)
 		}
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
@@ -94,7 +94,7 @@ func (d *Dir) checkKeys() error {
 	}
 	for _, name := range []string{"raft", "tasks", "networks", "audit"} {
 		if _, err := os.Stat(d.Join(name)); err == nil {
-			return fmt.Errorf("data directory %s has no keystore, which has the keys of what lies in %s: put %s back, or begin anew with skep reset",
+			return fmt.Errorf("data directory %s has no keystore, so the data in %s cannot be decrypted: restore %s from a backup, or erase the node's data with 'skep reset'",
 				d.path, name, d.Join("keystore"))
 		}
 	}

@@ -39,7 +39,7 @@ func TestDataDir_ThatLostItsKeystoreIsNotTouched(t *testing.T) {
 	if err := os.Rename(d.Join("keystore"), d.Join("saved")); err != nil {
 		t.Fatal(err)
 	}
-	if err := open(); err == nil || !strings.Contains(err.Error(), "has no keystore, which has the keys of what lies in audit") {
+	if err := open(); err == nil || !strings.Contains(err.Error(), "has no keystore, so the data in audit cannot be decrypted") {
 		t.Errorf("without a keystore: %v", err)
 	}
 	if has, err := identity.Exists(d.path); has || err != nil {

@@ -53,7 +53,7 @@ func (d *Dir) checkForeign() error {
 			continue
 		}
 		if err != nil || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" }) {
-			return fmt.Errorf("data directory %s is no node's, but has %s, a name that a node needs: move that away, or set data_dir to an empty directory", d.path, name)
+			return fmt.Errorf("data directory %s was not created by Skep, but contains %s, a name that Skep needs: move that file or directory away, or set data_dir to an empty directory", d.path, name)
 		}
 	}
 	return nil

@@ -24,7 +24,7 @@ func Findings() initctl.Findings {
 	}
 	f, err := initctl.ReadFindings(initctl.FindingsFile)
 	if err != nil {
-		f.Problems = []initctl.Problem{{Part: "first process", Text: "its findings cannot be read: " + err.Error()}}
+		f.Problems = []initctl.Problem{{Part: "first process", Text: "cannot read its status file: " + err.Error()}}
 	}
 	return f
 }
@@ -33,18 +33,18 @@ func Findings() initctl.Findings {
 func Problems() (all []problems.Problem) {
 	f := Findings()
 	if _, err := os.Stat(keyFetched); OpensItself(f) && err != nil {
-		all = append(all, problems.New(problems.RecoveryKeyUnfetched, "").WithHint("skep os recovery-key  # keep it elsewhere"))
+		all = append(all, problems.New(problems.RecoveryKeyUnfetched, "").WithHint("skep os recovery-key  # store the key somewhere other than this machine"))
 	}
 	for _, p := range f.Problems {
 		if p.Part == initctl.NoTimeServer {
-			all = append(all, problems.New(problems.NoTimeServer, "").WithHint("skep node-file edit  # name a time server in network.ntp"))
+			all = append(all, problems.New(problems.NoTimeServer, "").WithHint("skep node-file edit  # set a time server in network.ntp"))
 			continue
 		}
 		lines := strings.Split(strings.TrimSpace(p.Text), "\n")
 		hint := "skep os logs kernel"
 		switch {
 		case p.Part == "data" && f.NoData && !f.Locked:
-			hint = "skep os reboot  # after a disk that is too small was enlarged; copy a damaged one, and repair it with e2fsck on another machine"
+			hint = "skep os reboot  # if the disk is too small, enlarge it first; if it is damaged, copy it and repair it with e2fsck on another machine"
 		case p.Part == "node" || p.Part == "kernel":
 			hint = "skep os logs crashes"
 		case p.Part == "node file":
@@ -52,7 +52,7 @@ func Problems() (all []problems.Problem) {
 		case p.Part == "data" && f.Locked:
 			hint = "skep os unlock"
 		case strings.HasPrefix(p.Part, "disk "):
-			hint = "skep os disks  # then skep os reboot, once the disk or the node file is right"
+			hint = "skep os disks  # fix the disk or the node file, then run 'skep os reboot'"
 		}
 		all = append(all, problems.New(problems.MachineFault, "", p.Part, strings.TrimSuffix(lines[0], ".")).WithPart(p.Part).
 			WithDetails(lines[1:]...).
@@ -73,7 +73,7 @@ func GuardSwarm(s swarmapi.Swarm) swarmapi.Swarm {
 type withoutData struct{ swarmapi.Swarm }
 
 func (withoutData) refusal() error {
-	return errkind.Errorf(errdefs.ErrUnavailable, `this machine cannot keep its data on its disk, so it enters no swarm: see "skep status"`)
+	return errkind.Errorf(errdefs.ErrUnavailable, "this machine cannot store data on its disk, so it will not create or join a swarm: see 'skep status'")
 }
 
 // Init implements [swarmapi.Swarm].

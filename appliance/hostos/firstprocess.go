@@ -31,7 +31,7 @@ func Adapt(cfg *config.Config) error {
 	}
 	unix.CloseOnExec(dockerSocketFile)
 	if _, err := unix.GetsockoptInt(dockerSocketFile, unix.SOL_SOCKET, unix.SO_ACCEPTCONN); err != nil {
-		return fmt.Errorf("%s is set, but file %d is no socket: %w", config.ImageVariable, dockerSocketFile, err)
+		return fmt.Errorf("%s is set, but file descriptor %d is not a socket: %w", config.ImageVariable, dockerSocketFile, err)
 	}
 	if f := Findings(); f.NoData || f.Disk == "" && cfg.Install.Disk != "" {
 		cfg.Swarm.Init, cfg.Swarm.Join = nil, nil

@@ -52,7 +52,7 @@ func (n *Maintenance) HandOver(ctx context.Context) {
 		return
 	}
 	if err := n.awaitLastRounds(ctx); err != nil {
-		n.Logger.WarnContext(ctx, "shutting down before the copies of volumes have the last writes", "err", err)
+		n.Logger.WarnContext(ctx, "shutting down before the latest writes to volumes were synced to their copies", "err", err)
 	}
 }
 
@@ -74,7 +74,7 @@ func (n *Maintenance) awaitLastRounds(ctx context.Context) error {
 		case len(pending.Names) == 0:
 			return nil
 		case time.Since(began) >= handOverTimeout:
-			return fmt.Errorf("not handed over in %v: %s", handOverTimeout, strings.Join(pending.Names, ", "))
+			return fmt.Errorf("volumes not synced within %v: %s", handOverTimeout, strings.Join(pending.Names, ", "))
 		default:
 			answered = time.Now()
 		}

@@ -44,7 +44,7 @@ func install(ctx context.Context, i config.Install, progress func(string)) error
 		return err
 	}
 	if !disk.Empty() {
-		return fmt.Errorf("disk %s is not empty; skep os install --force overwrites it", disk.Name)
+		return fmt.Errorf("disk %s is not empty; use 'skep os install --force' to overwrite it", disk.Name)
 	}
 	mount := filepath.Join(filepath.Dir(espMount), "install")
 	if i.Image == "" {

@@ -66,7 +66,7 @@ func AwaitClock(ctx context.Context) {
 func FollowName(ctx context.Context, name string) error {
 	for pace.Pause(ctx, nameInterval) == nil {
 		if now, err := os.Hostname(); err == nil && now != name {
-			return fmt.Errorf("the machine is now called %s: %w", now, nodefile.ErrRestart)
+			return fmt.Errorf("the host name has changed to %s: %w", now, nodefile.ErrRestart)
 		}
 	}
 	return nil

@@ -171,7 +171,7 @@ func askManagers[Q, A any](ctx context.Context, s MaintenanceSwarm, path string,
 // restarts in any case.
 func (n *Maintenance) Begin(ctx context.Context) {
 	if err := n.drain(ctx); err != nil {
-		n.Logger.WarnContext(ctx, "restarting while tasks run on this node", "err", err)
+		n.Logger.WarnContext(ctx, "could not drain the node; restarting although it may still run tasks", "err", err)
 	}
 }
 
@@ -213,7 +213,7 @@ func (n *Maintenance) drain(ctx context.Context) error {
 			return nil
 		}
 		if pace.Pause(ctx, time.Second/4) != nil {
-			return fmt.Errorf("%d tasks are still here", left)
+			return fmt.Errorf("%d tasks are still on this node", left)
 		}
 	}
 }

@@ -47,7 +47,7 @@ func unlockData(_ http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if !Findings().Locked {
-		return errkind.Errorf(errdefs.ErrConflict, "this machine does not wait for the key of its data partition")
+		return errkind.Errorf(errdefs.ErrConflict, "the data partition of this machine is not locked")
 	}
 	err = initctl.Send(r.Context(), initctl.Socket, initctl.Request{Unlock: &req.Key})
 	if refusal, ok := errors.AsType[*initctl.Refusal](err); ok {
@@ -58,7 +58,7 @@ func unlockData(_ http.ResponseWriter, r *http.Request) error {
 
 func showRecoveryKey(w http.ResponseWriter, _ *http.Request) error {
 	if !OpensItself(Findings()) {
-		return errkind.Errorf(errdefs.ErrConflict, "only a running machine with encryption: tpm has a recovery key")
+		return errkind.Errorf(errdefs.ErrConflict, "no recovery key is available: only an unlocked machine with 'encryption: tpm' has one")
 	}
 	key, err := os.ReadFile(initctl.RecoveryKey)
 	if err != nil {

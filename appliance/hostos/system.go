@@ -101,7 +101,7 @@ func (s *System) SetNode(n Node) { s.node.Store(&n) }
 func (s *System) ConfirmUpdate(ctx context.Context) error {
 	return s.Run(ctx, func() error {
 		if f := Findings(); f.Locked && f.Encryption == config.ByTPM {
-			return errors.New("the TPM does not open the data partition")
+			return errors.New("the TPM cannot unlock the data partition")
 		}
 		if n := s.node.Load(); n != nil {
 			return n.Healthy(ctx)
@@ -122,7 +122,7 @@ func (s *System) AwaitEnd(ctx context.Context) error {
 		if n := s.node.Load(); n != nil {
 			n.Drain(ctx)
 		}
-		s.cfg.Logger.InfoContext(ctx, "asking PID 1 to end the machine's run", "signal", signal)
+		s.cfg.Logger.InfoContext(ctx, "asking the init process to reboot or power off the machine", "signal", signal)
 		return syscall.Kill(1, signal)
 	}
 }
@@ -171,7 +171,7 @@ func (s *System) Rollback(ctx context.Context, force bool) (object.OSSystem, err
 // Logs implements [skepapi.OS].
 func (s *System) Logs(w io.Writer, kind string) error {
 	if !slices.Contains(osimage.LogKinds(), kind) {
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "no log %q: want one of %s", kind, strings.Join(osimage.LogKinds(), ", "))
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "unknown log %q: expected one of %s", kind, strings.Join(osimage.LogKinds(), ", "))
 	}
 	return osimage.CopyLog(w, osimage.LogDir, kind)
 }

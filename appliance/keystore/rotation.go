@@ -64,7 +64,7 @@ func (r *Rotation) Run(ctx context.Context, p membership.Follower, stale func(),
 			stale()
 		}
 		if err := r.reseal(ctx, parts); err != nil && ctx.Err() == nil {
-			r.Logger.WarnContext(ctx, "could not seal all files anew", "err", err, "retry", resealRetry)
+			r.Logger.WarnContext(ctx, "could not re-encrypt all files with the new key", "err", err, "retry", resealRetry)
 			// The old DEK is still there, so nothing is lost. A busy store must not shorten the pause.
 			storeChanged = nil
 			retry = time.After(resealRetry)
@@ -123,12 +123,12 @@ func (r *Rotation) apply(ctx context.Context, want kek) (changed bool, err error
 		err = r.Keys.Unlocked(want.version)
 	}
 	if err != nil {
-		return false, fmt.Errorf("change the keystore's key: %w", err)
+		return false, fmt.Errorf("change the key that encrypts the keystore: %w", err)
 	}
 	if r.Changed != nil {
 		r.Changed()
 	}
-	r.Logger.InfoContext(ctx, "changed the key of the keystore", "locked", len(want.key) > 0, "version", want.version)
+	r.Logger.InfoContext(ctx, "changed the key that encrypts the keystore", "locked", len(want.key) > 0, "version", want.version)
 	return true, nil
 }
 
@@ -146,8 +146,8 @@ func (r *Rotation) reseal(ctx context.Context, parts []membership.Sealed) error 
 	}
 	// Only now: whatever is still sealed with an old DEK is lost with it.
 	if err := r.Keys.RetireDEKs(); err != nil {
-		return fmt.Errorf("forget old keys: %w", err)
+		return fmt.Errorf("remove old keys: %w", err)
 	}
-	r.Logger.InfoContext(ctx, "sealed all files anew", "took", time.Since(began))
+	r.Logger.InfoContext(ctx, "re-encrypted all files with the new key", "took", time.Since(began))
 	return nil
 }

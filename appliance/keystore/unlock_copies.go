@@ -75,7 +75,7 @@ func (k *Keeper) Update() {
 			return
 		}
 		if err = durable.ReplaceFile(keptKey, key, 0o600); err == nil {
-			k.Logger.Info("kept the unlock key on the encrypted data partition")
+			k.Logger.Info("saved the unlock key on the encrypted data partition")
 		}
 	} else {
 		// Removing it loses no data: at worst the next start waits for the operator's key.
@@ -84,6 +84,6 @@ func (k *Keeper) Update() {
 		}
 	}
 	if err != nil {
-		k.Logger.Error("could not keep the unlock key as the node file says", "err", err)
+		k.Logger.Error("could not save or remove the copy of the unlock key for 'unlock: tpm'", "err", err)
 	}
 }

@@ -31,7 +31,7 @@ func HandOverInPipe(key seal.Secret) (variable string, err error) {
 		_ = unix.Close(ends[1])
 	}
 	if err != nil {
-		return "", fmt.Errorf("hand over the unlock key: %w", err)
+		return "", fmt.Errorf("pass the unlock key to the next process: %w", err)
 	}
 	return pipeVariable + "=" + strconv.Itoa(ends[0]), nil
 }

@@ -108,7 +108,7 @@ func (l *Lock) open(ctx context.Context, key seal.Secret) (*identity.Keystore, e
 	k, err := identity.Unlock(l.dir, key)
 	l.nextTry = time.Now().Add(attemptPause)
 	if errors.Is(err, identity.ErrWrongKey) {
-		l.logger.WarnContext(ctx, "refused an unlock key")
+		l.logger.WarnContext(ctx, "rejected a wrong unlock key")
 		return nil, errWrongKey
 	}
 	return k, err
@@ -125,7 +125,7 @@ func (l *Lock) end(ctx context.Context, open func() (*identity.Keystore, error))
 	select {
 	case l.mu <- struct{}{}:
 	default:
-		return errkind.Errorf(errdefs.ErrResourceExhausted, "another attempt to unlock is under way: try again in a second")
+		return errkind.Errorf(errdefs.ErrResourceExhausted, "another unlock attempt is in progress: try again in a second")
 	}
 	err := l.take(open)
 	<-l.mu
@@ -167,6 +167,6 @@ func Hint(why error) string {
 	if !ok {
 		return ""
 	}
-	return fmt.Sprintf("If this swarm has no unlock key: %s. Put the file back from a backup and start the node again, "+
-		`or give the node up with "docker swarm leave --force" and join again.`, lost.Reason)
+	return fmt.Sprintf("If this swarm has no unlock key, the node has lost its key file: %s. Restore the file from a backup and restart the node, "+
+		"or run 'docker swarm leave --force' and join again.", lost.Reason)
 }

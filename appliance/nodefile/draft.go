@@ -46,13 +46,13 @@ func (s *Store) draft(c api.NodeFileChange) (d draft, err error) {
 		return d, err
 	}
 	if c.Base != "" && c.Base != digest(d.former) {
-		return d, errkind.Errorf(errdefs.ErrConflict, "the node file was changed meanwhile: begin again with skep node-file edit")
+		return d, errkind.Errorf(errdefs.ErrConflict, "the node file has changed since you opened it: run 'skep node-file edit' again")
 	}
 	history := s.revisions()
 	name := cmp.Or(c.Name, s.Name)
 	switch {
 	case forms(c) != 1:
-		err = errors.New("want one of Text, Patch and Rollback")
+		err = errors.New("exactly one of Text, Patch and Rollback must be set")
 	case c.Text != nil:
 		d.text = plaintext.Normalize([]byte(*c.Text))
 	case c.Patch != nil:
@@ -136,7 +136,7 @@ func earlier(history []revision, present []byte, number int) (text []byte, files
 		}
 		maps.Copy(files, r.Replaced)
 	}
-	return nil, nil, errors.New("there is no such earlier file: see skep node-file history")
+	return nil, nil, errors.New("no such revision of the node file: see 'skep node-file history'")
 }
 
 // place decides which files the change writes. named has the paths that the new node file names, and sent
@@ -153,12 +153,12 @@ func (d *draft) place(s *Store, named []string, sent map[string][]byte) error {
 	for name, content := range sent {
 		paths := slices.DeleteFunc(slices.Clone(named), func(path string) bool { return filepath.Base(path) != name })
 		if len(paths) != 1 {
-			return invalid("--file %s: want a file that the node file names once, such as %s/%s; it names: %s",
+			return invalid("--file %s: the node file must refer to exactly one file of that name, such as %s/%s; it refers to: %s",
 				name, config.FilesDir, name, cmp.Or(strings.Join(named, ", "), "none"))
 		}
 		size += len(content)
 		if size > api.MaxNodeFiles {
-			return invalid("--file %s: the files have more than %d MiB", name, api.MaxNodeFiles>>20)
+			return invalid("--file %s: the files total more than %d MiB", name, api.MaxNodeFiles>>20)
 		}
 		wanted[paths[0]] = content
 	}
@@ -172,7 +172,7 @@ func (d *draft) place(s *Store, named []string, sent map[string][]byte) error {
 		info, err := os.Stat(path)
 		cannotBeKept := err == nil && (!info.Mode().IsRegular() || info.Size() > api.MaxNodeFiles)
 		if cannotBeKept {
-			return invalid("%s is a directory or a large file on the node, and is not replaced; want another name", path)
+			return invalid("cannot replace %s on the node, because it is a directory or a large file; choose another name", path)
 		}
 		if present, err := os.ReadFile(path); err != nil || !bytes.Equal(present, content) {
 			d.files[path] = content

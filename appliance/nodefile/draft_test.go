@@ -13,12 +13,12 @@ func TestChange_RefusesWhatIsWrong(t *testing.T) {
 	with(t, first, func(r *rig) {
 		named := new(r.expand("os: {update_key: DIR/history}\n"))
 		for want, c := range map[string]api.NodeFileChange{
-			"want one of":               {Text: new(atOnce), Patch: new(atOnce)},
+			"exactly one of":            {Text: new(atOnce), Patch: new(atOnce)},
 			"mine.yaml:2":               {Text: new("\nhostnme: a\n"), Name: "mine.yaml"},
 			"the patch:1:14: log.level": {Patch: new("log: {level: loud}")},
-			"no such earlier file":      {Rollback: new(7)},
-			"want from 1s":              {Text: new(atOnce), Trial: time.Hour},
-			"it names: none":            {Text: new(atOnce), Files: map[string][]byte{"key": nil}},
+			"no such revision":          {Rollback: new(7)},
+			"must be between 1s":        {Text: new(atOnce), Trial: time.Hour},
+			"it refers to: none":        {Text: new(atOnce), Files: map[string][]byte{"key": nil}},
 			"more than 2 MiB":           {Text: named, Files: map[string][]byte{"history": make([]byte, api.MaxNodeFiles+1)}},
 			"is a directory":            {Text: named, Files: map[string][]byte{"history": nil}},
 			"this node does not have":   {Text: new("proxy: {url: 'http://me:HIDDEN-PASSWORD@proxy:3128'}")},
@@ -66,7 +66,7 @@ func TestChange_ConflictsWithAnotherEdit(t *testing.T) {
 		base := get[api.NodeFile](r, "").Digest
 		r.apply(api.NodeFileChange{Text: new(atOnce), Base: base})
 		_, err := r.post(api.NodeFileChange{Text: new(restarting), Base: base})
-		r.fails(err, "changed meanwhile")
+		r.fails(err, "has changed since you opened it")
 	})
 }
 
@@ -131,7 +131,7 @@ func TestChange_AFewLinesDoNotReplaceTheFile(t *testing.T) {
 	const file = "hostname: a\nswarm: {labels: {disk: ssd}, availability: pause}\nlog: {level: warn}\n"
 	with(t, file, func(r *rig) {
 		for text, refusal := range map[string]string{
-			"sysctls: {vm.swappiness: 1}":                 "loses hostname, log.level, swarm.availability, swarm.labels. To merge them into it, add --patch",
+			"sysctls: {vm.swappiness: 1}":                 "remove hostname, log.level, swarm.availability, swarm.labels. To merge it into the node file, add --patch",
 			"swarm: {labels: {disk: hdd}}":                "--patch",
 			"log: {level: warn}":                          "--patch",
 			"\ufeffhostname: a\r\nlog: {level: info}\r\n": "--patch",

@@ -30,7 +30,7 @@ func (f *Flaws) Note(ctx context.Context, part string, err error) {
 	before := f.byPart[part]
 	isNew := err != nil && (before == nil || before.Error() != err.Error())
 	if isNew {
-		f.Logger.ErrorContext(ctx, "running without a part of the node file", "err", err)
+		f.Logger.ErrorContext(ctx, "could not apply part of the node file; running without that part", "err", err)
 	}
 	if f.byPart == nil {
 		f.byPart = map[string]error{}

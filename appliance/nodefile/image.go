@@ -25,7 +25,7 @@ func OnImage(path string) *Store {
 			likeNodeFile := strings.HasPrefix(strings.ToLower(name), "swarm.y")
 			invalidOnFAT := strings.ContainsAny(name, `"*:<>?\|`)
 			if !ok || hidden || likeNodeFile || invalidOnFAT {
-				return nil, fmt.Errorf("%s: the OS image keeps only files in %s; want a name such as %[2]s/ca.pem", named, config.FilesDir)
+				return nil, fmt.Errorf("%s: the OS image can store files only in %s; use a name such as %[2]s/ca.pem", named, config.FilesDir)
 			}
 			return []string{filepath.Join(dir, name), named}, nil
 		},

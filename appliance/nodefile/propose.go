@@ -24,11 +24,11 @@ import (
 func (f *File) propose(ctx context.Context, c api.NodeFileChange, by string) (api.NodeFilePlan, *trial, error) {
 	c.Trial = cmp.Or(c.Trial, api.MaxTrial)
 	if c.Trial < time.Second || c.Trial > api.MaxTrial {
-		return api.NodeFilePlan{}, nil, invalid("a trial of %v; want from 1s to %v", c.Trial, api.MaxTrial)
+		return api.NodeFilePlan{}, nil, invalid("invalid trial period %v: must be between 1s and %v", c.Trial, api.MaxTrial)
 	}
 	if f.trial != nil {
 		return api.NodeFilePlan{}, nil, errkind.Errorf(errdefs.ErrConflict,
-			"a change by %s is on trial for %v more: wait, or keep it with skep node-file confirm", f.trial.By, f.trial.left().Round(time.Second))
+			"a change to the node file by %s is on trial for another %v: wait until it is confirmed or rolled back, or confirm it with 'skep node-file confirm'", f.trial.By, f.trial.left().Round(time.Second))
 	}
 	d, err := f.store.draft(c)
 	if err != nil {
@@ -44,7 +44,7 @@ func (f *File) propose(ctx context.Context, c api.NodeFileChange, by string) (ap
 	}
 	// A part that failed at the start is tried again only by a new process, also if its keys are the same.
 	if f.node.Flawed() != nil && !needsRestart(p.Changes) {
-		p.Changes = append(p.Changes, api.KeyChange{Key: "what failed at the last start", Effect: api.EffectRestart})
+		p.Changes = append(p.Changes, api.KeyChange{Key: "settings that failed at the last start", Effect: api.EffectRestart})
 	}
 	if err = f.check(ctx, c, d, t.config()); err != nil {
 		err = invalid("%s", t.explain(err))
@@ -81,8 +81,8 @@ func (f *File) check(ctx context.Context, c api.NodeFileChange, d draft, to *con
 	var fragment error
 	mayBePatch := c.Text != nil && c.Base == "" // an editor sends the digest of the file that it has shown
 	if dropped := config.DroppedByFragment(d.former, d.text); mayBePatch && len(dropped) > 0 {
-		fragment = fmt.Errorf("these lines would replace the whole node file, which loses %s. "+
-			"To merge them into it, add --patch. To replace it anyway, add --force", strings.Join(dropped, ", "))
+		fragment = fmt.Errorf("this input would replace the whole node file and remove %s. "+
+			"To merge it into the node file, add --patch. To replace the file anyway, add --force", strings.Join(dropped, ", "))
 	}
 	if cannot != nil {
 		return errors.Join(fragment, cannot)
@@ -126,7 +126,7 @@ func (f *File) confirm(ctx context.Context, id string) error {
 	t := f.trial
 	onTrial := t != nil && (id == "" || id == t.ID)
 	if !onTrial {
-		return errkind.Errorf(errdefs.ErrNotFound, "no such change is on trial: it was kept or taken back; see skep node-file history")
+		return errkind.Errorf(errdefs.ErrNotFound, "no such change is waiting for confirmation: it was already confirmed or rolled back; see 'skep node-file history'")
 	}
 	if why := f.waiting(ctx); why != "" {
 		return errkind.Errorf(errdefs.ErrUnavailable, "%s", why)
@@ -135,7 +135,7 @@ func (f *File) confirm(ctx context.Context, id string) error {
 	if !stored {
 		// A change that a reboot would lose must not stay in effect: its time ends, and Run takes it back.
 		t.Deadline = time.Time{}
-		f.last = api.TrialOutcome{ID: t.ID, Reason: "it could not be stored: " + err.Error()}
+		f.last = api.TrialOutcome{ID: t.ID, Reason: "the node file could not be stored: " + err.Error()}
 		f.notify()
 		return fmt.Errorf("store the node file: %w", err)
 	}
@@ -151,7 +151,7 @@ func (f *File) confirm(ctx context.Context, id string) error {
 	f.trial = nil
 	f.trying.Store(false)
 	f.last = api.TrialOutcome{ID: t.ID}
-	f.logger.InfoContext(ctx, "kept the changed node file", "by", t.By)
+	f.logger.InfoContext(ctx, "confirmed and stored the changed node file", "by", t.By)
 	f.notify()
 	return nil
 }

@@ -49,11 +49,11 @@ func (f *File) Show(number int, secrets bool) (shown api.NodeFile, err error) {
 	switch {
 	case number != 0:
 	case f.trial != nil:
-		shown.Note = "another file is on trial"
+		shown.Note = "the node is running with a change to this file that is not confirmed yet"
 	case f.Problem() != "":
 		shown.Note = f.Problem()
 	case !bytes.Equal(text, f.text):
-		shown.Note = "it was changed by hand, and is not in effect until it is applied or the node restarts"
+		shown.Note = "this file was edited by hand, and is not in effect until it is applied or the node restarts"
 	}
 	shown.Digest = digest(text) // of the text with its secrets, which a later change is checked against
 	if !secrets {
@@ -69,7 +69,7 @@ func (f *File) get(w http.ResponseWriter, r *http.Request) error {
 	if text := query.Get("revision"); text != "" {
 		var err error
 		if number, err = strconv.Atoi(text); err != nil {
-			return invalid("revision %q; want a number of skep node-file history", text)
+			return invalid("invalid revision %q: expected a number from 'skep node-file history'", text)
 		}
 	}
 	shown, err := f.Show(number, query.Get("secrets") == "1")

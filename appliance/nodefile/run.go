@@ -14,7 +14,7 @@ import (
 )
 
 // ErrRestart is the error of [File.Run] when the process has to start again.
-var ErrRestart = errors.New("the node restarts for its node file")
+var ErrRestart = errors.New("the node is restarting to apply its node file")
 
 // replyTime is how long a reply may take to leave the node before the process ends.
 const replyTime = 300 * time.Millisecond
@@ -80,11 +80,11 @@ func (f *File) step(ctx context.Context) (time.Duration, error) {
 		// The new process could not follow a part of the file. Waiting does not change that.
 		return 0, f.takeBack(ctx, f.waiting(ctx))
 	case t.active && t.left() == 0:
-		return 0, f.takeBack(ctx, cmp.Or(f.waiting(ctx), fmt.Sprintf("nobody confirmed it within %v", t.Length)))
+		return 0, f.takeBack(ctx, cmp.Or(f.waiting(ctx), fmt.Sprintf("it was not confirmed within %v", t.Length)))
 	case t.active:
 		// It waits for its confirmation.
 	case t.Restart:
-		f.logger.InfoContext(ctx, "restarting with a changed node file on trial", "by", t.By)
+		f.logger.InfoContext(ctx, "restarting to try a changed node file", "by", t.By)
 		if err := f.handOver(handover{Trial: t}); !errors.Is(err, ErrRestart) {
 			t.Restart = false // this process still runs the former file, so going back needs no new one
 			return 0, f.takeBack(ctx, err.Error())
@@ -109,7 +109,7 @@ func (f *File) takeBack(ctx context.Context, reason string) error {
 	if f.last.ID != t.ID {
 		f.last = api.TrialOutcome{ID: t.ID, Reason: reason}
 	}
-	f.logger.WarnContext(ctx, "took a change of the node file back", "by", t.By, "reason", f.last.Reason)
+	f.logger.WarnContext(ctx, "rolled back a change to the node file", "by", t.By, "reason", f.last.Reason)
 	if t.Restart {
 		t.active = false                       // so it is not confirmed meanwhile
 		_ = f.handOver(handover{Last: f.last}) // without it only the reason is lost
@@ -119,7 +119,7 @@ func (f *File) takeBack(ctx context.Context, reason string) error {
 	defer f.trying.Store(false)
 	f.config.Store(mustParse(f.text))
 	if err := f.node.Configure(ctx, f.Config()); err != nil {
-		f.logger.ErrorContext(ctx, "could not return to all of the former node file", "err", err)
+		f.logger.ErrorContext(ctx, "could not fully restore the settings of the previous node file", "err", err)
 	}
 	t.unstage()
 	return nil
@@ -145,17 +145,17 @@ func (f *File) Failed(cause error) error {
 	case cause == nil || errors.Is(cause, ErrRestart):
 		return cause
 	case f.trial != nil:
-		h.Last = api.TrialOutcome{ID: f.trial.ID, Reason: "the node ended with it: " + f.trial.explain(cause)}
+		h.Last = api.TrialOutcome{ID: f.trial.ID, Reason: "the node exited with this node file: " + f.trial.explain(cause)}
 	case hasOtherFile && !f.retried:
 		// Somebody has edited the file by hand. The last good one gets one try: if the node ends with
 		// that too, the file is not the cause.
-		h.Refused = "the node ended with it: " + cause.Error()
+		h.Refused = "the node exited with this node file: " + cause.Error()
 	default:
 		return cause
 	}
 	if err := f.handOver(h); !errors.Is(err, ErrRestart) {
 		return cause
 	}
-	f.logger.Error("starting again with the former node file", "err", cause)
+	f.logger.Error("restarting with the previous node file", "err", cause)
 	return ErrRestart
 }

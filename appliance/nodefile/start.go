@@ -98,12 +98,12 @@ func (s *Start) fromDisk(refused string, usable func(*config.Config) error) erro
 		if goodIsBetter && !bytes.Equal(good, text) {
 			// The file on the disk stays as it is, for the operator to correct.
 			s.Text = good
-			s.Problem = flaw + "\nThe node runs with its last good file."
+			s.Problem = flaw + "\nThe node is using the last node file that worked."
 			return nil
 		}
 	}
 	if err != nil {
-		s.Problem = flaw + "\nThe node runs without a file."
+		s.Problem = flaw + "\nThe node is running without a node file."
 		return err
 	}
 	s.Text = text

@@ -108,7 +108,7 @@ func TestChoose_TakesTheLastGoodFileForAWrongOne(t *testing.T) {
 			r.write("swarm.yaml", wrong)
 			r.start()
 			r.runsWith(first)
-			if !strings.Contains(r.file.Problem(), "last good file") {
+			if !strings.Contains(r.file.Problem(), "last node file that worked") {
 				t.Errorf("the problem is %q", r.file.Problem())
 			}
 			r.apply(api.NodeFileChange{Rollback: new(0)})
@@ -151,7 +151,7 @@ func TestChoose_WithoutAGoodFileReturnsTheError(t *testing.T) {
 		r.write("swarm.yaml", "hostnme: a\n")
 		start, err := nodefile.Choose(r.store, r.path("run"), filesExist)
 		r.fails(err, "hostnme")
-		if start.Config() == nil || !strings.Contains(start.Problem, "without a file") {
+		if start.Config() == nil || !strings.Contains(start.Problem, "without a node file") {
 			t.Errorf("the start is %+v", start)
 		}
 	})
@@ -179,7 +179,7 @@ func TestFailed_TriesTheLastGoodFileOnce(t *testing.T) {
 		r.write("swarm.yaml", "hostname: fatal\n")
 		r.start()
 		refuse := func() {
-			r.fails(r.file.Failed(errors.New("two cards")), "restarts")
+			r.fails(r.file.Failed(errors.New("two cards")), "is restarting")
 			r.start()
 			r.runsWith(first)
 		}
@@ -191,7 +191,7 @@ func TestFailed_TriesTheLastGoodFileOnce(t *testing.T) {
 		r.pass(api.MaxTrial)
 		r.restarts()
 		refuse()
-		if last := get[api.NodeFileTrials](r, "/trial").Last; !strings.Contains(last.Reason, "nobody confirmed") {
+		if last := get[api.NodeFileTrials](r, "/trial").Last; !strings.Contains(last.Reason, "was not confirmed") {
 			t.Errorf("the last trial is %+v", last)
 		}
 	})

@@ -34,7 +34,7 @@ func TestTrial_EndsWithoutAConfirmation(t *testing.T) {
 		r.pass(api.MaxTrial - time.Second)
 		r.runsWith(atOnce)
 		r.pass(time.Second)
-		r.tookBack("nobody confirmed it")
+		r.tookBack("it was not confirmed")
 		r.fails(r.confirm(plan.Trial.ID), "no such change")
 	})
 }
@@ -67,7 +67,7 @@ func TestTrial_WithARestartIsKeptOnceTheNodeIsBackInItsSwarm(t *testing.T) {
 
 func TestTrial_WithARestartIsTakenBack(t *testing.T) {
 	for reason, end := range map[string]func(*rig){
-		"nobody confirmed it": func(r *rig) {
+		"it was not confirmed": func(r *rig) {
 			r.restarts()
 			r.pass(api.MaxTrial - time.Second) // the restart counts
 			r.restarts()
@@ -77,9 +77,9 @@ func TestTrial_WithARestartIsTakenBack(t *testing.T) {
 			r.restarts()
 			r.restarts()
 		},
-		"the node ended with it: two cards": func(r *rig) {
+		"the node exited with this node file: two cards": func(r *rig) {
 			r.restarts()
-			r.fails(r.file.Failed(errors.New("two cards")), "restarts")
+			r.fails(r.file.Failed(errors.New("two cards")), "is restarting")
 			r.start()
 		},
 	} {

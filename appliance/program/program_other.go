@@ -12,7 +12,7 @@ var (
 	builtCommit  = "unknown" //nolint:gochecknoglobals // as above
 )
 
-var errNeedsLinux = errors.New("a node needs Linux: write the OS image for a machine with skep image write, and manage it from here")
+var errNeedsLinux = errors.New("a node runs only on Linux: write the OS image for another machine with 'skep image write', and manage that machine from here")
 
 // Version returns the version and the commit of the binary.
 func Version() (version, commit string) { return builtVersion, builtCommit }

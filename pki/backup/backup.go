@@ -64,11 +64,11 @@ func Peek(r *bufio.Reader) (Header, error) {
 	line, _, _ := strings.Cut(string(start), "\n")
 	rest, ok := strings.CutPrefix(line, magic)
 	if !ok {
-		return Header{}, errors.New("the file was not made by skep backup")
+		return Header{}, errors.New("the file was not created by 'skep backup'")
 	}
 	version, rest, _ := strings.Cut(rest, " ")
 	if version != format {
-		return Header{}, fmt.Errorf("the backup has format %q and this program reads format %s: use the version that made it, or a newer one", version, format)
+		return Header{}, fmt.Errorf("the backup has format %q, but this version of Skep reads format %s: use the version that created it, or a newer one", version, format)
 	}
 	kind, salt, _ := strings.Cut(strings.TrimSpace(rest), " ")
 	h := Header{Kind(kind), salt}
@@ -83,7 +83,7 @@ func (h Header) keyring(text seal.Secret) (*seal.Keyring, error) {
 	if h.Kind == UnlockKey {
 		key, err := identity.ParseUnlockKey(string(text))
 		if err != nil {
-			return nil, errors.New("the backup is sealed with the swarm's unlock key, SWMKEY-1-…, and this is none")
+			return nil, errors.New("the backup is encrypted with the swarm's unlock key, but the specified key is not an unlock key (SWMKEY-1-…)")
 		}
 		return seal.NewKeyring(key.Derive(h.line()))
 	}
@@ -98,7 +98,7 @@ func (h Header) keyring(text seal.Secret) (*seal.Keyring, error) {
 // CheckPassphrase returns an error if a passphrase is too short for a new backup.
 func CheckPassphrase(text seal.Secret) error {
 	if n := utf8.RuneCount(text); n < minPassphrase {
-		return fmt.Errorf("the passphrase has %d characters; want at least %d", n, minPassphrase)
+		return fmt.Errorf("the passphrase is too short: it has %d characters, and must have at least %d", n, minPassphrase)
 	}
 	return nil
 }
@@ -132,7 +132,7 @@ func NewReader(r io.Reader, key seal.Secret) (io.Reader, error) {
 	_, _ = file.Discard(len(h.line())) // of what was peeked
 	plain, err := ring.NewReader(h.line(), file)
 	if errors.Is(err, seal.ErrNoKey) {
-		return nil, fmt.Errorf("wrong %s: the backup opens with the one that it was made with", h.Kind.Name())
+		return nil, fmt.Errorf("wrong %s: specify the one that was in use when the backup was created", h.Kind.Name())
 	}
 	return plain, err
 }

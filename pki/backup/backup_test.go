@@ -56,8 +56,8 @@ func TestReader_SaysWhatIsWrong(t *testing.T) {
 	file := string(write(t, backup.UnlockKey, key))
 	for _, c := range []struct{ file, key, want string }{
 		{file, unlockKey(), "wrong unlock key"},
-		{file, "a passphrase", "sealed with the swarm's unlock key"},
-		{"", key, "not made by skep backup"},
+		{file, "a passphrase", "encrypted with the swarm's unlock key"},
+		{"", key, "not created by 'skep backup'"},
 		{strings.Replace(file, " 1 ", " 2 ", 1), key, `format "2"`},
 		{strings.ReplaceAll(file, "\n", "\r\n"), key, "damaged"},
 		{file + "\n", key, "damaged"},

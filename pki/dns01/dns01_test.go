@@ -152,7 +152,7 @@ func TestNew_RefusesByName(t *testing.T) {
 		{RFC2136, "[::1]:5353", "# hmac-sha256:k:c2VzYW1l\nkey:\n  - id: k\n    algorithm: hmac-sha256\n    secret: c2VzYW1l\n", ""},
 		{RFC2136, "::1", "k:c2VzYW1l\n", ""},
 		{RFC2136, "127.0.0.1", "hmac-md5:k:c2VzYW1l", "credentials: the key's algorithm"},
-		{RFC2136, "127.0.0.1", "c2VzYW1l", "credentials: want a key"},
+		{RFC2136, "127.0.0.1", "c2VzYW1l", "credentials: expected a TSIG key"},
 		{RFC2136, "", "k:c2VzYW1l", "server: "},
 		{RFC2136, "dns://localhost", "k:c2VzYW1l", "server: "},
 		{Hetzner, "http://api.test", "c2VzYW1l", "server: "},

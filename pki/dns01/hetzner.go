@@ -96,7 +96,7 @@ func (h *hetznerZone) act(ctx context.Context, path string, body []byte) error {
 		case reply.Action.Status == "success":
 			return nil
 		case reply.Action.Status == "error":
-			return fmt.Errorf("the change of the zone has failed: %s", reply.Action.Error.Message)
+			return fmt.Errorf("the DNS zone update failed: %s", reply.Action.Error.Message)
 		}
 		if err = pause(ctx, time.Duration(try+1)*200*time.Millisecond); err != nil {
 			return err
@@ -107,7 +107,7 @@ func (h *hetznerZone) act(ctx context.Context, path string, body []byte) error {
 			reply, err = h.request(ctx, http.MethodGet, "/actions/"+strconv.FormatInt(reply.Action.ID, 10), nil)
 		}
 	}
-	return fmt.Errorf("the change of the zone %s has not finished in time", h.zone)
+	return fmt.Errorf("the update of the DNS zone %s did not finish in time", h.zone)
 }
 
 func (h *hetznerZone) request(ctx context.Context, method, path string, body []byte) (reply hetznerReply, err error) {

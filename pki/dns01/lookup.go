@@ -78,7 +78,7 @@ func (r Resolver) lookUp(ctx context.Context, name string, kind uint16) ([]dns.R
 			return reply.Answer, nil
 		}
 	}
-	return nil, fmt.Errorf("DNS does not answer for %s: check the domain's name servers, and those of the managers", name)
+	return nil, fmt.Errorf("no DNS response for %s: check the domain's name servers, and the DNS resolvers that the managers use", name)
 }
 
 // ask sends one query to a server. It returns nil unless the server gives an answer, which may be that there is no such
@@ -153,11 +153,11 @@ func (r Resolver) Await(ctx context.Context, name, value, given string) error {
 	if len(servers) == 0 {
 		servers = r.nameServers(ctx, name)
 	}
-	const advice = "name others with the option --name-servers of skep http dns add"
+	const advice = "specify other name servers with 'skep http dns add --name-servers'"
 	if len(servers) == 0 {
 		return fmt.Errorf("DNS has no name servers for %s: check the zone's NS records, or %s", name, advice)
 	}
-	cause := errors.New("the name servers of " + name + " were not asked in time")
+	cause := errors.New("the name servers of " + name + " could not be queried in time")
 	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 3*time.Second) {
 		have, lack := survey(ctx, servers, name, value)
 		deadline, limited := ctx.Deadline()
@@ -165,10 +165,10 @@ func (r Resolver) Await(ctx context.Context, name, value, given string) error {
 		case ctx.Err() != nil || limited && !time.Now().Before(deadline): // the survey was cut short
 			return cause
 		case len(lack) > 0:
-			cause = fmt.Errorf("the TXT record %s is set, but has not reached the name server %s: check that it follows the zone's changes, or %s",
+			cause = fmt.Errorf("the TXT record %s is set, but has not reached the name server %s: check that this server receives the zone's updates, or %s",
 				name, strings.Join(lack, ", "), advice)
 		case len(have) == 0:
-			cause = fmt.Errorf("no name server of %s answers (%s): let the managers reach them, or %s", name, strings.Join(servers, ", "), advice)
+			cause = fmt.Errorf("no name server of %s responds (%s): make them reachable from the managers, or %s", name, strings.Join(servers, ", "), advice)
 		default:
 			return nil
 		}

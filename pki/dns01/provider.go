@@ -56,7 +56,7 @@ func New(kind, zone, server, credentials string) (Provider, error) {
 	}
 	token := strings.TrimSpace(credentials)
 	if token == "" || strings.ContainsFunc(token, func(c rune) bool { return c <= ' ' || c > '~' || c == '"' }) {
-		return nil, errors.New("credentials: want a file with nothing but the API token")
+		return nil, errors.New("credentials: expected a file that contains only the API token")
 	}
 	if err := checkURL(server); err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func checkURL(text string) error {
 			return nil
 		}
 	}
-	return errors.New("server: want the https URL of the provider's API, without a password; leave it out for the usual one")
+	return errors.New("server: expected the https URL of the provider's API, without a password; omit it to use the default")
 }
 
 // ServerAddress returns HOST:PORT for a name server that is given with or without a port.

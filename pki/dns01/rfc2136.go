@@ -27,7 +27,7 @@ type tsigKey struct{ name, algorithm, secret string }
 
 func newUpdater(zone, server, credentials string) (Provider, error) {
 	if server == "" {
-		return nil, errors.New("server: give the zone's primary name server, which takes the updates")
+		return nil, errors.New("server: specify the zone's primary name server, which accepts the updates")
 	}
 	address, err := ServerAddress(server)
 	if err != nil {
@@ -61,7 +61,7 @@ func parseKey(text string) (tsigKey, error) {
 	}
 	_, isName := dns.IsDomainName(key.name)
 	if secret, err := base64.StdEncoding.DecodeString(key.secret); err != nil || len(secret) == 0 || !isName {
-		return tsigKey{}, errors.New("want a key as tsig-keygen or keymgr -t prints it, or a line ALGORITHM:NAME:SECRET")
+		return tsigKey{}, errors.New("expected a TSIG key as printed by 'tsig-keygen' or 'keymgr -t', or a line ALGORITHM:NAME:SECRET")
 	}
 	key.name = dns.CanonicalName(key.name)
 	key.algorithm = dns.CanonicalName(key.algorithm)
@@ -90,7 +90,7 @@ func (u *updater) send(ctx context.Context, name, value string, change func(*dns
 	reply, _, err := client.ExchangeContext(ctx, m, u.server)
 	// A server does not sign its refusal of a key, so err may be set too. The reply says more, and comes first.
 	if reply != nil && reply.Rcode != dns.RcodeSuccess {
-		return fmt.Errorf("%s answers %s: %s", u.server, dns.RcodeToString[reply.Rcode], u.advice(reply))
+		return fmt.Errorf("%s responded with %s: %s", u.server, dns.RcodeToString[reply.Rcode], u.advice(reply))
 	}
 	return err
 }
@@ -100,7 +100,7 @@ func (u *updater) advice(reply *dns.Msg) string {
 	case tsig != nil && tsig.Error == dns.RcodeBadTime:
 		return "its clock and the manager's differ by more than five minutes"
 	case tsig != nil && tsig.Error == dns.RcodeBadSig:
-		return "it has another secret for the key"
+		return "the server has a different secret for this key"
 	}
 	return "check that it is the primary server of the zone " + u.zone + ", knows the key, and lets it change TXT records"
 }

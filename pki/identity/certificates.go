@@ -23,7 +23,7 @@ func (s State) TLS() (tls.Certificate, []*x509.Certificate, error) {
 	}
 	roots, err := pki.ParseChain(s.Roots)
 	if err != nil {
-		return tls.Certificate{}, nil, fmt.Errorf("read roots: %w", err)
+		return tls.Certificate{}, nil, fmt.Errorf("read root CA certificates: %w", err)
 	}
 	return cert, roots, nil
 }

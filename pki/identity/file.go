@@ -85,7 +85,7 @@ func (f folder) setAside(name string) error {
 		to = fmt.Sprintf("%s.damaged-%d", name, n)
 	}
 	if err := f.root.Rename(name, to); err != nil {
-		return fmt.Errorf("set %s aside: %w", f.path(name), err)
+		return fmt.Errorf("rename the damaged file %s: %w", f.path(name), err)
 	}
 	return f.dir.Sync()
 }

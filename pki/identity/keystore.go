@@ -103,7 +103,7 @@ func (k *Keystore) fill() error {
 		}
 		// The key in the file is from before the lock, or from an unlocking that
 		// was interrupted.
-		reason = fmt.Errorf("%s does not open %s", k.path(kekName), k.path(keystoreName))
+		reason = fmt.Errorf("the key in %s does not decrypt %s", k.path(kekName), k.path(keystoreName))
 	}
 	if _, err := k.root.Stat(lockedName); err == nil {
 		return ErrLocked
@@ -190,7 +190,7 @@ func (k *Keystore) load(sealed []byte) error {
 	var s State
 	err = decrypt(ring, "keystore", sealed, &s)
 	if err == nil && len(s.DEKs) == 0 {
-		err = errors.New("no keys in it")
+		err = errors.New("the file contains no keys")
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", k.path(keystoreName), err)
@@ -264,7 +264,7 @@ func (k *Keystore) RetireDEKs() error {
 // can tell later whether the swarm has a newer key.
 func (k *Keystore) Lock(key seal.Secret, version uint64) error {
 	if len(key) != seal.KeySize {
-		return fmt.Errorf("lock keystore: a key of %d bytes", len(key))
+		return fmt.Errorf("lock keystore: invalid key length of %d bytes", len(key))
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()

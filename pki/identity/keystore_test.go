@@ -290,7 +290,7 @@ func TestKeystore_OfAnotherFormatIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = identity.Open(dir)
-		if !errors.Is(err, identity.ErrFormat) || !strings.Contains(err.Error(), "it has format 2, and this program reads format 1") {
+		if !errors.Is(err, identity.ErrFormat) || !strings.Contains(err.Error(), "it has format 2, but this version reads format 1") {
 			t.Errorf("got %v", err)
 		}
 	}

@@ -71,7 +71,7 @@ func (f *PreUnlockIdentity) open() error {
 		return fmt.Errorf("%s: %w", f.path(preUnlockKeyName), err)
 	}
 	if !fresh && (len(key) != seal.KeySize || bytes.Count(key, []byte{0}) == len(key)) {
-		f.lose(preUnlockKeyName, fmt.Errorf("it has %d bytes and not %d, or only zeros", len(key), seal.KeySize))
+		f.lose(preUnlockKeyName, fmt.Errorf("it has %d bytes instead of %d, or contains only zeros", len(key), seal.KeySize))
 		if err = f.setAside(preUnlockKeyName); err != nil {
 			return err
 		}
@@ -120,7 +120,7 @@ func (f *PreUnlockIdentity) MachineKey() *ecdsa.PrivateKey { return f.machineKey
 
 func (f *PreUnlockIdentity) lose(name string, why error) {
 	if f.lost == "" {
-		f.lost = fmt.Sprintf("%s was damaged (%v): the admin API has a new certificate on tcp", f.path(name), why)
+		f.lost = fmt.Sprintf("%s was damaged (%v): the admin API now has a new TLS certificate", f.path(name), why)
 	}
 }
 

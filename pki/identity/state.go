@@ -132,7 +132,7 @@ func decrypt(ring *seal.Keyring, domain string, sealed []byte, v any) error {
 		return err
 	}
 	if e.Format != format {
-		return fmt.Errorf("%w: it has format %d, and this program reads format %d", ErrFormat, e.Format, format)
+		return fmt.Errorf("%w: it has format %d, but this version reads format %d", ErrFormat, e.Format, format)
 	}
 	return mode.Unmarshal(e.Content, v)
 }

@@ -45,7 +45,7 @@ func NewKeyring(active Secret, older ...Secret) (*Keyring, error) {
 	var keys []key
 	for _, s := range append([]Secret{active}, older...) {
 		if len(s) != KeySize {
-			return nil, fmt.Errorf("make keyring: a key of %d bytes", len(s))
+			return nil, fmt.Errorf("create keyring: invalid key length of %d bytes", len(s))
 		}
 		keys = append(keys, makeKey(s))
 	}

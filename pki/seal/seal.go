@@ -25,10 +25,10 @@ const KeySize = 32
 
 // ErrDamaged is returned for data that was not sealed for this domain with one of
 // the keys.
-var ErrDamaged = errors.New("sealed data is damaged, or sealed for another place")
+var ErrDamaged = errors.New("encrypted data is damaged, or belongs to another file")
 
 // ErrNoKey is returned if the key of sealed data is not in the keyring.
-var ErrNoKey = errors.New("sealed with an unknown key")
+var ErrNoKey = errors.New("encrypted with an unknown key")
 
 // Secret holds bytes that fmt and slog do not print.
 type Secret []byte

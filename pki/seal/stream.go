@@ -102,7 +102,7 @@ func (w *Writer) Close() error {
 func (w *Writer) flush(last bool) {
 	sealed := w.aead.Seal(w.buf[:0], w.nonce(last), w.buf, nil)
 	if _, err := w.to.Write(sealed); err != nil {
-		w.err = fmt.Errorf("write sealed chunk: %w", err)
+		w.err = fmt.Errorf("write encrypted chunk: %w", err)
 	}
 	w.buf = w.buf[:0]
 }
@@ -147,7 +147,7 @@ func (r *reader) next() {
 	first := r.chunk == 0
 	n, err := io.ReadFull(r.from, r.sealed)
 	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
-		r.err = fmt.Errorf("read sealed chunk: %w", short(err))
+		r.err = fmt.Errorf("read encrypted chunk: %w", short(err))
 		return
 	}
 	last := err != nil
@@ -155,7 +155,7 @@ func (r *reader) next() {
 		_, err = r.from.Peek(1)
 		last = errors.Is(err, io.EOF)
 		if err != nil && !last {
-			r.err = fmt.Errorf("read sealed chunk: %w", err)
+			r.err = fmt.Errorf("read encrypted chunk: %w", err)
 			return
 		}
 	}

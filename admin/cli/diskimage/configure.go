@@ -78,15 +78,15 @@ func ConfigureFile(f *os.File, files []File, check func(names []string) error) e
 func readConfig(disk io.ReaderAt, size int64) (start int64, data []byte, err error) {
 	table, err := gpt.Read(disk, size, 512)
 	if err != nil {
-		return 0, nil, fmt.Errorf("not an image of the OS: %w", err)
+		return 0, nil, fmt.Errorf("not a Skep OS image: %w", err)
 	}
 	p := table.Find(ConfigName)
 	if p == nil {
-		return 0, nil, fmt.Errorf("not an image of the OS: it has no partition %s", ConfigName)
+		return 0, nil, fmt.Errorf("not a Skep OS image: it has no partition %s", ConfigName)
 	}
 	start, length := table.Extent(*p)
 	if length > maxVolume {
-		return 0, nil, fmt.Errorf("partition %s has %d MiB; want at most %d", ConfigName, length>>20, maxVolume>>20)
+		return 0, nil, fmt.Errorf("partition %s is too large: it has %d MiB, and the limit is %d MiB", ConfigName, length>>20, maxVolume>>20)
 	}
 	data = make([]byte, length)
 	if n, err := disk.ReadAt(data, start); n < len(data) {
@@ -115,7 +115,7 @@ func checkName(name string) error {
 	if name == "" || len(name) > 100 || strings.Trim(name, ". ") != name || strings.ContainsFunc(name, func(r rune) bool {
 		return r <= ' ' || r > '~' || strings.ContainsRune(`"*/:<>?\|`, r)
 	}) {
-		return fmt.Errorf("%q cannot be the name of a file on %s: want letters, digits, dots and dashes", name, ConfigName)
+		return fmt.Errorf("invalid name %q for a file on %s: use only letters, digits, dots and dashes", name, ConfigName)
 	}
 	return nil
 }

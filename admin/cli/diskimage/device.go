@@ -36,12 +36,12 @@ func (d *Device) Close() error {
 // CheckFits returns an error if a machine could not start a measured image from the disk.
 func (d *Device) CheckFits(image *Image) error {
 	if d.Size < image.Size {
-		return fmt.Errorf("%s has %d MiB, the image %d", d.Name(), d.Size>>20, image.Size>>20)
+		return fmt.Errorf("%s is too small: it has %d MiB, and the image needs %d MiB", d.Name(), d.Size>>20, image.Size>>20)
 	}
 	// A partition table counts in sectors. The ISO also starts without its table, as from a DVD.
 	if d.sector != sectorSize && !image.ISO {
-		return fmt.Errorf("%s has sectors of %d bytes, and the image needs %d: take another disk, or change the size "+
-			"with nvme format --lbaf if nvme id-ns -H lists one of %[3]d", d.Name(), d.sector, sectorSize)
+		return fmt.Errorf("%s has sectors of %d bytes, but the image needs %d: use another disk, or change the sector size "+
+			"with 'nvme format --lbaf' if 'nvme id-ns -H' lists a format with %[3]d bytes", d.Name(), d.sector, sectorSize)
 	}
 	return nil
 }

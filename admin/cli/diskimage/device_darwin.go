@@ -25,9 +25,9 @@ func OpenDevice(path string) (*Device, error) {
 	m := diskPath.FindStringSubmatch(path)
 	switch {
 	case m == nil:
-		return nil, fmt.Errorf("%s is not a disk; want /dev/diskN, as diskutil list shows it", path)
+		return nil, fmt.Errorf("%s is not a disk; specify /dev/diskN, as shown by 'diskutil list'", path)
 	case m[2] != "":
-		return nil, fmt.Errorf("%s is a partition; want the whole disk, /dev/%s", path, m[1])
+		return nil, fmt.Errorf("%s is a partition; specify the whole disk, /dev/%s", path, m[1])
 	}
 	disk := "/dev/" + m[1]
 	if err := checkUnmounted(disk); err != nil {

@@ -21,7 +21,7 @@ func OpenDevice(path string) (*Device, error) {
 	sys := filepath.Join("/sys/class/block", filepath.Base(disk))
 	if _, err = os.Stat(sys + "/partition"); err == nil {
 		whole, _ := filepath.EvalSymlinks(sys)
-		return nil, fmt.Errorf("%s is a partition; want the whole disk, /dev/%s", path, filepath.Base(filepath.Dir(whole)))
+		return nil, fmt.Errorf("%s is a partition; specify the whole disk, /dev/%s", path, filepath.Base(filepath.Dir(whole)))
 	}
 	// With O_EXCL the kernel refuses a disk if it or one of its partitions is
 	// mounted or part of another device.

@@ -29,7 +29,7 @@ var diskPath = regexp.MustCompile(`(?i)^\\\\\.\\PhysicalDrive([0-9]{1,4})$`)
 func OpenDevice(path string) (*Device, error) {
 	m := diskPath.FindStringSubmatch(path)
 	if m == nil {
-		return nil, fmt.Errorf(`%s is not a whole disk; want \\.\PhysicalDriveN, with the number that Get-Disk shows`, path)
+		return nil, fmt.Errorf("%s is not a whole disk; specify \\\\.\\PhysicalDriveN, with the number that Get-Disk shows", path)
 	}
 	number, _ := strconv.Atoi(m[1])
 	f, err := os.OpenFile(path, os.O_RDWR, 0)

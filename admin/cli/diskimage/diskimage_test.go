@@ -133,11 +133,11 @@ func TestConfigure_LeavesADiskAloneThatItCannotFinish(t *testing.T) {
 		file diskimage.File
 		want string
 	}{
-		{image, diskimage.File{Name: "big", Data: make([]byte, 17<<20)}, "big: no room for its 17408 KiB"},
-		{image, diskimage.File{Name: "../x"}, `"../x" cannot be the name of a file`},
-		{other, small, "not an image of the OS: it has no partition SWARM-CONFIG"},
+		{image, diskimage.File{Name: "big", Data: make([]byte, 17<<20)}, "big: not enough space: the file needs 17408 KiB"},
+		{image, diskimage.File{Name: "../x"}, `invalid name "../x" for a file`},
+		{other, small, "not a Skep OS image: it has no partition SWARM-CONFIG"},
 		{broken, small, "partition SWARM-CONFIG: not a FAT12 file system"},
-		{plain, small, "not an image of the OS"},
+		{plain, small, "not a Skep OS image"},
 	} {
 		before, err := os.ReadFile(tt.path)
 		if err != nil {

@@ -162,7 +162,7 @@ func (v *volume) put(f File, now time.Time) error {
 	all, used := v.entries()
 	if i := slices.IndexFunc(all, func(e entry) bool { return e.called(f.Name) }); i >= 0 {
 		if all[i].directory {
-			return fmt.Errorf("%s is a directory there", f.Name)
+			return fmt.Errorf("%s already exists as a directory", f.Name)
 		}
 		if err := v.remove(all[i]); err != nil {
 			return err
@@ -210,7 +210,7 @@ func (v *volume) store(data []byte) (first int, err error) {
 		}
 	}
 	if len(chain) < want {
-		return 0, fmt.Errorf("no room for its %d KiB; %d KiB are free", len(data)>>10, len(chain)*v.cluster>>10)
+		return 0, fmt.Errorf("not enough space: the file needs %d KiB, and %d KiB are free", len(data)>>10, len(chain)*v.cluster>>10)
 	}
 	next := endOfChain
 	for i, n := range slices.Backward(chain) {

@@ -31,13 +31,13 @@ func checkEnding(path string, iso bool) error {
 	foreign := slices.Contains([]string{".vhdx", ".vdi", ".ova", ".ovf", ".qcow", ".zst", ".gz", ".xz", ".bz2", ".zip", ".tar"}, end)
 	switch {
 	case iso && (foreign || virtualFormats()[end] != nil || end == ".img" || end == ".raw"):
-		return fmt.Errorf("%s: the ISO can be written to an .iso or a disk; for .img, .qcow2, .vhd or .vmdk take the .img.zst or the .qcow2", path)
+		return fmt.Errorf("%s: the ISO can be written only to an .iso file or a disk; for .img, .qcow2, .vhd or .vmdk, use the .img.zst or .qcow2 image as the source", path)
 	case !iso && end == ".iso":
-		return fmt.Errorf("%s: only the ISO can be written to an .iso; for this image want .img, .qcow2, .vhd, .vmdk or a disk", path)
+		return fmt.Errorf("%s: only the ISO can be written to an .iso file; write this image to .img, .qcow2, .vhd, .vmdk or a disk", path)
 	case foreign:
-		return fmt.Errorf("%s: cannot write %s; want .img (raw), .qcow2, .vhd, .vmdk or a disk", path, end)
+		return fmt.Errorf("%s: cannot write %s files; use .img (raw), .qcow2, .vhd, .vmdk or a disk", path, end)
 	case end == ".vmdk" && strings.ContainsAny(filepath.Base(path), "\"\r\n"):
-		return fmt.Errorf("%q: a VMDK contains its own name; want one without quotes and line breaks", path)
+		return fmt.Errorf("%q: the name of a VMDK file must not contain quotes or line breaks, because it is stored inside the file", path)
 	}
 	return nil
 }
@@ -49,7 +49,7 @@ func formatOf(path string, size int64) (format, int64, error) {
 	case begin == nil:
 		return newRaw, size, nil
 	case size > maxVirtual:
-		return nil, 0, fmt.Errorf("--size is too large for %s; want at most %d GiB", ending(path), maxVirtual>>30)
+		return nil, 0, fmt.Errorf("--size is too large for %s: the limit is %d GiB", ending(path), maxVirtual>>30)
 	}
 	return begin, roundUp(size, 1<<20), nil // Azure takes only whole MiB
 }

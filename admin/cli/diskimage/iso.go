@@ -49,10 +49,10 @@ func checkISO(iso io.ReaderAt) (int64, error) {
 	}
 	label := make([]byte, 32)
 	if _, err = iso.ReadAt(label, labelAt); err != nil || !bytes.HasPrefix(label, []byte("SWARM")) {
-		return 0, errors.New("not an image of the OS: it is another ISO")
+		return 0, errors.New("not a Skep OS image: it is a different ISO")
 	}
 	if n, _ := iso.ReadAt(make([]byte, 1), size-1); n == 0 {
-		return 0, errors.New("the ISO is cut off; download it again")
+		return 0, errors.New("the ISO is truncated; download it again")
 	}
 	return size, nil
 }

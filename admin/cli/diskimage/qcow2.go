@@ -17,7 +17,7 @@ const (
 
 const qcowMagic = 0x514649fb
 
-var errQcow = errors.New("this qcow2 is compressed or encrypted, or has snapshots or a backing file; want one as make image writes it")
+var errQcow = errors.New("this qcow2 file is compressed or encrypted, or has snapshots or a backing file; use an unmodified one from 'make image'")
 
 // qcowHeader is the header of version 3.
 type qcowHeader struct {
@@ -43,7 +43,7 @@ type qcow struct {
 // InFile returns the disk that a raw or qcow2 file holds, and its size.
 func InFile(f *os.File) (Disk, int64, error) {
 	if beginsWith(f, vmdkMagic) {
-		return nil, 0, errors.New("a VMDK can only be written; make a new one from the .img.zst with skep image write")
+		return nil, 0, errors.New("cannot read or modify an existing VMDK; create a new one from the .img.zst with 'skep image write'")
 	}
 	q := &qcow{file: f}
 	if err := binary.Read(io.NewSectionReader(f, 0, 512), binary.BigEndian, &q.qcowHeader); err != nil || q.Magic != qcowMagic {
@@ -136,7 +136,7 @@ func (q *qcow) allocate(entry int64) (cluster int64, err error) {
 		return 0, err
 	}
 	if entry == 0 || counts == 0 {
-		return 0, errors.New("the tables of this qcow2 have no room; use a new copy of the image")
+		return 0, errors.New("this qcow2 file has no space left in its cluster tables; use a fresh copy of the image")
 	}
 	cluster = n * clusterSize
 	if _, err = q.file.WriteAt(make([]byte, clusterSize), cluster); err != nil {

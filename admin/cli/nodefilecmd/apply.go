@@ -28,13 +28,13 @@ type changing struct {
 }
 
 func (c *changing) flags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&c.change.DryRun, "dry-run", false, "Show the difference and check it on the node, but change nothing")
-	cmd.Flags().BoolVar(&c.change.Force, "force", false, "Accept a file that drops most keys, or with which the next boot would lose the swarm or data")
-	cmd.Flags().DurationVar(&c.change.Trial, "trial", api.MaxTrial, "How long the node waits to be reached again before it takes the change back")
+	cmd.Flags().BoolVar(&c.change.DryRun, "dry-run", false, "Show the diff and validate it on the node, but change nothing")
+	cmd.Flags().BoolVar(&c.change.Force, "force", false, "Apply the file even if it removes most keys, or if the node would lose its swarm or data at the next boot")
+	cmd.Flags().DurationVar(&c.change.Trial, "trial", api.MaxTrial, "How long the node waits for confirmation before it rolls the change back")
 }
 
 func (c *changing) fileFlag(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&c.files, "file", nil, "Send a file that the node file names, such as "+config.FilesDir+"/NAME")
+	cmd.Flags().StringArrayVar(&c.files, "file", nil, "Upload a file that the node file refers to, such as "+config.FilesDir+"/NAME")
 }
 
 func applyCommand(docker command.Cli) *cobra.Command {
@@ -42,10 +42,10 @@ func applyCommand(docker command.Cli) *cobra.Command {
 	var patch bool
 	cmd := &cobra.Command{
 		Use:   "apply [OPTIONS] FILE|-",
-		Short: "Replace a node's file, or merge a patch into the files of all nodes",
-		Long: "Replace a node's file, or merge a patch into the files of all nodes.\n\n" +
-			"A patch has only the keys that change. A list in it replaces the whole list, and a key without a value is removed. " +
-			"With --all every node checks the patch first; then the nodes follow each other, and the first failure stops it.",
+		Short: "Replace a node's node file, or merge a patch into the node files of all nodes",
+		Long: "Replace a node's node file, or merge a patch into the node files of all nodes.\n\n" +
+			"A patch contains only the keys that change. A list in a patch replaces the whole list, and a key without a value is removed. " +
+			"With --all, every node validates the patch first. The nodes are then changed one at a time, stopping at the first failure.",
 		Args: dockercli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			text, err := readNodeFile(docker.In(), args[0])
@@ -62,8 +62,8 @@ func applyCommand(docker command.Cli) *cobra.Command {
 			return c.run(cmd.Context())
 		},
 	}
-	c.nodes.flags(cmd, "Merge FILE as a patch into the files of all nodes of the swarm")
-	cmd.Flags().BoolVar(&patch, "patch", false, "Merge FILE as a patch into the node's file")
+	c.nodes.flags(cmd, "Merge FILE as a patch into the node files of all nodes in the swarm")
+	cmd.Flags().BoolVar(&patch, "patch", false, "Merge FILE as a patch into the node file instead of replacing it")
 	c.flags(cmd)
 	c.fileFlag(cmd)
 	return cmd
@@ -110,21 +110,21 @@ func rollbackCommand(docker command.Cli) *cobra.Command {
 	c := &changing{docker: docker}
 	cmd := &cobra.Command{
 		Use:   "rollback [OPTIONS] [REVISION]",
-		Short: "Return to the file before the present one, or to one of the history",
+		Short: "Restore the previous node file, or a revision from the history",
 		Args:  dockercli.RequiresMaxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			number, err := strconv.Atoi(append(args, "0")[0])
 			switch {
 			case err != nil || number < 0:
-				return fmt.Errorf("revision %q; want a number of skep node-file history", args[0])
+				return fmt.Errorf("invalid revision %q: expected a number from 'skep node-file history'", args[0])
 			case number != 0 && c.nodes.all:
-				return errors.New("each node numbers its own revisions; want --node, or no number")
+				return errors.New("a revision number cannot be used with --all, because each node numbers its own revisions; specify --node, or omit the number")
 			}
 			c.change.Rollback = &number
 			return c.run(cmd.Context())
 		},
 	}
-	c.nodes.flags(cmd, "Take back the last change of every node of the swarm")
+	c.nodes.flags(cmd, "Roll back the last change on every node in the swarm")
 	c.flags(cmd)
 	return cmd
 }
@@ -135,7 +135,7 @@ func (c *changing) readFiles() error {
 	for _, path := range c.files {
 		content, err := readLimited(c.docker.In(), path, room)
 		if _, twice := c.change.Files[filepath.Base(path)]; twice {
-			err = errors.New("there is another file of that name")
+			err = errors.New("another --file has the same name")
 		}
 		if err != nil {
 			return fmt.Errorf("--file %s: %w", path, err)
@@ -162,7 +162,7 @@ func (c *changing) run(ctx context.Context) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%w\nNo node was changed. --node NAME --patch changes one node", err)
+		return fmt.Errorf("%w\nNo node was changed. To change a single node, use --node NAME --patch", err)
 	}
 	for _, n := range nodes {
 		_, _ = fmt.Fprintf(c.docker.Out(), "%s:\n", apiclient.Printable(n.name))
@@ -193,9 +193,9 @@ func (c *changing) changeNode(ctx context.Context, n node) error {
 	}
 	switch {
 	case c.change.DryRun:
-		printLines(out, "The node accepts this. Nothing was changed.")
+		printLines(out, "The change is valid on this node. Nothing was changed.")
 	case plan.Trial == nil:
-		printLines(out, "The node has this file already.")
+		printLines(out, "The node already has this node file.")
 	default:
 		return (&trial{docker: c.docker, node: n, plan: plan}).settle(ctx)
 	}

@@ -22,7 +22,7 @@ func editCommand(docker command.Cli) *cobra.Command {
 	c := &changing{docker: docker}
 	cmd := &cobra.Command{
 		Use:   "edit [OPTIONS]",
-		Short: "Change a node's file in your editor ($VISUAL or $EDITOR)",
+		Short: "Edit a node file in your editor ($VISUAL or $EDITOR)",
 		Args:  dockercli.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return c.edit(cmd.Context()) },
 	}
@@ -54,7 +54,7 @@ func (c *changing) edit(ctx context.Context) error {
 		err = c.run(ctx)
 	}
 	if err != nil && text != "" && text != file.Text {
-		return fmt.Errorf("%w\nYour version is in %s: correct it there, and send it with skep node-file apply", err, path)
+		return fmt.Errorf("%w\nYour edits are saved in %s: correct them there, and apply them with 'skep node-file apply'", err, path)
 	}
 	_ = os.Remove(path)
 	return err
@@ -79,7 +79,7 @@ func inEditor(ctx context.Context, text string) (path, edited string, err error)
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	if err = cmd.Run(); err != nil {
-		return f.Name(), "", fmt.Errorf("run the editor, which EDITOR names: %w", err)
+		return f.Name(), "", fmt.Errorf("run the editor (set by $VISUAL or $EDITOR): %w", err)
 	}
 	edited, err = readNodeFile(nil, f.Name())
 	return f.Name(), edited, err

@@ -23,9 +23,9 @@ const route = "/skep/node-file"
 func Command(docker command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "node-file",
-		Short: "Show and change the node file of a running node",
-		Long: "Show and change the node file of a running node.\n\n" +
-			"A change is on trial until this command has reached the node again. Otherwise the node takes it back by itself.",
+		Short: "Show and change the node file (configuration) of a running node",
+		Long: "Show and change the node file (configuration) of a running node.\n\n" +
+			"So that a mistake cannot lock you out, a change is on trial until this command has reconnected to the node and confirmed it. Without that confirmation, the node rolls the change back automatically.",
 		Args: dockercli.NoArgs,
 		RunE: command.ShowHelp(docker.Err()),
 	}
@@ -50,7 +50,7 @@ func getCommand(docker command.Cli) *cobra.Command {
 	var revision int
 	cmd := &cobra.Command{
 		Use:   "get [OPTIONS]",
-		Short: "Show a node's file, with placeholders for its secrets",
+		Short: "Show a node file, with placeholders for its secrets",
 		Args:  dockercli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return nodes.show(cmd.Context(), docker, func(n node) error {
@@ -68,9 +68,9 @@ func getCommand(docker command.Cli) *cobra.Command {
 			})
 		},
 	}
-	nodes.flags(cmd, "Show the files of all nodes of the swarm")
+	nodes.flags(cmd, "Show the node files of all nodes in the swarm")
 	cmd.Flags().BoolVar(&secrets, "secrets", false, "Show keys, tokens and passwords")
-	cmd.Flags().IntVar(&revision, "revision", 0, "Show an earlier file, by its number in the history")
+	cmd.Flags().IntVar(&revision, "revision", 0, "Show an older revision, by its number in the history")
 	return cmd
 }
 
@@ -78,7 +78,7 @@ func historyCommand(docker command.Cli) *cobra.Command {
 	var nodes selection
 	cmd := &cobra.Command{
 		Use:   "history [OPTIONS]",
-		Short: "List a node's earlier files",
+		Short: "List the revisions of a node file",
 		Args:  dockercli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return nodes.show(cmd.Context(), docker, func(n node) error {
@@ -97,7 +97,7 @@ func historyCommand(docker command.Cli) *cobra.Command {
 			})
 		},
 	}
-	nodes.flags(cmd, "List those of all nodes of the swarm")
+	nodes.flags(cmd, "List the revisions of all nodes in the swarm")
 	return cmd
 }
 
@@ -115,9 +115,9 @@ func printHistory(docker command.Cli, list []api.NodeFileRevision, trials api.No
 	}
 	switch {
 	case trials.Now != nil:
-		_, _ = fmt.Fprintf(w, "\nA change is on trial for %v more.\n", trials.Now.Left.Round(time.Second))
+		_, _ = fmt.Fprintf(w, "\nA change is on trial, and will be rolled back in %v unless it is confirmed.\n", trials.Now.Left.Round(time.Second))
 	case trials.Last.Reason != "":
-		_, _ = fmt.Fprintf(w, "\nThe last change was taken back: %s\n", apiclient.Printable(trials.Last.Reason))
+		_, _ = fmt.Fprintf(w, "\nThe last change was rolled back: %s\n", apiclient.Printable(trials.Last.Reason))
 	}
 	return w.Flush()
 }
@@ -126,13 +126,13 @@ func confirmCommand(docker command.Cli) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{
 		Use:   "confirm [OPTIONS]",
-		Short: "Keep a change that is on trial, if you now reach the node in another way",
+		Short: "Confirm a change that is on trial, for example after it changed the node's address",
 		Args:  dockercli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := apiclient.Post(cmd.Context(), docker.Client(), apiclient.Query(route+"/confirm", "node", node), nil, nil); err != nil {
 				return explained(err)
 			}
-			_, err := fmt.Fprintln(docker.Out(), "The change is kept.")
+			_, err := fmt.Fprintln(docker.Out(), "The change is confirmed.")
 			return err
 		},
 	}

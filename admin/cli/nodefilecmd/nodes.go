@@ -38,7 +38,7 @@ func (s *selection) flags(cmd *cobra.Command, all string) {
 func (s *selection) list(ctx context.Context, docker command.Cli) ([]node, error) {
 	switch {
 	case s.all && s.node != "":
-		return nil, errors.New("want --all or --node, not both")
+		return nil, errors.New("--all and --node cannot be used together")
 	case !s.all:
 		return []node{{ref: s.node, name: cmp.Or(s.node, "this node")}}, nil
 	}

@@ -70,13 +70,13 @@ func (t *trial) settle(ctx context.Context) error {
 			}
 		}
 		if time.Since(began) > t.plan.Trial.Left+returnTime {
-			return fmt.Errorf("the node has taken the change back by now, unless you have confirmed it in another way, but does not answer: %w", err)
+			return fmt.Errorf("the node is not responding; it has rolled the change back by now, unless you confirmed it from elsewhere: %w", err)
 		}
 		if time.Since(began) > askTimeout {
 			t.say(err)
 		}
 		if pace.Pause(ctx, backoff.Next()) != nil {
-			return errors.New("interrupted: the node takes the change back, unless skep node-file confirm reaches it")
+			return errors.New("interrupted: the node will roll the change back unless you run 'skep node-file confirm'")
 		}
 	}
 }
@@ -87,7 +87,7 @@ type notYet string //nolint:errname // it is no failure
 func (n notYet) Error() string { return string(n) }
 
 func (t *trial) say(err error) {
-	text := "the node does not answer yet"
+	text := "the node is not responding yet"
 	if why, ok := errors.AsType[notYet](err); ok {
 		text = string(why)
 	} else if refused, ok := errors.AsType[*apiclient.ServerError](err); ok && refused.Status == http.StatusForbidden {
@@ -95,7 +95,7 @@ func (t *trial) say(err error) {
 	}
 	if text != t.said {
 		t.said = text
-		printLines(t.docker.Err(), fmt.Sprintf("On trial for %v: %s", t.plan.Trial.Left, text))
+		printLines(t.docker.Err(), fmt.Sprintf("Waiting up to %v to confirm the change: %s", t.plan.Trial.Left, text))
 	}
 }
 
@@ -116,13 +116,13 @@ func (t *trial) ask(ctx context.Context, way client.APIClient, timeout time.Dura
 			return false, err
 		}
 	case state.Last.ID != id:
-		return true, errors.New("the node took the change back: it was restarted meanwhile")
+		return true, errors.New("the node rolled the change back: it was restarted before the change was confirmed")
 	case state.Last.Reason != "":
-		return true, fmt.Errorf("the node took the change back: %s", apiclient.Printable(state.Last.Reason))
+		return true, fmt.Errorf("the node rolled the change back: %s", apiclient.Printable(state.Last.Reason))
 	}
-	printLines(t.docker.Out(), "The change is kept.")
+	printLines(t.docker.Out(), "The change is confirmed.")
 	if way != t.ways[0] {
-		printLines(t.docker.Err(), fmt.Sprintf("The node is at %s now. To correct a context: skep credentials SWARM --host %[1]s", way.DaemonHost()))
+		printLines(t.docker.Err(), fmt.Sprintf("The node is now at %s. To update a context, run: skep credentials SWARM --host %[1]s", way.DaemonHost()))
 	}
 	return true, nil
 }

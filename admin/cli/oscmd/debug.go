@@ -24,7 +24,7 @@ func osDebugCommand(docker command.Cli) *cobra.Command {
 		Use:   "debug [OPTIONS] IMAGE [COMMAND] [ARG...]",
 		Short: "Open a shell on the machine, in a privileged container",
 		Long: "Open a shell on the machine, in a privileged container.\n\n" +
-			"The container has the machine's processes, network and devices, and its files in /host. It is removed at the end. " +
+			"The container shares the machine's processes, network and devices, and has the machine's files in /host. It is removed when the shell exits. " +
 			"Any image with a shell will do, such as alpine.",
 		Args: dockercli.RequiresMinArgs(1),
 
@@ -106,6 +106,6 @@ func osReportCommand(docker command.Cli) *cobra.Command {
 		},
 	}
 	apiclient.NodeFlag(cmd, &node)
-	cmd.Flags().StringVarP(&output, "output", "o", "", "The file to write, or - for the standard output (default skep-report-TIME.tar.gz)")
+	cmd.Flags().StringVarP(&output, "output", "o", "", "File to write, or - for standard output (default skep-report-TIME.tar.gz)")
 	return cmd
 }

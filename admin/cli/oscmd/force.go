@@ -4,7 +4,7 @@ import "github.com/spf13/cobra"
 
 // addForce adds the flag with which a user overrides the node's check of its next boot.
 func addForce(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().BoolP("force", "f", false, "Restart even if the node would not come back with its swarm and its data")
+	cmd.Flags().BoolP("force", "f", false, "Reboot even if the node would be unable to rejoin its swarm or access its data afterwards")
 	return cmd
 }
 

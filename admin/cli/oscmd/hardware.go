@@ -28,7 +28,7 @@ func listCommand[T any](docker command.Cli, name, short string, rows func(T) [][
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if format != "table" && format != "json" {
-				return fmt.Errorf("invalid format %q: want table or json", format)
+				return fmt.Errorf("invalid format %q: expected table or json", format)
 			}
 			var reply T
 			if err := apiclient.Get(cmd.Context(), docker.Client(), apiclient.Query("/skep/os/"+name, "node", node), &reply); err != nil {
@@ -47,7 +47,7 @@ func listCommand[T any](docker command.Cli, name, short string, rows func(T) [][
 
 func osDisksCommand(docker command.Cli) *cobra.Command {
 	cmd := listCommand(docker, "disks", "List a machine's disks and what is on them", diskRows)
-	forget := cmd.Flags().String("forget", "", "Stop waiting for the disk that was mounted on this directory; tasks then start without its data")
+	forget := cmd.Flags().String("forget", "", "Stop waiting for the missing disk that was mounted on this directory; tasks then start without its data")
 	list := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !cmd.Flags().Changed("forget") {
@@ -55,7 +55,7 @@ func osDisksCommand(docker command.Cli) *cobra.Command {
 		}
 		err := post(cmd, docker, apiclient.Query("/skep/os/disks/forget", "node", cmd.Flag("node").Value.String(), "mount", *forget))
 		if err == nil {
-			_, err = fmt.Fprintln(docker.Out(), "The node no longer waits for that disk. If it had volumes, the node's process restarts now; containers run on.")
+			_, err = fmt.Fprintln(docker.Out(), "The node no longer waits for that disk. If the disk held volumes, the node process restarts now; containers keep running.")
 		}
 		return err
 	}

@@ -23,11 +23,11 @@ func withLock(ctx context.Context, c client.APIClient, s RollingStep) RollingSte
 	switch {
 	case err != nil || ping.SwarmStatus == nil:
 	case ping.SwarmStatus.NodeState == swarm.LocalNodeStateLocked:
-		s.Reason = "it waits for its unlock key: run skep swarm unlock in another terminal, with the same context or host"
+		s.Reason = "the node is waiting for its unlock key: run 'skep swarm unlock' in another terminal, with the same context or host"
 	case s.Node.ID != "" && (s.Node.OS == nil || !s.Node.Ready):
 		if addr, ok := locksAtStart(ctx, c, s.Node.ID); ok {
-			s.Reason = "it does not answer yet, and waits for its unlock key once it has started: " +
-				"run skep swarm unlock on it, or with --context SWARM -H tcp://" + addr
+			s.Reason = "the node is not responding yet, and will need its unlock key once it has started: " +
+				"run 'skep swarm unlock' on the node, or from here with --context SWARM -H tcp://" + addr
 		}
 	}
 	return s

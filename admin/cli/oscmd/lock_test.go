@@ -36,7 +36,7 @@ func TestUpdate_SaysThatAManagerWaitsForItsKey(t *testing.T) {
 		server manager
 		want   string
 	}{
-		{manager{state: "locked"}, "it waits for its unlock key: run skep swarm unlock"},
+		{manager{state: "locked"}, "the node is waiting for its unlock key: run 'skep swarm unlock'"},
 		{manager{state: "active", autolock: true, role: "manager"}, "-H tcp://10.0.0.2:2376"},
 		{manager{state: "active", autolock: true, role: "worker"}, "unchanged"},
 		{manager{state: "active", role: "manager"}, "unchanged"},

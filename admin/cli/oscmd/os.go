@@ -28,17 +28,17 @@ import (
 func Command(docker command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "os",
-		Short: "Update, restart, inspect and install a machine",
+		Short: "Manage machines that run Skep's OS image",
 		Args:  dockercli.NoArgs,
 		RunE:  command.ShowHelp(docker.Err()),
 	}
 	cmd.AddCommand(
 		osStatusCommand(docker), osLogsCommand(docker), addForce(osUpdateCommand(docker)), addForce(osRollbackCommand(docker)),
-		addForce(osPowerCommand(docker, "reboot", "Restart a node; its tasks move to other nodes, or wait if they have a volume")),
-		osPowerCommand(docker, "poweroff", "Power a node off; its tasks move to other nodes, or wait if they have a volume"),
+		addForce(osPowerCommand(docker, "reboot", "Reboot a node; its tasks move to other nodes, or wait for it if they use a volume")),
+		osPowerCommand(docker, "poweroff", "Power off a node; its tasks move to other nodes, or wait for it if they use a volume"),
 		osInstallCommand(docker), osResetCommand(docker), osKeyCommand(docker), osSignCommand(docker),
 		osDisksCommand(docker),
-		listCommand(docker, "network", "Show a machine's network cards, addresses and routes", networkRows),
+		listCommand(docker, "network", "Show a machine's network interfaces, addresses and routes", networkRows),
 		osDebugCommand(docker), osReportCommand(docker), osUnlockCommand(docker), osRecoveryKeyCommand(docker),
 	)
 	return cmd
@@ -48,13 +48,13 @@ func osStatusCommand(docker command.Cli) *cobra.Command {
 	var node, format string
 	cmd := &cobra.Command{
 		Use:   "status [OPTIONS]",
-		Short: "Show which systems a node has, and which starts next",
+		Short: "Show the OS versions installed on a node, and which one boots next",
 		Args:  dockercli.NoArgs,
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if format != "table" && format != "json" {
-				return fmt.Errorf("invalid format %q: want table or json", format)
+				return fmt.Errorf("invalid format %q: expected table or json", format)
 			}
 			var s object.OS
 			if err := apiclient.Get(cmd.Context(), docker.Client(), apiclient.Query("/skep/os/status", "node", node), &s); err != nil {
@@ -104,7 +104,7 @@ func osLogsCommand(docker command.Cli) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{
 		Use:   "logs [OPTIONS] [" + strings.Join(osimage.LogKinds(), "|") + "]",
-		Short: "Show the log of a node or its kernel, or the records of their crashes",
+		Short: "Show the node log, the kernel log or crash reports",
 		Args:  dockercli.RequiresMaxArgs(1),
 
 		ValidArgs: osimage.LogKinds(),
@@ -126,7 +126,7 @@ func osLogsCommand(docker command.Cli) *cobra.Command {
 					return nil
 				}
 				if err != nil {
-					return fmt.Errorf("the node broke off: %w", err)
+					return fmt.Errorf("the node's response was interrupted: %w", err)
 				}
 			}
 		},
@@ -139,7 +139,7 @@ func osRollbackCommand(docker command.Cli) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{
 		Use:   "rollback [OPTIONS]",
-		Short: "Restart a node with the system that it had before",
+		Short: "Reboot a node into its previous OS version",
 		Args:  dockercli.NoArgs,
 
 		DisableFlagsInUseLine: true,
@@ -190,7 +190,7 @@ func osResetCommand(docker command.Cli) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "reset [OPTIONS]",
-		Short: "Restart this node without any of its data",
+		Short: "Erase all data on this node and reboot it",
 		Args:  dockercli.NoArgs,
 
 		DisableFlagsInUseLine: true,
@@ -202,7 +202,7 @@ func osResetCommand(docker command.Cli) *cobra.Command {
 				_, _ = fmt.Fprintln(docker.Err(), "The node file could not be read. If it has swarm.init or swarm.join, this machine creates or joins a swarm at its next boot.")
 			}
 			if !force {
-				return errors.New("this removes the node's containers, volumes, images and its part in its swarm for good; use --force to confirm")
+				return errors.New("this permanently deletes the node's containers, volumes, images and swarm membership; use --force to confirm")
 			}
 			return post(cmd, docker, "/skep/os/reset?force=1")
 		},
@@ -216,9 +216,9 @@ func osInstallCommand(docker command.Cli) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "install [OPTIONS] DISK IMAGE|URL",
-		Short: "Write a disk image to a disk of a node that runs from memory",
-		Long: "Write a disk image to a disk of a node that runs from memory (from the ISO, or by PXE), with the node's own " +
-			"node file and the files beside it.\n\nThe image is sent from here, or fetched by the node if it is a URL.",
+		Short: "Install the OS image on a disk of a node that runs from memory",
+		Long: "Install the OS image on a disk of a node that runs from memory (booted from the ISO or by PXE). The node's current " +
+			"node file and the files next to it are copied too.\n\nA local image is uploaded to the node; a URL is downloaded by the node.",
 		Args: dockercli.ExactArgs(2),
 
 		DisableFlagsInUseLine: true,
@@ -233,7 +233,7 @@ func osInstallCommand(docker command.Cli) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&sum, "sha256", "", "What the image's SHA-256 must be")
+	cmd.Flags().StringVar(&sum, "sha256", "", "Expected SHA-256 checksum of the image")
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Overwrite a disk that is not empty")
 	return cmd
 }
@@ -281,7 +281,7 @@ func transfer(cmd *cobra.Command, docker command.Cli, source string, path func(u
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return fmt.Errorf("the node broke off: %w", err)
+			return fmt.Errorf("the node's response was interrupted: %w", err)
 		case m.ErrorText != "":
 			lines := strings.Split(m.ErrorText, "\n")
 			for i, line := range lines {

@@ -58,10 +58,10 @@ func NextRollingStep(nodes []RollingNode, digest string) RollingStep {
 	}
 	for _, n := range nodes {
 		if !n.Ready {
-			return RollingStep{RollingStop, n, "it is not ready: bring it back, or remove it from the swarm", true}
+			return RollingStep{RollingStop, n, "the node is not ready: bring it back, or remove it from the swarm", true}
 		}
 		if n.OS == nil && !n.Foreign {
-			return RollingStep{RollingStop, n, cmp.Or(n.Problem, "it does not answer"), true}
+			return RollingStep{RollingStop, n, cmp.Or(n.Problem, "the node is not responding"), true}
 		}
 	}
 	for _, n := range nodes {
@@ -80,17 +80,17 @@ func progress(n RollingNode, digest string) (RollingStep, bool) {
 	case n.Foreign:
 		return RollingStep{}, false
 	case n.Begun && s != nil && s.Failed != nil && s.Failed.Digest == digest:
-		return RollingStep{Action: RollingStop, Node: n, Reason: "it went back to the system before: " + s.Failed.Reason}, true
+		return RollingStep{Action: RollingStop, Node: n, Reason: "the node rolled back to the previous OS version: " + s.Failed.Reason}, true
 	case n.Begun && (s == nil || !n.Ready):
-		return wait(n, "it does not answer yet")
+		return wait(n, "the node is not responding yet")
 	case s == nil:
 		return RollingStep{}, false
 	case n.Begun && s.Running.Digest != digest:
-		return wait(n, "it is about to restart")
+		return wait(n, "the node is about to reboot")
 	case s.Running.Digest == digest && s.Trial:
-		return wait(n, "it runs the update, and keeps it after a minute in good health")
+		return wait(n, "the node runs the update, which becomes permanent once the node has been healthy for a minute")
 	case n.Maintenance && (n.Begun || s.Running.Digest == digest || s.Staged):
-		return wait(n, "it does not have its tasks again yet")
+		return wait(n, "the node is not running its tasks again yet")
 	}
 	return RollingStep{}, false
 }

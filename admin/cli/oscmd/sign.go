@@ -21,9 +21,9 @@ func osKeyCommand(docker command.Cli) *cobra.Command {
 	var passwordFile string
 	cmd := &cobra.Command{
 		Use:   "key [OPTIONS] FILE",
-		Short: "Make a key to sign updates with",
-		Long: "Make a key to sign updates with, in minisign's format: FILE is to be kept secret, FILE.pub is for the nodes, " +
-			"as os.update_key of their node files.",
+		Short: "Generate a key pair for signing OS updates",
+		Long: "Generate a key pair for signing OS updates, in minisign format. Keep FILE secret. FILE.pub is the public key: " +
+			"set it as os.update_key in the node file of each node.",
 		Args:        dockercli.ExactArgs(1),
 		Annotations: map[string]string{apiclient.Local: ""},
 
@@ -79,10 +79,10 @@ func osSignCommand(docker command.Cli) *cobra.Command {
 	var o signOptions
 	cmd := &cobra.Command{
 		Use:   "sign [OPTIONS] VMLINUZ [MICROCODE] INITRD",
-		Short: "Make a signed update of a kernel and an initramfs",
-		Long: "Make a signed update of a kernel, microcode and an initramfs, as make image has them in bin. " +
-			"With --file and no arguments, sign any file for minisign -V.\n\n" +
-			"The key is one of skep os key or of minisign -G.",
+		Short: "Create a signed OS update from a kernel and an initramfs",
+		Long: "Create a signed OS update from the kernel, microcode and initramfs that 'make image' writes to bin/. " +
+			"With --file and no arguments, sign any file so that 'minisign -V' can verify it.\n\n" +
+			"Create the key with 'skep os key' or 'minisign -G'.",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if o.file != "" {
 				return dockercli.NoArgs(cmd, args)
@@ -94,17 +94,17 @@ func osSignCommand(docker command.Cli) *cobra.Command {
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.file != "" && (cmd.Flags().Changed("version") || cmd.Flags().Changed("arch")) {
-				return errors.New("--version and --arch are for updates: leave them out with --file")
+				return errors.New("--version and --arch apply only to updates, and cannot be used with --file")
 			}
 			return o.run(docker, args)
 		},
 	}
-	cmd.Flags().StringVar(&o.key, "key", "", "The file of the secret key")
-	cmd.Flags().StringVar(&o.passwordFile, "password-file", "", "The file of its password, if it has one")
-	cmd.Flags().StringVar(&o.source.Version, "version", "", "The version of the update")
-	cmd.Flags().StringVar(&o.source.Architecture, "arch", runtime.GOARCH, "The architecture of the machines that it is for")
-	cmd.Flags().StringVar(&o.file, "file", "", "Sign this file instead of making an update")
-	cmd.Flags().StringVarP(&o.output, "output", "o", "", "The file to write (default skep-VERSION-ARCH.update, or FILE.minisig)")
+	cmd.Flags().StringVar(&o.key, "key", "", "File that contains the secret key")
+	cmd.Flags().StringVar(&o.passwordFile, "password-file", "", "File that contains the secret key's password, if it has one")
+	cmd.Flags().StringVar(&o.source.Version, "version", "", "Version of the update")
+	cmd.Flags().StringVar(&o.source.Architecture, "arch", runtime.GOARCH, "CPU architecture that the update is for")
+	cmd.Flags().StringVar(&o.file, "file", "", "Sign this file instead of creating an update")
+	cmd.Flags().StringVarP(&o.output, "output", "o", "", "File to write (default skep-VERSION-ARCH.update, or FILE.minisig)")
 	return cmd
 }
 
@@ -165,7 +165,7 @@ func passwordFor(docker command.Cli, key, file string) (string, error) {
 		return strings.TrimSpace(text), err
 	}
 	if !docker.In().IsTerminal() {
-		return "", errors.New("the key has a password: name its file by --password-file")
+		return "", errors.New("the key is protected by a password: specify --password-file")
 	}
 	return apiclient.PromptSecret(docker, "Password: ")
 }

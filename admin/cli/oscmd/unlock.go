@@ -18,9 +18,9 @@ import (
 func osUnlockCommand(docker command.Cli) *cobra.Command {
 	return &cobra.Command{
 		Use:   "unlock",
-		Short: "Give a machine the key of its encrypted data partition",
-		Long: "Give a machine the key of its encrypted data partition, or its recovery key.\n\n" +
-			"The key is read from the terminal or the standard input. The first key that a new machine gets becomes that of its partition.",
+		Short: "Unlock a machine's encrypted data partition",
+		Long: "Unlock a machine's encrypted data partition with its key or its recovery key.\n\n" +
+			"The key is read from the terminal or standard input. On a new machine, the first key that you enter becomes the key of the partition.",
 		Args: dockercli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			const route = "/skep/os/unlock"
@@ -29,14 +29,14 @@ func osUnlockCommand(docker command.Cli) *cobra.Command {
 				return err
 			}
 			if !lock.Locked {
-				return errors.New("this machine does not wait for the key of its data partition; a swarm's key goes to skep swarm unlock")
+				return errors.New("the data partition of this machine is not locked; to unlock a swarm, run 'skep swarm unlock'")
 			}
 			key, err := readKey(docker, lock.New)
 			if err == nil {
 				err = apiclient.Post(cmd.Context(), docker.Client(), route, api.DiskKey{Key: key}, nil)
 			}
 			if err == nil {
-				_, err = fmt.Fprintln(docker.Out(), "The data partition is open, and the node starts.")
+				_, err = fmt.Fprintln(docker.Out(), "The data partition is unlocked, and the node is starting.")
 			}
 			return err
 		},
@@ -52,12 +52,12 @@ func readKey(docker command.Cli, isNew bool) (string, error) {
 	if !isNew {
 		return apiclient.PromptSecret(docker, "Key: ")
 	}
-	key, err := apiclient.PromptSecret(docker, "New key; without it the data is lost: ")
+	key, err := apiclient.PromptSecret(docker, "New key (if you lose it, the data is lost): ")
 	if err != nil {
 		return "", err
 	}
 	if again, err := apiclient.PromptSecret(docker, "Again: "); err != nil || again != key {
-		return "", errors.Join(errors.New("the keys differ"), err)
+		return "", errors.Join(errors.New("the keys do not match"), err)
 	}
 	return key, nil
 }
@@ -66,7 +66,7 @@ func osRecoveryKeyCommand(docker command.Cli) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{
 		Use:   "recovery-key [OPTIONS]",
-		Short: "Show the key that opens a machine's data partition without its TPM",
+		Short: "Show the recovery key, which unlocks a machine's data partition without its TPM",
 		Args:  dockercli.NoArgs,
 
 		DisableFlagsInUseLine: true,

@@ -46,16 +46,16 @@ func osUpdateCommand(docker command.Cli) *cobra.Command {
 		Use:   "update [OPTIONS] FILE|URL",
 		Short: "Update the OS image of a node, or of all nodes of the swarm",
 		Long: "Update the OS image of a node, or of all nodes of the swarm.\n\n" +
-			"The node checks the update's signature, has its tasks go elsewhere and restarts. If the new system is not " +
-			"healthy within three starts, the node goes back to the old one by itself.\n\n" +
-			"With --all the nodes follow each other: workers, managers, and last the one that leads. The first failure stops " +
-			"it. It can be interrupted at any time; the same command goes on where it was. At the end, the services are rebalanced.",
+			"The node verifies the update's signature, drains its tasks and reboots. If the new version does not become " +
+			"healthy within three boots, the node rolls back to the old one automatically.\n\n" +
+			"With --all, the nodes are updated one at a time: workers, then managers, and the leader last. The update stops at the first " +
+			"failure. You can interrupt it at any time; run the same command again to continue. At the end, the services are rebalanced.",
 		Args: dockercli.ExactArgs(1),
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all && (u.node != "" || detach) {
-				return errors.New("--all goes with neither --node nor --detach")
+				return errors.New("--all cannot be used with --node or --detach")
 			}
 			var err error
 			if u.key, err = keyText(u.key); err != nil {
@@ -80,9 +80,9 @@ func osUpdateCommand(docker command.Cli) *cobra.Command {
 	}
 	apiclient.NodeFlag(cmd, &u.node)
 	cmd.Flags().BoolVar(&all, "all", false, "Update all nodes of the swarm, one after another")
-	cmd.Flags().BoolVar(&stay, "no-rebalance", false, "With --all, leave the tasks where they are after the last node")
+	cmd.Flags().BoolVar(&stay, "no-rebalance", false, "With --all, do not rebalance the services after the last node")
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "Do not wait until the node is back")
-	cmd.Flags().StringVar(&u.key, "key", "", "A public key of minisign to trust this time, or its file")
+	cmd.Flags().StringVar(&u.key, "key", "", "Additional minisign public key (or key file) to trust for this update")
 	return cmd
 }
 
@@ -110,7 +110,7 @@ func open(ctx context.Context, source string) (io.ReadCloser, error) {
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return nil, fmt.Errorf("look at the update (--detach leaves that to the node): %w", err)
+		return nil, fmt.Errorf("download the update to inspect it (with --detach, only the node downloads it): %w", err)
 	}
 	if resp.StatusCode != http.StatusOK {
 		_ = resp.Body.Close()
@@ -145,7 +145,7 @@ func (u *updating) run(cmd *cobra.Command) error {
 		if err != nil && len(u.begun) == 0 {
 			return err
 		}
-		next := RollingStep{Action: RollingWait, Node: RollingNode{Name: "this manager"}, Reason: "it does not answer yet"}
+		next := RollingStep{Action: RollingWait, Node: RollingNode{Name: "this manager"}, Reason: "the node is not responding yet"}
 		if err == nil {
 			next = NextRollingStep(nodes, u.digest())
 		}
@@ -198,7 +198,7 @@ func (u *updating) done(nodes []RollingNode) {
 	byName := func(x, y RollingNode) int { return cmp.Compare(x.Name, y.Name) }
 	for _, n := range slices.SortedFunc(slices.Values(nodes), byName) {
 		if n.Foreign {
-			u.say("%s: has another operating system, which its own packages update", n.Name)
+			u.say("%s: skipped, because it does not run Skep's OS image; update it with its package manager", n.Name)
 			continue
 		}
 		u.say("%s: runs %s", n.Name, u.manifest.Version)
@@ -208,7 +208,7 @@ func (u *updating) done(nodes []RollingNode) {
 // rebalance gives tasks to the node that was drained last. If that fails, the update has still succeeded.
 func (u *updating) rebalance(ctx context.Context) {
 	if err := servicecmd.RebalanceAll(ctx, u.docker); err != nil {
-		_, _ = fmt.Fprintf(u.docker.Err(), "All nodes are updated, but not all services are rebalanced. Run skep service rebalance later.\n%v\n", err)
+		_, _ = fmt.Fprintf(u.docker.Err(), "All nodes are updated, but not all services are rebalanced. Run 'skep service rebalance' later.\n%v\n", err)
 	}
 }
 
@@ -284,6 +284,6 @@ func (u *updating) status(ctx context.Context, n *RollingNode) {
 		n.Foreign = r.Status == http.StatusNotImplemented && u.node == "" && n.ID != ""
 	}
 	if errors.Is(err, apiclient.ErrNoRoute) {
-		n.Problem = "its version of Skep does not know of updates"
+		n.Problem = "the node's version of Skep does not support OS updates"
 	}
 }

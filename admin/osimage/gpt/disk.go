@@ -89,7 +89,7 @@ func checkMBR(r io.ReaderAt) error {
 	case protective == 0:
 		return ErrNone
 	case others > 0:
-		return errors.New("the disk has a hybrid MBR; want GPT only")
+		return errors.New("the disk has a hybrid MBR; only plain GPT is supported")
 	}
 	return nil
 }
@@ -120,7 +120,7 @@ func (t *Table) read(r io.ReaderAt, at uint64) error {
 		return ErrNone
 	}
 	if h.Size < headerSize || h.Size > uint32(t.SectorSize) {
-		return fmt.Errorf("its header has %d bytes", h.Size)
+		return fmt.Errorf("invalid header size of %d bytes", h.Size)
 	}
 	copy(b[16:20], []byte{0, 0, 0, 0})
 	if crc32.ChecksumIEEE(b[:h.Size]) != h.CRC {
@@ -131,7 +131,7 @@ func (t *Table) read(r io.ReaderAt, at uint64) error {
 		array = at - t.arraySectors()
 	}
 	if h.Self != at || h.Array != array || h.Entries != entries || h.EntrySize != entrySize {
-		return fmt.Errorf("%d entries of %d bytes at sector %d; want %d of %d at %d",
+		return fmt.Errorf("unsupported layout: %d entries of %d bytes at sector %d; expected %d of %d bytes at sector %d",
 			h.Entries, h.EntrySize, h.Array, entries, entrySize, array)
 	}
 	b = make([]byte, entries*entrySize)

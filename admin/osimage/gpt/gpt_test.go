@@ -245,8 +245,8 @@ func TestRead_SaysWhatIsWrong(t *testing.T) {
 		{"empty", func(f *os.File) error { return f.Truncate(0) }, 512, "read the first sector: EOF"},
 		{"zeros", func(f *os.File) error { return errors.Join(f.Truncate(0), f.Truncate(size)) }, 512, "no GPT"},
 		{"another sector size", nil, 4096, "the partition table is for sectors of 512 bytes; the disk has 4096"},
-		{"no sector size", nil, 500, "a sector of 500 bytes; want 512, 1024, 2048 or 4096"},
-		{"hybrid", func(f *os.File) error { _, err := f.WriteAt([]byte{0x83}, 446+16+4); return err }, 512, "the disk has a hybrid MBR; want GPT only"},
+		{"no sector size", nil, 500, "invalid sector size of 500 bytes: must be 512, 1024, 2048 or 4096"},
+		{"hybrid", func(f *os.File) error { _, err := f.WriteAt([]byte{0x83}, 446+16+4); return err }, 512, "the disk has a hybrid MBR; only plain GPT is supported"},
 		{"DOS table", func(f *os.File) error { _, err := f.WriteAt([]byte{0x83}, 446+4); return err }, 512, "no GPT"},
 		{"both damaged", func(f *os.File) error {
 			_, err := f.WriteAt([]byte{1}, 1024+50)
@@ -287,7 +287,7 @@ func TestRead_SaysThatTheDiskIsTooSmall(t *testing.T) {
 func TestAdd_RefusesWhatDoesNotFit(t *testing.T) {
 	table := swarm(t, 4096)
 	for want, add := range map[string]func() error{
-		"no room for partition x behind": func() error {
+		"no space for partition x after": func() error {
 			_, err := table.Add(gpt.Partition{Name: "x", Type: gpt.LinuxData}, 64*mib)
 			return err
 		},

@@ -50,7 +50,7 @@ type Table struct {
 // New returns an empty table for a disk of size bytes.
 func New(disk GUID, size int64, sector int) (*Table, error) {
 	if sector < 512 || sector > 4096 || sector&(sector-1) != 0 {
-		return nil, fmt.Errorf("a sector of %d bytes; want 512, 1024, 2048 or 4096", sector)
+		return nil, fmt.Errorf("invalid sector size of %d bytes: must be 512, 1024, 2048 or 4096", sector)
 	}
 	t := &Table{Disk: disk, SectorSize: sector, Sectors: uint64(max(size, 0)) / uint64(sector)}
 	t.firstUsable = 2 + t.arraySectors()
@@ -89,7 +89,7 @@ func (t *Table) Add(p Partition, length int64) (*Partition, error) {
 		p.Last = p.First + (uint64(length)+uint64(t.SectorSize)-1)/uint64(t.SectorSize) - 1
 	}
 	if p.First > p.Last || p.Last > t.lastUsable() {
-		return nil, fmt.Errorf("no room for partition %s behind the last one", p.Name)
+		return nil, fmt.Errorf("no space for partition %s after the last partition", p.Name)
 	}
 	if p.ID == (GUID{}) {
 		p.ID = RandomGUID()
@@ -131,9 +131,9 @@ func (t *Table) check() error {
 	for i, p := range sorted {
 		switch {
 		case p.Number < 1 || p.Number > entries:
-			return fmt.Errorf("partition %d: a table has numbers 1 to %d", p.Number, entries)
+			return fmt.Errorf("partition %d: the number must be between 1 and %d", p.Number, entries)
 		case numbers[p.Number]:
-			return fmt.Errorf("partition %d is there twice", p.Number)
+			return fmt.Errorf("partition %d is listed twice", p.Number)
 		case p.Type == GUID{}:
 			return fmt.Errorf("partition %d has no type", p.Number)
 		case len(utf16.Encode([]rune(p.Name))) > nameUnits:

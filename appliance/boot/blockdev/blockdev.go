@@ -101,11 +101,11 @@ func Find(all []Device, want config.Disk) (Device, error) {
 	found := slices.DeleteFunc(slices.Clone(all), func(d Device) bool { return !matches(d, want) })
 	switch {
 	case len(found) == 0:
-		return Device{}, fmt.Errorf("this machine has no disk with %s; skep os disks lists its disks", describeWanted(want))
+		return Device{}, fmt.Errorf("this machine has no disk with %s; run 'skep os disks' to list its disks", describeWanted(want))
 	case len(found) == 1, areOneFileSystem(found):
 		return found[0], nil
 	}
-	return Device{}, fmt.Errorf("both %s and %s have %s; want one", found[0].Name, found[1].Name, describeWanted(want))
+	return Device{}, fmt.Errorf("both %s and %s have %s; the node file must identify exactly one disk", found[0].Name, found[1].Name, describeWanted(want))
 }
 
 func describeWanted(d config.Disk) string {

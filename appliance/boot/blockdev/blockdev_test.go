@@ -123,10 +123,10 @@ func TestToMount_FormatsRandomBytesOnlyIfTheNodeFileSaysSo(t *testing.T) {
 		refusal     string
 	}{
 		{name: "a new volume", blank: config.BlankRandom, prepare: random},
-		{name: "without the key", prepare: random, refusal: "add blank: random"},
+		{name: "without the key", prepare: random, refusal: "add 'blank: random'"},
 		{name: "encrypted without a header", prepare: random, refusal: "would be erased"},
-		{name: "a file system without superblocks", blank: config.BlankRandom, prepare: damaged, refusal: "has data"},
-		{name: "LUKS", blank: config.BlankRandom, prepare: func(f *os.File) { random(f); write(t, 0, "LUKS\xba\xbe"+string(make([]byte, 500)))(f) }, refusal: "has data"},
+		{name: "a file system without superblocks", blank: config.BlankRandom, prepare: damaged, refusal: "contains data"},
+		{name: "LUKS", blank: config.BlankRandom, prepare: func(f *os.File) { random(f); write(t, 0, "LUKS\xba\xbe"+string(make([]byte, 500)))(f) }, refusal: "contains data"},
 	} {
 		d, err := blockdev.ToMount([]blockdev.Device{device(t, size, c.prepare)}, config.Disk{Serial: "S1", Blank: c.blank}, "vda")
 		if d.Kind != "" && err == nil || (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
@@ -162,8 +162,8 @@ func TestToMount_ChoosesOneDevice(t *testing.T) {
 		{want: config.Disk{Path: "/dev/disk/by-id/virtio-ONE"}, name: "vdb1"},
 		{want: config.Disk{Path: "/dev/disk/by-id/virtio-NONE"}, refusal: "has no disk"},
 		{want: config.Disk{Path: "/dev/disk/by-label/"}, refusal: "has no disk"},
-		{want: config.Disk{Serial: "SYS"}, refusal: "has the system"},
-		{want: config.Disk{Label: "SWARMDATA"}, refusal: "has the system"},
+		{want: config.Disk{Serial: "SYS"}, refusal: "holds the OS image"},
+		{want: config.Disk{Label: "SWARMDATA"}, refusal: "holds the OS image"},
 		{want: config.Disk{Serial: "TWO"}, refusal: "/dev/vdc1, /dev/vdc2"},
 		{want: config.Disk{Label: "twin"}, refusal: "both vdc1 and vdc2"},
 		{want: config.Disk{Serial: "SAME"}, refusal: "both vdd and vde"},

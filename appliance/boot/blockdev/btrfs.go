@@ -48,11 +48,11 @@ func MountOptions(all []Device, d Device) (string, error) {
 		paths = append(paths, m.Path())
 	}
 	if !areOneFileSystem(members) {
-		return "", fmt.Errorf("one of the Btrfs devices %s is a clone of another; take the clone out", strings.Join(paths, ", "))
+		return "", fmt.Errorf("one of the Btrfs devices %s is a clone of another; disconnect the clone", strings.Join(paths, ", "))
 	}
 	if uint64(len(members)) < d.member.count {
-		return "", fmt.Errorf("its Btrfs file system has %d devices, and this machine has only %s; "+
-			"connect the rest, or replace a dead one with btrfs-progs in skep os debug", d.member.count, strings.Join(paths, ", "))
+		return "", fmt.Errorf("the Btrfs file system has %d devices, but this machine has only %s; "+
+			"connect the missing devices, or replace a failed one with btrfs-progs in 'skep os debug'", d.member.count, strings.Join(paths, ", "))
 	}
 	return "device=" + strings.Join(paths, ",device="), nil
 }

@@ -26,7 +26,7 @@ func TestMountOptions_NameAllDevicesOfAMirror(t *testing.T) {
 		{present: "a b", disk: byLabel, options: "device=/dev/a,device=/dev/b"},
 		{present: "a b other", disk: bySerial, options: "device=/dev/a,device=/dev/b"},
 		{present: "other", disk: byLabel},
-		{present: "b", disk: byLabel, refusal: "has 2 devices, and this machine has only /dev/b"},
+		{present: "b", disk: byLabel, refusal: "has 2 devices, but this machine has only /dev/b"},
 		{present: "a other", disk: byLabel, refusal: "both a and other"},
 		{present: "a b clone", disk: bySerial, refusal: "is a clone"},
 	} {

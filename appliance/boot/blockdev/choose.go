@@ -21,7 +21,7 @@ func ToMount(all []Device, want config.Disk, system string) (Device, error) {
 	}
 	onSystemDisk := d.Name == system || d.Parent == system
 	if system != "" && onSystemDisk {
-		return d, fmt.Errorf("%s has the system and its data; want another disk", d.Name)
+		return d, fmt.Errorf("%s holds the OS image and its data partition; choose another disk", d.Name)
 	}
 	parts := slices.DeleteFunc(slices.Clone(all), func(p Device) bool { return p.Parent != d.Name })
 	// Only the user can tell a new disk of this kind from one that is encrypted without a header.
@@ -37,19 +37,19 @@ func ToMount(all []Device, want config.Disk, system string) (Device, error) {
 		for _, p := range parts {
 			names = append(names, p.Path())
 		}
-		return d, fmt.Errorf("%s has the partitions %s; name one by its label or its path", d.Name, strings.Join(names, ", "))
+		return d, fmt.Errorf("%s has the partitions %s; specify one of them by its label or path", d.Name, strings.Join(names, ", "))
 	case d.Mountable():
 		return d, nil
 	case !noise && !d.Empty():
 		if d.isNoise() {
-			return d, fmt.Errorf("%s has only random bytes, and is not formatted; if it is a new volume that its provider encrypts, "+
-				"add blank: random to its entry in the node file. Data that is encrypted without a header looks the same, and would be erased", d.Name)
+			return d, fmt.Errorf("%s contains only random bytes, so Skep did not format it; if it is a new volume that its provider encrypts, "+
+				"add 'blank: random' to its entry in the node file. Data that is encrypted without a header looks the same, and would be erased", d.Name)
 		}
 		// No known signature does not mean no data: it may be a member of a RAID, or have a damaged header.
-		return d, fmt.Errorf("%s has data that is no ext4, XFS, Btrfs or FAT file system, and is not formatted; "+
-			"to give that data up, fill the disk with zeros in skep os debug", d.Name)
+		return d, fmt.Errorf("%s contains data that is not an ext4, XFS, Btrfs or FAT file system, so Skep did not format it; "+
+			"to discard that data, fill the disk with zeros in 'skep os debug'", d.Name)
 	case d.Size < minSize:
-		return d, fmt.Errorf("%s has %d MiB; want at least %d", d.Name, d.Size>>20, minSize>>20)
+		return d, fmt.Errorf("%s is too small: it has %d MiB, and at least %d MiB are required", d.Name, d.Size>>20, minSize>>20)
 	}
 	return d, nil // it is empty, and may be formatted
 }

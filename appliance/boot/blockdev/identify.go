@@ -43,7 +43,7 @@ func CheckNotTaken(all []Device, want config.Disk, entries []config.Disk) error 
 			continue
 		}
 		if theirs, err := Find(all, other); err == nil && theirs.Name == d.Name {
-			return fmt.Errorf("%s is the disk of %s now; skep os disks lists this machine's disks", d.Name, other.Mount)
+			return fmt.Errorf("%s is now the disk for %s; run 'skep os disks' to list this machine's disks", d.Name, other.Mount)
 		}
 	}
 	return nil

@@ -53,13 +53,13 @@ func TestFind_KeepsDisksOnTheirDirectories(t *testing.T) {
 		"cloned":                {[]Device{labelled("sda", LabelFor(a)), labelled("sdb", LabelFor(a))}, []config.Disk{a}, "sdb"},
 		"another path":          {[]Device{labelled("sdb", LabelFor(a)), labelled("sdc", LabelFor(b))}, []config.Disk{moved}, "sdc"},
 		"by the common label":   {[]Device{labelled("sdb", LabelFor(a))}, []config.Disk{{Label: OwnLabel, Mount: "/mnt/a"}}, "sdb"},
-		"missing":               {[]Device{labelled("sdb", LabelFor(b))}, []config.Disk{a, b}, "sdb is the disk of /mnt/b"},
-		"missing, and a serial": {[]Device{{Name: "sdb", Serial: "S"}}, []config.Disk{a, bySerial}, "sdb is the disk of /mnt/s"},
+		"missing":               {[]Device{labelled("sdb", LabelFor(b))}, []config.Disk{a, b}, "sdb is now the disk for /mnt/b"},
+		"missing, and a serial": {[]Device{{Name: "sdb", Serial: "S"}}, []config.Disk{a, bySerial}, "sdb is now the disk for /mnt/s"},
 	} {
 		d, _ := Find(c.all, c.entries[0])
 		got := d.Name
 		if err := CheckNotTaken(c.all, c.entries[0], c.entries); err != nil {
-			got, _, _ = strings.Cut(err.Error(), " now;")
+			got, _, _ = strings.Cut(err.Error(), ";")
 		}
 		if got != c.want {
 			t.Errorf("%s: got %q; want %q", name, got, c.want)

@@ -27,7 +27,7 @@ const (
 // cannot be read, or whose first header is damaged, therefore has another error: it may have data.
 var ErrNoVolume = errors.New("no LUKS2 header")
 
-var errDamaged = errors.New("the LUKS header is damaged, or has a form that only cryptsetup reads")
+var errDamaged = errors.New("the LUKS header is damaged, or is in a format that only cryptsetup can read")
 
 // Device is a partition or a file.
 type Device interface {
@@ -108,7 +108,7 @@ func ReadVolume(d Device) (*Volume, error) {
 	var s segment
 	ownSegment := json.Unmarshal(v.meta.Segments["0"], &s) == nil && s == dataSegment()
 	if !ownSegment || len(v.meta.Segments) != 1 || v.meta.Digests["0"] == nil {
-		return nil, errors.New("the LUKS2 volume was encrypted anew with other settings, and only cryptsetup opens it")
+		return nil, errors.New("the LUKS2 volume was re-encrypted with settings that Skep does not support; only cryptsetup can open it")
 	}
 	return v, nil
 }
@@ -159,7 +159,7 @@ func (v *Volume) Save() error {
 		return err
 	}
 	if len(text) >= headerSize-binarySize {
-		return errors.New("the LUKS2 header has no room for more keys")
+		return errors.New("the LUKS2 header has no space for more keys")
 	}
 	v.binary.Sequence++
 	// Each write goes to the copy that is not known to be intact, and is synced before the next. A power cut

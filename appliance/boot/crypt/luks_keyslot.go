@@ -101,7 +101,7 @@ func (k kdf) derive(key string) (*xts.Cipher, error) {
 	case uint64(k.Memory)<<10 > halfOfMemory:
 		// cryptsetup may have added the key on a larger machine. This is the first process, which must not
 		// run out of memory.
-		err = fmt.Errorf("its key derivation needs %d MiB of memory", k.Memory>>10)
+		err = fmt.Errorf("deriving the key needs %d MiB, more than half of this machine's memory", k.Memory>>10)
 	default:
 		derived = argon2.IDKey([]byte(key), k.Salt, k.Time, k.Memory, k.CPUs, keySize)
 	}
@@ -137,7 +137,7 @@ func (v *Volume) AddKey(volumeKey []byte, key string, strength Strength) (string
 	s.Area.Encryption = cipherName
 	s.Area.KeySize = keySize
 	if s.Area.Offset+areaSize > DataOffset {
-		return "", errors.New("the LUKS2 volume has no room for more keys")
+		return "", errors.New("the LUKS2 volume has no space for more keys")
 	}
 	cipher, err := s.KDF.derive(key)
 	if err != nil {
@@ -226,7 +226,7 @@ func (v *Volume) open(id, key string) ([]byte, error) {
 	ownSplit := s.Split.Stripes == stripes && s.Split.Hash == "sha256"
 	ownCipher := s.Area.Encryption == cipherName && s.Area.KeySize == keySize
 	if s.KeySize != keySize || !ownSplit || !ownCipher {
-		return nil, errors.New("it has settings that only cryptsetup knows")
+		return nil, errors.New("the keyslot has settings that only cryptsetup supports")
 	}
 	cipher, err := s.KDF.derive(key)
 	if err != nil {

@@ -48,7 +48,7 @@ type parent struct {
 func (t TPM) withParent(do func(parent) error) error {
 	created, err := tpm2.CreatePrimary{PrimaryHandle: tpm2.TPMRHOwner, InPublic: tpm2.New2B(tpm2.ECCSRKTemplate)}.Execute(t)
 	if err != nil {
-		return fmt.Errorf("derive the TPM's storage key (a TPM with an owner's password has to be cleared in the firmware): %w", err)
+		return fmt.Errorf("derive the TPM's storage key (if the TPM has an owner password, clear the TPM in the firmware setup): %w", err)
 	}
 	defer t.flush(created.ObjectHandle)
 	public, err := created.OutPublic.Contents()
@@ -101,7 +101,7 @@ func (t TPM) presentPolicy() (tpm2.TPM2BDigest, error) {
 	// open in any state, so we check that the PCR can be read.
 	values, err := tpm2.PCRRead{PCRSelectionIn: selection()}.Execute(t)
 	if err != nil || len(values.PCRValues.Digests) != 1 {
-		return tpm2.TPM2BDigest{}, errors.Join(errors.New("the TPM does not measure with SHA-256: switch that on in the firmware"), err)
+		return tpm2.TPM2BDigest{}, errors.Join(errors.New("the TPM has no active SHA-256 PCR bank: enable it in the firmware setup"), err)
 	}
 	session, end, err := tpm2.PolicySession(t, tpm2.TPMAlgSHA256, 16)
 	if err != nil {
@@ -135,7 +135,7 @@ func (t TPM) Unseal(blob []byte) (secret []byte, anyState bool, err error) {
 			ParentHandle: p.NamedHandle, InPrivate: tpm2.TPM2BPrivate{Buffer: s.Private}, InPublic: tpm2.BytesAs2B[tpm2.TPMTPublic](s.Public),
 		}.Execute(t)
 		if err != nil {
-			return fmt.Errorf("the TPM is another one, or was cleared: %w", err)
+			return fmt.Errorf("the TPM was replaced or cleared: %w", err)
 		}
 		defer t.flush(loaded.ObjectHandle)
 		encrypt := tpm2.AESEncryption(128, tpm2.EncryptOut)

@@ -40,7 +40,7 @@ func ReadVault(d Device, openTPM func() (TPM, error)) (*Vault, error) {
 // CreateWithKey makes an open vault that a person's key opens.
 func CreateWithKey(d Device, key string) (*Vault, error) {
 	if n := utf8.RuneCountInString(key); n < minKey {
-		return nil, fmt.Errorf("the key has %d characters; want at least %d", n, minKey)
+		return nil, fmt.Errorf("the key is too short: it has %d characters, and must have at least %d", n, minKey)
 	}
 	v := &Vault{}
 	v.volume, v.key = NewVolume(d, label)

@@ -139,9 +139,9 @@ func TestTPM_AnyStateLastsUntilTheNextSeal(t *testing.T) {
 func TestTPM_AnotherOneOpensNothing(t *testing.T) {
 	d, _, v := create(t)
 	other := newChip(t)
-	refuses(t, read(t, d, other), "another one")
+	refuses(t, read(t, d, other), "was replaced")
 	vaultCheck(t, v.Seal(true))
-	refuses(t, read(t, d, other), "another one")
+	refuses(t, read(t, d, other), "was replaced")
 }
 
 func TestSeal_SurvivesACutAtEachWrite(t *testing.T) {

@@ -69,7 +69,7 @@ func TestAgent_AnswersTheHost(t *testing.T) {
 		{`{"execute":"guest-fsfreeze-freeze"}`, `{"return":0}`},
 		{`{"execute":"guest-fstrim"}`, "are frozen"},
 		{`{"execute":"guest-fsfreeze-status"}`, `{"return":"frozen"}`},
-		{`{"execute":"guest-shutdown","arguments":{"mode":"sleep"}}`, "want powerdown, halt or reboot"},
+		{`{"execute":"guest-shutdown","arguments":{"mode":"sleep"}}`, "must be powerdown, halt or reboot"},
 		{`{"execute":"guest-shutdown"} {"execute":"guest-shutdown","arguments":{"mode":"reboot"}}`, ""},
 		{`{"execute":"guest-fsfreeze-status"}`, `{"return":"thawed"}`},
 	}

@@ -122,7 +122,7 @@ func (s *session) osInfo(arguments) (any, error) {
 func (s *session) shutdown(args arguments) (none any, err error) {
 	end := map[string]func(){"": s.PowerOff, "powerdown": s.PowerOff, "halt": s.PowerOff, "reboot": s.Reboot}[args.Mode]
 	if end == nil {
-		return nil, fmt.Errorf("the mode is %.40q; want powerdown, halt or reboot", args.Mode)
+		return nil, fmt.Errorf("invalid mode %.40q: must be powerdown, halt or reboot", args.Mode)
 	}
 	s.freezer.thaw() // a shutdown writes
 	end()

@@ -24,7 +24,7 @@ const (
 	// FileProblem begins those of the node's problems that the screen shows.
 	FileProblem = "the node file "
 	// Unprotected is the warning of docker info while autolock waits for its key. The screen shows it too.
-	Unprotected = "the swarm is not protected yet: autolock begins once somebody has fetched the unlock key"
+	Unprotected = "the swarm is not protected yet: autolock takes effect once somebody has fetched the unlock key"
 )
 
 // Findings are what the first process knows.

@@ -65,7 +65,7 @@ func (r *Refusal) Error() string { return r.Text }
 func Send(ctx context.Context, socket string, r Request) error {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 	if err != nil {
-		return fmt.Errorf("reach the first process: %w", err)
+		return fmt.Errorf("connect to the init process: %w", err)
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
@@ -75,7 +75,7 @@ func Send(ctx context.Context, socket string, r Request) error {
 	}
 	switch {
 	case err != nil:
-		return fmt.Errorf("ask the first process: %w", err)
+		return fmt.Errorf("send a request to the init process: %w", err)
 	case refusal != nil:
 		return refusal
 	}

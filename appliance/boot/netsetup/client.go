@@ -64,7 +64,7 @@ func (c client) run(ctx context.Context) {
 func (c client) serve(ctx context.Context) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			err = fmt.Errorf("read an answer: %v", r)
+			err = fmt.Errorf("read a response: %v", r)
 		}
 	}()
 	switch c.source {

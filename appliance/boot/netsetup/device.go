@@ -118,9 +118,9 @@ func (d *device) problem(now time.Time) error {
 	unplugged := !d.carrier && now.Sub(d.since) >= carrierTimeout
 	switch {
 	case unplugged && d.spec.master != "":
-		return fmt.Errorf("it has no carrier, so %s runs without it: check the cable", d.spec.master)
+		return fmt.Errorf("no carrier, so %s runs without this interface: check the cable", d.spec.master)
 	case unplugged && d.waiting(now):
-		return errors.New("it has no carrier: check the cable")
+		return errors.New("no carrier: check the cable")
 	case d.failures[dhcp4] != nil && (d.spec.named || !d.hasGlobal6()):
 		return fmt.Errorf("DHCP: %w", d.failures[dhcp4])
 	case d.failures[dhcp6] != nil && d.spec.DHCP6:

@@ -78,7 +78,7 @@ func lease4(ack *dhcpv4.DHCPv4, now time.Time) (*lease, error) {
 	}
 	l.address = link.Prefix(&net.IPNet{IP: ack.YourIPAddr, Mask: mask})
 	if a := l.address.Addr(); l.address.Bits() <= 0 || !a.IsGlobalUnicast() && !a.IsLinkLocalUnicast() {
-		return nil, fmt.Errorf("the server gives %s with the mask %s, which no host can have", ack.YourIPAddr, net.IP(mask))
+		return nil, fmt.Errorf("the server offered %s with the netmask %s, which is not a valid host address", ack.YourIPAddr, net.IP(mask))
 	}
 	l.ack, l.routes, l.hostname = ack, routes4(ack), ack.HostName()
 	l.dns, l.ntp = addrsOf(ack.DNS()), addrsOf(ack.NTPServers())

@@ -133,7 +133,7 @@ func (c client) ask6(ctx context.Context, held *lease, anyServer bool) (*lease, 
 func lease6(m *dhcpv6.Message, now time.Time) (*lease, error) {
 	ia, a := m.Options.OneIANA(), offered(m)
 	if ia == nil {
-		return nil, errors.New("the server's answer has no address")
+		return nil, errors.New("the server's response contains no address")
 	}
 	if a == nil {
 		return nil, errRefused

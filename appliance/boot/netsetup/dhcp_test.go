@@ -94,7 +94,7 @@ func TestIPv6Only_TakesNameServersFromAdvertisements(t *testing.T) {
 	d.failures[dhcp4] = errNoAnswer
 	check(t, d.problem(time.Now()))
 	d.spec.named = true
-	expect(t, fmt.Sprint(d.problem(time.Now())), "DHCP: no server answers")
+	expect(t, fmt.Sprint(d.problem(time.Now())), "DHCP: no server responds")
 }
 
 func TestDHCP6_FollowsTheFlagsOfRouters(t *testing.T) {

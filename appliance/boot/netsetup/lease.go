@@ -21,7 +21,7 @@ const (
 )
 
 var (
-	errNoAnswer = errors.New("no server answers")
+	errNoAnswer = errors.New("no server responds")
 	errRefused  = errors.New("the server refuses the address")
 )
 
@@ -92,7 +92,7 @@ func (c client) keep(ctx context.Context, ask asker) {
 			continue
 		}
 		if err != nil && ctx.Err() == nil {
-			c.n.cfg.Log("network: %s: extend a DHCP lease: %v", c.d.name, err)
+			c.n.cfg.Log("network: %s: renew the DHCP lease: %v", c.d.name, err)
 		}
 		_ = pace.Pause(ctx, held.nextRequest(began, time.Now()))
 	}

@@ -44,14 +44,14 @@ func create(link netlink.Link) error {
 	switch {
 	case old == nil:
 	case old.Type() != link.Type():
-		err = fmt.Errorf("a %s has this name", old.Type())
+		err = fmt.Errorf("an interface of type %s already has this name", old.Type())
 	case same(old, link):
 		err = nil
 	default:
 		err = errors.Join(netlink.LinkDel(old), netlink.LinkAdd(link))
 	}
 	if err != nil {
-		return fmt.Errorf("make %s %s: %w", link.Type(), name, err)
+		return fmt.Errorf("create %s %s: %w", link.Type(), name, err)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func bringUp(link netlink.Link) error {
 		return nil
 	}
 	if err := netlink.LinkSetUp(link); err != nil {
-		return fmt.Errorf("switch it on: %w", err)
+		return fmt.Errorf("bring the interface up: %w", err)
 	}
 	return nil
 }
@@ -95,7 +95,7 @@ func (d *device) setLink(link netlink.Link, defaultMTU int) (err error) {
 	}
 	if d.bonded {
 		if err = netlink.LinkSetNoMaster(link); err != nil {
-			return fmt.Errorf("take it out of its bond: %w", err)
+			return fmt.Errorf("remove the interface from its bond: %w", err)
 		}
 		d.bonded = false
 		if link, err = netlink.LinkByIndex(d.index); err != nil { // it is down now, with its old MTU
@@ -126,7 +126,7 @@ func (d *device) setMTU(link netlink.Link, defaultMTU int) error {
 func (d *device) join(link netlink.Link) error {
 	master, err := netlink.LinkByName(d.spec.master)
 	if err == nil && master.Type() != "bond" {
-		err = errors.New("it is no bond")
+		err = errors.New("that interface is not a bond")
 	}
 	if err == nil && link.Attrs().MasterIndex != master.Attrs().Index {
 		d.bonded = true
@@ -134,7 +134,7 @@ func (d *device) join(link netlink.Link) error {
 		err = errors.Join(netlink.LinkSetDown(link), netlink.LinkSetMaster(link, master))
 	}
 	if err != nil {
-		return fmt.Errorf("make it part of %s: %w", d.spec.master, err)
+		return fmt.Errorf("add the interface to %s: %w", d.spec.master, err)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func TestSet_IsUndoneByTheOldSettings(t *testing.T) {
 		r.set(t, b)
 		expect(t, kernel(t, "s0"), "10.1.0.2/24, 2001:db8::7/128, to 0.0.0.0/0 via 10.1.0.254, to ::/0 via 2001:db8:f::1, mtu 1400")
 		expect(t, r.shown(), "10.1.0.2 (s0), 2001:db8::7 (s0)")
-		expect(t, r.problemText(), fmt.Sprintf("s9:there is no such network card; this machine has s0 (%s), s1 (%s)", card.MAC, unplugged.MAC))
+		expect(t, r.problemText(), fmt.Sprintf("s9:no such network interface; this machine has s0 (%s), s1 (%s)", card.MAC, unplugged.MAC))
 		r.set(t, a)
 	}
 	link, err := netlink.LinkByName("s0")
@@ -93,7 +93,7 @@ func TestSet_MakesAndRemovesBondsAndVLANs(t *testing.T) {
 	far, err := netlink.LinkByName("b1far")
 	check(t, err)
 	check(t, netlink.LinkSetDown(far))
-	eventually(t, "b1:it has no carrier, so bond0 runs without it: check the cable", r.problemText)
+	eventually(t, "b1:no carrier, so bond0 runs without this interface: check the cable", r.problemText)
 	check(t, netlink.LinkSetUp(far))
 	eventually(t, "", r.problemText)
 }

@@ -30,12 +30,12 @@ func plan(all []config.Interface, cards []Card) (specs []spec, problems map[stri
 	var vlans []spec
 	for _, i := range all {
 		for _, card := range missingCards(i, cards) {
-			problems[card] = "there is no such network card; " + describe(cards)
+			problems[card] = "no such network interface; " + describe(cards)
 		}
 		switch {
 		case !(spec{Interface: i}).virtual():
 		case slices.ContainsFunc(cards, func(c Card) bool { return c.Name == i.Name }):
-			problems[i.Name] = "a network card has this name; give the bond or VLAN another"
+			problems[i.Name] = "a physical network interface already has this name; choose another name for the bond or VLAN"
 		case i.Bond != nil:
 			specs = append(specs, spec{Interface: i, named: true})
 		default:

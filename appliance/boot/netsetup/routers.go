@@ -25,7 +25,7 @@ const (
 func (c client) listen(ctx context.Context) error {
 	raw, err := listenAt(ctx, c.d.index, "ip6:ipv6-icmp", "::")
 	if err != nil {
-		return fmt.Errorf("listen for routers: %w", err)
+		return fmt.Errorf("listen for router advertisements: %w", err)
 	}
 	defer func() { _ = raw.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
@@ -35,7 +35,7 @@ func (c client) listen(ctx context.Context) error {
 	filter.Accept(ipv6.ICMPTypeRouterAdvertisement)
 	err = errors.Join(conn.SetICMPFilter(&filter), conn.SetControlMessage(ipv6.FlagHopLimit, true), conn.SetMulticastHopLimit(ndp.HopLimit))
 	if err != nil {
-		return fmt.Errorf("listen for routers: %w", err)
+		return fmt.Errorf("listen for router advertisements: %w", err)
 	}
 	return c.follow(ctx, conn)
 }
@@ -51,7 +51,7 @@ func (c client) follow(ctx context.Context, conn *ipv6.PacketConn) error {
 		}
 		ra, err := readAdvertisement(conn, deadline)
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-			return fmt.Errorf("listen for routers: %w", err)
+			return fmt.Errorf("listen for router advertisements: %w", err)
 		}
 		if err == nil {
 			unsent = 0

@@ -37,7 +37,7 @@ func (n *network) prefix(address, mask string) netip.Prefix {
 	}
 	p, err := netip.ParsePrefix(address + "/" + mask)
 	if err != nil {
-		n.fail("%.50q with the mask %.50q is not an address with its prefix", address, mask)
+		n.fail("%.50q with the netmask %.50q is not a valid address and prefix", address, mask)
 	}
 	return p
 }

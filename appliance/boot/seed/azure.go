@@ -61,7 +61,7 @@ func healthReport(goalState []byte) (string, error) {
 		return "", fmt.Errorf("read the goal state: %w", err)
 	}
 	if goal.Incarnation == "" || goal.Container == "" || goal.Instance == "" {
-		return "", errors.New("the goal state lacks the incarnation, the container or the instance")
+		return "", errors.New("the goal state is missing the incarnation, container ID or instance ID")
 	}
 	text, err := xml.Marshal(struct {
 		XMLName     xml.Name `xml:"Health"`

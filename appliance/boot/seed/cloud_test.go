@@ -140,7 +140,7 @@ func TestFromURL_RepeatsRequestsAndHidesSecrets(t *testing.T) {
 	s, err := FromURL(t.Context(), base+"/{mac}.yaml?key=secret", "52:54:00:00:00:01")
 	check(t, err)
 	want{nodeFile: nodeFile}.compare(t, s)
-	for address, problem := range map[string]string{base + "/none?secret": "404", base + "/large": "larger than", "tftp://secret/x": "want http://"} {
+	for address, problem := range map[string]string{base + "/none?secret": "404", base + "/large": "larger than", "tftp://secret/x": "expected http://"} {
 		_, err := FromURL(t.Context(), address, "")
 		if text := fmt.Sprint(err, s.Source); !strings.Contains(text, problem) || strings.Contains(text, "secret") {
 			t.Errorf("%s: %s", address, text)

@@ -46,7 +46,7 @@ func (s *Seed) readFiles(dir fs.FS) error {
 		case err != nil || name == ".":
 			return err
 		case count > maxFiles:
-			return fmt.Errorf("there are more than %d files beside the node file", maxFiles)
+			return fmt.Errorf("there are more than %d files next to the node file", maxFiles)
 		case unwanted(name) && e.IsDir():
 			return fs.SkipDir
 		case unwanted(name) || !e.Type().IsRegular():
@@ -99,7 +99,7 @@ func pickNodeFile(entries []fs.DirEntry) (name, warning string) {
 		return cmp.Or(b.ModTime().Compare(a.ModTime()), cmp.Compare(len(b.Name()), len(a.Name())))
 	})
 	if len(found) > 1 {
-		warning = fmt.Sprintf("%s is used, and %s is not: it is older. Remove one of them.", found[0].Name(), found[1].Name())
+		warning = fmt.Sprintf("Found two node files: using %s and ignoring the older %s. Remove one of them.", found[0].Name(), found[1].Name())
 	}
 	return found[0].Name(), warning
 }

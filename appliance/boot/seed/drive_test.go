@@ -83,7 +83,7 @@ vlans:
 		},
 		"a wrong address": {
 			files{"user-data": nodeFile, "network-config": "{version: 2, ethernets: {eth0: {addresses: [10.0.0.5]}}}"},
-			want{nodeFile: nodeFile, warning: `network-config is not used: "10.0.0.5" with the mask`},
+			want{nodeFile: nodeFile, warning: `network-config is not used: "10.0.0.5" with the netmask`},
 		},
 		"a wrong MTU": {files{"network-config": "{version: 2, ethernets: {eth0: {mtu: 5}}}"}, want{warning: "network.interfaces[0].mtu"}},
 		"a bridge":    {files{"network-config": "{version: 2, bridges: {br0: {}}}"}, want{warning: "bridges are not supported"}},

@@ -49,7 +49,7 @@ func parseENI(text []byte, n *network) error {
 func (n *network) stanza(s stanza) {
 	name, _, _ := strings.Cut(s.name, ":") // eth0:1 is a further address of eth0
 	if strings.Contains(name, ".") || cmp.Or(s.option("bond-mode"), s.option("bond-master"), s.option("vlan-raw-device"), s.option("bridge-ports")) != "" {
-		n.fail("%.20s: bonds, VLANs and bridges are not supported in this format; want network-config", name)
+		n.fail("%.20s: bonds, VLANs and bridges are not supported in this format; use network-config instead", name)
 	}
 	l := n.find(name)
 	if l == nil {

@@ -28,7 +28,7 @@ func FromURL(ctx context.Context, address, mac string) (Seed, error) {
 	u, err := url.Parse(strings.ReplaceAll(address, "{mac}", mac))
 	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
 	if !isHTTP || u.Host == "" {
-		return Seed{}, errors.New("skep.config is not a URL; want http://HOST/PATH or https://HOST/PATH")
+		return Seed{}, errors.New("skep.config is not a URL: expected http://HOST/PATH or https://HOST/PATH")
 	}
 	s := Seed{Source: public(u)}
 	text, err := request{method: http.MethodGet, urls: []string{u.String()}, redirects: 5}.do(ctx)
@@ -54,7 +54,7 @@ type request struct {
 type statusError int
 
 func (e statusError) Error() string {
-	return fmt.Sprintf("the answer is %d %s", int(e), http.StatusText(int(e)))
+	return fmt.Sprintf("the server responded with %d %s", int(e), http.StatusText(int(e)))
 }
 
 // do returns the body of the answer.
@@ -86,7 +86,7 @@ func (r request) once(ctx context.Context, address string) (body []byte, again b
 	}
 	resp, err := r.client().Do(req)
 	if err != nil {
-		return nil, true, fmt.Errorf("ask %s: %w", public(req.URL), errors.Unwrap(err))
+		return nil, true, fmt.Errorf("request %s: %w", public(req.URL), errors.Unwrap(err))
 	}
 	defer func() { _ = resp.Body.Close() }()
 	code := resp.StatusCode
@@ -97,7 +97,7 @@ func (r request) once(ctx context.Context, address string) (body []byte, again b
 	if err != nil {
 		// Azure answers 410 while it updates its service.
 		again = code >= 500 || code == http.StatusTooManyRequests || code == http.StatusGone
-		return nil, again, fmt.Errorf("ask %s: %w", public(req.URL), err)
+		return nil, again, fmt.Errorf("request %s: %w", public(req.URL), err)
 	}
 	return body, false, nil
 }

@@ -29,7 +29,7 @@ func (s *Seed) addParts(text []byte) error {
 	}
 	message, err := mail.ReadMessage(bytes.NewReader(text))
 	if err != nil {
-		return fmt.Errorf("it is no MIME message; %w", errForeign)
+		return fmt.Errorf("it is not a MIME message; %w", errForeign)
 	}
 	_, params, _ := mime.ParseMediaType(message.Header.Get("Content-Type")) // after an error, no part is found
 	parts := multipart.NewReader(message.Body, params["boundary"])
@@ -54,7 +54,7 @@ func (s *Seed) addParts(text []byte) error {
 		}
 	}
 	if !found {
-		return fmt.Errorf("it has another format; %w", errForeign)
+		return fmt.Errorf("its format is not supported; %w", errForeign)
 	}
 	return err
 }

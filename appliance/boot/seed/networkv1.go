@@ -30,7 +30,7 @@ func parseNetworkConfig(text []byte, n *network) error {
 	case c.Version == "2":
 		return n.version2(c)
 	}
-	return fmt.Errorf("the version is %.20q; want 1 or 2", c.Version)
+	return fmt.Errorf("unsupported version %.20q: expected 1 or 2", c.Version)
 }
 
 type networkConfig struct {
@@ -93,7 +93,7 @@ func (n *network) version1(list *yaml.Node) error {
 			routes = append(routes, item.Route)
 		case "loopback":
 		default:
-			n.fail("the type %.20q is not supported; want physical, bond, vlan, nameserver or route", item.Type)
+			n.fail("the type %.20q is not supported; expected physical, bond, vlan, nameserver or route", item.Type)
 		}
 	}
 	for _, r := range routes {
@@ -145,7 +145,7 @@ func (n *network) subnetV1(l *link, s subnetV1) {
 		l.Addresses = append(l.Addresses, n.prefix(s.Address, cmp.Or(s.Prefix, s.Netmask)))
 	case "ipv6_slaac", "ipv6_dhcpv6-stateless", "manual": // routers advertise the rest
 	default:
-		n.fail("%.20s: a subnet of the type %.30q is not supported; want static, dhcp4, dhcp6 or ipv6_slaac", l.id, s.Type)
+		n.fail("%.20s: a subnet of the type %.30q is not supported; expected static, dhcp4, dhcp6 or ipv6_slaac", l.id, s.Type)
 	}
 	n.gateway(l, s.Gateway)
 	l.DNS = append(l.DNS, n.addresses(s.DNS)...)

@@ -41,7 +41,7 @@ func (a *addressV2) UnmarshalYAML(n *yaml.Node) error {
 
 func (n *network) version2(c *networkConfig) error {
 	if len(c.Bridges.Content) > 0 {
-		return errors.New("bridges are not supported; want ethernets, bonds and vlans")
+		return errors.New("bridges are not supported; use only ethernets, bonds and vlans")
 	}
 	return cmp.Or(
 		n.devicesV2(&c.Ethernets, func(l *link, d deviceV2) {
@@ -57,7 +57,7 @@ func (n *network) version2(c *networkConfig) error {
 // to the section.
 func (n *network) devicesV2(section *yaml.Node, identify func(*link, deviceV2)) error {
 	if section.Kind == yaml.SequenceNode {
-		return fmt.Errorf("line %d: a list; want interfaces by their names", section.Line)
+		return fmt.Errorf("line %d: expected a mapping of interface names, not a list", section.Line)
 	}
 	for i := 0; i+1 < len(section.Content); i += 2 {
 		id := section.Content[i].Value

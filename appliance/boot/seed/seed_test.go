@@ -92,7 +92,7 @@ func TestFromDir_TakesTheNewerNodeFileAndTheFilesBeside(t *testing.T) {
 	if err != nil || name != "Swarm.yaml.txt" {
 		t.Fatal(name, err)
 	}
-	want{nodeFile: "edited", warning: "swarm.yaml is not: it is older", files: files{"token": "t", "images/a.tar": "a"}}.compare(t, s)
+	want{nodeFile: "edited", warning: "ignoring the older swarm.yaml.", files: files{"token": "t", "images/a.tar": "a"}}.compare(t, s)
 
 	s, name, err = FromDir(files{"swarm.yaml": "\ufeff# nothing\r\n\r\n---\r\n"}.fs())
 	if err != nil || name != "swarm.yaml" || s.NodeFile != nil {
@@ -144,13 +144,13 @@ write_files:
 - {path: /etc/skep/../passwd, content: x}`, want{nodeFile: nodeFile, files: files{"token": "ab"}}},
 		"bad encoding": {head + "write_files: [{path: /etc/swarm.yaml, encoding: rot13}]", want{warning: `"rot13" is unknown`}},
 		"script":       {"#!/bin/sh\n", want{warning: "user-data is not used: it is a script"}},
-		"multipart":    {"Content-Type: multipart/mixed\n", want{warning: "another format"}},
+		"multipart":    {"Content-Type: multipart/mixed\n", want{warning: "its format is not supported"}},
 		"Terraform's":  {gz(message("text/x-shellscript\n\n#!/bin/sh", "text/cloud-config\n\n"+nodeFile)), want{nodeFile: nodeFile}},
 		"parts in base64": {
 			"From nobody Tue Dec 1\n" + message("text/plain\nContent-Transfer-Encoding: base64\n\n"+b64(head+nodeFile), "text/cloud-config\n\nhostname: a"),
 			want{nodeFile: head + nodeFile, hostname: "a"},
 		},
-		"only foreign parts": {message("text/cloud-config-archive\n\n- a", "text/cloud-config\n\n## template: jinja\n{{"), want{warning: "another format"}},
+		"only foreign parts": {message("text/cloud-config-archive\n\n- a", "text/cloud-config\n\n## template: jinja\n{{"), want{warning: "its format is not supported"}},
 		"a wrong part":       {message("text/cloud-config\n\n" + nodeFile + "runcmd: []"), want{warning: `others ["runcmd"]`}},
 		"gzip bomb":          {gz(strings.Repeat(" ", 2*maxSize)), want{warning: "larger than"}},
 		"aliases":            {aliases, want{warning: "more than 10000 values"}},

@@ -19,8 +19,8 @@ import (
 )
 
 var (
-	errForeign = errors.New("want a node file, or a #cloud-config that writes /etc/swarm.yaml")
-	errMixed   = errors.New("it mixes the keys of a node file with others")
+	errForeign = errors.New("expected a node file, or a #cloud-config that writes /etc/swarm.yaml")
+	errMixed   = errors.New("it mixes node file keys with the unknown keys")
 )
 
 // addUserData reads user-data or vendor-data, and adds the values that the seed does not have yet. The data
@@ -40,7 +40,7 @@ func (s *Seed) addUserData(part string, data []byte) {
 	case isMIME(first):
 		err = s.addParts(text)
 	case isForeign(first) || isBinary:
-		err = fmt.Errorf("it has another format; %w", errForeign)
+		err = fmt.Errorf("its format is not supported; %w", errForeign)
 	default:
 		// Even if it does not parse: the node then reports the mistake with its line.
 		s.offerNodeFile(data)
@@ -108,7 +108,7 @@ func decodeAs(encoding string, data []byte) (_ []byte, err error) {
 		}
 		return gunzip(data)
 	}
-	return nil, fmt.Errorf("the encoding %.40q is unknown; want base64, gzip or gzip+base64", encoding)
+	return nil, fmt.Errorf("the encoding %.40q is unknown; expected base64, gzip or gzip+base64", encoding)
 }
 
 type writtenFile struct {
@@ -167,9 +167,9 @@ func (s *Seed) addWrittenFiles(all []writtenFile) error {
 		case err != nil:
 			return fmt.Errorf("write_files: %q: %w", name, err)
 		case f.Source.URI != "":
-			return fmt.Errorf("write_files: %q: source is not supported; want content", name)
+			return fmt.Errorf("write_files: %q: source is not supported; use content instead", name)
 		case size > maxSize:
-			return fmt.Errorf("write_files: the files have more than %d bytes", maxSize)
+			return fmt.Errorf("write_files: the files total more than %d bytes", maxSize)
 		case f.Append:
 			content = append(files[name], content...)
 		}

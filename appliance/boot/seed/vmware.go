@@ -163,5 +163,5 @@ func readPacket(r io.Reader) ([]byte, error) {
 		}
 		b = b[remaining:]
 	}
-	return nil, errors.New("the hypervisor's answer has no payload")
+	return nil, errors.New("the hypervisor's response has no payload")
 }

@@ -17,7 +17,7 @@ type Booted struct {
 }
 
 // ErrNoImage is the error on a machine that has another operating system.
-var ErrNoImage = errors.New("this machine has another operating system")
+var ErrNoImage = errors.New("this machine does not run Skep's OS image")
 
 // OnImage reports whether the first process of the OS image started this process.
 // Signals to PID 1 mean other things on other systems, so the variable alone is not

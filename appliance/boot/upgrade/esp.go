@@ -121,7 +121,7 @@ func (e ESP) sync() error { return durable.SyncDisk(string(e)) }
 func MountESP(disk, at string) func(context.Context, func(Volume) error) error {
 	return func(_ context.Context, do func(Volume) error) error {
 		if disk == "" {
-			return refuse("the disk that this machine started from was not found: see skep os logs kernel")
+			return refuse("cannot find the disk that this machine booted from: see 'skep os logs kernel'")
 		}
 		device, err := partition(filepath.Join("/sys/block", disk), espName)
 		if err != nil {

@@ -122,7 +122,7 @@ func openDisk(name string) (*os.File, int64, error) {
 		return nil, 0, err
 	}
 	if sector != 512 {
-		return nil, 0, invalid("disk %s has sectors of %d bytes; want 512", name, sector)
+		return nil, 0, invalid("disk %s has sectors of %d bytes, but only 512 is supported", name, sector)
 	}
 	f, err := os.OpenFile("/dev/"+name, os.O_RDWR|unix.O_EXCL, 0)
 	if errors.Is(err, unix.EBUSY) {
@@ -172,9 +172,9 @@ func disks(sys string) string {
 		found = append(found, fmt.Sprintf("%s (%s)", e.Name(), what))
 	}
 	if found == nil {
-		return "there are none"
+		return "this machine has no disks"
 	}
-	return "want one of " + strings.Join(found, ", ")
+	return "choose one of " + strings.Join(found, ", ")
 }
 
 var errNotEmpty = errors.New("is not empty")
@@ -209,11 +209,11 @@ func WriteImage(ctx context.Context, disk Disk, size int64, image io.Reader, sum
 	defer raw.Close()
 	head := make([]byte, headSize)
 	if _, err = io.ReadFull(raw, head); err != nil {
-		return invalid("this is no disk image: %v", err)
+		return invalid("not a disk image: %v", err)
 	}
 	table, err := gpt.Read(bytes.NewReader(head), size, 512)
 	if err != nil {
-		return invalid("this is no disk image: %v", err)
+		return invalid("not a disk image: %v", err)
 	}
 	// Nothing was written so far, so a wrong file has cost nothing. From here on the former contents are
 	// lost. Without a partition table, no machine starts from half of an image.
@@ -239,7 +239,7 @@ func WriteImage(ctx context.Context, disk Disk, size int64, image io.Reader, sum
 	// Without a hash or compression, only the table shows that a download was cut off.
 	for _, p := range table.Partitions {
 		if end := int64(p.Last+1) * 512; headSize+n < end {
-			return invalid("the image is incomplete: it ends after %d MiB, and its partition %s after %d MiB; download it again", (headSize+n)>>20, p.Name, end>>20)
+			return invalid("the image is incomplete: it has only %d MiB, but its partition %s extends to %d MiB; download it again", (headSize+n)>>20, p.Name, end>>20)
 		}
 	}
 	// The rest must be on the disk before the table makes it count. An image with nothing after
@@ -271,7 +271,7 @@ func decompressed(r io.Reader) (io.ReadCloser, error) {
 	start := make([]byte, 4)
 	n, err := io.ReadFull(r, start)
 	if err != nil {
-		return nil, invalid("this is no disk image: %v", err)
+		return nil, invalid("not a disk image: %v", err)
 	}
 	r = io.MultiReader(bytes.NewReader(start[:n]), r)
 	if !bytes.Equal(start, []byte{0x28, 0xb5, 0x2f, 0xfd}) {

@@ -70,8 +70,8 @@ func TestWriteImage_WritesTheTableLast(t *testing.T) {
 		{"another hash", packed, strings.Repeat("0", 64), 16 * mib, "not 0000"},
 		{"cut", packed[:len(packed)-9], "", 16 * mib, "unexpected EOF"},
 		{"plain, and cut", img[:3*mib], "", 16 * mib, "the image is incomplete"},
-		{"no image", bytes.Repeat([]byte("text "), mib), "", 16 * mib, "this is no disk image"},
-		{"empty", nil, "", 16 * mib, "this is no disk image"},
+		{"no image", bytes.Repeat([]byte("text "), mib), "", 16 * mib, "not a disk image"},
+		{"empty", nil, "", 16 * mib, "not a disk image"},
 		{"too large", img, "", 7 * mib, "the image"},
 	}
 	for _, tt := range tests {
@@ -155,7 +155,7 @@ func TestDropPartition_LeavesTheOthers(t *testing.T) {
 
 func TestDisks_AreToldByWhatTheirOwnerKnows(t *testing.T) {
 	sys := t.TempDir()
-	if got := upgrade.Disks(sys); got != "there are none" {
+	if got := upgrade.Disks(sys); got != "this machine has no disks" {
 		t.Error(got)
 	}
 	for name, model := range map[string]string{"sda": "QEMU HARDDISK   \n", "vda": "", "loop0": "", "sr0": "QEMU DVD-ROM\n"} {

@@ -25,9 +25,9 @@ const (
 
 var (
 	// ErrNoMedium means that no drive has the ISO. A USB drive may appear seconds after the start.
-	ErrNoMedium = errkind.Errorf(errdefs.ErrNotFound, "no CD or stick has Skep's ISO (the volume SWARM): use skep os install DISK IMAGE")
+	ErrNoMedium = errkind.Errorf(errdefs.ErrNotFound, "no CD or USB drive contains Skep's ISO (volume label SWARM): use 'skep os install DISK IMAGE' instead")
 	// ErrNotEmpty means that the disk has a partition table or a file system, and was left alone.
-	ErrNotEmpty = refuse("it is not empty: use skep os install --force to overwrite it")
+	ErrNotEmpty = refuse("the disk is not empty: use 'skep os install --force' to overwrite it")
 )
 
 // Unattended says how a machine installs itself from the ISO.
@@ -51,7 +51,7 @@ func InstallFromMedium(ctx context.Context, u Unattended, progress func(string))
 		return err
 	}
 	if isMedium(name) {
-		return invalid("disk %s is the medium to install from: %s", name, disks("/sys"))
+		return invalid("disk %s is the installation medium: %s", name, disks("/sys"))
 	}
 	medium, err := findMedium()
 	if err != nil {

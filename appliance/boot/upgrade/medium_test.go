@@ -90,7 +90,7 @@ func TestInstallFromMedium_CountsOnlyWhenComplete(t *testing.T) {
 		t.Errorf("without a medium: %v", err)
 	}
 	medium := b.medium()
-	for name, want := range map[string]string{medium: "is the medium", "sdz": `no disk "sdz"`, "..": "no disk", disk: "swarm.yaml: no such file"} {
+	for name, want := range map[string]string{medium: "is the installation medium", "sdz": `no disk "sdz"`, "..": "no disk", disk: "swarm.yaml: no such file"} {
 		if err := install(name); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", name, err, want)
 		}

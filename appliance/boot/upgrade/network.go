@@ -34,7 +34,7 @@ func (s *System) noteNetwork() {
 		err = durable.ReplaceFile(s.networkFile(), []byte(strconv.Itoa(s.cfg.Network().Connected)), 0o600)
 	}
 	if err != nil {
-		s.cfg.Logger.Warn("could not note the number of network cards", "err", err)
+		s.cfg.Logger.Warn("could not record the number of connected network interfaces", "err", err)
 	}
 }
 
@@ -50,7 +50,7 @@ func (s *System) checkNetwork() error {
 		before = 1
 	}
 	if now.Connected < before {
-		return fmt.Errorf("%d network cards are connected; want %d, as before the update", now.Connected, before)
+		return fmt.Errorf("only %d network interfaces are connected, but %d were before the update", now.Connected, before)
 	}
 	return nil
 }

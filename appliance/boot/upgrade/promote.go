@@ -25,7 +25,7 @@ const (
 func (s *System) Run(ctx context.Context, healthy func() error) error {
 	if s.cfg.Booted.Slot != "" {
 		if err := s.settle(ctx); err != nil {
-			s.cfg.Logger.ErrorContext(ctx, "could not read the state of the slots", "err", err)
+			s.cfg.Logger.ErrorContext(ctx, "could not read the state of the boot slots", "err", err)
 		}
 	}
 	if s.returnToProven(ctx) {
@@ -35,7 +35,7 @@ func (s *System) Run(ctx context.Context, healthy func() error) error {
 	for s.await(ctx, healthy) {
 		if err := s.promote(ctx); err != nil {
 			// It is tried again after another healthy minute.
-			s.cfg.Logger.ErrorContext(ctx, "could not keep the running system", "err", err)
+			s.cfg.Logger.ErrorContext(ctx, "could not make the running OS version the default for the next boot", "err", err)
 			continue
 		}
 		// A rollback does not undo new loaders, so only a system that has proved itself installs them.
@@ -59,7 +59,7 @@ func (s *System) returnToProven(ctx context.Context) bool {
 	if !strayed || s.cfg.Restart == nil {
 		return false
 	}
-	s.cfg.Logger.WarnContext(ctx, "restarting with the system that was last healthy", "slot", s.cfg.Booted.Slot.Other())
+	s.cfg.Logger.WarnContext(ctx, "rebooting into the OS version that was last healthy", "slot", s.cfg.Booted.Slot.Other())
 	_ = s.cfg.Restart(ctx) // it fails only if the machine restarts already
 	return true
 }
@@ -80,7 +80,7 @@ func (s *System) await(ctx context.Context, healthy func() error) bool {
 		since = time.Now()
 		if err.Error() != last && s.cfg.Booted.Trial {
 			last = err.Error()
-			s.cfg.Logger.WarnContext(ctx, "this system is on trial and the node is not healthy", "err", err)
+			s.cfg.Logger.WarnContext(ctx, "this OS version is on trial and the node is not healthy", "err", err)
 		}
 	}
 	return true
@@ -97,8 +97,8 @@ func (s *System) settle(ctx context.Context) error {
 		if m, err := manifest(v, st.Try); err == nil {
 			f.OSSystem = system(st.Try, m)
 		}
-		f.Reason = fmt.Sprintf("it was started %d times and did not become healthy", BootTries)
-		s.cfg.Logger.ErrorContext(ctx, "update failed: went back to the system before it", "version", f.Version, "reason", f.Reason)
+		f.Reason = fmt.Sprintf("it was booted %d times and did not become healthy", BootTries)
+		s.cfg.Logger.ErrorContext(ctx, "OS update failed: rolled back to the previous version", "version", f.Version, "reason", f.Reason)
 		// The failure is saved first. Once the trial is gone from the state, nothing else tells of it.
 		if err := s.saveFailure(f); err != nil {
 			return err
@@ -117,7 +117,7 @@ func (s *System) promote(ctx context.Context) error {
 			if st.Slot == running {
 				return nil // a staged update stays staged
 			}
-			s.cfg.Logger.InfoContext(ctx, "the update is healthy and is kept", "version", s.cfg.Version, "slot", running)
+			s.cfg.Logger.InfoContext(ctx, "the OS update is healthy and is now permanent", "version", s.cfg.Version, "slot", running)
 			if err := v.SetState(st.Promote(running)); err != nil {
 				return err // the trial goes on, and with it the check of the network cards
 			}

@@ -31,7 +31,7 @@ func (s *System) record(v Volume) {
 		return
 	}
 	if err := v.Replace(provenFile, []byte(running)); err != nil {
-		s.cfg.Logger.Warn("could not note which system is healthy", "err", err)
+		s.cfg.Logger.Warn("could not record which boot slot is healthy", "err", err)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 // next start creates an empty one.
 func ForgetData(name string) error {
 	if name == "" {
-		return refuse("this system runs from memory: it forgets everything when it restarts")
+		return refuse("nothing to reset: this machine runs from memory, and loses all its data when it reboots")
 	}
 	disk := filepath.Join("/sys/block", name)
 	size, sector, err := gpt.Geometry(disk)

@@ -78,7 +78,7 @@ func refuse(format string, args ...any) error {
 // exclusively calls do unless another update or rollback is under way.
 func (s *System) exclusively(do func() error) error {
 	if !s.next.TryLock() {
-		return refuse("another update is under way")
+		return refuse("another update is in progress")
 	}
 	defer s.next.Unlock()
 	return do()
@@ -87,7 +87,7 @@ func (s *System) exclusively(do func() error) error {
 // with calls do with the volume and its state.
 func (s *System) with(ctx context.Context, do func(v Volume, st Slots) error) error {
 	if s.cfg.Booted.Slot == "" {
-		return refuse("this system runs from memory: install it on a disk with skep os install")
+		return refuse("this machine runs from memory: first install the OS image on a disk with 'skep os install'")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -146,7 +146,7 @@ func (s *System) Update(ctx context.Context, r io.Reader, keys []minisign.Public
 			return fmt.Errorf("write update to slot %s: %w", running.Other(), err)
 		}
 		s.noteNetwork()
-		progress("Wrote it to slot " + staged.Slot)
+		progress("Wrote the update to slot " + staged.Slot)
 		return s.removeFailure()
 	})
 	return staged, err
@@ -156,7 +156,7 @@ func (s *System) Update(ctx context.Context, r io.Reader, keys []minisign.Public
 // slot is known to work.
 func (s *System) checkPromoted(_ Volume, st Slots) error {
 	if st.Slot != s.cfg.Booted.Slot {
-		return refuse("the running system is on trial and has not been healthy for a minute yet: try again later")
+		return refuse("the running OS version is still on trial, because it has not been healthy for a minute yet: try again later")
 	}
 	return nil
 }
@@ -220,7 +220,7 @@ func fits(v Volume, slot Slot, dir string) error {
 	}
 	const slack = 1 << 20 // for the manifest and the file system's own data
 	if size+slack > room {
-		return refuse("it has %d MiB and there is room for %d", size>>20, room>>20)
+		return refuse("the update needs %d MiB, but only %d MiB are available", size>>20, room>>20)
 	}
 	return nil
 }
@@ -247,7 +247,7 @@ func compare(v Volume, slot Slot, m osimage.Manifest) error {
 			return fmt.Errorf("read back %s: %w", name, err)
 		}
 		if sum != m.SHA256[name] {
-			return fmt.Errorf("%s is not on the disk as it was written: the disk may be failing", name)
+			return fmt.Errorf("%s does not read back as it was written: the disk may be failing", name)
 		}
 	}
 	return nil
@@ -271,7 +271,7 @@ func (s *System) Rollback(ctx context.Context, vet Vet) (object.OSSystem, error)
 				err = present(v, other)
 			}
 			if err != nil {
-				return refuse("there is no system to go back to in slot %s: %v", other, err)
+				return refuse("slot %s has no OS version to roll back to: %v", other, err)
 			}
 			if err = vet.check(v.Open(other, osimage.Initramfs)); err != nil {
 				return err

@@ -232,7 +232,7 @@ func TestUpdate_ChangesNothingWhenItIsRefused(t *testing.T) {
 func TestRollback_GoesToTheOtherSystemIfThatIsWhole(t *testing.T) {
 	m := newMachine(t)
 	s := m.runs(a, false)
-	if _, err := s.Rollback(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "no system to go back to") {
+	if _, err := s.Rollback(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "no OS version to roll back to") {
 		t.Errorf("with an empty slot: %v", err)
 	}
 	if err := m.update(s, m.bundle("v2")); err != nil {

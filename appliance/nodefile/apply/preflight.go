@@ -38,7 +38,7 @@ type Preflight struct {
 func (m Preflight) Check(ctx context.Context, from, to *config.Config) error {
 	var errs []error
 	if to.DataDir != from.DataDir {
-		errs = append(errs, fmt.Errorf("data_dir: the node has its data in %s, and would start empty; "+
+		errs = append(errs, fmt.Errorf("data_dir: cannot be changed here, because the node has its data in %s, and would start empty; "+
 			"to move it, stop the node, move the directory and edit the file by hand", from.DataDir))
 	}
 	if !m.Image {
@@ -46,7 +46,7 @@ func (m Preflight) Check(ctx context.Context, from, to *config.Config) error {
 			// A file that serves both kinds of machines may have the key network, as long as it stays the same.
 			tolerated := key == "network" && reflect.DeepEqual(to.Network, from.Network)
 			if !tolerated {
-				errs = append(errs, fmt.Errorf("%s: only the OS image has this; here the machine's own system does it", key))
+				errs = append(errs, fmt.Errorf("%s: supported only on Skep's OS image; on this machine, configure it in the host operating system", key))
 			}
 		}
 	}
@@ -93,7 +93,7 @@ func (m Preflight) cards(all []config.Interface) (err error) {
 	}
 	need := func(n int, what string, is func(api.Interface) bool) {
 		if !slices.ContainsFunc(known, is) {
-			err = errors.Join(err, fmt.Errorf("network.interfaces[%d]: this machine has no card %s; it has %s", n, what, m.cardNames()))
+			err = errors.Join(err, fmt.Errorf("network.interfaces[%d]: this machine has no network interface %s; it has %s", n, what, m.cardNames()))
 		}
 	}
 	for n, i := range all {
@@ -140,7 +140,7 @@ func (m Preflight) swarm(ctx context.Context, from, to config.Swarm) (err error)
 		namesCard := k.to != "" && parseErr != nil
 		hasCard := slices.ContainsFunc(m.Interfaces, func(i api.Interface) bool { return i.Name == k.to })
 		if k.to != k.from && namesCard && !hasCard {
-			err = errors.Join(err, fmt.Errorf("%s: this machine has no card %s; it has %s", k.key, k.to, m.cardNames()))
+			err = errors.Join(err, fmt.Errorf("%s: this machine has no network interface %s; it has %s", k.key, k.to, m.cardNames()))
 		}
 	}
 	if err != nil {
@@ -229,7 +229,7 @@ func (m Preflight) disks(from, to *config.Config) (err error) {
 		// If the mount point has a disk now, the files are that disk's, and go away with it.
 		replaces := slices.ContainsFunc(m.Mounted, func(o config.Disk) bool { return o.MountPoint() == d.MountPoint() })
 		if files, _ := os.ReadDir(d.MountPoint()); len(files) > 0 && !replaces {
-			err = errors.Join(err, fmt.Errorf("disks[%d]: %s has files, which the disk would hide; mount it elsewhere, and move them with skep os debug", i, d.Mount))
+			err = errors.Join(err, fmt.Errorf("disks[%d]: %s has files, which the disk would hide; mount the disk elsewhere, and move the files with 'skep os debug'", i, d.Mount))
 		}
 	}
 	newTarget := to.Install.Disk != "" && to.Install != from.Install
