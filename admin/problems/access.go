@@ -32,14 +32,14 @@ func endingUsers(f Facts) (all []Problem) {
 			continue
 		}
 		p := New(UserExpiring, c.User, c.Rights(), ends(c.Expires, f.Now)).WithPart(c.Issued.UTC().Format(time.RFC3339Nano)).WithSince(from).
-			WithHint(c.AddCommand() + "  # with --host as before; then import the file where the old one is used")
+			WithHint(c.AddCommand() + "  # use the same --host as before; then import the file wherever the old certificate is used")
 		if c.Role == "admin" && f.Now.Before(c.Expires) {
-			p.Hint = "skep credentials renew  # with that user's context; or make a new one, with --host as before: " + c.AddCommand()
+			p.Hint = "skep credentials renew  # run with that user's context; or create a new certificate, with the same --host as before: " + c.AddCommand()
 		}
 		if isLastAdmin {
-			p = p.WithDetails("no admin's certificate lasts longer")
+			p = p.WithDetails("no other admin certificate is valid for longer")
 		} else {
-			p = p.WithDetails("if the user needs no more access: skep credentials revoke " + api.UserArgument(c.User))
+			p = p.WithDetails("if the user no longer needs access: skep credentials revoke " + api.UserArgument(c.User))
 		}
 		all = append(all, p)
 	}
@@ -57,9 +57,9 @@ func isReplaced(c api.UserCertificate, all []api.UserCertificate) bool {
 
 func ends(end, now time.Time) string {
 	if now.After(end) {
-		return "ended on " + day(end)
+		return "expired on " + day(end)
 	}
-	return "ends on " + day(end)
+	return "expires on " + day(end)
 }
 
 // OfAPICertificate returns the problem, if any, of the server certificate of a node's API or of an authority behind it.
@@ -90,5 +90,5 @@ func largeAudit(f Facts) []Problem {
 	}
 	keep := limit / 2 / recordSize / 1000 * 1000
 	return []Problem{New(AuditLarge, "", size(f.Machine.AuditSize)).
-		WithHint(fmt.Sprintf("skep audit trim --keep %d  # deletes all earlier records; skep audit --tail 0 --format json prints them", keep))}
+		WithHint(fmt.Sprintf("skep audit trim --keep %d  # deletes all older records; to print them first: skep audit --tail 0 --format json", keep))}
 }

@@ -24,11 +24,11 @@ func TestFind_AnnouncesCertificatesInUse(t *testing.T) {
 		certs []cert
 		want  string
 	}{
-		"in use":               {[]cert{ci}, "user ci (operator) ends on"},
+		"in use":               {[]cert{ci}, "user ci (operator) expires on"},
 		"short and new":        {[]cert{{issued: -2, used: -1, ends: 5}}, ""},
 		"never used":           {[]cert{{issued: -80, ends: 10}}, ""},
 		"long unused":          {[]cert{{issued: -355, used: -200, ends: 10}}, ""},
-		"just ended":           {[]cert{{issued: -91, used: -2, ends: -1}}, "ended on"},
+		"just ended":           {[]cert{{issued: -91, used: -2, ends: -1}}, "expired on"},
 		"long ended":           {[]cert{{issued: -12, used: -6, ends: -5}}, ""},
 		"replaced":             {[]cert{ci, {user: "ci", role: "operator", issued: -2, ends: 88}}, ""},
 		"next not handed over": {[]cert{ci, {user: "ci", role: "operator", issued: -9, ends: 81}}, "user ci"},

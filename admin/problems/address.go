@@ -51,12 +51,12 @@ func address(f Facts) []Problem {
 	case a.isRouters(): // the advice is among the details
 	case !a.Instead.IsValid():
 		// The hint names no other card: that may be public, and this one usually comes back.
-		move := "skep swarm readdress --advertise-addr CARD"
+		move := "skep swarm readdress --advertise-addr INTERFACE"
 		if a.InFile {
-			move = "change swarm.advertise with skep node-file edit"
+			move = "change swarm.advertise with 'skep node-file edit'"
 		}
-		p = p.WithDetails("it waits for "+cmp.Or(a.Card, "its network card")+", and does not move to another card", "if that is gone for good: "+move)
-		p.Hint = "ip address  # then bring up the card or its VPN"
+		p = p.WithDetails("the node waits for "+cmp.Or(a.Card, "its network interface")+", and does not switch to another interface", "if that interface is gone permanently: "+move)
+		p.Hint = "ip address  # then bring up the network interface or its VPN"
 	case !a.InFile:
 		p.Hint = "skep swarm readdress --advertise-addr " + a.Instead.String()
 	case a.File == "":
@@ -75,5 +75,5 @@ func dataPort(f Facts) []Problem {
 	}
 	port := f.Machine.DataPort
 	return []Problem{New(DataPortTaken, "", port).
-		WithHint(fmt.Sprintf("ss -lnup sport = :%d  # shows what has it; stop that, or make the swarm anew with another port: skep swarm init --data-path-port %d", port, port+1))}
+		WithHint(fmt.Sprintf("ss -lnup sport = :%d  # shows what uses the port; stop that program, or create the swarm again with another port: skep swarm init --data-path-port %d", port, port+1))}
 }

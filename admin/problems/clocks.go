@@ -39,10 +39,10 @@ func certificate(f Facts) []Problem {
 	switch {
 	case f.Now.Before(leaf.NotBefore):
 		return []Problem{New(CertificateEarly, "", day(leaf.NotBefore), day(f.Now)).
-			WithHint(setClock + "on every node: this one then renews it")}
+			WithHint(setClock + "on every node; this node then renews its certificate")}
 	case f.Now.After(leaf.NotAfter):
 		return []Problem{New(CertificateEnded, "", day(leaf.NotAfter)).WithSince(leaf.NotAfter).
-			WithDetails("if it is " + day(f.Now) + " indeed: " + afterExpiry(leaf, f.Now)).
+			WithDetails("if the time really is " + day(f.Now) + ": " + afterExpiry(leaf, f.Now)).
 			WithHint(setClock + "if the clock is wrong")}
 	case f.Now.After(overdue):
 		return []Problem{New(CertificateOverdue, "", day(leaf.NotAfter)).WithSince(overdue).
@@ -56,10 +56,10 @@ func day(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 // afterExpiry says what to do about a certificate that has ended by a clock that is right.
 func afterExpiry(leaf *x509.Certificate, now time.Time) string {
 	if !now.After(leaf.NotAfter.Add(pki.Grace)) {
-		return "start the managers: the node renews it when they have a leader"
+		return "start the managers: the node renews its certificate once they have a leader"
 	}
 	if n, err := pki.Subject(leaf); err == nil && n.Role == pki.Manager {
-		return `if no manager leads, save the swarm with "skep swarm init --force-new-cluster" on one manager; the others then join again`
+		return "if there is no leader, recover the swarm with 'skep swarm init --force-new-cluster' on one manager, then join the others again"
 	}
-	return "let this node join again once a manager leads; its volumes stay"
+	return "join this node to the swarm again once there is a leader; its volumes are kept"
 }

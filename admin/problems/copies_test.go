@@ -15,7 +15,7 @@ func TestFind_NamesACopyOfANode(t *testing.T) {
 	for _, at := range []string{"", "10.0.0.2"} {
 		n := swarm.Node{ID: "w1", Status: swarm.NodeStatus{State: swarm.NodeStateReady, Message: object.NodeMessage("", at)}}
 		found := problems.Find(problems.Facts{Nodes: []swarm.Node{n}})
-		named := slices.ContainsFunc(found, func(p problems.Problem) bool { return strings.Contains(p.What, at+" is a copy of node w1") })
+		named := slices.ContainsFunc(found, func(p problems.Problem) bool { return strings.Contains(p.What, at+" is a clone of node w1") })
 		if named != (at != "") {
 			t.Errorf("with a copy at %q: got %v", at, found)
 		}

@@ -45,7 +45,7 @@ func (c Failing) problem() Problem {
 	if c.GaveUp {
 		detail += "; its restart policy has given up"
 	} else {
-		detail += "; without another, this warning ends on " + c.Until.UTC().Format(layout)
+		detail += "; unless it happens again, this warning clears on " + c.Until.UTC().Format(layout)
 	}
 	var p Problem
 	switch {

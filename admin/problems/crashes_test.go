@@ -110,7 +110,7 @@ func TestFind_ShowsAContainerOnceWithItsCause(t *testing.T) {
 	killed := problems.Failing{Name: "wiki", Killed: true, Limit: 64 << 20}
 	f := well()
 	f.Reports.Nodes = []problems.Report{reportOf(f, 1, killed, crashing)}
-	want := []string{"node m2: container wiki keeps crashing", "last crash on May 1 12:00 UTC: exit code 3; without another, this warning ends on May 1 13:00 UTC"}
+	want := []string{"node m2: container wiki keeps crashing", "last crash on May 1 12:00 UTC: exit code 3; unless it happens again, this warning clears on May 1 13:00 UTC"}
 	if got := said(f); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}

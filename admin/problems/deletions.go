@@ -47,7 +47,7 @@ func diskDeletions(d Disk) (all []Problem) {
 			effect = "the volumes' data, copies and backups are unchanged, but fewer mistakes can be undone: free some space, or enlarge the disk"
 		}
 		all = append(all, New(each.Problem, "", d.Path).WithHint("skep system df --verbose  # shows what uses the disk space").
-			WithDetails("deleted within a day, most recently at "+each.Last.UTC().Format("15:04 UTC")+": "+d.deletedLately(), effect))
+			WithDetails("deleted in the last day, most recently at "+each.Last.UTC().Format("15:04 UTC")+": "+d.deletedLately(), effect))
 	}
 	return all
 }
@@ -66,7 +66,7 @@ func withCauses(all []Problem, d Disk) []Problem {
 		details = append(details, "Skep never deletes your stopped containers, so remove those that you don't need with 'skep rm': "+strings.Join(names, ", "))
 	}
 	if len(d.Deleted) > 0 {
-		details = append(details, "deleted within a day: "+d.deletedLately())
+		details = append(details, "deleted in the last day: "+d.deletedLately())
 	}
 	for i := range all {
 		all[i] = all[i].WithDetails(details...)

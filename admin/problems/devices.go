@@ -18,7 +18,7 @@ import (
 func brokenCDI(f Facts) (all []Problem) {
 	for _, path := range slices.Sorted(maps.Keys(f.Machine.BrokenCDI)) {
 		all = append(all, New(CDIFileBroken, path, f.Machine.BrokenCDI[path]).
-			WithHint("ls -l "+quoted(path)+"  # on this node; remove the file, or write it again with the vendor's tool, such as nvidia-ctk cdi generate"))
+			WithHint("ls -l "+quoted(path)+"  # on this node; remove the file, or regenerate it with the vendor's tool, such as 'nvidia-ctk cdi generate'"))
 	}
 	return all
 }

@@ -68,9 +68,9 @@ func (d Disk) Failed() string {
 	case FailureReadOnly:
 		return d.Path + " is read-only"
 	case FailureIO:
-		return d.Path + " answers with errors"
+		return d.Path + " returns I/O errors"
 	case FailureHangs:
-		return d.Path + " does not answer"
+		return d.Path + " does not respond"
 	}
 	return ""
 }
@@ -96,17 +96,17 @@ func diskHealth(f Facts, d Disk) []Problem {
 	}
 	switch {
 	case d.Failure != "":
-		effect := "the node gets no volumes, copies or moves until the disk works again"
+		effect := "no volumes or standby copies are placed on or moved to the node until the disk works again"
 		if d.Volumes || d.Volume != "" {
 			effect = "the volumes on it count as lost, and " + effect
 		} else if d.OnlyFolders {
-			effect = "it concerns only the tasks that mount its folders"
+			effect = "only tasks that bind-mount directories on this disk are affected"
 		}
 		details := slices.DeleteFunc([]string{d.Cause, effect}, func(text string) bool { return text == "" })
 		return []Problem{New(DiskFailed, "", d.Failed()).WithDetails(details...).WithHint(hint)}
 	case d.Errors > 0:
 		return []Problem{New(DiskErrors, "", d.Path, d.Errors).WithSince(d.FirstError).WithHint(hint).
-			WithDetails("it still takes writes, but files may be damaged: drain the node, and check the file system with e2fsck while it is not mounted")}
+			WithDetails("the file system is still writable, but files may be damaged: drain the node, and check the file system with e2fsck while it is not mounted")}
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func diskRoom(f Facts, d Disk) []Problem {
 	if d.Size == 0 || d.Failure != "" {
 		return nil
 	}
-	hint := "skep system df --verbose  # shows what takes the room"
+	hint := "skep system df --verbose  # shows what uses the disk space"
 	var effects []string
 	if d.Raft && f.Info.ControlAvailable {
 		effects = append(effects, "new services are refused")
@@ -141,7 +141,7 @@ func diskRoom(f Facts, d Disk) []Problem {
 		}
 		return []Problem{New(DiskFull, "", d.Path, text).WithHint(hint)}
 	case d.Files > 0 && d.FreeFiles < max(d.Files/100, 1):
-		return []Problem{New(DiskFull, "", d.Path, fmt.Sprintf("room for %d more files", d.FreeFiles)).WithHint(hint)}
+		return []Problem{New(DiskFull, "", d.Path, fmt.Sprintf("inodes for only %d more files", d.FreeFiles)).WithHint(hint)}
 	case d.Free < 2*reserve, isShort && !lacksInodes:
 		return []Problem{New(DiskNearlyFull, "", d.Path, size(d.Free), size(d.Size)).WithHint(hint)}
 	case lacksInodes:
@@ -153,7 +153,7 @@ func diskRoom(f Facts, d Disk) []Problem {
 		// The figures are details, so that the problem stays the same while they change.
 		days := max(d.FullIn.Round(24*time.Hour)/(24*time.Hour), 1)
 		return []Problem{New(DiskFilling, "", d.Path).WithHint(hint).
-			WithDetails(fmt.Sprintf("it gains %s a day and has %s left; days until it is full, after Skep has deleted what it can: %d", size(d.Growth), size(d.Free), days))}
+			WithDetails(fmt.Sprintf("its usage grows by %s a day and it has %s left; days until it is full, after Skep has deleted what it can: %d", size(d.Growth), size(d.Free), days))}
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ func dockerMounts(f Facts) (all []Problem) {
 		if m.Service != "" {
 			p = New(ServiceDockerPath, m.Service, m.Path).WithHint("skep service inspect --pretty " + m.Service)
 		}
-		all = append(all, p.WithPart(m.Path).WithDetails("Docker does not run here, so the folder is empty or out of date", dockerpath.Advice(m.Path)))
+		all = append(all, p.WithPart(m.Path).WithDetails("Docker does not run here, so the directory is empty or out of date", dockerpath.Advice(m.Path)))
 	}
 	return all
 }

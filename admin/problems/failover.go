@@ -25,8 +25,8 @@ func failovers(f Facts, v *api.Volume) (all []Problem) {
 	if last := v.LastFailover; last != nil && !last.LostFrom.Equal(last.LostUntil) && f.Now.Sub(last.At) < failoverNotice {
 		all = append(all, New(VolumeFailedOver, v.Name, last.From, timestamp(last.LostFrom), timestamp(last.LostUntil)).
 			WithPart(timestamp(last.At)).WithSince(last.At).
-			WithDetails(fmt.Sprintf("if %s was only cut off, its tasks went on until %s at the latest", last.From, timestamp(last.Fenced)),
-				"when that node returns, its data is set aside, and has those writes; the volume does not go back").
+			WithDetails(fmt.Sprintf("if %s was only disconnected, its tasks kept running until %s at the latest", last.From, timestamp(last.Fenced)),
+				"when that node returns, its data, which includes those writes, is kept as a local volume; the volume does not move back").
 			WithHint("skep volume ls --all"))
 	}
 	status := v.Failover
@@ -36,14 +36,14 @@ func failovers(f Facts, v *api.Volume) (all []Problem) {
 		// That does not pass by itself, so it gets no grace. Only the volume that asks for a failover reports it.
 		if strings.TrimSpace(v.Options["failover"]) == "auto" {
 			all = append(all, New(VolumeCannotFailOver, v.Name, "volume "+status.Uncopied[0]+" of the same tasks has copies: 1").WithSince(status.NotReadySince).
-				WithDetails("if its home is lost now, its tasks wait for skep volume promote "+v.Name).
-				WithHint(api.CopyHint(status.Uncopied)+"  # copies that data, too"))
+				WithDetails("if its home node is lost now, its tasks wait until you run 'skep volume promote "+v.Name+"'").
+				WithHint(api.CopyHint(status.Uncopied)+"  # keeps a standby copy of that data, too"))
 		}
 	case status.NotReady != "" && f.Now.Sub(status.NotReadySince) > readyGrace:
 		// The problem starts when the grace ends. NotReadySince itself may be before the cause: for one that only a user
 		// can remove, the leader skips the grace by setting that time back.
 		all = append(all, New(VolumeCannotFailOver, v.Name, status.NotReady).WithSince(status.NotReadySince.Add(readyGrace)).
-			WithDetails("if its home is lost now, its tasks wait for skep volume promote").
+			WithDetails("if its home node is lost now, its tasks wait until you run 'skep volume promote'").
 			WithHint("skep volume ls; skep node ls"))
 	}
 	return all
@@ -55,11 +55,11 @@ func outlook(v *api.Volume) []string {
 	case v.Failover == nil:
 		return nil
 	case v.Failover.NotReady != "":
-		return []string{"it does not fail over by itself: " + v.Failover.NotReady}
+		return []string{"the volume will not fail over automatically: " + v.Failover.NotReady}
 	case v.Failover.After > 0:
-		return []string{fmt.Sprintf("it fails over by itself once it has waited %s for %s", v.Failover.After, v.Home)}
+		return []string{fmt.Sprintf("the volume fails over automatically once it has waited %s for %s", v.Failover.After, v.Home)}
 	default:
-		return []string{"it fails over by itself within a minute, unless " + v.Home + " comes back"}
+		return []string{"the volume fails over automatically within a minute, unless " + v.Home + " comes back"}
 	}
 }
 

@@ -13,7 +13,7 @@ func formerUses(f Facts) (all []Problem) {
 	for _, u := range f.FormerUses {
 		all = append(all, New(FormerVersion, u.Service, u.Kind, u.Name, u.Stack).WithPart(u.Kind+" "+u.Name).
 			WithDetails("that version is now called "+u.Former).
-			WithHint(fmt.Sprintf("skep %s update %s  # gives all its services the current data", u.Kind, quoted(u.Name))))
+			WithHint(fmt.Sprintf("skep %s update %s  # updates all services that use it to the current version", u.Kind, quoted(u.Name))))
 	}
 	return all
 }

@@ -9,7 +9,7 @@ import (
 
 func TestWarnings_NameGossipThatDoesNotRun(t *testing.T) {
 	got := problems.Warnings(problems.Facts{Machine: problems.Machine{Gossip: "address already in use"}})
-	if len(got) != 1 || !strings.Contains(got[0], "gossip does not run") || !strings.Contains(got[0], "address already in use") {
+	if len(got) != 1 || !strings.Contains(got[0], "the gossip protocol is not running") || !strings.Contains(got[0], "address already in use") {
 		t.Errorf("got %q", got)
 	}
 }

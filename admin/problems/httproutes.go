@@ -22,11 +22,11 @@ func httpRoutes(f Facts) (all []Problem) {
 		return nil
 	case !proxy.Enabled:
 		return []Problem{New(ProxyDisabled, "").
-			WithDetails("the services are " + routedServices(proxy.Routes)).
-			WithHint("skep http enable --email ADDRESS  # takes the ports 80 and 443 on the nodes")}
+			WithDetails("services with routes: " + routedServices(proxy.Routes)).
+			WithHint("skep http enable --email ADDRESS  # the proxy then uses ports 80 and 443 on the nodes")}
 	case !f.Stale && !slices.ContainsFunc(proxy.Nodes, func(n api.HTTPNode) bool { return n.Up }):
 		all = append(all, New(ProxyNowhere, "").
-			WithDetails("its constraints are: "+strings.Join(proxy.Settings.Constraints, ", ")).
+			WithDetails("the proxy's placement constraints are: "+strings.Join(proxy.Settings.Constraints, ", ")).
 			WithHint("skep http enable --constraint ''  # runs it on all nodes"))
 	}
 	for _, n := range proxy.Nodes {
@@ -85,7 +85,7 @@ func siteCertificate(c api.HTTPCertificate, now time.Time) (p Problem, found boo
 	if c.Next.After(now) {
 		p.Details = append(p.Details, "the next attempt is at "+c.Next.UTC().Format(when))
 	}
-	p.Hint = fmt.Sprintf("skep http renew '%s'  # tries again now, and says the outcome", c.Host)
+	p.Hint = fmt.Sprintf("skep http renew '%s'  # tries again now, and shows the result", c.Host)
 	if strings.HasPrefix(c.Source, "secret:") {
 		p.Hint = fmt.Sprintf("skep secret update SECRET FILE  # with a new certificate; SECRET is the one that service %s names", c.Service)
 	}

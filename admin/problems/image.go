@@ -10,12 +10,12 @@ import "strings"
 // hint names the commands for both cases.
 func onImage(hint string, own bool) string {
 	if !own {
-		return strings.ReplaceAll(hint, startNode, "skep os logs crashes  # once the machine is switched on and unlocked; with the packages, systemctl start skep")
+		return strings.ReplaceAll(hint, startNode, "skep os logs crashes  # once the machine is switched on and unlocked; if Skep was installed from a package: systemctl start skep")
 	}
 	command, comment, _ := strings.Cut(hint, "  #")
 	switch program, _, _ := strings.Cut(command, " "); program {
 	case "timedatectl":
-		return "skep node-file edit  # name a time server in network.ntp, " + strings.TrimPrefix(hint, setClock)
+		return "skep node-file edit  # specify a time server in network.ntp, " + strings.TrimPrefix(hint, setClock)
 	case "ip":
 		command = "skep os network"
 	case "ss": // on the image, only a container on the host's network can occupy a port

@@ -13,7 +13,7 @@ import (
 
 func TestFind_HintsOnTheImageNeedNoShell(t *testing.T) {
 	for want, harm := range map[string]func(f *problems.Facts){
-		"skep node-file edit  # name a time server in network.ntp, on every node": func(f *problems.Facts) {
+		"skep node-file edit  # specify a time server in network.ntp, on every node": func(f *problems.Facts) {
 			f.Machine.Clocks = map[string]time.Duration{"10.0.0.2": time.Hour}
 		},
 		"skep os network  # ": func(f *problems.Facts) {

@@ -51,7 +51,7 @@ func leftBehind(f Facts) (all []Problem) {
 		p := New(kind, svc.Spec.Name, v.Name, name(old), task, now).WithPart(v.Name+" on "+name(old)).
 			WithDetails(
 				"the command below moves the task back; both "+both+" stay as they are",
-				fmt.Sprintf("if the copy on %s is not needed, end this notice: %s", name(old), giveUp),
+				fmt.Sprintf("if the copy on %s is not needed, clear this warning with: %s", name(old), giveUp),
 			).
 			WithHint(back)
 		if old.Spec.Availability != swarm.NodeAvailabilityActive {
@@ -62,14 +62,14 @@ func leftBehind(f Facts) (all []Problem) {
 		}
 		stays := ""
 		if len(excluding(svc, old)) > 0 {
-			stays = "a constraint keeps the task from " + name(old)
+			stays = "a placement constraint keeps the task off " + name(old)
 		}
 		if to := node(v.To.Node); to >= 0 && v.Before != "" && f.Nodes[to].Spec.Labels[label] != v.Before {
 			stays = fmt.Sprintf("the task has returned to the volume that it had on %s; what it wrote in between is on %s", now, name(old))
 		}
 		if stays != "" {
 			p.Details = []string{
-				stays + "; if the copy there is not needed, the command below ends this notice",
+				stays + "; if the copy there is not needed, the command below clears this warning",
 				"to use that copy instead: " + p.Hint,
 			}
 			p.Hint = giveUp

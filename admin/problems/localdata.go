@@ -51,8 +51,8 @@ func splits(f Facts) (all []Problem) {
 		slices.Sort(pins)
 		noun, _, _ := strings.Cut(labelspec.DescribeData(s.Data), " ") // "volume" or "directory"
 		all = append(all, New(DataSplit, s.Data, noun, strings.Join(places, "; ")).WithHint(strings.Join(pins, " && ")).WithDetails(
-			fmt.Sprintf("the command below brings them together on %s; all copies stay as they are, and none is merged", name(f.Nodes[home])),
-			fmt.Sprintf("if the nodes have the same files there, or each is to have its own, give the services the label %s=%s", labelspec.Anywhere, s.Data),
+			fmt.Sprintf("the command below moves the services to %s; all copies stay as they are, and none is merged", name(f.Nodes[home])),
+			fmt.Sprintf("if the nodes have the same files there, or each node should have its own, give the services the label %s=%s", labelspec.Anywhere, s.Data),
 		))
 	}
 	return all
@@ -81,8 +81,8 @@ func missingVolumes(f Facts) (all []Problem) {
 			}
 			all = append(all, New(VolumeMissing, volume, service, name(n)).OnNode(name(n)).
 				WithDetails(
-					"a backup of the swarm has no local volumes; if you have the files, scale the service to 0 and copy them into the volume",
-					"the command below ends this notice",
+					"a backup of the swarm does not include local volumes; if you have the files, scale the service to 0 and copy them into the volume",
+					"the command below clears this warning",
 				).
 				WithHint(fmt.Sprintf("skep node update --label-rm %s %s", quoted(label), nodeArgument(f, n))))
 		}

@@ -13,7 +13,7 @@ func oldImages(f Facts) []Problem {
 	if f.Machine.OldImages == nil {
 		return nil
 	}
-	return []Problem{New(ImagesNotRemoved, "", f.Machine.OldImages).WithHint("skep system df --verbose  # shows what takes the room")}
+	return []Problem{New(ImagesNotRemoved, "", f.Machine.OldImages).WithHint("skep system df --verbose  # shows what uses the disk space")}
 }
 
 func size(b uint64) string {
@@ -35,8 +35,8 @@ func outOfMemory(f Facts) []Problem {
 		list += fmt.Sprintf(" and %d more", len(names)-mostNames)
 	}
 	return []Problem{New(OutOfMemory, "", list).
-		WithDetails("the last time was at " + killed[names[0]].UTC().Format("15:04 UTC") + "; the containers that lost processes need not be those that use the memory").
-		WithHint("skep stats --no-stream  # on this node; then limit the memory of what grows, or add memory")}
+		WithDetails("the last time was at " + killed[names[0]].UTC().Format("15:04 UTC") + "; the containers that lost processes are not necessarily the ones that use the most memory").
+		WithHint("skep stats --no-stream  # on this node; then set a memory limit on the containers that grow, or add memory")}
 }
 
 // oldSystem finds an OS image whose kernel lacks half a year of fixes. Nothing else updates it.
@@ -46,8 +46,8 @@ func oldSystem(f Facts) []Problem {
 		return nil
 	}
 	return []Problem{New(SystemOld, "", date.Format(time.DateOnly)).
-		WithDetails("the kernel's fixes arrive only with skep os update; make image KERNEL=newest builds an image with Debian's newest kernel").
-		WithHint("skep os status  # shows the version that runs")}
+		WithDetails("kernel fixes are installed only by 'skep os update'; 'make image KERNEL=newest' builds an image with Debian's newest kernel").
+		WithHint("skep os status  # shows the running version")}
 }
 
 func controlGroups(f Facts) []Problem {
@@ -68,7 +68,7 @@ func firewall(f Facts) []Problem {
 func damaged(f Facts) (all []Problem) {
 	for _, path := range f.Machine.Damaged {
 		all = append(all, New(FileDamaged, path).
-			WithHint("ls -ld "+quoted(path)+"  # put back from a backup what it held if it is missed, and remove the file"))
+			WithHint("ls -ld "+quoted(path)+"  # if you need its contents, restore them from a backup; then remove the file"))
 	}
 	for _, what := range f.Machine.Lost {
 		all = append(all, New(StateLost, "", strings.TrimSuffix(what, ".")).WithPart(what))
@@ -83,7 +83,7 @@ func pulls(f Facts) (all []Problem) {
 	for _, p := range f.Machine.Pulls {
 		when := "once this node reaches the registry"
 		if p.NoRoom {
-			when = "once this node has room: skep system df shows what uses it"
+			when = "once this node has enough disk space; 'skep system df' shows what uses it"
 		}
 		all = append(all, New(PullFailed, p.Image, p.At.UTC().Format("15:04 UTC"), p.Reason).WithSince(p.At).
 			WithHint("skep pull "+quoted(p.Image)+"  # "+when))

@@ -6,7 +6,7 @@ func unmoved(f Facts) (all []Problem) {
 		all = append(all, New(ContainerUnmoved, c.Name).
 			WithDetails(
 				c.Error,
-				"the leader keeps trying; to give the container up: skep config rm "+quoted(c.ConfigName()),
+				"the leader keeps trying; to abandon the container: skep config rm "+quoted(c.ConfigName()),
 			).
 			WithHint("skep config inspect --pretty "+quoted(c.ConfigName())))
 	}

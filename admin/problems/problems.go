@@ -1,4 +1,5 @@
-// Package problems finds problems of a node and its swarm, and suggests what to do.
+// Package problems finds what is wrong with a node and its swarm, and suggests what to do. [All] runs every check, and
+// [Find] leaves out the problems that a user has acknowledged.
 //
 // Each check is a pure function from a snapshot, the [Facts], to problems. The same
 // checks are used by skep status, the warnings of docker info and
@@ -7,7 +8,7 @@
 // To add a problem:
 //
 //  1. Add its [Kind] to kinds.go, and its [Definition] to a group in one of the files table_*.go.
-//  2. Return New(kind, name, arguments of the sentence...) from a check. A new check gets a line in the list.
+//  2. Return New(kind, name, arguments of the sentence...) from a check. Add a new check to the list in checks.
 //  3. If the facts say when it began, add [Problem.WithSince]. If one subject can have the
 //     problem several times, add [Problem.WithPart].
 //  4. Run make reference, and add a row to the table of the check's test.

@@ -116,54 +116,54 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 		hint  string // is in the hint or the details
 		brief bool   // skep info warns of it
 	}{
-		{"no swarm", func(f *problems.Facts) { *f = problems.Facts{} }, "this node is in no swarm yet", "skep swarm init", false},
+		{"no swarm", func(f *problems.Facts) { *f = problems.Facts{} }, "this node is not part of a swarm yet", "skep swarm init", false},
 		{"locked", func(f *problems.Facts) { f.Info.LocalNodeState = "locked" }, "this node is locked", "skep swarm unlock", false},
 		{"joining", func(f *problems.Facts) { f.Info.LocalNodeState = "pending" }, "the swarm is in state pending", "", false},
 		{"refused", func(f *problems.Facts) { f.Info.Error = "invalid join token" }, "invalid join token", "", false},
 		{"no leader", func(f *problems.Facts) { f.Stale = true }, "the swarm has no leader", "on m2, m3: systemctl start skep", false},
-		{"even", func(f *problems.Facts) { f.Nodes = f.Nodes[:2] }, "2 managers survive no more failures than 1", "skep node promote", false},
+		{"even", func(f *problems.Facts) { f.Nodes = f.Nodes[:2] }, "the number of managers is even: 2 managers survive no more failures than 1", "skep node promote", false},
 		{"disk full", func(f *problems.Facts) { f.Machine.Disks[0].Free = 1 << 20 }, "the disk is full: /data has 1 MB left", "skep system df", true},
 		{"disk full for managers", func(f *problems.Facts) { f.Machine.Disks[0].Free = gb - 1 }, "the disk is full: /data has 1023 MB left, so new services are refused", "skep system df", true},
 		{"disk of 250 MB", func(f *problems.Facts) {
 			f.Machine.Disks = []problems.Disk{{Path: "/data", Main: true, Raft: true, Free: 0, Size: 250 << 20}}
 		}, "the disk is full", "skep system df", true},
-		{"no inodes", func(f *problems.Facts) { f.Machine.Disks[0].FreeFiles = 3 }, "the disk is full: /data has room for 3 more files", "skep system df", true},
+		{"no inodes", func(f *problems.Facts) { f.Machine.Disks[0].FreeFiles = 3 }, "the disk is full: /data has inodes for only 3 more files", "skep system df", true},
 		{"disk scarce", func(f *problems.Facts) { f.Machine.Disks[0].Free = gb }, "the disk is nearly full: /data has 1.0 GB of 100.0 GB left", "skep system df", true},
 		{"volumes full", otherDisk(problems.Disk{Free: 1 << 20, Size: gb}), "the disk is full: /data/volumes has 1 MB left, so writes may fail", "skep system df", true},
 		{"small disk scarce", otherDisk(problems.Disk{Free: 3 << 20, Size: 40 << 20}), "the disk is nearly full: /data/volumes", "skep system df", true},
 		{"disk failed", otherDisk(problems.Disk{Size: gb, Errors: 1, Failure: problems.FailureReadOnly}), "a disk has failed: /data/volumes is read-only", "count as lost", true},
 		{"disk errors", otherDisk(problems.Disk{Errors: 2}), "the file system of /data/volumes has recorded errors: 2", "e2fsck", true},
-		{"a broken CDI file", func(f *problems.Facts) { f.Machine.BrokenCDI = map[string]string{"/etc/cdi/a.yaml": "no kind"} }, "containers cannot get the devices of the CDI file /etc/cdi/a.yaml: no kind", "nvidia-ctk", true},
+		{"a broken CDI file", func(f *problems.Facts) { f.Machine.BrokenCDI = map[string]string{"/etc/cdi/a.yaml": "no kind"} }, "containers cannot use the devices described in the CDI file /etc/cdi/a.yaml: no kind", "nvidia-ctk", true},
 		{"no cgroups", func(f *problems.Facts) { f.Machine.Cgroups = "none are mounted" }, "no container can run on this node: none are mounted", "mount -t cgroup2", true},
 		{"firewall", func(f *problems.Facts) { f.Network.Firewall = "ufw drops it: ufw route allow." }, "ufw drops it: ufw route allow", "", true},
 		{"clock behind", func(f *problems.Facts) { f.Machine.Clocks["10.0.0.2:2377"] = time.Minute }, "this machine's clock is 1m0s behind that of the manager 10.0.0.2:2377", "NTP", true},
 		{"clock ahead", func(f *problems.Facts) { f.Machine.Clocks["10.0.0.2:2377"] = -time.Hour }, "this machine's clock is 1h0m0s ahead of that of the manager 10.0.0.2:2377", "NTP", true},
-		{"certificate", func(f *problems.Facts) { f.Machine.Certificate = valid(-85*day, 5*day) }, "no manager has replaced this node's certificate, which ends on 2026-05-06", "skep node ls", true},
+		{"certificate", func(f *problems.Facts) { f.Machine.Certificate = valid(-85*day, 5*day) }, "no manager has renewed this node's certificate, which expires on 2026-05-06", "skep node ls", true},
 		{"slow disk", func(f *problems.Facts) { f.Machine.SlowWrite = time.Second }, "the disk is slow", "faster disk", true},
-		{"expired", func(f *problems.Facts) { f.Machine.Certificate = valid(-91*day, -day) }, "this node's certificate ended on 2026-04-30", "start the managers", true},
-		{"root", func(f *problems.Facts) { f.CA.Root = valid(-19*year(), 30*day) }, "the swarm's root certificate ends on 2026-05-31", "skep swarm ca --rotate", true},
+		{"expired", func(f *problems.Facts) { f.Machine.Certificate = valid(-91*day, -day) }, "this node's certificate expired on 2026-04-30", "start the managers", true},
+		{"root", func(f *problems.Facts) { f.CA.Root = valid(-19*year(), 30*day) }, "the swarm's root certificate expires on 2026-05-31", "skep swarm ca --rotate", true},
 		{"root of the future", func(f *problems.Facts) { f.CA.Root = valid(day, 20*year()) }, "the swarm's root certificate is valid from 2026-05-02", "skep swarm ca --rotate", true},
 		{"root of 1970", func(f *problems.Facts) { f.CA.Root = valid(-56*year(), -36*year()) }, "the swarm's root certificate is valid from 1970", "skep swarm ca --rotate", true},
 		{"address", func(f *problems.Facts) { f.Machine.Address = gone("") }, "this node advertises 10.0.0.1, which", "skep swarm readdress --advertise-addr 10.0.0.9", true},
 		{"address in the file", func(f *problems.Facts) { f.Machine.Address = gone("/etc/my file") }, "this node advertises 10.0.0.1", `/10.0.0.9/g' '/etc/my file' &&`, true},
 		{"data port", func(f *problems.Facts) { f.Machine.DataPort = 4789 }, "UDP port 4789 is in use", "--data-path-port 4790", true},
-		{"gossip", func(f *problems.Facts) { f.Machine.Gossip = "address already in use" }, "gossip does not run", ":7946", true},
+		{"gossip", func(f *problems.Facts) { f.Machine.Gossip = "address already in use" }, "the gossip protocol is not running", ":7946", true},
 		{"long freezes", func(f *problems.Facts) {
 			f.Machine.Snapshots = []problems.Snapshots{{Volume: "well"}, {Volume: "pg", Freeze: 4 * time.Second, MaxPause: 10 * time.Second, Cause: "why"}}
-		}, "copies and backups of volume pg freeze its tasks for long, and will fail if that reaches 10s: why", "update pg -o max_pause=30s", true},
-		{"a missed write", func(f *problems.Facts) { f.Machine.MissedWrites = []string{"pg"} }, "volume pg has changed without a report", "backup pg", true},
-		{"strays", func(f *problems.Facts) { f.Machine.Strays = []string{"/data/volumes/it's"} }, "/data/volumes/it's has files", "_data", true},
+		}, "copies and backups of volume pg freeze its tasks for a long time, and will fail if a freeze reaches 10s: why", "update pg -o max_pause=30s", true},
+		{"a missed write", func(f *problems.Facts) { f.Machine.MissedWrites = []string{"pg"} }, "volume pg has changes that the kernel did not report", "backup pg", true},
+		{"strays", func(f *problems.Facts) { f.Machine.Strays = []string{"/data/volumes/it's"} }, "/data/volumes/it's contains files", "_data", true},
 		{"set aside", func(f *problems.Facts) {
 			f.Machine.Diverged = []problems.Diverged{{Name: "pg.diverged-1", From: "pg", Path: "/data/pg"}}
 		}, "volume pg.diverged-1 was set aside", "skep volume ls --all", true},
 		{"not valid yet", func(f *problems.Facts) { f.Machine.Certificate = valid(day, 90*day) }, "this node's certificate is not valid before", "NTP", true},
 		{"unreached", func(f *problems.Facts) {
 			f.Machine.Unreached = map[string][]netip.Addr{"front": {gone("").Instead}, "back": {gone("").Instead}}
-		}, "the tasks on 10.0.0.9 do not answer this node on network back, front", "skep network check back", false},
-		{"external authority", func(f *problems.Facts) { f.CA.External = "no profile CA" }, "the external certificate authority does not issue what nodes need: no profile CA", "skep swarm ca", true},
-		{"earlier state", func(f *problems.Facts) { f.Machine.Earlier = []string{"/data/raft.earlier-1"} }, "Raft data that this node does not use was put aside: /data/raft.earlier-1", "move it out", true},
-		{"below the level", func(f *problems.Facts) { f.Level, f.Nodes[1].Spec.Role = 3, swarm.NodeRoleManager }, "node m2 cannot be a manager: it has format level 2, and the swarm has level 3", "skep node demote m2", false},
-		{"damaged", func(f *problems.Facts) { f.Machine.Damaged = []string{"/data/tasks.damaged"} }, "a damaged file was put aside, and the node goes on without it: /data/tasks.damaged", "remove the file", true},
+		}, "the tasks on 10.0.0.9 do not respond to this node on network back, front", "skep network check back", false},
+		{"external authority", func(f *problems.Facts) { f.CA.External = "no profile CA" }, "the external CA does not issue the certificates that nodes need: no profile CA", "skep swarm ca", true},
+		{"earlier state", func(f *problems.Facts) { f.Machine.Earlier = []string{"/data/raft.earlier-1"} }, "Raft data that this node does not use was moved to /data/raft.earlier-1", "move it out", true},
+		{"below the level", func(f *problems.Facts) { f.Level, f.Nodes[1].Spec.Role = 3, swarm.NodeRoleManager }, "node m2 cannot be a manager: its version of Skep supports format level 2, but the swarm's state has level 3", "skep node demote m2", false},
+		{"damaged", func(f *problems.Facts) { f.Machine.Damaged = []string{"/data/tasks.damaged"} }, "a damaged file was renamed, and the node continues without it: /data/tasks.damaged", "remove the file", true},
 		{"lost", func(f *problems.Facts) { f.Machine.Lost = []string{"container x is lost."} }, "container x is lost", "", true},
 		{"old images", func(f *problems.Facts) { f.Machine.OldImages = errors.New("no leader") }, "the disk is filling up, and unused images could not be removed: no leader", "skep system df --verbose", true},
 		{"pull", func(f *problems.Facts) {
@@ -244,7 +244,7 @@ func TestFind_ListsEachReasonOnceNewestFirst(t *testing.T) {
 func TestFind_DownManagerIsDemotedFirst(t *testing.T) {
 	f := well()
 	f.Nodes = append(f.Nodes, swarm.Node{ID: "m", Status: swarm.NodeStatus{State: "down"}, ManagerStatus: &swarm.ManagerStatus{}})
-	const want = "on m: systemctl start skep  # or switch the machine on, or unlock the node; if it is gone for good, on a manager: skep node demote m && skep node rm m"
+	const want = "on m: systemctl start skep  # or switch the machine on, or unlock the node; if it is gone permanently, on a manager: skep node demote m && skep node rm m"
 	if all := problems.Find(f); !slices.ContainsFunc(all, func(p problems.Problem) bool { return p.Hint == want }) {
 		t.Errorf("no hint %q in %+v", want, all)
 	}

@@ -22,10 +22,10 @@ func failedReleases(f Facts) (all []Problem) {
 		return nil
 	}
 	for _, r := range f.FailedReleases {
-		hint := fmt.Sprintf("skep stack history %s  # mend the cause, and deploy again", r.Stack)
+		hint := fmt.Sprintf("skep stack history %s  # fix the cause, and deploy again", r.Stack)
 		isRollback := r.Origin != 0
 		if r.Previous != 0 && !isRollback {
-			hint = fmt.Sprintf("skep stack rollback %s  # to release %d; or mend the cause, and deploy again", r.Stack, r.Previous)
+			hint = fmt.Sprintf("skep stack rollback %s  # to release %d; or fix the cause, and deploy again", r.Stack, r.Previous)
 		}
 		details := strings.Split(r.Error, "\n")
 		all = append(all, New(ReleaseFailed, r.Stack, r.Number).WithSince(r.Ended).WithDetails(details[:min(len(details), maxReasons)]...).WithHint(hint))
@@ -39,7 +39,7 @@ func incompleteReleases(f Facts) (all []Problem) {
 		all = append(all, New(ReleaseIncomplete, r.Stack, r.Number).
 			WithSince(r.Ended).
 			WithDetails(r.Withheld[:min(len(r.Withheld), maxReasons)]...).
-			WithHint(fmt.Sprintf("skep stack diff %s  # in the project's folder: it says what to do; then deploy again", r.Stack)))
+			WithHint(fmt.Sprintf("skep stack diff %s  # run in the project's directory to see what to do; then deploy again", r.Stack)))
 	}
 	return all
 }

@@ -74,7 +74,7 @@ func alone(f Facts) []Problem {
 	}
 	advice := "start the managers and unlock them"
 	if len(managers) > 0 {
-		advice += ", and see that this node reaches them at " + strings.Join(managers, ", ")
+		advice += ", and check that this node can reach them at " + strings.Join(managers, ", ")
 	}
 	return []Problem{New(NodeIsolated, "", f.Machine.Alone.Round(time.Second)).WithSince(f.Now.Add(-f.Machine.Alone)).
 		WithDetails(advice, "if they have other addresses now: skep swarm readdress --manager ADDRESS")}

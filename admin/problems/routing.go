@@ -43,7 +43,7 @@ func collidingOverlays(f Facts) (all []Problem) {
 	for _, o := range f.Overlays {
 		if subnet, route, found := collision(o.Subnets, routes); found {
 			all = append(all, New(SubnetCollides, o.Name, subnet, route, firstNames(slices.Sorted(slices.Values(f.Routed[route])))).
-				WithDetails(o.recipe(), "a new network gets a free subnet unless you name one; if no machine that you need is in "+subnet.String()+", accept this warning").
+				WithDetails(o.recipe(), "a new network gets a free subnet unless you specify one; if no machine that you need is in "+subnet.String()+", acknowledge this warning with 'skep status ack'").
 				WithHint("skep network inspect --verbose "+quoted(o.Name)+"  # shows its options and its services"))
 		}
 	}
@@ -57,7 +57,7 @@ func fillingOverlays(f Facts) (all []Problem) {
 	for _, o := range f.Overlays {
 		if used := min(f.AddressesInUse[o.ID], o.Addresses); o.Addresses > small && o.Addresses-used < o.Addresses/10 {
 			all = append(all, New(SubnetFilling, o.Name, used, o.Addresses).
-				WithDetails(o.recipe(), "name a larger subnet for the new network, such as a /20").
+				WithDetails(o.recipe(), "specify a larger subnet for the new network, such as a /20").
 				WithHint("skep network inspect --verbose "+quoted(o.Name)+"  # shows its services"))
 		}
 	}
@@ -67,12 +67,12 @@ func fillingOverlays(f Facts) (all []Problem) {
 func (o Overlay) recipe() string {
 	switch {
 	case o.Ingress:
-		return fmt.Sprintf("to replace it, remove the stacks that have published ports or routes, and deploy them again after: "+
+		return fmt.Sprintf("to replace the network, remove the stacks that have published ports or routes, and deploy them again after running: "+
 			"skep network rm %[1]s && skep network create --driver overlay --ingress %[1]s", quoted(o.Name))
 	case o.Stack != "":
-		return "to replace it, deploy its stack again after this, which keeps the volumes: skep stack rm " + quoted(o.Stack)
+		return "to replace the network, remove its stack (the volumes are kept) and then deploy it again: skep stack rm " + quoted(o.Stack)
 	}
-	return fmt.Sprintf("to replace it, take its services off it, and put them back after: skep network rm %[1]s && skep network create --driver overlay %[1]s", quoted(o.Name))
+	return fmt.Sprintf("to replace the network, detach its services, and attach them again after running: skep network rm %[1]s && skep network create --driver overlay %[1]s", quoted(o.Name))
 }
 
 // collidingBridges finds the bridge networks that were made before a route that they overlap.
@@ -107,7 +107,7 @@ func onlyIPv6(f Facts) (all []Problem) {
 func lostManagers(f Facts) (all []Problem) {
 	for _, name := range slices.Sorted(maps.Keys(f.Machine.LostManagers)) {
 		all = append(all, New(ManagerUnreached, "", name).WithPart(name).WithDetails(
-			"it has tried "+strings.Join(f.Machine.LostManagers[name], ", ")+": allow one of these in the firewall",
+			"this node has tried "+strings.Join(f.Machine.LostManagers[name], ", ")+": allow one of these in the firewall",
 			"if "+name+" has another address, as behind a provider's NAT, run on this node: skep swarm readdress --manager ADDRESS"))
 	}
 	return all

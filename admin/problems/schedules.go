@@ -20,17 +20,17 @@ func scheduledJob(s swarm.Service, c object.CronStatus, tasks []swarm.Task) []Pr
 	since := lackingSince(earlier)
 	switch {
 	case c.Failed():
-		why := []string{"a task was stopped before it completed, or no node could take one"}
+		why := []string{"a task was stopped before it completed, or no node could run one"}
 		if len(all) > 0 {
 			why = all[0].Details
 		}
-		all = []Problem{failed.WithSince(earliest(since, unixTime(c.Ended))).WithDetails(why...).WithDetails("it began at " + when(c.Started))}
+		all = []Problem{failed.WithSince(earliest(since, unixTime(c.Ended))).WithDetails(why...).WithDetails("the run started at " + when(c.Started))}
 	case len(earlier) > 0:
 		// The record has only the run that is under way, and that has not shown yet that the job works.
-		all = []Problem{failed.WithSince(since).WithDetails(reasons(earlier)[s.ID]...).WithDetails("the next run began at " + when(c.Started))}
+		all = []Problem{failed.WithSince(since).WithDetails(reasons(earlier)[s.ID]...).WithDetails("the next run started at " + when(c.Started))}
 	}
 	if c.Why != "" {
-		all = append(all, New(JobSkipped, s.Spec.Name, c.Why).WithSince(unixTime(c.Skipped)).WithDetails("the due time was "+when(c.Skipped)).WithHint(hint))
+		all = append(all, New(JobSkipped, s.Spec.Name, c.Why).WithSince(unixTime(c.Skipped)).WithDetails("the run was scheduled for "+when(c.Skipped)).WithHint(hint))
 	}
 	return all
 }

@@ -92,12 +92,12 @@ func service(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	}
 	switch {
 	case len(all) == 0 && len(p.Details) == 0:
-		p.Details = []string{"all its tasks run, some of them as before the update"}
-		p.Hint = fmt.Sprintf("skep service update %s  # goes on with the update", s.Spec.Name)
+		p.Details = []string{"all its tasks are running, but some still have the spec from before the update"}
+		p.Hint = fmt.Sprintf("skep service update %s  # resumes the update", s.Spec.Name)
 	case s.UpdateStatus.State == swarm.UpdateStatePaused:
-		p.Hint = fmt.Sprintf("skep service rollback %s  # or update it again once it is mended", s.Spec.Name)
+		p.Hint = fmt.Sprintf("skep service rollback %s  # or update it again once the cause is fixed", s.Spec.Name)
 	default: // it was rolled back already
-		p.Hint = fmt.Sprintf("skep service update %s  # goes on, once the cause is mended", s.Spec.Name)
+		p.Hint = fmt.Sprintf("skep service update %s  # resumes it, once the cause is fixed", s.Spec.Name)
 	}
 	return append([]Problem{p}, all...)
 }
@@ -133,7 +133,7 @@ func cutOffReasons(f Facts, service string) (why []string) {
 		if t.ServiceID != service {
 			continue
 		}
-		reason := fmt.Sprintf("%s: its task is kept on %s, which is down, because no other node can take it", swarm.TaskStatePending, t.Node)
+		reason := fmt.Sprintf("%s: its task is kept on %s, which is down, because no other node can run it", swarm.TaskStatePending, t.Node)
 		if t.Volume != "" {
 			reason = fmt.Sprintf("%s: volume %s is on %s, which is down", swarm.TaskStatePending, t.Volume, t.Node)
 		}
@@ -162,7 +162,7 @@ func shortfall(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 		lack = fmt.Sprintf("%d of %d tasks run", st.RunningTasks, st.DesiredTasks)
 		constraints = slices.Concat(unmet(s, f.Nodes), missingDevices(s, f.Nodes))
 	case every > 0:
-		lack = fmt.Sprintf("its tasks end and are started again about every %s", every)
+		lack = fmt.Sprintf("its tasks exit and are restarted about every %s", every)
 	case s.Spec.Mode.Global != nil && st.DesiredTasks == 0 && slices.ContainsFunc(tasks, func(t swarm.Task) bool { return t.Status.Err != "" }):
 		lack = "it runs on no node"
 	default:
@@ -187,7 +187,7 @@ func endsOfMaintenance(nodes []swarm.Node, why []string) (advice []string) {
 			return strings.Contains(reason, "is in maintenance") && slices.Contains(words, name(n))
 		})
 		if inMaintenance && awaited && n.Status.State == swarm.NodeStateReady {
-			advice = append(advice, "once the work on that node is done, run skep node update --label-rm skep.maintenance --availability active "+quoted(name(n)))
+			advice = append(advice, "once the work on that node is done, run: skep node update --label-rm skep.maintenance --availability active "+quoted(name(n)))
 		}
 	}
 	return advice

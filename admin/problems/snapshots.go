@@ -28,14 +28,14 @@ func snapshots(f Facts) (all []Problem) {
 	for _, s := range f.Machine.MirrorShortages {
 		if s.Inodes {
 			all = append(all, New(BackupNeedsSpace, s.Volume).
-				WithDetails(fmt.Sprintf("a backup needs a second inode for each of its %d files, and the disk has %d for that", s.Changing, s.Available),
+				WithDetails(fmt.Sprintf("a backup needs a second inode for each of its %d files, but the disk has only %d available", s.Changing, s.Available),
 					"enlarge the file system, delete files, or move the volume to a node with more inodes").
 				WithHint(fmt.Sprintf("skep volume move %s NODE", quoted(s.Volume))))
 			continue
 		}
 		size := func(bytes int64) string { return units.HumanSizeWithPrecision(float64(bytes), 3) }
 		all = append(all, New(BackupNeedsSpace, s.Volume).
-			WithDetails(fmt.Sprintf("a backup copies the files that keep changing (%s) to a mirror, and the disk has %s for it", size(s.Changing), size(s.Available)),
+			WithDetails(fmt.Sprintf("a backup copies the files that keep changing (%s) to a local mirror, and the disk has %s available for it", size(s.Changing), size(s.Available)),
 				"free disk space, or back the database up with the option 'dump', which needs no mirror").
 			WithHint(fmt.Sprintf("skep volume update %s -o dump=COMMAND -o restore=COMMAND  # such as pg_dump and psql", quoted(s.Volume))))
 	}

@@ -8,9 +8,9 @@ import (
 // stateBackups finds the targets to which the swarm's own backups fail, or are late.
 func stateBackups(f Facts) (all []Problem) {
 	for _, b := range f.StateBackups {
-		last := "the target has no backup of it yet"
+		last := "the backup target has no backup of the swarm yet"
 		if b.Last != nil {
-			last = "the last one is from " + b.Last.Taken.UTC().Format(time.DateTime+" MST")
+			last = "the last backup is from " + b.Last.Taken.UTC().Format(time.DateTime+" MST")
 		}
 		again := fmt.Sprintf("skep swarm backup now %s  # tries again", quoted(b.Target))
 		var p Problem

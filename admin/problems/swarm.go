@@ -36,12 +36,12 @@ func removed(f Facts) bool {
 func membership(f Facts) (all []Problem) {
 	if removed(f) {
 		return []Problem{New(NodeRemoved, "").
-			WithHint("skep swarm leave  # keeps images and named volumes; then skep swarm join, to enter a swarm again")}
+			WithHint("skep swarm leave  # keeps images and named volumes; then run 'skep swarm join' to join a swarm again")}
 	}
 	switch s := f.Info; s.LocalNodeState {
 	case swarm.LocalNodeStateActive:
 	case swarm.LocalNodeStateInactive, "":
-		all = append(all, New(NoSwarm, "").WithHint("skep swarm init  # or skep swarm join, to enter a swarm that exists"))
+		all = append(all, New(NoSwarm, "").WithHint("skep swarm init  # or run 'skep swarm join' to join an existing swarm"))
 	case swarm.LocalNodeStateLocked:
 		all = append(all, New(NodeLocked, "").WithHint("skep swarm unlock"))
 	case swarm.LocalNodeStatePending, swarm.LocalNodeStateError:
@@ -73,7 +73,7 @@ func leader(f Facts) []Problem {
 	}
 	var details []string
 	if f.Machine.Alone > 0 {
-		details = append(details, fmt.Sprintf("the states of nodes and tasks are unknown; the last ones are at least %s old", f.Machine.Alone.Round(time.Second)))
+		details = append(details, fmt.Sprintf("the states of nodes and tasks are unknown; the last known ones are at least %s old", f.Machine.Alone.Round(time.Second)))
 	}
 	if len(others) > 0 {
 		details = append(details, "if the other managers have new addresses: skep swarm readdress --manager ADDRESS")
@@ -83,7 +83,7 @@ func leader(f Facts) []Problem {
 		p = p.WithSince(f.Now.Add(-f.Machine.Alone))
 	}
 	if len(others) > 0 {
-		p.Hint = fmt.Sprintf("on %s: %s; if most managers are gone for good, this one goes on alone with: skep swarm init --force-new-cluster",
+		p.Hint = fmt.Sprintf("on %s: %s; if most managers are gone permanently, continue with this one alone: skep swarm init --force-new-cluster",
 			strings.Join(others, ", "), startNode)
 	}
 	return []Problem{p}
@@ -106,7 +106,7 @@ func even(f Facts) []Problem {
 		return nil
 	}
 	return []Problem{New(EvenManagers, "", all, all-1).
-		WithHint("skep node ls  # make one more with skep node promote, or one less with skep node demote")}
+		WithHint("skep node ls  # add a manager with 'skep node promote', or remove one with 'skep node demote'")}
 }
 
 func managers(f Facts) (all, reachable int) {
@@ -176,14 +176,14 @@ func absent(f Facts, n swarm.Node) Problem {
 	case n.Status.State == swarm.NodeStateDown && object.NodeReasonOf(n.Status) == object.NodeNotRestored:
 		p.Details = []string{
 			"do not start the old managers: a majority of them would run a second copy of every service",
-			`if it does come back, run "skep swarm leave --force" on it, and join it again`,
+			"if this node does come back, run 'skep swarm leave --force' on it, and join it again",
 		}
 		p.Hint = "skep node rm " + nodeArgument(f, n)
 	case n.Status.State == swarm.NodeStateDown && object.NodeReasonOf(n.Status) != object.NodeLeft:
 		p.Details = f.Machine.Address.routerAdvice()
 	}
 	if failure := n.Description.Engine.Labels[labelspec.FailedDisk]; failure != "" {
-		p.Details = append(p.Details, "by its last report, a disk has failed: "+failure, "repair or replace that disk before you start the node")
+		p.Details = append(p.Details, "according to its last report, a disk has failed: "+failure, "repair or replace that disk before you start the node")
 	}
 	return p
 }
@@ -206,7 +206,7 @@ func absentHint(f Facts, n swarm.Node) string {
 	if _, inMaintenance := n.Spec.Labels[labelspec.Maintenance]; inMaintenance { // it is expected back, and tasks wait for its data
 		return fmt.Sprintf("%s; it is in maintenance, and if it will not return, on a manager: skep node update --label-rm %s %s", start, labelspec.Maintenance, nodeArgument(f, n))
 	}
-	return start + "; if it is gone for good, on a manager: " + remove
+	return start + "; if it is gone permanently, on a manager: " + remove
 }
 
 // Unconfirmed reports whether nobody knows what a node runs. The tasks of a node that is down count
@@ -251,14 +251,14 @@ func externalCA(f Facts) []Problem {
 		return nil
 	}
 	return []Problem{New(ExternalCAFails, "", f.CA.External).
-		WithDetails(`mend its profiles, or name another with "skep swarm ca --rotate --external-ca"`)}
+		WithDetails("fix the CA's signing profiles, or specify another CA with 'skep swarm ca --rotate --external-ca'")}
 }
 
 func unprotected(f Facts) []Problem {
 	if !f.AwaitsUnlockKey {
 		return nil
 	}
-	return []Problem{New(UnlockKeyUnfetched, "").WithHint("skep swarm unlock-key  # keep it elsewhere: from then on, each manager needs it at every start")}
+	return []Problem{New(UnlockKeyUnfetched, "").WithHint("skep swarm unlock-key  # store the key outside the swarm: from then on, each manager needs it at every start")}
 }
 
 func unfetchedKey(f Facts) []Problem {

@@ -32,8 +32,8 @@ func setAside(f Facts) (all []Problem) {
 			kind = VolumeReplaced
 		}
 		all = append(all, New(kind, d.Name, d.From).
-			WithDetails("its files are in "+d.Path+"; skep volume promote "+quoted(d.From)+" --data ID makes it the volume",
-				"once nothing in it is needed, run skep volume discard "+quoted(d.From)+" ID on a manager, or skep volume rm "+quoted(d.Name)+" on the node that has it").
+			WithDetails("its files are in "+d.Path+"; to make them the volume's data: skep volume promote "+quoted(d.From)+" --data ID",
+				"once nothing in it is needed, run 'skep volume discard "+quoted(d.From)+" ID' on a manager, or 'skep volume rm "+quoted(d.Name)+"' on the node that has it").
 			WithHint("skep volume ls --all  # on a manager; shows its size, last write and ID"))
 	}
 	return all

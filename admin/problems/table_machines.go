@@ -7,13 +7,13 @@ var machineGroups = []group{
 	{title: "The swarm and its managers", kinds: []Definition{
 		{
 			Kind: NoLeader, Severity: Critical, Subject: OfSwarm,
-			Sentence: "the swarm has no leader: nothing can be changed, and what this manager tells may be old",
-			Meaning:  "This manager finds no leader, so nothing can be changed. See [Lost quorum](recover.md#lost-quorum).",
+			Sentence: "the swarm has no leader: nothing can be changed, and this manager's information may be out of date",
+			Meaning:  "This manager cannot find a leader, so nothing can be changed. See [Lost quorum](recover.md#lost-quorum).",
 		},
 		{
 			Kind: LeaderUnknown, Severity: Critical, Subject: OfNode,
-			Sentence: "manager {} finds no leader",
-			Meaning:  "The same problem, as a manager without a leader posts it to notifiers.",
+			Sentence: "manager {} cannot find a Raft leader",
+			Meaning:  "The form of `no-leader` that a manager without a leader sends to notifiers.",
 		},
 		{
 			Kind: QuorumAtRisk, Severity: Warning, Subject: OfSwarm,
@@ -22,50 +22,50 @@ var machineGroups = []group{
 		},
 		{
 			Kind: UnlockKeyUnfetched, Severity: Warning, Subject: OfSwarm,
-			Sentence: "the swarm is not protected yet: autolock begins once somebody has fetched the unlock key",
+			Sentence: "the swarm is not protected yet: autolock takes effect once somebody has fetched the unlock key",
 			Meaning:  "Autolock is on, but the managers don't lock until the [unlock key](access.md#unlock-a-node) has been fetched.",
 		},
 		{
 			Kind: EvenManagers, Severity: Info, Subject: OfSwarm,
-			Sentence: "%d managers survive no more failures than %d",
-			Meaning:  "The number of managers is even.",
+			Sentence: "the number of managers is even: %d managers survive no more failures than %d",
+			Meaning:  "The number of managers is even. An odd number tolerates as many failures with one manager fewer.",
 		},
 		{
 			Kind: RootInvalid, Severity: Critical, Subject: OfSwarm,
 			Sentence: "the swarm's root certificate is valid from %s to %s, and this machine's clock says %s",
-			Meaning:  "The root certificate is not valid by this machine's clock.",
+			Meaning:  "The root certificate is not valid according to this machine's clock.",
 		},
 		{
 			Kind: RootExpiring, Severity: Warning, Subject: OfSwarm,
-			Sentence: "the swarm's root certificate ends on %s",
-			Meaning:  "The root certificate ends soon.",
+			Sentence: "the swarm's root certificate expires on %s",
+			Meaning:  "The root certificate expires soon.",
 		},
 		{
 			Kind: ExternalCAFails, Severity: Warning, Subject: OfSwarm,
-			Sentence: "the external certificate authority does not issue what nodes need: %s",
-			Meaning:  "The external certificate authority does not issue certificates.",
+			Sentence: "the external CA does not issue the certificates that nodes need: %s",
+			Meaning:  "The external CA does not issue usable node certificates.",
 		},
 		{
 			Kind: NotifierFails, Severity: Warning, Subject: OfNotifier,
-			Sentence: "notifier {}: its posts fail since %s: %s",
-			Meaning:  "Posts to a notifier fail.",
+			Sentence: "notifier {}: sending alerts has been failing since %s: %s",
+			Meaning:  "Alerts cannot be sent to a notifier.",
 		},
 		{
 			Kind: TooManyProblems, Severity: Warning, Subject: OfSwarm,
-			Sentence: "the swarm has more than %d problems: further ones are posted when others end",
-			Meaning:  "There are more problems than a notifier keeps track of. It is only posted.",
+			Sentence: "the swarm has more than %d problems: alerts for the rest are sent when some are resolved",
+			Meaning:  "There are more problems than a notifier keeps track of. This kind appears only in alerts.",
 		},
 		{
 			Kind: Test, Severity: Info, Subject: OfSwarm,
 			Sentence: "this is a test, and nothing is wrong",
-			Meaning:  "The message of `skep notify test`. It is only posted.",
+			Meaning:  "The message of `skep notify test`. This kind appears only in alerts.",
 		},
 	}},
 	{title: "Nodes, as the managers see them", kinds: []Definition{
 		{
 			Kind: NodeAbsent, Severity: Critical, Subject: OfNode,
 			Sentence: "%s {} is %s",
-			Meaning:  "A node is down or not ready, or the other managers do not reach a manager. See [Lost node](recover.md#lost-node).",
+			Meaning:  "A node is down or not ready, or the other managers cannot reach a manager. See [Lost node](recover.md#lost-node).",
 		},
 		{
 			Kind: NodeOtherSwarm, Severity: Warning, Subject: OfNode,
@@ -74,18 +74,18 @@ var machineGroups = []group{
 		},
 		{
 			Kind: NodeCopied, Severity: Warning, Subject: OfNode,
-			Sentence: "the machine at %s is a copy of node {} (%s), and is kept out of the swarm",
-			Meaning:  "A second machine has the identity of a node.",
+			Sentence: "the machine at %s is a clone of node {} (%s) with the same identity, and is not allowed into the swarm",
+			Meaning:  "A second machine, such as a cloned VM, has the same identity as a node.",
 		},
 		{
 			Kind: NodeBelowLevel, Severity: Warning, Subject: OfNode,
-			Sentence: "node {} cannot be a manager: it has format level %d, and the swarm has level %d",
-			Meaning:  "A manager's version cannot read the swarm's state.",
+			Sentence: "node {} cannot be a manager: its version of Skep supports format level %d, but the swarm's state has level %d",
+			Meaning:  "A manager's version of Skep is too old to read the swarm's state.",
 		},
 		{
 			Kind: NodeLacksPorts, Severity: Warning, Subject: OfNode,
-			Sentence: "node {} does not publish the ports in %s: update Skep on it",
-			Meaning:  "A node's version cannot publish ports at chosen addresses.",
+			Sentence: "node {} is too old to publish the ports in the label %s: update Skep on it",
+			Meaning:  "A node's version of Skep is too old to publish ports on specific addresses.",
 		},
 		{
 			Kind: NodeUnreported, Severity: Warning, Subject: OfNode,
@@ -95,7 +95,7 @@ var machineGroups = []group{
 		{
 			Kind: ReportsUnknown, Severity: Warning, Subject: OfSwarm,
 			Sentence: "the problems of the other nodes are unknown: %s",
-			Meaning:  "The leader did not answer with the reports of the other nodes.",
+			Meaning:  "The leader did not return the reports of the other nodes.",
 		},
 		{
 			Kind: MoreNodes, Severity: Warning, Subject: OfSwarm,
@@ -105,19 +105,19 @@ var machineGroups = []group{
 		{
 			Kind: MoreProblems, Severity: Warning, Subject: OfNode,
 			Sentence: "%d more problems",
-			Meaning:  "A node has more problems than its report holds.",
+			Meaning:  "A node has more problems than fit in its report.",
 		},
 		{
 			Kind: Unclassified, Severity: Warning, Subject: OfNode,
 			Sentence: "%s",
-			Meaning:  "A problem from a node whose version has no kinds.",
+			Meaning:  "A problem from a node whose version of Skep is too old to report the kind.",
 		},
 	}},
 	{title: "Problems that a node reports itself", kinds: []Definition{
 		{
 			Kind: NoSwarm, Severity: Info, Subject: OfNode,
-			Sentence: "this node is in no swarm yet",
-			Meaning:  "The node is in no swarm.",
+			Sentence: "this node is not part of a swarm yet",
+			Meaning:  "The node is not part of a swarm.",
 		},
 		{
 			Kind: NodeRemoved, Severity: Critical, Subject: OfNode,
@@ -132,7 +132,7 @@ var machineGroups = []group{
 		{
 			Kind: NodeLocked, Severity: Critical, Subject: OfNode,
 			Sentence: "this node is locked",
-			Meaning:  "The node waits for its unlock key.",
+			Meaning:  "The node is waiting for its unlock key.",
 		},
 		{
 			Kind: NotJoined, Severity: Critical, Subject: OfNode,
@@ -146,18 +146,18 @@ var machineGroups = []group{
 		},
 		{
 			Kind: NodeIsolated, Severity: Critical, Subject: OfNode,
-			Sentence: "this node has reached no leading manager for %s: its containers run on, but it takes no changes",
-			Meaning:  "The node reaches no leader.",
+			Sentence: "this node has had no contact with the swarm's leader for %s: its containers keep running, but it receives no changes",
+			Meaning:  "The node cannot reach the swarm's leader.",
 		},
 		{
 			Kind: AddressGone, Severity: Critical, Subject: OfNode,
-			Sentence: "this node advertises %s, which its machine does not have, so other nodes do not reach it",
+			Sentence: "this node advertises %s, which its machine does not have, so other nodes cannot reach it",
 			Meaning:  "The machine no longer has the address that the node advertises.",
 		},
 		{
 			Kind: ManagerUnreached, Severity: Warning, Subject: OfNode,
-			Sentence: "this node does not reach the manager %s, and will be cut off if that becomes the leader",
-			Meaning:  "A node reaches only [some of the managers](wireguard.md#managers-with-private-addresses).",
+			Sentence: "this node cannot reach the manager %s, and will be cut off if that manager becomes the leader",
+			Meaning:  "A node can reach only [some of the managers](wireguard.md#managers-with-private-addresses).",
 		},
 		{
 			Kind: ClockSkew, Severity: Warning, Subject: OfNode,
@@ -167,42 +167,42 @@ var machineGroups = []group{
 		{
 			Kind: CertificateEarly, Severity: Critical, Subject: OfNode,
 			Sentence: "this node's certificate is not valid before %s, and its clock says %s",
-			Meaning:  "The node's certificate is not valid yet by its clock.",
+			Meaning:  "The node's certificate is not valid yet according to the node's clock.",
 		},
 		{
 			Kind: CertificateEnded, Severity: Critical, Subject: OfNode,
-			Sentence: "this node's certificate ended on %s",
-			Meaning:  "The node's certificate has ended.",
+			Sentence: "this node's certificate expired on %s",
+			Meaning:  "The node's certificate has expired.",
 		},
 		{
 			Kind: CertificateOverdue, Severity: Warning, Subject: OfNode,
-			Sentence: "no manager has replaced this node's certificate, which ends on %s",
+			Sentence: "no manager has renewed this node's certificate, which expires on %s",
 			Meaning:  "The node's certificate should have been renewed.",
 		},
 		{
 			Kind: DiskFailed, Severity: Critical, Subject: OfNode,
 			Sentence: "a disk has failed: %s",
-			Meaning:  "A disk with data of the node [has failed](recover.md#failed-disk): it is gone or read-only, returns errors, or doesn't answer.",
+			Meaning:  "A disk that holds the node's data [has failed](recover.md#failed-disk): it is gone or read-only, returns errors, or doesn't respond.",
 		},
 		{
 			Kind: DiskErrors, Severity: Warning, Subject: OfNode,
 			Sentence: "the file system of %s has recorded errors: %d since it was last checked",
-			Meaning:  "An ext4 file system with data of the node has recorded errors, and still takes writes.",
+			Meaning:  "An ext4 file system that holds the node's data has recorded errors, but is still writable.",
 		},
 		{
 			Kind: DiskFull, Severity: Critical, Subject: OfNode,
 			Sentence: "the disk is full: %s has %s",
-			Meaning:  "A disk with data of the node has no room, or no inodes.",
+			Meaning:  "A disk that holds the node's data is out of space or inodes.",
 		},
 		{
 			Kind: DiskNearlyFull, Severity: Warning, Subject: OfNode,
 			Sentence: "the disk is nearly full: %s has %s of %s left",
-			Meaning:  "Such a disk is [short of space or inodes](disk-space.md#warnings), although Skep has deleted what it can.",
+			Meaning:  "A disk that holds the node's data is [low on space or inodes](disk-space.md#warnings), although Skep has deleted what it can.",
 		},
 		{
 			Kind: DiskFilling, Severity: Warning, Subject: OfNode,
 			Sentence: "the disk is filling up: %s will be full within about two weeks",
-			Meaning:  "At [its present rate](disk-space.md#warnings), a disk will be full although Skep deletes what it can.",
+			Meaning:  "At [its current rate of growth](disk-space.md#warnings), a disk will be full although Skep deletes what it can.",
 		},
 		{
 			Kind: TaskFilesDeleted, Severity: Info, Subject: OfNode,
@@ -211,8 +211,8 @@ var machineGroups = []group{
 		},
 		{
 			Kind: EarlierStatesDeleted, Severity: Warning, Subject: OfNode,
-			Sentence: "the disk was nearly full, so earlier states of volumes were deleted from %s",
-			Meaning:  "Within the last day, the node has deleted earlier states of volumes [to free disk space](disk-space.md#what-a-node-deletes).",
+			Sentence: "the disk was nearly full, so snapshots of earlier states of volumes were deleted from %s",
+			Meaning:  "Within the last day, the node has deleted snapshots of earlier states of volumes [to free disk space](disk-space.md#what-a-node-deletes).",
 		},
 		{
 			Kind: DiskSlow, Severity: Warning, Subject: OfNode,
@@ -222,67 +222,67 @@ var machineGroups = []group{
 		{
 			Kind: ImagesNotRemoved, Severity: Warning, Subject: OfNode,
 			Sentence: "the disk is filling up, and unused images could not be removed: %v",
-			Meaning:  "Unused images could not be removed from a disk that fills up.",
+			Meaning:  "Unused images could not be removed from a disk that is filling up.",
 		},
 		{
 			Kind: OutOfMemory, Severity: Warning, Subject: OfNode,
 			Sentence: "the machine ran out of memory, and the kernel killed processes of %s",
-			Meaning:  "Within the last hour the machine [ran out of memory](limits.md#when-memory-runs-out), and the kernel killed processes of the containers that are named.",
+			Meaning:  "Within the last hour the machine [ran out of memory](limits.md#when-memory-runs-out), and the kernel killed processes of the listed containers.",
 		},
 		{
 			Kind: SystemOld, Severity: Info, Subject: OfNode,
 			Sentence: "the OS image is more than half a year old: its kernel is from %s",
-			Meaning:  "The kernel of the OS image is more than half a year old, and [lacks the fixes since then](os-update.md#kernel-fixes).",
+			Meaning:  "The kernel of the OS image is more than half a year old, and [is missing the fixes released since then](os-update.md#kernel-fixes).",
 		},
 		{
 			Kind: NoControlGroups, Severity: Critical, Subject: OfNode,
 			Sentence: "no container can run on this node: %s",
-			Meaning:  "Control groups are missing, so no container can run.",
+			Meaning:  "Control groups (cgroups) are not available, so no container can run.",
 		},
 		{
 			Kind: CDIFileBroken, Severity: Warning, Subject: OfFile,
-			Sentence: "containers cannot get the devices of the CDI file {}: %s",
-			Meaning:  "A [CDI file](gpus.md) cannot be read, or has a device that another file has, too.",
+			Sentence: "containers cannot use the devices described in the CDI file {}: %s",
+			Meaning:  "A [CDI file](gpus.md) cannot be read, or defines a device that another file also defines.",
 		},
 		{
 			Kind: FileDamaged, Severity: Warning, Subject: OfFile,
-			Sentence: "a damaged file was put aside, and the node goes on without it: {}",
-			Meaning:  "A file could not be read, and was put aside.",
+			Sentence: "a damaged file was renamed, and the node continues without it: {}",
+			Meaning:  "A file could not be read. The node has renamed it, and continues without it.",
 		},
 		{
 			Kind: StateLost, Severity: Warning, Subject: OfNode,
 			Sentence: "%s",
-			Meaning:  "The node has lost a record of its own, such as that of a container.",
+			Meaning:  "The node has lost some of its local state, such as the record of a container.",
 		},
 		{
 			Kind: LogUnsent, Severity: Warning, Subject: OfContainer,
 			Sentence: "the log of container {} cannot be sent to %v",
-			Meaning:  "A container's log does not reach the receiver of its log driver.",
+			Meaning:  "A container's log driver cannot send the log to its destination.",
 		},
 		{
 			Kind: ServiceDockerPath, Severity: Warning, Subject: OfService,
-			Sentence: "service {} mounts %s, which has none of this node's volumes or logs",
+			Sentence: "service {} mounts %s, which is Docker's path and contains none of this node's volumes or logs",
 			Meaning:  "A task [mounts a path in `/var/lib/docker`](tools.md#dockers-paths) that is empty, or left by a Docker that no longer runs.",
 		},
 		{
 			Kind: ContainerDockerPath, Severity: Warning, Subject: OfContainer,
-			Sentence: "container {} mounts %s, which has none of this node's volumes or logs",
+			Sentence: "container {} mounts %s, which is Docker's path and contains none of this node's volumes or logs",
 			Meaning:  "The same for a container that belongs to no service.",
 		},
 		{
 			Kind: RaftSetAside, Severity: Info, Subject: OfFile,
-			Sentence: "Raft data that this node does not use was put aside: {}",
-			Meaning:  "The data directory has Raft data that the node does not use.",
+			Sentence: "Raft data that this node does not use was moved to {}",
+			Meaning:  "The data directory contains Raft data that the node does not use.",
 		},
 		{
 			Kind: NodeFileUnused, Severity: Warning, Subject: OfNode,
 			Sentence: "%sis not used: %s",
-			Meaning:  "The node does not run with its node file.",
+			Meaning:  "The node could not apply its node file, and runs without it.",
 		},
 		{
 			Kind: NodeFilePartial, Severity: Warning, Subject: OfNode,
-			Sentence: "%sis followed only in part: %s",
-			Meaning:  "The node runs without a part of its node file.",
+			Sentence: "%sis only partly applied: %s",
+			Meaning:  "The node could not apply a part of its node file.",
 		},
 		{
 			Kind: NoTimeServer, Severity: Warning, Subject: OfNode,
@@ -292,12 +292,12 @@ var machineGroups = []group{
 		{
 			Kind: MachineFault, Severity: Warning, Subject: OfNode,
 			Sentence: "%s: %s",
-			Meaning:  "A part of a machine with the OS image has a fault, such as a disk or a network card.",
+			Meaning:  "On a machine with the OS image, a component such as a disk or a network interface has a fault.",
 		},
 		{
 			Kind: NextBootFails, Severity: Warning, Subject: OfNode,
-			Sentence: "this machine would not come back from a reboot with its swarm and its data: %s",
-			Meaning:  "The node works now, but not after [its next boot](configure-node.md#the-next-boot).",
+			Sentence: "this machine would not return to its swarm with its data after a reboot: %s",
+			Meaning:  "The node works now, but would not work after [its next boot](configure-node.md#the-next-boot).",
 		},
 		{
 			Kind: RecoveryKeyUnfetched, Severity: Warning, Subject: OfNode,
@@ -311,33 +311,33 @@ var machineGroups = []group{
 		},
 		{
 			Kind: MigrationUnfinished, Severity: Warning, Subject: OfNode,
-			Sentence: "the migration of %s is half done: %s",
+			Sentence: "the migration of %s is unfinished: %s",
 			Meaning:  "A stack is being moved [from Docker](migrate.md) or back, or that move was interrupted.",
 		},
 		{
 			Kind: UsersRefused, Severity: Warning, Subject: OfNode,
-			Sentence: "this manager refuses the contexts of the swarm's users",
+			Sentence: "the swarm's users cannot connect to this manager with their contexts",
 			Meaning:  "A manager does not accept the contexts of [`skep credentials add`](access.md#users-belong-to-the-swarm), or they do not accept its certificate.",
 		},
 		{
 			Kind: UserExpiring, Severity: Warning, Subject: OfUser,
 			Sentence: "the certificate of user {} (%s) %s",
-			Meaning:  "A certificate that is in use, or the last admin's, [ends soon](access.md#renew-a-certificate) or has just ended.",
+			Meaning:  "A certificate that is in use, or the last admin's, [expires soon](access.md#renew-a-certificate) or has just expired.",
 		},
 		{
 			Kind: APIExpiring, Severity: Warning, Subject: OfNode,
-			Sentence: "the certificate %q, which this node's API needs on TCP, %s",
-			Meaning:  "A certificate or an authority of `admin.tls`, or of the swarm's users, ends soon or has ended.",
+			Sentence: "the certificate %q, which this node needs to serve its API over TCP, %s",
+			Meaning:  "A certificate or CA in `admin.tls`, or the CA of the swarm's users, expires soon or has expired.",
 		},
 		{
 			Kind: AuditLarge, Severity: Warning, Subject: OfNode,
-			Sentence: "the audit log takes %s",
+			Sentence: "the audit log uses %s of disk space",
 			Meaning:  "The [audit log](security.md#the-audit-log) is large, and only an admin can trim it.",
 		},
 		{
 			Kind: RevocationLost, Severity: Warning, Subject: OfNode,
-			Sentence: "user %q was revoked after the backup that the swarm was restored from, so other nodes admit them again",
-			Meaning:  "The swarm was restored from a backup that is older than a [revocation](access.md#revoke-a-users-access) which this node knows.",
+			Sentence: "the swarm was restored from a backup made before user %q was revoked, so other nodes give that user access again",
+			Meaning:  "The swarm was restored from a backup that is older than a [revocation](access.md#revoke-a-users-access) that this node has recorded.",
 		},
 	}},
 	{title: "Networks", kinds: []Definition{
@@ -354,16 +354,16 @@ var machineGroups = []group{
 		{
 			Kind: DataPortTaken, Severity: Critical, Subject: OfNode,
 			Sentence: "UDP port %d is in use by another program or VXLAN device, such as Docker's: overlay networks and published ports will not work on this node",
-			Meaning:  "Another program has the UDP port of overlay networks.",
+			Meaning:  "Another program uses the UDP port that overlay networks need.",
 		},
 		{
 			Kind: GossipOff, Severity: Warning, Subject: OfNode,
-			Sentence: "gossip does not run, so lost nodes are noticed late: %s",
-			Meaning:  "The node takes no part in gossip.",
+			Sentence: "the gossip protocol is not running, so node failures are detected later: %s",
+			Meaning:  "The node does not run the gossip protocol, which detects failed nodes quickly.",
 		},
 		{
 			Kind: NetworkFault, Severity: Critical, Subject: OfNode,
-			Sentence: "the swarm's networks are not as they should be on this node: %s",
+			Sentence: "the swarm's networks are not set up correctly on this node: %s",
 			Meaning:  "The node could not set up the swarm's networks.",
 		},
 		{
@@ -374,42 +374,42 @@ var machineGroups = []group{
 		{
 			Kind: TrafficInClear, Severity: Warning, Subject: OfSwarm,
 			Sentence: "the traffic between containers and from the proxy is not encrypted, and goes to the public addresses of %s",
-			Meaning:  "Nodes at public addresses get the traffic of containers without [WireGuard](wireguard.md).",
+			Meaning:  "Container traffic is sent unencrypted to nodes with public addresses, because [WireGuard](wireguard.md) is off.",
 		},
 		{
 			Kind: SubnetFilling, Severity: Warning, Subject: OfNetwork,
-			Sentence: "network {} has given out %d of its %d addresses",
-			Meaning:  "An overlay network has less than a tenth of its addresses left. Without one, a task can't start.",
+			Sentence: "network {} has allocated %d of its %d IP addresses",
+			Meaning:  "An overlay network has less than a tenth of its addresses left. A task can't start without an address.",
 		},
 		{
 			Kind: SubnetCollides, Severity: Warning, Subject: OfNetwork,
-			Sentence: "network {} has %s, which overlaps the route to %s on %s: its containers and the machines at those addresses do not reach each other",
-			Meaning:  "A network [hides addresses](networks.md#subnets) that a node has a route to.",
+			Sentence: "network {} has subnet %s, which overlaps the route to %s on %s: its containers and the machines at those addresses cannot reach each other",
+			Meaning:  "A network's [subnet overlaps](networks.md#subnets) addresses that a node has a route to.",
 		},
 		{
 			Kind: OnlyIPv6, Severity: Warning, Subject: OfNode,
 			Sentence: "this machine reaches the internet only by IPv6, and the containers on network %s have only IPv4",
-			Meaning:  "The machine has [only IPv6](networks.md#machines-with-only-ipv6), and a bridge network has none.",
+			Meaning:  "The machine has [only IPv6](networks.md#machines-with-only-ipv6), and a bridge network has only IPv4.",
 		},
 		{
 			Kind: NodeBehindNAT, Severity: Warning, Subject: OfNode,
 			Sentence: "this node is behind NAT, at %s: without WireGuard, overlay networks, published ports and gossip do not reach it",
-			Meaning:  "The node is behind NAT, and the swarm has no WireGuard.",
+			Meaning:  "The node is behind NAT, and WireGuard is off in the swarm.",
 		},
 		{
 			Kind: TunnelSilent, Severity: Critical, Subject: OfNode,
-			Sentence: "this node does not reach %s through WireGuard, which needs UDP port %d",
-			Meaning:  "Nodes that are up do not answer this one through WireGuard.",
+			Sentence: "this node cannot reach %s through WireGuard, which needs UDP port %d",
+			Meaning:  "Nodes that are up do not respond to this node through WireGuard.",
 		},
 		{
 			Kind: TunnelRelayed, Severity: Warning, Subject: OfNode,
-			Sentence: "this node reaches the manager %s only through another one, because UDP port %d does not get through",
-			Meaning:  "The node's tasks depend on fewer managers than the swarm has, because [a port of WireGuard](wireguard.md#ports) is closed.",
+			Sentence: "this node reaches the manager %s only through another manager, because UDP port %d is blocked",
+			Meaning:  "The node's traffic to a manager is relayed by another manager, because [a WireGuard port](wireguard.md#ports) is closed.",
 		},
 		{
 			Kind: TasksUnreached, Severity: Critical, Subject: OfNode,
-			Sentence: "the tasks on %s do not answer this node on network %s, although the managers have them as running",
-			Meaning:  "Tasks on other nodes do not answer this node.",
+			Sentence: "the tasks on %s do not respond to this node on network %s, although the managers list them as running",
+			Meaning:  "Tasks on other nodes do not respond to this node.",
 		},
 		{
 			Kind: PortConflict, Severity: Critical, Subject: OfService,
@@ -418,13 +418,13 @@ var machineGroups = []group{
 		},
 		{
 			Kind: AddressUnserved, Severity: Critical, Subject: OfAddress,
-			Sentence: "address {}: %s",
-			Meaning:  "A floating address has no holder, or something does not answer at it.",
+			Sentence: "floating IP {}: %s",
+			Meaning:  "No node holds a floating IP, or something that it should serve does not respond.",
 		},
 		{
 			Kind: AddressFault, Severity: Critical, Subject: OfAddress,
-			Sentence: "address {}: %s",
-			Meaning:  "A node cannot take a floating address that is assigned to it.",
+			Sentence: "floating IP {}: %s",
+			Meaning:  "A node cannot configure a floating IP that is assigned to it.",
 		},
 	}},
 }

@@ -8,12 +8,12 @@ var serviceGroups = []group{
 		{
 			Kind: ServiceLacksTasks, Severity: Critical, Subject: OfService,
 			Sentence: "service {}: %s",
-			Meaning:  "Fewer tasks run than should, or they keep ending.",
+			Meaning:  "Fewer tasks are running than desired, or they keep exiting.",
 		},
 		{
 			Kind: ServiceCrashes, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: its tasks keep crashing",
-			Meaning:  "Its tasks [have crashed three times](#crashes-and-oom-kills) within a day, and the task history shows no faster loop.",
+			Meaning:  "Its tasks [have crashed three times](#crashes-and-oom-kills) within a day, but not in a fast crash loop, which is reported as `service-lacks-tasks`.",
 		},
 		{
 			Kind: ServiceOOMKilled, Severity: Warning, Subject: OfService,
@@ -32,18 +32,18 @@ var serviceGroups = []group{
 		},
 		{
 			Kind: UpdateHeld, Severity: Warning, Subject: OfService,
-			Sentence: "service {}: its update waits for a new task to serve",
-			Meaning:  "A new task does not serve its ports or answers no request, so the old tasks keep running.",
+			Sentence: "service {}: its update is waiting for a new task to start serving",
+			Meaning:  "A new task does not accept connections on its ports or does not respond to requests, so the old tasks keep running.",
 		},
 		{
 			Kind: ReleaseFailed, Severity: Warning, Subject: OfStack,
 			Sentence: "stack {}: release %d has failed",
-			Meaning:  "The stack's last [release](deploy.md) has failed, and a service lacks its version or does not run. It ends with a rollback, another deploy, or when the service recovers.",
+			Meaning:  "The stack's last [release](deploy.md) has failed, and a service is not at that release's version or is not running. The problem clears after a rollback or another deploy, or when the service recovers.",
 		},
 		{
 			Kind: ReleaseIncomplete, Severity: Info, Subject: OfStack,
 			Sentence: "stack {}: release %d is incomplete",
-			Meaning:  "The stack's last [release](deploy.md) lacks the edits of a folder, or has an image that its registry has not confirmed. It ends with a deploy that lacks nothing.",
+			Meaning:  "The stack's last [release](deploy.md) did not deploy the changes in a directory, or uses an image that could not be checked against its registry. The problem clears after a complete deploy.",
 		},
 		{
 			Kind: UpdatePaused, Severity: Warning, Subject: OfService,
@@ -53,7 +53,7 @@ var serviceGroups = []group{
 		{
 			Kind: TasksWait, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: its new tasks wait for %s",
-			Meaning:  "New tasks wait for the service that they start after.",
+			Meaning:  "New tasks are waiting for a service that must start before them.",
 		},
 		{
 			Kind: PreDeployFailed, Severity: Warning, Subject: OfService,
@@ -63,7 +63,7 @@ var serviceGroups = []group{
 		{
 			Kind: PreDeployPending, Severity: Warning, Subject: OfService,
 			Sentence: "service {}: its pre-deploy command cannot start",
-			Meaning:  "The pre-deploy command has no node.",
+			Meaning:  "The pre-deploy command cannot be scheduled on any node.",
 		},
 		{
 			Kind: ImageUnconfirmed, Severity: Info, Subject: OfService,
@@ -73,7 +73,7 @@ var serviceGroups = []group{
 		{
 			Kind: ImageFallback, Severity: Info, Subject: OfService,
 			Sentence: "service {}: a task may run an older image than the registry's",
-			Meaning:  "A task runs an earlier pull of its tag.",
+			Meaning:  "A task runs a previously pulled image, because its tag could not be checked against the registry.",
 		},
 		{
 			Kind: ImageNotCopied, Severity: Warning, Subject: OfService,
@@ -82,13 +82,13 @@ var serviceGroups = []group{
 		},
 		{
 			Kind: FormerVersion, Severity: Info, Subject: OfService,
-			Sentence: "service {} has an earlier version of %s %s, which stack %s has changed",
-			Meaning:  "A service has an earlier version of a secret or config.",
+			Sentence: "service {} still uses an older version of %s %s, which stack %s has changed",
+			Meaning:  "A service outside a stack still uses an older version of the stack's secret or config.",
 		},
 		{
 			Kind: JobFailed, Severity: Warning, Subject: OfService,
 			Sentence: "job {}: %s",
-			Meaning:  "A job's tasks fail, or the last run of a scheduled job that ended has failed.",
+			Meaning:  "A job's tasks fail, or the last finished run of a scheduled job has failed.",
 		},
 		{
 			Kind: JobSkipped, Severity: Warning, Subject: OfService,
@@ -107,8 +107,8 @@ var serviceGroups = []group{
 		},
 		{
 			Kind: ContainerUnmoved, Severity: Critical, Subject: OfContainer,
-			Sentence: "container {} of the pool cannot be rescheduled",
-			Meaning:  "A container of the pool cannot be rescheduled.",
+			Sentence: "pool container {} cannot be rescheduled on another node",
+			Meaning:  "A container in the pool cannot be rescheduled on another node.",
 		},
 	}},
 	{title: "Sites", kinds: []Definition{
@@ -125,17 +125,17 @@ var serviceGroups = []group{
 		{
 			Kind: ProxyOutdated, Severity: Critical, Subject: OfNode,
 			Sentence: "the HTTP proxy on {} is out of date",
-			Meaning:  "Routes or their tasks have changed while a node's process is away.",
+			Meaning:  "Routes or their tasks have changed while Skep's main process on a node is not running or not connected.",
 		},
 		{
 			Kind: ProxyFault, Severity: Critical, Subject: OfNode,
 			Sentence: "%s",
-			Meaning:  "The proxy does not serve on a node.",
+			Meaning:  "The proxy is not serving on a node.",
 		},
 		{
 			Kind: ProxyRefuses, Severity: Critical, Subject: OfNode,
 			Sentence: "the proxy refuses connections or requests: %s",
-			Meaning:  "In the last minute the proxy has refused visitors because of a limit, or a balancer without the PROXY protocol.",
+			Meaning:  "In the last minute the proxy has refused visitors because of a limit, or because a load balancer does not use the PROXY protocol.",
 		},
 		{
 			Kind: RedirectLoop, Severity: Warning, Subject: OfNode,
@@ -149,8 +149,8 @@ var serviceGroups = []group{
 		},
 		{
 			Kind: ProxyTooOld, Severity: Warning, Subject: OfNode,
-			Sentence: "node {} is too old for settings of the proxy or of routes: update Skep on it",
-			Meaning:  "The node's version lacks a setting of the proxy or a label of a route.",
+			Sentence: "node {} is too old for some of the proxy or route settings in use: update Skep on it",
+			Meaning:  "The node's version of Skep does not support a proxy setting or a route label that is in use.",
 		},
 		{
 			Kind: AccessLogFails, Severity: Warning, Subject: OfNode,
@@ -160,7 +160,7 @@ var serviceGroups = []group{
 		{
 			Kind: RouteFailing, Severity: Critical, Subject: OfService,
 			Sentence: "service {}: most requests for %s fail: %s",
-			Meaning:  "Most requests of a route get a status of 500 or above, or no answer.",
+			Meaning:  "Most requests to a route get a status of 500 or above, or no response.",
 		},
 		{
 			Kind: RouteUnserved, Severity: Critical, Subject: OfService,

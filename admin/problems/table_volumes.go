@@ -21,26 +21,26 @@ var volumeGroups = []group{
 		},
 		{
 			Kind: DataSplit, Severity: Warning, Subject: OfVolume,
-			Sentence: "%s {} is split, and each node has its own copy: %s",
+			Sentence: "%s {} is shared by services on different nodes, but each node has its own separate copy: %s",
 			Meaning:  "Services that share a local volume or a directory run on different nodes. The subject's name may be a path.",
 		},
 		{
 			Kind: VolumeMissing, Severity: Warning, Subject: OfVolume,
 			Sentence: "volume {} of service %s was not restored with the swarm: on %s, its task starts with an empty one",
-			Meaning:  "The swarm was restored on a machine that lacks a local volume.",
+			Meaning:  "The swarm was restored on a machine that does not have one of its local volumes.",
 		},
 		{
 			Kind: HomesFilling, Severity: Warning, Subject: OfNode,
-			Sentence: "node {} has %d labels, and at %d it stops recording the volumes of removed services",
+			Sentence: "node {} has %d labels, and at %d Skep can no longer record in them which volumes of removed services are on that node",
 			Meaning:  "A node has the local volumes of too many [removed services](local-volumes.md#after-you-remove-a-service).",
 		},
 		{
 			Kind: StrayFiles, Severity: Warning, Subject: OfFile,
-			Sentence: "{} has files that are in no volume, so no container sees them",
-			Meaning:  "A directory among the volumes has files that no container sees.",
+			Sentence: "{} contains files that are not part of any volume, so no container sees them",
+			Meaning:  "The node's volumes directory contains files that no container sees.",
 		},
 	}},
-	{title: "Volumes of the swarm", kinds: []Definition{
+	{title: "Swarm volumes", kinds: []Definition{
 		{
 			Kind: VolumeNotRemoved, Severity: Warning, Subject: OfVolume,
 			Sentence: "volume {} is not removed yet",
@@ -48,43 +48,43 @@ var volumeGroups = []group{
 		},
 		{
 			Kind: VolumeRival, Severity: Critical, Subject: OfVolume,
-			Sentence: "volume {} is on both %s and %s",
-			Meaning:  "Two nodes have the volume.",
+			Sentence: "volume {} has conflicting data on two nodes, %s and %s",
+			Meaning:  "Two nodes each have their own data for the volume. You must choose one.",
 		},
 		{
 			Kind: VolumeHomeLost, Severity: Critical, Subject: OfVolume,
-			Sentence: "volume {} has lost its home: that node was removed from the swarm",
-			Meaning:  "The volume's home was removed from the swarm.",
+			Sentence: "volume {} has lost its home node: the node with its data was removed from the swarm",
+			Meaning:  "The volume's home node was removed from the swarm.",
 		},
 		{
 			Kind: VolumeHomeDown, Severity: Critical, Subject: OfVolume,
 			Sentence: "volume {} is on %s, which is down",
-			Meaning:  "The volume's home is down. See [Keep a database safe](database.md).",
+			Meaning:  "The volume's home node is down. See [Keep a database safe](database.md).",
 		},
 		{
 			Kind: VolumeUnusable, Severity: Critical, Subject: OfVolume,
 			Sentence: "volume {} cannot be used on %s: %s",
-			Meaning:  "The volume's home cannot use it.",
+			Meaning:  "The volume's home node cannot provide its data.",
 		},
 		{
 			Kind: VolumeBehind, Severity: Critical, Subject: OfVolume,
-			Sentence: "volume {} on %s is not its newest data: %s",
-			Meaning:  "Another node has writes that the volume's home lacks.",
+			Sentence: "the data of volume {} on %s is out of date: %s",
+			Meaning:  "Another node or a backup has newer data than the volume's home node.",
 		},
 		{
 			Kind: VolumeEmptied, Severity: Critical, Subject: OfVolume,
 			Sentence: "volume {} has lost its files: %s",
-			Meaning:  "The volume's home is empty, and a copy is not.",
+			Meaning:  "The volume is empty on its home node, but a copy still has them.",
 		},
 		{
 			Kind: VolumeHasEarlier, Severity: Critical, Subject: OfVolume,
-			Sentence: "volume {} is not started empty: %s",
-			Meaning:  "A new volume waits, because a node has earlier data of its name.",
+			Sentence: "volume {} is on hold so that it does not start empty: %s",
+			Meaning:  "A new volume is on hold, because a node has data from an older volume with the same name.",
 		},
 		{
 			Kind: VolumeBesideEarlier, Severity: Critical, Subject: OfVolume,
-			Sentence: "volume {} has started empty, and a node has since come with the data of an earlier volume of that name",
-			Meaning:  "Earlier data of its name has turned up after the volume started empty.",
+			Sentence: "volume {} has started empty, but a node has since connected that has data from an older volume with the same name",
+			Meaning:  "Data from an older volume with the same name was found after the volume started empty.",
 		},
 		{
 			Kind: VolumeShrinks, Severity: Critical, Subject: OfVolume,
@@ -94,7 +94,7 @@ var volumeGroups = []group{
 		{
 			Kind: VolumeTwoWriters, Severity: Warning, Subject: OfVolume,
 			Sentence: "volume {} is now on %s, but its former task may still run on %s, which is not connected",
-			Meaning:  "After a promotion, the former home may still run the task.",
+			Meaning:  "After a promotion, the former home node may still run the task.",
 		},
 		{
 			Kind: VolumeNotRestored, Severity: Critical, Subject: OfVolume,
@@ -103,8 +103,8 @@ var volumeGroups = []group{
 		},
 		{
 			Kind: VolumeBlocksDrain, Severity: Warning, Subject: OfVolume,
-			Sentence: "volume {} cannot leave the drained node %s: %s",
-			Meaning:  "The volume cannot leave a drained node.",
+			Sentence: "volume {} cannot be moved off the drained node %s: %s",
+			Meaning:  "The volume cannot be moved off a drained node.",
 		},
 		{
 			Kind: VolumeMoveFailed, Severity: Warning, Subject: OfVolume,
@@ -114,48 +114,48 @@ var volumeGroups = []group{
 		{
 			Kind: VolumeLacksCopies, Severity: Warning, Subject: OfVolume,
 			Sentence: "volume {} has %d of %d standby copies up to date",
-			Meaning:  "Standby copies are missing or old.",
+			Meaning:  "Standby copies are missing or out of date.",
 		},
 		{
 			Kind: VolumeFreezesLong, Severity: Warning, Subject: OfVolume,
-			Sentence: "copies and backups of volume {} freeze its tasks for long, and will fail if that reaches %s: %s",
+			Sentence: "copies and backups of volume {} freeze its tasks for a long time, and will fail if a freeze reaches %s: %s",
 			Meaning:  "The last two [freezes](backups.md#freeze-or-dump) each took over a third of `max_pause`.",
 		},
 		{
 			Kind: VolumeWriteMissed, Severity: Warning, Subject: OfVolume,
-			Sentence: "volume {} has changed without a report by the kernel, so its recent backups and earlier states may be damaged",
-			Meaning:  "A comparison has found a difference between a volume and its mirror. Later copies and backups are right. It ends with that node's next backup of the volume, or after a week.",
+			Sentence: "volume {} has changes that the kernel did not report, so its recent backups and earlier states may be damaged",
+			Meaning:  "A comparison has found a difference between a volume and its mirror. Later copies and backups are correct. The problem clears with that node's next backup of the volume, or after a week.",
 		},
 		{
 			Kind: VolumeCannotFailOver, Severity: Warning, Subject: OfVolume,
 			Sentence: "volume {} cannot fail over: %s",
-			Meaning:  "For five minutes, it [would not have failed over](failover.md#when-it-does-not-fail-over). A volume with `copies: 1` in its task is reported at once.",
+			Meaning:  "For five minutes, the volume [has been unable to fail over](failover.md#when-it-does-not-fail-over). If its task also mounts a volume with `copies: 1`, that is reported at once.",
 		},
 		{
 			Kind: VolumeFailedOver, Severity: Warning, Subject: OfVolume,
-			Sentence: "volume {} has failed over from %s, and lacks what was written between %s and %s",
-			Meaning:  "It has failed over in the last 24 hours, and lacks some writes.",
+			Sentence: "volume {} has failed over from %s, and is missing the data written between %s and %s",
+			Meaning:  "The volume has failed over in the last 24 hours, and is missing some writes.",
 		},
 		{
 			Kind: VolumeSetAside, Severity: Warning, Subject: OfVolume,
-			Sentence: "volume {} was set aside: it may have data that volume %s lacks",
-			Meaning:  "A node keeps data that the volume may lack.",
+			Sentence: "volume {} was set aside (kept as a local volume): it may contain data that is missing from volume %s",
+			Meaning:  "A node keeps data that may be missing from the volume.",
 		},
 		{
 			Kind: VolumeReplaced, Severity: Info, Subject: OfVolume,
-			Sentence: "volume {} was set aside: it has the data that volume %s had before a restore or promotion",
+			Sentence: "volume {} was set aside (kept as a local volume): it contains the data that volume %s had before a restore or promotion",
 			Meaning:  "A node keeps the data that a user's restore or promotion has replaced.",
 		},
 	}},
 	{title: "Backups of volumes", kinds: []Definition{
 		{
 			Kind: BackupTargetMissing, Severity: Warning, Subject: OfVolume,
-			Sentence: "volume {} is not backed up: the secret %s, which describes its target, is missing",
-			Meaning:  "The secret that describes the volume's target is missing.",
+			Sentence: "volume {} is not backed up: the secret %s, which defines its backup target, is missing",
+			Meaning:  "The secret that defines the volume's backup target is missing.",
 		},
 		{
 			Kind: BackupNeedsSpace, Severity: Warning, Subject: OfVolume,
-			Sentence: "volume {} is getting too large for the mirror that its backups need: use the option 'dump', or free disk space",
+			Sentence: "volume {} is getting too large for the local mirror (a second copy of its files) that its backups need: use the option 'dump', or free disk space",
 			Meaning:  "The files that keep changing [do not fit on the disk a second time](backups.md#disk-space-on-the-node), or will not once they have grown by a tenth.",
 		},
 		{
@@ -175,13 +175,13 @@ var volumeGroups = []group{
 		},
 		{
 			Kind: BackupShrunk, Severity: Warning, Subject: OfVolume,
-			Sentence: "the last backup of volume {} is a fraction of an earlier one: it has %s in %d files",
-			Meaning:  "The last backup holds [a fraction of an earlier one](backups.md#a-backup-that-shrinks).",
+			Sentence: "the last backup of volume {} is much smaller than an earlier one: it has %s in %d files",
+			Meaning:  "The last backup is [much smaller than an earlier one](backups.md#a-backup-that-shrinks).",
 		},
 		{
 			Kind: BackupLacksData, Severity: Warning, Subject: OfVolume,
-			Sentence: "the last backup of volume {} may lack the service's data: %s",
-			Meaning:  "The last backup [probably lacks the service's data](backups.md#a-backup-without-the-data).",
+			Sentence: "the last backup of volume {} may be missing the service's data: %s",
+			Meaning:  "The last backup [is probably missing the service's data](backups.md#a-backup-without-the-data).",
 		},
 		{
 			Kind: BackupDamaged, Severity: Warning, Subject: OfVolume,
@@ -190,8 +190,8 @@ var volumeGroups = []group{
 		},
 		{
 			Kind: BackupsGone, Severity: Warning, Subject: OfVolume,
-			Sentence: "earlier backups of volume {} are gone: its target %s no longer has backup %.8s, which was the newest",
-			Meaning:  "The target [has lost backups](backups.md#backups-that-are-gone), and nobody has accepted that.",
+			Sentence: "earlier backups of volume {} are gone: its backup target %s no longer has backup %.8s, which was the newest",
+			Meaning:  "The backup target [has lost backups](backups.md#backups-that-are-gone), and nobody has confirmed the loss with `--accept-loss`.",
 		},
 		{
 			Kind: BackupUnproved, Severity: Warning, Subject: OfVolume,
@@ -202,13 +202,13 @@ var volumeGroups = []group{
 	{title: "Backups of the swarm", kinds: []Definition{
 		{
 			Kind: Rehearsal, Severity: Info, Subject: OfSwarm,
-			Sentence: "this swarm is a rehearsal of a restore, and not the real one",
-			Meaning:  "The swarm is a [rehearsal](swarm-backups.md#rehearse-the-restore), and not the real one.",
+			Sentence: "this swarm is a restore test, not the real swarm",
+			Meaning:  "The swarm is a [restore test](swarm-backups.md#rehearse-the-restore), not the real swarm.",
 		},
 		{
 			Kind: SwarmTargetMissing, Severity: Warning, Subject: OfTarget,
-			Sentence: "the swarm is not backed up: the secret {}, which describes its target, is missing",
-			Meaning:  "The secret that describes the target is missing.",
+			Sentence: "the swarm is not backed up: the secret {}, which defines its backup target, is missing",
+			Meaning:  "The secret that defines the backup target is missing.",
 		},
 		{
 			Kind: SwarmBackupFailed, Severity: Warning, Subject: OfTarget,

@@ -150,7 +150,7 @@ func reason(t swarm.Task) string {
 	case st.Err != "":
 		return st.Err
 	case st.State == swarm.TaskStateComplete:
-		return "the program ended with code 0"
+		return "the container exited with code 0"
 	case t.DesiredState != swarm.TaskStateRunning:
 		return ""
 	case st.State == swarm.TaskStateStarting:

@@ -117,7 +117,7 @@ func TestFind_GoesToTheCauseOfAService(t *testing.T) {
 		}},
 		{name: "one crash is over", running: 1, tasks: []swarm.Task{crashed(10 * time.Second)}},
 		{name: "between two crashes", running: 1, tasks: []swarm.Task{crashed(15 * time.Second), crashed(35 * time.Second)}, want: []string{
-			"service web: its tasks end and are started again about every 20s", cause,
+			"service web: its tasks exit and are restarted about every 20s", cause,
 		}},
 		{name: "two power cuts", running: 1, tasks: []swarm.Task{cutOff(15 * time.Second), cutOff(35 * time.Second)}},
 		{name: "two restores", running: 1, tasks: endedBy("No such container: web.1.abc")},
@@ -205,7 +205,7 @@ func TestFind_ShowsEachNodesReportWithItsName(t *testing.T) {
 
 func TestFind_NamesANodeThatIsAloneOrAway(t *testing.T) {
 	f := problems.Facts{Info: swarm.Info{LocalNodeState: swarm.LocalNodeStateActive}, Machine: problems.Machine{Alone: time.Minute}}
-	if got := problems.Find(f); len(got) != 1 || !strings.HasPrefix(got[0].What, "this node has reached no leading manager for 1m0s") {
+	if got := problems.Find(f); len(got) != 1 || !strings.HasPrefix(got[0].What, "this node has had no contact with the swarm's leader for 1m0s") {
 		t.Errorf("a worker alone: %+v", got)
 	}
 	f = well()

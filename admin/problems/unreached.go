@@ -21,7 +21,7 @@ func unreached(f Facts) (all []Problem) {
 	for _, nodes := range slices.Sorted(maps.Keys(networks)) {
 		all = append(all, New(TasksUnreached, "", nodes, strings.Join(networks[nodes], ", ")).WithPart(nodes).
 			WithHint("skep network check "+quoted(networks[nodes][0])+
-				"  # see that firewalls pass the data port, UDP 4789 by default, and ESP for encrypted networks"))
+				"  # check that firewalls allow the data port, UDP 4789 by default, and ESP for encrypted networks"))
 	}
 	return all
 }

@@ -73,7 +73,7 @@ func outdatedProxies(f Facts) (all []Problem) {
 		}
 		services := strings.Join(proxy.Outdated[:min(len(proxy.Outdated), most)], ", ")
 		all = append(all, New(ProxyOutdated, proxy.Name).OnNode(proxy.Name).WithHint(absentHint(f, f.Nodes[i])).
-			WithDetails("it lacks changes of "+services+", so requests to that node may fail until its process is back"))
+			WithDetails("the proxy has missed changes to "+services+", so requests to that node may fail until Skep is running and connected there again"))
 	}
 	return all
 }

@@ -14,7 +14,7 @@ import (
 func TestFind_NamesAnUpdateThatWaitsForANewTask(t *testing.T) {
 	for age, want := range map[time.Duration]string{
 		15 * time.Second: "",
-		time.Minute:      "service web: its update waits for a new task to serve; starting: its container listens on 127.0.0.1:80 only",
+		time.Minute:      "service web: its update is waiting for a new task to start serving; starting: its container listens on 127.0.0.1:80 only",
 	} {
 		f, deaf := well(), startingFor(age)
 		deaf.Status.Err = "its container listens on 127.0.0.1:80 only"
@@ -41,7 +41,7 @@ func TestFind_NamesAProxyThatIsOutOfDate(t *testing.T) {
 	f.HTTP = &api.HTTPStatus{Enabled: true}
 	f.HTTP.Nodes = append(f.HTTP.Nodes, api.HTTPNode{ID: f.Nodes[1].ID, Name: "m2", Outdated: []string{"shop"}})
 	got := strings.Join(said(f), "; ")
-	if !strings.Contains(got, "the HTTP proxy on m2 is out of date; it lacks changes of shop,") {
+	if !strings.Contains(got, "the HTTP proxy on m2 is out of date; the proxy has missed changes to shop,") {
 		t.Errorf("got %q", got)
 	}
 }

@@ -30,7 +30,7 @@ func backups(f Facts, v *api.Volume) (all []Problem) {
 		return nil
 	}
 	last := describeLastBackup(f, b)
-	again := fmt.Sprintf("skep volume backup %s  # tries now", v.Name)
+	again := fmt.Sprintf("skep volume backup %s  # starts a backup now", v.Name)
 	// A backup that fails on a damaged repository records its error in both fields, and unreliableBackups reports it.
 	failedByDamage := b.Error == b.Damage
 	switch {
@@ -47,7 +47,7 @@ func describeLastBackup(f Facts, b *api.BackupStatus) string {
 	case b.Last == nil:
 		return "it has no backup yet"
 	case b.Restorable() == nil:
-		return "the target has lost its last backup" // it may still have older ones
+		return "its last backup is missing from the backup target" // it may still have older ones
 	}
 	return fmt.Sprintf("its last backup is %s old", api.Age(f.Now, b.Last.Taken))
 }
@@ -56,27 +56,27 @@ func describeLastBackup(f Facts, b *api.BackupStatus) string {
 // shrunk, lack the service's data, or have failed a verification.
 func unreliableBackups(f Facts, v *api.Volume) (all []Problem) {
 	b := v.Backup
-	proved := "none of its backups is proved"
+	proved := "none of its backups has been verified"
 	if p := b.Proved; p != nil {
-		proved = fmt.Sprintf("its last proved backup, %s, is %s old, and is kept", p.ShortID(), api.Age(f.Now, p.Taken))
+		proved = fmt.Sprintf("its last verified backup, %s, is %s old, and is kept", p.ShortID(), api.Age(f.Now, p.Taken))
 	}
 	if g := b.Gone; g != nil {
 		all = append(all, New(BackupsGone, v.Name, b.Target, g.ID).WithSince(g.Found).
-			WithDetails("the target was emptied or set back, its secret names another place, or a share is not mounted on "+v.Home,
-				"backups go on; once the earlier ones are back, the next backup ends this",
-				"if they are lost for good, run skep volume backup --accept-loss "+v.Name).
-			WithHint("skep volume backups "+v.Name+"  # shows what the target has"))
+			WithDetails("the backup target was emptied or reverted, its secret points to another location, or a network share is not mounted on "+v.Home,
+				"backups continue; once the missing ones are back, the next backup clears this warning",
+				"if they are lost permanently, run: skep volume backup --accept-loss "+v.Name).
+			WithHint("skep volume backups "+v.Name+"  # lists the backups on the target"))
 	}
 	if b.Damage != "" {
 		all = append(all, New(BackupDamaged, v.Name, b.Damage).WithSince(b.DamageFound).
-			WithDetails("the next backup looks for all damage, and stores that data anew; no backup is removed until then").
-			WithHint(fmt.Sprintf("skep volume backup %s  # mends it now", v.Name)))
+			WithDetails("the next backup looks for all damage, and stores the damaged data again; no backup is removed until then").
+			WithHint(fmt.Sprintf("skep volume backup %s  # repairs it now", v.Name)))
 	}
 	if b.Emptied { // the last backup is empty, or much smaller than earlier ones
 		all = append(all, emptied(v).
 			WithDetails("check that the service still has its data, and that a dump command prints it",
-				"no older backup is removed meanwhile; if it is right, run skep volume backup --accept "+v.Name,
-				"until then, a restore of a volume that is backed up with it also picks an older backup, unless this one has the option shrink=allow").
+				"no older backup is removed meanwhile; if the backup is correct, run: skep volume backup --accept "+v.Name,
+				"until then, restoring a volume that is backed up together with this one also picks an older backup, unless this volume has the option shrink=allow").
 			WithHint("skep volume backups "+v.Name))
 	}
 	// A backup can also lack data without having shrunk, for example if it has always been empty.
@@ -87,7 +87,7 @@ func unreliableBackups(f Facts, v *api.Volume) (all []Problem) {
 	}
 	if why := b.Unproved(); why != "" {
 		all = append(all, New(BackupUnproved, v.Name, b.Verified.Snapshot, why).WithDetails(proved).
-			WithHint(fmt.Sprintf("skep volume verify %s  # tries the newest backup now", v.Name)))
+			WithHint(fmt.Sprintf("skep volume verify %s  # verifies the newest backup now", v.Name)))
 	}
 	return all
 }

@@ -12,7 +12,7 @@ func TestBackups_DoesNotDenyOlderOnesWhenTheLastIsLost(t *testing.T) {
 	last := &api.VolumeBackup{}
 	last.Flaw = object.FlawGone
 	found := backups(Facts{}, &api.Volume{Name: "pg", Backup: &api.BackupStatus{Error: "no route", Last: last}})
-	if got := strings.Join(found[0].Details, "\n"); got != "the target has lost its last backup" {
+	if got := strings.Join(found[0].Details, "\n"); got != "its last backup is missing from the backup target" {
 		t.Errorf("the details are %q", got)
 	}
 }

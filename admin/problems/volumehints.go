@@ -44,18 +44,18 @@ func offerOtherData(f Facts, v *api.Volume, p *Problem) {
 	switch {
 	case backupUsable && standby == nil && backup.Flaw != "":
 		// The record knows only the last backup, and the command prefers one without a flaw.
-		p.Hint = fmt.Sprintf("skep volume promote %s  # that backup is marked as %s, so this looks for an older one, shows its age, and asks", v.Name, backup.Flaw)
+		p.Hint = fmt.Sprintf("skep volume promote %s  # that backup is marked as %s, so this looks for an older one, shows its age, and asks for confirmation", v.Name, backup.Flaw)
 	case backupWins, backupUsable && standby == nil:
-		p.Hint = fmt.Sprintf("skep volume promote %s  # takes that backup%s, and asks before it gives up what was written since", v.Name, sized(backup.Files, backup.Size))
+		p.Hint = fmt.Sprintf("skep volume promote %s  # uses that backup%s, and asks for confirmation because later writes are lost", v.Name, sized(backup.Files, backup.Size))
 	case standby != nil:
-		p.Hint = fmt.Sprintf("skep volume promote %s  # takes that copy%s, and asks before it gives up what was written since", v.Name, copySize(standby))
+		p.Hint = fmt.Sprintf("skep volume promote %s  # uses that copy%s, and asks for confirmation because later writes are lost", v.Name, copySize(standby))
 	case backup != nil:
 		p.Hint = restoreHint(v)
 	default:
 		offerNothing(f, v, p)
 	}
 	if backupWins {
-		p.Details = append(p.Details, fmt.Sprintf("to take the older copy: skep volume promote %s --node %s", v.Name, quoted(standby.Node)))
+		p.Details = append(p.Details, fmt.Sprintf("to use the older copy instead: skep volume promote %s --node %s", v.Name, quoted(standby.Node)))
 	}
 }
 
@@ -86,25 +86,25 @@ func offerNothing(f Facts, v *api.Volume, p *Problem) {
 	switch {
 	case waitingIsInVain:
 		// A node may have data that the record does not list, such as a former home.
-		p.Details = append(p.Details, "the swarm knows of no backup, and of no standby copy on a node that is up; skep volume ls --all shows all data")
+		p.Details = append(p.Details, "the swarm knows of no backup, and of no standby copy on a node that is up; 'skep volume ls --all' shows all data")
 		if v.Backup != nil {
-			p.Details = append(p.Details, "its target may have backups all the same: skep volume backups "+v.Name)
+			p.Details = append(p.Details, "its backup target may still have backups: skep volume backups "+v.Name)
 		}
 		p.Hint = promoteHint(v)
 	case v.Backup != nil:
-		p.Hint = fmt.Sprintf("skep volume backups %s  # skep volume restore brings one back", v.Name)
+		p.Hint = fmt.Sprintf("skep volume backups %s  # then restore one with 'skep volume restore'", v.Name)
 	default:
 		p.Details = append(p.Details, "it has no backups, and no copy on a node that is up")
 		p.Hint = "skep node inspect --pretty " + quoted(v.Home)
 	}
 	if other := savedCompanion(f, v); other != "" {
-		p.Hint = fmt.Sprintf("skep volume promote %s  # brings its tasks back with that volume's data, and asks before this one starts empty", other)
+		p.Hint = fmt.Sprintf("skep volume promote %s  # brings its tasks back with that volume's data, and asks for confirmation before this volume starts empty", other)
 	}
 	had := ""
 	if v.Files > 0 { // a measurement without files may be from before the first write
 		had = sized(v.Files, v.Size)
 	}
-	p.Details = append(p.Details, fmt.Sprintf("to go on without its data%s: skep volume promote %s --empty", had, v.Name))
+	p.Details = append(p.Details, fmt.Sprintf("to continue without its data%s: skep volume promote %s --empty", had, v.Name))
 }
 
 // savedCompanion returns the name of a volume that tasks mount together with v, and that is lost too but has a copy

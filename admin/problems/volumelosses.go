@@ -31,15 +31,15 @@ func losses(f Facts) (all []Problem) {
 		id := loss.ID(f.Info.NodeID)
 		discard := fmt.Sprintf("skep volume discard %s %s", quoted(loss.Volume), id)
 		if i := slices.Index(named, loss.Volume); i >= 0 {
-			all[i] = all[i].WithDetails(fmt.Sprintf("the state before another loss is %s old; to delete it: %s", api.Age(f.Now, loss.Taken), discard))
+			all[i] = all[i].WithDetails(fmt.Sprintf("the snapshot from before another loss is %s old; to delete it: %s", api.Age(f.Now, loss.Taken), discard))
 			continue
 		}
-		p := New(VolumeShrinks, loss.Volume, "since "+loss.Taken.UTC().Format(time.DateTime)+" UTC", "an earlier state on "+f.Machine.Name).
-			WithHint(fmt.Sprintf("skep volume promote %s --data %s  # goes back to that state, asks, and keeps what it replaces", quoted(loss.Volume), id))
+		p := New(VolumeShrinks, loss.Volume, "since "+loss.Taken.UTC().Format(time.DateTime)+" UTC", "a snapshot of an earlier state on "+f.Machine.Name).
+			WithHint(fmt.Sprintf("skep volume promote %s --data %s  # reverts to that snapshot after confirmation, and keeps the replaced data", quoted(loss.Volume), id))
 		if loss.Local == "" {
-			p = p.WithDetails("that state needs more room on this node: until then the standby copy cannot become the home")
+			p = p.WithDetails("keeping that snapshot needs more disk space on this node: until there is enough, the standby copy cannot be promoted")
 		} else {
-			p = p.WithDetails("to get single files back, mount the local volume " + loss.Local + " on that node")
+			p = p.WithDetails("to recover individual files, mount the local volume " + loss.Local + " on that node")
 		}
 		named = append(named, loss.Volume)
 		all = append(all, p.WithDetails("if the files were deleted on purpose: "+discard,

@@ -29,7 +29,7 @@ func volumes(f Facts) (all []Problem) {
 		}
 		if v.Doubt == object.DoubtEarlier && v.Error == "" && v.HomeUp {
 			all = append(all, New(VolumeBesideEarlier, v.Name).WithHint(promoteHint(v)).
-				WithDetails(fmt.Sprintf("to go on with the present data: skep volume promote %s --node %s", v.Name, quoted(v.Home))))
+				WithDetails(fmt.Sprintf("to continue with the current data: skep volume promote %s --node %s", v.Name, quoted(v.Home))))
 		}
 		if v.Deposed != "" {
 			all = append(all, twoWriters(v))
@@ -50,20 +50,20 @@ func unusable(f Facts, v *api.Volume) *Problem {
 	switch {
 	case v.Removing && (v.Error != "" || down):
 		return new(New(VolumeNotRemoved, v.Name).WithReason(v.Error).
-			WithDetails("it goes when " + v.Home + " has deleted its data").
+			WithDetails("the volume disappears once " + v.Home + " has deleted its data").
 			WithHint("skep node ls"))
 	case v.Removing, v.Move != nil && v.Move.Restore:
 		return nil
 	case v.Rival != "":
 		p = New(VolumeRival, v.Name, v.Home, v.Rival)
-		p.Details = []string{"skep volume ls --all shows the data on both nodes; choose one with --node, and the other is kept"}
+		p.Details = []string{"'skep volume ls --all' shows the data on both nodes; choose one with --node, and the other is kept"}
 		p.Hint = promoteHint(v)
 	case v.Error != "" && (v.Home == "" || v.Doubt == object.DoubtEarlier):
 		p = New(VolumeHasEarlier, v.Name, v.Error).WithHint(promoteHint(v))
 		p.Details = []string{fmt.Sprintf("to start without that data, and keep it: skep volume promote %s --empty", v.Name)}
 	case down && departed(f, v.HomeID):
 		p = New(VolumeHomeLost, v.Name)
-		p.Details = []string{"if you no longer need the volume, remove its services and run skep volume rm " + v.Name}
+		p.Details = []string{"if you no longer need the volume, remove its services and run: skep volume rm " + v.Name}
 		offerOtherData(f, v, &p)
 	case down:
 		p = New(VolumeHomeDown, v.Name, v.Home)
@@ -72,8 +72,8 @@ func unusable(f Facts, v *api.Volume) *Problem {
 	case v.Doubt == object.DoubtBehind, v.Doubt == object.DoubtBackup:
 		p = New(VolumeBehind, v.Name, v.Home, v.Error).WithHint(wayBack(v))
 		p.Details = []string{
-			"nothing is overwritten meanwhile, and skep volume ls --all shows all of its data",
-			fmt.Sprintf("to go on with the data on %s all the same: skep volume promote %s --node %s", v.Home, v.Name, quoted(v.Home)),
+			"nothing is overwritten meanwhile, and 'skep volume ls --all' shows all of its data",
+			fmt.Sprintf("to continue with the data on %s anyway: skep volume promote %s --node %s", v.Home, v.Name, quoted(v.Home)),
 		}
 	case v.Doubt == object.DoubtEmptied:
 		p = New(VolumeEmptied, v.Name, v.Error).WithHint(promoteHint(v)).WithDetails(onPurpose(v)...)
@@ -91,17 +91,17 @@ func unusable(f Facts, v *api.Volume) *Problem {
 		return nil
 	}
 	if len(v.Users) > 0 {
-		p.Details = append(p.Details, "tasks wait for it: "+strings.Join(v.Users, ", "))
+		p.Details = append(p.Details, "tasks waiting for the volume: "+strings.Join(v.Users, ", "))
 	}
 	return &p
 }
 
 func promoteHint(v *api.Volume) string {
-	return fmt.Sprintf("skep volume promote %s  # proposes the newest data, asks, and keeps what it replaces", v.Name)
+	return fmt.Sprintf("skep volume promote %s  # proposes the newest data, asks for confirmation, and keeps the replaced data", v.Name)
 }
 
 func restoreHint(v *api.Volume) string {
-	return fmt.Sprintf("skep volume restore %s  # shows the backup's age, asks, and keeps what it replaces", v.Name)
+	return fmt.Sprintf("skep volume restore %s  # shows the backup's age, asks for confirmation, and keeps the replaced data", v.Name)
 }
 
 // wayBack returns the hint for a home that lacks data. That is on another node, or only in a backup.
@@ -122,8 +122,8 @@ func onPurpose(v *api.Volume) []string {
 
 func twoWriters(v *api.Volume) Problem {
 	return New(VolumeTwoWriters, v.Name, v.Home, v.Deposed).
-		WithDetails("if that machine still runs, switch it off: clients that reach it read old data, and what they write is set aside",
-			"this ends when the node connects again, or is removed from the swarm").
+		WithDetails("if that machine still runs, switch it off: clients that reach it read old data, and their writes do not reach the volume, but are kept separately",
+			"this warning clears when the node connects again, or is removed from the swarm").
 		WithHint("skep node inspect --pretty " + quoted(v.Deposed))
 }
 
@@ -151,15 +151,15 @@ func unmovable(f Facts, v *api.Volume) Problem {
 		return New(VolumeNotRestored, v.Name, v.MoveError).WithHint("skep volume ls")
 	case drained && !v.Restarting:
 		return New(VolumeBlocksDrain, v.Name, v.Home, v.MoveError).
-			WithDetails("its data and its tasks are still there; the volume moves when nothing is in the way").
+			WithDetails("its data and its tasks are still there; the volume moves once the cause is fixed").
 			WithHint(fmt.Sprintf("skep node update --availability active %s  # ends the drain", quoted(v.Home)))
 	}
 	if !v.HomeUp {
-		return New(VolumeMoveFailed, v.Name, v.MoveError).WithDetails("repeat the command once the cause is mended").WithHint("skep volume ls")
+		return New(VolumeMoveFailed, v.Name, v.MoveError).WithDetails("repeat the command once the cause is fixed").WithHint("skep volume ls")
 	}
 	return New(VolumeMoveFailed, v.Name, v.MoveError).
-		WithDetails("the data on " + v.Home + " is as it was; repeat the command once the cause is mended").
-		WithHint(fmt.Sprintf("skep volume move %s %s  # leaves it where it is, and ends this notice", v.Name, quoted(v.Home)))
+		WithDetails("the data on " + v.Home + " is unchanged; repeat the command once the cause is fixed").
+		WithHint(fmt.Sprintf("skep volume move %s %s  # leaves the volume where it is, and clears this warning", v.Name, quoted(v.Home)))
 }
 
 // standbys finds standby copies that are missing, old or failing. A first round that is under way is no problem.
@@ -167,7 +167,7 @@ func standbys(f Facts, v *api.Volume) []Problem {
 	if i := slices.IndexFunc(v.Copies, func(c api.VolumeCopy) bool { return c.Shrinks && !c.Taken.IsZero() }); i >= 0 {
 		c := v.Copies[i]
 		return []Problem{New(VolumeShrinks, v.Name, "on "+v.Home, "its copy on "+c.Node).WithHint(promoteHint(v)).
-			WithDetails("that copy is " + api.Age(f.Now, c.Taken) + " old, and is not brought up to date until you choose").
+			WithDetails("that copy is " + api.Age(f.Now, c.Taken) + " old, and is not synced until you choose which data to keep").
 			WithDetails(onPurpose(v)...)}
 	}
 	if v.Standbys == 0 || v.Move != nil || v.Origin != "" {
@@ -187,7 +187,7 @@ func standbys(f Facts, v *api.Volume) []Problem {
 		return nil
 	}
 	if good+len(details) < v.Standbys {
-		details = append(details, "a copy needs another node that is ready and active, has room, and meets the constraints of the volume's services")
+		details = append(details, "a copy needs another node that is ready and active, has enough disk space, and meets the constraints of the volume's services")
 	}
 	return []Problem{New(VolumeLacksCopies, v.Name, good, v.Standbys).WithDetails(details...).WithHint("skep volume ls; skep node ls")}
 }
@@ -197,7 +197,7 @@ func faultOf(f Facts, v *api.Volume, c api.VolumeCopy) string {
 	case !c.Up:
 		return "cannot be used, because that node is down"
 	case c.Taken.IsZero() && c.Error != "":
-		return "is not whole"
+		return "is incomplete"
 	case c.Error != "", !c.Taken.IsZero() && f.Now.Sub(c.Taken) > 3*v.Every+copyGrace:
 		return "is " + api.Age(f.Now, c.Taken) + " old"
 	}

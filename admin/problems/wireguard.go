@@ -61,7 +61,7 @@ func silentPeers(f Facts) []Problem {
 	}
 	port := f.Network.Silent[0].Port
 	p := New(TunnelSilent, "", strings.Join(names, ", "), port).
-		WithDetails("a machine that is off or locked does not answer",
+		WithDetails("a machine that is off or locked does not respond",
 			fmt.Sprintf("otherwise, every manager must accept UDP port %d from all nodes, and every node must be allowed to send to it", port)).
 		WithHint("skep network check  # shows the path between each pair of nodes")
 	if len(names) == 1 { // a manager drops the report once it knows that this peer is down
