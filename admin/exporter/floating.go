@@ -5,7 +5,7 @@ import "skep/admin/problems"
 func (f *families) floating(addresses []problems.Floating) {
 	for _, a := range addresses {
 		l := labels("address", a.Address)
-		f.gauge("skep_swarm_address_held", "Whether a floating address has a holder that is not down.", is(a.Holder != ""), l)
-		f.counter("skep_swarm_address_moves_total", "How often the holder of a floating address has changed.", float64(a.Epoch), l)
+		f.gauge("skep_swarm_address_held", "Whether a floating IP is held by a node that is not down.", is(a.Holder != ""), l)
+		f.counter("skep_swarm_address_moves_total", "How often a floating IP has moved to another node.", float64(a.Epoch), l)
 	}
 }

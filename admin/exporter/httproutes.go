@@ -16,7 +16,7 @@ func (f *families) proxy(t api.HTTPTraffic) {
 	if !t.Running {
 		return
 	}
-	f.gauge("skep_http_connections", "Open connections of clients to the proxy and to the relay for IPv6.", float64(t.Connections), nil)
+	f.gauge("skep_http_connections", "Open client connections to the proxy and to the IPv6 relay.", float64(t.Connections), nil)
 	for _, service := range slices.Sorted(maps.Keys(t.Total)) {
 		for class, n := range t.Total[service] {
 			l := labels("service", service, "code", fmt.Sprintf("%dxx", class+1))
@@ -25,10 +25,10 @@ func (f *families) proxy(t api.HTTPTraffic) {
 		}
 	}
 	for _, r := range t.Routes {
-		f.add("skep_http_response_seconds", "The time until a task's response began. The route of `skep.http.host` has no name.", dto.MetricType_HISTOGRAM,
+		f.add("skep_http_response_seconds", "The time until a task started to respond. The route of `skep.http.host` has no name.", dto.MetricType_HISTOGRAM,
 			&dto.Metric{Label: labels("service", r.Service, "route", r.Name), Histogram: histogramOf(r.Total)})
 	}
-	f.counter("skep_http_unlogged_total", "Requests that the access log lacks, because the node's process was away for too long.", float64(t.Unlogged), nil)
+	f.counter("skep_http_unlogged_total", "Requests that are missing from the access log, because Skep's main process was not running for too long.", float64(t.Unlogged), nil)
 	for _, reason := range slices.Sorted(maps.Keys(t.Refused)) {
 		f.counter("skep_http_refused_total", "Connections, requests and datagrams that the proxy has refused.", float64(t.Refused[reason]), labels("reason", reason))
 	}

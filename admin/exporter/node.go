@@ -33,7 +33,7 @@ func ReadHost() (*Host, error) {
 		return nil, err
 	}
 	if mem.MemTotalBytes == nil || mem.MemAvailableBytes == nil {
-		return nil, errors.New("/proc/meminfo lacks MemTotal or MemAvailable")
+		return nil, errors.New("/proc/meminfo does not contain MemTotal or MemAvailable")
 	}
 	return &Host{len(stat.CPU), stat.CPUTotal, *mem.MemTotalBytes, *mem.MemAvailableBytes}, nil
 }
@@ -44,7 +44,7 @@ func (f *families) host(h *Host) {
 	}
 	f.gauge("skep_node_cpus", "The number of CPUs.", float64(h.CPUs), nil)
 	cpu := func(mode string, seconds float64) {
-		f.counter("skep_node_cpu_seconds_total", "The time of all CPUs, by `mode`.", seconds, labels("mode", mode))
+		f.counter("skep_node_cpu_seconds_total", "CPU time summed over all CPUs, by `mode`.", seconds, labels("mode", mode))
 	}
 	cpu("user", h.CPU.User+h.CPU.Nice)
 	cpu("system", h.CPU.System+h.CPU.IRQ+h.CPU.SoftIRQ)
@@ -74,7 +74,7 @@ func (f *families) node(s Sample) {
 func (f *families) problems(facts problems.Facts) {
 	withAccepted := problems.All(facts)
 	all, byNode := problems.Open(withAccepted), map[string]int{}
-	f.gauge("skep_accepted_problems", "The number of accepted problems. The other metrics of problems leave them out.", float64(len(withAccepted)-len(all)), nil)
+	f.gauge("skep_accepted_problems", "The number of acknowledged problems. The other problem metrics exclude them.", float64(len(withAccepted)-len(all)), nil)
 	f.gauge("skep_node_problems", "The number of problems that `skep status` shows on this node.", float64(len(all)), nil)
 	for _, p := range all {
 		byNode[p.Node]++
@@ -100,11 +100,11 @@ func (f *families) disk(d problems.Disk) {
 	if !d.Main {
 		l = labels("path", d.Path)
 	}
-	f.gauge("skep_disk_size_bytes", "The size of a file system that holds data of the node. The one with the data directory has no `path`.", float64(d.Size), l)
-	f.gauge("skep_disk_available_bytes", "Free space on a file system that holds data of the node. The one with the data directory has no `path`.",
+	f.gauge("skep_disk_size_bytes", "The size of a file system that holds the node's data. The one with the data directory has no `path`.", float64(d.Size), l)
+	f.gauge("skep_disk_available_bytes", "Free space on a file system that holds the node's data. The one with the data directory has no `path`.",
 		float64(d.Free), l)
-	f.gauge("skep_disk_inodes", "Inodes on a file system that holds data of the node. The one with the data directory has no `path`.", float64(d.Files), l)
-	f.gauge("skep_disk_available_inodes", "Free inodes on a file system that holds data of the node. The one with the data directory has no `path`.",
+	f.gauge("skep_disk_inodes", "Inodes on a file system that holds the node's data. The one with the data directory has no `path`.", float64(d.Files), l)
+	f.gauge("skep_disk_available_inodes", "Free inodes on a file system that holds the node's data. The one with the data directory has no `path`.",
 		float64(d.FreeFiles), l)
 }
 

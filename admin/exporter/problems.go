@@ -22,7 +22,7 @@ func (f *families) kinds(all []problems.Problem) {
 			continue
 		}
 		listed[s] = true
-		f.gauge("skep_problem_start_timestamp_seconds", "When each problem that `skep status` shows on this node began, with its kind and the `hostname` of the node that has it. At most 500 are listed.", float64(p.Since.Unix()),
+		f.gauge("skep_problem_start_timestamp_seconds", "When each problem that `skep status` shows on this node started, with its kind and the `hostname` of the node that has it. At most 500 are listed.", float64(p.Since.Unix()),
 			labels("hostname", p.Node, "kind", string(p.Kind), "part", p.Subject.Part, "severity", string(p.Severity),
 				"subject", p.Subject.Name, "subject_type", string(p.Subject.Type)))
 	}

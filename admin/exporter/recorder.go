@@ -29,8 +29,8 @@ func NewRecorder() *Recorder {
 	}
 	r := &Recorder{
 		registry: prometheus.NewRegistry(),
-		commits:  histogram("skep_raft_commit_duration_seconds", "The time until a change is committed and applied. It advances only on the leader."),
-		plans:    histogram("skep_scheduler_plan_duration_seconds", "The time taken to choose nodes for a batch of tasks. It advances only on the leader."),
+		commits:  histogram("skep_raft_commit_duration_seconds", "The time until a change is committed and applied. Only the leader records it."),
+		plans:    histogram("skep_scheduler_plan_duration_seconds", "The time taken to choose nodes for a batch of tasks. Only the leader records it."),
 		failures: map[string]uint64{},
 	}
 	r.registry.MustRegister(r.commits, r.plans, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

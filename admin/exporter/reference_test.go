@@ -25,16 +25,16 @@ type phraseLink struct{ phrase, target string }
 
 func phraseLinks() map[string]phraseLink {
 	return map[string]phraseLink{
-		"skep_accepted_problems":                      {"accepted", "problems.md#accept-a-warning"},
+		"skep_accepted_problems":                      {"acknowledged", "problems.md#accept-a-warning"},
 		"skep_problem_start_timestamp_seconds":        {"kind", "problems.md"},
 		"skep_disk_failed":                            {"has failed", "recover.md#failed-disk"},
 		"skep_http_requests_total":                    {"proxy", "http.md"},
-		"skep_service_last_success_timestamp_seconds": {"job with a schedule", "jobs.md#jobs-on-a-schedule"},
-		"skep_volume_size_bytes":                      {"volume of the swarm", "swarm-volumes.md"},
+		"skep_service_last_success_timestamp_seconds": {"scheduled job", "jobs.md#jobs-on-a-schedule"},
+		"skep_volume_size_bytes":                      {"swarm volume", "swarm-volumes.md"},
 		"skep_volume_failover_ready":                  {"fail over", "failover.md"},
-		"skep_volume_backup_lacks_data":               {"probably lacks the service's data", "backups.md#a-backup-without-the-data"},
+		"skep_volume_backup_lacks_data":               {"probably missing the service's data", "backups.md#a-backup-without-the-data"},
 		"skep_swarm_backup_timestamp_seconds":         {"backed up", "swarm-backups.md#back-up-to-a-target"},
-		"skep_swarm_address_held":                     {"floating address", "floating-ip.md"},
+		"skep_swarm_address_held":                     {"floating IP", "floating-ip.md"},
 	}
 }
 

@@ -58,8 +58,8 @@ func (f *families) raft(r *replica.Stats) {
 	f.gauge("skep_raft_has_leader", "Whether this manager knows of a leader.", is(r.HasLeader), nil)
 	f.gauge("skep_raft_term", "The Raft term, which increases with each election.", float64(r.Term), nil)
 	f.gauge("skep_raft_voters", "The number of voting managers.", float64(r.Voters), nil)
-	f.gauge("skep_raft_commit_index", "The last entry that this manager knows to be committed.", float64(r.Committed), nil)
-	f.gauge("skep_raft_applied_index", "The last entry that this manager has applied.", float64(r.Applied), nil)
+	f.gauge("skep_raft_commit_index", "The index of the last Raft entry that this manager knows to be committed.", float64(r.Committed), nil)
+	f.gauge("skep_raft_applied_index", "The index of the last Raft entry that this manager has applied.", float64(r.Applied), nil)
 }
 
 func (f *families) nodes(all []swarm.Node, lag map[string]uint64) {
@@ -69,11 +69,11 @@ func (f *families) nodes(all []swarm.Node, lag map[string]uint64) {
 		f.gauge("skep_swarm_node_active", "Whether a node is neither drained nor paused, as in `docker node ls`.",
 			is(n.Spec.Availability == swarm.NodeAvailabilityActive), l)
 		if m := n.ManagerStatus; m != nil {
-			f.gauge("skep_swarm_manager_reachable", "Whether the leader reaches a manager, as in `docker node ls`.",
+			f.gauge("skep_swarm_manager_reachable", "Whether the leader can reach a manager, as in `docker node ls`.",
 				is(m.Reachability == swarm.ReachabilityReachable), l)
 		}
 		if entries, ok := lag[n.ID]; ok {
-			f.gauge("skep_raft_follower_lag_entries", "How many entries a manager is behind the leader.", float64(entries), l)
+			f.gauge("skep_raft_follower_lag_entries", "How many Raft entries a manager is behind the leader.", float64(entries), l)
 		}
 	}
 }
@@ -101,7 +101,7 @@ func (f *families) service(s *swarm.Service, unknown uint64, rec *Recorder) {
 	l := labels("service", s.Spec.Name, "stack", s.Spec.Labels[stackLabel])
 	f.gauge("skep_service_desired_tasks", "Tasks that the service should run, as in `docker service ls`.", float64(s.ServiceStatus.DesiredTasks), l)
 	f.gauge("skep_service_running_tasks", "Tasks that the service runs, as in `docker service ls`.", float64(s.ServiceStatus.RunningTasks), l)
-	f.gauge("skep_service_unknown_tasks", "Running tasks whose node is not responding. These tasks may have ended.", float64(unknown), l)
+	f.gauge("skep_service_unknown_tasks", "Running tasks whose node is not responding. These tasks may have exited.", float64(unknown), l)
 	if s.Spec.Mode.ReplicatedJob != nil || s.Spec.Mode.GlobalJob != nil {
 		f.gauge("skep_service_completed_tasks", "Completed tasks. Reported only for jobs.", float64(s.ServiceStatus.CompletedTasks), l)
 	}
@@ -118,7 +118,7 @@ func (f *families) service(s *swarm.Service, unknown uint64, rec *Recorder) {
 
 func (f *families) schedule(s *swarm.Service, all map[string]object.CronStatus) {
 	if c, ok := all[s.ID]; ok {
-		f.gauge("skep_service_last_success_timestamp_seconds", "When a run of a job with a schedule last succeeded, or 0 if none has.",
+		f.gauge("skep_service_last_success_timestamp_seconds", "When a scheduled job last succeeded, or 0 if it never has.",
 			time.Duration(c.Succeeded).Seconds(), labels("service", s.Spec.Name, "stack", s.Spec.Labels[stackLabel]))
 	}
 }

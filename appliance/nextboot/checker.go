@@ -84,7 +84,7 @@ func refusal(all []obstacle) error {
 	if len(all) == 0 {
 		return nil
 	}
-	lines := []string{"this machine would not come back from a reboot with its swarm and its data:"}
+	lines := []string{"this machine would not return to its swarm with its data after a reboot:"}
 	for _, o := range all {
 		lines = append(lines, "  "+o.why)
 		if o.hint != "" {

@@ -85,7 +85,7 @@ func Listed() (points []string) {
 	return points
 }
 
-// CheckDataDir refuses to begin a new node in the directory that an absent disk has left empty. It would found a second
+// CheckDataDir refuses to start a new node in the directory that an absent disk has left empty. It would create a second
 // swarm, or join as a stranger without its volumes.
 func CheckDataDir(dir string) error { return systemd{root: "/"}.checkDataDir(dir) }
 
@@ -99,7 +99,7 @@ func (s systemd) checkDataDir(dir string) error {
 			continue
 		}
 		if isMounted, _ := mountinfo.Mounted(e.Point); !isMounted { // it fails for a directory that does not exist
-			return fmt.Errorf("%s belongs on the disk at %s, which is not mounted: mount it, or remove its line from /etc/fstab to begin a new node", dir, e.Point)
+			return fmt.Errorf("%s belongs on the disk at %s, which is not mounted: mount it, or remove its line from /etc/fstab to start as a new node", dir, e.Point)
 		}
 	}
 	return nil

@@ -1,7 +1,7 @@
 // Package nextboot answers one question: would this machine come back from a reboot with its swarm and its data?
 //
-// Status shows the answer, and the commands that change the node file or restart the machine refuse by it. The decision
-// is a pure function of facts (obstacles.go), which a [Checker] gathers.
+// If it would not, "skep status" shows a warning, and the commands that change the node file or restart the machine
+// refuse to run. The decision is a pure function (obstacles.go) of facts that a [Checker] gathers.
 package nextboot
 
 import (
@@ -58,9 +58,9 @@ func obstacles(f facts) (all []obstacle) {
 	if f.file.DataDir != f.dataDir {
 		add(edit, "its data is in %s, and the node file has data_dir: %s", f.dataDir, f.file.DataDir)
 	}
-	rescue := "skep volume ls  # put the file back, or move these off the node while it still runs"
+	rescue := "skep volume ls  # restore the missing file, or move these volumes off the node while it still runs"
 	if isManager := f.swarmLevel > 0; isManager {
-		rescue = "skep backup swarm.backup  # while this node still runs; then put the file back"
+		rescue = "skep backup swarm.backup  # while this node still runs; then restore the missing file"
 	}
 	for _, path := range f.lostKeys {
 		add(rescue, "%s is missing, without which it cannot open its data", path)
@@ -81,20 +81,20 @@ func obstacles(f facts) (all []obstacle) {
 		add("findmnt --verify  # then correct or remove the line, or add the option nofail", "/etc/fstab needs %s for %s, and the machine has no such disk", e.Device, e.Point)
 	}
 	if f.disksUnsaved {
-		add("skep system df  # then make room", "it cannot note in %s which disks its tasks have to wait for", f.dataDir)
+		add("skep system df  # then free some disk space", "it cannot note in %s which disks its tasks have to wait for", f.dataDir)
 	}
 	if f.disabledUnit != "" {
 		add("systemctl enable "+f.disabledUnit, "%s is not enabled", f.disabledUnit)
 	}
 	if f.volumesInMemory {
-		add("skep volume ls  # move or back up those that matter; skep os install puts the system on a disk", "it runs from memory, and has volumes")
+		add("skep volume ls  # move or back up those that matter; 'skep os install' installs the OS on a disk", "it runs from memory, and has volumes")
 	}
 	listens := slices.ContainsFunc(f.file.Admin.Listen, func(l config.Listener) bool { return l.Network != "unix" })
 	if f.needsKey && !listens && !f.hasOtherWayIn {
 		add("skep credentials add NAME", "it would wait for a key, and has no address in admin.listen at which to get it")
 	}
 	if f.systemLevel < f.swarmLevel {
-		add("skep swarm level  # the level cannot be lowered, so only a worker can run that system",
+		add("skep swarm level  # the level cannot be lowered, so only a worker can run that OS image",
 			"the swarm has format level %d, and that system reads levels up to %d", f.swarmLevel, f.systemLevel)
 	}
 	return all

@@ -101,10 +101,10 @@ func TestRun_AnAcceptedWarningIsNotPostedAndHoldsNoHeartbeatBack(t *testing.T) {
 func TestNewNotifier_RefusesAWrongHeartbeat(t *testing.T) {
 	const url = "https://monitor.test/sesame"
 	for want, req := range map[string]api.NewNotifier{
-		"invalid URL":      {Format: formatHeartbeat, URL: "https://monitor.test:70000/sesame"},
-		"want 10s to 24h":  {Format: formatHeartbeat, URL: url, Interval: time.Second},
-		"has no template":  {Format: formatHeartbeat, URL: url, Template: "{}"},
-		"only a heartbeat": {URL: url, Interval: time.Minute},
+		"invalid URL":             {Format: formatHeartbeat, URL: "https://monitor.test:70000/sesame"},
+		"must be from 10s to 24h": {Format: formatHeartbeat, URL: url, Interval: time.Second},
+		"cannot have a template":  {Format: formatHeartbeat, URL: url, Template: "{}"},
+		"only for a heartbeat":    {URL: url, Interval: time.Minute},
 	} {
 		if _, err := newNotifier(req); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "sesame") {
 			t.Errorf("got %v, want %q", err, want)

@@ -81,7 +81,7 @@ func newMessage(c changes, manager string, now time.Time) message {
 	m.Resolved = append([]entry{}, c.ended[:min(len(c.ended), maxListed)]...)
 	m.More = len(c.begun) + len(c.ended) - len(m.Problems) - len(m.Resolved)
 	m.Title = fmt.Sprintf("Skep on %s: %s", m.Manager, summary(len(c.begun), len(c.ended)))
-	m.Text = cmp.Or(textOf(m), "Earlier posts failed. Problems that ended in the meantime were not posted.")
+	m.Text = cmp.Or(textOf(m), "Earlier alerts could not be sent. Problems that were resolved in the meantime were not reported.")
 	return m
 }
 
@@ -103,7 +103,7 @@ func summary(begun, ended int) string {
 	if ended > 0 {
 		parts = append(parts, fmt.Sprintf("%d resolved", ended))
 	}
-	return cmp.Or(strings.Join(parts, ", "), "posts work again")
+	return cmp.Or(strings.Join(parts, ", "), "alerts work again")
 }
 
 // textOf lists the problems of a message within maxText. It leaves out details before problems.
@@ -131,7 +131,7 @@ func textOf(m message) string {
 func joined(lines []string, more int) string {
 	text := strings.Join(lines, "\n")
 	if more > 0 {
-		text += fmt.Sprintf("\nand %d more: see skep status", more)
+		text += fmt.Sprintf("\nand %d more: see 'skep status'", more)
 	}
 	return text
 }

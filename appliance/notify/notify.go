@@ -1,13 +1,13 @@
-// Package notify posts the problems of skep status to the swarm's notifiers, and serves the routes
-// that manage them.
+// Package notify sends alerts about the problems of "skep status" to notifiers, which are webhooks such as Slack or
+// ntfy. It also serves the API routes that manage notifiers.
 //
-// The leader posts a problem once it has lasted a minute, and posts its end. What it has posted is
-// in the notifier's record, from which the next leader goes on. The record is written after the
-// post, so a message may be repeated if the leader fails in between. A manager without a leader
-// cannot write, and remembers in memory that it has posted this.
+// The leader sends an alert once a problem has lasted a minute, and another when it is resolved. It stores what it
+// has sent in the notifier's record in Raft, so that the next leader does not send it again. The record is written
+// after the request, so an alert may be repeated if the leader fails in between. A manager without a leader alerts
+// about that itself. It cannot write to Raft, so it remembers that alert only in memory.
 //
-// A heartbeat is a notifier that gets no problems, but a ping from the leader while there is none.
-// A monitor outside then notices what nobody here can post, such as the loss of the only manager.
+// Some failures leave no node that could send an alert, such as the loss of the only manager. A heartbeat notifier
+// covers those: the leader pings it while there are no problems, and an external monitor notices when the pings stop.
 //
 // A notifier's URL and headers leave this package only in its requests.
 package notify
@@ -93,7 +93,7 @@ func leaderless(name string, hasLeader bool) []problems.Problem {
 		return nil
 	}
 	return []problems.Problem{problems.New(problems.LeaderUnknown, name).OnNode(name).
-		WithDetails("unless the other managers have one, nothing can be changed, failed tasks are not replaced, and no other problem is posted").
+		WithDetails("unless the other managers have a leader, nothing can be changed, failed tasks are not replaced, and no other alerts are sent").
 		WithHint("on " + name + ": skep status")}
 }
 

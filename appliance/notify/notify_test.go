@@ -168,7 +168,7 @@ func TestRun_AFailingNotifierIsRetriedAndHoldsUpNoOther(t *testing.T) {
 		w.expect(66*time.Second, "good", "m1: 1 new problem")
 		w.expect(2*time.Minute, "good", "m1: 1 new problem") // that of the other notifier
 		all := problems.Find(w.facts(t.Context()))
-		if text := fmt.Sprint(all); !strings.Contains(text, "http://bad did not answer within 10s") || strings.Contains(text, "sesame") {
+		if text := fmt.Sprint(all); !strings.Contains(text, "http://bad did not respond within 10s") || strings.Contains(text, "sesame") {
 			t.Errorf("the problems are %s", text)
 		}
 		if tries := len(w.pass(time.Hour, "bad")); tries < 12 || tries > 18 {
@@ -177,7 +177,7 @@ func TestRun_AFailingNotifierIsRetriedAndHoldsUpNoOther(t *testing.T) {
 		w.broken.Store(false)
 		w.pass(10*time.Minute, "bad")
 		w.hangs.Store(false)
-		w.expect(time.Hour, "bad", "m1: posts work again")
+		w.expect(time.Hour, "bad", "m1: alerts work again")
 		w.expect(0, "good", "m1: 1 resolved", "m1: 1 resolved")
 		if all = problems.Find(w.facts(t.Context())); len(all) > 0 {
 			t.Errorf("the problems are %v", all)

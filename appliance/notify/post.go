@@ -47,7 +47,7 @@ func (s *Service) exchange(ctx context.Context, method string, n *object.Notifie
 	// Unlike a client, a transport follows no redirects and puts no URL into its errors.
 	resp, err := transport.RoundTrip(req)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return answer, 0, fmt.Errorf("%s did not answer within %s", serverOf(n), postTimeout)
+		return answer, 0, fmt.Errorf("%s did not respond within %s", serverOf(n), postTimeout)
 	}
 	if err != nil {
 		return answer, 0, fmt.Errorf("post to %s: %s", serverOf(n), redacted(err.Error(), req, n))
@@ -62,9 +62,9 @@ func (s *Service) exchange(ctx context.Context, method string, n *object.Notifie
 	case 2:
 		return answer, resp.StatusCode, nil
 	case 3:
-		return answer, resp.StatusCode, fmt.Errorf("%s answered %s, and redirects are not followed", serverOf(n), answer.Status)
+		return answer, resp.StatusCode, fmt.Errorf("%s responded with %s, and redirects are not followed", serverOf(n), answer.Status)
 	}
-	return answer, resp.StatusCode, fmt.Errorf("%s answered %s", serverOf(n), answer.Status)
+	return answer, resp.StatusCode, fmt.Errorf("%s responded with %s", serverOf(n), answer.Status)
 }
 
 func request(ctx context.Context, method string, n *object.Notifier, m message) (*http.Request, error) {

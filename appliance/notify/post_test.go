@@ -38,8 +38,8 @@ func TestNewNotifier_ChecksARequestWithoutRepeatingIt(t *testing.T) {
 		{req: api.NewNotifier{URL: hook, Template: `"{{(index .Problems 0).What}}"`}, fails: "out of range"},
 		{req: api.NewNotifier{URL: hook, Template: `{"a": {{.Text}}}`}, fails: "not JSON"},
 		{req: api.NewNotifier{URL: hook, Template: `{{range 9999999}}x{{end}}`}, fails: "larger"},
-		{req: header("Bearer sesame", "x"), fails: "name of a header"},
-		{req: header("A", "sesame\nB: c"), fails: "value of a header"},
+		{req: header("Bearer sesame", "x"), fails: "invalid header name"},
+		{req: header("A", "sesame\nB: c"), fails: "invalid header value"},
 		{req: header("host", "sesame"), fails: "cannot be set"},
 	} {
 		n, err := newNotifier(tt.req)
@@ -106,7 +106,7 @@ func TestPost_FollowsNoRedirectAndShowsNoSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	answer, err := new(Service).post(t.Context(), n, testMessage("m1", time.Now()))
-	if fmt.Sprint(err) != server.URL+" answered 307 Temporary Redirect, and redirects are not followed" || answer.Body != "moved: /***?k=*** *** *** ***==" {
+	if fmt.Sprint(err) != server.URL+" responded with 307 Temporary Redirect, and redirects are not followed" || answer.Body != "moved: /***?k=*** *** *** ***==" {
 		t.Errorf("%+v, %v", answer, err)
 	}
 	server.Close()

@@ -122,7 +122,7 @@ func find(s *store.Snapshot, r *http.Request) (*object.Notifier, error) {
 	if n := named(s, name); n != nil {
 		return n, nil
 	}
-	return nil, errkind.Errorf(errdefs.ErrNotFound, "notifier %s not found: skep notify ls shows the names", name)
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "notifier %s not found; run 'skep notify ls' to list the notifiers", name)
 }
 
 func (a routes) remove(_ http.ResponseWriter, r *http.Request) error {
@@ -146,7 +146,7 @@ func (a routes) test(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if s.Rehearsal() {
-		return errkind.Errorf(errdefs.ErrConflict, "this swarm is a rehearsal, and posts nothing")
+		return errkind.Errorf(errdefs.ErrConflict, "this swarm is a restore test, so it sends no alerts")
 	}
 	var answer api.NotifierAnswer
 	if n.Heartbeat != 0 {

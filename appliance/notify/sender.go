@@ -124,7 +124,7 @@ func (s *sender) save(ctx context.Context) {
 	tx := store.Begin(snap)
 	tx.Update(draft)
 	if _, err := s.store.Propose(ctx, tx); err != nil {
-		s.service.Logger.DebugContext(ctx, "could not record post", "notifier", record.Name, "err", err)
+		s.service.Logger.DebugContext(ctx, "could not record which alerts were sent", "notifier", record.Name, "err", err)
 		return
 	}
 	s.unsaved = false

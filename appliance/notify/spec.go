@@ -27,7 +27,7 @@ func newNotifier(req api.NewNotifier) (*object.Notifier, error) {
 	address := strings.TrimSpace(req.URL)
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || !validPort(u.Port()) || len(address) > maxValue || strings.Contains(address, " ") {
-		return nil, errors.New("invalid URL: want https://HOST/PATH or http://HOST/PATH, without spaces and of at most 4096 bytes")
+		return nil, errors.New("invalid URL: expected https://HOST/PATH or http://HOST/PATH, without spaces and at most 4096 bytes long")
 	}
 	n := &object.Notifier{Name: req.Name, URL: address, Template: string(plaintext.Normalize([]byte(req.Template)))}
 	if n.Name != "" {
@@ -48,7 +48,7 @@ func newNotifier(req api.NewNotifier) (*object.Notifier, error) {
 		return n, nil
 	}
 	if len(n.Template) > maxTemplate || !utf8.ValidString(n.Template) || strings.TrimSpace(n.Template) == "" {
-		return nil, errors.New("invalid template: want a text of at most 16 KiB, in UTF-8 or UTF-16")
+		return nil, errors.New("invalid template: must be text of at most 16 KiB, in UTF-8 or UTF-16")
 	}
 	return n, checkTemplate(n)
 }
@@ -61,9 +61,9 @@ func validPort(text string) bool {
 func formatOf(req api.NewNotifier, u *url.URL) (string, error) {
 	switch {
 	case req.Template != "" && req.Format == formatHeartbeat:
-		return "", errors.New("a heartbeat has no template")
+		return "", errors.New("a heartbeat notifier cannot have a template")
 	case req.Template != "" && req.Format != "":
-		return "", errors.New("a notifier has either a format or a template")
+		return "", errors.New("specify either a format or a template for a notifier, not both")
 	case req.Template != "":
 		return formatTemplate, nil
 	}
@@ -72,7 +72,7 @@ func formatOf(req api.NewNotifier, u *url.URL) (string, error) {
 	case !slices.Contains([]string{formatJSON, formatNtfy, formatSlack, formatHeartbeat}, format):
 		return "", errors.New("unknown format: want json, ntfy or slack")
 	case format == formatNtfy && strings.Trim(u.Path, "/") == "":
-		return "", errors.New("the URL of ntfy needs a topic: want https://HOST/TOPIC")
+		return "", errors.New("an ntfy URL needs a topic: expected https://HOST/TOPIC")
 	}
 	return format, nil
 }
@@ -82,11 +82,11 @@ func heartbeatOf(req api.NewNotifier) (int64, error) {
 	every := cmp.Or(req.Interval, defaultBeat)
 	switch {
 	case req.Format != formatHeartbeat && req.Interval != 0:
-		return 0, errors.New("only a heartbeat has an interval")
+		return 0, errors.New("an interval can be set only for a heartbeat notifier")
 	case req.Format != formatHeartbeat:
 		return 0, nil
 	case every < minBeat || every > maxBeat:
-		return 0, errors.New("invalid interval of a heartbeat: want 10s to 24h")
+		return 0, errors.New("invalid heartbeat interval: must be from 10s to 24h")
 	}
 	return int64(every), nil
 }
@@ -107,7 +107,7 @@ var headerName = sync.OnceValue(func() *regexp.Regexp {
 
 func headersOf(given map[string]string) (map[string]string, error) {
 	if len(given) > maxHeaders {
-		return nil, errors.New("a notifier has at most 16 headers")
+		return nil, errors.New("a notifier can have at most 16 headers")
 	}
 	headers := map[string]string{}
 	for name, value := range given {
@@ -115,13 +115,13 @@ func headersOf(given map[string]string) (map[string]string, error) {
 		_, twice := headers[name]
 		switch {
 		case !headerName().MatchString(name):
-			return nil, errors.New("invalid name of a header: want letters, digits and dashes, as in Authorization=VALUE")
+			return nil, errors.New("invalid header name: expected letters, digits and dashes, as in Authorization=VALUE")
 		case twice:
-			return nil, errors.New("a header is given twice")
+			return nil, errors.New("a header is specified twice")
 		case slices.Contains([]string{"Host", "Content-Length", "Transfer-Encoding", "Connection", "Trailer", "Upgrade"}, name):
 			return nil, errors.New("the header " + name + " cannot be set")
 		case value == "" || len(value) > maxValue || strings.ContainsFunc(value, unicode.IsControl):
-			return nil, errors.New("invalid value of a header: want one line of 1 to 4096 bytes")
+			return nil, errors.New("invalid header value: must be one line of 1 to 4096 bytes")
 		}
 		headers[name] = value
 	}

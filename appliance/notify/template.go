@@ -32,7 +32,7 @@ func execute(text, contentType string, m message) ([]byte, error) {
 	}
 	if strings.Contains(contentType, "json") {
 		if err = json.Unmarshal(out.buf.Bytes(), new(any)); err != nil {
-			return nil, fmt.Errorf("the template's result is not JSON (put texts in quotes, or set a Content-Type header): %w", err)
+			return nil, fmt.Errorf("the template's result is not JSON (put strings in quotes, or set a Content-Type header): %w", err)
 		}
 	}
 	return out.buf.Bytes(), nil

@@ -49,7 +49,7 @@ func (b *Bypass) Problems(s *Survey) []problems.Problem {
 		names = append(names, fmt.Sprintf("and %d more", more))
 	}
 	// Unlike 'deny', 'reject' is a rule and not the policy, so it also works on a node that keeps its chain.
-	closing := fmt.Sprintf("to close all that you have not allowed, run: ufw route allow in on %s+ && ufw default reject routed", s.Own.Bridge().Name)
+	closing := fmt.Sprintf("to close all ports that you have not allowed, run: ufw route allow in on %s+ && ufw default reject routed", s.Own.Bridge().Name)
 	return []problems.Problem{problems.New(problems.UfwBypassed, "", strings.Join(slices.Compact(names), ", ")).
 		WithDetails(closing).WithDetails(details...). // a node's report keeps only the first few
 		WithHint("ufw status verbose  # shows the rules of this machine")}

@@ -1,7 +1,8 @@
-// Package openports lists the ports at which a machine answers the internet, what answers there, and who is let in.
+// Package openports lists the ports that a machine exposes to the internet, what listens on them, and who may connect.
 //
-// It takes the ports that the node translates to containers, and the sockets of all programs, and asks net/firewall about
-// each of them at each outward address. Nothing is stored or sent: a manager asks the nodes when a user wants the list.
+// It collects the ports that the node forwards to containers and the sockets of all programs, and asks net/firewall
+// whether each is reachable at each external address.
+// Nothing is stored or reported in the background: a manager asks the nodes when a user wants the list.
 package openports
 
 import (

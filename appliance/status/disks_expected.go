@@ -29,7 +29,7 @@ import (
 const awaitedTime = time.Minute
 
 // ErrVolumesReturned says that a disk with volumes has come late. The node reads its volumes only when it starts.
-var ErrVolumesReturned = errors.New("a disk with volumes is back")
+var ErrVolumesReturned = errors.New("a disk with volumes is mounted again")
 
 // Expected is a node's memory of its disks. The nil value expects none.
 type Expected struct {
@@ -229,9 +229,9 @@ func (e *Expected) Missing(source string) string {
 }
 
 func (e *Expected) wayOut(point string) string {
-	text := "Mount it again, or give its data up on that node with: skep os disks --forget " + point
+	text := "Mount it again, or abandon its data by running on that node: skep os disks --forget " + point
 	if slices.Contains(e.further, point) { // the OS image keeps that directory read-only
-		text += "; then replace the disk or remove it from disks in the node file, and reboot"
+		text += "; then replace the disk or remove it from 'disks' in the node file, and reboot"
 	}
 	return text
 }
@@ -249,7 +249,7 @@ func (e *Expected) Forget(dir string) error {
 	absent, _ := e.state()
 	point := Resolved(filepath.Join("/", dir))
 	if !slices.Contains(absent, point) {
-		return errkind.Errorf(errdefs.ErrNotFound, "this node waits for no disk on %q: want one of %q", dir, absent)
+		return errkind.Errorf(errdefs.ErrNotFound, "this node is not waiting for a disk at %q; the mount points of its missing disks are %q", dir, absent)
 	}
 	e.looking.Lock()
 	defer e.looking.Unlock()
@@ -264,7 +264,7 @@ func (e *Expected) Forget(dir string) error {
 func (e *Expected) failed() (all []problems.Disk) {
 	absent, _ := e.state()
 	for _, point := range absent {
-		d := problems.Disk{Path: point, Failure: problems.FailureGone, Cause: "it is no longer mounted, and its tasks wait. " + e.wayOut(point)}
+		d := problems.Disk{Path: point, Failure: problems.FailureGone, Cause: "the disk is no longer mounted, and the tasks that use it are waiting. " + e.wayOut(point)}
 		switch {
 		case e.holdsVolumes(point):
 			relative := strings.TrimPrefix(strings.TrimPrefix(point, e.volumes), "/")

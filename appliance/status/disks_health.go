@@ -78,7 +78,7 @@ func (h *diskHealth) look(s sight) (begin, write bool) {
 	case s.unmounted && h.last.unmounted && !h.removed:
 		// This takes two looks, so that a probe in between can find out whether a user has removed the volume.
 		h.failure = problems.FailureGone
-		h.cause = "it is no longer mounted"
+		h.cause = "the disk is no longer mounted"
 	case unplugged && !s.unmounted:
 		h.failure = problems.FailureGone
 		h.cause = "its device was removed"

@@ -175,13 +175,13 @@ func TestDisks_AFailureLastsUntilTheDiskIsMended(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.want("answers with errors")
+	r.want("returns I/O errors")
 	// The mount namespace of another test may keep the old file system alive, so it is replaced.
 	r.run("umount $DIR && rm $IMAGE && truncate -s 16M $IMAGE && mkfs.ext4 -q $IMAGE && mount -o loop $IMAGE $DIR")
 	r.want("")
 
 	r.run("fsfreeze -f $DIR")
-	for i := 0; r.label(labelspec.FailedDisk) != r.dir+" does not answer"; i++ {
+	for i := 0; r.label(labelspec.FailedDisk) != r.dir+" does not respond"; i++ {
 		if r.look(); i > 1000 || pace.Pause(t.Context(), 10*time.Millisecond) != nil {
 			t.Fatalf("the frozen disk is %+v", r.disks.List())
 		}

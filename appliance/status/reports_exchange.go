@@ -63,7 +63,7 @@ func (e *Exchange) Send(ctx context.Context, r *Report) (*Receipt, error) {
 	if errdefs.IsInvalidArgument(err) { // a leader of 1.0.0 refuses codes
 		return membership.CallLeader(ctx, e.Membership, "/report/kinds", &Report{Problems: problems.WithoutCodes(r.Problems), Gone: r.Gone}, ifLeader)
 	}
-	if errdefs.IsNotFound(err) { // the leader runs an earlier version
+	if errdefs.IsNotFound(err) { // the leader runs an older version
 		return membership.CallLeader(ctx, e.Membership, "/report", &Report{Problems: problems.Worded(r.Problems), Gone: r.Gone}, ifLeader)
 	}
 	return receipt, err
@@ -77,7 +77,7 @@ func (e *Exchange) takeReport(ctx context.Context, from pki.Node, r *Report) (*R
 	}
 	if err := e.forgetVolumes(ctx, from.ID, r.Gone); err != nil {
 		// The receipt still lists those volumes, so the node reports them as gone again.
-		e.Logger.DebugContext(ctx, "could not remove the marks of removed volumes", "node", from.ID, "err", err)
+		e.Logger.DebugContext(ctx, "could not clear the node labels of removed volumes", "node", from.ID, "err", err)
 	}
 	receipt := e.board.Put(s, from.ID, r, time.Now())
 	receipt.Users = e.UsersStamp(s, from.ID)
@@ -156,7 +156,7 @@ func (e *Exchange) All(ctx context.Context) problems.Reports {
 	}
 	switch {
 	case errdefs.IsNotFound(err):
-		return problems.Reports{Unknown: "the leader runs an earlier version of Skep"}
+		return problems.Reports{Unknown: "the leader runs an older version of Skep"}
 	case err != nil:
 		return problems.Reports{Unknown: err.Error()}
 	}

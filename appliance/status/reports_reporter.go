@@ -84,7 +84,7 @@ func (r *Reporter) look(ctx context.Context) {
 	s, alone := r.Session(), r.Alone()
 	switch {
 	case alone >= AloneAfter && !r.warned:
-		r.Logger.WarnContext(ctx, "no manager is reached; containers run on", "for", alone.Round(time.Second))
+		r.Logger.WarnContext(ctx, "cannot reach any manager; containers keep running", "for", alone.Round(time.Second))
 		r.warned = true
 	case s.Connected && r.warned:
 		r.Logger.InfoContext(ctx, "reached the managers again")

@@ -37,7 +37,7 @@ func (f StartsFile) Run(ctx context.Context) error {
 			continue
 		}
 		if err := durable.ReplaceFile(f.Path, text, 0o600); err != nil {
-			f.Logger.DebugContext(ctx, "could not save the starts of problems", "err", err)
+			f.Logger.DebugContext(ctx, "could not save the start times of problems", "err", err)
 			continue
 		}
 		saved = text

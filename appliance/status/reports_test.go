@@ -139,7 +139,7 @@ func TestReporter_SendsChangesAndNotesSolitude(t *testing.T) {
 				t.Errorf("%s: %d reports, want %d", step.name, sent, step.sent)
 			}
 		}
-		if alone := r.Alone(); alone < status.AloneAfter || !strings.Contains(log.String(), "no manager is reached") {
+		if alone := r.Alone(); alone < status.AloneAfter || !strings.Contains(log.String(), "cannot reach any manager") {
 			t.Errorf("alone for %s; the log has %q", alone, &log)
 		}
 		cancel()

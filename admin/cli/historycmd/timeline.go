@@ -25,7 +25,7 @@ func TimelineCommand(docker command.Cli) *cobra.Command {
 		Use:   "timeline [OPTIONS] [NAME]",
 		Short: "Show past releases, crashes, reboots, backups and problems",
 		Long: "Show past releases, crashes, reboots, backups and problems.\n\n" +
-			"Nodes keep their events for 14 days. NAME selects those of a service, stack, container or volume.",
+			"Nodes keep their events for 14 days. NAME selects the events of one service, stack, container or volume.",
 		Args: dockercli.RequiresMaxArgs(1),
 
 		DisableFlagsInUseLine: true,
@@ -43,7 +43,7 @@ func TimelineCommand(docker command.Cli) *cobra.Command {
 				return printJSON(docker.Out(), t)
 			}
 			c := clockFor(t.Since, now)
-			printEvents(docker.Out(), c, t, "raise '--limit', or choose a shorter period")
+			printEvents(docker.Out(), c, t, "increase '--limit', or choose a shorter period")
 			printGaps(docker.Out(), c, t.Gaps, t.OnlyNode)
 			return nil
 		},

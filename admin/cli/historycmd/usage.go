@@ -39,7 +39,7 @@ func UsageCommand(docker command.Cli) *cobra.Command {
 		Use:   "usage [OPTIONS] [STACK|SERVICE|CONTAINER]",
 		Short: "Show past CPU, memory, disk and request figures, busiest first",
 		Long: "Show past CPU, memory, disk and request figures, busiest first.\n\n" +
-			"Nodes keep 14 days, and the last two by the minute. With a name or --node, the figures are also listed over time. " +
+			"Nodes keep 14 days of data, and per-minute data for the last two days. With a name or --node, the figures are also listed over time. " +
 			"For a service or container, 100% is one CPU. For a node it is all CPUs.",
 		Args: dockercli.RequiresMaxArgs(1),
 
@@ -127,13 +127,13 @@ func (r usageReport) print(out io.Writer, o options, now time.Time) {
 	case o.name != "":
 		fmt.Fprintf(out, "No service or container named %q was recorded from %s to %s. 'skep usage' lists the names.\n", o.name, c.minute(r.Since), c.minute(r.Until))
 	default:
-		fmt.Fprintf(out, "No samples from %s to %s. A node takes its first one within 25 seconds of its start.\n", c.minute(r.Since), c.minute(r.Until))
+		fmt.Fprintf(out, "No samples from %s to %s. A node takes its first sample within 25 seconds of its start.\n", c.minute(r.Since), c.minute(r.Until))
 	}
 	for _, t := range tables() {
 		series := slices.DeleteFunc(slices.Clone(r.Series), func(s api.UsageSeries) bool { return s.Kind != t.kind })
 		t.printSummary(out, p, series)
 		if n := r.Omitted[t.kind]; n > 0 {
-			fmt.Fprintf(out, "%d less busy ones are not shown: raise '--top'.\n", n)
+			fmt.Fprintf(out, "%d less busy entries are not shown: increase '--top'.\n", n)
 		}
 		isDetailed := o.name != "" && len(series) <= maxDetailed || o.node != "" && (t.kind == api.SeriesNode || t.kind == api.SeriesDisk)
 		for _, s := range series {
@@ -146,7 +146,7 @@ func (r usageReport) print(out io.Writer, o options, now time.Time) {
 	if len(r.Timeline.Events) == 0 {
 		c = clockFor(r.Timeline.Since, now)
 	}
-	printEvents(out, c, r.Timeline, "'skep timeline' lists all")
+	printEvents(out, c, r.Timeline, "'skep timeline' lists all events")
 	printGaps(out, c, r.Gaps, r.OnlyNode)
 }
 

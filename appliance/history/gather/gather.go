@@ -1,5 +1,5 @@
-// Package gather asks the nodes of a swarm for their part of the history. A node that cannot contribute becomes a
-// labelled gap, and never fails the request.
+// Package gather asks the nodes of a swarm for their part of the history. A node that cannot respond does not
+// fail the request: the result has a gap for it, with the reason.
 package gather
 
 import (
@@ -72,7 +72,7 @@ func (s Swarm) Nodes(ref string) (nodes []Node, onlyNode string, err error) {
 		return []Node{s.nodeOf(n)}, "", nil
 	}
 	if snap.Nodes.Len() > maxNodes {
-		return nil, "", httpapi.Invalid("cannot show the history of more than %d nodes at once: name one node", maxNodes)
+		return nil, "", httpapi.Invalid("cannot show the history of more than %d nodes at once: specify one node", maxNodes)
 	}
 	for n := range snap.Nodes.All() {
 		// The entry that a machine has left behind would be a gap under the name of a node that responds.

@@ -1,8 +1,8 @@
 // Package ringfile stores numbered records in a file of fixed size.
 //
 // Record n is in slot n modulo the number of slots, and overwrites the record that was there. Nothing is ever indexed,
-// compacted or deleted. Each record is sealed together with its number, so a slot that is torn, damaged or left from an
-// earlier turn reads as missing, and affects no other slot. The file is sparse, and writes are not synced.
+// compacted or deleted. Each record is encrypted together with its number, so a slot that is torn, damaged or left from an
+// earlier pass over the file reads as missing, and affects no other slot. The file is sparse, and writes are not synced.
 package ringfile
 
 import (

@@ -1,8 +1,8 @@
 // Package timeline records what has happened in a swarm, and merges the records of all nodes for a query.
 //
-// Each node records its own starts, the crashes of its containers and what it has deleted. Each manager also derives
-// the events of the swarm from its replica, and looks at the problems of skep status. Those records have the same
-// identity on every manager, so a query shows each once, and loses none while one manager that saw it responds.
+// Each node records its own restarts, the crashes of its containers and the data that it has deleted. Each manager also
+// derives the swarm's events from its copy of the Raft state, and records the problems of "skep status". Those records
+// have the same ID on every manager, so a query shows each once, and finds it if any manager that saw it responds.
 package timeline
 
 import (

@@ -47,7 +47,7 @@ func planQuery(period gather.Query, step string, now time.Time) (query, error) {
 			return q, nil
 		case step != t.name:
 		case !isKept:
-			return q, httpapi.Invalid("invalid step '%s': only the last two days are kept by the minute", step)
+			return q, httpapi.Invalid("invalid step '%s': per-minute data is kept only for the last two days", step)
 		case q.steps > maxSteps:
 			return q, httpapi.Invalid("the period has %d steps of %s, and the limit is %d: choose a shorter period or a longer step", q.steps, step, maxSteps)
 		default:
@@ -68,7 +68,7 @@ func parseTop(r *http.Request, q query) (int, error) {
 	case err != nil:
 		return 0, err
 	case top < 1 || top > most:
-		return 0, httpapi.Invalid("invalid top '%d': want 1 to %d for a period of %d steps", top, most, q.steps)
+		return 0, httpapi.Invalid("invalid top '%d': must be from 1 to %d for a period of %d steps", top, most, q.steps)
 	}
 	return top, nil
 }
@@ -85,7 +85,7 @@ func parseParams(r *http.Request) (query, error) {
 	first, _ := httpapi.Integer(r, "first", 0) // 0 is refused below
 	steps, _ := httpapi.Integer(r, "steps", 0)
 	if t < 0 || first <= 0 || steps <= 0 || steps > maxSteps {
-		return query{}, httpapi.Invalid("invalid step, first or steps")
+		return query{}, httpapi.Invalid("invalid value for the query parameter 'step', 'first' or 'steps'")
 	}
 	return query{tier: tiers[t], first: int64(first), steps: steps, name: httpapi.Param(r, "name")}, nil
 }

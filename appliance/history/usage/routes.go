@@ -61,7 +61,7 @@ func (a *API) usage(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if q.steps*len(nodes) > maxNodeSteps {
-		return httpapi.Invalid("%d steps of %d nodes are too many: name one node, or choose a shorter period or a longer step", q.steps, len(nodes))
+		return httpapi.Invalid("too many data points (%d steps for each of %d nodes): specify one node, or choose a shorter period or a longer step", q.steps, len(nodes))
 	}
 	select {
 	case a.running <- struct{}{}:
